@@ -47,9 +47,9 @@ func TestAccessVectors(t *testing.T) {
 				if s.owners[by] == nil {
 					s.owners[by] = &copyOf{owner: &by}
 				}
-				c, key := s.owners[by], wire.KeyHash(e.Key)
+				c := s.owners[by]
 				entry := Entry{Key: e.Key, Value: unhex(t, e.Value), Version: 1, Clock: e.Clock, Tombstone: e.Deleted}
-				c.tree, _ = c.tree.put(c.owner, entry, &wire.EntryHash{Key: key, Leaf: wire.LeafHash(key, &entry)})
+				c.tree, _ = c.tree.put(c.owner, entry, wire.NewHasher())
 			}
 			var roots []ID
 			for _, id := range v.Configured {

@@ -185,9 +185,8 @@ func BenchmarkOneChange(b *testing.B) {
 				i++
 				e := Entry{Key: keyName(i % n), Value: benchValue(i, 1), Version: Version(i + 1), Clock: 1}
 				change.time(func() {
-					h := wire.KeyHash(e.Key)
-					t, _ = t.put(&owner, e, &wire.EntryHash{Key: h, Leaf: wire.LeafHash(h, &e)})
-					t.seal()
+					t, _ = t.put(&owner, e, a.state.hasher)
+					t.seal(a.state.hasher)
 				})
 				if i%refereeEvery == 1 {
 					signature.time(func() { ref.standard(b) })

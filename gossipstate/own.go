@@ -89,14 +89,14 @@ func (s *State) Prepare(self Self, mutations []Mutation, sign wire.Signer, now t
 		if err != nil {
 			return nil, err
 		}
-		p.put(e)
+		p.put(e, s.hasher)
 	}
 	floor := s.raiseFloor(self.ID, p, held.Floor, forgetBefore)
 	if err := quota(&p.next.tree); err != nil {
 		return nil, err
 	}
 	p.next.digest = Digest{
-		Owner: self.ID, Generation: self.Generation, Version: version, Floor: floor, Root: p.next.tree.seal(),
+		Owner: self.ID, Generation: self.Generation, Version: version, Floor: floor, Root: p.next.tree.seal(s.hasher),
 		Entries: uint32(p.next.tree.entries), Bytes: uint64(p.next.tree.bytes), Status: self.Status,
 		BeatAnchor: self.BeatAnchor, BeatT0: self.BeatT0, BeatInterval: self.BeatInterval, BeatLength: self.BeatLength,
 	}
@@ -105,10 +105,9 @@ func (s *State) Prepare(self Self, mutations []Mutation, sign wire.Signer, now t
 }
 
 // put puts e into the pending tree; of two changes of one key the later stands.
-func (p *Pending) put(e Entry) {
-	key := wire.KeyHash(e.Key)
+func (p *Pending) put(e Entry, h *wire.Hasher) {
 	var sw swap
-	p.next.tree, sw = p.next.tree.put(p.next.owner, e, &wire.EntryHash{Key: key, Leaf: wire.LeafHash(key, &e)})
+	p.next.tree, sw = p.next.tree.put(p.next.owner, e, h)
 	if sw.before != nil && sw.before.entry.Version == e.Version {
 		p.unchange(e.Key)
 	}

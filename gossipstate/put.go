@@ -31,11 +31,12 @@ func firstDifference(a, b *[32]byte) int {
 type swap struct{ before, after *leaf }
 
 // put is t with e of owner in it.
-func (t tree) put(owner *ID, e Entry, h *wire.EntryHash) (tree, swap) {
-	l := &leaf{hash: h.Leaf, prefix: keyPrefix(&h.Key), entry: e, owner: owner}
-	hashes, swaps, puts := [1]wire.EntryHash{*h}, [1]swap{{after: l}}, [1]put{{prefix: l.prefix}}
-	m := maker{hashes: hashes[:], swaps: swaps[:]}
-	t.merge(&m, puts[:])
+func (t tree) put(owner *ID, e Entry, h *wire.Hasher) (tree, swap) {
+	var hashes [1]wire.EntryHash
+	h.Entry(&hashes[0], &e)
+	l := &leaf{hash: hashes[0].Leaf, prefix: keyPrefix(&hashes[0].Key), entry: e, owner: owner}
+	swaps, puts := [1]swap{{after: l}}, [1]put{{prefix: l.prefix}}
+	t.merge(&maker{hashes: hashes[:], swaps: swaps[:]}, puts[:])
 	return t, swaps[0]
 }
 
@@ -214,6 +215,9 @@ func (m *maker) join(p put, bit uint8, left, right child) child {
 
 // spread is the first bit in which two of puts differ; keyBits when there is one alone.
 func (m *maker) spread(puts []put) int {
+	if len(puts) == 1 {
+		return keyBits
+	}
 	first, last := puts[0], puts[len(puts)-1]
 	if x := first.prefix ^ last.prefix; x != 0 {
 		return bits.LeadingZeros64(x)
@@ -283,7 +287,12 @@ func (m *maker) into(c child, puts []put) child {
 	}
 	n := m.edit(c.inner)
 	k := m.leftOf(puts, n.bit)
-	n.left, n.right = m.merge(n.left, puts[:k]), m.merge(n.right, puts[k:])
+	if k > 0 {
+		n.left = m.merge(n.left, puts[:k])
+	}
+	if k < len(puts) {
+		n.right = m.merge(n.right, puts[k:])
+	}
 	n.sum()
 	return child{inner: n}
 }

@@ -33,6 +33,7 @@ type State struct {
 	bytes   int // sum of their Entry.Size
 	merged  merged
 	stages  stages
+	hasher  *wire.Hasher
 }
 
 // copyOf is what a replica holds of one owner: exactly the owner's state at digest. It is never changed, only replaced; Shrink moves
@@ -54,7 +55,7 @@ func (c *copyOf) successor(owner ID) *copyOf {
 
 // New makes an empty State.
 func New(cfg Config) *State {
-	return &State{cfg: cfg, owners: map[ID]*copyOf{}, merged: newMerged(), stages: newStages()}
+	return &State{cfg: cfg, owners: map[ID]*copyOf{}, merged: newMerged(), stages: newStages(), hasher: wire.NewHasher()}
 }
 
 // Outcome is what Apply did with an update that broke no rule.
@@ -152,7 +153,7 @@ func (s *State) commit(held *copyOf, u *Update, entries []Entry, hashes []wire.E
 	if u.Digest.Floor > 0 && (reset || u.Digest.Floor > held.digest.Floor) {
 		next.tree, removed = dropTombstones(next.tree, u.Digest.Floor, swaps)
 	}
-	if root := next.tree.seal(); root != u.Digest.Root ||
+	if root := next.tree.seal(s.hasher); root != u.Digest.Root ||
 		next.tree.entries != int(u.Digest.Entries) || next.tree.bytes != int(u.Digest.Bytes) {
 		return Result{}, fmt.Errorf("%w: %s at generation %d version %d", ErrRootMismatch, u.Digest.Owner, u.Digest.Generation, u.Digest.Version)
 	}

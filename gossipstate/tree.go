@@ -172,22 +172,26 @@ func (t *tree) count(l *leaf, by int) {
 }
 
 // seal brings every hash up to date and returns the root. After it nothing in t changes any more.
-func (t *tree) seal() Root {
+func (t *tree) seal(h *wire.Hasher) Root {
 	if t.entries == 0 {
 		return Root{}
 	}
-	t.top.seal(wire.NewHasher())
+	if t.top.dirty() {
+		t.top.inner.seal(h)
+	}
 	return Root(*t.top.hash())
 }
 
-func (c child) seal(h *wire.Hasher) {
-	n := c.inner
-	if n == nil || !n.dirty {
-		return
+func (c child) dirty() bool { return c.inner != nil && c.inner.dirty }
+
+func (n *inner) seal(h *wire.Hasher) {
+	if n.left.dirty() {
+		n.left.inner.seal(h)
 	}
-	n.left.seal(h)
-	n.right.seal(h)
-	n.hash = h.Node(n.left.hash(), n.right.hash())
+	if n.right.dirty() {
+		n.right.inner.seal(h)
+	}
+	h.Node(&n.hash, n.left.hash(), n.right.hash())
 	n.dirty = false
 }
 

@@ -53,7 +53,6 @@ func TestTheTreeIsItsSlowModel(t *testing.T) {
 		var kept []past
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
 			key := keyName(rapid.IntRange(0, 15).Draw(t, "key"))
-			hash := wire.KeyHash(key)
 			if rapid.Bool().Draw(t, "remove") {
 				next, removed := now.remove(key)
 				now = next
@@ -65,18 +64,18 @@ func TestTheTreeIsItsSlowModel(t *testing.T) {
 					Key: key, Value: []byte(rapid.StringN(0, 5, -1).Draw(t, "value")), Version: 1, Clock: 1,
 					Tombstone: rapid.Bool().Draw(t, "tombstone"),
 				}
-				now, _ = now.put(&owner, e, &wire.EntryHash{Key: hash, Leaf: wire.LeafHash(hash, &e)})
+				now, _ = now.put(&owner, e, wire.NewHasher())
 				model[key] = e
 			}
 			if rapid.Bool().Draw(t, "seal") {
-				require.Equal(t, slowRoot(model), now.seal())
-				kept = append(kept, past{now, now.seal(), maps.Clone(model)})
+				require.Equal(t, slowRoot(model), now.seal(wire.NewHasher()))
+				kept = append(kept, past{now, now.seal(wire.NewHasher()), maps.Clone(model)})
 			}
 		}
-		require.Equal(t, slowRoot(model), now.seal())
+		require.Equal(t, slowRoot(model), now.seal(wire.NewHasher()))
 		requireTreeHolds(t, now, model)
 		for _, p := range kept {
-			require.Equal(t, p.root, p.tree.seal(), "a sealed tree never changes")
+			require.Equal(t, p.root, p.tree.seal(wire.NewHasher()), "a sealed tree never changes")
 			requireTreeHolds(t, p.tree, p.model)
 		}
 	})
@@ -107,9 +106,8 @@ func benchmarkTree(b *testing.B, n int) tree {
 	var owner ID
 	for i := range n {
 		e := Entry{Key: keyName(i), Value: make([]byte, 32), Version: 1, Clock: 1}
-		h := wire.KeyHash(e.Key)
-		t, _ = t.put(&owner, e, &wire.EntryHash{Key: h, Leaf: wire.LeafHash(h, &e)})
+		t, _ = t.put(&owner, e, wire.NewHasher())
 	}
-	t.seal()
+	t.seal(wire.NewHasher())
 	return t
 }

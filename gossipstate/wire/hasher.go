@@ -14,7 +14,8 @@ import (
 type Hasher struct {
 	sha   hashState // nil: crypto/sha256 pads
 	buf   [3 * sha256.BlockSize]byte
-	state [128]byte // 108 are used
+	node  [2 * sha256.BlockSize]byte // a node, padded once: only its children change
+	state [128]byte                  // 108 are used
 }
 
 // hashState is what sha256.New returns.
@@ -32,6 +33,7 @@ const (
 // NewHasher makes a Hasher.
 func NewHasher() *Hasher {
 	h := &Hasher{}
+	pad(appendNode(h.node[:0], &[32]byte{}, &[32]byte{}))
 	if sumIsInState {
 		h.sha = sha256.New().(hashState)
 	}
@@ -41,40 +43,59 @@ func NewHasher() *Hasher {
 // sumIsInState says whether the sum stands in the state of a hash at sumAt. It always has, but nobody has promised that it will.
 var sumIsInState = func() bool {
 	sha, ok := sha256.New().(hashState)
-	return ok && (&Hasher{sha: sha}).sum(nil) == sha256.Sum256(nil)
+	if !ok {
+		return false
+	}
+	var sum [32]byte
+	(&Hasher{sha: sha}).sum(&sum, nil)
+	return sum == sha256.Sum256(nil)
 }()
 
-// Key is KeyHash.
-func (h *Hasher) Key(key string) [32]byte { return h.sum(append(h.buf[:0], key...)) }
-
-// Leaf is LeafHash.
-func (h *Hasher) Leaf(keyHash *[32]byte, e *Entry) [32]byte {
+// Entry sets to to KeyHash and LeafHash of e.
+func (h *Hasher) Entry(to *EntryHash, e *Entry) {
+	h.sum(&to.Key, append(h.buf[:0], e.Key...))
 	value := e.Value
 	if len(value) <= maxPadded {
 		value = append(h.buf[:0], value...)
 	}
-	valueHash := h.sum(value)
-	return h.sum(appendLeaf(h.buf[:0], keyHash, e, &valueHash))
+	var valueHash [32]byte
+	h.sum(&valueHash, value)
+	h.sum(&to.Leaf, appendLeaf(h.buf[:0], &to.Key, e, &valueHash))
 }
 
-// Node is NodeHash.
-func (h *Hasher) Node(left, right *[32]byte) [32]byte {
-	return h.sum(appendNode(h.buf[:0], left, right))
-}
-
-// sum is the SHA-256 of message, which stands at the start of h.buf unless it is too long to be padded there.
-func (h *Hasher) sum(message []byte) [32]byte {
-	n := len(message)
-	if n > maxPadded || h.sha == nil {
-		return sha256.Sum256(message)
+// Node sets to to NodeHash of left and right.
+func (h *Hasher) Node(to, left, right *[32]byte) {
+	if h.sha == nil {
+		*to = NodeHash(*left, *right)
+		return
 	}
-	blocks := (n + minPadding + sha256.BlockSize - 1) / sha256.BlockSize
-	padded := h.buf[:blocks*sha256.BlockSize]
+	*(*[32]byte)(h.node[1:]), *(*[32]byte)(h.node[1+sha256.Size:]) = *left, *right
+	h.compress(to, h.node[:])
+}
+
+// sum sets to to the SHA-256 of message, which stands at the start of h.buf unless it is too long to be padded there.
+func (h *Hasher) sum(to *[32]byte, message []byte) {
+	if len(message) > maxPadded || h.sha == nil {
+		*to = sha256.Sum256(message)
+		return
+	}
+	h.compress(to, pad(h.buf[:len(message)]))
+}
+
+// pad fills message up to whole blocks, within its capacity. Source: FIPS 180-4, 5.1.1.
+func pad(message []byte) []byte {
+	n := len(message)
+	padded := message[:(n+minPadding+sha256.BlockSize-1)&^(sha256.BlockSize-1)]
 	clear(padded[n:])
 	padded[n] = 0x80
 	binary.BigEndian.PutUint64(padded[len(padded)-8:], uint64(n)*8)
+	return padded
+}
+
+// compress sets to to the SHA-256 of a message that is padded already.
+func (h *Hasher) compress(to *[32]byte, padded []byte) {
 	h.sha.Reset()
 	h.sha.Write(padded)
-	state, _ := h.sha.AppendBinary(h.state[:0]) // it has no errors
-	return [32]byte(state[sumAt:])
+	_, _ = h.sha.AppendBinary(h.state[:0]) // it has no errors
+	*to = [32]byte(h.state[sumAt:])
 }

@@ -16,12 +16,14 @@ func TestAHasherIsTheHashesOneByOne(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			for n := range MaxKey + 1 { // every padding, and both sides of every limit
 				key := strings.Repeat("k", n)
-				require.Equal(t, KeyHash(key), h.Key(key), "key of %d bytes", n)
+				requireLeaf(t, h, &Entry{Key: key, Version: 1, Clock: 1})
 				requireLeaf(t, h, &Entry{Key: "key", Value: bytes.Repeat([]byte{byte(n)}, n), Version: Version(n), Clock: 1})
 				requireLeaf(t, h, &Entry{Key: "key", ContentType: key, Version: 1, Clock: Clock(n), Written: 7, Expires: 8})
 				requireLeaf(t, h, &Entry{Key: "key", Tombstone: true, Ext: []byte(key), Version: 1, Clock: 1})
 				left, right := KeyHash(key), KeyHash(key+"right")
-				require.Equal(t, NodeHash(left, right), h.Node(&left, &right))
+				var node [32]byte
+				h.Node(&node, &left, &right)
+				require.Equal(t, NodeHash(left, right), node)
 			}
 			requireLeaf(t, h, &Entry{Key: "key", Value: make([]byte, MaxValue), ContentType: strings.Repeat("c", MaxMeta), Version: 1, Clock: 1})
 		})
@@ -32,6 +34,9 @@ func requireLeaf(t *testing.T, h *Hasher, e *Entry) {
 	t.Helper()
 	before := fmt.Sprint(*e)
 	key := KeyHash(e.Key)
-	require.Equal(t, LeafHash(key, e), h.Leaf(&key, e), "value of %d bytes, content type of %d, ext of %d", len(e.Value), len(e.ContentType), len(e.Ext))
+	var got EntryHash
+	h.Entry(&got, e)
+	require.Equal(t, EntryHash{key, LeafHash(key, e)}, got,
+		"key of %d bytes, value of %d, content type of %d, ext of %d", len(e.Key), len(e.Value), len(e.ContentType), len(e.Ext))
 	require.Equal(t, before, fmt.Sprint(*e), "the entry is not written to")
 }

@@ -99,8 +99,7 @@ func hashed(u Update) Verified {
 	hashes := make([]EntryHash, len(u.Entries))
 	h := NewHasher()
 	for i := range u.Entries {
-		hashes[i].Key = h.Key(u.Entries[i].Key)
-		hashes[i].Leaf = h.Leaf(&hashes[i].Key, &u.Entries[i])
+		h.Entry(&hashes[i], &u.Entries[i])
 	}
 	return Verified{update: u, hashes: hashes}
 }
