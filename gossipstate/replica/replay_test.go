@@ -1,12 +1,18 @@
 package replica
 
 import (
+	"cmp"
 	"fmt"
+	"os"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	pubsubpb "github.com/libp2p/go-libp2p-pubsub/pb"
+	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -70,4 +76,112 @@ func TestReplayedUpdatesChangeNothing(t *testing.T) {
 		within(t, time.Second, "the news is there", func() bool { return b.get(t, "k0") == "news" })
 		require.NoError(t, a.Close())
 	})
+}
+
+// captureEnv is for how long TestAReplayedCaptureChangesNothing records, in virtual time; default 20 s:
+// P2PNODE_TEST_CAPTURE=1h go test -v -run ReplayedCapture ./gossipstate/replica
+const captureEnv = "P2PNODE_TEST_CAPTURE"
+
+// All rumors of a network of 20 come again at ten times their speed, when pubsub has forgotten them.
+func TestAReplayedCaptureChangesNothing(t *testing.T) {
+	lasts, err := time.ParseDuration(cmp.Or(os.Getenv(captureEnv), "20s"))
+	require.NoError(t, err)
+	synctest.Test(t, func(t *testing.T) {
+		const nodes, speed = 20, 10
+		c, tap := newCluster(t), &wiretap{seen: map[string]bool{}}
+		for i := range nodes {
+			if n := c.start(forgetfulPubsub(), tap.option); i > 0 {
+				c.connect(n, c.nodes[i-1])
+				c.connect(n, c.nodes[i/2])
+			}
+		}
+		for i := range int(lasts / time.Second) {
+			n, key := c.nodes[i%nodes], fmt.Sprint("k", i%7)
+			n.set(t, key, fmt.Sprint(i))
+			time.Sleep(time.Second)
+			if i%3 == 0 {
+				_, err := n.topic(t).Delete(t.Context(), key, WriteOptions{})
+				require.NoError(t, err)
+			}
+		}
+		time.Sleep(time.Minute + 3*time.Second) // pubsub looks once a minute what to forget
+		require.True(t, c.equal(c.nodes...))
+
+		var events atomic.Int64
+		thieves := make([]*rawPeer, nodes)
+		for i, n := range c.nodes {
+			thieves[i] = c.raw()
+			c.dial(thieves[i].host, n.host)
+			go func() {
+				for range n.topic(t).Watch(t.Context(), "") {
+					events.Add(1)
+				}
+			}()
+		}
+		synctest.Wait()
+		events.Store(0) // the snapshots
+		capture, arrived := tap.read()
+		changes := func() uint64 { return c.count(CountApplied, "rumor") + c.count(CountWrites, "applied") }
+		changed, stale, began := changes(), c.count(CountDropped, "stale"), time.Now()
+		for i, m := range capture {
+			time.Sleep(m.at.Sub(capture[0].at)/speed - time.Since(began))
+			to := i % nodes
+			if c.nodes[to].host.ID() == peer.ID(m.From) { // its pubsub would not even show it
+				to = (to + 1) % nodes
+			}
+			thieves[to].gossip(c.nodes[to], m.Message)
+		}
+		time.Sleep(5 * time.Second) // for gossip about them
+
+		_, since := tap.read()
+		t.Logf("%d rumors of %s replayed: %d messages arrived", len(capture), lasts, since-arrived)
+		require.GreaterOrEqual(t, len(capture), int(lasts/time.Second))
+		require.Equal(t, len(capture), since-arrived, "none was passed on")
+		require.EqualValues(t, len(capture), c.count(CountDropped, "stale")-stale, "each was counted")
+		require.Equal(t, changed, changes())
+		require.Zero(t, events.Load())
+	})
+}
+
+// count is the sum of one counter of all nodes.
+func (c *cluster) count(name, label string) (sum uint64) {
+	for _, n := range c.nodes {
+		sum += n.count(name, label)
+	}
+	return sum
+}
+
+// wiretap records the pubsub messages that arrive at the nodes which have its option.
+type wiretap struct {
+	mu      sync.Mutex
+	seen    map[string]bool // by message id
+	capture []tapped
+	arrived int
+}
+
+type tapped struct {
+	*pubsubpb.Message
+	at time.Time
+}
+
+func (w *wiretap) option(s *nodeSetup) {
+	s.options = append(s.options, pubsub.WithAppSpecificRpcInspector(func(_ peer.ID, rpc *pubsub.RPC) error {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.arrived += len(rpc.Publish)
+		for _, m := range rpc.Publish {
+			if id := MessageID(m); !w.seen[id] {
+				w.seen[id] = true
+				w.capture = append(w.capture, tapped{m, time.Now()})
+			}
+		}
+		return nil
+	}))
+}
+
+// read is each message once, oldest first, and how many have arrived, copies included.
+func (w *wiretap) read() (capture []tapped, arrived int) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.capture, w.arrived
 }
