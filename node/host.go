@@ -74,13 +74,17 @@ func (n *Node) makeHost(key crypto.PrivKey) error {
 	}
 	if n.cfg.Profile == ProfileLocal {
 		n.gater = loopbackOnly{}
-		options = append(options, libp2p.ConnectionGater(n.gater), libp2p.DisableRelay(),
+		options = append(options, libp2p.DisableRelay(),
 			libp2p.ForceReachabilityPublic(), libp2p.DisableIdentifyAddressDiscovery()) // nobody needs to find out, every minute
 	} else {
 		n.reachability = n.newReachability()
 		options = append(options, n.reachability.options()...)
 	}
-	if n.host, err = libp2p.New(options...); err != nil {
+	if n.info.ID, err = peer.IDFromPrivateKey(key); err != nil {
+		return fmt.Errorf("peer id: %w", err)
+	}
+	n.twins = replica.NewTwinGater(n.info.ID, n.gater)
+	if n.host, err = libp2p.New(append(options, libp2p.ConnectionGater(n.twins))...); err != nil {
 		return n.listenError(listen, err)
 	}
 	bare := n.host
@@ -97,7 +101,6 @@ func (n *Node) makeHost(key crypto.PrivKey) error {
 			return err
 		}
 	}
-	n.info.ID = n.host.ID()
 	n.info.Listen = slices.DeleteFunc(n.host.Network().ListenAddresses(), func(addr multiaddr.Multiaddr) bool {
 		return !manet.IsThinWaist(addr) // the relay transport "listens" on /p2p-circuit
 	})

@@ -109,7 +109,7 @@ func (m *metrics) replica(counts []replica.Count) {
 			(*m)[len(*m)-1].Labels["reason"] = "slow_reader"
 		}
 	}
-	m.gauge("p2pnode_identity_conflict", "1 once another process was seen to sign with this node's identity.", conflict, "", "")
+	m.gauge("p2pnode_identity_conflict", "1 once another process was seen to use this node's identity.", conflict, "", "")
 }
 
 func (m *metrics) discovery(n *Node) {

@@ -56,7 +56,8 @@ type Node struct {
 	log     *slog.Logger
 	info    Info
 	host    host.Host
-	gater   connmgr.ConnectionGater // of the host; nil: none
+	gater   connmgr.ConnectionGater // what the profile may dial; nil: anything
+	twins   *replica.TwinGater      // of the host, around gater
 	gate    *replica.Gate           // around the host; nil: the network is open
 	store   *store.Store
 	damaged *store.CorruptError // what the store said when it was opened
@@ -208,7 +209,7 @@ func (n *Node) join() error {
 	cfg.History = n.cfg.State.History
 	cfg.Description = n.description()
 	cfg.Store = n.store
-	cfg.Gater, cfg.Inspector = n.gater, &n.inspector
+	cfg.Gater, cfg.Inspector = n.twins, &n.inspector
 	cfg.Gate = n.gate
 	if cfg.AwaitList, err = n.awaitsList(); err != nil {
 		return err

@@ -395,8 +395,16 @@ func protocols(ids []string) []protocol.ID {
 }
 
 func TestASecondNodeWithTheSameKeyDoesNotStart(t *testing.T) {
+	t.Run("TCP", func(t *testing.T) { startTwins(t, "/ip4/127.0.0.1/tcp/0") })
+	t.Run("QUIC", func(t *testing.T) { startTwins(t, "/ip4/127.0.0.1/udp/0/quic-v1") })
+}
+
+// startTwins starts a node that listens there, and then a copy of it. Both must say so.
+func startTwins(t *testing.T, listen string) {
+	t.Parallel()
 	a := start(t, localConfig(t, "a"))
 	cfg := localConfig(t, "b")
+	cfg.Network.Listen = []string{listen}
 	cfg.Network.Bootstrap = []string{a.address()}
 	elder := start(t, cfg)
 	a.awaitStatus(t, elder.Info().ID, "alive")
@@ -415,12 +423,16 @@ func TestASecondNodeWithTheSameKeyDoesNotStart(t *testing.T) {
 	require.Equal(t, CodeIdentityConflict, conflict.Code)
 	require.Equal(t, ExitConflict, ExitCode(err))
 	require.ErrorIs(t, err, replica.ErrIdentityConflict)
-	require.Contains(t, younger.Metrics(), Metric{
-		Name: "p2pnode_identity_conflict", Help: "1 once another process was seen to sign with this node's identity.", Kind: Gauge, Value: 1,
-	})
+	told := Metric{Name: "p2pnode_identity_conflict", Help: "1 once another process was seen to use this node's identity.", Kind: Gauge, Value: 1}
+	require.Contains(t, younger.Metrics(), told)
+	require.EventuallyWithT(t, func(t *assert.CollectT) { assert.Contains(t, elder.Metrics(), told) }, time.Minute, 10*time.Millisecond)
 	status, err := elder.Status(deadline(t))
 	require.NoError(t, err)
-	require.Empty(t, status.Problems)
+	require.Len(t, status.Problems, 1)
+	require.Contains(t, status.Problems[0].Detail, "a copy of this node's key was started at /ip4/127.0.0.1/")
+	_, err = elder.topic(t).Set(deadline(t), "color", []byte("teal"), replica.WriteOptions{})
+	require.NoError(t, err)
+	a.awaitValue(t, "color", "teal")
 }
 
 func TestTroubleWithTheOwnKeyIsAProblemOfTheStatus(t *testing.T) {

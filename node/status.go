@@ -221,6 +221,12 @@ func identityProblems(i replica.Identity) []Problem {
 			Level: "error", Code: CodeIdentityConflict, Detail: "something newer was signed with this node's key elsewhere, or before it lost its state",
 			Hint: "if the key was copied, stop the other node and make a new key for it with 'p2pnode init --force'",
 		})
+	case i.CopiedAt != nil:
+		all = append(all, Problem{
+			Level: "warn", Code: CodeIdentityConflict,
+			Detail: fmt.Sprintf("a node with a copy of this node's key was started at %s, and has given way", i.CopiedAt),
+			Hint:   "make a new key there with 'p2pnode init --force'; if that machine is not yours, make one here",
+		})
 	}
 	if i.Withdrawn > 0 {
 		all = append(all, Problem{

@@ -63,6 +63,7 @@ type Config struct {
 	// pubsub's queues.
 	Inspector *Inspector
 	// Gater is that of the host: dials that look after silent members go past the swarm, and ask it themselves. Nil: none.
+	// With a *TwinGater a node learns of copies of its key that were refused at their start.
 	Gater connmgr.ConnectionGater
 	// Logger gets the few events worth a line. Nil: none.
 	Logger *slog.Logger

@@ -34,7 +34,7 @@ const (
 	CountAccess       = "access"            // peers: admitted, revoked, not_member, told, over_rate; owners: dropped; lists: served, ...
 	CountEquivocation = "equivocation"      // owners that signed two histories: proved; evicted, of which the proof had to go
 	CountForget       = "forget"            // owners: forgotten, evicted, expired, returned, dormant, woken; this node: told, ...
-	CountIdentity     = "identity_conflict" // this identity signed elsewhere: moved above it, stopped, refused to start
+	CountIdentity     = "identity_conflict" // this identity elsewhere: moved above it, stopped, refused to start, copied
 )
 
 // counters is safe for concurrent use. Names and labels are constants of this package, so it is bounded.

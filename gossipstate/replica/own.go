@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/multiformats/go-multiaddr"
+
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -22,6 +24,8 @@ type identity struct {
 	published  bool // this node has signed something in this generation
 	moved      bool // it has moved above a digest of its own that it did not sign, once
 	conflict   bool // it has seen a second one: it does not write any more
+
+	copiedAt multiaddr.Multiaddr // see Identity.CopiedAt
 
 	// Before the first publication.
 	lastLife time.Time      // about when this node last ran, by its store; zero: not known

@@ -204,24 +204,29 @@ func (r *Replica) dialable(p peer.ID, signed []multiaddr.Multiaddr) []multiaddr.
 
 var errNoTransport = errors.New("no transport for the address")
 
-// handshake connects to p at addr and closes the connection, of which the swarm learns nothing.
+// handshake connects to p at addr and closes the connection.
 func (r *Replica) handshake(ctx context.Context, p peer.ID, addr multiaddr.Multiaddr) error {
-	swarm, ok := r.host.Network().(interface {
-		TransportForDialing(multiaddr.Multiaddr) transport.Transport
-	})
-	if !ok {
-		return errNoTransport
-	}
-	by := swarm.TransportForDialing(addr)
-	if by == nil || !by.CanDial(addr) {
-		return errNoTransport
-	}
-	conn, err := by.Dial(ctx, addr, p)
+	conn, err := r.connect(ctx, p, addr)
 	if err != nil {
 		return err
 	}
 	_ = conn.Close() // it has answered
 	return nil
+}
+
+// connect makes a connection to p at addr of which the swarm learns nothing.
+func (r *Replica) connect(ctx context.Context, p peer.ID, addr multiaddr.Multiaddr) (transport.CapableConn, error) {
+	swarm, ok := r.host.Network().(interface {
+		TransportForDialing(multiaddr.Multiaddr) transport.Transport
+	})
+	if !ok {
+		return nil, errNoTransport
+	}
+	by := swarm.TransportForDialing(addr)
+	if by == nil || !by.CanDial(addr) {
+		return nil, errNoTransport
+	}
+	return by.Dial(ctx, addr, p)
 }
 
 // ping has p answer on the connection that there is.

@@ -133,6 +133,7 @@ func (t *table) loop(ctx context.Context, introduced <-chan error) error {
 	next := time.Now().Add(tickEvery)
 	tick := time.NewTimer(tickEvery)
 	defer tick.Stop()
+	twins := t.r.twinCalls()
 	for {
 		others := t.r.others
 		if len(t.r.commands) > 0 {
@@ -152,6 +153,8 @@ func (t *table) loop(ctx context.Context, introduced <-chan error) error {
 			f(t)
 		case f := <-others:
 			f(t)
+		case from := <-twins:
+			t.twinCalled(from)
 		case now := <-tick.C:
 			t.tick(now)
 			next = time.Time{}

@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/multiformats/go-multiaddr"
+
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -40,21 +42,21 @@ func (r *Replica) listenForTwin(ctx context.Context) error {
 	if len(links) == 0 {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, listenMax)
+	listening, cancel := context.WithTimeout(ctx, listenMax)
 	defer cancel()
 	next := time.After(pause)
-	last := r.askOwnLife(ctx, links)
+	last := r.askOwnLife(listening, links)
 	if pause == 0 {
 		return nil
 	}
 	for rises, quiet := 0, 0; rises < listenTimes; {
 		select {
-		case <-ctx.Done():
+		case <-listening.Done():
 			return nil
 		case <-next:
 		}
 		next = time.After(pause)
-		if life := r.askOwnLife(ctx, links); life.Compare(last) > 0 {
+		if life := r.askOwnLife(listening, links); life.Compare(last) > 0 {
 			last = life
 			rises++
 			quiet = 0
@@ -65,8 +67,53 @@ func (r *Replica) listenForTwin(ctx context.Context) error {
 	r.counters.one(CountIdentity, "refused")
 	r.log.Error("another process uses this identity: this node does not start",
 		"generation", last.Generation, "version", last.Version)
+	r.callTwin(ctx)
 	return fmt.Errorf("%w: it runs elsewhere and beats, at generation %d version %d beat %d",
 		ErrIdentityConflict, last.Generation, last.Version, last.Index)
+}
+
+// callTwin shows the process that runs with this node's key that there is a copy of it, at the addresses which that has signed.
+func (r *Replica) callTwin(ctx context.Context) {
+	if _, gated := r.cfg.Gater.(*TwinGater); !gated {
+		return
+	}
+	var signed []multiaddr.Multiaddr
+	r.do(ctx, func(t *table) { signed = t.addrsOf(r.self) })
+	ctx, cancel := context.WithTimeout(ctx, r.dialTimeout)
+	defer cancel()
+	var calls sync.WaitGroup
+	for _, addr := range r.dialable(r.host.ID(), signed) {
+		calls.Go(func() {
+			conn, err := r.connect(ctx, r.host.ID(), addr)
+			if err != nil {
+				return // not reached, or refused already
+			}
+			defer conn.Close()
+			defer context.AfterFunc(ctx, func() { conn.Close() })()
+			_, _ = conn.AcceptStream() // until it is refused: a handshake ends here before it does there
+		})
+	}
+	calls.Wait()
+}
+
+// twinCalls has the address of each twin that calls; nil, which never has one, without a TwinGater.
+func (r *Replica) twinCalls() <-chan multiaddr.Multiaddr {
+	if g, gated := r.cfg.Gater.(*TwinGater); gated {
+		return g.calls
+	}
+	return nil
+}
+
+// twinCalled notes that a copy of this node's key was started at from. It is said once: one start is a call at each address.
+func (t *table) twinCalled(from multiaddr.Multiaddr) {
+	if !t.me.published { // it is the copy, and has reached itself at an address that both tell
+		return
+	}
+	if t.me.copiedAt == nil {
+		t.r.counters.one(CountIdentity, "copied")
+		t.r.log.Error("another process was started with this identity, and has given way", "from", from)
+	}
+	t.me.copiedAt = from
 }
 
 // listenPause is a beat interval of this identity and a little more, as it signed it before; 0 when there is no reason to
@@ -136,10 +183,14 @@ type Identity struct {
 	Moved     bool // it has met a newer digest of its own that it did not sign, and went above it
 	Stopped   bool // it has met a second one, or the answer of an elder process: it writes no more
 	Withdrawn int  // shared keys that it withdrew at its start, because peers had forgotten it
+
+	CopiedAt multiaddr.Multiaddr // from where a process with its key called last, which then did not start; nil: none has
 }
 
 // Identity says how this node stands with its own identity.
 func (r *Replica) Identity(ctx context.Context) (i Identity, err error) {
-	err = r.do(ctx, func(t *table) { i = Identity{Moved: t.me.moved, Stopped: t.me.conflict, Withdrawn: t.me.withdrew} })
+	err = r.do(ctx, func(t *table) {
+		i = Identity{Moved: t.me.moved, Stopped: t.me.conflict, Withdrawn: t.me.withdrew, CopiedAt: t.me.copiedAt}
+	})
 	return i, err
 }
