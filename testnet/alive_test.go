@@ -11,7 +11,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-// Who is alive, as real processes on loopback see it. Times are logged, not asserted: the README's benchmarks measure them.
+// Who is alive, as real processes on loopback see it. Times are logged, not asserted: benchmarks measure them.
 
 // soon is long enough for what takes seconds, on a machine that is busy with all other tests.
 const soon = time.Minute
