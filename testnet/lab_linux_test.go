@@ -114,9 +114,15 @@ func (n labNet) run(ctx context.Context, p plan, i int) error {
 func (n labNet) spawn(p plan, i int) (*child, error) {
 	var bootstrap []string
 	if i > 0 {
-		for _, transport := range []string{"udp/%d/quic-v1", "tcp/%d"} {
-			bootstrap = append(bootstrap, fmt.Sprintf("/ip4/%s/"+transport+"/p2p/%s", n.lab.Addr(0), labPort, p.Nodes[0].ID))
-		}
+		bootstrap = n.addrs(p, 0)
 	}
 	return n.l.spawnBy(func(cmd *exec.Cmd) error { return n.lab.Start(i, cmd) }, p.Nodes[i], bootstrap, n.flags(i)...)
+}
+
+// addrs are where others dial node i: by QUIC, and by TCP.
+func (n labNet) addrs(p plan, i int) (addrs []string) {
+	for _, transport := range []string{"udp/%d/quic-v1", "tcp/%d"} {
+		addrs = append(addrs, fmt.Sprintf("/ip4/%s/"+transport+"/p2p/%s", n.lab.Addr(i), labPort, p.Nodes[i].ID))
+	}
+	return addrs
 }

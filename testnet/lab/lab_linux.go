@@ -30,7 +30,7 @@ type Lab struct {
 	hosts  []*host // in the order of their numbers
 }
 
-// New makes a lab of n public hosts, 1 to MaxHosts. AddNAT adds others. Close it. The error is ErrUnavailable, or what the
+// New makes a lab of n public hosts, 1 to MaxHosts. AddHost and AddNAT add others. Close it. The error is ErrUnavailable, or what the
 // kernel objected to.
 func New(n int) (*Lab, error) {
 	if n < 1 || n > MaxHosts {
@@ -55,6 +55,30 @@ func (l *Lab) make(n int) (err error) {
 	}
 	l.hosts, err = l.public.addHosts(n, publicAddr)
 	return err
+}
+
+// AddHost adds a public host and returns its number. Errors: ErrClosed, that the lab is full, or what the kernel objected to.
+func (l *Lab) AddHost() (i int, err error) {
+	err = l.change(func() error {
+		h, err := l.addPublic()
+		if err == nil {
+			i, l.hosts = len(l.hosts), append(l.hosts, h)
+		}
+		return err
+	})
+	return i, err
+}
+
+// addPublic plugs one more machine into the public switch.
+func (l *Lab) addPublic() (*host, error) {
+	if len(l.public.hosts) == MaxHosts {
+		return nil, fmt.Errorf("a lab has at most %d public hosts and NATs", MaxHosts)
+	}
+	added, err := l.public.addHosts(1, publicAddr)
+	if err != nil {
+		return nil, err
+	}
+	return added[0], nil
 }
 
 // publicAddr is the address of the i-th public host or NAT, from 0.

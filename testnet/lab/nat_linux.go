@@ -51,19 +51,16 @@ func (l *Lab) AddNAT(kind NAT, n int) (first int, err error) {
 		return 0, err
 	}
 	err = l.change(func() error {
-		if len(l.public.hosts) == MaxHosts {
-			return fmt.Errorf("a lab has at most %d public hosts and NATs", MaxHosts)
-		}
-		routers, err := l.public.addHosts(1, publicAddr)
+		router, err := l.addPublic()
 		if err != nil {
 			return err
 		}
-		added, err := routers[0].route(rules, n)
+		added, err := router.route(rules, n)
 		if err != nil {
 			return err
 		}
 		if kind == UPnP {
-			if err := routers[0].forwardToWhoAsks(); err != nil {
+			if err := router.forwardToWhoAsks(); err != nil {
 				return err
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"net/netip"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,16 +20,19 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/node"
 )
 
 // hostileEnv is for how long TestHostilePeersHarmNobody has a network attacked; without it there is no attack:
-// P2PNODE_TEST_HOSTILE=10m go test -v -timeout 45m -run HostilePeers ./testnet
+// P2PNODE_TEST_HOSTILE=5m go test -v -timeout 45m -run HostilePeers/outside ./testnet
 const hostileEnv = "P2PNODE_TEST_HOSTILE"
 
 // assaultsEnv names some of the assaults, with commas, to see what each does; default all.
 const assaultsEnv = "P2PNODE_TEST_HOSTILE_ASSAULTS"
 
 const (
+	hostileNodes  = 4
 	hostileGrowth = 64 << 10 // KiB by which a node may grow while it is attacked
 	// hostileFloor is a median time until all hold a write that is good whatever it was before: on a machine that others use, too,
 	// some milliseconds more say nothing.
@@ -46,7 +50,7 @@ const (
 
 	// hostileRate is turns a second of each assault: in ten minutes they make two million names, keys and identities. On two
 	// cores attackers and attacked then have more to do than they can.
-	hostileRate = "10"
+	hostileRate = 10
 )
 
 // Peers that mean harm, in all the ways that the program testnet/hostile knows, cost a network some memory and time while they are
@@ -58,7 +62,51 @@ func TestHostilePeersHarmNobody(t *testing.T) {
 	}
 	lasts, err := time.ParseDuration(text)
 	require.NoError(t, err)
-	n := up(t, 4)
+	t.Run("outside", func(t *testing.T) { fromOutside(t).endure(lasts) })
+	t.Run("inside", func(t *testing.T) { fromInside(t).endure(lasts) })
+}
+
+// besieged is a network, and from where it is attacked.
+type besieged struct {
+	testNet
+	addrs []string                // of its nodes, by TCP and by QUIC
+	sites []func(*exec.Cmd) error // each starts an attacker at its address
+}
+
+// fromOutside is nodes on the Internet of a lab, and a site in each of two other networks.
+func fromOutside(t *testing.T) besieged {
+	t.Helper()
+	n := upLANOf(t, node.ProfileWAN, hostileNodes)
+	p, err := n.l.load()
+	require.NoError(t, err)
+	b := besieged{testNet: n.testNet}
+	for i := range p.Nodes {
+		b.addrs = append(b.addrs, n.addrs(p, i)...)
+	}
+	for _, addr := range []string{"11.0.66.1", "11.0.67.1"} {
+		host, err := n.lab.AddHost()
+		require.NoError(t, err)
+		require.NoError(t, n.lab.SetAddr(host, netip.MustParseAddr(addr)))
+		b.sites = append(b.sites, func(cmd *exec.Cmd) error { return n.lab.Start(host, cmd) })
+	}
+	return b
+}
+
+// fromInside is nodes and attackers on loopback. As in any private network, no limit for an address holds there.
+func fromInside(t *testing.T) besieged {
+	t.Helper()
+	b := besieged{testNet: up(t, hostileNodes), sites: []func(*exec.Cmd) error{(*exec.Cmd).Start}}
+	p, err := b.l.load()
+	require.NoError(t, err)
+	for _, pn := range p.Nodes {
+		b.addrs = append(b.addrs, pn.dialAddress(), pn.tcpAddress()+"/p2p/"+pn.ID)
+	}
+	return b
+}
+
+// endure has the nodes write while they are attacked for so long, and checks what that has cost.
+func (n besieged) endure(lasts time.Duration) {
+	t := n.t
 	program := n.buildHostile()
 	h := n.honest()
 	h.write(lasts / 10) // until meshes and memory have settled
@@ -73,7 +121,7 @@ func TestHostilePeersHarmNobody(t *testing.T) {
 		during = append(during, h.write(max(lasts/hostileLooks, 2*time.Second))...)
 		memory.look("attacked")
 	}
-	attack.show()
+	attack.show(t)
 	t.Logf("until all hold a write: before %v, while attacked %v", spread(before), spread(during))
 	health.good()
 	h.hold()
@@ -98,35 +146,35 @@ func (n testNet) buildHostile() string {
 	return program
 }
 
-// attack is the hostile program at work.
-type attack struct {
-	n         testNet
+// attack is the hostile program at work, once at each site.
+type attack []*attacker
+
+type attacker struct {
 	out, errs bytes.Buffer
 	ended     chan struct{} // closed when the program has ended
 	err       error         // how; valid when ended is closed
 }
 
-// attack has all nodes attacked, over TCP and QUIC, for so long.
-func (n testNet) attack(program string, lasts time.Duration) *attack {
+// attack has all nodes attacked for so long.
+func (n besieged) attack(program string, lasts time.Duration) (all attack) {
 	n.t.Helper()
-	p, err := n.l.load()
-	require.NoError(n.t, err)
-	args := []string{"-network", n.l.network(), "-for", lasts.String(), "-rate", hostileRate, "-assaults", os.Getenv(assaultsEnv)}
-	for _, pn := range p.Nodes {
-		args = append(args, pn.dialAddress(), pn.tcpAddress()+"/p2p/"+pn.ID)
+	args := []string{"-n", "19", program, "-network", n.l.network(), "-for", lasts.String(),
+		"-rate", fmt.Sprint(hostileRate / float64(len(n.sites))), "-assaults", os.Getenv(assaultsEnv)}
+	for _, start := range n.sites {
+		a := &attacker{ended: make(chan struct{})}
+		cmd := command(n.t.Context(), "nice", slices.Concat(args, n.addrs)...)
+		cmd.Stdout, cmd.Stderr = &a.out, &a.errs
+		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+		require.NoError(n.t, start(cmd))
+		go func() {
+			defer close(a.ended)
+			a.err = cmd.Wait()
+		}()
+		n.t.Cleanup(func() { <-a.ended }) // the test's context has ended before
+		yieldToOthers(n.t, cmd.Process.Pid)
+		all = append(all, a)
 	}
-	a := &attack{n: n, ended: make(chan struct{})}
-	cmd := command(n.t.Context(), "nice", append([]string{"-n", "19", program}, args...)...)
-	cmd.Stdout, cmd.Stderr = &a.out, &a.errs
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	require.NoError(n.t, cmd.Start())
-	go func() {
-		defer close(a.ended)
-		a.err = cmd.Wait()
-	}()
-	n.t.Cleanup(func() { <-a.ended }) // the test's context has ended before
-	yieldToOthers(n.t, cmd.Process.Pid)
-	return a
+	return all
 }
 
 // yieldToOthers leaves the session that a process leads the time that others don't want: attackers elsewhere would have processors of
@@ -139,34 +187,42 @@ func yieldToOthers(t testing.TB, leader int) {
 	}
 }
 
-func (a *attack) goesOn() bool {
-	select {
-	case <-a.ended:
-		return false
-	default:
-		return true
-	}
-}
-
-// show shows what the attackers did, who have gone.
-func (a *attack) show() {
-	a.n.t.Helper()
-	require.NoError(a.n.t, a.err, "%s", &a.errs)
-	var r struct {
-		Assaults map[string]struct {
-			Sent, Identities int
-			Refused          map[string]int
+func (all attack) goesOn() bool {
+	for _, a := range all {
+		select {
+		case <-a.ended:
+		default:
+			return true
 		}
 	}
-	require.NoError(a.n.t, json.Unmarshal(a.out.Bytes(), &r))
-	text, identities := "what the attackers did:\n", 0
-	for _, name := range slices.Sorted(maps.Keys(r.Assaults)) {
-		did := r.Assaults[name]
-		text += fmt.Sprintf("%-14s %8d sent by %5d identities, refused: %v\n", name, did.Sent, did.Identities, did.Refused)
-		identities += did.Identities
+	return false
+}
+
+// show shows what the attackers did, who have gone. An assault that never got a connection has proved nothing.
+func (all attack) show(t testing.TB) {
+	t.Helper()
+	connected := map[string]int{} // identities, by assault
+	for i, a := range all {
+		require.NoError(t, a.err, "%s", &a.errs)
+		var r struct {
+			Assaults map[string]struct {
+				Sent, Identities int
+				Refused          map[string]int
+			}
+		}
+		require.NoError(t, json.Unmarshal(a.out.Bytes(), &r))
+		text := fmt.Sprintf("what attacker %d did:\n", i+1)
+		for _, name := range slices.Sorted(maps.Keys(r.Assaults)) {
+			did := r.Assaults[name]
+			text += fmt.Sprintf("%-14s %8d sent by %5d identities, refused: %v\n", name, did.Sent, did.Identities, did.Refused)
+			connected[name] += did.Identities
+		}
+		t.Log(text)
 	}
-	a.n.t.Log(text)
-	require.NotZero(a.n.t, identities, "no attacker could connect")
+	require.NotEmpty(t, connected)
+	for name, identities := range connected {
+		assert.NotZero(t, identities, "no attacker could connect for the assault %s", name)
+	}
 }
 
 // memoryWatch is how large the nodes are, look by look.
