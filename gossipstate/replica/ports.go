@@ -46,6 +46,11 @@ func (r *Replica) listens(ctx context.Context, p peer.ID, addrs []multiaddr.Mult
 	ctx, cancel := context.WithTimeout(ctx, r.dialTimeout)
 	defer cancel()
 	addrs = slices.DeleteFunc(addrs, func(addr multiaddr.Multiaddr) bool { return !isTCP(addr) || !manet.IsThinWaist(addr) })
+	for _, c := range r.host.Network().ConnsToPeer(p) {
+		if c.Stat().Direction == network.DirOutbound && slices.ContainsFunc(addrs, c.RemoteMultiaddr().Equal) {
+			return c.RemoteMultiaddr() // it has answered there
+		}
+	}
 	answered := make(chan multiaddr.Multiaddr, len(addrs))
 	for _, addr := range addrs {
 		go func() {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"strings"
 	"syscall"
 	"testing"
@@ -16,6 +17,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/record"
+	"github.com/libp2p/go-libp2p/p2p/protocol/ping"
 	"github.com/multiformats/go-multiaddr"
 	"github.com/stretchr/testify/require"
 
@@ -260,6 +262,22 @@ func TestAHandshakeOverTCPReachesAndAClosedPortRefuses(t *testing.T) {
 	require.Equal(t, liveness.PortRefused, r.reach(t.Context(), other.ID(), addrs, nil))
 	require.Equal(t, liveness.PortRefused, r.reach(t.Context(), other.ID(), nil, addrs[0]))
 	require.Equal(t, liveness.Unreachable, r.reach(t.Context(), other.ID(), nil, nil))
+}
+
+// Who is late has enough to do.
+func TestWhoIsConnectedIsSparedHandshakes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		n, other := c.start(), c.raw()
+		c.dial(n.host, other.host)
+		time.Sleep(time.Second)
+		reach := func() liveness.Answer { return n.Replica.reach(t.Context(), other.host.ID(), other.host.Addrs(), nil) }
+
+		other.host.SetStreamHandler(ping.ID, func(s network.Stream) { io.Copy(io.Discard, s); s.Reset() })
+		require.Equal(t, liveness.Unreachable, reach(), "a handshake would have reached it")
+		other.host.SetStreamHandler(ping.ID, func(s network.Stream) { s.Reset() })
+		require.Equal(t, liveness.Reached, reach(), "by a handshake, since the ping has failed")
+	})
 }
 
 func TestARefusalTellsOnlyWhereTheMemberListened(t *testing.T) {

@@ -70,7 +70,7 @@ type attempt struct {
 }
 
 // reach tries every one of addrs, past the swarm: that may think that it is still connected, or back off. A connection that
-// there is, is pinged besides: some can be reached in no other way. PortRefused: nothing listens any more where p did, which a
+// there is, is pinged, in the place of handshakes with its host. PortRefused: nothing listens any more where p did, which a
 // broken QUIC connection cannot tell; that is port, or when it is nil every address of p: see telling.
 func (r *Replica) reach(ctx context.Context, p peer.ID, addrs []multiaddr.Multiaddr, port multiaddr.Multiaddr) liveness.Answer {
 	ctx, cancel := context.WithTimeout(ctx, r.dialTimeout)
@@ -82,15 +82,49 @@ func (r *Replica) reach(ctx context.Context, p peer.ID, addrs []multiaddr.Multia
 	defer attempts.Wait()
 	defer cancel()
 	open, tell := len(addrs), telling(addrs, port)
+	conns, pingFailed := r.host.Network().ConnsToPeer(p), make(chan struct{})
 	for _, addr := range addrs {
-		tells := slices.ContainsFunc(tell, addr.Equal)
-		attempts.Go(func() { results <- attempt{tells, r.handshake(ctx, p, addr)} })
+		attempts.Go(func() {
+			a := attempt{tells: slices.ContainsFunc(tell, addr.Equal)}
+			if pingGoesTo(conns, addr) {
+				a.err = r.yieldToPing(ctx, addr, a.tells, pingFailed)
+			}
+			if a.err == nil {
+				a.err = r.handshake(ctx, p, addr)
+			}
+			results <- a
+		})
 	}
-	if r.host.Network().Connectedness(p) != network.NotConnected {
+	if len(conns) > 0 {
 		open++
-		attempts.Go(func() { results <- attempt{err: r.ping(ctx, p)} })
+		attempts.Go(func() {
+			err := r.ping(ctx, p)
+			if err != nil {
+				close(pingFailed)
+			}
+			results <- attempt{err: err}
+		})
 	}
 	return judgeAttempts(ctx, results, open, len(tell))
+}
+
+// pingGoesTo says whether a ping on conns goes to the host of addr. Of several connections it may take that of a process that was.
+func pingGoesTo(conns []network.Conn, addr multiaddr.Multiaddr) bool {
+	return len(conns) == 1 && hostOf(conns[0].RemoteMultiaddr()) == hostOf(addr)
+}
+
+// yieldToPing holds a handshake at addr back until a ping has failed; an error is what became of the attempt instead. Most who are
+// looked after are late because they have too much to do, and handshakes make that worse: on an overloaded machine they were a third
+// of all work (measured). Whether the port refuses, if that tells, a knock shows as well.
+func (r *Replica) yieldToPing(ctx context.Context, addr multiaddr.Multiaddr, tells bool, pingFailed <-chan struct{}) error {
+	if tells && r.refuses(ctx, addr) {
+		return syscall.ECONNREFUSED
+	}
+	select {
+	case <-pingFailed:
+	case <-ctx.Done():
+	}
+	return ctx.Err()
 }
 
 // telling are those of addrs at which a refusal says that nothing listens any more: port, when it is known. Otherwise it takes one
