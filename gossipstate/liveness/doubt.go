@@ -110,7 +110,7 @@ func (t *Table) doubt(m *member, now time.Time) cause {
 		return none
 	case m.arrivals != nil:
 		if m.status == Alive {
-			silence -= t.turn(m)
+			silence -= t.turn(m) + t.allowance(m)
 			phi = m.arrivals.phi(silence)
 		}
 		if phi >= t.cfg.PhiSuspect && silence > MissedBeats*t.interval(m) {
@@ -142,8 +142,9 @@ func (t *Table) almost(m *member, now time.Time) bool {
 	if m.arrivals == nil || m.grounds != none || now.Before(m.hold) {
 		return false
 	}
-	phi, silence := t.phi(m, now)
-	return phi >= t.cfg.PhiSuspect/2 && silence > (MissedBeats-1)*t.interval(m)
+	_, silence := t.phi(m, now)
+	silence -= t.allowance(m)
+	return m.arrivals.phi(silence) >= t.cfg.PhiSuspect/2 && silence > (MissedBeats-1)*t.interval(m)
 }
 
 // consider has this node ask about m and then accuse it, when it has a reason to.

@@ -35,9 +35,20 @@ func (h *health) tick(now time.Time) {
 // quorum has to agree besides.)
 func (h *health) patient(d time.Duration) time.Duration { return d + d*time.Duration(h.ill)/2 }
 
+// allowance is how much of the silence of the neighbour m this node puts down to itself before it asks about m: MissedBeats more
+// intervals for each sign of ill health but the first, which anybody has now and then. Every accusation is work for all, so that
+// nodes which are late for lack of processor time would else keep one another so.
+func (t *Table) allowance(m *member) time.Duration {
+	if m.probe != nil {
+		return 0 // it has waited
+	}
+	return time.Duration(max(t.health.ill-1, 0)) * MissedBeats * t.interval(m)
+}
+
 // Ill returns the ill health of this node, 0..3: all its timeouts are 1 + Ill/2 times as long. It rises by 1 with each pause of this
 // process that was forgiven, each probe in which none of the peers that were asked answered in time, each own accusation
 // that came too early and each quorum that accused this node; it falls by 1 with each probe that all answered, and every 10 s.
+// From 2 on a neighbour may miss Ill times as many beats.
 func (t *Table) Ill() int { return t.health.ill }
 
 // suspicionTimeout is how long a suspicion lasts that count accusers hold, before it is death:
