@@ -99,7 +99,7 @@ func (n *Node) followRecords(ctx context.Context) error {
 				n.discovery.Add(info)
 				n.reachability.moved(info)
 			}
-		case e.New.Key == tagsKey:
+		case e.New.Key == tagsKey || e.Old.Key == tagsKey || e.Kind == replica.Lagged:
 			n.membersChanged()
 			n.reachability.membersChanged()
 		}
@@ -108,19 +108,17 @@ func (n *Node) followRecords(ctx context.Context) error {
 }
 
 const (
-	// workersRefresh is how often the list of workers is made anew without a sign: a watcher may have missed one.
-	workersRefresh = 5 * time.Second
-	// workersPause is the shortest pause after that, and workersShare how many times as long as the list took: it takes a look at
-	// every member, and strangers may come and go by hundreds a second. workersRefresh is the longest: the process may have been
-	// stopped meanwhile.
-	workersPause = 100 * time.Millisecond
-	workersShare = 50
+	// workersPause is the shortest pause after the list of workers was made, and workersShare how many times as long as the list took:
+	// it takes a look at every member, and strangers may come and go by hundreds a second. workersLongest is the longest: the process
+	// may have been stopped meanwhile.
+	workersPause   = 100 * time.Millisecond
+	workersShare   = 50
+	workersLongest = 5 * time.Second
 )
 
 // followMembers keeps the list of live workers, and tells the pools when it changes.
 func (n *Node) followMembers(ctx context.Context) error {
-	tick := time.NewTicker(workersRefresh)
-	defer tick.Stop()
+	settled := time.After(workersLongest) // for what changed before the watch began
 	stopped := make(chan error, 1)
 	go func() { stopped <- n.watchMembers(ctx) }()
 	for {
@@ -129,13 +127,13 @@ func (n *Node) followMembers(ctx context.Context) error {
 		select {
 		case err := <-stopped:
 			return err
-		case <-time.After(min(max(workersPause, workersShare*time.Since(began)), workersRefresh)):
+		case <-time.After(min(max(workersPause, workersShare*time.Since(began)), workersLongest)):
 		}
 		select {
 		case err := <-stopped:
 			return err
 		case <-n.changed:
-		case <-tick.C:
+		case <-settled:
 		}
 	}
 }

@@ -22,8 +22,8 @@ const (
 
 	// scoreKept is how long the score of a peer that is gone counts. New names cost nothing: longer would keep attackers' memory.
 	scoreKept = time.Minute
-	// scoreLooks is how often it is counted who is ignored.
-	scoreLooks = time.Second
+	// scoreLooks is how often scores decay, and it is counted who is ignored. Each time wakes an idle process.
+	scoreLooks = 5 * time.Second
 )
 
 // scorePeers has gossipsub score the peers on topics, and keeps in ignores how many of them are ignored.
@@ -31,7 +31,7 @@ func scorePeers(topics []string, ignores *atomic.Int64) []pubsub.Option {
 	params := &pubsub.PeerScoreParams{
 		SkipAtomicValidation: true,
 		Topics:               map[string]*pubsub.TopicScoreParams{},
-		DecayInterval:        pubsub.DefaultDecayInterval,
+		DecayInterval:        scoreLooks,
 		DecayToZero:          pubsub.DefaultDecayToZero,
 		RetainScore:          scoreKept,
 		SeenMsgTTL:           seenFor,
@@ -42,7 +42,7 @@ func scorePeers(topics []string, ignores *atomic.Int64) []pubsub.Option {
 			TopicWeight:                    1,
 			TimeInMeshQuantum:              time.Second, // weighs nothing, but pubsub divides by it
 			InvalidMessageDeliveriesWeight: forgeryWeight,
-			InvalidMessageDeliveriesDecay:  pubsub.ScoreParameterDecay(forgeryDecay),
+			InvalidMessageDeliveriesDecay:  pubsub.ScoreParameterDecayWithBase(forgeryDecay, scoreLooks, pubsub.DefaultDecayToZero),
 		}
 	}
 	thresholds := &pubsub.PeerScoreThresholds{

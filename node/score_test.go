@@ -76,7 +76,7 @@ func TestWhoPassesOnForgedMessagesIsNotListenedTo(t *testing.T) {
 	for range 12 {
 		publish(forger, "forged")
 	}
-	require.Eventually(t, func() bool { return ignores.Load() == 1 }, 10*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return ignores.Load() == 1 }, scoreLooks+10*time.Second, 10*time.Millisecond)
 	publish(forger, "anything")
 	publish(honest, "after it")
 	node.hears(t, "after it")

@@ -9,11 +9,16 @@ import (
 	"time"
 
 	"github.com/libp2p/go-libp2p"
+	"github.com/libp2p/go-libp2p/p2p/muxer/yamux"
 	"github.com/libp2p/go-libp2p/p2p/security/noise"
 	libp2ptls "github.com/libp2p/go-libp2p/p2p/security/tls"
 	quic "github.com/libp2p/go-libp2p/p2p/transport/quic"
 	"github.com/libp2p/go-libp2p/p2p/transport/tcp"
 )
+
+// measureRTT is how often yamux measures the round trip of a TCP connection anew, by which it sizes windows. Its own 30 s were a tenth
+// of all that an idle node sent (measured). Keep-alives are not touched by it.
+const measureRTT = 10 * time.Minute
 
 // transports are TCP and QUIC so that wall clocks keep nobody apart. By default a host's certificate is valid from an hour before
 // its start, so a peer whose clock is further behind refuses it. But it proves a key, and no time: over QUIC it is valid always,
@@ -23,11 +28,14 @@ func transports() (libp2p.Option, error) {
 	if err != nil {
 		return nil, err
 	}
+	muxer := *yamux.DefaultTransport
+	muxer.MeasureRTTInterval = measureRTT
 	return libp2p.ChainOptions(
 		libp2p.Transport(tcp.NewTCPTransport),
 		libp2p.Transport(quic.NewTransport, quic.WithTLSIdentityOption(libp2ptls.WithCertTemplate(certificate))),
 		libp2p.Security(noise.ID, noise.New),
 		libp2p.Security(libp2ptls.ID, libp2ptls.New),
+		libp2p.Muxer(yamux.ID, &muxer),
 	), nil
 }
 
