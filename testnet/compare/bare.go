@@ -46,7 +46,7 @@ func bare(binary string, degree *int) starter {
 		mu.Unlock()
 		select {
 		case self := <-id:
-			return bareNode{c}, r.add(i, quicAddress(at)+"/p2p/"+self, write)
+			return bareNode{c}, r.add(i, dialAddress(at)+"/p2p/"+self, write)
 		case <-c.read:
 			return nil, c.ended()
 		case <-ctx.Done():

@@ -18,7 +18,7 @@ func idleMeasure(o options) measure {
 // sample is what a node has used so far.
 type sample struct {
 	usage
-	sent uint64
+	sent traffic
 }
 
 func (cl *cluster) samples() ([]sample, error) {
@@ -55,9 +55,10 @@ func idle(ctx context.Context, s *session, cl *cluster) ([]figure, error) {
 	if err := cl.whole(ctx); err != nil {
 		return nil, fmt.Errorf("after the measure: %w", err)
 	}
-	var bytes, cpu, rss, peers []float64
+	var bytes, packets, cpu, rss, peers []float64
 	for i := range after {
-		bytes = append(bytes, float64(after[i].sent-before[i].sent)/took)
+		bytes = append(bytes, float64(after[i].sent.bytes-before[i].sent.bytes)/took)
+		packets = append(packets, float64(after[i].sent.packets-before[i].sent.packets)/took)
 		cpu = append(cpu, 100*(after[i].cpu-before[i].cpu).Seconds()/took)
 		rss = append(rss, float64(after[i].rss)/(1<<20))
 		n, err := cl.members[i].peers(ctx)
@@ -72,6 +73,7 @@ func idle(ctx context.Context, s *session, cl *cluster) ([]figure, error) {
 	return []figure{
 		{name: "sent", value: mean(bytes), unit: "B/s", ratio: true},
 		{name: "sent, max", value: quantile(bytes, 1), unit: "B/s", ratio: true},
+		{name: "packets", value: mean(packets), unit: "/s", digits: 1},
 		{name: "cpu", value: mean(cpu), unit: "% of a core", digits: 3, ratio: true},
 		{name: "rss", value: mean(rss), unit: "MiB", ratio: true},
 		{name: "connections", value: mean(peers), digits: 1},

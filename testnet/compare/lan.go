@@ -2,12 +2,12 @@ package main
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
 	"io"
 	"net/netip"
 	"os"
 	"os/exec"
-	"strconv"
 	"strings"
 
 	"github.com/p2pnode/p2pnode/testnet/lab"
@@ -17,34 +17,52 @@ import (
 const lanPort = 4747
 
 // lan is a network of package lab: each node is a host with an interface of its own, which counts what it sends.
-type lan struct{ *lab.Lab }
-
-func newLAN(n int) (lan, error) {
-	l, err := lab.New(n)
-	return lan{l}, err
+type lan struct {
+	*lab.Lab
+	first int // the host of node 0
+	kind  string
 }
 
-func (l lan) what() string                   { return "a host each on a simulated LAN" }
+// newPrivateLAN is a site: n hosts with private addresses, behind one router.
+func newPrivateLAN(n int) (network, error) {
+	l, err := lab.New(1)
+	if err != nil {
+		return nil, err
+	}
+	first, err := l.AddNAT(lab.Cone, n)
+	if err != nil {
+		return nil, errors.Join(err, l.Close())
+	}
+	return lan{l, first, "private"}, nil
+}
+
+// newPublicLAN is n hosts with addresses of the Internet. Between those p2pnode speaks QUIC, and TCP between private ones.
+func newPublicLAN(n int) (network, error) {
+	l, err := lab.New(n)
+	return lan{l, 0, "public"}, err
+}
+
+func (l lan) what() string                   { return "a host each on a simulated LAN, with " + l.kind + " addresses" }
 func (l lan) profile() string                { return "" }
-func (l lan) place(i int) netip.AddrPort     { return netip.AddrPortFrom(l.Addr(i), lanPort) }
-func (l lan) run(i int, cmd *exec.Cmd) error { return l.Start(i, cmd) }
+func (l lan) place(i int) netip.AddrPort     { return netip.AddrPortFrom(l.OwnAddr(l.first+i), lanPort) }
+func (l lan) run(i int, cmd *exec.Cmd) error { return l.Start(l.first+i, cmd) }
 func (l lan) close() error                   { return l.Close() }
-func (l lan) silence(i int) error            { return l.Silence(i) }
-func (l lan) heal(i int) error               { return l.Restore(i) }
+func (l lan) silence(i int) error            { return l.Silence(l.first + i) }
+func (l lan) heal(i int) error               { return l.Restore(l.first + i) }
 
 func (l lan) lose(percent float64) error {
-	for i := range l.Hosts() {
-		if err := l.Loss(i, percent/100); err != nil {
+	for host := l.first; host < l.Hosts(); host++ {
+		if err := l.Loss(host, percent/100); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (l lan) sent(i int) (uint64, error) {
-	var n uint64
+func (l lan) sent(i int) (traffic, error) {
+	var n traffic
 	var err error
-	if doErr := l.Do(i, func() {
+	if doErr := l.Do(l.first+i, func() {
 		var f *os.File
 		if f, err = os.Open("/proc/thread-self/net/dev"); err != nil { // of the host's namespace, where this runs
 			return
@@ -52,25 +70,25 @@ func (l lan) sent(i int) (uint64, error) {
 		defer f.Close()
 		n, err = parseSent(f, "eth0")
 	}); doErr != nil {
-		return 0, doErr
+		return n, doErr
 	}
 	return n, err
 }
 
-// parseSent finds the bytes that an interface has sent in /proc/net/dev: the ninth number of its line, with all headers from
-// Ethernet's on.
-func parseSent(dev io.Reader, name string) (uint64, error) {
+// parseSent finds what an interface has sent in /proc/net/dev: the ninth and the tenth number of its line.
+func parseSent(dev io.Reader, name string) (sent traffic, err error) {
 	lines := bufio.NewScanner(dev)
 	for lines.Scan() {
 		have, numbers, _ := strings.Cut(lines.Text(), ":")
 		fields := strings.Fields(numbers)
-		if strings.TrimSpace(have) != name || len(fields) < 9 {
+		if strings.TrimSpace(have) != name || len(fields) < 10 {
 			continue
 		}
-		return strconv.ParseUint(fields[8], 10, 64)
+		_, err = fmt.Sscan(fields[8]+" "+fields[9], &sent.bytes, &sent.packets)
+		return sent, err
 	}
 	if err := lines.Err(); err != nil {
-		return 0, err
+		return sent, err
 	}
-	return 0, fmt.Errorf("/proc/net/dev has no interface %s", name)
+	return sent, fmt.Errorf("/proc/net/dev has no interface %s", name)
 }

@@ -31,7 +31,7 @@ const defaultDegree = 8
 type options struct {
 	measures, contenders string // names with commas; "": all
 	nodes                int    // 0: as each measure says
-	net                  string // auto, lab or loopback
+	net                  string // auto, private, public or loopback
 	json                 bool
 	p2pnode              string // program; "": built from this repository
 	keep                 bool
@@ -56,7 +56,7 @@ func parseFlags(args []string) (options, error) {
 	f.StringVar(&o.measures, "measures", "", "which of crash,silent,freeze,loss,idle (default all)")
 	f.StringVar(&o.contenders, "contenders", "", "which, by name, with commas (default all)")
 	f.IntVar(&o.nodes, "nodes", 0, "number of nodes (default 32, loss 64, idle 128)")
-	f.StringVar(&o.net, "net", "auto", "lab, loopback, or auto: lab where it can be made")
+	f.StringVar(&o.net, "net", "auto", "a LAN of private or of public addresses, loopback, or auto: private where it can be made")
 	f.BoolVar(&o.json, "json", false, "write a line of JSON for each contender and measure")
 	f.StringVar(&o.p2pnode, "p2pnode", "", "the program to measure (default: built from this repository)")
 	f.BoolVar(&o.keep, "keep", false, "keep the nodes' logs")
@@ -71,7 +71,7 @@ func parseFlags(args []string) (options, error) {
 	f.Float64Var(&o.loss, "loss", 20, "loss: percent of the packets")
 	f.DurationVar(&o.lossFor, "loss-for", 2*time.Minute, "loss: how long")
 	f.DurationVar(&o.idle, "idle", time.Minute, "idle: how long")
-	f.DurationVar(&o.idleSettle, "idle-settle", time.Minute, "idle: pause before it")
+	f.DurationVar(&o.idleSettle, "idle-settle", 2*time.Minute, "idle: pause before it")
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}
@@ -82,8 +82,8 @@ func parseFlags(args []string) (options, error) {
 		return o, errors.New("-nodes must be 2 or more")
 	case o.faults < 1:
 		return o, errors.New("-faults must be 1 or more")
-	case o.net != "auto" && o.net != "lab" && o.net != "loopback":
-		return o, fmt.Errorf("-net must be auto, lab or loopback, not %q", o.net)
+	case o.net != "auto" && o.net != "private" && o.net != "public" && o.net != "loopback":
+		return o, fmt.Errorf("-net must be auto, private, public or loopback, not %q", o.net)
 	case o.loss < 0 || o.loss > 100:
 		return o, errors.New("-loss must be 0 to 100")
 	case o.idle <= 0:
@@ -172,5 +172,8 @@ func networks(kind string) (func(n int) (network, error), error) {
 	if unavailable != nil {
 		return nil, unavailable
 	}
-	return func(n int) (network, error) { return newLAN(n) }, nil
+	if kind == "public" {
+		return newPublicLAN, nil
+	}
+	return newPrivateLAN, nil
 }

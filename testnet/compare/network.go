@@ -23,8 +23,11 @@ type network interface {
 	close() error
 }
 
-// meter is a network that counts what each node sends, in bytes with all headers from Ethernet's on.
-type meter interface{ sent(i int) (uint64, error) }
+// meter is a network that counts what each node sends.
+type meter interface{ sent(i int) (traffic, error) }
+
+// traffic is packets, and their bytes with all headers from Ethernet's on.
+type traffic struct{ bytes, packets uint64 }
 
 // breaker is a network that can be broken.
 type breaker interface {
@@ -85,4 +88,4 @@ func (l *loopback) place(i int) netip.AddrPort {
 func (l *loopback) run(_ int, cmd *exec.Cmd) error { return cmd.Start() }
 
 // errNeedsLab says why a measure was left out.
-var errNeedsLab = errors.New("needs a network that can be counted or broken: -net lab")
+var errNeedsLab = errors.New("needs a network that can be counted or broken: -net private or public")

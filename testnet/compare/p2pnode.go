@@ -111,7 +111,7 @@ func p2pnodeCommand(ctx context.Context, binary string, cl *cluster, i, join int
 		args = append(args, "--profile", profile, "--listen", tcpAddress(at), "--listen", quicAddress(at))
 	}
 	if join >= 0 {
-		args = append(args, "--bootstrap", quicAddress(cl.net.place(join))+"/p2p/"+cl.members[join].(*p2pNode).id)
+		args = append(args, "--bootstrap", dialAddress(cl.net.place(join))+"/p2p/"+cl.members[join].(*p2pNode).id)
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -126,6 +126,14 @@ func tcpAddress(at netip.AddrPort) string { return fmt.Sprintf("/ip4/%s/tcp/%d",
 
 func quicAddress(at netip.AddrPort) string {
 	return fmt.Sprintf("/ip4/%s/udp/%d/quic-v1", at.Addr(), at.Port())
+}
+
+// dialAddress is the one of the two that p2pnode would choose.
+func dialAddress(at netip.AddrPort) string {
+	if at.Addr().IsPrivate() || at.Addr().IsLoopback() {
+		return tcpAddress(at)
+	}
+	return quicAddress(at)
 }
 
 // cleanEnvironment is this process's without what would configure p2pnode.

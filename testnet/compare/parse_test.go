@@ -28,7 +28,7 @@ func TestSentBytesAreReadOfTheRightInterface(t *testing.T) {
 `
 	n, err := parseSent(strings.NewReader(dev), "eth0")
 	require.NoError(t, err)
-	require.EqualValues(t, 7654321, n)
+	require.Equal(t, traffic{bytes: 7654321, packets: 6789}, n)
 	_, err = parseSent(strings.NewReader(dev), "eth1")
 	require.Error(t, err)
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/libp2p/go-libp2p"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/p2p/muxer/yamux"
 	"github.com/libp2p/go-libp2p/p2p/net/connmgr"
 	quic "github.com/libp2p/go-libp2p/p2p/transport/quic"
 	"github.com/libp2p/go-libp2p/p2p/transport/tcp"
@@ -39,7 +40,10 @@ func run() error {
 	if err != nil {
 		return err
 	}
+	muxer := *yamux.DefaultTransport
+	muxer.MeasureRTTInterval = 10 * time.Minute // likewise
 	h, err := libp2p.New(
+		libp2p.Muxer(yamux.ID, &muxer),
 		libp2p.ListenAddrStrings(strings.Split(*listen, ",")...),
 		libp2p.Transport(tcp.NewTCPTransport),
 		libp2p.Transport(quic.NewTransport),
