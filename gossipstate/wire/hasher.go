@@ -51,35 +51,35 @@ var sumIsInState = func() bool {
 	return sum == sha256.Sum256(nil)
 }()
 
-// Entry sets to to KeyHash and LeafHash of e.
-func (h *Hasher) Entry(to *EntryHash, e *Entry) {
-	h.sum(&to.Key, append(h.buf[:0], e.Key...))
+// Entry sets dst to KeyHash and LeafHash of e.
+func (h *Hasher) Entry(dst *EntryHash, e *Entry) {
+	h.sum(&dst.Key, append(h.buf[:0], e.Key...))
 	value := e.Value
 	if len(value) <= maxPadded {
 		value = append(h.buf[:0], value...)
 	}
 	var valueHash [32]byte
 	h.sum(&valueHash, value)
-	h.sum(&to.Leaf, appendLeaf(h.buf[:0], &to.Key, e, &valueHash))
+	h.sum(&dst.Leaf, appendLeaf(h.buf[:0], &dst.Key, e, &valueHash))
 }
 
-// Node sets to to NodeHash of left and right.
-func (h *Hasher) Node(to, left, right *[32]byte) {
+// Node sets dst to NodeHash of left and right.
+func (h *Hasher) Node(dst, left, right *[32]byte) {
 	if h.sha == nil {
-		*to = NodeHash(*left, *right)
+		*dst = NodeHash(*left, *right)
 		return
 	}
 	*(*[32]byte)(h.node[1:]), *(*[32]byte)(h.node[1+sha256.Size:]) = *left, *right
-	h.compress(to, h.node[:])
+	h.compress(dst, h.node[:])
 }
 
-// sum sets to to the SHA-256 of message, which stands at the start of h.buf unless it is too long to be padded there.
-func (h *Hasher) sum(to *[32]byte, message []byte) {
+// sum sets dst to the SHA-256 of message, which stands at the start of h.buf unless it is too long to be padded there.
+func (h *Hasher) sum(dst *[32]byte, message []byte) {
 	if len(message) > maxPadded || h.sha == nil {
-		*to = sha256.Sum256(message)
+		*dst = sha256.Sum256(message)
 		return
 	}
-	h.compress(to, pad(h.buf[:len(message)]))
+	h.compress(dst, pad(h.buf[:len(message)]))
 }
 
 // pad fills message up to whole blocks, within its capacity. Source: FIPS 180-4, 5.1.1.
@@ -92,10 +92,10 @@ func pad(message []byte) []byte {
 	return padded
 }
 
-// compress sets to to the SHA-256 of a message that is padded already.
-func (h *Hasher) compress(to *[32]byte, padded []byte) {
+// compress sets dst to the SHA-256 of a message that is padded already.
+func (h *Hasher) compress(dst *[32]byte, padded []byte) {
 	h.sha.Reset()
 	h.sha.Write(padded)
 	_, _ = h.sha.AppendBinary(h.state[:0]) // it has no errors
-	*to = [32]byte(h.state[sumAt:])
+	*dst = [32]byte(h.state[sumAt:])
 }
