@@ -16,8 +16,8 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/transport/tcp"
 )
 
-// measureRTT is how often yamux measures the round trip of a TCP connection anew, by which it sizes windows. Its own 30 s were a tenth
-// of all that an idle node sent (measured). Keep-alives are not touched by it.
+// measureRTT is how often yamux measures the round trip of a TCP connection anew, by which it sizes windows. Its own 30 s cost an idle
+// node six packets a minute on each connection. Keep-alives are not touched by it.
 const measureRTT = 10 * time.Minute
 
 // transports are TCP and QUIC so that wall clocks keep nobody apart. By default a host's certificate is valid from an hour before
