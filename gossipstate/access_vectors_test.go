@@ -49,7 +49,7 @@ func TestAccessVectors(t *testing.T) {
 				}
 				c := s.owners[by]
 				entry := Entry{Key: e.Key, Value: unhex(t, e.Value), Version: 1, Clock: e.Clock, Tombstone: e.Deleted}
-				c.tree, _ = c.tree.put(c.owner, entry, wire.NewHasher())
+				c.tree, _ = c.tree.put(c.owner, entry, new(wire.Hasher))
 			}
 			var roots []ID
 			for _, id := range v.Configured {

@@ -310,8 +310,8 @@ func TestAnExhaustedClockIsAnErrorNeverAWrap(t *testing.T) {
 	require.NoError(t, err)
 	e := p.changed[0]
 	e.Clock = math.MaxUint64
-	p.put(e, wire.NewHasher())
-	p.next.digest.Root = p.next.tree.seal(wire.NewHasher())
+	p.put(e, new(wire.Hasher))
+	p.next.digest.Root = p.next.tree.seal(new(wire.Hasher))
 	p.next.signed = wire.Sign(testDomain, &p.next.digest, a.sign)
 	a.state.Install(p)
 	for _, v := range a.updates(t, wire.Want{}, wire.MaxFrame) {

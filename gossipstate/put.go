@@ -32,8 +32,7 @@ type swap struct{ before, after *leaf }
 
 // put is t with e of owner in it.
 func (t tree) put(owner *ID, e Entry, h *wire.Hasher) (tree, swap) {
-	var hashes [1]wire.EntryHash
-	h.Entry(&hashes[0], &e)
+	hashes := [1]wire.EntryHash{h.Entry(&e)}
 	l := &leaf{hash: hashes[0].Leaf, prefix: keyPrefix(&hashes[0].Key), entry: e, owner: owner}
 	swaps, puts := [1]swap{{after: l}}, [1]put{{prefix: l.prefix}}
 	t.merge(&maker{hashes: hashes[:], swaps: swaps[:]}, puts[:])

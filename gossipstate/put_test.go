@@ -44,7 +44,7 @@ func TestManyEntriesAtOnceMakeTheTreeOfTheSlowModel(t *testing.T) {
 		version := Version(1)
 		for range rapid.IntRange(1, 4).Draw(t, "updates") {
 			before, beforeModel := now, maps.Clone(model)
-			root := before.seal(wire.NewHasher())
+			root := before.seal(new(wire.Hasher))
 			entries := drawEntries(t, version)
 			version += Version(len(entries))
 			next, swaps := now.putAll(&owner, entries, hashesOf(entries))
@@ -57,10 +57,10 @@ func TestManyEntriesAtOnceMakeTheTreeOfTheSlowModel(t *testing.T) {
 				next, _ = next.remove(key)
 				delete(model, key)
 			}
-			require.Equal(t, slowRoot(model), next.seal(wire.NewHasher()))
+			require.Equal(t, slowRoot(model), next.seal(new(wire.Hasher)))
 			requireTreeHolds(t, next, model)
 			requireVersions(t, &next, model)
-			require.Equal(t, root, before.seal(wire.NewHasher()), "the tree before is as it was")
+			require.Equal(t, root, before.seal(new(wire.Hasher)), "the tree before is as it was")
 			requireTreeHolds(t, before, beforeModel)
 			requireVersions(t, &before, beforeModel)
 			now = next
@@ -155,7 +155,7 @@ func TestKeysThatAgreeInMoreThanNodesRememberMakeTheTreeOfTheSlowModel(t *testin
 				model[entries[i].Key] = hashes[i]
 			}
 			now, _ = now.putAll(&owner, entries, hashes)
-			require.Equal(t, slowRootOf(slices.Collect(maps.Values(model))), now.seal(wire.NewHasher()))
+			require.Equal(t, slowRootOf(slices.Collect(maps.Values(model))), now.seal(new(wire.Hasher)))
 			require.Equal(t, len(model), now.entries)
 		}
 	})
@@ -172,7 +172,7 @@ func TestUpdatesLeaveNothingOfTheTreesBefore(t *testing.T) {
 			entries[i] = Entry{Key: keyName((first + i) % keys), Version: v, Clock: 1}
 		}
 		now, _ = now.putAll(&owner, entries, hashesOf(entries))
-		now.seal(wire.NewHasher())
+		now.seal(new(wire.Hasher))
 	}
 	put(0, keys, 1)
 	var tops []weak.Pointer[inner]

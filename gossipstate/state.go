@@ -55,7 +55,7 @@ func (c *copyOf) successor(owner ID) *copyOf {
 
 // New makes an empty State.
 func New(cfg Config) *State {
-	return &State{cfg: cfg, owners: map[ID]*copyOf{}, merged: newMerged(), stages: newStages(), hasher: wire.NewHasher()}
+	return &State{cfg: cfg, owners: map[ID]*copyOf{}, merged: newMerged(), stages: newStages(), hasher: new(wire.Hasher)}
 }
 
 // Outcome is what Apply did with an update that broke no rule.

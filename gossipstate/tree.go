@@ -178,6 +178,7 @@ func (t *tree) seal(h *wire.Hasher) Root {
 	}
 	if t.top.dirty() {
 		t.top.inner.seal(h)
+		h.Flush()
 	}
 	return Root(*t.top.hash())
 }

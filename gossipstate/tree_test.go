@@ -64,18 +64,18 @@ func TestTheTreeIsItsSlowModel(t *testing.T) {
 					Key: key, Value: []byte(rapid.StringN(0, 5, -1).Draw(t, "value")), Version: 1, Clock: 1,
 					Tombstone: rapid.Bool().Draw(t, "tombstone"),
 				}
-				now, _ = now.put(&owner, e, wire.NewHasher())
+				now, _ = now.put(&owner, e, new(wire.Hasher))
 				model[key] = e
 			}
 			if rapid.Bool().Draw(t, "seal") {
-				require.Equal(t, slowRoot(model), now.seal(wire.NewHasher()))
-				kept = append(kept, past{now, now.seal(wire.NewHasher()), maps.Clone(model)})
+				require.Equal(t, slowRoot(model), now.seal(new(wire.Hasher)))
+				kept = append(kept, past{now, now.seal(new(wire.Hasher)), maps.Clone(model)})
 			}
 		}
-		require.Equal(t, slowRoot(model), now.seal(wire.NewHasher()))
+		require.Equal(t, slowRoot(model), now.seal(new(wire.Hasher)))
 		requireTreeHolds(t, now, model)
 		for _, p := range kept {
-			require.Equal(t, p.root, p.tree.seal(wire.NewHasher()), "a sealed tree never changes")
+			require.Equal(t, p.root, p.tree.seal(new(wire.Hasher)), "a sealed tree never changes")
 			requireTreeHolds(t, p.tree, p.model)
 		}
 	})
@@ -106,8 +106,8 @@ func benchmarkTree(b *testing.B, n int) tree {
 	var owner ID
 	for i := range n {
 		e := Entry{Key: keyName(i), Value: make([]byte, 32), Version: 1, Clock: 1}
-		t, _ = t.put(&owner, e, wire.NewHasher())
+		t, _ = t.put(&owner, e, new(wire.Hasher))
 	}
-	t.seal(wire.NewHasher())
+	t.seal(new(wire.Hasher))
 	return t
 }

@@ -74,11 +74,11 @@ func TestTheTreeHasTheRootsOfTheVectors(t *testing.T) {
 				require.Positive(t, n)
 				e, err := wire.UnmarshalEntry(element)
 				require.NoError(t, err)
-				tr, _ = tr.put(new(ID), e, wire.NewHasher())
-				tr.seal(wire.NewHasher()) // one by one: a tree that grows has the root of one that is built at once
+				tr, _ = tr.put(new(ID), e, new(wire.Hasher))
+				tr.seal(new(wire.Hasher)) // one by one: a tree that grows has the root of one that is built at once
 				b = b[tag+n:]
 			}
-			root, want := tr.seal(wire.NewHasher()), v.Expect.Root
+			root, want := tr.seal(new(wire.Hasher)), v.Expect.Root
 			require.Equal(t, want.Root, hex.EncodeToString(root[:]))
 			require.Equal(t, want.Entries, tr.entries)
 			require.Equal(t, want.Bytes, tr.bytes)

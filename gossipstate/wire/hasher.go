@@ -2,100 +2,114 @@ package wire
 
 import (
 	"crypto/sha256"
-	"encoding"
 	"encoding/binary"
-	"hash"
 )
 
-// Hasher is KeyHash, LeafHash and NodeHash for many in a row, in three quarters of the time: over messages of one or two blocks,
-// as these are, crypto/sha256 takes about as long to copy and to pad as to hash. A Hasher puts them together in a buffer, pads
-// them there, and reads the sum from the state of the hash. Make one with NewHasher; the zero Hasher is right, but no faster.
-// Not safe for concurrent use.
+// Hasher is KeyHash, LeafHash and NodeHash for many in a row. Each round of SHA-256 waits for the one before, so a processor with
+// SHA instructions hashes two messages in little more than the time of one: a Hasher has each short message wait for a second one.
+// Elsewhere, and with the build tag purego, it is crypto/sha256. The zero Hasher is ready; it is not safe for concurrent use.
 type Hasher struct {
-	sha   hashState // nil: crypto/sha256 pads
-	buf   [3 * sha256.BlockSize]byte
-	node  [2 * sha256.BlockSize]byte // a node, padded once: only its children change
-	state [128]byte                  // 108 are used
-}
-
-// hashState is what sha256.New returns.
-type hashState interface {
-	hash.Hash
-	encoding.BinaryAppender
+	lanes   [2][laneSize]byte // the message that waits, and the one that joins it
+	waiting *[32]byte         // where the sum of the first lane goes; nil: none waits
+	blocks  int               // of the one that waits
+	entry   EntryHash         // what Entry waits for: anywhere else it would be allocated
 }
 
 const (
-	minPadding = 1 + 8                           // bytes: a 1 bit, and the length of the message
-	maxPadded  = 3*sha256.BlockSize - minPadding // bytes of a message that is padded in Hasher.buf
-	sumAt      = 4                               // byte of the state at which the sum of whole blocks stands
+	laneSize   = 3 * sha256.BlockSize  // a leaf with a content type of 81 bytes
+	minPadding = 1 + 8                 // bytes: a 1 bit, and the length of the message
+	maxShort   = laneSize - minPadding // bytes of a message that fits a lane
 )
 
-// NewHasher makes a Hasher.
-func NewHasher() *Hasher {
-	h := &Hasher{}
-	pad(appendNode(h.node[:0], &[32]byte{}, &[32]byte{}))
-	if sumIsInState {
-		h.sha = sha256.New().(hashState)
-	}
-	return h
+// Entry is KeyHash and LeafHash of e.
+func (h *Hasher) Entry(e *Entry) EntryHash {
+	h.key(&h.entry, e)
+	h.value(&h.entry, e)
+	h.Flush()
+	h.leaf(&h.entry, e)
+	h.Flush()
+	return h.entry
 }
 
-// sumIsInState says whether the sum stands in the state of a hash at sumAt. It always has, but nobody has promised that it will.
-var sumIsInState = func() bool {
-	sha, ok := sha256.New().(hashState)
-	if !ok {
-		return false
+// Entries is Entry of each, in their order.
+func (h *Hasher) Entries(entries []Entry) []EntryHash {
+	hashes := make([]EntryHash, len(entries))
+	for _, step := range [...]func(*EntryHash, *Entry){h.key, h.value, h.leaf} { // like with like: they have as many blocks
+		for i := range entries {
+			step(&hashes[i], &entries[i])
+		}
+		h.Flush()
 	}
-	var sum [32]byte
-	(&Hasher{sha: sha}).sum(&sum, nil)
-	return sum == sha256.Sum256(nil)
-}()
+	return hashes
+}
 
-// Entry sets dst to KeyHash and LeafHash of e.
-func (h *Hasher) Entry(dst *EntryHash, e *Entry) {
-	h.sum(&dst.Key, append(h.buf[:0], e.Key...))
+func (h *Hasher) key(dst *EntryHash, e *Entry) { h.sum(&dst.Key, append(h.lane(), e.Key...)) }
+
+// value leaves the hash of the value in the place of the leaf, which is made of it.
+func (h *Hasher) value(dst *EntryHash, e *Entry) {
 	value := e.Value
-	if len(value) <= maxPadded {
-		value = append(h.buf[:0], value...)
+	if len(value) <= maxShort {
+		value = append(h.lane(), value...)
 	}
-	var valueHash [32]byte
-	h.sum(&valueHash, value)
-	h.sum(&dst.Leaf, appendLeaf(h.buf[:0], &dst.Key, e, &valueHash))
+	h.sum(&dst.Leaf, value)
 }
 
-// Node sets dst to NodeHash of left and right.
+func (h *Hasher) leaf(dst *EntryHash, e *Entry) {
+	h.sum(&dst.Leaf, appendLeaf(h.lane(), &dst.Key, e, &dst.Leaf))
+}
+
+// Node sets dst to NodeHash of left and right, by the next Flush at the latest. left and right may be the dst of earlier calls.
 func (h *Hasher) Node(dst, left, right *[32]byte) {
-	if h.sha == nil {
-		*dst = NodeHash(*left, *right)
-		return
+	if h.waiting == left || h.waiting == right {
+		h.Flush()
 	}
-	*(*[32]byte)(h.node[1:]), *(*[32]byte)(h.node[1+sha256.Size:]) = *left, *right
-	h.compress(dst, h.node[:])
+	node := h.lane()[:1+2*sha256.Size]
+	node[0], *(*[32]byte)(node[1:]), *(*[32]byte)(node[1+sha256.Size:]) = nodePrefix, *left, *right
+	h.sum(dst, node)
 }
 
-// sum sets dst to the SHA-256 of message, which stands at the start of h.buf unless it is too long to be padded there.
+// Flush sets the hash that still waits for a second one, if there is one.
+func (h *Hasher) Flush() {
+	if h.waiting != nil {
+		sumOne(h.waiting, &h.lanes[0], h.blocks)
+		h.waiting = nil
+	}
+}
+
+// lane is the room for the next message: empty, and zero up to its capacity.
+func (h *Hasher) lane() []byte {
+	lane := &h.lanes[0]
+	if h.waiting != nil {
+		lane = &h.lanes[1]
+	}
+	*lane = [laneSize]byte{}
+	return lane[:0]
+}
+
+// sum sets dst to the SHA-256 of message, now or later. A short message must have been appended to h.lane().
 func (h *Hasher) sum(dst *[32]byte, message []byte) {
-	if len(message) > maxPadded || h.sha == nil {
+	if !hasSHA || len(message) > maxShort {
 		*dst = sha256.Sum256(message)
 		return
 	}
-	h.compress(dst, pad(h.buf[:len(message)]))
+	switch blocks := pad(message); {
+	case h.waiting == nil:
+		h.waiting, h.blocks = dst, blocks
+	case h.blocks == blocks:
+		sumTwo(h.waiting, dst, &h.lanes, blocks)
+		h.waiting = nil
+	default:
+		h.Flush()
+		sumOne(dst, &h.lanes[1], blocks)
+	}
 }
 
-// pad fills message up to whole blocks, within its capacity. Source: FIPS 180-4, 5.1.1.
-func pad(message []byte) []byte {
+// pad ends message, in the zeros behind it, and says how many blocks it then has. Source: FIPS 180-4, 5.1.1.
+func pad(message []byte) (blocks int) {
 	n := len(message)
-	padded := message[:(n+minPadding+sha256.BlockSize-1)&^(sha256.BlockSize-1)]
-	clear(padded[n:])
+	blocks = (n + minPadding + sha256.BlockSize - 1) / sha256.BlockSize
+	padded := message[:blocks*sha256.BlockSize]
 	padded[n] = 0x80
 	binary.BigEndian.PutUint64(padded[len(padded)-8:], uint64(n)*8)
-	return padded
-}
-
-// compress sets dst to the SHA-256 of a message that is padded already.
-func (h *Hasher) compress(dst *[32]byte, padded []byte) {
-	h.sha.Reset()
-	h.sha.Write(padded)
-	_, _ = h.sha.AppendBinary(h.state[:0]) // it has no errors
-	*dst = [32]byte(h.state[sumAt:])
+	return blocks
 }

@@ -96,12 +96,7 @@ func Verify(domain Domain, u Update) (Verified, error) {
 
 // hashed is u, which was checked, with the hashes of its entries.
 func hashed(u Update) Verified {
-	hashes := make([]EntryHash, len(u.Entries))
-	h := NewHasher()
-	for i := range u.Entries {
-		h.Entry(&hashes[i], &u.Entries[i])
-	}
-	return Verified{update: u, hashes: hashes}
+	return Verified{update: u, hashes: new(Hasher).Entries(u.Entries)}
 }
 
 // VerifyDigest checks the fields of d, which must be what signed.Digest holds, and the signature. Errors as Verify.
