@@ -43,10 +43,13 @@ func (t tree) put(owner *ID, e Entry, h *wire.Hasher) (tree, swap) {
 // those that a later one took the place of.
 func (t tree) putAll(owner *ID, entries []Entry, hashes []wire.EntryHash) (_ tree, swaps []swap) {
 	swaps = make([]swap, len(entries))
-	m := maker{bulk: t.entries == 0 && len(entries) >= innerSlab, hashes: hashes, swaps: swaps}
+	m := maker{hashes: hashes, swaps: swaps}
+	if t.entries == 0 && len(entries) >= innerSlab {
+		m.slabs = &slabs{}
+	}
 	puts := make([]put, len(entries))
 	for i := range entries {
-		l := m.leaf(&entries[i])
+		l := m.slabs.leaf(&entries[i])
 		l.hash, l.prefix, l.entry, l.owner = hashes[i].Leaf, keyPrefix(&hashes[i].Key), entries[i], owner
 		puts[i] = put{prefix: l.prefix, at: i}
 		swaps[i].after = l
@@ -81,9 +84,7 @@ type put struct {
 type maker struct {
 	hashes []wire.EntryHash // of the entries
 	swaps  []swap           // of the entries: before is set when the leaf is in its place
-	bulk   bool             // nodes come in slabs: the tree is new
-	leaves []leaf
-	inners []inner
+	slabs  *slabs           // nil unless the tree is new
 }
 
 func (m *maker) key(p put) *[32]byte { return &m.hashes[p.at].Key }
@@ -147,53 +148,6 @@ func (m *maker) lastOfEach(puts []put) []put {
 	return kept
 }
 
-// Nodes of a new tree are allocated several at a time: as many as make 880 bytes, which is what fits the allocator's class of
-// 896 with its header. One that stays keeps all, with what is below them, which is part of that first tree and so no more than
-// an owner may have. Nodes of later updates come one by one: those that one of them kept would keep the trees before them, and
-// so all that the owner ever wrote.
-const (
-	leafSlab  = 5
-	innerSlab = 10
-	// slabEntry is the largest entry, in bytes, whose leaf is in a slab: who remembers a leaf keeps the entries beside it. Guess.
-	slabEntry = 256
-)
-
-// leaf is for e.
-func (m *maker) leaf(e *Entry) *leaf {
-	if !m.bulk || e.Size() > slabEntry {
-		return new(leaf)
-	}
-	if len(m.leaves) == 0 {
-		m.leaves = make([]leaf, leafSlab)
-	}
-	l := &m.leaves[0]
-	m.leaves = m.leaves[1:]
-	return l
-}
-
-func (m *maker) inner() *inner {
-	if !m.bulk {
-		return new(inner)
-	}
-	if len(m.inners) == 0 {
-		m.inners = make([]inner, innerSlab)
-	}
-	n := &m.inners[0]
-	m.inners = m.inners[1:]
-	return n
-}
-
-// edit is n if it may be changed in place, else a dirty copy.
-func (m *maker) edit(n *inner) *inner {
-	if n.dirty {
-		return n
-	}
-	c := m.inner()
-	*c = *n
-	c.dirty = true
-	return c
-}
-
 // build makes a tree of puts, at least one.
 func (m *maker) build(puts []put) child {
 	if len(puts) == 1 {
@@ -206,7 +160,7 @@ func (m *maker) build(puts []put) child {
 
 // join is a new node over left and right, which part at bit; p is below one of them.
 func (m *maker) join(p put, bit uint8, left, right child) child {
-	n := m.inner()
+	n := m.slabs.inner()
 	n.left, n.right, n.common, n.bit, n.dirty = left, right, uint32(p.prefix>>32), bit, true
 	n.sum()
 	return child{inner: n}
@@ -284,7 +238,7 @@ func (m *maker) into(c child, puts []put) child {
 		sw.before = c.leaf
 		return child{leaf: sw.after}
 	}
-	n := m.edit(c.inner)
+	n := c.inner.edit()
 	k := m.leftOf(puts, n.bit)
 	if k > 0 {
 		n.left = m.merge(n.left, puts[:k])

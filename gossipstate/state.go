@@ -287,11 +287,11 @@ func (s *State) Drop(owner ID) Result {
 func (s *State) Shrink() {
 	s.owners = maps.Collect(maps.All(s.owners))
 	s.merged.clear()
-	few := maker{bulk: true} // for owners whose entries do not fill a slab
+	var few slabs // for owners whose entries do not fill a slab
 	for _, c := range s.owners {
-		switch m := (maker{bulk: true}); {
+		switch {
 		case c.tree.entries >= innerSlab:
-			c.tree.top = s.gather(&m, c.tree.top)
+			c.tree.top = s.gather(&slabs{}, c.tree.top)
 		case c.tree.entries > 0:
 			c.tree.top = s.gather(&few, c.tree.top)
 		}
@@ -299,9 +299,9 @@ func (s *State) Shrink() {
 }
 
 // gather copies what is below c, so that it lies together, and puts the copies into the merged view.
-func (s *State) gather(m *maker, c child) child {
+func (s *State) gather(into *slabs, c child) child {
 	if c.leaf != nil {
-		l := m.leaf(&c.leaf.entry)
+		l := into.leaf(&c.leaf.entry)
 		*l = *c.leaf
 		l.next = nil
 		if in := s.merged.place(s.cfg.Domain.Topic, l); in != nil {
@@ -309,9 +309,9 @@ func (s *State) gather(m *maker, c child) child {
 		}
 		return child{leaf: l}
 	}
-	n := m.inner()
+	n := into.inner()
 	*n = *c.inner
-	n.left, n.right = s.gather(m, n.left), s.gather(m, n.right)
+	n.left, n.right = s.gather(into, n.left), s.gather(into, n.right)
 	return child{inner: n}
 }
 

@@ -100,6 +100,16 @@ func (c child) hash() *[32]byte {
 	return &c.leaf.hash
 }
 
+// edit is n if it may be changed in place, else a dirty copy.
+func (n *inner) edit() *inner {
+	if n.dirty {
+		return n
+	}
+	c := *n
+	c.dirty = true
+	return &c
+}
+
 // sum brings up to date what n says about the versions below it.
 func (n *inner) sum() {
 	n.newest = max(n.left.newest(), n.right.newest())
@@ -149,7 +159,7 @@ func without(c child, key *[32]byte) child {
 	if rest == (child{}) {
 		return far
 	}
-	n := (&maker{}).edit(c.inner)
+	n := c.inner.edit()
 	if right {
 		n.right = rest
 	} else {
