@@ -62,17 +62,24 @@ func (m *merged) grow() {
 	m.file(l)
 }
 
-// shrink gives room back when three quarters of the buckets are not needed any more.
-func (m *merged) shrink() {
-	if len(m.buckets) >= minShrink && 4*m.leaves <= len(m.buckets) {
-		m.refill()
+// reserve makes room for n more leaves at once, where that moves fewer than to grow for each of them.
+func (m *merged) reserve(n int) {
+	if 2*(m.leaves+n-len(m.buckets)) > m.leaves {
+		m.refill(m.leaves + n)
 	}
 }
 
-// refill moves all leaves to as many buckets as they need.
-func (m *merged) refill() {
+// shrink gives room back when three quarters of the buckets are not needed any more.
+func (m *merged) shrink() {
+	if len(m.buckets) >= minShrink && 4*m.leaves <= len(m.buckets) {
+		m.refill(m.leaves)
+	}
+}
+
+// refill moves all leaves to as many buckets as n leaves need.
+func (m *merged) refill(n int) {
 	old := m.buckets
-	m.buckets = make([]*leaf, max(1, m.leaves))
+	m.buckets = make([]*leaf, max(1, n))
 	for _, l := range old {
 		m.file(l)
 	}

@@ -41,7 +41,8 @@ func TestTheIndexOfSharedKeysIsItsSlowModel(t *testing.T) {
 				model[at] = next
 			}
 			if rapid.IntRange(0, 9).Draw(t, "refill") == 0 {
-				m.refill()
+				m.refill(m.leaves)
+				m.reserve(rapid.IntRange(-40, 40).Draw(t, "more"))
 			}
 			require.Equal(t, len(model), m.leaves)
 			requireIndexHolds(t, &m, model)

@@ -213,6 +213,7 @@ func (s *State) replace(held, next *copyOf, swaps []swap, r *Result) {
 	if held != nil {
 		s.discount(held)
 	}
+	s.merged.reserve(next.tree.entries - int(held.digestOrZero().Entries))
 	s.entries += next.tree.entries
 	s.bytes += next.tree.bytes
 	s.stages.dropOwner(*owner)
