@@ -1,6 +1,7 @@
 package liveness
 
 import (
+	"slices"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -18,7 +19,10 @@ type Stream struct {
 	probes  []wire.BeatProbe
 	answers []wire.BeatAnswer
 	replies []wire.Beat // answers that are beats
-	differs time.Time   // since when the fingerprints of the two sides are not the same; zero: they are
+
+	ours, theirs []uint64  // the last fingerprints that went out, and that came
+	theirAnchor  uint32    // name of the anchor that the neighbour announced last
+	differs      time.Time // since when the fingerprints of the two sides are not the same; zero: they are
 }
 
 // Own is what a node says of itself on all its beat streams.
@@ -29,8 +33,8 @@ type Own struct {
 }
 
 // Frame is the next frame to the neighbour: the newest own beat, if that has not gone out, with the digest before the first one
-// under its anchor; what t has to relay; and what was asked and answered since the last frame. The fingerprints go with the own
-// beat, and with hello, which is nil but in the first frame.
+// under its anchor; what t has to relay; and what was asked and answered since the last frame. The fingerprints go with hello,
+// which is nil but in the first frame, and with the own beat when they have changed; the Stream keeps them.
 func (s *Stream) Frame(t *Table, neighbour wire.ID, own *Own, hello *wire.BeatHello, fingerprints []uint64, now time.Time) *wire.BeatFrame {
 	f := &wire.BeatFrame{Hello: hello, Unknown: s.unknown, Probes: s.probes, Answers: s.answers}
 	s.unknown, s.probes, s.answers = nil, nil, nil
@@ -42,8 +46,8 @@ func (s *Stream) Frame(t *Table, neighbour wire.ID, own *Own, hello *wire.BeatHe
 		f.Beats = append(f.Beats, own.Chain.Beat(own.Beat))
 		s.said = own.Beat
 	}
-	if beats || hello != nil {
-		f.Fingerprints = fingerprints
+	if hello != nil || beats && !slices.Equal(fingerprints, s.ours) {
+		f.Fingerprints, s.ours = fingerprints, fingerprints
 	}
 	f.Beats = append(f.Beats, t.RelayTo(neighbour, now)...)
 	replies := min(len(s.replies), wire.MaxFrameBeats-len(f.Beats))
@@ -69,6 +73,21 @@ func (s *Stream) Lacking(anchors []uint32, own *Chain) {
 			s.sent = wire.Anchor{}
 		}
 	}
+}
+
+// Announced takes the anchor of the digest in a frame of the neighbour: its own beats are known by it.
+func (s *Stream) Announced(anchor wire.Anchor) { s.theirAnchor = anchor.Name() }
+
+// Fingerprints are those that the neighbour had when it sent f: an own beat without any says that the last ones stand. Nil for a frame
+// between beats, which says nothing of them.
+func (s *Stream) Fingerprints(f *wire.BeatFrame) []uint64 {
+	switch {
+	case len(f.Fingerprints) > 0:
+		s.theirs = f.Fingerprints
+	case len(f.Beats) == 0 || f.Beats[0].Anchor != s.theirAnchor:
+		return nil
+	}
+	return s.theirs
 }
 
 // Compared takes whether the fingerprints that came are this node's. It reports that they have differed for longer than a rumor

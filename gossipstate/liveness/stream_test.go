@@ -33,13 +33,37 @@ func TestAFrameSaysWhatIsNewAndNothingTwice(t *testing.T) {
 	s.Lacking([]uint32{own.Chain.Anchor().Name()}, own.Chain)
 	again := s.Frame(table, id('n'), own, nil, fingerprints, epoch)
 	require.Equal(t, &own.Digest, again.Digest)
-	require.Equal(t, first.Fingerprints, again.Fingerprints, "with its newest beat")
+	require.Equal(t, []wire.Beat{own.Chain.Beat(3)}, again.Beats, "with its newest beat")
 
 	own.Chain, own.Digest = NewChain(id('m'), 1, [16]byte{2}, 100), wire.SignedDigest{Digest: []byte("second")}
 	own.Beat = 1
 	next := s.Frame(table, id('n'), own, nil, fingerprints, epoch)
 	require.Equal(t, &own.Digest, next.Digest, "before the first beat under its anchor")
 	require.Len(t, next.Beats, 1)
+}
+
+func TestFingerprintsGoOutOnceAndStandWithEveryBeat(t *testing.T) {
+	table, s, own := talk(t)
+	var neighbour Stream
+	neighbour.Announced(own.Chain.Anchor())
+	for _, step := range []struct {
+		name            string
+		beat            uint32
+		has, sent, seen []uint64
+	}{
+		{"the first", 1, []uint64{7, 8}, []uint64{7, 8}, []uint64{7, 8}},
+		{"the same", 2, []uint64{7, 8}, nil, []uint64{7, 8}},
+		{"a change between beats", 2, []uint64{7, 9}, nil, nil},
+		{"the beat after it", 3, []uint64{7, 9}, []uint64{7, 9}, []uint64{7, 9}},
+		{"the same again", 4, []uint64{7, 9}, nil, []uint64{7, 9}},
+	} {
+		own.Beat = step.beat
+		f := s.Frame(table, id('n'), own, nil, step.has, epoch)
+		require.Equal(t, step.sent, f.Fingerprints, step.name)
+		require.Equal(t, step.seen, neighbour.Fingerprints(f), step.name)
+	}
+	relayed := NewChain(id('x'), 1, [16]byte{3}, 100).Beat(5)
+	require.Nil(t, neighbour.Fingerprints(&wire.BeatFrame{Beats: []wire.Beat{relayed}}), "another's beat")
 }
 
 func TestAProbeIsAnsweredByANewerBeatOrByADial(t *testing.T) {

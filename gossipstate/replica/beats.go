@@ -215,12 +215,13 @@ func (t *table) takeBeatFrame(stream network.Stream, f *wire.BeatFrame, announce
 			return fmt.Errorf("%w: digest of another owner on a beat stream", wire.ErrMalformed)
 		}
 		l.beats.interval = announced.Update().Digest.BeatInterval
+		l.beats.talk.Announced(announced.Update().Digest.BeatAnchor)
 		// A root mismatch means that entries changed with the digest: they are pulled.
 		_, _, _ = t.receive(t.members(), announced, arrival{from: p, path: "beat", heard: true, beat: beatUnder(announced, f.Beats)}, now)
 	}
 	l.beats.talk.Lacking(f.Unknown, t.me.chain)
-	t.compareFingerprints(l, f.Fingerprints, now)
-	if len(f.Fingerprints) > 0 { // with its own beat
+	if theirs := l.beats.talk.Fingerprints(f); theirs != nil { // with its own beat
+		t.compareFingerprints(l, theirs, now)
 		t.answer(l, now)
 	}
 	if err := t.takeBeatsOf(l, f.Beats, now); err != nil {

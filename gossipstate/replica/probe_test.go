@@ -147,6 +147,8 @@ func TestUrgentFramesKeepToTheRateOfTheStream(t *testing.T) {
 		s.p.join(s.n)
 		stream := s.p.hello(s.n)
 		frames, own := 0, 0
+		var anchor uint32
+		s.n.table(t, func(tb *table) { anchor = tb.me.chain.Anchor().Name() })
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
@@ -161,7 +163,7 @@ func TestUrgentFramesKeepToTheRateOfTheStream(t *testing.T) {
 					return
 				}
 				frames++
-				if len(f.Fingerprints) > 0 {
+				if len(f.Beats) > 0 && f.Beats[0].Anchor == anchor {
 					own++
 				}
 			}

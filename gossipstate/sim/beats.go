@@ -225,7 +225,7 @@ func (b *beatLink) receive(frame any) {
 		return
 	}
 	b.talk.Lacking(f.Unknown, p.me.chain)
-	b.compare(f.Fingerprints, now)
+	b.compare(b.talk.Fingerprints(f), now)
 	b.takeBeats(f.Beats, now)
 	p.takeProbes(l, f.Probes, now)
 	p.transitions(p.live.Answers(l.owner, f.Answers, now))
@@ -254,6 +254,7 @@ func (b *beatLink) announced(signed *wire.SignedDigest, now time.Time) bool {
 		var v *wire.Verified
 		if v, err = b.p.s.verify(t, &wire.Update{Signed: *signed, Digest: digest, Previous: digest.Version}); err == nil {
 			b.interval = digest.BeatInterval
+			b.talk.Announced(digest.BeatAnchor)
 			// A root mismatch means that entries changed with the digest: they are pulled.
 			_, _, _ = b.p.receive(t, v, arrival{from: b.link, by: byBeat, heard: true}, now)
 			return true
