@@ -171,8 +171,8 @@ type GossipConfig struct {
 	MeshSize int `toml:"mesh_size"`
 
 	// AntiEntropy is the longest pause between two comparisons of state with some peer. 1s to 10m; default 10s
-	// (guess: a backstop, since a neighbour whose beat shows other state is asked at once). Raising it saves 100 bytes
-	// for each comparison left out.
+	// (guess: a backstop, since a neighbour whose beat shows other state is asked at once). While the beats of enough neighbours
+	// show the same state, they are the comparisons, and another peer is asked once a minute at most.
 	AntiEntropy time.Duration `toml:"anti_entropy"`
 }
 

@@ -36,6 +36,20 @@ func TestADifferenceThatNoRumorToldIsRepairedWithinAFewBeats(t *testing.T) {
 	})
 }
 
+func TestTheBackstopRestsWhileBeatsShowThatAllTopicsAgree(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		three := withConfig(func(cfg *Config) { cfg.Neighbours = 3 })
+		confirmed, lonely, other := c.start(three), c.start(), c.start()
+		further := c.start(three, withConfig(func(cfg *Config) { cfg.Topics = []string{"main", "further"} }))
+		c.line(confirmed, lonely, further, confirmed, other, further)
+		time.Sleep(5 * time.Minute)
+		require.InDelta(t, 6, confirmed.count(CountSync, "equal"), 3, "one a minute, and those of the start")
+		require.Greater(t, lonely.count(CountSync, "equal"), uint64(20), "it has fewer neighbours than it wants")
+		require.Greater(t, further.count(CountSync, "equal"), uint64(20), "no beat says anything of one topic")
+	})
+}
+
 // renewIn replaces the node's beat chain by one that has so many beats until it must be renewed.
 func (n *node) renewIn(t *testing.T, beats uint32) {
 	t.Helper()

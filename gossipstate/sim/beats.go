@@ -30,6 +30,7 @@ type beatLink struct {
 	opened   bool // by this node
 	hello    bool // theirs has come
 	greeted  bool // ours has gone
+	agrees   bool // its last fingerprints were ours
 	talk     liveness.Stream
 	rate     *rate.Limiter // of its frames
 	extra    *rate.Limiter // of frames that are sent sooner than the next beat
@@ -269,14 +270,14 @@ func (b *beatLink) compare(theirs []uint64, now time.Time) {
 	if len(theirs) != topics {
 		return // a frame without a beat
 	}
-	agrees := true
+	b.agrees = true
 	for i := range theirs {
-		agrees = agrees && (theirs[i] == 0 || theirs[i] == b.p.sketch(b.link, i).Fingerprint())
+		b.agrees = b.agrees && (theirs[i] == 0 || theirs[i] == b.p.sketch(b.link, i).Fingerprint())
 	}
-	if agrees {
+	if b.agrees {
 		b.link.syncPause = 0 // the next difference is a new one
 	}
-	if b.talk.Compared(agrees, b.interval, now) {
+	if b.talk.Compared(b.agrees, b.interval, now) {
 		b.p.wantSync(b.link, now)
 	}
 }

@@ -112,7 +112,7 @@ func (w *world) requireQuiet() {
 	w.t.Helper()
 	w.run(time.Minute) // what was under way; and until it is settled who beats with whom, which digests come with
 	before := w.Total()
-	w.run(2 * w.cfg.AntiEntropy)
+	w.run(backstopRest + 2*w.cfg.AntiEntropy)
 	after := w.Total()
 	require.Equal(w.t, before.Applied, after.Applied, w.seed())
 	require.Equal(w.t, before.Rumors, after.Rumors, w.seed())

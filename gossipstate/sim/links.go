@@ -13,6 +13,7 @@ const (
 	syncPauseMin = 700 * time.Millisecond  // to Config.AntiEntropy: the pause after a sync that repaired nothing
 	syncAlone    = time.Second             // how long a sync with one peer keeps others waiting: each would bring the same
 	yieldSync    = 1500 * time.Millisecond // how long the larger owner waits for the smaller one's sync on a new connection
+	backstopRest = time.Minute             // after a sync, while beats show that nothing differs
 )
 
 // linkState is the protocol's part of a link.
@@ -73,7 +74,7 @@ func (p *process) dueSyncs(now time.Time) {
 	if now.After(p.nextBackstop) {
 		jitter := time.Duration(p.rng.Int64N(int64(p.s.cfg.AntiEntropy) / 2))
 		p.nextBackstop = now.Add(p.s.cfg.AntiEntropy*3/4 + jitter)
-		if l := p.randomLink(func(l *link) bool { return l.syncAt.IsZero() }); l != nil {
+		if l := p.randomLink(func(l *link) bool { return l.syncAt.IsZero() }); l != nil && !p.backstopRests(now) {
 			l.syncAt = now
 		}
 	}
@@ -85,6 +86,17 @@ func (p *process) dueSyncs(now time.Time) {
 			p.startSync(l)
 		}
 	}
+}
+
+// backstopRests says whether the backstop may be left out: as many neighbours as this node wants hold what it does.
+func (p *process) backstopRests(now time.Time) bool {
+	confirm := 0
+	for _, l := range p.links {
+		if l != nil && l.beats != nil && l.beats.agrees && !l.beats.late(now) {
+			confirm++
+		}
+	}
+	return now.Sub(p.syncBegan) < backstopRest && confirm >= neighboursWanted
 }
 
 // randomLink is a random connected link that fits, or nil.
