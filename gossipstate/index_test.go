@@ -84,6 +84,18 @@ func TestAStateGivesTheRoomOfDroppedOwnersBack(t *testing.T) {
 	a.requireExact(t, s)
 }
 
+func TestAStateThatShrinksLetsGoOfThePagesOfSmallValues(t *testing.T) {
+	s := New(DefaultConfig(testDomain))
+	a := newAuthor(1)
+	a.write(t, testStart, set("color", "teal"))
+	a.snapshot(t, s)
+	before := s.Get("color").Entry
+	s.Shrink()
+	after := s.Get("color").Entry
+	require.Equal(t, before, after)
+	require.NotSame(t, &before.Value[0], &after.Value[0])
+}
+
 func slowWinner(model map[sharedKey]*leaf, key string) Record {
 	var best Record
 	for at, l := range model {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -305,6 +306,9 @@ func (s *State) gather(into *slabs, c child) child {
 		l := into.leaf(&c.leaf.entry)
 		*l = *c.leaf
 		l.next = nil
+		if e := &l.entry; e.Size() <= slabEntry {
+			e.Key, e.Value = strings.Clone(e.Key), bytes.Clone(e.Value)
+		}
 		if in := s.merged.place(s.cfg.Domain.Topic, l); in != nil {
 			in.file(l)
 		}
