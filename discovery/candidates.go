@@ -99,6 +99,9 @@ type candidates struct {
 	view    *view
 
 	evicted uint64 // candidates that others took the room of
+
+	scattered int       // candidates made since the last gather
+	newest    time.Time // when the last of them was
 }
 
 func newCandidates(self peer.ID, cfg Config, rng *rand.Rand) *candidates {
@@ -126,6 +129,7 @@ func (t *candidates) entry(id peer.ID, now time.Time) *candidate {
 		}
 		c = &candidate{id: id, due: now.Add(t.yield(id))}
 		t.byPeer[id] = c
+		t.scattered, t.newest = t.scattered+1, now
 	}
 	c.mentioned = now
 	return c

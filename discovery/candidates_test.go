@@ -423,3 +423,20 @@ func TestRememberedFailuresAreBounded(t *testing.T) {
 		require.NotPanics(t, func() { table.dialed(id, false, false, epoch.Add(time.Minute)) })
 	}
 }
+
+func TestCandidatesAreMovedOnceAfterAFloodAndStayWhatTheyWere(t *testing.T) {
+	table, untouched := newTable(gatherFrom), newTable(gatherFrom)
+	for i := range gatherFrom {
+		table.offer(info(fmt.Sprint(i), 1, 2), epoch)
+		untouched.offer(info(fmt.Sprint(i), 1, 2), epoch)
+	}
+	moves := func(after time.Duration) bool {
+		before := &table.byPeer["0"].told[0][0]
+		table.gather(epoch.Add(after))
+		return before != &table.byPeer["0"].told[0][0]
+	}
+	require.False(t, moves(gatherAfter-1), "the flood may go on")
+	require.True(t, moves(gatherAfter))
+	require.False(t, moves(2*gatherAfter), "none is new")
+	require.Equal(t, untouched.byPeer, table.byPeer)
+}

@@ -130,6 +130,7 @@ func (c *connector) run(ctx context.Context, events <-chan any, wakes ...chan st
 			}
 		case <-mend.C:
 			c.table.forget(time.Now(), c.link)
+			c.table.gather(time.Now())
 			c.dial(ctx, c.table.mend(time.Now(), c.link))
 			c.spare()
 			mend.Reset(jitter(c.cfg.MendInterval))
