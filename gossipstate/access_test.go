@@ -4,6 +4,7 @@ import (
 	"crypto/ed25519"
 	"errors"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -308,4 +309,32 @@ func TestMalformedRulesGrantNothing(t *testing.T) {
 	require.False(t, a.Forgotten(b.ids[1], 1))
 	require.False(t, a.Writers().Allow(b.ids[0], "app/x"), "a rule that cannot be read names nobody")
 	require.True(t, a.Writers().Allow(b.ids[0], "x"))
+}
+
+// An entry of an access list grants something only in the one spelling that this package writes.
+func FuzzAccess(f *testing.F) {
+	f.Add(keyOf(memberPrefix, ID{0xab}), []byte(RoleAuthority))
+	f.Add(keyOf(forgetPrefix, ID{0xab}), make([]byte, 8))
+	f.Add(writePrefix+"app/", appendOwners(nil, []ID{{2}, {3}}))
+	f.Add(memberPrefix+strings.Repeat("AB", len(ID{})), []byte(RoleMember))
+	f.Fuzz(func(t *testing.T, key string, value []byte) {
+		s, authority := New(DefaultConfig(boardDomain)), ID{1}
+		c := &copyOf{owner: &authority}
+		c.tree, _ = c.tree.put(c.owner, Entry{Key: key, Value: value, Version: 1, Clock: 1}, s.hasher)
+		s.owners[authority] = c
+		a := s.Access([]ID{authority})
+		require.True(t, a.Authority(authority))
+		for _, r := range a.Rules() {
+			switch {
+			case r.Kind == RuleTakesPart && r.Owner != authority:
+				require.Equal(t, keyOf(memberPrefix, r.Owner), key)
+				require.Equal(t, Role(value) == RoleAuthority, r.Role == RoleAuthority)
+			case r.Kind == RuleForget:
+				require.Equal(t, keyOf(forgetPrefix, r.Owner), key)
+			case len(r.Writers) > 0:
+				require.Equal(t, appendOwners(nil, r.Writers), value)
+				require.True(t, slices.IsSortedFunc(r.Writers, ID.Compare))
+			}
+		}
+	})
 }
