@@ -38,6 +38,10 @@
 // Where sets differ in more than about 0.4 of their items, or cells are of no two sets, the list of all hashes takes
 // their place ([Sketch.Hashes], [Sketch.Diff]). With few items the initiator sends them all to begin with, and [Compare]
 // says who lacks what. [Decoder.Next] chooses.
+//
+// Range-based reconciliation, as negentropy does it, would be no better fallback. A topic has [wire.MaxOwners] items at most, so the
+// list is one frame of 112 KiB and one round trip. Ranges take several, and where so many items differ hardly one is equal: they end
+// in the same list.
 package reconcile
 
 import (
