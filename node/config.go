@@ -172,7 +172,7 @@ type GossipConfig struct {
 
 	// AntiEntropy is the longest pause between two comparisons of state with some peer. 1s to 10m; default 10s
 	// (guess: a backstop, since a neighbour whose beat shows other state is asked at once). While the beats of enough neighbours
-	// show the same state, they are the comparisons, and another peer is asked once a minute at most.
+	// show the same state, they are the comparisons, and another peer is asked about once a minute.
 	AntiEntropy time.Duration `toml:"anti_entropy"`
 }
 

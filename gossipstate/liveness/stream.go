@@ -21,6 +21,7 @@ type Stream struct {
 	replies []wire.Beat // answers that are beats
 
 	ours, theirs []uint64  // the last fingerprints that went out, and that came
+	theirTopics  int       // how many its hello named
 	theirAnchor  uint32    // name of the anchor that the neighbour announced last
 	differs      time.Time // since when the fingerprints of the two sides are not the same; zero: they are
 }
@@ -79,10 +80,13 @@ func (s *Stream) Lacking(anchors []uint32, own *Chain) {
 func (s *Stream) Announced(anchor wire.Anchor) { s.theirAnchor = anchor.Name() }
 
 // Fingerprints are those that the neighbour had when it sent f: an own beat without any says that the last ones stand. Nil for a frame
-// between beats, which says nothing of them.
+// between beats, which says nothing of them. Another count than that of the topics in its hello is none.
 func (s *Stream) Fingerprints(f *wire.BeatFrame) []uint64 {
+	if f.Hello != nil {
+		s.theirTopics = len(f.Hello.Topics)
+	}
 	switch {
-	case len(f.Fingerprints) > 0:
+	case len(f.Fingerprints) == s.theirTopics:
 		s.theirs = f.Fingerprints
 	case len(f.Beats) == 0 || f.Beats[0].Anchor != s.theirAnchor:
 		return nil

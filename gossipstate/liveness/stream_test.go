@@ -45,6 +45,7 @@ func TestAFrameSaysWhatIsNewAndNothingTwice(t *testing.T) {
 func TestFingerprintsGoOutOnceAndStandWithEveryBeat(t *testing.T) {
 	table, s, own := talk(t)
 	var neighbour Stream
+	require.Nil(t, neighbour.Fingerprints(&wire.BeatFrame{Hello: &wire.BeatHello{Topics: []string{"members", "main"}}}))
 	neighbour.Announced(own.Chain.Anchor())
 	for _, step := range []struct {
 		name            string
@@ -56,6 +57,7 @@ func TestFingerprintsGoOutOnceAndStandWithEveryBeat(t *testing.T) {
 		{"a change between beats", 2, []uint64{7, 9}, nil, nil},
 		{"the beat after it", 3, []uint64{7, 9}, []uint64{7, 9}, []uint64{7, 9}},
 		{"the same again", 4, []uint64{7, 9}, nil, []uint64{7, 9}},
+		{"too few", 5, []uint64{1}, []uint64{1}, []uint64{7, 9}},
 	} {
 		own.Beat = step.beat
 		f := s.Frame(table, id('n'), own, nil, step.has, epoch)

@@ -34,6 +34,7 @@ type beatLink struct {
 	talk        liveness.Stream
 	heard       time.Time     // when its last frame came
 	agrees      bool          // its last fingerprints were ours
+	same        int           // topics on which they showed that
 	interval    time.Duration // of its beats, as signed
 	due         time.Time     // when the next own beat is due that it has not been told; zero before the first frame
 	answered    bool          // the next own beat waits for one of its: see answer
@@ -256,14 +257,13 @@ func (t *table) beatsBegin(l *link, hello *wire.BeatHello, now time.Time) error 
 // compareFingerprints starts a sync when they have differed for longer than a rumor takes.
 func (t *table) compareFingerprints(l *link, theirs []uint64, now time.Time) {
 	b := l.beats
-	if len(theirs) != len(b.theirTopics) {
-		return
-	}
-	b.agrees = true
+	b.agrees, b.same = true, 0
 	for i, name := range b.theirTopics {
-		tt := t.topics[name]
-		// 0 was sent before the sender knew our salt: it says nothing.
-		if tt != nil && theirs[i] != 0 && theirs[i] != t.sketch(l, tt).Fingerprint() {
+		switch tt := t.topics[name]; {
+		case tt == nil:
+		case theirs[i] == t.sketch(l, tt).Fingerprint():
+			b.same++
+		case theirs[i] != 0: // 0 was sent before the sender knew our salt: it says nothing
 			b.agrees = false
 		}
 	}

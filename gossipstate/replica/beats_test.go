@@ -8,6 +8,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
@@ -47,6 +48,15 @@ func TestTheBackstopRestsWhileBeatsShowThatAllTopicsAgree(t *testing.T) {
 		require.InDelta(t, 6, confirmed.count(CountSync, "equal"), 3, "one a minute, and those of the start")
 		require.Greater(t, lonely.count(CountSync, "equal"), uint64(20), "it has fewer neighbours than it wants")
 		require.Greater(t, further.count(CountSync, "equal"), uint64(20), "no beat says anything of one topic")
+		confirmed.table(t, func(tb *table) {
+			now := time.Now()
+			tb.lastBackstop, tb.syncBegan = now.Add(-backstopRest), now
+			assert.False(t, tb.backstopRests(now), "syncs that a peer can cause do not put it off")
+			tb.lastBackstop = now
+			assert.True(t, tb.backstopRests(now))
+			tb.compareFingerprints(tb.links[lonely.host.ID()], []uint64{0, 0}, now)
+			assert.False(t, tb.backstopRests(now), "zeros confirm nothing")
+		})
 	})
 }
 

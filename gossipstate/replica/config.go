@@ -24,7 +24,7 @@ type Config struct {
 	Topics []string
 	// AntiEntropy is the time between syncs with a random peer, the backstop for what rumors and fingerprints missed.
 	// Default 10 s, range 1 s to 10 min; jittered by a quarter. While the beats of Neighbours peers show that they hold the same, it
-	// is a minute at least.
+	// is about a minute, unless it is longer.
 	AntiEntropy time.Duration
 	// Neighbours is how many peers this node exchanges beats with, as far as that is up to it: it opens beat streams until it has
 	// so many, accepts others up to twice as many, and gives up those that it opened above one more. Default 4, range 3 to 64:

@@ -29,7 +29,7 @@ const (
 	yieldSync = 1500 * time.Millisecond
 	// yieldCut is how long the larger peer waits after a session that a budget has cut, lest both send the rest.
 	yieldCut = 300 * time.Millisecond
-	// backstopRest is how long after a sync there is no backstop while beats show that nothing differs. With its stream and the headers
+	// backstopRest is about the time between two backstops while beats show that nothing differs. With its stream and the headers
 	// of its packets a sync between equal replicas costs 1 KB (measured). Guess.
 	backstopRest = time.Minute
 )
@@ -159,7 +159,7 @@ func (t *table) dueSyncs(now time.Time) {
 		jitter := time.Duration(t.rng.Int64N(int64(t.r.cfg.AntiEntropy) / 2))
 		t.nextBackstop = now.Add(t.r.cfg.AntiEntropy*3/4 + jitter)
 		if l := t.randomLink(func(l *link) bool { return l.syncAt.IsZero() }); l != nil && !t.backstopRests(now) {
-			l.syncAt = now
+			l.syncAt, t.lastBackstop = now, now
 		}
 	}
 	var due []*link
@@ -182,12 +182,8 @@ func (t *table) dueSyncs(now time.Time) {
 // backstopRests says whether the backstop may be left out: as many neighbours as this node wants hold what it does, on all its topics.
 // Not for ever, since they may lie, or be cut off together with it.
 func (t *table) backstopRests(now time.Time) bool {
-	confirms := func(l *link) bool {
-		b := l.beats
-		lacks := func(topic string) bool { return !slices.Contains(b.theirTopics, topic) }
-		return b.agrees && !b.late(now) && !slices.ContainsFunc(b.ourTopics, lacks)
-	}
-	return now.Sub(t.syncBegan) < backstopRest && t.beating(confirms) >= t.r.cfg.Neighbours
+	confirms := func(l *link) bool { return l.beats.same == len(l.beats.ourTopics) && !l.beats.late(now) }
+	return now.Sub(t.lastBackstop) < backstopRest-t.r.cfg.AntiEntropy && t.beating(confirms) >= t.r.cfg.Neighbours
 }
 
 // randomLink is a random connected link that fits, or nil.

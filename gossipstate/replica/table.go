@@ -60,6 +60,7 @@ type table struct {
 	anySync       bool          // a sync of ours has ended well, even if a budget has cut it
 	caughtUp      time.Time     // when the first one did that no budget has cut; zero: none has
 	firstSync     chan struct{} // closed then
+	lastBackstop  time.Time
 	nextBackstop  time.Time
 	nextHousework time.Time
 	nextStamps    time.Time

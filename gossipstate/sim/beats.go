@@ -30,7 +30,7 @@ type beatLink struct {
 	opened   bool // by this node
 	hello    bool // theirs has come
 	greeted  bool // ours has gone
-	agrees   bool // its last fingerprints were ours
+	same     bool // its last fingerprints were ours
 	talk     liveness.Stream
 	rate     *rate.Limiter // of its frames
 	extra    *rate.Limiter // of frames that are sent sooner than the next beat
@@ -270,14 +270,16 @@ func (b *beatLink) compare(theirs []uint64, now time.Time) {
 	if len(theirs) != topics {
 		return // a frame without a beat
 	}
-	b.agrees = true
+	agrees := true
+	b.same = true
 	for i := range theirs {
-		b.agrees = b.agrees && (theirs[i] == 0 || theirs[i] == b.p.sketch(b.link, i).Fingerprint())
+		same := theirs[i] == b.p.sketch(b.link, i).Fingerprint()
+		agrees, b.same = agrees && (same || theirs[i] == 0), b.same && same
 	}
-	if b.agrees {
+	if agrees {
 		b.link.syncPause = 0 // the next difference is a new one
 	}
-	if b.talk.Compared(b.agrees, b.interval, now) {
+	if b.talk.Compared(agrees, b.interval, now) {
 		b.p.wantSync(b.link, now)
 	}
 }

@@ -13,7 +13,7 @@ const (
 	syncPauseMin = 700 * time.Millisecond  // to Config.AntiEntropy: the pause after a sync that repaired nothing
 	syncAlone    = time.Second             // how long a sync with one peer keeps others waiting: each would bring the same
 	yieldSync    = 1500 * time.Millisecond // how long the larger owner waits for the smaller one's sync on a new connection
-	backstopRest = time.Minute             // after a sync, while beats show that nothing differs
+	backstopRest = time.Minute             // between two backstops, while beats show that nothing differs
 )
 
 // linkState is the protocol's part of a link.
@@ -75,7 +75,7 @@ func (p *process) dueSyncs(now time.Time) {
 		jitter := time.Duration(p.rng.Int64N(int64(p.s.cfg.AntiEntropy) / 2))
 		p.nextBackstop = now.Add(p.s.cfg.AntiEntropy*3/4 + jitter)
 		if l := p.randomLink(func(l *link) bool { return l.syncAt.IsZero() }); l != nil && !p.backstopRests(now) {
-			l.syncAt = now
+			l.syncAt, p.lastBackstop = now, now
 		}
 	}
 	for _, l := range p.links {
@@ -92,11 +92,11 @@ func (p *process) dueSyncs(now time.Time) {
 func (p *process) backstopRests(now time.Time) bool {
 	confirm := 0
 	for _, l := range p.links {
-		if l != nil && l.beats != nil && l.beats.agrees && !l.beats.late(now) {
+		if l != nil && l.beats != nil && l.beats.same && !l.beats.late(now) {
 			confirm++
 		}
 	}
-	return now.Sub(p.syncBegan) < backstopRest && confirm >= neighboursWanted
+	return now.Sub(p.lastBackstop) < backstopRest-p.s.cfg.AntiEntropy && confirm >= neighboursWanted
 }
 
 // randomLink is a random connected link that fits, or nil.

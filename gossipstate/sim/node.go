@@ -112,6 +112,7 @@ type process struct {
 
 	synced        bool // one sync ended well
 	leaving       *leaving
+	lastBackstop  time.Time
 	nextBackstop  time.Time
 	nextHousework time.Time
 }

@@ -11,7 +11,7 @@ type BeatFrame struct {
 	Hello        *BeatHello    // in the first frame of each side
 	Digest       *SignedDigest // of members; before the first beat under its anchor
 	Beats        []Beat        // the sender's own, then beats it passes on
-	Fingerprints []uint64      // in the order of the topics in the sender's hello
+	Fingerprints []uint64      // in the order of the topics in the sender's hello; none: as before
 	Unknown      []uint32      // anchor names it could not place: asks for their digests
 	Probes       []BeatProbe   // members to look after: the sender is about to accuse them; at most MaxFrameProbes
 	Answers      []BeatAnswer  // to probes that no beat answers; at most MaxFrameProbes

@@ -1326,7 +1326,7 @@ type BeatFrame struct {
 	Hello         *BeatHello             `protobuf:"bytes,1,opt,name=hello,proto3" json:"hello,omitempty"`                        // in the first frame of each side
 	Digest        *SignedDigest          `protobuf:"bytes,2,opt,name=digest,proto3" json:"digest,omitempty"`                      // of members; before the first beat under its anchor
 	Beats         []*Beat                `protobuf:"bytes,3,rep,name=beats,proto3" json:"beats,omitempty"`                        // the sender's own, then beats it passes on
-	Fingerprints  []uint64               `protobuf:"fixed64,4,rep,packed,name=fingerprints,proto3" json:"fingerprints,omitempty"` // in the order of the topics in the sender's hello
+	Fingerprints  []uint64               `protobuf:"fixed64,4,rep,packed,name=fingerprints,proto3" json:"fingerprints,omitempty"` // in the order of the topics in the sender's hello; none: as before
 	Unknown       []uint32               `protobuf:"fixed32,5,rep,packed,name=unknown,proto3" json:"unknown,omitempty"`           // anchor names it could not place: asks for their digests
 	Probes        []*BeatProbe           `protobuf:"bytes,6,rep,name=probes,proto3" json:"probes,omitempty"`                      // members to look after: the sender is about to accuse them
 	Answers       []*BeatAnswer          `protobuf:"bytes,7,rep,name=answers,proto3" json:"answers,omitempty"`                    // to probes that no beat answers
