@@ -1,5 +1,7 @@
 //go:build !purego
 
+//lint:file-ignore U1000 the tables are read by hasher_amd64.s
+
 package wire
 
 import "github.com/klauspost/cpuid/v2"
