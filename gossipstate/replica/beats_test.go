@@ -44,10 +44,16 @@ func TestTheBackstopRestsWhileBeatsShowThatAllTopicsAgree(t *testing.T) {
 		confirmed, lonely, other := c.start(three), c.start(), c.start()
 		further := c.start(three, withConfig(func(cfg *Config) { cfg.Topics = []string{"main", "further"} }))
 		c.line(confirmed, lonely, further, confirmed, other, further)
+		time.Sleep(30 * time.Second) // the syncs of new connections
+		before := map[*node]uint64{}
+		for _, n := range c.nodes {
+			before[n] = n.count(CountSync, "equal")
+		}
+		syncs := func(n *node) int { return int(n.count(CountSync, "equal") - before[n]) }
 		time.Sleep(5 * time.Minute)
-		require.InDelta(t, 6, confirmed.count(CountSync, "equal"), 3, "one a minute, and those of the start")
-		require.Greater(t, lonely.count(CountSync, "equal"), uint64(20), "it has fewer neighbours than it wants")
-		require.Greater(t, further.count(CountSync, "equal"), uint64(20), "no beat says anything of one topic")
+		require.InDelta(t, 5, syncs(confirmed), 1, "one a minute")
+		require.Greater(t, syncs(lonely), 20, "it has fewer neighbours than it wants")
+		require.Greater(t, syncs(further), 20, "no beat says anything of one topic")
 		confirmed.table(t, func(tb *table) {
 			now := time.Now()
 			tb.lastBackstop, tb.syncBegan = now.Add(-backstopRest), now
