@@ -17,9 +17,12 @@ import (
 const (
 	neighboursWanted = 4 // beat streams that this node opens until it has so many: the default of Config.Neighbours
 	neighboursMax    = 8 // beat streams that it keeps then when others open them
-	neighboursSpare  = 1 // above those that it wants, beat streams that it keeps of those that it opened
 	beatRetry        = 3 * time.Second
 	openTimeout      = 5 * time.Second
+
+	// lastSparePause to twice that is how long a single stream too many is kept. Its other side may have to open one in its place, so
+	// the surplus wanders until it meets another, and each step costs what a stream does in some seconds.
+	lastSparePause = 15 * time.Second
 )
 
 // openBeats opens beat streams while there are too few.
@@ -43,14 +46,21 @@ func (t *table) openBeats(now time.Time) {
 // that it wants: without this those that were there before would have twice as many, and then no room for who comes last. Newcomers
 // make nobody superfluous: else they could take the place of all others.
 func (t *table) spareBeats(now time.Time) {
-	switch {
-	case t.neighbours()-t.newcomers() <= t.r.cfg.Neighbours+neighboursSpare:
+	switch spare := t.neighbours() - t.newcomers() - t.r.cfg.Neighbours; {
+	case spare <= 0:
 		t.spareAt = time.Time{}
 	case t.spareAt.IsZero():
-		t.spareAt = now.Add(beatRetry + time.Duration(t.rng.Int64N(int64(beatRetry))))
+		pause := beatRetry
+		if spare == 1 {
+			pause = lastSparePause
+		}
+		t.spareAt = now.Add(pause + time.Duration(t.rng.Int64N(int64(pause))))
 	case !now.Before(t.spareAt):
 		t.spareAt = time.Time{}
-		if l := t.randomLink(func(l *link) bool { return l.beats != nil && l.beats.opened && l.beats.theirTopics != nil }); l != nil {
+		dispensable := func(l *link) bool {
+			return l.beats != nil && l.beats.opened && l.beats.theirTopics != nil && !l.beats.late(now)
+		}
+		if l := t.randomLink(dispensable); l != nil {
 			t.endBeats(l, liveness.Released)
 		}
 	}

@@ -77,12 +77,12 @@ func TestWhoWasThereFirstEndsUpWithNoMoreNeighboursThanItNeeds(t *testing.T) {
 		}
 		crowded := func() (all int) {
 			for _, n := range nodes {
-				all += max(0, neighboursOf(t, n)-wanted-neighboursSpare)
+				all += max(0, neighboursOf(t, n)-wanted)
 			}
 			return all
 		}
 		require.NotZero(t, crowded())
-		time.Sleep(2 * time.Minute)
+		time.Sleep(10 * time.Minute)
 		sum := 0
 		for _, n := range nodes {
 			has := neighboursOf(t, n)
@@ -90,13 +90,13 @@ func TestWhoWasThereFirstEndsUpWithNoMoreNeighboursThanItNeeds(t *testing.T) {
 			sum += has
 			n.table(t, func(tb *table) {
 				for _, l := range tb.links {
-					require.False(t, has > wanted+neighboursSpare && l.beats != nil && l.beats.opened, "one that it could do without")
+					require.False(t, has > wanted+1 && l.beats != nil && l.beats.opened, "one that it could do without")
 				}
 			})
 			requireStatus(t, "alive", n, nodes...)
 			require.Zero(t, n.count(CountTransition, "suspect"))
 		}
-		require.LessOrEqual(t, sum, 12*(wanted+neighboursSpare))
+		require.LessOrEqual(t, sum, 12*wanted+6)
 		t.Logf("%d neighbours of 12 nodes that want %d", sum, wanted)
 	})
 }

@@ -15,8 +15,8 @@ const (
 
 	neighboursWanted = 4 // beat streams that a node opens until it has so many
 	neighboursMax    = 8 // beat streams that it keeps when others open them
-	neighboursSpare  = 1 // above those that it wants, beat streams that it keeps of those that it opened
 	beatRetry        = 3 * time.Second
+	lastSparePause   = 15 * time.Second // to twice that, a single stream too many is kept
 
 	frameRate  = 10 // frames a second on one stream
 	frameBurst = 20 // at one time: what the network may have held back
@@ -60,14 +60,19 @@ func (p *process) openBeats(now time.Time) {
 
 // spareBeats gives up a beat stream that this node opened, now and then, while others have opened enough.
 func (p *process) spareBeats(now time.Time) {
-	switch {
-	case p.neighbours() <= neighboursWanted+neighboursSpare:
+	switch spare := p.neighbours() - neighboursWanted; {
+	case spare <= 0:
 		p.spareAt = time.Time{}
 	case p.spareAt.IsZero():
-		p.spareAt = now.Add(beatRetry + time.Duration(p.rng.Int64N(int64(beatRetry))))
+		pause := beatRetry
+		if spare == 1 {
+			pause = lastSparePause
+		}
+		p.spareAt = now.Add(pause + time.Duration(p.rng.Int64N(int64(pause))))
 	case !now.Before(p.spareAt):
 		p.spareAt = time.Time{}
-		if l := p.randomLink(func(l *link) bool { return l.beats != nil && l.beats.opened && l.beats.hello }); l != nil {
+		dispensable := func(l *link) bool { return l.beats != nil && l.beats.opened && l.beats.hello && !l.beats.late(now) }
+		if l := p.randomLink(dispensable); l != nil {
 			p.endBeats(l, liveness.Released)
 		}
 	}
@@ -244,6 +249,7 @@ func (b *beatLink) begin(hello *wire.BeatHello, now time.Time) {
 	l := b.link
 	b.hello = true
 	l.key = reconcile.LinkKey(b.p.node.id, l.salt, l.owner, hello.Salt)
+	b.p.node.BeatHellos++
 	b.p.live.NeighbourUp(l.owner, now)
 }
 

@@ -110,13 +110,13 @@ func (w *world) converge(rounds int) time.Duration {
 // requireQuiet checks that nodes which agree send each other no state any more.
 func (w *world) requireQuiet() {
 	w.t.Helper()
-	w.run(time.Minute) // what was under way; and until it is settled who beats with whom, which digests come with
+	w.run(time.Minute) // what was under way
 	before := w.Total()
 	w.run(backstopRest + 2*w.cfg.AntiEntropy)
 	after := w.Total()
 	require.Equal(w.t, before.Applied, after.Applied, w.seed())
 	require.Equal(w.t, before.Rumors, after.Rumors, w.seed())
-	require.Equal(w.t, before.Stale, after.Stale, w.seed())
+	require.Equal(w.t, after.BeatHellos-before.BeatHellos, after.Stale-before.Stale, "digests only of new neighbours; %s", w.seed())
 	require.Equal(w.t, before.Pulls, after.Pulls, w.seed())
 	syncs := after.Syncs - before.Syncs
 	require.Positive(w.t, syncs, w.seed())
