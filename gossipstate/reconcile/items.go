@@ -1,6 +1,7 @@
 package reconcile
 
 import (
+	"bytes"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -62,6 +63,16 @@ func (s *Items) Delete(owner wire.ID) {
 	s.numbers[s.items[number].Owner] = number
 	s.items = s.items[:last]
 	delete(s.numbers, owner)
+}
+
+// sorted are the items of numbers, by owner and without repeats. It spoils numbers, which are cheaper to move than items.
+func (s *Items) sorted(numbers []uint32) []wire.Item {
+	slices.SortFunc(numbers, func(a, b uint32) int { return bytes.Compare(s.items[a].Owner[:], s.items[b].Owner[:]) })
+	items := make([]wire.Item, 0, len(numbers))
+	for _, number := range slices.Compact(numbers) {
+		items = append(items, s.items[number])
+	}
+	return items
 }
 
 // Shrink gives back the room of items that were deleted, in time proportional to the others.

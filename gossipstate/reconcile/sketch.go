@@ -109,31 +109,29 @@ func (k *Sketch) block(from, n int) []Cell {
 func (k *Sketch) Hash(item *wire.Item) uint64 { return k.key.hash(item) }
 
 // Items are the items of hashes, sorted by owner, without repeats. What is not held (any more) is left out.
-func (k *Sketch) Items(hashes []uint64) []wire.Item {
-	items := make([]wire.Item, 0, min(len(hashes), len(k.hashes)))
+func (k *Sketch) Items(hashes []uint64) []wire.Item { return k.items.sorted(k.numbers(hashes)) }
+
+// numbers are those of the items of hashes that are held.
+func (k *Sketch) numbers(hashes []uint64) []uint32 {
+	numbers := make([]uint32, 0, min(len(hashes), len(k.hashes)))
 	for _, hash := range hashes {
 		if number, held := k.table.find(k.hashes, hash); held {
-			items = append(items, k.items.items[number])
+			numbers = append(numbers, number)
 		}
 	}
-	return sorted(items)
-}
-
-func sorted(items []wire.Item) []wire.Item {
-	slices.SortFunc(items, func(a, b wire.Item) int { return a.Owner.Compare(b.Owner) })
-	return slices.Compact(items)
+	return numbers
 }
 
 // Compare is what the function Compare would say of all items here and there, from those that differ: theirs are the
 // items that only the other side has, sorted by owner without repeats, hashes of those that only this side has.
 func (k *Sketch) Compare(theirs []wire.Item, hashes []uint64) Difference {
-	ours := k.Items(hashes)
+	ours := k.numbers(hashes)
 	for _, item := range theirs {
 		if number, held := k.items.numbers[item.Owner]; held {
-			ours = append(ours, k.items.items[number])
+			ours = append(ours, number)
 		}
 	}
-	return Compare(sorted(ours), theirs)
+	return Compare(k.items.sorted(ours), theirs)
 }
 
 // View is a sketch as it was when an exchange began, block by block.

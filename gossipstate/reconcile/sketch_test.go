@@ -62,7 +62,7 @@ func TestSketchesKeptUpToDateEqualThoseMadeAnew(t *testing.T) {
 		late := set.Link(testKey, 0)
 		drawChanges(t, set, model, 100)
 
-		items := sorted(slices.Collect(maps.Values(model)))
+		items := slices.SortedFunc(maps.Values(model), func(a, b wire.Item) int { return a.Owner.Compare(b.Owner) })
 		anew := sketchOf(items)
 		for _, k := range []*Sketch{early, late} {
 			require.Equal(t, len(items), k.Len())
