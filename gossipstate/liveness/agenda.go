@@ -129,11 +129,9 @@ func (t *Table) look(m *member, now time.Time) (all []Transition) {
 	if m.status == Dead || m.idle() {
 		m.seldom = now.Add(seldom)
 	}
-	at := t.settledUntil(m)
-	if at.Before(now) {
-		at = now // with the next Tick
+	if at := t.settledUntil(m); now.Before(at) { // else it stays due
+		t.agenda.put(m, at)
 	}
-	t.agenda.put(m, at)
 	return all
 }
 
