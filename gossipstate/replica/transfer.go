@@ -178,12 +178,16 @@ func (s *session) answersTo(t *table, topic string, wants []wire.Want, once bool
 		if want.Owner == t.r.self && !t.me.published && !s.lists {
 			continue // it signs that again in a moment, without what others may have replaced since they forgot it
 		}
-		d, _, held := state.Digest(want.Owner)
+		d, signed, held := state.Digest(want.Owner)
 		if l := t.links[s.peer]; once && held && l != nil && !l.gives(topic, &d) {
 			continue
 		}
-		for _, u := range state.Updates(want, s.frame()) {
-			updates = append(updates, wire.SyncUpdate{Topic: topic, Update: u, Age: t.age(want.Owner), Beat: t.newestBeat(topic, want.Owner)})
+		parts, beat := state.Updates(want, s.frame()), t.newestBeat(topic, want.Owner)
+		if held && len(parts) == 0 && want.Beat > 0 && beat != nil && beat.Index >= want.Beat {
+			parts = []wire.Update{{Signed: signed, Digest: d, Previous: d.Version}}
+		}
+		for _, u := range parts {
+			updates = append(updates, wire.SyncUpdate{Topic: topic, Update: u, Age: t.age(want.Owner), Beat: beat})
 			bytes += sizeOf(u.Entries)
 		}
 	}

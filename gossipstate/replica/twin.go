@@ -142,13 +142,15 @@ func (t *table) randomLinks(n int) (links []*link) {
 	return links
 }
 
-// askOwnLife asks peers for what they know of this identity and returns the largest proof of life seen so far.
+// askOwnLife asks peers for a larger proof of life of this identity, and returns the largest seen so far.
 func (r *Replica) askOwnLife(ctx context.Context, links []*link) (life liveness.Proof) {
 	var want wire.Want
 	if r.do(ctx, func(t *table) {
 		held, _, _ := t.members().state.Digest(r.self)
-		// One version less: who holds exactly the same would have nothing to send, and with it comes the beat.
-		want = wire.Want{Owner: r.self, Generation: held.Generation, Version: held.Version - 1}
+		want = wire.Want{Owner: r.self, Generation: held.Generation, Version: held.Version, Beat: 1}
+		if seen := t.me.life; seen.Generation == held.Generation && seen.Version == held.Version {
+			want.Beat += seen.Index
+		}
 	}) != nil {
 		return life
 	}

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 // ended waits until the node's Run has returned and is its error.
@@ -179,6 +181,30 @@ func TestWhoListensForATwinAsksTheSamePeersEachTime(t *testing.T) {
 			asked[p.asked()]++
 		}
 		require.Equal(t, map[int]int{0: len(peers) - listenPeers, 1 + listenQuiet: listenPeers}, asked)
+	})
+}
+
+func TestWhoListensForATwinIsSentEachBeatOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		nodes := c.mesh(2)
+		a, gone := nodes[0], nodes[1]
+		gone.crash()
+		held := a.digest(t, "members", gone.self)
+		var newest wire.Beat
+		answers := map[uint32][]wire.SyncUpdate{} // by the beat that was wanted
+		a.table(t, func(tb *table) {
+			newest, _ = tb.live.NewestBeat(gone.self)
+			for _, beat := range []uint32{0, newest.Index, newest.Index + 1} {
+				want := wire.Want{Owner: gone.self, Generation: held.Generation, Version: held.Version, Beat: beat}
+				answers[beat], _ = new(session).answersTo(tb, wire.Members, []wire.Want{want}, false)
+			}
+		})
+		require.Empty(t, answers[0])
+		require.Empty(t, answers[newest.Index+1])
+		require.Len(t, answers[newest.Index], 1)
+		require.Equal(t, &newest, answers[newest.Index][0].Beat)
+		require.Empty(t, answers[newest.Index][0].Update.Entries)
 	})
 }
 

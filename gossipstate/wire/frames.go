@@ -111,6 +111,10 @@ type Want struct {
 	Generation Generation
 	Version    Version
 	Staged     *Cursor // how far the sender has an update of Owner in parts; nil: nothing of one
+
+	// Beat, on Members, asks for a newer proof of life too: who holds the same digest sends it with its newest beat, if that has
+	// this index at least. 0: beats are not asked for.
+	Beat uint32
 }
 
 // Cursor is how far the parts of an update have come: an answer that makes the same update goes on after it.
@@ -182,7 +186,7 @@ func itemsToPB(l *SyncItems) *pb.SyncItems {
 func wantsToPB(l *SyncWants) *pb.SyncWants {
 	m := &pb.SyncWants{Topic: []byte(l.Topic), Digests: l.Digests}
 	for _, w := range l.Wants {
-		want := &pb.SyncWant{Owner: w.Owner[:], Generation: uint64(w.Generation), Version: uint64(w.Version)}
+		want := &pb.SyncWant{Owner: w.Owner[:], Generation: uint64(w.Generation), Version: uint64(w.Version), Beat: w.Beat}
 		if c := w.Staged; c != nil {
 			want.Staged = &pb.SyncCursor{
 				Generation: uint64(c.Generation), Previous: uint64(c.Previous), Floor: uint64(c.Floor), Version: uint64(c.Version),
@@ -337,7 +341,7 @@ func wantsFromPB(m *pb.SyncWants) (*SyncWants, error) {
 	}
 	s := &SyncWants{Topic: topic, Wants: make([]Want, len(m.Wants)), Digests: m.Digests}
 	for i, w := range m.Wants {
-		s.Wants[i] = Want{Generation: Generation(w.Generation), Version: Version(w.Version)}
+		s.Wants[i] = Want{Generation: Generation(w.Generation), Version: Version(w.Version), Beat: w.Beat}
 		if err := fill(s.Wants[i].Owner[:], w.Owner, "owner"); err != nil {
 			return nil, err
 		}

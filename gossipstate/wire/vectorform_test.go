@@ -138,6 +138,7 @@ type itemJSON struct {
 	Root       string `json:"root,omitempty"`
 
 	Staged *cursorJSON `json:"staged,omitempty"`
+	Beat   uint32      `json:"beat,omitempty"`
 }
 
 type cursorJSON struct {
@@ -280,7 +281,7 @@ func syncFrameOf(f *wire.SyncFrame) *syncFrameJSON {
 }
 
 func wantOf(w *wire.Want) itemJSON {
-	j := itemJSON{Owner: hexOf(w.Owner[:]), Generation: uint64(w.Generation), Version: uint64(w.Version)}
+	j := itemJSON{Owner: hexOf(w.Owner[:]), Generation: uint64(w.Generation), Version: uint64(w.Version), Beat: w.Beat}
 	if c := w.Staged; c != nil {
 		j.Staged = &cursorJSON{
 			Generation: uint64(c.Generation), Previous: uint64(c.Previous), Floor: uint64(c.Floor), Version: uint64(c.Version), Key: c.Key,

@@ -1061,6 +1061,7 @@ type SyncWant struct {
 	Generation    uint64                 `protobuf:"fixed64,2,opt,name=generation,proto3" json:"generation,omitempty"` // 0: it holds nothing
 	Version       uint64                 `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
 	Staged        *SyncCursor            `protobuf:"bytes,4,opt,name=staged,proto3" json:"staged,omitempty"` // how far it has an update already
+	Beat          uint32                 `protobuf:"varint,5,opt,name=beat,proto3" json:"beat,omitempty"`    // of members: who holds the same digest sends it too, if it knows this beat under it or a later one; 0: not
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1121,6 +1122,13 @@ func (x *SyncWant) GetStaged() *SyncCursor {
 		return x.Staged
 	}
 	return nil
+}
+
+func (x *SyncWant) GetBeat() uint32 {
+	if x != nil {
+		return x.Beat
+	}
+	return 0
 }
 
 // SyncCursor is the last entry of the parts of an update that have arrived.
@@ -1726,14 +1734,15 @@ const file_gossipstate_proto_rawDesc = "" +
 	"\tSyncWants\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\fR\x05topic\x126\n" +
 	"\x05wants\x18\x02 \x03(\v2 .p2pnode.gossipstate.v1.SyncWantR\x05wants\x12\x18\n" +
-	"\adigests\x18\x03 \x01(\bR\adigests\"\x96\x01\n" +
+	"\adigests\x18\x03 \x01(\bR\adigests\"\xaa\x01\n" +
 	"\bSyncWant\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\fR\x05owner\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x02 \x01(\x06R\n" +
 	"generation\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x04R\aversion\x12:\n" +
-	"\x06staged\x18\x04 \x01(\v2\".p2pnode.gossipstate.v1.SyncCursorR\x06staged\"\xa2\x01\n" +
+	"\x06staged\x18\x04 \x01(\v2\".p2pnode.gossipstate.v1.SyncCursorR\x06staged\x12\x12\n" +
+	"\x04beat\x18\x05 \x01(\rR\x04beat\"\xa2\x01\n" +
 	"\n" +
 	"SyncCursor\x12\x1e\n" +
 	"\n" +
