@@ -102,7 +102,9 @@ func (t *table) apply(tt *topicTable, v *wire.Verified, a arrival, now time.Time
 		t.r.counters.one(CountDropped, "gap")
 		newer = t.requestPullOf(tt, u, a.from, now) && tt.noteGap(&u.Digest)
 	case gossipstate.Stale:
-		t.r.counters.one(CountDropped, "stale")
+		if a.path != "beat" { // every beat stream begins with a digest, known or not
+			t.r.counters.one(CountDropped, "stale")
+		}
 	}
 	return result.Outcome, newer, nil
 }

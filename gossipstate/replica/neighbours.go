@@ -19,10 +19,6 @@ const (
 	neighboursMax    = 8 // beat streams that it keeps then when others open them
 	beatRetry        = 3 * time.Second
 	openTimeout      = 5 * time.Second
-
-	// lastSparePause to twice that is how long a single stream too many is kept. Its other side may have to open one in its place, so
-	// the surplus wanders until it meets another, and each step costs what a stream does in some seconds.
-	lastSparePause = 15 * time.Second
 )
 
 // openBeats opens beat streams while there are too few.
@@ -42,27 +38,18 @@ func (t *table) openBeats(now time.Time) {
 	}
 }
 
-// spareBeats gives up a beat stream that this node opened, now and then, while others have opened enough. Whoever joins opens all
-// that it wants: without this those that were there before would have twice as many, and then no room for who comes last. Newcomers
-// make nobody superfluous: else they could take the place of all others.
+// spareBeats gives up a beat stream that this node opened, now and then, while others have opened enough. Newcomers make nobody
+// superfluous: else they could take the place of all others. Nor does who is late, and it keeps its watchers.
 func (t *table) spareBeats(now time.Time) {
-	switch spare := t.neighbours() - t.newcomers() - t.r.cfg.Neighbours; {
-	case spare <= 0:
-		t.spareAt = time.Time{}
-	case t.spareAt.IsZero():
-		pause := beatRetry
-		if spare == 1 {
-			pause = lastSparePause
-		}
-		t.spareAt = now.Add(pause + time.Duration(t.rng.Int64N(int64(pause))))
-	case !now.Before(t.spareAt):
-		t.spareAt = time.Time{}
-		dispensable := func(l *link) bool {
-			return l.beats != nil && l.beats.opened && l.beats.theirTopics != nil && !l.beats.late(now)
-		}
-		if l := t.randomLink(dispensable); l != nil {
-			t.endBeats(l, liveness.Released)
-		}
+	reliable := t.beating(func(l *link) bool { return t.elder(l.owner) && !l.beats.late(now) })
+	if !t.surplus.Due(reliable-t.r.cfg.Neighbours, now, t.rng) {
+		return
+	}
+	dispensable := func(l *link) bool {
+		return l.beats != nil && l.beats.opened && l.beats.theirTopics != nil && !l.beats.late(now)
+	}
+	if l := t.randomLink(dispensable); l != nil {
+		t.endBeats(l, liveness.Released)
 	}
 }
 

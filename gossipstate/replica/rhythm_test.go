@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -44,7 +45,7 @@ func TestQuietNodesWatchEachOtherByFewAndStillFindTheDead(t *testing.T) {
 		c := newCluster(t)
 		nodes := c.mesh(12, withConfig(quietly))
 		for _, n := range nodes {
-			require.GreaterOrEqual(t, neighboursOf(t, n), 3)
+			within(t, 2*beatRetry+tickIdle, "who was given up finds another", func() bool { return neighboursOf(t, n) >= 3 })
 			require.LessOrEqual(t, neighboursOf(t, n), 6)
 		}
 		before := nodes[0].count(CountBeat, "fresh")
@@ -81,23 +82,14 @@ func TestWhoWasThereFirstEndsUpWithNoMoreNeighboursThanItNeeds(t *testing.T) {
 			}
 			return all
 		}
-		require.NotZero(t, crowded())
-		time.Sleep(10 * time.Minute)
-		sum := 0
+		require.Greater(t, crowded(), 4)
+		within(t, 30*time.Minute, "all have what they want, and hardly more", func() bool {
+			return crowded() <= 4 && !slices.ContainsFunc(nodes, func(n *node) bool { return neighboursOf(t, n) < wanted })
+		})
 		for _, n := range nodes {
-			has := neighboursOf(t, n)
-			require.GreaterOrEqual(t, has, wanted)
-			sum += has
-			n.table(t, func(tb *table) {
-				for _, l := range tb.links {
-					require.False(t, has > wanted+1 && l.beats != nil && l.beats.opened, "one that it could do without")
-				}
-			})
 			requireStatus(t, "alive", n, nodes...)
 			require.Zero(t, n.count(CountTransition, "suspect"))
 		}
-		require.LessOrEqual(t, sum, 12*wanted+6)
-		t.Logf("%d neighbours of 12 nodes that want %d", sum, wanted)
 	})
 }
 

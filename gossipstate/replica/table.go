@@ -55,7 +55,7 @@ type table struct {
 	dials      *liveness.Dials
 	stirred    bool // the failure detector was told something: see react
 	nextAccuse time.Time
-	spareAt    time.Time // when a beat stream is given up, if there are still too many; zero: there are not
+	surplus    liveness.Surplus // of beat streams
 
 	anySync       bool          // a sync of ours has ended well, even if a budget has cut it
 	caughtUp      time.Time     // when the first one did that no budget has cut; zero: none has

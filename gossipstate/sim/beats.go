@@ -16,7 +16,6 @@ const (
 	neighboursWanted = 4 // beat streams that a node opens until it has so many
 	neighboursMax    = 8 // beat streams that it keeps when others open them
 	beatRetry        = 3 * time.Second
-	lastSparePause   = 15 * time.Second // to twice that, a single stream too many is kept
 
 	frameRate  = 10 // frames a second on one stream
 	frameBurst = 20 // at one time: what the network may have held back
@@ -60,21 +59,18 @@ func (p *process) openBeats(now time.Time) {
 
 // spareBeats gives up a beat stream that this node opened, now and then, while others have opened enough.
 func (p *process) spareBeats(now time.Time) {
-	switch spare := p.neighbours() - neighboursWanted; {
-	case spare <= 0:
-		p.spareAt = time.Time{}
-	case p.spareAt.IsZero():
-		pause := beatRetry
-		if spare == 1 {
-			pause = lastSparePause
+	punctual := func(l *link) bool { return l != nil && l.beats != nil && !l.beats.late(now) }
+	spare := -neighboursWanted
+	for _, l := range p.links {
+		if punctual(l) {
+			spare++
 		}
-		p.spareAt = now.Add(pause + time.Duration(p.rng.Int64N(int64(pause))))
-	case !now.Before(p.spareAt):
-		p.spareAt = time.Time{}
-		dispensable := func(l *link) bool { return l.beats != nil && l.beats.opened && l.beats.hello && !l.beats.late(now) }
-		if l := p.randomLink(dispensable); l != nil {
-			p.endBeats(l, liveness.Released)
-		}
+	}
+	if !p.surplus.Due(spare, now, p.rng) {
+		return
+	}
+	if l := p.randomLink(func(l *link) bool { return punctual(l) && l.beats.opened && l.beats.hello }); l != nil {
+		p.endBeats(l, liveness.Released)
 	}
 }
 

@@ -106,9 +106,9 @@ type process struct {
 	dials      *liveness.Dials
 	stirred    bool // the failure detector was told something: see react
 	nextAccuse time.Time
-	spareAt    time.Time   // when a beat stream is given up, if there are still too many; zero: there are not
-	slandered  int         // members, so far
-	old        []wire.Beat // beats that came, to replay
+	surplus    liveness.Surplus // of beat streams
+	slandered  int              // members, so far
+	old        []wire.Beat      // beats that came, to replay
 
 	synced        bool // one sync ended well
 	leaving       *leaving
