@@ -50,10 +50,12 @@ func (s *Stream) Frame(t *Table, neighbour wire.ID, own *Own, hello *wire.BeatHe
 	if hello != nil || beats && !slices.Equal(fingerprints, s.ours) {
 		f.Fingerprints, s.ours = fingerprints, fingerprints
 	}
-	f.Beats = append(f.Beats, t.RelayTo(neighbour, now)...)
-	replies := min(len(s.replies), wire.MaxFrameBeats-len(f.Beats))
-	f.Beats = append(f.Beats, s.replies[:replies]...)
-	s.replies = s.replies[replies:]
+	others := t.RelayTo(neighbour, now)
+	replies := min(len(s.replies), wire.MaxFrameBeats-len(f.Beats)-len(others))
+	others, s.replies = append(others, s.replies[:replies]...), s.replies[replies:]
+	// Anybody can make a chain of the same name as this node's. A neighbour that does not know it would take this node for a forger.
+	namesake := func(b wire.Beat) bool { return b.Anchor == s.sent.Name() }
+	f.Beats = append(f.Beats, slices.DeleteFunc(others, namesake)...)
 	return f
 }
 

@@ -42,6 +42,15 @@ func TestAFrameSaysWhatIsNewAndNothingTwice(t *testing.T) {
 	require.Len(t, next.Beats, 1)
 }
 
+func TestBeatsOfANamesakeAreNotPassedOn(t *testing.T) {
+	table, s, own := talk(t)
+	namesake, other := wire.Beat{Anchor: own.Chain.Anchor().Name(), Index: 9}, wire.Beat{Anchor: 1, Index: 9}
+	for _, b := range []wire.Beat{namesake, other} {
+		s.AnswerBeat(&wire.BeatProbe{Anchor: b.Anchor}, &b)
+	}
+	require.Equal(t, []wire.Beat{own.Chain.Beat(1), other}, s.Frame(table, id('n'), own, nil, nil, epoch).Beats)
+}
+
 func TestFingerprintsGoOutOnceAndStandWithEveryBeat(t *testing.T) {
 	table, s, own := talk(t)
 	var neighbour Stream
@@ -97,7 +106,7 @@ func TestAProbeIsAnsweredByANewerBeatOrByADial(t *testing.T) {
 // Whoever asks much is not answered more than a frame holds.
 func TestAStreamHoldsNoMoreThanAFrame(t *testing.T) {
 	table, s, own := talk(t)
-	b := own.Chain.Beat(5)
+	b := NewChain(id('x'), 1, [16]byte{3}, 100).Beat(5)
 	for i := range 2 * wire.MaxFrameProbes {
 		_, room := s.AnswerBeat(&wire.BeatProbe{Anchor: b.Anchor}, &b)
 		require.Equal(t, 2*i < wire.MaxFrameProbes, room)
