@@ -267,7 +267,7 @@ func (n *Node) makePubsub() error {
 	for _, topic := range n.cfg.Network.Topics {
 		topics = append(topics, replica.GossipTopic(n.cfg.Network.Name, topic))
 	}
-	options := append(scorePeers(topics, &n.ignores),
+	options := append(scorePeers(topics, n.inspector.Score, &n.ignores),
 		pubsub.WithMessageSignaturePolicy(pubsub.StrictSign),
 		pubsub.WithGossipSubParams(meshParams(n.cfg.Gossip.MeshSize, n.cfg.Membership.Quiet)),
 		pubsub.WithFloodPublish(true), // the first hop reaches every peer on the topic, mesh or not

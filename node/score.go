@@ -10,9 +10,9 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 )
 
-// A peer's gossipsub score falls by the square of the messages that it passed on though it could see that they were forged, and by
-// nothing else: nodes that are slow, new, or many on one machine do one another no harm. Messages that were offered and did not come
-// count nothing, since the inspector leaves out what newcomers say, whoever brings it.
+// A peer's gossipsub score falls by the square of the messages that it passed on though it could see that they were forged, by that
+// of the beats it forged, and by nothing else: nodes that are slow, new, or many on one machine do one another no harm. Messages
+// that were offered and did not come count nothing, since the inspector leaves out what newcomers say, whoever brings it.
 const (
 	forgeryWeight = -1
 	forgeryDecay  = 10 * time.Minute // until one is forgotten
@@ -26,11 +26,14 @@ const (
 	scoreLooks = 5 * time.Second
 )
 
-// scorePeers has gossipsub score the peers on topics, and keeps in ignores how many of them are ignored.
-func scorePeers(topics []string, ignores *atomic.Int64) []pubsub.Option {
+// scorePeers has gossipsub score the peers on topics, adds what their beats have cost them, and keeps in ignores how many of them
+// are ignored.
+func scorePeers(topics []string, byBeats func(peer.ID) float64, ignores *atomic.Int64) []pubsub.Option {
 	params := &pubsub.PeerScoreParams{
 		SkipAtomicValidation: true,
 		Topics:               map[string]*pubsub.TopicScoreParams{},
+		AppSpecificScore:     byBeats,
+		AppSpecificWeight:    1,
 		DecayInterval:        scoreLooks,
 		DecayToZero:          pubsub.DefaultDecayToZero,
 		RetainScore:          scoreKept,

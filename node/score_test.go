@@ -62,8 +62,10 @@ func (g *gossiper) hears(t *testing.T, want string) {
 
 func TestWhoPassesOnForgedMessagesIsNotListenedTo(t *testing.T) {
 	var ignores atomic.Int64
-	node := startGossiper(t, scorePeers([]string{scoredTopic}, &ignores)...)
-	honest, forger := startGossiper(t), startGossiper(t)
+	honest, forger, beatForger := startGossiper(t), startGossiper(t), startGossiper(t)
+	byBeats := map[peer.ID]float64{beatForger.host.ID(): ignored - 1}
+	node := startGossiper(t, scorePeers([]string{scoredTopic}, func(p peer.ID) float64 { return byBeats[p] }, &ignores)...)
+	beatForger.joins(t, node)
 	honest.joins(t, node)
 	forger.joins(t, node)
 	publish := func(g *gossiper, text string) { require.NoError(t, g.topic.Publish(t.Context(), []byte(text))) }
@@ -76,8 +78,9 @@ func TestWhoPassesOnForgedMessagesIsNotListenedTo(t *testing.T) {
 	for range 12 {
 		publish(forger, "forged")
 	}
-	require.Eventually(t, func() bool { return ignores.Load() == 1 }, scoreLooks+10*time.Second, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return ignores.Load() == 2 }, scoreLooks+10*time.Second, 10*time.Millisecond)
 	publish(forger, "anything")
+	publish(beatForger, "anything")
 	publish(honest, "after it")
 	node.hears(t, "after it")
 }

@@ -275,8 +275,8 @@ func (t *table) compareFingerprints(l *link, theirs []uint64, now time.Time) {
 	}
 }
 
-// takeBeatsOf gives beats to the failure detector. A forged one of the neighbour itself ends the stream. One that it relays
-// is counted: it may hold another digest of the owner than this node.
+// takeBeatsOf gives beats to the failure detector. A forged one of the neighbour itself ends the stream and costs it score.
+// One that it relays is counted: it may hold another digest of the owner than this node.
 func (t *table) takeBeatsOf(l *link, beats []wire.Beat, now time.Time) error {
 	own, _, _ := t.members().state.Digest(l.owner)
 	for i := range beats {
@@ -285,6 +285,7 @@ func (t *table) takeBeatsOf(l *link, beats []wire.Beat, now time.Time) error {
 		if err != nil {
 			t.r.counters.one(CountBeat, "forged")
 			if beats[i].Anchor == own.BeatAnchor.Name() {
+				t.r.cfg.Inspector.forged(l.peer)
 				return fmt.Errorf("%w: %w", wire.ErrMalformed, err)
 			}
 			continue

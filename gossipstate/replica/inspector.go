@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/hashicorp/golang-lru/v2/simplelru"
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"golang.org/x/time/rate"
@@ -34,6 +35,7 @@ type Inspector struct {
 	newcomers *rate.Limiter             // what all of them together may still send; nil at first
 	peers     map[peer.ID]*rate.Limiter // of each peer that sent something of theirs
 	dropped   uint64
+	forgers   *simplelru.LRU[peer.ID, forgeries] // nil at first: see Score
 }
 
 var errTooMuch = errors.New("too many messages of newcomers")
