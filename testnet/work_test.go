@@ -99,6 +99,29 @@ func TestWorkOfKilledWorkersIsTakenOver(t *testing.T) {
 	require.Equal(t, genesisHash, last.Found[0].Hash)
 }
 
+func TestAWorkerThatIsToldToEndReleasesItsLeases(t *testing.T) {
+	n := up(t, 2)
+	c, ctx := n.client("n1"), n.within(time.Minute)
+	job, err := c.SubmitJob(ctx, api.JobSpec{Kind: "sha256d", Payload: genesis, Stop: "all", Range: api.Range{End: 1 << 32}})
+	require.NoError(t, err)
+	leases := api.WatchOptions{Prefix: path.Join("work", job.ID, "lease"), Initial: true}
+	for e, err := range c.WatchState(ctx, leases) {
+		require.NoError(t, err)
+		if e.Kind == api.EventPut && n.name(e.Value.Owner) == "n2" {
+			break
+		}
+	}
+	n.terminate("n2")
+	n.everywhere(ctx, []string{"n1"}, "n2", "left", is("left"))
+	for e, err := range c.WatchState(ctx, leases) {
+		require.NoError(t, err)
+		if e.Kind == api.EventSynced {
+			break
+		}
+		require.NotEqual(t, "n2", n.name(e.Value.Owner), e.Value.Key)
+	}
+}
+
 // name is that of the node with this peer id.
 func (n testNet) name(id string) string {
 	n.t.Helper()
