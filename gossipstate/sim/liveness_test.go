@@ -180,12 +180,12 @@ func TestLossAccusesFewAndKillsNobody(t *testing.T) {
 
 // Nodes that are stopped for 4 s of every 10 s are dead to nobody, and keep nobody from finding who has crashed.
 func TestNodesThatFreezeAgainAndAgainAreNoneOfTheDead(t *testing.T) {
-	w := healthy(t, large(40), func(c *Config) { c.Latency, c.Loss = 50*time.Millisecond, 0.05 })
+	w := healthy(t, large(200), func(c *Config) { c.Latency, c.Loss = 50*time.Millisecond, 0.05 })
 	s := w.sighted()
 	rounds := 6
 	for round := range rounds {
-		for node := range 2 {
-			w.Freeze(node, 4*time.Second)
+		for node := range 5 {
+			w.Freeze(4+node, 4*time.Second)
 		}
 		if round == rounds-1 {
 			break
@@ -198,6 +198,27 @@ func TestNodesThatFreezeAgainAndAgainAreNoneOfTheDead(t *testing.T) {
 	s.watch(30 * time.Second)
 	s.requireDead(3, at, 30*time.Second, 30*time.Second)
 	s.requireNobodyDied()
+}
+
+// No key has priority, and none needs it: while every member is replaced, one a second, a write is with all others in 5 s.
+func TestChurnDoesNotStarveWrites(t *testing.T) {
+	const step = 5 // nodes and seconds
+	n := large(100)
+	w := healthy(t, n, func(c *Config) { c.Latency, c.Loss = 50*time.Millisecond, 0.05 })
+	places := upTo(0, n)
+	for first := 0; first+step <= n; first += step {
+		stay := slices.Concat(places[first+step:], places[:first])
+		key := fmt.Sprint("key/", first)
+		w.set(stay[0], key, "news")
+		for place := first; place < first+step; place++ {
+			places[place] = w.Replace(places[place])
+			w.run(time.Second)
+		}
+		for _, node := range stay {
+			value, _ := w.Get(node, key, stay[0])
+			require.Equal(t, "news", value, "node %d; %s", node, w.seed())
+		}
+	}
 }
 
 func TestAPartitionIsSeenAndHeals(t *testing.T) {
