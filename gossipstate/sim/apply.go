@@ -81,7 +81,9 @@ func (p *process) apply(t *topic, v *wire.Verified, a arrival, now time.Time) (
 		p.node.Gaps++
 		newer = p.requestPullOf(t, u, a.from, now) && t.noteGap(&u.Digest)
 	case gossipstate.Stale:
-		p.node.Stale++
+		if a.by != byBeat { // every beat stream begins with a digest, known or not
+			p.node.Stale++
+		}
 	}
 	return result.Outcome, newer, nil
 }

@@ -245,7 +245,6 @@ func (b *beatLink) begin(hello *wire.BeatHello, now time.Time) {
 	l := b.link
 	b.hello = true
 	l.key = reconcile.LinkKey(b.p.node.id, l.salt, l.owner, hello.Salt)
-	b.p.node.BeatHellos++
 	b.p.live.NeighbourUp(l.owner, now)
 }
 

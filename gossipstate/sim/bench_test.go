@@ -229,7 +229,7 @@ func BenchmarkLiveness(b *testing.B) {
 			{"old beats", asIs, func(o *ordeal) { o.ReplayBeats(n / 2) }},
 			{"a partition", asIs, (*ordeal).divide},
 			{"all faults", func(c *Config) { c.Loss, c.Latency = 0.05, 200*time.Millisecond }, (*ordeal).everything},
-			// A minute of a liar takes three times as long to simulate as any other.
+			// The minutes of a liar take longest to simulate.
 			{"seldom a liar", func(c *Config) { c.Loss, c.Latency = 0.05, 200*time.Millisecond }, func(o *ordeal) {
 				minute := o.steps / 6
 				o.everything()

@@ -116,7 +116,7 @@ func (w *world) requireQuiet() {
 	after := w.Total()
 	require.Equal(w.t, before.Applied, after.Applied, w.seed())
 	require.Equal(w.t, before.Rumors, after.Rumors, w.seed())
-	require.Equal(w.t, after.BeatHellos-before.BeatHellos, after.Stale-before.Stale, "digests only of new neighbours; %s", w.seed())
+	require.Equal(w.t, before.Stale, after.Stale, w.seed())
 	require.Equal(w.t, before.Pulls, after.Pulls, w.seed())
 	syncs := after.Syncs - before.Syncs
 	require.Positive(w.t, syncs, w.seed())

@@ -16,7 +16,6 @@ type Counters struct {
 	Syncs                 uint64 // sessions begun, pulls and leaving included
 	SyncFrames, SyncBytes uint64
 	Beats, BeatBytes      uint64 // frames
-	BeatHellos            uint64 // received: each comes with its sender's digest
 	BeatsForged           uint64 // taken for forged: a chain not known yet may have the same name
 
 	Accusations uint64 // lists published
@@ -58,7 +57,7 @@ func (s *Sim) Total() Counters {
 			t.Applied[i] += c.Applied[i]
 		}
 		t.Stale, t.Gaps, t.Mismatches, t.Full = t.Stale+c.Stale, t.Gaps+c.Gaps, t.Mismatches+c.Mismatches, t.Full+c.Full
-		t.Forgotten, t.BeatHellos = t.Forgotten+c.Forgotten, t.BeatHellos+c.BeatHellos
+		t.Forgotten += c.Forgotten
 		t.OwnerUnknown, t.OverRate, t.OwnNewer = t.OwnerUnknown+c.OwnerUnknown, t.OverRate+c.OverRate, t.OwnNewer+c.OwnNewer
 	}
 	return t
