@@ -83,9 +83,18 @@ func TestWhoWasThereFirstEndsUpWithNoMoreNeighboursThanItNeeds(t *testing.T) {
 			return all
 		}
 		require.Greater(t, crowded(), 4)
-		within(t, 30*time.Minute, "all have what they want, and hardly more", func() bool {
-			return crowded() <= 4 && !slices.ContainsFunc(nodes, func(n *node) bool { return neighboursOf(t, n) < wanted })
-		})
+		unsettled := func(n *node) (is bool) { // it lacks one, or has two too many and could give one up
+			n.table(t, func(tb *table) {
+				opened := tb.beating(func(l *link) bool { return l.beats.opened })
+				is = tb.neighbours() < wanted || tb.neighbours() > wanted+1 && opened > 0
+			})
+			return is
+		}
+		settled := func(spare int) func() bool {
+			return func() bool { return crowded() <= spare && !slices.ContainsFunc(nodes, unsettled) }
+		}
+		within(t, 2*time.Minute, "all have what they want, and one more", settled(len(nodes)))
+		within(t, 30*time.Minute, "all have what they want, and hardly more", settled(4))
 		for _, n := range nodes {
 			requireStatus(t, "alive", n, nodes...)
 			require.Zero(t, n.count(CountTransition, "suspect"))

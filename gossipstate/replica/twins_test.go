@@ -184,7 +184,7 @@ func TestWhoListensForATwinAsksTheSamePeersEachTime(t *testing.T) {
 	})
 }
 
-func TestWhoListensForATwinIsSentEachBeatOnce(t *testing.T) {
+func TestAWantOfABeatIsAnsweredOnlyByWhoKnowsIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		nodes := c.mesh(2)
