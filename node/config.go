@@ -136,6 +136,11 @@ type MembershipConfig struct {
 	// in about 2 s at 0.7 KB/s (measured in simulation). Raising it saves traffic and delays detection in proportion.
 	BeatInterval time.Duration `toml:"beat_interval"`
 
+	// BeatBudget is what this node spends on passing on the beats of others, in bytes a second. 32 to 1,048,576; default 256, a
+	// sixth of what an idle node sends. A member that dies together with all its neighbours is missed after three periods of
+	// members x 75 B / BeatBudget, at least 5s each: raising it shortens that, if all nodes of the network do so. Quiet takes 32.
+	BeatBudget int `toml:"beat_budget"`
+
 	// Quiet saves traffic and wake-ups of an idle node at the cost of slow detection, where data is paid for or a battery
 	// empties. Default false. Then beats go every 3s, unless BeatInterval is longer, to 3 to 6 neighbours instead of 4 to 8;
 	// state is compared every minute, unless Gossip.AntiEntropy is longer; gossipsub's heartbeat, the relaying of far beats and
@@ -269,6 +274,7 @@ func DefaultConfig(profile string) Config {
 		},
 		Membership: MembershipConfig{
 			BeatInterval: 700 * time.Millisecond,
+			BeatBudget:   256,
 			PhiSuspect:   8,
 			SuspicionMin: 2500 * time.Millisecond,
 			ForgetAfter:  24 * time.Hour,

@@ -107,6 +107,7 @@ func TestValidateNamesEachFault(t *testing.T) {
 		{"beats too quick", func(c *Config) { c.Membership.BeatInterval = 199 * time.Millisecond }, "membership.beat_interval"},
 		{"beats too slow", func(c *Config) { c.Membership.BeatInterval = 11 * time.Second }, "membership.beat_interval"},
 		{"beats of broken milliseconds", func(c *Config) { c.Membership.BeatInterval = 700500 * time.Microsecond }, "membership.beat_interval"},
+		{"no budget for beats", func(c *Config) { c.Membership.BeatBudget = 0 }, "membership.beat_budget"},
 		{"phi is not a number", func(c *Config) { c.Membership.PhiSuspect = math.NaN() }, "membership.phi_suspect"},
 		{"phi too low", func(c *Config) { c.Membership.PhiSuspect = 0.5 }, "membership.phi_suspect"},
 		{"suspicion too short", func(c *Config) { c.Membership.SuspicionMin = time.Second }, "membership.suspicion_min"},

@@ -216,6 +216,7 @@ func (n *Node) join() error {
 	}
 	cfg.Logger = n.log
 	cfg.Liveness.BeatInterval = n.cfg.Membership.BeatInterval
+	cfg.Liveness.BeatBudget = n.cfg.Membership.BeatBudget
 	cfg.Liveness.PhiSuspect = n.cfg.Membership.PhiSuspect
 	cfg.Liveness.SuspicionMin = n.cfg.Membership.SuspicionMin
 	cfg.Liveness.ForgetAfter = n.cfg.Membership.ForgetAfter

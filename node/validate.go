@@ -185,6 +185,7 @@ func (v *validator) tuning(c *Config) {
 	number(v, "membership.beat_interval", c.Membership.BeatInterval, wire.MinBeatInterval, wire.MaxBeatInterval)
 	whole := c.Membership.BeatInterval%time.Millisecond == 0
 	v.require(whole, "membership.beat_interval", c.Membership.BeatInterval.String(), "must be whole milliseconds")
+	number(v, "membership.beat_budget", c.Membership.BeatBudget, 32, 1<<20)
 	number(v, "membership.phi_suspect", c.Membership.PhiSuspect, 1, 100)
 	number(v, "membership.suspicion_min", c.Membership.SuspicionMin, 2500*time.Millisecond, 10*time.Minute)
 	number(v, "membership.forget_after", c.Membership.ForgetAfter, time.Minute, 720*time.Hour)
