@@ -3,6 +3,8 @@ package replica
 import (
 	"fmt"
 	"io"
+	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -119,6 +121,41 @@ func TestANodeWhoseIdentityBeatsElsewhereNeverPublishes(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Beats of a quiet node are too slow to be listened for: its twin starts, and is stopped then.
+func TestOfTwoQuietTwinsTheYoungerStopsAndBothSaySo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		var elderLog, youngerLog strings.Builder
+		others := c.mesh(2, withConfig(quietly))
+		elder := c.start(withConfig(quietly), withErrorsIn(&elderLog))
+		c.connect(elder, others[0])
+		time.Sleep(10 * time.Second)
+
+		younger := c.start(withConfig(quietly), withErrorsIn(&youngerLog), withKey(elder.key), withFirstSync(5*time.Second))
+		c.connect(younger, others[1])
+		within(t, 30*time.Second, "the younger stops", func() bool { return younger.count(CountIdentity, "stopped") == 1 })
+		_, err := younger.topic(t).Set(t.Context(), "by", []byte("younger"), WriteOptions{})
+		require.ErrorIs(t, err, ErrIdentityConflict)
+		elder.set(t, "by", "elder")
+		time.Sleep(time.Minute)
+		for _, third := range others {
+			require.Equal(t, "elder", third.get(t, "by"))
+			require.Zero(t, third.count(CountTransition, "dead"))
+		}
+		elder.kill()
+		younger.kill()
+		require.Contains(t, elderLog.String(), "another process has signed with this identity")
+		require.Contains(t, youngerLog.String(), "another process uses this identity")
+	})
+}
+
+// withErrorsIn has a node log its errors to w, and nothing else.
+func withErrorsIn(w io.Writer) nodeOption {
+	return withConfig(func(cfg *Config) {
+		cfg.Logger = slog.New(slog.NewTextHandler(w, &slog.HandlerOptions{Level: slog.LevelError}))
+	})
 }
 
 // On a machine with much to do a beat may come late: that is no sign that the elder has ended.
