@@ -70,8 +70,8 @@ func TestTenPercentLossKillsNobody(t *testing.T) {
 	n.agree(n.within(soon))
 }
 
-// moveSeen is how soon others must know where a node has moved to: half of the minute after which libp2p notices by itself.
-const moveSeen = 30 * time.Second
+// moveSeen is how soon others must know where a node has moved to: a quarter of the minute after which libp2p notices by itself.
+const moveSeen = 15 * time.Second
 
 // The host's address changes while its node runs, and all write.
 func TestMovedHostStaysAMember(t *testing.T) {
