@@ -30,6 +30,9 @@ func TestACrashIsSeenByAll(t *testing.T) {
 		for _, resets := range []bool{true, false} {
 			t.Run(fmt.Sprintf("%d nodes, resets %t", n, resets), func(t *testing.T) {
 				s := settled(t, n, 8, trusting)
+				if !resets {
+					s.run(MaxCatchUp)
+				}
 				at := s.now
 				s.kill(0, resets)
 				limit := time.Second

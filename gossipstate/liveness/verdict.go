@@ -111,7 +111,17 @@ func (t *Table) judge(m *member, now time.Time) []Transition {
 	if n.counted < need || now.Sub(m.suspected) < timeout || t.mayBeRefuted(m, now) {
 		return nil
 	}
+	if !refused && m.arrivals == nil && t.catchingUp(now) {
+		return nil
+	}
 	return t.become(m, Dead, t.grievance(m, n, need, timeout, now), now)
+}
+
+// catchingUp says whether this node has only just started, so that what it holds against far members may have been refuted before:
+// it has that from its disk, or from a peer that is behind itself. Neighbours that are further know of no such accusation, and send no
+// beat for it. Catching up takes longer the more members there are, as the background period does.
+func (t *Table) catchingUp(now time.Time) bool {
+	return now.Sub(t.begun) < min(t.period, MaxCatchUp)
 }
 
 // grievance says why m is suspect or dead.

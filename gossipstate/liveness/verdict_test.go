@@ -146,6 +146,7 @@ func TestVerdicts(t *testing.T) {
 	}
 	t.Run("three accusers are death after the timeout, whatever becomes of their accusations then", func(t *testing.T) {
 		w, of := court(t, "abcd")
+		w.run(BackgroundMin) // it has caught up
 		w.beat(id('b'), of['a'].chain.Beat(3))
 		quorum(w, of, "")
 		w.run(3100 * time.Millisecond)
@@ -218,7 +219,7 @@ func TestVerdicts(t *testing.T) {
 	t.Run("a generation that starts anew is alive, and old accusations are void", func(t *testing.T) {
 		w, of := court(t, "abcd")
 		quorum(w, of, "")
-		w.run(4 * time.Second)
+		w.run(BackgroundMin)
 		require.Equal(t, "dead", w.status(of['a']))
 		w.digest(newActor('a', 2))
 		w.run(4 * time.Second)

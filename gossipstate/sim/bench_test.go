@@ -228,6 +228,7 @@ func BenchmarkLiveness(b *testing.B) {
 			{"a liar", asIs, func(o *ordeal) { o.Slander(n / 2) }},
 			{"old beats", asIs, func(o *ordeal) { o.ReplayBeats(n / 2) }},
 			{"a partition", asIs, (*ordeal).divide},
+			{"late starts", func(c *Config) { c.Loss, c.Latency = 0.05, 200*time.Millisecond }, (*ordeal).missTheHealing},
 			{"all faults", func(c *Config) { c.Loss, c.Latency = 0.05, 200*time.Millisecond }, (*ordeal).everything},
 			// The minutes of a liar take longest to simulate.
 			{"seldom a liar", func(c *Config) { c.Loss, c.Latency = 0.05, 200*time.Millisecond }, func(o *ordeal) {
@@ -309,6 +310,23 @@ func (o *ordeal) divide() {
 		o.apart = nil
 	}
 	o.steps++
+}
+
+// missTheHealing is divide, with a twentieth of the nodes killed before they have heard all about the healing, and started again 10 s
+// later. Every other one loses its store.
+func (o *ordeal) missTheHealing() {
+	n := len(o.nodes)
+	for _, node := range upTo(n-n/20, n) {
+		switch o.steps % 6 {
+		case 4:
+			o.ill[node] = true
+			o.Kill(node)
+		case 5:
+			o.ill[node] = false
+			o.Restart(node, node%2 == 0)
+		}
+	}
+	o.divide()
 }
 
 // requireTogether checks that nobody on one side of a healed cut is dead to anybody on the other. Who started again meanwhile may be:

@@ -140,6 +140,7 @@ func TestACrashIsFoundOutEverywhereInTime(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := healthy(t, large(50), asIs)
+			w.run(liveness.MaxCatchUp)
 			for _, node := range []int{3, 7} {
 				s := w.sighted(3, 7)
 				at := w.Now()
