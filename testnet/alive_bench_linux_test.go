@@ -81,6 +81,7 @@ func BenchmarkFreeze(b *testing.B) {
 			o := real(b)
 			o.Deadline = 3 * time.Minute
 			n := upWith(b, o, aliveNodes)
+			<-time.After(healthy)
 			var back []time.Duration
 			var round, dead, accused int
 			for ; b.Loop(); round++ {

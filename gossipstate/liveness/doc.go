@@ -56,8 +56,8 @@
 // So tables that hold the same state and newest beats show the same statuses within one timeout, and Probation more while
 // an accuser is new to one of them or ignored by it. Death stays until a larger proof of life.
 //
-// A node that starts may find accusations whose refutation it has missed. So for its first background period, MaxCatchUp at most, a
-// member that it does not watch stays suspect, unless the quorum was refused by its port.
+// A node that starts may find accusations whose refutation it has missed. So for a background period, MaxCatchUp at most, from its
+// start and from its first neighbour, no timeout ends for a member that it does not watch, unless the quorum was refused by its port.
 //
 // The first accusation is but an alarm (Accusation.Early). It counts towards death when its author says it again because the
 // suspicion has lasted, and only then others add theirs. So a member that was stopped and goes on in time is dead to nobody, however

@@ -47,6 +47,9 @@ func (t *Table) NeighbourUp(owner wire.ID, now time.Time) {
 	if !s.neighbour {
 		s.hurried, s.owed, t.calm = t.urgentSeq, t.refuted(), false
 	}
+	if t.joined.IsZero() {
+		t.joined = now
+	}
 	s.neighbour = true
 	t.sources[owner] = s
 	m := t.members[owner]

@@ -30,6 +30,28 @@ func TestANodeThatStartsWaitsForRefutationsThatItMissed(t *testing.T) {
 	require.Equal(t, []string{"a alive->suspect", "a suspect->alive"}, w.story())
 }
 
+func TestANodeThatStartsCatchesUpFromItsFirstNeighbourOn(t *testing.T) {
+	w, a := accusedAtStart(t, 1000, false)
+	for _, neighbour := range []byte("bc") {
+		w.run(20 * time.Second)
+		w.table.NeighbourUp(id(neighbour), w.now)
+	}
+	require.Equal(t, "suspect", w.status(a))
+	w.run(10 * time.Second)
+	require.Equal(t, "dead", w.status(a))
+	require.Equal(t, 20*time.Second+MaxCatchUp, w.seen[len(w.seen)-1].Timeout)
+}
+
+func TestANodeThatStartsJudgesItsNeighboursAtOnce(t *testing.T) {
+	w, a := accusedAtStart(t, 1000, false)
+	w.neighbours(a)
+	for _, by := range []byte("bcd") {
+		w.accuses(newActor(by, 1), w.said(a, false))
+	}
+	w.run(4 * time.Second)
+	require.Equal(t, "dead", w.status(a))
+}
+
 func TestANodeThatStartsDoesNotWaitForLong(t *testing.T) {
 	for name, c := range map[string]struct {
 		members int

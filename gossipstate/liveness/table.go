@@ -45,6 +45,7 @@ type Table struct {
 	counters Counters
 	last     time.Time // of the newest input
 	begun    time.Time // when the table was made
+	joined   time.Time // when it got its first neighbour; zero: not yet
 	health   health
 
 	dockets   map[wire.ID]*docket // accusations by accused, members or not

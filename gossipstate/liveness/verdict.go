@@ -1,6 +1,7 @@
 package liveness
 
 import (
+	"cmp"
 	"fmt"
 	"time"
 
@@ -105,23 +106,23 @@ func (t *Table) judge(m *member, now time.Time) []Transition {
 	// The quorum is refused when enough of the accusers were, whatever others say.
 	refused := n.refused >= need
 	timeout := t.patience(m, n.counted, refused, t.hears(m))
+	if !refused && m.arrivals == nil {
+		timeout = max(timeout, t.caughtUp().Sub(m.suspected))
+	}
 	if m.status == Alive {
 		return t.become(m, Suspect, t.grievance(m, n, need, timeout, now), now)
 	}
 	if n.counted < need || now.Sub(m.suspected) < timeout || t.mayBeRefuted(m, now) {
 		return nil
 	}
-	if !refused && m.arrivals == nil && t.catchingUp(now) {
-		return nil
-	}
 	return t.become(m, Dead, t.grievance(m, n, need, timeout, now), now)
 }
 
-// catchingUp says whether this node has only just started, so that what it holds against far members may have been refuted before:
-// it has that from its disk, or from a peer that is behind itself. Neighbours that are further know of no such accusation, and send no
-// beat for it. Catching up takes longer the more members there are, as the background period does.
-func (t *Table) catchingUp(now time.Time) bool {
-	return now.Sub(t.begun) < min(t.period, MaxCatchUp)
+// caughtUp is from when this node believes what it holds against far members. At its start that may have been refuted already: it is from
+// its disk, or from a peer that is behind itself. Neighbours that are further know of no such accusation, and send no beat for it.
+// Catching up takes longer the more members there are, as the background period does.
+func (t *Table) caughtUp() time.Time {
+	return cmp.Or(t.joined, t.begun).Add(min(t.period, MaxCatchUp))
 }
 
 // grievance says why m is suspect or dead.

@@ -179,6 +179,7 @@ func TestVerdicts(t *testing.T) {
 	})
 	t.Run("refused by some of the quorum is not enough for haste", func(t *testing.T) {
 		w, of := court(t, "abcd", trusting)
+		w.run(BackgroundMin) // it has caught up
 		quorum(w, of, "c")
 		w.run(3100 * time.Millisecond)
 		require.Equal(t, "suspect", w.status(of['a']))
@@ -229,7 +230,8 @@ func TestVerdicts(t *testing.T) {
 	t.Run("left is accepted after dead", func(t *testing.T) {
 		w, of := court(t, "abcd")
 		quorum(w, of, "")
-		w.run(4 * time.Second)
+		w.run(BackgroundMin)
+		require.Equal(t, "dead", w.status(of['a']))
 		of['a'].digest.Version++
 		of['a'].digest.Status = wire.Leaving
 		w.digest(of['a'])

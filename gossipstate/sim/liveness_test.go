@@ -113,21 +113,21 @@ func (s *sightings) requireDead(node int, at, suspect, dead time.Duration) {
 	require.LessOrEqual(s.t, s.last[node][liveness.Dead]-at, dead, "dead everywhere; %s", s.seed())
 }
 
-// healthy is a network of members that has run for some seconds.
+// healthy is a network of n nodes that have found neighbours and caught up.
 func healthy(t tester, n int, change func(*Config)) *world {
 	cfg := DefaultConfig(1, n)
 	cfg.BeatLength = 200 // quickly made; renewed after a minute and a half
 	change(&cfg)
 	w := newWorld(t, cfg)
 	w.within(time.Minute, func() bool {
-		for i := range n {
-			if w.Count(i, liveness.Alive) != n {
+		for i := range w.members() {
+			if w.Count(i, liveness.Alive) != w.members() {
 				return false
 			}
 		}
 		return true
 	}, "all know all")
-	w.run(5 * time.Second)
+	w.run(2*time.Second + min(w.nodes[0].proc.live.Period(), liveness.MaxCatchUp))
 	return w
 }
 
@@ -140,7 +140,6 @@ func TestACrashIsFoundOutEverywhereInTime(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := healthy(t, large(50), asIs)
-			w.run(liveness.MaxCatchUp)
 			for _, node := range []int{3, 7} {
 				s := w.sighted(3, 7)
 				at := w.Now()

@@ -21,7 +21,7 @@ func freezeMeasure(o options) measure {
 }
 
 func freeze(ctx context.Context, s *session, cl *cluster) ([]figure, error) {
-	if err := pause(ctx, s.settle); err != nil {
+	if err := pause(ctx, s.recovery); err != nil {
 		return nil, err
 	}
 	n := len(cl.members)
@@ -70,7 +70,7 @@ func lossMeasure(o options) measure {
 }
 
 func lose(ctx context.Context, s *session, cl *cluster) ([]figure, error) {
-	if err := pause(ctx, s.settle); err != nil {
+	if err := pause(ctx, s.recovery); err != nil {
 		return nil, err
 	}
 	net := cl.net.(breaker)

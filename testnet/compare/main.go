@@ -39,8 +39,8 @@ type options struct {
 
 	faults   int           // of crash and silent
 	patience time.Duration // for all to see one
-	settle   time.Duration // before each crash, and before what is done once
-	recovery time.Duration // before each silence
+	settle   time.Duration // before each crash
+	recovery time.Duration // before each other fault: p2pnode is slow to call anybody dead for up to 30 s after its start
 
 	freeze, after time.Duration
 
@@ -63,9 +63,9 @@ func parseFlags(args []string) (options, error) {
 	f.Uint64Var(&o.seed, "seed", 1, "chooses the nodes that fail")
 	f.IntVar(&o.faults, "faults", 5, "crash and silent: how many nodes fail, one after the other")
 	f.DurationVar(&o.patience, "patience", time.Minute, "crash and silent: how long the others have to see it")
-	f.DurationVar(&o.settle, "settle", 5*time.Second, "crash, freeze and loss: pause before each fault")
+	f.DurationVar(&o.settle, "settle", 5*time.Second, "crash: pause before each fault")
 	// Who was cut off trusts itself less for a while, by Lifeguard's local health: p2pnode for half a minute.
-	f.DurationVar(&o.recovery, "recovery", 30*time.Second, "silent: pause before each fault")
+	f.DurationVar(&o.recovery, "recovery", 30*time.Second, "silent, freeze and loss: pause before each fault")
 	f.DurationVar(&o.freeze, "freeze", 3*time.Second, "freeze: how long nodes are stopped")
 	f.DurationVar(&o.after, "after", 20*time.Second, "freeze: how long deaths are counted after it")
 	f.Float64Var(&o.loss, "loss", 20, "loss: percent of the packets")
