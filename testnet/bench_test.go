@@ -130,28 +130,6 @@ func BenchmarkHelp(b *testing.B) {
 	reportMedian(b, took)
 }
 
-// idleFor is how long BenchmarkIdle looks at nodes that have nothing to do.
-const idleFor = 30 * time.Second
-
-// BenchmarkIdle is what one of five idle nodes costs: resident memory, of the largest, and processor time.
-func BenchmarkIdle(b *testing.B) {
-	tn := up(b, 5)
-	r, err := Status(b.Context(), tn.o)
-	require.NoError(b, err)
-	for b.Loop() {
-		before := cpuTime(b, r.Nodes)
-		<-time.After(idleFor)
-		used := cpuTime(b, r.Nodes) - before
-		var rss []int
-		for _, n := range r.Nodes {
-			rss = append(rss, residentKiB(b, n.PID))
-		}
-		b.ReportMetric(float64(slices.Max(rss))/1024, "MiB-rss")
-		b.ReportMetric(100*used.Seconds()/idleFor.Seconds()/float64(len(r.Nodes)), "%-core")
-	}
-	b.ReportMetric(0, "ns/op")
-}
-
 // reportMedian reports what was measured in place of the mean, which one slow moment of the machine spoils.
 func reportMedian(b *testing.B, took []time.Duration) {
 	slices.Sort(took)

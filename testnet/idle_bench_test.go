@@ -1,0 +1,87 @@
+package testnet
+
+import (
+	"crypto/ed25519"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/store"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+	"github.com/p2pnode/p2pnode/node/api"
+)
+
+const (
+	idleNodes = 5
+	idleFor   = 30 * time.Second // for which they are looked at
+)
+
+// BenchmarkIdle is what one of five idle nodes costs, among so many members: resident memory, of the largest, and processor time.
+// The other members are signed state without a process, and not missed before the benchmark ends. So what relaying their beats would
+// cost is left out: the budget for that is spent from 17 members on, however many there are.
+func BenchmarkIdle(b *testing.B) {
+	for _, members := range []int{idleNodes, 1000} {
+		b.Run(fmt.Sprint(members), func(b *testing.B) {
+			n := up(b, idleNodes)
+			if members > idleNodes {
+				n.restartWith(n.farMembers(members - idleNodes))
+			}
+			r, err := Status(b.Context(), n.o)
+			require.NoError(b, err)
+			for b.Loop() {
+				before := cpuTime(b, r.Nodes)
+				<-time.After(idleFor)
+				used := cpuTime(b, r.Nodes) - before
+				var rss []int
+				for _, node := range r.Nodes {
+					rss = append(rss, residentKiB(b, node.PID))
+				}
+				b.ReportMetric(float64(slices.Max(rss))/1024, "MiB-rss")
+				b.ReportMetric(100*used.Seconds()/idleFor.Seconds()/idleNodes, "%-core")
+			}
+			b.ReportMetric(0, "ns/op")
+			n.until(n.within(soon), "n1", "all to be alive still", func(s api.Status) bool { return s.Members.Alive == members })
+		})
+	}
+}
+
+// farMembers are the copies on members of so many new identities.
+func (n testNet) farMembers(count int) (copies []store.Write) {
+	state := gossipstate.New(gossipstate.DefaultConfig(wire.Domain{Network: n.l.network(), Topic: wire.Members}))
+	now := time.Now()
+	for i := range count {
+		public, key, err := ed25519.GenerateKey(nil)
+		require.NoError(n.t, err)
+		id := wire.ID(public)
+		chain := liveness.NewChain(id, 1, [16]byte{}, wire.MaxBeats)
+		self := gossipstate.Self{
+			ID: id, Generation: 1, BeatAnchor: chain.Anchor(), BeatLength: chain.Length(),
+			BeatT0: uint64(now.UnixMilli()), BeatInterval: liveness.DefaultConfig().BeatInterval,
+		}
+		name := []gossipstate.Mutation{{Key: "node.name", Value: fmt.Append(nil, "far", i)}}
+		p, err := state.Prepare(self, name, func(message []byte) []byte { return ed25519.Sign(key, message) }, now, 0)
+		require.NoError(n.t, err)
+		copies = append(copies, store.Write{Topic: wire.Members, Owner: id, Signed: p.Signed(), Put: p.Entries(), LastLife: now})
+	}
+	return copies
+}
+
+// restartWith has every node find the copies on its disk.
+func (n testNet) restartWith(copies []store.Write) {
+	for _, name := range n.names() {
+		n.terminate(name)
+		st, _, err := store.Open(filepath.Join(n.l.home(name), "state.db"), time.Now())
+		require.NoError(n.t, err)
+		require.NoError(n.t, st.Commit(copies))
+		require.NoError(n.t, st.Close())
+		_, err = Restart(n.t.Context(), n.o, name)
+		require.NoError(n.t, err)
+	}
+	n.agree(n.within(soon))
+}
