@@ -94,7 +94,7 @@ type NetworkConfig struct {
 
 	// RelayService has this node relay connections between members, without a limit of time or bytes: for a node that everybody can
 	// reach. Default false. Each relayed connection costs what its ends say to each other, in both directions; there may be as many
-	// members at the relay as MaxPeers.
+	// members at the relay as MaxPeers. It also answers AutoNAT v1, by which other libp2p programs find out whether they are reached.
 	RelayService bool `toml:"relay_service"`
 
 	// HolePunching makes direct connections of those that began at a relay, where routers allow it. Default true; false in profile

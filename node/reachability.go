@@ -60,7 +60,12 @@ func (n *Node) newReachability() *reachability {
 
 // options are those of the host.
 func (r *reachability) options() []libp2p.Option {
-	options := []libp2p.Option{libp2p.EnableAutoNATv2(), ownVerdict}
+	options := []libp2p.Option{libp2p.EnableAutoNATv2()}
+	if r.cfg.RelayService { // other libp2p programs find out by v1 whether they need a relay
+		options = append(options, libp2p.ForceReachabilityPublic(), libp2p.EnableNATService())
+	} else {
+		options = append(options, ownVerdict)
+	}
 	if r.cfg.UPnP {
 		options = append(options, libp2p.NATManager(func(n network.Network) basichost.NATManager {
 			r.router.Store(newRouter(func() basichost.NATManager { return basichost.NewNATManager(n) }))

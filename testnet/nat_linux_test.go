@@ -9,6 +9,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/libp2p/go-libp2p"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/p2p/host/autonat"
+	"github.com/multiformats/go-multiaddr"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/testnet/lab"
@@ -82,6 +86,34 @@ func TestWhoIsBehindANATGetsAPlaceAtARelay(t *testing.T) {
 			t.Logf("others reach it through the relay %v after its start", time.Since(began))
 		})
 	}
+}
+
+// Nodes ask by AutoNAT v2; a libp2p program with its defaults knows only v1.
+func TestARelayTellsOtherProgramsWhetherTheyAreReached(t *testing.T) {
+	const public, hidden = 1, 2
+	hosts := newLab(t, 2, lab.Cone)
+	planned, p := planLab(t, hosts)
+	n := labNet{planned, hosts, func(int) []string { return []string{"--profile", "wan", "--relay-service"} }}
+	require.NoError(t, n.run(n.within(soon), p, 0))
+	relay, err := peer.Decode(p.Nodes[0].ID)
+	require.NoError(t, err)
+	at := func(ip netip.Addr) []multiaddr.Multiaddr {
+		return []multiaddr.Multiaddr{multiaddr.StringCast(fmt.Sprintf("/ip4/%s/udp/%d/quic-v1", ip, labPort))}
+	}
+	ask := func(host int) error {
+		h, err := libp2p.New(libp2p.NoListenAddrs)
+		require.NoError(t, err)
+		defer h.Close()
+		// QUIC dials from the socket at which it listens, and that stays where it was made.
+		require.NoError(t, hosts.Do(host, func() { err = h.Network().Listen(at(netip.IPv4Unspecified())...) }))
+		require.NoError(t, err)
+		require.NoError(t, h.Connect(n.within(soon), peer.AddrInfo{ID: relay, Addrs: at(hosts.Addr(0))}))
+		told := func() []multiaddr.Multiaddr { return at(hosts.Addr(host)) }
+		return autonat.NewAutoNATClient(h, told, nil).DialBack(n.within(soon), relay)
+	}
+	require.NoError(t, ask(public))
+	err = ask(hidden)
+	require.True(t, autonat.IsDialError(err), "%v", err)
 }
 
 func TestNodesBehindSymmetricNATsStayRelayed(t *testing.T) {
