@@ -58,18 +58,18 @@ const (
 	NATVaries = "varies" // another for each: others cannot know where to knock
 )
 
-// kind is how the router maps TCP or UDP: NATSame, NATVaries, or "" before two hosts at different addresses have told of the same
-// version of IP.
+// kind is how the router maps TCP or UDP: NATSame, NATVaries, or "" before two hosts at different addresses have seen it at one
+// IP address. Those at different ones say nothing of each other: the router may have got another meanwhile.
 func (s sightings) kind(tcp bool) string {
-	first := map[int]multiaddr.Multiaddr{} // by version
+	first := map[string]multiaddr.Multiaddr{} // by IP address
 	kind := ""
 	for _, seen := range s {
-		version := seen.Addr[0].Code()
+		ip := seen.Addr[0].Value()
 		switch {
 		case !seen.outbound || isTCP(seen.Addr) != tcp:
-		case first[version] == nil:
-			first[version] = seen.Addr
-		case !first[version].Equal(seen.Addr):
+		case first[ip] == nil:
+			first[ip] = seen.Addr
+		case !first[ip].Equal(seen.Addr):
 			return NATVaries
 		default:
 			kind = NATSame

@@ -54,6 +54,10 @@ func TestHowARouterMapsIsKnownFromTwoHostsThatThisOneDialled(t *testing.T) {
 			{"/ip4/11.0.0.9/udp/1/quic-v1", "/ip4/11.0.0.1/udp/1", out}, {"/ip6/2a00::9/udp/1/quic-v1", "/ip6/2a00::1/udp/1", out},
 			{"/ip4/11.0.0.9/udp/1/quic-v1", "/ip4/11.0.0.2/udp/1", out},
 		}, NATSame, ""},
+		{"by two, after the router has moved", []seen{
+			{"/ip4/11.0.0.8/tcp/1", "/ip4/11.0.0.3/tcp/1", out},
+			{"/ip4/11.0.0.9/tcp/1", "/ip4/11.0.0.1/tcp/1", out}, {"/ip4/11.0.0.9/tcp/1", "/ip4/11.0.0.2/tcp/1", out},
+		}, "", NATSame},
 		{"on a private network", []seen{
 			{"/ip4/10.0.0.9/tcp/1", "/ip4/10.0.0.1/tcp/1", out}, {"/ip4/10.0.0.9/tcp/2", "/ip4/10.0.0.2/tcp/1", out},
 		}, "", ""},
