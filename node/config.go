@@ -81,7 +81,8 @@ type NetworkConfig struct {
 	// router or container host forwards a port to it. It then counts as reachable. At most 16; default none.
 	Announce []string `toml:"announce"`
 
-	// AnnounceAdd are multiaddrs to tell others beside those that the node finds. At most 16; default none.
+	// AnnounceAdd are multiaddrs to tell others beside those that the node finds. With one that is not private it counts as
+	// reachable. At most 16; default none.
 	AnnounceAdd []string `toml:"announce_add"`
 
 	// NoAnnounce are prefixes of IP addresses that others are not told of, such as 10.0.0.0/8. At most 64; default none, in profile

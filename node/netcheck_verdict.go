@@ -113,7 +113,7 @@ func (c *Netcheck) closed() []Cause {
 	switch {
 	case c.reached() || c.alone() || !c.Router.Before && !refuses:
 		return nil
-	case slices.ContainsFunc(c.Addresses, func(a AddressCheck) bool { return a.Configured }):
+	case c.Reach != ReachPrivate && slices.ContainsFunc(c.Addresses, func(a AddressCheck) bool { return a.Configured }):
 		return nil // that is all it tells others of, and wrongAnnounce has said it
 	case c.Router.UDPMapping == NATVaries || c.Router.UDPMapping == "" && c.Router.TCPMapping == NATVaries:
 		return cause(CodeSymmetricNAT, "forward this node's port in the router, or have it map ports the same for all destinations",

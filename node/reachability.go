@@ -177,17 +177,26 @@ func (r *reachability) judged() network.Reachability {
 	seen := r.seen.addrs()
 	r.mu.Unlock()
 	own := func(addr multiaddr.Multiaddr) bool { return r.interfaces.own(addr, now) }
+	outside := func(addr multiaddr.Multiaddr) bool { return !manet.IsPrivateAddr(addr) }
 	switch {
 	case r.cfg.Relay == RelayOnly:
 		return network.ReachabilityPrivate
-	case len(r.cfg.Announce)+len(r.cfg.AnnounceAdd)+len(reachable) > 0 || r.cfg.RelayService:
+	case len(r.cfg.Announce)+len(reachable) > 0 || r.cfg.RelayService || slices.ContainsFunc(multiaddrs(r.cfg.AnnounceAdd), outside):
 		return network.ReachabilityPublic
-	case len(unreachable) > 0 || slices.ContainsFunc(seen, func(addr multiaddr.Multiaddr) bool { return !own(addr) }):
+	case len(unreachable) > 0 || translated(seen, own):
 		return network.ReachabilityPrivate
 	case slices.ContainsFunc(h.AllAddrs(), func(addr multiaddr.Multiaddr) bool { return manet.IsPublicAddr(addr) && own(addr) }):
 		return network.ReachabilityPublic
 	}
 	return network.ReachabilityUnknown
+}
+
+// translated says whether, over some version of IP, all who saw this host saw it at an address that is not its own. One who says so
+// against others may lie.
+func translated(seen []multiaddr.Multiaddr, own func(multiaddr.Multiaddr) bool) bool {
+	return slices.ContainsFunc(seen, func(addr multiaddr.Multiaddr) bool {
+		return !slices.ContainsFunc(seen, func(other multiaddr.Multiaddr) bool { return other[0].Code() == addr[0].Code() && own(other) })
+	})
 }
 
 // public are the addresses at which a hole can be made in the router before this host, and its own of the Internet.

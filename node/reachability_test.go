@@ -1,7 +1,9 @@
 package node
 
 import (
+	"fmt"
 	"log/slog"
+	"strings"
 	"testing"
 	"time"
 
@@ -32,7 +34,7 @@ func TestWhoReachesAHostIsJudgedByWhatOthersSay(t *testing.T) {
 	for _, c := range []struct {
 		name string
 		host addressed
-		seen string // where others see it
+		seen string // where others see it, with spaces between them
 		set  func(*NetworkConfig)
 		want network.Reachability
 	}{
@@ -44,6 +46,10 @@ func TestWhoReachesAHostIsJudgedByWhatOthersSay(t *testing.T) {
 		{"behind a firewall", addressed{all: []string{own}, unreachable: []string{own}}, own, nil, private},
 		{"half behind a firewall", addressed{reachable: []string{own}, unreachable: []string{"/ip4/11.0.0.1/tcp/80"}}, own, nil, public},
 		{"that says where it is reached", addressed{}, router, func(c *NetworkConfig) { c.Announce = []string{router} }, public},
+		{"that adds a forwarded port", addressed{}, router, func(c *NetworkConfig) { c.AnnounceAdd = []string{router} }, public},
+		{"that adds its address in a VPN", addressed{}, router, func(c *NetworkConfig) { c.AnnounceAdd = []string{"/ip4/100.64.0.1/tcp/1"} }, private},
+		{"of which one peer lies", addressed{all: []string{own}}, own + " " + router, nil, public},
+		{"behind a router for one version of IP", addressed{all: []string{own}}, own + " /ip6/2a00::9/tcp/1", nil, private},
 		{"that knows that nobody does", addressed{all: []string{own}}, own, func(c *NetworkConfig) { c.Relay = RelayOnly }, private},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -57,8 +63,8 @@ func TestWhoReachesAHostIsJudgedByWhatOthersSay(t *testing.T) {
 			r := n.newReachability()
 			var host confirming = c.host
 			r.host.Store(&host)
-			if c.seen != "" {
-				r.seen.add(multiaddr.StringCast(c.seen), connOf{remote: "/ip4/11.0.0.2/tcp/1"}, time.Now())
+			for i, addr := range multiaddrs(strings.Fields(c.seen)) {
+				r.seen.add(addr, connOf{remote: fmt.Sprintf("/ip4/11.0.1.%d/tcp/1", i)}, time.Now())
 			}
 			require.Equal(t, c.want, r.judged())
 
