@@ -325,7 +325,8 @@ func (c *AddressCheck) hear(witnesses []Witness) {
 	}
 }
 
-// clockOf is the median of how far this node's clock is ahead of the witnesses'; nil without any.
+// clockOf is the median of how far this node's clock is ahead of the witnesses'; nil without any. Between two in the middle it is
+// as near 0 as it can be: one witness against another says nothing of this node.
 func clockOf(witnesses []Witness) *float64 {
 	var offsets []float64
 	for _, w := range witnesses {
@@ -337,7 +338,8 @@ func clockOf(witnesses []Witness) *float64 {
 		return nil
 	}
 	slices.Sort(offsets)
-	return &offsets[(len(offsets)-1)/2]
+	median := min(max(0, offsets[(len(offsets)-1)/2]), offsets[len(offsets)/2])
+	return &median
 }
 
 func (n *Node) checkPeer(id peer.ID) *PeerCheck {

@@ -134,6 +134,16 @@ func TestVerdicts(t *testing.T) {
 	}
 }
 
+func TestOneWrongClockOfTwoIsNotBlamedOnThisNode(t *testing.T) {
+	for want, offsets := range map[float64][]float64{1: {1, 3600}, -1: {-3600, -1}, 0: {-3600, 3600}, -3600: {-3601, -3600, 0}} {
+		var witnesses []Witness
+		for _, offset := range offsets {
+			witnesses = append(witnesses, Witness{Clock: &offset})
+		}
+		require.Equal(t, want, *clockOf(witnesses), "%v", offsets)
+	}
+}
+
 func TestStatusWarnsOfANodeThatNobodyReaches(t *testing.T) {
 	place := map[peer.ID][]multiaddr.Multiaddr{"R": nil}
 	require.Empty(t, reachProblems(Reachability{}, time.Hour), "not known")
