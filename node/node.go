@@ -355,8 +355,10 @@ func (n *Node) leave(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
+	releasing, stop := context.WithTimeout(ctx, releaseTimeout)
+	defer stop()
 	for topic, pool := range n.pools {
-		if err := pool.Release(ctx); err != nil {
+		if err := pool.Release(releasing); err != nil {
 			n.log.Warn("leases are not released; others take them over once this node is dead to them", "topic", topic, "error", err)
 		}
 	}
@@ -365,7 +367,10 @@ func (n *Node) leave(ctx context.Context) {
 	}
 }
 
-const leaveTimeout = 6 * time.Second
+const (
+	leaveTimeout   = 6 * time.Second
+	releaseTimeout = leaveTimeout / 2 // leases must not use up the time for saying that the node leaves
+)
 
 // Close closes what New opened. Run does it by itself; call it when Run was not called. It may be called again.
 func (n *Node) Close() error {
