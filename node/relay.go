@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -43,6 +44,7 @@ type relays struct {
 	mu     sync.Mutex
 	host   host.Host                         // nil until there is one
 	places map[peer.ID][]multiaddr.Multiaddr // at which relays, and the addresses by which others reach this node there
+	inVain bool                              // relays were offered, and no place has come of it
 }
 
 func newRelays(network string, members func(context.Context) []peer.AddrInfo) *relays {
@@ -94,7 +96,7 @@ func (r *relays) reserved(addrs []multiaddr.Multiaddr) {
 		}
 	}
 	r.mu.Lock()
-	r.places = places
+	r.places, r.inVain = places, r.inVain && len(places) == 0
 	r.mu.Unlock()
 	r.tell()
 }
@@ -121,6 +123,7 @@ func (r *relays) offer(ctx context.Context, most int) <-chan peer.AddrInfo {
 				}
 			}
 			if len(free) > 0 {
+				r.offered()
 				return
 			}
 			select {
@@ -133,11 +136,17 @@ func (r *relays) offer(ctx context.Context, most int) <-chan peer.AddrInfo {
 	return found
 }
 
+func (r *relays) offered() {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.inVain = len(r.places) == 0
+}
+
 // free are the relays at which there is no place: members that relay, or else whoever is connected and does. A stranger's relay
-// limits connections, and gossipsub does not use such.
+// limits connections, and gossipsub does not use such: when members give no place, one stranger is asked, so that room is left for them.
 func (r *relays) free(ctx context.Context) []peer.AddrInfo {
 	r.mu.Lock()
-	h, places := r.host, r.places
+	h, places, inVain := r.host, r.places, r.inVain
 	r.mu.Unlock()
 	if h == nil || len(places) >= relaysWanted {
 		return nil
@@ -156,6 +165,8 @@ func (r *relays) free(ctx context.Context) []peer.AddrInfo {
 	}
 	if len(members) == 0 {
 		members = strangers
+	} else if inVain && len(strangers) > 0 {
+		members = append(members, strangers[rand.N(len(strangers))])
 	}
 	return slices.DeleteFunc(members, func(info peer.AddrInfo) bool { return places[info.ID] != nil })
 }

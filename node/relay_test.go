@@ -2,14 +2,18 @@ package node
 
 import (
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/libp2p/go-libp2p"
+	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/client"
+	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/proto"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
@@ -44,22 +48,64 @@ func (n *running) awaitPeer(t *testing.T, id peer.ID, ok func(Peer) bool) {
 	}, time.Minute, 20*time.Millisecond)
 }
 
-func TestGossipCrossesTheRelayOfAMember(t *testing.T) {
+// relaying is a node on loopback that relays for members.
+func relaying(t *testing.T) Config {
 	cfg := localConfig(t, "relay")
 	cfg.Profile = ProfileLAN
 	cfg.Network.RelayService = true
-	r := start(t, cfg)
+	return cfg
+}
+
+// strangersRelay is a libp2p host that relays for anybody, with libp2p's limits, and its address.
+func strangersRelay(t *testing.T) (host.Host, string) {
+	h, err := libp2p.New(libp2p.ListenAddrStrings("/ip4/127.0.0.1/udp/0/quic-v1"), libp2p.EnableRelayService(), libp2p.ForceReachabilityPublic())
+	require.NoError(t, err)
+	t.Cleanup(func() { h.Close() })
+	return h, fmt.Sprintf("%s/p2p/%s", h.Addrs()[0], h.ID())
+}
+
+func TestGossipCrossesTheRelayOfAMember(t *testing.T) {
+	r := start(t, relaying(t))
 	a := start(t, relayed(t, "a", r.address()))
 	awaitRelay(t, a, r.Info().ID)
 	b := start(t, relayed(t, "b", a.through(r.address())))
 	b.awaitPeer(t, a.Info().ID, func(p Peer) bool { return p.Relayed && len(p.Mesh) > 0 }) // gossipsub leaves out limited ones
+	pong, err := b.Ping(t.Context(), a.Info().ID)
+	require.NoError(t, err)
+	require.Equal(t, r.Info().ID, pong.Relay)
+
+	const size = 1 << 20 // eight times what a stranger's relay lets through
+	a.host.SetStreamHandler("/test/bulk", func(s network.Stream) {
+		defer s.Close()
+		s.Write(make([]byte, size))
+	})
+	s, err := b.host.NewStream(t.Context(), a.Info().ID, "/test/bulk")
+	require.NoError(t, err)
+	came, err := io.Copy(io.Discard, s)
+	require.NoError(t, err)
+	require.EqualValues(t, size, came)
+}
+
+func TestTheRelayOfAMemberHasNoPlaceForAStranger(t *testing.T) {
+	relay, err := peer.AddrInfoFromString(start(t, relaying(t)).address())
+	require.NoError(t, err)
+	stranger, _ := strangersRelay(t)
+	_, err = client.Reserve(t.Context(), stranger, *relay)
+	require.ErrorContains(t, err, "PERMISSION_DENIED")
+}
+
+func TestWhoGetsNoPlaceFromMembersAsksAStranger(t *testing.T) {
+	member := start(t, relaying(t))
+	member.host.SetStreamHandler(proto.ProtoIDv2Hop, func(s network.Stream) { s.Reset() })
+	a := start(t, relayed(t, "a", member.address()))
+	a.awaitPeer(t, member.Info().ID, func(p Peer) bool { return len(p.Mesh) > 0 })
+	stranger, _ := strangersRelay(t)
+	require.NoError(t, a.host.Connect(t.Context(), *host.InfoFromHost(stranger)))
+	awaitRelay(t, a, stranger.ID())
 }
 
 func TestStateConvergesThroughAStrangersLimitedRelay(t *testing.T) {
-	stranger, err := libp2p.New(libp2p.ListenAddrStrings("/ip4/127.0.0.1/udp/0/quic-v1"), libp2p.EnableRelayService(), libp2p.ForceReachabilityPublic())
-	require.NoError(t, err)
-	t.Cleanup(func() { stranger.Close() })
-	relay := fmt.Sprintf("%s/p2p/%s", stranger.Addrs()[0], stranger.ID())
+	stranger, relay := strangersRelay(t)
 	a := start(t, relayed(t, "a", relay))
 	awaitRelay(t, a, stranger.ID())
 	b := start(t, relayed(t, "b", a.through(relay)))
@@ -70,11 +116,13 @@ func TestStateConvergesThroughAStrangersLimitedRelay(t *testing.T) {
 		require.NoError(t, err)
 		return slices.ContainsFunc(members, func(m replica.Member) bool { return m.ID == a.Info().ID && m.Neighbour })
 	}, time.Minute, 20*time.Millisecond, "beats cross it")
+	began := time.Now()
 	for i := range 100 {
 		_, err := a.topic(t).Set(t.Context(), fmt.Sprintf("key/%d", i), []byte("value"), replica.WriteOptions{})
 		require.NoError(t, err)
 	}
 	b.awaitValue(t, "key/99", "value")
+	t.Logf("100 keys have crossed it after %v", time.Since(began))
 
 	// More than the relay lets through on one connection.
 	large := strings.Repeat("x", 60<<10)
