@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
 // BenchmarkFullBootstrap is how long 100 nodes that start at once take until each knows all, when the only one that they are told of
@@ -38,5 +40,16 @@ func BenchmarkFullBootstrap(b *testing.B) {
 		for _, n := range append(all, full) {
 			require.NoError(b, n.stop())
 		}
+	}
+}
+
+// Neither the connection manager nor a node that is full closes a protected connection.
+func TestMeshAndBootstrapPeersAreProtected(t *testing.T) {
+	first := start(t, localConfig(t, "first"))
+	cfg := localConfig(t, "second")
+	cfg.Network.Bootstrap = []string{first.address()}
+	connections := start(t, cfg).host.ConnManager()
+	for _, tag := range []string{"bootstrap", "pubsub:" + replica.GossipTopic(cfg.Network.Name, "main")} {
+		require.Eventually(t, func() bool { return connections.IsProtected(first.Info().ID, tag) }, time.Minute, 20*time.Millisecond, tag)
 	}
 }
