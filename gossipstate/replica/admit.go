@@ -5,12 +5,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
+	"github.com/libp2p/go-libp2p/x/rate"
+	"github.com/multiformats/go-multiaddr"
+	manet "github.com/multiformats/go-multiaddr/net"
 	"github.com/multiformats/go-multistream"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -26,8 +30,30 @@ const (
 	listAgain   = 5 * time.Second  // until who was told that it is no member may come to ask again, if the list is the same
 
 	strangerRate  = 4 // connections a second of peers that are no members, to exchange lists with. Guess
-	strangerBurst = 32
+	strangerBurst = 128
+	// strangerShare is the part of both that one network (IPv4 /24, IPv6 /48) has: a member whose grant is not known here yet is a
+	// stranger too, and must not be kept out by another.
+	strangerShare = 4
 )
+
+func newStrangerLimit() *rate.Limiter {
+	share := rate.Limit{RPS: strangerRate / strangerShare, Burst: strangerBurst / strangerShare}
+	return &rate.Limiter{
+		GlobalLimit: rate.Limit{RPS: strangerRate, Burst: strangerBurst},
+		SubnetRateLimiter: rate.SubnetLimiter{
+			IPv4SubnetLimits: []rate.SubnetLimit{{PrefixLength: 24, Limit: share}},
+			IPv6SubnetLimits: []rate.SubnetLimit{{PrefixLength: 48, Limit: share}},
+			GracePeriod:      time.Minute,
+		},
+	}
+}
+
+// ipOf is the IP address with which addr begins; the zero one when there is none.
+func ipOf(addr multiaddr.Multiaddr) netip.Addr {
+	raw, _ := manet.ToIP(addr)
+	ip, _ := netip.AddrFromSlice(raw)
+	return ip.Unmap()
+}
 
 func (r *Replica) accessProtocol() protocol.ID {
 	return protocol.ID("/p2pnode/" + r.cfg.Network + "/access/1.0.0")
@@ -57,7 +83,7 @@ func (r *Replica) meet(ctx context.Context, c network.Conn) {
 			return
 		}
 		over := false
-		if r.do(ctx, func(t *table) { over = !t.strangers.AllowN(time.Now(), 1) }) != nil {
+		if r.do(ctx, func(t *table) { over = !t.strangers.Allow(ipOf(c.RemoteMultiaddr())) }) != nil {
 			return
 		}
 		if over {

@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"fmt"
+	"net/netip"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,6 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/protocol"
 	"github.com/libp2p/go-msgio"
+	"github.com/multiformats/go-multiaddr"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -55,12 +58,30 @@ func TestStrangersAreLetInAtALimitedRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, _ := c.admitted(0)
-		a.table(t, func(tb *table) { require.True(t, tb.strangers.AllowN(time.Now(), strangerBurst-1)) }) // as after many
+		a.table(t, func(tb *table) { // as after many, from many networks
+			for i := range strangerBurst - 1 {
+				require.True(t, tb.strangers.Allow(netip.AddrFrom4([4]byte{99, byte(i), 0, 1})))
+			}
+		})
 		c.dial(c.raw().host, a.host)
 		c.dial(c.raw().host, a.host)
 		within(t, time.Second, "one of them is gone at once", func() bool { return a.count(CountAccess, "over_rate") == 1 })
 		within(t, 5*time.Second, "the other one later", func() bool { return len(a.host.Network().Peers()) == 0 })
 		require.EqualValues(t, 1, a.count(CountAccess, "not_member"))
+	})
+}
+
+func TestStrangersOfOneNetworkKeepOutNoOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		limit, in := newStrangerLimit(), 0
+		for i := range 256 {
+			if limit.Allow(ipOf(multiaddr.StringCast(fmt.Sprintf("/ip4/11.0.0.%d/tcp/1", i)))) {
+				in++
+			}
+		}
+		require.Equal(t, strangerBurst/strangerShare, in)
+		require.True(t, limit.Allow(ipOf(multiaddr.StringCast("/ip4/11.0.1.1/tcp/1"))))
+		require.True(t, limit.Allow(ipOf(multiaddr.StringCast("/dns4/example.org/tcp/1"))))
 	})
 }
 

@@ -9,6 +9,7 @@ import (
 
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/libp2p/go-libp2p/core/peer"
+	iprate "github.com/libp2p/go-libp2p/x/rate"
 	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -33,7 +34,7 @@ type table struct {
 
 	access     *gossipstate.Access    // who takes part; nil: the network is open
 	listTurned bool                   // it has changed: this node may have to copy from it
-	strangers  *rate.Limiter          // connections of those who do not
+	strangers  *iprate.Limiter        // connections of those who do not
 	vain       *rate.Limiter          // updates of newcomers, in syncs, that are of no use
 	quarantine gossipstate.Quarantine // owners that were forgotten
 	sleepers   sleepers               // owners that may have been forgotten while this node was down
@@ -99,7 +100,7 @@ func newTable(r *Replica) (*table, error) {
 		topics: map[string]*topicTable{}, links: map[peer.ID]*link{}, pulls: map[pullKey]*pull{},
 		dials: liveness.NewDials(), feeds: map[*feed[Transition]]bool{}, firstSync: make(chan struct{}), disk: newDisk(),
 		unfit: unfit{}, sleepers: newSleepers(), lifeChecks: rate.NewLimiter(lifeRate, lifeBurst),
-		strangers: rate.NewLimiter(strangerRate, strangerBurst), vain: rate.NewLimiter(vainRate, vainBurst), sessionBytes: sessionBytes,
+		strangers: newStrangerLimit(), vain: rate.NewLimiter(vainRate, vainBurst), sessionBytes: sessionBytes,
 	}
 	began := uint64(time.Now().UnixMicro())
 	for _, name := range r.topics {
