@@ -83,6 +83,7 @@ func TestMovedHostStaysAMember(t *testing.T) {
 	require.NoError(t, n.lab.SetAddr(2, netip.MustParseAddr("11.0.99.99")))
 	told := n.follows("n3", others, moved)
 	n.never(n.wakes(others, "n3", told), "dead", moved)
+	n.never(n.tellsOfOthers(n.within(soon), "n3"), "dead", moved)
 	require.NoError(t, written())
 	n.agree(n.within(soon))
 	n.kept(writers)
@@ -112,7 +113,7 @@ func TestHostsThatSwapAddressesKeepTheirIdentities(t *testing.T) {
 // follows returns the time when all observers hold a node.addrs of the member that names its host's present address.
 func (n labNet) follows(member string, observers []string, since time.Time) time.Time {
 	n.t.Helper()
-	ctx := n.within(moveSeen)
+	ctx := n.within(moveSeen - time.Since(since))
 	p, host, err := n.l.find(member)
 	require.NoError(n.t, err)
 	took := make([]time.Duration, len(observers))

@@ -1,9 +1,11 @@
 package testnet
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/netip"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -28,10 +30,16 @@ func upBehind(t *testing.T, left, right lab.NAT, listen ...string) labNet {
 
 func upIn(t *testing.T, hosts *lab.Lab, listen ...string) labNet {
 	t.Helper()
+	return startLab(t, hosts, apart(t, hosts, listen...))
+}
+
+// apart puts the two far from each other, and returns the flags of each node.
+func apart(t *testing.T, hosts *lab.Lab, listen ...string) func(host int) []string {
+	t.Helper()
 	for i := 1; i <= 2; i++ {
 		require.NoError(t, hosts.Delay(i, 50*time.Millisecond)) // a round trip between the two takes 200 ms
 	}
-	return startLab(t, hosts, func(host int) []string {
+	return func(host int) []string {
 		flags := []string{"--profile", "wan"}
 		if host == 0 {
 			flags = append(flags, "--relay-service", "--topic", "lobby")
@@ -40,7 +48,7 @@ func upIn(t *testing.T, hosts *lab.Lab, listen ...string) labNet {
 			flags = append(flags, "--listen", addr)
 		}
 		return flags
-	})
+	}
 }
 
 func TestNodesBehindConesConnectDirectly(t *testing.T) {
@@ -49,17 +57,28 @@ func TestNodesBehindConesConnectDirectly(t *testing.T) {
 		"quic-v1": fmt.Sprintf("/ip4/0.0.0.0/udp/%d/quic-v1", labPort),
 	} {
 		t.Run(transport, func(t *testing.T) {
-			n := upBehind(t, lab.Cone, lab.Cone, listen)
+			hosts := newLab(t, 1, lab.Cone, lab.Cone)
+			planned, p := planLab(t, hosts)
+			n := labNet{planned, hosts, apart(t, hosts, listen)}
+			require.NoError(t, n.run(n.within(soon), p, 0))
+			require.NoError(t, n.run(n.within(soon), p, 1))
+			require.NoError(t, n.l.save(p))
+			n3, err := n.spawn(p, 2) // n2 is watched from before their first contact
+			require.NoError(t, err)
 			var relayed, direct time.Time
 			n.poll(n.within(soon), "n2 and n3 to be connected directly", func() (any, bool) {
-				paths := n.paths("n2", "n3")
-				if len(paths) > 0 && relayed.IsZero() {
+				paths := append(n.paths("n2", "n3"), n.paths("n2", "")...) // its name may come later
+				if relayed.IsZero() && slices.Contains(paths, "relay "+transport) {
 					relayed = time.Now()
 				}
 				direct = time.Now()
 				return paths, slices.Contains(paths, "direct "+transport)
 			})
-			t.Logf("direct %v after the first relayed contact", direct.Sub(relayed))
+			if !relayed.IsZero() {
+				t.Logf("direct %v after the first relayed contact", direct.Sub(relayed))
+			}
+			_, err = n3.ready(n.within(soon))
+			require.NoError(t, err)
 			n.exchange()
 		})
 	}
@@ -116,9 +135,12 @@ func TestARelayTellsOtherProgramsWhetherTheyAreReached(t *testing.T) {
 	require.True(t, autonat.IsDialError(err), "%v", err)
 }
 
+// P2PNODE_TEST_RELAYED is for how long; a stranger's relay would end the connection after 2m.
 func TestNodesBehindSymmetricNATsStayRelayed(t *testing.T) {
+	lasts, err := time.ParseDuration(cmp.Or(os.Getenv("P2PNODE_TEST_RELAYED"), "5s"))
+	require.NoError(t, err)
 	n := upBehind(t, lab.Symmetric, lab.Symmetric)
-	n.staysRelayed(5 * time.Second)
+	n.staysRelayed(lasts)
 }
 
 func TestWhoIsRelayedTriesAgainToConnectDirectly(t *testing.T) {
