@@ -1,8 +1,10 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,7 +14,10 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 )
 
+// P2PNODE_TEST_AWAY is for how long one node is cut off meanwhile: 23h and 25h take some minutes.
 func TestForgettingReachesAllAndLasts(t *testing.T) {
+	apart, err := time.ParseDuration(cmp.Or(os.Getenv("P2PNODE_TEST_AWAY"), "10m"))
+	require.NoError(t, err)
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, members := c.admitted(3)
@@ -42,8 +47,10 @@ func TestForgettingReachesAllAndLasts(t *testing.T) {
 		within(t, 10*time.Second, "all others forget it", func() bool {
 			return a.status(t, gone)+b.status(t, gone) == "" && a.get(t, "color")+b.get(t, "color") == ""
 		})
-		time.Sleep(10 * time.Minute)
-		require.Equal(t, "red", away.get(t, "color"))
+		time.Sleep(apart)
+		if apart < away.cfg.Liveness.ForgetAfter {
+			require.Equal(t, "red", away.get(t, "color"))
+		}
 		c.partition(nil)
 		away.reach(a)
 		away.reach(b)

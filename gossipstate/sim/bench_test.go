@@ -80,6 +80,24 @@ func BenchmarkHeal(b *testing.B) {
 	}
 }
 
+// Two halves of 25 nodes that write and delete while they are apart for an hour.
+func BenchmarkHourApart(b *testing.B) {
+	const n = 50
+	for b.Loop() {
+		w := healthy(b, n, func(c *Config) { c.BeatLength = 0xfff })
+		w.set(0, "shape", "before")
+		w.converge(1)
+		w.Partition(upTo(0, n/2))
+		w.del(0, "shape")
+		for node := range n {
+			w.set(node, "color", fmt.Sprint(node))
+			w.run(time.Hour / n)
+		}
+		w.Heal()
+		b.ReportMetric(w.converge(2).Seconds(), "virtual-s/heal")
+	}
+}
+
 // A network in which nothing happens, a virtual second at a time: the cost of the protocol, and of simulating it.
 func BenchmarkIdleSecond(b *testing.B) {
 	for _, n := range []int{10, 100} {

@@ -55,7 +55,10 @@ func TestARollingRestartIsNeverTakenForADeath(t *testing.T) {
 			w := newWorld(t, cfg)
 			w.start()
 			w.run(time.Second)
-			before := w.Generation(0)
+			before, back := w.Generation(0), 5*time.Second
+			if c.loss > 0 {
+				back = cfg.FirstSync + 2*time.Second // a node publishes without a sync where that was lost
+			}
 			for fifth := range 5 {
 				leavers := upTo(fifth*nodes/5, (fifth+1)*nodes/5)
 				w.requireLeft(leavers)
@@ -63,7 +66,7 @@ func TestARollingRestartIsNeverTakenForADeath(t *testing.T) {
 					require.False(t, w.Up(node), "node %d has stopped; %s", node, w.seed())
 					w.Restart(node, false)
 				}
-				w.within(cfg.FirstSync+2*time.Second, func() bool { // it publishes without a sync where that was lost
+				w.within(back, func() bool {
 					return w.everywhere(func(int) liveness.Status { return liveness.Alive })
 				}, "one live generation of each node everywhere")
 			}
