@@ -28,11 +28,16 @@ func transports() (libp2p.Option, error) {
 	if err != nil {
 		return nil, err
 	}
+	// AutoNAT makes these transports again for its dialers, and libp2p writes the key of each into the template.
+	template := func(c *libp2ptls.IdentityConfig) {
+		own := *certificate
+		c.CertTemplate = &own
+	}
 	muxer := *yamux.DefaultTransport
 	muxer.MeasureRTTInterval = measureRTT
 	return libp2p.ChainOptions(
 		libp2p.Transport(tcp.NewTCPTransport),
-		libp2p.Transport(quic.NewTransport, quic.WithTLSIdentityOption(libp2ptls.WithCertTemplate(certificate))),
+		libp2p.Transport(quic.NewTransport, quic.WithTLSIdentityOption(template)),
 		libp2p.Security(noise.ID, noise.New),
 		libp2p.Security(libp2ptls.ID, libp2ptls.New),
 		libp2p.Muxer(yamux.ID, &muxer),

@@ -36,6 +36,14 @@ func TestHostsOverTCPNeedNoCertificateAndSpeakTLSToWhoSpeaksNothingElse(t *testi
 	}
 }
 
+func TestTransportsServeMoreThanOneHost(t *testing.T) {
+	const listen = "/ip4/127.0.0.1/udp/0/quic-v1"
+	secured, err := transports()
+	require.NoError(t, err)
+	first, second := newSecured(t, listen, secured), newSecured(t, listen, secured)
+	require.NoError(t, first.Connect(t.Context(), *host.InfoFromHost(second)))
+}
+
 func TestACertificateIsValidAtAnyTime(t *testing.T) {
 	c, err := timeless()
 	require.NoError(t, err)

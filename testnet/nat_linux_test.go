@@ -63,7 +63,8 @@ func TestNodesBehindConesConnectDirectly(t *testing.T) {
 			require.NoError(t, n.run(n.within(soon), p, 0))
 			require.NoError(t, n.run(n.within(soon), p, 1))
 			require.NoError(t, n.l.save(p))
-			n3, err := n.spawn(p, 2) // n2 is watched from before their first contact
+			n.becomes(n.within(soon), "n2", "n1", "alive") // so whoever has no name is n3
+			n3, err := n.spawn(p, 2)                       // n2 is watched from before their first contact
 			require.NoError(t, err)
 			var relayed, direct time.Time
 			n.poll(n.within(soon), "n2 and n3 to be connected directly", func() (any, bool) {
@@ -183,6 +184,18 @@ func TestARouterForwardsAPortToTheNodeThatAsks(t *testing.T) {
 	})
 	t.Logf("direct %v after both were up", time.Since(began))
 	n.exchange()
+}
+
+// libp2p tries an address at which four others have seen a host, and the node tells it once one of them has dialled it back.
+func TestAPortThatIsForwardedByHandIsFoundOut(t *testing.T) {
+	const behind = 4
+	hosts := newLab(t, behind, lab.Forwarded)
+	at := func(ip netip.Addr) string { return fmt.Sprintf("/ip4/%s/udp/%d/quic-v1", ip, labPort) }
+	n := upLab(t, hosts, func(int) []string { return []string{"--profile", "wan", "--listen", at(netip.IPv4Unspecified())} })
+	n.poll(n.within(soon), "n5 to tell its router's address", func() (any, bool) {
+		info, err := n.client("n5").Node(t.Context())
+		return []any{info.Addrs, err}, slices.ContainsFunc(info.Addrs, func(a string) bool { return strings.HasPrefix(a, at(hosts.Addr(behind))) })
+	})
 }
 
 // The router gets another address, as many at home do each night, and forgets its mappings, while all write.
