@@ -44,7 +44,7 @@ type relays struct {
 	mu     sync.Mutex
 	host   host.Host                         // nil until there is one
 	places map[peer.ID][]multiaddr.Multiaddr // at which relays, and the addresses by which others reach this node there
-	inVain bool                              // relays were offered, and no place has come of it
+	asked  time.Time                         // since when relays are offered without a place having come of it; zero: they are not
 }
 
 func newRelays(network string, members func(context.Context) []peer.AddrInfo) *relays {
@@ -96,7 +96,7 @@ func (r *relays) reserved(addrs []multiaddr.Multiaddr) {
 		}
 	}
 	r.mu.Lock()
-	r.places, r.inVain = places, r.inVain && len(places) == 0
+	r.places, r.asked = places, time.Time{}
 	r.mu.Unlock()
 	r.tell()
 }
@@ -139,14 +139,16 @@ func (r *relays) offer(ctx context.Context, most int) <-chan peer.AddrInfo {
 func (r *relays) offered() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.inVain = len(r.places) == 0
+	if len(r.places) == 0 && r.asked.IsZero() {
+		r.asked = time.Now()
+	}
 }
 
 // free are the relays at which there is no place: members that relay, or else whoever is connected and does. A stranger's relay
 // limits connections, and gossipsub does not use such: when members give no place, one stranger is asked, so that room is left for them.
 func (r *relays) free(ctx context.Context) []peer.AddrInfo {
 	r.mu.Lock()
-	h, places, inVain := r.host, r.places, r.inVain
+	h, places, asked := r.host, r.places, r.asked
 	r.mu.Unlock()
 	if h == nil || len(places) >= relaysWanted {
 		return nil
@@ -165,10 +167,15 @@ func (r *relays) free(ctx context.Context) []peer.AddrInfo {
 	}
 	if len(members) == 0 {
 		members = strangers
-	} else if inVain && len(strangers) > 0 {
-		members = append(members, strangers[rand.N(len(strangers))])
+	} else if len(strangers) > 0 && !asked.IsZero() && time.Since(asked) > relayAgain/2 && !hasPlace(h) {
+		members = slices.Insert(members, 0, strangers[rand.N(len(strangers))])
 	}
 	return slices.DeleteFunc(members, func(info peer.AddrInfo) bool { return places[info.ID] != nil })
+}
+
+// hasPlace says whether h has one at any relay. Of one that has no public address libp2p tells nothing else.
+func hasPlace(h host.Host) bool {
+	return slices.ContainsFunc(h.Network().Peers(), func(p peer.ID) bool { return h.ConnManager().IsProtected(p, "autorelay") })
 }
 
 const (
