@@ -97,10 +97,10 @@ func TestHostsThatSwapAddressesKeepTheirIdentities(t *testing.T) {
 	swapped := time.Now()
 	require.NoError(t, n.lab.SetAddr(1, b))
 	require.NoError(t, n.lab.SetAddr(2, a))
+	n.follows("n2", n.names("n2"), swapped)
+	told := n.follows("n3", n.names("n3"), swapped)
 	for _, pn := range p.Nodes[1:3] {
-		others := n.names(pn.Name)
-		told := n.follows(pn.Name, others, swapped)
-		seen := n.wakes(others, pn.Name, told)
+		seen := n.wakes(n.names(pn.Name), pn.Name, told)
 		n.never(seen, "dead", swapped)
 		for observer, m := range seen {
 			require.Equal(t, pn.ID, m.ID, observer)
