@@ -32,6 +32,7 @@ func BenchmarkIdle(b *testing.B) {
 			if members > idleNodes {
 				n.restartWith(n.farMembers(members - idleNodes))
 			}
+			n.allCount(members)
 			r, err := Status(b.Context(), n.o)
 			require.NoError(b, err)
 			for b.Loop() {
@@ -46,8 +47,15 @@ func BenchmarkIdle(b *testing.B) {
 				b.ReportMetric(100*used.Seconds()/idleFor.Seconds()/idleNodes, "%-core")
 			}
 			b.ReportMetric(0, "ns/op")
-			n.until(n.within(soon), "n1", "all to be alive still", func(s api.Status) bool { return s.Members.Alive == members })
+			n.allCount(members)
 		})
+	}
+}
+
+// allCount returns when so many members are alive to every node.
+func (n testNet) allCount(alive int) {
+	for _, name := range n.names() {
+		n.until(n.within(soon), name, "all to be alive", func(s api.Status) bool { return s.Members.Alive == alive })
 	}
 }
 
@@ -83,5 +91,4 @@ func (n testNet) restartWith(copies []store.Write) {
 		_, err = Restart(n.t.Context(), n.o, name)
 		require.NoError(n.t, err)
 	}
-	n.agree(n.within(soon))
 }
