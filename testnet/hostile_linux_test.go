@@ -40,7 +40,7 @@ const (
 	hostileLooks = 60 // at the nodes during the attack, at most
 	// hostileBack is how much larger than before a node may be, in percent of some 41 MiB, to count as small again after an attack, and
 	// hostileLeft how much it may be when its time is over. Topics, keys and identities alone leave 7 to 10, all assaults together 22 to
-	// 26 from inside, and 24 to 28 from outside, which is too much.
+	// 26 from inside, and 24 to 29 from outside, which is too much.
 	//
 	// Go moves no object, so that a page is free only when nothing is left on it. What is left are 3 MiB: maps and goroutines of
 	// libp2p that were more once, whom the node has forgotten, so that he does not come back, and peers that it may dial. As much again
