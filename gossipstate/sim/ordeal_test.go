@@ -39,6 +39,9 @@ func BenchmarkLiveness(b *testing.B) {
 			{"old beats", asIs, func(o *ordeal) { o.ReplayBeats(n / 2) }},
 			{"a partition", asIs, (*ordeal).divide},
 			{"late starts", func(c *Config) { c.Loss, c.Latency = 0.05, 200*time.Millisecond }, (*ordeal).missTheHealing},
+			// Chains of a minute: all are renewed while the network is cut, so that neither side can check the other's beats after it.
+			// It fails among 1,000: only syncs bring the new anchors, and they take longer than a suspicion.
+			{"new chains", func(c *Config) { c.Loss, c.Latency, c.BeatLength = 0.05, 200*time.Millisecond, 150 }, (*ordeal).divide},
 			{"all faults", func(c *Config) { c.Loss, c.Latency = 0.05, 200*time.Millisecond }, (*ordeal).everything},
 			// The minutes of a liar take longest to simulate.
 			{"seldom a liar", func(c *Config) { c.Loss, c.Latency = 0.05, 200*time.Millisecond }, func(o *ordeal) {
