@@ -30,14 +30,15 @@ const (
 	listAgain   = 5 * time.Second  // until who was told that it is no member may come to ask again, if the list is the same
 
 	strangerRate  = 4 // connections a second of peers that are no members, to exchange lists with. Guess
-	strangerBurst = 128
-	// strangerShare is the part of both that one network (IPv4 /24, IPv6 /48) has: a member whose grant is not known here yet is a
-	// stranger too, and must not be kept out by another.
-	strangerShare = 4
+	strangerBurst = 32
+	// What one subnet (IPv4 /24, IPv6 /48) has of that: a member whose grant is not known here yet is a stranger too, and must not be
+	// kept out by another.
+	subnetRate  = 1
+	subnetBurst = 16
 )
 
 func newStrangerLimit() *rate.Limiter {
-	share := rate.Limit{RPS: strangerRate / strangerShare, Burst: strangerBurst / strangerShare}
+	share := rate.Limit{RPS: subnetRate, Burst: subnetBurst}
 	return &rate.Limiter{
 		GlobalLimit: rate.Limit{RPS: strangerRate, Burst: strangerBurst},
 		SubnetRateLimiter: rate.SubnetLimiter{

@@ -79,7 +79,7 @@ func TestStrangersOfOneNetworkKeepOutNoOthers(t *testing.T) {
 				in++
 			}
 		}
-		require.Equal(t, strangerBurst/strangerShare, in)
+		require.Equal(t, subnetBurst, in)
 		require.True(t, limit.Allow(ipOf(multiaddr.StringCast("/ip4/11.0.1.1/tcp/1"))))
 		require.True(t, limit.Allow(ipOf(multiaddr.StringCast("/dns4/example.org/tcp/1"))))
 	})
