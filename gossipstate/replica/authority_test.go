@@ -14,7 +14,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 )
 
-// P2PNODE_TEST_AWAY is for how long one node is cut off meanwhile: 23h and 25h take some minutes.
+// P2PNODE_TEST_AWAY is for how long one node is cut off meanwhile: 23h takes half a minute. After a day it would forget by itself.
 func TestForgettingReachesAllAndLasts(t *testing.T) {
 	apart, err := time.ParseDuration(cmp.Or(os.Getenv("P2PNODE_TEST_AWAY"), "10m"))
 	require.NoError(t, err)
@@ -48,9 +48,7 @@ func TestForgettingReachesAllAndLasts(t *testing.T) {
 			return a.status(t, gone)+b.status(t, gone) == "" && a.get(t, "color")+b.get(t, "color") == ""
 		})
 		time.Sleep(apart)
-		if apart < away.cfg.Liveness.ForgetAfter {
-			require.Equal(t, "red", away.get(t, "color"))
-		}
+		require.Equal(t, "red", away.get(t, "color"))
 		c.partition(nil)
 		away.reach(a)
 		away.reach(b)
