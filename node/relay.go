@@ -29,6 +29,9 @@ const (
 	relayAgain   = 10 * time.Second
 	relayRefused = 30 * time.Second
 
+	// relayAnswer is how long members have to give a place before a stranger is asked: it is over at the next look.
+	relayAnswer = relayAgain / 2
+
 	// relayStay is how long a full relay lets a peer stay that has been told of others: that nobody reaches it takes it 20 s to find
 	// out, and then it wants a place.
 	relayStay = 30 * time.Second
@@ -136,6 +139,7 @@ func (r *relays) offer(ctx context.Context, most int) <-chan peer.AddrInfo {
 	return found
 }
 
+// offered notes that AutoRelay was given relays to ask.
 func (r *relays) offered() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -167,7 +171,7 @@ func (r *relays) free(ctx context.Context) []peer.AddrInfo {
 	}
 	if len(members) == 0 {
 		members = strangers
-	} else if len(strangers) > 0 && !asked.IsZero() && time.Since(asked) > relayAgain/2 && !hasPlace(h) {
+	} else if len(strangers) > 0 && !asked.IsZero() && time.Since(asked) > relayAnswer && !hasPlace(h) {
 		members = slices.Insert(members, 0, strangers[rand.N(len(strangers))])
 	}
 	return slices.DeleteFunc(members, func(info peer.AddrInfo) bool { return places[info.ID] != nil })
