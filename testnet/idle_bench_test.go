@@ -32,7 +32,7 @@ func BenchmarkIdle(b *testing.B) {
 			if members > idleNodes {
 				n.restartWith(n.farMembers(members - idleNodes))
 			}
-			n.allCount(members)
+			n.awaitAlive(members)
 			r, err := Status(b.Context(), n.o)
 			require.NoError(b, err)
 			for b.Loop() {
@@ -47,13 +47,13 @@ func BenchmarkIdle(b *testing.B) {
 				b.ReportMetric(100*used.Seconds()/idleFor.Seconds()/idleNodes, "%-core")
 			}
 			b.ReportMetric(0, "ns/op")
-			n.allCount(members)
+			n.awaitAlive(members)
 		})
 	}
 }
 
-// allCount returns when so many members are alive to every node.
-func (n testNet) allCount(alive int) {
+// awaitAlive returns when so many members are alive to every node.
+func (n testNet) awaitAlive(alive int) {
 	for _, name := range n.names() {
 		n.until(n.within(soon), name, "all to be alive", func(s api.Status) bool { return s.Members.Alive == alive })
 	}

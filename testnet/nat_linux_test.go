@@ -23,14 +23,14 @@ import (
 // Two nodes behind a NAT each, n2 and n3, that know a public node which relays, n1. That has no part in the topic main, so what the
 // two say to each other there they say without it.
 
-func upBehind(t *testing.T, left, right lab.NAT, listen ...string) labNet {
+func upBehind(t *testing.T, left, right lab.NAT) labNet {
 	t.Helper()
-	return upIn(t, newLab(t, 1, left, right), listen...)
+	return upIn(t, newLab(t, 1, left, right))
 }
 
-func upIn(t *testing.T, hosts *lab.Lab, listen ...string) labNet {
+func upIn(t *testing.T, hosts *lab.Lab) labNet {
 	t.Helper()
-	return startLab(t, hosts, apart(t, hosts, listen...))
+	return startLab(t, hosts, apart(t, hosts))
 }
 
 // apart puts the two far from each other, and returns the flags of each node.
