@@ -58,6 +58,7 @@
 //
 // A node that starts may find accusations whose refutation it has missed. So for a background period, MaxCatchUp at most, from its
 // start and from its first neighbour, no timeout ends for a member that it does not watch, unless the quorum was refused by its port.
+// Nor does any, for as long at most, while syncs bring many digests, as they do after a partition.
 //
 // The first accusation is but an alarm (Accusation.Early). It counts towards death when its author says it again because the
 // suspicion has lasted, and only then others add theirs. So a member that was stopped and goes on in time is dead to nobody, however

@@ -239,6 +239,7 @@ func (t *Table) proved(m *member, before Proof, now time.Time) {
 		t.agenda.hurry(m, now)
 	}
 	m.probe, m.hold, m.reprieves = nil, time.Time{}, 0
+	t.returned(m)
 	t.relist(m)
 	if m.docket == nil {
 		return

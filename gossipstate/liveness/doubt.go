@@ -57,6 +57,7 @@ func (t *Table) NeighbourUp(owner wire.ID, now time.Time) {
 		return
 	}
 	m.grounds = none
+	t.returned(m)
 	if c := t.own(m); c != nil && c.Refused {
 		c.Refused, c.Early, t.listOld = false, true, true // something listens, after all
 	}
@@ -237,6 +238,7 @@ func (t *Table) accuse(m *member, c cause, now time.Time) bool {
 	}
 	t.relist(m)
 	m.cause, m.probe = c, nil
+	m.missedAnchor = m.heard.Before(t.anchored.Add(t.cfg.SuspicionMin)) // a rumor takes its time
 	early := c != refused && (m.status == Alive || now.Before(t.confirmAt(m)))
 	t.mine, t.listOld = append(t.mine, m.owner), true
 	t.charge(t.members[t.self], Accusation{Owner: m.owner, Last: m.proof(), Preimage: m.newest(), Refused: c == refused, Early: early}, now)

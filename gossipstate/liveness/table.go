@@ -44,9 +44,13 @@ type Table struct {
 	forgetAt time.Time     // nobody is to be forgotten before it
 	counters Counters
 	last     time.Time // of the newest input
+	health   health
+
 	begun    time.Time // when the table was made
 	joined   time.Time // when it got its first neighbour; zero: not yet
-	health   health
+	backlog  time.Time // when the bucket of late digests is empty: see synced
+	anchored time.Time // when this node last replaced its chain; zero: never
+	repeat   bool      // some have missed that, and can be told now
 
 	dockets   map[wire.ID]*docket // accusations by accused, members or not
 	turns     time.Duration       // over which first alarms are spread: see turn
@@ -125,6 +129,7 @@ func New(cfg Config, self wire.ID, now time.Time) (*Table, error) {
 		period:  cfg.backgroundPeriod(0),
 		last:    now,
 		begun:   now,
+		backlog: now,
 		earned:  now,
 		turns:   turnsMin,
 	}, nil
@@ -170,13 +175,18 @@ func (t *Table) digest(d wire.Digest, heard, now time.Time) ([]Transition, error
 	restarted := m.status != 0 && d.Generation > m.digest.Generation
 	if restarted {
 		t.counters.Restarted++
-		m.arrivals = nil // of the process that was
+		m.arrivals, m.missedAnchor = nil, false // of the process that was
+	}
+	if m.owner == t.self && m.status != 0 && d.BeatAnchor != m.digest.BeatAnchor {
+		t.reanchored(now)
 	}
 	before := m.proof()
 	t.adopt(m, d)
 	m.quiet = now
 	t.proved(m, before, now)
-	if heard.After(now) {
+	if heard.Before(now) {
+		t.synced(now)
+	} else {
 		heard = now
 	}
 	if heard.After(m.heard) {

@@ -1,7 +1,6 @@
 package liveness
 
 import (
-	"cmp"
 	"fmt"
 	"time"
 
@@ -105,10 +104,7 @@ func (t *Table) judge(m *member, now time.Time) []Transition {
 	need := t.quorum(m, now)
 	// The quorum is refused when enough of the accusers were, whatever others say.
 	refused := n.refused >= need
-	timeout := t.patience(m, n.counted, refused, t.hears(m))
-	if !refused && m.arrivals == nil {
-		timeout = max(timeout, t.caughtUp().Sub(m.suspected))
-	}
+	timeout := max(t.patience(m, n.counted, refused, t.hears(m)), t.putOff(m, refused))
 	if m.status == Alive {
 		return t.become(m, Suspect, t.grievance(m, n, need, timeout, now), now)
 	}
@@ -116,13 +112,6 @@ func (t *Table) judge(m *member, now time.Time) []Transition {
 		return nil
 	}
 	return t.become(m, Dead, t.grievance(m, n, need, timeout, now), now)
-}
-
-// caughtUp is from when this node believes what it holds against far members. At its start that may have been refuted already: it is from
-// its disk, or from a peer that is behind itself. Neighbours that are further know of no such accusation, and send no beat for it.
-// Catching up takes longer the more members there are, as the background period does.
-func (t *Table) caughtUp() time.Time {
-	return cmp.Or(t.joined, t.begun).Add(min(t.period, MaxCatchUp))
 }
 
 // grievance says why m is suspect or dead.
@@ -154,19 +143,21 @@ func (t *Table) accusers(m *member, now time.Time) []wire.ID {
 }
 
 // MustSign says whether this node has to sign a new digest on "members" at once, because a member that counts accuses it: its next
-// beat answers too, but where packets are lost a rumor is sooner everywhere, and others are about to confirm the suspicion. It is
-// true at most once in half a suspicion timeout; the caller acts on it.
+// beat answers too, but where packets are lost a rumor is sooner everywhere, and others are about to confirm the suspicion. Or because
+// a member is back that was away when this node made its chain: who lacks the anchor cannot check a beat. It is true at most once in half
+// a suspicion timeout; the caller acts on it.
 func (t *Table) MustSign(now time.Time) bool {
 	now = t.observe(now)
 	m := t.members[t.self]
-	if m == nil || m.docket == nil || m.status != Alive || now.Before(t.signed) {
+	if m == nil || m.status != Alive || now.Before(t.signed) {
 		return false
 	}
-	if t.tally(m, now).counted == 0 {
+	if t.tally(m, now).counted > 0 {
+		t.health.worse(now)
+	} else if !t.repeat {
 		return false
 	}
-	t.health.worse(now)
-	t.signed = now.Add(t.cfg.SuspicionMin / 2)
+	t.signed, t.repeat = now.Add(t.cfg.SuspicionMin/2), false
 	t.counters.SignedToRefute++
 	return true
 }

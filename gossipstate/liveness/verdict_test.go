@@ -34,6 +34,13 @@ func (w *world) accuses(by *actor, list ...Accusation) {
 	w.seen = append(w.seen, w.table.Accuses(by.id(), list, w.now)...)
 }
 
+// quorumAgainst has b, c and d accuse a.
+func (w *world) quorumAgainst(of map[byte]*actor, refused bool) {
+	for _, by := range []byte("bcd") {
+		w.accuses(of[by], w.said(of['a'], refused))
+	}
+}
+
 func TestAccusations(t *testing.T) {
 	t.Run("one makes a suspect, a shorter list takes it back", func(t *testing.T) {
 		w, of := court(t, "abcd")

@@ -1,0 +1,51 @@
+package liveness
+
+import (
+	"cmp"
+	"time"
+)
+
+// Accusations and what refutes them come on different ways. As a rule the refutation is sooner: it is a beat, which everybody passes on at
+// once. But after a start or a partition it may be a digest among hundreds that a sync brings, or a beat under the anchor in that digest.
+// So a node that is catching up puts its verdicts off, and one whose anchor others have missed says it again.
+
+const (
+	// The digests that syncs bring fill a leaky bucket, which is measured in the time that it takes to run empty.
+	backlogEach  = 100 * time.Millisecond // a sync that loses a twentieth of its packets at 200 ms brings three in this time
+	backlogUsual = time.Second            // so much is the repair of rumors that were lost
+	backlogMax   = 5 * time.Second        // what is over backlogUsual bridges the pause between two syncs
+)
+
+// synced notes that a digest came late.
+func (t *Table) synced(now time.Time) {
+	t.backlog = now.Add(min(max(0, t.backlog.Sub(now))+backlogEach, backlogMax))
+}
+
+// catchUp is the longest that a verdict is put off. Catching up takes longer the more members there are, as the background period does.
+func (t *Table) catchUp() time.Duration { return min(t.period, MaxCatchUp) }
+
+// putOff is for how long m stays suspect at least, because what is held against it may have been refuted already: while syncs bring
+// much, and for a far member that is said to be silent, when this node has just started. Then it is from its disk, or from a peer that is
+// behind itself; neighbours that are further know of no such accusation, and send no beat for it.
+func (t *Table) putOff(m *member, refused bool) time.Duration {
+	d := min(t.backlog.Add(-backlogUsual).Sub(m.suspected), t.catchUp())
+	if refused || m.arrivals != nil {
+		return d
+	}
+	return max(d, cmp.Or(t.joined, t.begun).Add(t.catchUp()).Sub(m.suspected))
+}
+
+// reanchored notes that this node has signed a new chain. Those whom it accuses have not heard that, if they live.
+func (t *Table) reanchored(now time.Time) {
+	t.anchored = now
+	for _, owner := range t.mine {
+		t.members[owner].missedAnchor = true
+	}
+}
+
+// returned notes that m is heard of. If it has missed this node's anchor, so have all that were cut off with it: see MustSign.
+func (t *Table) returned(m *member) {
+	if m.missedAnchor {
+		m.missedAnchor, t.repeat = false, true
+	}
+}

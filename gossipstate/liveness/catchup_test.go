@@ -1,0 +1,143 @@
+package liveness
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// crowdedCourt is a court of a, b, c and d in a network of so many members.
+func crowdedCourt(t *testing.T, members int) (*world, map[byte]*actor) {
+	w, of := court(t, "abcd")
+	for i := len(of); i < members; i++ {
+		w.digest(newActorOf(wire.ID{byte(i), byte(i >> 8), 1}, 1, 1))
+	}
+	w.seen = nil
+	return w, of
+}
+
+// accusedAtStart is a node that has just started among so many members, and finds a quorum against one of them.
+func accusedAtStart(t *testing.T, members int, refused bool) (*world, *actor) {
+	w, of := crowdedCourt(t, members)
+	w.quorumAgainst(of, refused)
+	return w, of['a']
+}
+
+func TestANodeThatStartsWaitsForRefutationsThatItMissed(t *testing.T) {
+	w, a := accusedAtStart(t, 1000, false)
+	w.run(20 * time.Second)
+	a.digest.Version++
+	w.digest(a)
+	require.Equal(t, []string{"a alive->suspect", "a suspect->alive"}, w.story())
+}
+
+func TestANodeThatStartsCatchesUpFromItsFirstNeighbourOn(t *testing.T) {
+	w, a := accusedAtStart(t, 1000, false)
+	for _, neighbour := range []byte("bc") {
+		w.run(20 * time.Second)
+		w.table.NeighbourUp(id(neighbour), w.now)
+	}
+	require.Equal(t, "suspect", w.status(a))
+	w.run(10 * time.Second)
+	require.Equal(t, "dead", w.status(a))
+	require.Equal(t, 20*time.Second+MaxCatchUp, w.seen[len(w.seen)-1].Timeout)
+}
+
+func TestANodeThatStartsJudgesItsNeighboursAtOnce(t *testing.T) {
+	w, a := accusedAtStart(t, 1000, false)
+	w.neighbours(a)
+	for _, by := range []byte("bcd") {
+		w.accuses(newActor(by, 1), w.said(a, false))
+	}
+	w.run(4 * time.Second)
+	require.Equal(t, "dead", w.status(a))
+}
+
+func TestANodeThatStartsDoesNotWaitForLong(t *testing.T) {
+	for name, c := range map[string]struct {
+		members int
+		refused bool
+		dead    time.Duration
+	}{
+		"among few":                 {5, false, BackgroundMin},
+		"among many":                {1000, false, MaxCatchUp},
+		"for a port that is closed": {1000, true, DefaultConfig().SuspicionMin},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, a := accusedAtStart(t, c.members, c.refused)
+			w.run(c.dead - 100*time.Millisecond)
+			require.Equal(t, "suspect", w.status(a))
+			w.run(100 * time.Millisecond)
+			require.Equal(t, "dead", w.status(a))
+		})
+	}
+}
+
+// sync has newer digests of a come by a sync for d, so many in each 100 ms.
+func (w *world) sync(d time.Duration, a *actor, each int) {
+	for range d / (100 * time.Millisecond) {
+		for range each {
+			a.digest.Version++
+			_, err := w.table.Digest(a.digest, w.now.Add(-time.Second), w.now)
+			require.NoError(w.t, err)
+		}
+		w.run(100 * time.Millisecond)
+	}
+}
+
+func TestVerdictsWaitWhileSyncsBringMuch(t *testing.T) {
+	const usual = 3200 * time.Millisecond // SuspicionMin and an interval
+	for name, c := range map[string]struct {
+		syncs time.Duration
+		each  int
+		dead  time.Duration
+	}{
+		"not for the repair of some rumors": {time.Minute, 1, usual},
+		"until they have rested":            {10 * time.Second, 3, 10*time.Second - 100*time.Millisecond + backlogMax - backlogUsual},
+		"and not for ever":                  {time.Minute, 3, MaxCatchUp},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, of := crowdedCourt(t, 1000)
+			w.run(MaxCatchUp)
+			w.quorumAgainst(of, false)
+			accused := w.now
+			w.sync(c.syncs, of['b'], c.each)
+			w.run(backlogMax)
+			require.Equal(t, "dead", w.status(of['a']))
+			require.Equal(t, c.dead, w.member(id('a')).Since.Sub(accused))
+		})
+	}
+}
+
+func TestANewAnchorIsSaidAgainForWhoMissedIt(t *testing.T) {
+	const silence = 3 * time.Second // until a is accused
+	for name, c := range map[string]struct {
+		silentBefore, beatsAfter time.Duration // the renewal
+		again                    bool
+	}{
+		"it was accused by then":     {silence, 0, true},
+		"it had just fallen silent":  {0, 0, true},
+		"it had had time to hear it": {0, 10 * time.Second, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, a := newWorld(t), newActor('a', 1)
+			w.neighbours(a)
+			w.run(c.silentBefore)
+			w.self.anchor(1000)
+			w.digest(w.self)
+			w.run(c.beatsAfter, a)
+			w.run(silence)
+			require.NotEqual(t, "alive", w.status(a))
+			require.False(t, w.table.MustSign(w.now), "it could not hear that either")
+			w.beat(a.id(), a.beat())
+			ill := w.table.Ill()
+			require.Equal(t, c.again, w.table.MustSign(w.now))
+			require.Equal(t, ill, w.table.Ill(), "nobody has accused this node")
+			w.run(silence, a)
+			require.False(t, w.table.MustSign(w.now), "once")
+		})
+	}
+}
