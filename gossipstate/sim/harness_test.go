@@ -17,6 +17,7 @@ import (
 type tester interface {
 	require.TestingT
 	Helper()
+	Logf(format string, args ...any)
 }
 
 // world is a simulated network under test. Whatever fails names the seed.

@@ -64,19 +64,27 @@ func (s *sightings) note(seen Seen) {
 		}
 		by[seen.By] = true
 	case seen.To == liveness.Dead:
+		if !slices.ContainsFunc(s.dead, func(d Seen) bool { return d.Member == seen.Member }) {
+			s.t.Logf("dead at %s", s.reasonOf(seen))
+		}
 		s.dead = append(s.dead, seen)
 	default:
 		delete(by, seen.By)
 	}
 }
 
-// reasonOf is what the one who saw a suspicion has noted of it.
+// reasonOf is what the one who saw a transition has noted of it.
 func (s *sightings) reasonOf(seen Seen) string {
 	if p := s.nodes[seen.By].proc; p != nil {
 		for _, tr := range p.live.Story(s.nodes[seen.Member].id) {
-			if tr.To == liveness.Suspect && tr.At.Sub(epoch) == seen.At {
-				return fmt.Sprintf("%s: %d of %d: %s", seen.At, seen.By, seen.Member, tr.Reason)
+			if tr.To != seen.To || tr.At.Sub(epoch) != seen.At {
+				continue
 			}
+			var accusers []int
+			for _, id := range tr.Accusers {
+				accusers = append(accusers, s.byID[id].index)
+			}
+			return fmt.Sprintf("%s: %d of %d: %s; accusers %v", seen.At, seen.By, seen.Member, tr.Reason, accusers)
 		}
 	}
 	return fmt.Sprintf("%s: %d of %d", seen.At, seen.By, seen.Member)
