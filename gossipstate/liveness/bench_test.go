@@ -21,7 +21,7 @@ func crowd(b *testing.B, n int, change ...func(*Config)) (*Table, []*actor) {
 			watched = append(watched, a)
 			table.NeighbourUp(owner, epoch)
 		}
-		if _, err := table.Digest(a.digest, epoch, epoch); err != nil {
+		if _, err := table.Digest(a.digest, Arrival{Heard: epoch}, epoch); err != nil {
 			b.Fatal(err)
 		}
 		from := owner
@@ -69,7 +69,7 @@ func BenchmarkTickLooking(b *testing.B) {
 func BenchmarkTickStale(b *testing.B) {
 	table, _ := crowd(b, 10_000)
 	self := newActor('m', 1)
-	if _, err := table.Digest(self.digest, epoch, epoch); err != nil {
+	if _, err := table.Digest(self.digest, Arrival{Heard: epoch}, epoch); err != nil {
 		b.Fatal(err)
 	}
 	now := epoch.Add(100 * time.Millisecond)
@@ -122,7 +122,7 @@ func BenchmarkBeat(b *testing.B) {
 				if a.next > a.chain.Length() {
 					b.StopTimer()
 					a.anchor(wire.MaxBeats)
-					if _, err := table.Digest(a.digest, now, now); err != nil {
+					if _, err := table.Digest(a.digest, Arrival{Heard: now}, now); err != nil {
 						b.Fatal(err)
 					}
 					b.StartTimer()

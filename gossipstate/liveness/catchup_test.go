@@ -81,7 +81,7 @@ func (w *world) sync(d time.Duration, a *actor, each int) {
 	for range d / (100 * time.Millisecond) {
 		for range each {
 			a.digest.Version++
-			_, err := w.table.Digest(a.digest, w.now.Add(-time.Second), w.now)
+			_, err := w.table.Digest(a.digest, Arrival{Heard: w.now.Add(-time.Second)}, w.now)
 			require.NoError(w.t, err)
 		}
 		w.run(100 * time.Millisecond)

@@ -99,7 +99,7 @@ func (w *world) relayed(to wire.ID) []wire.Beat {
 }
 
 func (w *world) digest(a *actor) {
-	seen, err := w.table.Digest(a.digest, w.now, w.now)
+	seen, err := w.table.Digest(a.digest, Arrival{Heard: w.now}, w.now)
 	require.NoError(w.t, err)
 	w.seen = append(w.seen, seen...)
 }

@@ -64,18 +64,18 @@ type Transition struct {
 	At       time.Time
 }
 
-// storyLength is how many of its last transitions a member's story holds.
+// storyLength is how many transitions a member's story holds.
 const storyLength = 16
 
 // tell adds a transition to the story of m.
 func (m *member) tell(tr Transition) {
 	if len(m.story) == storyLength {
-		m.story = slices.Delete(m.story, 0, 1)
+		m.story = slices.Delete(m.story, 1, 2) // the first says how it became known
 	}
 	m.story = append(m.story, tr)
 }
 
-// Story returns the last transitions of a member, at most 16, oldest first; nil when it is not in the table.
+// Story returns the first transition of a member and its last 15, oldest first; nil when it is not in the table.
 func (t *Table) Story(owner wire.ID) []Transition {
 	if m := t.members[owner]; m != nil {
 		return slices.Clone(m.story)

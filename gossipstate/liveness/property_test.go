@@ -93,7 +93,7 @@ func TestAnyOrderGivesTheSameProofAndNoneGoesBack(t *testing.T) {
 		deliver := func(input any) (again bool) {
 			switch input := input.(type) {
 			case wire.Digest:
-				_, err := w.table.Digest(input, w.now, w.now)
+				_, err := w.table.Digest(input, Arrival{Heard: w.now}, w.now)
 				require.NoError(t, err)
 			case wire.Beat:
 				from := rapid.SampledFrom(append(owners, id('r'), id('s'))).Draw(t, "from")

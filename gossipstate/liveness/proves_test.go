@@ -34,7 +34,7 @@ func TestTheNewestBeatIsTheOneToPassOn(t *testing.T) {
 	a := newActor('a', 1)
 	_, known := table.NewestBeat(a.id())
 	require.False(t, known, "not a member")
-	_, err := table.Digest(a.digest, epoch, epoch)
+	_, err := table.Digest(a.digest, Arrival{Heard: epoch}, epoch)
 	require.NoError(t, err)
 	_, known = table.NewestBeat(a.id())
 	require.False(t, known, "no beat yet")

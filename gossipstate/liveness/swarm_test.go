@@ -178,7 +178,7 @@ func (s *swarm) take(n *swarmNode, of int, r record) {
 		return
 	}
 	n.state[of] = r
-	seen, err := n.table.Digest(r.digest, s.now, s.now)
+	seen, err := n.table.Digest(r.digest, Arrival{Heard: s.now}, s.now)
 	require.NoError(s.t, err)
 	s.saw(n, seen)
 	list, err := UnmarshalAccusations(r.list)

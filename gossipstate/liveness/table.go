@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -135,18 +136,25 @@ func New(cfg Config, self wire.ID, now time.Time) (*Table, error) {
 	}, nil
 }
 
+// Arrival says how a digest came.
+type Arrival struct {
+	// Heard is when the owner was known to be alive, for Member.Heard and ForgetCandidates: now for a digest that came by rumor, now
+	// minus the age that came with it for one from a sync, the stored stamp for one from disk, zero when unknown. A stamp in
+	// the future counts as now.
+	Heard time.Time
+	// Way is for people, and read of an owner's first digest alone: "in a sync with n2" makes the reason "first seen in a sync with
+	// n2". It may be empty.
+	Way string
+}
+
 // Digest takes the digest of an owner on the topic "members" after its signature was checked and the state engine has
 // applied it; this node's own digests too, so that it is a member that is never judged by its silence. One that is not newer
 // than the one held changes nothing. A larger one is a larger proof of life, wherever it came from.
 //
-// heard is when the owner was known to be alive, for Member.Heard and ForgetCandidates: now for a digest that came by rumor, now
-// minus the age that came with it for one from a sync, the stored stamp for one from disk, zero when unknown. A stamp in
-// the future counts as now.
-//
 // Errors: ErrFull, ErrClockwork; nothing has changed then.
-func (t *Table) Digest(d wire.Digest, heard, now time.Time) ([]Transition, error) {
+func (t *Table) Digest(d wire.Digest, a Arrival, now time.Time) ([]Transition, error) {
 	now = t.observe(now)
-	all, err := t.digest(d, heard, now)
+	all, err := t.digest(d, a, now)
 	if m := t.members[d.Owner]; err == nil && len(t.unplaced) > 0 && m.verifier.length > 0 {
 		name := m.digest.BeatAnchor.Name()
 		all = append(all, t.place(func(anchor uint32) bool { return anchor == name }, now)...)
@@ -154,7 +162,7 @@ func (t *Table) Digest(d wire.Digest, heard, now time.Time) ([]Transition, error
 	return all, err
 }
 
-func (t *Table) digest(d wire.Digest, heard, now time.Time) ([]Transition, error) {
+func (t *Table) digest(d wire.Digest, a Arrival, now time.Time) ([]Transition, error) {
 	if err := checkClockwork(&d); err != nil {
 		t.counters.DigestsClockwork++
 		return nil, err
@@ -184,19 +192,19 @@ func (t *Table) digest(d wire.Digest, heard, now time.Time) ([]Transition, error
 	t.adopt(m, d)
 	m.quiet = now
 	t.proved(m, before, now)
-	if heard.Before(now) {
+	if a.Heard.Before(now) {
 		t.synced(now)
 	} else {
-		heard = now
+		a.Heard = now
 	}
-	if heard.After(m.heard) {
-		m.heard = heard
+	if a.Heard.After(m.heard) {
+		m.heard = a.Heard
 	}
 	switch {
 	case d.Status == wire.Leaving:
 		return t.become(m, Left, why{phi: phi, reason: "said it leaves"}, now), nil
 	case m.status == 0:
-		return t.become(m, Alive, why{reason: "first seen"}, now), nil
+		return t.become(m, Alive, why{reason: strings.TrimSpace("first seen " + a.Way)}, now), nil
 	case m.status == Alive:
 		return nil, nil
 	case restarted:

@@ -63,6 +63,21 @@ func TestDigests(t *testing.T) {
 	}
 }
 
+func TestALongStoryKeepsItsBeginning(t *testing.T) {
+	w, of := court(t, "b")
+	a := newActor('a', 1)
+	_, err := w.table.Digest(a.digest, Arrival{Heard: w.now, Way: "in a rumor"}, w.now)
+	require.NoError(t, err)
+	for range storyLength {
+		w.accuses(of['b'], w.said(a, false))
+		w.accuses(of['b'])
+	}
+	story := w.table.Story(a.id())
+	require.Len(t, story, storyLength)
+	require.Equal(t, "first seen in a rumor", story[0].Reason)
+	require.Equal(t, w.seen[len(w.seen)-storyLength+1:], story[1:])
+}
+
 func TestReasonsNameTheEvidence(t *testing.T) {
 	w := newWorld(t)
 	a := newActor('a', 1)
@@ -110,7 +125,7 @@ func TestDigestsThatAreRefusedChangeNothing(t *testing.T) {
 			w := newWorld(t)
 			d := newActor('a', 1).digest
 			change(&d)
-			_, err := w.table.Digest(d, w.now, w.now)
+			_, err := w.table.Digest(d, Arrival{Heard: w.now}, w.now)
 			require.ErrorIs(t, err, ErrClockwork)
 			require.Zero(t, w.member(id('a')))
 			require.Equal(t, uint64(1), w.table.Counters().DigestsClockwork)
@@ -126,21 +141,21 @@ func TestTheTableIsBounded(t *testing.T) {
 		return d
 	}
 	for n := range MaxMembers - 1 { // and this node
-		_, err := w.table.Digest(numbered(n), w.now, w.now)
+		_, err := w.table.Digest(numbered(n), Arrival{Heard: w.now}, w.now)
 		require.NoError(t, err)
 	}
-	_, err := w.table.Digest(numbered(MaxMembers), w.now, w.now)
+	_, err := w.table.Digest(numbered(MaxMembers), Arrival{Heard: w.now}, w.now)
 	require.ErrorIs(t, err, ErrFull)
 	require.Equal(t, uint64(1), w.table.Counters().DigestsFull)
 	require.Equal(t, MaxMembers, w.table.Count(Alive))
 
 	d := numbered(5)
 	d.Version++
-	_, err = w.table.Digest(d, w.now, w.now)
+	_, err = w.table.Digest(d, Arrival{Heard: w.now}, w.now)
 	require.NoError(t, err, "who is in the table is still served")
 
 	require.NotEmpty(t, w.table.Forget(d.Owner, w.now))
-	_, err = w.table.Digest(numbered(MaxMembers), w.now, w.now)
+	_, err = w.table.Digest(numbered(MaxMembers), Arrival{Heard: w.now}, w.now)
 	require.NoError(t, err)
 	members := w.table.Members(w.now)
 	for i := range members[1:] {
@@ -433,7 +448,7 @@ func TestFarMembers(t *testing.T) {
 		d := wire.Digest{Owner: id('a'), Generation: 1}
 		for range 20 {
 			d.Version++
-			_, err := w.table.Digest(d, w.now, w.now)
+			_, err := w.table.Digest(d, Arrival{Heard: w.now}, w.now)
 			require.NoError(t, err)
 			w.run(10 * time.Second)
 		}
@@ -529,7 +544,7 @@ func TestForgetting(t *testing.T) {
 	w.neighbours(well)
 	w.digest(gone)
 	w.digest(left)
-	_, err := w.table.Digest(old.digest, w.now.Add(-2*day), w.now) // loaded from disk
+	_, err := w.table.Digest(old.digest, Arrival{Heard: w.now.Add(-2 * day)}, w.now) // loaded from disk
 	require.NoError(t, err)
 	require.Equal(t, w.now.Add(-2*day), w.member(old.id()).Heard)
 	require.Equal(t, w.now.Add(-2*day), w.table.Heard(old.id()))
@@ -559,7 +574,7 @@ func TestAMemberThatOthersHaveForgottenIsForgotten(t *testing.T) {
 	w := newWorld(t)
 	a, b := newActor('a', 1), newActor('b', 1)
 	w.neighbours(a)
-	_, err := w.table.Digest(b.digest, w.now.Add(-DefaultConfig().ForgetAfter), w.now)
+	_, err := w.table.Digest(b.digest, Arrival{Heard: w.now.Add(-DefaultConfig().ForgetAfter)}, w.now)
 	require.NoError(t, err)
 	w.accuses(a, w.said(b, false))
 	w.run(interval, a)
@@ -583,10 +598,10 @@ func TestANodeThatSleptForgetsNobodyForIt(t *testing.T) {
 
 func TestStampsOfTheFutureCountAsNow(t *testing.T) {
 	w := newWorld(t)
-	_, err := w.table.Digest(newActor('a', 1).digest, w.now.Add(time.Hour), w.now)
+	_, err := w.table.Digest(newActor('a', 1).digest, Arrival{Heard: w.now.Add(time.Hour)}, w.now)
 	require.NoError(t, err)
 	require.Equal(t, w.now, w.member(id('a')).Heard)
-	_, err = w.table.Digest(newActor('b', 1).digest, time.Time{}, w.now)
+	_, err = w.table.Digest(newActor('b', 1).digest, Arrival{}, w.now)
 	require.NoError(t, err)
 	require.Zero(t, w.member(id('b')).Heard, "zero: never heard")
 }

@@ -123,7 +123,7 @@ func TestBeatVectors(t *testing.T) {
 			chain := chains[v.Chain]
 			require.NotNil(t, chain, "chain %q", v.Chain)
 			table, now := newTable(t), epoch
-			_, err := table.Digest(chain.digest(t), now, now)
+			_, err := table.Digest(chain.digest(t), Arrival{Heard: now}, now)
 			require.NoError(t, err)
 			for i, b := range v.Beats {
 				now = now.Add(time.Second) // pays for every hash again

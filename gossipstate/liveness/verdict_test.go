@@ -467,7 +467,7 @@ func TestRanks(t *testing.T) {
 		table, err := New(DefaultConfig(), id(self), epoch)
 		require.NoError(t, err)
 		for _, name := range []byte("amnopqrst") {
-			_, err := table.Digest(newActor(name, 1).digest, epoch, epoch)
+			_, err := table.Digest(newActor(name, 1).digest, Arrival{Heard: epoch}, epoch)
 			require.NoError(t, err)
 		}
 		for periods := range 3 {
@@ -500,7 +500,7 @@ func TestEqualStateGivesEqualVerdicts(t *testing.T) {
 			require.NoError(t, err)
 			tables[i] = table
 			for _, other := range []byte("jkab") { // enough for a quorum of three at all times
-				_, err := table.Digest(actors[other].digest, now, now)
+				_, err := table.Digest(actors[other].digest, Arrival{Heard: now}, now)
 				require.NoError(t, err)
 			}
 		}
@@ -543,7 +543,7 @@ func TestEqualStateGivesEqualVerdicts(t *testing.T) {
 			}
 		}
 		give := func(table *Table, what byte) {
-			_, err := table.Digest(actors[what].digest, now, now)
+			_, err := table.Digest(actors[what].digest, Arrival{Heard: now}, now)
 			require.NoError(t, err)
 			table.Accuses(id(what), lists[what], now)
 			if k := final[what]; k > 0 {

@@ -361,3 +361,18 @@ func TestANewcomerFindsTheDeadByWhatOthersSay(t *testing.T) {
 		requireStatus(t, "alive", nodes[0], newcomer)
 	})
 }
+
+func TestAStoryBeginsWithHowTheMemberBecameKnown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		near, far := c.start(), c.start()
+		c.connect(near, far)
+		within(t, 10*time.Second, "the two agree", func() bool { return c.equal(c.nodes...) })
+		joiner := c.start()
+		c.connect(joiner, near)
+		within(t, 10*time.Second, "all agree", func() bool { return c.equal(c.nodes...) })
+		story, err := joiner.Story(t.Context(), far.host.ID())
+		require.NoError(t, err)
+		require.Equal(t, "first seen in a sync from "+near.host.ID().String(), story[0].Reason)
+	})
+}

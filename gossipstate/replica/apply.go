@@ -2,11 +2,13 @@ package replica
 
 import (
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -144,17 +146,37 @@ func (t *table) applied(tt *topicTable, owner gossipstate.ID, result *gossipstat
 
 // membersChanged tells the failure detector of a newer digest on members.
 func (t *table) membersChanged(d *gossipstate.Digest, a arrival, now time.Time) {
-	heard := now
+	came := liveness.Arrival{Heard: now}
 	if !a.heard {
-		heard = now.Add(-a.age)
+		came.Heard = now.Add(-a.age)
 	}
-	transitions, err := t.live.Digest(*d, heard, now)
+	if d.Owner != t.r.self && t.live.Status(d.Owner) == 0 {
+		came.Way = t.way(d.Owner, a)
+	}
+	transitions, err := t.live.Digest(*d, came, now)
 	if err != nil {
 		t.r.counters.one(CountDropped, "member_table_full")
 		return
 	}
 	t.transitions(transitions)
 	t.heed(d.Owner, now)
+}
+
+// onDisk is the way of a member that an earlier process knew.
+const onDisk = "on this node's disk"
+
+// way says for people how the first digest of owner came.
+func (t *table) way(owner gossipstate.ID, a arrival) string {
+	switch sender := a.sender(); {
+	case a.from == "":
+		return onDisk
+	case a.cause() == CauseImport:
+		return "in an import"
+	case sender == owner:
+		return fmt.Sprintf("in a %s of its own", a.path)
+	default:
+		return fmt.Sprintf("in a %s from %s", a.path, a.from)
+	}
 }
 
 // withdrawBeaten writes tombstones for this node's live entries that a change of another owner has beaten.

@@ -163,8 +163,8 @@ func (r *Replica) Phis(ctx context.Context) (map[peer.ID]float64, error) {
 	return phis, err
 }
 
-// Story is what has become of a member in this process, at most its last 16 changes, oldest first. ErrNotFound when it is not in
-// the member table.
+// Story is what has become of a member in this process, how it became known and its last 15 changes, oldest first. ErrNotFound
+// when it is not in the member table.
 func (r *Replica) Story(ctx context.Context, member peer.ID) (story []Transition, err error) {
 	owner, err := OwnerOf(member)
 	if err != nil {

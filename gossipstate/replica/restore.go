@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -127,7 +128,7 @@ func (t *table) takeStored(tt *topicTable, c *store.Copy, now time.Time) error {
 		heard = now.Add(-t.assumedAge())
 	}
 	t.disk.stamps[c.Owner] = c.LastLife
-	transitions, err := t.live.Digest(digest, heard, now)
+	transitions, err := t.live.Digest(digest, liveness.Arrival{Heard: heard, Way: onDisk}, now)
 	t.live.Recall(c.Owner, c.Known)
 	t.transitions(transitions)
 	return err

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -324,7 +325,7 @@ func TestTheRoomOfOwnersWhoAreForgottenIsGivenBack(t *testing.T) {
 			for i := range flood {
 				flood[i] = gossipstate.ID{1, byte(i >> 8), byte(i)}
 				d := gossipstate.Digest{Owner: flood[i], Generation: 1, Version: 1}
-				_, err := tb.live.Digest(d, now, now)
+				_, err := tb.live.Digest(d, liveness.Arrival{Heard: now}, now)
 				require.NoError(t, err)
 				items.Put(d.Item())
 				tb.disk.stamps[d.Owner] = now

@@ -122,7 +122,7 @@ func (p *process) tellLiveness(d *wire.Digest, heard, now time.Time) {
 	if p.node.follows {
 		return
 	}
-	transitions, err := p.live.Digest(*d, heard, now)
+	transitions, err := p.live.Digest(*d, liveness.Arrival{Heard: heard}, now)
 	if err != nil {
 		p.s.fail("node %d: the member table refused %s: %v", p.node.index, d.Owner, err)
 	}
