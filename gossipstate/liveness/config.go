@@ -40,9 +40,8 @@ type Config struct {
 	BeatBudget int
 
 	// Trusting says that other members tell the truth about their addresses: the network has authorities, or the profile
-	// is local or lan. Default false. When set, a member whose connection broke and whose port refuses, as a whole quorum
-	// says, is dead after RefusedTimeout instead of SuspicionMin. Nodes that it beats to wait as otherwise, until its port
-	// refuses them, too.
+	// is local or lan. Default false. When set, a member whose port refuses a whole quorum, and then this node's own dial,
+	// is dead after RefusedTimeout instead of SuspicionMin.
 	Trusting bool
 }
 

@@ -238,7 +238,7 @@ func (t *Table) proved(m *member, before Proof, now time.Time) {
 	if !m.hold.IsZero() {
 		t.agenda.hurry(m, now)
 	}
-	m.probe, m.hold, m.reprieves = nil, time.Time{}, 0
+	m.probe, m.hold, m.reprieves, m.refuses = nil, time.Time{}, 0, false
 	t.returned(m)
 	t.relist(m)
 	if m.docket == nil {

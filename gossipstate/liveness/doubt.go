@@ -56,7 +56,7 @@ func (t *Table) NeighbourUp(owner wire.ID, now time.Time) {
 	if m == nil {
 		return
 	}
-	m.grounds = none
+	m.grounds, m.refuses = none, false
 	t.returned(m)
 	if c := t.own(m); c != nil && c.Refused {
 		c.Refused, c.Early, t.listOld = false, true, true // something listens, after all

@@ -7,52 +7,61 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Who says "refused" asks for haste. Among nodes that trust each other three liars could so kill, for less than a beat interval each
-// time, whoever is well. A node that hears the member itself does not let them.
-func TestHasteNeedsThatThisNodeHearsNothingEither(t *testing.T) {
+// Who says "refused" asks for haste. Among nodes that trust each other three liars could so kill whoever is well, until its next beat.
+func TestHasteNeedsThatThePortRefusesThisNodeToo(t *testing.T) {
 	besieged := func(t *testing.T) (*world, map[byte]*actor) {
 		w, of := court(t, "abcd", trusting)
 		w.neighbours(of['a'])
-		w.beat(of['a'].id(), of['a'].beat())
-		for _, liar := range []byte("bcd") {
-			w.accuses(of[liar], w.said(of['a'], true))
-		}
+		w.quorumAgainst(of, true)
 		require.Equal(t, []string{"a alive->suspect"}, w.story())
+		require.Equal(t, []Probe{{Owner: id('a'), Dial: true, Deadline: w.now.Add(DialTimeout)}}, w.table.Probes())
 		return w, of
 	}
-	t.Run("while its beats come in time", func(t *testing.T) {
+	for name, c := range map[string]struct {
+		finds func(w *world)
+		dead  time.Duration
+	}{
+		"its dial is refused":     {func(w *world) { w.dialled('a', PortRefused) }, RefusedTimeout},
+		"its redial is refused":   {func(w *world) { w.down(id('a'), ConnectionLost); w.down(id('a'), RedialRefused) }, RefusedTimeout},
+		"its dial is answered":    {func(w *world) { w.dialled('a', Reached) }, DefaultConfig().SuspicionMin},
+		"its dial leads nowhere":  {func(w *world) { w.dialled('a', Unreachable) }, DefaultConfig().SuspicionMin},
+		"its connection is lost":  {func(w *world) { w.down(id('a'), ConnectionLost) }, DefaultConfig().SuspicionMin},
+		"a neighbour was refused": {func(w *world) { w.table.Probed(id('a'), id('b'), PortRefused, w.now) }, DefaultConfig().SuspicionMin},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, _ := besieged(t)
+			c.finds(w)
+			w.run(c.dead - 100*time.Millisecond)
+			require.Empty(t, w.story())
+			w.run(100 * time.Millisecond)
+			require.Equal(t, []string{"a suspect->dead"}, w.story())
+		})
+	}
+	t.Run("liars cause one dial", func(t *testing.T) {
 		w, of := besieged(t)
-		w.run(interval)
-		require.Empty(t, w.story())
-		w.beat(of['a'].id(), of['a'].beat())
-		require.Equal(t, []string{"a suspect->alive"}, w.story())
+		w.dialled('a', Reached)
+		w.beat(id('a'), of['a'].beat())
+		w.quorumAgainst(of, true)
+		require.Equal(t, "suspect", w.status(of['a']))
+		require.Empty(t, w.table.Probes())
 	})
-	t.Run("when its beats are late it has the time that anybody has", func(t *testing.T) {
-		w, _ := besieged(t)
-		w.run(DefaultConfig().SuspicionMin - 100*time.Millisecond)
-		require.Empty(t, w.story())
-		w.run(10 * time.Second)
-		require.Equal(t, []string{"a suspect->dead"}, w.story())
-	})
-	t.Run("when its port refuses this node, too, it is dead", func(t *testing.T) {
+	t.Run("a refusal is looked at again after a beat that was still on its way", func(t *testing.T) {
 		w, of := besieged(t)
-		w.down(of['a'].id(), ConnectionLost)
-		w.down(of['a'].id(), RedialRefused)
-		w.run(RefusedTimeout)
-		require.Equal(t, []string{"a suspect->dead"}, w.story())
+		w.dialled('a', PortRefused)
+		w.beat(id('b'), of['a'].beat())
+		w.quorumAgainst(of, true)
+		require.Len(t, w.table.Probes(), 1)
+		w.run(time.Second)
+		require.Equal(t, "suspect", w.status(of['a']))
 	})
-	t.Run("when only the connection is lost it is dead", func(t *testing.T) {
-		w, of := besieged(t)
-		w.down(of['a'].id(), ConnectionLost)
-		w.run(RefusedTimeout)
-		require.Equal(t, []string{"a suspect->dead"}, w.story())
+	t.Run("where nobody is trusted nobody dials", func(t *testing.T) {
+		w, of := court(t, "abcd")
+		w.quorumAgainst(of, true)
+		require.Empty(t, w.table.Probes())
 	})
-	t.Run("who does not hear it believes the quorum", func(t *testing.T) {
-		w, of := court(t, "abcd", trusting)
-		for _, by := range []byte("bcd") {
-			w.accuses(of[by], w.said(of['a'], true))
-		}
-		w.run(RefusedTimeout)
-		require.Equal(t, []string{"a alive->suspect", "a suspect->dead"}, w.story())
-	})
+}
+
+// dialled gives the table what its own dial has shown.
+func (w *world) dialled(name byte, answer Answer) {
+	w.seen = append(w.seen, w.table.Probed(id(name), w.table.self, answer, w.now)...)
 }

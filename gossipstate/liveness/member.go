@@ -142,6 +142,8 @@ type member struct {
 
 	grounds      cause     // refused or unanswered: what a redial showed; else none
 	lostAt       uint32    // with grounds: the newest beat that the member can have revealed before
+	refuses      bool      // its port has refused this node's own dial, since the newest proof of life
+	checkAt      time.Time // not before it, dial it on the word of others: see checkPort
 	suspected    time.Time // since when the suspicion counts; moved on over this node's own sleep
 	hold         time.Time // no accusation before: the process answered
 	reprieves    int       // how often that was granted since the newest proof of life

@@ -8,7 +8,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Probe is a question to ask before this node accuses Owner: has anybody heard of it?
+// Probe is a question to ask before this node accuses Owner: has anybody heard of it? Or a dial alone, before it believes that nothing
+// listens there.
 type Probe struct {
 	Owner wire.ID
 	// Via are neighbours, at most MaxVia, to put the Question to: for their newest beat of Owner. One that has none newer than this
@@ -57,9 +58,8 @@ func (t *Table) Probes() []Probe {
 
 // ask begins a probe of m. One that the member's refused redial started does not dial again.
 func (t *Table) ask(m *member, c cause, now time.Time) {
-	if len(t.probes) >= MaxProbes {
-		t.counters.ProbesFull++
-		return // with a later Tick
+	if !t.roomForProbe() {
+		return
 	}
 	p := Probe{
 		Owner: m.owner, Via: t.via(m), Dial: c != refused && c != unanswered,
@@ -77,9 +77,23 @@ func (t *Table) ask(m *member, c cause, now time.Time) {
 	}
 	m.probe.asked = len(m.probe.open)
 	if m.probe.asked > 0 {
-		t.counters.Probes++
-		t.probes = append(t.probes, p)
+		t.put(p)
 	}
+}
+
+// roomForProbe says whether one more probe may wait to be asked. Another is put off until a later Tick, and counted.
+func (t *Table) roomForProbe() bool {
+	room := len(t.probes) < MaxProbes
+	if !room {
+		t.counters.ProbesFull++
+	}
+	return room
+}
+
+// put has p wait to be asked.
+func (t *Table) put(p Probe) {
+	t.counters.Probes++
+	t.probes = append(t.probes, p)
 }
 
 // via are the neighbours to ask about m: live ones that do not accuse it, of highest rank, so that not always the same are
@@ -104,11 +118,18 @@ func (t *Table) via(m *member) []wire.ID {
 }
 
 // Probed takes the answer of one that a Probe named: via is the neighbour, or this node itself for its dial. A newer beat of
-// owner has ended the probe before; then, and when nobody asked, the answer is ignored.
+// owner has ended the probe before; then, and when nobody asked, the answer is ignored, but for this node's own PortRefused.
 func (t *Table) Probed(owner, via wire.ID, answer Answer, now time.Time) []Transition {
 	now = t.observe(now)
 	m := t.members[owner]
-	if m == nil || m.probe == nil {
+	if m == nil {
+		return nil
+	}
+	portRefused := via == t.self && answer == PortRefused
+	if portRefused {
+		m.portRefused()
+	}
+	if m.probe == nil {
 		return nil
 	}
 	i := slices.Index(m.probe.open, via)
@@ -116,7 +137,7 @@ func (t *Table) Probed(owner, via wire.ID, answer Answer, now time.Time) []Trans
 		return nil
 	}
 	m.probe.open = slices.Delete(m.probe.open, i, i+1)
-	m.probe.refused = m.probe.refused || via == t.self && answer == PortRefused
+	m.probe.refused = m.probe.refused || portRefused
 	if answer == Reached && m.reprieves < MaxReprieves && m.grounds != refused {
 		m.probe, m.reprieves = nil, m.reprieves+1
 		m.hold = now.Add(MissedBeats * t.interval(m))

@@ -63,14 +63,14 @@ func (t *Table) quorum(m *member, now time.Time) int {
 // ripe says whether only the number of accusers keeps the suspect m from being dead.
 func (t *Table) ripe(m *member, now time.Time) bool {
 	n := t.tally(m, now)
-	return n.counted > 0 && now.Sub(m.suspected) >= t.patience(m, n.counted, n.refused == n.counted, t.hears(m))
+	return n.counted > 0 && now.Sub(m.suspected) >= t.patience(m, n.counted, n.refused == n.counted)
 }
 
 // patience is how long m is suspect before it is dead: see suspicionTimeout. The least is SuspicionMin when nothing listens on its port. Otherwise
 // the silence may have begun one interval before whatever stopped m, so that one is added. It is never less than MissedBeats
-// intervals. When the whole quorum was refused and members are trusted, it is RefusedTimeout, unless this node hears m itself.
-func (t *Table) patience(m *member, count int, refused, heard bool) time.Duration {
-	if refused && t.cfg.Trusting && !heard {
+// intervals. When the whole quorum was refused, and this node too, it may be RefusedTimeout: see hasty.
+func (t *Table) patience(m *member, count int, refused bool) time.Duration {
+	if refused && t.hasty(m) {
 		return t.health.patient(RefusedTimeout)
 	}
 	low := t.cfg.SuspicionMin
@@ -78,13 +78,6 @@ func (t *Table) patience(m *member, count int, refused, heard bool) time.Duratio
 		low += m.digest.BeatInterval
 	}
 	return t.health.patient(suspicionTimeout(max(low, MissedBeats*m.digest.BeatInterval), count))
-}
-
-// hears says whether m beats to this node, which has found nothing against it itself: then nobody's word that its port refuses is
-// enough for haste. This node looks at the port when the first beat is late, and what it finds ends its patience: see RedialRefused. On
-// a busy machine beats of who is well are late, too.
-func (t *Table) hears(m *member) bool {
-	return m.arrivals != nil && m.grounds == none && t.sources[m.owner].neighbour
 }
 
 // judge draws the status of m from what is held against it.
@@ -104,7 +97,10 @@ func (t *Table) judge(m *member, now time.Time) []Transition {
 	need := t.quorum(m, now)
 	// The quorum is refused when enough of the accusers were, whatever others say.
 	refused := n.refused >= need
-	timeout := max(t.patience(m, n.counted, refused, t.hears(m)), t.putOff(m, refused))
+	if refused {
+		t.checkPort(m, now)
+	}
+	timeout := max(t.patience(m, n.counted, refused), t.putOff(m, refused))
 	if m.status == Alive {
 		return t.become(m, Suspect, t.grievance(m, n, need, timeout, now), now)
 	}

@@ -173,6 +173,7 @@ func TestVerdicts(t *testing.T) {
 	t.Run("refused by all is death after 200 ms where members are trusted", func(t *testing.T) {
 		w, of := court(t, "abcd", trusting)
 		quorum(w, of, "d")
+		w.dialled('a', PortRefused)
 		w.run(200 * time.Millisecond)
 		require.Equal(t, "dead", w.status(of['a']))
 	})

@@ -88,14 +88,14 @@ func (p *process) acquitting() []gossipstate.Mutation {
 // slanderEvery is how often a liar changes its list.
 const slanderEvery = time.Second
 
-// slander is the list of a liar: of everybody in turn, each after the newest sign of life that it knows, and refused.
+// slander is the list of a liar: of everybody but liars in turn, each after the newest sign of life that it knows, and refused.
 func (p *process) slander(now time.Time) []liveness.Accusation {
 	var list []liveness.Accusation
 	all := p.live.Members(now)
 	for range min(len(all), liveness.MaxAccusations) {
 		m := &all[p.slandered%len(all)]
 		p.slandered++
-		if m.Owner == p.node.id || m.Status == liveness.Left {
+		if p.s.byID[m.Owner].slanders || m.Status == liveness.Left {
 			continue
 		}
 		a := liveness.Accusation{

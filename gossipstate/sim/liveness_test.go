@@ -265,6 +265,18 @@ func TestALiarKillsNobody(t *testing.T) {
 	require.Less(t, s.views, 40*len(w.nodes)*len(w.nodes)/2, "%s", w.seed())
 }
 
+// A whole quorum says of everybody that its port refuses, among nodes that would believe that after 200 ms.
+func TestAQuorumOfLiarsKillsNobodyWhoTrustsThem(t *testing.T) {
+	w := healthy(t, large(40), func(c *Config) { c.Liveness.Trusting, c.Latency = true, 200*time.Millisecond })
+	for node := range liveness.MaxQuorum {
+		w.Slander(node)
+	}
+	s := w.sighted()
+	s.watch(20 * time.Second)
+	require.Positive(t, s.views, "they were believed at first; %s", w.seed())
+	require.Empty(t, s.dead, w.seed())
+}
+
 // Old beats neither bring the dead back nor keep anybody from dying.
 func TestOldBeatsAreNoSignsOfLife(t *testing.T) {
 	w := healthy(t, large(40), asIs)

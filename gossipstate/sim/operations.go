@@ -46,7 +46,7 @@ func (s *Sim) Vanish(node int) {
 	s.nodes[node].host = hostGone
 }
 
-// Slander has the node accuse everybody from now on, in turn and for the newest sign of life that it knows, whatever it has found.
+// Slander has the node accuse all who do not slander from now on, in turn and for the newest sign of life that it knows of them.
 func (s *Sim) Slander(node int) { s.nodes[node].slanders = true }
 
 // ReplayBeats has the node put old beats that it was given into every frame of its beat streams.
