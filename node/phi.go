@@ -10,8 +10,8 @@ import (
 )
 
 const (
-	// PhiEvery is the time between two samples of the suspicion levels (guess: more often than three beats are missed).
-	PhiEvery = 2 * time.Second
+	// PhiEvery is the time between two samples of the suspicion levels: three beats by default, as many as may be missed.
+	PhiEvery = 2100 * time.Millisecond
 	// phiSamples is how many samples of each member are kept: those of a minute.
 	phiSamples = 30
 )
@@ -61,10 +61,9 @@ func (p *phis) of(id peer.ID) []float64 {
 	return history[max(0, len(history)-phiSamples):]
 }
 
-// samplePhi runs until ctx ends or the replica stops.
+// samplePhi runs until ctx ends or the replica stops. Samples are due at whole multiples of PhiEvery by the clock, when an idle process
+// wakes for a beat anyhow.
 func (n *Node) samplePhi(ctx context.Context) error {
-	tick := time.NewTicker(PhiEvery)
-	defer tick.Stop()
 	for {
 		sample, err := n.replica.Phis(ctx)
 		if err != nil {
@@ -74,7 +73,7 @@ func (n *Node) samplePhi(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-tick.C:
+		case <-time.After(PhiEvery - time.Duration(time.Now().UnixNano())%PhiEvery):
 		}
 	}
 }

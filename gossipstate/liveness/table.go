@@ -350,6 +350,26 @@ func (t *Table) Members(now time.Time) []Member {
 	return all
 }
 
+// Phis returns the suspicion level of the members of whom it says much: neighbours, the suspect and the dead. While there are none of
+// the latter two, its cost does not grow with the members.
+func (t *Table) Phis(now time.Time) map[wire.ID]float64 {
+	phis := map[wire.ID]float64{}
+	for owner, s := range t.sources {
+		if m := t.members[owner]; s.neighbour && m != nil {
+			phis[owner], _ = t.phi(m, now)
+		}
+	}
+	if t.counts[Suspect]+t.counts[Dead] == 0 {
+		return phis
+	}
+	for _, m := range t.order {
+		if m.status == Suspect || m.status == Dead {
+			phis[m.owner], _ = t.phi(m, now)
+		}
+	}
+	return phis
+}
+
 // Proof returns the newest proof of life known of owner; ok is false when it is not in the table.
 func (t *Table) Proof(owner wire.ID) (p Proof, ok bool) {
 	m := t.members[owner]

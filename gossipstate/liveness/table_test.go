@@ -63,6 +63,15 @@ func TestDigests(t *testing.T) {
 	}
 }
 
+func TestPhisAreThoseOfNeighboursAndOfTheAccused(t *testing.T) {
+	w, of := court(t, "abc")
+	w.neighbours(of['a'])
+	w.run(2 * interval)
+	require.Equal(t, map[wire.ID]float64{id('a'): w.member(id('a')).Phi}, w.table.Phis(w.now))
+	w.accuses(of['c'], w.said(of['b'], false))
+	require.Equal(t, map[wire.ID]float64{id('a'): w.member(id('a')).Phi, id('b'): w.member(id('b')).Phi}, w.table.Phis(w.now))
+}
+
 func TestALongStoryKeepsItsBeginning(t *testing.T) {
 	w, of := court(t, "b")
 	a := newActor('a', 1)

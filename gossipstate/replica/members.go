@@ -154,10 +154,8 @@ func (r *Replica) Members(ctx context.Context) (members []Member, err error) {
 func (r *Replica) Phis(ctx context.Context) (map[peer.ID]float64, error) {
 	phis := map[peer.ID]float64{}
 	err := r.do(ctx, func(t *table) {
-		for _, m := range t.live.Members(time.Now()) {
-			if m.Owner != r.self && (m.Neighbour || m.Status == liveness.Suspect || m.Status == liveness.Dead) {
-				phis[PeerOf(m.Owner)] = m.Phi
-			}
+		for owner, phi := range t.live.Phis(time.Now()) {
+			phis[PeerOf(owner)] = phi
 		}
 	})
 	return phis, err

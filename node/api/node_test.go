@@ -187,7 +187,7 @@ func TestMembersByStatusAndTag(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, m.ClockSkewed)
 	require.Equal(t, []float64{0, 0.3, 9.1, maxPhi}, m.PhiHistory)
-	require.InDelta(t, 2, m.PhiInterval, 0)
+	require.InDelta(t, 2.1, m.PhiInterval, 0)
 	require.Contains(t, s.raw("GET", "/v1/members/n1", "").body, `"phi_history":[]`)
 	require.Nil(t, m.Protocol)
 	require.Nil(t, m.StateLag, "it differs, by how much its beats do not say")
