@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -194,13 +195,13 @@ func TestALoopThatIsHeldUpAccusesNobody(t *testing.T) {
 	}
 }
 
-// lie has a hostile member accuse everybody that n knows, by the newest proofs of life there are.
-func (p *rawPeer) lie(t *testing.T, n *node) {
+// lie has a hostile member accuse everybody that n knows but the liars, by the newest proofs of life there are.
+func (p *rawPeer) lie(t *testing.T, n *node, liars []*rawPeer) {
 	t.Helper()
 	var list []liveness.Accusation
 	n.table(t, func(tb *table) {
 		for _, m := range tb.live.Members(time.Now()) {
-			if m.Owner == p.id {
+			if slices.ContainsFunc(liars, func(liar *rawPeer) bool { return liar.id == m.Owner }) {
 				continue
 			}
 			a := liveness.Accusation{Owner: m.Owner, Refused: true}
@@ -216,10 +217,11 @@ func (p *rawPeer) lie(t *testing.T, n *node) {
 	p.publish(n, "test", wire.Members, wire.MarshalUpdate(&u))
 }
 
+// The nodes trust their members, which is where a lie counts most.
 func TestLiarsThatAccuseEveryoneKillNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		nodes := c.ring(6)
+		nodes := c.ring(6, withConfig(func(cfg *Config) { cfg.Liveness.Trusting = true }))
 		var liars []*rawPeer
 		var streams []*rawStream
 		for i := range liveness.MaxQuorum {
@@ -241,17 +243,18 @@ func TestLiarsThatAccuseEveryoneKillNobody(t *testing.T) {
 		for k := uint32(1); k < 60; k++ {
 			for i, p := range liars {
 				streams[i].beat(&wire.BeatFrame{Beats: []wire.Beat{p.chain.Beat(k)}})
-				p.lie(t, nodes[i])
+				p.lie(t, nodes[i], liars)
 			}
 			time.Sleep(700 * time.Millisecond)
 		}
-		suspected := uint64(0)
+		var suspected, reached uint64
 		for _, n := range nodes {
-			suspected += n.count(CountTransition, "suspect")
+			suspected, reached = suspected+n.count(CountTransition, "suspect"), reached+n.count(CountProbe, "reached")
 			require.Zero(t, n.count(CountTransition, "dead"))
 			require.Zero(t, n.count(CountTransition, "left"))
 		}
 		require.NotZero(t, suspected, "the lies were heard")
+		require.NotZero(t, reached, "and looked into")
 		ignored := uint64(0)
 		nodes[5].table(t, func(tb *table) { ignored = tb.live.Counters().AccusersIgnored })
 		require.NotZero(t, ignored)
