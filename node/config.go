@@ -157,8 +157,8 @@ type MembershipConfig struct {
 	PhiSuspect float64 `toml:"phi_suspect"`
 
 	// SuspicionMin is the shortest time that an accused member has to refute before it is dead. 2.5s to 10m; default
-	// 2.5s. Profiles local and lan take 200ms instead when its machine refuses connections on its port. Raising it
-	// spares slow members and keeps dead ones longer.
+	// 2.5s. Profiles local and lan take 200ms instead when its machine refuses connections on its port, to the accusers
+	// and to this node. Raising it spares slow members and keeps dead ones longer.
 	SuspicionMin time.Duration `toml:"suspicion_min"`
 
 	// ForgetAfter is the time after which the state of a dead or left member is dropped. 1m to 720h, the length of

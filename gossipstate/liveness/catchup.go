@@ -26,8 +26,12 @@ func (t *Table) catchUp() time.Duration { return min(t.period, MaxCatchUp) }
 
 // putOff is for how long m stays suspect at least, because what is held against it may have been refuted already: while syncs bring
 // much, and for a far member that is said to be silent, when this node has just started. Then it is from its disk, or from a peer that is
-// behind itself; neighbours that are further know of no such accusation, and send no beat for it.
+// behind itself; neighbours that are further know of no such accusation, and send no beat for it. A port that has
+// refused this node itself is no hearsay.
 func (t *Table) putOff(m *member, refused bool) time.Duration {
+	if refused && t.hasty(m) {
+		return 0
+	}
 	d := min(t.backlog.Add(-backlogUsual).Sub(m.suspected), t.catchUp())
 	if refused || m.arrivals != nil {
 		return d

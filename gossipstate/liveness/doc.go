@@ -51,14 +51,14 @@
 // longer; half as long again with one accuser and a fifth with two (suspicionTimeout), and longer while this node is ill (Ill).
 // Without the interval when enough of them were refused by the port of the accused, and then RefusedTimeout if members are trusted
 // and that port refuses this node, too: three liars could otherwise have anybody dead, again and again, until its next beat.
-// Live accusers are alive in this table, known to it for Probation or since its own
-// first Probation, and not ignored. A member that has been suspect for its own timeout and lacks but accusers is not among the n.
-// So tables that hold the same state and newest beats show the same statuses within one timeout, and Probation more while
-// an accuser is new to one of them or ignored by it. Death stays until a larger proof of life.
+// Live accusers are alive in this table, known to it for Probation or since its own first Probation, and not ignored. A member that
+// has been suspect for its own timeout and lacks but accusers is not among the n. So tables that hold the same state and newest beats
+// show the same statuses within one timeout, and Probation more while an accuser is new to one of them or ignored by it. Death stays
+// until a larger proof of life.
 //
-// A node that starts may find accusations whose refutation it has missed. So for a background period, MaxCatchUp at most, from its
-// start and from its first neighbour, no timeout ends for a member that it does not watch, unless the quorum was refused by its port.
-// Nor does any, for as long at most, while syncs bring many digests, as they do after a partition.
+// A node that is catching up may hold accusations whose refutation it has missed, and its timeouts last longer: up to a background
+// period, MaxCatchUp at most. From its start and from its first neighbour that goes for members that it does not watch, unless the
+// quorum was refused by their port; while syncs bring many digests, as they do after a partition, for all but RefusedTimeout.
 //
 // The first accusation is but an alarm (Accusation.Early). It counts towards death when its author says it again because the
 // suspicion has lasted, and only then others add theirs. So a member that was stopped and goes on in time is dead to nobody, however

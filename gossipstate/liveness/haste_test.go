@@ -45,6 +45,23 @@ func TestHasteNeedsThatThePortRefusesThisNodeToo(t *testing.T) {
 		require.Equal(t, "suspect", w.status(of['a']))
 		require.Empty(t, w.table.Probes())
 	})
+	t.Run("a member that is in on it causes few", func(t *testing.T) {
+		w, of := besieged(t)
+		dials := 1
+		for range 2 * checkBurst {
+			of['a'] = newActor('a', of['a'].digest.Generation+1)
+			w.digest(of['a'])
+			w.quorumAgainst(of, true)
+			dials += len(w.table.Probes())
+		}
+		require.Equal(t, checkBurst, dials)
+	})
+	t.Run("syncs do not put off what this node has seen itself", func(t *testing.T) {
+		w, of := besieged(t)
+		w.dialled('a', PortRefused)
+		w.sync(RefusedTimeout, of['b'], 50)
+		require.Equal(t, "dead", w.status(of['a']))
+	})
 	t.Run("a refusal is looked at again after a beat that was still on its way", func(t *testing.T) {
 		w, of := besieged(t)
 		w.dialled('a', PortRefused)

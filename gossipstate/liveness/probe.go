@@ -49,7 +49,7 @@ type probing struct {
 func (p *probing) failed(now time.Time) bool { return len(p.open) == 0 || !now.Before(p.until) }
 
 // Probes returns the questions to ask now, each once, in the order in which they arose; at most MaxProbes. A table is judged
-// to be slow when it does not get the answers: call it after every Tick and NeighbourDown.
+// to be slow when it does not get the answers: call it after every Tick, NeighbourDown and Accuses.
 func (t *Table) Probes() []Probe {
 	all := t.probes
 	t.probes = nil

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -62,6 +64,7 @@ type Table struct {
 	listOld   bool                // something has changed about it since
 	sayBy     time.Time           // when list has to be published; zero: it is
 	probes    []Probe             // that Probes has not returned yet
+	checks    *rate.Limiter       // of them, dials on the word of others: see checkPort
 	signed    time.Time           // until when MustSign is not true again
 
 	urgents   []urgent // at most wire.MaxFrameBeats
@@ -133,6 +136,7 @@ func New(cfg Config, self wire.ID, now time.Time) (*Table, error) {
 		backlog: now,
 		earned:  now,
 		turns:   turnsMin,
+		checks:  rate.NewLimiter(checkRate, checkBurst),
 	}, nil
 }
 

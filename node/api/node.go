@@ -38,7 +38,7 @@ type Node interface {
 	EditAccess(ctx context.Context, edit replica.AccessEdit) (changed bool, err error)
 	Forget(ctx context.Context, member peer.ID) (changed bool, err error)
 	WatchMembers(ctx context.Context) iter.Seq2[replica.Transition, error]
-	// Story tells what became of a member, at most its last 16 changes, oldest first.
+	// Story tells what became of a member, how it became known and its last 15 changes, oldest first.
 	Story(ctx context.Context, member peer.ID) ([]replica.Transition, error)
 	// Topic gives a state topic, for "" the first that was asked for.
 	Topic(name string) (Topic, error)

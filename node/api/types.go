@@ -235,7 +235,7 @@ type Member struct {
 	StateLag     *int     `json:"state_lag"`    // 0: it holds what this node holds; null: not known, or it differs
 }
 
-// MemberStory is a member with what became of it since this node started: at most its last 16 changes, oldest first.
+// MemberStory is a member with what became of it since this node started: its first change and its last 15, oldest first.
 type MemberStory struct {
 	Member
 	Story       []Transition `json:"story"`
