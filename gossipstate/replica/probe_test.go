@@ -19,6 +19,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/record"
 	"github.com/libp2p/go-libp2p/p2p/protocol/ping"
 	"github.com/multiformats/go-multiaddr"
+	manet "github.com/multiformats/go-multiaddr/net"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -264,6 +265,21 @@ func TestAHandshakeOverTCPReachesAndAClosedPortRefuses(t *testing.T) {
 	require.Equal(t, liveness.PortRefused, r.reach(t.Context(), other.ID(), addrs, nil))
 	require.Equal(t, liveness.PortRefused, r.reach(t.Context(), other.ID(), nil, addrs[0]))
 	require.Equal(t, liveness.Unreachable, r.reach(t.Context(), other.ID(), nil, nil))
+}
+
+// The kernel closes the sockets of a killed process one after the other: who redials at once may find that its port still listens.
+func TestAPortThatClosesDuringTheHandshakeRefuses(t *testing.T) {
+	r, _ := realReplica(t, func(*Config) {})
+	dying, err := manet.Listen(multiaddr.StringCast("/ip4/127.0.0.1/tcp/0"))
+	require.NoError(t, err)
+	go func() {
+		conn, err := dying.Accept()
+		dying.Close()
+		if err == nil {
+			conn.Close()
+		}
+	}()
+	require.Equal(t, liveness.PortRefused, r.reach(t.Context(), newPeerID(t), nil, dying.Multiaddr()))
 }
 
 // Who is late has enough to do.

@@ -92,6 +92,10 @@ func (r *Replica) reach(ctx context.Context, p peer.ID, addrs []multiaddr.Multia
 			if a.err == nil {
 				a.err = r.handshake(ctx, p, addr)
 			}
+			// Of a process that is being killed the port may be closed last: it takes the connection, and then resets it.
+			if a.tells && a.err != nil && !errors.Is(a.err, syscall.ECONNREFUSED) && r.refuses(ctx, addr) {
+				a.err = syscall.ECONNREFUSED
+			}
 			results <- a
 		})
 	}
