@@ -151,7 +151,7 @@ func (t *table) membersChanged(d *gossipstate.Digest, a arrival, now time.Time) 
 		came.Heard = now.Add(-a.age)
 	}
 	if d.Owner != t.r.self && t.live.Status(d.Owner) == 0 {
-		came.Way = t.way(d.Owner, a)
+		came.Way = a.way(d.Owner)
 	}
 	transitions, err := t.live.Digest(*d, came, now)
 	if err != nil {
@@ -166,13 +166,13 @@ func (t *table) membersChanged(d *gossipstate.Digest, a arrival, now time.Time) 
 const onDisk = "on this node's disk"
 
 // way says for people how the first digest of owner came.
-func (t *table) way(owner gossipstate.ID, a arrival) string {
-	switch sender := a.sender(); {
+func (a arrival) way(owner gossipstate.ID) string {
+	switch {
 	case a.from == "":
 		return onDisk
 	case a.cause() == CauseImport:
 		return "in an import"
-	case sender == owner:
+	case a.sender() == owner:
 		return fmt.Sprintf("in a %s of its own", a.path)
 	default:
 		return fmt.Sprintf("in a %s from %s", a.path, a.from)
