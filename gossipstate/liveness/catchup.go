@@ -50,6 +50,6 @@ func (t *Table) reanchored(now time.Time) {
 // returned notes that m is heard of. If it has missed this node's anchor, so have all that were cut off with it: see MustSign.
 func (t *Table) returned(m *member) {
 	if m.missedAnchor {
-		m.missedAnchor, t.repeat = false, true
+		m.missedAnchor, t.anchorOwed = false, true
 	}
 }

@@ -16,8 +16,12 @@ func (t *Table) hasty(m *member) bool { return t.cfg.Trusting && (m.grounds == r
 // checkPort has this node dial m, whose port a quorum says refuses. Unless that is true it does so once in Probation: else liars could
 // have everybody shake hands with m all the time.
 func (t *Table) checkPort(m *member, now time.Time) {
-	if !t.cfg.Trusting || t.hasty(m) || now.Before(m.checkAt) || !t.roomForProbe() || !t.checks.AllowN(now, 1) {
+	if !t.cfg.Trusting || t.hasty(m) || now.Before(m.checkAt) || !t.roomForProbe() {
 		return
+	}
+	if !t.checks.AllowN(now, 1) {
+		t.counters.ProbesFull++
+		return // with a later Tick
 	}
 	m.checkAt = now.Add(Probation)
 	t.put(Probe{Owner: m.owner, Dial: true, Deadline: now.Add(DialTimeout)})

@@ -55,6 +55,7 @@ func TestHasteNeedsThatThePortRefusesThisNodeToo(t *testing.T) {
 			dials += len(w.table.Probes())
 		}
 		require.Equal(t, checkBurst, dials)
+		require.NotZero(t, w.table.Counters().ProbesFull)
 	})
 	t.Run("syncs do not put off what this node has seen itself", func(t *testing.T) {
 		w, of := besieged(t)

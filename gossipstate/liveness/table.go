@@ -49,11 +49,11 @@ type Table struct {
 	last     time.Time // of the newest input
 	health   health
 
-	begun    time.Time // when the table was made
-	joined   time.Time // when it got its first neighbour; zero: not yet
-	backlog  time.Time // when the bucket of late digests is empty: see synced
-	anchored time.Time // when this node last replaced its chain; zero: never
-	repeat   bool      // some have missed that, and can be told now
+	begun      time.Time // when the table was made
+	joined     time.Time // when it got its first neighbour; zero: not yet
+	backlog    time.Time // when the bucket of late digests is empty: see synced
+	anchored   time.Time // when this node last replaced its chain; zero: never
+	anchorOwed bool      // some have missed that, and can be told now
 
 	dockets   map[wire.ID]*docket // accusations by accused, members or not
 	turns     time.Duration       // over which first alarms are spread: see turn
@@ -113,7 +113,7 @@ type Counters struct {
 	AccusersIgnored  uint64 // times that an accuser was ignored for Probation, because too many of its accusations came early
 	AccusersUnknown  uint64 // lists of who is no member
 	Probes           uint64
-	ProbesFull       uint64 // put off because MaxProbes wait to be asked
+	ProbesFull       uint64 // put off because MaxProbes wait to be asked, or too many dials were on the word of others
 	SignedToRefute   uint64 // times that MustSign was true
 	UrgentDropped    uint64 // refutations that not all neighbours got at once, because there were too many
 }

@@ -150,10 +150,10 @@ func (t *Table) MustSign(now time.Time) bool {
 	}
 	if t.tally(m, now).counted > 0 {
 		t.health.worse(now)
-	} else if !t.repeat {
+	} else if !t.anchorOwed {
 		return false
 	}
-	t.signed, t.repeat = now.Add(t.cfg.SuspicionMin/2), false
+	t.signed, t.anchorOwed = now.Add(t.cfg.SuspicionMin/2), false
 	t.counters.SignedToRefute++
 	return true
 }
