@@ -39,17 +39,17 @@ func (t *Table) putOff(m *member, refused bool) time.Duration {
 	return max(d, cmp.Or(t.joined, t.begun).Add(t.catchUp()).Sub(m.suspected))
 }
 
-// reanchored notes that this node has signed a new chain. Those whom it accuses have not heard that, if they live.
-func (t *Table) reanchored(now time.Time) {
-	t.anchored = now
-	for _, owner := range t.mine {
-		t.members[owner].missedAnchor = true
-	}
+// fellSilent notes that m has become suspect. If it is a neighbour it may be behind a cut, and accuse this node there. That does not
+// depend on who accuses it here: as a rule others are sooner, and this node has nothing to add.
+func (t *Table) fellSilent(m *member) {
+	m.parted = m.parted || m.arrivals != nil || t.sources[m.owner].neighbour
 }
 
-// returned notes that m is heard of. If it has missed this node's anchor, so have all that were cut off with it: see MustSign.
+// returned notes that m is heard of, before its member.heard says so. If it has missed this node's anchor, so have all that were cut
+// off with it: see MustSign.
 func (t *Table) returned(m *member) {
-	if m.missedAnchor {
-		m.missedAnchor, t.anchorOwed = false, true
+	if m.parted && !t.anchored.IsZero() && m.heard.Before(t.anchored.Add(t.cfg.SuspicionMin)) { // a rumor takes its time
+		t.anchorOwed = true
 	}
+	m.parted = false
 }

@@ -141,3 +141,22 @@ func TestANewAnchorIsSaidAgainForWhoMissedIt(t *testing.T) {
 		})
 	}
 }
+
+func TestANewAnchorIsSaidAgainForANeighbourWhomOthersAccused(t *testing.T) {
+	for name, neighbour := range map[string]bool{"a neighbour": true, "not for a far member": false} {
+		t.Run(name, func(t *testing.T) {
+			w, of := court(t, "abcd")
+			a := of['a']
+			if neighbour {
+				w.neighbours(a)
+			}
+			w.quorumAgainst(of, false)
+			w.run(10 * time.Second)
+			require.Equal(t, []wire.ID{id('b'), id('c'), id('d')}, w.member(a.id()).Accusers, "this node had nothing to add")
+			w.self.anchor(1000)
+			w.digest(w.self)
+			w.beat(id('b'), a.beat())
+			require.Equal(t, neighbour, w.table.MustSign(w.now))
+		})
+	}
+}

@@ -239,7 +239,6 @@ func (t *Table) proved(m *member, before Proof, now time.Time) {
 		t.agenda.hurry(m, now)
 	}
 	m.probe, m.hold, m.reprieves, m.refuses = nil, time.Time{}, 0, false
-	t.returned(m)
 	t.relist(m)
 	if m.docket == nil {
 		return

@@ -237,8 +237,7 @@ func (t *Table) accuse(m *member, c cause, now time.Time) bool {
 		return false
 	}
 	t.relist(m)
-	m.cause, m.probe = c, nil
-	m.missedAnchor = m.heard.Before(t.anchored.Add(t.cfg.SuspicionMin)) // a rumor takes its time
+	m.cause, m.probe, m.parted = c, nil, true
 	early := c != refused && (m.status == Alive || now.Before(t.confirmAt(m)))
 	t.mine, t.listOld = append(t.mine, m.owner), true
 	t.charge(t.members[t.self], Accusation{Owner: m.owner, Last: m.proof(), Preimage: m.newest(), Refused: c == refused, Early: early}, now)

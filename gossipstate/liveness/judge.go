@@ -117,6 +117,7 @@ func (t *Table) become(m *member, to Status, w why, now time.Time) []Transition 
 	switch to {
 	case Suspect:
 		t.counters.Suspected++
+		t.fellSilent(m)
 	case Dead:
 		t.counters.Died++
 	case Left:

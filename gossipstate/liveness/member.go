@@ -140,15 +140,15 @@ type member struct {
 	bringer   wire.ID   // who brought the newest beat
 	hurried   Proof     // the newest that went to all neighbours at once
 
-	grounds      cause     // refused or unanswered: what a redial showed; else none
-	lostAt       uint32    // with grounds: the newest beat that the member can have revealed before
-	refuses      bool      // its port has refused this node's own dial, since the newest proof of life
-	checkAt      time.Time // not before it, dial it on the word of others: see checkPort
-	suspected    time.Time // since when the suspicion counts; moved on over this node's own sleep
-	hold         time.Time // no accusation before: the process answered
-	reprieves    int       // how often that was granted since the newest proof of life
-	unlisted     bool      // this node would accuse it, but its list is full
-	missedAnchor bool      // this node accuses it, and has made a new chain in its silence
+	grounds   cause     // refused or unanswered: what a redial showed; else none
+	lostAt    uint32    // with grounds: the newest beat that the member can have revealed before
+	refuses   bool      // its port has refused this node's own dial, since the newest proof of life
+	checkAt   time.Time // not before it, dial it on the word of others: see checkPort
+	suspected time.Time // since when the suspicion counts; moved on over this node's own sleep
+	hold      time.Time // no accusation before: the process answered
+	reprieves int       // how often that was granted since the newest proof of life
+	unlisted  bool      // this node would accuse it, but its list is full
+	parted    bool      // it fell silent as a neighbour, or this node accuses it: see returned
 
 	known   time.Time    // when it was first seen
 	accuses []Accusation // its own list

@@ -187,14 +187,15 @@ func (t *Table) digest(d wire.Digest, a Arrival, now time.Time) ([]Transition, e
 	restarted := m.status != 0 && d.Generation > m.digest.Generation
 	if restarted {
 		t.counters.Restarted++
-		m.arrivals, m.missedAnchor, m.checkAt = nil, false, time.Time{} // of the process that was
+		m.arrivals, m.parted, m.checkAt = nil, false, time.Time{} // of the process that was
 	}
 	if m.owner == t.self && m.status != 0 && d.BeatAnchor != m.digest.BeatAnchor {
-		t.reanchored(now)
+		t.anchored = now
 	}
 	before := m.proof()
 	t.adopt(m, d)
 	m.quiet = now
+	t.returned(m)
 	t.proved(m, before, now)
 	if a.Heard.Before(now) {
 		t.synced(now)
