@@ -224,6 +224,9 @@ func (m *metrics) state(n *Node) {
 				"member", member.ID.String())
 		}
 	}
+	if grace, err := n.replica.Grace(ctx); err == nil {
+		m.gauge("p2pnode_grace_seconds", "Time that others are given because this node is short of processor time.", grace.Seconds(), "", "")
+	}
 	c := count(members)
 	for _, s := range []struct {
 		status string

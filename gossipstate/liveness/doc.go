@@ -48,9 +48,10 @@
 //	max(1, min(3, n))   live accusers, n = live members other than the accused
 //
 // who have all waited in vain, in this table's eyes for a timeout: SuspicionMin and one beat interval, or three intervals if that is
-// longer; half as long again with one accuser and a fifth with two (suspicionTimeout), and longer while this node is ill (Ill).
-// Without the interval when enough of them were refused by the port of the accused, and then RefusedTimeout if members are trusted
-// and that port refuses this node, too: three liars could otherwise have anybody dead, again and again, until its next beat.
+// longer; half as long again with one accuser and a fifth with two (suspicionTimeout), and longer while this node is ill (Ill) or
+// short of processor time (Grace). Without the interval when enough of them were refused by the port of the accused, and then
+// RefusedTimeout if members are trusted and that port refuses this node, too: three liars could otherwise have anybody dead, again and
+// again, until its next beat.
 // Live accusers are alive in this table, known to it for Probation or since its own first Probation, and not ignored. A member that
 // has been suspect for its own timeout and lacks but accusers is not among the n. So tables that hold the same state and newest beats
 // show the same statuses within one timeout, and Probation more while an accuser is new to one of them or ignored by it. Death stays

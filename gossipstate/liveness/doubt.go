@@ -212,18 +212,25 @@ func (t *Table) enough(m *member, c cause, now time.Time) bool {
 // wanted is when this node's word against m is: at once when it is the first, or when somebody says that nothing listens there.
 // To a suspicion by silence others add theirs only when it has lasted for as long as it must before a quorum of them makes m dead. So
 // there is no race between the last accusation and what refutes it: who confirms has found m silent all the while, and looked after
-// it just before. And most suspicions end sooner, while each word is heard by everybody.
+// it just before. And most suspicions end sooner, while each word is heard by everybody. A node that is short of processor time says
+// both later: see Grace.
 func (t *Table) wanted(m *member, c cause) time.Time {
 	said := func(c charge) bool { return c.Refused }
-	if m.status != Suspect || c == refused || m.docket == nil || slices.ContainsFunc(m.docket.charges, said) {
+	switch {
+	case c == refused || m.docket != nil && slices.ContainsFunc(m.docket.charges, said):
+		return time.Time{}
+	case m.status == Suspect && m.docket != nil:
+		return t.confirmAt(m)
+	case t.Grace() > 0:
+		return m.quiet.Add(MissedBeats*t.interval(m) + t.Grace())
+	default:
 		return time.Time{}
 	}
-	return t.confirmAt(m)
 }
 
 // confirmAt is when those who confirm a suspicion say so.
 func (t *Table) confirmAt(m *member) time.Time {
-	return m.suspected.Add(max(t.cfg.SuspicionMin, (MissedBeats-1)*m.digest.BeatInterval) + m.digest.BeatInterval)
+	return m.suspected.Add(max(t.cfg.SuspicionMin, (MissedBeats-1)*m.digest.BeatInterval) + m.digest.BeatInterval + t.Grace())
 }
 
 // accuse has this node accuse m, unless its list is full of others that still need it.

@@ -29,7 +29,7 @@ var (
 //
 // What its owner does with it, beside giving it what comes in:
 //
-//	when it is Due Tick; then Suspects: write a changed list; Probes: ask; MustSign: sign a digest
+//	when it is Due Woke and Tick; then Suspects: write a changed list; Probes: ask; MustSign: sign a digest
 //	each own beat  RelayTo every neighbour; sooner for whom Urgent says so
 type Table struct {
 	cfg      Config
@@ -48,6 +48,7 @@ type Table struct {
 	counters Counters
 	last     time.Time // of the newest input
 	health   health
+	lag      time.Duration // of this node's timers, smoothed: see Woke
 
 	begun      time.Time // when the table was made
 	joined     time.Time // when it got its first neighbour; zero: not yet

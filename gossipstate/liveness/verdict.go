@@ -68,7 +68,7 @@ func (t *Table) ripe(m *member, now time.Time) bool {
 
 // patience is how long m is suspect before it is dead: see suspicionTimeout. The least is SuspicionMin when nothing listens on its port. Otherwise
 // the silence may have begun one interval before whatever stopped m, so that one is added. It is never less than MissedBeats
-// intervals. When the whole quorum was refused, and this node too, it may be RefusedTimeout: see hasty.
+// intervals, and twice Grace comes on top. When the whole quorum was refused, and this node too, it may be RefusedTimeout: see hasty.
 func (t *Table) patience(m *member, count int, refused bool) time.Duration {
 	if refused && t.hasty(m) {
 		return t.health.patient(RefusedTimeout)
@@ -77,7 +77,7 @@ func (t *Table) patience(m *member, count int, refused bool) time.Duration {
 	if !refused {
 		low += m.digest.BeatInterval
 	}
-	return t.health.patient(suspicionTimeout(max(low, MissedBeats*m.digest.BeatInterval), count))
+	return t.health.patient(suspicionTimeout(max(low, MissedBeats*m.digest.BeatInterval), count)) + 2*t.Grace()
 }
 
 // judge draws the status of m from what is held against it.

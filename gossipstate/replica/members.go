@@ -161,6 +161,13 @@ func (r *Replica) Phis(ctx context.Context) (map[peer.ID]float64, error) {
 	return phis, err
 }
 
+// Grace returns the time that this node gives all others before it finds them silent, because it is short of processor time itself;
+// 0 as a rule. See liveness.Table.Grace.
+func (r *Replica) Grace(ctx context.Context) (grace time.Duration, err error) {
+	err = r.do(ctx, func(t *table) { grace = t.live.Grace() })
+	return grace, err
+}
+
 // Story is what has become of a member in this process, how it became known and its last 15 changes, oldest first. ErrNotFound
 // when it is not in the member table.
 func (r *Replica) Story(ctx context.Context, member peer.ID) (story []Transition, err error) {

@@ -158,6 +158,7 @@ func (t *table) loop(ctx context.Context, introduced <-chan error) error {
 		case from := <-twins:
 			t.twinCalled(from)
 		case now := <-tick.C:
+			t.live.Woke(time.Since(next))
 			t.tick(now)
 			next = time.Time{}
 		}
