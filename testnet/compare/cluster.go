@@ -135,9 +135,10 @@ func (cl *cluster) kill(i int) (time.Time, error) {
 	return at, nil
 }
 
-// stop kills whatever runs.
+// stop kills whatever runs, all before it waits for any: those that are left would be busy with the deaths of the others.
 func (cl *cluster) stop() error {
 	var errs []error
+	var killed []member
 	for i, m := range cl.members {
 		if m == nil {
 			continue
@@ -146,8 +147,10 @@ func (cl *cluster) stop() error {
 			errs = append(errs, err)
 			continue
 		}
+		killed, cl.members[i] = append(killed, m), nil
+	}
+	for _, m := range killed {
 		m.wait()
-		cl.members[i] = nil
 	}
 	return errors.Join(errs...)
 }
