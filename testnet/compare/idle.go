@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"math"
 	"time"
+
+	"github.com/p2pnode/p2pnode/testnet/compare/event"
 )
 
 // idleMeasure counts what nodes cost when nothing happens.
@@ -35,33 +37,52 @@ func (cl *cluster) samples() ([]sample, error) {
 	return out, nil
 }
 
+// costs are what each node has used a second, by index.
+type costs struct {
+	bytes, packets []float64 // sent
+	cpu            []float64 // percent of a core
+	rss            []float64 // MiB, in the end
+}
+
+// costs watches the nodes for d.
+func (cl *cluster) costs(ctx context.Context, d time.Duration) (c costs, err error) {
+	before, err := cl.samples()
+	if err != nil {
+		return c, err
+	}
+	began := time.Now()
+	if err := pause(ctx, d); err != nil {
+		return c, err
+	}
+	after, err := cl.samples()
+	if err != nil {
+		return c, err
+	}
+	took := time.Since(began).Seconds()
+	for i := range after {
+		c.bytes = append(c.bytes, float64(after[i].sent.bytes-before[i].sent.bytes)/took)
+		c.packets = append(c.packets, float64(after[i].sent.packets-before[i].sent.packets)/took)
+		c.cpu = append(c.cpu, 100*(after[i].cpu-before[i].cpu).Seconds()/took)
+		c.rss = append(c.rss, float64(after[i].rss)/(1<<20))
+	}
+	return c, nil
+}
+
 func idle(ctx context.Context, s *session, cl *cluster) ([]figure, error) {
 	if err := pause(ctx, s.idleSettle); err != nil {
 		return nil, err
 	}
-	before, err := cl.samples()
-	if err != nil {
-		return nil, err
-	}
 	began := time.Now()
-	if err := pause(ctx, s.idle); err != nil {
-		return nil, err
-	}
-	after, err := cl.samples()
+	used, err := cl.costs(ctx, s.idle)
 	if err != nil {
 		return nil, err
 	}
-	took := time.Since(began).Seconds()
 	if err := cl.whole(ctx); err != nil {
 		return nil, fmt.Errorf("after the measure: %w", err)
 	}
-	var bytes, packets, cpu, rss, peers []float64
-	for i := range after {
-		bytes = append(bytes, float64(after[i].sent.bytes-before[i].sent.bytes)/took)
-		packets = append(packets, float64(after[i].sent.packets-before[i].sent.packets)/took)
-		cpu = append(cpu, 100*(after[i].cpu-before[i].cpu).Seconds()/took)
-		rss = append(rss, float64(after[i].rss)/(1<<20))
-		n, err := cl.members[i].peers(ctx)
+	var peers []float64
+	for _, m := range cl.members {
+		n, err := m.peers(ctx)
 		if err != nil {
 			return nil, err
 		}
@@ -71,11 +92,12 @@ func idle(ctx context.Context, s *session, cl *cluster) ([]figure, error) {
 		s.degree = int(math.Round(mean(peers)))
 	}
 	return []figure{
-		{name: "sent", value: mean(bytes), unit: "B/s", ratio: true},
-		{name: "sent, max", value: quantile(bytes, 1), unit: "B/s", ratio: true},
-		{name: "packets", value: mean(packets), unit: "/s", digits: 1},
-		{name: "cpu", value: mean(cpu), unit: "% of a core", digits: 3, ratio: true},
-		{name: "rss", value: mean(rss), unit: "MiB", ratio: true},
+		{name: "sent", value: mean(used.bytes), unit: "B/s", ratio: true},
+		{name: "sent, max", value: quantile(used.bytes, 1), unit: "B/s", ratio: true},
+		{name: "packets", value: mean(used.packets), unit: "/s", digits: 1},
+		{name: "cpu", value: mean(used.cpu), unit: "% of a core", digits: 3, ratio: true},
+		{name: "rss", value: mean(used.rss), unit: "MiB", ratio: true},
 		{name: "connections", value: mean(peers), digits: 1},
+		{name: "deaths", value: float64(judge(cl.log.since(began, event.Dead), nil).healthyPairs)},
 	}, nil
 }
