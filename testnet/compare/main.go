@@ -1,7 +1,7 @@
 // Command compare measures p2pnode beside other programs that keep a membership: in one run, on one machine, each node a
 // process of its own, every contender by the same clock.
 //
-//	go -C testnet/compare run .                                   # everything: about an hour
+//	go -C testnet/compare run .                                   # everything: about two hours
 //	go -C testnet/compare run . -measures crash,freeze -nodes 8   # a first look
 //
 // Contenders are memberlist and serf with their LAN defaults, memberlist with faster clocks, the program p2pnode, and, for
@@ -47,15 +47,17 @@ type options struct {
 	loss    float64 // percent
 	lossFor time.Duration
 
+	overload time.Duration
+
 	idle, idleSettle time.Duration
 }
 
 func parseFlags(args []string) (options, error) {
 	var o options
 	f := flag.NewFlagSet("compare", flag.ContinueOnError)
-	f.StringVar(&o.measures, "measures", "", "which of crash,silent,freeze,loss,idle (default all)")
+	f.StringVar(&o.measures, "measures", "", "which of crash,silent,freeze,loss,overload,idle (default all)")
 	f.StringVar(&o.contenders, "contenders", "", "which, by name, with commas (default all)")
-	f.IntVar(&o.nodes, "nodes", 0, "number of nodes (default 32, loss 64, idle 128)")
+	f.IntVar(&o.nodes, "nodes", 0, "number of nodes (default 32, loss 64, overload and idle 128)")
 	f.StringVar(&o.net, "net", "auto", "a LAN of private or of public addresses, loopback, or auto: private where it can be made")
 	f.BoolVar(&o.json, "json", false, "write a line of JSON for each contender and measure")
 	f.StringVar(&o.p2pnode, "p2pnode", "", "the program to measure (default: built from this repository)")
@@ -65,11 +67,12 @@ func parseFlags(args []string) (options, error) {
 	f.DurationVar(&o.patience, "patience", time.Minute, "crash and silent: how long the others have to see it")
 	f.DurationVar(&o.settle, "settle", 5*time.Second, "crash: pause before each fault")
 	// Who was cut off trusts itself less for a while, by Lifeguard's local health: p2pnode for half a minute.
-	f.DurationVar(&o.recovery, "recovery", 30*time.Second, "silent, freeze and loss: pause before each fault")
+	f.DurationVar(&o.recovery, "recovery", 30*time.Second, "silent, freeze, loss and overload: pause before each fault")
 	f.DurationVar(&o.freeze, "freeze", 3*time.Second, "freeze: how long nodes are stopped")
 	f.DurationVar(&o.after, "after", 20*time.Second, "freeze: how long deaths are counted after it")
 	f.Float64Var(&o.loss, "loss", 20, "loss: percent of the packets")
 	f.DurationVar(&o.lossFor, "loss-for", 2*time.Minute, "loss: how long")
+	f.DurationVar(&o.overload, "overload", time.Minute, "overload: how long")
 	f.DurationVar(&o.idle, "idle", time.Minute, "idle: how long")
 	f.DurationVar(&o.idleSettle, "idle-settle", 2*time.Minute, "idle: pause before it")
 	if err := f.Parse(args); err != nil {
@@ -86,8 +89,8 @@ func parseFlags(args []string) (options, error) {
 		return o, fmt.Errorf("-net must be auto, private, public or loopback, not %q", o.net)
 	case o.loss < 0 || o.loss > 100:
 		return o, errors.New("-loss must be 0 to 100")
-	case o.idle <= 0:
-		return o, errors.New("-idle must be longer than 0s")
+	case o.idle <= 0 || o.overload <= 0:
+		return o, errors.New("-idle and -overload must be longer than 0s")
 	}
 	return o, nil
 }

@@ -157,7 +157,7 @@ func (cl *cluster) others(i int) map[string]bool {
 // measures are those of the comparison, with the options' durations in their words.
 func measures(o options) []measure {
 	return []measure{
-		crashMeasure(o), silentMeasure(o), freezeMeasure(o), lossMeasure(o), idleMeasure(o),
+		crashMeasure(o), silentMeasure(o), freezeMeasure(o), lossMeasure(o), overloadMeasure(o), idleMeasure(o),
 	}
 }
 

@@ -92,7 +92,7 @@ func TestFlagsThatMakeNoSenseAreRefused(t *testing.T) {
 	for _, m := range measures(o) {
 		names = append(names, m.name)
 	}
-	require.Equal(t, []string{"crash", "silent", "freeze", "loss", "idle"}, names)
+	require.Equal(t, []string{"crash", "silent", "freeze", "loss", "overload", "idle"}, names)
 }
 
 func TestNamesChooseInTheOrderOfAll(t *testing.T) {
