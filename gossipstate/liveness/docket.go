@@ -209,7 +209,8 @@ func (t *Table) renewOwn(m *member, before Proof) {
 	}
 	c.Last, c.Preimage, t.listOld = m.proof(), m.newest(), true
 	if !c.Refused {
-		c.Early, c.sayBy = true, t.confirmAt(m) // another's stands already
+		// Another's stands already. Grace does not put it off: that may end sooner, or a port refuse.
+		c.Early, c.sayBy = true, t.confirmAt(m).Add(-t.Grace())
 	}
 }
 

@@ -221,8 +221,8 @@ func (t *Table) wanted(m *member, c cause) time.Time {
 		return time.Time{}
 	case m.status == Suspect && m.docket != nil:
 		return t.confirmAt(m)
-	case t.Grace() > 0:
-		return m.quiet.Add(MissedBeats*t.interval(m) + t.Grace())
+	case m.status == Alive && t.Grace() > 0:
+		return m.quiet.Add(MissedBeats*t.interval(m) + t.turn(m) + t.Grace())
 	default:
 		return time.Time{}
 	}
@@ -299,9 +299,9 @@ func (t *Table) withdrawAll() {
 
 // chosen says whether this node is one of those that look after m: the live members of highest H(member | m | anchor of m), MaxQuorum of
 // them. When those have not found enough against m in a background period, for they may be dead themselves, there are twice as
-// many, and so on.
+// many, and so on. Grace does not count: they are as likely to be waiting as this node is.
 func (t *Table) chosen(m *member, overdue time.Duration) bool {
-	wanted := MaxQuorum << min(overdue/t.period, 16)
+	wanted := MaxQuorum << min(max(overdue-t.Grace(), 0)/t.period, 16)
 	seed := rankSeed(m)
 	mine := rank(t.self, seed)
 	for _, other := range t.order {

@@ -1,52 +1,63 @@
 package liveness
 
 import (
+	"cmp"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 )
 
-// woke has n timers go off late by that much.
-func (w *world) woke(n int, late time.Duration) {
-	for range n {
-		w.table.Woke(late)
+// timers has a timer go off at every step for d, each late by that much. The table's other time stands still.
+func (w *world) timers(d, step, late time.Duration) {
+	now := cmp.Or(w.table.lag.last, epoch)
+	for range d / step {
+		now = now.Add(step)
+		w.table.Woke(now.Add(-late), now)
 	}
 }
 
 // starve gives the node all the grace that it can have. It keeps that, since world.run tells of no timers.
 func (w *world) starve() {
-	w.woke(100, time.Second)
+	w.timers(time.Minute, time.Second, time.Second)
 	require.Equal(w.t, MaxGrace, w.table.Grace())
 }
 
 func TestGraceFollowsTheTimers(t *testing.T) {
-	for name, c := range map[string]struct {
-		timers int
-		late   time.Duration
-		grace  time.Duration
-	}{
-		"early":          {1000, -time.Second, 0},
-		"a busy machine": {1000, 50 * time.Millisecond, 0},
-		"one long pause": {1, time.Hour, 0},
-		"short of time":  {1000, 125 * time.Millisecond, 8 * time.Second},
-		"always stalled": {1000, time.Hour, MaxGrace},
+	for name, c := range map[string]struct{ step, late, grace time.Duration }{
+		"early":          {time.Second, -time.Second, 0},
+		"a busy machine": {time.Second, 50 * time.Millisecond, 0},
+		"one long pause": {time.Hour, time.Hour, 0},
+		"short of time":  {time.Second, 125 * time.Millisecond, 8 * time.Second},
+		"always stalled": {time.Minute, time.Minute, MaxGrace},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
-			w.woke(c.timers, c.late)
+			w.timers(time.Hour, c.step, c.late)
 			require.Equal(t, c.grace, w.table.Grace().Round(time.Millisecond))
 		})
 	}
 }
 
-func TestGraceOutlastsItsCauseAndEnds(t *testing.T) {
-	w := newWorld(t)
+func TestGraceOutlastsItsCauseHoweverOftenTimersGoOff(t *testing.T) {
+	for _, step := range []time.Duration{100 * time.Millisecond, interval} {
+		w := newWorld(t)
+		w.starve()
+		w.timers(30*time.Second, step, 0)
+		require.Greater(t, w.table.Grace(), MaxGrace/2)
+		w.timers(40*time.Second, step, 0)
+		require.Zero(t, w.table.Grace())
+	}
+}
+
+func TestGraceMakesNoMoreAccusers(t *testing.T) {
+	w, of := crowdedCourt(t, 17)
 	w.starve()
-	w.woke(60, 0)
-	require.Greater(t, w.table.Grace(), MaxGrace/2)
-	w.woke(80, 0)
-	require.Zero(t, w.table.Grace())
+	for _, m := range w.table.order {
+		if m.owner != of['m'].id() {
+			require.Equal(t, w.table.chosen(m, 0), w.table.chosen(m, MaxGrace))
+		}
+	}
 }
 
 func TestAStarvedNodeAsksAndAccusesLater(t *testing.T) {
@@ -62,7 +73,7 @@ func TestAStarvedNodeAsksAndAccusesLater(t *testing.T) {
 			w.run(MaxGrace, b)
 			require.Empty(t, w.story())
 			require.Zero(t, w.table.Counters().Probes, "probes are work too")
-			w.run(2500*time.Millisecond, b)
+			w.run(MissedBeats*interval+turnsMin, b)
 			require.Equal(t, []string{"a alive->suspect"}, w.story())
 		})
 	}
@@ -75,9 +86,9 @@ func TestAStarvedNodeConfirmsLater(t *testing.T) {
 	w.starve()
 	w.accuses(of['b'], w.said(of['a'], false))
 	w.run(MaxGrace, of['b'])
-	require.Equal(t, 1, len(w.member(id('a')).Accusers))
+	require.Len(t, w.member(id('a')).Accusers, 1)
 	w.run(4*time.Second, of['b'])
-	require.Equal(t, 2, len(w.member(id('a')).Accusers))
+	require.Len(t, w.member(id('a')).Accusers, 2)
 }
 
 func TestAStarvedNodeJudgesLater(t *testing.T) {

@@ -48,7 +48,7 @@ type Table struct {
 	counters Counters
 	last     time.Time // of the newest input
 	health   health
-	lag      time.Duration // of this node's timers, smoothed: see Woke
+	lag      lag
 
 	begun      time.Time // when the table was made
 	joined     time.Time // when it got its first neighbour; zero: not yet

@@ -158,7 +158,7 @@ func (t *table) loop(ctx context.Context, introduced <-chan error) error {
 		case from := <-twins:
 			t.twinCalled(from)
 		case now := <-tick.C:
-			t.live.Woke(time.Since(next))
+			t.live.Woke(next, time.Now()) // now is when it was due
 			t.tick(now)
 			next = time.Time{}
 		}
@@ -166,7 +166,7 @@ func (t *table) loop(ctx context.Context, introduced <-chan error) error {
 		t.react(now)
 		if at := t.nextTick(now); next.IsZero() || at.Before(next) {
 			next = at
-			tick.Reset(at.Sub(now))
+			tick.Reset(time.Until(at)) // react may have waited for the disk
 		}
 	}
 }
