@@ -41,10 +41,19 @@ func overload(ctx context.Context, s *session, cl *cluster) ([]figure, error) {
 	if err != nil {
 		return nil, err
 	}
+	missing := 0
+	for _, m := range cl.members {
+		n, err := m.alive(ctx)
+		if err != nil {
+			return nil, err
+		}
+		missing += len(cl.members) - n
+	}
 	dead := judge(cl.log.since(from, event.Dead), nil)
 	return []figure{
 		{name: "healthy nodes declared dead", value: float64(dead.healthyNodes)},
 		{name: "deaths", value: float64(dead.healthyPairs)},
+		{name: "not alive in the end", value: float64(missing)},
 		{name: "suspicions", value: float64(judge(cl.log.since(from, event.Suspect), nil).healthyPairs)},
 		{name: "suspicions after", value: float64(judge(cl.log.since(after, event.Suspect), nil).healthyPairs)},
 		{name: "sent after", value: mean(used.bytes), unit: "B/s"},
