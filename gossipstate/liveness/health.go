@@ -36,8 +36,8 @@ func (h *health) tick(now time.Time) {
 func (h *health) patient(d time.Duration) time.Duration { return d + d*time.Duration(h.ill)/2 }
 
 // allowance is how much of the silence of the neighbour m this node puts down to itself before it asks about m: MissedBeats more
-// intervals for each sign of ill health but the first, which anybody has now and then. Every accusation is work for all, so that
-// nodes which are late for lack of processor time would else keep one another so.
+// intervals for each sign of ill health but the first, which anybody has now and then. Every accusation is work for all. Where
+// many nodes lack processor time together it is not enough: see Grace.
 func (t *Table) allowance(m *member) time.Duration {
 	if m.probe != nil {
 		return 0 // it has waited

@@ -158,7 +158,7 @@ func (t *table) loop(ctx context.Context, introduced <-chan error) error {
 		case from := <-twins:
 			t.twinCalled(from)
 		case now := <-tick.C:
-			t.live.Woke(next, time.Now()) // now is when it was due
+			t.live.Woke(next, time.Now()) // a timer sends the time at which it was due, not this one
 			t.tick(now)
 			next = time.Time{}
 		}
