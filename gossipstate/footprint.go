@@ -3,6 +3,7 @@ package gossipstate
 const (
 	// copyFootprint is what it takes to know an owner on one topic, in bytes: its signed digest, and its places in sketches and in
 	// the member table. Measured: 0.4 KiB here, 0.2 KiB in the sketches, 1.2 KiB in the table, which holds it once for all topics.
+	// The anchors of a long beat chain, up to 0.7 KiB on members, are not counted.
 	copyFootprint = 3 << 9
 	// entryFootprint is what an entry takes beside its key and value, in bytes. Measured: BenchmarkMemory.
 	entryFootprint = 300

@@ -22,6 +22,7 @@ type Self struct {
 	BeatT0       uint64
 	BeatInterval time.Duration
 	BeatLength   uint32
+	BeatStrands  wire.Anchors
 }
 
 // Mutation changes one key of the owner's own namespace. The zero value but for Key sets an empty value.
@@ -99,6 +100,7 @@ func (s *State) Prepare(self Self, mutations []Mutation, sign wire.Signer, now t
 		Owner: self.ID, Generation: self.Generation, Version: version, Floor: floor, Root: p.next.tree.seal(s.hasher),
 		Entries: uint32(p.next.tree.entries), Bytes: uint64(p.next.tree.bytes), Status: self.Status,
 		BeatAnchor: self.BeatAnchor, BeatT0: self.BeatT0, BeatInterval: self.BeatInterval, BeatLength: self.BeatLength,
+		BeatStrands: self.BeatStrands,
 	}
 	p.next.signed = wire.Sign(s.cfg.Domain, &p.next.digest, sign)
 	return p, nil

@@ -67,7 +67,7 @@ func (n testNet) farMembers(count int) (copies []store.Write) {
 		public, key, err := ed25519.GenerateKey(nil)
 		require.NoError(n.t, err)
 		id := wire.ID(public)
-		chain := liveness.NewChain(id, 1, [16]byte{}, wire.MaxBeats)
+		chain := liveness.NewChain(id, 1, [16]byte{}, wire.MaxStrand)
 		self := gossipstate.Self{
 			ID: id, Generation: 1, BeatAnchor: chain.Anchor(), BeatLength: chain.Length(),
 			BeatT0: uint64(now.UnixMilli()), BeatInterval: liveness.DefaultConfig().BeatInterval,

@@ -99,7 +99,7 @@ func TestBeats(t *testing.T) {
 
 func TestHashesPerSourceAreBounded(t *testing.T) {
 	w := newWorld(t)
-	a, b := newActorOf(id('a'), 1, wire.MaxBeats), newActorOf(id('b'), 1, wire.MaxBeats)
+	a, b := newActorOf(id('a'), 1, wire.MaxStrand), newActorOf(id('b'), 1, wire.MaxStrand)
 	w.digest(a)
 	w.digest(b)
 	forged := a.chain.Beat(4000)
@@ -155,7 +155,7 @@ func namesake(name byte, a *actor) *actor {
 	fake := newActor(name, 1)
 	fake.digest.BeatAnchor = a.digest.BeatAnchor
 	fake.digest.BeatAnchor[15]++
-	fake.digest.BeatLength = wire.MaxBeats
+	fake.digest.BeatLength = wire.MaxStrand
 	return fake
 }
 
@@ -163,7 +163,7 @@ func TestAnchorsMayShareAName(t *testing.T) {
 	relay := id('r')
 	t.Run("a stranger under the same name neither hides beats nor makes them expensive", func(t *testing.T) {
 		w := newWorld(t)
-		a := newActorOf(id('a'), 1, wire.MaxBeats)
+		a := newActorOf(id('a'), 1, wire.MaxStrand)
 		w.digest(namesake('f', a))
 		w.digest(a)
 		w.digest(namesake('g', a))
@@ -180,7 +180,7 @@ func TestAnchorsMayShareAName(t *testing.T) {
 	})
 	t.Run("nor do strangers keep a first beat from being checked within the budget", func(t *testing.T) {
 		w := newWorld(t)
-		a := newActorOf(id('a'), 1, wire.MaxBeats)
+		a := newActorOf(id('a'), 1, wire.MaxStrand)
 		w.digest(namesake('f', a))
 		w.digest(namesake('g', a))
 		w.digest(a)

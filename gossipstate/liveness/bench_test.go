@@ -16,7 +16,7 @@ func crowd(b *testing.B, n int, change ...func(*Config)) (*Table, []*actor) {
 	for i := range n {
 		var owner wire.ID
 		binary.BigEndian.PutUint32(owner[:], uint32(i)*2654435761)
-		a := newActorOf(owner, 1, wire.MaxBeats>>min(i/8, 8))
+		a := newActorOf(owner, 1, wire.MaxStrand>>min(i/8, 8))
 		if i < 8 {
 			watched = append(watched, a)
 			table.NeighbourUp(owner, epoch)
@@ -89,7 +89,7 @@ func BenchmarkAccuses(b *testing.B) {
 	table, _ := crowd(b, 1000)
 	var list []Accusation
 	for _, m := range table.order[100 : 100+MaxAccusations] {
-		list = append(list, Accusation{Owner: m.owner, Last: m.proof(), Preimage: m.newest()})
+		list = append(list, Accusation{Owner: m.owner, Last: m.proof(), Preimage: m.verifier.preimage})
 	}
 	by := table.order[0].owner
 	b.ReportAllocs()
@@ -117,20 +117,23 @@ func BenchmarkBeat(b *testing.B) {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			table, watched := crowd(b, n)
 			a, now := watched[0], epoch
+			var beats []wire.Beat
 			b.ReportAllocs()
 			for b.Loop() {
-				if a.next > a.chain.Length() {
+				if len(beats) == 0 {
 					b.StopTimer()
-					a.anchor(wire.MaxBeats)
+					a.anchor(wire.MaxStrand)
 					if _, err := table.Digest(a.digest, Arrival{Heard: now}, now); err != nil {
 						b.Fatal(err)
 					}
+					beats = a.allBeats()
 					b.StartTimer()
 				}
 				now = now.Add(10 * time.Millisecond)
-				if outcome, _, _ := table.Beat(a.id(), a.beat(), now); outcome != Fresh {
+				if outcome, _, _ := table.Beat(a.id(), beats[0], now); outcome != Fresh {
 					b.Fatal(outcome)
 				}
+				beats = beats[1:]
 			}
 		})
 	}

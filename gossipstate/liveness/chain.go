@@ -8,8 +8,11 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// chainDomain separates the hashes of beat chains from every other hash of the project.
-const chainDomain = "p2pnode/beat/1"
+// These separate the hashes of beat chains, and those that make the seeds of their strands, from every other hash of the project.
+const (
+	chainDomain  = "p2pnode/beat/1"
+	strandDomain = "p2pnode/strand/1"
+)
 
 // step hashes its way along one chain. Its bytes are the input of the next hash, so that a step costs one SHA-256
 // block and no allocation: preimage (16) | tag (32) | i (4, big-endian).
@@ -37,86 +40,134 @@ func (s step) walk(x [16]byte, from, to uint32) [16]byte {
 	return x
 }
 
-// Chain is the secret side of an owner's beats: every preimage, 16 bytes each. It is fixed once made, so it may be
-// read concurrently.
+// keepEvery is of how many beats a Chain holds one. It divides wire.MaxStrand, so the others follow from one of their own strand.
+const keepEvery = 16
+
+// Chain is the secret side of an owner's beats. It is fixed once made, so it may be read concurrently.
 type Chain struct {
-	x [][16]byte // x[0] is the seed, x[length] the anchor
+	step    step
+	length  uint32
+	anchor  wire.Anchor
+	strands wire.Anchors
+	kept    [][16]byte // the preimages of the beats keepEvery, 2 keepEvery ..., and of the last
 }
 
 // NewChain computes the chain of length beats (1..wire.MaxBeats) that belongs to one owner and generation: 64 KiB and
-// about half a millisecond for the longest. The same arguments give the same chain. Who knows seed can beat for the
+// about 7 ms for the longest. The same arguments give the same chain. Who knows seed can beat for the
 // owner: it is 16 random bytes, used for one chain only and never stored. A length out of range panics: it is a
 // setting of this node, not something a peer sent.
 func NewChain(owner wire.ID, generation wire.Generation, seed [16]byte, length uint32) *Chain {
 	if length == 0 || length > wire.MaxBeats {
 		panic(fmt.Sprintf("liveness: chain of %d beats: want 1..%d", length, wire.MaxBeats))
 	}
-	c := &Chain{x: make([][16]byte, length+1)}
-	c.x[0] = seed
-	s := newStep(owner, generation)
-	for i := range length {
-		c.x[i+1] = s.walk(c.x[i], i, i+1)
+	c := &Chain{step: newStep(owner, generation), length: length, kept: make([][16]byte, (length-1)/keepEvery+1)}
+	c.anchor = c.makeStrand(0, seed)
+	for strand := uint32(1); strand <= strandOf(length); strand++ {
+		anchor := c.makeStrand(strand, seed)
+		c.strands += wire.Anchors(anchor[:])
 	}
 	return c
 }
 
-// Anchor is the public end of the chain, for the owner's signed digest on the topic "members".
-func (c *Chain) Anchor() wire.Anchor { return wire.Anchor(c.x[c.Length()]) }
+// makeStrand computes one strand, from its last beat to its anchor, which it returns. The seed is the very last beat of the chain:
+// every other strand ends with a hash of it, which gives nothing away of those that follow.
+func (c *Chain) makeStrand(strand uint32, seed [16]byte) wire.Anchor {
+	x, k := seed, min((strand+1)*wire.MaxStrand, c.length)
+	if k < c.length {
+		sum := sha256.Sum256(binary.BigEndian.AppendUint32(append([]byte(strandDomain), seed[:]...), strand))
+		x = [16]byte(sum[:])
+	}
+	for k > strand*wire.MaxStrand {
+		place := (k - 1) / keepEvery
+		c.kept[place] = x
+		x, k = c.step.walk(x, c.length-k, c.length-place*keepEvery), place*keepEvery
+	}
+	return x
+}
+
+// strandOf is the strand that beat k, 1 or more, belongs to; the first is 0.
+func strandOf(k uint32) uint32 { return (k - 1) / wire.MaxStrand }
+
+// Anchor is the public end of the first strand, for the owner's signed digest on the topic "members": Digest.BeatAnchor.
+func (c *Chain) Anchor() wire.Anchor { return c.anchor }
+
+// Strands are the public ends of the other strands: Digest.BeatStrands.
+func (c *Chain) Strands() wire.Anchors { return c.strands }
 
 // Length is the number of beats in the chain: Digest.BeatLength.
-func (c *Chain) Length() uint32 { return uint32(len(c.x) - 1) }
+func (c *Chain) Length() uint32 { return c.length }
 
 // Left is how many beats follow beat k, 0 at or past the end. The owner signs a digest with the anchor of a new chain
 // when ReanchorLeft or fewer are left.
-func (c *Chain) Left(k uint32) uint32 { return c.Length() - min(k, c.Length()) }
+func (c *Chain) Left(k uint32) uint32 { return c.length - min(k, c.length) }
 
-// Beat is the k-th proof of life, k in 1..Length. Beats are revealed in ascending order, each once, each when its time
-// has come: whoever holds beat k can compute every smaller one. A k out of range panics: the caller ran past ReanchorLeft.
+// Beat is the k-th proof of life, k in 1..Length; it takes up to 15 hashes. Beats are revealed in ascending order, each once, each
+// when its time has come: whoever holds beat k can compute every smaller one of its strand. A k out of range panics: the caller ran
+// past ReanchorLeft.
 func (c *Chain) Beat(k uint32) wire.Beat {
-	if k == 0 || k > c.Length() {
-		panic(fmt.Sprintf("liveness: beat %d of a chain of %d", k, c.Length()))
+	if k == 0 || k > c.length {
+		panic(fmt.Sprintf("liveness: beat %d of a chain of %d", k, c.length))
 	}
-	return wire.Beat{Anchor: c.Anchor().Name(), Index: k, Preimage: c.x[c.Length()-k]}
+	place := (k - 1) / keepEvery
+	held := min((place+1)*keepEvery, c.length)
+	return wire.Beat{Anchor: c.anchor.Name(), Index: k, Preimage: c.step.walk(c.kept[place], c.length-held, c.length-k)}
 }
 
-// verifier checks the beats of one chain against the newest one known, at first the anchor itself with index 0.
+// verifier checks the beats of one chain against the newest one known, and those of another strand against its anchor.
 // The zero verifier belongs to an owner that does not beat: nothing proves it alive.
 type verifier struct {
 	step     step
 	length   uint32
-	index    uint32 // of the newest beat known
-	preimage [16]byte
+	index    uint32   // of the newest beat known; 0: none
+	preimage [16]byte // of that beat
+	anchor   wire.Anchor
+	strands  wire.Anchors
 }
 
+// newVerifier is that of d, which has passed checkClockwork.
 func newVerifier(d *wire.Digest) verifier {
 	if d.BeatAnchor == (wire.Anchor{}) {
 		return verifier{}
 	}
-	return verifier{
-		step:     newStep(d.Owner, d.Generation),
-		length:   d.BeatLength,
-		preimage: d.BeatAnchor,
-	}
+	return verifier{step: newStep(d.Owner, d.Generation), length: d.BeatLength, anchor: d.BeatAnchor, strands: d.BeatStrands}
 }
 
-// distance is the number of hashes that proves will take for beat k: at most wire.MaxBeats.
-func (v *verifier) distance(k uint32) uint32 {
-	if k < v.index {
-		return v.index - k
+// base is the index of what beat k, 1 or more, is checked against: the newest beat known if that is of the same strand, else the
+// strand's anchor, which stands before its first beat.
+func (v *verifier) base(k uint32) (index uint32, anchored bool) {
+	if v.index > 0 && strandOf(v.index) == strandOf(k) {
+		return v.index, false
 	}
-	return k - v.index
+	return strandOf(k) * wire.MaxStrand, true
+}
+
+// distance is the number of hashes that proves will take for beat k, 1 or more: at most wire.MaxStrand.
+func (v *verifier) distance(k uint32) uint32 {
+	base, _ := v.base(k)
+	return max(k, base) - min(k, base)
 }
 
 // proves reports whether b is a beat of this chain, newer or older than the newest known. It changes nothing.
 func (v *verifier) proves(b wire.Beat) bool {
-	switch {
-	case b.Index == 0 || b.Index > v.length:
+	if b.Index == 0 || b.Index > v.length {
 		return false
-	case b.Index >= v.index:
-		return v.step.walk(b.Preimage, v.length-b.Index, v.length-v.index) == v.preimage
-	default:
-		return v.step.walk(v.preimage, v.length-v.index, v.length-b.Index) == b.Preimage
 	}
+	known := v.preimage
+	base, anchored := v.base(b.Index)
+	if anchored {
+		known = v.anchorOf(strandOf(b.Index))
+	}
+	if b.Index < base {
+		return v.step.walk(known, v.length-base, v.length-b.Index) == b.Preimage
+	}
+	return v.step.walk(b.Preimage, v.length-b.Index, v.length-base) == known
+}
+
+func (v *verifier) anchorOf(strand uint32) wire.Anchor {
+	if strand == 0 {
+		return v.anchor
+	}
+	return v.strands.At(int(strand - 1))
 }
 
 // advance makes b, which proves has accepted, the newest beat known.

@@ -4,7 +4,10 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"math/rand/v2"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
@@ -12,17 +15,22 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// slowChain is the chain as the package comment defines it, computed the obvious way: x[0..length].
-func slowChain(owner wire.ID, generation wire.Generation, seed [16]byte, length uint32) [][16]byte {
+// slowChain is the chain as PROTOCOL.md defines it, computed the obvious way: beat k is x[length-k]. The anchors are those of all
+// strands, one behind the other.
+func slowChain(owner wire.ID, generation wire.Generation, seed [16]byte, length uint32) (x [][16]byte, anchors []byte) {
 	tagged := append([]byte("p2pnode/beat/1"), owner[:]...)
 	tag := sha256.Sum256(binary.BigEndian.AppendUint64(tagged, uint64(generation)))
-	x := [][16]byte{seed}
+	x = [][16]byte{seed}
 	for i := range length {
 		in := append(append([]byte{}, x[i][:]...), tag[:]...)
 		sum := sha256.Sum256(binary.BigEndian.AppendUint32(in, i))
+		if k := length - i - 1; k%4096 == 0 {
+			anchors = slices.Concat(sum[:16], anchors)
+			sum = sha256.Sum256(binary.BigEndian.AppendUint32(append([]byte("p2pnode/strand/1"), seed[:]...), k/4096-1))
+		}
 		x = append(x, [16]byte(sum[:16]))
 	}
-	return x
+	return x[:length], anchors
 }
 
 func TestChainMatchesTheVectorInThePackageComment(t *testing.T) {
@@ -51,16 +59,26 @@ func TestChainMatchesTheVectorInThePackageComment(t *testing.T) {
 	require.Equal(t, "57f9a3f9cae2e9d1db859ff9c0a6bdd7", hex.EncodeToString(anchor[:]))
 }
 
+// nearAnEnd draws indices of beats that lie close to the beginning or the end of one of so many strands.
+func nearAnEnd(strands int) *rapid.Generator[uint32] {
+	return rapid.Custom(func(t *rapid.T) uint32 {
+		return uint32(max(1, rapid.IntRange(0, strands).Draw(t, "end")*wire.MaxStrand+rapid.IntRange(-40, 40).Draw(t, "off")))
+	})
+}
+
 func TestChainEqualsTheSlowModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		owner := wire.ID(rapid.SliceOfN(rapid.Byte(), 32, 32).Draw(t, "owner"))
 		seed := [16]byte(rapid.SliceOfN(rapid.Byte(), 16, 16).Draw(t, "seed"))
 		generation := wire.Generation(rapid.Uint64().Draw(t, "generation"))
-		length := rapid.Uint32Range(1, 200).Draw(t, "length")
-		c, slow := NewChain(owner, generation, seed, length), slowChain(owner, generation, seed, length)
-		require.Equal(t, wire.Anchor(slow[length]), c.Anchor())
+		length := nearAnEnd(3).Draw(t, "length")
+		c := NewChain(owner, generation, seed, length)
+		slow, anchors := slowChain(owner, generation, seed, length)
+		require.Equal(t, wire.Anchor(anchors), c.Anchor())
+		require.Equal(t, wire.Anchors(anchors[16:]), c.Strands())
 		require.Equal(t, length, c.Length())
-		for k := uint32(1); k <= length; k++ {
+		for _, k := range rapid.SliceOfN(nearAnEnd(3), 100, 100).Draw(t, "beats") {
+			k = min(k, length)
 			require.Equal(t, slow[length-k], c.Beat(k).Preimage)
 			require.Equal(t, length-k, c.Left(k))
 		}
@@ -85,6 +103,51 @@ func TestVerifierAcceptsExactlyTheBeatsOfItsChain(t *testing.T) {
 			b.Index = k%length + 1
 			require.False(t, v.proves(b), "beat %d under index %d after %d", k, b.Index, known)
 		}
+	}
+}
+
+func TestABeatOfAnyStrandIsCheckedWithinTheHashesOfOne(t *testing.T) {
+	a := newActorOf(id('a'), 7, wire.MaxBeats)
+	rapid.Check(t, func(t *rapid.T) {
+		v := newVerifier(&a.digest)
+		for _, k := range rapid.SliceOfN(nearAnEnd(16), 1, 4).Draw(t, "beats") {
+			b := a.chain.Beat(min(k, wire.MaxBeats))
+			require.LessOrEqual(t, v.distance(b.Index), uint32(wire.MaxStrand))
+			require.True(t, v.proves(b))
+			moved := b
+			moved.Index = (b.Index+wire.MaxStrand-1)%wire.MaxBeats + 1
+			require.False(t, v.proves(moved), "at the same place of the next strand")
+			v.advance(b)
+		}
+	})
+}
+
+func TestWhatIsPublicOfAChainIsNoBeatOfItsNextStrand(t *testing.T) {
+	a := newActorOf(id('a'), 7, 3*wire.MaxStrand)
+	v, last := newVerifier(&a.digest), a.chain.Beat(wire.MaxStrand)
+	v.advance(last)
+	fromLast := NewChain(a.id(), 7, last.Preimage, a.chain.Length()).Beat(wire.MaxStrand + 1).Preimage
+	for _, guess := range [][16]byte{last.Preimage, a.chain.Strands().At(0), a.chain.Strands().At(1), fromLast} {
+		require.False(t, v.proves(wire.Beat{Index: wire.MaxStrand + 1, Preimage: guess}))
+	}
+	require.True(t, v.proves(a.chain.Beat(wire.MaxStrand+1)))
+	require.EqualValues(t, 1, v.distance(wire.MaxStrand+1), "who follows pays no more at the change")
+}
+
+func TestChainsLastHalfOfForgetAfterAndDoNotEndTogether(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	for forgetAfter, most := range map[time.Duration]uint32{
+		time.Minute: wire.MaxStrand, 24 * time.Hour: 61_714, 365 * 24 * time.Hour: wire.MaxBeats,
+	} {
+		cfg := DefaultConfig()
+		cfg.ForgetAfter = forgetAfter
+		var lengths []uint32
+		for range 1000 {
+			lengths = append(lengths, cfg.ChainLength(rng))
+		}
+		require.LessOrEqual(t, slices.Max(lengths), most)
+		require.Greater(t, slices.Min(lengths), most-most/16)
+		require.Greater(t, slices.Max(lengths)-slices.Min(lengths), most/17)
 	}
 }
 
@@ -114,16 +177,16 @@ func TestVerifierRefuses(t *testing.T) {
 func TestChainPanicsOnWhatOnlyItsCallerCanGetWrong(t *testing.T) {
 	require.Panics(t, func() { NewChain(id('a'), 1, [16]byte{}, 0) })
 	require.Panics(t, func() { NewChain(id('a'), 1, [16]byte{}, wire.MaxBeats+1) })
-	c := NewChain(id('a'), 1, [16]byte{}, wire.MaxBeats)
+	c := NewChain(id('a'), 1, [16]byte{}, wire.MaxStrand)
 	require.Panics(t, func() { c.Beat(0) })
-	require.Panics(t, func() { c.Beat(wire.MaxBeats + 1) })
-	require.Equal(t, uint32(ReanchorLeft), c.Left(wire.MaxBeats-ReanchorLeft))
-	require.Zero(t, c.Left(wire.MaxBeats+1))
+	require.Panics(t, func() { c.Beat(wire.MaxStrand + 1) })
+	require.Equal(t, uint32(ReanchorLeft), c.Left(wire.MaxStrand-ReanchorLeft))
+	require.Zero(t, c.Left(wire.MaxStrand+1))
 }
 
 func TestVerifyingAllocatesNothing(t *testing.T) {
 	w := newWorld(t)
-	a := newActorOf(id('a'), 1, wire.MaxBeats)
+	a := newActorOf(id('a'), 1, wire.MaxStrand)
 	w.neighbours(a)
 	require.Zero(t, testing.AllocsPerRun(200, func() {
 		w.now = w.now.Add(interval)
@@ -135,25 +198,23 @@ func TestVerifyingAllocatesNothing(t *testing.T) {
 
 func BenchmarkVerifyConsecutiveBeat(b *testing.B) {
 	a := newActorOf(id('a'), 1, wire.MaxBeats)
-	v := newVerifier(&a.digest)
+	v, beats := newVerifier(&a.digest), a.allBeats()
 	b.ReportAllocs()
-	k := uint32(0)
 	for b.Loop() {
-		if k == a.chain.Length() {
-			v, k = newVerifier(&a.digest), 0
+		if v.index == v.length {
+			v = newVerifier(&a.digest)
 		}
-		k++
-		beat := a.chain.Beat(k)
+		beat := beats[v.index]
 		if !v.proves(beat) {
-			b.Fatal(k)
+			b.Fatal(beat.Index)
 		}
 		v.advance(beat)
 	}
 }
 
-func BenchmarkVerifyWholeChain(b *testing.B) {
-	a := newActorOf(id('a'), 1, wire.MaxBeats)
-	v, beat := newVerifier(&a.digest), a.chain.Beat(wire.MaxBeats)
+func BenchmarkVerifyWholeStrand(b *testing.B) {
+	a := newActorOf(id('a'), 1, wire.MaxStrand)
+	v, beat := newVerifier(&a.digest), a.chain.Beat(wire.MaxStrand)
 	b.ReportAllocs()
 	for b.Loop() {
 		if !v.proves(beat) {

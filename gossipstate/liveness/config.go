@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -66,7 +67,7 @@ const (
 	// any two share one with 3 % probability, three practically never; more is an attack.
 	MaxSharing = 4
 	// HashRate is how many hashes per second, and at one time, the beats from one source may cost: at 0.1 us each
-	// 0.04 % of a core. One chain is wire.MaxBeats long, so every single beat can be afforded.
+	// 0.04 % of a core. A strand is wire.MaxStrand long, so every single beat can be afforded.
 	HashRate = 4096
 	// ReanchorLeft is when an owner makes a new chain: 64 beats, 45 s at the default interval, are time to spread its digest.
 	ReanchorLeft = 64
@@ -132,6 +133,14 @@ func inRange[T cmp.Ordered](field string, value, low, high T) error {
 		return nil
 	}
 	return fmt.Errorf("liveness: %s is %v: want %v to %v", field, value, low, high)
+}
+
+// ChainLength draws the length of this node's next chain, wire.MaxStrand less a sixteenth to wire.MaxBeats. Each renewal is a rumor
+// that every member gets several times, so a chain lasts long: half of ForgetAfter, since who hears no beats has only renewals to go
+// by. Of that it lacks up to a sixteenth, or nodes that started together would renew together.
+func (c *Config) ChainLength(rng *rand.Rand) uint32 {
+	most := uint32(min(max(c.ForgetAfter/2/c.BeatInterval, wire.MaxStrand), wire.MaxBeats))
+	return most - rng.Uint32N(most/16)
 }
 
 // sleepGap is the pause between two inputs above which this process has slept. Below it a neighbour that beats as

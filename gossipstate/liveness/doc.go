@@ -11,7 +11,7 @@
 //	x(0)   = seed, 16 random secret bytes
 //	x(i+1) = first 16 bytes of SHA-256(x(i) (16) | tag (32) | i (4, big-endian))
 //	anchor = x(length)
-//	beat k = x(length-k), k = 1..length <= 4096; "beat 0" is the anchor
+//	beat k = x(length-k), k = 1..length; "beat 0" is the anchor
 //
 // Owner and generation enter through the tag, so that the 52 bytes of a step fill one SHA-256 block: 95 ns against 145
 // for two. A chain for another owner or generation has nothing in common with this one. Vector: owner 000102..1f,
@@ -23,6 +23,10 @@
 //	beat 2 1d081c5486eaaaa4b6a449fb3def8182
 //	beat 1 a04febce4aac848ec7b81251082ba28d
 //	anchor 57f9a3f9cae2e9d1db859ff9c0a6bdd7    (beats refer to it as 0x57f9a3f9)
+//
+// Nobody is to spend more than 4,096 hashes on a beat, but so few last 48 minutes, and a new digest is a rumor to all: among 1,000
+// members those cost as much as everything else. So a longer chain is made of up to 16 strands, each a hash chain of 4,096 beats
+// with a seed and an anchor of its own, and one digest signs all their anchors. Beats and i are counted through.
 //
 // # Proof of life
 //

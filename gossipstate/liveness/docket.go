@@ -207,7 +207,7 @@ func (t *Table) renewOwn(m *member, before Proof) {
 		t.withdraw(m)
 		return
 	}
-	c.Last, c.Preimage, t.listOld = m.proof(), m.newest(), true
+	c.Last, c.Preimage, t.listOld = m.proof(), m.verifier.preimage, true
 	if !c.Refused {
 		// Another's stands already. Grace does not put it off: that may end sooner, or a port refuse.
 		c.Early, c.sayBy = true, t.confirmAt(m).Add(-t.Grace())

@@ -29,7 +29,7 @@ func TestTheBooksAreKeptWhateverIsSaid(t *testing.T) {
 				a := drawAccusation(t)
 				a.Owner = id(of)
 				if m := w.table.members[a.Owner]; m != nil && rapid.Bool().Draw(t, "likely") {
-					a.Last, a.Preimage = m.proof(), m.newest()
+					a.Last, a.Preimage = m.proof(), m.verifier.preimage
 				}
 				list = append(list, a)
 			}

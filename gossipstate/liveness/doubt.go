@@ -247,7 +247,7 @@ func (t *Table) accuse(m *member, c cause, now time.Time) bool {
 	m.cause, m.probe, m.parted = c, nil, true
 	early := c != refused && (m.status == Alive || now.Before(t.confirmAt(m)))
 	t.mine, t.listOld = append(t.mine, m.owner), true
-	t.charge(t.members[t.self], Accusation{Owner: m.owner, Last: m.proof(), Preimage: m.newest(), Refused: c == refused, Early: early}, now)
+	t.charge(t.members[t.self], Accusation{Owner: m.owner, Last: m.proof(), Preimage: m.verifier.preimage, Refused: c == refused, Early: early}, now)
 	return true
 }
 

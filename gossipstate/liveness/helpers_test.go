@@ -49,7 +49,7 @@ func (a *actor) anchor(length uint32) {
 	copy(seed[:8], a.digest.Owner[:8])
 	seed[8], seed[9] = byte(a.digest.Version), byte(a.digest.Generation)
 	a.chain = NewChain(a.digest.Owner, a.digest.Generation, seed, length)
-	a.digest.BeatAnchor, a.digest.BeatLength = a.chain.Anchor(), length
+	a.digest.BeatAnchor, a.digest.BeatLength, a.digest.BeatStrands = a.chain.Anchor(), length, a.chain.Strands()
 	a.next = 1
 }
 
@@ -59,6 +59,14 @@ func (a *actor) id() wire.ID { return a.digest.Owner }
 func (a *actor) beat() wire.Beat {
 	a.next++
 	return a.chain.Beat(a.next - 1)
+}
+
+// allBeats are those that it has left, for benchmarks that are not to count the making of them.
+func (a *actor) allBeats() (beats []wire.Beat) {
+	for a.next <= a.chain.Length() {
+		beats = append(beats, a.beat())
+	}
+	return beats
 }
 
 // newTable is the table of the node "m" at epoch. It is no member yet, and so judges nobody. It waits for no turn.

@@ -64,7 +64,7 @@ func (t *Table) phi(m *member, now time.Time) (float64, time.Duration) {
 		return m.arrivals.phi(silence), silence
 	}
 	if m.verifier.index == 0 {
-		silence -= time.Duration(len(t.order)) * time.Second * wire.MaxBeats / 2 / HashRate
+		silence -= time.Duration(len(t.order)) * time.Second * wire.MaxStrand / 2 / HashRate
 	}
 	mean := t.interval(m)
 	return phi(silence, mean, minSpread(mean)), max(0, silence)

@@ -162,14 +162,6 @@ type member struct {
 	story   []Transition
 }
 
-// newest is the preimage of the newest beat known, zero if there is none.
-func (m *member) newest() [16]byte {
-	if m.verifier.index == 0 {
-		return [16]byte{}
-	}
-	return m.verifier.preimage
-}
-
 func (m *member) proof() Proof {
 	return Proof{m.digest.Generation, m.digest.Version, m.verifier.index}
 }

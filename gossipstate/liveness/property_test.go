@@ -130,7 +130,7 @@ func TestNobodyDiesWhoBeatsOnTime(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		step := rapid.SampledFrom([]time.Duration{200, 700, 1000, 10_000}).Draw(t, "interval ms") * time.Millisecond
 		late := rapid.SampledFrom([]time.Duration{0, 0, step / 10, step / 2, step}).Draw(t, "latest")
-		a := newActorOf(id('a'), 1, wire.MaxBeats)
+		a := newActorOf(id('a'), 1, wire.MaxStrand)
 		a.digest.BeatInterval = step
 		w := newWorld(t, func(c *Config) { c.BeatInterval = step })
 		w.table.NeighbourUp(a.id(), w.now)
@@ -171,7 +171,7 @@ func TestWhoFallsSilentIsSuspectThenDead(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		step := time.Duration(rapid.Int64Range(200, 10_000).Draw(t, "interval ms")) * time.Millisecond
 		regular := rapid.Bool().Draw(t, "regular")
-		a := newActorOf(id('a'), 1, wire.MaxBeats)
+		a := newActorOf(id('a'), 1, wire.MaxStrand)
 		a.digest.BeatInterval = step
 		w := newWorld(t)
 		w.table.NeighbourUp(a.id(), w.now)
@@ -214,7 +214,7 @@ func TestWhoFallsSilentIsSuspectThenDead(t *testing.T) {
 func TestSleepNeverAccuses(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		w := newWorld(t)
-		actors := []*actor{newActorOf(id('a'), 1, wire.MaxBeats), newActorOf(id('b'), 1, wire.MaxBeats)}
+		actors := []*actor{newActorOf(id('a'), 1, wire.MaxStrand), newActorOf(id('b'), 1, wire.MaxStrand)}
 		for _, a := range actors {
 			w.table.NeighbourUp(a.id(), w.now)
 			w.digest(a)

@@ -98,7 +98,7 @@ func TestALiarThatAccusesEverybodyKillsNobody(t *testing.T) {
 	liar.lies = func() (list []Accusation) {
 		for _, n := range s.nodes {
 			if m := liar.table.members[n.id]; n != liar && m != nil { // with the newest beat that it knows
-				list = append(list, Accusation{Owner: n.id, Last: m.proof(), Preimage: m.newest(), Refused: true})
+				list = append(list, Accusation{Owner: n.id, Last: m.proof(), Preimage: m.verifier.preimage, Refused: true})
 			}
 		}
 		return list
@@ -250,7 +250,7 @@ func TestNewIdentitiesOfOneAttackerDoNotKillWhoCanBeReached(t *testing.T) {
 			if m == nil {
 				return nil
 			}
-			return []Accusation{{Owner: m.owner, Last: m.proof(), Preimage: m.newest(), Refused: true}}
+			return []Accusation{{Owner: m.owner, Last: m.proof(), Preimage: m.verifier.preimage, Refused: true}}
 		}
 	}
 	s.run(90 * time.Second)

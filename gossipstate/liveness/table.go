@@ -16,7 +16,7 @@ import (
 var (
 	// ErrFull: the table holds MaxMembers others already.
 	ErrFull = errors.New("liveness: member table is full")
-	// ErrClockwork: the beat interval or chain length of a digest is out of range.
+	// ErrClockwork: the beat interval or chain length of a digest is out of range, or its anchors are not as many as its strands.
 	ErrClockwork = errors.New("liveness: beat clockwork out of range")
 )
 
@@ -226,9 +226,8 @@ func checkClockwork(d *wire.Digest) error {
 	if d.BeatAnchor == (wire.Anchor{}) {
 		return nil // does not beat; interval and length are not looked at
 	}
-	if d.BeatInterval < wire.MinBeatInterval || d.BeatInterval > wire.MaxBeatInterval ||
-		d.BeatLength == 0 || d.BeatLength > wire.MaxBeats {
-		return fmt.Errorf("%w: interval %v, length %d", ErrClockwork, d.BeatInterval, d.BeatLength)
+	if err := d.CheckChain(); err != nil {
+		return fmt.Errorf("%w: %w", ErrClockwork, err)
 	}
 	return nil
 }
@@ -248,7 +247,8 @@ func (t *Table) find(owner wire.ID) (int, bool) {
 
 // adopt makes d the digest of m. Beats checked under the same chain go on counting.
 func (t *Table) adopt(m *member, d wire.Digest) {
-	sameChain := d.BeatAnchor == m.digest.BeatAnchor && d.Generation == m.digest.Generation && d.BeatLength == m.digest.BeatLength
+	sameChain := d.Generation == m.digest.Generation && d.BeatAnchor == m.digest.BeatAnchor &&
+		d.BeatLength == m.digest.BeatLength && d.BeatStrands == m.digest.BeatStrands
 	if m.arrivals != nil && d.BeatInterval != m.digest.BeatInterval {
 		m.arrivals = newArrivals(d.BeatInterval, m.arrivals.last)
 	}

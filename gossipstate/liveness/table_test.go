@@ -129,6 +129,7 @@ func TestDigestsThatAreRefusedChangeNothing(t *testing.T) {
 		"interval too long":  func(d *wire.Digest) { d.BeatInterval = wire.MaxBeatInterval + 1 },
 		"empty chain":        func(d *wire.Digest) { d.BeatLength = 0 },
 		"chain too long":     func(d *wire.Digest) { d.BeatLength = wire.MaxBeats + 1 },
+		"an anchor too few":  func(d *wire.Digest) { d.BeatLength = wire.MaxStrand + 1 },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)

@@ -69,7 +69,7 @@ func TestARefutationWaitsUntilItCanBeChecked(t *testing.T) {
 			var accused []*actor
 			var list []Accusation
 			for _, name := range "nopqrstuvwxyz" {
-				a := newActorOf(id(byte(name)), 1, wire.MaxBeats)
+				a := newActorOf(id(byte(name)), 1, wire.MaxStrand)
 				w.digest(a)
 				accused = append(accused, a)
 				said := Accusation{Owner: a.id(), Last: Proof{Generation: 1, Version: 1, Index: accusedAt}}

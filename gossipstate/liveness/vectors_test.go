@@ -38,6 +38,7 @@ type chainVector struct {
 	Length     uint32          `json:"length"`
 	Tag        string          `json:"tag"`
 	Anchor     string          `json:"anchor"`
+	Strands    string          `json:"strands,omitempty"`
 	AnchorName uint32          `json:"anchor_name"`
 	Beats      []beatVector    `json:"beats"`
 }
@@ -92,6 +93,7 @@ func (v *chainVector) digest(t *testing.T) wire.Digest {
 	return wire.Digest{
 		Owner: wire.ID(unhex(t, v.Owner)), Generation: v.Generation, Version: 1,
 		BeatAnchor: wire.Anchor(unhex(t, v.Anchor)), BeatInterval: interval, BeatLength: v.Length,
+		BeatStrands: wire.Anchors(unhex(t, v.Strands)),
 	}
 }
 
@@ -103,6 +105,7 @@ func TestChainVectors(t *testing.T) {
 			require.Equal(t, v.Tag, hex.EncodeToString(first[16:48]))
 			require.Equal(t, v.Anchor, hex.EncodeToString(anchor[:]))
 			require.Equal(t, v.AnchorName, anchor.Name())
+			require.Equal(t, v.Strands, hex.EncodeToString([]byte(c.Strands())))
 			require.NotEmpty(t, v.Beats)
 			for _, b := range v.Beats {
 				want := wire.Beat{Anchor: v.AnchorName, Index: b.Index, Preimage: [16]byte(unhex(t, b.Preimage))}
@@ -181,17 +184,19 @@ func makeBeatVectors(t *testing.T) beatVectors {
 		makeChain(t, "chain-4", "Four beats; beat 4 is the seed. The vector of the package comment.",
 			"000102030405060708090a0b0c0d0e0f101112131415161718191a1b1c1d1e1f", 0x0102030405060708, 4, 1, 2, 3, 4),
 		makeChain(t, "chain-1", "The shortest chain: its one beat is the seed.", alice, generation, 1, 1),
-		makeChain(t, "chain-4096", "The longest chain.", alice, generation, 4096, 1, 2, 3, 64, 4095, 4096),
+		makeChain(t, "chain-4096", "The longest chain of one strand.", alice, generation, 4096, 1, 2, 3, 64, 4095, 4096),
 		makeChain(t, "chain-next-generation", "The same owner and seed, one generation later: another chain.", alice, generation+1, 4, 1, 2, 3, 4),
 		makeChain(t, "chain-other-owner", "The same generation and seed, another owner.",
 			"ecc1b58727f3f12b3194881a9ecb9de0b28ce7b207230d8e930fe1bce75e256c", generation+1, 4, 1, 2, 3, 4),
+		makeChain(t, "chain-8200", "Three strands, the last of 8 beats.", alice, generation, 8200, 1, 4096, 4097, 8192, 8193, 8200),
+		makeChain(t, "chain-65536", "The longest chain.", alice, generation, 65536, 1, 61441, 65536),
 	}
-	short, long, next := &chains[0], &chains[2], &chains[3]
+	short, long, next, three := &chains[0], &chains[2], &chains[3], &chains[5]
 	return beatVectors{
 		About: []string{
 			"Beat chains of p2pnode's replicated state, and what a receiver makes of beats. PROTOCOL.md is the prose.",
 			"Bytes are hex, integers of 64 bits are decimal strings. The seed of every chain is a0a1a2a3a4a5a6a7a8a9aaabacadaeaf.",
-			"chains: tag, anchor and beats follow from owner, generation, seed and length. anchor_name is the first 4 bytes of the anchor, big-endian.",
+			"chains: tag, anchor, strands (further anchors) and beats follow from owner, generation, seed and length. anchor_name is the first 4 bytes of the anchor, big-endian.",
 			"tables: a receiver holds the newest digest of the chain's owner, knows no beat yet, and gets these beats in turn, one a second, from the owner.",
 			"outcome: fresh (a larger proof of life), stale (not newer than the newest known), forged (refused), unknown_anchor (no digest held names it).",
 		},
@@ -220,6 +225,10 @@ func makeBeatVectors(t *testing.T) beatVectors {
 			{"other-chains", "Beats of a chain that no held digest names.", short.Name, []heardBeat{
 				next.heard(1, "unknown_anchor"), {0, 1, short.Seed, "unknown_anchor"}, short.heard(1, "fresh"),
 			}},
+			{"strands", "A beat of a later strand is checked against that strand's anchor, which is no beat itself.", three.Name, []heardBeat{
+				three.heard(1, "fresh"), {three.AnchorName, 4096, three.Strands[:32], "forged"}, {three.AnchorName, 4097, three.Strands[:32], "forged"},
+				three.heard(8193, "fresh"), three.heard(4097, "stale"), three.heard(8200, "fresh"),
+			}},
 		},
 	}
 }
@@ -229,10 +238,11 @@ func makeChain(t *testing.T, name, what, owner string, generation wire.Generatio
 	seed := [16]byte{0xa0, 0xa1, 0xa2, 0xa3, 0xa4, 0xa5, 0xa6, 0xa7, 0xa8, 0xa9, 0xaa, 0xab, 0xac, 0xad, 0xae, 0xaf}
 	id := wire.ID(unhex(t, owner))
 	tag := sha256.Sum256(binary.BigEndian.AppendUint64(append([]byte("p2pnode/beat/1"), id[:]...), uint64(generation)))
-	x := slowChain(id, generation, seed, length)
+	x, anchors := slowChain(id, generation, seed, length)
 	v := chainVector{
 		Name: name, What: what, Owner: owner, Generation: generation, Seed: hex.EncodeToString(seed[:]), Length: length,
-		Tag: hex.EncodeToString(tag[:]), Anchor: hex.EncodeToString(x[length][:]), AnchorName: binary.BigEndian.Uint32(x[length][:]),
+		Tag: hex.EncodeToString(tag[:]), Anchor: hex.EncodeToString(anchors[:16]), AnchorName: binary.BigEndian.Uint32(anchors),
+		Strands: hex.EncodeToString(anchors[16:]),
 	}
 	for _, k := range beats {
 		v.Beats = append(v.Beats, beatVector{k, hex.EncodeToString(x[length-k][:])})

@@ -27,7 +27,7 @@ func court(t *testing.T, others string, change ...func(*Config)) (*world, map[by
 // said is what one who has heard the newest beat of a known to the table says of it.
 func (w *world) said(a *actor, refused bool) Accusation {
 	m := w.table.members[a.id()]
-	return Accusation{Owner: a.id(), Last: m.proof(), Preimage: m.newest(), Refused: refused}
+	return Accusation{Owner: a.id(), Last: m.proof(), Preimage: m.verifier.preimage, Refused: refused}
 }
 
 func (w *world) accuses(by *actor, list ...Accusation) {

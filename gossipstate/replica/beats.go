@@ -143,7 +143,7 @@ func (t *table) renewBeats(now time.Time) {
 		return
 	}
 	old := t.me
-	t.me.renewChain(t.r.self, now)
+	t.renewChain(now)
 	if err := t.signAnew(now); err != nil {
 		t.me.chain, t.me.t0 = old.chain, old.t0
 		t.r.log.Warn("cannot renew the beat chain", "error", err)

@@ -96,7 +96,7 @@ func TestANodeRenewsItsBeatChainAndStaysAliveThoughItsDiskTakesNoWrites(t *testi
 		})
 		long := a.digest(t, "members", a.self)
 		require.Equal(t, short.Generation, long.Generation)
-		require.EqualValues(t, wire.MaxBeats, long.BeatLength)
+		require.Greater(t, long.BeatLength, uint32(wire.MaxStrand))
 		time.Sleep(30 * time.Second)
 		for _, n := range []*node{b, far} {
 			require.Equal(t, "alive", n.status(t, a))

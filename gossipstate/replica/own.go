@@ -37,10 +37,11 @@ type identity struct {
 // renewChain makes a new beat chain whose first beat is due at once: a neighbour watches from the first beat it sees. The later
 // ones are due at whole multiples of the interval by this node's clock, so that nodes with one interval and good clocks wake up
 // together: to send, and for what the others send.
-func (m *identity) renewChain(self gossipstate.ID, now time.Time) {
+func (t *table) renewChain(now time.Time) {
 	var seed [16]byte
 	rand.Read(seed[:])
-	m.chain = liveness.NewChain(self, m.generation, seed, wire.MaxBeats)
+	m := &t.me
+	m.chain = liveness.NewChain(t.r.self, m.generation, seed, t.r.cfg.Liveness.ChainLength(t.rng))
 	m.t0 = now.Add(-m.interval)
 	if m.interval > 0 {
 		m.t0 = m.t0.Add(-time.Duration(now.UnixNano() % int64(m.interval))) // not Truncate: it is no part of a running clock
@@ -61,7 +62,7 @@ func (t *table) selfOn(topic string) gossipstate.Self {
 		self.BeatAnchor = t.me.chain.Anchor()
 		self.BeatT0 = uint64(t.me.t0.UnixMilli())
 		self.BeatInterval = t.me.interval
-		self.BeatLength = t.me.chain.Length()
+		self.BeatLength, self.BeatStrands = t.me.chain.Length(), t.me.chain.Strands()
 	}
 	return self
 }
@@ -73,7 +74,7 @@ func (t *table) publishSelf() error {
 		return fmt.Errorf("%w: %w", ErrIdentityConflict, err)
 	}
 	t.me.interval = t.r.cfg.Liveness.BeatInterval
-	t.me.renewChain(t.r.self, now)
+	t.renewChain(now)
 	t.me.first = t.me.generation
 	t.me.published = true
 	for _, tt := range t.topics {
@@ -236,7 +237,7 @@ func (t *table) moveAbove(tt *topicTable, d *gossipstate.Digest, now time.Time) 
 	t.r.counters.one(CountIdentity, "moved")
 	t.r.log.Error("another process has signed with this identity, or this node lost its memory: this node goes above it, once",
 		"topic", tt.name, "generation", d.Generation)
-	t.me.renewChain(t.r.self, now) // the chain is bound to the generation
+	t.renewChain(now) // the chain is bound to the generation
 	return nil
 }
 

@@ -5,7 +5,7 @@ import "time"
 // A process that sleeps costs nothing, and every time that it wakes costs more than what it then does: some 100 us of a core, most
 // of it the scheduler's, and twice that when a timer wakes it. So what can happen together does. While nothing happens the table
 // has one timer, and that is due with this node's own beats; they are due at whole multiples of the interval by the clock, so with
-// good clocks the neighbours' come then too: see identity.renewChain. Of two neighbours only one begins, and the other one's beat
+// good clocks the neighbours' come then too: see renewChain. Of two neighbours only one begins, and the other one's beat
 // is the answer: see answer.
 
 const (

@@ -58,8 +58,8 @@ type Config struct {
 	// 250 ms, the most that package liveness allows. Raising it makes large networks cheaper to simulate, and every verdict later
 	// by as much.
 	Tick time.Duration
-	// BeatLength is the length of a beat chain. Default and most wire.MaxBeats; a short one renews often. At least 66: one
-	// with 64 left is renewed.
+	// BeatLength is the length of a beat chain. Default wire.MaxStrand, which is quickly made and renewed within the hour; that of a
+	// real node is liveness.Config.ChainLength. Range 66 .. wire.MaxBeats: one with 64 left is renewed.
 	BeatLength uint32
 	// Liveness is that of every node.
 	Liveness liveness.Config
@@ -76,7 +76,7 @@ func DefaultConfig(seed uint64, nodes int) Config {
 		Latency: 50 * time.Millisecond, Jitter: 10 * time.Millisecond, IdleTimeout: 30 * time.Second,
 		Redial: 2 * time.Second, StartSpread: time.Second,
 		AntiEntropy: 10 * time.Second, FirstSync: 5 * time.Second, TombstoneTTL: 168 * time.Hour, Tick: 100 * time.Millisecond,
-		BeatLength: wire.MaxBeats, Liveness: liveness.DefaultConfig(), VerifyOnce: true,
+		BeatLength: wire.MaxStrand, Liveness: liveness.DefaultConfig(), VerifyOnce: true,
 	}
 }
 

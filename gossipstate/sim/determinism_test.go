@@ -54,7 +54,7 @@ func TestTheConfigurationIsChecked(t *testing.T) {
 	cfg.Loss, cfg.Degree, cfg.BeatLength = 1, 1, 65
 	_, err := New(cfg)
 	for _, part := range []string{
-		"Nodes is 0: want 1 to 16384", "Loss is 1: want 0 to 0.9", "Degree is 1: want 2 to 64", "BeatLength is 65: want 66 to 4096",
+		"Nodes is 0: want 1 to 16384", "Loss is 1: want 0 to 0.9", "Degree is 1: want 2 to 64", "BeatLength is 65: want 66 to 65536",
 	} {
 		require.ErrorContains(t, err, part)
 	}

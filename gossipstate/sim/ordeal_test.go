@@ -3,6 +3,7 @@ package sim
 import (
 	"flag"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -19,6 +20,8 @@ var benchSeed = flag.Uint64("seed", 1, "of the networks of BenchmarkLiveness and
 //
 // Each member holds a row for each other one, so that 10,000 of them would take 250 GB. Of so many nodes 100 are members, and
 // suffer the faults; the others follow, and carry accusations and refutations.
+//
+// Chains are of one strand unless a case says otherwise, so that an hour of faults has all of them renewed.
 func BenchmarkLiveness(b *testing.B) {
 	for _, size := range []struct{ nodes, members int }{{128, 128}, {200, 200}, {1000, 1000}, {10_000, 100}} {
 		n := size.members
@@ -27,7 +30,7 @@ func BenchmarkLiveness(b *testing.B) {
 			change func(*Config)
 			faults func(*ordeal)
 		}{
-			{"quiet", asIs, nil},
+			{"quiet", longChains, (*ordeal).renew},
 			{"loss 5%", func(c *Config) { c.Loss = 0.05 }, nil},
 			{"loss 20%", func(c *Config) { c.Loss, c.Latency = 0.2, 200*time.Millisecond }, nil},
 			{"5 freeze", func(c *Config) { c.Loss = 0.05 }, func(o *ordeal) { o.freeze(5) }},
@@ -42,6 +45,7 @@ func BenchmarkLiveness(b *testing.B) {
 			// Chains of a minute: all are renewed while the network is cut, so that neither side can check the other's beats after it.
 			{"new chains", func(c *Config) { c.Loss, c.Latency, c.BeatLength = 0.05, 200*time.Millisecond, 150 }, (*ordeal).divide},
 			{"all faults", func(c *Config) { c.Loss, c.Latency = 0.05, 200*time.Millisecond }, (*ordeal).everything},
+			{"long chains", func(c *Config) { longChains(c); c.Loss, c.Latency = 0.05, 200*time.Millisecond }, (*ordeal).everything},
 			// The minutes of a liar take longest to simulate.
 			{"seldom a liar", func(c *Config) { c.Loss, c.Latency = 0.05, 200*time.Millisecond }, func(o *ordeal) {
 				minute := o.steps / 6
@@ -109,6 +113,7 @@ type ordeal struct {
 	*sightings
 	frozen   int // how many freeze, the first ones
 	restarts int
+	renewals int
 	down     int   // that is about to start again; 0: none
 	anew     []int // that started again since just before the last cut
 	steps    int   // of 10 s
@@ -117,6 +122,21 @@ type ordeal struct {
 func (o *ordeal) requireHealthyLive() {
 	for _, seen := range o.dead {
 		require.Less(o.t, seen.Member, o.frozen, "%+v; %s", seen, o.seed())
+	}
+}
+
+// longChains has chains as long as those of a real node.
+func longChains(c *Config) { c.BeatLength = c.Liveness.ChainLength(rand.New(rand.NewPCG(c.Seed, 0))) }
+
+// renew has one member after the other renew its chain, as often as in a network that has run for long: else none would in a run
+// that is shorter than a chain.
+func (o *ordeal) renew() {
+	o.steps++
+	life := time.Duration(o.cfg.BeatLength) * o.cfg.Liveness.BeatInterval
+	for due := int(time.Duration(o.steps*o.members()) * 10 * time.Second / life); o.renewals < due; o.renewals++ {
+		p := o.nodes[o.renewals%o.members()].proc
+		p.renewChain(o.now())
+		p.commitOwn(p.topic[members], nil, o.now())
 	}
 }
 

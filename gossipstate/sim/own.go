@@ -47,7 +47,7 @@ func (p *process) selfOn(t *topic) gossipstate.Self {
 		self.BeatAnchor = p.me.chain.Anchor()
 		self.BeatT0 = uint64(p.node.wall(p.me.t0).UnixMilli())
 		self.BeatInterval = p.me.interval
-		self.BeatLength = p.me.chain.Length()
+		self.BeatLength, self.BeatStrands = p.me.chain.Length(), p.me.chain.Strands()
 	}
 	return self
 }

@@ -26,11 +26,16 @@ func checkDigest(topic string, d *Digest) error {
 
 func checkBeatFields(topic string, d *Digest) error {
 	if topic != Members {
-		if d.BeatAnchor != (Anchor{}) || d.BeatT0 != 0 || d.BeatInterval != 0 || d.BeatLength != 0 {
+		if d.BeatAnchor != (Anchor{}) || d.BeatT0 != 0 || d.BeatInterval != 0 || d.BeatLength != 0 || d.BeatStrands != "" {
 			return fmt.Errorf("%w: beats on topic %q", ErrMalformed, topic)
 		}
 		return nil
 	}
+	return d.CheckChain()
+}
+
+// CheckChain enforces what d must say of its beat chain on the topic "members". The error wraps ErrMalformed.
+func (d *Digest) CheckChain() error {
 	switch {
 	case d.BeatAnchor == Anchor{}:
 		return fmt.Errorf("%w: no beat anchor", ErrMalformed)
@@ -38,6 +43,8 @@ func checkBeatFields(topic string, d *Digest) error {
 		return fmt.Errorf("%w: beat interval %s is not between %s and %s", ErrMalformed, d.BeatInterval, MinBeatInterval, MaxBeatInterval)
 	case d.BeatLength == 0 || d.BeatLength > MaxBeats:
 		return fmt.Errorf("%w: chain of %d beats, the limit is %d", ErrMalformed, d.BeatLength, MaxBeats)
+	case len(d.BeatStrands) != int(d.BeatLength-1)/MaxStrand*len(Anchor{}):
+		return fmt.Errorf("%w: chain of %d beats with %d bytes of further anchors", ErrMalformed, d.BeatLength, len(d.BeatStrands))
 	}
 	return nil
 }

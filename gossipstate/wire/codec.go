@@ -37,6 +37,7 @@ func MarshalDigest(d *Digest) []byte {
 		Owner: d.Owner[:], Generation: uint64(d.Generation), Version: uint64(d.Version), Floor: uint64(d.Floor),
 		Root: d.Root[:], Entries: d.Entries, Bytes: d.Bytes, Status: pb.Status(d.Status),
 		BeatT0: d.BeatT0, BeatInterval: uint32(d.BeatInterval / time.Millisecond), BeatLength: d.BeatLength,
+		BeatStrands: []byte(d.BeatStrands),
 	}
 	if d.BeatAnchor != (Anchor{}) {
 		m.BeatAnchor = d.BeatAnchor[:]
@@ -60,7 +61,7 @@ func UnmarshalDigest(b []byte) (Digest, error) {
 	d := Digest{
 		Generation: Generation(m.Generation), Version: Version(m.Version), Floor: Version(m.Floor),
 		Entries: m.Entries, Bytes: m.Bytes, Status: Status(m.Status), BeatT0: m.BeatT0, BeatLength: m.BeatLength,
-		BeatInterval: time.Duration(m.BeatInterval) * time.Millisecond,
+		BeatInterval: time.Duration(m.BeatInterval) * time.Millisecond, BeatStrands: Anchors(m.BeatStrands),
 	}
 	if m.Status < 0 || m.Status > pb.Status(Leaving) {
 		return Digest{}, fmt.Errorf("%w: status %d", ErrMalformed, m.Status)

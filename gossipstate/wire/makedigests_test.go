@@ -40,6 +40,14 @@ func memberDigest() wire.Digest {
 	return d
 }
 
+// sampleStrands are n anchors, each of 16 times its number.
+func sampleStrands(n int) (anchors wire.Anchors) {
+	for i := range n {
+		anchors += wire.Anchors(bytes.Repeat([]byte{byte(i + 1)}, len(wire.Anchor{})))
+	}
+	return anchors
+}
+
 // with is d with one thing changed.
 func with[T any](v T, change func(*T)) T {
 	change(&v)
@@ -143,6 +151,8 @@ func signedDigests() []vector {
 		signed("signed-main", "Alice on an ordinary topic.", mainDomain, alice, filled),
 		signed("signed-main-bob", "The same digest by another owner.", mainDomain, bob, filled),
 		signed("signed-members", "With the beat fields.", membersDomain, alice, memberDigest()),
+		signed("signed-longest-chain", "65,536 beats in 16 strands.", membersDomain, alice,
+			with(memberDigest(), func(d *wire.Digest) { d.BeatLength, d.BeatStrands = wire.MaxBeats, sampleStrands(15) })),
 		signed("signed-empty-state", "No entries.", mainDomain, alice, emptyDigest()),
 		signed("signed-longest-names", "Names of 32 bytes.", longest, alice, filled),
 		signed("signed-floor-at-version", "Every tombstone is dropped: floor = version.", mainDomain, alice,
@@ -245,7 +255,11 @@ func invalidSignedDigests() []vector {
 		onMembers("signed-beats-too-fast", "A beat interval of 199 ms.", func(d *wire.Digest) { d.BeatInterval = 199 * time.Millisecond }),
 		onMembers("signed-beats-too-slow", "A beat interval of 10,001 ms.", func(d *wire.Digest) { d.BeatInterval = 10_001 * time.Millisecond }),
 		onMembers("signed-no-beats", "A chain of no beats.", func(d *wire.Digest) { d.BeatLength = 0 }),
-		onMembers("signed-4097-beats", "A chain of 4,097 beats.", func(d *wire.Digest) { d.BeatLength = wire.MaxBeats + 1 }),
+		onMembers("signed-4097-beats", "A chain of 4,097 beats without the anchor of its second strand.", func(d *wire.Digest) { d.BeatLength = wire.MaxStrand + 1 }),
+		onMembers("signed-65537-beats", "A chain of 17 strands.", func(d *wire.Digest) { d.BeatLength, d.BeatStrands = wire.MaxBeats+1, sampleStrands(16) }),
+		onMembers("signed-anchor-too-many", "A second anchor for 4,096 beats.", func(d *wire.Digest) { d.BeatStrands = sampleStrands(1) }),
+		onMembers("signed-short-strand-anchor", "A second anchor of 15 bytes.", func(d *wire.Digest) { d.BeatLength, d.BeatStrands = wire.MaxStrand+1, sampleStrands(1)[1:] }),
+		onMain(classMalformed, "signed-strands-off-members", "Anchors of strands on another topic than members.", func(d *wire.Digest) { d.BeatStrands = sampleStrands(1) }),
 	}
 }
 

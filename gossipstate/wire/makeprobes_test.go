@@ -22,7 +22,7 @@ func validProbeFrames() []vector {
 	valid := func(name, what string, f wire.BeatFrame, b []byte) vector {
 		return vec("beat_frame", name, what, b).holds(expect{BeatFrame: beatFrameOf(&f)})
 	}
-	probes := []wire.BeatProbe{{Owner: alice.id, Anchor: sampleAnchor.Name(), Index: wire.MaxBeats}, {Owner: bob.id}}
+	probes := []wire.BeatProbe{{Owner: alice.id, Anchor: sampleAnchor.Name(), Index: wire.MaxStrand}, {Owner: bob.id}}
 	answers := []wire.BeatAnswer{{Owner: alice.id, Reached: true}, {Owner: bob.id}}
 	beat := wire.Beat{Anchor: sampleAnchor.Name(), Index: 1, Preimage: [16]byte{1}}
 	return []vector{
@@ -44,7 +44,7 @@ func invalidProbeFrames() []vector {
 	return []vector{
 		bad(classMalformed, "beats-probe-of-nobody", "A probe without an owner.", empty),
 		bad(classMalformed, "beats-probe-long-owner", "An owner of 33 bytes.", message(nil).sub(6, message(nil).bytes(1, make([]byte, 33)))),
-		bad(classMalformed, "beats-probe-after-4097", "No chain has so many beats.", message(nil).sub(6, slowProbe(&wire.BeatProbe{Owner: alice.id, Index: wire.MaxBeats + 1}))),
+		bad(classMalformed, "beats-probe-after-65537", "No chain has so many beats.", message(nil).sub(6, slowProbe(&wire.BeatProbe{Owner: alice.id, Index: wire.MaxBeats + 1}))),
 		bad(classMalformed, "beats-probe-not-protobuf", "A field number of 31 bits in a probe.",
 			message(nil).sub(6, append(slowProbe(&wire.BeatProbe{Owner: alice.id}), high...))),
 		bad(classMalformed, "beats-answer-short-owner", "An owner of 31 bytes.", message(nil).sub(7, message(nil).bytes(1, make([]byte, 31)))),

@@ -61,6 +61,7 @@ func drawUpdate(t *rapid.T, domain wire.Domain, by signer) wire.Update {
 		d.BeatT0 = rapid.Uint64().Draw(t, "t0")
 		d.BeatInterval = time.Duration(rapid.IntRange(200, 10_000).Draw(t, "interval")) * time.Millisecond
 		d.BeatLength = rapid.Uint32Range(1, wire.MaxBeats).Draw(t, "length")
+		d.BeatStrands = sampleStrands(int(d.BeatLength-1) / wire.MaxStrand)
 	}
 	u := wire.Update{Digest: d, Previous: wire.Version(rapid.Uint64Max(uint64(d.Version)).Draw(t, "previous")), Entries: []wire.Entry{}}
 	if u.Previous < d.Version {

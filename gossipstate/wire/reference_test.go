@@ -124,10 +124,10 @@ func slowDigestFaults(topic string, d *wire.Digest) map[string]bool {
 	}
 	ms, anchored := d.BeatInterval.Milliseconds(), d.BeatAnchor != [16]byte{}
 	if topic == "members" {
-		if !anchored || ms < 200 || ms > 10_000 || d.BeatLength < 1 || d.BeatLength > 4096 {
+		if !anchored || ms < 200 || ms > 10_000 || d.BeatLength < 1 || d.BeatLength > 65536 || len(d.BeatStrands) != 16*int((d.BeatLength+4095)/4096-1) {
 			faults[classMalformed] = true
 		}
-	} else if anchored || d.BeatT0 != 0 || ms != 0 || d.BeatLength != 0 {
+	} else if anchored || d.BeatT0 != 0 || ms != 0 || d.BeatLength != 0 || len(d.BeatStrands) != 0 {
 		faults[classMalformed] = true
 	}
 	return faults
@@ -192,7 +192,11 @@ func slowDigest(d *wire.Digest) message {
 	if d.BeatAnchor != (wire.Anchor{}) {
 		m = m.bytes(9, d.BeatAnchor[:])
 	}
-	return m.uint(10, d.BeatT0).uint(11, uint64(d.BeatInterval.Milliseconds())).uint(12, uint64(d.BeatLength))
+	m = m.uint(10, d.BeatT0).uint(11, uint64(d.BeatInterval.Milliseconds())).uint(12, uint64(d.BeatLength))
+	if d.BeatStrands != "" {
+		m = m.bytes(13, []byte(d.BeatStrands))
+	}
+	return m
 }
 
 func slowSigned(s *wire.SignedDigest) message {

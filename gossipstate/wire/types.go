@@ -39,6 +39,15 @@ func (a Anchor) Name() uint32 {
 	return uint32(a[0])<<24 | uint32(a[1])<<16 | uint32(a[2])<<8 | uint32(a[3])
 }
 
+// Anchors are several anchors, one behind the other: a string, so that a Digest stays a value that can be compared.
+type Anchors string
+
+// At is the i-th of them, from 0. It panics when there are not so many.
+func (a Anchors) At(i int) (anchor Anchor) {
+	copy(anchor[:], a[i*len(anchor):(i+1)*len(anchor)])
+	return anchor
+}
+
 // Status is what an owner says about itself.
 type Status uint8
 
@@ -67,11 +76,12 @@ type Digest struct {
 	Bytes      uint64 // sum of Entry.Size over them
 	Status     Status
 
-	// The owner's beat chain. Set on the topic "members" alone, all four zero elsewhere.
-	BeatAnchor   Anchor
+	// The owner's beat chain. Set on the topic "members" alone, all zero elsewhere.
+	BeatAnchor   Anchor        // of its first strand; it names the chain
 	BeatT0       uint64        // unix ms at which beat 0 was due; advisory, never compared with a clock here
 	BeatInterval time.Duration // whole ms, MinBeatInterval..MaxBeatInterval
 	BeatLength   uint32        // beats in the chain, at most MaxBeats
+	BeatStrands  Anchors       // of its other strands, in order: one for each MaxStrand beats, or fewer, after the first
 }
 
 // Compare orders digests of one owner by (generation, version, root): negative when d is older than other.
@@ -150,7 +160,8 @@ const (
 	MaxDigest  = 512       // bytes of an encoded Digest
 	MaxName    = 32        // bytes of a network or topic name, of [a-z0-9-]
 
-	MaxBeats        = 4096 // beats of one chain
+	MaxStrand       = 4096           // beats of one strand of a chain, and so the most hashes that it takes to check one
+	MaxBeats        = 16 * MaxStrand // beats of one chain
 	MinBeatInterval = 200 * time.Millisecond
 	MaxBeatInterval = 10 * time.Second
 )

@@ -37,6 +37,7 @@ type digestJSON struct {
 	BeatT0         uint64 `json:"beat_t0,string,omitempty"`
 	BeatIntervalMS int64  `json:"beat_interval_ms,omitempty"`
 	BeatLength     uint32 `json:"beat_length,omitempty"`
+	BeatStrands    string `json:"beat_strands,omitempty"`
 }
 
 type signedJSON struct {
@@ -202,6 +203,7 @@ func digestOf(d *wire.Digest) *digestJSON {
 		Owner: hexOf(d.Owner[:]), Generation: uint64(d.Generation), Version: uint64(d.Version), Floor: uint64(d.Floor),
 		Root: hexOf(d.Root[:]), Entries: d.Entries, Bytes: d.Bytes, Status: d.Status.String(),
 		BeatT0: d.BeatT0, BeatIntervalMS: d.BeatInterval.Milliseconds(), BeatLength: d.BeatLength,
+		BeatStrands: hexOf([]byte(d.BeatStrands)),
 	}
 	if d.BeatAnchor != (wire.Anchor{}) {
 		j.BeatAnchor = hexOf(d.BeatAnchor[:])

@@ -85,6 +85,7 @@ type Digest struct {
 	BeatT0        uint64                 `protobuf:"varint,10,opt,name=beat_t0,json=beatT0,proto3" json:"beat_t0,omitempty"`                   // unix ms
 	BeatInterval  uint32                 `protobuf:"varint,11,opt,name=beat_interval,json=beatInterval,proto3" json:"beat_interval,omitempty"` // ms
 	BeatLength    uint32                 `protobuf:"varint,12,opt,name=beat_length,json=beatLength,proto3" json:"beat_length,omitempty"`
+	BeatStrands   []byte                 `protobuf:"bytes,13,opt,name=beat_strands,json=beatStrands,proto3" json:"beat_strands,omitempty"` // 16 bytes for each strand of the chain but the first: its anchor
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -201,6 +202,13 @@ func (x *Digest) GetBeatLength() uint32 {
 		return x.BeatLength
 	}
 	return 0
+}
+
+func (x *Digest) GetBeatStrands() []byte {
+	if x != nil {
+		return x.BeatStrands
+	}
+	return nil
 }
 
 type SignedDigest struct {
@@ -1651,7 +1659,7 @@ var File_gossipstate_proto protoreflect.FileDescriptor
 
 const file_gossipstate_proto_rawDesc = "" +
 	"\n" +
-	"\x11gossipstate.proto\x12\x16p2pnode.gossipstate.v1\"\xea\x02\n" +
+	"\x11gossipstate.proto\x12\x16p2pnode.gossipstate.v1\"\x8d\x03\n" +
 	"\x06Digest\x12\x14\n" +
 	"\x05owner\x18\x01 \x01(\fR\x05owner\x12\x1e\n" +
 	"\n" +
@@ -1669,7 +1677,8 @@ const file_gossipstate_proto_rawDesc = "" +
 	" \x01(\x04R\x06beatT0\x12#\n" +
 	"\rbeat_interval\x18\v \x01(\rR\fbeatInterval\x12\x1f\n" +
 	"\vbeat_length\x18\f \x01(\rR\n" +
-	"beatLength\"D\n" +
+	"beatLength\x12!\n" +
+	"\fbeat_strands\x18\r \x01(\fR\vbeatStrands\"D\n" +
 	"\fSignedDigest\x12\x16\n" +
 	"\x06digest\x18\x01 \x01(\fR\x06digest\x12\x1c\n" +
 	"\tsignature\x18\x02 \x01(\fR\tsignature\"\xe6\x01\n" +

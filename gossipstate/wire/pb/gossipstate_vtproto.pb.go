@@ -49,6 +49,13 @@ func (m *Digest) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if len(m.BeatStrands) > 0 {
+		i -= len(m.BeatStrands)
+		copy(dAtA[i:], m.BeatStrands)
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(len(m.BeatStrands)))
+		i--
+		dAtA[i] = 0x6a
+	}
 	if m.BeatLength != 0 {
 		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.BeatLength))
 		i--
@@ -1514,6 +1521,10 @@ func (m *Digest) SizeVT() (n int) {
 	if m.BeatLength != 0 {
 		n += 1 + protohelpers.SizeOfVarint(uint64(m.BeatLength))
 	}
+	l = len(m.BeatStrands)
+	if l > 0 {
+		n += 1 + l + protohelpers.SizeOfVarint(uint64(l))
+	}
 	n += len(m.unknownFields)
 	return n
 }
@@ -2324,6 +2335,37 @@ func (m *Digest) UnmarshalVTUnsafe(dAtA []byte) error {
 					break
 				}
 			}
+		case 13:
+			if wireType != 2 {
+				return fmt.Errorf("proto: wrong wireType = %d for field BeatStrands", wireType)
+			}
+			var byteLen int
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				byteLen |= int(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
+			if byteLen < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			postIndex := iNdEx + byteLen
+			if postIndex < 0 {
+				return protohelpers.ErrInvalidLength
+			}
+			if postIndex > l {
+				return io.ErrUnexpectedEOF
+			}
+			m.BeatStrands = dAtA[iNdEx:postIndex]
+			iNdEx = postIndex
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])
