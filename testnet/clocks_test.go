@@ -174,6 +174,8 @@ func TestWrongClocks(t *testing.T) {
 		n.setClock("n5", 0)
 		n.becomes("n4", 0, node.CheckOK)
 		n.becomes("n5", 0, node.CheckOK)
+		n.setClock("n2", 2*time.Hour)
+		n.seen("n1", "n2", 2*time.Hour) // not only when its chain has run out
 		n.write("back")
 		n.restart("n5", 0) // its generation goes on from where it was
 		n.write("back, and started again")

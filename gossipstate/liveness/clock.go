@@ -7,9 +7,9 @@ import (
 )
 
 const (
-	// clockLeap is the difference to what is known of a clock at which it was set, not late: more than beats are under way. Back,
+	// ClockLeap is the difference to what is known of a clock at which it was set, not late: more than beats are under way. Back,
 	// it is a beat interval more.
-	clockLeap = 2 * time.Second
+	ClockLeap = 2 * time.Second
 	// clockFade is by how much an estimate gives way at each beat, so that it follows a clock that runs slow: 1.4 ms a second at
 	// the default interval, while a bad quartz loses 0.1.
 	clockFade = time.Millisecond
@@ -22,7 +22,7 @@ const (
 //
 // A beat comes at its due time by its owner's clock, and then it travels. So each arrival shows the offset less the delay, and
 // the largest value seen is the nearest to the truth: short of it by the quickest way a beat took. An owner counts its beats by
-// a clock that nobody sets, from the wall clock at the chain's beginning; that its wall clock was set shows with the next chain.
+// a clock that nobody sets, from the wall clock at the chain's beginning; when its wall clock is set it begins another chain.
 //
 // The first beat says too little: it comes with the stream, up to an interval after it was due.
 type clock struct {
@@ -40,7 +40,7 @@ func (c *clock) arrived(d *wire.Digest, k uint32, now time.Time) {
 	shown := min(max(due.Sub(now), -maxOffset), maxOffset)
 	first := !c.heard
 	c.heard, c.known = true, !first
-	if leap := shown - c.offset; first || leap > clockLeap || leap < -clockLeap-d.BeatInterval {
+	if leap := shown - c.offset; first || leap > ClockLeap || leap < -ClockLeap-d.BeatInterval {
 		c.offset = shown
 		return
 	}

@@ -137,9 +137,10 @@ func (t *table) fingerprints(l *link) []uint64 {
 	return all
 }
 
-// renewBeats signs a new chain before the old one runs out.
+// renewBeats signs a new chain before the old one runs out, and when the wall clock was set: neighbours know that by the chain alone.
 func (t *table) renewBeats(now time.Time) {
-	if t.me.chain.Left(t.me.beat(now)) > liveness.ReanchorLeft || t.me.conflict {
+	lasts := t.me.chain.Left(t.me.beat(now)) > liveness.ReanchorLeft
+	if lasts && !t.me.clockSet(now) || t.me.conflict {
 		return
 	}
 	old := t.me

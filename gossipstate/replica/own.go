@@ -56,6 +56,12 @@ func (m *identity) beat(now time.Time) uint32 {
 	return uint32(min(int64(now.Sub(m.t0)/m.interval), int64(m.chain.Length())))
 }
 
+// clockSet says whether the wall clock has leapt since the chain began: somebody set it, or the machine was suspended.
+func (m *identity) clockSet(now time.Time) bool {
+	byWall, byMonotonic := now.Round(0).Sub(m.t0), now.Sub(m.t0)
+	return (byWall - byMonotonic).Abs() > liveness.ClockLeap
+}
+
 func (t *table) selfOn(topic string) gossipstate.Self {
 	self := gossipstate.Self{ID: t.r.self, Generation: t.me.generation, Status: t.me.status}
 	if topic == wire.Members {
