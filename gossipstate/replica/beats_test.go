@@ -313,6 +313,26 @@ func TestARestartedNeighbourIsNotHeldOffByItsOldStream(t *testing.T) {
 	})
 }
 
+func TestAFullPeerIsAskedForBeatsSeldomUntilANeighbourIsLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		full := c.start()
+		for range neighboursMax {
+			c.connect(c.start(), full)
+		}
+		time.Sleep(time.Minute)
+		first, late := c.nodes[1], c.start()
+		before := full.count(CountBeat, "refused")
+		c.connect(late, full)
+		c.connect(late, first)
+		time.Sleep(5 * time.Minute)
+		require.False(t, late.member(t, full).Neighbour)
+		require.InDelta(t, 7, full.count(CountBeat, "refused")-before, 3, "every 3 to 6 s would be 67 times")
+		first.kill()
+		within(t, 15*time.Second, "it takes the free place", func() bool { return late.member(t, full).Neighbour })
+	})
+}
+
 // newKeyAbove is a key whose owner comes after n.
 func newKeyAbove(t *testing.T, n *node) crypto.PrivKey {
 	t.Helper()

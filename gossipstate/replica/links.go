@@ -58,8 +58,9 @@ type link struct {
 	// giving is what syncs that run at one time have sent: both sides may begin one at once.
 	giving map[pullKey]gossipstate.Digest
 
-	takesBeats bool      // followers do not
-	beatsAt    time.Time // not before it, open a beat stream
+	takesBeats bool          // followers do not
+	beatsAt    time.Time     // not before it, open a beat stream
+	beatsPause time.Duration // after the last time that it was asked for one
 }
 
 // link is the link of p, made when there is none; nil for a peer without an Ed25519 identity, which cannot be an owner.

@@ -44,6 +44,9 @@ func (t *table) neighbourLost(l *link) {
 
 // endBeats gives the beat stream up. why is what a redial showed, ConnectionLost while that is not known.
 func (t *table) endBeats(l *link, why liveness.Loss) {
+	if l.beats.theirTopics != nil { // else it was refused
+		t.askAgain(time.Now())
+	}
 	t.reset(l.beats.stream)
 	l.beats = nil
 	t.r.host.ConnManager().Unprotect(l.peer, beatService)
