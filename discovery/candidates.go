@@ -43,7 +43,7 @@ type candidate struct {
 	lostAt    time.Time // when it was last lost as a neighbour; zero: it never was one
 	missed    bool      // it was chosen when it was lost: mending is for such
 	chosen    bool      // it is a neighbour because this node chose it
-	chosenAt  time.Time // when
+	chosenAt  time.Time // when; zero: it was not since it is connected
 	proven    bool      // it was chosen for provenAfter, or in an earlier run
 
 	due      time.Time // not dialled earlier
@@ -212,7 +212,7 @@ func (t *candidates) lost(info peer.AddrInfo, now time.Time) {
 	t.offer(info, now)
 	c := t.byPeer[info.ID]
 	c.lostAt, c.heard, c.failures = now, now, 0
-	c.missed, c.chosen = c.missed || c.chosen, false
+	c.missed, c.chosen, c.chosenAt = c.missed || c.chosen, false, time.Time{}
 	c.due = now.Add(t.yield(info.ID))
 	if c.since.IsZero() || now.Sub(c.since) < steady { // zero: it closed the connection before it was identified
 		c.briefs++
@@ -231,7 +231,7 @@ func (t *candidates) left(id peer.ID, now time.Time) bool {
 		return false
 	}
 	c.missed = c.missed || c.chosen
-	c.ours, c.chosen = false, false
+	c.ours, c.chosen, c.chosenAt = false, false, time.Time{}
 	c.mentioned, c.lostAt, c.heard, c.since = now, now, time.Time{}, time.Time{}
 	if t.view.drop(id) {
 		t.resample()

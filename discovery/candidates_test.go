@@ -230,12 +230,19 @@ func TestWhatNothingNeedsIsSparedByWhoOpenedIt(t *testing.T) {
 	connect("chosen", outbound)
 	table.chooseNow("chosen", epoch)
 	spare := func(n int, now time.Time) []peer.ID {
-		return table.spare(n, now, func(id peer.ID) link { return links[id] }, func(id peer.ID) bool { return id == "used" })
+		ids, _ := table.spare(n, now, func(id peer.ID) link { return links[id] }, func(id peer.ID) bool { return id == "used" })
+		return ids
 	}
 	require.Empty(t, spare(9, epoch.Add(spareAfter-1)), "they may be wanted yet")
 	require.Empty(t, spare(-1, epoch.Add(spareAfter)), "there are too few")
 	require.Len(t, spare(2, epoch.Add(spareAfter)), 2)
 	require.ElementsMatch(t, []peer.ID{"a", "b", "c", "d"}, spare(9, epoch.Add(spareAfter)))
+
+	table.byPeer["chosen"].chosen = false
+	table.met("young", "", epoch.Add(spareAfter))
+	links["young"] = outbound
+	require.ElementsMatch(t, []peer.ID{"a", "b", "c", "d"}, spare(5, epoch.Add(spareAfter)), "an earlier choice outlasts what look-ups left")
+	require.Contains(t, spare(6, epoch.Add(spareAfter)), peer.ID("chosen"))
 }
 
 func TestMoreChosenThanNeededAreGivenUpOnceTheyAreOld(t *testing.T) {

@@ -57,8 +57,7 @@ func (t *candidates) choose(missing int, now time.Time, links links) []peer.Addr
 	taken = append(taken, t.next(n, now, links, func(*candidate) bool { return true })...)
 	groups := t.groups()
 	return append(taken, t.next(t.choices-len(groups), now, links, func(c *candidate) bool {
-		letGo := now.Sub(c.lostAt) < mendRetry // it is not bothered for that
-		return groups[c.group] == 0 && c.failures == 0 && !letGo && t.view.has(c.id)
+		return groups[c.group] == 0 && t.untried(c, now)
 	})...)
 }
 
@@ -97,19 +96,39 @@ func (t *candidates) release(most int, fit func(*candidate) bool) {
 	}
 }
 
-// spare are up to n peers whose connections this node opened and can do without: look-ups and earlier choices leave such. Who
-// opened a connection knows what it is for, so nobody closes those of others, but for the connection manager. used says whether
-// something else on the host needs a peer.
-func (t *candidates) spare(n int, now time.Time, links links, used func(peer.ID) bool) []peer.ID {
+// spare are up to n peers whose connections this node opened and can do without: first those that look-ups have left, then earlier
+// choices. Who opened a connection knows what it is for, so nobody closes those of others, but for the connection manager. used says
+// whether something else on the host needs a peer.
+//
+// Everybody's look-ups end at the same few nodes, which would become hubs if each kept them to have enough neighbours. So where one
+// of them has to stay, instead is a peer of the view to dial in its place, marked as being dialled.
+func (t *candidates) spare(n int, now time.Time, links links, used func(peer.ID) bool) (spare []peer.ID, instead []peer.AddrInfo) {
 	t.release(t.choices, func(c *candidate) bool { return now.Sub(c.chosenAt) >= provenAfter })
-	var open []peer.ID
-	for _, c := range t.sorted() {
-		if c.ours && !c.chosen && !c.dialing && now.Sub(c.since) >= spareAfter && links(c.id) == outbound && !used(c.id) {
-			open = append(open, c.id)
+	idle := slices.DeleteFunc(t.sorted(), func(c *candidate) bool {
+		return !c.ours || c.chosen || c.dialing || links(c.id) != outbound || used(c.id)
+	})
+	t.rng.Shuffle(len(idle), func(i, j int) { idle[i], idle[j] = idle[j], idle[i] })
+	slices.SortStableFunc(idle, func(a, b *candidate) int { return number(b.leftOver()) - number(a.leftOver()) })
+	n = max(0, min(n, len(idle)))
+	old := func(c *candidate) bool { return now.Sub(c.since) >= spareAfter }
+	for _, c := range idle[:n] {
+		if old(c) {
+			spare = append(spare, c.id)
 		}
 	}
-	t.rng.Shuffle(len(open), func(i, j int) { open[i], open[j] = open[j], open[i] })
-	return open[:max(0, min(n, len(open)))]
+	if slices.ContainsFunc(idle[n:], func(c *candidate) bool { return c.leftOver() && old(c) }) && t.chosen() < 2*t.choices {
+		instead = t.next(1, now, links, func(c *candidate) bool { return t.untried(c, now) })
+	}
+	return spare, instead
+}
+
+// leftOver says of a connected peer that it was not chosen since it is.
+func (c *candidate) leftOver() bool { return c.chosenAt.IsZero() }
+
+// untried says whether c may be dialled though no neighbour is missing: it is of the view, and has neither failed nor let this
+// node go lately.
+func (t *candidates) untried(c *candidate, now time.Time) bool {
+	return c.failures == 0 && now.Sub(c.lostAt) >= mendRetry && t.view.has(c.id)
 }
 
 // satisfied reports whether there are as many neighbours of this node's own choice as there are to be.

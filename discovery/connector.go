@@ -132,7 +132,7 @@ func (c *connector) run(ctx context.Context, events <-chan any, wakes ...chan st
 			c.table.forget(time.Now(), c.link)
 			c.table.gather(time.Now())
 			c.dial(ctx, c.table.mend(time.Now(), c.link))
-			c.spare()
+			c.spare(ctx)
 			mend.Reset(jitter(c.cfg.MendInterval))
 		case <-due.C:
 		case <-room:
@@ -189,10 +189,12 @@ func (c *connector) protect() {
 	c.count.chosen.Store(int64(len(keep)))
 }
 
-// spare closes connections that nothing needs, while there are more neighbours than the target.
-func (c *connector) spare() {
+// spare closes connections that nothing needs, while there are more neighbours than the target, and makes better ones.
+func (c *connector) spare(ctx context.Context) {
 	used := func(id peer.ID) bool { return c.host.ConnManager().IsProtected(id, "") }
-	for _, id := range c.table.spare(int(c.count.neighbours.Load())-c.cfg.Target, time.Now(), c.link, used) {
+	spare, instead := c.table.spare(int(c.count.neighbours.Load())-c.cfg.Target, time.Now(), c.link, used)
+	c.dial(ctx, instead)
+	for _, id := range spare {
 		c.count.spared.Add(1)
 		c.wg.Go(func() { c.host.Network().ClosePeer(id) })
 	}

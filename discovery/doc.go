@@ -45,7 +45,8 @@
 //
 // The DHT is asked in need, and once an hour: each look-up dials the few nodes closest to the rendezvous. A connection that a
 // node opened and that nothing uses any more, as those of look-ups, it closes after half a minute while it has more than
-// Target. So the number of connections does not grow with the network.
+// Target, and otherwise replaces by one to a peer of the view. So the number of connections does not grow with the network, also at
+// the nodes closest to the rendezvous.
 //
 // A host with more peers than Most tells newcomers of others, and then closes the connections of those that it can do without, with
 // libp2p's code for a resource limit: so there is room for the next. Peers that ask for nothing are left to the connection manager.

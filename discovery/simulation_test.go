@@ -36,6 +36,27 @@ func TestAStarBecomesARandomGraph(t *testing.T) {
 	}
 }
 
+func TestTheNodesAtWhichLookUpsEndDoNotBecomeHubs(t *testing.T) {
+	w := newWorld(t, 1)
+	nodes := w.spread(80)
+	for i, a := range nodes[1:] { // one after the other: the last ones are chosen by nobody, and are short of neighbours
+		w.connect(a, nodes[w.rng.IntN(i+1)])
+		w.run(time.Second)
+	}
+	w.run(2 * time.Minute)
+	closest := nodes[len(nodes)-3:]
+	for _, a := range nodes[:len(nodes)-3] {
+		for _, b := range closest {
+			w.connect(a, b)
+		}
+		w.run(5 * time.Second)
+	}
+	w.run(5 * time.Minute)
+	for _, b := range closest {
+		require.LessOrEqual(t, len(b.links), 2*w.cfg.Target)
+	}
+}
+
 func TestViewsFollowChurn(t *testing.T) {
 	w := newWorld(t, 1)
 	live := w.spread(50)

@@ -176,7 +176,9 @@ func (a *actor) act() {
 	a.dial(a.table.choose(w.cfg.Low-len(a.links), w.now, a.link))
 	if w.rng.IntN(22) == 0 {
 		a.dial(a.table.mend(w.now, a.link))
-		for _, id := range a.table.spare(len(a.links)-w.cfg.Target, w.now, a.link, func(peer.ID) bool { return false }) {
+		spare, instead := a.table.spare(len(a.links)-w.cfg.Target, w.now, a.link, func(peer.ID) bool { return false })
+		a.dial(instead)
+		for _, id := range spare {
 			w.cut(a, w.byID[id])
 		}
 	}
