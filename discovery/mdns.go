@@ -33,6 +33,10 @@ const (
 	mdnsRest     = time.Minute      // the first pause of one that has too few of its own choice; it doubles up to mdnsInterval
 	mdnsAskFor   = 10 * time.Second // for such ones: a question is put at once, and again after 4 s
 
+	// mdnsAskers is how many nodes of a network that lacks nothing ask in an interval, on average. When all of 128 did, each
+	// received 52 KB/s of answers for half an hour (measured).
+	mdnsAskers = 4
+
 	// mdnsPatience is how long neighbours must be missing before a node asks that is introduced to some: n that start together
 	// and ask at once have n*n answers sent to n nodes.
 	mdnsPatience = 15 * time.Second
@@ -57,13 +61,16 @@ func (d *Discovery) mdnsLoop(ctx context.Context, wake <-chan struct{}) {
 			due = d.lasts(ctx, lacksChosen, time.Now().Add(rest.next()), wake)
 		default:
 			rest.reset()
-			due = d.lasts(ctx, lacksNothing, time.Now().Add(jitter(mdnsInterval)), wake)
+			due = d.lasts(ctx, lacksNothing, time.Now().Add(jitter(mdnsInterval)), wake) && d.mdnsTurn()
 		}
 		if due {
 			d.mdnsAsk(ctx, mdnsAskFor, wake, func() bool { return true })
 		}
 	}
 }
+
+// mdnsTurn draws whether this node is one of the mdnsAskers: the more others it knows, the likelier it leaves the question to them.
+func (d *Discovery) mdnsTurn() bool { return rand.Int64N(d.count.candidates.Load()+1) < mdnsAskers }
 
 // mdnsAnswer answers others' questions with the addresses that this node has at the time, until ctx is done. A machine without a
 // usable interface may get one later, so a start that fails is tried again.

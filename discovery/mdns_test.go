@@ -3,6 +3,7 @@ package discovery
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -66,6 +67,31 @@ func TestWhoHasEnoughNeighboursAsksTheLinkSeldom(t *testing.T) {
 		cancel()
 		<-ended
 		require.Zero(t, asking.Load())
+	})
+}
+
+func TestOfManyWhoLackNothingFewAskTheLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const nodes, hours = 128, 75
+		var asked atomic.Int32
+		ctx, cancel := context.WithTimeout(t.Context(), hours*mdnsInterval)
+		defer cancel()
+		var all sync.WaitGroup
+		for range nodes {
+			d := &Discovery{cfg: DefaultConfig()}
+			d.count.neighbours.Store(int64(d.cfg.Target))
+			d.count.chosen.Store(int64(d.cfg.Low))
+			d.count.candidates.Store(nodes - 1)
+			d.browse = func(ctx context.Context, _, _ string, _ chan<- *zeroconf.ServiceEntry, _ ...zeroconf.ClientOption) error {
+				asked.Add(1)
+				<-ctx.Done()
+				return nil
+			}
+			all.Go(func() { d.mdnsLoop(ctx, nil) })
+		}
+		all.Wait()
+		// A pause is three quarters of the interval on average, so 400 are due, with a standard deviation of 20.
+		require.InDelta(t, mdnsAskers*hours*4/3, asked.Load(), 6*20)
 	})
 }
 
