@@ -134,6 +134,20 @@ func TestWhatIsPublicOfAChainIsNoBeatOfItsNextStrand(t *testing.T) {
 	require.EqualValues(t, 1, v.distance(wire.MaxStrand+1), "who follows pays no more at the change")
 }
 
+func TestABeatThatIsToldCountsOnlyIfItIsTrueAndNew(t *testing.T) {
+	w, a := newWorld(t), newActorOf(id('a'), 1, wire.MaxBeats)
+	w.digest(a)
+	known, told := w.now, w.now.Add(time.Hour)
+	forged := a.chain.Beat(5000)
+	forged.Index++
+	w.table.Told(id('x'), a.id(), forged, told, told.Add(time.Minute))
+	require.Equal(t, known, w.table.Heard(a.id()))
+	for _, heard := range []time.Time{told, told.Add(time.Second)} {
+		w.table.Told(id('x'), a.id(), a.chain.Beat(5000), heard, told.Add(time.Minute))
+		require.Equal(t, told, w.table.Heard(a.id()))
+	}
+}
+
 func TestChainsLastHalfOfForgetAfterAndDoNotEndTogether(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for forgetAfter, most := range map[time.Duration]uint32{

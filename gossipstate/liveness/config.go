@@ -136,7 +136,7 @@ func inRange[T cmp.Ordered](field string, value, low, high T) error {
 }
 
 // ChainLength draws the length of this node's next chain, wire.MaxStrand less a sixteenth to wire.MaxBeats. Each renewal is a rumor
-// that every member gets several times, so a chain lasts long: half of ForgetAfter, since who hears no beats has only renewals to go
+// that every member gets several times, so a chain lasts long: half of ForgetAfter, since who hears no beats may have only renewals to go
 // by. Of that it lacks up to a sixteenth, or nodes that started together would renew together.
 func (c *Config) ChainLength(rng *rand.Rand) uint32 {
 	most := uint32(min(max(c.ForgetAfter/2/c.BeatInterval, wire.MaxStrand), wire.MaxBeats))

@@ -2,11 +2,14 @@ package replica
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/libp2p/go-libp2p/core/host"
 
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -59,8 +62,45 @@ func (t *table) pollAgain(l *link) {
 	}
 }
 
-// forgetUnheard forgets owners for a follower. It hears no beats, so it goes by digests on members alone: who lives signs one
-// before its beat chain ends, and one may be missed.
+// askLivesEvery is how often a follower asks who still lives; each answer takes 600 bytes. A guess: little beside ForgetAfter, and
+// less than elderAfter.
+const askLivesEvery = 30 * time.Minute
+
+// askLives has a follower ask a member for the newest beats of the members that it has not heard of lately. Nobody
+// relays beats to it, and a member that has nothing to say signs nothing for many hours.
+func (t *table) askLives(now time.Time) {
+	l := t.randomLink(func(l *link) bool { return l.takesBeats })
+	if l == nil || now.Before(t.nextLives) {
+		return
+	}
+	t.nextLives, t.askedLives = now.Add(askLivesEvery), map[gossipstate.ID]bool{}
+	var wants []wire.Want
+	for _, m := range t.live.Members(now) {
+		if m.Status != liveness.Left && now.Sub(m.Heard) > askLivesEvery/2 {
+			wants = append(wants, wire.Want{Owner: m.Owner, Generation: m.Generation, Version: m.Version, Beat: m.BeatIndex + 1})
+			t.askedLives[m.Owner] = true
+		}
+	}
+	t.tasks.spawn(func(ctx context.Context) {
+		for some := range slices.Chunk(wants, wire.MaxFrameItems) {
+			if _, err := t.r.withPeer(ctx, l.peer, func(ctx context.Context, s *session) error { return s.pull(ctx, wire.Members, some) }); err != nil {
+				t.r.counters.one(CountSync, syncFailure(err)) // the next round asks another
+				return
+			}
+		}
+	})
+}
+
+// toldLife takes the beat that came with a digest held already, if askLives is waiting for one of that owner.
+func (t *table) toldLife(owner gossipstate.ID, a arrival, now time.Time) {
+	if a.beat != nil && t.askedLives[owner] {
+		delete(t.askedLives, owner)
+		t.transitions(t.live.Told(a.sender(), owner, *a.beat, now.Add(-a.age), now))
+	}
+}
+
+// forgetUnheard forgets owners for a follower. There may be nobody to tell it beats, so it waits for digests on members as well: who
+// lives signs one before its beat chain ends, and one may be missed.
 func (t *table) forgetUnheard(now time.Time) {
 	for _, item := range t.members().state.Items() {
 		d, _, _ := t.members().state.Digest(item.Owner)

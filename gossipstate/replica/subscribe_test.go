@@ -107,6 +107,25 @@ func TestAFollowerKeepsAnOwnerThatOnlyBeats(t *testing.T) {
 	})
 }
 
+func TestAFollowerKnowsWhenAQuietMemberWasLastAlive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		slowly := withConfig(func(cfg *Config) { cfg.Liveness.BeatInterval = 5 * time.Second })
+		c := newCluster(t)
+		near, far, follower := c.start(slowly), c.start(slowly), c.start(asFollower())
+		c.line(follower, near, far)
+		heard := func() (at time.Time) {
+			follower.table(t, func(tb *table) { at = tb.live.Heard(far.self) })
+			return at
+		}
+		time.Sleep(2*askLivesEvery + askLivesEvery/2)
+		require.Less(t, time.Since(heard()), askLivesEvery, "though it has signed nothing")
+		far.kill()
+		died := time.Now()
+		time.Sleep(2 * askLivesEvery)
+		require.WithinDuration(t, died, heard(), 10*time.Second, "its last beat counts from when it was, not from when it was told")
+	})
+}
+
 func TestAFollowerLeavesTheHostAsItWas(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)

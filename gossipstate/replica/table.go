@@ -65,6 +65,9 @@ type table struct {
 	nextBackstop  time.Time
 	nextHousework time.Time
 	nextStamps    time.Time
+
+	nextLives  time.Time               // of a follower: see askLives
+	askedLives map[gossipstate.ID]bool // whose beats it waits for
 }
 
 // topicTable is one state topic.
@@ -222,6 +225,7 @@ func (t *table) housework(now time.Time) {
 	if now.After(t.nextStamps) {
 		t.nextStamps = now.Add(min(stampEvery, t.r.cfg.Liveness.ForgetAfter/stampsPerForget))
 		if t.r.follows {
+			t.askLives(now)
 			t.forgetUnheard(now)
 		} else {
 			t.clearDoubted(now)
