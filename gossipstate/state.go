@@ -32,6 +32,7 @@ type State struct {
 	owners  map[ID]*copyOf
 	entries int // of all owners, tombstones included
 	bytes   int // sum of their Entry.Size
+	strands int // bytes in Digest.BeatStrands of all owners
 	merged  merged
 	stages  stages
 	hasher  *wire.Hasher
@@ -217,6 +218,7 @@ func (s *State) replace(held, next *copyOf, swaps []swap, r *Result) {
 	s.merged.reserve(next.tree.entries - int(held.digestOrZero().Entries))
 	s.entries += next.tree.entries
 	s.bytes += next.tree.bytes
+	s.strands += len(next.digest.BeatStrands)
 	s.stages.dropOwner(*owner)
 	r.Changed = slices.Grow(r.Changed, len(swaps))
 	r.Events = slices.Grow(r.Events, len(swaps)+len(r.Removed))
@@ -260,6 +262,7 @@ func (c *copyOf) leaf(key string) *leaf {
 func (s *State) discount(c *copyOf) {
 	s.entries -= c.tree.entries
 	s.bytes -= c.tree.bytes
+	s.strands -= len(c.digest.BeatStrands)
 }
 
 // Drop forgets owner altogether. It reports what readers see of that, in the order of the keys.

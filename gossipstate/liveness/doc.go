@@ -11,7 +11,7 @@
 //	x(0)   = seed, 16 random secret bytes
 //	x(i+1) = first 16 bytes of SHA-256(x(i) (16) | tag (32) | i (4, big-endian))
 //	anchor = x(length)
-//	beat k = x(length-k), k = 1..length; "beat 0" is the anchor
+//	beat k = x(length-k), k = 1..length <= 4096 (more: below); "beat 0" is the anchor
 //
 // Owner and generation enter through the tag, so that the 52 bytes of a step fill one SHA-256 block: 95 ns against 145
 // for two. A chain for another owner or generation has nothing in common with this one. Vector: owner 000102..1f,

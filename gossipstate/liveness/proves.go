@@ -9,8 +9,11 @@ import (
 // Proves reports whether b is a beat of the chain that d signs. It takes up to wire.MaxStrand hashes (0.4 ms): the
 // caller bounds how often a peer can make it do so.
 func Proves(d *wire.Digest, b wire.Beat) bool {
+	if b.Anchor != d.BeatAnchor.Name() || d.CheckChain() != nil {
+		return false
+	}
 	v := newVerifier(d)
-	return b.Anchor == d.BeatAnchor.Name() && d.CheckChain() == nil && v.proves(b)
+	return v.proves(b)
 }
 
 // Told takes a beat of owner that the peer from was asked for, and says to have come at heard: for a node that has no neighbours to

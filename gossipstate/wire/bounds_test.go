@@ -110,6 +110,7 @@ func TestLargestMessagesFitAFrame(t *testing.T) {
 	large := []wire.Entry{largestEntry()}
 	biggest := memberDigest()
 	biggest.Generation, biggest.Version, biggest.Floor, biggest.BeatT0 = 1<<64-1, 1<<64-1, 1<<64-1, 1<<64-1
+	biggest.BeatLength, biggest.BeatStrands = wire.MaxBeats, sampleStrands(15)
 	require.LessOrEqual(t, len(wire.MarshalDigest(&biggest)), wire.MaxDigest)
 	u := alice.seal(membersDomain, wire.Update{Digest: biggest, Entries: large})
 	topic := strings.Repeat("t", wire.MaxName)
