@@ -164,18 +164,17 @@ func TestWrongClocks(t *testing.T) {
 
 		n.setClock("n4", year)
 		n.becomes("n4", year, node.CheckWarn)
+		n.seen("n1", "n4", year) // not only when its chain has run out
 		n.write("a year ahead")
+		n.setClock("n4", 0)   // or most of n1's neighbours would say that its own is wrong
 		n.restart("n5", year) // it signs, and shows its certificate, as of then
 		n.becomes("n5", year, node.CheckWarn)
 		n.seen("n1", "n5", year)
 		n.write("a year ahead, and started so")
 
-		n.setClock("n4", 0)
 		n.setClock("n5", 0)
 		n.becomes("n4", 0, node.CheckOK)
 		n.becomes("n5", 0, node.CheckOK)
-		n.setClock("n2", 2*time.Hour)
-		n.seen("n1", "n2", 2*time.Hour) // not only when its chain has run out
 		n.write("back")
 		n.restart("n5", 0) // its generation goes on from where it was
 		n.write("back, and started again")

@@ -36,6 +36,19 @@ func TestAClockIsReadFromTheQuickestBeats(t *testing.T) {
 	require.InDelta(t, -365*24*time.Hour, c.offset, float64(100*time.Millisecond), "a clock that was set shows at once")
 }
 
+func TestTheClockOfAFormerNeighbourIsNotKnownOnceItHasANewChain(t *testing.T) {
+	w, a := newWorld(t), newActor('a', 1)
+	a.digest.BeatT0 = uint64(w.now.UnixMilli())
+	w.neighbours(a)
+	w.beat(a.id(), a.beat())
+	w.beat(a.id(), a.beat())
+	w.table.NeighbourDown(a.id(), Released, w.now)
+	require.True(t, w.member(a.id()).ClockKnown)
+	a.anchor(100)
+	w.digest(a)
+	require.False(t, w.member(a.id()).ClockKnown)
+}
+
 func TestATimeThatCannotBeIsNoClock(t *testing.T) {
 	for _, t0 := range []uint64{0, maxT0 + 1, math.MaxInt64, math.MaxUint64} {
 		var c clock

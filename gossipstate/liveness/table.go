@@ -259,6 +259,9 @@ func (t *Table) adopt(m *member, d wire.Digest) {
 	t.agenda.hurry(m, time.Time{}) // its interval may be shorter now
 	if !sameChain {
 		m.verifier, m.seed = newVerifier(&d), 0
+		if m.arrivals == nil {
+			m.clock = clock{} // it may have been set, and no beat of its own will show that
+		}
 		t.relayed(m)
 		t.name(m)
 	}
