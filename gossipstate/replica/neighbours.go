@@ -19,8 +19,8 @@ const (
 	neighboursMax    = 8 // beat streams that it keeps then when others open them
 	openTimeout      = 5 * time.Second
 
-	// A peer is asked for beats again after beatRetry; the pause doubles up to beatRetryMax while it refuses, as one does that has all
-	// the neighbours it takes. Each is drawn from itself to twice that. Asking costs 1 KB (measured).
+	// A peer is asked for beats again after beatRetry; the pause doubles up to beatRetryMax while that comes to nothing, as with one that
+	// has all the neighbours it takes, unless this node has none. Each is drawn from itself to twice that. Asking costs about 1 KB.
 	beatRetry    = 3 * time.Second
 	beatRetryMax = time.Minute
 )
@@ -34,6 +34,9 @@ func (t *table) openBeats(now time.Time) {
 		l := t.randomLink(func(l *link) bool { return l.takesBeats && l.beats == nil && !now.Before(l.beatsAt) })
 		if l == nil {
 			return
+		}
+		if t.neighbours() == 0 {
+			l.beatsPause = 0
 		}
 		l.beatsPause = min(max(2*l.beatsPause, beatRetry), beatRetryMax)
 		l.beatsAt = now.Add(l.beatsPause + time.Duration(t.rng.Int64N(int64(l.beatsPause))))
