@@ -43,7 +43,7 @@ type candidate struct {
 	lostAt    time.Time // when it was last lost as a neighbour; zero: it never was one
 	missed    bool      // it was chosen when it was lost: mending is for such
 	chosen    bool      // it is a neighbour because this node chose it
-	chosenAt  time.Time // when; zero: it was not since it is connected
+	chosenAt  time.Time // when, or when it came as a stand-in; zero: neither, since it is connected
 	proven    bool      // it was chosen for provenAfter, or in an earlier run
 
 	due      time.Time // not dialled earlier
@@ -54,6 +54,7 @@ type candidate struct {
 	mendDue  time.Time // not mended earlier
 	dialing  bool
 	mending  bool // the dial under way is a mend
+	standIn  bool // or it is to replace what a look-up has left: see spare
 
 	asked  bool      // in this turn around the neighbours
 	served time.Time // when it will have used up what it asked; see serve

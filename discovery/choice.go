@@ -101,7 +101,8 @@ func (t *candidates) release(most int, fit func(*candidate) bool) {
 // whether something else on the host needs a peer.
 //
 // Everybody's look-ups end at the same few nodes, which would become hubs if each kept them to have enough neighbours. So where one
-// of them has to stay, instead is a peer of the view to dial in its place, marked as being dialled.
+// of them has to stay, instead is a peer of the view to dial in its place, marked as being dialled. It does not count as chosen then:
+// it would displace a proven one.
 func (t *candidates) spare(n int, now time.Time, links links, used func(peer.ID) bool) (spare []peer.ID, instead []peer.AddrInfo) {
 	t.release(t.choices, func(c *candidate) bool { return now.Sub(c.chosenAt) >= provenAfter })
 	idle := slices.DeleteFunc(t.sorted(), func(c *candidate) bool {
@@ -116,13 +117,16 @@ func (t *candidates) spare(n int, now time.Time, links links, used func(peer.ID)
 			spare = append(spare, c.id)
 		}
 	}
-	if slices.ContainsFunc(idle[n:], func(c *candidate) bool { return c.leftOver() && old(c) }) && t.chosen() < 2*t.choices {
+	if slices.ContainsFunc(idle[n:], func(c *candidate) bool { return c.leftOver() && old(c) }) {
 		instead = t.next(1, now, links, func(c *candidate) bool { return t.untried(c, now) })
+		for _, info := range instead {
+			t.byPeer[info.ID].standIn = true
+		}
 	}
 	return spare, instead
 }
 
-// leftOver says of a connected peer that it was not chosen since it is.
+// leftOver says of a connected peer that this node has not picked it since it is.
 func (c *candidate) leftOver() bool { return c.chosenAt.IsZero() }
 
 // untried says whether c may be dialled though no neighbour is missing: it is of the view, and has neither failed nor let this
@@ -259,8 +263,8 @@ func (t *candidates) dialed(id peer.ID, ok, ours bool, now time.Time) {
 		return
 	}
 	ok = ok && ours
-	mended := c.mending && ok
-	c.dialing, c.mending = false, false
+	mended, standIn := c.mending && ok, c.standIn
+	c.dialing, c.mending, c.standIn = false, false, false
 	if mended {
 		c.mendDue = now.Add(min(mendRetry<<min(c.mends, 16), maxMendRetry))
 		c.mends++
@@ -269,7 +273,7 @@ func (t *candidates) dialed(id peer.ID, ok, ours bool, now time.Time) {
 		c.failures, c.mentioned = 0, now
 		c.missed = false
 		if !c.chosen { // also who was mended: it may be all that joins two parts of the network
-			c.chosen, c.chosenAt = true, now
+			c.chosen, c.chosenAt = !standIn, now
 		}
 		return
 	}

@@ -43,8 +43,9 @@ func TestTheNodesAtWhichLookUpsEndDoNotBecomeHubs(t *testing.T) {
 		w.connect(a, nodes[w.rng.IntN(i+1)])
 		w.run(time.Second)
 	}
-	w.run(2 * time.Minute)
-	closest := nodes[len(nodes)-3:]
+	w.run(provenAfter + time.Minute)
+	closest, last := nodes[len(nodes)-3:], nodes[len(nodes)-4]
+	proven := last.table.keep()
 	for _, a := range nodes[:len(nodes)-3] {
 		for _, b := range closest {
 			w.connect(a, b)
@@ -55,6 +56,7 @@ func TestTheNodesAtWhichLookUpsEndDoNotBecomeHubs(t *testing.T) {
 	for _, b := range closest {
 		require.LessOrEqual(t, len(b.links), 2*w.cfg.Target)
 	}
+	require.Equal(t, proven, last.table.keep(), "who stands in for them displaces nobody")
 }
 
 func TestViewsFollowChurn(t *testing.T) {
