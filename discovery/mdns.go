@@ -29,12 +29,13 @@ const (
 	maxMDNSRetry = 5 * time.Minute
 	mdnsLook     = time.Minute // between two looks at this node's addresses, for which the swarm remembers them
 
-	mdnsInterval = time.Hour        // between two questions of a node that has enough neighbours: they join networks that formed apart
+	mdnsInterval = time.Hour        // between two chances to ask of a node that has enough neighbours: see mdnsAskers
 	mdnsRest     = time.Minute      // the first pause of one that has too few of its own choice; it doubles up to mdnsInterval
 	mdnsAskFor   = 10 * time.Second // for such ones: a question is put at once, and again after 4 s
 
-	// mdnsAskers is how many nodes of a network that lacks nothing ask in an interval, on average. When all of 128 did, each
-	// received 52 KB/s of answers for half an hour (measured).
+	// mdnsAskers is how many nodes of a network that lacks nothing take such a chance, on average, so that networks which formed
+	// apart find each other; fewer where most known peers are on other links. When all of 128 did, each received 52 KB/s of answers
+	// (measured).
 	mdnsAskers = 4
 
 	// mdnsPatience is how long neighbours must be missing before a node asks that is introduced to some: n that start together
