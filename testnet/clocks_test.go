@@ -154,7 +154,7 @@ func TestWrongClocks(t *testing.T) {
 	})
 
 	t.Run("hours apart, and one that is set while it runs", func(t *testing.T) {
-		n := upClocks(t, binary, 0, -time.Hour, time.Hour, 0, 0, 0)
+		n := upClocks(t, binary, 0, -time.Hour, time.Hour, 0, 0) // five: each is a neighbour of each, and knows its clock
 		n.write("spread")
 		n.becomes("n1", 0, node.CheckOK)
 		n.becomes("n2", -time.Hour, node.CheckWarn)
@@ -162,11 +162,13 @@ func TestWrongClocks(t *testing.T) {
 		n.seen("n1", "n2", -time.Hour)
 		n.seen("n1", "n3", time.Hour)
 
+		n.setClock("n2", 0) // else most clocks that n1 sees would be wrong, and it would doubt its own
+		n.setClock("n3", 0)
 		n.setClock("n4", year)
 		n.becomes("n4", year, node.CheckWarn)
 		n.seen("n1", "n4", year) // not only when its chain has run out
 		n.write("a year ahead")
-		n.setClock("n4", 0)   // or most of n1's neighbours would say that its own is wrong
+		n.setClock("n4", 0)
 		n.restart("n5", year) // it signs, and shows its certificate, as of then
 		n.becomes("n5", year, node.CheckWarn)
 		n.seen("n1", "n5", year)
