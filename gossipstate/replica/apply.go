@@ -104,8 +104,7 @@ func (t *table) apply(tt *topicTable, v *wire.Verified, a arrival, now time.Time
 		t.r.counters.one(CountDropped, "gap")
 		newer = t.requestPullOf(tt, u, a.from, now) && tt.noteGap(&u.Digest)
 	case gossipstate.Stale:
-		t.toldLife(owner, a, now)
-		if a.path != "beat" { // every beat stream begins with a digest, known or not
+		if asked := t.toldLife(owner, a, now); !asked && a.path != "beat" { // every beat stream begins with a digest, known or not
 			t.r.counters.one(CountDropped, "stale")
 		}
 	}

@@ -91,12 +91,14 @@ func (t *table) askLives(now time.Time) {
 	})
 }
 
-// toldLife takes the beat that came with a digest held already, if askLives is waiting for one of that owner.
-func (t *table) toldLife(owner gossipstate.ID, a arrival, now time.Time) {
-	if a.beat != nil && t.askedLives[owner] {
-		delete(t.askedLives, owner)
-		t.transitions(t.live.Told(a.sender(), owner, *a.beat, now.Add(-a.age), now))
+// toldLife takes the beat that came with a digest held already, if askLives is waiting for one of that owner, and says whether it was.
+func (t *table) toldLife(owner gossipstate.ID, a arrival, now time.Time) (asked bool) {
+	if a.beat == nil || !t.askedLives[owner] {
+		return false
 	}
+	delete(t.askedLives, owner)
+	t.transitions(t.live.Told(a.sender(), owner, *a.beat, now.Add(-a.age), now))
+	return true
 }
 
 // forgetUnheard forgets owners for a follower. There may be nobody to tell it beats, so it waits for digests on members as well: who

@@ -117,7 +117,10 @@ func TestAFollowerKnowsWhenAQuietMemberWasLastAlive(t *testing.T) {
 			follower.table(t, func(tb *table) { at = tb.live.Heard(far.self) })
 			return at
 		}
-		time.Sleep(2*askLivesEvery + askLivesEvery/2)
+		time.Sleep(askLivesEvery / 2)
+		dropped := follower.count(CountDropped, "stale")
+		time.Sleep(2 * askLivesEvery)
+		require.Equal(t, dropped, follower.count(CountDropped, "stale"), "an answer is no drop")
 		require.Less(t, time.Since(heard()), askLivesEvery, "though it has signed nothing")
 		far.kill()
 		died := time.Now()
