@@ -15,7 +15,7 @@ const (
 func Footprint(d *Digest) int { return footprint(1, len(d.BeatStrands), int(d.Entries), int(d.Bytes)) }
 
 // Footprint is about how much memory all that is held takes, in bytes: the sum over the owners.
-func (s *State) Footprint() int { return footprint(len(s.owners), s.strands, s.entries, s.bytes) }
+func (s *State) Footprint() int { return footprint(len(s.owners), s.strandBytes, s.entries, s.bytes) }
 
 // Growth is how much the Footprint of s grows when the copy of d's owner becomes what d says, in bytes; negative when it
 // shrinks.
@@ -26,6 +26,6 @@ func (s *State) Growth(d *Digest) int {
 	return Footprint(d)
 }
 
-func footprint(owners, strands, entries, bytes int) int {
-	return owners*copyFootprint + strands*strandCopies + entries*entryFootprint + bytes
+func footprint(owners, strandBytes, entries, bytes int) int {
+	return owners*copyFootprint + strandBytes*strandCopies + entries*entryFootprint + bytes
 }

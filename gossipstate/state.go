@@ -28,14 +28,14 @@ func DefaultConfig(domain wire.Domain) Config {
 
 // State is one topic as this replica holds it. Make one with New; it is not safe for concurrent use.
 type State struct {
-	cfg     Config
-	owners  map[ID]*copyOf
-	entries int // of all owners, tombstones included
-	bytes   int // sum of their Entry.Size
-	strands int // bytes in Digest.BeatStrands of all owners
-	merged  merged
-	stages  stages
-	hasher  *wire.Hasher
+	cfg         Config
+	owners      map[ID]*copyOf
+	entries     int // of all owners, tombstones included
+	bytes       int // sum of their Entry.Size
+	strandBytes int // in Digest.BeatStrands of all owners
+	merged      merged
+	stages      stages
+	hasher      *wire.Hasher
 }
 
 // copyOf is what a replica holds of one owner: exactly the owner's state at digest. It is never changed, only replaced; Shrink moves
@@ -218,7 +218,7 @@ func (s *State) replace(held, next *copyOf, swaps []swap, r *Result) {
 	s.merged.reserve(next.tree.entries - int(held.digestOrZero().Entries))
 	s.entries += next.tree.entries
 	s.bytes += next.tree.bytes
-	s.strands += len(next.digest.BeatStrands)
+	s.strandBytes += len(next.digest.BeatStrands)
 	s.stages.dropOwner(*owner)
 	r.Changed = slices.Grow(r.Changed, len(swaps))
 	r.Events = slices.Grow(r.Events, len(swaps)+len(r.Removed))
@@ -262,7 +262,7 @@ func (c *copyOf) leaf(key string) *leaf {
 func (s *State) discount(c *copyOf) {
 	s.entries -= c.tree.entries
 	s.bytes -= c.tree.bytes
-	s.strands -= len(c.digest.BeatStrands)
+	s.strandBytes -= len(c.digest.BeatStrands)
 }
 
 // Drop forgets owner altogether. It reports what readers see of that, in the order of the keys.
