@@ -126,7 +126,7 @@ func (t *candidates) spare(n int, now time.Time, links links, used func(peer.ID)
 	return spare, instead
 }
 
-// leftOver says of a connected peer that this node has not picked it since it is.
+// leftOver says whether the connection with c was neither chosen nor made as a stand-in: it is left from a look-up, as a rule.
 func (c *candidate) leftOver() bool { return c.chosenAt.IsZero() }
 
 // untried says whether c may be dialled though no neighbour is missing: it is of the view, and has neither failed nor let this

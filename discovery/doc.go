@@ -45,8 +45,8 @@
 //
 // The DHT is asked in need, and once an hour: each look-up dials the few nodes closest to the rendezvous. A connection that a
 // node opened and that nothing uses any more, as those of look-ups, it closes after half a minute while it has more than
-// Target, and otherwise replaces by one to a peer of the view. So the number of connections does not grow with the network, also at
-// the nodes closest to the rendezvous.
+// Target; with fewer it replaces those of look-ups by connections to peers of the view. So look-ups make no hubs of the nodes closest
+// to the rendezvous. The first nodes of a network have more connections than others all the same: each newcomer may choose them.
 //
 // A host with more peers than Most tells newcomers of others, and then closes the connections of those that it can do without, with
 // libp2p's code for a resource limit: so there is room for the next. Peers that ask for nothing are left to the connection manager.
