@@ -101,10 +101,11 @@ func (t *Table) dueFor(now time.Time) []*member {
 	return t.dueList
 }
 
-// earn fills the relay budget up.
+// earn fills the relay budget up: to what a second gives, or the time between two own beats, with which the others go.
 func (t *Table) earn(now time.Time) {
 	budget := float64(t.cfg.BeatBudget)
-	t.credit = min(t.credit+budget*now.Sub(t.earned).Seconds(), max(budget, BeatBytes))
+	most := max(budget*max(time.Second, t.cfg.BeatInterval).Seconds(), BeatBytes)
+	t.credit = min(t.credit+budget*now.Sub(t.earned).Seconds(), most)
 	t.earned = now
 }
 
