@@ -137,9 +137,10 @@ type MembershipConfig struct {
 	// in about 2 s at 0.7 KB/s (measured in simulation). Raising it saves traffic and delays detection in proportion.
 	BeatInterval time.Duration `toml:"beat_interval"`
 
-	// BeatBudget is what this node spends on passing on the beats of others, in bytes a second. 32 to 1,048,576; default 256, a
-	// sixth of what an idle node sends. A member that dies together with all its neighbours is missed after three periods of
-	// members x 75 B / BeatBudget, at least 5s each: raising it shortens that, if all nodes of the network do so. Quiet takes 32.
+	// BeatBudget is what this node spends on passing on the proofs of life of others, in bytes a second. 32 to 1,048,576; default
+	// 256, a sixth of what an idle node sends. A member that dies together with all its neighbours is missed after three periods of
+	// members x 87 B / BeatBudget, at least 5s each and up to a third longer among many: raising it shortens that, if all nodes of the
+	// network do so. Quiet takes 32.
 	BeatBudget int `toml:"beat_budget"`
 
 	// Quiet saves traffic and wake-ups of an idle node at the cost of slow detection, where data is paid for or a battery

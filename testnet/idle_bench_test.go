@@ -24,7 +24,7 @@ const (
 
 // BenchmarkIdle is what one of five idle nodes costs, among so many members: resident memory, of the largest, and processor time.
 // The other members are signed state without a process, and not missed before the benchmark ends. So what relaying their beats would
-// cost is left out: the budget for that is spent from 17 members on, however many there are.
+// cost is left out: the budget for that is spent from 15 members on, however many there are.
 func BenchmarkIdle(b *testing.B) {
 	for _, members := range []int{idleNodes, 1000} {
 		b.Run(fmt.Sprint(members), func(b *testing.B) {

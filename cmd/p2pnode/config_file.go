@@ -35,7 +35,7 @@ var settingNotes = map[string]string{
 	"network.max_peers":         "connections above which some are closed",
 	"network.low_peers":         "connections left after that",
 	"membership.beat_interval":  "200ms to 10s",
-	"membership.beat_budget":    "bytes a second for the beats of others; the same on all nodes",
+	"membership.beat_budget":    "bytes a second for others' proofs of life; the same on all nodes",
 	"membership.quiet":          "fewer watchers and beats: idle cost over detection time",
 	"membership.phi_suspect":    "suspicion level of a silent member, 1 to 100",
 	"membership.suspicion_min":  "time to refute, 2.5s to 10m",

@@ -73,8 +73,8 @@ func (t *Table) wake(now time.Time) {
 	t.resting = slices.Delete(t.resting, 0, n)
 }
 
-// dueFor is what there is to relay, newest first, at least as many as the budget of a second holds if there are so many. It
-// is looked up anew every relayEvery.
+// dueFor is what there is to relay, newest first, at least as many as the budget holds now if there are so many. It is
+// looked up anew every relayEvery.
 func (t *Table) dueFor(now time.Time) []*member {
 	if now.Sub(t.dueAt) < relayEvery {
 		return t.dueList
@@ -92,7 +92,7 @@ func (t *Table) dueFor(now time.Time) []*member {
 		}
 	}
 	slices.SortFunc(near, wire.ID.Compare)
-	room := min(t.cfg.BeatBudget/BeatBytes+32, 4096)
+	room := min(max(t.cfg.BeatBudget, int(t.credit))/BeatBytes+32, 4096)
 	for i := len(t.waiting) - 1; i >= 0 && len(t.dueList) < room; i-- {
 		if m := t.waiting[i]; t.aim(m, near) {
 			t.dueList = append(t.dueList, m)
@@ -101,10 +101,11 @@ func (t *Table) dueFor(now time.Time) []*member {
 	return t.dueList
 }
 
-// earn fills the relay budget up: to what a second gives, or the time between two own beats, with which the others go.
+// earn fills the relay budget up: to what a second gives; or the time between two own beats, with which the others go, and what
+// was too little for a beat the time before.
 func (t *Table) earn(now time.Time) {
-	budget := float64(t.cfg.BeatBudget)
-	most := max(budget*max(time.Second, t.cfg.BeatInterval).Seconds(), BeatBytes)
+	budget := float64(t.cfg.relayBudget(t.living()))
+	most := max(budget, budget*t.cfg.BeatInterval.Seconds()+BeatBytes)
 	t.credit = min(t.credit+budget*now.Sub(t.earned).Seconds(), most)
 	t.earned = now
 }

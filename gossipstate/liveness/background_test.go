@@ -83,3 +83,47 @@ func TestWhatWaitsToBeRelayedIsWhatALookAtAllWouldFind(t *testing.T) {
 	})
 	require.Greater(t, relayed, 100)
 }
+
+// relayedBytes is what a table passes on a second, with its own beats, when it has just got one of each of so many members.
+func relayedBytes(t *testing.T, members int, change func(*Config)) float64 {
+	w := newWorld(t, change)
+	actors := make([]*actor, members)
+	for i := range actors {
+		actors[i] = newActorOf(wire.ID{1, byte(i), byte(i >> 8)}, 1, 10)
+		w.digest(actors[i])
+	}
+	neighbours := []byte("xyz")
+	for _, name := range neighbours {
+		w.table.NeighbourUp(id(name), w.now)
+	}
+	for _, a := range actors {
+		w.beat(id('r'), a.beat())
+	}
+	began, beats := w.now, 0
+	for range 30 {
+		w.now = w.now.Add(w.table.cfg.BeatInterval)
+		for _, name := range neighbours {
+			beats += len(w.table.RelayTo(id(name), w.now))
+		}
+	}
+	return float64(beats*BeatBytes) / w.now.Sub(began).Seconds()
+}
+
+func TestRenewalsAndBeatsShareTheBudget(t *testing.T) {
+	const chainLife = wire.MaxBeats * 0.7 // seconds
+	for _, members := range []int{128, 500, 900} {
+		renewals := float64(members*RenewalBytes) / chainLife
+		require.InEpsilon(t, 256, renewals+relayedBytes(t, members, func(*Config) {}), 0.03, "%d members", members)
+	}
+	require.InEpsilon(t, 192, relayedBytes(t, 3000, func(*Config) {}), 0.03, "beats keep three quarters")
+}
+
+func TestANodeThatBeatsSeldomSpendsItsBudgetAllTheSame(t *testing.T) {
+	seldom := func(c *Config) { c.BeatInterval, c.BeatBudget = 3*time.Second, 32 }
+	require.InEpsilon(t, 24, relayedBytes(t, 128, seldom), 0.03)
+}
+
+func TestBeatBytesIsWhatABeatAddsToAFrame(t *testing.T) {
+	frame := wire.BeatFrame{Beats: []wire.Beat{{Anchor: 1, Index: wire.MaxBeats}}}
+	require.Len(t, wire.MarshalBeatFrame(&frame), BeatBytes)
+}

@@ -34,9 +34,10 @@ type Config struct {
 	// Default 24 h: a machine that is repaired within a day keeps its state. Range 1 min .. 365 days.
 	ForgetAfter time.Duration
 
-	// BeatBudget is what this node spends on relaying the beats of others, in bytes per second, to all neighbours together.
-	// Default 256: a beat of each of 17 members, to three neighbours, in 5 s. Range 32 .. 1 MiB. Raising it shortens the
-	// background period, BackgroundMin or members x 75 B / BeatBudget, in whose units members that are not watched are judged:
+	// BeatBudget is what this node spends on passing on the proofs of life of others, in bytes per second, to all neighbours
+	// together. Renewals of chains have to go on, and are reckoned first, up to a quarter of it; the rest is for beats.
+	// Default 256: a beat of each of 14 members, to three neighbours, in 5 s. Range 32 .. 1 MiB. Raising it shortens the
+	// background period, BackgroundMin or members x 87 B / that rest, in whose units members that are not watched are judged:
 	// the whole network should use about the same value.
 	BeatBudget int
 
@@ -104,8 +105,10 @@ const (
 	RelayFanout = 3
 	// BackgroundMin is the shortest background period.
 	BackgroundMin = 5 * time.Second
-	// BeatBytes is what one relayed beat costs: 24 B and its framing.
-	BeatBytes = 25
+	// BeatBytes is what one relayed beat adds to a frame at most: one less in the first quarter of the longest chain.
+	BeatBytes = 29
+	// RenewalBytes is what a node sends when another one renews the longest chain: a rumor of 440 B to seven peers (simulated).
+	RenewalBytes = 3100
 
 	maxStrikes = 8           // early accusations within Probation for which an accuser is ignored
 	seldom     = time.Second // how often it is looked after the dead, whom enough should accuse, and after those whom others look after
@@ -139,16 +142,28 @@ func inRange[T cmp.Ordered](field string, value, low, high T) error {
 // that every member gets several times, so a chain lasts long: half of ForgetAfter, since who hears no beats may have only renewals to go
 // by. Of that it lacks up to a sixteenth, or nodes that started together would renew together.
 func (c *Config) ChainLength(rng *rand.Rand) uint32 {
-	most := uint32(min(max(c.ForgetAfter/2/c.BeatInterval, wire.MaxStrand), wire.MaxBeats))
+	most := c.longestChain()
 	return most - rng.Uint32N(most/16)
+}
+
+func (c *Config) longestChain() uint32 {
+	return uint32(min(max(c.ForgetAfter/2/c.BeatInterval, wire.MaxStrand), wire.MaxBeats))
 }
 
 // sleepGap is the pause between two inputs above which this process has slept. Below it a neighbour that beats as
 // often as this node is not yet suspect, even if its last beat came one interval before the pause.
 func (c *Config) sleepGap() time.Duration { return min(max(c.BeatInterval*3/2, minSleep), maxSleep) }
 
-// backgroundPeriod is the time in which the budget holds what relaying asks for: a beat of each of that many members, to RelayFanout
+// relayBudget is what is left for the beats of so many members, in bytes per second, when their renewals are paid for: so a node sends
+// no more among 1,000 members than among 100. Beyond that beats cannot thin out enough to make up for them, and keep three quarters.
+func (c *Config) relayBudget(members int) int {
+	life := time.Duration(c.longestChain()) * c.BeatInterval
+	renewals := int(time.Duration(members) * RenewalBytes * time.Second / life)
+	return c.BeatBudget - min(renewals, c.BeatBudget/4)
+}
+
+// backgroundPeriod is the time in which relayBudget holds what relaying asks for: a beat of each of that many members, to RelayFanout
 // neighbours. With less time than that most beats would go on once, and one of a far member come to less than half of the others.
 func (c *Config) backgroundPeriod(members int) time.Duration {
-	return max(BackgroundMin, time.Duration(members)*RelayFanout*BeatBytes*time.Second/time.Duration(c.BeatBudget))
+	return max(BackgroundMin, time.Duration(members)*RelayFanout*BeatBytes*time.Second/time.Duration(c.relayBudget(members)))
 }

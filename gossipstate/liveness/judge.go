@@ -39,12 +39,15 @@ func (t *Table) recount(from, to Status) {
 	t.counts[from]--
 	t.counts[to]++
 	t.counts[0] = 0
-	period := t.cfg.backgroundPeriod(t.counts[Alive] + t.counts[Suspect])
+	period := t.cfg.backgroundPeriod(t.living())
 	if period < t.period { // all far members are judged sooner, and forgotten
 		t.anew, t.forgetAt = true, time.Time{}
 	}
 	t.period = period
 }
+
+// living counts the members of whom signs of life are expected.
+func (t *Table) living() int { return t.counts[Alive] + t.counts[Suspect] }
 
 // interval is the time within which a sign of life of m is expected.
 func (t *Table) interval(m *member) time.Duration {

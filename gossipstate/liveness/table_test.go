@@ -449,9 +449,9 @@ func TestFarMembers(t *testing.T) {
 	t.Run("they get more time the more of them share the budget", func(t *testing.T) {
 		cfg := DefaultConfig()
 		require.Equal(t, 5*time.Second, cfg.backgroundPeriod(5))
-		require.Equal(t, 37500*time.Millisecond, cfg.backgroundPeriod(128))
-		require.Equal(t, 292968750*time.Microsecond, cfg.backgroundPeriod(1000))
-		require.Equal(t, 4800*time.Second, cfg.backgroundPeriod(MaxMembers))
+		require.Equal(t, 45*time.Second, cfg.backgroundPeriod(128).Round(time.Second))
+		require.Equal(t, 453125*time.Millisecond, cfg.backgroundPeriod(1000))
+		require.Equal(t, 7424*time.Second, cfg.backgroundPeriod(MaxMembers))
 	})
 	t.Run("an owner that does not beat is proved alive by its digests alone", func(t *testing.T) {
 		w := newWorld(t)

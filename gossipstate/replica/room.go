@@ -29,10 +29,10 @@ const (
 	memberSays = 16 << 10
 	// doubtedPart is the part of Config.MaxMemory that those in doubt may take, whatever the others do.
 	doubtedPart = 16
-	// doubtAfter is the shortest silence that puts a life in doubt: in it each of 1,000 far members is heard once. With more of them it
-	// takes a background period, up to that of doubtMembers: a flood lengthens it, too. A guess.
+	// doubtAfter is the shortest silence that puts a life in doubt: in it each of 700 far members is heard once. With more of them it
+	// takes a background period, up to that of doubtMembers, ten minutes: a flood lengthens it, too. A guess.
 	doubtAfter   = 5 * time.Minute
-	doubtMembers = 2000
+	doubtMembers = 1300
 )
 
 // squeeze remembers that there was no room for owners that had lived for so long, or for less.

@@ -165,12 +165,12 @@ func TestManyMembersAreNotInDoubtBeforeTheirBeatsCanHaveCome(t *testing.T) {
 		c := newCluster(t)
 		n := c.start(withConfig(func(c *Config) { c.MaxMemory, c.Liveness.BeatBudget = 4<<20, 32 }))
 		time.Sleep(time.Second)
-		for range 200 { // each is heard once in eight minutes
+		for range 200 { // each is heard once in twelve minutes
 			a := newAuthor(t)
 			a.set(t, "~/k", strings.Repeat("x", 2000))
 			n.swallow(t, a)
 		}
-		time.Sleep(7 * time.Minute)
+		time.Sleep(11 * time.Minute)
 		require.Zero(t, n.count(CountForget, "no_room"))
 		time.Sleep(3 * time.Minute)
 		require.NotZero(t, n.count(CountForget, "no_room"))
@@ -182,7 +182,7 @@ func TestAFloodOfManyOwnersDoesNotLengthenItsStay(t *testing.T) {
 		c := newCluster(t)
 		n := c.start()
 		time.Sleep(time.Second)
-		for range 3000 { // were they far members, each would be heard once in 15 minutes
+		for range 3000 { // were they far members, each would be heard once in 23 minutes
 			a := newAuthor(t)
 			a.set(t, "~/k", "v")
 			n.swallow(t, a)

@@ -228,7 +228,8 @@ func (s *Sim) surelyAlive(by, m *node) bool {
 	return by.since <= settled && m.since <= settled && s.parted <= settled && s.path(by, m)
 }
 
-// proofTime is how long a beat may take to the farthest node: two background periods, and a beat and some hops to settle.
+// proofTime is how long a beat may take to the farthest node: the time in which the budget holds two beats of each member, which is
+// less than a background period, and a beat and some hops to settle.
 func (s *Sim) proofTime() time.Duration {
 	period := max(liveness.BackgroundMin, time.Duration(s.members())*30*time.Second/time.Duration(s.cfg.Liveness.BeatBudget))
 	return 2*period + 10*(s.cfg.Liveness.BeatInterval+s.cfg.Latency+s.cfg.Jitter)

@@ -20,7 +20,7 @@ func churn(t tester, nodes int) {
 	cfg := DefaultConfig(1, nodes)
 	cfg.Liveness.ForgetAfter = time.Minute
 	if nodes > 100 {
-		// Who is not heard directly is heard of once in a background period, which is a minute among 200.
+		// Who is not heard directly is heard of once in a background period, a minute and a half among 200.
 		cfg.Liveness.ForgetAfter = 5 * time.Minute
 	}
 	cfg.BeatLength = 400

@@ -344,7 +344,7 @@ func TestAHubThatDiesWithItsLeavesIsFoundDead(t *testing.T) {
 	for _, node := range dead {
 		w.Vanish(node)
 	}
-	seen.watch(2 * time.Minute) // nobody heard the leaves directly: it takes some background periods, of 18 s here
+	seen.watch(2 * time.Minute) // nobody heard the leaves directly: it takes some background periods, of 21 s here
 	for i := leaves + 1; i < n; i++ {
 		require.Equal(t, leaves+1, w.Count(i, liveness.Dead), "node %d; %s", i, w.seed())
 	}
