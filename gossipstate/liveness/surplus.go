@@ -15,6 +15,16 @@ const (
 	LastSparePause = 15 * time.Second
 )
 
+// A guest is a neighbour that asked to be one. A node keeps its oldest guests, as many as it wants neighbours, so that who comes later
+// cannot displace them. It may give up the others.
+const (
+	// GuestStay is how long a guest is kept at least: by then it knows others to ask (guess).
+	GuestStay = time.Minute
+	// GuestReturn is how long the place of a guest that was given up is held. It asks others first; if it comes back for that place
+	// it has nobody else, and stays.
+	GuestReturn = 10 * time.Second
+)
+
 // Surplus says when a node gives up one of the neighbours that it can spare. Whoever joins finds all that it wants: without this
 // those that were there before would have twice as many, and then no room for who comes last. The zero value is ready; not safe for
 // concurrent use.

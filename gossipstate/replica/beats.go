@@ -28,9 +28,11 @@ const (
 // beatLink is a running beat stream with a neighbour.
 type beatLink struct {
 	stream      network.Stream
-	opened      bool     // by this node
-	ourTopics   []string // in the order of our fingerprints
-	theirTopics []string // in the order of theirs; nil before their hello
+	opened      bool      // by this node
+	began       time.Time // when it was admitted
+	returned    bool      // to the place that was held for it: it has nobody else
+	ourTopics   []string  // in the order of our fingerprints
+	theirTopics []string  // in the order of theirs; nil before their hello
 	talk        liveness.Stream
 	heard       time.Time     // when its last frame came
 	agrees      bool          // its last fingerprints were ours

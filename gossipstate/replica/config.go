@@ -27,7 +27,7 @@ type Config struct {
 	// is about a minute, unless it is longer.
 	AntiEntropy time.Duration
 	// Neighbours is how many peers this node exchanges beats with, as far as that is up to it: it opens beat streams until it has
-	// so many, accepts others up to twice as many, and gives up those that it opened above one more. Default 4, range 3 to 64:
+	// so many, accepts others up to twice as many, and gives up again those that it can spare. Default 4, range 3 to 64:
 	// three must watch a member to call it dead without asking others, and one of four may be stopped itself. Raising it costs
 	// two packets for each of them in each beat interval, on both sides: 190 bytes a second (measured).
 	Neighbours int

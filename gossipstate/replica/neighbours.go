@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -31,7 +32,7 @@ func (t *table) openBeats(now time.Time) {
 		return
 	}
 	for running := t.beatsOpening + t.neighbours(); running < t.r.cfg.Neighbours; running++ {
-		l := t.randomLink(func(l *link) bool { return l.takesBeats && l.beats == nil && !now.Before(l.beatsAt) })
+		l := t.toAsk(now)
 		if l == nil {
 			return
 		}
@@ -46,6 +47,15 @@ func (t *table) openBeats(now time.Time) {
 	}
 }
 
+// toAsk is a peer that may be asked for beats now, or nil. Who has just ended them comes last.
+func (t *table) toAsk(now time.Time) *link {
+	may := func(l *link) bool { return l.takesBeats && l.beats == nil && !now.Before(l.beatsAt) }
+	if l := t.randomLink(func(l *link) bool { return may(l) && !l.justParted(now) }); l != nil {
+		return l
+	}
+	return t.randomLink(may)
+}
+
 // askAgain has those who refused beats asked again soon: a neighbour has gone, and they may have lost one too.
 func (t *table) askAgain(now time.Time) {
 	for _, l := range t.links {
@@ -56,20 +66,38 @@ func (t *table) askAgain(now time.Time) {
 	}
 }
 
-// spareBeats gives up a beat stream that this node opened, now and then, while others have opened enough. Newcomers make nobody
-// superfluous: else they could take the place of all others. Nor does who is late, and it keeps its watchers.
+// spareBeats gives up a beat stream now and then, while there are more than this node wants. Newcomers make nobody superfluous: else
+// they could take the place of all others. Nor does who is late, and it keeps its watchers.
 func (t *table) spareBeats(now time.Time) {
 	reliable := t.beating(func(l *link) bool { return t.elder(l.owner) && !l.beats.late(now) })
 	if !t.surplus.Due(reliable-t.r.cfg.Neighbours, now, t.rng) {
 		return
 	}
-	dispensable := func(l *link) bool {
-		return l.beats != nil && l.beats.opened && l.beats.theirTopics != nil && !l.beats.late(now)
-	}
-	if l := t.randomLink(dispensable); l != nil {
+	if l := t.randomLink(func(l *link) bool { return t.dispensable(l, now) }); l != nil {
+		if !l.beats.opened {
+			l.heldUntil = now.Add(liveness.GuestReturn)
+		}
 		t.endBeats(l, liveness.Released)
 	}
 }
+
+// dispensable says whether l has a beat stream that may be given up: see liveness.GuestStay.
+func (t *table) dispensable(l *link, now time.Time) bool {
+	b := l.beats
+	if b == nil || b.theirTopics == nil || b.late(now) {
+		return false
+	}
+	senior := func(other *link) bool {
+		return !other.beats.opened && cmp.Or(other.beats.began.Compare(b.began), other.owner.Compare(l.owner)) < 0
+	}
+	return b.opened || !b.returned && now.Sub(b.began) >= liveness.GuestStay && t.beating(senior) >= t.r.cfg.Neighbours
+}
+
+// justParted says whether l's beat stream ended a moment ago, and not by this node's will.
+func (l *link) justParted(now time.Time) bool { return now.Sub(l.parted) < liveness.GuestReturn }
+
+// awaited says whether a place is held for l: see liveness.GuestReturn.
+func (l *link) awaited(now time.Time) bool { return l.beats == nil && now.Before(l.heldUntil) }
 
 // beats says whether this node beats: it has published, does not leave, and its identity is its own.
 func (t *table) beats() bool {
@@ -111,34 +139,42 @@ func (t *table) admitBeats(stream network.Stream, opened bool) bool {
 	if l == nil {
 		return false
 	}
+	now := time.Now()
 	if l.beats != nil {
 		oursStays := t.r.self.Compare(l.owner) < 0
-		quiet := l.beats.late(time.Now()) // it may belong to a process that was
+		quiet := l.beats.late(now) // it may belong to a process that was
 		if l.beats.opened == opened || l.beats.opened != oursStays || quiet {
 			t.reset(l.beats.stream) // it is broken, or gives way; its end will not touch the new one
 		} else {
 			return false
 		}
-	} else if !opened && t.crowded(l) {
+	} else if !opened && t.crowded(l, now) {
 		return false
 	}
 	if !t.beats() {
 		return false
 	}
-	now := time.Now()
 	l.beats = &beatLink{
-		stream: stream, opened: opened, ourTopics: t.r.topics, heard: now, interval: t.me.interval,
-		learnAt: now.Add(learnFirst), resets: isTCP(stream.Conn().RemoteMultiaddr()), hurry: make(chan struct{}, 1),
-		extra: rate.NewLimiter(extraRate, extraBurst),
+		stream: stream, opened: opened, began: now, returned: l.awaited(now), ourTopics: t.r.topics, heard: now,
+		interval: t.me.interval, learnAt: now.Add(learnFirst), resets: isTCP(stream.Conn().RemoteMultiaddr()),
+		hurry: make(chan struct{}, 1), extra: rate.NewLimiter(extraRate, extraBurst),
 	}
 	t.r.host.ConnManager().Protect(l.peer, beatService) // whom a connection manager cuts off looks lost
 	return true
 }
 
 // crowded says whether l's peer may not open one more beat stream. Newcomers get half of the places.
-func (t *table) crowded(l *link) bool {
-	most := t.r.cfg.Neighbours * neighboursMax / neighboursWanted
-	return t.neighbours() >= most || !t.elder(l.owner) && t.newcomers() >= most/2
+func (t *table) crowded(l *link, now time.Time) bool {
+	if l.awaited(now) {
+		return false
+	}
+	most, taken := t.r.cfg.Neighbours*neighboursMax/neighboursWanted, 0
+	for _, other := range t.links {
+		if other.beats != nil || other.awaited(now) {
+			taken++
+		}
+	}
+	return taken >= most || !t.elder(l.owner) && t.newcomers() >= most/2
 }
 
 // neighbours counts the peers that this node beats with.

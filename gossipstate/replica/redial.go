@@ -21,6 +21,7 @@ func (t *table) neighbourLost(l *link) {
 		return
 	}
 	p, owner, port := l.peer, l.owner, l.beats.port
+	l.parted = time.Now()
 	t.endBeats(l, liveness.ConnectionLost)
 	if t.r.host.Network().Connectedness(p) == network.NotConnected {
 		t.redial(p, owner, port, time.Now())

@@ -6,7 +6,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 )
 
 // quietly is what a node does that is to cost little: slow beats to a quorum of neighbours.
@@ -99,6 +102,49 @@ func TestWhoWasThereFirstEndsUpWithNoMoreNeighboursThanItNeeds(t *testing.T) {
 			requireStatus(t, "alive", n, nodes...)
 			require.Zero(t, n.count(CountTransition, "suspect"))
 		}
+	})
+}
+
+// The hub has twice the neighbours that it wants. It gives each of the later ones up, sees it come back, and leaves it in peace.
+func TestAHubKeepsThoseWhoHaveNobodyElse(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		hub := c.start()
+		leaves := make([]*node, neighboursMax)
+		for i := range leaves {
+			leaves[i] = c.start()
+			c.connect(leaves[i], hub)
+		}
+		olderThan := func(age time.Duration) (streams int) {
+			hub.table(t, func(tb *table) {
+				streams = tb.beating(func(l *link) bool { return time.Since(l.beats.began) > age })
+			})
+			return streams
+		}
+		time.Sleep(liveness.GuestStay)
+		require.Equal(t, len(leaves), olderThan(0))
+		time.Sleep(10 * time.Minute)
+		require.Equal(t, neighboursWanted, olderThan(10*time.Minute), "the others were given up")
+		require.Equal(t, len(leaves), olderThan(5*time.Minute), "once")
+		require.Zero(t, hub.count(CountTransition, "suspect"))
+	})
+}
+
+func TestWhoHasEndedBeatsIsAskedForThemLast(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := newCluster(t).mesh(3)
+		nodes[0].table(t, func(tb *table) {
+			left, other := tb.links[nodes[1].host.ID()], tb.links[nodes[2].host.ID()]
+			tb.neighbourLost(left)
+			tb.endBeats(other, liveness.Released)
+			now := time.Now()
+			left.beatsAt, other.beatsAt = now, now
+			for range 20 {
+				assert.Same(t, other, tb.toAsk(now))
+			}
+			other.takesBeats = false
+			assert.Same(t, left, tb.toAsk(now))
+		})
 	})
 }
 

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -27,12 +28,14 @@ type beatLink struct {
 	link     *link
 	stream   *stream
 	opened   bool // by this node
+	returned bool // to the place that was held for it
 	hello    bool // theirs has come
 	greeted  bool // ours has gone
 	same     bool // its last fingerprints were ours
 	talk     liveness.Stream
 	rate     *rate.Limiter // of its frames
 	extra    *rate.Limiter // of frames that are sent sooner than the next beat
+	began    time.Time     // when it was admitted
 	heard    time.Time     // when its last frame came
 	interval time.Duration // of its beats, as signed
 }
@@ -46,7 +49,7 @@ func (p *process) openBeats(now time.Time) {
 		return
 	}
 	for running := p.neighbours(); running < neighboursWanted; running++ {
-		l := p.randomLink(func(l *link) bool { return l.beats == nil && !l.peer.follows && !now.Before(l.beatsAt) })
+		l := p.toAsk(now)
 		if l == nil {
 			return
 		}
@@ -57,22 +60,39 @@ func (p *process) openBeats(now time.Time) {
 	}
 }
 
-// spareBeats gives up a beat stream that this node opened, now and then, while others have opened enough.
-func (p *process) spareBeats(now time.Time) {
-	punctual := func(l *link) bool { return l != nil && l.beats != nil && !l.beats.late(now) }
-	spare := -neighboursWanted
-	for _, l := range p.links {
-		if punctual(l) {
-			spare++
-		}
+// toAsk is a peer that may be asked for beats now, or nil. Who has just ended them comes last.
+func (p *process) toAsk(now time.Time) *link {
+	may := func(l *link) bool { return l.beats == nil && !l.peer.follows && !now.Before(l.beatsAt) }
+	if l := p.randomLink(func(l *link) bool { return may(l) && now.Sub(l.parted) >= liveness.GuestReturn }); l != nil {
+		return l
 	}
-	if !p.surplus.Due(spare, now, p.rng) {
+	return p.randomLink(may)
+}
+
+// spareBeats gives up a beat stream now and then, while there are more than this node wants.
+func (p *process) spareBeats(now time.Time) {
+	punctual := func(l *link) bool { return l.beats != nil && !l.beats.late(now) }
+	if !p.surplus.Due(p.countLinks(punctual)-neighboursWanted, now, p.rng) {
 		return
 	}
-	if l := p.randomLink(func(l *link) bool { return punctual(l) && l.beats.opened && l.beats.hello }); l != nil {
+	if l := p.randomLink(func(l *link) bool { return punctual(l) && l.beats.dispensable(now) }); l != nil {
+		if !l.beats.opened {
+			l.heldUntil = now.Add(liveness.GuestReturn)
+		}
 		p.endBeats(l, liveness.Released)
 	}
 }
+
+// dispensable says whether b may be given up: see liveness.GuestStay.
+func (b *beatLink) dispensable(now time.Time) bool {
+	senior := func(l *link) bool {
+		return l.beats != nil && !l.beats.opened && cmp.Or(l.beats.began.Compare(b.began), l.owner.Compare(b.link.owner)) < 0
+	}
+	return b.hello && (b.opened || !b.returned && now.Sub(b.began) >= liveness.GuestStay && b.p.countLinks(senior) >= neighboursWanted)
+}
+
+// placed says whether l has a beat stream, or a place is held for one.
+func (l *link) placed(now time.Time) bool { return l.beats != nil || now.Before(l.heldUntil) }
 
 // takesPart says whether this node beats: it has published, does not leave, and its identity is its own.
 func (p *process) takesPart() bool {
@@ -82,8 +102,8 @@ func (p *process) takesPart() bool {
 func (p *process) newBeatLink(l *link, opened bool) *beatLink {
 	now := p.s.now()
 	l.beats = &beatLink{
-		p: p, link: l, opened: opened, rate: rate.NewLimiter(frameRate, frameBurst), heard: now, interval: p.me.interval,
-		extra: rate.NewLimiter(extraRate, extraBurst),
+		p: p, link: l, opened: opened, began: now, returned: now.Before(l.heldUntil), heard: now, interval: p.me.interval,
+		rate: rate.NewLimiter(frameRate, frameBurst), extra: rate.NewLimiter(extraRate, extraBurst),
 	}
 	return l.beats
 }
@@ -91,15 +111,15 @@ func (p *process) newBeatLink(l *link, opened bool) *beatLink {
 // serveBeats takes a beat stream that the other side opened, if it is admitted. When both sides opened one, that of the
 // smaller owner stays.
 func (p *process) serveBeats(st *stream) receiver {
-	l := st.linkOf(p)
+	l, now := st.linkOf(p), p.s.now()
 	switch {
 	case !p.has(l) || !p.takesPart():
 		return nil
-	case l.beats == nil && p.neighbours() >= neighboursMax:
+	case !l.placed(now) && p.countLinks(func(l *link) bool { return l.placed(now) }) >= neighboursMax:
 		return nil
 	case l.beats != nil:
 		// One that is quiet may belong to a process that was.
-		if oursStays := p.node.id.Compare(l.owner) < 0; l.beats.opened && oursStays && !l.beats.late(p.s.now()) {
+		if oursStays := p.node.id.Compare(l.owner) < 0; l.beats.opened && oursStays && !l.beats.late(now) {
 			return nil
 		}
 		l.beats.stream.reset(l.side)
@@ -115,9 +135,12 @@ func (p *process) serveBeats(st *stream) receiver {
 }
 
 func (p *process) neighbours() int {
-	n := 0
+	return p.countLinks(func(l *link) bool { return l.beats != nil })
+}
+
+func (p *process) countLinks(which func(*link) bool) (n int) {
 	for _, l := range p.links {
-		if l != nil && l.beats != nil {
+		if l != nil && which(l) {
 			n++
 		}
 	}

@@ -32,8 +32,10 @@ type linkState struct {
 	syncAt    time.Time // zero: none is due
 	syncPause time.Duration
 
-	beatsAt time.Time // not before it, open a beat stream
-	knocked time.Time // last knock at a neighbour whose beat was late
+	beatsAt   time.Time // not before it, open a beat stream
+	parted    time.Time // when it last ended or lost one
+	heldUntil time.Time // its place as a guest, which this node has given up
+	knocked   time.Time // last knock at a neighbour whose beat was late
 }
 
 // giving is what a sync sends: an owner's copy on a topic.

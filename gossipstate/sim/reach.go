@@ -101,6 +101,7 @@ func (p *process) neighbourLost(l *link) {
 	if l.beats == nil {
 		return
 	}
+	l.parted = p.s.now()
 	p.endBeats(l, liveness.ConnectionLost)
 	if !p.has(l) {
 		p.redial(l)
