@@ -324,15 +324,36 @@ func (r *Replica) introduce(ctx context.Context) error {
 		}
 	}
 	r.awaitList(ctx)
+	var restarted bool
 	var err error
-	if stopped := r.do(ctx, func(t *table) { err = t.publishSelf() }); stopped != nil {
+	if stopped := r.do(ctx, func(t *table) {
+		_, _, restarted = t.members().state.Digest(r.self)
+		err = t.publishSelf()
+	}); stopped != nil {
 		return nil // Run is ending
 	}
 	if err != nil {
 		return fmt.Errorf("publishing this node: %w", err)
 	}
+	if restarted {
+		r.syncIfUnheard(ctx)
+	}
 	close(r.ready)
 	return nil
+}
+
+// syncIfUnheard has a sync tell of this process when its rumors go to nobody. Gossipsub at a peer that has not noticed the end of the
+// last process goes on talking to that one, and never tells this one its topics. Fingerprints would take two beats to show it.
+func (r *Replica) syncIfUnheard(ctx context.Context) {
+	if len(r.pubsub.ListPeers(GossipTopic(r.cfg.Network, wire.Members))) > 0 {
+		return
+	}
+	r.do(ctx, func(t *table) {
+		if l := t.randomLink(func(*link) bool { return true }); l != nil {
+			l.syncAt = time.Now()
+			t.dueSyncs(l.syncAt)
+		}
+	})
 }
 
 func (r *Replica) awaitFirstSync(ctx context.Context) {

@@ -55,8 +55,7 @@ func (r restart) test(t *testing.T) {
 	c.connect(old, a)
 	c.connect(old, b)
 	old.set(t, "mine", "from the first life")
-	time.Sleep(3 * time.Second) // beats run
-	time.Sleep(3 * time.Second) // beats run
+	time.Sleep(6 * time.Second) // beats run
 	old.set(t, "gone", "soon")
 	_, err := old.topic(t).Delete(t.Context(), "gone", WriteOptions{})
 	require.NoError(t, err)
@@ -98,6 +97,23 @@ func (r restart) test(t *testing.T) {
 	require.Equal(t, "alive", a.status(t, fresh))
 	require.Equal(t, "alive", b.status(t, fresh))
 	fresh.set(t, "mine", "still writing")
+}
+
+// The peer still holds a connection to the process that was, so it gets no rumors of this one.
+func TestAPeerThatMissedTheCrashHasAllTopicsOfTheNextLifeAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		a, old := c.start(), c.start()
+		c.connect(old, a)
+		old.set(t, "mine", "from the first life")
+		time.Sleep(3 * time.Second) // beats run
+		old.crash()
+		fresh := c.start(withKey(old.key), withFirstSync(5*time.Second))
+		c.connect(fresh, a)
+		<-fresh.Ready()
+		g := fresh.digest(t, "members", fresh.self).Generation
+		within(t, tickIdle/2, "sooner than fingerprints show it", func() bool { return a.digest(t, "main", fresh.self).Generation == g })
+	})
 }
 
 // Everybody accuses the life that was. The next one is alive for all within 5 s, and in the end nobody accuses the old one.
