@@ -154,8 +154,8 @@ func (c *Config) longestChain() uint32 {
 // often as this node is not yet suspect, even if its last beat came one interval before the pause.
 func (c *Config) sleepGap() time.Duration { return min(max(c.BeatInterval*3/2, minSleep), maxSleep) }
 
-// relayBudget is what is left for the beats of so many members, in bytes per second, when their renewals are paid for: so a node sends
-// no more among 1,000 members than among 100. Beyond that beats cannot thin out enough to make up for them, and keep three quarters.
+// relayBudget is what is left for the beats of so many members, in bytes per second, when their renewals are paid for: three
+// quarters of BeatBudget at least. So by default both together stay within it up to 900 members; beyond that renewals come on top.
 func (c *Config) relayBudget(members int) int {
 	life := time.Duration(c.longestChain()) * c.BeatInterval
 	renewals := int(time.Duration(members) * RenewalBytes * time.Second / life)

@@ -75,7 +75,7 @@ func (t *Table) refuted() []wire.ID {
 }
 
 // RelayTo returns the beats to pass on to one neighbour now: first those that refute an accusation, all of them; then newest first,
-// what the budget holds. That is the beats' part of Config.BeatBudget, for all neighbours together: it fills up with time, see earn,
+// what the budget holds. That is the beats' part of Config.BeatBudget, for all neighbours together: it fills up with time,
 // and whatever goes to one is not there for the others. Each beat goes to at most RelayFanout neighbours, not to whom it
 // came from, and each owner's again after a background period: that reaches most members within one period and all within some. Own
 // beats are not relayed, nor those of the dead and left.

@@ -61,8 +61,8 @@ type link struct {
 	takesBeats bool          // followers do not
 	beatsAt    time.Time     // not before it, open a beat stream
 	beatsPause time.Duration // after the last time that it was asked for one
-	parted     time.Time     // when it last ended or lost one
-	heldUntil  time.Time     // its place as a guest, which this node has given up
+	parted     time.Time     // when its last beat stream ended, unless this node gave that up
+	heldUntil  time.Time     // until then its place is held: this node gave it up as a guest
 }
 
 // link is the link of p, made when there is none; nil for a peer without an Ed25519 identity, which cannot be an owner.

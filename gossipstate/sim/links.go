@@ -33,8 +33,8 @@ type linkState struct {
 	syncPause time.Duration
 
 	beatsAt   time.Time // not before it, open a beat stream
-	parted    time.Time // when it last ended or lost one
-	heldUntil time.Time // its place as a guest, which this node has given up
+	parted    time.Time // when its last beat stream ended, unless this node gave that up
+	heldUntil time.Time // until then its place is held: this node gave it up as a guest
 	knocked   time.Time // last knock at a neighbour whose beat was late
 }
 
