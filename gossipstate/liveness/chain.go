@@ -34,7 +34,7 @@ func (s step) walk(x [16]byte, from, to uint32) [16]byte {
 	for i := from; i < to; i++ {
 		copy(s[:16], x[:])
 		binary.BigEndian.PutUint32(s[16+sha256.Size:], i)
-		sum := sha256.Sum256(s[:])
+		sum := wire.Sum(s[:])
 		copy(x[:], sum[:16])
 	}
 	return x

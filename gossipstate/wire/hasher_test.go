@@ -2,6 +2,7 @@ package wire
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"fmt"
 	"strings"
 	"testing"
@@ -30,6 +31,16 @@ func TestAHasherIsRightWithoutSHAInstructions(t *testing.T) {
 	hasSHA = false
 	TestEntriesHashTogetherAsOneByOne(t)
 	TestANodeMayBeMadeOfOneThatStillWaits(t)
+	TestSumIsSHA256AtEveryLength(t)
+}
+
+func TestSumIsSHA256AtEveryLength(t *testing.T) {
+	text := strings.Repeat("abcdefg", laneSize)
+	message := []byte(text)
+	for n := range 2 * laneSize {
+		require.Equal(t, sha256.Sum256(message[:n]), Sum(message[:n]), "%d bytes", n)
+	}
+	require.Equal(t, text, string(message), "nothing is written behind a message")
 }
 
 func TestEntriesHashTogetherAsOneByOne(t *testing.T) {
