@@ -39,6 +39,13 @@ func (t *Table) putOff(m *member, refused bool) time.Duration {
 	return max(d, cmp.Or(t.joined, t.begun).Add(t.catchUp()).Sub(m.suspected))
 }
 
+// cutOff says whether c, a charge against m, may come from behind a cut that has just healed: its accuser was dead here. Then it says
+// nothing about m, who may not even have heard of it yet, as a sync carries it one hop at a time. No cut makes a port refuse. And a
+// charge against this node itself is to be answered all the sooner: it is dead on the other side.
+func (t *Table) cutOff(m *member, c *charge, now time.Time) bool {
+	return !c.Refused && m.owner != t.self && now.Before(c.by.settled)
+}
+
 // fellSilent notes that m has become suspect. If it is a neighbour it may be behind a cut, and accuse this node there. That does not
 // depend on who accuses it here: as a rule others are sooner, and this node has nothing to add.
 func (t *Table) fellSilent(m *member) {

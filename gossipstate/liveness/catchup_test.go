@@ -160,3 +160,54 @@ func TestANewAnchorIsSaidAgainForANeighbourWhomOthersAccused(t *testing.T) {
 		})
 	}
 }
+
+// backFromTheDead has those named die, by the word of e, f and g, and come back.
+func (w *world) backFromTheDead(of map[byte]*actor, names string) {
+	var list []Accusation
+	for _, name := range []byte(names) {
+		list = append(list, w.said(of[name], false))
+	}
+	for _, by := range []byte("efg") {
+		w.accuses(of[by], list...)
+	}
+	w.run(4 * time.Second)
+	for _, name := range []byte(names) {
+		require.Equal(w.t, "dead", w.status(of[name]))
+		w.beat(id('e'), of[name].beat())
+	}
+}
+
+func TestWhoWasBehindACutIsNoWitnessAtOnce(t *testing.T) {
+	const usual = 3200 * time.Millisecond // SuspicionMin and an interval
+	for name, c := range map[string]struct {
+		back, accusers string
+		refused        bool
+		dead           time.Duration
+	}{
+		"all of the quorum":         {"bcd", "bcd", false, BackgroundMin},
+		"two of it":                 {"bc", "bcd", false, BackgroundMin}, // this node's own word replaces one
+		"beside a quorum of others": {"b", "bcde", false, usual},
+		"no cut closes a port":      {"bcd", "bcd", true, DefaultConfig().SuspicionMin},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, of := court(t, "abcdefg")
+			w.run(BackgroundMin)
+			w.backFromTheDead(of, c.back)
+			for _, by := range []byte(c.accusers) {
+				w.accuses(of[by], w.said(of['a'], c.refused))
+			}
+			w.run(c.dead - 100*time.Millisecond)
+			require.Equal(t, "suspect", w.status(of['a']))
+			w.run(100 * time.Millisecond)
+			require.Equal(t, "dead", w.status(of['a']))
+		})
+	}
+}
+
+func TestANodeAnswersThoseWhoWereBehindACutAtOnce(t *testing.T) {
+	w, of := court(t, "abcdefg")
+	w.run(BackgroundMin)
+	w.backFromTheDead(of, "b")
+	w.accuses(of['b'], w.said(w.self, false))
+	require.True(t, w.table.MustSign(w.now), "it is dead on their side")
+}

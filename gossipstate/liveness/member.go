@@ -155,6 +155,7 @@ type member struct {
 	struck  time.Time    // when strikes began to be counted
 	strikes int          // its accusations that came too early
 	ignored time.Time    // its accusations do not count before
+	settled time.Time    // before it, it has just come back from the dead: see cutOff
 
 	clock   clock
 	refuter wire.ID

@@ -10,7 +10,7 @@ import (
 // tally is what speaks against one member.
 type tally struct {
 	standing int // accusations by members that are not ignored: suspicion
-	counted  int // those of them by live accusers that are no newcomers, and not early: towards death
+	counted  int // those of them by live accusers that are no newcomers, and neither early nor from behind a cut: towards death
 	refused  int // those of counted that say "refused", by accusers who were never ignored: see patience
 }
 
@@ -24,7 +24,7 @@ func (t *Table) tally(m *member, now time.Time) (n tally) {
 			continue
 		}
 		n.standing++
-		if c.Early || c.by.status != Alive || !t.seasoned(c.by, now) {
+		if c.Early || c.by.status != Alive || !t.seasoned(c.by, now) || t.cutOff(m, c, now) {
 			continue
 		}
 		n.counted++
