@@ -131,6 +131,9 @@ func (t *Table) fresh(m *member, from wire.ID, b wire.Beat, now time.Time) []Tra
 		}
 	}
 	t.proved(m, before, now)
+	if m.status == Dead {
+		t.hurry(m) // its accusers may have withdrawn already, which ends its death at no neighbour
+	}
 	if m.status != Suspect && m.status != Dead {
 		return nil
 	}

@@ -211,3 +211,21 @@ func TestANodeAnswersThoseWhoWereBehindACutAtOnce(t *testing.T) {
 	w.accuses(of['b'], w.said(w.self, false))
 	require.True(t, w.table.MustSign(w.now), "it is dead on their side")
 }
+
+func TestABeatThatEndsADeathIsUrgentThoughNobodyAccusesAnyMore(t *testing.T) {
+	w, of := court(t, "abcd")
+	w.run(BackgroundMin)
+	w.quorumAgainst(of, false)
+	w.run(4 * time.Second)
+	for _, by := range []byte("bcd") {
+		w.accuses(of[by]) // they had the beat first, and their lists are sooner here than it
+	}
+	w.table.NeighbourUp(id('c'), w.now)
+	require.Equal(t, "dead", w.status(of['a']))
+	require.False(t, w.table.Urgent(id('c')))
+
+	beat := of['a'].beat()
+	w.beat(id('b'), beat)
+	require.True(t, w.table.Urgent(id('c')), "a is dead to it as well")
+	require.Contains(t, w.relayed(id('c')), beat)
+}
