@@ -43,7 +43,7 @@ func (t *Table) putOff(m *member, refused bool) time.Duration {
 // nothing about m, who may not even have heard of it yet, as a sync carries it one hop at a time. No cut makes a port refuse. And a
 // charge against this node itself is to be answered all the sooner: it is dead on the other side.
 func (t *Table) cutOff(m *member, c *charge, now time.Time) bool {
-	return !c.Refused && m.owner != t.self && now.Before(c.by.settled)
+	return !c.Refused && m.owner != t.self && now.Before(c.by.witness)
 }
 
 // fellSilent notes that m has become suspect. If it is a neighbour it may be behind a cut, and accuse this node there. That does not

@@ -58,8 +58,8 @@
 // again, until its next beat.
 // Live accusers are alive in this table, known to it for Probation or since its own first Probation, and not ignored. A member that
 // has been suspect for its own timeout and lacks but accusers is not among the n. So tables that hold the same state and newest beats
-// show the same statuses within one timeout, and Probation more while an accuser is new to one of them or ignored by it. Death stays
-// until a larger proof of life.
+// show the same statuses within one timeout, and Probation more while an accuser is new to one of them, ignored by it or just back from
+// the dead. Death stays until a larger proof of life.
 //
 // A node that is catching up may hold accusations whose refutation it has missed, and its timeouts last longer: up to a background
 // period, MaxCatchUp at most. From its start and from its first neighbour that goes for members that it does not watch, unless the

@@ -94,7 +94,7 @@ func (t *Table) revive(m *member, phi float64, from wire.ID, reason string, now 
 	t.counters.Refuted++
 	if m.status == Dead {
 		t.counters.Resurrected++
-		m.settled = now.Add(t.catchUp())
+		m.witness = now.Add(t.catchUp())
 	}
 	if from != m.owner {
 		m.arrivals = nil

@@ -155,7 +155,7 @@ type member struct {
 	struck  time.Time    // when strikes began to be counted
 	strikes int          // its accusations that came too early
 	ignored time.Time    // its accusations do not count before
-	settled time.Time    // before it, it has just come back from the dead: see cutOff
+	witness time.Time    // it was dead, and is none before: see cutOff
 
 	clock   clock
 	refuter wire.ID
