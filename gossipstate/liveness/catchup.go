@@ -25,8 +25,8 @@ func (t *Table) synced(now time.Time) {
 func (t *Table) catchUp() time.Duration { return min(t.period, MaxCatchUp) }
 
 // putOff is for how long m stays suspect at least, because what is held against it may have been refuted already: while syncs bring
-// much, and for a far member that is said to be silent, when this node has just started. Then it is from its disk, or from a peer that is
-// behind itself; neighbours that are further know of no such accusation, and send no beat for it. A port that has
+// much, and for a far member that is said to be silent, when this node has just started or was cut off. Then it is from its disk, or from
+// a peer that is behind itself; neighbours that are further know of no such accusation, and send no beat for it. A port that has
 // refused this node itself is no hearsay.
 func (t *Table) putOff(m *member, refused bool) time.Duration {
 	if refused && t.hasty(m) {
@@ -54,9 +54,25 @@ func (t *Table) fellSilent(m *member) {
 
 // returned notes that m is heard of, before its member.heard says so. If it has missed this node's anchor, so have all that were cut
 // off with it: see MustSign.
-func (t *Table) returned(m *member) {
-	if m.parted && !t.anchored.IsZero() && m.heard.Before(t.anchored.Add(t.cfg.SuspicionMin)) { // a rumor takes its time
-		t.anchorOwed = true
+func (t *Table) returned(m *member, now time.Time) {
+	if !m.parted {
+		return
 	}
 	m.parted = false
+	if !t.anchored.IsZero() && m.heard.Before(t.anchored.Add(t.cfg.SuspicionMin)) { // a rumor takes its time
+		t.anchorOwed = true
+	}
+	if m.arrivals != nil && now.Sub(m.heard) > (MissedBeats+1)*m.digest.BeatInterval+t.cfg.SuspicionMin { // longer than a freeze
+		t.rejoin(now)
+	}
+}
+
+// rejoin notes that a neighbour is back after a silence that is enough for death. One may have slept. With a second one it is likelier
+// that this node was cut off: then it is as far behind as after a start, and accusations from other corners of its side may come sooner
+// than what refuted them long ago. Verdicts get their turn between two such waits, or two neighbours could put them off for good.
+func (t *Table) rejoin(now time.Time) {
+	if now.Sub(t.reunion) < t.catchUp() && now.Sub(t.joined) > t.catchUp()+t.cfg.SuspicionMin {
+		t.joined = now
+	}
+	t.reunion = now
 }

@@ -229,3 +229,55 @@ func TestABeatThatEndsADeathIsUrgentThoughNobodyAccusesAnyMore(t *testing.T) {
 	require.True(t, w.table.Urgent(id('c')), "a is dead to it as well")
 	require.Contains(t, w.relayed(id('c')), beat)
 }
+
+// comeBack has neighbours be silent for a time, and beat again.
+func (w *world) comeBack(silence time.Duration, neighbours ...*actor) {
+	w.deaf = false // else this node takes itself for ill, and is patient for that
+	w.neighbours(neighbours...)
+	w.run(silence)
+	for _, a := range neighbours {
+		a.next += uint32(silence / interval) // it has beaten on, unheard
+		w.beat(a.id(), a.beat())
+	}
+}
+
+func TestANodeThatWasCutOffCatchesUpAsAfterAStart(t *testing.T) {
+	const usual = 3200 * time.Millisecond // SuspicionMin and an interval
+	for name, c := range map[string]struct {
+		neighbours int
+		silence    time.Duration
+		dead       time.Duration
+	}{
+		"two neighbours are back":   {2, 20 * time.Second, MaxCatchUp},
+		"one may have slept":        {1, 20 * time.Second, usual},
+		"two may have been stopped": {2, 4 * time.Second, usual},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, of := crowdedCourt(t, 1000)
+			w.table.NeighbourUp(id('b'), w.now)
+			w.run(MaxCatchUp)
+			near := []*actor{newActor('x', 1), newActor('y', 1)}[:c.neighbours]
+			w.comeBack(c.silence, near...)
+			w.quorumAgainst(of, false)
+			w.run(c.dead-100*time.Millisecond, near...)
+			require.Equal(t, "suspect", w.status(of['a']))
+			w.run(100*time.Millisecond, near...)
+			require.Equal(t, "dead", w.status(of['a']))
+		})
+	}
+}
+
+func TestNeighboursThatComeAndGoDoNotPutAVerdictOffForGood(t *testing.T) {
+	w, of := crowdedCourt(t, 1000)
+	x, y := newActor('x', 1), newActor('y', 1)
+	w.table.NeighbourUp(id('b'), w.now)
+	w.run(MaxCatchUp)
+	w.comeBack(6*time.Second, x, y)
+	w.quorumAgainst(of, false)
+	accused := w.now
+	for range 10 {
+		w.comeBack(6*time.Second, x, y)
+	}
+	require.Equal(t, "dead", w.status(of['a']))
+	require.Equal(t, MaxCatchUp, w.member(id('a')).Since.Sub(accused))
+}

@@ -62,8 +62,9 @@
 // the dead. Death stays until a larger proof of life.
 //
 // A node that is catching up may hold accusations whose refutation it has missed, and its timeouts last longer: up to a background
-// period, MaxCatchUp at most. From its start and from its first neighbour that goes for members that it does not watch, unless the
-// quorum was refused by their port; while syncs bring many digests, as they do after a partition, for all but RefusedTimeout.
+// period, MaxCatchUp at most. From its start, from its first neighbour and from when two neighbours are back after a long silence, that
+// goes for members that it does not watch, unless the quorum was refused by their port; while syncs bring many digests, as they do
+// after a partition, for all but RefusedTimeout.
 // For as long, a member that has come back from the dead is no live accuser, unless a port refused it: it may have been behind a cut.
 //
 // The first accusation is but an alarm (Accusation.Early). It counts towards death when its author says it again because the
