@@ -54,8 +54,10 @@ func TestWhatWaitsToBeRelayedIsWhatALookAtAllWouldFind(t *testing.T) {
 
 			var want []wire.ID
 			for _, m := range w.table.order {
-				alive := m.status == Alive || m.status == Suspect
-				if rested := w.now.Sub(last[m.owner]) >= w.table.period; unsaid[m.owner] && alive && rested {
+				if w.now.Sub(last[m.owner]) >= w.table.period {
+					delete(last, m.owner) // a period that grows does not undo that
+				}
+				if alive := m.status == Alive || m.status == Suspect; unsaid[m.owner] && alive && last[m.owner].IsZero() {
 					want = append(want, m.owner)
 				}
 			}
