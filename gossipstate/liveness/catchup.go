@@ -39,6 +39,17 @@ func (t *Table) putOff(m *member, refused bool) time.Duration {
 	return max(d, cmp.Or(t.joined, t.begun).Add(t.catchUp()).Sub(m.suspected))
 }
 
+// belated is for how long m stays suspect at least, because a quorum came together only well after timeout, which then begins anew. The
+// last accusation need not be new for coming late: when a cut heals, those from different corners of one side meet, and sooner than the
+// beats of the other side are back.
+func (t *Table) belated(m *member, timeout time.Duration, refused bool) time.Duration {
+	without := m.lacked.Sub(m.suspected)
+	if refused || without <= timeout+t.cfg.SuspicionMin {
+		return 0
+	}
+	return min(without+timeout, t.catchUp())
+}
+
 // cutOff says whether c, a charge against m, may come from behind a cut that has just healed: its accuser was dead here. Then it says
 // nothing about m, who may not even have heard of it yet, as a sync carries it one hop at a time. No cut makes a port refuse. And a
 // charge against this node itself is to be answered all the sooner: it is dead on the other side.

@@ -281,3 +281,30 @@ func TestNeighboursThatComeAndGoDoNotPutAVerdictOffForGood(t *testing.T) {
 	require.Equal(t, "dead", w.status(of['a']))
 	require.Equal(t, MaxCatchUp, w.member(id('a')).Since.Sub(accused))
 }
+
+func TestAQuorumThatComesLateHasToStand(t *testing.T) {
+	const usual = 3200 * time.Millisecond // SuspicionMin and an interval
+	for name, c := range map[string]struct {
+		without time.Duration // a quorum
+		refused bool
+		dead    time.Duration
+	}{
+		"a little late is in time": {5 * time.Second, false, 5 * time.Second},
+		"after a cut":              {18 * time.Second, false, 18*time.Second + usual},
+		"not for ever":             {29 * time.Second, false, MaxCatchUp},
+		"no cut closes a port":     {18 * time.Second, true, 18 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, of := crowdedCourt(t, 1000)
+			w.run(MaxCatchUp)
+			said, accused := w.said(of['a'], c.refused), w.now
+			w.accuses(of['b'], said)
+			w.accuses(of['c'], said)
+			w.run(c.without)
+			w.accuses(of['d'], said)
+			w.run(usual)
+			require.Equal(t, "dead", w.status(of['a']))
+			require.Equal(t, c.dead, w.member(id('a')).Since.Sub(accused))
+		})
+	}
+}

@@ -64,7 +64,7 @@
 // A node that is catching up may hold accusations whose refutation it has missed, and its timeouts last longer: up to a background
 // period, MaxCatchUp at most. From its start, from its first neighbour and from when two neighbours are back after a long silence, that
 // goes for members that it does not watch, unless the quorum was refused by their port; while syncs bring many digests, as they do
-// after a partition, for all but RefusedTimeout.
+// after a partition, for all but RefusedTimeout. Within that time a quorum that is late by SuspicionMin has to stand for a timeout itself.
 // For as long, a member that has come back from the dead is no live accuser, unless a port refused it: it may have been behind a cut.
 //
 // The first accusation is but an alarm (Accusation.Early). It counts towards death when its author says it again because the

@@ -100,7 +100,11 @@ func (t *Table) judge(m *member, now time.Time) []Transition {
 	if refused {
 		t.checkPort(m, now)
 	}
-	timeout := max(t.patience(m, n.counted, refused), t.putOff(m, refused))
+	if n.counted < need {
+		m.lacked = now
+	}
+	timeout := t.patience(m, n.counted, refused)
+	timeout = max(timeout, t.putOff(m, refused), t.belated(m, timeout, refused))
 	if m.status == Alive {
 		return t.become(m, Suspect, t.grievance(m, n, need, timeout, now), now)
 	}
