@@ -118,7 +118,7 @@ func (t *Table) fresh(m *member, from wire.ID, b wire.Beat, now time.Time) []Tra
 	phi, _ := t.phi(m, now)
 	before := m.proof()
 	m.verifier.advance(b)
-	t.returned(m, now)
+	t.returned(m)
 	m.heard, m.quiet, m.bringer = now, now, from
 	t.awaits(m, now)
 	if from == m.owner && m.status != Left && m.owner != t.self && t.sources[from].neighbour {

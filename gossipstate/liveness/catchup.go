@@ -3,6 +3,8 @@ package liveness
 import (
 	"cmp"
 	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 // Accusations and what refutes them come on different ways. As a rule the refutation is sooner: it is a beat, which everybody passes on at
@@ -21,12 +23,12 @@ func (t *Table) synced(now time.Time) {
 	t.backlog = now.Add(min(max(0, t.backlog.Sub(now))+backlogEach, backlogMax))
 }
 
-// catchUp is the longest that a verdict is put off. Catching up takes longer the more members there are, as the background period does.
+// catchUp is the longest that one reason puts a verdict off. It grows with the members, as the background period does.
 func (t *Table) catchUp() time.Duration { return min(t.period, MaxCatchUp) }
 
 // putOff is for how long m stays suspect at least, because what is held against it may have been refuted already: while syncs bring
-// much, and for a far member that is said to be silent, when this node has just started or was cut off. Then it is from its disk, or from
-// a peer that is behind itself; neighbours that are further know of no such accusation, and send no beat for it. A port that has
+// much, and for a far member that is said to be silent, when this node has just started or was cut off. The accusation is then from
+// its disk, or from a peer that is behind itself; neighbours that are further know of none, and send no beat for it. A port that has
 // refused this node itself is no hearsay.
 func (t *Table) putOff(m *member, refused bool) time.Duration {
 	if refused && t.hasty(m) {
@@ -41,10 +43,10 @@ func (t *Table) putOff(m *member, refused bool) time.Duration {
 
 // belated is for how long m stays suspect at least, because a quorum came together only well after timeout, which then begins anew. The
 // last accusation need not be new for coming late: when a cut heals, those from different corners of one side meet, and sooner than the
-// beats of the other side are back.
+// beats of the other side are back. It ends with catchUp, or an accuser that comes and goes could keep the dead suspect.
 func (t *Table) belated(m *member, timeout time.Duration, refused bool) time.Duration {
 	without := m.lacked.Sub(m.suspected)
-	if refused || without <= timeout+t.cfg.SuspicionMin {
+	if refused || without <= timeout+t.cfg.SuspicionMin || without >= t.catchUp() {
 		return 0
 	}
 	return min(without+timeout, t.catchUp())
@@ -65,25 +67,29 @@ func (t *Table) fellSilent(m *member) {
 
 // returned notes that m is heard of, before its member.heard says so. If it has missed this node's anchor, so have all that were cut
 // off with it: see MustSign.
-func (t *Table) returned(m *member, now time.Time) {
-	if !m.parted {
-		return
-	}
-	m.parted = false
-	if !t.anchored.IsZero() && m.heard.Before(t.anchored.Add(t.cfg.SuspicionMin)) { // a rumor takes its time
+func (t *Table) returned(m *member) {
+	if m.parted && !t.anchored.IsZero() && m.heard.Before(t.anchored.Add(t.cfg.SuspicionMin)) { // a rumor takes its time
 		t.anchorOwed = true
 	}
-	if m.arrivals != nil && now.Sub(m.heard) > (MissedBeats+1)*m.digest.BeatInterval+t.cfg.SuspicionMin { // longer than a freeze
-		t.rejoin(now)
-	}
+	m.parted = false
 }
 
-// rejoin notes that a neighbour is back after a silence that is enough for death. One may have slept. With a second one it is likelier
+// reunion is the return of a neighbour that was suspect for long enough to die, and has not restarted.
+type reunion struct {
+	with wire.ID
+	at   time.Time
+}
+
+// reunited notes that the process m, which was suspect or dead, is back. One neighbour may have slept. With a second one it is likelier
 // that this node was cut off: then it is as far behind as after a start, and accusations from other corners of its side may come sooner
 // than what refuted them long ago. Verdicts get their turn between two such waits, or two neighbours could put them off for good.
-func (t *Table) rejoin(now time.Time) {
-	if now.Sub(t.reunion) < t.catchUp() && now.Sub(t.joined) > t.catchUp()+t.cfg.SuspicionMin {
+func (t *Table) reunited(m *member, now time.Time) {
+	if m.arrivals == nil || now.Sub(m.suspected) <= t.cfg.SuspicionMin+m.digest.BeatInterval {
+		return
+	}
+	second := t.reunion.with != m.owner && now.Sub(t.reunion.at) < t.catchUp()
+	if second && now.Sub(t.joined) > t.catchUp()+t.cfg.SuspicionMin {
 		t.joined = now
 	}
-	t.reunion = now
+	t.reunion = reunion{m.owner, now}
 }

@@ -232,7 +232,6 @@ func TestABeatThatEndsADeathIsUrgentThoughNobodyAccusesAnyMore(t *testing.T) {
 
 // comeBack has neighbours be silent for a time, and beat again.
 func (w *world) comeBack(silence time.Duration, neighbours ...*actor) {
-	w.deaf = false // else this node takes itself for ill, and is patient for that
 	w.neighbours(neighbours...)
 	w.run(silence)
 	for _, a := range neighbours {
@@ -244,24 +243,31 @@ func (w *world) comeBack(silence time.Duration, neighbours ...*actor) {
 func TestANodeThatWasCutOffCatchesUpAsAfterAStart(t *testing.T) {
 	const usual = 3200 * time.Millisecond // SuspicionMin and an interval
 	for name, c := range map[string]struct {
-		neighbours int
-		silence    time.Duration
-		dead       time.Duration
+		before func(w *world, x, y *actor)
+		dead   time.Duration
 	}{
-		"two neighbours are back":   {2, 20 * time.Second, MaxCatchUp},
-		"one may have slept":        {1, 20 * time.Second, usual},
-		"two may have been stopped": {2, 4 * time.Second, usual},
+		"two neighbours are back":   {func(w *world, x, y *actor) { w.comeBack(20*time.Second, x, y) }, MaxCatchUp},
+		"two may have been stopped": {func(w *world, x, y *actor) { w.comeBack(4*time.Second, x, y) }, usual},
+		"one may have slept, twice": {func(w *world, x, _ *actor) {
+			w.comeBack(10*time.Second, x)
+			w.comeBack(10*time.Second, x)
+		}, usual},
+		"two have restarted": {func(w *world, x, y *actor) {
+			w.neighbours(x, y)
+			w.run(20 * time.Second)
+			w.neighbours(newActor('x', 2), newActor('y', 2))
+		}, usual},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, of := crowdedCourt(t, 1000)
+			w.deaf = false // else this node takes itself for ill, and is patient for that
 			w.table.NeighbourUp(id('b'), w.now)
 			w.run(MaxCatchUp)
-			near := []*actor{newActor('x', 1), newActor('y', 1)}[:c.neighbours]
-			w.comeBack(c.silence, near...)
+			c.before(w, newActor('x', 1), newActor('y', 1))
 			w.quorumAgainst(of, false)
-			w.run(c.dead-100*time.Millisecond, near...)
+			w.run(c.dead - 100*time.Millisecond)
 			require.Equal(t, "suspect", w.status(of['a']))
-			w.run(100*time.Millisecond, near...)
+			w.run(100 * time.Millisecond)
 			require.Equal(t, "dead", w.status(of['a']))
 		})
 	}
@@ -270,13 +276,14 @@ func TestANodeThatWasCutOffCatchesUpAsAfterAStart(t *testing.T) {
 func TestNeighboursThatComeAndGoDoNotPutAVerdictOffForGood(t *testing.T) {
 	w, of := crowdedCourt(t, 1000)
 	x, y := newActor('x', 1), newActor('y', 1)
+	w.deaf = false
 	w.table.NeighbourUp(id('b'), w.now)
 	w.run(MaxCatchUp)
-	w.comeBack(6*time.Second, x, y)
+	w.comeBack(10*time.Second, x, y)
 	w.quorumAgainst(of, false)
 	accused := w.now
 	for range 10 {
-		w.comeBack(6*time.Second, x, y)
+		w.comeBack(10*time.Second, x, y)
 	}
 	require.Equal(t, "dead", w.status(of['a']))
 	require.Equal(t, MaxCatchUp, w.member(id('a')).Since.Sub(accused))
@@ -307,4 +314,15 @@ func TestAQuorumThatComesLateHasToStand(t *testing.T) {
 			require.Equal(t, c.dead, w.member(id('a')).Since.Sub(accused))
 		})
 	}
+}
+
+func TestAQuorumThatCameLateDoesNotStandWhileThisNodeSleeps(t *testing.T) {
+	w, of := crowdedCourt(t, 1000)
+	w.run(MaxCatchUp)
+	w.accuses(of['b'], w.said(of['a'], false))
+	w.run(10 * time.Second)
+	w.quorumAgainst(of, false)
+	w.now = w.now.Add(10 * time.Second)
+	w.run(time.Second)
+	require.Equal(t, "suspect", w.status(of['a']), "what refutes it may wait to be read")
 }

@@ -97,8 +97,8 @@ const (
 	// Probation is how long a newcomer's accusations do not count towards death, and those of who was refuted too often not
 	// at all. Who makes identities to kill a member has to keep them connected for so long, each time.
 	Probation = time.Minute
-	// MaxCatchUp bounds how long a node that is behind, after its start or a partition, puts a verdict of death off. Among 1,000
-	// simulated nodes it has all refutations in 10 to 20 s.
+	// MaxCatchUp bounds how long a node that is behind, after its start or a partition, puts a verdict of death off; twice, when a cut
+	// heals during such a wait. Among 1,000 simulated nodes it has all refutations in 10 to 20 s.
 	MaxCatchUp = 30 * time.Second
 	// RelayFanout is how many neighbours get a beat of one member from this node in a background period (when
 	// everybody who hears passes on, 94 % of a random graph hear: the share r is the root of r = 1 - exp(-3 r)).

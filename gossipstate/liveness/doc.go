@@ -64,8 +64,9 @@
 // A node that is catching up may hold accusations whose refutation it has missed, and its timeouts last longer: up to a background
 // period, MaxCatchUp at most. From its start, from its first neighbour and from when two neighbours are back after a long silence, that
 // goes for members that it does not watch, unless the quorum was refused by their port; while syncs bring many digests, as they do
-// after a partition, for all but RefusedTimeout. Within that time a quorum that is late by SuspicionMin has to stand for a timeout itself.
-// For as long, a member that has come back from the dead is no live accuser, unless a port refused it: it may have been behind a cut.
+// after a partition, for all but RefusedTimeout. The first wait may follow the second. For such a period, too, a member that has come
+// back from the dead is no live accuser, unless a port refused it: it may have been behind a cut. And while a suspicion is younger than
+// that, a quorum that comes together more than SuspicionMin after the timeout has to stand for another one, at any node.
 //
 // The first accusation is but an alarm (Accusation.Early). It counts towards death when its author says it again because the
 // suspicion has lasted, and only then others add theirs. So a member that was stopped and goes on in time is dead to nobody, however

@@ -57,7 +57,7 @@ func (t *Table) NeighbourUp(owner wire.ID, now time.Time) {
 		return
 	}
 	m.grounds, m.refuses = none, false
-	t.returned(m, now)
+	t.returned(m)
 	if c := t.own(m); c != nil && c.Refused {
 		c.Refused, c.Early, t.listOld = false, true, true // something listens, after all
 	}

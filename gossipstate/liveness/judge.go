@@ -22,7 +22,7 @@ func (t *Table) observe(now time.Time) time.Time {
 	t.health.worse(now)
 	for _, m := range t.order {
 		m.quiet = m.quiet.Add(gap)
-		m.suspected = m.suspected.Add(gap)
+		m.suspected, m.lacked = m.suspected.Add(gap), m.lacked.Add(gap)
 		m.hold = m.hold.Add(gap)
 		if m.probe != nil {
 			m.probe.began, m.probe.until = m.probe.began.Add(gap), m.probe.until.Add(gap)
@@ -96,6 +96,7 @@ func (t *Table) revive(m *member, phi float64, from wire.ID, reason string, now 
 		t.counters.Resurrected++
 		m.witness = now.Add(t.catchUp())
 	}
+	t.reunited(m, now)
 	if from != m.owner {
 		m.arrivals = nil
 	}

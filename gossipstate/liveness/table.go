@@ -52,7 +52,7 @@ type Table struct {
 
 	begun      time.Time // when the table was made
 	joined     time.Time // when it got its first neighbour, or got them back after a cut; zero: not yet
-	reunion    time.Time // when a neighbour last came back after a long silence: see rejoin
+	reunion    reunion   // the last
 	backlog    time.Time // when the bucket of late digests is empty: see synced
 	anchored   time.Time // when this node last replaced its chain; zero: never
 	anchorOwed bool      // some have missed that, and can be told now
@@ -197,7 +197,7 @@ func (t *Table) digest(d wire.Digest, a Arrival, now time.Time) ([]Transition, e
 	before := m.proof()
 	t.adopt(m, d)
 	m.quiet = now
-	t.returned(m, now)
+	t.returned(m)
 	t.proved(m, before, now)
 	if a.Heard.Before(now) {
 		t.synced(now)
