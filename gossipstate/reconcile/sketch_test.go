@@ -81,7 +81,7 @@ func TestCellsAreThoseOfTheSetWhenTheExchangeBegan(t *testing.T) {
 		drawChanges(t, set, model, 60)
 		want := k.block(0, 4*MinPrefix)
 		view := k.View(1000, 1000)
-		for sent := 0; sent < len(want); {
+		for sent, blocks := 0, 0; blocks < MaxBlocks; blocks++ {
 			n := min(leastBlock(sent)+rapid.IntRange(0, 100).Draw(t, "more"), len(want)-sent)
 			if n < leastBlock(sent) {
 				break
