@@ -9,6 +9,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
+const usualTimeout = 3200 * time.Millisecond // SuspicionMin and an interval
+
 // crowdedCourt is a court of a, b, c and d in a network of so many members.
 func crowdedCourt(t *testing.T, members int) (*world, map[byte]*actor) {
 	w, of := court(t, "abcd")
@@ -89,13 +91,12 @@ func (w *world) sync(d time.Duration, a *actor, each int) {
 }
 
 func TestVerdictsWaitWhileSyncsBringMuch(t *testing.T) {
-	const usual = 3200 * time.Millisecond // SuspicionMin and an interval
 	for name, c := range map[string]struct {
 		syncs time.Duration
 		each  int
 		dead  time.Duration
 	}{
-		"not for the repair of some rumors": {time.Minute, 1, usual},
+		"not for the repair of some rumors": {time.Minute, 1, usualTimeout},
 		"until they have rested":            {10 * time.Second, 3, 10*time.Second - 100*time.Millisecond + backlogMax - backlogUsual},
 		"and not for ever":                  {time.Minute, 3, MaxCatchUp},
 	} {
@@ -178,7 +179,6 @@ func (w *world) backFromTheDead(of map[byte]*actor, names string) {
 }
 
 func TestWhoWasBehindACutIsNoWitnessAtOnce(t *testing.T) {
-	const usual = 3200 * time.Millisecond // SuspicionMin and an interval
 	for name, c := range map[string]struct {
 		back, accusers string
 		refused        bool
@@ -186,7 +186,7 @@ func TestWhoWasBehindACutIsNoWitnessAtOnce(t *testing.T) {
 	}{
 		"all of the quorum":         {"bcd", "bcd", false, BackgroundMin},
 		"two of it":                 {"bc", "bcd", false, BackgroundMin}, // this node's own word replaces one
-		"beside a quorum of others": {"b", "bcde", false, usual},
+		"beside a quorum of others": {"b", "bcde", false, usualTimeout},
 		"no cut closes a port":      {"bcd", "bcd", true, DefaultConfig().SuspicionMin},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -241,22 +241,21 @@ func (w *world) comeBack(silence time.Duration, neighbours ...*actor) {
 }
 
 func TestANodeThatWasCutOffCatchesUpAsAfterAStart(t *testing.T) {
-	const usual = 3200 * time.Millisecond // SuspicionMin and an interval
 	for name, c := range map[string]struct {
 		before func(w *world, x, y *actor)
 		dead   time.Duration
 	}{
 		"two neighbours are back":   {func(w *world, x, y *actor) { w.comeBack(20*time.Second, x, y) }, MaxCatchUp},
-		"two may have been stopped": {func(w *world, x, y *actor) { w.comeBack(4*time.Second, x, y) }, usual},
+		"two may have been stopped": {func(w *world, x, y *actor) { w.comeBack(4*time.Second, x, y) }, usualTimeout},
 		"one may have slept, twice": {func(w *world, x, _ *actor) {
 			w.comeBack(10*time.Second, x)
 			w.comeBack(10*time.Second, x)
-		}, usual},
+		}, usualTimeout},
 		"two have restarted": {func(w *world, x, y *actor) {
 			w.neighbours(x, y)
 			w.run(20 * time.Second)
 			w.neighbours(newActor('x', 2), newActor('y', 2))
-		}, usual},
+		}, usualTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, of := crowdedCourt(t, 1000)
@@ -290,14 +289,13 @@ func TestNeighboursThatComeAndGoDoNotPutAVerdictOffForGood(t *testing.T) {
 }
 
 func TestAQuorumThatComesLateHasToStand(t *testing.T) {
-	const usual = 3200 * time.Millisecond // SuspicionMin and an interval
 	for name, c := range map[string]struct {
 		without time.Duration // a quorum
 		refused bool
 		dead    time.Duration
 	}{
 		"a little late is in time": {5 * time.Second, false, 5 * time.Second},
-		"after a cut":              {18 * time.Second, false, 18*time.Second + usual},
+		"after a cut":              {18 * time.Second, false, 18*time.Second + usualTimeout},
 		"not for ever":             {29 * time.Second, false, MaxCatchUp},
 		"no cut closes a port":     {18 * time.Second, true, 18 * time.Second},
 	} {
@@ -309,7 +307,7 @@ func TestAQuorumThatComesLateHasToStand(t *testing.T) {
 			w.accuses(of['c'], said)
 			w.run(c.without)
 			w.accuses(of['d'], said)
-			w.run(usual)
+			w.run(usualTimeout)
 			require.Equal(t, "dead", w.status(of['a']))
 			require.Equal(t, c.dead, w.member(id('a')).Since.Sub(accused))
 		})

@@ -145,7 +145,7 @@ type member struct {
 	refuses   bool      // its port has refused this node's own dial, since the newest proof of life
 	checkAt   time.Time // not before it, dial it on the word of others: see checkPort
 	suspected time.Time // since when the suspicion counts; moved on over this node's own sleep
-	lacked    time.Time // when it last lacked a quorum, as a suspect: see belated
+	lacked    time.Time // when it last lacked a quorum, as a suspect; moved on likewise: see belated
 	hold      time.Time // no accusation before: the process answered
 	reprieves int       // how often that was granted since the newest proof of life
 	unlisted  bool      // this node would accuse it, but its list is full

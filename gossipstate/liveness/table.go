@@ -52,7 +52,7 @@ type Table struct {
 
 	begun      time.Time // when the table was made
 	joined     time.Time // when it got its first neighbour, or got them back after a cut; zero: not yet
-	reunion    reunion   // the last
+	reunion    reunion   // the last neighbour that came back: see reunited
 	backlog    time.Time // when the bucket of late digests is empty: see synced
 	anchored   time.Time // when this node last replaced its chain; zero: never
 	anchorOwed bool      // some have missed that, and can be told now
