@@ -33,6 +33,7 @@ type Mutation struct {
 	ContentType string
 	Written     uint64 // unix ms, 0 now
 	Expires     uint64 // unix ms, 0 never
+	Ext         []byte // see Entry.Ext; at most wire.MaxMeta bytes together with ContentType
 	// Withdraw deletes with the clock that the entry had, so that the tombstone beats nobody: for a value that another
 	// owner's has beaten.
 	Withdraw bool
@@ -141,10 +142,13 @@ func (s *State) entryFor(self ID, t tree, m *Mutation, version Version, now time
 	}
 	e := Entry{
 		Key: m.Key, Value: m.Value, Version: version, ContentType: m.ContentType,
-		Written: cmp.Or(m.Written, uint64(now.UnixMilli())), Expires: m.Expires,
+		Written: cmp.Or(m.Written, uint64(now.UnixMilli())), Expires: m.Expires, Ext: m.Ext,
 	}
 	if len(e.Value) == 0 {
 		e.Value = nil
+	}
+	if len(e.Ext) == 0 {
+		e.Ext = nil
 	}
 	if m.Clock != 0 {
 		e.Clock = m.Clock
@@ -177,6 +181,8 @@ func checkKey(m *Mutation) error {
 		return &KeyError{m.Key, "it is not UTF-8"}
 	case len(m.ContentType) > wire.MaxMeta || !utf8.ValidString(m.ContentType):
 		return &KeyError{m.Key, fmt.Sprintf("its content type is not UTF-8 of at most %d bytes", wire.MaxMeta)}
+	case len(m.ContentType)+len(m.Ext) > wire.MaxMeta:
+		return &KeyError{m.Key, fmt.Sprintf("its content type and ext together exceed %d bytes", wire.MaxMeta)}
 	case len(m.Value) > wire.MaxValue:
 		return &ValueTooLargeError{m.Key, len(m.Value), wire.MaxValue}
 	}
@@ -273,33 +279,4 @@ func (s *State) Install(p *Pending) Result {
 	}
 	s.replace(p.held, p.next, swaps, &r)
 	return r
-}
-
-// Beaten lists the keys under which owner has a live entry that another owner's entry beats: it is to withdraw them.
-func (s *State) Beaten(owner ID, keys []string) []string {
-	var beaten []string
-	for _, key := range keys {
-		mine := s.GetOwned(owner, key)
-		if mine.Live() && Shared(s.cfg.Domain.Topic, key) && s.merged.winner(key).beats(mine) {
-			beaten = append(beaten, key)
-		}
-	}
-	slices.Sort(beaten)
-	return slices.Compact(beaten)
-}
-
-// Expired lists owner's keys whose time is over at now: its own node writes their tombstones.
-func (s *State) Expired(owner ID, now time.Time) []string {
-	var keys []string
-	if c := s.owners[owner]; c != nil {
-		ms := uint64(now.UnixMilli())
-		c.tree.each(func(e *Entry) bool {
-			if !e.Tombstone && e.Expires != 0 && e.Expires <= ms {
-				keys = append(keys, e.Key)
-			}
-			return true
-		})
-	}
-	slices.Sort(keys)
-	return keys
 }

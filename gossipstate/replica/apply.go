@@ -179,33 +179,6 @@ func (a arrival) way(owner gossipstate.ID) string {
 	}
 }
 
-// withdrawBeaten writes tombstones for this node's live entries that a change of another owner has beaten.
-func (t *table) withdrawBeaten(tt *topicTable, result *gossipstate.Result, now time.Time) {
-	if !t.me.published || t.me.conflict {
-		return
-	}
-	var keys []string
-	for _, e := range result.Changed {
-		keys = append(keys, e.Key)
-	}
-	withdrawals := t.withdrawals(tt, keys)
-	if len(withdrawals) == 0 {
-		return
-	}
-	if _, err := t.commit(tt, withdrawals, now); err != nil {
-		t.r.log.Warn("cannot withdraw values that others have replaced", "topic", tt.name, "error", err)
-	}
-}
-
-// withdrawals are what to write for those of keys under which another owner's entry beats a live one of this node.
-func (t *table) withdrawals(tt *topicTable, keys []string) []gossipstate.Mutation {
-	var all []gossipstate.Mutation
-	for _, key := range tt.state.Beaten(t.r.self, keys) {
-		all = append(all, gossipstate.Mutation{Key: key, Withdraw: true})
-	}
-	return all
-}
-
 // countFault counts what a peer sent against the rules, by reason. False when err is something else.
 func (r *Replica) countFault(err error) bool {
 	label := reason(err)

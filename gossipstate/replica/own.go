@@ -268,21 +268,3 @@ func (t *table) forgetTombstones(tt *topicTable, now time.Time) {
 func (t *table) forgetBefore(now time.Time) uint64 {
 	return uint64(max(0, now.Add(-t.r.cfg.TombstoneTTL).UnixMilli()))
 }
-
-// expire writes tombstones for this node's keys whose time is over.
-func (t *table) expire(tt *topicTable, now time.Time) {
-	if !t.me.published || t.me.conflict {
-		return
-	}
-	var expired []gossipstate.Mutation
-	for _, key := range tt.state.Expired(t.r.self, now) {
-		// With the entry's own clock: it ends what it wrote, not what another writes meanwhile.
-		expired = append(expired, gossipstate.Mutation{Key: key, Withdraw: true})
-	}
-	if len(expired) == 0 {
-		return
-	}
-	if _, err := t.commit(tt, expired, now); err != nil && !errors.Is(err, ErrIdentityConflict) {
-		t.r.log.Warn("cannot expire keys", "topic", tt.name, "error", err)
-	}
-}
