@@ -245,7 +245,7 @@ func (h *History) Len() (n int) {
 func (h *History) Bytes() int { return h.bytes }
 
 func sortNewestFirst(records []Record) {
-	slices.SortFunc(records, func(a, b Record) int {
+	slices.SortStableFunc(records, func(a, b Record) int {
 		return cmp.Or(cmp.Compare(b.Entry.Clock, a.Entry.Clock), b.Owner.Compare(a.Owner), cmp.Compare(b.Entry.Version, a.Entry.Version))
 	})
 }
@@ -261,10 +261,10 @@ func (s *State) Versions(h *History, owner ID, key string) (versions []Record, c
 	}
 	past, cut := h.Of(owner, key)
 	if now.Entry != nil {
-		versions = append(versions, now)
+		versions = append(versions, s.Visible(now))
 	}
-	for _, rec := range slices.Concat(held, past) {
-		if rec.Live() && !slices.ContainsFunc(versions, func(v Record) bool { return sameValue(v, rec) }) {
+	for _, rec := range slices.Concat([]Record{now}, held, past) {
+		if rec.Live() && !slices.ContainsFunc(versions, func(v Record) bool { return v.Live() && sameValue(v, rec) }) {
 			versions = append(versions, rec)
 		}
 	}

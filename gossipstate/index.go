@@ -21,6 +21,7 @@ import (
 type merged struct {
 	allowed *Writers // leaves of others are in hidden
 	hidden  *merged  // nil until there are rules
+	expiry  expiry   // not used in hidden
 	seed    [2]uint64
 	buckets []*leaf
 	leaves  int

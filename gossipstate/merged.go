@@ -64,6 +64,7 @@ func (m *merged) change(events []Event, topic string, owner *ID, before, next *l
 	if like == nil {
 		return events // it came and went within one update
 	}
+	m.expiry.track(*owner, next.content())
 	key := like.entry.Key
 	shared := Shared(topic, key)
 	if shared && !m.allowed.Allow(*owner, key) {
@@ -74,14 +75,15 @@ func (m *merged) change(events []Event, topic string, owner *ID, before, next *l
 	if shared {
 		other = m.swap(before, next)
 	}
-	if before == nil && other == nil && !next.entry.Tombstone { // as most are
-		return append(events, Event{Kind: EventPut, Key: key, New: next.record()})
+	now := m.expiry.visible(Record{*owner, next.content()})
+	if before == nil && other == nil && now.Live() { // as most are
+		return append(events, Event{Kind: EventPut, Key: key, New: now})
 	}
-	mine, now := Record{*owner, before.content()}, Record{*owner, next.content()}
+	mine := m.expiry.visible(Record{*owner, before.content()})
 	if !shared {
 		return appendChange(events, key, mine, now)
 	}
-	rival := other.record()
+	rival := m.expiry.visible(other.record())
 	old, winner := rival, rival
 	if mine.beats(old) {
 		old = mine

@@ -17,6 +17,7 @@ func (a *app) stateLsCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "ls [PREFIX]",
 		Short: "List keys",
+		Long:  `List keys. If any of them has a time to live, the column EXPIRES shows how much of it is left.`,
 		Args:  argsBetween(0, "PREFIX"),
 		RunE: func(c *cobra.Command, args []string) error {
 			order, ok := entryOrders[sort]
@@ -50,6 +51,7 @@ func (a *app) stateLsCommand() *cobra.Command {
 	}
 	c.Flags().Var((*nonEmpty)(&o.Owner), "owner", "only this peer's entries: its name, id, or an ending of the id")
 	c.Flags().BoolVar(&o.Tombstones, "tombstones", false, "list deleted keys too, while they are remembered")
+	c.Flags().BoolVar(&o.LiveOwners, "live", false, "only keys whose writer is alive or suspect, not dead or left")
 	c.Flags().StringVar(&sort, "sort", "key", "order: key, updated (newest first) or size (largest first)")
 	return c
 }
@@ -65,7 +67,12 @@ func (a *app) showEntries(ctx context.Context, entries []api.Value, who *names, 
 		a.note("no keys")
 		return nil
 	}
-	t := a.table("KEY", "VER", "OWNER", "SIZE", "UPDATED", "VALUE")
+	headings := []string{"KEY", "VER", "OWNER", "SIZE", "UPDATED"}
+	expiring := slices.ContainsFunc(entries, func(e api.Value) bool { return !e.Expires.IsZero() })
+	if expiring {
+		headings = append(headings, "EXPIRES")
+	}
+	t := a.table(append(headings, "VALUE")...)
 	for _, e := range entries {
 		bytes, value := size(e.Size), "(binary)"
 		switch {
@@ -74,7 +81,22 @@ func (a *app) showEntries(ctx context.Context, entries []api.Value, who *names, 
 		case e.Text != nil:
 			value = cell(*e.Text, 32)
 		}
-		t.row(cell(e.Key, 48), e.Version, who.of(ctx, e.Owner), bytes, age(e.Written.Time, now), value)
+		row := []any{cell(e.Key, 48), e.Version, who.of(ctx, e.Owner), bytes, age(e.Written.Time, now)}
+		if expiring {
+			row = append(row, remaining(e.Expires.Time, now))
+		}
+		t.row(append(row, value)...)
 	}
 	return t.write()
+}
+
+// remaining is the time from now until an expiry, for people; none for the zero time.
+func remaining(expires, now time.Time) string {
+	switch {
+	case expires.IsZero():
+		return none
+	case expires.After(now):
+		return "in " + span(expires.Sub(now))
+	}
+	return "now"
 }

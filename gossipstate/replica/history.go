@@ -44,8 +44,8 @@ func (t *Reader) History(ctx context.Context, key string, owner peer.ID) (v Vers
 		if records, v.Cut = tt.state.Versions(tt.history, id, key); len(records) == 0 {
 			err = fmt.Errorf("%w: %q", ErrNotFound, key)
 		}
-		now := tt.read(key, id)
-		v.Current = now.Entry != nil && len(records) > 0 && records[0] == now
+		now := tt.signed(key, id)
+		v.Current = now.Entry != nil && records[0].Owner == now.Owner && records[0].Entry.Version == now.Entry.Version
 		for _, rec := range records {
 			v.Values = append(v.Values, tt.value(rec))
 		}

@@ -123,6 +123,7 @@ func newTable(r *Replica) (*table, error) {
 	t.began = now
 	t.readList(now)
 	t.expireDormant(now)
+	t.hideExpired(now)
 	for _, tt := range t.topics {
 		for _, item := range tt.state.Items() {
 			tt.items.Put(item)
@@ -179,6 +180,7 @@ func (t *table) tick(now time.Time) {
 	if !t.r.follows { // it hears no beats, so it judges nobody
 		t.transitions(t.live.Tick(now))
 	}
+	t.hideExpired(now)
 	t.duePulls(now)
 	t.dueSyncs(now)
 	t.openBeats(now)

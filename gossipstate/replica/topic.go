@@ -104,25 +104,34 @@ func (t *Topic) write(ctx context.Context, ifClock *gossipstate.Clock, mutations
 	return t.commitWrite(ctx, &ownWrite{ifClock: ifClock, mutations: mutations, peers: peers, done: make(chan struct{})})
 }
 
-// checkClock enforces WriteOptions.IfClock on the first mutation.
+// checkClock checks the first mutation against what readers see: WriteOptions.IfClock must hold, and an expired key cannot be deleted.
 func (t *table) checkClock(tt *topicTable, want *gossipstate.Clock, mutations []gossipstate.Mutation) error {
-	if want == nil {
+	m := &mutations[0]
+	if want == nil && !m.Delete {
 		return nil
 	}
-	key := mutations[0].Key
-	rec := tt.read(key, t.r.self)
+	signed := tt.signed(m.Key, t.r.self)
+	rec := tt.state.Visible(signed)
 	var have gossipstate.Clock
 	if rec.Live() {
 		have = rec.Entry.Clock
 	}
-	if have != *want {
-		return &ConflictError{Key: key, Have: have, Want: *want}
+	switch {
+	case want != nil && have != *want:
+		return &ConflictError{Key: m.Key, Have: have, Want: *want}
+	case m.Delete && !m.Withdraw && m.Clock == 0 && signed.Live() && !rec.Live():
+		return fmt.Errorf("%w: %q", ErrNotFound, m.Key)
 	}
 	return nil
 }
 
-// read is the record under key: of the merged view when it is shared, else of owner.
+// read is the record that readers see under key: of the merged view when it is shared, else of owner.
 func (tt *topicTable) read(key string, owner gossipstate.ID) gossipstate.Record {
+	return tt.state.Visible(tt.signed(key, owner))
+}
+
+// signed is read without regard to expiry.
+func (tt *topicTable) signed(key string, owner gossipstate.ID) gossipstate.Record {
 	if gossipstate.Shared(tt.name, key) {
 		return tt.state.Get(key)
 	}
@@ -130,7 +139,7 @@ func (tt *topicTable) read(key string, owner gossipstate.ID) gossipstate.Record 
 }
 
 // Get is the value under key: with owner "" that of the merged view, or for a key that is its writer's alone this node's
-// own; else the entry of owner. ErrNotFound when there is none or it is deleted.
+// own; else the entry of owner. ErrNotFound when there is none, or it is deleted or has expired.
 func (t *Reader) Get(ctx context.Context, key string, owner peer.ID) (v Value, err error) {
 	id, err := t.r.ownerOrSelf(owner)
 	if err != nil {
@@ -139,7 +148,7 @@ func (t *Reader) Get(ctx context.Context, key string, owner peer.ID) (v Value, e
 	stopped := t.do(ctx, func(_ *table, tt *topicTable) {
 		rec := tt.read(key, id)
 		if owner != "" {
-			rec = tt.state.GetOwned(id, key)
+			rec = tt.state.Visible(tt.state.GetOwned(id, key))
 		}
 		if !rec.Live() {
 			err = fmt.Errorf("%w: %q", ErrNotFound, key)
@@ -163,13 +172,16 @@ func (t *Reader) List(ctx context.Context, o ListOptions) (values []Value, err e
 	if err != nil {
 		return nil, err
 	}
-	err = t.do(ctx, func(_ *table, tt *topicTable) {
+	err = t.do(ctx, func(tb *table, tt *topicTable) {
 		records := tt.state.List(o.Prefix)
 		if o.Owner != "" {
 			records = tt.state.ListOwned(id, o.Prefix)
 		}
 		for _, rec := range records {
-			if o.Tombstones || rec.Live() {
+			if o.LiveOwners && !tb.isLive(rec.Owner) {
+				continue
+			}
+			if rec = tt.state.Visible(rec); o.Tombstones || rec.Live() {
 				values = append(values, tt.value(rec))
 			}
 		}

@@ -41,6 +41,7 @@ type ListOptions struct {
 	Prefix     string
 	Owner      peer.ID // "": the merged view and, of keys without one, every owner's entry; else this owner's entries alone
 	Tombstones bool    // include deleted keys that are still remembered
+	LiveOwners bool    // only keys whose writer is alive or suspect; a Follower knows only of those that have left
 }
 
 // EventKind says what an Event tells.

@@ -88,7 +88,7 @@ func (t *Reader) watchFrom(ctx context.Context, f *feed[Event], prefix string, b
 func (tt *topicTable) snapshot(prefix string) []Event {
 	var events []Event
 	for _, rec := range tt.state.List(prefix) {
-		if rec.Live() {
+		if tt.state.Visible(rec).Live() {
 			events = append(events, Event{Seq: tt.seq, Kind: Put, New: tt.value(rec), Remote: rec.Owner != tt.self})
 		}
 	}
@@ -189,6 +189,7 @@ func stamp(ms uint64) time.Time {
 // here, so that what else it has come up with is looked at.
 func (t *table) transitions(all []liveness.Transition) {
 	t.stirred = true
+	t.noteGone(all)
 	for i := range all {
 		out := t.transition(&all[i])
 		t.r.counters.one(CountTransition, out.To)

@@ -262,6 +262,7 @@ type ListOptions struct {
 	Prefix     string
 	Owner      string // "": the merged view and, of keys without one, every owner's entry; else this owner's entries
 	Tombstones bool   // include deleted keys that are still remembered
+	LiveOwners bool   // only keys whose writer is alive or suspect
 }
 
 // listPage is how many entries List asks for at a time.
@@ -273,6 +274,9 @@ func (c *Client) List(ctx context.Context, o ListOptions) ([]Value, error) {
 	query := c.params("prefix", o.Prefix, "owner", o.Owner, "limit", strconv.Itoa(listPage))
 	if o.Tombstones {
 		query.Set("tombstones", "true")
+	}
+	if o.LiveOwners {
+		query.Set("live", "true")
 	}
 	var all []Value
 	for {

@@ -76,6 +76,7 @@ type listInput struct {
 	Prefix     string `query:"prefix" maxLength:"256"`
 	Owner      string `query:"owner" maxLength:"128" doc:"only this owner's entries: peer id, node name, or unique suffix of the id; default: the merged view"`
 	Tombstones bool   `query:"tombstones" doc:"with deleted keys that are still remembered"`
+	Live       bool   `query:"live" doc:"only keys whose writer is alive or suspect, not dead or left"`
 	Limit      int    `query:"limit" minimum:"1" maximum:"1000" default:"100" doc:"a page also ends after 1 MiB of values"`
 	Cursor     string `query:"cursor" maxLength:"600" doc:"next_cursor of the page before"`
 }
@@ -93,7 +94,7 @@ func (s *Server) list(ctx context.Context, in *listInput) (*output[Page[Value]],
 	if err != nil {
 		return nil, err
 	}
-	all, err := t.List(ctx, replica.ListOptions{Prefix: in.Prefix, Owner: owner, Tombstones: in.Tombstones})
+	all, err := t.List(ctx, replica.ListOptions{Prefix: in.Prefix, Owner: owner, Tombstones: in.Tombstones, LiveOwners: in.Live})
 	if err != nil {
 		return nil, s.fail(err, "")
 	}

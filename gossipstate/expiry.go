@@ -1,0 +1,158 @@
+package gossipstate
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"time"
+)
+
+// An owner ends its own expired entries with tombstones, so that a reader's wrong clock cannot hide them. An owner that is dead or has
+// left cannot do that. Readers then treat its expired entries as tombstones of the same clock. Copies, roots and fingerprints do not
+// change.
+
+// returnGrace is how long the expired entries of an owner that has come back stay hidden. It gives the owner's tombstones time to
+// arrive, so that the keys do not reappear in between. A guess: the owner writes them within two seconds.
+const returnGrace = 10 * time.Second
+
+// expiry records up to which time the entries of each owner count as expired. All times are unix ms.
+type expiry struct {
+	lag      time.Duration // see SetExpiryLag
+	everyone uint64        // horizon of all owners; 0 without a lag
+	gone     map[ID]*absence
+	next     map[ID]uint64 // no live entry of the owner expires between its horizon and this time; absent: none at all
+}
+
+// absence is an owner that is gone, or that came back less than returnGrace ago.
+type absence struct {
+	horizon uint64 // entries that expire at or before it are hidden
+	back    uint64 // when the owner came back; 0: it has not
+}
+
+func (x *expiry) horizon(owner ID) uint64 {
+	if a := x.gone[owner]; a != nil {
+		return max(a.horizon, x.everyone)
+	}
+	return x.everyone
+}
+
+// track notes that owner has the entry e.
+func (x *expiry) track(owner ID, e *Entry) {
+	if e == nil || e.Tombstone || e.Expires == 0 {
+		return
+	}
+	if x.next == nil {
+		x.next = map[ID]uint64{}
+	}
+	if at, known := x.next[owner]; !known || e.Expires < at {
+		x.next[owner] = e.Expires
+	}
+}
+
+func (x *expiry) visible(r Record) Record {
+	if !r.Live() || r.Entry.Expires == 0 {
+		return r
+	}
+	return asOf(r, x.horizon(r.Owner))
+}
+
+// asOf returns r, or the tombstone that stands for it if it has expired at horizon.
+func asOf(r Record, horizon uint64) Record {
+	e := r.Entry
+	if e.Tombstone || e.Expires == 0 || e.Expires > horizon {
+		return r
+	}
+	return Record{r.Owner, &Entry{Key: e.Key, Version: e.Version, Clock: e.Clock, Tombstone: true, Written: e.Expires, Ext: e.Ext}}
+}
+
+func unixMilli(t time.Time) uint64 { return uint64(max(1, t.UnixMilli())) }
+
+// Visible returns r as readers see it: a tombstone of the same clock if Expire has ended the entry, otherwise r itself. Get, GetOwned,
+// List and ListOwned return entries as they were signed; Events have Visible applied.
+func (s *State) Visible(r Record) Record { return s.merged.expiry.visible(r) }
+
+// SetGone records whether owner is dead or has left. For entries that are held it takes effect with the next Expire.
+func (s *State) SetGone(owner ID, gone bool, now time.Time) {
+	x := &s.merged.expiry
+	switch a := x.gone[owner]; {
+	case gone && a == nil:
+		if x.gone == nil {
+			x.gone = map[ID]*absence{}
+		}
+		x.gone[owner] = &absence{}
+		if _, some := x.next[owner]; !some { // readers are not affected yet; what arrives expired is then never shown
+			x.gone[owner].horizon = unixMilli(now)
+		}
+	case gone:
+		a.back = 0
+	case a != nil && a.back == 0:
+		a.back = unixMilli(now)
+	}
+}
+
+// SetExpiryLag makes Expire end the entries of every owner, gone or not, lag after their expiry. It is for replicas that run no failure
+// detector. 0, the default, turns it off.
+func (s *State) SetExpiryLag(lag time.Duration) { s.merged.expiry.lag = lag }
+
+// Expire hides the entries of gone owners that have expired at now, and shows those again whose owner has been back for 10 s and has
+// not ended them. It returns what readers see of that, sorted by owner and key. It looks at the entries of an owner only when
+// one of them is due, so it may be called often.
+func (s *State) Expire(now time.Time) (events []Event) {
+	x := &s.merged.expiry
+	before := make(map[ID]uint64, len(x.next))
+	for owner := range x.next {
+		before[owner] = x.horizon(owner)
+	}
+	x.advance(now)
+	maps.DeleteFunc(x.next, func(owner ID, _ uint64) bool { return s.owners[owner] == nil })
+	var moved []ID
+	for owner, at := range x.next {
+		if horizon := x.horizon(owner); at <= horizon || horizon < before[owner] {
+			moved = append(moved, owner)
+		}
+	}
+	slices.SortFunc(moved, ID.Compare)
+	for _, owner := range moved {
+		events = s.moveHorizon(events, owner, before[owner])
+	}
+	return events
+}
+
+// advance brings all horizons up to now.
+func (x *expiry) advance(now time.Time) {
+	ms := unixMilli(now)
+	if x.everyone = 0; x.lag > 0 {
+		x.everyone = unixMilli(now.Add(-x.lag))
+	}
+	for owner, a := range x.gone {
+		switch {
+		case a.back == 0:
+			a.horizon = ms
+		case ms < a.back || ms-a.back >= uint64(returnGrace.Milliseconds()): // the clock may have been set back
+			delete(x.gone, owner)
+		}
+	}
+}
+
+// moveHorizon appends what readers see now that the horizon of owner is no longer before, and finds its next expiry.
+func (s *State) moveHorizon(events []Event, owner ID, before uint64) []Event {
+	x := &s.merged.expiry
+	horizon := x.horizon(owner)
+	delete(x.next, owner)
+	for _, r := range s.ListOwned(owner, "") {
+		e := r.Entry
+		if e.Tombstone || e.Expires == 0 {
+			continue
+		}
+		if e.Expires > horizon {
+			x.track(owner, e)
+		} else if _, known := x.next[owner]; !known {
+			x.next[owner] = math.MaxUint64 // stays listed, in case its horizon moves back
+		}
+		crossed := (e.Expires <= before) != (e.Expires <= horizon)
+		if crossed && (!Shared(s.cfg.Domain.Topic, e.Key) || s.merged.winner(e.Key) == r) {
+			events = appendChange(events, e.Key, asOf(r, before), asOf(r, horizon))
+		}
+	}
+	return events
+}
