@@ -25,7 +25,6 @@ const (
 type loop struct {
 	*Pool
 	board   *nonce.Board
-	began   time.Time
 	synced  bool   // the first snapshot is complete
 	waiting []call // until then
 	leaving bool   // Release was called
@@ -49,7 +48,6 @@ func newLoop(p *Pool) *loop {
 	return &loop{
 		Pool:     p,
 		board:    nonce.NewBoard(p.cfg.Kinds),
-		began:    time.Now(),
 		own:      make(map[nonce.JobID]*own),
 		running:  make(map[nonce.JobID]*pace),
 		canceled: make(map[nonce.JobID]bool),
@@ -137,7 +135,9 @@ func (l *loop) onFeed(f feed, now time.Time) {
 		return
 	}
 	c := f.change
-	if c.Owner == l.cfg.Self && l.synced && l.echo(c) {
+	k, err := nonce.ParseKey(c.Key)
+	mine := err == nil && c.Owner == l.cfg.Self && l.synced
+	if mine && l.echo(k, c.Deleted) {
 		return
 	}
 	value := c.Value
@@ -147,18 +147,19 @@ func (l *loop) onFeed(f feed, now time.Time) {
 		value = []byte{}
 	}
 	l.apply(c.Owner, c.Key, value, now)
+	if mine {
+		l.recovered(k, c.Deleted, now)
+	}
 }
 
-// echo reports whether c is something of this node's own that was known here before it came back, and is older perhaps
-// than what is known now.
-func (l *loop) echo(c Change) bool {
-	k, err := nonce.ParseKey(c.Key)
+// echo reports whether a change of this node's key k repeats a write of this process. The board has that write already, and
+// perhaps a newer one.
+func (l *loop) echo(k nonce.Key, deleted bool) bool {
 	switch {
-	case err != nil:
-		return false
 	case k.Part != nonce.PartDefinition:
-		return true
-	case c.Deleted:
+		o := l.own[k.Job]
+		return o != nil && o.written[k]
+	case deleted:
 		delete(l.canceled, k.Job)
 		return false
 	}
@@ -297,7 +298,7 @@ func (l *loop) settle(workers []nonce.Worker, now time.Time) (running []nonce.Jo
 	for _, id := range l.jobsTouched() {
 		_, _, defined := l.board.Job(id)
 		switch {
-		case known[id] && !defined, !known[id] && now.Sub(l.began) >= orphanAfter:
+		case known[id] && !defined, !known[id] && now.Sub(l.own[id].loaded) >= orphanAfter:
 			l.withdraw(id, now)
 		case known[id] && !slices.Contains(running, id):
 			l.leave(id, now)

@@ -25,6 +25,9 @@ type own struct {
 	told     time.Time // when the submitter had said how the job ended; zero: not yet
 	thin     bool      // of what it did, it says only what others did too; see thinOut
 	meter    meter
+
+	written map[nonce.Key]bool // by this process: their changes in the state are echoes
+	loaded  time.Time          // when a key of an earlier process last arrived; zero: none has
 }
 
 // outbox holds the writes that are not yet safe.
@@ -71,6 +74,11 @@ func (l *loop) put(ctx context.Context) {
 
 // write makes value this node's own under k, nil deletes it: on the board at once, in the state with the next commit.
 func (l *loop) write(k nonce.Key, value []byte, urgent bool, now time.Time) {
+	o := l.own[k.Job]
+	if o.written == nil {
+		o.written = make(map[nonce.Key]bool)
+	}
+	o.written[k] = true
 	key := k.String()
 	l.apply(l.cfg.Self, key, value, now)
 	w := Write{Key: key, Value: value, Delete: value == nil}
@@ -168,43 +176,6 @@ func (l *loop) release(done chan struct{}) {
 	}
 	l.released = append(l.released, done)
 	l.settleRelease()
-}
-
-// resume goes on from what this node said in an earlier life. What it leased then and has not done, it died over.
-func (l *loop) resume(now time.Time) {
-	for _, id := range l.board.WorksOn(l.cfg.Self) {
-		lease, hasLease, segments, found, ended := l.board.Said(id, l.cfg.Self)
-		o := &own{found: found, hasLease: hasLease, ended: ended, full: len(found) >= nonce.MaxResults}
-		var done nonce.RangeSet
-		for _, n := range slices.Sorted(maps.Keys(segments)) {
-			for len(o.segments) <= n {
-				o.segments = append(o.segments, nonce.RangeSet{})
-			}
-			o.segments[n] = segments[n]
-			done = done.Union(segments[n])
-		}
-		l.own[id] = o
-		if !hasLease {
-			continue
-		}
-		o.lease.Lost = first(lease.Lost.Union(lease.Cells).Subtract(done), nonce.MaxLease)
-		l.writeLease(id, o, true, now)
-		if !l.cfg.Enabled {
-			l.leave(id, now)
-		}
-	}
-}
-
-// first is the n lowest numbers of s.
-func first(s nonce.RangeSet, n int) nonce.RangeSet {
-	var out nonce.RangeSet
-	for x := range s.Values() {
-		if n--; n < 0 {
-			break
-		}
-		out = out.Union(nonce.Single(x))
-	}
-	return out
 }
 
 // take leases cells and has them scanned. In other jobs this node then takes no part.
@@ -362,7 +333,7 @@ func (l *loop) keep(id nonce.JobID, now time.Time) {
 		l.own[id] = &own{}
 	}
 	l.own[id].ended = true
-	l.write(nonce.Key{Job: id, Part: nonce.PartEnd}, nonce.EncodeEnd(end), false, now)
+	l.write(nonce.Key{Job: id, Part: nonce.PartEnd}, nonce.EncodeEnd(end), true, now)
 }
 
 func (l *loop) writeLease(id nonce.JobID, o *own, urgent bool, now time.Time) {
