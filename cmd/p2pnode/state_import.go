@@ -11,26 +11,37 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
 func (a *app) stateImportCommand() *cobra.Command {
-	var dryRun bool
+	var adopt bool
+	var o replica.AdoptOptions
 	c := &cobra.Command{
 		Use:   "import FILE|-",
 		Short: "Take in an export",
-		Long: `Take in what 'p2pnode state export' wrote, from a file or, with -, from standard input, at a node of the same network. Every
-line is checked and applied as what a peer sends: what the node holds already, or newer, stays. So an import never takes
-anything back, and doing it twice does nothing.
+		Long: `Read what 'p2pnode state export' wrote, from a file or, with -, from standard input, at a node of the same network.
 
---dry-run changes nothing and says what would happen.
+A plain import verifies each line and applies it like an update from a peer: newer state stays, and a second import changes
+nothing. The keys still belong to their old owners, and are dropped once those have been silent for membership.forget_after.
 
-Exit code 5 when a line was not taken in; the others were. When it ends with 0 or 5, they are on this node's disk.`,
+--adopt restores a backup of any age: this node writes the shared keys as its own, and also the keys under ~/ and work/ that
+its identity signed. Deleted and expired keys stay gone. Where the network holds a value or a deletion that may be newer, that
+stays and the key is listed. If a line is damaged, a write rule forbids a key or the keys exceed this node's quota, nothing is
+written; --prefix divides the keys among several nodes.
+
+--dry-run changes nothing and reports what would happen.
+
+Exit code 5 when a line was not taken in. With exit code 0 or 5, what is reported as imported is on this node's disk.`,
 		Args: exactArgs("FILE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if a.topic != "" {
 				return usageError("--topic does not go with import: it takes the topics that the file holds")
+			}
+			if o.Prefix != "" && !adopt {
+				return usageError("--prefix needs --adopt: a plain import takes each owner's state as a whole")
 			}
 			in, name, err := a.open(args[0])
 			if err != nil {
@@ -38,7 +49,12 @@ Exit code 5 when a line was not taken in; the others were. When it ends with 0 o
 			}
 			defer in.Close()
 			return a.talk(c.Context(), 0, func(ctx context.Context, node *api.Client) error {
-				report, err := node.Import(ctx, in, dryRun)
+				var report api.ImportReport
+				if adopt {
+					report, err = node.Adopt(ctx, in, o)
+				} else {
+					report, err = node.Import(ctx, in, o.DryRun)
+				}
 				if unread := (*fs.PathError)(nil); errors.As(err, &unread) {
 					return usageError("%v", unread)
 				}
@@ -49,7 +65,9 @@ Exit code 5 when a line was not taken in; the others were. When it ends with 0 o
 			})
 		},
 	}
-	c.Flags().BoolVar(&dryRun, "dry-run", false, "change nothing, only say what would happen")
+	c.Flags().BoolVar(&adopt, "adopt", false, "write the export's shared keys as this node's own, whatever their age")
+	c.Flags().StringVar(&o.Prefix, "prefix", "", "with --adopt: only the keys that begin with this")
+	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "change nothing, only say what would happen")
 	return c
 }
 
@@ -79,21 +97,66 @@ func (a *app) showImportLines(name string, r api.ImportReport) {
 	if r.Omitted > 0 {
 		fmt.Fprintf(a.err, "%s: and %s more\n", plain(name), plural(r.Omitted, "line", "lines"))
 	}
-	if a.quiet {
-		return
+	if r.Adopted != nil {
+		a.showConflicts(name, r.Adopted)
 	}
+	for _, w := range r.Warnings {
+		a.warn(plain(w.Detail), plain(w.Hint))
+	}
+	switch {
+	case a.quiet:
+	case r.Adopted != nil:
+		a.showAdopted(r.Adopted, r.DryRun)
+	default:
+		a.showImported(r)
+	}
+}
+
+func (a *app) showConflicts(name string, r *api.AdoptReport) {
+	for _, c := range r.Conflicts {
+		what := "value"
+		if c.Deleted {
+			what = "deletion"
+		}
+		fmt.Fprintf(a.err, "%s: %s on %s: kept the %s by %s\n", plain(name), plain(c.Key), plain(c.Topic), what, shortID(c.Owner))
+	}
+	if more := r.Kept - len(r.Conflicts); more > 0 {
+		fmt.Fprintf(a.err, "%s: and %s more\n", plain(name), count(more, "key"))
+	}
+}
+
+func (a *app) showAdopted(r *api.AdoptReport, dryRun bool) {
+	did := "adopted"
+	if dryRun {
+		did = "would adopt"
+	}
+	a.printf("%s %s", did, count(r.Written, "key"))
+	a.endCounts([]namedCount{
+		{r.Unchanged, "owned already"}, {r.Kept, "newer in the network"}, {r.Deleted, "deleted as in the export"},
+		{r.Gone, "deleted or expired before the import"}, {r.Skipped, "skipped (~/ and work/ of other nodes)"},
+	})
+}
+
+func (a *app) showImported(r api.ImportReport) {
 	did := "imported"
 	if r.DryRun {
 		did = "would import"
 	}
 	a.printf("%s %s, %d held already", did, plural(r.Applied, "state", "states"), r.Stale)
-	for _, c := range []struct {
-		n    int
-		what string
-	}{
+	a.endCounts([]namedCount{
 		{r.Forgotten, "forgotten"}, {r.OwnerUnknown, "of unknown owners"}, {r.OwnChanged, "of this node itself, changed since"},
 		{r.Refused, "refused"}, {r.UnknownTopic, "of other topics"}, {r.Bad, "bad"},
-	} {
+	})
+}
+
+type namedCount struct {
+	n    int
+	what string
+}
+
+// endCounts ends a line with the counts that are not zero.
+func (a *app) endCounts(counts []namedCount) {
+	for _, c := range counts {
 		if c.n > 0 {
 			a.printf(", %d %s", c.n, c.what)
 		}

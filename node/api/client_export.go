@@ -7,7 +7,11 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"sync"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node"
 )
 
 // Export writes an export to out: the state of every owner that has a key under prefix, of all for "", on the client's topic,
@@ -65,7 +69,22 @@ func lastLine(text []byte) []byte {
 // another network, is an *Error with the code bad-export; lines that do not hold are in the report. Errors of in come back
 // wrapped.
 func (c *Client) Import(ctx context.Context, in io.Reader, dryRun bool) (ImportReport, error) {
-	query := params()
+	return c.sendExport(ctx, in, params(), dryRun)
+}
+
+// Adopt sends an export to the node, which writes its keys as its own: see replica.Adoption. The report has Adopted set. If a line
+// is damaged, the report names it and nothing is written. Errors are those of Import, and an *Error with the code quota-exceeded or
+// not-allowed, after which nothing was written either.
+func (c *Client) Adopt(ctx context.Context, in io.Reader, o replica.AdoptOptions) (ImportReport, error) {
+	report, err := c.sendExport(ctx, in, params("adopt", "true", "prefix", o.Prefix), o.DryRun)
+	if err == nil && report.Adopted == nil {
+		return report, problem(node.CodeBadUsage, "the node is too old to adopt keys, and treated the request as a plain import",
+			"upgrade the node, and import again")
+	}
+	return report, err
+}
+
+func (c *Client) sendExport(ctx context.Context, in io.Reader, query url.Values, dryRun bool) (ImportReport, error) {
 	if dryRun {
 		query.Set("dry_run", "true")
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"reflect"
+	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
@@ -33,6 +34,19 @@ type ImportReport struct {
 
 	Problems []ImportProblem `json:"problems"` // of all lines but those applied or stale, in order, the first 100
 	Omitted  int             `json:"omitted"`  // problems beyond them
+
+	Warnings []ImportWarning `json:"warnings,omitempty"`
+	Adopted  *AdoptReport    `json:"adopted,omitempty"` // only with adopt, which leaves applied and stale at 0
+}
+
+// ImportWarning is something about an import that the operator should know.
+type ImportWarning struct {
+	Detail string `json:"detail"`
+	Hint   string `json:"hint"`
+}
+
+func (r *ImportReport) warn(detail, hint string) {
+	r.Warnings = append(r.Warnings, ImportWarning{detail, hint})
 }
 
 // ImportProblem is a line that was not taken in.
@@ -74,6 +88,20 @@ func (r *ImportReport) counter(result string) *int {
 
 // takeAll hands every line to the importer, as far as the export goes.
 func (r *ImportReport) takeAll(ctx context.Context, in *ExportReader, importer Importer) error {
+	err := r.eachLine(in, func(snapshot *replica.Snapshot) error {
+		result, err := importer.Add(ctx, snapshot)
+		return r.take(in.Line(), snapshot, result, err)
+	})
+	if im, ok := importer.(interface{ Transient() replica.Transient }); ok && im.Transient().Keys > 0 {
+		t := im.Transient()
+		r.warn(fmt.Sprintf("keys that will not last, because their owners are not running: %d; they can be dropped from %s on (membership.forget_after)",
+			t.Keys, t.Until.UTC().Format(time.RFC3339)), "to keep the shared keys, run 'p2pnode state import --adopt'")
+	}
+	return err
+}
+
+// eachLine calls take with every intact line of the export, and reports the others as problems.
+func (r *ImportReport) eachLine(in *ExportReader, take func(*replica.Snapshot) error) error {
 	for {
 		snapshot, err := in.Next()
 		var bad *LineError
@@ -89,8 +117,7 @@ func (r *ImportReport) takeAll(ctx context.Context, in *ExportReader, importer I
 		case err != nil:
 			return fmt.Errorf("reading the export: %w", err)
 		}
-		result, err := importer.Add(ctx, snapshot)
-		if err := r.take(in.Line(), snapshot, result, err); err != nil {
+		if err := take(snapshot); err != nil {
 			return err
 		}
 	}
@@ -108,7 +135,7 @@ func (r *ImportReport) take(line int, s *replica.Snapshot, result replica.Import
 	case result == replica.ImportRefused:
 		p.Detail = err.Error()
 	case result == replica.ImportForgotten:
-		p.Detail = "its owner was last heard longer ago than membership.forget_after: raise that, or import it sooner"
+		p.Detail = "its owner was last heard longer ago than membership.forget_after: restore its shared keys with --adopt"
 	case result == replica.ImportOwnerUnknown:
 		p.Detail = "members holds nothing of its owner: import its line of topic members first"
 	case result == replica.ImportOwnChanged:

@@ -32,7 +32,7 @@ func (s *Server) registerExport(api huma.API) {
 	export.Responses["200"] = &huma.Response{Description: "p2pnode.export/v1, p2pnode.update/v1 for each owner, p2pnode.export-end/v1", Content: lines}
 	huma.Register(api, export, s.export)
 	load := operation(api, http.MethodPost, "/v1/import", "state-import",
-		"Take in an export: each line is checked and applied as what a peer sends")
+		"Take in an export: each line is checked and applied as what a peer sends; with adopt, its keys become this node's own")
 	load.RequestBody = &huma.RequestBody{Required: true, Content: lines}
 	load.Responses["200"] = &huma.Response{
 		Description: "what became of the lines, bad ones included",
@@ -105,7 +105,9 @@ func (d deadlined) Write(p []byte) (int, error) {
 }
 
 type importInput struct {
-	DryRun bool `query:"dry_run" doc:"change nothing, only say what would happen"`
+	DryRun bool   `query:"dry_run" doc:"change nothing, only say what would happen"`
+	Adopt  bool   `query:"adopt" doc:"write the shared keys of the export as this node's own, whatever their age; values that may be newer stay"`
+	Prefix string `query:"prefix" maxLength:"256" doc:"with adopt: only the keys that begin with it"`
 }
 
 func (s *Server) load(_ context.Context, in *importInput) (*huma.StreamResponse, error) {
@@ -114,7 +116,7 @@ func (s *Server) load(_ context.Context, in *importInput) (*huma.StreamResponse,
 		ctx, cancel := context.WithCancel(hc.Context())
 		defer cancel()
 		defer s.cancelAtClose(cancel)()
-		report, err := s.readImport(ctx, r.Body, in.DryRun)
+		report, err := s.readImport(ctx, r.Body, in)
 		if _, drainErr := io.CopyN(io.Discard, r.Body, maxUnread); drainErr != nil && !errors.Is(drainErr, io.EOF) {
 			return // the sender is gone
 		}
@@ -128,7 +130,10 @@ func (s *Server) load(_ context.Context, in *importInput) (*huma.StreamResponse,
 }
 
 // readImport takes in an export. An error means that nothing was taken in, that it is not on disk, or that the node can't go on.
-func (s *Server) readImport(ctx context.Context, body io.Reader, dryRun bool) (*ImportReport, error) {
+func (s *Server) readImport(ctx context.Context, body io.Reader, o *importInput) (*ImportReport, error) {
+	if o.Prefix != "" && !o.Adopt {
+		return nil, invalid("query.prefix", o.Prefix, "needs adopt: a plain import takes each owner's state as a whole")
+	}
 	in, err := NewExportReader(body)
 	if err != nil {
 		return nil, problem(node.CodeBadExport, err.Error(), "'p2pnode state export' writes an export")
@@ -137,8 +142,11 @@ func (s *Server) readImport(ctx context.Context, body io.Reader, dryRun bool) (*
 		return nil, problem(node.CodeBadExport, fmt.Sprintf("line 1: the export is of network %q, this node is on %q", clip(in.Head.Network), network),
 			"signatures hold for one network: import it at a node of that one")
 	}
-	report := &ImportReport{Schema: "p2pnode.import/v1", DryRun: dryRun, Network: in.Head.Network, Problems: []ImportProblem{}}
-	importer := s.node.Import(dryRun)
+	report := &ImportReport{Schema: "p2pnode.import/v1", DryRun: o.DryRun, Network: in.Head.Network, Problems: []ImportProblem{}}
+	if o.Adopt {
+		return report, s.adopt(ctx, in, o.Prefix, report)
+	}
+	importer := s.node.Import(o.DryRun)
 	if err := report.takeAll(ctx, in, importer); err != nil {
 		return nil, err
 	}

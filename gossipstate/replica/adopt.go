@@ -1,0 +1,161 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// ErrBackupTooLarge is returned by Adoption.Add when the keys added so far exceed Config.MaxMemory.
+var ErrBackupTooLarge = errors.New("the keys of the export do not fit into this node's state memory")
+
+// AdoptOptions refine an Adoption. The zero value adopts every key.
+type AdoptOptions struct {
+	Prefix string // only keys that begin with it
+	DryRun bool   // change nothing, and report what would happen
+}
+
+// Adoption restores a backup by writing its keys as this node's own, so that they depend neither on their former owners nor on the
+// age of the backup. It covers the shared keys of all owners, and the owned keys ("~/", "work/") that this node's identity signed.
+//
+// Add every snapshot of an export, in the order of Export, and then call Commit once. A missing snapshot may hold the deletion of a
+// key, which would then be restored. An Adoption is not safe for concurrent use.
+type Adoption struct {
+	r      *Replica
+	dryRun bool
+	backup *backup
+}
+
+// Adopt begins an Adoption.
+func (r *Replica) Adopt(o AdoptOptions) *Adoption {
+	return &Adoption{r: r, dryRun: o.DryRun, backup: newBackup(r, o.Prefix)}
+}
+
+// Add reads one snapshot and changes nothing yet. Errors: *UnknownTopicError, after which other snapshots may follow, and
+// ErrBackupTooLarge.
+func (a *Adoption) Add(s *Snapshot) error {
+	if !slices.Contains(a.r.topics, s.topic) {
+		return &UnknownTopicError{s.topic}
+	}
+	if err := a.backup.add(s); err != nil {
+		return err
+	}
+	if a.backup.bytes > a.r.cfg.MaxMemory {
+		return ErrBackupTooLarge
+	}
+	return nil
+}
+
+// Adopted counts what became of the keys of a backup.
+type Adopted struct {
+	Written   int // written as this node's own
+	Unchanged int // this node owns the same value already
+	Deleted   int // deleted or expired in the backup, and deleted now because the network held an older value
+	Gone      int // deleted or expired in the backup, and left as they are
+	Skipped   int // owned keys of other nodes, which only those nodes can write
+
+	// Conflicts are the keys that were left alone because the network holds a different value, or a deletion, that may be newer
+	// than the backup. They are sorted by topic, in the order of the configuration, and then by key.
+	Conflicts []AdoptConflict
+}
+
+// AdoptConflict is a key that an Adoption did not write.
+type AdoptConflict struct {
+	Topic, Key string
+	Owner      peer.ID // of the entry that stays
+	Deleted    bool    // that entry is a deletion, or has expired
+}
+
+// Commit writes the keys, one commit for each topic, and returns when they are on this node's disk. It checks all topics first:
+// after a *gossipstate.QuotaError or a *NotAllowedError nothing was written. Other errors are those of Topic.Write; they leave the
+// earlier topics written, and a second Adoption completes the work.
+func (a *Adoption) Commit(ctx context.Context) (adopted Adopted, err error) {
+	if err := a.r.awaitReady(ctx); err != nil {
+		return Adopted{}, err
+	}
+	stopped := a.r.do(ctx, func(t *table) { adopted, err = a.commit(t, time.Now()) })
+	return adopted, errors.Join(stopped, err)
+}
+
+func (a *Adoption) commit(t *table, now time.Time) (Adopted, error) {
+	adopted := Adopted{Skipped: a.backup.skipped}
+	writes := map[string]*ownWrite{}
+	for _, name := range a.r.cfg.Topics {
+		tt := t.topics[name]
+		mutations := adopted.plan(tt, a.backup.topics[name], uint64(now.UnixMilli()))
+		if len(mutations) == 0 {
+			continue
+		}
+		if err := t.checkWrite(tt, mutations, now); err != nil {
+			return Adopted{}, fmt.Errorf("topic %s: %w", name, err)
+		}
+		writes[name] = &ownWrite{mutations: mutations}
+	}
+	for _, name := range a.r.cfg.Topics {
+		if w := writes[name]; w != nil && !a.dryRun {
+			if t.commitGroup(t.topics[name], []*ownWrite{w}); w.err != nil {
+				return Adopted{}, fmt.Errorf("topic %s: %w", name, w.err)
+			}
+		}
+	}
+	return adopted, nil
+}
+
+// checkWrite returns the error that a write rule or the quota would give for mutations.
+func (t *table) checkWrite(tt *topicTable, mutations []gossipstate.Mutation, now time.Time) error {
+	if err := t.checkRight(tt, mutations); err != nil {
+		return err
+	}
+	_, err := tt.state.Prepare(t.selfOn(tt.name), mutations, t.r.sign, now, t.forgetBefore(now))
+	return err
+}
+
+// plan returns the mutations that restore keys on a topic, and counts each key. now is in unix ms.
+func (a *Adopted) plan(tt *topicTable, keys map[string]*backupKey, now uint64) (mutations []gossipstate.Mutation) {
+	for _, key := range slices.Sorted(maps.Keys(keys)) {
+		k, held := keys[key], tt.read(key, tt.self)
+		saved := k.winner.Entry
+		switch {
+		case !readable(saved, now):
+			if !readable(held.Entry, now) || !k.supersedes(held) {
+				a.Gone++
+				continue
+			}
+			a.Deleted++
+			mutations = append(mutations, gossipstate.Mutation{Key: key, Delete: true, Clock: k.clockAbove(held)})
+		case held.Entry == nil || k.supersedes(held) && !sameValue(held.Entry, saved):
+			a.Written++
+			mutations = append(mutations, rewrite(saved, k.clockAbove(held)))
+		case !sameValue(held.Entry, saved):
+			a.Conflicts = append(a.Conflicts, AdoptConflict{
+				Topic: tt.name, Key: key, Owner: PeerOf(held.Owner), Deleted: !readable(held.Entry, now),
+			})
+		case sameValue(tt.state.GetOwned(tt.self, key).Entry, saved):
+			a.Unchanged++
+		default: // with the same clock, the copy cannot beat a newer write that has not arrived yet
+			a.Written++
+			mutations = append(mutations, rewrite(held.Entry, held.Entry.Clock))
+		}
+	}
+	return mutations
+}
+
+// readable reports whether e is a value that has not expired at now, in unix ms.
+func readable(e *wire.Entry, now uint64) bool {
+	return e != nil && !e.Tombstone && (e.Expires == 0 || e.Expires > now)
+}
+
+// rewrite is the mutation that writes the value of e with the given clock.
+func rewrite(e *wire.Entry, clock gossipstate.Clock) gossipstate.Mutation {
+	return gossipstate.Mutation{
+		Key: e.Key, Value: e.Value, ContentType: e.ContentType, Written: e.Written, Expires: e.Expires, Clock: clock,
+	}
+}

@@ -1,0 +1,213 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// ImportResult is what became of one Snapshot.
+type ImportResult string
+
+// Results of an import.
+const (
+	ImportApplied      ImportResult = "applied"       // the owner's copy is now this one
+	ImportStale        ImportResult = "stale"         // what is held is as new, or newer
+	ImportForgotten    ImportResult = "forgotten"     // its owner has been silent for too long: it would be dropped again
+	ImportOwnerUnknown ImportResult = "owner_unknown" // members holds nothing of its owner: that comes first
+	ImportOwnChanged   ImportResult = "own_changed"   // this node's own state, which it has changed since it lost that
+	ImportRefused      ImportResult = "refused"       // a limit, or a rule about the owner; the error says which
+)
+
+// ImportResults are all results, in the order in which they are told.
+var ImportResults = [...]ImportResult{
+	ImportApplied, ImportStale, ImportForgotten, ImportOwnerUnknown, ImportOwnChanged, ImportRefused,
+}
+
+// Import takes snapshots into a replica, one by one, as updates that a peer sent. It is not safe for concurrent use.
+type Import struct {
+	r      *Replica
+	dryRun bool
+	taken  map[diskKey]gossipstate.Digest // what a dry run would have applied
+
+	running   map[gossipstate.ID]bool // for each owner met: whether it was running before the import
+	transient Transient
+}
+
+// Transient describes the imported keys whose owners are not running. They are dropped when their owner is forgotten, unless
+// a node adopts them first: see Adoption. The zero value means that there are none.
+type Transient struct {
+	Keys  int       // live keys on topics other than members
+	Until time.Time // when the first of their owners will be forgotten
+}
+
+// Transient reports which of the keys added so far will not last.
+func (im *Import) Transient() Transient { return im.transient }
+
+// noteOwner records whether an owner is running. It must precede the import of that owner, which makes it look alive for a moment.
+func (im *Import) noteOwner(t *table, owner gossipstate.ID) {
+	if _, met := im.running[owner]; !met {
+		im.running[owner] = owner == t.r.self || t.live.Status(owner) == liveness.Alive
+	}
+}
+
+// noteTransient counts the keys of s, whose owner was last heard age ago, if they will not last.
+func (im *Import) noteTransient(t *table, s *Snapshot, age time.Duration, now time.Time) {
+	owner := s.Digest().Owner
+	if s.topic == wire.Members || im.running[owner] || t.isAuthority(owner) {
+		return
+	}
+	keys := 0
+	for _, e := range s.Entries() {
+		if readable(&e, uint64(now.UnixMilli())) {
+			keys++
+		}
+	}
+	if t.isMember(owner) {
+		age = t.age(owner)
+	}
+	until := now.Add(t.r.cfg.Liveness.ForgetAfter - age)
+	if keys > 0 && (im.transient.Keys == 0 || until.Before(im.transient.Until)) {
+		im.transient.Until = until
+	}
+	im.transient.Keys += keys
+}
+
+// Import begins one. A dry run changes nothing and tells what would happen.
+func (r *Replica) Import(dryRun bool) *Import {
+	return &Import{r: r, dryRun: dryRun, taken: map[diskKey]gossipstate.Digest{}, running: map[gossipstate.ID]bool{}}
+}
+
+// errListless: without its list an authority knows nobody, and must not publish itself.
+var errListless = errors.New("this authority has lost its access list, and takes its own line of topic members before any other: " +
+	"import again once the node is ready")
+
+// Add takes in one snapshot, once this node has published itself. Those of members come before those of other topics. An authority
+// that waits for its access list takes that alone, its own copy of members, and then publishes itself. The error of ImportRefused
+// says why; any other is *UnknownTopicError, ErrStopped or ctx's.
+func (im *Import) Add(ctx context.Context, s *Snapshot) (result ImportResult, err error) {
+	if !slices.Contains(im.r.topics, s.topic) {
+		return "", &UnknownTopicError{s.topic}
+	}
+	select {
+	case <-im.r.ready:
+	case <-im.r.listless:
+	case <-ctx.Done():
+		return "", ctx.Err()
+	case <-im.r.idle:
+		return "", ErrStopped
+	}
+	stopped := im.r.do(ctx, func(t *table) {
+		if !t.me.published && (s.topic != wire.Members || s.Digest().Owner != t.r.self) {
+			result, err = ImportRefused, errListless
+			return
+		}
+		now := time.Now()
+		a := arrival{from: im.r.host.ID(), path: "import", age: t.assumedAge()}
+		if !s.heard.IsZero() {
+			a.age = max(0, now.Sub(s.heard))
+		}
+		im.noteOwner(t, s.Digest().Owner)
+		switch result, err = im.expect(t, s, a, now); {
+		case im.dryRun && result == ImportApplied:
+			im.taken[diskKey{s.topic, s.Digest().Owner}] = s.Digest()
+		case im.dryRun:
+		case result == ImportApplied:
+			result, err = im.take(t, s, a, now)
+		case result == ImportOwnChanged:
+			// Others may have that life too: this one goes above it.
+			if _, _, err = t.receive(t.topics[s.topic], &s.parts[len(s.parts)-1], a, now); err != nil {
+				result = ImportRefused
+			}
+		}
+		if result == ImportApplied || result == ImportStale {
+			im.noteTransient(t, s, a.age, now)
+		}
+	})
+	if err := errors.Join(stopped, err); err != nil || im.dryRun {
+		return result, err
+	}
+	return result, im.r.awaitReady(ctx) // with its list an authority publishes itself
+}
+
+// Flush waits until all that Add has taken in, or found there, is on disk: others may have none of it. After an error it is held in
+// memory and tried again, so Flush may be called again. Errors: ErrNotStored, ErrStopped, ctx's.
+func (im *Import) Flush(ctx context.Context) error {
+	if im.dryRun || im.r.cfg.Store == nil {
+		return nil
+	}
+	written := make(chan error, 1)
+	if err := im.r.do(ctx, func(t *table) {
+		if err := t.storeOwnAnew(time.Now()); err != nil {
+			written <- err
+			return
+		}
+		t.disk.awaited = append(t.disk.awaited, written)
+		t.flush()
+	}); err != nil {
+		return err
+	}
+	select {
+	case err := <-written:
+		if err != nil {
+			return fmt.Errorf("%w: %w", ErrNotStored, err)
+		}
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-im.r.idle:
+		return ErrStopped
+	}
+}
+
+// expect is what will become of s, as far as it can be told without trying.
+func (im *Import) expect(t *table, s *Snapshot, a arrival, now time.Time) (ImportResult, error) {
+	d := s.Digest()
+	held, _, have := t.topics[s.topic].state.Digest(d.Owner)
+	if mine, would := im.taken[diskKey{s.topic, d.Owner}]; would {
+		held, have = mine, true
+	}
+	_, _, known := t.members().state.Digest(d.Owner)
+	_, would := im.taken[diskKey{wire.Members, d.Owner}]
+	own := d.Owner == t.r.self
+	switch {
+	case have && d.Compare(&held) <= 0:
+		return ImportStale, nil
+	case own && have:
+		return ImportOwnChanged, nil // two lives of one owner do not merge
+	case own:
+		return ImportApplied, nil
+	case s.topic != wire.Members && !known && !would:
+		return ImportOwnerUnknown, nil
+	}
+	switch why := t.refusal(t.topics[s.topic], &d, a, now); why {
+	case "":
+		return ImportApplied, nil
+	case "forgotten":
+		return ImportForgotten, nil
+	case "quarantined":
+		return ImportRefused, fmt.Errorf("%s was forgotten here: it comes back when it lives, not from a copy", s.Owner())
+	default:
+		return ImportRefused, fmt.Errorf("this node takes nothing of %s: %s", s.Owner(), why)
+	}
+}
+
+// take hands all parts to the table at once.
+func (im *Import) take(t *table, s *Snapshot, a arrival, now time.Time) (ImportResult, error) {
+	for i := range s.parts {
+		outcome, _, err := t.receive(t.topics[s.topic], &s.parts[i], a, now)
+		switch {
+		case err != nil:
+			return ImportRefused, err
+		case outcome != s.outcome(i):
+			return ImportRefused, fmt.Errorf("this node takes nothing of %s at present: %s", s.Owner(), outcome)
+		}
+	}
+	return ImportApplied, nil
+}

@@ -1,0 +1,126 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node"
+)
+
+// AdoptReport says what became of the keys of an export that was imported with adopt.
+type AdoptReport struct {
+	Written   int `json:"written"`   // written as the node's own
+	Unchanged int `json:"unchanged"` // the node owns the same value already
+	Deleted   int `json:"deleted"`   // deleted or expired in the export, and deleted now because the network held an older value
+	Gone      int `json:"gone"`      // deleted or expired in the export, and left as they are
+	Skipped   int `json:"skipped"`   // keys under ~/ and work/ of other nodes, which only those nodes can write
+	Kept      int `json:"kept"`      // not written, because the network holds a value or a deletion that may be newer
+
+	Conflicts []AdoptConflict `json:"conflicts"` // the first 100 of those kept
+}
+
+// AdoptConflict is a key for which the network's entry was kept.
+type AdoptConflict struct {
+	Topic   string `json:"topic"`
+	Key     string `json:"key"`
+	Owner   string `json:"owner"`   // of the entry that was kept
+	Deleted bool   `json:"deleted"` // that entry is a deletion, or has expired
+}
+
+// adopter is a Node that can adopt an export, as the one returned by Of can.
+type adopter interface {
+	Adopt(replica.AdoptOptions) *replica.Adoption
+}
+
+func (n ofNode) Adopt(o replica.AdoptOptions) *replica.Adoption { return n.Replica().Adopt(o) }
+
+// adopt writes the keys of an export as the node's own, and fills in report.
+func (s *Server) adopt(ctx context.Context, in *ExportReader, prefix string, report *ImportReport) error {
+	n, ok := s.node.(adopter)
+	if !ok {
+		return invalid("query.adopt", "true", "is not supported by this node")
+	}
+	select {
+	case <-s.node.Ready():
+	default:
+		return problem(node.CodeNotReady, "the node is still starting, and cannot write yet",
+			"run 'p2pnode wait ready' first; an authority that has lost its access list needs an import without --adopt first")
+	}
+	prefix, err := adoptedPrefix(in.Head.Prefix, prefix)
+	if err != nil {
+		return err
+	}
+	adoption := n.Adopt(replica.AdoptOptions{Prefix: prefix, DryRun: report.DryRun})
+	if err := report.eachLine(in, func(snapshot *replica.Snapshot) error {
+		if err := adoption.Add(snapshot); err != nil {
+			return report.take(in.Line(), snapshot, "", err)
+		}
+		return nil
+	}); err != nil {
+		return s.failAdopt(err)
+	}
+	report.Adopted = &AdoptReport{Conflicts: []AdoptConflict{}}
+	if report.Bad > 0 {
+		report.warn("nothing was adopted: a damaged or missing line may hold the deletion of a key, which would come back",
+			`use an intact export; to accept the risk, remove the damaged lines and correct "owners" in the last line`)
+		return nil
+	}
+	adopted, err := adoption.Commit(ctx)
+	if err != nil {
+		return s.failAdopt(err)
+	}
+	report.setAdopted(adopted)
+	for _, c := range s.node.Readiness(ctx) {
+		if c.Name == "sync" && c.Status == node.CheckFail {
+			report.warn("this node has not synced with a peer, so the export was not compared with what the network holds",
+				"if the network still runs, check the adopted keys once this node has joined it")
+		}
+	}
+	return nil
+}
+
+// adoptedPrefix narrows the prefix that was asked for to the one that the export was made with. Outside its prefix an export lacks
+// some owners, and so their deletions and newer values.
+func adoptedPrefix(exported, asked string) (string, error) {
+	switch {
+	case strings.HasPrefix(asked, exported):
+		return asked, nil
+	case strings.HasPrefix(exported, asked):
+		return exported, nil
+	}
+	return "", invalid("query.prefix", asked, fmt.Sprintf("is outside the prefix %q that the export was made with", clip(exported)))
+}
+
+func (r *ImportReport) setAdopted(a replica.Adopted) {
+	r.Adopted = &AdoptReport{
+		Written: a.Written, Unchanged: a.Unchanged, Deleted: a.Deleted, Gone: a.Gone, Skipped: a.Skipped, Kept: len(a.Conflicts),
+		Conflicts: list(a.Conflicts[:min(len(a.Conflicts), maxImportProblems)], func(c replica.AdoptConflict) AdoptConflict {
+			return AdoptConflict{Topic: c.Topic, Key: c.Key, Owner: text(c.Owner), Deleted: c.Deleted}
+		}),
+	}
+	if len(a.Conflicts) > 0 {
+		r.warn(fmt.Sprintf("keys not restored, because the network holds a value or a deletion that may be newer: %d", len(a.Conflicts)),
+			"to replace one, use 'p2pnode state set'")
+	}
+}
+
+// failAdopt explains why an adoption failed.
+func (s *Server) failAdopt(err error) *Error {
+	const inParts = "adopt a part of the keys on each of several nodes, with --prefix"
+	switch {
+	case errors.Is(err, replica.ErrBackupTooLarge):
+		return problem(node.CodeQuotaExceeded, "nothing was adopted: "+err.Error(), "raise state.max_memory, or "+inParts)
+	case errors.As(err, new(*gossipstate.QuotaError)):
+		return problem(node.CodeQuotaExceeded, "nothing was adopted: "+err.Error(), inParts)
+	case errors.As(err, new(*replica.NotAllowedError)):
+		e := s.fail(err, "")
+		e.Detail = "nothing was adopted: " + e.Detail
+		e.Hint = "adopt on a node that may write the key, or choose other keys with --prefix"
+		return e
+	}
+	return s.fail(err, "")
+}
