@@ -48,8 +48,10 @@ func TestMain(m *testing.M) {
 		os.Exit(helpers[name](os.Args[1:]))
 	}
 	code := m.Run()
-	if built := builtDir; built != "" {
-		os.RemoveAll(built)
+	for _, dir := range []string{builtDir, releaseDir} {
+		if dir != "" {
+			os.RemoveAll(dir)
+		}
 	}
 	os.Exit(code)
 }
