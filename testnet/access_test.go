@@ -128,13 +128,14 @@ func (c *closed) cutOff(ctx context.Context, i int) bool {
 func overTCP(p planned) []string  { return []string{"--listen", p.tcpAddress()} }
 func overQUIC(p planned) []string { return []string{"--listen", p.address()} }
 
-func TestRevokedNodeIsCutOffWithinFiveSeconds(t *testing.T) {
+// TestARevokedNodeIsCutOffAndComesBackWithANewGrant in package replica asserts the limit of five seconds, in virtual time.
+func TestRevokedNodeIsCutOff(t *testing.T) {
 	for transport, listen := range map[string]func(planned) []string{"TCP": overTCP, "QUIC": overQUIC} {
 		t.Run(transport, func(t *testing.T) {
 			c := newClosed(t, 4, listen)
 			const last = 3
 			c.change(0, api.AccessChange{Do: "revoke", Peer: c.p.Nodes[last].ID})
-			took := c.eventually(5*time.Second, "it is cut off", func(ctx context.Context) bool { return c.cutOff(ctx, last) })
+			took := c.eventually(soon, "it is cut off", func(ctx context.Context) bool { return c.cutOff(ctx, last) })
 			t.Logf("cut off everywhere after %s", took)
 			c.agree(c.clients[:last]...)
 			took = c.eventually(time.Minute, "it is told why", func(ctx context.Context) bool {

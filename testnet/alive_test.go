@@ -7,7 +7,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
@@ -39,6 +38,8 @@ func (n testNet) wakes(observers []string, member string, woke time.Time) storie
 	})
 }
 
+// Package replica asserts the times, in virtual time: TestAFreezeOfFourSecondsIsNeverDeath and
+// TestAFrozenNodeThatWakesAccusesNobodyAndIsAliveAtOnce.
 func TestFrozenProcessAccusesNobodyWhenItWakes(t *testing.T) {
 	n := up(t, 8)
 	others := n.names("n3")
@@ -53,19 +54,15 @@ func TestFrozenProcessAccusesNobodyWhenItWakes(t *testing.T) {
 	froze, woke := n.freeze("n3", 4*time.Second)
 	seen := n.wakes(others, "n3", woke)
 	n.measured("4 s: suspect", seen.delays("suspect", froze))
-	// Too short for a verdict, but on a busy machine it may be heard again later than that. Three intervals pass without a beat, the
-	// first of them before the freeze perhaps, and then SuspicionMin and one interval more.
-	own := liveness.DefaultConfig()
-	for _, after := range seen.delays("dead", froze) {
-		require.GreaterOrEqual(t, after, liveness.MissedBeats*own.BeatInterval+own.SuspicionMin)
-	}
 	accusesNobody(froze)
 
-	froze, woke = n.freeze("n3", 10*time.Second)
+	froze = n.signal("n3", syscall.SIGSTOP)
+	n.everywhere(n.within(soon), others, "n3", "dead", is("dead"))
+	woke = n.signal("n3", syscall.SIGCONT)
 	seen = n.wakes(others, "n3", woke)
-	n.measured("10 s: suspect", seen.delays("suspect", froze))
-	n.measured("10 s: dead", seen.delays("dead", froze))
-	n.measured("10 s: alive again", seen.delays("alive", woke))
+	n.measured("until dead: suspect", seen.delays("suspect", froze))
+	n.measured("until dead: dead", seen.delays("dead", froze))
+	n.measured("until dead: alive again", seen.delays("alive", woke))
 	for observer, m := range seen {
 		require.False(t, when(m, "suspect", froze).IsZero(), "%s has not noticed: %s", observer, tale(m))
 	}

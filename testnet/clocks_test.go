@@ -107,7 +107,7 @@ func (n clockNet) write(round string) {
 func (n clockNet) ahead(name string) (seconds float64, status string) {
 	n.t.Helper()
 	c := n.client(name)
-	s, err := c.Status(n.within(10 * time.Second))
+	s, err := c.Status(n.within(soon))
 	require.NoError(n.t, err)
 	seconds = math.NaN()
 	for _, m := range s.Counters {
@@ -115,7 +115,7 @@ func (n clockNet) ahead(name string) (seconds float64, status string) {
 			seconds = m.Value
 		}
 	}
-	h, err := c.Health(n.within(10 * time.Second))
+	h, err := c.Health(n.within(soon))
 	require.NoError(n.t, err)
 	for _, check := range h.Checks {
 		if check.Name == "clock" {
@@ -216,7 +216,7 @@ func (n clockNet) seen(name, member string, want time.Duration) {
 func (n clockNet) requireNoneRefused() {
 	n.t.Helper()
 	for _, name := range n.names() {
-		s, err := n.client(name).Status(n.within(10 * time.Second))
+		s, err := n.client(name).Status(n.within(soon))
 		require.NoError(n.t, err)
 		for _, m := range s.Counters {
 			if m.Name == "p2pnode_state_dropped_total" && m.Value > 0 {

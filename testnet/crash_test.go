@@ -396,7 +396,7 @@ func (s *subject) check(l *listener, writers []*writer, last life) life {
 		w.check(s.t, stored)
 		require.GreaterOrEqual(s.t, now.version, w.version, "an acknowledged version is gone")
 	}
-	ctx, cancel := context.WithTimeout(s.t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(s.t.Context(), soon)
 	defer cancel()
 	require.NoError(s.t, l.holds(ctx, func() (string, error) {
 		d, err := s.client.Digest(ctx)

@@ -30,7 +30,7 @@ func (s *subject) quarantined() []string {
 // has waits until the node holds every key with its value.
 func (s *subject) has(values map[string]string) {
 	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.t.Context(), 30*time.Second)
+	ctx, cancel := context.WithTimeout(s.t.Context(), soon)
 	defer cancel()
 	missing := map[string]string{}
 	for key, value := range values {

@@ -34,10 +34,7 @@ const assaultsEnv = "P2PNODE_TEST_HOSTILE_ASSAULTS"
 const (
 	hostileNodes  = 4
 	hostileGrowth = 64 << 10 // KiB by which a node may grow while it is attacked
-	// hostileFloor is a median time until all hold a write that is good whatever it was before: on a machine that others use, too,
-	// some milliseconds more say nothing.
-	hostileFloor = 25 * time.Millisecond
-	hostileLooks = 60 // at the nodes during the attack, at most
+	hostileLooks  = 60       // at the nodes during the attack, at most
 	// hostileBack is how much larger than before a node may be, in percent of some 41 MiB, to count as small again after an attack, and
 	// hostileLeft how much it may be when its time is over. Topics, keys and identities alone leave 7 to 10, all assaults together 22 to
 	// 26 from inside, and 24 to 29 from outside, which is too much.
@@ -56,7 +53,8 @@ const (
 )
 
 // Peers that mean harm, in all the ways that the program testnet/hostile knows, cost a network some memory and time while they are
-// there, and nothing else.
+// there, and nothing else. Every write must arrive; its latency is only logged. TestAFloodOfRumorsDoesNotDelayOtherWrites in package
+// replica asserts latency, in virtual time.
 func TestHostilePeersHarmNobody(t *testing.T) {
 	text := os.Getenv(hostileEnv)
 	if text == "" {
@@ -129,7 +127,6 @@ func (n besieged) endure(lasts time.Duration) {
 	h.hold()
 	n.dropped(drops)
 	memory.limited()
-	assert.LessOrEqual(t, median(during), max(2*median(before), hostileFloor))
 	memory.back(own, lasts+hostileAfter)
 }
 

@@ -70,10 +70,8 @@ func TestTenPercentLossKillsNobody(t *testing.T) {
 	n.agree(n.within(soon))
 }
 
-// moveSeen is how soon others must know where a node has moved to: a quarter of the minute after which libp2p notices by itself.
-const moveSeen = 15 * time.Second
-
-// The host's address changes while its node runs, and all write.
+// The host's address changes while its node runs, and all write. TestANewAddressIsAdvertisedWithinFifteenSeconds in package node
+// asserts how soon others learn the address, in virtual time.
 func TestMovedHostStaysAMember(t *testing.T) {
 	n := upLAN(t, 5)
 	others := n.names("n3")
@@ -113,7 +111,7 @@ func TestHostsThatSwapAddressesKeepTheirIdentities(t *testing.T) {
 // follows returns the time when all observers hold a node.addrs of the member that names its host's present address.
 func (n labNet) follows(member string, observers []string, since time.Time) time.Time {
 	n.t.Helper()
-	ctx := n.within(moveSeen - time.Since(since))
+	ctx := n.within(soon)
 	p, host, err := n.l.find(member)
 	require.NoError(n.t, err)
 	took := make([]time.Duration, len(observers))

@@ -43,7 +43,7 @@ func TestEndedProcessIsNotAliveEvenBeforeItsParentKnows(t *testing.T) {
 	cmd := helperCommand(t, "fail")
 	require.NoError(t, cmd.Start())
 	p := process{pid: cmd.Process.Pid}
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), soon)
 	defer cancel()
 	for {
 		_, err := identify(p.pid)

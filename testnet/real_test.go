@@ -166,7 +166,7 @@ func (n testNet) record(name, member string) (stop func() []string) {
 
 func (n testNet) set(name, key, value string) {
 	n.t.Helper()
-	_, err := n.client(name).Set(n.within(10*time.Second), key, []byte(value), api.WriteOptions{})
+	_, err := n.client(name).Set(n.within(soon), key, []byte(value), api.WriteOptions{})
 	require.NoError(n.t, err)
 }
 
@@ -174,7 +174,7 @@ func TestKeySetOnOneNodeIsReadOnAnother(t *testing.T) {
 	n := up(t, 3)
 	out, code := n.run("n1", "", "state", "set", "app/color", "teal")
 	require.Zero(t, code, out)
-	n.sees(n.within(10*time.Second), "n3", "app/color", "teal")
+	n.sees(n.within(soon), "n3", "app/color", "teal")
 	out, code = n.run("n3", "", "state", "get", "app/color")
 	require.Zero(t, code)
 	require.Equal(t, "teal\n", out)
@@ -195,8 +195,8 @@ func TestTwentyNodes(t *testing.T) {
 	o.Deadline = 3 * time.Minute
 	n := upWith(t, o, 20)
 	n.set("n20", "app/color", "teal")
-	n.agree(n.within(time.Minute))
-	n.sees(n.within(10*time.Second), "n2", "app/color", "teal")
+	n.agree(n.within(soon))
+	n.sees(n.within(soon), "n2", "app/color", "teal")
 }
 
 // A node that was killed is noticed, and is itself again when it returns.
@@ -205,13 +205,13 @@ func TestKilledNodeIsNoticedAndComesBack(t *testing.T) {
 	before, err := Status(t.Context(), n.o)
 	require.NoError(t, err)
 	n.set("n3", "app/of-n3", "1")
-	n.sees(n.within(10*time.Second), "n1", "app/of-n3", "1")
+	n.sees(n.within(soon), "n1", "app/of-n3", "1")
 
 	seen := n.record("n1", "n3")
 	_, err = Kill(t.Context(), n.o, "n3")
 	require.NoError(t, err)
 	for _, name := range []string{"n1", "n2"} {
-		n.becomes(n.within(time.Minute), name, "n3", "dead")
+		n.becomes(n.within(soon), name, "n3", "dead")
 	}
 	require.NotContains(t, seen(), "left")
 	n.set("n1", "app/meanwhile", "2")
@@ -220,9 +220,9 @@ func TestKilledNodeIsNoticedAndComesBack(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, before.Nodes[2].ID, after.ID)
 	require.Equal(t, before.Nodes[2].Address, after.Address)
-	n.agree(n.within(20 * time.Second))
-	n.sees(n.within(5*time.Second), "n3", "app/meanwhile", "2")
-	n.sees(n.within(5*time.Second), "n2", "app/of-n3", "1")
+	n.agree(n.within(soon))
+	n.sees(n.within(soon), "n3", "app/meanwhile", "2")
+	n.sees(n.within(soon), "n2", "app/of-n3", "1")
 }
 
 func TestSecondTestnetBesideTheFirst(t *testing.T) {
@@ -232,12 +232,12 @@ func TestSecondTestnetBesideTheFirst(t *testing.T) {
 	b := upWith(t, atEnd(t, other), 2)
 	a.set("n1", "app/x", "of a")
 	b.set("n1", "app/x", "of b")
-	a.sees(a.within(10*time.Second), "n2", "app/x", "of a")
-	b.sees(b.within(10*time.Second), "n2", "app/x", "of b")
+	a.sees(a.within(soon), "n2", "app/x", "of a")
+	b.sees(b.within(soon), "n2", "app/x", "of b")
 	_, _, err := Down(t.Context(), a.o)
 	require.NoError(t, err)
 	requireNoProcess(t, a.o)
-	b.agree(b.within(10 * time.Second))
+	b.agree(b.within(soon))
 }
 
 // A node that bootstraps with a node of another network hears and tells nothing.
@@ -248,7 +248,7 @@ func TestBridgedNetworksExchangeNothing(t *testing.T) {
 	b := upWith(t, atEnd(t, other), 1)
 	a.set("n1", "app/secret", "of a")
 	b.set("n1", "app/secret", "of b")
-	a.sees(a.within(10*time.Second), "n2", "app/secret", "of a")
+	a.sees(a.within(soon), "n2", "app/secret", "of a")
 
 	pa, err := a.l.load()
 	require.NoError(t, err)
@@ -259,14 +259,14 @@ func TestBridgedNetworksExchangeNothing(t *testing.T) {
 	bridge := pa.Nodes[0].dialAddress()
 	c, err := b.l.spawn(pb.Nodes[0], []string{bridge})
 	require.NoError(t, err)
-	b.counts(b.within(30*time.Second), "n1", "p2pnode_peers_refused_total", "network_mismatch")
+	b.counts(b.within(soon), "n1", "p2pnode_peers_refused_total", "network_mismatch")
 	require.False(t, c.ended())
 
 	for _, n := range []testNet{a, b} {
-		values, err := n.client("n1").List(n.within(10*time.Second), api.ListOptions{Tombstones: true})
+		values, err := n.client("n1").List(n.within(soon), api.ListOptions{Tombstones: true})
 		require.NoError(t, err)
 		require.Len(t, values, 1)
-		members, err := n.client("n1").Members(n.within(10*time.Second), api.MemberFilter{})
+		members, err := n.client("n1").Members(n.within(soon), api.MemberFilter{})
 		require.NoError(t, err)
 		require.Len(t, members, map[string]int{"default": 2, "b": 1}[n.l.name])
 	}
@@ -309,8 +309,8 @@ func TestRestartedNodeIsAccepted(t *testing.T) {
 			n := testNet{t, n.o, n.l}
 			key := fmt.Sprintf("app/key-%d", i)
 			n.set("n2", key, "old")
-			n.sees(n.within(10*time.Second), "n1", key, "old")
-			n.sees(n.within(10*time.Second), "n3", key, "old")
+			n.sees(n.within(soon), "n1", key, "old")
+			n.sees(n.within(soon), "n3", key, "old")
 			before := n.generation("n1", "n2")
 
 			if c.leaves {
@@ -325,19 +325,19 @@ func TestRestartedNodeIsAccepted(t *testing.T) {
 			began := time.Now()
 			_, err := Restart(t.Context(), n.o, "n2")
 			require.NoError(t, err)
-			n.everywhere(n.within(20*time.Second), []string{"n1", "n3"}, "n2", "accepted", func(m api.MemberStory) bool {
+			n.everywhere(n.within(soon), []string{"n1", "n3"}, "n2", "accepted", func(m api.MemberStory) bool {
 				return m.Status == "alive" && uint64(m.Generation) > before
 			})
 			t.Logf("accepted after %v", time.Since(began))
-			n.agree(n.within(20 * time.Second))
+			n.agree(n.within(soon))
 
 			for _, name := range []string{"n1", "n3"} {
 				require.Greater(t, n.generation(name, "n2"), before)
 			}
-			n.sees(n.within(5*time.Second), "n2", key, "old")
+			n.sees(n.within(soon), "n2", key, "old")
 			n.set("n2", key, "new")
-			n.sees(n.within(10*time.Second), "n1", key, "new")
-			n.sees(n.within(10*time.Second), "n3", key, "new")
+			n.sees(n.within(soon), "n1", key, "new")
+			n.sees(n.within(soon), "n3", key, "new")
 		})
 	}
 }
@@ -345,7 +345,7 @@ func TestRestartedNodeIsAccepted(t *testing.T) {
 // generation is that of the one live incarnation of member as node name sees it.
 func (n testNet) generation(name, member string) uint64 {
 	n.t.Helper()
-	members, err := n.client(name).Members(n.within(10*time.Second), api.MemberFilter{})
+	members, err := n.client(name).Members(n.within(soon), api.MemberFilter{})
 	require.NoError(n.t, err)
 	members = slices.DeleteFunc(members, func(m api.Member) bool { return m.Name != member })
 	require.Len(n.t, members, 1)
@@ -359,7 +359,7 @@ func (n testNet) terminate(name string) {
 	p, err := readPID(n.l.pid(name))
 	require.NoError(n.t, err)
 	require.NoError(n.t, p.signal(syscall.SIGTERM))
-	require.NoError(n.t, p.gone(n.within(20*time.Second)))
+	require.NoError(n.t, p.gone(n.within(soon)))
 }
 
 func TestNodeThatIsToldToEndHasLeft(t *testing.T) {
@@ -371,7 +371,7 @@ func TestNodeThatIsToldToEndHasLeft(t *testing.T) {
 	}
 	told := time.Now()
 	n.terminate("n3")
-	n.measured("left", n.everywhere(n.within(20*time.Second), others, "n3", "left", is("left")).delays("left", told))
+	n.measured("left", n.everywhere(n.within(soon), others, "n3", "left", is("left")).delays("left", told))
 	for i, name := range others {
 		require.NotContains(t, seen[i](), "dead", "as %s saw it", name)
 	}
@@ -385,7 +385,7 @@ func TestRollingRestartKillsNobody(t *testing.T) {
 		seen := n.record(observer, name)
 		_, err := Restart(t.Context(), n.o, name)
 		require.NoError(t, err)
-		n.agree(n.within(time.Minute))
+		n.agree(n.within(soon))
 		require.NotContains(t, seen(), "dead", "%s as %s saw it", name, observer)
 	}
 }
@@ -400,14 +400,14 @@ func TestNodeJoinsWhenItsBootstrapAppears(t *testing.T) {
 	}
 	alone, err := n.l.spawn(p.Nodes[1], []string{p.Nodes[0].dialAddress()})
 	require.NoError(t, err)
-	n.until(n.within(30*time.Second), "n2", "failure to dial", func(s api.Status) bool { return len(s.Bootstrap.Failures) > 0 })
+	n.until(n.within(soon), "n2", "failure to dial", func(s api.Status) bool { return len(s.Bootstrap.Failures) > 0 })
 	require.False(t, alone.ended())
 	n.set("n2", "app/alone", "yes") // a write never fails for want of peers
 
 	_, err = n.l.spawn(p.Nodes[0], nil)
 	require.NoError(t, err)
-	n.agree(n.within(40 * time.Second))
-	n.sees(n.within(5*time.Second), "n1", "app/alone", "yes")
+	n.agree(n.within(soon))
+	n.sees(n.within(soon), "n1", "app/alone", "yes")
 }
 
 func TestCommandsOfTheCommandLine(t *testing.T) {

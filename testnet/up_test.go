@@ -208,7 +208,7 @@ func TestDownAfterUpWasKilled(t *testing.T) {
 	require.NoError(t, err)
 	cmd := helperCommand(t, "up", "2")
 	require.NoError(t, cmd.Start())
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), soon)
 	defer cancel()
 	for len(mustProcesses(t, l)) < 2 {
 		require.NoError(t, ctx.Err())

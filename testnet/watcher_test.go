@@ -126,7 +126,7 @@ func (n testNet) reader(name string) (stop func()) {
 // slowReaders is how many changes a node has counted that slow watchers of its state missed.
 func (n testNet) slowReaders(name string) (missed int) {
 	n.t.Helper()
-	status, err := n.client(name).Status(n.within(10 * time.Second))
+	status, err := n.client(name).Status(n.within(soon))
 	require.NoError(n.t, err)
 	for _, c := range status.Counters {
 		if c.Name == "p2pnode_events_dropped_total" && maps.Equal(c.Labels, map[string]string{"stream": "state", "reason": "slow_reader"}) {

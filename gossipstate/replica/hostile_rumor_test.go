@@ -3,6 +3,7 @@ package replica
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -113,6 +114,44 @@ func TestAFloodOfRumorsIsCutToTheRateOfItsOwner(t *testing.T) {
 		require.LessOrEqual(t, taken, uint64(rumorBurst+rumorRate+5))
 		require.NotZero(t, s.n.count(CountDropped, "over_rate"))
 		s.withstood(t)
+	})
+}
+
+func TestAFloodOfRumorsDoesNotDelayOtherWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := besiege(t)
+		s.p.join(s.n)
+		time.Sleep(3 * time.Second) // until the mesh has formed
+		flooded := 0
+		flood := func() {
+			s.p.set(t, "k", fmt.Sprint(flooded))
+			u, _ := s.p.states["main"].Rumor(s.p.id, wire.Version(flooded))
+			s.p.publish(s.n, "test", "main", wire.MarshalUpdate(&u))
+			flooded++
+		}
+		// medianLatency writes five times, and calls meanwhile in every millisecond.
+		medianLatency := func(key string, meanwhile func()) time.Duration {
+			var took []time.Duration
+			for i := range 5 {
+				for range 200 {
+					meanwhile()
+					time.Sleep(time.Millisecond)
+				}
+				began, value := time.Now(), fmt.Sprint(i)
+				s.ally.set(t, key, value)
+				for s.n.get(t, key) != value {
+					require.Less(t, time.Since(began), 5*time.Second, "the write did not arrive")
+					meanwhile()
+					time.Sleep(time.Millisecond)
+				}
+				took = append(took, time.Since(began))
+			}
+			slices.Sort(took)
+			return took[len(took)/2]
+		}
+		before := medianLatency("before", func() {})
+		require.LessOrEqual(t, medianLatency("during", flood), 2*before)
+		require.NotZero(t, s.n.count(CountDropped, "over_rate"), "the flood reached the node")
 	})
 }
 
