@@ -293,7 +293,7 @@ func TestAPartitionMends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		nodes := 50
-		if bubble.Raced {
+		if bubble.Raced || testing.Short() {
 			nodes = 8
 		}
 		c.start(nodes)

@@ -49,6 +49,9 @@ func TestDamagedRememberedPeersCostNoStart(t *testing.T) {
 }
 
 func TestTheAgeOfTheLastAdvertisementIsExported(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for the first DHT advertisement in real time")
+	}
 	a := start(t, localConfig(t, "a"))
 	cfg := localConfig(t, "b")
 	cfg.Network.Bootstrap = []string{a.address()}

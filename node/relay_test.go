@@ -95,6 +95,9 @@ func TestTheRelayOfAMemberHasNoPlaceForAStranger(t *testing.T) {
 }
 
 func TestWhoGetsNoPlaceFromMembersAsksAStranger(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a relay reservation in real time")
+	}
 	member := start(t, relaying(t))
 	member.host.SetStreamHandler(proto.ProtoIDv2Hop, func(s network.Stream) { s.Reset() })
 	a := start(t, relayed(t, "a", member.address()))
@@ -105,6 +108,9 @@ func TestWhoGetsNoPlaceFromMembersAsksAStranger(t *testing.T) {
 }
 
 func TestStateConvergesThroughAStrangersLimitedRelay(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for a relay reservation in real time")
+	}
 	stranger, relay := strangersRelay(t)
 	a := start(t, relayed(t, "a", relay))
 	awaitRelay(t, a, stranger.ID())

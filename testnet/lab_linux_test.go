@@ -28,6 +28,9 @@ type labNet struct {
 // newLab is a lab of public hosts, and one behind each of the NATs. The test is skipped where there can be none.
 func newLab(t testing.TB, public int, nats ...lab.NAT) *lab.Lab {
 	t.Helper()
+	if testing.Short() {
+		t.Skip("needs a network lab")
+	}
 	if err := lab.Available(); err != nil {
 		t.Skip(err)
 	}

@@ -203,7 +203,7 @@ func upTo(a, b int) []int {
 
 // seeds calls f with a few seeds, each as a test of its own.
 func seeds(t *testing.T, n int, f func(t *testing.T, seed uint64)) {
-	if raced {
+	if raced || testing.Short() {
 		n = 1
 	}
 	for seed := range uint64(n) {
@@ -211,9 +211,9 @@ func seeds(t *testing.T, n int, f func(t *testing.T, seed uint64)) {
 	}
 }
 
-// large is n, or a fifth of it where the race detector makes everything slow.
+// large is n, or a fifth of it with -short and under the race detector.
 func large(n int) int {
-	if raced {
+	if raced || testing.Short() {
 		return n / 5
 	}
 	return n
