@@ -223,22 +223,16 @@ func (a *Access) Rules() []Rule {
 	return all
 }
 
-// revokes says whether one of self's tombstones keeps what another owner has on its access list from counting. Such a one stays
-// however old it is and however many there are: without it a peer that was revoked would be back. The list is not known here, so
-// the entries of all owners count, not those of authorities alone.
-func (s *State) revokes(self ID, tombstones []*Entry) bool {
-	if s.cfg.Domain.Topic != Members {
+// revokes reports whether a tombstone of self on Members overrides a live entry on another owner's access list. Without it a peer
+// that was revoked would be back. The list is not known here, so the entries of all owners count, not those of authorities alone.
+func (s *State) revokes(self ID, e *Entry) bool {
+	if s.cfg.Domain.Topic != Members || !strings.HasPrefix(e.Key, AccessPrefix) {
 		return false
 	}
-	return slices.ContainsFunc(tombstones, func(e *Entry) bool {
-		if !strings.HasPrefix(e.Key, AccessPrefix) {
-			return false
+	for owner := range s.owners {
+		if r := s.GetOwned(owner, e.Key); r.Live() && owner != self && r.Entry.Clock <= e.Clock {
+			return true
 		}
-		for owner := range s.owners {
-			if r := s.GetOwned(owner, e.Key); r.Live() && owner != self && r.Entry.Clock <= e.Clock {
-				return true
-			}
-		}
-		return false
-	})
+	}
+	return false
 }

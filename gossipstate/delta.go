@@ -6,8 +6,11 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// updateOverhead is what an Update takes beside its entries: digest, signature and field tags, with room to spare.
+// updateOverhead is what an Update takes beside its entries and its lineage: digest, signature and field tags, with room to spare.
 const updateOverhead = 512 // bytes
+
+// overhead is what an Update of c takes beside its entries, in bytes.
+func (c *copyOf) overhead() int { return updateOverhead + len(c.digest.Lineage) }
 
 // Updates is what brings a replica that holds want's version to ours: a delta, or a snapshot when a delta is impossible
 // (it holds nothing, holds less than the floor, or more than we have, or the same version of another generation: the owner
@@ -50,12 +53,12 @@ func (c *copyOf) since(from Version) []Entry {
 
 func split(c *copyOf, from Version, entries []Entry, maxBytes int) []Update {
 	var parts []Update
-	start, size := 0, updateOverhead
+	start, size := 0, c.overhead()
 	for i := range entries {
 		n := wire.EncodedSize(&entries[i])
 		if size+n > maxBytes && i > start {
 			parts = append(parts, Update{Signed: c.signed, Digest: c.digest, Previous: from, Entries: entries[start:i:i], More: true})
-			start, size = i, updateOverhead
+			start, size = i, c.overhead()
 		}
 		size += n
 	}
@@ -76,7 +79,7 @@ func (s *State) Rumor(owner ID, published Version) (u Update, ok bool) {
 	}
 	u = Update{Signed: c.signed, Digest: c.digest}
 	from, entries := c.recent(min(published, c.digest.Version))
-	start, size := len(entries), updateOverhead
+	start, size := len(entries), c.overhead()
 	for start > 0 {
 		group := versionGroup(entries[:start])
 		for i := group; i < start; i++ {
@@ -85,7 +88,7 @@ func (s *State) Rumor(owner ID, published Version) (u Update, ok bool) {
 		if isNew := entries[group].Version > published; isNew && size > wire.MaxRumor {
 			u.Previous = c.digest.Version
 			return u, true
-		} else if !isNew && size > updateOverhead+reach {
+		} else if !isNew && size > c.overhead()+reach {
 			break
 		}
 		start = group

@@ -9,6 +9,9 @@ import (
 var (
 	// ErrRootMismatch: the update does not lead from what is held to the root that its digest signs.
 	ErrRootMismatch = errors.New("root does not match the digest")
+	// ErrDiverged: the update is newer than the held copy but lacks some of its writes, because the owner started on an older or
+	// empty store. The held copy stays until the owner has merged it: see State.PrepareMerge.
+	ErrDiverged = errors.New("the owner has lost writes that this replica holds")
 	// ErrLimit: this replica holds as many owners as it may.
 	ErrLimit = errors.New("replica is full")
 	// ErrClockExhausted: the key's clock is at its largest value; it cannot be written any more.

@@ -17,6 +17,10 @@ type Self struct {
 	Generation Generation // larger than any before
 	Status     wire.Status
 
+	// Lineage has every digest list the earlier generations whose writes it includes. Replicas then refuse a digest that would
+	// undo writes which the owner has lost, and the owner gets them back with PrepareMerge.
+	Lineage bool
+
 	// Of the beat chain; on the topic Members alone.
 	BeatAnchor   wire.Anchor
 	BeatT0       uint64
@@ -70,40 +74,60 @@ const ForgetAll uint64 = math.MaxUint64
 
 // Prepare makes the state that self has after mutations, at the next version, signed by sign; without mutations it renews
 // the digest alone (another generation, status or beat chain). Nothing of s changes: the caller makes it durable and then
-// calls Install. Keys that exist are overwritten; a later mutation of a key wins. Tombstones older than forgetBefore
-// (unix ms) are dropped as far as the protocol allows.
+// calls Install. Keys that exist are overwritten; a later mutation of a key wins.
+//
+// Tombstones older than forgetBefore (unix ms) are dropped, and younger ones when there are too many or the quota needs their
+// room. A tombstone that hides another owner's live entry is always kept.
 //
 // Errors, before any effect: *KeyError, *ValueTooLargeError, *QuotaError, ErrNotFound (Delete of what no owner has live, or
 // Withdraw of what self has not), ErrClockExhausted, ErrVersionExhausted.
 func (s *State) Prepare(self Self, mutations []Mutation, sign wire.Signer, now time.Time, forgetBefore uint64) (*Pending, error) {
-	p := &Pending{held: s.owners[self.ID]}
-	p.next = p.held.successor(self.ID)
-	held := p.held.digestOrZero()
-	if held.Version == math.MaxUint64 {
-		return nil, ErrVersionExhausted
+	p, err := s.begin(self, 0)
+	if err != nil {
+		return nil, err
 	}
-	if p.held != nil {
-		p.next.tree = p.held.tree
-	}
-	version := held.Version + 1
 	for i := range mutations {
-		e, err := s.entryFor(self.ID, p.next.tree, &mutations[i], version, now)
+		e, err := s.entryFor(self, p.next.tree, &mutations[i], p.next.digest.Version, now)
 		if err != nil {
 			return nil, err
 		}
 		p.put(e, s.hasher)
 	}
-	floor := s.raiseFloor(self.ID, p, held.Floor, forgetBefore)
-	if err := quota(&p.next.tree); err != nil {
-		return nil, err
+	return s.finish(p, sign, forgetBefore)
+}
+
+// begin starts a change of self's namespace, at the first version above both its own and above.
+func (s *State) begin(self Self, above Version) (*Pending, error) {
+	p := &Pending{held: s.owners[self.ID]}
+	p.next = p.held.successor(self.ID)
+	held := p.held.digestOrZero()
+	last := max(held.Version, above)
+	if last == math.MaxUint64 {
+		return nil, ErrVersionExhausted
+	}
+	if p.held != nil {
+		p.next.tree = p.held.tree
 	}
 	p.next.digest = Digest{
-		Owner: self.ID, Generation: self.Generation, Version: version, Floor: floor, Root: p.next.tree.seal(s.hasher),
-		Entries: uint32(p.next.tree.entries), Bytes: uint64(p.next.tree.bytes), Status: self.Status,
+		Owner: self.ID, Generation: self.Generation, Version: last + 1, Floor: held.Floor, Status: self.Status,
 		BeatAnchor: self.BeatAnchor, BeatT0: self.BeatT0, BeatInterval: self.BeatInterval, BeatLength: self.BeatLength,
 		BeatStrands: self.BeatStrands,
 	}
-	p.next.signed = wire.Sign(s.cfg.Domain, &p.next.digest, sign)
+	if self.Lineage {
+		p.next.digest.Lineage = continueLineage(&held, self.Generation)
+	}
+	return p, nil
+}
+
+// finish drops the tombstones that may go, checks the quota and signs the change.
+func (s *State) finish(p *Pending, sign wire.Signer, forgetBefore uint64) (*Pending, error) {
+	s.raiseFloor(p, forgetBefore)
+	t, d := &p.next.tree, &p.next.digest
+	if err := quota(t); err != nil {
+		return nil, err
+	}
+	d.Root, d.Entries, d.Bytes = t.seal(s.hasher), uint32(t.entries), uint64(t.bytes)
+	p.next.signed = wire.Sign(s.cfg.Domain, d, sign)
 	return p, nil
 }
 
@@ -111,28 +135,37 @@ func (s *State) Prepare(self Self, mutations []Mutation, sign wire.Signer, now t
 func (p *Pending) put(e Entry, h *wire.Hasher) {
 	var sw swap
 	p.next.tree, sw = p.next.tree.put(p.next.owner, e, h)
-	if sw.before != nil && sw.before.entry.Version == e.Version {
-		p.unchange(e.Key)
+	if sw.before != nil {
+		p.unchange(&sw.before.entry)
 	}
 	p.changed = append(p.changed, e)
 }
 
-// unchange takes key from the keys that the change puts.
-func (p *Pending) unchange(key string) {
-	p.changed = slices.DeleteFunc(p.changed, func(e Entry) bool { return e.Key == key })
+// remove takes e out of the pending tree without leaving a tombstone.
+func (p *Pending) remove(e *Entry) {
+	p.next.tree, _ = p.next.tree.remove(e.Key)
+	p.removed = append(p.removed, e.Key)
+	p.unchange(e)
+}
+
+// unchange takes old from the entries that the change puts, if it is one of them.
+func (p *Pending) unchange(old *Entry) {
+	if old.Version > p.held.digestOrZero().Version {
+		p.changed = slices.DeleteFunc(p.changed, func(e Entry) bool { return e.Key == old.Key })
+	}
 }
 
 // entryFor is the entry that m makes of its key.
-func (s *State) entryFor(self ID, t tree, m *Mutation, version Version, now time.Time) (Entry, error) {
+func (s *State) entryFor(self Self, t tree, m *Mutation, version Version, now time.Time) (Entry, error) {
 	if err := checkKey(m); err != nil {
 		return Entry{}, err
 	}
-	mine := Record{self, t.get(m.Key)}
+	mine := Record{self.ID, t.get(m.Key)}
 	winner := mine
 	var highest Clock // under the key
 	if Shared(s.cfg.Domain.Topic, m.Key) {
 		// Mutations before this one are in t, not in the merged view.
-		if others := s.merged.winner(m.Key); others.Owner != self && others.beats(mine) {
+		if others := s.merged.winner(m.Key); others.Owner != self.ID && others.beats(mine) {
 			winner = others
 		}
 		highest = s.merged.hiddenClock(m.Key)
@@ -168,6 +201,9 @@ func (s *State) entryFor(self ID, t tree, m *Mutation, version Version, now time
 		}
 		e.Tombstone, e.Value, e.ContentType, e.Expires = true, nil, "", 0
 	}
+	if m.Withdraw && self.Lineage {
+		e.Ext = markWithdrawal(e.Ext)
+	}
 	return e, nil
 }
 
@@ -197,73 +233,6 @@ func quota(t *tree) error {
 		return &QuotaError{"bytes", t.bytes, wire.MaxBytes}
 	}
 	return nil
-}
-
-// maxTombstones is how many of an owner's entries may be tombstones before it forgets the oldest early.
-const maxTombstones = wire.MaxEntries / 4
-
-// raiseFloor drops from the pending tree the tombstones that need not be kept, oldest first, and returns the floor: the
-// newest version whose tombstones are gone. A floor takes all tombstones below it, so it stops at the first that must stay.
-func (s *State) raiseFloor(self ID, p *Pending, floor Version, forgetBefore uint64) Version {
-	for {
-		dead := oldestDead(&p.next.tree)
-		if !s.mayForget(self, &p.next.tree, dead, forgetBefore) {
-			return floor
-		}
-		for _, e := range dead {
-			floor = e.Version
-			p.next.tree, _ = p.next.tree.remove(e.Key)
-			p.removed = append(p.removed, e.Key)
-			if e.Version > p.held.digestOrZero().Version {
-				p.unchange(e.Key)
-			}
-		}
-	}
-}
-
-// oldestDead are the tombstones of t that share the oldest version, sorted by key; none when t has none.
-func oldestDead(t *tree) []*Entry {
-	oldest, some := t.oldestTombstone()
-	if !some {
-		return nil
-	}
-	dead := t.tombstonesTo(oldest)
-	slices.SortFunc(dead, func(a, b *Entry) int { return a.Compare(b) })
-	return dead
-}
-
-// mayForget says whether self may drop dead, the oldest tombstones of its tree t.
-func (s *State) mayForget(self ID, t *tree, dead []*Entry, before uint64) bool {
-	if len(dead) == 0 || s.revokes(self, dead) {
-		return false
-	}
-	return before == ForgetAll || t.tombstones > maxTombstones || s.forgettable(self, dead, before)
-}
-
-// CanForget says whether Prepare, with the same forgetBefore, would drop tombstones of owner.
-func (s *State) CanForget(owner ID, forgetBefore uint64) bool {
-	c := s.owners[owner]
-	return c != nil && s.mayForget(owner, &c.tree, oldestDead(&c.tree), forgetBefore)
-}
-
-// forgettable says whether all of these tombstones are old enough and beat no live entry of another owner, be it hidden: it counts
-// again when the rules change.
-func (s *State) forgettable(self ID, tombstones []*Entry, before uint64) bool {
-	for _, e := range tombstones {
-		if e.Written >= before {
-			return false
-		}
-		others := s.merged.writers(e.Key)
-		if s.merged.hidden != nil {
-			others = append(others, s.merged.hidden.writers(e.Key)...)
-		}
-		for _, r := range others {
-			if r.Owner != self && r.Live() && (Record{self, e}).beats(r) {
-				return false
-			}
-		}
-	}
-	return true
 }
 
 // Install makes a prepared change the state. It panics when another change of the owner came between.

@@ -94,8 +94,8 @@ type Result struct {
 
 // Apply takes in an update by the one rule of the protocol. Whatever the outcome, the owner's copy is exactly at one signed
 // digest. from is the peer that sent it, the zero ID for this node itself: parts of one update may come from several peers.
-// Errors: ErrRootMismatch, as ErrMixedParts when parts of several peers do not match, and ErrLimit, after which nothing has
-// changed.
+// Errors, after which nothing has changed: ErrRootMismatch, as ErrMixedParts when parts of several peers do not match,
+// ErrDiverged and ErrLimit.
 func (s *State) Apply(v *wire.Verified, from ID, now time.Time) (Result, error) {
 	u := v.Update()
 	held := s.owners[u.Digest.Owner]
@@ -108,6 +108,9 @@ func (s *State) apply(held *copyOf, v *wire.Verified, from ID, now time.Time) (R
 	u := v.Update()
 	if held != nil && u.Digest.Compare(&held.digest) <= 0 {
 		return Result{Outcome: Stale, Old: held.digest}, nil
+	}
+	if held != nil && s.wouldUndo(held, &u.Digest) {
+		return Result{}, fmt.Errorf("%w: %s at generation %d", ErrDiverged, u.Digest.Owner, u.Digest.Generation)
 	}
 	if !follows(held, u) {
 		return Result{Outcome: Gap, Old: held.digestOrZero()}, nil

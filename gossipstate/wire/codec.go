@@ -42,7 +42,22 @@ func MarshalDigest(d *Digest) []byte {
 	if d.BeatAnchor != (Anchor{}) {
 		m.BeatAnchor = d.BeatAnchor[:]
 	}
-	return marshal(m)
+	b := marshal(m)
+	if d.Lineage != "" {
+		b = protowire.AppendString(protowire.AppendTag(b, digestLineage, protowire.BytesType), string(d.Lineage))
+	}
+	return b
+}
+
+// digestLineage is the field of a digest that holds its lineage. Nodes that do not know the field pass a digest on whatever the
+// field holds, so no content may make the digest malformed. The generated decoder would refuse another wire type, and is therefore
+// not used for it.
+const digestLineage protowire.Number = 14
+
+// lineageIn returns the lineage of a well-formed digest.
+func lineageIn(digest []byte) (l Lineage) {
+	_, _ = count(digest, func(b []byte) error { l = Lineage(b); return nil }, []protowire.Number{digestLineage})
+	return l
 }
 
 // UnmarshalDigest decodes the digest inside a SignedDigest. Fields that this version does not know are ignored: they stay in
@@ -62,6 +77,7 @@ func UnmarshalDigest(b []byte) (Digest, error) {
 		Generation: Generation(m.Generation), Version: Version(m.Version), Floor: Version(m.Floor),
 		Entries: m.Entries, Bytes: m.Bytes, Status: Status(m.Status), BeatT0: m.BeatT0, BeatLength: m.BeatLength,
 		BeatInterval: time.Duration(m.BeatInterval) * time.Millisecond, BeatStrands: Anchors(m.BeatStrands),
+		Lineage: lineageIn(b),
 	}
 	if m.Status < 0 || m.Status > pb.Status(Leaving) {
 		return Digest{}, fmt.Errorf("%w: status %d", ErrMalformed, m.Status)

@@ -48,6 +48,10 @@ func (a Anchors) At(i int) (anchor Anchor) {
 	return anchor
 }
 
+// Lineage is the encoded list of an owner's earlier generations: see section 6 of PROTOCOL.md. It is a string so that a Digest
+// stays a value that can be compared. This package does not check it.
+type Lineage string
+
 // Status is what an owner says about itself.
 type Status uint8
 
@@ -75,6 +79,7 @@ type Digest struct {
 	Entries    uint32 // live entries and kept tombstones
 	Bytes      uint64 // sum of Entry.Size over them
 	Status     Status
+	Lineage    Lineage // which earlier generations this state includes; empty: the owner does not say
 
 	// The owner's beat chain. Set on the topic "members" alone, all zero elsewhere.
 	BeatAnchor   Anchor        // of its first strand; it names the chain

@@ -1,0 +1,113 @@
+package gossipstate
+
+import (
+	"math"
+	"slices"
+
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// This file decides when an owner drops its tombstones. The floor of a digest removes every tombstone at or below it, so a
+// tombstone that is still needed must either stop the floor or be signed again at a version above it.
+
+// maxTombstones is how many tombstones that hide nothing an owner keeps before it drops the oldest early.
+const maxTombstones = wire.MaxEntries / 4
+
+// raiseFloor drops tombstones from the pending state, oldest first, and raises its floor past them.
+func (s *State) raiseFloor(p *Pending, forgetBefore uint64) {
+	d := &p.next.digest
+	c := collector{state: s, self: d.Owner, forgetBefore: forgetBefore}
+	for {
+		oldest := c.next(&p.next.tree)
+		if len(oldest) == 0 {
+			return
+		}
+		if oldest[0].Version == d.Version && slices.ContainsFunc(oldest, c.needed) {
+			if d.Version == math.MaxUint64 {
+				return
+			}
+			d.Version++ // the needed ones must stay above the floor
+		}
+		d.Floor = max(d.Floor, oldest[0].Version)
+		for _, e := range oldest {
+			if !c.needed(e) {
+				p.remove(e)
+				continue
+			}
+			carried := *e
+			carried.Version = d.Version
+			p.put(carried, s.hasher)
+		}
+	}
+}
+
+// CanForget reports whether Prepare, with the same forgetBefore, would drop tombstones of owner.
+func (s *State) CanForget(owner ID, forgetBefore uint64) bool {
+	held := s.owners[owner]
+	c := collector{state: s, self: owner, forgetBefore: forgetBefore}
+	return held != nil && len(c.next(&held.tree)) > 0
+}
+
+// collector chooses the tombstones that the floor of one change passes.
+type collector struct {
+	state        *State
+	self         ID
+	forgetBefore uint64 // unix ms
+	kept         int    // tombstones that are needed; counted when the first of them is in the way
+}
+
+// next returns the tombstones of the oldest version, sorted by key, if the floor is to pass them.
+func (c *collector) next(t *tree) []*Entry {
+	version, some := t.oldestTombstone()
+	if !some {
+		return nil
+	}
+	oldest := t.tombstonesTo(version)
+	young := slices.ContainsFunc(oldest, func(e *Entry) bool { return e.Written >= c.forgetBefore && c.forgetBefore != ForgetAll })
+	if young && !c.crowded(t) {
+		return nil
+	}
+	if slices.ContainsFunc(oldest, c.needed) && !c.worthCarrying(t) {
+		return nil
+	}
+	slices.SortFunc(oldest, (*Entry).Compare)
+	return oldest
+}
+
+// crowded reports whether t must drop tombstones whatever their age.
+func (c *collector) crowded(t *tree) bool {
+	spare := t.tombstones - c.kept
+	return spare > maxTombstones || spare > 0 && quota(t) != nil
+}
+
+// worthCarrying reports whether the floor must rise although needed tombstones are in its way. Age alone is no reason: signing them
+// again costs traffic.
+func (c *collector) worthCarrying(t *tree) bool {
+	if c.kept == 0 && c.crowded(t) {
+		for _, e := range t.tombstonesTo(noTombstone - 1) {
+			if c.needed(e) {
+				c.kept++
+			}
+		}
+	}
+	return c.crowded(t)
+}
+
+// needed reports whether dropping tombstone e would bring back a value or a grant. Entries that the write rules hide count too,
+// since the rules may change.
+func (c *collector) needed(e *Entry) bool {
+	s := c.state
+	if s.revokes(c.self, e) {
+		return true
+	}
+	if c.forgetBefore == ForgetAll {
+		return false
+	}
+	others := s.merged.writers(e.Key)
+	if s.merged.hidden != nil {
+		others = append(others, s.merged.hidden.writers(e.Key)...)
+	}
+	return slices.ContainsFunc(others, func(r Record) bool {
+		return r.Owner != c.self && r.Live() && (Record{c.self, e}).beats(r)
+	})
+}

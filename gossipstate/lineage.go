@@ -1,0 +1,200 @@
+package gossipstate
+
+import (
+	"cmp"
+	"encoding/binary"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// An owner cannot tell whether the store that it starts on is its newest. So each digest says which earlier states it was built
+// on, as Kafka's leader epochs do: for each recent generation, the last version whose writes it includes. A replica that holds
+// something else knows that the owner has lost writes.
+
+const (
+	// maxAncestors is how many earlier generations a lineage lists. Guess: enough for a node that restarts in a loop for an hour
+	// under Kubernetes' backoff, at about 7 bytes each in every rumor.
+	maxAncestors = 16
+	// maxLineage is the longest encoded lineage that an owner signs, in bytes: what the largest digest on Members leaves of
+	// wire.MaxDigest.
+	maxLineage = 120
+	// ancestorsFor is how long after its end a generation is listed. Replicas forget a copy long before that.
+	ancestorsFor = QuarantineFor
+)
+
+// ancestor is the last version of one generation that a state includes.
+type ancestor struct {
+	generation Generation
+	version    Version
+}
+
+// lineage is a decoded wire.Lineage.
+type lineage struct {
+	settled   Generation // every generation up to this one counts as included
+	trimmed   Generation // up to this one, at least settled, generations may be missing from ancestors for lack of room
+	ancestors []ancestor // by rising generation, all above settled
+}
+
+// Includes reports whether the state under d includes all writes that its owner had made at the given generation and version.
+// It is true for every older state when d has no lineage, because such a digest replaces them all.
+func Includes(d *Digest, generation Generation, version Version) bool {
+	return version <= historyOf(d).upTo(generation)
+}
+
+// wouldUndo reports whether replacing held by the newer state under d would lose writes. A generation that d's lineage had no room
+// for is taken to be included: the owner may be gone, and could then never confirm it.
+func (s *State) wouldUndo(held *copyOf, d *Digest) bool {
+	old := &held.digest
+	if old.Generation == d.Generation || old.Entries == 0 || old.Root == d.Root {
+		return false
+	}
+	l := historyOf(d)
+	last := l.upTo(old.Generation)
+	if old.Version <= last || last == 0 && old.Generation <= l.trimmed {
+		return false
+	}
+	recoverable := false
+	held.tree.each(func(e *Entry) bool {
+		recoverable = s.recoverable(e.Key)
+		return !recoverable
+	})
+	return recoverable
+}
+
+// recoverable reports whether an owner takes key back from its peers. On Members only the access list outlives a process.
+func (s *State) recoverable(key string) bool {
+	return s.cfg.Domain.Topic != Members || strings.HasPrefix(key, AccessPrefix)
+}
+
+// historyOf is the lineage of d with d itself as an ancestor. The zero Digest has none.
+func historyOf(d *Digest) *lineage {
+	if d.Generation == 0 {
+		return &lineage{}
+	}
+	l, ok := parseLineage(d.Lineage)
+	if !ok {
+		l = &lineage{settled: d.Generation - 1, trimmed: d.Generation - 1}
+	}
+	l.add(ancestor{d.Generation, d.Version})
+	return l
+}
+
+// continueLineage is the lineage of the digest that follows held in generation.
+func continueLineage(held *Digest, generation Generation) wire.Lineage {
+	if held.Generation == generation && held.Lineage != "" {
+		return held.Lineage
+	}
+	l := historyOf(held)
+	l.settle(generation)
+	return l.encodeFor(generation, 0)
+}
+
+// mergeLineages is the lineage of d once it includes the state under other too.
+func mergeLineages(d, other *Digest) wire.Lineage {
+	l, theirs := historyOf(d), historyOf(other)
+	l.settled, l.trimmed = max(l.settled, theirs.settled), max(l.trimmed, theirs.trimmed)
+	for _, a := range theirs.ancestors {
+		l.add(a)
+	}
+	return l.encodeFor(d.Generation, other.Generation)
+}
+
+// upTo is the last included version of generation; 0 when none is known to be.
+func (l *lineage) upTo(generation Generation) Version {
+	if generation <= l.settled {
+		return math.MaxUint64
+	}
+	if i, listed := l.find(generation); listed {
+		return l.ancestors[i].version
+	}
+	return 0
+}
+
+// shared is the version of the newest state that both l and other include; 0 when they have none in common.
+func (l *lineage) shared(other *lineage) (version Version) {
+	for _, a := range slices.Concat(l.ancestors, other.ancestors) {
+		version = max(version, min(a.version, l.upTo(a.generation), other.upTo(a.generation)))
+	}
+	return version
+}
+
+func (l *lineage) find(generation Generation) (int, bool) {
+	return slices.BinarySearchFunc(l.ancestors, generation, func(a ancestor, g Generation) int { return cmp.Compare(a.generation, g) })
+}
+
+func (l *lineage) add(a ancestor) {
+	if i, listed := l.find(a.generation); listed {
+		l.ancestors[i].version = max(l.ancestors[i].version, a.version)
+	} else {
+		l.ancestors = slices.Insert(l.ancestors, i, a)
+	}
+}
+
+// settle stops listing the generations that had ended ancestorsFor before current began. A generation holds its start in unix
+// seconds above 16 random bits, and has ended when the next one begins.
+func (l *lineage) settle(current Generation) {
+	const span = Generation(ancestorsFor/time.Second) << 16
+	for i := 1; i < len(l.ancestors); i++ {
+		if next := l.ancestors[i].generation; next < current && current-next > span {
+			l.settled = max(l.settled, next-1)
+		}
+	}
+}
+
+// encodeFor encodes l for a digest of generation current. While it is too long it leaves out the oldest ancestor other than keep.
+func (l *lineage) encodeFor(current, keep Generation) wire.Lineage {
+	l.ancestors = slices.DeleteFunc(l.ancestors, func(a ancestor) bool { return a.generation <= l.settled || a.generation >= current })
+	l.trimmed = max(l.trimmed, l.settled)
+	for {
+		encoded := l.encode()
+		if len(l.ancestors) <= maxAncestors && len(encoded) <= maxLineage {
+			return encoded
+		}
+		i := slices.IndexFunc(l.ancestors, func(a ancestor) bool { return a.generation != keep })
+		l.trimmed = max(l.trimmed, l.ancestors[i].generation)
+		l.ancestors = slices.Delete(l.ancestors, i, i+1)
+	}
+}
+
+// encode writes varints: settled, trimmed less settled, and for each ancestor its generation less the one before, and its version.
+func (l *lineage) encode() wire.Lineage {
+	b := binary.AppendUvarint(nil, uint64(l.settled))
+	b = binary.AppendUvarint(b, uint64(l.trimmed-l.settled))
+	before := l.settled
+	for _, a := range l.ancestors {
+		b = binary.AppendUvarint(b, uint64(a.generation-before))
+		b = binary.AppendUvarint(b, uint64(a.version))
+		before = a.generation
+	}
+	return wire.Lineage(b)
+}
+
+// parseLineage decodes a lineage; ok is false for an empty or malformed one.
+func parseLineage(encoded wire.Lineage) (l *lineage, ok bool) {
+	var numbers []uint64
+	for b := []byte(encoded); len(b) > 0; {
+		n, size := binary.Uvarint(b)
+		if size <= 0 {
+			return nil, false
+		}
+		numbers, b = append(numbers, n), b[size:]
+	}
+	if len(numbers) == 0 || len(numbers)%2 != 0 || numbers[0]+numbers[1] < numbers[0] {
+		return nil, false
+	}
+	l = &lineage{settled: Generation(numbers[0]), trimmed: Generation(numbers[0] + numbers[1])}
+	before := l.settled
+	for pair := range slices.Chunk(numbers[2:], 2) {
+		generation := before + Generation(pair[0])
+		if generation <= before {
+			return nil, false
+		}
+		l.ancestors = append(l.ancestors, ancestor{generation, Version(pair[1])})
+		before = generation
+	}
+	return l, true
+}

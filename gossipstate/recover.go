@@ -1,0 +1,212 @@
+package gossipstate
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// This file merges two states of one owner that have diverged: the one that it runs on, and one that it had lost.
+
+// Recovered lists the keys that a merge changes in the owner's namespace, each list sorted.
+type Recovered struct {
+	Restored []string // keys that get the value of the lost state
+	Deleted  []string // keys that the lost state had deleted
+}
+
+// PrepareMerge is Prepare for an owner that has received a state of its own which its present state does not include. lost must hold
+// that state, of an earlier generation than self's. The pending state includes both, merged by key:
+//
+//   - A key that only one of them changed since they parted keeps that change.
+//   - A key that both changed keeps the later write. Writes of this process, which started at started, are always later.
+//
+// Errors: *QuotaError when both do not fit together, ErrVersionExhausted, and ErrNotFound when lost holds no such state.
+func (s *State) PrepareMerge(self Self, lost *State, sign wire.Signer, started, now time.Time, forgetBefore uint64) (*Pending, Recovered, error) {
+	theirs := lost.owners[self.ID]
+	if theirs == nil || theirs.digest.Generation >= self.Generation {
+		return nil, Recovered{}, fmt.Errorf("%w: no earlier state of %s to merge", ErrNotFound, self.ID)
+	}
+	self.Lineage = true
+	p, err := s.begin(self, theirs.digest.Version)
+	if err != nil {
+		return nil, Recovered{}, err
+	}
+	d := &p.next.digest
+	m := newThreeWay(p.held, theirs, started, now)
+	var recovered Recovered
+	for _, key := range m.differences() {
+		ours := p.held.get(key)
+		e := m.ownEntry(key)
+		if s.recoverable(key) {
+			e = m.entry(key)
+		}
+		recovered.note(ours, &e)
+		// Every entry in which the two differ gets the new version, so that a delta from either leads to the merged state.
+		e.Version = d.Version
+		p.put(e, s.hasher)
+	}
+	d.Floor, d.Lineage = max(d.Floor, theirs.digest.Floor), mergeLineages(d, &theirs.digest)
+	if p, err = s.finish(p, sign, forgetBefore); err != nil {
+		return nil, Recovered{}, err
+	}
+	return p, recovered, nil
+}
+
+// note records that the owner's entry before, which may be nil, becomes after.
+func (r *Recovered) note(before, after *Entry) {
+	wasLive := Record{Entry: before}.Live()
+	switch {
+	case after.Tombstone && wasLive:
+		r.Deleted = append(r.Deleted, after.Key)
+	case !after.Tombstone && !(wasLive && sameWrite(before, after)):
+		r.Restored = append(r.Restored, after.Key)
+	}
+}
+
+// threeWay is a three-way merge of two states of one owner.
+type threeWay struct {
+	ours, theirs *copyOf // ours is nil when the owner has no state yet
+	// An entry at or below base was there before the two parted. That holds because every change, merges included, puts what it
+	// changes at a version above all that came before.
+	base Version
+	// ourDrops is the version up to which an entry that we lack was deleted here, and its tombstone dropped since.
+	ourDrops     Version
+	started, now uint64 // unix ms
+}
+
+func newThreeWay(ours, theirs *copyOf, started, now time.Time) *threeWay {
+	held := ours.digestOrZero()
+	history := historyOf(&held)
+	m := &threeWay{
+		ours: ours, theirs: theirs, base: history.shared(historyOf(&theirs.digest)),
+		started: uint64(started.UnixMilli()), now: uint64(now.UnixMilli()),
+	}
+	m.ourDrops = min(m.base, held.Floor)
+	if theirs.digest.Generation <= history.trimmed && history.upTo(theirs.digest.Generation) == 0 {
+		m.ourDrops = held.Floor // it may well be an ancestor that our lineage had no room for
+	}
+	return m
+}
+
+// differences lists the keys under which the two states differ, sorted.
+func (m *threeWay) differences() []string {
+	var keys []string
+	for _, c := range []*copyOf{m.ours, m.theirs} {
+		if c == nil {
+			continue
+		}
+		c.tree.each(func(e *Entry) bool {
+			if a, b := m.ours.get(e.Key), m.theirs.get(e.Key); a == nil || b == nil || !sameEntry(a, b) {
+				keys = append(keys, e.Key)
+			}
+			return true
+		})
+	}
+	slices.Sort(keys)
+	return slices.Compact(keys)
+}
+
+// entry is the merged entry under a key in which the two states differ.
+func (m *threeWay) entry(key string) Entry {
+	ours, theirs := m.ours.get(key), m.theirs.get(key)
+	switch {
+	case ours == nil && theirs.Version <= m.ourDrops:
+		return m.withdrawn(theirs)
+	case ours == nil:
+		return *theirs
+	case theirs == nil && ours.Version <= min(m.base, m.theirs.digest.Floor):
+		return m.withdrawn(ours)
+	case theirs == nil || theirs.Version <= m.base:
+		return *ours
+	case ours.Version <= m.base:
+		return *theirs
+	case m.oursIsLater(ours, theirs):
+		return overriding(ours, theirs)
+	default:
+		return overriding(theirs, ours)
+	}
+}
+
+// ownEntry is the merged entry under a key that describes the running process alone.
+func (m *threeWay) ownEntry(key string) Entry {
+	if ours := m.ours.get(key); ours != nil {
+		return *ours
+	}
+	return m.withdrawn(m.theirs.get(key))
+}
+
+// withdrawn is the tombstone for e, which one side has deleted so long ago that it dropped the tombstone.
+func (m *threeWay) withdrawn(e *Entry) Entry {
+	if e.Tombstone {
+		return *e
+	}
+	return Entry{Key: e.Key, Clock: e.Clock, Tombstone: true, Written: max(m.now, e.Written), Ext: markWithdrawal(nil)}
+}
+
+// oursIsLater orders two entries that were both written after the states parted. Their clocks were counted apart, so the wall clock
+// of the owner decides. A withdrawal is no write, though: it only ends values up to its clock that were there before it.
+func (m *threeWay) oursIsLater(ours, theirs *Entry) bool {
+	ends := func(w, e *Entry) bool { return w.Clock >= e.Clock && w.Written >= e.Written }
+	switch o, t := isWithdrawal(ours), isWithdrawal(theirs); {
+	case o && t:
+		return ours.Clock >= theirs.Clock
+	case o:
+		return ends(ours, theirs)
+	case ours.Written >= m.started && ours.Written <= m.now && ours.Written != theirs.Written:
+		return true // even if the wall clock was set back
+	case t:
+		return !ends(theirs, ours)
+	}
+	return cmp.Or(cmp.Compare(ours.Written, theirs.Written), cmp.Compare(ours.Clock, theirs.Clock)) >= 0
+}
+
+// overriding is winner with a clock that beats, in the merged view, every entry of other owners that loser had beaten.
+func overriding(winner, loser *Entry) Entry {
+	e := *winner
+	switch {
+	case e.Clock > loser.Clock:
+	case sameWrite(winner, loser) || isWithdrawal(winner) || loser.Clock == math.MaxUint64:
+		e.Clock = loser.Clock
+	default:
+		e.Clock = loser.Clock + 1
+	}
+	return e
+}
+
+// sameWrite reports whether a and b stem from one write, of which merges may have changed version and clock.
+func sameWrite(a, b *Entry) bool {
+	return a.Written == b.Written && a.Tombstone == b.Tombstone && bytes.Equal(a.Value, b.Value) &&
+		a.ContentType == b.ContentType && a.Expires == b.Expires
+}
+
+// extWithdrawal is the field of Entry.Ext that marks a tombstone as a withdrawal or an expiry rather than a user's deletion.
+const extWithdrawal protowire.Number = 2
+
+// markWithdrawal returns ext with the mark of a withdrawal.
+func markWithdrawal(ext []byte) []byte {
+	if len(ext)+2 > wire.MaxMeta {
+		return ext
+	}
+	return protowire.AppendVarint(protowire.AppendTag(slices.Clip(ext), extWithdrawal, protowire.VarintType), 1)
+}
+
+func isWithdrawal(e *Entry) bool {
+	for ext := e.Ext; e.Tombstone && len(ext) > 0; {
+		field, kind, n := protowire.ConsumeField(ext)
+		if n < 0 {
+			return false
+		}
+		if field == extWithdrawal && kind == protowire.VarintType {
+			return true
+		}
+		ext = ext[n:]
+	}
+	return false
+}
