@@ -93,6 +93,7 @@ var replicaMetrics = map[string][3]string{
 
 	replica.CountAccess:       {"p2pnode_access_total", "event", "Peers let in and turned away by the access list, owners dropped, lists exchanged."},
 	replica.CountEquivocation: {"p2pnode_equivocations_total", "result", "Members that are proved to have signed two histories."},
+	replica.CountRecovery:     {"p2pnode_state_recovery_total", "result", "Own keys that were missing from the store and came back from peers, and merges of them that failed."},
 	replica.CountForget:       {"p2pnode_members_forgotten_total", "event", "What became of members, or of this node, that were silent for long."},
 }
 

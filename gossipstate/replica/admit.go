@@ -163,6 +163,9 @@ func (s *session) askList(ctx context.Context, stream network.Stream) error {
 	ask := wire.SyncWants{Topic: wire.Members}
 	if err := s.do(ctx, func(t *table) {
 		for _, id := range t.access.Authorities() {
+			if id == t.r.self && !t.r.gate.Admits(s.peer) {
+				continue // ask for the whole copy: this authority may have lost the peer's grant with its store
+			}
 			if d, _, held := t.members().state.Digest(id); held {
 				ask.Wants = append(ask.Wants, wire.Want{Owner: id, Generation: d.Generation, Version: d.Version})
 			}

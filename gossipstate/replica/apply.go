@@ -24,7 +24,7 @@ type arrival struct {
 
 // cause is what watchers are told.
 func (a arrival) cause() Cause {
-	if a.from == "" {
+	if a.from == "" && a.path == "" {
 		return CauseWrite
 	}
 	return Cause(a.path)
@@ -83,7 +83,14 @@ func (t *table) apply(tt *topicTable, v *wire.Verified, a arrival, now time.Time
 	owner := u.Digest.Owner
 	result, err := tt.state.Apply(v, a.sender(), now)
 	t.noteEquivocation(tt, owner, result.Equivocation)
+	diverged := errors.Is(err, gossipstate.ErrDiverged)
 	switch {
+	case owner == t.r.self && (diverged || err == nil && result.Outcome == gossipstate.Stale && tt.lacks(u.Digest.Generation, u.Digest.Version)):
+		outcome, err = t.collectLost(tt, v, a, now)
+		return outcome, false, err
+	case diverged:
+		t.handBack(tt, &u.Digest, now)
+		return 0, false, err
 	case errors.Is(err, gossipstate.ErrMixedParts):
 		t.r.counters.one(CountDropped, "mixed_parts") // whose fault it was is not known: it is fetched again, from one peer
 		t.requestPull(tt, owner, a.from, now)
@@ -99,6 +106,9 @@ func (t *table) apply(tt *topicTable, v *wire.Verified, a arrival, now time.Time
 	switch result.Outcome {
 	case gossipstate.Applied:
 		t.r.counters.one(CountApplied, a.path)
+		if owner == t.r.self {
+			t.noteTakenBack(tt, &result)
+		}
 		t.applied(tt, owner, &result, a, now)
 	case gossipstate.Gap:
 		t.r.counters.one(CountDropped, "gap")
@@ -160,6 +170,7 @@ func (t *table) membersChanged(d *gossipstate.Digest, a arrival, now time.Time) 
 	}
 	t.transitions(transitions)
 	t.heed(d.Owner, now)
+	t.noteHolder(d.Owner)
 }
 
 // onDisk is the way of a member that an earlier process knew.

@@ -68,14 +68,17 @@ func (s *session) askByName(ctx context.Context, topic string) (named bool, err 
 // exchange is the initiator's side of the reconciliation of one topic. With named it does not ask for owners of whom it holds nothing.
 func (s *session) exchange(ctx context.Context, topic string, named bool) error {
 	vacancies, full := 0, false
+	var refused []wire.Item
 	if err := s.do(ctx, func(t *table) {
 		vacancies, full = t.vacancies(t.topics[topic], time.Now()), len(t.unfit) > 0
+		refused = t.refusedItems(topic, s.peer)
 	}); err != nil {
 		return err
 	}
 	// Where all items are sent, all comes back that this side lacks: only from a few can that be borne.
 	_, theirs, _ := s.owners(topic)
-	onlyOurs, onlyTheirs, found, err := s.findDifference(ctx, topic, named || full || theirs > uint64(max(vacancies, arrivalBurst)))
+	selective := named || full || len(refused) > 0 || theirs > uint64(max(vacancies, arrivalBurst))
+	onlyOurs, onlyTheirs, found, err := s.findDifference(ctx, topic, selective)
 	if err != nil {
 		return err
 	}
@@ -91,6 +94,7 @@ func (s *session) exchange(ctx context.Context, topic string, named bool) error 
 		if k, fault = s.sketch(t, topic); fault == nil {
 			list.Items = slices.DeleteFunc(k.Items(onlyOurs), func(it wire.Item) bool { return t.unfit.has(topic, it.Owner) })
 			onlyTheirs = t.unfit.without(topic, k, onlyTheirs)
+			list.Items, onlyTheirs = withoutRefused(refused, k, list.Items, onlyTheirs)
 		}
 	}); err != nil || fault != nil {
 		return errors.Join(err, fault)
@@ -250,6 +254,7 @@ func (s *session) answerItems(ctx context.Context, f wire.SyncFrame) error {
 		} else {
 			diff = k.Compare(theirs, hashes)
 		}
+		diff.Ask = wantsWithoutRefused(t.refusedItems(topic, s.peer), diff.Ask, theirs)
 		diff.Ask = t.claim(s, tt, t.bearable(tt, diff.Ask, time.Now()), theirs, time.Now())
 		for i := range diff.Ask {
 			diff.Ask[i].Staged = t.staged(tt, diff.Ask[i].Owner, s.peer)
@@ -334,10 +339,12 @@ func (s *session) digests(topic string, owners []wire.ID) ([]wire.Item, error) {
 	return items, err
 }
 
-// hasOwn asks whether the other side has this node's state at version v: an error when it has not.
+// hasOwn asks whether the other side has this process's state at version v: an error when it has not. A copy of an earlier
+// generation does not count whatever its version, since this node may have lost it.
 func (s *session) hasOwn(topic string, v gossipstate.Version) error {
 	items, err := s.digests(topic, []wire.ID{s.r.self})
-	if err == nil && (len(items) != 1 || items[0].Owner != s.r.self || items[0].Version < v) {
+	if err == nil && (len(items) != 1 || items[0].Owner != s.r.self || items[0].Version < v ||
+		uint64(items[0].Generation) < s.r.firstGeneration.Load()) {
 		err = fmt.Errorf("peer %s has not taken it", s.peer)
 	}
 	return err

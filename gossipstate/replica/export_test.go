@@ -192,7 +192,7 @@ func TestANodeThatLostItsStoreImportsItsOwnState(t *testing.T) {
 	})
 }
 
-func TestANodeThatHasWrittenSinceKeepsWhatItWrote(t *testing.T) {
+func TestAnImportOfOwnStateIsMergedWithWhatWasWrittenSince(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		first := openStore(t, t.TempDir())
@@ -204,10 +204,11 @@ func TestANodeThatHasWrittenSinceKeepsWhatItWrote(t *testing.T) {
 		again := c.start(withKey(n.key), withFirstSync(0))
 		again.set(t, "new", "from the second life")
 		before := again.me(t).generation
-		require.Equal(t, []ImportResult{ImportOwnChanged}, again.load(t, backup, true))
+		require.Equal(t, []ImportResult{ImportApplied}, again.load(t, backup, true))
 		require.Equal(t, before, again.me(t).generation, "a dry run changes nothing")
-		require.Equal(t, []ImportResult{ImportOwnChanged}, again.load(t, backup, false))
-		require.Empty(t, again.get(t, "mine"))
+		require.Equal(t, []ImportResult{ImportApplied}, again.load(t, backup, false))
+		require.Equal(t, []ImportResult{ImportStale}, again.load(t, backup, false))
+		require.Equal(t, "from the first life", again.get(t, "mine"))
 		require.Equal(t, "from the second life", again.get(t, "new"))
 		require.Greater(t, again.digest(t, "main", again.self).Generation, backup[0].Digest().Generation, "above what others may have of the first")
 		again.set(t, "new", "it writes on")

@@ -17,11 +17,11 @@ type ImportResult string
 
 // Results of an import.
 const (
-	ImportApplied      ImportResult = "applied"       // the owner's copy is now this one
+	ImportApplied      ImportResult = "applied"       // the owner's copy is now this one; this node's own state now includes it
 	ImportStale        ImportResult = "stale"         // what is held is as new, or newer
 	ImportForgotten    ImportResult = "forgotten"     // its owner has been silent for too long: it would be dropped again
 	ImportOwnerUnknown ImportResult = "owner_unknown" // members holds nothing of its owner: that comes first
-	ImportOwnChanged   ImportResult = "own_changed"   // this node's own state, which it has changed since it lost that
+	ImportOwnChanged   ImportResult = "own_changed"   // this node's own state, from a later generation, which cannot be merged
 	ImportRefused      ImportResult = "refused"       // a limit, or a rule about the owner; the error says which
 )
 
@@ -177,10 +177,12 @@ func (im *Import) expect(t *table, s *Snapshot, a arrival, now time.Time) (Impor
 	_, would := im.taken[diskKey{wire.Members, d.Owner}]
 	own := d.Owner == t.r.self
 	switch {
+	case own && t.topics[s.topic].lacks(d.Generation, d.Version):
+		return ImportApplied, nil // merged by key
 	case have && d.Compare(&held) <= 0:
 		return ImportStale, nil
 	case own && have:
-		return ImportOwnChanged, nil // two lives of one owner do not merge
+		return ImportOwnChanged, nil // what an earlier process said on members is of no use
 	case own:
 		return ImportApplied, nil
 	case s.topic != wire.Members && !known && !would:

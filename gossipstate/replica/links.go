@@ -230,6 +230,9 @@ func (t *table) syncDone(l *link, s *session, err error) {
 		t.r.counters.one(CountSync, "equal")
 	}
 	t.anySync = t.anySync || err == nil
+	if err == nil && !s.cut {
+		t.syncedFully(time.Now())
+	}
 	if err == nil && !s.cut && t.caughtUp.IsZero() {
 		t.caughtUp = time.Now()
 		close(t.firstSync)

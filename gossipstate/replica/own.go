@@ -63,7 +63,7 @@ func (m *identity) clockSet(now time.Time) bool {
 }
 
 func (t *table) selfOn(topic string) gossipstate.Self {
-	self := gossipstate.Self{ID: t.r.self, Generation: t.me.generation, Status: t.me.status}
+	self := gossipstate.Self{ID: t.r.self, Generation: t.me.generation, Status: t.me.status, Lineage: t.keepsLineage(topic)}
 	if topic == wire.Members {
 		self.BeatAnchor = t.me.chain.Anchor()
 		self.BeatT0 = uint64(t.me.t0.UnixMilli())
@@ -82,6 +82,7 @@ func (t *table) publishSelf() error {
 	t.me.interval = t.r.cfg.Liveness.BeatInterval
 	t.renewChain(now)
 	t.me.first = t.me.generation
+	t.r.firstGeneration.Store(uint64(t.me.first))
 	t.me.published = true
 	for _, tt := range t.topics {
 		if held, _, ok := tt.state.Digest(t.r.self); ok {
@@ -100,6 +101,9 @@ func (t *table) publishSelf() error {
 		return err
 	}
 	t.sayReturned()
+	for _, name := range t.r.topics {
+		_ = t.mergeLost(t.topics[name], now) // it is logged and tried again
+	}
 	return nil
 }
 
@@ -151,6 +155,7 @@ func (t *table) heldGeneration() gossipstate.Generation {
 		if d, _, ok := tt.state.Digest(t.r.self); ok {
 			largest = max(largest, d.Generation)
 		}
+		largest = max(largest, tt.lost.Generation())
 	}
 	return largest
 }
@@ -175,6 +180,11 @@ func (t *table) commitForgetting(tt *topicTable, mutations []gossipstate.Mutatio
 		t.r.counters.one(CountWrites, "refused")
 		return gossipstate.Result{}, err
 	}
+	return t.install(tt, pending, arrival{heard: true}, now)
+}
+
+// install stores a prepared change of this node's own namespace, and then makes it visible and publishes it.
+func (t *table) install(tt *topicTable, pending *gossipstate.Pending, a arrival, now time.Time) (gossipstate.Result, error) {
 	if err := t.storeOwn(tt, pending, now); err != nil {
 		t.r.counters.one(CountStoreFailed, "own")
 		if len(pending.Changed())+len(pending.Removed()) > 0 {
@@ -183,7 +193,7 @@ func (t *table) commitForgetting(tt *topicTable, mutations []gossipstate.Mutatio
 	}
 	result := tt.state.Install(pending)
 	t.r.counters.one(CountWrites, "applied")
-	t.applied(tt, t.r.self, &result, arrival{heard: true}, now)
+	t.applied(tt, t.r.self, &result, a, now)
 	tt.wakePublisher()
 	return result, nil
 }
@@ -195,16 +205,17 @@ func (tt *topicTable) wakePublisher() {
 	}
 }
 
-// receiveOwn handles an update that a peer sent and that carries this node's own signature. What is not newer is an echo,
-// unless it is a second history under the same version, which this process did not sign. One of an earlier generation, on a
-// topic where this node has nothing, is its own state: it lost its store and came to publish before anybody gave it back. Any
-// other was signed by another process with this key, or by this one before it lost its store under a clock that stood ahead:
-// it moves above it once.
+// receiveOwn handles an update that carries this node's own signature, after the node has published itself.
+//
+//   - A state that its own includes is an echo, unless it is a second history under the same version.
+//   - One of its generation or a later one was signed by another process with this key, or by this node before it lost its store
+//     and its clock went back. The node moves above it, once.
+//   - A state that it lacks becomes its own on a topic where it has nothing, and is merged on any other.
 func (t *table) receiveOwn(tt *topicTable, v *wire.Verified, a arrival, now time.Time) (gossipstate.Outcome, error) {
 	d := &v.Update().Digest
 	held, signed, ok := tt.state.Digest(t.r.self)
 	forked := ok && gossipstate.Contradict(d, &held)
-	if ok && d.Compare(&held) <= 0 && !forked || t.me.conflict {
+	if ok && d.Compare(&held) <= 0 && !forked && !tt.lacks(d.Generation, d.Version) || t.me.conflict {
 		t.r.counters.one(CountDropped, "stale")
 		return gossipstate.Stale, nil
 	}
@@ -224,7 +235,10 @@ func (t *table) receiveOwn(tt *topicTable, v *wire.Verified, a arrival, now time
 			return outcome, err
 		}
 	}
-	return outcome, t.renew(now)
+	if err := t.renew(now); err != nil || !tt.lacks(d.Generation, d.Version) || outcome == gossipstate.Staged {
+		return outcome, err
+	}
+	return t.collectLost(tt, v, a, now)
 }
 
 // moveAbove takes a generation above d, once per process. The second time there is another process that does the same; and of

@@ -31,6 +31,7 @@ type pull struct {
 	tries      int
 	mismatches int // one: ask for the delta again; more: for the snapshot
 	running    bool
+	refused    wire.Item // a digest that lacks writes which are held: see handBack. Zero: none
 }
 
 // requestPullOf pulls what u announced: at once when it has no entries, else after a hold. False when too many wait.
@@ -50,6 +51,7 @@ func (t *table) requestPull(tt *topicTable, owner gossipstate.ID, from peer.ID, 
 func (t *table) pullAfterMismatch(tt *topicTable, owner gossipstate.ID, from peer.ID, now time.Time) {
 	if p := t.addPull(tt, owner, from, now); p != nil {
 		p.mismatches++
+		p.refused = wire.Item{} // the owner has merged what it had lost
 	}
 }
 
@@ -77,7 +79,9 @@ func (t *table) duePulls(now time.Time) {
 			continue
 		}
 		from := p.from
-		if p.tries > 0 || t.links[from] == nil {
+		if p.refused.Generation != 0 {
+			from = t.dialTarget(key.owner)
+		} else if p.tries > 0 || t.links[from] == nil {
 			if l := t.randomLink(func(*link) bool { return true }); l != nil {
 				from = l.peer
 			}

@@ -68,7 +68,7 @@ func (t *table) revive(tt *topicTable, now time.Time) error {
 		}
 		mutations = append(mutations, gossipstate.Mutation{
 			Key: e.Key, Value: e.Value, Delete: e.Tombstone, ContentType: e.ContentType, Written: e.Written, Expires: e.Expires,
-			Clock: e.Clock,
+			Clock: e.Clock, Ext: e.Ext,
 		})
 	}
 	if held && len(mutations) == 0 {

@@ -52,6 +52,7 @@ func TestAWriteWithoutPeersKeepsWhatIsSoundOfADamagedCopy(t *testing.T) {
 		after := mustGet(t, n, "color")
 		require.Equal(t, []any{before.Value, before.Clock, before.Written}, []any{after.Value, after.Clock, after.Written})
 		n.set(t, "size", "42")
+		require.Empty(t, n.get(t, "work/job"), "a job that is over would begin anew")
 		c.connect(n, other)
 		within(t, 20*time.Second, "both agree", func() bool { return c.equal(n, other) })
 		require.Equal(t, "teal", other.get(t, "color"))
@@ -60,7 +61,8 @@ func TestAWriteWithoutPeersKeepsWhatIsSoundOfADamagedCopy(t *testing.T) {
 		deleted, err := other.topic(t).List(t.Context(), ListOptions{Prefix: "shape", Tombstones: true})
 		require.NoError(t, err)
 		require.Len(t, deleted, 1)
-		require.Empty(t, n.get(t, "work/job"), "a job that is over would begin anew")
+		require.Equal(t, "its definition", n.get(t, "work/job"), "the peer has handed back the whole job")
+		require.Equal(t, "what-one-wrong-bit-is-in", n.get(t, "spoiled"))
 	})
 }
 

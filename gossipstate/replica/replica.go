@@ -47,6 +47,8 @@ type Replica struct {
 	ready    chan struct{} // closed when this node has published itself
 	listless chan struct{} // closed when it waits for its access list before that: see awaitList
 
+	firstGeneration atomic.Uint64 // in which this node published itself; 0 before that
+
 	begun    atomic.Bool // by Run, or by a Close that came first
 	stopOnce sync.Once
 	stop     chan struct{} // closed by Close: ends Run

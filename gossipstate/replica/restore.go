@@ -130,6 +130,7 @@ func (t *table) takeStored(tt *topicTable, c *store.Copy, now time.Time) error {
 	t.disk.stamps[c.Owner] = c.LastLife
 	transitions, err := t.live.Digest(digest, liveness.Arrival{Heard: heard, Way: onDisk}, now)
 	t.live.Recall(c.Owner, c.Known)
+	t.noteHolder(c.Owner)
 	t.transitions(transitions)
 	return err
 }

@@ -141,9 +141,9 @@ func (r *Replica) publish(ctx context.Context, tt *topicTable) {
 func (r *Replica) publishOnce(ctx context.Context, tt *topicTable) (size int, err error) {
 	var u wire.Update
 	var fresh bool
-	if err := r.do(ctx, func(*table) {
+	if err := r.do(ctx, func(t *table) {
 		d, _, held := tt.state.Digest(r.self)
-		if fresh = held && d.Version > tt.published; fresh {
+		if fresh = held && d.Version > tt.published && !t.holdsRumors(tt, time.Now()); fresh {
 			u, _ = tt.state.Rumor(r.self, tt.published)
 			tt.published = d.Version
 		}

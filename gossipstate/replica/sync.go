@@ -224,7 +224,7 @@ func (r *Replica) respond(ctx context.Context, stream network.Stream) error {
 	for s.requests < maxRequests {
 		f, err := s.receive()
 		if errors.Is(err, io.EOF) {
-			return nil
+			return s.ended(ctx)
 		}
 		if err != nil {
 			return err
@@ -237,6 +237,14 @@ func (r *Replica) respond(ctx context.Context, stream network.Stream) error {
 		}
 	}
 	return fmt.Errorf("%w: over %d requests", wire.ErrTooLarge, maxRequests)
+}
+
+// ended follows the regular end of a session that the other side began.
+func (s *session) ended(ctx context.Context) error {
+	if len(s.theirs) == 0 || s.cut { // a pull or a question, or only a part of a sync
+		return nil
+	}
+	return s.do(ctx, func(t *table) { t.syncedFully(time.Now()) })
 }
 
 func (s *session) answerHello(ctx context.Context, l *link) error {

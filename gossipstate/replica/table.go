@@ -13,6 +13,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/recovery"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -20,17 +21,18 @@ import (
 
 // table is everything that one goroutine owns. Its methods run in that goroutine alone.
 type table struct {
-	r      *Replica
-	tasks  *tasks
-	rng    *rand.Rand
-	began  time.Time // when it had loaded what was on disk
-	topics map[string]*topicTable
-	live   *liveness.Table
-	links  map[peer.ID]*link
-	pulls  map[pullKey]*pull
-	me     identity
-	disk   disk
-	feeds  map[*feed[Transition]]bool // watchers of members
+	r        *Replica
+	tasks    *tasks
+	rng      *rand.Rand
+	began    time.Time // when it had loaded what was on disk
+	topics   map[string]*topicTable
+	live     *liveness.Table
+	links    map[peer.ID]*link
+	pulls    map[pullKey]*pull
+	me       identity
+	disk     disk
+	recovery recoveryState
+	feeds    map[*feed[Transition]]bool // watchers of members
 
 	access     *gossipstate.Access    // who takes part; nil: the network is open
 	listTurned bool                   // it has changed: this node may have to copy from it
@@ -91,6 +93,7 @@ type topicTable struct {
 	seq       uint64 // of the newest event
 	recent    recent
 	history   *gossipstate.History
+	lost      *recovery.Inbox // states of this node that peers have handed back
 }
 
 func newTable(r *Replica) (*table, error) {
@@ -102,7 +105,8 @@ func newTable(r *Replica) (*table, error) {
 		r: r, live: live, rng: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
 		topics: map[string]*topicTable{}, links: map[peer.ID]*link{}, pulls: map[pullKey]*pull{},
 		dials: liveness.NewDials(), feeds: map[*feed[Transition]]bool{}, firstSync: make(chan struct{}), disk: newDisk(),
-		unfit: unfit{}, sleepers: newSleepers(), lifeChecks: rate.NewLimiter(lifeRate, lifeBurst),
+		recovery: newRecoveryState(),
+		unfit:    unfit{}, sleepers: newSleepers(), lifeChecks: rate.NewLimiter(lifeRate, lifeBurst),
 		strangers: newStrangerLimit(), vain: rate.NewLimiter(vainRate, vainBurst), sessionBytes: sessionBytes,
 	}
 	began := uint64(time.Now().UnixMicro())
@@ -113,7 +117,7 @@ func newTable(r *Replica) (*table, error) {
 			wake: make(chan struct{}, 1), rates: map[gossipstate.ID]*rate.Limiter{}, claims: map[gossipstate.ID]claim{},
 			newest: map[gossipstate.ID]gossipstate.Digest{}, feeds: map[*feed[Event]]string{},
 			self: r.self, began: began, seq: began,
-			history: gossipstate.NewHistory(name, r.cfg.History, gossipstate.DefaultHistoryBytes),
+			history: gossipstate.NewHistory(name, r.cfg.History, gossipstate.DefaultHistoryBytes), lost: recovery.NewInbox(domain, r.self),
 		}
 	}
 	if err := t.load(); err != nil {
@@ -221,6 +225,7 @@ func (t *table) housework(now time.Time) {
 	t.r.counters.set(CountDropped, "unfinished", givenUp)
 	t.settle(now)
 	t.reviveUnclaimed(now)
+	t.maintainRecovery(now)
 	t.concur(now)
 	t.countAccusations()
 	t.expireMemories(now)

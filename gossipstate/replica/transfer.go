@@ -175,6 +175,9 @@ func (s *session) answersTo(t *table, topic string, wants []wire.Want, once bool
 	for len(wants) > 0 && len(updates) < inboxUpdates && bytes < inboxBytes {
 		want := wants[0]
 		wants = wants[1:]
+		if t.withholds(t.topics[topic], want, s.peer) {
+			continue
+		}
 		if want.Owner == t.r.self && !t.me.published && !s.lists {
 			continue // it signs that again in a moment, without what others may have replaced since they forgot it
 		}

@@ -49,6 +49,7 @@ func TestOfTwoNodesWithOneKeyTheYoungerStopsWriting(t *testing.T) {
 				}
 				elder := c.start(options[0]...)
 				c.connect(elder, a)
+				elder.host.Peerstore().AddAddrs(b.host.ID(), b.host.Addrs(), time.Hour) // to fetch what the younger wrote
 				elder.set(t, "color", "elder")
 				within(t, 5*time.Second, "the elder is known", func() bool { return c.equal(a, b, elder) })
 				time.Sleep(5 * time.Second)

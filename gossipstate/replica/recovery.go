@@ -1,0 +1,257 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// This file is the owner's side of recovery. A node that started on an older, empty or damaged store learns from a peer's want that
+// the peer holds a state which its own does not include. It then sends that peer nothing of its own, fetches the peer's copy, merges
+// it and signs the result. handback.go is the peer's side.
+
+const (
+	// maxFetches is how many peers are asked for a lost state at one time. As a rule they all hold the same one. Guess.
+	maxFetches = 4
+	// rumorHold is how long rumors wait at most for the first sync after a peer has connected. Guess.
+	rumorHold = 5 * time.Second
+	// mergeRetry is the pause after a merge that failed, for lack of quota or disk space. Guess.
+	mergeRetry = 5 * time.Second
+	// loggedKeys is how many keys a log line about a recovery names.
+	loggedKeys = 10
+)
+
+// CauseRecovered marks changes by which this node took back its own writes that its store had lost.
+const CauseRecovered Cause = "recovered"
+
+// CountRecovery is the name of the counter of this node's own keys that were taken back from peers, with the labels restored and
+// deleted, and of merges that failed, with the label blocked.
+const CountRecovery = "recovery"
+
+// fetchKey names the fetch of this node's own copy on one topic from one peer.
+type fetchKey struct {
+	topic string
+	peer  peer.ID
+}
+
+// recoveryState is what the table knows of recoveries in progress.
+type recoveryState struct {
+	fetches map[fetchKey]bool
+	blocked map[string]error // by topic: why the last merge failed
+	retryAt time.Time
+	holders map[gossipstate.ID]*holder
+
+	synced    bool      // a full sync has ended well, whichever side began it
+	checked   bool      // and the fetches that it caused have ended: rumors wait no more
+	holdUntil time.Time // when rumors stop waiting for that; zero: none has waited yet
+}
+
+func newRecoveryState() recoveryState {
+	return recoveryState{fetches: map[fetchKey]bool{}, blocked: map[string]error{}, holders: map[gossipstate.ID]*holder{}}
+}
+
+// keepsLineage reports whether this node's digests on topic carry a lineage. On members only an authority has keys that outlive its
+// process, and a node without an access list may be one.
+func (t *table) keepsLineage(topic string) bool {
+	return topic != wire.Members || t.access != nil && (t.access.Authority(t.r.self) || !t.access.Held())
+}
+
+// lacks reports whether this node's state on tt is missing the writes that it had made at the given generation and version.
+func (tt *topicTable) lacks(generation gossipstate.Generation, version gossipstate.Version) bool {
+	own, _, _ := tt.state.Digest(tt.self)
+	return own.Lineage != "" && generation != 0 && generation != own.Generation && !gossipstate.Includes(&own, generation, version)
+}
+
+// withholds reports whether p's want must stay unanswered because p holds writes that this node has lost, and fetches those. A peer
+// that does not know lineages would replace them with the answer.
+func (t *table) withholds(tt *topicTable, want wire.Want, p peer.ID) bool {
+	if want.Owner != t.r.self || !tt.lacks(want.Generation, want.Version) {
+		return false
+	}
+	if !tt.lost.Has(want.Generation, want.Version) {
+		t.fetchOwn(tt, p)
+	}
+	return true
+}
+
+// fetchOwn asks p for its snapshot of this node. If that fails, p's next want starts another try.
+func (t *table) fetchOwn(tt *topicTable, p peer.ID) {
+	key := fetchKey{tt.name, p}
+	from, err := OwnerOf(p)
+	if err != nil || t.me.conflict || t.recovery.fetches[key] || len(t.recovery.fetches) >= t.share(from, maxFetches) {
+		return
+	}
+	t.recovery.fetches[key] = true
+	want := tt.lost.Want(from)
+	t.tasks.spawn(func(ctx context.Context) {
+		s, err := t.r.withPeer(ctx, p, func(ctx context.Context, s *session) error { return s.pull(ctx, tt.name, []wire.Want{want}) })
+		t.r.do(ctx, func(t *table) {
+			delete(t.recovery.fetches, key)
+			if err == nil && s.cut && s.staged > 0 {
+				t.fetchOwn(tt, p) // the budget of a relayed connection ended the session
+			}
+			t.releaseRumors(time.Now())
+		})
+	})
+}
+
+// collectLost takes an update of a state that this node has lost. It fetches the snapshot if the update is a delta, and merges a
+// state as soon as it is complete.
+func (t *table) collectLost(tt *topicTable, v *wire.Verified, a arrival, now time.Time) (gossipstate.Outcome, error) {
+	outcome, err := tt.lost.Add(v, a.sender(), now)
+	switch {
+	case err != nil:
+		t.r.counters.one(CountDropped, "root_mismatch")
+		return outcome, err
+	case outcome == gossipstate.Gap:
+		t.fetchOwn(tt, a.from)
+	case outcome == gossipstate.Applied:
+		err = t.mergeLost(tt, now)
+	}
+	return outcome, err
+}
+
+// mergeLost merges the lost states that wait on tt into this node's own, once it has published itself. After an error they go on
+// waiting, and peers keep their copies.
+func (t *table) mergeLost(tt *topicTable, now time.Time) error {
+	if !t.me.published || t.me.conflict {
+		return nil
+	}
+	for {
+		own, _, _ := tt.state.Digest(t.r.self)
+		lost := tt.lost.Next(&own)
+		if lost == nil {
+			delete(t.recovery.blocked, tt.name)
+			return nil
+		}
+		if err := t.merge(tt, lost, now); err != nil {
+			if t.recovery.blocked[tt.name] == nil {
+				t.r.counters.one(CountRecovery, "blocked")
+				t.r.log.Error("cannot merge the writes that this node had lost; peers keep them and refuse its new writes until it can",
+					"topic", tt.name, "error", err)
+			}
+			t.recovery.blocked[tt.name], t.recovery.retryAt = err, now.Add(mergeRetry)
+			return err
+		}
+	}
+}
+
+func (t *table) merge(tt *topicTable, lost *gossipstate.State, now time.Time) error {
+	if err := t.revive(tt, now); err != nil {
+		return err
+	}
+	pending, recovered, err := tt.state.PrepareMerge(t.selfOn(tt.name), lost, t.r.sign, t.began, now, t.forgetBefore(now))
+	if err != nil {
+		return err
+	}
+	result, err := t.install(tt, pending, arrival{heard: true, path: string(CauseRecovered)}, now)
+	if err != nil {
+		return err
+	}
+	t.logRecovered(tt, recovered)
+	t.withdrawBeaten(tt, &result, now)
+	return nil
+}
+
+// noteTakenBack logs what changed when this node took a peer's copy of its own state as a whole.
+func (t *table) noteTakenBack(tt *topicTable, result *gossipstate.Result) {
+	var recovered gossipstate.Recovered
+	for _, e := range result.Changed {
+		switch {
+		case tt.name == wire.Members && !strings.HasPrefix(e.Key, gossipstate.AccessPrefix):
+		case e.Tombstone:
+			recovered.Deleted = append(recovered.Deleted, e.Key)
+		default:
+			recovered.Restored = append(recovered.Restored, e.Key)
+		}
+	}
+	t.logRecovered(tt, recovered)
+}
+
+func (t *table) logRecovered(tt *topicTable, r gossipstate.Recovered) {
+	keys := slices.Concat(r.Restored, r.Deleted)
+	if len(keys) == 0 {
+		return
+	}
+	t.r.counters.add(CountRecovery, "restored", uint64(len(r.Restored)))
+	t.r.counters.add(CountRecovery, "deleted", uint64(len(r.Deleted)))
+	t.r.log.Warn("recovered writes of this node that were missing from its store",
+		"topic", tt.name, "restored", len(r.Restored), "deleted", len(r.Deleted), "first_keys", keys[:min(len(keys), loggedKeys)])
+}
+
+// maintainRecovery retries merges and hand-backs that failed, and lets rumors go that have waited long enough.
+func (t *table) maintainRecovery(now time.Time) {
+	for _, name := range t.r.topics {
+		tt := t.topics[name]
+		tt.lost.Expire(now)
+		if t.recovery.blocked[name] != nil && !now.Before(t.recovery.retryAt) {
+			_ = t.mergeLost(tt, now) // Recovery reports it
+		}
+	}
+	t.announceHolds(now)
+	t.visitHolders(now)
+	t.releaseRumors(now)
+}
+
+// holdsRumors reports whether this node's rumors on tt must wait until it has checked what a peer holds of it. A peer that does not
+// know lineages would take a rumor for the whole state. Subscribers that do not sync cause no wait.
+func (t *table) holdsRumors(tt *topicTable, now time.Time) bool {
+	r := &t.recovery
+	if r.checked = r.checked || r.synced && len(r.fetches) == 0; r.checked || !t.keepsLineage(tt.name) {
+		return false
+	}
+	if t.randomLink(func(*link) bool { return true }) == nil {
+		return false
+	}
+	if r.holdUntil.IsZero() {
+		r.holdUntil = now.Add(rumorHold)
+	}
+	return now.Before(r.holdUntil)
+}
+
+// syncedFully follows a sync of all topics that has ended well.
+func (t *table) syncedFully(now time.Time) {
+	t.recovery.synced = true
+	t.releaseRumors(now)
+}
+
+// releaseRumors publishes what holdsRumors has kept back, if it need not wait any more.
+func (t *table) releaseRumors(now time.Time) {
+	for _, tt := range t.topics {
+		if own, _, _ := tt.state.Digest(t.r.self); t.me.published && own.Version > tt.published && !t.holdsRumors(tt, now) {
+			tt.wakePublisher()
+		}
+	}
+}
+
+// Recovery says whether this node has all its own writes that peers hold.
+type Recovery struct {
+	// Blocked is why writes that this node had lost cannot be merged into its state: it wraps *gossipstate.QuotaError or ErrNotStored.
+	// Until they are merged, peers that hold them refuse this node's new writes on that topic. The merge is retried every 5 s. Nil when
+	// nothing waits.
+	Blocked error
+	// Holders are live members that hold such writes and have not been able to hand them back, because neither side can dial the other
+	// or the merge is blocked. They refuse this node's new writes meanwhile.
+	Holders []peer.ID
+}
+
+// Recovery says whether this node has all its own writes that peers hold.
+func (r *Replica) Recovery(ctx context.Context) (recovery Recovery, err error) {
+	err = r.do(ctx, func(t *table) {
+		recovery.Holders = t.unreachedHolders()
+		for _, name := range r.topics {
+			if blocked := t.recovery.blocked[name]; blocked != nil {
+				recovery.Blocked = errors.Join(recovery.Blocked, fmt.Errorf("topic %q: %w", name, blocked))
+			}
+		}
+	})
+	return recovery, err
+}
