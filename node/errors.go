@@ -65,6 +65,10 @@ const (
 	CodeReservedKey          = "reserved-key"
 	CodeValueTooLarge        = "value-too-large"
 	CodeQuotaExceeded        = "quota-exceeded"
+	CodeQuotaNearlyFull      = "quota-nearly-full"
+	CodeStateFull            = "state-full"
+	CodeStateNearlyFull      = "state-nearly-full"
+	CodeStateRefused         = "state-refused"
 	CodeVersionConflict      = "version-conflict"
 	CodeClockExhausted       = "clock-exhausted"
 	CodeNotSeen              = "not-seen"
@@ -172,8 +176,12 @@ var explanations = [...]Explanation{
 	{CodePeerUnreachable, ExitTimeout, 504, "no address of the peer led to it; below the error stands for each address why"},
 	{CodePortInUse, ExitConflict, 0, "the port is another process's: stop that one, or listen on port 0 for a free one"},
 	{CodeQuotaExceeded, ExitResource, 507, "this node's own state is full: delete keys that are no longer needed"},
+	{CodeQuotaNearlyFull, 0, 0, "this node uses four fifths of the 4,096 entries or 1 MiB that one node may have on a topic, beyond which writes fail: delete keys, or write on other nodes or topics"},
 	{CodeRelayFull, ExitCheck, 0, "others cannot connect to this node, and the relays that it knows have no place left: run another with --relay-service, or raise network.max_peers there"},
 	{CodeReservedKey, ExitRefused, 403, "the key is the node's own and cannot be written by hand: choose another"},
+	{CodeStateFull, 0, 0, "state.max_memory is full, so this node refuses updates of other nodes and its reads may be out of date: raise the setting and restart the node, or delete keys; it then catches up by itself"},
+	{CodeStateNearlyFull, 0, 0, "four fifths of state.max_memory are used; when it is full, this node refuses updates of other nodes: raise the setting and restart the node, or delete keys"},
+	{CodeStateRefused, 0, 0, "this node's writes are stored here, but some members refuse them because their state.max_memory is full: raise the setting there, or delete keys"},
 	{CodeStopped, ExitUnreachable, 503, "the node is stopping"},
 	{CodeStoreCorrupt, ExitResource, 0, "the state file is damaged; it was moved aside, and the node takes its state from its peers"},
 	{CodeStoreUnreadable, ExitResource, 503, "the data directory or its state file cannot be read or written: by this user, or at all when the disk fails or is mounted read-only"},

@@ -92,7 +92,11 @@ func (n *Node) Health(ctx context.Context) []Check {
 	if n.gate != nil {
 		checks = slices.Insert(checks, 2, n.accessCheck(l.access))
 	}
-	return checks
+	room, err := n.replica.Room(ctx)
+	if err != nil {
+		return []Check{stoppedCheck(err)}
+	}
+	return append(checks, roomChecks(room, l.members)...)
 }
 
 // look is what the replica says for the checks.

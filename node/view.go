@@ -50,6 +50,7 @@ type Status struct {
 	Members   MemberCount
 	Trust     []Trust       // in a network with authorities: whom the living members' configurations name, most of them first
 	State     []TopicStatus // one a topic, members first
+	Memory    Memory
 	Work      WorkStatus
 	// ClockOffset is how far this node's wall clock is ahead of the median of its neighbours'; nil: no neighbour's is known.
 	ClockOffset *time.Duration
@@ -83,6 +84,9 @@ type TopicStatus struct {
 	Agree, Of   int // neighbours whose last beat showed our fingerprints of all topics, of all neighbours; the same on each topic
 	MeshPeers   int
 }
+
+// Memory is how many bytes the state of all owners takes, and how many state.max_memory allows.
+type Memory struct{ Used, Limit int }
 
 // WorkStatus sums up the jobs of all topics.
 type WorkStatus struct {

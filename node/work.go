@@ -75,7 +75,19 @@ type workState struct {
 // errMissed: changes were missed; the pool watches anew.
 var errMissed = errors.New("changes were missed")
 
+func (s *workState) SetExpendable(ctx context.Context, prefixes []string) error {
+	return s.topic.SetExpendable(ctx, prefixes)
+}
+
 func (s *workState) Put(ctx context.Context, writes ...worker.Write) error {
+	err := s.put(ctx, writes)
+	if errors.Is(err, replica.ErrNotFound) { // another write deleted a key after put had looked it up
+		err = s.put(ctx, writes)
+	}
+	return err
+}
+
+func (s *workState) put(ctx context.Context, writes []worker.Write) error {
 	mutations := make([]gossipstate.Mutation, 0, len(writes))
 	for _, w := range writes {
 		if w.Delete {

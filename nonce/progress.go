@@ -167,6 +167,14 @@ func (b *Board) Rest(id JobID, worker ID) (twice RangeSet, ok bool) {
 	return twice, true
 }
 
+// Results is how many verified results of job id its workers list together, or its submitter if that is more.
+func (b *Board) Results(id JobID) int {
+	if j := b.jobs[id]; j != nil {
+		return max(j.hits, len(j.end.Found))
+	}
+	return 0
+}
+
 // State tells how job id stands, 0 for an unknown one.
 func (b *Board) State(id JobID, workers []Worker, now time.Time) State {
 	j := b.jobs[id]

@@ -101,6 +101,9 @@ func (a *app) showStatus(s api.Status, onlyProblems bool) error {
 		line("state "+plain(t.Topic), "%s, %s, %s, digest %s, agrees with %d of %s",
 			count(t.Keys, "key"), count(t.Tombstones, "tombstone"), size(t.Bytes), shortHash(t.Digest), t.Agree, count(t.Of, "neighbour"))
 	}
+	if s.Memory.LimitBytes > 0 { // an older node does not report it
+		line("memory", "%s of %s (state.max_memory)", size(s.Memory.UsedBytes), size(s.Memory.LimitBytes))
+	}
 	if s.ClockOffset != nil {
 		line("clock", "%s against the neighbours' median", offset(s.ClockOffset))
 	}

@@ -114,7 +114,7 @@ func (t *table) checkWrite(tt *topicTable, mutations []gossipstate.Mutation, now
 	if err := t.checkRight(tt, mutations); err != nil {
 		return err
 	}
-	_, err := tt.state.Prepare(t.selfOn(tt.name), mutations, t.r.sign, now, t.forgetBefore(now))
+	_, err := t.fitQuota(tt, mutations, now)
 	return err
 }
 

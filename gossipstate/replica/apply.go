@@ -70,8 +70,7 @@ func (t *table) receive(tt *topicTable, v *wire.Verified, a arrival, now time.Ti
 		t.wake(owner, a.age, now)
 	}
 	if owner != t.r.self && !t.hasRoom(tt, digest, now) {
-		t.r.counters.one(CountDropped, "replica_full")
-		t.unfit.note(tt.name, digest, now)
+		t.refuseForRoom(tt, digest, a, now)
 		return gossipstate.Stale, false, nil
 	}
 	return t.apply(tt, v, a, now)
@@ -147,6 +146,7 @@ func (t *table) applied(tt *topicTable, owner gossipstate.ID, result *gossipstat
 		t.liftQuarantine(owner)
 		t.membersChanged(&digest, a, now)
 		t.heedList(owner, result, now)
+		t.noteFull(owner)
 	}
 	t.notify(tt, result.Events, a.cause())
 	if remote {

@@ -42,9 +42,9 @@ func (t *table) isMember(owner gossipstate.ID) bool {
 // vacancies is how many owners that a topic does not hold yet would be taken in there now: more need not be asked for.
 func (t *table) vacancies(tt *topicTable, now time.Time) int {
 	switch {
-	case t.crammed():
-		return 0
-	case t.arrivals == nil:
+	case t.crammed() && (tt.name == wire.Members || len(t.unfit) >= maxUnfit):
+		return 0 // the state of members is still requested: it may fit, and otherwise the refusal must be reported
+	case t.arrivals == nil && !t.crammed():
 		return wire.MaxOwners
 	case tt.name == wire.Members:
 		return int(t.arrivals.TokensAt(now))
@@ -70,13 +70,13 @@ func (t *table) bearable(tt *topicTable, wants []wire.Want, now time.Time) []wir
 
 // missing are the members of whom this node holds nothing on a topic, to ask l for them by name; false when hashes do. Hashes cost
 // less, but do not tell whose items they are: nodes that a flood of owners has left with different members would get the state of
-// strangers in every sync. So names may cost as much as came from l in vain.
+// strangers in every sync. So names may cost as much as came from l in vain. A node whose memory is nearly full always asks by name.
 func (t *table) missing(tt *topicTable, l *link, now time.Time) (owners []gossipstate.ID, named bool) {
 	cost := wantBytes * max(1, t.members().items.Len()-tt.items.Len())
-	if tt.name == wire.Members || l == nil || l.wasted < cost {
+	if tt.name == wire.Members || l == nil || l.wasted < cost && !t.crammed() {
 		return nil, false
 	}
-	l.wasted -= cost
+	l.wasted = max(0, l.wasted-cost)
 	for _, item := range t.members().state.Items() {
 		if _, _, held := tt.state.Digest(item.Owner); !held && !t.unfit.has(tt.name, item.Owner) {
 			owners = append(owners, item.Owner)

@@ -255,6 +255,7 @@ func (s *session) answerItems(ctx context.Context, f wire.SyncFrame) error {
 			diff = k.Compare(theirs, hashes)
 		}
 		diff.Ask = wantsWithoutRefused(t.refusedItems(topic, s.peer), diff.Ask, theirs)
+		t.retryChanged(tt, theirs, time.Now())
 		diff.Ask = t.claim(s, tt, t.bearable(tt, diff.Ask, time.Now()), theirs, time.Now())
 		for i := range diff.Ask {
 			diff.Ask[i].Staged = t.staged(tt, diff.Ask[i].Owner, s.peer)

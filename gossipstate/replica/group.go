@@ -136,8 +136,7 @@ func (t *table) commitGroup(tt *topicTable, group []*ownWrite) {
 		}
 	}
 	for _, w := range fit { // one of them can't be done: which, and why, each is told by itself
-		_, err := t.commit(tt, w.mutations, now)
-		t.finish(tt, w, err)
+		t.finish(tt, w, t.commitMakingRoom(tt, w.mutations, now))
 	}
 }
 

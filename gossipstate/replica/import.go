@@ -207,6 +207,8 @@ func (im *Import) take(t *table, s *Snapshot, a arrival, now time.Time) (ImportR
 		switch {
 		case err != nil:
 			return ImportRefused, err
+		case outcome != s.outcome(i) && !t.fits(t.topics[s.topic], &s.parts[i].Update().Digest):
+			return ImportRefused, fmt.Errorf("the state of %s does not fit into this node's memory: raise state.max_memory", s.Owner())
 		case outcome != s.outcome(i):
 			return ImportRefused, fmt.Errorf("this node takes nothing of %s at present: %s", s.Owner(), outcome)
 		}

@@ -19,7 +19,7 @@ const (
 	roomStep = 16
 	// fullFor is how long nobody is looked for who could make room, after nobody was found.
 	fullFor = time.Second
-	// unfitFor is how long state that found no room is not asked for again, unless somebody made room meanwhile. Guess.
+	// unfitFor is how long state that found no room is not requested again, unless it changes or fits meanwhile. Guess.
 	unfitFor = 5 * time.Minute
 	// membersPart is the part of Config.MaxMemory by which it may be exceeded for what those say of themselves who are members already:
 	// a node that does not take it sees no sign of life of them any more. Guess.
@@ -50,14 +50,31 @@ func (t *table) footprint() int {
 	return sum
 }
 
+// footprintOf is the part of footprint that one owner takes.
+func (t *table) footprintOf(owner gossipstate.ID) int {
+	sum := 0
+	for _, tt := range t.topics {
+		if d, _, held := tt.state.Digest(owner); held {
+			sum += gossipstate.Footprint(&d)
+		}
+	}
+	return sum
+}
+
+// fits reports whether the copy of an owner can become what d says without any eviction.
+func (t *table) fits(tt *topicTable, d *gossipstate.Digest) bool {
+	return t.footprint()+tt.state.Growth(d) <= t.r.cfg.MaxMemory
+}
+
 // hasRoom says whether the copy of another owner may become what d says. It forgets others for that, if they were known to
 // live for less than half as long: among equals whoever is there stays.
 func (t *table) hasRoom(tt *topicTable, d *gossipstate.Digest, now time.Time) bool {
-	growth, room := tt.state.Growth(d), t.r.cfg.MaxMemory
-	if tt.name == wire.Members && t.isMember(d.Owner) && gossipstate.Footprint(d) <= memberSays {
-		room += room / membersPart
+	growth := tt.state.Growth(d)
+	over := t.footprint() + growth - t.r.cfg.MaxMemory
+	if over > 0 && tt.name == wire.Members && t.isMember(d.Owner) && gossipstate.Footprint(d) <= memberSays {
+		// Neither own writes, which are never refused, nor a budget that was lowered may use up this reserve.
+		over = min(over-t.footprintOf(t.r.self), tt.state.Footprint()+growth) - t.r.cfg.MaxMemory/membersPart
 	}
-	over := t.footprint() + growth - room
 	if growth <= 0 || over <= 0 || t.isAuthority(d.Owner) {
 		return true
 	}
@@ -188,15 +205,10 @@ func (t *table) residents(pass func(gossipstate.ID) bool) []resident {
 		if item.Owner == t.r.self || t.isAuthority(item.Owner) || !pass(item.Owner) {
 			continue
 		}
-		r := resident{
+		all = append(all, resident{
 			owner: item.Owner, known: t.live.Known(item.Owner), heard: t.live.Heard(item.Owner), lived: t.live.Lived(item.Owner),
-		}
-		for _, tt := range t.topics {
-			if d, _, held := tt.state.Digest(r.owner); held {
-				r.footprint += gossipstate.Footprint(&d)
-			}
-		}
-		all = append(all, r)
+			footprint: t.footprintOf(item.Owner),
+		})
 	}
 	slices.SortStableFunc(all, func(a, b resident) int { return cmp.Compare(a.lived, b.lived) })
 	return all

@@ -43,6 +43,7 @@ type table struct {
 	lifeChecks *rate.Limiter          // hashing for the two
 	full       squeeze                // who finds none to make room for him
 	unfit      unfit
+	budget     budget
 	flood      flood
 	forgotten  uint64        // owners that had been forgotten at the last look of shrink
 	shrunk     uint64        // and when it last gave their room back
@@ -106,7 +107,8 @@ func newTable(r *Replica) (*table, error) {
 		topics: map[string]*topicTable{}, links: map[peer.ID]*link{}, pulls: map[pullKey]*pull{},
 		dials: liveness.NewDials(), feeds: map[*feed[Transition]]bool{}, firstSync: make(chan struct{}), disk: newDisk(),
 		recovery: newRecoveryState(),
-		unfit:    unfit{}, sleepers: newSleepers(), lifeChecks: rate.NewLimiter(lifeRate, lifeBurst),
+		unfit:    unfit{}, budget: newBudget(r.cfg.Topics),
+		sleepers: newSleepers(), lifeChecks: rate.NewLimiter(lifeRate, lifeBurst),
 		strangers: newStrangerLimit(), vain: rate.NewLimiter(vainRate, vainBurst), sessionBytes: sessionBytes,
 	}
 	began := uint64(time.Now().UnixMicro())
@@ -229,6 +231,7 @@ func (t *table) housework(now time.Time) {
 	t.concur(now)
 	t.countAccusations()
 	t.expireMemories(now)
+	t.checkRoom(now)
 	if now.After(t.nextStamps) {
 		t.nextStamps = now.Add(min(stampEvery, t.r.cfg.Liveness.ForgetAfter/stampsPerForget))
 		if t.r.follows {

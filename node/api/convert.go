@@ -106,6 +106,7 @@ func statusOfNode(st node.Status) Status {
 			Enabled: st.Work.Enabled, Rate: finite(st.Work.Rate),
 			Running: st.Work.Running, Done: st.Work.Done, Canceled: st.Work.Canceled,
 		},
+		Memory:      StatusMemory{UsedBytes: st.Memory.Used, LimitBytes: st.Memory.Limit},
 		Counters:    list(st.Counters, metricOf),
 		ClockOffset: inSeconds(st.ClockOffset),
 		Problems:    list(st.Problems, func(p node.Problem) Problem { return Problem(p) }),

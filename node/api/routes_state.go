@@ -357,6 +357,7 @@ func (s *Server) waitSeen(ctx context.Context, t Topic, v replica.Value, want st
 		clip(v.Key), v.Clock, seen, of, until), hint)
 	clock := Uint64(v.Clock)
 	e.Version, e.Key = &clock, clip(v.Key)
+	s.nameRefusers(ctx, e)
 	return nil, e
 }
 

@@ -103,10 +103,17 @@ type Status struct {
 	Topics    []TopicStatus `json:"topics"` // of all, members first
 	Work      []JobSummary  `json:"work"`   // running jobs of all topics
 	Worker    Worker        `json:"worker"`
+	Memory    StatusMemory  `json:"memory"`
 	// ClockOffset is how far the node's wall clock is ahead of the median of its neighbours'; null: none is known.
 	ClockOffset *float64  `json:"clock_offset_seconds"`
 	Counters    []Metric  `json:"counters"`
 	Problems    []Problem `json:"problems"`
+}
+
+// StatusMemory is the part of a Status about the memory that the state of all owners takes.
+type StatusMemory struct {
+	UsedBytes  int `json:"used_bytes"`
+	LimitBytes int `json:"limit_bytes"` // state.max_memory
 }
 
 // StatusNode is the part of a Status that names the node.

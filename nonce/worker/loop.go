@@ -41,6 +41,9 @@ type loop struct {
 	tickAt   time.Time // zero: nothing is running
 	sampleAt time.Time // not to sample the rates before
 
+	offered []string      // see offerFinished
+	offers  chan []string // holds the newest list until it is passed on
+
 	outbox
 }
 
@@ -53,6 +56,7 @@ func newLoop(p *Pool) *loop {
 		canceled: make(map[nonce.JobID]bool),
 		watchers: make(map[chan struct{}]nonce.JobID),
 		news:     make(map[nonce.JobID]bool),
+		offers:   make(chan []string, 1),
 		outbox:   newOutbox(),
 	}
 }
@@ -258,6 +262,9 @@ func (l *loop) plan(now time.Time) {
 		skipped = l.refill(running, workers, now)
 	}
 	l.stale = skipped
+	finished := l.ownFinished(workers, now)
+	l.trimFinished(finished, now)
+	l.offerFinished(finished)
 	ended := time.Now()
 	l.planAt = ended.Add(min(planShare*ended.Sub(now), planPause))
 }

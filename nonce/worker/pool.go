@@ -103,6 +103,9 @@ func (p *Pool) Run(ctx context.Context) error {
 	l := newLoop(p)
 	wg.Go(func() { p.watch(ctx) })
 	wg.Go(func() { l.put(ctx) })
+	if state, ok := p.state.(Reclaimer); ok {
+		wg.Go(func() { l.passOffers(ctx, state) })
+	}
 	if p.cfg.Enabled {
 		for range p.cfg.Threads {
 			wg.Go(func() { p.scanner.work(ctx) })
@@ -189,7 +192,8 @@ func (p *Pool) do(ctx context.Context, early bool, fn func(*loop)) error {
 // *JobError.
 //
 // The oldest finished jobs of this node are withdrawn with it: those beyond the newest 32, and more where it would have over
-// 64 jobs. 64 that are not finished are ErrTooManyJobs.
+// 64 jobs. 64 that are not finished are ErrTooManyJobs. Finished jobs go earlier when their results exceed 512 KiB together,
+// or when a Reclaimer needs their room.
 func (p *Pool) Submit(ctx context.Context, job nonce.Job) (nonce.JobID, error) {
 	if err := p.complete(&job, time.Now()); err != nil {
 		return nonce.JobID{}, &JobError{Err: err}

@@ -79,6 +79,11 @@ func (l *loop) write(k nonce.Key, value []byte, urgent bool, now time.Time) {
 		o.written = make(map[nonce.Key]bool)
 	}
 	o.written[k] = true
+	l.enqueue(k, value, urgent, now)
+}
+
+// enqueue gives a write to the board and to the outbox.
+func (l *loop) enqueue(k nonce.Key, value []byte, urgent bool, now time.Time) {
 	key := k.String()
 	l.apply(l.cfg.Self, key, value, now)
 	w := Write{Key: key, Value: value, Delete: value == nil}

@@ -1,0 +1,198 @@
+package replica
+
+import (
+	"bytes"
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+func (n *node) room(t *testing.T) Room {
+	t.Helper()
+	room, err := n.Room(t.Context())
+	require.NoError(t, err)
+	return room
+}
+
+// limitMemory sets a budget below the range of Config, so that a test needs little data.
+func (n *node) limitMemory(t *testing.T, bytes int) {
+	t.Helper()
+	n.table(t, func(tb *table) { tb.r.cfg.MaxMemory = bytes })
+}
+
+func (n *node) deleteLarge(t *testing.T, prefix string, count int) {
+	t.Helper()
+	for i := range count {
+		n.mustWrite(t, gossipstate.Mutation{Key: fmt.Sprint(prefix, i), Delete: true})
+	}
+}
+
+func loggingTo(log *strings.Builder) nodeOption {
+	return withConfig(func(cfg *Config) { cfg.Logger = slog.New(slog.NewTextHandler(log, nil)) })
+}
+
+func TestAFullNodeAndItsWriterBothReportItUntilRoomIsFreed(t *testing.T) {
+	for _, frees := range []string{"the writer", "another member", "the full node"} {
+		for _, rumors := range []bool{true, false} {
+			t.Run(fmt.Sprintf("%s frees room, rumors %v", frees, rumors), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) { testFullNodeCatchesUp(t, frees, rumors) })
+			})
+		}
+	}
+}
+
+func testFullNodeCatchesUp(t *testing.T, frees string, rumors bool) {
+	c := newCluster(t)
+	var fullLog, writerLog strings.Builder
+	options, limit := []nodeOption{loggingTo(&fullLog), withConfig(func(c *Config) { c.Description.Name = "small" })}, 3*time.Second
+	if !rumors {
+		options, limit = append(options, withoutRumors()), 25*time.Second // two rounds of anti-entropy
+	}
+	full, writer, other := c.start(options...), c.start(loggingTo(&writerLog)), c.start()
+	c.connect(writer, full)
+	c.connect(other, full)
+	c.connect(other, writer)
+	freeing := map[string]*node{"the writer": writer, "another member": other, "the full node": full}[frees]
+	freeing.large(t, "old/", 3)
+	within(t, 20*time.Second, "all agree", func() bool { return c.equal(c.nodes...) })
+	time.Sleep(5 * time.Second)
+	full.limitMemory(t, 230_000)
+	require.Empty(t, full.room(t).Refused)
+
+	writer.large(t, "new/", 2)
+	within(t, limit, "the writer learns of it", func() bool { return len(writer.room(t).RefusedBy) > 0 })
+	time.Sleep(time.Minute)
+	published := full.digest(t, wire.Members, full.self).Version
+	time.Sleep(time.Minute)
+	require.Equal(t, published, full.digest(t, wire.Members, full.self).Version, "a lasting refusal is published once")
+	require.Equal(t, []FullMember{{ID: full.host.ID(), Name: "small", Limit: 230_000}}, writer.room(t).RefusedBy)
+	require.Equal(t, []peer.ID{writer.host.ID()}, full.room(t).Refused)
+	require.True(t, full.room(t).RefusesEstablished)
+	require.Empty(t, other.room(t).RefusedBy)
+
+	freeing.deleteLarge(t, "old/", 3)
+	within(t, limit, "the full node catches up", func() bool { return full.get(t, "new/1") != "" })
+	within(t, limit, "the reports end", func() bool { return len(full.room(t).Refused)+len(writer.room(t).RefusedBy) == 0 })
+	time.Sleep(2 * time.Second)
+	full.kill()
+	writer.kill()
+	require.Equal(t, 1, strings.Count(fullLog.String(), "state memory is full, so this node refuses updates of other nodes: raise state.max_memory"))
+	require.Contains(t, fullLog.String(), "no longer refuses")
+	require.Regexp(t, `members refuse this node's writes.*state.max_memory.*name=small`, writerLog.String())
+}
+
+func TestANodeThatIsFullBeforeItMeetsAWriterReportsIt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		writer, full := c.start(), c.start()
+		writer.large(t, "k", 1)
+		full.large(t, "own", 10)
+		time.Sleep(time.Minute)
+		full.limitMemory(t, full.room(t).Used+20_000)
+		c.connect(full, writer)
+		within(t, 25*time.Second, "the writer learns of it", func() bool { return len(writer.room(t).RefusedBy) == 1 })
+		time.Sleep(2 * refusedFor)
+		require.Len(t, full.room(t).Refused, 1, "for as long as it lasts")
+		full.kill()
+		within(t, time.Minute, "a member that has stopped refuses nothing", func() bool { return len(writer.room(t).RefusedBy) == 0 })
+	})
+}
+
+func TestNodesOverTheirBudgetStillTakeEachOthersReports(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		a, b := c.start(), c.start()
+		c.connect(a, b)
+		within(t, 5*time.Second, "both agree", func() bool { return a.isReady() && b.isReady() && c.equal(a, b) })
+		for _, n := range c.nodes {
+			n.limitMemory(t, 50_000)
+			n.large(t, fmt.Sprint(n.index, "/"), 2)
+		}
+		within(t, 5*time.Second, "both learn of it", func() bool { return len(a.room(t).RefusedBy)+len(b.room(t).RefusedBy) == 2 })
+	})
+}
+
+func (n *node) isReady() bool {
+	select {
+	case <-n.Ready():
+		return true
+	default:
+		return false
+	}
+}
+
+func TestTheValueOfTheFullKeyIsBounded(t *testing.T) {
+	owners := make([]gossipstate.ID, 2*maxFullOwners)
+	for i := range owners {
+		owners[i] = gossipstate.ID{byte(len(owners) - i)}
+	}
+	require.Nil(t, encodeFull(4<<20, nil))
+	require.Equal(t, "0000000000400000"+"3f00000000000000"+"4000000000000000", fmt.Sprintf("%x", encodeFull(4<<20, owners[:2])))
+	value := encodeFull(4<<20, owners)
+	for i, owner := range owners {
+		limit, named := fullNames(value, owner)
+		require.Equal(t, i < maxFullOwners, named)
+		require.Equal(t, named, limit == 4<<20)
+	}
+	for _, malformed := range [][]byte{nil, value[:5], value[:8], value[:len(value)-1], bytes.Repeat(value, 2)} {
+		_, named := fullNames(malformed, owners[maxFullOwners-1])
+		require.False(t, named)
+	}
+}
+
+func TestNearingTheQuotaIsReportedUntilKeysAreDeleted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		n := newCluster(t).start(loggingTo(&log))
+		n.large(t, "k", 13)
+		require.False(t, n.room(t).Quotas[0].NearlyFull())
+		n.large(t, "k", 14)
+		require.True(t, n.room(t).Quotas[0].NearlyFull(), "by bytes")
+		time.Sleep(2 * quotasEvery)
+		n.deleteLarge(t, "k", 14)
+		require.Equal(t, Quota{Topic: "main"}, n.room(t).Quotas[0])
+		var small []gossipstate.Mutation
+		for i := range 3300 {
+			small = append(small, gossipstate.Mutation{Key: fmt.Sprint(i)})
+		}
+		n.mustWrite(t, small...)
+		require.True(t, n.room(t).Quotas[0].NearlyFull(), "by entries")
+		n.kill()
+		require.Equal(t, 1, strings.Count(log.String(), "quota on a topic is nearly used up"))
+	})
+}
+
+func TestExpendableKeysGiveWayInOrderAndOnlyWhenThatHelps(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newCluster(t).start()
+		n.large(t, "~/first/", 2)
+		n.large(t, "~/second/", 2)
+		n.large(t, "shared/", 13)
+		require.NoError(t, n.topic(t).SetExpendable(t.Context(), []string{"shared/", "~/first/", "~/second/"}))
+		require.Equal(t, 13, n.room(t).Quotas[0].Entries)
+
+		var tooMuch []gossipstate.Mutation
+		for i := range 5 {
+			tooMuch = append(tooMuch, gossipstate.Mutation{Key: fmt.Sprint("new/", i), Value: make([]byte, 60_000)})
+		}
+		_, err := n.topic(t).Write(t.Context(), tooMuch...)
+		require.ErrorAs(t, err, new(*gossipstate.QuotaError))
+		require.Equal(t, 17, n.held(t, "main").Keys)
+
+		n.large(t, "new/", 1)
+		require.Empty(t, n.get(t, "~/first/0")+n.get(t, "~/first/1"))
+		require.NotEmpty(t, n.get(t, "~/second/0"))
+		n.large(t, "new/", 4)
+		require.Empty(t, n.get(t, "~/second/0"))
+		require.NotEmpty(t, n.get(t, "shared/0"), "a shared key is never expendable")
+	})
+}

@@ -1,0 +1,90 @@
+package node
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// maxListed is how many members a problem names.
+const maxListed = 5
+
+// roomProblems are those of the memory for state, here and at other members, and of this node's quotas; worst first.
+func roomProblems(room replica.Room, members []replica.Member) []Problem {
+	var all []Problem
+	const raise = "raise state.max_memory (in MiB) and restart the node, or delete keys that are no longer needed"
+	usage := fmt.Sprintf("%s of %s used", binary(uint64(room.Used)), binary(uint64(room.Limit)))
+	switch {
+	case len(room.Refused) > 0:
+		p := Problem{
+			Level: "warn", Code: CodeStateFull, Hint: raise,
+			Detail: fmt.Sprintf("state.max_memory is full (%s): this node refuses updates of %s", usage,
+				listed(room.Refused, func(id peer.ID) string { return labelOf(id, members) })),
+		}
+		if room.RefusesEstablished { // otherwise a flood of new identities could fail the health check of every node
+			p.Level = "error"
+		}
+		all = append(all, p)
+	case room.NearlyFull():
+		all = append(all, Problem{Level: "warn", Code: CodeStateNearlyFull, Detail: "state.max_memory is nearly full: " + usage, Hint: raise})
+	}
+	if len(room.RefusedBy) > 0 {
+		all = append(all, Problem{
+			Level: "warn", Code: CodeStateRefused,
+			Detail: "this node's writes are refused where state.max_memory is full: " + listed(room.RefusedBy, func(m replica.FullMember) string {
+				return fmt.Sprintf("%s (%s)", label(replica.Member{ID: m.ID, Name: m.Name}), binary(m.Limit))
+			}),
+			Hint: "raise state.max_memory on those members, or delete keys that are no longer needed",
+		})
+	}
+	for _, q := range room.Quotas {
+		if q.NearlyFull() {
+			all = append(all, Problem{
+				Level: "warn", Code: CodeQuotaNearlyFull,
+				Detail: fmt.Sprintf("this node's quota on topic %s is nearly used up: %d of %d entries, %s of %s",
+					q.Topic, q.Entries, wire.MaxEntries, binary(uint64(q.Bytes)), binary(wire.MaxBytes)),
+				Hint: "delete keys that are no longer needed, or write on other nodes or topics; the quota is not a setting",
+			})
+		}
+	}
+	return all
+}
+
+// roomChecks has one Check for each of roomProblems.
+func roomChecks(room replica.Room, members []replica.Member) []Check {
+	names := map[string]string{CodeStateFull: "memory", CodeStateNearlyFull: "memory", CodeStateRefused: "replication", CodeQuotaNearlyFull: "quota"}
+	var checks []Check
+	for _, p := range roomProblems(room, members) {
+		c := Check{Name: names[p.Code], Status: CheckWarn, Detail: p.Detail, Hint: p.Hint}
+		if p.Level == "error" {
+			c.Status = CheckFail
+		}
+		checks = append(checks, c)
+	}
+	return checks
+}
+
+// listed names the first maxListed of all, and counts the rest.
+func listed[T any](all []T, name func(T) string) string {
+	var names []string
+	for _, x := range all[:min(len(all), maxListed)] {
+		names = append(names, name(x))
+	}
+	if more := len(all) - len(names); more > 0 {
+		return fmt.Sprintf("%s and %d more", strings.Join(names, ", "), more)
+	}
+	return strings.Join(names, ", ")
+}
+
+// labelOf is the label of an owner that may not be among members.
+func labelOf(id peer.ID, members []replica.Member) string {
+	if i := slices.IndexFunc(members, func(m replica.Member) bool { return m.ID == id }); i >= 0 {
+		return label(members[i])
+	}
+	return label(replica.Member{ID: id})
+}

@@ -1,0 +1,87 @@
+package worker
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/p2pnode/p2pnode/nonce"
+)
+
+// The keys of finished jobs count against the quota of their owners. Two rules keep them from blocking other writes: a submitter
+// keeps only a limited amount of them, and a State may delete them when it needs the room.
+
+const (
+	// finishedBytes bounds the finished jobs that a submitter keeps: half of an owner's quota.
+	finishedBytes = 512 << 10
+	resultBytes   = 170 // of a result in the end of a job; a worker's own record of it is smaller
+	jobBytes      = 768 // of a job's other keys, without the payload. Guess
+)
+
+// Reclaimer is a State that can delete keys of this node when a write needs their room. Implementing it is optional.
+type Reclaimer interface {
+	// SetExpendable replaces the list of key prefixes that may be deleted. The keys under one prefix must be deleted together, and
+	// earlier prefixes first. An error means that the State has stopped.
+	SetExpendable(ctx context.Context, prefixes []string) error
+}
+
+// ownFinished lists the jobs that this node submitted and that are over, oldest first.
+func (l *loop) ownFinished(workers []nonce.Worker, now time.Time) []nonce.JobID {
+	return slices.DeleteFunc(l.board.Jobs(), func(id nonce.JobID) bool {
+		_, submitter, defined := l.board.Job(id)
+		return !defined || submitter != l.cfg.Self || !l.board.State(id, workers, now).Over()
+	})
+}
+
+// trimFinished withdraws this node's oldest finished jobs beyond finishedBytes, but never the newest. Their workers then delete
+// their keys too.
+func (l *loop) trimFinished(finished []nonce.JobID, now time.Time) {
+	bytes := 0
+	for i, id := range slices.Backward(finished) {
+		def, _, _ := l.board.Job(id)
+		bytes += jobBytes + 2*len(def.Payload) + resultBytes*l.board.Results(id)
+		if bytes > finishedBytes && i < len(finished)-1 {
+			l.canceled[id] = true
+			l.enqueue(nonce.Key{Job: id, Part: nonce.PartDefinition}, nil, true, now)
+			l.stale = true
+		}
+	}
+}
+
+// offerFinished tells the State which keys it may delete: first this node's records as a worker where the end of the job repeats
+// them, and then its own finished jobs, oldest first.
+func (l *loop) offerFinished(finished []nonce.JobID) {
+	var prefixes []string
+	for _, id := range l.jobsTouched() {
+		o := l.own[id]
+		if !o.told.IsZero() && !o.thin {
+			prefixes = append(prefixes, nonce.Key{Job: id, Part: nonce.PartFound}.String(), definitionKey(id)+"/done/")
+		}
+	}
+	for _, id := range finished {
+		prefixes = append(prefixes, definitionKey(id))
+	}
+	if slices.Equal(prefixes, l.offered) {
+		return
+	}
+	l.offered = prefixes
+	select {
+	case <-l.offers: // replaced before it was passed on
+	default:
+	}
+	l.offers <- prefixes
+}
+
+// passOffers hands the lists of offerFinished to the State, so that the loop never waits for it.
+func (l *loop) passOffers(ctx context.Context, state Reclaimer) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case prefixes := <-l.offers:
+			if state.SetExpendable(ctx, prefixes) != nil {
+				return
+			}
+		}
+	}
+}
