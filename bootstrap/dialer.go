@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -16,11 +17,12 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/p2p/host/eventbus"
+	ma "github.com/multiformats/go-multiaddr"
 )
 
 // Config says whom a Dialer keeps connected and how patiently.
 type Config struct {
-	// Addrs are the bootstrap peers, as Parse returns them. Entries of one peer are merged; the host's own is left out.
+	// Addrs are the bootstrap peers, as Parse returns them. Entries of one peer are merged; the host's own is left out: see OwnAddrs.
 	// Default none: the node is the first of its network.
 	Addrs []peer.AddrInfo
 
@@ -118,6 +120,7 @@ type Dialer struct {
 	log     *slog.Logger
 	targets []*target
 	byID    map[peer.ID]*target
+	own     peer.AddrInfo // the entry with the host's id, if there is one
 	dials   [results]atomic.Uint64
 }
 
@@ -157,7 +160,8 @@ func New(h host.Host, cfg Config) (*Dialer, error) {
 	d := &Dialer{host: h, cfg: cfg, log: cfg.Logger, byID: make(map[peer.ID]*target)}
 	for _, info := range merge(cfg.Addrs) {
 		if info.ID == h.ID() {
-			d.log.Info("bootstrap address skipped: it is this node's own", "addrs", info.Addrs)
+			d.log.Info("bootstrap address skipped: it has this node's own peer id", "addrs", info.Addrs)
+			d.own = info
 			continue
 		}
 		t := &target{info: info, changed: make(chan struct{}, 1), lost: time.Now()}
@@ -165,6 +169,15 @@ func New(h host.Host, cfg Config) (*Dialer, error) {
 		d.byID[info.ID] = t
 	}
 	return d, nil
+}
+
+// OwnAddrs returns the bootstrap addresses that carry the host's own id, with names resolved and without /p2p/. The Dialer never
+// dials them, although a copy of the host may listen there. complete is false if a name could not be resolved.
+func (d *Dialer) OwnAddrs(ctx context.Context) (addrs []ma.Multiaddr, complete bool) {
+	ctx, cancel := context.WithTimeout(ctx, d.cfg.AttemptTimeout)
+	defer cancel()
+	all := resolve(ctx, d.cfg.Resolver, d.own)
+	return all.dialable(), !slices.ContainsFunc(all, func(r resolution) bool { return r.err != nil })
 }
 
 // Run dials every bootstrap peer at once and goes on until ctx is done: it redials whatever is not connected, for ever, but for

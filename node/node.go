@@ -310,14 +310,9 @@ func (n *Node) Run(ctx context.Context) error {
 	if n.reachability != nil {
 		g.Go(func() error { return n.reachability.run(inner) })
 	}
-	g.Go(func() error {
-		select {
-		case <-n.replica.Ready():
-			close(n.ready)
-		case <-inner.Done():
-		}
-		return nil
-	})
+	checked := make(chan struct{})
+	g.Go(func() error { return n.checkForClone(inner, checked) })
+	g.Go(func() error { n.becomeReady(inner, checked); return nil })
 	select {
 	case <-ctx.Done():
 		n.leave(inner)

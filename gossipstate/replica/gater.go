@@ -1,6 +1,9 @@
 package replica
 
 import (
+	"sync"
+	"time"
+
 	"github.com/libp2p/go-libp2p/core/connmgr"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -18,6 +21,10 @@ type TwinGater struct {
 	connmgr.ConnectionGater
 	self  peer.ID
 	calls chan multiaddr.Multiaddr // from where; one waits, further ones say nothing new
+
+	mu          sync.Mutex
+	expectUntil time.Time // until then, a connection under this identity is taken for a dial of this process itself
+	arrived     int       // how many such connections came
 }
 
 // NewTwinGater makes the gater of the host self. All else it leaves to next; nil allows everything.
@@ -33,9 +40,41 @@ func (g *TwinGater) InterceptSecured(dir network.Direction, p peer.ID, addrs net
 	if dir != network.DirInbound || p != g.self {
 		return g.ConnectionGater.InterceptSecured(dir, p, addrs)
 	}
+	if g.takeOwnDial() {
+		return false
+	}
 	select {
 	case g.calls <- addrs.RemoteMultiaddr():
 	default:
 	}
 	return false
+}
+
+// expectOwnDial announces a dial of this process to its own identity, which must not be reported as a copy of its key. The returned
+// function is called after the dial, and reports whether it has arrived here.
+func (g *TwinGater) expectOwnDial() (arrived func() bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.expectUntil = time.Now().Add(2 * ownDialTimeout) // a dial that timed out may still arrive
+	before := g.arrived
+	return func() bool {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		if g.arrived == before {
+			return false
+		}
+		g.expectUntil = time.Time{}
+		return true
+	}
+}
+
+// takeOwnDial reports whether a connection under this identity is expected, and counts it if so.
+func (g *TwinGater) takeOwnDial() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !time.Now().Before(g.expectUntil) {
+		return false
+	}
+	g.arrived++
+	return true
 }

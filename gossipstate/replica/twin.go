@@ -83,15 +83,7 @@ func (r *Replica) callTwin(ctx context.Context) {
 	defer cancel()
 	var calls sync.WaitGroup
 	for _, addr := range r.dialable(r.host.ID(), signed) {
-		calls.Go(func() {
-			conn, err := r.connect(ctx, r.host.ID(), addr)
-			if err != nil {
-				return // not reached, or refused already
-			}
-			defer conn.Close()
-			defer context.AfterFunc(ctx, func() { conn.Close() })()
-			_, _ = conn.AcceptStream() // until it is refused: a handshake ends here before it does there
-		})
+		calls.Go(func() { _ = r.knockAsSelf(ctx, addr) }) // an error: not reached, or refused already
 	}
 	calls.Wait()
 }

@@ -1,0 +1,87 @@
+package node
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/multiformats/go-multiaddr"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+)
+
+// A bootstrap address with this node's own peer id is normal: all nodes of a network may share one list. But a copy of the bootstrap
+// node has such an address too, and would form a network of its own. So the node finds out which process answers there.
+
+const (
+	// cloneCheckWait is how long the first check may delay readiness. Guess.
+	cloneCheckWait = 2 * time.Second
+	// While an address does not answer, the pause between checks doubles from cloneCheckMin. It is at most cloneCheckAlone for a node
+	// without peers, and otherwise cloneCheckMax: many NATs never let a host reach its own public address. Guesses.
+	cloneCheckMin   = time.Second
+	cloneCheckAlone = 10 * time.Second
+	cloneCheckMax   = 10 * time.Minute
+)
+
+// checkForClone checks the bootstrap addresses with this node's id until each has proved to be its own, and closes checked after the
+// first attempt. Another process that answers at once ends this node with an error. One that appears later only stops its writes,
+// so that what was written here until then can still be read.
+func (n *Node) checkForClone(ctx context.Context, checked chan<- struct{}) error {
+	own := map[string]bool{}
+	clone, settled := n.findClone(ctx, own)
+	if clone != nil {
+		return NewError(CodeIdentityConflict, replica.ErrIdentityConflict,
+			fmt.Sprintf("the bootstrap node at %s has this node's identity key; this node does not start", clone),
+			"this data directory is a copy of that node's: make a new key here with 'p2pnode init --force'")
+	}
+	close(checked)
+	for pause := cloneCheckMin; !settled; pause = min(2*pause, cloneCheckMax) {
+		if len(n.host.Network().Peers()) == 0 {
+			pause = min(pause, cloneCheckAlone)
+		}
+		select {
+		case <-time.After(pause):
+		case <-ctx.Done():
+			return nil
+		}
+		_, settled = n.findClone(ctx, own)
+	}
+	return nil
+}
+
+// findClone returns the bootstrap address at which another process has this node's key, or nil. It adds those that lead to this
+// process to own, and skips them. settled reports that no further check is needed.
+func (n *Node) findClone(ctx context.Context, own map[string]bool) (clone multiaddr.Multiaddr, settled bool) {
+	addrs, settled := n.bootstrap.OwnAddrs(ctx)
+	for _, addr := range addrs {
+		if own[addr.String()] {
+			continue
+		}
+		switch err := n.replica.CheckOwnAddress(ctx, addr); {
+		case err == nil:
+			own[addr.String()] = true
+		case errors.Is(err, replica.ErrIdentityConflict):
+			return addr, true
+		default:
+			n.log.Debug("a bootstrap address with this node's id does not answer", "address", addr, "error", err)
+			settled = false
+		}
+	}
+	return nil, settled
+}
+
+// becomeReady closes n.ready once the replica is ready and the first check for a clone has passed, or has taken too long.
+func (n *Node) becomeReady(ctx context.Context, checked <-chan struct{}) {
+	select {
+	case <-checked:
+	case <-time.After(cloneCheckWait):
+	case <-ctx.Done():
+		return
+	}
+	select {
+	case <-n.replica.Ready():
+		close(n.ready)
+	case <-ctx.Done():
+	}
+}
