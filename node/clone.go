@@ -15,7 +15,7 @@ import (
 // node has such an address too, and would form a network of its own. So the node finds out which process answers there.
 
 const (
-	// cloneCheckWait is how long the first check may delay readiness. Guess.
+	// cloneCheckWait is how long the first check may delay the start. Guess.
 	cloneCheckWait = 2 * time.Second
 	// While an address does not answer, the pause between checks doubles from cloneCheckMin. It is at most cloneCheckAlone for a node
 	// without peers, and otherwise cloneCheckMax: many NATs never let a host reach its own public address. Guesses.
@@ -71,17 +71,14 @@ func (n *Node) findClone(ctx context.Context, own map[string]bool) (clone multia
 	return nil, settled
 }
 
-// becomeReady closes n.ready once the replica is ready and the first check for a clone has passed, or has taken too long.
-func (n *Node) becomeReady(ctx context.Context, checked <-chan struct{}) {
+// runReplica runs the replica once the first check for a clone has passed, or has taken too long. So a clone publishes nothing and
+// acknowledges no write.
+func (n *Node) runReplica(ctx context.Context, checked <-chan struct{}) error {
 	select {
 	case <-checked:
 	case <-time.After(cloneCheckWait):
 	case <-ctx.Done():
-		return
+		return n.replica.Close()
 	}
-	select {
-	case <-n.replica.Ready():
-		close(n.ready)
-	case <-ctx.Done():
-	}
+	return replicaError(n.replica.Run(ctx))
 }

@@ -295,7 +295,9 @@ func (n *Node) Run(ctx context.Context) error {
 	inner, cancel := context.WithCancel(context.WithoutCancel(ctx)) // leaving needs the parts for a little longer
 	defer cancel()
 	g, inner := errgroup.WithContext(inner)
-	g.Go(func() error { return replicaError(n.replica.Run(inner)) })
+	checked := make(chan struct{})
+	g.Go(func() error { return n.checkForClone(inner, checked) })
+	g.Go(func() error { return n.runReplica(inner, checked) })
 	g.Go(func() error { return n.bootstrap.Run(inner) })
 	g.Go(func() error { return n.discovery.Run(inner) })
 	g.Go(func() error { n.keepPeers(inner); return nil })
@@ -310,9 +312,14 @@ func (n *Node) Run(ctx context.Context) error {
 	if n.reachability != nil {
 		g.Go(func() error { return n.reachability.run(inner) })
 	}
-	checked := make(chan struct{})
-	g.Go(func() error { return n.checkForClone(inner, checked) })
-	g.Go(func() error { n.becomeReady(inner, checked); return nil })
+	g.Go(func() error {
+		select {
+		case <-n.replica.Ready():
+			close(n.ready)
+		case <-inner.Done():
+		}
+		return nil
+	})
 	select {
 	case <-ctx.Done():
 		n.leave(inner)

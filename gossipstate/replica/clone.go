@@ -25,7 +25,7 @@ var errInconclusive = errors.New("cannot tell which process answers")
 //
 // It returns nil if that is this process, for example behind a forwarded port. If another process proves to have this node's key,
 // the replica stops writing and the error wraps ErrIdentityConflict. Any other error means that the answer is not known yet. It needs
-// a TwinGater in Config.Gater. Calls must not overlap.
+// a TwinGater in Config.Gater. It may be called before Run, but calls must not overlap.
 func (r *Replica) CheckOwnAddress(ctx context.Context, addr multiaddr.Multiaddr) error {
 	if local, err := r.host.Network().InterfaceListenAddresses(); err == nil && slices.ContainsFunc(local, addr.Equal) {
 		return nil
@@ -48,8 +48,8 @@ func (r *Replica) CheckOwnAddress(ctx context.Context, addr multiaddr.Multiaddr)
 	case ownDials:
 		return nil
 	case 0:
-		stopped := r.do(ctx, func(t *table) { t.cloneFound(addr) })
-		return errors.Join(fmt.Errorf("%w: it answers at %s", ErrIdentityConflict, addr), stopped)
+		r.cloneFound(ctx, addr)
+		return fmt.Errorf("%w: it answers at %s", ErrIdentityConflict, addr)
 	}
 	return errInconclusive
 }
@@ -88,8 +88,12 @@ func (r *Replica) knockAsSelf(ctx context.Context, addr multiaddr.Multiaddr) err
 }
 
 // cloneFound stops all writes, because another process with this node's key listens at addr.
-func (t *table) cloneFound(addr multiaddr.Multiaddr) {
-	t.me.conflict = true
-	t.r.counters.one(CountIdentity, "stopped")
-	t.r.log.Error("another process uses this identity: this node writes no more", "address", addr)
+func (r *Replica) cloneFound(ctx context.Context, addr multiaddr.Multiaddr) {
+	r.counters.one(CountIdentity, "stopped")
+	r.log.Error("another process uses this identity: this node does not write", "address", addr)
+	select { // not do, which would wait for Run to begin
+	case r.commands <- func(t *table) { t.me.conflict = true }:
+	case <-r.idle:
+	case <-ctx.Done():
+	}
 }
