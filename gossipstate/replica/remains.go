@@ -39,7 +39,7 @@ func (t *table) keepRemains(tt *topicTable, c *store.Copy) {
 
 // listSound says whether no record of the access list can be among those that a copy on members lacks.
 func listSound(c *store.Copy) bool {
-	others := []string{"", keyName, keyAgent, keyTags, keyAddrs, liveness.SuspectsKey} // the damage may be in the key itself
+	others := []string{"", keyName, keyAgent, keyTags, keyAddrs, keyFull, liveness.SuspectsKey} // the damage may be in the key itself
 	return len(c.Damaged) > 0 && !slices.ContainsFunc(c.Damaged, func(d *store.RecordError) bool {
 		return !slices.Contains(others, d.Key)
 	})
