@@ -213,9 +213,12 @@ func (h *History) Prune(held func(ID) bool) {
 	}
 }
 
-// sameValue says whether a and b are one write of one owner.
+// sameValue reports whether a and b are one write: the same entry of one owner, or copies of it with the same clock.
 func sameValue(a, b Record) bool {
-	return a.Owner == b.Owner && a.Entry.Clock == b.Entry.Clock && a.Entry.Version == b.Entry.Version
+	if a.Owner != b.Owner {
+		return a.Entry.Clock == b.Entry.Clock && a.write().SameValue(b.write())
+	}
+	return a.Entry.Clock == b.Entry.Clock && a.Entry.Version == b.Entry.Version
 }
 
 // Of lists the values of key that are remembered, by falling clock, then falling owner; owner matters for keys that are their
@@ -258,6 +261,7 @@ func (s *State) Versions(h *History, owner ID, key string) (versions []Record, c
 	var held []Record
 	if Shared(s.cfg.Domain.Topic, key) {
 		now, held = s.Get(key), s.Writers(key)
+		sortNewestFirst(held)
 	}
 	past, cut := h.Of(owner, key)
 	if now.Entry != nil {

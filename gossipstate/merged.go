@@ -94,6 +94,9 @@ func (m *merged) change(events []Event, topic string, owner *ID, before, next *l
 	if loser := lost(old, winner, now); loser.Entry != nil {
 		events = append(events, Event{Kind: EventLost, Key: key, Old: loser, New: winner})
 	}
+	if next == nil && !winner.Live() {
+		winner = Record{} // a tombstone that the entry had beaten is not why the key goes
+	}
 	return appendChange(events, key, old, winner)
 }
 
@@ -117,18 +120,25 @@ func (m *merged) place(topic string, l *leaf) *merged {
 
 // lost is the live entry that loses when one owner's entry becomes next and the winner old becomes winner, if its loss may be
 // news to the winner's owner; the zero Record when there is none. Who overwrites what it knows has a higher clock than that.
+// A keeper's copy is no new write: it loses nothing by arriving late, and nothing loses to a copy of itself.
 func lost(old, winner, next Record) Record {
 	switch {
 	case next.Live() && winner.Owner != next.Owner:
-		return next // it came too late, or from the lower of two owners
+		if w := next.write(); !w.Copy && !w.SameOrigin(winner.write()) {
+			return next // it came too late, or from the lower of two owners
+		}
 	case old.Live() && old.Owner != next.Owner && winner.Owner == next.Owner && old.Entry.Clock == winner.Entry.Clock:
-		return old
+		if w := old.write(); w.Clock == winner.write().Clock && w.Author != winner.write().Author {
+			return old
+		}
 	}
 	return Record{}
 }
 
 func appendChange(events []Event, key string, old, next Record) []Event {
 	switch {
+	case next.Live() && old.Live() && old.Owner != next.Owner && old.Entry.Clock == next.Entry.Clock && old.write().SameValue(next.write()):
+		// only the holder has changed
 	case next.Live() && (!old.Live() || old.Owner != next.Owner || !sameEntry(old.Entry, next.Entry)):
 		if !old.Live() {
 			old = Record{}

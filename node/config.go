@@ -163,7 +163,7 @@ type MembershipConfig struct {
 	SuspicionMin time.Duration `toml:"suspicion_min"`
 
 	// ForgetAfter is the time after which the state of a dead or left member is dropped. 1m to 720h, the length of
-	// the quarantine that follows; default 24h. A value lives as long as its owner, plus this.
+	// the quarantine that follows; default 24h. Its shared keys stay if a node has adopted them: see StateConfig.Keep.
 	ForgetAfter time.Duration `toml:"forget_after"`
 
 	// MaxClockSkew is the difference of wall clocks from which people are warned. 1s to 24h; default 60s. No write is lost or
@@ -198,6 +198,15 @@ type StateConfig struct {
 	// History is how many superseded values of each key this node remembers, in memory, for state history and revert. 1 to
 	// 64; default 8 (guess). Raising it costs their bytes, on each topic at most 4 MiB in all.
 	History int `toml:"history"`
+
+	// Keep has this node adopt the shared keys of members that are gone, so that they outlive their writer: at most 1,024 values and
+	// 256 KiB on each topic, and none while more than half of MaxMemory is used. Default true; false in profile wan, where the keys of
+	// strangers would stay for ever too. The command p2pnode makes true the default there as well when Network.Authorities is set.
+	Keep bool `toml:"keep"`
+
+	// KeepAfter is how long a member must be dead or have left before its keys are adopted. 1s to 360h; default 1h, which 0 also
+	// means (guess: longer than a reboot). At most half of Membership.ForgetAfter counts.
+	KeepAfter time.Duration `toml:"keep_after"`
 }
 
 // WorkConfig is the section [work].
@@ -283,7 +292,7 @@ func DefaultConfig(profile string) Config {
 			MaxClockSkew: time.Minute,
 		},
 		Gossip: GossipConfig{MeshSize: 6, AntiEntropy: 10 * time.Second},
-		State:  StateConfig{TombstoneTTL: 168 * time.Hour, MaxMemory: 16, History: 8},
+		State:  StateConfig{TombstoneTTL: 168 * time.Hour, MaxMemory: 16, History: 8, Keep: true, KeepAfter: time.Hour},
 		Work:   WorkConfig{Submitters: []string{}},
 		API:    APIConfig{Listen: "unix:"},
 		Log:    LogConfig{Level: "info", Format: "text"},
@@ -297,6 +306,7 @@ func DefaultConfig(profile string) Config {
 	case ProfileWAN:
 		c.Network.MDNS = false
 		c.Network.NoAnnounce = slices.Clone(unrouted[:])
+		c.State.Keep = false
 	}
 	return c
 }

@@ -46,6 +46,7 @@ const (
 	CodeDiskFull             = "disk-full"
 	CodeIdentityConflict     = "identity-conflict"
 	CodeEquivocation         = "equivocation"
+	CodeKeysAtRisk           = "keys-at-risk"
 	CodeKeysWithdrawn        = "keys-withdrawn"
 	CodeBootstrapUnreachable = "bootstrap-unreachable"
 	CodeWrongNetwork         = "wrong-network"
@@ -152,6 +153,7 @@ var explanations = [...]Explanation{
 	{CodeKeyExists, ExitConflict, 0, "an identity is there already and is never overwritten; 'p2pnode init --force' moves it aside"},
 	{CodeKeyPermissions, ExitResource, 0, "the identity file can be read by other users: chmod 600 it; if others had access, make a new one with 'p2pnode init --force'"},
 	{CodeKeyUnreadable, ExitResource, 0, "the identity file cannot be read or written by this user"},
+	{CodeKeysAtRisk, 0, 0, "the writer of some shared keys is gone and no node has adopted them, so they go after membership.forget_after: set them again, or run a node with state.keep that may write them, has not reached its limit of adopted keys, and uses less than half of state.max_memory"},
 	{CodeKeysWithdrawn, 0, 0, "this node was away for so long that others had forgotten it; it withdrew its shared keys, which may have been deleted meanwhile: set those that are still wanted again"},
 	{CodeListenLost, ExitConflict, 0, "the node cannot listen on an address it was told to: it is not on this machine, or not allowed"},
 	{CodeMemberAlive, ExitConflict, 409, "a member that is alive would be back at once: stop it before it is forgotten, or revoke it"},

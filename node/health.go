@@ -92,6 +92,7 @@ func (n *Node) Health(ctx context.Context) []Check {
 	if n.gate != nil {
 		checks = slices.Insert(checks, 2, n.accessCheck(l.access))
 	}
+	checks = append(checks, n.keysChecks(ctx)...)
 	room, err := n.replica.Room(ctx)
 	if err != nil {
 		return []Check{stoppedCheck(err)}

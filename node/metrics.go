@@ -91,6 +91,7 @@ var replicaMetrics = map[string][3]string{
 	replica.CountTransition:  {"p2pnode_member_transitions_total", "to", "Changes of a member's status."},
 	replica.CountStoreFailed: {"p2pnode_storage_errors_total", "state", "Writes to the state store that failed."},
 
+	replica.CountKeep:         {"p2pnode_state_kept_total", "event", "Entries written to keep the shared keys of members that are gone."},
 	replica.CountAccess:       {"p2pnode_access_total", "event", "Peers let in and turned away by the access list, owners dropped, lists exchanged."},
 	replica.CountEquivocation: {"p2pnode_equivocations_total", "result", "Members that are proved to have signed two histories."},
 	replica.CountRecovery:     {"p2pnode_state_recovery_total", "result", "Own keys that were missing from the store and came back from peers, and merges of them that failed."},

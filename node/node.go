@@ -207,6 +207,7 @@ func (n *Node) join() error {
 	cfg.TombstoneTTL = n.cfg.State.TombstoneTTL
 	cfg.MaxMemory = n.cfg.State.MaxMemory << 20
 	cfg.History = n.cfg.State.History
+	cfg.Keep, cfg.KeepAfter = n.cfg.State.Keep, n.cfg.State.KeepAfter
 	cfg.Description = n.description()
 	cfg.Store = n.store
 	cfg.Gater, cfg.Inspector = n.twins, &n.inspector

@@ -195,6 +195,9 @@ func (v *validator) tuning(c *Config) {
 	number(v, "state.tombstone_ttl", c.State.TombstoneTTL, time.Minute, 8760*time.Hour)
 	number(v, "state.max_memory", c.State.MaxMemory, 4, 65_536)
 	number(v, "state.history", c.State.History, 1, 64)
+	if c.State.KeepAfter != 0 {
+		number(v, "state.keep_after", c.State.KeepAfter, time.Second, 360*time.Hour)
+	}
 }
 
 func (v *validator) work(c *WorkConfig) {

@@ -120,7 +120,7 @@ func (a *app) accessRevokeCommand() *cobra.Command {
 		Use:   "revoke PEER",
 		Short: "Cut a peer off, or take back that it may write something",
 		Long: `Cut a peer off: every node closes its connections and drops what it said. A new grant has it back, but not the right to
-write what only some may.
+write what only some may. Shared keys that other nodes have adopted from it are removed too.
 
 With --write it only loses the right to write shared keys with that prefix. Without a PEER everybody may write them
 again.`,
@@ -145,16 +145,43 @@ again.`,
 }
 
 func (a *app) accessForgetCommand() *cobra.Command {
-	return &cobra.Command{
+	change := api.AccessChange{Do: "forget"}
+	c := &cobra.Command{
 		Use:   "forget PEER",
-		Short: "Drop all that a dead member has said",
-		Long: `Drop all that a member has said which is dead or has left: on an authority everywhere, in an open network on this
-node. It is back when it starts again, or when it is granted membership anew.`,
+		Short: "Drop the state of a member that is dead or has left",
+		Long: `Drop the state of a member that is dead or has left. On an authority this reaches every node. In an open network it acts
+on this node only, and must be repeated on each node. The member is back when it starts again, or is granted membership again.
+
+Shared keys that the member wrote last are removed with it, unless a node has adopted them. With --keep-keys this node adopts
+them first; if it cannot adopt them all, nothing is forgotten.`,
 		Args: exactArgs("PEER"),
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.changeAccess(c.Context(), api.AccessChange{Do: "forget", Peer: args[0]}, "is forgotten")
+			change.Peer = args[0]
+			return a.changeAccess(c.Context(), change, "is forgotten")
 		},
 	}
+	c.Flags().BoolVar(&change.KeepKeys, "keep-keys", false, "adopt the member's shared keys first, so that they stay")
+	return c
+}
+
+// forgetEffects is what to add to the report of a forget: where it acted, and what became of the member's shared keys.
+func forgetEffects(done api.AccessChanged) (effects string) {
+	keys := func(n int) string {
+		if n == 1 {
+			return "1 shared key"
+		}
+		return fmt.Sprintf("%d shared keys", n)
+	}
+	if done.Local {
+		effects = " on this node only"
+	}
+	if done.KeysKept > 0 {
+		effects += "; " + keys(done.KeysKept) + " kept"
+	}
+	if done.KeysRemoved > 0 {
+		effects += "; " + keys(done.KeysRemoved) + " removed"
+	}
+	return effects
 }
 
 // changeAccess has the node change its access list and says what is so now.
@@ -166,6 +193,10 @@ func (a *app) changeAccess(ctx context.Context, change api.AccessChange, what st
 		}
 		if change.Do == "revoke" {
 			a.warnOfLocked(ctx, node)
+		}
+		if done.Local && done.Changed {
+			a.warn("the network is open, so other nodes still hold this member's state and will not agree with this node",
+				"repeat the command on each node, or wait for membership.forget_after")
 		}
 		switch {
 		case a.json:
@@ -182,7 +213,7 @@ func (a *app) changeAccess(ctx context.Context, change api.AccessChange, what st
 		if !done.Changed {
 			what += " already"
 		}
-		a.printf("%s %s\n", who, what)
+		a.printf("%s %s%s\n", who, what, forgetEffects(done))
 		return nil
 	})
 }

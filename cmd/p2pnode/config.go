@@ -134,6 +134,9 @@ func (a *app) loadLayers(file string, flags *pflag.FlagSet) (node.Config, layers
 	if err != nil {
 		return node.Config{}, l, fmt.Errorf("read configuration: %w", err)
 	}
+	if len(cfg.Network.Authorities) > 0 && !told.Exists("state.keep") {
+		cfg.State.Keep = true // in every profile: only members can write
+	}
 	cfg.DataDir = paths.Data
 	if cfg.API.Listen == "unix:" {
 		cfg.API.Listen += paths.Socket

@@ -46,6 +46,8 @@ var settingNotes = map[string]string{
 	"state.tombstone_ttl":       "how long deletions are remembered, 1m to 8760h",
 	"state.max_memory":          "MiB of memory for the state of all members, 4 to 65536",
 	"state.history":             "earlier values of each key that are remembered, 1 to 64",
+	"state.keep":                "adopt the shared keys of members that are gone; in profile wan the default only with authorities",
+	"state.keep_after":          "how long they must be gone, 1s to 360h; at most half of forget_after counts",
 	"work.enabled":              "search nonces of jobs",
 	"work.threads":              "0: one less than there are cores",
 	"work.submitters":           "peer ids whose jobs are worked on beside one's own",

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 )
@@ -57,7 +58,10 @@ type names struct {
 // of is a peer's name for a table, or its shortened id. A peer not seen before makes it ask the node again.
 func (n *names) of(ctx context.Context, id string) string {
 	if _, known := n.byID[id]; !known {
-		n.byID = map[string]string{id: ""}
+		if n.byID == nil || len(n.byID) > 2*wire.MaxOwners { // names of forgotten members are kept, but not without bound
+			n.byID = map[string]string{}
+		}
+		n.byID[id] = ""
 		members, err := n.node.Members(ctx, api.MemberFilter{})
 		if err != nil {
 			return shortID(id)

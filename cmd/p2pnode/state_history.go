@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"strconv"
 	"time"
@@ -41,7 +42,8 @@ func (a *app) showVersions(ctx context.Context, versions api.Versions, who *name
 			Schema   string          `json:"schema"`
 			Versions []api.PastValue `json:"versions"`
 			Cut      bool            `json:"cut"`
-		}{"p2pnode.history/v1", orEmpty(versions.Items), versions.Cut})
+			Cause    string          `json:"cause,omitempty"`
+		}{"p2pnode.history/v1", orEmpty(versions.Items), versions.Cut, versions.Cause})
 	}
 	if a.quiet {
 		for _, v := range versions.Items {
@@ -54,14 +56,14 @@ func (a *app) showVersions(ctx context.Context, versions api.Versions, who *name
 		bytes, value, note := size(v.Size), "(binary)", ""
 		switch {
 		case v.Deleted:
-			bytes, value = none, "(deleted)"
+			bytes, value = none, cmp.Or(endingNotes[versions.Cause], "(deleted)")
 		case v.Text != nil:
 			value = cell(*v.Text, 32)
 		}
 		if v.Current {
 			note = "now"
 		}
-		t.row(v.Version, who.of(ctx, v.Owner), bytes, age(v.Written.Time, now), value, note)
+		t.row(v.Version, who.writer(ctx, v.Value), bytes, age(v.Written.Time, now), value, note)
 	}
 	if err := t.write(); err != nil {
 		return err

@@ -17,8 +17,10 @@ func (a *app) stateLsCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "ls [PREFIX]",
 		Short: "List keys",
-		Long:  `List keys. If any of them has a time to live, the column EXPIRES shows how much of it is left.`,
-		Args:  argsBetween(0, "PREFIX"),
+		Long: `List keys. If any of them has a time to live, the column EXPIRES shows how much of it is left.
+
+An owner shown as "a via b" means that a wrote the key and b adopted it when a was gone.`,
+		Args: argsBetween(0, "PREFIX"),
 		RunE: func(c *cobra.Command, args []string) error {
 			order, ok := entryOrders[sort]
 			if !ok {
@@ -52,6 +54,7 @@ func (a *app) stateLsCommand() *cobra.Command {
 	c.Flags().Var((*nonEmpty)(&o.Owner), "owner", "only this peer's entries: its name, id, or an ending of the id")
 	c.Flags().BoolVar(&o.Tombstones, "tombstones", false, "list deleted keys too, while they are remembered")
 	c.Flags().BoolVar(&o.LiveOwners, "live", false, "only keys whose writer is alive or suspect, not dead or left")
+	c.Flags().BoolVar(&o.AtRisk, "at-risk", false, "only shared keys that will be lost: their writer is gone and no node has adopted them")
 	c.Flags().StringVar(&sort, "sort", "key", "order: key, updated (newest first) or size (largest first)")
 	return c
 }
@@ -81,7 +84,7 @@ func (a *app) showEntries(ctx context.Context, entries []api.Value, who *names, 
 		case e.Text != nil:
 			value = cell(*e.Text, 32)
 		}
-		row := []any{cell(e.Key, 48), e.Version, who.of(ctx, e.Owner), bytes, age(e.Written.Time, now)}
+		row := []any{cell(e.Key, 48), e.Version, who.writer(ctx, e), bytes, age(e.Written.Time, now)}
 		if expiring {
 			row = append(row, remaining(e.Expires.Time, now))
 		}
@@ -99,4 +102,12 @@ func remaining(expires, now time.Time) string {
 		return "in " + span(expires.Sub(now))
 	}
 	return "now"
+}
+
+// writer names who wrote v, and the keeper that holds it if it was adopted.
+func (n *names) writer(ctx context.Context, v api.Value) string {
+	if v.Author == "" {
+		return n.of(ctx, v.Owner)
+	}
+	return n.of(ctx, v.Author) + " via " + n.of(ctx, v.Owner)
 }

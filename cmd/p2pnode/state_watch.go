@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
@@ -69,6 +70,14 @@ is gap once, and what is there comes again.`,
 	return c
 }
 
+// endingNotes describe the causes for which a key goes without a delete.
+var endingNotes = map[string]string{
+	string(replica.CauseExpired):   "(expired)",
+	string(replica.CauseForgotten): "(its owner was forgotten)",
+	string(replica.CauseAccess):    "(removed by a change of the access list)",
+	string(replica.CauseWithdrawn): "(withdrawn)",
+}
+
 // eventLine is one change as --json writes it.
 type eventLine struct {
 	Type   string      `json:"type"`
@@ -98,7 +107,7 @@ func (a *app) showEvent(ctx context.Context, e api.Event, who *names) error {
 	now := time.Now().Format(time.TimeOnly)
 	key, owner := cell(e.Value.Key, 48), none
 	if e.Value.Owner != "" {
-		owner = who.of(ctx, e.Value.Owner)
+		owner = who.writer(ctx, e.Value)
 	}
 	switch e.Kind {
 	case api.EventPut:
@@ -108,14 +117,21 @@ func (a *app) showEvent(ctx context.Context, e api.Event, who *names) error {
 		}
 		a.printf("%s  put  %s  v%s  %s  %s\n", now, key, e.Value.Version, owner, value)
 	case api.EventDel:
-		a.printf("%s  del  %s  v%s  %s\n", now, key, e.Value.Version, owner)
+		version := e.Value.Version
+		if version == 0 && e.Old != nil { // the value left no tombstone
+			version = e.Old.Version
+		}
+		if note, undeleted := endingNotes[e.Cause]; undeleted {
+			owner += "  " + note
+		}
+		a.printf("%s  del  %s  v%s  %s\n", now, key, version, owner)
 	case api.EventLost:
 		if e.Old != nil {
 			winner := "a deletion by " + owner
 			if !e.Value.Deleted {
 				winner = quoted(e.Value, 24)
 			}
-			a.printf("%s  lost %s  %s  %s lost to %s (%s)\n", now, key, who.of(ctx, e.Old.Owner), quoted(*e.Old, 24), winner, plain(e.Why))
+			a.printf("%s  lost %s  %s  %s lost to %s (%s)\n", now, key, who.writer(ctx, *e.Old), quoted(*e.Old, 24), winner, plain(e.Why))
 		}
 	case api.EventGap:
 		a.warn("some changes were missed; here is what holds now", "")

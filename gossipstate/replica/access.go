@@ -43,6 +43,7 @@ func (t *table) readList(now time.Time) {
 	t.r.gate.set(t.access)
 	for _, name := range t.r.topics {
 		tt := t.topics[name]
+		tt.keeper.Hurry()
 		t.notify(tt, tt.state.SetWriters(t.access.Writers()), CauseAccess)
 		for _, item := range tt.state.Items() {
 			if item.Owner != t.r.self && t.unwanted(tt, item.Owner, item.Generation) != "" {
@@ -220,35 +221,4 @@ func (r *Replica) EditAccess(ctx context.Context, edit AccessEdit) (changed bool
 		changed = err == nil
 	})
 	return changed, errors.Join(stopped, err)
-}
-
-// Forget drops all that a member has said, which is dead or has left: an authority everywhere, a node of an open network here.
-// It comes back when it starts anew, or is granted membership again. changed is false when it is forgotten already. Errors:
-// ErrAlive, ErrNotFound when nobody of that name is known, and those of EditAccess but ErrOpenNetwork.
-func (r *Replica) Forget(ctx context.Context, member peer.ID) (changed bool, err error) {
-	owner, err := OwnerOf(member)
-	if err != nil {
-		return false, err
-	}
-	var generation gossipstate.Generation
-	stopped := r.do(ctx, func(t *table) {
-		d, _, held := t.members().state.Digest(owner)
-		f, quarantined := t.quarantine.Get(owner)
-		generation = max(d.Generation, f.Generation)
-		switch status := t.live.Status(owner).String(); {
-		case owner == r.self || held && (status == "alive" || status == "suspect"):
-			err = ErrAlive
-		case !held && !quarantined && (t.access == nil || !t.access.Forgotten(owner, 1)):
-			err = ErrNotFound
-		case t.access == nil && held:
-			t.forget(owner, time.Now())
-			changed = true
-		}
-	})
-	if err := errors.Join(stopped, err); err != nil || r.gate == nil {
-		return changed, err
-	}
-	return r.EditAccess(ctx, func(a *gossipstate.Access, _ gossipstate.ID) ([]gossipstate.Mutation, error) {
-		return a.Forget(owner, generation), nil
-	})
 }

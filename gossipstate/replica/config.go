@@ -11,6 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/connmgr"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -34,6 +35,13 @@ type Config struct {
 	// TombstoneTTL is how long this node remembers its own deleted keys, so that replicas which were away learn of them.
 	// Default 168 h, range 1 min to 365 days. Raising it costs memory for every deleted key.
 	TombstoneTTL time.Duration
+	// Keep has this node adopt the shared keys of members that are gone, so that they outlive their writer: at most 1,024 values and
+	// 256 KiB on each topic, and none while more than half of MaxMemory is used. Default true. Turn it off in an open network that
+	// strangers can reach: their keys would stay for ever too.
+	Keep bool
+	// KeepAfter is how long a member must be dead or have left before its keys are adopted. Default 1 h, which 0 also means; range
+	// 1 s to 15 days. At most half of Liveness.ForgetAfter counts.
+	KeepAfter time.Duration
 	// MaxMemory is how much memory the state of all owners may take on all topics together, in bytes, reckoned by
 	// gossipstate.Footprint; what members say of themselves may exceed it by a sixteenth. When it is full, newcomers are refused, and
 	// members known for long displace those known for less than half as long: see room.go. Default 16 MiB: some 3,500 nodes that say
@@ -73,7 +81,7 @@ type Config struct {
 func DefaultConfig(network string) Config {
 	return Config{
 		Network: network, Topics: []string{"main"}, AntiEntropy: 10 * time.Second, TombstoneTTL: 168 * time.Hour,
-		MaxMemory:  16 << 20,
+		Keep: true, KeepAfter: keeper.DefaultAfter, MaxMemory: 16 << 20,
 		Neighbours: neighboursWanted, History: gossipstate.DefaultHistoryPerKey, Liveness: liveness.DefaultConfig(), FirstSync: 5 * time.Second,
 	}
 }
@@ -101,6 +109,7 @@ func (c *Config) Validate() error {
 		inRange("anti-entropy interval", c.AntiEntropy, time.Second, 10*time.Minute),
 		inRange("neighbours", c.Neighbours, 3, 64),
 		inRange("tombstone ttl", c.TombstoneTTL, time.Minute, 365*24*time.Hour),
+		inRange("keep after", cmp.Or(c.KeepAfter, keeper.DefaultAfter), time.Second, 15*24*time.Hour),
 		inRange("max memory", c.MaxMemory, 4<<20, 64<<30),
 		inRange("first sync", c.FirstSync, 0, time.Minute),
 		inRange("history", c.History, 1, 64),

@@ -31,6 +31,7 @@ const (
 	CountTransition  = "transition"   // members that became alive, suspect, dead, left, forgotten
 	CountStoreFailed = "store_failed" // writes to disk that failed: own, others
 
+	CountKeep         = "keep"              // entries written as a keeper: adopted, reasserted, withdrawn
 	CountAccess       = "access"            // peers: admitted, revoked, not_member, told, over_rate; owners: dropped; lists: served, ...
 	CountEquivocation = "equivocation"      // owners that signed two histories: proved; evicted, of which the proof had to go
 	CountForget       = "forget"            // owners: forgotten, evicted, expired, returned, dormant, woken; this node: told, ...

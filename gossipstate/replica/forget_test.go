@@ -41,7 +41,7 @@ func TestAStoredCopyOfAnOwnerLongSilentIsNotTakenBack(t *testing.T) {
 func TestAReplicaThatRemembersLongerDoesNotTeachAForgottenOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		n := c.start(withConfig(func(c *Config) { c.Liveness.ForgetAfter = 100 * time.Hour }))
+		n := c.start(withoutKeeping(), withConfig(func(c *Config) { c.Liveness.ForgetAfter = 100 * time.Hour }))
 		other := c.start()
 		c.connect(other, n)
 		other.set(t, "shape", "round")
@@ -61,9 +61,10 @@ func TestAReplicaThatRemembersLongerDoesNotTeachAForgottenOwner(t *testing.T) {
 	})
 }
 
-// briefly has owners forgotten after 20 minutes: a day of virtual time costs seconds of a real one.
+// briefly has owners forgotten after 20 minutes: a day of virtual time costs seconds of a real one. Nothing is adopted, so that
+// keys show whether their owner is held.
 func briefly() nodeOption {
-	return withConfig(func(c *Config) { c.Liveness.ForgetAfter = 20 * time.Minute })
+	return withConfig(func(c *Config) { c.Liveness.ForgetAfter, c.Keep = 20*time.Minute, false })
 }
 
 // updates is the node's own copy of topic as it goes over the wire.
@@ -423,7 +424,7 @@ func TestAStoredCopySilentForHalfTheTimeIsReadableAgainOnceAPeerOffersIt(t *test
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n, other, _ := silent(t, c, 13*time.Minute)
-		holder := c.start(withConfig(func(c *Config) { c.Liveness.ForgetAfter = 100 * time.Hour }), withFirstSync(0))
+		holder := c.start(withoutKeeping(), withConfig(func(c *Config) { c.Liveness.ForgetAfter = 100 * time.Hour }), withFirstSync(0))
 		for _, topic := range []string{"members", "main"} { // as it had it all the time
 			var copies []gossipstate.Update
 			n.table(t, func(tb *table) {

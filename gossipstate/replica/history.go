@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
@@ -19,6 +20,9 @@ type Versions struct {
 	Current bool
 	// Cut says that older ones were dropped for want of room.
 	Cut bool
+	// Cause is why the key is gone, if nobody deleted it: CauseExpired, CauseForgotten, CauseAccess or CauseWithdrawn; otherwise "".
+	// The first of Values is then Deleted. If this process saw the value go, it names that value's owner and clock.
+	Cause Cause
 }
 
 // At is the newest value of a version; of one that two owners wrote, the one that won. False when there is none.
@@ -40,17 +44,45 @@ func (t *Reader) History(ctx context.Context, key string, owner peer.ID) (v Vers
 		return Versions{}, err
 	}
 	stopped := t.do(ctx, func(_ *table, tt *topicTable) {
-		var records []gossipstate.Record
-		if records, v.Cut = tt.state.Versions(tt.history, id, key); len(records) == 0 {
+		if v = tt.versions(key, id); len(v.Values) == 0 {
 			err = fmt.Errorf("%w: %q", ErrNotFound, key)
-		}
-		now := tt.signed(key, id)
-		v.Current = now.Entry != nil && records[0].Owner == now.Owner && records[0].Entry.Version == now.Entry.Version
-		for _, rec := range records {
-			v.Values = append(v.Values, tt.value(rec))
 		}
 	})
 	return v, errors.Join(stopped, err)
+}
+
+func (tt *topicTable) versions(key string, owner gossipstate.ID) (v Versions) {
+	records, cut := tt.state.Versions(tt.history, owner, key)
+	now := tt.read(key, owner)
+	v.Cut = cut
+	v.Current = now.Entry != nil && records[0].Owner == now.Owner && records[0].Entry.Version == now.Entry.Version
+	switch end, ended := tt.endings.get(tt.endingKey(owner, key)); {
+	case now.Live():
+	case ended && (now.Entry == nil || now.Entry.Clock <= end.clock):
+		v.Cause = end.cause
+		if !v.Current || now.Entry.Clock < end.clock || firstWriter(now) != end.author {
+			// The value left no tombstone. One that stands there is an earlier writer's, and is not why the key is gone.
+			records = slices.DeleteFunc(records, func(r gossipstate.Record) bool { return !r.Live() })
+			v.Values, v.Current = []Value{end.value(key)}, true
+		}
+	case tt.signed(key, owner).Live():
+		v.Cause = CauseExpired
+	case now.Withdrawn():
+		v.Cause = CauseWithdrawn
+	}
+	for _, rec := range records {
+		v.Values = append(v.Values, tt.value(rec))
+	}
+	return v
+}
+
+// value is e as a deletion of key.
+func (e *ending) value(key string) Value {
+	v := Value{Key: key, Owner: PeerOf(e.owner), Clock: e.clock, Written: e.at, Deleted: true}
+	if e.author != e.owner {
+		v.Author = PeerOf(e.author)
+	}
+	return v
 }
 
 // Revert writes the value that key had at an earlier version as its newest; o as in Set, but the content type is the old

@@ -20,7 +20,7 @@ import (
 type Follower struct{ r *Replica }
 
 // Subscribe prepares a follower of cfg's topics on h and ps, which stay the caller's. It starts nothing. The host's identity
-// must be an Ed25519 key; nothing is signed with it. Of cfg the fields Description and TombstoneTTL mean nothing here, and
+// must be an Ed25519 key; nothing is signed with it. Of cfg the fields Description, TombstoneTTL and Keep mean nothing here, and
 // FirstSync is how long Ready waits for the first sync. With a Store it knows after a restart what it knew before.
 func Subscribe(h host.Host, ps *pubsub.PubSub, cfg Config) (*Follower, error) {
 	r, err := newReplica(h, ps, cfg)

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/recovery"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
@@ -69,6 +70,8 @@ type table struct {
 	nextHousework time.Time
 	nextStamps    time.Time
 
+	lostKeys, routineEndings endingLog // of keys that went without a delete: warnings, and the rest
+
 	nextLives  time.Time               // of a follower: see askLives
 	askedLives map[gossipstate.ID]bool // whose beats it waits for
 }
@@ -94,6 +97,8 @@ type topicTable struct {
 	seq       uint64 // of the newest event
 	recent    recent
 	history   *gossipstate.History
+	endings   endings
+	keeper    *keeper.Keeper
 	lost      *recovery.Inbox // states of this node that peers have handed back
 }
 
@@ -118,7 +123,7 @@ func newTable(r *Replica) (*table, error) {
 			name: name, domain: domain, state: gossipstate.New(gossipstate.DefaultConfig(domain)), items: reconcile.NewItems(t.rng),
 			wake: make(chan struct{}, 1), rates: map[gossipstate.ID]*rate.Limiter{}, claims: map[gossipstate.ID]claim{},
 			newest: map[gossipstate.ID]gossipstate.Digest{}, feeds: map[*feed[Event]]string{},
-			self: r.self, began: began, seq: began,
+			self: r.self, began: began, seq: began, keeper: newKeeper(r),
 			history: gossipstate.NewHistory(name, r.cfg.History, gossipstate.DefaultHistoryBytes), lost: recovery.NewInbox(domain, r.self),
 		}
 	}
@@ -187,6 +192,7 @@ func (t *table) tick(now time.Time) {
 		t.transitions(t.live.Tick(now))
 	}
 	t.hideExpired(now)
+	t.keepKeys(now)
 	t.duePulls(now)
 	t.dueSyncs(now)
 	t.openBeats(now)
@@ -230,6 +236,7 @@ func (t *table) housework(now time.Time) {
 	t.maintainRecovery(now)
 	t.concur(now)
 	t.countAccusations()
+	t.summarizeEndings(now)
 	t.expireMemories(now)
 	t.checkRoom(now)
 	if now.After(t.nextStamps) {

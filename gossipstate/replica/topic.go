@@ -177,8 +177,12 @@ func (t *Reader) List(ctx context.Context, o ListOptions) (values []Value, err e
 		if o.Owner != "" {
 			records = tt.state.ListOwned(id, o.Prefix)
 		}
+		var atRisk map[string]bool
+		if o.AtRisk {
+			atRisk = tb.atRisk(tt)
+		}
 		for _, rec := range records {
-			if o.LiveOwners && !tb.isLive(rec.Owner) {
+			if o.LiveOwners && !tb.isLive(firstWriter(rec)) || o.AtRisk && !atRisk[rec.Entry.Key] {
 				continue
 			}
 			if rec = tt.state.Visible(rec); o.Tombstones || rec.Live() {

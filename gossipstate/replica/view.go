@@ -21,6 +21,9 @@ type Value struct {
 	Expires     time.Time // zero: never
 	Deleted     bool
 	Root        gossipstate.Root // of the owner's state that holds it
+	// Author is who first wrote the entry if Owner has adopted it, by Owner's claim; otherwise "". A watcher gets no event when only
+	// Owner changes.
+	Author peer.ID
 }
 
 // Written says what a write did.
@@ -42,6 +45,7 @@ type ListOptions struct {
 	Owner      peer.ID // "": the merged view and, of keys without one, every owner's entry; else this owner's entries alone
 	Tombstones bool    // include deleted keys that are still remembered
 	LiveOwners bool    // only keys whose writer is alive or suspect; a Follower knows only of those that have left
+	AtRisk     bool    // only shared keys that will be lost: their holders have been gone for Config.KeepAfter and no node has adopted them
 }
 
 // EventKind says what an Event tells.
@@ -74,6 +78,7 @@ const (
 	CauseExpired   Cause = "expired"   // the life that its writer gave the value is over
 	CauseForgotten Cause = "forgotten" // this replica holds the owner no more
 	CauseAccess    Cause = "access"    // the authorities changed who takes part, or who writes what
+	CauseWithdrawn Cause = "withdrawn" // its writer withdrew the value, usually for a newer one that has not arrived yet
 )
 
 // Event is one change of a topic as this replica saw it.

@@ -9,6 +9,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 )
 
@@ -118,7 +119,8 @@ func (t *table) notify(tt *topicTable, events []gossipstate.Event, cause Cause) 
 	now := time.Now()
 	for _, e := range events {
 		tt.seq++
-		r := recentEvent{now, e, causeOf(&e, cause), cause != CauseWrite}
+		r := recentEvent{now, e, t.causeOf(&e, cause), cause != CauseWrite}
+		t.noteEnding(tt, &e, r.cause, now)
 		tt.recent.add(r)
 		if len(tt.feeds) == 0 {
 			continue
@@ -132,14 +134,6 @@ func (t *table) notify(tt *topicTable, events []gossipstate.Event, cause Cause) 
 	}
 }
 
-// causeOf is cause, but of a tombstone that keeps the clock of what it ends: only expiry shows readers such a one.
-func causeOf(e *gossipstate.Event, cause Cause) Cause {
-	if e.Kind == gossipstate.EventDelete && e.New.Entry != nil && e.New.Owner == e.Old.Owner && e.New.Entry.Clock == e.Old.Entry.Clock {
-		return CauseExpired
-	}
-	return cause
-}
-
 // eventOf is an event as readers see it.
 func (tt *topicTable) eventOf(r *recentEvent, seq uint64) Event {
 	e := &r.event
@@ -147,7 +141,7 @@ func (tt *topicTable) eventOf(r *recentEvent, seq uint64) Event {
 	if e.Kind == gossipstate.EventDelete {
 		out.New.Key, out.New.Deleted = e.Key, true
 		if out.New.Owner == "" { // the entry is gone altogether, without a tombstone
-			out.New.Owner = out.Old.Owner
+			out.New.Owner, out.New.Author = out.Old.Owner, out.Old.Author
 		}
 	}
 	return out
@@ -167,11 +161,19 @@ func (tt *topicTable) value(rec gossipstate.Record) Value {
 		Key: e.Key, Owner: PeerOf(rec.Owner), Value: e.Value, Clock: e.Clock, Version: e.Version,
 		ContentType: e.ContentType, Deleted: e.Tombstone,
 	}
+	if author := firstWriter(rec); author != rec.Owner {
+		v.Author = PeerOf(author)
+	}
 	v.Written, v.Expires = stamp(e.Written), stamp(e.Expires)
 	if d, _, held := tt.state.Digest(rec.Owner); held {
 		v.Root = d.Root
 	}
 	return v
+}
+
+// firstWriter is the owner that first wrote rec, which must not be the zero Record.
+func firstWriter(rec gossipstate.Record) gossipstate.ID {
+	return origin.Of(rec.Owner, rec.Entry).Author
 }
 
 // lastStamp is the end of the year 9999 in unix ms: what comes after has no form in RFC 3339.

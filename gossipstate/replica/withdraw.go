@@ -12,6 +12,7 @@ func (t *table) withdrawBeaten(tt *topicTable, result *gossipstate.Result, now t
 	if !t.me.published || t.me.conflict {
 		return
 	}
+	tt.noticeCopies(result.Changed)
 	var keys []string
 	for _, e := range result.Changed {
 		keys = append(keys, e.Key)
@@ -42,7 +43,7 @@ func (t *table) expire(tt *topicTable, now time.Time) {
 	var expired []gossipstate.Mutation
 	for _, key := range tt.state.Expired(t.r.self, now) {
 		// With the entry's own clock: it ends what it wrote, not what another writes meanwhile.
-		expired = append(expired, gossipstate.Mutation{Key: key, Withdraw: true})
+		expired = append(expired, tt.state.GetOwned(t.r.self, key).Withdrawal())
 	}
 	if len(expired) == 0 {
 		return

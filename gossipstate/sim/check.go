@@ -208,6 +208,7 @@ func (h *history) adopt(t *topic, owner wire.ID) {
 func (p *process) sawTransition(tr *liveness.Transition) {
 	s, m := p.s, p.s.byID[tr.Owner]
 	s.note(uint64(m.index)<<8 | uint64(tr.To))
+	p.noteGone(tr)
 	proof, _ := p.live.Proof(tr.Owner)
 	if len(s.seen) < maxSeen {
 		s.seen = append(s.seen, Seen{

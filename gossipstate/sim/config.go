@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -50,10 +51,12 @@ type Config struct {
 	// StartSpread is the time over which the nodes start. Default 1 s, range 0 to 1 h.
 	StartSpread time.Duration
 
-	// AntiEntropy, FirstSync and TombstoneTTL are as in replica.Config, with the same defaults.
+	// AntiEntropy, FirstSync, TombstoneTTL, Keep and KeepAfter are as in replica.Config, with the same defaults.
 	AntiEntropy  time.Duration
 	FirstSync    time.Duration
 	TombstoneTTL time.Duration
+	Keep         bool
+	KeepAfter    time.Duration
 	// Tick is how often a node looks after what is due: verdicts, syncs, pulls. Default 100 ms, as in package replica. Range 10 ms to
 	// 250 ms, the most that package liveness allows. Raising it makes large networks cheaper to simulate, and every verdict later
 	// by as much.
@@ -76,7 +79,7 @@ func DefaultConfig(seed uint64, nodes int) Config {
 		Latency: 50 * time.Millisecond, Jitter: 10 * time.Millisecond, IdleTimeout: 30 * time.Second,
 		Redial: 2 * time.Second, StartSpread: time.Second,
 		AntiEntropy: 10 * time.Second, FirstSync: 5 * time.Second, TombstoneTTL: 168 * time.Hour, Tick: 100 * time.Millisecond,
-		BeatLength: wire.MaxStrand, Liveness: liveness.DefaultConfig(), VerifyOnce: true,
+		BeatLength: wire.MaxStrand, Liveness: liveness.DefaultConfig(), VerifyOnce: true, Keep: true, KeepAfter: keeper.DefaultAfter,
 	}
 }
 
@@ -97,6 +100,7 @@ func (c *Config) Validate() error {
 		inRange("AntiEntropy", c.AntiEntropy, time.Second, 10*time.Minute),
 		inRange("FirstSync", c.FirstSync, 0, time.Minute),
 		inRange("TombstoneTTL", c.TombstoneTTL, 0, 365*24*time.Hour),
+		inRange("KeepAfter", c.KeepAfter, 0, 15*24*time.Hour),
 		inRange("Tick", c.Tick, 10*time.Millisecond, 250*time.Millisecond),
 		inRange("BeatLength", c.BeatLength, liveness.ReanchorLeft+2, wire.MaxBeats),
 		c.Liveness.Validate(),

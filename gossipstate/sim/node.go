@@ -10,6 +10,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -94,6 +95,8 @@ type process struct {
 	links []*link // by the node's edges; nil: not connected
 	pulls []*pull
 	me    identity
+
+	keeper *keeper.Keeper // of Main; nil before the first tick
 
 	sessions     []*session
 	syncsStarted int       // of ours that run, pulls not counted
@@ -235,6 +238,7 @@ func (p *process) tick() {
 	if !p.node.follows {
 		p.transitions(p.live.Tick(now))
 	}
+	p.keepKeys(now)
 	p.duePulls(now)
 	p.dueSyncs(now)
 	p.openBeats(now)

@@ -164,7 +164,7 @@ func (s *Sim) Get(node int, key string, owner int) (value string, ok bool) {
 	if !gossipstate.Shared(Main, key) {
 		rec = state.GetOwned(s.nodes[owner].id, key)
 	}
-	if !rec.Live() {
+	if !state.Visible(rec).Live() {
 		return "", false
 	}
 	return string(rec.Entry.Value), true

@@ -194,7 +194,7 @@ func (p *process) expire(t *topic, now time.Time) {
 	}
 	var expired []gossipstate.Mutation
 	for _, key := range t.state.Expired(p.node.id, p.node.wall(now)) {
-		expired = append(expired, gossipstate.Mutation{Key: key, Withdraw: true})
+		expired = append(expired, t.state.GetOwned(p.node.id, key).Withdrawal())
 	}
 	if len(expired) > 0 {
 		p.commitOwn(t, expired, now)

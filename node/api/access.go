@@ -45,12 +45,18 @@ type AccessChange struct {
 	Peer      string  `json:"peer,omitempty" minLength:"1" maxLength:"128" doc:"peer id, or what names one member; left out, to revoke a rule for writing: everybody may write again"`
 	Authority bool    `json:"authority,omitempty" doc:"grant: its access list counts too"`
 	Write     *string `json:"write,omitempty" maxLength:"256" doc:"grant, revoke: only the right to write shared keys with this prefix"`
+	KeepKeys  bool    `json:"keep_keys,omitempty" doc:"forget: this node first adopts the shared keys that the peer alone holds"`
 }
 
 // AccessChanged is what became of it.
 type AccessChanged struct {
 	Changed bool   `json:"changed"` // false: it was so already
 	Peer    string `json:"peer"`
+
+	// Of forget.
+	Local       bool `json:"local,omitempty" doc:"the network is open, so only this node has forgotten the peer"`
+	KeysRemoved int  `json:"keys_removed,omitempty" doc:"shared keys whose value went with the peer"`
+	KeysKept    int  `json:"keys_kept,omitempty" doc:"shared keys that this node adopted first"`
 }
 
 func (s *Server) registerAccess(api huma.API) {
@@ -70,6 +76,9 @@ type changeAccessInput struct{ Body AccessChange }
 
 func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*output[AccessChanged], error) {
 	c := &in.Body
+	if c.KeepKeys && c.Do != "forget" {
+		return nil, invalid("body.keep_keys", "true", "is for forget alone")
+	}
 	var id peer.ID
 	if c.Peer != "" || c.Do != "revoke" || c.Write == nil {
 		var err error
@@ -77,17 +86,42 @@ func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*outp
 			return nil, err
 		}
 	}
-	var changed bool
+	var done replica.ForgetResult
 	var err error
 	if c.Do == "forget" {
-		changed, err = s.node.Forget(ctx, id)
+		done, err = s.forget(ctx, id, replica.ForgetOptions{KeepKeys: c.KeepKeys})
 	} else {
-		changed, err = s.node.EditAccess(ctx, editOf(c, id))
+		done.Changed, err = s.node.EditAccess(ctx, editOf(c, id))
 	}
 	if err != nil {
 		return nil, s.failAccess(err, id)
 	}
-	return &output[AccessChanged]{AccessChanged{Changed: changed, Peer: text(id)}}, nil
+	return &output[AccessChanged]{AccessChanged{
+		Changed: done.Changed, Peer: text(id), Local: done.Local, KeysRemoved: done.Removed, KeysKept: done.Kept,
+	}}, nil
+}
+
+// memberForgetter is a Node that can keep and count the keys of a member that it forgets. The Node that Of returns is one.
+type memberForgetter interface {
+	ForgetMember(ctx context.Context, member peer.ID, o replica.ForgetOptions) (replica.ForgetResult, error)
+}
+
+func (n ofNode) ForgetMember(ctx context.Context, member peer.ID, o replica.ForgetOptions) (replica.ForgetResult, error) {
+	return n.Replica().ForgetMember(ctx, member, o)
+}
+
+// errCannotKeep: the Node is no memberForgetter.
+var errCannotKeep = errors.New("this node cannot adopt keys")
+
+func (s *Server) forget(ctx context.Context, id peer.ID, o replica.ForgetOptions) (replica.ForgetResult, error) {
+	if n, ok := s.node.(memberForgetter); ok {
+		return n.ForgetMember(ctx, id, o)
+	}
+	if o.KeepKeys {
+		return replica.ForgetResult{}, errCannotKeep
+	}
+	changed, err := s.node.Forget(ctx, id)
+	return replica.ForgetResult{Changed: changed}, err
 }
 
 // errNotGranted: a rule that names a peer which takes no part would let nobody write.
@@ -138,7 +172,13 @@ func (s *Server) resolveListed(ctx context.Context, who string) (peer.ID, error)
 
 // failAccess makes an answer of why the list was not changed.
 func (s *Server) failAccess(err error, id peer.ID) *Error {
+	var unkept *replica.CannotKeepError
 	switch {
+	case errors.As(err, &unkept):
+		return problem(node.CodeQuotaExceeded, unkept.Error()+"; the member is not forgotten",
+			"wait until other nodes have adopted them (state.keep_after), or set them again on a node that may write them")
+	case errors.Is(err, errCannotKeep):
+		return invalid("body.keep_keys", "true", "is not supported by this node")
 	case errors.Is(err, replica.ErrOpenNetwork):
 		return problem(node.CodeOpenNetwork, fmt.Sprintf("network %q is open: anybody may take part", s.node.Info().Network),
 			"network.authorities names who keeps an access list")

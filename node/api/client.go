@@ -263,6 +263,7 @@ type ListOptions struct {
 	Owner      string // "": the merged view and, of keys without one, every owner's entry; else this owner's entries
 	Tombstones bool   // include deleted keys that are still remembered
 	LiveOwners bool   // only keys whose writer is alive or suspect
+	AtRisk     bool   // only shared keys that will be lost: their writer is gone and no node has adopted them
 }
 
 // listPage is how many entries List asks for at a time.
@@ -277,6 +278,9 @@ func (c *Client) List(ctx context.Context, o ListOptions) ([]Value, error) {
 	}
 	if o.LiveOwners {
 		query.Set("live", "true")
+	}
+	if o.AtRisk {
+		query.Set("at_risk", "true")
 	}
 	var all []Value
 	for {

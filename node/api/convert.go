@@ -220,7 +220,7 @@ func valueOf(v replica.Value) Value {
 	out := Value{
 		Key: v.Key, Owner: text(v.Owner), Version: Uint64(v.Clock), OwnerVersion: Uint64(v.Version), Encoding: "base64",
 		Size: len(v.Value), ContentType: v.ContentType, Written: stamp(v.Written), Expires: stamp(v.Expires),
-		Digest: hex.EncodeToString(v.Root[:]), Deleted: v.Deleted,
+		Digest: hex.EncodeToString(v.Root[:]), Deleted: v.Deleted, Author: text(v.Author),
 	}
 	if v.Deleted {
 		return out
@@ -256,7 +256,7 @@ func printable(b []byte) bool {
 }
 
 func versionsOf(v replica.Versions) Versions {
-	out := Versions{Items: make([]PastValue, len(v.Values)), Cut: v.Cut}
+	out := Versions{Items: make([]PastValue, len(v.Values)), Cut: v.Cut, Cause: string(v.Cause)}
 	for i := range v.Values {
 		out.Items[i] = PastValue{valueOf(v.Values[i]), i == 0 && v.Current}
 	}

@@ -77,6 +77,7 @@ type listInput struct {
 	Owner      string `query:"owner" maxLength:"128" doc:"only this owner's entries: peer id, node name, or unique suffix of the id; default: the merged view"`
 	Tombstones bool   `query:"tombstones" doc:"with deleted keys that are still remembered"`
 	Live       bool   `query:"live" doc:"only keys whose writer is alive or suspect, not dead or left"`
+	AtRisk     bool   `query:"at_risk" doc:"only shared keys that will be lost: their writer is gone and no node has adopted them"`
 	Limit      int    `query:"limit" minimum:"1" maximum:"1000" default:"100" doc:"a page also ends after 1 MiB of values"`
 	Cursor     string `query:"cursor" maxLength:"600" doc:"next_cursor of the page before"`
 }
@@ -94,7 +95,9 @@ func (s *Server) list(ctx context.Context, in *listInput) (*output[Page[Value]],
 	if err != nil {
 		return nil, err
 	}
-	all, err := t.List(ctx, replica.ListOptions{Prefix: in.Prefix, Owner: owner, Tombstones: in.Tombstones, LiveOwners: in.Live})
+	all, err := t.List(ctx, replica.ListOptions{
+		Prefix: in.Prefix, Owner: owner, Tombstones: in.Tombstones, LiveOwners: in.Live, AtRisk: in.AtRisk,
+	})
 	if err != nil {
 		return nil, s.fail(err, "")
 	}

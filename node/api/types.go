@@ -279,6 +279,7 @@ type Value struct {
 	Expires      Time    `json:"expires"` // null: never
 	Digest       string  `json:"digest"`  // root of the owner's state that holds it, 64 hex digits
 	Deleted      bool    `json:"deleted"`
+	Author       string  `json:"author,omitempty" doc:"who first wrote it, if owner has adopted it"`
 }
 
 // PastValue is what stood under a key once, or stands there now.
@@ -292,6 +293,7 @@ type Versions struct {
 	Items      []PastValue `json:"items"`
 	NextCursor *string     `json:"next_cursor"` // always null: they are few
 	Cut        bool        `json:"cut"`         // older ones were dropped for want of room
+	Cause      string      `json:"cause,omitempty" doc:"why the key is gone, if nobody deleted it: expired, forgotten, access or withdrawn"`
 }
 
 // Wait says how far a write had come when the answer was sent.
@@ -437,7 +439,7 @@ type Change struct {
 	Value  Value  `json:"value"`         // what holds now; of del the tombstone
 	Old    *Value `json:"old,omitempty"` // what held before; of lost the loser
 	Remote bool   `json:"remote"`        // it came from a peer
-	Cause  string `json:"cause,omitempty" doc:"write, rumor, sync, import, expired or forgotten; others may come; absent in a snapshot"`
+	Cause  string `json:"cause,omitempty" doc:"write, rumor, sync, import, expired, forgotten, access or withdrawn; others may come; absent in a snapshot"`
 	Why    string `json:"why,omitempty" doc:"of lost: what decided, for people"`
 }
 

@@ -1,0 +1,116 @@
+package keeper
+
+import (
+	"cmp"
+	"math"
+	"slices"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// standing is how the entries under one shared key relate to its latest write.
+type standing struct {
+	latest  gossipstate.Record
+	absent  bool                 // the latest write reads as no value
+	holders []gossipstate.Record // the entries of that write
+	rival   gossipstate.Record   // the best entry that reads otherwise; zero: none
+}
+
+func writeOf(r gossipstate.Record) origin.Write { return origin.Of(r.Owner, r.Entry) }
+
+// beats is the order of the merged view. b may be the zero Record.
+func beats(a, b gossipstate.Record) bool {
+	return b.Entry == nil || cmp.Or(cmp.Compare(a.Entry.Clock, b.Entry.Clock), a.Owner.Compare(b.Owner)) > 0
+}
+
+// standingOf examines key. It returns nil if the merged view has no entry under it.
+func (v *View) standingOf(key string) *standing {
+	s := &standing{latest: v.State.Latest(key)}
+	if s.latest.Entry == nil {
+		return nil
+	}
+	s.absent = v.absent(s.latest)
+	latest := writeOf(s.latest)
+	for _, r := range v.State.Writers(key) {
+		switch absent := v.absent(r); {
+		case absent && s.absent:
+			if writeOf(r).SameOrigin(latest) {
+				s.holders = append(s.holders, r)
+			}
+		case !absent && !s.absent && writeOf(r).SameValue(latest):
+			s.holders = append(s.holders, r)
+		case beats(r, s.rival):
+			s.rival = r
+		}
+	}
+	slices.SortFunc(s.holders, func(a, b gossipstate.Record) int { return a.Owner.Compare(b.Owner) })
+	return s
+}
+
+// absent reports whether r is a tombstone or is due to become one.
+func (v *View) absent(r gossipstate.Record) bool { return !r.Live() || v.expired(r) || v.revoked(r) }
+
+func (v *View) expired(r gossipstate.Record) bool {
+	return r.Entry.Expires != 0 && r.Entry.Expires <= v.wall()
+}
+
+// revoked reports whether r is a copy of a write whose author the authorities no longer allow to write the key.
+func (v *View) revoked(r gossipstate.Record) bool {
+	if v.Access == nil || !v.Access.Held() {
+		return false
+	}
+	author := writeOf(r).Author
+	return author != r.Owner && (!v.Access.Member(author) || !v.mayWrite(author, r.Entry.Key))
+}
+
+func (s *standing) heldBy(owner gossipstate.ID) bool {
+	return slices.ContainsFunc(s.holders, func(r gossipstate.Record) bool { return r.Owner == owner })
+}
+
+// orphaned reports whether every holder is gone.
+func (s *standing) orphaned(gone absentees) bool {
+	return !slices.ContainsFunc(s.holders, func(r gossipstate.Record) bool { return !gone.has(r.Owner) })
+}
+
+// secure reports whether the latest write wins in whatever order the gone owners are forgotten.
+func (s *standing) secure(gone absentees) bool {
+	return slices.ContainsFunc(s.holders, func(r gossipstate.Record) bool { return !gone.has(r.Owner) && beats(r, s.rival) })
+}
+
+// ended is when the key became absent by its latest write, in unix ms, and not after now.
+func (v *View) ended(s *standing) uint64 {
+	switch e := s.latest.Entry; {
+	case e.Tombstone:
+		return min(e.Written, v.wall())
+	case v.expired(s.latest):
+		return e.Expires
+	}
+	return v.wall()
+}
+
+// copyFor returns the mutation with which self holds the latest write and beats the rival. The clock stays the same unless that is
+// not enough. ok is false if the entry has no room for the origin, or the clock cannot be raised.
+func (v *View) copyFor(self gossipstate.ID, s *standing) (m gossipstate.Mutation, ok bool) {
+	e := s.latest.Entry
+	m = gossipstate.Mutation{Key: e.Key, Ext: writeOf(s.latest).Ext()}
+	if s.absent {
+		m.Delete, m.Written = true, v.ended(s)
+	} else {
+		m.Value, m.ContentType, m.Written, m.Expires = e.Value, e.ContentType, e.Written, e.Expires
+	}
+	for _, r := range s.holders {
+		m.Clock = max(m.Clock, r.Entry.Clock)
+	}
+	if rival := s.rival.Entry; rival != nil && rival.Clock >= m.Clock {
+		m.Clock = rival.Clock
+		if s.rival.Owner.Compare(self) > 0 {
+			if m.Clock == math.MaxUint64 {
+				return gossipstate.Mutation{}, false
+			}
+			m.Clock++
+		}
+	}
+	return m, len(m.ContentType)+len(m.Ext) <= wire.MaxMeta
+}

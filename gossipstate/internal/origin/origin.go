@@ -1,0 +1,121 @@
+// Package origin identifies the write that an entry stands for. An ordinary entry is its owner's own write. A copy, which a keeper
+// makes of a gone owner's entry, names the original write in Entry.Ext: see PROTOCOL.md, section 10. The package is pure.
+package origin
+
+import (
+	"bytes"
+	"cmp"
+
+	"google.golang.org/protobuf/encoding/protowire"
+
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// Field numbers of the protobuf messages Ext and Origin.
+const (
+	extOrigin protowire.Number = 1
+
+	originAuthor protowire.Number = 1
+	originClock  protowire.Number = 2
+)
+
+// Write is an entry together with the write that it stands for. For a copy, Author and Clock are the holder's claim: the author's
+// signature does not cover them.
+type Write struct {
+	Author wire.ID
+	Clock  wire.Clock // that the author gave it; at most that of the entry
+	Copy   bool       // the entry names its origin
+
+	entry *wire.Entry
+	rest  []byte // the ext of the original
+}
+
+// Of returns the write that the entry e of owner stands for. An ext that does not begin with a valid origin names none.
+func Of(owner wire.ID, e *wire.Entry) Write {
+	own := Write{Author: owner, Clock: e.Clock, entry: e, rest: e.Ext}
+	if len(e.Ext) == 0 {
+		return own
+	}
+	number, kind, n := protowire.ConsumeTag(e.Ext)
+	if n < 0 || number != extOrigin || kind != protowire.BytesType {
+		return own
+	}
+	message, m := protowire.ConsumeBytes(e.Ext[n:])
+	if m < 0 {
+		return own
+	}
+	author, clock, ok := parse(message)
+	if !ok || clock > e.Clock {
+		return own
+	}
+	return Write{Author: author, Clock: clock, Copy: true, entry: e, rest: e.Ext[n+m:]}
+}
+
+// parse decodes an Origin message. It skips unknown fields.
+func parse(b []byte) (author wire.ID, clock wire.Clock, ok bool) {
+	var name []byte
+	for len(b) > 0 {
+		number, kind, n := protowire.ConsumeTag(b)
+		if n < 0 {
+			return wire.ID{}, 0, false
+		}
+		b = b[n:]
+		switch {
+		case number == originAuthor && kind == protowire.BytesType:
+			name, n = protowire.ConsumeBytes(b)
+		case number == originClock && kind == protowire.VarintType:
+			var v uint64
+			v, n = protowire.ConsumeVarint(b)
+			clock = wire.Clock(v)
+		default:
+			n = protowire.ConsumeFieldValue(number, kind, b)
+		}
+		if n < 0 {
+			return wire.ID{}, 0, false
+		}
+		b = b[n:]
+	}
+	if len(name) != len(author) || clock == 0 {
+		return wire.ID{}, 0, false
+	}
+	return wire.ID(name), clock, true
+}
+
+// Ext returns the ext of a copy of w: the origin, followed by the ext of the original.
+func (w Write) Ext() []byte {
+	if w.Copy {
+		return w.entry.Ext // with any fields that this version does not know
+	}
+	message := protowire.AppendBytes(protowire.AppendTag(nil, originAuthor, protowire.BytesType), w.Author[:])
+	message = protowire.AppendVarint(protowire.AppendTag(message, originClock, protowire.VarintType), uint64(w.Clock))
+	return append(protowire.AppendBytes(protowire.AppendTag(nil, extOrigin, protowire.BytesType), message), w.rest...)
+}
+
+// SameOrigin reports whether w and other name the same author and clock. One of them may be the tombstone that ended the other.
+func (w Write) SameOrigin(other Write) bool {
+	return w.Author == other.Author && w.Clock == other.Clock
+}
+
+// SameValue reports whether w and other are live entries of the same write.
+func (w Write) SameValue(other Write) bool {
+	a, b := w.entry, other.entry
+	return w.SameOrigin(other) && !a.Tombstone && !b.Tombstone && a.Written == b.Written && a.Expires == b.Expires &&
+		a.ContentType == b.ContentType && bytes.Equal(a.Value, b.Value) && bytes.Equal(w.rest, other.rest)
+}
+
+// Compare orders writes as the merged view orders their originals, by clock and then author; it is negative when w is the earlier.
+// Within one origin a value comes after a tombstone, since one holder's withdrawal does not end the value for the others. Then the time
+// of writing decides, for an author that lost its store and used a clock twice.
+func (w Write) Compare(other Write) int {
+	return cmp.Or(
+		cmp.Compare(w.Clock, other.Clock), w.Author.Compare(other.Author),
+		cmp.Compare(liveRank(w.entry), liveRank(other.entry)), cmp.Compare(w.entry.Written, other.entry.Written),
+	)
+}
+
+func liveRank(e *wire.Entry) int {
+	if e.Tombstone {
+		return 0
+	}
+	return 1
+}
