@@ -49,7 +49,7 @@ func Includes(d *Digest, generation Generation, version Version) bool {
 // for is taken to be included: the owner may be gone, and could then never confirm it.
 func (s *State) wouldUndo(held *copyOf, d *Digest) bool {
 	old := &held.digest
-	if old.Generation == d.Generation || old.Entries == 0 || old.Root == d.Root {
+	if old.Generation == d.Generation || old.Root == d.Root {
 		return false
 	}
 	l := historyOf(d)
@@ -57,9 +57,9 @@ func (s *State) wouldUndo(held *copyOf, d *Digest) bool {
 	if old.Version <= last || last == 0 && old.Generation <= l.trimmed {
 		return false
 	}
-	recoverable := false
+	recoverable := s.cfg.Domain.Topic != Members
 	held.tree.each(func(e *Entry) bool {
-		recoverable = s.recoverable(e.Key)
+		recoverable = recoverable || s.recoverable(e.Key)
 		return !recoverable
 	})
 	return recoverable

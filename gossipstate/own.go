@@ -201,8 +201,8 @@ func (s *State) entryFor(self Self, t tree, m *Mutation, version Version, now ti
 		}
 		e.Tombstone, e.Value, e.ContentType, e.Expires = true, nil, "", 0
 	}
-	if m.Withdraw && self.Lineage {
-		e.Ext = markWithdrawal(e.Ext)
+	if m.Withdraw && self.Lineage && mine.Live() {
+		e.Ext = markWithdrawal(e.Ext, mine.Entry)
 	}
 	return e, nil
 }

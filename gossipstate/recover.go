@@ -147,24 +147,23 @@ func (m *threeWay) withdrawn(e *Entry) Entry {
 	if e.Tombstone {
 		return *e
 	}
-	return Entry{Key: e.Key, Clock: e.Clock, Tombstone: true, Written: max(m.now, e.Written), Ext: markWithdrawal(nil)}
+	return Entry{Key: e.Key, Clock: e.Clock, Tombstone: true, Written: m.now, Ext: markWithdrawal(nil, e)}
 }
 
 // oursIsLater orders two entries that were both written after the states parted. Their clocks were counted apart, so the wall clock
-// of the owner decides. A withdrawal is no write, though: it only ends values up to its clock that were there before it.
+// of the owner decides. A withdrawal is no write: it ranks right after the value that it ended, and never ends one of a higher clock.
 func (m *threeWay) oursIsLater(ours, theirs *Entry) bool {
-	ends := func(w, e *Entry) bool { return w.Clock >= e.Clock && w.Written >= e.Written }
-	switch o, t := isWithdrawal(ours), isWithdrawal(theirs); {
-	case o && t:
-		return ours.Clock >= theirs.Clock
-	case o:
-		return ends(ours, theirs)
-	case ours.Written >= m.started && ours.Written <= m.now && ours.Written != theirs.Written:
-		return true // even if the wall clock was set back
-	case t:
-		return !ends(theirs, ours)
+	ourTime, weWithdrew := writeTime(ours)
+	theirTime, theyWithdrew := writeTime(theirs)
+	switch {
+	case weWithdrew && !theyWithdrew:
+		return ours.Clock >= theirs.Clock && ourTime >= theirTime
+	case !weWithdrew && ourTime >= m.started && ourTime <= m.now && ourTime != theirTime:
+		return true // this process wrote it, even if the wall clock was set back
+	case theyWithdrew && !weWithdrew:
+		return ours.Clock > theirs.Clock || ourTime > theirTime
 	}
-	return cmp.Or(cmp.Compare(ours.Written, theirs.Written), cmp.Compare(ours.Clock, theirs.Clock)) >= 0
+	return cmp.Or(cmp.Compare(ourTime, theirTime), cmp.Compare(ours.Clock, theirs.Clock)) >= 0
 }
 
 // overriding is winner with a clock that beats, in the merged view, every entry of other owners that loser had beaten.
@@ -186,27 +185,37 @@ func sameWrite(a, b *Entry) bool {
 		a.ContentType == b.ContentType && a.Expires == b.Expires
 }
 
-// extWithdrawal is the field of Entry.Ext that marks a tombstone as a withdrawal or an expiry rather than a user's deletion.
-const extWithdrawal protowire.Number = 2
+// extWithdrawn is the field of Entry.Ext that marks a tombstone as a withdrawal or an expiry rather than a user's deletion. It holds
+// Entry.Written of the value that the tombstone ended.
+const extWithdrawn protowire.Number = 2
 
-// markWithdrawal returns ext with the mark of a withdrawal.
-func markWithdrawal(ext []byte) []byte {
-	if len(ext)+2 > wire.MaxMeta {
+// markWithdrawal returns ext for the tombstone that withdraws ended.
+func markWithdrawal(ext []byte, ended *Entry) []byte {
+	marked := protowire.AppendVarint(protowire.AppendTag(slices.Clip(ext), extWithdrawn, protowire.VarintType), ended.Written)
+	if len(marked) > wire.MaxMeta {
 		return ext
 	}
-	return protowire.AppendVarint(protowire.AppendTag(slices.Clip(ext), extWithdrawal, protowire.VarintType), 1)
+	return marked
 }
 
 func isWithdrawal(e *Entry) bool {
+	_, withdrawal := writeTime(e)
+	return withdrawal
+}
+
+// writeTime is when e was written, in unix ms; for a withdrawal, when the value was written that it ended.
+func writeTime(e *Entry) (written uint64, withdrawal bool) {
 	for ext := e.Ext; e.Tombstone && len(ext) > 0; {
 		field, kind, n := protowire.ConsumeField(ext)
 		if n < 0 {
-			return false
+			break
 		}
-		if field == extWithdrawal && kind == protowire.VarintType {
-			return true
+		if field == extWithdrawn && kind == protowire.VarintType {
+			_, _, tag := protowire.ConsumeTag(ext)
+			written, _ = protowire.ConsumeVarint(ext[tag:])
+			return written, true
 		}
 		ext = ext[n:]
 	}
-	return false
+	return e.Written, false
 }

@@ -1,0 +1,298 @@
+package gossipstate
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// mortal is an owner whose store can be copied, put back and lost. Its wall clock moves on with everything that it does.
+type mortal struct {
+	*author
+	t            tester
+	started, now time.Time
+	forgetBefore uint64
+}
+
+func newMortal(t tester) *mortal {
+	m := &mortal{author: newAuthor(1), t: t, now: testStart}
+	m.self.Lineage = true
+	m.startOn(New(DefaultConfig(testDomain)))
+	return m
+}
+
+func (m *mortal) tick() time.Time {
+	m.now = m.now.Add(time.Second)
+	return m.now
+}
+
+// copyOf is a new replica that holds what from holds of m.
+func (m *mortal) copyOf(from *State) *State {
+	s := New(DefaultConfig(testDomain))
+	require.NoError(m.t, m.send(from, s))
+	return s
+}
+
+func (m *mortal) backup() *State { return m.copyOf(m.state) }
+
+// startOn starts a new process on a copy of store.
+func (m *mortal) startOn(store *State) {
+	m.state, m.started = m.copyOf(store), m.tick()
+	m.self.Generation = max(m.self.Generation+1, generationAt(m.now))
+	if _, _, held := m.state.Digest(m.self.ID); held {
+		m.do()
+	}
+}
+
+func (m *mortal) wipe() { m.startOn(New(DefaultConfig(testDomain))) }
+
+func (m *mortal) do(mutations ...Mutation) {
+	_, err := m.tryForgetting(m.tick(), m.forgetBefore, mutations...)
+	require.NoError(m.t, err)
+}
+
+// send gives to what from holds of m, as a sync does: a delta, and the snapshot if that does not match.
+func (m *mortal) send(from, to *State) (err error) {
+	held, _, _ := to.Digest(m.self.ID)
+	for _, want := range []wire.Want{{Owner: m.self.ID, Generation: held.Generation, Version: held.Version}, {Owner: m.self.ID}} {
+		for _, u := range from.Updates(want, wire.MaxFrame) {
+			v := overWire(m.t, u)
+			_, err = to.Apply(&v, ID{}, m.now)
+		}
+		if !errors.Is(err, ErrRootMismatch) {
+			break
+		}
+	}
+	return err
+}
+
+func (m *mortal) merge(lost *State) Recovered {
+	p, recovered, err := m.state.PrepareMerge(m.self, lost, m.sign, m.started, m.tick(), m.forgetBefore)
+	require.NoError(m.t, err)
+	m.state.Install(p)
+	m.signed(p)
+	return recovered
+}
+
+// meet has m merge what peer holds, if it lacks that, and send the result.
+func (m *mortal) meet(peer *State) {
+	own, _, _ := m.state.Digest(m.self.ID)
+	if theirs, _, held := peer.Digest(m.self.ID); held && !Includes(&own, theirs.Generation, theirs.Version) {
+		m.merge(peer)
+	}
+	require.NoError(m.t, m.send(m.state, peer))
+	m.requireExact(m.t, peer)
+}
+
+func view(s *State) map[string]string {
+	all := map[string]string{}
+	for _, rec := range s.List("") {
+		if rec.Live() {
+			all[rec.Entry.Key] = string(rec.Entry.Value)
+		}
+	}
+	return all
+}
+
+func TestARestoredOwnerIsRefusedUntilItHasMerged(t *testing.T) {
+	m := newMortal(t)
+	m.do(set("limit", "10"), set("banned", "guest"), set("both", "old"), set("same", "x"))
+	old := m.backup()
+	m.do(set("limit", "99"), del("banned"), set("added", "later"), set("both", "lost"))
+	m.do(set("both", "lost again"))
+	peer := m.backup()
+
+	m.startOn(old)
+	m.do(set("both", "alone"), set("new", "alone"))
+	require.ErrorIs(t, m.send(m.state, peer), ErrDiverged)
+	require.Equal(t, "99", read(peer, "limit"))
+	onOurSide := m.backup()
+
+	require.Equal(t, Recovered{Restored: []string{"added", "limit"}, Deleted: []string{"banned"}}, m.merge(peer))
+	require.Equal(t, Clock(4), m.state.Get("both").Entry.Clock, "above the clock that peers knew")
+	for _, replica := range []*State{peer, onOurSide, old} {
+		m.follow(t, replica) // by a delta
+		require.Equal(t, map[string]string{"limit": "99", "added": "later", "both": "alone", "new": "alone", "same": "x"}, view(replica))
+	}
+}
+
+func TestAnExpiryOnAnOldStoreDoesNotEndALaterValue(t *testing.T) {
+	m := newMortal(t)
+	m.do(set("renewed", "old"), set("unchanged", "old"), set("recreated", "old"))
+	old := m.backup()
+	_, err := m.tryForgetting(m.tick(), ForgetAll, del("recreated")) // its clock begins at 1 again
+	require.NoError(t, err)
+	m.do(set("renewed", "new"), set("recreated", "new"))
+	peer := m.backup()
+	m.startOn(old)
+	m.do(Mutation{Key: "renewed", Withdraw: true}, Mutation{Key: "unchanged", Withdraw: true}, Mutation{Key: "recreated", Withdraw: true})
+	m.meet(peer)
+	require.Equal(t, map[string]string{"renewed": "new", "recreated": "new"}, view(peer))
+}
+
+func TestWritesOfThisProcessWinAlthoughItsClockWasSetBack(t *testing.T) {
+	m := newMortal(t)
+	m.do(set("color", "lost"), set("size", "lost"))
+	peer := m.backup()
+	m.now = m.now.Add(-time.Hour)
+	m.wipe()
+	m.do(set("color", "acknowledged"))
+	m.meet(peer)
+	require.Equal(t, map[string]string{"color": "acknowledged", "size": "lost"}, view(peer))
+}
+
+func TestADeletionWhoseTombstoneWasDroppedSurvivesAMerge(t *testing.T) {
+	m := newMortal(t)
+	m.do(set("theirs", "x"), set("ours", "x"), set("kept", "x"))
+	old := m.backup()
+	m.forgetBefore = ForgetAll
+	m.do(del("theirs"))
+	peer := m.backup()
+	m.startOn(old)
+	m.do(del("ours"))
+	m.meet(peer)
+	require.Equal(t, map[string]string{"kept": "x"}, view(peer))
+}
+
+func TestAMergeThatExceedsTheQuotaChangesNothing(t *testing.T) {
+	m := newMortal(t)
+	m.do(batch(0, 3000, setX)...)
+	peer := m.backup()
+	m.wipe()
+	m.do(batch(3000, 6000, setX)...)
+	_, _, err := m.state.PrepareMerge(m.self, peer, m.sign, m.started, m.now, 0)
+	require.ErrorAs(t, err, new(*QuotaError))
+	m.do(batch(3000, 5000, del)...)
+	m.meet(peer)
+	require.Len(t, view(peer), 4000)
+}
+
+func TestMoreRestartsThanALineageLists(t *testing.T) {
+	restarts := func(m *mortal) {
+		for i := range maxAncestors + 2 {
+			m.startOn(m.state)
+			m.do(set("starts", strconv.Itoa(i)))
+		}
+	}
+	t.Run("a peer that was away catches up without the owner", func(t *testing.T) {
+		m := newMortal(t)
+		m.do(set("deleted", "x"))
+		away, replayed := m.backup(), m.backup()
+		m.forgetBefore = ForgetAll
+		m.do(del("deleted"))
+		restarts(m)
+		require.NoError(t, m.send(m.state, away))
+		m.meet(replayed)
+		require.Equal(t, view(away), view(replayed))
+		require.Empty(t, read(replayed, "deleted"))
+	})
+	t.Run("the owner still merges what it lost", func(t *testing.T) {
+		m := newMortal(t)
+		m.do(set("color", "old"))
+		old := m.backup()
+		m.do(set("color", "new"), set("added", "x"))
+		peer := m.backup()
+		m.startOn(old)
+		restarts(m)
+		m.meet(peer)
+		require.Equal(t, "new", read(peer, "color"))
+		require.Equal(t, "x", read(peer, "added"))
+	})
+}
+
+// The model numbers the owner's operations, and a value is the number of the operation that wrote it. What a peer reads under a key
+// may only be replaced by a later operation on that key. A deletion holds as long as its tombstone is kept.
+func TestNoRestoreOrWipeUndoesWhatAPeerHolds(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		const keys = 3
+		m := newMortal(t)
+		drops := rapid.Bool().Draw(t, "tombstones are dropped")
+		var peers, backups []*State
+		var seen [3][keys]int // by peer and key: the newest operation that it has shown
+		for range seen {
+			peers = append(peers, New(DefaultConfig(testDomain)))
+		}
+		operations, starts := 0, 0
+		var deletions [keys][]int
+		check := func(*rapid.T) {
+			for i, peer := range peers {
+				for k := range keys {
+					rec, last := peer.Get(keyName(k)), seen[i][k]
+					later := slices.IndexFunc(deletions[k], func(n int) bool { return n >= last })
+					if !rec.Live() {
+						require.True(t, last == 0 || later >= 0, "peer %d: %s is gone, but nothing deleted it", i, keyName(k))
+						if last > 0 {
+							seen[i][k] = deletions[k][later]
+						}
+						continue
+					}
+					seen[i][k], _ = strconv.Atoi(string(rec.Entry.Value))
+					if !drops || later < 0 {
+						require.GreaterOrEqual(t, seen[i][k], last, "peer %d: %s went back", i, keyName(k))
+					}
+				}
+			}
+		}
+		start := func(t *rapid.T, store *State) {
+			if starts++; starts > maxAncestors {
+				t.Skip("beyond what a lineage lists")
+			}
+			m.startOn(store)
+		}
+		key, peer := rapid.IntRange(0, keys-1), rapid.SampledFrom([]int{0, 1, 2})
+		t.Repeat(map[string]func(*rapid.T){
+			"set": func(t *rapid.T) {
+				operations++
+				m.do(set(keyName(key.Draw(t, "key")), strconv.Itoa(operations)))
+			},
+			"delete": func(t *rapid.T) {
+				k := key.Draw(t, "key")
+				if read(m.state, keyName(k)) == "" {
+					t.Skip("absent")
+				}
+				operations++
+				deletions[k] = append(deletions[k], operations)
+				m.do(del(keyName(k)))
+			},
+			"drop tombstones": func(t *rapid.T) {
+				if _, _, held := m.state.Digest(m.self.ID); !drops || !held {
+					t.Skip("none")
+				}
+				_, err := m.tryForgetting(m.tick(), ForgetAll)
+				require.NoError(t, err)
+			},
+			"back up": func(*rapid.T) { backups = append(backups, m.backup()) },
+			"restart": func(t *rapid.T) { start(t, m.state) },
+			"wipe":    func(t *rapid.T) { start(t, New(DefaultConfig(testDomain))) },
+			"restore": func(t *rapid.T) {
+				if len(backups) == 0 {
+					t.Skip("no backup")
+				}
+				start(t, backups[rapid.IntRange(0, len(backups)-1).Draw(t, "backup")])
+			},
+			"meet": func(t *rapid.T) { m.meet(peers[peer.Draw(t, "peer")]) },
+			"gossip": func(t *rapid.T) {
+				from := append([]*State{m.state}, peers...)[rapid.IntRange(0, len(peers)).Draw(t, "from")]
+				if err := m.send(from, peers[peer.Draw(t, "to")]); err != nil {
+					require.ErrorIs(t, err, ErrDiverged)
+				}
+			},
+			"": check,
+		})
+		for _, p := range append(peers, peers...) {
+			m.meet(p)
+			check(t)
+		}
+		for i, p := range peers {
+			require.Equal(t, m.state.Fingerprint(), p.Fingerprint(), fmt.Sprint("peer ", i))
+		}
+	})
+}
