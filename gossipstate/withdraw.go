@@ -17,7 +17,7 @@ func (s *State) Beaten(owner ID, keys []string) []string {
 		if !mine.Live() || !Shared(s.cfg.Domain.Topic, key) || !s.merged.winner(key).beats(mine) {
 			continue
 		}
-		if !mine.write().Copy && s.Latest(key).write().Author != owner {
+		if !mine.write().Copy && s.Latest(key).Author() != owner {
 			beaten = append(beaten, key)
 		}
 	}
@@ -68,6 +68,10 @@ func (r Record) Withdrawal() Mutation {
 
 // Withdrawn reports whether r is a tombstone that is marked as the withdrawal or expiry of its owner's value, and so is no delete.
 func (r Record) Withdrawn() bool { return r.Entry != nil && isWithdrawal(r.Entry) }
+
+// Author is the owner that first wrote r, which must not be the zero Record. It differs from r.Owner for a copy that r.Owner keeps of a
+// gone owner's entry, and is then r.Owner's claim.
+func (r Record) Author() ID { return r.write().Author }
 
 // write is the write that r stands for. r must not be the zero Record.
 func (r Record) write() origin.Write { return origin.Of(r.Owner, r.Entry) }

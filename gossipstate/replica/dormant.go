@@ -151,6 +151,7 @@ func (t *table) expireDormant(now time.Time) {
 			})
 		}
 		for _, copy := range t.sleepers.take(owner) {
+			t.noteDormantEndings(&copy, now)
 			t.disk.dirty(copy.topic, owner).all()
 		}
 		t.r.counters.one(CountForget, "forgotten")

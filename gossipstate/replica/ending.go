@@ -97,7 +97,7 @@ func (t *table) noteEnding(tt *topicTable, e *gossipstate.Event, cause Cause, no
 	if !undeleted {
 		return
 	}
-	author := origin.Of(e.Old.Owner, e.Old.Entry).Author
+	author := e.Old.Author()
 	tt.endings.add(tt.endingKey(e.Old.Owner, e.Key), ending{e.Old.Owner, author, e.Old.Entry.Clock, now, cause})
 	log, level := &t.routineEndings, slog.LevelInfo
 	if gossipstate.Shared(tt.name, e.Key) && (cause == CauseForgotten || cause == CauseAccess) {
@@ -108,6 +108,18 @@ func (t *table) noteEnding(tt *topicTable, e *gossipstate.Event, cause Cause, no
 			"topic", tt.name, "key", e.Key, "cause", string(cause), "reason", reason, "writer", PeerOf(author))
 	} else {
 		log.skipped++
+	}
+}
+
+// noteDormantEndings records and logs the values that go with a dormant copy whose owner is forgotten. No event tells of them, since
+// this process has never shown them to readers.
+func (t *table) noteDormantEndings(d *dormant, now time.Time) {
+	tt, u := t.topics[d.topic], d.copy.Update()
+	for i := range u.Entries {
+		old := gossipstate.Record{Owner: u.Digest.Owner, Entry: &u.Entries[i]}
+		if held := tt.signed(old.Entry.Key, old.Owner); old.Live() && !held.Live() && (held.Entry == nil || held.Entry.Clock < old.Entry.Clock) {
+			t.noteEnding(tt, &gossipstate.Event{Kind: gossipstate.EventDelete, Key: old.Entry.Key, Old: old}, CauseForgotten, now)
+		}
 	}
 }
 

@@ -60,7 +60,7 @@ func (tt *topicTable) versions(key string, owner gossipstate.ID) (v Versions) {
 	case now.Live():
 	case ended && (now.Entry == nil || now.Entry.Clock <= end.clock):
 		v.Cause = end.cause
-		if !v.Current || now.Entry.Clock < end.clock || firstWriter(now) != end.author {
+		if !v.Current || now.Entry.Clock < end.clock || now.Author() != end.author {
 			// The value left no tombstone. One that stands there is an earlier writer's, and is not why the key is gone.
 			records = slices.DeleteFunc(records, func(r gossipstate.Record) bool { return !r.Live() })
 			v.Values, v.Current = []Value{end.value(key)}, true

@@ -81,7 +81,7 @@ func (tt *topicTable) noticeCopies(changed []*gossipstate.Entry) {
 	}
 }
 
-// atRisk are the values under shared keys that only gone owners hold, and that no node has adopted in time.
+// atRisk are the shared keys whose value only gone owners hold, and that no node has adopted in time.
 func (t *table) atRisk(tt *topicTable) map[string]bool {
 	keys := map[string]bool{}
 	for _, key := range tt.keeper.AtRisk(t.keeperView(tt, time.Now())) {

@@ -122,6 +122,16 @@ func TestAKeyThatNobodyAdoptsIsAtRiskAndGoesWithItsCause(t *testing.T) {
 	})
 }
 
+func TestAKeyThatWentWhileTheNodeWasDownHasItsCauseToo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, writer, _ := silent(t, newCluster(t), time.Hour)
+		history, err := n.topic(t).History(t.Context(), "shape", "")
+		require.NoError(t, err)
+		require.Equal(t, CauseForgotten, history.Cause)
+		require.Equal(t, writer.host.ID(), history.Values[0].Owner)
+	})
+}
+
 func TestAnAdoptedKeyStillExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := newCluster(t).ring(3, forgettingSoon())

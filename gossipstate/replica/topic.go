@@ -182,7 +182,7 @@ func (t *Reader) List(ctx context.Context, o ListOptions) (values []Value, err e
 			atRisk = tb.atRisk(tt)
 		}
 		for _, rec := range records {
-			if o.LiveOwners && !tb.isLive(firstWriter(rec)) || o.AtRisk && !atRisk[rec.Entry.Key] {
+			if o.LiveOwners && !tb.isLive(rec.Author()) || o.AtRisk && !atRisk[rec.Entry.Key] {
 				continue
 			}
 			if rec = tt.state.Visible(rec); o.Tombstones || rec.Live() {

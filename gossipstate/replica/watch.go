@@ -9,7 +9,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 )
 
@@ -161,7 +160,7 @@ func (tt *topicTable) value(rec gossipstate.Record) Value {
 		Key: e.Key, Owner: PeerOf(rec.Owner), Value: e.Value, Clock: e.Clock, Version: e.Version,
 		ContentType: e.ContentType, Deleted: e.Tombstone,
 	}
-	if author := firstWriter(rec); author != rec.Owner {
+	if author := rec.Author(); author != rec.Owner {
 		v.Author = PeerOf(author)
 	}
 	v.Written, v.Expires = stamp(e.Written), stamp(e.Expires)
@@ -169,11 +168,6 @@ func (tt *topicTable) value(rec gossipstate.Record) Value {
 		v.Root = d.Root
 	}
 	return v
-}
-
-// firstWriter is the owner that first wrote rec, which must not be the zero Record.
-func firstWriter(rec gossipstate.Record) gossipstate.ID {
-	return origin.Of(rec.Owner, rec.Entry).Author
 }
 
 // lastStamp is the end of the year 9999 in unix ms: what comes after has no form in RFC 3339.

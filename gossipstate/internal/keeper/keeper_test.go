@@ -143,7 +143,7 @@ func TestMembersTakeTurnsAndOneCopyIsEnough(t *testing.T) {
 func TestOnlyTheAbsenceThatANodeHasSeenCountsUntilForgettingIsNear(t *testing.T) {
 	start := time.Unix(1_700_000_000, 0)
 	for silent, want := range map[time.Duration]time.Duration{
-		0: time.Hour, 5 * time.Hour: time.Hour, 17*time.Hour + 30*time.Minute: 30 * time.Minute, 23 * time.Hour: 0,
+		0: time.Hour, 5 * time.Hour: time.Hour, 11*time.Hour + 30*time.Minute: 30 * time.Minute, 23 * time.Hour: 0,
 	} {
 		require.Equal(t, want, testConfig.adoptableFrom(&Member{Since: start, Heard: start.Add(-silent)}).Sub(start), silent)
 	}

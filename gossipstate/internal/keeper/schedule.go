@@ -62,10 +62,11 @@ func MembersOf(live *liveness.Table, now time.Time) []Member {
 }
 
 // adoptableFrom is when the keys of m, which is not alive, may be adopted. Only the absence that this process has seen counts, so the
-// first node that is up after an outage does not adopt from all the others. That wait is cut short before m is forgotten.
+// first node that is up after an outage does not adopt from all the others. That wait ends when m has been silent for half
+// of ForgetAfter: a node that restarts later than that does not load its state.
 func (c *Config) adoptableFrom(m *Member) time.Time {
 	at := m.Since.Add(c.after())
-	if last := m.Heard.Add(c.ForgetAfter * 3 / 4); !m.Heard.IsZero() && last.Before(at) {
+	if last := m.Heard.Add(c.ForgetAfter / 2); !m.Heard.IsZero() && last.Before(at) {
 		at = last
 	}
 	if at.Before(m.Since) {
