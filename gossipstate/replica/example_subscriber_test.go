@@ -11,6 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -61,6 +62,9 @@ func Example_subscriber() {
 		log.Fatal(err)
 	}
 	for _, e := range update.Entries {
+		if (gossipstate.Record{Owner: author, Entry: &e}).Author() != author {
+			continue // a copy that keeps the key of a retired node: no change
+		}
 		fmt.Printf("%s = %s\n", e.Key, e.Value)
 	}
 	// Output: color = teal
