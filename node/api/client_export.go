@@ -8,10 +8,10 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"sync"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
-	"github.com/p2pnode/p2pnode/node"
 )
 
 // Export writes an export to out: the state of every owner that has a key under prefix, of all for "", on the client's topic,
@@ -77,9 +77,8 @@ func (c *Client) Import(ctx context.Context, in io.Reader, dryRun bool) (ImportR
 // not-allowed, after which nothing was written either.
 func (c *Client) Adopt(ctx context.Context, in io.Reader, o replica.AdoptOptions) (ImportReport, error) {
 	report, err := c.sendExport(ctx, in, params("adopt", "true", "prefix", o.Prefix), o.DryRun)
-	if err == nil && report.Adopted == nil {
-		return report, problem(node.CodeBadUsage, "the node is too old to adopt keys, and treated the request as a plain import",
-			"upgrade the node, and import again")
+	if e, ok := errors.AsType[*Error](err); ok && slices.ContainsFunc(e.Errors, func(f Fault) bool { return f.Location == "query.adopt" }) {
+		e.Hint = "the node is too old to adopt keys: upgrade it"
 	}
 	return report, err
 }
