@@ -160,7 +160,7 @@ func New(h host.Host, cfg Config) (*Dialer, error) {
 	d := &Dialer{host: h, cfg: cfg, log: cfg.Logger, byID: make(map[peer.ID]*target)}
 	for _, info := range merge(cfg.Addrs) {
 		if info.ID == h.ID() {
-			d.log.Info("bootstrap address skipped: it has this node's own peer id", "addrs", info.Addrs)
+			d.log.Info("bootstrap address skipped: it is this node's own", "addrs", info.Addrs)
 			d.own = info
 			continue
 		}

@@ -228,6 +228,9 @@ func TestDialerSkipsItself(t *testing.T) {
 	require.NoError(t, err)
 	require.Zero(t, d.State().Wanted)
 	require.Contains(t, logged.String(), "it is this node's own")
+	own, complete := d.OwnAddrs(t.Context())
+	require.True(t, complete)
+	require.Equal(t, h.Addrs(), own)
 }
 
 func TestAttemptExplainsEachFailure(t *testing.T) {
