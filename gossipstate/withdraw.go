@@ -9,7 +9,8 @@ import (
 
 // Beaten lists the keys under which owner has a live entry of its own writing that a later write of another owner beats: it is to
 // withdraw them. An entry that is beaten only by a copy of an earlier write, or of one of owner's own, is not listed. Nor are the
-// copies that owner keeps for others: a keeper withdraws those after a delay.
+// copies that owner keeps for others: a keeper withdraws those after a delay. Nor is an entry that ties with an identical
+// one, as after a backup was adopted: it must outlast that entry's owner.
 func (s *State) Beaten(owner ID, keys []string) []string {
 	var beaten []string
 	for _, key := range keys {
@@ -17,7 +18,9 @@ func (s *State) Beaten(owner ID, keys []string) []string {
 		if !mine.Live() || !Shared(s.cfg.Domain.Topic, key) || !s.merged.winner(key).beats(mine) {
 			continue
 		}
-		if !mine.write().Copy && s.Latest(key).Author() != owner {
+		latest := s.Latest(key)
+		identical := latest.Entry.Clock == mine.Entry.Clock && sameWrite(latest.Entry, mine.Entry)
+		if !mine.write().Copy && latest.Author() != owner && !identical {
 			beaten = append(beaten, key)
 		}
 	}

@@ -121,7 +121,7 @@ func (t *table) checkWrite(tt *topicTable, mutations []gossipstate.Mutation, now
 // plan returns the mutations that restore keys on a topic, and counts each key. now is in unix ms.
 func (a *Adopted) plan(tt *topicTable, keys map[string]*backupKey, now uint64) (mutations []gossipstate.Mutation) {
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
-		k, held := keys[key], tt.read(key, tt.self)
+		k, held := keys[key], tt.signed(key, tt.self)
 		saved := k.winner.Entry
 		switch {
 		case !readable(saved, now):

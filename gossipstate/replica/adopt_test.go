@@ -242,3 +242,36 @@ func TestAPlainImportCountsTheKeysThatWillNotLast(t *testing.T) {
 		}
 	})
 }
+
+func TestAnAdoptedKeySurvivesAPlainImportOfTheSameBackup(t *testing.T) {
+	for _, adopterWins := range []bool{true, false} {
+		for _, adoptFirst := range []bool{true, false} {
+			t.Run(fmt.Sprintf("larger id: %v, adopt first: %v", adopterWins, adoptFirst), func(t *testing.T) {
+				synctest.Test(t, func(t *testing.T) {
+					c := newCluster(t)
+					old, n := c.start(), c.start(withFirstSync(0))
+					if n.self.Compare(old.self) > 0 != adopterWins {
+						old, n = n, old
+					}
+					old.set(t, "color", "teal")
+					backup := old.export(t, ExportOptions{})
+					old.kill()
+					if adoptFirst {
+						n.mustAdopt(t, backup)
+					}
+					n.load(t, backup, false)
+					if !adoptFirst {
+						n.mustAdopt(t, backup)
+					}
+					var withdrawals []gossipstate.Mutation
+					n.table(t, func(tb *table) {
+						withdrawals = tb.withdrawals(tb.topics["main"], []string{"color"}) // as at a restart
+						tb.forget(old.self, time.Now())
+					})
+					require.Empty(t, withdrawals)
+					require.Equal(t, "teal", n.get(t, "color"))
+				})
+			})
+		}
+	}
+}
