@@ -165,7 +165,7 @@ them first; if it cannot adopt them all, nothing is forgotten.`,
 }
 
 // forgetEffects is what to add to the report of a forget: where it acted, and what became of the member's shared keys.
-func forgetEffects(done api.AccessChanged) (effects string) {
+func forgetEffects(done api.AccessOutcome) (effects string) {
 	keys := func(n int) string {
 		if n == 1 {
 			return "1 shared key"
@@ -187,7 +187,7 @@ func forgetEffects(done api.AccessChanged) (effects string) {
 // changeAccess has the node change its access list and says what is so now.
 func (a *app) changeAccess(ctx context.Context, change api.AccessChange, what string) error {
 	return a.ask(ctx, func(ctx context.Context, node *api.Client) error {
-		done, err := node.ChangeAccess(ctx, change)
+		done, err := node.ChangeAccessOutcome(ctx, change)
 		if err != nil {
 			return err
 		}

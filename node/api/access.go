@@ -52,8 +52,11 @@ type AccessChange struct {
 type AccessChanged struct {
 	Changed bool   `json:"changed"` // false: it was so already
 	Peer    string `json:"peer"`
+}
 
-	// Of forget.
+// AccessOutcome is the whole answer to an AccessChange. The fields beside AccessChanged are those of forget.
+type AccessOutcome struct {
+	AccessChanged
 	Local       bool `json:"local,omitempty" doc:"the network is open, so only this node has forgotten the peer"`
 	KeysRemoved int  `json:"keys_removed,omitempty" doc:"shared keys whose value went with the peer"`
 	KeysKept    int  `json:"keys_kept,omitempty" doc:"shared keys that this node adopted first"`
@@ -74,7 +77,7 @@ func (s *Server) registerAccess(api huma.API) {
 
 type changeAccessInput struct{ Body AccessChange }
 
-func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*output[AccessChanged], error) {
+func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*output[AccessOutcome], error) {
 	c := &in.Body
 	if c.KeepKeys && c.Do != "forget" {
 		return nil, invalid("body.keep_keys", "true", "is for forget alone")
@@ -96,8 +99,8 @@ func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*outp
 	if err != nil {
 		return nil, s.failAccess(err, id)
 	}
-	return &output[AccessChanged]{AccessChanged{
-		Changed: done.Changed, Peer: text(id), Local: done.Local, KeysRemoved: done.Removed, KeysKept: done.Kept,
+	return &output[AccessOutcome]{AccessOutcome{
+		AccessChanged: AccessChanged{Changed: done.Changed, Peer: text(id)}, Local: done.Local, KeysRemoved: done.Removed, KeysKept: done.Kept,
 	}}, nil
 }
 
@@ -244,14 +247,20 @@ func (c *Client) Access(ctx context.Context) (AccessList, error) {
 
 // ChangeAccess has an authority change that. A node that is none answers with an *Error of the code no-authority.
 func (c *Client) ChangeAccess(ctx context.Context, change AccessChange) (AccessChanged, error) {
+	outcome, err := c.ChangeAccessOutcome(ctx, change)
+	return outcome.AccessChanged, err
+}
+
+// ChangeAccessOutcome is ChangeAccess that also says where a forget acted, and what became of the peer's shared keys.
+func (c *Client) ChangeAccessOutcome(ctx context.Context, change AccessChange) (AccessOutcome, error) {
 	body, err := json.Marshal(change)
 	if err != nil {
-		return AccessChanged{}, fmt.Errorf("encode change: %w", err)
+		return AccessOutcome{}, fmt.Errorf("encode change: %w", err)
 	}
 	req, err := c.request(ctx, http.MethodPost, "/v1/access", nil, body)
 	if err != nil {
-		return AccessChanged{}, err
+		return AccessOutcome{}, err
 	}
 	req.Header.Set("Content-Type", "application/json")
-	return do[AccessChanged](c, req)
+	return do[AccessOutcome](c, req)
 }
