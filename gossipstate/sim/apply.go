@@ -62,7 +62,16 @@ func (p *process) apply(t *topic, v *wire.Verified, a arrival, now time.Time) (
 	result, err := t.state.Apply(v, a.from.owner, now)
 	p.s.note(uint64(result.Outcome))
 	p.checkApplied(t, v, &result, err)
+	if owner == p.node.id && p.lacks(t, &u.Digest) {
+		p.fetchOwn(t, a.from)
+	}
 	switch {
+	case errors.Is(err, gossipstate.ErrDiverged):
+		p.node.Diverged++
+		if owner != p.node.id {
+			p.handBack(t, p.s.byID[owner])
+		}
+		return 0, false, err
 	case errors.Is(err, gossipstate.ErrRootMismatch):
 		p.node.Mismatches++
 		if p.pullAfterMismatch(t, owner, a.from, now) {

@@ -143,8 +143,8 @@ func (p *process) checkSigned(t *topic, pending *gossipstate.Pending, mutations 
 	if live != 0 {
 		p.s.fail("node %d lost %d of its own keys at version %d", p.node.index, live, d.Version)
 	}
-	// Each change is the next version: even one of the generation alone.
-	if before := t.heldOf(p.node).digest(); d.Version != before.Version+1 || d.Generation < before.Generation {
+	// Each change is the next version, even one of the generation alone. It skips one to carry tombstones past its own floor.
+	if before := t.heldOf(p.node).digest(); d.Version != max(before.Version, min(d.Floor, d.Version-1))+1 || d.Generation < before.Generation {
 		p.s.fail("node %d signs generation %d version %d after generation %d version %d",
 			p.node.index, d.Generation, d.Version, before.Generation, before.Version)
 	}

@@ -185,14 +185,8 @@ func TestANodeThatLostItsStoreMeetsWhatItSaidBefore(t *testing.T) {
 		w.run(40 * time.Second)
 		w.Restart(4, true)
 		w.within(w.cfg.FirstSync, func() bool { return w.Published(4) }, "node 4 publishes alone")
-		delete(w.owned, ownedKey{4, "~/more"})
 		for i := range seed / 2 { // versions up to those before, the same or beyond
 			w.set(4, "~/mine", fmt.Sprint("after ", i))
-		}
-		if seed < 2 {
-			delete(w.owned, ownedKey{4, "~/mine"}) // it says nothing, and takes back what it said
-		} else {
-			w.shared["color"] = claim{owner: w.nodes[4].id, deleted: true} // nobody says so any more
 		}
 		w.run(5 * time.Second)
 		w.Heal()

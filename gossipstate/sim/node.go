@@ -11,6 +11,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/recovery"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -89,6 +90,7 @@ var topicNames = [topics]string{wire.Members, Main}
 type process struct {
 	s     *Sim
 	node  *node
+	began time.Duration
 	rng   *rand.Rand
 	topic [topics]*topic
 	live  *liveness.Table
@@ -133,6 +135,7 @@ type topic struct {
 	newest    map[wire.ID]wire.Digest   // of owners with a gap: the newest digest seen
 	held      []moment                  // by node: what state is known to hold, to check it
 	items     *reconcile.Items          // of what state holds: the set that is reconciled
+	lost      *recovery.Inbox           // states of this node that peers have handed back
 	sum       uint64                    // of what is held, to compare nodes at no cost
 }
 
@@ -147,14 +150,14 @@ func (s *Sim) start(n *node) {
 		panic("sim: the configuration was checked: " + err.Error())
 	}
 	p := &process{
-		s: s, node: n, rng: rand.New(rand.NewPCG(s.cfg.Seed, uint64(n.index)<<32|n.starts)), live: live,
+		s: s, node: n, began: s.clock, rng: rand.New(rand.NewPCG(s.cfg.Seed, uint64(n.index)<<32|n.starts)), live: live,
 		links: make([]*link, len(n.edges)), dials: liveness.NewDials(),
 	}
 	for i, name := range topicNames {
 		domain := wire.Domain{Network: Network, Topic: name}
 		p.topic[i] = &topic{
 			index: i, domain: domain, state: gossipstate.New(gossipstate.DefaultConfig(domain)),
-			items: reconcile.NewItems(p.rng), newest: map[wire.ID]wire.Digest{},
+			items: reconcile.NewItems(p.rng), newest: map[wire.ID]wire.Digest{}, lost: recovery.NewInbox(domain, n.id),
 		}
 	}
 	n.proc = p

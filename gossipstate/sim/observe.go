@@ -31,6 +31,8 @@ type Counters struct {
 	Stale, Gaps, Mismatches, Full uint64
 	OwnerUnknown, OverRate        uint64
 	OwnNewer                      uint64 // digests of its own that it did not sign
+	Diverged                      uint64 // digests refused because their owner had lost writes
+	Merges                        uint64 // of its own lost states
 	Forgotten                     uint64 // updates of owners that were forgotten
 }
 
@@ -57,7 +59,7 @@ func (s *Sim) Total() Counters {
 			t.Applied[i] += c.Applied[i]
 		}
 		t.Stale, t.Gaps, t.Mismatches, t.Full = t.Stale+c.Stale, t.Gaps+c.Gaps, t.Mismatches+c.Mismatches, t.Full+c.Full
-		t.Forgotten += c.Forgotten
+		t.Forgotten, t.Diverged, t.Merges = t.Forgotten+c.Forgotten, t.Diverged+c.Diverged, t.Merges+c.Merges
 		t.OwnerUnknown, t.OverRate, t.OwnNewer = t.OwnerUnknown+c.OwnerUnknown, t.OverRate+c.OverRate, t.OwnNewer+c.OwnNewer
 	}
 	return t

@@ -42,7 +42,7 @@ func (m *identity) beat(now time.Time) uint32 {
 }
 
 func (p *process) selfOn(t *topic) gossipstate.Self {
-	self := gossipstate.Self{ID: p.node.id, Generation: p.me.generation, Status: p.me.status}
+	self := gossipstate.Self{ID: p.node.id, Generation: p.me.generation, Status: p.me.status, Lineage: t.index != members}
 	if t.index == members {
 		self.BeatAnchor = p.me.chain.Anchor()
 		self.BeatT0 = uint64(p.node.wall(p.me.t0).UnixMilli())
@@ -79,6 +79,7 @@ func (p *process) publishSelf() {
 	p.openBeats(now)
 	p.scheduleBeats(now)
 	p.renew(now)
+	p.mergeLost(p.topic[mainTopic], now)
 }
 
 // renew signs what this node holds of its own from an earlier generation as this one's. What others have replaced meanwhile
@@ -106,6 +107,7 @@ func (p *process) heldGeneration() wire.Generation {
 		if d, _, ok := t.state.Digest(p.node.id); ok {
 			largest = max(largest, d.Generation)
 		}
+		largest = max(largest, t.lost.Generation())
 	}
 	return largest
 }
@@ -130,18 +132,28 @@ func (p *process) commit(t *topic, mutations []gossipstate.Mutation, now time.Ti
 		return ErrNotRunning
 	}
 	wall := p.node.wall(now)
-	forgetBefore := uint64(max(0, wall.Add(-p.s.cfg.TombstoneTTL).UnixMilli()))
-	pending, err := t.state.Prepare(p.selfOn(t), mutations, p.node.sign, wall, forgetBefore)
+	pending, err := t.state.Prepare(p.selfOn(t), mutations, p.node.sign, wall, p.forgetBefore(wall))
 	if err != nil {
 		return err
 	}
-	p.node.said.record(t, pending)
 	p.checkSigned(t, pending, mutations)
+	p.install(t, pending, now)
+	return nil
+}
+
+// forgetBefore is the time, in unix ms, before which the tombstones were written that this node need not keep.
+func (p *process) forgetBefore(wall time.Time) uint64 {
+	return uint64(max(0, wall.Add(-p.s.cfg.TombstoneTTL).UnixMilli()))
+}
+
+// install makes a prepared change of the node's own namespace visible and publishes it.
+func (p *process) install(t *topic, pending *gossipstate.Pending, now time.Time) gossipstate.Result {
+	p.node.said.record(t, pending)
 	result := t.state.Install(pending)
 	p.checkCopy(t, p.node.id, &result)
 	p.applied(t, p.node.id, &result, arrival{own: true, heard: true}, now)
 	p.wakePublisher(t)
-	return nil
+	return result
 }
 
 // commitOwn is commit for what cannot be refused.
@@ -157,7 +169,7 @@ func (p *process) commitOwn(t *topic, mutations []gossipstate.Mutation, now time
 func (p *process) receiveOwn(t *topic, v *wire.Verified, a arrival, now time.Time) (gossipstate.Outcome, error) {
 	d := &v.Update().Digest
 	held, _, ok := t.state.Digest(p.node.id)
-	if ok && d.Compare(&held) <= 0 || p.me.conflict {
+	if ok && d.Compare(&held) <= 0 && !p.lacks(t, d) || p.me.conflict {
 		p.node.Stale++
 		return gossipstate.Stale, nil
 	}
@@ -172,6 +184,9 @@ func (p *process) receiveOwn(t *topic, v *wire.Verified, a arrival, now time.Tim
 		}
 	}
 	p.renew(now)
+	if p.lacks(t, d) {
+		p.fetchOwn(t, a.from)
+	}
 	return outcome, nil
 }
 
