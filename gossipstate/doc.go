@@ -11,5 +11,7 @@
 // it to a newer digest as a whole or changes nothing. Keys that several owners may write have a merged view over all
 // owners: the entry with the highest clock, then the highest owner, wins; a tombstone that wins means "absent".
 //
+// A digest may carry a lineage, by which replicas notice that its owner has lost writes: see [ErrDiverged] and [State.PrepareMerge].
+//
 // PROTOCOL.md beside this file states the wire and the invariants for other languages.
 package gossipstate

@@ -63,6 +63,7 @@ const (
 	CodeUnknownMember        = "unknown-member"
 	CodeAmbiguousPeer        = "ambiguous-peer"
 	CodeBadKey               = "bad-key"
+	CodeRecoveryBlocked      = "recovery-blocked"
 	CodeReservedKey          = "reserved-key"
 	CodeValueTooLarge        = "value-too-large"
 	CodeQuotaExceeded        = "quota-exceeded"
@@ -180,6 +181,7 @@ var explanations = [...]Explanation{
 	{CodeQuotaExceeded, ExitResource, 507, "this node's own state is full: delete keys that are no longer needed"},
 	{CodeQuotaNearlyFull, 0, 0, "this node uses four fifths of the 4,096 entries or 1 MiB that one node may have on a topic, beyond which writes fail: delete keys, or write on other nodes or topics"},
 	{CodeRelayFull, ExitCheck, 0, "others cannot connect to this node, and the relays that it knows have no place left: run another with --relay-service, or raise network.max_peers there"},
+	{CodeRecoveryBlocked, 0, 0, "this node started on an older or empty store, and cannot take back the writes that peers hold: they do not fit its quota or disk, or neither side can dial the other; those peers refuse its new writes until that is fixed"},
 	{CodeReservedKey, ExitRefused, 403, "the key is the node's own and cannot be written by hand: choose another"},
 	{CodeStateFull, 0, 0, "state.max_memory is full, so this node refuses updates of other nodes and its reads may be out of date: raise the setting and restart the node, or delete keys; it then catches up by itself"},
 	{CodeStateNearlyFull, 0, 0, "four fifths of state.max_memory are used; when it is full, this node refuses updates of other nodes: raise the setting and restart the node, or delete keys"},

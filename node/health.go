@@ -97,7 +97,29 @@ func (n *Node) Health(ctx context.Context) []Check {
 	if err != nil {
 		return []Check{stoppedCheck(err)}
 	}
-	return append(checks, roomChecks(room, l.members)...)
+	recovery, err := n.replica.Recovery(ctx)
+	if err != nil {
+		return []Check{stoppedCheck(err)}
+	}
+	return slices.Concat(checks, checksOf(roomProblems(room, l.members)), checksOf(recoveryProblems(recovery, l.members)))
+}
+
+// checkNames names the checks that appear only while there is a problem, by the code of the problem.
+var checkNames = map[string]string{
+	CodeStateFull: "memory", CodeStateNearlyFull: "memory", CodeStateRefused: "replication", CodeQuotaNearlyFull: "quota",
+	CodeRecoveryBlocked: "recovery",
+}
+
+// checksOf returns one check for each problem.
+func checksOf(problems []Problem) (checks []Check) {
+	for _, p := range problems {
+		c := Check{Name: checkNames[p.Code], Status: CheckWarn, Detail: p.Detail, Hint: p.Hint}
+		if p.Level == "error" {
+			c.Status = CheckFail
+		}
+		checks = append(checks, c)
+	}
+	return checks
 }
 
 // look is what the replica says for the checks.

@@ -55,20 +55,6 @@ func roomProblems(room replica.Room, members []replica.Member) []Problem {
 	return all
 }
 
-// roomChecks has one Check for each of roomProblems.
-func roomChecks(room replica.Room, members []replica.Member) []Check {
-	names := map[string]string{CodeStateFull: "memory", CodeStateNearlyFull: "memory", CodeStateRefused: "replication", CodeQuotaNearlyFull: "quota"}
-	var checks []Check
-	for _, p := range roomProblems(room, members) {
-		c := Check{Name: names[p.Code], Status: CheckWarn, Detail: p.Detail, Hint: p.Hint}
-		if p.Level == "error" {
-			c.Status = CheckFail
-		}
-		checks = append(checks, c)
-	}
-	return checks
-}
-
 // listed names the first maxListed of all, and counts the rest.
 func listed[T any](all []T, name func(T) string) string {
 	var names []string

@@ -32,7 +32,7 @@ func TestLackOfRoomIsAProblemThatNamesTheSetting(t *testing.T) {
 		{replica.Room{Quotas: []replica.Quota{{Topic: "main", Entries: 3300}}}, "quota", CheckWarn, "3300 of 4096 entries"},
 	} {
 		c.room.Limit = 16 << 20
-		checks := roomChecks(c.room, members)
+		checks := checksOf(roomProblems(c.room, members))
 		require.Len(t, checks, 1)
 		require.Equal(t, map[string]string{c.name: c.status}, statuses(checks))
 		require.Contains(t, checks[0].Detail, c.detail)

@@ -54,9 +54,13 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
+	recovery, err := n.replica.Recovery(ctx)
+	if err != nil {
+		return Status{}, err
+	}
 	s.ClockOffset, s.Memory = clockOffset(members), Memory{Used: room.Used, Limit: room.Limit}
 	s.Problems = slices.Concat(identityProblems(identity), n.accessProblems(access), storageProblems(n.cfg.DataDir, storage),
-		roomProblems(room, members), n.problems(members, b, access),
+		recoveryProblems(recovery, members), roomProblems(room, members), n.problems(members, b, access),
 		reachProblems(n.Reachability(), s.Uptime), clockProblems(members, n.cfg.Membership.MaxClockSkew))
 	return s, nil
 }

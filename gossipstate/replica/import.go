@@ -21,7 +21,7 @@ const (
 	ImportStale        ImportResult = "stale"         // what is held is as new, or newer
 	ImportForgotten    ImportResult = "forgotten"     // its owner has been silent for too long: it would be dropped again
 	ImportOwnerUnknown ImportResult = "owner_unknown" // members holds nothing of its owner: that comes first
-	ImportOwnChanged   ImportResult = "own_changed"   // this node's own state, from a later generation, which cannot be merged
+	ImportOwnChanged   ImportResult = "own_changed"   // what a later generation of this node said on members; it is not taken
 	ImportRefused      ImportResult = "refused"       // a limit, or a rule about the owner; the error says which
 )
 

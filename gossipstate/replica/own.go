@@ -143,6 +143,7 @@ func (t *table) renew(now time.Time) error {
 		if _, err := t.commitForgetting(tt, withdrawals, forgetBefore, now); err != nil {
 			return err
 		}
+		t.expire(tt, now) // at once: peers have hidden these keys while this node was gone
 	}
 	return nil
 }

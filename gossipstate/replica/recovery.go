@@ -158,6 +158,7 @@ func (t *table) merge(tt *topicTable, lost *gossipstate.State, now time.Time) er
 	}
 	t.logRecovered(tt, recovered)
 	t.withdrawBeaten(tt, &result, now)
+	t.expire(tt, now)
 	return nil
 }
 

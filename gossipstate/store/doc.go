@@ -28,8 +28,8 @@
 //
 // For operators. The file is no backup of itself: copied while it is open it is a damaged one. A backup is an export,
 // which every reader can check ('p2pnode state export', [replica.Replica.Export]). A damaged file costs what no peer and
-// no export has: a node that starts without its file takes its own state back from its peers before it writes, and signs
-// under a larger generation, so that it never contradicts itself. The files moved aside may be deleted at any time. When
+// no export has: a node that starts without its file, or on an older one, takes its own state back from its peers, and
+// signs under a larger generation, so that it never contradicts itself. The files moved aside may be deleted at any time. When
 // the disk is full a commit fails with syscall.ENOSPC and nothing of it is seen by anybody; the store goes on once there
 // is room.
 //

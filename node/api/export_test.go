@@ -263,7 +263,7 @@ func TestImportSaysForEachRefusalWhatHelps(t *testing.T) {
 	}{
 		{replica.ImportForgotten, nil, ImportProblem{Result: "forgotten", Detail: "membership.forget_after"}},
 		{replica.ImportOwnerUnknown, nil, ImportProblem{Result: "owner_unknown", Detail: "its line of topic members first"}},
-		{replica.ImportOwnChanged, nil, ImportProblem{Result: "own_changed", Detail: "import before it writes"}},
+		{replica.ImportOwnChanged, nil, ImportProblem{Result: "own_changed", Detail: "a later process of this node"}},
 		{replica.ImportRefused, gossipstate.ErrLimit, ImportProblem{Result: "refused", Detail: gossipstate.ErrLimit.Error()}},
 		{"", &replica.UnknownTopicError{Topic: "main"}, ImportProblem{Result: "unknown_topic", Detail: "start it with --topic main"}},
 	} {

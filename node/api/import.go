@@ -27,7 +27,7 @@ type ImportReport struct {
 	Stale        int `json:"stale"`         // held already, or newer
 	Forgotten    int `json:"forgotten"`     // silent for longer than membership.forget_after
 	OwnerUnknown int `json:"owner_unknown"` // members lacks the owner
-	OwnChanged   int `json:"own_changed"`   // the node's own state, which it has changed since
+	OwnChanged   int `json:"own_changed"`   // what a later process of the node itself said on members
 	Refused      int `json:"refused"`       // a limit, or a rule about the owner
 	UnknownTopic int `json:"unknown_topic"`
 	Bad          int `json:"bad"`
@@ -139,7 +139,7 @@ func (r *ImportReport) take(line int, s *replica.Snapshot, result replica.Import
 	case result == replica.ImportOwnerUnknown:
 		p.Detail = "members holds nothing of its owner: import its line of topic members first"
 	case result == replica.ImportOwnChanged:
-		p.Detail = "this node has changed its own state since: import before it writes, or set the keys again"
+		p.Detail = "it describes a later process of this node, and is not needed to restore its keys"
 	}
 	r.add(p)
 	return nil

@@ -439,7 +439,7 @@ type Change struct {
 	Value  Value  `json:"value"`         // what holds now; of del the tombstone
 	Old    *Value `json:"old,omitempty"` // what held before; of lost the loser
 	Remote bool   `json:"remote"`        // it came from a peer
-	Cause  string `json:"cause,omitempty" doc:"write, rumor, sync, import, expired, forgotten, access or withdrawn; others may come; absent in a snapshot"`
+	Cause  string `json:"cause,omitempty" doc:"write, rumor, sync, import, expired, forgotten, access, withdrawn or recovered; others may come; absent in a snapshot"`
 	Why    string `json:"why,omitempty" doc:"of lost: what decided, for people"`
 }
 

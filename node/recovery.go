@@ -1,0 +1,27 @@
+package node
+
+import (
+	"fmt"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+)
+
+// recoveryProblems reports writes of this node that its store has lost and that peers cannot give back.
+func recoveryProblems(r replica.Recovery, members []replica.Member) []Problem {
+	p := Problem{Level: "error", Code: CodeRecoveryBlocked}
+	switch {
+	case r.Blocked != nil:
+		p.Detail = fmt.Sprintf("peers hold writes that this node's store has lost, and it cannot merge them: %v", r.Blocked)
+		p.Hint = "delete keys that this node wrote since its start, or free disk space; peers refuse its new writes until then"
+	case len(r.Holders) > 0:
+		p.Level = "warn" // it is the claim of a peer
+		p.Detail = "writes that this node's store has lost are held by members that it cannot reach: " +
+			listed(r.Holders, func(id peer.ID) string { return labelOf(id, members) })
+		p.Hint = "let this node and those members connect, directly or through a relay; they refuse its new writes until then"
+	default:
+		return nil
+	}
+	return []Problem{p}
+}
