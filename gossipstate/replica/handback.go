@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"bytes"
+	"context"
 	"slices"
 	"time"
 
@@ -8,6 +10,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peerstore"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -69,4 +72,102 @@ func wantsWithoutRefused(refused []wire.Item, wants []wire.Want, offered []wire.
 		}
 	}
 	return wants
+}
+
+// A replica that holds an owner's lost writes may be unable to dial that owner, or may reach another process with the same key. It
+// then names the owner in a key on members, and the owner dials it instead.
+
+const (
+	// keyHolds lists the owners, 32 bytes each, whose lost writes a member holds and could not hand back.
+	keyHolds = "recovery/holds"
+	// maxHolds is how many owners that key names, and how many holders an owner keeps track of. Guess.
+	maxHolds = 16
+	// holdsAfter is how many pulls from the owner must have begun before it is named. The first one only makes the owner fetch.
+	holdsAfter = 3
+)
+
+// holder is a member that says it holds writes which this node has lost.
+type holder struct {
+	due   time.Time // of the next attempt to sync with it
+	pause time.Duration
+}
+
+// announceHolds keeps this node's keyHolds up to date. While it holds no lost writes, which is the rule, it writes nothing.
+func (t *table) announceHolds(now time.Time) {
+	if !t.me.published || t.me.conflict || t.disk.fault != nil {
+		return
+	}
+	var owners []gossipstate.ID
+	for key, p := range t.pulls {
+		if p.refused.Generation != 0 && p.tries >= holdsAfter {
+			owners = append(owners, key.owner)
+		}
+	}
+	slices.SortFunc(owners, gossipstate.ID.Compare)
+	owners = slices.Compact(owners)
+	var value []byte
+	for _, owner := range owners[:min(len(owners), maxHolds)] {
+		value = append(value, owner[:]...)
+	}
+	if bytes.Equal(value, t.describedAs(t.r.self, keyHolds)) {
+		return
+	}
+	if _, err := t.commit(t.members(), []gossipstate.Mutation{{Key: keyHolds, Value: value, Delete: value == nil}}, now); err != nil {
+		t.r.log.Warn("cannot announce whose lost writes this node holds", "error", err)
+	}
+}
+
+// noteHolder reads member's keyHolds after its copy on members has changed.
+func (t *table) noteHolder(member gossipstate.ID) {
+	holders := t.recovery.holders
+	switch {
+	case !t.holdsOurs(member):
+		delete(holders, member)
+	case holders[member] == nil && len(holders) < t.share(member, maxHolds):
+		holders[member] = &holder{}
+	}
+}
+
+// holdsOurs reports whether member names this node in its keyHolds.
+func (t *table) holdsOurs(member gossipstate.ID) bool {
+	for owner := range slices.Chunk(t.describedAs(member, keyHolds), len(member)) {
+		if bytes.Equal(owner, t.r.self[:]) {
+			return true
+		}
+	}
+	return false
+}
+
+// visitHolders connects to the holders that are due. The sync with each shows what this node has lost.
+func (t *table) visitHolders(now time.Time) {
+	for member, h := range t.recovery.holders {
+		t.noteHolder(member) // it may have been forgotten
+		if !t.me.published || t.me.conflict || now.Before(h.due) || t.live.Status(member) != liveness.Alive {
+			continue
+		}
+		h.pause = min(max(2*h.pause, pullPauseMin), pullPauseMax)
+		h.due = now.Add(h.pause)
+		p := t.dialTarget(member)
+		if l := t.links[p]; l != nil {
+			t.wantSync(l, now)
+			continue
+		}
+		t.tasks.spawn(func(ctx context.Context) {
+			ctx, cancel := context.WithTimeout(ctx, openTimeout)
+			defer cancel()
+			_ = t.r.host.Connect(ctx, peer.AddrInfo{ID: p}) // Recovery reports a holder that stays
+		})
+	}
+}
+
+// unreachedHolders are the live members that hold writes which this node has lost, after several attempts to get them; sorted.
+func (t *table) unreachedHolders() []peer.ID {
+	var peers []peer.ID
+	for member, h := range t.recovery.holders {
+		if h.pause > 2*pullPauseMin && t.live.Status(member) == liveness.Alive {
+			peers = append(peers, PeerOf(member))
+		}
+	}
+	slices.Sort(peers)
+	return peers
 }

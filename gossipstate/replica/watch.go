@@ -3,13 +3,16 @@ package replica
 import (
 	"context"
 	"iter"
+	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 // Watch yields what is under prefix as Put events, then Synced, then every change in order: of the merged view for shared
@@ -257,4 +260,114 @@ func (r *Replica) WatchMembers(ctx context.Context) iter.Seq2[Transition, error]
 			}
 		}
 	}
+}
+
+// What a slow reader may be behind before it lags: bounded, so that no reader costs memory. One update of an owner, the largest
+// included, makes nobody lag who was not behind before; and at 5,000 changes a second a reader has most of a second for what
+// keeps it, such as a snapshot. With 256 events, readers of 5,000 keys at that rate got one snapshot after the other (measured).
+const (
+	feedSize  = wire.MaxEntries // events; of a topic 400 bytes each
+	feedBytes = 4 << 20         // of values in them, as they are reckoned by whoever puts them
+)
+
+// feed is the bounded queue between the table's goroutine and one reader. The table never waits for it: events that do not
+// fit are dropped and counted, and the reader is told.
+type feed[T any] struct {
+	mu     sync.Mutex
+	queue  []T
+	bytes  int // of queue
+	missed uint64
+	wake   chan struct{} // holds one token while there is something to take
+}
+
+func newFeed[T any]() *feed[T] { return &feed[T]{wake: make(chan struct{}, 1)} }
+
+// put adds one event that holds bytes; false when it was dropped. After the first drop all are dropped until the reader has
+// caught up.
+func (f *feed[T]) put(event T, bytes int) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	fits := f.missed == 0 && len(f.queue) < feedSize && (len(f.queue) == 0 || f.bytes+bytes <= feedBytes)
+	if fits {
+		f.queue = append(f.queue, event)
+		f.bytes += bytes
+	} else {
+		f.missed++
+	}
+	select {
+	case f.wake <- struct{}{}:
+	default:
+	}
+	return fits
+}
+
+// take empties the queue and says how many events were dropped after what it returns.
+func (f *feed[T]) take() (events []T, missed uint64) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	events, missed = f.queue, f.missed
+	f.queue, f.bytes, f.missed = nil, 0, 0
+	return events, missed
+}
+
+// What a topic remembers of its newest events, for readers that come back. Guess: a browser reconnects within seconds.
+const (
+	recentEvents = 4096
+	recentBytes  = 1 << 20 // of entries in them
+	recentFor    = 5 * time.Minute
+)
+
+// recent is the newest events of a topic. The zero value is empty.
+type recent struct {
+	events []recentEvent // numbered one by one; the last one has the topic's newest number
+	bytes  int
+}
+
+type recentEvent struct {
+	at     time.Time
+	event  gossipstate.Event
+	cause  Cause
+	remote bool
+}
+
+// size is what e holds that the state need not hold any more, in bytes.
+func (e *recentEvent) size() int {
+	n := len(e.event.Key)
+	for _, rec := range []gossipstate.Record{e.event.Old, e.event.New} {
+		if rec.Entry != nil {
+			n += rec.Entry.Size()
+		}
+	}
+	return n
+}
+
+// add remembers e and forgets the oldest for which there is no room.
+func (r *recent) add(e recentEvent) {
+	r.events = append(r.events, e)
+	r.bytes += e.size()
+	for len(r.events) > recentEvents || r.bytes > recentBytes {
+		r.bytes -= r.events[0].size()
+		r.events[0] = recentEvent{} // the array lives on
+		r.events = r.events[1:]
+	}
+}
+
+// expire forgets what happened before then.
+func (r *recent) expire(then time.Time) {
+	n := 0
+	for ; n < len(r.events) && r.events[n].at.Before(then); n++ {
+		r.bytes -= r.events[n].size()
+	}
+	if n > 0 {
+		r.events = slices.Clone(r.events[n:]) // in an array of its size
+	}
+}
+
+// after is the events above since, up to newest, the number of the last one; false when one of them is forgotten, or since is
+// no number of this process. They must not be kept.
+func (r *recent) after(since, newest uint64) ([]recentEvent, bool) {
+	if since > newest || newest-since > uint64(len(r.events)) {
+		return nil, false
+	}
+	return r.events[uint64(len(r.events))-(newest-since):], true
 }

@@ -2,11 +2,17 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/connmgr"
+	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/p2p/net/conngater"
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -187,4 +193,159 @@ func (r *Replica) Identity(ctx context.Context) (i Identity, err error) {
 		i = Identity{Moved: t.me.moved, Stopped: t.me.conflict, Withdrawn: t.me.withdrew, CopiedAt: t.me.copiedAt}
 	})
 	return i, err
+}
+
+// TwinGater is a connection gater by which a node learns that its key was copied. A node that does not start because its identity
+// runs elsewhere connects to that process: only who has the key gets through a handshake under it. The gater notes that and
+// refuses the connection, since libp2p would go on to treat the host as a peer of its own, and in the end forget its key.
+//
+// Make it with NewTwinGater, and give it to the host and to Config.Gater: without it a replica neither calls nor is told. Its
+// methods may be called concurrently.
+type TwinGater struct {
+	connmgr.ConnectionGater
+	self  peer.ID
+	calls chan multiaddr.Multiaddr // from where; one waits, further ones say nothing new
+
+	mu          sync.Mutex
+	expectUntil time.Time // until then, a connection under this identity is taken for a dial of this process itself
+	arrived     int       // how many such connections came
+}
+
+// NewTwinGater makes the gater of the host self. All else it leaves to next; nil allows everything.
+func NewTwinGater(self peer.ID, next connmgr.ConnectionGater) *TwinGater {
+	if next == nil {
+		next, _ = conngater.NewBasicConnectionGater(nil) // its errors are those of a datastore
+	}
+	return &TwinGater{ConnectionGater: next, self: self, calls: make(chan multiaddr.Multiaddr, 1)}
+}
+
+// InterceptSecured implements connmgr.ConnectionGater.
+func (g *TwinGater) InterceptSecured(dir network.Direction, p peer.ID, addrs network.ConnMultiaddrs) bool {
+	if dir != network.DirInbound || p != g.self {
+		return g.ConnectionGater.InterceptSecured(dir, p, addrs)
+	}
+	if g.takeOwnDial() {
+		return false
+	}
+	select {
+	case g.calls <- addrs.RemoteMultiaddr():
+	default:
+	}
+	return false
+}
+
+// expectOwnDial announces a dial of this process to its own identity, which must not be reported as a copy of its key. The returned
+// function is called after the dial, and reports whether it has arrived here.
+func (g *TwinGater) expectOwnDial() (arrived func() bool) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.expectUntil = time.Now().Add(2 * ownDialTimeout) // a dial that timed out may still arrive
+	before := g.arrived
+	return func() bool {
+		g.mu.Lock()
+		defer g.mu.Unlock()
+		if g.arrived == before {
+			return false
+		}
+		g.expectUntil = time.Time{}
+		return true
+	}
+}
+
+// takeOwnDial reports whether a connection under this identity is expected, and counts it if so.
+func (g *TwinGater) takeOwnDial() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if !time.Now().Before(g.expectUntil) {
+		return false
+	}
+	g.arrived++
+	return true
+}
+
+const (
+	// ownDials is how many dials in a row must agree on which process answers. A single one can coincide with a dial from the
+	// other process, or break before the listener has seen it.
+	ownDials       = 3
+	ownDialPause   = 100 * time.Millisecond // to twice that, between two of them
+	ownDialTimeout = 3 * time.Second        // for one of them. Guess
+)
+
+var errInconclusive = errors.New("cannot tell which process answers")
+
+// CheckOwnAddress finds out which process listens at addr, an IP address that is said to belong to this node's identity.
+//
+// It returns nil if that is this process, for example behind a forwarded port. If another process proves to have this node's key,
+// the replica stops writing and the error wraps ErrIdentityConflict. Any other error means that the answer is not known yet. It needs
+// a TwinGater in Config.Gater. It may be called before Run, but calls must not overlap.
+func (r *Replica) CheckOwnAddress(ctx context.Context, addr multiaddr.Multiaddr) error {
+	if local, err := r.host.Network().InterfaceListenAddresses(); err == nil && slices.ContainsFunc(local, addr.Equal) {
+		return nil
+	}
+	gater, gated := r.cfg.Gater.(*TwinGater)
+	if _, relayed := relayOf(addr); !gated || relayed || !gater.InterceptAddrDial(r.host.ID(), addr) {
+		return errInconclusive
+	}
+	here := 0
+	for i := range ownDials {
+		reached, err := r.dialOwn(ctx, gater, addr, i > 0)
+		if err != nil {
+			return err
+		}
+		if reached {
+			here++
+		}
+	}
+	switch here {
+	case ownDials:
+		return nil
+	case 0:
+		r.cloneFound(ctx, addr)
+		return fmt.Errorf("%w: it answers at %s", ErrIdentityConflict, addr)
+	}
+	return errInconclusive
+}
+
+// dialOwn connects to this node's identity at addr, and reports whether the connection arrived at this process. A listener notes such
+// a connection in its gater before it closes it. Without an error, the listener has proved that it has the key.
+func (r *Replica) dialOwn(ctx context.Context, gater *TwinGater, addr multiaddr.Multiaddr, pause bool) (here bool, err error) {
+	if pause {
+		select {
+		case <-time.After(ownDialPause + rand.N(ownDialPause)):
+		case <-ctx.Done():
+			return false, ctx.Err()
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, ownDialTimeout)
+	defer cancel()
+	arrived := gater.expectOwnDial()
+	err = r.knockAsSelf(ctx, addr)
+	here = arrived()
+	if here {
+		return true, nil
+	}
+	return false, errors.Join(err, ctx.Err())
+}
+
+// knockAsSelf connects to this node's identity at addr, and waits until the listener has refused the connection or ctx ends.
+func (r *Replica) knockAsSelf(ctx context.Context, addr multiaddr.Multiaddr) error {
+	conn, err := r.connect(ctx, r.host.ID(), addr)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { conn.Close() })()
+	_, _ = conn.AcceptStream() // the handshake ends here before it does at the listener
+	return nil
+}
+
+// cloneFound stops all writes, because another process with this node's key listens at addr.
+func (r *Replica) cloneFound(ctx context.Context, addr multiaddr.Multiaddr) {
+	r.counters.one(CountIdentity, "stopped")
+	r.log.Error("another process uses this identity: this node does not write", "address", addr)
+	select { // not do, which would wait for Run to begin
+	case r.commands <- func(t *table) { t.me.conflict = true }:
+	case <-r.idle:
+	case <-ctx.Done():
+	}
 }

@@ -1,0 +1,376 @@
+package replica
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/multiformats/go-multiaddr"
+	manet "github.com/multiformats/go-multiaddr/net"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+const (
+	accuseEvery = publishEvery // whom this node accuses is written at most so often: what comes within it goes together
+	accuseRetry = time.Second  // after a write that failed
+)
+
+// heed gives the failure detector whom owner accuses, as its copy of members says it now. Before this node takes part itself it
+// heeds nobody: what it has on disk may long be withdrawn.
+func (t *table) heed(owner gossipstate.ID, now time.Time) {
+	if t.r.follows || !t.me.published {
+		return
+	}
+	var list []liveness.Accusation
+	if rec := t.members().state.GetOwned(owner, liveness.SuspectsKey); rec.Live() {
+		var err error
+		if list, err = liveness.UnmarshalAccusations(rec.Entry.Value); err != nil {
+			t.r.counters.one(CountAccusation, "malformed")
+			list = nil
+		}
+	}
+	t.transitions(t.live.Accuses(owner, list, now))
+}
+
+// heedAll is heed of everyone, this node included.
+func (t *table) heedAll(now time.Time) {
+	for _, item := range t.members().state.Items() {
+		t.heed(item.Owner, now)
+	}
+}
+
+// react does what the failure detector has come up with by what it was told.
+func (t *table) react(now time.Time) {
+	if !t.stirred || t.r.follows {
+		return
+	}
+	t.stirred = false
+	t.accuse(now)
+	t.askAbout(now)
+	t.hasten(now)
+}
+
+// accuse publishes whom this node accuses when that has changed, or a renewed digest when it must refute a quorum.
+func (t *table) accuse(now time.Time) {
+	if !t.beats() || now.Before(t.nextAccuse) {
+		return
+	}
+	list, changed := t.live.Suspects()
+	if !changed && !t.live.MustSign(now) {
+		return
+	}
+	t.nextAccuse = now.Add(accuseEvery)
+	var err error
+	if changed {
+		_, err = t.commit(t.members(), []gossipstate.Mutation{accusing(list)}, now)
+	} else {
+		err = t.signAnew(now)
+	}
+	if err != nil {
+		t.nextAccuse = now.Add(accuseRetry)
+		if !errors.Is(err, ErrIdentityConflict) {
+			t.r.counters.one(CountAccusation, "failed")
+			t.r.log.Warn("cannot publish whom this node finds silent", "error", err)
+		}
+		return
+	}
+	if changed {
+		t.r.counters.one(CountAccusation, "published")
+	} else {
+		t.r.counters.one(CountAccusation, "refuted")
+	}
+}
+
+// countAccusations shows what the failure detector has counted of accusations and of what it could not do.
+func (t *table) countAccusations() {
+	n := t.live.Counters()
+	c := &t.r.counters
+	c.set(CountAccusation, "early", n.AccusationsEarly)
+	c.set(CountAccusation, "false", n.AccusationsFalse)
+	c.set(CountAccusation, "unlisted", n.AccusationsFull)
+	c.set(CountAccusation, "accuser_ignored", n.AccusersIgnored)
+	c.set(CountAccusation, "accuser_unknown", n.AccusersUnknown)
+	c.set(CountProbe, "put_off", n.ProbesFull)
+	c.set(CountBeat, "refutation_dropped", n.UrgentDropped)
+}
+
+func accusing(list []liveness.Accusation) gossipstate.Mutation {
+	return gossipstate.Mutation{Key: liveness.SuspectsKey, Value: liveness.MarshalAccusations(list)}
+}
+
+// acquitting withdraws what this node has published against others: nil when that is nothing.
+func (t *table) acquitting() []gossipstate.Mutation {
+	if rec := t.members().state.GetOwned(t.r.self, liveness.SuspectsKey); !rec.Live() || len(rec.Entry.Value) == 0 {
+		return nil
+	}
+	return []gossipstate.Mutation{accusing(nil)}
+}
+
+// Before this node accuses a member it asks neighbours about it, and answers theirs.
+
+const (
+	probeRate  = 4  // probes a second of one neighbour that may cause a dial (guess)
+	probeBurst = 32 // at one time: half of what it may ask about
+
+	extraRate  = 4 // frames a second beside those of own beats: with the fastest beats just within frameRate
+	extraBurst = 4 // at one time
+)
+
+// askAbout puts the questions that the failure detector has.
+func (t *table) askAbout(now time.Time) {
+	for _, p := range t.live.Probes() {
+		for _, via := range p.Via {
+			if l := t.links[PeerOf(via)]; l != nil && l.beats != nil && l.beats.talk.Ask(p.Question) {
+				t.r.counters.one(CountProbe, "asked")
+			} else {
+				t.r.counters.one(CountProbe, "unasked")
+			}
+		}
+		if p.Dial && !t.dial(liveness.Inquiry{Owner: p.Owner, Until: p.Deadline, Tell: func(answer liveness.Answer, now time.Time) {
+			t.transitions(t.live.Probed(p.Owner, t.r.self, answer, now))
+		}}, t.portOf(p.Owner), now) {
+			t.r.counters.one(CountProbe, "busy")
+		}
+	}
+}
+
+// takeProbes answers a neighbour's probes: with a newer beat, or with what a dial shows. What cannot be looked up is answered as
+// well: the neighbour is to know that it is heard.
+func (t *table) takeProbes(l *link, probes []wire.BeatProbe, now time.Time) {
+	for i := range probes {
+		p := &probes[i]
+		if known, room := l.beats.talk.AnswerBeat(p, t.newestBeat(wire.Members, p.Owner)); known {
+			t.r.counters.one(CountProbe, "answered_by_beat")
+			t.answered(room)
+		} else if refusal := t.lookAfter(l, p.Owner, now); refusal != "" {
+			t.r.counters.one(CountProbe, refusal)
+			t.answered(l.beats.talk.Answer(p.Owner, false))
+		}
+	}
+}
+
+// lookAfter dials owner for a neighbour, and says why not otherwise. Nobody can have this node dial whom it does not know as a
+// member, nor anywhere else than where that member says that it is, or where this node would look for it anyhow.
+func (t *table) lookAfter(l *link, owner gossipstate.ID, now time.Time) (refusal string) {
+	switch status := t.live.Status(owner); {
+	case owner == t.r.self || owner == l.owner || status == 0 || status == liveness.Left:
+		return "no_member"
+	case !l.asked.AllowN(now, 1):
+		return "over_rate"
+	}
+	beats := l.beats
+	tell := func(answer liveness.Answer, _ time.Time) {
+		if l.beats == beats {
+			t.answered(beats.talk.Answer(owner, answer == liveness.Reached))
+		}
+	}
+	q := liveness.Inquiry{Owner: owner, ForNeighbour: true, Until: now.Add(liveness.AskedTimeout), Tell: tell}
+	if !t.dial(q, t.portOf(owner), now) {
+		return "busy_asked"
+	}
+	return ""
+}
+
+// answered has an answer go out soon, or counts that there was no room for it.
+func (t *table) answered(room bool) {
+	if !room {
+		t.r.counters.one(CountProbe, "unanswered")
+	}
+	t.stirred = true
+}
+
+// hasten wakes the senders of frames that should not wait for the next own beat. One that has had too many waits for the next
+// tick, or its beat.
+func (t *table) hasten(now time.Time) {
+	for _, l := range t.links {
+		b := l.beats
+		if b == nil || len(b.hurry) > 0 || !(b.talk.Waits() || t.live.Urgent(l.owner)) || !b.extra.AllowN(now, 1) {
+			continue
+		}
+		b.hurry <- struct{}{}
+	}
+}
+
+const probeSettle = 250 * time.Millisecond // a stream may break a moment before its connection
+
+// neighbourLost tells the failure detector that beats can run no more, and finds out why: still connected, the neighbour has
+// only given up the stream.
+func (t *table) neighbourLost(l *link) {
+	if l.beats == nil {
+		return
+	}
+	p, owner, port := l.peer, l.owner, l.beats.port
+	l.parted = time.Now()
+	t.endBeats(l, liveness.ConnectionLost)
+	if t.r.host.Network().Connectedness(p) == network.NotConnected {
+		t.redial(p, owner, port, time.Now())
+		return
+	}
+	t.tasks.spawn(func(ctx context.Context) {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(probeSettle):
+		}
+		t.r.do(ctx, func(t *table) {
+			if t.r.host.Network().Connectedness(p) != network.NotConnected {
+				t.probed(p, owner, liveness.Released)
+			} else {
+				t.redial(p, owner, port, time.Now())
+			}
+		})
+	})
+}
+
+// endBeats gives the beat stream up. why is what a redial showed, ConnectionLost while that is not known.
+func (t *table) endBeats(l *link, why liveness.Loss) {
+	if l.beats.theirTopics != nil { // else it was refused
+		t.askAgain(time.Now())
+	}
+	t.reset(l.beats.stream)
+	l.beats = nil
+	t.r.host.ConnManager().Unprotect(l.peer, beatService)
+	t.transitions(t.live.NeighbourDown(l.owner, liveness.ConnectionLost, time.Now()))
+	if why != liveness.ConnectionLost {
+		t.transitions(t.live.NeighbourDown(l.owner, why, time.Now()))
+	}
+}
+
+// redial finds out what became of a neighbour that listened on port, nil when that is not known.
+func (t *table) redial(p peer.ID, owner gossipstate.ID, port multiaddr.Multiaddr, now time.Time) {
+	if !t.dial(liveness.Inquiry{Owner: owner, Until: now.Add(2 * liveness.DialTimeout), Tell: func(answer liveness.Answer, _ time.Time) {
+		t.probed(p, owner, answer.Loss())
+	}}, port, now) {
+		t.r.counters.one(CountProbe, "busy") // its silence will show it
+	}
+}
+
+// probed tells the failure detector what became of a neighbour that was lost, unless it is back.
+func (t *table) probed(p peer.ID, owner gossipstate.ID, verdict liveness.Loss) {
+	if l := t.links[p]; l == nil || l.beats == nil {
+		t.transitions(t.live.NeighbourDown(owner, verdict, time.Now()))
+	}
+}
+
+// A process that was killed leaves no sign on QUIC, but its TCP port refuses. That is believed only of a port at which the
+// neighbour was seen to listen: many addresses that a member signs mean another host here, or none, and refuse from the start.
+
+const (
+	learnFirst = 2 * time.Second  // after beats began: when many nodes start at once they have more to do
+	learnAgain = 30 * time.Second // when there was no port
+)
+
+// learnPorts looks, of neighbours that beat, for a TCP port at which they listen.
+func (t *table) learnPorts(now time.Time) {
+	for _, l := range t.links {
+		b := l.beats
+		if b == nil || b.port != nil || now.Before(b.learnAt) || b.late(now) {
+			continue
+		}
+		b.learnAt = now.Add(learnAgain)
+		p, signed := l.peer, t.addrsOf(l.owner)
+		t.tasks.spawn(func(ctx context.Context) {
+			if port := t.r.listens(ctx, p, t.r.dialable(p, signed)); port != nil {
+				t.r.do(ctx, func(*table) { b.port = port })
+			}
+		})
+	}
+}
+
+// listens is one of addrs at which p itself listens by TCP, the first to answer; nil when none does.
+func (r *Replica) listens(ctx context.Context, p peer.ID, addrs []multiaddr.Multiaddr) multiaddr.Multiaddr {
+	ctx, cancel := context.WithTimeout(ctx, r.dialTimeout)
+	defer cancel()
+	addrs = slices.DeleteFunc(addrs, func(addr multiaddr.Multiaddr) bool { return !isTCP(addr) || !manet.IsThinWaist(addr) })
+	for _, c := range r.host.Network().ConnsToPeer(p) {
+		if c.Stat().Direction == network.DirOutbound && slices.ContainsFunc(addrs, c.RemoteMultiaddr().Equal) {
+			return c.RemoteMultiaddr() // it has answered there
+		}
+	}
+	answered := make(chan multiaddr.Multiaddr, len(addrs))
+	for _, addr := range addrs {
+		go func() {
+			if r.handshake(ctx, p, addr) != nil {
+				addr = nil
+			}
+			answered <- addr
+		}()
+	}
+	var first multiaddr.Multiaddr
+	for range addrs { // all of them, so that no goroutine outlives this
+		if addr := <-answered; addr != nil && first == nil {
+			first = addr
+			cancel()
+		}
+	}
+	return first
+}
+
+// portOf is where owner, a neighbour, is known to listen by TCP; nil when that is not known.
+func (t *table) portOf(owner gossipstate.ID) multiaddr.Multiaddr {
+	if l := t.links[PeerOf(owner)]; l != nil && l.beats != nil {
+		return l.beats.port
+	}
+	return nil
+}
+
+// knockLate looks after neighbours whose beat is overdue. Most are only late, so it takes no more than a knock: who listens
+// shows when beats go on missing.
+func (t *table) knockLate(now time.Time) {
+	for _, l := range t.links {
+		b := l.beats
+		if b == nil || !b.knocks(now) || now.Sub(b.heard) < b.knockAfter() {
+			continue
+		}
+		b.knocked = now
+		port, heard := b.port, b.heard
+		t.tasks.spawn(func(ctx context.Context) {
+			if t.r.refuses(ctx, port) {
+				t.r.do(ctx, func(t *table) { t.refused(l, b, heard) })
+			}
+		})
+	}
+}
+
+// refused ends beats, which are late, unless they have gone on since the last was heard, or another stream has taken their place: of
+// a process that began since.
+func (t *table) refused(l *link, b *beatLink, heard time.Time) {
+	if l.beats == b && b.heard.Equal(heard) {
+		t.r.counters.one(CountProbe, "knock_refused")
+		t.endBeats(l, liveness.RedialRefused) // the connection has not noticed yet
+	}
+}
+
+// refuses says whether nothing listens at port.
+func (r *Replica) refuses(ctx context.Context, port multiaddr.Multiaddr) bool {
+	ctx, cancel := context.WithTimeout(ctx, r.dialTimeout)
+	defer cancel()
+	var d manet.Dialer
+	conn, err := d.DialContext(ctx, port)
+	if err != nil {
+		return errors.Is(err, syscall.ECONNREFUSED)
+	}
+	_ = conn.Close()
+	return false
+}
+
+// knocks says whether a late beat is a reason to knock now.
+func (b *beatLink) knocks(now time.Time) bool {
+	return b.port != nil && !b.resets && now.Sub(b.knocked) >= 2*b.interval
+}
+
+// knockAfter is how long after its last frame a neighbour's beats are so late that its port is looked after.
+func (b *beatLink) knockAfter() time.Duration { return b.interval * 5 / 4 }
+
+// reset ends a stream from within the table's goroutine, which must not wait for it: a peer that reads nothing can hold up even
+// that.
+func (t *table) reset(s network.Stream) {
+	t.tasks.spawn(func(context.Context) { s.Reset() })
+}
