@@ -18,7 +18,7 @@ import (
 const welcomes = 8
 
 // heedList reads the access list anew when an authority has changed its own, in whatever way.
-func (t *table) heedList(owner gossipstate.ID, result *gossipstate.Result, now time.Time) {
+func (t *loop) heedList(owner gossipstate.ID, result *gossipstate.Result, now time.Time) {
 	if t.access == nil || !t.access.Authority(owner) {
 		return
 	}
@@ -30,7 +30,7 @@ func (t *table) heedList(owner gossipstate.ID, result *gossipstate.Result, now t
 }
 
 // readList has the access list count as the state says it now: who is no member any more is dropped and cut off.
-func (t *table) readList(now time.Time) {
+func (t *loop) readList(now time.Time) {
 	if t.r.gate == nil {
 		return
 	}
@@ -67,7 +67,7 @@ func (t *table) readList(now time.Time) {
 }
 
 // expel drops an owner from every topic. It is not in quarantine: the list says whether it may come back.
-func (t *table) expel(owner gossipstate.ID) {
+func (t *loop) expel(owner gossipstate.ID) {
 	t.transitions(t.live.Forget(owner, time.Now())) // while its name is known
 	for _, tt := range t.topics {
 		t.drop(tt, owner, CauseAccess)
@@ -81,7 +81,7 @@ func (t *table) expel(owner gossipstate.ID) {
 }
 
 // welcome dials those who have become members, where this node knows an address.
-func (t *table) welcome(old *gossipstate.Access) {
+func (t *loop) welcome(old *gossipstate.Access) {
 	if !old.Held() {
 		return // all are new
 	}
@@ -104,7 +104,7 @@ func (t *table) welcome(old *gossipstate.Access) {
 }
 
 // concur has this node, if it is an authority, copy what the others have on their lists.
-func (t *table) concur(now time.Time) {
+func (t *loop) concur(now time.Time) {
 	if !t.listTurned || !t.access.Authority(t.r.self) || !t.me.published || t.me.conflict {
 		return
 	}
@@ -121,12 +121,12 @@ func (t *table) concur(now time.Time) {
 }
 
 // isAuthority says whether owner is one of the network now. Such a one is remembered however long it is silent, since its list counts.
-func (t *table) isAuthority(owner gossipstate.ID) bool {
+func (t *loop) isAuthority(owner gossipstate.ID) bool {
 	return t.access != nil && t.access.Authority(owner)
 }
 
 // checkRight refuses to write shared keys that this node may not write. What it has there it may take back.
-func (t *table) checkRight(tt *topicTable, mutations []gossipstate.Mutation) error {
+func (t *loop) checkRight(tt *topicState, mutations []gossipstate.Mutation) error {
 	if t.access == nil {
 		return nil
 	}
@@ -148,7 +148,7 @@ func (r *Replica) awaitList(ctx context.Context) {
 	}
 	for said := false; ; said = true {
 		held := false
-		if r.do(ctx, func(t *table) { _, _, held = t.members().state.Digest(r.self) }) != nil || held {
+		if r.do(ctx, func(t *loop) { _, _, held = t.members().state.Digest(r.self) }) != nil || held {
 			return
 		}
 		if !said {
@@ -174,7 +174,7 @@ type AccessList struct {
 
 // Access is the access list. In an open network it is zero.
 func (r *Replica) Access(ctx context.Context) (list AccessList, err error) {
-	err = r.do(ctx, func(t *table) {
+	err = r.do(ctx, func(t *loop) {
 		if t.access == nil {
 			return
 		}
@@ -208,7 +208,7 @@ func (r *Replica) EditAccess(ctx context.Context, edit AccessEdit) (changed bool
 	if err := r.awaitReady(ctx); err != nil {
 		return false, err
 	}
-	stopped := r.do(ctx, func(t *table) {
+	stopped := r.do(ctx, func(t *loop) {
 		if !t.access.Authority(r.self) {
 			err = ErrNoAuthority
 			return

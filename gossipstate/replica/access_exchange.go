@@ -84,7 +84,7 @@ func (r *Replica) meet(ctx context.Context, c network.Conn) {
 			return
 		}
 		over := false
-		if r.do(ctx, func(t *table) { over = !t.strangers.Allow(ipOf(c.RemoteMultiaddr())) }) != nil {
+		if r.do(ctx, func(t *loop) { over = !t.strangers.Allow(ipOf(c.RemoteMultiaddr())) }) != nil {
 			return
 		}
 		if over {
@@ -110,7 +110,7 @@ func (r *Replica) meet(ctx context.Context, c network.Conn) {
 	}
 	if !known {
 		r.counters.one(CountAccess, "admitted")
-		r.do(ctx, func(t *table) { t.connected(p) })
+		r.do(ctx, func(t *loop) { t.connected(p) })
 	}
 }
 
@@ -161,7 +161,7 @@ func (s *session) askList(ctx context.Context, stream network.Stream) error {
 	}
 	defer s.framer.release()
 	ask := wire.SyncWants{Topic: wire.Members}
-	if err := s.do(ctx, func(t *table) {
+	if err := s.do(ctx, func(t *loop) {
 		for _, id := range t.access.Authorities() {
 			if id == t.r.self && !t.r.gate.Admits(s.peer) {
 				continue // ask for the whole copy: this authority may have lost the peer's grant with its store
@@ -223,7 +223,7 @@ func (s *session) answerList(ctx context.Context, stream network.Stream) error {
 		return err
 	}
 	var wants []wire.Want
-	if err := s.do(ctx, func(t *table) {
+	if err := s.do(ctx, func(t *loop) {
 		s.budget = t.budgetOf(stream.Conn())
 		for _, id := range t.access.Authorities() { // of nobody else
 			want := wire.Want{Owner: id}
@@ -250,7 +250,7 @@ func (s *session) answerList(ctx context.Context, stream network.Stream) error {
 
 // unwanted is the reason for which the access list lets nothing of another owner be held that it signed in that generation, ""
 // for none.
-func (t *table) unwanted(tt *topicTable, owner gossipstate.ID, g gossipstate.Generation) string {
+func (t *loop) unwanted(tt *topicState, owner gossipstate.ID, g gossipstate.Generation) string {
 	switch {
 	case t.access == nil:
 		return ""

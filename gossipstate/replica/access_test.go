@@ -222,7 +222,7 @@ func TestOnlyListedWritersSetASharedKey(t *testing.T) {
 		require.ErrorAs(t, err, &refused)
 		require.Equal(t, []peer.ID{b.host.ID()}, refused.Writers)
 		// One that does not keep to it wins nowhere, and is not passed on.
-		other.table(t, func(tb *table) {
+		other.inLoop(t, func(tb *loop) {
 			_, err := tb.commit(tb.topics["main"], []gossipstate.Mutation{{Key: "app/color", Value: []byte("black"), Clock: 99}}, time.Now())
 			require.NoError(t, err)
 		})
@@ -241,7 +241,7 @@ func TestOnlyListedWritersSetASharedKey(t *testing.T) {
 		within(t, 5*time.Second, "what the other one wrote before counts again", func() bool {
 			for _, n := range c.nodes {
 				allowed := false
-				n.table(t, func(tb *table) { allowed = tb.access.Writers().Allow(other.self, "app/color") })
+				n.inLoop(t, func(tb *loop) { allowed = tb.access.Writers().Allow(other.self, "app/color") })
 				if !allowed {
 					return false
 				}

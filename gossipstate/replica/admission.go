@@ -22,27 +22,27 @@ const (
 )
 
 // settle ends the time in which all owners are taken in, once this node has had all that a peer has.
-func (t *table) settle(now time.Time) {
+func (t *loop) settle(now time.Time) {
 	if t.arrivals == nil && !t.caughtUp.IsZero() && now.Sub(t.began) > arrivalsFree {
 		t.arrivals = rate.NewLimiter(arrivalRate, arrivalBurst)
 	}
 }
 
 // arrives says whether owner may be held from now on, if it is not held on members yet.
-func (t *table) arrives(owner gossipstate.ID, now time.Time) bool {
+func (t *loop) arrives(owner gossipstate.ID, now time.Time) bool {
 	if t.arrivals == nil || owner == t.r.self || t.isAuthority(owner) {
 		return true
 	}
 	return t.isMember(owner) || t.arrivals.AllowN(now, 1)
 }
 
-func (t *table) isMember(owner gossipstate.ID) bool {
+func (t *loop) isMember(owner gossipstate.ID) bool {
 	_, _, held := t.members().state.Digest(owner)
 	return held
 }
 
 // vacancies is how many owners that a topic does not hold yet would be taken in there now: more need not be asked for.
-func (t *table) vacancies(tt *topicTable, now time.Time) int {
+func (t *loop) vacancies(tt *topicState, now time.Time) int {
 	switch {
 	case t.crammed() && (tt.name == wire.Members || len(t.unfit) >= maxUnfit):
 		return 0 // the state of members is still requested: it may fit, and otherwise the refusal must be reported
@@ -56,7 +56,7 @@ func (t *table) vacancies(tt *topicTable, now time.Time) int {
 }
 
 // bearable are those of wants whose answers would be taken in now.
-func (t *table) bearable(tt *topicTable, wants []wire.Want, now time.Time) []wire.Want {
+func (t *loop) bearable(tt *topicState, wants []wire.Want, now time.Time) []wire.Want {
 	vacancies := t.vacancies(tt, now)
 	return slices.DeleteFunc(wants, func(w wire.Want) bool {
 		if t.unfit.has(tt.name, w.Owner) {
@@ -73,7 +73,7 @@ func (t *table) bearable(tt *topicTable, wants []wire.Want, now time.Time) []wir
 // missing are the members of whom this node holds nothing on a topic, to ask l for them by name; false when hashes do. Hashes cost
 // less, but do not tell whose items they are: nodes that a flood of owners has left with different members would get the state of
 // strangers in every sync. So names may cost as much as came from l in vain. A node whose memory is nearly full always asks by name.
-func (t *table) missing(tt *topicTable, l *link, now time.Time) (owners []gossipstate.ID, named bool) {
+func (t *loop) missing(tt *topicState, l *link, now time.Time) (owners []gossipstate.ID, named bool) {
 	cost := wantBytes * max(1, t.members().items.Len()-tt.items.Len())
 	if tt.name == wire.Members || l == nil || l.wasted < cost && !t.crammed() {
 		return nil, false
@@ -111,12 +111,12 @@ func some[T any](all []T, n int) []T {
 const elderAfter = time.Hour
 
 // elder says whether owner was known to live for half of this node's time. This node is its own friend.
-func (t *table) elder(owner gossipstate.ID) bool {
+func (t *loop) elder(owner gossipstate.ID) bool {
 	return owner == t.r.self || t.live.Lived(owner) >= min(time.Since(t.began)/2, elderAfter)
 }
 
 // share is how much of all there is for one more on behalf of owner: all for old friends, half for others.
-func (t *table) share(owner gossipstate.ID, all int) int {
+func (t *loop) share(owner gossipstate.ID, all int) int {
 	if t.elder(owner) {
 		return all
 	}
@@ -163,7 +163,7 @@ func (f *friends) meet(look func() *acquaintances) {
 	}
 }
 
-func (t *table) acquaintances(now time.Time) *acquaintances {
+func (t *loop) acquaintances(now time.Time) *acquaintances {
 	a := &acquaintances{elder: map[gossipstate.ID]bool{t.r.self: true}, full: t.vacancies(t.members(), now) == 0}
 	for _, item := range t.members().state.Items() {
 		a.elder[item.Owner] = t.elder(item.Owner)

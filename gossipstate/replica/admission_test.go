@@ -24,12 +24,12 @@ func (n *node) crowd(t *testing.T, count int) {
 // opened lets the node take in all owners, as at its start.
 func (n *node) opened(t *testing.T) {
 	t.Helper()
-	n.table(t, func(tb *table) { tb.arrivals = rate.NewLimiter(arrivalRate, wire.MaxOwners) })
+	n.inLoop(t, func(tb *loop) { tb.arrivals = rate.NewLimiter(arrivalRate, wire.MaxOwners) })
 }
 
 func (n *node) owners(t *testing.T) (count int) {
 	t.Helper()
-	n.table(t, func(tb *table) { count = len(tb.members().state.Items()) })
+	n.inLoop(t, func(tb *loop) { count = len(tb.members().state.Items()) })
 	return count
 }
 
@@ -81,7 +81,7 @@ func TestTheStateOfStrangersIsNotFetchedAgainAndAgain(t *testing.T) {
 		a.crowd(t, 100) // who write nothing on main: any of a's owners there may be one of them
 		time.Sleep(2 * arrivalsFree)
 		a.opened(t)
-		b.table(t, func(tb *table) { tb.arrivals = rate.NewLimiter(0, 0) })
+		b.inLoop(t, func(tb *loop) { tb.arrivals = rate.NewLimiter(0, 0) })
 		for range arrivalBurst + 1 {
 			stranger := newAuthor(t)
 			stranger.set(t, "~/k", strings.Repeat("x", 10_000))

@@ -85,11 +85,11 @@ func (a *Adoption) Commit(ctx context.Context) (adopted Adopted, err error) {
 	if err := a.r.awaitReady(ctx); err != nil {
 		return Adopted{}, err
 	}
-	stopped := a.r.do(ctx, func(t *table) { adopted, err = a.commit(t, time.Now()) })
+	stopped := a.r.do(ctx, func(t *loop) { adopted, err = a.commit(t, time.Now()) })
 	return adopted, errors.Join(stopped, err)
 }
 
-func (a *Adoption) commit(t *table, now time.Time) (Adopted, error) {
+func (a *Adoption) commit(t *loop, now time.Time) (Adopted, error) {
 	adopted := Adopted{Skipped: a.backup.skipped}
 	writes := map[string]*ownWrite{}
 	for _, name := range a.r.cfg.Topics {
@@ -114,7 +114,7 @@ func (a *Adoption) commit(t *table, now time.Time) (Adopted, error) {
 }
 
 // checkWrite returns the error that a write rule or the quota would give for mutations.
-func (t *table) checkWrite(tt *topicTable, mutations []gossipstate.Mutation, now time.Time) error {
+func (t *loop) checkWrite(tt *topicState, mutations []gossipstate.Mutation, now time.Time) error {
 	if err := t.checkRight(tt, mutations); err != nil {
 		return err
 	}
@@ -123,7 +123,7 @@ func (t *table) checkWrite(tt *topicTable, mutations []gossipstate.Mutation, now
 }
 
 // plan returns the mutations that restore keys on a topic, and counts each key. now is in unix ms.
-func (a *Adopted) plan(tt *topicTable, keys map[string]*backupKey, now uint64) (mutations []gossipstate.Mutation) {
+func (a *Adopted) plan(tt *topicState, keys map[string]*backupKey, now uint64) (mutations []gossipstate.Mutation) {
 	for _, key := range slices.Sorted(maps.Keys(keys)) {
 		k, held := keys[key], tt.signed(key, tt.self)
 		saved := k.winner.Entry

@@ -157,7 +157,7 @@ func TestAdoptionRestoresAValueOverTheWithdrawalOfTheOneItReplaced(t *testing.T)
 		backup := b.export(t, ExportOptions{}) // before a withdraws its value
 		time.Sleep(time.Second)
 		b.kill()
-		a.table(t, func(tb *table) { tb.forget(b.self, time.Now()) })
+		a.inLoop(t, func(tb *loop) { tb.forget(b.self, time.Now()) })
 		require.Empty(t, a.get(t, "color"))
 		require.Equal(t, Adopted{Written: 1}, a.mustAdopt(t, backup))
 		require.Equal(t, "red", a.get(t, "color"))
@@ -264,7 +264,7 @@ func TestAnAdoptedKeySurvivesAPlainImportOfTheSameBackup(t *testing.T) {
 						n.mustAdopt(t, backup)
 					}
 					var withdrawals []gossipstate.Mutation
-					n.table(t, func(tb *table) {
+					n.inLoop(t, func(tb *loop) {
 						withdrawals = tb.withdrawals(tb.topics["main"], []string{"color"}) // as at a restart
 						tb.forget(old.self, time.Now())
 					})

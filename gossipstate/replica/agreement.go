@@ -36,7 +36,7 @@ func (t *Topic) Ask(ctx context.Context) ([]Agreement, error) {
 }
 
 func (t *Topic) liveMembers(ctx context.Context) (peers []peer.ID, err error) {
-	err = t.do(ctx, func(tb *table, _ *topicTable) {
+	err = t.do(ctx, func(tb *loop, _ *topicState) {
 		for _, m := range tb.live.Members(time.Now()) {
 			if m.Owner != t.r.self && m.Status == liveness.Alive {
 				peers = append(peers, PeerOf(m.Owner))
@@ -54,13 +54,13 @@ func (t *Topic) ask(ctx context.Context, p peer.ID) Agreement {
 			return err
 		}
 		a.Digest = Digest{Topic: t.name, Fingerprint: gossipstate.Fingerprint(items), Owners: len(items)}
-		return t.do(ctx, func(_ *table, tt *topicTable) { a.Behind = tt.behind(items) })
+		return t.do(ctx, func(_ *loop, tt *topicState) { a.Behind = tt.behind(items) })
 	})
 	return a
 }
 
 // behind counts the owners of which items hold less than this replica.
-func (tt *topicTable) behind(items []wire.Item) int {
+func (tt *topicState) behind(items []wire.Item) int {
 	have := map[gossipstate.ID]wire.Item{}
 	for _, it := range items {
 		have[it.Owner] = it

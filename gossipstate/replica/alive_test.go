@@ -132,7 +132,7 @@ func TestAFreezeOfFourSecondsIsNeverDeath(t *testing.T) {
 
 // slept is how many pauses of its own process the node has noticed.
 func (n *node) slept(t *testing.T) (slept uint64) {
-	n.table(t, func(tb *table) { slept = tb.live.Counters().Slept })
+	n.inLoop(t, func(tb *loop) { slept = tb.live.Counters().Slept })
 	return slept
 }
 
@@ -181,7 +181,7 @@ func TestALoopThatIsHeldUpAccusesNobody(t *testing.T) {
 				c := newCluster(t)
 				nodes := c.ring(6)
 				for range 10 {
-					nodes[2].table(t, func(*table) { time.Sleep(late) })
+					nodes[2].inLoop(t, func(*loop) { time.Sleep(late) })
 					time.Sleep(late / 2)
 				}
 				require.Zero(t, nodes[2].count(CountTransition, "suspect"))
@@ -199,7 +199,7 @@ func TestALoopThatIsHeldUpAccusesNobody(t *testing.T) {
 func (p *rawPeer) lie(t *testing.T, n *node, liars []*rawPeer) {
 	t.Helper()
 	var list []liveness.Accusation
-	n.table(t, func(tb *table) {
+	n.inLoop(t, func(tb *loop) {
 		for _, m := range tb.live.Members(time.Now()) {
 			if slices.ContainsFunc(liars, func(liar *rawPeer) bool { return liar.id == m.Owner }) {
 				continue
@@ -256,7 +256,7 @@ func TestLiarsThatAccuseEveryoneKillNobody(t *testing.T) {
 		require.NotZero(t, suspected, "the lies were heard")
 		require.NotZero(t, reached, "and looked into")
 		ignored := uint64(0)
-		nodes[5].table(t, func(tb *table) { ignored = tb.live.Counters().AccusersIgnored })
+		nodes[5].inLoop(t, func(tb *loop) { ignored = tb.live.Counters().AccusersIgnored })
 		require.NotZero(t, ignored)
 		require.Equal(t, ignored, nodes[5].count(CountAccusation, "accuser_ignored"))
 		require.NotZero(t, nodes[5].count(CountAccusation, "early"))

@@ -40,7 +40,7 @@ func (a arrival) sender() gossipstate.ID {
 
 // receive takes in a verified update of a peer: the one way by which state of others gets into the table. newer is true when
 // the update is not applied and its digest is newer than any seen of its owner.
-func (t *table) receive(tt *topicTable, v *wire.Verified, a arrival, now time.Time) (outcome gossipstate.Outcome, newer bool, err error) {
+func (t *loop) receive(tt *topicState, v *wire.Verified, a arrival, now time.Time) (outcome gossipstate.Outcome, newer bool, err error) {
 	digest := &v.Update().Digest
 	owner := digest.Owner
 	if owner == t.r.self {
@@ -79,7 +79,7 @@ func (t *table) receive(tt *topicTable, v *wire.Verified, a arrival, now time.Ti
 }
 
 // apply puts an update into the state and sees to what follows from it.
-func (t *table) apply(tt *topicTable, v *wire.Verified, a arrival, now time.Time) (outcome gossipstate.Outcome, newer bool, err error) {
+func (t *loop) apply(tt *topicState, v *wire.Verified, a arrival, now time.Time) (outcome gossipstate.Outcome, newer bool, err error) {
 	u := v.Update()
 	owner := u.Digest.Owner
 	result, err := tt.state.Apply(v, a.sender(), now)
@@ -123,7 +123,7 @@ func (t *table) apply(tt *topicTable, v *wire.Verified, a arrival, now time.Time
 }
 
 // noteGap remembers the newest digest seen of an owner whose copy lags, while it is pulled; true when d is it.
-func (tt *topicTable) noteGap(d *gossipstate.Digest) bool {
+func (tt *topicState) noteGap(d *gossipstate.Digest) bool {
 	if seen, ok := tt.newest[d.Owner]; ok && d.Compare(&seen) <= 0 {
 		return false
 	}
@@ -132,7 +132,7 @@ func (tt *topicTable) noteGap(d *gossipstate.Digest) bool {
 }
 
 // applied follows up a change of an owner's copy, by a peer or by this node itself.
-func (t *table) applied(tt *topicTable, owner gossipstate.ID, result *gossipstate.Result, a arrival, now time.Time) {
+func (t *loop) applied(tt *topicState, owner gossipstate.ID, result *gossipstate.Result, a arrival, now time.Time) {
 	digest, _, _ := tt.state.Digest(owner)
 	tt.refreshItem(owner)
 	if !tt.lags(owner) {
@@ -157,7 +157,7 @@ func (t *table) applied(tt *topicTable, owner gossipstate.ID, result *gossipstat
 }
 
 // membersChanged tells the failure detector of a newer digest on members.
-func (t *table) membersChanged(d *gossipstate.Digest, a arrival, now time.Time) {
+func (t *loop) membersChanged(d *gossipstate.Digest, a arrival, now time.Time) {
 	came := liveness.Arrival{Heard: now}
 	if !a.heard {
 		came.Heard = now.Add(-a.age)
@@ -216,7 +216,7 @@ func reason(err error) string {
 }
 
 // noteEquivocation keeps the proof that owner signed two histories. It is said once.
-func (t *table) noteEquivocation(tt *topicTable, owner gossipstate.ID, e *gossipstate.Equivocation) {
+func (t *loop) noteEquivocation(tt *topicState, owner gossipstate.ID, e *gossipstate.Equivocation) {
 	if e == nil {
 		return
 	}
@@ -235,7 +235,7 @@ func (t *table) noteEquivocation(tt *topicTable, owner gossipstate.ID, e *gossip
 }
 
 // flagged says whether there is a proof against owner on any topic: what it signs is pulled by the backstop alone.
-func (t *table) flagged(owner gossipstate.ID) bool {
+func (t *loop) flagged(owner gossipstate.ID) bool {
 	for _, tt := range t.topics {
 		if tt.evidence.Has(owner) {
 			return true
@@ -245,7 +245,7 @@ func (t *table) flagged(owner gossipstate.ID) bool {
 }
 
 // expireEvidence drops proofs against owners that are neither held nor dormant nor in quarantine.
-func (t *table) expireEvidence() {
+func (t *loop) expireEvidence() {
 	for _, tt := range t.topics {
 		for _, owner := range tt.evidence.Owners() {
 			_, _, held := t.members().state.Digest(owner)
@@ -260,7 +260,7 @@ func (t *table) expireEvidence() {
 }
 
 // restoreEvidence takes a stored proof that still holds.
-func (t *table) restoreEvidence(tt *topicTable, n *store.Note) error {
+func (t *loop) restoreEvidence(tt *topicState, n *store.Note) error {
 	e := gossipstate.Equivocation{Loser: n.Proof[0], Winner: n.Proof[1]}
 	loser, _, err := e.Verify(tt.domain)
 	if err != nil {
@@ -281,7 +281,7 @@ func (t *Reader) Equivocation(ctx context.Context, owner peer.ID) (e gossipstate
 		return e, err
 	}
 	found := false
-	stopped := t.do(ctx, func(_ *table, tt *topicTable) { e, found = tt.evidence.Get(id) })
+	stopped := t.do(ctx, func(_ *loop, tt *topicState) { e, found = tt.evidence.Get(id) })
 	switch {
 	case stopped != nil:
 		return e, stopped

@@ -200,7 +200,7 @@ func TestAnAuthorityIsReplacedUnderLoadAndNoUpdateIsLost(t *testing.T) {
 		}
 		old.grantAs(t, next, gossipstate.RoleAuthority)
 		within(t, 5*time.Second, "its own list says all", func() (all bool) {
-			next.table(t, func(tb *table) { all = tb.members().state.Access([]gossipstate.ID{next.self}).Member(members[3].self) })
+			next.inLoop(t, func(tb *loop) { all = tb.members().state.Access([]gossipstate.ID{next.self}).Member(members[3].self) })
 			return all
 		})
 		written := 0

@@ -64,7 +64,7 @@ func (r *Replica) runBeats(ctx context.Context, stream network.Stream) {
 	if r.countFault(err) {
 		r.counters.one(CountBeat, "malformed")
 	}
-	r.do(context.WithoutCancel(ctx), func(t *table) { t.beatsEnded(p, stream) })
+	r.do(context.WithoutCancel(ctx), func(t *loop) { t.beatsEnded(p, stream) })
 }
 
 func (r *Replica) exchangeBeats(ctx context.Context, cancel context.CancelFunc, stream network.Stream) error {
@@ -91,7 +91,7 @@ func (r *Replica) sendBeats(ctx context.Context, f *framer) error {
 	for hello := true; ; hello = false {
 		var frame *wire.BeatFrame
 		var hurry <-chan struct{}
-		if err := r.do(ctx, func(t *table) { frame, hurry = t.beatFrame(f.stream, hello, time.Now()) }); err != nil {
+		if err := r.do(ctx, func(t *loop) { frame, hurry = t.beatFrame(f.stream, hello, time.Now()) }); err != nil {
 			return err
 		}
 		if frame == nil {
@@ -110,7 +110,7 @@ func (r *Replica) sendBeats(ctx context.Context, f *framer) error {
 
 // beatFrame is the next frame for the link that stream belongs to, and what tells that it is time for the one after it. Nil when the
 // stream is not the link's any more.
-func (t *table) beatFrame(stream network.Stream, hello bool, now time.Time) (*wire.BeatFrame, <-chan struct{}) {
+func (t *loop) beatFrame(stream network.Stream, hello bool, now time.Time) (*wire.BeatFrame, <-chan struct{}) {
 	l := t.links[stream.Conn().RemotePeer()]
 	if l == nil || l.beats == nil || l.beats.stream != stream || t.me.conflict {
 		return nil, nil
@@ -128,7 +128,7 @@ func (t *table) beatFrame(stream network.Stream, hello bool, now time.Time) (*wi
 }
 
 // fingerprints are those of this node's topics for l.
-func (t *table) fingerprints(l *link) []uint64 {
+func (t *loop) fingerprints(l *link) []uint64 {
 	var all []uint64
 	for _, topic := range l.beats.ourTopics {
 		var fingerprint uint64 // 0 until their hello: it says nothing
@@ -141,7 +141,7 @@ func (t *table) fingerprints(l *link) []uint64 {
 }
 
 // renewBeats signs a new chain before the old one runs out, and when the wall clock was set: neighbours know that by the chain alone.
-func (t *table) renewBeats(now time.Time) {
+func (t *loop) renewBeats(now time.Time) {
 	lasts := t.me.chain.Left(t.me.beat(now)) > liveness.ReanchorLeft
 	if lasts && !t.me.clockSet(now) || t.me.conflict {
 		return
@@ -175,7 +175,7 @@ func (r *Replica) takeBeats(ctx context.Context, f *framer) error {
 			return err
 		}
 		var fault error
-		if err := r.do(ctx, func(t *table) { fault = t.takeBeatFrame(f.stream, &frame, announced, time.Now()) }); err != nil {
+		if err := r.do(ctx, func(t *loop) { fault = t.takeBeatFrame(f.stream, &frame, announced, time.Now()) }); err != nil {
 			return err
 		}
 		if fault != nil {
@@ -201,7 +201,7 @@ func (r *Replica) announcement(domain wire.Domain, signed *wire.SignedDigest) (*
 }
 
 // takeBeatFrame applies one frame of a neighbour.
-func (t *table) takeBeatFrame(stream network.Stream, f *wire.BeatFrame, announced *wire.Verified, now time.Time) error {
+func (t *loop) takeBeatFrame(stream network.Stream, f *wire.BeatFrame, announced *wire.Verified, now time.Time) error {
 	p := stream.Conn().RemotePeer()
 	l := t.links[p]
 	if l == nil || l.beats == nil || l.beats.stream != stream {
@@ -248,7 +248,7 @@ func beatUnder(announced *wire.Verified, beats []wire.Beat) *wire.Beat {
 }
 
 // beatsBegin takes the neighbour's hello: both salts are known, so fingerprints can be kept.
-func (t *table) beatsBegin(l *link, hello *wire.BeatHello, now time.Time) error {
+func (t *loop) beatsBegin(l *link, hello *wire.BeatHello, now time.Time) error {
 	if l.beats.theirTopics != nil {
 		return fmt.Errorf("%w: second hello", wire.ErrMalformed)
 	}
@@ -259,7 +259,7 @@ func (t *table) beatsBegin(l *link, hello *wire.BeatHello, now time.Time) error 
 }
 
 // compareFingerprints starts a sync when they have differed for longer than a rumor takes.
-func (t *table) compareFingerprints(l *link, theirs []uint64, now time.Time) {
+func (t *loop) compareFingerprints(l *link, theirs []uint64, now time.Time) {
 	b := l.beats
 	b.agrees, b.same = true, 0
 	for i, name := range b.theirTopics {
@@ -281,7 +281,7 @@ func (t *table) compareFingerprints(l *link, theirs []uint64, now time.Time) {
 
 // takeBeatsOf gives beats to the failure detector. A forged one of the neighbour itself ends the stream and costs it score.
 // One that it relays is counted: it may hold another digest of the owner than this node.
-func (t *table) takeBeatsOf(l *link, beats []wire.Beat, now time.Time) error {
+func (t *loop) takeBeatsOf(l *link, beats []wire.Beat, now time.Time) error {
 	own, _, _ := t.members().state.Digest(l.owner)
 	for i := range beats {
 		outcome, transitions, err := t.live.Beat(l.owner, beats[i], now)
@@ -306,7 +306,7 @@ func (t *table) takeBeatsOf(l *link, beats []wire.Beat, now time.Time) error {
 }
 
 // beatsEnded follows the end of a beat stream, unless another has taken its place.
-func (t *table) beatsEnded(p peer.ID, stream network.Stream) {
+func (t *loop) beatsEnded(p peer.ID, stream network.Stream) {
 	l := t.links[p]
 	if l == nil || l.beats == nil || l.beats.stream != stream {
 		return
@@ -328,7 +328,7 @@ const (
 )
 
 // openBeats opens beat streams while there are too few.
-func (t *table) openBeats(now time.Time) {
+func (t *loop) openBeats(now time.Time) {
 	if !t.beats() {
 		return
 	}
@@ -349,7 +349,7 @@ func (t *table) openBeats(now time.Time) {
 }
 
 // toAsk is a peer that may be asked for beats now, or nil. Who has just ended them comes last.
-func (t *table) toAsk(now time.Time) *link {
+func (t *loop) toAsk(now time.Time) *link {
 	may := func(l *link) bool { return l.takesBeats && l.beats == nil && !now.Before(l.beatsAt) }
 	if l := t.randomLink(func(l *link) bool { return may(l) && !l.justParted(now) }); l != nil {
 		return l
@@ -358,7 +358,7 @@ func (t *table) toAsk(now time.Time) *link {
 }
 
 // askAgain has those who refused beats asked again soon: a neighbour has gone, and they may have lost one too.
-func (t *table) askAgain(now time.Time) {
+func (t *loop) askAgain(now time.Time) {
 	for _, l := range t.links {
 		if l.beatsPause > beatRetry && l.beatsAt.Sub(now) > beatRetry {
 			l.beatsAt = now.Add(time.Duration(t.rng.Int64N(int64(beatRetry))))
@@ -369,7 +369,7 @@ func (t *table) askAgain(now time.Time) {
 
 // spareBeats gives up a beat stream now and then, while there are more than this node wants. Newcomers make nobody superfluous: else
 // they could take the place of all others. Nor does who is late, and it keeps its watchers.
-func (t *table) spareBeats(now time.Time) {
+func (t *loop) spareBeats(now time.Time) {
 	reliable := t.beating(func(l *link) bool { return t.elder(l.owner) && !l.beats.late(now) })
 	if !t.surplus.Due(reliable-t.r.cfg.Neighbours, now, t.rng) {
 		return
@@ -383,7 +383,7 @@ func (t *table) spareBeats(now time.Time) {
 }
 
 // dispensable says whether l has a beat stream that may be given up: see liveness.GuestStay.
-func (t *table) dispensable(l *link, now time.Time) bool {
+func (t *loop) dispensable(l *link, now time.Time) bool {
 	b := l.beats
 	if b == nil || b.theirTopics == nil || b.late(now) {
 		return false
@@ -401,7 +401,7 @@ func (l *link) justParted(now time.Time) bool { return now.Sub(l.parted) < liven
 func (l *link) awaited(now time.Time) bool { return l.beats == nil && now.Before(l.heldUntil) }
 
 // beats says whether this node beats: it has published, does not leave, and its identity is its own.
-func (t *table) beats() bool {
+func (t *loop) beats() bool {
 	return t.me.published && t.me.status != wire.Leaving && !t.me.conflict
 }
 
@@ -410,7 +410,7 @@ func (r *Replica) openBeats(ctx context.Context, p peer.ID) {
 	stream, err := r.host.NewStream(open, p, r.beatProtocol())
 	cancel()
 	admitted := false
-	if stopped := r.do(ctx, func(t *table) {
+	if stopped := r.do(ctx, func(t *loop) {
 		t.beatsOpening--
 		admitted = err == nil && t.admitBeats(stream, true)
 	}); stopped != nil || !admitted {
@@ -426,7 +426,7 @@ func (r *Replica) openBeats(ctx context.Context, p peer.ID) {
 // serveBeats is the handler of beat streams that others open.
 func (r *Replica) serveBeats(ctx context.Context, stream network.Stream) {
 	admitted := false
-	if err := r.do(ctx, func(t *table) { admitted = t.admitBeats(stream, false) }); err != nil || !admitted {
+	if err := r.do(ctx, func(t *loop) { admitted = t.admitBeats(stream, false) }); err != nil || !admitted {
 		r.counters.one(CountBeat, "refused")
 		stream.Reset()
 		return
@@ -435,7 +435,7 @@ func (r *Replica) serveBeats(ctx context.Context, stream network.Stream) {
 }
 
 // admitBeats makes stream the beat stream of its link. When both sides opened one, that of the smaller owner stays.
-func (t *table) admitBeats(stream network.Stream, opened bool) bool {
+func (t *loop) admitBeats(stream network.Stream, opened bool) bool {
 	l := t.link(stream.Conn().RemotePeer())
 	if l == nil {
 		return false
@@ -465,7 +465,7 @@ func (t *table) admitBeats(stream network.Stream, opened bool) bool {
 }
 
 // crowded says whether l's peer may not open one more beat stream. Newcomers get half of the places.
-func (t *table) crowded(l *link, now time.Time) bool {
+func (t *loop) crowded(l *link, now time.Time) bool {
 	if l.awaited(now) {
 		return false
 	}
@@ -479,12 +479,12 @@ func (t *table) crowded(l *link, now time.Time) bool {
 }
 
 // neighbours counts the peers that this node beats with.
-func (t *table) neighbours() int { return t.beating(func(*link) bool { return true }) }
+func (t *loop) neighbours() int { return t.beating(func(*link) bool { return true }) }
 
 // newcomers counts those of them that are no old friends.
-func (t *table) newcomers() int { return t.beating(func(l *link) bool { return !t.elder(l.owner) }) }
+func (t *loop) newcomers() int { return t.beating(func(l *link) bool { return !t.elder(l.owner) }) }
 
-func (t *table) beating(which func(*link) bool) (n int) {
+func (t *loop) beating(which func(*link) bool) (n int) {
 	for _, l := range t.links {
 		if l.beats != nil && which(l) {
 			n++

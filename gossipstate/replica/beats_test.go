@@ -24,7 +24,7 @@ func TestADifferenceThatNoRumorToldIsRepairedWithinAFewBeats(t *testing.T) {
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(a, b) })
 		for i := range 5 {
 			for _, n := range c.nodes { // as syncs that found nothing leave it
-				n.table(t, func(tb *table) {
+				n.inLoop(t, func(tb *loop) {
 					for _, l := range tb.links {
 						l.syncPause = 10 * time.Minute
 					}
@@ -54,7 +54,7 @@ func TestTheBackstopRestsWhileBeatsShowThatAllTopicsAgree(t *testing.T) {
 		require.InDelta(t, 5, syncs(confirmed), 1, "one a minute")
 		require.Greater(t, syncs(lonely), 20, "it has fewer neighbours than it wants")
 		require.Greater(t, syncs(further), 20, "no beat says anything of one topic")
-		confirmed.table(t, func(tb *table) {
+		confirmed.inLoop(t, func(tb *loop) {
 			now := time.Now()
 			tb.lastBackstop, tb.syncBegan = now.Add(-backstopRest), now
 			assert.False(t, tb.backstopRests(now), "syncs that a peer can cause do not put it off")
@@ -69,7 +69,7 @@ func TestTheBackstopRestsWhileBeatsShowThatAllTopicsAgree(t *testing.T) {
 // renewIn replaces the node's beat chain by one that has so many beats until it must be renewed.
 func (n *node) renewIn(t *testing.T, beats uint32) {
 	t.Helper()
-	n.table(t, func(tb *table) {
+	n.inLoop(t, func(tb *loop) {
 		tb.me.chain = liveness.NewChain(n.self, tb.me.generation, [16]byte{7}, liveness.ReanchorLeft+beats)
 		tb.me.t0 = time.Now()
 		require.NoError(t, tb.signAnew(time.Now()))
@@ -115,7 +115,7 @@ func TestANeighbourThatIsKilledDiesAndOneWhoseStreamBreaksDoesNot(t *testing.T) 
 		c.connect(a, d)
 		time.Sleep(5 * time.Second)
 		for range 5 {
-			a.table(t, func(tb *table) {
+			a.inLoop(t, func(tb *loop) {
 				require.NotNil(t, tb.links[b.host.ID()].beats)
 				tb.links[b.host.ID()].beats.stream.Reset()
 			})
@@ -143,11 +143,11 @@ func TestAKilledNeighbourWhoseConnectionHasNotNoticedIsFoundOut(t *testing.T) {
 		b.crash()
 		start := time.Now()
 		within(t, 5*time.Second, "the beat is late", func() (late bool) {
-			a.table(t, func(tb *table) { late = tb.links[b.host.ID()].beats.late(time.Now()) })
+			a.inLoop(t, func(tb *loop) { late = tb.links[b.host.ID()].beats.late(time.Now()) })
 			return late
 		})
 		require.Equal(t, network.Connected, a.host.Network().Connectedness(b.host.ID()))
-		a.table(t, func(tb *table) {
+		a.inLoop(t, func(tb *loop) {
 			l := tb.links[b.host.ID()]
 			tb.refused(l, &beatLink{}, l.beats.heard)               // of a knock at another stream, since replaced
 			tb.refused(l, l.beats, l.beats.heard.Add(-time.Second)) // a beat has come since
@@ -207,7 +207,7 @@ func TestForgedBeatsOfOthersDoNotEndTheStreamOfANeighbour(t *testing.T) {
 		})
 		require.NotZero(t, s.n.count(CountBeat, "forged"))
 		require.NotZero(t, s.n.count(CountBeat, "fresh"))
-		s.n.table(t, func(tb *table) { require.NotNil(t, tb.links[s.p.host.ID()].beats, "the stream goes on") })
+		s.n.inLoop(t, func(tb *loop) { require.NotNil(t, tb.links[s.p.host.ID()].beats, "the stream goes on") })
 		require.Less(t, s.heardOf(t, s.ally)-proof, uint32(20), "no forged beat counted")
 		require.NoError(t, stream.Reset())
 		s.withstood(t)
@@ -216,7 +216,7 @@ func TestForgedBeatsOfOthersDoNotEndTheStreamOfANeighbour(t *testing.T) {
 
 // heardOf is the index of the newest beat that the besieged node knows of another.
 func (s *siege) heardOf(t *testing.T, of *node) (index uint32) {
-	s.n.table(t, func(tb *table) {
+	s.n.inLoop(t, func(tb *loop) {
 		proof, _ := tb.live.Proof(of.self)
 		index = proof.Index
 	})
@@ -295,11 +295,11 @@ func TestARestartedNeighbourIsNotHeldOffByItsOldStream(t *testing.T) {
 		c.connect(old, a)
 		time.Sleep(5 * time.Second)
 		old.crash()
-		a.table(t, func(tb *table) { tb.links[old.host.ID()].beats.opened = true }) // of two streams this one would stay
+		a.inLoop(t, func(tb *loop) { tb.links[old.host.ID()].beats.opened = true }) // of two streams this one would stay
 		fresh := c.start(withKey(old.key))
 		c.connect(fresh, a)
 		within(t, 10*time.Second, "its beats come", func() (beats bool) {
-			a.table(t, func(tb *table) {
+			a.inLoop(t, func(tb *loop) {
 				l := tb.links[fresh.host.ID()]
 				beats = l != nil && l.beats != nil && !l.beats.opened && !l.beats.late(time.Now())
 			})

@@ -41,7 +41,7 @@ type identity struct {
 // renewChain makes a new beat chain whose first beat is due at once: a neighbour watches from the first beat it sees. The later
 // ones are due at whole multiples of the interval by this node's clock, so that nodes with one interval and good clocks wake up
 // together: to send, and for what the others send.
-func (t *table) renewChain(now time.Time) {
+func (t *loop) renewChain(now time.Time) {
 	var seed [16]byte
 	rand.Read(seed[:])
 	m := &t.me
@@ -66,7 +66,7 @@ func (m *identity) clockSet(now time.Time) bool {
 	return (byWall - byMonotonic).Abs() > liveness.ClockLeap
 }
 
-func (t *table) selfOn(topic string) gossipstate.Self {
+func (t *loop) selfOn(topic string) gossipstate.Self {
 	self := gossipstate.Self{ID: t.r.self, Generation: t.me.generation, Status: t.me.status, Lineage: t.keepsLineage(topic)}
 	if topic == wire.Members {
 		self.BeatAnchor = t.me.chain.Anchor()
@@ -78,7 +78,7 @@ func (t *table) selfOn(topic string) gossipstate.Self {
 }
 
 // publishSelf signs this node's first digests of this generation. From here on it writes.
-func (t *table) publishSelf() error {
+func (t *loop) publishSelf() error {
 	now := time.Now()
 	if err := t.raiseGeneration(t.heldGeneration()); err != nil {
 		return fmt.Errorf("%w: %w", ErrIdentityConflict, err)
@@ -112,7 +112,7 @@ func (t *table) publishSelf() error {
 }
 
 // sayReturned tells that this node has withdrawn its shared keys.
-func (t *table) sayReturned() {
+func (t *loop) sayReturned() {
 	if t.me.withdrew > 0 {
 		t.r.log.Warn("peers had forgotten this node: it has withdrawn its shared keys, which may have been deleted meanwhile",
 			"keys", t.me.withdrew)
@@ -121,7 +121,7 @@ func (t *table) sayReturned() {
 
 // renew signs what this node holds of its own from an earlier generation as this one's, so that every topic shows one
 // generation. What others have replaced meanwhile it withdraws.
-func (t *table) renew(now time.Time) error {
+func (t *loop) renew(now time.Time) error {
 	for _, name := range t.r.topics {
 		tt := t.topics[name]
 		held, _, ok := tt.state.Digest(t.r.self)
@@ -154,7 +154,7 @@ func (t *table) renew(now time.Time) error {
 
 // heldGeneration is the largest generation of this node's own copies, as adopted from peers: a node that lost its store
 // must go above what it said before.
-func (t *table) heldGeneration() gossipstate.Generation {
+func (t *loop) heldGeneration() gossipstate.Generation {
 	var largest gossipstate.Generation
 	for _, tt := range t.topics {
 		if d, _, ok := tt.state.Digest(t.r.self); ok {
@@ -168,12 +168,12 @@ func (t *table) heldGeneration() gossipstate.Generation {
 // commit changes this node's own namespace: prepared, on disk, then visible and published. Nothing is half done on error. A digest that
 // changes no entry goes out although the disk refuses it: nothing can be lost with it, the next start takes a larger generation, and
 // without a new beat chain now and then the node would be dead to all others.
-func (t *table) commit(tt *topicTable, mutations []gossipstate.Mutation, now time.Time) (gossipstate.Result, error) {
+func (t *loop) commit(tt *topicState, mutations []gossipstate.Mutation, now time.Time) (gossipstate.Result, error) {
 	return t.commitForgetting(tt, mutations, t.forgetBefore(now), now)
 }
 
 // commitForgetting is commit that may drop tombstones written before forgetBefore: see gossipstate.State.Prepare.
-func (t *table) commitForgetting(tt *topicTable, mutations []gossipstate.Mutation, forgetBefore uint64, now time.Time) (gossipstate.Result, error) {
+func (t *loop) commitForgetting(tt *topicState, mutations []gossipstate.Mutation, forgetBefore uint64, now time.Time) (gossipstate.Result, error) {
 	if !t.me.published {
 		return gossipstate.Result{}, ErrStopped
 	}
@@ -189,7 +189,7 @@ func (t *table) commitForgetting(tt *topicTable, mutations []gossipstate.Mutatio
 }
 
 // install stores a prepared change of this node's own namespace, and then makes it visible and publishes it.
-func (t *table) install(tt *topicTable, pending *gossipstate.Pending, a arrival, now time.Time) (gossipstate.Result, error) {
+func (t *loop) install(tt *topicState, pending *gossipstate.Pending, a arrival, now time.Time) (gossipstate.Result, error) {
 	if err := t.storeOwn(tt, pending, now); err != nil {
 		t.r.counters.one(CountStoreFailed, "own")
 		if len(pending.Changed())+len(pending.Removed()) > 0 {
@@ -203,7 +203,7 @@ func (t *table) install(tt *topicTable, pending *gossipstate.Pending, a arrival,
 	return result, nil
 }
 
-func (tt *topicTable) wakePublisher() {
+func (tt *topicState) wakePublisher() {
 	select {
 	case tt.wake <- struct{}{}:
 	default:
@@ -216,7 +216,7 @@ func (tt *topicTable) wakePublisher() {
 //   - One of its generation or a later one was signed by another process with this key, or by this node before it lost its store
 //     and its clock went back. The node moves above it, once.
 //   - A state that it lacks becomes its own on a topic where it has nothing, and is merged on any other.
-func (t *table) receiveOwn(tt *topicTable, v *wire.Verified, a arrival, now time.Time) (gossipstate.Outcome, error) {
+func (t *loop) receiveOwn(tt *topicState, v *wire.Verified, a arrival, now time.Time) (gossipstate.Outcome, error) {
 	d := &v.Update().Digest
 	held, signed, ok := tt.state.Digest(t.r.self)
 	forked := ok && gossipstate.Contradict(d, &held)
@@ -249,7 +249,7 @@ func (t *table) receiveOwn(tt *topicTable, v *wire.Verified, a arrival, now time
 // moveAbove takes a generation above d, once per process. The second time there is another process that does the same; and of
 // two, the younger gives way: a generation one above this process's own first one was taken in answer to it, by a process
 // that was there before.
-func (t *table) moveAbove(tt *topicTable, d *gossipstate.Digest, now time.Time) error {
+func (t *loop) moveAbove(tt *topicState, d *gossipstate.Digest, now time.Time) error {
 	t.r.counters.one(CountDropped, "own_newer")
 	answered := !t.me.moved && d.Generation == t.me.first+1
 	if t.me.moved || answered || t.raiseGeneration(d.Generation) != nil {
@@ -268,13 +268,13 @@ func (t *table) moveAbove(tt *topicTable, d *gossipstate.Digest, now time.Time) 
 
 // signAnew signs what this node says on members once more: for a new beat chain, or to show that it lives. It drops no old tombstone on
 // the way, since that could fail with the disk.
-func (t *table) signAnew(now time.Time) error {
+func (t *loop) signAnew(now time.Time) error {
 	_, err := t.commitForgetting(t.members(), nil, 0, now)
 	return err
 }
 
 // forgetTombstones raises the floor past this node's own tombstones whose time is over, though it writes nothing else.
-func (t *table) forgetTombstones(tt *topicTable, now time.Time) {
+func (t *loop) forgetTombstones(tt *topicState, now time.Time) {
 	if !t.me.published || t.me.conflict || !tt.state.CanForget(t.r.self, t.forgetBefore(now)) {
 		return
 	}
@@ -284,7 +284,7 @@ func (t *table) forgetTombstones(tt *topicTable, now time.Time) {
 }
 
 // forgetBefore is the time, unix ms, before which this node's tombstones were written that it need not keep.
-func (t *table) forgetBefore(now time.Time) uint64 {
+func (t *loop) forgetBefore(now time.Time) uint64 {
 	return uint64(max(0, now.Add(-t.r.cfg.TombstoneTTL).UnixMilli()))
 }
 
@@ -340,7 +340,7 @@ func (q *ownWrites) takeAll() []*ownWrite {
 func (t *Topic) commitWrite(ctx context.Context, w *ownWrite) ([]Written, error) {
 	q := t.r.writes[t.name]
 	q.add(w)
-	err := t.do(ctx, func(tb *table, tt *topicTable) { tb.commitWaiting(tt, q.takeAll()) })
+	err := t.do(ctx, func(tb *loop, tt *topicState) { tb.commitWaiting(tt, q.takeAll()) })
 	if err != nil && q.remove(w) {
 		return nil, err
 	}
@@ -357,7 +357,7 @@ func (t *Topic) commitWrite(ctx context.Context, w *ownWrite) ([]Written, error)
 }
 
 // commitWaiting commits all writes in order, as many as possible together.
-func (t *table) commitWaiting(tt *topicTable, all []*ownWrite) {
+func (t *loop) commitWaiting(tt *topicState, all []*ownWrite) {
 	for len(all) > 0 {
 		n := together(all)
 		t.commitGroup(tt, all[:n])
@@ -387,7 +387,7 @@ func together(all []*ownWrite) int {
 }
 
 // commitGroup commits writes of different keys. One that fails does not fail the others.
-func (t *table) commitGroup(tt *topicTable, group []*ownWrite) {
+func (t *loop) commitGroup(tt *topicState, group []*ownWrite) {
 	now := time.Now()
 	if err := t.revive(tt, now); err != nil {
 		for _, w := range group {
@@ -418,7 +418,7 @@ func (t *table) commitGroup(tt *topicTable, group []*ownWrite) {
 }
 
 // finish notes what became of w.
-func (t *table) finish(tt *topicTable, w *ownWrite, err error) {
+func (t *loop) finish(tt *topicState, w *ownWrite, err error) {
 	if w.err = err; err != nil {
 		return
 	}
@@ -428,7 +428,7 @@ func (t *table) finish(tt *topicTable, w *ownWrite, err error) {
 }
 
 // withdrawBeaten writes tombstones for this node's live entries that a change of another owner has beaten.
-func (t *table) withdrawBeaten(tt *topicTable, result *gossipstate.Result, now time.Time) {
+func (t *loop) withdrawBeaten(tt *topicState, result *gossipstate.Result, now time.Time) {
 	if !t.me.published || t.me.conflict {
 		return
 	}
@@ -447,7 +447,7 @@ func (t *table) withdrawBeaten(tt *topicTable, result *gossipstate.Result, now t
 }
 
 // withdrawals are what to write for those of keys under which another owner's entry beats a live one of this node.
-func (t *table) withdrawals(tt *topicTable, keys []string) []gossipstate.Mutation {
+func (t *loop) withdrawals(tt *topicState, keys []string) []gossipstate.Mutation {
 	var all []gossipstate.Mutation
 	for _, key := range tt.state.Beaten(t.r.self, keys) {
 		all = append(all, gossipstate.Mutation{Key: key, Withdraw: true})
@@ -456,7 +456,7 @@ func (t *table) withdrawals(tt *topicTable, keys []string) []gossipstate.Mutatio
 }
 
 // expire writes tombstones for this node's keys whose time is over.
-func (t *table) expire(tt *topicTable, now time.Time) {
+func (t *loop) expire(tt *topicState, now time.Time) {
 	if !t.me.published || t.me.conflict {
 		return
 	}

@@ -26,7 +26,7 @@ func (n *node) whileBusy(t *testing.T, writes ...func() (Written, error)) []outc
 	t.Helper()
 	<-n.Ready()
 	busy, release := make(chan struct{}), make(chan struct{})
-	go n.do(context.Background(), func(*table) { close(busy); <-release })
+	go n.do(context.Background(), func(*loop) { close(busy); <-release })
 	<-busy
 	done := make([]chan outcome, len(writes))
 	for i, write := range writes {

@@ -24,7 +24,7 @@ const (
 
 // heed gives the failure detector whom owner accuses, as its copy of members says it now. Before this node takes part itself it
 // heeds nobody: what it has on disk may long be withdrawn.
-func (t *table) heed(owner gossipstate.ID, now time.Time) {
+func (t *loop) heed(owner gossipstate.ID, now time.Time) {
 	if t.r.follows || !t.me.published {
 		return
 	}
@@ -40,14 +40,14 @@ func (t *table) heed(owner gossipstate.ID, now time.Time) {
 }
 
 // heedAll is heed of everyone, this node included.
-func (t *table) heedAll(now time.Time) {
+func (t *loop) heedAll(now time.Time) {
 	for _, item := range t.members().state.Items() {
 		t.heed(item.Owner, now)
 	}
 }
 
 // react does what the failure detector has come up with by what it was told.
-func (t *table) react(now time.Time) {
+func (t *loop) react(now time.Time) {
 	if !t.stirred || t.r.follows {
 		return
 	}
@@ -58,7 +58,7 @@ func (t *table) react(now time.Time) {
 }
 
 // accuse publishes whom this node accuses when that has changed, or a renewed digest when it must refute a quorum.
-func (t *table) accuse(now time.Time) {
+func (t *loop) accuse(now time.Time) {
 	if !t.beats() || now.Before(t.nextAccuse) {
 		return
 	}
@@ -89,7 +89,7 @@ func (t *table) accuse(now time.Time) {
 }
 
 // countAccusations shows what the failure detector has counted of accusations and of what it could not do.
-func (t *table) countAccusations() {
+func (t *loop) countAccusations() {
 	n := t.live.Counters()
 	c := &t.r.counters
 	c.set(CountAccusation, "early", n.AccusationsEarly)
@@ -106,7 +106,7 @@ func accusing(list []liveness.Accusation) gossipstate.Mutation {
 }
 
 // acquitting withdraws what this node has published against others: nil when that is nothing.
-func (t *table) acquitting() []gossipstate.Mutation {
+func (t *loop) acquitting() []gossipstate.Mutation {
 	if rec := t.members().state.GetOwned(t.r.self, liveness.SuspectsKey); !rec.Live() || len(rec.Entry.Value) == 0 {
 		return nil
 	}
@@ -124,7 +124,7 @@ const (
 )
 
 // askAbout puts the questions that the failure detector has.
-func (t *table) askAbout(now time.Time) {
+func (t *loop) askAbout(now time.Time) {
 	for _, p := range t.live.Probes() {
 		for _, via := range p.Via {
 			if l := t.links[PeerOf(via)]; l != nil && l.beats != nil && l.beats.talk.Ask(p.Question) {
@@ -143,7 +143,7 @@ func (t *table) askAbout(now time.Time) {
 
 // takeProbes answers a neighbour's probes: with a newer beat, or with what a dial shows. What cannot be looked up is answered as
 // well: the neighbour is to know that it is heard.
-func (t *table) takeProbes(l *link, probes []wire.BeatProbe, now time.Time) {
+func (t *loop) takeProbes(l *link, probes []wire.BeatProbe, now time.Time) {
 	for i := range probes {
 		p := &probes[i]
 		if known, room := l.beats.talk.AnswerBeat(p, t.newestBeat(wire.Members, p.Owner)); known {
@@ -158,7 +158,7 @@ func (t *table) takeProbes(l *link, probes []wire.BeatProbe, now time.Time) {
 
 // lookAfter dials owner for a neighbour, and says why not otherwise. Nobody can have this node dial whom it does not know as a
 // member, nor anywhere else than where that member says that it is, or where this node would look for it anyhow.
-func (t *table) lookAfter(l *link, owner gossipstate.ID, now time.Time) (refusal string) {
+func (t *loop) lookAfter(l *link, owner gossipstate.ID, now time.Time) (refusal string) {
 	switch status := t.live.Status(owner); {
 	case owner == t.r.self || owner == l.owner || status == 0 || status == liveness.Left:
 		return "no_member"
@@ -179,7 +179,7 @@ func (t *table) lookAfter(l *link, owner gossipstate.ID, now time.Time) (refusal
 }
 
 // answered has an answer go out soon, or counts that there was no room for it.
-func (t *table) answered(room bool) {
+func (t *loop) answered(room bool) {
 	if !room {
 		t.r.counters.one(CountProbe, "unanswered")
 	}
@@ -188,7 +188,7 @@ func (t *table) answered(room bool) {
 
 // hasten wakes the senders of frames that should not wait for the next own beat. One that has had too many waits for the next
 // tick, or its beat.
-func (t *table) hasten(now time.Time) {
+func (t *loop) hasten(now time.Time) {
 	for _, l := range t.links {
 		b := l.beats
 		if b == nil || len(b.hurry) > 0 || !(b.talk.Waits() || t.live.Urgent(l.owner)) || !b.extra.AllowN(now, 1) {
@@ -202,7 +202,7 @@ const probeSettle = 250 * time.Millisecond // a stream may break a moment before
 
 // neighbourLost tells the failure detector that beats can run no more, and finds out why: still connected, the neighbour has
 // only given up the stream.
-func (t *table) neighbourLost(l *link) {
+func (t *loop) neighbourLost(l *link) {
 	if l.beats == nil {
 		return
 	}
@@ -219,7 +219,7 @@ func (t *table) neighbourLost(l *link) {
 			return
 		case <-time.After(probeSettle):
 		}
-		t.r.do(ctx, func(t *table) {
+		t.r.do(ctx, func(t *loop) {
 			if t.r.host.Network().Connectedness(p) != network.NotConnected {
 				t.probed(p, owner, liveness.Released)
 			} else {
@@ -230,7 +230,7 @@ func (t *table) neighbourLost(l *link) {
 }
 
 // endBeats gives the beat stream up. why is what a redial showed, ConnectionLost while that is not known.
-func (t *table) endBeats(l *link, why liveness.Loss) {
+func (t *loop) endBeats(l *link, why liveness.Loss) {
 	if l.beats.theirTopics != nil { // else it was refused
 		t.askAgain(time.Now())
 	}
@@ -244,7 +244,7 @@ func (t *table) endBeats(l *link, why liveness.Loss) {
 }
 
 // redial finds out what became of a neighbour that listened on port, nil when that is not known.
-func (t *table) redial(p peer.ID, owner gossipstate.ID, port multiaddr.Multiaddr, now time.Time) {
+func (t *loop) redial(p peer.ID, owner gossipstate.ID, port multiaddr.Multiaddr, now time.Time) {
 	if !t.dial(liveness.Inquiry{Owner: owner, Until: now.Add(2 * liveness.DialTimeout), Tell: func(answer liveness.Answer, _ time.Time) {
 		t.probed(p, owner, answer.Loss())
 	}}, port, now) {
@@ -253,7 +253,7 @@ func (t *table) redial(p peer.ID, owner gossipstate.ID, port multiaddr.Multiaddr
 }
 
 // probed tells the failure detector what became of a neighbour that was lost, unless it is back.
-func (t *table) probed(p peer.ID, owner gossipstate.ID, verdict liveness.Loss) {
+func (t *loop) probed(p peer.ID, owner gossipstate.ID, verdict liveness.Loss) {
 	if l := t.links[p]; l == nil || l.beats == nil {
 		t.transitions(t.live.NeighbourDown(owner, verdict, time.Now()))
 	}
@@ -268,7 +268,7 @@ const (
 )
 
 // learnPorts looks, of neighbours that beat, for a TCP port at which they listen.
-func (t *table) learnPorts(now time.Time) {
+func (t *loop) learnPorts(now time.Time) {
 	for _, l := range t.links {
 		b := l.beats
 		if b == nil || b.port != nil || now.Before(b.learnAt) || b.late(now) {
@@ -278,7 +278,7 @@ func (t *table) learnPorts(now time.Time) {
 		p, signed := l.peer, t.addrsOf(l.owner)
 		t.tasks.spawn(func(ctx context.Context) {
 			if port := t.r.listens(ctx, p, t.r.dialable(p, signed)); port != nil {
-				t.r.do(ctx, func(*table) { b.port = port })
+				t.r.do(ctx, func(*loop) { b.port = port })
 			}
 		})
 	}
@@ -314,7 +314,7 @@ func (r *Replica) listens(ctx context.Context, p peer.ID, addrs []multiaddr.Mult
 }
 
 // portOf is where owner, a neighbour, is known to listen by TCP; nil when that is not known.
-func (t *table) portOf(owner gossipstate.ID) multiaddr.Multiaddr {
+func (t *loop) portOf(owner gossipstate.ID) multiaddr.Multiaddr {
 	if l := t.links[PeerOf(owner)]; l != nil && l.beats != nil {
 		return l.beats.port
 	}
@@ -323,7 +323,7 @@ func (t *table) portOf(owner gossipstate.ID) multiaddr.Multiaddr {
 
 // knockLate looks after neighbours whose beat is overdue. Most are only late, so it takes no more than a knock: who listens
 // shows when beats go on missing.
-func (t *table) knockLate(now time.Time) {
+func (t *loop) knockLate(now time.Time) {
 	for _, l := range t.links {
 		b := l.beats
 		if b == nil || !b.knocks(now) || now.Sub(b.heard) < b.knockAfter() {
@@ -333,7 +333,7 @@ func (t *table) knockLate(now time.Time) {
 		port, heard := b.port, b.heard
 		t.tasks.spawn(func(ctx context.Context) {
 			if t.r.refuses(ctx, port) {
-				t.r.do(ctx, func(t *table) { t.refused(l, b, heard) })
+				t.r.do(ctx, func(t *loop) { t.refused(l, b, heard) })
 			}
 		})
 	}
@@ -341,7 +341,7 @@ func (t *table) knockLate(now time.Time) {
 
 // refused ends beats, which are late, unless they have gone on since the last was heard, or another stream has taken their place: of
 // a process that began since.
-func (t *table) refused(l *link, b *beatLink, heard time.Time) {
+func (t *loop) refused(l *link, b *beatLink, heard time.Time) {
 	if l.beats == b && b.heard.Equal(heard) {
 		t.r.counters.one(CountProbe, "knock_refused")
 		t.endBeats(l, liveness.RedialRefused) // the connection has not noticed yet
@@ -369,8 +369,8 @@ func (b *beatLink) knocks(now time.Time) bool {
 // knockAfter is how long after its last frame a neighbour's beats are so late that its port is looked after.
 func (b *beatLink) knockAfter() time.Duration { return b.interval * 5 / 4 }
 
-// reset ends a stream from within the table's goroutine, which must not wait for it: a peer that reads nothing can hold up even
+// reset ends a stream from within the loop, which must not wait for it: a peer that reads nothing can hold up even
 // that.
-func (t *table) reset(s network.Stream) {
+func (t *loop) reset(s network.Stream) {
 	t.tasks.spawn(func(context.Context) { s.Reset() })
 }

@@ -39,7 +39,7 @@ const (
 func (r *Replica) listenForTwin(ctx context.Context) error {
 	var pause time.Duration
 	var links []*link
-	r.do(ctx, func(t *table) {
+	r.do(ctx, func(t *loop) {
 		pause = t.listenPause()
 		if pause > 0 || t.isMember(r.self) && t.wasAwayForLong(time.Now()) {
 			links = t.randomLinks(listenPeers)
@@ -84,7 +84,7 @@ func (r *Replica) callTwin(ctx context.Context) {
 		return
 	}
 	var signed []multiaddr.Multiaddr
-	r.do(ctx, func(t *table) { signed = t.addrsOf(r.self) })
+	r.do(ctx, func(t *loop) { signed = t.addrsOf(r.self) })
 	ctx, cancel := context.WithTimeout(ctx, r.dialTimeout)
 	defer cancel()
 	var calls sync.WaitGroup
@@ -103,7 +103,7 @@ func (r *Replica) twinCalls() <-chan multiaddr.Multiaddr {
 }
 
 // twinCalled notes that a copy of this node's key was started at from. It is said once: one start is a call at each address.
-func (t *table) twinCalled(from multiaddr.Multiaddr) {
+func (t *loop) twinCalled(from multiaddr.Multiaddr) {
 	if !t.me.published { // it is the copy, and has reached itself at an address that both tell
 		return
 	}
@@ -116,7 +116,7 @@ func (t *table) twinCalled(from multiaddr.Multiaddr) {
 
 // listenPause is a beat interval of this identity and a little more, as it signed it before; 0 when there is no reason to
 // listen, or no time.
-func (t *table) listenPause() time.Duration {
+func (t *loop) listenPause() time.Duration {
 	held, _, ok := t.members().state.Digest(t.r.self)
 	if !ok || !t.anySync || held.Status != wire.Running {
 		return 0
@@ -129,7 +129,7 @@ func (t *table) listenPause() time.Duration {
 }
 
 // randomLinks are n links that speak, or all when there are fewer.
-func (t *table) randomLinks(n int) (links []*link) {
+func (t *loop) randomLinks(n int) (links []*link) {
 	for len(links) < n {
 		l := t.randomLink(func(l *link) bool { return !slices.Contains(links, l) })
 		if l == nil {
@@ -143,7 +143,7 @@ func (t *table) randomLinks(n int) (links []*link) {
 // askOwnLife asks peers for a larger proof of life of this identity, and returns the largest seen so far.
 func (r *Replica) askOwnLife(ctx context.Context, links []*link) (life liveness.Proof) {
 	var want wire.Want
-	if r.do(ctx, func(t *table) {
+	if r.do(ctx, func(t *loop) {
 		held, _, _ := t.members().state.Digest(r.self)
 		want = wire.Want{Owner: r.self, Generation: held.Generation, Version: held.Version, Beat: 1}
 		if seen := t.me.life; seen.Generation == held.Generation && seen.Version == held.Version {
@@ -163,12 +163,12 @@ func (r *Replica) askOwnLife(ctx context.Context, links []*link) (life liveness.
 		})
 	}
 	asked.Wait()
-	r.do(ctx, func(t *table) { life = t.me.life })
+	r.do(ctx, func(t *loop) { life = t.me.life })
 	return life
 }
 
 // noteOwnLife remembers the largest proof of life of this identity that peers showed before the first publication.
-func (t *table) noteOwnLife(d *gossipstate.Digest, b *wire.Beat) {
+func (t *loop) noteOwnLife(d *gossipstate.Digest, b *wire.Beat) {
 	life := liveness.Proof{Generation: d.Generation, Version: d.Version}
 	if b != nil && liveness.Proves(d, *b) {
 		life.Index = b.Index
@@ -189,7 +189,7 @@ type Identity struct {
 
 // Identity says how this node stands with its own identity.
 func (r *Replica) Identity(ctx context.Context) (i Identity, err error) {
-	err = r.do(ctx, func(t *table) {
+	err = r.do(ctx, func(t *loop) {
 		i = Identity{Moved: t.me.moved, Stopped: t.me.conflict, Withdrawn: t.me.withdrew, CopiedAt: t.me.copiedAt}
 	})
 	return i, err
@@ -344,7 +344,7 @@ func (r *Replica) cloneFound(ctx context.Context, addr multiaddr.Multiaddr) {
 	r.counters.one(CountIdentity, "stopped")
 	r.log.Error("another process uses this identity: this node does not write", "address", addr)
 	select { // not do, which would wait for Run to begin
-	case r.commands <- func(t *table) { t.me.conflict = true }:
+	case r.commands <- func(t *loop) { t.me.conflict = true }:
 	case <-r.idle:
 	case <-ctx.Done():
 	}

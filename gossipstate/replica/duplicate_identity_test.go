@@ -231,7 +231,7 @@ func TestAWantOfABeatIsAnsweredOnlyByWhoKnowsIt(t *testing.T) {
 		held := a.digest(t, "members", gone.self)
 		var newest wire.Beat
 		answers := map[uint32][]wire.SyncUpdate{} // by the beat that was wanted
-		a.table(t, func(tb *table) {
+		a.inLoop(t, func(tb *loop) {
 			newest, _ = tb.live.NewestBeat(gone.self)
 			for _, beat := range []uint32{0, newest.Index, newest.Index + 1} {
 				want := wire.Want{Owner: gone.self, Generation: held.Generation, Version: held.Version, Beat: beat}

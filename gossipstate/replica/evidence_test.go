@@ -32,7 +32,7 @@ func (n *node) take(t *testing.T, topic string, u wire.Update) (outcome gossipst
 	t.Helper()
 	v, err := wire.Verify(wire.Domain{Network: n.cfg.Network, Topic: topic}, u)
 	require.NoError(t, err)
-	n.table(t, func(tb *table) {
+	n.inLoop(t, func(tb *loop) {
 		outcome, _, err = tb.receive(tb.topics[topic], &v, arrival{from: n.host.ID(), path: "sync"}, time.Now())
 	})
 	return outcome, err
@@ -112,7 +112,7 @@ func TestAForkedRumorIsProofThoughItIsStale(t *testing.T) {
 		}
 		v, err := wire.Verify(wire.Domain{Network: "test", Topic: "main"}, smaller.update("main"))
 		require.NoError(t, err)
-		n.table(t, func(tb *table) { tb.takeRumor(tb.topics["main"], &v, n.host.ID()) })
+		n.inLoop(t, func(tb *loop) { tb.takeRumor(tb.topics["main"], &v, n.host.ID()) })
 		require.True(t, n.equivocated(t, larger.id))
 		want, _, _ := larger.states["main"].Digest(larger.id)
 		require.Equal(t, want, n.digest(t, "main", larger.id))

@@ -19,8 +19,8 @@ import (
 const followerLag = time.Minute
 
 // userTopics are the topics other than members.
-func (t *table) userTopics() []*topicTable {
-	all := make([]*topicTable, 0, len(t.r.cfg.Topics))
+func (t *loop) userTopics() []*topicState {
+	all := make([]*topicState, 0, len(t.r.cfg.Topics))
 	for _, name := range t.r.cfg.Topics {
 		all = append(all, t.topics[name])
 	}
@@ -31,13 +31,13 @@ func (t *table) userTopics() []*topicTable {
 func isGone(s liveness.Status) bool { return s == liveness.Dead || s == liveness.Left }
 
 // isLive reports whether owner is this node, or a member that is alive or suspect.
-func (t *table) isLive(owner gossipstate.ID) bool {
+func (t *loop) isLive(owner gossipstate.ID) bool {
 	s := t.live.Status(owner)
 	return owner == t.r.self || s != 0 && !isGone(s)
 }
 
 // noteGone tells the topics which members have gone or come back.
-func (t *table) noteGone(all []liveness.Transition) {
+func (t *loop) noteGone(all []liveness.Transition) {
 	for i := range all {
 		tr := &all[i]
 		if isGone(tr.From) == isGone(tr.To) {
@@ -51,7 +51,7 @@ func (t *table) noteGone(all []liveness.Transition) {
 
 // hideExpired hides from readers the expired entries of owners that cannot end them. It runs with every tick, so a key
 // goes at most tickIdle after its expiry or its owner's verdict.
-func (t *table) hideExpired(now time.Time) {
+func (t *loop) hideExpired(now time.Time) {
 	for _, tt := range t.userTopics() {
 		if t.r.follows {
 			tt.state.SetExpiryLag(followerLag)
@@ -70,7 +70,7 @@ func (t *table) hideExpired(now time.Time) {
 // A key may go without anybody deleting it. This file finds the cause, remembers it for History, and logs it.
 
 // causeOf is why e happened. cause is how the change came; it stands unless the value was ended by a tombstone of its own write.
-func (t *table) causeOf(e *gossipstate.Event, cause Cause) Cause {
+func (t *loop) causeOf(e *gossipstate.Event, cause Cause) Cause {
 	if e.Kind != gossipstate.EventDelete || e.New.Entry == nil || cause == CauseAccess {
 		return cause
 	}
@@ -100,7 +100,7 @@ type endingKey struct {
 	hash  [32]byte
 }
 
-func (tt *topicTable) endingKey(owner gossipstate.ID, key string) endingKey {
+func (tt *topicState) endingKey(owner gossipstate.ID, key string) endingKey {
 	if gossipstate.Shared(tt.name, key) {
 		owner = gossipstate.ID{}
 	}
@@ -140,7 +140,7 @@ var endingReasons = map[Cause]string{
 }
 
 // noteEnding records and logs e if it ends a value without a delete. Keys of work and of members come and go with their owners.
-func (t *table) noteEnding(tt *topicTable, e *gossipstate.Event, cause Cause, now time.Time) {
+func (t *loop) noteEnding(tt *topicState, e *gossipstate.Event, cause Cause, now time.Time) {
 	if e.Kind == gossipstate.EventPut && len(tt.endings.newer)+len(tt.endings.older) > 0 {
 		tt.endings.remove(tt.endingKey(e.New.Owner, e.Key))
 	}
@@ -167,7 +167,7 @@ func (t *table) noteEnding(tt *topicTable, e *gossipstate.Event, cause Cause, no
 
 // noteDormantEndings records and logs the values that go with a dormant copy whose owner is forgotten. No event tells of them, since
 // this process has never shown them to readers.
-func (t *table) noteDormantEndings(d *dormant, now time.Time) {
+func (t *loop) noteDormantEndings(d *dormant, now time.Time) {
 	tt, u := t.topics[d.topic], d.copy.Update()
 	for i := range u.Entries {
 		old := gossipstate.Record{Owner: u.Digest.Owner, Entry: &u.Entries[i]}
@@ -207,7 +207,7 @@ func (l *endingLog) summarize(log *slog.Logger, level slog.Level, now time.Time)
 	l.skipped, l.summary = 0, now
 }
 
-func (t *table) summarizeEndings(now time.Time) {
+func (t *loop) summarizeEndings(now time.Time) {
 	t.lostKeys.summarize(t.r.log, slog.LevelWarn, now)
 	t.routineEndings.summarize(t.r.log, slog.LevelInfo, now)
 }

@@ -149,7 +149,7 @@ func (r *Replica) exported(ctx context.Context, o ExportOptions) (list []diskKey
 	if o.Topic != "" && !slices.Contains(r.topics, o.Topic) {
 		return nil, &UnknownTopicError{o.Topic}
 	}
-	err = r.do(ctx, func(t *table) {
+	err = r.do(ctx, func(t *loop) {
 		needed := map[gossipstate.ID]bool{}
 		var others []diskKey
 		for _, name := range r.topics[1:] {
@@ -186,7 +186,7 @@ func (r *Replica) snapshot(ctx context.Context, key diskKey) (s *Snapshot, err e
 	const room = 1 << 10
 	var updates []gossipstate.Update
 	var age time.Duration
-	if err := r.do(ctx, func(t *table) {
+	if err := r.do(ctx, func(t *loop) {
 		updates = t.topics[key.topic].state.Updates(wire.Want{Owner: key.owner}, wire.MaxFrame-room)
 		age = t.age(key.owner)
 	}); err != nil || len(updates) == 0 {

@@ -112,8 +112,8 @@ func TestWhatWasImportedIsOnDiskOnceThatIsSaid(t *testing.T) {
 			_, err := im.Add(t.Context(), s)
 			require.NoError(t, err)
 		}
-		again.table(t, func(tb *table) { tb.disk.writing = true }) // a batch is on its way that has nothing of it
-		time.AfterFunc(3*time.Second, func() { again.table(t, func(tb *table) { tb.written(diskBatch{}, nil) }) })
+		again.inLoop(t, func(tb *loop) { tb.disk.writing = true }) // a batch is on its way that has nothing of it
+		time.AfterFunc(3*time.Second, func() { again.inLoop(t, func(tb *loop) { tb.written(diskBatch{}, nil) }) })
 		require.NoError(t, im.Flush(t.Context()))
 		require.ElementsMatch(t, []gossipstate.ID{a.self, n.self}, stored())
 		require.NoError(t, im.Flush(t.Context()), "there is nothing left to write")
@@ -284,7 +284,7 @@ func TestOpenSnapshotTakesOnlyWholeSnapshots(t *testing.T) {
 		parts := whole.Updates()
 		require.Greater(t, len(parts), 1)
 		var delta []gossipstate.Update
-		a.table(t, func(tb *table) {
+		a.inLoop(t, func(tb *loop) {
 			d := whole.Digest()
 			delta = tb.topics["main"].state.Updates(wire.Want{Owner: a.self, Generation: d.Generation, Version: d.Version - 1}, wire.MaxFrame)
 		})

@@ -56,7 +56,7 @@ func (f *Follower) Counts() []Count { return f.r.Counts() }
 
 // pollAgain has a follower sync with a peer once more: no beats tell it what it lacks. What the peer lacked itself comes soon
 // after; once the pause is as long as the backstop's, that is enough.
-func (t *table) pollAgain(l *link) {
+func (t *loop) pollAgain(l *link) {
 	if t.r.follows && l.syncAt.IsZero() && l.syncPause < t.r.cfg.AntiEntropy {
 		l.syncAt = time.Now().Add(max(l.syncPause, syncPauseMin))
 	}
@@ -68,7 +68,7 @@ const askLivesEvery = 30 * time.Minute
 
 // askLives has a follower ask a member for the newest beats of the members that it has not heard of lately. Nobody
 // relays beats to it, and a member that has nothing to say signs nothing for many hours.
-func (t *table) askLives(now time.Time) {
+func (t *loop) askLives(now time.Time) {
 	l := t.randomLink(func(l *link) bool { return l.takesBeats })
 	if l == nil || now.Before(t.nextLives) {
 		return
@@ -92,7 +92,7 @@ func (t *table) askLives(now time.Time) {
 }
 
 // toldLife takes the beat that came with a digest held already, if askLives is waiting for one of that owner, and says whether it was.
-func (t *table) toldLife(owner gossipstate.ID, a arrival, now time.Time) (asked bool) {
+func (t *loop) toldLife(owner gossipstate.ID, a arrival, now time.Time) (asked bool) {
 	if a.beat == nil || !t.askedLives[owner] {
 		return false
 	}
@@ -103,7 +103,7 @@ func (t *table) toldLife(owner gossipstate.ID, a arrival, now time.Time) (asked 
 
 // forgetUnheard forgets owners for a follower. There may be nobody to tell it beats, so it waits for digests on members as well: who
 // lives signs one before its beat chain ends, and one may be missed.
-func (t *table) forgetUnheard(now time.Time) {
+func (t *loop) forgetUnheard(now time.Time) {
 	for _, item := range t.members().state.Items() {
 		d, _, _ := t.members().state.Digest(item.Owner)
 		chain := d.BeatInterval * time.Duration(d.BeatLength)

@@ -36,7 +36,7 @@ func TestAFollowerHearsAllAndSaysNothing(t *testing.T) {
 				require.Equal(t, "alive", m.Status)
 			}
 			require.Zero(t, n.digest(t, "members", follower.self))
-			n.table(t, func(tb *table) { require.Zero(t, tb.beatsOpening) })
+			n.inLoop(t, func(tb *loop) { require.Zero(t, tb.beatsOpening) })
 		}
 		require.Zero(t, follower.count(CountPublish, "ok"))
 		require.Zero(t, follower.count(CountBeatBytes, "out")+follower.count(CountBeat, "refused"))
@@ -68,7 +68,7 @@ func TestAFollowerKeepsAnOwnerAsLongAsItSigns(t *testing.T) {
 		p := c.raw()
 		p.set(t, "gone", "soon")
 		follower := c.start(asFollower(), withConfig(func(cfg *Config) { cfg.Liveness.ForgetAfter = forgetAfter }))
-		follower.table(t, func(tb *table) {
+		follower.inLoop(t, func(tb *loop) {
 			for _, topic := range []string{"members", "main"} {
 				v, err := wire.Verify(tb.topics[topic].domain, p.update(topic))
 				require.NoError(t, err)
@@ -79,7 +79,7 @@ func TestAFollowerKeepsAnOwnerAsLongAsItSigns(t *testing.T) {
 		time.Sleep(forgetAfter - 2*time.Minute)
 		require.Equal(t, "soon", follower.get(t, "gone"))
 		p.write(t, "members")
-		follower.table(t, func(tb *table) {
+		follower.inLoop(t, func(tb *loop) {
 			v, err := wire.Verify(tb.members().domain, p.update("members"))
 			require.NoError(t, err)
 			_, _, err = tb.receive(tb.members(), &v, arrival{from: "test", path: "sync"}, time.Now())
@@ -114,7 +114,7 @@ func TestAFollowerKnowsWhenAQuietMemberWasLastAlive(t *testing.T) {
 		near, far, follower := c.start(slowly), c.start(slowly), c.start(asFollower())
 		c.line(follower, near, far)
 		heard := func() (at time.Time) {
-			follower.table(t, func(tb *table) { at = tb.live.Heard(far.self) })
+			follower.inLoop(t, func(tb *loop) { at = tb.live.Heard(far.self) })
 			return at
 		}
 		time.Sleep(askLivesEvery / 2)
@@ -237,7 +237,7 @@ func TestWhatALaterVersionAddsPassesThroughUnchanged(t *testing.T) {
 		requireSame := func(n *node, how string) {
 			t.Helper()
 			within(t, 15*time.Second, how, func() bool { return n.digest(t, "main", p.id).Version == 1 })
-			n.table(t, func(tb *table) {
+			n.inLoop(t, func(tb *loop) {
 				_, have, _ := tb.topics["main"].state.Digest(p.id)
 				require.Equal(t, signed, have, how)
 				require.Equal(t, e.Ext, tb.topics["main"].state.GetOwned(p.id, e.Key).Entry.Ext, how)

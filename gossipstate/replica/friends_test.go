@@ -12,12 +12,12 @@ func TestNewcomersWaitForTheTableBehindFriends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newCluster(t).start()
 		var order []string
-		n.table(t, func(*table) {
+		n.inLoop(t, func(*loop) {
 			for range cap(n.others) {
-				n.others <- func(*table) { order = append(order, "newcomer") }
+				n.others <- func(*loop) { order = append(order, "newcomer") }
 			}
 			for range 3 {
-				n.commands <- func(*table) { order = append(order, "friend") }
+				n.commands <- func(*loop) { order = append(order, "friend") }
 			}
 		})
 		synctest.Wait()
@@ -37,8 +37,8 @@ func TestAFriendIsWhoLivedForHalfOfTheNodesTime(t *testing.T) {
 		c.connect(a, young)
 		within(t, 5*time.Second, "it is a member", func() bool { return a.status(t, young) == "alive" })
 		require.True(t, a.friends.has(old.host.ID()))
-		within(t, 2*houseworkEvery, "it is a newcomer", func() bool { return !a.friends.has(young.host.ID()) })
+		within(t, 2*maintainEvery, "it is a newcomer", func() bool { return !a.friends.has(young.host.ID()) })
 		time.Sleep(2 * time.Minute)
-		within(t, 2*houseworkEvery, "it has become a friend", func() bool { return a.friends.has(young.host.ID()) })
+		within(t, 2*maintainEvery, "it has become a friend", func() bool { return a.friends.has(young.host.ID()) })
 	})
 }

@@ -16,7 +16,7 @@ func starve(nodes ...*node) (relieve func()) {
 	var others sync.WaitGroup
 	for _, n := range nodes {
 		others.Go(func() {
-			for ctx.Err() == nil && n.do(ctx, func(*table) { time.Sleep(530 * time.Millisecond) }) == nil {
+			for ctx.Err() == nil && n.do(ctx, func(*loop) { time.Sleep(530 * time.Millisecond) }) == nil {
 				time.Sleep(time.Millisecond) // in which it catches up
 			}
 		})
@@ -30,7 +30,7 @@ func TestNodesThatAreShortOfProcessorTimeGiveEachOtherTime(t *testing.T) {
 		slowest, others := nodes[0], nodes[1:]
 		relieve := starve(others...)
 		time.Sleep(30 * time.Second)
-		slowest.table(t, func(*table) { time.Sleep(15 * time.Second) })
+		slowest.inLoop(t, func(*loop) { time.Sleep(15 * time.Second) })
 		relieve()
 
 		time.Sleep(2 * time.Minute)

@@ -20,7 +20,7 @@ import (
 // the owner's side.
 
 // handBack follows the refusal of d, which lacks writes that this replica holds.
-func (t *table) handBack(tt *topicTable, d *gossipstate.Digest, now time.Time) {
+func (t *loop) handBack(tt *topicState, d *gossipstate.Digest, now time.Time) {
 	t.r.counters.one(CountDropped, "diverged")
 	owner := PeerOf(d.Owner)
 	p := t.addPull(tt, d.Owner, owner, now)
@@ -35,7 +35,7 @@ func (t *table) handBack(tt *topicTable, d *gossipstate.Digest, now time.Time) {
 }
 
 // dialTarget is the peer ID of owner, with its signed addresses ready for a dial.
-func (t *table) dialTarget(owner gossipstate.ID) peer.ID {
+func (t *loop) dialTarget(owner gossipstate.ID) peer.ID {
 	p := PeerOf(owner)
 	t.r.host.Peerstore().AddAddrs(p, t.r.dialable(p, t.addrsOf(owner)), peerstore.TempAddrTTL)
 	return p
@@ -43,7 +43,7 @@ func (t *table) dialTarget(owner gossipstate.ID) peer.ID {
 
 // refusedItems are the digests on topic that this replica has refused. Other peers would send them again in every sync, so it does
 // not ask for them. It does ask their owner, which learns by that what it has lost.
-func (t *table) refusedItems(topic string, asked peer.ID) []wire.Item {
+func (t *loop) refusedItems(topic string, asked peer.ID) []wire.Item {
 	var items []wire.Item
 	for key, p := range t.pulls {
 		if key.topic == topic && p.refused.Generation != 0 && PeerOf(key.owner) != asked {
@@ -93,7 +93,7 @@ type holder struct {
 }
 
 // announceHolds keeps this node's keyHolds up to date. While it holds no lost writes, which is the rule, it writes nothing.
-func (t *table) announceHolds(now time.Time) {
+func (t *loop) announceHolds(now time.Time) {
 	if !t.me.published || t.me.conflict || t.disk.fault != nil {
 		return
 	}
@@ -118,7 +118,7 @@ func (t *table) announceHolds(now time.Time) {
 }
 
 // noteHolder reads member's keyHolds after its copy on members has changed.
-func (t *table) noteHolder(member gossipstate.ID) {
+func (t *loop) noteHolder(member gossipstate.ID) {
 	holders := t.recovery.holders
 	switch {
 	case !t.holdsOurs(member):
@@ -129,7 +129,7 @@ func (t *table) noteHolder(member gossipstate.ID) {
 }
 
 // holdsOurs reports whether member names this node in its keyHolds.
-func (t *table) holdsOurs(member gossipstate.ID) bool {
+func (t *loop) holdsOurs(member gossipstate.ID) bool {
 	for owner := range slices.Chunk(t.describedAs(member, keyHolds), len(member)) {
 		if bytes.Equal(owner, t.r.self[:]) {
 			return true
@@ -139,7 +139,7 @@ func (t *table) holdsOurs(member gossipstate.ID) bool {
 }
 
 // visitHolders connects to the holders that are due. The sync with each shows what this node has lost.
-func (t *table) visitHolders(now time.Time) {
+func (t *loop) visitHolders(now time.Time) {
 	for member, h := range t.recovery.holders {
 		t.noteHolder(member) // it may have been forgotten
 		if !t.me.published || t.me.conflict || now.Before(h.due) || t.live.Status(member) != liveness.Alive {
@@ -161,7 +161,7 @@ func (t *table) visitHolders(now time.Time) {
 }
 
 // unreachedHolders are the live members that hold writes which this node has lost, after several attempts to get them; sorted.
-func (t *table) unreachedHolders() []peer.ID {
+func (t *loop) unreachedHolders() []peer.ID {
 	var peers []peer.ID
 	for member, h := range t.recovery.holders {
 		if h.pause > 2*pullPauseMin && t.live.Status(member) == liveness.Alive {

@@ -126,7 +126,7 @@ func (c *cluster) thaw(ip net.IP) time.Duration {
 func (c *cluster) freeze(n *node, d time.Duration) {
 	ip := fmt.Sprintf("1.0.%d.%d", n.index/250, n.index%250+1)
 	c.frozen.Store(ip, time.Now().Add(d))
-	go n.do(context.Background(), func(*table) { time.Sleep(d) })
+	go n.do(context.Background(), func(*loop) { time.Sleep(d) })
 }
 
 // newHost makes a host at the next address of the network; lose cuts it off.
@@ -288,8 +288,8 @@ func (n *node) status(t *testing.T, of *node) string {
 	return n.member(t, of).Status
 }
 
-// table runs f where the node's table may be read and written.
-func (n *node) table(t *testing.T, f func(*table)) {
+// inLoop runs f where the node's table may be read and written.
+func (n *node) inLoop(t *testing.T, f func(*loop)) {
 	t.Helper()
 	require.NoError(t, n.do(context.Background(), f))
 }
@@ -307,7 +307,7 @@ func (n *node) count(name, label string) uint64 {
 // digest is what the node holds of an owner on a topic; the zero Digest when it holds nothing.
 func (n *node) digest(t *testing.T, topic string, owner gossipstate.ID) (d gossipstate.Digest) {
 	t.Helper()
-	n.table(t, func(tb *table) { d, _, _ = tb.topics[topic].state.Digest(owner) })
+	n.inLoop(t, func(tb *loop) { d, _, _ = tb.topics[topic].state.Digest(owner) })
 	return d
 }
 

@@ -182,7 +182,7 @@ func TestWhatHasComeAnotherWayIsNotPulled(t *testing.T) {
 		_, err := n.take(t, "main", a.update("main"))
 		require.NoError(t, err)
 		pulled := func() (all int) {
-			n.table(t, func(tb *table) { all = len(tb.pulls) })
+			n.inLoop(t, func(tb *loop) { all = len(tb.pulls) })
 			return all
 		}
 		require.Equal(t, 1, pulled(), "members does not hold its owner")

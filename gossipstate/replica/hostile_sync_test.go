@@ -55,7 +55,7 @@ func (s *siege) held(t *testing.T, topic string, owner gossipstate.ID) gossipsta
 		return d
 	}
 	d.Version, d.Root, d.Bytes = 0, gossipstate.Root{}, 0
-	s.n.table(t, func(tb *table) {
+	s.n.inLoop(t, func(tb *loop) {
 		if tb.members().state.GetOwned(owner, liveness.SuspectsKey).Entry != nil {
 			d.Entries--
 		}
@@ -81,7 +81,7 @@ func (s *siege) withstood(t *testing.T) {
 	require.Equal(t, "alive", s.ally.status(t, s.n))
 	require.NoError(t, s.p.host.Close())
 	within(t, 5*time.Second, "nothing is left of the peer", func() (clean bool) {
-		s.n.table(t, func(tb *table) { clean = tb.links[s.p.host.ID()] == nil && tb.syncsServed == 0 && len(tb.links) == 1 })
+		s.n.inLoop(t, func(tb *loop) { clean = tb.links[s.p.host.ID()] == nil && tb.syncsServed == 0 && len(tb.links) == 1 })
 		return clean
 	})
 }
@@ -386,7 +386,7 @@ func TestHalfOpenStreamsLeaveRoomForOthers(t *testing.T) {
 			}()
 		}
 		time.Sleep(20 * time.Second)
-		s.n.table(t, func(tb *table) {
+		s.n.inLoop(t, func(tb *loop) {
 			require.LessOrEqual(t, tb.syncsServed, maxServedPeer+1)
 			require.Equal(t, 2, tb.neighbours())
 		})
@@ -417,7 +417,7 @@ func TestAPeerThatCannotBeAnOwnerIsRefused(t *testing.T) {
 		stream.sendBytes(wire.MarshalBeatFrame(&wire.BeatFrame{Hello: &wire.BeatHello{}}))
 		stream.isReset(5 * time.Second)
 		time.Sleep(10 * time.Second)
-		s.n.table(t, func(tb *table) { require.NotContains(t, tb.links, h.ID()) })
+		s.n.inLoop(t, func(tb *loop) { require.NotContains(t, tb.links, h.ID()) })
 		require.NoError(t, h.Close())
 		s.withstood(t)
 	})
@@ -436,7 +436,7 @@ func TestTheStateOfOnePeerIsBounded(t *testing.T) {
 		}
 		s.p.push(s.n, "members", updates...).send(&wire.SyncFrame{Done: true})
 		within(t, 10*time.Second, "all have come", func() bool { return s.n.count(CountDropped, "gap") >= announced })
-		s.n.table(t, func(tb *table) {
+		s.n.inLoop(t, func(tb *loop) {
 			require.LessOrEqual(t, len(tb.pulls), maxPulls)
 			require.LessOrEqual(t, len(tb.members().newest), maxPulls)
 			require.LessOrEqual(t, tb.pullsRunning, maxSyncsStarted)
@@ -452,9 +452,9 @@ func TestALinkAfterTheEndOfItsConnectionIsDropped(t *testing.T) {
 		s := besiege(t)
 		gone := newAuthor(t)
 		id := PeerOf(gone.id)
-		s.n.table(t, func(tb *table) { require.NotNil(t, tb.link(id)) })
-		within(t, 2*houseworkEvery, "it is dropped", func() (dropped bool) {
-			s.n.table(t, func(tb *table) { dropped = tb.links[id] == nil })
+		s.n.inLoop(t, func(tb *loop) { require.NotNil(t, tb.link(id)) })
+		within(t, 2*maintainEvery, "it is dropped", func() (dropped bool) {
+			s.n.inLoop(t, func(tb *loop) { dropped = tb.links[id] == nil })
 			return dropped
 		})
 		s.withstood(t)

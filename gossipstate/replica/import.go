@@ -51,14 +51,14 @@ type Transient struct {
 func (im *Import) Transient() Transient { return im.transient }
 
 // noteOwner records whether an owner is running. It must precede the import of that owner, which makes it look alive for a moment.
-func (im *Import) noteOwner(t *table, owner gossipstate.ID) {
+func (im *Import) noteOwner(t *loop, owner gossipstate.ID) {
 	if _, met := im.running[owner]; !met {
 		im.running[owner] = owner == t.r.self || t.live.Status(owner) == liveness.Alive
 	}
 }
 
 // noteTransient counts the keys of s, whose owner was last heard age ago, if they will not last.
-func (im *Import) noteTransient(t *table, s *Snapshot, age time.Duration, now time.Time) {
+func (im *Import) noteTransient(t *loop, s *Snapshot, age time.Duration, now time.Time) {
 	owner := s.Digest().Owner
 	if s.topic == wire.Members || im.running[owner] || t.isAuthority(owner) {
 		return
@@ -103,7 +103,7 @@ func (im *Import) Add(ctx context.Context, s *Snapshot) (result ImportResult, er
 	case <-im.r.idle:
 		return "", ErrStopped
 	}
-	stopped := im.r.do(ctx, func(t *table) {
+	stopped := im.r.do(ctx, func(t *loop) {
 		if !t.me.published && (s.topic != wire.Members || s.Digest().Owner != t.r.self) {
 			result, err = ImportRefused, errListless
 			return
@@ -143,7 +143,7 @@ func (im *Import) Flush(ctx context.Context) error {
 		return nil
 	}
 	written := make(chan error, 1)
-	if err := im.r.do(ctx, func(t *table) {
+	if err := im.r.do(ctx, func(t *loop) {
 		if err := t.storeOwnAnew(time.Now()); err != nil {
 			written <- err
 			return
@@ -167,7 +167,7 @@ func (im *Import) Flush(ctx context.Context) error {
 }
 
 // expect is what will become of s, as far as it can be told without trying.
-func (im *Import) expect(t *table, s *Snapshot, a arrival, now time.Time) (ImportResult, error) {
+func (im *Import) expect(t *loop, s *Snapshot, a arrival, now time.Time) (ImportResult, error) {
 	d := s.Digest()
 	held, _, have := t.topics[s.topic].state.Digest(d.Owner)
 	if mine, would := im.taken[diskKey{s.topic, d.Owner}]; would {
@@ -201,7 +201,7 @@ func (im *Import) expect(t *table, s *Snapshot, a arrival, now time.Time) (Impor
 }
 
 // take hands all parts to the table at once.
-func (im *Import) take(t *table, s *Snapshot, a arrival, now time.Time) (ImportResult, error) {
+func (im *Import) take(t *loop, s *Snapshot, a arrival, now time.Time) (ImportResult, error) {
 	for i := range s.parts {
 		outcome, _, err := t.receive(t.topics[s.topic], &s.parts[i], a, now)
 		switch {

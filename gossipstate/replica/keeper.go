@@ -22,7 +22,7 @@ func newKeeper(r *Replica) *keeper.Keeper {
 	})
 }
 
-func (t *table) keeperView(tt *topicTable, now time.Time) *keeper.View {
+func (t *loop) keeperView(tt *topicState, now time.Time) *keeper.View {
 	return &keeper.View{
 		State: tt.state, Members: keeper.MembersOf(t.live, now), Access: t.access, Full: t.footprint() > t.r.cfg.MaxMemory/2,
 		Now: now, Wall: now,
@@ -30,7 +30,7 @@ func (t *table) keeperView(tt *topicTable, now time.Time) *keeper.View {
 }
 
 // keepKeys commits what the keeper of each topic decides: it adopts the shared keys of gone owners and maintains this node's copies.
-func (t *table) keepKeys(now time.Time) {
+func (t *loop) keepKeys(now time.Time) {
 	if !t.me.published || t.me.conflict || t.me.status == wire.Leaving {
 		return
 	}
@@ -48,7 +48,7 @@ func (t *table) keepKeys(now time.Time) {
 }
 
 // adopt commits copies of the entries of gone owners.
-func (t *table) adopt(tt *topicTable, copies []gossipstate.Mutation, now time.Time) error {
+func (t *loop) adopt(tt *topicState, copies []gossipstate.Mutation, now time.Time) error {
 	if err := t.commitKept(tt, copies, "adopted", now); err != nil || len(copies) == 0 {
 		return err
 	}
@@ -63,7 +63,7 @@ func (t *table) adopt(tt *topicTable, copies []gossipstate.Mutation, now time.Ti
 }
 
 // commitKept commits mutations, if there are any, and counts them under label.
-func (t *table) commitKept(tt *topicTable, mutations []gossipstate.Mutation, label string, now time.Time) error {
+func (t *loop) commitKept(tt *topicState, mutations []gossipstate.Mutation, label string, now time.Time) error {
 	if len(mutations) == 0 {
 		return nil
 	}
@@ -78,7 +78,7 @@ func (t *table) commitKept(tt *topicTable, mutations []gossipstate.Mutation, lab
 }
 
 // noticeCopies has the keeper look at once when a copy has arrived under a key of this node: it may hide a later write.
-func (tt *topicTable) noticeCopies(changed []*gossipstate.Entry) {
+func (tt *topicState) noticeCopies(changed []*gossipstate.Entry) {
 	if slices.ContainsFunc(changed, func(e *gossipstate.Entry) bool {
 		return origin.Of(gossipstate.ID{}, e).Copy && tt.state.GetOwned(tt.self, e.Key).Entry != nil
 	}) {
@@ -87,7 +87,7 @@ func (tt *topicTable) noticeCopies(changed []*gossipstate.Entry) {
 }
 
 // atRisk are the shared keys whose value only gone owners hold, and that no node has adopted in time.
-func (t *table) atRisk(tt *topicTable) map[string]bool {
+func (t *loop) atRisk(tt *topicState) map[string]bool {
 	keys := map[string]bool{}
 	for _, key := range tt.keeper.AtRisk(t.keeperView(tt, time.Now())) {
 		keys[key] = true
@@ -145,7 +145,7 @@ func (r *Replica) ForgetMember(ctx context.Context, member peer.ID, o ForgetOpti
 		}
 	}
 	var generation gossipstate.Generation
-	stopped := r.do(ctx, func(t *table) {
+	stopped := r.do(ctx, func(t *loop) {
 		if generation, err = t.forgettable(owner); err != nil {
 			return
 		}
@@ -170,7 +170,7 @@ func (r *Replica) ForgetMember(ctx context.Context, member peer.ID, o ForgetOpti
 }
 
 // forgettable returns the newest known generation of owner, or why it cannot be forgotten.
-func (t *table) forgettable(owner gossipstate.ID) (gossipstate.Generation, error) {
+func (t *loop) forgettable(owner gossipstate.ID) (gossipstate.Generation, error) {
 	d, _, held := t.members().state.Digest(owner)
 	f, quarantined := t.quarantine.Get(owner)
 	switch status := t.live.Status(owner); {
@@ -188,7 +188,7 @@ func (r *Replica) takeOver(ctx context.Context, owner gossipstate.ID) (kept int,
 		return 0, err
 	}
 	var written map[string]gossipstate.Version
-	stopped := r.do(ctx, func(t *table) { kept, written, err = t.takeOver(owner, time.Now()) })
+	stopped := r.do(ctx, func(t *loop) { kept, written, err = t.takeOver(owner, time.Now()) })
 	if err := errors.Join(stopped, err); err != nil || r.gate == nil {
 		return kept, err
 	}
@@ -201,14 +201,14 @@ func (r *Replica) takeOver(ctx context.Context, owner gossipstate.ID) (kept int,
 }
 
 // takeOver writes nothing unless every value fits. written is this node's new version on each topic where it wrote.
-func (t *table) takeOver(owner gossipstate.ID, now time.Time) (kept int, written map[string]gossipstate.Version, err error) {
+func (t *loop) takeOver(owner gossipstate.ID, now time.Time) (kept int, written map[string]gossipstate.Version, err error) {
 	if _, err := t.forgettable(owner); err != nil {
 		return 0, nil, err
 	}
 	if t.access != nil && !t.access.Authority(t.r.self) {
 		return 0, nil, ErrNoAuthority
 	}
-	copies := map[*topicTable][]gossipstate.Mutation{}
+	copies := map[*topicState][]gossipstate.Mutation{}
 	for _, tt := range t.userTopics() {
 		plan := tt.keeper.Takeover(t.keeperView(tt, now), owner)
 		if plan.Left > 0 {

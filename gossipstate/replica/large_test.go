@@ -68,7 +68,7 @@ func TestALargeTopicReachesAJoiner(t *testing.T) {
 		joiner := c.start(withoutRumors(), roomy)
 		c.connect(joiner, full)
 		within(t, time.Minute, "both hold the same", func() bool { return c.equal(joiner, full) })
-		joiner.table(t, func(tb *table) { require.Equal(t, owners, tb.topics["main"].state.Totals().Owners) })
+		joiner.inLoop(t, func(tb *loop) { require.Equal(t, owners, tb.topics["main"].state.Totals().Owners) })
 		require.Less(t, joiner.count(CountSyncBytes, "in"), uint64(owners*wire.MaxBytes*11/10))
 	})
 }
@@ -82,7 +82,7 @@ func TestACutTransferResumes(t *testing.T) {
 		for range owners {
 			a := newAuthor(t)
 			a.write(t, "main", gossipstate.Mutation{Key: "~/a", Value: make([]byte, perOwner/2)}, gossipstate.Mutation{Key: "~/b", Value: make([]byte, perOwner/2)})
-			source.table(t, func(tb *table) {
+			source.inLoop(t, func(tb *loop) {
 				for _, topic := range []string{"members", "main"} {
 					v, err := wire.Verify(tb.topics[topic].domain, a.update(topic))
 					require.NoError(t, err)
@@ -93,7 +93,7 @@ func TestACutTransferResumes(t *testing.T) {
 		}
 		joiner := c.start(withoutRumors(), withFirstSync(0))
 		have := func() (n int) {
-			joiner.table(t, func(tb *table) { n = tb.topics["main"].state.Totals().Owners })
+			joiner.inLoop(t, func(tb *loop) { n = tb.topics["main"].state.Totals().Owners })
 			return n
 		}
 		cuts := 0

@@ -67,7 +67,7 @@ type link struct {
 }
 
 // link is the link of p, made when there is none; nil for a peer without an Ed25519 identity, which cannot be an owner.
-func (t *table) link(p peer.ID) *link {
+func (t *loop) link(p peer.ID) *link {
 	l := t.links[p]
 	if l == nil {
 		owner, err := OwnerOf(p)
@@ -96,7 +96,7 @@ func (r *Replica) subscribeHost() (event.Subscription, error) {
 func (r *Replica) followHost(ctx context.Context, sub event.Subscription) {
 	defer sub.Close()
 	for _, p := range r.host.Network().Peers() {
-		r.do(ctx, func(t *table) { t.connected(p) })
+		r.do(ctx, func(t *loop) { t.connected(p) })
 	}
 	for {
 		select {
@@ -105,12 +105,12 @@ func (r *Replica) followHost(ctx context.Context, sub event.Subscription) {
 		case e := <-sub.Out():
 			switch e := e.(type) {
 			case event.EvtPeerIdentificationCompleted:
-				r.do(ctx, func(t *table) { t.connected(e.Peer) })
+				r.do(ctx, func(t *loop) { t.connected(e.Peer) })
 			case event.EvtPeerProtocolsUpdated:
-				r.do(ctx, func(t *table) { t.connected(e.Peer) })
+				r.do(ctx, func(t *loop) { t.connected(e.Peer) })
 			case event.EvtPeerConnectednessChanged:
 				if e.Connectedness == network.NotConnected {
-					r.do(ctx, func(t *table) { t.disconnected(e.Peer) })
+					r.do(ctx, func(t *loop) { t.disconnected(e.Peer) })
 				}
 			}
 		}
@@ -119,7 +119,7 @@ func (r *Replica) followHost(ctx context.Context, sub event.Subscription) {
 
 // connected makes a link to a peer that speaks our sync protocol, and has it synced; one that has ceased to is not asked any
 // more.
-func (t *table) connected(p peer.ID) {
+func (t *loop) connected(p peer.ID) {
 	if t.r.host.Network().Connectedness(p) == network.NotConnected || !t.r.gate.Admits(p) {
 		return
 	}
@@ -146,7 +146,7 @@ func (t *table) connected(p peer.ID) {
 	}
 }
 
-func (t *table) disconnected(p peer.ID) {
+func (t *loop) disconnected(p peer.ID) {
 	if t.r.host.Network().Connectedness(p) != network.NotConnected {
 		return // it is back already
 	}
@@ -158,7 +158,7 @@ func (t *table) disconnected(p peer.ID) {
 }
 
 // dueSyncs starts the syncs whose time has come, and the backstop with a random peer.
-func (t *table) dueSyncs(now time.Time) {
+func (t *loop) dueSyncs(now time.Time) {
 	if now.After(t.nextBackstop) {
 		jitter := time.Duration(t.rng.Int64N(int64(t.r.cfg.AntiEntropy) / 2))
 		t.nextBackstop = now.Add(t.r.cfg.AntiEntropy*3/4 + jitter)
@@ -185,13 +185,13 @@ func (t *table) dueSyncs(now time.Time) {
 
 // backstopRests says whether the backstop may be left out: as many neighbours as this node wants hold what it does, on all its topics.
 // Not for ever, since they may lie, or be cut off together with it.
-func (t *table) backstopRests(now time.Time) bool {
+func (t *loop) backstopRests(now time.Time) bool {
 	confirms := func(l *link) bool { return l.beats.same == len(l.beats.ourTopics) && !l.beats.late(now) }
 	return now.Sub(t.lastBackstop) < backstopRest-t.r.cfg.AntiEntropy && t.beating(confirms) >= t.r.cfg.Neighbours
 }
 
 // randomLink is a random connected link that fits, or nil.
-func (t *table) randomLink(fits func(*link) bool) *link {
+func (t *loop) randomLink(fits func(*link) bool) *link {
 	var found []*link
 	for _, l := range t.links {
 		if l.speaks && fits(l) {
@@ -205,21 +205,21 @@ func (t *table) randomLink(fits func(*link) bool) *link {
 	return found[t.rng.IntN(len(found))]
 }
 
-func (t *table) startSync(l *link) {
+func (t *loop) startSync(l *link) {
 	l.syncing = true
 	l.syncAt = time.Time{}
 	t.syncsStarted++
 	t.syncBegan = time.Now()
 	t.tasks.spawn(func(ctx context.Context) {
 		s, err := t.r.syncWith(ctx, l.peer)
-		t.r.do(ctx, func(t *table) {
+		t.r.do(ctx, func(t *loop) {
 			t.syncDone(l, s, err)
 			t.dueSyncs(time.Now())
 		})
 	})
 }
 
-func (t *table) syncDone(l *link, s *session, err error) {
+func (t *loop) syncDone(l *link, s *session, err error) {
 	t.syncsStarted--
 	switch {
 	case err != nil:
@@ -267,7 +267,7 @@ func (t *table) syncDone(l *link, s *session, err error) {
 }
 
 // wantSync has l synced as soon as its pause allows; not while the other side, which sees the same difference, does so.
-func (t *table) wantSync(l *link, now time.Time) {
+func (t *loop) wantSync(l *link, now time.Time) {
 	if l.syncing || l.serving > 0 || !l.syncAt.IsZero() {
 		return
 	}
@@ -275,7 +275,7 @@ func (t *table) wantSync(l *link, now time.Time) {
 }
 
 // admitSync is the link of p if p may open one more sync now, else nil. The caller gives it back by syncServed.
-func (t *table) admitSync(p peer.ID) *link {
+func (t *loop) admitSync(p peer.ID) *link {
 	l := t.link(p)
 	if l == nil || t.syncsServed >= t.share(l.owner, maxSyncsServed) || l.serving >= maxServedPeer || !l.served.AllowN(time.Now(), 1) {
 		return nil
@@ -308,7 +308,7 @@ func (l *link) gives(topic string, d *gossipstate.Digest) bool {
 	return true
 }
 
-func (t *table) syncServed(l *link) {
+func (t *loop) syncServed(l *link) {
 	t.syncsServed--
 	l.serving--
 	l.syncEnds()
@@ -318,7 +318,7 @@ func (t *table) syncServed(l *link) {
 }
 
 // age is how long ago owner proved that it lives; 0 for this node.
-func (t *table) age(owner gossipstate.ID) time.Duration {
+func (t *loop) age(owner gossipstate.ID) time.Duration {
 	if owner == t.r.self {
 		return 0
 	}
@@ -331,7 +331,7 @@ func (t *table) age(owner gossipstate.ID) time.Duration {
 
 // assumedAge stands for how long ago an owner proved that it lives when nobody knows: it is not forgotten at once, nor kept for as long as
 // one that was heard now.
-func (t *table) assumedAge() time.Duration { return t.r.cfg.Liveness.ForgetAfter / 2 }
+func (t *loop) assumedAge() time.Duration { return t.r.cfg.Liveness.ForgetAfter / 2 }
 
 const (
 	// sketchCells is how many cells of a small topic are kept up to date for each link, 16 bytes each: they do for some 300
@@ -347,13 +347,13 @@ var errRekeyed = errors.New("the link has another key by now")
 
 // refreshItem puts owner, which must be held, as it is now into the set that is reconciled, and so into the fingerprints and sketches
 // of all links.
-func (tt *topicTable) refreshItem(owner gossipstate.ID) {
+func (tt *topicState) refreshItem(owner gossipstate.ID) {
 	item, _ := tt.state.Item(owner)
 	tt.items.Put(item)
 }
 
 // keyed gives l the key that follows from both sides' salts. While both stay connected it is always the same one.
-func (t *table) keyed(l *link, theirs wire.Salt) {
+func (t *loop) keyed(l *link, theirs wire.Salt) {
 	key := reconcile.LinkKey(t.r.self, l.salt, l.owner, theirs)
 	if l.key == key {
 		return
@@ -363,7 +363,7 @@ func (t *table) keyed(l *link, theirs wire.Salt) {
 }
 
 // sketch is that of a topic for l, which must be keyed; made when there is none.
-func (t *table) sketch(l *link, tt *topicTable) *reconcile.Sketch {
+func (t *loop) sketch(l *link, tt *topicState) *reconcile.Sketch {
 	if k := l.sketches[tt.name]; k != nil {
 		return k
 	}
@@ -377,7 +377,7 @@ func (t *table) sketch(l *link, tt *topicTable) *reconcile.Sketch {
 }
 
 // roomForSketches takes them from one link that is in no use, when too many have some.
-func (t *table) roomForSketches() {
+func (t *loop) roomForSketches() {
 	sketched := 0
 	var idle *link
 	for _, l := range t.links {
@@ -395,15 +395,15 @@ func (t *table) roomForSketches() {
 }
 
 // unsketch ends the upkeep of l's sketches.
-func (t *table) unsketch(l *link) {
+func (t *loop) unsketch(l *link) {
 	for name, k := range l.sketches {
 		t.topics[name].items.Unlink(k)
 	}
 	l.sketches = nil
 }
 
-// sketch is that of a topic for the session's link. It may be used in the table's goroutine alone, within one turn.
-func (s *session) sketch(t *table, topic string) (*reconcile.Sketch, error) {
+// sketch is that of a topic for the session's link. It may be used in the loop alone, within one turn.
+func (s *session) sketch(t *loop, topic string) (*reconcile.Sketch, error) {
 	l := t.links[s.peer]
 	if l == nil || l.key != s.key {
 		return nil, errRekeyed

@@ -16,7 +16,7 @@ import (
 
 // load fills the table with what is on disk and takes this process's generation. Copies that do not verify are left out and
 // said.
-func (t *table) load() error {
+func (t *loop) load() error {
 	if t.r.cfg.Store == nil {
 		t.me.generation = gossipstate.Generation(uint64(time.Now().Unix())<<16 | uint64(rand.Uint32N(1<<16)))
 		return nil
@@ -38,7 +38,7 @@ func (t *table) load() error {
 }
 
 // loadNotes restores who is in quarantine and the proofs of equivocation. Damaged notes are said and left out.
-func (t *table) loadNotes() error {
+func (t *loop) loadNotes() error {
 	for _, topic := range append([]string{""}, t.r.topics...) {
 		notes, damaged, err := t.r.cfg.Store.Notes(topic)
 		if err != nil {
@@ -71,7 +71,7 @@ func (t *table) loadNotes() error {
 
 // restore verifies one stored copy as if a peer had sent it, and takes it in, or lays it aside when its owner was silent for
 // long.
-func (t *table) restore(tt *topicTable, c *store.Copy) error {
+func (t *loop) restore(tt *topicState, c *store.Copy) error {
 	now := time.Now()
 	err := errors.Join(damage(c)...)
 	if err == nil {
@@ -97,7 +97,7 @@ func damage(c *store.Copy) []error {
 	return errs
 }
 
-func (t *table) takeStored(tt *topicTable, c *store.Copy, now time.Time) error {
+func (t *loop) takeStored(tt *topicState, c *store.Copy, now time.Time) error {
 	digest, err := wire.UnmarshalDigest(c.Signed.Digest)
 	if err != nil {
 		return err
@@ -138,7 +138,7 @@ func (t *table) takeStored(tt *topicTable, c *store.Copy, now time.Time) error {
 
 // layAside keeps a stored copy out of sight when its owner was silent for long. An owner's copies stay together: what members
 // holds of it decides.
-func (t *table) layAside(tt *topicTable, c *store.Copy, v wire.Verified, now time.Time) (put bool, err error) {
+func (t *loop) layAside(tt *topicState, c *store.Copy, v wire.Verified, now time.Time) (put bool, err error) {
 	until, sleeps := t.sleepsUntil(c.LastLife, now)
 	if tt.name == wire.Members {
 		if t.quarantine.Refuses(&v.Update().Digest) {
@@ -163,7 +163,7 @@ func (t *table) layAside(tt *topicTable, c *store.Copy, v wire.Verified, now tim
 const reviveSyncs = 6
 
 // keepRemains remembers what is sound of a damaged copy of this node's own. One of another network is none.
-func (t *table) keepRemains(tt *topicTable, c *store.Copy) {
+func (t *loop) keepRemains(tt *topicState, c *store.Copy) {
 	if len(c.Signed.Digest) > 0 {
 		d, err := wire.UnmarshalDigest(c.Signed.Digest)
 		if err != nil || wire.VerifyDigest(tt.domain, &d, c.Signed) != nil {
@@ -191,7 +191,7 @@ func listSound(c *store.Copy) bool {
 // revive signs the remains on a topic anew, with the clocks that they had. When a peer has given back a copy, which may be older,
 // only those that are newer than it; nothing else may be signed on top of it before. All get one version: when there are too many
 // tombstones, these are forgotten together.
-func (t *table) revive(tt *topicTable, now time.Time) error {
+func (t *loop) revive(tt *topicState, now time.Time) error {
 	entries := t.disk.remains[tt.name]
 	if entries == nil {
 		return nil
@@ -233,7 +233,7 @@ func (t *table) revive(tt *topicTable, now time.Time) error {
 }
 
 // reviveUnclaimed revives what no peer has given back in the first syncs.
-func (t *table) reviveUnclaimed(now time.Time) {
+func (t *loop) reviveUnclaimed(now time.Time) {
 	if len(t.disk.remains) == 0 || !t.me.published || t.caughtUp.IsZero() || t.disk.fault != nil ||
 		now.Sub(t.caughtUp) < reviveSyncs*t.r.cfg.AntiEntropy {
 		return

@@ -161,7 +161,7 @@ func TestANodeThatPeersHaveForgottenRevivesNothingThatIsShared(t *testing.T) {
 			n.set(t, "color", "teal")
 			n.set(t, "~/own", "mine")
 		})
-		n.table(t, func(tb *table) {
+		n.inLoop(t, func(tb *loop) {
 			tb.me.returned = true // as peers tell it before it publishes itself
 			require.NoError(t, tb.renew(time.Now()))
 			require.Equal(t, 1, tb.me.withdrew)
@@ -178,7 +178,7 @@ func TestTryingTheDiskAgainLeavesWhatIsSoundOfADamagedCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n, st := c.spoiled(func(n *node) { n.set(t, "color", "teal") })
-		n.table(t, func(tb *table) { tb.disk.fault, tb.disk.faultAt = syscall.ENOSPC, time.Now().Add(-retryAfter) })
+		n.inLoop(t, func(tb *loop) { tb.disk.fault, tb.disk.faultAt = syscall.ENOSPC, time.Now().Add(-retryAfter) })
 		within(t, 5*time.Second, "it is tried", func() bool { return n.fault(t) == nil })
 		n.kill()
 		again := c.start(withKey(n.key), withStore(st), withFirstSync(0))
@@ -193,7 +193,7 @@ func TestTryingTheDiskAgainDropsAFirstWriteThatWasRefusedAndIsThere(t *testing.T
 		st := openStore(t, t.TempDir())
 		n := c.start(withStore(st), withFirstSync(0))
 		n.awaitReady(t)
-		n.table(t, func(tb *table) {
+		n.inLoop(t, func(tb *loop) {
 			tt, now := tb.topics["main"], time.Now()
 			refused, err := tt.state.Prepare(tb.selfOn("main"), []gossipstate.Mutation{{Key: "color"}}, tb.r.sign, now, 0)
 			require.NoError(t, err)

@@ -20,13 +20,13 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// table is everything that one goroutine owns. Its methods run in that goroutine alone.
-type table struct {
+// loop is everything that one goroutine owns. Its methods run in that goroutine alone.
+type loop struct {
 	r        *Replica
 	tasks    *tasks
 	rng      *rand.Rand
 	began    time.Time // when it had loaded what was on disk
-	topics   map[string]*topicTable
+	topics   map[string]*topicState
 	live     *liveness.Table
 	links    map[peer.ID]*link
 	pulls    map[pullKey]*pull
@@ -62,13 +62,13 @@ type table struct {
 	nextAccuse time.Time
 	surplus    liveness.Surplus // of beat streams
 
-	anySync       bool          // a sync of ours has ended well, even if a budget has cut it
-	caughtUp      time.Time     // when the first one did that no budget has cut; zero: none has
-	firstSync     chan struct{} // closed then
-	lastBackstop  time.Time
-	nextBackstop  time.Time
-	nextHousework time.Time
-	nextStamps    time.Time
+	anySync         bool          // a sync of ours has ended well, even if a budget has cut it
+	caughtUp        time.Time     // when the first one did that no budget has cut; zero: none has
+	firstSync       chan struct{} // closed then
+	lastBackstop    time.Time
+	nextBackstop    time.Time
+	nextMaintenance time.Time
+	nextStamps      time.Time
 
 	lostKeys, routineEndings endingLog // of keys that went without a delete: warnings, and the rest
 
@@ -76,8 +76,8 @@ type table struct {
 	askedLives map[gossipstate.ID]bool // whose beats it waits for
 }
 
-// topicTable is one state topic.
-type topicTable struct {
+// topicState is one state topic.
+type topicState struct {
 	name      string
 	domain    wire.Domain
 	state     *gossipstate.State
@@ -102,14 +102,14 @@ type topicTable struct {
 	lost      *recovery.Inbox // states of this node that peers have handed back
 }
 
-func newTable(r *Replica) (*table, error) {
+func newLoop(r *Replica) (*loop, error) {
 	live, err := liveness.New(r.cfg.Liveness, r.self, time.Now())
 	if err != nil {
 		return nil, err
 	}
-	t := &table{
+	t := &loop{
 		r: r, live: live, rng: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
-		topics: map[string]*topicTable{}, links: map[peer.ID]*link{}, pulls: map[pullKey]*pull{},
+		topics: map[string]*topicState{}, links: map[peer.ID]*link{}, pulls: map[pullKey]*pull{},
 		dials: liveness.NewDials(), feeds: map[*feed[Transition]]bool{}, firstSync: make(chan struct{}), disk: newDisk(),
 		recovery: newRecoveryState(),
 		unfit:    unfit{}, budget: newBudget(r.cfg.Topics),
@@ -119,7 +119,7 @@ func newTable(r *Replica) (*table, error) {
 	began := uint64(time.Now().UnixMicro())
 	for _, name := range r.topics {
 		domain := wire.Domain{Network: r.cfg.Network, Topic: name}
-		t.topics[name] = &topicTable{
+		t.topics[name] = &topicState{
 			name: name, domain: domain, state: gossipstate.New(gossipstate.DefaultConfig(domain)), items: reconcile.NewItems(t.rng),
 			wake: make(chan struct{}, 1), rates: map[gossipstate.ID]*rate.Limiter{}, claims: map[gossipstate.ID]claim{},
 			newest: map[gossipstate.ID]gossipstate.Digest{}, feeds: map[*feed[Event]]string{},
@@ -143,10 +143,10 @@ func newTable(r *Replica) (*table, error) {
 	return t, nil
 }
 
-func (t *table) members() *topicTable { return t.topics[wire.Members] }
+func (t *loop) members() *topicState { return t.topics[wire.Members] }
 
-// loop runs commands and ticks until ctx ends, Close is called or the introduction failed.
-func (t *table) loop(ctx context.Context, introduced <-chan error) error {
+// run runs commands and ticks until ctx ends, Close is called or the introduction failed.
+func (t *loop) run(ctx context.Context, introduced <-chan error) error {
 	next := time.Now().Add(tickEvery)
 	tick := time.NewTimer(tickEvery)
 	defer tick.Stop()
@@ -186,7 +186,7 @@ func (t *table) loop(ctx context.Context, introduced <-chan error) error {
 	}
 }
 
-func (t *table) tick(now time.Time) {
+func (t *loop) tick(now time.Time) {
 	t.speak(now)
 	if !t.r.follows { // it hears no beats, so it judges nobody
 		t.transitions(t.live.Tick(now))
@@ -200,19 +200,19 @@ func (t *table) tick(now time.Time) {
 	t.learnPorts(now)
 	t.knockLate(now)
 	t.dials.Overdue(now)
-	if now.After(t.nextHousework) {
-		t.nextHousework = now.Add(houseworkEvery)
-		t.housework(now)
+	if now.After(t.nextMaintenance) {
+		t.nextMaintenance = now.Add(maintainEvery)
+		t.maintain(now)
 	}
 }
 
 const (
-	houseworkEvery = time.Second
-	stampEvery     = time.Minute // old tombstones, and lives to bring up to date on disk
+	maintainEvery = time.Second
+	stampEvery    = time.Minute // old tombstones, and lives to bring up to date on disk
 )
 
-// housework is what may wait a second: expiry, forgetting, rate limits that are whole again, the disk.
-func (t *table) housework(now time.Time) {
+// maintain is what may wait a second: expiry, forgetting, rate limits that are whole again, the disk.
+func (t *loop) maintain(now time.Time) {
 	givenUp := uint64(0)
 	for _, tt := range t.topics {
 		t.expire(tt, now)
@@ -268,7 +268,7 @@ func (t *table) housework(now time.Time) {
 }
 
 // join subscribes to the gossipsub topics and starts what serves them.
-func (t *table) join() error {
+func (t *loop) join() error {
 	for _, name := range t.r.topics {
 		if err := t.joinTopic(t.topics[name]); err != nil {
 			return fmt.Errorf("joining topic %q: %w", name, err)
@@ -277,7 +277,7 @@ func (t *table) join() error {
 	return nil
 }
 
-func (t *table) joinTopic(tt *topicTable) error {
+func (t *loop) joinTopic(tt *topicState) error {
 	gossip := GossipTopic(t.r.cfg.Network, tt.name)
 	if err := t.r.pubsub.RegisterTopicValidator(gossip, t.r.validator(tt)); err != nil {
 		return err
@@ -307,7 +307,7 @@ func drain(ctx context.Context, sub *pubsub.Subscription) {
 }
 
 // leaveTopics undoes join, as far as it went.
-func (t *table) leaveTopics() {
+func (t *loop) leaveTopics() {
 	for _, tt := range t.topics {
 		if tt.sub != nil {
 			tt.sub.Cancel()
@@ -344,7 +344,7 @@ const (
 )
 
 // nextTick is when the table has to look at what is due, if no command changes that.
-func (t *table) nextTick(now time.Time) time.Time {
+func (t *loop) nextTick(now time.Time) time.Time {
 	due := t.nextRound(now)
 	by := func(at time.Time) {
 		if soon := now.Add(tickEvery); at.Before(soon) {
@@ -372,7 +372,7 @@ func (t *table) nextTick(now time.Time) time.Time {
 }
 
 // nextRound is when the next own beat is due, or a whole part of the interval before it when that is too long to sleep.
-func (t *table) nextRound(now time.Time) time.Time {
+func (t *loop) nextRound(now time.Time) time.Time {
 	if t.me.interval == 0 {
 		return now.Add(tickIdle)
 	}
@@ -382,7 +382,7 @@ func (t *table) nextRound(now time.Time) time.Time {
 }
 
 // speak has the own beat that is due go out to the neighbours, but for those that are about to be answered.
-func (t *table) speak(now time.Time) {
+func (t *loop) speak(now time.Time) {
 	for _, l := range t.links {
 		b := l.beats
 		if b == nil || b.due.IsZero() || now.Before(b.due) || b.answered && now.Sub(b.due) < t.me.interval/2 {
@@ -396,7 +396,7 @@ func (t *table) speak(now time.Time) {
 // answer has this node's beat go out at once when that of a neighbour has come, if both are due at about the same time: then the
 // acknowledgement goes with it, for which QUIC and TCP wait 25 ms and more. Only the larger owner answers, or both would wait for
 // the other.
-func (t *table) answer(l *link, now time.Time) {
+func (t *loop) answer(l *link, now time.Time) {
 	b := l.beats
 	if t.r.self.Compare(l.owner) < 0 || b.interval != t.me.interval || b.due.IsZero() {
 		return

@@ -39,7 +39,7 @@ func (c *cluster) mesh(n int, options ...nodeOption) []*node {
 func neighboursOf(t *testing.T, n *node) int {
 	t.Helper()
 	count := 0
-	n.table(t, func(tb *table) { count = tb.neighbours() })
+	n.inLoop(t, func(tb *loop) { count = tb.neighbours() })
 	return count
 }
 
@@ -87,7 +87,7 @@ func TestWhoWasThereFirstEndsUpWithNoMoreNeighboursThanItNeeds(t *testing.T) {
 		}
 		require.Greater(t, crowded(), 4)
 		unsettled := func(n *node) (is bool) { // it lacks one, or has two too many and could give one up
-			n.table(t, func(tb *table) {
+			n.inLoop(t, func(tb *loop) {
 				opened := tb.beating(func(l *link) bool { return l.beats.opened })
 				is = tb.neighbours() < wanted || tb.neighbours() > wanted+1 && opened > 0
 			})
@@ -116,7 +116,7 @@ func TestAHubKeepsThoseWhoHaveNobodyElse(t *testing.T) {
 			c.connect(leaves[i], hub)
 		}
 		olderThan := func(age time.Duration) (streams int) {
-			hub.table(t, func(tb *table) {
+			hub.inLoop(t, func(tb *loop) {
 				streams = tb.beating(func(l *link) bool { return time.Since(l.beats.began) > age })
 			})
 			return streams
@@ -133,7 +133,7 @@ func TestAHubKeepsThoseWhoHaveNobodyElse(t *testing.T) {
 func TestWhoHasEndedBeatsIsAskedForThemLast(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := newCluster(t).mesh(3)
-		nodes[0].table(t, func(tb *table) {
+		nodes[0].inLoop(t, func(tb *loop) {
 			left, other := tb.links[nodes[1].host.ID()], tb.links[nodes[2].host.ID()]
 			tb.neighbourLost(left)
 			tb.endBeats(other, liveness.Released)
@@ -177,11 +177,11 @@ func TestAnIdleTableSleepsBetweenItsBeatsAndWakesForWhatIsDue(t *testing.T) {
 		c := newCluster(t)
 		nodes := c.mesh(3)
 		var onBeat time.Time
-		nodes[0].table(t, func(tb *table) { onBeat = tb.me.t0.Add(time.Duration(tb.me.beat(time.Now())+2) * tb.me.interval) })
+		nodes[0].inLoop(t, func(tb *loop) { onBeat = tb.me.t0.Add(time.Duration(tb.me.beat(time.Now())+2) * tb.me.interval) })
 		time.Sleep(time.Until(onBeat.Add(into)))
 
 		var idle, bySync, sooner, byPull time.Duration
-		nodes[0].table(t, func(tb *table) {
+		nodes[0].inLoop(t, func(tb *loop) {
 			now := time.Now()
 			pause := func() time.Duration { return tb.nextTick(now).Sub(now) }
 			tb.nextBackstop = now.Add(time.Minute) // no sync begins by itself
@@ -219,7 +219,7 @@ func TestBeatsAreDueAtWholeMultiplesOfTheInterval(t *testing.T) {
 		b := c.start()
 		for _, n := range []*node{a, b} {
 			<-n.Ready()
-			n.table(t, func(tb *table) {
+			n.inLoop(t, func(tb *loop) {
 				require.Zero(t, tb.me.t0.UnixNano()%int64(tb.me.interval))
 				require.GreaterOrEqual(t, tb.me.beat(time.Now()), uint32(1), "the first one is due at once")
 			})
@@ -238,10 +238,10 @@ func TestNeighboursHearEveryBeatHoweverTheirClocksDiffer(t *testing.T) {
 				if larger.self.Compare(nodes[1].self) < 0 {
 					larger = nodes[1]
 				}
-				larger.table(t, func(tb *table) { tb.me.t0 = tb.me.t0.Add(-ahead) })
+				larger.inLoop(t, func(tb *loop) { tb.me.t0 = tb.me.t0.Add(-ahead) })
 				time.Sleep(5 * time.Second)
 				heard := func(n *node) (at time.Time) {
-					n.table(t, func(tb *table) { at = tb.randomLink(func(*link) bool { return true }).beats.heard })
+					n.inLoop(t, func(tb *loop) { at = tb.randomLink(func(*link) bool { return true }).beats.heard })
 					return at
 				}
 				before := []uint64{nodes[0].count(CountBeat, "fresh"), nodes[1].count(CountBeat, "fresh")}

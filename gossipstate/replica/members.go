@@ -85,11 +85,11 @@ func (r *Replica) Describe(ctx context.Context, d Description) error {
 		return err
 	}
 	var err error
-	stopped := r.do(ctx, func(t *table) { err = t.describe(&d) })
+	stopped := r.do(ctx, func(t *loop) { err = t.describe(&d) })
 	return errors.Join(stopped, err)
 }
 
-func (t *table) describe(d *Description) error {
+func (t *loop) describe(d *Description) error {
 	mutations := t.undescribed(d)
 	if len(mutations) == 0 {
 		return nil
@@ -99,7 +99,7 @@ func (t *table) describe(d *Description) error {
 }
 
 // undescribed is what must be written so that this node tells d.
-func (t *table) undescribed(d *Description) []gossipstate.Mutation {
+func (t *loop) undescribed(d *Description) []gossipstate.Mutation {
 	var mutations []gossipstate.Mutation
 	for _, m := range d.values() {
 		rec := t.members().state.GetOwned(t.r.self, m.Key)
@@ -114,20 +114,20 @@ func (t *table) undescribed(d *Description) []gossipstate.Mutation {
 }
 
 // describedAs is what owner tells under one of the keys of a Description; nil when that is nothing, or too long.
-func (t *table) describedAs(owner gossipstate.ID, key string) []byte {
+func (t *loop) describedAs(owner gossipstate.ID, key string) []byte {
 	if rec := t.members().state.GetOwned(owner, key); rec.Live() && len(rec.Entry.Value) <= longest(key) {
 		return rec.Entry.Value
 	}
 	return nil
 }
 
-func (t *table) nameOf(owner gossipstate.ID) string {
+func (t *loop) nameOf(owner gossipstate.ID) string {
 	return string(t.describedAs(owner, keyName))
 }
 
 // Members is the member table, this node included, sorted by owner key.
 func (r *Replica) Members(ctx context.Context) (members []Member, err error) {
-	err = r.do(ctx, func(t *table) {
+	err = r.do(ctx, func(t *loop) {
 		for _, m := range t.live.Members(time.Now()) {
 			out := Member{
 				ID: PeerOf(m.Owner), Name: t.nameOf(m.Owner), Self: m.Owner == r.self, Status: m.Status.String(), Phi: m.Phi,
@@ -153,7 +153,7 @@ func (r *Replica) Members(ctx context.Context) (members []Member, err error) {
 // Phis is the suspicion level of each neighbour, and of who is suspect or dead; of others it says little.
 func (r *Replica) Phis(ctx context.Context) (map[peer.ID]float64, error) {
 	phis := map[peer.ID]float64{}
-	err := r.do(ctx, func(t *table) {
+	err := r.do(ctx, func(t *loop) {
 		for owner, phi := range t.live.Phis(time.Now()) {
 			phis[PeerOf(owner)] = phi
 		}
@@ -164,7 +164,7 @@ func (r *Replica) Phis(ctx context.Context) (map[peer.ID]float64, error) {
 // Grace returns the time that this node gives all others before it finds them silent, because it is short of processor time itself;
 // 0 as a rule. See liveness.Table.Grace.
 func (r *Replica) Grace(ctx context.Context) (grace time.Duration, err error) {
-	err = r.do(ctx, func(t *table) { grace = t.live.Grace() })
+	err = r.do(ctx, func(t *loop) { grace = t.live.Grace() })
 	return grace, err
 }
 
@@ -176,7 +176,7 @@ func (r *Replica) Story(ctx context.Context, member peer.ID) (story []Transition
 		return nil, err
 	}
 	known := false
-	stopped := r.do(ctx, func(t *table) {
+	stopped := r.do(ctx, func(t *loop) {
 		known = t.live.Status(owner) != 0
 		all := t.live.Story(owner)
 		for i := range all {
@@ -193,7 +193,7 @@ func (r *Replica) Story(ctx context.Context, member peer.ID) (story []Transition
 }
 
 // agreement is how many neighbours' last beats showed the fingerprints of this node, on all topics together, and of how many.
-func (t *table) agreement() (agree, of int) {
+func (t *loop) agreement() (agree, of int) {
 	for _, l := range t.links {
 		if l.beats != nil && l.beats.theirTopics != nil {
 			of++
@@ -207,7 +207,7 @@ func (t *table) agreement() (agree, of int) {
 
 // Neighbours counts the neighbours whose last beat showed this node's fingerprints, and all of them.
 func (r *Replica) Neighbours(ctx context.Context) (agree, of int, err error) {
-	err = r.do(ctx, func(t *table) { agree, of = t.agreement() })
+	err = r.do(ctx, func(t *loop) { agree, of = t.agreement() })
 	return agree, of, err
 }
 
@@ -225,7 +225,7 @@ func (r *Replica) Leave(ctx context.Context) error {
 	var peers []peer.ID
 	var last gossipstate.Version
 	var err error
-	if stopped := r.do(ctx, func(t *table) { peers, last, err = t.sayLeaving() }); stopped != nil {
+	if stopped := r.do(ctx, func(t *loop) { peers, last, err = t.sayLeaving() }); stopped != nil {
 		return stopped
 	}
 	if err != nil || len(peers) == 0 {
@@ -265,7 +265,7 @@ func (r *Replica) tell(ctx context.Context, p peer.ID, v gossipstate.Version) er
 }
 
 // sayLeaving signs the last digest of this process and returns the peers to tell and the version to tell them.
-func (t *table) sayLeaving() ([]peer.ID, gossipstate.Version, error) {
+func (t *loop) sayLeaving() ([]peer.ID, gossipstate.Version, error) {
 	if !t.me.published || t.me.conflict {
 		return nil, 0, nil
 	}

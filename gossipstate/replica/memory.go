@@ -44,7 +44,7 @@ type squeeze struct {
 }
 
 // footprint is about how much memory the state of all topics takes, in bytes.
-func (t *table) footprint() int {
+func (t *loop) footprint() int {
 	sum := 0
 	for _, tt := range t.topics {
 		sum += tt.state.Footprint()
@@ -53,7 +53,7 @@ func (t *table) footprint() int {
 }
 
 // footprintOf is the part of footprint that one owner takes.
-func (t *table) footprintOf(owner gossipstate.ID) int {
+func (t *loop) footprintOf(owner gossipstate.ID) int {
 	sum := 0
 	for _, tt := range t.topics {
 		if d, _, held := tt.state.Digest(owner); held {
@@ -64,13 +64,13 @@ func (t *table) footprintOf(owner gossipstate.ID) int {
 }
 
 // fits reports whether the copy of an owner can become what d says without any eviction.
-func (t *table) fits(tt *topicTable, d *gossipstate.Digest) bool {
+func (t *loop) fits(tt *topicState, d *gossipstate.Digest) bool {
 	return t.footprint()+tt.state.Growth(d) <= t.r.cfg.MaxMemory
 }
 
 // hasRoom says whether the copy of another owner may become what d says. It forgets others for that, if they were known to
 // live for less than half as long: among equals whoever is there stays.
-func (t *table) hasRoom(tt *topicTable, d *gossipstate.Digest, now time.Time) bool {
+func (t *loop) hasRoom(tt *topicState, d *gossipstate.Digest, now time.Time) bool {
 	growth := tt.state.Growth(d)
 	over := t.footprint() + growth - t.r.cfg.MaxMemory
 	if over > 0 && tt.name == wire.Members && t.isMember(d.Owner) && gossipstate.Footprint(d) <= memberSays {
@@ -132,14 +132,14 @@ func (u unfit) expire(now time.Time) {
 }
 
 // crammed says that there is hardly room for anybody new.
-func (t *table) crammed() bool {
+func (t *loop) crammed() bool {
 	return t.footprint() > t.r.cfg.MaxMemory-t.r.cfg.MaxMemory/roomStep
 }
 
 // clearDoubted forgets owners before their time when they take more than all others, and more than a small part of the room: else
 // a flood of owners would stay for Liveness.ForgetAfter after its end. In doubt is who was listened to in vain for longer than it was
 // known to live. Once owners had to make room, whoever came with them goes when in doubt: nodes that keep different ones never agree.
-func (t *table) clearDoubted(now time.Time) {
+func (t *loop) clearDoubted(now time.Time) {
 	silence := max(doubtAfter, t.live.Period()*doubtMembers/time.Duration(max(doubtMembers, t.members().items.Len())))
 	doubted := t.residents(func(owner gossipstate.ID) bool {
 		lived := t.live.Lived(owner)
@@ -156,7 +156,7 @@ func (t *table) clearDoubted(now time.Time) {
 }
 
 // shrink gives back the room that owners had who were forgotten, once no more have been since the last look.
-func (t *table) shrink() {
+func (t *loop) shrink() {
 	before := t.forgotten
 	t.forgotten = t.live.Counters().Forgotten
 	if t.forgotten == t.shrunk || t.forgotten != before {
@@ -201,7 +201,7 @@ type resident struct {
 }
 
 // residents are the other owners that pass, those who lived for the shortest time first.
-func (t *table) residents(pass func(gossipstate.ID) bool) []resident {
+func (t *loop) residents(pass func(gossipstate.ID) bool) []resident {
 	var all []resident
 	for _, item := range t.members().state.Items() {
 		if item.Owner == t.r.self || t.isAuthority(item.Owner) || !pass(item.Owner) {
@@ -224,7 +224,7 @@ func sum(all []resident) (footprint int) {
 }
 
 // makeRoom forgets the first of all until so many bytes are free, and says how many owners that took.
-func (t *table) makeRoom(all []resident, bytes int, now time.Time) (n int) {
+func (t *loop) makeRoom(all []resident, bytes int, now time.Time) (n int) {
 	for ; n < len(all) && bytes > 0; n++ {
 		bytes -= all[n].footprint
 		t.flood.note(all[n].known, now, t.r.cfg.Liveness.ForgetAfter)
@@ -234,7 +234,7 @@ func (t *table) makeRoom(all []resident, bytes int, now time.Time) (n int) {
 }
 
 // evict forgets r before its time. Others may hold its state all the while: until its time is over it is not told to withdraw anything.
-func (t *table) evict(r resident) {
+func (t *loop) evict(r resident) {
 	t.forget(r.owner, r.heard.Add(t.r.cfg.Liveness.ForgetAfter))
 	for _, tt := range t.topics {
 		tt.recent = recent{} // it would hold what has just been dropped; who comes back gets a snapshot
@@ -259,7 +259,7 @@ type refusedCopy struct {
 }
 
 // refuseForRoom records that an update with digest d did not fit into the memory budget.
-func (t *table) refuseForRoom(tt *topicTable, d *gossipstate.Digest, a arrival, now time.Time) {
+func (t *loop) refuseForRoom(tt *topicState, d *gossipstate.Digest, a arrival, now time.Time) {
 	t.r.counters.one(CountDropped, "replica_full")
 	if a.cause() == CauseImport || tt.covers(d) {
 		return // the caller is told; or nothing is missing
@@ -274,13 +274,13 @@ func (t *table) refuseForRoom(tt *topicTable, d *gossipstate.Digest, a arrival, 
 }
 
 // covers reports whether the copy of d's owner is at least as new as d.
-func (tt *topicTable) covers(d *gossipstate.Digest) bool {
+func (tt *topicState) covers(d *gossipstate.Digest) bool {
 	held, _, ok := tt.state.Digest(d.Owner)
 	return ok && held.Compare(d) >= 0
 }
 
 // dropSettledRefusals removes the refusals that no longer describe missing state.
-func (t *table) dropSettledRefusals(now time.Time) {
+func (t *loop) dropSettledRefusals(now time.Time) {
 	maps.DeleteFunc(t.budget.refused, func(key pullKey, c refusedCopy) bool {
 		tt := t.topics[key.topic]
 		if tt.covers(&c.digest) {
@@ -292,7 +292,7 @@ func (t *table) dropSettledRefusals(now time.Time) {
 }
 
 // retryRefused pulls as many refused copies as fit now, those of the longest-known owners first.
-func (t *table) retryRefused(now time.Time) {
+func (t *loop) retryRefused(now time.Time) {
 	free := t.r.cfg.MaxMemory - t.footprint()
 	for _, key := range t.refusedByAge() {
 		c, tt := t.budget.refused[key], t.topics[key.topic]
@@ -307,7 +307,7 @@ func (t *table) retryRefused(now time.Time) {
 
 // retryChanged allows a sync to request refused copies again, where the peer offers a newer version than the one that was refused.
 // Rumors tell the size of each new version, but a node can miss them.
-func (t *table) retryChanged(tt *topicTable, offered []wire.Item, now time.Time) {
+func (t *loop) retryChanged(tt *topicState, offered []wire.Item, now time.Time) {
 	for _, item := range offered {
 		key := pullKey{tt.name, item.Owner}
 		c, refused := t.budget.refused[key]
@@ -319,14 +319,14 @@ func (t *table) retryChanged(tt *topicTable, offered []wire.Item, now time.Time)
 }
 
 // refusedByAge lists the refused copies, those of the longest-known owners first.
-func (t *table) refusedByAge() []pullKey {
+func (t *loop) refusedByAge() []pullKey {
 	return slices.SortedFunc(maps.Keys(t.budget.refused), func(a, b pullKey) int {
 		return cmp.Or(cmp.Compare(t.live.Lived(b.owner), t.live.Lived(a.owner)), a.owner.Compare(b.owner), cmp.Compare(a.topic, b.topic))
 	})
 }
 
 // refusedOwners lists each owner of a refused copy once, the longest-known first.
-func (t *table) refusedOwners() (owners []gossipstate.ID) {
+func (t *loop) refusedOwners() (owners []gossipstate.ID) {
 	for _, key := range t.refusedByAge() {
 		owners = append(owners, key.owner)
 	}

@@ -44,7 +44,7 @@ func nearly(used, limit int) bool { return used >= limit-limit/5 }
 
 // Room reports how full the replica is. Errors: ErrStopped, ctx's.
 func (r *Replica) Room(ctx context.Context) (room Room, err error) {
-	err = r.do(ctx, func(t *table) {
+	err = r.do(ctx, func(t *loop) {
 		t.dropSettledRefusals(time.Now())
 		refused := t.refusedOwners()
 		room = Room{
@@ -103,7 +103,7 @@ func (w *warning) update(holds bool, now time.Time) (begun, ended bool) {
 }
 
 // checkRoom reports what is refused for lack of memory, here and at other members, and fetches what fits again.
-func (t *table) checkRoom(now time.Time) {
+func (t *loop) checkRoom(now time.Time) {
 	if !t.budget.started {
 		t.budget.started = true
 		for _, item := range t.members().state.Items() {
@@ -119,7 +119,7 @@ func (t *table) checkRoom(now time.Time) {
 	t.retryRefused(now)
 }
 
-func (t *table) logMemory(refused []gossipstate.ID, now time.Time) {
+func (t *loop) logMemory(refused []gossipstate.ID, now time.Time) {
 	used, limit := t.footprint(), t.r.cfg.MaxMemory
 	if begun, _ := t.budget.nearlyFull.update(nearly(used, limit), now); begun && len(refused) == 0 {
 		t.r.log.Warn("state memory is nearly full: raise state.max_memory, or delete keys", "used_bytes", used, "limit_bytes", limit)
@@ -133,7 +133,7 @@ func (t *table) logMemory(refused []gossipstate.ID, now time.Time) {
 	}
 }
 
-func (t *table) logRefusingMembers(now time.Time) {
+func (t *loop) logRefusingMembers(now time.Time) {
 	members := t.refusingMembers()
 	switch begun, ended := t.budget.refusedBy.update(len(members) > 0, now); {
 	case begun:
@@ -185,7 +185,7 @@ func fullNames(value []byte, owner gossipstate.ID) (limit uint64, named bool) {
 }
 
 // publishFull brings this node's keyFull up to date with the owners that it refuses.
-func (t *table) publishFull(refused []gossipstate.ID, now time.Time) {
+func (t *loop) publishFull(refused []gossipstate.ID, now time.Time) {
 	value := encodeFull(t.r.cfg.MaxMemory, refused)
 	if !t.me.published || t.me.conflict || bytes.Equal(value, t.describedAs(t.r.self, keyFull)) || !t.budget.publishes.AllowN(now, 1) {
 		return
@@ -196,14 +196,14 @@ func (t *table) publishFull(refused []gossipstate.ID, now time.Time) {
 }
 
 // noteFull follows a change of an owner's copy on members.
-func (t *table) noteFull(owner gossipstate.ID) {
+func (t *loop) noteFull(owner gossipstate.ID) {
 	if _, named := fullNames(t.describedAs(owner, keyFull), t.r.self); named {
 		t.budget.fullMembers[owner] = true
 	}
 }
 
 // refusingMembers lists the running members whose keyFull names this node, sorted by owner.
-func (t *table) refusingMembers() (members []FullMember) {
+func (t *loop) refusingMembers() (members []FullMember) {
 	for _, owner := range slices.SortedFunc(maps.Keys(t.budget.fullMembers), gossipstate.ID.Compare) {
 		limit, named := fullNames(t.describedAs(owner, keyFull), t.r.self)
 		switch status := t.live.Status(owner); {

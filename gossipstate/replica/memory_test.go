@@ -29,12 +29,12 @@ func (n *node) swallow(t *testing.T, a *author) {
 		_, err := n.take(t, topic, a.update(topic))
 		require.NoError(t, err)
 	}
-	n.table(t, func(tb *table) { require.LessOrEqual(t, tb.footprint(), n.cfg.MaxMemory) })
+	n.inLoop(t, func(tb *loop) { require.LessOrEqual(t, tb.footprint(), n.cfg.MaxMemory) })
 }
 
 func (n *node) holds(t *testing.T, a *author) (held bool) {
 	t.Helper()
-	n.table(t, func(tb *table) { _, _, held = tb.topics["main"].state.Digest(a.id) })
+	n.inLoop(t, func(tb *loop) { _, _, held = tb.topics["main"].state.Digest(a.id) })
 	return held
 }
 
@@ -68,7 +68,7 @@ func TestAFloodOfOwnersTakesNoRoomFromThoseBeforeItAndIsSoonForgotten(t *testing
 		within(t, time.Minute, "who was there before finds room", func() bool { return n.get(t, "after/9") != "" })
 		require.NotZero(t, n.count(CountForget, "no_room"))
 		require.NotEmpty(t, n.get(t, "before/0"))
-		n.table(t, func(tb *table) {
+		n.inLoop(t, func(tb *loop) {
 			for _, e := range tb.topics["main"].recent.events {
 				if old := e.event.Old; old.Entry != nil {
 					_, _, held := tb.topics["main"].state.Digest(old.Owner)
@@ -78,7 +78,7 @@ func TestAFloodOfOwnersTakesNoRoomFromThoseBeforeItAndIsSoonForgotten(t *testing
 		})
 
 		time.Sleep(7 * time.Minute) // the flood has no beats
-		n.table(t, func(tb *table) {
+		n.inLoop(t, func(tb *loop) {
 			require.Empty(t, tb.residents(func(owner gossipstate.ID) bool { return owner != old.self }), "who came with them goes with them")
 		})
 	})
@@ -102,7 +102,7 @@ func TestAFloodThatSaysItIsOldTakesNobodyWithIt(t *testing.T) {
 			for _, topic := range []string{"members", "main"} {
 				v, err := wire.Verify(wire.Domain{Network: n.cfg.Network, Topic: topic}, a.update(topic))
 				require.NoError(t, err)
-				n.table(t, func(tb *table) {
+				n.inLoop(t, func(tb *loop) {
 					_, _, err = tb.receive(tb.topics[topic], &v, arrival{from: n.host.ID(), path: "sync", age: 23 * time.Hour}, time.Now())
 				})
 				require.NoError(t, err)
@@ -188,7 +188,7 @@ func TestAFloodOfManyOwnersDoesNotLengthenItsStay(t *testing.T) {
 			n.swallow(t, a)
 		}
 		time.Sleep(12 * time.Minute)
-		n.table(t, func(tb *table) { require.Zero(t, len(tb.residents(func(gossipstate.ID) bool { return true }))) })
+		n.inLoop(t, func(tb *loop) { require.Zero(t, len(tb.residents(func(gossipstate.ID) bool { return true }))) })
 	})
 }
 
@@ -201,7 +201,7 @@ func TestWhoWasForgottenByOneSideIsOfferedOnceInARound(t *testing.T) {
 		dead.set(t, "~/k", "v")
 		a.swallow(t, dead)
 		within(t, 5*time.Second, "b holds it, too", func() bool { return b.holds(t, dead) })
-		b.table(t, func(tb *table) { tb.forget(dead.id, time.Now()) })
+		b.inLoop(t, func(tb *loop) { tb.forget(dead.id, time.Now()) })
 		time.Sleep(5 * time.Minute)
 		before := a.count(CountSync, "equal")
 		time.Sleep(10 * time.Minute)
@@ -230,7 +230,7 @@ func TestWhatFindsNoRoomIsNotSentAgainAndAgain(t *testing.T) {
 			author.set(t, "~/k", strings.Repeat("x", 4000))
 			n.swallow(t, author)
 		}
-		a.table(t, func(tb *table) { require.True(t, tb.crammed()) })
+		a.inLoop(t, func(tb *loop) { require.True(t, tb.crammed()) })
 		a.set(t, "color", "red")
 		within(t, 5*time.Second, "b has the change", func() bool { return b.get(t, "color") == "red" })
 
@@ -247,7 +247,7 @@ func TestAMemberThatSaysMoreOfItselfStaysAliveWhereThereIsNoRoom(t *testing.T) {
 		c.connect(full, other)
 		other.large(t, "k", 1)
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(full, other) })
-		full.table(t, func(tb *table) { tb.r.cfg.MaxMemory = tb.footprint() })
+		full.inLoop(t, func(tb *loop) { tb.r.cfg.MaxMemory = tb.footprint() })
 		require.NoError(t, other.Describe(t.Context(), Description{Name: "hal", Agent: "x"}))
 		other.renewIn(t, 5)
 		time.Sleep(time.Minute)
@@ -269,7 +269,7 @@ func TestNoMemberTakesAllTheRoomForWhatMembersSayOfThemselves(t *testing.T) {
 		greedy := newAuthor(t)
 		greedy.set(t, "~/k", "v")
 		full.swallow(t, greedy)
-		full.table(t, func(tb *table) { tb.r.cfg.MaxMemory = tb.footprint() })
+		full.inLoop(t, func(tb *loop) { tb.r.cfg.MaxMemory = tb.footprint() })
 		for _, size := range []int{10_000, 20_000} { // there is room for both
 			greedy.write(t, "members", gossipstate.Mutation{Key: "x", Value: make([]byte, size)})
 			_, err := full.take(t, "members", greedy.update("members"))
@@ -318,7 +318,7 @@ func TestTheRoomOfOwnersWhoAreForgottenIsGivenBack(t *testing.T) {
 		c.connect(other, n)
 		other.set(t, "color", "teal")
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(n, other) })
-		n.table(t, func(tb *table) {
+		n.inLoop(t, func(tb *loop) {
 			now, before := time.Now(), heap()
 			items := tb.topics["main"].items
 			flood := make([]gossipstate.ID, 16_000)

@@ -34,7 +34,7 @@ type diskBatch struct {
 	awaited []chan<- error
 }
 
-// Others' state goes to disk in pieces: this node's own changes are stored in the table's goroutine, which waits for the piece that
+// Others' state goes to disk in pieces: this node's own changes are stored in the loop, which waits for the piece that
 // is being written, and with it beats, rumors and syncs.
 const (
 	pieceCount = 64        // owners, as a rule with a few small keys
@@ -119,7 +119,7 @@ func (c *diskChange) change(result *gossipstate.Result) {
 func (c *diskChange) all() { c.reset = true }
 
 // storeOwn puts a prepared change of this node's own namespace on disk.
-func (t *table) storeOwn(tt *topicTable, p *gossipstate.Pending, now time.Time) error {
+func (t *loop) storeOwn(tt *topicState, p *gossipstate.Pending, now time.Time) error {
 	if t.r.cfg.Store == nil {
 		return nil
 	}
@@ -135,7 +135,7 @@ func (t *table) storeOwn(tt *topicTable, p *gossipstate.Pending, now time.Time) 
 
 // commitOwn writes to disk what is all that differs there of this node's own copy. After an error it may be there all the same, when
 // the file system failed last of all: the next write must bring the whole copy.
-func (t *table) commitOwn(w store.Write, now time.Time) error {
+func (t *loop) commitOwn(w store.Write, now time.Time) error {
 	t.disk.fault, t.disk.faultAt = t.r.cfg.Store.Commit([]store.Write{w}), now
 	if t.disk.fault == nil {
 		t.disk.stamps[w.Owner] = now // on whatever topic: a start takes the latest
@@ -151,7 +151,7 @@ func (t *table) commitOwn(w store.Write, now time.Time) error {
 const retryAfter = time.Minute
 
 // retryStore writes this node's copies once more, a while after a change of one could not be stored: that of members in any case.
-func (t *table) retryStore(now time.Time) {
+func (t *loop) retryStore(now time.Time) {
 	if t.disk.fault == nil || now.Sub(t.disk.faultAt) < retryAfter {
 		return
 	}
@@ -161,7 +161,7 @@ func (t *table) retryStore(now time.Time) {
 
 // storeOwnAnew writes those of this node's copies that are not on disk as they are here. Before the first publication that is no fault:
 // peers give them back, and it stores them.
-func (t *table) storeOwnAnew(now time.Time) error {
+func (t *loop) storeOwnAnew(now time.Time) error {
 	if !t.me.published {
 		return nil
 	}
@@ -179,7 +179,7 @@ func (t *table) storeOwnAnew(now time.Time) error {
 }
 
 // raiseGeneration takes a generation above another's digest of this identity.
-func (t *table) raiseGeneration(above gossipstate.Generation) error {
+func (t *loop) raiseGeneration(above gossipstate.Generation) error {
 	if above == math.MaxUint64 {
 		return store.ErrGenerationExhausted
 	}
@@ -200,7 +200,7 @@ func (t *table) raiseGeneration(above gossipstate.Generation) error {
 
 // flush hands what changed of others to the goroutine that writes, unless it is still busy with the last batch: should that
 // fail, what comes after it must not be there before it.
-func (t *table) flush() {
+func (t *loop) flush() {
 	if t.r.cfg.Store == nil { // nobody will ever write it
 		clear(t.disk.changed)
 		clear(t.disk.notes)
@@ -214,7 +214,7 @@ func (t *table) flush() {
 }
 
 // batch takes every change as a write. Own copies stay: storeOwn writes them.
-func (t *table) batch() diskBatch {
+func (t *loop) batch() diskBatch {
 	now := time.Now()
 	batch := diskBatch{awaited: t.disk.awaited}
 	t.disk.awaited = nil
@@ -247,7 +247,7 @@ const stampsPerForget = 16
 
 // stampLives has the last life of owners written that has moved on by more than age since it was. By its own one this node knows
 // after a start for how long it was away.
-func (t *table) stampLives(now time.Time, age time.Duration) {
+func (t *loop) stampLives(now time.Time, age time.Duration) {
 	if t.r.cfg.Store == nil {
 		return
 	}
@@ -272,7 +272,7 @@ func (t *table) stampLives(now time.Time, age time.Duration) {
 	}
 }
 
-func (tt *topicTable) write(owner gossipstate.ID, c *diskChange, heard time.Time) store.Write {
+func (tt *topicState) write(owner gossipstate.ID, c *diskChange, heard time.Time) store.Write {
 	_, signed, held := tt.state.Digest(owner)
 	if !held {
 		return store.Write{Topic: tt.name, Owner: owner, Drop: true}
@@ -295,7 +295,7 @@ func (tt *topicTable) write(owner gossipstate.ID, c *diskChange, heard time.Time
 }
 
 // persist writes batches until Run ends.
-func (t *table) persist(ctx context.Context) {
+func (t *loop) persist(ctx context.Context) {
 	failing := false // it is said once
 	for {
 		select {
@@ -310,7 +310,7 @@ func (t *table) persist(ctx context.Context) {
 				t.r.log.Warn("cannot write others' state to disk; trying again", "error", err)
 			}
 			failing = err != nil
-			if t.r.do(ctx, func(t *table) { t.written(batch, err) }) != nil {
+			if t.r.do(ctx, func(t *loop) { t.written(batch, err) }) != nil {
 				<-t.r.idle // then nobody else uses the table, and closeDisk tries again
 				t.written(batch, err)
 			}
@@ -319,7 +319,7 @@ func (t *table) persist(ctx context.Context) {
 }
 
 // written follows a try to write a batch. What failed is dirty again.
-func (t *table) written(batch diskBatch, err error) {
+func (t *loop) written(batch diskBatch, err error) {
 	t.disk.writing = false
 	for _, done := range batch.awaited {
 		done <- err
@@ -338,7 +338,7 @@ func (t *table) written(batch diskBatch, err error) {
 }
 
 // closeDisk writes what is left. Every goroutine of the table must have ended.
-func (t *table) closeDisk() {
+func (t *loop) closeDisk() {
 	if t.r.cfg.Store == nil {
 		return
 	}
@@ -366,6 +366,6 @@ type Storage struct {
 
 // Storage says how this node stands with its disk.
 func (r *Replica) Storage(ctx context.Context) (s Storage, err error) {
-	err = r.do(ctx, func(t *table) { s.Fault = t.disk.fault })
+	err = r.do(ctx, func(t *loop) { s.Fault = t.disk.fault })
 	return s, err
 }

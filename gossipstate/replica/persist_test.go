@@ -32,7 +32,7 @@ func TestANodeSaysThatItCouldNotStoreItsOwnChangeUntilTheDiskTakesWritesAgain(t 
 		n.set(t, "color", "teal")
 		require.NoError(t, n.fault(t))
 		full := func() {
-			n.table(t, func(tb *table) { tb.disk.fault, tb.disk.faultAt = syscall.ENOSPC, time.Now() })
+			n.inLoop(t, func(tb *loop) { tb.disk.fault, tb.disk.faultAt = syscall.ENOSPC, time.Now() })
 		}
 		full()
 		time.Sleep(retryAfter - time.Second)
@@ -58,12 +58,12 @@ func TestTryingTheDiskAgainLeavesTheOwnCopiesWhole(t *testing.T) {
 		n := c.start(withStore(st), withConfig(func(cfg *Config) { cfg.Description = Description{Name: "hal", Agent: "x"} }))
 		<-n.Ready()
 		n.set(t, "color", "teal")
-		n.table(t, func(tb *table) {
+		n.inLoop(t, func(tb *loop) {
 			tb.disk.dirty("main", n.self).all()
 			tb.disk.fault, tb.disk.faultAt = syscall.ENOSPC, time.Now().Add(-retryAfter)
 		})
 		within(t, 5*time.Second, "it is tried", func() bool { return n.fault(t) == nil })
-		n.table(t, func(tb *table) { require.Empty(t, tb.disk.changed) })
+		n.inLoop(t, func(tb *loop) { require.Empty(t, tb.disk.changed) })
 		n.kill()
 		again := c.start(withKey(n.key), withStore(st), withFirstSync(0))
 		require.Equal(t, "hal", again.member(t, again).Name)
@@ -81,7 +81,7 @@ func TestWhatFailedToBeWrittenDoesNotOvertakeWhatIsNewer(t *testing.T) {
 		<-n.Ready()
 		synctest.Wait()
 		owner, other := gossipstate.ID{1}, newAuthor(t)
-		n.table(t, func(tb *table) {
+		n.inLoop(t, func(tb *loop) {
 			tb.quarantineOwner(gossipstate.Forgotten{Owner: owner, Generation: 1, Version: 1, Since: time.Now()})
 			tb.disk.dirty("main", other.id).all()
 			batch := tb.batch()
@@ -98,7 +98,7 @@ func TestWhatFailedToBeWrittenDoesNotOvertakeWhatIsNewer(t *testing.T) {
 		require.NoError(t, err)
 		require.Empty(t, notes)
 		require.Empty(t, damaged)
-		n.table(t, func(tb *table) { require.Empty(t, tb.disk.changed) })
+		n.inLoop(t, func(tb *loop) { require.Empty(t, tb.disk.changed) })
 	})
 }
 
@@ -109,8 +109,8 @@ func TestABatchThatFailsAtTheEndIsNotLost(t *testing.T) {
 		st := openStore(t, t.TempDir())
 		n := c.start(withStore(st))
 		<-n.Ready()
-		var tb *table
-		n.table(t, func(running *table) { tb = running })
+		var tb *loop
+		n.inLoop(t, func(running *loop) { tb = running })
 		n.kill()
 		require.NoError(t, st.Close())
 		owner := newAuthor(t).id
@@ -135,9 +135,9 @@ func TestANodeWithoutAStoreDoesNotRememberWhatItWouldWrite(t *testing.T) {
 		other.set(t, "color", "teal")
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(n, other) })
 		other.kill()
-		n.table(t, func(tb *table) { tb.forget(other.self, time.Now()) })
-		time.Sleep(2 * houseworkEvery)
-		n.table(t, func(tb *table) {
+		n.inLoop(t, func(tb *loop) { tb.forget(other.self, time.Now()) })
+		time.Sleep(2 * maintainEvery)
+		n.inLoop(t, func(tb *loop) {
 			require.Empty(t, tb.disk.changed)
 			require.Empty(t, tb.disk.notes)
 		})

@@ -99,7 +99,7 @@ func TestNobodyCanHaveANodeDialStrangers(t *testing.T) {
 			require.EqualValues(t, i+1, s.n.count(CountProbe, "no_member"))
 			time.Sleep(200 * time.Millisecond)
 		}
-		s.n.table(t, func(tb *table) { require.Zero(t, tb.dials.Running()) })
+		s.n.inLoop(t, func(tb *loop) { require.Zero(t, tb.dials.Running()) })
 		require.Zero(t, s.n.count(CountProbe, "reached")+s.n.count(CountProbe, "unreachable"))
 		require.NoError(t, stream.Reset())
 		s.withstood(t)
@@ -131,7 +131,7 @@ func TestANeighbourCannotHaveANodeDialWithoutEnd(t *testing.T) {
 		require.NotZero(t, s.n.count(CountProbe, "over_rate"))
 		require.LessOrEqual(t, float64(s.n.count(CountProbe, "reached")), 1+seconds/liveness.ProbeTimeout.Seconds(), "one dial for all who ask")
 		require.Equal(t, "alive", s.n.status(t, s.ally))
-		s.n.table(t, func(tb *table) {
+		s.n.inLoop(t, func(tb *loop) {
 			require.LessOrEqual(t, tb.dials.Running(), 1)
 			b := tb.links[s.p.host.ID()].beats
 			require.NotNil(t, b, "it is no fault")
@@ -149,7 +149,7 @@ func TestUrgentFramesKeepToTheRateOfTheStream(t *testing.T) {
 		stream := s.p.hello(s.n)
 		frames, own := 0, 0
 		var anchor uint32
-		s.n.table(t, func(tb *table) { anchor = tb.me.chain.Anchor().Name() })
+		s.n.inLoop(t, func(tb *loop) { anchor = tb.me.chain.Anchor().Name() })
 		done := make(chan struct{})
 		go func() {
 			defer close(done)
@@ -170,11 +170,11 @@ func TestUrgentFramesKeepToTheRateOfTheStream(t *testing.T) {
 			}
 		}()
 		within(t, time.Second, "beats run", func() (run bool) {
-			s.n.table(t, func(tb *table) { run = tb.links[s.p.host.ID()].beats != nil })
+			s.n.inLoop(t, func(tb *loop) { run = tb.links[s.p.host.ID()].beats != nil })
 			return run
 		})
 		for range 100 {
-			s.n.table(t, func(tb *table) { tb.answered(tb.links[s.p.host.ID()].beats.talk.Answer(s.ally.self, false)) })
+			s.n.inLoop(t, func(tb *loop) { tb.answered(tb.links[s.p.host.ID()].beats.talk.Answer(s.ally.self, false)) })
 			time.Sleep(50 * time.Millisecond)
 		}
 		require.NoError(t, stream.Reset())
@@ -329,9 +329,9 @@ func TestARefusalTellsOnlyWhereTheMemberListened(t *testing.T) {
 }
 
 // idleTable is the table of a replica that does not run: the test takes its commands.
-func idleTable(t *testing.T, r *Replica) *table {
+func idleTable(t *testing.T, r *Replica) *loop {
 	t.Helper()
-	tb, err := newTable(r)
+	tb, err := newLoop(r)
 	require.NoError(t, err)
 	tb.tasks = newTasks(t.Context())
 	t.Cleanup(tb.tasks.end)
@@ -483,7 +483,7 @@ func TestTheAddressesThatAMemberHasSignedAreDialled(t *testing.T) {
 		<-b.Ready()
 		require.NoError(t, b.Describe(t.Context(), Description{Addrs: signed}), "it says where another is")
 		within(t, 5*time.Second, "all agree", func() bool { return c.equal(c.nodes...) })
-		a.table(t, func(tb *table) {
+		a.inLoop(t, func(tb *loop) {
 			require.Equal(t, far.host.Addrs(), tb.addrsOf(far.self))
 			require.Nil(t, tb.addrsOf(b.self), "that is not its to say")
 			require.Nil(t, tb.addrsOf(a.self))
@@ -492,20 +492,20 @@ func TestTheAddressesThatAMemberHasSignedAreDialled(t *testing.T) {
 		a.host.Peerstore().ClearAddrs(far.host.ID())
 		require.Equal(t, network.NotConnected, a.host.Network().Connectedness(far.host.ID()))
 		answers := make(chan liveness.Answer, 1)
-		a.table(t, func(tb *table) {
+		a.inLoop(t, func(tb *loop) {
 			now := time.Now()
 			tell := func(answer liveness.Answer, _ time.Time) { answers <- answer }
 			require.True(t, tb.dial(liveness.Inquiry{Owner: far.self, Until: now.Add(time.Second), Tell: tell}, nil, now))
 		})
 		require.Equal(t, liveness.Reached, <-answers)
 
-		far.table(t, func(tb *table) { // by hand: it is told not to
+		far.inLoop(t, func(tb *loop) { // by hand: it is told not to
 			long := []gossipstate.Mutation{{Key: keyName, Value: make([]byte, maxName+1)}, {Key: keyAddrs, Value: make([]byte, maxAddrs+1)}}
 			_, err := tb.commit(tb.members(), long, time.Now())
 			require.NoError(t, err)
 		})
 		within(t, 5*time.Second, "all agree", func() bool { return c.equal(c.nodes...) })
-		a.table(t, func(tb *table) {
+		a.inLoop(t, func(tb *loop) {
 			require.Nil(t, tb.addrsOf(far.self), "nobody has to read so much")
 			require.Empty(t, tb.nameOf(far.self))
 		})

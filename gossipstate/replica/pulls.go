@@ -35,7 +35,7 @@ type pull struct {
 }
 
 // requestPullOf pulls what u announced: at once when it has no entries, else after a hold. False when too many wait.
-func (t *table) requestPullOf(tt *topicTable, u *gossipstate.Update, from peer.ID, now time.Time) bool {
+func (t *loop) requestPullOf(tt *topicState, u *gossipstate.Update, from peer.ID, now time.Time) bool {
 	due := now
 	if len(u.Entries) > 0 {
 		due = now.Add(pullHold)
@@ -43,19 +43,19 @@ func (t *table) requestPullOf(tt *topicTable, u *gossipstate.Update, from peer.I
 	return t.addPull(tt, u.Digest.Owner, from, due) != nil
 }
 
-func (t *table) requestPull(tt *topicTable, owner gossipstate.ID, from peer.ID, now time.Time) {
+func (t *loop) requestPull(tt *topicState, owner gossipstate.ID, from peer.ID, now time.Time) {
 	t.addPull(tt, owner, from, now)
 }
 
 // pullAfterMismatch follows a root mismatch: a fork, or an owner that lost its store.
-func (t *table) pullAfterMismatch(tt *topicTable, owner gossipstate.ID, from peer.ID, now time.Time) {
+func (t *loop) pullAfterMismatch(tt *topicState, owner gossipstate.ID, from peer.ID, now time.Time) {
 	if p := t.addPull(tt, owner, from, now); p != nil {
 		p.mismatches++
 		p.refused = wire.Item{} // the owner has merged what it had lost
 	}
 }
 
-func (t *table) addPull(tt *topicTable, owner gossipstate.ID, from peer.ID, due time.Time) *pull {
+func (t *loop) addPull(tt *topicState, owner gossipstate.ID, from peer.ID, due time.Time) *pull {
 	key := pullKey{tt.name, owner}
 	if p := t.pulls[key]; p != nil {
 		return p
@@ -73,7 +73,7 @@ func (t *table) addPull(tt *topicTable, owner gossipstate.ID, from peer.ID, due 
 	return p
 }
 
-func (t *table) duePulls(now time.Time) {
+func (t *loop) duePulls(now time.Time) {
 	for key, p := range t.pulls {
 		if p.running || now.Before(p.due) || t.pullsRunning >= t.share(key.owner, maxSyncsStarted) {
 			continue
@@ -93,7 +93,7 @@ func (t *table) duePulls(now time.Time) {
 	}
 }
 
-func (t *table) startPull(key pullKey, p *pull, from peer.ID) {
+func (t *loop) startPull(key pullKey, p *pull, from peer.ID) {
 	p.running = true
 	p.tries++
 	t.pullsRunning++
@@ -105,13 +105,13 @@ func (t *table) startPull(key pullKey, p *pull, from peer.ID) {
 		s, err := t.r.withPeer(ctx, from, func(ctx context.Context, s *session) error {
 			return s.pull(ctx, key.topic, []wire.Want{want})
 		})
-		t.r.do(ctx, func(t *table) { t.pullDone(key, p, s, err) })
+		t.r.do(ctx, func(t *loop) { t.pullDone(key, p, s, err) })
 	})
 }
 
 // pullDone ends one try. One that brought nothing is tried again after a longer pause, from another peer; one that brought
 // a part goes on at once, or after the shortest pause when it broke.
-func (t *table) pullDone(key pullKey, p *pull, s *session, err error) {
+func (t *loop) pullDone(key pullKey, p *pull, s *session, err error) {
 	t.pullsRunning--
 	p.running = false
 	repaired := err == nil && s.repaired > 0
@@ -144,7 +144,7 @@ func (t *table) pullDone(key pullKey, p *pull, s *session, err error) {
 }
 
 // lags says whether a newer digest of owner was seen than is held.
-func (tt *topicTable) lags(owner gossipstate.ID) bool {
+func (tt *topicState) lags(owner gossipstate.ID) bool {
 	seen, ok := tt.newest[owner]
 	held, _, have := tt.state.Digest(owner)
 	return ok && (!have || held.Compare(&seen) < 0)

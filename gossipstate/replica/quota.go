@@ -23,7 +23,7 @@ func (q Quota) NearlyFull() bool {
 	return nearly(q.Entries, wire.MaxEntries) || nearly(q.Bytes, wire.MaxBytes)
 }
 
-func (t *table) quota(tt *topicTable) Quota {
+func (t *loop) quota(tt *topicState) Quota {
 	q := Quota{Topic: tt.name}
 	own := tt.state.ListOwned(t.r.self, "")
 	expendable := map[string]bool{}
@@ -55,7 +55,7 @@ func withPrefix(sorted []gossipstate.Record, prefix string) []gossipstate.Record
 // quotasEvery is the time between two checks of the quotas for the log. A check of a full quota sorts 4,096 entries.
 const quotasEvery = 5 * time.Second
 
-func (t *table) logQuotas(now time.Time) {
+func (t *loop) logQuotas(now time.Time) {
 	if now.Before(t.budget.nextQuotas) {
 		return
 	}
@@ -78,11 +78,11 @@ func (t *table) logQuotas(now time.Time) {
 // the previous list, which is not stored. The worker pool of a node uses this for finished jobs. Errors: ErrStopped, ctx's.
 func (t *Topic) SetExpendable(ctx context.Context, prefixes []string) error {
 	prefixes = slices.DeleteFunc(slices.Clone(prefixes), func(prefix string) bool { return gossipstate.Shared(t.name, prefix) })
-	return t.do(ctx, func(tb *table, _ *topicTable) { tb.budget.expendable[t.name] = prefixes })
+	return t.do(ctx, func(tb *loop, _ *topicState) { tb.budget.expendable[t.name] = prefixes })
 }
 
 // commitMakingRoom commits mutations, and deletes expendable keys with them if the quota requires it.
-func (t *table) commitMakingRoom(tt *topicTable, mutations []gossipstate.Mutation, now time.Time) error {
+func (t *loop) commitMakingRoom(tt *topicState, mutations []gossipstate.Mutation, now time.Time) error {
 	if len(t.budget.expendable[tt.name]) > 0 {
 		if d, _, _ := tt.state.Digest(t.r.self); mayExceedQuota(&d, mutations) {
 			mutations, _ = t.fitQuota(tt, mutations, now) // the commit reports the error
@@ -103,7 +103,7 @@ func mayExceedQuota(d *gossipstate.Digest, mutations []gossipstate.Mutation) boo
 
 // fitQuota returns mutations, preceded by as few deletions of expendable keys as the quota requires. If they cannot be committed
 // even so, it returns them unchanged with the reason.
-func (t *table) fitQuota(tt *topicTable, mutations []gossipstate.Mutation, now time.Time) ([]gossipstate.Mutation, error) {
+func (t *loop) fitQuota(tt *topicState, mutations []gossipstate.Mutation, now time.Time) ([]gossipstate.Mutation, error) {
 	own, prefixes := tt.state.ListOwned(t.r.self, ""), t.budget.expendable[tt.name]
 	taken := map[string]bool{}
 	for _, m := range mutations {

@@ -26,7 +26,7 @@ const (
 
 // dial finds out what became of a member; false when too many are dialled already: then q is not told. port is where the member is
 // known to listen, nil when that is not known.
-func (t *table) dial(q liveness.Inquiry, port multiaddr.Multiaddr, now time.Time) bool {
+func (t *loop) dial(q liveness.Inquiry, port multiaddr.Multiaddr, now time.Time) bool {
 	proof, _ := t.live.Proof(q.Owner)
 	q.Generation = proof.Generation
 	begin, ok := t.dials.Ask(q, now)
@@ -36,7 +36,7 @@ func (t *table) dial(q liveness.Inquiry, port multiaddr.Multiaddr, now time.Time
 	p, signed := PeerOf(q.Owner), t.addrsOf(q.Owner)
 	return t.tasks.spawn(func(ctx context.Context) {
 		answer := t.r.reach(ctx, p, t.r.dialable(p, signed), port)
-		t.r.do(ctx, func(t *table) {
+		t.r.do(ctx, func(t *loop) {
 			t.r.counters.one(CountProbe, dialLabels[answer])
 			t.dials.Ended(q.Owner, answer, time.Now())
 		})
@@ -48,7 +48,7 @@ var dialLabels = map[liveness.Answer]string{
 }
 
 // addrsOf are the addresses that owner has signed; nil when it has told none.
-func (t *table) addrsOf(owner gossipstate.ID) []multiaddr.Multiaddr {
+func (t *loop) addrsOf(owner gossipstate.ID) []multiaddr.Multiaddr {
 	described := t.describedAs(owner, keyAddrs)
 	if described == nil {
 		return nil

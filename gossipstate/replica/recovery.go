@@ -60,19 +60,19 @@ func newRecoveryState() recoveryState {
 
 // keepsLineage reports whether this node's digests on topic carry a lineage. On members only an authority has keys that outlive its
 // process, and a node without an access list may be one.
-func (t *table) keepsLineage(topic string) bool {
+func (t *loop) keepsLineage(topic string) bool {
 	return topic != wire.Members || t.access != nil && (t.access.Authority(t.r.self) || !t.access.Held())
 }
 
 // lacks reports whether this node's state on tt is missing the writes that it had made at the given generation and version.
-func (tt *topicTable) lacks(generation gossipstate.Generation, version gossipstate.Version) bool {
+func (tt *topicState) lacks(generation gossipstate.Generation, version gossipstate.Version) bool {
 	own, _, _ := tt.state.Digest(tt.self)
 	return own.Lineage != "" && generation != 0 && generation != own.Generation && !gossipstate.Includes(&own, generation, version)
 }
 
 // withholds reports whether p's want must stay unanswered because p holds writes that this node has lost, and fetches those. A peer
 // that does not know lineages would replace them with the answer.
-func (t *table) withholds(tt *topicTable, want wire.Want, p peer.ID) bool {
+func (t *loop) withholds(tt *topicState, want wire.Want, p peer.ID) bool {
 	if want.Owner != t.r.self || !tt.lacks(want.Generation, want.Version) {
 		return false
 	}
@@ -83,7 +83,7 @@ func (t *table) withholds(tt *topicTable, want wire.Want, p peer.ID) bool {
 }
 
 // fetchOwn asks p for its snapshot of this node. If that fails, p's next want starts another try.
-func (t *table) fetchOwn(tt *topicTable, p peer.ID) {
+func (t *loop) fetchOwn(tt *topicState, p peer.ID) {
 	key := fetchKey{tt.name, p}
 	from, err := OwnerOf(p)
 	if err != nil || t.me.conflict || t.recovery.fetches[key] || len(t.recovery.fetches) >= t.share(from, maxFetches) {
@@ -93,7 +93,7 @@ func (t *table) fetchOwn(tt *topicTable, p peer.ID) {
 	want := tt.lost.Want(from)
 	t.tasks.spawn(func(ctx context.Context) {
 		s, err := t.r.withPeer(ctx, p, func(ctx context.Context, s *session) error { return s.pull(ctx, tt.name, []wire.Want{want}) })
-		t.r.do(ctx, func(t *table) {
+		t.r.do(ctx, func(t *loop) {
 			delete(t.recovery.fetches, key)
 			if err == nil && s.cut && s.staged > 0 {
 				t.fetchOwn(tt, p) // the budget of a relayed connection ended the session
@@ -105,7 +105,7 @@ func (t *table) fetchOwn(tt *topicTable, p peer.ID) {
 
 // collectLost takes an update of a state that this node has lost. It fetches the snapshot if the update is a delta, and merges a
 // state as soon as it is complete.
-func (t *table) collectLost(tt *topicTable, v *wire.Verified, a arrival, now time.Time) (gossipstate.Outcome, error) {
+func (t *loop) collectLost(tt *topicState, v *wire.Verified, a arrival, now time.Time) (gossipstate.Outcome, error) {
 	outcome, err := tt.lost.Add(v, a.sender(), now)
 	switch {
 	case err != nil:
@@ -121,7 +121,7 @@ func (t *table) collectLost(tt *topicTable, v *wire.Verified, a arrival, now tim
 
 // mergeLost merges the lost states that wait on tt into this node's own, once it has published itself. After an error they go on
 // waiting, and peers keep their copies.
-func (t *table) mergeLost(tt *topicTable, now time.Time) error {
+func (t *loop) mergeLost(tt *topicState, now time.Time) error {
 	if !t.me.published || t.me.conflict {
 		return nil
 	}
@@ -144,7 +144,7 @@ func (t *table) mergeLost(tt *topicTable, now time.Time) error {
 	}
 }
 
-func (t *table) merge(tt *topicTable, lost *gossipstate.State, now time.Time) error {
+func (t *loop) merge(tt *topicState, lost *gossipstate.State, now time.Time) error {
 	if err := t.revive(tt, now); err != nil {
 		return err
 	}
@@ -163,7 +163,7 @@ func (t *table) merge(tt *topicTable, lost *gossipstate.State, now time.Time) er
 }
 
 // noteTakenBack logs what changed when this node took a peer's copy of its own state as a whole.
-func (t *table) noteTakenBack(tt *topicTable, result *gossipstate.Result) {
+func (t *loop) noteTakenBack(tt *topicState, result *gossipstate.Result) {
 	var recovered gossipstate.Recovered
 	for _, e := range result.Changed {
 		switch {
@@ -177,7 +177,7 @@ func (t *table) noteTakenBack(tt *topicTable, result *gossipstate.Result) {
 	t.logRecovered(tt, recovered)
 }
 
-func (t *table) logRecovered(tt *topicTable, r gossipstate.Recovered) {
+func (t *loop) logRecovered(tt *topicState, r gossipstate.Recovered) {
 	keys := slices.Concat(r.Restored, r.Deleted)
 	if len(keys) == 0 {
 		return
@@ -189,7 +189,7 @@ func (t *table) logRecovered(tt *topicTable, r gossipstate.Recovered) {
 }
 
 // maintainRecovery retries merges and hand-backs that failed, and lets rumors go that have waited long enough.
-func (t *table) maintainRecovery(now time.Time) {
+func (t *loop) maintainRecovery(now time.Time) {
 	for _, name := range t.r.topics {
 		tt := t.topics[name]
 		tt.lost.Expire(now)
@@ -204,7 +204,7 @@ func (t *table) maintainRecovery(now time.Time) {
 
 // holdsRumors reports whether this node's rumors on tt must wait until it has checked what a peer holds of it. A peer that does not
 // know lineages would take a rumor for the whole state. Subscribers that do not sync cause no wait.
-func (t *table) holdsRumors(tt *topicTable, now time.Time) bool {
+func (t *loop) holdsRumors(tt *topicState, now time.Time) bool {
 	r := &t.recovery
 	if r.checked = r.checked || r.synced && len(r.fetches) == 0; r.checked || !t.keepsLineage(tt.name) {
 		return false
@@ -219,13 +219,13 @@ func (t *table) holdsRumors(tt *topicTable, now time.Time) bool {
 }
 
 // syncedFully follows a sync of all topics that has ended well.
-func (t *table) syncedFully(now time.Time) {
+func (t *loop) syncedFully(now time.Time) {
 	t.recovery.synced = true
 	t.releaseRumors(now)
 }
 
 // releaseRumors publishes what holdsRumors has kept back, if it need not wait any more.
-func (t *table) releaseRumors(now time.Time) {
+func (t *loop) releaseRumors(now time.Time) {
 	for _, tt := range t.topics {
 		if own, _, _ := tt.state.Digest(t.r.self); t.me.published && own.Version > tt.published && !t.holdsRumors(tt, now) {
 			tt.wakePublisher()
@@ -246,7 +246,7 @@ type Recovery struct {
 
 // Recovery says whether this node has all its own writes that peers hold.
 func (r *Replica) Recovery(ctx context.Context) (recovery Recovery, err error) {
-	err = r.do(ctx, func(t *table) {
+	err = r.do(ctx, func(t *loop) {
 		recovery.Holders = t.unreachedHolders()
 		for _, name := range r.topics {
 			if blocked := t.recovery.blocked[name]; blocked != nil {

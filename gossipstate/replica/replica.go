@@ -43,8 +43,8 @@ type Replica struct {
 	dialTimeout time.Duration // liveness.DialTimeout, but in tests on real hosts
 
 	writes   map[string]*ownWrites // by topic
-	commands chan func(*table)     // for the table, in the order in which they came
-	others   chan func(*table)     // the same for newcomers: they wait while there are commands
+	commands chan func(*loop)      // for the table, in the order in which they came
+	others   chan func(*loop)      // the same for newcomers: they wait while there are commands
 	friends  *friends
 	ready    chan struct{} // closed when this node has published itself
 	listless chan struct{} // closed when it waits for its access list before that: see awaitList
@@ -54,7 +54,7 @@ type Replica struct {
 	begun    atomic.Bool // by Run, or by a Close that came first
 	stopOnce sync.Once
 	stop     chan struct{} // closed by Close: ends Run
-	idle     chan struct{} // closed when the table's goroutine takes no more commands
+	idle     chan struct{} // closed when the loop takes no more commands
 	stopped  chan struct{} // closed when no goroutine of Run is left
 }
 
@@ -92,8 +92,8 @@ func newReplica(h host.Host, ps *pubsub.PubSub, cfg Config) (*Replica, error) {
 		log: log, dialTimeout: liveness.DialTimeout,
 		topics:   append([]string{wire.Members}, cfg.Topics...),
 		writes:   writes,
-		commands: make(chan func(*table), 256),
-		others:   make(chan func(*table), 64),
+		commands: make(chan func(*loop), 256),
+		others:   make(chan func(*loop), 64),
 		friends:  cfg.Inspector.known(),
 		ready:    make(chan struct{}),
 		listless: make(chan struct{}),
@@ -139,14 +139,14 @@ func (r *Replica) await(ctx context.Context, done <-chan struct{}) error {
 
 // Synced reports whether a sync with a peer has ended well in this process, with all that the peer had. Waits for Run to begin.
 func (r *Replica) Synced(ctx context.Context) (synced bool, err error) {
-	err = r.do(ctx, func(t *table) { synced = !t.caughtUp.IsZero() })
+	err = r.do(ctx, func(t *loop) { synced = !t.caughtUp.IsZero() })
 	return synced, err
 }
 
 // AwaitSync waits until a sync with a peer has ended well in this process, with all that the peer had. Errors: ErrStopped, ctx's.
 func (r *Replica) AwaitSync(ctx context.Context) error {
 	var synced chan struct{}
-	if err := r.do(ctx, func(t *table) { synced = t.firstSync }); err != nil {
+	if err := r.do(ctx, func(t *loop) { synced = t.firstSync }); err != nil {
 		return err
 	}
 	return r.await(ctx, synced)
@@ -181,7 +181,7 @@ func (r *Replica) Run(ctx context.Context) error {
 }
 
 func (r *Replica) run(ctx context.Context) error {
-	t, err := newTable(r)
+	t, err := newLoop(r)
 	if err != nil {
 		close(r.idle)
 		return err
@@ -219,25 +219,25 @@ func (r *Replica) run(ctx context.Context) error {
 	}
 	introduced := make(chan error, 1)
 	tasks.spawn(func(ctx context.Context) { introduced <- r.introduce(ctx) })
-	return t.loop(ctx, introduced)
+	return t.run(ctx, introduced)
 }
 
 // queue is where friends wait for the table, or others do.
-func (r *Replica) queue(friends bool) chan func(*table) {
+func (r *Replica) queue(friends bool) chan func(*loop) {
 	if friends {
 		return r.commands
 	}
 	return r.others
 }
 
-// do runs f in the goroutine that owns the table and waits for it. After an error f has not run and will not.
-func (r *Replica) do(ctx context.Context, f func(*table)) error { return r.doIn(ctx, r.commands, f) }
+// do runs f in the loop and waits for it. After an error f has not run and will not.
+func (r *Replica) do(ctx context.Context, f func(*loop)) error { return r.doIn(ctx, r.commands, f) }
 
 // doIn is do by way of a queue.
-func (r *Replica) doIn(ctx context.Context, queue chan<- func(*table), f func(*table)) error {
+func (r *Replica) doIn(ctx context.Context, queue chan<- func(*loop), f func(*loop)) error {
 	var claimed atomic.Bool // by the table, or by ctx: then f does not run
 	done := make(chan struct{})
-	command := func(t *table) {
+	command := func(t *loop) {
 		if !claimed.Swap(true) {
 			f(t)
 			close(done)
@@ -282,10 +282,10 @@ func (r *Replica) cancelWhenIdle(ctx context.Context, cancel context.CancelFunc)
 }
 
 // try is doIn for what must not wait: false when the queue is full.
-func (r *Replica) try(queue chan<- func(*table), f func(*table)) bool {
+func (r *Replica) try(queue chan<- func(*loop), f func(*loop)) bool {
 	done := make(chan struct{})
 	select {
-	case queue <- func(t *table) { f(t); close(done) }:
+	case queue <- func(t *loop) { f(t); close(done) }:
 	default:
 		return false
 	}
@@ -330,7 +330,7 @@ func (r *Replica) introduce(ctx context.Context) error {
 	r.awaitList(ctx)
 	var restarted bool
 	var err error
-	if stopped := r.do(ctx, func(t *table) {
+	if stopped := r.do(ctx, func(t *loop) {
 		_, _, restarted = t.members().state.Digest(r.self)
 		err = t.publishSelf()
 	}); stopped != nil {
@@ -352,7 +352,7 @@ func (r *Replica) syncIfUnheard(ctx context.Context) {
 	if len(r.pubsub.ListPeers(GossipTopic(r.cfg.Network, wire.Members))) > 0 {
 		return
 	}
-	r.do(ctx, func(t *table) {
+	r.do(ctx, func(t *loop) {
 		if l := t.randomLink(func(*link) bool { return true }); l != nil {
 			l.syncAt = time.Now()
 			t.dueSyncs(l.syncAt)

@@ -88,7 +88,7 @@ func TestAReaderThatComesBackTooLateStartsAfresh(t *testing.T) {
 		last := take(t, n.topic(t).Watch(t.Context(), ""), 1)[0].Seq
 		for i := range recentEvents + 10 {
 			key := fmt.Sprintf("k/%d", i%3)
-			n.table(t, func(tb *table) {
+			n.inLoop(t, func(tb *loop) {
 				tt := tb.topics["main"]
 				rec := gossipstate.Record{Owner: n.self, Entry: &wire.Entry{Key: key, Version: 1, Clock: 1}}
 				tb.notify(tt, []gossipstate.Event{{Kind: gossipstate.EventPut, Key: key, New: rec}}, CauseWrite)
@@ -117,7 +117,7 @@ func TestEventsAreRememberedForMinutes(t *testing.T) {
 		require.Equal(t, []string{"synced", "put color=red"}, told(take(t, n.topic(t).Resume(t.Context(), "", last+1), 2)))
 		require.Equal(t, []string{"lagged 2", "put color=red", "synced"}, told(take(t, n.topic(t).Resume(t.Context(), "", last), 3)))
 		time.Sleep(recentFor + stampEvery)
-		n.table(t, func(tb *table) { require.Zero(t, tb.topics["main"].recent.bytes) })
+		n.inLoop(t, func(tb *loop) { require.Zero(t, tb.topics["main"].recent.bytes) })
 	})
 }
 
@@ -245,7 +245,7 @@ func TestAStalledReaderDisturbsNobody(t *testing.T) {
 			require.NoError(t, err)
 			time.Sleep(time.Second * batch / rate)
 		}
-		n.table(t, func(tb *table) {
+		n.inLoop(t, func(tb *loop) {
 			require.Len(t, tb.topics["main"].feeds, 2)
 			for f := range tb.topics["main"].feeds {
 				f.mu.Lock()

@@ -17,7 +17,7 @@ const (
 
 // forget drops an owner from every topic and puts it into quarantine, so that a peer that remembers longer does not bring it back. Until
 // since, which may lie ahead, the owner itself may come back as if it had not been forgotten.
-func (t *table) forget(owner gossipstate.ID, since time.Time) {
+func (t *loop) forget(owner gossipstate.ID, since time.Time) {
 	if t.isAuthority(owner) {
 		return
 	}
@@ -36,7 +36,7 @@ func (t *table) forget(owner gossipstate.ID, since time.Time) {
 }
 
 // drop takes an owner's copy out of a topic, if there is one.
-func (t *table) drop(tt *topicTable, owner gossipstate.ID, cause Cause) {
+func (t *loop) drop(tt *topicState, owner gossipstate.ID, cause Cause) {
 	result := tt.state.Drop(owner)
 	if result.Outcome != gossipstate.Applied {
 		return
@@ -47,7 +47,7 @@ func (t *table) drop(tt *topicTable, owner gossipstate.ID, cause Cause) {
 	t.disk.dirty(tt.name, owner).all()
 }
 
-func (t *table) quarantineOwner(f gossipstate.Forgotten) {
+func (t *loop) quarantineOwner(f gossipstate.Forgotten) {
 	t.disk.note(store.Note{Owner: f.Owner, Forgotten: &store.Forgotten{
 		Generation: f.Generation, Version: f.Version, Beat: f.Beat, Since: f.Since,
 	}})
@@ -58,7 +58,7 @@ func (t *table) quarantineOwner(f gossipstate.Forgotten) {
 }
 
 // liftQuarantine follows a larger proof of life of an owner.
-func (t *table) liftQuarantine(owner gossipstate.ID) {
+func (t *loop) liftQuarantine(owner gossipstate.ID) {
 	if t.quarantine.Lift(owner) {
 		t.r.counters.one(CountForget, "returned")
 		t.disk.note(store.Note{Owner: owner, Drop: true})
@@ -66,7 +66,7 @@ func (t *table) liftQuarantine(owner gossipstate.ID) {
 }
 
 // expireMemories ends what is remembered of forgotten owners when its time is over.
-func (t *table) expireMemories(now time.Time) {
+func (t *loop) expireMemories(now time.Time) {
 	for _, owner := range t.quarantine.Expire(now) {
 		t.r.counters.one(CountForget, "expired")
 		t.disk.note(store.Note{Owner: owner, Drop: true})
@@ -77,7 +77,7 @@ func (t *table) expireMemories(now time.Time) {
 }
 
 // refusal is the reason for which an update of another owner is not looked at, "" for none.
-func (t *table) refusal(tt *topicTable, d *gossipstate.Digest, a arrival, now time.Time) string {
+func (t *loop) refusal(tt *topicState, d *gossipstate.Digest, a arrival, now time.Time) string {
 	if d.Owner.Weak() {
 		return "bad_identity"
 	}
@@ -101,7 +101,7 @@ func (t *table) refusal(tt *topicTable, d *gossipstate.Digest, a arrival, now ti
 }
 
 // liftedByBeat ends the quarantine of d's owner when b is a beat of it that is newer than when it was forgotten.
-func (t *table) liftedByBeat(d *gossipstate.Digest, b *wire.Beat, now time.Time) bool {
+func (t *loop) liftedByBeat(d *gossipstate.Digest, b *wire.Beat, now time.Time) bool {
 	if b == nil || t.quarantine.RefusesBeat(d, b.Index) || !t.lifeChecks.AllowN(now, 1) || !liveness.Proves(d, *b) {
 		return false
 	}
@@ -110,7 +110,7 @@ func (t *table) liftedByBeat(d *gossipstate.Digest, b *wire.Beat, now time.Time)
 }
 
 // newestBeat is the newest beat known of owner, to go with its copy of members; nil when there is none, and elsewhere.
-func (t *table) newestBeat(topic string, owner gossipstate.ID) *wire.Beat {
+func (t *loop) newestBeat(topic string, owner gossipstate.ID) *wire.Beat {
 	if topic != wire.Members {
 		return nil
 	}
@@ -126,7 +126,7 @@ func (t *table) newestBeat(topic string, owner gossipstate.ID) *wire.Beat {
 
 // forgottenAs tells owner, a peer that says hello, at which point it was forgotten here; nil when it was not, or when that
 // means nothing yet.
-func (t *table) forgottenAs(owner gossipstate.ID) *wire.Forgotten {
+func (t *loop) forgottenAs(owner gossipstate.ID) *wire.Forgotten {
 	f, there := t.quarantine.Get(owner)
 	early := t.me.returned && f.Since.Equal(t.graceEnds()) // there were peers all the while: they have forgotten this node
 	if !there || f.Since.After(time.Now()) && !early {
@@ -139,7 +139,7 @@ func (t *table) forgottenAs(owner gossipstate.ID) *wire.Forgotten {
 // node was down then, and for so long that peers who were up would have forgotten it too, all may have been down, and nobody has
 // replaced what the owner said. If all were told to drop what they share, nothing would be left after a weekend without power. So
 // each has as long again to come back, also when this node starts anew meanwhile.
-func (t *table) forgottenSince(over time.Time) time.Time {
+func (t *loop) forgottenSince(over time.Time) time.Time {
 	last, long := t.me.lastLife, t.r.cfg.Liveness.ForgetAfter*7/8 // a little less: lives are stamped now and then
 	if !last.IsZero() && last.Before(over) && over.Before(t.began) && t.began.Sub(last) >= long {
 		return t.graceEnds()
@@ -148,11 +148,11 @@ func (t *table) forgottenSince(over time.Time) time.Time {
 }
 
 // graceEnds is until when those may come back whose time was over while this node was away. In quarantine they are known by this Since.
-func (t *table) graceEnds() time.Time { return t.began.Add(t.r.cfg.Liveness.ForgetAfter) }
+func (t *loop) graceEnds() time.Time { return t.began.Add(t.r.cfg.Liveness.ForgetAfter) }
 
 // toldForgotten follows a peer's word that it has forgotten this node. It counts before the first publication alone, and only
 // when this node was away for long by its own stamps too: else any peer could have it withdraw what it wrote.
-func (t *table) toldForgotten(f *wire.Forgotten, now time.Time) {
+func (t *loop) toldForgotten(f *wire.Forgotten, now time.Time) {
 	if f == nil || t.me.published || t.me.returned {
 		return
 	}
@@ -165,13 +165,13 @@ func (t *table) toldForgotten(f *wire.Forgotten, now time.Time) {
 }
 
 // wasAwayForLong says whether peers may have forgotten this node, by its own stamps.
-func (t *table) wasAwayForLong(now time.Time) bool {
+func (t *loop) wasAwayForLong(now time.Time) bool {
 	away := now.Sub(t.me.lastLife)
 	return away < 0 || away >= t.r.cfg.Liveness.ForgetAfter/2
 }
 
 // sharedOf are the keys of this node's live entries that others may have written meanwhile.
-func (t *table) sharedOf(tt *topicTable) []gossipstate.Mutation {
+func (t *loop) sharedOf(tt *topicState) []gossipstate.Mutation {
 	var all []gossipstate.Mutation
 	for _, rec := range tt.state.ListOwned(t.r.self, "") {
 		if rec.Live() && gossipstate.Shared(tt.name, rec.Entry.Key) {
@@ -238,7 +238,7 @@ func (s *sleepers) digest(owner gossipstate.ID) *gossipstate.Digest {
 
 // sleepsUntil says whether a copy whose owner was last heard at stamp is to lie dormant, and until when it is kept. A stamp in
 // the future comes from a clock that was wrong then or is now: it says nothing.
-func (t *table) sleepsUntil(stamp, now time.Time) (until time.Time, dormant bool) {
+func (t *loop) sleepsUntil(stamp, now time.Time) (until time.Time, dormant bool) {
 	forgetAfter := t.r.cfg.Liveness.ForgetAfter
 	switch {
 	case stamp.IsZero():
@@ -251,7 +251,7 @@ func (t *table) sleepsUntil(stamp, now time.Time) (until time.Time, dormant bool
 }
 
 // wake takes in the dormant copies of an owner that proved its life age ago.
-func (t *table) wake(owner gossipstate.ID, age time.Duration, now time.Time) {
+func (t *loop) wake(owner gossipstate.ID, age time.Duration, now time.Time) {
 	for _, d := range t.sleepers.take(owner) {
 		tt := t.topics[d.topic]
 		if _, _, known := t.members().state.Digest(owner); !known && d.topic != wire.Members {
@@ -276,7 +276,7 @@ func (t *table) wake(owner gossipstate.ID, age time.Duration, now time.Time) {
 
 // notWoken follows a dormant copy that could not be taken in: it does not match its root, finds no room, or, err being nil, a
 // newer one was there before it.
-func (t *table) notWoken(tt *topicTable, owner gossipstate.ID, err error) {
+func (t *loop) notWoken(tt *topicState, owner gossipstate.ID, err error) {
 	t.disk.dirty(tt.name, owner).all() // what is on disk is not what later changes are against
 	if err == nil {
 		return
@@ -290,7 +290,7 @@ func (t *table) notWoken(tt *topicTable, owner gossipstate.ID, err error) {
 }
 
 // wakeByBeat takes in the copies of the dormant owner that b proves alive, and says whether there was one.
-func (t *table) wakeByBeat(b wire.Beat, now time.Time) bool {
+func (t *loop) wakeByBeat(b wire.Beat, now time.Time) bool {
 	owner, known := t.sleepers.names[b.Anchor]
 	if !known || !t.lifeChecks.AllowN(now, 1) || !liveness.Proves(t.sleepers.digest(owner), b) {
 		return false
@@ -301,7 +301,7 @@ func (t *table) wakeByBeat(b wire.Beat, now time.Time) bool {
 
 // wakeAuthorities takes in the dormant copies of authorities, whose lists count however long they are silent, and says whether there
 // were any: their lists may name others.
-func (t *table) wakeAuthorities(now time.Time) (woken bool) {
+func (t *loop) wakeAuthorities(now time.Time) (woken bool) {
 	for owner, until := range t.sleepers.until {
 		if t.access.Authority(owner) {
 			t.wake(owner, now.Sub(until.Add(-t.r.cfg.Liveness.ForgetAfter)), now)
@@ -312,7 +312,7 @@ func (t *table) wakeAuthorities(now time.Time) (woken bool) {
 }
 
 // expireDormant forgets dormant owners of whom nothing was heard until their time was over.
-func (t *table) expireDormant(now time.Time) {
+func (t *loop) expireDormant(now time.Time) {
 	for owner, until := range t.sleepers.until {
 		if until.After(now) {
 			continue

@@ -71,7 +71,7 @@ func briefly() nodeOption {
 func (n *node) updates(t *testing.T, topic string) (all []wire.Verified) {
 	t.Helper()
 	var updates []gossipstate.Update
-	n.table(t, func(tb *table) { updates = tb.topics[topic].state.Updates(wire.Want{Owner: n.self}, wire.MaxFrame) })
+	n.inLoop(t, func(tb *loop) { updates = tb.topics[topic].state.Updates(wire.Want{Owner: n.self}, wire.MaxFrame) })
 	for _, u := range updates {
 		v, err := wire.Verify(wire.Domain{Network: n.cfg.Network, Topic: topic}, u)
 		require.NoError(t, err)
@@ -85,7 +85,7 @@ func (n *node) requireRefused(t *testing.T, updates []wire.Verified, why string)
 	t.Helper()
 	for i := range updates {
 		before := n.count(CountDropped, why)
-		n.table(t, func(tb *table) {
+		n.inLoop(t, func(tb *loop) {
 			_, _, err := tb.receive(tb.members(), &updates[i], arrival{from: n.host.ID(), path: "sync"}, time.Now())
 			require.NoError(t, err)
 			_, _, held := tb.members().state.Digest(updates[i].Update().Digest.Owner)
@@ -123,7 +123,7 @@ func TestAForgottenOwnerIsNotTaughtAgainUntilItsQuarantineEnds(t *testing.T) {
 		again = c.start(withKey(n.key), withStore(st), withFirstSync(0))
 		time.Sleep(2 * time.Second)
 		require.EqualValues(t, 1, again.count(CountForget, "expired"))
-		again.table(t, func(tb *table) {
+		again.inLoop(t, func(tb *loop) {
 			outcome, _, err := tb.receive(tb.members(), &last[0], arrival{from: again.host.ID(), path: "sync"}, time.Now())
 			require.NoError(t, err)
 			require.Equal(t, gossipstate.Applied, outcome, "that is the limit which the documentation names")
@@ -220,7 +220,7 @@ func TestANodeThatWasNotAwayForLongKeepsItsKeysWhateverPeersSay(t *testing.T) {
 		time.Sleep(15 * time.Minute) // it beats, and signs nothing
 		require.NoError(t, st.Close())
 		other.crash()
-		n.table(t, func(tb *table) { tb.forget(other.self, time.Now()) })
+		n.inLoop(t, func(tb *loop) { tb.forget(other.self, time.Now()) })
 		back := c.start(withKey(other.key), withStore(openStore(t, dir)), withFirstSync(5*time.Second), briefly())
 		c.connect(back, n)
 		within(t, 10*time.Second, "it is back", func() bool { return n.get(t, "shape") == "round" })
@@ -239,7 +239,7 @@ func TestWhoMadeRoomForOthersKeepsItsKeysWhenItComesBackInTime(t *testing.T) {
 				other.set(t, "shape", "round")
 				within(t, 5*time.Second, "both agree", func() bool { return c.equal(n, other) })
 				other.crash()
-				n.table(t, func(tb *table) {
+				n.inLoop(t, func(tb *loop) {
 					tb.me.returned = returned
 					all := tb.residents(func(gossipstate.ID) bool { return true })
 					require.Equal(t, 1, tb.makeRoom(all, 1, time.Now()))
@@ -264,7 +264,7 @@ func TestABeatEndsTheQuarantineOfAnOwnerThatHasSignedNothingSince(t *testing.T) 
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(a, b) })
 		time.Sleep(5 * time.Second)
 		signed := a.digest(t, "members", a.self)
-		b.table(t, func(tb *table) { tb.forget(a.self, time.Now()) })
+		b.inLoop(t, func(tb *loop) { tb.forget(a.self, time.Now()) })
 		require.Empty(t, b.status(t, a))
 		require.Empty(t, b.get(t, "color"))
 		within(t, 20*time.Second, "b knows a again", func() bool { return c.equal(a, b) && b.status(t, a) == "alive" })
@@ -318,7 +318,7 @@ func TestAStoredCopySilentForHalfTheTimeIsReadableAgainOnceItsOwnerIsHeard(t *te
 		within(t, 10*time.Second, "both agree", func() bool { return c.equal(n, back) })
 		n.requireAwake(t, other, true)
 		require.EqualValues(t, 2, n.count(CountForget, "woken"))
-		n.table(t, func(tb *table) { require.Greater(t, tb.live.Lived(other.self), 13*time.Minute, "n knew it before") })
+		n.inLoop(t, func(tb *loop) { require.Greater(t, tb.live.Lived(other.self), 13*time.Minute, "n knew it before") })
 		require.Zero(t, back.count(CountForget, "told"), "nobody had forgotten it")
 	})
 }
@@ -411,7 +411,7 @@ func TestWhoWasForgottenWhileItWasAwayTellsTheOthersThatWere(t *testing.T) {
 		startA, startB := outage(t, c)
 		a := startA()
 		<-a.Ready()
-		a.table(t, func(tb *table) { tb.me.returned = true }) // as a peer that had been there would have told it
+		a.inLoop(t, func(tb *loop) { tb.me.returned = true }) // as a peer that had been there would have told it
 		a.set(t, "shape", "square")
 		b := startB()
 		c.connect(a, b)
@@ -427,7 +427,7 @@ func TestAStoredCopySilentForHalfTheTimeIsReadableAgainOnceAPeerOffersIt(t *test
 		holder := c.start(withoutKeeping(), withConfig(func(c *Config) { c.Liveness.ForgetAfter = 100 * time.Hour }), withFirstSync(0))
 		for _, topic := range []string{"members", "main"} { // as it had it all the time
 			var copies []gossipstate.Update
-			n.table(t, func(tb *table) {
+			n.inLoop(t, func(tb *loop) {
 				for _, d := range tb.sleepers.copies[other.self] {
 					if d.topic == topic {
 						copies = append(copies, *d.copy.Update())
@@ -437,7 +437,7 @@ func TestAStoredCopySilentForHalfTheTimeIsReadableAgainOnceAPeerOffersIt(t *test
 			require.Len(t, copies, 1)
 			v, err := wire.Verify(wire.Domain{Network: "test", Topic: topic}, copies[0])
 			require.NoError(t, err)
-			holder.table(t, func(tb *table) {
+			holder.inLoop(t, func(tb *loop) {
 				_, _, err := tb.receive(tb.topics[topic], &v, arrival{from: n.host.ID(), path: "sync", age: 13 * time.Minute}, time.Now())
 				require.NoError(t, err)
 			})
@@ -544,7 +544,7 @@ func TestADormantCopyThatIsNotWhatItsOwnerSignedIsDroppedAndCounted(t *testing.T
 		u.Entries = nil
 		v, err := wire.Verify(wire.Domain{Network: "test", Topic: "members"}, u)
 		require.NoError(t, err)
-		n.table(t, func(tb *table) {
+		n.inLoop(t, func(tb *loop) {
 			tb.sleepers.add(dormant{topic: "members", copy: v}, time.Now().Add(time.Hour))
 			tb.wake(a.id, 0, time.Now())
 			require.Contains(t, tb.disk.changed, diskKey{"members", a.id}, "it goes from disk")

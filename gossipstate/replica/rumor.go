@@ -34,7 +34,7 @@ func MessageID(m *pubsubpb.Message) string {
 
 // validator checks and applies the rumors of one topic. What it rejects costs the forwarder score, so only what the
 // forwarder could have seen is rejected.
-func (r *Replica) validator(tt *topicTable) pubsub.ValidatorEx {
+func (r *Replica) validator(tt *topicState) pubsub.ValidatorEx {
 	return func(ctx context.Context, from peer.ID, m *pubsub.Message) pubsub.ValidationResult {
 		if from == r.host.ID() {
 			return pubsub.ValidationAccept // applied before it was published
@@ -45,7 +45,7 @@ func (r *Replica) validator(tt *topicTable) pubsub.ValidatorEx {
 		}
 		verdict := pubsub.ValidationIgnore
 		known := r.friends.has(from) && r.friends.has(m.GetFrom())
-		if !r.try(r.queue(known), func(t *table) { verdict = t.takeRumor(tt, &v, from) }) {
+		if !r.try(r.queue(known), func(t *loop) { verdict = t.takeRumor(tt, &v, from) }) {
 			r.counters.one(CountDropped, "queue_full")
 		}
 		return verdict
@@ -83,7 +83,7 @@ func (r *Replica) checkRumor(domain wire.Domain, m *pubsub.Message) (wire.Verifi
 }
 
 // takeRumor applies a rumor and says what becomes of the message.
-func (t *table) takeRumor(tt *topicTable, v *wire.Verified, from peer.ID) pubsub.ValidationResult {
+func (t *loop) takeRumor(tt *topicState, v *wire.Verified, from peer.ID) pubsub.ValidationResult {
 	now := time.Now()
 	owner := v.Update().Digest.Owner
 	held, _, ok := tt.state.Digest(owner)
@@ -112,7 +112,7 @@ func (t *table) takeRumor(tt *topicTable, v *wire.Verified, from peer.ID) pubsub
 }
 
 // publish sends this node's changes of a topic as rumors: the first at once, then what has gathered in each window.
-func (r *Replica) publish(ctx context.Context, tt *topicTable) {
+func (r *Replica) publish(ctx context.Context, tt *topicState) {
 	p := newPace()
 	for {
 		select {
@@ -138,10 +138,10 @@ func (r *Replica) publish(ctx context.Context, tt *topicTable) {
 
 // publishOnce publishes what changed since the last rumor, if anything did, and says how many bytes that took; an announcement
 // counts as the largest rumor, since more than that is fetched for it.
-func (r *Replica) publishOnce(ctx context.Context, tt *topicTable) (size int, err error) {
+func (r *Replica) publishOnce(ctx context.Context, tt *topicState) (size int, err error) {
 	var u wire.Update
 	var fresh bool
-	if err := r.do(ctx, func(t *table) {
+	if err := r.do(ctx, func(t *loop) {
 		d, _, held := tt.state.Digest(r.self)
 		if fresh = held && d.Version > tt.published && !t.holdsRumors(tt, time.Now()); fresh {
 			u, _ = tt.state.Rumor(r.self, tt.published)

@@ -83,7 +83,7 @@ func TestARestartPublishesADigestAndNotTheNamespace(t *testing.T) {
 }
 
 func (n *node) me(t *testing.T) (me identity) {
-	n.table(t, func(tb *table) { me = tb.me })
+	n.inLoop(t, func(tb *loop) { me = tb.me })
 	return me
 }
 
@@ -222,7 +222,7 @@ func TestANodeWithoutItsStoreWritesNothingBeforeItHasHadAllThatAPeerHas(t *testi
 			a.plant(t, full)
 		}
 		full.opensNoSyncs(t)
-		full.table(t, func(tb *table) { tb.sessionBytes = 100_000 })
+		full.inLoop(t, func(tb *loop) { tb.sessionBytes = 100_000 })
 		again := c.start(withKey(n.key), withFirstSync(time.Minute))
 		c.connect(again, full)
 		again.set(t, "size", "42") // as soon as it can be written
@@ -244,7 +244,7 @@ func TestAWriteThatCannotBeStoredHasNoEffect(t *testing.T) {
 		require.Equal(t, "teal", n.get(t, "color"))
 		require.Equal(t, before, n.digest(t, "main", n.self))
 		require.EqualValues(t, 1, n.count(CountStoreFailed, "own"))
-		n.table(t, func(tb *table) {
+		n.inLoop(t, func(tb *loop) {
 			require.True(t, tb.disk.changed[diskKey{"main", n.self}].reset, "part of it may be on disk: the next write brings all")
 		})
 	})

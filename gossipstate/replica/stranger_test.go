@@ -58,7 +58,7 @@ func TestStrangersAreLetInAtALimitedRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, _ := c.admitted(0)
-		a.table(t, func(tb *table) { // as after many, from many networks
+		a.inLoop(t, func(tb *loop) { // as after many, from many networks
 			for i := range strangerBurst - 1 {
 				require.True(t, tb.strangers.Allow(netip.AddrFrom4([4]byte{99, byte(i), 0, 1})))
 			}

@@ -40,7 +40,7 @@ func (s *session) agrees(ctx context.Context, topic string) (equal bool, err err
 	if !both {
 		return true, nil
 	}
-	fault := s.do(ctx, func(t *table) {
+	fault := s.do(ctx, func(t *loop) {
 		var k *reconcile.Sketch
 		if k, err = s.sketch(t, topic); err != nil {
 			return
@@ -59,7 +59,7 @@ func (s *session) agrees(ctx context.Context, topic string) (equal bool, err err
 // it has asked for all owners of whom this side holds nothing, too.
 func (s *session) askByName(ctx context.Context, topic string) (named bool, err error) {
 	var wants []wire.Want
-	if err := s.do(ctx, func(t *table) { wants, named = t.namedWants(t.topics[topic], s.peer) }); err != nil || len(wants) == 0 {
+	if err := s.do(ctx, func(t *loop) { wants, named = t.namedWants(t.topics[topic], s.peer) }); err != nil || len(wants) == 0 {
 		return named, err
 	}
 	return named, s.pull(ctx, topic, wants)
@@ -69,7 +69,7 @@ func (s *session) askByName(ctx context.Context, topic string) (named bool, err 
 func (s *session) exchange(ctx context.Context, topic string, named bool) error {
 	vacancies, full := 0, false
 	var refused []wire.Item
-	if err := s.do(ctx, func(t *table) {
+	if err := s.do(ctx, func(t *loop) {
 		vacancies, full = t.vacancies(t.topics[topic], time.Now()), len(t.unfit) > 0
 		refused = t.refusedItems(topic, s.peer)
 	}); err != nil {
@@ -84,7 +84,7 @@ func (s *session) exchange(ctx context.Context, topic string, named bool) error 
 	}
 	list := wire.SyncItems{Topic: topic, Partial: found}
 	var fault error
-	if err := s.do(ctx, func(t *table) {
+	if err := s.do(ctx, func(t *loop) {
 		if !found {
 			list.Items = t.topics[topic].state.Items()
 			t.topics[topic].claimAll(s, time.Now())
@@ -183,10 +183,10 @@ func (s *session) findDifference(ctx context.Context, topic string, must bool) (
 	return d.Ours(), d.Theirs(), true, nil
 }
 
-// sketched runs f with the sketch of a topic in the table's goroutine.
+// sketched runs f with the sketch of a topic in the loop.
 func (s *session) sketched(ctx context.Context, topic string, f func(*reconcile.Sketch) error) error {
 	var fault error
-	err := s.do(ctx, func(t *table) {
+	err := s.do(ctx, func(t *loop) {
 		var k *reconcile.Sketch
 		if k, fault = s.sketch(t, topic); fault == nil {
 			fault = f(k)
@@ -245,7 +245,7 @@ func (s *session) answerItems(ctx context.Context, f wire.SyncFrame) error {
 	}
 	var diff reconcile.Difference
 	var fault error
-	if err := s.do(ctx, func(t *table) {
+	if err := s.do(ctx, func(t *loop) {
 		tt := t.topics[topic]
 		if !f.Items.Partial {
 			diff = reconcile.Compare(tt.state.Items(), theirs)
@@ -354,7 +354,7 @@ func (s *session) hasOwn(topic string, v gossipstate.Version) error {
 // answerDigests lists what is held of the owners in wants, in their order; of all when none is named.
 func (s *session) answerDigests(ctx context.Context, wants *wire.SyncWants) error {
 	list := wire.SyncItems{Topic: wants.Topic}
-	if err := s.do(ctx, func(t *table) {
+	if err := s.do(ctx, func(t *loop) {
 		state := t.topics[wants.Topic].state
 		if len(wants.Wants) == 0 {
 			list.Items = state.Items()

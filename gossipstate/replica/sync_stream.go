@@ -57,7 +57,7 @@ type session struct {
 func (s *session) progressed() bool { return s.repaired+s.staged+s.given > 0 }
 
 // do is Replica.do in the peer's turn.
-func (s *session) do(ctx context.Context, f func(*table)) error {
+func (s *session) do(ctx context.Context, f func(*loop)) error {
 	return s.r.doIn(ctx, s.r.queue(s.r.friends.has(s.peer)), f)
 }
 
@@ -111,7 +111,7 @@ func (s *session) initiate(ctx context.Context, stream network.Stream, topics []
 	}
 	defer s.framer.release()
 	hello := &wire.SyncHello{}
-	if err := s.do(ctx, func(t *table) {
+	if err := s.do(ctx, func(t *loop) {
 		hello.Salt = t.link(s.peer).salt
 		hello.Topics = t.summaries(nil, topics)
 		s.budget = t.budgetOf(stream.Conn())
@@ -129,7 +129,7 @@ func (s *session) initiate(ctx context.Context, stream network.Stream, topics []
 		return fmt.Errorf("%w: no hello", wire.ErrMalformed)
 	}
 	s.ours, s.theirs = hello.Topics, answer.Hello.Topics
-	if err := s.do(ctx, func(t *table) {
+	if err := s.do(ctx, func(t *loop) {
 		if l := t.links[s.peer]; l != nil && l.salt == hello.Salt {
 			t.keyed(l, answer.Hello.Salt)
 			s.key = l.key
@@ -149,7 +149,7 @@ func (s *session) attach(stream network.Stream) (err error) {
 }
 
 // summaries sums up the topics that this node is on, in the order given; for a link that is keyed, with fingerprints.
-func (t *table) summaries(l *link, topics []string) []wire.SyncSummary {
+func (t *loop) summaries(l *link, topics []string) []wire.SyncSummary {
 	var all []wire.SyncSummary
 	for _, name := range topics {
 		tt := t.topics[name]
@@ -210,7 +210,7 @@ func (r *Replica) respond(ctx context.Context, stream network.Stream) error {
 	}
 	defer s.framer.release()
 	var l *link
-	if err := s.do(ctx, func(t *table) {
+	if err := s.do(ctx, func(t *loop) {
 		l = t.admitSync(s.peer)
 		s.budget = t.budgetOf(stream.Conn())
 	}); err != nil {
@@ -219,7 +219,7 @@ func (r *Replica) respond(ctx context.Context, stream network.Stream) error {
 	if l == nil {
 		return errRefused
 	}
-	defer r.do(context.WithoutCancel(ctx), func(t *table) { t.syncServed(l) })
+	defer r.do(context.WithoutCancel(ctx), func(t *loop) { t.syncServed(l) })
 	if err := s.answerHello(ctx, l); err != nil {
 		return err
 	}
@@ -246,7 +246,7 @@ func (s *session) ended(ctx context.Context) error {
 	if len(s.theirs) == 0 || s.cut { // a pull or a question, or only a part of a sync
 		return nil
 	}
-	return s.do(ctx, func(t *table) { t.syncedFully(time.Now()) })
+	return s.do(ctx, func(t *loop) { t.syncedFully(time.Now()) })
 }
 
 func (s *session) answerHello(ctx context.Context, l *link) error {
@@ -266,7 +266,7 @@ func (s *session) answerHello(ctx context.Context, l *link) error {
 	}
 	hello := wire.SyncHello{Salt: l.salt}
 	var fault error
-	if err := s.do(ctx, func(t *table) {
+	if err := s.do(ctx, func(t *loop) {
 		if t.links[s.peer] != l {
 			fault = errRekeyed
 			return

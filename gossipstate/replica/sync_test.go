@@ -22,7 +22,7 @@ import (
 func (a *author) plant(t require.TestingT, nodes ...*node) {
 	for _, n := range nodes {
 		var fault error
-		require.NoError(t, n.do(n.t.Context(), func(tb *table) {
+		require.NoError(t, n.do(n.t.Context(), func(tb *loop) {
 			for _, topic := range []string{"members", "main"} {
 				for _, u := range a.updates(topic, 0) {
 					v, err := wire.Verify(tb.topics[topic].domain, u)
@@ -49,7 +49,7 @@ func (n *node) syncNow(t require.TestingT, with *node) *session {
 // opensNoSyncs leaves all of them to syncNow.
 func (n *node) opensNoSyncs(t *testing.T) {
 	t.Helper()
-	n.table(t, func(tb *table) { tb.syncsStarted += maxSyncsStarted })
+	n.inLoop(t, func(tb *loop) { tb.syncsStarted += maxSyncsStarted })
 }
 
 func (n *node) syncBytes() int {
@@ -186,7 +186,7 @@ func TestABudgetCutsASessionAndTheNextOneGoesOn(t *testing.T) {
 		c := newCluster(t)
 		full, empty := c.start(withoutRumors()), c.start(withoutRumors())
 		for _, n := range c.nodes {
-			n.table(t, func(tb *table) { tb.sessionBytes = 400_000 })
+			n.inLoop(t, func(tb *loop) { tb.sessionBytes = 400_000 })
 		}
 		for range owners {
 			a := newAuthor(t)
@@ -201,7 +201,7 @@ func TestABudgetCutsASessionAndTheNextOneGoesOn(t *testing.T) {
 		require.Less(t, empty.count(CountSyncBytes, "in"), uint64(owners*perOwner+60_000))
 		time.Sleep(5 * time.Second)
 		for _, n := range c.nodes {
-			n.table(t, func(tb *table) {
+			n.inLoop(t, func(tb *loop) {
 				for _, l := range tb.links {
 					require.Empty(t, l.giving, "what was sent is remembered for as long as syncs run")
 				}
@@ -354,7 +354,7 @@ func TestTheStalestComeFirst(t *testing.T) {
 		}
 		wants[2].Staged = &wire.Cursor{}
 		want := []wire.Want{wants[2], wants[1], wants[0], wants[3]}
-		n.table(t, func(tb *table) { tb.inTurn(tb.topics["main"], wants) })
+		n.inLoop(t, func(tb *loop) { tb.inTurn(tb.topics["main"], wants) })
 		require.True(t, slices.Equal(want, wants))
 	})
 }

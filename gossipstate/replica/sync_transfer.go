@@ -26,7 +26,7 @@ const (
 )
 
 // budgetOf is how many bytes a session on conn may send.
-func (t *table) budgetOf(conn network.Conn) int {
+func (t *loop) budgetOf(conn network.Conn) int {
 	if conn.Stat().Limited {
 		return limitedBytes
 	}
@@ -46,7 +46,7 @@ func (s *session) frame() int {
 func (s *session) mayGive(n int) bool { return s.given == 0 || s.framer.sent+n <= s.budget }
 
 // staged is how far an update of owner in parts has come, for p to go on with.
-func (t *table) staged(tt *topicTable, owner gossipstate.ID, p peer.ID) *wire.Cursor {
+func (t *loop) staged(tt *topicState, owner gossipstate.ID, p peer.ID) *wire.Cursor {
 	from, err := OwnerOf(p)
 	if err != nil {
 		return nil
@@ -55,7 +55,7 @@ func (t *table) staged(tt *topicTable, owner gossipstate.ID, p peer.ID) *wire.Cu
 }
 
 // wantOf is what to ask p for, to have what it has newer of owner.
-func (t *table) wantOf(tt *topicTable, owner gossipstate.ID, p peer.ID) wire.Want {
+func (t *loop) wantOf(tt *topicState, owner gossipstate.ID, p peer.ID) wire.Want {
 	want := wire.Want{Owner: owner, Staged: t.staged(tt, owner, p)}
 	if d, _, held := tt.state.Digest(owner); held {
 		want.Generation, want.Version = d.Generation, d.Version
@@ -64,7 +64,7 @@ func (t *table) wantOf(tt *topicTable, owner gossipstate.ID, p peer.ID) wire.Wan
 }
 
 // namedWants are what to ask p for by name, sorted by owner; named says that they have all that missing gives.
-func (t *table) namedWants(tt *topicTable, p peer.ID) (wants []wire.Want, named bool) {
+func (t *loop) namedWants(tt *topicState, p peer.ID) (wants []wire.Want, named bool) {
 	wants = t.begun(tt, p)
 	owners, named := t.missing(tt, t.links[p], time.Now())
 	for _, owner := range owners {
@@ -75,7 +75,7 @@ func (t *table) namedWants(tt *topicTable, p peer.ID) (wants []wire.Want, named 
 }
 
 // begun are the wants of the owners of whom parts have arrived that p can go on with, sorted by owner.
-func (t *table) begun(tt *topicTable, p peer.ID) []wire.Want {
+func (t *loop) begun(tt *topicState, p peer.ID) []wire.Want {
 	var wants []wire.Want
 	for _, owner := range tt.state.StagedOwners() {
 		if want := t.wantOf(tt, owner, p); want.Staged != nil && !t.unfit.has(tt.name, owner) {
@@ -116,7 +116,7 @@ func (s *session) pull(ctx context.Context, topic string, wants []wire.Want) err
 }
 
 // inTurn orders wants: what their sender has begun to get, then old friends, then those of whom it lacks most versions.
-func (t *table) inTurn(tt *topicTable, wants []wire.Want) {
+func (t *loop) inTurn(tt *topicState, wants []wire.Want) {
 	type rank struct {
 		begun, elder int
 		lag          uint64
@@ -145,13 +145,13 @@ func (t *table) inTurn(tt *topicTable, wants []wire.Want) {
 // sendUpdates answers wants, a few at a time so that a large topic is never in memory twice, and then says done. It stops when the
 // budget is used up, and says that too. With once it leaves out what another sync with the peer sends at this time.
 func (s *session) sendUpdates(ctx context.Context, topic string, wants []wire.Want, once bool) error {
-	if err := s.do(ctx, func(t *table) { t.inTurn(t.topics[topic], wants) }); err != nil {
+	if err := s.do(ctx, func(t *loop) { t.inTurn(t.topics[topic], wants) }); err != nil {
 		return err
 	}
 	cut := false
 	for len(wants) > 0 && !cut {
 		var updates []wire.SyncUpdate
-		if err := s.do(ctx, func(t *table) { updates, wants = s.answersTo(t, topic, wants, once) }); err != nil {
+		if err := s.do(ctx, func(t *loop) { updates, wants = s.answersTo(t, topic, wants, once) }); err != nil {
 			return err
 		}
 		for i := range updates {
@@ -171,7 +171,7 @@ func (s *session) sendUpdates(ctx context.Context, topic string, wants []wire.Wa
 
 // answersTo are the updates for the first of wants, about as much as is received at one time, and the wants that are left. A table
 // that is busy need not be asked for each owner.
-func (s *session) answersTo(t *table, topic string, wants []wire.Want, once bool) (updates []wire.SyncUpdate, left []wire.Want) {
+func (s *session) answersTo(t *loop, topic string, wants []wire.Want, once bool) (updates []wire.SyncUpdate, left []wire.Want) {
 	state := t.topics[topic].state
 	bytes := 0
 	for len(wants) > 0 && len(updates) < inboxUpdates && bytes < inboxBytes {
@@ -295,7 +295,7 @@ func (s *session) empty(ctx context.Context, topic string, b *inbox) error {
 	}
 	verified, faults := wire.VerifyBatch(wire.Domain{Network: s.r.cfg.Network, Topic: topic}, b.updates)
 	var fault error
-	err := s.do(ctx, func(t *table) {
+	err := s.do(ctx, func(t *loop) {
 		for i := range verified {
 			if fault = faults[i]; fault != nil {
 				return
@@ -337,7 +337,7 @@ func (c *claim) holds(s *session, now time.Time) bool {
 }
 
 // claim leaves out of wants what another peer was asked for and is as new there as this one has offered. The rest is s's until release.
-func (t *table) claim(s *session, tt *topicTable, wants []wire.Want, offered []wire.Item, now time.Time) []wire.Want {
+func (t *loop) claim(s *session, tt *topicState, wants []wire.Want, offered []wire.Item, now time.Time) []wire.Want {
 	if now.Sub(t.began) > arrivalsFree {
 		return wants
 	}
@@ -355,13 +355,13 @@ func (t *table) claim(s *session, tt *topicTable, wants []wire.Want, offered []w
 }
 
 // claimAll is for a session that gets whatever its peer has newer.
-func (tt *topicTable) claimAll(s *session, now time.Time) {
+func (tt *topicState) claimAll(s *session, now time.Time) {
 	tt.claims[gossipstate.ID{}] = claim{by: s, until: now.Add(syncAlone)}
 }
 
 // release ends the claims of s.
 func (s *session) release(ctx context.Context, topic string) {
-	s.r.do(context.WithoutCancel(ctx), func(t *table) {
+	s.r.do(context.WithoutCancel(ctx), func(t *loop) {
 		maps.DeleteFunc(t.topics[topic].claims, func(_ gossipstate.ID, c claim) bool { return c.by == s })
 	})
 }

@@ -48,8 +48,8 @@ func (r *Replica) reader(name string) (Reader, error) {
 // Name is the name of the topic.
 func (t *Reader) Name() string { return t.name }
 
-func (t *Reader) do(ctx context.Context, f func(*table, *topicTable)) error {
-	return t.r.do(ctx, func(tb *table) { f(tb, tb.topics[t.name]) })
+func (t *Reader) do(ctx context.Context, f func(*loop, *topicState)) error {
+	return t.r.do(ctx, func(tb *loop) { f(tb, tb.topics[t.name]) })
 }
 
 // Set gives key a new value in this node's own namespace. It returns when the value is on this node's disk and visible
@@ -105,7 +105,7 @@ func (t *Topic) write(ctx context.Context, ifClock *gossipstate.Clock, mutations
 }
 
 // checkClock checks the first mutation against what readers see: WriteOptions.IfClock must hold, and an expired key cannot be deleted.
-func (t *table) checkClock(tt *topicTable, want *gossipstate.Clock, mutations []gossipstate.Mutation) error {
+func (t *loop) checkClock(tt *topicState, want *gossipstate.Clock, mutations []gossipstate.Mutation) error {
 	m := &mutations[0]
 	if want == nil && !m.Delete {
 		return nil
@@ -126,12 +126,12 @@ func (t *table) checkClock(tt *topicTable, want *gossipstate.Clock, mutations []
 }
 
 // read is the record that readers see under key: of the merged view when it is shared, else of owner.
-func (tt *topicTable) read(key string, owner gossipstate.ID) gossipstate.Record {
+func (tt *topicState) read(key string, owner gossipstate.ID) gossipstate.Record {
 	return tt.state.Visible(tt.signed(key, owner))
 }
 
 // signed is read without regard to expiry.
-func (tt *topicTable) signed(key string, owner gossipstate.ID) gossipstate.Record {
+func (tt *topicState) signed(key string, owner gossipstate.ID) gossipstate.Record {
 	if gossipstate.Shared(tt.name, key) {
 		return tt.state.Get(key)
 	}
@@ -145,7 +145,7 @@ func (t *Reader) Get(ctx context.Context, key string, owner peer.ID) (v Value, e
 	if err != nil {
 		return Value{}, err
 	}
-	stopped := t.do(ctx, func(_ *table, tt *topicTable) {
+	stopped := t.do(ctx, func(_ *loop, tt *topicState) {
 		rec := tt.read(key, id)
 		if owner != "" {
 			rec = tt.state.Visible(tt.state.GetOwned(id, key))
@@ -172,7 +172,7 @@ func (t *Reader) List(ctx context.Context, o ListOptions) (values []Value, err e
 	if err != nil {
 		return nil, err
 	}
-	err = t.do(ctx, func(tb *table, tt *topicTable) {
+	err = t.do(ctx, func(tb *loop, tt *topicState) {
 		records := tt.state.List(o.Prefix)
 		if o.Owner != "" {
 			records = tt.state.ListOwned(id, o.Prefix)
@@ -195,7 +195,7 @@ func (t *Reader) List(ctx context.Context, o ListOptions) (values []Value, err e
 
 // Digest sums up what this replica holds of the topic.
 func (t *Reader) Digest(ctx context.Context) (d Digest, err error) {
-	err = t.do(ctx, func(_ *table, tt *topicTable) {
+	err = t.do(ctx, func(_ *loop, tt *topicState) {
 		totals := tt.state.Totals()
 		d = Digest{
 			Topic: t.name, Fingerprint: tt.state.Fingerprint(), Owners: totals.Owners,
@@ -237,7 +237,7 @@ func (t *Reader) History(ctx context.Context, key string, owner peer.ID) (v Vers
 	if err != nil {
 		return Versions{}, err
 	}
-	stopped := t.do(ctx, func(_ *table, tt *topicTable) {
+	stopped := t.do(ctx, func(_ *loop, tt *topicState) {
 		if v = tt.versions(key, id); len(v.Values) == 0 {
 			err = fmt.Errorf("%w: %q", ErrNotFound, key)
 		}
@@ -245,7 +245,7 @@ func (t *Reader) History(ctx context.Context, key string, owner peer.ID) (v Vers
 	return v, errors.Join(stopped, err)
 }
 
-func (tt *topicTable) versions(key string, owner gossipstate.ID) (v Versions) {
+func (tt *topicState) versions(key string, owner gossipstate.ID) (v Versions) {
 	records, cut := tt.state.Versions(tt.history, owner, key)
 	now := tt.read(key, owner)
 	v.Cut = cut
@@ -301,7 +301,7 @@ func (t *Reader) Prove(ctx context.Context, key string, owner peer.ID) (p gossip
 	if err != nil {
 		return gossipstate.Proof{}, err
 	}
-	stopped := t.do(ctx, func(_ *table, tt *topicTable) {
+	stopped := t.do(ctx, func(_ *loop, tt *topicState) {
 		if owner == "" {
 			if rec := tt.read(key, id); rec.Entry != nil {
 				id = rec.Owner

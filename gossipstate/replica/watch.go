@@ -20,23 +20,23 @@ import (
 // missed, then the snapshot anew. It ends when the loop breaks, and with an error when ctx ends or the replica stops. Any
 // call to the replica is allowed inside the loop.
 func (t *Reader) Watch(ctx context.Context, prefix string) iter.Seq2[Event, error] {
-	return t.watch(ctx, prefix, func(tt *topicTable) []Event { return tt.snapshot(prefix) })
+	return t.watch(ctx, prefix, func(tt *topicState) []Event { return tt.snapshot(prefix) })
 }
 
 // Resume is Watch for a reader that has seen all up to the event of number since: it yields Synced, of that number, and the
 // changes after it. When this replica does not remember all of those (it does the newest 4,096 of the last five minutes, up to
 // 1 MiB, of this process), it yields Lagged and goes on as Watch does.
 func (t *Reader) Resume(ctx context.Context, prefix string, since uint64) iter.Seq2[Event, error] {
-	return t.watch(ctx, prefix, func(tt *topicTable) []Event { return tt.resumed(prefix, since) })
+	return t.watch(ctx, prefix, func(tt *topicState) []Event { return tt.resumed(prefix, since) })
 }
 
 // watch yields what begin gives and the changes after that.
-func (t *Reader) watch(ctx context.Context, prefix string, begin func(*topicTable) []Event) iter.Seq2[Event, error] {
+func (t *Reader) watch(ctx context.Context, prefix string, begin func(*topicState) []Event) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		f := newFeed[Event]()
 		events, _, err := t.watchFrom(ctx, f, prefix, begin)
 		if err == nil {
-			defer t.do(context.WithoutCancel(ctx), func(_ *table, tt *topicTable) { delete(tt.feeds, f) })
+			defer t.do(context.WithoutCancel(ctx), func(_ *loop, tt *topicState) { delete(tt.feeds, f) })
 		}
 		var missed uint64
 		for err == nil {
@@ -65,7 +65,7 @@ func (t *Reader) watch(ctx context.Context, prefix string, begin func(*topicTabl
 
 // catchUp is what a reader sees after the events that waited for it, when others did not fit: Lagged and a new snapshot.
 func (t *Reader) catchUp(ctx context.Context, f *feed[Event], prefix string, missed uint64) ([]Event, error) {
-	snapshot, skipped, err := t.watchFrom(ctx, f, prefix, func(tt *topicTable) []Event { return tt.snapshot(prefix) })
+	snapshot, skipped, err := t.watchFrom(ctx, f, prefix, func(tt *topicState) []Event { return tt.snapshot(prefix) })
 	if err != nil {
 		return nil, err
 	}
@@ -76,9 +76,9 @@ func (t *Reader) catchUp(ctx context.Context, f *feed[Event], prefix string, mis
 }
 
 // watchFrom registers f and returns the events that its events follow, and how many that waited in f those make up for.
-func (t *Reader) watchFrom(ctx context.Context, f *feed[Event], prefix string, begin func(*topicTable) []Event,
+func (t *Reader) watchFrom(ctx context.Context, f *feed[Event], prefix string, begin func(*topicState) []Event,
 ) (events []Event, skipped uint64, err error) {
-	err = t.do(ctx, func(_ *table, tt *topicTable) {
+	err = t.do(ctx, func(_ *loop, tt *topicState) {
 		waiting, missed := f.take()
 		skipped = uint64(len(waiting)) + missed
 		tt.feeds[f] = prefix
@@ -88,7 +88,7 @@ func (t *Reader) watchFrom(ctx context.Context, f *feed[Event], prefix string, b
 }
 
 // snapshot is what is under prefix, with Synced at its end.
-func (tt *topicTable) snapshot(prefix string) []Event {
+func (tt *topicState) snapshot(prefix string) []Event {
 	var events []Event
 	for _, rec := range tt.state.List(prefix) {
 		if tt.state.Visible(rec).Live() {
@@ -99,7 +99,7 @@ func (tt *topicTable) snapshot(prefix string) []Event {
 }
 
 // resumed is what a reader has missed that has seen all up to since.
-func (tt *topicTable) resumed(prefix string, since uint64) []Event {
+func (tt *topicState) resumed(prefix string, since uint64) []Event {
 	missed, remembered := tt.recent.after(since, tt.seq)
 	if !remembered {
 		return append([]Event{{Seq: tt.seq, Kind: Lagged, Missed: tt.seq - min(tt.seq, max(since, tt.began))}}, tt.snapshot(prefix)...)
@@ -114,7 +114,7 @@ func (tt *topicTable) resumed(prefix string, since uint64) []Event {
 }
 
 // notify gives the events of one change to the watchers of the topic, and keeps them for those who come back.
-func (t *table) notify(tt *topicTable, events []gossipstate.Event, cause Cause) {
+func (t *loop) notify(tt *topicState, events []gossipstate.Event, cause Cause) {
 	if cause != CauseForgotten && cause != CauseAccess {
 		tt.history.Take(events)
 	}
@@ -137,7 +137,7 @@ func (t *table) notify(tt *topicTable, events []gossipstate.Event, cause Cause) 
 }
 
 // eventOf is an event as readers see it.
-func (tt *topicTable) eventOf(r *recentEvent, seq uint64) Event {
+func (tt *topicState) eventOf(r *recentEvent, seq uint64) Event {
 	e := &r.event
 	out := Event{Seq: seq, Kind: eventKinds[e.Kind], Old: tt.value(e.Old), New: tt.value(e.New), Remote: r.remote, Cause: r.cause}
 	if e.Kind == gossipstate.EventDelete {
@@ -154,7 +154,7 @@ var eventKinds = map[gossipstate.EventKind]EventKind{
 }
 
 // value is rec as readers see it; the zero Value for the zero Record.
-func (tt *topicTable) value(rec gossipstate.Record) Value {
+func (tt *topicState) value(rec gossipstate.Record) Value {
 	if rec.Entry == nil {
 		return Value{}
 	}
@@ -186,7 +186,7 @@ func stamp(ms uint64) time.Time {
 
 // transitions gives changes of members to the watchers and the log. Whatever the failure detector is told, what it returns goes
 // here, so that what else it has come up with is looked at.
-func (t *table) transitions(all []liveness.Transition) {
+func (t *loop) transitions(all []liveness.Transition) {
 	t.stirred = true
 	t.noteGone(all)
 	for i := range all {
@@ -204,7 +204,7 @@ func (t *table) transitions(all []liveness.Transition) {
 const accuserBytes = 64
 
 // transition is tr as readers see it.
-func (t *table) transition(tr *liveness.Transition) Transition {
+func (t *loop) transition(tr *liveness.Transition) Transition {
 	return Transition{
 		ID: PeerOf(tr.Owner), Name: t.nameOf(tr.Owner), From: tr.From.String(), To: tr.To.String(), Phi: tr.Phi,
 		Accusers: peersOf(tr.Accusers), Timeout: tr.Timeout, Refuter: peerOrNone(tr.Refuter), Reason: tr.Reason, At: tr.At,
@@ -233,11 +233,11 @@ func peerOrNone(owner gossipstate.ID) peer.ID {
 func (r *Replica) WatchMembers(ctx context.Context) iter.Seq2[Transition, error] {
 	return func(yield func(Transition, error) bool) {
 		f := newFeed[Transition]()
-		if err := r.do(ctx, func(t *table) { t.feeds[f] = true }); err != nil {
+		if err := r.do(ctx, func(t *loop) { t.feeds[f] = true }); err != nil {
 			yield(Transition{}, err)
 			return
 		}
-		defer r.do(context.WithoutCancel(ctx), func(t *table) { delete(t.feeds, f) })
+		defer r.do(context.WithoutCancel(ctx), func(t *loop) { delete(t.feeds, f) })
 		for {
 			select {
 			case <-f.wake:
@@ -270,7 +270,7 @@ const (
 	feedBytes = 4 << 20         // of values in them, as they are reckoned by whoever puts them
 )
 
-// feed is the bounded queue between the table's goroutine and one reader. The table never waits for it: events that do not
+// feed is the bounded queue between the loop and one reader. The table never waits for it: events that do not
 // fit are dropped and counted, and the reader is told.
 type feed[T any] struct {
 	mu     sync.Mutex

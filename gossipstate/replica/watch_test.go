@@ -180,7 +180,7 @@ func TestASlowReaderLagsOnceAndThenSeesEveryFinalValue(t *testing.T) {
 			}
 		}()
 		synctest.Wait()
-		n.table(t, func(tb *table) {
+		n.inLoop(t, func(tb *loop) {
 			for f = range tb.topics["main"].feeds {
 			}
 		})
@@ -208,7 +208,7 @@ func TestASlowReaderLagsOnceAndThenSeesEveryFinalValue(t *testing.T) {
 		}
 		n.set(t, "k/0", "end")
 		<-ended
-		n.table(t, func(tb *table) { require.Empty(t, tb.topics["main"].feeds, "a reader that has gone costs nothing") })
+		n.inLoop(t, func(tb *loop) { require.Empty(t, tb.topics["main"].feeds, "a reader that has gone costs nothing") })
 	})
 }
 
@@ -286,7 +286,7 @@ func TestASlowReaderOfMembersIsToldThatItMissedSome(t *testing.T) {
 		n := newCluster(t).start()
 		<-n.Ready()
 		change := func(times int) {
-			n.table(t, func(tb *table) {
+			n.inLoop(t, func(tb *loop) {
 				for f := range tb.feeds {
 					for range times {
 						f.put(Transition{ID: "b"}, 0)
