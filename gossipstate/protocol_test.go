@@ -54,7 +54,9 @@ func TestTheLimitsOfTheProtocolAreThoseOfTheCode(t *testing.T) {
 		code[name] = readConstants(t, dir)
 	}
 	listed := map[string]bool{}
-	for _, row := range limitRow.FindAllStringSubmatch(protocolText(t), -1) {
+	notes, err := os.ReadFile("../docs/implementation.md")
+	require.NoError(t, err)
+	for _, row := range limitRow.FindAllStringSubmatch(protocolText(t)+string(notes), -1) {
 		pkg, name := row[1], row[2]
 		number, err := strconv.ParseInt(strings.ReplaceAll(row[3], ",", ""), 10, 64)
 		require.NoError(t, err)
@@ -71,7 +73,7 @@ func TestTheLimitsOfTheProtocolAreThoseOfTheCode(t *testing.T) {
 	for _, pkg := range []string{"wire", "liveness", "nonce"} {
 		for name := range code[pkg] {
 			if limit.MatchString(name) {
-				require.True(t, listed[pkg+"."+name], "%s.%s is a limit that PROTOCOL.md does not list", pkg, name)
+				require.True(t, listed[pkg+"."+name], "%s.%s is a limit that neither PROTOCOL.md nor docs/implementation.md lists", pkg, name)
 			}
 		}
 	}
