@@ -13,9 +13,9 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 )
 
-// welcomes is how many peers that were granted membership at one time are dialled: those that asked before and were turned away
+// maxNewMemberDials is how many peers that were granted membership at one time are dialled: those that asked before and were turned away
 // come back sooner so. Guess.
-const welcomes = 8
+const maxNewMemberDials = 8
 
 // heedList reads the access list anew when an authority has changed its own, in whatever way.
 func (t *loop) heedList(owner gossipstate.ID, result *gossipstate.Result, now time.Time) {
@@ -25,12 +25,12 @@ func (t *loop) heedList(owner gossipstate.ID, result *gossipstate.Result, now ti
 	listed := func(key string) bool { return strings.HasPrefix(key, gossipstate.AccessPrefix) }
 	if result.Old.Version == 0 || slices.ContainsFunc(result.Removed, listed) ||
 		slices.ContainsFunc(result.Changed, func(e *gossipstate.Entry) bool { return listed(e.Key) }) {
-		t.readList(now)
+		t.reloadAccess(now)
 	}
 }
 
-// readList has the access list count as the state says it now: who is no member any more is dropped and cut off.
-func (t *loop) readList(now time.Time) {
+// reloadAccess has the access list count as the state says it now: who is no member any more is dropped and cut off.
+func (t *loop) reloadAccess(now time.Time) {
 	if t.r.gate == nil {
 		return
 	}
@@ -57,7 +57,7 @@ func (t *loop) readList(now time.Time) {
 	for _, p := range t.r.host.Network().Peers() {
 		if id, err := OwnerOf(p); err == nil && old.Member(id) && !t.access.Member(id) {
 			t.tasks.spawn(func(context.Context) {
-				t.r.turnAway(p, "revoked", func() error { return t.r.bare.Network().ClosePeer(p) })
+				t.r.disconnect(p, "revoked", func() error { return t.r.bare.Network().ClosePeer(p) })
 			})
 		} else if !old.Member(id) && t.access.Member(id) {
 			t.connected(p)
@@ -87,7 +87,7 @@ func (t *loop) welcome(old *gossipstate.Access) {
 	}
 	dialled := 0
 	for _, rule := range t.access.Rules() {
-		if rule.Kind != gossipstate.RuleTakesPart || old.Member(rule.Owner) || rule.Owner == t.r.self || dialled >= welcomes {
+		if rule.Kind != gossipstate.RuleTakesPart || old.Member(rule.Owner) || rule.Owner == t.r.self || dialled >= maxNewMemberDials {
 			continue
 		}
 		p := PeerOf(rule.Owner)
@@ -103,8 +103,8 @@ func (t *loop) welcome(old *gossipstate.Access) {
 	}
 }
 
-// concur has this node, if it is an authority, copy what the others have on their lists.
-func (t *loop) concur(now time.Time) {
+// copyAccessLists has this node, if it is an authority, copy what the others have on their lists.
+func (t *loop) copyAccessLists(now time.Time) {
 	if !t.listTurned || !t.access.Authority(t.r.self) || !t.me.published || t.me.conflict {
 		return
 	}

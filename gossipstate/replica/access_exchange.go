@@ -27,20 +27,20 @@ const (
 	listTimeout = 10 * time.Second // for the whole exchange
 	listAsks    = 4                // times that a peer may ask on one connection: a list may name authorities whose own is to come
 	listGrace   = 2 * time.Second  // for who is no member to ask
-	listAgain   = 5 * time.Second  // until who was told that it is no member may come to ask again, if the list is the same
+	listRetry   = 5 * time.Second  // until who was told that it is no member may come to ask again, if the list is the same
 
-	strangerRate  = 4 // connections a second of peers that are no members, to exchange lists with. Guess
-	strangerBurst = 32
+	nonMemberRate  = 4 // connections a second of peers that are no members, to exchange lists with. Guess
+	nonMemberBurst = 32
 	// What one subnet (IPv4 /24, IPv6 /48) has of that: a member whose grant is not known here yet is a stranger too, and must not be
 	// kept out by another.
 	subnetRate  = 1
 	subnetBurst = 16
 )
 
-func newStrangerLimit() *rate.Limiter {
+func newNonMemberLimiter() *rate.Limiter {
 	share := rate.Limit{RPS: subnetRate, Burst: subnetBurst}
 	return &rate.Limiter{
-		GlobalLimit: rate.Limit{RPS: strangerRate, Burst: strangerBurst},
+		GlobalLimit: rate.Limit{RPS: nonMemberRate, Burst: nonMemberBurst},
 		SubnetRateLimiter: rate.SubnetLimiter{
 			IPv4SubnetLimits: []rate.SubnetLimit{{PrefixLength: 24, Limit: share}},
 			IPv6SubnetLimits: []rate.SubnetLimit{{PrefixLength: 48, Limit: share}},
@@ -60,11 +60,13 @@ func (r *Replica) accessProtocol() protocol.ID {
 	return protocol.ID("/p2pnode/" + r.cfg.Network + "/access/1.0.0")
 }
 
-// greetAll has the exchange begin on every connection of the host, there already or new, until stop is called. The host's events
+// startAccessExchange has the exchange begin on every connection of the host, there already or new, until stop is called. The host's events
 // won't do for that: they pass over a peer that is back before its end was noticed.
-func (r *Replica) greetAll(tasks *tasks) (stop func()) {
-	greet := func(_ network.Network, c network.Conn) { tasks.spawn(func(ctx context.Context) { r.meet(ctx, c) }) }
-	connections := &network.NotifyBundle{ConnectedF: greet, DisconnectedF: func(_ network.Network, c network.Conn) { r.gate.gone(c) }}
+func (r *Replica) startAccessExchange(tasks *tasks) (stop func()) {
+	greet := func(_ network.Network, c network.Conn) {
+		tasks.spawn(func(ctx context.Context) { r.exchangeLists(ctx, c) })
+	}
+	connections := &network.NotifyBundle{ConnectedF: greet, DisconnectedF: func(_ network.Network, c network.Conn) { r.gate.connClosed(c) }}
 	r.bare.Network().Notify(connections)
 	for _, c := range r.bare.Network().Conns() {
 		greet(nil, c)
@@ -72,15 +74,15 @@ func (r *Replica) greetAll(tasks *tasks) (stop func()) {
 	return func() { r.bare.Network().StopNotify(connections) }
 }
 
-// meet exchanges lists with the peer at the other end of c, which is new, and closes c if it is no member after that.
-func (r *Replica) meet(ctx context.Context, c network.Conn) {
+// exchangeLists exchanges lists with the peer at the other end of c, which is new, and closes c if it is no member after that.
+func (r *Replica) exchangeLists(ctx context.Context, c network.Conn) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	p := c.RemotePeer()
 	known := r.gate.Admits(p)
 	if !known {
-		if r.gate.told(p) {
-			r.turnAway(p, "told", c.Close)
+		if r.gate.denied(p) {
+			r.disconnect(p, "told", c.Close)
 			return
 		}
 		over := false
@@ -88,7 +90,7 @@ func (r *Replica) meet(ctx context.Context, c network.Conn) {
 			return
 		}
 		if over {
-			r.turnAway(p, "over_rate", c.Close)
+			r.disconnect(p, "over_rate", c.Close)
 			return
 		}
 	}
@@ -101,10 +103,10 @@ func (r *Replica) meet(ctx context.Context, c network.Conn) {
 	defer cancel()
 	if r.gate.await(grace, p, func() bool { return r.gate.served(c) || c.IsClosed() }) != nil {
 		if r.gate.served(c) {
-			r.gate.tell(p)
+			r.gate.deny(p)
 		}
 		if !c.IsClosed() && (ctx.Err() == nil || errors.Is(ctx.Err(), context.DeadlineExceeded)) {
-			r.turnAway(p, "not_member", c.Close)
+			r.disconnect(p, "not_member", c.Close)
 		}
 		return
 	}
@@ -114,8 +116,8 @@ func (r *Replica) meet(ctx context.Context, c network.Conn) {
 	}
 }
 
-// turnAway closes one connection of p, or all.
-func (r *Replica) turnAway(p peer.ID, why string, disconnect func() error) {
+// disconnect closes one connection of p, or all.
+func (r *Replica) disconnect(p peer.ID, why string, disconnect func() error) {
 	r.counters.one(CountAccess, why)
 	r.log.Debug("connection closed", "peer", p, "reason", why)
 	_ = disconnect() // it is closed, whatever its transport says
@@ -187,9 +189,9 @@ func (r *Replica) serveList(ctx context.Context, stream network.Stream) {
 	defer cancel()
 	defer resetWith(ctx, stream)()
 	refused := false
-	r.gate.visit(stream.Conn(), func(v *visit) {
-		v.asks++
-		refused = v.asks > listAsks
+	r.gate.updateExchange(stream.Conn(), func(v *exchangeState) {
+		v.requests++
+		refused = v.requests > listAsks
 	})
 	if refused {
 		r.counters.one(CountAccess, "refused")
@@ -244,7 +246,7 @@ func (s *session) answerList(ctx context.Context, stream network.Stream) error {
 	if _, err := s.receive(); err == nil { // until the other side has it all: its connection may be closed after this
 		return fmt.Errorf("%w: frame out of turn", wire.ErrMalformed)
 	}
-	s.r.gate.visit(stream.Conn(), func(v *visit) { v.served = true })
+	s.r.gate.updateExchange(stream.Conn(), func(v *exchangeState) { v.served = true })
 	return nil
 }
 

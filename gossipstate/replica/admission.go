@@ -41,10 +41,10 @@ func (t *loop) isMember(owner gossipstate.ID) bool {
 	return held
 }
 
-// vacancies is how many owners that a topic does not hold yet would be taken in there now: more need not be asked for.
-func (t *loop) vacancies(tt *topicState, now time.Time) int {
+// capacity is how many owners that a topic does not hold yet would be taken in there now: more need not be asked for.
+func (t *loop) capacity(tt *topicState, now time.Time) int {
 	switch {
-	case t.crammed() && (tt.name == wire.Members || len(t.unfit) >= maxUnfit):
+	case t.crammed() && (tt.name == wire.Members || len(t.unfit) >= maxRejected):
 		return 0 // the state of members is still requested: it may fit, and otherwise the refusal must be reported
 	case t.arrivals == nil && !t.crammed():
 		return wire.MaxOwners
@@ -57,7 +57,7 @@ func (t *loop) vacancies(tt *topicState, now time.Time) int {
 
 // bearable are those of wants whose answers would be taken in now.
 func (t *loop) bearable(tt *topicState, wants []wire.Want, now time.Time) []wire.Want {
-	vacancies := t.vacancies(tt, now)
+	vacancies := t.capacity(tt, now)
 	return slices.DeleteFunc(wants, func(w wire.Want) bool {
 		if t.unfit.has(tt.name, w.Owner) {
 			return true
@@ -84,14 +84,14 @@ func (t *loop) missing(tt *topicState, l *link, now time.Time) (owners []gossips
 			owners = append(owners, item.Owner)
 		}
 	}
-	return some(owners, min(t.vacancies(tt, now), wire.MaxFrameItems/2)), true
+	return sample(owners, min(t.capacity(tt, now), wire.MaxFrameItems/2)), true
 }
 
 // wantBytes is about what naming an owner takes in a frame.
 const wantBytes = 40
 
-// some are n of all at most, chosen by chance, in their order.
-func some[T any](all []T, n int) []T {
+// sample are n of all at most, chosen by chance, in their order.
+func sample[T any](all []T, n int) []T {
 	if len(all) <= n {
 		return all
 	}
@@ -107,66 +107,66 @@ func some[T any](all []T, n int) []T {
 // Anybody can make owners and peers by the thousand, and have each of them want something. Where only few can have their turn,
 // old friends come first.
 
-// elderAfter is when an owner is an old friend, whatever the age of this node. A guess.
-const elderAfter = time.Hour
+// establishedAfter is when an owner is an old friend, whatever the age of this node. A guess.
+const establishedAfter = time.Hour
 
-// elder says whether owner was known to live for half of this node's time. This node is its own friend.
-func (t *loop) elder(owner gossipstate.ID) bool {
-	return owner == t.r.self || t.live.Lived(owner) >= min(time.Since(t.began)/2, elderAfter)
+// established says whether owner was known to live for half of this node's time. This node is its own friend.
+func (t *loop) established(owner gossipstate.ID) bool {
+	return owner == t.r.self || t.live.Lived(owner) >= min(time.Since(t.began)/2, establishedAfter)
 }
 
 // share is how much of all there is for one more on behalf of owner: all for old friends, half for others.
 func (t *loop) share(owner gossipstate.ID, all int) int {
-	if t.elder(owner) {
+	if t.established(owner) {
 		return all
 	}
 	return all / 2
 }
 
-// friends is who is an old friend, for other goroutines than the table's. It is safe for concurrent use.
-type friends struct {
-	seen  atomic.Pointer[acquaintances] // nil: nobody was looked at yet, and everybody is a friend
-	asked atomic.Bool                   // since they were looked through
+// establishedPeers is who is an old friend, for other goroutines than the table's. It is safe for concurrent use.
+type establishedPeers struct {
+	snapshot atomic.Pointer[ownerSnapshot] // nil: nobody was looked at yet, and everybody is a friend
+	used     atomic.Bool                   // since they were looked through
 }
 
-// acquaintances are the owners that are held, and whether each is an old friend.
-type acquaintances struct {
-	elder map[gossipstate.ID]bool
-	full  bool // no others are taken in now
+// ownerSnapshot are the owners that are held, and whether each is an old friend.
+type ownerSnapshot struct {
+	established map[gossipstate.ID]bool
+	full        bool // no others are taken in now
 }
 
-func (f *friends) has(p peer.ID) bool {
-	f.asked.Store(true)
-	seen := f.seen.Load()
+func (f *establishedPeers) has(p peer.ID) bool {
+	f.used.Store(true)
+	seen := f.snapshot.Load()
 	if seen == nil {
 		return true
 	}
 	owner, err := OwnerOf(p)
-	return err == nil && seen.elder[owner]
+	return err == nil && seen.established[owner]
 }
 
-// turnsAway says that p is an owner that is not held, nor would be now.
-func (f *friends) turnsAway(p peer.ID) bool {
-	seen := f.seen.Load()
+// rejects says that p is an owner that is not held, nor would be now.
+func (f *establishedPeers) rejects(p peer.ID) bool {
+	seen := f.snapshot.Load()
 	if seen == nil || !seen.full {
 		return false
 	}
 	owner, err := OwnerOf(p)
-	_, held := seen.elder[owner]
+	_, held := seen.established[owner]
 	return err == nil && !held
 }
 
-// meet looks who they are now, if anybody has asked for them since the last time.
-func (f *friends) meet(look func() *acquaintances) {
-	if f.asked.Swap(false) {
-		f.seen.Store(look())
+// refresh looks who they are now, if anybody has asked for them since the last time.
+func (f *establishedPeers) refresh(look func() *ownerSnapshot) {
+	if f.used.Swap(false) {
+		f.snapshot.Store(look())
 	}
 }
 
-func (t *loop) acquaintances(now time.Time) *acquaintances {
-	a := &acquaintances{elder: map[gossipstate.ID]bool{t.r.self: true}, full: t.vacancies(t.members(), now) == 0}
+func (t *loop) acquaintances(now time.Time) *ownerSnapshot {
+	a := &ownerSnapshot{established: map[gossipstate.ID]bool{t.r.self: true}, full: t.capacity(t.members(), now) == 0}
 	for _, item := range t.members().state.Items() {
-		a.elder[item.Owner] = t.elder(item.Owner)
+		a.established[item.Owner] = t.established(item.Owner)
 	}
 	return a
 }

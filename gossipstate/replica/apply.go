@@ -57,7 +57,7 @@ func (t *loop) receive(tt *topicState, v *wire.Verified, a arrival, now time.Tim
 	}
 	if tt.name != wire.Members && owner != t.r.self {
 		if !t.isMember(owner) {
-			if t.vacancies(t.members(), now) > 0 {
+			if t.capacity(t.members(), now) > 0 {
 				t.requestPull(t.members(), owner, a.from, now)
 			}
 			t.r.counters.one(CountDropped, "owner_unknown")
@@ -71,8 +71,8 @@ func (t *loop) receive(tt *topicState, v *wire.Verified, a arrival, now time.Tim
 	if tt.name == wire.Members {
 		t.wake(owner, a.age, now)
 	}
-	if owner != t.r.self && !t.hasRoom(tt, digest, now) {
-		t.refuseForRoom(tt, digest, a, now)
+	if owner != t.r.self && !t.reserveMemory(tt, digest, now) {
+		t.rejectForMemory(tt, digest, a, now)
 		return gossipstate.Stale, false, nil
 	}
 	return t.apply(tt, v, a, now)
@@ -171,7 +171,7 @@ func (t *loop) membersChanged(d *gossipstate.Digest, a arrival, now time.Time) {
 		return
 	}
 	t.transitions(transitions)
-	t.heed(d.Owner, now)
+	t.loadAccusations(d.Owner, now)
 	t.noteHolder(d.Owner)
 }
 

@@ -232,7 +232,7 @@ func (t *loop) takeBeatFrame(stream network.Stream, f *wire.BeatFrame, announced
 	if err := t.takeBeatsOf(l, f.Beats, now); err != nil {
 		return err
 	}
-	t.takeProbes(l, f.Probes, now)
+	t.answerProbes(l, f.Probes, now)
 	t.transitions(t.live.Answers(l.owner, f.Answers, now))
 	return nil
 }
@@ -289,7 +289,7 @@ func (t *loop) takeBeatsOf(l *link, beats []wire.Beat, now time.Time) error {
 		if err != nil {
 			t.r.counters.one(CountBeat, "forged")
 			if beats[i].Anchor == own.BeatAnchor.Name() {
-				t.r.cfg.Inspector.forged(l.peer)
+				t.r.cfg.Inspector.noteForgery(l.peer)
 				return fmt.Errorf("%w: %w", wire.ErrMalformed, err)
 			}
 			continue
@@ -370,7 +370,7 @@ func (t *loop) askAgain(now time.Time) {
 // spareBeats gives up a beat stream now and then, while there are more than this node wants. Newcomers make nobody superfluous: else
 // they could take the place of all others. Nor does who is late, and it keeps its watchers.
 func (t *loop) spareBeats(now time.Time) {
-	reliable := t.beating(func(l *link) bool { return t.elder(l.owner) && !l.beats.late(now) })
+	reliable := t.beating(func(l *link) bool { return t.established(l.owner) && !l.beats.late(now) })
 	if !t.surplus.Due(reliable-t.r.cfg.Neighbours, now, t.rng) {
 		return
 	}
@@ -445,7 +445,7 @@ func (t *loop) admitBeats(stream network.Stream, opened bool) bool {
 		oursStays := t.r.self.Compare(l.owner) < 0
 		quiet := l.beats.late(now) // it may belong to a process that was
 		if l.beats.opened == opened || l.beats.opened != oursStays || quiet {
-			t.reset(l.beats.stream) // it is broken, or gives way; its end will not touch the new one
+			t.resetStream(l.beats.stream) // it is broken, or gives way; its end will not touch the new one
 		} else {
 			return false
 		}
@@ -457,7 +457,7 @@ func (t *loop) admitBeats(stream network.Stream, opened bool) bool {
 	}
 	l.beats = &beatLink{
 		stream: stream, opened: opened, began: now, returned: l.awaited(now), ourTopics: t.r.topics, heard: now,
-		interval: t.me.interval, learnAt: now.Add(learnFirst), resets: isTCP(stream.Conn().RemoteMultiaddr()),
+		interval: t.me.interval, learnAt: now.Add(portLearnDelay), resets: isTCP(stream.Conn().RemoteMultiaddr()),
 		hurry: make(chan struct{}, 1), extra: rate.NewLimiter(extraRate, extraBurst),
 	}
 	t.r.host.ConnManager().Protect(l.peer, beatService) // whom a connection manager cuts off looks lost
@@ -475,14 +475,16 @@ func (t *loop) crowded(l *link, now time.Time) bool {
 			taken++
 		}
 	}
-	return taken >= most || !t.elder(l.owner) && t.newcomers() >= most/2
+	return taken >= most || !t.established(l.owner) && t.newcomers() >= most/2
 }
 
 // neighbours counts the peers that this node beats with.
 func (t *loop) neighbours() int { return t.beating(func(*link) bool { return true }) }
 
 // newcomers counts those of them that are no old friends.
-func (t *loop) newcomers() int { return t.beating(func(l *link) bool { return !t.elder(l.owner) }) }
+func (t *loop) newcomers() int {
+	return t.beating(func(l *link) bool { return !t.established(l.owner) })
+}
 
 func (t *loop) beating(which func(*link) bool) (n int) {
 	for _, l := range t.links {

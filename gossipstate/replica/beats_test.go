@@ -149,10 +149,10 @@ func TestAKilledNeighbourWhoseConnectionHasNotNoticedIsFoundOut(t *testing.T) {
 		require.Equal(t, network.Connected, a.host.Network().Connectedness(b.host.ID()))
 		a.inLoop(t, func(tb *loop) {
 			l := tb.links[b.host.ID()]
-			tb.refused(l, &beatLink{}, l.beats.heard)               // of a knock at another stream, since replaced
-			tb.refused(l, l.beats, l.beats.heard.Add(-time.Second)) // a beat has come since
+			tb.portRefused(l, &beatLink{}, l.beats.heard)               // of a knock at another stream, since replaced
+			tb.portRefused(l, l.beats, l.beats.heard.Add(-time.Second)) // a beat has come since
 			require.NotNil(t, l.beats)
-			tb.refused(l, l.beats, l.beats.heard)
+			tb.portRefused(l, l.beats, l.beats.heard)
 		})
 		require.Equal(t, "suspect", a.status(t, b))
 		within(t, time.Second, "it is dead", func() bool { return a.status(t, b) == "dead" })

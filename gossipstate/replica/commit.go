@@ -413,7 +413,7 @@ func (t *loop) commitGroup(tt *topicState, group []*ownWrite) {
 		}
 	}
 	for _, w := range fit { // one of them can't be done: which, and why, each is told by itself
-		t.finish(tt, w, t.commitMakingRoom(tt, w.mutations, now))
+		t.finish(tt, w, t.commitWithinQuota(tt, w.mutations, now))
 	}
 }
 

@@ -22,9 +22,9 @@ const (
 	accuseRetry = time.Second  // after a write that failed
 )
 
-// heed gives the failure detector whom owner accuses, as its copy of members says it now. Before this node takes part itself it
+// loadAccusations gives the failure detector whom owner accuses, as its copy of members says it now. Before this node takes part itself it
 // heeds nobody: what it has on disk may long be withdrawn.
-func (t *loop) heed(owner gossipstate.ID, now time.Time) {
+func (t *loop) loadAccusations(owner gossipstate.ID, now time.Time) {
 	if t.r.follows || !t.me.published {
 		return
 	}
@@ -42,23 +42,23 @@ func (t *loop) heed(owner gossipstate.ID, now time.Time) {
 // heedAll is heed of everyone, this node included.
 func (t *loop) heedAll(now time.Time) {
 	for _, item := range t.members().state.Items() {
-		t.heed(item.Owner, now)
+		t.loadAccusations(item.Owner, now)
 	}
 }
 
-// react does what the failure detector has come up with by what it was told.
-func (t *loop) react(now time.Time) {
+// runDetector does what the failure detector has come up with by what it was told.
+func (t *loop) runDetector(now time.Time) {
 	if !t.stirred || t.r.follows {
 		return
 	}
 	t.stirred = false
-	t.accuse(now)
-	t.askAbout(now)
+	t.publishAccusations(now)
+	t.sendProbes(now)
 	t.hasten(now)
 }
 
-// accuse publishes whom this node accuses when that has changed, or a renewed digest when it must refute a quorum.
-func (t *loop) accuse(now time.Time) {
+// publishAccusations publishes whom this node accuses when that has changed, or a renewed digest when it must refute a quorum.
+func (t *loop) publishAccusations(now time.Time) {
 	if !t.beats() || now.Before(t.nextAccuse) {
 		return
 	}
@@ -123,8 +123,8 @@ const (
 	extraBurst = 4 // at one time
 )
 
-// askAbout puts the questions that the failure detector has.
-func (t *loop) askAbout(now time.Time) {
+// sendProbes puts the questions that the failure detector has.
+func (t *loop) sendProbes(now time.Time) {
 	for _, p := range t.live.Probes() {
 		for _, via := range p.Via {
 			if l := t.links[PeerOf(via)]; l != nil && l.beats != nil && l.beats.talk.Ask(p.Question) {
@@ -141,9 +141,9 @@ func (t *loop) askAbout(now time.Time) {
 	}
 }
 
-// takeProbes answers a neighbour's probes: with a newer beat, or with what a dial shows. What cannot be looked up is answered as
+// answerProbes answers a neighbour's probes: with a newer beat, or with what a dial shows. What cannot be looked up is answered as
 // well: the neighbour is to know that it is heard.
-func (t *loop) takeProbes(l *link, probes []wire.BeatProbe, now time.Time) {
+func (t *loop) answerProbes(l *link, probes []wire.BeatProbe, now time.Time) {
 	for i := range probes {
 		p := &probes[i]
 		if known, room := l.beats.talk.AnswerBeat(p, t.newestBeat(wire.Members, p.Owner)); known {
@@ -221,7 +221,7 @@ func (t *loop) neighbourLost(l *link) {
 		}
 		t.r.do(ctx, func(t *loop) {
 			if t.r.host.Network().Connectedness(p) != network.NotConnected {
-				t.probed(p, owner, liveness.Released)
+				t.reportLoss(p, owner, liveness.Released)
 			} else {
 				t.redial(p, owner, port, time.Now())
 			}
@@ -234,7 +234,7 @@ func (t *loop) endBeats(l *link, why liveness.Loss) {
 	if l.beats.theirTopics != nil { // else it was refused
 		t.askAgain(time.Now())
 	}
-	t.reset(l.beats.stream)
+	t.resetStream(l.beats.stream)
 	l.beats = nil
 	t.r.host.ConnManager().Unprotect(l.peer, beatService)
 	t.transitions(t.live.NeighbourDown(l.owner, liveness.ConnectionLost, time.Now()))
@@ -246,14 +246,14 @@ func (t *loop) endBeats(l *link, why liveness.Loss) {
 // redial finds out what became of a neighbour that listened on port, nil when that is not known.
 func (t *loop) redial(p peer.ID, owner gossipstate.ID, port multiaddr.Multiaddr, now time.Time) {
 	if !t.dial(liveness.Inquiry{Owner: owner, Until: now.Add(2 * liveness.DialTimeout), Tell: func(answer liveness.Answer, _ time.Time) {
-		t.probed(p, owner, answer.Loss())
+		t.reportLoss(p, owner, answer.Loss())
 	}}, port, now) {
 		t.r.counters.one(CountProbe, "busy") // its silence will show it
 	}
 }
 
-// probed tells the failure detector what became of a neighbour that was lost, unless it is back.
-func (t *loop) probed(p peer.ID, owner gossipstate.ID, verdict liveness.Loss) {
+// reportLoss tells the failure detector what became of a neighbour that was lost, unless it is back.
+func (t *loop) reportLoss(p peer.ID, owner gossipstate.ID, verdict liveness.Loss) {
 	if l := t.links[p]; l == nil || l.beats == nil {
 		t.transitions(t.live.NeighbourDown(owner, verdict, time.Now()))
 	}
@@ -263,8 +263,8 @@ func (t *loop) probed(p peer.ID, owner gossipstate.ID, verdict liveness.Loss) {
 // neighbour was seen to listen: many addresses that a member signs mean another host here, or none, and refuse from the start.
 
 const (
-	learnFirst = 2 * time.Second  // after beats began: when many nodes start at once they have more to do
-	learnAgain = 30 * time.Second // when there was no port
+	portLearnDelay = 2 * time.Second  // after beats began: when many nodes start at once they have more to do
+	portLearnRetry = 30 * time.Second // when there was no port
 )
 
 // learnPorts looks, of neighbours that beat, for a TCP port at which they listen.
@@ -274,7 +274,7 @@ func (t *loop) learnPorts(now time.Time) {
 		if b == nil || b.port != nil || now.Before(b.learnAt) || b.late(now) {
 			continue
 		}
-		b.learnAt = now.Add(learnAgain)
+		b.learnAt = now.Add(portLearnRetry)
 		p, signed := l.peer, t.addrsOf(l.owner)
 		t.tasks.spawn(func(ctx context.Context) {
 			if port := t.r.listens(ctx, p, t.r.dialable(p, signed)); port != nil {
@@ -321,27 +321,27 @@ func (t *loop) portOf(owner gossipstate.ID) multiaddr.Multiaddr {
 	return nil
 }
 
-// knockLate looks after neighbours whose beat is overdue. Most are only late, so it takes no more than a knock: who listens
+// probeLatePorts looks after neighbours whose beat is overdue. Most are only late, so it takes no more than a knock: who listens
 // shows when beats go on missing.
-func (t *loop) knockLate(now time.Time) {
+func (t *loop) probeLatePorts(now time.Time) {
 	for _, l := range t.links {
 		b := l.beats
-		if b == nil || !b.knocks(now) || now.Sub(b.heard) < b.knockAfter() {
+		if b == nil || !b.mayProbePort(now) || now.Sub(b.heard) < b.portProbeDelay() {
 			continue
 		}
 		b.knocked = now
 		port, heard := b.port, b.heard
 		t.tasks.spawn(func(ctx context.Context) {
 			if t.r.refuses(ctx, port) {
-				t.r.do(ctx, func(t *loop) { t.refused(l, b, heard) })
+				t.r.do(ctx, func(t *loop) { t.portRefused(l, b, heard) })
 			}
 		})
 	}
 }
 
-// refused ends beats, which are late, unless they have gone on since the last was heard, or another stream has taken their place: of
+// portRefused ends beats, which are late, unless they have gone on since the last was heard, or another stream has taken their place: of
 // a process that began since.
-func (t *loop) refused(l *link, b *beatLink, heard time.Time) {
+func (t *loop) portRefused(l *link, b *beatLink, heard time.Time) {
 	if l.beats == b && b.heard.Equal(heard) {
 		t.r.counters.one(CountProbe, "knock_refused")
 		t.endBeats(l, liveness.RedialRefused) // the connection has not noticed yet
@@ -361,16 +361,16 @@ func (r *Replica) refuses(ctx context.Context, port multiaddr.Multiaddr) bool {
 	return false
 }
 
-// knocks says whether a late beat is a reason to knock now.
-func (b *beatLink) knocks(now time.Time) bool {
+// mayProbePort says whether a late beat is a reason to knock now.
+func (b *beatLink) mayProbePort(now time.Time) bool {
 	return b.port != nil && !b.resets && now.Sub(b.knocked) >= 2*b.interval
 }
 
-// knockAfter is how long after its last frame a neighbour's beats are so late that its port is looked after.
-func (b *beatLink) knockAfter() time.Duration { return b.interval * 5 / 4 }
+// portProbeDelay is how long after its last frame a neighbour's beats are so late that its port is looked after.
+func (b *beatLink) portProbeDelay() time.Duration { return b.interval * 5 / 4 }
 
-// reset ends a stream from within the loop, which must not wait for it: a peer that reads nothing can hold up even
+// resetStream ends a stream from within the loop, which must not wait for it: a peer that reads nothing can hold up even
 // that.
-func (t *loop) reset(s network.Stream) {
+func (t *loop) resetStream(s network.Stream) {
 	t.tasks.spawn(func(context.Context) { s.Reset() })
 }

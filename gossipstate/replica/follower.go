@@ -62,21 +62,21 @@ func (t *loop) pollAgain(l *link) {
 	}
 }
 
-// askLivesEvery is how often a follower asks who still lives; each answer takes 600 bytes. A guess: little beside ForgetAfter, and
+// beatPollEvery is how often a follower asks who still lives; each answer takes 600 bytes. A guess: little beside ForgetAfter, and
 // less than elderAfter.
-const askLivesEvery = 30 * time.Minute
+const beatPollEvery = 30 * time.Minute
 
-// askLives has a follower ask a member for the newest beats of the members that it has not heard of lately. Nobody
+// pollBeats has a follower ask a member for the newest beats of the members that it has not heard of lately. Nobody
 // relays beats to it, and a member that has nothing to say signs nothing for many hours.
-func (t *loop) askLives(now time.Time) {
+func (t *loop) pollBeats(now time.Time) {
 	l := t.randomLink(func(l *link) bool { return l.takesBeats })
 	if l == nil || now.Before(t.nextLives) {
 		return
 	}
-	t.nextLives, t.askedLives = now.Add(askLivesEvery), map[gossipstate.ID]bool{}
+	t.nextLives, t.askedLives = now.Add(beatPollEvery), map[gossipstate.ID]bool{}
 	var wants []wire.Want
 	for _, m := range t.live.Members(now) {
-		if m.Status != liveness.Left && now.Sub(m.Heard) > askLivesEvery/2 {
+		if m.Status != liveness.Left && now.Sub(m.Heard) > beatPollEvery/2 {
 			wants = append(wants, wire.Want{Owner: m.Owner, Generation: m.Generation, Version: m.Version, Beat: m.BeatIndex + 1})
 			t.askedLives[m.Owner] = true
 		}

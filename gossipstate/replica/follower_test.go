@@ -117,14 +117,14 @@ func TestAFollowerKnowsWhenAQuietMemberWasLastAlive(t *testing.T) {
 			follower.inLoop(t, func(tb *loop) { at = tb.live.Heard(far.self) })
 			return at
 		}
-		time.Sleep(askLivesEvery / 2)
+		time.Sleep(beatPollEvery / 2)
 		dropped := follower.count(CountDropped, "stale")
-		time.Sleep(2 * askLivesEvery)
+		time.Sleep(2 * beatPollEvery)
 		require.Equal(t, dropped, follower.count(CountDropped, "stale"), "an answer is no drop")
-		require.Less(t, time.Since(heard()), askLivesEvery, "though it has signed nothing")
+		require.Less(t, time.Since(heard()), beatPollEvery, "though it has signed nothing")
 		far.kill()
 		died := time.Now()
-		time.Sleep(2 * askLivesEvery)
+		time.Sleep(2 * beatPollEvery)
 		require.WithinDuration(t, died, heard(), 10*time.Second, "its last beat counts from when it was, not from when it was told")
 	})
 }

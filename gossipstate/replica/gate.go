@@ -29,17 +29,17 @@ const gateTimeout = 10 * time.Second
 type Gate struct {
 	roots []gossipstate.ID
 
-	mu     sync.Mutex
-	list   *gossipstate.Access
-	visits map[network.Conn]visit
-	refuse map[peer.ID]time.Time // until then: they have been told that they are on no list, which is still the same
-	turned chan struct{}         // closed, and replaced, when the list has changed or somebody was turned away
+	mu          sync.Mutex
+	list        *gossipstate.Access
+	exchanges   map[network.Conn]exchangeState
+	deniedUntil map[peer.ID]time.Time // until then: they have been told that they are on no list, which is still the same
+	changed     chan struct{}         // closed, and replaced, when the list has changed or somebody was turned away
 }
 
-// visit is what the other end of a connection has had of the access exchange.
-type visit struct {
-	asks   int  // times that it has asked for the list
-	served bool // it has got it
+// exchangeState is what the other end of a connection has had of the access exchange.
+type exchangeState struct {
+	requests int  // times that it has asked for the list
+	served   bool // it has got it
 }
 
 // NewGate is the gate of a network in whose configuration these authorities stand; at least one. Their keys must be Ed25519.
@@ -47,7 +47,7 @@ func NewGate(authorities ...peer.ID) (*Gate, error) {
 	if len(authorities) == 0 {
 		return nil, errors.New("a network without authorities is open and has no gate")
 	}
-	g := &Gate{visits: map[network.Conn]visit{}, refuse: map[peer.ID]time.Time{}, turned: make(chan struct{})}
+	g := &Gate{exchanges: map[network.Conn]exchangeState{}, deniedUntil: map[peer.ID]time.Time{}, changed: make(chan struct{})}
 	for _, p := range authorities {
 		id, err := OwnerOf(p)
 		if err != nil {
@@ -87,55 +87,55 @@ func (g *Gate) set(list *gossipstate.Access) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.list = list
-	clear(g.refuse)
-	g.turn()
+	clear(g.deniedUntil)
+	g.broadcast()
 }
 
-// tell notes that p, who is no member, has the list. Who holds none itself tells nobody: p may be the one to bring it.
-func (g *Gate) tell(p peer.ID) {
+// deny notes that p, who is no member, has the list. Who holds none itself tells nobody: p may be the one to bring it.
+func (g *Gate) deny(p peer.ID) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.list.Held() {
-		g.refuse[p] = time.Now().Add(listAgain)
+		g.deniedUntil[p] = time.Now().Add(listRetry)
 	}
 }
 
-// told says whether p was told a moment ago that it is no member.
-func (g *Gate) told(p peer.ID) bool {
+// denied says whether p was told a moment ago that it is no member.
+func (g *Gate) denied(p peer.ID) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return time.Now().Before(g.refuse[p])
+	return time.Now().Before(g.deniedUntil[p])
 }
 
-// turn wakes all who wait. The caller holds mu.
-func (g *Gate) turn() {
-	close(g.turned)
-	g.turned = make(chan struct{})
+// broadcast wakes all who wait. The caller holds mu.
+func (g *Gate) broadcast() {
+	close(g.changed)
+	g.changed = make(chan struct{})
 }
 
-// visit calls f with what the other end of c has had of the exchange, and wakes all who wait.
-func (g *Gate) visit(c network.Conn, f func(*visit)) {
+// updateExchange calls f with what the other end of c has had of the exchange, and wakes all who wait.
+func (g *Gate) updateExchange(c network.Conn, f func(*exchangeState)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	v := g.visits[c]
+	v := g.exchanges[c]
 	f(&v)
-	g.visits[c] = v
-	g.turn()
+	g.exchanges[c] = v
+	g.broadcast()
 }
 
 // served says whether the other end of c has got the list.
 func (g *Gate) served(c network.Conn) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.visits[c].served
+	return g.exchanges[c].served
 }
 
-// gone forgets c, which is closed.
-func (g *Gate) gone(c network.Conn) {
+// connClosed forgets c, which is closed.
+func (g *Gate) connClosed(c network.Conn) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	delete(g.visits, c)
-	g.turn()
+	delete(g.exchanges, c)
+	g.broadcast()
 }
 
 // prune forgets connections that are closed, as a stream may be served after that, and what is over.
@@ -145,15 +145,15 @@ func (g *Gate) prune() {
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	maps.DeleteFunc(g.visits, func(c network.Conn, _ visit) bool { return c.IsClosed() })
-	maps.DeleteFunc(g.refuse, func(_ peer.ID, until time.Time) bool { return time.Now().After(until) })
+	maps.DeleteFunc(g.exchanges, func(c network.Conn, _ exchangeState) bool { return c.IsClosed() })
+	maps.DeleteFunc(g.deniedUntil, func(_ peer.ID, until time.Time) bool { return time.Now().After(until) })
 }
 
 // await returns nil as soon as p is admitted; ErrNotAdmitted once over says that there is no more to wait for, or ctx ends.
 func (g *Gate) await(ctx context.Context, p peer.ID, over func() bool) error {
 	for {
 		g.mu.Lock()
-		turned := g.turned
+		turned := g.changed
 		g.mu.Unlock()
 		switch {
 		case g.Admits(p):
@@ -191,8 +191,8 @@ func bare(h host.Host) host.Host {
 	return h
 }
 
-// admitted waits for p to be admitted while it is connected.
-func (h *guardedHost) admitted(ctx context.Context, p peer.ID) error {
+// awaitAdmission waits for p to be admitted while it is connected.
+func (h *guardedHost) awaitAdmission(ctx context.Context, p peer.ID) error {
 	if h.gate.Admits(p) {
 		return nil
 	}
@@ -205,7 +205,7 @@ func (h *guardedHost) Connect(ctx context.Context, info peer.AddrInfo) error {
 	if err := h.Host.Connect(ctx, info); err != nil {
 		return err
 	}
-	return h.admitted(ctx, info.ID)
+	return h.awaitAdmission(ctx, info.ID)
 }
 
 func (h *guardedHost) NewStream(ctx context.Context, p peer.ID, protocols ...protocol.ID) (network.Stream, error) {
@@ -215,7 +215,7 @@ func (h *guardedHost) NewStream(ctx context.Context, p peer.ID, protocols ...pro
 				return nil, err
 			}
 		}
-		if err := h.admitted(ctx, p); err != nil {
+		if err := h.awaitAdmission(ctx, p); err != nil {
 			return nil, err
 		}
 	}
@@ -223,17 +223,17 @@ func (h *guardedHost) NewStream(ctx context.Context, p peer.ID, protocols ...pro
 }
 
 func (h *guardedHost) SetStreamHandler(id protocol.ID, handler network.StreamHandler) {
-	h.Host.SetStreamHandler(id, h.behind(handler))
+	h.Host.SetStreamHandler(id, h.guardHandler(handler))
 }
 
 func (h *guardedHost) SetStreamHandlerMatch(id protocol.ID, match func(protocol.ID) bool, handler network.StreamHandler) {
-	h.Host.SetStreamHandlerMatch(id, match, h.behind(handler))
+	h.Host.SetStreamHandlerMatch(id, match, h.guardHandler(handler))
 }
 
-// behind is handler for members alone.
-func (h *guardedHost) behind(handler network.StreamHandler) network.StreamHandler {
+// guardHandler is handler for members alone.
+func (h *guardedHost) guardHandler(handler network.StreamHandler) network.StreamHandler {
 	return func(s network.Stream) {
-		if h.admitted(context.Background(), s.Conn().RemotePeer()) != nil {
+		if h.awaitAdmission(context.Background(), s.Conn().RemotePeer()) != nil {
 			s.Reset()
 			return
 		}

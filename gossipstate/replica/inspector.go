@@ -12,11 +12,11 @@ import (
 )
 
 const (
-	// newcomerRumors is how many messages a second are looked at that newcomers wrote or sent, newcomerBurst at one time. Two
+	// newOwnerRumors is how many messages a second are looked at that newcomers wrote or sent, newcomerBurst at one time. Two
 	// signatures are checked for each, some 0.15 ms: so they take a sixteenth of one core at most. Guess.
-	newcomerRumors = 400
-	newcomerBurst  = 2 * newcomerRumors
-	peerPart       = 8 // one peer may use an eighth of that
+	newOwnerRumors = 400
+	newOwnerBurst  = 2 * newOwnerRumors
+	peerFraction   = 8 // one peer may use an eighth of that
 )
 
 // Inspector keeps newcomers from filling the queues in which the rumors of old friends wait too. Pubsub must be made with it:
@@ -29,37 +29,37 @@ const (
 // out altogether. All that is left out comes by anti-entropy, if it is worth anything. The zero value lets all pass until a Replica has
 // it. It is safe for concurrent use.
 type Inspector struct {
-	friends friends
+	established establishedPeers
 
-	mu        sync.Mutex
-	newcomers *rate.Limiter             // what all of them together may still send; nil at first
-	peers     map[peer.ID]*rate.Limiter // of each peer that sent something of theirs
-	dropped   uint64
-	forgers   *simplelru.LRU[peer.ID, forgeries] // nil at first: see Score
+	mu      sync.Mutex
+	total   *rate.Limiter             // what all of them together may still send; nil at first
+	peers   map[peer.ID]*rate.Limiter // of each peer that sent something of theirs
+	dropped uint64
+	forgers *simplelru.LRU[peer.ID, forgeries] // nil at first: see Score
 }
 
-var errTooMuch = errors.New("too many messages of newcomers")
+var errRateLimited = errors.New("too many messages of newcomers")
 
 // Inspect takes from rpc the messages that are too many, and refuses it when it has nothing else to say. It is called by pubsub.
 func (i *Inspector) Inspect(from peer.ID, rpc *pubsub.RPC) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	now := time.Now()
-	friend := i.friends.has(from)
+	friend := i.established.has(from)
 	if !friend && len(rpc.Publish) == 0 { // it says something about topics and meshes
 		// Gossipsub says once in a connection which topics it is on, and into which meshes it goes.
 		joins := len(rpc.Subscriptions)+len(rpc.GetControl().GetGraft()) > 0
-		if !i.ofPeer(from, now) || !joins && !i.ofAll(now) {
+		if !i.allowPeer(from, now) || !joins && !i.allowTotal(now) {
 			i.dropped++
-			return errTooMuch
+			return errRateLimited
 		}
 	}
 	kept := rpc.Publish[:0]
 	for _, m := range rpc.Publish {
 		switch author := peer.ID(m.GetFrom()); {
-		case i.friends.turnsAway(author):
+		case i.established.rejects(author):
 			i.dropped++
-		case friend && i.friends.has(author) || i.admit(from, now):
+		case friend && i.established.has(author) || i.admit(from, now):
 			kept = append(kept, m)
 		}
 	}
@@ -69,19 +69,19 @@ func (i *Inspector) Inspect(from peer.ID, rpc *pubsub.RPC) error {
 
 // admit takes what one message costs; false when there is nothing left of it.
 func (i *Inspector) admit(from peer.ID, now time.Time) bool {
-	if i.ofPeer(from, now) && i.ofAll(now) {
+	if i.allowPeer(from, now) && i.allowTotal(now) {
 		return true
 	}
 	i.dropped++
 	return false
 }
 
-// ofPeer takes a message from what one peer may still send of newcomers, ofAll from what all together may.
-func (i *Inspector) ofPeer(from peer.ID, now time.Time) bool {
+// allowPeer takes a message from what one peer may still send of newcomers, ofAll from what all together may.
+func (i *Inspector) allowPeer(from peer.ID, now time.Time) bool {
 	part := i.peers[from]
 	if part == nil {
-		i.forget(now)
-		part = rate.NewLimiter(newcomerRumors/peerPart, newcomerBurst/peerPart)
+		i.pruneLimiters(now)
+		part = rate.NewLimiter(newOwnerRumors/peerFraction, newOwnerBurst/peerFraction)
 		if i.peers == nil {
 			i.peers = map[peer.ID]*rate.Limiter{}
 		}
@@ -90,24 +90,24 @@ func (i *Inspector) ofPeer(from peer.ID, now time.Time) bool {
 	return part.AllowN(now, 1)
 }
 
-func (i *Inspector) ofAll(now time.Time) bool {
-	if i.newcomers == nil {
-		i.newcomers = rate.NewLimiter(newcomerRumors, newcomerBurst)
+func (i *Inspector) allowTotal(now time.Time) bool {
+	if i.total == nil {
+		i.total = rate.NewLimiter(newOwnerRumors, newOwnerBurst)
 	}
-	return i.newcomers.AllowN(now, 1)
+	return i.total.AllowN(now, 1)
 }
 
-// forget drops the peers that have all their part again.
-func (i *Inspector) forget(now time.Time) {
+// pruneLimiters drops the peers that have all their part again.
+func (i *Inspector) pruneLimiters(now time.Time) {
 	for p, part := range i.peers {
-		if part.TokensAt(now) >= newcomerBurst/peerPart {
+		if part.TokensAt(now) >= newOwnerBurst/peerFraction {
 			delete(i.peers, p)
 		}
 	}
 }
 
-// count is how many messages were dropped so far; 0 of a nil Inspector.
-func (i *Inspector) count() uint64 {
+// droppedCount is how many messages were dropped so far; 0 of a nil Inspector.
+func (i *Inspector) droppedCount() uint64 {
 	if i == nil {
 		return 0
 	}
@@ -116,17 +116,17 @@ func (i *Inspector) count() uint64 {
 	return i.dropped
 }
 
-// known are the friends that i asks for; a nil Inspector asks for none.
-func (i *Inspector) known() *friends {
+// establishedPeers are the friends that i asks for; a nil Inspector asks for none.
+func (i *Inspector) establishedPeers() *establishedPeers {
 	if i == nil {
-		return new(friends)
+		return new(establishedPeers)
 	}
-	return &i.friends
+	return &i.established
 }
 
 const (
-	forgeryKept = 10 * time.Minute // after a peer's last forged beat, all are forgiven. Guess
-	maxForgers  = 256              // that are remembered: new names cost nothing, so more would not help
+	forgeryTTL = 10 * time.Minute // after a peer's last forged beat, all are forgiven. Guess
+	maxForgers = 256              // that are remembered: new names cost nothing, so more would not help
 )
 
 // forgeries are the beats that a peer sent under its own anchor though they are not of its chain.
@@ -140,12 +140,12 @@ type forgeries struct {
 func (i *Inspector) Score(p peer.ID) float64 {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	n := i.forgedBy(p)
+	n := i.forgeryCount(p)
 	return -n * n
 }
 
-// forged notes a forged beat of p; a nil Inspector does not.
-func (i *Inspector) forged(p peer.ID) {
+// noteForgery notes a forged beat of p; a nil Inspector does not.
+func (i *Inspector) noteForgery(p peer.ID) {
 	if i == nil {
 		return
 	}
@@ -154,14 +154,14 @@ func (i *Inspector) forged(p peer.ID) {
 	if i.forgers == nil {
 		i.forgers, _ = simplelru.NewLRU[peer.ID, forgeries](maxForgers, nil) // fails only for a size below 1
 	}
-	i.forgers.Add(p, forgeries{i.forgedBy(p) + 1, time.Now()})
+	i.forgers.Add(p, forgeries{i.forgeryCount(p) + 1, time.Now()})
 }
 
-func (i *Inspector) forgedBy(p peer.ID) float64 {
+func (i *Inspector) forgeryCount(p peer.ID) float64 {
 	if i.forgers == nil {
 		return 0
 	}
-	if f, known := i.forgers.Peek(p); known && time.Since(f.last) < forgeryKept {
+	if f, known := i.forgers.Peek(p); known && time.Since(f.last) < forgeryTTL {
 		return f.n
 	}
 	return 0

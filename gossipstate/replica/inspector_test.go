@@ -3,6 +3,7 @@ package replica
 import (
 	"testing"
 	"testing/synctest"
+	"time"
 
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	pubsubpb "github.com/libp2p/go-libp2p-pubsub/pb"
@@ -10,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 // inspection is an Inspector with one friend, and what it lets pass.
@@ -22,9 +24,9 @@ type inspection struct {
 func inspect(t *testing.T) *inspection {
 	friend, held := newAuthor(t), newAuthor(t)
 	i := &inspection{new(Inspector), t, PeerOf(friend.id), PeerOf(held.id)}
-	require.Equal(t, 10*newcomerBurst, i.passed(i.newcomer, i.newcomer, 10*newcomerBurst), "all pass as long as nobody is known")
-	i.friends.meet(func() *acquaintances {
-		return &acquaintances{elder: map[gossipstate.ID]bool{friend.id: true, held.id: false}}
+	require.Equal(t, 10*newOwnerBurst, i.passed(i.newcomer, i.newcomer, 10*newOwnerBurst), "all pass as long as nobody is known")
+	i.established.refresh(func() *ownerSnapshot {
+		return &ownerSnapshot{established: map[gossipstate.ID]bool{friend.id: true, held.id: false}}
 	})
 	return i
 }
@@ -43,11 +45,11 @@ func (i *inspection) passed(from, author peer.ID, messages int) int {
 func TestMessagesOfFriendsPassWhateverNewcomersSend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // no time passes
 		i := inspect(t)
-		for range 2 * peerPart { // more peers than may use their part
-			i.passed(PeerOf(newAuthor(t).id), i.newcomer, newcomerBurst)
+		for range 2 * peerFraction { // more peers than may use their part
+			i.passed(PeerOf(newAuthor(t).id), i.newcomer, newOwnerBurst)
 		}
 		require.Less(t, i.passed(PeerOf(newAuthor(t).id), i.newcomer, 10), 10, "nothing is left for newcomers")
-		require.Equal(t, 10*newcomerBurst, i.passed(i.friend, i.friend, 10*newcomerBurst))
+		require.Equal(t, 10*newOwnerBurst, i.passed(i.friend, i.friend, 10*newOwnerBurst))
 	})
 }
 
@@ -55,27 +57,27 @@ func TestMessagesOfFriendsPassWhateverNewcomersSend(t *testing.T) {
 func TestANewcomerMayAlwaysSayWhichTopicsItIsOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		i := inspect(t)
-		for range 2 * peerPart {
-			i.passed(PeerOf(newAuthor(t).id), i.newcomer, newcomerBurst)
+		for range 2 * peerFraction {
+			i.passed(PeerOf(newAuthor(t).id), i.newcomer, newOwnerBurst)
 		}
 		joins := &pubsub.RPC{RPC: pubsubpb.RPC{Subscriptions: []*pubsubpb.RPC_SubOpts{{}}}}
 		joiner := PeerOf(newAuthor(t).id)
-		require.ErrorIs(t, i.Inspect(joiner, &pubsub.RPC{}), errTooMuch)
-		for range newcomerBurst/peerPart - 1 {
+		require.ErrorIs(t, i.Inspect(joiner, &pubsub.RPC{}), errRateLimited)
+		for range newOwnerBurst/peerFraction - 1 {
 			require.NoError(t, i.Inspect(joiner, joins))
 		}
-		require.ErrorIs(t, i.Inspect(joiner, joins), errTooMuch, "it says that too often")
+		require.ErrorIs(t, i.Inspect(joiner, joins), errRateLimited, "it says that too often")
 	})
 }
 
 func TestOnePeerUsesNoMoreThanItsPart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		i := inspect(t)
-		require.Equal(t, newcomerBurst/peerPart, i.passed(i.newcomer, i.friend, newcomerBurst), "of what a friend wrote")
-		require.Equal(t, newcomerBurst/peerPart, i.passed(i.friend, i.newcomer, newcomerBurst), "by way of a friend")
-		require.ErrorIs(t, i.Inspect(i.newcomer, &pubsub.RPC{}), errTooMuch)
+		require.Equal(t, newOwnerBurst/peerFraction, i.passed(i.newcomer, i.friend, newOwnerBurst), "of what a friend wrote")
+		require.Equal(t, newOwnerBurst/peerFraction, i.passed(i.friend, i.newcomer, newOwnerBurst), "by way of a friend")
+		require.ErrorIs(t, i.Inspect(i.newcomer, &pubsub.RPC{}), errRateLimited)
 		require.NoError(t, i.Inspect(i.friend, &pubsub.RPC{}))
-		require.EqualValues(t, 2*(newcomerBurst-newcomerBurst/peerPart)+1, i.count())
+		require.EqualValues(t, 2*(newOwnerBurst-newOwnerBurst/peerFraction)+1, i.droppedCount())
 	})
 }
 
@@ -83,12 +85,29 @@ func TestNothingPassesOfOwnersThatWouldNotBeTakenIn(t *testing.T) {
 	i := inspect(t)
 	stranger := PeerOf(newAuthor(t).id)
 	require.Equal(t, 1, i.passed(i.friend, stranger, 1))
-	i.friends.meet(func() *acquaintances {
-		full := *i.friends.seen.Load()
+	i.established.refresh(func() *ownerSnapshot {
+		full := *i.established.snapshot.Load()
 		full.full = true
 		return &full
 	})
 	require.Zero(t, i.passed(i.friend, stranger, 1))
 	require.Equal(t, 1, i.passed(i.friend, i.friend, 1))
 	require.Equal(t, 1, i.passed(i.friend, i.newcomer, 1), "who is held may speak")
+}
+
+func TestForgedBeatsCostTheirSenderScoreForAWhile(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, inspector := newCluster(t), new(Inspector)
+		n, forger := c.start(withConfig(func(cfg *Config) { cfg.Inspector = inspector })), c.raw()
+		c.dial(forger.host, n.host)
+		forger.join(n)
+		for _, score := range []float64{-1, -4, -9} {
+			forger.hello(n).beat(&wire.BeatFrame{Beats: []wire.Beat{{Anchor: forger.chain.Anchor().Name(), Index: 1}}})
+			time.Sleep(time.Second)
+			require.Equal(t, score, inspector.Score(forger.host.ID()))
+		}
+		require.Zero(t, inspector.Score(n.host.ID()))
+		time.Sleep(forgeryTTL)
+		require.Zero(t, inspector.Score(forger.host.ID()))
+	})
 }

@@ -113,8 +113,8 @@ func newLoop(r *Replica) (*loop, error) {
 		dials: liveness.NewDials(), feeds: map[*feed[Transition]]bool{}, firstSync: make(chan struct{}), disk: newDisk(),
 		recovery: newRecoveryState(),
 		unfit:    unfit{}, budget: newBudget(r.cfg.Topics),
-		sleepers: newSleepers(), lifeChecks: rate.NewLimiter(lifeRate, lifeBurst),
-		strangers: newStrangerLimit(), vain: rate.NewLimiter(vainRate, vainBurst), sessionBytes: sessionBytes,
+		sleepers: newSleepers(), lifeChecks: rate.NewLimiter(beatCheckRate, beatCheckBurst),
+		strangers: newNonMemberLimiter(), vain: rate.NewLimiter(vainRate, vainBurst), sessionBytes: sessionBytes,
 	}
 	began := uint64(time.Now().UnixMicro())
 	for _, name := range r.topics {
@@ -132,7 +132,7 @@ func newLoop(r *Replica) (*loop, error) {
 	}
 	now := time.Now()
 	t.began = now
-	t.readList(now)
+	t.reloadAccess(now)
 	t.expireDormant(now)
 	t.hideExpired(now)
 	for _, tt := range t.topics {
@@ -178,7 +178,7 @@ func (t *loop) run(ctx context.Context, introduced <-chan error) error {
 			next = time.Time{}
 		}
 		now := time.Now()
-		t.react(now)
+		t.runDetector(now)
 		if at := t.nextTick(now); next.IsZero() || at.Before(next) {
 			next = at
 			tick.Reset(time.Until(at)) // react may have waited for the disk
@@ -198,7 +198,7 @@ func (t *loop) tick(now time.Time) {
 	t.openBeats(now)
 	t.spareBeats(now)
 	t.learnPorts(now)
-	t.knockLate(now)
+	t.probeLatePorts(now)
 	t.dials.Overdue(now)
 	if now.After(t.nextMaintenance) {
 		t.nextMaintenance = now.Add(maintainEvery)
@@ -228,21 +228,21 @@ func (t *loop) maintain(now time.Time) {
 			t.forget(owner, now)
 		}
 	}
-	t.r.friends.meet(func() *acquaintances { return t.acquaintances(now) })
-	t.r.counters.set(CountDropped, "newcomer_rate", t.r.cfg.Inspector.count())
+	t.r.established.refresh(func() *ownerSnapshot { return t.acquaintances(now) })
+	t.r.counters.set(CountDropped, "newcomer_rate", t.r.cfg.Inspector.droppedCount())
 	t.r.counters.set(CountDropped, "unfinished", givenUp)
 	t.settle(now)
 	t.reviveUnclaimed(now)
 	t.maintainRecovery(now)
-	t.concur(now)
+	t.copyAccessLists(now)
 	t.countAccusations()
 	t.summarizeEndings(now)
-	t.expireMemories(now)
-	t.checkRoom(now)
+	t.expireRetention(now)
+	t.checkMemory(now)
 	if now.After(t.nextStamps) {
 		t.nextStamps = now.Add(min(stampEvery, t.r.cfg.Liveness.ForgetAfter/stampsPerForget))
 		if t.r.follows {
-			t.askLives(now)
+			t.pollBeats(now)
 			t.forgetUnheard(now)
 		} else {
 			t.clearDoubted(now)
@@ -364,8 +364,8 @@ func (t *loop) nextTick(now time.Time) time.Time {
 		if !l.syncAt.IsZero() && l.speaks && !l.syncing {
 			by(l.syncAt)
 		}
-		if b := l.beats; b != nil && b.knocks(now) {
-			by(b.heard.Add(b.knockAfter()))
+		if b := l.beats; b != nil && b.mayProbePort(now) {
+			by(b.heard.Add(b.portProbeDelay()))
 		}
 	}
 	return due

@@ -17,24 +17,24 @@ import (
 // is kept: a flood of new owners finds no room, but takes none away from those that were there before it.
 
 const (
-	// roomStep is the part of Config.MaxMemory that is made free at one time, so that it is seldom done.
-	roomStep = 16
-	// fullFor is how long nobody is looked for who could make room, after nobody was found.
-	fullFor = time.Second
-	// unfitFor is how long state that found no room is not requested again, unless it changes or fits meanwhile. Guess.
-	unfitFor = 5 * time.Minute
-	// membersPart is the part of Config.MaxMemory by which it may be exceeded for what those say of themselves who are members already:
+	// evictionFraction is the part of Config.MaxMemory that is made free at one time, so that it is seldom done.
+	evictionFraction = 16
+	// evictionBackoff is how long nobody is looked for who could make room, after nobody was found.
+	evictionBackoff = time.Second
+	// rejectedFor is how long state that found no room is not requested again, unless it changes or fits meanwhile. Guess.
+	rejectedFor = 5 * time.Minute
+	// reserveFraction is the part of Config.MaxMemory by which it may be exceeded for what those say of themselves who are members already:
 	// a node that does not take it sees no sign of life of them any more. Guess.
-	membersPart = 16
-	// memberSays is the footprint up to which one member may use that: more than a node tells with the longest description and a full
+	reserveFraction = 16
+	// maxReserveUse is the footprint up to which one member may use that: more than a node tells with the longest description and a full
 	// list of accusations.
-	memberSays = 16 << 10
-	// doubtedPart is the part of Config.MaxMemory that those in doubt may take, whatever the others do.
-	doubtedPart = 16
-	// doubtAfter is the shortest silence that puts a life in doubt: in it each of 700 far members is heard once. With more of them it
+	maxReserveUse = 16 << 10
+	// silentFraction is the part of Config.MaxMemory that those in doubt may take, whatever the others do.
+	silentFraction = 16
+	// minSilence is the shortest silence that puts a life in doubt: in it each of 700 far members is heard once. With more of them it
 	// takes a background period, up to that of doubtMembers, ten minutes: a flood lengthens it, too. A guess.
-	doubtAfter   = 5 * time.Minute
-	doubtMembers = 1300
+	minSilence     = 5 * time.Minute
+	silenceMembers = 1300
 )
 
 // squeeze remembers that there was no room for owners that had lived for so long, or for less.
@@ -68,14 +68,14 @@ func (t *loop) fits(tt *topicState, d *gossipstate.Digest) bool {
 	return t.footprint()+tt.state.Growth(d) <= t.r.cfg.MaxMemory
 }
 
-// hasRoom says whether the copy of another owner may become what d says. It forgets others for that, if they were known to
+// reserveMemory says whether the copy of another owner may become what d says. It forgets others for that, if they were known to
 // live for less than half as long: among equals whoever is there stays.
-func (t *loop) hasRoom(tt *topicState, d *gossipstate.Digest, now time.Time) bool {
+func (t *loop) reserveMemory(tt *topicState, d *gossipstate.Digest, now time.Time) bool {
 	growth := tt.state.Growth(d)
 	over := t.footprint() + growth - t.r.cfg.MaxMemory
-	if over > 0 && tt.name == wire.Members && t.isMember(d.Owner) && gossipstate.Footprint(d) <= memberSays {
+	if over > 0 && tt.name == wire.Members && t.isMember(d.Owner) && gossipstate.Footprint(d) <= maxReserveUse {
 		// Neither own writes, which are never refused, nor a budget that was lowered may use up this reserve.
-		over = min(over-t.footprintOf(t.r.self), tt.state.Footprint()+growth) - t.r.cfg.MaxMemory/membersPart
+		over = min(over-t.footprintOf(t.r.self), tt.state.Footprint()+growth) - t.r.cfg.MaxMemory/reserveFraction
 	}
 	if growth <= 0 || over <= 0 || t.isAuthority(d.Owner) {
 		return true
@@ -86,10 +86,10 @@ func (t *loop) hasRoom(tt *topicState, d *gossipstate.Digest, now time.Time) boo
 	}
 	juniors := t.residents(func(owner gossipstate.ID) bool { return t.live.Lived(owner) < lived/2 })
 	if sum(juniors) < over {
-		t.full = squeeze{lived, now.Add(fullFor)}
+		t.full = squeeze{lived, now.Add(evictionBackoff)}
 		return false
 	}
-	t.makeRoom(juniors, over+t.r.cfg.MaxMemory/roomStep, now)
+	t.makeRoom(juniors, over+t.r.cfg.MaxMemory/evictionFraction, now)
 	return true
 }
 
@@ -101,13 +101,13 @@ type misfit struct {
 	until time.Time
 }
 
-// maxUnfit is how much is remembered at one time. The rest comes again.
-const maxUnfit = 1024
+// maxRejected is how much is remembered at one time. The rest comes again.
+const maxRejected = 1024
 
 // note follows the refusal of d.
 func (u unfit) note(topic string, d *gossipstate.Digest, now time.Time) {
-	if len(u) < maxUnfit {
-		u[pullKey{topic, d.Owner}] = misfit{d.Item(), now.Add(unfitFor)}
+	if len(u) < maxRejected {
+		u[pullKey{topic, d.Owner}] = misfit{d.Item(), now.Add(rejectedFor)}
 	}
 }
 
@@ -133,21 +133,21 @@ func (u unfit) expire(now time.Time) {
 
 // crammed says that there is hardly room for anybody new.
 func (t *loop) crammed() bool {
-	return t.footprint() > t.r.cfg.MaxMemory-t.r.cfg.MaxMemory/roomStep
+	return t.footprint() > t.r.cfg.MaxMemory-t.r.cfg.MaxMemory/evictionFraction
 }
 
 // clearDoubted forgets owners before their time when they take more than all others, and more than a small part of the room: else
 // a flood of owners would stay for Liveness.ForgetAfter after its end. In doubt is who was listened to in vain for longer than it was
 // known to live. Once owners had to make room, whoever came with them goes when in doubt: nodes that keep different ones never agree.
 func (t *loop) clearDoubted(now time.Time) {
-	silence := max(doubtAfter, t.live.Period()*doubtMembers/time.Duration(max(doubtMembers, t.members().items.Len())))
+	silence := max(minSilence, t.live.Period()*silenceMembers/time.Duration(max(silenceMembers, t.members().items.Len())))
 	doubted := t.residents(func(owner gossipstate.ID) bool {
 		lived := t.live.Lived(owner)
 		silent := now.Sub(t.live.Known(owner).Add(lived))
 		return min(silent, now.Sub(t.began)) > max(silence, lived) // nobody was listening before
 	})
 	taken := sum(doubted)
-	over := taken - max(t.footprint()-taken, t.r.cfg.MaxMemory/doubtedPart)
+	over := taken - max(t.footprint()-taken, t.r.cfg.MaxMemory/silentFraction)
 	for _, r := range doubted[t.makeRoom(doubted, over, now):] {
 		if t.flood.brought(&r) {
 			t.evict(r)
@@ -178,7 +178,7 @@ type flood struct{ from, to time.Time }
 // note follows the eviction of who was first seen at that time. When it was last heard is no measure: peers may say anything. Others may
 // have come a little before.
 func (f *flood) note(known, now time.Time, forgetAfter time.Duration) {
-	from := known.Add(-doubtAfter)
+	from := known.Add(-minSilence)
 	if from.Before(f.from) || now.Sub(f.to) > forgetAfter { // who came with an earlier one is gone
 		f.from = from
 	}
@@ -186,13 +186,13 @@ func (f *flood) note(known, now time.Time, forgetAfter time.Duration) {
 }
 
 // brought says whether r came with the flood, or later from a peer that heard it then.
-func (f *flood) brought(r *resident) bool {
+func (f *flood) brought(r *evictionCandidate) bool {
 	in := func(at time.Time) bool { return !at.Before(f.from) && !at.After(f.to) }
 	return in(r.known) || r.heard.Before(r.known) && in(r.heard)
 }
 
-// resident is another owner, and what its state takes on all topics.
-type resident struct {
+// evictionCandidate is another owner, and what its state takes on all topics.
+type evictionCandidate struct {
 	owner     gossipstate.ID
 	known     time.Time     // since when this node knows it
 	heard     time.Time     // its newest proof of life, as far as this node knows
@@ -201,22 +201,22 @@ type resident struct {
 }
 
 // residents are the other owners that pass, those who lived for the shortest time first.
-func (t *loop) residents(pass func(gossipstate.ID) bool) []resident {
-	var all []resident
+func (t *loop) residents(pass func(gossipstate.ID) bool) []evictionCandidate {
+	var all []evictionCandidate
 	for _, item := range t.members().state.Items() {
 		if item.Owner == t.r.self || t.isAuthority(item.Owner) || !pass(item.Owner) {
 			continue
 		}
-		all = append(all, resident{
+		all = append(all, evictionCandidate{
 			owner: item.Owner, known: t.live.Known(item.Owner), heard: t.live.Heard(item.Owner), lived: t.live.Lived(item.Owner),
 			footprint: t.footprintOf(item.Owner),
 		})
 	}
-	slices.SortStableFunc(all, func(a, b resident) int { return cmp.Compare(a.lived, b.lived) })
+	slices.SortStableFunc(all, func(a, b evictionCandidate) int { return cmp.Compare(a.lived, b.lived) })
 	return all
 }
 
-func sum(all []resident) (footprint int) {
+func sum(all []evictionCandidate) (footprint int) {
 	for i := range all {
 		footprint += all[i].footprint
 	}
@@ -224,7 +224,7 @@ func sum(all []resident) (footprint int) {
 }
 
 // makeRoom forgets the first of all until so many bytes are free, and says how many owners that took.
-func (t *loop) makeRoom(all []resident, bytes int, now time.Time) (n int) {
+func (t *loop) makeRoom(all []evictionCandidate, bytes int, now time.Time) (n int) {
 	for ; n < len(all) && bytes > 0; n++ {
 		bytes -= all[n].footprint
 		t.flood.note(all[n].known, now, t.r.cfg.Liveness.ForgetAfter)
@@ -234,7 +234,7 @@ func (t *loop) makeRoom(all []resident, bytes int, now time.Time) (n int) {
 }
 
 // evict forgets r before its time. Others may hold its state all the while: until its time is over it is not told to withdraw anything.
-func (t *loop) evict(r resident) {
+func (t *loop) evict(r evictionCandidate) {
 	t.forget(r.owner, r.heard.Add(t.r.cfg.Liveness.ForgetAfter))
 	for _, tt := range t.topics {
 		tt.recent = recent{} // it would hold what has just been dropped; who comes back gets a snapshot
@@ -244,7 +244,7 @@ func (t *loop) evict(r resident) {
 
 const (
 	// refusedFor is how long a refusal is reported without being repeated. A member's state is requested again every unfitFor.
-	refusedFor = 3 * unfitFor
+	refusedFor = 3 * rejectedFor
 	// changedRetry is the pause before refused state is requested again because its owner has changed it: it may be smaller now. Guess.
 	changedRetry = 5 * time.Second
 )
@@ -258,8 +258,8 @@ type refusedCopy struct {
 	at     time.Time
 }
 
-// refuseForRoom records that an update with digest d did not fit into the memory budget.
-func (t *loop) refuseForRoom(tt *topicState, d *gossipstate.Digest, a arrival, now time.Time) {
+// rejectForMemory records that an update with digest d did not fit into the memory budget.
+func (t *loop) rejectForMemory(tt *topicState, d *gossipstate.Digest, a arrival, now time.Time) {
 	t.r.counters.one(CountDropped, "replica_full")
 	if a.cause() == CauseImport || tt.covers(d) {
 		return // the caller is told; or nothing is missing
@@ -267,7 +267,7 @@ func (t *loop) refuseForRoom(tt *topicState, d *gossipstate.Digest, a arrival, n
 	t.unfit.note(tt.name, d, now)
 	key := pullKey{tt.name, d.Owner}
 	old, known := t.budget.refused[key]
-	if known && d.Compare(&old.digest) < 0 || !known && len(t.budget.refused) >= t.share(d.Owner, maxUnfit) {
+	if known && d.Compare(&old.digest) < 0 || !known && len(t.budget.refused) >= t.share(d.Owner, maxRejected) {
 		return
 	}
 	t.budget.refused[key] = refusedCopy{digest: *d, from: a.from, at: now}

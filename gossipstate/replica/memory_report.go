@@ -49,7 +49,7 @@ func (r *Replica) Room(ctx context.Context) (room Room, err error) {
 		refused := t.refusedOwners()
 		room = Room{
 			Used: t.footprint(), Limit: r.cfg.MaxMemory, Refused: peersOf(refused),
-			RefusesEstablished: slices.ContainsFunc(refused, t.elder), RefusedBy: t.refusingMembers(),
+			RefusesEstablished: slices.ContainsFunc(refused, t.established), RefusedBy: t.refusingMembers(),
 		}
 		for _, name := range r.cfg.Topics {
 			room.Quotas = append(room.Quotas, t.quota(t.topics[name]))
@@ -102,8 +102,8 @@ func (w *warning) update(holds bool, now time.Time) (begun, ended bool) {
 	return begun, ended
 }
 
-// checkRoom reports what is refused for lack of memory, here and at other members, and fetches what fits again.
-func (t *loop) checkRoom(now time.Time) {
+// checkMemory reports what is refused for lack of memory, here and at other members, and fetches what fits again.
+func (t *loop) checkMemory(now time.Time) {
 	if !t.budget.started {
 		t.budget.started = true
 		for _, item := range t.members().state.Items() {

@@ -307,7 +307,7 @@ func TestAChangeThatFindsNoRoomIsNotSentAgainAndAgain(t *testing.T) {
 			_, err := writer.topic(t).Delete(t.Context(), fmt.Sprint("after/", i), WriteOptions{})
 			require.NoError(t, err)
 		}
-		within(t, 2*unfitFor, "there is room for what is left", func() bool { return full.get(t, "after/5") != "" })
+		within(t, 2*rejectedFor, "there is room for what is left", func() bool { return full.get(t, "after/5") != "" })
 	})
 }
 

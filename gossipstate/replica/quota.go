@@ -81,8 +81,8 @@ func (t *Topic) SetExpendable(ctx context.Context, prefixes []string) error {
 	return t.do(ctx, func(tb *loop, _ *topicState) { tb.budget.expendable[t.name] = prefixes })
 }
 
-// commitMakingRoom commits mutations, and deletes expendable keys with them if the quota requires it.
-func (t *loop) commitMakingRoom(tt *topicState, mutations []gossipstate.Mutation, now time.Time) error {
+// commitWithinQuota commits mutations, and deletes expendable keys with them if the quota requires it.
+func (t *loop) commitWithinQuota(tt *topicState, mutations []gossipstate.Mutation, now time.Time) error {
 	if len(t.budget.expendable[tt.name]) > 0 {
 		if d, _, _ := tt.state.Digest(t.r.self); mayExceedQuota(&d, mutations) {
 			mutations, _ = t.fitQuota(tt, mutations, now) // the commit reports the error

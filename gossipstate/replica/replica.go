@@ -42,12 +42,12 @@ type Replica struct {
 
 	dialTimeout time.Duration // liveness.DialTimeout, but in tests on real hosts
 
-	writes   map[string]*ownWrites // by topic
-	commands chan func(*loop)      // for the table, in the order in which they came
-	others   chan func(*loop)      // the same for newcomers: they wait while there are commands
-	friends  *friends
-	ready    chan struct{} // closed when this node has published itself
-	listless chan struct{} // closed when it waits for its access list before that: see awaitList
+	writes      map[string]*ownWrites // by topic
+	commands    chan func(*loop)      // for the table, in the order in which they came
+	others      chan func(*loop)      // the same for newcomers: they wait while there are commands
+	established *establishedPeers
+	ready       chan struct{} // closed when this node has published itself
+	listless    chan struct{} // closed when it waits for its access list before that: see awaitList
 
 	firstGeneration atomic.Uint64 // in which this node published itself; 0 before that
 
@@ -90,16 +90,16 @@ func newReplica(h host.Host, ps *pubsub.PubSub, cfg Config) (*Replica, error) {
 	return &Replica{
 		cfg: cfg, host: cfg.Gate.Guard(h), bare: bare(h), gate: cfg.Gate, pubsub: ps, self: self,
 		log: log, dialTimeout: liveness.DialTimeout,
-		topics:   append([]string{wire.Members}, cfg.Topics...),
-		writes:   writes,
-		commands: make(chan func(*loop), 256),
-		others:   make(chan func(*loop), 64),
-		friends:  cfg.Inspector.known(),
-		ready:    make(chan struct{}),
-		listless: make(chan struct{}),
-		stop:     make(chan struct{}),
-		idle:     make(chan struct{}),
-		stopped:  make(chan struct{}),
+		topics:      append([]string{wire.Members}, cfg.Topics...),
+		writes:      writes,
+		commands:    make(chan func(*loop), 256),
+		others:      make(chan func(*loop), 64),
+		established: cfg.Inspector.establishedPeers(),
+		ready:       make(chan struct{}),
+		listless:    make(chan struct{}),
+		stop:        make(chan struct{}),
+		idle:        make(chan struct{}),
+		stopped:     make(chan struct{}),
 	}, nil
 }
 
@@ -211,7 +211,7 @@ func (r *Replica) run(ctx context.Context) error {
 	if r.gate != nil {
 		r.bare.SetStreamHandler(r.accessProtocol(), tasks.handler(r.serveList))
 		defer r.bare.RemoveStreamHandler(r.accessProtocol())
-		defer r.greetAll(tasks)()
+		defer r.startAccessExchange(tasks)()
 	}
 	tasks.spawn(func(ctx context.Context) { r.followHost(ctx, events) })
 	if r.cfg.Store != nil {

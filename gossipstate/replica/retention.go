@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	lifeRate  = 10 // beats a second that are checked for owners who are forgotten or dormant; each costs up to 4,096 hashes
-	lifeBurst = 20 // at one time
+	beatCheckRate  = 10 // beats a second that are checked for owners who are forgotten or dormant; each costs up to 4,096 hashes
+	beatCheckBurst = 20 // at one time
 )
 
 // forget drops an owner from every topic and puts it into quarantine, so that a peer that remembers longer does not bring it back. Until
@@ -65,8 +65,8 @@ func (t *loop) liftQuarantine(owner gossipstate.ID) {
 	}
 }
 
-// expireMemories ends what is remembered of forgotten owners when its time is over.
-func (t *loop) expireMemories(now time.Time) {
+// expireRetention ends what is remembered of forgotten owners when its time is over.
+func (t *loop) expireRetention(now time.Time) {
 	for _, owner := range t.quarantine.Expire(now) {
 		t.r.counters.one(CountForget, "expired")
 		t.disk.note(store.Note{Owner: owner, Drop: true})

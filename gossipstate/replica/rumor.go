@@ -44,7 +44,7 @@ func (r *Replica) validator(tt *topicState) pubsub.ValidatorEx {
 			return pubsub.ValidationReject
 		}
 		verdict := pubsub.ValidationIgnore
-		known := r.friends.has(from) && r.friends.has(m.GetFrom())
+		known := r.established.has(from) && r.established.has(m.GetFrom())
 		if !r.try(r.queue(known), func(t *loop) { verdict = t.takeRumor(tt, &v, from) }) {
 			r.counters.one(CountDropped, "queue_full")
 		}

@@ -70,7 +70,7 @@ func (s *session) exchange(ctx context.Context, topic string, named bool) error 
 	vacancies, full := 0, false
 	var refused []wire.Item
 	if err := s.do(ctx, func(t *loop) {
-		vacancies, full = t.vacancies(t.topics[topic], time.Now()), len(t.unfit) > 0
+		vacancies, full = t.capacity(t.topics[topic], time.Now()), len(t.unfit) > 0
 		refused = t.refusedItems(topic, s.peer)
 	}); err != nil {
 		return err
@@ -108,7 +108,7 @@ func (s *session) exchange(ctx context.Context, topic string, named bool) error 
 	if vacancies > 0 {
 		vacancies += len(onlyOurs) // of as many of their items this side may hold an older one
 	}
-	lacking := some(onlyTheirs, vacancies)
+	lacking := sample(onlyTheirs, vacancies)
 	if found && len(list.Items)+len(lacking) == 0 {
 		return nil // it came right meanwhile, or this side has no use for it
 	}

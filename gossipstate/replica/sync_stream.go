@@ -58,7 +58,7 @@ func (s *session) progressed() bool { return s.repaired+s.staged+s.given > 0 }
 
 // do is Replica.do in the peer's turn.
 func (s *session) do(ctx context.Context, f func(*loop)) error {
-	return s.r.doIn(ctx, s.r.queue(s.r.friends.has(s.peer)), f)
+	return s.r.doIn(ctx, s.r.queue(s.r.established.has(s.peer)), f)
 }
 
 func (s *session) send(f *wire.SyncFrame) error { return s.framer.write(wire.MarshalSyncFrame(f)) }

@@ -131,7 +131,7 @@ func (t *loop) inTurn(tt *topicState, wants []wire.Want) {
 		if w.Staged != nil {
 			r.begun = 1
 		}
-		if t.elder(w.Owner) {
+		if t.established(w.Owner) {
 			r.elder = 1
 		}
 		ranks[w.Owner] = r
@@ -303,7 +303,7 @@ func (s *session) empty(ctx context.Context, topic string, b *inbox) error {
 			now := time.Now()
 			outcome, _, err := t.receive(t.topics[topic], &verified[i], b.arrived[i], now)
 			vain := err != nil || outcome != gossipstate.Applied && outcome != gossipstate.Staged
-			if vain && !t.r.friends.has(s.peer) && !t.vain.AllowN(now, 1) {
+			if vain && !t.r.established.has(s.peer) && !t.vain.AllowN(now, 1) {
 				fault = fmt.Errorf("%w: over %d updates a second for nothing", wire.ErrTooLarge, vainRate)
 				return
 			}

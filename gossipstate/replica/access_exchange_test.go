@@ -59,7 +59,7 @@ func TestStrangersAreLetInAtALimitedRate(t *testing.T) {
 		c := newCluster(t)
 		a, _ := c.admitted(0)
 		a.inLoop(t, func(tb *loop) { // as after many, from many networks
-			for i := range strangerBurst - 1 {
+			for i := range nonMemberBurst - 1 {
 				require.True(t, tb.strangers.Allow(netip.AddrFrom4([4]byte{99, byte(i), 0, 1})))
 			}
 		})
@@ -73,7 +73,7 @@ func TestStrangersAreLetInAtALimitedRate(t *testing.T) {
 
 func TestStrangersOfOneNetworkKeepOutNoOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		limit, in := newStrangerLimit(), 0
+		limit, in := newNonMemberLimiter(), 0
 		for i := range 256 {
 			if limit.Allow(ipOf(multiaddr.StringCast(fmt.Sprintf("/ip4/11.0.0.%d/tcp/1", i)))) {
 				in++

@@ -348,33 +348,33 @@ func TestALateNeighbourIsKnockedUpOnlyWhereItListened(t *testing.T) {
 	tb := idleTable(t, r)
 	l := tb.link(other.ID())
 	begun := time.Now()
-	beats := &beatLink{stream: stuckStream{}, interval: 700 * time.Millisecond, heard: begun, learnAt: begun.Add(learnFirst)}
+	beats := &beatLink{stream: stuckStream{}, interval: 700 * time.Millisecond, heard: begun, learnAt: begun.Add(portLearnDelay)}
 	l.beats = beats
 	late := begun.Add(beats.interval * 5 / 4)
-	tb.knockLate(late)
+	tb.probeLatePorts(late)
 	require.Zero(t, beats.knocked, "where it listens is not known")
 
 	tb.learnPorts(begun)
-	require.Equal(t, begun.Add(learnFirst), beats.learnAt, "not yet")
-	beats.heard = begun.Add(learnFirst)
-	tb.learnPorts(begun.Add(learnFirst))
+	require.Equal(t, begun.Add(portLearnDelay), beats.learnAt, "not yet")
+	beats.heard = begun.Add(portLearnDelay)
+	tb.learnPorts(begun.Add(portLearnDelay))
 	(<-r.commands)(tb)
 	require.Equal(t, other.Addrs()[0], beats.port)
 	tb.learnPorts(begun.Add(time.Hour))
-	require.Equal(t, begun.Add(learnFirst+learnAgain), beats.learnAt, "once is enough")
+	require.Equal(t, begun.Add(portLearnDelay+portLearnRetry), beats.learnAt, "once is enough")
 
 	late = beats.heard.Add(beats.interval * 5 / 4)
-	tb.knockLate(late.Add(-time.Millisecond))
+	tb.probeLatePorts(late.Add(-time.Millisecond))
 	require.Zero(t, beats.knocked, "it is not late")
 	require.NoError(t, other.Close())
-	tb.knockLate(late)
+	tb.probeLatePorts(late)
 	told := <-r.commands
 	beats.heard = late
 	told(tb)
 	require.Equal(t, beats, l.beats, "a beat came meanwhile")
-	tb.knockLate(late.Add(beats.interval))
+	tb.probeLatePorts(late.Add(beats.interval))
 	require.Equal(t, late, beats.knocked, "not at every tick")
-	tb.knockLate(late.Add(2 * beats.interval))
+	tb.probeLatePorts(late.Add(2 * beats.interval))
 	(<-r.commands)(tb)
 	require.Nil(t, l.beats)
 }
