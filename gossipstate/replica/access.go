@@ -105,7 +105,7 @@ func (t *loop) welcome(old *gossipstate.Access) {
 
 // copyAccessLists has this node, if it is an authority, copy what the others have on their lists.
 func (t *loop) copyAccessLists(now time.Time) {
-	if !t.listTurned || !t.access.Authority(t.r.self) || !t.me.published || t.me.conflict {
+	if !t.listTurned || !t.access.Authority(t.r.self) || !t.me.Writable() {
 		return
 	}
 	t.listTurned = false
@@ -180,7 +180,7 @@ func (r *Replica) Access(ctx context.Context) (list AccessList, err error) {
 		}
 		list = AccessList{
 			Authorities: peersOf(t.r.gate.roots), Held: t.access.Held(), Role: t.access.Role(r.self), Rules: t.access.Rules(),
-			Forgotten: t.access.Forgotten(r.self, t.me.generation),
+			Forgotten: t.access.Forgotten(r.self, t.me.Generation),
 		}
 	})
 	return list, err

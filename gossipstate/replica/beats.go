@@ -112,7 +112,7 @@ func (r *Replica) sendBeats(ctx context.Context, f *framer) error {
 // stream is not the link's any more.
 func (t *loop) beatFrame(stream network.Stream, hello bool, now time.Time) (*wire.BeatFrame, <-chan struct{}) {
 	l := t.links[stream.Conn().RemotePeer()]
-	if l == nil || l.beats == nil || l.beats.stream != stream || t.me.conflict {
+	if l == nil || l.beats == nil || l.beats.stream != stream || t.me.Conflict {
 		return nil, nil
 	}
 	t.renewBeats(now)
@@ -120,10 +120,10 @@ func (t *loop) beatFrame(stream network.Stream, hello bool, now time.Time) (*wir
 	if hello {
 		greeting = &wire.BeatHello{Salt: l.salt, Topics: l.beats.ourTopics}
 	}
-	own := liveness.Own{Chain: t.me.chain, Beat: t.me.beat(now.Add(beatEarly))}
+	own := liveness.Own{Chain: t.me.Chain, Beat: t.me.Beat(now.Add(beatEarly))}
 	_, own.Digest, _ = t.members().state.Digest(t.r.self)
 	f := l.beats.talk.Frame(t.live, l.owner, &own, greeting, t.fingerprints(l), now)
-	l.beats.due = t.me.t0.Add(time.Duration(own.Beat+1) * t.me.interval)
+	l.beats.due = t.me.T0.Add(time.Duration(own.Beat+1) * t.me.Interval)
 	return f, l.beats.hurry
 }
 
@@ -142,14 +142,14 @@ func (t *loop) fingerprints(l *link) []uint64 {
 
 // renewBeats signs a new chain before the old one runs out, and when the wall clock was set: neighbours know that by the chain alone.
 func (t *loop) renewBeats(now time.Time) {
-	lasts := t.me.chain.Left(t.me.beat(now)) > liveness.ReanchorLeft
-	if lasts && !t.me.clockSet(now) || t.me.conflict {
+	lasts := t.me.Chain.Left(t.me.Beat(now)) > liveness.ReanchorLeft
+	if lasts && !t.me.ClockSet(now) || t.me.Conflict {
 		return
 	}
 	old := t.me
 	t.renewChain(now)
 	if err := t.signAnew(now); err != nil {
-		t.me.chain, t.me.t0 = old.chain, old.t0
+		t.me.Chain, t.me.T0 = old.Chain, old.T0
 		t.r.log.Warn("cannot renew the beat chain", "error", err)
 	}
 }
@@ -224,7 +224,7 @@ func (t *loop) takeBeatFrame(stream network.Stream, f *wire.BeatFrame, announced
 		// A root mismatch means that entries changed with the digest: they are pulled.
 		_, _, _ = t.receive(t.members(), announced, arrival{from: p, path: "beat", heard: true, beat: beatUnder(announced, f.Beats)}, now)
 	}
-	l.beats.talk.Lacking(f.Unknown, t.me.chain)
+	l.beats.talk.Lacking(f.Unknown, t.me.Chain)
 	if theirs := l.beats.talk.Fingerprints(f); theirs != nil { // with its own beat
 		t.compareFingerprints(l, theirs, now)
 		t.answer(l, now)
@@ -402,7 +402,7 @@ func (l *link) awaited(now time.Time) bool { return l.beats == nil && now.Before
 
 // beats says whether this node beats: it has published, does not leave, and its identity is its own.
 func (t *loop) beats() bool {
-	return t.me.published && t.me.status != wire.Leaving && !t.me.conflict
+	return t.me.Published && t.me.Status != wire.Leaving && !t.me.Conflict
 }
 
 func (r *Replica) openBeats(ctx context.Context, p peer.ID) {
@@ -457,7 +457,7 @@ func (t *loop) admitBeats(stream network.Stream, opened bool) bool {
 	}
 	l.beats = &beatLink{
 		stream: stream, opened: opened, began: now, returned: l.awaited(now), ourTopics: t.r.topics, heard: now,
-		interval: t.me.interval, learnAt: now.Add(portLearnDelay), resets: isTCP(stream.Conn().RemoteMultiaddr()),
+		interval: t.me.Interval, learnAt: now.Add(portLearnDelay), resets: isTCP(stream.Conn().RemoteMultiaddr()),
 		hurry: make(chan struct{}, 1), extra: rate.NewLimiter(extraRate, extraBurst),
 	}
 	t.r.host.ConnManager().Protect(l.peer, beatService) // whom a connection manager cuts off looks lost

@@ -70,8 +70,8 @@ func TestTheBackstopRestsWhileBeatsShowThatAllTopicsAgree(t *testing.T) {
 func (n *node) renewIn(t *testing.T, beats uint32) {
 	t.Helper()
 	n.inLoop(t, func(tb *loop) {
-		tb.me.chain = liveness.NewChain(n.self, tb.me.generation, [16]byte{7}, liveness.ReanchorLeft+beats)
-		tb.me.t0 = time.Now()
+		tb.me.Chain = liveness.NewChain(n.self, tb.me.Generation, [16]byte{7}, liveness.ReanchorLeft+beats)
+		tb.me.T0 = time.Now()
 		require.NoError(t, tb.signAnew(time.Now()))
 	})
 }

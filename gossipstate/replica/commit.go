@@ -13,69 +13,33 @@ import (
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// identity is what this node says about itself, and whether it may.
+// identity is what this node signs about itself, and what it has learned about its earlier processes.
 type identity struct {
-	generation gossipstate.Generation
-	first      gossipstate.Generation // the generation of the first publication
-	status     wire.Status
-	chain      *liveness.Chain
-	t0         time.Time // when beat 0 was due
-	interval   time.Duration
-	published  bool // this node has signed something in this generation
-	moved      bool // it has moved above a digest of its own that it did not sign, once
-	conflict   bool // it has seen a second one: it does not write any more
+	policy.Self
 
 	copiedAt multiaddr.Multiaddr // see Identity.CopiedAt
 
-	// Before the first publication.
-	lastLife time.Time      // about when this node last ran, by its store; zero: not known
-	life     liveness.Proof // the largest proof of life of this identity that peers showed
+	// These are set before the first publication.
+	lastLife time.Time      // about when this node last ran, according to its store; zero if unknown
+	life     liveness.Proof // the highest proof of life of this identity that peers have shown
 	returned bool           // peers have forgotten this node
-	withdrew int            // shared keys that it withdrew for that
+	withdrew int            // shared keys that it withdrew for that reason
 }
 
-// renewChain makes a new beat chain whose first beat is due at once: a neighbour watches from the first beat it sees. The later
-// ones are due at whole multiples of the interval by this node's clock, so that nodes with one interval and good clocks wake up
-// together: to send, and for what the others send.
+// renewChain makes a new beat chain from a random seed.
 func (t *loop) renewChain(now time.Time) {
 	var seed [16]byte
 	rand.Read(seed[:])
-	m := &t.me
-	m.chain = liveness.NewChain(t.r.self, m.generation, seed, t.r.cfg.Liveness.ChainLength(t.rng))
-	m.t0 = now.Add(-m.interval)
-	if m.interval > 0 {
-		m.t0 = m.t0.Add(-time.Duration(now.UnixNano() % int64(m.interval))) // not Truncate: it is no part of a running clock
-	}
+	t.me.RenewChain(seed, t.r.cfg.Liveness.ChainLength(t.rng), now, now)
 }
 
-// beat is the index of the newest beat that is due at now, 0 for none.
-func (m *identity) beat(now time.Time) uint32 {
-	if m.chain == nil || now.Before(m.t0) {
-		return 0
-	}
-	return uint32(min(int64(now.Sub(m.t0)/m.interval), int64(m.chain.Length())))
-}
-
-// clockSet says whether the wall clock has leapt since the chain began: somebody set it, or the machine was suspended.
-func (m *identity) clockSet(now time.Time) bool {
-	byWall, byMonotonic := now.Round(0).Sub(m.t0), now.Sub(m.t0)
-	return (byWall - byMonotonic).Abs() > liveness.ClockLeap
-}
-
-func (t *loop) selfOn(topic string) gossipstate.Self {
-	self := gossipstate.Self{ID: t.r.self, Generation: t.me.generation, Status: t.me.status, Lineage: t.keepsLineage(topic)}
-	if topic == wire.Members {
-		self.BeatAnchor = t.me.chain.Anchor()
-		self.BeatT0 = uint64(t.me.t0.UnixMilli())
-		self.BeatInterval = t.me.interval
-		self.BeatLength, self.BeatStrands = t.me.chain.Length(), t.me.chain.Strands()
-	}
-	return self
-}
+// selfOn returns the fields that this node signs in a digest on topic.
+func (t *loop) selfOn(topic string) gossipstate.Self { return t.me.On(topic, t.keepsLineage(topic)) }
 
 // publishSelf signs this node's first digests of this generation. From here on it writes.
 func (t *loop) publishSelf() error {
@@ -83,11 +47,9 @@ func (t *loop) publishSelf() error {
 	if err := t.raiseGeneration(t.heldGeneration()); err != nil {
 		return fmt.Errorf("%w: %w", ErrIdentityConflict, err)
 	}
-	t.me.interval = t.r.cfg.Liveness.BeatInterval
+	t.me.Publish(t.r.cfg.Liveness.BeatInterval)
 	t.renewChain(now)
-	t.me.first = t.me.generation
-	t.r.firstGeneration.Store(uint64(t.me.first))
-	t.me.published = true
+	t.r.firstGeneration.Store(uint64(t.me.First))
 	for _, tt := range t.topics {
 		if held, _, ok := tt.state.Digest(t.r.self); ok {
 			tt.published = held.Version // others have it: a restart ships one digest, not everything
@@ -130,7 +92,7 @@ func (t *loop) renew(now time.Time) error {
 				return err
 			}
 		}
-		if !ok || held.Generation == t.me.generation {
+		if !ok || held.Generation == t.me.Generation {
 			continue
 		}
 		var keys []string
@@ -138,7 +100,7 @@ func (t *loop) renew(now time.Time) error {
 			keys = append(keys, rec.Entry.Key)
 		}
 		withdrawals, forgetBefore := t.withdrawals(tt, keys), t.forgetBefore(now)
-		if t.me.returned && held.Generation < t.me.first { // what this process writes is new
+		if t.me.returned && held.Generation < t.me.First { // what this process writes is new
 			// Others wrote without knowing the clocks of this node: no entry of it may beat theirs, and no tombstone.
 			withdrawals, forgetBefore = t.sharedOf(tt), gossipstate.ForgetAll
 			t.me.withdrew += len(withdrawals)
@@ -174,10 +136,10 @@ func (t *loop) commit(tt *topicState, mutations []gossipstate.Mutation, now time
 
 // commitForgetting is commit that may drop tombstones written before forgetBefore: see gossipstate.State.Prepare.
 func (t *loop) commitForgetting(tt *topicState, mutations []gossipstate.Mutation, forgetBefore uint64, now time.Time) (gossipstate.Result, error) {
-	if !t.me.published {
+	if !t.me.Published {
 		return gossipstate.Result{}, ErrStopped
 	}
-	if t.me.conflict {
+	if t.me.Conflict {
 		return gossipstate.Result{}, ErrIdentityConflict
 	}
 	pending, err := tt.state.Prepare(t.selfOn(tt.name), mutations, t.r.sign, now, forgetBefore)
@@ -220,7 +182,7 @@ func (t *loop) receiveOwn(tt *topicState, v *wire.Verified, a arrival, now time.
 	d := &v.Update().Digest
 	held, signed, ok := tt.state.Digest(t.r.self)
 	forked := ok && gossipstate.Contradict(d, &held)
-	if ok && d.Compare(&held) <= 0 && !forked && !tt.lacks(d.Generation, d.Version) || t.me.conflict {
+	if ok && d.Compare(&held) <= 0 && !forked && !tt.lacks(d.Generation, d.Version) || t.me.Conflict {
 		t.r.counters.one(CountDropped, "stale")
 		return gossipstate.Stale, nil
 	}
@@ -228,7 +190,7 @@ func (t *loop) receiveOwn(tt *topicState, v *wire.Verified, a arrival, now time.
 		proof := gossipstate.NewEquivocation(signed, v.Update().Signed, held.Root, d.Root)
 		t.noteEquivocation(tt, t.r.self, &proof)
 	}
-	if d.Generation >= t.me.generation {
+	if d.Generation >= t.me.Generation {
 		if err := t.moveAbove(tt, d, now); err != nil {
 			return gossipstate.Stale, err
 		}
@@ -251,14 +213,13 @@ func (t *loop) receiveOwn(tt *topicState, v *wire.Verified, a arrival, now time.
 // that was there before.
 func (t *loop) moveAbove(tt *topicState, d *gossipstate.Digest, now time.Time) error {
 	t.r.counters.one(CountDropped, "own_newer")
-	answered := !t.me.moved && d.Generation == t.me.first+1
-	if t.me.moved || answered || t.raiseGeneration(d.Generation) != nil {
-		t.me.conflict = true
+	if !t.me.MayMoveAbove(d.Generation) || t.raiseGeneration(d.Generation) != nil {
+		t.me.Conflict = true
 		t.r.counters.one(CountIdentity, "stopped")
 		t.r.log.Error("another process uses this identity: this node writes no more", "topic", tt.name, "generation", d.Generation)
 		return ErrIdentityConflict
 	}
-	t.me.moved = true
+	t.me.Moved = true
 	t.r.counters.one(CountIdentity, "moved")
 	t.r.log.Error("another process has signed with this identity, or this node lost its memory: this node goes above it, once",
 		"topic", tt.name, "generation", d.Generation)
@@ -275,7 +236,7 @@ func (t *loop) signAnew(now time.Time) error {
 
 // forgetTombstones raises the floor past this node's own tombstones whose time is over, though it writes nothing else.
 func (t *loop) forgetTombstones(tt *topicState, now time.Time) {
-	if !t.me.published || t.me.conflict || !tt.state.CanForget(t.r.self, t.forgetBefore(now)) {
+	if !t.me.Writable() || !tt.state.CanForget(t.r.self, t.forgetBefore(now)) {
 		return
 	}
 	if _, err := t.commit(tt, nil, now); err != nil && !errors.Is(err, ErrIdentityConflict) {
@@ -429,7 +390,7 @@ func (t *loop) finish(tt *topicState, w *ownWrite, err error) {
 
 // withdrawBeaten writes tombstones for this node's live entries that a change of another owner has beaten.
 func (t *loop) withdrawBeaten(tt *topicState, result *gossipstate.Result, now time.Time) {
-	if !t.me.published || t.me.conflict {
+	if !t.me.Writable() {
 		return
 	}
 	tt.noticeCopies(result.Changed)
@@ -457,7 +418,7 @@ func (t *loop) withdrawals(tt *topicState, keys []string) []gossipstate.Mutation
 
 // expire writes tombstones for this node's keys whose time is over.
 func (t *loop) expire(tt *topicState, now time.Time) {
-	if !t.me.published || t.me.conflict {
+	if !t.me.Writable() {
 		return
 	}
 	var expired []gossipstate.Mutation

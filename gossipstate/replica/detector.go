@@ -25,7 +25,7 @@ const (
 // loadAccusations gives the failure detector whom owner accuses, as its copy of members says it now. Before this node takes part itself it
 // heeds nobody: what it has on disk may long be withdrawn.
 func (t *loop) loadAccusations(owner gossipstate.ID, now time.Time) {
-	if t.r.follows || !t.me.published {
+	if t.r.follows || !t.me.Published {
 		return
 	}
 	var list []liveness.Accusation

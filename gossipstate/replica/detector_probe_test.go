@@ -149,7 +149,7 @@ func TestUrgentFramesKeepToTheRateOfTheStream(t *testing.T) {
 		stream := s.p.hello(s.n)
 		frames, own := 0, 0
 		var anchor uint32
-		s.n.inLoop(t, func(tb *loop) { anchor = tb.me.chain.Anchor().Name() })
+		s.n.inLoop(t, func(tb *loop) { anchor = tb.me.Chain.Anchor().Name() })
 		done := make(chan struct{})
 		go func() {
 			defer close(done)

@@ -104,7 +104,7 @@ func (r *Replica) twinCalls() <-chan multiaddr.Multiaddr {
 
 // twinCalled notes that a copy of this node's key was started at from. It is said once: one start is a call at each address.
 func (t *loop) twinCalled(from multiaddr.Multiaddr) {
-	if !t.me.published { // it is the copy, and has reached itself at an address that both tell
+	if !t.me.Published { // it is the copy, and has reached itself at an address that both tell
 		return
 	}
 	if t.me.copiedAt == nil {
@@ -190,7 +190,7 @@ type Identity struct {
 // Identity says how this node stands with its own identity.
 func (r *Replica) Identity(ctx context.Context) (i Identity, err error) {
 	err = r.do(ctx, func(t *loop) {
-		i = Identity{Moved: t.me.moved, Stopped: t.me.conflict, Withdrawn: t.me.withdrew, CopiedAt: t.me.copiedAt}
+		i = Identity{Moved: t.me.Moved, Stopped: t.me.Conflict, Withdrawn: t.me.withdrew, CopiedAt: t.me.copiedAt}
 	})
 	return i, err
 }
@@ -344,7 +344,7 @@ func (r *Replica) cloneFound(ctx context.Context, addr multiaddr.Multiaddr) {
 	r.counters.one(CountIdentity, "stopped")
 	r.log.Error("another process uses this identity: this node does not write", "address", addr)
 	select { // not do, which would wait for Run to begin
-	case r.commands <- func(t *loop) { t.me.conflict = true }:
+	case r.commands <- func(t *loop) { t.me.Conflict = true }:
 	case <-r.idle:
 	case <-ctx.Done():
 	}

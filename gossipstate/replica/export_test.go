@@ -183,7 +183,7 @@ func TestANodeThatLostItsStoreImportsItsOwnState(t *testing.T) {
 		require.Equal(t, []ImportResult{ImportStale, ImportApplied}, again.load(t, backup, true), "of itself on members it has said newer things")
 		require.Equal(t, []ImportResult{ImportStale, ImportApplied}, again.load(t, backup, false))
 		require.Equal(t, "from the first life", again.get(t, "mine"))
-		require.Equal(t, again.me(t).generation, again.digest(t, "main", again.self).Generation, "signed anew in this life")
+		require.Equal(t, again.me(t).Generation, again.digest(t, "main", again.self).Generation, "signed anew in this life")
 		again.set(t, "other", "from the second life")
 		again.kill()
 		third := c.start(withKey(n.key), withStore(st), withFirstSync(0))
@@ -203,9 +203,9 @@ func TestAnImportOfOwnStateIsMergedWithWhatWasWrittenSince(t *testing.T) {
 		n.kill()
 		again := c.start(withKey(n.key), withFirstSync(0))
 		again.set(t, "new", "from the second life")
-		before := again.me(t).generation
+		before := again.me(t).Generation
 		require.Equal(t, []ImportResult{ImportApplied}, again.load(t, backup, true))
-		require.Equal(t, before, again.me(t).generation, "a dry run changes nothing")
+		require.Equal(t, before, again.me(t).Generation, "a dry run changes nothing")
 		require.Equal(t, []ImportResult{ImportApplied}, again.load(t, backup, false))
 		require.Equal(t, []ImportResult{ImportStale}, again.load(t, backup, false))
 		require.Equal(t, "from the first life", again.get(t, "mine"))

@@ -94,7 +94,7 @@ type holder struct {
 
 // announceHolds keeps this node's keyHolds up to date. While it holds no lost writes, which is the rule, it writes nothing.
 func (t *loop) announceHolds(now time.Time) {
-	if !t.me.published || t.me.conflict || t.disk.fault != nil {
+	if !t.me.Writable() || t.disk.fault != nil {
 		return
 	}
 	var owners []gossipstate.ID
@@ -142,7 +142,7 @@ func (t *loop) holdsOurs(member gossipstate.ID) bool {
 func (t *loop) visitHolders(now time.Time) {
 	for member, h := range t.recovery.holders {
 		t.noteHolder(member) // it may have been forgotten
-		if !t.me.published || t.me.conflict || now.Before(h.due) || t.live.Status(member) != liveness.Alive {
+		if !t.me.Writable() || now.Before(h.due) || t.live.Status(member) != liveness.Alive {
 			continue
 		}
 		h.pause = min(max(2*h.pause, pullPauseMin), pullPauseMax)

@@ -104,7 +104,7 @@ func (im *Import) Add(ctx context.Context, s *Snapshot) (result ImportResult, er
 		return "", ErrStopped
 	}
 	stopped := im.r.do(ctx, func(t *loop) {
-		if !t.me.published && (s.topic != wire.Members || s.Digest().Owner != t.r.self) {
+		if !t.me.Published && (s.topic != wire.Members || s.Digest().Owner != t.r.self) {
 			result, err = ImportRefused, errListless
 			return
 		}

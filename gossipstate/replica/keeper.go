@@ -31,7 +31,7 @@ func (t *loop) keeperView(tt *topicState, now time.Time) *keeper.View {
 
 // keepKeys commits what the keeper of each topic decides: it adopts the shared keys of gone owners and maintains this node's copies.
 func (t *loop) keepKeys(now time.Time) {
-	if !t.me.published || t.me.conflict || t.me.status == wire.Leaving {
+	if !t.me.Writable() || t.me.Status == wire.Leaving {
 		return
 	}
 	for _, tt := range t.userTopics() {

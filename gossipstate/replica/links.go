@@ -141,7 +141,7 @@ func (t *loop) connected(p peer.ID) {
 	l.speaks = true
 	l.syncPause = 0
 	l.syncAt = time.Now()
-	if t.me.published && t.r.self.Compare(l.owner) > 0 { // a node that starts waits for nobody
+	if t.me.Published && t.r.self.Compare(l.owner) > 0 { // a node that starts waits for nobody
 		l.syncAt = l.syncAt.Add(yieldSync)
 	}
 }

@@ -18,11 +18,11 @@ import (
 // said.
 func (t *loop) load() error {
 	if t.r.cfg.Store == nil {
-		t.me.generation = gossipstate.Generation(uint64(time.Now().Unix())<<16 | uint64(rand.Uint32N(1<<16)))
+		t.me.Generation = gossipstate.Generation(uint64(time.Now().Unix())<<16 | uint64(rand.Uint32N(1<<16)))
 		return nil
 	}
 	var err error
-	if t.me.generation, err = t.r.cfg.Store.NextGeneration(time.Now(), uint16(rand.Uint32N(1<<16))); err != nil {
+	if t.me.Generation, err = t.r.cfg.Store.NextGeneration(time.Now(), uint16(rand.Uint32N(1<<16))); err != nil {
 		return fmt.Errorf("taking a generation: %w", err)
 	}
 	if err := t.loadNotes(); err != nil {
@@ -234,7 +234,7 @@ func (t *loop) revive(tt *topicState, now time.Time) error {
 
 // reviveUnclaimed revives what no peer has given back in the first syncs.
 func (t *loop) reviveUnclaimed(now time.Time) {
-	if len(t.disk.remains) == 0 || !t.me.published || t.caughtUp.IsZero() || t.disk.fault != nil ||
+	if len(t.disk.remains) == 0 || !t.me.Published || t.caughtUp.IsZero() || t.disk.fault != nil ||
 		now.Sub(t.caughtUp) < reviveSyncs*t.r.cfg.AntiEntropy {
 		return
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/recovery"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
@@ -111,8 +112,8 @@ func newLoop(r *Replica) (*loop, error) {
 		r: r, live: live, rng: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
 		topics: map[string]*topicState{}, links: map[peer.ID]*link{}, pulls: map[pullKey]*pull{},
 		dials: liveness.NewDials(), feeds: map[*feed[Transition]]bool{}, firstSync: make(chan struct{}), disk: newDisk(),
-		recovery: newRecoveryState(),
-		unfit:    unfit{}, budget: newBudget(r.cfg.Topics),
+		me: identity{Self: policy.Self{ID: r.self}}, recovery: newRecoveryState(),
+		unfit: unfit{}, budget: newBudget(r.cfg.Topics),
 		sleepers: newSleepers(), lifeChecks: rate.NewLimiter(beatCheckRate, beatCheckBurst),
 		strangers: newNonMemberLimiter(), vain: rate.NewLimiter(vainRate, vainBurst), sessionBytes: sessionBytes,
 	}
@@ -373,19 +374,19 @@ func (t *loop) nextTick(now time.Time) time.Time {
 
 // nextRound is when the next own beat is due, or a whole part of the interval before it when that is too long to sleep.
 func (t *loop) nextRound(now time.Time) time.Time {
-	if t.me.interval == 0 {
+	if t.me.Interval == 0 {
 		return now.Add(tickIdle)
 	}
-	parts := (t.me.interval + tickIdle - 1) / tickIdle
-	pause := t.me.interval / parts
-	return now.Add(pause - now.Sub(t.me.t0)%pause)
+	parts := (t.me.Interval + tickIdle - 1) / tickIdle
+	pause := t.me.Interval / parts
+	return now.Add(pause - now.Sub(t.me.T0)%pause)
 }
 
 // speak has the own beat that is due go out to the neighbours, but for those that are about to be answered.
 func (t *loop) speak(now time.Time) {
 	for _, l := range t.links {
 		b := l.beats
-		if b == nil || b.due.IsZero() || now.Before(b.due) || b.answered && now.Sub(b.due) < t.me.interval/2 {
+		if b == nil || b.due.IsZero() || now.Before(b.due) || b.answered && now.Sub(b.due) < t.me.Interval/2 {
 			continue
 		}
 		b.answered = false
@@ -398,10 +399,10 @@ func (t *loop) speak(now time.Time) {
 // the other.
 func (t *loop) answer(l *link, now time.Time) {
 	b := l.beats
-	if t.r.self.Compare(l.owner) < 0 || b.interval != t.me.interval || b.due.IsZero() {
+	if t.r.self.Compare(l.owner) < 0 || b.interval != t.me.Interval || b.due.IsZero() {
 		return
 	}
-	b.answered = now.Add(beatEarly).Sub(t.me.t0)%t.me.interval < beatEarly+inStep
+	b.answered = now.Add(beatEarly).Sub(t.me.T0)%t.me.Interval < beatEarly+inStep
 	if b.answered && !now.Add(beatEarly).Before(b.due) {
 		b.wake()
 	}

@@ -177,7 +177,7 @@ func TestAnIdleTableSleepsBetweenItsBeatsAndWakesForWhatIsDue(t *testing.T) {
 		c := newCluster(t)
 		nodes := c.mesh(3)
 		var onBeat time.Time
-		nodes[0].inLoop(t, func(tb *loop) { onBeat = tb.me.t0.Add(time.Duration(tb.me.beat(time.Now())+2) * tb.me.interval) })
+		nodes[0].inLoop(t, func(tb *loop) { onBeat = tb.me.T0.Add(time.Duration(tb.me.Beat(time.Now())+2) * tb.me.Interval) })
 		time.Sleep(time.Until(onBeat.Add(into)))
 
 		var idle, bySync, sooner, byPull time.Duration
@@ -220,8 +220,8 @@ func TestBeatsAreDueAtWholeMultiplesOfTheInterval(t *testing.T) {
 		for _, n := range []*node{a, b} {
 			<-n.Ready()
 			n.inLoop(t, func(tb *loop) {
-				require.Zero(t, tb.me.t0.UnixNano()%int64(tb.me.interval))
-				require.GreaterOrEqual(t, tb.me.beat(time.Now()), uint32(1), "the first one is due at once")
+				require.Zero(t, tb.me.T0.UnixNano()%int64(tb.me.Interval))
+				require.GreaterOrEqual(t, tb.me.Beat(time.Now()), uint32(1), "the first one is due at once")
 			})
 		}
 	})
@@ -238,7 +238,7 @@ func TestNeighboursHearEveryBeatHoweverTheirClocksDiffer(t *testing.T) {
 				if larger.self.Compare(nodes[1].self) < 0 {
 					larger = nodes[1]
 				}
-				larger.inLoop(t, func(tb *loop) { tb.me.t0 = tb.me.t0.Add(-ahead) })
+				larger.inLoop(t, func(tb *loop) { tb.me.T0 = tb.me.T0.Add(-ahead) })
 				time.Sleep(5 * time.Second)
 				heard := func(n *node) (at time.Time) {
 					n.inLoop(t, func(tb *loop) { at = tb.randomLink(func(*link) bool { return true }).beats.heard })

@@ -134,7 +134,7 @@ func (r *Replica) Members(ctx context.Context) (members []Member, err error) {
 				Heard: m.Heard, Generation: m.Generation, Version: m.Version, Agent: string(t.describedAs(m.Owner, keyAgent)),
 				Since: m.Since, Accusers: peersOf(m.Accusers), Refuter: peerOrNone(m.Refuter), Refuted: m.Refuted,
 			}
-			if out.Self && !t.me.published { // what is held is how its last life ended
+			if out.Self && !t.me.Published { // what is held is how its last life ended
 				out.Status = liveness.Alive.String()
 			}
 			// Tags that do not decode are an owner's own fault and shown as none.
@@ -266,10 +266,10 @@ func (r *Replica) tell(ctx context.Context, p peer.ID, v gossipstate.Version) er
 
 // sayLeaving signs the last digest of this process and returns the peers to tell and the version to tell them.
 func (t *loop) sayLeaving() ([]peer.ID, gossipstate.Version, error) {
-	if !t.me.published || t.me.conflict {
+	if !t.me.Writable() {
 		return nil, 0, nil
 	}
-	t.me.status = wire.Leaving
+	t.me.Status = wire.Leaving
 	if _, err := t.commit(t.members(), t.acquitting(), time.Now()); err != nil {
 		return nil, 0, err
 	}

@@ -187,7 +187,7 @@ func fullNames(value []byte, owner gossipstate.ID) (limit uint64, named bool) {
 // publishFull brings this node's keyFull up to date with the owners that it refuses.
 func (t *loop) publishFull(refused []gossipstate.ID, now time.Time) {
 	value := encodeFull(t.r.cfg.MaxMemory, refused)
-	if !t.me.published || t.me.conflict || bytes.Equal(value, t.describedAs(t.r.self, keyFull)) || !t.budget.publishes.AllowN(now, 1) {
+	if !t.me.Writable() || bytes.Equal(value, t.describedAs(t.r.self, keyFull)) || !t.budget.publishes.AllowN(now, 1) {
 		return
 	}
 	if _, err := t.commit(t.members(), []gossipstate.Mutation{{Key: keyFull, Value: value, Delete: value == nil}}, now); err != nil {

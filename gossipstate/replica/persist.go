@@ -162,7 +162,7 @@ func (t *loop) retryStore(now time.Time) {
 // storeOwnAnew writes those of this node's copies that are not on disk as they are here. Before the first publication that is no fault:
 // peers give them back, and it stores them.
 func (t *loop) storeOwnAnew(now time.Time) error {
-	if !t.me.published {
+	if !t.me.Published {
 		return nil
 	}
 	for _, name := range t.r.topics {
@@ -184,17 +184,17 @@ func (t *loop) raiseGeneration(above gossipstate.Generation) error {
 		return store.ErrGenerationExhausted
 	}
 	if t.r.cfg.Store == nil {
-		t.me.generation = max(t.me.generation, above+1)
+		t.me.Generation = max(t.me.Generation, above+1)
 		return nil
 	}
-	if above < t.me.generation {
+	if above < t.me.Generation {
 		return nil
 	}
 	g, err := t.r.cfg.Store.NextGenerationAbove(above)
 	if err != nil {
 		return fmt.Errorf("taking a generation above %d: %w", above, err)
 	}
-	t.me.generation = g
+	t.me.Generation = g
 	return nil
 }
 

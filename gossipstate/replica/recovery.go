@@ -86,7 +86,7 @@ func (t *loop) withholds(tt *topicState, want wire.Want, p peer.ID) bool {
 func (t *loop) fetchOwn(tt *topicState, p peer.ID) {
 	key := fetchKey{tt.name, p}
 	from, err := OwnerOf(p)
-	if err != nil || t.me.conflict || t.recovery.fetches[key] || len(t.recovery.fetches) >= t.share(from, maxFetches) {
+	if err != nil || t.me.Conflict || t.recovery.fetches[key] || len(t.recovery.fetches) >= t.share(from, maxFetches) {
 		return
 	}
 	t.recovery.fetches[key] = true
@@ -122,7 +122,7 @@ func (t *loop) collectLost(tt *topicState, v *wire.Verified, a arrival, now time
 // mergeLost merges the lost states that wait on tt into this node's own, once it has published itself. After an error they go on
 // waiting, and peers keep their copies.
 func (t *loop) mergeLost(tt *topicState, now time.Time) error {
-	if !t.me.published || t.me.conflict {
+	if !t.me.Writable() {
 		return nil
 	}
 	for {
@@ -227,7 +227,7 @@ func (t *loop) syncedFully(now time.Time) {
 // releaseRumors publishes what holdsRumors has kept back, if it need not wait any more.
 func (t *loop) releaseRumors(now time.Time) {
 	for _, tt := range t.topics {
-		if own, _, _ := tt.state.Digest(t.r.self); t.me.published && own.Version > tt.published && !t.holdsRumors(tt, now) {
+		if own, _, _ := tt.state.Digest(t.r.self); t.me.Published && own.Version > tt.published && !t.holdsRumors(tt, now) {
 			tt.wakePublisher()
 		}
 	}

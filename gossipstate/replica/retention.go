@@ -115,8 +115,8 @@ func (t *loop) newestBeat(topic string, owner gossipstate.ID) *wire.Beat {
 		return nil
 	}
 	b, known := t.live.NewestBeat(owner)
-	if owner == t.r.self && t.me.published && t.me.beat(time.Now()) > 0 {
-		b, known = t.me.chain.Beat(t.me.beat(time.Now())), true
+	if owner == t.r.self && t.me.Published && t.me.Beat(time.Now()) > 0 {
+		b, known = t.me.Chain.Beat(t.me.Beat(time.Now())), true
 	}
 	if !known {
 		return nil
@@ -153,7 +153,7 @@ func (t *loop) graceEnds() time.Time { return t.began.Add(t.r.cfg.Liveness.Forge
 // toldForgotten follows a peer's word that it has forgotten this node. It counts before the first publication alone, and only
 // when this node was away for long by its own stamps too: else any peer could have it withdraw what it wrote.
 func (t *loop) toldForgotten(f *wire.Forgotten, now time.Time) {
-	if f == nil || t.me.published || t.me.returned {
+	if f == nil || t.me.Published || t.me.returned {
 		return
 	}
 	if !t.wasAwayForLong(now) {

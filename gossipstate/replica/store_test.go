@@ -76,7 +76,7 @@ func TestARestartPublishesADigestAndNotTheNamespace(t *testing.T) {
 		require.NoError(t, err)
 		u, err := wire.UnmarshalUpdate(m.GetData())
 		require.NoError(t, err)
-		require.Equal(t, again.me(t).generation, u.Digest.Generation)
+		require.Equal(t, again.me(t).Generation, u.Digest.Generation)
 		require.EqualValues(t, 21, u.Digest.Version)
 		require.Less(t, len(m.GetData()), 4_000)
 	})
@@ -197,7 +197,7 @@ func TestANodeThatPublishedBeforeItGotItsStateBackTakesItThen(t *testing.T) {
 				again.set(t, "mine", "from the second life") // no conflict with itself
 				within(t, time.Second, "and is heard", func() bool { return other.get(t, "mine") == "from the second life" })
 				for _, topic := range []string{"members", "main"} {
-					require.Equal(t, again.me(t).generation, other.digest(t, topic, n.self).Generation)
+					require.Equal(t, again.me(t).Generation, other.digest(t, topic, n.self).Generation)
 				}
 			})
 		})

@@ -180,7 +180,7 @@ func (s *session) answersTo(t *loop, topic string, wants []wire.Want, once bool)
 		if t.withholds(t.topics[topic], want, s.peer) {
 			continue
 		}
-		if want.Owner == t.r.self && !t.me.published && !s.lists {
+		if want.Owner == t.r.self && !t.me.Published && !s.lists {
 			continue // it signs that again in a moment, without what others may have replaced since they forgot it
 		}
 		d, signed, held := state.Digest(want.Owner)

@@ -14,7 +14,7 @@ const accuseEvery = publishEvery
 // heed gives the failure detector whom owner accuses, as its copy of members says it now. Before this node takes part itself it
 // heeds nobody: what it has on disk may long be withdrawn.
 func (p *process) heed(owner wire.ID, now time.Time) {
-	if p.node.follows || !p.me.published {
+	if p.node.follows || !p.me.Published {
 		return
 	}
 	var list []liveness.Accusation

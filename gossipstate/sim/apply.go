@@ -35,7 +35,7 @@ func (p *process) receive(t *topic, v *wire.Verified, a arrival, now time.Time) 
 	outcome gossipstate.Outcome, newer bool, err error,
 ) {
 	owner := v.Update().Digest.Owner
-	if owner == p.node.id && p.me.published {
+	if owner == p.node.id && p.me.Published {
 		outcome, err = p.receiveOwn(t, v, a, now)
 		return outcome, false, err
 	}
@@ -141,7 +141,7 @@ func (p *process) tellLiveness(d *wire.Digest, heard, now time.Time) {
 
 // withdrawBeaten writes tombstones for this node's live entries that a change of another owner has beaten.
 func (p *process) withdrawBeaten(t *topic, result *gossipstate.Result, now time.Time) {
-	if !p.me.published || p.me.conflict {
+	if !p.me.Writable() {
 		return
 	}
 	var keys []string

@@ -46,8 +46,8 @@ func (p *process) takeProbes(l *link, probes []wire.BeatProbe, now time.Time) {
 // newestBeat is the newest beat known of owner; nil when there is none.
 func (p *process) newestBeat(owner wire.ID, now time.Time) *wire.Beat {
 	b, known := p.live.NewestBeat(owner)
-	if k := p.me.beat(now); owner == p.node.id && p.me.published && k > 0 {
-		b, known = p.me.chain.Beat(k), true
+	if k := p.me.Beat(now); owner == p.node.id && p.me.Published && k > 0 {
+		b, known = p.me.Chain.Beat(k), true
 	}
 	if !known {
 		return nil

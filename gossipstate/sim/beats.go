@@ -96,13 +96,13 @@ func (l *link) placed(now time.Time) bool { return l.beats != nil || now.Before(
 
 // takesPart says whether this node beats: it has published, does not leave, and its identity is its own.
 func (p *process) takesPart() bool {
-	return p.me.published && p.me.status != wire.Leaving && !p.me.conflict
+	return p.me.Published && p.me.Status != wire.Leaving && !p.me.Conflict
 }
 
 func (p *process) newBeatLink(l *link, opened bool) *beatLink {
 	now := p.s.now()
 	l.beats = &beatLink{
-		p: p, link: l, opened: opened, began: now, returned: now.Before(l.heldUntil), heard: now, interval: p.me.interval,
+		p: p, link: l, opened: opened, began: now, returned: now.Before(l.heldUntil), heard: now, interval: p.me.Interval,
 		rate: rate.NewLimiter(frameRate, frameBurst), extra: rate.NewLimiter(extraRate, extraBurst),
 	}
 	return l.beats
@@ -149,9 +149,9 @@ func (p *process) countLinks(which func(*link) bool) (n int) {
 
 // scheduleBeats has the next own beat go to every neighbour when it is due.
 func (p *process) scheduleBeats(now time.Time) {
-	next := p.me.t0.Add(time.Duration(p.me.beat(now)+1) * p.me.interval).Sub(now)
+	next := p.me.T0.Add(time.Duration(p.me.Beat(now)+1) * p.me.Interval).Sub(now)
 	if next <= 0 {
-		next = p.me.interval // the chain has run out: it may not be renewed
+		next = p.me.Interval // the chain has run out: it may not be renewed
 	}
 	p.s.after(next, p, func() {
 		now := p.s.now()
@@ -174,7 +174,7 @@ func (p *process) sendBeat(l *link, now time.Time) {
 		hello = &wire.BeatHello{Salt: l.salt, Topics: topicNames[:]}
 		b.greeted = true
 	}
-	own := liveness.Own{Chain: p.me.chain, Beat: p.me.beat(now)}
+	own := liveness.Own{Chain: p.me.Chain, Beat: p.me.Beat(now)}
 	_, own.Digest, _ = p.topic[members].state.Digest(p.node.id)
 	f := b.talk.Frame(p.live, l.owner, &own, hello, p.fingerprints(l), now)
 	if p.node.replays {
@@ -224,7 +224,7 @@ func (p *process) keep(beats []wire.Beat) {
 
 // renewBeats signs a new chain before the old one runs out.
 func (p *process) renewBeats(now time.Time) {
-	if p.me.chain.Left(p.me.beat(now)) > liveness.ReanchorLeft || p.me.conflict {
+	if p.me.Chain.Left(p.me.Beat(now)) > liveness.ReanchorLeft || p.me.Conflict {
 		return
 	}
 	p.renewChain(now)
@@ -249,7 +249,7 @@ func (b *beatLink) receive(frame any) {
 	if f.Digest != nil && !b.announced(f.Digest, now) {
 		return
 	}
-	b.talk.Lacking(f.Unknown, p.me.chain)
+	b.talk.Lacking(f.Unknown, p.me.Chain)
 	b.compare(b.talk.Fingerprints(f), now)
 	b.takeBeats(f.Beats, now)
 	p.takeProbes(l, f.Probes, now)

@@ -222,7 +222,7 @@ func (p *process) sawTransition(tr *liveness.Transition) {
 
 // surelyAlive says whether m has been running and connected to by for so long that by must know.
 func (s *Sim) surelyAlive(by, m *node) bool {
-	if s.cfg.Loss > 0 || s.cfg.Break > 0 || m.proc == nil || !m.proc.me.published || m.proc.leaving != nil || m.isFrozen() {
+	if s.cfg.Loss > 0 || s.cfg.Break > 0 || m.proc == nil || !m.proc.me.Published || m.proc.leaving != nil || m.isFrozen() {
 		return false
 	}
 	settled := s.clock - s.proofTime()

@@ -288,7 +288,7 @@ func (p *play) known(node int) bool {
 		if n.index == node {
 			continue
 		}
-		if n.proc == nil || !n.proc.me.published || n.proc.leaving != nil || n.isFrozen() {
+		if n.proc == nil || !n.proc.me.Published || n.proc.leaving != nil || n.isFrozen() {
 			return false
 		}
 		for i, t := range n.proc.topic {
@@ -353,6 +353,6 @@ func TestNothingThatANodeSaysIsRefused(t *testing.T) {
 		require.Zero(t, c.Suspected+c.BeatsForged+c.BeatsOverBudget+c.DigestsFull+c.DigestsClockwork)
 		require.Positive(t, c.BeatsFresh)
 	}
-	require.LessOrEqual(t, w.nodes[0].proc.me.chain.Length(), uint32(80))
+	require.LessOrEqual(t, w.nodes[0].proc.me.Chain.Length(), uint32(80))
 	require.Greater(t, w.Members(1)[0].Version, wire.Version(2), "node 0 has renewed its chain")
 }

@@ -28,7 +28,7 @@ func (p *process) keepKeys(now time.Time) {
 			Keep: cfg.Keep, After: cfg.KeepAfter, ForgetAfter: cfg.Liveness.ForgetAfter, TombstoneTTL: cfg.TombstoneTTL,
 		})
 	}
-	if !p.me.published || p.leaving != nil || !p.keeper.Due(now) {
+	if !p.me.Published || p.leaving != nil || !p.keeper.Due(now) {
 		return
 	}
 	plan := p.keeper.Step(&keeper.View{State: t.state, Members: keeper.MembersOf(p.live, now), Now: now, Wall: p.node.wall(now)})

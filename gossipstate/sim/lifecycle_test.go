@@ -192,7 +192,7 @@ func TestANodeThatLostItsStoreMeetsWhatItSaidBefore(t *testing.T) {
 		w.Heal()
 		w.run(time.Second)
 		w.converge(2)
-		require.False(t, w.nodes[4].proc.me.conflict, w.seed())
+		require.False(t, w.nodes[4].proc.me.Conflict, w.seed())
 		w.requireQuiet()
 	})
 }

@@ -54,7 +54,7 @@ func (p *process) connected(e *edge, c *conn, side int) *link {
 	}
 	l.served, l.asked = rate.NewLimiter(syncRate, syncBurst), rate.NewLimiter(probeRate, probeBurst)
 	l.syncAt = now
-	if p.me.published && p.node.id.Compare(peer.id) > 0 { // a node that starts waits for nobody
+	if p.me.Published && p.node.id.Compare(peer.id) > 0 { // a node that starts waits for nobody
 		l.syncAt = now.Add(yieldSync)
 	}
 	p.links[e.at[side]] = l

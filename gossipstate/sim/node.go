@@ -11,6 +11,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/recovery"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
@@ -96,7 +97,7 @@ type process struct {
 	live  *liveness.Table
 	links []*link // by the node's edges; nil: not connected
 	pulls []*pull
-	me    identity
+	me    policy.Self
 
 	keeper *keeper.Keeper // of Main; nil before the first tick
 
@@ -150,7 +151,7 @@ func (s *Sim) start(n *node) {
 		panic("sim: the configuration was checked: " + err.Error())
 	}
 	p := &process{
-		s: s, node: n, began: s.clock, rng: rand.New(rand.NewPCG(s.cfg.Seed, uint64(n.index)<<32|n.starts)), live: live,
+		s: s, node: n, me: policy.Self{ID: n.id}, began: s.clock, rng: rand.New(rand.NewPCG(s.cfg.Seed, uint64(n.index)<<32|n.starts)), live: live,
 		links: make([]*link, len(n.edges)), dials: liveness.NewDials(),
 	}
 	for i, name := range topicNames {
@@ -174,7 +175,7 @@ func (p *process) load() {
 	d := &p.node.disk
 	now := p.s.now()
 	d.generation = max(d.generation+1, wire.Generation(uint64(p.node.wall(now).Unix())<<16|uint64(p.rng.Uint32N(1<<16))))
-	p.me.generation = d.generation
+	p.me.Generation = d.generation
 	for _, f := range d.quarantine {
 		p.quarantine.Add(f)
 	}

@@ -112,7 +112,7 @@ func (s *Sim) Up(node int) bool { return s.nodes[node].proc != nil }
 // Published says whether the node runs and has published itself.
 func (s *Sim) Published(node int) bool {
 	p := s.nodes[node].proc
-	return p != nil && p.me.published
+	return p != nil && p.me.Published
 }
 
 // Generation is the one of the node's newest process; 0 before its first start.
@@ -198,7 +198,7 @@ func (s *Sim) Converged() bool {
 		p := n.proc
 		switch {
 		case p == nil:
-		case !p.me.published && !n.follows:
+		case !p.me.Published && !n.follows:
 			return false
 		case first == nil:
 			first = p

@@ -106,11 +106,11 @@ func (s *Sim) Leave(node int) {
 		return
 	}
 	p.leaving = &leaving{}
-	if !p.me.published { // nor a follower: nobody knows of it
+	if !p.me.Published { // nor a follower: nobody knows of it
 		p.stop(true)
 		return
 	}
-	p.me.status = wire.Leaving
+	p.me.Status = wire.Leaving
 	p.commitOwn(p.topic[members], p.acquitting(), s.now())
 	for _, l := range p.links {
 		if l != nil {

@@ -8,46 +8,22 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// identity is what a process says about its node, and whether it may.
-type identity struct {
-	generation wire.Generation
-	status     wire.Status
-	chain      *liveness.Chain
-	t0         time.Time // when beat 0 was due
-	interval   time.Duration
-	published  bool // it has signed something in this generation
-	moved      bool // it has moved above a digest of its own that it did not sign, once
-	conflict   bool // it has seen a second one: it does not write any more
-}
-
-// renewChain makes a new beat chain whose first beat is due at once.
+// renewChain makes a new beat chain.
 func (p *process) renewChain(now time.Time) {
 	var seed [16]byte
 	binary.BigEndian.PutUint64(seed[:], p.rng.Uint64())
 	binary.BigEndian.PutUint64(seed[8:], p.rng.Uint64())
-	p.me.chain = liveness.NewChain(p.node.id, p.me.generation, seed, p.s.cfg.BeatLength)
-	p.me.t0 = now.Add(-p.me.interval)
+	p.me.RenewChain(seed, p.s.cfg.BeatLength, now, p.node.wall(now))
 }
 
-// beat is the index of the newest beat that is due at now, 0 for none.
-func (m *identity) beat(now time.Time) uint32 {
-	if m.chain == nil || now.Before(m.t0) {
-		return 0
-	}
-	return uint32(min(int64(now.Sub(m.t0)/m.interval), int64(m.chain.Length())))
-}
-
+// selfOn returns the fields that the process signs in a digest on t.
 func (p *process) selfOn(t *topic) gossipstate.Self {
-	self := gossipstate.Self{ID: p.node.id, Generation: p.me.generation, Status: p.me.status, Lineage: t.index != members}
+	self := p.me.On(topicNames[t.index], t.index != members)
 	if t.index == members {
-		self.BeatAnchor = p.me.chain.Anchor()
-		self.BeatT0 = uint64(p.node.wall(p.me.t0).UnixMilli())
-		self.BeatInterval = p.me.interval
-		self.BeatLength, self.BeatStrands = p.me.chain.Length(), p.me.chain.Strands()
+		self.BeatT0 = uint64(p.node.wall(p.me.T0).UnixMilli())
 	}
 	return self
 }
@@ -55,16 +31,15 @@ func (p *process) selfOn(t *topic) gossipstate.Self {
 // publishSelf signs the first digest of this process's generation, with the node's name: from here on it writes. It
 // comes after the first sync, or when Config.FirstSync is over.
 func (p *process) publishSelf() {
-	if p.me.published || p.leaving != nil || p.node.follows {
+	if p.me.Published || p.leaving != nil || p.node.follows {
 		return
 	}
 	now := p.s.now()
 	if !p.raiseGeneration(p.heldGeneration()) {
 		return
 	}
-	p.me.interval = p.s.cfg.Liveness.BeatInterval
+	p.me.Publish(p.s.cfg.Liveness.BeatInterval)
 	p.renewChain(now)
-	p.me.published = true
 	var mutations []gossipstate.Mutation
 	if name := p.topic[members].state.GetOwned(p.node.id, nameKey); !name.Live() {
 		mutations = append(mutations, gossipstate.Mutation{Key: nameKey, Value: fmt.Appendf(nil, "n%d", p.node.index)})
@@ -87,7 +62,7 @@ func (p *process) publishSelf() {
 func (p *process) renew(now time.Time) {
 	for _, t := range p.topic {
 		held, _, ok := t.state.Digest(p.node.id)
-		if !ok || held.Generation == p.me.generation {
+		if !ok || held.Generation == p.me.Generation {
 			continue
 		}
 		var keys []string
@@ -115,11 +90,11 @@ func (p *process) heldGeneration() wire.Generation {
 // raiseGeneration takes a generation above another's digest of this identity; false when there is none.
 func (p *process) raiseGeneration(above wire.Generation) bool {
 	if above == math.MaxUint64 {
-		p.me.conflict = true
+		p.me.Conflict = true
 		return false
 	}
-	p.me.generation = max(p.me.generation, above+1)
-	p.node.disk.generation = p.me.generation
+	p.me.Generation = max(p.me.Generation, above+1)
+	p.node.disk.generation = p.me.Generation
 	return true
 }
 
@@ -128,7 +103,7 @@ var ErrNotRunning = errors.New("sim: the node cannot write now")
 
 // commit changes the node's own namespace on t. Errors are those of gossipstate.State.Prepare, and ErrNotRunning.
 func (p *process) commit(t *topic, mutations []gossipstate.Mutation, now time.Time) error {
-	if !p.me.published || p.me.conflict {
+	if !p.me.Writable() {
 		return ErrNotRunning
 	}
 	wall := p.node.wall(now)
@@ -169,11 +144,11 @@ func (p *process) commitOwn(t *topic, mutations []gossipstate.Mutation, now time
 func (p *process) receiveOwn(t *topic, v *wire.Verified, a arrival, now time.Time) (gossipstate.Outcome, error) {
 	d := &v.Update().Digest
 	held, _, ok := t.state.Digest(p.node.id)
-	if ok && d.Compare(&held) <= 0 && !p.lacks(t, d) || p.me.conflict {
+	if ok && d.Compare(&held) <= 0 && !p.lacks(t, d) || p.me.Conflict {
 		p.node.Stale++
 		return gossipstate.Stale, nil
 	}
-	if d.Generation >= p.me.generation && !p.moveAbove(d, now) {
+	if d.Generation >= p.me.Generation && !p.moveAbove(d, now) {
 		return gossipstate.Stale, nil
 	}
 	outcome := gossipstate.Stale
@@ -193,18 +168,18 @@ func (p *process) receiveOwn(t *topic, v *wire.Verified, a arrival, now time.Tim
 // moveAbove takes a generation above d, once per process.
 func (p *process) moveAbove(d *wire.Digest, now time.Time) bool {
 	p.node.OwnNewer++
-	if p.me.moved || !p.raiseGeneration(d.Generation) {
-		p.me.conflict = true
+	if !p.me.MayMoveAbove(d.Generation) || !p.raiseGeneration(d.Generation) {
+		p.me.Conflict = true
 		return false
 	}
-	p.me.moved = true
+	p.me.Moved = true
 	p.renewChain(now) // it is bound to the generation
 	return true
 }
 
 // expire writes tombstones for this node's keys whose time is over.
 func (p *process) expire(t *topic, now time.Time) {
-	if !p.me.published || p.me.conflict {
+	if !p.me.Writable() {
 		return
 	}
 	var expired []gossipstate.Mutation

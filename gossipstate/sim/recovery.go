@@ -70,13 +70,13 @@ func (p *process) fetchOwn(t *topic, from *link) {
 // collectLost takes a part of a snapshot of this node that a peer hands back.
 func (p *process) collectLost(t *topic, v *wire.Verified, from wire.ID, now time.Time) {
 	d := &v.Update().Digest
-	if p.me.conflict || p.me.published && d.Generation > p.me.generation && !p.moveAbove(d, now) {
+	if p.me.Conflict || p.me.Published && d.Generation > p.me.Generation && !p.moveAbove(d, now) {
 		return
 	}
 	if _, err := t.lost.Add(v, from, now); err != nil {
 		p.s.fail("node %d: its own snapshot does not match: %v", p.node.index, err)
 	}
-	if p.me.published {
+	if p.me.Published {
 		p.renew(now)
 		p.mergeLost(t, now)
 	}
@@ -84,7 +84,7 @@ func (p *process) collectLost(t *topic, v *wire.Verified, from wire.ID, now time
 
 // mergeLost merges the states that peers have handed back into this node's own.
 func (p *process) mergeLost(t *topic, now time.Time) {
-	for !p.me.conflict && p.s.violation == nil {
+	for !p.me.Conflict && p.s.violation == nil {
 		own, _, _ := t.state.Digest(p.node.id)
 		lost := t.lost.Next(&own)
 		if lost == nil {

@@ -1,0 +1,78 @@
+package policy
+
+// This file holds what a node signs about itself, and the rules for a duplicate identity.
+
+import (
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// Self is the identity of one process: its generation, its beat chain, and whether it may still write.
+type Self struct {
+	ID         gossipstate.ID
+	Generation gossipstate.Generation
+	First      gossipstate.Generation // the generation of the first publication
+	Status     wire.Status
+	Chain      *liveness.Chain // nil before the first publication
+	T0         time.Time       // when beat 0 of Chain was due
+	Interval   time.Duration   // between beats; 0 before the first publication
+	Published  bool            // the process has signed its first digest
+	Moved      bool            // it has raised its generation above a digest of its identity that it did not sign
+	Conflict   bool            // another process uses the identity, so this one no longer writes
+}
+
+// Writable reports whether the process may sign changes.
+func (s *Self) Writable() bool { return s.Published && !s.Conflict }
+
+// Publish marks the start of the process's writes. The caller then makes the first chain with RenewChain.
+func (s *Self) Publish(interval time.Duration) {
+	s.Interval, s.First, s.Published = interval, s.Generation, true
+}
+
+// RenewChain makes a new beat chain. Its first beat is due at once, because a neighbour starts monitoring with the first beat that
+// it sees. Later beats are due at whole multiples of the interval by the wall clock, which shows wall at now. Nodes with the same
+// interval and good clocks then wake up once to both send and receive.
+func (s *Self) RenewChain(seed [16]byte, length uint32, now, wall time.Time) {
+	s.Chain = liveness.NewChain(s.ID, s.Generation, seed, length)
+	s.T0 = now.Add(-s.Interval)
+	if s.Interval > 0 {
+		s.T0 = s.T0.Add(-time.Duration(wall.UnixNano() % int64(s.Interval))) // Truncate would drop the monotonic reading
+	}
+}
+
+// Beat returns the index of the newest beat that is due at now, or 0 if there is none.
+func (s *Self) Beat(now time.Time) uint32 {
+	if s.Chain == nil || now.Before(s.T0) {
+		return 0
+	}
+	return uint32(min(int64(now.Sub(s.T0)/s.Interval), int64(s.Chain.Length())))
+}
+
+// ClockSet reports whether the wall clock has jumped since the chain began, because it was set or the machine was suspended.
+func (s *Self) ClockSet(now time.Time) bool {
+	byWall, byMonotonic := now.Round(0).Sub(s.T0), now.Sub(s.T0)
+	return (byWall - byMonotonic).Abs() > liveness.ClockLeap
+}
+
+// On returns the fields that the process signs in a digest on topic.
+func (s *Self) On(topic string, lineage bool) gossipstate.Self {
+	self := gossipstate.Self{ID: s.ID, Generation: s.Generation, Status: s.Status, Lineage: lineage}
+	if topic == wire.Members {
+		self.BeatAnchor, self.BeatT0, self.BeatInterval = s.Chain.Anchor(), uint64(s.T0.UnixMilli()), s.Interval
+		self.BeatLength, self.BeatStrands = s.Chain.Length(), s.Chain.Strands()
+	}
+	return self
+}
+
+// MayMoveAbove reports whether the process may answer a digest of its identity and of that generation, which it did not sign, by taking
+// a higher generation. If not, it must stop writing.
+//
+// It may do so once, which covers a lost store and a clock that went back. A second such digest means that another process does the
+// same. Of two such processes the younger stops: a generation holds 16 random bits, so one that is exactly one above First was taken
+// in answer to it, by a process that was there before.
+func (s *Self) MayMoveAbove(generation gossipstate.Generation) bool {
+	return !s.Moved && generation != s.First+1
+}
