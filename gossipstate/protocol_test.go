@@ -38,6 +38,7 @@ func protocolText(t *testing.T) string {
 // their own business.
 var packageDirs = map[string]string{
 	"gossipstate": ".", "wire": "wire", "liveness": "liveness", "replica": "replica", "reconcile": "reconcile", "nonce": "../nonce",
+	"probe": "replica/internal/probe",
 }
 
 // limitRow is a row of a table of constants: `package.Name` | value |

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/probe"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -457,7 +458,7 @@ func (t *loop) admitBeats(stream network.Stream, opened bool) bool {
 	}
 	l.beats = &beatLink{
 		stream: stream, opened: opened, began: now, returned: l.awaited(now), ourTopics: t.r.topics, heard: now,
-		interval: t.me.Interval, learnAt: now.Add(portLearnDelay), resets: isTCP(stream.Conn().RemoteMultiaddr()),
+		interval: t.me.Interval, learnAt: now.Add(portLearnDelay), resets: probe.IsTCP(stream.Conn().RemoteMultiaddr()),
 		hurry: make(chan struct{}, 1), extra: rate.NewLimiter(extraRate, extraBurst),
 	}
 	t.r.host.ConnManager().Protect(l.peer, beatService) // whom a connection manager cuts off looks lost

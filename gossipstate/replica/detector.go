@@ -3,14 +3,12 @@ package replica
 import (
 	"context"
 	"errors"
-	"slices"
-	"syscall"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/record"
 	"github.com/multiformats/go-multiaddr"
-	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
@@ -277,40 +275,11 @@ func (t *loop) learnPorts(now time.Time) {
 		b.learnAt = now.Add(portLearnRetry)
 		p, signed := l.peer, t.addrsOf(l.owner)
 		t.tasks.spawn(func(ctx context.Context) {
-			if port := t.r.listens(ctx, p, t.r.dialable(p, signed)); port != nil {
+			if port := t.r.prober.ListenAddr(ctx, p, t.r.prober.Dialable(p, signed)); port != nil {
 				t.r.do(ctx, func(*loop) { b.port = port })
 			}
 		})
 	}
-}
-
-// listens is one of addrs at which p itself listens by TCP, the first to answer; nil when none does.
-func (r *Replica) listens(ctx context.Context, p peer.ID, addrs []multiaddr.Multiaddr) multiaddr.Multiaddr {
-	ctx, cancel := context.WithTimeout(ctx, r.dialTimeout)
-	defer cancel()
-	addrs = slices.DeleteFunc(addrs, func(addr multiaddr.Multiaddr) bool { return !isTCP(addr) || !manet.IsThinWaist(addr) })
-	for _, c := range r.host.Network().ConnsToPeer(p) {
-		if c.Stat().Direction == network.DirOutbound && slices.ContainsFunc(addrs, c.RemoteMultiaddr().Equal) {
-			return c.RemoteMultiaddr() // it has answered there
-		}
-	}
-	answered := make(chan multiaddr.Multiaddr, len(addrs))
-	for _, addr := range addrs {
-		go func() {
-			if r.handshake(ctx, p, addr) != nil {
-				addr = nil
-			}
-			answered <- addr
-		}()
-	}
-	var first multiaddr.Multiaddr
-	for range addrs { // all of them, so that no goroutine outlives this
-		if addr := <-answered; addr != nil && first == nil {
-			first = addr
-			cancel()
-		}
-	}
-	return first
 }
 
 // portOf is where owner, a neighbour, is known to listen by TCP; nil when that is not known.
@@ -332,7 +301,7 @@ func (t *loop) probeLatePorts(now time.Time) {
 		b.knocked = now
 		port, heard := b.port, b.heard
 		t.tasks.spawn(func(ctx context.Context) {
-			if t.r.refuses(ctx, port) {
+			if t.r.prober.Refuses(ctx, port) {
 				t.r.do(ctx, func(t *loop) { t.portRefused(l, b, heard) })
 			}
 		})
@@ -348,19 +317,6 @@ func (t *loop) portRefused(l *link, b *beatLink, heard time.Time) {
 	}
 }
 
-// refuses says whether nothing listens at port.
-func (r *Replica) refuses(ctx context.Context, port multiaddr.Multiaddr) bool {
-	ctx, cancel := context.WithTimeout(ctx, r.dialTimeout)
-	defer cancel()
-	var d manet.Dialer
-	conn, err := d.DialContext(ctx, port)
-	if err != nil {
-		return errors.Is(err, syscall.ECONNREFUSED)
-	}
-	_ = conn.Close()
-	return false
-}
-
 // mayProbePort says whether a late beat is a reason to knock now.
 func (b *beatLink) mayProbePort(now time.Time) bool {
 	return b.port != nil && !b.resets && now.Sub(b.knocked) >= 2*b.interval
@@ -373,4 +329,43 @@ func (b *beatLink) portProbeDelay() time.Duration { return b.interval * 5 / 4 }
 // that.
 func (t *loop) resetStream(s network.Stream) {
 	t.tasks.spawn(func(context.Context) { s.Reset() })
+}
+
+// dial finds out what became of a member; false when too many are dialled already: then q is not told. port is where the member is
+// known to listen, nil when that is not known.
+func (t *loop) dial(q liveness.Inquiry, port multiaddr.Multiaddr, now time.Time) bool {
+	proof, _ := t.live.Proof(q.Owner)
+	q.Generation = proof.Generation
+	begin, ok := t.dials.Ask(q, now)
+	if !begin {
+		return ok
+	}
+	p, signed := PeerOf(q.Owner), t.addrsOf(q.Owner)
+	return t.tasks.spawn(func(ctx context.Context) {
+		answer := t.r.prober.Reach(ctx, p, t.r.prober.Dialable(p, signed), port)
+		t.r.do(ctx, func(t *loop) {
+			t.r.counters.one(CountProbe, dialLabels[answer])
+			t.dials.Ended(q.Owner, answer, time.Now())
+		})
+	})
+}
+
+var dialLabels = map[liveness.Answer]string{
+	liveness.Reached: "reached", liveness.PortRefused: "port_refused", liveness.Unreachable: "unreachable",
+}
+
+// addrsOf are the addresses that owner has signed; nil when it has told none.
+func (t *loop) addrsOf(owner gossipstate.ID) []multiaddr.Multiaddr {
+	described := t.describedAs(owner, keyAddrs)
+	if described == nil {
+		return nil
+	}
+	_, untyped, err := record.ConsumeEnvelope(described, peer.PeerRecordEnvelopeDomain)
+	if err != nil {
+		return nil
+	}
+	if rec, ok := untyped.(*peer.PeerRecord); ok && rec.PeerID == PeerOf(owner) {
+		return rec.Addrs
+	}
+	return nil
 }

@@ -1,25 +1,19 @@
 package replica
 
 import (
-	"context"
-	"errors"
-	"fmt"
 	"io"
 	"strings"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/libp2p/go-libp2p"
-	"github.com/libp2p/go-libp2p/core/control"
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/record"
 	"github.com/libp2p/go-libp2p/p2p/protocol/ping"
 	"github.com/multiformats/go-multiaddr"
-	manet "github.com/multiformats/go-multiaddr/net"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -185,56 +179,6 @@ func TestUrgentFramesKeepToTheRateOfTheStream(t *testing.T) {
 	})
 }
 
-func TestWhatDialsShowIsJudged(t *testing.T) {
-	type step struct {
-		after time.Duration
-		attempt
-	}
-	no, yes, refused := errors.New("no"), error(nil), fmt.Errorf("dial: %w", syscall.ECONNREFUSED)
-	tests := map[string]struct {
-		steps []step
-		open  int
-		tells int
-		want  liveness.Answer
-		took  time.Duration
-	}{
-		"no address":                     {nil, 0, 0, liveness.Unreachable, 0},
-		"a port that refuses":            {[]step{{5 * time.Millisecond, attempt{true, refused}}}, 1, 1, liveness.PortRefused, 5 * time.Millisecond},
-		"no answer at all":               {nil, 2, 1, liveness.Unreachable, liveness.DialTimeout},
-		"refused, and QUIC silent":       {[]step{{10 * time.Millisecond, attempt{true, refused}}}, 2, 1, liveness.PortRefused, 50 * time.Millisecond},
-		"refused, and QUIC in time":      {[]step{{10 * time.Millisecond, attempt{true, refused}}, {39 * time.Millisecond, attempt{false, yes}}}, 2, 1, liveness.Reached, 49 * time.Millisecond},
-		"one TCP address of two refuses": {[]step{{time.Millisecond, attempt{true, refused}}, {99 * time.Millisecond, attempt{true, yes}}}, 2, 2, liveness.Reached, 100 * time.Millisecond},
-		"one refuses and one is silent":  {[]step{{time.Millisecond, attempt{true, refused}}}, 2, 2, liveness.Unreachable, liveness.DialTimeout},
-		"two refuse":                     {[]step{{time.Millisecond, attempt{true, refused}}, {9 * time.Millisecond, attempt{true, refused}}}, 2, 2, liveness.PortRefused, 10 * time.Millisecond},
-		"where a refusal says nothing":   {[]step{{time.Millisecond, attempt{false, refused}}}, 1, 0, liveness.Unreachable, time.Millisecond},
-		"the port refuses, and another host is silent": {
-			[]step{{10 * time.Millisecond, attempt{true, refused}}}, 3, 1, liveness.PortRefused, 50 * time.Millisecond,
-		},
-		"another host refuses, and the port is silent": {
-			[]step{{10 * time.Millisecond, attempt{false, refused}}}, 2, 1, liveness.Unreachable, liveness.DialTimeout,
-		},
-		"a stranger at the address": {[]step{{time.Millisecond, attempt{true, no}}}, 1, 1, liveness.Unreachable, time.Millisecond},
-	}
-	for name, test := range tests {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				ctx, cancel := context.WithTimeout(t.Context(), liveness.DialTimeout)
-				defer cancel()
-				results := make(chan attempt, test.open)
-				go func() {
-					for _, s := range test.steps {
-						time.Sleep(s.after)
-						results <- s.attempt
-					}
-				}()
-				begun := time.Now()
-				require.Equal(t, test.want, judgeAttempts(ctx, results, test.open, test.tells))
-				require.Equal(t, test.took, time.Since(begun))
-			})
-		})
-	}
-}
-
 // realReplica is one on a host that listens on a TCP port of this machine.
 func realReplica(t *testing.T, change func(*Config)) (*Replica, host.Host) {
 	t.Helper()
@@ -245,41 +189,8 @@ func realReplica(t *testing.T, change func(*Config)) (*Replica, host.Host) {
 	change(&cfg)
 	r, err := newReplica(h, nil, cfg)
 	require.NoError(t, err)
-	r.dialTimeout = time.Minute // however much the machine has to do
+	r.prober.Timeout = time.Minute // long enough for a busy machine
 	return r, h
-}
-
-func TestAHandshakeOverTCPReachesAndAClosedPortRefuses(t *testing.T) {
-	r, _ := realReplica(t, func(*Config) {})
-	_, other := realReplica(t, func(*Config) {})
-	addrs := other.Addrs()
-	require.Equal(t, liveness.Reached, r.reach(t.Context(), other.ID(), addrs, nil))
-	require.Equal(t, liveness.Unreachable, r.reach(t.Context(), newPeerID(t), addrs, nil), "whoever listens there is another")
-	require.Equal(t, addrs[0], r.listens(t.Context(), other.ID(), addrs))
-	require.Nil(t, r.listens(t.Context(), newPeerID(t), addrs), "whoever listens there is another")
-	require.False(t, r.refuses(t.Context(), addrs[0]))
-	require.Equal(t, network.NotConnected, r.host.Network().Connectedness(other.ID()), "it leaves no connection")
-	require.NoError(t, other.Close())
-	require.True(t, r.refuses(t.Context(), addrs[0]))
-	require.Nil(t, r.listens(t.Context(), other.ID(), addrs))
-	require.Equal(t, liveness.PortRefused, r.reach(t.Context(), other.ID(), addrs, nil))
-	require.Equal(t, liveness.PortRefused, r.reach(t.Context(), other.ID(), nil, addrs[0]))
-	require.Equal(t, liveness.Unreachable, r.reach(t.Context(), other.ID(), nil, nil))
-}
-
-// The kernel closes the sockets of a killed process one after the other: who redials at once may find that its port still listens.
-func TestAPortThatClosesDuringTheHandshakeRefuses(t *testing.T) {
-	r, _ := realReplica(t, func(*Config) {})
-	dying, err := manet.Listen(multiaddr.StringCast("/ip4/127.0.0.1/tcp/0"))
-	require.NoError(t, err)
-	go func() {
-		conn, err := dying.Accept()
-		dying.Close()
-		if err == nil {
-			conn.Close()
-		}
-	}()
-	require.Equal(t, liveness.PortRefused, r.reach(t.Context(), newPeerID(t), nil, dying.Multiaddr()))
 }
 
 // Who is late has enough to do.
@@ -289,43 +200,13 @@ func TestWhoIsConnectedIsSparedHandshakes(t *testing.T) {
 		n, other := c.start(), c.raw()
 		c.dial(n.host, other.host)
 		time.Sleep(time.Second)
-		reach := func() liveness.Answer { return n.Replica.reach(t.Context(), other.host.ID(), other.host.Addrs(), nil) }
+		reach := func() liveness.Answer { return n.prober.Reach(t.Context(), other.host.ID(), other.host.Addrs(), nil) }
 
 		other.host.SetStreamHandler(ping.ID, func(s network.Stream) { io.Copy(io.Discard, s); s.Reset() })
 		require.Equal(t, liveness.Unreachable, reach(), "a handshake would have reached it")
 		other.host.SetStreamHandler(ping.ID, func(s network.Stream) { s.Reset() })
 		require.Equal(t, liveness.Reached, reach(), "by a handshake, since the ping has failed")
 	})
-}
-
-func TestARefusalTellsOnlyWhereTheMemberListened(t *testing.T) {
-	addrs := func(all ...string) (out []multiaddr.Multiaddr) {
-		for _, s := range all {
-			out = append(out, multiaddr.StringCast(s))
-		}
-		return out
-	}
-	bridge, lan, quic := "/ip4/172.17.0.1/tcp/4001", "/ip4/192.0.2.7/tcp/4001", "/ip4/192.0.2.7/udp/4001/quic-v1"
-	for name, test := range map[string]struct {
-		addrs []multiaddr.Multiaddr
-		port  string
-		tell  []multiaddr.Multiaddr
-	}{
-		"the port is known":                   {addrs(bridge, lan, quic), lan, addrs(lan)},
-		"it is not, so all must refuse":       {addrs(bridge, lan, quic), "", addrs(bridge, lan)},
-		"a host without a TCP port cannot":    {addrs(bridge, quic), "", nil},
-		"a name is a host, too":               {addrs(lan, "/dns4/a.example/udp/1/quic-v1"), "", nil},
-		"the port is not among the addresses": {addrs(quic), lan, addrs(lan)},
-		"there is no address":                 {nil, "", nil},
-	} {
-		t.Run(name, func(t *testing.T) {
-			var port multiaddr.Multiaddr
-			if test.port != "" {
-				port = multiaddr.StringCast(test.port)
-			}
-			require.Equal(t, test.tell, telling(test.addrs, port))
-		})
-	}
 }
 
 // idleTable is the table of a replica that does not run: the test takes its commands.
@@ -401,64 +282,6 @@ func TestAPeerThatReadsNothingDoesNotHoldUpTheTable(t *testing.T) {
 	tb.endBeats(l, liveness.ConnectionLost) // else it hangs here
 	require.Nil(t, l.beats)
 	close(stream.ended)
-}
-
-// forbidding lets nothing be dialled.
-type forbidding struct{}
-
-func (forbidding) InterceptPeerDial(peer.ID) bool                      { return true }
-func (forbidding) InterceptAddrDial(peer.ID, multiaddr.Multiaddr) bool { return false }
-func (forbidding) InterceptAccept(network.ConnMultiaddrs) bool         { return true }
-func (forbidding) InterceptSecured(network.Direction, peer.ID, network.ConnMultiaddrs) bool {
-	return true
-}
-func (forbidding) InterceptUpgraded(network.Conn) (bool, control.DisconnectReason) { return true, 0 }
-
-func TestTheGaterOfTheHostIsAsked(t *testing.T) {
-	r, _ := realReplica(t, func(cfg *Config) { cfg.Gater = forbidding{} })
-	_, other := realReplica(t, func(*Config) {})
-	require.Empty(t, r.dialable(other.ID(), other.Addrs()))
-}
-
-func TestOnlyDirectAddressesOfThePeerAreDialled(t *testing.T) {
-	r, _ := realReplica(t, func(*Config) {})
-	p, q := newPeerID(t), newPeerID(t)
-	var addrs []multiaddr.Multiaddr
-	for _, s := range []string{
-		"/ip4/192.0.2.1/tcp/1", "/ip4/192.0.2.1/tcp/1/p2p/" + p.String(), "/ip4/192.0.2.2/tcp/1/p2p/" + q.String(),
-		"/ip4/192.0.2.3/tcp/1/p2p/" + q.String() + "/p2p-circuit", "/p2p/" + p.String(),
-	} {
-		addrs = append(addrs, multiaddr.StringCast(s))
-	}
-	require.Equal(t, addrs[:1], r.dialable(p, addrs))
-	udp := multiaddr.StringCast("/ip4/192.0.2.1/udp/1/quic-v1")
-	addrs = append(addrs, multiaddr.StringCast("/ip4/192.0.2.1/tcp/2"), udp, multiaddr.StringCast("/ip4/192.0.2.1/udp/2/quic-v1"))
-	require.Equal(t, []multiaddr.Multiaddr{addrs[0], udp}, r.dialable(p, addrs), "of one host, one by TCP and one by UDP")
-	for i := range 20 {
-		addrs = append(addrs, multiaddr.StringCast(fmt.Sprintf("/ip4/192.0.2.%d/tcp/1", i+9)))
-	}
-	require.Len(t, r.dialable(p, addrs), maxDialAddrs)
-}
-
-// A relay that this host is connected to anyway may be asked, and what it refuses is not the peer's word.
-func TestAPeerIsLookedForAtTheRelaysThatAreConnected(t *testing.T) {
-	r, own := realReplica(t, func(*Config) {})
-	_, relay := realReplica(t, func(*Config) {})
-	p := newPeerID(t)
-	addr := multiaddr.StringCast(fmt.Sprintf("%s/p2p/%s/p2p-circuit", relay.Addrs()[0], relay.ID()))
-	require.Empty(t, r.dialable(p, []multiaddr.Multiaddr{addr}))
-	require.NoError(t, own.Connect(t.Context(), peer.AddrInfo{ID: relay.ID(), Addrs: relay.Addrs()}))
-	require.Equal(t, []multiaddr.Multiaddr{addr}, r.dialable(p, []multiaddr.Multiaddr{addr}))
-	require.Empty(t, telling([]multiaddr.Multiaddr{addr}, nil))
-	require.Nil(t, r.listens(t.Context(), p, []multiaddr.Multiaddr{addr}))
-}
-
-// A peer that listens on the same port of every interface tells its loopback address: at this node that leads to itself.
-func TestOwnAddressesOfTheHostLeadToNoPeer(t *testing.T) {
-	r, own := realReplica(t, func(*Config) {})
-	elsewhere := multiaddr.StringCast("/ip4/192.0.2.1/tcp/1")
-	require.NotEmpty(t, own.Addrs())
-	require.Equal(t, []multiaddr.Multiaddr{elsewhere}, r.dialable(newPeerID(t), append(own.Addrs(), elsewhere)))
 }
 
 func newPeerID(t *testing.T) peer.ID {

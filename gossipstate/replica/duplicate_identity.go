@@ -17,6 +17,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/probe"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -85,10 +86,10 @@ func (r *Replica) callTwin(ctx context.Context) {
 	}
 	var signed []multiaddr.Multiaddr
 	r.do(ctx, func(t *loop) { signed = t.addrsOf(r.self) })
-	ctx, cancel := context.WithTimeout(ctx, r.dialTimeout)
+	ctx, cancel := context.WithTimeout(ctx, r.prober.Timeout)
 	defer cancel()
 	var calls sync.WaitGroup
-	for _, addr := range r.dialable(r.host.ID(), signed) {
+	for _, addr := range r.prober.Dialable(r.host.ID(), signed) {
 		calls.Go(func() { _ = r.knockAsSelf(ctx, addr) }) // an error: not reached, or refused already
 	}
 	calls.Wait()
@@ -283,7 +284,7 @@ func (r *Replica) CheckOwnAddress(ctx context.Context, addr multiaddr.Multiaddr)
 		return nil
 	}
 	gater, gated := r.cfg.Gater.(*TwinGater)
-	if _, relayed := relayOf(addr); !gated || relayed || !gater.InterceptAddrDial(r.host.ID(), addr) {
+	if _, relayed := probe.RelayOf(addr); !gated || relayed || !gater.InterceptAddrDial(r.host.ID(), addr) {
 		return errInconclusive
 	}
 	here := 0
@@ -329,7 +330,7 @@ func (r *Replica) dialOwn(ctx context.Context, gater *TwinGater, addr multiaddr.
 
 // knockAsSelf connects to this node's identity at addr, and waits until the listener has refused the connection or ctx ends.
 func (r *Replica) knockAsSelf(ctx context.Context, addr multiaddr.Multiaddr) error {
-	conn, err := r.connect(ctx, r.host.ID(), addr)
+	conn, err := r.prober.Connect(ctx, r.host.ID(), addr)
 	if err != nil {
 		return err
 	}

@@ -19,6 +19,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/probe"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -40,7 +41,7 @@ type Replica struct {
 	topics   []string // members first
 	follows  bool     // it signs nothing: the replica of a Follower
 
-	dialTimeout time.Duration // liveness.DialTimeout, but in tests on real hosts
+	prober *probe.Prober
 
 	writes      map[string]*ownWrites // by topic
 	commands    chan func(*loop)      // for the table, in the order in which they came
@@ -87,9 +88,10 @@ func newReplica(h host.Host, ps *pubsub.PubSub, cfg Config) (*Replica, error) {
 	for _, topic := range cfg.Topics {
 		writes[topic] = &ownWrites{}
 	}
+	guarded := cfg.Gate.Guard(h)
 	return &Replica{
-		cfg: cfg, host: cfg.Gate.Guard(h), bare: bare(h), gate: cfg.Gate, pubsub: ps, self: self,
-		log: log, dialTimeout: liveness.DialTimeout,
+		cfg: cfg, host: guarded, bare: bare(h), gate: cfg.Gate, pubsub: ps, self: self,
+		log: log, prober: &probe.Prober{Host: guarded, Gater: cfg.Gater, Timeout: liveness.DialTimeout},
 		topics:      append([]string{wire.Members}, cfg.Topics...),
 		writes:      writes,
 		commands:    make(chan func(*loop), 256),

@@ -1,0 +1,123 @@
+package probe
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"syscall"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/libp2p/go-libp2p"
+	"github.com/libp2p/go-libp2p/core/crypto"
+	"github.com/libp2p/go-libp2p/core/host"
+	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/multiformats/go-multiaddr"
+	manet "github.com/multiformats/go-multiaddr/net"
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+)
+
+// newProber returns a prober on a new host that listens on a loopback TCP port.
+func newProber(t *testing.T) (*Prober, host.Host) {
+	t.Helper()
+	h, err := libp2p.New(libp2p.ListenAddrStrings("/ip4/127.0.0.1/tcp/0"))
+	require.NoError(t, err)
+	t.Cleanup(func() { h.Close() })
+	return &Prober{Host: h, Timeout: time.Minute}, h // long enough for a busy machine
+}
+
+func newPeerID(t *testing.T) peer.ID {
+	t.Helper()
+	key, _, err := crypto.GenerateEd25519Key(nil)
+	require.NoError(t, err)
+	id, err := peer.IDFromPrivateKey(key)
+	require.NoError(t, err)
+	return id
+}
+
+func TestWhatDialsShowIsJudged(t *testing.T) {
+	type step struct {
+		after time.Duration
+		attempt
+	}
+	no, yes, refused := errors.New("no"), error(nil), fmt.Errorf("dial: %w", syscall.ECONNREFUSED)
+	tests := map[string]struct {
+		steps []step
+		open  int
+		tells int
+		want  liveness.Answer
+		took  time.Duration
+	}{
+		"no address":                     {nil, 0, 0, liveness.Unreachable, 0},
+		"a port that refuses":            {[]step{{5 * time.Millisecond, attempt{true, refused}}}, 1, 1, liveness.PortRefused, 5 * time.Millisecond},
+		"no answer at all":               {nil, 2, 1, liveness.Unreachable, liveness.DialTimeout},
+		"refused, and QUIC silent":       {[]step{{10 * time.Millisecond, attempt{true, refused}}}, 2, 1, liveness.PortRefused, 50 * time.Millisecond},
+		"refused, and QUIC in time":      {[]step{{10 * time.Millisecond, attempt{true, refused}}, {39 * time.Millisecond, attempt{false, yes}}}, 2, 1, liveness.Reached, 49 * time.Millisecond},
+		"one TCP address of two refuses": {[]step{{time.Millisecond, attempt{true, refused}}, {99 * time.Millisecond, attempt{true, yes}}}, 2, 2, liveness.Reached, 100 * time.Millisecond},
+		"one refuses and one is silent":  {[]step{{time.Millisecond, attempt{true, refused}}}, 2, 2, liveness.Unreachable, liveness.DialTimeout},
+		"two refuse":                     {[]step{{time.Millisecond, attempt{true, refused}}, {9 * time.Millisecond, attempt{true, refused}}}, 2, 2, liveness.PortRefused, 10 * time.Millisecond},
+		"where a refusal says nothing":   {[]step{{time.Millisecond, attempt{false, refused}}}, 1, 0, liveness.Unreachable, time.Millisecond},
+		"the port refuses, and another host is silent": {
+			[]step{{10 * time.Millisecond, attempt{true, refused}}}, 3, 1, liveness.PortRefused, 50 * time.Millisecond,
+		},
+		"another host refuses, and the port is silent": {
+			[]step{{10 * time.Millisecond, attempt{false, refused}}}, 2, 1, liveness.Unreachable, liveness.DialTimeout,
+		},
+		"another peer at the address": {[]step{{time.Millisecond, attempt{true, no}}}, 1, 1, liveness.Unreachable, time.Millisecond},
+	}
+	for name, test := range tests {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				ctx, cancel := context.WithTimeout(t.Context(), liveness.DialTimeout)
+				defer cancel()
+				results := make(chan attempt, test.open)
+				go func() {
+					for _, s := range test.steps {
+						time.Sleep(s.after)
+						results <- s.attempt
+					}
+				}()
+				begun := time.Now()
+				require.Equal(t, test.want, judgeAttempts(ctx, results, test.open, test.tells))
+				require.Equal(t, test.took, time.Since(begun))
+			})
+		})
+	}
+}
+
+func TestAHandshakeOverTCPReachesAndAClosedPortRefuses(t *testing.T) {
+	r, _ := newProber(t)
+	_, other := newProber(t)
+	addrs := other.Addrs()
+	require.Equal(t, liveness.Reached, r.Reach(t.Context(), other.ID(), addrs, nil))
+	require.Equal(t, liveness.Unreachable, r.Reach(t.Context(), newPeerID(t), addrs, nil), "a different peer listens there")
+	require.Equal(t, addrs[0], r.ListenAddr(t.Context(), other.ID(), addrs))
+	require.Nil(t, r.ListenAddr(t.Context(), newPeerID(t), addrs), "a different peer listens there")
+	require.False(t, r.Refuses(t.Context(), addrs[0]))
+	require.Equal(t, network.NotConnected, r.Host.Network().Connectedness(other.ID()), "it leaves no connection")
+	require.NoError(t, other.Close())
+	require.True(t, r.Refuses(t.Context(), addrs[0]))
+	require.Nil(t, r.ListenAddr(t.Context(), other.ID(), addrs))
+	require.Equal(t, liveness.PortRefused, r.Reach(t.Context(), other.ID(), addrs, nil))
+	require.Equal(t, liveness.PortRefused, r.Reach(t.Context(), other.ID(), nil, addrs[0]))
+	require.Equal(t, liveness.Unreachable, r.Reach(t.Context(), other.ID(), nil, nil))
+}
+
+// The kernel closes the sockets of a killed process one at a time, so an immediate redial may find the port still open.
+func TestAPortThatClosesDuringTheHandshakeRefuses(t *testing.T) {
+	r, _ := newProber(t)
+	dying, err := manet.Listen(multiaddr.StringCast("/ip4/127.0.0.1/tcp/0"))
+	require.NoError(t, err)
+	go func() {
+		conn, err := dying.Accept()
+		dying.Close()
+		if err == nil {
+			conn.Close()
+		}
+	}()
+	require.Equal(t, liveness.PortRefused, r.Reach(t.Context(), newPeerID(t), nil, dying.Multiaddr()))
+}
