@@ -6,6 +6,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"math"
 	"slices"
 	"sync"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -55,7 +57,7 @@ func (t *loop) publishSelf() error {
 			tt.published = held.Version // others have it: a restart ships one digest, not everything
 		}
 	}
-	if err := t.revive(t.members(), now); err != nil {
+	if err := t.signSalvaged(t.members(), now); err != nil {
 		return err
 	}
 	if _, err := t.commit(t.members(), t.undescribed(&t.r.cfg.Description), now); err != nil {
@@ -88,7 +90,7 @@ func (t *loop) renew(now time.Time) error {
 		tt := t.topics[name]
 		held, _, ok := tt.state.Digest(t.r.self)
 		if ok || t.me.returned { // else a peer may still give back a copy
-			if err := t.revive(tt, now); err != nil {
+			if err := t.signSalvaged(tt, now); err != nil {
 				return err
 			}
 		}
@@ -111,6 +113,25 @@ func (t *loop) renew(now time.Time) error {
 		}
 		t.expire(tt, now) // at once: peers have hidden these keys while this node was gone
 	}
+	return nil
+}
+
+// raiseGeneration makes sure that this process's generation is higher than above, and stored.
+func (t *loop) raiseGeneration(above gossipstate.Generation) error {
+	switch {
+	case above == math.MaxUint64:
+		return store.ErrGenerationExhausted
+	case above < t.me.Generation:
+		return nil
+	case t.r.cfg.Store == nil:
+		t.me.Generation = above + 1
+		return nil
+	}
+	g, err := t.r.cfg.Store.NextGenerationAbove(above)
+	if err != nil {
+		return fmt.Errorf("taking a generation above %d: %w", above, err)
+	}
+	t.me.Generation = g
 	return nil
 }
 
@@ -152,11 +173,8 @@ func (t *loop) commitForgetting(tt *topicState, mutations []gossipstate.Mutation
 
 // install stores a prepared change of this node's own namespace, and then makes it visible and publishes it.
 func (t *loop) install(tt *topicState, pending *gossipstate.Pending, a arrival, now time.Time) (gossipstate.Result, error) {
-	if err := t.storeOwn(tt, pending, now); err != nil {
-		t.r.counters.one(CountStoreFailed, "own")
-		if len(pending.Changed())+len(pending.Removed()) > 0 {
-			return gossipstate.Result{}, fmt.Errorf("%w: %w", ErrNotStored, err)
-		}
+	if err := t.disk.storeOwn(tt.name, pending, now); err != nil && len(pending.Changed())+len(pending.Removed()) > 0 {
+		return gossipstate.Result{}, fmt.Errorf("%w: %w", ErrNotStored, err)
 	}
 	result := tt.state.Install(pending)
 	t.r.counters.one(CountWrites, "applied")
@@ -350,7 +368,7 @@ func together(all []*ownWrite) int {
 // commitGroup commits writes of different keys. One that fails does not fail the others.
 func (t *loop) commitGroup(tt *topicState, group []*ownWrite) {
 	now := time.Now()
-	if err := t.revive(tt, now); err != nil {
+	if err := t.signSalvaged(tt, now); err != nil {
 		for _, w := range group {
 			w.err = err
 		}

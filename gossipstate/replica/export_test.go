@@ -113,7 +113,7 @@ func TestWhatWasImportedIsOnDiskOnceThatIsSaid(t *testing.T) {
 			require.NoError(t, err)
 		}
 		again.inLoop(t, func(tb *loop) { tb.disk.writing = true }) // a batch is on its way that has nothing of it
-		time.AfterFunc(3*time.Second, func() { again.inLoop(t, func(tb *loop) { tb.written(diskBatch{}, nil) }) })
+		time.AfterFunc(3*time.Second, func() { again.inLoop(t, func(tb *loop) { tb.disk.written(diskBatch{}, nil) }) })
 		require.NoError(t, im.Flush(t.Context()))
 		require.ElementsMatch(t, []gossipstate.ID{a.self, n.self}, stored())
 		require.NoError(t, im.Flush(t.Context()), "there is nothing left to write")

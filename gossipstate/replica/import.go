@@ -144,12 +144,14 @@ func (im *Import) Flush(ctx context.Context) error {
 	}
 	written := make(chan error, 1)
 	if err := im.r.do(ctx, func(t *loop) {
-		if err := t.storeOwnAnew(time.Now()); err != nil {
-			written <- err
-			return
+		if t.me.Published { // before that, peers give its own copies back
+			if err := t.disk.storeChangedOwn(time.Now()); err != nil {
+				written <- err
+				return
+			}
 		}
 		t.disk.awaited = append(t.disk.awaited, written)
-		t.flush()
+		t.disk.flush(time.Now())
 	}); err != nil {
 		return err
 	}

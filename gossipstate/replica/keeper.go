@@ -67,7 +67,7 @@ func (t *loop) commitKept(tt *topicState, mutations []gossipstate.Mutation, labe
 	if len(mutations) == 0 {
 		return nil
 	}
-	if err := t.revive(tt, now); err != nil {
+	if err := t.signSalvaged(tt, now); err != nil {
 		return err
 	}
 	if _, err := t.commit(tt, mutations, now); err != nil {

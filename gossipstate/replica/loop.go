@@ -32,7 +32,7 @@ type loop struct {
 	links    map[peer.ID]*link
 	pulls    map[pullKey]*pull
 	me       identity
-	disk     disk
+	disk     persister
 	recovery recoveryState
 	feeds    map[*feed[Transition]]bool // watchers of members
 
@@ -100,6 +100,7 @@ type topicState struct {
 	history   *gossipstate.History
 	endings   endings
 	keeper    *keeper.Keeper
+	salvaged  []wire.Entry    // from a damaged copy of this node's own, until they are signed again
 	lost      *recovery.Inbox // states of this node that peers have handed back
 }
 
@@ -111,12 +112,13 @@ func newLoop(r *Replica) (*loop, error) {
 	t := &loop{
 		r: r, live: live, rng: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
 		topics: map[string]*topicState{}, links: map[peer.ID]*link{}, pulls: map[pullKey]*pull{},
-		dials: liveness.NewDials(), feeds: map[*feed[Transition]]bool{}, firstSync: make(chan struct{}), disk: newDisk(),
+		dials: liveness.NewDials(), feeds: map[*feed[Transition]]bool{}, firstSync: make(chan struct{}),
 		me: identity{Self: policy.Self{ID: r.self}}, recovery: newRecoveryState(),
 		unfit: unfit{}, budget: newBudget(r.cfg.Topics),
 		sleepers: newSleepers(), lifeChecks: rate.NewLimiter(beatCheckRate, beatCheckBurst),
 		strangers: newNonMemberLimiter(), vain: rate.NewLimiter(vainRate, vainBurst), sessionBytes: sessionBytes,
 	}
+	t.disk = newPersister(r.cfg.Store, r.self, t.topics, live, &r.counters)
 	began := uint64(time.Now().UnixMicro())
 	for _, name := range r.topics {
 		domain := wire.Domain{Network: r.cfg.Network, Topic: name}
@@ -233,7 +235,7 @@ func (t *loop) maintain(now time.Time) {
 	t.r.counters.set(CountDropped, "newcomer_rate", t.r.cfg.Inspector.droppedCount())
 	t.r.counters.set(CountDropped, "unfinished", givenUp)
 	t.settle(now)
-	t.reviveUnclaimed(now)
+	t.signUnclaimed(now)
 	t.maintainRecovery(now)
 	t.copyAccessLists(now)
 	t.countAccusations()
@@ -257,15 +259,15 @@ func (t *loop) maintain(now time.Time) {
 				return held
 			})
 		}
-		t.stampLives(now, t.r.cfg.Liveness.ForgetAfter/stampsPerForget)
+		t.disk.stampLives(now, t.r.cfg.Liveness.ForgetAfter/stampsPerForget, t.beats())
 		t.shrink()
 	}
 	for p := range t.links {
 		t.disconnected(p) // a stream may make a link after the end of its connection
 	}
 	t.r.gate.prune()
-	t.retryStore(now)
-	t.flush()
+	t.disk.retry(now)
+	t.disk.flush(now)
 }
 
 // join subscribes to the gossipsub topics and starts what serves them.

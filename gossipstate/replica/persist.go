@@ -1,74 +1,53 @@
 package replica
 
+// This file writes state to the store. This node's own changes are stored in the loop, before any peer sees them. The copies of
+// other owners are signed and can be fetched again, so a separate goroutine writes them in batches, about once a second.
+
 import (
 	"context"
-	"fmt"
-	"math"
+	"log/slog"
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// disk tracks what of other owners' copies is not on disk yet. This node's own copy is written before anybody sees it;
-// those of others are signed and can be fetched again, so they follow about every second.
-type disk struct {
-	changed map[diskKey]*diskChange
-	notes   map[noteKey]store.Note       // not on disk yet
-	stamps  map[gossipstate.ID]time.Time // last life of each owner as it is on disk, with its copy of members
-	batches chan diskBatch               // to the goroutine that writes; holds one
-	writing bool                         // it has one, or one waits for it
-	remains map[string][]wire.Entry      // by topic, of copies of this node's own that are damaged there: see remains.go
-	awaited []chan<- error               // are told what becomes of the next batch; each has room for that
-
-	fault   error     // of the newest write of this node's own state; nil: it is on disk
-	faultAt time.Time // when it failed, or was tried again
-}
-
-// diskBatch is what is written at one time: the notes first, so that a forgotten owner is in quarantine before it is dropped.
-type diskBatch struct {
-	notes   []store.Note
-	writes  []store.Write
-	awaited []chan<- error
-}
-
-// Others' state goes to disk in pieces: this node's own changes are stored in the loop, which waits for the piece that
-// is being written, and with it beats, rumors and syncs.
 const (
-	pieceCount = 64        // owners, as a rule with a few small keys
-	pieceBytes = 256 << 10 // after which a piece ends: some milliseconds
+	// A batch is committed in pieces, because a write of the loop must wait for the transaction in progress, and with it all
+	// beats, rumors and syncs.
+	pieceCount = 64        // owners in a piece; most have a few small keys
+	pieceBytes = 256 << 10 // of entries, after which a piece ends: a few milliseconds of work
+
+	// retryAfter is how long a node reports a failed write of its own before it tests the disk again. It may get no other write in
+	// that time. Guess.
+	retryAfter = time.Minute
+
+	// stampsPerForget is how often within ForgetAfter an owner's last proof of life is refreshed on disk. A crash makes owners look
+	// older by one such period; they become dormant at half of ForgetAfter. Guess.
+	stampsPerForget = 16
 )
 
-func (b diskBatch) commit(st *store.Store) error {
-	for notes := range slices.Chunk(b.notes, pieceCount) {
-		if err := st.CommitNotes(notes); err != nil {
-			return err
-		}
-	}
-	for writes := b.writes; len(writes) > 0; {
-		n := pieceOf(writes)
-		if err := st.Commit(writes[:n]); err != nil {
-			return err
-		}
-		writes = writes[n:]
-	}
-	return nil
-}
+// persister tracks what differs between memory and the store. Only the loop may use it.
+type persister struct {
+	store    *store.Store // nil: state is kept in memory only
+	self     gossipstate.ID
+	topics   map[string]*topicState // read only
+	live     *liveness.Table        // read only
+	counters *counters
 
-// pieceOf is how many of writes, at least one, are committed together.
-func pieceOf(writes []store.Write) int {
-	bytes := 0
-	for i := range writes {
-		if i == pieceCount || bytes >= pieceBytes {
-			return i
-		}
-		for j := range writes[i].Put {
-			bytes += writes[i].Put[j].Size()
-		}
-	}
-	return len(writes)
+	changed map[diskKey]*diskChange
+	notes   map[noteKey]store.Note       // not stored yet
+	stamps  map[gossipstate.ID]time.Time // each owner's last proof of life, as stored with its copy on members
+	batches chan diskBatch               // to the writing goroutine; holds one
+	writing bool                         // a batch is queued or being written
+	awaited []chan<- error               // get the result of the next batch; each is buffered
+
+	fault   error     // of the last write of this node's own state; nil if that is stored
+	faultAt time.Time // of the last attempt
 }
 
 type diskKey struct {
@@ -76,26 +55,35 @@ type diskKey struct {
 	owner gossipstate.ID
 }
 
-// noteKey is what a note is about; with topic "" it is of the quarantine.
+// noteKey identifies a note. Those of the quarantine have no topic.
 type noteKey diskKey
 
-// diskChange is what differs between the stored copy of one owner and the one in the table.
+// diskChange is the difference between the stored copy of one owner and the one in memory.
 type diskChange struct {
 	reset bool
 	keys  map[string]bool
 }
 
-func newDisk() disk {
-	return disk{
+// diskBatch is written in order: notes first, so that a forgotten owner is in quarantine before its copies are dropped.
+type diskBatch struct {
+	notes   []store.Note
+	writes  []store.Write
+	awaited []chan<- error
+}
+
+func newPersister(st *store.Store, self gossipstate.ID, topics map[string]*topicState, live *liveness.Table, c *counters) persister {
+	return persister{
+		store: st, self: self, topics: topics, live: live, counters: c,
 		changed: map[diskKey]*diskChange{}, notes: map[noteKey]store.Note{}, stamps: map[gossipstate.ID]time.Time{},
-		batches: make(chan diskBatch, 1), remains: map[string][]wire.Entry{},
+		batches: make(chan diskBatch, 1),
 	}
 }
 
-// note has n written with the next batch.
-func (d *disk) note(n store.Note) { d.notes[noteKey{n.Topic, n.Owner}] = n }
+// note adds n to the next batch.
+func (d *persister) note(n store.Note) { d.notes[noteKey{n.Topic, n.Owner}] = n }
 
-func (d *disk) dirty(topic string, owner gossipstate.ID) *diskChange {
+// dirty marks owner's copy on topic as changed.
+func (d *persister) dirty(topic string, owner gossipstate.ID) *diskChange {
 	key := diskKey{topic, owner}
 	c := d.changed[key]
 	if c == nil {
@@ -115,163 +103,157 @@ func (c *diskChange) change(result *gossipstate.Result) {
 	}
 }
 
-// all marks the whole copy, or its absence.
+// all marks the whole copy as changed or dropped.
 func (c *diskChange) all() { c.reset = true }
 
-// storeOwn puts a prepared change of this node's own namespace on disk.
-func (t *loop) storeOwn(tt *topicState, p *gossipstate.Pending, now time.Time) error {
-	if t.r.cfg.Store == nil {
+// storeOwn stores a prepared change of this node's own namespace.
+func (d *persister) storeOwn(topic string, p *gossipstate.Pending, now time.Time) error {
+	if d.store == nil {
 		return nil
 	}
-	w := store.Write{
-		Topic: tt.name, Owner: t.r.self, Signed: p.Signed(), LastLife: now, Put: p.Changed(), Delete: p.Removed(),
-	}
-	key := diskKey{tt.name, t.r.self}
-	if t.disk.changed[key] != nil { // own copy adopted from a peer: what is on disk is not what the change is against
+	w := store.Write{Topic: topic, Owner: d.self, Signed: p.Signed(), LastLife: now, Put: p.Changed(), Delete: p.Removed()}
+	if d.changed[diskKey{topic, d.self}] != nil { // the change builds on a copy from a peer, not on the stored one
 		w.Reset, w.Put, w.Delete = true, p.Entries(), nil
 	}
-	return t.commitOwn(w, now)
+	return d.commitOwn(w, now)
 }
 
-// commitOwn writes to disk what is all that differs there of this node's own copy. After an error it may be there all the same, when
-// the file system failed last of all: the next write must bring the whole copy.
-func (t *loop) commitOwn(w store.Write, now time.Time) error {
-	t.disk.fault, t.disk.faultAt = t.r.cfg.Store.Commit([]store.Write{w}), now
-	if t.disk.fault == nil {
-		t.disk.stamps[w.Owner] = now // on whatever topic: a start takes the latest
-		delete(t.disk.changed, diskKey{w.Topic, w.Owner})
-	} else {
-		t.disk.dirty(w.Topic, w.Owner).all()
+// commitOwn stores w, which must hold everything that differs in this node's own copy. A failed write may have reached the disk all
+// the same, so the next one replaces the whole copy.
+func (d *persister) commitOwn(w store.Write, now time.Time) error {
+	d.fault, d.faultAt = d.store.Commit([]store.Write{w}), now
+	if d.fault != nil {
+		d.counters.one(CountStoreFailed, "own")
+		d.dirty(w.Topic, w.Owner).all()
+		return d.fault
 	}
-	return t.disk.fault
+	d.stamps[w.Owner] = now // the next start takes the latest stamp of any topic
+	delete(d.changed, diskKey{w.Topic, w.Owner})
+	return nil
 }
 
-// retryAfter is how long a node that could not store a change of its own says so, before it looks whether the disk takes
-// writes again: it may be told to write nothing until then. A guess.
-const retryAfter = time.Minute
-
-// retryStore writes this node's copies once more, a while after a change of one could not be stored: that of members in any case.
-func (t *loop) retryStore(now time.Time) {
-	if t.disk.fault == nil || now.Sub(t.disk.faultAt) < retryAfter {
+// retry stores this node's own copies again, retryAfter after a write of one failed. It always writes the copy on members.
+func (d *persister) retry(now time.Time) {
+	if d.fault == nil || now.Sub(d.faultAt) < retryAfter {
 		return
 	}
-	t.disk.dirty(wire.Members, t.r.self).all()
-	_ = t.storeOwnAnew(now) // Storage tells
+	d.dirty(wire.Members, d.self).all()
+	_ = d.storeChangedOwn(now) // Storage reports it
 }
 
-// storeOwnAnew writes those of this node's copies that are not on disk as they are here. Before the first publication that is no fault:
-// peers give them back, and it stores them.
-func (t *loop) storeOwnAnew(now time.Time) error {
-	if !t.me.Published {
-		return nil
-	}
-	for _, name := range t.r.topics {
-		c := t.disk.changed[diskKey{name, t.r.self}]
-		if c == nil || t.disk.remains[name] != nil { // of a damaged copy, what is on disk may be all that there is
+// storeChangedOwn stores those of this node's own copies that differ from the store. The node must have published itself.
+func (d *persister) storeChangedOwn(now time.Time) error {
+	for _, name := range slices.Sorted(maps.Keys(d.topics)) {
+		tt, c := d.topics[name], d.changed[diskKey{name, d.self}]
+		if c == nil || tt.salvaged != nil { // the damaged copy on disk may be the only one
 			continue
 		}
-		if err := t.commitOwn(t.topics[name].write(t.r.self, c, now), now); err != nil {
-			t.r.counters.one(CountStoreFailed, "own")
+		if err := d.commitOwn(tt.write(d.self, c, now), now); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// raiseGeneration takes a generation above another's digest of this identity.
-func (t *loop) raiseGeneration(above gossipstate.Generation) error {
-	if above == math.MaxUint64 {
-		return store.ErrGenerationExhausted
-	}
-	if t.r.cfg.Store == nil {
-		t.me.Generation = max(t.me.Generation, above+1)
-		return nil
-	}
-	if above < t.me.Generation {
-		return nil
-	}
-	g, err := t.r.cfg.Store.NextGenerationAbove(above)
-	if err != nil {
-		return fmt.Errorf("taking a generation above %d: %w", above, err)
-	}
-	t.me.Generation = g
-	return nil
-}
-
-// flush hands what changed of others to the goroutine that writes, unless it is still busy with the last batch: should that
-// fail, what comes after it must not be there before it.
-func (t *loop) flush() {
-	if t.r.cfg.Store == nil { // nobody will ever write it
-		clear(t.disk.changed)
-		clear(t.disk.notes)
+// flush hands the changed copies of other owners to the writing goroutine. It does nothing while a batch is in progress: if that one
+// fails, later changes must not be stored before it.
+func (d *persister) flush(now time.Time) {
+	if d.store == nil {
+		clear(d.changed)
+		clear(d.notes)
 		return
 	}
-	if len(t.disk.changed)+len(t.disk.notes)+len(t.disk.awaited) == 0 || t.disk.writing {
+	if len(d.changed)+len(d.notes)+len(d.awaited) == 0 || d.writing {
 		return
 	}
-	t.disk.writing = true
-	t.disk.batches <- t.batch()
+	d.writing = true
+	d.batches <- d.batch(now)
 }
 
-// batch takes every change as a write. Own copies stay: storeOwn writes them.
-func (t *loop) batch() diskBatch {
-	now := time.Now()
-	batch := diskBatch{awaited: t.disk.awaited}
-	t.disk.awaited = nil
-	for _, n := range t.disk.notes {
-		batch.notes = append(batch.notes, n)
-	}
-	changed := t.disk.changed
-	t.disk.notes, t.disk.changed = map[noteKey]store.Note{}, map[diskKey]*diskChange{} // anew: maps never shrink
+// batch takes all notes and all changes of other owners.
+func (d *persister) batch(now time.Time) diskBatch {
+	batch := diskBatch{awaited: d.awaited, notes: slices.Collect(maps.Values(d.notes))}
+	changed := d.changed
+	d.awaited, d.notes, d.changed = nil, map[noteKey]store.Note{}, map[diskKey]*diskChange{} // new maps, since maps never shrink
 	for key, c := range changed {
-		if key.owner == t.r.self {
-			t.disk.changed[key] = c
+		if key.owner == d.self {
+			d.changed[key] = c
 			continue
 		}
-		heard := t.live.Heard(key.owner)
+		heard := d.live.Heard(key.owner)
 		if key.topic == wire.Members {
-			t.disk.stamps[key.owner] = heard
+			d.stamps[key.owner] = heard
 		}
-		w := t.topics[key.topic].write(key.owner, c, heard)
-		if known := t.live.Known(key.owner); !known.IsZero() {
-			w.Known = now.Add(-now.Sub(known)) // by the clock as it is set now
+		w := d.topics[key.topic].write(key.owner, c, heard)
+		if known := d.live.Known(key.owner); !known.IsZero() {
+			w.Known = now.Add(-now.Sub(known)) // by the wall clock as it is set now
 		}
 		batch.writes = append(batch.writes, w)
 	}
 	return batch
 }
 
-// stampsPerForget is how often in the time until an owner is forgotten its last life is brought up to date on disk. A crash
-// makes owners look older by that much; half the time is what makes them dormant. A guess.
-const stampsPerForget = 16
-
-// stampLives has the last life of owners written that has moved on by more than age since it was. By its own one this node knows
-// after a start for how long it was away.
-func (t *loop) stampLives(now time.Time, age time.Duration) {
-	if t.r.cfg.Store == nil {
+// written records the result of a batch. What failed is marked as changed again.
+func (d *persister) written(batch diskBatch, err error) {
+	d.writing = false
+	for _, done := range batch.awaited {
+		done <- err
+	}
+	if err == nil {
 		return
 	}
-	if t.beats() && now.Sub(t.disk.stamps[t.r.self]) > age {
-		c := t.disk.dirty(wire.Members, t.r.self)
-		if t.commitOwn(t.members().write(t.r.self, c, now), now) != nil {
-			t.r.counters.one(CountStoreFailed, "own")
+	for _, n := range batch.notes {
+		if _, newer := d.notes[noteKey{n.Topic, n.Owner}]; !newer {
+			d.note(n)
 		}
 	}
-	for _, m := range t.live.Members(now) {
-		if m.Owner == t.r.self || m.Heard.Sub(t.disk.stamps[m.Owner]) <= age {
-			continue
-		}
-		if _, _, held := t.members().state.Digest(m.Owner); held {
-			t.disk.dirty(wire.Members, m.Owner)
+	for _, w := range batch.writes {
+		d.dirty(w.Topic, w.Owner).all()
+	}
+}
+
+// stampLives refreshes the stored proofs of life that lag by more than age. This node's own is refreshed only while it sends beats;
+// after a start it shows how long the node was down.
+func (d *persister) stampLives(now time.Time, age time.Duration, beating bool) {
+	if d.store == nil {
+		return
+	}
+	members := d.topics[wire.Members]
+	if beating && now.Sub(d.stamps[d.self]) > age {
+		_ = d.commitOwn(members.write(d.self, d.dirty(wire.Members, d.self), now), now) // Storage reports it
+	}
+	for _, m := range d.live.Members(now) {
+		if _, _, held := members.state.Digest(m.Owner); held && m.Owner != d.self && m.Heard.Sub(d.stamps[m.Owner]) > age {
+			d.dirty(wire.Members, m.Owner)
 		}
 	}
-	for owner := range t.disk.stamps {
-		if _, _, held := t.members().state.Digest(owner); !held {
-			delete(t.disk.stamps, owner)
+	maps.DeleteFunc(d.stamps, func(owner gossipstate.ID, _ time.Time) bool {
+		_, _, held := members.state.Digest(owner)
+		return !held
+	})
+}
+
+// close stores what is left. All other goroutines of the replica must have ended.
+func (d *persister) close(now time.Time, beating bool, log *slog.Logger) {
+	if d.store == nil {
+		return
+	}
+	d.stampLives(now, time.Minute, beating)
+	var batches []diskBatch
+	select {
+	case batch := <-d.batches: // the writing goroutine never took it
+		batches = append(batches, batch)
+	default:
+	}
+	for _, batch := range append(batches, d.batch(now)) {
+		if err := batch.commit(d.store); err != nil {
+			d.counters.one(CountStoreFailed, "others")
+			log.Warn("some state of other nodes could not be stored; it will be fetched again", "error", err)
 		}
 	}
 }
 
+// write returns the store.Write that applies c to the stored copy of owner.
 func (tt *topicState) write(owner gossipstate.ID, c *diskChange, heard time.Time) store.Write {
 	_, signed, held := tt.state.Digest(owner)
 	if !held {
@@ -294,77 +276,69 @@ func (tt *topicState) write(owner gossipstate.ID, c *diskChange, heard time.Time
 	return w
 }
 
-// persist writes batches until Run ends.
-func (t *loop) persist(ctx context.Context) {
-	failing := false // it is said once
+func (b diskBatch) commit(st *store.Store) error {
+	for notes := range slices.Chunk(b.notes, pieceCount) {
+		if err := st.CommitNotes(notes); err != nil {
+			return err
+		}
+	}
+	for writes := b.writes; len(writes) > 0; {
+		n := pieceOf(writes)
+		if err := st.Commit(writes[:n]); err != nil {
+			return err
+		}
+		writes = writes[n:]
+	}
+	return nil
+}
+
+// pieceOf returns how many of writes are committed together: at least one.
+func pieceOf(writes []store.Write) int {
+	bytes := 0
+	for i := range writes {
+		if i == pieceCount || bytes >= pieceBytes {
+			return i
+		}
+		for j := range writes[i].Put {
+			bytes += writes[i].Put[j].Size()
+		}
+	}
+	return len(writes)
+}
+
+// persist is the goroutine that writes the batches of d until Run ends.
+func (r *Replica) persist(ctx context.Context, d *persister) {
+	failing := false // only the first failure of a series is logged
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case batch := <-t.disk.batches:
-			err := batch.commit(t.r.cfg.Store)
+		case batch := <-d.batches:
+			err := batch.commit(r.cfg.Store)
 			if err != nil {
-				t.r.counters.one(CountStoreFailed, "others")
+				r.counters.one(CountStoreFailed, "others")
 			}
 			if err != nil && !failing {
-				t.r.log.Warn("cannot write others' state to disk; trying again", "error", err)
+				r.log.Warn("cannot store the state of other nodes; retrying", "error", err)
 			}
 			failing = err != nil
-			if t.r.do(ctx, func(t *loop) { t.written(batch, err) }) != nil {
-				<-t.r.idle // then nobody else uses the table, and closeDisk tries again
-				t.written(batch, err)
+			if r.do(ctx, func(*loop) { d.written(batch, err) }) != nil {
+				<-r.idle // the loop has ended, so d is free to use; close retries what failed
+				d.written(batch, err)
 			}
 		}
 	}
 }
 
-// written follows a try to write a batch. What failed is dirty again.
-func (t *loop) written(batch diskBatch, err error) {
-	t.disk.writing = false
-	for _, done := range batch.awaited {
-		done <- err
-	}
-	if err == nil {
-		return
-	}
-	for _, n := range batch.notes {
-		if _, newer := t.disk.notes[noteKey{n.Topic, n.Owner}]; !newer {
-			t.disk.note(n)
-		}
-	}
-	for _, w := range batch.writes {
-		t.disk.dirty(w.Topic, w.Owner).all()
-	}
-}
-
-// closeDisk writes what is left. Every goroutine of the table must have ended.
-func (t *loop) closeDisk() {
-	if t.r.cfg.Store == nil {
-		return
-	}
-	t.stampLives(time.Now(), time.Minute)
-	var batches []diskBatch
-	select {
-	case batch := <-t.disk.batches: // not taken yet
-		batches = append(batches, batch)
-	default:
-	}
-	for _, batch := range append(batches, t.batch()) {
-		if err := batch.commit(t.r.cfg.Store); err != nil {
-			t.r.counters.one(CountStoreFailed, "others")
-			t.r.log.Warn("others' state is not all on disk; it will be fetched again", "error", err)
-		}
-	}
-}
-
-// Storage says how this node stands with its disk.
+// Storage describes the state of this node's store.
 type Storage struct {
-	// Fault is why the newest change of this node's own state could not be stored: it wraps what the file system said, such as
-	// syscall.ENOSPC, also for a quota that is used up. Nil when it is on disk, or without a Store. A minute later the disk is tried again.
+	// Fault is why the last change of this node's own state could not be stored. It wraps the error of the file system, such as
+	// syscall.ENOSPC, which also stands for an exhausted disk quota. It is nil after a successful write, and without a Store. The
+	// node tests the disk again after a minute.
 	Fault error
 }
 
-// Storage says how this node stands with its disk.
+// Storage returns the state of this node's store.
 func (r *Replica) Storage(ctx context.Context) (s Storage, err error) {
 	err = r.do(ctx, func(t *loop) { s.Fault = t.disk.fault })
 	return s, err

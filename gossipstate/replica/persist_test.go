@@ -84,12 +84,12 @@ func TestWhatFailedToBeWrittenDoesNotOvertakeWhatIsNewer(t *testing.T) {
 		n.inLoop(t, func(tb *loop) {
 			tb.quarantineOwner(gossipstate.Forgotten{Owner: owner, Generation: 1, Version: 1, Since: time.Now()})
 			tb.disk.dirty("main", other.id).all()
-			batch := tb.batch()
+			batch := tb.disk.batch(time.Now())
 			tb.disk.writing = true // as the goroutine that writes has it
 			tb.liftQuarantine(owner)
-			tb.flush()
+			tb.disk.flush(time.Now())
 			require.Empty(t, tb.disk.batches, "one at a time")
-			tb.written(batch, errors.New("no space"))
+			tb.disk.written(batch, errors.New("no space"))
 			require.True(t, tb.disk.notes[noteKey{"", owner}].Drop, "the newer note stays")
 			require.Contains(t, tb.disk.changed, diskKey{"main", other.id})
 		})
@@ -115,11 +115,11 @@ func TestABatchThatFailsAtTheEndIsNotLost(t *testing.T) {
 		require.NoError(t, st.Close())
 		owner := newAuthor(t).id
 		tb.disk.dirty("main", owner).all()
-		tb.disk.batches <- tb.batch()
+		tb.disk.batches <- tb.disk.batch(time.Now())
 		require.Empty(t, tb.disk.changed)
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
-		go func() { tb.persist(ctx); close(done) }()
+		go func() { n.persist(ctx, &tb.disk); close(done) }()
 		synctest.Wait()
 		cancel()
 		<-done

@@ -145,7 +145,7 @@ func (t *loop) mergeLost(tt *topicState, now time.Time) error {
 }
 
 func (t *loop) merge(tt *topicState, lost *gossipstate.State, now time.Time) error {
-	if err := t.revive(tt, now); err != nil {
+	if err := t.signSalvaged(tt, now); err != nil {
 		return err
 	}
 	pending, recovered, err := tt.state.PrepareMerge(t.selfOn(tt.name), lost, t.r.sign, t.began, now, t.forgetBefore(now))

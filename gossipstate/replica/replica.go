@@ -189,7 +189,7 @@ func (r *Replica) run(ctx context.Context) error {
 		return err
 	}
 	defer t.leaveTopics()
-	defer t.closeDisk()
+	defer func() { t.disk.close(time.Now(), t.beats(), r.log) }()
 	tasks := newTasks(ctx)
 	defer tasks.end()
 	defer close(r.idle) // first: what waits for the table must not keep tasks from ending
@@ -217,7 +217,7 @@ func (r *Replica) run(ctx context.Context) error {
 	}
 	tasks.spawn(func(ctx context.Context) { r.followHost(ctx, events) })
 	if r.cfg.Store != nil {
-		tasks.spawn(t.persist)
+		tasks.spawn(func(ctx context.Context) { r.persist(ctx, &t.disk) })
 	}
 	introduced := make(chan error, 1)
 	tasks.spawn(func(ctx context.Context) { introduced <- r.introduce(ctx) })

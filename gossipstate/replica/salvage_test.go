@@ -197,7 +197,7 @@ func TestTryingTheDiskAgainDropsAFirstWriteThatWasRefusedAndIsThere(t *testing.T
 			tt, now := tb.topics["main"], time.Now()
 			refused, err := tt.state.Prepare(tb.selfOn("main"), []gossipstate.Mutation{{Key: "color"}}, tb.r.sign, now, 0)
 			require.NoError(t, err)
-			require.NoError(t, tb.storeOwn(tt, refused, now))
+			require.NoError(t, tb.disk.storeOwn(tt.name, refused, now))
 			tb.disk.dirty("main", n.self).all() // as after an error of the last sync
 			tb.disk.fault, tb.disk.faultAt = syscall.EIO, now.Add(-retryAfter)
 		})

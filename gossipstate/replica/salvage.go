@@ -1,0 +1,103 @@
+package replica
+
+// This file salvages this node's own state from a damaged store. One damaged record invalidates the signature over a whole copy.
+// A peer that holds the copy gives it back, even after the first publication. Until then the intact entries wait. They are signed
+// again before the first write, or when no peer turns out to have the copy.
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/store"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// salvageSyncs is for how many anti-entropy intervals after the first full sync a peer may still be expected to give a damaged copy
+// back. Guess.
+const salvageSyncs = 6
+
+// salvage returns the usable entries of a damaged copy of this node's own; nil if there are none, or if the copy was signed for another
+// network.
+func salvage(domain wire.Domain, c *store.Copy) []wire.Entry {
+	if len(c.Signed.Digest) > 0 {
+		d, err := wire.UnmarshalDigest(c.Signed.Digest)
+		if err != nil || wire.VerifyDigest(domain, &d, c.Signed) != nil {
+			return nil
+		}
+	}
+	partialList := domain.Topic == wire.Members && !listIntact(c)
+	usable := slices.DeleteFunc(c.Entries, func(e wire.Entry) bool {
+		return !e.Tombstone && (strings.HasPrefix(e.Key, gossipstate.WorkPrefix) || // a job that lost its end would run again
+			partialList && strings.HasPrefix(e.Key, gossipstate.AccessPrefix)) // grants that lost a rule would allow too much
+	})
+	if len(usable) == 0 {
+		return nil
+	}
+	return usable
+}
+
+// listIntact reports whether none of the damaged records of a copy on members can belong to the access list. The damage may be in a
+// record's key, so only known keys count as harmless.
+func listIntact(c *store.Copy) bool {
+	harmless := []string{"", keyName, keyAgent, keyTags, keyAddrs, keyFull, keyHolds, liveness.SuspectsKey}
+	return len(c.Damaged) > 0 && !slices.ContainsFunc(c.Damaged, func(d *store.RecordError) bool {
+		return !slices.Contains(harmless, d.Key)
+	})
+}
+
+// signSalvaged signs the salvaged entries of a topic again, with their old clocks. If a peer has given back a copy, which may be
+// older, it signs only the entries that are newer; it must therefore run before any other commit on top of that copy. All entries
+// get one version, so their tombstones are later dropped together.
+func (t *loop) signSalvaged(tt *topicState, now time.Time) error {
+	if tt.salvaged == nil {
+		return nil
+	}
+	given, _, held := tt.state.Digest(t.r.self)
+	var mutations []gossipstate.Mutation
+	for i := range tt.salvaged {
+		e := &tt.salvaged[i]
+		if e.Version <= given.Version {
+			continue
+		}
+		if t.me.returned && gossipstate.Shared(tt.name, e.Key) { // as in renew: peers wrote without knowing this node's clocks
+			if !e.Tombstone {
+				t.me.withdrew++
+			}
+			continue
+		}
+		mutations = append(mutations, gossipstate.Mutation{
+			Key: e.Key, Value: e.Value, Delete: e.Tombstone, ContentType: e.ContentType, Written: e.Written, Expires: e.Expires,
+			Clock: e.Clock, Ext: e.Ext,
+		})
+	}
+	if held && len(mutations) == 0 {
+		tt.salvaged = nil
+		return nil
+	}
+	result, err := t.commit(tt, mutations, now)
+	if errors.As(err, new(*gossipstate.QuotaError)) { // the older copy still holds keys that were deleted since
+		t.r.log.Warn("the salvaged entries do not fit the quota together with the copy that a peer gave back", "topic", tt.name, "error", err)
+		tt.salvaged = nil
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	tt.salvaged = nil
+	t.withdrawBeaten(tt, &result, now)
+	return nil
+}
+
+// signUnclaimed signs the salvaged entries whose copy no peer has given back in the first syncs.
+func (t *loop) signUnclaimed(now time.Time) {
+	if !t.me.Published || t.caughtUp.IsZero() || t.disk.fault != nil || now.Sub(t.caughtUp) < salvageSyncs*t.r.cfg.AntiEntropy {
+		return
+	}
+	for _, name := range t.r.topics {
+		_ = t.signSalvaged(t.topics[name], now) // Storage reports a failed write, and this is retried
+	}
+}
