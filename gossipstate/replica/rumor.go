@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"fmt"
 	"time"
 
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
@@ -189,4 +190,60 @@ func (p *pace) next(size int, took time.Duration) time.Duration {
 		p.window = max(p.window/2, publishEvery)
 	}
 	return p.window
+}
+
+// join subscribes to the gossipsub topics and starts what serves them.
+func (t *loop) join() error {
+	for _, name := range t.r.topics {
+		if err := t.joinTopic(t.topics[name]); err != nil {
+			return fmt.Errorf("joining topic %q: %w", name, err)
+		}
+	}
+	return nil
+}
+
+func (t *loop) joinTopic(tt *topicState) error {
+	gossip := GossipTopic(t.r.cfg.Network, tt.name)
+	if err := t.r.pubsub.RegisterTopicValidator(gossip, t.r.validator(tt)); err != nil {
+		return err
+	}
+	tt.validated = true
+	var err error
+	if tt.gossip, err = t.r.pubsub.Join(gossip, pubsub.WithTopicMessageIdFn(MessageID)); err != nil {
+		return err
+	}
+	if tt.sub, err = tt.gossip.Subscribe(); err != nil {
+		return err
+	}
+	t.tasks.spawn(func(ctx context.Context) { drain(ctx, tt.sub) })
+	if !t.r.follows {
+		t.tasks.spawn(func(ctx context.Context) { t.r.publish(ctx, tt) })
+	}
+	return nil
+}
+
+// drain takes delivered messages off the subscription: the validator has applied them.
+func drain(ctx context.Context, sub *pubsub.Subscription) {
+	for {
+		if _, err := sub.Next(ctx); err != nil {
+			return
+		}
+	}
+}
+
+// leaveTopics undoes join, as far as it went.
+func (t *loop) leaveTopics() {
+	for _, tt := range t.topics {
+		if tt.sub != nil {
+			tt.sub.Cancel()
+		}
+		if tt.gossip != nil {
+			if err := tt.gossip.Close(); err != nil && !errors.Is(err, context.Canceled) { // the application ended pubsub first
+				t.r.log.Warn("leaving a topic", "topic", tt.name, "error", err)
+			}
+		}
+		if tt.validated {
+			_ = t.r.pubsub.UnregisterTopicValidator(GossipTopic(t.r.cfg.Network, tt.name)) // it fails when pubsub has ended
+		}
+	}
 }
