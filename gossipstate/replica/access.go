@@ -44,7 +44,7 @@ func (t *loop) reloadAccess(now time.Time) {
 	for _, name := range t.r.topics {
 		tt := t.topics[name]
 		tt.keeper.Hurry()
-		t.notify(tt, tt.state.SetWriters(t.access.Writers()), CauseAccess)
+		tt.notify(tt.state.SetWriters(t.access.Writers()), CauseAccess, t.access)
 		for _, item := range tt.state.Items() {
 			if item.Owner != t.r.self && t.unwanted(tt, item.Owner, item.Generation) != "" {
 				t.expel(item.Owner)
@@ -152,7 +152,7 @@ func (r *Replica) awaitList(ctx context.Context) {
 			return
 		}
 		if !said {
-			close(r.listless)
+			close(r.awaitingList)
 			r.log.Warn("this authority has lost its access list: it publishes nothing until a peer or an import gives it back")
 		}
 		select {

@@ -103,8 +103,8 @@ func TestNewcomersWaitForTheTableBehindFriends(t *testing.T) {
 		n := newCluster(t).start()
 		var order []string
 		n.inLoop(t, func(*loop) {
-			for range cap(n.others) {
-				n.others <- func(*loop) { order = append(order, "newcomer") }
+			for range cap(n.lowPriority) {
+				n.lowPriority <- func(*loop) { order = append(order, "newcomer") }
 			}
 			for range 3 {
 				n.commands <- func(*loop) { order = append(order, "friend") }
@@ -112,7 +112,7 @@ func TestNewcomersWaitForTheTableBehindFriends(t *testing.T) {
 		})
 		synctest.Wait()
 		require.Equal(t, []string{"friend", "friend", "friend", "newcomer"}, order[:4])
-		require.Len(t, order, cap(n.others)+3)
+		require.Len(t, order, cap(n.lowPriority)+3)
 	})
 }
 

@@ -1,3 +1,5 @@
+// This file holds Adoption, which restores the keys of a backup by writing them as this node's own.
+
 package replica
 
 import (
@@ -21,9 +23,9 @@ import (
 // ErrBackupTooLarge is returned by Adoption.Add when the keys added so far exceed Config.MaxMemory.
 var ErrBackupTooLarge = errors.New("the keys of the export do not fit into this node's state memory")
 
-// AdoptOptions refine an Adoption. The zero value adopts every key.
+// AdoptOptions are the options of an Adoption. The zero value adopts every key.
 type AdoptOptions struct {
-	Prefix string // only keys that begin with it
+	Prefix string // only keys with this prefix
 	DryRun bool   // change nothing, and report what would happen
 }
 
@@ -58,7 +60,7 @@ func (a *Adoption) Add(s *Snapshot) error {
 	return nil
 }
 
-// Adopted counts what became of the keys of a backup.
+// Adopted counts the keys of a backup by outcome.
 type Adopted struct {
 	Written   int // written as this node's own
 	Unchanged int // this node owns the same value already
@@ -74,7 +76,7 @@ type Adopted struct {
 // AdoptConflict is a key that an Adoption did not write.
 type AdoptConflict struct {
 	Topic, Key string
-	Owner      peer.ID // of the entry that stays
+	Owner      peer.ID // owner of the entry that is kept
 	Deleted    bool    // that entry is a deletion, or has expired
 }
 
@@ -98,7 +100,11 @@ func (a *Adoption) commit(t *loop, now time.Time) (Adopted, error) {
 		if len(mutations) == 0 {
 			continue
 		}
-		if err := t.checkWrite(tt, mutations, now); err != nil {
+		err := t.checkRight(tt, mutations)
+		if err == nil {
+			_, err = t.fitQuota(tt, mutations, now)
+		}
+		if err != nil {
 			return Adopted{}, fmt.Errorf("topic %s: %w", name, err)
 		}
 		writes[name] = &ownWrite{mutations: mutations}
@@ -111,15 +117,6 @@ func (a *Adoption) commit(t *loop, now time.Time) (Adopted, error) {
 		}
 	}
 	return adopted, nil
-}
-
-// checkWrite returns the error that a write rule or the quota would give for mutations.
-func (t *loop) checkWrite(tt *topicState, mutations []gossipstate.Mutation, now time.Time) error {
-	if err := t.checkRight(tt, mutations); err != nil {
-		return err
-	}
-	_, err := t.fitQuota(tt, mutations, now)
-	return err
 }
 
 // plan returns the mutations that restore keys on a topic, and counts each key. now is in unix ms.
@@ -164,7 +161,7 @@ func rewrite(e *wire.Entry, clock gossipstate.Clock) gossipstate.Mutation {
 	}
 }
 
-// backup is the merged view of the snapshots of an export, as far as this node could adopt it.
+// backup is the merged view of an export's snapshots, limited to the keys that this node could adopt.
 type backup struct {
 	self    gossipstate.ID
 	prefix  string
@@ -175,7 +172,7 @@ type backup struct {
 	// The write rules of the export hide some entries. They apply only if this node trusts an authority that signed them.
 	roots   []gossipstate.ID
 	lists   *gossipstate.State   // the copies on members that hold an access list
-	writers *gossipstate.Writers // by these lists
+	writers *gossipstate.Writers // the write rules of those lists
 }
 
 // backupKey is what an export holds under one key.
@@ -192,7 +189,7 @@ type entryStamp struct {
 	written uint64
 }
 
-// backupEntryBytes is about what a backup needs for an entry beside its key and value. Guess.
+// backupEntryBytes estimates the memory that a backup needs per entry, in addition to the key and value. Guess.
 const backupEntryBytes = 200
 
 func newBackup(r *Replica, prefix string) *backup {

@@ -1,3 +1,5 @@
+// This file holds the queries that ask other members how much of a topic they have: Ask and WaitSeen.
+
 package replica
 
 import (
@@ -13,11 +15,11 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// askParallel is how many members are asked at one time.
+// askParallel is the number of members that are queried concurrently.
 const askParallel = 16
 
-// Ask asks every live member but this node for its digests of the topic, dialling those that are not connected. The answers
-// are in the order of Members.
+// Ask requests the topic's digests from every other live member, dialling those that are not connected. The responses are in the order
+// of Members.
 func (t *Topic) Ask(ctx context.Context) ([]Agreement, error) {
 	members, err := t.liveMembers(ctx)
 	if err != nil {
@@ -59,7 +61,7 @@ func (t *Topic) ask(ctx context.Context, p peer.ID) Agreement {
 	return a
 }
 
-// behind counts the owners of which items hold less than this replica.
+// behind counts the owners for which items is older than this replica's state.
 func (tt *topicState) behind(items []wire.Item) int {
 	have := map[gossipstate.ID]wire.Item{}
 	for _, it := range items {
@@ -80,8 +82,8 @@ const (
 	seenPollMax = time.Second
 )
 
-// WaitSeen waits until n live members hold this node's state at version v or above, all of them for n < 0, and says how many
-// do. It ends with ctx's error when that comes first; seen and of are right all the same.
+// WaitSeen blocks until n live members, or all of them if n < 0, have this node's state at version v or later. It returns the number
+// that have it and the number of live members. If ctx ends first, it returns ctx's error, and both counts are still valid.
 func (t *Topic) WaitSeen(ctx context.Context, v gossipstate.Version, n int) (seen, of int, err error) {
 	has := map[peer.ID]bool{}
 	for pause := seenPollMin; ; pause = min(2*pause, seenPollMax) {
@@ -91,7 +93,7 @@ func (t *Topic) WaitSeen(ctx context.Context, v gossipstate.Version, n int) (see
 		}
 		t.askSeen(ctx, v, members, has)
 		seen, of = 0, len(members)
-		for _, p := range members { // one that has it may have died since
+		for _, p := range members { // a member that confirmed earlier may have died since
 			if has[p] {
 				seen++
 			}
@@ -107,7 +109,7 @@ func (t *Topic) WaitSeen(ctx context.Context, v gossipstate.Version, n int) (see
 	}
 }
 
-// askSeen adds to has the members that hold v.
+// askSeen queries the members that are not yet in has, and adds those that have version v.
 func (t *Topic) askSeen(ctx context.Context, v gossipstate.Version, members []peer.ID, has map[peer.ID]bool) {
 	var mu sync.Mutex
 	var g errgroup.Group
@@ -120,7 +122,7 @@ func (t *Topic) askSeen(ctx context.Context, v gossipstate.Version, members []pe
 			continue
 		}
 		g.Go(func() error {
-			if t.r.hasOwn(ctx, p, t.name, v) == nil { // else it is asked again
+			if t.r.hasOwn(ctx, p, t.name, v) == nil { // otherwise the next round retries
 				mu.Lock()
 				has[p] = true
 				mu.Unlock()
@@ -128,10 +130,10 @@ func (t *Topic) askSeen(ctx context.Context, v gossipstate.Version, members []pe
 			return nil
 		})
 	}
-	_ = g.Wait() // there is none
+	_ = g.Wait() // the goroutines return no errors
 }
 
-// hasOwn asks p whether it has this node's state at version v; an error when it has not, or does not say.
+// hasOwn asks p whether it has this node's state at version v. It returns an error if p does not have it or does not respond.
 func (r *Replica) hasOwn(ctx context.Context, p peer.ID, topic string, v gossipstate.Version) error {
 	_, err := r.withPeer(ctx, p, func(_ context.Context, s *session) error { return s.hasOwn(topic, v) })
 	return err

@@ -148,7 +148,7 @@ func (t *loop) applied(tt *topicState, owner gossipstate.ID, result *gossipstate
 		t.heedList(owner, result, now)
 		t.noteFull(owner)
 	}
-	t.notify(tt, result.Events, a.cause())
+	tt.notify(result.Events, a.cause(), t.access)
 	if remote {
 		t.withdrawBeaten(tt, result, now)
 	}

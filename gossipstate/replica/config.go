@@ -1,3 +1,5 @@
+// This file holds Config, its defaults and its validation.
+
 package replica
 
 import (
@@ -17,67 +19,67 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Config says what a Replica joins and how. Make one with DefaultConfig and change what differs.
+// Config configures a Replica. Start from DefaultConfig and change the fields that you need.
 type Config struct {
-	// Network isolates: it is part of every protocol ID, topic and signature. 1 to 32 of [a-z0-9-]. No default.
+	// Network is the name of the network. It is part of every protocol ID, topic and signature, which isolates networks from each other.
+	// 1 to 32 characters of [a-z0-9-]. No default.
 	Network string
-	// Topics are the state topics to replicate beside "members". Each 1 to 32 of [a-z0-9-]. Default: "main".
+	// Topics are the state topics to replicate in addition to "members". Each name is 1 to 32 characters of [a-z0-9-]. Default "main".
 	Topics []string
-	// AntiEntropy is the time between syncs with a random peer, the backstop for what rumors and fingerprints missed.
-	// Default 10 s, range 1 s to 10 min; jittered by a quarter. While the beats of Neighbours peers show that they hold the same, it
-	// is about a minute, unless it is longer.
+	// AntiEntropy is the interval between periodic syncs with a random peer, which repair what rumors and fingerprints missed. Default
+	// 10 s, range 1 s to 10 min, with 25% jitter. While the beats of Neighbours peers show the same state as this node's, the interval
+	// is raised to about a minute if it is shorter.
 	AntiEntropy time.Duration
-	// Neighbours is how many peers this node exchanges beats with, as far as that is up to it: it opens beat streams until it has
-	// so many, accepts others up to twice as many, and gives up again those that it can spare. Default 4, range 3 to 64:
-	// three must watch a member to call it dead without asking others, and one of four may be stopped itself. Raising it costs
-	// two packets for each of them in each beat interval, on both sides: 190 bytes a second (measured).
+	// Neighbours is the target number of peers with which this node exchanges beats. The node opens beat streams until it has this many,
+	// accepts inbound ones up to twice this many, and later closes those that it does not need. Default 4, range 3 to 64: three nodes
+	// must monitor a member to declare it dead without asking other nodes, and one of four may itself be down. Each neighbour costs two
+	// packets per beat interval on both sides, or 190 bytes per second (measured).
 	Neighbours int
-	// TombstoneTTL is how long this node remembers its own deleted keys, so that replicas which were away learn of them.
-	// Default 168 h, range 1 min to 365 days. Raising it costs memory for every deleted key.
+	// TombstoneTTL is how long this node keeps the tombstones of its own deleted keys, so that replicas that were offline learn of the
+	// deletions. Default 168 h, range 1 min to 365 days. Raising it costs memory for every deleted key.
 	TombstoneTTL time.Duration
-	// Keep has this node adopt the shared keys of members that are gone, so that they outlive their writer: at most 1,024 values and
-	// 256 KiB on each topic, and none while more than half of MaxMemory is used. Default true. Turn it off in an open network that
-	// strangers can reach: their keys would stay for ever too.
+	// Keep makes this node adopt the shared keys of members that are dead or have left, so that the keys outlive their writer. It adopts
+	// at most 1,024 values and 256 KiB per topic, and nothing while more than half of MaxMemory is in use. Default true. Turn it off in
+	// an open network that untrusted peers can reach, because their keys would also be kept forever.
 	Keep bool
-	// KeepAfter is how long a member must be dead or have left before its keys are adopted. Default 1 h, which 0 also means; range
-	// 1 s to 15 days. At most half of Liveness.ForgetAfter counts.
+	// KeepAfter is how long a member must have been dead or left before its keys are adopted. Default 1 h, which 0 also selects; range 1
+	// s to 15 days. The effective value is at most half of Liveness.ForgetAfter.
 	KeepAfter time.Duration
-	// MaxMemory is how much memory the state of all owners may take on all topics together, in bytes, reckoned by
-	// gossipstate.Footprint; what members say of themselves may exceed it by a sixteenth. When it is full, newcomers are refused, and
-	// members known for long displace those known for less than half as long: see room.go. Default 16 MiB: some 3,500 nodes that say
-	// little, or 15 that say as much as they may. Range 4 MiB to 64 GiB. Raising it lets anybody who can reach an open network take
-	// as much.
+	// MaxMemory is the memory budget for the state of all owners on all topics, in bytes, as estimated by gossipstate.Footprint. State
+	// on "members" may exceed it by a sixteenth. When the budget is used up, new owners are rejected, and an established member may
+	// evict members that have been known for less than half as long. Default 16 MiB, which holds about 3,500 nodes with little state, or
+	// 15 at their quota. Range 4 MiB to 64 GiB. In an open network, any peer that can connect can fill the whole budget.
 	MaxMemory int
-	// History is how many superseded values of each key this node remembers, in memory, for Topic.History. Default 8, range 1 to
-	// 64; on each topic at most 4 MiB of them in all.
+	// History is the number of superseded values per key that this node keeps in memory for Topic.History. Default 8, range 1 to 64.
+	// They are limited to 4 MiB per topic.
 	History int
-	// Liveness judges who is alive; see its own documentation.
+	// Liveness configures the failure detector; see liveness.Config.
 	Liveness liveness.Config
-	// FirstSync is how long the start waits for one sync before this node publishes, so that it learns what it said before.
-	// Default 5 s; 0 for the first node of a network, which has nobody to ask.
+	// FirstSync is how long the node waits at start-up for one sync before it publishes, so that it learns what it published in earlier
+	// runs. Default 5 s. Use 0 for the first node of a network, which has no peer to sync with.
 	FirstSync time.Duration
-	// Description is what this node tells about itself from its first publication on; Replica.Describe changes it.
+	// Description is the metadata that this node advertises, starting with its first publication. Replica.Describe changes it.
 	Description Description
-	// Store keeps the state on disk. Nil keeps it in memory: the node then begins anew at every start.
+	// Store persists the state on disk. If it is nil, the state is kept in memory only and the node starts empty every time.
 	Store *store.Store
-	// Gate makes the network one with authorities: only whom they grant takes part. Pubsub, and whatever else runs on the host, must
-	// be made on what Gate.Guard returns. Nil, the default: an open network.
+	// Gate enables access control: only peers to which an authority has granted membership take part. Pubsub and all other services on
+	// the host must be created on the host that Gate.Guard returns. The default, nil, means an open network.
 	Gate *Gate
-	// AwaitList is for an authority that the configuration names and that has said something before: when its own access list is not
-	// in the store, or damaged there, it publishes nothing until a peer, or an Import, has given it back. Default false: it then
-	// begins with its list, if only other records are damaged, or an empty one.
+	// AwaitList applies to a configured authority that has published before. If its own access list is missing from the store or
+	// damaged, it publishes nothing until a peer or an Import has restored the list. With the default, false, the authority starts with
+	// its stored list if only other records are damaged, and otherwise with an empty list.
 	AwaitList bool
-	// Inspector is the one that pubsub was made with: it learns from the replica who is a newcomer. Nil: newcomers may fill
-	// pubsub's queues.
+	// Inspector is the Inspector with which pubsub was created. The replica tells it which owners are new. If it is nil, messages of new
+	// owners may fill pubsub's queues.
 	Inspector *Inspector
-	// Gater is that of the host: dials that look after silent members go past the swarm, and ask it themselves. Nil: none.
-	// With a *TwinGater a node learns of copies of its key that were refused at their start.
+	// Gater is the host's connection gater, or nil if there is none. Probes of silent members bypass the swarm, so they consult the
+	// gater directly. With a *TwinGater, a node also learns of processes with a copy of its key that were refused at start-up.
 	Gater connmgr.ConnectionGater
-	// Logger gets the few events worth a line. Nil: none.
+	// Logger receives the replica's infrequent log messages. If it is nil, nothing is logged.
 	Logger *slog.Logger
 }
 
-// DefaultConfig is the Config for network with the defaults that the fields name.
+// DefaultConfig returns the Config for network with the defaults documented on each field.
 func DefaultConfig(network string) Config {
 	return Config{
 		Network: network, Topics: []string{"main"}, AntiEntropy: 10 * time.Second, TombstoneTTL: 168 * time.Hour,
@@ -86,23 +88,23 @@ func DefaultConfig(network string) Config {
 	}
 }
 
-// Validate reports every fault of c at once, each with field, value and range; nil when there is none.
+// Validate returns an error that lists every invalid field of c with its value and range, or nil if c is valid.
 func (c *Config) Validate() error {
 	var faults []error
 	if err := wire.CheckName("network", c.Network); err != nil {
 		faults = append(faults, err)
 	}
 	if len(c.Topics) == 0 || len(c.Topics) >= wire.MaxTopics {
-		faults = append(faults, fmt.Errorf("topics: %d of them, must be 1 to %d", len(c.Topics), wire.MaxTopics-1))
+		faults = append(faults, fmt.Errorf("topics: %d given, must be 1 to %d", len(c.Topics), wire.MaxTopics-1))
 	}
 	for i, topic := range c.Topics {
 		switch err := wire.CheckName("topic", topic); {
 		case err != nil:
 			faults = append(faults, err)
 		case topic == wire.Members:
-			faults = append(faults, fmt.Errorf("topic %q is reserved and always there", topic))
+			faults = append(faults, fmt.Errorf("topic %q is reserved and always replicated: remove it from the list", topic))
 		case slices.Contains(c.Topics[:i], topic):
-			faults = append(faults, fmt.Errorf("topic %q is named twice", topic))
+			faults = append(faults, fmt.Errorf("topic %q is listed twice", topic))
 		}
 	}
 	faults = append(faults,

@@ -1,3 +1,5 @@
+// This file holds the replica's event counters and their names.
+
 package replica
 
 import (
@@ -7,38 +9,38 @@ import (
 	"sync"
 )
 
-// Count is one counter of a replica: how often Name happened with Label.
+// Count is one counter of a replica: the number of events with the given Name and Label.
 type Count struct {
 	Name  string // one of the Count* names
-	Label string // the reason or result; a fixed set
+	Label string // the reason or result, from a fixed set
 	N     uint64
 }
 
-// Names of counters, with the labels they take.
+// Counter names. The comments list each counter's labels.
 const (
-	CountWrites      = "writes"       // own writes: applied, refused
-	CountApplied     = "applied"      // updates of peers: rumor, sync, beat, import
-	CountDropped     = "dropped"      // updates of peers not applied: stale, gap, malformed, too_large, bad_signature, ...
+	CountWrites      = "writes"       // local writes: applied, refused
+	CountApplied     = "applied"      // remote updates applied, by source: rumor, sync, beat, import
+	CountDropped     = "dropped"      // remote updates not applied: stale, gap, malformed, too_large, bad_signature, ...
 	CountSync        = "sync"         // sync sessions: equal, repaired, failed, faulty, refused, served
 	CountSyncBytes   = "sync_bytes"   // bytes on sync streams: in, out
-	CountPull        = "pull"         // pulls after a gap: ok, failed; not begun: refused, flagged
+	CountPull        = "pull"         // pulls after a gap: ok, failed; not started: refused, flagged
 	CountBeat        = "beat"         // beats received: fresh, stale, unknown_anchor, over_budget, forged; streams: refused, malformed
 	CountBeatBytes   = "beat_bytes"   // bytes on beat streams: in, out
-	CountAccusation  = "accusation"   // own: published lists, digests that refuted, failed writes; of others: malformed, early, ...
-	CountProbe       = "probe"        // members looked after: dials reached, port_refused, ...; neighbours asked; refused: over_rate, ...
+	CountAccusation  = "accusation"   // local: lists published, refuting digests, failed writes; remote: malformed, early, ...
+	CountProbe       = "probe"        // probes: dials (reached, port_refused, ...); neighbours asked; refused: over_rate, ...
 	CountPublish     = "publish"      // rumors published: ok, failed
 	CountLagged      = "lagged"       // events not delivered to slow watchers: state, members
-	CountTransition  = "transition"   // members that became alive, suspect, dead, left, forgotten
-	CountStoreFailed = "store_failed" // writes to disk that failed: own, others
+	CountTransition  = "transition"   // status changes, by new status: alive, suspect, dead, left, forgotten
+	CountStoreFailed = "store_failed" // failed disk writes, by whose state: own, others
 
 	CountKeep         = "keep"              // entries written as a keeper: adopted, reasserted, withdrawn
 	CountAccess       = "access"            // peers: admitted, revoked, not_member, told, over_rate; owners: dropped; lists: served, ...
-	CountEquivocation = "equivocation"      // owners that signed two histories: proved; evicted, of which the proof had to go
+	CountEquivocation = "equivocation"      // owners that signed two histories: proved; evicted (the proof was dropped)
 	CountForget       = "forget"            // owners: forgotten, evicted, expired, returned, dormant, woken; this node: told, ...
-	CountIdentity     = "identity_conflict" // this identity elsewhere: moved above it, stopped, refused to start, copied
+	CountIdentity     = "identity_conflict" // duplicates of this identity: generation raised, stopped, refused to start, copied
 )
 
-// counters is safe for concurrent use. Names and labels are constants of this package, so it is bounded.
+// counters is safe for concurrent use. Its size is bounded because all names and labels are constants of this package.
 type counters struct {
 	mu sync.Mutex
 	n  map[countKey]uint64
@@ -55,7 +57,7 @@ func (c *counters) add(name, label string, n uint64) {
 	c.n[countKey{name, label}] += n
 }
 
-// set is for what is counted elsewhere. 0 leaves no counter behind.
+// set stores a total that is counted elsewhere. A total of 0 creates no counter.
 func (c *counters) set(name, label string, n uint64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -66,7 +68,7 @@ func (c *counters) set(name, label string, n uint64) {
 
 func (c *counters) one(name, label string) { c.add(name, label, 1) }
 
-// snapshot is sorted by name, then label.
+// snapshot returns all counters, sorted by name and then label.
 func (c *counters) snapshot() []Count {
 	c.mu.Lock()
 	n := maps.Clone(c.n)

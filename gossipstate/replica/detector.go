@@ -356,7 +356,7 @@ var dialLabels = map[liveness.Answer]string{
 
 // addrsOf are the addresses that owner has signed; nil when it has told none.
 func (t *loop) addrsOf(owner gossipstate.ID) []multiaddr.Multiaddr {
-	described := t.describedAs(owner, keyAddrs)
+	described := t.members().describedAs(owner, keyAddrs)
 	if described == nil {
 		return nil
 	}

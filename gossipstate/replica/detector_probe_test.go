@@ -310,7 +310,7 @@ func TestTheAddressesThatAMemberHasSignedAreDialled(t *testing.T) {
 			require.Equal(t, far.host.Addrs(), tb.addrsOf(far.self))
 			require.Nil(t, tb.addrsOf(b.self), "that is not its to say")
 			require.Nil(t, tb.addrsOf(a.self))
-			require.Equal(t, "far", tb.nameOf(far.self))
+			require.Equal(t, "far", tb.members().nameOf(far.self))
 		})
 		a.host.Peerstore().ClearAddrs(far.host.ID())
 		require.Equal(t, network.NotConnected, a.host.Network().Connectedness(far.host.ID()))
@@ -330,7 +330,7 @@ func TestTheAddressesThatAMemberHasSignedAreDialled(t *testing.T) {
 		within(t, 5*time.Second, "all agree", func() bool { return c.equal(c.nodes...) })
 		a.inLoop(t, func(tb *loop) {
 			require.Nil(t, tb.addrsOf(far.self), "nobody has to read so much")
-			require.Empty(t, tb.nameOf(far.self))
+			require.Empty(t, tb.members().nameOf(far.self))
 		})
 	})
 }

@@ -20,7 +20,7 @@ func (t *loop) noteEquivocation(tt *topicState, owner gossipstate.ID, e *gossips
 	}
 	t.r.counters.one(CountEquivocation, "proved")
 	t.r.log.Error("a member has signed two histories; of two states the same version claims, the one with the larger root is kept",
-		"peer", PeerOf(owner), "name", t.nameOf(owner), "topic", tt.name)
+		"peer", PeerOf(owner), "name", t.members().nameOf(owner), "topic", tt.name)
 	t.disk.note(store.Note{Owner: owner, Topic: tt.name, Proof: &store.Proof{e.Loser, e.Winner}})
 	if evicted != (gossipstate.ID{}) {
 		t.r.counters.one(CountEquivocation, "evicted")

@@ -1,3 +1,5 @@
+// This file holds the general errors of the package.
+
 package replica
 
 import (
@@ -9,21 +11,21 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 )
 
-// What callers branch on. The errors of package gossipstate come through as they are.
+// Sentinel errors. Errors of package gossipstate are returned unchanged.
 var (
-	// ErrNotFound: there is no such key.
+	// ErrNotFound means that the key does not exist.
 	ErrNotFound = gossipstate.ErrNotFound
-	// ErrReservedKey: the topic "members" is written by the replica alone.
+	// ErrReservedKey is returned for a write to the topic "members", which only the replica itself writes.
 	ErrReservedKey = errors.New("topic \"members\" is reserved: write to another topic")
-	// ErrStopped: the replica is not running (any more).
+	// ErrStopped means that the replica is not running.
 	ErrStopped = errors.New("replica is not running")
-	// ErrNotStored: the Store could not write it. What the file system said is wrapped beside it, such as syscall.ENOSPC.
+	// ErrNotStored means that the Store could not write the state. The file system's error, such as syscall.ENOSPC, is wrapped too.
 	ErrNotStored = errors.New("state is not on disk")
-	// ErrIdentityConflict: another process signs with this node's key; this one does not write any more.
+	// ErrIdentityConflict means that another process signs with this node's key. This node no longer writes.
 	ErrIdentityConflict = errors.New("another process uses this identity: this node has stopped writing")
 )
 
-// ConflictError says that a conditional write found another clock.
+// ConflictError is returned by a conditional write when the key's clock differs from the expected one.
 type ConflictError struct {
 	Key        string
 	Have, Want gossipstate.Clock
@@ -33,18 +35,18 @@ func (e *ConflictError) Error() string {
 	return fmt.Sprintf("%q is at version %d, you asked for %d", e.Key, e.Have, e.Want)
 }
 
-// NotAllowedError says that the authorities let only others write a shared key.
+// NotAllowedError is returned when the access list does not allow this node to write a shared key.
 type NotAllowedError struct {
 	Key     string
-	Prefix  string    // of the rule
-	Writers []peer.ID // whom it names, maybe nobody
+	Prefix  string    // prefix of the write rule
+	Writers []peer.ID // peers that the rule allows; may be empty
 }
 
 func (e *NotAllowedError) Error() string {
-	return fmt.Sprintf("this node may not write %.80q: the authorities let %d others write under %.80q", e.Key, len(e.Writers), e.Prefix)
+	return fmt.Sprintf("this node may not write %.80q: the access list allows only %d other nodes to write under %.80q", e.Key, len(e.Writers), e.Prefix)
 }
 
-// UnknownTopicError names a topic that this replica has not joined.
+// UnknownTopicError is returned for a topic that this replica has not joined.
 type UnknownTopicError struct{ Topic string }
 
 func (e *UnknownTopicError) Error() string {

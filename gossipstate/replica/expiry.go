@@ -1,3 +1,6 @@
+// This file handles keys that disappear without a delete. It hides expired entries, determines the cause of each removal, records it for
+// History and logs it.
+
 package replica
 
 import (
@@ -14,11 +17,11 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// followerLag is how long after its expiry a follower hides an entry that its owner has not ended. A follower has no failure
-// detector, so it allows for the difference between clocks that a node tolerates without a warning.
+// followerLag is how long after its expiry a follower hides an entry that its owner has not removed. A follower has no failure detector,
+// so it allows for the largest clock skew that a node tolerates without a warning.
 const followerLag = time.Minute
 
-// userTopics are the topics other than members.
+// userTopics returns the topics other than "members".
 func (t *loop) userTopics() []*topicState {
 	all := make([]*topicState, 0, len(t.r.cfg.Topics))
 	for _, name := range t.r.cfg.Topics {
@@ -27,30 +30,20 @@ func (t *loop) userTopics() []*topicState {
 	return all
 }
 
-// isGone reports whether a member of that status can no longer end its own entries.
+// isGone reports whether a member with status s can no longer remove its own entries.
 func isGone(s liveness.Status) bool { return s == liveness.Dead || s == liveness.Left }
 
-// isLive reports whether owner is this node, or a member that is alive or suspect.
-func (t *loop) isLive(owner gossipstate.ID) bool {
-	s := t.live.Status(owner)
-	return owner == t.r.self || s != 0 && !isGone(s)
-}
-
-// noteGone tells the topics which members have gone or come back.
-func (t *loop) noteGone(all []liveness.Transition) {
+// noteGone records in the topic's state which members have gone or returned.
+func (tt *topicState) noteGone(all []liveness.Transition) {
 	for i := range all {
-		tr := &all[i]
-		if isGone(tr.From) == isGone(tr.To) {
-			continue
-		}
-		for _, tt := range t.userTopics() {
+		if tr := &all[i]; isGone(tr.From) != isGone(tr.To) {
 			tt.state.SetGone(tr.Owner, isGone(tr.To), tr.At)
 		}
 	}
 }
 
-// hideExpired hides from readers the expired entries of owners that cannot end them. It runs with every tick, so a key
-// goes at most tickIdle after its expiry or its owner's verdict.
+// hideExpired hides from readers the expired entries of owners that cannot remove them. It runs on every tick, so a key disappears at
+// most tickIdle after it expires or its owner is declared gone.
 func (t *loop) hideExpired(now time.Time) {
 	for _, tt := range t.userTopics() {
 		if t.r.follows {
@@ -60,17 +53,16 @@ func (t *loop) hideExpired(now time.Time) {
 		for i := range events {
 			cause := CauseExpired
 			if events[i].Kind == gossipstate.EventPut {
-				cause = CauseSync // its owner is back, and by the owner's clock it has not expired
+				cause = CauseSync // the owner has returned, and by its clock the entry has not expired
 			}
-			t.notify(tt, events[i:i+1], cause)
+			tt.notify(events[i:i+1], cause, t.access)
 		}
 	}
 }
 
-// A key may go without anybody deleting it. This file finds the cause, remembers it for History, and logs it.
-
-// causeOf is why e happened. cause is how the change came; it stands unless the value was ended by a tombstone of its own write.
-func (t *loop) causeOf(e *gossipstate.Event, cause Cause) Cause {
+// causeOf returns the cause of e. That is cause, the way in which the change arrived, unless the value was replaced by a tombstone with
+// the same origin as the value. access is nil in an open network.
+func causeOf(e *gossipstate.Event, cause Cause, access *gossipstate.Access) Cause {
 	if e.Kind != gossipstate.EventDelete || e.New.Entry == nil || cause == CauseAccess {
 		return cause
 	}
@@ -78,7 +70,7 @@ func (t *loop) causeOf(e *gossipstate.Event, cause Cause) Cause {
 	switch {
 	case !ended.SameOrigin(origin.Of(e.New.Owner, e.New.Entry)):
 		return cause
-	case t.access != nil && (!t.access.Member(ended.Author) || !t.access.Writers().Allow(ended.Author, e.Key)):
+	case access != nil && (!access.Member(ended.Author) || !access.Writers().Allow(ended.Author, e.Key)):
 		return CauseAccess
 	case e.Old.Entry.Expires != 0:
 		return CauseExpired
@@ -86,39 +78,39 @@ func (t *loop) causeOf(e *gossipstate.Event, cause Cause) Cause {
 	return CauseWithdrawn
 }
 
-// ending is how a value went that nobody deleted.
-type ending struct {
+// removal is how a value went that nobody deleted.
+type removal struct {
 	owner, author gossipstate.ID
 	clock         gossipstate.Clock
 	at            time.Time
 	cause         Cause
 }
 
-// endingKey names a shared key, or the key of one owner.
-type endingKey struct {
+// removalKey names a shared key, or the key of one owner.
+type removalKey struct {
 	owner gossipstate.ID // zero for a shared key
 	hash  [32]byte
 }
 
-func (tt *topicState) endingKey(owner gossipstate.ID, key string) endingKey {
+func (tt *topicState) removalKey(owner gossipstate.ID, key string) removalKey {
 	if gossipstate.Shared(tt.name, key) {
 		owner = gossipstate.ID{}
 	}
-	return endingKey{owner, wire.KeyHash(key)}
+	return removalKey{owner, wire.KeyHash(key)}
 }
 
-// endings remembers at least the newest wire.MaxEntries endings, all that one owner can cause, and at most twice as many, of 200 bytes
+// removals remembers at least the newest wire.MaxEntries endings, all that one owner can cause, and at most twice as many, of 200 bytes
 // each. The zero value is empty.
-type endings struct{ newer, older map[endingKey]ending }
+type removals struct{ newer, older map[removalKey]removal }
 
-func (all *endings) add(key endingKey, e ending) {
+func (all *removals) add(key removalKey, e removal) {
 	if all.newer == nil || len(all.newer) >= wire.MaxEntries {
-		all.newer, all.older = map[endingKey]ending{}, all.newer
+		all.newer, all.older = map[removalKey]removal{}, all.newer
 	}
 	all.newer[key] = e
 }
 
-func (all *endings) get(key endingKey) (ending, bool) {
+func (all *removals) get(key removalKey) (removal, bool) {
 	if e, ok := all.newer[key]; ok {
 		return e, true
 	}
@@ -126,88 +118,96 @@ func (all *endings) get(key endingKey) (ending, bool) {
 	return e, ok
 }
 
-func (all *endings) remove(key endingKey) {
+func (all *removals) remove(key removalKey) {
 	delete(all.newer, key)
 	delete(all.older, key)
 }
 
-// endingReasons explain the causes for which a key goes without a delete.
-var endingReasons = map[Cause]string{
-	CauseExpired:   "its time to live is over",
+// removalReasons explain the causes for which a key goes without a delete.
+var removalReasons = map[Cause]string{
+	CauseExpired:   "its time to live has passed",
 	CauseForgotten: "the member that held it was forgotten",
 	CauseAccess:    "an authority revoked or forgot its writer, or changed who may write it",
 	CauseWithdrawn: "its writer withdrew it, usually for a newer value that has not arrived yet",
 }
 
-// noteEnding records and logs e if it ends a value without a delete. Keys of work and of members come and go with their owners.
-func (t *loop) noteEnding(tt *topicState, e *gossipstate.Event, cause Cause, now time.Time) {
-	if e.Kind == gossipstate.EventPut && len(tt.endings.newer)+len(tt.endings.older) > 0 {
-		tt.endings.remove(tt.endingKey(e.New.Owner, e.Key))
+// recordRemoval records and logs e if it ends a value without a delete. Keys of work and of members come and go with their owners.
+func (tt *topicState) recordRemoval(e *gossipstate.Event, cause Cause, now time.Time) {
+	if e.Kind == gossipstate.EventPut && len(tt.removals.newer)+len(tt.removals.older) > 0 {
+		tt.removals.remove(tt.removalKey(e.New.Owner, e.Key))
 	}
 	if e.Kind != gossipstate.EventDelete || tt.name == wire.Members || strings.HasPrefix(e.Key, gossipstate.WorkPrefix) {
 		return
 	}
-	reason, undeleted := endingReasons[cause]
+	reason, undeleted := removalReasons[cause]
 	if !undeleted {
 		return
 	}
 	author := e.Old.Author()
-	tt.endings.add(tt.endingKey(e.Old.Owner, e.Key), ending{e.Old.Owner, author, e.Old.Entry.Clock, now, cause})
-	log, level := &t.routineEndings, slog.LevelInfo
+	tt.removals.add(tt.removalKey(e.Old.Owner, e.Key), removal{e.Old.Owner, author, e.Old.Entry.Clock, now, cause})
+	log := &tt.removalLogs.routine
 	if gossipstate.Shared(tt.name, e.Key) && (cause == CauseForgotten || cause == CauseAccess) {
-		log, level = &t.lostKeys, slog.LevelWarn
+		log = &tt.removalLogs.lost
 	}
-	if log.allow(now) {
-		t.r.log.Log(context.Background(), level, "a key is gone without a delete",
+	if log.limiter.AllowN(now, 1) {
+		log.logger.Log(context.Background(), log.level, "a key was removed without a delete",
 			"topic", tt.name, "key", e.Key, "cause", string(cause), "reason", reason, "writer", PeerOf(author))
 	} else {
 		log.skipped++
 	}
 }
 
-// noteDormantEndings records and logs the values that go with a dormant copy whose owner is forgotten. No event tells of them, since
+// recordDormantRemovals records and logs the values that go with a dormant copy whose owner is forgotten. No event tells of them, since
 // this process has never shown them to readers.
-func (t *loop) noteDormantEndings(d *dormant, now time.Time) {
-	tt, u := t.topics[d.topic], d.copy.Update()
+func (tt *topicState) recordDormantRemovals(u *gossipstate.Update, now time.Time) {
 	for i := range u.Entries {
 		old := gossipstate.Record{Owner: u.Digest.Owner, Entry: &u.Entries[i]}
 		if held := tt.signed(old.Entry.Key, old.Owner); old.Live() && !held.Live() && (held.Entry == nil || held.Entry.Clock < old.Entry.Clock) {
-			t.noteEnding(tt, &gossipstate.Event{Kind: gossipstate.EventDelete, Key: old.Entry.Key, Old: old}, CauseForgotten, now)
+			tt.recordRemoval(&gossipstate.Event{Kind: gossipstate.EventDelete, Key: old.Entry.Key, Old: old}, CauseForgotten, now)
 		}
 	}
 }
 
-// Of each level, so many keys are named in the log at one time, and then one in every interval. Guess.
+// Each log level has a token bucket for the keys that it names: a burst, and then one key per interval. Guess.
 const (
-	endingLogBurst = 20
-	endingLogEvery = 6 * time.Second
+	removalLogBurst = 20
+	removalLogEvery = 6 * time.Second
 )
 
-// endingLog limits the log lines about keys that went. The zero value is ready to use.
-type endingLog struct {
+// removalLog limits the log lines about keys that went.
+type removalLog struct {
+	logger  *slog.Logger
+	level   slog.Level
 	limiter *rate.Limiter
 	skipped int // keys not logged since the last summary
 	summary time.Time
 }
 
-func (l *endingLog) allow(now time.Time) bool {
-	if l.limiter == nil {
-		l.limiter = rate.NewLimiter(rate.Every(endingLogEvery), endingLogBurst)
-	}
-	return l.limiter.AllowN(now, 1)
-}
-
-// summarize logs how many keys were not named, at most once a minute.
-func (l *endingLog) summarize(log *slog.Logger, level slog.Level, now time.Time) {
+// summarize logs the number of suppressed messages, at most once a minute.
+func (l *removalLog) summarize(now time.Time) {
 	if l.skipped == 0 || now.Sub(l.summary) < time.Minute {
 		return
 	}
-	log.Log(context.Background(), level, "more keys are gone without a delete than the log names; the history of a key gives its cause",
+	l.logger.Log(context.Background(), l.level, "more keys were removed without a delete than were logged; a key's history shows the cause",
 		"keys", l.skipped)
 	l.skipped, l.summary = 0, now
 }
 
-func (t *loop) summarizeEndings(now time.Time) {
-	t.lostKeys.summarize(t.r.log, slog.LevelWarn, now)
-	t.routineEndings.summarize(t.r.log, slog.LevelInfo, now)
+// removalLogs holds the two logs that all topics share. Each has its own rate limit, so that routine removals cannot suppress
+// warnings.
+type removalLogs struct {
+	lost    removalLog // warnings: shared keys whose owner was forgotten or lost access
+	routine removalLog // all other removals
+}
+
+func newRemovalLogs(logger *slog.Logger) *removalLogs {
+	newLog := func(level slog.Level) removalLog {
+		return removalLog{logger: logger, level: level, limiter: rate.NewLimiter(rate.Every(removalLogEvery), removalLogBurst)}
+	}
+	return &removalLogs{lost: newLog(slog.LevelWarn), routine: newLog(slog.LevelInfo)}
+}
+
+func (l *removalLogs) summarize(now time.Time) {
+	l.lost.summarize(now)
+	l.routine.summarize(now)
 }

@@ -1,3 +1,5 @@
+// This file holds Snapshot, the verifiable copy of one owner's state, and Export, which yields the snapshots of a backup.
+
 package replica
 
 import (
@@ -13,30 +15,31 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// MaxParts is the most updates that one Snapshot takes: an owner at its limits, 1 MiB in 4,096 entries, fills six.
+// MaxParts is the maximum number of updates in one Snapshot. An owner at its limits, 1 MiB in 4,096 entries, needs six.
 const MaxParts = 8
 
-// Snapshot is the whole state of one owner on one topic, checked to be what the owner signed. It stands alone: who has it
-// needs no other to check it. The zero value is not usable: Export and OpenSnapshot make one.
+// Snapshot is the complete state of one owner on one topic, verified against the owner's signature. It is self-contained: no other
+// snapshot is needed to verify it. The zero value is not usable; Export and OpenSnapshot create snapshots.
 type Snapshot struct {
 	topic string
 	heard time.Time
 	parts []wire.Verified
 }
 
-// Topic is the state topic.
+// Topic returns the state topic.
 func (s *Snapshot) Topic() string { return s.topic }
 
-// Owner is who signed it.
+// Owner returns the peer that signed the snapshot.
 func (s *Snapshot) Owner() peer.ID { return PeerOf(s.Digest().Owner) }
 
-// Digest is what the owner signed.
+// Digest returns the digest that the owner signed.
 func (s *Snapshot) Digest() gossipstate.Digest { return s.parts[len(s.parts)-1].Update().Digest }
 
-// Heard is the last proof that the owner lived, as the node knew it that made the snapshot: not signed. Zero: not known.
+// Heard returns the time of the owner's last proof of life, as known to the exporting node, or zero if it is unknown. The time is not
+// signed.
 func (s *Snapshot) Heard() time.Time { return s.heard }
 
-// Entries are all entries, tombstones included, in (version, key) order. Their slices are shared: do not write to them.
+// Entries returns all entries, including tombstones, in (version, key) order. Their slices are shared and must not be modified.
 func (s *Snapshot) Entries() []gossipstate.Entry {
 	var all []gossipstate.Entry
 	for i := range s.parts {
@@ -45,7 +48,7 @@ func (s *Snapshot) Entries() []gossipstate.Entry {
 	return all
 }
 
-// Updates are the snapshot as encoded wire.Updates, in order: one, or several parts of at most wire.MaxFrame bytes each.
+// Updates returns the snapshot as one or more encoded wire.Updates, in order, of at most wire.MaxFrame bytes each.
 func (s *Snapshot) Updates() [][]byte {
 	updates := make([][]byte, len(s.parts))
 	for i := range s.parts {
@@ -54,9 +57,9 @@ func (s *Snapshot) Updates() [][]byte {
 	return updates
 }
 
-// OpenSnapshot checks what Updates gave, on another node or long ago, against network and topic: order, limits, signature
-// and the root over all entries. It asks nobody. heard may be zero. Errors wrap wire.ErrMalformed, wire.ErrTooLarge,
-// wire.ErrBadSignature or gossipstate.ErrRootMismatch.
+// OpenSnapshot decodes the result of Snapshot.Updates and verifies it for network and topic: the order of the parts, the limits, the
+// signature and the root over all entries. It works offline, on any node and at any later time. heard may be zero. Errors wrap
+// wire.ErrMalformed, wire.ErrTooLarge, wire.ErrBadSignature or gossipstate.ErrRootMismatch.
 func OpenSnapshot(network, topic string, updates [][]byte, heard time.Time) (*Snapshot, error) {
 	domain := wire.Domain{Network: network, Topic: topic}
 	if err := domain.Validate(); err != nil {
@@ -72,7 +75,7 @@ func OpenSnapshot(network, topic string, updates [][]byte, heard time.Time) (*Sn
 			return nil, err
 		}
 		if u.Previous != 0 || u.More != (i < len(updates)-1) {
-			return nil, fmt.Errorf("%w: part %d of %d is not one of a whole snapshot", wire.ErrMalformed, i+1, len(updates))
+			return nil, fmt.Errorf("%w: part %d of %d does not belong to a complete snapshot", wire.ErrMalformed, i+1, len(updates))
 		}
 		v, err := wire.Verify(domain, u)
 		if err != nil {
@@ -83,7 +86,7 @@ func OpenSnapshot(network, topic string, updates [][]byte, heard time.Time) (*Sn
 	return s, s.checkRoot(domain)
 }
 
-// checkRoot puts the parts into a state of their own: what that takes in is what the owner signed.
+// checkRoot applies the parts to an empty State, which accepts them only if they match the signed root.
 func (s *Snapshot) checkRoot(domain wire.Domain) error {
 	alone := gossipstate.New(gossipstate.DefaultConfig(domain))
 	entries := 0
@@ -97,13 +100,13 @@ func (s *Snapshot) checkRoot(domain wire.Domain) error {
 			return fmt.Errorf("%w: part %d of %d does not follow the one before it", wire.ErrMalformed, i+1, len(s.parts))
 		}
 	}
-	if want := s.Digest().Entries; entries != int(want) { // a part may be there twice
+	if want := s.Digest().Entries; entries != int(want) { // detects a duplicated part
 		return fmt.Errorf("%w: %d entries, the digest has %d", wire.ErrMalformed, entries, want)
 	}
 	return nil
 }
 
-// outcome is what becomes of part i in a replica that takes it.
+// outcome returns the expected outcome of applying part i.
 func (s *Snapshot) outcome(i int) gossipstate.Outcome {
 	if i < len(s.parts)-1 {
 		return gossipstate.Staged
@@ -111,22 +114,24 @@ func (s *Snapshot) outcome(i int) gossipstate.Outcome {
 	return gossipstate.Applied
 }
 
-// ExportOptions choose what Export yields. The zero value: everything.
+// ExportOptions select what Export yields. The zero value selects everything.
 type ExportOptions struct {
-	Topic string // "": every topic of the replica
-	// Prefix chooses the owners that have a key under it, deleted ones included, on a topic other than members. An owner
-	// comes whole, since it signed the whole: what is under Prefix alone could not be checked.
+	Topic string // "" selects every topic of the replica
+	// Prefix selects the owners that have a key with this prefix, including a deleted key, on a topic other than "members". Each
+	// selected owner is exported in full, because its signature covers its whole state and a subset could not be verified.
 	Prefix string
 }
 
-// Export yields every owner's state, members first, then the other topics; of members, with Topic or Prefix, only the
-// owners that the others need: an owner counts on a topic only while members holds it. What authorities say there comes before
-// all: one that has lost its access list takes that from a backup before anything else. Copies that lie dormant, of owners that
-// were silent for long when this process loaded them, are left out: nobody reads those. Each owner is as it is when its turn
-// comes, and only one is in memory at a time. An error is the last thing yielded: *UnknownTopicError, ErrStopped, ctx's.
+// Export yields the state of every owner, first on "members" and then on the other topics. If Topic or Prefix is set, "members" is
+// limited to the owners exported on the other topics, which need it: a replica accepts an owner on a topic only while it has that owner
+// on "members". Authorities come first, because an authority that has lost its access list must import it before anything else.
+//
+// Dormant copies, whose owners had long been silent when this process loaded them, are omitted, as they are from reads. Each owner's
+// state is read just before it is yielded, so only one snapshot is in memory at a time. An error ends the sequence; it is an
+// *UnknownTopicError, ErrStopped or ctx's error.
 func (r *Replica) Export(ctx context.Context, o ExportOptions) iter.Seq2[*Snapshot, error] {
 	return func(yield func(*Snapshot, error) bool) {
-		list, err := r.exported(ctx, o)
+		list, err := r.exportKeys(ctx, o)
 		if err != nil {
 			yield(nil, err)
 			return
@@ -144,8 +149,8 @@ func (r *Replica) Export(ctx context.Context, o ExportOptions) iter.Seq2[*Snapsh
 	}
 }
 
-// exported lists what o chooses, in the order of Export.
-func (r *Replica) exported(ctx context.Context, o ExportOptions) (list []diskKey, err error) {
+// exportKeys lists what o chooses, in the order of Export.
+func (r *Replica) exportKeys(ctx context.Context, o ExportOptions) (list []diskKey, err error) {
 	if o.Topic != "" && !slices.Contains(r.topics, o.Topic) {
 		return nil, &UnknownTopicError{o.Topic}
 	}
@@ -181,13 +186,13 @@ func (r *Replica) exported(ctx context.Context, o ExportOptions) (list []diskKey
 	return list, err
 }
 
-// snapshot is nil when the owner was dropped meanwhile.
+// snapshot returns the snapshot for key, or nil if the owner has been dropped since it was listed.
 func (r *Replica) snapshot(ctx context.Context, key diskKey) (s *Snapshot, err error) {
-	const room = 1 << 10
+	const overhead = 1 << 10
 	var updates []gossipstate.Update
 	var age time.Duration
 	if err := r.do(ctx, func(t *loop) {
-		updates = t.topics[key.topic].state.Updates(wire.Want{Owner: key.owner}, wire.MaxFrame-room)
+		updates = t.topics[key.topic].state.Updates(wire.Want{Owner: key.owner}, wire.MaxFrame-overhead)
 		age = t.age(key.owner)
 	}); err != nil || len(updates) == 0 {
 		return nil, err
@@ -196,7 +201,7 @@ func (r *Replica) snapshot(ctx context.Context, key diskKey) (s *Snapshot, err e
 	for _, u := range updates {
 		v, err := wire.Verify(wire.Domain{Network: r.cfg.Network, Topic: key.topic}, u)
 		if err != nil {
-			return nil, fmt.Errorf("own copy of %s on %s: %w", key.owner, key.topic, err)
+			return nil, fmt.Errorf("local copy of %s on topic %s: %w", key.owner, key.topic, err)
 		}
 		s.parts = append(s.parts, v)
 	}

@@ -109,7 +109,7 @@ func (t *loop) announceHolds(now time.Time) {
 	for _, owner := range owners[:min(len(owners), maxHolds)] {
 		value = append(value, owner[:]...)
 	}
-	if bytes.Equal(value, t.describedAs(t.r.self, keyHolds)) {
+	if bytes.Equal(value, t.members().describedAs(t.r.self, keyHolds)) {
 		return
 	}
 	if _, err := t.commit(t.members(), []gossipstate.Mutation{{Key: keyHolds, Value: value, Delete: value == nil}}, now); err != nil {
@@ -130,7 +130,7 @@ func (t *loop) noteHolder(member gossipstate.ID) {
 
 // holdsOurs reports whether member names this node in its keyHolds.
 func (t *loop) holdsOurs(member gossipstate.ID) bool {
-	for owner := range slices.Chunk(t.describedAs(member, keyHolds), len(member)) {
+	for owner := range slices.Chunk(t.members().describedAs(member, keyHolds), len(member)) {
 		if bytes.Equal(owner, t.r.self[:]) {
 			return true
 		}

@@ -55,7 +55,7 @@ func (t *loop) publishSelf() error {
 	if err := t.signSalvaged(t.members(), now); err != nil {
 		return err
 	}
-	if _, err := t.commit(t.members(), t.undescribed(&t.r.cfg.Description), now); err != nil {
+	if _, err := t.commit(t.members(), t.members().descriptionChanges(&t.r.cfg.Description), now); err != nil {
 		return err
 	}
 	t.heedAll(now)

@@ -1,3 +1,5 @@
+// This file holds Import, which applies the snapshots of a backup under their original owners.
+
 package replica
 
 import (
@@ -12,31 +14,31 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// ImportResult is what became of one Snapshot.
+// ImportResult is the outcome of importing one Snapshot.
 type ImportResult string
 
 // Results of an import.
 const (
-	ImportApplied      ImportResult = "applied"       // the owner's copy is now this one; this node's own state now includes it
-	ImportStale        ImportResult = "stale"         // what is held is as new, or newer
-	ImportForgotten    ImportResult = "forgotten"     // its owner has been silent for too long: it would be dropped again
-	ImportOwnerUnknown ImportResult = "owner_unknown" // members holds nothing of its owner: that comes first
-	ImportOwnChanged   ImportResult = "own_changed"   // what a later generation of this node said on members; it is not taken
-	ImportRefused      ImportResult = "refused"       // a limit, or a rule about the owner; the error says which
+	ImportApplied      ImportResult = "applied"       // the snapshot replaced the owner's copy, or was merged into this node's own state
+	ImportStale        ImportResult = "stale"         // the local copy is the same or newer
+	ImportForgotten    ImportResult = "forgotten"     // the owner has been silent for so long that it would be forgotten again
+	ImportOwnerUnknown ImportResult = "owner_unknown" // the owner is not on "members"; import that snapshot first
+	ImportOwnChanged   ImportResult = "own_changed"   // this node's own state on "members" from a later generation; not applied
+	ImportRefused      ImportResult = "refused"       // rejected by a limit or a rule about the owner; the error gives the reason
 )
 
-// ImportResults are all results, in the order in which they are told.
+// ImportResults lists all results, in the order in which they are reported.
 var ImportResults = [...]ImportResult{
 	ImportApplied, ImportStale, ImportForgotten, ImportOwnerUnknown, ImportOwnChanged, ImportRefused,
 }
 
-// Import takes snapshots into a replica, one by one, as updates that a peer sent. It is not safe for concurrent use.
+// Import applies snapshots to a replica one at a time, as if a peer had sent them. It is not safe for concurrent use.
 type Import struct {
-	r      *Replica
-	dryRun bool
-	taken  map[diskKey]gossipstate.Digest // what a dry run would have applied
+	r          *Replica
+	dryRun     bool
+	wouldApply map[diskKey]gossipstate.Digest // what a dry run would have applied
 
-	running   map[gossipstate.ID]bool // for each owner met: whether it was running before the import
+	running   map[gossipstate.ID]bool // for each owner seen so far, whether it was running before the import
 	transient Transient
 }
 
@@ -79,25 +81,25 @@ func (im *Import) noteTransient(t *loop, s *Snapshot, age time.Duration, now tim
 	im.transient.Keys += keys
 }
 
-// Import begins one. A dry run changes nothing and tells what would happen.
+// Import starts an import. A dry run changes nothing and reports what would happen.
 func (r *Replica) Import(dryRun bool) *Import {
-	return &Import{r: r, dryRun: dryRun, taken: map[diskKey]gossipstate.Digest{}, running: map[gossipstate.ID]bool{}}
+	return &Import{r: r, dryRun: dryRun, wouldApply: map[diskKey]gossipstate.Digest{}, running: map[gossipstate.ID]bool{}}
 }
 
-// errListless: without its list an authority knows nobody, and must not publish itself.
-var errListless = errors.New("this authority has lost its access list, and takes its own line of topic members before any other: " +
+// errAwaitingList is returned by an authority that lacks its access list. It knows no members and must not publish yet.
+var errAwaitingList = errors.New("this authority has lost its access list, and must import its own line of topic members before any other: " +
 	"import again once the node is ready")
 
-// Add takes in one snapshot, once this node has published itself. Those of members come before those of other topics. An authority
-// that waits for its access list takes that alone, its own copy of members, and then publishes itself. The error of ImportRefused
-// says why; any other is *UnknownTopicError, ErrStopped or ctx's.
+// Add applies one snapshot. It blocks until this node has published its own state. Snapshots of "members" must be added before those of
+// other topics. An authority that is waiting for its access list accepts only its own snapshot of "members", and then publishes. With
+// ImportRefused, the error gives the reason. Any other error is an *UnknownTopicError, ErrStopped or ctx's error.
 func (im *Import) Add(ctx context.Context, s *Snapshot) (result ImportResult, err error) {
 	if !slices.Contains(im.r.topics, s.topic) {
 		return "", &UnknownTopicError{s.topic}
 	}
 	select {
 	case <-im.r.ready:
-	case <-im.r.listless:
+	case <-im.r.awaitingList:
 	case <-ctx.Done():
 		return "", ctx.Err()
 	case <-im.r.idle:
@@ -105,7 +107,7 @@ func (im *Import) Add(ctx context.Context, s *Snapshot) (result ImportResult, er
 	}
 	stopped := im.r.do(ctx, func(t *loop) {
 		if !t.me.Published && (s.topic != wire.Members || s.Digest().Owner != t.r.self) {
-			result, err = ImportRefused, errListless
+			result, err = ImportRefused, errAwaitingList
 			return
 		}
 		now := time.Now()
@@ -114,14 +116,14 @@ func (im *Import) Add(ctx context.Context, s *Snapshot) (result ImportResult, er
 			a.age = max(0, now.Sub(s.heard))
 		}
 		im.noteOwner(t, s.Digest().Owner)
-		switch result, err = im.expect(t, s, a, now); {
+		switch result, err = im.predict(t, s, a, now); {
 		case im.dryRun && result == ImportApplied:
-			im.taken[diskKey{s.topic, s.Digest().Owner}] = s.Digest()
+			im.wouldApply[diskKey{s.topic, s.Digest().Owner}] = s.Digest()
 		case im.dryRun:
 		case result == ImportApplied:
-			result, err = im.take(t, s, a, now)
+			result, err = im.apply(t, s, a, now)
 		case result == ImportOwnChanged:
-			// Others may have that life too: this one goes above it.
+			// Peers may have that generation too, so this node must move to a higher one.
 			if _, _, err = t.receive(t.topics[s.topic], &s.parts[len(s.parts)-1], a, now); err != nil {
 				result = ImportRefused
 			}
@@ -133,11 +135,12 @@ func (im *Import) Add(ctx context.Context, s *Snapshot) (result ImportResult, er
 	if err := errors.Join(stopped, err); err != nil || im.dryRun {
 		return result, err
 	}
-	return result, im.r.awaitReady(ctx) // with its list an authority publishes itself
+	return result, im.r.awaitReady(ctx) // an authority publishes once it has its list
 }
 
-// Flush waits until all that Add has taken in, or found there, is on disk: others may have none of it. After an error it is held in
-// memory and tried again, so Flush may be called again. Errors: ErrNotStored, ErrStopped, ctx's.
+// Flush blocks until every snapshot that Add applied or found already present is on disk; this node may have the only copy. After a
+// failed write the state stays in memory and the write is retried, so Flush may be called again. Possible errors are ErrNotStored,
+// ErrStopped and ctx's error.
 func (im *Import) Flush(ctx context.Context) error {
 	if im.dryRun || im.r.cfg.Store == nil {
 		return nil
@@ -168,15 +171,15 @@ func (im *Import) Flush(ctx context.Context) error {
 	}
 }
 
-// expect is what will become of s, as far as it can be told without trying.
-func (im *Import) expect(t *loop, s *Snapshot, a arrival, now time.Time) (ImportResult, error) {
+// predict is what will become of s, as far as it can be told without trying.
+func (im *Import) predict(t *loop, s *Snapshot, a arrival, now time.Time) (ImportResult, error) {
 	d := s.Digest()
 	held, _, have := t.topics[s.topic].state.Digest(d.Owner)
-	if mine, would := im.taken[diskKey{s.topic, d.Owner}]; would {
+	if mine, would := im.wouldApply[diskKey{s.topic, d.Owner}]; would {
 		held, have = mine, true
 	}
 	_, _, known := t.members().state.Digest(d.Owner)
-	_, would := im.taken[diskKey{wire.Members, d.Owner}]
+	_, would := im.wouldApply[diskKey{wire.Members, d.Owner}]
 	own := d.Owner == t.r.self
 	switch {
 	case own && t.topics[s.topic].lacks(d.Generation, d.Version):
@@ -184,7 +187,7 @@ func (im *Import) expect(t *loop, s *Snapshot, a arrival, now time.Time) (Import
 	case have && d.Compare(&held) <= 0:
 		return ImportStale, nil
 	case own && have:
-		return ImportOwnChanged, nil // what an earlier process said on members is of no use
+		return ImportOwnChanged, nil // an earlier process's state on "members" is obsolete
 	case own:
 		return ImportApplied, nil
 	case s.topic != wire.Members && !known && !would:
@@ -196,14 +199,14 @@ func (im *Import) expect(t *loop, s *Snapshot, a arrival, now time.Time) (Import
 	case "forgotten":
 		return ImportForgotten, nil
 	case "quarantined":
-		return ImportRefused, fmt.Errorf("%s was forgotten here: it comes back when it lives, not from a copy", s.Owner())
+		return ImportRefused, fmt.Errorf("%s was forgotten by this node: it returns when it runs again, and cannot be imported", s.Owner())
 	default:
-		return ImportRefused, fmt.Errorf("this node takes nothing of %s: %s", s.Owner(), why)
+		return ImportRefused, fmt.Errorf("this node rejects the state of %s: %s", s.Owner(), why)
 	}
 }
 
-// take hands all parts to the table at once.
-func (im *Import) take(t *loop, s *Snapshot, a arrival, now time.Time) (ImportResult, error) {
+// apply hands all parts to the table at once.
+func (im *Import) apply(t *loop, s *Snapshot, a arrival, now time.Time) (ImportResult, error) {
 	for i := range s.parts {
 		outcome, _, err := t.receive(t.topics[s.topic], &s.parts[i], a, now)
 		switch {
@@ -212,7 +215,7 @@ func (im *Import) take(t *loop, s *Snapshot, a arrival, now time.Time) (ImportRe
 		case outcome != s.outcome(i) && !t.fits(t.topics[s.topic], &s.parts[i].Update().Digest):
 			return ImportRefused, fmt.Errorf("the state of %s does not fit into this node's memory: raise state.max_memory", s.Owner())
 		case outcome != s.outcome(i):
-			return ImportRefused, fmt.Errorf("this node takes nothing of %s at present: %s", s.Owner(), outcome)
+			return ImportRefused, fmt.Errorf("this node currently rejects the state of %s: %s", s.Owner(), outcome)
 		}
 	}
 	return ImportApplied, nil

@@ -1,3 +1,5 @@
+// This file runs each topic's keeper, which adopts the shared keys of members that are dead or have left, and holds ForgetMember.
+
 package replica
 
 import (
@@ -77,7 +79,8 @@ func (t *loop) commitKept(tt *topicState, mutations []gossipstate.Mutation, labe
 	return nil
 }
 
-// noticeCopies has the keeper look at once when a copy has arrived under a key of this node: it may hide a later write.
+// noticeCopies schedules the keeper immediately if an adopted copy has arrived for a key that this node has written, because the copy
+// may hide a later write.
 func (tt *topicState) noticeCopies(changed []*gossipstate.Entry) {
 	if slices.ContainsFunc(changed, func(e *gossipstate.Entry) bool {
 		return origin.Of(gossipstate.ID{}, e).Copy && tt.state.GetOwned(tt.self, e.Key).Entry != nil
@@ -86,41 +89,41 @@ func (tt *topicState) noticeCopies(changed []*gossipstate.Entry) {
 	}
 }
 
-// atRisk are the shared keys whose value only gone owners hold, and that no node has adopted in time.
-func (t *loop) atRisk(tt *topicState) map[string]bool {
+// atRisk returns the shared keys whose value is held only by gone owners, and that no node has adopted in time.
+func (tt *topicState) atRisk(view *keeper.View) map[string]bool {
 	keys := map[string]bool{}
-	for _, key := range tt.keeper.AtRisk(t.keeperView(tt, time.Now())) {
+	for _, key := range tt.keeper.AtRisk(view) {
 		keys[key] = true
 	}
 	return keys
 }
 
-// keptSeenWithin is how long an authority waits for the live members to hold the keys that it has adopted before it has them forget
-// the writer. A member that gets the two in the other order misses the keys in between. Guess.
+// keptSeenWithin is how long an authority waits for the live members to receive the keys that it has adopted, before it tells them to
+// forget the writer. A member that receives the two changes in the opposite order lacks the keys in between. Guess.
 const keptSeenWithin = 2 * time.Second
 
-// ForgetOptions refine ForgetMember. The zero value drops the member's keys with it.
+// ForgetOptions are the options of ForgetMember. The zero value drops the member's keys together with the member.
 type ForgetOptions struct {
-	// KeepKeys has this node first adopt the shared keys that the member alone holds, whatever Config.Keep says.
+	// KeepKeys makes this node first adopt the shared keys that only the member holds, regardless of Config.Keep.
 	KeepKeys bool
 }
 
-// ForgetResult says what ForgetMember did. Keys are counted over this node's topics.
+// ForgetResult is the result of ForgetMember. Keys are counted over this node's topics.
 type ForgetResult struct {
-	Changed bool // false: the member was forgotten already
+	Changed bool // false if the member was already forgotten
 	Local   bool // the network is open, so only this node has forgotten the member
-	Removed int  // shared keys whose value went with the member
+	Removed int  // shared keys whose value was removed with the member
 	Kept    int  // shared keys that this node adopted first
 }
 
-// CannotKeepError says that ForgetMember did nothing, because this node cannot adopt all shared keys of the member.
+// CannotKeepError is returned when ForgetMember did nothing because this node cannot adopt all of the member's shared keys.
 type CannotKeepError struct {
 	Topic string
-	Keys  int // that this node may not write, or has no room for
+	Keys  int // number of keys that this node may not write or has no capacity for
 }
 
 func (e *CannotKeepError) Error() string {
-	return fmt.Sprintf("this node cannot adopt %d of the member's shared keys on topic %q: it has no room for them or may not write them",
+	return fmt.Sprintf("this node cannot adopt %d of the member's shared keys on topic %q: it has no capacity for them or may not write them",
 		e.Keys, e.Topic)
 }
 
@@ -130,9 +133,10 @@ func (r *Replica) Forget(ctx context.Context, member peer.ID) (changed bool, err
 	return result.Changed, err
 }
 
-// ForgetMember drops the state of a member that is dead or has left: on an authority for all nodes, in an open network for this node
-// alone. Keys that a keeper has adopted stay. The member comes back when it starts again, or is granted membership again. Errors:
-// ErrAlive, ErrNotFound when no such member is known, *CannotKeepError, those of a write, and those of EditAccess but ErrOpenNetwork.
+// ForgetMember drops the state of a member that is dead or has left. On an authority this applies to all nodes; in an open network it
+// applies only to this node. Keys that a keeper has adopted remain. The member returns when it restarts or is granted membership again.
+// Possible errors are ErrAlive, ErrNotFound for an unknown member, *CannotKeepError, the errors of a write, and those of EditAccess
+// except ErrOpenNetwork.
 func (r *Replica) ForgetMember(ctx context.Context, member peer.ID, o ForgetOptions) (ForgetResult, error) {
 	owner, err := OwnerOf(member)
 	if err != nil {
@@ -182,7 +186,7 @@ func (t *loop) forgettable(owner gossipstate.ID) (gossipstate.Generation, error)
 	return max(d.Generation, f.Generation), nil
 }
 
-// takeOver adopts the shared keys that owner alone holds, and returns how many have a value.
+// takeOver adopts the shared keys that only owner holds, and returns how many of them have a value.
 func (r *Replica) takeOver(ctx context.Context, owner gossipstate.ID) (kept int, err error) {
 	if err := r.awaitReady(ctx); err != nil {
 		return 0, err

@@ -82,7 +82,7 @@ func TestAKeyThatNobodyAdoptsIsAtRiskAndGoesWithItsCause(t *testing.T) {
 		n.set(t, "db/url", "first")
 		within(t, 5*time.Second, "the writer has it", func() bool { return writer.get(t, "db/url") == "first" })
 		writer.set(t, "db/url", "second")
-		for i := range endingLogBurst + 4 {
+		for i := range removalLogBurst + 4 {
 			writer.set(t, fmt.Sprint("more/", i), "x")
 		}
 		require.NoError(t, writer.Leave(t.Context()))
@@ -117,7 +117,7 @@ func TestAKeyThatNobodyAdoptsIsAtRiskAndGoesWithItsCause(t *testing.T) {
 		n.kill()
 		require.Contains(t, log.String(), "key=db/url cause=forgotten")
 		require.Contains(t, log.String(), "writer="+writer.host.ID().String())
-		require.Equal(t, endingLogBurst, strings.Count(log.String(), "cause=forgotten"))
+		require.Equal(t, removalLogBurst, strings.Count(log.String(), "cause=forgotten"))
 		require.Contains(t, log.String(), "keys=5")
 	})
 }

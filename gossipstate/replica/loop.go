@@ -69,7 +69,7 @@ type loop struct {
 	nextMaintenance time.Time
 	nextStamps      time.Time
 
-	lostKeys, routineEndings endingLog // of keys that went without a delete: warnings, and the rest
+	removalLogs *removalLogs // logs keys that disappear without a delete
 
 	nextLives  time.Time               // of a follower: see askLives
 	askedLives map[gossipstate.ID]bool // whose beats it waits for
@@ -77,29 +77,30 @@ type loop struct {
 
 // topicState is one state topic.
 type topicState struct {
-	name      string
-	domain    wire.Domain
-	state     *gossipstate.State
-	items     *reconcile.Items // of what state holds: the set that is reconciled
-	validated bool             // our validator is registered
-	gossip    *pubsub.Topic
-	sub       *pubsub.Subscription
-	published gossipstate.Version // newest own version that was published as a rumor
-	wake      chan struct{}       // holds a token while there is something to publish
-	rates     map[gossipstate.ID]*rate.Limiter
-	newest    map[gossipstate.ID]gossipstate.Digest // of owners with a gap: the newest digest seen
-	claims    map[gossipstate.ID]claim              // of sessions that fetch owners' copies
-	evidence  gossipstate.Evidence                  // proofs that owners signed two histories
-	feeds     map[*feed[Event]]string               // watchers, with the prefix they watch
-	self      gossipstate.ID
-	began     uint64 // seq at the start of the process
-	seq       uint64 // of the newest event
-	recent    recent
-	history   *gossipstate.History
-	endings   endings
-	keeper    *keeper.Keeper
-	salvaged  []wire.Entry    // from a damaged copy of this node's own, until they are signed again
-	lost      *recovery.Inbox // states of this node that peers have handed back
+	name        string
+	domain      wire.Domain
+	state       *gossipstate.State
+	items       *reconcile.Items // of what state holds: the set that is reconciled
+	validated   bool             // our validator is registered
+	gossip      *pubsub.Topic
+	sub         *pubsub.Subscription
+	published   gossipstate.Version // newest own version that was published as a rumor
+	wake        chan struct{}       // holds a token while there is something to publish
+	rates       map[gossipstate.ID]*rate.Limiter
+	newest      map[gossipstate.ID]gossipstate.Digest // of owners with a gap: the newest digest seen
+	claims      map[gossipstate.ID]claim              // of sessions that fetch owners' copies
+	evidence    gossipstate.Evidence                  // proofs that owners signed two histories
+	feeds       map[*feed[Event]]string               // watchers, with the prefix they watch
+	self        gossipstate.ID
+	began       uint64 // seq at the start of the process
+	seq         uint64 // of the newest event
+	recent      recent
+	history     *gossipstate.History
+	removals    removals
+	removalLogs *removalLogs // shared by all topics
+	keeper      *keeper.Keeper
+	salvaged    []wire.Entry    // from a damaged copy of this node's own, until they are signed again
+	lost        *recovery.Inbox // states of this node that peers have handed back
 }
 
 func newLoop(r *Replica) (*loop, error) {
@@ -111,7 +112,7 @@ func newLoop(r *Replica) (*loop, error) {
 		r: r, live: live, rng: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
 		topics: map[string]*topicState{}, links: map[peer.ID]*link{}, pulls: map[pullKey]*pull{},
 		dials: liveness.NewDials(), feeds: map[*feed[Transition]]bool{}, firstSync: make(chan struct{}),
-		me: identity{Self: policy.Self{ID: r.self}}, recovery: newRecoveryState(),
+		me: identity{Self: policy.Self{ID: r.self}}, recovery: newRecoveryState(), removalLogs: newRemovalLogs(r.log),
 		unfit: unfit{}, budget: newBudget(r.cfg.Topics),
 		sleepers: newSleepers(), lifeChecks: rate.NewLimiter(beatCheckRate, beatCheckBurst),
 		strangers: newNonMemberLimiter(), vain: rate.NewLimiter(vainRate, vainBurst), sessionBytes: sessionBytes,
@@ -124,7 +125,7 @@ func newLoop(r *Replica) (*loop, error) {
 			name: name, domain: domain, state: gossipstate.New(gossipstate.DefaultConfig(domain)), items: reconcile.NewItems(t.rng),
 			wake: make(chan struct{}, 1), rates: map[gossipstate.ID]*rate.Limiter{}, claims: map[gossipstate.ID]claim{},
 			newest: map[gossipstate.ID]gossipstate.Digest{}, feeds: map[*feed[Event]]string{},
-			self: r.self, began: began, seq: began, keeper: newKeeper(r),
+			self: r.self, began: began, seq: began, keeper: newKeeper(r), removalLogs: t.removalLogs,
 			history: gossipstate.NewHistory(name, r.cfg.History, gossipstate.DefaultHistoryBytes), lost: recovery.NewInbox(domain, r.self),
 		}
 	}
@@ -153,7 +154,7 @@ func (t *loop) run(ctx context.Context, introduced <-chan error) error {
 	defer tick.Stop()
 	twins := t.r.twinCalls()
 	for {
-		others := t.r.others
+		others := t.r.lowPriority
 		if len(t.r.commands) > 0 {
 			others = nil
 		}
@@ -237,7 +238,7 @@ func (t *loop) maintain(now time.Time) {
 	t.maintainRecovery(now)
 	t.copyAccessLists(now)
 	t.countAccusations()
-	t.summarizeEndings(now)
+	t.removalLogs.summarize(now)
 	t.expireRetention(now)
 	t.checkMemory(now)
 	if now.After(t.nextStamps) {

@@ -1,3 +1,5 @@
+// This file holds the membership API: node descriptions, the member list, and leaving the network.
+
 package replica
 
 import (
@@ -16,7 +18,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Keys on members under which every node describes itself.
+// Keys on "members" under which every node describes itself, and their size limits.
 const (
 	keyName  = "node.name"  // UTF-8
 	keyAgent = "node.agent" // UTF-8
@@ -28,15 +30,15 @@ const (
 	maxAddrs = 4 << 10 // bytes; libp2p's own limit for a signed record is larger
 )
 
-// Description is what a node tells about itself. Empty fields are not told.
+// Description is the metadata that a node advertises about itself. Empty fields are not published.
 type Description struct {
 	Name  string // at most 64 bytes
 	Agent string // program and version, at most 64 bytes
 	Tags  map[string]string
-	Addrs []byte // signed peer record, as libp2p marshals its envelope
+	Addrs []byte // signed peer record, as a marshalled libp2p envelope
 }
 
-// values are the entries that tell d, in a fixed order; a nil value tells nothing.
+// values returns the entries that represent d, in a fixed order. An empty value means that the field is not published.
 func (d *Description) values() []gossipstate.Mutation {
 	var tags []byte
 	if len(d.Tags) > 0 {
@@ -51,8 +53,8 @@ func (d *Description) values() []gossipstate.Mutation {
 	}
 }
 
-// longest is how many bytes a node may tell under key.
-func longest(key string) int {
+// maxFieldSize is how many bytes a node may tell under key.
+func maxFieldSize(key string) int {
 	switch key {
 	case keyName, keyAgent:
 		return maxName
@@ -65,18 +67,18 @@ func longest(key string) int {
 	}
 }
 
-// Validate reports a field that is too long as *gossipstate.KeyError; nil when there is none.
+// Validate returns a *gossipstate.KeyError if a field is too long, and nil otherwise.
 func (d *Description) Validate() error {
 	for _, m := range d.values() {
-		if limit := longest(m.Key); len(m.Value) > limit {
+		if limit := maxFieldSize(m.Key); len(m.Value) > limit {
 			return &gossipstate.KeyError{Key: m.Key, Reason: fmt.Sprintf("%d bytes, the limit is %d", len(m.Value), limit)}
 		}
 	}
 	return nil
 }
 
-// Describe makes d what this node tells about itself on "members"; what is as it was is not written again. Errors:
-// *gossipstate.KeyError, ErrIdentityConflict, ErrStopped.
+// Describe publishes d as this node's description on "members". Unchanged fields are not written again. Possible errors are
+// *gossipstate.KeyError, ErrIdentityConflict and ErrStopped.
 func (r *Replica) Describe(ctx context.Context, d Description) error {
 	if err := d.Validate(); err != nil {
 		return err
@@ -85,24 +87,19 @@ func (r *Replica) Describe(ctx context.Context, d Description) error {
 		return err
 	}
 	var err error
-	stopped := r.do(ctx, func(t *loop) { err = t.describe(&d) })
+	stopped := r.do(ctx, func(t *loop) {
+		if mutations := t.members().descriptionChanges(&d); len(mutations) > 0 {
+			_, err = t.commit(t.members(), mutations, time.Now())
+		}
+	})
 	return errors.Join(stopped, err)
 }
 
-func (t *loop) describe(d *Description) error {
-	mutations := t.undescribed(d)
-	if len(mutations) == 0 {
-		return nil
-	}
-	_, err := t.commit(t.members(), mutations, time.Now())
-	return err
-}
-
-// undescribed is what must be written so that this node tells d.
-func (t *loop) undescribed(d *Description) []gossipstate.Mutation {
+// descriptionChanges is what must be written so that this node tells d.
+func (tt *topicState) descriptionChanges(d *Description) []gossipstate.Mutation {
 	var mutations []gossipstate.Mutation
 	for _, m := range d.values() {
-		rec := t.members().state.GetOwned(t.r.self, m.Key)
+		rec := tt.state.GetOwned(tt.self, m.Key)
 		switch {
 		case len(m.Value) == 0 && rec.Live():
 			mutations = append(mutations, gossipstate.Mutation{Key: m.Key, Delete: true})
@@ -113,32 +110,32 @@ func (t *loop) undescribed(d *Description) []gossipstate.Mutation {
 	return mutations
 }
 
-// describedAs is what owner tells under one of the keys of a Description; nil when that is nothing, or too long.
-func (t *loop) describedAs(owner gossipstate.ID, key string) []byte {
-	if rec := t.members().state.GetOwned(owner, key); rec.Live() && len(rec.Entry.Value) <= longest(key) {
+// describedAs returns the value that owner publishes under key, or nil if it is absent or too long. tt must be the members topic.
+func (tt *topicState) describedAs(owner gossipstate.ID, key string) []byte {
+	if rec := tt.state.GetOwned(owner, key); rec.Live() && len(rec.Entry.Value) <= maxFieldSize(key) {
 		return rec.Entry.Value
 	}
 	return nil
 }
 
-func (t *loop) nameOf(owner gossipstate.ID) string {
-	return string(t.describedAs(owner, keyName))
+func (tt *topicState) nameOf(owner gossipstate.ID) string {
+	return string(tt.describedAs(owner, keyName))
 }
 
-// Members is the member table, this node included, sorted by owner key.
+// Members returns all members, including this node, sorted by owner ID.
 func (r *Replica) Members(ctx context.Context) (members []Member, err error) {
 	err = r.do(ctx, func(t *loop) {
 		for _, m := range t.live.Members(time.Now()) {
 			out := Member{
-				ID: PeerOf(m.Owner), Name: t.nameOf(m.Owner), Self: m.Owner == r.self, Status: m.Status.String(), Phi: m.Phi,
-				Heard: m.Heard, Generation: m.Generation, Version: m.Version, Agent: string(t.describedAs(m.Owner, keyAgent)),
+				ID: PeerOf(m.Owner), Name: t.members().nameOf(m.Owner), Self: m.Owner == r.self, Status: m.Status.String(), Phi: m.Phi,
+				Heard: m.Heard, Generation: m.Generation, Version: m.Version, Agent: string(t.members().describedAs(m.Owner, keyAgent)),
 				Since: m.Since, Accusers: peersOf(m.Accusers), Refuter: peerOrNone(m.Refuter), Refuted: m.Refuted,
 			}
-			if out.Self && !t.me.Published { // what is held is how its last life ended
+			if out.Self && !t.me.Published { // the stored status is that of the previous run
 				out.Status = liveness.Alive.String()
 			}
-			// Tags that do not decode are an owner's own fault and shown as none.
-			_ = json.Unmarshal(t.describedAs(m.Owner, keyTags), &out.Tags)
+			// Malformed tags are the owner's fault and are shown as no tags.
+			_ = json.Unmarshal(t.members().describedAs(m.Owner, keyTags), &out.Tags)
 			out.Equivocated = t.flagged(m.Owner)
 			out.Clock, out.ClockKnown = m.Clock, m.ClockKnown
 			if l := t.links[out.ID]; l != nil && l.beats != nil {
@@ -150,7 +147,7 @@ func (r *Replica) Members(ctx context.Context) (members []Member, err error) {
 	return members, err
 }
 
-// Phis is the suspicion level of each neighbour, and of who is suspect or dead; of others it says little.
+// Phis returns the suspicion level (phi) of each neighbour and of each suspect or dead member. Phi means little for other members.
 func (r *Replica) Phis(ctx context.Context) (map[peer.ID]float64, error) {
 	phis := map[peer.ID]float64{}
 	err := r.do(ctx, func(t *loop) {
@@ -161,15 +158,15 @@ func (r *Replica) Phis(ctx context.Context) (map[peer.ID]float64, error) {
 	return phis, err
 }
 
-// Grace returns the time that this node gives all others before it finds them silent, because it is short of processor time itself;
-// 0 as a rule. See liveness.Table.Grace.
+// Grace returns the scheduling-lag allowance: the extra time that this node allows before it considers a member silent, because the node
+// itself is starved of CPU. It is normally 0. See liveness.Table.Grace.
 func (r *Replica) Grace(ctx context.Context) (grace time.Duration, err error) {
 	err = r.do(ctx, func(t *loop) { grace = t.live.Grace() })
 	return grace, err
 }
 
-// Story is what has become of a member in this process, how it became known and its last 15 changes, oldest first. ErrNotFound
-// when it is not in the member table.
+// Story returns a member's status history in this process, oldest first: the transition by which it became known, and its last 15
+// changes. It returns ErrNotFound for an unknown member.
 func (r *Replica) Story(ctx context.Context, member peer.ID) (story []Transition, err error) {
 	owner, err := OwnerOf(member)
 	if err != nil {
@@ -180,7 +177,7 @@ func (r *Replica) Story(ctx context.Context, member peer.ID) (story []Transition
 		known = t.live.Status(owner) != 0
 		all := t.live.Story(owner)
 		for i := range all {
-			story = append(story, t.transition(&all[i]))
+			story = append(story, t.members().transition(&all[i]))
 		}
 	})
 	switch {
@@ -192,40 +189,37 @@ func (r *Replica) Story(ctx context.Context, member peer.ID) (story []Transition
 	return story, nil
 }
 
-// agreement is how many neighbours' last beats showed the fingerprints of this node, on all topics together, and of how many.
-func (t *loop) agreement() (agree, of int) {
-	for _, l := range t.links {
-		if l.beats != nil && l.beats.theirTopics != nil {
-			of++
-			if l.beats.agrees {
-				agree++
+// Neighbours returns the number of neighbours whose last beat carried this node's fingerprints on all topics, and the total number of
+// neighbours.
+func (r *Replica) Neighbours(ctx context.Context) (agree, of int, err error) {
+	err = r.do(ctx, func(t *loop) {
+		for _, l := range t.links {
+			if l.beats != nil && l.beats.theirTopics != nil {
+				of++
+				if l.beats.agrees {
+					agree++
+				}
 			}
 		}
-	}
-	return agree, of
-}
-
-// Neighbours counts the neighbours whose last beat showed this node's fingerprints, and all of them.
-func (r *Replica) Neighbours(ctx context.Context) (agree, of int, err error) {
-	err = r.do(ctx, func(t *loop) { agree, of = t.agreement() })
+	})
 	return agree, of, err
 }
 
 const (
-	leavePeers   = 3 // peers that must have heard it
+	leavePeers   = 3 // peers that must confirm the departure
 	leaveTimeout = 5 * time.Second
-	leaveGrace   = 500 * time.Millisecond // for the other connected peers, once three know it
+	leaveLinger  = 500 * time.Millisecond // extra time for the other connected peers, once leavePeers have confirmed
 )
 
-// Leave tells the network that this node stops on purpose, and waits until three peers know it, or all that are connected,
-// at most 5 s. Run goes on until Close.
+// Leave announces that this node is shutting down deliberately. It waits up to 5 s until three peers have the announcement, or all
+// connected peers if there are fewer. Run continues until Close is called.
 func (r *Replica) Leave(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
 	var peers []peer.ID
 	var last gossipstate.Version
 	var err error
-	if stopped := r.do(ctx, func(t *loop) { peers, last, err = t.sayLeaving() }); stopped != nil {
+	if stopped := r.do(ctx, func(t *loop) { peers, last, err = t.publishLeaving() }); stopped != nil {
 		return stopped
 	}
 	if err != nil || len(peers) == 0 {
@@ -236,25 +230,25 @@ func (r *Replica) Leave(ctx context.Context) error {
 	g.SetLimit(2 * leavePeers)
 	for _, p := range peers {
 		g.Go(func() error {
-			if r.tell(ctx, p, last) == nil {
+			if r.pushOwnState(ctx, p, last) == nil {
 				told <- struct{}{}
 			}
-			if len(told) >= leavePeers { // enough to spread it; the others should not find a closed port first
-				time.AfterFunc(leaveGrace, cancel)
+			if len(told) >= leavePeers { // enough to spread it, but the others should get it before the port closes
+				time.AfterFunc(leaveLinger, cancel)
 			}
 			return nil
 		})
 	}
-	_ = g.Wait() // failures show in how many were told
+	_ = g.Wait() // failures show in the number of confirmations
 	if need := min(leavePeers, len(peers)); len(told) < need {
-		return fmt.Errorf("only %d of %d peers were told that this node leaves", len(told), need)
+		return fmt.Errorf("only %d of %d peers confirmed that this node is leaving", len(told), need)
 	}
 	return nil
 }
 
-// tell syncs with p and asks it whether it has this node's state at version v: what was only sent may be lost when this
+// pushOwnState syncs with p and asks it whether it has this node's state at version v: what was only sent may be lost when this
 // process ends.
-func (r *Replica) tell(ctx context.Context, p peer.ID, v gossipstate.Version) error {
+func (r *Replica) pushOwnState(ctx context.Context, p peer.ID, v gossipstate.Version) error {
 	_, err := r.openSession(ctx, p, r.topics, func(ctx context.Context, s *session) error {
 		if err := s.syncAll(ctx); err != nil {
 			return err
@@ -264,8 +258,8 @@ func (r *Replica) tell(ctx context.Context, p peer.ID, v gossipstate.Version) er
 	return err
 }
 
-// sayLeaving signs the last digest of this process and returns the peers to tell and the version to tell them.
-func (t *loop) sayLeaving() ([]peer.ID, gossipstate.Version, error) {
+// publishLeaving signs the last digest of this process. It returns the peers to notify and the version that they must confirm.
+func (t *loop) publishLeaving() ([]peer.ID, gossipstate.Version, error) {
 	if !t.me.Writable() {
 		return nil, 0, nil
 	}

@@ -187,7 +187,7 @@ func fullNames(value []byte, owner gossipstate.ID) (limit uint64, named bool) {
 // publishFull brings this node's keyFull up to date with the owners that it refuses.
 func (t *loop) publishFull(refused []gossipstate.ID, now time.Time) {
 	value := encodeFull(t.r.cfg.MaxMemory, refused)
-	if !t.me.Writable() || bytes.Equal(value, t.describedAs(t.r.self, keyFull)) || !t.budget.publishes.AllowN(now, 1) {
+	if !t.me.Writable() || bytes.Equal(value, t.members().describedAs(t.r.self, keyFull)) || !t.budget.publishes.AllowN(now, 1) {
 		return
 	}
 	if _, err := t.commit(t.members(), []gossipstate.Mutation{{Key: keyFull, Value: value, Delete: value == nil}}, now); err != nil {
@@ -197,7 +197,7 @@ func (t *loop) publishFull(refused []gossipstate.ID, now time.Time) {
 
 // noteFull follows a change of an owner's copy on members.
 func (t *loop) noteFull(owner gossipstate.ID) {
-	if _, named := fullNames(t.describedAs(owner, keyFull), t.r.self); named {
+	if _, named := fullNames(t.members().describedAs(owner, keyFull), t.r.self); named {
 		t.budget.fullMembers[owner] = true
 	}
 }
@@ -205,12 +205,12 @@ func (t *loop) noteFull(owner gossipstate.ID) {
 // refusingMembers lists the running members whose keyFull names this node, sorted by owner.
 func (t *loop) refusingMembers() (members []FullMember) {
 	for _, owner := range slices.SortedFunc(maps.Keys(t.budget.fullMembers), gossipstate.ID.Compare) {
-		limit, named := fullNames(t.describedAs(owner, keyFull), t.r.self)
+		limit, named := fullNames(t.members().describedAs(owner, keyFull), t.r.self)
 		switch status := t.live.Status(owner); {
 		case !named:
 			delete(t.budget.fullMembers, owner)
 		case status == liveness.Alive || status == liveness.Suspect:
-			members = append(members, FullMember{ID: PeerOf(owner), Name: t.nameOf(owner), Limit: limit})
+			members = append(members, FullMember{ID: PeerOf(owner), Name: t.members().nameOf(owner), Limit: limit})
 		}
 	}
 	return members

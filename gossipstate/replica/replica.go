@@ -1,3 +1,6 @@
+// This file holds the Replica type: its construction, start-up and shutdown, and the queues through which other goroutines reach the
+// loop.
+
 package replica
 
 import (
@@ -23,44 +26,44 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// closeTimeout bounds Close, whatever peers do.
+// closeTimeout limits how long Close waits, regardless of how peers behave.
 const closeTimeout = 5 * time.Second
 
-// Replica is one node's part in the topics of a network. Make one with New, start it with Run; its methods may be called
-// concurrently, and wait for Run to begin.
+// Replica is one node's copy of the topics of a network. Create one with New and start it with Run. Its methods are safe for concurrent
+// use, and block until Run has been called.
 type Replica struct {
 	cfg      Config
 	host     host.Host
-	bare     host.Host // for the access exchange alone: it serves everybody
-	gate     *Gate     // nil: the network is open
+	bare     host.Host // host without the gate, used only for the access exchange, which serves any peer
+	gate     *Gate     // nil in an open network
 	pubsub   *pubsub.PubSub
 	self     gossipstate.ID
 	sign     wire.Signer
 	log      *slog.Logger
 	counters counters
-	topics   []string // members first
-	follows  bool     // it signs nothing: the replica of a Follower
+	topics   []string // "members" is first
+	follows  bool     // true in a Follower, which signs nothing
 
 	prober *probe.Prober
 
-	writes      map[string]*ownWrites // by topic
-	commands    chan func(*loop)      // for the table, in the order in which they came
-	others      chan func(*loop)      // the same for newcomers: they wait while there are commands
-	established *establishedPeers
-	ready       chan struct{} // closed when this node has published itself
-	listless    chan struct{} // closed when it waits for its access list before that: see awaitList
+	writes       map[string]*ownWrites // by topic
+	commands     chan func(*loop)      // commands for the loop, run in arrival order
+	lowPriority  chan func(*loop)      // commands on behalf of new owners, run only while commands is empty
+	established  *establishedPeers
+	ready        chan struct{} // closed once this node has published its own state
+	awaitingList chan struct{} // closed if this node must first wait for its access list; see awaitList
 
-	firstGeneration atomic.Uint64 // in which this node published itself; 0 before that
+	firstGeneration atomic.Uint64 // generation of this node's first publication; 0 until then
 
-	begun    atomic.Bool // by Run, or by a Close that came first
+	started  atomic.Bool // set by Run, or by a Close that precedes Run
 	stopOnce sync.Once
-	stop     chan struct{} // closed by Close: ends Run
-	idle     chan struct{} // closed when the loop takes no more commands
-	stopped  chan struct{} // closed when no goroutine of Run is left
+	stop     chan struct{} // closed by Close to end Run
+	idle     chan struct{} // closed when the loop stops accepting commands
+	stopped  chan struct{} // closed when all goroutines of Run have returned
 }
 
-// New prepares a replica of cfg's topics on h and ps, which stay the caller's. It starts nothing. The host's identity must be
-// an Ed25519 key whose private part is in the peerstore.
+// New returns a replica of cfg's topics on h and ps, which the caller continues to own. It starts no goroutines. The host's identity
+// must be an Ed25519 key whose private key is in the peerstore.
 func New(h host.Host, ps *pubsub.PubSub, cfg Config) (*Replica, error) {
 	r, err := newReplica(h, ps, cfg)
 	if err != nil {
@@ -92,16 +95,16 @@ func newReplica(h host.Host, ps *pubsub.PubSub, cfg Config) (*Replica, error) {
 	return &Replica{
 		cfg: cfg, host: guarded, bare: bare(h), gate: cfg.Gate, pubsub: ps, self: self,
 		log: log, prober: &probe.Prober{Host: guarded, Gater: cfg.Gater, Timeout: liveness.DialTimeout},
-		topics:      append([]string{wire.Members}, cfg.Topics...),
-		writes:      writes,
-		commands:    make(chan func(*loop), 256),
-		others:      make(chan func(*loop), 64),
-		established: cfg.Inspector.establishedPeers(),
-		ready:       make(chan struct{}),
-		listless:    make(chan struct{}),
-		stop:        make(chan struct{}),
-		idle:        make(chan struct{}),
-		stopped:     make(chan struct{}),
+		topics:       append([]string{wire.Members}, cfg.Topics...),
+		writes:       writes,
+		commands:     make(chan func(*loop), 256),
+		lowPriority:  make(chan func(*loop), 64),
+		established:  cfg.Inspector.establishedPeers(),
+		ready:        make(chan struct{}),
+		awaitingList: make(chan struct{}),
+		stop:         make(chan struct{}),
+		idle:         make(chan struct{}),
+		stopped:      make(chan struct{}),
 	}, nil
 }
 
@@ -121,13 +124,14 @@ func signer(h host.Host) (wire.Signer, error) {
 	return func(message []byte) []byte { return ed25519.Sign(*private, message) }, nil
 }
 
-// Ready is closed when the node has published itself and its topics can be written; it stays open when that fails.
+// Ready returns a channel that is closed once the node has published its own state and its topics accept writes. The channel stays open
+// if that publication fails.
 func (r *Replica) Ready() <-chan struct{} { return r.ready }
 
-// awaitReady waits until the node has published itself: before that it writes nothing.
+// awaitReady blocks until the node has published its own state, which must precede any write.
 func (r *Replica) awaitReady(ctx context.Context) error { return r.await(ctx, r.ready) }
 
-// await waits until done is closed. Errors: ErrStopped, ctx's.
+// await blocks until done is closed. It returns ErrStopped or ctx's error if the loop or ctx ends first.
 func (r *Replica) await(ctx context.Context, done <-chan struct{}) error {
 	select {
 	case <-done:
@@ -139,13 +143,15 @@ func (r *Replica) await(ctx context.Context, done <-chan struct{}) error {
 	}
 }
 
-// Synced reports whether a sync with a peer has ended well in this process, with all that the peer had. Waits for Run to begin.
+// Synced reports whether this process has completed a sync in which it received everything that the peer had. It blocks until Run has
+// been called.
 func (r *Replica) Synced(ctx context.Context) (synced bool, err error) {
 	err = r.do(ctx, func(t *loop) { synced = !t.caughtUp.IsZero() })
 	return synced, err
 }
 
-// AwaitSync waits until a sync with a peer has ended well in this process, with all that the peer had. Errors: ErrStopped, ctx's.
+// AwaitSync blocks until this process has completed a sync in which it received everything that the peer had. It returns ErrStopped or
+// ctx's error if the replica or ctx ends first.
 func (r *Replica) AwaitSync(ctx context.Context) error {
 	var synced chan struct{}
 	if err := r.do(ctx, func(t *loop) { synced = t.firstSync }); err != nil {
@@ -154,13 +160,13 @@ func (r *Replica) AwaitSync(ctx context.Context) error {
 	return r.await(ctx, synced)
 }
 
-// Counts are the replica's counters, sorted by name and label.
+// Counts returns the replica's counters, sorted by name and label.
 func (r *Replica) Counts() []Count { return r.counters.snapshot() }
 
-// Close ends Run and waits for it, at most 5 s. It may be called more than once and from anywhere.
+// Close stops Run and waits up to 5 s for it to return. It may be called more than once and from any goroutine.
 func (r *Replica) Close() error {
 	r.stopOnce.Do(func() { close(r.stop) })
-	if !r.begun.Swap(true) { // Run was never called
+	if !r.started.Swap(true) { // Run was never called
 		close(r.idle)
 		close(r.stopped)
 	}
@@ -172,10 +178,10 @@ func (r *Replica) Close() error {
 	}
 }
 
-// Run takes part until ctx ends or Close is called, and returns after its last goroutine has. It can run once: ErrStopped
-// when it did, or when Close came before it.
+// Run participates in the network until ctx ends or Close is called, and returns after all its goroutines have ended. A replica runs
+// only once: Run returns ErrStopped if Run or Close was called before.
 func (r *Replica) Run(ctx context.Context) error {
-	if r.begun.Swap(true) {
+	if r.started.Swap(true) {
 		return ErrStopped
 	}
 	defer close(r.stopped)
@@ -192,11 +198,11 @@ func (r *Replica) run(ctx context.Context) error {
 	defer func() { t.disk.close(time.Now(), t.beats(), r.log) }()
 	tasks := newTasks(ctx)
 	defer tasks.end()
-	defer close(r.idle) // first: what waits for the table must not keep tasks from ending
+	defer close(r.idle) // runs first, so that tasks blocked on the loop can end
 	t.tasks = tasks
 	if err := t.join(); err != nil {
 		if ctx.Err() != nil {
-			return nil // pubsub ended with it
+			return nil // pubsub was stopped by the same context
 		}
 		return err
 	}
@@ -220,24 +226,24 @@ func (r *Replica) run(ctx context.Context) error {
 		tasks.spawn(func(ctx context.Context) { r.persist(ctx, &t.disk) })
 	}
 	introduced := make(chan error, 1)
-	tasks.spawn(func(ctx context.Context) { introduced <- r.introduce(ctx) })
+	tasks.spawn(func(ctx context.Context) { introduced <- r.joinNetwork(ctx) })
 	return t.run(ctx, introduced)
 }
 
-// queue is where friends wait for the table, or others do.
+// queue returns the command queue for work on behalf of an established owner (true) or a new one (false).
 func (r *Replica) queue(friends bool) chan func(*loop) {
 	if friends {
 		return r.commands
 	}
-	return r.others
+	return r.lowPriority
 }
 
-// do runs f in the loop and waits for it. After an error f has not run and will not.
+// do runs f in the loop and waits for it to return. If do returns an error, f has not run and never will.
 func (r *Replica) do(ctx context.Context, f func(*loop)) error { return r.doIn(ctx, r.commands, f) }
 
-// doIn is do by way of a queue.
+// doIn is like do, but uses the given queue.
 func (r *Replica) doIn(ctx context.Context, queue chan<- func(*loop), f func(*loop)) error {
-	var claimed atomic.Bool // by the table, or by ctx: then f does not run
+	var claimed atomic.Bool // set by the loop, which then runs f, or on cancellation, which prevents f from running
 	done := make(chan struct{})
 	command := func(t *loop) {
 		if !claimed.Swap(true) {
@@ -261,7 +267,7 @@ func (r *Replica) doIn(ctx context.Context, queue chan<- func(*loop), f func(*lo
 			return ctx.Err()
 		}
 	}
-	// f runs, has run or never will: it writes to what its caller reads.
+	// f may be running. It writes to variables that the caller reads, so wait until it has finished or can no longer start.
 	select {
 	case <-done:
 	case <-r.idle:
@@ -274,7 +280,8 @@ func (r *Replica) doIn(ctx context.Context, queue chan<- func(*loop), f func(*lo
 	}
 }
 
-// cancelWhenIdle cancels what a caller began when Run ends before it: Close leaves nothing on the host, whoever calls.
+// cancelWhenIdle calls cancel if the loop stops before ctx ends. This ensures that no operation started by a caller remains on the host
+// after Close.
 func (r *Replica) cancelWhenIdle(ctx context.Context, cancel context.CancelFunc) {
 	select {
 	case <-r.idle:
@@ -283,7 +290,7 @@ func (r *Replica) cancelWhenIdle(ctx context.Context, cancel context.CancelFunc)
 	}
 }
 
-// try is doIn for what must not wait: false when the queue is full.
+// try is like doIn, but returns false instead of blocking when the queue is full.
 func (r *Replica) try(queue chan<- func(*loop), f func(*loop)) bool {
 	done := make(chan struct{})
 	select {
@@ -305,19 +312,19 @@ func (r *Replica) beatProtocol() protocol.ID {
 	return protocol.ID("/p2pnode/" + r.cfg.Network + "/beat/1.0.0")
 }
 
-// GossipTopic is the name of the gossipsub topic that carries the rumors of a state topic.
+// GossipTopic returns the name of the gossipsub topic that carries the rumors of a state topic.
 func GossipTopic(network, topic string) string {
 	return "/p2pnode/" + network + "/state/" + topic + "/1"
 }
 
-// SyncProtocol is the protocol ID of the sync stream of a network: a peer that speaks it is on that network.
+// SyncProtocol returns the protocol ID of a network's sync stream. A peer that supports this protocol belongs to that network.
 func SyncProtocol(network string) protocol.ID {
 	return protocol.ID("/p2pnode/" + network + "/sync/1.0.0")
 }
 
-// introduce brings this node into the network: one sync first, a look whether its identity is in use, then its first
+// joinNetwork brings this node into the network: one sync first, a look whether its identity is in use, then its first
 // publication. For a follower the sync is all.
-func (r *Replica) introduce(ctx context.Context) error {
+func (r *Replica) joinNetwork(ctx context.Context) error {
 	if r.follows {
 		r.awaitFirstSync(ctx)
 		close(r.ready)
@@ -342,15 +349,15 @@ func (r *Replica) introduce(ctx context.Context) error {
 		return fmt.Errorf("publishing this node: %w", err)
 	}
 	if restarted {
-		r.syncIfUnheard(ctx)
+		r.syncIfNoTopicPeers(ctx)
 	}
 	close(r.ready)
 	return nil
 }
 
-// syncIfUnheard has a sync tell of this process when its rumors go to nobody. Gossipsub at a peer that has not noticed the end of the
+// syncIfNoTopicPeers has a sync tell of this process when its rumors go to nobody. Gossipsub at a peer that has not noticed the end of the
 // last process goes on talking to that one, and never tells this one its topics. Fingerprints would take two beats to show it.
-func (r *Replica) syncIfUnheard(ctx context.Context) {
+func (r *Replica) syncIfNoTopicPeers(ctx context.Context) {
 	if len(r.pubsub.ListPeers(GossipTopic(r.cfg.Network, wire.Members))) > 0 {
 		return
 	}
@@ -365,14 +372,14 @@ func (r *Replica) syncIfUnheard(ctx context.Context) {
 func (r *Replica) awaitFirstSync(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.FirstSync)
 	defer cancel()
-	_ = r.AwaitSync(ctx) // it goes on without
+	_ = r.AwaitSync(ctx) // start-up continues without a sync
 }
 
-// OwnerOf is the owner whose key p names. Only Ed25519 identities can own state.
+// OwnerOf returns the owner ID, which is the public key embedded in p. Only Ed25519 identities can own state.
 func OwnerOf(p peer.ID) (gossipstate.ID, error) {
 	key, err := p.ExtractPublicKey()
 	if err != nil {
-		return gossipstate.ID{}, fmt.Errorf("peer %s: its id does not hold an Ed25519 key: %w", p, err)
+		return gossipstate.ID{}, fmt.Errorf("peer %s: its ID does not contain an Ed25519 key: %w", p, err)
 	}
 	if key.Type() != pb.KeyType_Ed25519 {
 		return gossipstate.ID{}, fmt.Errorf("peer %s: %s key, but only Ed25519 identities can own state", p, key.Type())
@@ -383,12 +390,12 @@ func OwnerOf(p peer.ID) (gossipstate.ID, error) {
 	}
 	id := gossipstate.ID(raw)
 	if id.Weak() {
-		return gossipstate.ID{}, fmt.Errorf("peer %s: a point of small order, for which anybody can sign", p)
+		return gossipstate.ID{}, fmt.Errorf("peer %s: its key is a point of small order, for which anyone can forge signatures", p)
 	}
 	return id, nil
 }
 
-// PeerOf is the libp2p identity of owner.
+// PeerOf returns the libp2p peer ID of owner.
 func PeerOf(owner gossipstate.ID) peer.ID {
 	key, err := crypto.UnmarshalEd25519PublicKey(owner[:])
 	if err != nil {

@@ -43,7 +43,7 @@ func (t *loop) drop(tt *topicState, owner gossipstate.ID, cause Cause) {
 	}
 	tt.items.Delete(owner)
 	clear(t.unfit)
-	t.notify(tt, result.Events, cause)
+	tt.notify(result.Events, cause, t.access)
 	t.disk.dirty(tt.name, owner).all()
 }
 
@@ -269,7 +269,7 @@ func (t *loop) wake(owner gossipstate.ID, age time.Duration, now time.Time) {
 			t.membersChanged(&d.copy.Update().Digest, arrival{age: age}, now)
 			t.live.Recall(owner, d.known)
 		}
-		t.notify(tt, result.Events, CauseSync)
+		tt.notify(result.Events, CauseSync, t.access)
 		t.withdrawBeaten(tt, &result, now)
 	}
 }
@@ -323,7 +323,7 @@ func (t *loop) expireDormant(now time.Time) {
 			})
 		}
 		for _, copy := range t.sleepers.take(owner) {
-			t.noteDormantEndings(&copy, now)
+			t.topics[copy.topic].recordDormantRemovals(copy.copy.Update(), now)
 			t.disk.dirty(copy.topic, owner).all()
 		}
 		t.r.counters.one(CountForget, "forgotten")

@@ -1,3 +1,5 @@
+// This file holds tasks, which ties goroutines and stream handlers to the lifetime of Run.
+
 package replica
 
 import (
@@ -7,9 +9,9 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 )
 
-// tasks are the goroutines of one Run: all end with it.
+// tasks tracks the goroutines of one Run, all of which end before Run returns.
 type tasks struct {
-	ctx    context.Context // stored because later tasks begin in stream handlers, which are given none
+	ctx    context.Context // stored because stream handlers start tasks and receive no context
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
@@ -22,7 +24,7 @@ func newTasks(ctx context.Context) *tasks {
 	return &tasks{ctx: ctx, cancel: cancel}
 }
 
-// spawn runs f unless Run is ending.
+// spawn runs f in a new goroutine. If Run is ending, it returns false instead.
 func (t *tasks) spawn(f func(ctx context.Context)) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -33,7 +35,7 @@ func (t *tasks) spawn(f func(ctx context.Context)) bool {
 	return true
 }
 
-// handler is a stream handler that ends with Run: its stream is reset then, which unblocks it.
+// handler returns a stream handler that runs f as a task. When Run ends, the stream is reset, which unblocks f.
 func (t *tasks) handler(f func(context.Context, network.Stream)) network.StreamHandler {
 	return func(s network.Stream) {
 		done := make(chan struct{})
@@ -49,7 +51,7 @@ func (t *tasks) handler(f func(context.Context, network.Stream)) network.StreamH
 	}
 }
 
-// end lets no further task begin, cancels the running ones and waits for them.
+// end prevents new tasks, cancels the running ones and waits for them to return.
 func (t *tasks) end() {
 	t.mu.Lock()
 	t.ended = true
@@ -58,7 +60,7 @@ func (t *tasks) end() {
 	t.wg.Wait()
 }
 
-// resetWith resets s when ctx ends, unless the returned function was called before.
+// resetWith resets s when ctx ends, unless the returned function is called first.
 func resetWith(ctx context.Context, s network.Stream) (stop func()) {
 	unhook := context.AfterFunc(ctx, func() { s.Reset() })
 	return func() { unhook() }

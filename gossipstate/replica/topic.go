@@ -1,3 +1,5 @@
+// This file holds Reader and Topic: reading and writing the keys of one topic, their history and their proofs.
+
 package replica
 
 import (
@@ -13,20 +15,20 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// minTTL is the shortest life of a key: expiry is looked at once a second.
+// minTTL is the shortest time to live of a key, because expiry is checked once per second.
 const minTTL = time.Second
 
-// Reader is a handle on one state topic of a running replica or follower, for reading. It may be used concurrently.
+// Reader is a read-only handle on one state topic of a running replica or follower. It is safe for concurrent use.
 type Reader struct {
 	r    *Replica
 	name string
 }
 
-// Topic is a handle on one state topic of a running replica. It may be used concurrently.
+// Topic is a read-write handle on one state topic of a running replica. It is safe for concurrent use.
 type Topic struct{ Reader }
 
-// Topic is the handle for a topic of the configuration; "" is the first one. "members" can be read, not written. Error:
-// *UnknownTopicError.
+// Topic returns the handle for a configured topic; "" selects the first one. The topic "members" is read-only. For any other name, Topic
+// returns an *UnknownTopicError.
 func (r *Replica) Topic(name string) (*Topic, error) {
 	reader, err := r.reader(name)
 	if err != nil {
@@ -45,22 +47,22 @@ func (r *Replica) reader(name string) (Reader, error) {
 	return Reader{r, name}, nil
 }
 
-// Name is the name of the topic.
+// Name returns the name of the topic.
 func (t *Reader) Name() string { return t.name }
 
 func (t *Reader) do(ctx context.Context, f func(*loop, *topicState)) error {
 	return t.r.do(ctx, func(tb *loop) { f(tb, tb.topics[t.name]) })
 }
 
-// Set gives key a new value in this node's own namespace. It returns when the value is on this node's disk and visible
-// here; it does not wait for others and does not fail for want of peers. Errors, before any effect: ErrReservedKey,
-// *gossipstate.KeyError, *gossipstate.ValueTooLargeError, *gossipstate.QuotaError, *ConflictError,
-// gossipstate.ErrClockExhausted, ErrIdentityConflict, ErrStopped.
+// Set writes a value for key in this node's own namespace. It returns once the value is on this node's disk and visible to local
+// readers. It does not wait for peers, and succeeds even if there are none. These errors mean that nothing was written: ErrReservedKey,
+// *gossipstate.KeyError, *gossipstate.ValueTooLargeError, *gossipstate.QuotaError, *ConflictError, gossipstate.ErrClockExhausted,
+// ErrIdentityConflict and ErrStopped.
 func (t *Topic) Set(ctx context.Context, key string, value []byte, o WriteOptions) (Written, error) {
 	m := gossipstate.Mutation{Key: key, Value: value, ContentType: o.ContentType}
 	switch {
 	case o.TTL != 0 && o.TTL < minTTL:
-		return Written{}, &gossipstate.KeyError{Key: key, Reason: fmt.Sprintf("a life of %s is under %s", o.TTL, minTTL)}
+		return Written{}, &gossipstate.KeyError{Key: key, Reason: fmt.Sprintf("a time to live of %s is below the minimum of %s", o.TTL, minTTL)}
 	case o.TTL != 0:
 		m.Expires = uint64(time.Now().Add(o.TTL).UnixMilli())
 	}
@@ -71,7 +73,7 @@ func (t *Topic) Set(ctx context.Context, key string, value []byte, o WriteOption
 	return written[0], nil
 }
 
-// Delete removes key. Errors as Set, and ErrNotFound when nobody has it.
+// Delete removes key. It returns the same errors as Set, and ErrNotFound if no owner has the key.
 func (t *Topic) Delete(ctx context.Context, key string, o WriteOptions) (Written, error) {
 	written, err := t.write(ctx, o.IfClock, gossipstate.Mutation{Key: key, Delete: true})
 	if err != nil {
@@ -80,8 +82,8 @@ func (t *Topic) Delete(ctx context.Context, key string, o WriteOptions) (Written
 	return written[0], nil
 }
 
-// Write applies several mutations of this node's own namespace as one change: others see all of it or nothing. Errors as
-// Set and Delete. Without mutations it does nothing.
+// Write applies several mutations to this node's own namespace atomically: other nodes see all of them or none. It returns the same
+// errors as Set and Delete. With no mutations it does nothing.
 func (t *Topic) Write(ctx context.Context, mutations ...gossipstate.Mutation) ([]Written, error) {
 	if len(mutations) == 0 {
 		return nil, nil
@@ -98,19 +100,19 @@ func (t *Topic) write(ctx context.Context, ifClock *gossipstate.Clock, mutations
 	}
 	for i := range mutations {
 		m := &mutations[i]
-		m.Value, m.Ext = slices.Clone(m.Value), slices.Clone(m.Ext) // they stay the caller's
+		m.Value, m.Ext = slices.Clone(m.Value), slices.Clone(m.Ext) // the caller may reuse its slices
 	}
 	peers := len(t.r.pubsub.ListPeers(GossipTopic(t.r.cfg.Network, t.name)))
 	return t.commitWrite(ctx, &ownWrite{ifClock: ifClock, mutations: mutations, peers: peers, done: make(chan struct{})})
 }
 
-// checkClock checks the first mutation against what readers see: WriteOptions.IfClock must hold, and an expired key cannot be deleted.
-func (t *loop) checkClock(tt *topicState, want *gossipstate.Clock, mutations []gossipstate.Mutation) error {
+// checkClock checks the first mutation against the visible state: WriteOptions.IfClock must match, and an expired key cannot be deleted.
+func (tt *topicState) checkClock(want *gossipstate.Clock, mutations []gossipstate.Mutation) error {
 	m := &mutations[0]
 	if want == nil && !m.Delete {
 		return nil
 	}
-	signed := tt.signed(m.Key, t.r.self)
+	signed := tt.signed(m.Key, tt.self)
 	rec := tt.state.Visible(signed)
 	var have gossipstate.Clock
 	if rec.Live() {
@@ -125,12 +127,12 @@ func (t *loop) checkClock(tt *topicState, want *gossipstate.Clock, mutations []g
 	return nil
 }
 
-// read is the record that readers see under key: of the merged view when it is shared, else of owner.
+// read returns the record that readers see for key: from the merged view for a shared key, otherwise from owner's state.
 func (tt *topicState) read(key string, owner gossipstate.ID) gossipstate.Record {
 	return tt.state.Visible(tt.signed(key, owner))
 }
 
-// signed is read without regard to expiry.
+// signed is like read, but ignores expiry.
 func (tt *topicState) signed(key string, owner gossipstate.ID) gossipstate.Record {
 	if gossipstate.Shared(tt.name, key) {
 		return tt.state.Get(key)
@@ -138,8 +140,8 @@ func (tt *topicState) signed(key string, owner gossipstate.ID) gossipstate.Recor
 	return tt.state.GetOwned(owner, key)
 }
 
-// Get is the value under key: with owner "" that of the merged view, or for a key that is its writer's alone this node's
-// own; else the entry of owner. ErrNotFound when there is none, or it is deleted or has expired.
+// Get returns owner's value for key. If owner is "", it returns the value in the merged view for a shared key, and this node's own value
+// for an owned key. It returns ErrNotFound if the key is absent, deleted or expired.
 func (t *Reader) Get(ctx context.Context, key string, owner peer.ID) (v Value, err error) {
 	id, err := t.r.ownerOrSelf(owner)
 	if err != nil {
@@ -166,7 +168,7 @@ func (r *Replica) ownerOrSelf(owner peer.ID) (gossipstate.ID, error) {
 	return OwnerOf(owner)
 }
 
-// List is what o chooses, sorted by key, then owner.
+// List returns the entries that o selects, sorted by key and then owner.
 func (t *Reader) List(ctx context.Context, o ListOptions) (values []Value, err error) {
 	id, err := t.r.ownerOrSelf(o.Owner)
 	if err != nil {
@@ -179,10 +181,14 @@ func (t *Reader) List(ctx context.Context, o ListOptions) (values []Value, err e
 		}
 		var atRisk map[string]bool
 		if o.AtRisk {
-			atRisk = tb.atRisk(tt)
+			atRisk = tt.atRisk(tb.keeperView(tt, time.Now()))
+		}
+		isLive := func(owner gossipstate.ID) bool {
+			s := tb.live.Status(owner)
+			return owner == tt.self || s != 0 && !isGone(s)
 		}
 		for _, rec := range records {
-			if o.LiveOwners && !tb.isLive(rec.Author()) || o.AtRisk && !atRisk[rec.Entry.Key] {
+			if o.LiveOwners && !isLive(rec.Author()) || o.AtRisk && !atRisk[rec.Entry.Key] {
 				continue
 			}
 			if rec = tt.state.Visible(rec); o.Tombstones || rec.Live() {
@@ -193,7 +199,7 @@ func (t *Reader) List(ctx context.Context, o ListOptions) (values []Value, err e
 	return values, err
 }
 
-// Digest sums up what this replica holds of the topic.
+// Digest returns a summary of this replica's state of the topic.
 func (t *Reader) Digest(ctx context.Context) (d Digest, err error) {
 	err = t.do(ctx, func(_ *loop, tt *topicState) {
 		totals := tt.state.Totals()
@@ -205,21 +211,23 @@ func (t *Reader) Digest(ctx context.Context) (d Digest, err error) {
 	return d, err
 }
 
-// Versions is what is known to have stood under one key.
+// Versions is the known history of one key.
 type Versions struct {
-	// Values by falling Clock, then falling owner: what stands now, Deleted if it is a tombstone; other owners' values that
-	// lost and are not withdrawn yet; and what was replaced, deleted or lost while this process looked on.
+	// Values is sorted by descending Clock and then descending owner. It contains the current entry (with Deleted set if that is a
+	// tombstone), other owners' values that lost and are not yet withdrawn, and the values that were replaced, deleted or lost while
+	// this process was running.
 	Values []Value
-	// Current says that the first of Values stands now; else the key is gone altogether.
+	// Current reports whether Values[0] is the current entry. If it is false, the key has no entry at all.
 	Current bool
-	// Cut says that older ones were dropped for want of room.
+	// Cut reports whether older values were dropped because of the history's size limits.
 	Cut bool
-	// Cause is why the key is gone, if nobody deleted it: CauseExpired, CauseForgotten, CauseAccess or CauseWithdrawn; otherwise "".
-	// The first of Values is then Deleted. If this process saw the value go, it names that value's owner and clock.
+	// Cause is the reason why the key disappeared without a delete: CauseExpired, CauseForgotten, CauseAccess or CauseWithdrawn;
+	// otherwise "". If Cause is set, Values[0] has Deleted set. If this process observed the removal, Values[0] has the owner and clock
+	// of the removed value.
 	Cause Cause
 }
 
-// At is the newest value of a version; of one that two owners wrote, the one that won. False when there is none.
+// At returns the newest value with the given version, or the winner if two owners wrote that version. It returns false if there is none.
 func (v *Versions) At(version gossipstate.Clock) (Value, bool) {
 	for _, value := range v.Values {
 		if value.Clock == version {
@@ -229,9 +237,9 @@ func (v *Versions) At(version gossipstate.Clock) (Value, bool) {
 	return Value{}, false
 }
 
-// History is what this replica remembers of the values of key: of a shared key whoever wrote them, else of owner's, "" meaning
-// this node. It is kept in memory alone and begins anew with every process: the newest Config.History values of each key, at
-// most 4 MiB in all. Keys of work are not remembered. Error: ErrNotFound when nothing is known of the key.
+// History returns the values of key that this replica remembers: those of all writers for a shared key, otherwise those of owner, where
+// "" means this node. The history is kept in memory only and is empty after a restart. It holds the newest Config.History values of each
+// key, up to 4 MiB in total, and omits work keys. History returns ErrNotFound if nothing is known about the key.
 func (t *Reader) History(ctx context.Context, key string, owner peer.ID) (v Versions, err error) {
 	id, err := t.r.ownerOrSelf(owner)
 	if err != nil {
@@ -250,12 +258,12 @@ func (tt *topicState) versions(key string, owner gossipstate.ID) (v Versions) {
 	now := tt.read(key, owner)
 	v.Cut = cut
 	v.Current = now.Entry != nil && records[0].Owner == now.Owner && records[0].Entry.Version == now.Entry.Version
-	switch end, ended := tt.endings.get(tt.endingKey(owner, key)); {
+	switch end, ended := tt.removals.get(tt.removalKey(owner, key)); {
 	case now.Live():
 	case ended && (now.Entry == nil || now.Entry.Clock <= end.clock):
 		v.Cause = end.cause
 		if !v.Current || now.Entry.Clock < end.clock || now.Author() != end.author {
-			// The value left no tombstone. One that stands there is an earlier writer's, and is not why the key is gone.
+			// The removed value left no tombstone. Any tombstone here is from an earlier writer and did not cause the removal.
 			records = slices.DeleteFunc(records, func(r gossipstate.Record) bool { return !r.Live() })
 			v.Values, v.Current = []Value{end.value(key)}, true
 		}
@@ -270,8 +278,8 @@ func (tt *topicState) versions(key string, owner gossipstate.ID) (v Versions) {
 	return v
 }
 
-// value is e as a deletion of key.
-func (e *ending) value(key string) Value {
+// value returns e as a deletion of key.
+func (e *removal) value(key string) Value {
 	v := Value{Key: key, Owner: PeerOf(e.owner), Clock: e.clock, Written: e.at, Deleted: true}
 	if e.author != e.owner {
 		v.Author = PeerOf(e.author)
@@ -279,8 +287,8 @@ func (e *ending) value(key string) Value {
 	return v
 }
 
-// Revert writes the value that key had at an earlier version as its newest; o as in Set, but the content type is the old
-// one's. Errors as Set, and ErrNotFound when that version is not remembered or was a deletion.
+// Revert writes the value that key had at an earlier version as a new version. The options are those of Set, except that the old value's
+// content type is kept. It returns the same errors as Set, and ErrNotFound if that version is not in the history or was a deletion.
 func (t *Topic) Revert(ctx context.Context, key string, version gossipstate.Clock, o WriteOptions) (Written, error) {
 	v, err := t.History(ctx, key, "")
 	if err != nil {
@@ -294,8 +302,8 @@ func (t *Topic) Revert(ctx context.Context, key string, version gossipstate.Cloc
 	return t.Set(ctx, key, old.Value, o)
 }
 
-// Prove is the proof of the entry that Get would read, or of the tombstone in its place: who has it needs only the names of
-// network and topic to check that the owner signed it. ErrNotFound when there is neither.
+// Prove returns a proof for the entry that Get would read, or for its tombstone. A verifier needs only the proof and the names of the
+// network and topic to check that the owner signed the entry. Prove returns ErrNotFound if there is no entry or tombstone.
 func (t *Reader) Prove(ctx context.Context, key string, owner peer.ID) (p gossipstate.Proof, err error) {
 	id, err := t.r.ownerOrSelf(owner)
 	if err != nil {

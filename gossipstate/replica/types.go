@@ -1,3 +1,5 @@
+// This file holds the value types of the public API: entries, options, events and members.
+
 package replica
 
 import (
@@ -9,92 +11,92 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 )
 
-// Value is one entry as a reader sees it. The zero Value is no entry. Its slices are shared: do not write to them.
+// Value is one entry as a reader sees it. The zero Value means no entry. Its slices are shared and must not be modified.
 type Value struct {
 	Key         string
 	Owner       peer.ID
 	Value       []byte // nil when Deleted
 	Clock       gossipstate.Clock
-	Version     gossipstate.Version // the owner's version that wrote it
+	Version     gossipstate.Version // the owner's version at which it was written
 	ContentType string
-	Written     time.Time // the owner's claim, zero when it made none
-	Expires     time.Time // zero: never
+	Written     time.Time // as claimed by the owner; zero if not given
+	Expires     time.Time // zero if it never expires
 	Deleted     bool
-	Root        gossipstate.Root // of the owner's state that holds it
-	// Author is who first wrote the entry if Owner has adopted it, by Owner's claim; otherwise "". A watcher gets no event when only
+	Root        gossipstate.Root // root of the owner's state that contains the entry
+	// Author is the original writer, as claimed by Owner, if Owner has adopted the entry; otherwise "". Watchers get no event when only
 	// Owner changes.
 	Author peer.ID
 }
 
-// Written says what a write did.
+// Written is the result of a write.
 type Written struct {
 	Value     Value
-	PeersSent int // peers on the topic that the rumor was handed to; 0 is no error: anti-entropy brings it to the others
+	PeersSent int // topic peers that the rumor was sent to; 0 is not an error, as anti-entropy delivers the write later
 }
 
-// WriteOptions refine Set and Delete. The zero value writes unconditionally and for ever.
+// WriteOptions are the options of Set and Delete. The zero value writes unconditionally and without expiry.
 type WriteOptions struct {
 	ContentType string
-	TTL         time.Duration      // 0: never expires; else at least 1 s
-	IfClock     *gossipstate.Clock // write only while the key's clock here is this one, 0 meaning absent; else ConflictError
+	TTL         time.Duration      // 0 for no expiry, otherwise at least 1 s
+	IfClock     *gossipstate.Clock // if set, the key's local clock must equal it (0 means absent), or the write fails with ConflictError
 }
 
-// ListOptions choose entries. The zero value lists the merged view of every live shared key.
+// ListOptions select entries. The zero value lists the merged view of every live shared key.
 type ListOptions struct {
 	Prefix     string
-	Owner      peer.ID // "": the merged view and, of keys without one, every owner's entry; else this owner's entries alone
-	Tombstones bool    // include deleted keys that are still remembered
-	LiveOwners bool    // only keys whose writer is alive or suspect; a Follower knows only of those that have left
-	AtRisk     bool    // only shared keys that will be lost: their holders have been gone for Config.KeepAfter and no node has adopted them
+	Owner      peer.ID // only this owner's entries; "" selects the merged view of shared keys and all owners' other keys
+	Tombstones bool    // include deleted keys whose tombstones are still held
+	LiveOwners bool    // only keys whose writer is alive or suspect; a Follower can exclude only writers that have left
+	AtRisk     bool    // only shared keys that will be lost: their holders have been gone for Config.KeepAfter and no node adopted them
 }
 
-// EventKind says what an Event tells.
+// EventKind is the type of an Event.
 type EventKind uint8
 
 const (
-	// Put: the key has a new value.
+	// Put means that the key has a new value.
 	Put EventKind = iota + 1
-	// Deleted: the key is gone.
+	// Deleted means that the key was removed.
 	Deleted
-	// Lost: Old, a value that somebody wrote, lost to New, whose writer need not have known of it: see Event.Why. It changes
-	// nothing by itself: if New is new, its own Put or Deleted follows.
+	// Lost reports a write conflict: Old lost to New, whose writer may not have seen Old. Event.Why gives the reason. The event itself
+	// changes nothing; if New is a change, a separate Put or Deleted follows.
 	Lost
-	// Synced: the snapshot is complete; what follows are changes.
+	// Synced marks the end of the snapshot. The events after it are changes.
 	Synced
-	// Lagged: the reader was too slow, or resumed from too long ago; Missed events were dropped. A fresh snapshot and Synced
-	// follow.
+	// Lagged means that Missed events were dropped, because the reader was too slow or resumed from too old an event. A new snapshot and
+	// Synced follow.
 	Lagged
 )
 
-// Cause says what brought an Event.
+// Cause is the reason for an Event.
 type Cause string
 
-// Causes. Others may come: treat what you do not know as news of a peer.
+// Causes of events. More may be added; treat an unknown cause as an update from a peer.
 const (
-	CauseWrite     Cause = "write"     // this node wrote
+	CauseWrite     Cause = "write"     // a local write
 	CauseRumor     Cause = "rumor"     // a peer's rumor
 	CauseSync      Cause = "sync"      // anti-entropy
 	CauseImport    Cause = "import"    // an operator imported it
-	CauseExpired   Cause = "expired"   // the life that its writer gave the value is over
-	CauseForgotten Cause = "forgotten" // this replica holds the owner no more
-	CauseAccess    Cause = "access"    // the authorities changed who takes part, or who writes what
-	CauseWithdrawn Cause = "withdrawn" // its writer withdrew the value, usually for a newer one that has not arrived yet
+	CauseExpired   Cause = "expired"   // an import by an operator
+	CauseForgotten Cause = "forgotten" // the value's time to live has passed
+	CauseAccess    Cause = "access"    // this replica has forgotten the owner
+	CauseWithdrawn Cause = "withdrawn" // an authority changed the membership or the write rules
 )
 
-// Event is one change of a topic as this replica saw it.
+// Event is one change of a topic, as observed by this replica.
 type Event struct {
-	// Seq grows by one with every change of the topic, whatever a reader watches of it. It begins at the start of the process
-	// in unix microseconds, so that the numbers of an earlier process are smaller.
+	// Seq increases by one with every change of the topic, including changes outside the watched prefix. It starts at the process's
+	// start time in Unix microseconds, so that an earlier process has smaller numbers.
 	Seq    uint64
 	Kind   EventKind
-	Old    Value  // zero when there was none
-	New    Value  // zero for Synced and Lagged; Deleted set for Deleted. Its Clock is the key's version, its Owner the origin
+	Old    Value  // the previous value; zero if there was none
+	New    Value  // zero for Synced and Lagged; has Deleted set for Deleted. Clock is the key's version, Owner the origin
 	Remote bool   // the change came from a peer
-	Cause  Cause  // "" in a snapshot, and of Synced and Lagged
-	Missed uint64 // of Lagged; 0: not known
+	Cause  Cause  // "" in a snapshot, and for Synced and Lagged
+	Missed uint64 // for Lagged, the number of dropped events; 0 if unknown
 }
 
-// Why says, of Lost, for people, what decided; "" of others.
+// Why returns a human-readable explanation of why Old lost in a Lost event. It returns "" for other kinds.
 func (e *Event) Why() string {
 	switch {
 	case e.Kind != Lost:
@@ -102,26 +104,26 @@ func (e *Event) Why() string {
 	case e.Old.Clock == e.New.Clock:
 		return "same clock, higher id wins"
 	default:
-		return fmt.Sprintf("it came when version %d was here", e.New.Clock)
+		return fmt.Sprintf("it arrived after version %d", e.New.Clock)
 	}
 }
 
-// Digest sums up what a replica holds of one topic.
+// Digest summarizes a replica's state of one topic.
 type Digest struct {
 	Topic       string
 	Fingerprint [32]byte // SHA-256 over the sorted (owner, generation, version, root): equal on replicas that agree
 	Owners      int
-	Keys        int // live keys of the merged view and of the owners' own
+	Keys        int // live keys, both shared (merged view) and owned
 	Tombstones  int
 	Bytes       int
 }
 
-// Agreement is what one member answered when it was asked for its digests.
+// Agreement is one member's response to a request for its digests.
 type Agreement struct {
 	Peer   peer.ID
-	Digest Digest // of the member: topic, fingerprint and owners
-	Behind int    // owners of which it holds less than this node
-	Err    error  // not nil: it could not be asked
+	Digest Digest // the member's digest; only Topic, Fingerprint and Owners are set
+	Behind int    // number of owners for which the member has older state than this node
+	Err    error  // non-nil if the request failed
 }
 
 // Member is one owner as the failure detector sees it.
@@ -131,33 +133,33 @@ type Member struct {
 	Self       bool
 	Status     string // alive, suspect, dead, left
 	Phi        float64
-	Heard      time.Time // when the newest proof of life came; zero: never
+	Heard      time.Time // when the latest proof of life arrived; zero if none has
 	Generation gossipstate.Generation
-	Version    gossipstate.Version // of its state on members
+	Version    gossipstate.Version // version of its state on "members"
 	Agent      string
 	Tags       map[string]string
-	Agrees     bool      // its last beat showed our fingerprints; meaningful for neighbours only
-	Neighbour  bool      // beats run between it and this node
-	Since      time.Time // when it came into this status
-	Accusers   []peer.ID // whose accusations stand, at most liveness.MaxNamed; nil: none
-	Refuter    peer.ID   // who brought the proof of life that last ended a suspicion or death; "": none did, or it came as state
-	Refuted    time.Time // when that was; zero: never
+	Agrees     bool      // its last beat carried this node's fingerprints; meaningful only for neighbours
+	Neighbour  bool      // it exchanges beats with this node
+	Since      time.Time // when it entered this status
+	Accusers   []peer.ID // members with an active accusation against it, at most liveness.MaxNamed; nil if none
+	Refuter    peer.ID   // peer that delivered the latest refutation; "" if there was none, or it came as a state update
+	Refuted    time.Time // time of that refutation; zero if there was none
 
-	Equivocated bool // it is proved that it signed two histories: see Reader.Equivocation
+	Equivocated bool // there is proof that it signed two histories; see Reader.Equivocation
 
-	Clock      time.Duration // how far its wall clock is ahead of this node's; nothing is decided by it
-	ClockKnown bool          // it has beaten to this node directly
+	Clock      time.Duration // how far its wall clock is ahead of this node's; informational only
+	ClockKnown bool          // Clock is valid: this node has received a beat directly from it
 }
 
 // Transition is a change of a member's status.
 type Transition struct {
 	ID       peer.ID
 	Name     string
-	From, To string // as Status of a Member; "" in From: first seen; "forgotten" in To: it is no member any more
+	From, To string // as Member.Status; From is "" for a new member, To is "forgotten" for a removed one
 	Phi      float64
-	Accusers []peer.ID     // at a suspicion or death: whose accusations stand, at most liveness.MaxNamed
-	Timeout  time.Duration // of the suspicion that begins, or has ended in death; else 0
-	Refuter  peer.ID       // at the end of a suspicion or death: who brought the larger proof of life; "" when it came as state
-	Reason   string        // evidence, for people: "connection refused", "no beat for 2.1s", "said it leaves"
+	Accusers []peer.ID     // on suspicion or death: members with an active accusation, at most liveness.MaxNamed
+	Timeout  time.Duration // timeout of the suspicion that starts, or that ended in death; otherwise 0
+	Refuter  peer.ID       // on refutation: the peer that delivered the newer proof of life; "" if it came as a state update
+	Reason   string        // human-readable evidence, such as "connection refused" or "no beat for 2.1s"
 	At       time.Time
 }

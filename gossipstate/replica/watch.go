@@ -1,3 +1,5 @@
+// This file holds the watches on keys and members, their bounded queues, and the buffer of recent events from which a watch resumes.
+
 package replica
 
 import (
@@ -15,22 +17,22 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Watch yields what is under prefix as Put events, then Synced, then every change in order: of the merged view for shared
-// keys, of each owner's entry for keys of its own. A reader that falls behind gets Lagged with the number of events it
-// missed, then the snapshot anew. It ends when the loop breaks, and with an error when ctx ends or the replica stops. Any
-// call to the replica is allowed inside the loop.
+// Watch yields the current entries under prefix as Put events, then Synced, and then every change in order. It follows the merged view
+// for shared keys, and each owner's entry for owned keys. A reader that falls behind receives Lagged with the number of missed events,
+// followed by a new snapshot. The sequence ends when the caller stops iterating, or with an error when ctx ends or the replica stops.
+// The caller may use any method of the replica while iterating.
 func (t *Reader) Watch(ctx context.Context, prefix string) iter.Seq2[Event, error] {
 	return t.watch(ctx, prefix, func(tt *topicState) []Event { return tt.snapshot(prefix) })
 }
 
-// Resume is Watch for a reader that has seen all up to the event of number since: it yields Synced, of that number, and the
-// changes after it. When this replica does not remember all of those (it does the newest 4,096 of the last five minutes, up to
-// 1 MiB, of this process), it yields Lagged and goes on as Watch does.
+// Resume is like Watch for a reader that has seen all events up to sequence number since. It yields Synced with that number, and then
+// the later changes. The replica buffers the newest 4,096 events of this process, for up to five minutes and up to 1 MiB. If a needed
+// event is no longer buffered, Resume yields Lagged and continues as Watch does.
 func (t *Reader) Resume(ctx context.Context, prefix string, since uint64) iter.Seq2[Event, error] {
 	return t.watch(ctx, prefix, func(tt *topicState) []Event { return tt.resumed(prefix, since) })
 }
 
-// watch yields what begin gives and the changes after that.
+// watch yields the events that begin returns, and then all later changes.
 func (t *Reader) watch(ctx context.Context, prefix string, begin func(*topicState) []Event) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
 		f := newFeed[Event]()
@@ -63,7 +65,7 @@ func (t *Reader) watch(ctx context.Context, prefix string, begin func(*topicStat
 	}
 }
 
-// catchUp is what a reader sees after the events that waited for it, when others did not fit: Lagged and a new snapshot.
+// catchUp returns the events for a reader whose queue overflowed: Lagged and a new snapshot.
 func (t *Reader) catchUp(ctx context.Context, f *feed[Event], prefix string, missed uint64) ([]Event, error) {
 	snapshot, skipped, err := t.watchFrom(ctx, f, prefix, func(tt *topicState) []Event { return tt.snapshot(prefix) })
 	if err != nil {
@@ -75,7 +77,8 @@ func (t *Reader) catchUp(ctx context.Context, f *feed[Event], prefix string, mis
 	return append([]Event{{Seq: synced.Seq, Kind: Lagged, Missed: missed}}, snapshot...), nil
 }
 
-// watchFrom registers f and returns the events that its events follow, and how many that waited in f those make up for.
+// watchFrom registers f and returns the initial events from begin. These replace whatever was queued in f or dropped from it, and
+// skipped is the number of events replaced.
 func (t *Reader) watchFrom(ctx context.Context, f *feed[Event], prefix string, begin func(*topicState) []Event,
 ) (events []Event, skipped uint64, err error) {
 	err = t.do(ctx, func(_ *loop, tt *topicState) {
@@ -87,7 +90,7 @@ func (t *Reader) watchFrom(ctx context.Context, f *feed[Event], prefix string, b
 	return events, skipped, err
 }
 
-// snapshot is what is under prefix, with Synced at its end.
+// snapshot returns the live entries under prefix as Put events, followed by Synced.
 func (tt *topicState) snapshot(prefix string) []Event {
 	var events []Event
 	for _, rec := range tt.state.List(prefix) {
@@ -98,7 +101,7 @@ func (tt *topicState) snapshot(prefix string) []Event {
 	return append(events, Event{Seq: tt.seq, Kind: Synced})
 }
 
-// resumed is what a reader has missed that has seen all up to since.
+// resumed returns the initial events for a reader that has seen all events up to since.
 func (tt *topicState) resumed(prefix string, since uint64) []Event {
 	missed, remembered := tt.recent.after(since, tt.seq)
 	if !remembered {
@@ -113,16 +116,16 @@ func (tt *topicState) resumed(prefix string, since uint64) []Event {
 	return events
 }
 
-// notify gives the events of one change to the watchers of the topic, and keeps them for those who come back.
-func (t *loop) notify(tt *topicState, events []gossipstate.Event, cause Cause) {
+// notify delivers the events of one change to the topic's watchers and buffers them for Resume. access is nil in an open network.
+func (tt *topicState) notify(events []gossipstate.Event, cause Cause, access *gossipstate.Access) {
 	if cause != CauseForgotten && cause != CauseAccess {
 		tt.history.Take(events)
 	}
 	now := time.Now()
 	for _, e := range events {
 		tt.seq++
-		r := recentEvent{now, e, t.causeOf(&e, cause), cause != CauseWrite}
-		t.noteEnding(tt, &e, r.cause, now)
+		r := recentEvent{now, e, causeOf(&e, cause, access), cause != CauseWrite}
+		tt.recordRemoval(&e, r.cause, now)
 		tt.recent.add(r)
 		if len(tt.feeds) == 0 {
 			continue
@@ -136,13 +139,13 @@ func (t *loop) notify(tt *topicState, events []gossipstate.Event, cause Cause) {
 	}
 }
 
-// eventOf is an event as readers see it.
+// eventOf converts r to its public form.
 func (tt *topicState) eventOf(r *recentEvent, seq uint64) Event {
 	e := &r.event
 	out := Event{Seq: seq, Kind: eventKinds[e.Kind], Old: tt.value(e.Old), New: tt.value(e.New), Remote: r.remote, Cause: r.cause}
 	if e.Kind == gossipstate.EventDelete {
 		out.New.Key, out.New.Deleted = e.Key, true
-		if out.New.Owner == "" { // the entry is gone altogether, without a tombstone
+		if out.New.Owner == "" { // the entry was removed without a tombstone
 			out.New.Owner, out.New.Author = out.Old.Owner, out.Old.Author
 		}
 	}
@@ -153,7 +156,7 @@ var eventKinds = map[gossipstate.EventKind]EventKind{
 	gossipstate.EventPut: Put, gossipstate.EventDelete: Deleted, gossipstate.EventLost: Lost,
 }
 
-// value is rec as readers see it; the zero Value for the zero Record.
+// value converts rec to its public form. The zero Record gives the zero Value.
 func (tt *topicState) value(rec gossipstate.Record) Value {
 	if rec.Entry == nil {
 		return Value{}
@@ -166,31 +169,33 @@ func (tt *topicState) value(rec gossipstate.Record) Value {
 	if author := rec.Author(); author != rec.Owner {
 		v.Author = PeerOf(author)
 	}
-	v.Written, v.Expires = stamp(e.Written), stamp(e.Expires)
+	v.Written, v.Expires = timestamp(e.Written), timestamp(e.Expires)
 	if d, _, held := tt.state.Digest(rec.Owner); held {
 		v.Root = d.Root
 	}
 	return v
 }
 
-// lastStamp is the end of the year 9999 in unix ms: what comes after has no form in RFC 3339.
-const lastStamp = 253_402_300_799_999
+// maxTimestamp is the end of the year 9999 in unix ms: what comes after has no form in RFC 3339.
+const maxTimestamp = 253_402_300_799_999
 
-// stamp is a time that an owner claims; zero for none, and for one that no clock shows.
-func stamp(ms uint64) time.Time {
-	if ms == 0 || ms > lastStamp {
+// timestamp is a time that an owner claims; zero for none, and for one that no clock shows.
+func timestamp(ms uint64) time.Time {
+	if ms == 0 || ms > maxTimestamp {
 		return time.Time{}
 	}
 	return time.UnixMilli(int64(ms))
 }
 
-// transitions gives changes of members to the watchers and the log. Whatever the failure detector is told, what it returns goes
-// here, so that what else it has come up with is looked at.
+// transitions delivers status changes to the member watchers and the log. The result of every call into the failure detector must be
+// passed here, even if it is empty, so that the loop also checks the detector's other pending output.
 func (t *loop) transitions(all []liveness.Transition) {
 	t.stirred = true
-	t.noteGone(all)
+	for _, tt := range t.userTopics() {
+		tt.noteGone(all)
+	}
 	for i := range all {
-		out := t.transition(&all[i])
+		out := t.members().transition(&all[i])
 		t.r.counters.one(CountTransition, out.To)
 		t.r.log.Debug("member "+out.To, "peer", out.ID, "name", out.Name, "from", out.From, "phi", out.Phi, "accusers", out.Accusers,
 			"timeout", out.Timeout, "refuter", out.Refuter, "reason", out.Reason)
@@ -200,13 +205,13 @@ func (t *loop) transitions(all []liveness.Transition) {
 	}
 }
 
-// accuserBytes is what one accuser of a Transition takes: a peer ID and its header.
+// accuserBytes is the memory used by one accuser in a Transition: a peer ID and its string header.
 const accuserBytes = 64
 
-// transition is tr as readers see it.
-func (t *loop) transition(tr *liveness.Transition) Transition {
+// transition converts tr to its public form. tt must be the members topic.
+func (tt *topicState) transition(tr *liveness.Transition) Transition {
 	return Transition{
-		ID: PeerOf(tr.Owner), Name: t.nameOf(tr.Owner), From: tr.From.String(), To: tr.To.String(), Phi: tr.Phi,
+		ID: PeerOf(tr.Owner), Name: tt.nameOf(tr.Owner), From: tr.From.String(), To: tr.To.String(), Phi: tr.Phi,
 		Accusers: peersOf(tr.Accusers), Timeout: tr.Timeout, Refuter: peerOrNone(tr.Refuter), Reason: tr.Reason, At: tr.At,
 	}
 }
@@ -219,7 +224,7 @@ func peersOf(owners []gossipstate.ID) []peer.ID {
 	return peers
 }
 
-// peerOrNone is "" for the zero owner.
+// peerOrNone is like PeerOf, but returns "" for the zero owner.
 func peerOrNone(owner gossipstate.ID) peer.ID {
 	if owner == (gossipstate.ID{}) {
 		return ""
@@ -227,9 +232,9 @@ func peerOrNone(owner gossipstate.ID) peer.ID {
 	return PeerOf(owner)
 }
 
-// WatchMembers yields every change of a member's status from now on. It ends when the loop breaks, and with an error when ctx
-// ends or the replica stops. A slow reader misses changes, and gets the zero Transition in their place: Members tells where things
-// stand.
+// WatchMembers yields every later change of a member's status. The sequence ends when the caller stops iterating, or with an error when
+// ctx ends or the replica stops. A slow reader misses changes and receives the zero Transition in their place; it should then call
+// Members for the current state.
 func (r *Replica) WatchMembers(ctx context.Context) iter.Seq2[Transition, error] {
 	return func(yield func(Transition, error) bool) {
 		f := newFeed[Transition]()
@@ -262,28 +267,28 @@ func (r *Replica) WatchMembers(ctx context.Context) iter.Seq2[Transition, error]
 	}
 }
 
-// What a slow reader may be behind before it lags: bounded, so that no reader costs memory. One update of an owner, the largest
-// included, makes nobody lag who was not behind before; and at 5,000 changes a second a reader has most of a second for what
-// keeps it, such as a snapshot. With 256 events, readers of 5,000 keys at that rate got one snapshot after the other (measured).
+// Limits on how far a reader may fall behind before it lags. They bound the memory used per reader. Even the largest update of one owner
+// fits into an empty queue, and at 5,000 changes per second a reader can pause for almost a second, for example to process a snapshot.
+// With a limit of 256 events, readers of 5,000 keys at that rate received one snapshot after another (measured).
 const (
-	feedSize  = wire.MaxEntries // events; of a topic 400 bytes each
-	feedBytes = 4 << 20         // of values in them, as they are reckoned by whoever puts them
+	feedSize  = wire.MaxEntries // events; a topic event takes 400 bytes
+	feedBytes = 4 << 20         // bytes of values in the events, as estimated by the caller of put
 )
 
-// feed is the bounded queue between the loop and one reader. The table never waits for it: events that do not
-// fit are dropped and counted, and the reader is told.
+// feed is the bounded queue between the loop and one reader. The loop never blocks on it: events that do not fit are dropped and
+// counted, and the reader receives the count.
 type feed[T any] struct {
 	mu     sync.Mutex
 	queue  []T
-	bytes  int // of queue
+	bytes  int // total size of queue
 	missed uint64
 	wake   chan struct{} // holds one token while there is something to take
 }
 
 func newFeed[T any]() *feed[T] { return &feed[T]{wake: make(chan struct{}, 1)} }
 
-// put adds one event that holds bytes; false when it was dropped. After the first drop all are dropped until the reader has
-// caught up.
+// put queues an event of the given size, and returns false if the event was dropped. After one drop, all events are dropped until the
+// reader calls take.
 func (f *feed[T]) put(event T, bytes int) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -301,7 +306,7 @@ func (f *feed[T]) put(event T, bytes int) bool {
 	return fits
 }
 
-// take empties the queue and says how many events were dropped after what it returns.
+// take empties the queue. It returns the queued events and the number of events that were dropped after them.
 func (f *feed[T]) take() (events []T, missed uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -310,16 +315,16 @@ func (f *feed[T]) take() (events []T, missed uint64) {
 	return events, missed
 }
 
-// What a topic remembers of its newest events, for readers that come back. Guess: a browser reconnects within seconds.
+// Limits on the events that a topic buffers for Resume. Guess: a browser reconnects within seconds.
 const (
 	recentEvents = 4096
-	recentBytes  = 1 << 20 // of entries in them
+	recentBytes  = 1 << 20 // bytes of entries in the events
 	recentFor    = 5 * time.Minute
 )
 
-// recent is the newest events of a topic. The zero value is empty.
+// recent buffers the newest events of a topic. The zero value is empty.
 type recent struct {
-	events []recentEvent // numbered one by one; the last one has the topic's newest number
+	events []recentEvent // consecutive; the last one has the topic's latest sequence number
 	bytes  int
 }
 
@@ -330,7 +335,7 @@ type recentEvent struct {
 	remote bool
 }
 
-// size is what e holds that the state need not hold any more, in bytes.
+// size returns the bytes that e retains even if the state has released them.
 func (e *recentEvent) size() int {
 	n := len(e.event.Key)
 	for _, rec := range []gossipstate.Record{e.event.Old, e.event.New} {
@@ -341,30 +346,30 @@ func (e *recentEvent) size() int {
 	return n
 }
 
-// add remembers e and forgets the oldest for which there is no room.
+// add appends e and drops the oldest events that exceed the limits.
 func (r *recent) add(e recentEvent) {
 	r.events = append(r.events, e)
 	r.bytes += e.size()
 	for len(r.events) > recentEvents || r.bytes > recentBytes {
 		r.bytes -= r.events[0].size()
-		r.events[0] = recentEvent{} // the array lives on
+		r.events[0] = recentEvent{} // release the entries, since the backing array is kept
 		r.events = r.events[1:]
 	}
 }
 
-// expire forgets what happened before then.
+// expire drops the events that are older than then.
 func (r *recent) expire(then time.Time) {
 	n := 0
 	for ; n < len(r.events) && r.events[n].at.Before(then); n++ {
 		r.bytes -= r.events[n].size()
 	}
 	if n > 0 {
-		r.events = slices.Clone(r.events[n:]) // in an array of its size
+		r.events = slices.Clone(r.events[n:]) // release the larger backing array
 	}
 }
 
-// after is the events above since, up to newest, the number of the last one; false when one of them is forgotten, or since is
-// no number of this process. They must not be kept.
+// after returns the events that follow sequence number since; newest is the number of the last event. It returns false if one of them
+// has been dropped, or if since is not a number of this process. The caller must not retain the slice.
 func (r *recent) after(since, newest uint64) ([]recentEvent, bool) {
 	if since > newest || newest-since > uint64(len(r.events)) {
 		return nil, false
