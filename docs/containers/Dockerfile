@@ -1,4 +1,4 @@
-# The image of a node: one program and its data.
+# A p2pnode image: the static binary and a volume for its data. Build it from the root of the repository:
 #
 #	CGO_ENABLED=0 go build -o docs/containers ./cmd/p2pnode && docker build -t p2pnode docs/containers
 FROM scratch

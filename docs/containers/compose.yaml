@@ -1,8 +1,8 @@
-# One node that the outside reaches, and any number beside it, which find it on the network of the containers:
+# One node with a published port, and any number of others that find it by mDNS on the container network:
 #
 #	PUBLIC_IP=203.0.113.7 docker compose up --scale node=3
 #
-# A node cannot know the address of the machine that forwards its port. Without one others would be told the container's.
+# A node cannot detect the address of the host that forwards its port. Without PUBLIC_IP it would advertise only the container's address.
 services:
   gate:
     image: p2pnode

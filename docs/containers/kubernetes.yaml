@@ -1,5 +1,5 @@
-# Three nodes in Kubernetes. All join through the first, so its peer id has to be known before it starts; and a node that lost its
-# volume comes back as itself when its identity is a secret:
+# Three nodes in Kubernetes. All join through the first, so its peer id must be known before it starts. The identities are kept in a
+# Secret, so that a node that loses its volume keeps its identity:
 #
 #	for i in 0 1 2; do p2pnode --home p2pnode-$i init; done
 #	kubectl create secret generic p2pnode --from-literal=first="$(p2pnode --home p2pnode-0 id)" \
@@ -11,7 +11,7 @@ metadata:
   name: p2pnode
 spec:
   clusterIP: None
-  publishNotReadyAddresses: true # a node is ready when it has synced: others must find it before
+  publishNotReadyAddresses: true # a node is ready only after its first sync, so peers must be able to resolve it earlier
   selector:
     app: p2pnode
   ports:
