@@ -265,7 +265,7 @@ func TestAnAdoptedKeySurvivesAPlainImportOfTheSameBackup(t *testing.T) {
 					}
 					var withdrawals []gossipstate.Mutation
 					n.inLoop(t, func(tb *loop) {
-						withdrawals = tb.withdrawals(tb.topics["main"], []string{"color"}) // as at a restart
+						withdrawals = tb.topics["main"].withdrawals([]string{"color"}) // as at a restart
 						tb.forget(old.self, time.Now())
 					})
 					require.Empty(t, withdrawals)

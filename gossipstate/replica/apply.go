@@ -1,5 +1,7 @@
 package replica
 
+// This file applies verified updates from peers, and carries out what follows from any change of an owner's copy.
+
 import (
 	"errors"
 	"fmt"
@@ -12,17 +14,17 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// arrival says how an update came.
+// arrival describes how an update arrived.
 type arrival struct {
 	from  peer.ID
 	path  string        // label of CountApplied: rumor, sync, beat, import
 	age   time.Duration // since the owner's last proof of life, as the sender knows it
-	heard bool          // the owner itself said it just now
-	lists bool          // in the access exchange: of authorities alone
-	beat  *wire.Beat    // that came with it: the newest that the sender knows of the owner; unchecked, nil: none
+	heard bool          // the owner itself has just sent it
+	lists bool          // it came in the access exchange, which carries only authorities
+	beat  *wire.Beat    // the owner's newest beat that the sender knows, unverified; may be nil
 }
 
-// cause is what watchers are told.
+// cause returns the Cause that watchers see.
 func (a arrival) cause() Cause {
 	if a.from == "" && a.path == "" {
 		return CauseWrite
@@ -30,14 +32,14 @@ func (a arrival) cause() Cause {
 	return Cause(a.path)
 }
 
-// sender is the owner that a.from is. Peers without an owner's identity get no further than the handshake of a stream.
+// sender returns a.from as an owner. A peer with another kind of key gets no further than the handshake of a stream.
 func (a arrival) sender() gossipstate.ID {
 	id, _ := OwnerOf(a.from)
 	return id
 }
 
-// receive takes in a verified update of a peer: the one way by which state of others gets into the table. newer is true when
-// the update is not applied and its digest is newer than any seen of its owner.
+// receive admits and applies a verified update from a peer. All state of other owners enters through it. newer is true if the
+// update is not applied and its digest is the newest seen of its owner.
 func (t *loop) receive(tt *topicState, v *wire.Verified, a arrival, now time.Time) (outcome gossipstate.Outcome, newer bool, err error) {
 	digest := &v.Update().Digest
 	owner := digest.Owner
@@ -47,7 +49,7 @@ func (t *loop) receive(tt *topicState, v *wire.Verified, a arrival, now time.Tim
 			return outcome, false, err
 		}
 		if tt.name == wire.Members {
-			t.noteOwnLife(digest, a.beat)
+			t.me.noteLife(digest, a.beat)
 		}
 	} else if why := t.refusal(tt, digest, a, now); why != "" {
 		t.r.counters.one(CountDropped, why)
@@ -76,7 +78,7 @@ func (t *loop) receive(tt *topicState, v *wire.Verified, a arrival, now time.Tim
 	return t.apply(tt, v, a, now)
 }
 
-// apply puts an update into the state and sees to what follows from it.
+// apply applies an admitted update, and starts a pull or a hand-back if it does not fit the held copy.
 func (t *loop) apply(tt *topicState, v *wire.Verified, a arrival, now time.Time) (outcome gossipstate.Outcome, newer bool, err error) {
 	u := v.Update()
 	owner := u.Digest.Owner
@@ -91,7 +93,7 @@ func (t *loop) apply(tt *topicState, v *wire.Verified, a arrival, now time.Time)
 		t.handBack(tt, &u.Digest, now)
 		return 0, false, err
 	case errors.Is(err, gossipstate.ErrMixedParts):
-		t.r.counters.one(CountDropped, "mixed_parts") // whose fault it was is not known: it is fetched again, from one peer
+		t.r.counters.one(CountDropped, "mixed_parts") // no peer can be blamed; fetch it again from a single one
 		t.requestPull(tt, owner, a.from, now)
 		return 0, false, err
 	case errors.Is(err, gossipstate.ErrRootMismatch):
@@ -106,7 +108,7 @@ func (t *loop) apply(tt *topicState, v *wire.Verified, a arrival, now time.Time)
 	case gossipstate.Applied:
 		t.r.counters.one(CountApplied, a.path)
 		if owner == t.r.self {
-			t.noteTakenBack(tt, &result)
+			t.r.noteTakenBack(tt, &result)
 		}
 		t.applied(tt, owner, &result, a, now)
 	case gossipstate.Gap:
@@ -120,7 +122,7 @@ func (t *loop) apply(tt *topicState, v *wire.Verified, a arrival, now time.Time)
 	return result.Outcome, newer, nil
 }
 
-// noteGap remembers the newest digest seen of an owner whose copy lags, while it is pulled; true when d is it.
+// noteGap records d while its owner's copy is being pulled, and reports whether d is the newest digest seen.
 func (tt *topicState) noteGap(d *gossipstate.Digest) bool {
 	if seen, ok := tt.newest[d.Owner]; ok && d.Compare(&seen) <= 0 {
 		return false
@@ -129,7 +131,7 @@ func (tt *topicState) noteGap(d *gossipstate.Digest) bool {
 	return true
 }
 
-// applied follows up a change of an owner's copy, by a peer or by this node itself.
+// applied runs after each change of an owner's copy, whether a peer or this node made it.
 func (t *loop) applied(tt *topicState, owner gossipstate.ID, result *gossipstate.Result, a arrival, now time.Time) {
 	digest, _, _ := tt.state.Digest(owner)
 	tt.refreshItem(owner)
@@ -154,7 +156,7 @@ func (t *loop) applied(tt *topicState, owner gossipstate.ID, result *gossipstate
 	}
 }
 
-// membersChanged tells the failure detector of a newer digest on members.
+// membersChanged passes a newer digest on members to the failure detector.
 func (t *loop) membersChanged(d *gossipstate.Digest, a arrival, now time.Time) {
 	came := liveness.Arrival{Heard: now}
 	if !a.heard {
@@ -173,10 +175,10 @@ func (t *loop) membersChanged(d *gossipstate.Digest, a arrival, now time.Time) {
 	t.noteHolder(d.Owner)
 }
 
-// onDisk is the way of a member that an earlier process knew.
+// onDisk describes the origin of a member that was loaded from the store.
 const onDisk = "on this node's disk"
 
-// way says for people how the first digest of owner came.
+// way describes, for people, how the first digest of owner arrived.
 func (a arrival) way(owner gossipstate.ID) string {
 	switch {
 	case a.from == "":
@@ -190,7 +192,7 @@ func (a arrival) way(owner gossipstate.ID) string {
 	}
 }
 
-// countFault counts what a peer sent against the rules, by reason. False when err is something else.
+// countFault counts a peer's protocol violation by its reason. It returns false if err is not one.
 func (r *Replica) countFault(err error) bool {
 	label := reason(err)
 	if label != "" {
@@ -199,7 +201,7 @@ func (r *Replica) countFault(err error) bool {
 	return label != ""
 }
 
-// reason is the label of an error of package wire, "" of any other.
+// reason returns the counter label for an error of package wire, and "" for any other error.
 func reason(err error) string {
 	switch {
 	case errors.Is(err, wire.ErrTooLarge):

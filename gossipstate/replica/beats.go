@@ -149,7 +149,7 @@ func (t *loop) renewBeats(now time.Time) {
 	}
 	old := t.me
 	t.renewChain(now)
-	if err := t.signAnew(now); err != nil {
+	if err := t.resign(now); err != nil {
 		t.me.Chain, t.me.T0 = old.Chain, old.T0
 		t.r.log.Warn("cannot renew the beat chain", "error", err)
 	}
@@ -228,7 +228,7 @@ func (t *loop) takeBeatFrame(stream network.Stream, f *wire.BeatFrame, announced
 	l.beats.talk.Lacking(f.Unknown, t.me.Chain)
 	if theirs := l.beats.talk.Fingerprints(f); theirs != nil { // with its own beat
 		t.compareFingerprints(l, theirs, now)
-		t.answer(l, now)
+		t.answerBeat(l, now)
 	}
 	if err := t.takeBeatsOf(l, f.Beats, now); err != nil {
 		return err

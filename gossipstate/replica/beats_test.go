@@ -72,7 +72,7 @@ func (n *node) renewIn(t *testing.T, beats uint32) {
 	n.inLoop(t, func(tb *loop) {
 		tb.me.Chain = liveness.NewChain(n.self, tb.me.Generation, [16]byte{7}, liveness.ReanchorLeft+beats)
 		tb.me.T0 = time.Now()
-		require.NoError(t, tb.signAnew(time.Now()))
+		require.NoError(t, tb.resign(time.Now()))
 	})
 }
 

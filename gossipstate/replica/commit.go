@@ -1,5 +1,7 @@
 package replica
 
+// This file commits changes of this node's own namespace, including the withdrawals that it makes by itself.
+
 import (
 	"errors"
 	"fmt"
@@ -8,14 +10,16 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 )
 
-// commit changes this node's own namespace: prepared, on disk, then visible and published. Nothing is half done on error. A digest that
-// changes no entry goes out although the disk refuses it: nothing can be lost with it, the next start takes a larger generation, and
-// without a new beat chain now and then the node would be dead to all others.
+// commit prepares a change of this node's own namespace, stores it, and then makes it visible and publishes it. After an error
+// nothing has changed.
+//
+// A digest that changes no entry is published even if it cannot be stored. Nothing can be lost with it, since the next start takes
+// a higher generation, and without new beat chains all peers would declare the node dead.
 func (t *loop) commit(tt *topicState, mutations []gossipstate.Mutation, now time.Time) (gossipstate.Result, error) {
 	return t.commitForgetting(tt, mutations, t.forgetBefore(now), now)
 }
 
-// commitForgetting is commit that may drop tombstones written before forgetBefore: see gossipstate.State.Prepare.
+// commitForgetting is like commit, with the time before which tombstones may be dropped: see gossipstate.State.Prepare.
 func (t *loop) commitForgetting(tt *topicState, mutations []gossipstate.Mutation, forgetBefore uint64, now time.Time) (gossipstate.Result, error) {
 	if !t.me.Published {
 		return gossipstate.Result{}, ErrStopped
@@ -50,7 +54,7 @@ func (tt *topicState) wakePublisher() {
 	}
 }
 
-// forgetTombstones raises the floor past this node's own tombstones whose time is over, though it writes nothing else.
+// forgetTombstones raises the floor past this node's expired tombstones, even if the node writes nothing else.
 func (t *loop) forgetTombstones(tt *topicState, now time.Time) {
 	if !t.me.Writable() || !tt.state.CanForget(t.r.self, t.forgetBefore(now)) {
 		return
@@ -60,7 +64,7 @@ func (t *loop) forgetTombstones(tt *topicState, now time.Time) {
 	}
 }
 
-// forgetBefore is the time, unix ms, before which this node's tombstones were written that it need not keep.
+// forgetBefore returns the time, in unix ms, before which tombstones are older than Config.TombstoneTTL.
 func (t *loop) forgetBefore(now time.Time) uint64 {
 	return uint64(max(0, now.Add(-t.r.cfg.TombstoneTTL).UnixMilli()))
 }
@@ -75,32 +79,32 @@ func (t *loop) withdrawBeaten(tt *topicState, result *gossipstate.Result, now ti
 	for _, e := range result.Changed {
 		keys = append(keys, e.Key)
 	}
-	withdrawals := t.withdrawals(tt, keys)
+	withdrawals := tt.withdrawals(keys)
 	if len(withdrawals) == 0 {
 		return
 	}
 	if _, err := t.commit(tt, withdrawals, now); err != nil {
-		t.r.log.Warn("cannot withdraw values that others have replaced", "topic", tt.name, "error", err)
+		t.r.log.Warn("cannot withdraw values that other nodes have overwritten", "topic", tt.name, "error", err)
 	}
 }
 
-// withdrawals are what to write for those of keys under which another owner's entry beats a live one of this node.
-func (t *loop) withdrawals(tt *topicState, keys []string) []gossipstate.Mutation {
+// withdrawals returns a withdrawal for each of keys under which another owner's entry beats a live entry of this node.
+func (tt *topicState) withdrawals(keys []string) []gossipstate.Mutation {
 	var all []gossipstate.Mutation
-	for _, key := range tt.state.Beaten(t.r.self, keys) {
+	for _, key := range tt.state.Beaten(tt.self, keys) {
 		all = append(all, gossipstate.Mutation{Key: key, Withdraw: true})
 	}
 	return all
 }
 
-// expire writes tombstones for this node's keys whose time is over.
+// expire writes tombstones for this node's expired keys.
 func (t *loop) expire(tt *topicState, now time.Time) {
 	if !t.me.Writable() {
 		return
 	}
 	var expired []gossipstate.Mutation
 	for _, key := range tt.state.Expired(t.r.self, now) {
-		// With the entry's own clock: it ends what it wrote, not what another writes meanwhile.
+		// The tombstone keeps the entry's clock, so it does not beat a concurrent write of another owner.
 		expired = append(expired, tt.state.GetOwned(t.r.self, key).Withdrawal())
 	}
 	if len(expired) == 0 {

@@ -1,5 +1,7 @@
 package replica
 
+// This file groups concurrent writes of the application into one commit, and so into one fsync.
+
 import (
 	"cmp"
 	"context"
@@ -11,11 +13,11 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// groupBytes is how much the writes of one commit may weigh beyond the first: half a rumor, so that what is committed
-// together still goes out as one.
+// groupBytes limits the keys and values of one commit, unless it holds a single write. It is half a rumor, so that a group is
+// still published as one message.
 const groupBytes = wire.MaxRumor / 2
 
-// ownWrite is a write that waits for the table.
+// ownWrite is a write that waits for the loop.
 type ownWrite struct {
 	ifClock   *gossipstate.Clock
 	mutations []gossipstate.Mutation
@@ -26,8 +28,8 @@ type ownWrite struct {
 	err     error
 }
 
-// ownWrites are those of one topic, in the order in which they came. Whoever comes while the disk is busy waits here, and
-// the next commit, with its one fsync, has them all: measured, BenchmarkSet.
+// ownWrites is the queue of one topic's writes. Writes that arrive while the disk is busy wait here and share the next commit.
+// BenchmarkSet measures the gain.
 type ownWrites struct {
 	mu      sync.Mutex
 	waiting []*ownWrite
@@ -39,7 +41,7 @@ func (q *ownWrites) add(w *ownWrite) {
 	q.waiting = append(q.waiting, w)
 }
 
-// remove takes back a write; false when the table has it.
+// remove takes a write out of the queue. It returns false if the loop has taken it already.
 func (q *ownWrites) remove(w *ownWrite) bool {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -59,7 +61,7 @@ func (q *ownWrites) takeAll() []*ownWrite {
 	return all
 }
 
-// commitWrite has the table commit w, with whatever else waits. After ctx's error nothing of w was done.
+// commitWrite has the loop commit w together with the other waiting writes. If it returns ctx's error, w had no effect.
 func (t *Topic) commitWrite(ctx context.Context, w *ownWrite) ([]Written, error) {
 	q := t.r.writes[t.name]
 	q.add(w)
@@ -68,7 +70,7 @@ func (t *Topic) commitWrite(ctx context.Context, w *ownWrite) ([]Written, error)
 		return nil, err
 	}
 	select {
-	case <-w.done: // by this call of the table, or by another's before it
+	case <-w.done: // committed by this command or by an earlier one
 	case <-t.r.idle:
 		select {
 		case <-w.done:
@@ -91,8 +93,8 @@ func (t *loop) commitWaiting(tt *topicState, all []*ownWrite) {
 	}
 }
 
-// together is how many of all, from the first on, may share a commit: they change different keys, so that each sees what it
-// would see alone.
+// together returns how many writes from the start of all can share a commit. They must change different keys, so that each behaves
+// as it would alone.
 func together(all []*ownWrite) int {
 	keys, bytes := map[string]bool{}, 0
 	for i, w := range all {
@@ -109,7 +111,7 @@ func together(all []*ownWrite) int {
 	return len(all)
 }
 
-// commitGroup commits writes of different keys. One that fails does not fail the others.
+// commitGroup commits writes of different keys. The failure of one does not affect the others.
 func (t *loop) commitGroup(tt *topicState, group []*ownWrite) {
 	now := time.Now()
 	if err := t.signSalvaged(tt, now); err != nil {
@@ -130,22 +132,22 @@ func (t *loop) commitGroup(tt *topicState, group []*ownWrite) {
 		if _, err := tt.state.Prepare(t.selfOn(tt.name), mutations, t.r.sign, now, t.forgetBefore(now)); err == nil {
 			_, err := t.commit(tt, mutations, now)
 			for _, w := range fit {
-				t.finish(tt, w, err)
+				w.finish(tt, err)
 			}
 			return
 		}
 	}
-	for _, w := range fit { // one of them can't be done: which, and why, each is told by itself
-		t.finish(tt, w, t.commitWithinQuota(tt, w.mutations, now))
+	for _, w := range fit { // commit them one by one, so that each gets its own error
+		w.finish(tt, t.commitWithinQuota(tt, w.mutations, now))
 	}
 }
 
-// finish notes what became of w.
-func (t *loop) finish(tt *topicState, w *ownWrite, err error) {
+// finish records the result of w.
+func (w *ownWrite) finish(tt *topicState, err error) {
 	if w.err = err; err != nil {
 		return
 	}
 	for _, m := range w.mutations {
-		w.written = append(w.written, Written{Value: tt.value(tt.state.GetOwned(t.r.self, m.Key)), PeersSent: w.peers})
+		w.written = append(w.written, Written{Value: tt.value(tt.state.GetOwned(tt.self, m.Key)), PeersSent: w.peers})
 	}
 }

@@ -69,7 +69,7 @@ func (t *loop) publishAccusations(now time.Time) {
 	if changed {
 		_, err = t.commit(t.members(), []gossipstate.Mutation{accusing(list)}, now)
 	} else {
-		err = t.signAnew(now)
+		err = t.resign(now)
 	}
 	if err != nil {
 		t.nextAccuse = now.Add(accuseRetry)

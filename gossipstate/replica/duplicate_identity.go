@@ -1,5 +1,7 @@
 package replica
 
+// This file detects another process that runs with this node's key.
+
 import (
 	"context"
 	"errors"
@@ -22,22 +24,21 @@ import (
 )
 
 const (
-	// listenTimes is how often this identity must give a larger proof of life before a node that starts takes itself for the
-	// younger of two. Beats of a process that was, still on their way, do not rise so often: the newest is with its neighbours
-	// at once.
+	// listenTimes is how often the proof of life of this identity must rise before a starting node concludes that another process
+	// has it. Beats of a stopped process that are still in transit do not rise that often, since its neighbours have the newest.
 	listenTimes = 3
-	listenQuiet = 2               // intervals in a row without one, and there is no other process: a single beat may be late
-	listenMax   = 7 * time.Second // an identity that beats too slowly for that is not listened for
-	listenPeers = 8               // asked each time, always the same: others may know newer beats of a process that was
-	// listenAnswer is how long their answers are waited for: one that is silent must not use up the time of all.
+	listenQuiet = 2               // intervals in a row without a rise that rule out another process; one beat may be late
+	listenMax   = 7 * time.Second // for the whole check; it is skipped for an identity whose beats are too slow
+	listenPeers = 8               // peers asked in each round, always the same: others may know later beats of a stopped process
+	// listenAnswer is the timeout of one round, so that a silent peer cannot use up listenMax.
 	listenAnswer = listenMax / (listenTimes + listenQuiet)
 )
 
-// listenForTwin finds out whether another process runs with this node's key, once a peer holds it running. The node has not
-// published yet, and if there is one, it never does: ErrIdentityConflict. After an ordinary crash it takes two intervals. A node
-// that was away for long asks once in any case: hellos say whether peers have forgotten it, and whoever it has synced with may never have
-// known it.
-func (r *Replica) listenForTwin(ctx context.Context) error {
+// checkForDuplicate checks, before the first publication, whether another process runs with this node's key, and returns
+// ErrIdentityConflict if so. It listens only if peers hold this identity as running; after an ordinary crash that takes two beat
+// intervals. A node that was down for long always asks once, because the hellos tell whether peers have forgotten it, and the peer
+// of its first sync may never have known it.
+func (r *Replica) checkForDuplicate(ctx context.Context) error {
 	var pause time.Duration
 	var links []*link
 	r.do(ctx, func(t *loop) {
@@ -52,7 +53,7 @@ func (r *Replica) listenForTwin(ctx context.Context) error {
 	listening, cancel := context.WithTimeout(ctx, listenMax)
 	defer cancel()
 	next := time.After(pause)
-	last := r.askOwnLife(listening, links)
+	last := r.queryOwnLife(listening, links)
 	if pause == 0 {
 		return nil
 	}
@@ -63,7 +64,7 @@ func (r *Replica) listenForTwin(ctx context.Context) error {
 		case <-next:
 		}
 		next = time.After(pause)
-		if life := r.askOwnLife(listening, links); life.Compare(last) > 0 {
+		if life := r.queryOwnLife(listening, links); life.Compare(last) > 0 {
 			last = life
 			rises++
 			quiet = 0
@@ -74,13 +75,13 @@ func (r *Replica) listenForTwin(ctx context.Context) error {
 	r.counters.one(CountIdentity, "refused")
 	r.log.Error("another process uses this identity: this node does not start",
 		"generation", last.Generation, "version", last.Version)
-	r.callTwin(ctx)
-	return fmt.Errorf("%w: it runs elsewhere and beats, at generation %d version %d beat %d",
+	r.dialDuplicate(ctx)
+	return fmt.Errorf("%w: it is sending heartbeats, at generation %d version %d beat %d",
 		ErrIdentityConflict, last.Generation, last.Version, last.Index)
 }
 
-// callTwin shows the process that runs with this node's key that there is a copy of it, at the addresses which that has signed.
-func (r *Replica) callTwin(ctx context.Context) {
+// dialDuplicate dials the signed addresses of the process that runs with this node's key, so that it can report the duplicate.
+func (r *Replica) dialDuplicate(ctx context.Context) {
 	if _, gated := r.cfg.Gater.(*TwinGater); !gated {
 		return
 	}
@@ -90,33 +91,34 @@ func (r *Replica) callTwin(ctx context.Context) {
 	defer cancel()
 	var calls sync.WaitGroup
 	for _, addr := range r.prober.Dialable(r.host.ID(), signed) {
-		calls.Go(func() { _ = r.knockAsSelf(ctx, addr) }) // an error: not reached, or refused already
+		calls.Go(func() { _ = r.connectAsSelf(ctx, addr) }) // it is unreachable, or has refused the connection
 	}
 	calls.Wait()
 }
 
-// twinCalls has the address of each twin that calls; nil, which never has one, without a TwinGater.
-func (r *Replica) twinCalls() <-chan multiaddr.Multiaddr {
+// duplicateDials delivers the address of each duplicate that dials this node. It is nil without a TwinGater.
+func (r *Replica) duplicateDials() <-chan multiaddr.Multiaddr {
 	if g, gated := r.cfg.Gater.(*TwinGater); gated {
 		return g.calls
 	}
 	return nil
 }
 
-// twinCalled notes that a copy of this node's key was started at from. It is said once: one start is a call at each address.
-func (t *loop) twinCalled(from multiaddr.Multiaddr) {
-	if !t.me.Published { // it is the copy, and has reached itself at an address that both tell
+// duplicateDialled records that a process with this node's key was started at from. It logs only once, because one start dials every
+// address.
+func (t *loop) duplicateDialled(from multiaddr.Multiaddr) {
+	if !t.me.Published { // this is the duplicate, and it has reached itself at an address that both advertise
 		return
 	}
 	if t.me.copiedAt == nil {
 		t.r.counters.one(CountIdentity, "copied")
-		t.r.log.Error("another process was started with this identity, and has given way", "from", from)
+		t.r.log.Error("another process was started with this identity and has exited", "from", from)
 	}
 	t.me.copiedAt = from
 }
 
-// listenPause is a beat interval of this identity and a little more, as it signed it before; 0 when there is no reason to
-// listen, or no time.
+// listenPause returns the time between two rounds: a little more than the beat interval that this identity last signed. It is 0 if
+// the check is unnecessary or would take too long.
 func (t *loop) listenPause() time.Duration {
 	held, _, ok := t.members().state.Digest(t.r.self)
 	if !ok || !t.anySync || held.Status != wire.Running {
@@ -129,7 +131,7 @@ func (t *loop) listenPause() time.Duration {
 	return pause
 }
 
-// randomLinks are n links that speak, or all when there are fewer.
+// randomLinks returns up to n different random links to peers of this network.
 func (t *loop) randomLinks(n int) (links []*link) {
 	for len(links) < n {
 		l := t.randomLink(func(l *link) bool { return !slices.Contains(links, l) })
@@ -141,8 +143,8 @@ func (t *loop) randomLinks(n int) (links []*link) {
 	return links
 }
 
-// askOwnLife asks peers for a larger proof of life of this identity, and returns the largest seen so far.
-func (r *Replica) askOwnLife(ctx context.Context, links []*link) (life liveness.Proof) {
+// queryOwnLife asks peers for a higher proof of life of this identity, and returns the highest seen so far.
+func (r *Replica) queryOwnLife(ctx context.Context, links []*link) (life liveness.Proof) {
 	var want wire.Want
 	if r.do(ctx, func(t *loop) {
 		held, _, _ := t.members().state.Digest(r.self)
@@ -157,7 +159,7 @@ func (r *Replica) askOwnLife(ctx context.Context, links []*link) (life liveness.
 	defer cancel()
 	var asked sync.WaitGroup
 	for _, l := range links {
-		asked.Go(func() { // who does not answer shows no life
+		asked.Go(func() { // a failed request counts as no rise
 			r.withPeer(answers, l.peer, func(ctx context.Context, s *session) error {
 				return s.pull(ctx, wire.Members, []wire.Want{want})
 			})
@@ -168,27 +170,27 @@ func (r *Replica) askOwnLife(ctx context.Context, links []*link) (life liveness.
 	return life
 }
 
-// noteOwnLife remembers the largest proof of life of this identity that peers showed before the first publication.
-func (t *loop) noteOwnLife(d *gossipstate.Digest, b *wire.Beat) {
+// noteLife records the highest proof of life of this identity that peers show before the first publication.
+func (me *identity) noteLife(d *gossipstate.Digest, b *wire.Beat) {
 	life := liveness.Proof{Generation: d.Generation, Version: d.Version}
 	if b != nil && liveness.Proves(d, *b) {
 		life.Index = b.Index
 	}
-	if life.Compare(t.me.life) > 0 {
-		t.me.life = life
+	if life.Compare(me.life) > 0 {
+		me.life = life
 	}
 }
 
-// Identity says how this node stands with its own identity.
+// Identity describes what this node has learned about other processes with its identity.
 type Identity struct {
-	Moved     bool // it has met a newer digest of its own that it did not sign, and went above it
-	Stopped   bool // it has met a second one, or the answer of an elder process: it writes no more
+	Moved     bool // it received a newer digest of its identity that it did not sign, and took a higher generation
+	Stopped   bool // another process uses the identity, so this node has stopped writing
 	Withdrawn int  // shared keys that it withdrew at its start, because peers had forgotten it
 
-	CopiedAt multiaddr.Multiaddr // from where a process with its key called last, which then did not start; nil: none has
+	CopiedAt multiaddr.Multiaddr // address of the last duplicate that dialled this node and then refused to start; nil if none has
 }
 
-// Identity says how this node stands with its own identity.
+// Identity returns what this node has learned about other processes with its identity.
 func (r *Replica) Identity(ctx context.Context) (i Identity, err error) {
 	err = r.do(ctx, func(t *loop) {
 		i = Identity{Moved: t.me.Moved, Stopped: t.me.Conflict, Withdrawn: t.me.withdrew, CopiedAt: t.me.copiedAt}
@@ -196,23 +198,24 @@ func (r *Replica) Identity(ctx context.Context) (i Identity, err error) {
 	return i, err
 }
 
-// TwinGater is a connection gater by which a node learns that its key was copied. A node that does not start because its identity
-// runs elsewhere connects to that process: only who has the key gets through a handshake under it. The gater notes that and
-// refuses the connection, since libp2p would go on to treat the host as a peer of its own, and in the end forget its key.
+// TwinGater is a connection gater that detects a duplicate identity. A node that refuses to start because its identity runs
+// elsewhere dials that process, and only a holder of the key can complete a handshake under it. The gater reports such a
+// connection and refuses it: libp2p would otherwise treat the host as its own peer, and eventually drop its key from the
+// peerstore.
 //
-// Make it with NewTwinGater, and give it to the host and to Config.Gater: without it a replica neither calls nor is told. Its
-// methods may be called concurrently.
+// Create it with NewTwinGater and pass it to both the host and Config.Gater. Without it a replica neither dials its duplicate nor
+// learns of one this way. Its methods are safe for concurrent use.
 type TwinGater struct {
 	connmgr.ConnectionGater
 	self  peer.ID
-	calls chan multiaddr.Multiaddr // from where; one waits, further ones say nothing new
+	calls chan multiaddr.Multiaddr // addresses of duplicates; holds one, and further ones are dropped
 
 	mu          sync.Mutex
 	expectUntil time.Time // until then, a connection under this identity is taken for a dial of this process itself
 	arrived     int       // how many such connections came
 }
 
-// NewTwinGater makes the gater of the host self. All else it leaves to next; nil allows everything.
+// NewTwinGater returns the gater of the host self. It leaves all other decisions to next; nil allows everything.
 func NewTwinGater(self peer.ID, next connmgr.ConnectionGater) *TwinGater {
 	if next == nil {
 		next, _ = conngater.NewBasicConnectionGater(nil) // its errors are those of a datastore
@@ -320,7 +323,7 @@ func (r *Replica) dialOwn(ctx context.Context, gater *TwinGater, addr multiaddr.
 	ctx, cancel := context.WithTimeout(ctx, ownDialTimeout)
 	defer cancel()
 	arrived := gater.expectOwnDial()
-	err = r.knockAsSelf(ctx, addr)
+	err = r.connectAsSelf(ctx, addr)
 	here = arrived()
 	if here {
 		return true, nil
@@ -328,8 +331,8 @@ func (r *Replica) dialOwn(ctx context.Context, gater *TwinGater, addr multiaddr.
 	return false, errors.Join(err, ctx.Err())
 }
 
-// knockAsSelf connects to this node's identity at addr, and waits until the listener has refused the connection or ctx ends.
-func (r *Replica) knockAsSelf(ctx context.Context, addr multiaddr.Multiaddr) error {
+// connectAsSelf connects to this node's identity at addr, and waits until the listener has refused the connection or ctx ends.
+func (r *Replica) connectAsSelf(ctx context.Context, addr multiaddr.Multiaddr) error {
 	conn, err := r.prober.Connect(ctx, r.host.ID(), addr)
 	if err != nil {
 		return err

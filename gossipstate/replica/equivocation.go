@@ -1,5 +1,7 @@
 package replica
 
+// This file keeps the proofs that an owner has signed two different states under one version.
+
 import (
 	"context"
 
@@ -9,7 +11,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 )
 
-// noteEquivocation keeps the proof that owner signed two histories. It is said once.
+// noteEquivocation keeps and logs the first proof against owner on a topic.
 func (t *loop) noteEquivocation(tt *topicState, owner gossipstate.ID, e *gossipstate.Equivocation) {
 	if e == nil {
 		return
@@ -19,7 +21,7 @@ func (t *loop) noteEquivocation(tt *topicState, owner gossipstate.ID, e *gossips
 		return
 	}
 	t.r.counters.one(CountEquivocation, "proved")
-	t.r.log.Error("a member has signed two histories; of two states the same version claims, the one with the larger root is kept",
+	t.r.log.Error("a member has signed two different states under one version; keeping the one with the larger root",
 		"peer", PeerOf(owner), "name", t.members().nameOf(owner), "topic", tt.name)
 	t.disk.note(store.Note{Owner: owner, Topic: tt.name, Proof: &store.Proof{e.Loser, e.Winner}})
 	if evicted != (gossipstate.ID{}) {
@@ -28,7 +30,7 @@ func (t *loop) noteEquivocation(tt *topicState, owner gossipstate.ID, e *gossips
 	}
 }
 
-// flagged says whether there is a proof against owner on any topic: what it signs is pulled by the backstop alone.
+// flagged reports whether there is a proof against owner on any topic. Its updates are then fetched only by periodic syncs.
 func (t *loop) flagged(owner gossipstate.ID) bool {
 	for _, tt := range t.topics {
 		if tt.evidence.Has(owner) {
@@ -38,7 +40,7 @@ func (t *loop) flagged(owner gossipstate.ID) bool {
 	return false
 }
 
-// expireEvidence drops proofs against owners that are neither held nor dormant nor in quarantine.
+// expireEvidence drops the proofs against owners that are not held, dormant or in quarantine.
 func (t *loop) expireEvidence() {
 	for _, tt := range t.topics {
 		for _, owner := range tt.evidence.Owners() {
@@ -53,8 +55,8 @@ func (t *loop) expireEvidence() {
 	}
 }
 
-// restoreEvidence takes a stored proof that still holds.
-func (t *loop) restoreEvidence(tt *topicState, n *store.Note) error {
+// restoreEvidence verifies a stored proof and keeps it.
+func (tt *topicState) restoreEvidence(n *store.Note) error {
 	e := gossipstate.Equivocation{Loser: n.Proof[0], Winner: n.Proof[1]}
 	loser, _, err := e.Verify(tt.domain)
 	if err != nil {
@@ -67,8 +69,8 @@ func (t *loop) restoreEvidence(tt *topicState, n *store.Note) error {
 	return nil
 }
 
-// Equivocation is the proof that owner signed two histories on the topic: anybody who knows network and topic can check it.
-// ErrNotFound when this replica has none.
+// Equivocation returns the proof that owner signed two histories on the topic. Anyone who knows the network and the topic can
+// verify it. The error is ErrNotFound if this replica has none.
 func (t *Reader) Equivocation(ctx context.Context, owner peer.ID) (e gossipstate.Equivocation, err error) {
 	id, err := OwnerOf(owner)
 	if err != nil {

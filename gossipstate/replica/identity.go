@@ -1,5 +1,7 @@
 package replica
 
+// This file publishes this node at its start, and handles digests of its own identity that come from peers.
+
 import (
 	"crypto/rand"
 	"fmt"
@@ -38,10 +40,10 @@ func (t *loop) renewChain(now time.Time) {
 // selfOn returns the fields that this node signs in a digest on topic.
 func (t *loop) selfOn(topic string) gossipstate.Self { return t.me.On(topic, t.keepsLineage(topic)) }
 
-// publishSelf signs this node's first digests of this generation. From here on it writes.
+// publishSelf signs this node's first digests of this generation. After that the node can write.
 func (t *loop) publishSelf() error {
 	now := time.Now()
-	if err := t.raiseGeneration(t.heldGeneration()); err != nil {
+	if err := t.raiseGeneration(heldGeneration(t.topics)); err != nil {
 		return fmt.Errorf("%w: %w", ErrIdentityConflict, err)
 	}
 	t.me.Publish(t.r.cfg.Liveness.BeatInterval)
@@ -49,7 +51,7 @@ func (t *loop) publishSelf() error {
 	t.r.firstGeneration.Store(uint64(t.me.First))
 	for _, tt := range t.topics {
 		if held, _, ok := tt.state.Digest(t.r.self); ok {
-			tt.published = held.Version // others have it: a restart ships one digest, not everything
+			tt.published = held.Version // peers have this version, so a restart sends only a digest
 		}
 	}
 	if err := t.signSalvaged(t.members(), now); err != nil {
@@ -63,28 +65,23 @@ func (t *loop) publishSelf() error {
 	if err := t.renew(now); err != nil {
 		return err
 	}
-	t.sayReturned()
+	if t.me.withdrew > 0 {
+		t.r.log.Warn("peers had forgotten this node, so it has withdrawn its shared keys: they may have been deleted meanwhile",
+			"keys", t.me.withdrew)
+	}
 	for _, name := range t.r.topics {
-		_ = t.mergeLost(t.topics[name], now) // it is logged and tried again
+		_ = t.mergeLost(t.topics[name], now) // a failure is logged and retried
 	}
 	return nil
 }
 
-// sayReturned tells that this node has withdrawn its shared keys.
-func (t *loop) sayReturned() {
-	if t.me.withdrew > 0 {
-		t.r.log.Warn("peers had forgotten this node: it has withdrawn its shared keys, which may have been deleted meanwhile",
-			"keys", t.me.withdrew)
-	}
-}
-
-// renew signs what this node holds of its own from an earlier generation as this one's, so that every topic shows one
-// generation. What others have replaced meanwhile it withdraws.
+// renew signs this node's states from earlier generations again, so that all topics show the same generation. It withdraws the
+// entries that other owners have overwritten meanwhile.
 func (t *loop) renew(now time.Time) error {
 	for _, name := range t.r.topics {
 		tt := t.topics[name]
 		held, _, ok := tt.state.Digest(t.r.self)
-		if ok || t.me.returned { // else a peer may still give back a copy
+		if ok || t.me.returned { // otherwise a peer may still give the copy back
 			if err := t.signSalvaged(tt, now); err != nil {
 				return err
 			}
@@ -96,9 +93,9 @@ func (t *loop) renew(now time.Time) error {
 		for _, rec := range tt.state.ListOwned(t.r.self, "") {
 			keys = append(keys, rec.Entry.Key)
 		}
-		withdrawals, forgetBefore := t.withdrawals(tt, keys), t.forgetBefore(now)
-		if t.me.returned && held.Generation < t.me.First { // what this process writes is new
-			// Others wrote without knowing the clocks of this node: no entry of it may beat theirs, and no tombstone.
+		withdrawals, forgetBefore := tt.withdrawals(keys), t.forgetBefore(now)
+		if t.me.returned && held.Generation < t.me.First { // keys that this process wrote stay
+			// Peers have written without knowing this node's clocks, so neither its entries nor its tombstones may beat theirs.
 			withdrawals, forgetBefore = t.sharedOf(tt), gossipstate.ForgetAll
 			t.me.withdrew += len(withdrawals)
 			t.r.counters.add(CountForget, "withdrawn", uint64(len(withdrawals)))
@@ -130,12 +127,12 @@ func (t *loop) raiseGeneration(above gossipstate.Generation) error {
 	return nil
 }
 
-// heldGeneration is the largest generation of this node's own copies, as adopted from peers: a node that lost its store
-// must go above what it said before.
-func (t *loop) heldGeneration() gossipstate.Generation {
+// heldGeneration returns the highest generation among this node's own copies, including those from peers. A node that lost its
+// store must exceed it.
+func heldGeneration(topics map[string]*topicState) gossipstate.Generation {
 	var largest gossipstate.Generation
-	for _, tt := range t.topics {
-		if d, _, ok := tt.state.Digest(t.r.self); ok {
+	for _, tt := range topics {
+		if d, _, ok := tt.state.Digest(tt.self); ok {
 			largest = max(largest, d.Generation)
 		}
 		largest = max(largest, tt.lost.Generation())
@@ -179,28 +176,26 @@ func (t *loop) receiveOwn(tt *topicState, v *wire.Verified, a arrival, now time.
 	return t.collectLost(tt, v, a, now)
 }
 
-// moveAbove takes a generation above d, once per process. The second time there is another process that does the same; and of
-// two, the younger gives way: a generation one above this process's own first one was taken in answer to it, by a process
-// that was there before.
+// moveAbove takes a generation above that of d, or stops all writes if policy.Self.MayMoveAbove forbids that.
 func (t *loop) moveAbove(tt *topicState, d *gossipstate.Digest, now time.Time) error {
 	t.r.counters.one(CountDropped, "own_newer")
 	if !t.me.MayMoveAbove(d.Generation) || t.raiseGeneration(d.Generation) != nil {
 		t.me.Conflict = true
 		t.r.counters.one(CountIdentity, "stopped")
-		t.r.log.Error("another process uses this identity: this node writes no more", "topic", tt.name, "generation", d.Generation)
+		t.r.log.Error("another process uses this identity: this node has stopped writing", "topic", tt.name, "generation", d.Generation)
 		return ErrIdentityConflict
 	}
 	t.me.Moved = true
 	t.r.counters.one(CountIdentity, "moved")
-	t.r.log.Error("another process has signed with this identity, or this node lost its memory: this node goes above it, once",
+	t.r.log.Error("another process has signed with this identity, or this node lost its store and its clock went back: taking a higher generation",
 		"topic", tt.name, "generation", d.Generation)
 	t.renewChain(now) // the chain is bound to the generation
 	return nil
 }
 
-// signAnew signs what this node says on members once more: for a new beat chain, or to show that it lives. It drops no old tombstone on
-// the way, since that could fail with the disk.
-func (t *loop) signAnew(now time.Time) error {
+// resign signs this node's state on members again, to publish a new beat chain or to refute accusations. It drops no old
+// tombstones, because that would fail on a full disk.
+func (t *loop) resign(now time.Time) error {
 	_, err := t.commitForgetting(t.members(), nil, 0, now)
 	return err
 }

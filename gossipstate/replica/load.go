@@ -1,5 +1,7 @@
 package replica
 
+// This file loads the store at the start.
+
 import (
 	"errors"
 	"fmt"
@@ -13,8 +15,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// load fills the table with what is on disk and takes this process's generation. Copies that do not verify are left out and
-// said.
+// load takes this process's generation and loads all stored copies. Copies that fail verification are logged and skipped.
 func (t *loop) load() error {
 	if t.r.cfg.Store == nil {
 		t.me.Generation = gossipstate.Generation(uint64(time.Now().Unix())<<16 | uint64(rand.Uint32N(1<<16)))
@@ -36,14 +37,14 @@ func (t *loop) load() error {
 	return nil
 }
 
-// loadNotes restores who is in quarantine and the proofs of equivocation. Damaged notes are said and left out.
+// loadNotes loads the quarantine and the proofs of equivocation. Damaged notes are logged and dropped.
 func (t *loop) loadNotes() error {
 	for _, topic := range append([]string{""}, t.r.topics...) {
 		notes, damaged, err := t.r.cfg.Store.Notes(topic)
 		if err != nil {
 			return fmt.Errorf("loading notes: %w", err)
 		}
-		slices.SortStableFunc(notes, func(a, b store.Note) int { // as they were put there
+		slices.SortStableFunc(notes, func(a, b store.Note) int { // in the order of their entry into quarantine
 			if a.Forgotten == nil || b.Forgotten == nil {
 				return 0
 			}
@@ -55,12 +56,12 @@ func (t *loop) loadNotes() error {
 				t.quarantine.Add(gossipstate.Forgotten{
 					Owner: n.Owner, Generation: f.Generation, Version: f.Version, Beat: f.Beat, Since: f.Since,
 				})
-			} else if err := t.restoreEvidence(t.topics[topic], n); err != nil {
+			} else if err := t.topics[topic].restoreEvidence(n); err != nil {
 				damaged = append(damaged, &store.RecordError{Topic: topic, Owner: n.Owner, Err: err})
 			}
 		}
 		for _, d := range damaged {
-			t.r.log.Warn("a stored note is damaged and left out", "error", d)
+			t.r.log.Warn("dropping a damaged record of the store", "error", d)
 			t.r.counters.one(CountDropped, "stored_damaged")
 			t.disk.note(store.Note{Owner: d.Owner, Topic: topic, Drop: true})
 		}
@@ -68,8 +69,8 @@ func (t *loop) loadNotes() error {
 	return nil
 }
 
-// restore verifies one stored copy as if a peer had sent it, and takes it in, or lays it aside when its owner was silent for
-// long.
+// restore verifies one stored copy like an update from a peer. It applies the copy, or keeps it dormant if its owner has been
+// silent for long.
 func (t *loop) restore(tt *topicState, c *store.Copy) error {
 	now := time.Now()
 	err := errors.Join(damage(c)...)
@@ -77,10 +78,10 @@ func (t *loop) restore(tt *topicState, c *store.Copy) error {
 		err = t.takeStored(tt, c, now)
 	}
 	if err != nil {
-		t.r.log.Warn("a stored copy is damaged and left out; it will be fetched again",
+		t.r.log.Warn("a stored copy is damaged; it will be fetched again",
 			"topic", tt.name, "owner", c.Owner, "error", err)
 		t.r.counters.one(CountDropped, "stored_damaged")
-		t.disk.dirty(tt.name, c.Owner).all() // what is on disk is not what later changes are against
+		t.disk.dirty(tt.name, c.Owner).all() // later changes do not build on the stored copy
 		if c.Owner == t.r.self {
 			tt.salvaged = salvage(tt.domain, c)
 		}
@@ -135,8 +136,7 @@ func (t *loop) takeStored(tt *topicState, c *store.Copy, now time.Time) error {
 	return err
 }
 
-// layAside keeps a stored copy out of sight when its owner was silent for long. An owner's copies stay together: what members
-// holds of it decides.
+// layAside keeps a stored copy dormant if its owner has been silent for long. The copy on members decides for all topics.
 func (t *loop) layAside(tt *topicState, c *store.Copy, v wire.Verified, now time.Time) (put bool, err error) {
 	until, sleeps := t.sleepsUntil(c.LastLife, now)
 	if tt.name == wire.Members {

@@ -1,5 +1,7 @@
 package replica
 
+// This file holds the loop, which is the one goroutine that owns all state of a replica, and its timer.
+
 import (
 	"context"
 	"math/rand/v2"
@@ -19,12 +21,13 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// loop is everything that one goroutine owns. Its methods run in that goroutine alone.
+// loop holds the topics and the components that decide what to do with them. Its methods carry those decisions out, and run only
+// in its goroutine.
 type loop struct {
 	r        *Replica
 	tasks    *tasks
 	rng      *rand.Rand
-	began    time.Time // when it had loaded what was on disk
+	began    time.Time // when the store had been loaded
 	topics   map[string]*topicState
 	live     *liveness.Table
 	links    map[peer.ID]*link
@@ -80,7 +83,7 @@ type topicState struct {
 	name        string
 	domain      wire.Domain
 	state       *gossipstate.State
-	items       *reconcile.Items // of what state holds: the set that is reconciled
+	items       *reconcile.Items // one for each held owner: the set that syncs reconcile
 	validated   bool             // our validator is registered
 	gossip      *pubsub.Topic
 	sub         *pubsub.Subscription
@@ -90,7 +93,7 @@ type topicState struct {
 	newest      map[gossipstate.ID]gossipstate.Digest // of owners with a gap: the newest digest seen
 	claims      map[gossipstate.ID]claim              // of sessions that fetch owners' copies
 	evidence    gossipstate.Evidence                  // proofs that owners signed two histories
-	feeds       map[*feed[Event]]string               // watchers, with the prefix they watch
+	feeds       map[*feed[Event]]string               // watchers and their prefixes
 	self        gossipstate.ID
 	began       uint64 // seq at the start of the process
 	seq         uint64 // of the newest event
@@ -147,12 +150,12 @@ func newLoop(r *Replica) (*loop, error) {
 
 func (t *loop) members() *topicState { return t.topics[wire.Members] }
 
-// run runs commands and ticks until ctx ends, Close is called or the introduction failed.
+// run executes commands and ticks until ctx ends, Close is called or the first publication fails.
 func (t *loop) run(ctx context.Context, introduced <-chan error) error {
 	next := time.Now().Add(tickEvery)
 	tick := time.NewTimer(tickEvery)
 	defer tick.Stop()
-	twins := t.r.twinCalls()
+	duplicates := t.r.duplicateDials()
 	for {
 		others := t.r.lowPriority
 		if len(t.r.commands) > 0 {
@@ -172,10 +175,10 @@ func (t *loop) run(ctx context.Context, introduced <-chan error) error {
 			f(t)
 		case f := <-others:
 			f(t)
-		case from := <-twins:
-			t.twinCalled(from)
+		case from := <-duplicates:
+			t.duplicateDialled(from)
 		case now := <-tick.C:
-			t.live.Woke(next, time.Now()) // a timer sends the time at which it was due, not this one
+			t.live.Woke(next, time.Now()) // now is when the timer was due, not the present
 			t.tick(now)
 			next = time.Time{}
 		}
@@ -189,8 +192,8 @@ func (t *loop) run(ctx context.Context, introduced <-chan error) error {
 }
 
 func (t *loop) tick(now time.Time) {
-	t.speak(now)
-	if !t.r.follows { // it hears no beats, so it judges nobody
+	t.sendDueBeats(now)
+	if !t.r.follows { // a follower receives no beats, so it runs no failure detector
 		t.transitions(t.live.Tick(now))
 	}
 	t.hideExpired(now)
@@ -210,10 +213,10 @@ func (t *loop) tick(now time.Time) {
 
 const (
 	maintainEvery = time.Second
-	stampEvery    = time.Minute // old tombstones, and lives to bring up to date on disk
+	stampEvery    = time.Minute // for dropping old tombstones and refreshing stored proofs of life
 )
 
-// maintain is what may wait a second: expiry, forgetting, rate limits that are whole again, the disk.
+// maintain does the work that can wait for a second: expiry, retention, health reports and writing to the store.
 func (t *loop) maintain(now time.Time) {
 	givenUp := uint64(0)
 	for _, tt := range t.topics {
@@ -262,34 +265,32 @@ func (t *loop) maintain(now time.Time) {
 		t.shrink()
 	}
 	for p := range t.links {
-		t.disconnected(p) // a stream may make a link after the end of its connection
+		t.disconnected(p) // a stream may have created a link after its connection ended
 	}
 	t.r.gate.prune()
 	t.disk.retry(now)
 	t.disk.flush(now)
 }
 
-// A process that sleeps costs nothing, and every time that it wakes costs more than what it then does: some 100 us of a core, most
-// of it the scheduler's, and twice that when a timer wakes it. So what can happen together does. While nothing happens the table
-// has one timer, and that is due with this node's own beats; they are due at whole multiples of the interval by the clock, so with
-// good clocks the neighbours' come then too: see renewChain. Of two neighbours only one begins, and the other one's beat
-// is the answer: see answer.
+// Waking up costs more than the work that follows: about 100 us of a core, mostly in the scheduler, and twice that from a timer. An
+// idle loop therefore has a single timer, which fires when this node's beat is due. Beats are aligned to the wall clock (see
+// policy.Self.RenewChain), so with good clocks the neighbours' beats arrive at the same moment.
 
 const (
-	// tickEvery is how often the table looks at what is due while something is: pulls, syncs, silence. The hold of a gap is one
-	// tick.
+	// tickEvery is the tick interval while something is pending: a pull, a sync or a suspicion. A gap waits one tick for a late
+	// rumor.
 	tickEvery = 100 * time.Millisecond
-	// tickIdle is how often it looks at the least: two thirds of the longest pause that the failure detector does not take for this
-	// process's own sleep.
+	// tickIdle is the longest time between ticks: two thirds of the pause at which the failure detector assumes that this process
+	// was frozen.
 	tickIdle = 700 * time.Millisecond
 
-	// beatEarly is how long before it is due a beat may go out, when there is a frame to go with.
+	// beatEarly is how early a beat may be sent, if it can share a frame.
 	beatEarly = 25 * time.Millisecond
-	// inStep is how long after this node's beats are due those of a neighbour may come to be answered by them.
+	// inStep is how long after this node's beat is due a neighbour's beat may arrive and still be answered by it.
 	inStep = 100 * time.Millisecond
 )
 
-// nextTick is when the table has to look at what is due, if no command changes that.
+// nextTick returns when the next tick is needed, unless a command changes that.
 func (t *loop) nextTick(now time.Time) time.Time {
 	due := t.nextRound(now)
 	by := func(at time.Time) {
@@ -317,7 +318,7 @@ func (t *loop) nextTick(now time.Time) time.Time {
 	return due
 }
 
-// nextRound is when the next own beat is due, or a whole part of the interval before it when that is too long to sleep.
+// nextRound returns when this node's next beat is due. An interval longer than tickIdle is divided into equal parts.
 func (t *loop) nextRound(now time.Time) time.Time {
 	if t.me.Interval == 0 {
 		return now.Add(tickIdle)
@@ -327,8 +328,8 @@ func (t *loop) nextRound(now time.Time) time.Time {
 	return now.Add(pause - now.Sub(t.me.T0)%pause)
 }
 
-// speak has the own beat that is due go out to the neighbours, but for those that are about to be answered.
-func (t *loop) speak(now time.Time) {
+// sendDueBeats sends the due beat to the neighbours, except those whose own beat it is about to answer.
+func (t *loop) sendDueBeats(now time.Time) {
 	for _, l := range t.links {
 		b := l.beats
 		if b == nil || b.due.IsZero() || now.Before(b.due) || b.answered && now.Sub(b.due) < t.me.Interval/2 {
@@ -339,10 +340,10 @@ func (t *loop) speak(now time.Time) {
 	}
 }
 
-// answer has this node's beat go out at once when that of a neighbour has come, if both are due at about the same time: then the
-// acknowledgement goes with it, for which QUIC and TCP wait 25 ms and more. Only the larger owner answers, or both would wait for
-// the other.
-func (t *loop) answer(l *link, now time.Time) {
+// answerBeat sends this node's beat as soon as a neighbour's has arrived, if both are due at about the same time. The packet then
+// carries the acknowledgement too, which QUIC and TCP delay by 25 ms or more. Only the larger owner answers, or each would wait
+// for the other.
+func (t *loop) answerBeat(l *link, now time.Time) {
 	b := l.beats
 	if t.r.self.Compare(l.owner) < 0 || b.interval != t.me.Interval || b.due.IsZero() {
 		return
@@ -353,10 +354,10 @@ func (t *loop) answer(l *link, now time.Time) {
 	}
 }
 
-// wake has a frame go out at once.
+// wake has a frame sent at once.
 func (b *beatLink) wake() {
 	select {
 	case b.hurry <- struct{}{}:
-	default: // one is about to
+	default: // one is about to be sent
 	}
 }

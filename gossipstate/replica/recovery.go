@@ -42,7 +42,7 @@ type fetchKey struct {
 	peer  peer.ID
 }
 
-// recoveryState is what the table knows of recoveries in progress.
+// recoveryState is what the loop knows of recoveries in progress.
 type recoveryState struct {
 	fetches map[fetchKey]bool
 	blocked map[string]error // by topic: why the last merge failed
@@ -156,14 +156,14 @@ func (t *loop) merge(tt *topicState, lost *gossipstate.State, now time.Time) err
 	if err != nil {
 		return err
 	}
-	t.logRecovered(tt, recovered)
+	t.r.logRecovered(tt, recovered)
 	t.withdrawBeaten(tt, &result, now)
 	t.expire(tt, now)
 	return nil
 }
 
 // noteTakenBack logs what changed when this node took a peer's copy of its own state as a whole.
-func (t *loop) noteTakenBack(tt *topicState, result *gossipstate.Result) {
+func (r *Replica) noteTakenBack(tt *topicState, result *gossipstate.Result) {
 	var recovered gossipstate.Recovered
 	for _, e := range result.Changed {
 		switch {
@@ -174,18 +174,18 @@ func (t *loop) noteTakenBack(tt *topicState, result *gossipstate.Result) {
 			recovered.Restored = append(recovered.Restored, e.Key)
 		}
 	}
-	t.logRecovered(tt, recovered)
+	r.logRecovered(tt, recovered)
 }
 
-func (t *loop) logRecovered(tt *topicState, r gossipstate.Recovered) {
-	keys := slices.Concat(r.Restored, r.Deleted)
+func (r *Replica) logRecovered(tt *topicState, got gossipstate.Recovered) {
+	keys := slices.Concat(got.Restored, got.Deleted)
 	if len(keys) == 0 {
 		return
 	}
-	t.r.counters.add(CountRecovery, "restored", uint64(len(r.Restored)))
-	t.r.counters.add(CountRecovery, "deleted", uint64(len(r.Deleted)))
-	t.r.log.Warn("recovered writes of this node that were missing from its store",
-		"topic", tt.name, "restored", len(r.Restored), "deleted", len(r.Deleted), "first_keys", keys[:min(len(keys), loggedKeys)])
+	r.counters.add(CountRecovery, "restored", uint64(len(got.Restored)))
+	r.counters.add(CountRecovery, "deleted", uint64(len(got.Deleted)))
+	r.log.Warn("recovered writes of this node that were missing from its store",
+		"topic", tt.name, "restored", len(got.Restored), "deleted", len(got.Deleted), "first_keys", keys[:min(len(keys), loggedKeys)])
 }
 
 // maintainRecovery retries merges and hand-backs that failed, and lets rumors go that have waited long enough.

@@ -332,7 +332,7 @@ func (r *Replica) joinNetwork(ctx context.Context) error {
 	}
 	if r.cfg.FirstSync > 0 {
 		r.awaitFirstSync(ctx)
-		if err := r.listenForTwin(ctx); err != nil {
+		if err := r.checkForDuplicate(ctx); err != nil {
 			return err
 		}
 	}

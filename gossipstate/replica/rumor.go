@@ -1,5 +1,7 @@
 package replica
 
+// This file connects the topics to gossipsub: it validates and applies rumors, and publishes this node's own.
+
 import (
 	"context"
 	"crypto/sha256"
@@ -23,8 +25,8 @@ const (
 	seqnoLen = 8 // bytes; pubsub and other implementations index it unchecked
 )
 
-// MessageID is the message id function of the gossipsub topics: the first 20 bytes of SHA-256(from | topic | data). Who joins
-// one must use it: implementations differ in their defaults, and would take one message for many.
+// MessageID is the message ID function of the gossipsub topics: the first 20 bytes of SHA-256(from | topic | data). Every
+// subscriber must use it. The defaults differ between implementations, which would then take one message for several.
 func MessageID(m *pubsubpb.Message) string {
 	h := sha256.New()
 	h.Write(m.GetFrom())
@@ -33,8 +35,8 @@ func MessageID(m *pubsubpb.Message) string {
 	return string(h.Sum(nil)[:20])
 }
 
-// validator checks and applies the rumors of one topic. What it rejects costs the forwarder score, so only what the
-// forwarder could have seen is rejected.
+// validator verifies and applies the rumors of one topic. A rejection lowers the forwarder's score, so it rejects only faults that
+// the forwarder could have detected.
 func (r *Replica) validator(tt *topicState) pubsub.ValidatorEx {
 	return func(ctx context.Context, from peer.ID, m *pubsub.Message) pubsub.ValidationResult {
 		if from == r.host.ID() {
@@ -53,7 +55,7 @@ func (r *Replica) validator(tt *topicState) pubsub.ValidatorEx {
 	}
 }
 
-// checkRumor decodes and verifies a message, whose author must be the owner it speaks of.
+// checkRumor decodes and verifies a message. Its author must be the owner of its digest.
 func (r *Replica) checkRumor(domain wire.Domain, m *pubsub.Message) (wire.Verified, error) {
 	refuse := func(label string) (wire.Verified, error) {
 		r.counters.one(CountDropped, label)
@@ -83,13 +85,13 @@ func (r *Replica) checkRumor(domain wire.Domain, m *pubsub.Message) (wire.Verifi
 	return v, nil
 }
 
-// takeRumor applies a rumor and says what becomes of the message.
+// takeRumor applies a rumor and returns the verdict for gossipsub.
 func (t *loop) takeRumor(tt *topicState, v *wire.Verified, from peer.ID) pubsub.ValidationResult {
 	now := time.Now()
 	owner := v.Update().Digest.Owner
 	held, _, ok := tt.state.Digest(owner)
 	if ok && v.Update().Digest.Compare(&held) <= 0 && !gossipstate.Contradict(&v.Update().Digest, &held) {
-		t.r.counters.one(CountDropped, "stale") // and costs the owner nothing: anybody may repeat what it said
+		t.r.counters.one(CountDropped, "stale") // before the rate limit, since any peer can replay a rumor
 		return pubsub.ValidationIgnore
 	}
 	limiter := tt.rates[owner]
@@ -103,7 +105,7 @@ func (t *loop) takeRumor(tt *topicState, v *wire.Verified, from peer.ID) pubsub.
 	}
 	outcome, newer, err := t.receive(tt, v, arrival{from: from, path: "rumor", heard: true}, now)
 	if tt.state.Offends(v.Update()) {
-		t.r.counters.one(CountDropped, "not_allowed") // it is held, since it is signed, but in no view and not passed on
+		t.r.counters.one(CountDropped, "not_allowed") // held because it is signed, but hidden and not forwarded
 		return pubsub.ValidationIgnore
 	}
 	if err == nil && (outcome == gossipstate.Applied || newer) {
@@ -112,7 +114,7 @@ func (t *loop) takeRumor(tt *topicState, v *wire.Verified, from peer.ID) pubsub.
 	return pubsub.ValidationIgnore
 }
 
-// publish sends this node's changes of a topic as rumors: the first at once, then what has gathered in each window.
+// publish sends this node's changes on a topic as rumors: the first at once, then one batch in each window.
 func (r *Replica) publish(ctx context.Context, tt *topicState) {
 	p := newPace()
 	for {
@@ -125,7 +127,7 @@ func (r *Replica) publish(ctx context.Context, tt *topicState) {
 		size, err := r.publishOnce(ctx, tt)
 		if err != nil && ctx.Err() == nil {
 			r.counters.one(CountPublish, "failed")
-			r.log.Warn("cannot publish; anti-entropy will bring it", "topic", tt.name, "error", err)
+			r.log.Warn("cannot publish a rumor; anti-entropy will deliver the change", "topic", tt.name, "error", err)
 		}
 		window := time.NewTimer(p.next(size, time.Since(start)))
 		select {
@@ -137,8 +139,8 @@ func (r *Replica) publish(ctx context.Context, tt *topicState) {
 	}
 }
 
-// publishOnce publishes what changed since the last rumor, if anything did, and says how many bytes that took; an announcement
-// counts as the largest rumor, since more than that is fetched for it.
+// publishOnce publishes the changes since the last rumor, if there are any, and returns the size of the message. An announcement
+// counts as the largest rumor, because peers then fetch more than that.
 func (r *Replica) publishOnce(ctx context.Context, tt *topicState) (size int, err error) {
 	var u wire.Update
 	var fresh bool
@@ -192,37 +194,37 @@ func (p *pace) next(size int, took time.Duration) time.Duration {
 	return p.window
 }
 
-// join subscribes to the gossipsub topics and starts what serves them.
+// join subscribes to the gossipsub topics and starts their goroutines.
 func (t *loop) join() error {
 	for _, name := range t.r.topics {
-		if err := t.joinTopic(t.topics[name]); err != nil {
+		if err := t.topics[name].join(t.r, t.tasks); err != nil {
 			return fmt.Errorf("joining topic %q: %w", name, err)
 		}
 	}
 	return nil
 }
 
-func (t *loop) joinTopic(tt *topicState) error {
-	gossip := GossipTopic(t.r.cfg.Network, tt.name)
-	if err := t.r.pubsub.RegisterTopicValidator(gossip, t.r.validator(tt)); err != nil {
+func (tt *topicState) join(r *Replica, tasks *tasks) error {
+	gossip := GossipTopic(r.cfg.Network, tt.name)
+	if err := r.pubsub.RegisterTopicValidator(gossip, r.validator(tt)); err != nil {
 		return err
 	}
 	tt.validated = true
 	var err error
-	if tt.gossip, err = t.r.pubsub.Join(gossip, pubsub.WithTopicMessageIdFn(MessageID)); err != nil {
+	if tt.gossip, err = r.pubsub.Join(gossip, pubsub.WithTopicMessageIdFn(MessageID)); err != nil {
 		return err
 	}
 	if tt.sub, err = tt.gossip.Subscribe(); err != nil {
 		return err
 	}
-	t.tasks.spawn(func(ctx context.Context) { drain(ctx, tt.sub) })
-	if !t.r.follows {
-		t.tasks.spawn(func(ctx context.Context) { t.r.publish(ctx, tt) })
+	tasks.spawn(func(ctx context.Context) { drain(ctx, tt.sub) })
+	if !r.follows {
+		tasks.spawn(func(ctx context.Context) { r.publish(ctx, tt) })
 	}
 	return nil
 }
 
-// drain takes delivered messages off the subscription: the validator has applied them.
+// drain discards delivered messages; the validator has applied them.
 func drain(ctx context.Context, sub *pubsub.Subscription) {
 	for {
 		if _, err := sub.Next(ctx); err != nil {
@@ -231,7 +233,7 @@ func drain(ctx context.Context, sub *pubsub.Subscription) {
 	}
 }
 
-// leaveTopics undoes join, as far as it went.
+// leaveTopics undoes join, even one that failed halfway.
 func (t *loop) leaveTopics() {
 	for _, tt := range t.topics {
 		if tt.sub != nil {
@@ -239,7 +241,7 @@ func (t *loop) leaveTopics() {
 		}
 		if tt.gossip != nil {
 			if err := tt.gossip.Close(); err != nil && !errors.Is(err, context.Canceled) { // the application ended pubsub first
-				t.r.log.Warn("leaving a topic", "topic", tt.name, "error", err)
+				t.r.log.Warn("cannot leave a topic", "topic", tt.name, "error", err)
 			}
 		}
 		if tt.validated {
