@@ -11,6 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 )
 
 // maxNewMemberDials is how many peers that were granted membership at one time are dialled: those that asked before and were turned away
@@ -71,8 +72,7 @@ func (t *loop) expel(owner gossipstate.ID) {
 	t.transitions(t.live.Forget(owner, time.Now())) // while its name is known
 	for _, tt := range t.topics {
 		t.drop(tt, owner, CauseAccess)
-		delete(tt.newest, owner)
-		delete(t.pulls, pullKey{tt.name, owner})
+		t.pulls.Drop(tt.key(owner))
 	}
 	for _, copy := range t.sleepers.take(owner) {
 		t.disk.dirty(copy.topic, owner).all()
@@ -158,7 +158,7 @@ func (r *Replica) awaitList(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(syncPauseMin):
+		case <-time.After(policy.SyncBackoffMin):
 		}
 	}
 }

@@ -23,7 +23,7 @@ const (
 
 // settle ends the time in which all owners are taken in, once this node has had all that a peer has.
 func (t *loop) settle(now time.Time) {
-	if t.arrivals == nil && !t.caughtUp.IsZero() && now.Sub(t.began) > arrivalsFree {
+	if t.arrivals == nil && !t.syncs.CaughtUp().IsZero() && now.Sub(t.began) > arrivalsFree {
 		t.arrivals = rate.NewLimiter(arrivalRate, arrivalBurst)
 	}
 }

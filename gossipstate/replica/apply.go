@@ -10,6 +10,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -98,7 +99,8 @@ func (t *loop) apply(tt *topicState, v *wire.Verified, a arrival, now time.Time)
 		return 0, false, err
 	case errors.Is(err, gossipstate.ErrRootMismatch):
 		t.r.counters.one(CountDropped, "root_mismatch")
-		t.pullAfterMismatch(tt, owner, a.from, now)
+		t.requestPull(tt, owner, a.from, now)
+		t.pulls.Mismatch(tt.key(owner))
 		return 0, false, err
 	case err != nil:
 		t.r.counters.one(CountDropped, "replica_full")
@@ -113,7 +115,7 @@ func (t *loop) apply(tt *topicState, v *wire.Verified, a arrival, now time.Time)
 		t.applied(tt, owner, &result, a, now)
 	case gossipstate.Gap:
 		t.r.counters.one(CountDropped, "gap")
-		newer = t.requestPullOf(tt, u, a.from, now) && tt.noteGap(&u.Digest)
+		newer = t.requestPull(tt, owner, a.from, now.Add(policy.GapDelay(u))) && t.pulls.Gap(tt.key(owner), u.Digest)
 	case gossipstate.Stale:
 		if asked := t.toldLife(owner, a, now); !asked && a.path != "beat" { // every beat stream begins with a digest, known or not
 			t.r.counters.one(CountDropped, "stale")
@@ -122,23 +124,11 @@ func (t *loop) apply(tt *topicState, v *wire.Verified, a arrival, now time.Time)
 	return result.Outcome, newer, nil
 }
 
-// noteGap records d while its owner's copy is being pulled, and reports whether d is the newest digest seen.
-func (tt *topicState) noteGap(d *gossipstate.Digest) bool {
-	if seen, ok := tt.newest[d.Owner]; ok && d.Compare(&seen) <= 0 {
-		return false
-	}
-	tt.newest[d.Owner] = *d
-	return true
-}
-
 // applied runs after each change of an owner's copy, whether a peer or this node made it.
 func (t *loop) applied(tt *topicState, owner gossipstate.ID, result *gossipstate.Result, a arrival, now time.Time) {
 	digest, _, _ := tt.state.Digest(owner)
 	tt.refreshItem(owner)
-	if !tt.lags(owner) {
-		delete(tt.newest, owner)
-		delete(t.pulls, pullKey{tt.name, owner})
-	}
+	t.pulls.Applied(tt.key(owner), &digest)
 	remote := a.from != ""
 	if remote {
 		d := t.disk.dirty(tt.name, owner)

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -26,7 +27,7 @@ func TestADifferenceThatNoRumorToldIsRepairedWithinAFewBeats(t *testing.T) {
 			for _, n := range c.nodes { // as syncs that found nothing leave it
 				n.inLoop(t, func(tb *loop) {
 					for _, l := range tb.links {
-						l.syncPause = 10 * time.Minute
+						l.SyncBackoff = 10 * time.Minute
 					}
 				})
 			}
@@ -56,12 +57,9 @@ func TestTheBackstopRestsWhileBeatsShowThatAllTopicsAgree(t *testing.T) {
 		require.Greater(t, syncs(further), 20, "no beat says anything of one topic")
 		confirmed.inLoop(t, func(tb *loop) {
 			now := time.Now()
-			tb.lastBackstop, tb.syncBegan = now.Add(-backstopRest), now
-			assert.False(t, tb.backstopRests(now), "syncs that a peer can cause do not put it off")
-			tb.lastBackstop = now
-			assert.True(t, tb.backstopRests(now))
+			assert.True(t, tb.links[lonely.host.ID()].beats.Confirms)
 			tb.compareFingerprints(tb.links[lonely.host.ID()], []uint64{0, 0}, now)
-			assert.False(t, tb.backstopRests(now), "zeros confirm nothing")
+			assert.False(t, tb.links[lonely.host.ID()].beats.Confirms, "zeros confirm nothing")
 		})
 	})
 }
@@ -143,16 +141,16 @@ func TestAKilledNeighbourWhoseConnectionHasNotNoticedIsFoundOut(t *testing.T) {
 		b.crash()
 		start := time.Now()
 		within(t, 5*time.Second, "the beat is late", func() (late bool) {
-			a.inLoop(t, func(tb *loop) { late = tb.links[b.host.ID()].beats.late(time.Now()) })
+			a.inLoop(t, func(tb *loop) { late = tb.links[b.host.ID()].beats.Late(time.Now()) })
 			return late
 		})
 		require.Equal(t, network.Connected, a.host.Network().Connectedness(b.host.ID()))
 		a.inLoop(t, func(tb *loop) {
 			l := tb.links[b.host.ID()]
-			tb.portRefused(l, &beatLink{}, l.beats.heard)               // of a knock at another stream, since replaced
-			tb.portRefused(l, l.beats, l.beats.heard.Add(-time.Second)) // a beat has come since
+			tb.portRefused(l, &beatLink{}, l.beats.Heard)               // of a knock at another stream, since replaced
+			tb.portRefused(l, l.beats, l.beats.Heard.Add(-time.Second)) // a beat has come since
 			require.NotNil(t, l.beats)
-			tb.portRefused(l, l.beats, l.beats.heard)
+			tb.portRefused(l, l.beats, l.beats.Heard)
 		})
 		require.Equal(t, "suspect", a.status(t, b))
 		within(t, time.Second, "it is dead", func() bool { return a.status(t, b) == "dead" })
@@ -266,7 +264,7 @@ func TestWhatBreaksTheRulesOfBeatsEndsTheStreamAndIsCounted(t *testing.T) {
 		}},
 		"frames without end": {"too_large", func(p *rawPeer, n *node) *rawStream {
 			s := p.hello(n)
-			for range 3 * frameBurst {
+			for range 3 * policy.FrameBurst {
 				s.beat(&wire.BeatFrame{})
 			}
 			return s
@@ -295,13 +293,13 @@ func TestARestartedNeighbourIsNotHeldOffByItsOldStream(t *testing.T) {
 		c.connect(old, a)
 		time.Sleep(5 * time.Second)
 		old.crash()
-		a.inLoop(t, func(tb *loop) { tb.links[old.host.ID()].beats.opened = true }) // of two streams this one would stay
+		a.inLoop(t, func(tb *loop) { tb.links[old.host.ID()].beats.Outbound = true }) // of two streams this one would stay
 		fresh := c.start(withKey(old.key))
 		c.connect(fresh, a)
 		within(t, 10*time.Second, "its beats come", func() (beats bool) {
 			a.inLoop(t, func(tb *loop) {
 				l := tb.links[fresh.host.ID()]
-				beats = l != nil && l.beats != nil && !l.beats.opened && !l.beats.late(time.Now())
+				beats = l != nil && l.beats != nil && !l.beats.Outbound && !l.beats.Late(time.Now())
 			})
 			return beats && a.status(t, fresh) == "alive"
 		})
@@ -317,7 +315,7 @@ func TestAFullPeerIsAskedForBeatsSeldomUntilANeighbourIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		full := c.start()
-		for range neighboursMax {
+		for range policy.NeighboursMax {
 			c.connect(c.start(), full)
 		}
 		time.Sleep(time.Minute)

@@ -11,13 +11,14 @@ import (
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 const (
-	accuseEvery = publishEvery // whom this node accuses is written at most so often: what comes within it goes together
-	accuseRetry = time.Second  // after a write that failed
+	accuseEvery = policy.PublishEvery // whom this node accuses is written at most so often: what comes within it goes together
+	accuseRetry = time.Second         // after a write that failed
 )
 
 // loadAccusations gives the failure detector whom owner accuses, as its copy of members says it now. Before this node takes part itself it
@@ -117,7 +118,7 @@ const (
 	probeRate  = 4  // probes a second of one neighbour that may cause a dial (guess)
 	probeBurst = 32 // at one time: half of what it may ask about
 
-	extraRate  = 4 // frames a second beside those of own beats: with the fastest beats just within frameRate
+	extraRate  = 4 // frames a second beside those of own beats: with the fastest beats just within policy.FrameRate
 	extraBurst = 4 // at one time
 )
 
@@ -205,7 +206,7 @@ func (t *loop) neighbourLost(l *link) {
 		return
 	}
 	p, owner, port := l.peer, l.owner, l.beats.port
-	l.parted = time.Now()
+	l.BeatsLost(time.Now())
 	t.endBeats(l, liveness.ConnectionLost)
 	if t.r.host.Network().Connectedness(p) == network.NotConnected {
 		t.redial(p, owner, port, time.Now())
@@ -229,9 +230,7 @@ func (t *loop) neighbourLost(l *link) {
 
 // endBeats gives the beat stream up. why is what a redial showed, ConnectionLost while that is not known.
 func (t *loop) endBeats(l *link, why liveness.Loss) {
-	if l.beats.theirTopics != nil { // else it was refused
-		t.askAgain(time.Now())
-	}
+	t.neighbours.Ended(t.view(time.Now()), l.Peer)
 	t.resetStream(l.beats.stream)
 	l.beats = nil
 	t.r.host.ConnManager().Unprotect(l.peer, beatService)
@@ -269,7 +268,7 @@ const (
 func (t *loop) learnPorts(now time.Time) {
 	for _, l := range t.links {
 		b := l.beats
-		if b == nil || b.port != nil || now.Before(b.learnAt) || b.late(now) {
+		if b == nil || b.port != nil || now.Before(b.learnAt) || b.Late(now) {
 			continue
 		}
 		b.learnAt = now.Add(portLearnRetry)
@@ -295,11 +294,11 @@ func (t *loop) portOf(owner gossipstate.ID) multiaddr.Multiaddr {
 func (t *loop) probeLatePorts(now time.Time) {
 	for _, l := range t.links {
 		b := l.beats
-		if b == nil || !b.mayProbePort(now) || now.Sub(b.heard) < b.portProbeDelay() {
+		if b == nil || !b.mayProbePort(now) || now.Sub(b.Heard) < b.portProbeDelay() {
 			continue
 		}
 		b.knocked = now
-		port, heard := b.port, b.heard
+		port, heard := b.port, b.Heard
 		t.tasks.spawn(func(ctx context.Context) {
 			if t.r.prober.Refuses(ctx, port) {
 				t.r.do(ctx, func(t *loop) { t.portRefused(l, b, heard) })
@@ -311,7 +310,7 @@ func (t *loop) probeLatePorts(now time.Time) {
 // portRefused ends beats, which are late, unless they have gone on since the last was heard, or another stream has taken their place: of
 // a process that began since.
 func (t *loop) portRefused(l *link, b *beatLink, heard time.Time) {
-	if l.beats == b && b.heard.Equal(heard) {
+	if l.beats == b && b.Heard.Equal(heard) {
 		t.r.counters.one(CountProbe, "knock_refused")
 		t.endBeats(l, liveness.RedialRefused) // the connection has not noticed yet
 	}
@@ -319,11 +318,11 @@ func (t *loop) portRefused(l *link, b *beatLink, heard time.Time) {
 
 // mayProbePort says whether a late beat is a reason to knock now.
 func (b *beatLink) mayProbePort(now time.Time) bool {
-	return b.port != nil && !b.resets && now.Sub(b.knocked) >= 2*b.interval
+	return b.port != nil && !b.resets && now.Sub(b.knocked) >= 2*b.Interval
 }
 
 // portProbeDelay is how long after its last frame a neighbour's beats are so late that its port is looked after.
-func (b *beatLink) portProbeDelay() time.Duration { return b.interval * 5 / 4 }
+func (b *beatLink) portProbeDelay() time.Duration { return b.Interval * 5 / 4 }
 
 // resetStream ends a stream from within the loop, which must not wait for it: a peer that reads nothing can hold up even
 // that.

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -229,33 +230,34 @@ func TestALateNeighbourIsKnockedUpOnlyWhereItListened(t *testing.T) {
 	tb := idleTable(t, r)
 	l := tb.link(other.ID())
 	begun := time.Now()
-	beats := &beatLink{stream: stuckStream{}, interval: 700 * time.Millisecond, heard: begun, learnAt: begun.Add(portLearnDelay)}
+	beats := &beatLink{stream: stuckStream{}, BeatStream: policy.BeatStream{Interval: 700 * time.Millisecond, Heard: begun},
+		learnAt: begun.Add(portLearnDelay)}
 	l.beats = beats
-	late := begun.Add(beats.interval * 5 / 4)
+	late := begun.Add(beats.Interval * 5 / 4)
 	tb.probeLatePorts(late)
 	require.Zero(t, beats.knocked, "where it listens is not known")
 
 	tb.learnPorts(begun)
 	require.Equal(t, begun.Add(portLearnDelay), beats.learnAt, "not yet")
-	beats.heard = begun.Add(portLearnDelay)
+	beats.Heard = begun.Add(portLearnDelay)
 	tb.learnPorts(begun.Add(portLearnDelay))
 	(<-r.commands)(tb)
 	require.Equal(t, other.Addrs()[0], beats.port)
 	tb.learnPorts(begun.Add(time.Hour))
 	require.Equal(t, begun.Add(portLearnDelay+portLearnRetry), beats.learnAt, "once is enough")
 
-	late = beats.heard.Add(beats.interval * 5 / 4)
+	late = beats.Heard.Add(beats.Interval * 5 / 4)
 	tb.probeLatePorts(late.Add(-time.Millisecond))
 	require.Zero(t, beats.knocked, "it is not late")
 	require.NoError(t, other.Close())
 	tb.probeLatePorts(late)
 	told := <-r.commands
-	beats.heard = late
+	beats.Heard = late
 	told(tb)
 	require.Equal(t, beats, l.beats, "a beat came meanwhile")
-	tb.probeLatePorts(late.Add(beats.interval))
+	tb.probeLatePorts(late.Add(beats.Interval))
 	require.Equal(t, late, beats.knocked, "not at every tick")
-	tb.probeLatePorts(late.Add(2 * beats.interval))
+	tb.probeLatePorts(late.Add(2 * beats.Interval))
 	(<-r.commands)(tb)
 	require.Nil(t, l.beats)
 }

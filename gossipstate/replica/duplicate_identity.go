@@ -121,7 +121,7 @@ func (t *loop) duplicateDialled(from multiaddr.Multiaddr) {
 // the check is unnecessary or would take too long.
 func (t *loop) listenPause() time.Duration {
 	held, _, ok := t.members().state.Digest(t.r.self)
-	if !ok || !t.anySync || held.Status != wire.Running {
+	if !ok || !t.syncs.Succeeded() || held.Status != wire.Running {
 		return 0
 	}
 	pause := held.BeatInterval * 5 / 4

@@ -54,14 +54,6 @@ func (f *Follower) Topic(name string) (*Reader, error) {
 // Counts are the follower's counters, sorted by name and label.
 func (f *Follower) Counts() []Count { return f.r.Counts() }
 
-// pollAgain has a follower sync with a peer once more: no beats tell it what it lacks. What the peer lacked itself comes soon
-// after; once the pause is as long as the backstop's, that is enough.
-func (t *loop) pollAgain(l *link) {
-	if t.r.follows && l.syncAt.IsZero() && l.syncPause < t.r.cfg.AntiEntropy {
-		l.syncAt = time.Now().Add(max(l.syncPause, syncPauseMin))
-	}
-}
-
 // beatPollEvery is how often a follower asks who still lives; each answer takes 600 bytes. A guess: little beside ForgetAfter, and
 // less than elderAfter.
 const beatPollEvery = 30 * time.Minute
@@ -69,7 +61,7 @@ const beatPollEvery = 30 * time.Minute
 // pollBeats has a follower ask a member for the newest beats of the members that it has not heard of lately. Nobody
 // relays beats to it, and a member that has nothing to say signs nothing for many hours.
 func (t *loop) pollBeats(now time.Time) {
-	l := t.randomLink(func(l *link) bool { return l.takesBeats })
+	l := t.randomLink(func(l *link) bool { return l.TakesBeats })
 	if l == nil || now.Before(t.nextLives) {
 		return
 	}

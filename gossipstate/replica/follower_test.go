@@ -36,7 +36,7 @@ func TestAFollowerHearsAllAndSaysNothing(t *testing.T) {
 				require.Equal(t, "alive", m.Status)
 			}
 			require.Zero(t, n.digest(t, "members", follower.self))
-			n.inLoop(t, func(tb *loop) { require.Zero(t, tb.beatsOpening) })
+			n.inLoop(t, func(tb *loop) { require.Zero(t, tb.neighbours.Opening()) })
 		}
 		require.Zero(t, follower.count(CountPublish, "ok"))
 		require.Zero(t, follower.count(CountBeatBytes, "out")+follower.count(CountBeat, "refused"))

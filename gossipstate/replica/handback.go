@@ -10,6 +10,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peerstore"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -23,15 +24,9 @@ import (
 func (t *loop) handBack(tt *topicState, d *gossipstate.Digest, now time.Time) {
 	t.r.counters.one(CountDropped, "diverged")
 	owner := PeerOf(d.Owner)
-	p := t.addPull(tt, d.Owner, owner, now)
-	if p == nil {
-		return
-	}
-	if p.refused.Generation < d.Generation { // a new process of the owner
+	if t.requestPull(tt, d.Owner, owner, now) && t.pulls.Diverged(tt.key(d.Owner), d, now) {
 		t.r.log.Debug("a member has lost writes that this node holds; handing them back", "peer", owner, "topic", tt.name)
-		p.due, p.pause, p.tries = now, pullPauseMin/2, 0
 	}
-	p.refused, p.mismatches = d.Item(), 0
 }
 
 // dialTarget is the peer ID of owner, with its signed addresses ready for a dial.
@@ -39,18 +34,6 @@ func (t *loop) dialTarget(owner gossipstate.ID) peer.ID {
 	p := PeerOf(owner)
 	t.r.host.Peerstore().AddAddrs(p, t.r.prober.Dialable(p, t.addrsOf(owner)), peerstore.TempAddrTTL)
 	return p
-}
-
-// refusedItems are the digests on topic that this replica has refused. Other peers would send them again in every sync, so it does
-// not ask for them. It does ask their owner, which learns by that what it has lost.
-func (t *loop) refusedItems(topic string, asked peer.ID) []wire.Item {
-	var items []wire.Item
-	for key, p := range t.pulls {
-		if key.topic == topic && p.refused.Generation != 0 && PeerOf(key.owner) != asked {
-			items = append(items, p.refused)
-		}
-	}
-	return items
 }
 
 // withoutRefused takes the owners of which the other side holds a refused digest out of a difference.
@@ -97,14 +80,7 @@ func (t *loop) announceHolds(now time.Time) {
 	if !t.me.Writable() || t.disk.fault != nil {
 		return
 	}
-	var owners []gossipstate.ID
-	for key, p := range t.pulls {
-		if p.refused.Generation != 0 && p.tries >= holdsAfter {
-			owners = append(owners, key.owner)
-		}
-	}
-	slices.SortFunc(owners, gossipstate.ID.Compare)
-	owners = slices.Compact(owners)
+	owners := t.pulls.Unreturned(holdsAfter)
 	var value []byte
 	for _, owner := range owners[:min(len(owners), maxHolds)] {
 		value = append(value, owner[:]...)
@@ -145,11 +121,11 @@ func (t *loop) visitHolders(now time.Time) {
 		if !t.me.Writable() || now.Before(h.due) || t.live.Status(member) != liveness.Alive {
 			continue
 		}
-		h.pause = min(max(2*h.pause, pullPauseMin), pullPauseMax)
+		h.pause = min(max(2*h.pause, policy.PullBackoffMin), policy.PullBackoffMax)
 		h.due = now.Add(h.pause)
 		p := t.dialTarget(member)
 		if l := t.links[p]; l != nil {
-			t.wantSync(l, now)
+			l.WantSync(now)
 			continue
 		}
 		t.tasks.spawn(func(ctx context.Context) {
@@ -164,7 +140,7 @@ func (t *loop) visitHolders(now time.Time) {
 func (t *loop) unreachedHolders() []peer.ID {
 	var peers []peer.ID
 	for member, h := range t.recovery.holders {
-		if h.pause > 2*pullPauseMin && t.live.Status(member) == liveness.Alive {
+		if h.pause > 2*policy.PullBackoffMin && t.live.Status(member) == liveness.Alive {
 			peers = append(peers, PeerOf(member))
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -111,7 +112,7 @@ func TestAFloodOfRumorsIsCutToTheRateOfItsOwner(t *testing.T) {
 		}
 		synctest.Wait()
 		taken := s.n.count(CountApplied, "rumor") + s.n.count(CountDropped, "gap")
-		require.LessOrEqual(t, taken, uint64(rumorBurst+rumorRate+5))
+		require.LessOrEqual(t, taken, uint64(policy.RumorBurst+policy.RumorRate+5))
 		require.NotZero(t, s.n.count(CountDropped, "over_rate"))
 		s.withstood(t)
 	})
@@ -182,7 +183,7 @@ func TestWhatHasComeAnotherWayIsNotPulled(t *testing.T) {
 		_, err := n.take(t, "main", a.update("main"))
 		require.NoError(t, err)
 		pulled := func() (all int) {
-			n.inLoop(t, func(tb *loop) { all = len(tb.pulls) })
+			n.inLoop(t, func(tb *loop) { all = tb.pulls.Len() })
 			return all
 		}
 		require.Equal(t, 1, pulled(), "members does not hold its owner")

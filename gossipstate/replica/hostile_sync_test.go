@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -81,7 +82,7 @@ func (s *siege) withstood(t *testing.T) {
 	require.Equal(t, "alive", s.ally.status(t, s.n))
 	require.NoError(t, s.p.host.Close())
 	within(t, 5*time.Second, "nothing is left of the peer", func() (clean bool) {
-		s.n.inLoop(t, func(tb *loop) { clean = tb.links[s.p.host.ID()] == nil && tb.syncsServed == 0 && len(tb.links) == 1 })
+		s.n.inLoop(t, func(tb *loop) { clean = tb.links[s.p.host.ID()] == nil && tb.syncs.Served() == 0 && len(tb.links) == 1 })
 		return clean
 	})
 }
@@ -387,8 +388,8 @@ func TestHalfOpenStreamsLeaveRoomForOthers(t *testing.T) {
 		}
 		time.Sleep(20 * time.Second)
 		s.n.inLoop(t, func(tb *loop) {
-			require.LessOrEqual(t, tb.syncsServed, maxServedPeer+1)
-			require.Equal(t, 2, tb.neighbours())
+			require.LessOrEqual(t, tb.syncs.Served(), policy.MaxServedPeer+1)
+			require.Equal(t, 2, tb.peers.Neighbours(nil))
 		})
 		require.NotZero(t, s.n.count(CountSync, "refused"))
 		joiner := s.start(withoutRumors())
@@ -425,7 +426,7 @@ func TestAPeerThatCannotBeAnOwnerIsRefused(t *testing.T) {
 
 func TestTheStateOfOnePeerIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const announced = maxPulls + 200
+		const announced = policy.MaxPulls + 200
 		s := besiege(t)
 		// Announcements of what is never delivered, each by an identity of its own.
 		var updates []wire.Update
@@ -437,9 +438,8 @@ func TestTheStateOfOnePeerIsBounded(t *testing.T) {
 		s.p.push(s.n, "members", updates...).send(&wire.SyncFrame{Done: true})
 		within(t, 10*time.Second, "all have come", func() bool { return s.n.count(CountDropped, "gap") >= announced })
 		s.n.inLoop(t, func(tb *loop) {
-			require.LessOrEqual(t, len(tb.pulls), maxPulls)
-			require.LessOrEqual(t, len(tb.members().newest), maxPulls)
-			require.LessOrEqual(t, tb.pullsRunning, maxSyncsStarted)
+			require.LessOrEqual(t, tb.pulls.Len(), policy.MaxPulls)
+			require.LessOrEqual(t, tb.pulls.Running(), policy.MaxSyncsStarted)
 		})
 		require.NotZero(t, s.n.count(CountPull, "refused"))
 		s.withstood(t)

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
-	"github.com/libp2p/go-libp2p/core/peer"
 	iprate "github.com/libp2p/go-libp2p/x/rate"
 	"golang.org/x/time/rate"
 
@@ -24,18 +23,21 @@ import (
 // loop holds the topics and the components that decide what to do with them. Its methods carry those decisions out, and run only
 // in its goroutine.
 type loop struct {
-	r        *Replica
-	tasks    *tasks
-	rng      *rand.Rand
-	began    time.Time // when the store had been loaded
-	topics   map[string]*topicState
-	live     *liveness.Table
-	links    map[peer.ID]*link
-	pulls    map[pullKey]*pull
-	me       identity
-	disk     persister
-	recovery recoveryState
-	feeds    map[*feed[Transition]]bool // watchers of members
+	r          *Replica
+	tasks      *tasks
+	rng        *rand.Rand
+	began      time.Time // when the store had been loaded
+	topics     map[string]*topicState
+	live       *liveness.Table
+	links      linkSet
+	peers      policy.Peers // the same links, as package policy sees them
+	pulls      *policy.Pulls
+	syncs      *policy.Syncs
+	neighbours *policy.Neighbours
+	me         identity
+	disk       persister
+	recovery   recoveryState
+	feeds      map[*feed[Transition]]bool // watchers of members
 
 	access     *gossipstate.Access    // who takes part; nil: the network is open
 	listTurned bool                   // it has changed: this node may have to copy from it
@@ -52,23 +54,13 @@ type loop struct {
 	shrunk     uint64        // and when it last gave their room back
 	arrivals   *rate.Limiter // owners that may still come in; nil: all may
 
-	syncsStarted int       // sessions of ours that run
-	syncBegan    time.Time // when the newest of them did, or the first of others
-	syncsServed  int       // sessions of others that run
-	sessionBytes int       // that a session of an ordinary connection may send
-	pullsRunning int
-	beatsOpening int
+	sessionBytes int // that a session of an ordinary connection may send
 
 	dials      *liveness.Dials
 	stirred    bool // the failure detector was told something: see react
 	nextAccuse time.Time
-	surplus    liveness.Surplus // of beat streams
 
-	anySync         bool          // a sync of ours has ended well, even if a budget has cut it
-	caughtUp        time.Time     // when the first one did that no budget has cut; zero: none has
-	firstSync       chan struct{} // closed then
-	lastBackstop    time.Time
-	nextBackstop    time.Time
+	firstSync       chan struct{} // closed when the first outbound sync completes without truncation
 	nextMaintenance time.Time
 	nextStamps      time.Time
 
@@ -90,10 +82,9 @@ type topicState struct {
 	published   gossipstate.Version // newest own version that was published as a rumor
 	wake        chan struct{}       // holds a token while there is something to publish
 	rates       map[gossipstate.ID]*rate.Limiter
-	newest      map[gossipstate.ID]gossipstate.Digest // of owners with a gap: the newest digest seen
-	claims      map[gossipstate.ID]claim              // of sessions that fetch owners' copies
-	evidence    gossipstate.Evidence                  // proofs that owners signed two histories
-	feeds       map[*feed[Event]]string               // watchers and their prefixes
+	claims      map[gossipstate.ID]claim // of sessions that fetch owners' copies
+	evidence    gossipstate.Evidence     // proofs that owners signed two histories
+	feeds       map[*feed[Event]]string  // watchers and their prefixes
 	self        gossipstate.ID
 	began       uint64 // seq at the start of the process
 	seq         uint64 // of the newest event
@@ -113,7 +104,7 @@ func newLoop(r *Replica) (*loop, error) {
 	}
 	t := &loop{
 		r: r, live: live, rng: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
-		topics: map[string]*topicState{}, links: map[peer.ID]*link{}, pulls: map[pullKey]*pull{},
+		topics: map[string]*topicState{}, links: linkSet{},
 		dials: liveness.NewDials(), feeds: map[*feed[Transition]]bool{}, firstSync: make(chan struct{}),
 		me: identity{Self: policy.Self{ID: r.self}}, recovery: newRecoveryState(), removalLogs: newRemovalLogs(r.log),
 		unfit: unfit{}, budget: newBudget(r.cfg.Topics),
@@ -121,14 +112,18 @@ func newLoop(r *Replica) (*loop, error) {
 		strangers: newNonMemberLimiter(), vain: rate.NewLimiter(vainRate, vainBurst), sessionBytes: sessionBytes,
 	}
 	t.disk = newPersister(r.cfg.Store, r.self, t.topics, live, &r.counters)
+	t.pulls, t.neighbours = policy.NewPulls(t.rng), policy.NewNeighbours(r.self, r.cfg.Neighbours, t.rng)
+	t.syncs = policy.NewSyncs(policy.SyncConfig{
+		Self: r.self, AntiEntropy: r.cfg.AntiEntropy, Neighbours: r.cfg.Neighbours, Follower: r.follows,
+	}, t.rng)
 	began := uint64(time.Now().UnixMicro())
 	for _, name := range r.topics {
 		domain := wire.Domain{Network: r.cfg.Network, Topic: name}
 		t.topics[name] = &topicState{
 			name: name, domain: domain, state: gossipstate.New(gossipstate.DefaultConfig(domain)), items: reconcile.NewItems(t.rng),
 			wake: make(chan struct{}, 1), rates: map[gossipstate.ID]*rate.Limiter{}, claims: map[gossipstate.ID]claim{},
-			newest: map[gossipstate.ID]gossipstate.Digest{}, feeds: map[*feed[Event]]string{},
-			self: r.self, began: began, seq: began, keeper: newKeeper(r), removalLogs: t.removalLogs,
+			feeds: map[*feed[Event]]string{},
+			self:  r.self, began: began, seq: began, keeper: newKeeper(r), removalLogs: t.removalLogs,
 			history: gossipstate.NewHistory(name, r.cfg.History, gossipstate.DefaultHistoryBytes), lost: recovery.NewInbox(domain, r.self),
 		}
 	}
@@ -223,7 +218,7 @@ func (t *loop) maintain(now time.Time) {
 		t.expire(tt, now)
 		givenUp += tt.state.StagesGivenUp()
 		for owner, limiter := range tt.rates {
-			if limiter.TokensAt(now) >= rumorBurst {
+			if limiter.TokensAt(now) >= policy.RumorBurst {
 				delete(tt.rates, owner)
 			}
 		}
@@ -301,18 +296,18 @@ func (t *loop) nextTick(now time.Time) time.Time {
 			due = at
 		}
 	}
-	if len(t.pulls) > 0 || t.dials.Running() > 0 || now.Before(t.nextAccuse) {
+	if t.pulls.Len() > 0 || t.dials.Running() > 0 || now.Before(t.nextAccuse) {
 		by(now)
 	}
 	if !t.r.follows {
 		by(t.live.Due())
 	}
 	for _, l := range t.links {
-		if !l.syncAt.IsZero() && l.speaks && !l.syncing {
-			by(l.syncAt)
+		if !l.SyncAt.IsZero() && l.TakesSyncs && !l.Syncing {
+			by(l.SyncAt)
 		}
 		if b := l.beats; b != nil && b.mayProbePort(now) {
-			by(b.heard.Add(b.portProbeDelay()))
+			by(b.Heard.Add(b.portProbeDelay()))
 		}
 	}
 	return due
@@ -345,7 +340,7 @@ func (t *loop) sendDueBeats(now time.Time) {
 // for the other.
 func (t *loop) answerBeat(l *link, now time.Time) {
 	b := l.beats
-	if t.r.self.Compare(l.owner) < 0 || b.interval != t.me.Interval || b.due.IsZero() {
+	if t.r.self.Compare(l.owner) < 0 || b.Interval != t.me.Interval || b.due.IsZero() {
 		return
 	}
 	b.answered = now.Add(beatEarly).Sub(t.me.T0)%t.me.Interval < beatEarly+inStep

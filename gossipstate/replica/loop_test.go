@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 )
 
@@ -39,7 +40,7 @@ func (c *cluster) mesh(n int, options ...nodeOption) []*node {
 func neighboursOf(t *testing.T, n *node) int {
 	t.Helper()
 	count := 0
-	n.inLoop(t, func(tb *loop) { count = tb.neighbours() })
+	n.inLoop(t, func(tb *loop) { count = tb.peers.Neighbours(nil) })
 	return count
 }
 
@@ -48,7 +49,7 @@ func TestQuietNodesWatchEachOtherByFewAndStillFindTheDead(t *testing.T) {
 		c := newCluster(t)
 		nodes := c.mesh(12, withConfig(quietly))
 		for _, n := range nodes {
-			within(t, 2*beatRetry+tickIdle, "who was given up finds another", func() bool { return neighboursOf(t, n) >= 3 })
+			within(t, 2*policy.BeatRetry+tickIdle, "who was given up finds another", func() bool { return neighboursOf(t, n) >= 3 })
 			require.LessOrEqual(t, neighboursOf(t, n), 6)
 		}
 		before := nodes[0].count(CountBeat, "fresh")
@@ -88,8 +89,8 @@ func TestWhoWasThereFirstEndsUpWithNoMoreNeighboursThanItNeeds(t *testing.T) {
 		require.Greater(t, crowded(), 4)
 		unsettled := func(n *node) (is bool) { // it lacks one, or has two too many and could give one up
 			n.inLoop(t, func(tb *loop) {
-				opened := tb.beating(func(l *link) bool { return l.beats.opened })
-				is = tb.neighbours() < wanted || tb.neighbours() > wanted+1 && opened > 0
+				opened := tb.peers.Neighbours(func(p *policy.Peer) bool { return p.Stream.Outbound })
+				is = tb.peers.Neighbours(nil) < wanted || tb.peers.Neighbours(nil) > wanted+1 && opened > 0
 			})
 			return is
 		}
@@ -110,21 +111,21 @@ func TestAHubKeepsThoseWhoHaveNobodyElse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		hub := c.start()
-		leaves := make([]*node, neighboursMax)
+		leaves := make([]*node, policy.NeighboursMax)
 		for i := range leaves {
 			leaves[i] = c.start()
 			c.connect(leaves[i], hub)
 		}
 		olderThan := func(age time.Duration) (streams int) {
 			hub.inLoop(t, func(tb *loop) {
-				streams = tb.beating(func(l *link) bool { return time.Since(l.beats.began) > age })
+				streams = tb.peers.Neighbours(func(p *policy.Peer) bool { return time.Since(p.Stream.Started) > age })
 			})
 			return streams
 		}
 		time.Sleep(liveness.GuestStay)
 		require.Equal(t, len(leaves), olderThan(0))
 		time.Sleep(10 * time.Minute)
-		require.Equal(t, neighboursWanted, olderThan(10*time.Minute), "the others were given up")
+		require.Equal(t, policy.NeighboursWanted, olderThan(10*time.Minute), "the others were given up")
 		require.Equal(t, len(leaves), olderThan(5*time.Minute), "once")
 		require.Zero(t, hub.count(CountTransition, "suspect"))
 	})
@@ -138,12 +139,12 @@ func TestWhoHasEndedBeatsIsAskedForThemLast(t *testing.T) {
 			tb.neighbourLost(left)
 			tb.endBeats(other, liveness.Released)
 			now := time.Now()
-			left.beatsAt, other.beatsAt = now, now
+			left.BeatsAt, other.BeatsAt = now, now
 			for range 20 {
-				assert.Same(t, other, tb.toAsk(now))
+				assert.Same(t, other, tb.links.of(tb.neighbours.Candidate(tb.view(now))))
 			}
-			other.takesBeats = false
-			assert.Same(t, left, tb.toAsk(now))
+			other.TakesBeats = false
+			assert.Same(t, left, tb.links.of(tb.neighbours.Candidate(tb.view(now))))
 		})
 	})
 }
@@ -180,27 +181,27 @@ func TestAnIdleTableSleepsBetweenItsBeatsAndWakesForWhatIsDue(t *testing.T) {
 		nodes[0].inLoop(t, func(tb *loop) { onBeat = tb.me.T0.Add(time.Duration(tb.me.Beat(time.Now())+2) * tb.me.Interval) })
 		time.Sleep(time.Until(onBeat.Add(into)))
 
+		nodes[0].opensNoSyncs(t)
 		var idle, bySync, sooner, byPull time.Duration
 		nodes[0].inLoop(t, func(tb *loop) {
 			now := time.Now()
 			pause := func() time.Duration { return tb.nextTick(now).Sub(now) }
-			tb.nextBackstop = now.Add(time.Minute) // no sync begins by itself
 			tb.tick(now)
 			for _, l := range tb.links {
-				l.syncAt = time.Time{}
+				l.SyncAt = time.Time{}
 			}
 			idle = pause()
 
-			l := tb.randomLink(func(l *link) bool { return l.beats != nil && !l.syncing })
-			l.syncAt = now.Add(tickIdle / 2)
+			l := tb.randomLink(func(l *link) bool { return l.beats != nil && !l.Syncing })
+			l.SyncAt = now.Add(tickIdle / 2)
 			bySync = pause()
-			l.syncAt = now
+			l.SyncAt = now
 			sooner = pause()
-			l.syncAt = time.Time{}
+			l.SyncAt = time.Time{}
 
-			tb.pulls[pullKey{}] = &pull{}
+			tb.pulls.Request(tb.view(now), policy.Key{}, tb.r.self, now)
 			byPull = pause()
-			clear(tb.pulls)
+			tb.pulls.Drop(policy.Key{})
 		})
 		require.Equal(t, tickIdle-into, idle, "nothing is due")
 		require.Equal(t, tickIdle/2, bySync, "a sync")
@@ -241,7 +242,7 @@ func TestNeighboursHearEveryBeatHoweverTheirClocksDiffer(t *testing.T) {
 				larger.inLoop(t, func(tb *loop) { tb.me.T0 = tb.me.T0.Add(-ahead) })
 				time.Sleep(5 * time.Second)
 				heard := func(n *node) (at time.Time) {
-					n.inLoop(t, func(tb *loop) { at = tb.randomLink(func(*link) bool { return true }).beats.heard })
+					n.inLoop(t, func(tb *loop) { at = tb.randomLink(func(*link) bool { return true }).beats.Heard })
 					return at
 				}
 				before := []uint64{nodes[0].count(CountBeat, "fresh"), nodes[1].count(CountBeat, "fresh")}

@@ -139,7 +139,7 @@ func (r *Replica) Members(ctx context.Context) (members []Member, err error) {
 			out.Equivocated = t.flagged(m.Owner)
 			out.Clock, out.ClockKnown = m.Clock, m.ClockKnown
 			if l := t.links[out.ID]; l != nil && l.beats != nil {
-				out.Neighbour, out.Agrees = true, l.beats.agrees
+				out.Neighbour, out.Agrees = true, l.beats.Agrees
 			}
 			members = append(members, out)
 		}
@@ -196,7 +196,7 @@ func (r *Replica) Neighbours(ctx context.Context) (agree, of int, err error) {
 		for _, l := range t.links {
 			if l.beats != nil && l.beats.theirTopics != nil {
 				of++
-				if l.beats.agrees {
+				if l.beats.Agrees {
 					agree++
 				}
 			}
@@ -269,7 +269,7 @@ func (t *loop) publishLeaving() ([]peer.ID, gossipstate.Version, error) {
 	}
 	var peers []peer.ID
 	for _, l := range t.links {
-		if l.speaks {
+		if l.TakesSyncs {
 			peers = append(peers, l.peer)
 		}
 	}

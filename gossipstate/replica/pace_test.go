@@ -9,35 +9,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 )
 
-func TestTheWindowWidensUnderLoadAndShrinksAgain(t *testing.T) {
-	p := newPace()
-	for _, step := range []struct {
-		size       int
-		took, want time.Duration
-	}{
-		{100, 0, publishEvery},
-		{largeRumor - 1, 0, publishEvery},
-		{largeRumor, 0, 2 * publishEvery},
-		{largeRumor, 0, 4 * publishEvery},
-		{100, publishEvery, 2 * publishEvery},
-		{100, 2 * publishEvery, 4 * publishEvery}, // pubsub is busy
-		{largeRumor, 0, 8 * publishEvery},
-		{largeRumor, 0, 16 * publishEvery},
-		{largeRumor, 0, publishMax},
-		{largeRumor, time.Minute, publishMax},
-		{0, 0, publishMax / 2},
-	} {
-		require.Equal(t, step.want, p.next(step.size, step.took), step)
-	}
-	for range 5 {
-		p.next(1, 0)
-	}
-	require.Equal(t, publishEvery, p.window)
-}
-
-// Receivers take rumorRate rumors a second of one owner: a node that writes faster says more at a time, not more often.
+// Receivers take policy.RumorRate rumors a second of one owner: a node that writes faster says more at a time, not more often.
 func TestABurstOfWritesGoesInFewRumorsThatAllAreTaken(t *testing.T) {
 	for _, c := range []struct {
 		name   string
@@ -70,7 +45,7 @@ func TestABurstOfWritesGoesInFewRumorsThatAllAreTaken(t *testing.T) {
 				}
 				within(t, 5*time.Second, "all have everything", func() bool { return cluster.equal(n, near, far) })
 				require.Equal(t, fmt.Sprintf("%0*d", c.value, c.writes-1), far.get(t, fmt.Sprintf("k/%d", (c.writes-1)%400)))
-				require.LessOrEqual(t, n.count(CountPublish, "ok")-before, uint64(2+rumorRate*time.Since(start).Seconds()))
+				require.LessOrEqual(t, n.count(CountPublish, "ok")-before, uint64(2+policy.RumorRate*time.Since(start).Seconds()))
 				for _, other := range []*node{near, far} {
 					require.Zero(t, other.count(CountDropped, "over_rate"))
 				}

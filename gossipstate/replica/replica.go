@@ -146,7 +146,7 @@ func (r *Replica) await(ctx context.Context, done <-chan struct{}) error {
 // Synced reports whether this process has completed a sync in which it received everything that the peer had. It blocks until Run has
 // been called.
 func (r *Replica) Synced(ctx context.Context) (synced bool, err error) {
-	err = r.do(ctx, func(t *loop) { synced = !t.caughtUp.IsZero() })
+	err = r.do(ctx, func(t *loop) { synced = !t.syncs.CaughtUp().IsZero() })
 	return synced, err
 }
 
@@ -363,8 +363,8 @@ func (r *Replica) syncIfNoTopicPeers(ctx context.Context) {
 	}
 	r.do(ctx, func(t *loop) {
 		if l := t.randomLink(func(*link) bool { return true }); l != nil {
-			l.syncAt = time.Now()
-			t.dueSyncs(l.syncAt)
+			l.SyncAt = time.Now()
+			t.dueSyncs(l.SyncAt)
 		}
 	})
 }

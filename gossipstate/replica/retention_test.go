@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -198,9 +199,9 @@ func TestANodeThatWasAwayForLongAsksMorePeersThanOne(t *testing.T) {
 		newcomer.hold = connected
 		newcomer.serveTo(back)
 		c.dial(newcomer.host, back.host)
-		time.Sleep(syncAlone / 2) // it is the first to be synced with
+		time.Sleep(policy.SyncAlone / 2) // it is the first to be synced with
 		c.connect(n, back)
-		time.Sleep(syncAlone / 4)
+		time.Sleep(policy.SyncAlone / 4)
 		close(connected)
 		<-back.Ready()
 		within(t, 10*time.Second, "both agree", func() bool { return n.status(t, other) == "alive" && n.get(t, "color") == back.get(t, "color") })

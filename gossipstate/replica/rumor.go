@@ -15,15 +15,11 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-const (
-	rumorRate  = 20  // rumors a second of one owner
-	rumorBurst = 100 // at one time
-
-	seqnoLen = 8 // bytes; pubsub and other implementations index it unchecked
-)
+const seqnoLen = 8 // bytes; pubsub and other implementations index it unchecked
 
 // MessageID is the message ID function of the gossipsub topics: the first 20 bytes of SHA-256(from | topic | data). Every
 // subscriber must use it. The defaults differ between implementations, which would then take one message for several.
@@ -96,7 +92,7 @@ func (t *loop) takeRumor(tt *topicState, v *wire.Verified, from peer.ID) pubsub.
 	}
 	limiter := tt.rates[owner]
 	if limiter == nil {
-		limiter = rate.NewLimiter(rumorRate, rumorBurst)
+		limiter = rate.NewLimiter(policy.RumorRate, policy.RumorBurst)
 		tt.rates[owner] = limiter
 	}
 	if !limiter.AllowN(now, 1) {
@@ -116,7 +112,7 @@ func (t *loop) takeRumor(tt *topicState, v *wire.Verified, from peer.ID) pubsub.
 
 // publish sends this node's changes on a topic as rumors: the first at once, then one batch in each window.
 func (r *Replica) publish(ctx context.Context, tt *topicState) {
-	p := newPace()
+	var batching policy.RumorWindow
 	for {
 		select {
 		case <-ctx.Done():
@@ -129,7 +125,7 @@ func (r *Replica) publish(ctx context.Context, tt *topicState) {
 			r.counters.one(CountPublish, "failed")
 			r.log.Warn("cannot publish a rumor; anti-entropy will deliver the change", "topic", tt.name, "error", err)
 		}
-		window := time.NewTimer(p.next(size, time.Since(start)))
+		window := time.NewTimer(batching.Next(size, time.Since(start)))
 		select {
 		case <-ctx.Done():
 			window.Stop()
@@ -154,44 +150,12 @@ func (r *Replica) publishOnce(ctx context.Context, tt *topicState) (size int, er
 		return 0, err
 	}
 	data := wire.MarshalUpdate(&u)
-	if size = len(data); u.Previous == u.Digest.Version {
-		size = wire.MaxRumor
-	}
+	size = policy.RumorLoad(&u, len(data))
 	if err := tt.gossip.Publish(ctx, data); err != nil {
 		return size, err
 	}
 	r.counters.one(CountPublish, "ok")
 	return size, nil
-}
-
-const (
-	// publishEvery is how long an owner's changes gather at least: what comes within it goes as one rumor. Receivers take
-	// rumorRate rumors a second, which is just one in this time.
-	publishEvery = time.Second / rumorRate
-	// publishMax is how long they gather under load. Guess: a reader notices a second, and pulls after announcements are not
-	// faster than that.
-	publishMax = time.Second
-	// largeRumor is from where on a rumor counts as load, in bytes. At publishEvery it is 320 KiB/s, which every link of the
-	// mesh carries. Guess.
-	largeRumor = 16 << 10
-)
-
-// pace is the rhythm of one owner's rumors on one topic. The window doubles with every rumor that was large, or that this node
-// was long in handing to its pubsub, and halves with every other: so a node under load says more at a time, less often.
-type pace struct {
-	window time.Duration // publishEvery to publishMax
-}
-
-func newPace() *pace { return &pace{publishEvery} }
-
-// next is how long to gather after a rumor of size bytes, 0 for none, whose handing over took so long.
-func (p *pace) next(size int, took time.Duration) time.Duration {
-	if size >= largeRumor || took > p.window/2 {
-		p.window = min(2*p.window, publishMax)
-	} else {
-		p.window = max(p.window/2, publishEvery)
-	}
-	return p.window
 }
 
 // join subscribes to the gossipsub topics and starts their goroutines.

@@ -94,7 +94,7 @@ func (t *loop) signSalvaged(tt *topicState, now time.Time) error {
 
 // signUnclaimed signs the salvaged entries whose copy no peer has given back in the first syncs.
 func (t *loop) signUnclaimed(now time.Time) {
-	if !t.me.Published || t.caughtUp.IsZero() || t.disk.fault != nil || now.Sub(t.caughtUp) < salvageSyncs*t.r.cfg.AntiEntropy {
+	if !t.me.Published || t.syncs.CaughtUp().IsZero() || t.disk.fault != nil || now.Sub(t.syncs.CaughtUp()) < salvageSyncs*t.r.cfg.AntiEntropy {
 		return
 	}
 	for _, name := range t.r.topics {

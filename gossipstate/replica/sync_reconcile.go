@@ -71,7 +71,7 @@ func (s *session) exchange(ctx context.Context, topic string, named bool) error 
 	var refused []wire.Item
 	if err := s.do(ctx, func(t *loop) {
 		vacancies, full = t.capacity(t.topics[topic], time.Now()), len(t.unfit) > 0
-		refused = t.refusedItems(topic, s.peer)
+		refused = t.pulls.Refused(topic, s.owner())
 	}); err != nil {
 		return err
 	}
@@ -254,11 +254,14 @@ func (s *session) answerItems(ctx context.Context, f wire.SyncFrame) error {
 		} else {
 			diff = k.Compare(theirs, hashes)
 		}
-		diff.Ask = wantsWithoutRefused(t.refusedItems(topic, s.peer), diff.Ask, theirs)
+		diff.Ask = wantsWithoutRefused(t.pulls.Refused(topic, s.owner()), diff.Ask, theirs)
 		t.retryChanged(tt, theirs, time.Now())
-		diff.Ask = t.claim(s, tt, t.bearable(tt, diff.Ask, time.Now()), theirs, time.Now())
+		diff.Ask = t.bearable(tt, diff.Ask, time.Now())
+		if now := time.Now(); now.Sub(t.began) <= arrivalsFree {
+			diff.Ask = tt.claim(s, diff.Ask, theirs, now)
+		}
 		for i := range diff.Ask {
-			diff.Ask[i].Staged = t.staged(tt, diff.Ask[i].Owner, s.peer)
+			diff.Ask[i].Staged = tt.staged(diff.Ask[i].Owner, s.peer)
 		}
 	}); err != nil || fault != nil {
 		return errors.Join(err, fault)

@@ -13,19 +13,14 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-msgio"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 const (
-	syncService     = "p2pnode.sync"
-	syncTimeout     = 10 * time.Second // for one frame
-	sessionTimeout  = 2 * time.Minute  // for a whole session: what is left comes with the next
-	syncRate        = 5                // sessions a second that one peer may open
-	syncBurst       = 20
-	maxSyncsStarted = 8  // sessions of ours at one time
-	maxSyncsServed  = 64 // sessions of others at one time
-	maxServedPeer   = 8  // of them of one peer: as many as it pulls at one time
+	syncService    = "p2pnode.sync"
+	sessionTimeout = 2 * time.Minute // for a whole session: what is left comes with the next
 
 	// maxRequests is of one session: for each topic what is staged, the list of hashes and the items. Asks that are answered with
 	// cells come on top, as many as a reconcile.View gives.
@@ -53,12 +48,23 @@ type session struct {
 	cut      bool // one side's budget ended before it had sent all
 }
 
-// progressed says whether the session made a difference, so that another one is worth while when it was cut.
-func (s *session) progressed() bool { return s.repaired+s.staged+s.given > 0 }
+// result summarizes a session that ended with err. s is nil if the stream could not be opened.
+func (s *session) result(err error) policy.SessionResult {
+	if s == nil {
+		return policy.SessionResult{}
+	}
+	return policy.SessionResult{OK: err == nil, Truncated: s.cut, Repaired: s.repaired, Staged: s.staged, Sent: s.given}
+}
 
 // do is Replica.do in the peer's turn.
 func (s *session) do(ctx context.Context, f func(*loop)) error {
 	return s.r.doIn(ctx, s.r.queue(s.r.established.has(s.peer)), f)
+}
+
+// owner returns the peer's owner ID. No session gets past the hello with a peer that has none.
+func (s *session) owner() wire.ID {
+	id, _ := OwnerOf(s.peer)
+	return id
 }
 
 func (s *session) send(f *wire.SyncFrame) error { return s.framer.write(wire.MarshalSyncFrame(f)) }
@@ -86,7 +92,7 @@ func (r *Replica) openSession(ctx context.Context, p peer.ID, topics []string, f
 	ctx, cancel := context.WithTimeout(ctx, sessionTimeout)
 	defer cancel()
 	go r.cancelWhenIdle(ctx, cancel)
-	open, cancelOpen := context.WithTimeout(network.WithAllowLimitedConn(ctx, syncService), syncTimeout)
+	open, cancelOpen := context.WithTimeout(network.WithAllowLimitedConn(ctx, syncService), policy.SyncTimeout)
 	defer cancelOpen()
 	stream, err := r.host.NewStream(open, p, r.syncProtocol())
 	if err != nil {
@@ -131,7 +137,7 @@ func (s *session) initiate(ctx context.Context, stream network.Stream, topics []
 	s.ours, s.theirs = hello.Topics, answer.Hello.Topics
 	if err := s.do(ctx, func(t *loop) {
 		if l := t.links[s.peer]; l != nil && l.salt == hello.Salt {
-			t.keyed(l, answer.Hello.Salt)
+			l.setKey(t.r.self, answer.Hello.Salt)
 			s.key = l.key
 		}
 		t.toldForgotten(answer.Hello.Forgotten, time.Now())
@@ -142,7 +148,7 @@ func (s *session) initiate(ctx context.Context, stream network.Stream, topics []
 }
 
 func (s *session) attach(stream network.Stream) (err error) {
-	s.framer, err = newFramer(stream, syncService, syncTimeout, func(direction string, n int) {
+	s.framer, err = newFramer(stream, syncService, policy.SyncTimeout, func(direction string, n int) {
 		s.r.counters.add(CountSyncBytes, direction, uint64(n))
 	})
 	return err
@@ -158,7 +164,7 @@ func (t *loop) summaries(l *link, topics []string) []wire.SyncSummary {
 		}
 		sum := wire.SyncSummary{Topic: name, Owners: uint64(tt.items.Len())}
 		if l != nil {
-			sum.Fingerprint = t.sketch(l, tt).Fingerprint()
+			sum.Fingerprint = t.links.sketch(l, tt).Fingerprint()
 		}
 		all = append(all, sum)
 	}
@@ -211,7 +217,9 @@ func (r *Replica) respond(ctx context.Context, stream network.Stream) error {
 	defer s.framer.release()
 	var l *link
 	if err := s.do(ctx, func(t *loop) {
-		l = t.admitSync(s.peer)
+		if l = t.link(s.peer); l != nil && !t.syncs.Serve(t.view(time.Now()), l.Peer) {
+			l = nil
+		}
 		s.budget = t.budgetOf(stream.Conn())
 	}); err != nil {
 		return err
@@ -219,7 +227,11 @@ func (r *Replica) respond(ctx context.Context, stream network.Stream) error {
 	if l == nil {
 		return errRefused
 	}
-	defer r.do(context.WithoutCancel(ctx), func(t *loop) { t.syncServed(l) })
+	defer r.do(context.WithoutCancel(ctx), func(t *loop) {
+		if t.syncs.ServeDone(l.Peer) {
+			t.dueSyncs(time.Now())
+		}
+	})
 	if err := s.answerHello(ctx, l); err != nil {
 		return err
 	}
@@ -271,7 +283,7 @@ func (s *session) answerHello(ctx context.Context, l *link) error {
 			fault = errRekeyed
 			return
 		}
-		t.keyed(l, f.Hello.Salt)
+		l.setKey(t.r.self, f.Hello.Salt)
 		s.key = l.key
 		t.wake(l.owner, 0, time.Now()) // it lives, and may have lost what is held of it
 		hello.Topics = t.summaries(l, topics)

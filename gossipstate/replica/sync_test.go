@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -49,7 +50,11 @@ func (n *node) syncNow(t require.TestingT, with *node) *session {
 // opensNoSyncs leaves all of them to syncNow.
 func (n *node) opensNoSyncs(t *testing.T) {
 	t.Helper()
-	n.inLoop(t, func(tb *loop) { tb.syncsStarted += maxSyncsStarted })
+	n.inLoop(t, func(tb *loop) {
+		for range policy.MaxSyncsStarted {
+			tb.syncs.Start(policy.NewPeer(n.self), time.Now())
+		}
+	})
 }
 
 func (n *node) syncBytes() int {
@@ -203,7 +208,7 @@ func TestABudgetCutsASessionAndTheNextOneGoesOn(t *testing.T) {
 		for _, n := range c.nodes {
 			n.inLoop(t, func(tb *loop) {
 				for _, l := range tb.links {
-					require.Empty(t, l.giving, "what was sent is remembered for as long as syncs run")
+					require.Empty(t, l.Sent, "what was sent is remembered for as long as syncs run")
 				}
 			})
 		}
@@ -354,7 +359,7 @@ func TestTheStalestComeFirst(t *testing.T) {
 		}
 		wants[2].Staged = &wire.Cursor{}
 		want := []wire.Want{wants[2], wants[1], wants[0], wants[3]}
-		n.inLoop(t, func(tb *loop) { tb.inTurn(tb.topics["main"], wants) })
+		n.inLoop(t, func(tb *loop) { tb.topics["main"].prioritize(wants, tb.established) })
 		require.True(t, slices.Equal(want, wants))
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -46,7 +47,7 @@ func (s *session) frame() int {
 func (s *session) mayGive(n int) bool { return s.given == 0 || s.framer.sent+n <= s.budget }
 
 // staged is how far an update of owner in parts has come, for p to go on with.
-func (t *loop) staged(tt *topicState, owner gossipstate.ID, p peer.ID) *wire.Cursor {
+func (tt *topicState) staged(owner gossipstate.ID, p peer.ID) *wire.Cursor {
 	from, err := OwnerOf(p)
 	if err != nil {
 		return nil
@@ -55,8 +56,8 @@ func (t *loop) staged(tt *topicState, owner gossipstate.ID, p peer.ID) *wire.Cur
 }
 
 // wantOf is what to ask p for, to have what it has newer of owner.
-func (t *loop) wantOf(tt *topicState, owner gossipstate.ID, p peer.ID) wire.Want {
-	want := wire.Want{Owner: owner, Staged: t.staged(tt, owner, p)}
+func (tt *topicState) wantOf(owner gossipstate.ID, p peer.ID) wire.Want {
+	want := wire.Want{Owner: owner, Staged: tt.staged(owner, p)}
 	if d, _, held := tt.state.Digest(owner); held {
 		want.Generation, want.Version = d.Generation, d.Version
 	}
@@ -65,24 +66,17 @@ func (t *loop) wantOf(tt *topicState, owner gossipstate.ID, p peer.ID) wire.Want
 
 // namedWants are what to ask p for by name, sorted by owner; named says that they have all that missing gives.
 func (t *loop) namedWants(tt *topicState, p peer.ID) (wants []wire.Want, named bool) {
-	wants = t.begun(tt, p)
-	owners, named := t.missing(tt, t.links[p], time.Now())
-	for _, owner := range owners {
-		wants = append(wants, t.wantOf(tt, owner, p))
-	}
-	slices.SortFunc(wants, func(a, b wire.Want) int { return a.Owner.Compare(b.Owner) })
-	return slices.CompactFunc(wants, func(a, b wire.Want) bool { return a.Owner == b.Owner }), named
-}
-
-// begun are the wants of the owners of whom parts have arrived that p can go on with, sorted by owner.
-func (t *loop) begun(tt *topicState, p peer.ID) []wire.Want {
-	var wants []wire.Want
 	for _, owner := range tt.state.StagedOwners() {
-		if want := t.wantOf(tt, owner, p); want.Staged != nil && !t.unfit.has(tt.name, owner) {
+		if want := tt.wantOf(owner, p); want.Staged != nil && !t.unfit.has(tt.name, owner) {
 			wants = append(wants, want)
 		}
 	}
-	return wants
+	owners, named := t.missing(tt, t.links[p], time.Now())
+	for _, owner := range owners {
+		wants = append(wants, tt.wantOf(owner, p))
+	}
+	slices.SortFunc(wants, func(a, b wire.Want) int { return a.Owner.Compare(b.Owner) })
+	return slices.CompactFunc(wants, func(a, b wire.Want) bool { return a.Owner == b.Owner }), named
 }
 
 // checkWants refuses wants that are not sorted by owner, or name one twice: each costs its answer.
@@ -116,7 +110,7 @@ func (s *session) pull(ctx context.Context, topic string, wants []wire.Want) err
 }
 
 // inTurn orders wants: what their sender has begun to get, then old friends, then those of whom it lacks most versions.
-func (t *loop) inTurn(tt *topicState, wants []wire.Want) {
+func (tt *topicState) prioritize(wants []wire.Want, established func(gossipstate.ID) bool) {
 	type rank struct {
 		begun, elder int
 		lag          uint64
@@ -131,7 +125,7 @@ func (t *loop) inTurn(tt *topicState, wants []wire.Want) {
 		if w.Staged != nil {
 			r.begun = 1
 		}
-		if t.established(w.Owner) {
+		if established(w.Owner) {
 			r.elder = 1
 		}
 		ranks[w.Owner] = r
@@ -145,7 +139,7 @@ func (t *loop) inTurn(tt *topicState, wants []wire.Want) {
 // sendUpdates answers wants, a few at a time so that a large topic is never in memory twice, and then says done. It stops when the
 // budget is used up, and says that too. With once it leaves out what another sync with the peer sends at this time.
 func (s *session) sendUpdates(ctx context.Context, topic string, wants []wire.Want, once bool) error {
-	if err := s.do(ctx, func(t *loop) { t.inTurn(t.topics[topic], wants) }); err != nil {
+	if err := s.do(ctx, func(t *loop) { t.topics[topic].prioritize(wants, t.established) }); err != nil {
 		return err
 	}
 	cut := false
@@ -184,7 +178,7 @@ func (s *session) answersTo(t *loop, topic string, wants []wire.Want, once bool)
 			continue // it signs that again in a moment, without what others may have replaced since they forgot it
 		}
 		d, signed, held := state.Digest(want.Owner)
-		if l := t.links[s.peer]; once && held && l != nil && !l.gives(topic, &d) {
+		if l := t.links[s.peer]; once && held && l != nil && !l.ShouldSend(topic, &d) {
 			continue
 		}
 		parts, beat := state.Updates(want, s.frame()), t.newestBeat(topic, want.Owner)
@@ -323,7 +317,7 @@ func (s *session) empty(ctx context.Context, topic string, b *inbox) error {
 }
 
 // A node that starts would get everything from several neighbours at once. So what one was asked for is asked of no other for
-// syncAlone, but only in the first arrivalsFree: later a peer that offers much and sends nothing could keep others from helping.
+// policy.SyncAlone, but only in the first arrivalsFree: later a peer that offers much and sends nothing could keep others from helping.
 
 // claim is a session that has asked for an owner's copy, or under the zero ID for all.
 type claim struct {
@@ -337,10 +331,7 @@ func (c *claim) holds(s *session, now time.Time) bool {
 }
 
 // claim leaves out of wants what another peer was asked for and is as new there as this one has offered. The rest is s's until release.
-func (t *loop) claim(s *session, tt *topicState, wants []wire.Want, offered []wire.Item, now time.Time) []wire.Want {
-	if now.Sub(t.began) > arrivalsFree {
-		return wants
-	}
+func (tt *topicState) claim(s *session, wants []wire.Want, offered []wire.Item, now time.Time) []wire.Want {
 	if all := tt.claims[gossipstate.ID{}]; all.holds(s, now) {
 		return nil
 	}
@@ -349,14 +340,14 @@ func (t *loop) claim(s *session, tt *topicState, wants []wire.Want, offered []wi
 		if c := tt.claims[w.Owner]; c.holds(s, now) && c.offered == offered[i] {
 			return true
 		}
-		tt.claims[w.Owner] = claim{s, offered[i], now.Add(syncAlone)}
+		tt.claims[w.Owner] = claim{s, offered[i], now.Add(policy.SyncAlone)}
 		return false
 	})
 }
 
 // claimAll is for a session that gets whatever its peer has newer.
 func (tt *topicState) claimAll(s *session, now time.Time) {
-	tt.claims[gossipstate.ID{}] = claim{by: s, until: now.Add(syncAlone)}
+	tt.claims[gossipstate.ID{}] = claim{by: s, until: now.Add(policy.SyncAlone)}
 }
 
 // release ends the claims of s.

@@ -1,0 +1,8 @@
+// Package policy makes the protocol decisions that packages replica and sim share: which owner to pull from which peer ([Pulls]),
+// when to sync and with whom ([Syncs]), which beat streams to open, accept and drop ([Neighbours]), and how long to batch writes
+// into one rumor ([RumorWindow]).
+//
+// The package is pure. A component owns its fields, takes values and the current time, and returns decisions. The caller performs
+// the I/O and reports the result back. Peers are named by owner ID, iteration order is fixed, and randomness comes from the
+// caller's generator, so equal inputs give equal decisions. Nothing here is safe for concurrent use.
+package policy
