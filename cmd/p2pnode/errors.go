@@ -1,10 +1,42 @@
 package main
 
 import (
+	"fmt"
+	"strings"
+	"syscall"
+
 	"github.com/spf13/cobra"
 
 	"github.com/p2pnode/p2pnode/node"
 )
+
+// exitCodes lists the exit codes for the help text and for docs/errors.md.
+var exitCodes = []struct {
+	code    int
+	meaning string
+}{
+	{node.ExitOK, "success"},
+	{node.ExitInternal, "unexpected error"},
+	{node.ExitUsage, "invalid command line, input or configuration"},
+	{node.ExitUnreachable, "the node is not running or not ready"},
+	{node.ExitNotFound, "not found"},
+	{node.ExitCheck, "a check failed"},
+	{node.ExitRefused, "not permitted"},
+	{node.ExitTimeout, "timed out"},
+	{node.ExitConflict, "conflict, such as a version mismatch or a port in use"},
+	{node.ExitResource, "local resource error, such as a full disk or an unreadable key file"},
+	{signalExit(syscall.SIGHUP), "interrupted by SIGHUP"},
+	{signalExit(syscall.SIGINT), "interrupted by SIGINT"},
+	{signalExit(syscall.SIGTERM), "interrupted by SIGTERM"},
+}
+
+func exitCodeList() string {
+	var b strings.Builder
+	for _, e := range exitCodes {
+		fmt.Fprintf(&b, "\n  %3d  %s", e.code, e.meaning)
+	}
+	return b.String()
+}
 
 type explanation struct {
 	Code string `json:"code"`
@@ -15,11 +47,11 @@ type explanation struct {
 func (a *app) errorsCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "errors [SLUG]",
-		Short: "Explain an error code, or list all",
-		Long: `Explain the code of an error, as --verbose, --json and the API's answers give it, or list all codes.
+		Short: "Explain an error code, or list all error codes",
+		Long: `Explain an error code (slug), or list all of them. Commands print the code with --verbose or --json, and the API returns it
+in error responses. A code listed with exit code 0 is a warning and never ends a command.
 
-Exit codes: 0 done, 1 unexpected, 2 usage or configuration, 3 no node answers, 4 not found, 5 check failed, 6 refused,
-7 timed out, 8 conflict, 9 local resource, 130 and 143 ended by a signal. Exit 0 marks a warning: no command ends with it.`,
+Exit codes:` + exitCodeList(),
 		Args: argsBetween(0, "SLUG"),
 		RunE: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
@@ -31,7 +63,7 @@ Exit codes: 0 done, 1 unexpected, 2 usage or configuration, 3 no node answers, 4
 				for _, e := range node.Explanations() {
 					codes = append(codes, e.Code)
 				}
-				return node.NewError(node.CodeNotFound, nil, "no error code \""+plain(args[0])+"\""+didYouMean(args[0], codes), "'p2pnode errors' lists all")
+				return node.NewError(node.CodeNotFound, nil, "no error code \""+plain(args[0])+"\""+didYouMean(args[0], codes), "'p2pnode errors' lists all codes")
 			}
 			if a.json {
 				return a.writeJSON(explanation{e.Code, e.Exit, e.Text})

@@ -1,0 +1,158 @@
+package main
+
+// This file generates docs/configuration.md from node.Config, its doc comments and the flags of run.
+
+import (
+	"go/ast"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/node"
+)
+
+// configurationIntro uses ' for backticks.
+const configurationIntro = `# Configuration
+
+A node needs no configuration file. 'p2pnode init' writes a 'config.toml' that lists every key, and 'p2pnode config show --origin'
+prints the effective value of each key and its source. Settings are read once, when the node starts.
+
+## Order of precedence
+
+1. A flag of 'p2pnode run'.
+2. An environment variable. An empty variable is ignored.
+3. 'config.toml'.
+4. The default of the profile.
+
+A list or table from a higher level replaces the one below it. To give a list, repeat the flag, or separate the items with commas in
+the environment variable ('a=1,b=2' for a table). Durations need a unit, such as '500ms', '5s' or '1h30m'. An unknown key in the file
+is an error; an unknown 'P2PNODE_' variable causes a warning. '--verbose' sets 'log.level' to 'debug' unless '--log-level' is given.
+
+## Files
+
+| File | Default | With '--home DIR' |
+|---|---|---|
+| configuration | '$XDG_CONFIG_HOME/p2pnode/config.toml', or '~/.config/p2pnode/config.toml' | 'DIR/config.toml' |
+| data directory | '$XDG_DATA_HOME/p2pnode', or '~/.local/share/p2pnode' | 'DIR' |
+| API socket | '$XDG_RUNTIME_DIR/p2pnode/api.sock', or 'api.sock' in the data directory | 'DIR/api.sock' |
+
+These environment variables have no key in 'config.toml':
+
+| Variable | Flag | Meaning |
+|---|---|---|
+| '` + envHome + `' | '--home' | directory for all files of the node |
+| '` + envConfig + `' | '--config' | configuration file |
+| '` + envAPI + `' | '--api' | API address that client commands connect to; ignored with '--home' or '--node' |
+| '` + envTokenFile + `' | | file with the [API token](api.md) that client commands send |
+| 'P2PNODE_TESTNET_DIR' | | directory for the files of testnets |
+
+## Profiles
+
+A profile is a set of defaults: 'lan' (the default) for a local network, 'wan' for the Internet, and 'local' for tests on loopback.
+These defaults differ between the profiles:`
+
+func configurationPage(t *testing.T, p *page) {
+	p.block(strings.ReplaceAll(configurationIntro, "'", "`"))
+	profiles := [][]string{{"Key", node.ProfileLAN, node.ProfileWAN, node.ProfileLocal}}
+	defaults := map[string]string{}
+	for _, s := range settings() {
+		var values []string
+		for _, profile := range profiles[0][1:] {
+			values = append(values, backticks(tomlValue(valueOf(reflect.ValueOf(node.DefaultConfig(profile)), s.key))))
+		}
+		defaults[s.key] = values[0]
+		if s.key != "profile" && len(slices.Compact(slices.Clone(values))) > 1 {
+			defaults[s.key] += " ([depends on the profile](#profiles))"
+			profiles = append(profiles, append([]string{backticks(s.key)}, values...))
+		}
+	}
+	p.table(profiles)
+
+	flags := map[string]string{}
+	for name, key := range configFlags {
+		flags[key] = " · Flag: " + backticks("--"+name)
+	}
+	docs := settingDocs(t)
+	p.block("## Keys")
+	p.block("The key `a.b` is written as `b` in the section `[a]` of `config.toml`.")
+	for _, s := range settings() {
+		require.NotEmpty(t, docs[s.key], "the field of node.Config for %s has no doc comment", s.key)
+		p.block("### " + s.key)
+		p.block("Default: " + defaults[s.key] + " · Environment: " + backticks(s.env()) + flags[s.key])
+		p.block(docs[s.key])
+	}
+}
+
+// goName matches Field, Type.Field and the same in the brackets of a doc link.
+var goName = regexp.MustCompile(`\[[A-Z]\w*(\.[A-Z]\w*)?\]|\b[A-Z]\w*(\.[A-Z]\w*)?`)
+
+// settingDocs returns the doc comment of each setting by key, with the names of Go fields replaced by their keys.
+func settingDocs(t *testing.T) map[string]string {
+	comments := fieldComments(t)
+	keys := map[string]string{}   // by Type.Field and by Section.Field
+	fields := map[string]string{} // Type.Field by key
+	var walk func(typ reflect.Type, section, prefix string)
+	walk = func(typ reflect.Type, section, prefix string) {
+		for f := range typ.Fields() {
+			switch key := prefix + f.Tag.Get(tomlTag); {
+			case key == prefix+"-":
+			case f.Type.Kind() == reflect.Struct:
+				walk(f.Type, f.Name, key+".")
+			default:
+				fields[key] = typ.Name() + "." + f.Name
+				keys[fields[key]], keys[section+"."+f.Name] = key, key
+			}
+		}
+	}
+	walk(reflect.TypeFor[node.Config](), "", "")
+
+	docs := map[string]string{}
+	for key, field := range fields {
+		typ, _, _ := strings.Cut(field, ".")
+		first := true
+		docs[key] = goName.ReplaceAllStringFunc(comments[field], func(match string) string {
+			name, leading := strings.Trim(match, "[]"), first
+			first = false
+			if other, ok := keys[name]; ok {
+				return backticks(other)
+			}
+			// A one-word name such as UPnP may be an ordinary word, except at the start of the comment.
+			if other, ok := keys[typ+"."+name]; ok && (leading || strings.Contains(other, "_")) {
+				return backticks(other)
+			}
+			return match
+		})
+	}
+	return docs
+}
+
+// fieldComments returns the doc comments of the struct fields of package node by Type.Field. A field without a comment shares that
+// of the field before it if that comment names it.
+func fieldComments(t *testing.T) map[string]string {
+	comments := map[string]string{}
+	for _, file := range nodeSources(t) {
+		ast.Inspect(file, func(n ast.Node) bool {
+			spec, ok := n.(*ast.TypeSpec)
+			if !ok {
+				return file.Name.Name == "node"
+			}
+			if s, ok := spec.Type.(*ast.StructType); ok {
+				var last string
+				for _, f := range s.Fields.List {
+					for _, name := range f.Names {
+						if f.Doc != nil || !strings.Contains(last, name.Name) {
+							last = f.Doc.Text()
+						}
+						comments[spec.Name.Name+"."+name.Name] = last
+					}
+				}
+			}
+			return false
+		})
+	}
+	return comments
+}
