@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -59,7 +60,7 @@ func (p *process) apply(t *topic, v *wire.Verified, a arrival, now time.Time) (
 ) {
 	u := v.Update()
 	owner := u.Digest.Owner
-	result, err := t.state.Apply(v, a.from.owner, now)
+	result, err := t.state.Apply(v, a.from.Owner, now)
 	p.s.note(uint64(result.Outcome))
 	p.checkApplied(t, v, &result, err)
 	if owner == p.node.id && p.lacks(t, &u.Digest) {
@@ -72,11 +73,14 @@ func (p *process) apply(t *topic, v *wire.Verified, a arrival, now time.Time) (
 			p.handBack(t, p.s.byID[owner])
 		}
 		return 0, false, err
+	case errors.Is(err, gossipstate.ErrMixedParts):
+		p.node.Mismatches++
+		p.requestPull(t, owner, a.from, now)
+		return 0, false, err
 	case errors.Is(err, gossipstate.ErrRootMismatch):
 		p.node.Mismatches++
-		if p.pullAfterMismatch(t, owner, a.from, now) {
-			t.noteGap(&u.Digest)
-		}
+		p.requestPull(t, owner, a.from, now)
+		p.pulls.Mismatch(t.key(owner))
 		return 0, false, err
 	case err != nil:
 		p.node.Full++
@@ -88,7 +92,7 @@ func (p *process) apply(t *topic, v *wire.Verified, a arrival, now time.Time) (
 		p.applied(t, owner, &result, a, now)
 	case gossipstate.Gap:
 		p.node.Gaps++
-		newer = p.requestPullOf(t, u, a.from, now) && t.noteGap(&u.Digest)
+		newer = p.requestPull(t, owner, a.from, now.Add(policy.GapDelay(u))) && p.pulls.Gap(t.key(owner), u.Digest)
 	case gossipstate.Stale:
 		if a.by != byBeat { // every beat stream begins with a digest, known or not
 			p.node.Stale++
@@ -97,23 +101,11 @@ func (p *process) apply(t *topic, v *wire.Verified, a arrival, now time.Time) (
 	return result.Outcome, newer, nil
 }
 
-// noteGap remembers the newest digest seen of an owner whose copy lags, while it is pulled; true when d is it.
-func (t *topic) noteGap(d *wire.Digest) bool {
-	if seen, ok := t.newest[d.Owner]; ok && d.Compare(&seen) <= 0 {
-		return false
-	}
-	t.newest[d.Owner] = *d
-	return true
-}
-
 // applied follows up a change of an owner's copy.
 func (p *process) applied(t *topic, owner wire.ID, result *gossipstate.Result, a arrival, now time.Time) {
 	digest, _, _ := t.state.Digest(owner)
 	t.list(&result.Old, &digest)
-	if !t.lags(owner) {
-		delete(t.newest, owner)
-		p.dropPull(t, owner)
-	}
+	p.pulls.Applied(t.key(owner), &digest)
 	if t.index == members {
 		p.quarantine.Lift(owner)
 		heard := now

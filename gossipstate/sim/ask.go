@@ -58,7 +58,7 @@ func (p *process) newestBeat(owner wire.ID, now time.Time) *wire.Beat {
 // lookAfter dials owner for a neighbour, unless there is no such member or too many ask.
 func (p *process) lookAfter(l *link, owner wire.ID, now time.Time) bool {
 	status := p.live.Status(owner)
-	if owner == p.node.id || owner == l.owner || status == 0 || status == liveness.Left || !l.asked.AllowN(now, 1) {
+	if owner == p.node.id || owner == l.Owner || status == 0 || status == liveness.Left || !l.asked.AllowN(now, 1) {
 		return false
 	}
 	beats := l.beats
@@ -75,7 +75,7 @@ func (p *process) lookAfter(l *link, owner wire.ID, now time.Time) bool {
 // the beat.
 func (p *process) hasten(now time.Time) {
 	for _, l := range p.links {
-		if l != nil && l.beats != nil && (l.beats.talk.Waits() || p.live.Urgent(l.owner)) && l.beats.extra.AllowN(now, 1) {
+		if l != nil && l.beats != nil && (l.beats.talk.Waits() || p.live.Urgent(l.Owner)) && l.beats.extra.AllowN(now, 1) {
 			p.sendBeat(l, now)
 		}
 	}

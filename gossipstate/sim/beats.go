@@ -1,127 +1,67 @@
 package sim
 
 import (
-	"cmp"
 	"time"
 
 	"golang.org/x/time/rate"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-const (
-	beatTimeout = 30 * time.Second // for one frame: three of the slowest beats
-
-	neighboursWanted = 4 // beat streams that a node opens until it has so many
-	neighboursMax    = 8 // beat streams that it keeps when others open them
-	beatRetry        = 3 * time.Second
-
-	frameRate  = 10 // frames a second on one stream
-	frameBurst = 20 // at one time: what the network may have held back
-)
-
 // beatLink is a running beat stream with a neighbour, at one of its sides.
 type beatLink struct {
-	p        *process
-	link     *link
-	stream   *stream
-	opened   bool // by this node
-	returned bool // to the place that was held for it
-	hello    bool // theirs has come
-	greeted  bool // ours has gone
-	same     bool // its last fingerprints were ours
-	talk     liveness.Stream
-	rate     *rate.Limiter // of its frames
-	extra    *rate.Limiter // of frames that are sent sooner than the next beat
-	began    time.Time     // when it was admitted
-	heard    time.Time     // when its last frame came
-	interval time.Duration // of its beats, as signed
+	policy.BeatStream
+	p         *process
+	link      *link
+	stream    *stream
+	helloSent bool
+	talk      liveness.Stream
+	rate      *rate.Limiter // limits the neighbour's frames
+	extra     *rate.Limiter // limits the frames that are sent before the next beat is due
 }
-
-// late says whether a beat is overdue.
-func (b *beatLink) late(now time.Time) bool { return now.Sub(b.heard) >= b.interval*3/2 }
 
 // openBeats opens beat streams while there are too few.
 func (p *process) openBeats(now time.Time) {
 	if !p.takesPart() {
 		return
 	}
-	for running := p.neighbours(); running < neighboursWanted; running++ {
-		l := p.toAsk(now)
-		if l == nil {
-			return
-		}
-		l.beatsAt = now.Add(beatRetry + time.Duration(p.rng.Int64N(int64(beatRetry))))
+	for _, peer := range p.neighbours.Open(p.view()) {
+		p.neighbours.Opened() // opening a stream takes no time here
+		l := p.linkTo(peer.Owner)
 		b := p.newBeatLink(l, true)
 		b.stream = l.open(b, (*process).serveBeats)
 		p.sendBeat(l, now)
 	}
 }
 
-// toAsk is a peer that may be asked for beats now, or nil. Who has just ended them comes last.
-func (p *process) toAsk(now time.Time) *link {
-	may := func(l *link) bool { return l.beats == nil && !l.peer.follows && !now.Before(l.beatsAt) }
-	if l := p.randomLink(func(l *link) bool { return may(l) && now.Sub(l.parted) >= liveness.GuestReturn }); l != nil {
-		return l
-	}
-	return p.randomLink(may)
-}
-
-// spareBeats gives up a beat stream now and then, while there are more than this node wants.
-func (p *process) spareBeats(now time.Time) {
-	punctual := func(l *link) bool { return l.beats != nil && !l.beats.late(now) }
-	if !p.surplus.Due(p.countLinks(punctual)-neighboursWanted, now, p.rng) {
-		return
-	}
-	if l := p.randomLink(func(l *link) bool { return punctual(l) && l.beats.dispensable(now) }); l != nil {
-		if !l.beats.opened {
-			l.heldUntil = now.Add(liveness.GuestReturn)
-		}
-		p.endBeats(l, liveness.Released)
+// dropExcess drops an excess neighbour, if one is due.
+func (p *process) dropExcess() {
+	if peer := p.neighbours.Excess(p.view()); peer != nil {
+		p.endBeats(p.linkTo(peer.Owner), liveness.Released)
 	}
 }
-
-// dispensable says whether b may be given up: see liveness.GuestStay.
-func (b *beatLink) dispensable(now time.Time) bool {
-	senior := func(l *link) bool {
-		return l.beats != nil && !l.beats.opened && cmp.Or(l.beats.began.Compare(b.began), l.owner.Compare(b.link.owner)) < 0
-	}
-	return b.hello && (b.opened || !b.returned && now.Sub(b.began) >= liveness.GuestStay && b.p.countLinks(senior) >= neighboursWanted)
-}
-
-// placed says whether l has a beat stream, or a place is held for one.
-func (l *link) placed(now time.Time) bool { return l.beats != nil || now.Before(l.heldUntil) }
 
 // takesPart says whether this node beats: it has published, does not leave, and its identity is its own.
 func (p *process) takesPart() bool {
 	return p.me.Published && p.me.Status != wire.Leaving && !p.me.Conflict
 }
 
-func (p *process) newBeatLink(l *link, opened bool) *beatLink {
-	now := p.s.now()
-	l.beats = &beatLink{
-		p: p, link: l, opened: opened, began: now, returned: now.Before(l.heldUntil), heard: now, interval: p.me.Interval,
-		rate: rate.NewLimiter(frameRate, frameBurst), extra: rate.NewLimiter(extraRate, extraBurst),
-	}
+func (p *process) newBeatLink(l *link, outbound bool) *beatLink {
+	l.beats = &beatLink{p: p, link: l, rate: rate.NewLimiter(policy.FrameRate, policy.FrameBurst), extra: rate.NewLimiter(extraRate, extraBurst)}
+	l.StartBeats(&l.beats.BeatStream, outbound, p.me.Interval, p.s.now())
 	return l.beats
 }
 
-// serveBeats takes a beat stream that the other side opened, if it is admitted. When both sides opened one, that of the
-// smaller owner stays.
+// serveBeats accepts an inbound beat stream. It returns nil if the stream is refused.
 func (p *process) serveBeats(st *stream) receiver {
-	l, now := st.linkOf(p), p.s.now()
-	switch {
-	case !p.has(l) || !p.takesPart():
+	l := st.linkOf(p)
+	if !p.has(l) || !p.takesPart() || !p.neighbours.Admits(p.view(), l.Peer, false) {
 		return nil
-	case !l.placed(now) && p.countLinks(func(l *link) bool { return l.placed(now) }) >= neighboursMax:
-		return nil
-	case l.beats != nil:
-		// One that is quiet may belong to a process that was.
-		if oursStays := p.node.id.Compare(l.owner) < 0; l.beats.opened && oursStays && !l.beats.late(now) {
-			return nil
-		}
+	}
+	if l.beats != nil {
 		l.beats.stream.reset(l.side)
 	}
 	b := p.newBeatLink(l, false)
@@ -132,19 +72,6 @@ func (p *process) serveBeats(st *stream) receiver {
 		}
 	})
 	return b
-}
-
-func (p *process) neighbours() int {
-	return p.countLinks(func(l *link) bool { return l.beats != nil })
-}
-
-func (p *process) countLinks(which func(*link) bool) (n int) {
-	for _, l := range p.links {
-		if l != nil && which(l) {
-			n++
-		}
-	}
-	return n
 }
 
 // scheduleBeats has the next own beat go to every neighbour when it is due.
@@ -170,13 +97,13 @@ func (p *process) sendBeat(l *link, now time.Time) {
 	p.renewBeats(now)
 	b := l.beats
 	var hello *wire.BeatHello
-	if !b.greeted {
+	if !b.helloSent {
 		hello = &wire.BeatHello{Salt: l.salt, Topics: topicNames[:]}
-		b.greeted = true
+		b.helloSent = true
 	}
 	own := liveness.Own{Chain: p.me.Chain, Beat: p.me.Beat(now)}
 	_, own.Digest, _ = p.topic[members].state.Digest(p.node.id)
-	f := b.talk.Frame(p.live, l.owner, &own, hello, p.fingerprints(l), now)
+	f := b.talk.Frame(p.live, l.Owner, &own, hello, p.fingerprints(l), now)
 	if p.node.replays {
 		f.Beats = p.addOld(f.Beats)
 	}
@@ -188,7 +115,7 @@ func (p *process) sendBeat(l *link, now time.Time) {
 // fingerprints are those of this node's topics for l.
 func (p *process) fingerprints(l *link) []uint64 {
 	all := make([]uint64, topics) // 0 until their hello: it says nothing
-	if l.beats.hello {
+	if l.beats.Greeted {
 		for i := range all {
 			all[i] = p.sketch(l, i).Fingerprint()
 		}
@@ -242,7 +169,7 @@ func (b *beatLink) receive(frame any) {
 		p.neighbourLost(l)
 		return
 	}
-	b.heard = now
+	b.Heard = now
 	if f.Hello != nil {
 		b.begin(f.Hello, now)
 	}
@@ -253,7 +180,7 @@ func (b *beatLink) receive(frame any) {
 	b.compare(b.talk.Fingerprints(f), now)
 	b.takeBeats(f.Beats, now)
 	p.takeProbes(l, f.Probes, now)
-	p.transitions(p.live.Answers(l.owner, f.Answers, now))
+	p.transitions(p.live.Answers(l.Owner, f.Answers, now))
 }
 
 // ended implements receiver.
@@ -266,9 +193,9 @@ func (b *beatLink) ended(bool) {
 // begin takes the neighbour's hello: both salts are known, so fingerprints can be kept.
 func (b *beatLink) begin(hello *wire.BeatHello, now time.Time) {
 	l := b.link
-	b.hello = true
-	l.key = reconcile.LinkKey(b.p.node.id, l.salt, l.owner, hello.Salt)
-	b.p.live.NeighbourUp(l.owner, now)
+	b.Greeted = true
+	l.key = reconcile.LinkKey(b.p.node.id, l.salt, l.Owner, hello.Salt)
+	b.p.live.NeighbourUp(l.Owner, now)
 }
 
 // announced takes the digest that comes before the first beat under its anchor.
@@ -278,7 +205,7 @@ func (b *beatLink) announced(signed *wire.SignedDigest, now time.Time) bool {
 	if err == nil {
 		var v *wire.Verified
 		if v, err = b.p.s.verify(t, &wire.Update{Signed: *signed, Digest: digest, Previous: digest.Version}); err == nil {
-			b.interval = digest.BeatInterval
+			b.Interval = digest.BeatInterval
 			b.talk.Announced(digest.BeatAnchor)
 			// A root mismatch means that entries changed with the digest: they are pulled.
 			_, _, _ = b.p.receive(t, v, arrival{from: b.link, by: byBeat, heard: true}, now)
@@ -294,17 +221,14 @@ func (b *beatLink) compare(theirs []uint64, now time.Time) {
 	if len(theirs) != topics {
 		return // a frame without a beat
 	}
-	agrees := true
-	b.same = true
+	agrees, confirms := true, true
 	for i := range theirs {
 		same := theirs[i] == b.p.sketch(b.link, i).Fingerprint()
-		agrees, b.same = agrees && (same || theirs[i] == 0), b.same && same
+		agrees, confirms = agrees && (same || theirs[i] == 0), confirms && same
 	}
-	if agrees {
-		b.link.syncPause = 0 // the next difference is a new one
-	}
-	if b.talk.Compared(agrees, b.interval, now) {
-		b.p.wantSync(b.link, now)
+	b.link.Compared(agrees, confirms)
+	if b.talk.Compared(agrees, b.Interval, now) {
+		b.link.WantSync(now)
 	}
 }
 
@@ -314,7 +238,7 @@ func (b *beatLink) takeBeats(beats []wire.Beat, now time.Time) {
 		b.p.keep(beats)
 	}
 	for i := range beats {
-		outcome, transitions, err := b.p.live.Beat(b.link.owner, beats[i], now)
+		outcome, transitions, err := b.p.live.Beat(b.link.Owner, beats[i], now)
 		b.p.transitions(transitions)
 		if err != nil {
 			b.p.node.BeatsForged++

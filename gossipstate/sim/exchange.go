@@ -136,7 +136,7 @@ func (s *session) answerItems(last *wire.SyncItems) {
 		diff = reconcile.Compare(t.state.Items(), s.items)
 	}
 	for i := range diff.Ask {
-		diff.Ask[i].Staged = t.state.Staged(diff.Ask[i].Owner, s.link.owner)
+		diff.Ask[i].Staged = t.state.Staged(diff.Ask[i].Owner, s.link.Owner)
 	}
 	s.items, s.taking = nil, true
 	for wants := range slices.Chunk(diff.Ask, wire.MaxFrameItems) {

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -113,7 +114,7 @@ func (w *world) requireQuiet() {
 	w.t.Helper()
 	w.run(time.Minute) // what was under way
 	before := w.Total()
-	w.run(backstopRest + 2*w.cfg.AntiEntropy)
+	w.run(policy.IdleSyncEvery + 2*w.cfg.AntiEntropy)
 	after := w.Total()
 	require.Equal(w.t, before.Applied, after.Applied, w.seed())
 	require.Equal(w.t, before.Rumors, after.Rumors, w.seed())

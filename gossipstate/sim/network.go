@@ -3,8 +3,6 @@ package sim
 import (
 	"slices"
 	"time"
-
-	"github.com/p2pnode/p2pnode/gossipstate"
 )
 
 // edge is one link of the overlay, whether or not it stands.
@@ -187,10 +185,9 @@ func (s *Sim) path(a, b *node) bool {
 
 // link is what a process knows about one connected peer.
 type link struct {
-	conn  *conn
-	side  int // ours
-	peer  *node
-	owner gossipstate.ID
+	conn *conn
+	side int // ours
+	peer *node
 	linkState
 }
 

@@ -96,30 +96,25 @@ type process struct {
 	topic [topics]*topic
 	live  *liveness.Table
 	links []*link // by the node's edges; nil: not connected
-	pulls []*pull
 	me    policy.Self
 
 	keeper *keeper.Keeper // of Main; nil before the first tick
 
-	sessions     []*session
-	syncsStarted int       // of ours that run, pulls not counted
-	syncBegan    time.Time // the newest of them
-	syncsServed  int       // of others that run
-	pullsRunning int
+	peers      policy.Peers // the connected links, as package policy sees them
+	pulls      *policy.Pulls
+	syncs      *policy.Syncs
+	neighbours *policy.Neighbours
+	sessions   []*session
 
 	quarantine gossipstate.Quarantine // owners that were forgotten
 
 	dials      *liveness.Dials
 	stirred    bool // the failure detector was told something: see react
 	nextAccuse time.Time
-	surplus    liveness.Surplus // of beat streams
-	slandered  int              // members, so far
-	old        []wire.Beat      // beats that came, to replay
+	slandered  int         // members, so far
+	old        []wire.Beat // beats that came, to replay
 
-	synced        bool // one sync ended well
 	leaving       *leaving
-	lastBackstop  time.Time
-	nextBackstop  time.Time
 	nextHousework time.Time
 }
 
@@ -128,12 +123,12 @@ type topic struct {
 	index     int
 	domain    wire.Domain
 	state     *gossipstate.State
-	published wire.Version              // newest own version that went out as a rumor
-	waking    bool                      // a publication is due
-	quiet     time.Time                 // none before it
+	published wire.Version // newest own version that went out as a rumor
+	waking    bool         // a publication is due
+	quiet     time.Time    // none before it
+	window    policy.RumorWindow
 	rates     map[wire.ID]*rate.Limiter // nil: none is short of tokens
 	seen      bitset                    // rumors, by their numbers
-	newest    map[wire.ID]wire.Digest   // of owners with a gap: the newest digest seen
 	held      []moment                  // by node: what state is known to hold, to check it
 	items     *reconcile.Items          // of what state holds: the set that is reconciled
 	lost      *recovery.Inbox           // states of this node that peers have handed back
@@ -154,11 +149,15 @@ func (s *Sim) start(n *node) {
 		s: s, node: n, me: policy.Self{ID: n.id}, began: s.clock, rng: rand.New(rand.NewPCG(s.cfg.Seed, uint64(n.index)<<32|n.starts)), live: live,
 		links: make([]*link, len(n.edges)), dials: liveness.NewDials(),
 	}
+	p.pulls, p.neighbours = policy.NewPulls(p.rng), policy.NewNeighbours(n.id, policy.NeighboursWanted, p.rng)
+	p.syncs = policy.NewSyncs(policy.SyncConfig{
+		Self: n.id, AntiEntropy: s.cfg.AntiEntropy, Neighbours: policy.NeighboursWanted, Follower: n.follows,
+	}, p.rng)
 	for i, name := range topicNames {
 		domain := wire.Domain{Network: Network, Topic: name}
 		p.topic[i] = &topic{
 			index: i, domain: domain, state: gossipstate.New(gossipstate.DefaultConfig(domain)),
-			items: reconcile.NewItems(p.rng), newest: map[wire.ID]wire.Digest{}, lost: recovery.NewInbox(domain, n.id),
+			items: reconcile.NewItems(p.rng), lost: recovery.NewInbox(domain, n.id),
 		}
 	}
 	n.proc = p
@@ -243,10 +242,10 @@ func (p *process) tick() {
 		p.transitions(p.live.Tick(now))
 	}
 	p.keepKeys(now)
-	p.duePulls(now)
-	p.dueSyncs(now)
+	p.duePulls()
+	p.dueSyncs()
 	p.openBeats(now)
-	p.spareBeats(now)
+	p.dropExcess()
 	p.knockLate(now)
 	p.dials.Overdue(now)
 	p.timeouts(now)
@@ -261,7 +260,7 @@ func (p *process) housework(now time.Time) {
 	for _, t := range p.topic {
 		p.expire(t, now)
 		for owner, limiter := range t.rates {
-			if limiter.TokensAt(now) >= rumorBurst {
+			if limiter.TokensAt(now) >= policy.RumorBurst {
 				delete(t.rates, owner)
 			}
 		}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -121,7 +122,7 @@ func (s *Sim) Leave(node int) {
 	last, _, _ := p.topic[members].state.Digest(p.node.id)
 	for _, l := range p.links {
 		if l != nil {
-			p.startSession(l, &session{tell: last.Version, done: func(_ *session, ok bool) { p.told(ok) }})
+			p.startSession(l, &session{tell: last.Version, done: func(r policy.SessionResult) { p.told(r.OK) }})
 		}
 	}
 	p.leftAlone()

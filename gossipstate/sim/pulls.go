@@ -1,124 +1,45 @@
+// This file runs the pulls that policy.Pulls schedules.
+
 package sim
 
 import (
-	"slices"
 	"time"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-const (
-	pullHold     = 100 * time.Millisecond // an early rumor waits for the one before it
-	pullPauseMin = time.Second
-	pullPauseMax = 5 * time.Minute
-	maxPulls     = 1024
-	maxPullTries = 8 // then the backstop has it
-)
-
-// pull fetches one owner's copy after a gap: first from the peer its digest came from, one at a time.
-type pull struct {
-	topic      *topic
-	owner      wire.ID
-	from       *link // nil or gone: any
-	due        time.Time
-	pause      time.Duration
-	tries      int
-	mismatches int // updates since that did not match
-	running    bool
-	dropped    bool // what was missing has come
+// key names owner's copy on this topic for package policy.
+func (t *topic) key(owner wire.ID) policy.Key {
+	return policy.Key{Topic: topicNames[t.index], Owner: owner}
 }
 
-// requestPullOf pulls what u announced: at once when it has no entries, else after a hold. False when too many wait.
-func (p *process) requestPullOf(t *topic, u *wire.Update, from *link, now time.Time) bool {
-	if len(u.Entries) > 0 {
-		now = now.Add(pullHold)
-	}
-	return p.requestPull(t, u.Digest.Owner, from, now) != nil
+// requestPull schedules a pull of owner's copy at due. It reports whether the pull is pending.
+func (p *process) requestPull(t *topic, owner wire.ID, from *link, due time.Time) bool {
+	return p.pulls.Request(p.view(), t.key(owner), from.Owner, due)
 }
 
-// pullAfterMismatch follows a root mismatch: a fork, or an owner that lost its store. False when too many wait.
-func (p *process) pullAfterMismatch(t *topic, owner wire.ID, from *link, now time.Time) bool {
-	pl := p.requestPull(t, owner, from, now)
-	if pl == nil {
-		return false
-	}
-	pl.mismatches++
-	pl.from = from // it has what does not match: others may not
-	return true
-}
-
-func (p *process) requestPull(t *topic, owner wire.ID, from *link, due time.Time) *pull {
-	for _, pl := range p.pulls {
-		if pl.topic == t && pl.owner == owner {
-			return pl
+// duePulls starts the pulls that are due. A pull from a peer that is not connected fails at once.
+func (p *process) duePulls() {
+	for _, a := range p.pulls.Due(p.view()) {
+		p.node.Pulls++
+		t := p.topic[topicOf(a.Topic)]
+		done := func(result policy.SessionResult) {
+			var held *wire.Digest
+			if d, _, ok := t.state.Digest(a.Owner); ok {
+				held = &d
+			}
+			p.pulls.Done(a, result, held, p.s.now())
 		}
-	}
-	if len(p.pulls) >= maxPulls {
-		return nil
-	}
-	pl := &pull{topic: t, owner: owner, from: from, due: due, pause: pullPauseMin / 2}
-	p.pulls = append(p.pulls, pl)
-	return pl
-}
-
-// dropPull forgets the pull of an owner.
-func (p *process) dropPull(t *topic, owner wire.ID) {
-	p.pulls = slices.DeleteFunc(p.pulls, func(pl *pull) bool {
-		pl.dropped = pl.dropped || pl.topic == t && pl.owner == owner
-		return pl.dropped
-	})
-}
-
-func (p *process) duePulls(now time.Time) {
-	for _, pl := range slices.Clone(p.pulls) {
-		if pl.running || pl.dropped || now.Before(pl.due) || p.pullsRunning >= maxSyncsStarted {
+		from := p.linkTo(a.From)
+		if from == nil {
+			done(policy.SessionResult{})
 			continue
 		}
-		from := pl.from
-		if pl.tries > 0 && pl.mismatches == 0 || from == nil || !p.has(from) {
-			from = p.randomLink(func(*link) bool { return true })
+		want := t.wantOf(a.Owner, from)
+		if a.Snapshot {
+			want.Generation, want.Version = 0, 0
 		}
-		p.startPull(pl, from)
+		p.startSession(from, &session{pull: &want, topic: t.index, done: done})
 	}
-}
-
-// startPull asks from for the owner's copy; from is nil when nobody is connected.
-func (p *process) startPull(pl *pull, from *link) {
-	pl.running = true
-	pl.tries++
-	p.pullsRunning++
-	p.node.Pulls++
-	if from == nil {
-		p.pullDone(pl, false)
-		return
-	}
-	want := pl.topic.wantOf(pl.owner, from)
-	done := func(s *session, ok bool) { p.pullDone(pl, ok && s.repaired > 0) }
-	p.startSession(from, &session{pull: &want, topic: pl.topic.index, done: done})
-}
-
-// pullDone ends one try. One that brought nothing is tried again after a longer pause, from another peer.
-func (p *process) pullDone(pl *pull, repaired bool) {
-	p.pullsRunning--
-	pl.running = false
-	if pl.dropped {
-		return
-	}
-	if repaired && pl.topic.lags(pl.owner) {
-		repaired = false // it brought something, not all
-	}
-	if repaired || pl.tries >= maxPullTries {
-		delete(pl.topic.newest, pl.owner)
-		p.dropPull(pl.topic, pl.owner)
-		return
-	}
-	pl.pause = min(2*pl.pause, pullPauseMax)
-	pl.due = p.s.now().Add(pl.pause)
-}
-
-// lags says whether a newer digest of owner was seen than is held.
-func (t *topic) lags(owner wire.ID) bool {
-	seen, ok := t.newest[owner]
-	held, _, have := t.state.Digest(owner)
-	return ok && (!have || held.Compare(&seen) < 0)
 }

@@ -74,7 +74,7 @@ func (s *Sim) delay() time.Duration {
 // refuses. A frozen one is let alone: its kernel answers.
 func (p *process) knockLate(now time.Time) {
 	for _, l := range p.links {
-		if l == nil || l.beats == nil || now.Sub(l.beats.heard) < l.beats.interval*5/4 || now.Sub(l.knocked) < 2*l.beats.interval {
+		if l == nil || l.beats == nil || now.Sub(l.beats.Heard) < l.beats.Interval*5/4 || now.Sub(l.knocked) < 2*l.beats.Interval {
 			continue
 		}
 		l.knocked = now
@@ -101,7 +101,7 @@ func (p *process) neighbourLost(l *link) {
 	if l.beats == nil {
 		return
 	}
-	l.parted = p.s.now()
+	l.BeatsLost(p.s.now())
 	p.endBeats(l, liveness.ConnectionLost)
 	if !p.has(l) {
 		p.redial(l)
@@ -120,33 +120,34 @@ func (p *process) neighbourLost(l *link) {
 func (p *process) endBeats(l *link, why liveness.Loss) {
 	b := l.beats
 	l.beats = nil
+	p.neighbours.Ended(p.view(), l.Peer)
 	p.unsketch(l)
 	b.stream.reset(l.side)
-	p.transitions(p.live.NeighbourDown(l.owner, liveness.ConnectionLost, p.s.now()))
+	p.transitions(p.live.NeighbourDown(l.Owner, liveness.ConnectionLost, p.s.now()))
 	if why != liveness.ConnectionLost {
-		p.transitions(p.live.NeighbourDown(l.owner, why, p.s.now()))
+		p.transitions(p.live.NeighbourDown(l.Owner, why, p.s.now()))
 	}
 }
 
 // redial finds out what became of a neighbour. When there are too many dials its silence will show it.
 func (p *process) redial(l *link) {
 	now := p.s.now()
-	p.dial(liveness.Inquiry{Owner: l.owner, Until: now.Add(2 * liveness.DialTimeout), Tell: func(answer liveness.Answer, _ time.Time) {
+	p.dial(liveness.Inquiry{Owner: l.Owner, Until: now.Add(2 * liveness.DialTimeout), Tell: func(answer liveness.Answer, _ time.Time) {
 		p.probed(l, answer.Loss())
 	}}, now)
 }
 
 // probed tells the failure detector what became of a neighbour that was lost, unless it is back.
 func (p *process) probed(l *link, verdict liveness.Loss) {
-	if current := p.linkTo(l.owner); current == nil || current.beats == nil {
-		p.transitions(p.live.NeighbourDown(l.owner, verdict, p.s.now()))
+	if current := p.linkTo(l.Owner); current == nil || current.beats == nil {
+		p.transitions(p.live.NeighbourDown(l.Owner, verdict, p.s.now()))
 	}
 }
 
 // linkTo is the link to owner, nil when it is not connected.
 func (p *process) linkTo(owner wire.ID) *link {
 	for _, l := range p.links {
-		if l != nil && l.owner == owner {
+		if l != nil && l.Owner == owner {
 			return l
 		}
 	}

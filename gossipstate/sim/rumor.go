@@ -7,13 +7,8 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
-)
-
-const (
-	rumorRate    = 20  // rumors a second of one owner
-	rumorBurst   = 100 // at one time
-	publishEvery = 50 * time.Millisecond
 )
 
 // rumor is one message on the gossip topic, as its author made it.
@@ -26,7 +21,7 @@ type rumor struct {
 	verified *wire.Verified // nil: not yet, or not to be kept
 }
 
-// wakePublisher has this node's changes of t go out: the first at once, then what has gathered every publishEvery.
+// wakePublisher has this node's changes of t go out: the first at once, then what has gathered in each window.
 func (p *process) wakePublisher(t *topic) {
 	if t.waking {
 		return
@@ -37,14 +32,15 @@ func (p *process) wakePublisher(t *topic) {
 
 func (p *process) publish(t *topic) {
 	t.waking = false
-	t.quiet = p.s.now().Add(publishEvery)
 	d, _, held := t.state.Digest(p.node.id)
 	if !held || d.Version <= t.published || p.s.cfg.NoRumors {
+		t.quiet = p.s.now().Add(t.window.Next(0, 0))
 		return
 	}
 	u, _ := t.state.Rumor(p.node.id, t.published)
 	t.published = d.Version
 	r := &rumor{number: p.s.rumors, topic: t.index, author: p.node, data: wire.MarshalUpdate(&u), at: p.s.clock}
+	t.quiet = p.s.now().Add(t.window.Next(policy.RumorLoad(&u, len(r.data)), 0))
 	p.s.rumors++
 	p.s.spread.Published++
 	if p.s.capture {
@@ -146,7 +142,7 @@ func (p *process) takeRumor(t *topic, v *wire.Verified, from *link) bool {
 	}
 	limiter := t.rates[owner]
 	if limiter == nil {
-		limiter = rate.NewLimiter(rumorRate, rumorBurst)
+		limiter = rate.NewLimiter(policy.RumorRate, policy.RumorBurst)
 		if t.rates == nil {
 			t.rates = map[wire.ID]*rate.Limiter{}
 		}

@@ -5,17 +5,9 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
-)
-
-const (
-	syncTimeout     = 10 * time.Second // for one frame
-	syncRate        = 5                // sessions a second that one peer may open
-	syncBurst       = 20
-	maxSyncsStarted = 8
-	maxSyncsServed  = 64
-	maxServedPeer   = 8 // of one peer
 )
 
 // session is one end of a sync stream. The initiator asks, the responder answers; both apply what they get.
@@ -44,13 +36,11 @@ type session struct {
 	given    int                     // frames of updates sent
 	heard    time.Time               // when its last frame came
 
-	mismatched bool // the last update did not lead to its digest
-
 	// Of the initiator.
-	done  func(s *session, ok bool) // once, at the end; nil at the responder
-	pull  *wire.Want                // what it asks for; nil: everything that differs
-	tell  wire.Version              // at the end, ask whether this node's members are held at it; 0: do not
-	topic int                       // that is under way; -1 before the first
+	done  func(policy.SessionResult) // once, at the end; nil at the responder
+	pull  *wire.Want                 // what it asks for; nil: everything that differs
+	tell  wire.Version               // at the end, ask whether this node's members are held at it; 0: do not
+	topic int                        // that is under way; -1 before the first
 	wants []wire.Want
 
 	resuming bool // the rest of updates in parts was asked for
@@ -87,13 +77,10 @@ func (s *session) greet(keyed bool) {
 // serveSync is the responder of a new stream, if it is admitted.
 func (p *process) serveSync(st *stream) receiver {
 	l := st.linkOf(p)
-	if !p.has(l) || p.syncsServed >= maxSyncsServed || l.serving >= maxServedPeer || !l.served.AllowN(p.s.now(), 1) {
+	if !p.has(l) || !p.syncs.Serve(p.view(), l.Peer) {
 		p.node.SyncsRefused++
 		return nil
 	}
-	l.syncBegins()
-	p.syncsServed++
-	l.serving++
 	l.sessions++
 	s := &session{p: p, link: l, stream: st, heard: p.s.now()}
 	p.sessions = append(p.sessions, s)
@@ -102,9 +89,6 @@ func (p *process) serveSync(st *stream) receiver {
 
 // linkOf is p's link to the other side.
 func (st *stream) linkOf(p *process) *link { return st.conn.links[st.conn.edge.side(p.node)] }
-
-// progressed says whether the session made a difference, so that another one is worth while when it broke.
-func (s *session) progressed() bool { return s.repaired+s.staged+s.given > 0 }
 
 func (s *session) send(f *wire.SyncFrame) {
 	n := s.stream.send(s.link.side, f, len(wire.MarshalSyncFrame(f)))
@@ -132,11 +116,12 @@ func (s *session) over(ok bool) {
 	s.link.sessions--
 	s.p.unsketch(s.link)
 	if s.done == nil {
-		s.p.syncsServed--
-		s.link.serving--
+		if s.p.syncs.ServeDone(s.link.Peer) {
+			s.p.dueSyncs()
+		}
 		return
 	}
-	s.done(s, ok)
+	s.done(policy.SessionResult{OK: ok, Repaired: s.repaired, Staged: s.staged, Sent: s.given})
 }
 
 // ended implements receiver. A responder is done when the initiator closes; an initiator never is.
@@ -145,12 +130,12 @@ func (s *session) ended(clean bool) { s.over(clean && s.done == nil) }
 // timeouts breaks sessions and beat streams on which nothing came for too long.
 func (p *process) timeouts(now time.Time) {
 	for _, s := range slices.Clone(p.sessions) {
-		if now.Sub(s.heard) > syncTimeout {
+		if now.Sub(s.heard) > policy.SyncTimeout {
 			s.finish(false)
 		}
 	}
 	for _, l := range p.links {
-		if l != nil && l.beats != nil && now.Sub(l.beats.heard) > beatTimeout {
+		if l != nil && l.beats != nil && now.Sub(l.beats.Heard) > policy.BeatTimeout {
 			p.neighbourLost(l)
 		}
 	}
@@ -188,7 +173,7 @@ func (s *session) fault() {
 }
 
 func (s *session) hello(h *wire.SyncHello) {
-	s.link.key = reconcile.LinkKey(s.p.node.id, s.link.salt, s.link.owner, h.Salt)
+	s.link.key = reconcile.LinkKey(s.p.node.id, s.link.salt, s.link.Owner, h.Salt)
 	s.theirs = h.Topics
 	switch {
 	case s.done == nil:
@@ -236,10 +221,7 @@ func (s *session) begun(t *topic) []wire.Want {
 
 // wantOf is what to ask the peer of l for, to have what it has newer of owner.
 func (t *topic) wantOf(owner wire.ID, l *link) wire.Want {
-	want := wire.Want{Owner: owner}
-	if l != nil {
-		want.Staged = t.state.Staged(owner, l.owner)
-	}
+	want := wire.Want{Owner: owner, Staged: t.state.Staged(owner, l.Owner)}
 	if d, _, held := t.state.Digest(owner); held {
 		want.Generation, want.Version = d.Generation, d.Version
 	}
@@ -261,7 +243,7 @@ func (s *session) answered(f *wire.SyncFrame) {
 		items := f.Items.Items
 		s.finish(len(items) == 1 && items[0].Version >= s.tell)
 	case f.Done && s.pull != nil:
-		s.pulled()
+		s.finish(true)
 	case f.Done && s.resuming:
 		s.resuming = false
 		s.findDifference()
@@ -272,16 +254,6 @@ func (s *session) answered(f *wire.SyncFrame) {
 	default:
 		s.fault()
 	}
-}
-
-// pulled ends a pull. When the delta did not match, the owner has lost its store or is of two minds: a snapshot settles it.
-func (s *session) pulled() {
-	if s.mismatched && s.pull.Version > 0 {
-		*s.pull = wire.Want{Owner: s.pull.Owner}
-		s.send(&wire.SyncFrame{Wants: &wire.SyncWants{Topic: topicNames[s.topic], Wants: []wire.Want{*s.pull}}})
-		return
-	}
-	s.finish(true)
 }
 
 // asked is what the responder does with a frame.
@@ -323,7 +295,7 @@ func topicOf(name string) int { return slices.Index(topicNames[:], name) }
 func (s *session) sendUpdates(topic int, wants []wire.Want, once bool) {
 	const room = 1 << 10 // for what surrounds an update in its frame
 	for _, want := range wants {
-		if d, _, held := s.p.topic[topic].state.Digest(want.Owner); once && held && !s.link.gives(topic, &d) {
+		if d, _, held := s.p.topic[topic].state.Digest(want.Owner); once && held && !s.link.ShouldSend(topicNames[topic], &d) {
 			continue
 		}
 		age := s.p.age(want.Owner).Truncate(time.Millisecond)
@@ -344,7 +316,6 @@ func (s *session) takeUpdate(u *wire.SyncUpdate) {
 		return
 	}
 	outcome, _, err := s.p.receive(t, v, arrival{from: s.link, by: bySync, age: u.Age}, s.p.s.now())
-	s.mismatched = err != nil
 	switch {
 	case err != nil:
 	case outcome == gossipstate.Applied:
