@@ -30,7 +30,7 @@ func (n *Node) guard(h host.Host) (host.Host, error) {
 	}
 	var err error
 	if n.gate, err = replica.NewGate(n.info.Authorities...); err != nil {
-		return h, NewError(CodeBadPeerID, err, "network.authorities: "+err.Error(), "name the peer ids of p2pnode nodes")
+		return h, NewError(CodeBadPeerID, err, "network.authorities: "+err.Error(), "list the peer ids of p2pnode nodes")
 	}
 	return n.gate.Guard(h), nil
 }
@@ -117,18 +117,18 @@ func (n *Node) accessProblems(list replica.AccessList) []Problem {
 		return nil
 	case !list.Held:
 		return []Problem{{
-			Level: "warn", Code: CodeNoAccessList, Detail: "no authority's access list has come yet: nobody is known to be a member",
+			Level: "warn", Code: CodeNoAccessList, Detail: "no access list has been received from an authority yet, so no peer is known to be a member",
 			Hint: "p2pnode errors " + CodeNoAccessList,
 		}}
 	case list.Role == "":
 		return []Problem{{
 			Level: "error", Code: CodeNotAdmitted,
 			Detail: fmt.Sprintf("network %q admits only members; %s is not one of them", n.cfg.Network.Name, n.info.ID),
-			Hint:   fmt.Sprintf("ask its authority to run p2pnode access grant %s", n.info.ID),
+			Hint:   fmt.Sprintf("ask an authority to run p2pnode access grant %s", n.info.ID),
 		}}
 	case list.Forgotten:
 		return []Problem{{
-			Level: "error", Code: CodeForgotten, Detail: "an authority has forgotten this node: nobody hears it", Hint: "start it again",
+			Level: "error", Code: CodeForgotten, Detail: "an authority has forgotten this node, so its peers ignore it", Hint: "restart the node",
 		}}
 	}
 	return nil

@@ -32,8 +32,8 @@ func (n *Node) checkForClone(ctx context.Context, checked chan<- struct{}) error
 	clone, settled := n.findClone(ctx, own)
 	if clone != nil {
 		return NewError(CodeIdentityConflict, replica.ErrIdentityConflict,
-			fmt.Sprintf("the bootstrap node at %s has this node's identity key; this node does not start", clone),
-			"this data directory is a copy of that node's: make a new key here with 'p2pnode init --force'")
+			fmt.Sprintf("the bootstrap node at %s has this node's identity key; refusing to start", clone),
+			"this data directory is a copy of that node's: create a new key here with 'p2pnode init --force'")
 	}
 	close(checked)
 	for pause := cloneCheckMin; !settled; pause = min(2*pause, cloneCheckMax) {
@@ -64,7 +64,7 @@ func (n *Node) findClone(ctx context.Context, own map[string]bool) (clone multia
 		case errors.Is(err, replica.ErrIdentityConflict):
 			return addr, true
 		default:
-			n.log.Debug("a bootstrap address with this node's id does not answer", "address", addr, "error", err)
+			n.log.Debug("a bootstrap address with this node's id is not reachable", "address", addr, "error", err)
 			settled = false
 		}
 	}

@@ -140,7 +140,7 @@ type Witness struct {
 	Why     string   `json:"why,omitempty"`        // it did not answer to the end
 }
 
-var errBusy = errors.New("has just dialled back for others, or for this node")
+var errBusy = errors.New("is rate-limiting dial-back requests")
 
 // askDialback asks a connected peer to dial this node back, and once more when it has just done so.
 func (n *Node) askDialback(ctx context.Context, id peer.ID) Witness {
@@ -173,7 +173,7 @@ func (n *Node) hearDialback(ctx context.Context, id peer.ID, w *Witness) error {
 	answer := json.NewDecoder(io.LimitReader(s, dialbackBytes))
 	var g greeting
 	if err := answer.Decode(&g); err != nil {
-		return fmt.Errorf("%s does not dial back now: %w", id, err)
+		return fmt.Errorf("%s did not answer the dial-back request: %w", id, err)
 	}
 	middle := began.Add(time.Since(began) / 2) // of the way there and back
 	ahead := middle.Sub(time.UnixMilli(g.Clock)).Seconds()
@@ -184,7 +184,7 @@ func (n *Node) hearDialback(ctx context.Context, id peer.ID, w *Witness) error {
 	}
 	var dials []Dial
 	if err := answer.Decode(&dials); err != nil {
-		return fmt.Errorf("%s did not say what came of its dials: %w", id, err)
+		return fmt.Errorf("%s did not report its dial results: %w", id, err)
 	}
 	w.Dials = append(w.Dials, dials[:min(len(dials), dialbackAddrs)]...)
 	return nil

@@ -59,7 +59,7 @@ func (n *Node) describe(ctx context.Context) error {
 		case ctx.Err() != nil || errors.Is(err, replica.ErrStopped):
 			return err
 		default: // a full disk, say: what others know of this node still serves
-			n.log.Warn("others are not told this node's present addresses; trying again", "error", err, "in", describePause)
+			n.log.Warn("cannot publish this node's addresses; will retry", "error", err, "in", describePause)
 			again = time.After(describePause)
 		}
 	}

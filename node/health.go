@@ -156,18 +156,18 @@ func (n *Node) startedCheck() Check {
 	}
 	c := Check{Name: "started", Status: CheckFail, Detail: "the node is starting"}
 	if b := n.bootstrap.State(); b.Wanted+len(n.remembered) > 0 {
-		c.Detail = fmt.Sprintf("the node is starting: it waits up to %s for a first sync; %s", firstSync, sources(b, len(n.remembered)))
+		c.Detail = fmt.Sprintf("the node is starting: waiting up to %s for the first sync; %s", firstSync, sources(b, len(n.remembered)))
 	}
 	return c
 }
 
 // stoppedCheck is what is left to say when the replica does not answer.
 func stoppedCheck(err error) Check {
-	return Check{Name: "started", Status: CheckFail, Detail: fmt.Sprintf("the node does not answer: %v", err)}
+	return Check{Name: "started", Status: CheckFail, Detail: fmt.Sprintf("the node is not responding: %v", err)}
 }
 
 func identityCheck(i replica.Identity) Check {
-	c := Check{Name: "identity", Status: CheckOK, Detail: "no other node was seen to use it"}
+	c := Check{Name: "identity", Status: CheckOK, Detail: "no duplicate identity detected"}
 	for _, p := range identityProblems(i) {
 		if p.Code == CodeIdentityConflict {
 			c.Status, c.Detail, c.Hint = CheckWarn, p.Detail, p.Hint
@@ -186,7 +186,7 @@ func keyCheck(file string, self peer.ID) Check {
 	var fault *Error
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		c.Detail, c.Hint = file+" is gone: the next start would make a new identity", "restore it from a backup"
+		c.Detail, c.Hint = file+" is missing: the next start would create a new identity", "restore it from a backup"
 		return c
 	case errors.As(err, &fault):
 		c.Detail, c.Hint = fault.Detail, fault.Hint
@@ -196,7 +196,7 @@ func keyCheck(file string, self peer.ID) Check {
 		return c
 	}
 	if id, err := peer.IDFromPrivateKey(key); err != nil || id != self {
-		c.Detail, c.Hint = file+" holds another key than the one this node runs with", "restore it from a backup"
+		c.Detail, c.Hint = file+" contains a different key from the one this node is using", "restore it from a backup"
 		return c
 	}
 	c.Status, c.Detail = CheckOK, "key readable"
@@ -218,7 +218,7 @@ func (n *Node) diskCheck(fault error) Check {
 		e := StorageError(n.cfg.DataDir, fault)
 		c.Status, c.Detail, c.Hint = CheckFail, e.Detail, e.Hint
 	case errors.Is(err, errors.ErrUnsupported):
-		c.Detail = "the newest write is on disk"
+		c.Detail = "the last write reached the disk"
 	case err != nil:
 		c.Status, c.Detail = CheckFail, err.Error()
 	case free < minFree:
@@ -244,7 +244,7 @@ func syncCheck(synced bool, b bootstrap.State, remembered int) Check {
 	case synced:
 		c.Detail = "has synced with a peer"
 	case b.Wanted == 0:
-		c.Detail = "no bootstrap peers: the first of its network"
+		c.Detail = "no bootstrap peers: this is the first node of its network"
 		if remembered > 0 {
 			c.Detail = "no sync with a peer yet; " + sources(b, remembered)
 		}
@@ -261,9 +261,9 @@ func clockCheck(members []replica.Member, limit time.Duration) Check {
 	if own == nil {
 		return c
 	}
-	c.Detail = fmt.Sprintf("%s against members' median (limit %s)", signed(*own), roughly(limit))
+	c.Detail = fmt.Sprintf("%s from the members' median (limit %s)", signed(*own), roughly(limit))
 	if own.Abs() >= limit {
-		c.Status, c.Hint = CheckWarn, "turn on NTP on the machine that is wrong: timedatectl set-ntp true"
+		c.Status, c.Hint = CheckWarn, "enable NTP on the machine whose clock is wrong: timedatectl set-ntp true"
 	}
 	return c
 }
@@ -289,13 +289,13 @@ func membershipCheck(m MemberCount) Check {
 	return c
 }
 
-const unreachableHint = "see whether this machine is online, the bootstrap peers run, and their addresses in network.bootstrap are right"
+const unreachableHint = "check that this machine is online, that the bootstrap peers are running, and that network.bootstrap is correct"
 
 // bootstrapCheck fails once an attempt at the bootstrap peers was in vain and none is connected, unless one is only not needed.
 func bootstrapCheck(b bootstrap.State, now time.Time) Check {
 	c := Check{Name: "bootstrap", Status: CheckOK, Detail: connected(b)}
 	if b.Wanted == 0 {
-		c.Detail = "none is wanted"
+		c.Detail = "none configured"
 		return c
 	}
 	c.Lines = failures(b)
@@ -312,7 +312,7 @@ func bootstrapCheck(b bootstrap.State, now time.Time) Check {
 	}
 	c.Detail += " for " + roughly(now.Sub(b.Alone))
 	if len(b.Failures) == 0 {
-		c.Status, c.Detail = CheckWarn, c.Detail+"; they are being dialled"
+		c.Status, c.Detail = CheckWarn, c.Detail+"; dialling"
 	}
 	return c
 }
@@ -323,9 +323,9 @@ func sources(b bootstrap.State, remembered int) string {
 	case remembered == 0:
 		return connected(b)
 	case b.Wanted == 0:
-		return fmt.Sprintf("%d peers of an earlier run are dialled", remembered)
+		return fmt.Sprintf("dialling %d cached peers", remembered)
 	}
-	return fmt.Sprintf("%s; %d peers of an earlier run are dialled", connected(b), remembered)
+	return fmt.Sprintf("%s; dialling %d cached peers", connected(b), remembered)
 }
 
 func connected(b bootstrap.State) string {

@@ -150,7 +150,7 @@ func (n *Node) listenable(addrs []multiaddr.Multiaddr) ([]multiaddr.Multiaddr, e
 func checkPort(addr multiaddr.Multiaddr) error {
 	kind, hostport, err := manet.DialArgs(addr)
 	if err != nil {
-		return NewError(CodeListenLost, err, fmt.Sprintf("can't listen on %s: %v", addr, err), "use /ip4/0.0.0.0/tcp/4747 or a like address")
+		return NewError(CodeListenLost, err, fmt.Sprintf("can't listen on %s: %v", addr, err), "use an address such as /ip4/0.0.0.0/tcp/4747")
 	}
 	if _, port, _ := net.SplitHostPort(hostport); port == "0" {
 		return nil
@@ -172,15 +172,15 @@ func portError(addr multiaddr.Multiaddr, err error) error {
 	_, port, _ := net.SplitHostPort(hostport)
 	switch {
 	case errors.Is(err, syscall.EADDRINUSE):
-		return NewError(CodePortInUse, err, fmt.Sprintf("port %s of %s is taken by another process", port, addr),
-			fmt.Sprintf("stop that one, or use --listen %s", withPort0(addr)))
+		return NewError(CodePortInUse, err, fmt.Sprintf("port %s of %s is in use by another process", port, addr),
+			fmt.Sprintf("stop that process, or use --listen %s", withPort0(addr)))
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		return NewError(CodeListenLost, err, fmt.Sprintf("can't listen on %s: that address is not on this machine", addr), "use /ip4/0.0.0.0/...")
 	case errors.Is(err, syscall.EACCES):
-		return NewError(CodeListenLost, err, fmt.Sprintf("can't listen on %s: this user may not use port %s", addr, port), "use a port above 1023")
+		return NewError(CodeListenLost, err, fmt.Sprintf("can't listen on %s: no permission to use port %s", addr, port), "use a port above 1023")
 	case errors.Is(err, syscall.EAFNOSUPPORT):
-		return NewError(CodeListenLost, err, fmt.Sprintf("can't listen on %s: this machine has no such kind of address", addr),
-			"choose others with --listen, or set network.listen_strict = false to go without it")
+		return NewError(CodeListenLost, err, fmt.Sprintf("can't listen on %s: this machine does not support that address family", addr),
+			"choose other addresses with --listen, or set network.listen_strict = false to skip this one")
 	default:
 		return NewError(CodeListenLost, err, fmt.Sprintf("can't listen on %s: %v", addr, err), "choose another address with --listen")
 	}
@@ -216,7 +216,7 @@ func (n *Node) checkListening(asked []multiaddr.Multiaddr) error {
 		if listens(n.info.Listen, addr) {
 			continue
 		}
-		err := portError(addr, errors.New("the host left it out"))
+		err := portError(addr, errors.New("libp2p skipped the address"))
 		if n.cfg.Network.ListenStrict {
 			return err
 		}

@@ -37,7 +37,7 @@ func LoadIdentity(file string) (crypto.PrivKey, error) {
 	}
 	if mode := info.Mode().Perm(); mode&0o077 != 0 {
 		return nil, NewError(CodeKeyPermissions, nil, fmt.Sprintf("%s can be read by other users (mode %04o)", file, mode),
-			fmt.Sprintf("chmod 600 %s; if others had access, make a new one with 'p2pnode init --force'", file))
+			fmt.Sprintf("chmod 600 %s; if it may have been copied, create a new key with 'p2pnode init --force'", file))
 	}
 	text, err := io.ReadAll(io.LimitReader(f, maxIdentity))
 	if err != nil {
@@ -45,11 +45,11 @@ func LoadIdentity(file string) (crypto.PrivKey, error) {
 	}
 	key, err := crypto.UnmarshalPrivateKey(text)
 	if err == nil && key.Type() != crypto.Ed25519 {
-		err = fmt.Errorf("it holds a key of type %s", key.Type())
+		err = fmt.Errorf("the key has type %s", key.Type())
 	}
 	if err != nil {
-		return nil, NewError(CodeKeyCorrupt, err, fmt.Sprintf("%s holds no Ed25519 key (%d bytes): %v", file, len(text), err),
-			"restore it from a backup, or make a new identity with 'p2pnode init --force'")
+		return nil, NewError(CodeKeyCorrupt, err, fmt.Sprintf("%s does not contain an Ed25519 key (%d bytes): %v", file, len(text), err),
+			"restore it from a backup, or create a new identity with 'p2pnode init --force'")
 	}
 	return key, nil
 }
@@ -59,7 +59,7 @@ func identityUnreadable(file string, cause error) error {
 	detail := fmt.Sprintf("%s: %v", file, cause)
 	if info, err := os.Stat(file); err == nil {
 		if sys, ok := info.Sys().(*syscall.Stat_t); ok && int(sys.Uid) != os.Getuid() {
-			detail = fmt.Sprintf("%s belongs to uid %d, this is uid %d: %v", file, sys.Uid, os.Getuid(), cause)
+			detail = fmt.Sprintf("%s belongs to uid %d, but this process runs as uid %d: %v", file, sys.Uid, os.Getuid(), cause)
 		}
 	}
 	return NewError(CodeKeyUnreadable, cause, detail, "")
@@ -88,7 +88,7 @@ func MakeIdentity(file string) (crypto.PrivKey, error) {
 	defer os.Remove(temp)
 	switch err := os.Link(temp, file); {
 	case errors.Is(err, fs.ErrExist):
-		return nil, NewError(CodeKeyExists, err, file+" exists already and is not overwritten", "'p2pnode init --force' moves it aside and makes a new identity")
+		return nil, NewError(CodeKeyExists, err, file+" already exists and will not be overwritten", "'p2pnode init --force' renames it and creates a new identity")
 	case err != nil:
 		return nil, identityUnwritable(file, err)
 	}
@@ -119,7 +119,7 @@ func identityUnwritable(file string, cause error) error {
 	if errors.Is(cause, syscall.ENOSPC) {
 		return NewError(CodeDiskFull, cause, "no space left to write "+file, "")
 	}
-	return NewError(CodeKeyUnreadable, cause, fmt.Sprintf("the identity %s can't be written: %v", file, cause), "give another directory with --home")
+	return NewError(CodeKeyUnreadable, cause, fmt.Sprintf("the identity %s can't be written: %v", file, cause), "choose another directory with --home")
 }
 
 func syncDir(dir string) error {

@@ -69,7 +69,7 @@ func dirLocked(dir string) error {
 		holder = fmt.Sprintf("pid %d since %s", info.PID, info.Started.Local().Format("2006-01-02 15:04"))
 	}
 	return NewError(CodeDataDirLocked, nil, fmt.Sprintf("%s is in use by %s", dir, holder),
-		"stop that node first; for a second one give --home another directory, or try 'p2pnode testnet up'")
+		"stop that node first; to run a second node, give it its own --home, or use 'p2pnode testnet up'")
 }
 
 func dirUnusable(dir string, cause error) error {
@@ -77,7 +77,7 @@ func dirUnusable(dir string, cause error) error {
 	case errors.Is(cause, syscall.ENOSPC), errors.Is(cause, syscall.EDQUOT):
 		return NewError(CodeDiskFull, cause, "no space left in "+dir, "")
 	case errors.Is(cause, fs.ErrPermission), errors.Is(cause, syscall.EROFS), errors.Is(cause, syscall.ENOTDIR):
-		return NewError(CodeStoreUnreadable, cause, fmt.Sprintf("the data directory %s can't be used: %v", dir, cause), "give another one with --home")
+		return NewError(CodeStoreUnreadable, cause, fmt.Sprintf("the data directory %s can't be used: %v", dir, cause), "choose another directory with --home")
 	default:
 		return fmt.Errorf("data directory %s: %w", dir, cause)
 	}

@@ -20,7 +20,7 @@ const metricsTimeout = time.Second
 func (n *Node) Metrics() []Metric {
 	m := metrics{
 		{Name: "p2pnode_build_info", Help: "Always 1; the version is a label.", Kind: Gauge, Labels: map[string]string{"version": n.info.Version}, Value: 1},
-		{Name: "p2pnode_start_time_seconds", Help: "Start of the process, unix seconds.", Kind: Gauge, Value: float64(n.info.Started.UnixMilli()) / 1000},
+		{Name: "p2pnode_start_time_seconds", Help: "Start time of the process, in Unix seconds.", Kind: Gauge, Value: float64(n.info.Started.UnixMilli()) / 1000},
 		{Name: "p2pnode_peers", Help: "Connected libp2p peers.", Kind: Gauge, Value: float64(len(n.host.Network().Peers()))},
 	}
 	ready := 0.0
@@ -29,13 +29,13 @@ func (n *Node) Metrics() []Metric {
 		ready = 1
 	default:
 	}
-	m.gauge("p2pnode_ready", "1 once the node has published itself.", ready, "", "")
+	m.gauge("p2pnode_ready", "1 once the node has published its own state.", ready, "", "")
 	m.replica(n.replica.Counts())
 	m.discovery(n)
 	m.reachability(n.Reachability())
 	m.refused(&n.refused)
 	m.gossip(n.tracer.counted())
-	m.gauge("gossipsub_peers_ignored", "Peers that passed on forged messages and are not listened to.", float64(n.ignores.Load()), "", "")
+	m.gauge("gossipsub_peers_ignored", "Peers that are ignored because they forwarded forged messages.", float64(n.ignores.Load()), "", "")
 	m.work(n)
 	if ready == 1 {
 		m.state(n)
@@ -76,26 +76,26 @@ func (m *metrics) add(kind MetricKind, name, help string, v float64, label, valu
 
 // replicaMetrics names each counter of the replica: metric, label and help.
 var replicaMetrics = map[string][3]string{
-	replica.CountWrites:      {"p2pnode_state_writes_total", "result", "Changes of this node's own state."},
-	replica.CountApplied:     {"p2pnode_state_applied_total", "path", "Updates of others applied, by how they came."},
-	replica.CountDropped:     {"p2pnode_state_dropped_total", "reason", "Updates of others not applied."},
+	replica.CountWrites:      {"p2pnode_state_writes_total", "result", "Writes to this node's own state."},
+	replica.CountApplied:     {"p2pnode_state_applied_total", "path", "Remote updates applied, by the path they arrived on."},
+	replica.CountDropped:     {"p2pnode_state_dropped_total", "reason", "Remote updates that were not applied."},
 	replica.CountSync:        {"p2pnode_sync_sessions_total", "result", "Sync sessions."},
 	replica.CountSyncBytes:   {"p2pnode_sync_bytes_total", "direction", "Bytes on sync streams."},
 	replica.CountPull:        {"p2pnode_state_pulls_total", "result", "Pulls of an owner's state after a gap."},
-	replica.CountBeat:        {"p2pnode_beats_total", "result", "Beats received, and beat streams refused."},
-	replica.CountBeatBytes:   {"p2pnode_beat_bytes_total", "direction", "Bytes on beat streams."},
-	replica.CountAccusation:  {"p2pnode_accusations_total", "result", "Accusations: own lists published, digests signed to refute, lists of others that were malformed."},
-	replica.CountProbe:       {"p2pnode_probes_total", "result", "Silent members looked after: dials, questions to neighbours and theirs."},
+	replica.CountBeat:        {"p2pnode_beats_total", "result", "Heartbeats received, and heartbeat streams refused."},
+	replica.CountBeatBytes:   {"p2pnode_beat_bytes_total", "direction", "Bytes on heartbeat streams."},
+	replica.CountAccusation:  {"p2pnode_accusations_total", "result", "Accusation lists published, refutations signed, and malformed lists received."},
+	replica.CountProbe:       {"p2pnode_probes_total", "result", "Probes of silent members: direct dials, and indirect probes sent and served."},
 	replica.CountPublish:     {"p2pnode_rumors_published_total", "result", "Rumors published."},
 	replica.CountLagged:      {"p2pnode_events_dropped_total", "stream", "Events that slow watchers missed."},
 	replica.CountTransition:  {"p2pnode_member_transitions_total", "to", "Changes of a member's status."},
 	replica.CountStoreFailed: {"p2pnode_storage_errors_total", "state", "Writes to the state store that failed."},
 
-	replica.CountKeep:         {"p2pnode_state_kept_total", "event", "Entries written to keep the shared keys of members that are gone."},
-	replica.CountAccess:       {"p2pnode_access_total", "event", "Peers let in and turned away by the access list, owners dropped, lists exchanged."},
-	replica.CountEquivocation: {"p2pnode_equivocations_total", "result", "Members that are proved to have signed two histories."},
-	replica.CountRecovery:     {"p2pnode_state_recovery_total", "result", "Own keys that were missing from the store and came back from peers, and merges of them that failed."},
-	replica.CountForget:       {"p2pnode_members_forgotten_total", "event", "What became of members, or of this node, that were silent for long."},
+	replica.CountKeep:         {"p2pnode_state_kept_total", "event", "Entries written to adopt the shared keys of dead or departed members."},
+	replica.CountAccess:       {"p2pnode_access_total", "event", "Access control events: peers admitted and rejected, owners dropped, lists exchanged."},
+	replica.CountEquivocation: {"p2pnode_equivocations_total", "result", "Members proved to have signed two conflicting histories."},
+	replica.CountRecovery:     {"p2pnode_state_recovery_total", "result", "Own keys recovered from peers after the store lost them, and failed merges."},
+	replica.CountForget:       {"p2pnode_members_forgotten_total", "event", "Retention events for members, including this node, that were offline for a long time."},
 }
 
 func (m *metrics) replica(counts []replica.Count) {
@@ -111,7 +111,7 @@ func (m *metrics) replica(counts []replica.Count) {
 			(*m)[len(*m)-1].Labels["reason"] = "slow_reader"
 		}
 	}
-	m.gauge("p2pnode_identity_conflict", "1 once another process was seen to use this node's identity.", conflict, "", "")
+	m.gauge("p2pnode_identity_conflict", "1 once another process has been detected using this node's identity.", conflict, "", "")
 }
 
 func (m *metrics) discovery(n *Node) {
@@ -123,34 +123,34 @@ func (m *metrics) discovery(n *Node) {
 	d := n.discovery.Counters()
 	m.counter("p2pnode_discovery_advertisements_total", "Records put into the DHT.", d.Advertisements, "", "")
 	m.counter("p2pnode_discovery_advertisement_failures_total", "Records that could not be put into the DHT.", d.AdvertiseFailures, "", "")
-	m.counter("p2pnode_discovery_lookups_total", "Look-ups of the network's nodes in the DHT.", d.Lookups, "", "")
-	m.counter("p2pnode_discovery_lookup_failures_total", "Look-ups in the DHT that did not come to their end.", d.LookupFailures, "", "")
-	m.counter("p2pnode_discovery_found_total", "Peers offered with an address to dial.", d.Found, "", "")
-	m.gauge("p2pnode_discovery_candidates", "Peers remembered.", float64(d.Candidates), "", "")
+	m.counter("p2pnode_discovery_lookups_total", "DHT lookups for nodes of this network.", d.Lookups, "", "")
+	m.counter("p2pnode_discovery_lookup_failures_total", "DHT lookups that did not complete.", d.LookupFailures, "", "")
+	m.counter("p2pnode_discovery_found_total", "Peers discovered with a dialable address.", d.Found, "", "")
+	m.gauge("p2pnode_discovery_candidates", "Known peers that are candidates for dialling.", float64(d.Candidates), "", "")
 	m.gauge("p2pnode_discovery_view", "Peers in the random sample of the network.", float64(d.View), "", "")
 	m.gauge("p2pnode_discovery_neighbours", "Connected peers of this network.", float64(d.Neighbours), "", "")
-	m.gauge("p2pnode_discovery_chosen", "Neighbours of this node's own choice.", float64(d.Chosen), "", "")
-	m.counter("p2pnode_discovery_spared_total", "Connections closed because nothing needed them.", d.Spared, "", "")
+	m.gauge("p2pnode_discovery_chosen", "Neighbours that this node selected itself.", float64(d.Chosen), "", "")
+	m.counter("p2pnode_discovery_spared_total", "Connections closed because they were not needed.", d.Spared, "", "")
 	if !d.LastAdvertise.IsZero() {
 		m.gauge("p2pnode_discovery_last_advertise_age_seconds", "Time since this node's record was last put into the DHT.",
 			time.Since(d.LastAdvertise).Seconds(), "", "")
 	}
-	m.counters("p2pnode_discovery_exchanges_total", "Neighbours asked for peers.", "result", []labelled{
+	m.counters("p2pnode_discovery_exchanges_total", "Peer exchanges started by this node.", "result", []labelled{
 		{"ok", d.Exchanges}, {"failed", d.ExchangesFailed}, {"malformed", d.ExchangesMalformed},
 	})
-	m.counters("p2pnode_discovery_served_total", "Exchanges of peers that others asked for.", "result", []labelled{
+	m.counters("p2pnode_discovery_served_total", "Peer exchanges requested by other nodes.", "result", []labelled{
 		{"ok", d.Served}, {"refused", d.ServeRefused}, {"failed", d.ServeFailed},
 	})
-	m.counter("p2pnode_discovery_records_total", "Signed records of peers that exchanges brought.", d.RecordsTaken, "", "")
-	m.counters("p2pnode_discovery_dropped_total", "What was heard of peers and not kept.", "reason", []labelled{
+	m.counter("p2pnode_discovery_records_total", "Signed peer records received in peer exchanges.", d.RecordsTaken, "", "")
+	m.counters("p2pnode_discovery_dropped_total", "Discovered peer information that was discarded.", "reason", []labelled{
 		{"queue", d.Dropped.Queue}, {"address", d.Dropped.Address}, {"record", d.Dropped.Record}, {"room", d.Dropped.Room},
 		{"pushes", d.Dropped.Pushes}, {"frame", d.Dropped.Frame},
 	})
-	m.counters("p2pnode_discovery_dials_total", "Dials of peers that were found.", "result", []labelled{
+	m.counters("p2pnode_discovery_dials_total", "Dials of discovered peers.", "result", []labelled{
 		{"ok", d.DialsOK}, {"refused", d.DialsRefused}, {"timeout", d.DialsTimeout}, {"other", d.DialsOther},
 	})
-	m.gauge("p2pnode_dht_routing_table", "Peers in the DHT's table.", float64(d.RoutingTable), "", "")
-	m.counter("p2pnode_dialbacks_refused_total", "Peers that asked to be dialled back and were not, since there were too many at once.", n.dialbacks.refused.Load(), "reason", "busy")
+	m.gauge("p2pnode_dht_routing_table", "Peers in the DHT routing table.", float64(d.RoutingTable), "", "")
+	m.counter("p2pnode_dialbacks_refused_total", "Dial-back requests refused by the rate limit.", n.dialbacks.refused.Load(), "reason", "busy")
 	m.counters("p2pnode_peers_refused_total", "Connections closed by this node.", "reason", []labelled{
 		{"network_mismatch", n.stray.dropped.Load()}, {"full", d.LetGo},
 	})
@@ -162,13 +162,13 @@ func (m *metrics) reachability(r Reachability) {
 		if cmp.Or(r.Status, "unknown") == status {
 			is = 1
 		}
-		m.gauge("p2pnode_reachability", "1 for how others reach this node.", is, "status", status)
+		m.gauge("p2pnode_reachability", "1 for this node's current reachability status, 0 for the others.", is, "status", status)
 	}
-	m.gauge("p2pnode_relay_places", "Relays through which others reach this node.", float64(len(r.Relays)), "", "")
+	m.gauge("p2pnode_relay_places", "Relay reservations held by this node.", float64(len(r.Relays)), "", "")
 }
 
 func (m *metrics) refused(r *refusals) {
-	m.counters("p2pnode_resources_refused_total", "Refused to peers since a limit was reached.", "reason", []labelled{
+	m.counters("p2pnode_resources_refused_total", "Requests refused by the resource manager because a limit was reached.", "reason", []labelled{
 		{"connections", r.connections.Load()}, {"address", r.addresses.Load()}, {"streams", r.streams.Load()}, {"peer", r.peers.Load()},
 		{"protocol", r.protocols.Load()}, {"service", r.services.Load()}, {"memory", r.memory.Load()},
 	})
@@ -176,14 +176,14 @@ func (m *metrics) refused(r *refusals) {
 
 func (m *metrics) gossip(c gossipCounts) {
 	m.counter("gossipsub_messages_delivered_total", "Messages accepted.", c.Delivered, "", "")
-	m.counter("gossipsub_messages_duplicate_total", "Messages received again.", c.Duplicate, "", "")
+	m.counter("gossipsub_messages_duplicate_total", "Duplicate messages received.", c.Duplicate, "", "")
 	for _, why := range slices.Sorted(maps.Keys(c.Rejected)) {
 		m.counter("gossipsub_messages_rejected_total", "Messages rejected or ignored.", c.Rejected[why], "reason", strings.ReplaceAll(why, " ", "_"))
 	}
-	m.counter("gossipsub_messages_undeliverable_total", "Messages the subscription had no room for.", c.Undeliverable, "reason", "queue_full")
-	m.counter("gossipsub_rpc_dropped_total", "RPCs that a peer's queue had no room for.", c.DroppedRPC, "reason", "queue_full")
-	m.counter("gossipsub_graft_total", "Peers taken into a mesh.", c.Graft, "", "")
-	m.counter("gossipsub_prune_total", "Peers put out of a mesh.", c.Prune, "", "")
+	m.counter("gossipsub_messages_undeliverable_total", "Messages dropped because the subscription queue was full.", c.Undeliverable, "reason", "queue_full")
+	m.counter("gossipsub_rpc_dropped_total", "RPCs dropped because a peer's outbound queue was full.", c.DroppedRPC, "reason", "queue_full")
+	m.counter("gossipsub_graft_total", "Peers added to a mesh.", c.Graft, "", "")
+	m.counter("gossipsub_prune_total", "Peers removed from a mesh.", c.Prune, "", "")
 }
 
 func (m *metrics) work(n *Node) {
@@ -199,14 +199,14 @@ func (m *metrics) work(n *Node) {
 		}
 		rate += pool.Rate()
 	}
-	m.counter("p2pnode_work_nonces_total", "Nonces tried here.", tried, "", "")
-	m.counter("p2pnode_work_results_total", "Results found here.", found, "", "")
-	m.counter("p2pnode_work_cells_taken_over_total", "Cells taken over from workers that died over them.", taken, "", "")
-	m.counter("p2pnode_work_cells_surrendered_total", "Cells given up to a worker with the better claim.", surrendered, "", "")
-	m.counter("p2pnode_work_put_failures_total", "Writes of work state that failed and were tried again.", failures, "", "")
-	m.gauge("p2pnode_work_rate", "Nonces a second tried here over the last 10 s.", rate, "", "")
+	m.counter("p2pnode_work_nonces_total", "Nonces tried by this node.", tried, "", "")
+	m.counter("p2pnode_work_results_total", "Results found by this node.", found, "", "")
+	m.counter("p2pnode_work_cells_taken_over_total", "Cells taken over from workers that died.", taken, "", "")
+	m.counter("p2pnode_work_cells_surrendered_total", "Cells yielded to a worker with a higher-priority claim.", surrendered, "", "")
+	m.counter("p2pnode_work_put_failures_total", "Writes of work state that failed and were retried.", failures, "", "")
+	m.gauge("p2pnode_work_rate", "Nonces per second tried by this node over the last 10 s.", rate, "", "")
 	for _, reason := range slices.Sorted(maps.Keys(refused)) {
-		m.counter("p2pnode_work_refused_total", "Keys of work that others wrote and that break a rule.", refused[reason], "reason", string(reason))
+		m.counter("p2pnode_work_refused_total", "Invalid work keys written by other nodes.", refused[reason], "reason", string(reason))
 	}
 }
 
@@ -227,7 +227,7 @@ func (m *metrics) state(n *Node) {
 		}
 	}
 	if grace, err := n.replica.Grace(ctx); err == nil {
-		m.gauge("p2pnode_grace_seconds", "Time that others are given because this node is short of processor time.", grace.Seconds(), "", "")
+		m.gauge("p2pnode_grace_seconds", "Extra time allowed to peers before suspicion because this node is starved of CPU.", grace.Seconds(), "", "")
 	}
 	c := count(members)
 	for _, s := range []struct {
@@ -245,9 +245,9 @@ func (m *metrics) state(n *Node) {
 		if err != nil {
 			return
 		}
-		m.gauge("p2pnode_state_owners", "Owners held.", float64(d.Owners), "topic", name)
+		m.gauge("p2pnode_state_owners", "Owners whose state this node holds.", float64(d.Owners), "topic", name)
 		m.gauge("p2pnode_state_keys", "Live entries of all owners.", float64(d.Keys), "topic", name)
-		m.gauge("p2pnode_state_tombstones", "Deleted entries that are remembered.", float64(d.Tombstones), "topic", name)
+		m.gauge("p2pnode_state_tombstones", "Tombstones of deleted entries.", float64(d.Tombstones), "topic", name)
 		m.gauge("p2pnode_state_bytes", "Bytes of keys and values.", float64(d.Bytes), "topic", name)
 		m.gauge("gossipsub_mesh_peers", "Peers in the mesh.", float64(n.tracer.peers(replica.GossipTopic(n.cfg.Network.Name, name))), "topic", name)
 	}

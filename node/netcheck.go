@@ -254,11 +254,11 @@ func (n *Node) checkRelays(ctx context.Context) []RelayCheck {
 		refused := client.ReservationError{}
 		switch {
 		case err == nil:
-			check.Why = "it has one for this node, which takes it within half a minute"
+			check.Why = "a reservation is available; this node will take it within 30 s"
 		case errors.As(err, &refused) && (refused.Status == pb.Status_RESERVATION_REFUSED || refused.Status == pb.Status_RESOURCE_LIMIT_EXCEEDED):
-			check.Full, check.Why = true, "it has no place left"
+			check.Full, check.Why = true, "it has no reservations left"
 		case errors.As(err, &refused) && refused.Status == pb.Status_PERMISSION_DENIED:
-			check.Why = "it does not relay for this node"
+			check.Why = "it denied this node a reservation"
 		default:
 			check.Why = err.Error()
 		}
@@ -299,7 +299,7 @@ func (n *Node) checkAddresses(r Reachability, witnesses []Witness) []AddressChec
 		if slices.ContainsFunc(r.Reachable, addr.Equal) {
 			c.Verdict = AddrReachable
 		} else if slices.ContainsFunc(r.Unreachable, addr.Equal) {
-			c.Verdict, c.Why = AddrUnreachable, "others could not dial it back"
+			c.Verdict, c.Why = AddrUnreachable, "peers could not dial it back"
 		}
 		c.hear(witnesses)
 		checks = append(checks, c)

@@ -66,7 +66,7 @@ func (c *Netcheck) cutOff() []Cause {
 		return nil
 	}
 	return cause(CodeBootstrapUnreachable, unreachableHint,
-		"none of the %d addresses of bootstrap peers answers", len(c.Dials))
+		"none of the %d bootstrap addresses is reachable", len(c.Dials))
 }
 
 // noRelay is for a node that needs a relay: nobody reaches it directly.
@@ -75,11 +75,11 @@ func (c *Netcheck) noRelay() []Cause {
 	case c.Reach != ReachPrivate || c.reached() || c.relayed() || c.alone():
 		return nil
 	case slices.ContainsFunc(c.Relays, func(r RelayCheck) bool { return r.Full }):
-		return cause(CodeRelayFull, "run another relay: p2pnode run --relay-service, on a machine that everybody reaches",
-			"this node needs a relay, and those that it knows have no place left")
+		return cause(CodeRelayFull, "run another relay on a publicly reachable machine: p2pnode run --relay-service",
+			"this node needs a relay, but every known relay is out of reservations")
 	case len(c.Relays) == 0:
-		return cause(CodeNoRelay, "run one: p2pnode run --relay-service, on a machine that everybody reaches",
-			"this node needs a relay, and knows none")
+		return cause(CodeNoRelay, "run a relay on a publicly reachable machine: p2pnode run --relay-service",
+			"this node needs a relay, but knows none")
 	}
 	return nil
 }
@@ -91,10 +91,10 @@ func (c *Netcheck) wrongAnnounce() (causes []Cause) {
 		}
 		seen := ""
 		if len(c.Router.SeenAs) > 0 {
-			seen = "; others see this node at " + c.Router.SeenAs[0]
+			seen = "; peers observe this node at " + c.Router.SeenAs[0]
 		}
 		causes = append(causes, cause(CodeWrongAnnounce, "correct network.announce, or forward that port to this machine",
-			"the configuration has others told of %s, where they cannot connect: %s%s", a.Addr, a.Why, seen)...)
+			"peers cannot connect to the configured address %s: %s%s", a.Addr, a.Why, seen)...)
 	}
 	return causes
 }
@@ -103,8 +103,8 @@ func (c *Netcheck) udpBlocked() []Cause {
 	if c.UDP != TransportBlocked {
 		return nil
 	}
-	return cause(CodeUDPBlocked, "let UDP out, in the firewall of this machine and of its network; TCP does until then",
-		"peers that answer over TCP do not over UDP")
+	return cause(CodeUDPBlocked, "allow outbound UDP in the firewalls of this machine and its network; the node uses TCP until then",
+		"peers that are reachable over TCP are not reachable over UDP")
 }
 
 // closed is for a node to which others cannot connect for what is before it.
@@ -116,14 +116,14 @@ func (c *Netcheck) closed() []Cause {
 	case c.Reach != ReachPrivate && slices.ContainsFunc(c.Addresses, func(a AddressCheck) bool { return a.Configured }):
 		return nil // that is all it tells others of, and wrongAnnounce has said it
 	case c.Router.UDPMapping == NATVaries || c.Router.UDPMapping == "" && c.Router.TCPMapping == NATVaries:
-		return cause(CodeSymmetricNAT, "forward this node's port in the router, or have it map ports the same for all destinations",
-			"the router shows this node at another port to each destination: holes cannot be punched")
+		return cause(CodeSymmetricNAT, "forward this node's port on the NAT, or configure endpoint-independent mapping",
+			"the NAT maps this node to a different port for each destination, so hole punching fails")
 	case c.Router.Before:
-		return cause(CodeInboundBlocked, "forward this node's port to this machine in the router, or leave it so",
-			"the router before this node lets nobody in who was not asked")
+		return cause(CodeInboundBlocked, "forward this node's port on the NAT, or keep relying on relays and hole punching",
+			"the NAT in front of this node drops inbound connections")
 	}
 	return cause(CodeInboundBlocked, "open this node's port in the firewall of this machine, or of its network",
-		"a firewall lets nobody in: this node is seen at its own address, but cannot be dialled there")
+		"a firewall drops inbound connections: peers observe this node at its own address but cannot dial it")
 }
 
 func (c *Netcheck) wrongClock() []Cause {
@@ -131,8 +131,8 @@ func (c *Netcheck) wrongClock() []Cause {
 		return nil
 	}
 	ahead := time.Duration(*c.Clock * float64(time.Second))
-	return cause(CodeClockSkew, "turn on NTP on the machine that is wrong: timedatectl set-ntp true",
-		"this node's clock is %s %s those of others", ahead.Abs().Round(time.Second), aheadOrBehind(ahead))
+	return cause(CodeClockSkew, "enable NTP on the machine whose clock is wrong: timedatectl set-ntp true",
+		"this node's clock is %s %s its peers' clocks", ahead.Abs().Round(time.Second), aheadOrBehind(ahead))
 }
 
 // verdict is about this node and all others.
@@ -140,9 +140,9 @@ func (c *Netcheck) verdict() (status, text string) {
 	tcp, udp := c.directly()
 	switch {
 	case slices.ContainsFunc(c.Causes, func(c Cause) bool { return c.Code == CodeNotAdmitted }):
-		return CheckFail, "not admitted: others close their connections to this node"
+		return CheckFail, "not admitted: peers close their connections to this node"
 	case tcp && udp:
-		return CheckOK, "reachable: others connect to this node directly"
+		return CheckOK, "reachable: peers connect to this node directly"
 	case udp:
 		return CheckOK, "reachable over UDP only; nodes on networks that block UDP need a relay"
 	case tcp:
@@ -150,21 +150,21 @@ func (c *Netcheck) verdict() (status, text string) {
 	case c.relayed() && c.HolePunch.Worked > 0:
 		return CheckOK, fmt.Sprintf("reachable through a relay; %d of %d connections became direct", c.HolePunch.Worked, c.HolePunch.Tried)
 	case c.relayed() && c.Router.UDPMapping == NATSame:
-		return CheckOK, "reachable through a relay, from where connections become direct if the other side's router allows it"
+		return CheckOK, "reachable through a relay; connections become direct if the peer's NAT allows hole punching"
 	case c.relayed():
 		return CheckOK, "reachable through a relay only"
 	case len(c.Dials) > 0 && c.alone():
-		return CheckFail, "cut off: nobody of this network answers"
+		return CheckFail, "isolated: no peer of this network is reachable"
 	case c.alone():
-		return CheckOK, "nobody is connected who could tell whether this node is reachable"
+		return CheckOK, "reachability unknown: no peer is connected to test it"
 	case c.Reach == ReachPrivate || slices.ContainsFunc(c.Addresses, func(a AddressCheck) bool { return a.Verdict == AddrUnreachable }):
-		text = "not reachable: nobody can connect to this node, and it has no place at a relay"
+		text = "not reachable: peers cannot connect to this node, and it has no relay reservation"
 		if c.Reach == ReachPublic && !slices.ContainsFunc(c.Addresses, func(a AddressCheck) bool { return a.Configured }) {
-			text += " yet: it looks for one once it has noticed, within a minute"
+			text += " yet; it will detect this and look for a relay within a minute"
 		}
 		return CheckFail, text
 	}
-	text = "this node reaches others; whether they reach it nobody could try"
+	text = "outbound connections work; no peer could test inbound connections"
 	for _, w := range c.Witnesses {
 		if w.Why != "" {
 			return CheckOK, text + ": " + w.Why // it may be asked again soon
@@ -185,17 +185,17 @@ func (c *Netcheck) peerVerdict() (status, text string) {
 	case out && in:
 		return CheckOK, "each side can connect to the other"
 	case out && untried >= 0:
-		return CheckOK, "this node can connect to the peer; the other way was not tried: " + c.Witnesses[untried].Why
+		return CheckOK, "this node can connect to the peer; the reverse direction was not tested: " + c.Witnesses[untried].Why
 	case out:
-		return CheckOK, "this node can connect to the peer, not the other way round"
+		return CheckOK, "this node can connect to the peer, but the peer cannot connect to this node"
 	case in:
-		return CheckOK, "the peer can connect to this node, not the other way round"
+		return CheckOK, "the peer can connect to this node, but this node cannot connect to the peer"
 	case c.Peer.Path == "direct":
-		return CheckOK, "connected directly, though neither side could open such a connection by itself: a hole was punched"
+		return CheckOK, "connected directly by hole punching; neither side accepts inbound connections from the other"
 	case c.Peer.Path == "relay" && (far || c.Router.UDPMapping == NATVaries):
-		return CheckWarn, "connected through a relay, and it stays so: a router gives each destination another port"
+		return CheckWarn, "connected through a relay; hole punching is not possible because a NAT uses a different port for each destination"
 	case c.Peer.Path == "relay":
 		return CheckWarn, "connected through a relay: neither side can connect to the other directly"
 	}
-	return CheckFail, "not connected: no address of the peer leads to it"
+	return CheckFail, "not connected: none of the peer's addresses is reachable"
 }

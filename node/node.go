@@ -183,14 +183,14 @@ func (n *Node) openStore(key crypto.PrivKey) error {
 func storeError(path string, err error) error {
 	switch {
 	case errors.Is(err, syscall.ENOSPC):
-		detail, hint := fmt.Sprintf("no space left for %s", path), "make room, then start again: what is stored stays valid"
+		detail, hint := fmt.Sprintf("no space left for %s", path), "free some space and start again; the stored data remains valid"
 		if damaged := (*store.CorruptError)(nil); errors.As(err, &damaged) {
 			detail += "; " + damaged.Error()
-			hint = "make room, then start again: the node takes back from its peers what they have"
+			hint = "free some space and start again; the node then recovers its state from its peers"
 		}
 		return NewError(CodeDiskFull, err, detail, hint)
 	default:
-		return NewError(CodeStoreUnreadable, err, fmt.Sprintf("cannot open %s: %v", path, err), "check that this user may read and write it, and that this version made it")
+		return NewError(CodeStoreUnreadable, err, fmt.Sprintf("cannot open %s: %v", path, err), "check that this user can read and write the file, and that this version of p2pnode created it")
 	}
 }
 
@@ -335,8 +335,8 @@ func (n *Node) Run(ctx context.Context) error {
 // replicaError gives a start that was refused for the sake of another node its code.
 func replicaError(err error) error {
 	if errors.Is(err, replica.ErrIdentityConflict) {
-		return NewError(CodeIdentityConflict, err, "another node runs with this node's key; this one does not start",
-			"stop that one first; or, if this is a copy, make a new key here with 'p2pnode init --force'")
+		return NewError(CodeIdentityConflict, err, "another node is running with this node's key; refusing to start",
+			"stop the other node first; if this data directory is a copy, create a new key here with 'p2pnode init --force'")
 	}
 	return err
 }
@@ -362,11 +362,11 @@ func (n *Node) leave(ctx context.Context) {
 	defer stop()
 	for topic, pool := range n.pools {
 		if err := pool.Release(releasing); err != nil {
-			n.log.Warn("leases are not released; others take them over once this node is dead to them", "topic", topic, "error", err)
+			n.log.Warn("cannot release leases; other workers will take them over once this node is declared dead", "topic", topic, "error", err)
 		}
 	}
 	if err := n.replica.Leave(ctx); err != nil {
-		n.log.Warn("not all neighbours know that this node leaves", "error", err)
+		n.log.Warn("could not notify all neighbours that this node is leaving", "error", err)
 	}
 }
 

@@ -64,7 +64,7 @@ func xdgDir(variable, below string) (string, error) {
 	}
 	home, err := os.UserHomeDir()
 	if err != nil {
-		return "", NewError(CodeBadConfig, err, "no home directory is known: neither HOME nor "+variable+" is set", "give a directory with --home")
+		return "cannot find the home directory: neither HOME nor ", NewError(CodeBadConfig, err, "no home directory is known: neither HOME nor "+variable+" is set", "give a directory with --home")
 	}
 	return filepath.Join(home, below), nil
 }
@@ -97,15 +97,15 @@ func (p Paths) CheckSocket() error {
 		return nil
 	}
 	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-		return NewError(CodeStoreUnreadable, err, fmt.Sprintf("no place for the API's socket: %v", err), "choose a shorter --home, or --api unix:PATH")
+		return NewError(CodeStoreUnreadable, err, fmt.Sprintf("cannot create the directory for the API socket: %v", err), "choose a shorter --home, or --api unix:PATH")
 	}
 	info, err := os.Lstat(dir)
 	if err != nil {
-		return NewError(CodeStoreUnreadable, err, fmt.Sprintf("no place for the API's socket: %v", err), "choose a shorter --home, or --api unix:PATH")
+		return NewError(CodeStoreUnreadable, err, fmt.Sprintf("cannot use the directory for the API socket: %v", err), "choose a shorter --home, or --api unix:PATH")
 	}
 	owner, ok := info.Sys().(*syscall.Stat_t)
 	if !info.IsDir() || info.Mode().Perm()&0o077 != 0 || ok && int(owner.Uid) != os.Getuid() {
-		return NewError(CodeStoreUnreadable, nil, dir+" is not this user's alone, so the API's socket is not safe there", "choose a shorter --home, or --api unix:PATH")
+		return NewError(CodeStoreUnreadable, nil, dir+" is not private to this user, so it is not safe for the API socket", "choose a shorter --home, or --api unix:PATH")
 	}
 	return nil
 }

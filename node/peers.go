@@ -25,7 +25,7 @@ func (n *Node) peersPath() string { return filepath.Join(n.cfg.DataDir, peersFil
 func (n *Node) readPeers() []discovery.Remembered {
 	peers, err := bootstrap.ReadPeers(n.peersPath(), time.Now())
 	if err != nil {
-		n.log.Warn("starting without remembered peers", "error", err)
+		n.log.Warn("cannot read the peer cache; starting without it", "error", err)
 	}
 	remembered := make([]discovery.Remembered, len(peers))
 	for i, p := range peers {
@@ -60,6 +60,6 @@ func (n *Node) writePeers(ctx context.Context) {
 		peers[i] = bootstrap.Peer(r)
 	}
 	if err := bootstrap.WritePeers(n.peersPath(), peers); err != nil {
-		n.log.Warn("the peers to remember are not written; trying again", "error", err, "in", peersEvery)
+		n.log.Warn("cannot write the peer cache; will retry", "error", err, "in", peersEvery)
 	}
 }

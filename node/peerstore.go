@@ -44,7 +44,7 @@ func newPeerstore() (peerstore.Peerstore, error) {
 	}
 	certified, ok := peerstore.GetCertifiedAddrBook(ps)
 	if !ok {
-		return nil, errors.Join(errors.New("peer store: it keeps no signed records"), ps.Close())
+		return nil, errors.Join(errors.New("peer store: signed peer records are not supported"), ps.Close())
 	}
 	const most = maxAddrs/maxPeerAddrs - 1 // one more could fill the store
 	expiring, err := lru.NewWithEvict(most, func(p peer.ID, _ time.Time) {

@@ -104,7 +104,7 @@ func (n *Node) Ping(ctx context.Context, id peer.ID) (Pong, error) {
 	case err != nil:
 		return Pong{}, fmt.Errorf("ping %s: %w", id, err)
 	case !bytes.Equal(question, answer):
-		return Pong{}, fmt.Errorf("ping %s: it answered something else", id)
+		return Pong{}, fmt.Errorf("ping %s: the reply does not match the request", id)
 	}
 	n.host.Peerstore().RecordLatency(id, rtt)
 	addr := s.Conn().RemoteMultiaddr()

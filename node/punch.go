@@ -100,7 +100,7 @@ func (p *punches) start(h identifying, public func() []multiaddr.Multiaddr) {
 	p.service, err = holepunch.NewService(punchHost{h}, h.IDService(), public,
 		holepunch.WithTracer(p), holepunch.DirectDialTimeout(punchTimeout))
 	if err != nil {
-		p.log.Warn("connections stay relayed", "error", err)
+		p.log.Warn("cannot start hole punching; connections stay relayed", "error", err)
 		return
 	}
 	p.wg.Go(func() { p.persist(h.Network(), p.service) })
@@ -203,7 +203,7 @@ func (p *punches) close() {
 	p.mu.Unlock()
 	if service != nil {
 		if err := service.Close(); err != nil {
-			p.log.Debug("hole punching did not end cleanly", "error", err)
+			p.log.Debug("hole punching did not shut down cleanly", "error", err)
 		}
 	}
 	p.wg.Wait()

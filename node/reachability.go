@@ -89,7 +89,7 @@ func ownVerdict(c *config.Config) error {
 func (r *reachability) attach(h host.Host) (err error) {
 	c, ok := h.(confirming)
 	if !ok {
-		return fmt.Errorf("reachability: %T does not tell its confirmed addresses", h)
+		return fmt.Errorf("reachability: %T does not report confirmed addresses", h)
 	}
 	r.events, err = h.EventBus().Subscribe([]any{
 		new(event.EvtPeerIdentificationCompleted), new(event.EvtHostReachableAddrsChanged), new(event.EvtLocalAddressesUpdated),
@@ -160,7 +160,7 @@ func (r *reachability) judge() {
 	}
 	r.log.Info("reachability", "is", reachWords[verdict], "was", reachWords[old])
 	if err := r.emitter.Emit(event.EvtLocalReachabilityChanged{Reachability: verdict}); err != nil {
-		r.log.Warn("the host's parts are not told how it is reached", "error", err)
+		r.log.Warn("cannot emit the reachability event", "error", err)
 	}
 }
 

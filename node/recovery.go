@@ -14,12 +14,12 @@ func recoveryProblems(r replica.Recovery, members []replica.Member) []Problem {
 	switch {
 	case r.Blocked != nil:
 		p.Detail = fmt.Sprintf("peers hold writes that this node's store has lost, and it cannot merge them: %v", r.Blocked)
-		p.Hint = "delete keys that this node wrote since its start, or free disk space; peers refuse its new writes until then"
+		p.Hint = "delete keys that this node has written since it started, or free disk space; peers reject its new writes until then"
 	case len(r.Holders) > 0:
 		p.Level = "warn" // it is the claim of a peer
 		p.Detail = "writes that this node's store has lost are held by members that it cannot reach: " +
 			listed(r.Holders, func(id peer.ID) string { return labelOf(id, members) })
-		p.Hint = "let this node and those members connect, directly or through a relay; they refuse its new writes until then"
+		p.Hint = "make sure this node can connect to those members, directly or through a relay; they reject its new writes until then"
 	default:
 		return nil
 	}

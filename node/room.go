@@ -48,7 +48,7 @@ func roomProblems(room replica.Room, members []replica.Member) []Problem {
 				Level: "warn", Code: CodeQuotaNearlyFull,
 				Detail: fmt.Sprintf("this node's quota on topic %s is nearly used up: %d of %d entries, %s of %s",
 					q.Topic, q.Entries, wire.MaxEntries, binary(uint64(q.Bytes)), binary(wire.MaxBytes)),
-				Hint: "delete keys that are no longer needed, or write on other nodes or topics; the quota is not a setting",
+				Hint: "delete keys that are no longer needed, or write on other nodes or topics; the quota is not configurable",
 			})
 		}
 	}

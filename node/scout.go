@@ -89,7 +89,7 @@ func scoutHost(gater connmgr.ConnectionGater) (host.Host, error) {
 		libp2p.DisableIdentifyAddressDiscovery(), libp2p.UDPBlackHoleSuccessCounter(nil), libp2p.IPv6BlackHoleSuccessCounter(nil),
 		libp2p.ConnectionGater(gater))
 	if err != nil {
-		return nil, fmt.Errorf("a host to dial with: %w", err)
+		return nil, fmt.Errorf("create a host for test dials: %w", err)
 	}
 	return h, nil
 }

@@ -145,21 +145,21 @@ func (n *Node) problems(members []replica.Member, b bootstrap.State, access repl
 	case access.Held && access.Role == "": // they refuse it, unless they are away, too
 		all = append(all, Problem{
 			Level: "warn", Code: CodeBootstrapUnreachable,
-			Detail: fmt.Sprintf("none of %d bootstrap peers stays connected", b.Wanted), Hint: "they do once this node is admitted, if they run",
+			Detail: fmt.Sprintf("none of %d bootstrap peers stays connected", b.Wanted), Hint: "if they are running, they will accept this node once it is admitted",
 		})
 	case b.Foreign != "":
 		all = append(all, Problem{Level: "warn", Code: CodeWrongNetwork, Detail: "bootstrap peer " + b.Foreign, Hint: wrongNetworkHint})
 	default:
 		all = append(all, Problem{
 			Level: "warn", Code: CodeBootstrapUnreachable,
-			Detail: fmt.Sprintf("none of %d bootstrap peers answers", b.Wanted), Hint: unreachableHint,
+			Detail: fmt.Sprintf("none of %d bootstrap peers is reachable", b.Wanted), Hint: unreachableHint,
 		})
 	}
 	for _, m := range members {
 		if m.Equivocated {
 			all = append(all, Problem{
 				Level: "warn", Code: CodeEquivocation,
-				Detail: fmt.Sprintf("member %s has signed two histories", label(m)), Hint: "p2pnode errors " + CodeEquivocation,
+				Detail: fmt.Sprintf("member %s has signed two conflicting histories", label(m)), Hint: "p2pnode errors " + CodeEquivocation,
 			})
 		}
 		if m.Status == "suspect" {
@@ -178,7 +178,7 @@ func reachProblems(r Reachability, uptime time.Duration) []Problem {
 		return nil
 	}
 	return []Problem{{
-		Level: "warn", Code: CodeInboundBlocked, Detail: "nobody can connect to this node, and it has no place at a relay", Hint: "p2pnode netcheck",
+		Level: "warn", Code: CodeInboundBlocked, Detail: "peers cannot connect to this node, and it has no relay reservation", Hint: "p2pnode netcheck",
 	}}
 }
 
@@ -222,25 +222,25 @@ func identityProblems(i replica.Identity) []Problem {
 	case i.Stopped:
 		all = append(all, Problem{
 			Level: "error", Code: CodeIdentityConflict,
-			Detail: "another node runs with this node's key; this one does not write any more, and what was written here since its start may be lost",
-			Hint:   "stop one of the two; make a new key for it with 'p2pnode init --force'",
+			Detail: "another node is running with this node's key; this node has stopped writing, and writes made since it started may be lost",
+			Hint:   "stop one of the two nodes and give it a new key with 'p2pnode init --force'",
 		})
 	case i.Moved:
 		all = append(all, Problem{
-			Level: "error", Code: CodeIdentityConflict, Detail: "something newer was signed with this node's key elsewhere, or before it lost its state",
-			Hint: "if the key was copied, stop the other node and make a new key for it with 'p2pnode init --force'",
+			Level: "error", Code: CodeIdentityConflict, Detail: "newer state was signed with this node's key, by another process or before this node lost its store",
+			Hint: "if the key was copied, stop the other node and give it a new key with 'p2pnode init --force'",
 		})
 	case i.CopiedAt != nil:
 		all = append(all, Problem{
 			Level: "warn", Code: CodeIdentityConflict,
-			Detail: fmt.Sprintf("a node with a copy of this node's key was started at %s, and has given way", i.CopiedAt),
-			Hint:   "make a new key there with 'p2pnode init --force'; if that machine is not yours, make one here",
+			Detail: fmt.Sprintf("a node with a copy of this node's key was started at %s, and has stopped writing", i.CopiedAt),
+			Hint:   "create a new key on that machine with 'p2pnode init --force'; if it is not yours, create a new key here",
 		})
 	}
 	if i.Withdrawn > 0 {
 		all = append(all, Problem{
 			Level: "warn", Code: CodeKeysWithdrawn,
-			Detail: fmt.Sprintf("peers had forgotten this node; it withdrew %d shared keys", i.Withdrawn), Hint: "p2pnode errors " + CodeKeysWithdrawn,
+			Detail: fmt.Sprintf("peers had dropped this node's state; it withdrew %d shared keys", i.Withdrawn), Hint: "p2pnode errors " + CodeKeysWithdrawn,
 		})
 	}
 	return all

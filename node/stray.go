@@ -80,7 +80,7 @@ func (s *strays) foreign(p peer.ID) string {
 		return fmt.Sprintf("%s belongs to network %.64q, this node to %q", p, network, s.network)
 	}
 	if !slices.ContainsFunc(protocols, func(id protocol.ID) bool { return strings.HasPrefix(string(id), prefix) }) {
-		return fmt.Sprintf("%s is no node of network %q: it does not speak its protocols", p, s.network)
+		return fmt.Sprintf("%s is not a node of network %q: it does not support its protocols", p, s.network)
 	}
 	return ""
 }

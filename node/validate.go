@@ -56,7 +56,7 @@ func (e *ConfigError) Error() string {
 		return e.Faults[0].String()
 	}
 	lines := make([]string, 0, len(e.Faults)+1)
-	lines = append(lines, fmt.Sprintf("%d settings are wrong", len(e.Faults)))
+	lines = append(lines, fmt.Sprintf("%d settings are invalid", len(e.Faults)))
 	for _, f := range e.Faults {
 		lines = append(lines, "  "+f.String())
 	}
@@ -74,7 +74,7 @@ func (c *Config) Validate() error {
 	v.work(&c.Work)
 	v.api(&c.API)
 	v.require(c.Metrics.Listen == "" || namesPort(c.Metrics.Listen) && c.API.Listen != "off", "metrics.listen", strconv.Quote(c.Metrics.Listen),
-		"must be HOST:PORT with a port from 1 to 65535, and api.listen not off: the API serves it")
+		"must be HOST:PORT with a port from 1 to 65535, and requires api.listen not to be off")
 	v.require(slices.Contains([]string{"debug", "info", "warn", "error"}, c.Log.Level), "log.level", strconv.Quote(c.Log.Level), "must be debug, info, warn or error")
 	v.require(slices.Contains([]string{"text", "json"}, c.Log.Format), "log.format", strconv.Quote(c.Log.Format), "must be text or json")
 	v.require(c.DataDir == "" || filepath.IsAbs(c.DataDir), "data directory", strconv.Quote(c.DataDir), "must be an absolute path")
@@ -109,18 +109,18 @@ func (v *validator) node(c *NodeConfig) {
 		value := c.Tags[name]
 		size += len(name) + len(value)
 		shown := strconv.Quote(name + "=" + value)
-		v.require(plainName(name, "_"), "node.tags", shown, "a tag's name must be 1 to 32 of a-z, 0-9, - and _")
+		v.require(plainName(name, "_"), "node.tags", shown, "a tag's name must be 1 to 32 characters of a-z, 0-9, - and _")
 		v.require(printable(value), "node.tags", shown, "a tag's value must be printable text without spaces")
 		v.require(name != workTag, "node.tags", shown, "the tag work is set by work.enabled")
 		v.require(name != relayTag, "node.tags", shown, "the tag relay is set by network.relay_service")
 		v.require(name != trustTag, "node.tags", shown, "the tag trusts is set by network.authorities")
 	}
-	v.require(size <= maxTags, "node.tags", fmt.Sprintf("%d bytes", size), fmt.Sprintf("must be at most %d bytes in all", maxTags))
+	v.require(size <= maxTags, "node.tags", fmt.Sprintf("%d bytes", size), fmt.Sprintf("must be at most %d bytes in total", maxTags))
 	v.require(c.IdentityFile != "", "node.identity_file", `""`, "must be a path")
 }
 
 func (v *validator) network(c *NetworkConfig, profile string) {
-	const nameRange = "must be 1 to 32 of a-z, 0-9 and -"
+	const nameRange = "must be 1 to 32 characters of a-z, 0-9 and -"
 	v.require(plainName(c.Name, ""), "network.name", strconv.Quote(c.Name), nameRange)
 
 	v.count("network.listen", len(c.Listen), 1, maxListen)
@@ -140,11 +140,11 @@ func (v *validator) network(c *NetworkConfig, profile string) {
 	v.count("network.topics", len(c.Topics), 1, maxTopics)
 	for i, topic := range c.Topics {
 		v.require(plainName(topic, ""), "network.topics", strconv.Quote(topic), nameRange)
-		v.require(topic != topicMembers, "network.topics", strconv.Quote(topic), "every node is on it already: leave it out")
-		v.require(!slices.Contains(c.Topics[:i], topic), "network.topics", strconv.Quote(topic), "is there twice")
+		v.require(topic != topicMembers, "network.topics", strconv.Quote(topic), "every node joins this topic automatically: remove it")
+		v.require(!slices.Contains(c.Topics[:i], topic), "network.topics", strconv.Quote(topic), "is listed twice")
 	}
-	v.require(!c.MDNS || profile != ProfileLocal, "network.mdns", "true", "must be false in profile local: nothing may leave the machine")
-	v.require(!c.UPnP || profile != ProfileLocal, "network.upnp", "true", "must be false in profile local: nothing may leave the machine")
+	v.require(!c.MDNS || profile != ProfileLocal, "network.mdns", "true", "must be false in profile local: no traffic may leave the machine")
+	v.require(!c.UPnP || profile != ProfileLocal, "network.upnp", "true", "must be false in profile local: no traffic may leave the machine")
 	v.relay(c, profile)
 	number(v, "network.max_peers", c.MaxPeers, 1, 10_000)
 	number(v, "network.low_peers", c.LowPeers, 1, 10_000)
@@ -155,7 +155,7 @@ func (v *validator) announce(c *NetworkConfig) {
 	v.count("network.no_announce", len(c.NoAnnounce), 0, maxNoAnnounce)
 	for _, s := range c.NoAnnounce {
 		_, err := netip.ParsePrefix(s)
-		v.require(err == nil, "network.no_announce", strconv.Quote(s), "must be a prefix of IP addresses such as 10.0.0.0/8")
+		v.require(err == nil, "network.no_announce", strconv.Quote(s), "must be an IP prefix such as 10.0.0.0/8")
 	}
 	for _, list := range []struct {
 		field string
@@ -165,7 +165,7 @@ func (v *validator) announce(c *NetworkConfig) {
 		for _, s := range list.addrs {
 			why := announceFault(s)
 			if why == "" && within(prefixes(c.NoAnnounce), multiaddr.StringCast(s)) {
-				why = "is among those of network.no_announce"
+				why = "is excluded by network.no_announce"
 			}
 			v.require(why == "", list.field, strconv.Quote(s), why)
 		}
@@ -173,18 +173,18 @@ func (v *validator) announce(c *NetworkConfig) {
 }
 
 func (v *validator) relay(c *NetworkConfig, profile string) {
-	const local = "must be false in profile local: nothing may leave the machine"
+	const local = "must be false in profile local: no traffic may leave the machine"
 	v.require(slices.Contains([]string{RelayAuto, RelayOnly, RelayOff}, c.Relay), "network.relay", strconv.Quote(c.Relay), "must be auto, only or off")
-	v.require(c.Relay == RelayOff || profile != ProfileLocal, "network.relay", strconv.Quote(c.Relay), "must be off in profile local: nothing may leave the machine")
+	v.require(c.Relay == RelayOff || profile != ProfileLocal, "network.relay", strconv.Quote(c.Relay), "must be off in profile local: no traffic may leave the machine")
 	v.require(!c.RelayService || profile != ProfileLocal, "network.relay_service", "true", local)
 	v.require(!c.HolePunching || profile != ProfileLocal, "network.hole_punching", "true", local)
-	v.require(!c.RelayService || c.Relay != RelayOnly, "network.relay_service", "true", "must be false when network.relay is only: nobody reaches this node directly")
+	v.require(!c.RelayService || c.Relay != RelayOnly, "network.relay_service", "true", "must be false when network.relay is only: a relay must be directly reachable")
 }
 
 func (v *validator) tuning(c *Config) {
 	number(v, "membership.beat_interval", c.Membership.BeatInterval, wire.MinBeatInterval, wire.MaxBeatInterval)
 	whole := c.Membership.BeatInterval%time.Millisecond == 0
-	v.require(whole, "membership.beat_interval", c.Membership.BeatInterval.String(), "must be whole milliseconds")
+	v.require(whole, "membership.beat_interval", c.Membership.BeatInterval.String(), "must be a whole number of milliseconds")
 	number(v, "membership.beat_budget", c.Membership.BeatBudget, 32, 1<<20)
 	number(v, "membership.phi_suspect", c.Membership.PhiSuspect, 1, 100)
 	number(v, "membership.suspicion_min", c.Membership.SuspicionMin, 2500*time.Millisecond, 10*time.Minute)
@@ -213,7 +213,7 @@ func (v *validator) peers(field string, ids []string, most int) {
 		if err == nil {
 			_, err = id.ExtractPublicKey()
 		}
-		v.require(err == nil, field, strconv.Quote(s), "must be the peer id of a node: 12D3KooW and 44 characters more")
+		v.require(err == nil, field, strconv.Quote(s), "must be a node's peer id: 12D3KooW followed by 44 characters")
 	}
 }
 
@@ -225,14 +225,14 @@ func (v *validator) api(c *APIConfig) {
 		"must be unix:, unix:PATH, tcp://127.0.0.1:PORT, https://HOST:PORT or off")
 	_, hostport, _ := strings.Cut(c.Listen, "://")
 	v.require(!tcp || namesPort(strings.TrimSuffix(hostport, "/")), "api.listen", strconv.Quote(c.Listen),
-		"must name a port from 1 to 65535: no command would find one that the system chose")
-	v.require(!tcp || c.TokenFile != "", "api.token_file", `""`, "must name a file of tokens: api.listen is one that others reach")
-	v.require(!encrypted || c.TLSCert != "" && c.TLSKey != "", "api.tls_cert", strconv.Quote(c.TLSCert), "must be set with api.tls_key: api.listen is https")
-	v.require(!unix || len(path) <= maxSocketPath, "api.listen", strconv.Quote(c.Listen), fmt.Sprintf("a socket's path has at most %d bytes, this one has %d", maxSocketPath, len(path)))
+		"must name a port from 1 to 65535: commands could not find a randomly assigned port")
+	v.require(!tcp || c.TokenFile != "", "api.token_file", `""`, "must name a token file when api.listen is tcp or https")
+	v.require(!encrypted || c.TLSCert != "" && c.TLSKey != "", "api.tls_cert", strconv.Quote(c.TLSCert), "must be set together with api.tls_key when api.listen is https")
+	v.require(!unix || len(path) <= maxSocketPath, "api.listen", strconv.Quote(c.Listen), fmt.Sprintf("a socket path can be at most %d bytes, and this one has %d", maxSocketPath, len(path)))
 }
 
 func (v *validator) count(field string, n, low, high int) {
-	v.require(low <= n && n <= high, field, fmt.Sprintf("%d values", n), fmt.Sprintf("must be %d to %d of them", low, high))
+	v.require(low <= n && n <= high, field, fmt.Sprintf("%d values", n), fmt.Sprintf("must have %d to %d values", low, high))
 }
 
 func number[T cmp.Ordered](v *validator, field string, n, low, high T) {
@@ -258,7 +258,7 @@ func listenFault(s, profile string) string {
 	case err != nil || !knownTransport(m[1:]):
 		return "must be /ip4/IP or /ip6/IP with /tcp/PORT or /udp/PORT/quic-v1"
 	case profile == ProfileLocal && !ip.IsLoopback():
-		return "must be a loopback address in profile local: nothing may leave the machine"
+		return "must be a loopback address in profile local: no traffic may leave the machine"
 	}
 	return ""
 }
@@ -278,7 +278,7 @@ func announceFault(s string) string {
 	}
 	// As package bootstrap has it: libp2p dials no link-local address of IPv6.
 	if ip, ok := ipOf(m); ok && (ip.IsUnspecified() || ip.IsMulticast() || ip.Is6() && ip.IsLinkLocalUnicast()) {
-		return "can't be dialled: write the address at which others reach this node"
+		return "can't be dialled: give the address at which peers reach this node"
 	}
 	return ""
 }

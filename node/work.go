@@ -27,7 +27,7 @@ func (n *Node) makePools() error {
 		}
 		owner, err := replica.OwnerOf(id)
 		if err != nil {
-			return NewError(CodeBadPeerID, err, "work.submitters: "+err.Error(), "name the peer ids of p2pnode nodes")
+			return NewError(CodeBadPeerID, err, "work.submitters: "+err.Error(), "list the peer ids of p2pnode nodes")
 		}
 		trusted[nonce.ID(owner)] = true
 	}
