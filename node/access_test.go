@@ -48,8 +48,8 @@ func TestWhoIsNotAdmittedIsNotToldThatItsBootstrapPeersAreSilent(t *testing.T) {
 		detail string
 	}{
 		{replica.AccessList{Held: true}, "none of 1 bootstrap peers stays connected"},
-		{replica.AccessList{Held: true, Role: gossipstate.RoleMember}, "none of 1 bootstrap peers answers"},
-		{replica.AccessList{}, "none of 1 bootstrap peers answers"},
+		{replica.AccessList{Held: true, Role: gossipstate.RoleMember}, "none of 1 bootstrap peers is reachable"},
+		{replica.AccessList{}, "none of 1 bootstrap peers is reachable"},
 	} {
 		problems := (&Node{}).problems(nil, bootstrap.State{Wanted: 1}, c.list)
 		require.Len(t, problems, 1)

@@ -167,7 +167,7 @@ func TestValidateReportsAllFaultsAtOnce(t *testing.T) {
 	c.Log.Level = ""
 	err := c.Validate()
 	require.Equal(t, []string{"network.max_peers", "gossip.anti_entropy", "log.level"}, faultFields(t, err))
-	require.EqualError(t, err, "3 settings are wrong\n"+
+	require.EqualError(t, err, "3 settings are invalid\n"+
 		"  network.max_peers = 0: must be from 1 to 10000\n"+
 		"  gossip.anti_entropy = 0s: must be from 1s to 10m0s\n"+
 		`  log.level = "": must be debug, info, warn or error`)

@@ -64,11 +64,11 @@ func TestTheIdentityIsCheckedAsTheNextStartWillReadIt(t *testing.T) {
 
 	require.NoError(t, os.Remove(file))
 	require.Equal(t, CheckFail, identity().Status)
-	require.Contains(t, identity().Detail, "is gone")
+	require.Contains(t, identity().Detail, "is missing")
 	_, err := MakeIdentity(file)
 	require.NoError(t, err)
 	require.Equal(t, CheckFail, identity().Status)
-	require.Contains(t, identity().Detail, "another key")
+	require.Contains(t, identity().Detail, "different key")
 }
 
 func TestOnlyAnIdentityThatStoppedWritingFails(t *testing.T) {
@@ -77,7 +77,7 @@ func TestOnlyAnIdentityThatStoppedWritingFails(t *testing.T) {
 	require.Equal(t, CheckWarn, identityCheck(replica.Identity{Moved: true}).Status)
 	stopped := identityCheck(replica.Identity{Moved: true, Stopped: true})
 	require.Equal(t, CheckFail, stopped.Status)
-	require.Contains(t, stopped.Detail, "does not write any more")
+	require.Contains(t, stopped.Detail, "has stopped writing")
 }
 
 func TestAFullDiskFailsTheStorageCheck(t *testing.T) {
@@ -108,19 +108,19 @@ func TestNoSyncFailsOnlyWhereABootstrapPeerIsWanted(t *testing.T) {
 	} {
 		require.Equal(t, c.want, syncCheck(c.synced, c.state, 0).Status, name)
 	}
-	require.Equal(t, "no sync with a peer yet; 7 peers of an earlier run are dialled", syncCheck(false, bootstrap.State{}, 7).Detail)
-	require.Equal(t, "no sync with a peer yet; 1 of 2 bootstrap peers connected; 7 peers of an earlier run are dialled",
+	require.Equal(t, "no sync with a peer yet; dialling 7 cached peers", syncCheck(false, bootstrap.State{}, 7).Detail)
+	require.Equal(t, "no sync with a peer yet; 1 of 2 bootstrap peers connected; dialling 7 cached peers",
 		syncCheck(false, bootstrap.State{Wanted: 2, Connected: 1}, 7).Detail)
 }
 
 func TestTheClockCheckWarnsFromTheLimitOn(t *testing.T) {
 	members := []replica.Member{{Status: "alive", Clock: -time.Minute, ClockKnown: true}}
-	require.Equal(t, Check{Name: "clock", Status: CheckOK, Detail: "+60.0 s against members' median (limit 61 s)"}, clockCheck(members, 61*time.Second))
+	require.Equal(t, Check{Name: "clock", Status: CheckOK, Detail: "+60.0 s from the members' median (limit 61 s)"}, clockCheck(members, 61*time.Second))
 	over := clockCheck(members, time.Minute)
 	require.Equal(t, CheckWarn, over.Status)
 	require.NotEmpty(t, over.Hint)
 	members[0].Clock = 12 * time.Millisecond
-	require.Equal(t, "-12 ms against members' median (limit 60 s)", clockCheck(members, time.Minute).Detail)
+	require.Equal(t, "-12 ms from the members' median (limit 60 s)", clockCheck(members, time.Minute).Detail)
 	require.Equal(t, CheckOK, clockCheck(nil, time.Minute).Status)
 }
 
@@ -153,7 +153,7 @@ func TestBootstrapFailsOnceADialWasInVainAndNoneIsConnected(t *testing.T) {
 	inVain := map[string]string{
 		"/dns4/b2/udp/4747/quic-v1" + id: "no answer in 5 s", "/dns4/b1/tcp/4747" + id: "connection refused",
 	}
-	require.Equal(t, Check{Name: "bootstrap", Status: CheckOK, Detail: "none is wanted"}, bootstrapCheck(bootstrap.State{}, now))
+	require.Equal(t, Check{Name: "bootstrap", Status: CheckOK, Detail: "none configured"}, bootstrapCheck(bootstrap.State{}, now))
 	require.Equal(t, CheckWarn, bootstrapCheck(bootstrap.State{Wanted: 2, Alone: now}, now).Status)
 	some := bootstrapCheck(bootstrap.State{Wanted: 2, Connected: 1, Failures: inVain}, now)
 	require.Equal(t, CheckOK, some.Status)

@@ -164,5 +164,5 @@ func TestSocketInASharedPlaceMustBeTheUsersOwn(t *testing.T) {
 	require.Equal(t, fs.FileMode(0o700), info.Mode().Perm())
 
 	require.NoError(t, os.Chmod(filepath.Dir(long.Socket), 0o777))
-	require.ErrorContains(t, long.CheckSocket(), "is not this user's alone")
+	require.ErrorContains(t, long.CheckSocket(), "is not private to this user")
 }

@@ -51,7 +51,7 @@ func TestNetcheckAsksOthersToDialBack(t *testing.T) {
 	c, err = a.Netcheck(deadline(t), b.Info().ID)
 	require.NoError(t, err)
 	require.Contains(t, c.Witnesses[0].Why, "ask again in 5s")
-	require.Contains(t, c.Verdict, "the other way was not tried")
+	require.Contains(t, c.Verdict, "the reverse direction was not tested")
 	require.Empty(t, c.Witnesses[0].Dials)
 	require.NotNil(t, c.Clock)
 	c, err = a.Netcheck(deadline(t), "")

@@ -331,7 +331,7 @@ func TestANodeOfAnotherNetworkIsDroppedWithAReason(t *testing.T) {
 	}, time.Minute, 20*time.Millisecond)
 	require.NoError(t, err)
 	require.Zero(t, status.Bootstrap.Connected)
-	require.Contains(t, status.Bootstrap.Failures[notOurs], `is no node of network "other"`)
+	require.Contains(t, status.Bootstrap.Failures[notOurs], `is not a node of network "other"`)
 	require.Contains(t, status.Bootstrap.Failures[a.address()], `belongs to network "test", this node to "other"`)
 	require.Equal(t, CodeWrongNetwork, status.Problems[0].Code)
 	require.Equal(t, CheckFail, statuses(b.Health(context.Background()))["bootstrap"])
@@ -423,7 +423,7 @@ func startTwins(t *testing.T, listen string) {
 	require.Equal(t, CodeIdentityConflict, conflict.Code)
 	require.Equal(t, ExitConflict, ExitCode(err))
 	require.ErrorIs(t, err, replica.ErrIdentityConflict)
-	told := Metric{Name: "p2pnode_identity_conflict", Help: "1 once another process was seen to use this node's identity.", Kind: Gauge, Value: 1}
+	told := Metric{Name: "p2pnode_identity_conflict", Help: "1 once another process has been detected using this node's identity.", Kind: Gauge, Value: 1}
 	require.Contains(t, younger.Metrics(), told)
 	require.EventuallyWithT(t, func(t *assert.CollectT) { assert.Contains(t, elder.Metrics(), told) }, time.Minute, 10*time.Millisecond)
 	status, err := elder.Status(deadline(t))
@@ -440,7 +440,7 @@ func TestTroubleWithTheOwnKeyIsAProblemOfTheStatus(t *testing.T) {
 	stopped := identityProblems(replica.Identity{Moved: true, Stopped: true, Withdrawn: 3})
 	require.Len(t, stopped, 2)
 	require.Equal(t, CodeIdentityConflict, stopped[0].Code)
-	require.Contains(t, stopped[0].Detail, "does not write any more, and what was written here since its start may be lost")
+	require.Contains(t, stopped[0].Detail, "has stopped writing, and writes made since it started may be lost")
 	require.Equal(t, CodeKeysWithdrawn, stopped[1].Code)
 	require.Contains(t, stopped[1].Detail, "3 shared keys")
 	moved := identityProblems(replica.Identity{Moved: true})
@@ -467,7 +467,7 @@ func TestAStartWithoutRoomForANewStoreNamesTheDamagedOne(t *testing.T) {
 		err          error
 		detail, hint string
 	}{
-		{full, "no space left for /d/state.db", "what is stored stays valid"},
+		{full, "no space left for /d/state.db", "the stored data remains valid"},
 		{fmt.Errorf("%w; then: %w", &store.CorruptError{Path: "/d/state.db", Quarantine: "/d/aside", Err: errors.New("odd")}, full), "it was moved to /d/aside", "from its peers"},
 	} {
 		var e *Error

@@ -143,7 +143,7 @@ func TestNetcheckNamesTheCause(t *testing.T) {
 		require.Zero(t, exit)
 		c, _ = n.check(t, name, "--peer", other)
 		require.Equal(t, "direct", c.Peer.Path)
-		require.Equal(t, "this node can connect to the peer, not the other way round", c.Verdict)
+		require.Equal(t, "this node can connect to the peer, but the peer cannot connect to this node", c.Verdict)
 	})
 	t.Run("the announced address is wrong", func(t *testing.T) {
 		c, exit := n.check(t, n.start(t, hostAnnounce, known, "--announce", "/ip4/11.0.99.99/udp/4747/quic-v1"))

@@ -98,7 +98,7 @@ func TestARealNodeWithoutItsBootstrapPeerLivesAndIsNotReady(t *testing.T) {
 	_, err := client.Livez(t.Context()) // before it runs
 	require.NoError(t, err)
 	_, err = client.Readyz(t.Context())
-	require.ErrorContains(t, err, "the node is starting: it waits up to 5s for a first sync; 0 of 1 bootstrap peers connected")
+	require.ErrorContains(t, err, "the node is starting: waiting up to 5s for the first sync; 0 of 1 bootstrap peers connected")
 	h, err := client.Health(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, []string{"started", "identity", "storage", "bootstrap"}, names(h.Checks))
