@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"iter"
 	"slices"
-	"strings"
 
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -85,7 +84,7 @@ func (h *History) keyOf(owner ID, key string) historyKey {
 func (h *History) Take(events []Event) {
 	for i := range events {
 		e := &events[i]
-		if e.Old.Live() && h.topic != Members && !strings.HasPrefix(e.Key, WorkPrefix) {
+		if e.Old.Live() && h.topic != Members && !Internal(e.Key) {
 			h.add(h.keyOf(e.Old.Owner, e.Key), e.Old)
 		}
 	}

@@ -6,7 +6,6 @@ package replica
 import (
 	"context"
 	"log/slog"
-	"strings"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -136,7 +135,7 @@ func (tt *topicState) recordRemoval(e *gossipstate.Event, cause Cause, now time.
 	if e.Kind == gossipstate.EventPut && len(tt.removals.newer)+len(tt.removals.older) > 0 {
 		tt.removals.remove(tt.removalKey(e.New.Owner, e.Key))
 	}
-	if e.Kind != gossipstate.EventDelete || tt.name == wire.Members || strings.HasPrefix(e.Key, gossipstate.WorkPrefix) {
+	if e.Kind != gossipstate.EventDelete || tt.name == wire.Members || gossipstate.Internal(e.Key) {
 		return
 	}
 	reason, undeleted := removalReasons[cause]

@@ -22,6 +22,7 @@ type Value struct {
 	Written     time.Time // as claimed by the owner; zero if not given
 	Expires     time.Time // zero if it never expires
 	Deleted     bool
+	Ext         []byte           // signed additions to the entry: see PROTOCOL.md
 	Root        gossipstate.Root // root of the owner's state that contains the entry
 	// Author is the original writer, as claimed by Owner, if Owner has adopted the entry; otherwise "". Watchers get no event when only
 	// Owner changes.
@@ -77,10 +78,10 @@ const (
 	CauseRumor     Cause = "rumor"     // a peer's rumor
 	CauseSync      Cause = "sync"      // anti-entropy
 	CauseImport    Cause = "import"    // an operator imported it
-	CauseExpired   Cause = "expired"   // an import by an operator
-	CauseForgotten Cause = "forgotten" // the value's time to live has passed
-	CauseAccess    Cause = "access"    // this replica has forgotten the owner
-	CauseWithdrawn Cause = "withdrawn" // an authority changed the membership or the write rules
+	CauseExpired   Cause = "expired"   // the value's time to live has passed
+	CauseForgotten Cause = "forgotten" // this replica has forgotten the owner
+	CauseAccess    Cause = "access"    // an authority changed the membership or the write rules
+	CauseWithdrawn Cause = "withdrawn" // its writer withdrew the value, usually for a newer one that has not arrived yet
 )
 
 // Event is one change of a topic, as observed by this replica.

@@ -164,7 +164,7 @@ func (tt *topicState) value(rec gossipstate.Record) Value {
 	e := rec.Entry
 	v := Value{
 		Key: e.Key, Owner: PeerOf(rec.Owner), Value: e.Value, Clock: e.Clock, Version: e.Version,
-		ContentType: e.ContentType, Deleted: e.Tombstone,
+		ContentType: e.ContentType, Deleted: e.Tombstone, Ext: e.Ext,
 	}
 	if author := rec.Author(); author != rec.Owner {
 		v.Author = PeerOf(author)

@@ -1,0 +1,68 @@
+package replica
+
+// This file holds what layers on top of the state need from a replica: broadcasts, rings, aggregates and queries.
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/libp2p/go-libp2p/core/host"
+	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/protocol"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+)
+
+// Network returns the name of the replica's network.
+func (r *Replica) Network() string { return r.cfg.Network }
+
+// Host returns the replica's host. In a network with authorities its streams are restricted to members, so a layer must register its
+// protocols here.
+func (r *Replica) Host() host.Host { return r.host }
+
+// Generation returns the generation in which this node signs. It waits until the node has published itself. The generation is higher
+// in every process, and rises within one only after an identity conflict. Errors: ErrStopped and that of ctx.
+func (r *Replica) Generation(ctx context.Context) (g gossipstate.Generation, err error) {
+	if err := r.awaitReady(ctx); err != nil {
+		return 0, err
+	}
+	err = r.do(ctx, func(t *loop) { g = t.me.Generation })
+	return g, err
+}
+
+// Stream opens a stream to a member. If the member is not connected, Stream dials the addresses that it has signed. The connection may be
+// a relayed one. ctx bounds only the opening.
+func (r *Replica) Stream(ctx context.Context, member peer.ID, id protocol.ID) (network.Stream, error) {
+	owner, err := OwnerOf(member)
+	if err != nil {
+		return nil, err
+	}
+	if r.host.Network().Connectedness(member) == network.NotConnected {
+		if err := r.do(ctx, func(t *loop) { t.dialTarget(owner) }); err != nil {
+			return nil, err
+		}
+	}
+	s, err := r.host.NewStream(network.WithAllowLimitedConn(ctx, string(id)), member, id)
+	if err != nil {
+		return nil, fmt.Errorf("opening a stream to %s: %w", member, err)
+	}
+	return s, nil
+}
+
+// HasAuthorities reports whether the network admits only members that an authority has granted.
+func (r *Replica) HasAuthorities() bool { return r.gate != nil }
+
+// Contributes reports whether the keys of p count for the layer that uses prefix. In an open network everyone's do. With authorities
+// those of every member do, unless there is a write rule for exactly that prefix: then only those of the writers that it names.
+func (r *Replica) Contributes(p peer.ID, prefix string) bool {
+	if r.gate == nil {
+		return true
+	}
+	owner, err := OwnerOf(p)
+	r.gate.mu.Lock()
+	defer r.gate.mu.Unlock()
+	ruled, writers, _ := r.gate.list.Writers().Rule(prefix)
+	return err == nil && r.gate.list.Member(owner) && (ruled != prefix || slices.Contains(writers, owner))
+}
