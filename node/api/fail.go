@@ -30,6 +30,7 @@ func (s *Server) classify(err error, key string) *Error {
 		coded    *node.Error
 		addr     *bootstrap.AddrError
 		badKey   *gossipstate.KeyError
+		badName  *gossipstate.NameError
 		tooLarge *gossipstate.ValueTooLargeError
 		quota    *gossipstate.QuotaError
 		conflict *replica.ConflictError
@@ -47,6 +48,8 @@ func (s *Server) classify(err error, key string) *Error {
 		return problem(addr.Slug, strings.TrimPrefix(addr.Detail, "bootstrap "), addr.Hint)
 	case errors.As(err, &badKey):
 		return problem(node.CodeBadKey, fmt.Sprintf("key %q: %s", clip(badKey.Key), badKey.Reason), "")
+	case errors.As(err, &badName):
+		return problem(node.CodeValidation, badName.Error(), "choose another name")
 	case errors.As(err, &tooLarge):
 		return valueTooLarge(fmt.Sprintf("value is %d bytes, the limit is %d", tooLarge.Size, tooLarge.Limit))
 	case errors.As(err, &quota):

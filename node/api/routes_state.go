@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -101,6 +102,7 @@ func (s *Server) list(ctx context.Context, in *listInput) (*output[Page[Value]],
 	if err != nil {
 		return nil, s.fail(err, "")
 	}
+	all = slices.DeleteFunc(all, func(v replica.Value) bool { return hidden(v.Key, in.Prefix) })
 	for after != (cursor{}) && len(all) > 0 && !after.before(all[0]) {
 		all = all[1:]
 	}
@@ -288,7 +290,10 @@ func (s *Server) delete(ctx context.Context, in *WriteParams) (*writtenOutput, e
 func (s *Server) write(ctx context.Context, in *WriteParams, o replica.WriteOptions,
 	do func(Topic, replica.WriteOptions) (replica.Written, error),
 ) (*writtenOutput, error) {
-	var err error
+	err := checkWritable(in.Key)
+	if err != nil {
+		return nil, err
+	}
 	if o.IfClock, err = in.condition(); err != nil {
 		return nil, err
 	}

@@ -53,7 +53,9 @@ func (s *Server) watchState(_ context.Context, in *watchInput) (func(huma.Contex
 	}
 	return func(hc huma.Context) {
 		w := w // one for each stream
-		relay(s, hc, func(ctx context.Context) iter.Seq2[replica.Event, error] { return begin(ctx, t) }, w.write)
+		relay(s, hc, func(ctx context.Context) iter.Seq2[replica.Event, error] {
+			return withoutHidden(begin(ctx, t), in.Prefix)
+		}, w.write)
 	}, nil
 }
 
