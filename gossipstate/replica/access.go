@@ -1,6 +1,10 @@
+// This file applies the access list of a network with authorities: which owners this node holds, which keys it may write, and what
+// happens when the list changes.
+
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -9,151 +13,226 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/x/rate"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// maxNewMemberDials is how many peers that were granted membership at one time are dialled: those that asked before and were turned away
-// come back sooner so. Guess.
+// maxNewMemberDials is how many newly granted members are dialled after one change of the list. A peer that was refused earlier then
+// joins sooner. Guess.
 const maxNewMemberDials = 8
 
-// heedList reads the access list anew when an authority has changed its own, in whatever way.
-func (t *loop) heedList(owner gossipstate.ID, result *gossipstate.Result, now time.Time) {
-	if t.access == nil || !t.access.Authority(owner) {
-		return
-	}
-	listed := func(key string) bool { return strings.HasPrefix(key, gossipstate.AccessPrefix) }
-	if result.Old.Version == 0 || slices.ContainsFunc(result.Removed, listed) ||
-		slices.ContainsFunc(result.Changed, func(e *gossipstate.Entry) bool { return listed(e.Key) }) {
-		t.reloadAccess(now)
-	}
+// accessControl holds the access list and makes the decisions that depend on it.
+type accessControl struct {
+	self       gossipstate.ID
+	list       *gossipstate.Access // nil in an open network
+	changed    bool                // since this node last copied the lists of other authorities
+	nonMembers *rate.Limiter       // connections of non-members
 }
 
-// reloadAccess has the access list count as the state says it now: who is no member any more is dropped and cut off.
-func (t *loop) reloadAccess(now time.Time) {
-	if t.r.gate == nil {
-		return
-	}
-	old := t.access
-	t.access = t.members().state.Access(t.r.gate.roots)
-	for t.wakeAuthorities(now) {
-		t.access = t.members().state.Access(t.r.gate.roots)
-	}
-	t.listTurned = true
-	t.r.gate.set(t.access)
-	for _, name := range t.r.topics {
-		tt := t.topics[name]
-		tt.keeper.Hurry()
-		tt.notify(tt.state.SetWriters(t.access.Writers()), CauseAccess, t.access)
-		for _, item := range tt.state.Items() {
-			if item.Owner != t.r.self && t.unwanted(tt, item.Owner, item.Generation) != "" {
-				t.expel(item.Owner)
-			}
-		}
-	}
-	if old == nil || t.tasks == nil {
-		return // at the start
-	}
-	for _, p := range t.r.host.Network().Peers() {
-		if id, err := OwnerOf(p); err == nil && old.Member(id) && !t.access.Member(id) {
-			t.tasks.spawn(func(context.Context) {
-				t.r.disconnect(p, "revoked", func() error { return t.r.bare.Network().ClosePeer(p) })
-			})
-		} else if !old.Member(id) && t.access.Member(id) {
-			t.connected(p)
-		}
-	}
-	t.welcome(old)
+func newAccessControl(self gossipstate.ID) accessControl {
+	return accessControl{self: self, nonMembers: newNonMemberLimiter()}
 }
 
-// expel drops an owner from every topic. It is not in quarantine: the list says whether it may come back.
-func (t *loop) expel(owner gossipstate.ID) {
-	t.transitions(t.live.Forget(owner, time.Now())) // while its name is known
-	for _, tt := range t.topics {
-		t.drop(tt, owner, CauseAccess)
-		t.pulls.Drop(tt.key(owner))
-	}
-	for _, copy := range t.sleepers.take(owner) {
-		t.disk.dirty(copy.topic, owner).all()
-	}
-	t.r.counters.one(CountAccess, "dropped")
+// load builds the list from the state of the members topic, starting at the configured authorities.
+func (a *accessControl) load(members *gossipstate.State, roots []gossipstate.ID) {
+	a.list, a.changed = members.Access(roots), true
 }
 
-// welcome dials those who have become members, where this node knows an address.
-func (t *loop) welcome(old *gossipstate.Access) {
-	if !old.Held() {
-		return // all are new
+// affectedBy reports whether a change of owner's copy on the members topic may have changed the list.
+func (a *accessControl) affectedBy(owner gossipstate.ID, result *gossipstate.Result) bool {
+	if a.list == nil || !a.list.Authority(owner) {
+		return false
 	}
-	dialled := 0
-	for _, rule := range t.access.Rules() {
-		if rule.Kind != gossipstate.RuleTakesPart || old.Member(rule.Owner) || rule.Owner == t.r.self || dialled >= maxNewMemberDials {
-			continue
-		}
-		p := PeerOf(rule.Owner)
-		if t.r.host.Network().Connectedness(p) != network.NotConnected || len(t.r.host.Peerstore().Addrs(p)) == 0 {
-			continue
-		}
-		dialled++
-		t.tasks.spawn(func(ctx context.Context) {
-			ctx, cancel := context.WithTimeout(ctx, openTimeout)
-			defer cancel()
-			_ = t.r.host.Connect(ctx, peer.AddrInfo{ID: p}) // it comes by itself otherwise
-		})
-	}
+	isRule := func(key string) bool { return strings.HasPrefix(key, gossipstate.AccessPrefix) }
+	return result.Old.Version == 0 || slices.ContainsFunc(result.Removed, isRule) ||
+		slices.ContainsFunc(result.Changed, func(e *gossipstate.Entry) bool { return isRule(e.Key) })
 }
 
-// copyAccessLists has this node, if it is an authority, copy what the others have on their lists.
-func (t *loop) copyAccessLists(now time.Time) {
-	if !t.listTurned || !t.access.Authority(t.r.self) || !t.me.Writable() {
-		return
+// refusal returns the reason why the list forbids holding state that another owner signed in generation g, or "" if it does not.
+func (a *accessControl) refusal(topic string, owner gossipstate.ID, g gossipstate.Generation) string {
+	switch {
+	case a.list == nil:
+		return ""
+	case !a.list.Held() && !(topic == wire.Members && a.list.Authority(owner)):
+		return "no_access_list"
+	case !a.list.Member(owner):
+		return "not_member"
+	case a.list.Forgotten(owner, g):
+		return "forgotten_by_authority"
 	}
-	t.listTurned = false
-	edit := t.access.Agree(t.members().state, t.r.self)
-	if len(edit) == 0 {
-		return
-	}
-	if _, err := t.commit(t.members(), edit, now); err != nil {
-		t.listTurned = true
-		t.r.counters.one(CountAccess, "not_copied")
-		t.r.log.Debug("cannot copy the access lists of other authorities", "error", err)
-	}
+	return ""
 }
 
-// isAuthority says whether owner is one of the network now. Such a one is remembered however long it is silent, since its list counts.
-func (t *loop) isAuthority(owner gossipstate.ID) bool {
-	return t.access != nil && t.access.Authority(owner)
-}
-
-// checkRight refuses to write shared keys that this node may not write. What it has there it may take back.
-func (t *loop) checkRight(tt *topicState, mutations []gossipstate.Mutation) error {
-	if t.access == nil {
+// checkWrite returns a *NotAllowedError if mutations write a shared key that this node may not write. Withdrawals are always allowed.
+func (a *accessControl) checkWrite(topic string, mutations []gossipstate.Mutation) error {
+	if a.list == nil {
 		return nil
 	}
 	for i := range mutations {
 		key := mutations[i].Key
-		if mutations[i].Withdraw || !gossipstate.Shared(tt.name, key) || t.access.Writers().Allow(t.r.self, key) {
+		if mutations[i].Withdraw || !gossipstate.Shared(topic, key) || a.list.Writers().Allow(a.self, key) {
 			continue
 		}
-		prefix, writers, _ := t.access.Writers().Rule(key)
+		prefix, writers, _ := a.list.Writers().Rule(key)
 		return &NotAllowedError{Key: key, Prefix: prefix, Writers: peersOf(writers)}
 	}
 	return nil
 }
 
-// awaitList waits until an authority that has lost its own list has it back: what it published without it would revoke everybody.
+// grantedSince returns the other owners that the list grants membership and that were not members under old. It returns none if this
+// node held no list before, because every member would be new.
+func (a *accessControl) grantedSince(old *gossipstate.Access) (owners []gossipstate.ID) {
+	if !old.Held() {
+		return nil
+	}
+	for _, rule := range a.list.Rules() {
+		if rule.Kind == gossipstate.RuleTakesPart && !old.Member(rule.Owner) && rule.Owner != a.self {
+			owners = append(owners, rule.Owner)
+		}
+	}
+	return owners
+}
+
+// takeCopies returns what this node must write to copy the lists of the other authorities, if it is an authority and the list has
+// changed since the last call.
+func (a *accessControl) takeCopies(members *gossipstate.State) []gossipstate.Mutation {
+	if !a.changed || !a.list.Authority(a.self) {
+		return nil
+	}
+	a.changed = false
+	return a.list.Agree(members, a.self)
+}
+
+// wants returns the request of an access exchange: the versions of the authorities that this node holds, sorted by owner. To a
+// non-member this node does not name its own version, and so asks for the whole copy. It may have lost the peer's grant with its store.
+func (a *accessControl) wants(members *gossipstate.State, peerIsMember bool) (wants []wire.Want) {
+	for _, id := range a.list.Authorities() {
+		if d, _, held := members.Digest(id); held && (id != a.self || peerIsMember) {
+			wants = append(wants, wire.Want{Owner: id, Generation: d.Generation, Version: d.Version})
+		}
+	}
+	slices.SortFunc(wants, func(a, b wire.Want) int { return a.Owner.Compare(b.Owner) })
+	return wants[:min(len(wants), wire.MaxFrameItems)]
+}
+
+// newerThan returns what to send in answer to the request of an access exchange: the authorities of which this node holds a newer
+// version than the peer. The state of other owners is never sent.
+func (a *accessControl) newerThan(members *gossipstate.State, theirs []wire.Want) (send []wire.Want) {
+	for _, id := range a.list.Authorities() {
+		want := wire.Want{Owner: id}
+		if i := slices.IndexFunc(theirs, func(w wire.Want) bool { return w.Owner == id }); i >= 0 {
+			want = theirs[i]
+		}
+		d, _, _ := members.Digest(id)
+		if cmp.Or(cmp.Compare(d.Generation, want.Generation), cmp.Compare(d.Version, want.Version)) > 0 {
+			send = append(send, want)
+		}
+	}
+	return send
+}
+
+// reloadAccess rebuilds the access list from the state and applies it. Owners that are no longer members are dropped and disconnected.
+func (t *loop) reloadAccess(now time.Time) {
+	if t.r.gate == nil {
+		return
+	}
+	old := t.access.list
+	// The list of a dormant authority stays in force, and may name further authorities.
+	for again := true; again; {
+		t.access.load(t.members().state, t.r.gate.roots)
+		dormant := t.retention.dormantAuthorities(t.access.list, now)
+		for owner, age := range dormant {
+			t.wake(owner, age, now)
+		}
+		again = len(dormant) > 0
+	}
+	t.r.gate.set(t.access.list)
+	for _, name := range t.r.topics {
+		tt := t.topics[name]
+		tt.keeper.Hurry()
+		tt.notify(tt.state.SetWriters(t.access.list.Writers()), CauseAccess, t.access.list)
+		for _, item := range tt.state.Items() {
+			if item.Owner != t.r.self && t.access.refusal(name, item.Owner, item.Generation) != "" {
+				t.expel(item.Owner)
+			}
+		}
+	}
+	if old == nil || t.tasks == nil {
+		return // the replica is still starting
+	}
+	for _, p := range t.r.host.Network().Peers() {
+		if id, err := OwnerOf(p); err == nil && old.Member(id) && !t.access.list.Member(id) {
+			t.tasks.spawn(func(context.Context) {
+				t.r.disconnect(p, "revoked", func() error { return t.r.bare.Network().ClosePeer(p) })
+			})
+		} else if !old.Member(id) && t.access.list.Member(id) {
+			t.connected(p)
+		}
+	}
+	t.r.dialNewMembers(t.tasks, t.access.grantedSince(old))
+}
+
+// expel drops an owner from every topic. It is not quarantined, because the access list decides whether it may return.
+func (t *loop) expel(owner gossipstate.ID) {
+	t.dropOwner(owner, CauseAccess)
+	for _, tt := range t.topics {
+		t.pulls.Drop(tt.key(owner))
+	}
+	for _, c := range t.retention.takeDormant(owner) {
+		t.disk.dirty(c.topic, owner).all()
+	}
+	t.r.counters.one(CountAccess, "dropped")
+}
+
+// copyAccessLists makes this node, if it is an authority, copy the rules of the other authorities to its own list.
+func (t *loop) copyAccessLists(now time.Time) {
+	if !t.me.Writable() {
+		return
+	}
+	copies := t.access.takeCopies(t.members().state)
+	if len(copies) == 0 {
+		return
+	}
+	if _, err := t.commit(t.members(), copies, now); err != nil {
+		t.access.changed = true // try again
+		t.r.counters.one(CountAccess, "not_copied")
+		t.r.log.Debug("cannot copy the access lists of other authorities", "error", err)
+	}
+}
+
+// dialNewMembers dials up to maxNewMemberDials of owners that are not connected and have a known address.
+func (r *Replica) dialNewMembers(tasks *tasks, owners []gossipstate.ID) {
+	dialled := 0
+	for _, owner := range owners {
+		p := PeerOf(owner)
+		if dialled == maxNewMemberDials || r.host.Network().Connectedness(p) != network.NotConnected || len(r.host.Peerstore().Addrs(p)) == 0 {
+			continue
+		}
+		dialled++
+		tasks.spawn(func(ctx context.Context) {
+			ctx, cancel := context.WithTimeout(ctx, openTimeout)
+			defer cancel()
+			_ = r.host.Connect(ctx, peer.AddrInfo{ID: p}) // if this fails, the member connects by itself later
+		})
+	}
+}
+
+// awaitList blocks until an authority that has lost its own access list has it back. Publishing without it would revoke every member.
 func (r *Replica) awaitList(ctx context.Context) {
 	if r.gate == nil || !r.cfg.AwaitList || !slices.Contains(r.gate.roots, r.self) {
 		return
 	}
-	for said := false; ; said = true {
+	for logged := false; ; logged = true {
 		held := false
-		if r.do(ctx, func(t *loop) { _, _, held = t.members().state.Digest(r.self) }) != nil || held {
+		if r.do(ctx, func(t *loop) { held = t.owners().isMember(r.self) }) != nil || held {
 			return
 		}
-		if !said {
+		if !logged {
 			close(r.awaitingList)
-			r.log.Warn("this authority has lost its access list: it publishes nothing until a peer or an import gives it back")
+			r.log.Warn("this authority has lost its access list: it publishes nothing until a peer or an import restores it")
 		}
 		select {
 		case <-ctx.Done():
@@ -163,44 +242,43 @@ func (r *Replica) awaitList(ctx context.Context) {
 	}
 }
 
-// AccessList is who takes part in a network with authorities, as this node knows it.
+// AccessList is this node's view of the access list of a network with authorities.
 type AccessList struct {
-	Authorities []peer.ID // that the configuration names; nil: the network is open
-	Held        bool      // the list of an authority is here
-	Role        gossipstate.Role
+	Authorities []peer.ID        // those named in the configuration; nil in an open network
+	Held        bool             // this node holds the list of at least one authority
+	Role        gossipstate.Role // of this node
 	Rules       []gossipstate.Rule
-	Forgotten   bool // what this node says is forgotten, until it starts anew or is granted membership again
+	Forgotten   bool // an authority has forgotten this node: peers drop its state until it restarts or is granted membership again
 }
 
-// Access is the access list. In an open network it is zero.
+// Access returns the access list. In an open network it returns the zero value.
 func (r *Replica) Access(ctx context.Context) (list AccessList, err error) {
 	err = r.do(ctx, func(t *loop) {
-		if t.access == nil {
-			return
-		}
-		list = AccessList{
-			Authorities: peersOf(t.r.gate.roots), Held: t.access.Held(), Role: t.access.Role(r.self), Rules: t.access.Rules(),
-			Forgotten: t.access.Forgotten(r.self, t.me.Generation),
+		if a := t.access.list; a != nil {
+			list = AccessList{
+				Authorities: peersOf(r.gate.roots), Held: a.Held(), Role: a.Role(r.self), Rules: a.Rules(),
+				Forgotten: a.Forgotten(r.self, t.me.Generation),
+			}
 		}
 	})
 	return list, err
 }
 
-// Errors of those who change the access list.
+// Errors of methods that change the access list.
 var (
-	// ErrOpenNetwork: there is no access list.
+	// ErrOpenNetwork means that the network has no authorities, and so no access list.
 	ErrOpenNetwork = errors.New("the network is open: it has no access list")
-	// ErrNoAuthority: this node's list counts for nobody.
-	ErrNoAuthority = errors.New("this node is no authority of the network")
-	// ErrAlive: a member that is alive would be back at once.
+	// ErrNoAuthority means that this node is not an authority, so other nodes ignore its list.
+	ErrNoAuthority = errors.New("this node is not an authority of the network")
+	// ErrAlive means that a member cannot be forgotten because it is alive and would return at once.
 	ErrAlive = errors.New("the member is alive")
 )
 
-// AccessEdit says what by, an authority, has to write to change the list: see the methods of gossipstate.Access.
+// AccessEdit returns what the authority by must write to change the list. See the methods of [gossipstate.Access].
 type AccessEdit func(list *gossipstate.Access, by gossipstate.ID) ([]gossipstate.Mutation, error)
 
-// EditAccess changes the access list as this node, an authority, has it, once it has published itself. changed is false when it says
-// so already. Errors: ErrOpenNetwork, ErrNoAuthority, those of edit, and those of a write.
+// EditAccess changes the access list of this node, which must be an authority. It waits until the node has published itself. changed
+// is false if the list needed no change. Errors: ErrOpenNetwork, ErrNoAuthority, those of edit, and those of a write.
 func (r *Replica) EditAccess(ctx context.Context, edit AccessEdit) (changed bool, err error) {
 	if r.gate == nil {
 		return false, ErrOpenNetwork
@@ -209,12 +287,12 @@ func (r *Replica) EditAccess(ctx context.Context, edit AccessEdit) (changed bool
 		return false, err
 	}
 	stopped := r.do(ctx, func(t *loop) {
-		if !t.access.Authority(r.self) {
+		if !t.access.list.Authority(r.self) {
 			err = ErrNoAuthority
 			return
 		}
 		var mutations []gossipstate.Mutation
-		if mutations, err = edit(t.access, r.self); err != nil || len(mutations) == 0 {
+		if mutations, err = edit(t.access.list, r.self); err != nil || len(mutations) == 0 {
 			return
 		}
 		_, err = t.commit(t.members(), mutations, time.Now())

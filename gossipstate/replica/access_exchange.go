@@ -1,12 +1,13 @@
+// This file holds the access exchange. On each new connection both sides request the authorities' lists, whether or not the other side
+// is a member. The gate then decides whether the connection stays open.
+
 package replica
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"net/netip"
-	"slices"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
@@ -17,22 +18,19 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 	"github.com/multiformats/go-multistream"
 
-	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// On each new connection both sides ask for the lists of the authorities, whoever the other one is; then the gate decides.
-
 const (
 	listTimeout = 10 * time.Second // for the whole exchange
-	listAsks    = 4                // times that a peer may ask on one connection: a list may name authorities whose own is to come
-	listGrace   = 2 * time.Second  // for who is no member to ask
-	listRetry   = 5 * time.Second  // until who was told that it is no member may come to ask again, if the list is the same
+	listAsks    = 4                // requests per connection; a list may name further authorities, whose lists are requested next
+	listGrace   = 2 * time.Second  // for a non-member to request the lists before it is disconnected
+	listRetry   = 5 * time.Second  // before a non-member that has received the lists may connect again, unless they have changed
 
-	nonMemberRate  = 4 // connections a second of peers that are no members, to exchange lists with. Guess
+	nonMemberRate  = 4 // connections per second on which lists are exchanged with non-members. Guess
 	nonMemberBurst = 32
-	// What one subnet (IPv4 /24, IPv6 /48) has of that: a member whose grant is not known here yet is a stranger too, and must not be
-	// kept out by another.
+	// One subnet (IPv4 /24, IPv6 /48) gets only part of that. A member whose grant has not arrived here yet looks like a non-member, and
+	// other non-members must not be able to lock it out.
 	subnetRate  = 1
 	subnetBurst = 16
 )
@@ -49,7 +47,7 @@ func newNonMemberLimiter() *rate.Limiter {
 	}
 }
 
-// ipOf is the IP address with which addr begins; the zero one when there is none.
+// ipOf returns the IP address with which addr begins, or the zero value if there is none.
 func ipOf(addr multiaddr.Multiaddr) netip.Addr {
 	raw, _ := manet.ToIP(addr)
 	ip, _ := netip.AddrFromSlice(raw)
@@ -60,21 +58,21 @@ func (r *Replica) accessProtocol() protocol.ID {
 	return protocol.ID("/p2pnode/" + r.cfg.Network + "/access/1.0.0")
 }
 
-// startAccessExchange has the exchange begin on every connection of the host, there already or new, until stop is called. The host's events
-// won't do for that: they pass over a peer that is back before its end was noticed.
+// startAccessExchange runs the exchange on every existing and new connection of the host until stop is called. It does not use the host's
+// event bus, which misses a peer that reconnects before its disconnection was noticed.
 func (r *Replica) startAccessExchange(tasks *tasks) (stop func()) {
-	greet := func(_ network.Network, c network.Conn) {
+	start := func(_ network.Network, c network.Conn) {
 		tasks.spawn(func(ctx context.Context) { r.exchangeLists(ctx, c) })
 	}
-	connections := &network.NotifyBundle{ConnectedF: greet, DisconnectedF: func(_ network.Network, c network.Conn) { r.gate.connClosed(c) }}
+	connections := &network.NotifyBundle{ConnectedF: start, DisconnectedF: func(_ network.Network, c network.Conn) { r.gate.connClosed(c) }}
 	r.bare.Network().Notify(connections)
 	for _, c := range r.bare.Network().Conns() {
-		greet(nil, c)
+		start(nil, c)
 	}
 	return func() { r.bare.Network().StopNotify(connections) }
 }
 
-// exchangeLists exchanges lists with the peer at the other end of c, which is new, and closes c if it is no member after that.
+// exchangeLists exchanges lists on the new connection c, and then closes c if the peer is not a member.
 func (r *Replica) exchangeLists(ctx context.Context, c network.Conn) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
@@ -86,7 +84,7 @@ func (r *Replica) exchangeLists(ctx context.Context, c network.Conn) {
 			return
 		}
 		over := false
-		if r.do(ctx, func(t *loop) { over = !t.strangers.Allow(ipOf(c.RemoteMultiaddr())) }) != nil {
+		if r.do(ctx, func(t *loop) { over = !t.access.nonMembers.Allow(ipOf(c.RemoteMultiaddr())) }) != nil {
 			return
 		}
 		if over {
@@ -95,8 +93,8 @@ func (r *Replica) exchangeLists(ctx context.Context, c network.Conn) {
 		}
 	}
 	for range listAsks {
-		if news, err := r.askList(ctx, c); err != nil || !news {
-			break // whatever the reason: the list that is here decides
+		if changed, err := r.askList(ctx, c); err != nil || !changed {
+			break // even after an error, the list that this node holds decides
 		}
 	}
 	grace, cancel := context.WithTimeout(ctx, listGrace)
@@ -116,15 +114,15 @@ func (r *Replica) exchangeLists(ctx context.Context, c network.Conn) {
 	}
 }
 
-// disconnect closes one connection of p, or all.
-func (r *Replica) disconnect(p peer.ID, why string, disconnect func() error) {
+// disconnect closes one or all connections of p by calling closeConns, and counts and logs the reason.
+func (r *Replica) disconnect(p peer.ID, why string, closeConns func() error) {
 	r.counters.one(CountAccess, why)
 	r.log.Debug("connection closed", "peer", p, "reason", why)
-	_ = disconnect() // it is closed, whatever its transport says
+	_ = closeConns() // the connection is closed even if the transport reports an error
 }
 
-// askList has the other end of c send what it has newer of the authorities; news says whether that was anything.
-func (r *Replica) askList(ctx context.Context, c network.Conn) (news bool, err error) {
+// askList requests newer versions of the authorities' state on c, and reports whether any were applied.
+func (r *Replica) askList(ctx context.Context, c network.Conn) (changed bool, err error) {
 	stream, err := r.openList(ctx, c)
 	if err != nil {
 		return false, err
@@ -139,7 +137,7 @@ func (r *Replica) askList(ctx context.Context, c network.Conn) (news bool, err e
 	return s.repaired > 0, stream.Close()
 }
 
-// openList opens an access stream on c, where a host would take any connection of the peer: one may be closing.
+// openList opens an access stream on c itself. Host.NewStream might pick another connection to the peer, which may be closing.
 func (r *Replica) openList(ctx context.Context, c network.Conn) (network.Stream, error) {
 	stream, err := c.NewStream(network.WithAllowLimitedConn(ctx, syncService))
 	if err != nil {
@@ -163,27 +161,16 @@ func (s *session) askList(ctx context.Context, stream network.Stream) error {
 	}
 	defer s.framer.release()
 	ask := wire.SyncWants{Topic: wire.Members}
-	if err := s.do(ctx, func(t *loop) {
-		for _, id := range t.access.Authorities() {
-			if id == t.r.self && !t.r.gate.Admits(s.peer) {
-				continue // ask for the whole copy: this authority may have lost the peer's grant with its store
-			}
-			if d, _, held := t.members().state.Digest(id); held {
-				ask.Wants = append(ask.Wants, wire.Want{Owner: id, Generation: d.Generation, Version: d.Version})
-			}
-		}
-	}); err != nil {
+	if err := s.do(ctx, func(t *loop) { ask.Wants = t.access.wants(t.members().state, t.r.gate.Admits(s.peer)) }); err != nil {
 		return err
 	}
-	slices.SortFunc(ask.Wants, func(a, b wire.Want) int { return a.Owner.Compare(b.Owner) })
-	ask.Wants = ask.Wants[:min(len(ask.Wants), wire.MaxFrameItems)]
 	if err := s.send(&wire.SyncFrame{Wants: &ask}); err != nil {
 		return err
 	}
 	return s.takeUpdates(ctx, wire.Members, expected{update: anyUpdate})
 }
 
-// serveList answers a peer that asks for the lists of the authorities, member or not.
+// serveList answers a request for the authorities' lists, whether or not the peer is a member.
 func (r *Replica) serveList(ctx context.Context, stream network.Stream) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
@@ -219,7 +206,7 @@ func (s *session) answerList(ctx context.Context, stream network.Stream) error {
 		return err
 	}
 	if f.Wants == nil || f.Wants.Topic != wire.Members || f.Wants.Digests {
-		return fmt.Errorf("%w: frame out of turn", wire.ErrMalformed)
+		return fmt.Errorf("%w: unexpected frame", wire.ErrMalformed)
 	}
 	if err := checkWants(f.Wants.Wants); err != nil {
 		return err
@@ -227,41 +214,16 @@ func (s *session) answerList(ctx context.Context, stream network.Stream) error {
 	var wants []wire.Want
 	if err := s.do(ctx, func(t *loop) {
 		s.budget = t.budgetOf(stream.Conn())
-		for _, id := range t.access.Authorities() { // of nobody else
-			want := wire.Want{Owner: id}
-			if i := slices.IndexFunc(f.Wants.Wants, func(w wire.Want) bool { return w.Owner == id }); i >= 0 {
-				want = f.Wants.Wants[i]
-			}
-			d, _, _ := t.members().state.Digest(id)
-			if cmp.Or(cmp.Compare(d.Generation, want.Generation), cmp.Compare(d.Version, want.Version)) > 0 {
-				wants = append(wants, want)
-			}
-		}
+		wants = t.access.newerThan(t.members().state, f.Wants.Wants)
 	}); err != nil {
 		return err
 	}
 	if err := s.sendUpdates(ctx, wire.Members, wants, false); err != nil {
 		return err
 	}
-	if _, err := s.receive(); err == nil { // until the other side has it all: its connection may be closed after this
-		return fmt.Errorf("%w: frame out of turn", wire.ErrMalformed)
+	if _, err := s.receive(); err == nil { // wait until the peer has read everything, since the connection may be closed next
+		return fmt.Errorf("%w: unexpected frame", wire.ErrMalformed)
 	}
 	s.r.gate.updateExchange(stream.Conn(), func(v *exchangeState) { v.served = true })
 	return nil
-}
-
-// unwanted is the reason for which the access list lets nothing of another owner be held that it signed in that generation, ""
-// for none.
-func (t *loop) unwanted(tt *topicState, owner gossipstate.ID, g gossipstate.Generation) string {
-	switch {
-	case t.access == nil:
-		return ""
-	case !t.access.Held() && !(tt.name == wire.Members && t.access.Authority(owner)):
-		return "no_access_list"
-	case !t.access.Member(owner):
-		return "not_member"
-	case t.access.Forgotten(owner, g):
-		return "forgotten_by_authority"
-	}
-	return ""
 }

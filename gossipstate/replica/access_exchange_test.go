@@ -60,7 +60,7 @@ func TestStrangersAreLetInAtALimitedRate(t *testing.T) {
 		a, _ := c.admitted(0)
 		a.inLoop(t, func(tb *loop) { // as after many, from many networks
 			for i := range nonMemberBurst - 1 {
-				require.True(t, tb.strangers.Allow(netip.AddrFrom4([4]byte{99, byte(i), 0, 1})))
+				require.True(t, tb.access.nonMembers.Allow(netip.AddrFrom4([4]byte{99, byte(i), 0, 1})))
 			}
 		})
 		c.dial(c.raw().host, a.host)

@@ -244,7 +244,7 @@ func TestOnlyListedWritersSetASharedKey(t *testing.T) {
 		within(t, 5*time.Second, "what the other one wrote before counts again", func() bool {
 			for _, n := range c.nodes {
 				allowed := false
-				n.inLoop(t, func(tb *loop) { allowed = tb.access.Writers().Allow(other.self, "app/color") })
+				n.inLoop(t, func(tb *loop) { allowed = tb.access.list.Writers().Allow(other.self, "app/color") })
 				if !allowed {
 					return false
 				}

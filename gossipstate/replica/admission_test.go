@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"golang.org/x/time/rate"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -24,7 +24,7 @@ func (n *node) crowd(t *testing.T, count int) {
 // opened lets the node take in all owners, as at its start.
 func (n *node) opened(t *testing.T) {
 	t.Helper()
-	n.inLoop(t, func(tb *loop) { tb.arrivals = rate.NewLimiter(arrivalRate, wire.MaxOwners) })
+	n.inLoop(t, func(tb *loop) { tb.admission.LimitArrivals(policy.ArrivalRate, wire.MaxOwners) })
 }
 
 func (n *node) owners(t *testing.T) (count int) {
@@ -35,7 +35,7 @@ func (n *node) owners(t *testing.T) (count int) {
 
 func TestANodeTakesInAllOwnersAtItsStartAndLaterOneAfterTheOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const flood = arrivalBurst + 50
+		const flood = policy.ArrivalBurst + 50
 		c := newCluster(t)
 		a, b := c.start(), c.start()
 		c.connect(a, b)
@@ -44,10 +44,10 @@ func TestANodeTakesInAllOwnersAtItsStartAndLaterOneAfterTheOther(t *testing.T) {
 		require.Equal(t, flood+2, b.owners(t), "all at the start")
 		within(t, 10*time.Second, "a has them too", func() bool { return a.owners(t) == flood+2 })
 
-		time.Sleep(2 * arrivalsFree)
+		time.Sleep(2 * policy.StartupPeriod)
 		a.crowd(t, flood)
 		late := a.owners(t) - 2 - flood
-		require.LessOrEqual(t, late, arrivalBurst+arrivalRate)
+		require.LessOrEqual(t, late, policy.ArrivalBurst+policy.ArrivalRate)
 		require.EqualValues(t, flood-late, a.count(CountDropped, "arrival_rate"))
 
 		a.set(t, "color", "teal")
@@ -63,9 +63,9 @@ func TestOwnersThatComeInTurnAreFetchedLater(t *testing.T) {
 		c := newCluster(t)
 		a, b := c.start(withoutRumors()), c.start(withoutRumors())
 		c.connect(a, b)
-		time.Sleep(2 * arrivalsFree)
+		time.Sleep(2 * policy.StartupPeriod)
 		a.opened(t)
-		a.crowd(t, arrivalBurst+20*arrivalRate)
+		a.crowd(t, policy.ArrivalBurst+20*policy.ArrivalRate)
 		within(t, time.Minute, "b has all that a has", func() bool { return c.equal(a, b) })
 	})
 }
@@ -79,10 +79,10 @@ func TestTheStateOfStrangersIsNotFetchedAgainAndAgain(t *testing.T) {
 		_, err := a.take(t, wire.Members, friend.update(wire.Members))
 		require.NoError(t, err)
 		a.crowd(t, 100) // who write nothing on main: any of a's owners there may be one of them
-		time.Sleep(2 * arrivalsFree)
+		time.Sleep(2 * policy.StartupPeriod)
 		a.opened(t)
-		b.inLoop(t, func(tb *loop) { tb.arrivals = rate.NewLimiter(0, 0) })
-		for range arrivalBurst + 1 {
+		b.inLoop(t, func(tb *loop) { tb.admission.LimitArrivals(0, 0) })
+		for range policy.ArrivalBurst + 1 {
 			stranger := newAuthor(t)
 			stranger.set(t, "~/k", strings.Repeat("x", 10_000))
 			a.swallow(t, stranger)

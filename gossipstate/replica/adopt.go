@@ -100,7 +100,7 @@ func (a *Adoption) commit(t *loop, now time.Time) (Adopted, error) {
 		if len(mutations) == 0 {
 			continue
 		}
-		err := t.checkRight(tt, mutations)
+		err := t.access.checkWrite(tt.name, mutations)
 		if err == nil {
 			_, err = t.fitQuota(tt, mutations, now)
 		}

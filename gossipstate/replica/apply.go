@@ -57,7 +57,7 @@ func (t *loop) receive(tt *topicState, v *wire.Verified, a arrival, now time.Tim
 		return gossipstate.Stale, false, nil
 	}
 	if tt.name != wire.Members && owner != t.r.self {
-		if !t.isMember(owner) {
+		if !t.owners().isMember(owner) {
 			if t.capacity(t.members(), now) > 0 {
 				t.requestPull(t.members(), owner, a.from, now)
 			}
@@ -65,15 +65,14 @@ func (t *loop) receive(tt *topicState, v *wire.Verified, a arrival, now time.Tim
 			return gossipstate.Gap, false, nil
 		}
 	}
-	if tt.name == wire.Members && a.cause() != CauseImport && !t.arrives(owner, now) {
+	if tt.name == wire.Members && a.cause() != CauseImport && t.owners().isNewOwner(owner) && !t.admission.AllowNewOwner(now) {
 		t.r.counters.one(CountDropped, "arrival_rate")
 		return gossipstate.Stale, false, nil
 	}
 	if tt.name == wire.Members {
 		t.wake(owner, a.age, now)
 	}
-	if owner != t.r.self && !t.reserveMemory(tt, digest, now) {
-		t.rejectForMemory(tt, digest, a, now)
+	if owner != t.r.self && !t.reserveMemory(tt, digest, a, now) {
 		return gossipstate.Stale, false, nil
 	}
 	return t.apply(tt, v, a, now)
@@ -117,7 +116,9 @@ func (t *loop) apply(tt *topicState, v *wire.Verified, a arrival, now time.Time)
 		t.r.counters.one(CountDropped, "gap")
 		newer = t.requestPull(tt, owner, a.from, now.Add(policy.GapDelay(u))) && t.pulls.Gap(tt.key(owner), u.Digest)
 	case gossipstate.Stale:
-		if asked := t.toldLife(owner, a, now); !asked && a.path != "beat" { // every beat stream begins with a digest, known or not
+		if a.beat != nil && t.poll.received(owner) {
+			t.transitions(t.live.Told(a.sender(), owner, *a.beat, now.Add(-a.age), now))
+		} else if a.path != "beat" { // every beat stream begins with a digest, known or not
 			t.r.counters.one(CountDropped, "stale")
 		}
 	}
@@ -135,12 +136,14 @@ func (t *loop) applied(tt *topicState, owner gossipstate.ID, result *gossipstate
 		d.change(result)
 	}
 	if tt.name == wire.Members {
-		t.liftQuarantine(owner)
+		t.recordQuarantine(t.retention.liftQuarantine(owner))
 		t.membersChanged(&digest, a, now)
-		t.heedList(owner, result, now)
-		t.noteFull(owner)
+		if t.access.affectedBy(owner, result) {
+			t.reloadAccess(now)
+		}
+		t.report.memberChanged(t.owners(), owner)
 	}
-	tt.notify(result.Events, a.cause(), t.access)
+	tt.notify(result.Events, a.cause(), t.access.list)
 	if remote {
 		t.withdrawBeaten(tt, result, now)
 	}

@@ -278,10 +278,12 @@ func (t *loop) takeBeatsOf(l *link, beats []wire.Beat, now time.Time) error {
 			continue
 		}
 		t.r.counters.one(CountBeat, strings.ReplaceAll(outcome.String(), " ", "_"))
-		if outcome == liveness.UnknownAnchor && t.wakeByBeat(beats[i], now) {
-			continue // from the next one on it counts
+		if outcome != liveness.UnknownAnchor {
+			continue
 		}
-		if outcome == liveness.UnknownAnchor {
+		if owner, ok := t.retention.provenAlive(beats[i], now); ok {
+			t.wake(owner, 0, now) // the failure detector sees the owner's next beat
+		} else {
 			l.beats.talk.Lacks(beats[i].Anchor)
 		}
 	}
@@ -351,7 +353,7 @@ func (t *loop) admitBeats(stream network.Stream, opened bool) bool {
 		return false
 	}
 	if l.beats != nil {
-		t.resetStream(l.beats.stream) // the end of the old stream does not affect the new one
+		t.tasks.resetStream(l.beats.stream) // the end of the old stream does not affect the new one
 	}
 	if !t.beats() {
 		return false

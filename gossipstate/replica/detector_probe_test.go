@@ -94,7 +94,7 @@ func TestNobodyCanHaveANodeDialStrangers(t *testing.T) {
 			require.EqualValues(t, i+1, s.n.count(CountProbe, "no_member"))
 			time.Sleep(200 * time.Millisecond)
 		}
-		s.n.inLoop(t, func(tb *loop) { require.Zero(t, tb.dials.Running()) })
+		s.n.inLoop(t, func(tb *loop) { require.Zero(t, tb.detector.dials.Running()) })
 		require.Zero(t, s.n.count(CountProbe, "reached")+s.n.count(CountProbe, "unreachable"))
 		require.NoError(t, stream.Reset())
 		s.withstood(t)
@@ -127,7 +127,7 @@ func TestANeighbourCannotHaveANodeDialWithoutEnd(t *testing.T) {
 		require.LessOrEqual(t, float64(s.n.count(CountProbe, "reached")), 1+seconds/liveness.ProbeTimeout.Seconds(), "one dial for all who ask")
 		require.Equal(t, "alive", s.n.status(t, s.ally))
 		s.n.inLoop(t, func(tb *loop) {
-			require.LessOrEqual(t, tb.dials.Running(), 1)
+			require.LessOrEqual(t, tb.detector.dials.Running(), 1)
 			b := tb.links[s.p.host.ID()].beats
 			require.NotNil(t, b, "it is no fault")
 		})
@@ -169,7 +169,9 @@ func TestUrgentFramesKeepToTheRateOfTheStream(t *testing.T) {
 			return run
 		})
 		for range 100 {
-			s.n.inLoop(t, func(tb *loop) { tb.answered(tb.links[s.p.host.ID()].beats.talk.Answer(s.ally.self, false)) })
+			s.n.inLoop(t, func(tb *loop) {
+				tb.detector.answered(tb.links[s.p.host.ID()].beats.talk.Answer(s.ally.self, false), &tb.r.counters)
+			})
 			time.Sleep(50 * time.Millisecond)
 		}
 		require.NoError(t, stream.Reset())
@@ -234,30 +236,31 @@ func TestALateNeighbourIsKnockedUpOnlyWhereItListened(t *testing.T) {
 		learnAt: begun.Add(portLearnDelay)}
 	l.beats = beats
 	late := begun.Add(beats.Interval * 5 / 4)
-	tb.probeLatePorts(late)
+	tb.checkPorts(late)
 	require.Zero(t, beats.knocked, "where it listens is not known")
 
-	tb.learnPorts(begun)
+	tb.checkPorts(begun)
 	require.Equal(t, begun.Add(portLearnDelay), beats.learnAt, "not yet")
 	beats.Heard = begun.Add(portLearnDelay)
-	tb.learnPorts(begun.Add(portLearnDelay))
+	tb.checkPorts(begun.Add(portLearnDelay))
 	(<-r.commands)(tb)
 	require.Equal(t, other.Addrs()[0], beats.port)
-	tb.learnPorts(begun.Add(time.Hour))
+	beats.Heard = begun.Add(time.Hour)
+	tb.checkPorts(beats.Heard)
 	require.Equal(t, begun.Add(portLearnDelay+portLearnRetry), beats.learnAt, "once is enough")
 
 	late = beats.Heard.Add(beats.Interval * 5 / 4)
-	tb.probeLatePorts(late.Add(-time.Millisecond))
+	tb.checkPorts(late.Add(-time.Millisecond))
 	require.Zero(t, beats.knocked, "it is not late")
 	require.NoError(t, other.Close())
-	tb.probeLatePorts(late)
+	tb.checkPorts(late)
 	told := <-r.commands
 	beats.Heard = late
 	told(tb)
 	require.Equal(t, beats, l.beats, "a beat came meanwhile")
-	tb.probeLatePorts(late.Add(beats.Interval))
+	tb.checkPorts(late.Add(beats.Interval))
 	require.Equal(t, late, beats.knocked, "not at every tick")
-	tb.probeLatePorts(late.Add(2 * beats.Interval))
+	tb.checkPorts(late.Add(2 * beats.Interval))
 	(<-r.commands)(tb)
 	require.Nil(t, l.beats)
 }
@@ -309,20 +312,19 @@ func TestTheAddressesThatAMemberHasSignedAreDialled(t *testing.T) {
 		require.NoError(t, b.Describe(t.Context(), Description{Addrs: signed}), "it says where another is")
 		within(t, 5*time.Second, "all agree", func() bool { return c.equal(c.nodes...) })
 		a.inLoop(t, func(tb *loop) {
-			require.Equal(t, far.host.Addrs(), tb.addrsOf(far.self))
-			require.Nil(t, tb.addrsOf(b.self), "that is not its to say")
-			require.Nil(t, tb.addrsOf(a.self))
+			require.Equal(t, far.host.Addrs(), tb.owners().signedAddrs(far.self))
+			require.Nil(t, tb.owners().signedAddrs(b.self), "that is not its to say")
+			require.Nil(t, tb.owners().signedAddrs(a.self))
 			require.Equal(t, "far", tb.members().nameOf(far.self))
 		})
 		a.host.Peerstore().ClearAddrs(far.host.ID())
 		require.Equal(t, network.NotConnected, a.host.Network().Connectedness(far.host.ID()))
-		answers := make(chan liveness.Answer, 1)
+		reached := a.count(CountProbe, "reached")
 		a.inLoop(t, func(tb *loop) {
 			now := time.Now()
-			tell := func(answer liveness.Answer, _ time.Time) { answers <- answer }
-			require.True(t, tb.dial(liveness.Inquiry{Owner: far.self, Until: now.Add(time.Second), Tell: tell}, nil, now))
+			require.True(t, tb.dial(dialRequest{purpose: dialBeforeAccusing, owner: far.self, until: now.Add(time.Second)}, now))
 		})
-		require.Equal(t, liveness.Reached, <-answers)
+		within(t, time.Second, "the dial reaches it", func() bool { return a.count(CountProbe, "reached") == reached+1 })
 
 		far.inLoop(t, func(tb *loop) { // by hand: it is told not to
 			long := []gossipstate.Mutation{{Key: keyName, Value: make([]byte, maxName+1)}, {Key: keyAddrs, Value: make([]byte, maxAddrs+1)}}
@@ -331,7 +333,7 @@ func TestTheAddressesThatAMemberHasSignedAreDialled(t *testing.T) {
 		})
 		within(t, 5*time.Second, "all agree", func() bool { return c.equal(c.nodes...) })
 		a.inLoop(t, func(tb *loop) {
-			require.Nil(t, tb.addrsOf(far.self), "nobody has to read so much")
+			require.Nil(t, tb.owners().signedAddrs(far.self), "nobody has to read so much")
 			require.Empty(t, tb.members().nameOf(far.self))
 		})
 	})

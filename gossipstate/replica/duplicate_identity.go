@@ -43,7 +43,7 @@ func (r *Replica) checkForDuplicate(ctx context.Context) error {
 	var links []*link
 	r.do(ctx, func(t *loop) {
 		pause = t.listenPause()
-		if pause > 0 || t.isMember(r.self) && t.wasAwayForLong(time.Now()) {
+		if pause > 0 || t.owners().isMember(r.self) && t.retention.wasLongOffline(time.Now()) {
 			links = t.randomLinks(listenPeers)
 		}
 	})
@@ -86,7 +86,7 @@ func (r *Replica) dialDuplicate(ctx context.Context) {
 		return
 	}
 	var signed []multiaddr.Multiaddr
-	r.do(ctx, func(t *loop) { signed = t.addrsOf(r.self) })
+	r.do(ctx, func(t *loop) { signed = t.owners().signedAddrs(r.self) })
 	ctx, cancel := context.WithTimeout(ctx, r.prober.Timeout)
 	defer cancel()
 	var calls sync.WaitGroup

@@ -45,8 +45,7 @@ func (t *loop) expireEvidence() {
 	for _, tt := range t.topics {
 		for _, owner := range tt.evidence.Owners() {
 			_, _, held := t.members().state.Digest(owner)
-			_, quarantined := t.quarantine.Get(owner)
-			if held || quarantined || len(t.sleepers.copies[owner]) > 0 {
+			if held || t.retention.remembers(owner) {
 				continue
 			}
 			tt.evidence.Remove(owner)

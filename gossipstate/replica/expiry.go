@@ -54,7 +54,7 @@ func (t *loop) hideExpired(now time.Time) {
 			if events[i].Kind == gossipstate.EventPut {
 				cause = CauseSync // the owner has returned, and by its clock the entry has not expired
 			}
-			tt.notify(events[i:i+1], cause, t.access)
+			tt.notify(events[i:i+1], cause, t.access.list)
 		}
 	}
 }

@@ -175,7 +175,7 @@ func (r *Replica) exportKeys(ctx context.Context, o ExportOptions) (list []diskK
 			key := diskKey{wire.Members, item.Owner}
 			switch {
 			case !all && !needed[item.Owner]:
-			case t.isAuthority(item.Owner):
+			case t.owners().isAuthority(item.Owner):
 				list = append(list, key)
 			default:
 				members = append(members, key)

@@ -1,3 +1,5 @@
+// This file holds Follower, a read-only replica, and the polling by which it learns which members are still alive.
+
 package replica
 
 import (
@@ -7,21 +9,23 @@ import (
 
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/libp2p/go-libp2p/core/host"
+	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Follower replicates the topics of a network and says nothing about itself: it signs no digest, exchanges no beats and is no
-// member. It hears rumors and passes them on as every subscriber of a gossipsub topic does; what they miss it gets by
-// anti-entropy, and it answers the syncs of others, so that what it knows is not lost with the one who told it. It cannot
-// write. Make one with Subscribe, start it with Run; its methods may be called concurrently, and wait for Run to begin.
+// Follower is a read-only replica. It replicates the topics of a network without being a member: it signs no digest and exchanges no
+// beats. Like any subscriber of a gossipsub topic, it receives and forwards rumors. It fetches what it misses by anti-entropy, and it
+// answers the syncs of other nodes, so state that it holds survives the loss of the node that sent it.
+//
+// Create one with Subscribe and start it with Run. Its methods are safe for concurrent use, and block until Run has begun.
 type Follower struct{ r *Replica }
 
-// Subscribe prepares a follower of cfg's topics on h and ps, which stay the caller's. It starts nothing. The host's identity
-// must be an Ed25519 key; nothing is signed with it. Of cfg the fields Description, TombstoneTTL and Keep mean nothing here, and
-// FirstSync is how long Ready waits for the first sync. With a Store it knows after a restart what it knew before.
+// Subscribe returns a follower of cfg's topics. It starts nothing, and the caller still owns h and ps. The host's identity must be an
+// Ed25519 key, although nothing is signed with it. The fields Description, TombstoneTTL and Keep of cfg are ignored, and FirstSync is
+// how long Ready waits for the first sync. With a Store, the follower keeps its state across restarts.
 func Subscribe(h host.Host, ps *pubsub.PubSub, cfg Config) (*Follower, error) {
 	r, err := newReplica(h, ps, cfg)
 	if err != nil {
@@ -31,17 +35,17 @@ func Subscribe(h host.Host, ps *pubsub.PubSub, cfg Config) (*Follower, error) {
 	return &Follower{r}, nil
 }
 
-// Run follows until ctx ends or Close is called, and returns after its last goroutine has. It can run once: ErrStopped when it
-// did, or when Close came before it.
+// Run runs the follower until ctx ends or Close is called, and returns after all its goroutines have ended. It returns ErrStopped if Run
+// or Close has been called before.
 func (f *Follower) Run(ctx context.Context) error { return f.r.Run(ctx) }
 
-// Close ends Run and waits for it, at most 5 s. It may be called more than once and from anywhere.
+// Close stops Run and waits up to 5 s for it to return. It may be called more than once, from any goroutine.
 func (f *Follower) Close() error { return f.r.Close() }
 
 // Ready is closed after the first sync with a peer, or when Config.FirstSync has passed without one.
 func (f *Follower) Ready() <-chan struct{} { return f.r.Ready() }
 
-// Topic is the handle for a topic of the configuration; "" is the first one, "members" what the nodes say about themselves.
+// Topic returns the reader of a configured topic. "" is the first topic, and "members" is the topic on which nodes describe themselves.
 // Error: *UnknownTopicError.
 func (f *Follower) Topic(name string) (*Reader, error) {
 	reader, err := f.r.reader(name)
@@ -51,59 +55,76 @@ func (f *Follower) Topic(name string) (*Reader, error) {
 	return &reader, nil
 }
 
-// Counts are the follower's counters, sorted by name and label.
+// Counts returns the follower's counters, sorted by name and label.
 func (f *Follower) Counts() []Count { return f.r.Counts() }
 
-// beatPollEvery is how often a follower asks who still lives; each answer takes 600 bytes. A guess: little beside ForgetAfter, and
-// less than elderAfter.
+// beatPollEvery is how often a follower asks which members are still alive. The answer takes 600 bytes per member. Guess: it is short
+// compared with ForgetAfter, and less than policy.EstablishedAfter.
 const beatPollEvery = 30 * time.Minute
 
-// pollBeats has a follower ask a member for the newest beats of the members that it has not heard of lately. Nobody
-// relays beats to it, and a member that has nothing to say signs nothing for many hours.
-func (t *loop) pollBeats(now time.Time) {
-	l := t.randomLink(func(l *link) bool { return l.TakesBeats })
-	if l == nil || now.Before(t.nextLives) {
-		return
+// followerPoll decides when a follower asks for beats, and of which members. No peer relays beats to a follower, and a member that
+// writes nothing signs no digest for many hours.
+type followerPoll struct {
+	next    time.Time
+	awaited map[gossipstate.ID]bool // members whose beats the latest poll requested and has not received
+}
+
+// start begins a poll if one is due, and returns wants for the members that have not been heard recently.
+func (f *followerPoll) start(live *liveness.Table, now time.Time) (wants []wire.Want) {
+	if now.Before(f.next) {
+		return nil
 	}
-	t.nextLives, t.askedLives = now.Add(beatPollEvery), map[gossipstate.ID]bool{}
-	var wants []wire.Want
-	for _, m := range t.live.Members(now) {
+	f.next, f.awaited = now.Add(beatPollEvery), map[gossipstate.ID]bool{}
+	for _, m := range live.Members(now) {
 		if m.Status != liveness.Left && now.Sub(m.Heard) > beatPollEvery/2 {
 			wants = append(wants, wire.Want{Owner: m.Owner, Generation: m.Generation, Version: m.Version, Beat: m.BeatIndex + 1})
-			t.askedLives[m.Owner] = true
+			f.awaited[m.Owner] = true
 		}
 	}
-	t.tasks.spawn(func(ctx context.Context) {
-		for some := range slices.Chunk(wants, wire.MaxFrameItems) {
-			if _, err := t.r.withPeer(ctx, l.peer, func(ctx context.Context, s *session) error { return s.pull(ctx, wire.Members, some) }); err != nil {
-				t.r.counters.one(CountSync, syncFailure(err)) // the next round asks another
-				return
-			}
-		}
-	})
+	return wants
 }
 
-// toldLife takes the beat that came with a digest held already, if askLives is waiting for one of that owner, and says whether it was.
-func (t *loop) toldLife(owner gossipstate.ID, a arrival, now time.Time) (asked bool) {
-	if a.beat == nil || !t.askedLives[owner] {
-		return false
-	}
-	delete(t.askedLives, owner)
-	t.transitions(t.live.Told(a.sender(), owner, *a.beat, now.Add(-a.age), now))
-	return true
+// received records that a beat of owner has arrived, and reports whether the latest poll was waiting for it.
+func (f *followerPoll) received(owner gossipstate.ID) bool {
+	awaited := f.awaited[owner]
+	delete(f.awaited, owner)
+	return awaited
 }
 
-// forgetUnheard forgets owners for a follower. There may be nobody to tell it beats, so it waits for digests on members as well: who
-// lives signs one before its beat chain ends, and one may be missed.
-func (t *loop) forgetUnheard(now time.Time) {
-	for _, item := range t.members().state.Items() {
-		d, _, _ := t.members().state.Digest(item.Owner)
+// unheard returns the owners that a follower should forget. There may be no member to ask for beats, so it also waits for digests on
+// the members topic. A running owner signs one before its beat chain ends, and the follower allows for missing one.
+func (v ownerView) unheard(forgetAfter time.Duration, now time.Time) (owners []gossipstate.ID) {
+	for _, item := range v.members().Items() {
+		d, _, _ := v.members().Digest(item.Owner)
 		chain := d.BeatInterval * time.Duration(d.BeatLength)
 		if d.Status == wire.Leaving {
 			chain = 0
 		}
-		if heard := t.live.Heard(d.Owner); !heard.IsZero() && now.Sub(heard) > max(t.r.cfg.Liveness.ForgetAfter, 2*chain) {
-			t.forget(d.Owner, now)
+		if heard := v.live.Heard(d.Owner); !heard.IsZero() && now.Sub(heard) > max(forgetAfter, 2*chain) {
+			owners = append(owners, d.Owner)
+		}
+	}
+	return owners
+}
+
+// maintainFollower asks a random member for beats if a poll is due, and forgets the owners that have not been heard for too long.
+func (t *loop) maintainFollower(now time.Time) {
+	if l := t.randomLink(func(l *link) bool { return l.TakesBeats }); l != nil {
+		if wants := t.poll.start(t.live, now); len(wants) > 0 {
+			t.tasks.spawn(func(ctx context.Context) { t.r.pullBeats(ctx, l.peer, wants) })
+		}
+	}
+	for _, owner := range t.owners().unheard(t.r.cfg.Liveness.ForgetAfter, now) {
+		t.forget(owner, now)
+	}
+}
+
+// pullBeats sends the wants of a poll to p.
+func (r *Replica) pullBeats(ctx context.Context, p peer.ID, wants []wire.Want) {
+	for chunk := range slices.Chunk(wants, wire.MaxFrameItems) {
+		if _, err := r.withPeer(ctx, p, func(ctx context.Context, s *session) error { return s.pull(ctx, wire.Members, chunk) }); err != nil {
+			r.counters.one(CountSync, syncFailure(err)) // the next poll picks a peer again
+			return
 		}
 	}
 }

@@ -1,3 +1,5 @@
+// This file holds Gate, which keeps non-members of a network with authorities from using the protocols of a host.
+
 package replica
 
 import (
@@ -17,32 +19,32 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 )
 
-// ErrNotAdmitted: the peer is no member of the network, as far as this node knows.
+// ErrNotAdmitted means that the peer is not a member according to the access list that this node holds.
 var ErrNotAdmitted = errors.New("the authorities of the network have not admitted this peer")
 
 // gateTimeout is how long a stream waits for its peer to be admitted. Guess: an exchange of lists takes two round trips.
 const gateTimeout = 10 * time.Second
 
-// Gate keeps whoever is no member of a network with authorities from what runs on a host. It knows nobody but the authorities
-// until a Replica that has it in its Config tells it the access list. Make one with NewGate, and everything else (pubsub, DHT) on
-// the host that Guard returns. Its methods may be called concurrently.
+// Gate keeps non-members of a network with authorities from using the protocols of a host. It admits only the authorities until a
+// Replica that has the gate in its Config supplies the access list. Create one with NewGate, and build everything else (pubsub, DHT) on
+// the host that Guard returns. Its methods are safe for concurrent use.
 type Gate struct {
 	roots []gossipstate.ID
 
 	mu          sync.Mutex
 	list        *gossipstate.Access
 	exchanges   map[network.Conn]exchangeState
-	deniedUntil map[peer.ID]time.Time // until then: they have been told that they are on no list, which is still the same
-	changed     chan struct{}         // closed, and replaced, when the list has changed or somebody was turned away
+	deniedUntil map[peer.ID]time.Time // non-members that have received the current list
+	changed     chan struct{}         // closed and replaced when the list or an exchange changes
 }
 
-// exchangeState is what the other end of a connection has had of the access exchange.
+// exchangeState is the progress of the access exchange that the peer on one connection has started.
 type exchangeState struct {
-	requests int  // times that it has asked for the list
-	served   bool // it has got it
+	requests int  // how often the peer has requested the list
+	served   bool // the peer has received it
 }
 
-// NewGate is the gate of a network in whose configuration these authorities stand; at least one. Their keys must be Ed25519.
+// NewGate returns the gate of a network with the given configured authorities. There must be at least one, and their keys must be Ed25519.
 func NewGate(authorities ...peer.ID) (*Gate, error) {
 	if len(authorities) == 0 {
 		return nil, errors.New("a network without authorities is open and has no gate")
@@ -59,7 +61,8 @@ func NewGate(authorities ...peer.ID) (*Gate, error) {
 	return g, nil
 }
 
-// Admits says whether p may take part, as far as this node knows. A nil Gate, that of an open network, admits everybody.
+// Admits reports whether p is a member according to the access list that this node holds. A nil Gate, as in an open network, admits
+// every peer.
 func (g *Gate) Admits(p peer.ID) bool {
 	if g == nil {
 		return true
@@ -70,8 +73,8 @@ func (g *Gate) Admits(p peer.ID) bool {
 	return err == nil && g.list.Member(id)
 }
 
-// Submits says whether the authorities have everybody work for owner: it is one of them, or they have a rule that lets it
-// write what begins with gossipstate.WorkPrefix. In an open network nobody does.
+// Submits reports whether the access list lets owner submit jobs to all members: owner is an authority, or a rule lets it write keys
+// that begin with gossipstate.WorkPrefix. In an open network it returns false.
 func (g *Gate) Submits(owner gossipstate.ID) bool {
 	if g == nil {
 		return false
@@ -82,7 +85,7 @@ func (g *Gate) Submits(owner gossipstate.ID) bool {
 	return g.list.Authority(owner) || prefix == gossipstate.WorkPrefix && slices.Contains(writers, owner)
 }
 
-// set has list count from now on.
+// set replaces the access list.
 func (g *Gate) set(list *gossipstate.Access) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -91,7 +94,8 @@ func (g *Gate) set(list *gossipstate.Access) {
 	g.broadcast()
 }
 
-// deny notes that p, who is no member, has the list. Who holds none itself tells nobody: p may be the one to bring it.
+// deny records that the non-member p has received the list, so that its connections are closed at once for listRetry. A node that holds
+// no list denies no peer, because p may be the one that brings it.
 func (g *Gate) deny(p peer.ID) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -100,20 +104,20 @@ func (g *Gate) deny(p peer.ID) {
 	}
 }
 
-// denied says whether p was told a moment ago that it is no member.
+// denied reports whether p was denied less than listRetry ago.
 func (g *Gate) denied(p peer.ID) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return time.Now().Before(g.deniedUntil[p])
 }
 
-// broadcast wakes all who wait. The caller holds mu.
+// broadcast wakes all callers of await. The caller must hold mu.
 func (g *Gate) broadcast() {
 	close(g.changed)
 	g.changed = make(chan struct{})
 }
 
-// updateExchange calls f with what the other end of c has had of the exchange, and wakes all who wait.
+// updateExchange calls f with the state of c's exchange, and wakes all callers of await.
 func (g *Gate) updateExchange(c network.Conn, f func(*exchangeState)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -123,14 +127,14 @@ func (g *Gate) updateExchange(c network.Conn, f func(*exchangeState)) {
 	g.broadcast()
 }
 
-// served says whether the other end of c has got the list.
+// served reports whether the peer on c has received the list.
 func (g *Gate) served(c network.Conn) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.exchanges[c].served
 }
 
-// connClosed forgets c, which is closed.
+// connClosed drops the state of a closed connection.
 func (g *Gate) connClosed(c network.Conn) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -138,7 +142,7 @@ func (g *Gate) connClosed(c network.Conn) {
 	g.broadcast()
 }
 
-// prune forgets connections that are closed, as a stream may be served after that, and what is over.
+// prune drops expired denials and the state of closed connections. A stream may still be served after connClosed was called.
 func (g *Gate) prune() {
 	if g == nil {
 		return
@@ -149,28 +153,28 @@ func (g *Gate) prune() {
 	maps.DeleteFunc(g.deniedUntil, func(_ peer.ID, until time.Time) bool { return time.Now().After(until) })
 }
 
-// await returns nil as soon as p is admitted; ErrNotAdmitted once over says that there is no more to wait for, or ctx ends.
-func (g *Gate) await(ctx context.Context, p peer.ID, over func() bool) error {
+// await returns nil as soon as p is admitted. It returns ErrNotAdmitted when giveUp returns true or ctx ends.
+func (g *Gate) await(ctx context.Context, p peer.ID, giveUp func() bool) error {
 	for {
 		g.mu.Lock()
-		turned := g.changed
+		changed := g.changed
 		g.mu.Unlock()
 		switch {
 		case g.Admits(p):
 			return nil
-		case over():
+		case giveUp():
 			return fmt.Errorf("%w: %s", ErrNotAdmitted, p)
 		}
 		select {
-		case <-turned:
+		case <-changed:
 		case <-ctx.Done():
 			return fmt.Errorf("%w: %s: %w", ErrNotAdmitted, p, ctx.Err())
 		}
 	}
 }
 
-// Guard is h for everything but the access exchange: streams from and to a peer wait until it is admitted, and end when it is
-// not. A nil Gate returns h itself.
+// Guard wraps h for all protocols but the access exchange. Streams from and to a peer wait until it is admitted, and fail if it is not.
+// A nil Gate returns h itself.
 func (g *Gate) Guard(h host.Host) host.Host {
 	if _, guarded := h.(*guardedHost); g == nil || guarded {
 		return h
@@ -183,7 +187,7 @@ type guardedHost struct {
 	gate *Gate
 }
 
-// bare is the host inside h, if that is guarded.
+// bare returns the host that Guard wrapped to make h, or h itself if it is not guarded.
 func bare(h host.Host) host.Host {
 	if guarded, is := h.(*guardedHost); is {
 		return guarded.Host
@@ -191,7 +195,7 @@ func bare(h host.Host) host.Host {
 	return h
 }
 
-// awaitAdmission waits for p to be admitted while it is connected.
+// awaitAdmission waits for p to be admitted, for as long as it is connected and at most gateTimeout.
 func (h *guardedHost) awaitAdmission(ctx context.Context, p peer.ID) error {
 	if h.gate.Admits(p) {
 		return nil
@@ -230,7 +234,7 @@ func (h *guardedHost) SetStreamHandlerMatch(id protocol.ID, match func(protocol.
 	h.Host.SetStreamHandlerMatch(id, match, h.guardHandler(handler))
 }
 
-// guardHandler is handler for members alone.
+// guardHandler wraps handler so that it serves members only.
 func (h *guardedHost) guardHandler(handler network.StreamHandler) network.StreamHandler {
 	return func(s network.Stream) {
 		if h.awaitAdmission(context.Background(), s.Conn().RemotePeer()) != nil {

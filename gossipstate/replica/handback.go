@@ -32,7 +32,7 @@ func (t *loop) handBack(tt *topicState, d *gossipstate.Digest, now time.Time) {
 // dialTarget is the peer ID of owner, with its signed addresses ready for a dial.
 func (t *loop) dialTarget(owner gossipstate.ID) peer.ID {
 	p := PeerOf(owner)
-	t.r.host.Peerstore().AddAddrs(p, t.r.prober.Dialable(p, t.addrsOf(owner)), peerstore.TempAddrTTL)
+	t.r.host.Peerstore().AddAddrs(p, t.r.prober.Dialable(p, t.owners().signedAddrs(owner)), peerstore.TempAddrTTL)
 	return p
 }
 

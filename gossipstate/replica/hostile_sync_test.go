@@ -362,12 +362,12 @@ func TestUpdatesThatAreOfNoUseEndTheSessionWhenTheyAreTooMany(t *testing.T) {
 		s.p.join(s.n)
 		stream := s.p.exchange(s.n, "main", s.p.id)
 		again := &wire.SyncFrame{Update: &wire.SyncUpdate{Topic: "main", Update: s.p.update("main")}}
-		for range 2 * vainBurst {
+		for range 2 * policy.UselessBurst {
 			stream.send(again)
 		}
 		stream.isReset(time.Second)
 		require.EqualValues(t, 1, s.n.count(CountDropped, "too_large"))
-		require.Less(t, s.n.count(CountDropped, "stale"), uint64(2*vainBurst))
+		require.Less(t, s.n.count(CountDropped, "stale"), uint64(2*policy.UselessBurst))
 		s.withstood(t)
 	})
 }

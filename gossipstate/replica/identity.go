@@ -60,7 +60,9 @@ func (t *loop) publishSelf() error {
 	if _, err := t.commit(t.members(), t.members().descriptionChanges(&t.r.cfg.Description), now); err != nil {
 		return err
 	}
-	t.heedAll(now)
+	for _, item := range t.members().state.Items() {
+		t.loadAccusations(item.Owner, now)
+	}
 	t.openBeats(now)
 	if err := t.renew(now); err != nil {
 		return err
@@ -96,7 +98,7 @@ func (t *loop) renew(now time.Time) error {
 		withdrawals, forgetBefore := tt.withdrawals(keys), t.forgetBefore(now)
 		if t.me.returned && held.Generation < t.me.First { // keys that this process wrote stay
 			// Peers have written without knowing this node's clocks, so neither its entries nor its tombstones may beat theirs.
-			withdrawals, forgetBefore = t.sharedOf(tt), gossipstate.ForgetAll
+			withdrawals, forgetBefore = tt.withdrawShared(), gossipstate.ForgetAll
 			t.me.withdrew += len(withdrawals)
 			t.r.counters.add(CountForget, "withdrawn", uint64(len(withdrawals)))
 		}

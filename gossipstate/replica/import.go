@@ -62,7 +62,7 @@ func (im *Import) noteOwner(t *loop, owner gossipstate.ID) {
 // noteTransient counts the keys of s, whose owner was last heard age ago, if they will not last.
 func (im *Import) noteTransient(t *loop, s *Snapshot, age time.Duration, now time.Time) {
 	owner := s.Digest().Owner
-	if s.topic == wire.Members || im.running[owner] || t.isAuthority(owner) {
+	if s.topic == wire.Members || im.running[owner] || t.owners().isAuthority(owner) {
 		return
 	}
 	keys := 0
@@ -71,7 +71,7 @@ func (im *Import) noteTransient(t *loop, s *Snapshot, age time.Duration, now tim
 			keys++
 		}
 	}
-	if t.isMember(owner) {
+	if t.owners().isMember(owner) {
 		age = t.age(owner)
 	}
 	until := now.Add(t.r.cfg.Liveness.ForgetAfter - age)
@@ -212,7 +212,7 @@ func (im *Import) apply(t *loop, s *Snapshot, a arrival, now time.Time) (ImportR
 		switch {
 		case err != nil:
 			return ImportRefused, err
-		case outcome != s.outcome(i) && !t.fits(t.topics[s.topic], &s.parts[i].Update().Digest):
+		case outcome != s.outcome(i) && !t.memory.fits(t.owners(), t.topics[s.topic], &s.parts[i].Update().Digest):
 			return ImportRefused, fmt.Errorf("the state of %s does not fit into this node's memory: raise state.max_memory", s.Owner())
 		case outcome != s.outcome(i):
 			return ImportRefused, fmt.Errorf("this node currently rejects the state of %s: %s", s.Owner(), outcome)

@@ -1,3 +1,5 @@
+// This file holds Inspector, which limits the pubsub messages of new owners and scores peers that forge beats.
+
 package replica
 
 import (
@@ -12,42 +14,44 @@ import (
 )
 
 const (
-	// newOwnerRumors is how many messages a second are looked at that newcomers wrote or sent, newcomerBurst at one time. Two
-	// signatures are checked for each, some 0.15 ms: so they take a sixteenth of one core at most. Guess.
+	// newOwnerRumors is how many messages per second are accepted that new owners wrote or forwarded. Each needs two signature checks,
+	// about 0.15 ms together, so they use at most a sixteenth of one core. Guess.
 	newOwnerRumors = 400
 	newOwnerBurst  = 2 * newOwnerRumors
 	peerFraction   = 8 // one peer may use an eighth of that
 )
 
-// Inspector keeps newcomers from filling the queues in which the rumors of old friends wait too. Pubsub must be made with it:
+// Inspector keeps new owners from filling the pubsub queues that also carry the rumors of established owners. Pass it to both pubsub
+// and the replica:
 //
 //	inspector := new(replica.Inspector)
 //	ps, err := pubsub.NewGossipSub(ctx, host, pubsub.WithAppSpecificRpcInspector(inspector.Inspect))
 //	cfg.Inspector = inspector
 //
-// A newcomer is who was known to live for less than half of this node's time. What owners say who would not be taken in now is left
-// out altogether. All that is left out comes by anti-entropy, if it is worth anything. The zero value lets all pass until a Replica has
-// it. It is safe for concurrent use.
+// An owner is new until it has been seen alive for half of this node's uptime, or for an hour. Messages of new owners are rate limited,
+// and those of owners that would not be admitted now are dropped. Anti-entropy later delivers any dropped state that is needed. The zero
+// value accepts every message until a Replica uses it. An Inspector is safe for concurrent use.
 type Inspector struct {
 	established establishedPeers
 
 	mu      sync.Mutex
-	total   *rate.Limiter             // what all of them together may still send; nil at first
-	peers   map[peer.ID]*rate.Limiter // of each peer that sent something of theirs
+	total   *rate.Limiter             // shared by all peers; created on first use
+	peers   map[peer.ID]*rate.Limiter // for each peer that has recently sent rate-limited messages
 	dropped uint64
-	forgers *simplelru.LRU[peer.ID, forgeries] // nil at first: see Score
+	forgers *simplelru.LRU[peer.ID, forgeries] // created on first use; see Score
 }
 
-var errRateLimited = errors.New("too many messages of newcomers")
+var errRateLimited = errors.New("too many messages from new owners")
 
-// Inspect takes from rpc the messages that are too many, and refuses it when it has nothing else to say. It is called by pubsub.
+// Inspect removes the messages from rpc that exceed the limits. It returns an error if rpc has only control messages and exceeds the
+// limits itself. Pubsub calls it.
 func (i *Inspector) Inspect(from peer.ID, rpc *pubsub.RPC) error {
 	i.mu.Lock()
 	defer i.mu.Unlock()
 	now := time.Now()
-	friend := i.established.has(from)
-	if !friend && len(rpc.Publish) == 0 { // it says something about topics and meshes
-		// Gossipsub says once in a connection which topics it is on, and into which meshes it goes.
+	established := i.established.has(from)
+	if !established && len(rpc.Publish) == 0 { // only subscriptions and control messages
+		// Gossipsub sends subscriptions and grafts only once per connection, so the shared limit must not drop them.
 		joins := len(rpc.Subscriptions)+len(rpc.GetControl().GetGraft()) > 0
 		if !i.allowPeer(from, now) || !joins && !i.allowTotal(now) {
 			i.dropped++
@@ -59,7 +63,7 @@ func (i *Inspector) Inspect(from peer.ID, rpc *pubsub.RPC) error {
 		switch author := peer.ID(m.GetFrom()); {
 		case i.established.rejects(author):
 			i.dropped++
-		case friend && i.established.has(author) || i.admit(from, now):
+		case established && i.established.has(author) || i.admit(from, now):
 			kept = append(kept, m)
 		}
 	}
@@ -67,7 +71,7 @@ func (i *Inspector) Inspect(from peer.ID, rpc *pubsub.RPC) error {
 	return nil
 }
 
-// admit takes what one message costs; false when there is nothing left of it.
+// admit reports whether one more message from a peer is within both limits, and counts it as dropped if not.
 func (i *Inspector) admit(from peer.ID, now time.Time) bool {
 	if i.allowPeer(from, now) && i.allowTotal(now) {
 		return true
@@ -76,20 +80,21 @@ func (i *Inspector) admit(from peer.ID, now time.Time) bool {
 	return false
 }
 
-// allowPeer takes a message from what one peer may still send of newcomers, ofAll from what all together may.
+// allowPeer charges one message to the limit of a single peer.
 func (i *Inspector) allowPeer(from peer.ID, now time.Time) bool {
-	part := i.peers[from]
-	if part == nil {
+	limiter := i.peers[from]
+	if limiter == nil {
 		i.pruneLimiters(now)
-		part = rate.NewLimiter(newOwnerRumors/peerFraction, newOwnerBurst/peerFraction)
+		limiter = rate.NewLimiter(newOwnerRumors/peerFraction, newOwnerBurst/peerFraction)
 		if i.peers == nil {
 			i.peers = map[peer.ID]*rate.Limiter{}
 		}
-		i.peers[from] = part
+		i.peers[from] = limiter
 	}
-	return part.AllowN(now, 1)
+	return limiter.AllowN(now, 1)
 }
 
+// allowTotal charges one message to the limit that all peers share.
 func (i *Inspector) allowTotal(now time.Time) bool {
 	if i.total == nil {
 		i.total = rate.NewLimiter(newOwnerRumors, newOwnerBurst)
@@ -97,16 +102,16 @@ func (i *Inspector) allowTotal(now time.Time) bool {
 	return i.total.AllowN(now, 1)
 }
 
-// pruneLimiters drops the peers that have all their part again.
+// pruneLimiters drops the limiters that have refilled completely.
 func (i *Inspector) pruneLimiters(now time.Time) {
-	for p, part := range i.peers {
-		if part.TokensAt(now) >= newOwnerBurst/peerFraction {
+	for p, limiter := range i.peers {
+		if limiter.TokensAt(now) >= newOwnerBurst/peerFraction {
 			delete(i.peers, p)
 		}
 	}
 }
 
-// droppedCount is how many messages were dropped so far; 0 of a nil Inspector.
+// droppedCount returns how many messages have been dropped. i may be nil.
 func (i *Inspector) droppedCount() uint64 {
 	if i == nil {
 		return 0
@@ -116,7 +121,7 @@ func (i *Inspector) droppedCount() uint64 {
 	return i.dropped
 }
 
-// establishedPeers are the friends that i asks for; a nil Inspector asks for none.
+// establishedPeers returns the set that the replica must keep up to date. If i is nil, it returns a new one.
 func (i *Inspector) establishedPeers() *establishedPeers {
 	if i == nil {
 		return new(establishedPeers)
@@ -125,18 +130,18 @@ func (i *Inspector) establishedPeers() *establishedPeers {
 }
 
 const (
-	forgeryTTL = 10 * time.Minute // after a peer's last forged beat, all are forgiven. Guess
-	maxForgers = 256              // that are remembered: new names cost nothing, so more would not help
+	forgeryTTL = 10 * time.Minute // a peer's count is reset this long after its last forged beat. Guess
+	maxForgers = 256              // new identities are free, so remembering more would not help
 )
 
-// forgeries are the beats that a peer sent under its own anchor though they are not of its chain.
+// forgeries counts the beats that a peer sent under its own anchor but that are not part of its chain.
 type forgeries struct {
 	n    float64
 	last time.Time
 }
 
-// Score is for [pubsub.PeerScoreParams.AppSpecificScore]: minus the square of the beats of its own that p has forged, 0 once it has
-// not done so for ten minutes. Beats that it relays count nothing: it may hold another digest of their owner than this node.
+// Score is a [pubsub.PeerScoreParams.AppSpecificScore] function. It returns minus the square of the number of its own beats that p has
+// forged, or 0 if p has forged none for ten minutes. Relayed beats do not count, because p may hold a different digest of their owner.
 func (i *Inspector) Score(p peer.ID) float64 {
 	i.mu.Lock()
 	defer i.mu.Unlock()
@@ -144,7 +149,7 @@ func (i *Inspector) Score(p peer.ID) float64 {
 	return -n * n
 }
 
-// noteForgery notes a forged beat of p; a nil Inspector does not.
+// noteForgery records that p has forged a beat. i may be nil.
 func (i *Inspector) noteForgery(p peer.ID) {
 	if i == nil {
 		return

@@ -26,7 +26,7 @@ func newKeeper(r *Replica) *keeper.Keeper {
 
 func (t *loop) keeperView(tt *topicState, now time.Time) *keeper.View {
 	return &keeper.View{
-		State: tt.state, Members: keeper.MembersOf(t.live, now), Access: t.access, Full: t.footprint() > t.r.cfg.MaxMemory/2,
+		State: tt.state, Members: keeper.MembersOf(t.live, now), Access: t.access.list, Full: t.owners().footprint() > t.memory.limit/2,
 		Now: now, Wall: now,
 	}
 }
@@ -157,7 +157,7 @@ func (r *Replica) ForgetMember(ctx context.Context, member peer.ID, o ForgetOpti
 		for _, tt := range t.userTopics() {
 			result.Removed += tt.keeper.Takeover(t.keeperView(tt, now), owner).Values
 		}
-		if result.Local && t.isMember(owner) {
+		if result.Local && t.owners().isMember(owner) {
 			t.forget(owner, now)
 			result.Changed = true
 		}
@@ -176,11 +176,11 @@ func (r *Replica) ForgetMember(ctx context.Context, member peer.ID, o ForgetOpti
 // forgettable returns the newest known generation of owner, or why it cannot be forgotten.
 func (t *loop) forgettable(owner gossipstate.ID) (gossipstate.Generation, error) {
 	d, _, held := t.members().state.Digest(owner)
-	f, quarantined := t.quarantine.Get(owner)
+	f, quarantined := t.retention.quarantine.Get(owner)
 	switch status := t.live.Status(owner); {
 	case owner == t.r.self || held && (status == liveness.Alive || status == liveness.Suspect):
 		return 0, ErrAlive
-	case !held && !quarantined && (t.access == nil || !t.access.Forgotten(owner, 1)):
+	case !held && !quarantined && (t.access.list == nil || !t.access.list.Forgotten(owner, 1)):
 		return 0, ErrNotFound
 	}
 	return max(d.Generation, f.Generation), nil
@@ -209,7 +209,7 @@ func (t *loop) takeOver(owner gossipstate.ID, now time.Time) (kept int, written 
 	if _, err := t.forgettable(owner); err != nil {
 		return 0, nil, err
 	}
-	if t.access != nil && !t.access.Authority(t.r.self) {
+	if t.access.list != nil && !t.access.list.Authority(t.r.self) {
 		return 0, nil, ErrNoAuthority
 	}
 	copies := map[*topicState][]gossipstate.Mutation{}

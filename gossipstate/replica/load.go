@@ -53,7 +53,7 @@ func (t *loop) loadNotes() error {
 		for i := range notes {
 			n := &notes[i]
 			if f := n.Forgotten; f != nil {
-				t.quarantine.Add(gossipstate.Forgotten{
+				t.retention.quarantine.Add(gossipstate.Forgotten{
 					Owner: n.Owner, Generation: f.Generation, Version: f.Version, Beat: f.Beat, Since: f.Since,
 				})
 			} else if err := t.topics[topic].restoreEvidence(n); err != nil {
@@ -138,9 +138,9 @@ func (t *loop) takeStored(tt *topicState, c *store.Copy, now time.Time) error {
 
 // layAside keeps a stored copy dormant if its owner has been silent for long. The copy on members decides for all topics.
 func (t *loop) layAside(tt *topicState, c *store.Copy, v wire.Verified, now time.Time) (put bool, err error) {
-	until, sleeps := t.sleepsUntil(c.LastLife, now)
+	until, sleeps := t.retention.dormancy(c.LastLife, now)
 	if tt.name == wire.Members {
-		if t.quarantine.Refuses(&v.Update().Digest) {
+		if t.retention.quarantine.Refuses(&v.Update().Digest) {
 			return false, errors.New("its owner is in quarantine")
 		}
 	} else {
@@ -149,7 +149,7 @@ func (t *loop) layAside(tt *topicState, c *store.Copy, v wire.Verified, now time
 	}
 	if sleeps {
 		t.r.counters.one(CountForget, "dormant")
-		t.sleepers.add(dormant{tt.name, v, c.Known}, until)
+		t.retention.addDormant(dormantCopy{tt.name, v, c.Known}, until)
 	}
 	return sleeps, nil
 }

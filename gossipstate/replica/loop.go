@@ -8,8 +8,6 @@ import (
 	"time"
 
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
-	iprate "github.com/libp2p/go-libp2p/x/rate"
-	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
@@ -39,35 +37,22 @@ type loop struct {
 	recovery   recoveryState
 	feeds      map[*feed[Transition]]bool // watchers of members
 
-	access     *gossipstate.Access    // who takes part; nil: the network is open
-	listTurned bool                   // it has changed: this node may have to copy from it
-	strangers  *iprate.Limiter        // connections of those who do not
-	vain       *rate.Limiter          // updates of newcomers, in syncs, that are of no use
-	quarantine gossipstate.Quarantine // owners that were forgotten
-	sleepers   sleepers               // owners that may have been forgotten while this node was down
-	lifeChecks *rate.Limiter          // hashing for the two
-	full       squeeze                // who finds none to make room for him
-	unfit      unfit
-	budget     budget
-	flood      flood
-	forgotten  uint64        // owners that had been forgotten at the last look of shrink
-	shrunk     uint64        // and when it last gave their room back
-	arrivals   *rate.Limiter // owners that may still come in; nil: all may
+	admission *policy.Admission
+	access    accessControl
+	retention retention
+	memory    memoryBudget
+	report    memoryReport
+	quotas    quotas
+	detector  *detector
+	poll      followerPoll
 
 	sessionBytes int // that a session of an ordinary connection may send
-
-	dials      *liveness.Dials
-	stirred    bool // the failure detector was told something: see react
-	nextAccuse time.Time
 
 	firstSync       chan struct{} // closed when the first outbound sync completes without truncation
 	nextMaintenance time.Time
 	nextStamps      time.Time
 
 	removalLogs *removalLogs // logs keys that disappear without a delete
-
-	nextLives  time.Time               // of a follower: see askLives
-	askedLives map[gossipstate.ID]bool // whose beats it waits for
 }
 
 // topicState is one state topic.
@@ -79,9 +64,8 @@ type topicState struct {
 	validated   bool             // our validator is registered
 	gossip      *pubsub.Topic
 	sub         *pubsub.Subscription
-	published   gossipstate.Version // newest own version that was published as a rumor
-	wake        chan struct{}       // holds a token while there is something to publish
-	rates       map[gossipstate.ID]*rate.Limiter
+	published   gossipstate.Version      // newest own version that was published as a rumor
+	wake        chan struct{}            // holds a token while there is something to publish
 	claims      map[gossipstate.ID]claim // of sessions that fetch owners' copies
 	evidence    gossipstate.Evidence     // proofs that owners signed two histories
 	feeds       map[*feed[Event]]string  // watchers and their prefixes
@@ -105,11 +89,11 @@ func newLoop(r *Replica) (*loop, error) {
 	t := &loop{
 		r: r, live: live, rng: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
 		topics: map[string]*topicState{}, links: linkSet{},
-		dials: liveness.NewDials(), feeds: map[*feed[Transition]]bool{}, firstSync: make(chan struct{}),
+		feeds: map[*feed[Transition]]bool{}, firstSync: make(chan struct{}),
 		me: identity{Self: policy.Self{ID: r.self}}, recovery: newRecoveryState(), removalLogs: newRemovalLogs(r.log),
-		unfit: unfit{}, budget: newBudget(r.cfg.Topics),
-		sleepers: newSleepers(), lifeChecks: rate.NewLimiter(beatCheckRate, beatCheckBurst),
-		strangers: newNonMemberLimiter(), vain: rate.NewLimiter(vainRate, vainBurst), sessionBytes: sessionBytes,
+		access: newAccessControl(r.self), retention: newRetention(r.cfg.Liveness.ForgetAfter), detector: newDetector(),
+		memory: newMemoryBudget(r.cfg.MaxMemory, r.cfg.Liveness.ForgetAfter), report: newMemoryReport(), quotas: newQuotas(r.cfg.Topics),
+		admission: policy.NewAdmission(), sessionBytes: sessionBytes,
 	}
 	t.disk = newPersister(r.cfg.Store, r.self, t.topics, live, &r.counters)
 	t.pulls, t.neighbours = policy.NewPulls(t.rng), policy.NewNeighbours(r.self, r.cfg.Neighbours, t.rng)
@@ -121,7 +105,7 @@ func newLoop(r *Replica) (*loop, error) {
 		domain := wire.Domain{Network: r.cfg.Network, Topic: name}
 		t.topics[name] = &topicState{
 			name: name, domain: domain, state: gossipstate.New(gossipstate.DefaultConfig(domain)), items: reconcile.NewItems(t.rng),
-			wake: make(chan struct{}, 1), rates: map[gossipstate.ID]*rate.Limiter{}, claims: map[gossipstate.ID]claim{},
+			wake: make(chan struct{}, 1), claims: map[gossipstate.ID]claim{},
 			feeds: map[*feed[Event]]string{},
 			self:  r.self, began: began, seq: began, keeper: newKeeper(r), removalLogs: t.removalLogs,
 			history: gossipstate.NewHistory(name, r.cfg.History, gossipstate.DefaultHistoryBytes), lost: recovery.NewInbox(domain, r.self),
@@ -132,6 +116,8 @@ func newLoop(r *Replica) (*loop, error) {
 	}
 	now := time.Now()
 	t.began = now
+	t.admission.Start(now)
+	t.retention.start(t.me.lastLife, now)
 	t.reloadAccess(now)
 	t.expireDormant(now)
 	t.hideExpired(now)
@@ -197,9 +183,9 @@ func (t *loop) tick(now time.Time) {
 	t.dueSyncs(now)
 	t.openBeats(now)
 	t.spareBeats(now)
-	t.learnPorts(now)
-	t.probeLatePorts(now)
-	t.dials.Overdue(now)
+	t.checkPorts(now)
+	t.detector.dials.Overdue(now)
+	t.deliverDials()
 	if now.After(t.nextMaintenance) {
 		t.nextMaintenance = now.Add(maintainEvery)
 		t.maintain(now)
@@ -217,35 +203,33 @@ func (t *loop) maintain(now time.Time) {
 	for _, tt := range t.topics {
 		t.expire(tt, now)
 		givenUp += tt.state.StagesGivenUp()
-		for owner, limiter := range tt.rates {
-			if limiter.TokensAt(now) >= policy.RumorBurst {
-				delete(tt.rates, owner)
-			}
-		}
 	}
-	if !t.r.follows { // see forgetUnheard
+	if !t.r.follows { // see maintainFollower
 		for _, owner := range t.live.ForgetCandidates(now) {
 			t.forget(owner, now)
 		}
 	}
-	t.r.established.refresh(func() *ownerSnapshot { return t.acquaintances(now) })
+	t.r.established.refresh(func() *ownerSnapshot {
+		return newOwnerSnapshot(t.owners(), t.admission, t.capacity(t.members(), now) == 0, now)
+	})
 	t.r.counters.set(CountDropped, "newcomer_rate", t.r.cfg.Inspector.droppedCount())
 	t.r.counters.set(CountDropped, "unfinished", givenUp)
-	t.settle(now)
+	t.admission.Maintain(!t.syncs.CaughtUp().IsZero(), now)
 	t.signUnclaimed(now)
 	t.maintainRecovery(now)
 	t.copyAccessLists(now)
-	t.countAccusations()
+	t.r.counters.setDetector(t.live.Counters())
 	t.removalLogs.summarize(now)
-	t.expireRetention(now)
+	t.recordQuarantine(t.retention.expireQuarantine(now))
+	t.expireDormant(now)
+	t.expireEvidence()
 	t.checkMemory(now)
 	if now.After(t.nextStamps) {
 		t.nextStamps = now.Add(min(stampEvery, t.r.cfg.Liveness.ForgetAfter/stampsPerForget))
 		if t.r.follows {
-			t.pollBeats(now)
-			t.forgetUnheard(now)
+			t.maintainFollower(now)
 		} else {
-			t.clearDoubted(now)
+			t.evict(t.memory.silentOwners(t.owners(), now))
 		}
 		for _, tt := range t.topics {
 			t.forgetTombstones(tt, now)
@@ -296,7 +280,7 @@ func (t *loop) nextTick(now time.Time) time.Time {
 			due = at
 		}
 	}
-	if t.pulls.Len() > 0 || t.dials.Running() > 0 || now.Before(t.nextAccuse) {
+	if t.pulls.Len() > 0 || t.detector.busy(now) {
 		by(now)
 	}
 	if !t.r.follows {

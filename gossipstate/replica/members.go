@@ -264,7 +264,7 @@ func (t *loop) publishLeaving() ([]peer.ID, gossipstate.Version, error) {
 		return nil, 0, nil
 	}
 	t.me.Status = wire.Leaving
-	if _, err := t.commit(t.members(), t.acquitting(), time.Now()); err != nil {
+	if _, err := t.commit(t.members(), t.owners().withdrawAccusations(), time.Now()); err != nil {
 		return nil, 0, err
 	}
 	var peers []peer.ID

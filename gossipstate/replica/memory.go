@@ -1,3 +1,8 @@
+// This file holds the memory budget, which decides which owners to evict and which updates to reject.
+//
+// Anyone can create any number of owners. The state of all owners therefore shares Config.MaxMemory, and owners that have been seen
+// alive for longer are preferred. A flood of new owners can fill the free memory, but cannot displace those that were there before it.
+
 package replica
 
 import (
@@ -9,268 +14,312 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Anybody may make owners, as many as he likes. So the state of all shares Config.MaxMemory, and who was known to live for longer
-// is kept: a flood of new owners finds no room, but takes none away from those that were there before it.
-
 const (
-	// evictionFraction is the part of Config.MaxMemory that is made free at one time, so that it is seldom done.
+	// An eviction frees 1/evictionFraction of the budget more than it must, so that evictions are rare.
 	evictionFraction = 16
-	// evictionBackoff is how long nobody is looked for who could make room, after nobody was found.
+	// evictionBackoff is the time between a search for owners to evict that found too few and the next search.
 	evictionBackoff = time.Second
-	// rejectedFor is how long state that found no room is not requested again, unless it changes or fits meanwhile. Guess.
-	rejectedFor = 5 * time.Minute
-	// reserveFraction is the part of Config.MaxMemory by which it may be exceeded for what those say of themselves who are members already:
-	// a node that does not take it sees no sign of life of them any more. Guess.
+	// The updates of existing members on the members topic may exceed the budget by 1/reserveFraction of it. A node that rejected them
+	// would no longer see that those members are alive. Guess.
 	reserveFraction = 16
-	// maxReserveUse is the footprint up to which one member may use that: more than a node tells with the longest description and a full
-	// list of accusations.
+	// maxReserveUse is the largest footprint with which a member may use that reserve. It is more than a node publishes with the longest
+	// description and a full list of accusations.
 	maxReserveUse = 16 << 10
-	// silentFraction is the part of Config.MaxMemory that those in doubt may take, whatever the others do.
+	// Silent owners may always take 1/silentFraction of the budget, however little the others take.
 	silentFraction = 16
-	// minSilence is the shortest silence that puts a life in doubt: in it each of 700 far members is heard once. With more of them it
-	// takes a background period, up to that of doubtMembers, ten minutes: a flood lengthens it, too. A guess.
+	// minSilence is the shortest time without a proof of life after which an owner counts as silent. It is long enough to hear each of
+	// 700 indirectly monitored members once. With more members the time is one background period, up to that of silenceMembers, which
+	// is ten minutes. The cap is needed because a flood lengthens the period too. Guess.
 	minSilence     = 5 * time.Minute
 	silenceMembers = 1300
+
+	// maxRejected is how many rejected copies are remembered. Peers send any others again.
+	maxRejected = 1024
+	// rejectedFor is how long a rejected copy is not requested again, unless it changes or fits in the meantime. Guess.
+	rejectedFor = 5 * time.Minute
+	// lackingFor is how long a copy is reported as lacking after its last rejection.
+	lackingFor = 3 * rejectedFor
+	// changedRetry is the delay before a rejected copy is requested again because its owner has changed it. It may be smaller now. Guess.
+	changedRetry = 5 * time.Second
 )
 
-// squeeze remembers that there was no room for owners that had lived for so long, or for less.
-type squeeze struct {
-	lived time.Duration
-	until time.Time
+// copyKey identifies one owner's copy on one topic.
+type copyKey struct {
+	topic string
+	owner gossipstate.ID
 }
 
-// footprint is about how much memory the state of all topics takes, in bytes.
-func (t *loop) footprint() int {
-	sum := 0
-	for _, tt := range t.topics {
-		sum += tt.state.Footprint()
+// memoryBudget keeps the state of other owners within Config.MaxMemory.
+type memoryBudget struct {
+	limit       int           // Config.MaxMemory
+	forgetAfter time.Duration // Liveness.ForgetAfter
+
+	// Until backoffUntil, no eviction is tried for an owner that has lived for backoffLived or less.
+	backoffLived time.Duration
+	backoffUntil time.Time
+
+	flood    flood
+	rejected rejectedCopies          // copies that syncs do not request for now
+	lacking  map[copyKey]lackingCopy // copies that this node reports as lacking; at most maxRejected
+
+	forgotten uint64 // number of forgotten owners at the last call of shouldShrink
+	shrunk    uint64 // the same number when it last returned true
+}
+
+// lackingCopy is a copy that this node lacks because its memory budget is full.
+type lackingCopy struct {
+	digest gossipstate.Digest // the newest one that was rejected
+	from   peer.ID
+	at     time.Time
+}
+
+func newMemoryBudget(limit int, forgetAfter time.Duration) memoryBudget {
+	return memoryBudget{limit: limit, forgetAfter: forgetAfter, rejected: rejectedCopies{}, lacking: map[copyKey]lackingCopy{}}
+}
+
+// fits reports whether the update with digest d can be applied without any eviction.
+func (m *memoryBudget) fits(v ownerView, tt *topicState, d *gossipstate.Digest) bool {
+	return v.footprint()+tt.state.Growth(d) <= m.limit
+}
+
+// nearlyFull reports whether there is hardly any space for new owners.
+func (m *memoryBudget) nearlyFull(v ownerView) bool {
+	return v.footprint() > m.limit-m.limit/evictionFraction
+}
+
+func (m *memoryBudget) occupancy(v ownerView, tt *topicState) policy.Occupancy {
+	return policy.Occupancy{
+		Topic: tt.name, Absent: v.topics[wire.Members].items.Len() - tt.items.Len(),
+		NearlyFull: m.nearlyFull(v), RejectedFull: len(m.rejected) >= maxRejected,
 	}
-	return sum
 }
 
-// footprintOf is the part of footprint that one owner takes.
-func (t *loop) footprintOf(owner gossipstate.ID) int {
-	sum := 0
-	for _, tt := range t.topics {
-		if d, _, held := tt.state.Digest(owner); held {
-			sum += gossipstate.Footprint(&d)
+// reserve reports whether another owner's update with digest d may be applied, and returns the owners to evict first. Only owners that
+// have been seen alive for less than half as long as d's owner are evicted, so among equals the one that came first stays.
+func (m *memoryBudget) reserve(v ownerView, tt *topicState, d *gossipstate.Digest, now time.Time) (evict []evictionCandidate, ok bool) {
+	growth := tt.state.Growth(d)
+	over := v.footprint() + growth - m.limit
+	if over > 0 && tt.name == wire.Members && v.isMember(d.Owner) && gossipstate.Footprint(d) <= maxReserveUse {
+		// Neither this node's own writes, which are never rejected, nor a lowered budget may use up the reserve.
+		over = min(over-v.footprintOf(v.self), tt.state.Footprint()+growth) - m.limit/reserveFraction
+	}
+	if growth <= 0 || over <= 0 || v.isAuthority(d.Owner) {
+		return nil, true
+	}
+	lived := v.live.Lived(d.Owner)
+	if lived == 0 || lived <= m.backoffLived && now.Before(m.backoffUntil) {
+		return nil, false
+	}
+	younger := v.evictionCandidates(func(owner gossipstate.ID) bool { return v.live.Lived(owner) < lived/2 })
+	if totalFootprint(younger) < over {
+		m.backoffLived, m.backoffUntil = lived, now.Add(evictionBackoff)
+		return nil, false
+	}
+	return m.free(younger, over+m.limit/evictionFraction, now), true
+}
+
+// silentOwners returns the silent owners to evict. An owner is silent if it has not been heard for longer than it was seen alive.
+// Without this, a flood of owners would stay for Liveness.ForgetAfter after it has ended.
+//
+// Silent owners are evicted as far as they take more memory than all others, and more than 1/silentFraction of the budget. After an
+// eviction, all silent owners of the same flood are evicted too, because nodes that keep different ones would never converge.
+func (m *memoryBudget) silentOwners(v ownerView, now time.Time) []evictionCandidate {
+	members := v.topics[wire.Members].items.Len()
+	silence := max(minSilence, v.live.Period()*silenceMembers/time.Duration(max(silenceMembers, members)))
+	silent := v.evictionCandidates(func(owner gossipstate.ID) bool {
+		lived := v.live.Lived(owner)
+		unheard := now.Sub(v.live.Known(owner).Add(lived))
+		return min(unheard, now.Sub(v.started)) > max(silence, lived) // this node was not listening before its start
+	})
+	taken := totalFootprint(silent)
+	evict := m.free(silent, taken-max(v.footprint()-taken, m.limit/silentFraction), now)
+	for _, c := range silent[len(evict):] {
+		if m.flood.includes(&c) {
+			evict = append(evict, c)
 		}
 	}
-	return sum
+	return evict
 }
 
-// fits reports whether the copy of an owner can become what d says without any eviction.
-func (t *loop) fits(tt *topicState, d *gossipstate.Digest) bool {
-	return t.footprint()+tt.state.Growth(d) <= t.r.cfg.MaxMemory
+// free returns the shortest prefix of candidates whose eviction frees the given number of bytes, and records it as part of a flood.
+func (m *memoryBudget) free(candidates []evictionCandidate, bytes int, now time.Time) []evictionCandidate {
+	n := 0
+	for ; n < len(candidates) && bytes > 0; n++ {
+		bytes -= candidates[n].footprint
+		m.flood.extend(candidates[n].known, now, m.forgetAfter)
+	}
+	return candidates[:n:n]
 }
 
-// reserveMemory says whether the copy of another owner may become what d says. It forgets others for that, if they were known to
-// live for less than half as long: among equals whoever is there stays.
-func (t *loop) reserveMemory(tt *topicState, d *gossipstate.Digest, now time.Time) bool {
-	growth := tt.state.Growth(d)
-	over := t.footprint() + growth - t.r.cfg.MaxMemory
-	if over > 0 && tt.name == wire.Members && t.isMember(d.Owner) && gossipstate.Footprint(d) <= maxReserveUse {
-		// Neither own writes, which are never refused, nor a budget that was lowered may use up this reserve.
-		over = min(over-t.footprintOf(t.r.self), tt.state.Footprint()+growth) - t.r.cfg.MaxMemory/reserveFraction
-	}
-	if growth <= 0 || over <= 0 || t.isAuthority(d.Owner) {
-		return true
-	}
-	lived := t.live.Lived(d.Owner)
-	if lived == 0 || lived <= t.full.lived && now.Before(t.full.until) {
+// shouldShrink takes the number of owners forgotten so far. It reports whether to release their memory, which is done once that number
+// has stopped growing.
+func (m *memoryBudget) shouldShrink(forgotten uint64) bool {
+	before := m.forgotten
+	m.forgotten = forgotten
+	if forgotten == m.shrunk || forgotten != before {
 		return false
 	}
-	juniors := t.residents(func(owner gossipstate.ID) bool { return t.live.Lived(owner) < lived/2 })
-	if sum(juniors) < over {
-		t.full = squeeze{lived, now.Add(evictionBackoff)}
-		return false
-	}
-	t.makeRoom(juniors, over+t.r.cfg.MaxMemory/evictionFraction, now)
+	m.shrunk = forgotten
 	return true
 }
 
-// unfit is state that found no room, and until when nobody is asked for it: each neighbour would send it in every sync.
-type unfit map[pullKey]misfit
+// reject records that the update with digest d did not fit. It adds no lacking copy if there are already maxLacking.
+func (m *memoryBudget) reject(topic string, d *gossipstate.Digest, from peer.ID, maxLacking int, now time.Time) {
+	m.rejected.add(topic, d, now)
+	key := copyKey{topic, d.Owner}
+	old, known := m.lacking[key]
+	if known && d.Compare(&old.digest) < 0 || !known && len(m.lacking) >= maxLacking {
+		return
+	}
+	m.lacking[key] = lackingCopy{digest: *d, from: from, at: now}
+}
 
-type misfit struct {
+// pruneLacking removes the lacking copies that have arrived or expired, and those that are now unwanted for another reason.
+func (m *memoryBudget) pruneLacking(v ownerView, unwanted func(*topicState, *gossipstate.Digest) bool, now time.Time) {
+	maps.DeleteFunc(m.lacking, func(key copyKey, c lackingCopy) bool {
+		tt := v.topics[key.topic]
+		if tt.covers(&c.digest) {
+			delete(m.rejected, key)
+			return true
+		}
+		return now.Sub(c.at) > lackingFor || unwanted(tt, &c.digest)
+	})
+}
+
+// copyRequest is a copy to pull, and the peer that offered it.
+type copyRequest struct {
+	copyKey
+	from peer.ID
+}
+
+// takeFitting removes and returns as many lacking copies as fit now, those of the longest-lived owners first.
+func (m *memoryBudget) takeFitting(v ownerView) (requests []copyRequest) {
+	free := m.limit - v.footprint()
+	for _, key := range m.lackingByAge(v) {
+		c := m.lacking[key]
+		if growth := max(0, v.topics[key.topic].state.Growth(&c.digest)); growth <= free {
+			free -= growth
+			delete(m.lacking, key)
+			delete(m.rejected, key)
+			requests = append(requests, copyRequest{key, c.from})
+		}
+	}
+	return requests
+}
+
+// retryChanged lets a sync request rejected copies again if the peer offers a newer version than the one that was rejected. Rumors
+// announce the size of each new version, but a node can miss them.
+func (m *memoryBudget) retryChanged(topic string, offered []wire.Item, now time.Time) {
+	for _, item := range offered {
+		key := copyKey{topic, item.Owner}
+		c, lacking := m.lacking[key]
+		newer := cmp.Or(cmp.Compare(item.Generation, c.digest.Generation), cmp.Compare(item.Version, c.digest.Version)) > 0
+		if lacking && newer && now.Sub(c.at) >= changedRetry {
+			delete(m.rejected, key)
+		}
+	}
+}
+
+// lackingByAge lists the lacking copies, those of the longest-lived owners first.
+func (m *memoryBudget) lackingByAge(v ownerView) []copyKey {
+	return slices.SortedFunc(maps.Keys(m.lacking), func(a, b copyKey) int {
+		return cmp.Or(cmp.Compare(v.live.Lived(b.owner), v.live.Lived(a.owner)), a.owner.Compare(b.owner), cmp.Compare(a.topic, b.topic))
+	})
+}
+
+// rejectedCopies are copies that did not fit and are not requested for a while. Otherwise every peer would send them in every sync.
+type rejectedCopies map[copyKey]rejectedCopy
+
+type rejectedCopy struct {
 	item  wire.Item
 	until time.Time
 }
 
-// maxRejected is how much is remembered at one time. The rest comes again.
-const maxRejected = 1024
-
-// note follows the refusal of d.
-func (u unfit) note(topic string, d *gossipstate.Digest, now time.Time) {
-	if len(u) < maxRejected {
-		u[pullKey{topic, d.Owner}] = misfit{d.Item(), now.Add(rejectedFor)}
+func (r rejectedCopies) add(topic string, d *gossipstate.Digest, now time.Time) {
+	if len(r) < maxRejected {
+		r[copyKey{topic, d.Owner}] = rejectedCopy{d.Item(), now.Add(rejectedFor)}
 	}
 }
 
-func (u unfit) has(topic string, owner gossipstate.ID) bool {
-	_, is := u[pullKey{topic, owner}]
-	return is
+func (r rejectedCopies) has(topic string, owner gossipstate.ID) bool {
+	_, ok := r[copyKey{topic, owner}]
+	return ok
 }
 
-// without takes the hashes of what found no room from those of items that the other side of k has.
-func (u unfit) without(topic string, k *reconcile.Sketch, hashes []uint64) []uint64 {
-	ours := map[uint64]bool{}
-	for key, m := range u {
+// filterWants removes the wants for rejected copies. It modifies wants.
+func (r rejectedCopies) filterWants(topic string, wants []wire.Want) []wire.Want {
+	return slices.DeleteFunc(wants, func(w wire.Want) bool { return r.has(topic, w.Owner) })
+}
+
+// filterHashes removes the hashes of rejected copies, as k computes them. It modifies hashes.
+func (r rejectedCopies) filterHashes(topic string, k *reconcile.Sketch, hashes []uint64) []uint64 {
+	rejected := map[uint64]bool{}
+	for key, c := range r {
 		if key.topic == topic {
-			ours[k.Hash(&m.item)] = true
+			rejected[k.Hash(&c.item)] = true
 		}
 	}
-	return slices.DeleteFunc(hashes, func(hash uint64) bool { return ours[hash] })
+	return slices.DeleteFunc(hashes, func(hash uint64) bool { return rejected[hash] })
 }
 
-func (u unfit) expire(now time.Time) {
-	maps.DeleteFunc(u, func(_ pullKey, m misfit) bool { return now.After(m.until) })
+func (r rejectedCopies) expire(now time.Time) {
+	maps.DeleteFunc(r, func(_ copyKey, c rejectedCopy) bool { return now.After(c.until) })
 }
 
-// crammed says that there is hardly room for anybody new.
-func (t *loop) crammed() bool {
-	return t.footprint() > t.r.cfg.MaxMemory-t.r.cfg.MaxMemory/evictionFraction
-}
-
-// clearDoubted forgets owners before their time when they take more than all others, and more than a small part of the room: else
-// a flood of owners would stay for Liveness.ForgetAfter after its end. In doubt is who was listened to in vain for longer than it was
-// known to live. Once owners had to make room, whoever came with them goes when in doubt: nodes that keep different ones never agree.
-func (t *loop) clearDoubted(now time.Time) {
-	silence := max(minSilence, t.live.Period()*silenceMembers/time.Duration(max(silenceMembers, t.members().items.Len())))
-	doubted := t.residents(func(owner gossipstate.ID) bool {
-		lived := t.live.Lived(owner)
-		silent := now.Sub(t.live.Known(owner).Add(lived))
-		return min(silent, now.Sub(t.began)) > max(silence, lived) // nobody was listening before
-	})
-	taken := sum(doubted)
-	over := taken - max(t.footprint()-taken, t.r.cfg.MaxMemory/silentFraction)
-	for _, r := range doubted[t.makeRoom(doubted, over, now):] {
-		if t.flood.brought(&r) {
-			t.evict(r)
-		}
-	}
-}
-
-// shrink gives back the room that owners had who were forgotten, once no more have been since the last look.
-func (t *loop) shrink() {
-	before := t.forgotten
-	t.forgotten = t.live.Counters().Forgotten
-	if t.forgotten == t.shrunk || t.forgotten != before {
-		return
-	}
-	t.shrunk = t.forgotten
-	t.live.Shrink()
-	t.disk.stamps = maps.Collect(maps.All(t.disk.stamps))
-	for _, tt := range t.topics {
-		tt.state.Shrink()
-		tt.items.Shrink()
-		tt.rates = maps.Collect(maps.All(tt.rates))
-	}
-}
-
-// flood is the time in which owners came who had to make room, until the last of them did.
+// flood is the period from the arrival of the first evicted owner to the latest eviction.
 type flood struct{ from, to time.Time }
 
-// note follows the eviction of who was first seen at that time. When it was last heard is no measure: peers may say anything. Others may
-// have come a little before.
-func (f *flood) note(known, now time.Time, forgetAfter time.Duration) {
+// extend records the eviction of an owner that was first seen at known. The time at which it was last heard is not used, because peers
+// can lie about it. The period starts a little earlier, since other owners of the flood may have come first.
+func (f *flood) extend(known, now time.Time, forgetAfter time.Duration) {
 	from := known.Add(-minSilence)
-	if from.Before(f.from) || now.Sub(f.to) > forgetAfter { // who came with an earlier one is gone
+	if from.Before(f.from) || now.Sub(f.to) > forgetAfter { // the owners of an earlier flood have been forgotten by now
 		f.from = from
 	}
 	f.to = now
 }
 
-// brought says whether r came with the flood, or later from a peer that heard it then.
-func (f *flood) brought(r *evictionCandidate) bool {
+// includes reports whether c arrived during the flood, or later from a peer that heard it during the flood.
+func (f *flood) includes(c *evictionCandidate) bool {
 	in := func(at time.Time) bool { return !at.Before(f.from) && !at.After(f.to) }
-	return in(r.known) || r.heard.Before(r.known) && in(r.heard)
+	return in(c.known) || c.heard.Before(c.known) && in(c.heard)
 }
 
-// evictionCandidate is another owner, and what its state takes on all topics.
+// evictionCandidate is an owner other than this node or an authority.
 type evictionCandidate struct {
 	owner     gossipstate.ID
-	known     time.Time     // since when this node knows it
-	heard     time.Time     // its newest proof of life, as far as this node knows
-	lived     time.Duration // between the two
-	footprint int
+	known     time.Time     // when this node first saw it
+	heard     time.Time     // its newest known proof of life
+	lived     time.Duration // the time between the two
+	footprint int           // of its state on all topics
 }
 
-// residents are the other owners that pass, those who lived for the shortest time first.
-func (t *loop) residents(pass func(gossipstate.ID) bool) []evictionCandidate {
+// evictionCandidates returns the candidates for which match is true, the shortest-lived first.
+func (v ownerView) evictionCandidates(match func(gossipstate.ID) bool) []evictionCandidate {
 	var all []evictionCandidate
-	for _, item := range t.members().state.Items() {
-		if item.Owner == t.r.self || t.isAuthority(item.Owner) || !pass(item.Owner) {
+	for _, item := range v.members().Items() {
+		if item.Owner == v.self || v.isAuthority(item.Owner) || !match(item.Owner) {
 			continue
 		}
 		all = append(all, evictionCandidate{
-			owner: item.Owner, known: t.live.Known(item.Owner), heard: t.live.Heard(item.Owner), lived: t.live.Lived(item.Owner),
-			footprint: t.footprintOf(item.Owner),
+			owner: item.Owner, known: v.live.Known(item.Owner), heard: v.live.Heard(item.Owner), lived: v.live.Lived(item.Owner),
+			footprint: v.footprintOf(item.Owner),
 		})
 	}
 	slices.SortStableFunc(all, func(a, b evictionCandidate) int { return cmp.Compare(a.lived, b.lived) })
 	return all
 }
 
-func sum(all []evictionCandidate) (footprint int) {
-	for i := range all {
-		footprint += all[i].footprint
+func totalFootprint(candidates []evictionCandidate) (bytes int) {
+	for i := range candidates {
+		bytes += candidates[i].footprint
 	}
-	return footprint
-}
-
-// makeRoom forgets the first of all until so many bytes are free, and says how many owners that took.
-func (t *loop) makeRoom(all []evictionCandidate, bytes int, now time.Time) (n int) {
-	for ; n < len(all) && bytes > 0; n++ {
-		bytes -= all[n].footprint
-		t.flood.note(all[n].known, now, t.r.cfg.Liveness.ForgetAfter)
-		t.evict(all[n])
-	}
-	return n
-}
-
-// evict forgets r before its time. Others may hold its state all the while: until its time is over it is not told to withdraw anything.
-func (t *loop) evict(r evictionCandidate) {
-	t.forget(r.owner, r.heard.Add(t.r.cfg.Liveness.ForgetAfter))
-	for _, tt := range t.topics {
-		tt.recent = recent{} // it would hold what has just been dropped; who comes back gets a snapshot
-	}
-	t.r.counters.one(CountForget, "no_room")
-}
-
-const (
-	// refusedFor is how long a refusal is reported without being repeated. A member's state is requested again every unfitFor.
-	refusedFor = 3 * rejectedFor
-	// changedRetry is the pause before refused state is requested again because its owner has changed it: it may be smaller now. Guess.
-	changedRetry = 5 * time.Second
-)
-
-// refusedCopies are the copies that this node lacks because its memory budget is full, at most maxUnfit of them.
-type refusedCopies map[pullKey]refusedCopy
-
-type refusedCopy struct {
-	digest gossipstate.Digest // the newest one that was refused
-	from   peer.ID
-	at     time.Time
-}
-
-// rejectForMemory records that an update with digest d did not fit into the memory budget.
-func (t *loop) rejectForMemory(tt *topicState, d *gossipstate.Digest, a arrival, now time.Time) {
-	t.r.counters.one(CountDropped, "replica_full")
-	if a.cause() == CauseImport || tt.covers(d) {
-		return // the caller is told; or nothing is missing
-	}
-	t.unfit.note(tt.name, d, now)
-	key := pullKey{tt.name, d.Owner}
-	old, known := t.budget.refused[key]
-	if known && d.Compare(&old.digest) < 0 || !known && len(t.budget.refused) >= t.share(d.Owner, maxRejected) {
-		return
-	}
-	t.budget.refused[key] = refusedCopy{digest: *d, from: a.from, at: now}
+	return bytes
 }
 
 // covers reports whether the copy of d's owner is at least as new as d.
@@ -279,56 +328,42 @@ func (tt *topicState) covers(d *gossipstate.Digest) bool {
 	return ok && held.Compare(d) >= 0
 }
 
-// dropSettledRefusals removes the refusals that no longer describe missing state.
-func (t *loop) dropSettledRefusals(now time.Time) {
-	maps.DeleteFunc(t.budget.refused, func(key pullKey, c refusedCopy) bool {
-		tt := t.topics[key.topic]
-		if tt.covers(&c.digest) {
-			delete(t.unfit, key)
-			return true
-		}
-		return now.Sub(c.at) > refusedFor || t.refusal(tt, &c.digest, arrival{}, now) != ""
-	})
+// reserveMemory reports whether another owner's update with digest d may be applied. It evicts owners to make space, or records the
+// rejection.
+func (t *loop) reserveMemory(tt *topicState, d *gossipstate.Digest, a arrival, now time.Time) bool {
+	if evict, ok := t.memory.reserve(t.owners(), tt, d, now); ok {
+		t.evict(evict)
+		return true
+	}
+	t.r.counters.one(CountDropped, "replica_full")
+	if a.cause() != CauseImport && !tt.covers(d) { // an import reports the rejection to its caller
+		t.memory.reject(tt.name, d, a.from, t.share(d.Owner, maxRejected), now)
+	}
+	return false
 }
 
-// retryRefused pulls as many refused copies as fit now, those of the longest-known owners first.
-func (t *loop) retryRefused(now time.Time) {
-	free := t.r.cfg.MaxMemory - t.footprint()
-	for _, key := range t.refusedByAge() {
-		c, tt := t.budget.refused[key], t.topics[key.topic]
-		if growth := max(0, tt.state.Growth(&c.digest)); growth <= free {
-			free -= growth
-			delete(t.budget.refused, key)
-			delete(t.unfit, key)
-			t.requestPull(tt, key.owner, c.from, now)
+// evict forgets owners early. Other nodes may still hold their state, so an evicted owner that returns within Liveness.ForgetAfter is
+// not told to withdraw its shared keys.
+func (t *loop) evict(owners []evictionCandidate) {
+	for _, c := range owners {
+		t.forget(c.owner, c.heard.Add(t.r.cfg.Liveness.ForgetAfter))
+		for _, tt := range t.topics {
+			tt.recent = recent{} // it would keep the dropped state in memory; a watcher that resumes gets a snapshot
 		}
+		t.r.counters.one(CountForget, "no_room")
 	}
 }
 
-// retryChanged allows a sync to request refused copies again, where the peer offers a newer version than the one that was refused.
-// Rumors tell the size of each new version, but a node can miss them.
-func (t *loop) retryChanged(tt *topicState, offered []wire.Item, now time.Time) {
-	for _, item := range offered {
-		key := pullKey{tt.name, item.Owner}
-		c, refused := t.budget.refused[key]
-		newer := cmp.Or(cmp.Compare(item.Generation, c.digest.Generation), cmp.Compare(item.Version, c.digest.Version)) > 0
-		if refused && newer && now.Sub(c.at) >= changedRetry {
-			delete(t.unfit, key)
-		}
+// shrink releases the memory of forgotten owners. Go maps do not shrink by themselves.
+func (t *loop) shrink() {
+	if !t.memory.shouldShrink(t.live.Counters().Forgotten) {
+		return
 	}
-}
-
-// refusedByAge lists the refused copies, those of the longest-known owners first.
-func (t *loop) refusedByAge() []pullKey {
-	return slices.SortedFunc(maps.Keys(t.budget.refused), func(a, b pullKey) int {
-		return cmp.Or(cmp.Compare(t.live.Lived(b.owner), t.live.Lived(a.owner)), a.owner.Compare(b.owner), cmp.Compare(a.topic, b.topic))
-	})
-}
-
-// refusedOwners lists each owner of a refused copy once, the longest-known first.
-func (t *loop) refusedOwners() (owners []gossipstate.ID) {
-	for _, key := range t.refusedByAge() {
-		owners = append(owners, key.owner)
+	t.live.Shrink()
+	t.admission.Shrink()
+	t.disk.stamps = maps.Collect(maps.All(t.disk.stamps))
+	for _, tt := range t.topics {
+		tt.state.Shrink()
+		tt.items.Shrink()
 	}
-	return slices.Compact(owners)
 }

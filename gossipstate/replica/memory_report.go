@@ -1,9 +1,12 @@
+// This file reports on the memory budget: to the application, in the log, and to the owners whose state this node rejects.
+
 package replica
 
 import (
 	"bytes"
 	"context"
 	"encoding/binary"
+	"log/slog"
 	"maps"
 	"slices"
 	"time"
@@ -15,19 +18,19 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 )
 
-// Room describes how full a replica is, and what is refused for lack of memory.
+// Room is the memory usage of a replica, and what is refused for lack of memory.
 type Room struct {
-	Used, Limit int // bytes of memory for the state of all owners; Limit is Config.MaxMemory, which own writes may exceed
+	Used, Limit int // bytes of memory for the state of all owners; Limit is Config.MaxMemory, which local writes may exceed
 
-	// Refused are the owners whose newest state this node lacks because it does not fit, the longest-known first; at most 1,024.
+	// Refused are the owners whose newest state this node lacks because it does not fit, the longest-lived first; at most 1,024.
 	Refused []peer.ID
 	// RefusesEstablished reports whether one of them has been seen alive for half of this node's uptime, or for an hour. If none
 	// has, the cause may be a flood of new identities.
 	RefusesEstablished bool
-	// RefusedBy are the running members that report having no room for this node's state. The reports are not verified.
+	// RefusedBy are the running members that report having no memory for this node's state. The reports are not verified.
 	RefusedBy []FullMember
 
-	Quotas []Quota // one for each topic of the configuration, in its order
+	Quotas []Quota // one for each configured topic, in the configured order
 }
 
 // FullMember is a member whose memory for state is full.
@@ -45,46 +48,20 @@ func nearly(used, limit int) bool { return used >= limit-limit/5 }
 // Room reports how full the replica is. Errors: ErrStopped, ctx's.
 func (r *Replica) Room(ctx context.Context) (room Room, err error) {
 	err = r.do(ctx, func(t *loop) {
-		t.dropSettledRefusals(time.Now())
-		refused := t.refusedOwners()
+		v, lacking := t.owners(), t.lackingOwners(time.Now())
 		room = Room{
-			Used: t.footprint(), Limit: r.cfg.MaxMemory, Refused: peersOf(refused),
-			RefusesEstablished: slices.ContainsFunc(refused, t.established), RefusedBy: t.refusingMembers(),
+			Used: v.footprint(), Limit: t.memory.limit, Refused: peersOf(lacking),
+			RefusesEstablished: slices.ContainsFunc(lacking, t.established), RefusedBy: t.report.refusingMembers(v),
 		}
 		for _, name := range r.cfg.Topics {
-			room.Quotas = append(room.Quotas, t.quota(t.topics[name]))
+			room.Quotas = append(room.Quotas, t.quotas.usage(t.topics[name]))
 		}
 	})
 	return room, err
 }
 
-// budget is what the table remembers about the memory budget and the quotas.
-type budget struct {
-	refused     refusedCopies
-	fullMembers map[gossipstate.ID]bool // members whose keyFull named this node when it last changed
-	publishes   *rate.Limiter           // changes of this node's keyFull
-	expendable  map[string][]string     // by topic: see Topic.SetExpendable
-
-	started    bool // checkRoom has looked at the members that were loaded from disk
-	nextQuotas time.Time
-
-	refusing, refusedBy, nearlyFull warning
-	quotas                          map[string]*warning // by topic
-}
-
-func newBudget(topics []string) budget {
-	b := budget{
-		refused: refusedCopies{}, fullMembers: map[gossipstate.ID]bool{}, publishes: rate.NewLimiter(rate.Every(fullEvery), fullBurst),
-		expendable: map[string][]string{}, quotas: map[string]*warning{},
-	}
-	for _, name := range topics {
-		b.quotas[name] = &warning{}
-	}
-	return b
-}
-
-// warningPause is the shortest time between two log lines about the start of one condition. Guess.
-const warningPause = time.Minute
+// warningInterval is the shortest time between two log lines about the start of one condition. Guess.
+const warningInterval = time.Minute
 
 // warning decides when the start and the end of a condition are logged.
 type warning struct {
@@ -94,54 +71,12 @@ type warning struct {
 
 // update reports whether to log that the condition has begun, or that it has ended.
 func (w *warning) update(holds bool, now time.Time) (begun, ended bool) {
-	begun, ended = holds && !w.active && now.Sub(w.raised) >= warningPause, !holds && w.active
+	begun, ended = holds && !w.active && now.Sub(w.raised) >= warningInterval, !holds && w.active
 	if begun {
 		w.raised = now
 	}
 	w.active = begun || holds && w.active
 	return begun, ended
-}
-
-// checkMemory reports what is refused for lack of memory, here and at other members, and fetches what fits again.
-func (t *loop) checkMemory(now time.Time) {
-	if !t.budget.started {
-		t.budget.started = true
-		for _, item := range t.members().state.Items() {
-			t.noteFull(item.Owner)
-		}
-	}
-	t.dropSettledRefusals(now)
-	refused := t.refusedOwners()
-	t.publishFull(refused, now)
-	t.logMemory(refused, now)
-	t.logRefusingMembers(now)
-	t.logQuotas(now)
-	t.retryRefused(now)
-}
-
-func (t *loop) logMemory(refused []gossipstate.ID, now time.Time) {
-	used, limit := t.footprint(), t.r.cfg.MaxMemory
-	if begun, _ := t.budget.nearlyFull.update(nearly(used, limit), now); begun && len(refused) == 0 {
-		t.r.log.Warn("state memory is nearly full: raise state.max_memory, or delete keys", "used_bytes", used, "limit_bytes", limit)
-	}
-	switch begun, ended := t.budget.refusing.update(len(refused) > 0, now); {
-	case begun:
-		t.r.log.Warn("state memory is full, so this node refuses updates of other nodes: raise state.max_memory, or delete keys",
-			"used_bytes", used, "limit_bytes", limit, "owners", len(refused), "first", PeerOf(refused[0]))
-	case ended:
-		t.r.log.Info("this node no longer refuses updates for lack of memory", "used_bytes", used, "limit_bytes", limit)
-	}
-}
-
-func (t *loop) logRefusingMembers(now time.Time) {
-	members := t.refusingMembers()
-	switch begun, ended := t.budget.refusedBy.update(len(members) > 0, now); {
-	case begun:
-		t.r.log.Warn("members refuse this node's writes because their state memory is full: raise state.max_memory there, or delete keys",
-			"members", len(members), "first", members[0].ID, "name", members[0].Name)
-	case ended:
-		t.r.log.Info("no member refuses this node's writes any more")
-	}
 }
 
 // keyFull is the key on members under which a node names the owners whose state it refuses. It exists only while there are any.
@@ -150,7 +85,7 @@ const keyFull = "node.full"
 
 const (
 	fullLimitBytes = 8
-	fullOwnerBytes = 8  // of an owner's key; a collision only causes a needless warning
+	fullOwnerBytes = 8  // of an owner's key; a collision only causes a false warning
 	maxFullOwners  = 32 // keeps the value small, since it must fit on other full nodes
 
 	// A node changes keyFull at most fullBurst times in a row, and then once every fullEvery. Guesses.
@@ -184,34 +119,103 @@ func fullNames(value []byte, owner gossipstate.ID) (limit uint64, named bool) {
 	return 0, false
 }
 
-// publishFull brings this node's keyFull up to date with the owners that it refuses.
-func (t *loop) publishFull(refused []gossipstate.ID, now time.Time) {
-	value := encodeFull(t.r.cfg.MaxMemory, refused)
-	if !t.me.Writable() || bytes.Equal(value, t.members().describedAs(t.r.self, keyFull)) || !t.budget.publishes.AllowN(now, 1) {
-		return
-	}
-	if _, err := t.commit(t.members(), []gossipstate.Mutation{{Key: keyFull, Value: value, Delete: value == nil}}, now); err != nil {
-		t.r.log.Debug("cannot publish which owners this node refuses; it will try again", "error", err)
-	}
+// memoryReport decides what to log and to publish about full memory budgets, on this node and on others.
+type memoryReport struct {
+	fullMembers map[gossipstate.ID]bool // members whose keyFull named this node when it last changed
+	scanned     bool                    // the members that were loaded from disk have been checked for keyFull
+	publishes   *rate.Limiter           // changes of this node's keyFull
+
+	refusing, refusedBy, nearlyFull warning
 }
 
-// noteFull follows a change of an owner's copy on members.
-func (t *loop) noteFull(owner gossipstate.ID) {
-	if _, named := fullNames(t.members().describedAs(owner, keyFull), t.r.self); named {
-		t.budget.fullMembers[owner] = true
+func newMemoryReport() memoryReport {
+	return memoryReport{fullMembers: map[gossipstate.ID]bool{}, publishes: rate.NewLimiter(rate.Every(fullEvery), fullBurst)}
+}
+
+// memberChanged checks whether owner's keyFull names this node. Call it when owner's copy on the members topic has changed.
+func (m *memoryReport) memberChanged(v ownerView, owner gossipstate.ID) {
+	if _, named := fullNames(v.described(owner, keyFull), v.self); named {
+		m.fullMembers[owner] = true
 	}
 }
 
 // refusingMembers lists the running members whose keyFull names this node, sorted by owner.
-func (t *loop) refusingMembers() (members []FullMember) {
-	for _, owner := range slices.SortedFunc(maps.Keys(t.budget.fullMembers), gossipstate.ID.Compare) {
-		limit, named := fullNames(t.members().describedAs(owner, keyFull), t.r.self)
-		switch status := t.live.Status(owner); {
+func (m *memoryReport) refusingMembers(v ownerView) (members []FullMember) {
+	if !m.scanned {
+		m.scanned = true
+		for _, item := range v.members().Items() {
+			m.memberChanged(v, item.Owner)
+		}
+	}
+	for _, owner := range slices.SortedFunc(maps.Keys(m.fullMembers), gossipstate.ID.Compare) {
+		limit, named := fullNames(v.described(owner, keyFull), v.self)
+		switch status := v.live.Status(owner); {
 		case !named:
-			delete(t.budget.fullMembers, owner)
+			delete(m.fullMembers, owner)
 		case status == liveness.Alive || status == liveness.Suspect:
-			members = append(members, FullMember{ID: PeerOf(owner), Name: t.members().nameOf(owner), Limit: limit})
+			members = append(members, FullMember{ID: PeerOf(owner), Name: string(v.described(owner, keyName)), Limit: limit})
 		}
 	}
 	return members
+}
+
+// update returns the change that makes this node's keyFull name the lacking owners. It returns nil if the key is up to date, or if the
+// rate limit allows no change now.
+func (m *memoryReport) update(v ownerView, limit int, lacking []gossipstate.ID, now time.Time) []gossipstate.Mutation {
+	value := encodeFull(limit, lacking)
+	if bytes.Equal(value, v.described(v.self, keyFull)) || !m.publishes.AllowN(now, 1) {
+		return nil
+	}
+	return []gossipstate.Mutation{{Key: keyFull, Value: value, Delete: value == nil}}
+}
+
+// warn logs the conditions that have begun or ended since the last call.
+func (m *memoryReport) warn(log *slog.Logger, v ownerView, limit int, lacking []gossipstate.ID, now time.Time) {
+	used := v.footprint()
+	if begun, _ := m.nearlyFull.update(nearly(used, limit), now); begun && len(lacking) == 0 {
+		log.Warn("state memory is nearly full: raise state.max_memory, or delete keys", "used_bytes", used, "limit_bytes", limit)
+	}
+	switch begun, ended := m.refusing.update(len(lacking) > 0, now); {
+	case begun:
+		log.Warn("state memory is full, so this node refuses updates of other nodes: raise state.max_memory, or delete keys",
+			"used_bytes", used, "limit_bytes", limit, "owners", len(lacking), "first", PeerOf(lacking[0]))
+	case ended:
+		log.Info("this node no longer refuses updates for lack of memory", "used_bytes", used, "limit_bytes", limit)
+	}
+	members := m.refusingMembers(v)
+	switch begun, ended := m.refusedBy.update(len(members) > 0, now); {
+	case begun:
+		log.Warn("members refuse this node's writes because their state memory is full: raise state.max_memory there, or delete keys",
+			"members", len(members), "first", members[0].ID, "name", members[0].Name)
+	case ended:
+		log.Info("no member refuses this node's writes any more")
+	}
+}
+
+// lackingOwners lists the owners whose newest state this node lacks because it does not fit, the longest-lived first.
+func (t *loop) lackingOwners(now time.Time) (owners []gossipstate.ID) {
+	v := t.owners()
+	t.memory.pruneLacking(v, func(tt *topicState, d *gossipstate.Digest) bool { return t.refusal(tt, d, arrival{}, now) != "" }, now)
+	for _, key := range t.memory.lackingByAge(v) {
+		owners = append(owners, key.owner)
+	}
+	return slices.Compact(owners)
+}
+
+// checkMemory reports what is refused for lack of memory, here and at other members, and pulls the copies that fit again.
+func (t *loop) checkMemory(now time.Time) {
+	t.memory.rejected.expire(now)
+	v, lacking := t.owners(), t.lackingOwners(now)
+	if t.me.Writable() {
+		if change := t.report.update(v, t.memory.limit, lacking, now); change != nil {
+			if _, err := t.commit(t.members(), change, now); err != nil {
+				t.r.log.Debug("cannot publish which owners this node refuses; it will try again", "error", err)
+			}
+		}
+	}
+	t.report.warn(t.r.log, v, t.memory.limit, lacking, now)
+	t.quotas.warn(t.r.log, t.topics, now)
+	for _, c := range t.memory.takeFitting(v) {
+		t.requestPull(t.topics[c.topic], c.owner, c.from, now)
+	}
 }

@@ -26,7 +26,7 @@ func (n *node) room(t *testing.T) Room {
 // limitMemory sets a budget below the range of Config, so that a test needs little data.
 func (n *node) limitMemory(t *testing.T, bytes int) {
 	t.Helper()
-	n.inLoop(t, func(tb *loop) { tb.r.cfg.MaxMemory = bytes })
+	n.inLoop(t, func(tb *loop) { tb.memory.limit = bytes })
 }
 
 func (n *node) deleteLarge(t *testing.T, prefix string, count int) {
@@ -100,7 +100,7 @@ func TestANodeThatIsFullBeforeItMeetsAWriterReportsIt(t *testing.T) {
 		full.limitMemory(t, full.room(t).Used+20_000)
 		c.connect(full, writer)
 		within(t, 25*time.Second, "the writer learns of it", func() bool { return len(writer.room(t).RefusedBy) == 1 })
-		time.Sleep(2 * refusedFor)
+		time.Sleep(2 * lackingFor)
 		require.Len(t, full.room(t).Refused, 1, "for as long as it lasts")
 		full.kill()
 		within(t, time.Minute, "a member that has stopped refuses nothing", func() bool { return len(writer.room(t).RefusedBy) == 0 })

@@ -29,7 +29,7 @@ func (n *node) swallow(t *testing.T, a *author) {
 		_, err := n.take(t, topic, a.update(topic))
 		require.NoError(t, err)
 	}
-	n.inLoop(t, func(tb *loop) { require.LessOrEqual(t, tb.footprint(), n.cfg.MaxMemory) })
+	n.inLoop(t, func(tb *loop) { require.LessOrEqual(t, tb.owners().footprint(), n.cfg.MaxMemory) })
 }
 
 func (n *node) holds(t *testing.T, a *author) (held bool) {
@@ -79,7 +79,7 @@ func TestAFloodOfOwnersTakesNoRoomFromThoseBeforeItAndIsSoonForgotten(t *testing
 
 		time.Sleep(7 * time.Minute) // the flood has no beats
 		n.inLoop(t, func(tb *loop) {
-			require.Empty(t, tb.residents(func(owner gossipstate.ID) bool { return owner != old.self }), "who came with them goes with them")
+			require.Empty(t, tb.owners().evictionCandidates(func(owner gossipstate.ID) bool { return owner != old.self }), "who came with them goes with them")
 		})
 	})
 }
@@ -188,7 +188,9 @@ func TestAFloodOfManyOwnersDoesNotLengthenItsStay(t *testing.T) {
 			n.swallow(t, a)
 		}
 		time.Sleep(12 * time.Minute)
-		n.inLoop(t, func(tb *loop) { require.Zero(t, len(tb.residents(func(gossipstate.ID) bool { return true }))) })
+		n.inLoop(t, func(tb *loop) {
+			require.Zero(t, len(tb.owners().evictionCandidates(func(gossipstate.ID) bool { return true })))
+		})
 	})
 }
 
@@ -230,7 +232,7 @@ func TestWhatFindsNoRoomIsNotSentAgainAndAgain(t *testing.T) {
 			author.set(t, "~/k", strings.Repeat("x", 4000))
 			n.swallow(t, author)
 		}
-		a.inLoop(t, func(tb *loop) { require.True(t, tb.crammed()) })
+		a.inLoop(t, func(tb *loop) { require.True(t, tb.memory.nearlyFull(tb.owners())) })
 		a.set(t, "color", "red")
 		within(t, 5*time.Second, "b has the change", func() bool { return b.get(t, "color") == "red" })
 
@@ -247,7 +249,7 @@ func TestAMemberThatSaysMoreOfItselfStaysAliveWhereThereIsNoRoom(t *testing.T) {
 		c.connect(full, other)
 		other.large(t, "k", 1)
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(full, other) })
-		full.inLoop(t, func(tb *loop) { tb.r.cfg.MaxMemory = tb.footprint() })
+		full.inLoop(t, func(tb *loop) { tb.memory.limit = tb.owners().footprint() })
 		require.NoError(t, other.Describe(t.Context(), Description{Name: "hal", Agent: "x"}))
 		other.renewIn(t, 5)
 		time.Sleep(time.Minute)
@@ -269,7 +271,7 @@ func TestNoMemberTakesAllTheRoomForWhatMembersSayOfThemselves(t *testing.T) {
 		greedy := newAuthor(t)
 		greedy.set(t, "~/k", "v")
 		full.swallow(t, greedy)
-		full.inLoop(t, func(tb *loop) { tb.r.cfg.MaxMemory = tb.footprint() })
+		full.inLoop(t, func(tb *loop) { tb.memory.limit = tb.owners().footprint() })
 		for _, size := range []int{10_000, 20_000} { // there is room for both
 			greedy.write(t, "members", gossipstate.Mutation{Key: "x", Value: make([]byte, size)})
 			_, err := full.take(t, "members", greedy.update("members"))

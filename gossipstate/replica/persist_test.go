@@ -82,11 +82,11 @@ func TestWhatFailedToBeWrittenDoesNotOvertakeWhatIsNewer(t *testing.T) {
 		synctest.Wait()
 		owner, other := gossipstate.ID{1}, newAuthor(t)
 		n.inLoop(t, func(tb *loop) {
-			tb.quarantineOwner(gossipstate.Forgotten{Owner: owner, Generation: 1, Version: 1, Since: time.Now()})
+			tb.recordQuarantine(tb.retention.addToQuarantine(gossipstate.Forgotten{Owner: owner, Generation: 1, Version: 1, Since: time.Now()}))
 			tb.disk.dirty("main", other.id).all()
 			batch := tb.disk.batch(time.Now())
 			tb.disk.writing = true // as the goroutine that writes has it
-			tb.liftQuarantine(owner)
+			tb.recordQuarantine(tb.retention.liftQuarantine(owner))
 			tb.disk.flush(time.Now())
 			require.Empty(t, tb.disk.batches, "one at a time")
 			tb.disk.written(batch, errors.New("no space"))

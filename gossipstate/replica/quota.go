@@ -1,8 +1,11 @@
+// This file holds this node's quota on each topic: how much of it is used, and which expendable keys to delete when a write exceeds it.
+
 package replica
 
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"slices"
 	"strings"
 	"time"
@@ -11,8 +14,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Quota is how much of its own share of a topic this node uses, of wire.MaxEntries and wire.MaxBytes. It leaves out what gives way
-// to a write: expendable keys, and tombstones that hide no value of another owner.
+// Quota is how much of wire.MaxEntries and wire.MaxBytes this node uses on a topic. It excludes entries that are deleted automatically
+// when a write needs the space: expendable keys, and tombstones that hide no value of another owner.
 type Quota struct {
 	Topic          string
 	Entries, Bytes int
@@ -23,11 +26,23 @@ func (q Quota) NearlyFull() bool {
 	return nearly(q.Entries, wire.MaxEntries) || nearly(q.Bytes, wire.MaxBytes)
 }
 
-func (t *loop) quota(tt *topicState) Quota {
+// quotas tracks this node's quotas.
+type quotas struct {
+	topics     []string            // as configured
+	expendable map[string][]string // key prefixes by topic; see Topic.SetExpendable
+	warnings   []warning           // in the order of topics
+	nextCheck  time.Time
+}
+
+func newQuotas(topics []string) quotas {
+	return quotas{topics: topics, expendable: map[string][]string{}, warnings: make([]warning, len(topics))}
+}
+
+func (qs *quotas) usage(tt *topicState) Quota {
 	q := Quota{Topic: tt.name}
-	own := tt.state.ListOwned(t.r.self, "")
+	own := tt.state.ListOwned(tt.self, "")
 	expendable := map[string]bool{}
-	for _, prefix := range t.budget.expendable[tt.name] {
+	for _, prefix := range qs.expendable[tt.name] {
 		for _, rec := range withPrefix(own, prefix) {
 			expendable[rec.Entry.Key] = true
 		}
@@ -55,19 +70,21 @@ func withPrefix(sorted []gossipstate.Record, prefix string) []gossipstate.Record
 // quotasEvery is the time between two checks of the quotas for the log. A check of a full quota sorts 4,096 entries.
 const quotasEvery = 5 * time.Second
 
-func (t *loop) logQuotas(now time.Time) {
-	if now.Before(t.budget.nextQuotas) {
+// warn logs the quotas that have become nearly full.
+func (qs *quotas) warn(log *slog.Logger, topics map[string]*topicState, now time.Time) {
+	if now.Before(qs.nextCheck) {
 		return
 	}
-	t.budget.nextQuotas = now.Add(quotasEvery)
-	for _, name := range t.r.cfg.Topics {
-		d, _, _ := t.topics[name].state.Digest(t.r.self)
+	qs.nextCheck = now.Add(quotasEvery)
+	for i, name := range qs.topics {
+		tt := topics[name]
+		d, _, _ := tt.state.Digest(tt.self)
 		q := Quota{Entries: int(d.Entries), Bytes: int(d.Bytes)} // an upper bound
 		if q.NearlyFull() {
-			q = t.quota(t.topics[name])
+			q = qs.usage(tt)
 		}
-		if begun, _ := t.budget.quotas[name].update(q.NearlyFull(), now); begun {
-			t.r.log.Warn("this node's quota on a topic is nearly used up: delete keys, or write on other nodes", "topic", name,
+		if begun, _ := qs.warnings[i].update(q.NearlyFull(), now); begun {
+			log.Warn("this node's quota on a topic is nearly used up: delete keys, or write on other nodes", "topic", name,
 				"entries", q.Entries, "max_entries", wire.MaxEntries, "bytes", q.Bytes, "max_bytes", wire.MaxBytes)
 		}
 	}
@@ -78,22 +95,15 @@ func (t *loop) logQuotas(now time.Time) {
 // the previous list, which is not stored. The worker pool of a node uses this for finished jobs. Errors: ErrStopped, ctx's.
 func (t *Topic) SetExpendable(ctx context.Context, prefixes []string) error {
 	prefixes = slices.DeleteFunc(slices.Clone(prefixes), func(prefix string) bool { return gossipstate.Shared(t.name, prefix) })
-	return t.do(ctx, func(tb *loop, _ *topicState) { tb.budget.expendable[t.name] = prefixes })
+	return t.do(ctx, func(tb *loop, _ *topicState) { tb.quotas.expendable[t.name] = prefixes })
 }
 
-// commitWithinQuota commits mutations, and deletes expendable keys with them if the quota requires it.
-func (t *loop) commitWithinQuota(tt *topicState, mutations []gossipstate.Mutation, now time.Time) error {
-	if len(t.budget.expendable[tt.name]) > 0 {
-		if d, _, _ := tt.state.Digest(t.r.self); mayExceedQuota(&d, mutations) {
-			mutations, _ = t.fitQuota(tt, mutations, now) // the commit reports the error
-		}
+// mayEvict reports whether the topic has expendable keys, and mutations would exceed the quota if none of them replaced an entry.
+func (qs *quotas) mayEvict(tt *topicState, mutations []gossipstate.Mutation) bool {
+	if len(qs.expendable[tt.name]) == 0 {
+		return false
 	}
-	_, err := t.commit(tt, mutations, now)
-	return err
-}
-
-// mayExceedQuota reports whether mutations would exceed the quota if none of them replaced an entry.
-func mayExceedQuota(d *gossipstate.Digest, mutations []gossipstate.Mutation) bool {
+	d, _, _ := tt.state.Digest(tt.self)
 	bytes := int(d.Bytes)
 	for _, m := range mutations {
 		bytes += len(m.Key) + len(m.Value) + len(m.ContentType) + len(m.Ext)
@@ -101,10 +111,10 @@ func mayExceedQuota(d *gossipstate.Digest, mutations []gossipstate.Mutation) boo
 	return bytes > wire.MaxBytes || int(d.Entries)+len(mutations) > wire.MaxEntries
 }
 
-// fitQuota returns mutations, preceded by as few deletions of expendable keys as the quota requires. If they cannot be committed
-// even so, it returns them unchanged with the reason.
-func (t *loop) fitQuota(tt *topicState, mutations []gossipstate.Mutation, now time.Time) ([]gossipstate.Mutation, error) {
-	own, prefixes := tt.state.ListOwned(t.r.self, ""), t.budget.expendable[tt.name]
+// fit returns mutations, preceded by as few deletions of expendable keys as the quota requires. check tests whether a list of mutations
+// can be committed. If deletions do not help, fit returns mutations unchanged, with the error of check.
+func (qs *quotas) fit(tt *topicState, mutations []gossipstate.Mutation, check func([]gossipstate.Mutation) error) ([]gossipstate.Mutation, error) {
+	own, prefixes := tt.state.ListOwned(tt.self, ""), qs.expendable[tt.name]
 	taken := map[string]bool{}
 	for _, m := range mutations {
 		taken[m.Key] = true
@@ -112,7 +122,7 @@ func (t *loop) fitQuota(tt *topicState, mutations []gossipstate.Mutation, now ti
 	var deletions []gossipstate.Mutation
 	for {
 		all := slices.Concat(deletions, mutations)
-		_, err := tt.state.Prepare(t.selfOn(tt.name), all, t.r.sign, now, t.forgetBefore(now))
+		err := check(all)
 		if err == nil {
 			return all, nil
 		}
@@ -135,4 +145,21 @@ func (t *loop) fitQuota(tt *topicState, mutations []gossipstate.Mutation, now ti
 			}
 		}
 	}
+}
+
+// fitQuota adds the deletions of expendable keys that mutations need; see quotas.fit. It commits nothing.
+func (t *loop) fitQuota(tt *topicState, mutations []gossipstate.Mutation, now time.Time) ([]gossipstate.Mutation, error) {
+	return t.quotas.fit(tt, mutations, func(all []gossipstate.Mutation) error {
+		_, err := tt.state.Prepare(t.selfOn(tt.name), all, t.r.sign, now, t.forgetBefore(now))
+		return err
+	})
+}
+
+// commitWithinQuota commits mutations, and deletes expendable keys in the same commit if the quota requires it.
+func (t *loop) commitWithinQuota(tt *topicState, mutations []gossipstate.Mutation, now time.Time) error {
+	if t.quotas.mayEvict(tt, mutations) {
+		mutations, _ = t.fitQuota(tt, mutations, now) // the commit reports the error
+	}
+	_, err := t.commit(tt, mutations, now)
+	return err
 }

@@ -61,7 +61,7 @@ func newRecoveryState() recoveryState {
 // keepsLineage reports whether this node's digests on topic carry a lineage. On members only an authority has keys that outlive its
 // process, and a node without an access list may be one.
 func (t *loop) keepsLineage(topic string) bool {
-	return topic != wire.Members || t.access != nil && (t.access.Authority(t.r.self) || !t.access.Held())
+	return topic != wire.Members || t.access.list != nil && (t.access.list.Authority(t.r.self) || !t.access.list.Held())
 }
 
 // lacks reports whether this node's state on tt is missing the writes that it had made at the given generation and version.

@@ -1,8 +1,13 @@
+// This file holds retention: the quarantine of forgotten owners, and the dormant copies of owners that may have been forgotten while
+// this node was down.
+
 package replica
 
 import (
 	"errors"
 	"time"
+
+	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
@@ -11,14 +16,238 @@ import (
 )
 
 const (
-	beatCheckRate  = 10 // beats a second that are checked for owners who are forgotten or dormant; each costs up to 4,096 hashes
-	beatCheckBurst = 20 // at one time
+	beatCheckRate  = 10 // beats of forgotten or dormant owners that are verified per second; each costs up to 4,096 hashes
+	beatCheckBurst = 20
 )
 
-// forget drops an owner from every topic and puts it into quarantine, so that a peer that remembers longer does not bring it back. Until
-// since, which may lie ahead, the owner itself may come back as if it had not been forgotten.
+// retention decides what happens to owners that have been silent for a long time.
+type retention struct {
+	forgetAfter time.Duration // Liveness.ForgetAfter
+	started     time.Time     // when this node finished loading its store
+	lastLife    time.Time     // about when this node last ran before that; zero if unknown
+
+	quarantine gossipstate.Quarantine // forgotten owners, which a peer with a longer memory must not bring back
+	dormant    map[gossipstate.ID]*dormantOwner
+	anchors    map[uint32]gossipstate.ID // dormant owners by the name of their beat anchor
+	beatChecks *rate.Limiter
+}
+
+// dormantOwner is an owner that had been silent for so long, when the store was loaded, that all other nodes may have forgotten it.
+// Its copies are neither served nor readable until the owner is heard or a peer offers them.
+type dormantOwner struct {
+	copies []dormantCopy // the members topic first
+	until  time.Time     // when the owner is forgotten
+}
+
+type dormantCopy struct {
+	topic string
+	copy  wire.Verified
+	known time.Time // when the owner was first seen; zero if unknown
+}
+
+// quarantineChange is a change of the quarantine, which the loop must store and count.
+type quarantineChange struct {
+	note  store.Note
+	label string // of CountForget; empty if the change is not counted
+}
+
+func quarantineEnded(owner gossipstate.ID, label string) quarantineChange {
+	return quarantineChange{store.Note{Owner: owner, Drop: true}, label}
+}
+
+func newRetention(forgetAfter time.Duration) retention {
+	return retention{
+		forgetAfter: forgetAfter, dormant: map[gossipstate.ID]*dormantOwner{}, anchors: map[uint32]gossipstate.ID{},
+		beatChecks: rate.NewLimiter(beatCheckRate, beatCheckBurst),
+	}
+}
+
+// start records that the store has been loaded, and when this node last ran according to it.
+func (r *retention) start(lastLife, now time.Time) { r.lastLife, r.started = lastLife, now }
+
+// addToQuarantine quarantines an owner. If the quarantine is full, that evicts other entries.
+func (r *retention) addToQuarantine(f gossipstate.Forgotten) []quarantineChange {
+	changes := []quarantineChange{{note: store.Note{Owner: f.Owner, Forgotten: &store.Forgotten{
+		Generation: f.Generation, Version: f.Version, Beat: f.Beat, Since: f.Since,
+	}}}}
+	for _, evicted := range r.quarantine.Add(f) {
+		changes = append(changes, quarantineEnded(evicted, "evicted"))
+	}
+	return changes
+}
+
+// liftQuarantine ends the quarantine of an owner that has shown a newer proof of life.
+func (r *retention) liftQuarantine(owner gossipstate.ID) []quarantineChange {
+	if !r.quarantine.Lift(owner) {
+		return nil
+	}
+	return []quarantineChange{quarantineEnded(owner, "returned")}
+}
+
+func (r *retention) expireQuarantine(now time.Time) (changes []quarantineChange) {
+	for _, owner := range r.quarantine.Expire(now) {
+		changes = append(changes, quarantineEnded(owner, "expired"))
+	}
+	return changes
+}
+
+// remembers reports whether owner is quarantined or dormant.
+func (r *retention) remembers(owner gossipstate.ID) bool {
+	_, quarantined := r.quarantine.Get(owner)
+	return quarantined || r.dormant[owner] != nil
+}
+
+// refusal returns the reason to drop the update with digest d, or "" if there is none. If the update came with a beat from after its
+// owner was forgotten, the quarantine is lifted.
+func (r *retention) refusal(tt *topicState, d *gossipstate.Digest, a arrival, now time.Time) (why string, changes []quarantineChange) {
+	if tt.name != wire.Members {
+		if _, quarantined := r.quarantine.Get(d.Owner); quarantined {
+			return "quarantined", nil // only a digest on members can show that the owner is alive
+		}
+	} else if r.quarantine.Refuses(d) {
+		if b := a.beat; b == nil || r.quarantine.RefusesBeat(d, b.Index) || !r.beatChecks.AllowN(now, 1) || !liveness.Proves(d, *b) {
+			return "quarantined", nil
+		}
+		changes = r.liftQuarantine(d.Owner)
+	}
+	if _, _, held := tt.state.Digest(d.Owner); !held && a.age > r.forgetAfter {
+		return "forgotten", changes // otherwise a replica that was offline for a long time would spread it again
+	}
+	return "", changes
+}
+
+// forgottenNotice returns the point at which a peer was forgotten, for the hello of a sync. It returns nil if the peer is not
+// quarantined, or may still return without withdrawing its keys. selfForgotten is whether peers have forgotten this node.
+func (r *retention) forgottenNotice(owner gossipstate.ID, selfForgotten bool, now time.Time) *wire.Forgotten {
+	f, quarantined := r.quarantine.Get(owner)
+	noOutage := selfForgotten && f.Since.Equal(r.outageGraceEnd()) // some peers ran the whole time, so the grace does not apply
+	if !quarantined || f.Since.After(now) && !noOutage {
+		return nil
+	}
+	return &wire.Forgotten{Generation: f.Generation, Version: f.Version}
+}
+
+// forgottenSince returns the time from which an owner whose retention ended at expired is told that it was forgotten.
+//
+// Normally that is expired itself. But if this node was down then, and for so long that running peers would have forgotten it too, the
+// whole network may have been down, and no node has replaced the owner's keys. Telling every owner to withdraw its shared keys would
+// leave nothing after a weekend without power. So each owner gets another ForgetAfter to return, even if this node restarts meanwhile.
+func (r *retention) forgottenSince(expired time.Time) time.Time {
+	last, long := r.lastLife, r.forgetAfter*7/8 // slightly less, because lastLife is stored only periodically
+	if !last.IsZero() && last.Before(expired) && expired.Before(r.started) && r.started.Sub(last) >= long {
+		return r.outageGraceEnd()
+	}
+	return expired
+}
+
+// outageGraceEnd returns the deadline for owners whose retention ended while this node was down. Their quarantine entries are
+// recognized by having this value as Since.
+func (r *retention) outageGraceEnd() time.Time { return r.started.Add(r.forgetAfter) }
+
+// wasLongOffline reports whether, according to its store, this node was offline for so long that peers may have forgotten it.
+func (r *retention) wasLongOffline(now time.Time) bool {
+	offline := now.Sub(r.lastLife)
+	return offline < 0 || offline >= r.forgetAfter/2
+}
+
+// dormancy reports whether a stored copy whose owner was last heard at the given time starts dormant, and until when it is kept. A time
+// in the future means that the clock was wrong then or is wrong now, so it proves nothing.
+func (r *retention) dormancy(heard, now time.Time) (until time.Time, dormant bool) {
+	switch {
+	case heard.IsZero():
+		return now.Add(r.forgetAfter / 2), false
+	case heard.After(now):
+		return now.Add(r.forgetAfter / 2), true
+	default:
+		return heard.Add(r.forgetAfter), now.Sub(heard) > r.forgetAfter/2
+	}
+}
+
+// addDormant sets a verified copy aside.
+func (r *retention) addDormant(c dormantCopy, until time.Time) {
+	digest := &c.copy.Update().Digest
+	o := r.dormant[digest.Owner]
+	if o == nil {
+		o = &dormantOwner{until: until}
+		r.dormant[digest.Owner] = o
+	}
+	o.copies = append(o.copies, c)
+	if c.topic == wire.Members {
+		o.until = until // only the timestamp of the copy on members is kept up to date
+		r.anchors[digest.BeatAnchor.Name()] = digest.Owner
+	}
+}
+
+// takeDormant removes and returns the dormant copies of owner.
+func (r *retention) takeDormant(owner gossipstate.ID) []dormantCopy {
+	o := r.dormant[owner]
+	if o == nil {
+		return nil
+	}
+	delete(r.dormant, owner)
+	if d := o.digest(); d != nil && r.anchors[d.BeatAnchor.Name()] == owner {
+		delete(r.anchors, d.BeatAnchor.Name())
+	}
+	return o.copies
+}
+
+// digest returns the digest of the copy on the members topic, or nil if there is none.
+func (o *dormantOwner) digest() *gossipstate.Digest {
+	for i := range o.copies {
+		if o.copies[i].topic == wire.Members {
+			return &o.copies[i].copy.Update().Digest
+		}
+	}
+	return nil
+}
+
+// provenAlive returns the dormant owner that b proves to be alive, if there is one.
+func (r *retention) provenAlive(b wire.Beat, now time.Time) (owner gossipstate.ID, ok bool) {
+	owner, ok = r.anchors[b.Anchor]
+	return owner, ok && r.beatChecks.AllowN(now, 1) && liveness.Proves(r.dormant[owner].digest(), b)
+}
+
+// dormantAuthorities returns the dormant owners that are authorities, each with the time since it was last heard.
+func (r *retention) dormantAuthorities(list *gossipstate.Access, now time.Time) map[gossipstate.ID]time.Duration {
+	ages := map[gossipstate.ID]time.Duration{}
+	for owner, o := range r.dormant {
+		if list.Authority(owner) {
+			ages[owner] = now.Sub(o.until.Add(-r.forgetAfter))
+		}
+	}
+	return ages
+}
+
+// expireDormant quarantines the dormant owners that were not heard in time, and returns their copies by owner.
+func (r *retention) expireDormant(now time.Time) (expired map[gossipstate.ID][]dormantCopy, changes []quarantineChange) {
+	expired = map[gossipstate.ID][]dormantCopy{}
+	for owner, o := range r.dormant {
+		if o.until.After(now) {
+			continue
+		}
+		if d := o.digest(); d != nil {
+			f := gossipstate.Forgotten{Owner: owner, Generation: d.Generation, Version: d.Version, Since: r.forgottenSince(o.until)}
+			changes = append(changes, r.addToQuarantine(f)...)
+		}
+		expired[owner] = r.takeDormant(owner)
+	}
+	return expired, changes
+}
+
+// recordQuarantine stores and counts changes of the quarantine.
+func (t *loop) recordQuarantine(changes []quarantineChange) {
+	for _, c := range changes {
+		t.disk.note(c.note)
+		if c.label != "" {
+			t.r.counters.one(CountForget, c.label)
+		}
+	}
+}
+
+// forget drops an owner from every topic and quarantines it. Until since, which may be in the future, the owner itself may return as if
+// it had not been forgotten.
 func (t *loop) forget(owner gossipstate.ID, since time.Time) {
-	if t.isAuthority(owner) {
+	if t.owners().isAuthority(owner) {
 		return
 	}
 	if digest, _, held := t.members().state.Digest(owner); held {
@@ -26,90 +255,46 @@ func (t *loop) forget(owner gossipstate.ID, since time.Time) {
 		if proof, known := t.live.Proof(owner); known && proof.Generation == f.Generation && proof.Version == f.Version {
 			f.Beat = proof.Index
 		}
-		t.quarantineOwner(f)
+		t.recordQuarantine(t.retention.addToQuarantine(f))
 	}
-	t.transitions(t.live.Forget(owner, time.Now())) // while its name is known
-	for _, tt := range t.topics {
-		t.drop(tt, owner, CauseForgotten)
-	}
+	t.dropOwner(owner, CauseForgotten)
 	t.r.counters.one(CountForget, "forgotten")
 }
 
-// drop takes an owner's copy out of a topic, if there is one.
-func (t *loop) drop(tt *topicState, owner gossipstate.ID, cause Cause) {
-	result := tt.state.Drop(owner)
-	if result.Outcome != gossipstate.Applied {
-		return
-	}
-	tt.items.Delete(owner)
-	clear(t.unfit)
-	tt.notify(result.Events, cause, t.access)
-	t.disk.dirty(tt.name, owner).all()
-}
-
-func (t *loop) quarantineOwner(f gossipstate.Forgotten) {
-	t.disk.note(store.Note{Owner: f.Owner, Forgotten: &store.Forgotten{
-		Generation: f.Generation, Version: f.Version, Beat: f.Beat, Since: f.Since,
-	}})
-	for _, evicted := range t.quarantine.Add(f) {
-		t.r.counters.one(CountForget, "evicted")
-		t.disk.note(store.Note{Owner: evicted, Drop: true})
+// dropOwner removes an owner from the failure detector and from every topic.
+func (t *loop) dropOwner(owner gossipstate.ID, cause Cause) {
+	t.transitions(t.live.Forget(owner, time.Now())) // first, while its name is still known
+	for _, tt := range t.topics {
+		result := tt.state.Drop(owner)
+		if result.Outcome != gossipstate.Applied {
+			continue
+		}
+		tt.items.Delete(owner)
+		clear(t.memory.rejected) // they may fit now
+		tt.notify(result.Events, cause, t.access.list)
+		t.disk.dirty(tt.name, owner).all()
 	}
 }
 
-// liftQuarantine follows a larger proof of life of an owner.
-func (t *loop) liftQuarantine(owner gossipstate.ID) {
-	if t.quarantine.Lift(owner) {
-		t.r.counters.one(CountForget, "returned")
-		t.disk.note(store.Note{Owner: owner, Drop: true})
-	}
-}
-
-// expireRetention ends what is remembered of forgotten owners when its time is over.
-func (t *loop) expireRetention(now time.Time) {
-	for _, owner := range t.quarantine.Expire(now) {
-		t.r.counters.one(CountForget, "expired")
-		t.disk.note(store.Note{Owner: owner, Drop: true})
-	}
-	t.expireDormant(now)
-	t.expireEvidence()
-	t.unfit.expire(now)
-}
-
-// refusal is the reason for which an update of another owner is not looked at, "" for none.
+// refusal returns the reason to drop another owner's update with digest d without applying it, or "" if there is none.
 func (t *loop) refusal(tt *topicState, d *gossipstate.Digest, a arrival, now time.Time) string {
 	if d.Owner.Weak() {
 		return "bad_identity"
 	}
-	if a.lists && !t.isAuthority(d.Owner) {
+	authority := t.owners().isAuthority(d.Owner)
+	if a.lists && !authority {
 		return "not_authority"
 	}
-	if why := t.unwanted(tt, d.Owner, d.Generation); why != "" || t.isAuthority(d.Owner) {
+	if why := t.access.refusal(tt.name, d.Owner, d.Generation); why != "" || authority {
 		return why
 	}
-	if tt.name != wire.Members {
-		if _, quarantined := t.quarantine.Get(d.Owner); quarantined {
-			return "quarantined" // its digest on members shows whether it lives
-		}
-	} else if t.quarantine.Refuses(d) && !t.liftedByBeat(d, a.beat, now) {
-		return "quarantined"
-	}
-	if _, _, held := tt.state.Digest(d.Owner); !held && a.age > t.r.cfg.Liveness.ForgetAfter {
-		return "forgotten" // a replica that was away for long would teach it to all again
-	}
-	return ""
+	why, changes := t.retention.refusal(tt, d, a, now)
+	t.recordQuarantine(changes)
+	return why
 }
 
-// liftedByBeat ends the quarantine of d's owner when b is a beat of it that is newer than when it was forgotten.
-func (t *loop) liftedByBeat(d *gossipstate.Digest, b *wire.Beat, now time.Time) bool {
-	if b == nil || t.quarantine.RefusesBeat(d, b.Index) || !t.lifeChecks.AllowN(now, 1) || !liveness.Proves(d, *b) {
-		return false
-	}
-	t.liftQuarantine(d.Owner)
-	return true
-}
-
-// newestBeat is the newest beat known of owner, to go with its copy of members; nil when there is none, and elsewhere.
+// newestBeat returns the newest known beat of owner, which is sent with its copy on the members topic. It returns nil if there is none,
+// and for any other topic.
 func (t *loop) newestBeat(topic string, owner gossipstate.ID) *wire.Beat {
 	if topic != wire.Members {
 		return nil
@@ -124,39 +309,13 @@ func (t *loop) newestBeat(topic string, owner gossipstate.ID) *wire.Beat {
 	return &b
 }
 
-// forgottenAs tells owner, a peer that says hello, at which point it was forgotten here; nil when it was not, or when that
-// means nothing yet.
-func (t *loop) forgottenAs(owner gossipstate.ID) *wire.Forgotten {
-	f, there := t.quarantine.Get(owner)
-	early := t.me.returned && f.Since.Equal(t.graceEnds()) // there were peers all the while: they have forgotten this node
-	if !there || f.Since.After(time.Now()) && !early {
-		return nil
-	}
-	return &wire.Forgotten{Generation: f.Generation, Version: f.Version}
-}
-
-// forgottenSince is from when on an owner whose time ran out at over is told that it was forgotten: from then on, as a rule. But if this
-// node was down then, and for so long that peers who were up would have forgotten it too, all may have been down, and nobody has
-// replaced what the owner said. If all were told to drop what they share, nothing would be left after a weekend without power. So
-// each has as long again to come back, also when this node starts anew meanwhile.
-func (t *loop) forgottenSince(over time.Time) time.Time {
-	last, long := t.me.lastLife, t.r.cfg.Liveness.ForgetAfter*7/8 // a little less: lives are stamped now and then
-	if !last.IsZero() && last.Before(over) && over.Before(t.began) && t.began.Sub(last) >= long {
-		return t.graceEnds()
-	}
-	return over
-}
-
-// graceEnds is until when those may come back whose time was over while this node was away. In quarantine they are known by this Since.
-func (t *loop) graceEnds() time.Time { return t.began.Add(t.r.cfg.Liveness.ForgetAfter) }
-
-// toldForgotten follows a peer's word that it has forgotten this node. It counts before the first publication alone, and only
-// when this node was away for long by its own stamps too: else any peer could have it withdraw what it wrote.
+// toldForgotten handles a peer's claim that it has forgotten this node. The claim counts only before the first publication, and only
+// if this node's store agrees that it was offline for long. Otherwise any peer could make it withdraw its keys.
 func (t *loop) toldForgotten(f *wire.Forgotten, now time.Time) {
 	if f == nil || t.me.Published || t.me.returned {
 		return
 	}
-	if !t.wasAwayForLong(now) {
+	if !t.retention.wasLongOffline(now) {
 		t.r.counters.one(CountForget, "disbelieved")
 		return
 	}
@@ -164,16 +323,10 @@ func (t *loop) toldForgotten(f *wire.Forgotten, now time.Time) {
 	t.r.counters.one(CountForget, "told")
 }
 
-// wasAwayForLong says whether peers may have forgotten this node, by its own stamps.
-func (t *loop) wasAwayForLong(now time.Time) bool {
-	away := now.Sub(t.me.lastLife)
-	return away < 0 || away >= t.r.cfg.Liveness.ForgetAfter/2
-}
-
-// sharedOf are the keys of this node's live entries that others may have written meanwhile.
-func (t *loop) sharedOf(tt *topicState) []gossipstate.Mutation {
+// withdrawShared returns withdrawals for all of this node's live shared keys, which others may have written while it was forgotten.
+func (tt *topicState) withdrawShared() []gossipstate.Mutation {
 	var all []gossipstate.Mutation
-	for _, rec := range tt.state.ListOwned(t.r.self, "") {
+	for _, rec := range tt.state.ListOwned(tt.self, "") {
 		if rec.Live() && gossipstate.Shared(tt.name, rec.Entry.Key) {
 			all = append(all, gossipstate.Mutation{Key: rec.Entry.Key, Withdraw: true})
 		}
@@ -181,150 +334,50 @@ func (t *loop) sharedOf(tt *topicState) []gossipstate.Mutation {
 	return all
 }
 
-// dormant is a stored copy whose owner was silent for so long, when it was loaded, that it may have been forgotten by all:
-// nobody is told of it and nobody reads it until its owner is heard or a peer offers it.
-type dormant struct {
-	topic string
-	copy  wire.Verified
-	known time.Time // when its owner was first seen; zero: not known
-}
-
-// sleepers are the dormant copies of all topics, as many as were on disk.
-type sleepers struct {
-	copies map[gossipstate.ID][]dormant // members first
-	until  map[gossipstate.ID]time.Time // then the owner is forgotten
-	names  map[uint32]gossipstate.ID    // by the name of their anchor
-}
-
-func newSleepers() sleepers {
-	return sleepers{copies: map[gossipstate.ID][]dormant{}, until: map[gossipstate.ID]time.Time{}, names: map[uint32]gossipstate.ID{}}
-}
-
-// add lays a verified copy aside.
-func (s *sleepers) add(d dormant, until time.Time) {
-	digest := &d.copy.Update().Digest
-	s.copies[digest.Owner] = append(s.copies[digest.Owner], d)
-	if _, known := s.until[digest.Owner]; !known || d.topic == wire.Members {
-		s.until[digest.Owner] = until // the stamp beside a copy of members is kept up to date
-	}
-	if d.topic == wire.Members {
-		s.names[digest.BeatAnchor.Name()] = digest.Owner
-	}
-}
-
-// take removes and returns what is laid aside of owner.
-func (s *sleepers) take(owner gossipstate.ID) []dormant {
-	copies := s.copies[owner]
-	delete(s.copies, owner)
-	delete(s.until, owner)
-	for i := range copies {
-		name := copies[i].copy.Update().Digest.BeatAnchor.Name()
-		if copies[i].topic == wire.Members && s.names[name] == owner {
-			delete(s.names, name)
-		}
-	}
-	return copies
-}
-
-// digest is that of owner's dormant copy on members, nil when there is none.
-func (s *sleepers) digest(owner gossipstate.ID) *gossipstate.Digest {
-	for i := range s.copies[owner] {
-		if s.copies[owner][i].topic == wire.Members {
-			return &s.copies[owner][i].copy.Update().Digest
-		}
-	}
-	return nil
-}
-
-// sleepsUntil says whether a copy whose owner was last heard at stamp is to lie dormant, and until when it is kept. A stamp in
-// the future comes from a clock that was wrong then or is now: it says nothing.
-func (t *loop) sleepsUntil(stamp, now time.Time) (until time.Time, dormant bool) {
-	forgetAfter := t.r.cfg.Liveness.ForgetAfter
-	switch {
-	case stamp.IsZero():
-		return now.Add(forgetAfter / 2), false
-	case stamp.After(now):
-		return now.Add(forgetAfter / 2), true
-	default:
-		return stamp.Add(forgetAfter), now.Sub(stamp) > forgetAfter/2
-	}
-}
-
-// wake takes in the dormant copies of an owner that proved its life age ago.
+// wake applies the dormant copies of an owner whose latest proof of life has the given age.
 func (t *loop) wake(owner gossipstate.ID, age time.Duration, now time.Time) {
-	for _, d := range t.sleepers.take(owner) {
-		tt := t.topics[d.topic]
-		if _, _, known := t.members().state.Digest(owner); !known && d.topic != wire.Members {
-			t.disk.dirty(d.topic, owner).all() // its copy of members could not be taken
+	for _, c := range t.retention.takeDormant(owner) {
+		tt := t.topics[c.topic]
+		if c.topic != wire.Members && !t.owners().isMember(owner) {
+			t.disk.dirty(c.topic, owner).all() // its copy on members could not be applied
 			continue
 		}
-		result, err := tt.state.Apply(&d.copy, t.r.self, now)
-		if err != nil || result.Outcome != gossipstate.Applied {
-			t.notWoken(tt, owner, err)
+		result, err := tt.state.Apply(&c.copy, t.r.self, now)
+		if err != nil {
+			t.r.counters.one(CountDropped, storedFaultLabel(err))
+			t.r.log.Warn("cannot apply a stored copy; it will be fetched again", "topic", tt.name, "owner", owner, "error", err)
+		}
+		if err != nil || result.Outcome != gossipstate.Applied { // without an error, a newer copy is already there
+			t.disk.dirty(c.topic, owner).all() // later changes are not relative to the copy on disk
 			continue
 		}
 		t.r.counters.one(CountForget, "woken")
 		tt.refreshItem(owner)
-		if d.topic == wire.Members {
-			t.membersChanged(&d.copy.Update().Digest, arrival{age: age}, now)
-			t.live.Recall(owner, d.known)
+		if c.topic == wire.Members {
+			t.membersChanged(&c.copy.Update().Digest, arrival{age: age}, now)
+			t.live.Recall(owner, c.known)
 		}
-		tt.notify(result.Events, CauseSync, t.access)
+		tt.notify(result.Events, CauseSync, t.access.list)
 		t.withdrawBeaten(tt, &result, now)
 	}
 }
 
-// notWoken follows a dormant copy that could not be taken in: it does not match its root, finds no room, or, err being nil, a
-// newer one was there before it.
-func (t *loop) notWoken(tt *topicState, owner gossipstate.ID, err error) {
-	t.disk.dirty(tt.name, owner).all() // what is on disk is not what later changes are against
-	if err == nil {
-		return
-	}
-	label := "stored_damaged"
+// storedFaultLabel returns the label of CountDropped for a stored copy that does not fit, or does not match its root.
+func storedFaultLabel(err error) string {
 	if errors.Is(err, gossipstate.ErrLimit) {
-		label = "replica_full"
+		return "replica_full"
 	}
-	t.r.counters.one(CountDropped, label)
-	t.r.log.Warn("a stored copy cannot be taken in; it will be fetched again", "topic", tt.name, "owner", owner, "error", err)
+	return "stored_damaged"
 }
 
-// wakeByBeat takes in the copies of the dormant owner that b proves alive, and says whether there was one.
-func (t *loop) wakeByBeat(b wire.Beat, now time.Time) bool {
-	owner, known := t.sleepers.names[b.Anchor]
-	if !known || !t.lifeChecks.AllowN(now, 1) || !liveness.Proves(t.sleepers.digest(owner), b) {
-		return false
-	}
-	t.wake(owner, 0, now)
-	return true
-}
-
-// wakeAuthorities takes in the dormant copies of authorities, whose lists count however long they are silent, and says whether there
-// were any: their lists may name others.
-func (t *loop) wakeAuthorities(now time.Time) (woken bool) {
-	for owner, until := range t.sleepers.until {
-		if t.access.Authority(owner) {
-			t.wake(owner, now.Sub(until.Add(-t.r.cfg.Liveness.ForgetAfter)), now)
-			woken = true
-		}
-	}
-	return woken
-}
-
-// expireDormant forgets dormant owners of whom nothing was heard until their time was over.
+// expireDormant forgets the dormant owners that were not heard in time.
 func (t *loop) expireDormant(now time.Time) {
-	for owner, until := range t.sleepers.until {
-		if until.After(now) {
-			continue
-		}
-		if d := t.sleepers.digest(owner); d != nil {
-			t.quarantineOwner(gossipstate.Forgotten{
-				Owner: owner, Generation: d.Generation, Version: d.Version, Since: t.forgottenSince(until),
-			})
-		}
-		for _, copy := range t.sleepers.take(owner) {
-			t.topics[copy.topic].recordDormantRemovals(copy.copy.Update(), now)
-			t.disk.dirty(copy.topic, owner).all()
+	expired, changes := t.retention.expireDormant(now)
+	t.recordQuarantine(changes)
+	for owner, copies := range expired {
+		for _, c := range copies {
+			t.topics[c.topic].recordDormantRemovals(c.copy.Update(), now)
+			t.disk.dirty(c.topic, owner).all()
 		}
 		t.r.counters.one(CountForget, "forgotten")
 	}

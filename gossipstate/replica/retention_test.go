@@ -242,8 +242,10 @@ func TestWhoMadeRoomForOthersKeepsItsKeysWhenItComesBackInTime(t *testing.T) {
 				other.crash()
 				n.inLoop(t, func(tb *loop) {
 					tb.me.returned = returned
-					all := tb.residents(func(gossipstate.ID) bool { return true })
-					require.Equal(t, 1, tb.makeRoom(all, 1, time.Now()))
+					all := tb.owners().evictionCandidates(func(gossipstate.ID) bool { return true })
+					evict := tb.memory.free(all, 1, time.Now())
+					require.Len(t, evict, 1)
+					tb.evict(evict)
 				})
 				time.Sleep(15 * time.Minute) // for so long that it would believe n
 				back := c.start(withKey(other.key), withStore(st), withFirstSync(5*time.Second), briefly())
@@ -429,7 +431,7 @@ func TestAStoredCopySilentForHalfTheTimeIsReadableAgainOnceAPeerOffersIt(t *test
 		for _, topic := range []string{"members", "main"} { // as it had it all the time
 			var copies []gossipstate.Update
 			n.inLoop(t, func(tb *loop) {
-				for _, d := range tb.sleepers.copies[other.self] {
+				for _, d := range tb.retention.dormant[other.self].copies {
 					if d.topic == topic {
 						copies = append(copies, *d.copy.Update())
 					}
@@ -546,7 +548,7 @@ func TestADormantCopyThatIsNotWhatItsOwnerSignedIsDroppedAndCounted(t *testing.T
 		v, err := wire.Verify(wire.Domain{Network: "test", Topic: "members"}, u)
 		require.NoError(t, err)
 		n.inLoop(t, func(tb *loop) {
-			tb.sleepers.add(dormant{topic: "members", copy: v}, time.Now().Add(time.Hour))
+			tb.retention.addDormant(dormantCopy{topic: "members", copy: v}, time.Now().Add(time.Hour))
 			tb.wake(a.id, 0, time.Now())
 			require.Contains(t, tb.disk.changed, diskKey{"members", a.id}, "it goes from disk")
 		})

@@ -12,7 +12,6 @@ import (
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	pubsubpb "github.com/libp2p/go-libp2p-pubsub/pb"
 	"github.com/libp2p/go-libp2p/core/peer"
-	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
@@ -90,12 +89,7 @@ func (t *loop) takeRumor(tt *topicState, v *wire.Verified, from peer.ID) pubsub.
 		t.r.counters.one(CountDropped, "stale") // before the rate limit, since any peer can replay a rumor
 		return pubsub.ValidationIgnore
 	}
-	limiter := tt.rates[owner]
-	if limiter == nil {
-		limiter = rate.NewLimiter(policy.RumorRate, policy.RumorBurst)
-		tt.rates[owner] = limiter
-	}
-	if !limiter.AllowN(now, 1) {
+	if !t.admission.AllowRumor(tt.name, owner, now) {
 		t.r.counters.one(CountDropped, "over_rate")
 		return pubsub.ValidationIgnore
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -70,14 +71,14 @@ func (s *session) exchange(ctx context.Context, topic string, named bool) error 
 	vacancies, full := 0, false
 	var refused []wire.Item
 	if err := s.do(ctx, func(t *loop) {
-		vacancies, full = t.capacity(t.topics[topic], time.Now()), len(t.unfit) > 0
+		vacancies, full = t.capacity(t.topics[topic], time.Now()), len(t.memory.rejected) > 0
 		refused = t.pulls.Refused(topic, s.owner())
 	}); err != nil {
 		return err
 	}
 	// Where all items are sent, all comes back that this side lacks: only from a few can that be borne.
 	_, theirs, _ := s.owners(topic)
-	selective := named || full || len(refused) > 0 || theirs > uint64(max(vacancies, arrivalBurst))
+	selective := named || full || len(refused) > 0 || theirs > uint64(max(vacancies, policy.ArrivalBurst))
 	onlyOurs, onlyTheirs, found, err := s.findDifference(ctx, topic, selective)
 	if err != nil {
 		return err
@@ -92,8 +93,8 @@ func (s *session) exchange(ctx context.Context, topic string, named bool) error 
 		}
 		var k *reconcile.Sketch
 		if k, fault = s.sketch(t, topic); fault == nil {
-			list.Items = slices.DeleteFunc(k.Items(onlyOurs), func(it wire.Item) bool { return t.unfit.has(topic, it.Owner) })
-			onlyTheirs = t.unfit.without(topic, k, onlyTheirs)
+			list.Items = slices.DeleteFunc(k.Items(onlyOurs), func(it wire.Item) bool { return t.memory.rejected.has(topic, it.Owner) })
+			onlyTheirs = t.memory.rejected.filterHashes(topic, k, onlyTheirs)
 			list.Items, onlyTheirs = withoutRefused(refused, k, list.Items, onlyTheirs)
 		}
 	}); err != nil || fault != nil {
@@ -255,9 +256,9 @@ func (s *session) answerItems(ctx context.Context, f wire.SyncFrame) error {
 			diff = k.Compare(theirs, hashes)
 		}
 		diff.Ask = wantsWithoutRefused(t.pulls.Refused(topic, s.owner()), diff.Ask, theirs)
-		t.retryChanged(tt, theirs, time.Now())
-		diff.Ask = t.bearable(tt, diff.Ask, time.Now())
-		if now := time.Now(); now.Sub(t.began) <= arrivalsFree {
+		t.memory.retryChanged(tt.name, theirs, time.Now())
+		diff.Ask = policy.WithinCapacity(topic, t.memory.rejected.filterWants(topic, diff.Ask), t.capacity(tt, time.Now()), t.members().state)
+		if now := time.Now(); now.Sub(t.began) <= policy.StartupPeriod {
 			diff.Ask = tt.claim(s, diff.Ask, theirs, now)
 		}
 		for i := range diff.Ask {

@@ -287,7 +287,7 @@ func (s *session) answerHello(ctx context.Context, l *link) error {
 		s.key = l.key
 		t.wake(l.owner, 0, time.Now()) // it lives, and may have lost what is held of it
 		hello.Topics = t.summaries(l, topics)
-		hello.Forgotten = t.forgottenAs(l.owner)
+		hello.Forgotten = t.retention.forgottenNotice(l.owner, t.me.returned, time.Now())
 	}); err != nil || fault != nil {
 		return errors.Join(err, fault)
 	}

@@ -67,11 +67,11 @@ func (tt *topicState) wantOf(owner gossipstate.ID, p peer.ID) wire.Want {
 // namedWants are what to ask p for by name, sorted by owner; named says that they have all that missing gives.
 func (t *loop) namedWants(tt *topicState, p peer.ID) (wants []wire.Want, named bool) {
 	for _, owner := range tt.state.StagedOwners() {
-		if want := tt.wantOf(owner, p); want.Staged != nil && !t.unfit.has(tt.name, owner) {
+		if want := tt.wantOf(owner, p); want.Staged != nil && !t.memory.rejected.has(tt.name, owner) {
 			wants = append(wants, want)
 		}
 	}
-	owners, named := t.missing(tt, t.links[p], time.Now())
+	owners, named := t.absentMembers(tt, t.links[p], time.Now())
 	for _, owner := range owners {
 		wants = append(wants, tt.wantOf(owner, p))
 	}
@@ -199,11 +199,6 @@ const (
 	inboxUpdates = 64
 	// inboxBytes is of the entries of these updates: a moment's work for the table, which takes them at one time.
 	inboxBytes = 128 << 10
-
-	// vainRate is how many updates a second newcomers may send for nothing in syncs, all together, vainBurst at one time: as many as a
-	// second sync brings that ran beside the first. Each costs 10 to 20 us. Guess.
-	vainRate  = 1000
-	vainBurst = wire.MaxOwners
 )
 
 // inbox holds the updates that arrived together, to check their signatures together: on a slow stream each is taken by itself.
@@ -297,8 +292,8 @@ func (s *session) empty(ctx context.Context, topic string, b *inbox) error {
 			now := time.Now()
 			outcome, _, err := t.receive(t.topics[topic], &verified[i], b.arrived[i], now)
 			vain := err != nil || outcome != gossipstate.Applied && outcome != gossipstate.Staged
-			if vain && !t.r.established.has(s.peer) && !t.vain.AllowN(now, 1) {
-				fault = fmt.Errorf("%w: over %d updates a second for nothing", wire.ErrTooLarge, vainRate)
+			if vain && !t.r.established.has(s.peer) && !t.admission.AllowUseless(now) {
+				fault = fmt.Errorf("%w: over %d updates a second for nothing", wire.ErrTooLarge, policy.UselessRate)
 				return
 			}
 			switch {
@@ -307,7 +302,7 @@ func (s *session) empty(ctx context.Context, topic string, b *inbox) error {
 				s.repaired++
 			case outcome == gossipstate.Staged:
 				s.staged++
-			case !t.isMember(b.updates[i].Digest.Owner):
+			case !t.owners().isMember(b.updates[i].Digest.Owner):
 				s.wasted += sizeOf(b.updates[i].Entries)
 			}
 		}
@@ -317,7 +312,7 @@ func (s *session) empty(ctx context.Context, topic string, b *inbox) error {
 }
 
 // A node that starts would get everything from several neighbours at once. So what one was asked for is asked of no other for
-// policy.SyncAlone, but only in the first arrivalsFree: later a peer that offers much and sends nothing could keep others from helping.
+// policy.SyncAlone, but only in the first policy.StartupPeriod: later a peer that offers much and sends nothing could keep others from helping.
 
 // claim is a session that has asked for an owner's copy, or under the zero ID for all.
 type claim struct {

@@ -190,7 +190,7 @@ func timestamp(ms uint64) time.Time {
 // transitions delivers status changes to the member watchers and the log. The result of every call into the failure detector must be
 // passed here, even if it is empty, so that the loop also checks the detector's other pending output.
 func (t *loop) transitions(all []liveness.Transition) {
-	t.stirred = true
+	t.detector.dirty = true
 	for _, tt := range t.userTopics() {
 		tt.noteGone(all)
 	}

@@ -1,0 +1,66 @@
+package policy
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+func admissionStartedAt(now time.Time) *Admission {
+	a := NewAdmission()
+	a.Start(now)
+	return a
+}
+
+func TestNewOwnersAreLimitedOnceTheNodeHasCaughtUpAndStartupIsOver(t *testing.T) {
+	start, members := time.Unix(1e9, 0), Occupancy{Topic: wire.Members}
+	a, now := admissionStartedAt(start), start.Add(2*StartupPeriod)
+	a.Maintain(true, start.Add(StartupPeriod))
+	a.Maintain(false, now)
+	require.Equal(t, wire.MaxOwners, a.Capacity(members, now))
+
+	a.Maintain(true, now)
+	for range ArrivalBurst {
+		require.True(t, a.AllowNewOwner(now))
+	}
+	require.False(t, a.AllowNewOwner(now))
+	require.Equal(t, ArrivalRate, a.Capacity(members, now.Add(time.Second)))
+}
+
+func TestANearlyFullNodeRequestsOnlyTheStateOfMembersAndByName(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	a, full := admissionStartedAt(now), Occupancy{Topic: "main", Absent: 3, NearlyFull: true}
+	require.Zero(t, a.Capacity(Occupancy{Topic: wire.Members, NearlyFull: true}, now))
+	require.Equal(t, 3, a.Capacity(full, now))
+	cost, byName := full.AskByName(0)
+	require.True(t, byName)
+	require.Equal(t, 3*wantBytes, cost)
+	full.RejectedFull = true
+	require.Zero(t, a.Capacity(full, now))
+}
+
+func TestRumorsAreLimitedPerOwnerAndTopic(t *testing.T) {
+	now := time.Unix(1e9, 0)
+	a, owner := admissionStartedAt(now), gossipstate.ID{1}
+	for range RumorBurst {
+		require.True(t, a.AllowRumor("main", owner, now))
+	}
+	a.Maintain(false, now)
+	require.False(t, a.AllowRumor("main", owner, now))
+	require.True(t, a.AllowRumor("other", owner, now))
+	require.True(t, a.AllowRumor("main", gossipstate.ID{2}, now))
+	a.Maintain(false, now.Add(time.Minute))
+	require.Empty(t, a.rumors)
+}
+
+func TestAnOwnerIsEstablishedAfterHalfOfTheUptimeOrAnHour(t *testing.T) {
+	start := time.Unix(1e9, 0)
+	a := admissionStartedAt(start)
+	require.True(t, a.Established(time.Minute, start.Add(2*time.Minute)))
+	require.False(t, a.Established(time.Minute, start.Add(3*time.Minute)))
+	require.True(t, a.Established(EstablishedAfter, start.Add(100*EstablishedAfter)))
+}
