@@ -11,7 +11,7 @@ import (
 )
 
 func (a *app) accessCommand() *cobra.Command {
-	return parent("access", "Say who may take part in a network with authorities",
+	return parent("access", "Manage the access list of a network with authorities",
 		a.accessLsCommand(), a.accessGrantCommand(), a.accessRevokeCommand(), a.accessForgetCommand())
 }
 
@@ -19,7 +19,7 @@ func (a *app) accessLsCommand() *cobra.Command {
 	var full bool
 	c := &cobra.Command{
 		Use:   "ls",
-		Short: "List who may take part, and who may write what",
+		Short: "List the permitted peers and the write rules",
 		Args:  exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
@@ -31,7 +31,7 @@ func (a *app) accessLsCommand() *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVar(&full, "full", false, "show whole peer ids")
+	c.Flags().BoolVar(&full, "full", false, "show full peer IDs")
 	return c
 }
 
@@ -47,7 +47,7 @@ func (a *app) showAccess(ctx context.Context, node *api.Client, list api.AccessL
 		}
 		return nil
 	case list.Open:
-		a.printf("the network is open: anybody may take part\n")
+		a.printf("the network is open: any peer may join\n")
 		return nil
 	}
 	called := names{node: node}
@@ -86,30 +86,31 @@ func (a *app) accessGrantCommand() *cobra.Command {
 	var prefix string
 	c := &cobra.Command{
 		Use:   "grant PEER",
-		Short: "Let a peer take part, or write what only some may",
-		Long: `Let a peer take part. The whole peer id is needed for one that was never there; 'p2pnode id' prints it.
+		Short: "Grant a peer membership, authority or write access",
+		Long: `Allow a peer to join the network. A peer that has never been a member must be given by its full peer ID, which 'p2pnode id'
+prints on that peer.
 
-With --write only those who are granted it may write shared keys with that prefix; they must take part already. With
---authority the peer's own access list counts too, until it is revoked.`,
+With --write, restrict the shared keys under a prefix to the peers that have been granted it, and grant it to PEER, which
+must already be a member. With --authority, the peer's own access list also applies until the peer is revoked.`,
 		Args: exactArgs("PEER"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if change.Peer = args[0]; c.Flags().Changed("write") {
 				if change.Write = &prefix; change.Authority {
-					return usageError("--authority and --write exclude each other")
+					return usageError("--authority and --write are mutually exclusive")
 				}
 			}
-			what := "may take part"
+			what := "is allowed to join"
 			switch {
 			case change.Authority:
 				what = "is an authority"
 			case change.Write != nil:
-				what = fmt.Sprintf("may write %q and what begins so", prefix)
+				what = fmt.Sprintf("may write keys with prefix %q", prefix)
 			}
 			return a.changeAccess(c.Context(), change, what)
 		},
 	}
-	c.Flags().BoolVar(&change.Authority, "authority", false, "the peer's own access list counts too")
-	c.Flags().StringVar(&prefix, "write", "", "prefix of shared keys that only those may write who are granted it")
+	c.Flags().BoolVar(&change.Authority, "authority", false, "make the peer an authority, so that its own access list also applies")
+	c.Flags().StringVar(&prefix, "write", "", "grant write access to the shared keys with this prefix, and deny it to peers without a grant")
 	return c
 }
 
@@ -118,18 +119,18 @@ func (a *app) accessRevokeCommand() *cobra.Command {
 	var prefix string
 	c := &cobra.Command{
 		Use:   "revoke PEER",
-		Short: "Cut a peer off, or take back that it may write something",
-		Long: `Cut a peer off: every node closes its connections and drops what it said. A new grant has it back, but not the right to
-write what only some may. Shared keys that other nodes have adopted from it are removed too.
+		Short: "Revoke a peer's membership or write access",
+		Long: `Revoke a peer's membership. Every node closes its connections to the peer and drops its state, including the shared keys that
+other nodes have adopted from it. A new grant restores the membership, but not the peer's write grants.
 
-With --write it only loses the right to write shared keys with that prefix. Without a PEER everybody may write them
-again.`,
+With --write, revoke only the peer's write access to the shared keys with that prefix. With --write and no PEER, remove the
+restriction, so that every member may write those keys again.`,
 		Args: argsBetween(0, "PEER"),
 		RunE: func(c *cobra.Command, args []string) error {
-			what := "is cut off"
+			what := "is revoked"
 			if c.Flags().Changed("write") {
 				change.Write = &prefix
-				what = fmt.Sprintf("may not write %q and what begins so", prefix)
+				what = fmt.Sprintf("may not write keys with prefix %q", prefix)
 			}
 			switch {
 			case len(args) > 0:
@@ -140,7 +141,7 @@ again.`,
 			return a.changeAccess(c.Context(), change, what)
 		},
 	}
-	c.Flags().StringVar(&prefix, "write", "", "prefix of the shared keys that the peer may not write any more")
+	c.Flags().StringVar(&prefix, "write", "", "revoke only write access to the shared keys with this prefix")
 	return c
 }
 
@@ -149,18 +150,18 @@ func (a *app) accessForgetCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "forget PEER",
 		Short: "Drop the state of a member that is dead or has left",
-		Long: `Drop the state of a member that is dead or has left. On an authority this reaches every node. In an open network it acts
-on this node only, and must be repeated on each node. The member is back when it starts again, or is granted membership again.
+		Long: `Drop the state of a member that is dead or has left. On an authority, this applies to every node. In an open network it applies
+to this node only, and must be repeated on each node. The member returns when it restarts or is granted membership again.
 
-Shared keys that the member wrote last are removed with it, unless a node has adopted them. With --keep-keys this node adopts
-them first; if it cannot adopt them all, nothing is forgotten.`,
+Shared keys that the member wrote last are removed with it, unless a node has adopted them. With --keep-keys, this node adopts
+them first; if it cannot adopt all of them, the member is not forgotten.`,
 		Args: exactArgs("PEER"),
 		RunE: func(c *cobra.Command, args []string) error {
 			change.Peer = args[0]
 			return a.changeAccess(c.Context(), change, "is forgotten")
 		},
 	}
-	c.Flags().BoolVar(&change.KeepKeys, "keep-keys", false, "adopt the member's shared keys first, so that they stay")
+	c.Flags().BoolVar(&change.KeepKeys, "keep-keys", false, "adopt the member's shared keys first, so that they are kept")
 	return c
 }
 
@@ -204,14 +205,14 @@ func (a *app) changeAccess(ctx context.Context, change api.AccessChange, what st
 		case a.quiet:
 			return nil
 		}
-		who := "everybody"
+		who := "every member"
 		if done.Peer != "" {
 			who = shortID(done.Peer)
 		} else {
-			what = fmt.Sprintf("may write %q and what begins so", *change.Write)
+			what = fmt.Sprintf("may write keys with prefix %q", *change.Write)
 		}
 		if !done.Changed {
-			what += " already"
+			what += " (no change)"
 		}
 		a.printf("%s %s%s\n", who, what, forgetEffects(done))
 		return nil
@@ -226,8 +227,8 @@ func (a *app) warnOfLocked(ctx context.Context, node *api.Client) {
 	}
 	for _, r := range list.Rules {
 		if r.Kind == "write" && len(r.Writers) == 0 {
-			a.warn(fmt.Sprintf("nobody may write %q and what begins so", r.Prefix),
-				fmt.Sprintf("'p2pnode access grant PEER --write %q' lets one, 'p2pnode access revoke --write %q' everybody", r.Prefix, r.Prefix))
+			a.warn(fmt.Sprintf("no peer may write keys with prefix %q", r.Prefix),
+				fmt.Sprintf("allow one peer with 'p2pnode access grant PEER --write %q', or all members with 'p2pnode access revoke --write %q'", r.Prefix, r.Prefix))
 		}
 	}
 }

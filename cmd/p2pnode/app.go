@@ -47,14 +47,14 @@ type app struct {
 }
 
 func (a *app) globalFlags(f *pflag.FlagSet) {
-	f.BoolVar(&a.json, "json", false, "write JSON, one object a line for streams")
-	f.BoolVarP(&a.quiet, "quiet", "q", false, "write only what was asked for, no messages")
-	f.BoolVarP(&a.verbose, "verbose", "v", false, "write the causes and codes of errors too")
-	f.BoolVar(&a.noColor, "no-color", false, "write no colours; so does NO_COLOR")
-	f.Var((*nonEmpty)(&a.api), "api", "API of the node to talk to: unix:PATH, tcp://HOST:PORT or https://HOST:PORT")
-	f.Var((*nonEmpty)(&a.home), "home", "directory of the node's files (default: the places of the XDG specification)")
-	f.Var((*nonEmpty)(&a.node), "node", "node of a testnet to talk to: nX, or TESTNET/nX")
-	f.Var(&a.timeout, "timeout", "give up after this long, such as 5s or 5m (default 10s; wait: 30s; what watches, or waits for a job: never)")
+	f.BoolVar(&a.json, "json", false, "print JSON; streams print one object per line")
+	f.BoolVarP(&a.quiet, "quiet", "q", false, "print only the requested data, without messages")
+	f.BoolVarP(&a.verbose, "verbose", "v", false, "also print the cause and the code of an error")
+	f.BoolVar(&a.noColor, "no-color", false, "disable coloured output (or set NO_COLOR)")
+	f.Var((*nonEmpty)(&a.api), "api", "API address of the node: unix:PATH, tcp://HOST:PORT or https://HOST:PORT")
+	f.Var((*nonEmpty)(&a.home), "home", "directory for the node's files (default: the XDG base directories)")
+	f.Var((*nonEmpty)(&a.node), "node", "testnet node to connect to: nX or TESTNET/nX")
+	f.Var(&a.timeout, "timeout", "time limit, such as 5s or 5m (default 10s; 30s for wait; none for watching or for waiting for a job)")
 }
 
 // paths are where the files of the node are that the flags and the environment mean.
@@ -98,7 +98,7 @@ func (a *app) apiAddr() (string, error) {
 	// A node writes where its API is into its lock file, since its configuration may put it anywhere.
 	if info, err := node.ReadLock(p.Data); err == nil && info.API != "" {
 		if info.API == apiOff {
-			return "", node.NewError(node.CodeAPINotRunning, nil, "the node of "+p.Data+" was started without an API (api.listen = \"off\")", "")
+			return "", node.NewError(node.CodeAPINotRunning, nil, "the node in "+p.Data+" was started without an API (api.listen = \"off\")", "")
 		}
 		return info.API, nil
 	}
@@ -178,7 +178,7 @@ func (a *app) talk(ctx context.Context, limit time.Duration, f func(context.Cont
 // ended is how an endless stream ends: well by Ctrl-C, as a time-out by --timeout.
 func ended(ctx context.Context) error {
 	if err := ctx.Err(); errors.Is(err, context.DeadlineExceeded) {
-		return node.NewError(node.CodeTimeout, err, "the time given by --timeout is over", "")
+		return node.NewError(node.CodeTimeout, err, "the time limit set by --timeout expired", "")
 	}
 	return nil
 }

@@ -177,7 +177,7 @@ type rawBytes []byte
 func (b rawBytes) ReadBytes() ([]byte, error) { return b, nil }
 
 func (rawBytes) Read() (map[string]any, error) {
-	return nil, errors.New("these are bytes for a parser")
+	return nil, errors.New("this provider supports only ReadBytes")
 }
 
 // configFlag gives koanf the value of a flag that is a setting.
@@ -210,7 +210,7 @@ func (a *app) environment(environ []string) (koanf.Provider, error) {
 			s, ok := known[name]
 			switch {
 			case !ok && !slices.Contains(others, name):
-				a.warn(fmt.Sprintf("the environment variable %s means nothing%s", plain(name), didYouMean(name, names)), "")
+				a.warn(fmt.Sprintf("unknown environment variable %s%s", plain(name), didYouMean(name, names)), "")
 				return "", nil
 			case !ok || text == "":
 				return "", nil
@@ -239,7 +239,7 @@ type tree map[string]any
 
 func (t tree) Read() (map[string]any, error) { return t, nil }
 
-func (tree) ReadBytes() ([]byte, error) { return nil, errors.New("these are values, not bytes") }
+func (tree) ReadBytes() ([]byte, error) { return nil, errors.New("this provider supports only Read") }
 
 // parseSetting reads the text of an environment variable as a value of type t. Items of lists and maps are separated by
 // commas.
@@ -279,7 +279,7 @@ func parseSetting(t reflect.Type, text string) (any, error) {
 func kindOf(t reflect.Type) string {
 	switch {
 	case t == reflect.TypeFor[time.Duration]():
-		return "a duration with its unit, in quotes: write \"5s\" or \"5m\""
+		return "a quoted duration with a unit, such as \"5s\" or \"5m\""
 	case t.Kind() == reflect.String:
 		return "a string, in quotes"
 	case t.Kind() == reflect.Bool:

@@ -16,9 +16,9 @@ func (a *app) configCommand() *cobra.Command {
 	var origin bool
 	show := &cobra.Command{
 		Use:   "show",
-		Short: "Show the settings that a node would have",
-		Long: `Show the settings that 'p2pnode run' with the same flags would use. --origin says of each where it comes from, and what it hides:
-a flag counts before the environment, that before config.toml, and that before the profile.`,
+		Short: "Show the effective settings",
+		Long: `Show the settings that 'p2pnode run' would use with the same flags. With --origin, also show the source of each value and the
+sources that it overrides. Flags override environment variables, which override config.toml, which overrides the profile.`,
 		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, from, err := a.loadLayers(file, c.Flags())
@@ -28,8 +28,8 @@ a flag counts before the environment, that before config.toml, and that before t
 			return a.showConfig(cfg, from, origin)
 		},
 	}
-	show.Flags().BoolVar(&origin, "origin", false, "say where each value comes from")
-	show.Flags().Var((*nonEmpty)(&file), "config", "configuration file (default: config.toml in its usual place, if it is there)")
+	show.Flags().BoolVar(&origin, "origin", false, "show the source of each value")
+	show.Flags().Var((*nonEmpty)(&file), "config", "configuration file (default: config.toml in the default location, if it exists)")
 	addConfigFlags(show.Flags())
 	return parent("config", "Show the configuration", show)
 }

@@ -97,7 +97,7 @@ func explain(err error, a *app) *node.Error {
 	case errors.As(err, &address):
 		return addressError(address)
 	case errors.Is(err, context.DeadlineExceeded):
-		return node.NewError(node.CodeTimeout, err, "no answer in time", "allow more with --timeout")
+		return node.NewError(node.CodeTimeout, err, "no answer in time", "raise the limit with --timeout")
 	case errors.Is(err, syscall.ENOSPC):
 		return node.NewError(node.CodeDiskFull, err, err.Error(), "")
 	default:
@@ -127,18 +127,18 @@ func unreachableError(e *api.UnreachableError, a *app) *node.Error {
 			where = p.Data
 		}
 	}
-	hint := "start it with 'p2pnode run', or point at another one with --home, --node, --api or P2PNODE_API"
+	hint := "start it with 'p2pnode run', or select another node with --home, --node, --api or P2PNODE_API"
 	detail := "no node is running for " + where
 	switch {
 	case e.Stale():
-		detail = fmt.Sprintf("no node answers at %s: a node that died left its socket there", e.Addr)
+		detail = fmt.Sprintf("no node answers at %s: the socket was left behind by a node that is no longer running", e.Addr)
 	case errors.As(e.Err, new(*net.DNSError)):
-		detail, hint = fmt.Sprintf("the host in %s cannot be found: %v", e.Addr, e.Err), "check its name, and the name server of this machine"
+		detail, hint = fmt.Sprintf("the host in %s cannot be found: %v", e.Addr, e.Err), "check the host name and this machine's DNS configuration"
 	case errors.Is(e.Err, syscall.EACCES):
 		detail = fmt.Sprintf("the API at %s belongs to another user", e.Addr)
 	case errors.As(e.Err, new(*tls.CertificateVerificationError)):
-		detail = fmt.Sprintf("the certificate of the API at %s is not to be trusted: %s", e.Addr, errors.Unwrap(e.Err))
-		hint = "give --api the name in the certificate, and name a file with its authority in SSL_CERT_FILE if the system does not know it"
+		detail = fmt.Sprintf("the certificate of the API at %s is not trusted: %s", e.Addr, errors.Unwrap(e.Err))
+		hint = "use a host name from the certificate in --api; if the system does not trust its issuer, set SSL_CERT_FILE to the CA certificate"
 	}
 	return node.NewError(node.CodeAPINotRunning, e, detail, hint)
 }

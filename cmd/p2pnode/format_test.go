@@ -160,10 +160,10 @@ func TestAMemberThatSignedTwoHistoriesIsMarked(t *testing.T) {
 	out.Reset()
 	require.NoError(t, a.showMembers([]api.Member{honest, liar}, false, time.Now()))
 	require.Regexp(t, `n2 +12D3…LgRt +alive ! +`, out.String())
-	require.Contains(t, out.String(), "\n! 1 member signed two histories under one version\n")
+	require.Contains(t, out.String(), "\n! 1 member signed conflicting states with the same version\n")
 	out.Reset()
 	require.NoError(t, a.showMember(api.MemberStory{Member: liar}, time.Now()))
-	require.Contains(t, out.String(), "two histories")
+	require.Contains(t, out.String(), "conflicting states")
 }
 
 // The last line of work submit --wait --json is what programs read.

@@ -23,11 +23,13 @@ func (a *app) healthCommand() *cobra.Command {
 	var format string
 	c := &cobra.Command{
 		Use:   "health",
-		Short: "Check the node; fail when it is not well",
-		Long: `Check the node: exit code 0 when it is well, even with warnings, 5 when a check fails, 3 when no node answers.
+		Short: "Run the node's health checks",
+		Long: `Run the node's health checks. The exit code is 0 if no check fails (warnings are allowed), 5 if a check fails, and 3 if the
+node cannot be reached.
 
-With --format nagios it writes one line and ends with 0, 1 or 2, as Nagios wants: OK, WARNING, CRITICAL. In a container
-image, where there need be no curl:
+With --format nagios, print one line and exit with 0 (OK), 1 (WARNING) or 2 (CRITICAL).
+
+The command can serve as the health check of a container image that has no curl:
 
   HEALTHCHECK CMD ["p2pnode", "health"]`,
 		Args: exactArgs(),
@@ -43,7 +45,7 @@ image, where there need be no curl:
 				})
 			case formatNagios:
 				if a.json {
-					return usageError("--json and --format nagios exclude each other")
+					return usageError("--json and --format nagios are mutually exclusive")
 				}
 				return a.nagios(c.Context())
 			default:
@@ -51,7 +53,7 @@ image, where there need be no curl:
 			}
 		},
 	}
-	c.Flags().StringVar(&format, "format", formatText, "text or nagios")
+	c.Flags().StringVar(&format, "format", formatText, "output format: text or nagios")
 	return c
 }
 

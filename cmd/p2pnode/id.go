@@ -17,9 +17,10 @@ func (a *app) idCommand() *cobra.Command {
 	var addrs bool
 	c := &cobra.Command{
 		Use:   "id",
-		Short: "Show the node's peer id",
-		Long: `Show the node's peer id, whether it runs or not; one that --api or P2PNODE_API names has to run. --addrs shows the addresses for
-others to join through, of a running node.`,
+		Short: "Show the node's peer ID",
+		Long: `Show the node's peer ID. The node does not need to be running, unless it is selected with --api or P2PNODE_API.
+
+With --addrs, show the addresses of a running node that other nodes can pass to --bootstrap.`,
 		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			// What answers at an API is asked there; its files may be elsewhere.
@@ -38,7 +39,7 @@ others to join through, of a running node.`,
 			}
 			key, err := node.LoadIdentity(cfg.IdentityPath())
 			if errors.Is(err, fs.ErrNotExist) {
-				return node.NewError(node.CodeNotFound, err, "no identity yet: "+cfg.IdentityPath()+" does not exist", "make one with 'p2pnode init', or just 'p2pnode run'")
+				return node.NewError(node.CodeNotFound, err, "no identity yet: "+cfg.IdentityPath()+" does not exist", "create one with 'p2pnode init' or 'p2pnode run'")
 			}
 			if err != nil {
 				return err
@@ -50,7 +51,7 @@ others to join through, of a running node.`,
 			return a.showID(api.NodeInfo{ID: id.String()}, false)
 		},
 	}
-	c.Flags().BoolVar(&addrs, "addrs", false, "show the addresses for others to join through")
+	c.Flags().BoolVar(&addrs, "addrs", false, "show the addresses that other nodes can bootstrap from")
 	return c
 }
 

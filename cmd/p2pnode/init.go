@@ -20,10 +20,12 @@ func (a *app) initCommand() *cobra.Command {
 	var profile string
 	c := &cobra.Command{
 		Use:   "init",
-		Short: "Make a configuration and an identity",
-		Long: `Make a configuration and an identity. 'run' makes what is missing by itself; this is to look at it first.
+		Short: "Create a configuration file and an identity",
+		Long: `Create a configuration file and an identity key. This step is optional, because 'p2pnode run' creates what it needs. Use it to
+review the configuration before the first start.
 
-An identity is never overwritten: --force moves it, and the configuration, aside. When something goes wrong, all stays as it was.`,
+An existing identity is never overwritten: --force renames it and the configuration file to backups. If the command fails, it
+restores the previous files.`,
 		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			p := firstOf(profile, node.ProfileLAN)
@@ -38,8 +40,8 @@ An identity is never overwritten: --force moves it, and the configuration, aside
 			return a.makeHome(paths, p, force)
 		},
 	}
-	c.Flags().BoolVar(&force, "force", false, "move aside what is there and make it anew")
-	c.Flags().StringVar(&profile, "profile", "", "lan, wan or local (default lan)")
+	c.Flags().BoolVar(&force, "force", false, "back up the existing configuration and identity, and create new ones")
+	c.Flags().StringVar(&profile, "profile", "", "set of defaults: lan, wan or local (default lan)")
 	c.Flags().Var((*nonEmpty)(&a.config), "config", "file to write the configuration to")
 	return c
 }
@@ -128,7 +130,7 @@ func (a *app) showHome(h newHome) error {
 	}
 	did := map[bool]string{true: "made", false: "kept"}
 	for _, name := range h.Moved {
-		a.printf("moved what was there to %s\n", name)
+		a.printf("moved the existing file to %s\n", name)
 	}
 	a.printf("%s %s\n", did[h.MadeConfig], h.Config)
 	a.printf("%s %s (ed25519, mode 0600)\n", did[h.MadeIdentity], h.Identity)
@@ -146,7 +148,7 @@ func (a *app) undo(made, moved []string) {
 		left = errors.Join(left, os.Rename(backup, backup[:strings.LastIndex(backup, backupMark)]))
 	}
 	if left != nil {
-		a.warn("not all is as it was: "+left.Error(), "")
+		a.warn("could not restore the previous files: "+left.Error(), "")
 	}
 }
 
@@ -156,7 +158,7 @@ const backupMark = ".bak-"
 func moveAside(file string, now time.Time) ([]string, error) {
 	backup := file + backupMark + now.UTC().Format("20060102T150405Z")
 	if _, err := os.Lstat(backup); err == nil {
-		return nil, node.NewError(node.CodeKeyExists, fs.ErrExist, backup+" exists already", "try again in a second")
+		return nil, node.NewError(node.CodeKeyExists, fs.ErrExist, backup+" exists already", " already exists")
 	}
 	switch err := os.Rename(file, backup); {
 	case errors.Is(err, fs.ErrNotExist):
@@ -170,7 +172,7 @@ func moveAside(file string, now time.Time) ([]string, error) {
 // writeNew writes a file that is not there yet, as a whole or not at all. It reports whether it did.
 func writeNew(file, text string) (bool, error) {
 	fail := func(err error) (bool, error) {
-		return false, node.NewError(node.CodeStoreUnreadable, err, fmt.Sprintf("the configuration can't be written: %v", err), "give another directory with --home")
+		return false, node.NewError(node.CodeStoreUnreadable, err, fmt.Sprintf("cannot write the configuration: %v", err), "choose another directory with --home")
 	}
 	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
 		return fail(err)

@@ -8,43 +8,43 @@ import (
 )
 
 const (
-	// sparingEvery and sparingMost: of each kind so many messages are written in such a time. A healthy idle node writes a few an
-	// hour; anybody in an open network can cause thousands a second.
-	sparingEvery = time.Minute
-	sparingMost  = 30
-	// sparingKinds is how many kinds are told apart. Messages are constants, as a rule.
-	sparingKinds = 256
+	// logLimitWindow and logLimitBurst allow logLimitBurst messages of each kind per logLimitWindow. A healthy idle node logs a few
+	// messages per hour, but any peer of an open network can trigger thousands per second.
+	logLimitWindow = time.Minute
+	logLimitBurst  = 30
+	// logLimitKinds bounds the number of kinds that are tracked. Most messages are constants.
+	logLimitKinds = 256
 )
 
-// sparing keeps messages of one kind from filling a disk. The zero value is ready to use, concurrently.
-type sparing struct {
+// logLimiter keeps repeated messages from filling the disk. The zero value is ready to use and safe for concurrent use.
+type logLimiter struct {
 	mu    sync.Mutex
-	kinds map[string]*spared
+	kinds map[string]*logCounts
 }
 
-// spared is what became of one kind of message since began.
-type spared struct {
+// logCounts counts one kind of message in the window that started at began.
+type logCounts struct {
 	began   time.Time
 	written int
 	leftOut int // since the last one that was written
 }
 
-// allow says whether a message of that kind is to be written at now, and how many were left out before it.
-func (s *sparing) allow(kind string, now time.Time) (ok bool, leftOut int) {
+// allow reports whether a message of this kind may be written at now, and how many were suppressed before it.
+func (s *logLimiter) allow(kind string, now time.Time) (ok bool, leftOut int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	k := s.kinds[kind]
 	if k == nil {
-		if s.kinds == nil || len(s.kinds) >= sparingKinds {
-			s.kinds = map[string]*spared{}
+		if s.kinds == nil || len(s.kinds) >= logLimitKinds {
+			s.kinds = map[string]*logCounts{}
 		}
-		k = &spared{began: now}
+		k = &logCounts{began: now}
 		s.kinds[kind] = k
 	}
-	if now.Sub(k.began) >= sparingEvery {
+	if now.Sub(k.began) >= logLimitWindow {
 		k.began, k.written = now, 0
 	}
-	if k.written >= sparingMost {
+	if k.written >= logLimitBurst {
 		k.leftOut++
 		return false, 0
 	}
@@ -53,14 +53,14 @@ func (s *sparing) allow(kind string, now time.Time) (ok bool, leftOut int) {
 	return true, leftOut
 }
 
-// sparingHandler leaves out log lines that repeat too often, and says in the next one how many.
-type sparingHandler struct {
+// limitHandler suppresses log lines that repeat too often, and adds their count to the next line of the same kind.
+type limitHandler struct {
 	slog.Handler
-	sparing *sparing
+	limiter *logLimiter
 }
 
-func (h sparingHandler) Handle(ctx context.Context, r slog.Record) error {
-	ok, leftOut := h.sparing.allow(r.Message, r.Time)
+func (h limitHandler) Handle(ctx context.Context, r slog.Record) error {
+	ok, leftOut := h.limiter.allow(r.Message, r.Time)
 	if !ok {
 		return nil
 	}
@@ -71,10 +71,10 @@ func (h sparingHandler) Handle(ctx context.Context, r slog.Record) error {
 	return h.Handler.Handle(ctx, r)
 }
 
-func (h sparingHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return sparingHandler{h.Handler.WithAttrs(attrs), h.sparing}
+func (h limitHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return limitHandler{h.Handler.WithAttrs(attrs), h.limiter}
 }
 
-func (h sparingHandler) WithGroup(name string) slog.Handler {
-	return sparingHandler{h.Handler.WithGroup(name), h.sparing}
+func (h limitHandler) WithGroup(name string) slog.Handler {
+	return limitHandler{h.Handler.WithGroup(name), h.limiter}
 }

@@ -15,28 +15,28 @@ import (
 func TestAFloodOfOneMessageIsCountedAndHidesNoOther(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out bytes.Buffer
-		log := slog.New(sparingHandler{slog.NewTextHandler(&out, nil), new(sparing)})
+		log := slog.New(limitHandler{slog.NewTextHandler(&out, nil), new(logLimiter)})
 		for i := range 1000 {
 			log.With("i", i).Error("again")
 		}
 		log.Error("something else")
-		require.Equal(t, sparingMost+1, strings.Count(out.String(), "\n"))
+		require.Equal(t, logLimitBurst+1, strings.Count(out.String(), "\n"))
 		require.Contains(t, out.String(), "something else")
 
 		out.Reset()
-		time.Sleep(sparingEvery)
+		time.Sleep(logLimitWindow)
 		log.Error("again")
 		log.Error("again")
-		require.Equal(t, 1, strings.Count(out.String(), fmt.Sprint("like_it_left_out=", 1000-sparingMost)))
+		require.Equal(t, 1, strings.Count(out.String(), fmt.Sprint("like_it_left_out=", 1000-logLimitBurst)))
 		require.Equal(t, 2, strings.Count(out.String(), "\n"))
 	})
 }
 
-func TestSparingBoundsTheKindsItKnows(t *testing.T) {
-	var s sparing
-	for i := range 10 * sparingKinds {
+func TestLogLimiterBoundsTheKindsItKnows(t *testing.T) {
+	var s logLimiter
+	for i := range 10 * logLimitKinds {
 		ok, _ := s.allow(fmt.Sprint(i), time.Now())
 		require.True(t, ok)
 	}
-	require.LessOrEqual(t, len(s.kinds), sparingKinds)
+	require.LessOrEqual(t, len(s.kinds), logLimitKinds)
 }

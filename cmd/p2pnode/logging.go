@@ -36,7 +36,7 @@ func logger(cfg node.LogConfig) (*slog.Logger, error) {
 		Format: format, Level: others, Stderr: true,
 		SubsystemLevels: map[string]golog.LogLevel{ownLogger: level, "p2p-config": silent},
 	})
-	handler := slog.Handler(sparingHandler{readable{golog.SlogHandler()}, new(sparing)})
+	handler := slog.Handler(limitHandler{readable{golog.SlogHandler()}, new(logLimiter)})
 	gologshim.SetDefaultHandler(handler)
 	log.SetFlags(0)
 	log.SetOutput(slog.NewLogLogger(handler.WithAttrs([]slog.Attr{slog.String("logger", "go")}), slog.LevelDebug).Writer())

@@ -1,8 +1,8 @@
-// Command p2pnode runs a node of a network whose members agree on a signed, replicated state, and is the tool to look
-// at one and to change it.
+// Command p2pnode runs a node of a network whose members replicate signed state. It is also the client that inspects and
+// controls a running node.
 //
-// Each command is one file: flags become a configuration or a request of the node's API, and answers become tables, JSON
-// and exit codes. What a node does is in package node, what it answers in node/api.
+// Each command has its own file. A command turns flags into a configuration or an API request, and turns the response into a
+// table or JSON and an exit code. Package node implements the node, and package node/api its HTTP API.
 package main
 
 import (
@@ -52,7 +52,7 @@ func execute(args []string) int {
 // signalError is the cause of a context that a signal ended.
 type signalError struct{ signal syscall.Signal }
 
-func (e *signalError) Error() string { return fmt.Sprintf("ended by signal: %v", e.signal) }
+func (e *signalError) Error() string { return fmt.Sprintf("interrupted by signal: %v", e.signal) }
 
 // signalExit is the exit code that shells use for a signal: 130 for SIGINT, 143 for SIGTERM, 129 for SIGHUP.
 func signalExit(s syscall.Signal) int { return 128 + int(s) }

@@ -18,10 +18,10 @@ func (a *app) membersCommand() *cobra.Command {
 	var watch, full bool
 	c := &cobra.Command{
 		Use:   "members [PEER]",
-		Short: "List the members of the network, or tell of one",
-		Long: `List the members of the network as this node sees them, or tell of one.
+		Short: "List the members of the network, or show one member",
+		Long: `List the members of the network as this node sees them, or show the details and status history of one member.
 
-PEER is a node's name, its peer id, or an ending of the id of at least 4 characters.`,
+PEER is a node name, a peer ID, or a unique suffix of a peer ID with at least 4 characters.`,
 		Args: argsBetween(0, "PEER"),
 		RunE: func(c *cobra.Command, args []string) error {
 			switch filter.Status {
@@ -31,7 +31,7 @@ PEER is a node's name, its peer id, or an ending of the id of at least 4 charact
 			}
 			if len(args) == 1 {
 				if watch {
-					return usageError("--watch is for all members, not for one")
+					return usageError("--watch cannot be used with PEER")
 				}
 				return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
 					m, err := node.Member(ctx, args[0])
@@ -55,10 +55,10 @@ PEER is a node's name, its peer id, or an ending of the id of at least 4 charact
 			})
 		},
 	}
-	c.Flags().StringVar(&filter.Status, "status", "", "only those that are alive, suspect, dead or left")
-	c.Flags().StringVar(&filter.Tag, "tag", "", "only those with this tag: NAME, or NAME=VALUE")
-	c.Flags().BoolVar(&watch, "watch", false, "list, then tell every change until Ctrl-C")
-	c.Flags().BoolVar(&full, "full", false, "show whole peer ids")
+	c.Flags().StringVar(&filter.Status, "status", "", "list only members with this status: alive, suspect, dead or left")
+	c.Flags().StringVar(&filter.Tag, "tag", "", "list only members with this tag: NAME or NAME=VALUE")
+	c.Flags().BoolVar(&watch, "watch", false, "print the list, then every status change until interrupted")
+	c.Flags().BoolVar(&full, "full", false, "show full peer IDs")
 	return c
 }
 
@@ -99,7 +99,7 @@ func (a *app) showMembers(members []api.Member, full bool, now time.Time) error 
 	}
 	a.printf("%s: %s  (* this node)\n", count(len(members), "member"), memberCount(countMembers(members)))
 	if equivocated > 0 {
-		a.printf("! %s signed two histories under one version\n", count(equivocated, "member"))
+		a.printf("! %s signed conflicting states with the same version\n", count(equivocated, "member"))
 	}
 	return nil
 }
@@ -180,37 +180,37 @@ func (a *app) showMember(m api.MemberStory, now time.Time) error {
 		line("accused by", "%s", a.ids(m.SuspectedBy))
 	}
 	if m.Refuter != "" {
-		line("refuted", "%s ago, by a beat that %s brought", age(m.RefutedAt.Time, now), shortID(m.Refuter))
+		line("refuted", "%s ago, by a heartbeat received from %s", age(m.RefutedAt.Time, now), shortID(m.Refuter))
 	}
 	if m.Equivocated {
-		line("warning", "it has signed two histories under one version: its key is used twice, or it lies")
+		line("warning", "it signed conflicting states with the same version: two processes share its key, or it is malicious")
 	}
 	if m.Began.IsZero() {
 		line("generation", "%s", m.Generation)
 	} else {
-		line("generation", "%s, begun %s ago by its own clock", m.Generation, age(m.Began.Time, now))
+		line("generation", "%s, started %s ago by its own clock", m.Generation, age(m.Began.Time, now))
 	}
-	line("version", "%s of its state on members", m.StateVersion)
+	line("version", "%s of its state on topic members", m.StateVersion)
 	for i, addr := range m.Addrs {
 		line([]string{"addresses", ""}[min(i, 1)], "%s", plain(addr))
 	}
 	if m.Reachability != "" {
-		line("reach", "%s, by these addresses", m.Reachability)
+		line("reach", "%s, judging by these addresses", m.Reachability)
 	}
 	if m.ClockOffset != nil {
-		line("clock", "%s against this node's", clock(m.Member))
+		line("clock", "%s relative to this node", clock(m.Member))
 	}
 	line("program", "%s", cell(firstOf(m.Agent, m.Version), 64))
 	switch {
 	case m.Self:
 	case m.Neighbour:
-		line("state", "%s, as its last beat showed", agreement(m.Member))
+		line("state", "%s, according to its last heartbeat", agreement(m.Member))
 	default:
-		line("state", "not known: no neighbour of this node ('p2pnode state digest --all' asks it)")
+		line("state", "unknown: not a neighbour of this node (query it with 'p2pnode state digest --all')")
 	}
 	line("tags", "%s", tags(m.Tags))
 	if len(m.Story) > 0 {
-		a.printf("\nstory, as this node saw it\n")
+		a.printf("\nstatus history, as seen by this node\n")
 	}
 	for _, t := range m.Story {
 		a.printf("%s%s\n", a.transition(t.At.Time, t.Name, t.ID, t.From, t.To, t.Phi, t.Reason), a.grounds(t.Accusers, t.Timeout, t.Refuter))
@@ -247,7 +247,7 @@ func (a *app) grounds(accusers []string, timeout float64, refuter string) string
 	case len(accusers) > 0:
 		return fmt.Sprintf("  by %s  timeout %s", a.ids(accusers), span(seconds(timeout)))
 	case refuter != "":
-		return "  thanks to " + shortID(refuter)
+		return "  refuted via " + shortID(refuter)
 	default:
 		return ""
 	}

@@ -23,12 +23,12 @@ func (a *app) netcheckCommand() *cobra.Command {
 	var every duration
 	c := &cobra.Command{
 		Use:   "netcheck",
-		Short: "Find out why others do or don't reach this node",
-		Long: `Find out how the node reaches others, and they it: it dials its bootstrap peers and has up to three peers dial it back. The
-last lines say what that means, and what to do. With --peer it looks at the way to one peer, from both sides.
+		Short: "Diagnose connectivity to and from this node",
+		Long: `Diagnose connectivity in both directions. The node dials its bootstrap peers and asks up to three peers to dial it back. The
+report ends with a verdict and a suggested fix. With --peer, test the path to one peer from both sides.
 
-When no node runs it makes a host with the node's configuration, and the settings given as flags, for as long as it takes.
-Exit code 5 when nobody can connect to the node, not even through a relay; causes have codes that 'p2pnode errors' explains.`,
+If no node is running, the command starts a temporary host with the node's configuration and any settings given as flags.
+The exit code is 5 if no peer can connect to the node, even through a relay. 'p2pnode errors' explains the code of each cause.`,
 		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			check := func() error {
@@ -51,9 +51,9 @@ Exit code 5 when nobody can connect to the node, not even through a relay; cause
 			})
 		},
 	}
-	c.Flags().StringVar(&about, "peer", "", "look at the way to this peer, from both sides; without a running node a multiaddr")
-	c.Flags().Var(&every, "every", "check again and again, with this pause")
-	c.Flags().Var((*nonEmpty)(&config), "config", "configuration file, when no node runs")
+	c.Flags().StringVar(&about, "peer", "", "test the path to this peer from both sides; must be a multiaddr if no node is running")
+	c.Flags().Var(&every, "every", "repeat the check at this interval")
+	c.Flags().Var((*nonEmpty)(&config), "config", "configuration file to use if no node is running")
 	c.Flags().AddFlagSet(hostFlags())
 	return c
 }
@@ -85,7 +85,7 @@ func (a *app) netcheck(ctx context.Context, c *cobra.Command, config, about stri
 		if e := explain(err, a); e.Code != node.CodeAPINotRunning || a.namedAPI() != "" || a.node != "" {
 			return node.Netcheck{}, err
 		}
-		a.note("no node answers: looking with a host of its own")
+		a.note("no node answers: checking with a temporary host")
 	}
 	cfg, err := a.loadConfig(config, c.Flags())
 	if err != nil {
@@ -101,9 +101,9 @@ func (a *app) netcheck(ctx context.Context, c *cobra.Command, config, about stri
 	}
 	found, err := node.NetcheckWithout(ctx, cfg, node.Options{Version: readVersion().Version}, info)
 	if locked := (*node.Error)(nil); errors.As(err, &locked) && locked.Code == node.CodeDataDirLocked {
-		hint := "its API does not answer: try again if it is starting or stopping, else start it with one"
+		hint := "the node's API is not responding: try again if the node is starting or stopping, or restart it with the API enabled"
 		if changed(c) {
-			hint = "a node runs here: ask it, without settings as flags: " + a.next("netcheck")
+			hint = "a node is already running here; omit the configuration flags to query it: " + a.next("netcheck")
 		}
 		return found, node.NewError(locked.Code, err, locked.Detail, hint)
 	}
@@ -148,14 +148,14 @@ func (a *app) showFindings(c node.Netcheck) {
 		a.printf("%-13s  %s\n", name, plain(fmt.Sprintf(format, args...)))
 	}
 	if c.Peer == nil {
-		line("udp", "%s", firstOf(c.UDP, "not known: no peer was dialled over it"))
-		line("tcp", "%s", firstOf(c.TCP, "not known: no peer was dialled over it"))
+		line("udp", "%s", firstOf(c.UDP, "unknown: no peer was dialled over UDP"))
+		line("tcp", "%s", firstOf(c.TCP, "unknown: no peer was dialled over TCP"))
 	}
 	line("router", "%s", routerLine(c.Router))
 	if c.Router.Forwards {
-		line("port mapping", "%s", firstOf(strings.Join(c.Router.Forwarded, " "), "the router could forward ports, and does not"))
+		line("port mapping", "%s", firstOf(strings.Join(c.Router.Forwarded, " "), "the gateway supports port mapping, but no port is mapped"))
 	} else {
-		line("port mapping", "none: no router offers it")
+		line("port mapping", "none: no gateway offers it")
 	}
 	name := "addresses"
 	for _, addr := range c.Addresses {
@@ -169,18 +169,18 @@ func (a *app) showFindings(c node.Netcheck) {
 	name = "relay"
 	for _, r := range c.Relays {
 		if r.Held {
-			line(name, "a place at %s", shortID(r.Peer))
+			line(name, "reservation at %s", shortID(r.Peer))
 		} else {
-			line(name, "no place at %s: %s", shortID(r.Peer), r.Why)
+			line(name, "no reservation at %s: %s", shortID(r.Peer), r.Why)
 		}
 		name = ""
 	}
 	if c.HolePunch.Tried > 0 {
-		line("hole punching", "worked with %d of %s", c.HolePunch.Worked, count(c.HolePunch.Tried, "peer"))
+		line("hole punching", "succeeded with %d of %s", c.HolePunch.Worked, count(c.HolePunch.Tried, "peer"))
 	}
 	a.showDials(c)
 	if c.Clock != nil {
-		line("clock", "%s against others", offset(c.Clock))
+		line("clock", "%s relative to peers", offset(c.Clock))
 	}
 }
 
@@ -216,16 +216,16 @@ func routerLine(r node.RouterCheck) string {
 	seen := strings.Join(r.SeenAs, ", ")
 	switch {
 	case seen == "":
-		return "not known: no peer of the Internet has seen this node"
+		return "unknown: no public peer has reported an observed address"
 	case !r.Before:
-		return "none: others see this node at its own address " + seen
+		return "none: peers observe this node at its own address " + seen
 	}
-	ports := "how it maps ports is not known yet"
+	ports := "the NAT's mapping behaviour is not known yet"
 	switch firstOf(r.UDPMapping, r.TCPMapping) {
 	case node.NATSame:
-		ports = "same port for every destination (holes can be punched)"
+		ports = "same port for every destination (hole punching is possible)"
 	case node.NATVaries:
-		ports = "another port for each destination (holes cannot be punched)"
+		ports = "different port for each destination (hole punching is not possible)"
 	}
-	return fmt.Sprintf("yes: others see this node at %s; %s", seen, ports)
+	return fmt.Sprintf("yes: peers observe this node at %s; %s", seen, ports)
 }

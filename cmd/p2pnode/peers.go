@@ -30,12 +30,12 @@ func (a *app) peersCommand() *cobra.Command {
 		})
 	}
 	flags := func(c *cobra.Command) *cobra.Command {
-		c.Flags().StringVar(&sort, "sort", "id", "order: id, rtt or age")
-		c.Flags().BoolVar(&full, "full", false, "show whole peer ids")
+		c.Flags().StringVar(&sort, "sort", "id", "sort order: id, rtt or age")
+		c.Flags().BoolVar(&full, "full", false, "show full peer IDs")
 		return c
 	}
 	ls := flags(&cobra.Command{Use: "ls", Short: "List the connected peers", Args: exactArgs(), RunE: run})
-	peers := parent("peers", "List the connected peers, connect to one, or disconnect", ls, a.peersConnectCommand(), a.peersDisconnectCommand())
+	peers := parent("peers", "List, connect and disconnect peers", ls, a.peersConnectCommand(), a.peersDisconnectCommand())
 	peers.RunE = run
 	return flags(peers)
 }
@@ -43,9 +43,9 @@ func (a *app) peersCommand() *cobra.Command {
 func (a *app) peersConnectCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "connect ADDR",
-		Short: "Connect to a peer, and say for each address why not",
-		Long: `Connect to a peer at once, however lately that failed. ADDR is a multiaddr that ends in /p2p/PEER-ID, or names a member,
-which is then tried at all addresses that are known of it. Of each that does not answer it says why.`,
+		Short: "Connect to a peer",
+		Long: `Connect to a peer now, ignoring any dial backoff. ADDR is a multiaddr that ends in /p2p/PEER-ID, or the name or ID of a member,
+in which case all of its known addresses are tried. If the connection fails, the error gives the reason for each address.`,
 		Args: exactArgs("ADDR"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.talk(c.Context(), connectTimeout, func(ctx context.Context, node *api.Client) error {
@@ -70,7 +70,7 @@ const connectTimeout = 20 * time.Second
 func (a *app) peersDisconnectCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "disconnect PEER",
-		Short: "Close the connections to a peer; the node may connect to it again by itself",
+		Short: "Close the connections to a peer; the node may reconnect automatically",
 		Args:  exactArgs("PEER"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {

@@ -17,9 +17,9 @@ func (a *app) pingCommand() *cobra.Command {
 	var times int
 	c := &cobra.Command{
 		Use:   "ping PEER",
-		Short: "Ping a peer, and see which way it answers",
-		Long: `Ping a peer once a second, and say of each answer which way it took: through a relay, or direct, over which transport and to
-which address. The node connects to the peer first if need be. Exit code 7 when no answer comes.`,
+		Short: "Ping a peer and show the path of each reply",
+		Long: `Ping a peer once per second. Each reply shows its path: the relay, or the transport and address of a direct connection. The node
+connects to the peer first if necessary. The exit code is 7 if no reply arrives.`,
 		Args: exactArgs("PEER"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if times < 1 {
@@ -30,7 +30,7 @@ which address. The node connects to the peer first if need be. Exit code 7 when 
 			})
 		},
 	}
-	c.Flags().IntVarP(&times, "count", "c", 3, "how many pings")
+	c.Flags().IntVarP(&times, "count", "c", 3, "number of pings to send")
 	return c
 }
 

@@ -33,7 +33,7 @@ func metricsPage(t *testing.T, p *page) {
 	p.block("A node serves these metrics in the Prometheus text format at `/metrics`, on its [API](api.md) and, without a token, at the address\n" +
 		"of `metrics.listen`. Many series appear only after their first event, so treat a missing counter as zero. The gauges of members and\n" +
 		"topics appear once the node is running. Label values are listed where the declaration of the metric fixes them.")
-	p.block("`/metrics` also includes what the Go runtime and the libraries register, such as `go_*` and `process_*`. Those are not listed here.")
+	p.block("`/metrics` also includes what the Go runtime and the libraries register, such as `go_*`, `process_*` and `libp2p_*`. Those are not listed here.")
 	rows := [][]string{{"Metric", "Type", "Labels", "Meaning"}}
 	all := declaredMetrics(t)
 	for _, name := range slices.Sorted(maps.Keys(all)) {

@@ -9,22 +9,22 @@ import (
 	"github.com/spf13/pflag"
 )
 
-const overview = `p2pnode: set a key or submit work on any node, and every node of the network agrees on it.
+const overview = `p2pnode: set a key or submit work on any node, and it replicates to every node of the network.
 
-  p2pnode testnet up -n 5                        try it: five nodes on this machine
+  p2pnode testnet up -n 5                        start five nodes on this machine
   p2pnode --node n1 state set hello world
   p2pnode --node n5 state get hello
-  p2pnode run --bootstrap ADDR                   run a node of your own
+  p2pnode run --bootstrap ADDR                   run a node and join a network
 
 Node      run  init  id  status  health  wait
 Network   peers  members  ping  netcheck
 Access    access ls|grant|revoke|forget
-State     state set|get|del|ls|watch|digest|export|import|verify
+State     state set|get|del|ls|watch|history|revert|info|digest|export|import|verify
 Work      work submit|ls|show|watch|cancel
 Testnet   testnet up|down|status|kill|restart|logs|exec
 Help      config show  errors  version  completion
 
-p2pnode COMMAND --help says more.
+Run 'p2pnode COMMAND --help' for details.
 `
 
 // Groups of commands, in the order of the help.
@@ -39,7 +39,7 @@ const (
 func (a *app) rootCommand() *cobra.Command {
 	root := &cobra.Command{
 		Use:           "p2pnode",
-		Short:         "Replicated, signed state and shared work between nodes that find each other",
+		Short:         "A peer-to-peer node with signed, replicated state and distributed work",
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Args:          knownSubcommand,
@@ -112,7 +112,7 @@ func knownSubcommand(c *cobra.Command, args []string) error {
 			names = append(names, sub.Name())
 		}
 	}
-	return usageError("no command %q%s", strings.TrimPrefix(c.CommandPath()+" ", "p2pnode ")+args[0], didYouMean(args[0], names))
+	return usageError("unknown command %q%s", strings.TrimPrefix(c.CommandPath()+" ", "p2pnode ")+args[0], didYouMean(args[0], names))
 }
 
 // exactArgs wants the arguments named, no more and no fewer.
@@ -127,9 +127,9 @@ func argsBetween(least int, names ...string) cobra.PositionalArgs {
 		empty := slices.Index(args, "")
 		switch {
 		case len(args) < least:
-			return usageError("%s is missing", strings.Join(names[len(args):least], " and "))
+			return usageError("missing %s", strings.Join(names[len(args):least], " and "))
 		case len(args) > len(names):
-			return usageError("%q is one argument too many", args[len(names)])
+			return usageError("unexpected argument %q", args[len(names)])
 		case empty >= 0 && names[empty] == "PEER":
 			return usageError("PEER is empty")
 		}
@@ -147,12 +147,12 @@ func flagError(c *cobra.Command, err error) error {
 	switch {
 	case errors.As(err, &unknown):
 		if short := unknown.GetSpecifiedShortnames(); short != "" {
-			return usageError("no flag -%s", unknown.GetSpecifiedName())
+			return usageError("unknown flag -%s", unknown.GetSpecifiedName())
 		}
 		var names []string
 		c.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, "--"+f.Name) })
 		name := "--" + unknown.GetSpecifiedName()
-		return usageError("no flag %s%s", name, didYouMean(name, names))
+		return usageError("unknown flag %s%s", name, didYouMean(name, names))
 	case errors.As(err, &value):
 		return usageError("--%s %q: %v", value.GetFlag().Name, value.GetValue(), value.Unwrap())
 	case errors.As(err, &missing):

@@ -20,12 +20,13 @@ func (a *app) runCommand() *cobra.Command {
 	var newList bool
 	c := &cobra.Command{
 		Use:   "run",
-		Short: "Run a node until Ctrl-C",
-		Long: `Run a node until Ctrl-C, SIGTERM or SIGHUP; it then tells the others that it leaves. A second Ctrl-C or SIGTERM stops it at once.
+		Short: "Run a node in the foreground",
+		Long: `Run a node until it receives SIGINT (Ctrl-C), SIGTERM or SIGHUP. The node then announces that it is leaving and exits. A second
+SIGINT or SIGTERM stops it immediately.
 
-A flag counts before the environment (P2PNODE_SECTION_KEY), that before config.toml, and that before the profile's
-defaults. A list given by flag replaces one from elsewhere. Without --bootstrap a node is the first of its network, or
-finds it on the local link.`,
+Flags override environment variables (P2PNODE_SECTION_KEY), which override config.toml, which overrides the profile's defaults.
+A list given by flags replaces the list from any other source. Without --bootstrap, the node starts a new network or, if mDNS
+is enabled, finds one on the local network.`,
 		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, err := a.loadConfig(config, c.Flags())
@@ -35,8 +36,8 @@ finds it on the local link.`,
 			return a.run(c.Context(), cfg, newList)
 		},
 	}
-	c.Flags().Var((*nonEmpty)(&config), "config", "configuration file (default: config.toml in its usual place, if it is there)")
-	c.Flags().BoolVar(&newList, "new-access-list", false, "begin with an empty access list if this authority has lost its own, or a part of it")
+	c.Flags().Var((*nonEmpty)(&config), "config", "configuration file (default: config.toml in the default location, if it exists)")
+	c.Flags().BoolVar(&newList, "new-access-list", false, "start with an empty access list if this authority has lost all or part of its own")
 	addConfigFlags(c.Flags())
 	return c
 }
@@ -44,23 +45,23 @@ finds it on the local link.`,
 // addConfigFlags adds the flags that are settings; configFlags says which. Without a flag the setting comes from
 // elsewhere, so none has a default here.
 func addConfigFlags(f *pflag.FlagSet) {
-	f.StringArray("bootstrap", nil, "multiaddr, with /p2p/, of a node to join through; may be repeated")
-	f.StringArray("listen", nil, "multiaddr to listen on; may be repeated")
-	f.StringArray("announce", nil, "multiaddr to tell others instead of those found; may be repeated")
-	f.StringArray("announce-add", nil, "multiaddr to tell others beside those found; may be repeated")
-	f.StringArray("no-announce", nil, "prefix of IP addresses that others are not told of, such as 10.0.0.0/8; may be repeated")
-	f.StringArray("authority", nil, "peer id of a node that says who may take part; may be repeated (default none: anybody)")
-	f.StringArray("topic", nil, "state topic to take part in; may be repeated (default main)")
-	f.String("name", "", "what others see in their tables (default: the host name)")
-	f.String("network", "", "network to be part of (default main)")
-	f.String("profile", "", "lan, wan or local (default lan)")
-	f.String("relay", "", "whether others may reach this node through relays: auto, only (nobody can reach it directly) or off")
-	f.Bool("relay-service", false, "relay connections between members: for a node that everybody can reach")
-	f.Bool("quiet-node", false, "cost as little as possible while idle, and notice failures later")
-	f.String("api", "", "where the API listens: unix:PATH, tcp://127.0.0.1:PORT, https://HOST:PORT or off")
-	f.String("metrics", "", "HOST:PORT where /metrics, /livez and /readyz are for anybody (default nowhere)")
-	f.String("log-level", "", "debug, info, warn or error (default info)")
-	f.String("log-format", "", "text or json (default text)")
+	f.StringArray("bootstrap", nil, "multiaddr, with /p2p/, of a node to join through (repeatable)")
+	f.StringArray("listen", nil, "multiaddr to listen on (repeatable)")
+	f.StringArray("announce", nil, "multiaddr to advertise instead of the detected addresses (repeatable)")
+	f.StringArray("announce-add", nil, "multiaddr to advertise in addition to the detected addresses (repeatable)")
+	f.StringArray("no-announce", nil, "IP prefix that is never advertised, such as 10.0.0.0/8 (repeatable)")
+	f.StringArray("authority", nil, "peer ID of a node that manages the access list (repeatable; default none: the network is open)")
+	f.StringArray("topic", nil, "state topic to join (repeatable; default main)")
+	f.String("name", "", "node name shown to other members (default: the host name)")
+	f.String("network", "", "name of the network to join (default main)")
+	f.String("profile", "", "set of defaults: lan, wan or local (default lan)")
+	f.String("relay", "", "whether peers may reach this node through relays: auto, only (it is not directly reachable) or off")
+	f.Bool("relay-service", false, "act as a relay for other members; the node must be publicly reachable")
+	f.Bool("quiet-node", false, "minimise idle traffic at the cost of slower failure detection")
+	f.String("api", "", "API listen address: unix:PATH, tcp://127.0.0.1:PORT, https://HOST:PORT or off")
+	f.String("metrics", "", "HOST:PORT that serves /metrics, /livez and /readyz without a token (default: disabled)")
+	f.String("log-level", "", "log level: debug, info, warn or error (default info)")
+	f.String("log-format", "", "log format: text or json (default text)")
 }
 
 // run runs a node and its API until ctx ends, and then until the node has left.
@@ -96,7 +97,7 @@ func (a *app) run(ctx context.Context, cfg node.Config, newList bool) error {
 	})
 	g.Go(func() error { return serve(ctx) })
 	g.Go(func() error {
-		a.narrate(ctx, n, cfg.API.Listen, began)
+		a.reportRun(ctx, n, cfg.API.Listen, began)
 		return nil
 	})
 	g.Go(func() error {

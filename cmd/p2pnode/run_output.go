@@ -15,9 +15,9 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-// narrate tells of the life of a running node: what it is, when it has joined, every change of a member's status, and
-// that it leaves. Messages by the packet are the log's.
-func (a *app) narrate(ctx context.Context, n *node.Node, apiAddr string, began time.Time) {
+// reportRun prints the progress of a running node: its banner, when it has joined, every change of a member's status, and that
+// it is leaving. Finer detail goes to the log.
+func (a *app) reportRun(ctx context.Context, n *node.Node, apiAddr string, began time.Time) {
 	if !a.quiet {
 		a.showBanner(n.Info(), apiAddr)
 	}
@@ -33,7 +33,7 @@ func (a *app) narrate(ctx context.Context, n *node.Node, apiAddr string, began t
 	}
 	<-ctx.Done()
 	if !a.quiet && !a.json {
-		a.printf("leaving… (press Ctrl-C again to stop at once)\n")
+		a.printf("leaving… (press Ctrl-C again to stop immediately)\n")
 	}
 }
 
@@ -78,7 +78,7 @@ func (a *app) showBanner(info node.Info, apiAddr string) {
 	}
 	made := ""
 	if info.NewKey {
-		made = " (new identity made)"
+		made = " (new identity created)"
 	}
 	line("data", "%s%s", info.Home, made)
 	line("api", "%s", apiAddr)
@@ -138,10 +138,10 @@ func (a *app) showReady(ctx context.Context, n *node.Node, began time.Time) (joi
 	case joined:
 		a.showJoined(s, began)
 	case hindered:
-		a.printf("not joined yet: %s; trying on\n", plain(why.Detail))
+		a.printf("not joined yet: %s; retrying\n", plain(why.Detail))
 		a.note("p2pnode: hint: %s", plain(why.Hint))
 	case s.Bootstrap.Wanted > 0:
-		a.printf("not joined yet: no sync with a peer; trying on\n")
+		a.printf("not joined yet: no sync with a peer; retrying\n")
 	}
 	a.printf("ready\n")
 	return joined
@@ -198,7 +198,7 @@ type memberLine struct {
 
 func (a *app) showTransitions(ctx context.Context, n *node.Node) {
 	self := n.Info().ID
-	var lines sparing
+	var lines logLimiter
 	for t, err := range n.Replica().WatchMembers(ctx) {
 		if err != nil {
 			return // the node ends, or says why in its log
@@ -206,7 +206,7 @@ func (a *app) showTransitions(ctx context.Context, n *node.Node) {
 		switch {
 		case a.quiet || t.ID == self:
 		case t.ID == "":
-			a.warn("some changes of members were missed", "p2pnode members")
+			a.warn("some membership changes were missed", "p2pnode members")
 		case a.json:
 			_ = a.writeJSON(newMemberLine(t))
 		default:
@@ -216,10 +216,10 @@ func (a *app) showTransitions(ctx context.Context, n *node.Node) {
 }
 
 // showTransition tells of a member, unless too many came to the same: anybody can make an open network's members.
-func (a *app) showTransition(t replica.Transition, lines *sparing) {
+func (a *app) showTransition(t replica.Transition, lines *logLimiter) {
 	ok, leftOut := lines.allow(t.To, t.At)
 	if leftOut > 0 {
-		a.printf("%s like the next one left out; who is there now: p2pnode members\n", count(leftOut, "change"))
+		a.printf("%s like the next one suppressed; for the current list, run 'p2pnode members'\n", count(leftOut, "change"))
 	}
 	if ok {
 		l := newMemberLine(t)

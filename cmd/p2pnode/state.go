@@ -37,16 +37,16 @@ func (a *app) checkTilde(c *cobra.Command, args []string) error {
 		return nil
 	}
 	meant := shellWord("~/" + rest)
-	detail, hint := "the key begins with this user's home directory, as when the shell has replaced a ~", "write it in quotes: "+meant
+	detail, hint := "the key begins with your home directory; the shell probably expanded a ~", "quote the key: "+meant
 	if c.Name() == "set" {
-		return node.NewError(node.CodeBadUsage, nil, detail, hint+"; or write -- before the key if it is meant")
+		return node.NewError(node.CodeBadUsage, nil, detail, hint+"; if the path is intended, put -- before the key")
 	}
 	a.warn(detail, hint)
 	return nil
 }
 
 func (a *app) topicFlag(f *pflag.FlagSet) {
-	f.Var((*nonEmpty)(&a.topic), "topic", "state topic (default: the first one the node is on)")
+	f.Var((*nonEmpty)(&a.topic), "topic", "state topic (default: the node's first topic)")
 }
 
 // names knows what people call the members. It is a courtesy: without an answer, or for a stranger, there is the id.
@@ -80,7 +80,7 @@ func (n *names) of(ctx context.Context, id string) string {
 func ifVersion(f *pflag.FlagSet, version uint64, absent bool) (*uint64, error) {
 	switch {
 	case absent && f.Changed("if-version"):
-		return nil, usageError("--if-absent and --if-version exclude each other")
+		return nil, usageError("--if-absent and --if-version are mutually exclusive")
 	case absent:
 		return new(uint64), nil
 	case f.Changed("if-version"):

@@ -14,7 +14,7 @@ func (a *app) stateDelCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "del KEY",
 		Short: "Delete a key",
-		Long:  "Delete a key. A tombstone takes its place for a while, so that the deletion reaches nodes that are away.",
+		Long:  "Delete a key. A tombstone replaces it for state.tombstone_ttl, so that the deletion also reaches nodes that are offline.",
 		Args:  exactArgs("KEY"),
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if err := checkWait(o.Wait); err != nil {
@@ -37,7 +37,7 @@ func (a *app) stateDelCommand() *cobra.Command {
 			})
 		},
 	}
-	c.Flags().Uint64Var(&version, "if-version", 0, "only when the key is at this version")
-	c.Flags().StringVar(&o.Wait, "wait", "", "wait until so many other members have it, a number or all")
+	c.Flags().Uint64Var(&version, "if-version", 0, "delete only if the key is at this version")
+	c.Flags().StringVar(&o.Wait, "wait", "", "wait until this many other members have the change: a number, or all")
 	return c
 }

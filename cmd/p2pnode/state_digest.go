@@ -13,7 +13,7 @@ func (a *app) stateDigestCommand() *cobra.Command {
 	var all bool
 	c := &cobra.Command{
 		Use:   "digest",
-		Short: "Show the fingerprint of the state; nodes that agree have the same",
+		Short: "Show the state digest, which is equal on nodes that have converged",
 		Args:  exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
@@ -39,7 +39,7 @@ func (a *app) stateDigestCommand() *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVar(&all, "all", false, "ask every live member for its own")
+	c.Flags().BoolVar(&all, "all", false, "query every live member and compare the digests")
 	return c
 }
 

@@ -20,17 +20,18 @@ func (a *app) stateExportCommand() *cobra.Command {
 	var file string
 	c := &cobra.Command{
 		Use:   "export [PREFIX]",
-		Short: "Write every owner's signed state, one a line",
-		Long: `Write the state of every owner that the node holds, as the owner signed it: NDJSON with a head, one line for each owner and
-topic, and a last line that shows that nothing was cut. 'p2pnode state verify' checks it anywhere, without a node, and 'p2pnode
-state import' takes it in at a node of the same network. It is the backup of a network's state.
+		Short: "Export the signed state of every owner",
+		Long: `Export the signed state of every owner that the node holds, for example as a backup. The format is NDJSON: a header, one line
+for each owner and topic, and a trailer that reveals truncation. 'p2pnode state verify' checks an export offline, and 'p2pnode
+state import' loads it into a node of the same network.
 
-An owner signs all of its state at once, so a part of it could not be checked. PREFIX therefore chooses owners: those that have
-a key under it, deleted ones included, with all their keys. --topic exports that topic, and of members the owners that it needs.
+An owner signs its state as a whole, so a part of it cannot be verified. PREFIX therefore selects owners, not keys: an owner
+that has a key or a tombstone under PREFIX is exported with all its keys. With --topic, the export holds that topic and the
+state of its owners on the topic members.
 
-Left out are owners that were silent for long when this node started: it holds their state back until it hears of them again.
+Owners that had been silent for a long time when this node started are omitted until the node hears from them again.
 
-With -o the file is replaced once the export is whole; before that it is as it was.`,
+With -o, the file is replaced only after the export is complete.`,
 		Args: argsBetween(0, "PREFIX"),
 		RunE: func(c *cobra.Command, args []string) error {
 			var prefix string
@@ -82,7 +83,7 @@ func fileError(path string, err error) error {
 	var where *fs.PathError
 	switch {
 	case errors.Is(err, syscall.ENOSPC):
-		return node.NewError(node.CodeDiskFull, err, "no space left to write "+plain(path), "what was there before is unchanged")
+		return node.NewError(node.CodeDiskFull, err, "no space left to write "+plain(path), "the existing file is unchanged")
 	case errors.As(err, &where):
 		return usageError("cannot write %s: %v", plain(path), where.Err)
 	}
@@ -93,7 +94,7 @@ func fileError(path string, err error) error {
 func (a *app) verifyExport(in io.Reader, name, network string) error {
 	r, err := api.NewExportReader(in)
 	if bad := (*api.LineError)(nil); errors.As(err, &bad) {
-		return node.NewError(node.CodeNotVerified, err, plain(name)+": "+bad.Error(), "'p2pnode state export' writes an export")
+		return node.NewError(node.CodeNotVerified, err, plain(name)+": "+bad.Error(), "create an export with 'p2pnode state export'")
 	}
 	if err != nil {
 		return usageError("%v", err)
@@ -154,11 +155,11 @@ func (a *app) showExport(name string, sum exportSummary) error {
 			return err
 		}
 	case !a.quiet:
-		a.printf("%s verified, as signed for network %s: %s\n", count(sum.Owners, "line"), plain(sum.Network), perTopic(sum.Topics))
+		a.printf("%s verified for network %s: %s\n", count(sum.Owners, "line"), plain(sum.Network), perTopic(sum.Topics))
 	}
 	if sum.Bad > 0 {
-		return node.NewError(node.CodeNotVerified, nil, fmt.Sprintf("%s: %s not hold", plain(name), plural(sum.Bad, "line does", "lines do")),
-			"'p2pnode state import' leaves them out and takes the others")
+		return node.NewError(node.CodeNotVerified, nil, fmt.Sprintf("%s: %s failed verification", plain(name), count(sum.Bad, "line")),
+			"'p2pnode state import' skips these lines and imports the rest")
 	}
 	return nil
 }

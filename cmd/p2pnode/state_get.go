@@ -17,23 +17,23 @@ func (a *app) stateGetCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "get KEY",
 		Short: "Read a key",
-		Long: `Read a key. The value is written with a line end; --raw writes exactly its bytes.
+		Long: `Print the value of a key, followed by a newline. With --raw, print exactly the bytes of the value.
 
---proof writes one JSON document instead: the entry, or the tombstone of a deleted key, with all that shows that its owner
-signed it. 'p2pnode state verify' checks it anywhere, without a node.
+With --proof, print a JSON document that proves that the owner signed the entry, or the tombstone of a deleted key. 'p2pnode
+state verify' checks the proof offline.
 
---at reads an earlier version, one of those that 'p2pnode state history' lists.`,
+With --at, print one of the earlier versions that 'p2pnode state history' lists.`,
 		Args: exactArgs("KEY"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if proof && raw {
-				return usageError("--proof and --raw exclude each other")
+				return usageError("--proof and --raw are mutually exclusive")
 			}
 			past := c.Flags().Changed("at")
 			switch {
 			case past && proof:
-				return usageError("--proof and --at exclude each other")
+				return usageError("--proof and --at are mutually exclusive")
 			case past && at == 0:
-				return usageError("--at 0: versions count from 1")
+				return usageError("--at 0: versions start at 1")
 			}
 			return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
 				if proof {
@@ -55,10 +55,10 @@ signed it. 'p2pnode state verify' checks it anywhere, without a node.
 			})
 		},
 	}
-	c.Flags().BoolVar(&raw, "raw", false, "write exactly the value's bytes")
-	c.Flags().BoolVar(&proof, "proof", false, "write a proof that its owner signed it, as JSON")
+	c.Flags().BoolVar(&raw, "raw", false, "print exactly the bytes of the value, without a newline")
+	c.Flags().BoolVar(&proof, "proof", false, "print a JSON proof that the owner signed the entry")
 	c.Flags().Uint64Var(&at, "at", 0, "read the key as it was at this version")
-	c.Flags().Var((*nonEmpty)(&owner), "owner", "read this peer's own entry, not the winner of all: its name, id, or an ending of the id")
+	c.Flags().Var((*nonEmpty)(&owner), "owner", "read this owner's entry instead of the merged value: a name, peer ID or ID suffix")
 	return c
 }
 
@@ -72,8 +72,8 @@ func (a *app) showValue(v api.Value, raw bool) error {
 	}
 	text := string(v.Value)
 	if a.terminal() && strings.ContainsFunc(text, func(r rune) bool { return r != '\n' && r != '\t' && unprintable(r) }) {
-		return node.NewError(node.CodeBadUsage, nil, "the value of "+plain(v.Key)+" is "+size(len(v.Value))+" that a terminal can't show",
-			"write it to a file with --raw, or see it as base64 with --json")
+		return node.NewError(node.CodeBadUsage, nil, "the value of "+plain(v.Key)+" is "+size(len(v.Value))+" of data that a terminal cannot display",
+			"redirect --raw to a file, or use --json to see it as base64")
 	}
 	a.printf("%s\n", text)
 	return nil

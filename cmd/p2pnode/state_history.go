@@ -15,12 +15,12 @@ func (a *app) stateHistoryCommand() *cobra.Command {
 	var owner string
 	c := &cobra.Command{
 		Use:   "history KEY",
-		Short: "List what stood under a key",
-		Long: `List what is known to have stood under a key, newest first: what stands now, what other nodes wrote and lost, and what was
-replaced or deleted since this node started. It remembers the newest values of each key, as many as state.history in config.toml
-says, in memory: a restart ends that.
+		Short: "List the known versions of a key",
+		Long: `List the known versions of a key, newest first: the current value, values of other nodes that lost a conflict, and values that
+were replaced or deleted since this node started. The node keeps up to state.history earlier values of each key. The history is
+held in memory and is lost on restart.
 
-'p2pnode state get KEY --at VERSION' reads one, 'p2pnode state revert KEY VERSION' brings it back.`,
+'p2pnode state get KEY --at VERSION' reads a version, and 'p2pnode state revert KEY VERSION' restores it.`,
 		Args: exactArgs("KEY"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
@@ -32,7 +32,7 @@ says, in memory: a restart ends that.
 			})
 		},
 	}
-	c.Flags().Var((*nonEmpty)(&owner), "owner", "of a key that is its writer's alone: whose, by name, id, or an ending of the id")
+	c.Flags().Var((*nonEmpty)(&owner), "owner", "for a per-owner key such as ~/role, the owner: a name, peer ID or ID suffix")
 	return c
 }
 
@@ -69,7 +69,7 @@ func (a *app) showVersions(ctx context.Context, versions api.Versions, who *name
 		return err
 	}
 	if versions.Cut {
-		a.note("older versions are not remembered")
+		a.note("older versions are no longer stored")
 	}
 	return nil
 }
@@ -80,9 +80,9 @@ func (a *app) stateRevertCommand() *cobra.Command {
 	var version uint64
 	c := &cobra.Command{
 		Use:   "revert KEY VERSION",
-		Short: "Set a key to what it was at an earlier version",
-		Long: `Set a key to what it was at an earlier version, one of those that 'p2pnode state history KEY' lists. That makes a new version:
-nothing is undone, and the history goes on.`,
+		Short: "Restore an earlier value of a key",
+		Long: `Set a key to the value that it had at one of the versions that 'p2pnode state history KEY' lists. This writes a new version and
+does not remove any version from the history.`,
 		Args: exactArgs("KEY", "VERSION"),
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if err := checkWait(o.Wait); err != nil {
@@ -90,7 +90,7 @@ nothing is undone, and the history goes on.`,
 			}
 			to, err := strconv.ParseUint(args[1], 10, 64)
 			if err != nil || to == 0 {
-				return usageError("VERSION %q: must be a number from 1 on", args[1])
+				return usageError("VERSION %q: must be a positive integer", args[1])
 			}
 			if o.IfVersion, err = ifVersion(c.Flags(), version, false); err != nil {
 				return err
@@ -107,7 +107,7 @@ nothing is undone, and the history goes on.`,
 	}
 	f := c.Flags()
 	f.Var(&ttl, "ttl", "delete the key after this time, such as 1h")
-	f.Uint64Var(&version, "if-version", 0, "only when the key is at this version")
-	f.StringVar(&o.Wait, "wait", "", "wait until so many other members have it, a number or all")
+	f.Uint64Var(&version, "if-version", 0, "write only if the key is at this version")
+	f.StringVar(&o.Wait, "wait", "", "wait until this many other members have the change: a number, or all")
 	return c
 }

@@ -21,27 +21,26 @@ func (a *app) stateImportCommand() *cobra.Command {
 	var o replica.AdoptOptions
 	c := &cobra.Command{
 		Use:   "import FILE|-",
-		Short: "Take in an export",
-		Long: `Read what 'p2pnode state export' wrote, from a file or, with -, from standard input, at a node of the same network.
+		Short: "Import an export file",
+		Long: `Import the output of 'p2pnode state export' into a node of the same network. Use - to read standard input.
 
-A plain import verifies each line and applies it like an update from a peer: newer state stays, and a second import changes
-nothing. The keys still belong to their old owners, and are dropped once those have been silent for membership.forget_after.
+A plain import verifies each line and applies it like an update from a peer: newer state is kept, and a second import changes
+nothing. The keys still belong to their original owners, and are dropped once those have been silent for
+membership.forget_after.
 
---adopt restores a backup of any age: this node writes the shared keys as its own, and also the keys under ~/ and work/ that
-its identity signed. Deleted and expired keys stay gone. Where the network holds a value or a deletion that may be newer, that
-stays and the key is listed. If a line is damaged, a write rule forbids a key or the keys exceed this node's quota, nothing is
-written; --prefix divides the keys among several nodes.
+With --adopt, restore a backup of any age: this node writes the shared keys as its own, and also the keys under ~/ and work/
+that its identity signed. Deleted and expired keys are not restored. If the network holds a value or a deletion that may be
+newer, it is kept and the key is listed. Nothing is written if a line is damaged, a write rule forbids a key, or the keys
+exceed this node's quota. Use --prefix to divide the keys among several nodes.
 
---dry-run changes nothing and reports what would happen.
-
-Exit code 5 when a line was not taken in. With exit code 0 or 5, what is reported as imported is on this node's disk.`,
+The exit code is 5 if a line was not imported. With exit code 0 or 5, everything reported as imported is on this node's disk.`,
 		Args: exactArgs("FILE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if a.topic != "" {
-				return usageError("--topic does not go with import: it takes the topics that the file holds")
+				return usageError("--topic cannot be used with import: the file determines the topics")
 			}
 			if o.Prefix != "" && !adopt {
-				return usageError("--prefix needs --adopt: a plain import takes each owner's state as a whole")
+				return usageError("--prefix needs --adopt: a plain import applies each owner's state as a whole")
 			}
 			in, name, err := a.open(args[0])
 			if err != nil {
@@ -65,9 +64,9 @@ Exit code 5 when a line was not taken in. With exit code 0 or 5, what is reporte
 			})
 		},
 	}
-	c.Flags().BoolVar(&adopt, "adopt", false, "write the export's shared keys as this node's own, whatever their age")
-	c.Flags().StringVar(&o.Prefix, "prefix", "", "with --adopt: only the keys that begin with this")
-	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "change nothing, only say what would happen")
+	c.Flags().BoolVar(&adopt, "adopt", false, "write the export's shared keys as this node's own, regardless of their age")
+	c.Flags().StringVar(&o.Prefix, "prefix", "", "with --adopt, import only the keys with this prefix")
+	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "report what would happen without changing anything")
 	return c
 }
 
@@ -83,7 +82,7 @@ func (a *app) showImport(name string, r api.ImportReport) error {
 		return nil
 	}
 	n := len(r.Problems) + r.Omitted
-	return node.NewError(node.CodeImportIncomplete, nil, fmt.Sprintf("%s: %s not taken in", plain(name), plural(n, "line was", "lines were")), "")
+	return node.NewError(node.CodeImportIncomplete, nil, fmt.Sprintf("%s: %s not imported", plain(name), plural(n, "line was", "lines were")), "")
 }
 
 func (a *app) showImportLines(name string, r api.ImportReport) {
@@ -132,7 +131,7 @@ func (a *app) showAdopted(r *api.AdoptReport, dryRun bool) {
 	}
 	a.printf("%s %s", did, count(r.Written, "key"))
 	a.endCounts([]namedCount{
-		{r.Unchanged, "owned already"}, {r.Kept, "newer in the network"}, {r.Deleted, "deleted as in the export"},
+		{r.Unchanged, "already owned"}, {r.Kept, "newer in the network"}, {r.Deleted, "deleted as in the export"},
 		{r.Gone, "deleted or expired before the import"}, {r.Skipped, "skipped (~/ and work/ of other nodes)"},
 	})
 }
@@ -142,7 +141,7 @@ func (a *app) showImported(r api.ImportReport) {
 	if r.DryRun {
 		did = "would import"
 	}
-	a.printf("%s %s, %d held already", did, plural(r.Applied, "state", "states"), r.Stale)
+	a.printf("%s %s, %d already present", did, plural(r.Applied, "state", "states"), r.Stale)
 	a.endCounts([]namedCount{
 		{r.Forgotten, "forgotten"}, {r.OwnerUnknown, "of unknown owners"}, {r.OwnChanged, "of this node itself, changed since"},
 		{r.Refused, "refused"}, {r.UnknownTopic, "of other topics"}, {r.Bad, "bad"},

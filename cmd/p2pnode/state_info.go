@@ -12,7 +12,7 @@ import (
 func (a *app) stateInfoCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "info",
-		Short: "Sum up what this node holds of each topic",
+		Short: "Summarise the state of each topic on this node",
 		Args:  exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {

@@ -17,9 +17,9 @@ func (a *app) stateLsCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "ls [PREFIX]",
 		Short: "List keys",
-		Long: `List keys. If any of them has a time to live, the column EXPIRES shows how much of it is left.
+		Long: `List keys. If any key has a time to live, the EXPIRES column shows the remaining time.
 
-An owner shown as "a via b" means that a wrote the key and b adopted it when a was gone.`,
+An owner shown as "a via b" means that a wrote the key and b adopted it after a died or left.`,
 		Args: argsBetween(0, "PREFIX"),
 		RunE: func(c *cobra.Command, args []string) error {
 			order, ok := entryOrders[sort]
@@ -51,11 +51,11 @@ An owner shown as "a via b" means that a wrote the key and b adopted it when a w
 			})
 		},
 	}
-	c.Flags().Var((*nonEmpty)(&o.Owner), "owner", "only this peer's entries: its name, id, or an ending of the id")
-	c.Flags().BoolVar(&o.Tombstones, "tombstones", false, "list deleted keys too, while they are remembered")
-	c.Flags().BoolVar(&o.LiveOwners, "live", false, "only keys whose writer is alive or suspect, not dead or left")
-	c.Flags().BoolVar(&o.AtRisk, "at-risk", false, "only shared keys that will be lost: their writer is gone and no node has adopted them")
-	c.Flags().StringVar(&sort, "sort", "key", "order: key, updated (newest first) or size (largest first)")
+	c.Flags().Var((*nonEmpty)(&o.Owner), "owner", "list only this owner's entries: a name, peer ID or ID suffix")
+	c.Flags().BoolVar(&o.Tombstones, "tombstones", false, "include deleted keys whose tombstones are still stored")
+	c.Flags().BoolVar(&o.LiveOwners, "live", false, "list only keys whose writer is alive or suspect")
+	c.Flags().BoolVar(&o.AtRisk, "at-risk", false, "list only shared keys that will be lost because their writer is gone and no node has adopted them")
+	c.Flags().StringVar(&sort, "sort", "key", "sort order: key, updated (newest first) or size (largest first)")
 	return c
 }
 

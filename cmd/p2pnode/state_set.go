@@ -27,13 +27,13 @@ func (a *app) stateSetCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "set KEY VALUE|-",
 		Short: "Set a key",
-		Long: `Set a key to a value, which - reads from standard input and --file from a file, byte by byte.
+		Long: `Set a key to a value. Use - to read the value from standard input, or --file to read it from a file; the bytes are stored as is.
 
-The command returns when this node has stored the change; the others get it by themselves. --wait makes it wait for them.
---if-version and --if-absent are checked on this node: they are no consensus.
+The command returns once this node has stored the change, which then replicates in the background. Use --wait to wait for other
+members. --if-version and --if-absent are checked against this node's copy only; they do not provide consensus.
 
-Only this node writes its keys that begin with ~/, and any node may set others. Write them in quotes, as in '~/role': the shell
-would put your home directory there.`,
+Keys that begin with ~/ belong to this node, and no other node can write them. All other keys are shared. Quote such a key, as
+in '~/role', so that the shell does not expand the ~.`,
 		Args: func(c *cobra.Command, args []string) error {
 			if c.Flags().Changed("file") {
 				return exactArgs("KEY")(c, args)
@@ -64,10 +64,10 @@ would put your home directory there.`,
 	f := c.Flags()
 	f.Var((*nonEmpty)(&file), "file", "read the value from this file")
 	f.Var(&ttl, "ttl", "delete the key after this time, such as 1h")
-	f.Uint64Var(&version, "if-version", 0, "only when the key is at this version")
-	f.BoolVar(&absent, "if-absent", false, "only when the key does not exist")
-	f.StringVar(&o.Wait, "wait", "", "wait until so many other members have it, a number or all")
-	f.StringVar(&o.ContentType, "content-type", "", "media type kept with the value (default: text/plain for text)")
+	f.Uint64Var(&version, "if-version", 0, "write only if the key is at this version")
+	f.BoolVar(&absent, "if-absent", false, "write only if the key does not exist")
+	f.StringVar(&o.Wait, "wait", "", "wait until this many other members have the change: a number, or all")
+	f.StringVar(&o.ContentType, "content-type", "", "media type stored with the value (default: text/plain for text)")
 	return c
 }
 
@@ -112,7 +112,7 @@ func readBounded(r io.Reader, name string) ([]byte, error) {
 		has = "more than " + size(maxInput)
 	}
 	return nil, node.NewError(node.CodeValueTooLarge, nil, fmt.Sprintf("value is %s, the limit is %s", has, size(wire.MaxValue)),
-		"store it elsewhere and put its hash here")
+		"store the data elsewhere and set the key to its hash")
 }
 
 // write bounds a write by --timeout. With --wait the node itself gives up in time, so that its answer can tell how far

@@ -21,18 +21,17 @@ func (a *app) stateVerifyCommand() *cobra.Command {
 	var want origin
 	c := &cobra.Command{
 		Use:   "verify FILE|-",
-		Short: "Check a proof or an export, without a node",
-		Long: `Check what 'p2pnode state get KEY --proof' or 'p2pnode state export' wrote, from a file or, with -, from standard input. It
-asks no node.
+		Short: "Verify a proof or an export offline",
+		Long: `Verify the output of 'p2pnode state get KEY --proof' or 'p2pnode state export'. Use - to read standard input. No node is needed.
 
-A proof shows that its owner signed this entry for one network and topic. It does not show what the owner signed later: the
-key may have another value by now, or be deleted. Whoever made the proof chose its owner, network and topic: --owner,
---network and --topic tell which ones you mean.
+A proof shows that an owner signed an entry for one network and topic. It does not show that the entry is current: the key may
+have been changed or deleted since. The creator of a proof chooses its owner, network and topic, so use --owner, --network and
+--topic to require the ones that you expect.
 
-Of an export every line is checked by itself: that its owner signed exactly this state for the network. Each line that does
-not hold is told with its number, and so is a missing end. --network tells which network you mean.
+Each line of an export is verified separately, to check that its owner signed exactly that state for the network. Lines that
+fail are reported by number, and so is a missing trailer. Use --network to require a network.
 
-Exit code 5 when the proof or a line of the export does not hold or is not what you mean, 2 when the file is neither.`,
+The exit code is 5 if verification fails or a requirement is not met, and 2 if the file is neither a proof nor an export.`,
 		Args: exactArgs("FILE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := want.check(c.Flags()); err != nil {
@@ -46,7 +45,7 @@ Exit code 5 when the proof or a line of the export does not hold or is not what 
 			text := bufio.NewReader(in)
 			if api.IsExport(text) {
 				if want.owner != "" || want.topic != "" {
-					return usageError("%s is an export: --owner and --topic are for a proof", plain(name))
+					return usageError("%s is an export: --owner and --topic apply only to a proof", plain(name))
 				}
 				return a.verifyExport(text, name, want.network)
 			}
@@ -56,7 +55,7 @@ Exit code 5 when the proof or a line of the export does not hold or is not what 
 			}
 			v, err := p.Verify()
 			if err != nil {
-				return node.NewError(node.CodeNotVerified, err, "the proof does not hold: "+err.Error(), "")
+				return node.NewError(node.CodeNotVerified, err, "the proof failed verification: "+err.Error(), "")
 			}
 			if err := want.compare(v); err != nil {
 				return err
@@ -65,9 +64,9 @@ Exit code 5 when the proof or a line of the export does not hold or is not what 
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&want.owner, "owner", "", "the owner that must have signed it: a whole peer id")
-	f.StringVar(&want.network, "network", "", "the network that it must be signed for")
-	f.StringVar(&want.topic, "topic", "", "the state topic that it must be signed for")
+	f.StringVar(&want.owner, "owner", "", "require this signer, given as a full peer ID")
+	f.StringVar(&want.network, "network", "", "require this network")
+	f.StringVar(&want.topic, "topic", "", "require this state topic")
 	return c
 }
 
@@ -82,7 +81,7 @@ func (o *origin) check(f *pflag.FlagSet) error {
 			_, err = replica.OwnerOf(id)
 		}
 		if err != nil {
-			return usageError("--owner %q: must be a whole peer id, such as 12D3KooW…: no node is asked for names", plain(o.owner))
+			return usageError("--owner %q: must be a full peer ID, such as 12D3KooW…, because names cannot be resolved offline", plain(o.owner))
 		}
 		o.owner = id.String()
 	}
@@ -106,13 +105,13 @@ func (o *origin) compare(v api.Verified) error {
 		{"owner", o.owner, v.Owner}, {"network", o.network, v.Network}, {"topic", o.topic, v.Topic},
 	} {
 		if c.want != "" && c.want != c.have {
-			others = append(others, fmt.Sprintf("of %s %s, not %s", c.what, c.have, c.want))
+			others = append(others, fmt.Sprintf("for %s %s, not %s", c.what, c.have, c.want))
 		}
 	}
 	if len(others) == 0 {
 		return nil
 	}
-	return node.NewError(node.CodeNotVerified, nil, "the proof holds, but it is "+strings.Join(others, "; "), "")
+	return node.NewError(node.CodeNotVerified, nil, "the proof is valid, but it is "+strings.Join(others, "; "), "")
 }
 
 // open opens a file, or standard input for "-", and says how to call it.
@@ -135,8 +134,8 @@ func readProof(in io.Reader, name string) (api.Proof, error) {
 	}
 	p, err := api.ParseProof(text)
 	if err != nil {
-		return api.Proof{}, node.NewError(node.CodeBadProof, err, plain(name)+" is no proof: "+err.Error(),
-			"'p2pnode state get KEY --proof' writes one")
+		return api.Proof{}, node.NewError(node.CodeBadProof, err, plain(name)+" is not a proof: "+err.Error(),
+			"create a proof with 'p2pnode state get KEY --proof'")
 	}
 	return p, nil
 }

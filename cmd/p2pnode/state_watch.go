@@ -20,12 +20,12 @@ func (a *app) stateWatchCommand() *cobra.Command {
 	var initial bool
 	c := &cobra.Command{
 		Use:   "watch [PREFIX] [-- CMD ARG...]",
-		Short: "Tell every change of keys, until Ctrl-C",
-		Long: `Tell every change of keys, until Ctrl-C.
+		Short: "Print changes to keys as they happen",
+		Long: `Print every change to the keys under PREFIX until interrupted.
 
-With CMD it runs once a change, one after another, with P2PNODE_EVENT (put, del or lost), P2PNODE_KEY, P2PNODE_VERSION and
-P2PNODE_OWNER in its environment and the value on its standard input. Changes meanwhile wait; if too many do, P2PNODE_EVENT
-is gap once, and what is there comes again.`,
+With CMD, run the command once for each change, one at a time. It receives the value on standard input, and P2PNODE_EVENT (put,
+del or lost), P2PNODE_KEY, P2PNODE_VERSION and P2PNODE_OWNER in its environment. Changes are queued while it runs. If the queue
+overflows, the command runs once with P2PNODE_EVENT=gap, and then once for each current key.`,
 		Args: func(c *cobra.Command, args []string) error {
 			if dash := c.ArgsLenAtDash(); dash >= 0 {
 				if dash == len(args) {
@@ -65,8 +65,8 @@ is gap once, and what is there comes again.`,
 			})
 		},
 	}
-	c.Flags().Uint64Var(&since, "since", 0, "resume behind the event of this number, as --json shows it")
-	c.Flags().BoolVar(&initial, "initial", false, "begin with the keys that are there")
+	c.Flags().Uint64Var(&since, "since", 0, "resume after the event with this ID, as shown by --json")
+	c.Flags().BoolVar(&initial, "initial", false, "print the existing keys first")
 	return c
 }
 
@@ -134,7 +134,7 @@ func (a *app) showEvent(ctx context.Context, e api.Event, who *names) error {
 			a.printf("%s  lost %s  %s  %s lost to %s (%s)\n", now, key, who.writer(ctx, *e.Old), quoted(*e.Old, 24), winner, plain(e.Why))
 		}
 	case api.EventGap:
-		a.warn("some changes were missed; here is what holds now", "")
+		a.warn("some changes were missed; the current keys follow", "")
 	}
 	return nil
 }
@@ -145,7 +145,7 @@ func (a *app) runFor(ctx context.Context, argv []string, e api.Event) error {
 		return nil
 	}
 	if strings.ContainsRune(e.Value.Key, 0) {
-		a.warn(argv[0]+" does not run for "+plain(e.Value.Key)+": no environment variable can hold that key", "")
+		a.warn(argv[0]+" was not run for "+plain(e.Value.Key)+": an environment variable cannot contain a NUL byte", "")
 		return nil
 	}
 	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)

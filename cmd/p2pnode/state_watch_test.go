@@ -56,5 +56,5 @@ func TestKeyThatNoVariableHoldsDoesNotEndAWatch(t *testing.T) {
 	e := api.Event{Kind: api.EventPut, Change: api.Change{Value: api.Value{Key: "a\x00b"}}}
 	require.NoError(t, a.runFor(t.Context(), []string{"echo"}, e))
 	require.Empty(t, out.String())
-	require.Contains(t, said.String(), `warning: echo does not run for a\x00b: `)
+	require.Contains(t, said.String(), `warning: echo was not run for a\x00b: `)
 }

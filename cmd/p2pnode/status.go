@@ -21,8 +21,8 @@ func (a *app) statusCommand() *cobra.Command {
 	var watch, problems bool
 	c := &cobra.Command{
 		Use:   "status",
-		Short: "Show how the node is",
-		Long:  "Show how the node is, in one page. Exit code 0 even with warnings; 3 when no node runs.",
+		Short: "Show the node's status",
+		Long:  "Show a one-page summary of the node. The exit code is 0 even if there are warnings, and 3 if no node is running.",
 		Args:  exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			show := func() error {
@@ -40,7 +40,7 @@ func (a *app) statusCommand() *cobra.Command {
 			return a.repeat(c.Context(), statusPause, show)
 		},
 	}
-	c.Flags().BoolVar(&watch, "watch", false, "show it again every 2s, until Ctrl-C")
+	c.Flags().BoolVar(&watch, "watch", false, "refresh every 2s until interrupted")
 	c.Flags().BoolVar(&problems, "problems", false, "show only the problems")
 	return c
 }
@@ -86,7 +86,7 @@ func (a *app) showStatus(s api.Status, onlyProblems bool) error {
 		span(seconds(s.Node.UptimeSeconds)), plain(s.Node.Version), plain(s.Network.Name), openness(len(s.Network.Authorities)))
 	line := func(name, format string, args ...any) { a.printf("%-13s  %s\n", name, fmt.Sprintf(format, args...)) }
 	if s.Members == (api.MemberCount{}) {
-		line("members", "none yet: this node has not published itself")
+		line("members", "none yet: this node has not published its own state")
 	} else {
 		line("members", "%s", memberCount(s.Members))
 	}
@@ -105,7 +105,7 @@ func (a *app) showStatus(s api.Status, onlyProblems bool) error {
 		line("memory", "%s of %s (state.max_memory)", size(s.Memory.UsedBytes), size(s.Memory.LimitBytes))
 	}
 	if s.ClockOffset != nil {
-		line("clock", "%s against the neighbours' median", offset(s.ClockOffset))
+		line("clock", "%s relative to the median of the neighbours", offset(s.ClockOffset))
 	}
 	line("work", "%s", workSummary(s))
 	for _, job := range s.Work {
@@ -175,11 +175,11 @@ func memberCount(m api.MemberCount) string {
 }
 
 func workSummary(s api.Status) string {
-	here := "does no work here"
+	here := "local worker disabled"
 	if s.Worker.Enabled {
-		here = "works here"
+		here = "local worker enabled"
 		if s.Worker.Rate > 0 {
-			here = rate(s.Worker.Rate) + " here"
+			here = rate(s.Worker.Rate) + " on this node"
 		}
 	}
 	return fmt.Sprintf("%d running, %d done, %d cancelled; %s", s.Worker.Running, s.Worker.Done, s.Worker.Canceled, here)

@@ -9,7 +9,7 @@ import (
 func (a *app) testnetDownCommand(o *testnet.Options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "down",
-		Short: "Stop every node and remove their files",
+		Short: "Stop all nodes and remove their files",
 		Args:  exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			stopped, existed, err := testnet.Down(c.Context(), a.testnetOptions(o))

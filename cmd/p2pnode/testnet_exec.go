@@ -9,13 +9,13 @@ import (
 func (a *app) testnetExecCommand(o *testnet.Options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "exec nX -- CMD...",
-		Short: "Run a command that talks to a node",
-		Long: `Run CMD in an environment in which p2pnode means the node nX. Standard input and exit code are those of CMD.
+		Short: "Run a command against one node",
+		Long: `Run CMD with environment variables that make p2pnode connect to node nX. CMD inherits standard input, and its exit code is returned.
 
   p2pnode testnet exec n2 -- p2pnode state set hello world`,
 		Args: func(c *cobra.Command, args []string) error {
 			if c.ArgsLenAtDash() != 1 || len(args) < 2 {
-				return usageError("write exec nX -- CMD...")
+				return usageError("usage: p2pnode testnet exec nX -- CMD...")
 			}
 			return nil
 		},

@@ -9,7 +9,7 @@ import (
 func (a *app) testnetKillCommand(o *testnet.Options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "kill nX",
-		Short: "End a node by SIGKILL, as a crash would",
+		Short: "Kill a node with SIGKILL to simulate a crash",
 		Args:  exactArgs("nX"),
 		RunE: func(c *cobra.Command, args []string) error {
 			n, err := testnet.Kill(c.Context(), a.testnetOptions(o), args[0])

@@ -9,7 +9,7 @@ import (
 func (a *app) testnetLogsCommand(o *testnet.Options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "logs nX",
-		Short: "Write what a node has said, over all its restarts",
+		Short: "Print a node's output, including that of earlier runs",
 		Args:  exactArgs("nX"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return testnet.Logs(c.Context(), a.testnetOptions(o), args[0], a.out)

@@ -9,7 +9,7 @@ import (
 func (a *app) testnetRestartCommand(o *testnet.Options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "restart nX",
-		Short: "Start a node again, on its own files and ports",
+		Short: "Restart a node with the same files and ports",
 		Args:  exactArgs("nX"),
 		RunE: func(c *cobra.Command, args []string) error {
 			n, err := testnet.Restart(c.Context(), a.testnetOptions(o), args[0])
@@ -19,7 +19,7 @@ func (a *app) testnetRestartCommand(o *testnet.Options) *cobra.Command {
 			case a.json:
 				return a.writeJSON(n)
 			case !a.quiet:
-				a.printf("%s runs again (pid %d)\n", n.Name, n.PID)
+				a.printf("%s restarted (pid %d)\n", n.Name, n.PID)
 			}
 			return nil
 		},

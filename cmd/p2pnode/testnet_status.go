@@ -9,7 +9,7 @@ import (
 func (a *app) testnetStatusCommand(o *testnet.Options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
-		Short: "Show each node and whether it agrees with the others",
+		Short: "Show each node's status and whether it has converged",
 		Args:  exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			ctx, cancel := a.deadline(c.Context(), requestTimeout)

@@ -10,10 +10,10 @@ func (a *app) testnetUpCommand(o *testnet.Options) *cobra.Command {
 	var n int
 	c := &cobra.Command{
 		Use:   "up -n N",
-		Short: "Start N nodes and return when all hold the same state",
-		Long: `Start N nodes on loopback, each a process of its own on free ports, and return when all hold the same state.
+		Short: "Start N nodes and wait until they converge",
+		Long: `Start N nodes as separate processes on free loopback ports, and wait until all of them hold the same state.
 
-Other commands talk to one of them with --node nX, or --node NAME/nX.`,
+To run another command against one of them, pass --node nX or --node NAME/nX.`,
 		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			r, err := testnet.Up(c.Context(), a.testnetOptions(o), n)

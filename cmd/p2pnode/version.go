@@ -68,7 +68,7 @@ func (v versionInfo) String() string {
 func (a *app) versionCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "version",
-		Short: "Show which program this is",
+		Short: "Show the program version",
 		Args:  exactArgs(),
 		RunE: func(*cobra.Command, []string) error {
 			v := readVersion()

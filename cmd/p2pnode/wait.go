@@ -24,16 +24,16 @@ const (
 func (a *app) waitCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "wait ready|converged|members=N|members=N+",
-		Short: "Wait until something holds; say nothing when it does",
-		Long: `Wait until something holds; say nothing when it does.
+		Short: "Block until a condition is met",
+		Long: `Block until a condition is met. The command prints nothing on success.
 
-  ready       the node is of use: it has synced with its network, or is the first, and its store takes writes
-  converged   the node is ready, and every live member holds the same state, of all topics of the node or of --topic
-  members=N   this node sees N members alive, no more and no fewer
-  members=N+  this node sees N members alive, or more
+  ready       the node has synced with its network, or is the first node, and its store accepts writes
+  converged   the node is ready, and every live member holds the same state on all of the node's topics, or on --topic
+  members=N   this node sees exactly N live members
+  members=N+  this node sees at least N live members
 
---timeout is 30s unless given. When it passes the exit code is 7, or 5 when members disagree, and the reason is told.`,
-		Args: exactArgs("what to wait for"),
+The default --timeout is 30s. If it expires, the command prints the reason and exits with 7, or with 5 if members disagree.`,
+		Args: exactArgs("CONDITION"),
 		RunE: func(c *cobra.Command, args []string) error {
 			what, number, _ := strings.Cut(args[0], "=")
 			switch what {
@@ -49,7 +49,7 @@ func (a *app) waitCommand() *cobra.Command {
 				}
 				return a.waitFor(c.Context(), waitPause, (&headcount{n: int(n), orMore: orMore}).holds)
 			default:
-				return usageError("can't wait for %q%s", args[0], didYouMean(what, []string{"ready", "converged", "members=N"}))
+				return usageError("unknown condition %q%s", args[0], didYouMean(what, []string{"ready", "converged", "members=N"}))
 			}
 		},
 	}
@@ -127,9 +127,9 @@ func (w *headcount) holds(ctx context.Context, c *api.Client) error {
 	if alive == w.n || w.orMore && alive > w.n {
 		return nil
 	}
-	why := fmt.Sprintf("%s, not %d alive", memberCount(s.Members), w.n)
+	why := fmt.Sprintf("%s, expected %d alive", memberCount(s.Members), w.n)
 	if w.orMore {
-		why = fmt.Sprintf("%s, not %d or more alive", memberCount(s.Members), w.n)
+		why = fmt.Sprintf("%s, expected at least %d alive", memberCount(s.Members), w.n)
 	}
 	if alive < w.n {
 		if err := w.lookForMissing(ctx, c); err != nil {
@@ -186,7 +186,7 @@ func (a *app) hasConverged(ctx context.Context, c *api.Client) error {
 		}
 		if all.Agree < all.Of {
 			return notYet{node.NewError(node.CodeNotConverged, nil,
-				fmt.Sprintf("%d of %d members agree on topic %s; not %s", all.Agree, all.Of, plain(topic), strings.Join(dissenters(all), ", ")),
+				fmt.Sprintf("%d of %d members agree on topic %s; not converged: %s", all.Agree, all.Of, plain(topic), strings.Join(dissenters(all), ", ")),
 				"see 'p2pnode state digest --all --topic "+plain(topic)+"'")}
 		}
 	}

@@ -13,7 +13,7 @@ import (
 )
 
 func (a *app) workCommand() *cobra.Command {
-	c := parent("work", "Share out the search of nonces",
+	c := parent("work", "Distribute nonce searches across the network",
 		a.workSubmitCommand(), a.workLsCommand(), a.workShowCommand(), a.workWatchCommand(), a.workCancelCommand())
 	a.topicFlag(c.PersistentFlags())
 	return c
@@ -67,7 +67,7 @@ func (a *app) follow(ctx context.Context, c *api.Client, id string) error {
 	}
 	p.clear()
 	if !job.Ended() {
-		a.note("still running in the network; see it again with: %s", a.next("work", "watch", id))
+		a.note("the job is still running; to resume watching, run: %s", a.next("work", "watch", id))
 		return ctx.Err()
 	}
 	return a.finish(job)
@@ -90,7 +90,7 @@ func (a *app) finish(j api.Job) error {
 	case api.JobCanceled:
 		return node.NewError(node.CodeJobCanceled, nil, "job "+j.ID+" was cancelled", "")
 	case api.JobFailed:
-		return node.NewError(node.CodeJobFailed, nil, "job "+j.ID+" failed: several workers were lost on part of its range", "see "+a.next("work", "show", j.ID))
+		return node.NewError(node.CodeJobFailed, nil, "job "+j.ID+" failed: several workers died while searching the same part of its range", "see "+a.next("work", "show", j.ID))
 	case api.JobExhausted:
 		return node.NewError(node.CodeNothingFound, nil, fmt.Sprintf("none of the %s nonces from %s to %s meets the target", group(uint64(j.Total)), j.Range.Start, j.Range.End), "")
 	}

@@ -15,7 +15,7 @@ func (a *app) workCancelCommand() *cobra.Command {
 	var yes bool
 	c := &cobra.Command{
 		Use:   "cancel JOB",
-		Short: "Withdraw a job that this node submitted",
+		Short: "Cancel a job that this node submitted",
 		Args:  exactArgs("JOB"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if !yes {
@@ -32,7 +32,7 @@ func (a *app) workCancelCommand() *cobra.Command {
 					return a.writeJSON(j)
 				case a.quiet:
 				case j.State != api.JobCanceled:
-					a.note("nothing to cancel: the job was over already")
+					a.note("nothing to cancel: the job has already ended")
 					a.showEnd(j)
 				default:
 					a.printf("%s cancelled with %s of %s nonces searched\n", j.ID, group(uint64(j.Done)), group(uint64(j.Total)))
@@ -41,14 +41,14 @@ func (a *app) workCancelCommand() *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask")
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	return c
 }
 
 // confirm asks a person for a yes. Where nobody can be asked it wants --yes.
 func (a *app) confirm(question string) error {
 	if !isTerminal(a.in) || !isTerminal(a.err) {
-		return usageError("%s nobody is here to ask: say --yes", question)
+		return usageError("%s cannot ask for confirmation without a terminal: pass --yes", question)
 	}
 	fmt.Fprintf(a.err, "%s [y/N] ", question)
 	answer, _ := bufio.NewReader(a.in).ReadString('\n') // no line is no yes
@@ -56,5 +56,5 @@ func (a *app) confirm(question string) error {
 	case "y", "yes":
 		return nil
 	}
-	return usageError("nothing was done")
+	return usageError("aborted; nothing was changed")
 }

@@ -12,8 +12,8 @@ import (
 func (a *app) workShowCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "show JOB",
-		Short: "Tell of one job",
-		Long:  "Tell of one job. JOB is its id, its name, or a beginning of the id of at least 4 digits.",
+		Short: "Show the details of a job",
+		Long:  "Show the details of a job. JOB is a job ID, a job name, or a unique prefix of the ID with at least 4 digits.",
 		Args:  exactArgs("JOB"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {

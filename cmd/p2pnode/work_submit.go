@@ -24,14 +24,14 @@ func (a *app) workSubmitCommand() *cobra.Command {
 	var wait bool
 	c := &cobra.Command{
 		Use:   "submit --payload HEX|@FILE|- --range A:B",
-		Short: "Give the network a range of nonces to search",
-		Long: `Give the network a range of nonces to search.
+		Short: "Submit a range of nonces for the network to search",
+		Long: `Submit a range of nonces for the network to search.
 
-The payload of sha256d is a block header in hex: 76 bytes without its nonce, or 80 whose nonce is ignored; white space around
-it is allowed. The range holds A and not B. The target, the largest hash that counts, is the header's own unless given.
-A nonce may be searched more than once, never less: nodes that die or part are made good.
+For sha256d, the payload is a block header in hex: 76 bytes without the nonce, or 80 bytes whose nonce is ignored. Surrounding
+white space is allowed. The range includes A and excludes B. The target is the largest hash that counts as a result; by default
+it comes from the header. The work of a failed or partitioned node is reassigned, so a nonce may be searched more than once.
 
-With --wait the command ends with the result: exit code 0, or 4 when --stop is first and the whole range held nothing.`,
+With --wait, print the result when the job ends. The exit code is 0, or 4 if --stop is first and no nonce meets the target.`,
 		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) (err error) {
 			if spec.Stop != "first" && spec.Stop != "all" {
@@ -54,13 +54,13 @@ With --wait the command ends with the result: exit code 0, or 4 when --stop is f
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&spec.Kind, "algo", "sha256d", "what to do with each nonce: sha256d, the hash of Bitcoin's block headers")
+	f.StringVar(&spec.Kind, "algo", "sha256d", "hash algorithm: sha256d, the double SHA-256 of Bitcoin block headers")
 	f.StringVar(&payload, "payload", "", "block header in hex; @FILE reads it from a file, - from standard input")
 	f.StringVar(&span, "range", "", "nonces to search, A:B in decimal")
-	f.StringVar(&spec.Target, "target", "", "largest hash that counts, hex (default: what the header's bits say)")
-	f.Var(&chunk, "chunk", "nonces in one cell, such as 1Mi (default: chosen by the node)")
-	f.StringVar(&spec.Stop, "stop", "first", "end at the first hit, or search all")
-	f.StringVar(&spec.Name, "name", "", "label for people")
+	f.StringVar(&spec.Target, "target", "", "largest hash that counts as a result, in hex (default: from the header's bits field)")
+	f.Var(&chunk, "chunk", "number of nonces per cell, the unit of work, such as 1Mi (default: chosen by the node)")
+	f.StringVar(&spec.Stop, "stop", "first", "when to stop: first (at the first result) or all (after the whole range)")
+	f.StringVar(&spec.Name, "name", "", "human-readable name of the job")
 	f.BoolVar(&wait, "wait", false, "wait for the result")
 	return c
 }
@@ -110,7 +110,7 @@ func (a *app) readPayload(s string) (string, error) {
 		return "", usageError("--payload: read %s: %v", name, err)
 	}
 	if len(text) > maxPayload {
-		return "", node.NewError(node.CodeBadHeader, nil, name+" has more than 8 KiB: it is no block header in hex", "a header is 152 or 160 hex digits")
+		return "", node.NewError(node.CodeBadHeader, nil, name+" is larger than 8 KiB, too large for a block header in hex", "a header is 152 or 160 hex digits")
 	}
 	return strings.TrimSpace(string(text)), nil
 }
@@ -118,7 +118,7 @@ func (a *app) readPayload(s string) (string, error) {
 // parseRange reads A:B.
 func parseRange(s string) (api.Range, error) {
 	bad := func(format string, args ...any) (api.Range, error) {
-		return api.Range{}, node.NewError(node.CodeBadRange, nil, fmt.Sprintf("range %q ", s)+fmt.Sprintf(format, args...), "write --range A:B, the first nonce and the one after the last, such as 0:4294967296")
+		return api.Range{}, node.NewError(node.CodeBadRange, nil, fmt.Sprintf("range %q ", s)+fmt.Sprintf(format, args...), "use --range A:B, which includes A and excludes B, such as 0:4294967296")
 	}
 	first, last, ok := strings.Cut(s, ":")
 	if !ok {

@@ -11,8 +11,8 @@ import (
 func (a *app) workWatchCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "watch JOB",
-		Short: "Follow a job until it has ended",
-		Long:  "Follow a job until it has ended, with the exit code of 'work submit --wait'. Ctrl-C ends the watching, not the job.",
+		Short: "Show the progress of a job until it ends",
+		Long:  "Show the progress of a job until it ends. The exit codes are those of 'work submit --wait'. Ctrl-C does not cancel the job.",
 		Args:  exactArgs("JOB"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.talk(c.Context(), 0, func(ctx context.Context, node *api.Client) error {

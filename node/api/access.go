@@ -17,53 +17,53 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-// AccessList is who may take part in the network, and who may write what, as the node knows it.
+// AccessList is the node's view of which peers may join the network and which may write restricted keys.
 type AccessList struct {
 	Schema      string       `json:"schema"` // p2pnode.access/v1
-	Open        bool         `json:"open"`   // anybody may take part, and all else here is empty
+	Open        bool         `json:"open"`   // any peer may join; the remaining fields are empty
 	Authorities []string     `json:"authorities"`
-	Held        bool         `json:"held"` // false: no authority's list has come yet
-	Role        string       `json:"role"` // of the node itself: authority, member or, when it may not take part, ""
+	Held        bool         `json:"held"` // whether an authority's list has been received
+	Role        string       `json:"role"` // this node's role: authority, member, or "" if it is not admitted
 	Rules       []AccessRule `json:"rules"`
 }
 
-// AccessRule is one line of it.
+// AccessRule is one rule of an AccessList.
 type AccessRule struct {
 	Kind       string   `json:"kind"`       // member, write or forget
-	Peer       string   `json:"peer"`       // of member and forget
-	Role       string   `json:"role"`       // of member: member or authority
-	Generation Uint64   `json:"generation"` // of forget: what the peer signed up to it is forgotten
-	Prefix     string   `json:"prefix"`     // of write: of shared keys
-	Writers    []string `json:"writers"`    // of write: they alone write such keys
-	By         string   `json:"by"`         // an authority that says so; "": the configuration does
-	Since      Time     `json:"since"`      // as that authority claims
+	Peer       string   `json:"peer"`       // for member and forget rules
+	Role       string   `json:"role"`       // for member rules: member or authority
+	Generation Uint64   `json:"generation"` // for forget rules: the peer's state up to this generation is forgotten
+	Prefix     string   `json:"prefix"`     // for write rules: the prefix of the restricted shared keys
+	Writers    []string `json:"writers"`    // for write rules: the only peers that may write those keys
+	By         string   `json:"by"`         // the authority that made the rule; "" if it comes from the configuration
+	Since      Time     `json:"since"`      // when the rule was made, according to that authority
 }
 
-// AccessChange is what an authority is asked to change.
+// AccessChange is a request to change the access list.
 type AccessChange struct {
-	Do        string  `json:"do" enum:"grant,revoke,forget" doc:"what to do"`
-	Peer      string  `json:"peer,omitempty" minLength:"1" maxLength:"128" doc:"peer id, or what names one member; left out, to revoke a rule for writing: everybody may write again"`
-	Authority bool    `json:"authority,omitempty" doc:"grant: its access list counts too"`
-	Write     *string `json:"write,omitempty" maxLength:"256" doc:"grant, revoke: only the right to write shared keys with this prefix"`
-	KeepKeys  bool    `json:"keep_keys,omitempty" doc:"forget: this node first adopts the shared keys that the peer alone holds"`
+	Do        string  `json:"do" enum:"grant,revoke,forget" doc:"the operation"`
+	Peer      string  `json:"peer,omitempty" minLength:"1" maxLength:"128" doc:"peer ID, node name or unique ID suffix; omit it with revoke and write to let every member write the prefix again"`
+	Authority bool    `json:"authority,omitempty" doc:"with grant: make the peer an authority, so that its own access list also applies"`
+	Write     *string `json:"write,omitempty" maxLength:"256" doc:"with grant or revoke: change only write access to the shared keys with this prefix"`
+	KeepKeys  bool    `json:"keep_keys,omitempty" doc:"with forget: first adopt the shared keys that only this peer holds"`
 }
 
-// AccessChanged is what became of it.
+// AccessChanged is the result of an AccessChange.
 type AccessChanged struct {
-	Changed bool   `json:"changed"` // false: it was so already
+	Changed bool   `json:"changed"` // false if the list was already in the requested state
 	Peer    string `json:"peer"`
 }
 
-// AccessOutcome is the whole answer to an AccessChange. The fields beside AccessChanged are those of forget.
+// AccessOutcome is the full response to an AccessChange. The fields other than AccessChanged are set only by forget.
 type AccessOutcome struct {
 	AccessChanged
 	Local       bool `json:"local,omitempty" doc:"the network is open, so only this node has forgotten the peer"`
-	KeysRemoved int  `json:"keys_removed,omitempty" doc:"shared keys whose value went with the peer"`
-	KeysKept    int  `json:"keys_kept,omitempty" doc:"shared keys that this node adopted first"`
+	KeysRemoved int  `json:"keys_removed,omitempty" doc:"number of shared keys removed with the peer"`
+	KeysKept    int  `json:"keys_kept,omitempty" doc:"number of shared keys that this node adopted first"`
 }
 
 func (s *Server) registerAccess(api huma.API) {
-	huma.Register(api, operation(api, http.MethodGet, "/v1/access", "access", "Who may take part, and who may write what"),
+	huma.Register(api, operation(api, http.MethodGet, "/v1/access", "access", "Get the access list"),
 		func(ctx context.Context, _ *struct{}) (*output[AccessList], error) {
 			l, err := s.node.Access(ctx)
 			if err != nil {
@@ -72,7 +72,7 @@ func (s *Server) registerAccess(api huma.API) {
 			return &output[AccessList]{accessListOf(l)}, nil
 		})
 	huma.Register(api, operation(api, http.MethodPost, "/v1/access", "access-change",
-		"Change that, on an authority; in an open network forget alone works, and for this node alone"), s.changeAccess)
+		"Change the access list on an authority; in an open network only forget works, and only on this node"), s.changeAccess)
 }
 
 type changeAccessInput struct{ Body AccessChange }
@@ -80,7 +80,7 @@ type changeAccessInput struct{ Body AccessChange }
 func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*output[AccessOutcome], error) {
 	c := &in.Body
 	if c.KeepKeys && c.Do != "forget" {
-		return nil, invalid("body.keep_keys", "true", "is for forget alone")
+		return nil, invalid("body.keep_keys", "true", "is valid only with forget")
 	}
 	var id peer.ID
 	if c.Peer != "" || c.Do != "revoke" || c.Write == nil {
@@ -128,7 +128,7 @@ func (s *Server) forget(ctx context.Context, id peer.ID, o replica.ForgetOptions
 }
 
 // errNotGranted: a rule that names a peer which takes no part would let nobody write.
-var errNotGranted = errors.New("the peer takes no part in the network")
+var errNotGranted = errors.New("the peer is not a member of the network")
 
 // editOf is the change of the list that grants or revokes.
 func editOf(c *AccessChange, id peer.ID) replica.AccessEdit {
@@ -179,35 +179,35 @@ func (s *Server) failAccess(err error, id peer.ID) *Error {
 	switch {
 	case errors.As(err, &unkept):
 		return problem(node.CodeQuotaExceeded, unkept.Error()+"; the member is not forgotten",
-			"wait until other nodes have adopted them (state.keep_after), or set them again on a node that may write them")
+			"wait until other nodes have adopted the keys (state.keep_after), or set them again on a node that may write them")
 	case errors.Is(err, errCannotKeep):
 		return invalid("body.keep_keys", "true", "is not supported by this node")
 	case errors.Is(err, replica.ErrOpenNetwork):
-		return problem(node.CodeOpenNetwork, fmt.Sprintf("network %q is open: anybody may take part", s.node.Info().Network),
-			"network.authorities names who keeps an access list")
+		return problem(node.CodeOpenNetwork, fmt.Sprintf("network %q is open: any peer may join", s.node.Info().Network),
+			"set network.authorities to use an access list")
 	case errors.Is(err, replica.ErrNoAuthority):
 		var names []string
 		for _, a := range s.node.Info().Authorities {
 			names = append(names, a.String())
 		}
-		return problem(node.CodeNoAuthority, "this node is no authority of the network", "run it on "+strings.Join(names, " or "))
+		return problem(node.CodeNoAuthority, "this node is not an authority of the network", "run the command on "+strings.Join(names, " or "))
 	case errors.Is(err, errNotGranted):
-		return problem(node.CodeUnknownMember, fmt.Sprintf("%s may not take part in the network, so it can write nothing", id),
-			fmt.Sprintf("first let it take part: p2pnode access grant %s", id))
+		return problem(node.CodeUnknownMember, fmt.Sprintf("%s is not a member of the network, so it cannot be granted write access", id),
+			fmt.Sprintf("grant it membership first: p2pnode access grant %s", id))
 	case errors.Is(err, gossipstate.ErrOutranked):
-		return problem(node.CodeNotAllowed, fmt.Sprintf("%s is an authority, and this node may not decide about it", id),
-			"run it on the one that named it; if that is the configuration, change network.authorities")
+		return problem(node.CodeNotAllowed, fmt.Sprintf("%s is an authority whose access this node may not change", id),
+			"run the command on the authority that appointed it; if it is listed in network.authorities, change that setting")
 	case errors.Is(err, replica.ErrAlive):
-		return problem(node.CodeMemberAlive, fmt.Sprintf("%s is alive", id), "stop it first; or 'p2pnode access revoke' it")
+		return problem(node.CodeMemberAlive, fmt.Sprintf("%s is alive", id), "stop it first, or revoke it with 'p2pnode access revoke'")
 	case errors.Is(err, replica.ErrNotFound):
-		return problem(node.CodeNotFound, "the access list has nothing of it", "p2pnode access ls")
+		return problem(node.CodeNotFound, "the access list has no matching rule", "p2pnode access ls")
 	}
 	return s.fail(err, "")
 }
 
 // notAllowed says who alone may write a key.
 func (s *Server) notAllowed(e *replica.NotAllowedError) *Error {
-	who := "nobody"
+	who := "no peer"
 	if len(e.Writers) > 0 {
 		who = "only " + e.Writers[0].String()
 	}
@@ -240,18 +240,19 @@ func accessRuleOf(r gossipstate.Rule) AccessRule {
 	return out
 }
 
-// Access is who may take part in the network, and who may write what.
+// Access returns the access list.
 func (c *Client) Access(ctx context.Context) (AccessList, error) {
 	return get[AccessList](ctx, c, "/v1/access", nil)
 }
 
-// ChangeAccess has an authority change that. A node that is none answers with an *Error of the code no-authority.
+// ChangeAccess changes the access list. If the node is not an authority, the error is an *Error with the code no-authority.
 func (c *Client) ChangeAccess(ctx context.Context, change AccessChange) (AccessChanged, error) {
 	outcome, err := c.ChangeAccessOutcome(ctx, change)
 	return outcome.AccessChanged, err
 }
 
-// ChangeAccessOutcome is ChangeAccess that also says where a forget acted, and what became of the peer's shared keys.
+// ChangeAccessOutcome is like ChangeAccess, but also reports whether a forget was local and what happened to the peer's shared
+// keys.
 func (c *Client) ChangeAccessOutcome(ctx context.Context, change AccessChange) (AccessOutcome, error) {
 	body, err := json.Marshal(change)
 	if err != nil {

@@ -11,23 +11,23 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-// AdoptReport says what became of the keys of an export that was imported with adopt.
+// AdoptReport counts the keys of an export that was imported with adopt, by outcome.
 type AdoptReport struct {
 	Written   int `json:"written"`   // written as the node's own
-	Unchanged int `json:"unchanged"` // the node owns the same value already
+	Unchanged int `json:"unchanged"` // the node already owns the same value
 	Deleted   int `json:"deleted"`   // deleted or expired in the export, and deleted now because the network held an older value
 	Gone      int `json:"gone"`      // deleted or expired in the export, and left as they are
 	Skipped   int `json:"skipped"`   // keys under ~/ and work/ of other nodes, which only those nodes can write
 	Kept      int `json:"kept"`      // not written, because the network holds a value or a deletion that may be newer
 
-	Conflicts []AdoptConflict `json:"conflicts"` // the first 100 of those kept
+	Conflicts []AdoptConflict `json:"conflicts"` // the first 100 of the keys counted in Kept
 }
 
 // AdoptConflict is a key for which the network's entry was kept.
 type AdoptConflict struct {
 	Topic   string `json:"topic"`
 	Key     string `json:"key"`
-	Owner   string `json:"owner"`   // of the entry that was kept
+	Owner   string `json:"owner"`   // owner of the entry that was kept
 	Deleted bool   `json:"deleted"` // that entry is a deletion, or has expired
 }
 
@@ -47,7 +47,7 @@ func (s *Server) adopt(ctx context.Context, in *ExportReader, prefix string, rep
 	select {
 	case <-s.node.Ready():
 	default:
-		return problem(node.CodeNotReady, "the node is still starting, and cannot write yet",
+		return problem(node.CodeNotReady, "the node is still starting and cannot write yet",
 			"run 'p2pnode wait ready' first; an authority that has lost its access list needs an import without --adopt first")
 	}
 	prefix, err := adoptedPrefix(in.Head.Prefix, prefix)
@@ -65,7 +65,7 @@ func (s *Server) adopt(ctx context.Context, in *ExportReader, prefix string, rep
 	}
 	report.Adopted = &AdoptReport{Conflicts: []AdoptConflict{}}
 	if report.Bad > 0 {
-		report.warn("nothing was adopted: a damaged or missing line may hold the deletion of a key, which would come back",
+		report.warn("nothing was adopted: a damaged or missing line may contain a deletion, and the deleted key would reappear",
 			`use an intact export; to accept the risk, remove the damaged lines and correct "owners" in the last line`)
 		return nil
 	}

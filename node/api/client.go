@@ -15,12 +15,11 @@ import (
 	"time"
 )
 
-// Client talks to the API of one node. It may be used concurrently.
+// Client is a client for the API of one node. It is safe for concurrent use.
 //
-// Its methods return *Error for what the node answered, *UnreachableError when no node answers, and the context's
-// error when that ends first. Arguments that name a peer take a full peer id, a node's name, or a suffix of the id
-// of at least 4 characters that fits one member only; arguments that name a job take its id, its name, or a prefix
-// of the id of at least 4 digits, likewise unique.
+// Its methods return an *Error for an error response, an *UnreachableError if the node cannot be reached, and the context's
+// error if the context ends first. An argument that identifies a peer is a full peer ID, a node name, or a unique ID suffix of
+// at least 4 characters. An argument that identifies a job is its ID, its name, or a unique ID prefix of at least 4 digits.
 type Client struct {
 	addr    string
 	base    string // scheme and host of every URL
@@ -30,7 +29,7 @@ type Client struct {
 	token   string
 }
 
-// UnreachableError says that no node answers at Addr.
+// UnreachableError reports that no node responds at Addr.
 type UnreachableError struct {
 	Addr string
 	Err  error
@@ -40,16 +39,17 @@ func (e *UnreachableError) Error() string {
 	return fmt.Sprintf("no node answers at %s: %v", e.Addr, e.Err)
 }
 
-// Unwrap gives the error of the connection.
+// Unwrap returns the connection error.
 func (e *UnreachableError) Unwrap() error { return e.Err }
 
-// Stale reports whether the unix socket of a node that died is still there, and refuses. A port that refuses says nothing.
+// Stale reports whether Addr is a unix socket that refuses connections, which means that a node died and left it behind. It is
+// always false for a TCP address.
 func (e *UnreachableError) Stale() bool {
 	return strings.HasPrefix(e.Addr, "unix:") && errors.Is(e.Err, syscall.ECONNREFUSED)
 }
 
-// NewClient makes a client of the node at addr: unix:PATH, tcp://HOST:PORT, or https://HOST:PORT, whose certificate one of the
-// system's authorities has to have signed. It does not connect.
+// NewClient returns a client for the node at addr: unix:PATH, tcp://HOST:PORT or https://HOST:PORT. For https, the certificate
+// must chain to one of the system's root CAs. NewClient does not connect.
 func NewClient(addr string) (*Client, error) {
 	l, err := parseListen(addr)
 	if err != nil {
@@ -72,34 +72,33 @@ func NewClient(addr string) (*Client, error) {
 	return &Client{addr: addr, base: l.url(), exposed: !l.tls && !l.loopback(), http: &http.Client{Transport: transport}}, nil
 }
 
-// Addr is the address the client was made with.
+// Addr returns the address that was passed to NewClient.
 func (c *Client) Addr() string { return c.addr }
 
-// WithTopic returns a client of the same node whose state and work methods mean that topic. "" is the first topic
-// the node was asked to be on.
+// WithTopic returns a copy of the client whose state and job methods use the given topic. "" selects the node's first topic.
 func (c *Client) WithTopic(topic string) *Client {
 	d := *c
 	d.topic = topic
 	return &d
 }
 
-// WithToken returns a client of the same node that brings a token, which a node wants over TCP. To another machine it goes over
-// https alone: every call is a *ListenError otherwise.
+// WithToken returns a copy of the client that sends a bearer token, which a node requires over TCP. The token is sent to
+// another machine only over https; otherwise every call returns a *ListenError.
 func (c *Client) WithToken(token string) *Client {
 	d := *c
 	d.token = token
 	return &d
 }
 
-// Close drops idle connections. Calls under way go on.
+// Close closes idle connections. It does not interrupt calls in progress.
 func (c *Client) Close() { c.http.CloseIdleConnections() }
 
-// Livez reports whether the process serves requests.
+// Livez runs the liveness probe, which succeeds if the process serves requests.
 func (c *Client) Livez(ctx context.Context) (Health, error) {
 	return get[Health](ctx, c, "/livez", nil)
 }
 
-// Readyz reports whether the node is of use to others. When it is not, the Health says why and the error is an *Error with the
+// Readyz runs the readiness probe. If the node is not ready, the Health gives the reasons and the error is an *Error with the
 // code not-ready.
 func (c *Client) Readyz(ctx context.Context) (Health, error) {
 	req, err := c.request(ctx, http.MethodGet, "/readyz", nil, nil)
@@ -122,46 +121,45 @@ func (c *Client) Readyz(ctx context.Context) (Health, error) {
 	return h, h.notReady()
 }
 
-// Health tells all that an operator may have to act on. That a check failed is no error.
+// Health returns the results of all health checks. A failed check is not an error.
 func (c *Client) Health(ctx context.Context) (Health, error) {
 	return get[Health](ctx, c, "/v1/health", nil)
 }
 
-// Status sums the node up.
+// Status returns a summary of the node.
 func (c *Client) Status(ctx context.Context) (Status, error) {
 	return get[Status](ctx, c, "/v1/status", nil)
 }
 
-// Node says what the node is.
+// Node returns the node's identity and addresses.
 func (c *Client) Node(ctx context.Context) (NodeInfo, error) {
 	return get[NodeInfo](ctx, c, "/v1/node", nil)
 }
 
-// Version says which program answers.
+// Version returns the node's build and protocol versions.
 func (c *Client) Version(ctx context.Context) (Version, error) {
 	return get[Version](ctx, c, "/v1/version", nil)
 }
 
-// MemberFilter chooses members. The zero value chooses all.
+// MemberFilter selects members. The zero value selects all.
 type MemberFilter struct {
 	Status string // alive, suspect, dead or left; "": all
 	Tag    string // NAME, or NAME=VALUE
 }
 
-// Members lists the members of the network, this node included, by id.
+// Members returns the members of the network that match f, including this node, sorted by ID.
 func (c *Client) Members(ctx context.Context, f MemberFilter) ([]Member, error) {
 	page, err := get[Page[Member]](ctx, c, "/v1/members", params("status", f.Status, "tag", f.Tag))
 	return page.Items, err
 }
 
-// Member gives one member and its story.
+// Member returns one member and its status history.
 func (c *Client) Member(ctx context.Context, who string) (MemberStory, error) {
 	return get[MemberStory](ctx, c, "/v1/members/"+url.PathEscape(who), nil)
 }
 
-// WatchMembers yields every change of a member's status from now on, until ctx ends or the caller stops. The zero
-// Transition stands for changes that were missed: Members tells where things stand. An error is the last thing it yields; when ctx
-// ends there is none.
+// WatchMembers yields every subsequent change of a member's status, until ctx ends or the caller stops. A zero Transition means
+// that changes were missed; call Members for the current state. An error ends the sequence. The end of ctx yields no error.
 func (c *Client) WatchMembers(ctx context.Context) iter.Seq2[Transition, error] {
 	return func(yield func(Transition, error) bool) {
 		for e, err := range c.stream(ctx, "/v1/events", params("types", EventMember)) {
@@ -184,25 +182,25 @@ func (c *Client) WatchMembers(ctx context.Context) iter.Seq2[Transition, error] 
 	}
 }
 
-// Get reads a key: of the merged view when owner is "", else that owner's entry. A key that is absent or deleted is
-// an *Error with the code not-found.
+// Get returns the merged value of a key, or the given owner's entry if owner is not "". If the key is absent or deleted, the
+// error is an *Error with the code not-found.
 func (c *Client) Get(ctx context.Context, key, owner string) (Value, error) {
 	return get[Value](ctx, c, keyPath(stateKeys, key), c.params("owner", owner))
 }
 
-// At reads a key as it was at an earlier version. One that the node does not remember is an *Error with the code not-found.
+// At returns an earlier version of a key. If the node no longer has it, the error is an *Error with the code not-found.
 func (c *Client) At(ctx context.Context, key, owner string, version uint64) (Value, error) {
 	return get[Value](ctx, c, keyPath(stateKeys, key), c.params("owner", owner, "at", strconv.FormatUint(version, 10)))
 }
 
-// History gives what the node remembers of a key: what stands now, what other owners wrote and lost, and what was replaced
-// since the node started. Nothing is an *Error with the code not-found.
+// History returns the known versions of a key: the current value, values of other owners that lost a conflict, and values
+// replaced since the node started. If there are none, the error is an *Error with the code not-found.
 func (c *Client) History(ctx context.Context, key, owner string) (Versions, error) {
 	return get[Versions](ctx, c, keyPath(stateKeys, key), c.params("owner", owner, "history", "true"))
 }
 
-// Revert writes what a key held at an earlier version as its newest; o is as in Set, but the content type is the old one.
-// A version that the node does not remember is an *Error with the code not-found.
+// Revert writes the value of an earlier version of a key as a new version. The options are those of Set, except that the old
+// content type is used. If the node no longer has the version, the error is an *Error with the code not-found.
 func (c *Client) Revert(ctx context.Context, key string, version uint64, o WriteOptions) (Written, error) {
 	old, err := c.At(ctx, key, "", version)
 	if err != nil {
@@ -212,28 +210,27 @@ func (c *Client) Revert(ctx context.Context, key string, version uint64, o Write
 	return c.Set(ctx, key, old.Value, o)
 }
 
-// Prove gives the proof of the entry that Get would read, or of the tombstone in its place: anybody can check it without a
-// node, see Proof.Verify. The client does not check it. A key under which there is neither is an *Error with the code
-// not-found.
+// Prove returns a proof of the entry that Get would return, or of its tombstone. The client does not verify the proof;
+// Proof.Verify does so offline. If there is neither an entry nor a tombstone, the error is an *Error with the code not-found.
 func (c *Client) Prove(ctx context.Context, key, owner string) (Proof, error) {
 	return get[Proof](ctx, c, keyPath(proofKeys, key), c.params("owner", owner))
 }
 
-// WriteOptions refine Set and Delete. The zero value writes unconditionally, for ever, and waits for nobody.
+// WriteOptions are the options of Set and Delete. The zero value writes unconditionally, without expiry, and does not wait.
 type WriteOptions struct {
-	ContentType string        // "": text/plain when the value is UTF-8, else application/octet-stream; not of Delete
-	TTL         time.Duration // 0: never expires; at least 1 s; not of Delete
-	IfVersion   *uint64       // write only while the key is at this version, 0 meaning absent; else code version-conflict
-	Wait        string        // "": none; a number, or "all": return when so many live members beside this node hold it
-	WaitTimeout time.Duration // 0: 10 s; when it passes, or the node stops, the error has the code not-seen, and the write stands
+	ContentType string        // Set only; "": text/plain for printable UTF-8, else application/octet-stream
+	TTL         time.Duration // Set only; at least 1 s, or 0 for no expiry
+	IfVersion   *uint64       // write only if the key is at this version (0: absent); else the code is version-conflict
+	Wait        string        // a number or "all": return once that many other live members have the write; "": do not wait
+	WaitTimeout time.Duration // 0: 10 s; if it expires or the node stops, the code is not-seen, but the write is kept
 }
 
-// Set writes a key of this node's own namespace, the merged view's new winner.
+// Set writes a key in this node's own state. The new entry becomes the merged value of the key.
 func (c *Client) Set(ctx context.Context, key string, value []byte, o WriteOptions) (Written, error) {
 	return c.write(ctx, http.MethodPut, key, value, o)
 }
 
-// Delete leaves a tombstone under the key. A key that is absent is an *Error with the code not-found.
+// Delete replaces a key with a tombstone. If the key is absent, the error is an *Error with the code not-found.
 func (c *Client) Delete(ctx context.Context, key string, o WriteOptions) (Written, error) {
 	return c.write(ctx, http.MethodDelete, key, nil, o)
 }
@@ -257,11 +254,11 @@ func (c *Client) write(ctx context.Context, method, key string, value []byte, o 
 	return do[Written](c, req)
 }
 
-// ListOptions choose entries. The zero value chooses every live key.
+// ListOptions select entries. The zero value selects every key that is not deleted.
 type ListOptions struct {
 	Prefix     string
-	Owner      string // "": the merged view and, of keys without one, every owner's entry; else this owner's entries
-	Tombstones bool   // include deleted keys that are still remembered
+	Owner      string // only this owner's entries; "": the merged view, plus every owner's entry of per-owner keys
+	Tombstones bool   // include deleted keys whose tombstones are still stored
 	LiveOwners bool   // only keys whose writer is alive or suspect
 	AtRisk     bool   // only shared keys that will be lost: their writer is gone and no node has adopted them
 }
@@ -269,8 +266,8 @@ type ListOptions struct {
 // listPage is how many entries List asks for at a time.
 const listPage = 1000
 
-// List gives the entries chosen, by key, then owner. It reads page by page, so an entry that is written meanwhile may
-// be in it or not.
+// List returns the selected entries, sorted by key and then by owner. It reads one page at a time, so concurrent writes may or
+// may not be included.
 func (c *Client) List(ctx context.Context, o ListOptions) ([]Value, error) {
 	query := c.params("prefix", o.Prefix, "owner", o.Owner, "limit", strconv.Itoa(listPage))
 	if o.Tombstones {
@@ -296,16 +293,16 @@ func (c *Client) List(ctx context.Context, o ListOptions) ([]Value, error) {
 	}
 }
 
-// WatchOptions choose what WatchState yields. The zero value: every change from now on.
+// WatchOptions select what WatchState yields. The zero value selects every subsequent change.
 type WatchOptions struct {
 	Prefix  string
-	Initial bool    // begin with the entries that are there, as EventPut, closed by EventSynced
-	Since   *uint64 // resume behind the event of this number; EventGap when not all since are remembered, then as with Initial
+	Initial bool    // first yield the existing entries as EventPut, followed by EventSynced
+	Since   *uint64 // resume after this event ID; if events were dropped since, yield EventGap and continue as with Initial
 }
 
-// WatchState yields changes of the topic in order, until ctx ends or the caller stops. An error is the last thing it
-// yields; when ctx ends there is none. EventSynced comes once before the changes, and again after each EventGap and
-// the snapshot that follows it. Any call is allowed inside the loop.
+// WatchState yields the changes of the topic in order, until ctx ends or the caller stops. An error ends the sequence. The end
+// of ctx yields no error. EventSynced is yielded once before the changes, and again after each EventGap and the snapshot that
+// follows it. The loop body may call any method of the client.
 func (c *Client) WatchState(ctx context.Context, o WatchOptions) iter.Seq2[Event, error] {
 	query := c.params("prefix", o.Prefix)
 	if o.Initial {
@@ -328,17 +325,17 @@ func (c *Client) WatchState(ctx context.Context, o WatchOptions) iter.Seq2[Event
 	}
 }
 
-// Digest sums up what the node holds of the topic.
+// Digest returns the digest of the node's copy of the topic.
 func (c *Client) Digest(ctx context.Context) (Digest, error) {
 	return get[Digest](ctx, c, "/v1/digest", c.params())
 }
 
-// Ask asks every live member for its digest of the topic and compares.
+// Ask queries every live member for its digest of the topic, and compares each with the node's own.
 func (c *Client) Ask(ctx context.Context) (Agreements, error) {
 	return get[Agreements](ctx, c, "/v1/digest", c.params("all", "true"))
 }
 
-// SubmitJob gives the network a job. Each call is a new job, unless spec names an idempotency key that was used before.
+// SubmitJob submits a job to the network. Each call creates a new job.
 func (c *Client) SubmitJob(ctx context.Context, spec JobSpec) (Job, error) {
 	body, err := json.Marshal(spec)
 	if err != nil {
@@ -352,19 +349,19 @@ func (c *Client) SubmitJob(ctx context.Context, spec JobSpec) (Job, error) {
 	return do[Job](c, req)
 }
 
-// Jobs lists the jobs of the topic by id.
+// Jobs returns the jobs of the topic, in the order in which they are worked on.
 func (c *Client) Jobs(ctx context.Context) ([]Job, error) {
 	page, err := get[Page[Job]](ctx, c, "/v1/jobs", c.params())
 	return page.Items, err
 }
 
-// Job gives one job.
+// Job returns one job.
 func (c *Client) Job(ctx context.Context, job string) (Job, error) {
 	return get[Job](ctx, c, "/v1/jobs/"+url.PathEscape(job), c.params())
 }
 
-// WatchJob yields the job as it is and then, at most twice a second, as it changes. It ends after a job that has
-// Ended, when ctx ends or when the caller stops. An error is the last thing it yields; when ctx ends there is none.
+// WatchJob yields the current state of a job and then its changes, at most twice per second, until the job has ended, ctx ends
+// or the caller stops. An error ends the sequence. The end of ctx yields no error.
 func (c *Client) WatchJob(ctx context.Context, job string) iter.Seq2[Job, error] {
 	return func(yield func(Job, error) bool) {
 		for e, err := range c.stream(ctx, "/v1/jobs/"+url.PathEscape(job)+"/events", c.params()) {
@@ -383,8 +380,7 @@ func (c *Client) WatchJob(ctx context.Context, job string) iter.Seq2[Job, error]
 	}
 }
 
-// CancelJob withdraws a job that this node submitted. A job of another submitter is an *Error with the code
-// not-allowed.
+// CancelJob cancels a job that this node submitted. For another node's job, the error is an *Error with the code not-allowed.
 func (c *Client) CancelJob(ctx context.Context, job string) (Job, error) {
 	req, err := c.request(ctx, http.MethodPost, "/v1/jobs/"+url.PathEscape(job)+"/cancel", c.params(), nil)
 	if err != nil {
@@ -393,7 +389,7 @@ func (c *Client) CancelJob(ctx context.Context, job string) (Job, error) {
 	return do[Job](c, req)
 }
 
-// Stop asks the node to leave its network and end. It returns when the node has agreed to, not when it has ended.
+// Stop asks the node to leave its network and exit. It returns once the node has accepted the request, not when it has exited.
 func (c *Client) Stop(ctx context.Context) error {
 	req, err := c.request(ctx, http.MethodPost, "/v1/stop", nil, nil)
 	if err != nil {
@@ -403,7 +399,7 @@ func (c *Client) Stop(ctx context.Context) error {
 	return err
 }
 
-// Metrics gives what the node counts in Prometheus' text format.
+// Metrics returns the node's metrics in the Prometheus text format.
 func (c *Client) Metrics(ctx context.Context) ([]byte, error) {
 	req, err := c.request(ctx, http.MethodGet, "/metrics", nil, nil)
 	if err != nil {

@@ -14,8 +14,9 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
-// Export writes an export to out: the state of every owner that has a key under prefix, of all for "", on the client's topic,
-// on all for "". What is written ends with its last line unless there is an error. Errors of out come back wrapped.
+// Export writes an export to out. It contains the state of every owner that has a key under prefix, or of all owners if prefix
+// is "". It covers the client's topic, or all topics if the client has none. If the error is nil, the export is complete.
+// Errors from out are wrapped.
 func (c *Client) Export(ctx context.Context, prefix string, out io.Writer) error {
 	req, err := c.request(ctx, http.MethodGet, "/v1/export", c.params("prefix", prefix), nil)
 	if err != nil {
@@ -65,16 +66,16 @@ func lastLine(text []byte) []byte {
 	return text[bytes.LastIndexByte(text, '\n')+1:]
 }
 
-// Import sends an export to the node, which takes in what holds. With dryRun nothing changes. An export that is none, or of
-// another network, is an *Error with the code bad-export; lines that do not hold are in the report. Errors of in come back
-// wrapped.
+// Import sends an export to the node, which applies the lines that pass verification and reports the others. With dryRun,
+// nothing is changed. If the input is not an export of the node's network, the error is an *Error with the code bad-export.
+// Errors from in are wrapped.
 func (c *Client) Import(ctx context.Context, in io.Reader, dryRun bool) (ImportReport, error) {
 	return c.sendExport(ctx, in, params(), dryRun)
 }
 
-// Adopt sends an export to the node, which writes its keys as its own: see replica.Adoption. The report has Adopted set. If a line
-// is damaged, the report names it and nothing is written. Errors are those of Import, and an *Error with the code quota-exceeded or
-// not-allowed, after which nothing was written either.
+// Adopt sends an export to the node, which writes its keys as its own; see replica.Adoption. The report has Adopted set. If a
+// line is damaged, the report lists it and nothing is written. In addition to the errors of Import, Adopt can return an *Error
+// with the code quota-exceeded or not-allowed, in which case nothing was written.
 func (c *Client) Adopt(ctx context.Context, in io.Reader, o replica.AdoptOptions) (ImportReport, error) {
 	report, err := c.sendExport(ctx, in, params("adopt", "true", "prefix", o.Prefix), o.DryRun)
 	if e, ok := errors.AsType[*Error](err); ok && slices.ContainsFunc(e.Errors, func(f Fault) bool { return f.Location == "query.adopt" }) {

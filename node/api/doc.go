@@ -1,17 +1,19 @@
-// Package api is the local HTTP API of a node and its Go client.
+// Package api implements the HTTP API of a node and a Go client for it.
 //
-// The API is JSON over HTTP on a unix socket (mode 0600: the file mode is the authentication) or on a loopback TCP
-// port. /openapi.json describes it. What it keeps to:
+// The API is JSON over HTTP. It listens on a unix socket, whose mode 0600 is the only authentication, or on TCP, where it
+// requires a bearer token and, except on loopback, TLS. It serves its own description at /openapi.json, and follows these
+// conventions:
 //
-//   - names are snake_case; 64-bit numbers are decimal strings (Uint64); times are RFC 3339 in UTC (Time); peer ids are
-//     whole; lists are {"items":[...],"next_cursor":null} (Page); fields may be added within /v1, never removed;
-//   - errors are application/problem+json (Error), their code is a slug of `p2pnode errors`;
-//   - streams are server-sent events with a ping every 15 s. A reader that is too slow, or resumes behind a number it
-//     saw, is told by the event gap and gets a fresh snapshot; that of members is GET /v1/members. What /v1/events tells has
-//     no numbers, so who connects anew reads that snapshot without being told;
-//   - the body of PUT /v1/state/{key} is the value itself, byte by byte, its Content-Type is kept with it; what else a
-//     write needs is in the query (ttl, wait, wait_timeout, topic) and in If-Match and If-None-Match. A key is the rest
-//     of the path; one that a URL would clean up (empty, "." or ".." segments) is sent with its slashes as %2F.
+//   - Field names are snake_case. 64-bit numbers are decimal strings (Uint64), times are RFC 3339 in UTC (Time), peer IDs are
+//     never abbreviated, and lists are {"items":[...],"next_cursor":null} (Page). Within /v1, fields may be added but are never
+//     removed.
+//   - Errors are application/problem+json (Error). Their code is one of the slugs that `p2pnode errors` lists.
+//   - Streams are server-sent events, with a ping after every 15 s of silence. A client that reads too slowly, or resumes from
+//     an event that is no longer stored, receives a gap event and then a fresh snapshot. Events of /v1/events have no IDs and
+//     no snapshot: after each connection and each gap, read GET /v1/members.
+//   - The body of PUT /v1/state/{key} is the raw value, and its Content-Type is stored with it. Options go in the query (ttl,
+//     wait, wait_timeout, topic) and in If-Match and If-None-Match. The key is the rest of the path. If URL normalisation would
+//     change a key (it has empty, "." or ".." segments), send its slashes as %2F.
 //
-// Server joins the two sides: it reads a node through the interfaces Node, Topic and Jobs. Client speaks to it.
+// Server serves the API for any implementation of the interfaces Node, Topic and Jobs. Client calls it.
 package api

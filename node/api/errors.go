@@ -9,30 +9,30 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-// Error is what the API answers when it does not do what it was asked to: a problem document of RFC 9457.
+// Error is an error response of the API, in the problem details format of RFC 9457.
 type Error struct {
 	Type      string   `json:"type"` // urn:p2pnode:error:CODE
 	Title     string   `json:"title"`
 	Status    int      `json:"status"`
 	Detail    string   `json:"detail"`
-	Lines     []string `json:"lines,omitempty"` // more of it, such as a line for each address that was tried
+	Lines     []string `json:"lines,omitempty"` // further details, such as one line for each address that was tried
 	Hint      string   `json:"hint,omitempty"`
 	Code      string   `json:"code"` // a slug of `p2pnode errors`
 	Key       string   `json:"key,omitempty"`
-	Version   *Uint64  `json:"version,omitempty"` // of the key, with version-conflict
+	Version   *Uint64  `json:"version,omitempty"` // the key's version, for version-conflict and not-seen
 	Instance  string   `json:"instance,omitempty"`
 	RequestID string   `json:"request_id,omitempty"`
-	Errors    []Fault  `json:"errors,omitempty"` // every wrong field, with validation
+	Errors    []Fault  `json:"errors,omitempty"` // the invalid fields, for validation
 }
 
-// Fault is one wrong field of a request.
+// Fault describes one invalid field of a request.
 type Fault struct {
 	Location string `json:"location"` // such as body.range.start or query.limit
 	Message  string `json:"message"`
 	Value    string `json:"value,omitempty"` // what was sent, at most 64 bytes
 }
 
-// Error is the detail; faults follow it.
+// Error returns the detail, followed by any faults.
 func (e *Error) Error() string {
 	if len(e.Errors) == 0 {
 		return e.Detail
@@ -49,10 +49,10 @@ func (e *Error) Error() string {
 	return b.String()
 }
 
-// GetStatus is the HTTP status, for huma.
+// GetStatus returns the HTTP status. It implements huma.StatusError.
 func (e *Error) GetStatus() int { return e.Status }
 
-// ContentType is the media type of the answer, for huma.
+// ContentType returns the media type of the response. It implements huma.ContentTypeFilter.
 func (e *Error) ContentType(string) string { return "application/problem+json" }
 
 // statusOf gives the HTTP status of a code, 500 of one that the API has no status for.

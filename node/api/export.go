@@ -13,16 +13,16 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
-// An export is NDJSON: an ExportHead, one ExportedOwner a line, an ExportEnd. These name the forms of the lines. Another form
-// gets another name.
+// Schema names of the lines of an export. An export is NDJSON: an ExportHead, one ExportedOwner per line, and an ExportEnd. A
+// change of format gets a new schema name.
 const (
 	ExportSchema    = "p2pnode.export/v1"
 	UpdateSchema    = "p2pnode.update/v1"
 	ExportEndSchema = "p2pnode.export-end/v1"
 )
 
-// MaxExportLine bounds a line of an export, in bytes without its end. The longest that a node writes has 2 MiB: an owner at
-// its limits, as base64.
+// MaxExportLine is the maximum length of a line of an export in bytes, excluding the newline. The longest line that a node
+// writes is 2 MiB: an owner at its quota, in base64.
 const MaxExportLine = 4 << 20
 
 // maxEndLine bounds the last line of an export, so that long ones need not be looked through for what they are.
@@ -32,14 +32,14 @@ const maxEndLine = 1 << 10
 type ExportHead struct {
 	Schema   string `json:"schema"` // ExportSchema
 	Network  string `json:"network"`
-	Topic    string `json:"topic"`    // the one asked for, "": all
-	Prefix   string `json:"prefix"`   // the one asked for
-	Node     string `json:"node"`     // peer id of who made it
-	Exported string `json:"exported"` // when, RFC 3339
+	Topic    string `json:"topic"`    // the requested topic; "": all
+	Prefix   string `json:"prefix"`   // the requested prefix
+	Node     string `json:"node"`     // peer ID of the exporting node
+	Exported string `json:"exported"` // time of the export, RFC 3339
 }
 
-// ExportedOwner is one line of an export: the whole state of one owner on one topic, as the owner signed it. It can be
-// checked by itself, see Open.
+// ExportedOwner is one line of an export: the complete signed state of one owner on one topic. Open verifies it without needing
+// any other line.
 type ExportedOwner struct {
 	Schema     string   `json:"schema"` // UpdateSchema
 	Network    string   `json:"network"`
@@ -47,14 +47,14 @@ type ExportedOwner struct {
 	Owner      string   `json:"owner"`      // peer id
 	Generation Uint64   `json:"generation"` // of the digest
 	Version    Uint64   `json:"version"`    // of the digest
-	Heard      Uint64   `json:"heard"`      // unix ms of the last proof of life, as the exporting node knew it; not signed; 0: none
-	Updates    [][]byte `json:"updates"`    // base64; Updates of the protocol from 0, parts of one snapshot in order
+	Heard      Uint64   `json:"heard"`      // when the exporting node last heard from the owner, in Unix ms; unsigned; 0: never
+	Updates    [][]byte `json:"updates"`    // base64; the protocol's Update messages from version 0 that form one snapshot, in order
 }
 
-// ExportEnd is the last line of an export: without it the end is missing.
+// ExportEnd is the last line of an export. An export without it is truncated.
 type ExportEnd struct {
 	Schema string `json:"schema"` // ExportEndSchema
-	Owners Uint64 `json:"owners"` // lines between head and end
+	Owners Uint64 `json:"owners"` // number of lines between the first and the last
 }
 
 // exportedOwner writes s down.
@@ -70,7 +70,7 @@ func exportedOwner(network string, s *replica.Snapshot) ExportedOwner {
 	return o
 }
 
-// Open checks that the owner which o names signed exactly this state, for the network and topic that o names. It asks nobody.
+// Open verifies offline that o.Owner signed exactly this state for o.Network and o.Topic, and returns the snapshot.
 func (o *ExportedOwner) Open() (*replica.Snapshot, error) {
 	if o.Schema != UpdateSchema {
 		return nil, fmt.Errorf("schema: %q is not %s", clip(o.Schema), UpdateSchema)
@@ -97,28 +97,28 @@ var exportStart = regexp.MustCompile(`^\s*\{\s*"schema"\s*:\s*"p2pnode\.(export|
 // exportStartLen is enough of a document to see by exportStart what it is.
 const exportStartLen = 256
 
-// IsExport reports whether in, whose next bytes it peeks at, is an export rather than a Proof or something else. in must
-// buffer at least 256 bytes.
+// IsExport peeks at in and reports whether it holds an export, as opposed to a Proof or anything else. The buffer of in must be
+// at least 256 bytes.
 func IsExport(in *bufio.Reader) bool {
 	start, _ := in.Peek(exportStartLen) // an error is met again by who reads on
 	return exportStart.Match(start)
 }
 
-// LineError says what is wrong with one line of an export. Reading goes on behind it, unless Fatal.
+// LineError reports an invalid line of an export. Reading can continue with the next line unless Fatal is set.
 type LineError struct {
-	Line  int // from 1
+	Line  int // counted from 1
 	Err   error
-	Fatal bool // what follows can't be told apart, or has no meaning
+	Fatal bool // the rest of the input cannot be parsed
 }
 
 func (e *LineError) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e.Err) }
 
-// Unwrap gives what is wrong.
+// Unwrap returns the underlying error.
 func (e *LineError) Unwrap() error { return e.Err }
 
-// ExportReader reads an export line by line, one in memory at a time.
+// ExportReader reads an export, holding one line in memory at a time.
 type ExportReader struct {
-	Head ExportHead // of the first line, once NewExportReader has returned
+	Head ExportHead // the first line, set by NewExportReader
 	in   *bufio.Reader
 	line int
 	buf  []byte
@@ -126,7 +126,7 @@ type ExportReader struct {
 	end  bool // the last line was read
 }
 
-// NewExportReader reads the head. Errors: *LineError, always Fatal, and those of in.
+// NewExportReader reads the first line of an export. It returns a fatal *LineError or an error from in.
 func NewExportReader(in io.Reader) (*ExportReader, error) {
 	r := &ExportReader{in: bufio.NewReaderSize(in, 64<<10)}
 	line, err := r.read()
@@ -141,7 +141,7 @@ func NewExportReader(in io.Reader) (*ExportReader, error) {
 		"schema": &h.Schema, "network": &h.Network, "topic": &h.Topic, "prefix": &h.Prefix, "node": &h.Node, "exported": &h.Exported,
 	})
 	if schema := schemaOf(line); schema != ExportSchema {
-		err = fmt.Errorf("no head of an export: schema %q is not %s", clip(schema), ExportSchema)
+		err = fmt.Errorf("not an export header: schema %q is not %s", clip(schema), ExportSchema)
 	}
 	if err != nil {
 		return nil, r.fatal(err)
@@ -160,16 +160,16 @@ func schemaOf(line []byte) string {
 	return named.Schema
 }
 
-// Line is the number of the line read last, from 1.
+// Line returns the number of the last line read, counted from 1.
 func (r *ExportReader) Line() int { return r.line }
 
-// Next gives the next owner, checked. It returns io.EOF behind the last line of a whole export. Errors: *LineError, after
-// which Next may be called again unless it is Fatal, and those of the reader.
+// Next verifies and returns the next owner's snapshot. It returns io.EOF after the last line of a complete export. Other errors
+// come from the underlying reader or are a *LineError, after which Next may be called again unless the error is Fatal.
 func (r *ExportReader) Next() (*replica.Snapshot, error) {
 	line, err := r.read()
 	if errors.Is(err, io.EOF) {
 		if !r.end {
-			return nil, r.fatal(errors.New("the end of the file is missing: export again, or use what is there"))
+			return nil, r.fatal(errors.New("the end of the file is missing: export again, or use the lines that are present"))
 		}
 		return nil, io.EOF
 	}
@@ -200,7 +200,7 @@ func openLine(line []byte, network string) (*replica.Snapshot, error) {
 	case err != nil:
 		return nil, err
 	case o.Network != network:
-		return nil, fmt.Errorf("network: %q is not that of the first line, %q", clip(o.Network), clip(network))
+		return nil, fmt.Errorf("network: %q differs from that of the first line, %q", clip(o.Network), clip(network))
 	}
 	return o.Open()
 }
@@ -215,7 +215,7 @@ func (r *ExportReader) finish(line []byte) error {
 		return r.fatal(err)
 	}
 	if r.end = true; e.Owners != Uint64(r.n) {
-		return &LineError{Line: r.line, Err: fmt.Errorf("the export had %s owners, %d are there: lines are missing or were added", e.Owners, r.n)}
+		return &LineError{Line: r.line, Err: fmt.Errorf("the export should have %s owners but has %d: lines were removed or added", e.Owners, r.n)}
 	}
 	_, err := r.Next()
 	return err
@@ -246,7 +246,7 @@ func (r *ExportReader) read() ([]byte, error) {
 		case errors.Is(err, io.EOF) && json.Valid(r.buf): // an editor took the last line end away
 			return r.buf, nil
 		case errors.Is(err, io.EOF):
-			return nil, r.fatal(errors.New("ends too early: the file was cut; export again, or use the lines before it"))
+			return nil, r.fatal(errors.New("ends too early: the file is truncated; export again, or use the lines before this one"))
 		case !errors.Is(err, bufio.ErrBufferFull):
 			return nil, err
 		}

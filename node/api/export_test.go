@@ -146,7 +146,7 @@ func TestExportThatIsCutIsNoExport(t *testing.T) {
 	require.ErrorIs(t, err, errStreamEnded)
 	_, bad, err := readExport(&out)
 	require.NoError(t, err)
-	require.Equal(t, []string{"line 4: the end of the file is missing: export again, or use what is there"}, bad)
+	require.Equal(t, []string{"line 4: the end of the file is missing: export again, or use the lines that are present"}, bad)
 	require.ErrorIs(t, s.client.Export(t.Context(), "", failing{}), errFailing)
 }
 
@@ -171,7 +171,7 @@ func TestExportLinesThatDoNotHoldAreNamed(t *testing.T) {
 		})
 	}
 	for _, tt := range []struct{ what, export, want string }{
-		{"another network", replace(3, `"network":"lab"`, `"network":"prod"`), `line 3: network: "prod" is not that of the first line, "lab"`},
+		{"another network", replace(3, `"network":"lab"`, `"network":"prod"`), `line 3: network: "prod" differs from that of the first line, "lab"`},
 		{"another topic", replace(3, `"topic":"main"`, `"topic":"extra"`), "line 3: bad signature: digest of 8139770e on lab/extra"},
 		{"another owner", replace(3, `"owner":"12D3KooW`, `"owner":"12D3KooX`), "line 3: owner: it is signed by"},
 		{"another generation", replace(3, `"generation":"1`, `"generation":"2`), "line 3: generation: the digest has"},
@@ -184,9 +184,9 @@ func TestExportLinesThatDoNotHoldAreNamed(t *testing.T) {
 		{"no base64", replace(3, `"updates":["`, `"updates":["!`), "line 3: updates: part 1: must be base64"},
 		{"not JSON", edit(3, func(string) string { return "{nonsense}\n" }), "line 3: is not JSON"},
 		{"an empty line", edit(3, func(s string) string { return "\n" + s }), "line 3: is not a JSON object"},
-		{"a line too few", edit(3, func(string) string { return "" }), "line 4: the export had 3 owners, 2 are there"},
-		{"a line twice", edit(3, func(s string) string { return s + s }), "line 6: the export had 3 owners, 4 are there"},
-		{"cut in a line", export[:len(export)-60], "line 4: ends too early: the file was cut"},
+		{"a line too few", edit(3, func(string) string { return "" }), "line 4: the export should have 3 owners but has 2"},
+		{"a line twice", edit(3, func(s string) string { return s + s }), "line 6: the export should have 3 owners but has 4"},
+		{"cut in a line", export[:len(export)-60], "line 4: ends too early: the file is truncated"},
 		{"cut behind a line", strings.Join(lines(export)[:3], ""), "line 3: the end of the file is missing"},
 		{"two exports", export + export, "line 6: follows the last line of the export"},
 		{"too long", edit(3, func(string) string { return strings.Repeat("x", MaxExportLine+1) + "\n" }), "line 3: is longer than 4 MiB"},
@@ -200,8 +200,8 @@ func TestExportLinesThatDoNotHoldAreNamed(t *testing.T) {
 	}
 	for _, tt := range []struct{ export, want string }{
 		{"", "line 1: the file is empty"},
-		{strings.Join(lines(export)[1:], ""), `line 1: no head of an export: schema "p2pnode.update/v1" is not p2pnode.export/v1`},
-		{"hello\n", `line 1: no head of an export: schema "" is not p2pnode.export/v1`},
+		{strings.Join(lines(export)[1:], ""), `line 1: not an export header: schema "p2pnode.update/v1" is not p2pnode.export/v1`},
+		{"hello\n", `line 1: not an export header: schema "" is not p2pnode.export/v1`},
 		{export[:40], "line 1: ends too early"},
 	} {
 		_, _, err := readExport(strings.NewReader(tt.export))
@@ -262,7 +262,7 @@ func TestImportSaysForEachRefusalWhatHelps(t *testing.T) {
 		want   ImportProblem
 	}{
 		{replica.ImportForgotten, nil, ImportProblem{Result: "forgotten", Detail: "membership.forget_after"}},
-		{replica.ImportOwnerUnknown, nil, ImportProblem{Result: "owner_unknown", Detail: "its line of topic members first"}},
+		{replica.ImportOwnerUnknown, nil, ImportProblem{Result: "owner_unknown", Detail: "line for the topic members first"}},
 		{replica.ImportOwnChanged, nil, ImportProblem{Result: "own_changed", Detail: "a later process of this node"}},
 		{replica.ImportRefused, gossipstate.ErrLimit, ImportProblem{Result: "refused", Detail: gossipstate.ErrLimit.Error()}},
 		{"", &replica.UnknownTopicError{Topic: "main"}, ImportProblem{Result: "unknown_topic", Detail: "start it with --topic main"}},
@@ -292,7 +292,7 @@ func TestAnImportIsNotDoneBeforeItIsOnDisk(t *testing.T) {
 	for _, text := range []string{export, export[:len(export)-10]} {
 		_, err := s.client.Import(t.Context(), strings.NewReader(text), false)
 		require.Equal(t, node.CodeDiskFull, codeOf(t, err))
-		require.ErrorContains(t, err, "what was imported is in memory, but not on disk: no space left")
+		require.ErrorContains(t, err, "the imported state is in memory, but not on disk: no space left")
 	}
 }
 
@@ -301,7 +301,7 @@ func TestImportOfWhatIsNoneChangesNothing(t *testing.T) {
 	for _, tt := range []struct{ export, want string }{
 		{"", "the file is empty"},
 		{"teal", "ends too early"},
-		{strings.Replace(export, `"network":"lab"`, `"network":"prod"`, 1), `the export is of network "prod", this node is on "lab"`},
+		{strings.Replace(export, `"network":"lab"`, `"network":"prod"`, 1), `the export is from network "prod", but this node is on "lab"`},
 		{strings.Repeat("x", 3*MaxExportLine), "is longer than 4 MiB"},
 	} {
 		_, err := s.client.Import(t.Context(), strings.NewReader(tt.export), false)

@@ -67,33 +67,33 @@ func (s *Server) classify(err error, key string) *Error {
 		return problem(node.CodeReservedKey, replica.ErrReservedKey.Error(), "choose another topic")
 	case errors.Is(err, replica.ErrIdentityConflict):
 		return problem(node.CodeIdentityConflict, replica.ErrIdentityConflict.Error(),
-			"stop the other one, or give this one a new identity with 'p2pnode init --force'")
+			"stop the other node, or give this one a new identity with 'p2pnode init --force'")
 	case errors.Is(err, gossipstate.ErrClockExhausted):
 		return problem(node.CodeClockExhausted, err.Error(), "use another key")
 	case errors.Is(err, replica.ErrStopped), errors.Is(err, context.Canceled):
-		return problem(node.CodeStopped, "the node is not running, or stops", "")
+		return problem(node.CodeStopped, "the node is stopping or not running", "")
 	case errors.Is(err, context.DeadlineExceeded):
-		return problem(node.CodeTimeout, "it did not happen in time", "")
+		return problem(node.CodeTimeout, "the operation timed out", "")
 	case errors.Is(err, replica.ErrNotStored), errors.Is(err, syscall.ENOSPC):
 		return s.classify(node.StorageError(s.node.Info().Home, err), key)
 	}
 	s.cfg.Logger.Error("api: unexpected error", "key", clip(key), "error", err)
-	return problem(node.CodeInternal, clip(err.Error()), "the node's log has the whole of it")
+	return problem(node.CodeInternal, clip(err.Error()), "see the node's log for the full error")
 }
 
 func valueTooLarge(detail string) *Error {
-	return problem(node.CodeValueTooLarge, detail, "store it elsewhere and put its hash here")
+	return problem(node.CodeValueTooLarge, detail, "store the data elsewhere and set the key to its hash")
 }
 
 func versionConflict(c *replica.ConflictError) *Error {
 	var detail string
 	switch {
 	case c.Have == 0:
-		detail = fmt.Sprintf("%s is absent, you asked for version %d", clip(c.Key), c.Want)
+		detail = fmt.Sprintf("%s does not exist, expected version %d", clip(c.Key), c.Want)
 	case c.Want == 0:
-		detail = fmt.Sprintf("%s is at version %d, you asked for it to be absent", clip(c.Key), c.Have)
+		detail = fmt.Sprintf("%s is at version %d, expected it not to exist", clip(c.Key), c.Have)
 	default:
-		detail = fmt.Sprintf("%s is at version %d, you asked for %d", clip(c.Key), c.Have, c.Want)
+		detail = fmt.Sprintf("%s is at version %d, expected %d", clip(c.Key), c.Have, c.Want)
 	}
 	e := problem(node.CodeVersionConflict, detail, "read it again, or write without a condition")
 	have := Uint64(c.Have)

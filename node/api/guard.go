@@ -81,8 +81,8 @@ func (s *Server) guard(next http.Handler, refuse func(*http.Request) *Error) htt
 func (s *Server) refuse(r *http.Request) *Error {
 	host := (&url.URL{Host: r.Host}).Hostname()
 	if !s.allowedHost(strings.ToLower(host)) {
-		return problem(node.CodeUnknownHost, fmt.Sprintf("this node is not %q", clip(host)),
-			"use localhost as its name")
+		return problem(node.CodeUnknownHost, fmt.Sprintf("the Host header %q is not a name of this node", clip(host)),
+			"use localhost, or a name in the node's certificate")
 	}
 	origin := r.Header.Get("Origin")
 	foreign := r.Header.Get("Sec-Fetch-Site") == "cross-site"
@@ -91,7 +91,7 @@ func (s *Server) refuse(r *http.Request) *Error {
 		foreign = foreign || err != nil || u.Scheme != "http" && u.Scheme != "https" || !strings.EqualFold(u.Host, r.Host)
 	}
 	if foreign {
-		return problem(node.CodeForeignOrigin, fmt.Sprintf("pages of %q may not use this API", clip(origin)), "")
+		return problem(node.CodeForeignOrigin, fmt.Sprintf("cross-origin requests from %q are not allowed", clip(origin)), "")
 	}
 	if s.listen.network == "unix" {
 		return nil // its file mode has let in nobody else
@@ -113,7 +113,7 @@ func refuseAllButProbes(r *http.Request) *Error {
 	if r.Method == http.MethodGet && slices.Contains(probes, r.URL.Path) {
 		return nil
 	}
-	return problem(node.CodeNotFound, "here are only "+strings.Join(probes, ", "), "use the address of the API")
+	return problem(node.CodeNotFound, "this address serves only "+strings.Join(probes, ", "), "use the address of the API")
 }
 
 // keepKey makes r's path one that http.ServeMux does not clean: keys may hold empty, "." and ".." segments.
@@ -132,8 +132,8 @@ func (s *Server) panicked(w *answerWriter, r *http.Request, fault any) {
 	s.cfg.Logger.Error("api request panicked", "method", r.Method, "path", clip(r.URL.Path),
 		"request_id", requestID(r.Context()), "panic", fault, "stack", string(debug.Stack()))
 	if w.status == 0 {
-		writeProblem(w, r, problem(node.CodeInternal, "the node could not answer this request",
-			"its log says why; look for request_id"))
+		writeProblem(w, r, problem(node.CodeInternal, "the node failed to handle this request",
+			"search the node's log for the request_id"))
 	}
 }
 
@@ -210,7 +210,7 @@ func (w *answerWriter) finish() {
 	e := problem(node.CodeNotFound, fmt.Sprintf("the API has no path %s", clip(w.request.URL.Path)), "see /openapi.json")
 	if w.status == http.StatusMethodNotAllowed {
 		e = problem(node.CodeMethodNotAllowed,
-			fmt.Sprintf("%s does not take %s", clip(w.request.URL.Path), clip(w.request.Method)), "see /openapi.json")
+			fmt.Sprintf("%s does not support the method %s", clip(w.request.URL.Path), clip(w.request.Method)), "see /openapi.json")
 	}
 	w.Header().Del("Location")
 	w.status = e.Status

@@ -15,17 +15,17 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-// Check is one line of a Health.
+// Check is the result of one health check.
 type Check struct {
 	Name    string   `json:"name"`
 	Status  string   `json:"status" enum:"ok,warn,fail"`
 	Detail  string   `json:"detail,omitempty"`
-	Lines   []string `json:"lines,omitempty"` // more of it
-	Hint    string   `json:"hint,omitempty"`  // what to do about a warn or fail
+	Lines   []string `json:"lines,omitempty"` // further details
+	Hint    string   `json:"hint,omitempty"`  // suggested fix for a warning or failure
 	Measure *Measure `json:"measure,omitempty"`
 }
 
-// Measure is the number that decided a Check: below Warn it warned, below Fail it failed.
+// Measure is the value that determined a Check's status. The check warns if Value is below Warn, and fails if it is below Fail.
 type Measure struct {
 	Name  string `json:"name"`
 	Value int    `json:"value"`
@@ -33,13 +33,13 @@ type Measure struct {
 	Fail  int    `json:"fail"`
 }
 
-// Health answers /livez, /readyz and /v1/health.
+// Health is the response of /livez, /readyz and /v1/health.
 type Health struct {
 	Status string  `json:"status" enum:"ok,warn,fail"` // the worst of the checks
 	Checks []Check `json:"checks"`
 }
 
-// Worst is the worst status of the checks, ok for none.
+// Worst returns the worst status among checks, or ok if there are none.
 func Worst(checks []Check) string {
 	order := []string{node.CheckOK, node.CheckWarn, node.CheckFail}
 	worst := 0
@@ -64,8 +64,8 @@ func (h *Health) notReady() error {
 }
 
 func (s *Server) registerHealth(api huma.API) {
-	huma.Register(api, operation(api, http.MethodGet, "/livez", "livez", "The process serves requests, whatever the network is like"), s.livez)
-	ready := operation(api, http.MethodGet, "/readyz", "readyz", "The node is of use to others; 503 with the reasons if not")
+	huma.Register(api, operation(api, http.MethodGet, "/livez", "livez", "Liveness probe: succeeds if the process serves requests, regardless of the network"), s.livez)
+	ready := operation(api, http.MethodGet, "/readyz", "readyz", "Readiness probe: returns 503 with the failed checks if the node is not ready")
 	ready.Responses["503"] = &huma.Response{
 		Description: "a check failed",
 		Content: map[string]*huma.MediaType{
@@ -73,7 +73,7 @@ func (s *Server) registerHealth(api huma.API) {
 		},
 	}
 	huma.Register(api, ready, s.readyz)
-	huma.Register(api, operation(api, http.MethodGet, "/v1/health", "health", "All that an operator may have to act on, with hints"), s.health)
+	huma.Register(api, operation(api, http.MethodGet, "/v1/health", "health", "Run all health checks; problems come with hints"), s.health)
 }
 
 // livez looks at nothing but that this process answers: a restart would mend nothing else.

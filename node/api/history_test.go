@@ -31,7 +31,7 @@ func TestWhatStoodUnderAKeyIsListedReadAndBroughtBack(t *testing.T) {
 	old, err := s.client.At(t.Context(), "k", "", 1)
 	require.NoError(t, err)
 	require.Equal(t, "first", string(old.Value))
-	for version, why := range map[uint64]string{3: "version 3 of k is a deletion", 9: "remembers no version 9 of k"} {
+	for version, why := range map[uint64]string{3: "version 3 of k is a deletion", 9: "does not have version 9 of k"} {
 		_, err = s.client.At(t.Context(), "k", "", version)
 		require.Equal(t, node.CodeNotFound, codeOf(t, err))
 		require.ErrorContains(t, err, why)

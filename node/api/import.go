@@ -11,35 +11,35 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
-// Results of lines of an import beside those of replica.ImportResults.
+// Results for a line of an import, in addition to replica.ImportResults.
 const (
-	ImportBad          = "bad"           // it does not verify, or is no line of an export
-	ImportUnknownTopic = "unknown_topic" // the node is not on its topic
+	ImportBad          = "bad"           // the line is malformed or failed verification
+	ImportUnknownTopic = "unknown_topic" // the node has not joined the line's topic
 )
 
-// ImportReport says what became of the lines of an export.
+// ImportReport counts the lines of an imported export by outcome.
 type ImportReport struct {
 	Schema  string `json:"schema"` // p2pnode.import/v1
 	DryRun  bool   `json:"dry_run"`
 	Network string `json:"network"`
 
-	Applied      int `json:"applied"`       // owners whose copy is now the imported one
-	Stale        int `json:"stale"`         // held already, or newer
-	Forgotten    int `json:"forgotten"`     // silent for longer than membership.forget_after
-	OwnerUnknown int `json:"owner_unknown"` // members lacks the owner
-	OwnChanged   int `json:"own_changed"`   // what a later process of the node itself said on members
-	Refused      int `json:"refused"`       // a limit, or a rule about the owner
+	Applied      int `json:"applied"`       // the imported state replaced the node's copy
+	Stale        int `json:"stale"`         // the node already has this state or a newer one
+	Forgotten    int `json:"forgotten"`     // the owner has been silent for longer than membership.forget_after
+	OwnerUnknown int `json:"owner_unknown"` // the owner has no state on the topic members
+	OwnChanged   int `json:"own_changed"`   // state that a later run of this node published on the topic members
+	Refused      int `json:"refused"`       // rejected by a limit or by a rule about the owner
 	UnknownTopic int `json:"unknown_topic"`
 	Bad          int `json:"bad"`
 
-	Problems []ImportProblem `json:"problems"` // of all lines but those applied or stale, in order, the first 100
-	Omitted  int             `json:"omitted"`  // problems beyond them
+	Problems []ImportProblem `json:"problems"` // the first 100 lines that were neither applied nor stale, in order
+	Omitted  int             `json:"omitted"`  // number of further problems
 
 	Warnings []ImportWarning `json:"warnings,omitempty"`
-	Adopted  *AdoptReport    `json:"adopted,omitempty"` // only with adopt, which leaves applied and stale at 0
+	Adopted  *AdoptReport    `json:"adopted,omitempty"` // set only with adopt, which leaves Applied and Stale at 0
 }
 
-// ImportWarning is something about an import that the operator should know.
+// ImportWarning is a warning for the operator about an import.
 type ImportWarning struct {
 	Detail string `json:"detail"`
 	Hint   string `json:"hint"`
@@ -49,9 +49,9 @@ func (r *ImportReport) warn(detail, hint string) {
 	r.Warnings = append(r.Warnings, ImportWarning{detail, hint})
 }
 
-// ImportProblem is a line that was not taken in.
+// ImportProblem describes a line that was not imported.
 type ImportProblem struct {
-	Line   int    `json:"line"` // from 1
+	Line   int    `json:"line"` // counted from 1
 	Result string `json:"result"`
 	Topic  string `json:"topic,omitempty"`
 	Owner  string `json:"owner,omitempty"`
@@ -60,7 +60,7 @@ type ImportProblem struct {
 
 var importReportType = reflect.TypeFor[ImportReport]()
 
-// Complete reports whether every line was taken in or is held already.
+// Complete reports whether every line was imported or already present.
 func (r *ImportReport) Complete() bool { return len(r.Problems) == 0 }
 
 // counter is the field that counts a result.
@@ -135,9 +135,9 @@ func (r *ImportReport) take(line int, s *replica.Snapshot, result replica.Import
 	case result == replica.ImportRefused:
 		p.Detail = err.Error()
 	case result == replica.ImportForgotten:
-		p.Detail = "its owner was last heard longer ago than membership.forget_after: restore its shared keys with --adopt"
+		p.Detail = "its owner has been silent for longer than membership.forget_after: restore its shared keys with --adopt"
 	case result == replica.ImportOwnerUnknown:
-		p.Detail = "members holds nothing of its owner: import its line of topic members first"
+		p.Detail = "its owner is not a known member: import the owner's line for the topic members first"
 	case result == replica.ImportOwnChanged:
 		p.Detail = "it describes a later process of this node, and is not needed to restore its keys"
 	}

@@ -11,21 +11,21 @@ import (
 // maxSocketPath is how long the path of a unix socket may be on Linux: sun_path has 108 bytes, the last one 0.
 const maxSocketPath = 107
 
-// ListenError says that an address is wrong, or that the API cannot listen on it.
+// ListenError reports that an address is invalid or that the API cannot listen on it.
 type ListenError struct {
-	Of     string // the setting that it is of; "": the API's own
+	Of     string // the setting that holds the address; "": the API address
 	Addr   string // as it was given
 	Detail string
 	Hint   string
-	InUse  bool  // another process answers there
-	Err    error // the cause, nil when the address itself is wrong
+	InUse  bool  // another process is listening on the address
+	Err    error // the cause; nil if the address itself is invalid
 }
 
 func (e *ListenError) Error() string {
 	return cmp.Or(e.Of, "API address") + " " + e.Addr + ": " + e.Detail
 }
 
-// Unwrap gives the cause.
+// Unwrap returns the cause.
 func (e *ListenError) Unwrap() error { return e.Err }
 
 // endpoint is a parsed API address.
@@ -50,7 +50,7 @@ func parseListen(addr string) (endpoint, error) {
 			return wrong("has no path")
 		case len(path) > maxSocketPath:
 			return endpoint{}, &ListenError{
-				Addr: addr, Detail: "is longer than the 107 bytes a socket's path may have",
+				Addr: addr, Detail: "exceeds the 107-byte limit for a socket path",
 				Hint: "choose a shorter --home, or --api unix:PATH",
 			}
 		}
@@ -58,7 +58,7 @@ func parseListen(addr string) (endpoint, error) {
 	}
 	scheme, hostport, _ := strings.Cut(addr, "://")
 	if !slices.Contains([]string{"tcp", "http", "https"}, scheme) {
-		return wrong("starts with none of unix:, tcp:// and https://")
+		return wrong("must start with unix:, tcp:// or https://")
 	}
 	hostport = strings.TrimSuffix(hostport, "/")
 	if host, port, err := net.SplitHostPort(hostport); err != nil || host == "" || port == "" {

@@ -29,17 +29,17 @@ func newMetrics(n Node) *metrics {
 	m := &metrics{
 		registry: prometheus.NewRegistry(),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
-			Name: "p2pnode_api_requests_total", Help: "API requests answered.",
+			Name: "p2pnode_api_requests_total", Help: "API requests handled.",
 		}, []string{"route", "method", "code"}),
 		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "p2pnode_api_request_duration_seconds", Help: "Time from a request's head to its answer's end.",
+			Name: "p2pnode_api_request_duration_seconds", Help: "Time from the start of an API request to the end of its response.",
 			Buckets: []float64{.001, .005, .02, .1, .5, 2, 10}, // a local request takes under 1 ms, a wait seconds
 		}, []string{"route", "method"}),
 		streams: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "p2pnode_api_streams", Help: "Streams open.",
+			Name: "p2pnode_api_streams", Help: "Open API event streams.",
 		}),
 		gaps: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "p2pnode_api_stream_gaps_total", Help: "Times a stream's reader was too slow and missed events.",
+			Name: "p2pnode_api_stream_gaps_total", Help: "Times that the client of an event stream missed events.",
 		}),
 	}
 	m.registry.MustRegister(m.requests, m.duration, m.streams, m.gaps, nodeCollector{n})

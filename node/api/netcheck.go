@@ -15,20 +15,20 @@ import (
 const netcheckTimeout = 45 * time.Second
 
 func (s *Server) registerNetcheck(api huma.API) {
-	huma.Register(api, operation(api, http.MethodGet, "/v1/netcheck", "netcheck-last", "What the last netcheck found"),
+	huma.Register(api, operation(api, http.MethodGet, "/v1/netcheck", "netcheck-last", "Get the result of the last netcheck"),
 		func(context.Context, *struct{}) (*output[node.Netcheck], error) {
 			last := s.netcheck.Load()
 			if last == nil {
-				return nil, problem(node.CodeNotFound, "there was no netcheck since the node started", "p2pnode netcheck")
+				return nil, problem(node.CodeNotFound, "no netcheck has run since the node started", "p2pnode netcheck")
 			}
 			return &output[node.Netcheck]{*last}, nil
 		})
-	huma.Register(api, operation(api, http.MethodPost, "/v1/netcheck", "netcheck", "Find out how the node reaches others, and they it"),
+	huma.Register(api, operation(api, http.MethodPost, "/v1/netcheck", "netcheck", "Diagnose connectivity to and from the node"),
 		s.runNetcheck)
 }
 
 type netcheckInput struct {
-	Peer string `query:"peer" maxLength:"128" doc:"look at the way to this peer, from both sides: peer id, node name, or unique suffix of the id"`
+	Peer string `query:"peer" maxLength:"128" doc:"test the path to this peer from both sides: peer ID, node name or unique ID suffix"`
 }
 
 func (s *Server) runNetcheck(ctx context.Context, in *netcheckInput) (*output[node.Netcheck], error) {
@@ -52,7 +52,7 @@ func (s *Server) runNetcheck(ctx context.Context, in *netcheckInput) (*output[no
 	return &output[node.Netcheck]{found}, nil
 }
 
-// Netcheck has the node find out how it reaches others and others reach it; with a peer, the way to that one from both sides.
+// Netcheck diagnoses connectivity to and from the node. If about names a peer, it tests the path to that peer from both sides.
 func (c *Client) Netcheck(ctx context.Context, about string) (node.Netcheck, error) {
 	req, err := c.request(ctx, http.MethodPost, "/v1/netcheck", params("peer", about), nil)
 	if err != nil {
@@ -61,7 +61,7 @@ func (c *Client) Netcheck(ctx context.Context, about string) (node.Netcheck, err
 	return do[node.Netcheck](c, req)
 }
 
-// LastNetcheck is what the last one found. Without any it is an *Error of the code not-found.
+// LastNetcheck returns the result of the last netcheck. If none has run, the error is an *Error with the code not-found.
 func (c *Client) LastNetcheck(ctx context.Context) (node.Netcheck, error) {
 	return get[node.Netcheck](ctx, c, "/v1/netcheck", nil)
 }

@@ -12,51 +12,51 @@ import (
 	"github.com/p2pnode/p2pnode/nonce/worker"
 )
 
-// Node is what the API needs of a node. Its methods may be called concurrently.
+// Node is the interface through which the API accesses a node. Its methods must be safe for concurrent use.
 type Node interface {
 	Info() node.Info
-	Ready() <-chan struct{} // closed once the node runs
+	Ready() <-chan struct{} // closed once the node is running
 	Status(ctx context.Context) (node.Status, error)
 	Readiness(ctx context.Context) []node.Check
 	Health(ctx context.Context) []node.Check
-	// PhiHistory is the suspicion level of a member over the last minute, a sample every node.PhiEvery, oldest first.
+	// PhiHistory returns a member's phi over the last minute, sampled every node.PhiEvery, oldest first.
 	PhiHistory(member peer.ID) []float64
-	// Reach says of the members that tell an address how they can be reached.
+	// Reach returns the reachability of each member that advertises an address.
 	Reach(ctx context.Context) (map[peer.ID]node.Reach, error)
 	Peers() []node.Peer
-	// Connect connects to a peer, without addresses through those that are known. Disconnect says whether it was connected. Ping
-	// asks a connected one for an answer.
+	// Connect connects to a peer, using its known addresses if info has none. Disconnect reports whether the peer was connected.
+	// Ping pings a connected peer.
 	Connect(ctx context.Context, info peer.AddrInfo) error
 	Disconnect(id peer.ID) (was bool, err error)
 	Ping(ctx context.Context, id peer.ID) (node.Pong, error)
-	// Netcheck finds out how the node reaches others and others reach it, or about one peer.
+	// Netcheck diagnoses connectivity to and from the node, or to one peer if about is not empty.
 	Netcheck(ctx context.Context, about peer.ID) (node.Netcheck, error)
 	Metrics() []node.Metric
 	Members(ctx context.Context) ([]replica.Member, error)
-	// Access is who may take part; EditAccess and Forget change that, or for Forget, in an open network, this node alone.
+	// Access returns the access list. EditAccess and Forget change it. In an open network, Forget affects only this node.
 	Access(ctx context.Context) (replica.AccessList, error)
 	EditAccess(ctx context.Context, edit replica.AccessEdit) (changed bool, err error)
 	Forget(ctx context.Context, member peer.ID) (changed bool, err error)
 	WatchMembers(ctx context.Context) iter.Seq2[replica.Transition, error]
-	// Story tells what became of a member, how it became known and its last 15 changes, oldest first.
+	// Story returns a member's status history, oldest first: how it became known, and its last 15 changes.
 	Story(ctx context.Context, member peer.ID) ([]replica.Transition, error)
-	// Topic gives a state topic, for "" the first that was asked for.
+	// Topic returns a state topic. "" selects the node's first topic.
 	Topic(name string) (Topic, error)
-	// Work gives the jobs of a topic, for "" of the first that was asked for.
+	// Work returns the jobs of a topic. "" selects the node's first topic.
 	Work(topic string) (Jobs, error)
 	Export(ctx context.Context, o replica.ExportOptions) iter.Seq2[*replica.Snapshot, error]
-	// Import begins to take in snapshots.
+	// Import starts an import of snapshots.
 	Import(dryRun bool) Importer
 }
 
-// Importer takes in snapshots: the methods of replica.Import.
+// Importer imports snapshots. It has the methods of replica.Import.
 type Importer interface {
 	Add(ctx context.Context, s *replica.Snapshot) (replica.ImportResult, error)
-	// Flush waits until it is all on disk.
+	// Flush waits until everything that was added is on disk.
 	Flush(ctx context.Context) error
 }
 
-// Topic is what the API needs of a replicated topic: the methods of replica.Topic.
+// Topic is the interface through which the API accesses a replicated topic. *replica.Topic implements it.
 type Topic interface {
 	Name() string
 	Set(ctx context.Context, key string, value []byte, o replica.WriteOptions) (replica.Written, error)
@@ -72,7 +72,7 @@ type Topic interface {
 	WaitSeen(ctx context.Context, v gossipstate.Version, n int) (seen, of int, err error)
 }
 
-// Of is n as the API needs it.
+// Of adapts n to the Node interface.
 func Of(n *node.Node) Node { return ofNode{n} }
 
 type ofNode struct{ *node.Node }

@@ -11,7 +11,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 )
 
-// Schema describes a Uint64, for huma.
+// Schema returns the OpenAPI schema of a Uint64. It implements huma.SchemaProvider.
 func (Uint64) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{
 		Type: huma.TypeString, Pattern: "^[0-9]{1,20}$", PatternDescription: "decimal digits",
@@ -19,7 +19,7 @@ func (Uint64) Schema(huma.Registry) *huma.Schema {
 	}
 }
 
-// Schema describes a Time, for huma.
+// Schema returns the OpenAPI schema of a Time. It implements huma.SchemaProvider.
 func (Time) Schema(huma.Registry) *huma.Schema {
 	return &huma.Schema{Type: huma.TypeString, Format: "date-time", Nullable: true}
 }
@@ -31,7 +31,7 @@ func operation(api huma.API, method, path, id, summary string) huma.Operation {
 		Method: method, Path: path, OperationID: id, Summary: summary,
 		Responses: map[string]*huma.Response{
 			"default": {
-				Description: "what went wrong",
+				Description: "an error, as RFC 9457 problem details",
 				Content:     map[string]*huma.MediaType{"application/problem+json": {Schema: errors}},
 			},
 		},

@@ -28,35 +28,35 @@ const (
 	pongTimeout = 5 * time.Second
 )
 
-// Pong is the answer to one ping, or says that there was none.
+// Pong is the result of one ping: a reply, or the reason why there was none.
 type Pong struct {
 	ID        string  `json:"id"`
 	Name      string  `json:"name"`
-	Number    int     `json:"number"`                    // of the ping, from 1
-	Path      string  `json:"path" enum:",direct,relay"` // "": no answer
-	Relay     string  `json:"relay"`                     // id of the relay, "" when direct
-	Transport string  `json:"transport"`                 // tcp, quic-v1; of the way to the relay when there is one
-	Addr      string  `json:"addr"`                      // multiaddr at the other end of the connection
+	Number    int     `json:"number"`                    // sequence number of the ping, counted from 1
+	Path      string  `json:"path" enum:",direct,relay"` // "": no reply
+	Relay     string  `json:"relay"`                     // peer ID of the relay; "" if direct
+	Transport string  `json:"transport"`                 // tcp or quic-v1; if relayed, the transport to the relay
+	Addr      string  `json:"addr"`                      // remote multiaddr of the connection
 	Seconds   float64 `json:"rtt_seconds"`
-	Error     string  `json:"error,omitempty"` // why there was no answer
+	Error     string  `json:"error,omitempty"` // why there was no reply
 }
 
-// PeerAddress is where to find a peer.
+// PeerAddress is the address of a peer.
 type PeerAddress struct {
-	Addr string `json:"addr" maxLength:"1024" doc:"multiaddr with /p2p/; or what names a member, for the addresses that it tells"`
+	Addr string `json:"addr" maxLength:"1024" doc:"multiaddr with /p2p/, or a member's peer ID, name or unique ID suffix to use its advertised addresses"`
 }
 
 func (s *Server) registerPeers(api huma.API) {
-	huma.Register(api, operation(api, http.MethodGet, "/v1/peers", "peers", "Connected peers, by id"),
+	huma.Register(api, operation(api, http.MethodGet, "/v1/peers", "peers", "List the connected peers, sorted by ID"),
 		func(context.Context, *struct{}) (*output[Page[Peer]], error) {
 			peers := list(s.node.Peers(), peerOf)
 			slices.SortFunc(peers, func(a, b Peer) int { return strings.Compare(a.ID, b.ID) })
 			return &output[Page[Peer]]{Page[Peer]{Items: peers}}, nil
 		})
-	huma.Register(api, operation(api, http.MethodPost, "/v1/peers", "peer-connect", "Connect to a peer, however lately that failed"), s.connect)
+	huma.Register(api, operation(api, http.MethodPost, "/v1/peers", "peer-connect", "Connect to a peer, ignoring any dial backoff"), s.connect)
 	huma.Register(api, operation(api, http.MethodDelete, "/v1/peers/{id}", "peer-disconnect",
-		"Close the connections to a peer; the node may connect to it again by itself"), s.disconnect)
-	registerStream(api, operation(api, http.MethodPost, "/v1/peers/{id}/ping", "peer-ping", "Ping a peer, and see which way it answers"),
+		"Close the connections to a peer; the node may reconnect automatically"), s.disconnect)
+	registerStream(api, operation(api, http.MethodPost, "/v1/peers/{id}/ping", "peer-ping", "Ping a peer and report the path of each reply"),
 		map[string]any{EventPong: Pong{}}, s.ping)
 }
 
@@ -94,12 +94,12 @@ func (s *Server) connected(ctx context.Context, info peer.AddrInfo) (Peer, error
 			return peerOf(p), nil
 		}
 	}
-	return Peer{}, problem(node.CodePeerUnreachable, fmt.Sprintf("%s closed the connection at once", info.ID),
-		"it may be full, or not admit this node")
+	return Peer{}, problem(node.CodePeerUnreachable, fmt.Sprintf("%s closed the connection immediately", info.ID),
+		"it may be at its connection limit, or its access list may not admit this node")
 }
 
 func itself() *Error {
-	return problem(node.CodeBadPeerID, "that is this node itself", "p2pnode members")
+	return problem(node.CodeBadPeerID, "the peer is this node itself", "p2pnode members")
 }
 
 func (s *Server) disconnect(ctx context.Context, in *memberInput) (*output[PeerAddress], error) {
@@ -125,8 +125,8 @@ func (s *Server) resolvePeer(ctx context.Context, who string) (peer.ID, error) {
 }
 
 type pingInput struct {
-	ID    string `path:"id" maxLength:"128" doc:"peer id, node name, or unique suffix of the id"`
-	Count int    `query:"count" minimum:"1" maximum:"100000" default:"3" doc:"how many pings, one a second"`
+	ID    string `path:"id" maxLength:"128" doc:"peer ID, node name or unique ID suffix"`
+	Count int    `query:"count" minimum:"1" maximum:"100000" default:"3" doc:"number of pings, sent one per second"`
 }
 
 func (s *Server) ping(ctx context.Context, in *pingInput) (func(huma.Context), error) {
@@ -186,14 +186,14 @@ func (s *Server) pong(ctx context.Context, id peer.ID) Pong {
 	return p
 }
 
-// Peers lists the connected peers by id.
+// Peers returns the connected peers, sorted by ID.
 func (c *Client) Peers(ctx context.Context) ([]Peer, error) {
 	page, err := get[Page[Peer]](ctx, c, "/v1/peers", nil)
 	return page.Items, err
 }
 
-// Connect has the node connect to a peer: a multiaddr with /p2p/, or a member. An *Error of the code peer-unreachable has a line
-// for each address that was tried.
+// Connect connects the node to a peer, given as a multiaddr with /p2p/ or as a member. An *Error with the code peer-unreachable
+// has one line for each address that was tried.
 func (c *Client) Connect(ctx context.Context, addr string) (Peer, error) {
 	body, err := json.Marshal(PeerAddress{Addr: addr})
 	if err != nil {
@@ -207,8 +207,8 @@ func (c *Client) Connect(ctx context.Context, addr string) (Peer, error) {
 	return do[Peer](c, req)
 }
 
-// Disconnect has the node close its connections to a peer, and returns its id. One that is not connected is an *Error of the code
-// not-found.
+// Disconnect closes the node's connections to a peer and returns the peer's ID. If the peer is not connected, the error is an
+// *Error with the code not-found.
 func (c *Client) Disconnect(ctx context.Context, who string) (id string, err error) {
 	req, err := c.request(ctx, http.MethodDelete, "/v1/peers/"+url.PathEscape(who), nil, nil)
 	if err != nil {
@@ -218,8 +218,8 @@ func (c *Client) Disconnect(ctx context.Context, who string) (id string, err err
 	return strings.TrimPrefix(was.Addr, "/p2p/"), err
 }
 
-// Ping has the node ping a peer count times, connecting to it first if need be, and yields what became of each. An error is the
-// last thing it yields; when ctx ends there is none.
+// Ping makes the node ping a peer count times, connecting first if necessary, and yields each result. An error ends the
+// sequence. The end of ctx yields no error.
 func (c *Client) Ping(ctx context.Context, who string, count int) iter.Seq2[Pong, error] {
 	return func(yield func(Pong, error) bool) {
 		path := "/v1/peers/" + url.PathEscape(who) + "/ping"

@@ -12,23 +12,22 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// ProofSchema names the form of a Proof. Another form gets another name: who checks a proof refuses fields that it does
-// not know.
+// ProofSchema is the schema name of a Proof. Any change of format gets a new name, because verifiers reject unknown fields.
 const ProofSchema = "p2pnode.proof/v1"
 
-// MaxProof bounds a Proof as JSON, in bytes. The largest that a node makes has 245 KiB: a value of 64 KiB as base64 and as
-// text, each byte of which may take two, and maxProofSteps.
+// MaxProof is the maximum size of a Proof as JSON, in bytes. The largest proof that a node creates is 245 KiB: a 64 KiB value
+// both as base64 and as text (up to two bytes per byte), and a path of 256 steps.
 const MaxProof = 256 << 10
 
 // maxProofSteps is the height of the highest tree: one step for each bit of a key's hash.
 const maxProofSteps = 256
 
-// Proof shows to anybody, without a node, that its owner signed one entry of one topic: the entry, the digest that the
-// owner signed over all of its entries, and the way from the entry to the root in the digest. It does not show what the
-// owner signed later.
+// Proof is a Merkle proof, verifiable offline, that an owner signed one entry of one topic. It holds the entry, the digest that
+// the owner signed over all its entries, and the path from the entry to the root in that digest. It does not show that the
+// entry is still current.
 //
-// Its fields are named and written as gossipstate.Entry has them, since they are what is signed. So Clock is what a Value
-// calls its version, and Version is a Value's owner_version.
+// The fields have the names and encodings of gossipstate.Entry, because that is what is signed. Thus Clock corresponds to
+// Value.Version, and Version to Value.OwnerVersion.
 type Proof struct {
 	Schema      string      `json:"schema"` // ProofSchema
 	Network     string      `json:"network"`
@@ -36,25 +35,25 @@ type Proof struct {
 	Owner       string      `json:"owner"` // peer id
 	Key         string      `json:"key"`
 	Value       []byte      `json:"value"`          // base64; null when deleted
-	Text        *string     `json:"text,omitempty"` // the value once more when it is printable UTF-8
-	Version     Uint64      `json:"version"`        // the owner's version that wrote the entry
-	Clock       Uint64      `json:"clock"`          // of the key
+	Text        *string     `json:"text,omitempty"` // the value as text, if it is printable UTF-8
+	Version     Uint64      `json:"version"`        // the owner's version at which the entry was written
+	Clock       Uint64      `json:"clock"`          // the key's logical clock
 	Deleted     bool        `json:"deleted"`
 	ContentType string      `json:"content_type"`
-	Written     Uint64      `json:"written"`   // unix ms, the owner's claim
+	Written     Uint64      `json:"written"`   // Unix ms, according to the owner
 	Expires     Uint64      `json:"expires"`   // unix ms; 0: never
-	Ext         []byte      `json:"ext"`       // base64; fields of later versions
+	Ext         []byte      `json:"ext"`       // base64; fields added by later protocol versions
 	Digest      []byte      `json:"digest"`    // base64; the signed bytes, a Digest of the protocol
 	Signature   []byte      `json:"signature"` // base64; 64 bytes
-	Path        []ProofStep `json:"path"`      // from the entry up, at most 256
+	Path        []ProofStep `json:"path"`      // from the entry to the root, at most 256 steps
 }
 
-// ProofStep is one node of the owner's tree above the entry.
+// ProofStep is one inner node on the path from an entry to the root of the owner's Merkle tree.
 type ProofStep struct {
-	// Bit is the first in which the hashes of the keys below the node differ. It falls from step to step. What the key's own
-	// hash has there says on which side the sibling stands; only that side is signed.
+	// Bit is the position of the first bit in which the key hashes below this node differ. It decreases along the path. The bit of
+	// the entry's key hash at this position determines which side the sibling is on; only that side is covered by the signature.
 	Bit     uint8  `json:"bit"`
-	Sibling string `json:"sibling"` // hash of the child that the entry is not below, 64 hex digits
+	Sibling string `json:"sibling"` // hash of the child that does not contain the entry, 64 hex digits
 }
 
 // proofOf writes down what a replica of network proved.
@@ -80,8 +79,8 @@ func proofOf(network, topic string, p gossipstate.Proof) (Proof, error) {
 	return out, nil
 }
 
-// Open turns p back into what gossipstate checks and the domain that it claims to be signed for. It checks form alone; that
-// the owner signed anything is known once Verify says so.
+// Open converts p to a gossipstate.Proof and returns the domain that p claims to be signed for. It checks only the format; use
+// Verify to check the signature.
 func (p *Proof) Open() (gossipstate.Proof, wire.Domain, error) {
 	domain := wire.Domain{Network: p.Network, Topic: p.Topic}
 	if p.Schema != ProofSchema {
@@ -122,29 +121,29 @@ func openPath(steps []ProofStep) ([]gossipstate.ProofStep, error) {
 	return path, nil
 }
 
-// Verified is what a Proof shows to be signed: the entry as the API tells it elsewhere, and where and when.
+// Verified is the content of a verified Proof: the entry, its network and topic, and the state in which the owner signed it.
 type Verified struct {
 	Schema  string `json:"schema"` // p2pnode.verified/v1
 	Network string `json:"network"`
 	Topic   string `json:"topic"`
 	Value
-	Generation   Uint64 `json:"generation"`    // of the owner, when it signed
-	StateVersion Uint64 `json:"state_version"` // of the owner's whole state, when it signed
+	Generation   Uint64 `json:"generation"`    // the owner's generation when it signed
+	StateVersion Uint64 `json:"state_version"` // the version of the owner's whole state when it signed
 }
 
-// ProofError says which part of a Proof does not hold.
+// ProofError reports which part of a Proof failed verification.
 type ProofError struct {
-	Part string // a field, or "entry" or "entry or path" where no single field can be told
+	Part string // a field name, or "entry" or "entry or path" if no single field can be identified
 	Err  error
 }
 
 func (e *ProofError) Error() string { return e.Part + ": " + e.Err.Error() }
 
-// Unwrap gives what is wrong with the part.
+// Unwrap returns the underlying error.
 func (e *ProofError) Unwrap() error { return e.Err }
 
-// Verify checks that the owner which p names signed the entry for the network and topic which p names; whether these are the
-// ones that the caller means is for the caller to compare. It asks nobody. Errors: *ProofError, and those of Open.
+// Verify checks offline that p.Owner signed the entry for p.Network and p.Topic. The caller must check that these are the
+// expected owner, network and topic. Verify returns a *ProofError or an error from Open.
 func (p *Proof) Verify() (Verified, error) {
 	proof, domain, err := p.Open()
 	if err != nil {
@@ -159,7 +158,7 @@ func (p *Proof) Verify() (Verified, error) {
 	case text(owner) != p.Owner:
 		return Verified{}, &ProofError{"owner", fmt.Errorf("the digest is signed by %s, not by %q", owner, clip(p.Owner))}
 	case p.Text != nil && (p.Deleted || *p.Text != string(p.Value)):
-		return Verified{}, &ProofError{"text", errors.New("is not what the value holds")}
+		return Verified{}, &ProofError{"text", errors.New("does not match the value")}
 	case (p.Value == nil) != p.Deleted:
 		return Verified{}, &ProofError{"value", errors.New("must be null when the key is deleted, and only then")}
 	}

@@ -15,9 +15,10 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
-// ParseProof reads a Proof as JSON, as a node writes it or laid out otherwise, and checks its form as Open does. Every field
-// must be there once and under its exact name, only text may be missing, and nothing else may; numbers and bytes have one
-// spelling. So no two readers of a document that passes see different fields. An error names the field.
+// ParseProof parses a Proof from JSON and checks its format as Open does. White space and field order are free, but parsing is
+// otherwise strict, so that no two parsers can read an accepted document differently: every field except text is required,
+// duplicate and unknown fields are rejected, names must match exactly, and numbers and bytes must be in canonical form. Errors
+// name the field.
 func ParseProof(document []byte) (Proof, error) {
 	switch {
 	case len(document) > MaxProof:
@@ -61,7 +62,7 @@ func readObject(text []byte, fields map[string]any) error {
 		case !known:
 			return fmt.Errorf("has an unknown field %q", clip(name))
 		case seen[name]:
-			return fmt.Errorf("%s: is there twice", name)
+			return fmt.Errorf("%s: appears twice", name)
 		}
 		seen[name] = true
 		if err := readField(raw, field); err != nil {
@@ -72,7 +73,7 @@ func readObject(text []byte, fields map[string]any) error {
 		return broken(err)
 	}
 	if _, err := in.Token(); !errors.Is(err, io.EOF) {
-		return errors.New("is followed by something else")
+		return errors.New("is followed by extra data")
 	}
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		if _, optional := fields[name].(**string); !seen[name] && !optional {

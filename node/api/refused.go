@@ -44,5 +44,5 @@ func (s *Server) nameRefusers(ctx context.Context, e *Error) {
 		names = append(names, fmt.Sprintf("and %d more", more))
 	}
 	e.Detail += "; refused because state.max_memory is full at " + strings.Join(names, ", ")
-	e.Hint = "raise state.max_memory on those members, or delete keys that are no longer needed; they then catch up by themselves"
+	e.Hint = "raise state.max_memory on those members, or delete keys that are no longer needed; the members then catch up automatically"
 }

@@ -26,16 +26,16 @@ const (
 )
 
 func (s *Server) registerExport(api huma.API) {
-	lines := map[string]*huma.MediaType{ndjson: {Schema: &huma.Schema{Type: huma.TypeString, Description: "one JSON object a line"}}}
+	lines := map[string]*huma.MediaType{ndjson: {Schema: &huma.Schema{Type: huma.TypeString, Description: "one JSON object per line"}}}
 	export := operation(api, http.MethodGet, "/v1/export", "state-export",
-		"Every owner's state as it was signed, one a line between a head and an end: it can be checked without a node")
+		"Export every owner's signed state as NDJSON that can be verified offline")
 	export.Responses["200"] = &huma.Response{Description: "p2pnode.export/v1, p2pnode.update/v1 for each owner, p2pnode.export-end/v1", Content: lines}
 	huma.Register(api, export, s.export)
 	load := operation(api, http.MethodPost, "/v1/import", "state-import",
-		"Take in an export: each line is checked and applied as what a peer sends; with adopt, its keys become this node's own")
+		"Import an export: verify each line and apply it like an update from a peer, or with adopt write its keys as this node's own")
 	load.RequestBody = &huma.RequestBody{Required: true, Content: lines}
 	load.Responses["200"] = &huma.Response{
-		Description: "what became of the lines, bad ones included",
+		Description: "the outcome of the import, including invalid lines",
 		Content: map[string]*huma.MediaType{"application/json": {
 			Schema: huma.SchemaFromType(api.OpenAPI().Components.Schemas, importReportType),
 		}},
@@ -44,8 +44,8 @@ func (s *Server) registerExport(api huma.API) {
 }
 
 type exportInput struct {
-	Topic  string `query:"topic" maxLength:"32" doc:"only this state topic, and of members the owners that it has; default: all"`
-	Prefix string `query:"prefix" maxLength:"256" doc:"only owners that have a key under it; an owner comes whole, as it was signed"`
+	Topic  string `query:"topic" maxLength:"32" doc:"export only this topic, and the state of its owners on the topic members; default: all topics"`
+	Prefix string `query:"prefix" maxLength:"256" doc:"export only owners that have a key with this prefix; each owner's state is exported in full, as it was signed"`
 }
 
 func (s *Server) export(ctx context.Context, in *exportInput) (*huma.StreamResponse, error) {
@@ -57,7 +57,7 @@ func (s *Server) export(ctx context.Context, in *exportInput) (*huma.StreamRespo
 	}
 	return &huma.StreamResponse{Body: func(hc huma.Context) {
 		if err := s.writeExport(hc, o); err != nil {
-			s.cfg.Logger.Warn("an export was cut", "error", err) // its reader sees that the last line is missing
+			s.cfg.Logger.Warn("an export was interrupted", "error", err) // its reader sees that the last line is missing
 		}
 	}}, nil
 }
@@ -105,9 +105,9 @@ func (d deadlined) Write(p []byte) (int, error) {
 }
 
 type importInput struct {
-	DryRun bool   `query:"dry_run" doc:"change nothing, only say what would happen"`
-	Adopt  bool   `query:"adopt" doc:"write the shared keys of the export as this node's own, whatever their age; values that may be newer stay"`
-	Prefix string `query:"prefix" maxLength:"256" doc:"with adopt: only the keys that begin with it"`
+	DryRun bool   `query:"dry_run" doc:"report what would happen without changing anything"`
+	Adopt  bool   `query:"adopt" doc:"write the export's shared keys as this node's own, regardless of their age; values that may be newer are kept"`
+	Prefix string `query:"prefix" maxLength:"256" doc:"with adopt: import only the keys with this prefix"`
 }
 
 func (s *Server) load(_ context.Context, in *importInput) (*huma.StreamResponse, error) {
@@ -132,15 +132,15 @@ func (s *Server) load(_ context.Context, in *importInput) (*huma.StreamResponse,
 // readImport takes in an export. An error means that nothing was taken in, that it is not on disk, or that the node can't go on.
 func (s *Server) readImport(ctx context.Context, body io.Reader, o *importInput) (*ImportReport, error) {
 	if o.Prefix != "" && !o.Adopt {
-		return nil, invalid("query.prefix", o.Prefix, "needs adopt: a plain import takes each owner's state as a whole")
+		return nil, invalid("query.prefix", o.Prefix, "needs adopt: a plain import applies each owner's state as a whole")
 	}
 	in, err := NewExportReader(body)
 	if err != nil {
-		return nil, problem(node.CodeBadExport, err.Error(), "'p2pnode state export' writes an export")
+		return nil, problem(node.CodeBadExport, err.Error(), "create an export with 'p2pnode state export'")
 	}
 	if network := s.node.Info().Network; in.Head.Network != network {
-		return nil, problem(node.CodeBadExport, fmt.Sprintf("line 1: the export is of network %q, this node is on %q", clip(in.Head.Network), network),
-			"signatures hold for one network: import it at a node of that one")
+		return nil, problem(node.CodeBadExport, fmt.Sprintf("line 1: the export is from network %q, but this node is on %q", clip(in.Head.Network), network),
+			"signatures are valid for one network only: import the file on a node of that network")
 	}
 	report := &ImportReport{Schema: "p2pnode.import/v1", DryRun: o.DryRun, Network: in.Head.Network, Problems: []ImportProblem{}}
 	if o.Adopt {
@@ -152,7 +152,7 @@ func (s *Server) readImport(ctx context.Context, body io.Reader, o *importInput)
 	}
 	if err := importer.Flush(ctx); err != nil {
 		e := s.fail(err, "")
-		e.Detail = "what was imported is in memory, but not on disk: " + e.Detail
+		e.Detail = "the imported state is in memory, but not on disk: " + e.Detail
 		return nil, e
 	}
 	return report, nil

@@ -26,7 +26,7 @@ const (
 	maxJobBody  = 128 << 10              // the longest payload in hex with white space, and the rest
 )
 
-// Jobs is what the API needs of the work on one topic: the methods of worker.Pool.
+// Jobs is the interface through which the API accesses the jobs of one topic. *worker.Pool implements it.
 type Jobs interface {
 	Submit(ctx context.Context, job nonce.Job) (nonce.JobID, error)
 	Cancel(ctx context.Context, id nonce.JobID) error
@@ -36,15 +36,15 @@ type Jobs interface {
 }
 
 func (s *Server) registerJobs(api huma.API) {
-	submit := operation(api, http.MethodPost, "/v1/jobs", "job-submit", "Give the network a job")
+	submit := operation(api, http.MethodPost, "/v1/jobs", "job-submit", "Submit a job")
 	submit.DefaultStatus = http.StatusAccepted
 	submit.MaxBodyBytes = maxJobBody
 	huma.Register(api, submit, s.submitJob)
-	huma.Register(api, operation(api, http.MethodGet, "/v1/jobs", "jobs", "Jobs in the order in which they are worked on"), s.jobs)
-	huma.Register(api, operation(api, http.MethodGet, "/v1/jobs/{id}", "job", "One job"), s.job)
-	huma.Register(api, operation(api, http.MethodPost, "/v1/jobs/{id}/cancel", "job-cancel", "Withdraw a job of this node"), s.cancelJob)
+	huma.Register(api, operation(api, http.MethodGet, "/v1/jobs", "jobs", "List the jobs in the order in which they are worked on"), s.jobs)
+	huma.Register(api, operation(api, http.MethodGet, "/v1/jobs/{id}", "job", "Get one job"), s.job)
+	huma.Register(api, operation(api, http.MethodPost, "/v1/jobs/{id}/cancel", "job-cancel", "Cancel a job that this node submitted"), s.cancelJob)
 	registerStream(api, operation(api, http.MethodGet, "/v1/jobs/{id}/events", "job-watch",
-		"Progress of a job, at most twice a second; the stream ends with the job"), map[string]any{EventJob: Job{}}, s.watchJob)
+		"Stream a job's progress, at most twice per second, until the job ends"), map[string]any{EventJob: Job{}}, s.watchJob)
 }
 
 // work finds the jobs of a topic and its name.
@@ -63,7 +63,7 @@ func (s *Server) work(topic string) (Jobs, string, error) {
 
 type submitInput struct {
 	TopicParam
-	IdempotencyKey string `header:"Idempotency-Key" maxLength:"128" doc:"a request sent again under its key is the same job; the node remembers the last 256 until it ends"`
+	IdempotencyKey string `header:"Idempotency-Key" maxLength:"128" doc:"a repeated request with the same key returns the same job; the node remembers the last 256 keys until it stops"`
 	Body           JobSpec
 }
 
@@ -103,7 +103,7 @@ func definition(spec *JobSpec) (nonce.Job, error) {
 		Name:  spec.Name,
 	}
 	if err := job.Range.Validate(); err != nil {
-		return job, problem(node.CodeBadRange, err.Error(), "a range is START:END, START below END")
+		return job, problem(node.CodeBadRange, err.Error(), "the start of a range must be less than its end")
 	}
 	var err error
 	if job.Payload, err = nonce.ParsePayload(spec.Payload); err != nil {
@@ -116,7 +116,7 @@ func definition(spec *JobSpec) (nonce.Job, error) {
 	}
 	if spec.Target != "" {
 		if job.Target, err = nonce.ParseTarget(spec.Target); err != nil {
-			return job, problem(node.CodeBadTarget, err.Error(), "leave it out to take the header's own")
+			return job, problem(node.CodeBadTarget, err.Error(), "omit the target to use the one in the header")
 		}
 	}
 	if spec.Stop != "" {
@@ -192,7 +192,7 @@ func (s *Server) jobs(ctx context.Context, in *TopicParam) (*output[Page[Job]], 
 
 type jobInput struct {
 	TopicParam
-	ID string `path:"id" maxLength:"128" doc:"the job's id, its name, or a unique prefix of the id"`
+	ID string `path:"id" maxLength:"128" doc:"job ID, job name or unique ID prefix"`
 }
 
 // find finds the job that a request names.
@@ -224,7 +224,7 @@ func (s *Server) find(ctx context.Context, in *jobInput) (Jobs, string, nonce.Pr
 		return nil, "", none, unknownJob(in.ID)
 	}
 	return nil, "", none, problem(node.CodeUnknownJob,
-		fmt.Sprintf("%d jobs are called %q, or their ids begin so", len(matches), clip(in.ID)), "write more of the id: p2pnode work ls")
+		fmt.Sprintf("%d jobs have the name or ID prefix %q", len(matches), clip(in.ID)), "use a longer ID prefix: p2pnode work ls")
 }
 
 func (s *Server) job(ctx context.Context, in *jobInput) (*output[Job], error) {
@@ -360,11 +360,11 @@ func (s *Server) failJob(err error, job string) *Error {
 	case errors.Is(err, worker.ErrNotFound):
 		return unknownJob(job)
 	case errors.Is(err, worker.ErrNotSubmitter):
-		return problem(node.CodeNotAllowed, fmt.Sprintf("job %s is another node's: only its submitter can cancel it", clip(job)), "")
+		return problem(node.CodeNotAllowed, fmt.Sprintf("job %s belongs to another node: only its submitter can cancel it", clip(job)), "")
 	case errors.Is(err, worker.ErrTooManyJobs):
 		return problem(node.CodeQuotaExceeded, worker.ErrTooManyJobs.Error(), "p2pnode work ls")
 	case errors.Is(err, worker.ErrStopped):
-		return problem(node.CodeStopped, "the node is not running, or stops", "")
+		return problem(node.CodeStopped, "the node is stopping or not running", "")
 	}
 	return s.fail(err, "")
 }

@@ -33,19 +33,19 @@ func (s *Server) register(api huma.API) {
 }
 
 func (s *Server) registerNode(api huma.API) {
-	huma.Register(api, operation(api, http.MethodGet, "/v1/status", "status", "The node, summed up"), s.status)
-	huma.Register(api, operation(api, http.MethodGet, "/v1/node", "node", "What the node is"),
+	huma.Register(api, operation(api, http.MethodGet, "/v1/status", "status", "Get a summary of the node's status"), s.status)
+	huma.Register(api, operation(api, http.MethodGet, "/v1/node", "node", "Get the node's identity and addresses"),
 		func(context.Context, *struct{}) (*output[NodeInfo], error) {
 			return &output[NodeInfo]{nodeInfoOf(s.node.Info())}, nil
 		})
-	huma.Register(api, operation(api, http.MethodGet, "/v1/version", "version", "Which program answers"),
+	huma.Register(api, operation(api, http.MethodGet, "/v1/version", "version", "Get the build and protocol versions"),
 		func(context.Context, *struct{}) (*output[Version], error) {
 			return &output[Version]{versionOf(s.node.Info())}, nil
 		})
-	stop := operation(api, http.MethodPost, "/v1/stop", "stop", "Leave the network and end")
+	stop := operation(api, http.MethodPost, "/v1/stop", "stop", "Leave the network and exit")
 	stop.DefaultStatus = http.StatusAccepted
 	huma.Register(api, stop, func(context.Context, *struct{}) (*output[Health], error) {
-		s.cfg.Logger.Info("stopping: asked to by the API")
+		s.cfg.Logger.Info("stopping: requested through the API")
 		s.cfg.Stop()
 		return &output[Health]{Health{Status: node.CheckOK, Checks: []Check{}}}, nil
 	})
@@ -64,12 +64,12 @@ func (s *Server) status(ctx context.Context, _ *struct{}) (*output[Status], erro
 }
 
 func (s *Server) registerMembers(api huma.API) {
-	huma.Register(api, operation(api, http.MethodGet, "/v1/members", "members", "Members of the network, by id"), s.members)
-	huma.Register(api, operation(api, http.MethodGet, "/v1/members/{id}", "member", "One member, and what became of it"), s.member)
+	huma.Register(api, operation(api, http.MethodGet, "/v1/members", "members", "List the members of the network, sorted by ID"), s.members)
+	huma.Register(api, operation(api, http.MethodGet, "/v1/members/{id}", "member", "Get one member and its status history"), s.member)
 }
 
 type membersInput struct {
-	Status string `query:"status" enum:"alive,suspect,dead,left" doc:"only members of this status"`
+	Status string `query:"status" enum:"alive,suspect,dead,left" doc:"only members with this status"`
 	Tag    string `query:"tag" maxLength:"512" doc:"only members with this tag: NAME, or NAME=VALUE"`
 }
 
@@ -104,7 +104,7 @@ func (s *Server) allMembers(ctx context.Context) ([]Member, error) {
 }
 
 type memberInput struct {
-	ID string `path:"id" maxLength:"128" doc:"peer id, node name, or unique suffix of the id"`
+	ID string `path:"id" maxLength:"128" doc:"peer ID, node name or unique ID suffix"`
 }
 
 func (s *Server) member(ctx context.Context, in *memberInput) (*output[MemberStory], error) {
@@ -139,7 +139,7 @@ const minSuffix = 4
 func (s *Server) resolve(ctx context.Context, who string) (peer.ID, error) {
 	if id, err := peer.Decode(who); err == nil {
 		if _, err := replica.OwnerOf(id); err != nil {
-			return "", problem(node.CodeBadPeerID, clip(err.Error()), "ids of nodes start with 12D3KooW")
+			return "", problem(node.CodeBadPeerID, clip(err.Error()), "the peer ID of a node starts with 12D3KooW")
 		}
 		return id, nil
 	}
@@ -160,8 +160,8 @@ func (s *Server) resolve(ctx context.Context, who string) (peer.ID, error) {
 	case 0:
 		return "", unknownMember(who)
 	}
-	return "", problem(node.CodeAmbiguousPeer, fmt.Sprintf("%d members are called %q, or their ids end so", len(matches), clip(who)),
-		"write more of the id: p2pnode members --full")
+	return "", problem(node.CodeAmbiguousPeer, fmt.Sprintf("%d members have the name or ID suffix %q", len(matches), clip(who)),
+		"use a longer ID suffix: p2pnode members --full")
 }
 
 // resolveAmong is resolve that also finds a peer which is no member, by the end of its id, if it is the only one of others.

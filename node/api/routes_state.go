@@ -28,31 +28,31 @@ const (
 	maxWait   = 10 * time.Minute // a guess: longer waits are a script's mistake
 )
 
-// TopicParam is the parameter that all state and work operations take. It and its like below are exported since huma
-// reads embedded fields of exported types only.
+// TopicParam is the parameter common to all state and job operations. The parameter types are exported only because huma
+// ignores embedded fields of unexported types.
 type TopicParam struct {
-	Topic string `query:"topic" maxLength:"32" doc:"state topic; default: the first the node was asked to be on"`
+	Topic string `query:"topic" maxLength:"32" doc:"state topic; default: the node's first topic"`
 }
 
 func (s *Server) registerState(api huma.API) {
-	huma.Register(api, operation(api, http.MethodGet, "/v1/state", "state-list", "Entries by key, then owner"), s.list)
-	one := operation(api, http.MethodGet, "/v1/state/{key...}", "state-get", "One entry, or with history all that is known to have stood there")
+	huma.Register(api, operation(api, http.MethodGet, "/v1/state", "state-list", "List entries, sorted by key and then by owner"), s.list)
+	one := operation(api, http.MethodGet, "/v1/state/{key...}", "state-get", "Get one entry or, with history, all known versions of the key")
 	one.Responses["200"] = &huma.Response{
-		Description: "the entry; with history, what is known to have stood under the key",
+		Description: "the entry or, with history, the known versions of the key",
 		Content:     map[string]*huma.MediaType{"application/json": {Schema: oneOf(api, Value{}, Versions{})}},
 	}
 	huma.Register(api, one, s.get)
 	put := operation(api, http.MethodPut, "/v1/state/{key...}", "state-set",
-		"Write a key; the body is the value, byte by byte")
+		"Set a key; the request body is the raw value")
 	put.MaxBodyBytes = wire.MaxValue + 1 // huma refuses a body that fills the limit
 	put.RequestBody = &huma.RequestBody{}
 	huma.Register(api, put, s.set)
 	put.RequestBody.Required = false // an empty value is one
-	huma.Register(api, operation(api, http.MethodDelete, "/v1/state/{key...}", "state-delete", "Leave a tombstone"), s.delete)
+	huma.Register(api, operation(api, http.MethodDelete, "/v1/state/{key...}", "state-delete", "Delete a key, leaving a tombstone"), s.delete)
 	huma.Register(api, operation(api, http.MethodGet, "/v1/proof/{key...}", "state-prove",
-		"One entry, or the tombstone in its place, with all that shows without a node that its owner signed it"), s.prove)
+		"Get a proof, verifiable offline, that the owner signed an entry or its tombstone"), s.prove)
 	huma.Register(api, operation(api, http.MethodGet, "/v1/digest", "digest",
-		"What the node holds of the topic; with all, what every live member says it holds"), s.digest)
+		"Get the digest of a topic and, with all, the digest of every live member"), s.digest)
 }
 
 // topic finds the topic that a request names.
@@ -75,12 +75,12 @@ func (s *Server) owner(ctx context.Context, who string) (peer.ID, error) {
 type listInput struct {
 	TopicParam
 	Prefix     string `query:"prefix" maxLength:"256"`
-	Owner      string `query:"owner" maxLength:"128" doc:"only this owner's entries: peer id, node name, or unique suffix of the id; default: the merged view"`
-	Tombstones bool   `query:"tombstones" doc:"with deleted keys that are still remembered"`
-	Live       bool   `query:"live" doc:"only keys whose writer is alive or suspect, not dead or left"`
+	Owner      string `query:"owner" maxLength:"128" doc:"only this owner's entries: peer ID, node name or unique ID suffix; default: the merged view"`
+	Tombstones bool   `query:"tombstones" doc:"include deleted keys whose tombstones are still stored"`
+	Live       bool   `query:"live" doc:"only keys whose writer is alive or suspect"`
 	AtRisk     bool   `query:"at_risk" doc:"only shared keys that will be lost: their writer is gone and no node has adopted them"`
-	Limit      int    `query:"limit" minimum:"1" maximum:"1000" default:"100" doc:"a page also ends after 1 MiB of values"`
-	Cursor     string `query:"cursor" maxLength:"600" doc:"next_cursor of the page before"`
+	Limit      int    `query:"limit" minimum:"1" maximum:"1000" default:"100" doc:"maximum number of entries per page; a page also ends after 1 MiB of values"`
+	Cursor     string `query:"cursor" maxLength:"600" doc:"next_cursor of the previous page"`
 }
 
 func (s *Server) list(ctx context.Context, in *listInput) (*output[Page[Value]], error) {
@@ -149,22 +149,22 @@ func parseCursor(s string) (cursor, error) {
 	return cursor{owner: peer.ID(b[1:key]), key: string(b[key:])}, nil
 }
 
-// KeyParam is what operations on one key take.
+// KeyParam holds the parameters of an operation on one key.
 type KeyParam struct {
 	TopicParam
-	Key string `path:"key" doc:"the rest of the path, slashes included"`
+	Key string `path:"key" doc:"the key: the rest of the path, including slashes"`
 }
 
-// GetParams are what reading one entry takes.
+// GetParams holds the parameters for reading one entry.
 type GetParams struct {
 	KeyParam
-	Owner string `query:"owner" maxLength:"128" doc:"this owner's entry: peer id, node name, or unique suffix of the id; default: the merged view"`
+	Owner string `query:"owner" maxLength:"128" doc:"read this owner's entry: peer ID, node name or unique ID suffix; default: the merged view"`
 }
 
 type oneInput struct {
 	GetParams
-	History bool   `query:"history" doc:"all versions that this node remembers: those of other owners that lost, and those replaced since it started"`
-	At      string `query:"at" pattern:"^[1-9][0-9]{0,19}$" patternDescription:"decimal digits" doc:"the entry as it was at this version, if this node remembers it"`
+	History bool   `query:"history" doc:"return all versions that this node has: values of other owners that lost a conflict, and values replaced since the node started"`
+	At      string `query:"at" pattern:"^[1-9][0-9]{0,19}$" patternDescription:"decimal digits" doc:"return this version of the entry, if the node still has it"`
 }
 
 // valueOutput is an entry and its ETag, or what was under its key.
@@ -175,7 +175,7 @@ type valueOutput struct {
 
 func (s *Server) get(ctx context.Context, in *oneInput) (*valueOutput, error) {
 	if in.History && in.At != "" {
-		return nil, invalid("query.at", in.At, "excludes history")
+		return nil, invalid("query.at", in.At, "cannot be combined with history")
 	}
 	owner, err := s.owner(ctx, in.Owner)
 	if err != nil {
@@ -213,7 +213,7 @@ func (s *Server) past(ctx context.Context, t Topic, in *oneInput, owner peer.ID)
 	}
 	v, ok := versions.At(gossipstate.Clock(at))
 	if !ok || v.Deleted {
-		detail := fmt.Sprintf("this node remembers no version %d of %s", at, clip(in.Key))
+		detail := fmt.Sprintf("this node does not have version %d of %s", at, clip(in.Key))
 		if ok {
 			detail = fmt.Sprintf("version %d of %s is a deletion", at, clip(in.Key))
 		}
@@ -244,19 +244,19 @@ func (s *Server) prove(ctx context.Context, in *GetParams) (*output[Proof], erro
 	return &output[Proof]{p}, nil
 }
 
-// WriteParams is what PUT and DELETE of a key take.
+// WriteParams holds the parameters of PUT and DELETE on a key.
 type WriteParams struct {
 	KeyParam
-	IfMatch     string `header:"If-Match" doc:"write only while the key is at this version, an ETag"`
-	IfNoneMatch string `header:"If-None-Match" enum:"*" doc:"write only while the key is absent"`
-	Wait        string `query:"wait" pattern:"^(all|[1-9][0-9]{0,4})$" patternDescription:"a number of members, or all" doc:"answer when so many live members beside this node hold the write"`
-	WaitTimeout string `query:"wait_timeout" maxLength:"16" default:"10s" doc:"how long to wait, at most 10m; then, or when the node stops, 504 not-seen, and the write stands"`
+	IfMatch     string `header:"If-Match" doc:"write only if the key is at this version, given as an ETag"`
+	IfNoneMatch string `header:"If-None-Match" enum:"*" doc:"write only if the key does not exist"`
+	Wait        string `query:"wait" pattern:"^(all|[1-9][0-9]{0,4})$" patternDescription:"a number of members, or all" doc:"respond once this many other live members have the write: a number, or all"`
+	WaitTimeout string `query:"wait_timeout" maxLength:"16" default:"10s" doc:"how long to wait, at most 10m; if it expires or the node stops, the response is 504 not-seen, but the write is kept"`
 }
 
 type setInput struct {
 	WriteParams
-	ContentType string `header:"Content-Type" maxLength:"255" doc:"kept with the value; a form's (what curl -d sends), or none, means: text/plain when the value is UTF-8, else application/octet-stream"`
-	TTL         string `query:"ttl" maxLength:"16" doc:"life of the key, at least 1s, such as 90m; default: for ever"`
+	ContentType string `header:"Content-Type" maxLength:"255" doc:"stored with the value; if absent or the form type that curl -d sends: text/plain for printable UTF-8, else application/octet-stream"`
+	TTL         string `query:"ttl" maxLength:"16" doc:"time to live, at least 1s, such as 90m; default: no expiry"`
 	RawBody     []byte
 }
 
@@ -322,7 +322,7 @@ func (s *Server) write(ctx context.Context, in *WriteParams, o replica.WriteOpti
 func (in *WriteParams) condition() (*gossipstate.Clock, error) {
 	switch {
 	case in.IfMatch != "" && in.IfNoneMatch != "":
-		return nil, invalid("header.If-None-Match", in.IfNoneMatch, "contradicts If-Match")
+		return nil, invalid("header.If-None-Match", in.IfNoneMatch, "cannot be combined with If-Match")
 	case in.IfNoneMatch != "":
 		return new(gossipstate.Clock), nil
 	case in.IfMatch == "":
@@ -355,13 +355,13 @@ func (s *Server) waitSeen(ctx context.Context, t Topic, v replica.Value, want st
 	}
 	until := "in " + took.String()
 	if !errors.Is(err, context.DeadlineExceeded) {
-		until = "when the node stopped"
+		until = "before the node stopped"
 	}
-	hint := "the others get it when they are reached: p2pnode state digest --all"
+	hint := "the other members receive it once they are reachable: p2pnode state digest --all"
 	if seen == of {
-		hint = "no more other members are alive: p2pnode members"
+		hint = "no further members are alive: p2pnode members"
 	}
-	e := problem(node.CodeNotSeen, fmt.Sprintf("%s is written as version %d, but seen by %d of %d members only %s",
+	e := problem(node.CodeNotSeen, fmt.Sprintf("%s was written as version %d, but only %d of %d members confirmed it %s",
 		clip(v.Key), v.Clock, seen, of, until), hint)
 	clock := Uint64(v.Clock)
 	e.Version, e.Key = &clock, clip(v.Key)
@@ -397,7 +397,7 @@ func contentType(header string, value []byte) string {
 
 type digestInput struct {
 	TopicParam
-	All bool `query:"all" doc:"ask every live member and compare"`
+	All bool `query:"all" doc:"query every live member and compare the digests"`
 }
 
 func (s *Server) digest(ctx context.Context, in *digestInput) (*output[Agreements], error) {

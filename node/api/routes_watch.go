@@ -15,19 +15,19 @@ import (
 )
 
 func (s *Server) registerWatch(api huma.API) {
-	registerStream(api, operation(api, http.MethodGet, "/v1/watch/state", "state-watch", "Changes of the state, as they come"),
+	registerStream(api, operation(api, http.MethodGet, "/v1/watch/state", "state-watch", "Stream changes to the state"),
 		map[string]any{EventPut: Change{}, EventDel: Change{}, EventLost: Change{}, EventSynced: Synced{}, EventGap: Gap{}},
 		s.watchState)
-	registerStream(api, operation(api, http.MethodGet, "/v1/events", "events", "What happens on the node, as it comes; GET /v1/members, after each connection and each gap, says where things stand"),
+	registerStream(api, operation(api, http.MethodGet, "/v1/events", "events", "Stream membership events; after each connection and each gap, read GET /v1/members for the current state"),
 		map[string]any{EventMember: Transition{}, EventGap: Gap{}}, s.watchEvents)
 }
 
 type watchInput struct {
 	TopicParam
 	Prefix      string `query:"prefix" maxLength:"256"`
-	Initial     bool   `query:"initial" doc:"begin with what is there, as put, closed by synced; of no effect with since"`
-	Since       string `query:"since" pattern:"^[0-9]{1,20}$" patternDescription:"decimal digits" doc:"resume behind the event of this id: synced and what came after it; if the node does not remember all of that, gap, then as with initial"`
-	LastEventID string `header:"Last-Event-ID" pattern:"^[0-9]{1,20}$" patternDescription:"decimal digits" doc:"as since, which has precedence; browsers send it when they reconnect"`
+	Initial     bool   `query:"initial" doc:"first send the existing entries as put events, followed by synced; ignored with since"`
+	Since       string `query:"since" pattern:"^[0-9]{1,20}$" patternDescription:"decimal digits" doc:"resume after this event ID: send synced and the later events or, if the node no longer has all of them, send gap and continue as with initial"`
+	LastEventID string `header:"Last-Event-ID" pattern:"^[0-9]{1,20}$" patternDescription:"decimal digits" doc:"same as since, which takes precedence; browsers send it when they reconnect"`
 }
 
 func (s *Server) watchState(_ context.Context, in *watchInput) (func(huma.Context), error) {
@@ -117,7 +117,7 @@ func (w *stateWriter) gap(now uint64) Gap {
 var eventTypes = []string{EventMember}
 
 type eventsInput struct {
-	Types string `query:"types" maxLength:"256" doc:"comma-separated: member; default: all"`
+	Types string `query:"types" maxLength:"256" doc:"comma-separated event types (currently only member); default: all"`
 }
 
 func (s *Server) watchEvents(_ context.Context, in *eventsInput) (func(huma.Context), error) {

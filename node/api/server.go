@@ -44,29 +44,28 @@ const (
 
 const ofProbes = "metrics.listen" // the node's setting that is Config.Probes
 
-// Config says how the API is served.
+// Config configures a Server.
 type Config struct {
-	// Listen is unix:PATH, tcp://HOST:PORT with a loopback HOST, or https://HOST:PORT; port 0 picks a free one. No default.
+	// Listen is unix:PATH, tcp://HOST:PORT with a loopback HOST, or https://HOST:PORT. Port 0 selects a free port. Required.
 	Listen string
-	// TokenFile names the tokens that are accepted over TCP, a line NAME:SCOPE:SHA256 for each; the scope is read, write or admin.
-	// It is read once. Required with tcp and https.
+	// TokenFile is the file of tokens accepted over TCP, with one NAME:SCOPE:SHA256 per line. The scope is read, write or admin.
+	// New reads the file once. Required for tcp and https.
 	TokenFile string
-	// CertFile and KeyFile are the PEM files of a certificate, with its chain, and of its key. They are read once. Required with
-	// https.
+	// CertFile and KeyFile are the PEM files of the certificate chain and its private key. New reads them once. Required for https.
 	CertFile, KeyFile string
-	// Probes is HOST:PORT where /metrics, /livez and /readyz are served to anybody, without a token, over 64 connections at a time:
-	// one more closes the oldest. Default "": only where the rest is.
+	// Probes is an additional HOST:PORT that serves /metrics, /livez and /readyz without a token. It holds at most 64 connections
+	// and closes the oldest to accept a new one. The default "" disables it.
 	Probes string
-	// AllowHosts are host names, without port, that requests may name in their Host header beside localhost,
-	// 127.0.0.1, [::1] and those of the certificate. Each one more is a name that a web page could be made to use.
+	// AllowHosts are host names, without a port, that are accepted in the Host header in addition to localhost, loopback addresses
+	// and the names in the certificate. Each added name is one that a web page could use for DNS rebinding.
 	AllowHosts []string
-	// Stop is called for POST /v1/stop. It asks the node to leave and returns at once. Required.
+	// Stop is called for POST /v1/stop. It must ask the node to leave and return immediately. Required.
 	Stop func()
-	// Logger gets one debug line a request, and what goes wrong. Required.
+	// Logger receives errors and one debug line per request. Required.
 	Logger *slog.Logger
 }
 
-// Validate reports every wrong field. It reads no file.
+// Validate reports every invalid field. It does not read any file.
 func (c *Config) Validate() error {
 	var faults []error
 	if e, err := parseListen(c.Listen); err != nil {
@@ -93,11 +92,11 @@ func (c *Config) secured(e endpoint) error {
 	case e.network == "unix":
 		return nil
 	case !e.tls && !e.loopback():
-		return missing("other machines could reach it, and read along", "use unix:PATH, tcp://127.0.0.1:PORT, or https:// with a certificate")
+		return missing("other machines could reach it, and the traffic would not be encrypted", "use unix:PATH, tcp://127.0.0.1:PORT, or https:// with a certificate")
 	case c.TokenFile == "":
-		return missing("anybody on this machine, or beyond it, could use it", "name a file of tokens in api.token_file")
+		return missing("a TCP address requires tokens", "set api.token_file to a file of tokens")
 	case e.tls && (c.CertFile == "" || c.KeyFile == ""):
-		return missing("there is no certificate for it", "name its PEM files in api.tls_cert and api.tls_key")
+		return missing("https requires a certificate", "set api.tls_cert and api.tls_key to its PEM files")
 	}
 	return nil
 }
@@ -124,7 +123,7 @@ type Server struct {
 	probesOn net.Listener // nil without Config.Probes
 }
 
-// New makes a server. It starts nothing; Listen and Serve do.
+// New returns a server for n. It does not listen or start any goroutine; see Listen and Serve.
 func New(n Node, cfg Config) (*Server, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("api config: %w", err)
@@ -166,20 +165,21 @@ func (s *Server) readFiles() (err error) {
 		return nil
 	}
 	if s.tokens, err = readTokens(s.cfg.TokenFile); err != nil {
-		return node.NewError(node.CodeBadConfig, err, "api.token_file: no tokens: "+err.Error(), "mend that file")
+		return node.NewError(node.CodeBadConfig, err, "api.token_file: cannot load tokens: "+err.Error(), "fix the token file")
 	}
 	if !s.listen.tls {
 		return nil
 	}
 	cert, err := tls.LoadX509KeyPair(s.cfg.CertFile, s.cfg.KeyFile)
 	if err != nil {
-		return node.NewError(node.CodeBadConfig, err, "api.tls_cert and api.tls_key: no certificate: "+err.Error(), "mend those files")
+		return node.NewError(node.CodeBadConfig, err, "api.tls_cert and api.tls_key: cannot load the certificate: "+err.Error(), "fix the certificate and key files")
 	}
 	s.cert = &cert
 	return nil
 }
 
-// Listen opens the addresses, so that a fault shows before anything else starts. Serve calls it when nobody has.
+// Listen opens the listeners, so that the caller can detect an unusable address before it starts anything else. Serve calls
+// Listen if it has not been called.
 func (s *Server) Listen() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -202,7 +202,8 @@ func (s *Server) Listen() error {
 	return nil
 }
 
-// Addr is where the server listens, in the form NewClient takes; before Listen what the config says.
+// Addr returns the address that the server listens on, in the form that NewClient accepts. Before Listen, it returns
+// Config.Listen.
 func (s *Server) Addr() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -212,8 +213,8 @@ func (s *Server) Addr() string {
 	return (endpoint{network: "tcp", address: s.listener.Addr().String(), tls: s.listen.tls}).url()
 }
 
-// Serve answers requests until ctx ends, then lets those under way finish for at most 2 s, ends the streams, closes
-// the listeners and returns nil. It may be called once.
+// Serve handles requests until ctx ends. It then ends the streams, gives requests in progress up to 2 s to finish, closes the
+// listeners and returns nil. It must be called at most once.
 func (s *Server) Serve(ctx context.Context) error {
 	if err := s.Listen(); err != nil {
 		return err
@@ -332,7 +333,7 @@ func (s *Server) serveAPI(server *http.Server) error {
 	return server.ServeTLS(s.listener, "", "")
 }
 
-// Close closes the listeners of a server that was never served. Serve closes them otherwise.
+// Close closes the listeners of a server on which Serve was never called. Otherwise Serve closes them.
 func (s *Server) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -26,17 +26,17 @@ func TestConfigFaultsAreAllNamed(t *testing.T) {
 		require.ErrorContains(t, err, field)
 	}
 	for addr, reason := range map[string]string{
-		"":                       "none of unix:",
+		"":                       "must start with unix:",
 		"unix:":                  "no path",
-		"/run/api.sock":          "none of unix:",
+		"/run/api.sock":          "must start with unix:",
 		"tcp://127.0.0.1":        "HOST:PORT",
 		"tcp://:4748":            "HOST:PORT",
-		"tcp://0.0.0.0:4748":     "read along",
-		"tcp://192.0.2.1:4748":   "read along",
-		"tcp://[::]:4748":        "read along",
-		"tcp://example.org:4748": "read along",
-		"https://0.0.0.0:4748":   "no certificate",
-		"unix:/" + strings.Repeat("d", maxSocketPath): "107 bytes",
+		"tcp://0.0.0.0:4748":     "not be encrypted",
+		"tcp://192.0.2.1:4748":   "not be encrypted",
+		"tcp://[::]:4748":        "not be encrypted",
+		"tcp://example.org:4748": "not be encrypted",
+		"https://0.0.0.0:4748":   "requires a certificate",
+		"unix:/" + strings.Repeat("d", maxSocketPath): "107-byte limit",
 	} {
 		cfg := config(t, addr)
 		_, err := New(newFakeNode(), cfg)
@@ -135,7 +135,7 @@ func TestFileThatIsNoSocketIsLeftAlone(t *testing.T) {
 	require.NoError(t, os.WriteFile(path, []byte("precious"), 0o600))
 	server, err := New(newFakeNode(), config(t, "unix:"+path))
 	require.NoError(t, err)
-	require.ErrorContains(t, server.Listen(), "no socket")
+	require.ErrorContains(t, server.Listen(), "not a socket")
 	text, err := os.ReadFile(path)
 	require.NoError(t, err)
 	require.Equal(t, "precious", string(text))
@@ -288,7 +288,7 @@ func TestServerStopsWithStreamsAndWaitsOpen(t *testing.T) {
 	require.ErrorIs(t, err, errStreamEnded, "it was not cut off")
 	err = <-waited
 	require.Equal(t, node.CodeNotSeen, codeOf(t, err), "the write stands")
-	require.ErrorContains(t, err, "k is written as version 1, but seen by 1 of 3 members only when the node stopped")
+	require.ErrorContains(t, err, "k was written as version 1, but only 1 of 3 members confirmed it before the node stopped")
 	_, err = s.client.Livez(t.Context())
 	var unreachable *UnreachableError
 	require.ErrorAs(t, err, &unreachable)

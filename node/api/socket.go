@@ -73,15 +73,15 @@ func removeStale(addr, path string) error {
 		return &ListenError{Addr: addr, Detail: cause(err), Err: err, Hint: "choose another --home or --api"}
 	case info.Mode().Type() != fs.ModeSocket:
 		return &ListenError{
-			Addr: addr, Detail: "a file that is no socket is there", Err: fs.ErrExist,
-			Hint: "move it away, or choose another --api",
+			Addr: addr, Detail: "the path exists and is not a socket", Err: fs.ErrExist,
+			Hint: "move the file, or choose another --api",
 		}
 	}
 	conn, err := net.DialTimeout("unix", path, probeTimeout)
 	if err == nil {
 		conn.Close()
 		return &ListenError{
-			Addr: addr, Detail: "another process answers there", InUse: true, Err: syscall.EADDRINUSE,
+			Addr: addr, Detail: "another process is listening on it", InUse: true, Err: syscall.EADDRINUSE,
 			Hint: "stop that node, or give this one another --home or --api",
 		}
 	}
@@ -89,7 +89,7 @@ func removeStale(addr, path string) error {
 		return &ListenError{Addr: addr, Detail: cause(err), Err: err, Hint: "choose another --home or --api"}
 	}
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return &ListenError{Addr: addr, Detail: cause(err), Err: err, Hint: "remove the stale socket by hand"}
+		return &ListenError{Addr: addr, Detail: cause(err), Err: err, Hint: "remove the stale socket manually"}
 	}
 	return nil
 }

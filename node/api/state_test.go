@@ -184,7 +184,7 @@ func TestConditionalWrites(t *testing.T) {
 	a := s.raw("PUT", "/v1/state/k", "x", "If-Match", `"1"`)
 	e := a.problem(t)
 	require.Equal(t, http.StatusPreconditionFailed, e.Status)
-	require.Equal(t, "k is at version 2, you asked for 1", e.Detail)
+	require.Equal(t, "k is at version 2, expected 1", e.Detail)
 	require.Equal(t, "k", e.Key)
 	require.Equal(t, Uint64(2), *e.Version)
 
@@ -226,7 +226,7 @@ func TestWriteWaitsForMembers(t *testing.T) {
 	require.ErrorAs(t, err, &e)
 	require.Equal(t, node.CodeNotSeen, e.Code)
 	require.Equal(t, http.StatusGatewayTimeout, e.Status)
-	require.Contains(t, e.Detail, "seen by 1 of 3 members")
+	require.Contains(t, e.Detail, "only 1 of 3 members confirmed it")
 	v, err := s.client.Get(t.Context(), "k", "")
 	require.NoError(t, err)
 	require.Equal(t, "late", *v.Text, "the write stands")

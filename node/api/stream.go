@@ -31,12 +31,12 @@ const (
 	ndjson      = "application/x-ndjson"
 )
 
-// Ping is the data of ping.
+// Ping is the data of a ping event.
 type Ping struct {
 	Time Time `json:"time"`
 }
 
-// Synced is the data of synced.
+// Synced is the data of a synced event.
 type Synced struct{}
 
 // line is one event as NDJSON has it.
@@ -233,8 +233,8 @@ func registerStream[I any](api huma.API, op huma.Operation, events map[string]an
 	prepare func(ctx context.Context, in *I) (func(huma.Context), error),
 ) {
 	op.Responses["200"] = &huma.Response{
-		Description: "A stream that lasts until either side ends it. With Accept: application/x-ndjson it is one " +
-			"JSON object a line with the members event, id and data.",
+		Description: "A stream of server-sent events that lasts until either side closes it. With Accept: application/x-ndjson, it is one " +
+			"JSON object per line with the fields event, id and data.",
 		Content: map[string]*huma.MediaType{eventStream: {Schema: eventSchema(api, events)}},
 	}
 	huma.Register(api, op, func(ctx context.Context, in *I) (*huma.StreamResponse, error) {
@@ -256,7 +256,7 @@ func eventSchema(api huma.API, events map[string]any) *huma.Schema {
 			Title: "Event " + name,
 			Type:  huma.TypeObject,
 			Properties: map[string]*huma.Schema{
-				"id":    {Type: huma.TypeString, Description: "number of the event: node-local, it only grows"},
+				"id":    {Type: huma.TypeString, Description: "event ID: increasing, and local to this node"},
 				"event": {Type: huma.TypeString, Extensions: map[string]any{"const": name}},
 				"data":  api.OpenAPI().Components.Schemas.Schema(reflect.TypeOf(all[name]), true, name),
 			},

@@ -75,7 +75,7 @@ func readTokens(path string) ([]token, error) {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if len(all) == 0 {
-		return nil, fmt.Errorf("%s: there is no token in it", path)
+		return nil, fmt.Errorf("%s: the file contains no tokens", path)
 	}
 	return all, nil
 }
@@ -83,15 +83,15 @@ func readTokens(path string) ([]token, error) {
 func parseToken(line string) (t token, err error) {
 	parts := strings.Split(line, ":")
 	if len(parts) != 3 || parts[0] == "" {
-		return t, fmt.Errorf("a line is NAME:SCOPE:SHA256")
+		return t, fmt.Errorf("expected NAME:SCOPE:SHA256")
 	}
 	t = token{name: parts[0], scope: scope(slices.Index(scopes[:], parts[1]) + 1)}
 	if t.scope == 0 {
-		return t, fmt.Errorf("scope %q is none of %s", clip(parts[1]), strings.Join(scopes[:], ", "))
+		return t, fmt.Errorf("scope %q is not one of %s", clip(parts[1]), strings.Join(scopes[:], ", "))
 	}
 	hash, err := hex.DecodeString(parts[2])
 	if err != nil || len(hash) != len(t.hash) {
-		return t, fmt.Errorf("token %s: its SHA-256 is 64 hex digits", clip(t.name))
+		return t, fmt.Errorf("token %s: the SHA-256 hash must be 64 hex digits", clip(t.name))
 	}
 	copy(t.hash[:], hash)
 	return t, nil
@@ -107,9 +107,9 @@ func (s *Server) authorize(r *http.Request) *Error {
 			continue
 		}
 		if need := needs(r); t.scope < need {
-			return problem(node.CodeTokenScope, fmt.Sprintf("token %s may %s, this takes %s", clip(t.name), t.scope, need), "use another token")
+			return problem(node.CodeTokenScope, fmt.Sprintf("token %s has scope %s, but this request needs %s", clip(t.name), t.scope, need), "use another token")
 		}
 		return nil
 	}
-	return problem(node.CodeNoToken, "the request brings no token that this node knows", "name a file that holds one in P2PNODE_TOKEN_FILE")
+	return problem(node.CodeNoToken, "the request has no valid token", "set P2PNODE_TOKEN_FILE to a file that contains a token")
 }

@@ -130,9 +130,9 @@ func TestATokenFileThatIsWrongSaysWhere(t *testing.T) {
 	for text, reason := range map[string]string{
 		"":                                 "no token",
 		"# nobody":                         "no token",
-		"ci:read:" + hash + "\nci:" + hash: ":2: a line is NAME:SCOPE:SHA256",
-		":read:" + hash:                    ":1: a line is",
-		"ci:root:" + hash:                  `scope "root" is none of read, write, admin`,
+		"ci:read:" + hash + "\nci:" + hash: ":2: expected NAME:SCOPE:SHA256",
+		":read:" + hash:                    ":1: expected",
+		"ci:root:" + hash:                  `scope "root" is not one of read, write, admin`,
 		"ci:read:secret":                   "64 hex digits",
 		"ci:read:" + hash + "0f":           "64 hex digits",
 	} {
@@ -192,7 +192,7 @@ func TestOtherMachinesAreServedOverTLS(t *testing.T) {
 
 	cfg.KeyFile = cfg.CertFile
 	_, err = New(newFakeNode(), cfg)
-	require.ErrorContains(t, err, "no certificate")
+	require.ErrorContains(t, err, "cannot load the certificate")
 	require.Equal(t, node.ExitUsage, node.ExitCode(err))
 }
 

@@ -88,7 +88,7 @@ func (c *Client) request(ctx context.Context, method, path string, query url.Val
 	}
 	if c.token != "" {
 		if c.exposed {
-			return nil, &ListenError{Addr: c.addr, Detail: "others could read the token on its way", Hint: "use https://HOST:PORT"}
+			return nil, &ListenError{Addr: c.addr, Detail: "the token would be sent unencrypted", Hint: "use https://HOST:PORT"}
 		}
 		req.Header.Set("Authorization", "Bearer "+c.token)
 	}
@@ -113,7 +113,7 @@ func do[T any](c *Client, req *http.Request) (T, error) {
 		return v, err
 	}
 	if err := json.Unmarshal(body, &v); err != nil {
-		return v, fmt.Errorf("answer of %s: %w", req.URL.Path, err)
+		return v, fmt.Errorf("decode the response of %s: %w", req.URL.Path, err)
 	}
 	return v, nil
 }
@@ -167,7 +167,7 @@ func (c *Client) readAll(req *http.Request, resp *http.Response) ([]byte, error)
 	case err != nil:
 		return nil, c.failed(req, err)
 	case len(body) > maxAnswer:
-		return nil, fmt.Errorf("answer of %s is larger than %d MiB", req.URL.Path, maxAnswer>>20)
+		return nil, fmt.Errorf("the response of %s is larger than %d MiB", req.URL.Path, maxAnswer>>20)
 	}
 	return body, nil
 }
@@ -181,7 +181,7 @@ func answerError(resp *http.Response, body []byte) error {
 			return &e
 		}
 	}
-	e := problem(node.CodeInternal, fmt.Sprintf("the API answered %s: %s", resp.Status, clip(string(body))), "is it a p2pnode?")
+	e := problem(node.CodeInternal, fmt.Sprintf("the API answered %s: %s", resp.Status, clip(string(body))), "check that the address is the API of a p2pnode")
 	e.Status = resp.StatusCode
 	return e
 }

@@ -8,17 +8,17 @@ import (
 	"time"
 )
 
-// Uint64 is a 64-bit number that travels in JSON as a decimal string, since readers of JSON numbers lose what is
-// above 2^53: clocks, versions, generations, nonces, event numbers.
+// Uint64 is a 64-bit number that is encoded in JSON as a decimal string, because many JSON parsers lose precision above 2^53.
+// It is used for clocks, versions, generations, nonces and event IDs.
 type Uint64 uint64
 
-// String is the number in decimal.
+// String returns the number in decimal.
 func (n Uint64) String() string { return strconv.FormatUint(uint64(n), 10) }
 
 // MarshalText implements encoding.TextMarshaler.
 func (n Uint64) MarshalText() ([]byte, error) { return strconv.AppendUint(nil, uint64(n), 10), nil }
 
-// UnmarshalText implements encoding.TextUnmarshaler. It takes decimal digits only.
+// UnmarshalText implements encoding.TextUnmarshaler. It accepts only decimal digits.
 func (n *Uint64) UnmarshalText(text []byte) error {
 	v, err := strconv.ParseUint(string(text), 10, 64)
 	if err != nil {
@@ -31,7 +31,7 @@ func (n *Uint64) UnmarshalText(text []byte) error {
 // timeLayout is RFC 3339 in UTC with milliseconds.
 const timeLayout = "2006-01-02T15:04:05.000Z"
 
-// Time travels in JSON as RFC 3339 in UTC with milliseconds, the zero Time as null.
+// Time is encoded in JSON as RFC 3339 in UTC with milliseconds. The zero Time is encoded as null.
 type Time struct{ time.Time }
 
 // MarshalJSON implements json.Marshaler.
@@ -51,20 +51,20 @@ func (t *Time) UnmarshalJSON(text []byte) error {
 	return json.Unmarshal(text, &t.Time)
 }
 
-// Page is every list of the API. NextCursor, when not null, is the cursor parameter of the next page.
+// Page is one page of a list response. If NextCursor is not nil, pass it as the cursor parameter to get the next page.
 type Page[T any] struct {
 	Items      []T     `json:"items"`
 	NextCursor *string `json:"next_cursor"`
 }
 
-// Protocol is the range of protocol versions a node understands and the one it speaks.
+// Protocol holds the protocol version that a node uses and the range of versions that it supports.
 type Protocol struct {
 	Speaks int `json:"speaks"`
 	Min    int `json:"min"`
 	Max    int `json:"max"`
 }
 
-// Version says which program answers.
+// Version describes the build of a node.
 type Version struct {
 	Version  string   `json:"version"`
 	Commit   string   `json:"commit"` // "" when the build did not record it
@@ -74,22 +74,22 @@ type Version struct {
 	Protocol Protocol `json:"protocol"`
 }
 
-// NodeInfo says what the node is.
+// NodeInfo holds a node's identity and addresses.
 type NodeInfo struct {
 	ID      string   `json:"id"`
 	Name    string   `json:"name"`
 	Network string   `json:"network"`
 	Profile string   `json:"profile"`
-	Topics  []string `json:"topics"` // the first is the one meant when a request names none
+	Topics  []string `json:"topics"` // the first is the default topic
 	Version string   `json:"version"`
 	Home    string   `json:"home"`
 	Listen  []string `json:"listen"` // multiaddrs it listens on
-	Addrs   []string `json:"addrs"`  // multiaddrs for others, each ends in /p2p/ID
+	Addrs   []string `json:"addrs"`  // advertised multiaddrs, each ending in /p2p/ID
 	Started Time     `json:"started"`
 	PID     int      `json:"pid"`
 }
 
-// Status sums the node up.
+// Status is a summary of a node.
 type Status struct {
 	Schema    string        `json:"schema"` // p2pnode.status/v1
 	Node      StatusNode    `json:"node"`
@@ -99,24 +99,24 @@ type Status struct {
 	Peers     int           `json:"peers"`
 	Members   MemberCount   `json:"members"`
 	Gossip    StatusGossip  `json:"gossip"`
-	State     TopicStatus   `json:"state"`  // of the first topic the node was asked to be on
-	Topics    []TopicStatus `json:"topics"` // of all, members first
+	State     TopicStatus   `json:"state"`  // the node's first topic
+	Topics    []TopicStatus `json:"topics"` // all topics, starting with members
 	Work      []JobSummary  `json:"work"`   // running jobs of all topics
 	Worker    Worker        `json:"worker"`
 	Memory    StatusMemory  `json:"memory"`
-	// ClockOffset is how far the node's wall clock is ahead of the median of its neighbours'; null: none is known.
+	// ClockOffset is how far the node's wall clock is ahead of the median of its neighbours' clocks, in seconds; null if unknown.
 	ClockOffset *float64  `json:"clock_offset_seconds"`
 	Counters    []Metric  `json:"counters"`
 	Problems    []Problem `json:"problems"`
 }
 
-// StatusMemory is the part of a Status about the memory that the state of all owners takes.
+// StatusMemory reports the memory used by the state of all owners.
 type StatusMemory struct {
 	UsedBytes  int `json:"used_bytes"`
 	LimitBytes int `json:"limit_bytes"` // state.max_memory
 }
 
-// StatusNode is the part of a Status that names the node.
+// StatusNode is the part of a Status that identifies the node.
 type StatusNode struct {
 	ID            string  `json:"id"`
 	Name          string  `json:"name"`
@@ -124,18 +124,18 @@ type StatusNode struct {
 	UptimeSeconds float64 `json:"uptime_seconds"`
 }
 
-// Trust says how many living members' configurations name an authority.
+// Trust counts the live members whose configuration lists an authority.
 type Trust struct {
-	Authority string `json:"authority"` // a peer id, or the end of one that no member has
+	Authority string `json:"authority"` // a peer ID, or only its suffix if no member has that ID
 	Members   int    `json:"members"`
 }
 
-// StatusNetwork is the part of a Status that names the network.
+// StatusNetwork is the part of a Status that describes the network.
 type StatusNetwork struct {
 	Name        string   `json:"name"`
 	Profile     string   `json:"profile"`
-	Authorities []string `json:"authorities"` // that the node's configuration names; empty: open
-	Trust       []Trust  `json:"trust"`       // whom the living members' configurations name, most of them first; empty: open
+	Authorities []string `json:"authorities"` // from this node's configuration; empty in an open network
+	Trust       []Trust  `json:"trust"`       // from the live members' configurations, most common first; empty in an open network
 	Protocol    Protocol `json:"protocol"`
 }
 
@@ -145,11 +145,11 @@ type StatusGossip struct {
 	Topics    int `json:"topics"`
 }
 
-// Bootstrap says how the bootstrap peers are.
+// Bootstrap reports the state of the connections to the bootstrap peers.
 type Bootstrap struct {
 	Wanted    int               `json:"wanted"`
 	Connected int               `json:"connected"`
-	Failures  map[string]string `json:"failures"` // multiaddr to why, in plain words, of the last try
+	Failures  map[string]string `json:"failures"` // the reason for the last failed dial, by multiaddr
 }
 
 // MemberCount counts members by status.
@@ -160,7 +160,7 @@ type MemberCount struct {
 	Left    int `json:"left"`
 }
 
-// TopicStatus sums up one state topic.
+// TopicStatus summarises one state topic.
 type TopicStatus struct {
 	Topic      string `json:"topic"`
 	Digest     string `json:"digest"` // fingerprint, 64 hex digits; equal on replicas that agree
@@ -168,12 +168,12 @@ type TopicStatus struct {
 	Keys       int    `json:"keys"`
 	Tombstones int    `json:"tombstones"`
 	Bytes      int    `json:"bytes"`
-	Agree      int    `json:"agree"` // neighbours whose last beat showed this node's digests of all topics
-	Of         int    `json:"of"`    // neighbours
+	Agree      int    `json:"agree"` // neighbours whose last beat matched this node's digests on all topics
+	Of         int    `json:"of"`    // number of neighbours
 	MeshPeers  int    `json:"mesh_peers"`
 }
 
-// Worker says what the node's own worker does.
+// Worker reports the activity of the node's own worker.
 type Worker struct {
 	Enabled  bool    `json:"enabled"`
 	Rate     float64 `json:"rate"` // nonces/s scanned here over the last 10 s
@@ -182,7 +182,7 @@ type Worker struct {
 	Canceled int     `json:"canceled"`
 }
 
-// Problem is something an operator may want to act on.
+// Problem is a condition that may need an operator's attention.
 type Problem struct {
 	Level  string `json:"level" enum:"warn,error"`
 	Code   string `json:"code"`
@@ -190,7 +190,7 @@ type Problem struct {
 	Hint   string `json:"hint"`
 }
 
-// Metric is one number of the node, as in /metrics.
+// Metric is one sample of a node metric, as served at /metrics.
 type Metric struct {
 	Name   string            `json:"name"`
 	Kind   string            `json:"kind" enum:"counter,gauge"`
@@ -198,7 +198,7 @@ type Metric struct {
 	Value  float64           `json:"value"`
 }
 
-// Peer is one libp2p peer the node has a connection to.
+// Peer is a libp2p peer that the node is connected to.
 type Peer struct {
 	ID         string   `json:"id"`
 	Name       string   `json:"name"`
@@ -207,7 +207,7 @@ type Peer struct {
 	Path       string   `json:"path" enum:"direct,relay"`
 	Addr       string   `json:"addr"`
 	RTTSeconds *float64 `json:"rtt_seconds"` // null: not measured
-	Mesh       []string `json:"mesh"`        // topics in whose mesh it is
+	Mesh       []string `json:"mesh"`        // topics whose gossipsub mesh includes the peer
 	Agent      string   `json:"agent"`
 	Since      Time     `json:"since"`
 }
@@ -221,33 +221,33 @@ type Member struct {
 	Phi          float64           `json:"phi"`
 	LastHeard    Time              `json:"last_heard"` // null: never, or this node
 	Generation   Uint64            `json:"generation"`
-	StateVersion Uint64            `json:"state_version"` // of its own state on the topic members
-	Version      string            `json:"version"`       // of its program, "" when unknown
+	StateVersion Uint64            `json:"state_version"` // version of its state on the topic members
+	Version      string            `json:"version"`       // version of its program; "" if unknown
 	Agent        string            `json:"agent"`
-	Neighbour    bool              `json:"neighbour"`            // beats run between it and this node
-	Agrees       bool              `json:"agrees"`               // its last beat showed this node's digests; of neighbours only
-	Equivocated  bool              `json:"equivocated"`          // it is proved that it signed two histories
-	ClockOffset  *float64          `json:"clock_offset_seconds"` // its wall clock's, ahead of this node's; null: not a neighbour
-	Since        Time              `json:"since"`                // when it came into its status
-	SuspectedBy  []string          `json:"suspected_by"`         // ids of members whose accusations of it stand, at most 8
-	Refuter      string            `json:"refuter"`              // who brought the proof of life that last ended a suspicion or death; "": nobody
+	Neighbour    bool              `json:"neighbour"`            // it exchanges beats directly with this node
+	Agrees       bool              `json:"agrees"`               // neighbours only: its last beat matched this node's digests
+	Equivocated  bool              `json:"equivocated"`          // it provably signed conflicting states
+	ClockOffset  *float64          `json:"clock_offset_seconds"` // how far its wall clock is ahead of this node's; null if not a neighbour
+	Since        Time              `json:"since"`                // when its status last changed
+	SuspectedBy  []string          `json:"suspected_by"`         // IDs of the members that currently accuse it, at most 8
+	Refuter      string            `json:"refuter"`              // the peer that delivered the last refutation; "" if none
 	RefutedAt    Time              `json:"refuted_at"`           // null: never
 	Tags         map[string]string `json:"tags"`
 
-	Began        Time     `json:"began"`        // when that life began by its own clock, as the generation tells; null: it tells none
-	Reachability string   `json:"reachability"` // by the addresses it tells: public, private; "": it tells none
-	Addrs        []string `json:"addrs"`        // multiaddrs it tells, at most 16
-	Protocol     *int     `json:"protocol"`     // the newest version of the sync protocol that it speaks; null: never connected
-	ClockSkewed  bool     `json:"clock_skewed"` // clock_offset_seconds is one to warn of
-	StateLag     *int     `json:"state_lag"`    // 0: it holds what this node holds; null: not known, or it differs
+	Began        Time     `json:"began"`        // start of its generation, by its own clock; null if the generation encodes no time
+	Reachability string   `json:"reachability"` // public or private, judging by its advertised addresses; "" if it has none
+	Addrs        []string `json:"addrs"`        // advertised multiaddrs, at most 16
+	Protocol     *int     `json:"protocol"`     // newest sync protocol version that it supports; null if never connected
+	ClockSkewed  bool     `json:"clock_skewed"` // ClockOffset has reached membership.max_clock_skew
+	StateLag     *int     `json:"state_lag"`    // 0 if its state equals this node's; null if it differs or is unknown
 }
 
-// MemberStory is a member with what became of it since this node started: its first change and its last 15, oldest first.
+// MemberStory is a member with its status history since this node started: the first change and the last 15, oldest first.
 type MemberStory struct {
 	Member
 	Story       []Transition `json:"story"`
-	PhiHistory  []float64    `json:"phi_history"`          // over the last minute, oldest first; empty: neither a neighbour nor suspected
-	PhiInterval float64      `json:"phi_interval_seconds"` // between two of those
+	PhiHistory  []float64    `json:"phi_history"`          // the last minute, oldest first; empty unless it is a neighbour or suspected
+	PhiInterval float64      `json:"phi_interval_seconds"` // time between two samples of PhiHistory
 }
 
 // Transition is a change of a member's status. From is "" when the member is new.
@@ -255,11 +255,11 @@ type Transition struct {
 	ID       string   `json:"id"`
 	Name     string   `json:"name"`
 	From     string   `json:"from"` // "": first seen
-	To       string   `json:"to"`   // also "forgotten": it is no member any more
+	To       string   `json:"to"`   // a status, or "forgotten" if it is no longer a member
 	Phi      float64  `json:"phi"`
-	Accusers []string `json:"accusers"`        // at a suspicion or death: ids of members whose accusations stand, at most 8
-	Timeout  float64  `json:"timeout_seconds"` // of the suspicion that begins, or has ended in death; else 0
-	Refuter  string   `json:"refuter"`         // at the end of a suspicion or death: who brought the larger proof of life; "": it came as state
+	Accusers []string `json:"accusers"`        // for suspect and dead: IDs of the accusing members, at most 8
+	Timeout  float64  `json:"timeout_seconds"` // timeout of the suspicion that starts, or that ended in death; else 0
+	Refuter  string   `json:"refuter"`         // for a refutation: the peer that delivered the newer beat; "" if it arrived as state
 	Reason   string   `json:"reason"`
 	At       Time     `json:"at"`
 }
@@ -269,48 +269,48 @@ type Value struct {
 	Key          string  `json:"key"`
 	Owner        string  `json:"owner"`
 	Version      Uint64  `json:"version"`       // the key's clock, also its ETag
-	OwnerVersion Uint64  `json:"owner_version"` // the owner's version that wrote it
+	OwnerVersion Uint64  `json:"owner_version"` // the owner's version at which it was written
 	Value        []byte  `json:"value"`         // base64; null when deleted
 	Encoding     string  `json:"encoding" enum:"base64"`
-	Text         *string `json:"text,omitempty"` // the value once more when it is printable UTF-8
+	Text         *string `json:"text,omitempty"` // the value as text, if it is printable UTF-8
 	Size         int     `json:"size"`           // bytes of the value
 	ContentType  string  `json:"content_type"`
-	Written      Time    `json:"written"` // the owner's claim; null when it made none
+	Written      Time    `json:"written"` // according to the owner; null if it gave no time
 	Expires      Time    `json:"expires"` // null: never
-	Digest       string  `json:"digest"`  // root of the owner's state that holds it, 64 hex digits
+	Digest       string  `json:"digest"`  // Merkle root of the owner's state, 64 hex digits
 	Deleted      bool    `json:"deleted"`
-	Author       string  `json:"author,omitempty" doc:"who first wrote it, if owner has adopted it"`
+	Author       string  `json:"author,omitempty" doc:"the original writer, if the owner adopted the entry"`
 }
 
-// PastValue is what stood under a key once, or stands there now.
+// PastValue is one version of a key, past or current.
 type PastValue struct {
 	Value
-	Current bool `json:"current"` // it stands now
+	Current bool `json:"current"` // this is the current version
 }
 
-// Versions is what a node remembers of one key, newest first; of one version that two owners wrote, the one that won is first.
+// Versions holds the known versions of one key, newest first. If two owners wrote the same version, the winner comes first.
 type Versions struct {
 	Items      []PastValue `json:"items"`
-	NextCursor *string     `json:"next_cursor"` // always null: they are few
-	Cut        bool        `json:"cut"`         // older ones were dropped for want of room
-	Cause      string      `json:"cause,omitempty" doc:"why the key is gone, if nobody deleted it: expired, forgotten, access or withdrawn"`
+	NextCursor *string     `json:"next_cursor"` // always null: the list fits in one page
+	Cut        bool        `json:"cut"`         // older versions were dropped to stay within the history limits
+	Cause      string      `json:"cause,omitempty" doc:"why the key is gone, if it was not deleted: expired, forgotten, access or withdrawn"`
 }
 
-// Wait says how far a write had come when the answer was sent.
+// Wait reports how far a write had replicated when the response was sent.
 type Wait struct {
-	Seen    int     `json:"seen"` // live members that hold it, this node not counted
-	Of      int     `json:"of"`   // live members, this node not counted
+	Seen    int     `json:"seen"` // other live members that have the write
+	Of      int     `json:"of"`   // number of other live members
 	Seconds float64 `json:"seconds"`
 }
 
-// Written says what a write did.
+// Written is the result of a write.
 type Written struct {
 	Value
-	PeersSent int   `json:"peers_sent"`     // peers the rumor was handed to; 0 is no error
-	Wait      *Wait `json:"wait,omitempty"` // when the request asked to wait
+	PeersSent int   `json:"peers_sent"`     // peers that the rumor was sent to; 0 is not an error
+	Wait      *Wait `json:"wait,omitempty"` // set if the request asked to wait
 }
 
-// Digest sums up what a replica holds of one topic.
+// Digest summarises a replica's copy of one topic.
 type Digest struct {
 	Topic      string `json:"topic"`
 	Digest     string `json:"digest"` // fingerprint, 64 hex digits; equal on replicas that agree
@@ -320,28 +320,28 @@ type Digest struct {
 	Bytes      int    `json:"bytes"`
 }
 
-// Agreement is one member's answer when it was asked for its digest.
+// Agreement is one member's response to a digest query.
 type Agreement struct {
 	ID     string        `json:"id"`
 	Name   string        `json:"name"`
-	Digest *MemberDigest `json:"digest"` // null: it could not be asked
+	Digest *MemberDigest `json:"digest"` // null if the query failed
 	Agrees bool          `json:"agrees"`
-	Behind int           `json:"behind"` // owners of which it holds less than this node
+	Behind int           `json:"behind"` // number of owners for which its copy is older than this node's
 	Error  string        `json:"error,omitempty"`
 }
 
-// MemberDigest is what another member says about what it holds of a topic.
+// MemberDigest is the digest that another member reports for a topic.
 type MemberDigest struct {
 	Digest string `json:"digest"` // as Digest.Digest
 	Owners int    `json:"owners"`
 }
 
-// Agreements is the digest of this node and those of all live members. Where they were not asked for, only the digest
-// is in the JSON.
+// Agreements holds the digest of this node and those of all live members. If the members were not queried, the JSON contains
+// only the fields of Digest.
 type Agreements struct {
 	Digest
-	Members []Agreement `json:"members,omitzero"` // by id, this node not among them
-	Agree   int         `json:"agree,omitzero"`   // of all live members, this node included
+	Members []Agreement `json:"members,omitzero"` // the other live members, sorted by ID
+	Agree   int         `json:"agree,omitzero"`   // live members with the same digest, including this node
 	Of      int         `json:"of,omitzero"`
 }
 
@@ -353,56 +353,56 @@ type Range struct {
 
 // JobSpec defines a job.
 type JobSpec struct {
-	Kind    string `json:"kind" maxLength:"32" doc:"what to do with each nonce: sha256d"`
-	Payload string `json:"payload" maxLength:"65536" doc:"hex, white space allowed; for sha256d a block header of 76 bytes, or of 80 whose nonce is ignored"`
+	Kind    string `json:"kind" maxLength:"32" doc:"the hash algorithm: sha256d"`
+	Payload string `json:"payload" maxLength:"65536" doc:"hex, white space allowed; for sha256d, a block header of 76 bytes, or of 80 bytes whose nonce is ignored"`
 	Range   Range  `json:"range" doc:"nonces to search"`
-	Target  string `json:"target,omitempty" maxLength:"128" doc:"largest hash that counts, 64 hex digits, most significant first; default: what the header's own bits say"`
-	Stop    string `json:"stop,omitempty" enum:"first,all" default:"first" doc:"end with the first result, or search the whole range"`
-	Chunk   Uint64 `json:"chunk,omitempty" doc:"nonces in one cell, at most; 0 or absent: chosen by the node"`
-	Name    string `json:"name,omitempty" maxLength:"64" doc:"a label for people"`
+	Target  string `json:"target,omitempty" maxLength:"128" doc:"largest hash that counts as a result, 64 hex digits, most significant first; default: from the header's bits field"`
+	Stop    string `json:"stop,omitempty" enum:"first,all" default:"first" doc:"stop at the first result, or search the whole range"`
+	Chunk   Uint64 `json:"chunk,omitempty" doc:"maximum number of nonces per cell, the unit of work; 0 or absent: chosen by the node"`
+	Name    string `json:"name,omitempty" maxLength:"64" doc:"human-readable name of the job"`
 }
 
 // States of a job.
 const (
 	JobRunning   = "running"
-	JobDone      = "done"      // stop first: something is found; stop all: the whole range is searched
-	JobExhausted = "exhausted" // stop first, and the whole range was searched in vain
-	JobCanceled  = "canceled"  // its submitter withdrew it
-	JobFailed    = "failed"    // all that is left are cells that several workers died over
+	JobDone      = "done"      // with stop first, a result was found; with stop all, the whole range was searched
+	JobExhausted = "exhausted" // with stop first, the whole range was searched without a result
+	JobCanceled  = "canceled"  // the submitter cancelled the job
+	JobFailed    = "failed"    // only abandoned cells remain: several workers died while searching each of them
 )
 
-// JobSummary is what Status says about a running job.
+// JobSummary is the summary of a job that Status includes.
 type JobSummary struct {
 	ID          string   `json:"id"`
 	Name        string   `json:"name"`
 	Topic       string   `json:"topic"`
 	State       string   `json:"state" enum:"running,done,exhausted,canceled,failed"`
 	Done        Uint64   `json:"done"`         // nonces searched
-	Total       Uint64   `json:"total"`        // nonces of the range
+	Total       Uint64   `json:"total"`        // nonces in the range
 	Rate        float64  `json:"rate"`         // nonces/s searched by this node over the last 10 s
-	NetworkRate *float64 `json:"network_rate"` // nonces/s of all workers, over 10 s, or 8 cells if they take longer; null while it is unknown or 0
-	ETASeconds  *float64 `json:"eta_seconds"`  // at network_rate; null without it
+	NetworkRate *float64 `json:"network_rate"` // nonces/s of all workers over the last 10 s or 8 cells, whichever is longer; null if unknown or 0
+	ETASeconds  *float64 `json:"eta_seconds"`  // remaining time at NetworkRate; null if that is null
 }
 
-// Job is one job and how far it is.
+// Job is a job and its progress.
 type Job struct {
 	JobSummary
 	Submitter  string  `json:"submitter"`
-	Submitted  Time    `json:"submitted"` // the submitter's claim
+	Submitted  Time    `json:"submitted"` // according to the submitter
 	Kind       string  `json:"kind"`
 	Range      Range   `json:"range"`
 	Target     string  `json:"target"` // 64 hex digits, most significant first
 	Stop       string  `json:"stop" enum:"first,all"`
-	Chunk      Uint64  `json:"chunk"`      // nonces in one cell, at most
-	Cells      Uint64  `json:"cells"`      // cells of the range
+	Chunk      Uint64  `json:"chunk"`      // maximum number of nonces per cell
+	Cells      Uint64  `json:"cells"`      // number of cells in the range
 	Leased     Uint64  `json:"leased"`     // nonces in cells that workers hold now
 	Duplicates Uint64  `json:"duplicates"` // nonces searched by more than one worker, once for each after the first
 	Workers    int     `json:"workers"`    // workers that hold cells now
-	Failed     []Range `json:"failed"`     // cells given up
-	Found      []Found `json:"found"`      // checked by this node, by nonce
+	Failed     []Range `json:"failed"`     // abandoned cells
+	Found      []Found `json:"found"`      // results verified by this node, sorted by nonce
 }
 
-// Ended reports whether the job will not change any more.
+// Ended reports whether the job is no longer running.
 func (j *Job) Ended() bool { return j.State != JobRunning }
 
 // Found is one nonce that meets the target.
@@ -412,39 +412,39 @@ type Found struct {
 	Worker string `json:"worker"` // "" when not known
 }
 
-// Kinds of an Event, also the names of the events of the stream.
+// Event kinds, which are also the event names in streams.
 const (
 	EventPut    = "put"    // the key has a new value
 	EventDel    = "del"    // the key is gone
-	EventLost   = "lost"   // another owner's value won over a live one
+	EventLost   = "lost"   // a live value lost a conflict to another owner's value
 	EventSynced = "synced" // the snapshot is complete, changes follow
-	EventGap    = "gap"    // events are missing; a fresh snapshot and synced follow, but for members
-	EventPing   = "ping"   // the stream is alive; the client swallows it
-	EventPong   = "pong"   // what became of a ping of a peer
+	EventGap    = "gap"    // events were missed; in a state stream, a fresh snapshot and synced follow
+	EventPing   = "ping"   // keep-alive; Client does not yield it
+	EventPong   = "pong"   // the result of pinging a peer
 	EventMember = "member" // a member's status changed
 	EventJob    = "job"    // a job's progress
-	EventError  = "error"  // the stream ends because of this
+	EventError  = "error"  // the error that ends the stream
 )
 
-// Event is one thing that WatchState yields.
+// Event is an event that WatchState yields.
 type Event struct {
-	ID   Uint64 // node-local number of the change, what WatchOptions.Since takes; 0 in a snapshot and of EventGap
+	ID   Uint64 // node-local event ID, for WatchOptions.Since; 0 in a snapshot and for EventGap
 	Kind string // EventPut, EventDel, EventLost, EventSynced or EventGap
 	Change
-	Gap Gap // of EventGap
+	Gap Gap // set for EventGap
 }
 
-// Change is the data of put, del and lost.
+// Change is the data of put, del and lost events.
 type Change struct {
-	Value  Value  `json:"value"`         // what holds now; of del the tombstone
-	Old    *Value `json:"old,omitempty"` // what held before; of lost the loser
+	Value  Value  `json:"value"`         // the current entry; for del, the tombstone
+	Old    *Value `json:"old,omitempty"` // the previous entry; for lost, the losing entry
 	Remote bool   `json:"remote"`        // it came from a peer
-	Cause  string `json:"cause,omitempty" doc:"write, rumor, sync, import, expired, forgotten, access, withdrawn or recovered; others may come; absent in a snapshot"`
-	Why    string `json:"why,omitempty" doc:"of lost: what decided, for people"`
+	Cause  string `json:"cause,omitempty" doc:"write, rumor, sync, import, expired, forgotten, access, withdrawn or recovered; more causes may be added; absent in a snapshot"`
+	Why    string `json:"why,omitempty" doc:"for lost: a human-readable explanation of what decided the conflict"`
 }
 
-// Gap is the data of gap: the changes From..To, both included, were not sent. None were missed when To is below From.
-// Changes of members have no numbers: both are 0.
+// Gap is the data of a gap event: the events From through To were not sent. If To is less than From, none were missed.
+// Membership events have no IDs, so both fields are 0 in their stream.
 type Gap struct {
 	From Uint64 `json:"from"`
 	To   Uint64 `json:"to"`
