@@ -52,7 +52,7 @@ func TestConfigFaultsAreAllNamed(t *testing.T) {
 	}
 	cfg := config(t, "tcp://127.0.0.1:0")
 	cfg.TokenFile = ""
-	require.ErrorContains(t, cfg.Validate(), "anybody")
+	require.ErrorContains(t, cfg.Validate(), "requires tokens")
 	cfg.Listen, cfg.Probes = "unix:x", "4749"
 	require.ErrorContains(t, cfg.Validate(), "field Probes")
 }
