@@ -93,7 +93,7 @@ var goName = regexp.MustCompile(`\[[A-Z]\w*(\.[A-Z]\w*)?\]|\b[A-Z]\w*(\.[A-Z]\w*
 // settingDocs returns the doc comment of each setting by key, with the names of Go fields replaced by their keys.
 func settingDocs(t *testing.T) map[string]string {
 	comments := fieldComments(t)
-	keys := map[string]string{}   // by Type.Field and by Section.Field
+	keys := map[string]string{}   // by Go name: Type, Field, Type.Field or Section.Field
 	fields := map[string]string{} // Type.Field by key
 	var walk func(typ reflect.Type, section, prefix string)
 	walk = func(typ reflect.Type, section, prefix string) {
@@ -101,10 +101,14 @@ func settingDocs(t *testing.T) map[string]string {
 			switch key := prefix + f.Tag.Get(tomlTag); {
 			case key == prefix+"-":
 			case f.Type.Kind() == reflect.Struct:
+				keys[f.Type.Name()] = "[" + key + "]"
 				walk(f.Type, f.Name, key+".")
 			default:
 				fields[key] = typ.Name() + "." + f.Name
 				keys[fields[key]], keys[section+"."+f.Name] = key, key
+				if strings.Contains(key, "_") {
+					keys[f.Name] = key // a name of several words cannot be mistaken for an ordinary word
+				}
 			}
 		}
 	}
@@ -121,7 +125,7 @@ func settingDocs(t *testing.T) map[string]string {
 				return backticks(other)
 			}
 			// A one-word name such as UPnP may be an ordinary word, except at the start of the comment.
-			if other, ok := keys[typ+"."+name]; ok && (leading || strings.Contains(other, "_")) {
+			if other, ok := keys[typ+"."+name]; ok && leading {
 				return backticks(other)
 			}
 			return match
