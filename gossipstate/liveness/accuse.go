@@ -338,3 +338,76 @@ func mix(x uint64) uint64 {
 	x = (x ^ x>>27) * 0x94d049bb133111eb
 	return x ^ x>>31
 }
+
+// All neighbours of a member that falls silent find that out at the same moment, and one word is enough for the first alarm, which
+// everybody hears. So each waits for a turn of its own, by chance, and says nothing when another was first. How far the turns lie apart
+// follows from how often two have spoken all the same, which depends on how long a word takes through the network. (As the timers of
+// Scalable Reliable Multicast do: Floyd, Jacobson, Liu, McCanne, Zhang 1997, section VII.)
+const (
+	turnsMin = 200 * time.Millisecond // one hop and a tick, where packets take no time
+	turnsMax = 2 * time.Second        // the most that anybody can make this node wait
+)
+
+// turn is how much longer than it has to this node waits before it is the first to accuse m.
+func (t *Table) turn(m *member) time.Duration {
+	const parts = 1 << 10
+	return t.turns * time.Duration(rank(t.self, mix(rankSeed(m)^uint64(m.verifier.index)))%parts) / parts
+}
+
+// alarmed notes a first alarm about m by another node. It is one too many when there was one before.
+func (t *Table) alarmed(m *member) {
+	switch m.status {
+	case Alive:
+		t.turns = max(t.turns-t.turns/16, turnsMin)
+	case Suspect:
+		t.turns = min(t.turns+t.turns/8, turnsMax)
+	}
+}
+
+// Suspects returns whom this node accuses, longest accused first, as the value of SuspectsKey is to say, and whether it has to
+// be written now because that differs from what Accuses was last given for this node. Then the caller writes it, and by Accuses
+// tells when it is in the state. Whoever withdraws everything writes an empty list.
+//
+// What was refuted counts nowhere, and is not taken back at once: the next list does it, or one that is due TidyAfter later.
+func (t *Table) Suspects() (list []Accusation, changed bool) {
+	if t.listOld {
+		t.listOld, t.list = false, nil
+		for _, owner := range t.mine {
+			t.list = append(t.list, t.own(t.members[owner]).Accusation)
+		}
+		t.sayBy = t.sayList()
+	}
+	return slices.Clone(t.list), !t.sayBy.IsZero() && !t.last.Before(t.sayBy)
+}
+
+// sayList is when the list has to be published; zero: it is.
+func (t *Table) sayList() time.Time {
+	if slices.Equal(t.list, t.published) {
+		return time.Time{}
+	}
+	at := t.last.Add(TidyAfter)
+	if !t.sayBy.IsZero() && t.sayBy.Before(at) {
+		at = t.sayBy
+	}
+	for _, owner := range t.mine {
+		c := t.own(t.members[owner])
+		if slices.Contains(t.published, c.Accusation) {
+			continue
+		}
+		if !c.sayBy.After(t.last) {
+			return t.last
+		}
+		if c.sayBy.Before(at) {
+			at = c.sayBy
+		}
+	}
+	for i := range t.published {
+		a := &t.published[i]
+		m := t.members[a.Owner]
+		withdrawn := !slices.Contains(t.mine, a.Owner)
+		if withdrawn && m != nil && m.proof().Compare(a.Last) <= 0 {
+			return t.last // nothing else takes it back
+		}
+	}
+	return at
+}

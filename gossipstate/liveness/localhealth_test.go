@@ -1,6 +1,8 @@
 package liveness
 
 import (
+	"cmp"
+	"fmt"
 	"testing"
 	"time"
 
@@ -8,6 +10,129 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
+
+func TestANodeThatIsLateAgainAndAgainIsSlowToAccuse(t *testing.T) {
+	for pauses, beats := range []time.Duration{3, 3, 6, 9, 9} { // that a neighbour may miss
+		t.Run(fmt.Sprint(pauses, " pauses"), func(t *testing.T) {
+			w, a := newWorld(t), newActor('a', 1)
+			w.neighbours(a)
+			for range pauses {
+				w.now = w.now.Add(2 * time.Second)
+				w.table.Tick(w.now)
+			}
+			w.story()
+			w.run((beats - 1) * interval)
+			require.Zero(t, w.table.Counters().Probes, "it does not even ask")
+			require.Empty(t, w.story())
+			w.run(3 * interval)
+			require.Equal(t, []string{"a alive->suspect"}, w.story())
+		})
+	}
+}
+
+// timers has a timer go off at every step for d, each late by that much. The table's other time stands still.
+func (w *world) timers(d, step, late time.Duration) {
+	now := cmp.Or(w.table.lag.last, epoch)
+	for range d / step {
+		now = now.Add(step)
+		w.table.Woke(now.Add(-late), now)
+	}
+}
+
+// starve gives the node all the grace that it can have. It keeps that, since world.run tells of no timers.
+func (w *world) starve() {
+	w.timers(time.Minute, time.Second, time.Second)
+	require.Equal(w.t, MaxGrace, w.table.Grace())
+}
+
+func TestGraceFollowsTheTimers(t *testing.T) {
+	for name, c := range map[string]struct{ step, late, grace time.Duration }{
+		"early":          {time.Second, -time.Second, 0},
+		"a busy machine": {time.Second, 50 * time.Millisecond, 0},
+		"one long pause": {time.Hour, time.Hour, 0},
+		"short of time":  {time.Second, 125 * time.Millisecond, 8 * time.Second},
+		"always stalled": {time.Minute, time.Minute, MaxGrace},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.timers(time.Hour, c.step, c.late)
+			require.Equal(t, c.grace, w.table.Grace().Round(time.Millisecond))
+		})
+	}
+}
+
+func TestGraceOutlastsItsCauseHoweverOftenTimersGoOff(t *testing.T) {
+	for _, step := range []time.Duration{100 * time.Millisecond, interval} {
+		w := newWorld(t)
+		w.starve()
+		w.timers(30*time.Second, step, 0)
+		require.Greater(t, w.table.Grace(), MaxGrace/2)
+		w.timers(40*time.Second, step, 0)
+		require.Zero(t, w.table.Grace())
+	}
+}
+
+func TestGraceMakesNoMoreAccusers(t *testing.T) {
+	w, of := crowdedCourt(t, 17)
+	w.starve()
+	for _, m := range w.table.order {
+		if m.owner != of['m'].id() {
+			require.Equal(t, w.table.chosen(m, 0), w.table.chosen(m, MaxGrace))
+		}
+	}
+}
+
+func TestAStarvedNodeAsksAndAccusesLater(t *testing.T) {
+	for name, lose := range map[string]func(*world, *actor){
+		"beats stop":             func(*world, *actor) {},
+		"a redial has no answer": func(w *world, a *actor) { w.down(a.id(), ConnectionLost); w.down(a.id(), RedialUnanswered) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, a, b := newWorld(t), newActor('a', 1), newActor('b', 1)
+			w.neighbours(a, b)
+			w.starve()
+			lose(w, a)
+			w.run(MaxGrace, b)
+			require.Empty(t, w.story())
+			require.Zero(t, w.table.Counters().Probes, "probes are work too")
+			w.run(MissedBeats*interval+turnsMin, b)
+			require.Equal(t, []string{"a alive->suspect"}, w.story())
+		})
+	}
+}
+
+func TestAStarvedNodeConfirmsLater(t *testing.T) {
+	w, of := court(t, "ab")
+	w.deaf = false
+	w.neighbours(of['a'], of['b'])
+	w.starve()
+	w.accuses(of['b'], w.said(of['a'], false))
+	w.run(MaxGrace, of['b'])
+	require.Len(t, w.member(id('a')).Accusers, 1)
+	w.run(4*time.Second, of['b'])
+	require.Len(t, w.member(id('a')).Accusers, 2)
+}
+
+func TestAStarvedNodeJudgesLater(t *testing.T) {
+	w, of := court(t, "abcd")
+	w.neighbours(of['a'], of['b'], of['c'], of['d'])
+	w.starve()
+	w.quorumAgainst(of, false)
+	w.run(2*MaxGrace, of['b'], of['c'], of['d'])
+	require.Equal(t, "suspect", w.status(of['a']))
+	w.run(10*time.Second, of['b'], of['c'], of['d'])
+	require.Equal(t, "dead", w.status(of['a']))
+}
+
+func TestAStarvedNodeBelievesAClosedPortAtOnce(t *testing.T) {
+	w, a := newWorld(t, trusting), newActor('a', 1)
+	w.neighbours(a)
+	w.starve()
+	w.down(a.id(), ConnectionLost)
+	w.down(a.id(), RedialRefused)
+	w.run(RefusedTimeout)
+	require.Equal(t, []string{"a alive->suspect", "a suspect->dead"}, w.story())
+}
 
 const usualTimeout = 3200 * time.Millisecond // SuspicionMin and an interval
 
