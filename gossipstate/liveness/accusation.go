@@ -1,3 +1,5 @@
+// This file holds the Accusation type and the encoding of accusation lists.
+
 package liveness
 
 import (
@@ -7,27 +9,28 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// SuspectsKey is the key on the topic "members" under which every node says whom it accuses.
+// SuspectsKey is the key in the topic "members" under which each node publishes its accusations.
 const SuspectsKey = "liveness/suspects"
 
-// MaxAccusations bounds the list of one accuser: 4,416 bytes of its state.
+// MaxAccusations is the maximum length of one accuser's list, which then takes 4,416 bytes of its state.
 const MaxAccusations = 64
 
 // accusationSize is the length of one encoded accusation.
 const accusationSize = len(wire.ID{}) + 8 + 8 + 4 + 16 + 1
 
-// Accusation is what one node says of another: after Last I have found no sign of life of it.
+// Accusation is a node's claim that it has seen no proof of life from a member since Last.
 type Accusation struct {
 	Owner wire.ID // the accused
-	// Last is the newest proof of life that the accuser knew. A larger one refutes the accusation.
+	// Last is the newest proof of life that the accuser knew. A newer proof refutes the accusation.
 	Last Proof
-	// Preimage is that of beat Last.Index, zero when that is 0. With it nobody can name a proof that was never
-	// given, which nothing could refute; and who gets the accusation has the newest beat with it.
+	// Preimage is the preimage of beat Last.Index, or zero if the index is 0. It prevents an accuser from citing a
+	// proof that was never issued and so could never be refuted. It also delivers that beat to every receiver.
 	Preimage [16]byte
-	// Refused: the host of the accused answers, and nothing listens on its port.
+	// Refused means that the host of the accused is reachable but refuses connections on the member's port.
 	Refused bool
-	// Early: this is but the first alarm. It makes the accused suspect, and counts towards death only when it is said again without
-	// that, because there was still no sign of life when the suspicion had lasted. Never together with Refused.
+	// Early marks an initial accusation. It makes the accused suspect, but counts towards a dead verdict only once the
+	// accuser confirms it, by publishing it again without this flag after the member has stayed silent throughout the
+	// suspicion. Early and Refused are never both set.
 	Early bool
 }
 
@@ -36,12 +39,13 @@ const (
 	flagEarly   = 2
 )
 
-// MarshalAccusations encodes the list of one accuser as the value of SuspectsKey: one after the other, 69 bytes each,
+// MarshalAccusations encodes one accuser's list as the value of SuspectsKey. The entries are concatenated, and each has
+// 69 bytes:
 //
 //	owner (32) | generation (8) | version (8) | beat index (4) | preimage (16) | 0, 1: refused, or 2: early (1)
 //
-// with big-endian numbers. The empty list is the empty value. A list that UnmarshalAccusations would refuse panics: it is
-// the caller's own.
+// Numbers are big-endian. An empty list encodes to an empty value. MarshalAccusations panics on a list that
+// UnmarshalAccusations would reject, because such a list is a bug in the caller.
 func MarshalAccusations(list []Accusation) []byte {
 	b := make([]byte, 0, len(list)*accusationSize)
 	for i := range list {
@@ -61,22 +65,22 @@ func MarshalAccusations(list []Accusation) []byte {
 		}
 	}
 	if _, err := UnmarshalAccusations(b); err != nil {
-		panic(fmt.Sprintf("liveness: own accusations: %v", err))
+		panic(fmt.Sprintf("liveness: invalid accusation list: %v", err))
 	}
 	return b
 }
 
-// UnmarshalAccusations decodes the value of SuspectsKey, in the order of the list. It accepts exactly what
-// MarshalAccusations makes: no owner twice, generation and version not 0, at most wire.MaxBeats beats, no preimage of
-// beat 0.
+// UnmarshalAccusations decodes the value of SuspectsKey and preserves the order of the list. It accepts exactly what
+// MarshalAccusations produces: owners are unique, generation and version are not 0, the beat index is at most
+// wire.MaxBeats, and beat 0 has no preimage.
 //
-// Errors: wire.ErrTooLarge above MaxAccusations, else wire.ErrMalformed.
+// The error wraps wire.ErrTooLarge if there are more than MaxAccusations entries, and wire.ErrMalformed otherwise.
 func UnmarshalAccusations(b []byte) ([]Accusation, error) {
 	if len(b) > MaxAccusations*accusationSize {
-		return nil, fmt.Errorf("%w: accusations of %d bytes, the limit is %d", wire.ErrTooLarge, len(b), MaxAccusations*accusationSize)
+		return nil, fmt.Errorf("%w: accusation list has %d bytes, the limit is %d", wire.ErrTooLarge, len(b), MaxAccusations*accusationSize)
 	}
 	if len(b)%accusationSize != 0 {
-		return nil, fmt.Errorf("%w: accusations of %d bytes: want a multiple of %d", wire.ErrMalformed, len(b), accusationSize)
+		return nil, fmt.Errorf("%w: accusation list has %d bytes: want a multiple of %d", wire.ErrMalformed, len(b), accusationSize)
 	}
 	list := make([]Accusation, 0, len(b)/accusationSize)
 	seen := make(map[wire.ID]bool, cap(list))
@@ -104,13 +108,13 @@ func unmarshalAccusation(b []byte) (a Accusation, err error) {
 	a.Refused, a.Early = b[n] == flagRefused, b[n] == flagEarly
 	switch {
 	case b[n] > flagEarly:
-		err = fmt.Errorf("%w: accusation with flag %d", wire.ErrMalformed, b[n])
+		err = fmt.Errorf("%w: accusation has unknown flag %d", wire.ErrMalformed, b[n])
 	case a.Last.Generation == 0 || a.Last.Version == 0:
-		err = fmt.Errorf("%w: accusation without a digest", wire.ErrMalformed)
+		err = fmt.Errorf("%w: accusation has generation or version 0", wire.ErrMalformed)
 	case a.Last.Index > wire.MaxBeats:
-		err = fmt.Errorf("%w: accusation after beat %d", wire.ErrMalformed, a.Last.Index)
+		err = fmt.Errorf("%w: accusation cites beat %d, which is out of range", wire.ErrMalformed, a.Last.Index)
 	case a.Last.Index == 0 && a.Preimage != [16]byte{}:
-		err = fmt.Errorf("%w: accusation with a preimage of beat 0", wire.ErrMalformed)
+		err = fmt.Errorf("%w: accusation has a preimage for beat 0", wire.ErrMalformed)
 	}
 	return a, err
 }

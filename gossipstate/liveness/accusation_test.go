@@ -14,11 +14,11 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// accusationVector is one value of SuspectsKey: what it says, or why it is refused.
+// accusationVector is one value of SuspectsKey, with its decoded form or the expected error.
 type accusationVector struct {
 	Name  string           `json:"name"`
 	Hex   string           `json:"hex"`
-	Times int              `json:"times,omitempty"` // the bytes of hex so often, with the first byte of each owner counted up
+	Times int              `json:"times,omitempty"` // repeat hex this many times, incrementing the first byte of each owner
 	Error string           `json:"error,omitempty"` // malformed or too_large
 	List  []accusationText `json:"list,omitempty"`
 }
@@ -33,8 +33,7 @@ type accusationText struct {
 	Early      bool            `json:"early"`
 }
 
-// The vectors in testdata/accusations.json are written by hand. One that comes out otherwise means that the protocol has
-// changed.
+// The vectors in testdata/accusations.json are written by hand. A mismatch means that the protocol has changed.
 func TestAccusationVectors(t *testing.T) {
 	b, err := os.ReadFile("testdata/accusations.json")
 	require.NoError(t, err)
@@ -82,7 +81,7 @@ func drawAccusation(t *rapid.T) (a Accusation) {
 	return a
 }
 
-func TestAccusationsComeBackAsTheyWereWritten(t *testing.T) {
+func TestAccusationsRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		list := rapid.SliceOfNDistinct(rapid.Custom(drawAccusation), 0, MaxAccusations, func(a Accusation) wire.ID { return a.Owner }).Draw(t, "list")
 		got, err := UnmarshalAccusations(MarshalAccusations(list))
@@ -91,13 +90,14 @@ func TestAccusationsComeBackAsTheyWereWritten(t *testing.T) {
 	})
 }
 
-func TestOwnAccusationsThatNobodyWouldTakePanic(t *testing.T) {
+func TestMarshalPanicsOnInvalidAccusations(t *testing.T) {
 	good := Accusation{Owner: id('a'), Last: Proof{1, 1, 0}}
 	require.Panics(t, func() { MarshalAccusations([]Accusation{good, good}) })
 	require.Panics(t, func() { MarshalAccusations([]Accusation{{Owner: id('a')}}) })
 }
 
-// FuzzAccusations: whatever is accepted is exactly what is written for it, and everything else is refused in a class.
+// FuzzAccusations checks that accepted input re-encodes to the same bytes, and that all other input fails with a known
+// error.
 func FuzzAccusations(f *testing.F) {
 	f.Add([]byte{})
 	f.Add(MarshalAccusations([]Accusation{{Owner: id('a'), Last: Proof{1, 2, 3}, Preimage: [16]byte{4}, Refused: true}, {Owner: id('b'), Last: Proof{1, 1, 0}}}))

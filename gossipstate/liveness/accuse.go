@@ -1,3 +1,5 @@
+// This file holds the decisions about this node's own accusations: whom to accuse, when, and when to publish the list.
+
 package liveness
 
 import (
@@ -9,21 +11,22 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Loss says how the beats between a neighbour and this node ended, or what became of the redial.
+// Loss describes why the beat stream with a neighbour ended, or the result of the redial that followed.
 type Loss uint8
 
 const (
-	// ConnectionLost: it broke, a redial is under way. The neighbour is still expected to beat.
+	// ConnectionLost means that the connection broke and a redial is in progress. Beats are still expected from the
+	// neighbour.
 	ConnectionLost Loss = iota + 1
-	// RedialRefused: its host answers and nothing listens on its port. The process is gone.
+	// RedialRefused means that the host refused the redial, so the process is gone.
 	RedialRefused
-	// RedialUnanswered: no answer to the redial: host or path is gone.
+	// RedialUnanswered means that the redial got no answer, so the host or the path to it is down.
 	RedialUnanswered
-	// Released: one side closed the connection on purpose. The member is far from now on.
+	// Released means that one side closed the connection deliberately. The member is now monitored indirectly.
 	Released
 )
 
-// Loss is what an answer says about a neighbour that was lost and is dialled again.
+// Loss converts the result of redialling a lost neighbour to a Loss.
 func (a Answer) Loss() Loss {
 	switch a {
 	case Reached:
@@ -35,17 +38,17 @@ func (a Answer) Loss() Loss {
 	}
 }
 
-// NeighbourUp says that beats can now run between owner and this node. Owner need not be a member yet. It is watched from
-// its first own beat on.
+// NeighbourUp records that a beat stream with owner is open. The owner need not be a member yet. Direct monitoring
+// starts with the first beat received from it.
 func (t *Table) NeighbourUp(owner wire.ID, now time.Time) {
 	now = t.observe(now)
 	s, known := t.sources[owner]
-	if !known && !t.roomForSource(now) {
+	if !known && !t.canAddSource(now) {
 		t.counters.SourcesFull++
 		return
 	}
 	if !s.neighbour {
-		s.hurried, s.owed, t.calm = t.urgentSeq, t.refuted(), false
+		s.urgentSeq, s.owed, t.urgentSent = t.urgentSeq, t.refuted(), false
 	}
 	if t.joined.IsZero() {
 		t.joined = now
@@ -56,16 +59,17 @@ func (t *Table) NeighbourUp(owner wire.ID, now time.Time) {
 	if m == nil {
 		return
 	}
-	m.grounds, m.refuses = none, false
-	t.returned(m)
-	if c := t.own(m); c != nil && c.Refused {
-		c.Refused, c.Early, t.listOld = false, true, true // something listens, after all
+	m.redialCause, m.refuses = none, false
+	t.checkMissedAnchor(m)
+	if c := t.ownAccusation(m); c != nil && c.Refused {
+		c.Refused, c.Early, t.listDirty = false, true, true // the port accepts connections after all
 	}
 }
 
-// NeighbourDown says that no beats can run between owner and this node any more, and why; after ConnectionLost it is called
-// again with the result of the redial unless that succeeded. Only a watched member, one that this node has seen alive, is
-// accused for it, when other neighbours have not heard of it either: see Probes.
+// NeighbourDown records that the beat stream with owner has ended, and why. After ConnectionLost, call it again with
+// the result of the redial, unless the redial succeeded. A failed redial leads to an accusation only if the member is
+// directly monitored, which means that this node has seen it alive, and other neighbours have no newer beat from it
+// either: see Probes.
 func (t *Table) NeighbourDown(owner wire.ID, why Loss, now time.Time) []Transition {
 	now = t.observe(now)
 	s, known := t.sources[owner]
@@ -83,38 +87,38 @@ func (t *Table) NeighbourDown(owner wire.ID, why Loss, now time.Time) []Transiti
 	case m == nil:
 		return nil
 	case why == Released:
-		m.arrivals, m.grounds = nil, none
+		m.arrivals, m.redialCause = nil, none
 		return nil
 	case why == RedialRefused:
-		return t.lost(m, refused, now)
+		return t.redialFailed(m, refused, now)
 	case why == RedialUnanswered:
-		return t.lost(m, unanswered, now)
+		return t.redialFailed(m, unanswered, now)
 	default:
 		return nil
 	}
 }
 
-// lost follows a redial in vain.
-func (t *Table) lost(m *member, c cause, now time.Time) []Transition {
-	if m.grounds != refused {
-		m.grounds = c
+// redialFailed handles a failed redial of m.
+func (t *Table) redialFailed(m *member, c cause, now time.Time) []Transition {
+	if m.redialCause != refused {
+		m.redialCause = c
 	}
-	t.agenda.hurry(m, now)
-	// Beats that were revealed before may still come, from others, and say nothing.
+	t.timers.advance(m, now)
+	// Other peers may still relay beats that m sent before the connection broke. Those prove nothing.
 	m.lostAt = m.verifier.index + 1 + uint32(now.Sub(m.arrivals.last)/m.digest.BeatInterval)
-	return t.consider(m, now)
+	return t.maybeAccuse(m, now)
 }
 
-// doubt is why this node would accuse m, none if it would not.
-func (t *Table) doubt(m *member, now time.Time) cause {
+// suspicionCause returns the reason for this node to accuse m, or none.
+func (t *Table) suspicionCause(m *member, now time.Time) cause {
 	switch phi, silence := t.phi(m, now); {
-	case m.grounds != none:
-		return m.grounds
-	case now.Before(m.hold):
+	case m.redialCause != none:
+		return m.redialCause
+	case now.Before(m.reprieveUntil):
 		return none
 	case m.arrivals != nil:
 		if m.status == Alive {
-			silence -= t.turn(m) + t.allowance(m)
+			silence -= t.jitter(m) + t.healthAllowance(m)
 			phi = m.arrivals.phi(silence)
 		}
 		if phi >= t.cfg.PhiSuspect && silence > MissedBeats*t.interval(m) {
@@ -123,75 +127,75 @@ func (t *Table) doubt(m *member, now time.Time) cause {
 		return none
 	case m.status == Alive:
 		over := silence - MissedBeats*t.interval(m)
-		if phi >= t.cfg.PhiSuspect && over > 0 && t.chosen(m, over) {
-			return far
+		if phi >= t.cfg.PhiSuspect && over > 0 && t.isMonitor(m, over) {
+			return indirect
 		}
 		return none
 	case m.status == Suspect:
-		if t.chosen(m, now.Sub(m.suspected)) {
-			return far
+		if t.isMonitor(m, now.Sub(m.suspected)) {
+			return indirect
 		}
 		return none
-	default: // dead: an accuser may have gone
-		if t.chosen(m, 0) {
-			return far
+	default: // dead: replace an accuser that may have gone
+		if t.isMonitor(m, 0) {
+			return indirect
 		}
 		return none
 	}
 }
 
-// almost says whether m has missed all but one of the beats that it may: time to ask others, so that the answers are there
-// when the last is missing too.
-func (t *Table) almost(m *member, now time.Time) bool {
-	if m.arrivals == nil || m.grounds != none || now.Before(m.hold) {
+// nearlyOverdue reports whether m has missed all but one of the beats that it may miss. The probe starts at this point,
+// so that its answers are in when the last beat is overdue too.
+func (t *Table) nearlyOverdue(m *member, now time.Time) bool {
+	if m.arrivals == nil || m.redialCause != none || now.Before(m.reprieveUntil) {
 		return false
 	}
 	_, silence := t.phi(m, now)
-	silence -= t.allowance(m)
+	silence -= t.healthAllowance(m)
 	return m.arrivals.phi(silence) >= t.cfg.PhiSuspect/2 && silence > (MissedBeats-1)*t.interval(m)
 }
 
-// consider has this node ask about m and then accuse it, when it has a reason to.
-func (t *Table) consider(m *member, now time.Time) []Transition {
+// maybeAccuse probes m if this node has a cause of suspicion, and accuses m if the probe fails.
+func (t *Table) maybeAccuse(m *member, now time.Time) []Transition {
 	self := t.members[t.self]
 	if m == self || self == nil || self.status != Alive || m.status == Left {
 		return nil
 	}
-	c := t.doubt(m, now)
-	if own := t.own(m); own != nil {
+	c := t.suspicionCause(m, now)
+	if own := t.ownAccusation(m); own != nil {
 		if c == refused {
-			own.Refused, own.Early, t.listOld = true, false, true
-		} else if own.Early && !now.Before(t.confirmAt(m)) && !t.enough(m, c, now) {
-			own.Early, t.listOld = false, true
+			own.Refused, own.Early, t.listDirty = true, false, true
+		} else if own.Early && !now.Before(t.confirmAt(m)) && !t.hasQuorum(m, c, now) {
+			own.Early, t.listDirty = false, true
 		}
 		return t.judge(m, now)
 	}
-	lead := t.wanted(m, c).Add(-ProbeTimeout)
+	lead := t.accuseAt(m, c).Add(-ProbeTimeout)
 	if m.probe != nil && m.probe.began.Before(lead) && !now.Before(lead) {
-		m.probe = nil // what it showed is old
+		m.probe = nil // the result is out of date
 	}
 	switch {
-	case c == none && !t.almost(m, now):
+	case c == none && !t.nearlyOverdue(m, now):
 		m.probe = nil
 		return nil
-	case t.enough(m, c, now):
+	case t.hasQuorum(m, c, now):
 		m.probe = nil
 		return nil
 	case m.probe == nil && now.Before(lead):
 		return nil
 	case m.probe == nil:
-		t.ask(m, c, now)
+		t.startProbe(m, c, now)
 	}
 	if c == none || m.probe == nil || !m.probe.failed(now) {
 		return nil
 	}
-	if t.missed(m, now) && !m.probe.refused {
+	if t.extendUnanswered(m, now) && !m.probe.refused {
 		return nil
 	}
-	if now.Before(t.wanted(m, c)) && !m.probe.refused {
+	if now.Before(t.accuseAt(m, c)) && !m.probe.refused {
 		return nil
 	}
-	if m.probe.refused && c == far {
+	if m.probe.refused && c == indirect {
 		c = refused
 	}
 	if !t.accuse(m, c, now) {
@@ -200,42 +204,45 @@ func (t *Table) consider(m *member, now time.Time) []Transition {
 	return t.judge(m, now)
 }
 
-// enough says whether one more accusation would change nothing.
-func (t *Table) enough(m *member, c cause, now time.Time) bool {
-	if m.docket == nil {
+// hasQuorum reports whether m has so many accusers that one more would change nothing.
+func (t *Table) hasQuorum(m *member, c cause, now time.Time) bool {
+	if m.suspicion == nil {
 		return false
 	}
 	n, need := t.tally(m, now), t.quorum(m, now)
 	return n.counted >= need && (c != refused || !t.cfg.Trusting || n.refused >= need)
 }
 
-// wanted is when this node's word against m is: at once when it is the first, or when somebody says that nothing listens there.
-// To a suspicion by silence others add theirs only when it has lasted for as long as it must before a quorum of them makes m dead. So
-// there is no race between the last accusation and what refutes it: who confirms has found m silent all the while, and looked after
-// it just before. And most suspicions end sooner, while each word is heard by everybody. A node that is short of processor time says
-// both later: see Grace.
-func (t *Table) wanted(m *member, c cause) time.Time {
-	said := func(c charge) bool { return c.Refused }
+// accuseAt returns the earliest time at which this node accuses m. The zero time means now, which applies to an initial
+// accusation and whenever a refused connection has been reported.
+//
+// If m is already suspect because of silence, other nodes add their accusations only once the suspicion has lasted as
+// long as a quorum needs to declare m dead. This avoids a race between the last accusation and its refutation: a node
+// that confirms has found m silent throughout, and has just probed it. It also saves traffic, because most suspicions
+// end sooner and every accusation is sent to all members. Under CPU starvation both kinds of accusation are delayed:
+// see Grace.
+func (t *Table) accuseAt(m *member, c cause) time.Time {
+	isRefused := func(c accusationEntry) bool { return c.Refused }
 	switch {
-	case c == refused || m.docket != nil && slices.ContainsFunc(m.docket.charges, said):
+	case c == refused || m.suspicion != nil && slices.ContainsFunc(m.suspicion.entries, isRefused):
 		return time.Time{}
-	case m.status == Suspect && m.docket != nil:
+	case m.status == Suspect && m.suspicion != nil:
 		return t.confirmAt(m)
 	case m.status == Alive && t.Grace() > 0:
-		return m.quiet.Add(MissedBeats*t.interval(m) + t.turn(m) + t.Grace())
+		return m.silentSince.Add(MissedBeats*t.interval(m) + t.jitter(m) + t.Grace())
 	default:
 		return time.Time{}
 	}
 }
 
-// confirmAt is when those who confirm a suspicion say so.
+// confirmAt returns the time at which the suspicion of m is due for confirmation.
 func (t *Table) confirmAt(m *member) time.Time {
 	return m.suspected.Add(max(t.cfg.SuspicionMin, (MissedBeats-1)*m.digest.BeatInterval) + m.digest.BeatInterval + t.Grace())
 }
 
-// accuse has this node accuse m, unless its list is full of others that still need it.
+// accuse adds m to this node's accusations. It returns false if the list is full and no entry can be evicted.
 func (t *Table) accuse(m *member, c cause, now time.Time) bool {
-	if len(t.mine) >= MaxAccusations && !t.rotate(now) {
+	if len(t.accused) >= MaxAccusations && !t.evictAccusation(now) {
 		t.counters.AccusationsFull++
 		if m.status == Alive && !m.unlisted {
 			m.unlisted = true
@@ -243,25 +250,27 @@ func (t *Table) accuse(m *member, c cause, now time.Time) bool {
 		}
 		return false
 	}
-	t.relist(m)
-	m.cause, m.probe, m.parted = c, nil, true
+	t.clearUnlisted(m)
+	m.cause, m.probe, m.separated = c, nil, true
 	early := c != refused && (m.status == Alive || now.Before(t.confirmAt(m)))
-	t.mine, t.listOld = append(t.mine, m.owner), true
-	t.charge(t.members[t.self], Accusation{Owner: m.owner, Last: m.proof(), Preimage: m.verifier.preimage, Refused: c == refused, Early: early}, now)
+	t.accused, t.listDirty = append(t.accused, m.owner), true
+	t.addAccusation(t.members[t.self], Accusation{Owner: m.owner, Last: m.proof(), Preimage: m.verifier.preimage, Refused: c == refused, Early: early}, now)
 	return true
 }
 
-// relist notes that m is not, or no longer, one whom this node would accuse if it could.
-func (t *Table) relist(m *member) {
+// clearUnlisted records that m is not waiting for a free entry in this node's accusation list.
+func (t *Table) clearUnlisted(m *member) {
 	if m.unlisted {
 		m.unlisted = false
 		t.unlisted--
 	}
 }
 
-// rotate withdraws the oldest accusation of one that has long been dead, whose death every table has seen: it stays so.
-func (t *Table) rotate(now time.Time) bool {
-	for _, owner := range t.mine {
+// evictAccusation withdraws the oldest accusation against a member that has been dead for more than a background
+// period. Every table has seen that death by now, so the member stays dead. It reports whether there was such an
+// accusation.
+func (t *Table) evictAccusation(now time.Time) bool {
+	for _, owner := range t.accused {
 		if m := t.members[owner]; m != nil && m.status == Dead && now.Sub(m.since) > t.period {
 			t.withdraw(m)
 			return true
@@ -270,51 +279,52 @@ func (t *Table) rotate(now time.Time) bool {
 	return false
 }
 
-// own is the accusation of this node against m, nil if there is none.
-func (t *Table) own(m *member) *charge {
-	if m.docket == nil {
+// ownAccusation returns this node's accusation against m, or nil.
+func (t *Table) ownAccusation(m *member) *accusationEntry {
+	if m.suspicion == nil {
 		return nil
 	}
-	if i, found := m.docket.find(t.self); found {
-		return &m.docket.charges[i]
+	if i, found := m.suspicion.find(t.self); found {
+		return &m.suspicion.entries[i]
 	}
 	return nil
 }
 
-// withdraw ends the accusation of this node against m, if there is one.
+// withdraw removes this node's accusation against m, if any.
 func (t *Table) withdraw(m *member) {
-	if self := t.members[t.self]; self != nil && t.own(m) != nil {
-		t.drop(m.owner, self)
-		t.listOld = true
-		t.mine = slices.DeleteFunc(t.mine, func(owner wire.ID) bool { return owner == m.owner })
+	if self := t.members[t.self]; self != nil && t.ownAccusation(m) != nil {
+		t.removeAccusation(m.owner, self)
+		t.listDirty = true
+		t.accused = slices.DeleteFunc(t.accused, func(owner wire.ID) bool { return owner == m.owner })
 	}
 }
 
-// withdrawAll ends every accusation of this node.
+// withdrawAll removes all of this node's accusations.
 func (t *Table) withdrawAll() {
-	for _, owner := range slices.Clone(t.mine) {
+	for _, owner := range slices.Clone(t.accused) {
 		t.withdraw(t.members[owner])
 	}
 }
 
-// chosen says whether this node is one of those that look after m: the live members of highest H(member | m | anchor of m), MaxQuorum of
-// them. When those have not found enough against m in a background period, for they may be dead themselves, there are twice as
-// many, and so on. Grace does not count: they are as likely to be waiting as this node is.
-func (t *Table) chosen(m *member, overdue time.Duration) bool {
-	wanted := MaxQuorum << min(max(overdue-t.Grace(), 0)/t.period, 16)
+// isMonitor reports whether this node is a designated monitor of m: one of the MaxQuorum live members with the highest
+// H(member | m | anchor of m). The monitors may be dead themselves, so their number doubles with each background period
+// that passes without a quorum. Grace is not counted in that time, because the monitors are as likely to be waiting it
+// out as this node is.
+func (t *Table) isMonitor(m *member, overdue time.Duration) bool {
+	monitors := MaxQuorum << min(max(overdue-t.Grace(), 0)/t.period, 16)
 	seed := rankSeed(m)
-	mine := rank(t.self, seed)
+	ownRank := rank(t.self, seed)
 	for _, other := range t.order {
-		if other.status == Alive && other != m && other.owner != t.self && rank(other.owner, seed) > mine {
-			if wanted--; wanted == 0 {
-				return false // soon, usually: half of the members rank higher than any one
+		if other.status == Alive && other != m && other.owner != t.self && rank(other.owner, seed) > ownRank {
+			if monitors--; monitors == 0 {
+				return false // usually an early exit: on average half of the members rank higher
 			}
 		}
 	}
 	return true
 }
 
-// rankSeed is the first 8 bytes of SHA-256(m | anchor of m), big-endian.
+// rankSeed returns the first 8 bytes of SHA-256(m | anchor of m), big-endian.
 func rankSeed(m *member) uint64 {
 	if m.seed == 0 {
 		var in [len(m.owner) + len(m.digest.BeatAnchor)]byte
@@ -325,7 +335,8 @@ func rankSeed(m *member) uint64 {
 	return m.seed
 }
 
-// rank is H: two steps of splitmix64 (Steele, Lea, Flood 2014) over the first 16 bytes of the owner and the seed. Nothing depends on its strength: who is not chosen may accuse all the same.
+// rank computes H: two steps of splitmix64 (Steele, Lea, Flood 2014) over the seed and the first 16 bytes of the owner.
+// It need not be cryptographically strong, because any member may accuse, whether or not it is a monitor.
 func rank(owner wire.ID, seed uint64) uint64 {
 	x := mix(seed ^ binary.BigEndian.Uint64(owner[:]))
 	return mix(x ^ binary.BigEndian.Uint64(owner[8:]))
@@ -339,74 +350,77 @@ func mix(x uint64) uint64 {
 	return x ^ x>>31
 }
 
-// All neighbours of a member that falls silent find that out at the same moment, and one word is enough for the first alarm, which
-// everybody hears. So each waits for a turn of its own, by chance, and says nothing when another was first. How far the turns lie apart
-// follows from how often two have spoken all the same, which depends on how long a word takes through the network. (As the timers of
-// Scalable Reliable Multicast do: Floyd, Jacobson, Liu, McCanne, Zhang 1997, section VII.)
+// All neighbours of a member notice its silence at the same moment, but one initial accusation is enough, since every
+// member receives it. Each neighbour therefore waits for a pseudo-random jitter and stays quiet if another accuses
+// first. The jitter window adapts to the rate of duplicate accusations, which depends on the propagation delay of the
+// network. The timers of Scalable Reliable Multicast work the same way (Floyd, Jacobson, Liu, McCanne, Zhang 1997,
+// section VII).
 const (
-	turnsMin = 200 * time.Millisecond // one hop and a tick, where packets take no time
-	turnsMax = 2 * time.Second        // the most that anybody can make this node wait
+	jitterMin = 200 * time.Millisecond // one hop plus a tick, in a network without latency
+	jitterMax = 2 * time.Second        // the longest delay that peers can cause
 )
 
-// turn is how much longer than it has to this node waits before it is the first to accuse m.
-func (t *Table) turn(m *member) time.Duration {
+// jitter returns the extra time that this node waits before an initial accusation against m.
+func (t *Table) jitter(m *member) time.Duration {
 	const parts = 1 << 10
-	return t.turns * time.Duration(rank(t.self, mix(rankSeed(m)^uint64(m.verifier.index)))%parts) / parts
+	return t.jitterWindow * time.Duration(rank(t.self, mix(rankSeed(m)^uint64(m.verifier.index)))%parts) / parts
 }
 
-// alarmed notes a first alarm about m by another node. It is one too many when there was one before.
-func (t *Table) alarmed(m *member) {
+// adaptJitter adjusts the jitter window when another node makes an initial accusation against m. The accusation is a
+// duplicate if m is already suspect.
+func (t *Table) adaptJitter(m *member) {
 	switch m.status {
 	case Alive:
-		t.turns = max(t.turns-t.turns/16, turnsMin)
+		t.jitterWindow = max(t.jitterWindow-t.jitterWindow/16, jitterMin)
 	case Suspect:
-		t.turns = min(t.turns+t.turns/8, turnsMax)
+		t.jitterWindow = min(t.jitterWindow+t.jitterWindow/8, jitterMax)
 	}
 }
 
-// Suspects returns whom this node accuses, longest accused first, as the value of SuspectsKey is to say, and whether it has to
-// be written now because that differs from what Accuses was last given for this node. Then the caller writes it, and by Accuses
-// tells when it is in the state. Whoever withdraws everything writes an empty list.
+// Suspects returns this node's accusations, oldest first, for the value of SuspectsKey. changed reports that the list
+// differs from the one last passed to Accuses for this node and must be published now. The caller then writes it, and
+// calls Accuses once it is in the state. To withdraw all accusations, the caller writes an empty list.
 //
-// What was refuted counts nowhere, and is not taken back at once: the next list does it, or one that is due TidyAfter later.
+// A refuted accusation has no effect anywhere, so it is not withdrawn immediately. It is dropped with the next change
+// to the list, or after TidyAfter at the latest.
 func (t *Table) Suspects() (list []Accusation, changed bool) {
-	if t.listOld {
-		t.listOld, t.list = false, nil
-		for _, owner := range t.mine {
-			t.list = append(t.list, t.own(t.members[owner]).Accusation)
+	if t.listDirty {
+		t.listDirty, t.list = false, nil
+		for _, owner := range t.accused {
+			t.list = append(t.list, t.ownAccusation(t.members[owner]).Accusation)
 		}
-		t.sayBy = t.sayList()
+		t.publishBy = t.publishDeadline()
 	}
-	return slices.Clone(t.list), !t.sayBy.IsZero() && !t.last.Before(t.sayBy)
+	return slices.Clone(t.list), !t.publishBy.IsZero() && !t.last.Before(t.publishBy)
 }
 
-// sayList is when the list has to be published; zero: it is.
-func (t *Table) sayList() time.Time {
+// publishDeadline returns the time by which the list must be published, or zero if the published list is current.
+func (t *Table) publishDeadline() time.Time {
 	if slices.Equal(t.list, t.published) {
 		return time.Time{}
 	}
 	at := t.last.Add(TidyAfter)
-	if !t.sayBy.IsZero() && t.sayBy.Before(at) {
-		at = t.sayBy
+	if !t.publishBy.IsZero() && t.publishBy.Before(at) {
+		at = t.publishBy
 	}
-	for _, owner := range t.mine {
-		c := t.own(t.members[owner])
+	for _, owner := range t.accused {
+		c := t.ownAccusation(t.members[owner])
 		if slices.Contains(t.published, c.Accusation) {
 			continue
 		}
-		if !c.sayBy.After(t.last) {
+		if !c.publishBy.After(t.last) {
 			return t.last
 		}
-		if c.sayBy.Before(at) {
-			at = c.sayBy
+		if c.publishBy.Before(at) {
+			at = c.publishBy
 		}
 	}
 	for i := range t.published {
 		a := &t.published[i]
 		m := t.members[a.Owner]
-		withdrawn := !slices.Contains(t.mine, a.Owner)
+		withdrawn := !slices.Contains(t.accused, a.Owner)
 		if withdrawn && m != nil && m.proof().Compare(a.Last) <= 0 {
-			return t.last // nothing else takes it back
+			return t.last // not refuted, so only publishing cancels it
 		}
 	}
 	return at

@@ -1,3 +1,6 @@
+// This file holds the handling of incoming beats: finding their owner, queueing those that cannot be verified yet, and
+// the hash budget of each source.
+
 package liveness
 
 import (
@@ -10,21 +13,24 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// ErrForged: no chain held under the beat's anchor name holds its preimage. It says little against a relay: anchors are named by 4
-// bytes, so once in a while, or by an attacker's effort, an honest one means a chain that is not known here.
+// ErrForged means that the beat belongs to none of the known chains with its anchor name. It is weak evidence against
+// the relaying peer: anchor names have only 4 bytes, so by chance or through an attack an honest peer may relay a beat
+// of a chain that is unknown here.
 var ErrForged = errors.New("liveness: forged beat")
 
-// Outcome is what became of a beat. The zero Outcome goes with an error.
+// Outcome is the result of processing a beat. The zero Outcome accompanies an error.
 type Outcome uint8
 
 const (
-	// Fresh: a larger proof of life.
+	// Fresh means that the beat is a newer proof of life.
 	Fresh Outcome = iota + 1
-	// Stale: not newer than the newest beat known. No fault, and not checked any further.
+	// Stale means that the beat is not newer than the newest known one. This is not a fault, and no further checks are
+	// made.
 	Stale
-	// UnknownAnchor: no digest held carries the anchor. No fault; ask the sender for the digest.
+	// UnknownAnchor means that no known digest carries the anchor. This is not a fault; ask the sender for the digest.
 	UnknownAnchor
-	// OverBudget: checking it would exceed HashRate for its source. It waits: if its owner is accused it is tried again.
+	// OverBudget means that verifying the beat would exceed HashRate for its source. The beat is queued, and retried if
+	// its owner is accused.
 	OverBudget
 )
 
@@ -32,26 +38,26 @@ func (o Outcome) String() string {
 	return [...]string{"refused", "fresh", "stale", "unknown anchor", "over budget"}[min(o, OverBudget)]
 }
 
-// Beat takes a beat that came from the peer from: its own, or one that it relays. A fresh one ends a suspicion and brings
-// the dead back at once; it never ends Left. Beats of this node's own identity are checked and counted like all others, so
-// that a twin shows in Proof.
+// Beat processes a beat received from the peer from, which is either the beat's owner or a relay. A fresh beat
+// immediately makes a suspect or dead member alive; it never changes the status Left. Beats of this node's own identity
+// are verified and counted like any others, so that Proof reveals a duplicate identity.
 //
-// Error: ErrForged.
+// The only error is ErrForged.
 func (t *Table) Beat(from wire.ID, b wire.Beat, now time.Time) (Outcome, []Transition, error) {
 	now = t.observe(now)
 	m, outcome := t.identify(from, b, now)
 	switch outcome {
 	case Fresh:
 		t.counters.BeatsFresh++
-		return Fresh, t.fresh(m, from, b, now), nil
+		return Fresh, t.acceptBeat(m, from, b, now), nil
 	case Stale:
 		t.counters.BeatsStale++
 	case UnknownAnchor:
 		t.counters.BeatsUnknown++
-		t.keep(from, b, now)
+		t.addPending(from, b, now)
 	case OverBudget:
 		t.counters.BeatsOverBudget++
-		t.keep(from, b, now)
+		t.addPending(from, b, now)
 	default:
 		t.counters.BeatsForged++
 		return 0, nil, ErrForged
@@ -59,20 +65,20 @@ func (t *Table) Beat(from wire.ID, b wire.Beat, now time.Time) (Outcome, []Trans
 	return outcome, nil, nil
 }
 
-// identify finds whose beat b is and whether it is new. The zero Outcome: forged.
+// identify finds the owner of b and determines whether b is new. The zero Outcome means that b is forged.
 func (t *Table) identify(from wire.ID, b wire.Beat, now time.Time) (*member, Outcome) {
-	var room [MaxSharing + 1]*member
-	candidates := t.candidates(room[:0], from, b.Anchor)
+	var buf [MaxSharing + 1]*member
+	candidates := t.candidates(buf[:0], from, b.Anchor)
 	switch {
 	case len(candidates) == 0:
 		return nil, UnknownAnchor
 	case b.Index == 0:
 		return nil, 0
 	case len(candidates) == 1 && b.Index <= candidates[0].verifier.index:
-		return nil, Stale // true or not, it proves nothing, and a hash would be wasted on it
+		return nil, Stale // even a genuine beat proves nothing here, so skip the hash
 	}
-	// The sender itself first, then the nearest: the honest owner of a name is found in a few hashes, and a stranger who
-	// took the same name cannot make every beat of it expensive.
+	// Try the sender first, then the chains that need the fewest hashes. This finds the honest owner cheaply, so an
+	// attacker that uses the same anchor name cannot make each of the owner's beats expensive.
 	slices.SortStableFunc(candidates, func(x, y *member) int {
 		switch from {
 		case x.owner:
@@ -96,13 +102,13 @@ func (t *Table) identify(from wire.ID, b wire.Beat, now time.Time) (*member, Out
 			return m, Fresh
 		}
 		if len(candidates) > 1 {
-			t.toBack(m)
+			t.moveToBack(m)
 		}
 	}
 	return nil, 0
 }
 
-// candidates appends to list the members whose anchor has the name: at most MaxSharing, and from itself.
+// candidates appends to list the members whose anchor has the given name: at most MaxSharing, plus the sender.
 func (t *Table) candidates(list []*member, from wire.ID, name uint32) []*member {
 	for m := t.names[name]; m != nil; m = m.nextNamed {
 		list = append(list, m)
@@ -113,36 +119,37 @@ func (t *Table) candidates(list []*member, from wire.ID, name uint32) []*member 
 	return list
 }
 
-// fresh notes the new newest beat of m.
-func (t *Table) fresh(m *member, from wire.ID, b wire.Beat, now time.Time) []Transition {
+// acceptBeat records b as the newest beat of m.
+func (t *Table) acceptBeat(m *member, from wire.ID, b wire.Beat, now time.Time) []Transition {
 	phi, _ := t.phi(m, now)
 	before := m.proof()
 	m.verifier.advance(b)
-	t.returned(m)
-	m.heard, m.quiet, m.bringer = now, now, from
-	t.awaits(m, now)
+	t.checkMissedAnchor(m)
+	m.heard, m.silentSince, m.beatSource = now, now, from
+	t.scheduleRelay(m, now)
 	if from == m.owner && m.status != Left && m.owner != t.self && t.sources[from].neighbour {
 		m.clock.arrived(&m.digest, b.Index, now)
 		if m.arrivals == nil || m.status == Dead {
 			m.arrivals = newArrivals(m.digest.BeatInterval, now)
-			t.agenda.hurry(m, now)
+			t.timers.advance(m, now)
 		} else {
 			m.arrivals.arrived(now)
 		}
 	}
-	t.proved(m, before, now)
+	t.proofAdvanced(m, before, now)
 	if m.status == Dead {
-		t.hurry(m) // its accusers may have withdrawn already, which ends its death at no neighbour
+		t.relayNow(m) // its accusers may have withdrawn already, which revives it at no neighbour
 	}
 	if m.status != Suspect && m.status != Dead {
 		return nil
 	}
-	return t.revive(m, phi, from, fmt.Sprintf("beat %d came", b.Index), now)
+	return t.refute(m, phi, from, fmt.Sprintf("beat %d came", b.Index), now)
 }
 
-// name makes m known under the name of its anchor. The first MaxSharing keep it: an anchor's name cannot be known before
-// its owner publishes it, so taking it first needs several identities that each outrun the owner's digest.
-func (t *Table) name(m *member) {
+// indexAnchor indexes m by the name of its anchor. Only the first MaxSharing members with a name are indexed. A name is
+// unknown until its owner publishes it, so to crowd the owner out an attacker needs several identities whose digests
+// all overtake the owner's.
+func (t *Table) indexAnchor(m *member) {
 	if m.verifier.length == 0 {
 		return
 	}
@@ -165,17 +172,17 @@ func (t *Table) name(m *member) {
 	m.named = true
 }
 
-// toBack makes m the last to be tried among those of its name that are equally near. Otherwise the budget could go to
-// a stranger's chain at each first beat of an owner.
-func (t *Table) toBack(m *member) {
+// moveToBack makes m the last to be tried among equally cheap members with its anchor name. Otherwise an attacker's
+// chain could use up the hash budget whenever the owner's first beat arrives.
+func (t *Table) moveToBack(m *member) {
 	if m.named {
-		t.unname(m)
-		t.name(m)
+		t.unindexAnchor(m)
+		t.indexAnchor(m)
 	}
 }
 
-// unname is the opposite of name.
-func (t *Table) unname(m *member) {
+// unindexAnchor undoes indexAnchor.
+func (t *Table) unindexAnchor(m *member) {
 	if !m.named {
 		return
 	}
@@ -194,50 +201,55 @@ func (t *Table) unname(m *member) {
 }
 
 const (
-	// maxUnplaced bounds the beats that wait. The newest stay: as many as a network refutes at one time when a partition of it heals.
-	maxUnplaced = 1024
-	// fairUnplaced is how many of them a source may keep when others need the room: an eighth, as a node has eight neighbours at most.
-	fairUnplaced = maxUnplaced / 8
-	// unplacedFor is how long one waits. Who starts in a network of 1,000 nodes knows them all after ten seconds, where packets are
-	// lost.
-	unplacedFor = 30 * time.Second
+	// maxPending bounds the queue of pending beats, which keeps the newest. It is sized for the refutations that a
+	// network sends at once when a partition heals.
+	maxPending = 1024
+	// pendingShare is the number of pending beats that one source may keep when the queue is full: an eighth, because a
+	// node has at most eight neighbours.
+	pendingShare = maxPending / 8
+	// pendingTTL is how long a beat stays pending. A node that joins a network of 1,000 nodes with packet loss learns
+	// all digests within ten seconds.
+	pendingTTL = 30 * time.Second
 )
 
-// unplaced is a beat under an anchor that no digest held carries, or one that its source had no hashes left for. Beats and digests come
-// on different ways, and a beat that refutes an accusation goes round but once: who is about to get the digest, and with it the
-// accusation, must not have lost it. And who starts when the others have beaten for long has far to go from every anchor, but not
-// from the beat that an accusation names.
-type unplaced struct {
+// pendingBeat is a beat that cannot be verified yet, because its anchor is unknown or its source is out of hash budget.
+//
+// Beats and digests travel by different paths, and a refuting beat is flooded only once. A node that is about to
+// receive the digest, and the accusation with it, must therefore keep the beat. Also, a node that joins a long-running
+// network needs many hashes to verify a beat against its anchor, but few to verify it against the beat cited in an
+// accusation.
+type pendingBeat struct {
 	from wire.ID
 	beat wire.Beat
 	at   time.Time
 }
 
-// keep has b wait. When there is no room the oldest makes some: of all beats, but of its own for a source that has many.
-func (t *Table) keep(from wire.ID, b wire.Beat, now time.Time) {
-	if len(t.unplaced) == maxUnplaced {
+// addPending queues b. If the queue is full it evicts the oldest beat, or the source's own oldest beat if the source
+// has used up its share.
+func (t *Table) addPending(from wire.ID, b wire.Beat, now time.Time) {
+	if len(t.pending) == maxPending {
 		oldest, own := 0, 0
-		for i := range t.unplaced {
-			if t.unplaced[i].from != from {
+		for i := range t.pending {
+			if t.pending[i].from != from {
 				continue
 			}
 			if own++; own == 1 {
 				oldest = i
 			}
 		}
-		if own < fairUnplaced {
+		if own < pendingShare {
 			oldest = 0
 		}
-		t.unplaced = slices.Delete(t.unplaced, oldest, oldest+1)
+		t.pending = slices.Delete(t.pending, oldest, oldest+1)
 	}
-	t.unplaced = append(t.unplaced, unplaced{from, b, now})
+	t.pending = append(t.pending, pendingBeat{from, b, now})
 }
 
-// place takes the beats that have waited under the anchors that ready names. One that still costs too much waits on, and one that has
-// waited for so long that it says nothing about now is dropped.
-func (t *Table) place(ready func(anchor uint32) bool, now time.Time) (all []Transition) {
-	t.unplaced = slices.DeleteFunc(t.unplaced, func(u unplaced) bool {
-		if now.Sub(u.at) > unplacedFor {
+// retryPending processes the pending beats whose anchor name satisfies ready. A beat that is still over budget stays
+// queued. A beat older than pendingTTL no longer shows that its owner is alive, and is dropped.
+func (t *Table) retryPending(ready func(anchor uint32) bool, now time.Time) (all []Transition) {
+	t.pending = slices.DeleteFunc(t.pending, func(u pendingBeat) bool {
+		if now.Sub(u.at) > pendingTTL {
 			return true
 		}
 		if !ready(u.beat.Anchor) {
@@ -245,50 +257,51 @@ func (t *Table) place(ready func(anchor uint32) bool, now time.Time) (all []Tran
 		}
 		m, outcome := t.identify(u.from, u.beat, now)
 		if outcome == Fresh {
-			all = append(all, t.fresh(m, u.from, u.beat, now)...)
+			all = append(all, t.acceptBeat(m, u.from, u.beat, now)...)
 		}
 		return outcome != OverBudget
 	})
 	return all
 }
 
-// doubted says whether a member whose anchor has the name is accused, suspect or dead.
-func (t *Table) doubted(name uint32) bool {
+// anchorSuspected reports whether a member with this anchor name is accused, suspect or dead.
+func (t *Table) anchorSuspected(name uint32) bool {
 	for m := t.names[name]; m != nil; m = m.nextNamed {
-		if m.docket != nil || m.status == Suspect || m.status == Dead {
+		if m.suspicion != nil || m.status == Suspect || m.status == Dead {
 			return true
 		}
 	}
 	return false
 }
 
-// mayBeRefuted says whether a beat waits that would refute all that is held against m, if it is true. This node counts that in its first
-// Probation alone, when it has everybody's first beat to check; else who sends beats that cost too much would keep the dead alive.
+// mayBeRefuted reports whether a pending beat, if genuine, would refute all accusations against m. It applies only
+// during this node's first Probation, when the first beat of every member has to be verified. Otherwise a peer could
+// keep dead members from being declared dead by sending beats that are too expensive to verify.
 func (t *Table) mayBeRefuted(m *member, now time.Time) bool {
-	return now.Sub(t.begun) < Probation && slices.ContainsFunc(t.unplaced, func(u unplaced) bool {
-		return u.beat.Anchor == m.digest.BeatAnchor.Name() && u.beat.Index > m.verifier.index && now.Sub(u.at) <= unplacedFor
+	return now.Sub(t.started) < Probation && slices.ContainsFunc(t.pending, func(u pendingBeat) bool {
+		return u.beat.Anchor == m.digest.BeatAnchor.Name() && u.beat.Index > m.verifier.index && now.Sub(u.at) <= pendingTTL
 	})
 }
 
-// hashTime is how long a source waits to earn one hash.
+// hashTime is the time in which a source's budget regains one hash.
 const hashTime = (time.Second + HashRate - 1) / HashRate
 
-// source is a peer that beats come from, as a neighbour of its own accord or as a relay.
+// source is the state kept for a peer that sends beats, whether its own or relayed ones.
 type source struct {
-	neighbour bool      // beats run between it and this node
-	hurried   uint64    // the last urgent beat that it got
-	owed      []wire.ID // members of whom it is to get the newest beat, as it came late: see refuted
-	full      time.Time // when its hash budget is whole again; the past: it is
+	neighbour bool      // a beat stream with it is open
+	urgentSeq uint64    // sequence number of the last urgent beat sent to it
+	owed      []wire.ID // members whose newest beat it missed by connecting late: see refuted
+	full      time.Time // when its hash budget is full again; in the past if it is full
 }
 
-// spend takes n hashes from the budget of from and reports whether they were there. (Generic cell rate algorithm: one
-// time stamp is the whole bucket.)
+// spend takes n hashes from the budget of from and reports whether they were available. It uses the generic cell rate
+// algorithm, in which one timestamp represents the whole bucket.
 func (t *Table) spend(from wire.ID, n uint32, now time.Time) bool {
 	if n == 0 {
 		return true
 	}
 	s, known := t.sources[from]
-	if !known && !t.roomForSource(now) {
+	if !known && !t.canAddSource(now) {
 		return false
 	}
 	if s.full.Before(now) {
@@ -304,15 +317,15 @@ func (t *Table) spend(from wire.ID, n uint32, now time.Time) bool {
 	return true
 }
 
-// roomForSource makes room for one more source if it can.
-func (t *Table) roomForSource(now time.Time) bool {
+// canAddSource reports whether another source fits, pruning idle ones if necessary.
+func (t *Table) canAddSource(now time.Time) bool {
 	if len(t.sources) >= MaxSources {
 		t.pruneSources(now)
 	}
 	return len(t.sources) < MaxSources
 }
 
-// pruneSources drops those of which nothing needs to be remembered: a whole budget is the same as none.
+// pruneSources drops the sources that are not neighbours and have a full budget, which is the same as having no entry.
 func (t *Table) pruneSources(now time.Time) {
 	for id, s := range t.sources {
 		if !s.neighbour && !s.full.After(now) {

@@ -90,10 +90,10 @@ func TestBeats(t *testing.T) {
 		a.digest.Version++
 		a.digest.Status = wire.Leaving
 		w.digest(a)
-		w.story()
+		w.changes()
 		require.Equal(t, Fresh, w.beat(a.id(), a.beat()))
 		w.run(time.Minute)
-		require.Empty(t, w.story())
+		require.Empty(t, w.changes())
 		require.Empty(t, w.relayed(id('n')))
 	})
 }
@@ -151,7 +151,7 @@ func TestSourcesAreBounded(t *testing.T) {
 	require.Len(t, w.table.sources, MaxSources, "neighbours are never dropped")
 }
 
-// namesake has an anchor with the name of a's anchor, and no chain behind it: what an attacker can sign.
+// namesake returns an actor whose anchor has the same name as a's but no chain behind it, as an attacker could sign.
 func namesake(name byte, a *actor) *actor {
 	fake := newActor(name, 1)
 	fake.digest.BeatAnchor = a.digest.BeatAnchor
@@ -279,11 +279,11 @@ func TestARefutationIsRelayedAtOnce(t *testing.T) {
 	require.False(t, w.table.Urgent(id('n')), "but the next waits its turn")
 }
 
-// Who comes late finds refuted accusations in lists that were not tidied up yet.
-func TestANewNeighbourGetsWhatRefutesTheListsThatItFinds(t *testing.T) {
-	w, of := court(t, "abcd")
-	w.accuses(of['b'], w.said(of['a'], false), w.said(of['d'], false))
-	w.accuses(of['c'], w.said(of['a'], false))
+// A node that connects late finds refuted accusations that are still published.
+func TestANewNeighbourGetsEarlierRefutations(t *testing.T) {
+	w, of := testbed(t, "abcd")
+	w.accuses(of['b'], w.accusation(of['a'], false), w.accusation(of['d'], false))
+	w.accuses(of['c'], w.accusation(of['a'], false))
 	w.beat(id('r'), of['a'].chain.Beat(7))
 	w.table.NeighbourUp(id('n'), w.now)
 	require.True(t, w.table.Urgent(id('n')))
@@ -328,7 +328,7 @@ func TestBeatsWaitForTheirDigest(t *testing.T) {
 		index uint32
 	}{
 		"while a newcomer syncs": {10 * time.Second, 7},
-		"not for long":           {unplacedFor + time.Second, 0},
+		"not for long":           {pendingTTL + time.Second, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
@@ -336,7 +336,7 @@ func TestBeatsWaitForTheirDigest(t *testing.T) {
 			outcome, _, err := w.table.Beat(id('r'), a.chain.Beat(7), w.now)
 			require.NoError(t, err)
 			require.Equal(t, UnknownAnchor, outcome)
-			w.beatsOfStrangers(1000)
+			w.unknownBeats(1000)
 			w.run(c.wait)
 			w.digest(a)
 			proof, _ := w.table.Proof(a.id())
@@ -347,12 +347,12 @@ func TestBeatsWaitForTheirDigest(t *testing.T) {
 
 func TestBeatsWithoutADigestAreBounded(t *testing.T) {
 	w := newWorld(t)
-	w.beatsOfStrangers(2 * maxUnplaced)
-	require.Len(t, w.table.unplaced, maxUnplaced)
+	w.unknownBeats(2 * maxPending)
+	require.Len(t, w.table.pending, maxPending)
 }
 
-// beatsOfStrangers are so many beats under as many anchors that no digest carries.
-func (w *world) beatsOfStrangers(n int) {
+// unknownBeats sends n beats, each under a different unknown anchor.
+func (w *world) unknownBeats(n int) {
 	b := newActor('s', 1).chain.Beat(7)
 	for range n {
 		b.Anchor++
@@ -364,19 +364,19 @@ func (w *world) beatsOfStrangers(n int) {
 func TestBeatsOfOneSourceDoNotPushOutThoseOfOthers(t *testing.T) {
 	w := newWorld(t)
 	a := newActor('a', 1)
-	w.beatsOfStrangers(2 * maxUnplaced)
+	w.unknownBeats(2 * maxPending)
 	w.beat(id('n'), a.chain.Beat(7))
-	w.beatsOfStrangers(2 * maxUnplaced)
+	w.unknownBeats(2 * maxPending)
 	w.digest(a)
 	proof, _ := w.table.Proof(a.id())
 	require.Equal(t, uint32(7), proof.Index)
 }
 
-// Who starts late in the life of a network finds chains that are long: a refutation may cost more hashes than its bringer has.
+// A node that joins late finds long chains, so a refutation may cost more hashes than its source's budget holds.
 func TestARefutationWaitsUntilItCanBeChecked(t *testing.T) {
 	for name, accusedAt := range map[string]uint32{"near the beat that is said to be the last": 3000, "far from it": 0} {
 		t.Run(name, func(t *testing.T) {
-			w, of := court(t, "abcd")
+			w, of := testbed(t, "abcd")
 			var accused []*actor
 			var list []Accusation
 			for _, name := range "nopqrstuvwxyz" {
@@ -394,7 +394,7 @@ func TestARefutationWaitsUntilItCanBeChecked(t *testing.T) {
 				w.accuses(of[byte(by)], list...)
 			}
 			w.run(15 * time.Second)
-			require.NotContains(t, strings.Join(w.story(), ","), "dead")
+			require.NotContains(t, strings.Join(w.changes(), ","), "dead")
 			for _, a := range accused {
 				require.Equal(t, "alive", w.status(a), "%s", a.id())
 			}

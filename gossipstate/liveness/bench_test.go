@@ -9,7 +9,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// crowd is a table of n members, eight of them watched, all heard of just now.
+// crowd returns a table of n members, eight of them directly monitored, all with a recent proof of life.
 func crowd(b *testing.B, n int, change ...func(*Config)) (*Table, []*actor) {
 	table := newTable(b, change...)
 	var watched []*actor
@@ -49,7 +49,7 @@ func BenchmarkTick(b *testing.B) {
 	}
 }
 
-// A Tick that looks at every member: the next silence is due, or somebody is accused.
+// A Tick that checks every member, because they are due or one is accused.
 func BenchmarkTickLooking(b *testing.B) {
 	for _, n := range []int{100, 1000, 10_000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
@@ -57,15 +57,14 @@ func BenchmarkTickLooking(b *testing.B) {
 			now := epoch.Add(100 * time.Millisecond)
 			b.ReportAllocs()
 			for b.Loop() {
-				table.anew = true
+				table.timersStale = true
 				table.Tick(now)
 			}
 		})
 	}
 }
 
-// A Tick among members of whom nothing was heard for long, whom others look after: the worst time after half the network
-// was cut off.
+// A Tick among long-silent members that other nodes monitor: the worst case after a partition of half the network.
 func BenchmarkTickStale(b *testing.B) {
 	table, _ := crowd(b, 10_000)
 	self := newActor('m', 1)
@@ -74,12 +73,12 @@ func BenchmarkTickStale(b *testing.B) {
 	}
 	now := epoch.Add(100 * time.Millisecond)
 	for _, m := range table.order {
-		m.quiet = now.Add(-4 * table.period)
+		m.silentSince = now.Add(-4 * table.period)
 		m.arrivals = nil
 	}
 	b.ReportAllocs()
 	for b.Loop() {
-		table.anew = true
+		table.timersStale = true
 		table.Tick(now)
 	}
 }
@@ -111,7 +110,7 @@ func BenchmarkRelayTo(b *testing.B) {
 	}
 }
 
-// One beat from a neighbour: found by its name, checked, noted.
+// One beat from a neighbour: lookup by anchor name, verification and recording.
 func BenchmarkBeat(b *testing.B) {
 	for _, n := range []int{10, 1000} {
 		b.Run(fmt.Sprint(n), func(b *testing.B) {

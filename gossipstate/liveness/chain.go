@@ -1,3 +1,5 @@
+// This file holds the hash chains behind beats: generating a node's own chain and verifying those of others.
+
 package liveness
 
 import (
@@ -9,14 +11,14 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// These separate the hashes of beat chains, and those that make the seeds of their strands, from every other hash of the project.
+// Domain separation strings for the hashes of beat chains and for the seeds of their strands.
 const (
 	chainDomain  = "p2pnode/beat/1"
 	strandDomain = "p2pnode/strand/1"
 )
 
-// step hashes its way along one chain. Its bytes are the input of the next hash, so that a step costs one SHA-256
-// block and no allocation: preimage (16) | tag (32) | i (4, big-endian).
+// step is the input buffer for hashing along one chain: preimage (16) | tag (32) | i (4, big-endian). With this layout
+// a step costs one SHA-256 block and no allocation.
 type step [16 + sha256.Size + 4]byte
 
 func newStep(owner wire.ID, generation wire.Generation) step {
@@ -41,22 +43,24 @@ func (s step) walk(x [16]byte, from, to uint32) [16]byte {
 	return x
 }
 
-// keepEvery is of how many beats a Chain holds one. It divides wire.MaxStrand, so the others follow from one of their own strand.
+// keepEvery is the distance between the preimages that a Chain stores. It divides wire.MaxStrand, so every other
+// preimage can be derived from a stored one of the same strand.
 const keepEvery = 16
 
-// Chain is the secret side of an owner's beats. It is fixed once made, so it may be read concurrently.
+// Chain is the secret hash chain from which an owner takes its beats. It is immutable and safe for concurrent use.
 type Chain struct {
 	step    step
 	length  uint32
 	anchor  wire.Anchor
 	strands wire.Anchors
-	kept    [][16]byte // the preimages of the beats keepEvery, 2 keepEvery ..., and of the last
+	kept    [][16]byte // preimages of the beats keepEvery, 2*keepEvery, ... and of the last beat
 }
 
-// NewChain computes the chain of length beats (1..wire.MaxBeats) that belongs to one owner and generation: 64 KiB and
-// about 7 ms for the longest. The same arguments give the same chain. Who knows seed can beat for the
-// owner: it is 16 random bytes, used for one chain only and never stored. A length out of range panics: it is a
-// setting of this node, not something a peer sent.
+// NewChain computes a chain of length beats (1..wire.MaxBeats) for one owner and generation. The longest chain takes 64
+// KiB and about 7 ms. The result is deterministic.
+//
+// Anyone who knows seed can forge the owner's beats, so it must be 16 random bytes that are used for one chain only and
+// never stored. NewChain panics if length is out of range, because the length is a local setting and not peer input.
 func NewChain(owner wire.ID, generation wire.Generation, seed [16]byte, length uint32) *Chain {
 	if length == 0 || length > wire.MaxBeats {
 		panic(fmt.Sprintf("liveness: chain of %d beats: want 1..%d", length, wire.MaxBeats))
@@ -70,8 +74,8 @@ func NewChain(owner wire.ID, generation wire.Generation, seed [16]byte, length u
 	return c
 }
 
-// makeStrand computes one strand, from its last beat to its anchor, which it returns. The seed is the very last beat of the chain:
-// every other strand ends with a hash of it, which gives nothing away of those that follow.
+// makeStrand computes one strand from its last beat back to its anchor, and returns the anchor. The seed is the last
+// beat of the whole chain. Every other strand ends with a hash of the seed, which reveals nothing about later strands.
 func (c *Chain) makeStrand(strand uint32, seed [16]byte) wire.Anchor {
 	x, k := seed, min((strand+1)*wire.MaxStrand, c.length)
 	if k < c.length {
@@ -79,53 +83,53 @@ func (c *Chain) makeStrand(strand uint32, seed [16]byte) wire.Anchor {
 		x = [16]byte(sum[:])
 	}
 	for k > strand*wire.MaxStrand {
-		place := (k - 1) / keepEvery
-		c.kept[place] = x
-		x, k = c.step.walk(x, c.length-k, c.length-place*keepEvery), place*keepEvery
+		slot := (k - 1) / keepEvery
+		c.kept[slot] = x
+		x, k = c.step.walk(x, c.length-k, c.length-slot*keepEvery), slot*keepEvery
 	}
 	return x
 }
 
-// strandOf is the strand that beat k, 1 or more, belongs to; the first is 0.
+// strandOf returns the strand, counted from 0, that contains beat k (k >= 1).
 func strandOf(k uint32) uint32 { return (k - 1) / wire.MaxStrand }
 
-// Anchor is the public end of the first strand, for the owner's signed digest on the topic "members": Digest.BeatAnchor.
+// Anchor returns the public end of the first strand. The owner signs it as Digest.BeatAnchor in the topic "members".
 func (c *Chain) Anchor() wire.Anchor { return c.anchor }
 
-// Strands are the public ends of the other strands: Digest.BeatStrands.
+// Strands returns the public ends of the other strands, for Digest.BeatStrands.
 func (c *Chain) Strands() wire.Anchors { return c.strands }
 
-// Length is the number of beats in the chain: Digest.BeatLength.
+// Length returns the number of beats in the chain, for Digest.BeatLength.
 func (c *Chain) Length() uint32 { return c.length }
 
-// Left is how many beats follow beat k, 0 at or past the end. The owner signs a digest with the anchor of a new chain
-// when ReanchorLeft or fewer are left.
+// Left returns the number of beats after beat k, or 0 at or past the end. The owner signs a digest with the anchor of a
+// new chain when ReanchorLeft or fewer are left.
 func (c *Chain) Left(k uint32) uint32 { return c.length - min(k, c.length) }
 
-// Beat is the k-th proof of life, k in 1..Length; it takes up to 15 hashes. Beats are revealed in ascending order, each once, each
-// when its time has come: whoever holds beat k can compute every smaller one of its strand. A k out of range panics: the caller ran
-// past ReanchorLeft.
+// Beat returns the k-th beat, for k in 1..Length, at a cost of up to 15 hashes. Reveal beats in ascending order, once
+// each and only when they are due, because beat k yields every earlier beat of its strand. Beat panics if k is out of
+// range, which means that the caller failed to renew the chain at ReanchorLeft.
 func (c *Chain) Beat(k uint32) wire.Beat {
 	if k == 0 || k > c.length {
 		panic(fmt.Sprintf("liveness: beat %d of a chain of %d", k, c.length))
 	}
-	place := (k - 1) / keepEvery
-	held := min((place+1)*keepEvery, c.length)
-	return wire.Beat{Anchor: c.anchor.Name(), Index: k, Preimage: c.step.walk(c.kept[place], c.length-held, c.length-k)}
+	slot := (k - 1) / keepEvery
+	held := min((slot+1)*keepEvery, c.length)
+	return wire.Beat{Anchor: c.anchor.Name(), Index: k, Preimage: c.step.walk(c.kept[slot], c.length-held, c.length-k)}
 }
 
-// verifier checks the beats of one chain against the newest one known, and those of another strand against its anchor.
-// The zero verifier belongs to an owner that does not beat: nothing proves it alive.
+// verifier checks the beats of one chain: against the newest known beat within the same strand, and otherwise against
+// the strand's anchor. The zero verifier belongs to an owner that sends no beats, and accepts none.
 type verifier struct {
 	step     step
 	length   uint32
-	index    uint32   // of the newest beat known; 0: none
-	preimage [16]byte // of that beat
+	index    uint32   // index of the newest known beat, or 0
+	preimage [16]byte // preimage of that beat
 	anchor   wire.Anchor
 	strands  wire.Anchors
 }
 
-// newVerifier is that of d, which has passed checkClockwork.
+// newVerifier returns the verifier for d, which must have passed checkBeatSchedule.
 func newVerifier(d *wire.Digest) verifier {
 	if d.BeatAnchor == (wire.Anchor{}) {
 		return verifier{}
@@ -133,8 +137,8 @@ func newVerifier(d *wire.Digest) verifier {
 	return verifier{step: newStep(d.Owner, d.Generation), length: d.BeatLength, anchor: d.BeatAnchor, strands: d.BeatStrands}
 }
 
-// base is the index of what beat k, 1 or more, is checked against: the newest beat known if that is of the same strand, else the
-// strand's anchor, which stands before its first beat.
+// base returns the index of the value that beat k (k >= 1) is checked against. That is the newest known beat if it is
+// in the same strand, and otherwise the strand's anchor, which precedes the strand's first beat.
 func (v *verifier) base(k uint32) (index uint32, anchored bool) {
 	if v.index > 0 && strandOf(v.index) == strandOf(k) {
 		return v.index, false
@@ -142,13 +146,14 @@ func (v *verifier) base(k uint32) (index uint32, anchored bool) {
 	return strandOf(k) * wire.MaxStrand, true
 }
 
-// distance is the number of hashes that proves will take for beat k, 1 or more: at most wire.MaxStrand.
+// distance returns the number of hashes that proves needs for beat k (k >= 1), at most wire.MaxStrand.
 func (v *verifier) distance(k uint32) uint32 {
 	base, _ := v.base(k)
 	return max(k, base) - min(k, base)
 }
 
-// proves reports whether b is a beat of this chain, newer or older than the newest known. It changes nothing.
+// proves reports whether b is a beat of this chain, whether newer or older than the newest known one. It does not
+// modify v.
 func (v *verifier) proves(b wire.Beat) bool {
 	if b.Index == 0 || b.Index > v.length {
 		return false
@@ -171,11 +176,11 @@ func (v *verifier) anchorOf(strand uint32) wire.Anchor {
 	return v.strands.At(int(strand - 1))
 }
 
-// advance makes b, which proves has accepted, the newest beat known.
+// advance records b, which proves has accepted, as the newest known beat.
 func (v *verifier) advance(b wire.Beat) { v.index, v.preimage = b.Index, b.Preimage }
 
-// Proves reports whether b is a beat of the chain that d signs. It takes up to wire.MaxStrand hashes (0.4 ms): the
-// caller bounds how often a peer can make it do so.
+// Proves reports whether b is a beat of the chain that d announces. It costs up to wire.MaxStrand hashes (0.4 ms), so
+// the caller must limit how often a peer can trigger it.
 func Proves(d *wire.Digest, b wire.Beat) bool {
 	if b.Anchor != d.BeatAnchor.Name() || d.CheckChain() != nil {
 		return false
@@ -184,9 +189,10 @@ func Proves(d *wire.Digest, b wire.Beat) bool {
 	return v.proves(b)
 }
 
-// Told takes a beat of owner that the peer from was asked for, and says to have come at heard: for a node that has no neighbours to
-// relay it beats. It counts if it is true and newer than the newest known. Checking takes up to wire.MaxStrand hashes, which come out of
-// no budget: the caller bounds how often.
+// Told processes a polled beat: a beat of owner that the peer from returned on request, and claims to have received at
+// heard. It is for nodes that have no neighbours to relay beats to them. The beat counts if it is genuine and newer
+// than the newest known one. Verification costs up to wire.MaxStrand hashes and is not charged to a budget, so the
+// caller must limit the rate.
 func (t *Table) Told(from, owner wire.ID, b wire.Beat, heard, now time.Time) []Transition {
 	now = t.observe(now)
 	m := t.members[owner]
@@ -196,12 +202,12 @@ func (t *Table) Told(from, owner wire.ID, b wire.Beat, heard, now time.Time) []T
 	if heard.Before(m.heard) {
 		heard = m.heard
 	}
-	all := t.fresh(m, from, b, now)
+	all := t.acceptBeat(m, from, b, now)
 	m.heard = heard
 	return all
 }
 
-// NewestBeat is the newest beat known of owner under the digest held of it; ok is false when there is none.
+// NewestBeat returns the newest known beat under the owner's current digest. ok is false if there is none.
 func (t *Table) NewestBeat(owner wire.ID) (b wire.Beat, ok bool) {
 	m := t.members[owner]
 	if m == nil || m.verifier.index == 0 {

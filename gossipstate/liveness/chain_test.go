@@ -15,8 +15,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// slowChain is the chain as PROTOCOL.md defines it, computed the obvious way: beat k is x[length-k]. The anchors are those of all
-// strands, one behind the other.
+// slowChain computes the chain as PROTOCOL.md defines it, in the obvious way: beat k is x[length-k]. It returns the
+// anchors of all strands, concatenated.
 func slowChain(owner wire.ID, generation wire.Generation, seed [16]byte, length uint32) (x [][16]byte, anchors []byte) {
 	tagged := append([]byte("p2pnode/beat/1"), owner[:]...)
 	tag := sha256.Sum256(binary.BigEndian.AppendUint64(tagged, uint64(generation)))
@@ -122,7 +122,7 @@ func TestABeatOfAnyStrandIsCheckedWithinTheHashesOfOne(t *testing.T) {
 	})
 }
 
-func TestWhatIsPublicOfAChainIsNoBeatOfItsNextStrand(t *testing.T) {
+func TestPublicValuesAreNotBeatsOfTheNextStrand(t *testing.T) {
 	a := newActorOf(id('a'), 7, 3*wire.MaxStrand)
 	v, last := newVerifier(&a.digest), a.chain.Beat(wire.MaxStrand)
 	v.advance(last)
@@ -134,7 +134,7 @@ func TestWhatIsPublicOfAChainIsNoBeatOfItsNextStrand(t *testing.T) {
 	require.EqualValues(t, 1, v.distance(wire.MaxStrand+1), "who follows pays no more at the change")
 }
 
-func TestABeatThatIsToldCountsOnlyIfItIsTrueAndNew(t *testing.T) {
+func TestAPolledBeatCountsOnlyIfGenuineAndNew(t *testing.T) {
 	w, a := newWorld(t), newActorOf(id('a'), 1, wire.MaxBeats)
 	w.digest(a)
 	known, told := w.now, w.now.Add(time.Hour)
@@ -188,7 +188,7 @@ func TestVerifierRefuses(t *testing.T) {
 	}
 }
 
-func TestChainPanicsOnWhatOnlyItsCallerCanGetWrong(t *testing.T) {
+func TestChainPanicsOnCallerErrors(t *testing.T) {
 	require.Panics(t, func() { NewChain(id('a'), 1, [16]byte{}, 0) })
 	require.Panics(t, func() { NewChain(id('a'), 1, [16]byte{}, wire.MaxBeats+1) })
 	c := NewChain(id('a'), 1, [16]byte{}, wire.MaxStrand)

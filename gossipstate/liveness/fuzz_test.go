@@ -11,9 +11,9 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// FuzzBeat feeds arbitrary beats, genuine ones among them, from a few sources to a table with two owners and a stranger
-// under the name of one of them. Ten bytes are one beat: source, owner, index, whether that is a huge one, milliseconds passed, and
-// what is flipped in the preimage. The first 64 count.
+// FuzzBeat feeds arbitrary beats, some of them genuine, from a few sources to a table with two owners and an attacker
+// that uses the anchor name of one of them. Ten bytes make one beat: source, owner, index, whether the index is huge,
+// elapsed milliseconds, and the bits to flip in the preimage. Only the first 64 beats are used.
 func FuzzBeat(f *testing.F) {
 	f.Add([]byte{0, 0, 0, 1, 0, 0, 0, 100, 0, 0, 0, 0, 0, 2, 0, 0, 0, 100, 0, 0})
 	f.Add([]byte{1, 1, 1, 40, 0, 0, 0, 0, 0, 0, 1, 1, 1, 41, 0, 0, 0, 0, 7, 1})
@@ -40,7 +40,7 @@ func FuzzBeat(f *testing.F) {
 				b.Preimage = a.chain.Beat(b.Index).Preimage
 			}
 			b.Preimage[data[8]%16] ^= data[9]
-			genuine = genuine && a != owners[3] // nobody knows the chain of its anchor
+			genuine = genuine && a != owners[3] // no chain is known for its anchor
 			w.now = w.now.Add(time.Duration(binary.BigEndian.Uint16(data[6:])) * time.Millisecond)
 			before := w.proofs()
 			outcome, _, err := w.table.Beat(id("abr"[data[0]%3]), b, w.now)
@@ -66,7 +66,7 @@ func FuzzBeat(f *testing.F) {
 	})
 }
 
-// proofs of the owners a, b, the unknown u and the stranger f.
+// proofs returns the proofs of the owners a and b, the unknown u and the attacker f.
 func (w *world) proofs() (all [4]Proof) {
 	for i, name := range []byte("abuf") {
 		all[i], _ = w.table.Proof(id(name))

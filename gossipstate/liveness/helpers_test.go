@@ -17,7 +17,7 @@ var epoch = time.UnixMilli(1_700_000_000_000)
 
 const interval = 700 * time.Millisecond
 
-// actor is an owner as it is on its own machine.
+// actor is an owner with its secret chain.
 type actor struct {
 	digest wire.Digest
 	chain  *Chain
@@ -61,7 +61,7 @@ func (a *actor) beat() wire.Beat {
 	return a.chain.Beat(a.next - 1)
 }
 
-// allBeats are those that it has left, for benchmarks that are not to count the making of them.
+// allBeats returns the remaining beats, so that benchmarks need not measure their generation.
 func (a *actor) allBeats() (beats []wire.Beat) {
 	for a.next <= a.chain.Length() {
 		beats = append(beats, a.beat())
@@ -69,7 +69,7 @@ func (a *actor) allBeats() (beats []wire.Beat) {
 	return beats
 }
 
-// newTable is the table of the node "m" at epoch. It is no member yet, and so judges nobody. It waits for no turn.
+// newTable returns the table of node "m" at epoch, without jitter. The node is not a member yet, and so accuses no one.
 func newTable(t require.TestingT, change ...func(*Config)) *Table {
 	cfg := DefaultConfig()
 	for _, f := range change {
@@ -77,20 +77,20 @@ func newTable(t require.TestingT, change ...func(*Config)) *Table {
 	}
 	table, err := New(cfg, id('m'), epoch)
 	require.NoError(t, err)
-	table.turns = 0
+	table.jitterWindow = 0
 	return table
 }
 
 func trusting(c *Config) { c.Trusting = true }
 
-// world drives one table through time. Its node is a member, and so one of every quorum.
+// world drives one table through time. Its node is a member, and so counts towards every quorum.
 type world struct {
 	t     require.TestingT
 	table *Table
 	self  *actor
 	now   time.Time
 	seen  []Transition
-	deaf  bool // probes are left to the test; else everybody answers at once that nobody is there
+	deaf  bool // the test answers probes; otherwise every peer immediately answers Unreachable
 }
 
 func newWorld(t require.TestingT, change ...func(*Config)) *world {
@@ -100,7 +100,7 @@ func newWorld(t require.TestingT, change ...func(*Config)) *world {
 	return w
 }
 
-// relayed is what goes to a new neighbour at once.
+// relayed returns the beats that a new neighbour gets immediately.
 func (w *world) relayed(to wire.ID) []wire.Beat {
 	w.table.NeighbourUp(to, w.now)
 	return w.table.RelayTo(to, w.now)
@@ -124,7 +124,7 @@ func (w *world) down(owner wire.ID, why Loss) {
 	w.answer()
 }
 
-// answer has everybody who was asked find nobody.
+// answer answers every probe with Unreachable.
 func (w *world) answer() {
 	if w.deaf {
 		return
@@ -139,7 +139,7 @@ func (w *world) answer() {
 	}
 }
 
-// neighbours makes each actor a member that beats directly, ready to be watched for silence.
+// neighbours makes each actor a directly monitored member.
 func (w *world) neighbours(actors ...*actor) {
 	for _, a := range actors {
 		w.table.NeighbourUp(a.id(), w.now)
@@ -175,8 +175,8 @@ func (w *world) member(owner wire.ID) Member {
 
 func (w *world) status(a *actor) string { return w.member(a.id()).Status.String() }
 
-// story is what happened since the last call, as "a alive->suspect" and so on.
-func (w *world) story() []string {
+// changes returns the transitions since the last call, in the form "a alive->suspect".
+func (w *world) changes() []string {
 	told := []string{}
 	for _, s := range w.seen {
 		told = append(told, string(s.Owner[:1])+" "+s.From.String()+"->"+s.To.String())

@@ -1,3 +1,6 @@
+// This file holds the rules that delay accusations and verdicts when this node's own view is unreliable: the local
+// health score, the scheduling-lag allowance, and catching up after a start or a partition.
+
 package liveness
 
 import (
@@ -8,96 +11,107 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// A node that is slow itself finds others slow. What shows it is counted, and stretches its patience: Lifeguard's local
-// health multiplier (Dadgar, Phillips, Currey 2018: Lifeguard: Local Health Awareness for More Accurate Failure
-// Detection, section IV-A; memberlist's awareness.go).
+// A slow node sees other nodes as slow. It therefore counts signs of its own slowness and extends its timeouts
+// accordingly. This is Lifeguard's local health multiplier (Dadgar, Phillips, Currey 2018: Lifeguard: Local Health
+// Awareness for More Accurate Failure Detection, section IV-A; memberlist's awareness.go).
 
-// maxIll bounds the ill health of this node, so that one that is permanently slow still finds the dead.
-const maxIll = 3
+// maxHealthScore bounds the local health score, so that a permanently slow node still detects failures.
+const maxHealthScore = 3
 
-// illFor is how long one sign of ill health lasts without a sign of good health (guess).
-const illFor = 10 * time.Second
+// healthDecay is the time after which the score drops by one if nothing else changes it (guess).
+const healthDecay = 10 * time.Second
 
-// health is what this node thinks of itself.
-type health struct {
-	ill    int // 0..maxIll
-	better time.Time
+// localHealth tracks the local health score. Higher is worse.
+type localHealth struct {
+	score   int // 0..maxHealthScore
+	decayAt time.Time
 }
 
-func (h *health) worse(now time.Time) { h.ill, h.better = min(h.ill+1, maxIll), now.Add(illFor) }
+func (h *localHealth) worsen(now time.Time) {
+	h.score, h.decayAt = min(h.score+1, maxHealthScore), now.Add(healthDecay)
+}
 
-func (h *health) well(now time.Time) { h.ill, h.better = max(h.ill-1, 0), now.Add(illFor) }
+func (h *localHealth) improve(now time.Time) {
+	h.score, h.decayAt = max(h.score-1, 0), now.Add(healthDecay)
+}
 
-func (h *health) tick(now time.Time) {
-	if h.ill > 0 && !now.Before(h.better) {
-		h.well(now)
+func (h *localHealth) tick(now time.Time) {
+	if h.score > 0 && !now.Before(h.decayAt) {
+		h.improve(now)
 	}
 }
 
-// patient is d, stretched by ill health: 1 + ill/2 times. (Guess. Lifeguard and memberlist take 1 + ill, up to eight; here a
-// quorum has to agree besides.)
-func (h *health) patient(d time.Duration) time.Duration { return d + d*time.Duration(h.ill)/2 }
+// scale multiplies d by 1 + score/2 (guess). Lifeguard and memberlist use 1 + score, up to eight, but here a quorum
+// must also agree.
+func (h *localHealth) scale(d time.Duration) time.Duration { return d + d*time.Duration(h.score)/2 }
 
-// allowance is how much of the silence of the neighbour m this node puts down to itself before it asks about m: MissedBeats more
-// intervals for each sign of ill health but the first, which anybody has now and then. Every accusation is work for all. Where
-// many nodes lack processor time together it is not enough: see Grace.
-func (t *Table) allowance(m *member) time.Duration {
+// healthAllowance returns how much of neighbour m's silence this node attributes to its own slowness before probing m.
+// It is MissedBeats intervals for each point of the score after the first, which any node has now and then. The delay
+// is worthwhile because every accusation creates work for all members. It is not enough when many nodes are starved of
+// CPU at once: see Grace.
+func (t *Table) healthAllowance(m *member) time.Duration {
 	if m.probe != nil {
-		return 0 // it has waited
+		return 0 // the allowance has already been used
 	}
-	return time.Duration(max(t.health.ill-1, 0)) * MissedBeats * t.interval(m)
+	return time.Duration(max(t.health.score-1, 0)) * MissedBeats * t.interval(m)
 }
 
-// Ill returns the ill health of this node, 0..3: all its timeouts are 1 + Ill/2 times as long. It rises by 1 with each pause of this
-// process that was forgiven, each probe in which none of the peers that were asked answered in time, each own accusation
-// that came too early and each quorum that accused this node; it falls by 1 with each probe that all answered, and every 10 s.
-// From 2 on a neighbour may miss Ill times as many beats.
-func (t *Table) Ill() int { return t.health.ill }
-
-// suspicionTimeout is how long a suspicion lasts that count accusers hold, before it is death:
+// Ill returns the local health score of this node, from 0 (healthy) to 3. All timeouts are multiplied by 1 + Ill/2.
+// From a score of 2, a neighbour may also miss Ill times as many beats.
 //
-//	high - (high - low) * log(k+1) / log(K+1)    with k = count-1 confirmations of the first, K = MaxQuorum-1,
+// The score rises by 1 for each pause of this process, each probe that no peer answered in time, each premature
+// accusation by this node, and each time that it must refute a confirmed accusation (see MustSign). It falls by 1 for
+// each probe that all peers answered, and every 10 s.
+func (t *Table) Ill() int { return t.health.score }
+
+// suspicionTimeout returns how long a member with count accusers stays suspect before it is declared dead:
+//
+//	high - (high - low) * log(k+1) / log(K+1)    with k = count-1 confirmations, K = MaxQuorum-1,
 //	                                             high = 3/2 low
 //
-// and low from k = K on. Source: Lifeguard (as above), section IV-C, "Local Health Aware Suspicion", there with K = 3
-// and high = 6 low: a quorum has to agree anyhow, so that less time will do (guess).
+// For k >= K the result is low. The formula is from Lifeguard (see above), section IV-C, "Local Health Aware
+// Suspicion", which uses K = 3 and high = 6 low. A shorter time is enough here because a quorum must agree in any case
+// (guess).
 func suspicionTimeout(low time.Duration, count int) time.Duration {
 	k := float64(min(max(count, 1), MaxQuorum) - 1)
 	high := low * 3 / 2
 	return high - time.Duration(float64(high-low)*math.Log(k+1)/math.Log(MaxQuorum))
 }
 
-// Every accusation is work for all members. Where they share too few cores that makes more beats late, and they accuse again: a
-// storm that outlasts its cause (Bronson, Aghayev, Charapko, Zhu 2021: Metastable Failures in Distributed Systems). Ill health does
-// not stop it, since each probe that is answered all the same takes some of that back. A node's own timers tell better: one that has to
-// wait for the processor hears others late, and so do all that it shares the processor with. So it gives everybody time in proportion.
+// Every accusation creates work for all members. If they share too few cores, that work delays more beats and causes
+// more accusations, in a storm that outlasts its cause (Bronson, Aghayev, Charapko, Zhu 2021: Metastable Failures in
+// Distributed Systems). The local health score does not stop this, because every answered probe lowers the score again.
+// Timer lag is a better signal: a node that waits for the CPU receives beats late, and so do all nodes that share the
+// CPU with it. A node therefore gives all members extra time in proportion to its own lag.
 
 const (
-	// lagMost is the most that one timer counts with, and lagSpan the longest time that it speaks for: a process that was stopped once
-	// is not short of processor time.
-	lagMost = 500 * time.Millisecond
+	// lagCap caps the lag of one sample, and lagSpan caps the time that one sample represents, so that a single pause
+	// of the process is not mistaken for CPU starvation.
+	lagCap  = 500 * time.Millisecond
 	lagSpan = time.Second
-	// The lag is a moving average with these time constants. It falls slowly, so that queues have run empty when grace ends.
+	// The lag is a moving average with these time constants. It falls slowly, so that queues have drained before the
+	// allowance ends.
 	lagRise = 8 * time.Second
 	lagFall = 32 * time.Second
-	// lagUsual is worth no grace: a busy machine, or what one pause adds.
-	lagUsual = lagMost / (lagRise / lagSpan)
-	// gracePerLag is how often a beat may have to wait for the processor, behind all else that does (guess).
-	gracePerLag = 128
+	// lagTolerated is the lag that earns no allowance: that of a busy machine, or what a single pause adds.
+	lagTolerated = lagCap / (lagRise / lagSpan)
+	// lagMultiplier is how many times a beat may have to wait for the CPU behind other work (guess).
+	lagMultiplier = 128
 
-	// MaxGrace bounds Grace, so that a node that is always short of processor time still finds the dead.
+	// MaxGrace is the maximum scheduling-lag allowance (see Grace), so that a node under permanent CPU starvation still
+	// detects failures.
 	MaxGrace = 30 * time.Second
 )
 
-// lag is how late the timers of this node go off.
+// lag tracks how late this node's timers fire.
 type lag struct {
 	mean time.Duration
-	last time.Time // when the newest did
+	last time.Time // time of the latest sample
 }
 
-// Woke says that a timer that was due then has gone off now. Call it for each Tick that a timer has caused.
+// Woke records a scheduling-lag sample: a timer set for due fired at now. Call it for each Tick that a timer triggers.
 func (t *Table) Woke(due, now time.Time) {
-	off := min(max(now.Sub(due), 0), lagMost) - t.lag.mean
+	off := min(max(now.Sub(due), 0), lagCap) - t.lag.mean
 	span := min(max(now.Sub(t.lag.last), 0), lagSpan)
 	over := lagFall
 	if off > 0 {
@@ -106,95 +120,107 @@ func (t *Table) Woke(due, now time.Time) {
 	t.lag = lag{mean: t.lag.mean + off*span/over, last: now}
 }
 
-// Grace returns the time, 0..MaxGrace, that this node gives all others because it is short of processor time itself: 128 times what its
-// timers are late by beyond 62.5 ms, on average. It ends within 70 s of its cause. The node waits so much longer before its first alarm
-// and before it confirms a suspicion, and twice as much before its verdict, for what refutes takes as long again. A redial that is
-// refused is reported at once, and RefusedTimeout stays.
-func (t *Table) Grace() time.Duration { return min(max(t.lag.mean-lagUsual, 0)*gracePerLag, MaxGrace) }
+// Grace returns the scheduling-lag allowance: the extra time, from 0 to MaxGrace, that this node gives all members
+// while it is starved of CPU. It is 128 times the amount by which the average timer lag exceeds 62.5 ms, and returns to
+// 0 within 70 s after the starvation ends.
+//
+// The allowance delays initial accusations and confirmations. Dead verdicts are delayed by twice as much, because the
+// refutation is delayed too. A refused redial is still reported immediately, and RefusedTimeout is not extended.
+func (t *Table) Grace() time.Duration {
+	return min(max(t.lag.mean-lagTolerated, 0)*lagMultiplier, MaxGrace)
+}
 
-// Accusations and what refutes them come on different ways. As a rule the refutation is sooner: it is a beat, which everybody passes on at
-// once. But after a start or a partition it may be a digest among hundreds that a sync brings, or a beat under the anchor in that digest.
-// So a node that is catching up puts its verdicts off, and one whose anchor others have missed says it again.
+// Accusations and their refutations travel by different paths. The refutation is usually faster, because it is a beat
+// that every node forwards immediately. After a start or a partition, however, it may be one digest among hundreds in a
+// sync, or a beat under the anchor in that digest. A node that is catching up therefore delays its verdicts, and a node
+// whose anchor others have missed announces it again.
 
 const (
-	// The digests that syncs bring fill a leaky bucket, which is measured in the time that it takes to run empty.
-	backlogEach  = 100 * time.Millisecond // a sync that loses a twentieth of its packets at 200 ms brings three in this time
-	backlogUsual = time.Second            // so much is the repair of rumors that were lost
-	backlogMax   = 5 * time.Second        // what is over backlogUsual bridges the pause between two syncs
+	// Digests received by sync fill a leaky bucket, whose level is measured as the time that it takes to drain.
+	backlogEach   = 100 * time.Millisecond // per digest; a sync at 200 ms latency and 5 % loss delivers three in this time
+	backlogNormal = time.Second            // the normal level, from recovering lost rumors
+	backlogMax    = 5 * time.Second        // the excess over backlogNormal bridges the gap between two syncs
 )
 
-// synced notes that a digest came late.
-func (t *Table) synced(now time.Time) {
+// recordLateDigest adds a digest that arrived late to the backlog.
+func (t *Table) recordLateDigest(now time.Time) {
 	t.backlog = now.Add(min(max(0, t.backlog.Sub(now))+backlogEach, backlogMax))
 }
 
-// catchUp is the longest that one reason puts a verdict off. It grows with the members, as the background period does.
-func (t *Table) catchUp() time.Duration { return min(t.period, MaxCatchUp) }
+// catchUpLimit returns the longest time for which one catch-up rule delays a verdict. Like the background period, it
+// grows with the number of members.
+func (t *Table) catchUpLimit() time.Duration { return min(t.period, MaxCatchUp) }
 
-// putOff is for how long m stays suspect at least, because what is held against it may have been refuted already: while syncs bring
-// much, and for a far member that is said to be silent, when this node has just started or was cut off. The accusation is then from
-// its disk, or from a peer that is behind itself; neighbours that are further know of none, and send no beat for it. A port that has
-// refused this node itself is no hearsay.
-func (t *Table) putOff(m *member, refused bool) time.Duration {
-	if refused && t.hasty(m) {
+// catchUpDelay returns the minimum time for which m stays suspect because its accusations may already have been
+// refuted. It applies while syncs deliver many digests. It also applies to an indirectly monitored member that is
+// accused of silence, if this node has just started or was partitioned. Such an accusation comes from disk or from a
+// peer that is itself behind; neighbours that are up to date know of no accusation, and so send no refuting beat. The
+// fast path is exempt, because this node has seen the refused connection itself.
+func (t *Table) catchUpDelay(m *member, refused bool) time.Duration {
+	if refused && t.fastPath(m) {
 		return 0
 	}
-	d := min(t.backlog.Add(-backlogUsual).Sub(m.suspected), t.catchUp())
+	d := min(t.backlog.Add(-backlogNormal).Sub(m.suspected), t.catchUpLimit())
 	if refused || m.arrivals != nil {
 		return d
 	}
-	return max(d, cmp.Or(t.joined, t.begun).Add(t.catchUp()).Sub(m.suspected))
+	return max(d, cmp.Or(t.joined, t.started).Add(t.catchUpLimit()).Sub(m.suspected))
 }
 
-// belated is for how long m stays suspect at least, because a quorum came together only well after timeout, which then begins anew. The
-// last accusation need not be new for coming late: when a cut heals, those from different corners of one side meet, and sooner than the
-// beats of the other side are back. It ends with catchUp, or an accuser that comes and goes could keep the dead suspect.
-func (t *Table) belated(m *member, timeout time.Duration, refused bool) time.Duration {
-	without := m.lacked.Sub(m.suspected)
-	if refused || without <= timeout+t.cfg.SuspicionMin || without >= t.catchUp() {
+// lateQuorumDelay returns the minimum time for which m stays suspect if its quorum formed well after timeout. The
+// timeout then restarts. An accusation that arrives late need not be recent: when a partition heals, accusations from
+// different parts of one side meet before the beats from the other side arrive. The delay ends at catchUpLimit;
+// otherwise a flapping accuser could keep a dead member suspect forever.
+func (t *Table) lateQuorumDelay(m *member, timeout time.Duration, refused bool) time.Duration {
+	without := m.noQuorumAt.Sub(m.suspected)
+	if refused || without <= timeout+t.cfg.SuspicionMin || without >= t.catchUpLimit() {
 		return 0
 	}
-	return min(without+timeout, t.catchUp())
+	return min(without+timeout, t.catchUpLimit())
 }
 
-// cutOff says whether c, a charge against m, may come from behind a cut that has just healed: its accuser was dead here. Then it says
-// nothing about m, who may not even have heard of it yet, as a sync carries it one hop at a time. No cut makes a port refuse. And a
-// charge against this node itself is to be answered all the sooner: it is dead on the other side.
-func (t *Table) cutOff(m *member, c *charge, now time.Time) bool {
-	return !c.Refused && m.owner != t.self && now.Before(c.by.witness)
+// fromPartition reports whether the accusation c against m may stem from a partition that has just healed, because its
+// accuser was recently dead in this table. Such an accusation is no evidence against m, which may not have received it
+// yet, since syncs carry it one hop at a time. There are two exceptions. A partition cannot cause a refused connection.
+// And an accusation against this node must be refuted promptly, because the other side considers this node dead.
+func (t *Table) fromPartition(m *member, c *accusationEntry, now time.Time) bool {
+	return !c.Refused && m.owner != t.self && now.Before(c.by.countsFrom)
 }
 
-// fellSilent notes that m has become suspect. If it is a neighbour it may be behind a cut, and accuse this node there. That does not
-// depend on who accuses it here: as a rule others are sooner, and this node has nothing to add.
-func (t *Table) fellSilent(m *member) {
-	m.parted = m.parted || m.arrivals != nil || t.sources[m.owner].neighbour
+// markSeparated is called when m becomes suspect. If m is a neighbour, it may be across a partition and accuse this
+// node there. This holds whichever node accuses m here: usually others are first, and this node adds no accusation of
+// its own.
+func (t *Table) markSeparated(m *member) {
+	m.separated = m.separated || m.arrivals != nil || t.sources[m.owner].neighbour
 }
 
-// returned notes that m is heard of, before its member.heard says so. If it has missed this node's anchor, so have all that were cut
-// off with it: see MustSign.
-func (t *Table) returned(m *member) {
-	if m.parted && !t.anchored.IsZero() && m.heard.Before(t.anchored.Add(t.cfg.SuspicionMin)) { // a rumor takes its time
+// checkMissedAnchor is called when m is heard from, before member.heard is updated. If m has missed this node's current
+// anchor, so has every node on its side of the partition: see MustSign.
+func (t *Table) checkMissedAnchor(m *member) {
+	if m.separated && !t.anchored.IsZero() && m.heard.Before(t.anchored.Add(t.cfg.SuspicionMin)) { // allow for the rumor's propagation time
 		t.anchorOwed = true
 	}
-	m.parted = false
+	m.separated = false
 }
 
-// reunion is the return of a neighbour that was suspect for long enough to die, and has not restarted.
-type reunion struct {
-	with wire.ID
-	at   time.Time
+// recovery records the return of a neighbour that was suspect for long enough to be declared dead, and has not
+// restarted.
+type recovery struct {
+	owner wire.ID
+	at    time.Time
 }
 
-// reunited notes that the process m, which was suspect or dead, is back. One neighbour may have slept. With a second one it is likelier
-// that this node was cut off: then it is as far behind as after a start, and accusations from other corners of its side may come sooner
-// than what refuted them long ago. Verdicts get their turn between two such waits, or two neighbours could put them off for good.
-func (t *Table) reunited(m *member, now time.Time) {
+// recordRecovery is called when m, which was suspect or dead, is back without a restart. One such neighbour may simply
+// have been paused. A second one suggests that this node was partitioned. It is then as far behind as after a start,
+// and accusations from other parts of its own side may arrive before their refutations, so the catch-up period
+// restarts. There is time for verdicts between two such periods; otherwise two neighbours could delay them forever.
+func (t *Table) recordRecovery(m *member, now time.Time) {
 	if m.arrivals == nil || now.Sub(m.suspected) <= t.cfg.SuspicionMin+m.digest.BeatInterval {
 		return
 	}
-	second := t.reunion.with != m.owner && now.Sub(t.reunion.at) < t.catchUp()
-	if second && now.Sub(t.joined) > t.catchUp()+t.cfg.SuspicionMin {
+	second := t.lastRecovery.owner != m.owner && now.Sub(t.lastRecovery.at) < t.catchUpLimit()
+	if second && now.Sub(t.joined) > t.catchUpLimit()+t.cfg.SuspicionMin {
 		t.joined = now
 	}
-	t.reunion = reunion{m.owner, now}
+	t.lastRecovery = recovery{m.owner, now}
 }

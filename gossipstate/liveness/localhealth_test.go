@@ -11,7 +11,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-func TestANodeThatIsLateAgainAndAgainIsSlowToAccuse(t *testing.T) {
+func TestRepeatedPausesDelayAccusations(t *testing.T) {
 	for pauses, beats := range []time.Duration{3, 3, 6, 9, 9} { // that a neighbour may miss
 		t.Run(fmt.Sprint(pauses, " pauses"), func(t *testing.T) {
 			w, a := newWorld(t), newActor('a', 1)
@@ -20,17 +20,17 @@ func TestANodeThatIsLateAgainAndAgainIsSlowToAccuse(t *testing.T) {
 				w.now = w.now.Add(2 * time.Second)
 				w.table.Tick(w.now)
 			}
-			w.story()
+			w.changes()
 			w.run((beats - 1) * interval)
 			require.Zero(t, w.table.Counters().Probes, "it does not even ask")
-			require.Empty(t, w.story())
+			require.Empty(t, w.changes())
 			w.run(3 * interval)
-			require.Equal(t, []string{"a alive->suspect"}, w.story())
+			require.Equal(t, []string{"a alive->suspect"}, w.changes())
 		})
 	}
 }
 
-// timers has a timer go off at every step for d, each late by that much. The table's other time stands still.
+// timers fires a timer at every step for d, each late by the given amount. The table's own time does not advance.
 func (w *world) timers(d, step, late time.Duration) {
 	now := cmp.Or(w.table.lag.last, epoch)
 	for range d / step {
@@ -39,7 +39,7 @@ func (w *world) timers(d, step, late time.Duration) {
 	}
 }
 
-// starve gives the node all the grace that it can have. It keeps that, since world.run tells of no timers.
+// starve raises the scheduling-lag allowance to its maximum. It stays there, because world.run reports no timers.
 func (w *world) starve() {
 	w.timers(time.Minute, time.Second, time.Second)
 	require.Equal(w.t, MaxGrace, w.table.Grace())
@@ -73,16 +73,16 @@ func TestGraceOutlastsItsCauseHoweverOftenTimersGoOff(t *testing.T) {
 }
 
 func TestGraceMakesNoMoreAccusers(t *testing.T) {
-	w, of := crowdedCourt(t, 17)
+	w, of := largeTestbed(t, 17)
 	w.starve()
 	for _, m := range w.table.order {
 		if m.owner != of['m'].id() {
-			require.Equal(t, w.table.chosen(m, 0), w.table.chosen(m, MaxGrace))
+			require.Equal(t, w.table.isMonitor(m, 0), w.table.isMonitor(m, MaxGrace))
 		}
 	}
 }
 
-func TestAStarvedNodeAsksAndAccusesLater(t *testing.T) {
+func TestAStarvedNodeProbesAndAccusesLater(t *testing.T) {
 	for name, lose := range map[string]func(*world, *actor){
 		"beats stop":             func(*world, *actor) {},
 		"a redial has no answer": func(w *world, a *actor) { w.down(a.id(), ConnectionLost); w.down(a.id(), RedialUnanswered) },
@@ -93,20 +93,20 @@ func TestAStarvedNodeAsksAndAccusesLater(t *testing.T) {
 			w.starve()
 			lose(w, a)
 			w.run(MaxGrace, b)
-			require.Empty(t, w.story())
+			require.Empty(t, w.changes())
 			require.Zero(t, w.table.Counters().Probes, "probes are work too")
-			w.run(MissedBeats*interval+turnsMin, b)
-			require.Equal(t, []string{"a alive->suspect"}, w.story())
+			w.run(MissedBeats*interval+jitterMin, b)
+			require.Equal(t, []string{"a alive->suspect"}, w.changes())
 		})
 	}
 }
 
 func TestAStarvedNodeConfirmsLater(t *testing.T) {
-	w, of := court(t, "ab")
+	w, of := testbed(t, "ab")
 	w.deaf = false
 	w.neighbours(of['a'], of['b'])
 	w.starve()
-	w.accuses(of['b'], w.said(of['a'], false))
+	w.accuses(of['b'], w.accusation(of['a'], false))
 	w.run(MaxGrace, of['b'])
 	require.Len(t, w.member(id('a')).Accusers, 1)
 	w.run(4*time.Second, of['b'])
@@ -114,7 +114,7 @@ func TestAStarvedNodeConfirmsLater(t *testing.T) {
 }
 
 func TestAStarvedNodeJudgesLater(t *testing.T) {
-	w, of := court(t, "abcd")
+	w, of := testbed(t, "abcd")
 	w.neighbours(of['a'], of['b'], of['c'], of['d'])
 	w.starve()
 	w.quorumAgainst(of, false)
@@ -131,14 +131,14 @@ func TestAStarvedNodeBelievesAClosedPortAtOnce(t *testing.T) {
 	w.down(a.id(), ConnectionLost)
 	w.down(a.id(), RedialRefused)
 	w.run(RefusedTimeout)
-	require.Equal(t, []string{"a alive->suspect", "a suspect->dead"}, w.story())
+	require.Equal(t, []string{"a alive->suspect", "a suspect->dead"}, w.changes())
 }
 
 const usualTimeout = 3200 * time.Millisecond // SuspicionMin and an interval
 
-// crowdedCourt is a court of a, b, c and d in a network of so many members.
-func crowdedCourt(t *testing.T, members int) (*world, map[byte]*actor) {
-	w, of := court(t, "abcd")
+// largeTestbed returns a testbed of a, b, c and d in a network of the given size.
+func largeTestbed(t *testing.T, members int) (*world, map[byte]*actor) {
+	w, of := testbed(t, "abcd")
 	for i := len(of); i < members; i++ {
 		w.digest(newActorOf(wire.ID{byte(i), byte(i >> 8), 1}, 1, 1))
 	}
@@ -146,22 +146,23 @@ func crowdedCourt(t *testing.T, members int) (*world, map[byte]*actor) {
 	return w, of
 }
 
-// accusedAtStart is a node that has just started among so many members, and finds a quorum against one of them.
+// accusedAtStart returns a node that has just started in a network of the given size and finds a quorum against one
+// member.
 func accusedAtStart(t *testing.T, members int, refused bool) (*world, *actor) {
-	w, of := crowdedCourt(t, members)
+	w, of := largeTestbed(t, members)
 	w.quorumAgainst(of, refused)
 	return w, of['a']
 }
 
-func TestANodeThatStartsWaitsForRefutationsThatItMissed(t *testing.T) {
+func TestCatchUpAfterStart(t *testing.T) {
 	w, a := accusedAtStart(t, 1000, false)
 	w.run(20 * time.Second)
 	a.digest.Version++
 	w.digest(a)
-	require.Equal(t, []string{"a alive->suspect", "a suspect->alive"}, w.story())
+	require.Equal(t, []string{"a alive->suspect", "a suspect->alive"}, w.changes())
 }
 
-func TestANodeThatStartsCatchesUpFromItsFirstNeighbourOn(t *testing.T) {
+func TestCatchUpStartsWithTheFirstNeighbour(t *testing.T) {
 	w, a := accusedAtStart(t, 1000, false)
 	for _, neighbour := range []byte("bc") {
 		w.run(20 * time.Second)
@@ -173,17 +174,17 @@ func TestANodeThatStartsCatchesUpFromItsFirstNeighbourOn(t *testing.T) {
 	require.Equal(t, 20*time.Second+MaxCatchUp, w.seen[len(w.seen)-1].Timeout)
 }
 
-func TestANodeThatStartsJudgesItsNeighboursAtOnce(t *testing.T) {
+func TestCatchUpExemptsNeighbours(t *testing.T) {
 	w, a := accusedAtStart(t, 1000, false)
 	w.neighbours(a)
 	for _, by := range []byte("bcd") {
-		w.accuses(newActor(by, 1), w.said(a, false))
+		w.accuses(newActor(by, 1), w.accusation(a, false))
 	}
 	w.run(4 * time.Second)
 	require.Equal(t, "dead", w.status(a))
 }
 
-func TestANodeThatStartsDoesNotWaitForLong(t *testing.T) {
+func TestCatchUpIsBounded(t *testing.T) {
 	for name, c := range map[string]struct {
 		members int
 		refused bool
@@ -203,7 +204,7 @@ func TestANodeThatStartsDoesNotWaitForLong(t *testing.T) {
 	}
 }
 
-// sync has newer digests of a come by a sync for d, so many in each 100 ms.
+// sync delivers newer digests of a by sync for d, at the given number per 100 ms.
 func (w *world) sync(d time.Duration, a *actor, each int) {
 	for range d / (100 * time.Millisecond) {
 		for range each {
@@ -215,18 +216,18 @@ func (w *world) sync(d time.Duration, a *actor, each int) {
 	}
 }
 
-func TestVerdictsWaitWhileSyncsBringMuch(t *testing.T) {
+func TestSyncBacklogDelaysVerdicts(t *testing.T) {
 	for name, c := range map[string]struct {
 		syncs time.Duration
 		each  int
 		dead  time.Duration
 	}{
 		"not for the repair of some rumors": {time.Minute, 1, usualTimeout},
-		"until they have rested":            {10 * time.Second, 3, 10*time.Second - 100*time.Millisecond + backlogMax - backlogUsual},
+		"until they have rested":            {10 * time.Second, 3, 10*time.Second - 100*time.Millisecond + backlogMax - backlogNormal},
 		"and not for ever":                  {time.Minute, 3, MaxCatchUp},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w, of := crowdedCourt(t, 1000)
+			w, of := largeTestbed(t, 1000)
 			w.run(MaxCatchUp)
 			w.quorumAgainst(of, false)
 			accused := w.now
@@ -238,7 +239,7 @@ func TestVerdictsWaitWhileSyncsBringMuch(t *testing.T) {
 	}
 }
 
-func TestANewAnchorIsSaidAgainForWhoMissedIt(t *testing.T) {
+func TestAMissedAnchorIsAnnouncedAgain(t *testing.T) {
 	const silence = 3 * time.Second // until a is accused
 	for name, c := range map[string]struct {
 		silentBefore, beatsAfter time.Duration // the renewal
@@ -268,10 +269,10 @@ func TestANewAnchorIsSaidAgainForWhoMissedIt(t *testing.T) {
 	}
 }
 
-func TestANewAnchorIsSaidAgainForANeighbourWhomOthersAccused(t *testing.T) {
+func TestAnAnchorIsAnnouncedAgainForANeighbourAccusedByOthers(t *testing.T) {
 	for name, neighbour := range map[string]bool{"a neighbour": true, "not for a far member": false} {
 		t.Run(name, func(t *testing.T) {
-			w, of := court(t, "abcd")
+			w, of := testbed(t, "abcd")
 			a := of['a']
 			if neighbour {
 				w.neighbours(a)
@@ -287,11 +288,11 @@ func TestANewAnchorIsSaidAgainForANeighbourWhomOthersAccused(t *testing.T) {
 	}
 }
 
-// backFromTheDead has those named die, by the word of e, f and g, and come back.
+// backFromTheDead has e, f and g declare the named members dead, and then brings them back.
 func (w *world) backFromTheDead(of map[byte]*actor, names string) {
 	var list []Accusation
 	for _, name := range []byte(names) {
-		list = append(list, w.said(of[name], false))
+		list = append(list, w.accusation(of[name], false))
 	}
 	for _, by := range []byte("efg") {
 		w.accuses(of[by], list...)
@@ -303,23 +304,23 @@ func (w *world) backFromTheDead(of map[byte]*actor, names string) {
 	}
 }
 
-func TestWhoWasBehindACutIsNoWitnessAtOnce(t *testing.T) {
+func TestAPartitionedAccuserDoesNotCountAtOnce(t *testing.T) {
 	for name, c := range map[string]struct {
 		back, accusers string
 		refused        bool
 		dead           time.Duration
 	}{
 		"all of the quorum":         {"bcd", "bcd", false, BackgroundMin},
-		"two of it":                 {"bc", "bcd", false, BackgroundMin}, // this node's own word replaces one
+		"two of it":                 {"bc", "bcd", false, BackgroundMin}, // this node's own accusation replaces one
 		"beside a quorum of others": {"b", "bcde", false, usualTimeout},
 		"no cut closes a port":      {"bcd", "bcd", true, DefaultConfig().SuspicionMin},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w, of := court(t, "abcdefg")
+			w, of := testbed(t, "abcdefg")
 			w.run(BackgroundMin)
 			w.backFromTheDead(of, c.back)
 			for _, by := range []byte(c.accusers) {
-				w.accuses(of[by], w.said(of['a'], c.refused))
+				w.accuses(of[by], w.accusation(of['a'], c.refused))
 			}
 			w.run(c.dead - 100*time.Millisecond)
 			require.Equal(t, "suspect", w.status(of['a']))
@@ -329,21 +330,21 @@ func TestWhoWasBehindACutIsNoWitnessAtOnce(t *testing.T) {
 	}
 }
 
-func TestANodeAnswersThoseWhoWereBehindACutAtOnce(t *testing.T) {
-	w, of := court(t, "abcdefg")
+func TestANodeRefutesPartitionedAccusersAtOnce(t *testing.T) {
+	w, of := testbed(t, "abcdefg")
 	w.run(BackgroundMin)
 	w.backFromTheDead(of, "b")
-	w.accuses(of['b'], w.said(w.self, false))
+	w.accuses(of['b'], w.accusation(w.self, false))
 	require.True(t, w.table.MustSign(w.now), "it is dead on their side")
 }
 
-func TestABeatThatEndsADeathIsUrgentThoughNobodyAccusesAnyMore(t *testing.T) {
-	w, of := court(t, "abcd")
+func TestABeatThatEndsADeathIsUrgentWithoutAccusers(t *testing.T) {
+	w, of := testbed(t, "abcd")
 	w.run(BackgroundMin)
 	w.quorumAgainst(of, false)
 	w.run(4 * time.Second)
 	for _, by := range []byte("bcd") {
-		w.accuses(of[by]) // they had the beat first, and their lists are sooner here than it
+		w.accuses(of[by]) // they had the beat first, and their lists arrive before it
 	}
 	w.table.NeighbourUp(id('c'), w.now)
 	require.Equal(t, "dead", w.status(of['a']))
@@ -355,17 +356,17 @@ func TestABeatThatEndsADeathIsUrgentThoughNobodyAccusesAnyMore(t *testing.T) {
 	require.Contains(t, w.relayed(id('c')), beat)
 }
 
-// comeBack has neighbours be silent for a time, and beat again.
+// comeBack makes neighbours silent for a time, and then lets them beat again.
 func (w *world) comeBack(silence time.Duration, neighbours ...*actor) {
 	w.neighbours(neighbours...)
 	w.run(silence)
 	for _, a := range neighbours {
-		a.next += uint32(silence / interval) // it has beaten on, unheard
+		a.next += uint32(silence / interval) // it kept beating, but the beats were not received
 		w.beat(a.id(), a.beat())
 	}
 }
 
-func TestANodeThatWasCutOffCatchesUpAsAfterAStart(t *testing.T) {
+func TestCatchUpAfterPartition(t *testing.T) {
 	for name, c := range map[string]struct {
 		before func(w *world, x, y *actor)
 		dead   time.Duration
@@ -383,8 +384,8 @@ func TestANodeThatWasCutOffCatchesUpAsAfterAStart(t *testing.T) {
 		}, usualTimeout},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w, of := crowdedCourt(t, 1000)
-			w.deaf = false // else this node takes itself for ill, and is patient for that
+			w, of := largeTestbed(t, 1000)
+			w.deaf = false // otherwise the local health score would extend the timeouts
 			w.table.NeighbourUp(id('b'), w.now)
 			w.run(MaxCatchUp)
 			c.before(w, newActor('x', 1), newActor('y', 1))
@@ -397,8 +398,8 @@ func TestANodeThatWasCutOffCatchesUpAsAfterAStart(t *testing.T) {
 	}
 }
 
-func TestNeighboursThatComeAndGoDoNotPutAVerdictOffForGood(t *testing.T) {
-	w, of := crowdedCourt(t, 1000)
+func TestFlappingNeighboursCannotDelayAVerdictForever(t *testing.T) {
+	w, of := largeTestbed(t, 1000)
 	x, y := newActor('x', 1), newActor('y', 1)
 	w.deaf = false
 	w.table.NeighbourUp(id('b'), w.now)
@@ -413,7 +414,7 @@ func TestNeighboursThatComeAndGoDoNotPutAVerdictOffForGood(t *testing.T) {
 	require.Equal(t, MaxCatchUp, w.member(id('a')).Since.Sub(accused))
 }
 
-func TestAQuorumThatComesLateHasToStand(t *testing.T) {
+func TestALateQuorumRestartsTheTimeout(t *testing.T) {
 	for name, c := range map[string]struct {
 		without time.Duration // a quorum
 		refused bool
@@ -425,9 +426,9 @@ func TestAQuorumThatComesLateHasToStand(t *testing.T) {
 		"no cut closes a port":     {18 * time.Second, true, 18 * time.Second},
 	} {
 		t.Run(name, func(t *testing.T) {
-			w, of := crowdedCourt(t, 1000)
+			w, of := largeTestbed(t, 1000)
 			w.run(MaxCatchUp)
-			said, accused := w.said(of['a'], c.refused), w.now
+			said, accused := w.accusation(of['a'], c.refused), w.now
 			w.accuses(of['b'], said)
 			w.accuses(of['c'], said)
 			w.run(c.without)
@@ -439,10 +440,10 @@ func TestAQuorumThatComesLateHasToStand(t *testing.T) {
 	}
 }
 
-func TestAQuorumThatCameLateDoesNotStandWhileThisNodeSleeps(t *testing.T) {
-	w, of := crowdedCourt(t, 1000)
+func TestAPauseExtendsTheTimeoutOfALateQuorum(t *testing.T) {
+	w, of := largeTestbed(t, 1000)
 	w.run(MaxCatchUp)
-	w.accuses(of['b'], w.said(of['a'], false))
+	w.accuses(of['b'], w.accusation(of['a'], false))
 	w.run(10 * time.Second)
 	w.quorumAgainst(of, false)
 	w.now = w.now.Add(10 * time.Second)

@@ -1,3 +1,5 @@
+// This file holds the state of one member, its public views, and the estimate of its clock offset.
+
 package liveness
 
 import (
@@ -8,89 +10,94 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Status is what this node thinks of a member. The zero Status: not in the table.
+// Status is this node's view of a member. The zero Status means that the member is not in the table.
 type Status uint8
 
 const (
-	// Alive: nothing speaks against it.
+	// Alive means that there is no valid accusation against the member.
 	Alive Status = iota + 1
-	// Suspect: silent for too long, or unreachable; dead unless it proves itself alive in time.
+	// Suspect means that the member is unreachable or has been silent for too long. It is declared dead unless a newer
+	// proof of life arrives in time.
 	Suspect
-	// Dead: it stays so until a larger proof of life.
+	// Dead means that the member was declared dead. It stays dead until a newer proof of life arrives.
 	Dead
-	// Left: it said so itself, in its signed digest.
+	// Left means that the member announced its departure in its signed digest.
 	Left
-	// Forgotten: it is not in the table any more. Only a Transition says so.
+	// Forgotten means that the member was removed from the table. It appears only in a Transition.
 	Forgotten
 
 	statuses = iota + 1
 )
 
-// String is the word users see, "" for the zero Status.
+// String returns the name shown to users, or "" for the zero Status.
 func (s Status) String() string {
 	return [...]string{"", "alive", "suspect", "dead", "left", "forgotten"}[min(s, statuses-1)]
 }
 
-// Member is one row of the table, as of the time the snapshot was asked for.
+// Member is a snapshot of one row of the table.
 type Member struct {
 	Owner      wire.ID
 	Status     Status
-	Phi        float64   // dimensionless, >= 0, see the package comment; 0 for this node itself and for who left
-	Heard      time.Time // when the newest proof of life came; zero: never
+	Phi        float64   // dimensionless, >= 0, see the package comment; 0 for this node and for members that left
+	Heard      time.Time // when the newest proof of life arrived; zero if none has
 	Generation wire.Generation
-	Version    wire.Version // of its state on the topic "members"
-	BeatIndex  uint32       // newest beat under that version's anchor; 0: none
-	Neighbour  bool         // beats run between it and this node
-	Since      time.Time    // when it came into this status
-	// Clock is how far its wall clock is ahead of this node's, less the time a beat travels; negative: behind. It is
-	// known of members that beat to this node directly. It is for people: nothing is decided by it.
+	Version    wire.Version // version of its state in the topic "members"
+	BeatIndex  uint32       // newest beat under that version's anchor, or 0
+	Neighbour  bool         // whether it has a beat stream with this node
+	Since      time.Time    // when it entered this status
+	// Clock is how far the member's wall clock is ahead of this node's, minus the transit time of a beat. It is
+	// negative if the clock is behind. It is known only for members that send beats directly to this node, and is used
+	// only for display.
 	Clock      time.Duration
 	ClockKnown bool
-	Accusers   []wire.ID // whose accusations stand, in order of owner, at most MaxNamed; nil: none
-	Refuter    wire.ID   // who brought the proof of life that last ended a suspicion or death; zero: none ever did
-	Refuted    time.Time // when that was
+	Accusers   []wire.ID // authors of the valid accusations, sorted, at most MaxNamed; nil if there are none
+	Refuter    wire.ID   // the peer that delivered the last refutation of a suspicion or death; zero if there was none
+	Refuted    time.Time // when that refutation arrived
 }
 
 // Transition is one change of a member's status.
 type Transition struct {
 	Owner    wire.ID
 	From, To Status  // From is the zero Status when the owner was not in the table
-	Phi      float64 // just before the change, as this node measures it
-	// Accusers are those whose accusations stand at a suspicion or death, in order of owner, at most MaxNamed. Nil otherwise.
+	Phi      float64 // this node's phi for the member just before the change
+	// Accusers lists the authors of the valid accusations when To is Suspect or Dead, sorted and at most MaxNamed.
+	// Otherwise it is nil.
 	Accusers []wire.ID
-	Timeout  time.Duration // of the suspicion that begins or has ended in death, as it is now; else 0
-	Refuter  wire.ID       // who brought the larger proof of life that ends a suspicion or death; else zero
-	Reason   string        // evidence, for people: "no beat for 2.1s", "connection refused", "said it leaves", "restarted"
+	Timeout  time.Duration // current suspicion timeout when To is Suspect or Dead, otherwise 0
+	Refuter  wire.ID       // the peer that delivered the proof of life that ended a suspicion or death, otherwise zero
+	Reason   string        // human-readable evidence, such as "no beat for 2.1s", "connection refused" or "restarted"
 	At       time.Time
 }
 
-// storyLength is how many transitions a member's story holds.
-const storyLength = 16
+// historyLength is the number of transitions kept per member.
+const historyLength = 16
 
-// tell adds a transition to the story of m.
-func (m *member) tell(tr Transition) {
-	if len(m.story) == storyLength {
-		m.story = slices.Delete(m.story, 1, 2) // the first says how it became known
+// recordTransition appends tr to the status history of m.
+func (m *member) recordTransition(tr Transition) {
+	if len(m.history) == historyLength {
+		m.history = slices.Delete(m.history, 1, 2) // keep the first, which shows how the member became known
 	}
-	m.story = append(m.story, tr)
+	m.history = append(m.history, tr)
 }
 
-// Story returns the first transition of a member and its last 15, oldest first; nil when it is not in the table.
+// Story returns the status history of a member: its first transition and its last 15, oldest first. It returns nil if
+// the member is not in the table.
 func (t *Table) Story(owner wire.ID) []Transition {
 	if m := t.members[owner]; m != nil {
-		return slices.Clone(m.story)
+		return slices.Clone(m.history)
 	}
 	return nil
 }
 
-// Proof is the newest sign of life of an owner: beat Index under the digest (Generation, Version). The zero Proof is none.
+// Proof identifies an owner's newest proof of life: beat Index under the digest (Generation, Version). The zero Proof
+// means that there is none.
 type Proof struct {
 	Generation wire.Generation
 	Version    wire.Version
-	Index      uint32 // 0: the digest itself
+	Index      uint32 // 0 stands for the digest itself
 }
 
-// Compare orders proofs of one owner: negative when p is smaller, that is older, than other.
+// Compare orders the proofs of one owner. The result is negative if p is older than other.
 func (p Proof) Compare(other Proof) int {
 	return cmp.Or(
 		cmp.Compare(p.Generation, other.Generation),
@@ -99,69 +106,70 @@ func (p Proof) Compare(other Proof) int {
 	)
 }
 
-// cause is what this node itself has against a member.
+// cause is this node's own cause of suspicion against a member.
 type cause uint8
 
 const (
 	none       cause = iota
-	silent           // watched, and its beats stopped
-	far              // not watched, and no proof of life was relayed, or others accuse it
-	refused          // watched, connection lost, nothing listens on its port
-	unanswered       // watched, connection lost, the redial got no answer
+	silent           // directly monitored, and its beats stopped
+	indirect         // indirectly monitored, and no proof of life was relayed or others accuse it
+	refused          // directly monitored, connection lost, redial refused
+	unanswered       // directly monitored, connection lost, redial unanswered
 )
 
-// member is what the table holds per owner: about 500 bytes, and 200 more while it is watched. What Tick reads comes first.
+// member is the table's state for one owner: about 500 bytes, plus 200 while it is directly monitored. The fields that
+// Tick reads come first.
 type member struct {
-	owner    wire.ID
-	status   Status
-	cause    cause     // of this node's own suspicion or accusation, if there is one
-	quiet    time.Time // start of the silence: the newest proof of life, or first sight; moved on over this node's own sleep
-	docket   *docket   // nil: nobody accuses it
-	probe    *probing  // nil: nothing is asked about it
-	arrivals *arrivals // nil: not watched
-	next     time.Time // when it is to be looked at: see agenda
-	seldom   time.Time // while it is dead or idle, not before
-	place    int       // in the agenda, from 1; 0: not there
+	owner       wire.ID
+	status      Status
+	cause       cause       // cause of this node's own suspicion or accusation, if any
+	silentSince time.Time   // time of the newest proof of life or of first sight; shifted by pauses of this process
+	suspicion   *suspicion  // nil if it is not accused
+	probe       *probeState // nil if it is not being probed
+	arrivals    *arrivals   // nil if it is not directly monitored
+	next        time.Time   // when its next check is due: see timerHeap
+	idleUntil   time.Time   // earliest next check while it is dead or idle
+	heapIndex   int         // 1-based position in the timer heap, or 0
 
-	verifier verifier    // of the digest's chain
-	seed     uint64      // rankSeed; 0: not looked up since the chain began
-	digest   wire.Digest // the newest
+	verifier verifier    // for the digest's chain
+	seed     uint64      // cached rankSeed; 0 if not computed for this chain yet
+	digest   wire.Digest // the newest digest
 
-	nextNamed *member // shares the anchor's name
+	nextNamed *member // next member with the same anchor name
 	named     bool    // reachable through Table.names
 
-	since     time.Time
-	heard     time.Time // Member.Heard
-	beatAt    time.Time // arrival of the newest beat
-	unrelayed bool      // the newest beat was not relayed yet
-	waits     bool      // in Table.waiting
-	rests     bool      // in Table.resting
-	targets   []wire.ID // neighbours that are to get a beat of it, at most RelayFanout
-	bringer   wire.ID   // who brought the newest beat
-	hurried   Proof     // the newest that went to all neighbours at once
+	since       time.Time
+	heard       time.Time // see Member.Heard
+	beatAt      time.Time // arrival time of the newest beat
+	unrelayed   bool      // the newest beat has not been relayed yet
+	relayQueued bool      // in Table.relayQueue
+	coolingDown bool      // in Table.cooldowns
+	targets     []wire.ID // neighbours to relay its beat to, at most RelayFanout
+	beatSource  wire.ID   // the peer that delivered the newest beat
+	urgentProof Proof     // the newest proof that was sent to all neighbours as urgent
 
-	grounds   cause     // refused or unanswered: what a redial showed; else none
-	lostAt    uint32    // with grounds: the newest beat that the member can have revealed before
-	refuses   bool      // its port has refused this node's own dial, since the newest proof of life
-	checkAt   time.Time // not before it, dial it on the word of others: see checkPort
-	suspected time.Time // since when the suspicion counts; moved on over this node's own sleep
-	lacked    time.Time // when it last lacked a quorum, as a suspect; moved on likewise: see belated
-	hold      time.Time // no accusation before: the process answered
-	reprieves int       // how often that was granted since the newest proof of life
-	unlisted  bool      // this node would accuse it, but its list is full
-	parted    bool      // it fell silent as a neighbour, or this node accuses it: see returned
+	redialCause   cause     // refused or unanswered after a failed redial, otherwise none
+	lostAt        uint32    // with redialCause: the newest beat that it can have sent before the connection broke
+	refuses       bool      // its port has refused this node's own dial since the newest proof of life
+	checkAt       time.Time // earliest time to verify a reported refusal: see checkPort
+	suspected     time.Time // start of the suspicion; shifted by pauses of this process
+	noQuorumAt    time.Time // when the suspicion last lacked a quorum; shifted likewise: see lateQuorumDelay
+	reprieveUntil time.Time // it answered a dial, and is not accused before this time
+	reprieves     int       // number of such reprieves since the newest proof of life
+	unlisted      bool      // this node would accuse it, but the accusation list is full
+	separated     bool      // it became suspect as a neighbour, or this node accuses it: see checkMissedAnchor
 
-	known   time.Time    // when it was first seen
-	accuses []Accusation // its own list
-	struck  time.Time    // when strikes began to be counted
-	strikes int          // its accusations that came too early
-	ignored time.Time    // its accusations do not count before
-	witness time.Time    // it was dead, and is none before: see cutOff
+	firstSeen    time.Time    // when it was first seen
+	accuses      []Accusation // its published accusations
+	strikesSince time.Time    // start of the window in which strikes are counted
+	strikes      int          // number of its premature accusations in that window
+	ignoredUntil time.Time    // its accusations are ignored until this time
+	countsFrom   time.Time    // it was dead, and does not count towards a quorum before this time: see fromPartition
 
 	clock   clock
 	refuter wire.ID
 	refuted time.Time
-	story   []Transition
+	history []Transition
 }
 
 func (m *member) proof() Proof {
@@ -169,31 +177,32 @@ func (m *member) proof() Proof {
 }
 
 const (
-	// ClockLeap is the difference to what is known of a clock at which it was set, not late: more than beats are under way. Back,
-	// it is a beat interval more.
+	// ClockLeap is the change in a neighbour's clock offset that is treated as a clock step rather than as delay. It
+	// exceeds the transit time of a beat. For a backward step the threshold is one beat interval more.
 	ClockLeap = 2 * time.Second
-	// clockFade is by how much an estimate gives way at each beat, so that it follows a clock that runs slow: 1.4 ms a second at
-	// the default interval, while a bad quartz loses 0.1.
-	clockFade = time.Millisecond
+	// clockDecay is how much the estimate decreases with each beat, so that it follows a slow clock. That is 1.4 ms per
+	// second at the default interval, whereas a poor crystal loses 0.1 ms.
+	clockDecay = time.Millisecond
 
-	maxT0     = 1 << 48                    // ms: the year 10889, within what time.Time can hold
-	maxOffset = 100 * 365 * 24 * time.Hour // told; the difference of two is within time.Duration
+	maxT0     = 1 << 48                    // in ms: the year 10889, which time.Time can hold
+	maxOffset = 100 * 365 * 24 * time.Hour // largest offset reported; the difference of two fits in a time.Duration
 )
 
-// clock is how far a neighbour's wall clock is ahead of this node's. It is for people alone: nothing is decided by it.
+// clock estimates how far a neighbour's wall clock is ahead of this node's. It is used only for display.
 //
-// A beat comes at its due time by its owner's clock, and then it travels. So each arrival shows the offset less the delay, and
-// the largest value seen is the nearest to the truth: short of it by the quickest way a beat took. An owner counts its beats by
-// a clock that nobody sets, from the wall clock at the chain's beginning; when its wall clock is set it begins another chain.
+// A beat is sent at its due time by the owner's clock, so each arrival measures the offset minus the transit time. The
+// largest sample is the best estimate, and is too low by the shortest transit time. An owner schedules its beats on a
+// monotonic clock, starting from the wall time at which the chain began, and starts a new chain when its wall clock is
+// stepped.
 //
-// The first beat says too little: it comes with the stream, up to an interval after it was due.
+// The first beat is not a reliable sample: it is sent when the stream opens, up to one interval after it was due.
 type clock struct {
 	offset time.Duration
 	heard  bool
 	known  bool
 }
 
-// arrived notes beat k of d's chain that came from its owner at now.
+// arrived records that beat k of d's chain arrived directly from its owner at now.
 func (c *clock) arrived(d *wire.Digest, k uint32, now time.Time) {
 	if d.BeatT0 == 0 || d.BeatT0 > maxT0 {
 		return
@@ -206,5 +215,5 @@ func (c *clock) arrived(d *wire.Digest, k uint32, now time.Time) {
 		c.offset = shown
 		return
 	}
-	c.offset = max(shown, c.offset-clockFade)
+	c.offset = max(shown, c.offset-clockDecay)
 }

@@ -49,7 +49,7 @@ func TestTheClockOfAFormerNeighbourIsNotKnownOnceItHasANewChain(t *testing.T) {
 	require.False(t, w.member(a.id()).ClockKnown)
 }
 
-func TestATimeThatCannotBeIsNoClock(t *testing.T) {
+func TestAnImpossibleStartTimeGivesNoClockOffset(t *testing.T) {
 	for _, t0 := range []uint64{0, maxT0 + 1, math.MaxInt64, math.MaxUint64} {
 		var c clock
 		c.arrived(&wire.Digest{BeatT0: t0, BeatInterval: time.Second}, 1, time.Now())

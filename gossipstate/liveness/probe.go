@@ -1,3 +1,5 @@
+// This file holds the probes that precede an accusation, and the deduplication and rate limiting of their dials.
+
 package liveness
 
 import (
@@ -10,101 +12,102 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Probe is a question to ask before this node accuses Owner: has anybody heard of it? Or a dial alone, before it believes that nothing
-// listens there.
+// Probe asks the caller to check on Owner before this node accuses it. A probe without Via may also verify a report
+// that Owner's port refuses connections.
 type Probe struct {
 	Owner wire.ID
-	// Via are neighbours, at most MaxVia, to put the Question to: for their newest beat of Owner. One that has none newer than this
-	// node dials Owner, and answers in time whatever comes of it, so that its silence means that this node is not heard. The
-	// beat goes to Beat, then the answer to Probed.
+	// Via lists at most MaxVia neighbours to send Question to, which asks for their newest beat of Owner. A neighbour
+	// that has no newer beat than this node dials Owner. It answers in time whatever the result, so a missing answer
+	// suggests that this node is the one with a problem. Pass a returned beat to Beat, and then the answer to Probed.
 	Via      []wire.ID
 	Question wire.BeatProbe
-	// Dial: this node is to dial Owner as well, as a peer and at its TCP address.
+	// Dial means that this node must also dial Owner itself, both as a peer and at its TCP address.
 	Dial bool
-	// Deadline is when an answer has to be there. After it the probe has failed by itself.
+	// Deadline is the time by which answers must arrive. After it the probe counts as failed.
 	Deadline time.Time
 }
 
-// Answer is what became of one part of a probe.
+// Answer is the result of one part of a probe.
 type Answer uint8
 
 const (
-	// Unreachable: the dial got no answer.
+	// Unreachable means that the dial got no answer.
 	Unreachable Answer = iota + 1
-	// PortRefused: the host answers the dial, and nothing listens. It counts only of this node's own dial.
+	// PortRefused means that the host refused the connection. It counts only for this node's own dial.
 	PortRefused
-	// Reached: the process itself answered, by a handshake under its key; an open port alone is Unreachable: the kernel of a
-	// stopped process answers too. Its beats are waited for, MaxReprieves times, for MissedBeats more intervals.
+	// Reached means that the process completed a handshake with its key. An open port alone counts as Unreachable,
+	// because the kernel accepts connections for a stopped process too. A member that was reached gets MissedBeats more
+	// intervals, up to MaxReprieves times.
 	Reached
 )
 
-// probing is a probe under way, or one that has failed already.
-type probing struct {
-	began   time.Time
-	until   time.Time
-	open    []wire.ID // of whom an answer is awaited; this node itself stands for its dial
-	asked   int
-	refused bool
-	counted bool // for the health of this node
+// probeState is a probe that is in progress or has failed.
+type probeState struct {
+	began    time.Time
+	until    time.Time
+	awaiting []wire.ID // peers that have not answered yet; this node's ID stands for its own dial
+	asked    int
+	refused  bool
+	counted  bool // already counted in the local health score
 }
 
-func (p *probing) failed(now time.Time) bool { return len(p.open) == 0 || !now.Before(p.until) }
+func (p *probeState) failed(now time.Time) bool { return len(p.awaiting) == 0 || !now.Before(p.until) }
 
-// Probes returns the questions to ask now, each once, in the order in which they arose; at most MaxProbes. A table is judged
-// to be slow when it does not get the answers: call it after every Tick, NeighbourDown and Accuses.
+// Probes returns and clears the queue of probes to send, oldest first and at most MaxProbes. Call it after every Tick,
+// NeighbourDown and Accuses, because unanswered probes worsen the local health score.
 func (t *Table) Probes() []Probe {
 	all := t.probes
 	t.probes = nil
 	return all
 }
 
-// ask begins a probe of m. One that the member's refused redial started does not dial again.
-func (t *Table) ask(m *member, c cause, now time.Time) {
-	if !t.roomForProbe() {
+// startProbe starts a probe of m. After a failed redial the probe does not dial again.
+func (t *Table) startProbe(m *member, c cause, now time.Time) {
+	if !t.canQueueProbe() {
 		return
 	}
 	p := Probe{
 		Owner: m.owner, Via: t.via(m), Dial: c != refused && c != unanswered,
 		Question: wire.BeatProbe{Owner: m.owner, Anchor: m.digest.BeatAnchor.Name(), Index: m.verifier.index},
-		Deadline: now.Add(t.health.patient(ProbeTimeout)),
+		Deadline: now.Add(t.health.scale(ProbeTimeout)),
 	}
-	if c == none { // the last beat that may be missing may still come
-		if last := m.quiet.Add(m.arrivals.silence(t.cfg.PhiSuspect)); last.After(p.Deadline) {
+	if c == none { // wait for the last beat that m may miss
+		if last := m.silentSince.Add(m.arrivals.silence(t.cfg.PhiSuspect)); last.After(p.Deadline) {
 			p.Deadline = last
 		}
 	}
-	m.probe = &probing{began: now, until: p.Deadline, open: slices.Clone(p.Via), refused: c == refused}
+	m.probe = &probeState{began: now, until: p.Deadline, awaiting: slices.Clone(p.Via), refused: c == refused}
 	if p.Dial {
-		m.probe.open = append(m.probe.open, t.self)
+		m.probe.awaiting = append(m.probe.awaiting, t.self)
 	}
-	m.probe.asked = len(m.probe.open)
+	m.probe.asked = len(m.probe.awaiting)
 	if m.probe.asked > 0 {
-		t.put(p)
+		t.queueProbe(p)
 	}
 }
 
-// roomForProbe says whether one more probe may wait to be asked. Another is put off until a later Tick, and counted.
-func (t *Table) roomForProbe() bool {
-	room := len(t.probes) < MaxProbes
-	if !room {
+// canQueueProbe reports whether the probe queue has space. If not, it counts the probe as postponed to a later Tick.
+func (t *Table) canQueueProbe() bool {
+	ok := len(t.probes) < MaxProbes
+	if !ok {
 		t.counters.ProbesFull++
 	}
-	return room
+	return ok
 }
 
-// put has p wait to be asked.
-func (t *Table) put(p Probe) {
+// queueProbe adds p to the probe queue.
+func (t *Table) queueProbe(p Probe) {
 	t.counters.Probes++
 	t.probes = append(t.probes, p)
 }
 
-// via are the neighbours to ask about m: live ones that do not accuse it, of highest rank, so that not always the same are
-// asked.
+// via returns the neighbours to ask about m: the highest-ranked live ones that do not accuse it. The ranking varies,
+// which spreads the load.
 func (t *Table) via(m *member) []wire.ID {
 	var near []wire.ID
 	for id, s := range t.sources {
-		if m.docket != nil {
-			if _, accuses := m.docket.find(id); accuses {
+		if m.suspicion != nil {
+			if _, accuses := m.suspicion.find(id); accuses {
 				continue
 			}
 		}
@@ -119,8 +122,9 @@ func (t *Table) via(m *member) []wire.ID {
 	return near[:min(len(near), MaxVia)]
 }
 
-// Probed takes the answer of one that a Probe named: via is the neighbour, or this node itself for its dial. A newer beat of
-// owner has ended the probe before; then, and when nobody asked, the answer is ignored, but for this node's own PortRefused.
+// Probed records one answer to a Probe. via is the neighbour that answered, or this node for its own dial. The answer
+// is ignored if it was not requested or if a newer beat of owner has already ended the probe, except that this node's
+// own PortRefused is always recorded.
 func (t *Table) Probed(owner, via wire.ID, answer Answer, now time.Time) []Transition {
 	now = t.observe(now)
 	m := t.members[owner]
@@ -134,87 +138,90 @@ func (t *Table) Probed(owner, via wire.ID, answer Answer, now time.Time) []Trans
 	if m.probe == nil {
 		return nil
 	}
-	i := slices.Index(m.probe.open, via)
+	i := slices.Index(m.probe.awaiting, via)
 	if i < 0 || m.probe.failed(now) {
 		return nil
 	}
-	m.probe.open = slices.Delete(m.probe.open, i, i+1)
+	m.probe.awaiting = slices.Delete(m.probe.awaiting, i, i+1)
 	m.probe.refused = m.probe.refused || portRefused
-	if answer == Reached && m.reprieves < MaxReprieves && m.grounds != refused {
+	if answer == Reached && m.reprieves < MaxReprieves && m.redialCause != refused {
 		m.probe, m.reprieves = nil, m.reprieves+1
-		m.hold = now.Add(MissedBeats * t.interval(m))
-		t.health.well(now)
+		m.reprieveUntil = now.Add(MissedBeats * t.interval(m))
+		t.health.improve(now)
 		return nil
 	}
-	if len(m.probe.open) == 0 {
+	if len(m.probe.awaiting) == 0 {
 		m.probe.counted = true
-		t.health.well(now)
+		t.health.improve(now)
 	}
-	return t.consider(m, now)
+	return t.maybeAccuse(m, now)
 }
 
-// missed reports that nobody has answered a probe yet, not even a neighbour that lives. That counts against this node, which may be
-// the one that nobody reaches; and where all answers take so long they are waited for once more.
-func (t *Table) missed(m *member, now time.Time) bool {
+// extendUnanswered extends a probe, once, if no peer has answered it, not even a live neighbour, and reports whether it
+// did so. This worsens the local health score, because this node may be the unreachable one. The extension also helps
+// in networks where all answers are slow.
+func (t *Table) extendUnanswered(m *member, now time.Time) bool {
 	p := m.probe
-	if p.counted || p.asked < 2 || len(p.open) < p.asked {
+	if p.counted || p.asked < 2 || len(p.awaiting) < p.asked {
 		return false
 	}
-	t.health.worse(now)
+	t.health.worsen(now)
 	p.counted, p.until = true, now.Add(ProbeTimeout)
 	return true
 }
 
 const (
-	// DialTimeout is how long a dial of a member may take, at all its addresses together.
+	// DialTimeout is the time limit for dialling a member, over all of its addresses.
 	DialTimeout = time.Second
-	// AskedTimeout is how long a neighbour that asks about a member waits for a dial: so the answer is there within ProbeTimeout, with
-	// a tick and the way there and back.
+	// AskedTimeout is how long a dial on behalf of a neighbour may delay the answer. It leaves time for a tick and the
+	// round trip within ProbeTimeout.
 	AskedTimeout = ProbeTimeout * 3 / 5
 
-	dialAgain    = ProbeTimeout // what a dial showed is not looked up again for so long
-	maxDials     = 64           // members that are dialled at one time
-	maxDialsFor  = 16           // of them for neighbours
-	dialsForRate = 16           // dials a second for all neighbours together, who may come and go (guess)
-	dialsBurst   = 128          // at one time: the bursts of four neighbours
+	dialResultTTL      = ProbeTimeout // how long the result of a dial is cached
+	maxDials           = 64           // concurrent dials
+	maxNeighbourDials  = 16           // concurrent dials on behalf of neighbours
+	neighbourDialRate  = 16           // dials per second for all neighbours together, since neighbours change (guess)
+	neighbourDialBurst = 128          // burst of that limit: the bursts of four neighbours
 )
 
-// Dials are the dials that find out what became of members: one of each member, for all who want to know. They are for one
-// goroutine.
+// Dials deduplicates and limits probe dials: all inquiries about a member share one dial. It is not safe for concurrent
+// use.
 type Dials struct {
-	all           []*dialing // in the order in which they began
+	all           []*dialState // in start order
 	running       int
-	forNeighbours int           // of those that run
-	allowance     *rate.Limiter // for neighbours
+	forNeighbours int           // running dials on behalf of neighbours
+	limiter       *rate.Limiter // limits the dials on behalf of neighbours
 }
 
-// NewDials returns Dials of which none runs.
-func NewDials() *Dials { return &Dials{allowance: rate.NewLimiter(dialsForRate, dialsBurst)} }
+// NewDials returns a Dials with no dial in progress.
+func NewDials() *Dials {
+	return &Dials{limiter: rate.NewLimiter(neighbourDialRate, neighbourDialBurst)}
+}
 
-// Inquiry is somebody's wish to know what becomes of a member.
+// Inquiry is a request for the result of dialling a member.
 type Inquiry struct {
 	Owner        wire.ID
-	Generation   wire.Generation // that is known of it: a later process is another matter
-	ForNeighbour bool            // who asked about it
-	// Tell is called once: with what a dial has shown, or with Unreachable at Until.
+	Generation   wire.Generation // its known generation; a cached result for another generation is not used
+	ForNeighbour bool            // whether a neighbour made the request
+	// Until is the deadline. Tell is called once, with the result of the dial or with Unreachable at the deadline.
 	Until time.Time
 	Tell  func(answer Answer, now time.Time)
 }
 
-// dialing is one dial, with those who wait for it.
-type dialing struct {
+// dialState is one dial and the inquiries that wait for it.
+type dialState struct {
 	Inquiry
-	answer Answer // 0: it runs
+	answer Answer // 0 while the dial is in progress
 	ended  time.Time
 	wait   []Inquiry
 }
 
-// Ask takes an inquiry. begin says that the caller is to dial its owner now, and to give Ended what that shows. Who asks about a
-// member that is dialled already, or was just now, causes no second dial. ok is false when there are too many: then Tell is not
-// called.
+// Ask registers an inquiry. If begin is true, the caller must dial q.Owner now and pass the result to Ended. An inquiry
+// about a member whose dial is in progress or has just ended causes no second dial. ok is false if a limit is exceeded,
+// in which case Tell is not called.
 func (d *Dials) Ask(q Inquiry, now time.Time) (begin, ok bool) {
-	d.forget(now)
-	i := slices.IndexFunc(d.all, func(o *dialing) bool { return o.Owner == q.Owner })
+	d.expire(now)
+	i := slices.IndexFunc(d.all, func(o *dialState) bool { return o.Owner == q.Owner })
 	switch {
 	case i >= 0 && d.all[i].answer == 0:
 		d.all[i].wait = append(d.all[i].wait, q)
@@ -222,19 +229,19 @@ func (d *Dials) Ask(q Inquiry, now time.Time) (begin, ok bool) {
 	case i >= 0 && d.all[i].Generation == q.Generation:
 		q.Tell(d.all[i].answer, now)
 		return false, true
-	case d.running >= maxDials || q.ForNeighbour && (d.forNeighbours >= maxDialsFor || !d.allowance.AllowN(now, 1)):
+	case d.running >= maxDials || q.ForNeighbour && (d.forNeighbours >= maxNeighbourDials || !d.limiter.AllowN(now, 1)):
 		return false, false
 	case i >= 0:
 		d.all = slices.Delete(d.all, i, i+1)
 	}
-	d.all = append(d.all, &dialing{Inquiry: q, wait: []Inquiry{q}})
+	d.all = append(d.all, &dialState{Inquiry: q, wait: []Inquiry{q}})
 	d.count(q, 1)
 	return true, true
 }
 
-// Ended takes what the dial of owner that Ask began has shown.
+// Ended records the result of a dial that Ask requested, and answers the waiting inquiries.
 func (d *Dials) Ended(owner wire.ID, answer Answer, now time.Time) {
-	i := slices.IndexFunc(d.all, func(o *dialing) bool { return o.Owner == owner && o.answer == 0 })
+	i := slices.IndexFunc(d.all, func(o *dialState) bool { return o.Owner == owner && o.answer == 0 })
 	if i < 0 {
 		return
 	}
@@ -248,9 +255,9 @@ func (d *Dials) Ended(owner wire.ID, answer Answer, now time.Time) {
 	}
 }
 
-// Overdue answers those who cannot wait any longer. Call it as often as Tick.
+// Overdue answers Unreachable to the inquiries whose deadline has passed. Call it as often as Tick.
 func (d *Dials) Overdue(now time.Time) {
-	d.forget(now)
+	d.expire(now)
 	var late []Inquiry
 	for _, o := range d.all {
 		o.wait = slices.DeleteFunc(o.wait, func(q Inquiry) bool {
@@ -266,7 +273,7 @@ func (d *Dials) Overdue(now time.Time) {
 	}
 }
 
-// Running is how many dials have begun and not ended.
+// Running returns the number of dials in progress.
 func (d *Dials) Running() int { return d.running }
 
 func (d *Dials) count(q Inquiry, n int) {
@@ -276,7 +283,7 @@ func (d *Dials) count(q Inquiry, n int) {
 	}
 }
 
-// forget drops what was shown too long ago.
-func (d *Dials) forget(now time.Time) {
-	d.all = slices.DeleteFunc(d.all, func(o *dialing) bool { return o.answer != 0 && now.Sub(o.ended) >= dialAgain })
+// expire drops cached results older than dialResultTTL.
+func (d *Dials) expire(now time.Time) {
+	d.all = slices.DeleteFunc(d.all, func(o *dialState) bool { return o.answer != 0 && now.Sub(o.ended) >= dialResultTTL })
 }

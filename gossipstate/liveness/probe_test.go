@@ -9,7 +9,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// asker asks about members, and keeps what it is told.
+// asker makes inquiries about members and records the answers.
 type asker struct {
 	t     *testing.T
 	dials *Dials
@@ -29,7 +29,7 @@ func (a *asker) requireAsked(q Inquiry, now time.Time, begin, ok bool) {
 	require.Equal(a.t, ok, taken, "taken")
 }
 
-func TestOneDialAnswersAllWhoAsk(t *testing.T) {
+func TestInquiriesShareOneDial(t *testing.T) {
 	a, now := newAsker(t), epoch
 	a.requireAsked(a.inquiry(id('m'), now), now, true, true)
 	a.requireAsked(a.inquiry(id('m'), now), now, false, true)
@@ -50,12 +50,12 @@ func TestOneDialAnswersAllWhoAsk(t *testing.T) {
 	require.Len(t, a.told, 3, "another process may be elsewhere")
 
 	a.dials.Ended(id('m'), PortRefused, now)
-	now = now.Add(dialAgain)
+	now = now.Add(dialResultTTL)
 	a.requireAsked(later, now, true, true)
 	require.Equal(t, []Answer{Reached, Reached, Reached, PortRefused}, a.told)
 }
 
-func TestWhoCannotWaitForADialIsAnsweredInTime(t *testing.T) {
+func TestAnInquiryIsAnsweredByItsDeadline(t *testing.T) {
 	a, now := newAsker(t), epoch
 	hasty := a.inquiry(id('m'), now)
 	hasty.Until = now.Add(AskedTimeout)
@@ -72,35 +72,35 @@ func TestWhoCannotWaitForADialIsAnsweredInTime(t *testing.T) {
 	require.Empty(t, a.dials.all)
 }
 
-// Neighbours that come and go have a new allowance each time; what they may have dialled together has bounds of its own.
-func TestNeighboursTogetherCannotHaveANodeDialWithoutEnd(t *testing.T) {
+// Each new neighbour has a fresh allowance, so the dials for all neighbours together have their own limit.
+func TestDialsForNeighboursAreRateLimited(t *testing.T) {
 	a, now := newAsker(t), epoch
 	member := func(i int) Inquiry {
 		q := a.inquiry(wire.ID{byte(i), byte(i >> 8)}, now)
 		q.ForNeighbour = true
 		return q
 	}
-	for i := range maxDialsFor {
+	for i := range maxNeighbourDials {
 		a.requireAsked(member(i), now, true, true)
 	}
-	a.requireAsked(member(maxDialsFor), now, false, false)
-	for i := range maxDialsFor {
+	a.requireAsked(member(maxNeighbourDials), now, false, false)
+	for i := range maxNeighbourDials {
 		a.dials.Ended(member(i).Owner, Unreachable, now)
 	}
-	for i := maxDialsFor; i < dialsBurst; i++ {
+	for i := maxNeighbourDials; i < neighbourDialBurst; i++ {
 		a.requireAsked(member(i), now, true, true)
 		a.dials.Ended(member(i).Owner, Unreachable, now)
 	}
-	a.requireAsked(member(dialsBurst), now, false, false)
-	require.Len(t, a.told, dialsBurst, "who is refused is not told")
+	a.requireAsked(member(neighbourDialBurst), now, false, false)
+	require.Len(t, a.told, neighbourDialBurst, "who is refused is not told")
 
-	for i := range maxDials { // its own concern is another matter
-		own := member(dialsBurst + i)
+	for i := range maxDials { // this node's own dials are limited separately
+		own := member(neighbourDialBurst + i)
 		own.ForNeighbour = false
 		a.requireAsked(own, now, true, true)
 	}
 	a.requireAsked(a.inquiry(id('m'), now), now, false, false)
 	now = now.Add(time.Second)
-	a.dials.Ended(member(dialsBurst).Owner, Reached, now)
-	a.requireAsked(member(2*dialsBurst), now, true, true)
+	a.dials.Ended(member(neighbourDialBurst).Owner, Reached, now)
+	a.requireAsked(member(2*neighbourDialBurst), now, true, true)
 }

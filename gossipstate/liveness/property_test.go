@@ -63,8 +63,8 @@ func (l life) newest() (Proof, wire.Status) {
 	return p, d.Status
 }
 
-// Digests and beats in any order, with replays, time and judgement in between, give the proof of the slow model; on the
-// way no proof ever becomes smaller. A beat that came before its digest is delivered again, as the protocol does.
+// Digests and beats in any order, with replays, delays and ticks in between, yield the proof of the slow model, and no
+// proof ever decreases. A beat that arrived before its digest is delivered again, as in the protocol.
 func TestAnyOrderGivesTheSameProofAndNoneGoesBack(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		owners := []wire.ID{id('a'), id('b'), id('c')}
@@ -126,7 +126,7 @@ func TestAnyOrderGivesTheSameProofAndNoneGoesBack(t *testing.T) {
 }
 
 // Up to two beats in a row may be lost, and each may be late, as long as the timeout of a suspicion is not reached.
-func TestNobodyDiesWhoBeatsOnTime(t *testing.T) {
+func TestAMemberThatBeatsOnTimeNeverDies(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		step := rapid.SampledFrom([]time.Duration{200, 700, 1000, 10_000}).Draw(t, "interval ms") * time.Millisecond
 		late := rapid.SampledFrom([]time.Duration{0, 0, step / 10, step / 2, step}).Draw(t, "latest")
@@ -136,7 +136,7 @@ func TestNobodyDiesWhoBeatsOnTime(t *testing.T) {
 		w.table.NeighbourUp(a.id(), w.now)
 		w.digest(a)
 		w.beat(a.id(), a.beat())
-		w.story()
+		w.changes()
 
 		due, lost := epoch.Add(step), 0
 		for range 60 {
@@ -164,9 +164,9 @@ func TestNobodyDiesWhoBeatsOnTime(t *testing.T) {
 	})
 }
 
-// A neighbour that falls silent is suspect after three of its intervals if it was regular, after ten whatever it did before;
-// dead as much later as Config says. Never sooner.
-func TestWhoFallsSilentIsSuspectThenDead(t *testing.T) {
+// A silent neighbour becomes suspect after three of its intervals if its beats were regular, and after ten in any case.
+// It is declared dead after the configured timeout, and never sooner.
+func TestASilentMemberIsSuspectThenDead(t *testing.T) {
 	const tick = 100 * time.Millisecond
 	rapid.Check(t, func(t *rapid.T) {
 		step := time.Duration(rapid.Int64Range(200, 10_000).Draw(t, "interval ms")) * time.Millisecond
@@ -219,7 +219,7 @@ func TestSleepNeverAccuses(t *testing.T) {
 			w.table.NeighbourUp(a.id(), w.now)
 			w.digest(a)
 		}
-		w.story()
+		w.changes()
 		beats := int64(0) // that were due so far, at n x interval
 		for range rapid.IntRange(1, 20).Draw(t, "pauses") {
 			w.now = w.now.Add(time.Duration(rapid.Int64Range(0, 5000).Draw(t, "pause ms")) * time.Millisecond)
@@ -227,7 +227,7 @@ func TestSleepNeverAccuses(t *testing.T) {
 			awake := time.Duration(rapid.IntRange(8, 30).Draw(t, "awake")) * 100 * time.Millisecond
 			for end := w.now.Add(awake); ; w.now = w.now.Add(100 * time.Millisecond) {
 				if !lost || w.now.Sub(epoch)/interval == time.Duration(beats)+1 {
-					w.table.Tick(w.now) // what is buffered may be read after the first judgement
+					w.table.Tick(w.now) // buffered beats may be read after the first Tick
 				}
 				for ; time.Duration(beats) < w.now.Sub(epoch)/interval; beats++ {
 					for _, a := range actors {
@@ -241,7 +241,7 @@ func TestSleepNeverAccuses(t *testing.T) {
 					break
 				}
 			}
-			require.Empty(t, w.story())
+			require.Empty(t, w.changes())
 		}
 	})
 }

@@ -1,3 +1,6 @@
+// This file holds the relaying of other members' beats: refutations immediately, and all others within a bandwidth
+// budget.
+
 package liveness
 
 import (
@@ -9,53 +12,55 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// urgent is a proof of life that every neighbour gets at once, because it refutes an accusation.
+// urgent is a proof of life that refutes an accusation, and is therefore sent to every neighbour immediately.
 type urgent struct {
 	seq uint64
 	m   *member
 }
 
-// hurry has the newest beat of m go to every neighbour at once: the first time that it refutes something.
-func (t *Table) hurry(m *member) {
-	if p := m.proof(); m.owner != t.self && p.Index > 0 && m.hurried != p {
-		m.hurried = p
-		t.relayed(m)
+// relayNow queues the newest beat of m for immediate delivery to every neighbour, once per beat.
+func (t *Table) relayNow(m *member) {
+	if p := m.proof(); m.owner != t.self && p.Index > 0 && m.urgentProof != p {
+		m.urgentProof = p
+		t.markRelayed(m)
 		if len(t.urgents) == wire.MaxFrameBeats {
 			t.counters.UrgentDropped++
 			t.urgents = slices.Delete(t.urgents, 0, 1)
 		}
 		t.urgentSeq++
-		t.calm = false
+		t.urgentSent = false
 		t.urgents = append(t.urgents, urgent{t.urgentSeq, m})
 	}
 }
 
-// Urgent says whether RelayTo holds something for the neighbour that should not wait for the next own beat: a refutation.
+// Urgent reports whether RelayTo has a refutation for the neighbour, which should not wait for this node's next beat.
 func (t *Table) Urgent(neighbour wire.ID) bool {
-	return !t.calm && t.waitedFor(t.sources[neighbour])
+	return !t.urgentSent && t.hasUrgent(t.sources[neighbour])
 }
 
-// waitedFor says whether there is something urgent for s.
-func (t *Table) waitedFor(s source) bool {
-	return s.neighbour && (len(s.owed) > 0 || t.urgentSeq > s.hurried)
+// hasUrgent reports whether an urgent beat is waiting to be sent to s.
+func (t *Table) hasUrgent(s source) bool {
+	return s.neighbour && (len(s.owed) > 0 || t.urgentSeq > s.urgentSeq)
 }
 
-// settle notes whether every neighbour has got all that is urgent: Urgent is asked after every input.
-func (t *Table) settle() {
-	if t.calm {
+// updateUrgentSent records whether every neighbour has received all urgent beats. The result is cached because Urgent
+// is called after every input.
+func (t *Table) updateUrgentSent() {
+	if t.urgentSent {
 		return
 	}
 	for _, s := range t.sources {
-		if t.waitedFor(s) {
+		if t.hasUrgent(s) {
 			return
 		}
 	}
-	t.calm = true
+	t.urgentSent = true
 }
 
-// refuted are the members whose newest beat refutes what still stands in the list of somebody. A new neighbour, which may have got the
-// list just now, would believe it. They are in order of owner, from this node's own on: the first ones that it gets are not the same from
-// every neighbour, since it may be able to check but a few at a time.
+// refuted returns the members whose newest beat refutes an accusation that is still published. A new neighbour may have
+// just received that accusation, and would believe it. The result is sorted by owner and rotated to start at this
+// node's ID. Each neighbour of the receiver thus starts with different members, which helps because the receiver may be
+// able to verify only a few at a time.
 func (t *Table) refuted() []wire.ID {
 	var all []wire.ID
 	add := func(list []Accusation) {
@@ -76,12 +81,14 @@ func (t *Table) refuted() []wire.ID {
 	return slices.Concat(all[i:], all[:i])
 }
 
-// RelayTo returns the beats to pass on to one neighbour now: first those that refute an accusation, all of them; then newest first,
-// what the budget holds. That is the beats' part of Config.BeatBudget, for all neighbours together: it fills up with time,
-// and whatever goes to one is not there for the others. Each beat goes to at most RelayFanout neighbours, not to whom it
-// came from, and each owner's again after a background period: that reaches most members within one period and all within some. Own
-// beats are not relayed, nor those of the dead and left.
-// At most wire.MaxFrameBeats - 1, so that the own beat has room beside them. Nil for who is no neighbour.
+// RelayTo returns the beats to relay to a neighbour now, or nil if the peer is not a neighbour. All refutations come
+// first, followed by other beats, newest first, as far as the budget allows. The budget is the share of
+// Config.BeatBudget for beats; it refills over time and is shared by all neighbours.
+//
+// Each member's beat goes to at most RelayFanout neighbours per background period, and never back to its sender. That
+// reaches most members within one period and all within a few. This node's own beats and those of dead or departed
+// members are not relayed. The result has at most wire.MaxFrameBeats - 1 beats, which leaves space in the frame for
+// this node's own.
 func (t *Table) RelayTo(neighbour wire.ID, now time.Time) []wire.Beat {
 	now = t.observe(now)
 	s := t.sources[neighbour]
@@ -97,31 +104,31 @@ func (t *Table) RelayTo(neighbour wire.ID, now time.Time) []wire.Beat {
 	for ; len(s.owed) > 0 && len(beats) < wire.MaxFrameBeats-1; s.owed = s.owed[1:] {
 		add(t.members[s.owed[0]])
 	}
-	missed := min(t.urgentSeq-s.hurried, uint64(len(t.urgents)))
+	missed := min(t.urgentSeq-s.urgentSeq, uint64(len(t.urgents)))
 	for _, u := range t.urgents[uint64(len(t.urgents))-missed:] {
-		if u.seq > s.hurried && len(beats) < wire.MaxFrameBeats-1 {
-			s.hurried = u.seq
+		if u.seq > s.urgentSeq && len(beats) < wire.MaxFrameBeats-1 {
+			s.urgentSeq = u.seq
 			add(u.m)
 		}
 	}
 	t.sources[neighbour] = s
-	t.settle()
-	t.earn(now)
+	t.updateUrgentSent()
+	t.refillCredit(now)
 	if t.credit < BeatBytes {
 		t.counters.BeatsRelayed += uint64(len(beats))
 		return beats
 	}
-	for _, m := range t.dueFor(now) {
+	for _, m := range t.relayCandidates(now) {
 		if t.credit < BeatBytes || len(beats) == wire.MaxFrameBeats-1 {
 			break
 		}
 		i := slices.Index(m.targets, neighbour)
-		if i < 0 || !m.waits {
+		if i < 0 || !m.relayQueued {
 			continue
 		}
 		if m.targets = slices.Delete(m.targets, i, i+1); len(m.targets) == 0 {
-			t.relayed(m)
-			t.lie(m, now)
+			t.markRelayed(m)
+			t.startCooldown(m, now)
 		}
 		t.credit -= BeatBytes
 		beats = append(beats, m.beat())
@@ -130,85 +137,86 @@ func (t *Table) RelayTo(neighbour wire.ID, now time.Time) []wire.Beat {
 	return beats
 }
 
-// beat is the newest known; its index is not 0.
+// beat returns the newest known beat of m, whose index must not be 0.
 func (m *member) beat() wire.Beat {
 	return wire.Beat{Anchor: m.digest.BeatAnchor.Name(), Index: m.verifier.index, Preimage: m.verifier.preimage}
 }
 
-// The newest beats of members wait in Table.waiting until they are relayed, and their members rest for a background period then. So
-// it costs nothing that there are members of whom there is nothing new.
+// A member with a new beat waits in Table.relayQueue until the beat is relayed, and then cools down for one background
+// period. Members without a new beat therefore cost nothing.
 
-// rest is a member whose beat was relayed at that time.
-type rest struct {
+// cooldown records when a member's beat was relayed.
+type cooldown struct {
 	m  *member
 	at time.Time
 }
 
-// awaits has the newest beat of m wait to be relayed, at its place by the time at which it came.
-func (t *Table) awaits(m *member, came time.Time) {
-	t.unwait(m)
+// scheduleRelay queues the newest beat of m for relaying, ordered by its arrival time.
+func (t *Table) scheduleRelay(m *member, came time.Time) {
+	t.dequeueRelay(m)
 	m.unrelayed, m.beatAt = true, came
-	t.wait(m)
+	t.enqueueRelay(m)
 }
 
-// relayed notes that there is nothing of m to relay.
-func (t *Table) relayed(m *member) {
-	t.unwait(m)
+// markRelayed records that m has no beat left to relay.
+func (t *Table) markRelayed(m *member) {
+	t.dequeueRelay(m)
 	m.unrelayed, m.targets = false, nil
 }
 
-// wait puts m among the waiting if it belongs there.
-func (t *Table) wait(m *member) {
-	if m.waits || m.rests || !m.unrelayed || m.owner == t.self || m.status != Alive && m.status != Suspect {
+// enqueueRelay adds m to the relay queue if it is eligible.
+func (t *Table) enqueueRelay(m *member) {
+	if m.relayQueued || m.coolingDown || !m.unrelayed || m.owner == t.self || m.status != Alive && m.status != Suspect {
 		return
 	}
-	m.waits = true
-	i, _ := t.placeOf(m)
-	t.waiting = slices.Insert(t.waiting, i, m)
+	m.relayQueued = true
+	i, _ := t.relayPosition(m)
+	t.relayQueue = slices.Insert(t.relayQueue, i, m)
 }
 
-func (t *Table) unwait(m *member) {
-	if m.waits {
-		m.waits = false
-		i, _ := t.placeOf(m)
-		t.waiting = slices.Delete(t.waiting, i, i+1)
+func (t *Table) dequeueRelay(m *member) {
+	if m.relayQueued {
+		m.relayQueued = false
+		i, _ := t.relayPosition(m)
+		t.relayQueue = slices.Delete(t.relayQueue, i, i+1)
 	}
 }
 
-// placeOf finds m among the waiting: those with the newest beats last, and of the same time those of the larger owner first.
-func (t *Table) placeOf(m *member) (int, bool) {
-	return slices.BinarySearchFunc(t.waiting, m, func(x, m *member) int {
+// relayPosition finds m in the relay queue, which is sorted by arrival time, oldest first, and then by descending
+// owner.
+func (t *Table) relayPosition(m *member) (int, bool) {
+	return slices.BinarySearchFunc(t.relayQueue, m, func(x, m *member) int {
 		return cmp.Or(x.beatAt.Compare(m.beatAt), m.owner.Compare(x.owner))
 	})
 }
 
-// lie has m rest.
-func (t *Table) lie(m *member, now time.Time) {
-	m.rests = true
-	t.resting = append(t.resting, rest{m, now})
+// startCooldown suspends the relaying of m's beats for one background period.
+func (t *Table) startCooldown(m *member, now time.Time) {
+	m.coolingDown = true
+	t.cooldowns = append(t.cooldowns, cooldown{m, now})
 }
 
-// wake ends the rest of those who have rested.
-func (t *Table) wake(now time.Time) {
+// endCooldowns ends the cooldowns that have expired.
+func (t *Table) endCooldowns(now time.Time) {
 	n := 0
-	for ; n < len(t.resting) && now.Sub(t.resting[n].at) >= t.period; n++ {
-		m := t.resting[n].m
-		m.rests = false
-		t.wait(m)
+	for ; n < len(t.cooldowns) && now.Sub(t.cooldowns[n].at) >= t.period; n++ {
+		m := t.cooldowns[n].m
+		m.coolingDown = false
+		t.enqueueRelay(m)
 	}
-	t.resting = slices.Delete(t.resting, 0, n)
+	t.cooldowns = slices.Delete(t.cooldowns, 0, n)
 }
 
-// dueFor is what there is to relay, newest first, at least as many as the budget holds now if there are so many. It is
-// looked up anew every relayEvery.
-func (t *Table) dueFor(now time.Time) []*member {
+// relayCandidates returns the members to relay, newest beat first. If enough are queued, it returns at least as many as
+// the budget now allows. The list is recomputed every relayEvery.
+func (t *Table) relayCandidates(now time.Time) []*member {
 	if now.Sub(t.dueAt) < relayEvery {
 		return t.dueList
 	}
-	clear(t.dueList) // who is forgotten would live on in it
+	clear(t.dueList) // do not retain forgotten members
 	t.dueAt, t.dueList = now, t.dueList[:0]
-	t.wake(now)
-	if len(t.waiting) == 0 {
+	t.endCooldowns(now)
+	if len(t.relayQueue) == 0 {
 		return nil
 	}
 	var near []wire.ID
@@ -218,26 +226,26 @@ func (t *Table) dueFor(now time.Time) []*member {
 		}
 	}
 	slices.SortFunc(near, wire.ID.Compare)
-	room := min(max(t.cfg.BeatBudget, int(t.credit))/BeatBytes+32, 4096)
-	for i := len(t.waiting) - 1; i >= 0 && len(t.dueList) < room; i-- {
-		if m := t.waiting[i]; t.aim(m, near) {
+	limit := min(max(t.cfg.BeatBudget, int(t.credit))/BeatBytes+32, 4096)
+	for i := len(t.relayQueue) - 1; i >= 0 && len(t.dueList) < limit; i-- {
+		if m := t.relayQueue[i]; t.pickTargets(m, near) {
 			t.dueList = append(t.dueList, m)
 		}
 	}
 	return t.dueList
 }
 
-// earn fills the relay budget up: to what a second gives; or the time between two own beats, with which the others go, and what
-// was too little for a beat the time before.
-func (t *Table) earn(now time.Time) {
+// refillCredit refills the relay budget. The cap is one second's worth or, if that is more, one beat interval's worth
+// plus a remainder too small for a beat, because relayed beats are sent along with this node's own.
+func (t *Table) refillCredit(now time.Time) {
 	budget := float64(t.cfg.relayBudget(t.living()))
-	most := max(budget, budget*t.cfg.BeatInterval.Seconds()+BeatBytes)
-	t.credit = min(t.credit+budget*now.Sub(t.earned).Seconds(), most)
-	t.earned = now
+	limit := max(budget, budget*t.cfg.BeatInterval.Seconds()+BeatBytes)
+	t.credit = min(t.credit+budget*now.Sub(t.refilledAt).Seconds(), limit)
+	t.refilledAt = now
 }
 
-// aim settles which neighbours get the next beats of m: others each time. It reports whether there are any.
-func (t *Table) aim(m *member, near []wire.ID) bool {
+// pickTargets chooses the neighbours that get m's next beat, varying them each time. It reports whether there are any.
+func (t *Table) pickTargets(m *member, near []wire.ID) bool {
 	m.targets = slices.DeleteFunc(m.targets, func(id wire.ID) bool { return !t.sources[id].neighbour })
 	if len(m.targets) > 0 {
 		return true
@@ -245,7 +253,7 @@ func (t *Table) aim(m *member, near []wire.ID) bool {
 	seed := mix(binary.BigEndian.Uint64(m.owner[:]) ^ binary.BigEndian.Uint64(t.self[:]) ^ uint64(m.verifier.index))
 	for i := range near {
 		id := near[(seed+uint64(i))%uint64(len(near))]
-		if id != m.owner && id != m.bringer && len(m.targets) < RelayFanout {
+		if id != m.owner && id != m.beatSource && len(m.targets) < RelayFanout {
 			m.targets = append(m.targets, id)
 		}
 	}

@@ -12,9 +12,9 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// What there is to relay is what a look at all members would find: beats of the living that no neighbour has got from here, of those of
-// whom none was relayed within a period, the newest first.
-func TestWhatWaitsToBeRelayedIsWhatALookAtAllWouldFind(t *testing.T) {
+// The relay queue matches a scan of all members: the unrelayed beats of live members that had no beat relayed within a
+// period, newest first.
+func TestRelayQueueMatchesAFullScan(t *testing.T) {
 	names := []byte("abcdefghijkl")
 	relayed := 0
 	rapid.Check(t, func(t *rapid.T) {
@@ -66,7 +66,7 @@ func TestWhatWaitsToBeRelayedIsWhatALookAtAllWouldFind(t *testing.T) {
 			})
 			w.table.dueAt = time.Time{}
 			var got []wire.ID
-			for _, m := range w.table.dueFor(w.now) {
+			for _, m := range w.table.relayCandidates(w.now) {
 				got = append(got, m.owner)
 			}
 			require.Equal(t, want, got)
@@ -86,7 +86,8 @@ func TestWhatWaitsToBeRelayedIsWhatALookAtAllWouldFind(t *testing.T) {
 	require.Greater(t, relayed, 100)
 }
 
-// relayedBytes is what a table passes on a second, with its own beats, when it has just got one of each of so many members.
+// relayedBytes returns the bytes per second that a table relays along with its own beats, after receiving one beat of
+// each member.
 func relayedBytes(t *testing.T, members int, change func(*Config)) float64 {
 	w := newWorld(t, change)
 	actors := make([]*actor, members)
@@ -120,7 +121,7 @@ func TestRenewalsAndBeatsShareTheBudget(t *testing.T) {
 	require.InEpsilon(t, 192, relayedBytes(t, 3000, func(*Config) {}), 0.03, "beats keep three quarters")
 }
 
-func TestANodeThatBeatsSeldomSpendsItsBudgetAllTheSame(t *testing.T) {
+func TestRelayBudgetIsUsedAtLongBeatIntervals(t *testing.T) {
 	seldom := func(c *Config) { c.BeatInterval, c.BeatBudget = 3*time.Second, 32 }
 	require.InEpsilon(t, 24, relayedBytes(t, 128, seldom), 0.03)
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// settled is a swarm in which nobody is a newcomer any more and nothing has happened.
+// settled returns a quiet swarm in which every member is past probation.
 func settled(t *testing.T, n, degree int, change ...func(*Config)) *swarm {
 	s := newSwarm(t, n, degree, 12, change...)
 	s.run(5 * time.Second)
@@ -133,7 +133,7 @@ func TestOldBeatsBringNobodyBack(t *testing.T) {
 	require.Empty(t, s.seen)
 }
 
-// The leaves are seen by the hub only, which dies with them: those who are to look after them find them out.
+// Only the hub monitors the leaves directly, and it dies with them. Their designated monitors detect the failures.
 func TestAHubThatDiesWithItsLeavesIsFoundDead(t *testing.T) {
 	s := newSwarm(t, 20, 0, 12)
 	for _, n := range s.nodes {
@@ -234,7 +234,7 @@ func TestAPartitionHeals(t *testing.T) {
 	require.Zero(t, s.suspicions())
 }
 
-func TestNewIdentitiesOfOneAttackerDoNotKillWhoCanBeReached(t *testing.T) {
+func TestSybilsCannotKillAReachableMember(t *testing.T) {
 	s := newSwarm(t, 20, 5, 12)
 	newcomers := []int{15, 16, 17, 18, 19}
 	for _, i := range newcomers {
@@ -276,7 +276,7 @@ func TestLossDelaysAndKillsNobody(t *testing.T) {
 	s.only(0)
 }
 
-// What all nodes together relay stays within everybody's budget, and yet everybody hears of everybody.
+// Every node stays within its relay budget, and still receives beats of every member.
 func TestTheRelayBudgetIsPerNodeAndReachesAll(t *testing.T) {
 	s := newSwarm(t, 64, 8, 12)
 	s.run(40 * time.Second)
@@ -289,7 +289,7 @@ func TestTheRelayBudgetIsPerNodeAndReachesAll(t *testing.T) {
 	for _, n := range s.nodes {
 		for _, m := range n.table.order {
 			if m.arrivals == nil && m.owner != n.id {
-				silence += s.now.Sub(m.quiet)
+				silence += s.now.Sub(m.silentSince)
 				far++
 			}
 		}
@@ -300,15 +300,15 @@ func TestTheRelayBudgetIsPerNodeAndReachesAll(t *testing.T) {
 	require.Zero(t, s.suspicions())
 }
 
-// A member whose accusers are gone is accused by those who come next, so that who joins later finds it dead too.
-func TestWhoJoinsLaterFindsTheSameDead(t *testing.T) {
+// When a member's accusers are gone the next monitors accuse it, so that a node that joins later also finds it dead.
+func TestALateJoinerFindsTheSameDeadMembers(t *testing.T) {
 	s := settled(t, 14, 8)
 	s.kill(13, false)
 	s.kill(0, false)
 	s.run(10 * time.Second)
 	var accusers []int
 	for i := 1; i < 13; i++ {
-		if len(s.nodes[i].table.mine) > 0 && len(accusers) < 4 {
+		if len(s.nodes[i].table.accused) > 0 && len(accusers) < 4 {
 			accusers = append(accusers, i)
 			s.kill(i, false)
 		}

@@ -1,3 +1,5 @@
+// This file holds Tick and the timer heap that determines which members it checks.
+
 package liveness
 
 import (
@@ -7,52 +9,53 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// agenda is when the members are to be looked at: a binary heap, the next one first. So a Tick costs what is due, however many
-// members there are. A member stands in it at the latest when something can change about it by time alone; what only puts that off,
-// as a beat does, need not be noted.
-type agenda []*member
+// timerHeap is a binary min-heap of members, ordered by the time of their next check. The cost of a Tick thus depends
+// on the members that are due, not on the size of the table. A member is scheduled no later than the first moment at
+// which the passing of time can affect it. Events that only postpone that moment, such as a beat, need not update the
+// heap.
+type timerHeap []*member
 
-// put has m looked at when at has come, instead of when it was noted before.
-func (a *agenda) put(m *member, at time.Time) {
-	if m.place == 0 {
+// put schedules the check of m for at, replacing any previous time.
+func (a *timerHeap) put(m *member, at time.Time) {
+	if m.heapIndex == 0 {
 		*a = append(*a, m)
-		m.place = len(*a)
+		m.heapIndex = len(*a)
 	}
 	m.next = at
-	a.up(m.place - 1)
-	a.down(m.place - 1)
+	a.up(m.heapIndex - 1)
+	a.down(m.heapIndex - 1)
 }
 
-// hurry has m looked at when at has come at the latest.
-func (a *agenda) hurry(m *member, at time.Time) {
+// advance moves the check of m to at if that is earlier.
+func (a *timerHeap) advance(m *member, at time.Time) {
 	if at.Before(m.next) {
 		a.put(m, at)
 	}
 }
 
-// remove takes m out, if it is there.
-func (a *agenda) remove(m *member) {
-	i, last := m.place-1, len(*a)-1
+// remove removes m if it is in the heap.
+func (a *timerHeap) remove(m *member) {
+	i, last := m.heapIndex-1, len(*a)-1
 	if i < 0 {
 		return
 	}
 	a.swap(i, last)
 	*a = slices.Delete(*a, last, last+1)
-	m.place = 0
+	m.heapIndex = 0
 	if i < last {
 		a.up(i)
 		a.down(i)
 	}
 }
 
-func (a agenda) up(i int) {
+func (a timerHeap) up(i int) {
 	for i > 0 && a[i].next.Before(a[(i-1)/2].next) {
 		a.swap(i, (i-1)/2)
 		i = (i - 1) / 2
 	}
 }
 
-func (a agenda) down(i int) {
+func (a timerHeap) down(i int) {
 	for {
 		least := i
 		for child := 2*i + 1; child <= 2*i+2 && child < len(a); child++ {
@@ -68,114 +71,116 @@ func (a agenda) down(i int) {
 	}
 }
 
-func (a agenda) swap(i, j int) {
+func (a timerHeap) swap(i, j int) {
 	a[i], a[j] = a[j], a[i]
-	a[i].place, a[j].place = i+1, j+1
+	a[i].heapIndex, a[j].heapIndex = i+1, j+1
 }
 
-// due appends to list those whose time has come. They stay in the agenda.
-func (a agenda) due(list []*member, now time.Time) []*member {
+// due appends the members that are due to list, without removing them from the heap.
+func (a timerHeap) due(list []*member, now time.Time) []*member {
 	return a.dueBelow(list, 0, now)
 }
 
-func (a agenda) dueBelow(list []*member, i int, now time.Time) []*member {
+func (a timerHeap) dueBelow(list []*member, i int, now time.Time) []*member {
 	if i >= len(a) || now.Before(a[i].next) {
-		return list // and so are all below
+		return list // nothing in this subtree is due
 	}
 	list = a.dueBelow(append(list, a[i]), 2*i+1, now)
 	return a.dueBelow(list, 2*i+2, now)
 }
 
-// Tick judges by their silence, and by what is held against them, the members about whom time can have changed something. The
-// transitions are in order of owner, but for those of beats that had to wait, which come first. What else may have come up by it: see
-// Suspects, Probes and MustSign.
+// Tick re-evaluates the silence of, and the accusations against, every member that the passing of time may have
+// affected. Transitions caused by pending beats come first; the others are sorted by owner. Call Suspects, Probes and
+// MustSign afterwards to collect any resulting work.
 func (t *Table) Tick(now time.Time) []Transition {
 	now = t.observe(now)
 	t.health.tick(now)
-	if t.anew {
-		t.anew = false
+	if t.timersStale {
+		t.timersStale = false
 		for _, m := range t.order {
-			m.next = t.settledUntil(m)
+			m.next = t.stableUntil(m)
 		}
-		for i := len(t.agenda)/2 - 1; i >= 0; i-- {
-			t.agenda.down(i)
+		for i := len(t.timers)/2 - 1; i >= 0; i-- {
+			t.timers.down(i)
 		}
 	}
 	var all []Transition
-	if len(t.unplaced) > 0 {
-		all = t.place(t.doubted, now)
+	if len(t.pending) > 0 {
+		all = t.retryPending(t.anchorSuspected, now)
 	}
-	t.looked = t.agenda.due(t.looked[:0], now)
-	slices.SortFunc(t.looked, func(x, y *member) int { return x.owner.Compare(y.owner) })
-	for _, m := range t.looked {
-		all = append(all, t.look(m, now)...)
+	t.checkBuf = t.timers.due(t.checkBuf[:0], now)
+	slices.SortFunc(t.checkBuf, func(x, y *member) int { return x.owner.Compare(y.owner) })
+	for _, m := range t.checkBuf {
+		all = append(all, t.check(m, now)...)
 	}
-	clear(t.looked) // who is forgotten would live on in it
+	clear(t.checkBuf) // do not retain forgotten members
 	return all
 }
 
-// look judges m if its time has come, and notes when to look again.
-func (t *Table) look(m *member, now time.Time) (all []Transition) {
-	if at := t.settledUntil(m); now.Before(at) {
-		t.agenda.put(m, at)
+// check evaluates m if it is due, and schedules its next check.
+func (t *Table) check(m *member, now time.Time) (all []Transition) {
+	if at := t.stableUntil(m); now.Before(at) {
+		t.timers.put(m, at)
 		return nil
 	}
-	if m.docket != nil || m.status == Suspect {
-		t.learn(m, now)
-		t.acquit(m)
+	if m.suspicion != nil || m.status == Suspect {
+		t.learnBeats(m, now)
+		t.pruneRefuted(m)
 		all = t.judge(m, now)
 	}
-	all = append(all, t.consider(m, now)...)
+	all = append(all, t.maybeAccuse(m, now)...)
 	if m.status == Dead || m.idle() {
-		m.seldom = now.Add(seldom)
+		m.idleUntil = now.Add(idleCheckInterval)
 	}
-	if at := t.settledUntil(m); now.Before(at) { // else it stays due
-		t.agenda.put(m, at)
+	if at := t.stableUntil(m); now.Before(at) { // otherwise it stays due
+		t.timers.put(m, at)
 	}
 	return all
 }
 
-// settledUntil is before when nothing can change about m unless something is told; the past: any moment.
-func (t *Table) settledUntil(m *member) time.Time {
+// stableUntil returns the time before which only new input can affect m. A time in the past means that m may change at
+// any moment.
+func (t *Table) stableUntil(m *member) time.Time {
 	switch {
 	case m.status == Left || m.owner == t.self:
 		return t.last.Add(MissedBeats * wire.MaxBeatInterval)
 	case m.status == Dead:
-		return m.seldom
-	case m.status != Alive || m.docket != nil || m.probe != nil || m.grounds != none:
+		return m.idleUntil
+	case m.status != Alive || m.suspicion != nil || m.probe != nil || m.redialCause != none:
 		return time.Time{}
 	}
 	intervals := time.Duration(MissedBeats)
 	if m.arrivals != nil {
-		intervals-- // time to ask: see almost
+		intervals-- // the probe starts one interval early: see nearlyOverdue
 	}
-	at := m.quiet.Add(intervals * t.interval(m))
-	if at.Before(m.hold) {
-		at = m.hold
+	at := m.silentSince.Add(intervals * t.interval(m))
+	if at.Before(m.reprieveUntil) {
+		at = m.reprieveUntil
 	}
-	if m.idle() && at.Before(m.seldom) {
-		return m.seldom
+	if m.idle() && at.Before(m.idleUntil) {
+		return m.idleUntil
 	}
 	return at
 }
 
-// idle says whether m, when it is silent, is one whom others look after.
+// idle reports whether m is alive, indirectly monitored and neither accused nor probed. Its silence is normally left to
+// other monitors.
 func (m *member) idle() bool {
-	return m.status == Alive && m.arrivals == nil && m.docket == nil && m.probe == nil && m.grounds == none
+	return m.status == Alive && m.arrivals == nil && m.suspicion == nil && m.probe == nil && m.redialCause == none
 }
 
-// Due returns the time before which neither Tick nor Suspects has anything new, unless the table is told something. It may be
+// Due returns the earliest time at which Tick or Suspects can have a new result without further input. It may be in the
 // past.
 func (t *Table) Due() time.Time {
-	if t.anew || len(t.agenda) == 0 {
+	if t.timersStale || len(t.timers) == 0 {
 		return time.Time{}
 	}
-	for m := t.agenda[0]; m.next.Before(t.settledUntil(m)); m = t.agenda[0] {
-		t.agenda.put(m, t.settledUntil(m)) // beats have put it off
+	for m := t.timers[0]; m.next.Before(t.stableUntil(m)); m = t.timers[0] {
+		t.timers.put(m, t.stableUntil(m)) // beats have postponed it
 	}
-	at := t.agenda[0].next
-	if !t.listOld && !t.sayBy.IsZero() && t.sayBy.Before(at) {
-		return t.sayBy
+	at := t.timers[0].next
+	if !t.listDirty && !t.publishBy.IsZero() && t.publishBy.Before(at) {
+		return t.publishBy
 	}
 	return at
 }

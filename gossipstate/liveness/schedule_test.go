@@ -13,8 +13,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// A table whose agenda says whom to look at comes to the same as one that looks at every member with every Tick.
-func TestTheAgendaForgetsNobody(t *testing.T) {
+// A table that uses the timer heap reaches the same results as one that checks every member on every Tick.
+func TestTimerHeapMatchesAFullScan(t *testing.T) {
 	names := []byte("abcdef")
 	changes := 0
 	rapid.Check(t, func(t *rapid.T) {
@@ -36,7 +36,7 @@ func TestTheAgendaForgetsNobody(t *testing.T) {
 		}
 		tick := func(w *world, all bool) {
 			for range 2 { // the second one sees what the first has changed for others
-				w.table.anew = w.table.anew || all
+				w.table.timersStale = w.table.timersStale || all
 				w.seen = append(w.seen, w.table.Tick(w.now)...)
 			}
 		}
@@ -62,7 +62,7 @@ func TestTheAgendaForgetsNobody(t *testing.T) {
 				refused, ahead := rapid.Bool().Draw(t, "refused"), wire.Version(rapid.IntRange(0, 1).Draw(t, "of a digest under way"))
 				do = func(w *world) {
 					if w.table.members[who.id()] != nil && w.table.members[by.id()] != nil {
-						a := w.said(who, refused)
+						a := w.accusation(who, refused)
 						if ahead > 0 {
 							a.Last, a.Preimage = Proof{a.Last.Generation, a.Last.Version + ahead, 0}, [16]byte{}
 						}

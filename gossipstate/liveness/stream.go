@@ -1,3 +1,5 @@
+// This file holds the state of a beat stream with one neighbour, and the timing for dropping excess neighbours.
+
 package liveness
 
 import (
@@ -8,45 +10,47 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// maxUnknown bounds the anchors asked for in one frame.
+// maxUnknown bounds the number of unknown anchors requested in one frame.
 const maxUnknown = 16
 
-// Stream is this node's end of a beat stream with one neighbour: what the next frame says. Who owns it sends and reads the frames,
-// and gives the Table what came. The zero Stream is one on which nothing was said yet. It is not safe for concurrent use.
+// Stream is this node's end of a beat stream with one neighbour. It determines the content of the next frame. The
+// caller sends and receives the frames, and passes what it receives to the Table. The zero Stream is a new stream on
+// which nothing has been sent. A Stream is not safe for concurrent use.
 type Stream struct {
-	sent    wire.Anchor // of the last digest that went out on it
-	said    uint32      // newest own beat that did, under sent
-	unknown []uint32    // anchors to ask for
-	probes  []wire.BeatProbe
-	answers []wire.BeatAnswer
-	replies []wire.Beat // answers that are beats
+	sent     wire.Anchor // anchor of the last digest sent
+	sentBeat uint32      // index of the newest own beat sent under that anchor
+	unknown  []uint32    // anchor names to request
+	probes   []wire.BeatProbe
+	answers  []wire.BeatAnswer
+	replies  []wire.Beat // beats that answer probes
 
-	ours, theirs []uint64  // the last fingerprints that went out, and that came
-	theirTopics  int       // how many its hello named
-	theirAnchor  uint32    // name of the anchor that the neighbour announced last
-	differs      time.Time // since when the fingerprints of the two sides are not the same; zero: they are
+	ours, theirs []uint64  // the last fingerprints sent and received
+	theirTopics  int       // number of topics in the neighbour's hello
+	theirAnchor  uint32    // name of the neighbour's last announced anchor
+	differs      time.Time // since when the fingerprints of the two sides have differed; zero if they match
 }
 
-// Own is what a node says of itself on all its beat streams.
+// Own is what a node sends about itself on all of its beat streams.
 type Own struct {
 	Chain  *Chain
-	Beat   uint32            // the newest that is due; 0: none
-	Digest wire.SignedDigest // the one that carries the anchor of Chain
+	Beat   uint32            // index of the newest beat that is due, or 0
+	Digest wire.SignedDigest // the digest that carries the anchor of Chain
 }
 
-// Frame is the next frame to the neighbour: the newest own beat, if that has not gone out, with the digest before the first one
-// under its anchor; what t has to relay; and what was asked and answered since the last frame. The fingerprints go with hello,
-// which is nil but in the first frame, and with the own beat when they have changed; the Stream keeps them.
+// Frame returns the next frame for the neighbour. It contains this node's newest beat, unless that has been sent; the
+// digest, before the first beat under a new anchor; the beats that t has to relay; and the requests and answers queued
+// since the last frame. hello must be nil except for the first frame. The fingerprints are sent with hello, and with
+// this node's beat whenever they have changed. The Stream retains the slice.
 func (s *Stream) Frame(t *Table, neighbour wire.ID, own *Own, hello *wire.BeatHello, fingerprints []uint64, now time.Time) *wire.BeatFrame {
 	f := &wire.BeatFrame{Hello: hello, Unknown: s.unknown, Probes: s.probes, Answers: s.answers}
 	s.unknown, s.probes, s.answers = nil, nil, nil
 	if anchor := own.Chain.Anchor(); s.sent != anchor {
-		f.Digest, s.sent, s.said = &own.Digest, anchor, 0
+		f.Digest, s.sent, s.sentBeat = &own.Digest, anchor, 0
 	}
-	beats := own.Beat > s.said
+	beats := own.Beat > s.sentBeat
 	if beats {
 		f.Beats = append(f.Beats, own.Chain.Beat(own.Beat))
-		s.said = own.Beat
+		s.sentBeat = own.Beat
 	}
 	if hello != nil || beats && !slices.Equal(fingerprints, s.ours) {
 		f.Fingerprints, s.ours = fingerprints, fingerprints
@@ -54,23 +58,25 @@ func (s *Stream) Frame(t *Table, neighbour wire.ID, own *Own, hello *wire.BeatHe
 	others := t.RelayTo(neighbour, now)
 	replies := min(len(s.replies), wire.MaxFrameBeats-len(f.Beats)-len(others))
 	others, s.replies = append(others, s.replies[:replies]...), s.replies[replies:]
-	// Anybody can make a chain of the same name as this node's. A neighbour that does not know it would take this node for a forger.
-	namesake := func(b wire.Beat) bool { return b.Anchor == s.sent.Name() }
-	f.Beats = append(f.Beats, slices.DeleteFunc(others, namesake)...)
+	// Anyone can create a chain with the same anchor name as this node's. A neighbour that does not know that chain
+	// would conclude that this node forges beats.
+	hasOwnName := func(b wire.Beat) bool { return b.Anchor == s.sent.Name() }
+	f.Beats = append(f.Beats, slices.DeleteFunc(others, hasOwnName)...)
 	return f
 }
 
-// Waits says whether there is something to say that should not wait for the next own beat.
+// Waits reports whether probes or answers are queued, which should not wait for this node's next beat.
 func (s *Stream) Waits() bool { return len(s.probes)+len(s.answers)+len(s.replies) > 0 }
 
-// Lacks notes that the neighbour relays beats under an anchor that is not known here: the next frame asks for the digest.
+// Lacks records that the neighbour relayed a beat under an unknown anchor. The next frame requests the digest.
 func (s *Stream) Lacks(anchor uint32) {
 	if len(s.unknown) < maxUnknown {
 		s.unknown = append(s.unknown, anchor)
 	}
 }
 
-// Lacking takes the anchors that the neighbour asks for. If own is one, the digest goes out again with the next frame.
+// Lacking handles the neighbour's requests for unknown anchors. If they include the anchor of own, the next frame
+// repeats the digest.
 func (s *Stream) Lacking(anchors []uint32, own *Chain) {
 	for _, name := range anchors {
 		if name == own.Anchor().Name() {
@@ -79,11 +85,12 @@ func (s *Stream) Lacking(anchors []uint32, own *Chain) {
 	}
 }
 
-// Announced takes the anchor of the digest in a frame of the neighbour: its own beats are known by it.
+// Announced records the anchor of the digest that the neighbour sent, which identifies the neighbour's own beats.
 func (s *Stream) Announced(anchor wire.Anchor) { s.theirAnchor = anchor.Name() }
 
-// Fingerprints are those that the neighbour had when it sent f: an own beat without any says that the last ones stand. Nil for a frame
-// between beats, which says nothing of them. Another count than that of the topics in its hello is none.
+// Fingerprints returns the neighbour's fingerprints at the time that it sent f. A frame with the neighbour's own beat
+// and no fingerprints means that the previous ones still apply. For a frame between beats the result is nil.
+// Fingerprints whose number differs from the number of topics in the hello are treated as absent.
 func (s *Stream) Fingerprints(f *wire.BeatFrame) []uint64 {
 	if f.Hello != nil {
 		s.theirTopics = len(f.Hello.Topics)
@@ -97,8 +104,9 @@ func (s *Stream) Fingerprints(f *wire.BeatFrame) []uint64 {
 	return s.theirs
 }
 
-// Compared takes whether the fingerprints that came are this node's. It reports that they have differed for longer than a rumor
-// takes, which is more than half of interval, the one between the neighbour's beats: the two should sync.
+// Compared records whether the received fingerprints match this node's. It reports whether the two nodes should sync,
+// which is the case once the fingerprints have differed for longer than a rumor takes: more than half of interval, the
+// neighbour's beat interval.
 func (s *Stream) Compared(agrees bool, interval time.Duration, now time.Time) (sync bool) {
 	if agrees {
 		s.differs = time.Time{}
@@ -108,7 +116,7 @@ func (s *Stream) Compared(agrees bool, interval time.Duration, now time.Time) (s
 	return !agrees && now.Sub(s.differs) > interval/2
 }
 
-// Ask has the next frame ask the neighbour p. False when it asks enough already.
+// Ask queues the probe p for the next frame. It returns false if the frame has no space for more probes.
 func (s *Stream) Ask(p wire.BeatProbe) bool {
 	if len(s.probes) >= wire.MaxFrameProbes {
 		return false
@@ -117,30 +125,32 @@ func (s *Stream) Ask(p wire.BeatProbe) bool {
 	return true
 }
 
-// AnswerBeat answers a probe of the neighbour by b, if that is newer than what it knows. Known is false when it is not: then the
-// member has to be looked after, and Answer says what came of it. Room is false when too many answers wait: this one is dropped.
-func (s *Stream) AnswerBeat(p *wire.BeatProbe, b *wire.Beat) (known, room bool) {
+// AnswerBeat answers the neighbour's probe p with b, if b is newer than the beat that the neighbour knows. Otherwise
+// known is false, and the caller must dial the member and pass the result to Answer. ok is false if the answer was
+// dropped because too many are queued.
+func (s *Stream) AnswerBeat(p *wire.BeatProbe, b *wire.Beat) (known, ok bool) {
 	if b == nil || b.Anchor != p.Anchor || b.Index <= p.Index {
 		return false, true
 	}
-	if room = s.room(); room {
+	if ok = s.canAnswer(); ok {
 		s.replies = append(s.replies, *b)
 	}
-	return true, room
+	return true, ok
 }
 
-// Answer answers a probe of the neighbour about owner: whether it was reached. False when too many answers wait: it is dropped.
+// Answer queues the answer to the neighbour's probe of owner. It returns false if the answer was dropped because too
+// many are queued.
 func (s *Stream) Answer(owner wire.ID, reached bool) bool {
-	room := s.room()
-	if room {
+	queued := s.canAnswer()
+	if queued {
 		s.answers = append(s.answers, wire.BeatAnswer{Owner: owner, Reached: reached})
 	}
-	return room
+	return queued
 }
 
-func (s *Stream) room() bool { return len(s.answers)+len(s.replies) < wire.MaxFrameProbes }
+func (s *Stream) canAnswer() bool { return len(s.answers)+len(s.replies) < wire.MaxFrameProbes }
 
-// Answers takes a neighbour's answers to the probes that Probes had it asked; others are ignored.
+// Answers records a neighbour's answers to the probes that Probes returned. Unrequested answers are ignored.
 func (t *Table) Answers(neighbour wire.ID, answers []wire.BeatAnswer, now time.Time) (all []Transition) {
 	for i := range answers {
 		answer := Unreachable
@@ -152,35 +162,38 @@ func (t *Table) Answers(neighbour wire.ID, answers []wire.BeatAnswer, now time.T
 	return all
 }
 
-// Each pause is drawn from itself to twice that.
+// Each delay is multiplied by a random factor between 1 and 2.
 const (
-	// SparePause is how long a node keeps several neighbours more than it wants.
+	// SparePause is the delay before a node with several excess neighbours drops one.
 	SparePause = 3 * time.Second
-	// LastSparePause is how long it keeps a single one. Who is given up may have to find another, so a surplus wanders until it
-	// meets a second one, and each step costs what a neighbour does in some seconds. Where the wishes of all add up to an odd
-	// number, one may wander for ever.
+	// LastSparePause is the delay before a node drops its only excess neighbour. The dropped peer may have to find a
+	// replacement, so the excess moves through the network until it meets another, and each move costs as much as
+	// several seconds of a neighbour's traffic. If the neighbour targets of all nodes add up to an odd number, one
+	// excess may move forever.
 	LastSparePause = 15 * time.Second
 )
 
-// A guest is a neighbour that asked to be one. A node keeps its oldest guests, as many as it wants neighbours, so that who comes later
-// cannot displace them. It may give up the others.
+// An inbound neighbour is one that opened the beat stream. A node keeps its oldest inbound neighbours, up to its
+// neighbour target, so that later peers cannot displace them. It may drop the others.
 const (
-	// GuestStay is how long a guest is kept at least: by then it knows others to ask (guess).
+	// GuestStay is the minimum time for which an inbound neighbour is kept. By then it knows other peers to try
+	// (guess).
 	GuestStay = time.Minute
-	// GuestReturn is how long the place of a guest that was given up is held. It asks others first; if it comes back for that place
-	// it has nobody else, and stays.
+	// GuestReturn is how long the slot of a dropped inbound neighbour stays reserved. The peer tries others first, so
+	// if it returns for the slot it has no alternative, and is kept.
 	GuestReturn = 10 * time.Second
 )
 
-// Surplus says when a node gives up one of the neighbours that it can spare. Whoever joins finds all that it wants: without this
-// those that were there before would have twice as many, and then no room for who comes last. The zero value is ready; not safe for
-// concurrent use.
+// Surplus is the excess-neighbour timer: it decides when a node drops a neighbour that it does not need. Every joining
+// node opens as many beat streams as it wants. Without dropping, the older nodes would end up with twice their target
+// and have no capacity for the last nodes to join. The zero value is ready to use. A Surplus is not safe for concurrent
+// use.
 type Surplus struct {
-	since   time.Time // zero: there is none
-	stretch float64   // of the pause, 1 to 2
+	since   time.Time // when the excess began; zero if there is none
+	stretch float64   // random factor of the delay, 1 to 2
 }
 
-// Due takes how many neighbours the node has above those that it wants, and says whether one is to go now.
+// Due reports whether to drop a neighbour now. spare is the number of neighbours above the target.
 func (s *Surplus) Due(spare int, now time.Time, rng *rand.Rand) bool {
 	pause := SparePause
 	if spare == 1 {

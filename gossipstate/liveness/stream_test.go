@@ -10,14 +10,14 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// talk is a beat stream of 'm' with 'n', and what 'm' says of itself.
+// talk returns a beat stream from 'm' to 'n', and what 'm' sends about itself.
 func talk(t *testing.T) (*Table, *Stream, *Own) {
 	table, err := New(DefaultConfig(), id('m'), epoch)
 	require.NoError(t, err)
 	return table, &Stream{}, &Own{Chain: NewChain(id('m'), 1, [16]byte{1}, 100), Beat: 1, Digest: wire.SignedDigest{Digest: []byte("first")}}
 }
 
-func TestAFrameSaysWhatIsNewAndNothingTwice(t *testing.T) {
+func TestAFrameCarriesOnlyNewData(t *testing.T) {
 	table, s, own := talk(t)
 	fingerprints := []uint64{7}
 	first := s.Frame(table, id('n'), own, &wire.BeatHello{}, fingerprints, epoch)
@@ -43,7 +43,7 @@ func TestAFrameSaysWhatIsNewAndNothingTwice(t *testing.T) {
 	require.Len(t, next.Beats, 1)
 }
 
-func TestBeatsOfANamesakeAreNotPassedOn(t *testing.T) {
+func TestBeatsWithTheOwnAnchorNameAreNotRelayed(t *testing.T) {
 	table, s, own := talk(t)
 	namesake, other := wire.Beat{Anchor: own.Chain.Anchor().Name(), Index: 9}, wire.Beat{Anchor: 1, Index: 9}
 	for _, b := range []wire.Beat{namesake, other} {
@@ -52,7 +52,7 @@ func TestBeatsOfANamesakeAreNotPassedOn(t *testing.T) {
 	require.Equal(t, []wire.Beat{own.Chain.Beat(1), other}, s.Frame(table, id('n'), own, nil, nil, epoch).Beats)
 }
 
-func TestFingerprintsGoOutOnceAndStandWithEveryBeat(t *testing.T) {
+func TestFingerprintsAreSentOnlyWhenChanged(t *testing.T) {
 	table, s, own := talk(t)
 	var neighbour Stream
 	require.Nil(t, neighbour.Fingerprints(&wire.BeatFrame{Hello: &wire.BeatHello{Topics: []string{"members", "main"}}}))
@@ -104,7 +104,7 @@ func TestAProbeIsAnsweredByANewerBeatOrByADial(t *testing.T) {
 	require.False(t, s.Waits())
 }
 
-// Whoever asks much is not answered more than a frame holds.
+// A neighbour that sends many probes gets no more answers than fit in a frame.
 func TestAStreamHoldsNoMoreThanAFrame(t *testing.T) {
 	table, s, own := talk(t)
 	b := NewChain(id('x'), 1, [16]byte{3}, 100).Beat(5)
@@ -134,7 +134,7 @@ func TestNeighboursSyncWhenTheyHaveDifferedForHalfABeat(t *testing.T) {
 	require.False(t, s.Compared(false, interval, epoch.Add(3*interval)), "a difference anew")
 }
 
-func TestTheLastSpareNeighbourIsKeptLongest(t *testing.T) {
+func TestTheLastExcessNeighbourIsKeptLongest(t *testing.T) {
 	var s Surplus
 	now, rng := time.Unix(1, 0), rand.New(rand.NewPCG(1, 2))
 	after := func(d time.Duration, spare int) bool {

@@ -1,3 +1,6 @@
+// This file holds the bookkeeping of accusations: recording them, checking them against proofs of life, and penalizing
+// accusers that are often wrong.
+
 package liveness
 
 import (
@@ -8,32 +11,33 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// docket is all that is held against one owner and may still count: what was refuted, or names a beat that is none, is struck
-// out.
-type docket struct {
-	charges []charge // in order of accuser
+// suspicion holds the accusations against one owner that may still count. Accusations that are refuted or cite a forged
+// beat are removed.
+type suspicion struct {
+	entries []accusationEntry // sorted by accuser
 }
 
-// charge is one accusation with its accuser.
-type charge struct {
+// accusationEntry is an accusation together with its accuser.
+type accusationEntry struct {
 	by *member
 	Accusation
-	false bool      // its preimage is none: it never counts
-	sayBy time.Time // of this node's own: when it has to be published; the past: at once
+	forged    bool      // its preimage is invalid, so it never counts
+	publishBy time.Time // for this node's own: the deadline for publishing it; in the past means now
 }
 
-func (d *docket) find(by wire.ID) (int, bool) {
-	return slices.BinarySearchFunc(d.charges, by, func(c charge, id wire.ID) int { return c.by.owner.Compare(id) })
+func (d *suspicion) find(by wire.ID) (int, bool) {
+	return slices.BinarySearchFunc(d.entries, by, func(c accusationEntry, id wire.ID) int { return c.by.owner.Compare(id) })
 }
 
-// Accuses takes the list of an accuser under SuspectsKey when it has changed: nil when the key is gone, or with it the copy
-// of the accuser. The list of this node itself too, once it is in its state: see Suspects. Its digest comes before, by
-// Digest: from who is no member nothing is taken. A list is at most MaxAccusations long; the rest is cut off.
+// Accuses records an accuser's list under SuspectsKey. Call it whenever the list changes, and with nil when the key or
+// the accuser's whole state is removed. Call it for this node's own list too, once that is in the state: see Suspects.
+// The accuser's digest must be passed to Digest first, because lists of non-members are ignored. Entries beyond
+// MaxAccusations are ignored.
 func (t *Table) Accuses(accuser wire.ID, list []Accusation, now time.Time) []Transition {
 	now = t.observe(now)
 	list = list[:min(len(list), MaxAccusations)]
 	if accuser == t.self {
-		t.published, t.listOld, t.sayBy = slices.Clone(list), true, time.Time{}
+		t.published, t.listDirty, t.publishBy = slices.Clone(list), true, time.Time{}
 		return nil
 	}
 	by := t.members[accuser]
@@ -42,10 +46,10 @@ func (t *Table) Accuses(accuser wire.ID, list []Accusation, now time.Time) []Tra
 		return nil
 	}
 	var touched []wire.ID
-	for i := range by.accuses { // what is withdrawn
+	for i := range by.accuses { // remove the withdrawn accusations
 		owner := by.accuses[i].Owner
 		if !slices.ContainsFunc(list, func(a Accusation) bool { return a.Owner == owner }) {
-			t.drop(owner, by)
+			t.removeAccusation(owner, by)
 			touched = append(touched, owner)
 		}
 	}
@@ -53,7 +57,7 @@ func (t *Table) Accuses(accuser wire.ID, list []Accusation, now time.Time) []Tra
 		if list[i].Owner == accuser || slices.Contains(by.accuses, list[i]) {
 			continue
 		}
-		t.charge(by, list[i], now)
+		t.addAccusation(by, list[i], now)
 		touched = append(touched, list[i].Owner)
 	}
 	by.accuses = slices.Clone(list)
@@ -67,139 +71,141 @@ func (t *Table) Accuses(accuser wire.ID, list []Accusation, now time.Time) []Tra
 	return all
 }
 
-// charge notes that by accuses.
-func (t *Table) charge(by *member, a Accusation, now time.Time) {
+// addAccusation records and evaluates the accusation a made by the member by.
+func (t *Table) addAccusation(by *member, a Accusation, now time.Time) {
 	t.counters.Accusations++
-	d := t.file(by, a)
+	d := t.insertAccusation(by, a)
 	m := t.members[a.Owner]
 	if m == nil {
 		return
 	}
-	t.agenda.hurry(m, now)
+	t.timers.advance(m, now)
 	if a.Early && by.owner != t.self {
-		t.alarmed(m)
+		t.adaptJitter(m)
 	}
-	t.learn(m, now)
+	t.learnBeats(m, now)
 	i, found := d.find(by.owner)
-	if !found { // this node may have withdrawn its own charge on the way: other indices hold then
+	if !found { // learnBeats may have withdrawn this node's own accusation, which shifts the indices
 		return
 	}
-	if c := &d.charges[i]; !c.false && t.exceeds(m, c) {
+	if c := &d.entries[i]; !c.forged && t.isRefuted(m, c) {
 		t.strike(c, m, now)
-		t.hurry(m)
+		t.relayNow(m)
 	}
-	t.acquit(m)
+	t.pruneRefuted(m)
 }
 
-// file puts an accusation into the docket of the accused, which it returns.
-func (t *Table) file(by *member, a Accusation) *docket {
-	d := t.dockets[a.Owner]
+// insertAccusation stores a in the suspicion of the accused, and returns that suspicion.
+func (t *Table) insertAccusation(by *member, a Accusation) *suspicion {
+	d := t.suspicions[a.Owner]
 	if d == nil {
-		d = &docket{}
-		t.dockets[a.Owner] = d
+		d = &suspicion{}
+		t.suspicions[a.Owner] = d
 		if m := t.members[a.Owner]; m != nil {
-			m.docket = d
+			m.suspicion = d
 		}
 	}
 	i, found := d.find(by.owner)
 	if !found {
-		d.charges = slices.Insert(d.charges, i, charge{})
+		d.entries = slices.Insert(d.entries, i, accusationEntry{})
 	}
-	d.charges[i] = charge{by: by, Accusation: a}
+	d.entries[i] = accusationEntry{by: by, Accusation: a}
 	return d
 }
 
-// refile puts all that is said of owner, who was forgotten, into its docket again: nothing is known that refutes it any more.
-func (t *Table) refile(owner wire.ID) {
+// restoreAccusations reinserts all published accusations against a forgotten owner, because the proofs that refuted
+// them are gone.
+func (t *Table) restoreAccusations(owner wire.ID) {
 	for _, by := range t.order {
 		if i := slices.IndexFunc(by.accuses, func(a Accusation) bool { return a.Owner == owner }); i >= 0 {
-			t.file(by, by.accuses[i])
+			t.insertAccusation(by, by.accuses[i])
 		}
 	}
 }
 
-// acquit strikes out what no longer counts against m, whatever comes: proofs of life only grow.
-func (t *Table) acquit(m *member) {
-	if m.docket == nil {
+// pruneRefuted removes the forged and refuted accusations against m. They can never count again, because proofs of life
+// only advance.
+func (t *Table) pruneRefuted(m *member) {
+	if m.suspicion == nil {
 		return
 	}
-	m.docket.charges = slices.DeleteFunc(m.docket.charges, func(c charge) bool { return c.false || t.exceeds(m, &c) })
-	t.close(m.owner)
+	m.suspicion.entries = slices.DeleteFunc(m.suspicion.entries, func(c accusationEntry) bool { return c.forged || t.isRefuted(m, &c) })
+	t.dropIfEmpty(m.owner)
 }
 
-// close puts the docket of owner away when nothing is in it.
-func (t *Table) close(owner wire.ID) {
-	if len(t.dockets[owner].charges) > 0 {
+// dropIfEmpty deletes the suspicion of owner if it holds no accusation.
+func (t *Table) dropIfEmpty(owner wire.ID) {
+	if len(t.suspicions[owner].entries) > 0 {
 		return
 	}
-	delete(t.dockets, owner)
+	delete(t.suspicions, owner)
 	if m := t.members[owner]; m != nil {
-		m.docket = nil
+		m.suspicion = nil
 	}
 }
 
-// drop removes what by holds against owner.
-func (t *Table) drop(owner wire.ID, by *member) {
-	d := t.dockets[owner]
+// removeAccusation removes the accusation against owner made by the member by.
+func (t *Table) removeAccusation(owner wire.ID, by *member) {
+	d := t.suspicions[owner]
 	if d == nil {
 		return
 	}
 	if i, found := d.find(by.owner); found {
-		d.charges = slices.Delete(d.charges, i, i+1)
+		d.entries = slices.Delete(d.entries, i, i+1)
 	}
-	t.close(owner)
+	t.dropIfEmpty(owner)
 }
 
-// forgetAccuser removes everything that by holds against anybody.
+// forgetAccuser removes all accusations made by the member by.
 func (t *Table) forgetAccuser(by *member) {
 	for i := range by.accuses {
-		t.drop(by.accuses[i].Owner, by)
+		t.removeAccusation(by.accuses[i].Owner, by)
 	}
 	by.accuses = nil
 }
 
-// learn takes from the accusations against m the newest beat that is proved there. It is no sign of life now, only of the time
-// before somebody accused: it ends no silence of a watched member.
-func (t *Table) learn(m *member, now time.Time) {
-	if m.docket == nil || m.owner == t.self {
+// learnBeats adopts the newest genuine beat cited in the accusations against m. That beat shows only that m was alive
+// before the accusation, so it does not end the silence of a directly monitored member.
+func (t *Table) learnBeats(m *member, now time.Time) {
+	if m.suspicion == nil || m.owner == t.self {
 		return
 	}
-	for i := 0; i < len(m.docket.charges); i++ { // one may be withdrawn on the way
-		c := &m.docket.charges[i]
-		if c.false || c.Last.Generation != m.digest.Generation || c.Last.Version != m.digest.Version || c.Last.Index < m.verifier.index {
+	for i := 0; i < len(m.suspicion.entries); i++ { // an entry may be withdrawn during the loop
+		c := &m.suspicion.entries[i]
+		if c.forged || c.Last.Generation != m.digest.Generation || c.Last.Version != m.digest.Version || c.Last.Index < m.verifier.index {
 			continue
 		}
 		if c.Last.Index == m.verifier.index {
-			c.false = c.Last.Index > 0 && c.Preimage != m.verifier.preimage
-			if c.false {
+			c.forged = c.Last.Index > 0 && c.Preimage != m.verifier.preimage
+			if c.forged {
 				t.counters.AccusationsFalse++
 			}
 			continue
 		}
 		b := wire.Beat{Index: c.Last.Index, Preimage: c.Preimage}
 		if c.Last.Index <= m.verifier.length && !t.spend(c.by.owner, m.verifier.distance(c.Last.Index), now) {
-			continue // tried again with the next Tick
+			continue // retried on the next Tick
 		}
 		if !m.verifier.proves(b) {
-			c.false = true
+			c.forged = true
 			t.counters.AccusationsFalse++
 			continue
 		}
 		before := m.proof()
 		m.verifier.advance(b)
-		t.awaits(m, m.beatAt)
+		t.scheduleRelay(m, m.beatAt)
 		m.suspected = now
 		if m.arrivals == nil {
-			m.quiet = now
+			m.silentSince = now
 		}
 		t.renewOwn(m, before)
 	}
 }
 
-// renewOwn has the accusation of this node, if it stood at before, stand at the newest beat, which another accuser had. When that
-// is much later, this node had been wrong: it begins anew.
+// renewOwn updates this node's accusation against m, if it cited before, to cite the newer beat learned from another
+// accuser. If that beat is much newer, this node was wrong, and withdraws its accusation to start over.
 func (t *Table) renewOwn(m *member, before Proof) {
-	c := t.own(m)
+	c := t.ownAccusation(m)
 	if c == nil || c.Last != before {
 		return
 	}
@@ -207,58 +213,59 @@ func (t *Table) renewOwn(m *member, before Proof) {
 		t.withdraw(m)
 		return
 	}
-	c.Last, c.Preimage, t.listOld = m.proof(), m.verifier.preimage, true
+	c.Last, c.Preimage, t.listDirty = m.proof(), m.verifier.preimage, true
 	if !c.Refused {
-		// Another's stands already. Grace does not put it off: that may end sooner, or a port refuse.
-		c.Early, c.sayBy = true, t.confirmAt(m).Add(-t.Grace())
+		// Another node's accusation is already published, so this one can wait. Grace is left out of the deadline,
+		// because the allowance may end sooner or a connection may be refused.
+		c.Early, c.publishBy = true, t.confirmAt(m).Add(-t.Grace())
 	}
 }
 
-// exceeds says whether the proof of life known of m refutes c.
-func (t *Table) exceeds(m *member, c *charge) bool {
-	if m.owner == t.self { // its newest beats are not given to its own table, its digests are
+// isRefuted reports whether the known proof of life of m refutes c.
+func (t *Table) isRefuted(m *member, c *accusationEntry) bool {
+	if m.owner == t.self { // the table is given this node's digests, but not its beats
 		return cmp.Or(cmp.Compare(c.Last.Generation, m.digest.Generation), cmp.Compare(c.Last.Version, m.digest.Version)) < 0
 	}
 	return m.proof().Compare(c.Last) > 0
 }
 
-// standing says whether c counts as far as the proofs of life go: it names the newest that is known. One that names a larger
-// counts when that is known too, which the accusation itself or a digest under way will see to.
-func (t *Table) standing(m *member, c *charge) bool {
+// isCurrent reports whether c cites the newest known proof of life. An accusation that cites a newer proof counts once
+// that proof is known too, from the accusation itself or from a digest in flight.
+func (t *Table) isCurrent(m *member, c *accusationEntry) bool {
 	if m.owner == t.self {
 		return c.Last.Generation == m.digest.Generation && c.Last.Version == m.digest.Version
 	}
-	return !c.false && c.Last == m.proof()
+	return !c.forged && c.Last == m.proof()
 }
 
-// proved follows a larger proof of life of m than before, which came from the peer from.
-func (t *Table) proved(m *member, before Proof, now time.Time) {
+// proofAdvanced updates the state of m after its proof of life has advanced from before.
+func (t *Table) proofAdvanced(m *member, before Proof, now time.Time) {
 	if p := m.proof(); p.Generation != before.Generation || p.Version != before.Version || p.Index > m.lostAt {
-		m.grounds = none
+		m.redialCause = none
 	}
-	if !m.hold.IsZero() {
-		t.agenda.hurry(m, now)
+	if !m.reprieveUntil.IsZero() {
+		t.timers.advance(m, now)
 	}
-	m.probe, m.hold, m.reprieves, m.refuses = nil, time.Time{}, 0, false
-	t.relist(m)
-	if m.docket == nil {
+	m.probe, m.reprieveUntil, m.reprieves, m.refuses = nil, time.Time{}, 0, false
+	t.clearUnlisted(m)
+	if m.suspicion == nil {
 		return
 	}
-	for i := range m.docket.charges {
-		if c := &m.docket.charges[i]; c.Last == before && !c.false {
+	for i := range m.suspicion.entries {
+		if c := &m.suspicion.entries[i]; c.Last == before && !c.forged {
 			t.strike(c, m, now)
-			t.hurry(m)
+			t.relayNow(m)
 		}
 	}
 	t.withdraw(m)
-	t.learn(m, now)
-	t.acquit(m)
+	t.learnBeats(m, now)
+	t.pruneRefuted(m)
 }
 
-// strike notes that c was refuted. When m had beaten on all the while, as the number of the beat shows, it costs the accuser
-// its credit: nobody who has missed MissedBeats can be refuted by an earlier one. An honest accuser gets a few, from links
-// that broke. The measure takes no clock, so that all who see the beats agree.
-func (t *Table) strike(c *charge, m *member, now time.Time) {
+// strike is called when c is refuted, and penalizes the accuser if the accusation was premature. The beat index shows
+// this: if m had really missed MissedBeats beats, no earlier beat could refute the accusation. Honest accusers get a
+// few strikes from broken links. The test uses no clock, so all nodes that see the same beats agree.
+func (t *Table) strike(c *accusationEntry, m *member, now time.Time) {
 	p := m.proof()
 	if m.owner == t.self || c.Last.Generation != p.Generation || c.Last.Version != p.Version || p.Index >= c.Last.Index+MissedBeats {
 		return
@@ -266,15 +273,15 @@ func (t *Table) strike(c *charge, m *member, now time.Time) {
 	t.counters.AccusationsEarly++
 	by := c.by
 	if by.owner == t.self {
-		t.health.worse(now)
+		t.health.worsen(now)
 		return
 	}
-	if now.Sub(by.struck) > Probation {
-		by.struck, by.strikes = now, 0
+	if now.Sub(by.strikesSince) > Probation {
+		by.strikesSince, by.strikes = now, 0
 	}
 	by.strikes++
 	if by.strikes == maxStrikes {
-		by.ignored = now.Add(Probation)
+		by.ignoredUntil = now.Add(Probation)
 		t.counters.AccusersIgnored++
 	}
 }

@@ -11,10 +11,10 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Whatever members say of each other, true or not, and whatever happens to them meanwhile, the table keeps its books: each
-// accusation is held once, by its accuser and against the accused, the own list is one that everybody would take, a hash
-// budget bounds what the lies cost, and no proof of life becomes smaller.
-func TestTheBooksAreKeptWhateverIsSaid(t *testing.T) {
+// The table's invariants hold for any accusations, true or false, and any events in between: each accusation is stored
+// once for its accuser and once for the accused, this node's own list is valid, the hash budget bounds the cost of
+// forged accusations, and no proof of life decreases.
+func TestSuspicionInvariantsHoldForAnyInput(t *testing.T) {
 	names := []byte("abcdem")
 	rapid.Check(t, func(t *rapid.T) {
 		w := &world{t: t, table: newTable(t, func(c *Config) { c.Trusting = rapid.Bool().Draw(t, "trusting") }), now: epoch, deaf: true}
@@ -76,26 +76,26 @@ func TestTheBooksAreKeptWhateverIsSaid(t *testing.T) {
 				MarshalAccusations(list)
 				w.table.Accuses(id('m'), list, w.now)
 			}
-			w.checkBooks(known)
+			w.checkInvariants(known)
 		}
 		require.LessOrEqual(t, w.table.Counters().Hashes, uint64(len(names))*HashRate*uint64(1+w.now.Sub(epoch)/time.Second))
 	})
 }
 
-// checkBooks compares what the table holds twice.
-func (w *world) checkBooks(known map[byte]Proof) {
+// checkInvariants compares the data that the table stores in two places.
+func (w *world) checkInvariants(known map[byte]Proof) {
 	table, unlisted := w.table, 0
-	for owner, d := range table.dockets {
-		require.NotEmpty(w.t, d.charges)
-		for i, c := range d.charges {
+	for owner, d := range table.suspicions {
+		require.NotEmpty(w.t, d.entries)
+		for i, c := range d.entries {
 			require.Same(w.t, table.members[c.by.owner], c.by, "an accuser is a member")
-			said := slices.Contains(c.by.accuses, c.Accusation) || c.by.owner == table.self && slices.Contains(table.mine, owner)
+			said := slices.Contains(c.by.accuses, c.Accusation) || c.by.owner == table.self && slices.Contains(table.accused, owner)
 			require.True(w.t, said && owner == c.Owner, "%v", c.Accusation)
-			require.True(w.t, i == 0 || d.charges[i-1].by.owner.Compare(c.by.owner) < 0)
+			require.True(w.t, i == 0 || d.entries[i-1].by.owner.Compare(c.by.owner) < 0)
 		}
 	}
 	for _, m := range table.order {
-		require.Same(w.t, table.dockets[m.owner], m.docket)
+		require.Same(w.t, table.suspicions[m.owner], m.suspicion)
 		if m.unlisted {
 			unlisted++
 		}
@@ -108,13 +108,13 @@ func (w *world) checkBooks(known map[byte]Proof) {
 		require.GreaterOrEqual(w.t, p.Compare(known[m.owner[0]]), 0)
 		known[m.owner[0]] = p
 	}
-	for _, owner := range table.mine {
+	for _, owner := range table.accused {
 		require.Contains(w.t, accusersOf(table, owner), table.self)
 	}
 	require.Equal(w.t, unlisted, table.unlisted)
 }
 
-// mayCount says whether an accusation counts against what is known now, or will when more is.
+// mayCount reports whether an accusation counts now, or will once a newer proof is known.
 func (w *world) mayCount(a Accusation) bool {
 	m := w.table.members[a.Owner]
 	if m == nil {
@@ -132,10 +132,11 @@ func (w *world) mayCount(a Accusation) bool {
 	}
 }
 
-// An accusation may prove a beat so new that the own one, which stands before it in the docket, is withdrawn on the way.
+// An accusation may prove a beat so new that this node's own accusation, which precedes it in the suspicion, is
+// withdrawn meanwhile.
 func TestAnAccusationThatRefutesTheOwnOneStandsAlone(t *testing.T) {
 	w := newWorld(t)
-	x, z := newActor('x', 1), newActor('z', 1) // z comes behind this node, which is m
+	x, z := newActor('x', 1), newActor('z', 1) // z sorts after this node, which is m
 	w.neighbours(x, z)
 	w.run(10*time.Second, z)
 	own, _ := w.table.Suspects()
@@ -155,11 +156,28 @@ func TestAnAccusationThatRefutesTheOwnOneStandsAlone(t *testing.T) {
 }
 
 func accusersOf(t *Table, owner wire.ID) (ids []wire.ID) {
-	if t.dockets[owner] == nil {
+	if t.suspicions[owner] == nil {
 		return nil
 	}
-	for _, c := range t.dockets[owner].charges {
+	for _, c := range t.suspicions[owner].entries {
 		ids = append(ids, c.by.owner)
 	}
 	return ids
+}
+
+// A newer beat shows that the member was alive after the suspicion began, so the whole timeout applies again.
+func TestANewerBeatInAnAccusationRestartsTheSuspicion(t *testing.T) {
+	w, of := testbed(t, "abcd")
+	w.run(BackgroundMin) // end of catch-up
+	a := of['a']
+	w.beat(id('b'), a.chain.Beat(3))
+	w.quorumAgainst(of, false)
+	w.run(2 * time.Second)
+
+	w.accuses(of['b'], Accusation{Owner: a.id(), Last: Proof{1, 1, 4}, Preimage: a.chain.Beat(4).Preimage})
+	w.quorumAgainst(of, false)
+	w.run(usualTimeout - 100*time.Millisecond)
+	require.Equal(t, "suspect", w.status(a))
+	w.run(100 * time.Millisecond)
+	require.Equal(t, "dead", w.status(a))
 }

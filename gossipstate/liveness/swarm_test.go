@@ -24,11 +24,11 @@ type swarm struct {
 	apart func(a, b int) bool // nil: all can reach each other
 
 	relayedBytes int
-	seen         []sighting
+	seen         []observation
 }
 
-// sighting is a transition with who saw it.
-type sighting struct {
+// observation is a transition and the node that saw it.
+type observation struct {
 	by, of int
 	Transition
 }
@@ -51,7 +51,7 @@ type swarmNode struct {
 	frozen bool
 	inbox  []func() // while frozen
 	since  time.Time
-	silent bool // its host is gone too: nothing answers a dial
+	silent bool // its host is down too, so dials get no answer
 	// lies, if set, replaces the list that it publishes; asked every 100 ms.
 	lies func() []Accusation
 	// hook, if set, takes part in every frame that it sends to peer.
@@ -160,7 +160,7 @@ func (s *swarm) saw(n *swarmNode, all []Transition) {
 	for _, tr := range all {
 		for _, of := range s.nodes {
 			if of.id == tr.Owner {
-				s.seen = append(s.seen, sighting{n.index, of.index, tr})
+				s.seen = append(s.seen, observation{n.index, of.index, tr})
 			}
 		}
 	}
@@ -253,7 +253,8 @@ func (s *swarm) turn(n *swarmNode) {
 	}
 }
 
-// probe asks as an adapter would: a neighbour answers with its newest beat, and dials when it has none that is newer.
+// probe sends a probe as the caller of a Table would. A neighbour answers with its newest beat, or dials if it has no
+// newer one.
 func (s *swarm) probe(n *swarmNode, p Probe) {
 	of := s.of(p.Owner)
 	known, _ := n.table.Proof(p.Owner)
@@ -289,7 +290,7 @@ func (s *swarm) probe(n *swarmNode, p Probe) {
 	}
 }
 
-// dial tells n what comes of a dial, if anything does.
+// dial reports the result of a dial to n, if there is one.
 func (s *swarm) dial(n, of *swarmNode, told func(Answer)) {
 	if of.table == nil && !of.silent && s.path(n, of) {
 		s.after(50*time.Millisecond, n, func() { told(PortRefused) })
@@ -323,7 +324,7 @@ func (s *swarm) run(d time.Duration) {
 	}
 }
 
-// kill ends a process. With resets its neighbours learn at once that nothing listens there; otherwise it falls silent.
+// kill ends a process. With resets its neighbours get a refused connection immediately; otherwise it falls silent.
 func (s *swarm) kill(i int, resets bool) {
 	n := s.nodes[i]
 	n.table, n.silent, n.inbox, n.frozen = nil, !resets, nil, false
@@ -351,7 +352,8 @@ func (s *swarm) thaw(i int) {
 	}
 }
 
-// count is how many running nodes have that status for of in their tables, except of itself and who is in not.
+// count returns how many running nodes list the node of with that status, excluding that node itself and the nodes in
+// not.
 func (s *swarm) count(of int, status Status, not ...int) (n int) {
 	for _, by := range s.nodes {
 		if by.table != nil && by.index != of && !contains(not, by.index) {
@@ -372,7 +374,7 @@ func (s *swarm) running() (n int) {
 	return n
 }
 
-// deadAt is when the last of the running nodes saw of dead, since from; ok is false unless all have.
+// deadAt returns how long after from the last running node declared the node of dead. ok is false unless all have.
 func (s *swarm) deadAt(of int, from time.Time) (last time.Duration, ok bool) {
 	for _, x := range s.seen {
 		if x.of == of && x.To == Dead && x.At.After(from) {
@@ -382,7 +384,7 @@ func (s *swarm) deadAt(of int, from time.Time) (last time.Duration, ok bool) {
 	return last, s.count(of, Dead) == s.running()
 }
 
-// deaths are the sightings of death of those for whom f is true.
+// deaths returns the observed deaths of the nodes for which f is true.
 func (s *swarm) deaths(f func(of int) bool) (all []string) {
 	for _, x := range s.seen {
 		if x.To == Dead && f(x.of) {

@@ -1,3 +1,5 @@
+// This file holds the member table: its state, the handling of digests, forgetting members, and queries.
+
 package liveness
 
 import (
@@ -14,162 +16,167 @@ import (
 )
 
 var (
-	// ErrFull: the table holds MaxMembers others already.
+	// ErrFull means that the table already holds MaxMembers members.
 	ErrFull = errors.New("liveness: member table is full")
-	// ErrClockwork: the beat interval or chain length of a digest is out of range, or its anchors are not as many as its strands.
-	ErrClockwork = errors.New("liveness: beat clockwork out of range")
+	// ErrClockwork means that a digest has an invalid beat schedule: its beat interval or chain length is out of range,
+	// or its number of anchors does not match its number of strands.
+	ErrClockwork = errors.New("liveness: beat schedule out of range")
 )
 
-// Table is the member table of one network as one node sees it. The zero Table is not usable.
+// Table is one node's view of the members of a network. The zero Table is not usable, and a Table is not safe for
+// concurrent use.
 //
-// It is not safe for concurrent use. Every method that takes now expects it never to go back (an earlier now counts as the
-// latest one) and Tick to be called at Due, within 100 ms or so, and else well within the pause that counts as sleep. When more
-// than 3/2 BeatInterval, within 300 .. 1050 ms, passes between two inputs, this process itself was stopped, and nobody could be
-// heard: the silence of all members and all deadlines move on by the pause, so that a node that wakes up accuses nobody for it.
+// The now arguments should never decrease; an earlier time is treated as the latest one seen. Call Tick within about
+// 100 ms of Due, and in any case at intervals well below the pause threshold, which is 1.5 BeatInterval clamped to
+// 300..1050 ms. A longer gap between two inputs means that this process was paused and could receive nothing. The table
+// then shifts every member's silence and all deadlines by the gap, so that a node that resumes accuses no member
+// because of its own pause.
 //
-// What its owner does with it, beside giving it what comes in:
-//
-//	when it is Due Woke and Tick; then Suspects: write a changed list; Probes: ask; MustSign: sign a digest
-//	each own beat  RelayTo every neighbour; sooner for whom Urgent says so
+// Besides passing in what it receives, the caller must do the following:
+//   - At Due, call Woke and Tick. Then publish the list from Suspects if it has changed, send the Probes, and sign a
+//     digest if MustSign returns true.
+//   - With each of its own beats, call RelayTo for every neighbour. Do so sooner for a neighbour for which Urgent
+//     returns true.
 type Table struct {
-	cfg      Config
-	self     wire.ID
-	members  map[wire.ID]*member
-	order    []*member          // all members by owner
-	names    map[uint32]*member // by anchor name, a list through nextNamed
-	sources  map[wire.ID]source
-	counts   [statuses]int // members by status
-	period   time.Duration // the background period for these counts
-	unplaced []unplaced    // beats that could not be checked yet, the oldest first
-	agenda   agenda        // all members, by when they are to be looked at
-	anew     bool          // it is to be made anew: for many the time may come sooner
-	looked   []*member     // at, by the last Tick: kept for its room
-	forgetAt time.Time     // nobody is to be forgotten before it
-	counters Counters
-	last     time.Time // of the newest input
-	health   health
-	lag      lag
+	cfg         Config
+	self        wire.ID
+	members     map[wire.ID]*member
+	order       []*member          // all members, sorted by owner
+	names       map[uint32]*member // by anchor name, linked through nextNamed
+	sources     map[wire.ID]source
+	counts      [statuses]int // members by status
+	period      time.Duration // the background period for these counts
+	pending     []pendingBeat // beats that could not be verified yet, oldest first
+	timers      timerHeap     // all members, by the time of their next check
+	timersStale bool          // the heap must be rebuilt, because many checks may be due sooner
+	checkBuf    []*member     // scratch buffer of Tick
+	forgetAt    time.Time     // no member can be forgotten before this time
+	counters    Counters
+	last        time.Time // time of the latest input
+	health      localHealth
+	lag         lag
 
-	begun      time.Time // when the table was made
-	joined     time.Time // when it got its first neighbour, or got them back after a cut; zero: not yet
-	reunion    reunion   // the last neighbour that came back: see reunited
-	backlog    time.Time // when the bucket of late digests is empty: see synced
-	anchored   time.Time // when this node last replaced its chain; zero: never
-	anchorOwed bool      // some have missed that, and can be told now
+	started      time.Time // when the table was created
+	joined       time.Time // when it got its first neighbour, or regained neighbours after a partition; zero before
+	lastRecovery recovery  // the last neighbour that came back: see recordRecovery
+	backlog      time.Time // when the bucket of late digests is empty: see recordLateDigest
+	anchored     time.Time // when this node last replaced its chain; zero if it never has
+	anchorOwed   bool      // members that missed the new anchor are reachable again
 
-	dockets   map[wire.ID]*docket // accusations by accused, members or not
-	turns     time.Duration       // over which first alarms are spread: see turn
-	mine      []wire.ID           // whom this node accuses, longest first
-	unlisted  int                 // live members whom it would accuse besides
-	published []Accusation        // what of that is in this node's state
-	list      []Accusation        // mine with the proofs, as of the last Suspects
-	listOld   bool                // something has changed about it since
-	sayBy     time.Time           // when list has to be published; zero: it is
-	probes    []Probe             // that Probes has not returned yet
-	checks    *rate.Limiter       // of them, dials on the word of others: see checkPort
-	signed    time.Time           // until when MustSign is not true again
+	suspicions   map[wire.ID]*suspicion // by accused owner, member or not
+	jitterWindow time.Duration          // the window over which initial accusations are spread: see jitter
+	accused      []wire.ID              // the members that this node accuses, oldest accusation first
+	unlisted     int                    // live members that it would also accuse if the list had space
+	published    []Accusation           // the list in this node's state
+	list         []Accusation           // accused with their proofs, as of the last call of Suspects
+	listDirty    bool                   // list is out of date
+	publishBy    time.Time              // deadline for publishing list; zero if it is published
+	probes       []Probe                // not yet returned by Probes
+	checks       *rate.Limiter          // limits the dials that verify reported refusals: see checkPort
+	nextSignAt   time.Time              // MustSign returns false until this time
 
-	urgents   []urgent // at most wire.MaxFrameBeats
-	urgentSeq uint64
-	calm      bool    // nothing is urgent for anybody
-	credit    float64 // bytes that may be relayed
-	earned    time.Time
-	waiting   []*member // with a newest beat to relay
-	resting   []rest    // those relayed within the background period, and some before; the oldest first
-	dueAt     time.Time
-	dueList   []*member // the first of waiting, newest first, as of dueAt
+	urgents    []urgent // at most wire.MaxFrameBeats
+	urgentSeq  uint64
+	urgentSent bool    // every neighbour has been sent all urgent beats
+	credit     float64 // bytes that may be relayed
+	refilledAt time.Time
+	relayQueue []*member  // members with a beat to relay
+	cooldowns  []cooldown // members relayed within the background period, or slightly earlier; oldest first
+	dueAt      time.Time
+	dueList    []*member // the newest entries of relayQueue, newest first, as of dueAt
 }
 
-// Counters count what happened since New. Each input counts once: a digest in one of the Digests fields, a beat in one of
-// the Beats fields.
+// Counters holds event counts since New. Each digest is counted in exactly one of the Digests fields, and each beat in
+// exactly one of the Beats fields.
 type Counters struct {
-	DigestsNewer     uint64 // larger than what was held, or the first of its owner
+	DigestsNewer     uint64 // newer than the stored digest, or the first of its owner
 	DigestsStale     uint64
-	DigestsFull      uint64 // refused with ErrFull
-	DigestsClockwork uint64 // refused with ErrClockwork
+	DigestsFull      uint64 // rejected with ErrFull
+	DigestsClockwork uint64 // rejected with ErrClockwork (invalid beat schedule)
 
 	BeatsFresh      uint64
 	BeatsStale      uint64
-	BeatsUnknown    uint64 // no digest held carries the anchor
-	BeatsForged     uint64 // refused with ErrForged
-	BeatsOverBudget uint64 // not checked: the source had spent its hashes
+	BeatsUnknown    uint64 // no known digest carries the anchor
+	BeatsForged     uint64 // rejected with ErrForged
+	BeatsOverBudget uint64 // not verified because the source was out of hash budget
 
-	Hashes         uint64 // spent on beats
-	NamesCrowded   uint64 // chains that only their owner can beat on, because MaxSharing others use the anchor's name
-	SourcesFull    uint64 // neighbours not remembered because MaxSources were
+	Hashes         uint64 // hashes spent on verifying beats
+	NamesCrowded   uint64 // chains whose beats are accepted only from their owner, because MaxSharing others use the anchor name
+	SourcesFull    uint64 // neighbours not tracked because MaxSources was reached
 	BeatsRelayed   uint64
-	Slept          uint64 // pauses of this process that were forgiven to the members
+	Slept          uint64 // pauses of this process that were not counted as members' silence
 	Suspected      uint64 // members that became suspect
 	Died           uint64 // members that became dead
-	Departed       uint64 // members that became left
-	Refuted        uint64 // suspicions and deaths ended by a larger proof of life of the same generation: false ones, mostly
+	Departed       uint64 // members that left
+	Refuted        uint64 // suspicions and deaths ended by a newer proof of life of the same generation; mostly false positives
 	Resurrected    uint64 // the deaths among Refuted
-	Restarted      uint64 // members that came with a larger generation
+	Restarted      uint64 // members that returned with a higher generation
 	Forgotten      uint64
-	RedialsIgnored uint64 // failed redials of a neighbour that had come back, or of one that was not watched
+	RedialsIgnored uint64 // failed redials of a neighbour that had reconnected or was not directly monitored
 
-	Accusations      uint64 // taken into the table, of all accusers
-	AccusationsEarly uint64 // refuted by one of the next beats: the accused had not been silent
-	AccusationsFalse uint64 // whose preimage was none
-	AccusationsFull  uint64 // own ones not made because the list was full; one may count with every Tick
-	AccusersIgnored  uint64 // times that an accuser was ignored for Probation, because too many of its accusations came early
-	AccusersUnknown  uint64 // lists of who is no member
+	Accusations      uint64 // accusations recorded, from all accusers
+	AccusationsEarly uint64 // premature accusations: refuted by one of the next beats, so the accused had not been silent
+	AccusationsFalse uint64 // accusations with an invalid preimage
+	AccusationsFull  uint64 // own accusations not made because the list was full; may count the same one on every Tick
+	AccusersIgnored  uint64 // times that an accuser was ignored for Probation after too many premature accusations
+	AccusersUnknown  uint64 // lists received from non-members
 	Probes           uint64
-	ProbesFull       uint64 // put off because MaxProbes wait to be asked, or too many dials were on the word of others
-	SignedToRefute   uint64 // times that MustSign was true
-	UrgentDropped    uint64 // refutations that not all neighbours got at once, because there were too many
+	ProbesFull       uint64 // probes postponed because MaxProbes were queued, or by the rate limit on verifying refusals
+	SignedToRefute   uint64 // times that MustSign returned true
+	UrgentDropped    uint64 // refutations not sent to all neighbours immediately, because too many were queued
 }
 
-// New returns the empty table of the node self. The error is that of Config.Validate.
+// New returns an empty table for the node self. It fails if Config.Validate does.
 func New(cfg Config, self wire.ID, now time.Time) (*Table, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
 	return &Table{
-		cfg:     cfg,
-		self:    self,
-		members: map[wire.ID]*member{},
-		names:   map[uint32]*member{},
-		sources: map[wire.ID]source{},
-		dockets: map[wire.ID]*docket{},
-		period:  cfg.backgroundPeriod(0),
-		last:    now,
-		begun:   now,
-		backlog: now,
-		earned:  now,
-		turns:   turnsMin,
-		checks:  rate.NewLimiter(checkRate, checkBurst),
+		cfg:          cfg,
+		self:         self,
+		members:      map[wire.ID]*member{},
+		names:        map[uint32]*member{},
+		sources:      map[wire.ID]source{},
+		suspicions:   map[wire.ID]*suspicion{},
+		period:       cfg.backgroundPeriod(0),
+		last:         now,
+		started:      now,
+		backlog:      now,
+		refilledAt:   now,
+		jitterWindow: jitterMin,
+		checks:       rate.NewLimiter(checkRate, checkBurst),
 	}, nil
 }
 
-// Arrival says how a digest came.
+// Arrival describes how a digest was received.
 type Arrival struct {
-	// Heard is when the owner was known to be alive, for Member.Heard and ForgetCandidates: now for a digest that came by rumor, now
-	// minus the age that came with it for one from a sync, the stored stamp for one from disk, zero when unknown. A stamp in
-	// the future counts as now.
+	// Heard is when the owner was last known to be alive, for Member.Heard and ForgetCandidates. It is now for a digest
+	// from a rumor, now minus the reported age for one from a sync, the stored timestamp for one from disk, and zero if
+	// unknown. A time in the future is treated as now.
 	Heard time.Time
-	// Way is for people, and read of an owner's first digest alone: "in a sync with n2" makes the reason "first seen in a sync with
-	// n2". It may be empty.
+	// Way is optional human-readable text, used only for an owner's first digest. For example, "in a sync with n2"
+	// yields the reason "first seen in a sync with n2".
 	Way string
 }
 
-// Digest takes the digest of an owner on the topic "members" after its signature was checked and the state engine has
-// applied it; this node's own digests too, so that it is a member that is never judged by its silence. One that is not newer
-// than the one held changes nothing. A larger one is a larger proof of life, wherever it came from.
+// Digest processes an owner's digest in the topic "members", after its signature has been verified and the state engine
+// has applied it. Pass this node's own digests too: they make it a member, which is never judged by its silence. A
+// digest that is not newer than the stored one changes nothing. A newer one is a newer proof of life, whatever its
+// source.
 //
-// Errors: ErrFull, ErrClockwork; nothing has changed then.
+// The errors are ErrFull and ErrClockwork. Both leave the table unchanged.
 func (t *Table) Digest(d wire.Digest, a Arrival, now time.Time) ([]Transition, error) {
 	now = t.observe(now)
 	all, err := t.digest(d, a, now)
-	if m := t.members[d.Owner]; err == nil && len(t.unplaced) > 0 && m.verifier.length > 0 {
+	if m := t.members[d.Owner]; err == nil && len(t.pending) > 0 && m.verifier.length > 0 {
 		name := m.digest.BeatAnchor.Name()
-		all = append(all, t.place(func(anchor uint32) bool { return anchor == name }, now)...)
+		all = append(all, t.retryPending(func(anchor uint32) bool { return anchor == name }, now)...)
 	}
 	return all, err
 }
 
 func (t *Table) digest(d wire.Digest, a Arrival, now time.Time) ([]Transition, error) {
-	if err := checkClockwork(&d); err != nil {
+	if err := checkBeatSchedule(&d); err != nil {
 		t.counters.DigestsClockwork++
 		return nil, err
 	}
@@ -189,18 +196,18 @@ func (t *Table) digest(d wire.Digest, a Arrival, now time.Time) ([]Transition, e
 	restarted := m.status != 0 && d.Generation > m.digest.Generation
 	if restarted {
 		t.counters.Restarted++
-		m.arrivals, m.parted, m.checkAt = nil, false, time.Time{} // of the process that was
+		m.arrivals, m.separated, m.checkAt = nil, false, time.Time{} // these describe the previous process
 	}
 	if m.owner == t.self && m.status != 0 && d.BeatAnchor != m.digest.BeatAnchor {
 		t.anchored = now
 	}
 	before := m.proof()
 	t.adopt(m, d)
-	m.quiet = now
-	t.returned(m)
-	t.proved(m, before, now)
+	m.silentSince = now
+	t.checkMissedAnchor(m)
+	t.proofAdvanced(m, before, now)
 	if a.Heard.Before(now) {
-		t.synced(now)
+		t.recordLateDigest(now)
 	} else {
 		a.Heard = now
 	}
@@ -209,23 +216,23 @@ func (t *Table) digest(d wire.Digest, a Arrival, now time.Time) ([]Transition, e
 	}
 	switch {
 	case d.Status == wire.Leaving:
-		return t.become(m, Left, why{phi: phi, reason: "said it leaves"}, now), nil
+		return t.setStatus(m, Left, transitionDetails{phi: phi, reason: "said it leaves"}, now), nil
 	case m.status == 0:
-		return t.become(m, Alive, why{reason: strings.TrimSpace("first seen " + a.Way)}, now), nil
+		return t.setStatus(m, Alive, transitionDetails{reason: strings.TrimSpace("first seen " + a.Way)}, now), nil
 	case m.status == Alive:
 		return nil, nil
 	case restarted:
-		return t.become(m, Alive, why{phi: phi, reason: "restarted"}, now), nil
+		return t.setStatus(m, Alive, transitionDetails{phi: phi, reason: "restarted"}, now), nil
 	case m.status == Left:
-		return t.become(m, Alive, why{phi: phi, reason: "says it runs again"}, now), nil
+		return t.setStatus(m, Alive, transitionDetails{phi: phi, reason: "announced that it is running again"}, now), nil
 	default:
-		return t.revive(m, phi, wire.ID{}, fmt.Sprintf("version %d came", d.Version), now), nil
+		return t.refute(m, phi, wire.ID{}, fmt.Sprintf("version %d came", d.Version), now), nil
 	}
 }
 
-func checkClockwork(d *wire.Digest) error {
+func checkBeatSchedule(d *wire.Digest) error {
 	if d.BeatAnchor == (wire.Anchor{}) {
-		return nil // does not beat; interval and length are not looked at
+		return nil // the owner sends no beats; interval and length are ignored
 	}
 	if err := d.CheckChain(); err != nil {
 		return fmt.Errorf("%w: %w", ErrClockwork, err)
@@ -234,11 +241,11 @@ func checkClockwork(d *wire.Digest) error {
 }
 
 func (t *Table) add(owner wire.ID, now time.Time) *member {
-	m := &member{owner: owner, known: now, docket: t.dockets[owner]}
+	m := &member{owner: owner, firstSeen: now, suspicion: t.suspicions[owner]}
 	i, _ := t.find(owner)
 	t.order = slices.Insert(t.order, i, m)
 	t.members[owner] = m
-	t.agenda.put(m, now)
+	t.timers.put(m, now)
 	return m
 }
 
@@ -246,7 +253,7 @@ func (t *Table) find(owner wire.ID) (int, bool) {
 	return slices.BinarySearchFunc(t.order, owner, func(m *member, id wire.ID) int { return m.owner.Compare(id) })
 }
 
-// adopt makes d the digest of m. Beats checked under the same chain go on counting.
+// adopt makes d the digest of m. Verified beats remain valid if the chain is the same.
 func (t *Table) adopt(m *member, d wire.Digest) {
 	sameChain := d.Generation == m.digest.Generation && d.BeatAnchor == m.digest.BeatAnchor &&
 		d.BeatLength == m.digest.BeatLength && d.BeatStrands == m.digest.BeatStrands
@@ -254,22 +261,22 @@ func (t *Table) adopt(m *member, d wire.Digest) {
 		m.arrivals = newArrivals(d.BeatInterval, m.arrivals.last)
 	}
 	if !sameChain {
-		t.unname(m)
+		t.unindexAnchor(m)
 	}
 	m.digest = d
-	t.agenda.hurry(m, time.Time{}) // its interval may be shorter now
+	t.timers.advance(m, time.Time{}) // its interval may be shorter now
 	if !sameChain {
 		m.verifier, m.seed = newVerifier(&d), 0
 		if m.arrivals == nil {
-			m.clock = clock{} // it may have been set, and no beat of its own will show that
+			m.clock = clock{} // the clock may have been stepped, and no direct beat will show it
 		}
-		t.relayed(m)
-		t.name(m)
+		t.markRelayed(m)
+		t.indexAnchor(m)
 	}
 }
 
-// Forget removes the owner, and returns that as a Transition; nil when it was not there. This node itself is never forgotten. A later
-// digest of the owner puts it back, as if first seen: keeping old ones out is up to the caller.
+// Forget removes owner and returns the resulting Transition, or nil if owner was not a member. This node itself is
+// never removed. A later digest adds the owner again as a new member, so the caller must filter out old digests.
 func (t *Table) Forget(owner wire.ID, now time.Time) []Transition {
 	i, found := t.find(owner)
 	if !found || owner == t.self {
@@ -277,30 +284,30 @@ func (t *Table) Forget(owner wire.ID, now time.Time) []Transition {
 	}
 	m := t.order[i]
 	was := m.status
-	t.unname(m)
+	t.unindexAnchor(m)
 	t.withdraw(m)
-	t.relist(m)
+	t.clearUnlisted(m)
 	t.forgetAccuser(m)
 	t.recount(m.status, 0)
 	m.status = 0
 	t.order = slices.Delete(t.order, i, i+1)
-	t.agenda.remove(m)
-	t.relayed(m)
+	t.timers.remove(m)
+	t.markRelayed(m)
 	delete(t.members, owner)
-	t.refile(owner)
+	t.restoreAccusations(owner)
 	t.counters.Forgotten++
 	return []Transition{{Owner: owner, From: was, To: Forgotten, At: now}}
 }
 
-// Shrink gives back the room of members that were forgotten, in time proportional to the others.
+// Shrink releases the memory of forgotten members. It takes time proportional to the number of remaining members.
 func (t *Table) Shrink() {
 	t.order = slices.Clone(t.order)
 	t.members, t.names = maps.Collect(maps.All(t.members)), maps.Collect(maps.All(t.names))
 }
 
-// ForgetCandidates returns, in order of owner, the members without proof of life for ForgetAfter that are dead or have left, and
-// those for which this node has waited in vain for six intervals besides: one that came when others were about to
-// forget a dead member finds no quorum against it any more.
+// ForgetCandidates returns, sorted by owner, the members that have had no proof of life for ForgetAfter. A member that
+// is neither dead nor left is included only if this node has also seen it silent for six intervals. That case is needed
+// because a node that joins just as others forget a dead member no longer finds a quorum against it.
 func (t *Table) ForgetCandidates(now time.Time) []wire.ID {
 	if now.Before(t.forgetAt) {
 		return nil
@@ -311,10 +318,10 @@ func (t *Table) ForgetCandidates(now time.Time) []wire.ID {
 		if m.owner == t.self {
 			continue
 		}
-		at := t.forgettable(m)
+		at := t.forgettableAt(m)
 		if now.After(at) {
 			ids = append(ids, m.owner)
-			t.forgetAt = time.Time{} // until it is
+			t.forgetAt = time.Time{} // keep reporting it until it is forgotten
 		} else if at.Before(t.forgetAt) {
 			t.forgetAt = at
 		}
@@ -322,20 +329,21 @@ func (t *Table) ForgetCandidates(now time.Time) []wire.ID {
 	return ids
 }
 
-// forgettable is after when m may be forgotten if nothing is heard of it.
-func (t *Table) forgettable(m *member) time.Time {
+// forgettableAt returns the time after which m may be forgotten if it stays silent.
+func (t *Table) forgettableAt(m *member) time.Time {
 	known := m.heard
 	if known.IsZero() {
 		known = m.since
 	}
 	at := known.Add(t.cfg.ForgetAfter)
-	if over := m.quiet.Add(forgetIntervals * t.interval(m)); (m.status == Alive || m.status == Suspect) && over.After(at) {
+	if over := m.silentSince.Add(forgetIntervals * t.interval(m)); (m.status == Alive || m.status == Suspect) && over.After(at) {
 		return over
 	}
 	return at
 }
 
-// Members returns a snapshot of all members, this node included once its digest was given, in order of owner.
+// Members returns a snapshot of all members, sorted by owner. It includes this node once its digest has been passed to
+// Digest.
 func (t *Table) Members(now time.Time) []Member {
 	all := make([]Member, len(t.order))
 	for i, m := range t.order {
@@ -360,8 +368,8 @@ func (t *Table) Members(now time.Time) []Member {
 	return all
 }
 
-// Phis returns the suspicion level of the members of whom it says much: neighbours, the suspect and the dead. While there are none of
-// the latter two, its cost does not grow with the members.
+// Phis returns phi for the members for which it is meaningful: neighbours, and suspect or dead members. While no member
+// is suspect or dead, its cost does not depend on the size of the table.
 func (t *Table) Phis(now time.Time) map[wire.ID]float64 {
 	phis := map[wire.ID]float64{}
 	for owner, s := range t.sources {
@@ -380,7 +388,7 @@ func (t *Table) Phis(now time.Time) map[wire.ID]float64 {
 	return phis
 }
 
-// Proof returns the newest proof of life known of owner; ok is false when it is not in the table.
+// Proof returns the newest known proof of life of owner. ok is false if owner is not in the table.
 func (t *Table) Proof(owner wire.ID) (p Proof, ok bool) {
 	m := t.members[owner]
 	if m == nil {
@@ -389,7 +397,8 @@ func (t *Table) Proof(owner wire.ID) (p Proof, ok bool) {
 	return m.proof(), true
 }
 
-// Heard returns when the newest proof of life of owner came; zero: never, or it is not in the table.
+// Heard returns when the newest proof of life of owner arrived. It returns zero if none has, or if owner is not in the
+// table.
 func (t *Table) Heard(owner wire.ID) time.Time {
 	if m := t.members[owner]; m != nil {
 		return m.heard
@@ -397,35 +406,35 @@ func (t *Table) Heard(owner wire.ID) time.Time {
 	return time.Time{}
 }
 
-// Known returns when owner was first seen, as far as this table knows; zero: it is not in it.
+// Known returns when owner was first seen, or zero if it is not in the table.
 func (t *Table) Known(owner wire.ID) time.Time {
 	if m := t.members[owner]; m != nil {
-		return m.known
+		return m.firstSeen
 	}
 	return time.Time{}
 }
 
-// Recall says that owner, a member, was first seen at known already, by an earlier process. Zero, or a later time than that by this
-// table, changes nothing.
+// Recall restores the time at which an earlier process first saw the member owner. It does nothing if known is zero or
+// later than the time in the table.
 func (t *Table) Recall(owner wire.ID, known time.Time) {
-	if m := t.members[owner]; m != nil && !known.IsZero() && known.Before(m.known) {
-		m.known = known
+	if m := t.members[owner]; m != nil && !known.IsZero() && known.Before(m.firstSeen) {
+		m.firstSeen = known
 	}
 }
 
-// Lived returns for how long owner has proved its life to this node: from when it was first seen to the newest proof. 0: not at
-// all since then, or it is not in the table.
+// Lived returns for how long this node has seen owner alive: the time from first sight to the newest proof of life. It
+// returns 0 if there has been no proof since first sight, or if owner is not in the table.
 func (t *Table) Lived(owner wire.ID) time.Duration {
 	if m := t.members[owner]; m != nil {
-		return max(0, m.heard.Sub(m.known))
+		return max(0, m.heard.Sub(m.firstSeen))
 	}
 	return 0
 }
 
-// Period returns the background period, in which a beat of each far member comes as a rule.
+// Period returns the background period, within which a beat of each indirectly monitored member normally arrives.
 func (t *Table) Period() time.Duration { return t.period }
 
-// Status returns the status of owner; 0: it is not in the table.
+// Status returns the status of owner, or 0 if it is not in the table.
 func (t *Table) Status(owner wire.ID) Status {
 	if m := t.members[owner]; m != nil {
 		return m.status
@@ -433,8 +442,8 @@ func (t *Table) Status(owner wire.ID) Status {
 	return 0
 }
 
-// Count returns how many members have the status.
+// Count returns the number of members with the status s.
 func (t *Table) Count(s Status) int { return t.counts[min(s, statuses-1)] }
 
-// Counters returns what was counted so far.
+// Counters returns the current counts.
 func (t *Table) Counters() Counters { return t.counters }

@@ -55,36 +55,36 @@ func TestDigests(t *testing.T) {
 			if c.then != nil {
 				c.then(w)
 			}
-			w.story()
+			w.changes()
 			w.digest(c.last)
-			require.Equal(t, c.story, w.story())
+			require.Equal(t, c.story, w.changes())
 			require.Len(t, w.table.Members(w.now), 2, "one live generation per owner, this node included")
 		})
 	}
 }
 
 func TestPhisAreThoseOfNeighboursAndOfTheAccused(t *testing.T) {
-	w, of := court(t, "abc")
+	w, of := testbed(t, "abc")
 	w.neighbours(of['a'])
 	w.run(2 * interval)
 	require.Equal(t, map[wire.ID]float64{id('a'): w.member(id('a')).Phi}, w.table.Phis(w.now))
-	w.accuses(of['c'], w.said(of['b'], false))
+	w.accuses(of['c'], w.accusation(of['b'], false))
 	require.Equal(t, map[wire.ID]float64{id('a'): w.member(id('a')).Phi, id('b'): w.member(id('b')).Phi}, w.table.Phis(w.now))
 }
 
-func TestALongStoryKeepsItsBeginning(t *testing.T) {
-	w, of := court(t, "b")
+func TestStatusHistoryKeepsItsFirstEntry(t *testing.T) {
+	w, of := testbed(t, "b")
 	a := newActor('a', 1)
 	_, err := w.table.Digest(a.digest, Arrival{Heard: w.now, Way: "in a rumor"}, w.now)
 	require.NoError(t, err)
-	for range storyLength {
-		w.accuses(of['b'], w.said(a, false))
+	for range historyLength {
+		w.accuses(of['b'], w.accusation(a, false))
 		w.accuses(of['b'])
 	}
 	story := w.table.Story(a.id())
-	require.Len(t, story, storyLength)
+	require.Len(t, story, historyLength)
 	require.Equal(t, "first seen in a rumor", story[0].Reason)
-	require.Equal(t, w.seen[len(w.seen)-storyLength+1:], story[1:])
+	require.Equal(t, w.seen[len(w.seen)-historyLength+1:], story[1:])
 }
 
 func TestReasonsNameTheEvidence(t *testing.T) {
@@ -120,7 +120,7 @@ func TestReasonsNameTheEvidence(t *testing.T) {
 	a.digest.Version++
 	a.digest.Status = wire.Running
 	w.digest(a)
-	require.Equal(t, "says it runs again", reason())
+	require.Equal(t, "announced that it is running again", reason())
 }
 
 func TestDigestsThatAreRefusedChangeNothing(t *testing.T) {
@@ -181,25 +181,25 @@ func TestNeighbours(t *testing.T) {
 		w.run(2100 * time.Millisecond)
 		require.Equal(t, "alive", w.status(a), "three intervals are granted")
 		w.run(100 * time.Millisecond)
-		require.Equal(t, []string{"a alive->suspect"}, w.story())
+		require.Equal(t, []string{"a alive->suspect"}, w.changes())
 		w.run(4700 * time.Millisecond)
 		require.Equal(t, "suspect", w.status(a))
 		w.run(100 * time.Millisecond)
-		require.Equal(t, []string{"a suspect->dead"}, w.story(), "of two nodes one is a quorum")
+		require.Equal(t, []string{"a suspect->dead"}, w.changes(), "of two nodes one is a quorum")
 		w.run(3 * time.Minute)
-		require.Empty(t, w.story(), "dead for good")
+		require.Empty(t, w.changes(), "dead for good")
 	})
 	t.Run("of three nodes two have to accuse", func(t *testing.T) {
 		w := newWorld(t)
 		a, b := newActor('a', 1), newActor('b', 1)
 		w.neighbours(a, b)
 		w.run(10*time.Second, b)
-		require.Equal(t, []string{"a alive->suspect"}, w.story())
-		w.accuses(b, w.said(a, false))
+		require.Equal(t, []string{"a alive->suspect"}, w.changes())
+		w.accuses(b, w.accusation(a, false))
 		w.run(100*time.Millisecond, b)
-		require.Equal(t, []string{"a suspect->dead"}, w.story())
+		require.Equal(t, []string{"a suspect->dead"}, w.changes())
 		w.run(3*time.Minute, b)
-		require.Empty(t, w.story(), "dead for good, and b is fine")
+		require.Empty(t, w.changes(), "dead for good, and b is fine")
 	})
 	t.Run("a freeze of four seconds is never death, whenever it begins", func(t *testing.T) {
 		for begin := time.Duration(0); begin < interval; begin += 100 * time.Millisecond {
@@ -209,10 +209,10 @@ func TestNeighbours(t *testing.T) {
 			w.run(begin)
 			w.run(4 * time.Second)
 			w.run(interval, a)
-			require.Equal(t, []string{"a alive->suspect", "a suspect->alive"}, w.story())
+			require.Equal(t, []string{"a alive->suspect", "a suspect->alive"}, w.changes())
 		}
 	})
-	t.Run("one that only connected is not watched", func(t *testing.T) {
+	t.Run("one that only connected is not monitored directly", func(t *testing.T) {
 		w := newWorld(t)
 		a := newActor('a', 1)
 		w.table.NeighbourUp(a.id(), w.now)
@@ -228,9 +228,9 @@ func TestNeighbours(t *testing.T) {
 		w.down(a.id(), ConnectionLost)
 		require.False(t, w.member(a.id()).Neighbour)
 		w.run(2100 * time.Millisecond)
-		require.Empty(t, w.story())
+		require.Empty(t, w.changes())
 		w.run(100 * time.Millisecond)
-		require.Equal(t, []string{"a alive->suspect"}, w.story(), "but its silence counts")
+		require.Equal(t, []string{"a alive->suspect"}, w.changes(), "but its silence counts")
 	})
 	t.Run("a refused redial is a suspicion at once and in an open network death after 3.75 s, of two nodes", func(t *testing.T) {
 		w := newWorld(t)
@@ -238,7 +238,7 @@ func TestNeighbours(t *testing.T) {
 		w.neighbours(a)
 		w.down(a.id(), ConnectionLost)
 		w.down(a.id(), RedialRefused)
-		require.Equal(t, []string{"a alive->suspect"}, w.story())
+		require.Equal(t, []string{"a alive->suspect"}, w.changes())
 		w.run(3700 * time.Millisecond)
 		require.Equal(t, "suspect", w.status(a))
 		w.run(100 * time.Millisecond)
@@ -265,7 +265,7 @@ func TestNeighbours(t *testing.T) {
 		w.run(200 * time.Millisecond)
 		require.Equal(t, "dead", w.status(a))
 	})
-	t.Run("a redial that succeeds after all takes the haste away", func(t *testing.T) {
+	t.Run("a redial that succeeds after all ends the fast path", func(t *testing.T) {
 		w := newWorld(t, trusting)
 		a := newActor('a', 1)
 		w.neighbours(a)
@@ -277,15 +277,15 @@ func TestNeighbours(t *testing.T) {
 		w.run(100 * time.Millisecond)
 		require.Equal(t, "dead", w.status(a))
 	})
-	t.Run("an unanswered redial is a suspicion at once, never in haste", func(t *testing.T) {
+	t.Run("an unanswered redial is a suspicion at once, never on the fast path", func(t *testing.T) {
 		w := newWorld(t, trusting)
 		a := newActor('a', 1)
 		w.neighbours(a)
 		w.down(a.id(), ConnectionLost)
 		w.down(a.id(), RedialUnanswered)
-		require.Equal(t, []string{"a alive->suspect"}, w.story())
+		require.Equal(t, []string{"a alive->suspect"}, w.changes())
 		w.run(2400 * time.Millisecond)
-		require.Empty(t, w.story())
+		require.Empty(t, w.changes())
 	})
 	t.Run("a failed redial does not count when the neighbour came back by itself", func(t *testing.T) {
 		w := newWorld(t)
@@ -305,30 +305,30 @@ func TestNeighbours(t *testing.T) {
 		require.Equal(t, "alive", w.status(a))
 		require.Equal(t, uint64(1), w.table.Counters().RedialsIgnored)
 	})
-	t.Run("a released one is judged like a far member", func(t *testing.T) {
+	t.Run("a released one is judged like an indirectly monitored member", func(t *testing.T) {
 		w := newWorld(t)
 		a := newActor('a', 1)
 		w.neighbours(a)
 		w.down(a.id(), Released)
 		w.run(15 * time.Second)
-		require.Empty(t, w.story())
-		w.run(seldom)
-		require.Equal(t, []string{"a alive->suspect"}, w.story())
+		require.Empty(t, w.changes())
+		w.run(idleCheckInterval)
+		require.Equal(t, []string{"a alive->suspect"}, w.changes())
 	})
 	t.Run("one that is heard of through others only is not accused again and again", func(t *testing.T) {
 		w := newWorld(t)
 		a, b := newActor('a', 1), newActor('b', 1)
 		w.neighbours(a, b)
 		w.run(2200*time.Millisecond, b)
-		require.Equal(t, []string{"a alive->suspect"}, w.story())
+		require.Equal(t, []string{"a alive->suspect"}, w.changes())
 		for range 10 {
 			w.beat(b.id(), a.beat())
 			w.run(5*time.Second, b)
 		}
-		require.Equal(t, []string{"a suspect->alive"}, w.story())
+		require.Equal(t, []string{"a suspect->alive"}, w.changes())
 		w.beat(a.id(), a.beat())
 		w.run(2300*time.Millisecond, b)
-		require.Equal(t, []string{"a alive->suspect"}, w.story(), "its next direct beat has it watched again")
+		require.Equal(t, []string{"a alive->suspect"}, w.changes(), "its next direct beat has it watched again")
 	})
 	t.Run("neither death nor what was before it is taken for jitter", func(t *testing.T) {
 		w := newWorld(t)
@@ -336,20 +336,20 @@ func TestNeighbours(t *testing.T) {
 		w.neighbours(a)
 		w.run(time.Minute)
 		w.beat(a.id(), a.beat())
-		w.story()
+		w.changes()
 		w.run(2200 * time.Millisecond)
-		require.Equal(t, []string{"a alive->suspect"}, w.story())
+		require.Equal(t, []string{"a alive->suspect"}, w.changes())
 	})
-	t.Run("the last beats of a released one do not have it watched again", func(t *testing.T) {
+	t.Run("the last beats of a released one do not restart direct monitoring", func(t *testing.T) {
 		w := newWorld(t)
 		a := newActor('a', 1)
 		w.neighbours(a)
 		w.down(a.id(), Released)
 		w.beat(a.id(), a.beat())
 		w.run(10 * time.Second)
-		require.Empty(t, w.story())
+		require.Empty(t, w.changes())
 	})
-	t.Run("one that left and runs again is watched from its next direct beat", func(t *testing.T) {
+	t.Run("one that left and runs again is monitored directly from its next direct beat", func(t *testing.T) {
 		w := newWorld(t)
 		a := newActor('a', 1)
 		w.neighbours(a)
@@ -360,12 +360,12 @@ func TestNeighbours(t *testing.T) {
 		a.digest.Version++
 		a.digest.Status = wire.Running
 		w.digest(a)
-		w.story()
+		w.changes()
 		w.run(10 * time.Second)
-		require.Empty(t, w.story())
+		require.Empty(t, w.changes())
 		w.beat(a.id(), a.beat())
 		w.run(2200 * time.Millisecond)
-		require.Equal(t, []string{"a alive->suspect"}, w.story())
+		require.Equal(t, []string{"a alive->suspect"}, w.changes())
 	})
 	t.Run("one that changes its interval is judged by the new one", func(t *testing.T) {
 		w := newWorld(t)
@@ -375,18 +375,18 @@ func TestNeighbours(t *testing.T) {
 		a.digest.BeatInterval = 200 * time.Millisecond
 		w.digest(a)
 		w.run(700 * time.Millisecond)
-		require.Equal(t, []string{"a alive->suspect"}, w.story())
+		require.Equal(t, []string{"a alive->suspect"}, w.changes())
 	})
-	t.Run("one that restarts is watched again from its first direct beat", func(t *testing.T) {
+	t.Run("one that restarts is monitored directly again from its first direct beat", func(t *testing.T) {
 		w := newWorld(t)
 		w.neighbours(newActor('a', 1))
 		a := newActor('a', 2)
 		w.digest(a)
 		w.run(10 * time.Second)
-		require.Empty(t, w.story())
+		require.Empty(t, w.changes())
 		require.Equal(t, Fresh, w.beat(a.id(), a.beat()))
 		w.run(2200 * time.Millisecond)
-		require.Equal(t, []string{"a alive->suspect"}, w.story())
+		require.Equal(t, []string{"a alive->suspect"}, w.changes())
 	})
 	t.Run("one with slow beats is granted three of its own intervals, and half as many more again, of two nodes", func(t *testing.T) {
 		w := newWorld(t)
@@ -395,52 +395,52 @@ func TestNeighbours(t *testing.T) {
 		w.table.NeighbourUp(a.id(), w.now)
 		w.digest(a)
 		w.beat(a.id(), a.beat())
-		w.story()
+		w.changes()
 		w.run(21 * time.Second)
-		require.Empty(t, w.story())
+		require.Empty(t, w.changes())
 		w.run(100 * time.Millisecond)
-		require.Equal(t, []string{"a alive->suspect"}, w.story())
+		require.Equal(t, []string{"a alive->suspect"}, w.changes())
 		w.run(31400 * time.Millisecond)
-		require.Empty(t, w.story())
+		require.Empty(t, w.changes())
 		w.run(100 * time.Millisecond)
-		require.Equal(t, []string{"a suspect->dead"}, w.story())
+		require.Equal(t, []string{"a suspect->dead"}, w.changes())
 	})
 }
 
-func TestFarMembers(t *testing.T) {
+func TestIndirectlyMonitoredMembers(t *testing.T) {
 	t.Run("one that is only known by digest ages out", func(t *testing.T) {
 		w := newWorld(t)
 		w.digest(newActor('a', 1))
-		w.story()
+		w.changes()
 		w.run(16 * time.Second) // three periods of 5 s, and 1 s to check the first beats of two
-		require.Empty(t, w.story())
-		w.run(seldom)
-		require.Equal(t, []string{"a alive->suspect"}, w.story())
+		require.Empty(t, w.changes())
+		w.run(idleCheckInterval)
+		require.Equal(t, []string{"a alive->suspect"}, w.changes())
 		w.run(4700 * time.Millisecond)
-		require.Empty(t, w.story())
+		require.Empty(t, w.changes())
 		w.run(100 * time.Millisecond)
-		require.Equal(t, []string{"a suspect->dead"}, w.story())
+		require.Equal(t, []string{"a suspect->dead"}, w.changes())
 		require.Equal(t, epoch, w.member(id('a')).Heard)
 	})
 	t.Run("a relayed beat per period keeps one alive", func(t *testing.T) {
 		w := newWorld(t)
 		a := newActor('a', 1)
 		w.digest(a)
-		w.story()
+		w.changes()
 		for range 20 {
 			w.run(5 * time.Second)
 			require.Equal(t, Fresh, w.beat(id('r'), a.beat()))
 		}
-		require.Empty(t, w.story())
+		require.Empty(t, w.changes())
 	})
 	t.Run("a relayed beat brings one back", func(t *testing.T) {
 		w := newWorld(t)
 		a := newActor('a', 1)
 		w.digest(a)
 		w.run(30 * time.Second)
-		w.story()
+		w.changes()
 		w.beat(id('r'), a.chain.Beat(17))
-		require.Equal(t, []string{"a dead->alive"}, w.story())
+		require.Equal(t, []string{"a dead->alive"}, w.changes())
 		require.Equal(t, uint64(1), w.table.Counters().Refuted)
 		require.Equal(t, uint64(1), w.table.Counters().Resurrected)
 		require.Equal(t, w.now, w.member(a.id()).Heard)
@@ -471,7 +471,7 @@ func TestThisNodeIsNeverJudged(t *testing.T) {
 	self := w.self
 	w.run(time.Minute)
 	w.down(self.id(), RedialRefused)
-	require.Empty(t, w.story())
+	require.Empty(t, w.changes())
 	require.Zero(t, w.member(self.id()).Phi)
 	require.Equal(t, Fresh, w.beat(id('r'), self.beat()), "a twin's beats show")
 	require.Empty(t, w.relayed(id('n')), "who reads this node's stream has its beats already")
@@ -479,7 +479,7 @@ func TestThisNodeIsNeverJudged(t *testing.T) {
 	self.digest.Version++
 	self.digest.Status = wire.Leaving
 	w.digest(self)
-	require.Equal(t, []string{"m alive->left"}, w.story())
+	require.Equal(t, []string{"m alive->left"}, w.changes())
 	w.now = w.now.Add(48 * time.Hour)
 	require.Empty(t, w.table.ForgetCandidates(w.now))
 }
@@ -495,21 +495,21 @@ func TestANodeThatSleptAccusesNobody(t *testing.T) {
 			w.neighbours(a, b)
 			w.digest(c)
 			w.run(1400*time.Millisecond, a) // b misses two
-			w.story()
+			w.changes()
 			w.now = w.now.Add(10 * time.Second)
 			first(w, a)
 			w.run(600*time.Millisecond, a)
-			require.Empty(t, w.story(), "b has its third interval still")
+			require.Empty(t, w.changes(), "b has its third interval still")
 			require.Equal(t, uint64(1), w.table.Counters().Slept)
 			w.run(200*time.Millisecond, a)
-			require.Equal(t, []string{"b alive->suspect"}, w.story(), "but b is not forgiven more than the pause")
+			require.Equal(t, []string{"b alive->suspect"}, w.changes(), "but b is not forgiven more than the pause")
 			w.now = w.now.Add(10 * time.Second)
-			w.accuses(c, w.said(b, false))
-			w.accuses(a, w.said(b, false))
+			w.accuses(c, w.accusation(b, false))
+			w.accuses(a, w.accusation(b, false))
 			w.run(2900*time.Millisecond, a)
-			require.Empty(t, w.story(), "deadlines move as well")
+			require.Empty(t, w.changes(), "deadlines move as well")
 			w.run(10*time.Second, a)
-			require.Equal(t, []string{"b suspect->dead"}, w.story())
+			require.Equal(t, []string{"b suspect->dead"}, w.changes())
 		})
 	}
 }
@@ -521,7 +521,7 @@ func TestSleepIsNotTakenForJitter(t *testing.T) {
 	w.now = w.now.Add(70 * time.Second)
 	w.beat(a.id(), a.beat())
 	w.run(2200 * time.Millisecond)
-	require.Equal(t, []string{"a alive->suspect"}, w.story())
+	require.Equal(t, []string{"a alive->suspect"}, w.changes())
 }
 
 func TestAPauseTooShortForSleepAccusesNobodyEither(t *testing.T) {
@@ -543,7 +543,7 @@ func TestTimeThatGoesBackCountsAsTheLatest(t *testing.T) {
 	_, _, err := w.table.Beat(a.id(), a.beat(), epoch.Add(-time.Hour))
 	require.NoError(t, err)
 	w.run(2100 * time.Millisecond)
-	require.Empty(t, w.story())
+	require.Empty(t, w.changes())
 }
 
 func TestForgetting(t *testing.T) {
@@ -563,7 +563,7 @@ func TestForgetting(t *testing.T) {
 	w.run(40*time.Second, well)
 	require.Equal(t, Suspect, w.member(old.id()).Status, "of three nodes, one accuses it")
 	require.Equal(t, []wire.ID{old.id()}, w.table.ForgetCandidates(w.now), "suspect, and silent for longer than a day")
-	w.accuses(well, w.said(gone, false))
+	w.accuses(well, w.accusation(gone, false))
 	w.run(time.Second, well)
 	require.Equal(t, Dead, w.member(gone.id()).Status)
 	require.Equal(t, []wire.ID{gone.id(), old.id(), left.id()}, w.table.ForgetCandidates(w.now.Add(day-time.Second)))
@@ -579,14 +579,14 @@ func TestForgetting(t *testing.T) {
 	require.Equal(t, 2, w.table.Count(Alive), "well, and this node")
 }
 
-// Who came when all others were about to forget a dead member finds that nobody accuses it any more.
+// A node that joins when all others are about to forget a dead member finds no accusations against it.
 func TestAMemberThatOthersHaveForgottenIsForgotten(t *testing.T) {
 	w := newWorld(t)
 	a, b := newActor('a', 1), newActor('b', 1)
 	w.neighbours(a)
 	_, err := w.table.Digest(b.digest, Arrival{Heard: w.now.Add(-DefaultConfig().ForgetAfter)}, w.now)
 	require.NoError(t, err)
-	w.accuses(a, w.said(b, false))
+	w.accuses(a, w.accusation(b, false))
 	w.run(interval, a)
 	require.Equal(t, "suspect", w.status(b))
 	w.accuses(a)

@@ -30,8 +30,8 @@ import (
 //	accuses b a@5 c@3! ...           the list of b: a silent since beat 5, c since beat 3 and refused; empty without any
 //	answer a by b reached|unreachable|refused   to a probe; by m: of its own dial
 //
-// Beside transitions "ask b c about a, dial it" is a probe, "accuse a@5 c@3?" the list that this node publishes, with a first alarm
-// about c, "sign" that it has to sign a digest.
+// Beside transitions "ask b c about a, dial it" is a probe, "accuse a@5 c@3?" the list that this node publishes, with an initial accusation
+// against c, "sign" that it has to sign a digest.
 func TestTranscripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	require.NoError(t, err)

@@ -8,12 +8,12 @@ import (
 )
 
 // Who says "refused" asks for haste. Among nodes that trust each other three liars could so kill whoever is well, until its next beat.
-func TestHasteNeedsThatThePortRefusesThisNodeToo(t *testing.T) {
+func TestFastPathNeedsALocalRefusal(t *testing.T) {
 	besieged := func(t *testing.T) (*world, map[byte]*actor) {
-		w, of := court(t, "abcd", trusting)
+		w, of := testbed(t, "abcd", trusting)
 		w.neighbours(of['a'])
 		w.quorumAgainst(of, true)
-		require.Equal(t, []string{"a alive->suspect"}, w.story())
+		require.Equal(t, []string{"a alive->suspect"}, w.changes())
 		require.Equal(t, []Probe{{Owner: id('a'), Dial: true, Deadline: w.now.Add(DialTimeout)}}, w.table.Probes())
 		return w, of
 	}
@@ -32,9 +32,9 @@ func TestHasteNeedsThatThePortRefusesThisNodeToo(t *testing.T) {
 			w, _ := besieged(t)
 			c.finds(w)
 			w.run(c.dead - 100*time.Millisecond)
-			require.Empty(t, w.story())
+			require.Empty(t, w.changes())
 			w.run(100 * time.Millisecond)
-			require.Equal(t, []string{"a suspect->dead"}, w.story())
+			require.Equal(t, []string{"a suspect->dead"}, w.changes())
 		})
 	}
 	t.Run("liars cause one dial", func(t *testing.T) {
@@ -73,7 +73,7 @@ func TestHasteNeedsThatThePortRefusesThisNodeToo(t *testing.T) {
 		require.Equal(t, "suspect", w.status(of['a']))
 	})
 	t.Run("where nobody is trusted nobody dials", func(t *testing.T) {
-		w, of := court(t, "abcd")
+		w, of := testbed(t, "abcd")
 		w.quorumAgainst(of, true)
 		require.Empty(t, w.table.Probes())
 	})

@@ -11,8 +11,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// court is a world in which this node, m, judges together with others.
-func court(t *testing.T, others string, change ...func(*Config)) (*world, map[byte]*actor) {
+// testbed returns a world in which this node, m, and the named others are members.
+func testbed(t *testing.T, others string, change ...func(*Config)) (*world, map[byte]*actor) {
 	w := newWorld(t, change...)
 	w.deaf = true
 	actors := map[byte]*actor{'m': w.self}
@@ -24,8 +24,8 @@ func court(t *testing.T, others string, change ...func(*Config)) (*world, map[by
 	return w, actors
 }
 
-// said is what one who has heard the newest beat of a known to the table says of it.
-func (w *world) said(a *actor, refused bool) Accusation {
+// accusation returns an accusation against a that cites its newest beat known to the table.
+func (w *world) accusation(a *actor, refused bool) Accusation {
 	m := w.table.members[a.id()]
 	return Accusation{Owner: a.id(), Last: m.proof(), Preimage: m.verifier.preimage, Refused: refused}
 }
@@ -37,25 +37,25 @@ func (w *world) accuses(by *actor, list ...Accusation) {
 // quorumAgainst has b, c and d accuse a.
 func (w *world) quorumAgainst(of map[byte]*actor, refused bool) {
 	for _, by := range []byte("bcd") {
-		w.accuses(of[by], w.said(of['a'], refused))
+		w.accuses(of[by], w.accusation(of['a'], refused))
 	}
 }
 
 func TestAccusations(t *testing.T) {
 	t.Run("one makes a suspect, a shorter list takes it back", func(t *testing.T) {
-		w, of := court(t, "abcd")
-		w.accuses(of['b'], w.said(of['a'], false), w.said(of['c'], false))
-		require.Equal(t, []string{"a alive->suspect", "c alive->suspect"}, w.story())
+		w, of := testbed(t, "abcd")
+		w.accuses(of['b'], w.accusation(of['a'], false), w.accusation(of['c'], false))
+		require.Equal(t, []string{"a alive->suspect", "c alive->suspect"}, w.changes())
 		require.Equal(t, []wire.ID{id('b')}, w.member(id('a')).Accusers)
-		w.accuses(of['b'], w.said(of['c'], false))
-		require.Equal(t, []string{"a suspect->alive"}, w.story())
+		w.accuses(of['b'], w.accusation(of['c'], false))
+		require.Equal(t, []string{"a suspect->alive"}, w.changes())
 		w.accuses(of['b'])
-		require.Equal(t, []string{"c suspect->alive"}, w.story())
+		require.Equal(t, []string{"c suspect->alive"}, w.changes())
 		require.Zero(t, w.table.Counters().Refuted, "nobody proved anything")
 	})
 	t.Run("one that names a beat which was never revealed does not count", func(t *testing.T) {
-		w, of := court(t, "abcd")
-		false1 := w.said(of['a'], false)
+		w, of := testbed(t, "abcd")
+		false1 := w.accusation(of['a'], false)
 		false1.Last.Index, false1.Preimage = 200, [16]byte{1}
 		w.accuses(of['b'], false1)
 		require.Equal(t, "alive", w.status(of['a']))
@@ -69,7 +69,7 @@ func TestAccusations(t *testing.T) {
 		require.Equal(t, uint64(3), w.table.Counters().AccusationsFalse)
 	})
 	t.Run("one that names a newer beat brings it, and counts", func(t *testing.T) {
-		w, of := court(t, "abcd")
+		w, of := testbed(t, "abcd")
 		w.accuses(of['b'], Accusation{Owner: id('a'), Last: Proof{1, 1, 9}, Preimage: of['a'].chain.Beat(9).Preimage})
 		require.Equal(t, "suspect", w.status(of['a']))
 		require.Equal(t, uint32(9), w.member(id('a')).BeatIndex)
@@ -79,7 +79,7 @@ func TestAccusations(t *testing.T) {
 		require.Equal(t, id('c'), w.member(id('a')).Refuter)
 	})
 	t.Run("one that names a digest not held counts when that has come", func(t *testing.T) {
-		w, of := court(t, "abcd")
+		w, of := testbed(t, "abcd")
 		a := *of['a']
 		a.digest.Version = 2
 		w.accuses(of['b'], Accusation{Owner: id('a'), Last: Proof{1, 2, 0}})
@@ -89,44 +89,44 @@ func TestAccusations(t *testing.T) {
 		require.Equal(t, "suspect", w.status(of['a']))
 	})
 	t.Run("of one who is no member yet they wait for it", func(t *testing.T) {
-		w, of := court(t, "bcd")
+		w, of := testbed(t, "bcd")
 		a := newActor('a', 1)
 		w.accuses(of['b'], Accusation{Owner: id('a'), Last: Proof{1, 1, 0}})
 		w.digest(a)
 		w.run(100 * time.Millisecond)
-		require.Equal(t, []string{"a ->alive", "a alive->suspect"}, w.story())
+		require.Equal(t, []string{"a ->alive", "a alive->suspect"}, w.changes())
 	})
 	t.Run("of who is no member, of oneself and against this node they change no status", func(t *testing.T) {
-		w, of := court(t, "abcd")
-		w.accuses(newActor('x', 1), w.said(of['a'], false))
-		w.accuses(of['b'], w.said(of['b'], false), w.said(of['m'], false))
+		w, of := testbed(t, "abcd")
+		w.accuses(newActor('x', 1), w.accusation(of['a'], false))
+		w.accuses(of['b'], w.accusation(of['b'], false), w.accusation(of['m'], false))
 		w.run(time.Second)
-		require.Empty(t, w.story())
+		require.Empty(t, w.changes())
 		require.Equal(t, uint64(1), w.table.Counters().AccusersUnknown)
 	})
 	t.Run("of who was forgotten they are gone", func(t *testing.T) {
-		w, of := court(t, "abcd")
-		w.accuses(of['b'], w.said(of['a'], false))
+		w, of := testbed(t, "abcd")
+		w.accuses(of['b'], w.accusation(of['a'], false))
 		w.table.Forget(id('b'), w.now)
 		w.run(100 * time.Millisecond)
 		require.Equal(t, "alive", w.status(of['a']))
-		require.Empty(t, w.table.dockets)
+		require.Empty(t, w.table.suspicions)
 	})
 }
 
-func TestAccusersWhoseAccusationsComeTooEarlyAreIgnored(t *testing.T) {
+func TestPrematureAccusersAreIgnored(t *testing.T) {
 	// b says again and again that a's port refuses, each time after a's newest beat, and a's beat of so many intervals later refutes
 	// it.
 	accused := func(times int, later uint32) (*world, map[byte]*actor) {
-		w, of := court(t, "abcd")
+		w, of := testbed(t, "abcd")
 		k := uint32(1)
 		for range times {
 			w.beat(id('c'), of['a'].chain.Beat(k))
-			w.accuses(of['b'], w.said(of['a'], true))
+			w.accuses(of['b'], w.accusation(of['a'], true))
 			k += later
 		}
 		w.beat(id('c'), of['a'].chain.Beat(k))
-		w.accuses(of['b'], w.said(of['a'], true))
+		w.accuses(of['b'], w.accusation(of['a'], true))
 		return w, of
 	}
 	w, of := accused(maxStrikes, MissedBeats)
@@ -137,22 +137,22 @@ func TestAccusersWhoseAccusationsComeTooEarlyAreIgnored(t *testing.T) {
 	require.Equal(t, "alive", w.status(of['a']))
 	require.Equal(t, uint64(maxStrikes), w.table.Counters().AccusationsEarly)
 	require.Equal(t, uint64(1), w.table.Counters().AccusersIgnored)
-	w.accuses(of['c'], w.said(of['d'], false))
+	w.accuses(of['c'], w.accusation(of['d'], false))
 	require.Equal(t, "suspect", w.status(of['d']), "others are heard")
 	a := w.table.members[id('a')]
-	require.Equal(t, 0, w.table.tally(a, w.now.Add(Probation-1)).standing)
-	require.Equal(t, tally{standing: 1, counted: 1}, w.table.tally(a, w.now.Add(Probation)), "it is heard again, but hurries nobody")
+	require.Equal(t, 0, w.table.tally(a, w.now.Add(Probation-1)).current)
+	require.Equal(t, tally{current: 1, counted: 1}, w.table.tally(a, w.now.Add(Probation)), "it is heard again, but hurries nobody")
 }
 
 func TestVerdicts(t *testing.T) {
 	// quorum has b, c and d accuse a, who last beat now, and m as far as it will.
 	quorum := func(w *world, of map[byte]*actor, refused string) {
 		for _, by := range []byte("bcd") {
-			w.accuses(of[by], w.said(of['a'], string(by) <= refused))
+			w.accuses(of[by], w.accusation(of['a'], string(by) <= refused))
 		}
 	}
 	t.Run("three accusers are death after the timeout, whatever becomes of their accusations then", func(t *testing.T) {
-		w, of := court(t, "abcd")
+		w, of := testbed(t, "abcd")
 		w.run(BackgroundMin) // it has caught up
 		w.beat(id('b'), of['a'].chain.Beat(3))
 		quorum(w, of, "")
@@ -171,36 +171,36 @@ func TestVerdicts(t *testing.T) {
 		require.Equal(t, "alive", w.status(of['a']))
 	})
 	t.Run("refused by all is death after 200 ms where members are trusted", func(t *testing.T) {
-		w, of := court(t, "abcd", trusting)
+		w, of := testbed(t, "abcd", trusting)
 		quorum(w, of, "d")
 		w.dialled('a', PortRefused)
 		w.run(200 * time.Millisecond)
 		require.Equal(t, "dead", w.status(of['a']))
 	})
 	t.Run("refused by all is death after 2.5 s elsewhere", func(t *testing.T) {
-		w, of := court(t, "abcd")
+		w, of := testbed(t, "abcd")
 		quorum(w, of, "d")
 		w.run(2400 * time.Millisecond)
 		require.Equal(t, "suspect", w.status(of['a']))
 		w.run(100 * time.Millisecond)
 		require.Equal(t, "dead", w.status(of['a']))
 	})
-	t.Run("refused by some of the quorum is not enough for haste", func(t *testing.T) {
-		w, of := court(t, "abcd", trusting)
+	t.Run("refused by some of the quorum is not enough for the fast path", func(t *testing.T) {
+		w, of := testbed(t, "abcd", trusting)
 		w.run(BackgroundMin) // it has caught up
 		quorum(w, of, "c")
 		w.run(3100 * time.Millisecond)
 		require.Equal(t, "suspect", w.status(of['a']))
 	})
 	t.Run("accusers who are suspect themselves do not count", func(t *testing.T) {
-		w, of := court(t, "abcdef")
+		w, of := testbed(t, "abcdef")
 		quorum(w, of, "")
-		require.Equal(t, tally{standing: 3, counted: 3}, w.table.tally(w.table.members[id('a')], w.now))
-		w.accuses(of['e'], w.said(of['d'], false))
-		require.Equal(t, tally{standing: 3, counted: 2}, w.table.tally(w.table.members[id('a')], w.now))
+		require.Equal(t, tally{current: 3, counted: 3}, w.table.tally(w.table.members[id('a')], w.now))
+		w.accuses(of['e'], w.accusation(of['d'], false))
+		require.Equal(t, tally{current: 3, counted: 2}, w.table.tally(w.table.members[id('a')], w.now))
 	})
-	t.Run("newcomers raise suspicion, and count towards death after a minute", func(t *testing.T) {
-		w, of := court(t, "aefghi")
+	t.Run("new members raise suspicion, and count towards death after a minute", func(t *testing.T) {
+		w, of := testbed(t, "aefghi")
 		beats := func(n int) { // all known members can be heard
 			for range n {
 				for _, by := range []byte("efghi") {
@@ -215,18 +215,18 @@ func TestVerdicts(t *testing.T) {
 			of[by] = newActor(by, 1)
 			w.digest(of[by])
 		}
-		w.story()
+		w.changes()
 		quorum(w, of, "d")
-		require.Equal(t, []string{"a alive->suspect"}, w.story())
+		require.Equal(t, []string{"a alive->suspect"}, w.changes())
 		w.table.Probed(id('a'), id('m'), Reached, w.now)
 		n := w.table.tally(w.table.members[id('a')], w.now)
-		require.Equal(t, tally{standing: 3}, n)
+		require.Equal(t, tally{current: 3}, n)
 		w.now = w.now.Add(400 * time.Millisecond)
 		n = w.table.tally(w.table.members[id('a')], w.now.Add(time.Minute))
-		require.Equal(t, tally{standing: 3, counted: 3, refused: 3}, n)
+		require.Equal(t, tally{current: 3, counted: 3, refused: 3}, n)
 	})
-	t.Run("a generation that starts anew is alive, and old accusations are void", func(t *testing.T) {
-		w, of := court(t, "abcd")
+	t.Run("a generation that starts again is alive, and old accusations are void", func(t *testing.T) {
+		w, of := testbed(t, "abcd")
 		quorum(w, of, "")
 		w.run(BackgroundMin)
 		require.Equal(t, "dead", w.status(of['a']))
@@ -236,7 +236,7 @@ func TestVerdicts(t *testing.T) {
 		require.Len(t, w.table.Members(w.now), 5)
 	})
 	t.Run("left is accepted after dead", func(t *testing.T) {
-		w, of := court(t, "abcd")
+		w, of := testbed(t, "abcd")
 		quorum(w, of, "")
 		w.run(BackgroundMin)
 		require.Equal(t, "dead", w.status(of['a']))
@@ -252,20 +252,20 @@ func TestVerdicts(t *testing.T) {
 
 func TestAQuorumIsTheLiveMembersOrThree(t *testing.T) {
 	for n, want := range []int{1, 2, 3, 3, 3} {
-		w, _ := court(t, "abcde"[:n+1])
+		w, _ := testbed(t, "abcde"[:n+1])
 		require.Equal(t, want, w.table.quorum(w.table.members[id('a')], w.now), "%d others and m", n)
 	}
 	empty := &world{t: t, table: newTable(t), now: epoch, deaf: true}
 	empty.digest(newActor('a', 1))
 	require.Equal(t, 1, empty.table.quorum(empty.table.members[id('a')], empty.now))
 	// One liar that suspects everybody shrinks no quorum; suspicions that nobody refutes for a timeout do.
-	w, of := court(t, "abcd")
-	w.accuses(of['d'], w.said(of['a'], false), w.said(of['b'], false), w.said(of['c'], false))
+	w, of := testbed(t, "abcd")
+	w.accuses(of['d'], w.accusation(of['a'], false), w.accusation(of['b'], false), w.accusation(of['c'], false))
 	require.Equal(t, 3, w.table.quorum(w.table.members[id('a')], w.now))
 	require.Equal(t, 2, w.table.quorum(w.table.members[id('a')], w.now.Add(5*time.Second)))
 }
 
-func TestTimeoutsShrinkWithConfirmationsAndGrowWithIllHealth(t *testing.T) {
+func TestTimeoutScalesWithAccusersAndHealth(t *testing.T) {
 	low := 3200 * time.Millisecond
 	require.Equal(t, 4800*time.Millisecond, suspicionTimeout(low, 0))
 	require.Equal(t, 4800*time.Millisecond, suspicionTimeout(low, 1))
@@ -273,27 +273,27 @@ func TestTimeoutsShrinkWithConfirmationsAndGrowWithIllHealth(t *testing.T) {
 	require.Equal(t, low, suspicionTimeout(low, 3))
 	require.Equal(t, low, suspicionTimeout(low, 9))
 
-	var h health
-	require.Equal(t, low, h.patient(low))
+	var h localHealth
+	require.Equal(t, low, h.scale(low))
 	for range 9 {
-		h.worse(epoch)
+		h.worsen(epoch)
 	}
-	require.Equal(t, low*5/2, h.patient(low))
-	h.tick(epoch.Add(illFor))
-	require.Equal(t, 2, h.ill)
-	h.well(epoch)
-	require.Equal(t, low*3/2, h.patient(low))
+	require.Equal(t, low*5/2, h.scale(low))
+	h.tick(epoch.Add(healthDecay))
+	require.Equal(t, 2, h.score)
+	h.improve(epoch)
+	require.Equal(t, low*3/2, h.scale(low))
 }
 
 func TestOwnAccusations(t *testing.T) {
 	t.Run("they stay to be published until they are", func(t *testing.T) {
-		w, of := court(t, "ab")
+		w, of := testbed(t, "ab")
 		w.neighbours(of['a'])
 		w.down(id('a'), ConnectionLost)
 		w.down(id('a'), RedialRefused)
 		list, changed := w.table.Suspects()
 		require.True(t, changed, "nobody is there to be asked")
-		require.Equal(t, []Accusation{w.said(of['a'], true)}, list)
+		require.Equal(t, []Accusation{w.accusation(of['a'], true)}, list)
 		_, changed = w.table.Suspects()
 		require.True(t, changed)
 		w.accuses(of['m'], list...)
@@ -311,18 +311,18 @@ func TestOwnAccusations(t *testing.T) {
 		require.True(t, changed, "but in the end the list is tidied up")
 	})
 	t.Run("those of an earlier process are taken back", func(t *testing.T) {
-		w, of := court(t, "a")
-		w.accuses(of['m'], w.said(of['a'], true))
+		w, of := testbed(t, "a")
+		w.accuses(of['m'], w.accusation(of['a'], true))
 		list, changed := w.table.Suspects()
 		require.True(t, changed)
 		require.Empty(t, list)
 		require.Equal(t, "alive", w.status(of['a']))
 	})
 	t.Run("who sees a quorum adds none", func(t *testing.T) {
-		w, of := court(t, "abcd")
+		w, of := testbed(t, "abcd")
 		w.neighbours(of['a'])
 		for _, by := range []byte("bcd") {
-			w.accuses(of[by], w.said(of['a'], false))
+			w.accuses(of[by], w.accusation(of['a'], false))
 		}
 		w.run(2300 * time.Millisecond)
 		list, _ := w.table.Suspects()
@@ -330,10 +330,10 @@ func TestOwnAccusations(t *testing.T) {
 	})
 	t.Run("who sees one accuser adds its word when the suspicion lasts, and at once when a port refuses", func(t *testing.T) {
 		for _, refused := range []bool{false, true} {
-			w, of := court(t, "abcd")
+			w, of := testbed(t, "abcd")
 			w.neighbours(of['a'])
 			w.run(1900*time.Millisecond, of['b'])
-			w.accuses(of['b'], w.said(of['a'], refused))
+			w.accuses(of['b'], w.accusation(of['a'], refused))
 			w.deaf = false
 			w.run(3100*time.Millisecond, of['b']) // SuspicionMin and an interval are 3.2 s
 			list, _ := w.table.Suspects()
@@ -344,28 +344,28 @@ func TestOwnAccusations(t *testing.T) {
 		}
 	})
 	t.Run("beats that were under way when the connection broke do not end them", func(t *testing.T) {
-		w, of := court(t, "abcd")
+		w, of := testbed(t, "abcd")
 		w.neighbours(of['a'])
 		w.down(id('a'), ConnectionLost)
 		w.down(id('a'), RedialRefused)
 		w.beat(id('b'), of['a'].beat())
 		w.run(200 * time.Millisecond)
 		list, _ := w.table.Suspects()
-		require.Equal(t, []Accusation{w.said(of['a'], true)}, list)
+		require.Equal(t, []Accusation{w.accusation(of['a'], true)}, list)
 		w.beat(id('b'), of['a'].chain.Beat(of['a'].next+1))
 		w.run(200 * time.Millisecond)
 		list, _ = w.table.Suspects()
 		require.Empty(t, list)
 	})
 	t.Run("who answers a dial gets three more intervals, three times", func(t *testing.T) {
-		w, of := court(t, "a")
+		w, of := testbed(t, "a")
 		w.neighbours(of['a'])
 		w.run(1500 * time.Millisecond)
 		for range MaxReprieves {
 			require.Len(t, w.table.Probes(), 1)
 			w.table.Probed(id('a'), id('m'), Reached, w.now)
 			w.run(2000 * time.Millisecond)
-			require.Empty(t, w.story())
+			require.Empty(t, w.changes())
 			w.run(200 * time.Millisecond)
 		}
 		require.Len(t, w.table.Probes(), 1)
@@ -373,16 +373,16 @@ func TestOwnAccusations(t *testing.T) {
 		require.Equal(t, "suspect", w.status(of['a']))
 	})
 	t.Run("an answer that nobody asked for changes nothing", func(t *testing.T) {
-		w, of := court(t, "ab")
+		w, of := testbed(t, "ab")
 		w.neighbours(of['a'])
 		require.Empty(t, w.table.Probed(id('a'), id('m'), PortRefused, w.now))
 		w.run(1500*time.Millisecond, of['b'])
 		require.Empty(t, w.table.Probed(id('a'), id('b'), Reached, w.now), "b is no neighbour and was not asked")
 		w.run(800 * time.Millisecond)
-		require.Equal(t, []string{"a alive->suspect"}, w.story())
+		require.Equal(t, []string{"a alive->suspect"}, w.changes())
 	})
 	t.Run("a full list makes room by those whom all know to be dead", func(t *testing.T) {
-		w, _ := court(t, "")
+		w, _ := testbed(t, "")
 		var all []*actor
 		for i := range MaxAccusations + 3 {
 			a := newActorOf(id(byte(i+1)), 1, 8)
@@ -391,12 +391,12 @@ func TestOwnAccusations(t *testing.T) {
 				w.digest(a)
 			}
 		}
-		for len(w.table.mine) < MaxAccusations {
-			a := all[len(w.table.mine)]
-			require.True(t, w.table.accuse(w.table.members[a.id()], far, w.now))
+		for len(w.table.accused) < MaxAccusations {
+			a := all[len(w.table.accused)]
+			require.True(t, w.table.accuse(w.table.members[a.id()], indirect, w.now))
 		}
 		last := all[MaxAccusations]
-		require.False(t, w.table.accuse(w.table.members[last.id()], far, w.now))
+		require.False(t, w.table.accuse(w.table.members[last.id()], indirect, w.now))
 		require.Equal(t, uint64(1), w.table.Counters().AccusationsFull)
 		w.run(2 * time.Minute) // alone, this node makes a quorum, once the others are silent for long
 		require.Equal(t, len(all), w.table.Count(Dead), "all of them are found dead in turn")
@@ -425,9 +425,9 @@ func TestOwnAccusations(t *testing.T) {
 }
 
 func TestOneAccuserIsEnoughToSignAgainst(t *testing.T) {
-	w, of := court(t, "abcd")
+	w, of := testbed(t, "abcd")
 	require.False(t, w.table.MustSign(w.now))
-	w.accuses(of['a'], w.said(of['m'], false))
+	w.accuses(of['a'], w.accusation(of['m'], false))
 	require.True(t, w.table.MustSign(w.now))
 	require.False(t, w.table.MustSign(w.now), "once")
 	w.now = w.now.Add(DefaultConfig().SuspicionMin / 2)
@@ -439,25 +439,25 @@ func TestOneAccuserIsEnoughToSignAgainst(t *testing.T) {
 }
 
 func TestAPauseMovesSuspicionsAndProbes(t *testing.T) {
-	w, of := court(t, "abcd")
+	w, of := testbed(t, "abcd")
 	w.neighbours(of['a'], of['b'])
 	w.run(1500*time.Millisecond, of['b'])
 	require.Len(t, w.table.Probes(), 1)
 	for _, by := range []byte("bca") {
-		w.accuses(of[by], w.said(of['d'], false))
+		w.accuses(of[by], w.accusation(of['d'], false))
 	}
-	require.Equal(t, []string{"d alive->suspect"}, w.story())
+	require.Equal(t, []string{"d alive->suspect"}, w.changes())
 	w.now = w.now.Add(10 * time.Second)
 	w.run(300 * time.Millisecond)
-	require.Empty(t, w.story(), "neither is the probe over nor the suspicion")
+	require.Empty(t, w.changes(), "neither is the probe over nor the suspicion")
 	require.Equal(t, 1, w.table.Ill())
 	w.run(500*time.Millisecond + ProbeTimeout) // nobody answers: it waits once more
-	require.Equal(t, []string{"a alive->suspect"}, w.story())
+	require.Equal(t, []string{"a alive->suspect"}, w.changes())
 }
 
 // Who is chosen to look after a member is agreed between all nodes.
 func TestRanks(t *testing.T) {
-	_, of := court(t, "abcd")
+	_, of := testbed(t, "abcd")
 	m := &member{owner: id('a'), digest: of['a'].digest}
 	m.digest.BeatAnchor = wire.Anchor{1, 2, 3}
 	require.Equal(t, uint64(0x6b37b36aaa5278e8), rankSeed(m))
@@ -472,7 +472,7 @@ func TestRanks(t *testing.T) {
 			require.NoError(t, err)
 		}
 		for periods := range 3 {
-			if table.chosen(table.members[id('a')], time.Duration(periods)*table.period) {
+			if table.isMonitor(table.members[id('a')], time.Duration(periods)*table.period) {
 				chosen[byte(periods)]++
 			}
 		}
@@ -554,12 +554,12 @@ func TestEqualStateGivesEqualVerdicts(t *testing.T) {
 		}
 		everything := append(append([]byte{}, accusers...), accused...)
 		steps := rapid.IntRange(0, 30).Draw(t, "steps")
-		seasoned := time.Duration(0)
+		probation := time.Duration(0)
 		for range steps {
 			i := rapid.IntRange(0, 1).Draw(t, "table")
 			what := rapid.SampledFrom(everything).Draw(t, "gets")
 			if now.Sub(epoch) > Probation && tables[i].members[id(what)] == nil {
-				seasoned = Probation
+				probation = Probation
 			}
 			give(tables[i], what)
 			tick(rapid.SampledFrom([]time.Duration{0, 0, 300 * time.Millisecond, 4 * time.Second, 30 * time.Second}).Draw(t, "pause"))
@@ -567,13 +567,13 @@ func TestEqualStateGivesEqualVerdicts(t *testing.T) {
 		for i := range tables {
 			for _, what := range rapid.Permutation(everything).Draw(t, "order") {
 				if now.Sub(epoch) > Probation && tables[i].members[id(what)] == nil {
-					seasoned = Probation
+					probation = Probation
 				}
 				give(tables[i], what)
 			}
 		}
 		longest := suspicionTimeout(DefaultConfig().SuspicionMin+interval, 1) * 5 / 2
-		tick(seasoned + longest + ProbeTimeout)
+		tick(probation + longest + ProbeTimeout)
 		statuses := func(table *Table) (all []string) {
 			for _, m := range table.Members(now) {
 				all = append(all, fmt.Sprintf("%c %v", m.Owner[0], m.Status))
@@ -590,11 +590,11 @@ func TestEqualStateGivesEqualVerdicts(t *testing.T) {
 
 // The first alarm says that a member is suspect. Only who has waited in vain counts towards its death, so that no word is under way in
 // a race with what refutes it.
-func TestFirstAlarmsKillNobody(t *testing.T) {
-	w, of := court(t, "abcd")
+func TestInitialAccusationsDoNotKill(t *testing.T) {
+	w, of := testbed(t, "abcd")
 	w.neighbours(of['b'], of['c'], of['d'])
 	for _, by := range []byte("bcd") {
-		alarm := w.said(of['a'], false)
+		alarm := w.accusation(of['a'], false)
 		alarm.Early = true
 		w.accuses(of[by], alarm)
 	}
@@ -602,16 +602,16 @@ func TestFirstAlarmsKillNobody(t *testing.T) {
 	require.False(t, w.table.MustSign(w.now))
 	w.run(3*time.Second, of['b'], of['c'], of['d'])
 	require.Equal(t, "suspect", w.status(of['a']))
-	w.accuses(of['b'], w.said(of['a'], false))
-	w.accuses(of['c'], w.said(of['a'], false))
+	w.accuses(of['b'], w.accusation(of['a'], false))
+	w.accuses(of['c'], w.accusation(of['a'], false))
 	w.run(10*time.Second, of['b'], of['c'], of['d'])
 	require.Contains(t, []string{"suspect", "dead"}, w.status(of['a']), "this node may be the third")
-	w.accuses(of['d'], w.said(of['a'], false))
+	w.accuses(of['d'], w.accusation(of['a'], false))
 	require.Equal(t, "dead", w.status(of['a']))
 }
 
-func TestWhoIsFirstToAccuseSaysItAgainWhenTheSuspicionHasLasted(t *testing.T) {
-	w, of := court(t, "abcd")
+func TestTheFirstAccuserConfirmsLater(t *testing.T) {
+	w, of := testbed(t, "abcd")
 	w.neighbours(of['a'], of['b'])
 	w.run(2200*time.Millisecond+ProbeTimeout, of['b']) // nobody answers: it waits once more
 	list, changed := w.table.Suspects()
@@ -629,15 +629,15 @@ func TestWhoIsFirstToAccuseSaysItAgainWhenTheSuspicionHasLasted(t *testing.T) {
 }
 
 // The more often two give the first alarm about one member, the farther their turns lie apart.
-func TestTurnsAreAsLongAsAnAlarmTakes(t *testing.T) {
-	w, of := court(t, "abcd")
-	w.table.turns = turnsMin
+func TestJitterAdaptsToPropagationDelay(t *testing.T) {
+	w, of := testbed(t, "abcd")
+	w.table.jitterWindow = jitterMin
 	alarm := func(by byte, beat uint32) {
 		w.accuses(of[by], Accusation{Owner: id('a'), Last: Proof{1, 1, beat}, Preimage: of['a'].chain.Beat(beat).Preimage, Early: true})
 	}
 	for beat := uint32(20); beat < 200; beat += MissedBeats {
 		alarm('b', beat)
-		require.Equal(t, turnsMin, w.table.turns, "one is enough")
+		require.Equal(t, jitterMin, w.table.jitterWindow, "one is enough")
 		w.beat(id('d'), of['a'].chain.Beat(beat+MissedBeats))
 	}
 	for beat := uint32(300); beat < 500; beat += MissedBeats {
@@ -645,6 +645,6 @@ func TestTurnsAreAsLongAsAnAlarmTakes(t *testing.T) {
 		alarm('c', beat)
 		w.beat(id('d'), of['a'].chain.Beat(beat+MissedBeats))
 	}
-	require.Greater(t, w.table.turns, turnsMax*3/4)
-	require.LessOrEqual(t, w.table.turns, turnsMax)
+	require.Greater(t, w.table.jitterWindow, jitterMax*3/4)
+	require.LessOrEqual(t, w.table.jitterWindow, jitterMax)
 }
