@@ -1,3 +1,5 @@
+// This file holds the long backoff from a bootstrap peer that the node does not need at present.
+
 package bootstrap
 
 import (
@@ -5,32 +7,32 @@ import (
 	"time"
 )
 
-// spareLook is how often a Dialer looks whether there are still enough neighbours while it spares a peer: what it may lose by
-// sparing. A look costs nothing.
-const spareLook = 2 * time.Second
+// shortageCheck is how often a Dialer that is backing off from a peer checks whether there are still enough neighbours.
+// It is the most time that the backoff can cost. The check is cheap.
+const shortageCheck = 2 * time.Second
 
-// spare waits while there are enough neighbours without t, whose connection has ended ends times: until its pause is over, it
-// is connected without our doing, neighbours are missing, or ctx is done.
+// backOff waits while the node has enough neighbours without t, whose connection has ended ends times. It returns when
+// the backoff expires, t is connected by other means, neighbours are missing, or ctx is done.
 //
-// A connection manager that lets a connection go does not say so, and its peer must not come back at once. A peer that was
-// lost otherwise looks the same, but is not missed meanwhile. One that can't be reached is not spared: it may be the only
-// way to another part of the network.
-func (d *Dialer) spare(ctx context.Context, t *target, ends int) {
-	end := time.Now().Add(grown(d.cfg.MaxBackoff, ends-1, d.cfg.SpareBackoff))
-	defer t.setSpared(false)
+// A connection manager does not announce that it trimmed a connection, and the trimmed peer must not reconnect
+// immediately. A connection lost for another reason looks the same, but is not needed in the meantime. The backoff does
+// not apply to an unreachable peer, which may be the only path to another part of the network.
+func (d *Dialer) backOff(ctx context.Context, t *target, ends int) {
+	end := time.Now().Add(exponential(d.cfg.MaxBackoff, ends-1, d.cfg.SpareBackoff))
+	defer t.setBackingOff(false)
 	for ctx.Err() == nil && !d.connected(t) && d.enough() {
 		left := time.Until(end)
 		if left <= 0 {
 			return
 		}
-		t.setSpared(true)
+		t.setBackingOff(true)
 		t.setRetry(end)
-		d.awaitConnection(ctx, t, min(left, spareLook))
+		d.awaitConnection(ctx, t, min(left, shortageCheck))
 	}
 }
 
-func (t *target) setSpared(spared bool) {
+func (t *target) setBackingOff(backingOff bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	t.spared = spared
+	t.backingOff = backingOff
 }

@@ -80,7 +80,7 @@ func TestAPeerIsNotSparedWhenNeighboursAreMissing(t *testing.T) {
 		within(t, 15*time.Minute, "spared", func() bool { return d.State().Spared == 1 })
 		before := d.Counters().OK
 		enough.Store(false)
-		within(t, spareLook+time.Second, "dialled", func() bool { return d.State().Connected == 1 })
+		within(t, shortageCheck+time.Second, "dialled", func() bool { return d.State().Connected == 1 })
 		require.Equal(t, before+1, d.Counters().OK)
 	})
 }

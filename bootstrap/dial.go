@@ -15,16 +15,16 @@ import (
 	madns "github.com/multiformats/go-multiaddr-dns"
 )
 
-// DialError says why no address of a peer led to it.
+// DialError explains why a peer could not be reached at any of its addresses.
 type DialError struct {
 	Peer     peer.ID
-	Failures map[string]string // multiaddr, as given, with /p2p/ -> why, in plain words
-	Err      error             // what the host said
+	Failures map[string]string // the reason for each multiaddr, keyed as given and with /p2p/
+	Err      error             // the error returned by the host
 
 	worst result
 }
 
-// Error names the peer and every address, sorted, with what came of it.
+// Error names the peer and lists each address, sorted, with the reason why it failed.
 func (e *DialError) Error() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s can't be reached", e.Peer)
@@ -34,11 +34,11 @@ func (e *DialError) Error() string {
 	return b.String()
 }
 
-// Unwrap returns what the host said.
+// Unwrap returns the error of the host.
 func (e *DialError) Unwrap() error { return e.Err }
 
-// Dial connects h to a peer through the addresses given, all at once, however lately they failed: the swarm's own back-off does
-// not count. Names are looked up first. A peer that is connected already is left so. The error is a *DialError.
+// Dial connects h to a peer, trying all the given addresses concurrently and ignoring the swarm's dial backoff. DNS
+// names are resolved first. An existing connection to the peer is kept. The error is a *DialError.
 func Dial(ctx context.Context, h host.Host, info peer.AddrInfo) error {
 	if err := dial(ctx, h, systemResolver(), info); err != nil {
 		return err
@@ -63,6 +63,6 @@ func dial(ctx context.Context, h host.Host, names network.MultiaddrDNSResolver, 
 	if err == nil {
 		return nil
 	}
-	worst, words := addrs.explain(err, time.Since(started))
-	return &DialError{Peer: info.ID, Failures: words, Err: err, worst: worst}
+	worst, reasons := addrs.explain(err, time.Since(started))
+	return &DialError{Peer: info.ID, Failures: reasons, Err: err, worst: worst}
 }

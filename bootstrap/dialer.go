@@ -20,49 +20,54 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 )
 
-// Config says whom a Dialer keeps connected and how patiently.
+// Config lists the peers that a Dialer keeps connected, and sets its backoff.
 type Config struct {
-	// Addrs are the bootstrap peers, as Parse returns them. Entries of one peer are merged; the host's own is left out: see OwnAddrs.
-	// Default none: the node is the first of its network.
+	// Addrs are the bootstrap peers, as returned by Parse. Entries for the same peer are merged, and the host's own
+	// entry is skipped: see OwnAddrs. The default is none, for the first node of a network.
 	Addrs []peer.AddrInfo
 
-	// MinBackoff is the shortest pause between two attempts at a peer. Default 1 s, range 10 ms to MaxBackoff. Raising it
-	// spares a peer that is down and delays the return to one that restarts.
+	// MinBackoff is the shortest delay between two attempts to reach a peer. The default is 1 s and the range is 10 ms
+	// to MaxBackoff. A larger value sends fewer dials to a peer that is down, but reconnects later to one that
+	// restarts.
 	MinBackoff time.Duration
 
-	// MaxBackoff bounds the pause, which doubles with each attempt in vain, and with each connection that the peer soon ends.
-	// Default 30 s, range MinBackoff to 1 h. Raising it delays the return to a peer that comes up late. While there are not enough
-	// neighbours, a peer that can't be reached is tried again after 4 s at most.
+	// MaxBackoff bounds the delay, which doubles with each failed attempt and each short-lived connection. The default
+	// is 30 s and the range is MinBackoff to 1 h. A larger value connects later to a peer that comes up late. While the
+	// node has too few neighbours, an unreachable peer is retried after at most 4 s.
 	MaxBackoff time.Duration
 
-	// Enough says whether the node has neighbours enough without more bootstrap peers. One whose connection ends meanwhile is
-	// spared: it is dialled again only after a longer pause, or when there are no longer enough. So a network of more nodes than
-	// a bootstrap peer keeps connections to does not keep coming back to it. It is called at any time, by several goroutines.
-	// nil: there are never enough.
+	// Enough reports whether the node has enough neighbours without further bootstrap peers. If a connection ends while
+	// it does, the Dialer backs off: it redials the peer only after a longer delay, or when neighbours are missing.
+	// This keeps a large network from reconnecting continually to a bootstrap peer that is at its connection limit.
+	// Enough may be called concurrently at any time. If it is nil, there are never enough neighbours.
 	Enough func() bool
 
-	// SpareBackoff bounds that pause, which begins at MaxBackoff and doubles with each connection that is shorter than the
-	// bound. Default 10 min, range MaxBackoff to 24 h. Raising it saves a full bootstrap peer dials; lowering it joins networks
-	// sooner that have no other peer in common.
+	// SpareBackoff bounds that longer backoff, which starts at MaxBackoff and doubles with each connection that lasts
+	// less than the bound. The default is 10 min and the range is MaxBackoff to 24 h. A larger value reduces the dials
+	// to a full bootstrap peer; a smaller one merges networks sooner when they have no other peer in common.
 	SpareBackoff time.Duration
 
-	// Foreign says why a peer that answers is of no use to this node, naming it; "": it is of use, or that is not known yet. Such a
-	// one does not count as connected. It is called at any time, by several goroutines. nil: all are of use.
+	// Foreign returns a message that names the peer and explains why this node cannot use it although it is reachable,
+	// for example because it belongs to another network. Such a peer does not count as connected. The result is "" if
+	// the peer is usable or that is not known yet. Foreign may be called concurrently at any time. If it is nil, all
+	// peers are usable.
 	Foreign func(peer.ID) string
 
-	// AttemptTimeout bounds one attempt at a peer: name look-ups, which get half of it, and all its addresses. Default 15 s, range
-	// 1 s to 5 min. The transports give an address 5 s and the swarm starts slower ones late, so less than 7 s hides what they
-	// said, and less than 14 s does while no name server answers.
+	// AttemptTimeout bounds one attempt to reach a peer at all of its addresses, including DNS lookups, which get half
+	// of the time. The default is 15 s and the range is 1 s to 5 min. The transports allow 5 s per address and the
+	// swarm delays slower addresses, so a value below 7 s hides the transports' errors, as does one below 14 s while no
+	// DNS server responds.
 	AttemptTimeout time.Duration
 
-	// Resolver looks up dnsaddr and dns names. nil: go-libp2p's, which asks the system's name server.
+	// Resolver resolves dnsaddr and dns names. If it is nil, go-libp2p's resolver is used, which queries the system's
+	// DNS server.
 	Resolver network.MultiaddrDNSResolver
 
-	// Logger gets what an operator may act on. nil: nothing is logged.
+	// Logger receives messages that an operator may act on. If it is nil, nothing is logged.
 	Logger *slog.Logger
 }
 
-// DefaultConfig returns the default of every field; start from it.
+// DefaultConfig returns a Config with every field at its default.
 func DefaultConfig() Config {
 	return Config{
 		MinBackoff:     time.Second,
@@ -72,7 +77,7 @@ func DefaultConfig() Config {
 	}
 }
 
-// Validate reports every field out of range.
+// Validate reports every field that is out of range.
 func (c Config) Validate() error {
 	var faults []error
 	check := func(field string, value, least, most time.Duration) {
@@ -93,16 +98,17 @@ func (c Config) Validate() error {
 }
 
 const (
-	// steady is how long a connection must last for the back-off to start anew: a peer that accepts and closes at once, as
-	// a full one does, is not dialled in a tight loop. A guess.
+	// steady is how long a connection must last for the backoff to reset (guess). It prevents a tight dial loop against
+	// a peer that accepts and immediately closes connections, as a full one does.
 	steady = 10 * time.Second
 
-	// lonelyBackoff bounds the pause after an attempt in vain while neighbours are missing: so a node joins within ten seconds of the
-	// first bootstrap peer that comes up, of which the attempt that is under way may take five.
-	lonelyBackoff = 4 * time.Second
+	// shortageBackoff bounds the delay after a failed attempt while neighbours are missing. A node thus joins within
+	// ten seconds after the first bootstrap peer comes up, including up to five for an attempt that is already in
+	// progress.
+	shortageBackoff = 4 * time.Second
 
-	// maxResolved bounds the addresses taken from one name, and dnsaddrDepth how far its records may point to others:
-	// the swarm's own figure for depth; a bootstrap peer has a handful of addresses.
+	// maxResolved bounds the addresses taken from one name; a bootstrap peer has only a few. dnsaddrDepth bounds the
+	// nesting of dnsaddr records, and is the same as the swarm's limit.
 	maxResolved  = 16
 	dnsaddrDepth = 4
 
@@ -110,10 +116,11 @@ const (
 	protectTag = "bootstrap"
 )
 
-// Dialer keeps a connection to every bootstrap peer. Its methods may be called concurrently.
+// Dialer keeps a connection to every bootstrap peer. Its methods are safe for concurrent use.
 //
-// The host must be built with libp2p.UDPBlackHoleSuccessCounter(nil) and libp2p.IPv6BlackHoleSuccessCounter(nil): with them
-// on, the swarm refuses most dials of public addresses after a hundred in vain, so a long outage would outlast itself.
+// The host must be built with libp2p.UDPBlackHoleSuccessCounter(nil) and libp2p.IPv6BlackHoleSuccessCounter(nil). With
+// black hole detection on, the swarm blocks most dials to public addresses after a hundred failures, so the node would
+// stay disconnected after a long outage has ended.
 type Dialer struct {
 	host    host.Host
 	cfg     Config
@@ -124,17 +131,17 @@ type Dialer struct {
 	dials   [results]atomic.Uint64
 }
 
-// target is one bootstrap peer. Its goroutine alone writes the fields below mu.
+// target is one bootstrap peer. Only its goroutine writes the fields below mu.
 type target struct {
 	info    peer.AddrInfo
-	changed chan struct{} // holds one: connectedness may have changed
+	changed chan struct{} // capacity 1; signals that connectedness may have changed
 
-	mu        sync.Mutex
-	connected bool
-	lost      time.Time         // since when it is not connected
-	failures  map[string]string // multiaddr with /p2p/ -> words
-	retry     time.Time         // of the next attempt; zero when none is due
-	spared    bool              // it is left alone until then, for there are enough neighbours
+	mu         sync.Mutex
+	connected  bool
+	lost       time.Time         // when it became disconnected
+	failures   map[string]string // the reason for each multiaddr, with /p2p/
+	retry      time.Time         // time of the next attempt; zero if none is scheduled
+	backingOff bool              // it is not dialled until then, because there are enough neighbours
 }
 
 func (t *target) setRetry(at time.Time) {
@@ -143,7 +150,7 @@ func (t *target) setRetry(at time.Time) {
 	t.retry = at
 }
 
-// New returns a Dialer over h. It starts nothing; Run does. The error is that of cfg.Validate.
+// New returns a Dialer for h, which does nothing until Run is called. It fails if cfg.Validate does.
 func New(h host.Host, cfg Config) (*Dialer, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -160,7 +167,7 @@ func New(h host.Host, cfg Config) (*Dialer, error) {
 	d := &Dialer{host: h, cfg: cfg, log: cfg.Logger, byID: make(map[peer.ID]*target)}
 	for _, info := range merge(cfg.Addrs) {
 		if info.ID == h.ID() {
-			d.log.Info("bootstrap address skipped: it is this node's own", "addrs", info.Addrs)
+			d.log.Info("bootstrap address skipped: it has this node's own peer id", "addrs", info.Addrs)
 			d.own = info
 			continue
 		}
@@ -171,8 +178,9 @@ func New(h host.Host, cfg Config) (*Dialer, error) {
 	return d, nil
 }
 
-// OwnAddrs returns the bootstrap addresses that carry the host's own id, with names resolved and without /p2p/. The Dialer never
-// dials them, although a copy of the host may listen there. complete is false if a name could not be resolved.
+// OwnAddrs returns the bootstrap addresses that carry the host's own peer ID, with names resolved and without /p2p/.
+// The Dialer never dials them, although a duplicate of this identity may listen there. complete is false if a name
+// could not be resolved.
 func (d *Dialer) OwnAddrs(ctx context.Context) (addrs []ma.Multiaddr, complete bool) {
 	ctx, cancel := context.WithTimeout(ctx, d.cfg.AttemptTimeout)
 	defer cancel()
@@ -180,8 +188,8 @@ func (d *Dialer) OwnAddrs(ctx context.Context) (addrs []ma.Multiaddr, complete b
 	return all.dialable(), !slices.ContainsFunc(all, func(r resolution) bool { return r.err != nil })
 }
 
-// Run dials every bootstrap peer at once and goes on until ctx is done: it redials whatever is not connected, for ever, but for
-// what is spared. It returns nil after its last goroutine has ended. Call it once.
+// Run dials all bootstrap peers immediately, and redials disconnected ones with backoff until ctx is done. It returns
+// nil after all of its goroutines have ended. Call it only once.
 func (d *Dialer) Run(ctx context.Context) error {
 	sub, err := d.host.EventBus().Subscribe(new(event.EvtPeerConnectednessChanged), eventbus.Name("bootstrap"), eventbus.BufSize(64))
 	if err != nil {
@@ -208,14 +216,14 @@ func (d *Dialer) Run(ctx context.Context) error {
 			if t := d.byID[e.(event.EvtPeerConnectednessChanged).Peer]; t != nil {
 				select {
 				case t.changed <- struct{}{}:
-				default: // it looks anyway
+				default: // a signal is already pending
 				}
 			}
 		}
 	}
 }
 
-// keep has t connected until ctx is done.
+// keep keeps t connected until ctx is done.
 func (d *Dialer) keep(ctx context.Context, t *target) {
 	tries, ends := 0, 0
 	for {
@@ -237,12 +245,12 @@ func (d *Dialer) keep(ctx context.Context, t *target) {
 			return
 		}
 		tries++
-		pause := d.pause(tries, lost)
-		t.setRetry(time.Now().Add(pause))
-		d.awaitConnection(ctx, t, pause)
+		delay := d.retryDelay(tries, lost)
+		t.setRetry(time.Now().Add(delay))
+		d.awaitConnection(ctx, t, delay)
 		if lost {
 			ends++
-			d.spare(ctx, t, ends)
+			d.backOff(ctx, t, ends)
 		}
 		if ctx.Err() != nil {
 			return
@@ -251,22 +259,22 @@ func (d *Dialer) keep(ctx context.Context, t *target) {
 	}
 }
 
-// pause is how long to wait after the tries-th attempt that came to nothing, or connection that was lost: MinBackoff doubled tries
-// times, at most MaxBackoff.
-func (d *Dialer) pause(tries int, lost bool) time.Duration {
+// retryDelay returns the delay after tries failed attempts or lost connections: MinBackoff doubled tries times, and at
+// most MaxBackoff.
+func (d *Dialer) retryDelay(tries int, lost bool) time.Duration {
 	most := d.cfg.MaxBackoff
 	if !lost && !d.enough() {
-		most = min(most, lonelyBackoff)
+		most = min(most, shortageBackoff)
 	}
-	return max(d.cfg.MinBackoff, grown(d.cfg.MinBackoff, tries, most))
+	return max(d.cfg.MinBackoff, exponential(d.cfg.MinBackoff, tries, most))
 }
 
-// enough says whether the node has neighbours enough: see Config.
+// enough reports whether the node has enough neighbours: see Config.
 func (d *Dialer) enough() bool { return d.cfg.Enough != nil && d.cfg.Enough() }
 
-// grown is first doubled times times, at most most, and of that a random share between a half and the whole, so that a network
-// does not come back in step.
-func grown(first time.Duration, times int, most time.Duration) time.Duration {
+// exponential doubles first the given number of times, caps the result at most, and returns a random duration between
+// half of that and all of it, so that nodes do not reconnect in lockstep.
+func exponential(first time.Duration, times int, most time.Duration) time.Duration {
 	if shift := min(times, 16); first<<shift < most {
 		most = first << shift
 	}
@@ -288,16 +296,16 @@ func (d *Dialer) awaitLoss(ctx context.Context, t *target) {
 	}
 	t.mu.Lock()
 	t.connected = false
-	if d.cfg.Foreign(t.info.ID) == "" { // else it never counted
+	if d.cfg.Foreign(t.info.ID) == "" { // otherwise it never counted as connected
 		t.lost = time.Now()
 	}
 	t.mu.Unlock()
 	d.log.Info("bootstrap peer lost", "peer", t.info.ID)
 }
 
-// awaitConnection returns after pause, or earlier when t is connected without our doing, or ctx is done.
-func (d *Dialer) awaitConnection(ctx context.Context, t *target, pause time.Duration) {
-	timer := time.NewTimer(pause)
+// awaitConnection returns after delay, or earlier if t is connected by other means or ctx is done.
+func (d *Dialer) awaitConnection(ctx context.Context, t *target, delay time.Duration) {
+	timer := time.NewTimer(delay)
 	defer timer.Stop()
 	for !d.connected(t) {
 		select {
@@ -317,7 +325,7 @@ func (d *Dialer) setConnected(t *target) {
 	d.log.Info("bootstrap peer connected", "peer", t.info.ID)
 }
 
-// attempt dials t once, all its addresses, and reports whether it is connected.
+// attempt dials all addresses of t once, and reports whether t is connected.
 func (d *Dialer) attempt(ctx context.Context, t *target) bool {
 	dialCtx, cancel := context.WithTimeout(network.WithAllowLimitedConn(ctx, protectTag), d.cfg.AttemptTimeout)
 	defer cancel()
@@ -342,18 +350,18 @@ func (d *Dialer) attempt(ctx context.Context, t *target) bool {
 	return false
 }
 
-// State is how the bootstrap peers are at one moment.
+// State is a snapshot of the connections to the bootstrap peers.
 type State struct {
-	Wanted    int               // bootstrap peers, this node itself not counted
-	Connected int               // of these
-	Spared    int               // not connected and left alone for now, for there are enough neighbours
-	Foreign   string            // why one that answers is of no use, as Config.Foreign says; "" when none is so
-	Failures  map[string]string // multiaddr, as given, of peers not connected -> why the last attempt failed, or why they are of no use
-	Retry     time.Time         // of the earliest next attempt; zero when all are connected or being dialled
-	Alone     time.Time         // since when none is connected, New being the start; zero when one is, or none is wanted
+	Wanted    int               // number of bootstrap peers, excluding this node
+	Connected int               // how many of them are connected
+	Spared    int               // how many are in backoff because the node has enough neighbours
+	Foreign   string            // why a reachable peer is unusable, from Config.Foreign; "" if all are usable
+	Failures  map[string]string // for each given multiaddr of a peer that is not connected: why the last attempt failed, or why the peer is unusable
+	Retry     time.Time         // time of the next attempt; zero if all peers are connected or being dialled
+	Alone     time.Time         // since when no peer has been connected, at the earliest since New; zero if one is connected or there are none
 }
 
-// State returns how the bootstrap peers are now.
+// State returns the current state of the bootstrap peers.
 func (d *Dialer) State() State {
 	s := State{Wanted: len(d.targets), Failures: make(map[string]string)}
 	for _, t := range d.targets {
@@ -362,11 +370,11 @@ func (d *Dialer) State() State {
 		if t.connected && why == "" {
 			s.Connected++
 		}
-		if t.spared {
+		if t.backingOff {
 			s.Spared++
 		}
 		if t.lost.After(s.Alone) {
-			s.Alone = t.lost // the last one to go
+			s.Alone = t.lost // the last one to disconnect
 		}
 		maps.Copy(s.Failures, t.failures)
 		if why != "" {
@@ -386,14 +394,15 @@ func (d *Dialer) State() State {
 	return s
 }
 
-// Counters counts the attempts at bootstrap peers by how they ended; of several addresses the most telling failure counts.
+// Counters counts the attempts to reach bootstrap peers, by result. If several addresses fail, the most informative
+// failure is counted.
 type Counters struct {
 	OK         uint64
-	Refused    uint64 // the host is up, nothing listens there
-	Timeout    uint64 // nothing came back
-	IDMismatch uint64 // another peer is there
-	Security   uint64 // the secure handshake did not work
-	DNS        uint64 // a name was not found
+	Refused    uint64 // the host refused the connection
+	Timeout    uint64 // there was no response
+	IDMismatch uint64 // a different peer answered
+	Security   uint64 // the security handshake failed
+	DNS        uint64 // a name could not be resolved
 	Other      uint64
 }
 

@@ -227,7 +227,7 @@ func TestDialerSkipsItself(t *testing.T) {
 	d, err := New(h, cfg)
 	require.NoError(t, err)
 	require.Zero(t, d.State().Wanted)
-	require.Contains(t, logged.String(), "it is this node's own")
+	require.Contains(t, logged.String(), "it has this node's own peer id")
 	own, complete := d.OwnAddrs(t.Context())
 	require.True(t, complete)
 	require.Equal(t, h.Addrs(), own)
@@ -248,8 +248,8 @@ func TestAttemptExplainsEachFailure(t *testing.T) {
 		"refused":          {ma.StringCast("/ip4/127.0.0.1/tcp/1"), "connection refused (host up, nothing on that port)", Counters{Refused: 1}},
 		"another id, TCP":  {other.Addrs()[0], mismatch, Counters{IDMismatch: 1}},
 		"another id, QUIC": {other.Addrs()[1], mismatch, Counters{IDMismatch: 1}},
-		"not libp2p":       {web, "not with libp2p's secure handshake", Counters{Security: 1}},
-		"this node":        {h.Addrs()[0], "an address of this node itself", Counters{IDMismatch: 1}},
+		"not libp2p":       {web, "the libp2p security handshake failed", Counters{Security: 1}},
+		"this node":        {h.Addrs()[0], "the address belongs to this node", Counters{IDMismatch: 1}},
 		"no transport":     {ma.StringCast("/ip4/127.0.0.1/udp/1"), "no transport", Counters{Other: 1}},
 		"no such name":     {ma.StringCast("/dns4/absent.example/tcp/1"), "name not found", Counters{DNS: 1}},
 		"no such record":   {ma.StringCast("/dnsaddr/absent.example"), "name not found", Counters{DNS: 1}},
@@ -318,7 +318,7 @@ func TestPauseGrowsWithJitterBetweenItsBounds(t *testing.T) {
 		d.cfg.Enough = func() bool { return c.enough }
 		for tries := 1; tries < 100; tries++ {
 			most := min(time.Second<<min(tries, 10), c.most)
-			p := d.pause(tries, c.lost)
+			p := d.retryDelay(tries, c.lost)
 			require.LessOrEqual(t, p, most)
 			require.GreaterOrEqual(t, p, most/2)
 		}

@@ -17,30 +17,31 @@ import (
 	"github.com/quic-go/quic-go"
 )
 
-// result is how one attempt at a peer ended. Of several addresses the most telling one counts: the larger value.
+// result is the outcome of one attempt to reach a peer. Among several addresses the most informative result counts,
+// which is the largest value.
 type result int
 
 const (
 	resultOther      result = iota
-	resultDNS               // a name was not found
-	resultTimeout           // nothing came back
-	resultRefused           // the host is up, nothing listens there
-	resultSecurity          // something listens there, but the secure handshake did not work
-	resultIDMismatch        // another peer is there
+	resultDNS               // a name could not be resolved
+	resultTimeout           // there was no response
+	resultRefused           // the host refused the connection
+	resultSecurity          // the port is open, but the security handshake failed
+	resultIDMismatch        // a different peer answered
 	resultOK
-	results // how many there are
+	results // the number of results
 )
 
-// failure is one result with the words for it.
+// failure is a result and its explanation.
 type failure struct {
 	result result
-	words  string
+	text   string
 }
 
-// errNoRecords means that a name exists, but nothing under it leads to the wanted peer.
-var errNoRecords = errors.New("the name lists no address of this peer")
+// errNoRecords means that a name exists, but none of its records is for the wanted peer.
+var errNoRecords = errors.New("the DNS name lists no address of this peer")
 
-// explain puts the error of one address into words. waited is how long the attempt took.
+// explain classifies and describes the error of one address. waited is how long the attempt took.
 func explain(addr ma.Multiaddr, err error, waited time.Duration) failure {
 	var (
 		mismatch sec.ErrPeerIDMismatch
@@ -59,21 +60,21 @@ func explain(addr ma.Multiaddr, err error, waited time.Duration) failure {
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
 		return failure{resultOther, "no route to that host (is this machine online?)"}
 	case errors.Is(err, swarm.ErrDialToSelf):
-		return failure{resultIDMismatch, "this is an address of this node itself, under another peer id"}
+		return failure{resultIDMismatch, "the address belongs to this node, but has a different peer id"}
 	case errors.Is(err, swarm.ErrNoTransport):
-		return failure{resultOther, "this node has no transport for it"}
+		return failure{resultOther, "this node has no transport for the address"}
 	case errors.Is(err, swarm.ErrNoGoodAddresses), errors.Is(err, swarm.ErrAllDialsFailed):
-		return failure{resultOther, "not dialled: libp2p finds it unusable"}
+		return failure{resultOther, "not dialled: libp2p considers the address unusable"}
 	case errors.Is(err, swarm.ErrGaterDisallowedConnection):
 		return failure{resultOther, "this node does not allow that connection"}
 	case errors.Is(err, swarm.ErrDialRefusedBlackHole):
-		return failure{resultTimeout, "not tried: no UDP or IPv6 dial has worked here lately"}
+		return failure{resultTimeout, "not dialled: no recent UDP or IPv6 dial from this node has succeeded"}
 	case errors.Is(err, network.ErrResourceLimitExceeded):
-		return failure{resultOther, "this node is at its own limit of connections"}
+		return failure{resultOther, "this node has reached its connection limit"}
 	case isTimeout(err):
 		return failure{resultTimeout, fmt.Sprintf("no answer in %.0f s (firewall, or wrong address)", max(1, waited.Seconds()))}
 	case isHandshake(err):
-		return failure{resultSecurity, "something answers there, but not with libp2p's secure handshake"}
+		return failure{resultSecurity, "the port is open, but the libp2p security handshake failed"}
 	}
 	return failure{resultOther, firstLine(err)}
 }
@@ -85,7 +86,7 @@ func explainLookup(err *net.DNSError) string {
 	case err.IsTimeout:
 		return "no answer from the name server"
 	}
-	return "name look-up: " + err.Err
+	return "DNS lookup failed: " + err.Err
 }
 
 func isTimeout(err error) bool {
@@ -94,8 +95,8 @@ func isTimeout(err error) bool {
 		errors.As(err, &timeout) && timeout.Timeout()
 }
 
-// isHandshake reports whether the secure handshake did not work. go-libp2p's upgrader, which runs it over TCP, has no
-// sentinel for that, only the text.
+// isHandshake reports whether the security handshake failed. go-libp2p's upgrader, which runs it over TCP, has no
+// sentinel error for that, so the text is matched.
 func isHandshake(err error) bool {
 	var transport *quic.TransportError
 	return errors.As(err, &transport) && transport.ErrorCode.IsCryptoError() ||

@@ -12,21 +12,21 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 )
 
-// Slugs of AddrError: stable names of the mistakes, one a help page.
+// The slugs of AddrError are stable names for kinds of mistakes. Each has a help page.
 const (
 	SlugBadMultiaddr      = "bad-multiaddr"      // not a multiaddr at all
-	SlugMissingPeerID     = "missing-peer-id"    // does not say whom to expect there
-	SlugBadPeerID         = "bad-peer-id"        // the id after /p2p/ is none
-	SlugUnusableMultiaddr = "unusable-multiaddr" // well-formed, but nothing can dial it
+	SlugMissingPeerID     = "missing-peer-id"    // the /p2p/ part is missing
+	SlugBadPeerID         = "bad-peer-id"        // the value after /p2p/ is not a peer ID
+	SlugUnusableMultiaddr = "unusable-multiaddr" // well-formed, but cannot be dialled
 )
 
 // maxAddrLen is the longest address read, in bytes. A relayed address with two peer ids and a long name has about 400.
 const maxAddrLen = 1024
 
-// AddrError says what is wrong with one bootstrap address, in words for the person who typed it.
+// AddrError explains to a user what is wrong with one bootstrap address.
 type AddrError struct {
 	Slug   string // one of the Slug constants
-	Addr   string // as it was given, without white space around it
+	Addr   string // the address as given, without surrounding white space
 	Detail string // one sentence, lower case, no full stop
 	Hint   string // what to write instead
 }
@@ -34,11 +34,11 @@ type AddrError struct {
 // Error returns Detail.
 func (e *AddrError) Error() string { return e.Detail }
 
-// Parse reads one bootstrap address: a multiaddr that ends in /p2p/ and the id of the peer expected there. White space
-// around it is ignored. Usable are /ip4, /ip6, /dns, /dns4 and /dns6 with /tcp/PORT or /udp/PORT/quic-v1, /dnsaddr, and any
-// of these through a relay (/p2p/RELAY/p2p-circuit/p2p/PEER). Names are not looked up here.
+// Parse parses one bootstrap address: a multiaddr that ends in /p2p/ and the ID of the expected peer. Surrounding white
+// space is ignored. It accepts /ip4, /ip6, /dns, /dns4 and /dns6 with /tcp/PORT or /udp/PORT/quic-v1; /dnsaddr; and
+// addresses through a relay (/p2p/RELAY/p2p-circuit/p2p/PEER). It does not resolve names.
 //
-// The AddrInfo has exactly one address, without its last /p2p/ part. Every error is an *AddrError.
+// The AddrInfo has exactly one address, without the final /p2p/ part. Every error is an *AddrError.
 func Parse(s string) (peer.AddrInfo, error) {
 	s = strings.TrimSpace(s)
 	parts, err := split(s)
@@ -59,8 +59,8 @@ func Parse(s string) (peer.AddrInfo, error) {
 	return *info, nil
 }
 
-// ParseAll parses every address and merges those of one peer, in the order of first mention. If any is faulty the error
-// joins the *AddrError of each, so that all mistakes are seen at once, and no peer is returned.
+// ParseAll parses every address and merges those of the same peer, in order of first appearance. If any address is
+// invalid, it returns no peers and an error that joins all *AddrErrors, so that the user sees every mistake at once.
 func ParseAll(addrs []string) ([]peer.AddrInfo, error) {
 	infos := make([]peer.AddrInfo, 0, len(addrs))
 	var faults []error
@@ -100,17 +100,17 @@ func merge(infos []peer.AddrInfo) []peer.AddrInfo {
 
 const (
 	hintForm = "write /ip4/ADDRESS/tcp/4747/p2p/PEER-ID or /ip4/ADDRESS/udp/4747/quic-v1/p2p/PEER-ID; " +
-		"the other node prints its own with 'p2pnode id --addrs'"
-	hintTransports = "supported are /tcp/PORT and /udp/PORT/quic-v1"
+		"run 'p2pnode id --addrs' on the other node to list its addresses"
+	hintTransports = "the supported transports are /tcp/PORT and /udp/PORT/quic-v1"
 	hintPeerID     = "add /p2p/ and the peer's id"
-	hintWholeID    = "copy the whole id; the other node prints it with 'p2pnode id'"
+	hintWholeID    = "copy the whole id; run 'p2pnode id' on the other node to print it"
 )
 
 func fault(slug, addr, hint, format string, args ...any) *AddrError {
 	return &AddrError{Slug: slug, Addr: addr, Detail: fmt.Sprintf(format, args...), Hint: hint}
 }
 
-// quote quotes what may hold anything, cut to a length that fits a line.
+// quote quotes arbitrary text, truncated to fit on a line.
 func quote(s string) string {
 	const most = 200
 	if len(s) > most {
@@ -186,7 +186,7 @@ func notMultiaddr(s string) *AddrError {
 			kind = "ip6"
 		}
 	}
-	hint := fmt.Sprintf("write /%s/%s/tcp/%s/p2p/PEER-ID; the other node prints its own with 'p2pnode id --addrs'", kind, host, port)
+	hint := fmt.Sprintf("write /%s/%s/tcp/%s/p2p/PEER-ID; run 'p2pnode id --addrs' on the other node to list its addresses", kind, host, port)
 	return fault(SlugBadMultiaddr, s, hint, "bootstrap %s is a host:port, not a multiaddr", quote(s))
 }
 
@@ -243,9 +243,9 @@ func checkPeerID(s, value string) error {
 	switch {
 	case strange >= 0:
 		r := []rune(value[strange:])[0]
-		why = fmt.Sprintf("it has %q, which no peer id has", r)
+		why = fmt.Sprintf("it has %q, which is not valid in a peer id", r)
 	case len(value) < shortest, strings.HasPrefix(value, "12D3Koo") && len(value) < ed25519:
-		why = "too short: was it cut when copied?"
+		why = "too short: was it truncated when copied?"
 	case len(value) > ed25519:
 		why = "too long: was something added when it was copied?"
 	}

@@ -1,3 +1,5 @@
+// This file holds the peer cache file.
+
 package bootstrap
 
 import (
@@ -15,49 +17,50 @@ import (
 )
 
 const (
-	// maxMemory bounds the file in bytes. MaxPeers of the largest are 2.3 MiB: discovery keeps addresses of up to 128 bytes, of which
-	// two may read /p2p-webrtc-direct, and one of a name \u0001.
-	maxMemory      = 4 << 20
-	maxMemoryAddrs = 16
+	// maxCacheBytes bounds the size of the file. MaxPeers entries of the largest size take 2.3 MiB: discovery keeps
+	// addresses of up to 128 bytes, in which two bytes may expand to /p2p-webrtc-direct, and one byte of a name to
+	// \u0001.
+	maxCacheBytes = 4 << 20
+	maxCacheAddrs = 16
 
-	// MaxPeers is how many peers a memory holds at most. A guess: one that answers is enough.
+	// MaxPeers is the maximum number of peers in a peer cache. It is a guess: one reachable peer is enough.
 	MaxPeers = 128
 
-	memoryFormat = 1
+	cacheFormat = 1
 )
 
-// Peer is a peer that was a neighbour once, as a memory keeps it.
+// Peer is an entry of the peer cache: a former neighbour.
 type Peer struct {
 	Info     peer.AddrInfo
 	Alive    time.Time // when it was last seen connected
-	Failed   time.Time // when it was last dialled in vain; zero: never, or it was connected since
-	Failures int       // dials in vain since it was last connected
-	Chosen   bool      // it was a neighbour by this node's own choice, not only by its own
+	Failed   time.Time // time of the last failed dial; zero if there was none since it was last connected
+	Failures int       // failed dials since it was last connected
+	Chosen   bool      // this node selected it as a neighbour, rather than only accepting it
 }
 
-// DamagedError says that a memory could not be read. It costs no start: the file was put aside.
+// DamagedError means that a peer cache could not be parsed. The file is renamed, and the node can start without it.
 type DamagedError struct {
 	Path  string
-	Aside string // where the file is now; "" when it could not be moved
+	Aside string // the file's new path; "" if it could not be renamed
 	Err   error  // what is wrong with it
 }
 
 func (e *DamagedError) Error() string {
 	if e.Aside == "" {
-		return fmt.Sprintf("the remembered peers in %s are damaged: %v", e.Path, e.Err)
+		return fmt.Sprintf("the peer cache %s is damaged: %v", e.Path, e.Err)
 	}
-	return fmt.Sprintf("the remembered peers in %s are damaged: %v; the file is now %s", e.Path, e.Err, e.Aside)
+	return fmt.Sprintf("the peer cache %s is damaged: %v; it was renamed to %s", e.Path, e.Err, e.Aside)
 }
 
 func (e *DamagedError) Unwrap() error { return e.Err }
 
-// memory is the file: JSON, for people may want to read it.
-type memory struct {
+// cacheFile is the content of the file. It is JSON so that users can read it.
+type cacheFile struct {
 	Format int          `json:"format"`
-	Peers  []memoryPeer `json:"peers"`
+	Peers  []cacheEntry `json:"peers"`
 }
 
-type memoryPeer struct {
+type cacheEntry struct {
 	ID       string     `json:"id"`
 	Addrs    []string   `json:"addrs"`
 	Alive    time.Time  `json:"alive"`
@@ -66,21 +69,22 @@ type memoryPeer struct {
 	Chosen   bool       `json:"chosen,omitempty"`
 }
 
-// ReadPeers reads a memory, in the order in which it was written; none when there is no file. Times in the future of now
-// count as now. A damaged file is moved to <path>.damaged, over an earlier one, and the error is a *DamagedError; others are
-// those of the file system. In every case the node can go on, without remembered peers.
+// ReadPeers reads a peer cache, in the order in which it was written. It returns no peers if the file does not exist.
+// Times after now are treated as now. A damaged file is renamed to <path>.damaged, replacing any earlier one, and the
+// error is a *DamagedError. Other errors come from the file system. After any error the node can continue without
+// cached peers.
 func ReadPeers(path string, now time.Time) ([]Peer, error) {
 	f, err := os.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading the remembered peers: %w", err)
+		return nil, fmt.Errorf("reading the peer cache: %w", err)
 	}
-	text, err := io.ReadAll(io.LimitReader(f, maxMemory+1))
+	text, err := io.ReadAll(io.LimitReader(f, maxCacheBytes+1))
 	f.Close()
 	if err != nil {
-		return nil, fmt.Errorf("reading the remembered peers: %w", err)
+		return nil, fmt.Errorf("reading the peer cache: %w", err)
 	}
 	peers, err := decodePeers(text, now)
 	if err == nil {
@@ -94,15 +98,15 @@ func ReadPeers(path string, now time.Time) ([]Peer, error) {
 }
 
 func decodePeers(text []byte, now time.Time) ([]Peer, error) {
-	if len(text) > maxMemory {
-		return nil, fmt.Errorf("it is longer than %d bytes", maxMemory)
+	if len(text) > maxCacheBytes {
+		return nil, fmt.Errorf("it is longer than %d bytes", maxCacheBytes)
 	}
-	var m memory
+	var m cacheFile
 	if err := json.Unmarshal(text, &m); err != nil {
 		return nil, err
 	}
-	if m.Format != memoryFormat {
-		return nil, fmt.Errorf("format %d is not %d", m.Format, memoryFormat)
+	if m.Format != cacheFormat {
+		return nil, fmt.Errorf("unsupported format %d, want %d", m.Format, cacheFormat)
 	}
 	if len(m.Peers) > MaxPeers {
 		return nil, fmt.Errorf("it has %d peers, the limit is %d", len(m.Peers), MaxPeers)
@@ -118,16 +122,16 @@ func decodePeers(text []byte, now time.Time) ([]Peer, error) {
 	return peers, nil
 }
 
-func (m memoryPeer) decode(now time.Time) (Peer, error) {
+func (m cacheEntry) decode(now time.Time) (Peer, error) {
 	id, err := peer.Decode(m.ID)
 	if err != nil {
 		return Peer{}, err
 	}
-	if len(m.Addrs) == 0 || len(m.Addrs) > maxMemoryAddrs {
-		return Peer{}, fmt.Errorf("%d addresses are not 1 to %d", len(m.Addrs), maxMemoryAddrs)
+	if len(m.Addrs) == 0 || len(m.Addrs) > maxCacheAddrs {
+		return Peer{}, fmt.Errorf("it has %d addresses, want 1 to %d", len(m.Addrs), maxCacheAddrs)
 	}
 	if m.Failures < 0 {
-		return Peer{}, fmt.Errorf("%d failures", m.Failures)
+		return Peer{}, fmt.Errorf("the failure count %d is negative", m.Failures)
 	}
 	p := Peer{Info: peer.AddrInfo{ID: id}, Alive: past(m.Alive, now), Failures: m.Failures, Chosen: m.Chosen}
 	if m.Failed != nil {
@@ -151,35 +155,35 @@ func past(t, now time.Time) time.Time {
 	return t
 }
 
-// WritePeers writes a memory of the first MaxPeers peers in place of an earlier one, so that a crash leaves either. The file
-// has mode 0600.
+// WritePeers atomically replaces the peer cache with the first MaxPeers peers, so a crash leaves either the old or the
+// new file. The file has mode 0600.
 func WritePeers(path string, peers []Peer) error {
-	m := memory{Format: memoryFormat, Peers: []memoryPeer{}}
+	m := cacheFile{Format: cacheFormat, Peers: []cacheEntry{}}
 	for _, p := range peers[:min(len(peers), MaxPeers)] {
 		m.Peers = append(m.Peers, encodePeer(p))
 	}
 	text, err := json.MarshalIndent(m, "", "\t")
 	if err != nil {
-		panic("bootstrap: encode remembered peers: " + err.Error()) // all of it encodes
+		panic("bootstrap: encode the peer cache: " + err.Error()) // every field is encodable
 	}
 	if err := replace(path, append(text, '\n')); err != nil {
-		return fmt.Errorf("writing the remembered peers: %w", err)
+		return fmt.Errorf("writing the peer cache: %w", err)
 	}
 	return nil
 }
 
-func encodePeer(p Peer) memoryPeer {
-	m := memoryPeer{ID: p.Info.ID.String(), Alive: p.Alive.UTC().Truncate(time.Second), Failures: p.Failures, Chosen: p.Chosen}
+func encodePeer(p Peer) cacheEntry {
+	m := cacheEntry{ID: p.Info.ID.String(), Alive: p.Alive.UTC().Truncate(time.Second), Failures: p.Failures, Chosen: p.Chosen}
 	if !p.Failed.IsZero() {
 		m.Failed = new(p.Failed.UTC().Truncate(time.Second))
 	}
-	for _, a := range p.Info.Addrs[:min(len(p.Info.Addrs), maxMemoryAddrs)] {
+	for _, a := range p.Info.Addrs[:min(len(p.Info.Addrs), maxCacheAddrs)] {
 		m.Addrs = append(m.Addrs, a.String())
 	}
 	return m
 }
 
-// replace puts text where path is, through a file beside it.
+// replace writes text to a temporary file in the same directory and renames it to path.
 func replace(path string, text []byte) (err error) {
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".new-*") // made with mode 0600
 	if err != nil {

@@ -61,13 +61,13 @@ func TestAMemoryIsBounded(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "peers.json")
 			peers := remembered(t, MaxPeers+10)
 			for i := range peers {
-				peers[i].Info.Addrs = slices.Repeat([]ma.Multiaddr{ma.StringCast(long)}, maxMemoryAddrs+10)
+				peers[i].Info.Addrs = slices.Repeat([]ma.Multiaddr{ma.StringCast(long)}, maxCacheAddrs+10)
 			}
 			require.NoError(t, WritePeers(path, peers))
 			got, err := ReadPeers(path, noon)
 			require.NoError(t, err, "what is written at most can be read")
 			require.Len(t, got, MaxPeers)
-			require.Len(t, got[0].Info.Addrs, maxMemoryAddrs)
+			require.Len(t, got[0].Info.Addrs, maxCacheAddrs)
 		})
 	}
 }
@@ -84,7 +84,7 @@ func TestADamagedMemoryIsSaidAndPutAside(t *testing.T) {
 		"no address":     `{"format":1,"peers":[{"id":"` + id.String() + `"}]}`,
 		"no multiaddr":   strings.Replace(`{"format":1,"peers":[`+one+`]}`, "/ip4/", "ip4:", 1),
 		"too many":       `{"format":1,"peers":[` + strings.Repeat(one+",", MaxPeers) + one + `]}`,
-		"too long":       `{"format":1,"peers":[` + one + `]}` + strings.Repeat(" ", maxMemory),
+		"too long":       `{"format":1,"peers":[` + one + `]}` + strings.Repeat(" ", maxCacheBytes),
 	} {
 		t.Run(name, func(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "peers.json")

@@ -23,8 +23,9 @@ type resolution struct {
 // resolutions has one entry for each address of a peer, in order.
 type resolutions []resolution
 
-// resolve looks up the names in the addresses of a peer, all at once and in half of the time that ctx has left: the rest is for
-// dialling the other addresses when no name server answers. The swarm would do it too, but it only logs a name it can't find.
+// resolve resolves the names in a peer's addresses concurrently, within half of the time that ctx has left. The other
+// half is for dialling the remaining addresses if no DNS server responds. The swarm could resolve the names too, but it
+// only logs a failed lookup.
 func resolve(ctx context.Context, names network.MultiaddrDNSResolver, info peer.AddrInfo) resolutions {
 	if end, limited := ctx.Deadline(); limited {
 		var cancel context.CancelFunc
@@ -91,9 +92,9 @@ func (rs resolutions) dialable() []ma.Multiaddr {
 	return ma.Unique(out)
 }
 
-// explain says for each given address why it did not lead to a connection, and which result counts for all. err is what
-// Connect returned; addresses it does not mention were still waiting for an answer, or failed with the whole.
-func (rs resolutions) explain(err error, waited time.Duration) (worst result, words map[string]string) {
+// explain returns the reason why each given address failed, and the overall result. err is the error from Connect.
+// Addresses that it does not mention were still waiting for an answer, or failed with the dial as a whole.
+func (rs resolutions) explain(err error, waited time.Duration) (worst result, reasons map[string]string) {
 	causes := make(map[string]error)
 	var dial *swarm.DialError
 	if errors.As(err, &dial) {
@@ -101,19 +102,19 @@ func (rs resolutions) explain(err error, waited time.Duration) (worst result, wo
 			causes[string(te.Address.Bytes())] = te.Cause
 		}
 		if dial.Cause != nil {
-			err = dial.Cause // on its own: not what happened to other addresses
+			err = dial.Cause // without the errors of the other addresses
 		}
 	}
-	words = make(map[string]string, len(rs))
+	reasons = make(map[string]string, len(rs))
 	for _, r := range rs {
 		f := r.explain(causes, err, waited)
-		words[r.text] = f.words
+		reasons[r.text] = f.text
 		worst = max(worst, f.result)
 	}
-	return worst, words
+	return worst, reasons
 }
 
-// explain picks the most telling failure among the addresses that one given address stands for.
+// explain picks the most informative failure among the addresses that one given address resolved to.
 func (r resolution) explain(causes map[string]error, whole error, waited time.Duration) failure {
 	if r.err != nil {
 		return explain(r.given, r.err, waited)

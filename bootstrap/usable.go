@@ -41,7 +41,7 @@ func checkAfterID(s string, rest []part) error {
 		return nil
 	case rest[0].protocol.Code != ma.P_CIRCUIT:
 		return fault(SlugUnusableMultiaddr, s, "end the address after the peer's id",
-			"bootstrap %s goes on with /%s after the peer's id", s, rest[0].protocol.Name)
+			"bootstrap %s has an unexpected /%s after the peer's id", s, rest[0].protocol.Name)
 	case len(rest) == 1:
 		return fault(SlugMissingPeerID, s, hintPeerID, "bootstrap %s has no /p2p/ part after /p2p-circuit", s)
 	case rest[1].protocol.Code != ma.P_P2P || len(rest) > 2:
@@ -80,12 +80,12 @@ func checkIP(s, value string) error {
 	}
 	switch {
 	case ip.IsUnspecified():
-		return fault(SlugUnusableMultiaddr, s, "write the address of the other machine; on this one 127.0.0.1",
-			"%s is an address to listen on, it can't be dialled", value)
+		return fault(SlugUnusableMultiaddr, s, "write the address of the other machine, or 127.0.0.1 for this one",
+			"%s is an address to listen on and can't be dialled", value)
 	case ip.Is6() && ip.IsLinkLocalUnicast():
-		return fault(SlugUnusableMultiaddr, s, "use another address of that machine", "%s is link-local, libp2p does not dial those", value)
+		return fault(SlugUnusableMultiaddr, s, "use another address of that machine", "%s is a link-local address, which libp2p does not dial", value)
 	case ip.IsMulticast():
-		return fault(SlugUnusableMultiaddr, s, "write the address of one machine", "%s is a multicast address, it can't be dialled", value)
+		return fault(SlugUnusableMultiaddr, s, "write the address of one machine", "%s is a multicast address and can't be dialled", value)
 	}
 	return nil
 }
@@ -110,7 +110,7 @@ func checkTransport(s string, host part, parts []part) ([]part, error) {
 	case code == ma.P_TCP:
 		return nil, unsupported(s, parts[1])
 	case ends(1):
-		return nil, fault(SlugUnusableMultiaddr, s, "use /udp/"+port+"/quic-v1", "bootstrap %s: /udp/%s alone is no transport", s, port)
+		return nil, fault(SlugUnusableMultiaddr, s, "use /udp/"+port+"/quic-v1", "bootstrap %s: /udp/%s alone is not a transport", s, port)
 	case parts[1].protocol.Code == ma.P_QUIC:
 		return nil, fault(SlugUnusableMultiaddr, s, "use /udp/"+port+"/quic-v1", "/udp/%s/quic is the old QUIC name", port)
 	case parts[1].protocol.Code != ma.P_QUIC_V1:

@@ -1,3 +1,5 @@
+// This file holds the bounded table of candidates for neighbours.
+
 package discovery
 
 import (
@@ -11,98 +13,100 @@ import (
 )
 
 const (
-	// Addresses of a candidate that are kept: as many that it signed as a record may have, and as many that others told.
+	// maxCandidateAddrs bounds both the signed and the unsigned addresses kept per candidate.
 	maxCandidateAddrs = maxRecordAddrs
 
-	// forgetAfter is how long a candidate is kept that nobody mentions and no dial reaches. One worth remembering is kept longer, but
-	// only mending dials it then.
+	// forgetAfter is how long a candidate is kept when no peer mentions it and no dial reaches it. A candidate in the
+	// peer cache is kept longer, but is then dialled only for partition repair.
 	forgetAfter = 24 * time.Hour
 
-	// staleAfter is how long after somebody was last connected to a peer it is still offered to others and taken from them.
-	// Each hop of an exchange adds its own waiting, so the dead are gone from all views after it. A guess: many rounds.
+	// staleAfter is how long after any node was last connected to a peer it is still offered and accepted in exchanges.
+	// The age accumulates over hops, so dead peers are gone from all views after this time. It is a guess that covers
+	// many rounds.
 	staleAfter = time.Hour
 
-	// steady is how long a connection must last for its peer to be dialled again at once when it ends: one that takes
-	// connections and closes them, as a full or a hostile one does, is not dialled in a tight loop. A guess.
+	// steady is how long a connection must last for its peer to be redialled immediately when it ends (guess). It
+	// prevents a tight dial loop against a full or hostile peer that accepts connections and closes them.
 	steady = 10 * time.Second
 )
 
 // candidate is a peer that may become a neighbour.
 type candidate struct {
-	id     peer.ID
-	signed []ma.Multiaddr // of its newest record
-	told   []ma.Multiaddr // others said so; the newest first
-	group  string         // where it is: of its connection when there was one, else of its addresses
-	ours   bool           // it was connected as a node of this network and has not left it: group is that of the connection
-	record []byte         // the newest record, as signed; nil: none was seen
-	seq    uint64         // of record
+	id       peer.ID
+	signed   []ma.Multiaddr // from its newest record
+	unsigned []ma.Multiaddr // advertised by others, newest first
+	group    string         // network group of its connection if there was one, otherwise of its addresses
+	ours     bool           // it has connected as a node of this network and has not left; group is then that of the connection
+	record   []byte         // the newest signed record, or nil
+	seq      uint64         // of record
 
-	mentioned time.Time // last offered, connected or lost
-	heard     time.Time // when somebody was last connected to it; zero: not known
-	since     time.Time // when it was connected; zero: it is apart
-	lostAt    time.Time // when it was last lost as a neighbour; zero: it never was one
-	missed    bool      // it was chosen when it was lost: mending is for such
-	chosen    bool      // it is a neighbour because this node chose it
-	chosenAt  time.Time // when, or when it came as a stand-in; zero: neither, since it is connected
-	proven    bool      // it was chosen for provenAfter, or in an earlier run
+	mentioned  time.Time // last offered, connected or lost
+	heard      time.Time // when any node was last connected to it; zero if unknown
+	since      time.Time // when it connected; zero if it is disconnected
+	lostAt     time.Time // when it was last lost as a neighbour; zero if it never was one
+	lostChosen bool      // it was a chosen neighbour when it was lost, and so is dialled for partition repair
+	chosen     bool      // it is a neighbour because this node chose it
+	chosenAt   time.Time // when it was chosen or dialled as a replacement; zero if neither happened on this connection
+	proven     bool      // it was chosen for provenAfter, or in an earlier run
 
-	due      time.Time // not dialled earlier
-	failures int       // dials in vain since it was last connected
-	failedAt time.Time // of the last of them
-	briefs   int       // connections, one after the other, that did not last for steady
-	mends    int       // how often mending reached it
-	mendDue  time.Time // not mended earlier
-	dialing  bool
-	mending  bool // the dial under way is a mend
-	standIn  bool // or it is to replace what a look-up has left: see spare
+	due         time.Time // earliest time for the next dial
+	failures    int       // failed dials since it was last connected
+	failedAt    time.Time // time of the last failed dial
+	shortConns  int       // consecutive connections that were shorter than steady
+	repairs     int       // successful repair dials
+	repairDue   time.Time // earliest time for the next repair dial
+	dialing     bool
+	repairing   bool // the current dial is for partition repair
+	replacement bool // the current dial replaces a connection left by a lookup: see droppable
 
-	asked  bool      // in this turn around the neighbours
-	served time.Time // when it will have used up what it asked; see serve
-	letGo  bool      // its connection was closed since this host was full
+	asked  bool      // already asked in this pass over the neighbours
+	served time.Time // rate limiter state for its requests: see serve
+	shed   bool      // its connection was closed because this host was full
 }
 
 // addrs are where it may be dialled.
 func (c *candidate) addrs() []ma.Multiaddr {
-	return distinct(c.signed, c.told)
+	return distinct(c.signed, c.unsigned)
 }
 
 func (c *candidate) seat() seat { return seat{c.id, c.group} }
 
-// credible reports whether a view may have c: somebody met it lately, and since it was last dialled in vain.
+// credible reports whether c may enter a view: some node was connected to it recently, and after the last failed dial.
 func (c *candidate) credible(now time.Time) bool {
 	return now.Sub(c.heard) <= staleAfter && (c.failures == 0 || c.heard.After(c.failedAt))
 }
 
-// forgotten reports whether nobody has mentioned c for forgetAfter.
+// forgotten reports whether no peer has mentioned c for forgetAfter.
 func (c *candidate) forgotten(now time.Time) bool { return now.Sub(c.mentioned) > forgetAfter }
 
 // link is how a peer is connected to this node.
 type link int
 
 const (
-	apart    link = iota
-	inbound       // it connected to this node
-	outbound      // this node connected to it
+	disconnected link = iota
+	inbound           // it connected to this node
+	outbound          // this node connected to it
 )
 
-// links tells how a peer is connected now.
+// links returns how a peer is currently connected.
 type links func(peer.ID) link
 
-// candidates is the bounded table of peers that may become neighbours, with a view of them: a random sample of the network
-// from which neighbours are chosen, and which others are told. It has no clock and no lock: one goroutine owns it.
+// candidates is the bounded table of peers that may become neighbours. It includes the view: a random sample of the
+// network, from which neighbours are chosen and which is advertised to others. It has no clock and no lock, and is
+// owned by one goroutine.
 type candidates struct {
 	self    peer.ID
-	limit   int           // of peers; at least viewSize + sampleCount
-	choices int           // how many neighbours are to be of this node's own choice
-	stay    time.Duration // how long others may, while this host is full
+	limit   int           // maximum number of peers; at least viewSize + sampleCount
+	choices int           // how many neighbours this node chooses itself
+	stay    time.Duration // how long inbound peers may stay while this host is full
 	rng     *rand.Rand
 	byPeer  map[peer.ID]*candidate
 	view    *view
 
-	evicted uint64 // candidates that others took the room of
+	evicted uint64 // candidates evicted to make space for others
 
-	scattered int       // candidates made since the last gather
-	newest    time.Time // when the last of them was
+	added  int       // candidates added since the last compaction
+	newest time.Time // when the last of them was added
 }
 
 func newCandidates(self peer.ID, cfg Config, rng *rand.Rand) *candidates {
@@ -112,13 +116,13 @@ func newCandidates(self peer.ID, cfg Config, rng *rand.Rand) *candidates {
 	}
 }
 
-// offer adds info, or what it brings of new addresses. A known candidate keeps its back-off: being mentioned is no proof
-// that it can be reached. Nor does it make c known to the view, which hears of peers by push and pull alone.
+// offer adds info, or its new addresses. A known candidate keeps its backoff, because a mention does not prove that it
+// is reachable. The view is not affected: it learns of peers only by push and pull.
 func (t *candidates) offer(info peer.AddrInfo, now time.Time) {
 	c := t.entry(info.ID, now)
-	told := distinct(boundAddrs(info.Addrs), c.told)
-	c.told = told[:min(len(told), maxCandidateAddrs)]
-	t.place(c, groupOf(c.addrs()...), false)
+	unsigned := distinct(boundAddrs(info.Addrs), c.unsigned)
+	c.unsigned = unsigned[:min(len(unsigned), maxCandidateAddrs)]
+	t.setGroup(c, groupOf(c.addrs()...), false)
 }
 
 // entry is the candidate with this id, made when there is none. It is mentioned now.
@@ -130,14 +134,14 @@ func (t *candidates) entry(id peer.ID, now time.Time) *candidate {
 		}
 		c = &candidate{id: id, due: now.Add(t.yield(id))}
 		t.byPeer[id] = c
-		t.scattered, t.newest = t.scattered+1, now
+		t.added, t.newest = t.added+1, now
 	}
 	c.mentioned = now
 	return c
 }
 
-// place notes that c is in group; seen says that a connection proves it, which no address does.
-func (t *candidates) place(c *candidate, group string, seen bool) {
+// setGroup records that c is in group. seen means that a connection proves this, which an address alone does not.
+func (t *candidates) setGroup(c *candidate, group string, seen bool) {
 	if c.group == group || c.ours && !seen {
 		return
 	}
@@ -147,7 +151,7 @@ func (t *candidates) place(c *candidate, group string, seen bool) {
 	}
 }
 
-// resample gives the samplers that hold nobody everyone whom view has heard of and who may be alive.
+// resample feeds the empty samplers all peers that the view has observed and that may be alive.
 func (t *candidates) resample() {
 	var seats []seat
 	for _, c := range t.sorted() {
@@ -158,13 +162,13 @@ func (t *candidates) resample() {
 	t.view.refill(seats)
 }
 
-// noteRecord notes what a verified record says. One that is not newer than what is held says nothing.
+// noteRecord stores a verified record, unless it is not newer than the stored one.
 func (t *candidates) noteRecord(r signedRecord, now time.Time) *candidate {
 	c := t.entry(r.id, now)
 	if c.record == nil || r.seq > c.seq {
 		c.record, c.seq, c.signed = r.bytes, r.seq, r.addrs[:min(len(r.addrs), maxCandidateAddrs)]
 	}
-	t.place(c, groupOf(c.addrs()...), false)
+	t.setGroup(c, groupOf(c.addrs()...), false)
 	return c
 }
 
@@ -175,16 +179,16 @@ func (t *candidates) met(id peer.ID, group string, now time.Time) *candidate {
 	if c.since.IsZero() {
 		c.since = now
 	}
-	t.place(c, group, true)
+	t.setGroup(c, group, true)
 	c.ours = true
 	t.view.observe(c.seat())
 	return c
 }
 
-// pushed notes that c, which is connected, came to exchange.
+// pushed records that the connected peer c opened an exchange.
 func (t *candidates) pushed(c *candidate) { t.view.push(c.seat()) }
 
-// pulled notes that a peer which this node asked offers cs, each with the time when somebody met it.
+// pulled records that a peer asked by this node offered cs.
 func (t *candidates) pulled(cs []*candidate, now time.Time) {
 	var seats []seat
 	for _, c := range cs {
@@ -196,8 +200,8 @@ func (t *candidates) pulled(cs []*candidate, now time.Time) {
 	t.view.pull(seats)
 }
 
-// hear notes that a peer says that c was alive at a time. When that is after a dial in vain, c deserves another one: once,
-// for the next failure is later.
+// hear records a peer's report that c was alive at the given time. If that is after the last failed dial, c gets one
+// more dial; a new failure is later than the report.
 func (t *candidates) hear(c *candidate, at, now time.Time) {
 	if !at.After(c.heard) {
 		return
@@ -213,25 +217,25 @@ func (t *candidates) lost(info peer.AddrInfo, now time.Time) {
 	t.offer(info, now)
 	c := t.byPeer[info.ID]
 	c.lostAt, c.heard, c.failures = now, now, 0
-	c.missed, c.chosen, c.chosenAt = c.missed || c.chosen, false, time.Time{}
+	c.lostChosen, c.chosen, c.chosenAt = c.lostChosen || c.chosen, false, time.Time{}
 	c.due = now.Add(t.yield(info.ID))
 	if c.since.IsZero() || now.Sub(c.since) < steady { // zero: it closed the connection before it was identified
-		c.briefs++
-		c.due = now.Add(t.retry(c.briefs))
+		c.shortConns++
+		c.due = now.Add(t.retry(c.shortConns))
 	} else {
-		c.briefs = 0
+		c.shortConns = 0
 	}
 	c.since = time.Time{}
 }
 
-// left notes that id takes no part in this network any more, connected or not, and reports whether it did. It is remembered:
-// a node that ends says so before its connections close, and may start again.
+// left records that id no longer takes part in this network, connected or not, and reports whether it did before. The
+// candidate is kept: a node that shuts down announces this before its connections close, and may restart.
 func (t *candidates) left(id peer.ID, now time.Time) bool {
 	c := t.byPeer[id]
 	if c == nil || !c.ours {
 		return false
 	}
-	c.missed = c.missed || c.chosen
+	c.lostChosen = c.lostChosen || c.chosen
 	c.ours, c.chosen, c.chosenAt = false, false, time.Time{}
 	c.mentioned, c.lostAt, c.heard, c.since = now, now, time.Time{}, time.Time{}
 	if t.view.drop(id) {
@@ -240,15 +244,15 @@ func (t *candidates) left(id peer.ID, now time.Time) bool {
 	return true
 }
 
-// forget drops what nobody has mentioned for forgetAfter, but for those worth remembering: where a network fell apart, nobody
-// mentions who is on the other side.
+// forget drops the candidates that no peer has mentioned for forgetAfter, except those in the peer cache: during a
+// partition no peer mentions the nodes on the other side.
 func (t *candidates) forget(now time.Time, links links) {
 	kept := map[peer.ID]bool{}
 	for _, r := range t.remembered(now, links) {
 		kept[r.Info.ID] = true
 	}
 	for _, c := range t.sorted() {
-		if !kept[c.id] && !c.dialing && c.forgotten(now) && links(c.id) == apart {
+		if !kept[c.id] && !c.dialing && c.forgotten(now) && links(c.id) == disconnected {
 			t.remove(c)
 		}
 	}
@@ -261,9 +265,9 @@ func (t *candidates) remove(c *candidate) {
 	}
 }
 
-// evict makes room for one. The least useful kind of candidate goes first, of these the largest group's, of these whoever
-// failed or was lost longest ago, otherwise anyone. So neither a flood of names nor a prefix full of nodes displaces
-// proven peers, nor the view.
+// evict removes one candidate. It picks the least useful kind, within that the largest group, and within that the
+// candidate that was lost or failed longest ago, breaking ties at random. Neither a flood of identities nor one prefix
+// with many nodes can therefore displace proven peers or the view.
 func (t *candidates) evict() {
 	all := t.sorted()
 	t.rng.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
@@ -309,7 +313,7 @@ func (t *candidates) sorted() []*candidate {
 	return all
 }
 
-// distinct joins lists of addresses, each address where it comes first.
+// distinct concatenates lists of addresses, keeping the first occurrence of each.
 func distinct(lists ...[]ma.Multiaddr) []ma.Multiaddr {
 	var all []ma.Multiaddr
 	for _, list := range lists {

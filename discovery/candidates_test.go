@@ -29,7 +29,7 @@ func info(id string, ports ...int) peer.AddrInfo {
 	return i
 }
 
-func none(peer.ID) link { return apart }
+func none(peer.ID) link { return disconnected }
 
 func everyone(*candidate) bool { return true }
 
@@ -37,7 +37,7 @@ func everyone(*candidate) bool { return true }
 func only(id peer.ID) links {
 	return func(other peer.ID) link {
 		if other == id {
-			return apart
+			return disconnected
 		}
 		return inbound
 	}
@@ -69,7 +69,7 @@ func TestNextTakesOnlyWhatIsDueAndApart(t *testing.T) {
 		if id == "n" {
 			return inbound
 		}
-		return apart
+		return disconnected
 	}
 	require.Len(t, table.next(2, epoch, apartFromN, everyone), 2)
 	require.Len(t, table.next(2, epoch, apartFromN, everyone), 1, "what is being dialled is not taken twice")
@@ -166,15 +166,15 @@ func (t *candidates) chooseNow(id string, now time.Time) {
 func TestMendTakesALostNeighbourOfOwnChoiceWhateverItsBackoff(t *testing.T) {
 	table := newTable(16)
 	table.offer(info("never-met", 1), epoch)
-	require.Empty(t, table.mend(epoch, none))
+	require.Empty(t, table.repair(epoch, none))
 	table.lost(info("came-and-went", 1), epoch)
-	require.Empty(t, table.mend(epoch, none), "who chose this node comes back by itself")
+	require.Empty(t, table.repair(epoch, none), "who chose this node comes back by itself")
 	table.chooseNow("lost", epoch)
 	table.lost(info("lost", 1), epoch)
-	require.Empty(t, table.mend(epoch, func(peer.ID) link { return inbound }), "it is back")
+	require.Empty(t, table.repair(epoch, func(peer.ID) link { return inbound }), "it is back")
 	for range 20 {
-		require.Equal(t, []string{"lost"}, ids(table.mend(epoch, none)))
-		require.Empty(t, table.mend(epoch, none), "one dial at a time")
+		require.Equal(t, []string{"lost"}, ids(table.repair(epoch, none)))
+		require.Empty(t, table.repair(epoch, none), "one dial at a time")
 		table.dialed("lost", false, true, epoch)
 	}
 }
@@ -184,13 +184,13 @@ func TestMendTakesWhoeverWasANeighbourAfterADayAlone(t *testing.T) {
 	table.lost(info("came-and-went", 1), epoch)
 	table.next(1, epoch.Add(time.Hour), none, everyone)
 	table.dialed("came-and-went", false, true, epoch.Add(time.Hour))
-	require.Empty(t, table.mend(epoch.Add(forgetAfter), none))
+	require.Empty(t, table.repair(epoch.Add(forgetAfter), none))
 	now := epoch.Add(forgetAfter + 1)
 	table.forget(now, none)
 	require.Empty(t, table.next(1, now, none, everyone))
 	table.lost(info("neighbour", 2), now)
-	require.Empty(t, table.mend(now, only("came-and-went")), "not alone")
-	require.Equal(t, []string{"came-and-went"}, ids(table.mend(now, none)))
+	require.Empty(t, table.repair(now, only("came-and-went")), "not alone")
+	require.Equal(t, []string{"came-and-went"}, ids(table.repair(now, none)))
 }
 
 func TestMendLeavesAloneWhatWasOnlyLetGo(t *testing.T) {
@@ -199,11 +199,11 @@ func TestMendLeavesAloneWhatWasOnlyLetGo(t *testing.T) {
 	table.chooseNow("let-go", now)
 	for round := range 4 { // reached, and let go again at once
 		table.lost(info("let-go", 1), now)
-		require.Equal(t, []string{"let-go"}, ids(table.mend(now, none)))
+		require.Equal(t, []string{"let-go"}, ids(table.repair(now, none)))
 		table.dialed("let-go", true, true, now)
 		table.lost(info("let-go", 1), now)
-		pause := mendRetry << round
-		require.Empty(t, table.mend(now.Add(pause-1), none))
+		pause := repairRetry << round
+		require.Empty(t, table.repair(now.Add(pause-1), none))
 		now = now.Add(pause)
 	}
 
@@ -213,7 +213,7 @@ func TestMendLeavesAloneWhatWasOnlyLetGo(t *testing.T) {
 	require.Len(t, table.next(1, epoch, none, everyone), 1)
 	table.dialed("z", true, true, epoch)
 	table.lost(info("z", 1), epoch)
-	require.Equal(t, []string{"z"}, ids(table.mend(epoch, none)), "an ordinary dial is no mend")
+	require.Equal(t, []string{"z"}, ids(table.repair(epoch, none)), "an ordinary dial is no mend")
 }
 
 func TestWhatNothingNeedsIsSparedByWhoOpenedIt(t *testing.T) {
@@ -230,19 +230,19 @@ func TestWhatNothingNeedsIsSparedByWhoOpenedIt(t *testing.T) {
 	connect("chosen", outbound)
 	table.chooseNow("chosen", epoch)
 	spare := func(n int, now time.Time) []peer.ID {
-		ids, _ := table.spare(n, now, func(id peer.ID) link { return links[id] }, func(id peer.ID) bool { return id == "used" })
+		ids, _ := table.droppable(n, now, func(id peer.ID) link { return links[id] }, func(id peer.ID) bool { return id == "used" })
 		return ids
 	}
-	require.Empty(t, spare(9, epoch.Add(spareAfter-1)), "they may be wanted yet")
-	require.Empty(t, spare(-1, epoch.Add(spareAfter)), "there are too few")
-	require.Len(t, spare(2, epoch.Add(spareAfter)), 2)
-	require.ElementsMatch(t, []peer.ID{"a", "b", "c", "d"}, spare(9, epoch.Add(spareAfter)))
+	require.Empty(t, spare(9, epoch.Add(dropAfter-1)), "they may be wanted yet")
+	require.Empty(t, spare(-1, epoch.Add(dropAfter)), "there are too few")
+	require.Len(t, spare(2, epoch.Add(dropAfter)), 2)
+	require.ElementsMatch(t, []peer.ID{"a", "b", "c", "d"}, spare(9, epoch.Add(dropAfter)))
 
 	table.byPeer["chosen"].chosen = false
-	table.met("young", "", epoch.Add(spareAfter))
+	table.met("young", "", epoch.Add(dropAfter))
 	links["young"] = outbound
-	require.ElementsMatch(t, []peer.ID{"a", "b", "c", "d"}, spare(5, epoch.Add(spareAfter)), "an earlier choice outlasts what look-ups left")
-	require.Contains(t, spare(6, epoch.Add(spareAfter)), peer.ID("chosen"))
+	require.ElementsMatch(t, []peer.ID{"a", "b", "c", "d"}, spare(5, epoch.Add(dropAfter)), "an earlier choice outlasts what lookups left")
+	require.Contains(t, spare(6, epoch.Add(dropAfter)), peer.ID("chosen"))
 }
 
 func TestMoreChosenThanNeededAreGivenUpOnceTheyAreOld(t *testing.T) {
@@ -250,9 +250,9 @@ func TestMoreChosenThanNeededAreGivenUpOnceTheyAreOld(t *testing.T) {
 	for i := range 6 { // as after a partition, when those that were lost are back beside those that took their place
 		table.chooseNow(fmt.Sprint(i), epoch)
 	}
-	table.spare(0, epoch.Add(provenAfter-1), none, nil)
+	table.droppable(0, epoch.Add(provenAfter-1), none, nil)
 	require.Len(t, table.keep(), 6, "they may be all that joins two parts")
-	table.spare(0, epoch.Add(provenAfter), none, nil)
+	table.droppable(0, epoch.Add(provenAfter), none, nil)
 	require.Len(t, table.keep(), table.choices)
 }
 
@@ -271,7 +271,7 @@ func TestForgetDropsWhatNobodyMentions(t *testing.T) {
 		if id == "here" {
 			return outbound
 		}
-		return apart
+		return disconnected
 	})
 	require.Len(t, table.byPeer, MaxRemembered+2)
 	require.NotContains(t, table.byPeer, peer.ID("lost first"))
@@ -289,7 +289,7 @@ func TestWhomNobodyMentionsForLongIsLeftToMending(t *testing.T) {
 	require.Empty(t, table.next(1, now, none, everyone))
 	_, ok := table.wake(now, none)
 	require.False(t, ok)
-	require.Equal(t, []string{"z"}, ids(table.mend(now, none)))
+	require.Equal(t, []string{"z"}, ids(table.repair(now, none)))
 	table.dialed("z", false, true, now)
 	now = now.Add(maxDialRetry)
 	table.offer(info("z", 1), now)
@@ -432,18 +432,18 @@ func TestRememberedFailuresAreBounded(t *testing.T) {
 }
 
 func TestCandidatesAreMovedOnceAfterAFloodAndStayWhatTheyWere(t *testing.T) {
-	table, untouched := newTable(gatherFrom), newTable(gatherFrom)
-	for i := range gatherFrom {
+	table, untouched := newTable(compactThreshold), newTable(compactThreshold)
+	for i := range compactThreshold {
 		table.offer(info(fmt.Sprint(i), 1, 2), epoch)
 		untouched.offer(info(fmt.Sprint(i), 1, 2), epoch)
 	}
 	moves := func(after time.Duration) bool {
-		before := &table.byPeer["0"].told[0][0]
-		table.gather(epoch.Add(after))
-		return before != &table.byPeer["0"].told[0][0]
+		before := &table.byPeer["0"].unsigned[0][0]
+		table.compact(epoch.Add(after))
+		return before != &table.byPeer["0"].unsigned[0][0]
 	}
-	require.False(t, moves(gatherAfter-1), "the flood may go on")
-	require.True(t, moves(gatherAfter))
-	require.False(t, moves(2*gatherAfter), "none is new")
+	require.False(t, moves(compactDelay-1), "the flood may go on")
+	require.True(t, moves(compactDelay))
+	require.False(t, moves(2*compactDelay), "none is new")
 	require.Equal(t, untouched.byPeer, table.byPeer)
 }

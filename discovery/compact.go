@@ -1,3 +1,5 @@
+// This file holds the compaction of the candidates' memory after a flood.
+
 package discovery
 
 import (
@@ -9,28 +11,29 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 )
 
-// Candidates are gathered when gatherFrom are new, and none has come for gatherAfter: a flood is over then, and its garbage collected.
+// The table is compacted when compactThreshold candidates are new and none has been added for compactDelay. By then a
+// flood is over and its garbage has been collected.
 const (
-	gatherFrom  = 64
-	gatherAfter = 5 * time.Minute
+	compactThreshold = 64
+	compactDelay     = 5 * time.Minute
 )
 
-// gather copies what candidates refer to after a flood, so that it lies together. Go moves no object: 40 KB of addresses that came one
-// by one kept 1.3 MB of pages that nothing else was on any more (measured).
-func (t *candidates) gather(now time.Time) {
-	if t.scattered < gatherFrom || now.Sub(t.newest) < gatherAfter {
+// compact copies the data of all candidates after a flood, so that it is contiguous in memory. Go does not move
+// objects: 40 KB of addresses that arrived one by one pinned 1.3 MB of otherwise empty pages (measured).
+func (t *candidates) compact(now time.Time) {
+	if t.added < compactThreshold || now.Sub(t.newest) < compactDelay {
 		return
 	}
 	all := t.byPeer
-	t.scattered, t.byPeer = 0, make(map[peer.ID]*candidate, len(all))
+	t.added, t.byPeer = 0, make(map[peer.ID]*candidate, len(all))
 	for _, c := range all {
 		c.id, c.group, c.record = peer.ID(strings.Clone(string(c.id))), strings.Clone(c.group), bytes.Clone(c.record)
-		c.signed, c.told = cloneAddrs(c.signed), cloneAddrs(c.told)
+		c.signed, c.unsigned = cloneAddrs(c.signed), cloneAddrs(c.unsigned)
 		t.byPeer[c.id] = c
 	}
 }
 
-// cloneAddrs shares no memory with addrs.
+// cloneAddrs returns a deep copy of addrs.
 func cloneAddrs(addrs []ma.Multiaddr) (clones []ma.Multiaddr) {
 	for _, a := range addrs {
 		if clone, err := ma.NewMultiaddrBytes(a.Bytes()); err == nil { // all but the empty address

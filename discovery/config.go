@@ -12,78 +12,84 @@ import (
 	"github.com/libp2p/go-libp2p/core/protocol"
 )
 
-// Profile says what surroundings a node is made for.
+// Profile is the kind of environment in which a node runs.
 type Profile string
 
 const (
-	Local Profile = "local" // one machine: only loopback addresses are dialled, never mDNS
+	Local Profile = "local" // one machine: only loopback addresses are dialled, and mDNS is never used
 	LAN   Profile = "lan"   // one site: every node can be dialled by every other
-	WAN   Profile = "wan"   // the Internet: a node found to be unreachable asks the DHT but does not serve it
+	WAN   Profile = "wan"   // the Internet: a node found to be unreachable uses the DHT only as a client
 )
 
-// Config says which network to find and how many neighbours to keep.
+// Config selects the network to find and the number of neighbours to keep.
 type Config struct {
-	// Network is the name of the network: 1 to 32 of [a-z0-9-]. Required.
+	// Network is the name of the network: 1 to 32 characters of [a-z0-9-]. It is required.
 	Network string
 
-	// Profile is the node's surroundings. Default LAN.
+	// Profile is the node's environment. The default is LAN.
 	Profile Profile
 
-	// MDNS announces this node on the local links and listens for others. Default false; not with profile Local.
+	// MDNS enables announcing this node and discovering others on the local links. The default is false. It is not
+	// allowed with the profile Local.
 	MDNS bool
 
-	// Introduced says that something else dials peers that are known already, as a bootstrap dialer does: the local links are
-	// asked only when that brings too few neighbours. Default false.
+	// Introduced means that another component, such as a bootstrap dialer, dials known peers. mDNS queries are then
+	// sent only if that yields too few neighbours. The default is false.
 	Introduced bool
 
-	// Low is how few neighbours are too few: below it candidates are dialled, whoever chose them, and look-ups follow each other
-	// closely. Half as many are too few of this node's own choice: it looks for others then too, less and less often. Default 4,
-	// range 1 to Target.
+	// Low is the low watermark for neighbours. Below it the node dials candidates and runs lookups in quick succession.
+	// If it has chosen fewer than half of Low neighbours itself, it also looks for more, with exponential backoff. The
+	// default is 4 and the range is 1 to Target.
 	Low int
 
-	// Target is how many neighbours a node has on average: it chooses half of them, and as many choose it. Above it connections
-	// that nothing needs are closed. Default 8, range 1 to 64. Raising it makes rumors travel fewer hops and every node carry
-	// more links. A network of n nodes has at most n-1.
+	// Target is the average number of neighbours: a node chooses half of them, and is chosen by about as many. Above
+	// Target, unused connections are closed. The default is 8 and the range is 1 to 64. With a larger value rumors take
+	// fewer hops and every node maintains more links. In a network of n nodes a node has at most n-1 neighbours.
 	Target int
 
-	// Most is how many connected peers a host wants at most. While there are more, a peer that came by itself and has been told of
-	// others is let go, unless something needs it: so newcomers find the network through a node that is full. Default 0: all may
-	// stay.
+	// Most is the high watermark for connected peers. Above it, the host disconnects inbound peers that have already
+	// asked it for other peers, unless they are in use. New nodes can thus still find the network through a full node.
+	// The default is 0, which means no limit.
 	Most int
 
-	// Stay is how long such a peer may stay all the same, for what else it came for. Default 1 s, range 1 s to 1 min. A relay
-	// needs more: who is behind a NAT first finds out that it wants a place there.
+	// Stay is how long such a peer may nevertheless stay connected, to finish any other requests. The default is 1 s
+	// and the range is 1 s to 1 min. A relay needs longer, because a peer behind a NAT must first find out that it
+	// needs a relay reservation.
 	Stay time.Duration
 
-	// Candidates bounds the peers remembered without being connected. Default 512, range 128 to 65,536; about 1 KiB each.
+	// Candidates bounds the number of known peers kept without a connection, at about 1 KiB each. The default is 512
+	// and the range is 128 to 65,536.
 	Candidates int
 
-	// AdvertiseInterval is the pause between two renewals of this node's record, once the network around it is settled; the
-	// first ones follow sooner. Default 1 h, range 1 min to 1 h, a third of RecordTTL. One renewal makes some ten connections,
-	// of 20 ms of a core and 10 KB each.
+	// AdvertiseInterval is the time between renewals of this node's DHT record in a stable network; the first renewals
+	// come sooner. The default is 1 h and the range is 1 min to 1 h, a third of RecordTTL. A renewal opens about ten
+	// connections, each costing 20 ms of CPU time and 10 KB.
 	AdvertiseInterval time.Duration
 
-	// LookupInterval is the pause between two look-ups while there are enough neighbours. Default 1 h, range 10 s to 24 h.
-	// Raising it saves as much as a renewal each and leaves fewer candidates for the day neighbours go.
+	// LookupInterval is the time between DHT lookups while there are enough neighbours. The default is 1 h and the
+	// range is 10 s to 24 h. A lookup costs as much as a renewal. A larger value leaves fewer candidates to replace
+	// lost neighbours.
 	LookupInterval time.Duration
 
-	// MendInterval is the longest pause between two dials of neighbours that were lost, however many others there are. It is
-	// what joins a network again that fell apart. Default 30 s, range 1 s to 1 h. Raising it delays that.
+	// MendInterval is the partition repair interval: the longest time between two dials of lost neighbours, which are
+	// made however many neighbours remain. The default is 30 s and the range is 1 s to 1 h. A larger value repairs a
+	// partition later.
 	MendInterval time.Duration
 
-	// ExchangeInterval is the longest pause between two exchanges of peers with a neighbour, while there are enough
-	// neighbours. Default 1 min, range 5 s to 1 h. Raising it saves about 1 KB each and lets views follow churn later.
+	// ExchangeInterval is the longest time between two peer exchanges while there are enough neighbours. The default is
+	// 1 min and the range is 5 s to 1 h. An exchange costs about 1 KB. With a larger value views adapt to churn more
+	// slowly.
 	ExchangeInterval time.Duration
 
-	// Logger gets what an operator may act on. nil: nothing is logged.
+	// Logger receives messages that an operator may act on. If it is nil, nothing is logged.
 	Logger *slog.Logger
 }
 
-// RecordTTL is how long a node keeps another's rendezvous record. All nodes of a network must have the same: three
-// renewals at the longest AdvertiseInterval, so that two may be lost.
+// RecordTTL is how long a node keeps another node's rendezvous record. It must be the same on all nodes of a network.
+// It covers three renewals at the longest AdvertiseInterval, so two may be lost.
 const RecordTTL = 3 * time.Hour
 
-// DefaultConfig returns the default of every field; Network is left to fill in.
+// DefaultConfig returns a Config with every field at its default. The caller must set Network.
 func DefaultConfig() Config {
 	return Config{
 		Profile:           LAN,
@@ -100,20 +106,20 @@ func DefaultConfig() Config {
 
 var networkName = regexp.MustCompile(`^[a-z0-9-]{1,32}$`)
 
-// Validate reports every faulty field.
+// Validate reports every invalid field.
 func (c Config) Validate() error {
 	var faults []error
 	fault := func(format string, args ...any) { faults = append(faults, fmt.Errorf("discovery: "+format, args...)) }
 	if !networkName.MatchString(c.Network) {
-		fault("Network %q is not 1 to 32 of a-z, 0-9 and -", c.Network)
+		fault("Network %q must be 1 to 32 characters of a-z, 0-9 and -", c.Network)
 	}
 	switch c.Profile {
 	case Local, LAN, WAN:
 	default:
-		fault("Profile %q is none of local, lan, wan", c.Profile)
+		fault("Profile %q must be local, lan or wan", c.Profile)
 	}
 	if c.MDNS && c.Profile == Local {
-		fault("MDNS would leave the machine, profile local must not")
+		fault("MDNS is not allowed with profile local, which sends no traffic off this machine")
 	}
 	number := func(field string, value, least, most int) {
 		if value < least || value > most {
@@ -124,26 +130,27 @@ func (c Config) Validate() error {
 	number("Low", c.Low, 1, c.Target)
 	number("Most", c.Most, 0, 1<<20)
 	number("Candidates", c.Candidates, 2*(viewSize+sampleCount), 65536)
-	pause := func(field string, value, least, most time.Duration) {
+	duration := func(field string, value, least, most time.Duration) {
 		if value < least || value > most {
 			fault("%s %v is out of range %v to %v", field, value, least, most)
 		}
 	}
-	pause("Stay", c.Stay, time.Second, time.Minute)
-	pause("AdvertiseInterval", c.AdvertiseInterval, time.Minute, RecordTTL/3)
-	pause("LookupInterval", c.LookupInterval, 10*time.Second, 24*time.Hour)
-	pause("MendInterval", c.MendInterval, time.Second, time.Hour)
-	pause("ExchangeInterval", c.ExchangeInterval, 5*time.Second, time.Hour)
+	duration("Stay", c.Stay, time.Second, time.Minute)
+	duration("AdvertiseInterval", c.AdvertiseInterval, time.Minute, RecordTTL/3)
+	duration("LookupInterval", c.LookupInterval, 10*time.Second, 24*time.Hour)
+	duration("MendInterval", c.MendInterval, time.Second, time.Hour)
+	duration("ExchangeInterval", c.ExchangeInterval, 5*time.Second, time.Hour)
 	return errors.Join(faults...)
 }
 
-// Rendezvous is the name under which the nodes of network meet in their DHT; it is the prefix of all its protocols too.
+// Rendezvous returns the name under which the nodes of network find each other in their DHT. It is also the prefix of
+// all the network's protocol IDs.
 func Rendezvous(network string) string { return "/p2pnode/" + network }
 
-// DHTProtocol is the stream protocol of network's DHT.
+// DHTProtocol returns the protocol ID of network's DHT.
 func DHTProtocol(network string) protocol.ID { return protocol.ID(Rendezvous(network)) + "/kad/1.0.0" }
 
-// MDNSService is the DNS-SD service that the nodes of network announce.
+// MDNSService returns the DNS-SD service name that the nodes of network announce.
 func MDNSService(network string) string {
 	sum := sha256.Sum256([]byte(network))
 	return "_p2pnode-" + hex.EncodeToString(sum[:4]) + "._udp"

@@ -1,3 +1,5 @@
+// This file holds the goroutine that owns the candidates and dials them.
+
 package discovery
 
 import (
@@ -41,7 +43,7 @@ type connector struct {
 	streams    chan network.Stream // opened by others, to exchange
 	ended      chan struct{}       // closed when run has ended
 	wg         sync.WaitGroup      // dials and exchanges
-	serves     atomic.Int32        // exchanges that others opened and that run
+	serves     atomic.Int32        // inbound exchanges in progress
 }
 
 type dialed struct {
@@ -62,7 +64,8 @@ func newConnector(d *Discovery) *connector {
 	}
 }
 
-// do has f run by the goroutine that owns the table, and waits for it. false: ctx or run ended first, and f does not run.
+// do runs f on the goroutine that owns the table, and waits for it. It returns false, without running f, if ctx or run
+// ends first.
 func (c *connector) do(ctx context.Context, f func()) bool {
 	done := make(chan struct{})
 	select {
@@ -75,8 +78,8 @@ func (c *connector) do(ctx context.Context, f func()) bool {
 	return false
 }
 
-// run is the connector's one goroutine besides its dials and exchanges. It wakes others when a neighbour came or went, and when
-// what is lacking of neighbours has changed.
+// run is the connector's main loop; only dials and exchanges run on other goroutines. It signals wakes when a neighbour
+// connects or disconnects, and when the shortage changes.
 func (c *connector) run(ctx context.Context, events <-chan any, wakes ...chan struct{}) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer close(c.ended)
@@ -92,14 +95,14 @@ func (c *connector) run(ctx context.Context, events <-chan any, wakes ...chan st
 	for _, id := range c.host.Network().Peers() {
 		c.meet(id)
 	}
-	mend := time.NewTimer(jitter(c.cfg.MendInterval))
-	defer mend.Stop()
+	repair := time.NewTimer(jitter(c.cfg.MendInterval))
+	defer repair.Stop()
 	due := time.NewTimer(0)
 	defer due.Stop()
-	exchange := time.NewTimer(c.exchangePause())
+	exchange := time.NewTimer(c.exchangeDelay())
 	defer exchange.Stop()
-	var room <-chan time.Time // set while this host is full
-	lacked := c.lacks()
+	var shed <-chan time.Time // set while this host is full
+	previous := c.shortage()
 	for {
 		var changed, news bool
 		select {
@@ -126,30 +129,30 @@ func (c *connector) run(ctx context.Context, events <-chan any, wakes ...chan st
 			exchange.Reset(c.exchangeDone(e))
 		case <-exchange.C:
 			if !c.exchange(ctx) {
-				exchange.Reset(c.exchangePause())
+				exchange.Reset(c.exchangeDelay())
 			}
-		case <-mend.C:
+		case <-repair.C:
 			c.table.forget(time.Now(), c.link)
-			c.table.gather(time.Now())
-			c.dial(ctx, c.table.mend(time.Now(), c.link))
-			c.spare(ctx)
-			mend.Reset(jitter(c.cfg.MendInterval))
+			c.table.compact(time.Now())
+			c.dial(ctx, c.table.repair(time.Now(), c.link))
+			c.dropIdle(ctx)
+			repair.Reset(jitter(c.cfg.MendInterval))
 		case <-due.C:
-		case <-room:
-			c.makeRoom()
-			room = nil
+		case <-shed:
+			c.shed()
+			shed = nil
 		}
 		c.updateGauges()
 		c.fill(ctx, due)
 		c.protect()
-		if room == nil && c.excess() > 0 {
-			room = time.After(c.cfg.Stay / stayAgain)
+		if shed == nil && c.excess() > 0 {
+			shed = time.After(c.cfg.Stay / stayAgain)
 		}
 		if news {
 			exchange.Reset(0)
 		}
-		if lacks := c.lacks(); changed || lacks != lacked {
-			lacked = lacks
+		if current := c.shortage(); changed || current != previous {
+			previous = current
 			for _, w := range wakes {
 				wake(w)
 			}
@@ -171,8 +174,8 @@ func (c *connector) fill(ctx context.Context, due *time.Timer) {
 	}
 }
 
-// protect tells the connection manager which neighbours are of this node's own choice. Those in a gossipsub mesh are
-// protected by gossipsub, bootstrap peers by who dials them.
+// protect tells the connection manager which neighbours this node has chosen. Gossipsub protects its mesh peers, and
+// the bootstrap dialer protects bootstrap peers.
 func (c *connector) protect() {
 	keep := c.table.keep()
 	for _, id := range keep {
@@ -189,18 +192,18 @@ func (c *connector) protect() {
 	c.count.chosen.Store(int64(len(keep)))
 }
 
-// spare closes connections that nothing needs, while there are more neighbours than the target, and makes better ones.
-func (c *connector) spare(ctx context.Context) {
+// dropIdle closes unused connections while there are more neighbours than the target, and dials better replacements.
+func (c *connector) dropIdle(ctx context.Context) {
 	used := func(id peer.ID) bool { return c.host.ConnManager().IsProtected(id, "") }
-	spare, instead := c.table.spare(int(c.count.neighbours.Load())-c.cfg.Target, time.Now(), c.link, used)
+	drop, instead := c.table.droppable(int(c.count.neighbours.Load())-c.cfg.Target, time.Now(), c.link, used)
 	c.dial(ctx, instead)
-	for _, id := range spare {
-		c.count.spared.Add(1)
+	for _, id := range drop {
+		c.count.closedIdle.Add(1)
 		c.wg.Go(func() { c.host.Network().ClosePeer(id) })
 	}
 }
 
-// release lets go of what protect took, and leaves what is worth remembering.
+// release removes the protections and saves the peer cache.
 func (c *connector) release() {
 	c.remembered.Store(new(c.table.remembered(time.Now(), c.link)))
 	for _, id := range c.kept {
@@ -232,19 +235,19 @@ func (c *connector) allowed(addrs []ma.Multiaddr) []ma.Multiaddr {
 	return addrs
 }
 
-// handle takes note of a change and reports whether it may matter to the rendezvous loops.
+// handle processes an event and reports whether it may matter to the rendezvous loops.
 func (c *connector) handle(e any) bool {
 	switch e := e.(type) {
 	case event.EvtPeerIdentificationCompleted:
 		changed := c.meet(e.Peer)
-		if e.SignedPeerRecord != nil && c.speaks(e.Peer) && c.link(e.Peer) != apart {
+		if e.SignedPeerRecord != nil && c.speaks(e.Peer) && c.link(e.Peer) != disconnected {
 			c.learn(e.Conn, e.SignedPeerRecord)
 		}
 		return changed
 	case event.EvtPeerProtocolsUpdated:
 		return c.meet(e.Peer)
 	case event.EvtPeerConnectednessChanged:
-		if e.Connectedness != network.NotConnected || c.link(e.Peer) != apart {
+		if e.Connectedness != network.NotConnected || c.link(e.Peer) != disconnected {
 			return false
 		}
 		if !c.speaks(e.Peer) {
@@ -258,7 +261,8 @@ func (c *connector) handle(e any) bool {
 	return false
 }
 
-// meet notes that a peer is connected and of this network, or of it no longer, and reports whether that may matter to others.
+// meet records whether a connected peer belongs to this network, and reports whether that may matter to the other
+// loops.
 func (c *connector) meet(id peer.ID) bool {
 	conns := c.host.Network().ConnsToPeer(id)
 	if len(conns) == 0 {
@@ -271,7 +275,8 @@ func (c *connector) meet(id peer.ID) bool {
 	return true
 }
 
-// news reports whether e brings somebody to ask at once: the view has room, or neighbours are missing.
+// news reports whether e brings a peer that should be asked immediately, because the view is not full and neighbours
+// are scarce.
 func (c *connector) news(e any) bool {
 	short := len(c.table.view.members) < viewSize && c.count.neighbours.Load() <= int64(c.cfg.Low)
 	var id peer.ID
@@ -306,7 +311,8 @@ func (c *connector) connect(ctx context.Context, info peer.AddrInfo) error {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	if c.cfg.Profile == Local {
-		// The swarm dials whatever else the peer store holds; what others said of this peer must not lead off the machine.
+		// The swarm also dials the other addresses in the peerstore. Addresses learned from others must not lead off
+		// this machine.
 		for _, a := range c.host.Peerstore().Addrs(info.ID) {
 			if !manet.IsIPLoopback(a) {
 				c.host.Peerstore().SetAddr(info.ID, a, 0)
@@ -314,7 +320,7 @@ func (c *connector) connect(ctx context.Context, info peer.AddrInfo) error {
 		}
 	}
 	if s, ok := c.host.Network().(interface{ Backoff() *swarm.DialBackoff }); ok {
-		s.Backoff().Clear(info.ID) // the table has its own
+		s.Backoff().Clear(info.ID) // the table has its own backoff
 	}
 	return c.host.Connect(ctx, info)
 }
@@ -322,7 +328,7 @@ func (c *connector) connect(ctx context.Context, info peer.AddrInfo) error {
 // link is how id is connected.
 func (c *connector) link(id peer.ID) link {
 	if c.host.Network().Connectedness(id) == network.NotConnected {
-		return apart
+		return disconnected
 	}
 	for _, conn := range c.host.Network().ConnsToPeer(id) {
 		if conn.Stat().Direction == network.DirOutbound {
@@ -362,15 +368,15 @@ func (c *connector) updateGauges() {
 	c.count.neighbours.Store(int64(neighbours))
 	c.count.candidates.Store(int64(len(c.table.byPeer)))
 	c.count.view.Store(int64(len(c.table.view.members)))
-	c.count.droppedRoom.Store(c.table.evicted)
+	c.count.evicted.Store(c.table.evicted)
 	c.count.droppedPushes.Store(c.table.view.blocked)
 }
 
-// wake fills a channel that holds one.
+// wake signals a channel of capacity 1 without blocking.
 func wake(c chan<- struct{}) {
 	select {
 	case c <- struct{}{}:
-	default: // it is awake already
+	default: // a signal is already pending
 	}
 }
 

@@ -37,36 +37,37 @@ type kademlia struct {
 	protocol   protocol.ID
 }
 
-// guest is the host as the DHT sees it: it would protect 16 of its peers from being let go.
-type guest struct {
+// dhtHost wraps the host for the DHT, which would otherwise protect 16 of its peers from being trimmed.
+type dhtHost struct {
 	host.Host
 	dht atomic.Pointer[dht.IpfsDHT] // nil until it is made
 }
 
-func (*guest) ConnManager() connmgr.ConnManager { return connmgr.NullConnMgr{} }
+func (*dhtHost) ConnManager() connmgr.ConnManager { return connmgr.NullConnMgr{} }
 
-func (g *guest) Network() network.Network { return guestNetwork{g.Host.Network(), g} }
+func (g *dhtHost) Network() network.Network { return dhtNetwork{g.Host.Network(), g} }
 
-func (g *guest) Peerstore() peerstore.Peerstore { return guestPeers{g.Host.Peerstore()} }
+func (g *dhtHost) Peerstore() peerstore.Peerstore { return dhtPeerstore{g.Host.Peerstore()} }
 
-// guestPeers are what the DHT tells others of: a peer that says that it has hundreds of addresses would make each answer that names it
-// too long, and whoever asked would drop this node for it.
-type guestPeers struct{ peerstore.Peerstore }
+// dhtPeerstore limits the addresses that the DHT advertises for a peer. A peer that claims hundreds of addresses would
+// make every response that lists it too long, and the requester would drop this node because of it.
+type dhtPeerstore struct{ peerstore.Peerstore }
 
-func (s guestPeers) PeerInfo(p peer.ID) peer.AddrInfo {
+func (s dhtPeerstore) PeerInfo(p peer.ID) peer.AddrInfo {
 	return peer.AddrInfo{ID: p, Addrs: fitting(s.Addrs(p))}
 }
 
-type guestNetwork struct {
+type dhtNetwork struct {
 	network.Network
-	guest *guest
+	host *dhtHost
 }
 
-// Peers are whom the DHT asks whether they are fit for its table, each time that it loses one. While it has not refreshed, as
-// here, a new peer takes the place of an older one in a full bucket, which is then asked again, and so on for ever: hundreds of
-// questions a second (measured). So there are none once a bucket may be full.
-func (n guestNetwork) Peers() []peer.ID {
-	if d := n.guest.dht.Load(); d != nil && d.RoutingTable().Size() >= bucketSize {
+// Peers returns the peers that the DHT tests for its routing table whenever it loses one. Until the DHT has refreshed,
+// which it never does here, a new peer replaces an older one in a full bucket. The older one is then tested again, in
+// an endless loop of hundreds of requests per second (measured). Peers therefore returns none once a bucket may be
+// full.
+func (n dhtNetwork) Peers() []peer.ID {
+	if d := n.host.dht.Load(); d != nil && d.RoutingTable().Size() >= bucketSize {
 		return nil
 	}
 	return n.Network.Peers()
@@ -88,8 +89,9 @@ func newKademlia(ctx context.Context, h host.Host, cfg Config) (*kademlia, error
 		dht.Mode(mode),
 		dht.BucketSize(bucketSize),
 		dht.Concurrency(concurrency),
-		// A refresh looks for random keys, on new connections: of 32 nodes each was connected to 30 (measured). All that is looked for
-		// here is one rendezvous, so what its own look-ups bring into the table is what they need. They drop the dead from it too.
+		// A refresh looks up random keys over new connections: among 32 nodes, each was connected to 30 (measured).
+		// Only one rendezvous is looked up here, and those lookups add the peers that they need to the table and remove
+		// dead ones.
 		dht.DisableAutoRefresh(),
 		dht.ProviderStore(newRecords(h.ID(), key)),
 		dht.DisableValues(),
@@ -97,7 +99,7 @@ func newKademlia(ctx context.Context, h host.Host, cfg Config) (*kademlia, error
 	if cfg.Profile == Local {
 		opts = append(opts, dht.AddressFilter(loopback))
 	}
-	g := &guest{Host: h}
+	g := &dhtHost{Host: h}
 	d, err := dht.New(ctx, g, opts...)
 	if err != nil {
 		return nil, fmt.Errorf("discovery: start the DHT: %w", err)
@@ -115,7 +117,7 @@ func (k *kademlia) advertise(ctx context.Context) error {
 	return err
 }
 
-// find calls found for every peer that a look-up of the rendezvous returns.
+// find calls found for every peer that a lookup of the rendezvous returns.
 func (k *kademlia) find(ctx context.Context, found func(peer.AddrInfo)) error {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()

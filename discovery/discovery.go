@@ -15,10 +15,11 @@ import (
 	"github.com/libp2p/zeroconf/v2"
 )
 
-// maxOffers is how many found peers may wait for the connector: as many as one look-up finds.
+// maxOffers is how many found peers may wait for the connector: as many as one lookup finds.
 const maxOffers = 256
 
-// Discovery finds the nodes of one network for a host and keeps connections to some. Its methods may be called concurrently.
+// Discovery finds the nodes of one network for a host, and keeps connections to some of them. Its methods are safe for
+// concurrent use.
 type Discovery struct {
 	host     host.Host
 	cfg      Config
@@ -27,13 +28,13 @@ type Discovery struct {
 	count    counts
 	browse   browse
 	announce announce
-	router   atomic.Pointer[kademlia] // nil unless running
+	dht      atomic.Pointer[kademlia] // nil unless running
 
 	connector  atomic.Pointer[connector] // nil before Run
 	remembered atomic.Pointer[[]Remembered]
 }
 
-// New returns a Discovery over h. It starts nothing; Run does. The error is that of cfg.Validate.
+// New returns a Discovery for h, which does nothing until Run is called. It fails if cfg.Validate does.
 func New(h host.Host, cfg Config) (*Discovery, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -47,9 +48,11 @@ func New(h host.Host, cfg Config) (*Discovery, error) {
 	}, nil
 }
 
-// Run takes part in the network's DHT, looks for other nodes, dials them and exchanges peers with them until ctx is done. It
-// returns nil after its last goroutine has ended; an error means that it could not start. Call it once. The connections
-// stay. Peers that were connected before are told to others only once they sign a new record: call it early.
+// Run joins the network's DHT, finds and dials other nodes, and exchanges peers with them until ctx is done. It returns
+// nil after all of its goroutines have ended, and leaves the connections open. An error means that it could not start.
+//
+// Call Run only once, and early: peers that connected before it are advertised to others only after they sign a new
+// record.
 func (d *Discovery) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -57,8 +60,8 @@ func (d *Discovery) Run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	d.router.Store(k)
-	defer d.router.Store(nil)
+	d.dht.Store(k)
+	defer d.dht.Store(nil)
 
 	var wg sync.WaitGroup
 	advertise, lookup, local := make(chan struct{}, 1), make(chan struct{}, 1), make(chan struct{}, 1)
@@ -77,7 +80,7 @@ func (d *Discovery) Run(ctx context.Context) error {
 	return err
 }
 
-// runConnector keeps neighbours until ctx is done, and wakes those who may want to know that one came or went.
+// runConnector maintains the neighbours until ctx is done, and signals wakes when they change.
 func (d *Discovery) runConnector(ctx context.Context, wakes ...chan struct{}) error {
 	sub, err := d.host.EventBus().Subscribe(
 		[]any{new(event.EvtPeerIdentificationCompleted), new(event.EvtPeerProtocolsUpdated), new(event.EvtPeerConnectednessChanged)},
@@ -94,8 +97,8 @@ func (d *Discovery) runConnector(ctx context.Context, wakes ...chan struct{}) er
 	return nil
 }
 
-// Add offers a peer that something else found. It is dialled when neighbours are missing. Add never blocks: when too many
-// are waiting already the peer is dropped and counted.
+// Add offers a peer that was found by other means. It is dialled when neighbours are missing. Add never blocks: if the
+// queue is full, the peer is dropped and counted.
 func (d *Discovery) Add(info peer.AddrInfo) {
 	select {
 	case d.offers <- info:
@@ -112,65 +115,65 @@ func (d *Discovery) offer(ctx context.Context, info peer.AddrInfo) {
 	}
 }
 
-// Counters is what a Discovery has done since New, and how it stands.
+// Counters holds the event counts of a Discovery since New, and its current gauges.
 type Counters struct {
 	Advertisements    uint64
 	AdvertiseFailures uint64
 	Lookups           uint64
-	LookupFailures    uint64 // timed out; what they found before is used
-	Found             uint64 // peers offered with an address to dial, repeated ones too
+	LookupFailures    uint64 // lookups that timed out; their partial results are used
+	Found             uint64 // peers offered with a dialable address, including repeats
 
 	DialsOK      uint64
 	DialsRefused uint64
 	DialsTimeout uint64
 	DialsOther   uint64
 
-	Exchanges          uint64 // neighbours asked for peers
-	ExchangesFailed    uint64 // these did not answer to the end
-	ExchangesMalformed uint64 // these broke a rule
-	RecordsTaken       uint64 // signed records of peers that exchanges brought
-	Served             uint64 // questions of others answered
-	ServeRefused       uint64 // over a limit of this node
-	ServeFailed        uint64 // broken off, or against a rule
+	Exchanges          uint64 // completed peer exchanges that this node opened
+	ExchangesFailed    uint64 // those that ended without a complete response
+	ExchangesMalformed uint64 // those whose response violated the protocol
+	RecordsTaken       uint64 // signed peer records received in exchanges
+	Served             uint64 // exchange requests answered
+	ServeRefused       uint64 // requests rejected by a limit of this node
+	ServeFailed        uint64 // requests that were aborted or violated the protocol
 
-	Spared uint64 // connections closed because nothing needed them
-	LetGo  uint64 // peers that were told of others and whose connections were closed since this host is full
+	Spared uint64 // connections closed because they were unused
+	LetGo  uint64 // peers disconnected after a peer exchange because this host was full
 
 	Dropped Dropped
 
-	LastAdvertise time.Time // zero: never
+	LastAdvertise time.Time // zero if there was none
 	Neighbours    int       // connected peers of this network
-	Chosen        int       // of these, those of this node's own choice
+	Chosen        int       // the neighbours that this node chose itself
 	View          int       // peers in the view
-	Candidates    int       // peers remembered, connected ones included
-	RoutingTable  int       // peers in the DHT's table; 0 when not running
+	Candidates    int       // known peers, including connected ones
+	RoutingTable  int       // peers in the DHT routing table; 0 when not running
 }
 
-// Dropped counts by reason what this node heard of peers and did not take, or took and let go.
+// Dropped counts the peer information that this node rejected or evicted, by reason.
 type Dropped struct {
-	Queue   uint64 // peers offered by Add while too many were waiting
+	Queue   uint64 // peers passed to Add while the queue was full
 	Address uint64 // peers and records without an address that this node may dial
-	Record  uint64 // records of connected peers that are too long to be told on
-	Room    uint64 // candidates that more useful ones took the room of
-	Pushes  uint64 // pushes of a round that had too many
-	Frame   uint64 // messages of the DHT that were too long
+	Record  uint64 // records of connected peers that are too long to forward
+	Room    uint64 // candidates evicted in favour of more useful ones
+	Pushes  uint64 // pushes in a round that had too many
+	Frame   uint64 // DHT messages that were too long
 }
 
-// counts is Counters while it is being counted.
+// counts holds the atomic values behind Counters.
 type counts struct {
 	advertisements, advertiseFailures, lookups, lookupFailures, found atomic.Uint64
 	dialsOK, dialsRefused, dialsTimeout, dialsOther                   atomic.Uint64
 
 	exchanges, exchangesFailed, exchangesMalformed, recordsTaken atomic.Uint64
-	served, serveRefused, serveFailed, spared, letGo             atomic.Uint64
+	served, serveRefused, serveFailed, closedIdle, shed          atomic.Uint64
 
-	droppedQueue, droppedAddress, droppedRecord, droppedRoom, droppedPushes, droppedFrame atomic.Uint64
+	droppedQueue, droppedAddress, droppedRecord, evicted, droppedPushes, droppedFrame atomic.Uint64
 
 	lastAdvertise                        atomic.Pointer[time.Time]
 	neighbours, candidates, chosen, view atomic.Int64
 }
 
-// Counters returns the counts now.
+// Counters returns the current counts.
 func (d *Discovery) Counters() Counters {
 	n := &d.count
 	c := Counters{
@@ -192,14 +195,14 @@ func (d *Discovery) Counters() Counters {
 		ServeRefused:       n.serveRefused.Load(),
 		ServeFailed:        n.serveFailed.Load(),
 
-		Spared: n.spared.Load(),
-		LetGo:  n.letGo.Load(),
+		Spared: n.closedIdle.Load(),
+		LetGo:  n.shed.Load(),
 
 		Dropped: Dropped{
 			Queue:   n.droppedQueue.Load(),
 			Address: n.droppedAddress.Load(),
 			Record:  n.droppedRecord.Load(),
-			Room:    n.droppedRoom.Load(),
+			Room:    n.evicted.Load(),
 			Pushes:  n.droppedPushes.Load(),
 			Frame:   n.droppedFrame.Load(),
 		},
@@ -212,7 +215,7 @@ func (d *Discovery) Counters() Counters {
 	if at := n.lastAdvertise.Load(); at != nil {
 		c.LastAdvertise = *at
 	}
-	if k := d.router.Load(); k != nil {
+	if k := d.dht.Load(); k != nil {
 		c.RoutingTable = k.size()
 	}
 	return c

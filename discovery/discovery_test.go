@@ -54,7 +54,7 @@ func TestNamesOfANetwork(t *testing.T) {
 }
 
 func TestValidateReportsEveryFaultAtOnce(t *testing.T) {
-	require.ErrorContains(t, DefaultConfig().Validate(), `Network "" is not`)
+	require.ErrorContains(t, DefaultConfig().Validate(), `Network "" must be`)
 	err := Config{Network: "Main", Profile: "office", Low: 9, Target: 8}.Validate()
 	for _, field := range []string{`Network "Main"`, `Profile "office"`, "Low 9", "Candidates 0", "AdvertiseInterval 0s",
 		"LookupInterval 0s", "MendInterval 0s", "ExchangeInterval 0s"} {
@@ -63,7 +63,7 @@ func TestValidateReportsEveryFaultAtOnce(t *testing.T) {
 	cfg := localConfig()
 	require.NoError(t, cfg.Validate())
 	cfg.MDNS = true
-	require.ErrorContains(t, cfg.Validate(), "profile local must not")
+	require.ErrorContains(t, cfg.Validate(), "not allowed with profile local")
 	_, err = New(nil, cfg)
 	require.Error(t, err)
 }

@@ -1,53 +1,62 @@
-// Package discovery finds the other nodes of a network and keeps connections to a few of them. It knows nothing of what
-// the nodes say to each other.
+// Package discovery finds the other nodes of a network and keeps connections to a few of them. It is independent of the
+// protocols that the nodes then use.
 //
 //	DHT rendezvous ---+
 //	mDNS -------------+
 //	Add (others) -----+--> candidates --> dial while too few --> neighbours --+
-//	Remember ---------+     |  view: a random sample <-- exchange of peers ---+
+//	Remember ---------+     |  view: a random sample <----- peer exchange ----+
 //	                        +-------------- lost: redialled ------------------+
 //
-// One table holds whom this node knows; a part of it is the view, a random sample of the network after Brahms (see view.go,
-// which says why), from which neighbours are chosen first and which others are told.
+// One table holds all known peers. Part of it is the view, a random sample of the network maintained as in Brahms
+// (view.go gives the reasons). Neighbours are preferably chosen from the view, and the view is what the node advertises
+// to others.
 //
-// A node chooses half of Config.Target neighbours, whoever else connects, and as many choose it. Its own choice are of as
-// many IP prefixes as there are to choose from; two places are reserved for peers that it chose for long or remembers from an
-// earlier run. The connection manager may not trim them, nor bootstrap peers, nor those in a gossipsub mesh.
+// A node chooses half of Config.Target neighbours itself, regardless of inbound connections, and is chosen by about as
+// many. It spreads its choices over as many IP prefixes as possible. Two slots are reserved for peers that it has
+// chosen for a long time or knows from an earlier run. The connection manager may not trim chosen neighbours, bootstrap
+// peers or peers in a gossipsub mesh.
 //
-// # Exchange of peers
+// # Peer exchange
 //
-// Stream protocol /p2pnode/<network>/peers/1.0.0. Whoever opens it asks one neighbour, every 30 to 60 s in a random order,
-// sooner while neighbours are missing. Numbers are big-endian.
+// The protocol ID is /p2pnode/<network>/peers/1.0.0. A node asks one neighbour every 30 to 60 s, in random order, and
+// more often while neighbours are missing. Numbers are big-endian.
 //
-//	asks     n      1 byte   how many peers it would hear of, 1 to 16
-//	answers  count  1 byte   at most n; then for each peer
-//	         key    8 bytes  the first of SHA-256(peer id)
-//	         seq    8 bytes  of its signed record
-//	         age    2 bytes  seconds since somebody was last connected to it
-//	asks     want   2 bytes  bit i, from the lowest: the i-th record is wanted; it then closes its side
-//	answers  size   2 bytes  for each that is wanted, in order: at most 1,024
-//	         record          a libp2p peer record in its signed envelope, as its peer made it
+//	request   n      1 byte   the number of peers requested, 1 to 16
+//	response  count  1 byte   at most n; then for each peer:
+//	          key    8 bytes  the first 8 bytes of SHA-256(peer id)
+//	          seq    8 bytes  the sequence number of its signed record
+//	          age    2 bytes  seconds since any node was last connected to it
+//	request   want   2 bytes  bit i, from the lowest, requests record i; the requester then closes its side
+//	response  size   2 bytes  for each requested record, in order: at most 1,024
+//	          record          a libp2p peer record in its original signed envelope
 //
-// A record is dropped with the rest of the answer unless its peer signed it and it is the one that was offered. By asking, a
-// peer pushes itself, known by its connection, and nothing else: what it knows is taken only when it is asked. A peer that
-// asks more than 4 times at once and then every 5 s is refused, with the stream error code for a rate limit.
+// A record must be signed by its peer and must be the one that was offered. Otherwise it is dropped, with the rest of
+// the response. A request pushes only the requester itself, as identified by its connection; the peers that it knows
+// are accepted only when it is asked in turn. A peer may make a burst of 4 requests and then one every 5 s. Further
+// requests are reset with the stream error code for rate limiting.
 //
-// The fixed names of a network: DHT protocol /p2pnode/<network>/kad/1.0.0, rendezvous /p2pnode/<network> (as
-// go-libp2p's routing discovery hashes it), mDNS service _p2pnode-<first 8 hex of SHA-256(network)>._udp. So nodes of two
-// networks neither ask nor find each other, even through a host that both share.
+// # Names
 //
-// A neighbour is a connected peer that speaks any protocol below /p2pnode/<network>/. Of two nodes that find each other the
-// one with the smaller peer id dials at once, the other only if they are still apart 1 to 2 s later: two TCP dials that
-// cross each other both fail. The swarm itself tries QUIC addresses before TCP ones.
+// Each network has its own DHT protocol, /p2pnode/<network>/kad/1.0.0; its own rendezvous, /p2pnode/<network>, hashed
+// as go-libp2p's routing discovery does; and its own mDNS service, _p2pnode-<first 8 hex of SHA-256(network)>._udp.
+// Nodes of different networks therefore neither query nor find each other, even through a host that is in both.
 //
-// The host must be built with libp2p.UDPBlackHoleSuccessCounter(nil) and libp2p.IPv6BlackHoleSuccessCounter(nil): with
-// them on, about a hundred dials in vain, as an hour without a network makes, stop nearly all that follow.
+// # Connections
 //
-// The DHT is asked in need, and once an hour: each look-up dials the few nodes closest to the rendezvous. A connection that a
-// node opened and that nothing uses any more, as those of look-ups, it closes after half a minute while it has more than
-// Target; with fewer it replaces those of look-ups by connections to peers of the view. So look-ups make no hubs of the nodes closest
-// to the rendezvous. The first nodes of a network have more connections than others all the same: each newcomer may choose them.
+// A neighbour is a connected peer that supports any protocol under /p2pnode/<network>/. When two nodes find each other,
+// the one with the smaller peer ID dials immediately. The other dials only if they are still not connected 1 to 2 s
+// later, because simultaneous TCP dials both fail. The swarm tries QUIC addresses before TCP addresses.
 //
-// A host with more peers than Most tells newcomers of others, and then closes the connections of those that it can do without, with
-// libp2p's code for a resource limit: so there is room for the next. Peers that ask for nothing are left to the connection manager.
+// The host must be built with libp2p.UDPBlackHoleSuccessCounter(nil) and libp2p.IPv6BlackHoleSuccessCounter(nil). With
+// black hole detection on, about a hundred failed dials, as in an hour offline, block nearly all later dials.
+//
+// The DHT is queried when neighbours are missing, and otherwise once an hour. Each lookup dials the few nodes closest
+// to the rendezvous. While a node has more than Target neighbours, it closes its unused outbound connections, such as
+// those of lookups, after half a minute. With fewer neighbours it replaces the connections of lookups by connections to
+// peers in the view. Lookups thus do not turn the nodes closest to the rendezvous into hubs. The first nodes of a
+// network still have more connections than others, because every later node may choose them.
+//
+// A host with more than Config.Most peers advertises other peers to new nodes, and then closes the connections that it
+// does not need, with libp2p's error code for a resource limit. This frees capacity for the next new node. Peers that
+// request nothing are left to the connection manager.
 package discovery

@@ -1,3 +1,5 @@
+// This file holds both sides of the peer exchange.
+
 package discovery
 
 import (
@@ -19,19 +21,19 @@ const (
 	// exchangeTimeout bounds one exchange: two round trips and 16 KiB.
 	exchangeTimeout = 10 * time.Second
 
-	// eagerExchange is the first pause between two exchanges while neighbours are missing; it doubles up to
+	// eagerExchange is the initial delay between exchanges while neighbours are missing. It doubles up to
 	// Config.ExchangeInterval.
 	eagerExchange = 2 * time.Second
 
-	// A peer may ask serveBurst times at once and then every serveEvery; maxServing may ask at one time. An honest one asks
-	// twice in a minute, more often while it is short of neighbours. So one peer has few of maxServing, however late it says
-	// what it wants.
+	// A peer may make a burst of serveBurst requests and then one every serveEvery. At most maxServing requests are
+	// served concurrently. An honest peer asks twice a minute, or more often while it is short of neighbours. One peer
+	// can thus hold only a few of the maxServing slots, however slowly it sends.
 	serveEvery = 5 * time.Second
 	serveBurst = 4
 	maxServing = 16
 )
 
-// exchanged is what came of asking a peer.
+// exchanged is the result of an outbound exchange.
 type exchanged struct {
 	id  peer.ID
 	err error
@@ -58,25 +60,25 @@ func (c *connector) exchange(ctx context.Context) (runs bool) {
 	return true
 }
 
-// exchangeDone ends a round of the view, and returns the pause before the next.
+// exchangeDone ends a round of the view, and returns the delay before the next one.
 func (c *connector) exchangeDone(e exchanged) time.Duration {
 	c.exchanging = false
-	c.table.view.turn()
+	c.table.view.endRound()
 	switch {
 	case e.err == nil:
 		c.count.exchanges.Add(1)
 	case errors.Is(e.err, errExchange):
 		c.count.exchangesMalformed.Add(1)
-		c.log.Debug("exchange of peers", "peer", e.id, "err", e.err)
+		c.log.Debug("peer exchange failed", "peer", e.id, "err", e.err)
 	default:
 		c.count.exchangesFailed.Add(1)
-		c.log.Debug("exchange of peers", "peer", e.id, "err", e.err)
+		c.log.Debug("peer exchange failed", "peer", e.id, "err", e.err)
 	}
-	return c.exchangePause()
+	return c.exchangeDelay()
 }
 
-func (c *connector) exchangePause() time.Duration {
-	if c.lacks() != lacksNothing {
+func (c *connector) exchangeDelay() time.Duration {
+	if c.shortage() != noShortage {
 		return c.eager.next()
 	}
 	c.eager.reset()
@@ -121,7 +123,7 @@ func (c *connector) asking(ctx context.Context, s network.Stream) error {
 		return ctx.Err()
 	}
 	if _, err := s.Write(appendWant(nil, w)); err != nil {
-		return fmt.Errorf("naming the records wanted: %w", err)
+		return fmt.Errorf("requesting records: %w", err)
 	}
 	_ = s.CloseWrite() // it fails when the whole answer has come already
 	records, err := readRecords(s, offered, w)
@@ -136,7 +138,7 @@ func (c *connector) asking(ctx context.Context, s network.Stream) error {
 	return err
 }
 
-// noteRecord puts a record into the table, with the addresses that may lead somewhere from here.
+// noteRecord stores a record with those of its addresses that may be reachable from here.
 func (c *connector) noteRecord(r signedRecord, away bool) {
 	if away {
 		r.addrs = ma.FilterAddrs(r.addrs, func(a ma.Multiaddr) bool { return !manet.IsIPLoopback(a) })
@@ -160,14 +162,14 @@ func (c *connector) accept(s network.Stream) {
 	}
 }
 
-// admit reports whether the peer of conn may ask once more now. A stream that says nothing counts as a question: else one
-// peer could open all that run at one time.
+// admit reports whether the peer of conn may make another request now. A silent stream counts as a request; otherwise
+// one peer could occupy all slots.
 func (c *connector) admit(conn network.Conn) bool {
 	now := time.Now()
 	return c.table.met(conn.RemotePeer(), groupOf(conn.RemoteMultiaddr()), now).serve(now)
 }
 
-// serve is the answering side of an exchange; admitted says whether the peer may ask.
+// serve is the responding side of an exchange. admitted reports whether the peer is within its rate limit.
 func (c *connector) serve(ctx context.Context, s network.Stream, admitted bool) {
 	defer context.AfterFunc(ctx, func() { s.Reset() })()
 	err := errRefused
@@ -183,12 +185,12 @@ func (c *connector) serve(ctx context.Context, s network.Stream, admitted bool) 
 		s.ResetWithError(network.StreamRateLimited)
 	default:
 		c.count.serveFailed.Add(1)
-		c.log.Debug("exchange of peers", "peer", s.Conn().RemotePeer(), "err", err)
+		c.log.Debug("peer exchange failed", "peer", s.Conn().RemotePeer(), "err", err)
 		s.Reset()
 	}
 }
 
-var errRefused = errors.New("over the limit")
+var errRefused = errors.New("request limit exceeded")
 
 func (c *connector) serving(ctx context.Context, s network.Stream) error {
 	if c.serves.Add(1) > maxServing {
@@ -205,10 +207,10 @@ func (c *connector) serving(ctx context.Context, s network.Stream) error {
 	}
 	var ask [1]byte
 	if _, err := io.ReadFull(s, ask[:]); err != nil {
-		return fmt.Errorf("reading a question: %w", err)
+		return fmt.Errorf("reading a request: %w", err)
 	}
 	if ask[0] == 0 || ask[0] > offerSize {
-		return fmt.Errorf("%w: it asks for %d peers, the limit is %d", errExchange, ask[0], offerSize)
+		return fmt.Errorf("%w: the request is for %d peers, the limit is %d", errExchange, ask[0], offerSize)
 	}
 	var (
 		entries []entry
@@ -239,7 +241,7 @@ func (c *connector) serving(ctx context.Context, s network.Stream) error {
 	return nil
 }
 
-// answer takes the question as a push of the peer that asks, and draws what to offer it.
+// answer treats the request as a push of the requesting peer, and draws the peers to offer it.
 func (c *connector) answer(conn network.Conn, n int) (entries []entry, records [][]byte) {
 	id, now := conn.RemotePeer(), time.Now()
 	c.table.near(now, c.link)
@@ -251,7 +253,7 @@ func (c *connector) answer(conn network.Conn, n int) (entries []entry, records [
 	return entries, records
 }
 
-// learn takes the record that identify brought of the peer of conn, and has verified.
+// learn stores the record of conn's peer, which identify has delivered and verified.
 func (c *connector) learn(conn network.Conn, envelope *envelopes.Envelope) {
 	rec, err := envelope.Record()
 	if err != nil {
@@ -265,16 +267,16 @@ func (c *connector) learn(conn network.Conn, envelope *envelopes.Envelope) {
 		c.count.droppedRecord.Add(1)
 		return
 	}
-	if told, ok := rec.(*peer.PeerRecord); ok && told.PeerID == conn.RemotePeer() {
-		r := signedRecord{bytes: b, id: told.PeerID, seq: told.Seq, addrs: boundAddrs(told.Addrs)}
+	if own, ok := rec.(*peer.PeerRecord); ok && own.PeerID == conn.RemotePeer() {
+		r := signedRecord{bytes: b, id: own.PeerID, seq: own.Seq, addrs: boundAddrs(own.Addrs)}
 		c.noteRecord(r, !manet.IsIPLoopback(conn.RemoteMultiaddr()))
 	}
 }
 
-// near notes who is connected now, and so alive.
+// near marks the currently connected peers as alive.
 func (t *candidates) near(now time.Time, links links) {
 	for id, c := range t.byPeer {
-		if c.ours && links(id) != apart {
+		if c.ours && links(id) != disconnected {
 			c.heard = now
 		}
 	}
@@ -293,9 +295,9 @@ func (c *candidate) serve(now time.Time) bool {
 	return true
 }
 
-// partner is whom to ask next: a neighbour of this node's own choice, or any when there is none, so that those who only
-// came do not decide what it hears. Each group of them is as likely; in one, all are asked in random order before one is
-// asked again.
+// partner returns the next peer to ask. It prefers chosen neighbours, so that inbound peers cannot control what this
+// node learns. Each group is equally likely. Within a group, all peers are asked in random order before any is asked
+// again.
 func (t *candidates) partner(links links, answers func(peer.ID) bool) peer.ID {
 	byGroup, groups := map[string][]*candidate{}, []string(nil)
 	collect := func(c *candidate) {
@@ -307,7 +309,7 @@ func (t *candidates) partner(links links, answers func(peer.ID) bool) peer.ID {
 	var others []*candidate
 	for _, c := range t.sorted() {
 		switch {
-		case !c.ours || links(c.id) == apart || !answers(c.id):
+		case !c.ours || links(c.id) == disconnected || !answers(c.id):
 		case c.chosen:
 			collect(c)
 		default:
@@ -335,12 +337,12 @@ func (t *candidates) partner(links links, answers func(peer.ID) bool) peer.ID {
 	return c.id
 }
 
-// offers draws up to n peers to tell to another: of the view and the neighbours, those with a record whom somebody met
-// lately, and of no group more than a quarter while there are others.
+// offers draws up to n peers to advertise, from the neighbours and the view. Each has a record and was recently
+// connected to some node. No group gets more than a quarter while others are available.
 func (t *candidates) offers(to peer.ID, n int, now time.Time, links links) []*candidate {
 	var pool []seat
 	for _, c := range t.sorted() {
-		near := c.ours && links(c.id) != apart
+		near := c.ours && links(c.id) != disconnected
 		if c.id != to && c.record != nil && (near || holds(t.view.members, c.id) && c.credible(now)) {
 			pool = append(pool, c.seat())
 		}
@@ -354,7 +356,7 @@ func (t *candidates) offers(to peer.ID, n int, now time.Time, links links) []*ca
 	return offered
 }
 
-// wanted are the offered records that are not held, or newer than what is.
+// wanted returns the offered records that are unknown or newer than the stored ones.
 func (t *candidates) wanted(offered []entry) (w want) {
 	held := t.byKey()
 	for i, e := range offered {
@@ -366,7 +368,7 @@ func (t *candidates) wanted(offered []entry) (w want) {
 	return w
 }
 
-// answered takes note of who was offered, once their records were taken.
+// answered records the offered peers, after their records have been stored.
 func (t *candidates) answered(offered []entry, now time.Time) {
 	held := t.byKey()
 	var pulled []*candidate

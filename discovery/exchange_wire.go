@@ -31,7 +31,7 @@ const (
 	maxExchange = maxOffer + offerSize*(2+maxRecord) // bytes of one exchange each way, roughly
 )
 
-// PeersProtocol is the stream protocol by which the nodes of network tell each other of peers.
+// PeersProtocol returns the protocol ID of network's peer exchange.
 func PeersProtocol(network string) protocol.ID {
 	return protocol.ID(Rendezvous(network)) + "/peers/1.0.0"
 }
@@ -71,7 +71,7 @@ func readOffer(r io.Reader) ([]entry, error) {
 	}
 	n := int(b[0])
 	if n > offerSize {
-		return nil, fmt.Errorf("%w: it offers %d peers, the limit is %d", errExchange, n, offerSize)
+		return nil, fmt.Errorf("%w: the offer has %d peers, the limit is %d", errExchange, n, offerSize)
 	}
 	if _, err := io.ReadFull(r, b[1:1+n*entrySize]); err != nil {
 		return nil, fmt.Errorf("reading an offer: %w", err)
@@ -98,11 +98,11 @@ func appendWant(b []byte, w want) []byte { return binary.BigEndian.AppendUint16(
 func readWant(r io.Reader, offered int) (want, error) {
 	var b [2]byte
 	if _, err := io.ReadFull(r, b[:]); err != nil {
-		return 0, fmt.Errorf("reading what is wanted: %w", err)
+		return 0, fmt.Errorf("reading the record request: %w", err)
 	}
 	w := want(binary.BigEndian.Uint16(b[:]))
 	if bits.Len16(uint16(w)) > offered {
-		return 0, fmt.Errorf("%w: it wants what was not offered", errExchange)
+		return 0, fmt.Errorf("%w: a requested record was not offered", errExchange)
 	}
 	return w, nil
 }
@@ -130,7 +130,7 @@ func readRecords(r io.Reader, offered []entry, w want) ([]signedRecord, error) {
 		}
 		n := int(binary.BigEndian.Uint16(size[:]))
 		if n > maxRecord {
-			return records, fmt.Errorf("%w: a record of %d bytes, the limit is %d", errExchange, n, maxRecord)
+			return records, fmt.Errorf("%w: a record has %d bytes, the limit is %d", errExchange, n, maxRecord)
 		}
 		b := make([]byte, n)
 		if _, err := io.ReadFull(r, b); err != nil {
@@ -159,31 +159,32 @@ type signedRecord struct {
 // verifyRecord checks the envelope's signature, that the peer itself signed, and that there is an address.
 func verifyRecord(b []byte) (signedRecord, error) {
 	if len(b) > maxRecord {
-		return signedRecord{}, fmt.Errorf("%w: a record of %d bytes, the limit is %d", errExchange, len(b), maxRecord)
+		return signedRecord{}, fmt.Errorf("%w: a record has %d bytes, the limit is %d", errExchange, len(b), maxRecord)
 	}
 	envelope, untyped, err := envelopes.ConsumeEnvelope(b, peer.PeerRecordEnvelopeDomain)
 	if err != nil {
-		return signedRecord{}, fmt.Errorf("%w: a peer record: %w", errExchange, err)
+		return signedRecord{}, fmt.Errorf("%w: invalid peer record: %w", errExchange, err)
 	}
 	rec, ok := untyped.(*peer.PeerRecord)
 	if !ok || !rec.PeerID.MatchesPublicKey(envelope.PublicKey) {
-		return signedRecord{}, fmt.Errorf("%w: a peer record that its peer did not sign", errExchange)
+		return signedRecord{}, fmt.Errorf("%w: a peer record is not signed by its peer", errExchange)
 	}
 	r := signedRecord{bytes: bytes.Clone(b), id: rec.PeerID, seq: rec.Seq, addrs: boundAddrs(rec.Addrs)}
 	if len(r.addrs) == 0 {
-		return signedRecord{}, fmt.Errorf("%w: a peer record without an address", errExchange)
+		return signedRecord{}, fmt.Errorf("%w: a peer record has no address", errExchange)
 	}
 	return r, nil
 }
 
-// boundAddrs returns as many of addrs as there is room for. Any IP address may be the only one that leads to the peer, so none has a
-// second place before each has one; and private ranges take turns, since a host has an address in every network of its containers.
+// boundAddrs returns at most maxRecordAddrs of addrs. Any IP address may be the only reachable one, so no IP address
+// gets a second slot before each has one. Private ranges are interleaved, because a host has an address in each of its
+// container networks.
 func boundAddrs(addrs []ma.Multiaddr) []ma.Multiaddr {
-	type place struct {
+	type slot struct {
 		addr ma.Multiaddr
-		turn [2]int // how many of its IP address are before it, and how many of its range
+		rank [2]int // the number of earlier addresses with the same IP address, and in the same range
 	}
-	var places []place
+	var slots []slot
 	ofIP, ofRange := map[string]int{}, map[string]int{}
 	for _, a := range addrs {
 		if len(a) == 0 || len(a.Bytes()) > maxAddrBytes {
@@ -194,13 +195,13 @@ func boundAddrs(addrs []ma.Multiaddr) []ma.Multiaddr {
 		if manet.IsPrivateAddr(a) {
 			within, _, _ = strings.Cut(ip, ".")
 		}
-		places = append(places, place{a, [2]int{ofIP[ip], ofRange[within]}})
+		slots = append(slots, slot{a, [2]int{ofIP[ip], ofRange[within]}})
 		ofIP[ip]++
 		ofRange[within]++
 	}
-	slices.SortStableFunc(places, func(a, b place) int { return slices.Compare(a.turn[:], b.turn[:]) })
+	slices.SortStableFunc(slots, func(a, b slot) int { return slices.Compare(a.rank[:], b.rank[:]) })
 	var bounded []ma.Multiaddr
-	for _, p := range places[:min(len(places), maxRecordAddrs)] {
+	for _, p := range slots[:min(len(slots), maxRecordAddrs)] {
 		bounded = append(bounded, p.addr)
 	}
 	return bounded

@@ -15,28 +15,28 @@ import (
 const (
 	// maxFrame bounds a message of the DHT, in bytes: its largest here names sampleSize records and bucketSize peers.
 	maxFrame = 16 << 10
-	// maxPeerAddrs bounds what it says of the addresses of each, in bytes: 8 relayed ones, or 50 of IPv4.
+	// maxPeerAddrs bounds the bytes of addresses listed per peer: 8 relayed addresses, or 50 IPv4 addresses.
 	maxPeerAddrs = 600
 )
 
-var errFrame = errors.New("a message of the DHT is too long")
+var errFrame = errors.New("DHT message is too long")
 
-// fitting leaves out the addresses of a peer for which an answer of the DHT has no room.
+// fitting drops the addresses of a peer that do not fit in a DHT response.
 func fitting(addrs []ma.Multiaddr) []ma.Multiaddr {
-	room := maxPeerAddrs
+	free := maxPeerAddrs
 	return ma.FilterAddrs(addrs, func(a ma.Multiaddr) bool {
 		size := len(a.Bytes()) + 3 // with its tag and length
-		if size > room {
+		if size > free {
 			return false
 		}
-		room -= size
+		free -= size
 		return true
 	})
 }
 
-// frameHost gives the DHT streams that end at a message which is too long. The DHT makes room for what a peer announces, up to
-// 4 MiB, before anything of it has come, and waits for a minute: a few hundred streams would take all memory. That limit is a
-// constant of go-libp2p.
+// frameHost gives the DHT streams that are reset when a message is too long. The DHT allocates the announced length, up
+// to 4 MiB, before any data has arrived, and then waits for a minute, so a few hundred streams could exhaust memory.
+// That limit is a constant in go-libp2p.
 type frameHost struct {
 	host.Host
 	refused *atomic.Uint64 // messages
@@ -74,7 +74,7 @@ func (s *frameStream) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// follow keeps track of where messages begin, and says whether none is too long.
+// follow tracks the message boundaries, and reports whether all messages are within the limit.
 func (s *frameStream) follow(b []byte) bool {
 	for len(b) > 0 {
 		if skip := min(s.left, len(b)); skip > 0 {

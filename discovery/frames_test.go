@@ -64,7 +64,7 @@ func TestMessagesPassUntilOneIsTooLong(t *testing.T) {
 }
 
 func TestTheLargestAnswerFitsWhateverPeersSayOfThemselves(t *testing.T) {
-	g := &guest{Host: loopbackHost(t)}
+	g := &dhtHost{Host: loopbackHost(t)}
 	r := newRecords(g.ID(), []byte("key"))
 	var peers []peer.ID
 	for i := range sampleSize {

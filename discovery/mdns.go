@@ -15,9 +15,10 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 )
 
-// This is libp2p's mDNS discovery (github.com/libp2p/specs, discovery/mdns.md) with one difference. go-libp2p asks at least every
-// minute, and everybody answers each question to everybody: among 32 idle nodes that was 1.5 to 3 KB/s of each (measured), and
-// it grows with the network. Here only those ask who are short of neighbours; all answer.
+// This is libp2p's mDNS discovery (github.com/libp2p/specs, discovery/mdns.md) with one difference. go-libp2p queries
+// at least every minute, and every node multicasts an answer to each query. Among 32 idle nodes that cost each 1.5 to 3
+// KB/s (measured), and the cost grows with the network. Here all nodes answer, but mostly those that are short of
+// neighbours query.
 
 // browse is zeroconf.Browse.
 type browse func(ctx context.Context, service, domain string, entries chan<- *zeroconf.ServiceEntry, opts ...zeroconf.ClientOption) error
@@ -26,43 +27,43 @@ type browse func(ctx context.Context, service, domain string, entries chan<- *ze
 type announce func(service string, addrs []ma.Multiaddr) (stop func(), err error)
 
 const (
-	maxMDNSRetry = 5 * time.Minute
-	mdnsLook     = time.Minute // between two looks at this node's addresses, for which the swarm remembers them
+	maxMDNSRetry  = 5 * time.Minute
+	mdnsAddrCheck = time.Minute // between checks of this node's addresses; the swarm caches them for this long
 
-	mdnsInterval = time.Hour        // between two chances to ask of a node that has enough neighbours: see mdnsAskers
-	mdnsRest     = time.Minute      // the first pause of one that has too few of its own choice; it doubles up to mdnsInterval
-	mdnsAskFor   = 10 * time.Second // for such ones: a question is put at once, and again after 4 s
+	mdnsInterval = time.Hour        // between chances to query for a node that has enough neighbours: see mdnsAskers
+	mdnsBackoff  = time.Minute      // initial backoff with too few chosen neighbours; doubles up to mdnsInterval
+	mdnsAskFor   = 10 * time.Second // how long such nodes browse: one query immediately, and another after 4 s
 
-	// mdnsAskers is how many nodes of a network that lacks nothing take such a chance, on average, so that networks which formed
-	// apart find each other; fewer where most known peers are on other links. When all of 128 did, each received 52 KB/s of answers
-	// (measured).
+	// mdnsAskers is the average number of nodes that take that chance in a network without a shortage, so that
+	// separately formed networks find each other. It is lower if most known peers are on other links. When all of 128
+	// nodes queried, each received 52 KB/s of answers (measured).
 	mdnsAskers = 4
 
-	// mdnsPatience is how long neighbours must be missing before a node asks that is introduced to some: n that start together
-	// and ask at once have n*n answers sent to n nodes.
-	mdnsPatience = 15 * time.Second
+	// mdnsDelay is how long neighbours must be missing before a node with Config.Introduced queries. If n nodes start
+	// together and query immediately, n*n answers are sent to n nodes.
+	mdnsDelay = 15 * time.Second
 
 	mdnsDomain  = "local"
-	mdnsPort    = 4001 // the records need one; nobody looks at it
+	mdnsPort    = 4001 // the records need a port, but it is never used
 	mdnsAddress = "dnsaddr="
 )
 
-// mdnsLoop asks on the local links for others when neighbours are missing, and seldom otherwise, until ctx is done. A wake says that
-// a neighbour came or went.
+// mdnsLoop queries the local links when neighbours are missing, and rarely otherwise, until ctx is done. wake signals
+// that a neighbour connected or disconnected.
 func (d *Discovery) mdnsLoop(ctx context.Context, wake <-chan struct{}) {
-	rest := backoff{first: mdnsRest, most: mdnsInterval}
+	slow := backoff{first: mdnsBackoff, most: mdnsInterval}
 	for ctx.Err() == nil {
 		var due bool
-		switch d.lacks() {
-		case lacksNeighbours:
-			if !d.cfg.Introduced || d.lasts(ctx, lacksNeighbours, time.Now().Add(jitter(mdnsPatience)), wake) {
-				d.mdnsAsk(ctx, mdnsInterval, wake, func() bool { return d.lacks() == lacksNeighbours })
+		switch d.shortage() {
+		case shortOfNeighbours:
+			if !d.cfg.Introduced || d.lasts(ctx, shortOfNeighbours, time.Now().Add(jitter(mdnsDelay)), wake) {
+				d.mdnsAsk(ctx, mdnsInterval, wake, func() bool { return d.shortage() == shortOfNeighbours })
 			}
-		case lacksChosen:
-			due = d.lasts(ctx, lacksChosen, time.Now().Add(rest.next()), wake)
+		case shortOfChosen:
+			due = d.lasts(ctx, shortOfChosen, time.Now().Add(slow.next()), wake)
 		default:
-			rest.reset()
-			due = d.lasts(ctx, lacksNothing, time.Now().Add(jitter(mdnsInterval)), wake) && d.mdnsTurn()
+			slow.reset()
+			due = d.lasts(ctx, noShortage, time.Now().Add(jitter(mdnsInterval)), wake) && d.mdnsShouldAsk()
 		}
 		if due {
 			d.mdnsAsk(ctx, mdnsAskFor, wake, func() bool { return true })
@@ -70,8 +71,10 @@ func (d *Discovery) mdnsLoop(ctx context.Context, wake <-chan struct{}) {
 	}
 }
 
-// mdnsTurn draws whether this node is one of the mdnsAskers: the more others it knows, the likelier it leaves the question to them.
-func (d *Discovery) mdnsTurn() bool { return rand.Int64N(d.count.candidates.Load()+1) < mdnsAskers }
+// mdnsShouldAsk draws whether this node is one of the mdnsAskers. The more peers it knows, the less likely that is.
+func (d *Discovery) mdnsShouldAsk() bool {
+	return rand.Int64N(d.count.candidates.Load()+1) < mdnsAskers
+}
 
 // mdnsAnswer answers others' questions with the addresses that this node has at the time, until ctx is done. A machine without a
 // usable interface may get one later, so a start that fails is tried again.
@@ -85,14 +88,14 @@ func (d *Discovery) mdnsAnswer(ctx context.Context) {
 		}
 		if err != nil {
 			if retry.now == 0 {
-				d.log.Warn("mDNS does not start, trying again", "err", err)
+				d.log.Warn("mDNS failed to start, retrying", "err", err)
 			}
-			pause(ctx, retry.next(), nil, 0)
+			sleep(ctx, retry.next(), nil, 0)
 			continue
 		}
 		retry.reset()
 		for now := addrs; ctx.Err() == nil && slices.EqualFunc(now, addrs, ma.Multiaddr.Equal); now, _ = d.mdnsAddrs() {
-			pause(ctx, mdnsLook, nil, 0)
+			sleep(ctx, mdnsAddrCheck, nil, 0)
 		}
 		stop()
 	}
@@ -138,7 +141,8 @@ func mdnsName() string {
 	return string(name)
 }
 
-// mdnsAsk asks who else is there, less and less often, and offers whom it hears of: for most, and while wanted says so after each wake.
+// mdnsAsk queries with backoff and offers the peers that answer. It stops after most, or when wanted returns false
+// after a wake.
 func (d *Discovery) mdnsAsk(ctx context.Context, most time.Duration, wake <-chan struct{}, wanted func() bool) {
 	if !wanted() {
 		return
@@ -153,18 +157,18 @@ func (d *Discovery) mdnsAsk(ctx context.Context, most time.Duration, wake <-chan
 			entries, browsed := make(chan *zeroconf.ServiceEntry), make(chan struct{})
 			asking.Go(func() { d.takeEntries(entries, browsed) })
 			if err := d.browse(ctx, MDNSService(d.cfg.Network), mdnsDomain, entries); err != nil {
-				d.log.Debug("mDNS cannot ask, trying again", "err", err)
+				d.log.Debug("mDNS query failed, retrying", "err", err)
 			}
 			close(browsed)
-			pause(ctx, retry.next(), nil, 0)
+			sleep(ctx, retry.next(), nil, 0)
 		}
 	})
-	for end := time.Now().Add(most); wanted() && pause(ctx, time.Until(end), wake, 0); {
+	for end := time.Now().Add(most); wanted() && sleep(ctx, time.Until(end), wake, 0); {
 	}
 }
 
-// takeEntries offers the peers of entries until zeroconf has browsed: it does not always close the channel, and does not end before
-// somebody has taken the last entry, whatever its context says.
+// takeEntries offers the peers in entries until browsing has ended. zeroconf does not always close the channel, and
+// does not return until its last entry is received, even if its context is done.
 func (d *Discovery) takeEntries(entries <-chan *zeroconf.ServiceEntry, browsed <-chan struct{}) {
 	for {
 		select {

@@ -56,7 +56,7 @@ func TestWhoHasEnoughNeighboursAsksTheLinkSeldom(t *testing.T) {
 		require.Zero(t, asking.Load())
 
 		neighbours(64, d.cfg.Low/2-1)
-		time.Sleep(mdnsRest)
+		time.Sleep(mdnsBackoff)
 		require.Equal(t, int32(3), asked.Load(), "those of its own choice are missing, however many others came")
 		time.Sleep(24 * time.Hour)
 		require.Less(t, asked.Load(), int32(3+8+48), "there may be nobody else, so it asks less and less")
@@ -121,7 +121,7 @@ func TestTheLinkIsToldTheAddressesThatANodeHasNow(t *testing.T) {
 			told <- addrs
 			return func() { told <- nil }, nil
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), 3*mdnsLook)
+		ctx, cancel := context.WithTimeout(t.Context(), 3*mdnsAddrCheck)
 		go func() {
 			defer close(told)
 			d.mdnsAnswer(ctx)

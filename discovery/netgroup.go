@@ -1,3 +1,5 @@
+// This file holds the network groups by which peers are diversified.
+
 package discovery
 
 import (
@@ -6,16 +8,16 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 )
 
-// Bits of an address that count as its group: those that one operator gets whole and pays for. Source: Bitcoin Core's
-// network groups, after Heilman et al., "Eclipse Attacks on Bitcoin's Peer-to-Peer Network", 2015.
+// The prefix lengths that define a group: blocks that one operator obtains as a whole and pays for. Source: Bitcoin
+// Core's network groups, after Heilman et al., "Eclipse Attacks on Bitcoin's Peer-to-Peer Network", 2015.
 const (
 	groupBits4 = 16
 	groupBits6 = 32
 )
 
-// groupOf is the part of the network where addrs lead: the IP prefix of the first one, or its name; of a relayed address,
-// those of the relay. Identities are free and prefixes are not, so wherever peers compete for room a group has a share.
-// All addresses without either are one group, "".
+// groupOf returns the network group of addrs: the IP prefix or DNS name of the first address, which for a relayed
+// address is the relay's. Identities are free but prefixes are not, so wherever peers compete for slots each group has
+// a quota. All addresses with neither a prefix nor a name form the group "".
 func groupOf(addrs ...ma.Multiaddr) string {
 	if len(addrs) == 0 {
 		return ""

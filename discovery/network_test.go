@@ -244,7 +244,7 @@ func TestTheDHTIsSilentOnceANetworkStands(t *testing.T) {
 		require.NotZero(t, began)
 		time.Sleep(time.Minute)
 		synctest.Wait()
-		require.Less(t, count.sent.Load()-began, int64(size*3000), "some look-ups at most")
+		require.Less(t, count.sent.Load()-began, int64(size*3000), "some lookups at most")
 	})
 }
 
@@ -265,7 +265,7 @@ func TestNetworksThatShareAHostDoNotMix(t *testing.T) {
 			require.NoError(t, h.Connect(context.Background(), peer.AddrInfo{ID: shared.ID(), Addrs: shared.Addrs()}))
 		}
 		within(t, 15*time.Second, "each network is complete", func() bool { return connected(red, 2) && connected(blue, 2) })
-		time.Sleep(10 * time.Minute) // further look-ups and routing table refreshes
+		time.Sleep(10 * time.Minute) // further lookups and routing table refreshes
 		for _, r := range red {
 			require.Zero(t, r.degree(blue))
 			for _, b := range blue {

@@ -1,3 +1,5 @@
+// This file holds the export and restoration of the peer cache.
+
 package discovery
 
 import (
@@ -9,31 +11,32 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 )
 
-// MaxRemembered is how many peers Remembered returns at most. A guess: a node that was away finds one of them, and a file of
-// them is small.
+// MaxRemembered is the maximum number of peers that Remembered returns. It is a guess: enough for a returning node to
+// reach one of them, and few enough for a small file.
 const MaxRemembered = 128
 
-// maxFailures bounds what is taken over of Remembered.Failures; more make no difference.
+// maxFailures caps the restored Remembered.Failures. Higher values make no difference.
 const maxFailures = 100
 
-// Remembered is a peer that was a neighbour once, for a node to find its network again after a restart, whatever became of
-// the bootstrap peers.
+// Remembered is an entry of the peer cache: a former neighbour, through which a node can rejoin its network after a
+// restart even if the bootstrap peers are gone.
 type Remembered struct {
 	Info     peer.AddrInfo
 	Alive    time.Time // when it was last seen connected
-	Failed   time.Time // when it was last dialled in vain; zero: never, or it was connected since
-	Failures int       // dials in vain since it was last connected
-	Chosen   bool      // it was a neighbour by this node's own choice, not only by its own
+	Failed   time.Time // time of the last failed dial; zero if there was none since it was last connected
+	Failures int       // failed dials since it was last connected
+	Chosen   bool      // this node selected it as a neighbour, rather than only accepting it
 }
 
-// Remember gives back what Remembered returned in an earlier run: these peers are dialled at once, those that were alive
-// latest first. Call it before Run; of more than MaxRemembered the first count.
+// Remember restores the peer cache that Remembered returned in an earlier run. These peers are dialled immediately,
+// most recently alive first. Call it before Run. Entries beyond MaxRemembered are ignored.
 func (d *Discovery) Remember(peers []Remembered) {
 	d.remembered.Store(new(slices.Clone(peers[:min(len(peers), MaxRemembered)])))
 }
 
-// Remembered returns the peers worth remembering, those of this node's own choice first, then the ones alive latest. Before
-// Run that is what Remember was given, after it what stood at its end; while Run runs it waits for ctx at the longest.
+// Remembered returns the peer cache: chosen neighbours first, and then the most recently alive peers. Before Run it
+// returns what was passed to Remember, and after Run the final state. While Run is active it blocks at most until ctx
+// is done.
 func (d *Discovery) Remembered(ctx context.Context) []Remembered {
 	if c := d.connector.Load(); c != nil {
 		var all []Remembered
@@ -56,8 +59,8 @@ func (t *candidates) restore(r Remembered, now time.Time) {
 	c := t.byPeer[r.Info.ID]
 	c.lostAt, c.heard, c.failedAt = r.Alive, r.Alive, r.Failed
 	c.failures = max(0, min(r.Failures, maxFailures))
-	c.proven, c.missed = r.Chosen, true
-	c.due = now.Add(t.random(yield)) // it does not know that this node is back, so there is nobody to yield to
+	c.proven, c.lostChosen = r.Chosen, true
+	c.due = now.Add(t.random(yield)) // the peer does not know that this node is back, so its dial need not be awaited
 }
 
 // remembered are the peers that restore may be given.
@@ -68,7 +71,7 @@ func (t *candidates) remembered(now time.Time, links links) []Remembered {
 			Info: peer.AddrInfo{ID: c.id, Addrs: c.addrs()}, Alive: c.lostAt, Failures: c.failures, Chosen: c.chosen || c.proven,
 		}
 		switch {
-		case c.ours && links(c.id) != apart:
+		case c.ours && links(c.id) != disconnected:
 			r.Alive = now
 		case c.ours && c.lostAt.IsZero():
 			r.Alive = c.heard // it has gone just now

@@ -16,14 +16,14 @@ const (
 	maxRecords     = 1024 // guess: enough to draw from, at most 1 MiB
 	maxRecordAddrs = 8    // a node on two interfaces with TCP and QUIC, over IPv4 and IPv6
 	maxAddrBytes   = 128  // a relayed address has two 40-byte ids
-	sampleSize     = 16   // per answer; a look-up asks several nodes and needs 8 neighbours in all
+	sampleSize     = 16   // per answer; a lookup asks several nodes and needs 8 neighbours in all
 )
 
-var errForeignKey = errors.New("this DHT serves one rendezvous")
+var errForeignKey = errors.New("this DHT stores records only for its own rendezvous key")
 
-// records is what this node stores for the DHT: who takes part in the network. Unlike the DHT's own store it has one key, a
-// bound, and answers with a random sample, so that a hostile peer can't fill it and the first nodes do not become hubs.
-// It is safe for concurrent use.
+// records is this node's provider store for the DHT, which lists the participants of the network. Unlike the DHT's own
+// store it has a single key, is bounded, and returns a random sample, so that a hostile peer cannot fill it and the
+// first nodes do not become hubs. It is safe for concurrent use.
 type records struct {
 	key  []byte
 	self peer.ID
@@ -47,20 +47,20 @@ func (r *records) AddProvider(_ context.Context, key []byte, p peer.AddrInfo) er
 		return errForeignKey
 	}
 	if p.ID == r.self {
-		return nil // whoever asks this node knows it already
+		return nil // a peer that queries this node already knows it
 	}
 	now := time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if _, known := r.byPeer[p.ID]; !known && len(r.byPeer) >= maxRecords {
-		r.makeRoom(now)
+		r.evict(now)
 	}
 	r.byPeer[p.ID] = record{addrs: fitting(boundAddrs(p.Addrs)), expires: now.Add(RecordTTL)}
 	return nil
 }
 
-// makeRoom drops what has expired, or else one record at random.
-func (r *records) makeRoom(now time.Time) {
+// evict drops the expired records, or one at random if the store is still full.
+func (r *records) evict(now time.Time) {
 	victim, seen := peer.ID(""), 0
 	for id, rec := range r.byPeer {
 		if now.After(rec.expires) {

@@ -9,39 +9,39 @@ import (
 )
 
 const (
-	// tableRetry is the first pause before an empty routing table is looked at again; it doubles up to maxRetry. Looking
-	// costs nothing, and a new peer enters the table one round trip after it was identified.
+	// tableRetry is the initial backoff before an empty routing table is checked again; it doubles up to maxRetry. The
+	// check is cheap, and a new peer enters the table one round trip after it is identified.
 	tableRetry = 250 * time.Millisecond
 
-	// eagerRetry is the first pause before an advertisement that failed is tried again; it doubles up to maxRetry.
+	// eagerRetry is the initial backoff after a failed advertisement; it doubles up to maxRetry.
 	eagerRetry = time.Second
 	maxRetry   = 30 * time.Second
 
-	// patience is how long neighbours must be missing before the DHT or the local link is asked for some; the pause between two
-	// look-ups doubles up to maxRetry. A first neighbour tells of others within a round trip, while each look-up dials the same
-	// few nodes, those closest to the rendezvous: of many that start together each would ask them all.
-	patience = 5 * time.Second
+	// lookupDelay is how long neighbours must be missing before the DHT is queried; the delay between lookups doubles
+	// up to maxRetry. A first neighbour advertises others within a round trip, whereas every lookup dials the same few
+	// nodes closest to the rendezvous, which would be overloaded when many nodes start together.
+	lookupDelay = 5 * time.Second
 
-	// firstAdvertise is when a node puts its record into the DHT: not while it starts, for the same reason. firstRenewal is the
-	// pause before the first renewal; it grows fourfold up to Config.AdvertiseInterval. The nodes closest to the rendezvous change
-	// most while a network starts.
+	// firstAdvertise delays a node's first DHT record until after its start, for the same reason. firstRenewal is the
+	// delay before the first renewal; it grows fourfold up to Config.AdvertiseInterval, because the nodes closest to
+	// the rendezvous change most while a network is starting.
 	firstAdvertise = 30 * time.Second
 	firstRenewal   = 5 * time.Minute
 	renewalGrowth  = 4
 )
 
-// router is what the rendezvous loops need of a DHT.
-type router interface {
+// rendezvousDHT is what the rendezvous loops need of a DHT.
+type rendezvousDHT interface {
 	size() int
 	advertise(ctx context.Context) error
 	find(ctx context.Context, found func(peer.AddrInfo)) error
 }
 
-// backoff is a pause that grows. Of each, a random share between a half and the whole is waited.
+// backoff is an exponential backoff. Each delay is a random duration between half of the current value and all of it.
 type backoff struct {
 	first, most time.Duration
 	growth      time.Duration // factor; less than 2 means 2
-	now         time.Duration // last pause before jitter; 0 at the start
+	now         time.Duration // last delay before jitter; 0 at the start
 }
 
 func (b *backoff) next() time.Duration {
@@ -54,8 +54,8 @@ func (b *backoff) reset() { b.now = 0 }
 // jitter returns a random duration between a half of d and d.
 func jitter(d time.Duration) time.Duration { return d/2 + rand.N(d/2+1) }
 
-// pause waits for d, and no longer than least once woken. It reports whether it was woken; the caller checks ctx.
-func pause(ctx context.Context, d time.Duration, wake <-chan struct{}, least time.Duration) (woken bool) {
+// sleep waits for d, but for at most least after a wake. It reports whether it was woken; the caller checks ctx.
+func sleep(ctx context.Context, d time.Duration, wake <-chan struct{}, least time.Duration) (woken bool) {
 	end := time.Now().Add(d)
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -75,8 +75,9 @@ func pause(ctx context.Context, d time.Duration, wake <-chan struct{}, least tim
 	}
 }
 
-// advertiseLoop keeps this node's record in the DHT until ctx is done. A wake says that there is someone new to tell.
-func (d *Discovery) advertiseLoop(ctx context.Context, r router, wake <-chan struct{}) {
+// advertiseLoop keeps this node's record in the DHT until ctx is done. wake signals that there is a new peer to
+// advertise to.
+func (d *Discovery) advertiseLoop(ctx context.Context, r rendezvousDHT, wake <-chan struct{}) {
 	table := backoff{first: tableRetry, most: maxRetry}
 	failed := backoff{first: eagerRetry, most: maxRetry}
 	renewal := backoff{first: firstRenewal, most: d.cfg.AdvertiseInterval, growth: renewalGrowth}
@@ -84,7 +85,7 @@ func (d *Discovery) advertiseLoop(ctx context.Context, r router, wake <-chan str
 	for ctx.Err() == nil {
 		if r.size() == 0 {
 			renewal.reset()
-			if pause(ctx, table.next(), wake, tableRetry) {
+			if sleep(ctx, table.next(), wake, tableRetry) {
 				table.reset()
 			}
 			continue
@@ -92,41 +93,41 @@ func (d *Discovery) advertiseLoop(ctx context.Context, r router, wake <-chan str
 		table.reset()
 		if fresh {
 			fresh = false
-			pause(ctx, jitter(firstAdvertise), nil, 0)
+			sleep(ctx, jitter(firstAdvertise), nil, 0)
 			continue
 		}
 		if err := r.advertise(ctx); err != nil {
 			if ctx.Err() == nil {
 				d.count.advertiseFailures.Add(1)
-				d.log.Debug("advertisement failed", "err", err)
+				d.log.Debug("DHT advertisement failed", "err", err)
 			}
-			pause(ctx, failed.next(), nil, 0)
+			sleep(ctx, failed.next(), nil, 0)
 			continue
 		}
 		failed.reset()
 		d.count.advertisements.Add(1)
 		now := time.Now()
 		d.count.lastAdvertise.Store(&now)
-		pause(ctx, renewal.next(), nil, 0)
+		sleep(ctx, renewal.next(), nil, 0)
 	}
 }
 
-// lookupLoop looks for other nodes until ctx is done: again and again while there are too few neighbours for longer than
-// patience, less and less often while there are too few of this node's own choice, seldom otherwise. A wake says that a
-// neighbour came or went.
-func (d *Discovery) lookupLoop(ctx context.Context, r router, wake <-chan struct{}) {
+// lookupLoop looks up other nodes until ctx is done: repeatedly while there have been too few neighbours for longer
+// than lookupDelay, with backoff while there are too few chosen ones, and rarely otherwise. wake signals that a
+// neighbour connected or disconnected.
+func (d *Discovery) lookupLoop(ctx context.Context, r rendezvousDHT, wake <-chan struct{}) {
 	table := backoff{first: tableRetry, most: maxRetry}
-	eager := backoff{first: patience, most: maxRetry}
-	rest := backoff{first: maxRetry, most: d.cfg.LookupInterval}
+	eager := backoff{first: lookupDelay, most: maxRetry}
+	slow := backoff{first: maxRetry, most: d.cfg.LookupInterval}
 	for ctx.Err() == nil {
 		if r.size() == 0 {
-			if pause(ctx, table.next(), wake, tableRetry) {
+			if sleep(ctx, table.next(), wake, tableRetry) {
 				table.reset()
 			}
 			continue
 		}
 		table.reset()
-		d.lookupPause(ctx, &eager, &rest, wake)
+		d.awaitLookup(ctx, &eager, &slow, wake)
 		if ctx.Err() != nil {
 			return
 		}
@@ -134,28 +135,28 @@ func (d *Discovery) lookupLoop(ctx context.Context, r router, wake <-chan struct
 		err := r.find(ctx, func(info peer.AddrInfo) { d.offer(ctx, info) })
 		if err != nil && ctx.Err() == nil {
 			d.count.lookupFailures.Add(1)
-			d.log.Debug("look-up failed", "err", err)
+			d.log.Debug("DHT lookup failed", "err", err)
 		}
 	}
 }
 
-// lookupPause waits until the next look-up is due.
-func (d *Discovery) lookupPause(ctx context.Context, eager, rest *backoff, wake <-chan struct{}) {
+// awaitLookup waits until the next lookup is due.
+func (d *Discovery) awaitLookup(ctx context.Context, eager, slow *backoff, wake <-chan struct{}) {
 	seldom := time.Now().Add(jitter(d.cfg.LookupInterval))
 	for ctx.Err() == nil {
-		switch d.lacks() {
-		case lacksNeighbours:
-			if d.lasts(ctx, lacksNeighbours, time.Now().Add(eager.next()), wake) {
+		switch d.shortage() {
+		case shortOfNeighbours:
+			if d.lasts(ctx, shortOfNeighbours, time.Now().Add(eager.next()), wake) {
 				return
 			}
-		case lacksChosen:
-			if d.lasts(ctx, lacksChosen, time.Now().Add(rest.next()), wake) {
+		case shortOfChosen:
+			if d.lasts(ctx, shortOfChosen, time.Now().Add(slow.next()), wake) {
 				return
 			}
 		default:
 			eager.reset()
-			rest.reset()
-			if d.lasts(ctx, lacksNothing, seldom, wake) {
+			slow.reset()
+			if d.lasts(ctx, noShortage, seldom, wake) {
 				return
 			}
 		}

@@ -105,7 +105,7 @@ func TestLookupsAreRepeatedWhileNeighboursAreMissingAndRareOtherwise(t *testing.
 	loops(t, r, func(t *testing.T, d *Discovery, wake func()) {
 		after(7 * 24 * time.Hour)
 		require.LessOrEqual(t, longestGap(r.lookedUp), maxRetry)
-		require.LessOrEqual(t, r.lookedUp[1].Sub(r.lookedUp[0]), 2*patience)
+		require.LessOrEqual(t, r.lookedUp[1].Sub(r.lookedUp[0]), 2*lookupDelay)
 		require.Less(t, len(r.lookedUp), 7*24*240+20, "no more often than every 15 s")
 
 		d.count.neighbours.Store(8)
@@ -136,7 +136,7 @@ func TestLookupsAreRepeatedWhileNeighboursAreMissingAndRareOtherwise(t *testing.
 		r.set(func() { r.lookedUp = nil })
 		d.count.neighbours.Store(1)
 		wake()
-		after(patience)
+		after(lookupDelay)
 		require.NotEmpty(t, r.lookedUp, "neighbours went: soon, not at the end of a long pause")
 	})
 }
@@ -150,7 +150,7 @@ func TestBothLoopsWaitForARoutingTable(t *testing.T) {
 		wake() // a peer was identified; the table gets it a moment later
 		after(tableRetry / 4)
 		r.set(func() { r.peers = 1 })
-		after(3*tableRetry + patience)
+		after(3*tableRetry + lookupDelay)
 		r.set(func() { require.NotEmpty(t, r.lookedUp) })
 		after(firstAdvertise)
 		require.Len(t, r.advertised, 1)
@@ -162,7 +162,7 @@ func TestAnEmptyRoutingTableIsNoticedWithoutAWake(t *testing.T) {
 	loops(t, r, func(t *testing.T, _ *Discovery, _ func()) {
 		after(time.Hour)
 		r.set(func() { r.peers = 1 })
-		after(maxRetry + patience)
+		after(maxRetry + lookupDelay)
 		r.set(func() { require.NotEmpty(t, r.lookedUp) })
 		after(firstAdvertise)
 		require.NotEmpty(t, r.advertised)
@@ -194,7 +194,7 @@ func TestWakesDoNotMakeALoopSpin(t *testing.T) {
 			wake()
 			after(time.Millisecond)
 		}
-		require.LessOrEqual(t, len(r.lookedUp), 2, "10 s of wakes: no two look-ups within 5 s")
+		require.LessOrEqual(t, len(r.lookedUp), 2, "10 s of wakes: no two lookups within 5 s")
 		require.NotEmpty(t, r.lookedUp, "and none is put off by them")
 	})
 }

@@ -13,7 +13,7 @@ import (
 // prefix, however many, are one among the prefixes. Where nodes are spread unevenly those of small groups are drawn more
 // often; the connection manager bounds what that costs them.
 type sampler struct {
-	key         [16]byte // secret: who knew it could make an identity that wins
+	key         [16]byte // secret: an attacker that knew it could generate a winning identity
 	held        bool
 	seat        seat
 	group, peer uint64 // hashes of what is held

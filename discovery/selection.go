@@ -1,3 +1,5 @@
+// This file holds the selection of neighbours: which candidates to dial, keep and drop.
+
 package discovery
 
 import (
@@ -9,50 +11,54 @@ import (
 )
 
 const (
-	// The larger peer id waits this long, and as much again at random, for the smaller one's dial.
+	// The node with the larger peer ID waits between yield and twice that for the other node's dial.
 	yield = time.Second
 
-	dialRetry    = 5 * time.Second // first pause after a dial in vain; it doubles up to maxDialRetry
+	dialRetry    = 5 * time.Second // initial backoff after a failed dial; doubles up to maxDialRetry
 	maxDialRetry = 10 * time.Minute
 
-	// A neighbour that was lost less than eagerFor ago is tried every lostRetry at the latest: it may have been the network
-	// between, and that comes back within minutes or not soon. Guesses; a dial in vain costs about 8 KB.
+	// A neighbour that was lost less than eagerFor ago is redialled at least every lostRetry. The cause may be a
+	// network outage, which tends to end within minutes or to last long. Both are guesses; a failed dial costs about 8
+	// KB.
 	eagerFor  = 3 * time.Minute
 	lostRetry = 8 * time.Second
 
-	// mendRetry is how long a lost neighbour is left alone once mending reached it; it doubles each time. That it could be
-	// reached says that someone let the connection go, as connection managers do, and that no network fell apart.
-	mendRetry    = 10 * time.Minute
-	maxMendRetry = 24 * time.Hour
+	// repairRetry is the backoff for a lost neighbour after a repair dial has reached it; it doubles each time. A
+	// reachable peer shows that the connection was trimmed, for example by a connection manager, and that there was no
+	// partition.
+	repairRetry    = 10 * time.Minute
+	maxRepairRetry = 24 * time.Hour
 
-	// reserved is how many neighbours are to be proven ones, as long as some can be reached: whoever fills the view and the
-	// table with its own finds these places taken. Bootstrap peers have theirs beside them. Proven is who was chosen for
-	// provenAfter, or in an earlier run. Guesses.
+	// reserved is the number of neighbour slots kept for proven peers, as long as any are reachable. An attacker that
+	// fills the view and the table with its own identities cannot take these slots. Bootstrap peers are in addition to
+	// them. A peer is proven if it has been chosen for provenAfter, or in an earlier run. Both are guesses.
 	reserved    = 2
 	provenAfter = 10 * time.Minute
 
-	// spareAfter is how old a connection is before it is closed because nothing needs it: a look-up may be followed by another,
-	// and gossipsub and beats take a few seconds to choose whom they use.
-	spareAfter = 30 * time.Second
+	// dropAfter is the minimum age at which an unused connection is closed. One lookup may be followed by another, and
+	// gossipsub and the beat streams take a few seconds to select their peers.
+	dropAfter = 30 * time.Second
 
-	// mendProven of 4 mends are for a proven peer: others, who only came and went, may be as many as anyone likes.
-	mendProven = 3
+	// repairProven out of 4 repair dials go to proven peers, because an attacker can create any number of short-lived
+	// others.
+	repairProven = 3
 )
 
-// choose takes candidates to dial and marks them as being dialled: missing of them, or as many as are lacking of this
-// node's own choice if that is more; and beyond these, proven ones for their places, and some of further groups when the
-// chosen ones are of few. Outbound neighbours that something else dialled are chosen without another dial.
+// choose returns candidates to dial and marks them as being dialled. It takes missing candidates, or the number of
+// chosen neighbours that are lacking if that is more. It adds proven peers for the reserved slots, and peers of further
+// groups if the chosen ones span too few. Outbound neighbours that another component dialled are chosen without a new
+// dial.
 func (t *candidates) choose(missing int, now time.Time, links links) []peer.AddrInfo {
-	places := reserved
+	slots := reserved
 	for _, c := range t.byPeer {
 		c.proven = c.proven || c.chosen && now.Sub(c.chosenAt) >= provenAfter
 		if c.proven && (c.chosen || c.dialing) {
-			places--
+			slots--
 		}
 	}
 	t.adopt(now, links)
 	t.release(2*t.choices, func(*candidate) bool { return true })
-	taken := t.next(places, now, links, func(c *candidate) bool { return c.proven })
+	taken := t.next(slots, now, links, func(c *candidate) bool { return c.proven })
 	n := max(missing-len(taken), t.choices-t.chosen())
 	taken = append(taken, t.next(n, now, links, func(*candidate) bool { return true })...)
 	groups := t.groups()
@@ -72,8 +78,8 @@ func (t *candidates) groups() map[string]int {
 	return groups
 }
 
-// release gives up the choice of neighbours of the largest groups, of these at random, while more than most are chosen. They
-// stay connected until spare names them.
+// release unchooses neighbours, at random from the largest groups, while more than most are chosen. They stay connected
+// until droppable returns them.
 func (t *candidates) release(most int, fit func(*candidate) bool) {
 	for t.chosen() > most {
 		groups := t.groups()
@@ -96,14 +102,14 @@ func (t *candidates) release(most int, fit func(*candidate) bool) {
 	}
 }
 
-// spare are up to n peers whose connections this node opened and can do without: first those that look-ups have left, then earlier
-// choices. Who opened a connection knows what it is for, so nobody closes those of others, but for the connection manager. used says
-// whether something else on the host needs a peer.
+// droppable returns up to n peers whose connections this node opened and no longer needs: first those left by lookups,
+// then formerly chosen ones. Only the opener knows what a connection is for, so inbound connections are left to the
+// connection manager. used reports whether another component on the host needs a peer.
 //
-// Everybody's look-ups end at the same few nodes, which would become hubs if each kept them to have enough neighbours. So where one
-// of them has to stay, instead is a peer of the view to dial in its place, marked as being dialled. It does not count as chosen then:
-// it would displace a proven one.
-func (t *candidates) spare(n int, now time.Time, links links, used func(peer.ID) bool) (spare []peer.ID, instead []peer.AddrInfo) {
+// All lookups end at the same few nodes, which would become hubs if every node kept them to have enough neighbours. If
+// such a connection has to stay, instead holds a peer from the view to dial as its replacement, marked as being
+// dialled. The replacement does not count as chosen, because it would displace a proven peer.
+func (t *candidates) droppable(n int, now time.Time, links links, used func(peer.ID) bool) (drop []peer.ID, instead []peer.AddrInfo) {
 	t.release(t.choices, func(c *candidate) bool { return now.Sub(c.chosenAt) >= provenAfter })
 	idle := slices.DeleteFunc(t.sorted(), func(c *candidate) bool {
 		return !c.ours || c.chosen || c.dialing || links(c.id) != outbound || used(c.id)
@@ -111,31 +117,32 @@ func (t *candidates) spare(n int, now time.Time, links links, used func(peer.ID)
 	t.rng.Shuffle(len(idle), func(i, j int) { idle[i], idle[j] = idle[j], idle[i] })
 	slices.SortStableFunc(idle, func(a, b *candidate) int { return number(b.leftOver()) - number(a.leftOver()) })
 	n = max(0, min(n, len(idle)))
-	old := func(c *candidate) bool { return now.Sub(c.since) >= spareAfter }
+	old := func(c *candidate) bool { return now.Sub(c.since) >= dropAfter }
 	for _, c := range idle[:n] {
 		if old(c) {
-			spare = append(spare, c.id)
+			drop = append(drop, c.id)
 		}
 	}
 	if slices.ContainsFunc(idle[n:], func(c *candidate) bool { return c.leftOver() && old(c) }) {
 		instead = t.next(1, now, links, func(c *candidate) bool { return t.untried(c, now) })
 		for _, info := range instead {
-			t.byPeer[info.ID].standIn = true
+			t.byPeer[info.ID].replacement = true
 		}
 	}
-	return spare, instead
+	return drop, instead
 }
 
-// leftOver says whether the connection with c was neither chosen nor made as a stand-in: it is left from a look-up, as a rule.
+// leftOver reports whether c was neither chosen nor dialled as a replacement. Such a connection is usually left from a
+// lookup.
 func (c *candidate) leftOver() bool { return c.chosenAt.IsZero() }
 
-// untried says whether c may be dialled though no neighbour is missing: it is of the view, and has neither failed nor let this
-// node go lately.
+// untried reports whether c may be dialled although no neighbour is missing: it is in the view, and has neither failed
+// nor recently disconnected.
 func (t *candidates) untried(c *candidate, now time.Time) bool {
-	return c.failures == 0 && now.Sub(c.lostAt) >= mendRetry && t.view.has(c.id)
+	return c.failures == 0 && now.Sub(c.lostAt) >= repairRetry && t.view.has(c.id)
 }
 
-// satisfied reports whether there are as many neighbours of this node's own choice as there are to be.
+// satisfied reports whether this node has chosen enough neighbours.
 func (t *candidates) satisfied() bool { return t.chosen() >= t.choices }
 
 // chosen counts the neighbours of this node's own choice, and those being dialled.
@@ -171,7 +178,7 @@ func (t *candidates) adopt(now time.Time, links links) {
 	}
 }
 
-// next takes up to n candidates that are fit, whose time has come and that are apart. Those forgotten are left to mend.
+// next takes up to n disconnected candidates that are due and satisfy fit. Forgotten ones are left to repair.
 func (t *candidates) next(n int, now time.Time, links links, fit func(*candidate) bool) []peer.AddrInfo {
 	if n <= 0 {
 		return nil
@@ -187,11 +194,11 @@ func (t *candidates) next(n int, now time.Time, links links, fit func(*candidate
 
 // dialable reports whether a dial of c would make sense, were it due.
 func (c *candidate) dialable(links links) bool {
-	return !c.dialing && len(c.signed)+len(c.told) > 0 && links(c.id) == apart
+	return !c.dialing && len(c.signed)+len(c.unsigned) > 0 && links(c.id) == disconnected
 }
 
-// best picks up to n of from, one after the other: those of the groups with fewest of the chosen, of these who did not fail,
-// of these who is in the view; otherwise at random.
+// best picks up to n candidates, one at a time. It prefers the groups with the fewest chosen neighbours, then the
+// fewest failures, then members of the view, and breaks ties at random.
 func (t *candidates) best(from []*candidate, n int) []*candidate {
 	t.rng.Shuffle(len(from), func(i, j int) { from[i], from[j] = from[j], from[i] })
 	groups := t.groups()
@@ -218,16 +225,16 @@ func number(b bool) int {
 	return 0
 }
 
-// mend takes one lost neighbour of this node's own choice at random, whatever its back-off, if there is one that may be missed.
-// The others are for those to mend who chose this node: whoever does not come back let the connection go. But who is alone tries them,
-// too, once nothing else dials them.
-func (t *candidates) mend(now time.Time, links links) []peer.AddrInfo {
+// repair picks one lost chosen neighbour at random for a partition repair dial, ignoring its dial backoff. Lost inbound
+// neighbours are expected to redial this node; if they do not, they closed the connection on purpose. A node without
+// any connection tries those too, once nothing else dials them.
+func (t *candidates) repair(now time.Time, links links) []peer.AddrInfo {
 	var proven, others []*candidate
 	all := t.sorted()
-	alone := !slices.ContainsFunc(all, func(c *candidate) bool { return links(c.id) != apart })
+	alone := !slices.ContainsFunc(all, func(c *candidate) bool { return links(c.id) != disconnected })
 	for _, c := range all {
 		switch {
-		case !c.missed && !(alone && c.forgotten(now)) || c.mendDue.After(now) || !c.dialable(links):
+		case !c.lostChosen && !(alone && c.forgotten(now)) || c.repairDue.After(now) || !c.dialable(links):
 		case c.proven:
 			proven = append(proven, c)
 		default:
@@ -235,14 +242,14 @@ func (t *candidates) mend(now time.Time, links links) []peer.AddrInfo {
 		}
 	}
 	lost := others
-	if len(proven) > 0 && (len(others) == 0 || t.rng.IntN(4) < mendProven) {
+	if len(proven) > 0 && (len(others) == 0 || t.rng.IntN(4) < repairProven) {
 		lost = proven
 	}
 	if len(lost) == 0 {
 		return nil
 	}
 	c := lost[t.rng.IntN(len(lost))]
-	c.mending = true
+	c.repairing = true
 	return t.take([]*candidate{c})
 }
 
@@ -255,25 +262,25 @@ func (t *candidates) take(cs []*candidate) []peer.AddrInfo {
 	return infos
 }
 
-// dialed notes how a dial of id ended. ours says that it speaks a protocol of this network; met says so later otherwise, and
-// until then the dial was in vain.
+// dialed records the result of a dial of id. ours means that the peer supports a protocol of this network. If it is
+// false the dial counts as failed, unless met is called later.
 func (t *candidates) dialed(id peer.ID, ok, ours bool, now time.Time) {
 	c := t.byPeer[id]
 	if c == nil {
 		return
 	}
 	ok = ok && ours
-	mended, standIn := c.mending && ok, c.standIn
-	c.dialing, c.mending, c.standIn = false, false, false
-	if mended {
-		c.mendDue = now.Add(min(mendRetry<<min(c.mends, 16), maxMendRetry))
-		c.mends++
+	repaired, replacement := c.repairing && ok, c.replacement
+	c.dialing, c.repairing, c.replacement = false, false, false
+	if repaired {
+		c.repairDue = now.Add(min(repairRetry<<min(c.repairs, 16), maxRepairRetry))
+		c.repairs++
 	}
 	if ok {
 		c.failures, c.mentioned = 0, now
-		c.missed = false
-		if !c.chosen { // also who was mended: it may be all that joins two parts of the network
-			c.chosen, c.chosenAt = !standIn, now
+		c.lostChosen = false
+		if !c.chosen { // also after a repair dial: this may be the only link between two parts of the network
+			c.chosen, c.chosenAt = !replacement, now
 		}
 		return
 	}
@@ -289,14 +296,14 @@ func (t *candidates) dialed(id peer.ID, ok, ours bool, now time.Time) {
 	}
 }
 
-// retry is the pause after times dials in vain: dialRetry, doubled with each, at most maxDialRetry; of that a random share
-// between a half and the whole.
+// retry returns the backoff after the given number of failed dials: dialRetry, doubled for each and capped at
+// maxDialRetry, and then randomized between half of that and all of it.
 func (t *candidates) retry(times int) time.Duration {
 	most := min(dialRetry<<min(times-1, 16), maxDialRetry)
 	return most/2 + t.random(most/2)
 }
 
-// wake is when next may find a candidate that is apart; ok is false when there is none.
+// wake returns when next may find a disconnected candidate. ok is false if there is none.
 func (t *candidates) wake(now time.Time, links links) (at time.Time, ok bool) {
 	for _, c := range t.byPeer {
 		if (!ok || c.due.Before(at)) && !c.forgotten(now) && c.dialable(links) {
@@ -314,7 +321,7 @@ func (t *candidates) yield(id peer.ID) time.Duration {
 	return yield + t.random(yield)
 }
 
-// keep returns the connected peers that nobody may trim: those of this node's own choice.
+// keep returns the chosen neighbours, which must not be trimmed.
 func (t *candidates) keep() []peer.ID {
 	var ids []peer.ID
 	for id, c := range t.byPeer {

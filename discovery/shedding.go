@@ -1,3 +1,5 @@
+// This file holds the shedding of inbound connections while the host is full.
+
 package discovery
 
 import (
@@ -10,10 +12,11 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 )
 
-// relayTags begin the connection manager's tags of peers that have a place at libp2p's relay, or go through it.
+// relayTags is the prefix of the connection manager's tags for peers that have a reservation or a circuit on libp2p's
+// relay.
 const relayTags = "relay-"
 
-// stayAgain is the part of Config.Stay for which a peer that was let go before may stay: enough to ask once more. A guess.
+// stayAgain divides Config.Stay for a peer that was shed before, leaving it enough time for one more request (guess).
 const stayAgain = 4
 
 // excess is how many connected peers this host has above Config.Most.
@@ -24,19 +27,19 @@ func (c *connector) excess() int {
 	return max(0, len(c.host.Network().Peers())-c.cfg.Most)
 }
 
-// makeRoom closes connections of peers that came by themselves and have been told of others, while this host is full. libp2p's
-// connection manager would leave them for a minute, and for ever where it may not close most others: until then newcomers, who
-// may know nobody else, are refused.
-func (c *connector) makeRoom() {
+// shed closes the connections of inbound peers that have already asked for other peers, while this host is full.
+// libp2p's connection manager would keep them for a minute, or forever if most other peers are protected. Meanwhile new
+// nodes, which may know no other peer, would be refused.
+func (c *connector) shed() {
 	for _, id := range c.table.dispensable(c.excess(), time.Now(), c.link, c.needed) {
-		c.count.letGo.Add(1)
+		c.count.shed.Add(1)
 		for _, conn := range c.host.Network().ConnsToPeer(id) {
 			c.wg.Go(func() { conn.CloseWithError(network.ConnResourceLimitExceeded) })
 		}
 	}
 }
 
-// needed reports whether something on this host needs id, or id the relay on this host.
+// needed reports whether a component on this host needs id, or id uses this host's relay.
 func (c *connector) needed(id peer.ID) bool {
 	if c.host.ConnManager().IsProtected(id, "") {
 		return true
@@ -51,25 +54,26 @@ func (c *connector) needed(id peer.ID) bool {
 	return false
 }
 
-// dispensable are up to n neighbours that opened the connection themselves, have asked for peers, and are not needed: first those who were
-// let go before and are back, then those who are here for longest. Both may stay for a while, the former for a shorter one.
+// dispensable returns up to n inbound neighbours that have asked for peers and are not needed: first those that were
+// shed before and have returned, then the longest connected. Both kinds may stay for a minimum time, which is shorter
+// for the former.
 func (t *candidates) dispensable(n int, now time.Time, links links, needed func(peer.ID) bool) []peer.ID {
 	if n == 0 {
 		return nil
 	}
 	open := slices.DeleteFunc(t.sorted(), func(c *candidate) bool {
 		stay := t.stay
-		if c.letGo {
+		if c.shed {
 			stay /= stayAgain
 		}
 		return !c.ours || c.served.IsZero() || now.Sub(c.since) < stay || links(c.id) != inbound || needed(c.id)
 	})
 	slices.SortStableFunc(open, func(a, b *candidate) int {
-		return cmp.Or(number(b.letGo)-number(a.letGo), a.since.Compare(b.since))
+		return cmp.Or(number(b.shed)-number(a.shed), a.since.Compare(b.since))
 	})
 	ids := make([]peer.ID, min(n, len(open)))
 	for i := range ids {
-		open[i].letGo = true
+		open[i].shed = true
 		ids[i] = open[i].id
 	}
 	return ids

@@ -1,3 +1,5 @@
+// This file holds the measure of how short of neighbours the node is.
+
 package discovery
 
 import (
@@ -5,39 +7,40 @@ import (
 	"time"
 )
 
-// lack is what a node is short of, and so how hard it looks for others.
-type lack int
+// shortage is the kind of neighbours that a node is short of. It determines how actively the node runs discovery.
+type shortage int
 
 const (
-	lacksNothing lack = iota
+	noShortage shortage = iota
 
-	// lacksChosen: enough neighbours, too few of this node's own choice. Either whoever came is all there is, as in a small
-	// network where everybody is connected, or others keep this node to themselves. It can't tell, so it looks again, but each
-	// time later.
-	lacksChosen
+	// shortOfChosen means that there are enough neighbours, but too few that this node chose. Either the inbound peers
+	// are the whole network, as in a small full mesh, or they are eclipsing this node. It cannot tell which, so it
+	// keeps looking with backoff.
+	shortOfChosen
 
-	// lacksNeighbours: there are too few, whoever chose them.
-	lacksNeighbours
+	// shortOfNeighbours means that there are too few neighbours in total.
+	shortOfNeighbours
 )
 
-// lacks is what neighbours this node is short of now. All that looks for others goes by it.
-func (d *Discovery) lacks() lack {
+// shortage returns the current shortage, which drives all discovery loops.
+func (d *Discovery) shortage() shortage {
 	switch low := int64(d.cfg.Low); {
 	case d.count.neighbours.Load() < low:
-		return lacksNeighbours
+		return shortOfNeighbours
 	case d.count.chosen.Load() < (low+1)/2:
-		return lacksChosen
+		return shortOfChosen
 	}
-	return lacksNothing
+	return noShortage
 }
 
-// Enough says whether there are enough neighbours, and enough of this node's own choice. false before Run.
-func (d *Discovery) Enough() bool { return d.lacks() == lacksNothing }
+// Enough reports whether the node has enough neighbours, and has chosen enough of them itself. It returns false before
+// Run.
+func (d *Discovery) Enough() bool { return d.shortage() == noShortage }
 
-// lasts waits until end while what is lacking stays the same. It reports whether it did; the caller checks ctx.
-func (d *Discovery) lasts(ctx context.Context, what lack, end time.Time, wake <-chan struct{}) bool {
-	for d.lacks() == what {
-		if !pause(ctx, time.Until(end), wake, 0) {
+// lasts waits until end as long as the shortage stays equal to what, and reports whether it did. The caller checks ctx.
+func (d *Discovery) lasts(ctx context.Context, what shortage, end time.Time, wake <-chan struct{}) bool {
+	for d.shortage() == what {
+		if !sleep(ctx, time.Until(end), wake, 0) {
 			return true
 		}
 	}

@@ -13,13 +13,13 @@ func TestWhatIsLackingGoesByOwnChoiceToo(t *testing.T) {
 	d := &Discovery{cfg: DefaultConfig()}
 	for _, c := range []struct {
 		neighbours, chosen int64
-		want               lack
+		want               shortage
 	}{
-		{0, 0, lacksNeighbours}, {3, 3, lacksNeighbours}, {4, 0, lacksChosen}, {64, 1, lacksChosen}, {4, 2, lacksNothing},
+		{0, 0, shortOfNeighbours}, {3, 3, shortOfNeighbours}, {4, 0, shortOfChosen}, {64, 1, shortOfChosen}, {4, 2, noShortage},
 	} {
 		d.count.neighbours.Store(c.neighbours)
 		d.count.chosen.Store(c.chosen)
-		require.Equal(t, c.want, d.lacks(), "%+v", c)
+		require.Equal(t, c.want, d.shortage(), "%+v", c)
 	}
 }
 
@@ -44,7 +44,7 @@ func TestTheConnectorWakesOthersWhenNeighboursComeAndGo(t *testing.T) {
 			others = append(others, o)
 			require.True(t, woken(), "one came")
 		}
-		require.Equal(t, lacksNothing, n.found.lacks())
+		require.Equal(t, noShortage, n.found.shortage())
 		time.Sleep(time.Minute)
 		woken()
 		time.Sleep(10 * time.Minute)
@@ -54,6 +54,6 @@ func TestTheConnectorWakesOthersWhenNeighboursComeAndGo(t *testing.T) {
 			time.Sleep(time.Second) // for the packet that says so
 			require.True(t, woken(), "one went")
 		}
-		require.Equal(t, lacksNeighbours, n.found.lacks())
+		require.Equal(t, shortOfNeighbours, n.found.shortage())
 	})
 }

@@ -7,24 +7,25 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 )
 
-// The view is Brahms' (Bortnikov, Gurevich, Keidar, Kliot, Shraer, "Brahms: Byzantine Resilient Random Membership Sampling",
-// Computer Networks 53, 2009), and was chosen over Cyclon's: there each exchange swaps entries, so that a peer which
-// answers with its own accomplices replaces what it took, and nothing brings the honest ones back. In Brahms a peer pushes
-// itself alone, what others know is only taken when this node asked for it, and a part comes from min-wise samples of all
-// that was ever heard, which who shouts loudest does not bias.
+// The view follows Brahms (Bortnikov, Gurevich, Keidar, Kliot, Shraer, "Brahms: Byzantine Resilient Random Membership
+// Sampling", Computer Networks 53, 2009) rather than Cyclon. In Cyclon each exchange swaps entries, so a peer that
+// answers with its accomplices replaces the honest entries that it took, and nothing restores them. In Brahms a peer
+// pushes only itself, other peers' knowledge is accepted only on request, and part of the view comes from min-wise
+// samples of all peers ever seen, which repetition cannot bias.
 //
-// Differences, and why:
-//   - One exchange a round, not a third of the view: a network at rest must cost next to nothing. So what a round does not
-//     replace stays, and shares are smaller than the paper's 45, 45 and 10 %.
-//   - The paper limits pushes by making them costly. Here a push is a connection of the peer's own, and a group (see
-//     groupOf) has a share of everything: of the pushes of a round, of the view, and of the samples.
-//   - The paper probes samples. Here a dial that fails drops a peer from view and samples, and what nobody has met for
-//     staleAfter is neither offered nor taken.
+// The differences from the paper are:
+//   - There is one exchange per round rather than a third of the view, because an idle network must cost almost
+//     nothing. Entries that a round does not replace are kept, and the shares are smaller than the paper's 45, 45 and
+//     10 %.
+//   - The paper limits pushes by making them costly. Here a push requires the peer's own connection, and each group
+//     (see groupOf) has a quota of the pushes of a round, of the view, and of the samples.
+//   - The paper probes samples. Here a failed dial removes a peer from the view and the samples, and a peer that no
+//     node has been connected to for staleAfter is neither offered nor accepted.
 const (
 	viewSize    = 32 // guess: the paper wants the cube root of the network's size, and this is enough for 32,768 nodes
 	sampleCount = 32
 
-	pushShare   = 8 // seats a round gives to those that asked this node
+	pushShare   = 8 // seats per round for peers that asked this node
 	pullShare   = 6 // to what the asked peer knows; measured: TestAStarBecomesARandomGraph, larger ones cluster the views
 	sampleShare = 3 // to samples
 
@@ -44,7 +45,8 @@ type seat struct {
 	group string
 }
 
-// view is a bounded random sample of the network. It has no clock and no lock; its owner, candidates, drops who is dead.
+// view is a bounded random sample of the network. It has no clock and no lock. Its owner, candidates, removes dead
+// peers.
 type view struct {
 	rng      *rand.Rand
 	members  []seat // at most viewSize
@@ -70,7 +72,7 @@ func (v *view) observe(s seat) {
 	}
 }
 
-// refill gives the samplers that hold nobody all of seats. The others have seen them.
+// refill feeds seats to the empty samplers. The others have already seen them.
 func (v *view) refill(seats []seat) {
 	for i := range v.samplers {
 		if v.samplers[i].held {
@@ -107,8 +109,8 @@ func (v *view) seat(s seat) {
 	}
 }
 
-// turn ends a round: some seats go to those who pushed, to those pulled and to samples, the others stay as they are.
-func (v *view) turn() {
+// endRound ends a round. Some seats go to pushed, pulled and sampled peers, and the others are kept.
+func (v *view) endRound() {
 	var next []seat
 	if v.pushed <= maxPushes {
 		next = v.draw(next, v.pushes, pushShare, groupPushes)
@@ -118,7 +120,7 @@ func (v *view) turn() {
 	next = v.draw(next, v.pulls, pullShare, groupSeats)
 	next = v.draw(next, v.samples(), sampleShare, groupSeats)
 	next = v.draw(next, v.members, viewSize, groupSeats)
-	for _, rest := range [][]seat{v.members, v.pulls, v.pushes} { // room is left: groups may have more than their share
+	for _, rest := range [][]seat{v.members, v.pulls, v.pushes} { // seats are still free, so groups may exceed their quota
 		next = v.draw(next, rest, viewSize, viewSize)
 	}
 	v.members, v.pushes, v.pulls, v.pushed = next, nil, nil, 0

@@ -51,7 +51,7 @@ func TestARoundWithTooManyPushesTakesNoneAndCountsThem(t *testing.T) {
 	for i := range maxPushes {
 		v.push(seat{peer.ID(fmt.Sprintf("a-%d", i)), fmt.Sprint(i)})
 	}
-	v.turn()
+	v.endRound()
 	require.Zero(t, v.blocked)
 	taken := 0
 	for i := range maxPushes {
@@ -68,9 +68,9 @@ func TestARoundWithTooManyPushesTakesNoneAndCountsThem(t *testing.T) {
 	for i := range maxPushes + 1 {
 		v.push(seat{peer.ID(fmt.Sprintf("a-%d", i)), fmt.Sprint(i)})
 	}
-	v.turn()
+	v.endRound()
 	require.Equal(t, uint64(maxPushes+1), v.blocked)
 	require.ElementsMatch(t, old, v.members)
-	v.turn()
+	v.endRound()
 	require.Equal(t, uint64(maxPushes+1), v.blocked, "each round for itself")
 }

@@ -93,7 +93,7 @@ func (w *world) connect(a, b *actor) bool {
 	if b.dead || a.dead || a == b {
 		return false
 	}
-	if a.links[b.id] == apart {
+	if a.links[b.id] == disconnected {
 		a.links[b.id], b.links[a.id] = outbound, inbound
 		a.since[b.id], b.since[a.id] = w.now, w.now
 	}
@@ -101,7 +101,7 @@ func (w *world) connect(a, b *actor) bool {
 	b.meet(a)
 	b.trim()
 	a.trim()
-	return a.links[b.id] != apart
+	return a.links[b.id] != disconnected
 }
 
 // meet is identify: it brings the signed record.
@@ -146,7 +146,7 @@ func (w *world) cut(a, b *actor) {
 func (w *world) kill(a *actor) {
 	a.dead = true
 	for _, b := range w.nodes {
-		if a.links[b.id] != apart {
+		if a.links[b.id] != disconnected {
 			w.cut(a, b)
 		}
 	}
@@ -175,8 +175,8 @@ func (a *actor) act() {
 	}
 	a.dial(a.table.choose(w.cfg.Low-len(a.links), w.now, a.link))
 	if w.rng.IntN(22) == 0 {
-		a.dial(a.table.mend(w.now, a.link))
-		spare, instead := a.table.spare(len(a.links)-w.cfg.Target, w.now, a.link, func(peer.ID) bool { return false })
+		a.dial(a.table.repair(w.now, a.link))
+		spare, instead := a.table.droppable(len(a.links)-w.cfg.Target, w.now, a.link, func(peer.ID) bool { return false })
 		a.dial(instead)
 		for _, id := range spare {
 			w.cut(a, w.byID[id])
@@ -217,7 +217,7 @@ func (a *actor) exchange(b *actor) {
 		}
 	}
 	a.table.answered(entries, a.world.now)
-	a.table.view.turn()
+	a.table.view.endRound()
 }
 
 func (a *actor) answer(asker *actor) []*candidate {
@@ -245,7 +245,7 @@ func (a *actor) attack() {
 		return
 	}
 	for _, v := range a.evil.victims {
-		if a.links[v.id] == apart && !a.world.connect(a, v) {
+		if a.links[v.id] == disconnected && !a.world.connect(a, v) {
 			continue
 		}
 		v.answer(a)
