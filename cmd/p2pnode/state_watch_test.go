@@ -32,9 +32,9 @@ func TestEventsAreShownInOneLineEach(t *testing.T) {
 		},
 		{
 			api.Event{Kind: api.EventLost, Change: api.Change{
-				Value: api.Value{Key: "app/color", Version: 7, Owner: "id2", Deleted: true}, Old: &red, Why: "it came when version 7 was here",
+				Value: api.Value{Key: "app/color", Version: 7, Owner: "id2", Deleted: true}, Old: &red, Why: "it arrived after version 7",
 			}},
-			"  lost app/color  n1  \"red\" lost to a deletion by n2 (it came when version 7 was here)\n",
+			"  lost app/color  n1  \"red\" lost to a deletion by n2 (it arrived after version 7)\n",
 		},
 		{api.Event{Kind: api.EventSynced}, ""},
 	} {

@@ -77,7 +77,7 @@ func causeOf(e *gossipstate.Event, cause Cause, access *gossipstate.Access) Caus
 	return CauseWithdrawn
 }
 
-// removal is how a value went that nobody deleted.
+// removal records a value that disappeared without a delete.
 type removal struct {
 	owner, author gossipstate.ID
 	clock         gossipstate.Clock
@@ -85,7 +85,7 @@ type removal struct {
 	cause         Cause
 }
 
-// removalKey names a shared key, or the key of one owner.
+// removalKey identifies a shared key, or an owned key of one owner.
 type removalKey struct {
 	owner gossipstate.ID // zero for a shared key
 	hash  [32]byte
@@ -98,8 +98,8 @@ func (tt *topicState) removalKey(owner gossipstate.ID, key string) removalKey {
 	return removalKey{owner, wire.KeyHash(key)}
 }
 
-// removals remembers at least the newest wire.MaxEntries endings, all that one owner can cause, and at most twice as many, of 200 bytes
-// each. The zero value is empty.
+// removals holds the most recent removals, of 200 bytes each: at least wire.MaxEntries, the most that one owner can cause, and at most
+// twice that. The zero value is empty.
 type removals struct{ newer, older map[removalKey]removal }
 
 func (all *removals) add(key removalKey, e removal) {
@@ -122,7 +122,7 @@ func (all *removals) remove(key removalKey) {
 	delete(all.older, key)
 }
 
-// removalReasons explain the causes for which a key goes without a delete.
+// removalReasons explains each cause for which a key can disappear without a delete.
 var removalReasons = map[Cause]string{
 	CauseExpired:   "its time to live has passed",
 	CauseForgotten: "the member that held it was forgotten",
@@ -130,7 +130,8 @@ var removalReasons = map[Cause]string{
 	CauseWithdrawn: "its writer withdrew it, usually for a newer value that has not arrived yet",
 }
 
-// recordRemoval records and logs e if it ends a value without a delete. Keys of work and of members come and go with their owners.
+// recordRemoval records and logs e if it removes a value without a delete. It ignores work keys and keys on "members", which routinely
+// disappear with their owners.
 func (tt *topicState) recordRemoval(e *gossipstate.Event, cause Cause, now time.Time) {
 	if e.Kind == gossipstate.EventPut && len(tt.removals.newer)+len(tt.removals.older) > 0 {
 		tt.removals.remove(tt.removalKey(e.New.Owner, e.Key))
@@ -156,8 +157,8 @@ func (tt *topicState) recordRemoval(e *gossipstate.Event, cause Cause, now time.
 	}
 }
 
-// recordDormantRemovals records and logs the values that go with a dormant copy whose owner is forgotten. No event tells of them, since
-// this process has never shown them to readers.
+// recordDormantRemovals records and logs the values that are lost when the owner of the dormant copy u is forgotten. No events are
+// emitted for them, because this process never showed them to readers.
 func (tt *topicState) recordDormantRemovals(u *gossipstate.Update, now time.Time) {
 	for i := range u.Entries {
 		old := gossipstate.Record{Owner: u.Digest.Owner, Entry: &u.Entries[i]}
@@ -173,7 +174,7 @@ const (
 	removalLogEvery = 6 * time.Second
 )
 
-// removalLog limits the log lines about keys that went.
+// removalLog rate-limits the log messages of one level about removed keys.
 type removalLog struct {
 	logger  *slog.Logger
 	level   slog.Level

@@ -149,7 +149,7 @@ func (r *Replica) Export(ctx context.Context, o ExportOptions) iter.Seq2[*Snapsh
 	}
 }
 
-// exportKeys lists what o chooses, in the order of Export.
+// exportKeys lists the topics and owners that o selects, in the order of Export.
 func (r *Replica) exportKeys(ctx context.Context, o ExportOptions) (list []diskKey, err error) {
 	if o.Topic != "" && !slices.Contains(r.topics, o.Topic) {
 		return nil, &UnknownTopicError{o.Topic}

@@ -171,7 +171,7 @@ func (im *Import) Flush(ctx context.Context) error {
 	}
 }
 
-// predict is what will become of s, as far as it can be told without trying.
+// predict returns the expected result of importing s, as far as it can be determined without applying s.
 func (im *Import) predict(t *loop, s *Snapshot, a arrival, now time.Time) (ImportResult, error) {
 	d := s.Digest()
 	held, _, have := t.topics[s.topic].state.Digest(d.Owner)
@@ -205,7 +205,7 @@ func (im *Import) predict(t *loop, s *Snapshot, a arrival, now time.Time) (Impor
 	}
 }
 
-// apply hands all parts to the table at once.
+// apply applies all parts of s within one command of the loop.
 func (im *Import) apply(t *loop, s *Snapshot, a arrival, now time.Time) (ImportResult, error) {
 	for i := range s.parts {
 		outcome, _, err := t.receive(t.topics[s.topic], &s.parts[i], a, now)

@@ -53,7 +53,7 @@ func (d *Description) values() []gossipstate.Mutation {
 	}
 }
 
-// maxFieldSize is how many bytes a node may tell under key.
+// maxFieldSize returns the size limit, in bytes, of the description field with the given key.
 func maxFieldSize(key string) int {
 	switch key {
 	case keyName, keyAgent:
@@ -95,7 +95,7 @@ func (r *Replica) Describe(ctx context.Context, d Description) error {
 	return errors.Join(stopped, err)
 }
 
-// descriptionChanges is what must be written so that this node tells d.
+// descriptionChanges returns the mutations that make d this node's description. tt must be the members topic.
 func (tt *topicState) descriptionChanges(d *Description) []gossipstate.Mutation {
 	var mutations []gossipstate.Mutation
 	for _, m := range d.values() {
@@ -246,8 +246,8 @@ func (r *Replica) Leave(ctx context.Context) error {
 	return nil
 }
 
-// pushOwnState syncs with p and asks it whether it has this node's state at version v: what was only sent may be lost when this
-// process ends.
+// pushOwnState syncs with p and confirms that p has this node's state at version v. The confirmation is needed because data that was
+// only sent may be lost when this process exits.
 func (r *Replica) pushOwnState(ctx context.Context, p peer.ID, v gossipstate.Version) error {
 	_, err := r.openSession(ctx, p, r.topics, func(ctx context.Context, s *session) error {
 		if err := s.syncAll(ctx); err != nil {

@@ -322,8 +322,8 @@ func SyncProtocol(network string) protocol.ID {
 	return protocol.ID("/p2pnode/" + network + "/sync/1.0.0")
 }
 
-// joinNetwork brings this node into the network: one sync first, a look whether its identity is in use, then its first
-// publication. For a follower the sync is all.
+// joinNetwork runs the start-up sequence: one sync, a check that no other process uses this identity, and then the first publication. A
+// follower only syncs.
 func (r *Replica) joinNetwork(ctx context.Context) error {
 	if r.follows {
 		r.awaitFirstSync(ctx)
@@ -355,8 +355,9 @@ func (r *Replica) joinNetwork(ctx context.Context) error {
 	return nil
 }
 
-// syncIfNoTopicPeers has a sync tell of this process when its rumors go to nobody. Gossipsub at a peer that has not noticed the end of the
-// last process goes on talking to that one, and never tells this one its topics. Fingerprints would take two beats to show it.
+// syncIfNoTopicPeers announces this process through a sync if its rumors would reach no peer. After a restart, a peer that has not
+// noticed the end of the previous process keeps using the old gossipsub stream and never sends its subscriptions to the new one. The
+// fingerprints in beats would reveal the difference only after two beats.
 func (r *Replica) syncIfNoTopicPeers(ctx context.Context) {
 	if len(r.pubsub.ListPeers(GossipTopic(r.cfg.Network, wire.Members))) > 0 {
 		return

@@ -176,10 +176,10 @@ func (tt *topicState) value(rec gossipstate.Record) Value {
 	return v
 }
 
-// maxTimestamp is the end of the year 9999 in unix ms: what comes after has no form in RFC 3339.
+// maxTimestamp is the end of the year 9999 in Unix milliseconds. RFC 3339 cannot represent later times.
 const maxTimestamp = 253_402_300_799_999
 
-// timestamp is a time that an owner claims; zero for none, and for one that no clock shows.
+// timestamp converts a time claimed by an owner, in Unix milliseconds. It returns the zero time if ms is 0 or out of range.
 func timestamp(ms uint64) time.Time {
 	if ms == 0 || ms > maxTimestamp {
 		return time.Time{}
