@@ -10,42 +10,41 @@ import (
 	"strings"
 )
 
-// AccessPrefix starts the keys on Members by which the authorities of a network say who takes part and who writes what. In the
-// namespace of anybody else they mean nothing.
+// AccessPrefix is the prefix of the keys on Members in which a network's authorities publish the access list: which peers are members,
+// and which may write which keys. Such keys have no effect in the namespace of any other owner.
 const AccessPrefix = "access/"
 
-// What follows AccessPrefix.
+// The kinds of key under AccessPrefix.
 const (
-	memberPrefix = AccessPrefix + "member/" // and an owner: its Role
-	forgetPrefix = AccessPrefix + "forget/" // and an owner: the generation up to which it is forgotten, 8 bytes
-	writePrefix  = AccessPrefix + "write/"  // and a prefix of shared keys: the owners that may write them, 32 bytes each, rising
+	memberPrefix = AccessPrefix + "member/" // followed by an owner; the value is its Role
+	forgetPrefix = AccessPrefix + "forget/" // followed by an owner; the value is the last forgotten generation, 8 bytes
+	writePrefix  = AccessPrefix + "write/"  // followed by a key prefix; the value is its writers, 32 bytes each, ascending
 )
 
-// Role is what an authority grants.
+// Role is the level of access that an authority grants.
 type Role string
 
 const (
-	// RoleMember may take part. So may whoever is granted something that is not known here.
+	// RoleMember may take part in the network. An unknown role is treated as RoleMember.
 	RoleMember Role = "member"
-	// RoleAuthority may take part, and its own list counts too.
+	// RoleAuthority may take part, and its own access list is merged into the network's.
 	RoleAuthority Role = "authority"
 )
 
-// Access is the access list of a network: the merged view of its authorities' keys under AccessPrefix. Of the entries under one
-// key the one with the highest clock counts; among equals a tombstone, then the largest value. So whoever copies an entry with
-// its clock changes nothing. It is a function of the state and of the authorities that the configuration names. It never
-// changes, and may be used concurrently.
+// Access is the access list of a network: the merged view of its authorities' keys under AccessPrefix. For each key, the entry with the
+// highest clock wins. A tie goes to a tombstone, and then to the largest value, so copying an entry with its clock changes nothing. An
+// Access depends only on the state and the configured authorities. It is immutable and safe for concurrent use.
 type Access struct {
-	ranks     map[ID]int        // authorities: 0 those of the configuration, else one more than who named them
+	ranks     map[ID]int        // authorities: 0 if configured, otherwise one more than the rank of the appointing authority
 	held      int               // authorities whose copy is held
-	entries   map[string]Record // what counts under each key, tombstones included
+	entries   map[string]Record // the winning entry of each key, including tombstones
 	granted   map[ID]bool
 	forgotten map[ID]Generation
 	writers   *Writers
 }
 
-// Access reads the access list from s, which must be of Members. roots are the authorities that the configuration names.
-// Whom they name as an authority is one too, and so on: who is nearer to the configuration decides about who is further.
+// Access reads the access list from s, which must be the state of Members. roots are the configured authorities. An authority that they
+// appoint may appoint further ones. An authority that is fewer appointments away from a root outranks those that are further away.
 func (s *State) Access(roots []ID) *Access {
 	a := &Access{ranks: map[ID]int{}, entries: map[string]Record{}, granted: map[ID]bool{}, forgotten: map[ID]Generation{}}
 	for rank, next := 0, roots; len(next) > 0; rank++ {
@@ -110,7 +109,7 @@ func (a *Access) named() []ID {
 	return all
 }
 
-// read takes in what one live entry says. One that is malformed grants nothing.
+// read applies one live entry. A malformed entry grants nothing.
 func (a *Access) read(key string, value []byte, rules map[string][]ID) {
 	if id, ok := ownerIn(key, memberPrefix); ok {
 		a.granted[id] = true
@@ -135,19 +134,19 @@ func ownerIn(key, prefix string) (id ID, ok bool) {
 
 func keyOf(prefix string, owner ID) string { return prefix + hex.EncodeToString(owner[:]) }
 
-// Held says whether the list of at least one authority is held. Until then nobody is known to be a member.
+// Held reports whether the list of at least one authority is available. Until then, no peer is known to be a member.
 func (a *Access) Held() bool { return a.held > 0 }
 
-// Authority says whether owner is an authority.
+// Authority reports whether owner is an authority.
 func (a *Access) Authority(owner ID) bool {
 	_, is := a.ranks[owner]
 	return is
 }
 
-// Member says whether owner may take part. Authorities may.
+// Member reports whether owner may take part in the network. Authorities are members.
 func (a *Access) Member(owner ID) bool { return a.Role(owner) != "" }
 
-// Role is what owner may do; "" when it may not take part.
+// Role returns the role of owner, or "" if it is not a member.
 func (a *Access) Role(owner ID) Role {
 	switch {
 	case a.Authority(owner):
@@ -159,13 +158,13 @@ func (a *Access) Role(owner ID) Role {
 	}
 }
 
-// Forgotten says whether what owner signed in that generation is forgotten.
+// Forgotten reports whether the state that owner signed in generation g has been forgotten.
 func (a *Access) Forgotten(owner ID, g Generation) bool { return g <= a.forgotten[owner] }
 
-// Writers says who may write which shared keys; nil: every member all of them.
+// Writers returns the write rules for shared keys. Nil means that every member may write every shared key.
 func (a *Access) Writers() *Writers { return a.writers }
 
-// Authorities are those of the network, the configured ones first, then by owner.
+// Authorities returns the network's authorities: the configured ones first, then sorted by owner.
 func (a *Access) Authorities() []ID {
 	return slices.SortedFunc(maps.Keys(a.ranks), func(x, y ID) int {
 		return cmp.Or(cmp.Compare(a.ranks[x], a.ranks[y]), x.Compare(y))
@@ -175,16 +174,16 @@ func (a *Access) Authorities() []ID {
 // Rule is one line of an access list.
 type Rule struct {
 	Kind       RuleKind
-	Owner      ID         // whom it is about; zero for RuleWrite
-	Role       Role       // of RuleMember
-	Generation Generation // of RuleForget: what is forgotten
-	Prefix     string     // of RuleWrite: of the shared keys
-	Writers    []ID       // of RuleWrite, rising; nobody else writes them
-	By         ID         // an authority that says so; zero for an authority that the configuration names
-	Written    uint64     // unix ms, its claim
+	Owner      ID         // the owner that the rule applies to; zero for RuleWrite
+	Role       Role       // for RuleMember
+	Generation Generation // for RuleForget: the last forgotten generation
+	Prefix     string     // for RuleWrite: the prefix of the shared keys
+	Writers    []ID       // for RuleWrite: the only owners that may write those keys, ascending
+	By         ID         // an authority that published the rule; zero for the rule of a configured authority
+	Written    uint64     // Unix ms, as claimed by that authority
 }
 
-// RuleKind says what a Rule tells.
+// RuleKind is the type of a Rule.
 type RuleKind string
 
 const (
@@ -193,7 +192,7 @@ const (
 	RuleForget    RuleKind = "forget"
 )
 
-// Rules are all that the list says, sorted by kind, then by owner or prefix.
+// Rules returns all rules of the list, sorted by kind and then by owner or prefix.
 func (a *Access) Rules() []Rule {
 	var all []Rule
 	for id := range a.ranks {

@@ -9,13 +9,15 @@ import (
 	"strings"
 )
 
-// ErrOutranked: an authority decides only about others that the configuration does not name and that are not as near to it.
-var ErrOutranked = errors.New("this authority may not decide about that one")
+// ErrOutranked is returned when an authority tries to revoke one that is configured, or that is at least as close to a configured
+// authority as itself.
+var ErrOutranked = errors.New("an authority may revoke only authorities of a lower rank")
 
-// The edits below are what an authority writes on Members to change the list. None changes anything when the list says so
-// already.
+// The methods below return the mutations that an authority writes on Members to change the list. They return none if the list already
+// has the requested state.
 
-// Grant lets owner take part, in that role, and ends what Forget said of it. An authority stays one: only Revoke ends that.
+// Grant makes owner a member with the given role, and cancels an earlier Forget of it. Grant never demotes an authority; only Revoke
+// does.
 func (a *Access) Grant(owner ID, role Role) []Mutation {
 	var edit []Mutation
 	if !a.Authority(owner) && a.Role(owner) != role {
@@ -27,11 +29,11 @@ func (a *Access) Grant(owner ID, role Role) []Mutation {
 	return edit
 }
 
-// Revoke ends owner's part, and what AllowWrite granted it, so that a later Grant does not give that back. Where it alone might
-// write, nobody may then. Errors: ErrNotFound when it has no part, ErrOutranked.
+// Revoke removes owner's membership and the rights that AllowWrite gave it, so that a later Grant does not restore them. Keys for which
+// it was the only writer can then be written by no member. Revoke returns ErrNotFound if owner is not a member, or ErrOutranked.
 func (a *Access) Revoke(by, owner ID) ([]Mutation, error) {
 	if !a.Member(owner) {
-		return nil, fmt.Errorf("%w: %s takes no part", ErrNotFound, owner)
+		return nil, fmt.Errorf("%w: %s is not a member", ErrNotFound, owner)
 	}
 	if err := a.mayDemote(by, owner); err != nil {
 		return nil, err
@@ -56,7 +58,7 @@ func (a *Access) mayDemote(by, owner ID) error {
 	return nil
 }
 
-// Forget drops all that owner signed up to generation g, wherever it is held.
+// Forget makes every replica drop the state that owner signed up to generation g.
 func (a *Access) Forget(owner ID, g Generation) []Mutation {
 	if a.Forgotten(owner, g) {
 		return nil
@@ -64,7 +66,7 @@ func (a *Access) Forget(owner ID, g Generation) []Mutation {
 	return []Mutation{a.put(keyOf(forgetPrefix, owner), binary.BigEndian.AppendUint64(nil, uint64(g)))}
 }
 
-// AllowWrite adds owner to those who alone may write shared keys that begin with prefix.
+// AllowWrite adds owner to the exclusive writers of the shared keys that start with prefix.
 func (a *Access) AllowWrite(owner ID, prefix string) []Mutation {
 	writers := a.ruled(prefix)
 	at, there := slices.BinarySearchFunc(writers, owner, ID.Compare)
@@ -74,22 +76,23 @@ func (a *Access) AllowWrite(owner ID, prefix string) []Mutation {
 	return []Mutation{a.put(writePrefix+prefix, appendOwners(nil, slices.Insert(slices.Clone(writers), at, owner)))}
 }
 
-// DenyWrite takes owner from them. When none is left, nobody may write such keys. Error: ErrNotFound.
+// DenyWrite removes owner from the writers of prefix. If no writer remains, no member may write such keys. It returns ErrNotFound if
+// owner is not one of the writers.
 func (a *Access) DenyWrite(owner ID, prefix string) ([]Mutation, error) {
 	writers := a.ruled(prefix)
 	at, there := slices.BinarySearchFunc(writers, owner, ID.Compare)
 	if !there {
-		return nil, fmt.Errorf("%w: %s is no writer of %q", ErrNotFound, owner, prefix)
+		return nil, fmt.Errorf("%w: %s is not a writer of %q", ErrNotFound, owner, prefix)
 	}
 	return []Mutation{a.put(writePrefix+prefix, appendOwners(nil, slices.Delete(slices.Clone(writers), at, at+1)))}, nil
 }
 
-// OpenWrite ends the rule for prefix: every member may write such keys again, as far as no other rule says who. Error:
-// ErrNotFound.
+// OpenWrite removes the rule for prefix, so that every member may write such keys again unless another rule applies. It returns
+// ErrNotFound if there is no such rule.
 func (a *Access) OpenWrite(prefix string) ([]Mutation, error) {
 	key := writePrefix + prefix
 	if !a.entries[key].Live() {
-		return nil, fmt.Errorf("%w: nothing says who may write %q", ErrNotFound, prefix)
+		return nil, fmt.Errorf("%w: there is no write rule for %q", ErrNotFound, prefix)
 	}
 	return []Mutation{a.drop(key)}, nil
 }
@@ -102,8 +105,8 @@ func (a *Access) ruled(prefix string) []ID {
 	return a.writers.rules[prefix]
 }
 
-// Agree is what by, an authority, has yet to write so that its own list, which is in s, says all that the merged one does: then
-// no authority is needed for what it once granted. It copies entries with their clocks, so that it decides nothing.
+// Agree returns the mutations that the authority by must write so that its own list in s contains the whole merged list. A grant then no
+// longer depends on the authority that made it. Entries are copied with their clocks, so the merged list does not change.
 func (a *Access) Agree(s *State, by ID) []Mutation {
 	var edit []Mutation
 	for key, r := range a.entries {
@@ -132,7 +135,7 @@ func (a *Access) drop(key string) Mutation {
 	return Mutation{Key: key, Delete: true, Clock: a.above(key)}
 }
 
-// above is a clock that beats what counts under key. At the top it stays there, and the other rules decide.
+// above returns a clock that beats the winning entry of key. It saturates at the maximum, where the tie-breaking rules decide.
 func (a *Access) above(key string) Clock {
 	r := a.entries[key]
 	if r.Entry == nil {

@@ -2,7 +2,7 @@ package gossipstate
 
 import "github.com/p2pnode/p2pnode/gossipstate/wire"
 
-// The words of the wire are the words of the state.
+// Aliases of the types that the state shares with the wire format.
 type (
 	ID           = wire.ID
 	Generation   = wire.Generation
@@ -15,5 +15,5 @@ type (
 	Update       = wire.Update
 )
 
-// Members is the reserved topic that every node is on.
+// Members is the reserved topic that every node joins.
 const Members = wire.Members

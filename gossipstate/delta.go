@@ -6,17 +6,19 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// updateOverhead is what an Update takes beside its entries and its lineage: digest, signature and field tags, with room to spare.
+// updateOverhead is an upper bound on the size of an Update without its entries and lineage: digest, signature and field tags.
 const updateOverhead = 512 // bytes
 
 // overhead is what an Update of c takes beside its entries, in bytes.
 func (c *copyOf) overhead() int { return updateOverhead + len(c.digest.Lineage) }
 
-// Updates is what brings a replica that holds want's version to ours: a delta, or a snapshot when a delta is impossible
-// (it holds nothing, holds less than the floor, or more than we have, or the same version of another generation: the owner
-// began anew without its store, for a restart raises the version). Each update encodes to at most maxBytes, all but the
-// last have More set. What want has staged of the same update is left out. Nil when nothing is held of the owner, or want
-// already has it.
+// Updates returns the updates that bring a replica from want's version to the local one. They form a delta if possible, and otherwise a
+// snapshot. A snapshot is needed if the replica has nothing of the owner, a version below the floor, a version above the local one, or
+// the same version in another generation. (The last means that the owner restarted without its store, since a normal restart raises the
+// version.)
+//
+// Each update encodes to at most maxBytes, and all but the last have More set. Entries that want has already staged are omitted. The
+// result is nil if the owner is unknown or want is up to date.
 func (s *State) Updates(want wire.Want, maxBytes int) []Update {
 	c := s.owners[want.Owner]
 	if c == nil || want.Generation == c.digest.Generation && want.Version == c.digest.Version {
@@ -65,13 +67,13 @@ func split(c *copyOf, from Version, entries []Entry, maxBytes int) []Update {
 	return append(parts, Update{Signed: c.signed, Digest: c.digest, Previous: from, Entries: entries[start:]})
 }
 
-// reach is how far back in bytes a rumor repeats what earlier rumors carried, so that a lost or reordered one mostly heals
-// itself. Guess: a gossipsub frame costs as much anyway.
+// reach is how many bytes of earlier changes a rumor repeats, so that the next rumor usually repairs a lost or reordered one. Guess: a
+// gossipsub frame costs as much anyway.
 const reach = 1 << 10
 
-// Rumor is the update to publish for what owner changed after published: those entries, and as many of the versions before
-// as fit reach. When they do not fit wire.MaxRumor it is an announcement without entries: a Gap for all who lack it. ok is
-// false when nothing is held of owner.
+// Rumor returns the update to publish for owner's changes after version published. It contains those entries, and as many earlier
+// versions as fit in 1 KiB. If the entries exceed wire.MaxRumor, the update is an announcement without entries, which is a Gap for every
+// replica that lacks them. ok is false if the owner is unknown.
 func (s *State) Rumor(owner ID, published Version) (u Update, ok bool) {
 	c := s.owners[owner]
 	if c == nil {

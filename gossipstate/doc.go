@@ -1,17 +1,17 @@
-// Package gossipstate is the state that nodes replicate: one namespace of signed keys per owner, and the one rule by which
-// a replica takes in news of it. It is pure: values in, values out; time is an argument; nothing here waits, locks or
-// logs. One goroutine may use a State at a time. Package replica puts it on a libp2p host.
+// Package gossipstate implements the replicated state: one namespace of signed keys per owner, and the rule by which a replica applies
+// updates to it. The package is pure: time is an argument, and nothing blocks, locks or logs. A State is not safe for concurrent use.
+// Package replica runs it on a libp2p host.
 //
-//	State: one topic as this replica holds it
-//	└── owner (Ed25519 key)          written by that owner alone
+//	State: this replica's copy of one topic
+//	└── owner (Ed25519 key)          written only by that owner
 //	    ├── signed digest            generation, version, floor, root
 //	    └── Merkle radix tree        key -> value, version, clock (a deleted key is a tombstone)
 //
-// For each owner a State holds exactly what that owner signed at one digest, never a mixture: an [State.Apply] either moves
-// it to a newer digest as a whole or changes nothing. Keys that several owners may write have a merged view over all
-// owners: the entry with the highest clock, then the highest owner, wins; a tombstone that wins means "absent".
+// For each owner, a State holds exactly the entries that the owner signed in one digest. [State.Apply] either moves the owner's copy to
+// a newer digest atomically or changes nothing. Shared keys, which several owners may write, have a merged view over all owners: the
+// entry with the highest clock wins, and ties go to the highest owner ID. If a tombstone wins, the key is absent.
 //
 // A digest may carry a lineage, by which replicas notice that its owner has lost writes: see [ErrDiverged] and [State.PrepareMerge].
 //
-// PROTOCOL.md beside this file states the wire and the invariants for other languages.
+// PROTOCOL.md in this directory specifies the wire format and the invariants for implementations in other languages.
 package gossipstate

@@ -5,24 +5,24 @@ import (
 	"fmt"
 )
 
-// What Apply and Prepare refuse. ErrMalformed, ErrTooLarge and ErrBadSignature of package wire come before them.
+// Errors of Apply and Prepare. Package wire rejects an update earlier with ErrMalformed, ErrTooLarge or ErrBadSignature.
 var (
-	// ErrRootMismatch: the update does not lead from what is held to the root that its digest signs.
+	// ErrRootMismatch means that applying the update to the local copy does not produce the root in its signed digest.
 	ErrRootMismatch = errors.New("root does not match the digest")
-	// ErrDiverged: the update is newer than the held copy but lacks some of its writes, because the owner started on an older or
-	// empty store. The held copy stays until the owner has merged it: see State.PrepareMerge.
+	// ErrDiverged means that the update is newer than the local copy but lacks some of its writes, because the owner started with an
+	// older or empty store. The local copy is kept until the owner has merged it; see State.PrepareMerge.
 	ErrDiverged = errors.New("the owner has lost writes that this replica holds")
-	// ErrLimit: this replica holds as many owners as it may.
+	// ErrLimit means that this replica already holds Config.MaxOwners owners.
 	ErrLimit = errors.New("replica is full")
-	// ErrClockExhausted: the key's clock is at its largest value; it cannot be written any more.
+	// ErrClockExhausted means that the key's clock has reached its maximum, so the key can no longer be written.
 	ErrClockExhausted = errors.New("clock of the key is exhausted")
-	// ErrVersionExhausted: the owner's version is at its largest value.
+	// ErrVersionExhausted means that the owner's version has reached its maximum.
 	ErrVersionExhausted = errors.New("version of the owner is exhausted")
-	// ErrNotFound: there is no such key.
+	// ErrNotFound means that the key does not exist.
 	ErrNotFound = errors.New("no such key")
 )
 
-// KeyError says why a key cannot be written.
+// KeyError reports why a key cannot be written.
 type KeyError struct {
 	Key    string
 	Reason string
@@ -30,7 +30,7 @@ type KeyError struct {
 
 func (e *KeyError) Error() string { return fmt.Sprintf("key %.80q: %s", e.Key, e.Reason) }
 
-// ValueTooLargeError says that a value is over the limit that every node enforces.
+// ValueTooLargeError reports a value that exceeds the size limit that every node enforces.
 type ValueTooLargeError struct {
 	Key         string
 	Size, Limit int // bytes
@@ -40,7 +40,7 @@ func (e *ValueTooLargeError) Error() string {
 	return fmt.Sprintf("value of key %.80q is %d bytes, the limit is %d", e.Key, e.Size, e.Limit)
 }
 
-// QuotaError says that a write would take the owner over what every node accepts of one owner.
+// QuotaError reports a write that would exceed the per-owner quota that every node enforces.
 type QuotaError struct {
 	What        string // "entries" or "bytes"
 	Size, Limit int

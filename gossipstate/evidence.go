@@ -10,21 +10,21 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// MaxEvidence is how many owners an Evidence holds proofs against: 1,024 of at most 1.2 KiB each. A guess: one is enough to
-// make people look, and only owners that were held can be in it.
+// MaxEvidence is the maximum number of proofs in an Evidence. Each takes at most 1.2 KiB. The number is a guess: one proof is enough to
+// alert an operator, and only owners that the replica has held can be recorded.
 const MaxEvidence = 1024
 
-// ErrNoEquivocation: the two digests do not contradict each other.
+// ErrNoEquivocation means that two digests do not contradict each other.
 var ErrNoEquivocation = errors.New("the digests do not contradict each other")
 
-// Equivocation is the proof that an owner signed two histories: two digests with one (generation, version) that differ.
-// Whoever knows the network and the topic can check it, without any state.
+// Equivocation is the proof that an owner signed two histories: two different digests with the same generation and version. Verifying it
+// requires only the names of the network and topic.
 type Equivocation struct {
-	Loser  SignedDigest // of the smaller root; of the smaller bytes when the roots are one
-	Winner SignedDigest // of the larger root: what every replica holds in the end
+	Loser  SignedDigest // the digest with the smaller root, or the smaller encoding if the roots are equal
+	Winner SignedDigest // the other digest, on which all replicas converge
 }
 
-// NewEquivocation puts two signed digests, in whatever order, into the form of a proof. It checks nothing: see Verify.
+// NewEquivocation builds a proof from two signed digests, given in either order. It does not check them; see Verify.
 func NewEquivocation(a, b SignedDigest, aRoot, bRoot Root) Equivocation {
 	if cmp.Or(bytes.Compare(aRoot[:], bRoot[:]), bytes.Compare(a.Digest, b.Digest)) > 0 {
 		a, b = b, a
@@ -56,8 +56,8 @@ func openDigest(domain wire.Domain, signed SignedDigest) (Digest, error) {
 	return d, wire.VerifyDigest(domain, &d, signed)
 }
 
-// Contradict says whether a and b, both signed, prove that their owner signed two histories: an honest one signs a single
-// digest under one (generation, version).
+// Contradict reports whether the signed digests a and b prove that their owner signed two histories. An honest owner signs only one
+// digest for each generation and version.
 func Contradict(a, b *Digest) bool {
 	return a.Owner == b.Owner && a.Generation == b.Generation && a.Version == b.Version && *a != *b
 }
@@ -71,16 +71,15 @@ func contradiction(held *copyOf, u *Update) *Equivocation {
 	return &e
 }
 
-// Evidence keeps one proof of equivocation for each owner of a topic, the first that was found: what comes later says nothing
-// more about the owner. It holds at most MaxEvidence; beyond that the oldest goes first. The zero Evidence is empty and ready
-// to use. It is not safe for concurrent use.
+// Evidence stores the first proof of equivocation found for each owner of a topic; further proofs add no information. It holds at most
+// MaxEvidence proofs and evicts the oldest first. The zero Evidence is empty and ready to use. It is not safe for concurrent use.
 type Evidence struct {
 	proofs map[ID]Equivocation
 	order  []ID // of arrival
 }
 
-// Add keeps e against owner. isNew is false when there was a proof against it already; evicted is the owner that had to go
-// for it, the zero ID for none. The caller has checked the signatures.
+// Add stores e as the proof against owner. isNew is false if there already was one. evicted is the owner whose proof was dropped to make
+// space, or the zero ID. The caller must have verified the signatures.
 func (v *Evidence) Add(owner ID, e Equivocation) (isNew bool, evicted ID) {
 	if v.Has(owner) {
 		return false, ID{}
@@ -97,19 +96,19 @@ func (v *Evidence) Add(owner ID, e Equivocation) (isNew bool, evicted ID) {
 	return true, evicted
 }
 
-// Has says whether there is a proof against owner.
+// Has reports whether there is a proof against owner.
 func (v *Evidence) Has(owner ID) bool {
 	_, found := v.proofs[owner]
 	return found
 }
 
-// Get is the proof against owner; ok is false when there is none.
+// Get returns the proof against owner; ok is false if there is none.
 func (v *Evidence) Get(owner ID) (e Equivocation, ok bool) {
 	e, ok = v.proofs[owner]
 	return e, ok
 }
 
-// Remove forgets the proof against owner and says whether there was one.
+// Remove deletes the proof against owner and reports whether there was one.
 func (v *Evidence) Remove(owner ID) bool {
 	if !v.Has(owner) {
 		return false
@@ -119,5 +118,5 @@ func (v *Evidence) Remove(owner ID) bool {
 	return true
 }
 
-// Owners are those against whom there is a proof, the oldest first. The slice is the caller's.
+// Owners returns the owners against which there is a proof, oldest first, in a new slice.
 func (v *Evidence) Owners() []ID { return slices.Clone(v.order) }

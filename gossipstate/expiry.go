@@ -67,11 +67,11 @@ func asOf(r Record, horizon uint64) Record {
 
 func unixMilli(t time.Time) uint64 { return uint64(max(1, t.UnixMilli())) }
 
-// Visible returns r as readers see it: a tombstone of the same clock if Expire has ended the entry, otherwise r itself. Get, GetOwned,
-// List and ListOwned return entries as they were signed; Events have Visible applied.
+// Visible returns r as readers see it: a tombstone with the same clock if Expire has hidden the entry, and otherwise r itself. Get,
+// GetOwned, List and ListOwned return entries as they were signed; Events already have Visible applied.
 func (s *State) Visible(r Record) Record { return s.merged.expiry.visible(r) }
 
-// SetGone records whether owner is dead or has left. For entries that are held it takes effect with the next Expire.
+// SetGone records whether owner is dead or has left. For entries already held, it takes effect at the next Expire.
 func (s *State) SetGone(owner ID, gone bool, now time.Time) {
 	x := &s.merged.expiry
 	switch a := x.gone[owner]; {
@@ -90,13 +90,13 @@ func (s *State) SetGone(owner ID, gone bool, now time.Time) {
 	}
 }
 
-// SetExpiryLag makes Expire end the entries of every owner, gone or not, lag after their expiry. It is for replicas that run no failure
-// detector. 0, the default, turns it off.
+// SetExpiryLag makes Expire hide the entries of every owner, gone or not, lag after they expire. It is meant for replicas that run no
+// failure detector. The default, 0, disables it.
 func (s *State) SetExpiryLag(lag time.Duration) { s.merged.expiry.lag = lag }
 
-// Expire hides the entries of gone owners that have expired at now, and shows those again whose owner has been back for 10 s and has
-// not ended them. It returns what readers see of that, sorted by owner and key. It looks at the entries of an owner only when
-// one of them is due, so it may be called often.
+// Expire hides the entries of gone owners that have expired at now. It shows them again if their owner has been back for 10 s and has
+// not removed them. It returns the resulting events, sorted by owner and key. It scans an owner's entries only when one of them is due,
+// so it is cheap to call often.
 func (s *State) Expire(now time.Time) (events []Event) {
 	x := &s.merged.expiry
 	before := make(map[ID]uint64, len(x.next))

@@ -1,8 +1,8 @@
 package gossipstate
 
 const (
-	// copyFootprint is what it takes to know an owner on one topic, in bytes: its signed digest, and its places in sketches and in
-	// the member table. Measured: 0.4 KiB here, 0.2 KiB in the sketches, 1.2 KiB in the table, which holds it once for all topics.
+	// copyFootprint is the fixed memory cost of one owner on one topic, in bytes: its signed digest, and its entries in the sketches and
+	// the member table. Measured: 0.4 KiB here, 0.2 KiB in the sketches, and 1.2 KiB in the member table, which all topics share.
 	copyFootprint = 3 << 9
 	// strandCopies is how often the anchors of a long beat chain are held besides: as signed, decoded, and in the member table.
 	strandCopies = 3
@@ -10,14 +10,14 @@ const (
 	entryFootprint = 300
 )
 
-// Footprint is about how much memory the state of an owner takes when it is as d says, in bytes. It is known before any of that
-// state has come: owners sign how many entries they have, and of what size.
+// Footprint estimates the memory, in bytes, that an owner's state takes at digest d. The estimate is available before any entries
+// arrive, because the digest contains their number and size.
 func Footprint(d *Digest) int { return footprint(1, len(d.BeatStrands), int(d.Entries), int(d.Bytes)) }
 
-// Footprint is about how much memory all that is held takes, in bytes: the sum over the owners.
+// Footprint estimates the memory, in bytes, that the state of all owners takes.
 func (s *State) Footprint() int { return footprint(len(s.owners), s.strandBytes, s.entries, s.bytes) }
 
-// Growth is how much the Footprint of s grows when the copy of d's owner becomes what d says, in bytes; negative when it
+// Growth returns the change in s.Footprint, in bytes, if the copy of d's owner were moved to digest d. It is negative if the copy
 // shrinks.
 func (s *State) Growth(d *Digest) int {
 	if held := s.owners[d.Owner]; held != nil {

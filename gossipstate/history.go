@@ -12,33 +12,32 @@ import (
 const (
 	// DefaultHistoryPerKey is how many superseded values of one key a History keeps by default.
 	DefaultHistoryPerKey = 8
-	// DefaultHistoryBytes bounds a History by default, in bytes. A guess: the values of a busy day of settings.
+	// DefaultHistoryBytes is the default size limit of a History, in bytes. Guess: enough for a busy day of configuration changes.
 	DefaultHistoryBytes = 4 << 20
-	// historyOverhead is what one remembered value is reckoned at beside Entry.Size, in bytes: its place in the list, and its share of
-	// the map. Measured with values of 32 bytes: 359 with one a key, 216 with four.
+	// historyOverhead is the estimated memory per stored value in addition to Entry.Size, in bytes: its slot in the list and its share
+	// of the map. Measured with values of 32 bytes: 359 with one value per key, 216 with four.
 	historyOverhead = 320
 	// historyBlock is how many bytes of values are allocated at a time.
 	historyBlock = 8 << 10
 )
 
-// History remembers, in memory alone, the values that were replaced, deleted or lost while it looked on: it is fed the Events
-// of a State. It is bounded twice, by count for each key and by bytes in all, and drops the oldest first. Keys under
-// WorkPrefix and the topic Members are not remembered: they change all the time and nobody goes back to them. Not safe for
-// concurrent use.
+// History keeps, in memory only, the values that were replaced, deleted or lost in a conflict. It is built from the Events of a State.
+// It limits both the number of values per key and their total size, and drops the oldest first. It ignores keys under WorkPrefix and the
+// topic Members, which change constantly and are never reverted. It is not safe for concurrent use.
 //
-// What it remembers lies together. Values come one by one, stay for hours and are small: allocated alone, each might keep a page of
-// memory that was otherwise free.
+// Values are packed into shared blocks. They are small, arrive one at a time and stay for hours, so separate allocations could each pin
+// an otherwise free page of memory.
 type History struct {
 	topic    string
 	perKey   int
 	maxBytes int
 	bytes    int
-	dropped  uint64 // of all keys, for want of room
+	dropped  uint64 // values dropped because of the size limit, over all keys
 	keys     map[historyKey]keyHistory
 	past     []remembered // oldest first; the first is none that was dropped
 	first    int          // number of past[0], counted from the first value ever
 	block    []byte       // the next values go behind its last
-	gone     int          // bytes of what was dropped since gather
+	gone     int          // bytes dropped since the last call of gather
 }
 
 // historyKey is what has one history: a shared key, or the key of one owner.
@@ -59,7 +58,7 @@ type remembered struct {
 	clock   Clock
 	version Version
 	older   int    // the value of the same key before this one, if there is any
-	size    int    // as it is reckoned
+	size    int    // estimated, in bytes
 	entry   []byte // encoded
 }
 
@@ -67,8 +66,8 @@ func (r *remembered) is(rec Record) bool {
 	return r.owner == rec.Owner && r.clock == rec.Entry.Clock && r.version == rec.Entry.Version
 }
 
-// NewHistory remembers at most perKey values of each key of topic, and at most maxBytes in all, each value reckoned at its
-// Entry.Size and 320 bytes. With 0 of either it remembers nothing.
+// NewHistory returns a History for topic that keeps at most perKey values per key and at most maxBytes in total. Each value counts as
+// its Entry.Size plus 320 bytes. If either limit is 0, it keeps nothing.
 func NewHistory(topic string, perKey, maxBytes int) *History {
 	return &History{topic: topic, perKey: perKey, maxBytes: maxBytes, keys: map[historyKey]keyHistory{}}
 }
@@ -80,7 +79,7 @@ func (h *History) keyOf(owner ID, key string) historyKey {
 	return historyKey{owner, wire.KeyHash(key)}
 }
 
-// Take remembers what events of the topic replaced. What is there already is not remembered twice.
+// Take records the values that the topic's events replaced. It skips values that are already recorded.
 func (h *History) Take(events []Event) {
 	for i := range events {
 		e := &events[i]
@@ -180,7 +179,7 @@ func (h *History) clear(r *remembered) {
 	*r = remembered{}
 }
 
-// gather moves the values together that are left: those that were dropped leave gaps, which keep their memory.
+// gather compacts the remaining values, which releases the memory of the gaps left by dropped ones.
 func (h *History) gather() {
 	past, keys := h.past, h.keys
 	h.keys, h.past, h.first = make(map[historyKey]keyHistory, len(keys)), make([]remembered, 0, h.Len()), 0
@@ -192,7 +191,7 @@ func (h *History) gather() {
 	}
 }
 
-// Prune forgets the values of all owners that are not held: whoever is forgotten leaves nothing behind.
+// Prune drops the values of all owners for which held returns false, so that a forgotten owner leaves no history.
 func (h *History) Prune(held func(ID) bool) {
 	pruned := false
 	for i := range h.past {
@@ -220,8 +219,8 @@ func sameValue(a, b Record) bool {
 	return a.Entry.Clock == b.Entry.Clock && a.Entry.Version == b.Entry.Version
 }
 
-// Of lists the values of key that are remembered, by falling clock, then falling owner; owner matters for keys that are their
-// writer's alone. cut says that there may have been more, which were dropped for want of room.
+// Of returns the recorded values of key, sorted by descending clock and then descending owner. The owner argument is used only for owned
+// keys. cut reports whether older values may have been dropped because of the limits.
 func (h *History) Of(owner ID, key string) (past []Record, cut bool) {
 	of := h.keyOf(owner, key)
 	k, known := h.keys[of]
@@ -237,7 +236,7 @@ func (h *History) Of(owner ID, key string) (past []Record, cut bool) {
 	return past, k.cut
 }
 
-// Len is how many values are remembered, Bytes what they are reckoned at.
+// Len returns the number of recorded values. Bytes returns their estimated size.
 func (h *History) Len() (n int) {
 	for _, k := range h.keys {
 		n += k.count
@@ -252,9 +251,9 @@ func sortNewestFirst(records []Record) {
 	})
 }
 
-// Versions lists what is known to have stood under key, by falling clock, then falling owner: what stands now, a tombstone
-// included, other owners' live entries, which lost, and what h remembers. For a key that is its writer's alone owner says
-// whose. cut says that older ones were dropped. h begins empty with the process: what was replaced before is not there.
+// Versions returns the known values of key, sorted by descending clock and then descending owner: the current entry, which may be a
+// tombstone, other owners' live entries that lost to it, and the values recorded in h. The owner argument is used only for owned keys.
+// cut reports whether older values were dropped. Values replaced before h was created are not included.
 func (s *State) Versions(h *History, owner ID, key string) (versions []Record, cut bool) {
 	now := s.GetOwned(owner, key)
 	var held []Record

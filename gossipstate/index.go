@@ -14,10 +14,10 @@ import (
 // merged finds the leaves of all owners under a shared key. The winner is found by looking at all: writers of one key are
 // few.
 //
-// It is a hash table whose buckets are lists through the leaves themselves: 16 bytes for each, a third of what a map of slices
-// takes. It grows by one bucket at a time (linear hashing), so that no write pays for moving everything. The prefixes of the
-// leaves are mixed with a random seed, so that nobody can choose keys that share a bucket; it shows in no result, for what
-// leaves is sorted.
+// It is a hash table whose buckets are linked lists through the leaves themselves. That costs 16 bytes per leaf, a third of what a map
+// of slices takes. It grows by one bucket at a time (linear hashing), so that no write has to move every leaf. The leaves' prefixes are
+// mixed with a random seed, so that an attacker cannot choose keys that share a bucket. The seed affects no result, because all output
+// is sorted.
 type merged struct {
 	allowed *Writers // leaves of others are in hidden
 	hidden  *merged  // nil until there are rules
@@ -63,14 +63,14 @@ func (m *merged) grow() {
 	m.file(l)
 }
 
-// reserve makes room for n more leaves at once, where that moves fewer than to grow for each of them.
+// reserve grows the table for n more leaves in one step, if that moves fewer leaves than growing for each one.
 func (m *merged) reserve(n int) {
 	if 2*(m.leaves+n-len(m.buckets)) > m.leaves {
 		m.refill(m.leaves + n)
 	}
 }
 
-// shrink gives room back when three quarters of the buckets are not needed any more.
+// shrink releases memory when three quarters of the buckets are no longer needed.
 func (m *merged) shrink() {
 	if len(m.buckets) >= minShrink && 4*m.leaves <= len(m.buckets) {
 		m.refill(m.leaves)
@@ -154,7 +154,8 @@ func (m *merged) winner(key string) Record {
 	return best.record()
 }
 
-// maxHidden is the highest clock of a hidden entry that is heeded: who may not write a key could else use up its clock.
+// maxHidden is the highest clock of a hidden entry that is taken into account. Without this limit, an owner that may not write a key
+// could exhaust its clock.
 const maxHidden Clock = math.MaxInt64
 
 // hiddenClock is the highest clock of the hidden entries under key, 0 when there are none. They count again when the rules change,

@@ -35,7 +35,7 @@ type ancestor struct {
 // lineage is a decoded wire.Lineage.
 type lineage struct {
 	settled   Generation // every generation up to this one counts as included
-	trimmed   Generation // up to this one, at least settled, generations may be missing from ancestors for lack of room
+	trimmed   Generation // generations up to this one, which is at least settled, may have been omitted from ancestors to fit the size limit
 	ancestors []ancestor // by rising generation, all above settled
 }
 
@@ -45,8 +45,8 @@ func Includes(d *Digest, generation Generation, version Version) bool {
 	return version <= historyOf(d).upTo(generation)
 }
 
-// wouldUndo reports whether replacing held by the newer state under d would lose writes. A generation that d's lineage had no room
-// for is taken to be included: the owner may be gone, and could then never confirm it.
+// wouldUndo reports whether replacing held by the newer state under d would lose writes. A generation that was trimmed from d's lineage
+// counts as included: the owner may be gone, and could then never confirm it.
 func (s *State) wouldUndo(held *copyOf, d *Digest) bool {
 	old := &held.digest
 	if old.Generation == d.Generation || old.Root == d.Root {

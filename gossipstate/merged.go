@@ -6,24 +6,24 @@ import (
 	"strings"
 )
 
-// OwnedPrefix starts keys that are their writer's alone on every topic.
+// OwnedPrefix is the prefix of owned keys, which belong to their writer and are never merged, on any topic.
 const OwnedPrefix = "~/"
 
-// WorkPrefix starts the keys of work: each belongs to the node that says it.
+// WorkPrefix is the prefix of work keys. Each belongs to the node that writes it.
 const WorkPrefix = "work/"
 
-// Shared says whether key has a merged view on topic: whether several owners may write it.
+// Shared reports whether key is a shared key on topic: one that several owners may write and that has a merged view.
 func Shared(topic, key string) bool {
 	return topic != Members && !strings.HasPrefix(key, OwnedPrefix) && !strings.HasPrefix(key, WorkPrefix)
 }
 
-// Record is an entry with its owner. The zero Record is no entry. The entry must not be written to.
+// Record is an entry together with its owner. The zero Record means no entry. The entry must not be modified.
 type Record struct {
 	Owner ID
 	Entry *Entry
 }
 
-// Live says whether r is an entry that can be read: not absent and not a tombstone.
+// Live reports whether r is a readable entry, that is, neither absent nor a tombstone.
 func (r Record) Live() bool { return r.Entry != nil && !r.Entry.Tombstone }
 
 // beats is the order of the merged view: the higher clock, then the higher owner.
@@ -37,25 +37,24 @@ func (r Record) beats(other Record) bool {
 	return r.Owner.Compare(other.Owner) > 0
 }
 
-// EventKind says what an Event tells.
+// EventKind is the type of an Event.
 type EventKind uint8
 
 const (
-	// EventPut: the key has a new value.
+	// EventPut means that the key has a new value.
 	EventPut EventKind = iota + 1
-	// EventDelete: the key had a value and is gone.
+	// EventDelete means that the key's value was removed.
 	EventDelete
-	// EventLost: Old, a live entry, lost to New, whose owner need not have known of it: either both have the same clock, or
-	// Old came when New, of a higher clock, was here already. New may be a tombstone. A reader's view does not change by it.
+	// EventLost reports a write conflict: the live entry Old lost to New, whose owner may not have seen it. Either both have the same
+	// clock, or Old arrived after New, which has a higher clock. New may be a tombstone. The event does not change what readers see.
 	EventLost
 )
 
-// Event is one change as a reader of the topic sees it: of the merged view for shared keys, of the owner's entry for keys
-// of its own.
+// Event is one change as a reader of the topic sees it: in the merged view for a shared key, or in the owner's entry for an owned key.
 type Event struct {
 	Kind     EventKind
 	Key      string
-	Old, New Record // Old is the value before, or the loser; New in EventDelete is the tombstone, if there is one
+	Old, New Record // Old is the previous or losing value; for EventDelete, New is the tombstone, if any
 }
 
 // change notes that before, owner's leaf under one key, is next now (nil: none) and appends what a reader sees of that.
@@ -69,7 +68,7 @@ func (m *merged) change(events []Event, topic string, owner *ID, before, next *l
 	shared := Shared(topic, key)
 	if shared && !m.allowed.Allow(*owner, key) {
 		m.hidden.swap(before, next)
-		return events // nobody sees it
+		return events // the entry is hidden from readers
 	}
 	var other *leaf
 	if shared {
@@ -118,9 +117,9 @@ func (m *merged) place(topic string, l *leaf) *merged {
 	return m.hidden
 }
 
-// lost is the live entry that loses when one owner's entry becomes next and the winner old becomes winner, if its loss may be
-// news to the winner's owner; the zero Record when there is none. Who overwrites what it knows has a higher clock than that.
-// A keeper's copy is no new write: it loses nothing by arriving late, and nothing loses to a copy of itself.
+// lost returns the live entry that loses when one owner's entry becomes next and the winner changes from old to winner, if the winner's
+// owner may not have seen it. Otherwise it returns the zero Record. An owner that overwrites an entry it has seen uses a higher clock. A
+// keeper's copy is not a new write: it does not lose by arriving late, and no entry loses to a copy of itself.
 func lost(old, winner, next Record) Record {
 	switch {
 	case next.Live() && winner.Owner != next.Owner:
@@ -150,14 +149,14 @@ func appendChange(events []Event, key string, old, next Record) []Event {
 	return events
 }
 
-// Get is the winner of a shared key, tombstones included; the zero Record when no owner has an entry. For a key that is its
-// owner's alone use GetOwned.
+// Get returns the winning entry of a shared key, which may be a tombstone, or the zero Record if no owner has an entry. Use GetOwned for
+// an owned key.
 func (s *State) Get(key string) Record { return s.merged.winner(key) }
 
-// Writers are the entries of all owners under a shared key, tombstones included, in no order.
+// Writers returns the entries of all owners for a shared key, including tombstones, in no particular order.
 func (s *State) Writers(key string) []Record { return s.merged.writers(key) }
 
-// GetOwned is owner's own entry under key, tombstones included; the zero Record when there is none.
+// GetOwned returns owner's entry for key, which may be a tombstone, or the zero Record if there is none.
 func (s *State) GetOwned(owner ID, key string) Record {
 	e := s.owners[owner].get(key)
 	if e == nil {
@@ -166,8 +165,8 @@ func (s *State) GetOwned(owner ID, key string) Record {
 	return Record{owner, e}
 }
 
-// List is what a reader sees under prefix, tombstones included, sorted by key, then owner: the winner of each shared key,
-// and every owner's entry of the others.
+// List returns the entries under prefix, including tombstones, sorted by key and then owner: the winner of each shared key, and every
+// owner's entry for owned keys.
 func (s *State) List(prefix string) []Record {
 	all := s.merged.winners(prefix)
 	for owner, c := range s.owners {
@@ -182,7 +181,7 @@ func (s *State) List(prefix string) []Record {
 	return all
 }
 
-// ListOwned is every entry of owner under prefix, tombstones included, sorted by key.
+// ListOwned returns owner's entries under prefix, including tombstones, sorted by key.
 func (s *State) ListOwned(owner ID, prefix string) []Record {
 	var all []Record
 	if c := s.owners[owner]; c != nil {

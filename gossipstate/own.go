@@ -11,17 +11,17 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Self is what an owner says about itself in every digest it signs.
+// Self holds the fields about itself that an owner puts in every digest that it signs.
 type Self struct {
 	ID         ID
-	Generation Generation // larger than any before
+	Generation Generation // larger than any earlier generation
 	Status     wire.Status
 
-	// Lineage has every digest list the earlier generations whose writes it includes. Replicas then refuse a digest that would
-	// undo writes which the owner has lost, and the owner gets them back with PrepareMerge.
+	// Lineage makes every digest list the earlier generations whose writes it includes. Replicas then reject a digest that would undo
+	// writes that the owner has lost, and the owner recovers those writes with PrepareMerge.
 	Lineage bool
 
-	// Of the beat chain; on the topic Members alone.
+	// The parameters of the beat chain, used only on the topic Members.
 	BeatAnchor   wire.Anchor
 	BeatT0       uint64
 	BeatInterval time.Duration
@@ -29,25 +29,25 @@ type Self struct {
 	BeatStrands  wire.Anchors
 }
 
-// Mutation changes one key of the owner's own namespace. The zero value but for Key sets an empty value.
+// Mutation changes one key in the owner's namespace. A Mutation with only Key set writes an empty value.
 type Mutation struct {
 	Key         string
 	Value       []byte
 	Delete      bool
 	ContentType string
-	Written     uint64 // unix ms, 0 now
-	Expires     uint64 // unix ms, 0 never
+	Written     uint64 // Unix ms; 0 means now
+	Expires     uint64 // Unix ms; 0 means never
 	Ext         []byte // see Entry.Ext; at most wire.MaxMeta bytes together with ContentType
-	// Withdraw deletes with the clock that the entry had, so that the tombstone beats nobody: for a value that another
-	// owner's has beaten.
+	// Withdraw deletes the entry but keeps its clock, so that the tombstone beats no other write. It is used for a value that has lost
+	// to another owner's.
 	Withdraw bool
-	// Clock is the entry's; 0: what follows from the entries that it replaces. For keys of the access list, which are not shared
-	// and yet merged, and for what was lost and is written anew.
+	// Clock sets the entry's clock. If it is 0, the clock is derived from the entries being replaced. It is needed for keys of the
+	// access list, which are merged although they are not shared, and for rewriting lost entries.
 	Clock Clock
 }
 
-// Pending is a change of the owner's own namespace that is signed and ready, and that nobody has seen. It is void once any
-// other change of the owner was installed.
+// Pending is a signed change to the owner's namespace that has not been installed or published. It becomes invalid once any other change
+// of that owner is installed.
 type Pending struct {
 	next    *copyOf
 	held    *copyOf
@@ -55,32 +55,32 @@ type Pending struct {
 	removed []string
 }
 
-// Signed is the digest of the pending state.
+// Signed returns the signed digest of the pending state.
 func (p *Pending) Signed() SignedDigest { return p.next.signed }
 
-// Digest is the digest of the pending state.
+// Digest returns the decoded digest of the pending state.
 func (p *Pending) Digest() Digest { return p.next.digest }
 
-// Entries is the whole pending state, in (version, key) order.
+// Entries returns the whole pending state, in (version, key) order.
 func (p *Pending) Entries() []Entry { return p.next.since(0) }
 
-// Changed are the entries to write to disk; Removed the keys to drop from it.
+// Changed returns the entries to write to disk. Removed returns the keys to delete from it.
 func (p *Pending) Changed() []Entry  { return p.changed }
 func (p *Pending) Removed() []string { return p.removed }
 
-// ForgetAll, as the time before which Prepare may drop tombstones, has it drop all of them, those too that beat what others have.
-// So what it withdraws leaves no trace.
+// ForgetAll, passed to Prepare as forgetBefore, drops all tombstones, including those that hide other owners' entries. Entries withdrawn
+// in that change leave no trace.
 const ForgetAll uint64 = math.MaxUint64
 
-// Prepare makes the state that self has after mutations, at the next version, signed by sign; without mutations it renews
-// the digest alone (another generation, status or beat chain). Nothing of s changes: the caller makes it durable and then
-// calls Install. Keys that exist are overwritten; a later mutation of a key wins.
+// Prepare computes the state of self after mutations, at the next version, and signs it with sign. With no mutations it only renews the
+// digest, for a new generation, status or beat chain. Prepare does not modify s: the caller persists the result and then calls Install.
+// Existing keys are overwritten, and the last mutation of a key wins.
 //
-// Tombstones older than forgetBefore (unix ms) are dropped, and younger ones when there are too many or the quota needs their
-// room. A tombstone that hides another owner's live entry is always kept.
+// Tombstones older than forgetBefore (Unix ms) are dropped. Newer ones are dropped too if there are too many or the quota would be
+// exceeded. A tombstone that hides another owner's live entry is always kept.
 //
-// Errors, before any effect: *KeyError, *ValueTooLargeError, *QuotaError, ErrNotFound (Delete of what no owner has live, or
-// Withdraw of what self has not), ErrClockExhausted, ErrVersionExhausted.
+// Possible errors are *KeyError, *ValueTooLargeError, *QuotaError, ErrClockExhausted, ErrVersionExhausted and ErrNotFound, which is
+// returned for a Delete of a key that no owner has live, or a Withdraw of a key that self does not have.
 func (s *State) Prepare(self Self, mutations []Mutation, sign wire.Signer, now time.Time, forgetBefore uint64) (*Pending, error) {
 	p, err := s.begin(self, 0)
 	if err != nil {
@@ -235,7 +235,7 @@ func quota(t *tree) error {
 	return nil
 }
 
-// Install makes a prepared change the state. It panics when another change of the owner came between.
+// Install applies a prepared change to the state. It panics if another change of the same owner was installed after Prepare.
 func (s *State) Install(p *Pending) Result {
 	if s.owners[p.next.digest.Owner] != p.held {
 		panic("gossipstate: Install of a change that was prepared on another state")

@@ -7,21 +7,22 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Proof shows, to anybody who knows the network and the topic, that an owner signed one entry: the owner's signed digest,
-// the entry, and the way from its leaf to the root. It says nothing of what the owner signed later.
+// Proof is a Merkle inclusion proof that an owner signed one entry. It consists of the owner's signed digest, the entry, and the path
+// from its leaf to the root. Verifying it requires only the names of the network and topic. It does not show that the entry is still
+// current.
 type Proof struct {
 	Signed SignedDigest
 	Entry  Entry
 	Path   []ProofStep // from the leaf up; at most 256 steps
 }
 
-// ProofStep is one node above the leaf.
+// ProofStep is one inner node on the path from the leaf to the root.
 type ProofStep struct {
-	Bit     uint8    // the first bit in which the keys below the node differ; falls from step to step
-	Sibling [32]byte // hash of the child that the leaf is not below
+	Bit     uint8    // the first bit in which the key hashes below the node differ; decreases with each step
+	Sibling [32]byte // hash of the child that is not on the path
 }
 
-// Prove is the proof of owner's entry under key, tombstones included; ok is false when there is none.
+// Prove returns the proof for owner's entry under key, which may be a tombstone; ok is false if there is no entry.
 func (s *State) Prove(owner ID, key string) (p Proof, ok bool) {
 	c := s.owners[owner]
 	e := c.get(key)
@@ -46,7 +47,7 @@ func (t *tree) path(key [32]byte) []ProofStep {
 	return down
 }
 
-// Verify checks p for domain and returns the digest that it stands under. Errors wrap wire.ErrMalformed, wire.ErrTooLarge,
+// Verify checks p for domain and returns the digest that covers the entry. Errors wrap wire.ErrMalformed, wire.ErrTooLarge,
 // wire.ErrBadSignature or ErrRootMismatch.
 func (p *Proof) Verify(domain wire.Domain) (Digest, error) {
 	digest, err := wire.UnmarshalDigest(p.Signed.Digest)

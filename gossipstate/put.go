@@ -104,8 +104,8 @@ func (m *maker) compare(a, b put) int {
 	return bytes.Compare(m.key(a)[:], m.key(b)[:])
 }
 
-// sort sorts by key hash; puts of one key keep their order. Hashes are spread evenly, so that one pass over as many buckets as
-// there are puts leaves little to sort; who picks keys that fall in one bucket gets an ordinary sort.
+// sort sorts by key hash, keeping the order of puts of the same key. Hashes are uniform, so one pass over as many buckets as there are
+// puts leaves little to sort. Keys chosen to fall into one bucket cost only an ordinary sort.
 func (m *maker) sort(puts []put) []put {
 	if len(puts) < 2*innerSlab {
 		slices.SortStableFunc(puts, m.compare)

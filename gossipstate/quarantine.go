@@ -9,38 +9,38 @@ import (
 )
 
 const (
-	// QuarantineFor is how long a forgotten owner stays in quarantine. An owner that comes back later is taken for a new one:
-	// it may bring back a shared key that was deleted meanwhile.
+	// QuarantineFor is how long a forgotten owner stays in quarantine. An owner that returns later is treated as new, and may bring back
+	// a shared key that was deleted in the meantime.
 	QuarantineFor = 30 * 24 * time.Hour
-	// MaxQuarantined is how many owners are in quarantine at one time, about 100 bytes each; beyond it the longest there go
-	// first. As many as a topic may have owners.
+	// MaxQuarantined is the maximum number of owners in quarantine, which equals the maximum number of owners on a topic. Each takes
+	// about 100 bytes. The oldest entries are evicted first.
 	MaxQuarantined = wire.MaxOwners
 )
 
-// Forgotten says at which point of its life an owner was forgotten. What does not exceed it teaches nothing new.
+// Forgotten records an owner's latest proof of life at the time when it was forgotten. Only a later proof ends the quarantine.
 type Forgotten struct {
 	Owner      ID
 	Generation Generation // of its digest on the topic Members
-	Version    Version    // likewise
-	Beat       uint32     // index of its newest beat under that digest; 0: none
-	Since      time.Time  // when it was forgotten; in the future: until then it may come back as if it had not been
+	Version    Version    // of the same digest
+	Beat       uint32     // index of its latest beat under that digest; 0 if none
+	Since      time.Time  // when it was forgotten; if in the future, the owner may return until then as if it had not been
 }
 
-// exceeds says whether f is a larger proof of life than other, of the same owner.
+// exceeds reports whether f is a later proof of life than other, for the same owner.
 func (f *Forgotten) exceeds(other *Forgotten) bool {
 	return cmp.Or(cmp.Compare(f.Generation, other.Generation), cmp.Compare(f.Version, other.Version), cmp.Compare(f.Beat, other.Beat)) > 0
 }
 
-// Quarantine remembers the owners that a replica has forgotten, so that a peer which remembers longer does not bring them
-// back: only a larger proof of life does. It is bounded in number and time. The zero Quarantine is empty and ready to use.
-// It is not safe for concurrent use.
+// Quarantine records the owners that a replica has forgotten, so that a peer that retains them longer cannot reintroduce them. Only a
+// later proof of life readmits an owner. Entries are bounded in number and age. The zero Quarantine is empty and ready to use. It is not
+// safe for concurrent use.
 type Quarantine struct {
 	held    map[ID]inmate
-	queue   []entrance // in order; one that is not the inmate's any more was lifted or entered anew
-	entered uint64     // entrances so far
+	queue   []entrance // in order of admission; stale if the owner was since released or added again
+	entered uint64     // number of admissions so far
 }
 
-// inmate is an owner in quarantine, and its entrance.
+// inmate is an owner in quarantine, with the number of its admission.
 type inmate struct {
 	Forgotten
 	entrance uint64
@@ -51,15 +51,15 @@ type entrance struct {
 	number uint64
 }
 
-// stands says whether e is still the reason why its owner is in quarantine.
+// stands reports whether e is still the current admission of its owner.
 func (q *Quarantine) stands(e entrance) bool {
 	in, there := q.held[e.owner]
 	return there && in.entrance == e.number
 }
 
-// Add puts an owner into quarantine, or raises what is known of one that is there; one that knows less than is known changes
-// nothing. evicted are the owners that had to go for it, those longest there first. Times should not go back from one call to
-// the next by much: owners leave in the order in which they came.
+// Add puts an owner into quarantine, or updates its entry. It ignores an f that is an earlier proof of life than the stored one. evicted
+// lists the owners that were dropped to make space, oldest first. Times should be roughly increasing across calls, because entries
+// expire in insertion order.
 func (q *Quarantine) Add(f Forgotten) (evicted []ID) {
 	if old, there := q.held[f.Owner]; there && !f.exceeds(&old.Forgotten) {
 		return nil
@@ -96,27 +96,27 @@ func (q *Quarantine) compact() {
 	}
 }
 
-// Get says at which point owner was forgotten; ok is false when it is not in quarantine.
+// Get returns the quarantine entry of owner; ok is false if there is none.
 func (q *Quarantine) Get(owner ID) (f Forgotten, ok bool) {
 	in, ok := q.held[owner]
 	return in.Forgotten, ok
 }
 
-// Refuses says whether d, a digest on the topic Members, is of an owner in quarantine and not newer than it was.
+// Refuses reports whether d, a digest on the topic Members, belongs to an owner in quarantine and is not newer than its entry.
 func (q *Quarantine) Refuses(d *Digest) bool {
 	f, there := q.held[d.Owner]
 	return there && cmp.Or(cmp.Compare(d.Generation, f.Generation), cmp.Compare(d.Version, f.Version)) <= 0
 }
 
-// RefusesBeat says whether the beat of that index, checked to be of d's chain, is of an owner in quarantine and proves no
-// later life than it had.
+// RefusesBeat reports whether the beat with the given index belongs to an owner in quarantine and is not later than its entry. The
+// caller must have verified the beat against d's chain.
 func (q *Quarantine) RefusesBeat(d *Digest, index uint32) bool {
 	f, there := q.held[d.Owner]
 	life := Forgotten{Generation: d.Generation, Version: d.Version, Beat: index}
 	return there && !life.exceeds(&f.Forgotten)
 }
 
-// Lift ends the quarantine of owner and says whether it was there.
+// Lift removes owner from quarantine and reports whether it was there.
 func (q *Quarantine) Lift(owner ID) bool {
 	_, there := q.held[owner]
 	delete(q.held, owner)
@@ -124,7 +124,7 @@ func (q *Quarantine) Lift(owner ID) bool {
 	return there
 }
 
-// Expire ends the quarantine of those who were in it for QuarantineFor at now, and returns them, the oldest first.
+// Expire removes and returns the owners that have been in quarantine for QuarantineFor at now, oldest first.
 func (q *Quarantine) Expire(now time.Time) (expired []ID) {
 	for len(q.queue) > 0 {
 		e := q.queue[0]
@@ -140,10 +140,10 @@ func (q *Quarantine) Expire(now time.Time) (expired []ID) {
 	return expired
 }
 
-// Len is how many owners are in quarantine.
+// Len returns the number of owners in quarantine.
 func (q *Quarantine) Len() int { return len(q.held) }
 
-// All are the owners in quarantine, those longest there first. The slice is the caller's.
+// All returns the quarantine entries, oldest first, in a new slice.
 func (q *Quarantine) All() []Forgotten {
 	all := make([]Forgotten, 0, len(q.held))
 	for _, e := range q.queue {

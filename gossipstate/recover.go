@@ -21,13 +21,13 @@ type Recovered struct {
 	Deleted  []string // keys that the lost state had deleted
 }
 
-// PrepareMerge is Prepare for an owner that has received a state of its own which its present state does not include. lost must hold
-// that state, of an earlier generation than self's. The pending state includes both, merged by key:
+// PrepareMerge is like Prepare, for an owner that has received an earlier state of its own that its current state does not include. lost
+// must hold that state, and its generation must be earlier than self's. The pending state merges the two by key:
 //
-//   - A key that only one of them changed since they parted keeps that change.
+//   - A key that only one of them changed since they diverged keeps that change.
 //   - A key that both changed keeps the later write. Writes of this process, which started at started, are always later.
 //
-// Errors: *QuotaError when both do not fit together, ErrVersionExhausted, and ErrNotFound when lost holds no such state.
+// It returns a *QuotaError if the merged state is too large, ErrVersionExhausted, or ErrNotFound if lost holds no such state.
 func (s *State) PrepareMerge(self Self, lost *State, sign wire.Signer, started, now time.Time, forgetBefore uint64) (*Pending, Recovered, error) {
 	theirs := lost.owners[self.ID]
 	if theirs == nil || theirs.digest.Generation >= self.Generation {
@@ -90,7 +90,7 @@ func newThreeWay(ours, theirs *copyOf, started, now time.Time) *threeWay {
 	}
 	m.ourDrops = min(m.base, held.Floor)
 	if theirs.digest.Generation <= history.trimmed && history.upTo(theirs.digest.Generation) == 0 {
-		m.ourDrops = held.Floor // it may well be an ancestor that our lineage had no room for
+		m.ourDrops = held.Floor // it may be an ancestor that was trimmed from our lineage
 	}
 	return m
 }

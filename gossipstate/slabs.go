@@ -13,7 +13,8 @@ type slabs struct {
 const (
 	// A slab has as many nodes as make 880 bytes, which is what fits the allocator's class of 896 with its header.
 	leafSlab, innerSlab = 5, 10
-	// slabEntry is the largest entry, in bytes, whose leaf is in a slab: who remembers a leaf keeps the entries beside it. Guess.
+	// slabEntry is the largest entry, in bytes, whose leaf is allocated in a slab: a reference to one leaf retains the whole slab's
+	// entries. Guess.
 	slabEntry = 256
 )
 

@@ -19,9 +19,9 @@ const (
 	maxApart       = wire.MaxOwners   // owners whose parts are not mixed for now; of fewer, an attacker's own would crowd out others
 )
 
-// ErrMixedParts is the ErrRootMismatch of an update whose parts came from several peers: one of them may have made its part
-// up, nobody knows which. The owner's parts of each peer are then kept apart, and what was staged is dropped.
-var ErrMixedParts = fmt.Errorf("%w: of parts from several peers", ErrRootMismatch)
+// ErrMixedParts is the ErrRootMismatch of an update whose parts came from several peers. One of them may have forged its part, but it is
+// not known which. The staged parts are dropped, and that owner's parts are then staged separately for each peer.
+var ErrMixedParts = fmt.Errorf("%w: the parts came from several peers", ErrRootMismatch)
 
 // stages keeps the parts of updates that came in several frames until the last one is there: for each owner and each peer
 // apart, since a part is only known to be its owner's once the root matches. A peer may go on where another one stopped:
@@ -29,7 +29,7 @@ var ErrMixedParts = fmt.Errorf("%w: of parts from several peers", ErrRootMismatc
 type stages struct {
 	open    map[stageKey]*stage
 	bytes   int              // sum over open: a fork counts as a whole, since it outlives what it was forked from
-	apart   map[ID]time.Time // owners of whom nobody goes on for another, and since when: a mixed update did not match
+	apart   map[ID]time.Time // owners whose parts are not combined across peers, and since when: a mixed update did not match
 	givenUp uint64           // how many were dropped for their size, number or age
 }
 
@@ -58,14 +58,14 @@ func (st *stage) cursor() *wire.Cursor {
 	}
 }
 
-// goesOn says whether the update from previous to d can go on behind c: the answer's entries are then those that follow.
-// The owner may have moved on since, within its generation: keys that changed come again later in the order. It must not
-// have moved back, nor dropped tombstones that were still to come.
+// goesOn reports whether the update from previous to d can resume after c, with only the entries that follow it. The owner may have
+// advanced since, within its generation, because changed keys appear again later in the order. It must not have gone back, nor dropped
+// tombstones that were still to be sent.
 func goesOn(c *wire.Cursor, previous Version, d *Digest) bool {
 	return c.Generation == d.Generation && c.Previous == previous && c.Newest <= d.Version && d.Floor <= max(c.Floor, c.Version)
 }
 
-// behind says whether e comes behind c in the order of an update.
+// behind reports whether e follows c in the order of an update.
 func behind(c *wire.Cursor, e *Entry) bool {
 	return cmp.Or(cmp.Compare(e.Version, c.Version), cmp.Compare(e.Key, c.Key)) > 0
 }
@@ -75,7 +75,7 @@ func (st *stage) continues(u *Update) bool {
 	return goesOn(c, u.Previous, &u.Digest) && (len(u.Entries) == 0 || behind(c, &u.Entries[0]))
 }
 
-// extends says whether st is other and more.
+// extends reports whether st contains all of other and more.
 func (st *stage) extends(other *stage) bool {
 	n := len(other.hashes)
 	return st.generation == other.generation && st.previous == other.previous && st.floor == other.floor &&
@@ -176,8 +176,8 @@ func (s *stages) next(u *Update, key stageKey, now time.Time) *stage {
 	return &next
 }
 
-// keepApart has nobody go on for another with parts of owner, until a copy of it is applied or stageIdle has passed. Of too many such
-// owners the one that is there for longest goes.
+// keepApart stops combining owner's parts across peers until a copy of it is applied or stageIdle has passed. If there are too many such
+// owners, the oldest is dropped.
 func (s *stages) keepApart(owner ID, now time.Time) {
 	if _, there := s.apart[owner]; !there && len(s.apart) >= maxApart {
 		earlier := func(a, b ID) int { return cmp.Or(s.apart[a].Compare(s.apart[b]), a.Compare(b)) }
@@ -261,7 +261,7 @@ func (k stageKey) compare(other stageKey) int {
 	return cmp.Or(k.owner.Compare(other.owner), k.from.Compare(other.from))
 }
 
-// Staged is how far an update of owner in parts has come that peer from can go on with; nil when nothing of one has arrived.
+// Staged returns the position from which the peer from can resume a multi-part update of owner, or nil if no part is staged.
 func (s *State) Staged(owner, from ID) *wire.Cursor {
 	st := s.stages.best(owner, from, func(*stage) bool { return true })
 	if st == nil {
@@ -270,7 +270,7 @@ func (s *State) Staged(owner, from ID) *wire.Cursor {
 	return st.cursor()
 }
 
-// StagedOwners are the owners of whom parts of an update have arrived, sorted.
+// StagedOwners returns the sorted owners for which parts of an update are staged.
 func (s *State) StagedOwners() []ID {
 	var owners []ID
 	for key := range s.stages.open {
@@ -280,12 +280,12 @@ func (s *State) StagedOwners() []ID {
 	return slices.Compact(owners)
 }
 
-// ExpireStaged drops what was not continued for ten minutes. Without it that stays until the next part of an update arrives. Parts that
-// several peers sent are put together again ten minutes after they did not match.
+// ExpireStaged drops incomplete updates that have received no part for ten minutes. Without this call they stay until the next part of
+// any update arrives. It also allows an owner's parts from several peers to be combined again, ten minutes after ErrMixedParts.
 func (s *State) ExpireStaged(now time.Time) {
 	s.stages.expire(now)
 	maps.DeleteFunc(s.stages.apart, func(_ ID, since time.Time) bool { return now.Sub(since) > stageIdle })
 }
 
-// StagesGivenUp is how many incomplete updates were dropped, since they were too large or too many, or not continued for ten minutes.
+// StagesGivenUp returns the number of incomplete updates that were dropped for their size, their number, or ten minutes of inactivity.
 func (s *State) StagesGivenUp() uint64 { return s.stages.givenUp }

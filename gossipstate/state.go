@@ -14,19 +14,19 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Config bounds a State. The zero value is not valid: see DefaultConfig. An owner may have 1 MiB; what all may have together is
-// up to the caller, who knows by Growth what an update costs before Apply takes it.
+// Config sets the limits of a State. The zero value is not valid; use DefaultConfig. Each owner may have 1 MiB. The caller is
+// responsible for limiting the total, and can use Growth to learn the cost of an update before calling Apply.
 type Config struct {
 	Domain    wire.Domain // network and topic
-	MaxOwners int         // owners held; more are refused. Default 16,384: a digest list of 1.4 MiB
+	MaxOwners int         // maximum number of owners. Default 16,384, which makes a digest list of 1.4 MiB
 }
 
-// DefaultConfig is the Config of a topic with the default that the field names.
+// DefaultConfig returns the Config for a topic with the default limit.
 func DefaultConfig(domain wire.Domain) Config {
 	return Config{Domain: domain, MaxOwners: wire.MaxOwners}
 }
 
-// State is one topic as this replica holds it. Make one with New; it is not safe for concurrent use.
+// State is this replica's copy of one topic. Create one with New. It is not safe for concurrent use.
 type State struct {
 	cfg         Config
 	owners      map[ID]*copyOf
@@ -55,22 +55,22 @@ func (c *copyOf) successor(owner ID) *copyOf {
 	return &copyOf{owner: c.owner}
 }
 
-// New makes an empty State.
+// New returns an empty State.
 func New(cfg Config) *State {
 	return &State{cfg: cfg, owners: map[ID]*copyOf{}, merged: newMerged(), stages: newStages(), hasher: new(wire.Hasher)}
 }
 
-// Outcome is what Apply did with an update that broke no rule.
+// Outcome is the result of applying a valid update.
 type Outcome uint8
 
 const (
-	// Stale: nothing in it is new; nothing changed.
+	// Stale means that the update contains nothing new. The state is unchanged.
 	Stale Outcome = iota
-	// Gap: it starts above what is held; nothing changed. The caller pulls what is missing.
+	// Gap means that the update starts above the local version. The state is unchanged, and the caller should pull the missing entries.
 	Gap
-	// Staged: one part of several, kept aside; nothing is visible yet.
+	// Staged means that the update is one of several parts. It is buffered and not yet visible.
 	Staged
-	// Applied: the owner's copy is now at the update's digest.
+	// Applied means that the owner's copy is now at the update's digest.
 	Applied
 )
 
@@ -78,24 +78,25 @@ func (o Outcome) String() string {
 	return [...]string{"stale", "gap", "staged", "applied"}[o]
 }
 
-// Result is what a change of the state did.
+// Result describes a change of the state.
 type Result struct {
 	Outcome Outcome
-	Old     Digest   // of the owner, before; zero when it was not held
-	Changed []*Entry // entries of the owner that are new or different; not to be written to
-	Removed []string // keys of the owner that are gone altogether, without a tombstone
-	Reset   bool     // the owner's copy was replaced as a whole by a snapshot
-	Events  []Event  // what readers see of it, in the order of the changes
+	Old     Digest   // the owner's previous digest; zero if the owner was unknown
+	Changed []*Entry // the owner's new or changed entries; must not be modified
+	Removed []string // the owner's keys that were removed without a tombstone
+	Reset   bool     // a snapshot replaced the owner's whole copy
+	Events  []Event  // the changes visible to readers, in order
 
-	// Equivocation is set, whatever the outcome and also beside an error, when the update and what was held prove that the
-	// owner signed two histories.
+	// Equivocation is set if the update and the local copy together prove that the owner signed two histories. It may be set with any
+	// outcome, and also when an error is returned.
 	Equivocation *Equivocation
 }
 
-// Apply takes in an update by the one rule of the protocol. Whatever the outcome, the owner's copy is exactly at one signed
-// digest. from is the peer that sent it, the zero ID for this node itself: parts of one update may come from several peers.
-// Errors, after which nothing has changed: ErrRootMismatch, as ErrMixedParts when parts of several peers do not match,
-// ErrDiverged and ErrLimit.
+// Apply applies a verified update. Whatever the outcome, the owner's copy matches exactly one signed digest afterwards. from is the peer
+// that sent the update, or the zero ID for this node; the parts of one update may come from several peers.
+//
+// Possible errors are ErrRootMismatch (ErrMixedParts if the parts came from several peers), ErrDiverged and ErrLimit. After an error the
+// state is unchanged.
 func (s *State) Apply(v *wire.Verified, from ID, now time.Time) (Result, error) {
 	u := v.Update()
 	held := s.owners[u.Digest.Owner]
@@ -135,7 +136,7 @@ func (s *State) apply(held *copyOf, v *wire.Verified, from ID, now time.Time) (R
 	return Result{}, s.stages.mismatched(u.Digest.Owner, whole, err, now)
 }
 
-// follows says whether u can be put on top of what is held: a snapshot always can.
+// follows reports whether u can be applied on top of held. A snapshot always can.
 func follows(held *copyOf, u *Update) bool {
 	if u.Previous == 0 {
 		return true
@@ -268,7 +269,7 @@ func (s *State) discount(c *copyOf) {
 	s.strandBytes -= len(c.digest.BeatStrands)
 }
 
-// Drop forgets owner altogether. It reports what readers see of that, in the order of the keys.
+// Drop removes all state of owner. The result has the events that readers see, in key order.
 func (s *State) Drop(owner ID) Result {
 	s.stages.dropOwner(owner)
 	held := s.owners[owner]
@@ -290,8 +291,8 @@ func (s *State) Drop(owner ID) Result {
 	return r
 }
 
-// Shrink gives back the room of owners that were dropped, in time proportional to the others. A map keeps its largest size, and what
-// was written during a flood lies scattered over pages that nothing else is on any more.
+// Shrink releases the memory of dropped owners, in time proportional to the remaining state. It is needed because a map keeps its
+// largest size, and because entries written during a flood are scattered over otherwise empty pages.
 func (s *State) Shrink() {
 	s.owners = maps.Collect(maps.All(s.owners))
 	s.merged.clear()
@@ -306,7 +307,7 @@ func (s *State) Shrink() {
 	}
 }
 
-// gather copies what is below c, so that it lies together, and puts the copies into the merged view.
+// gather copies the subtree c into contiguous memory, and puts the copies into the merged view.
 func (s *State) gather(into *slabs, c child) child {
 	if c.leaf != nil {
 		l := into.leaf(&c.leaf.entry)
@@ -326,7 +327,7 @@ func (s *State) gather(into *slabs, c child) child {
 	return child{inner: n}
 }
 
-// Digest is what is held of owner: its digest as decoded and as signed. ok is false when nothing is held.
+// Digest returns owner's current digest, both decoded and as signed; ok is false if the owner is unknown.
 func (s *State) Digest(owner ID) (d Digest, signed SignedDigest, ok bool) {
 	c := s.owners[owner]
 	if c == nil {
@@ -335,7 +336,7 @@ func (s *State) Digest(owner ID) (d Digest, signed SignedDigest, ok bool) {
 	return c.digest, c.signed, true
 }
 
-// Item is the element of owner in the reconciled set; ok is false when nothing is held.
+// Item returns owner's element of the reconciled set; ok is false if the owner is unknown.
 func (s *State) Item(owner ID) (item wire.Item, ok bool) {
 	c := s.owners[owner]
 	if c == nil {
@@ -344,7 +345,7 @@ func (s *State) Item(owner ID) (item wire.Item, ok bool) {
 	return c.digest.Item(), true
 }
 
-// Items is the reconciled set, sorted by owner.
+// Items returns the reconciled set, sorted by owner.
 func (s *State) Items() []wire.Item {
 	items := make([]wire.Item, 0, len(s.owners))
 	for _, c := range s.owners {
@@ -354,7 +355,7 @@ func (s *State) Items() []wire.Item {
 	return items
 }
 
-// Totals counts what is held.
+// Totals summarizes the contents of a State.
 type Totals struct {
 	Owners     int
 	Keys       int // live entries of all owners
@@ -362,7 +363,7 @@ type Totals struct {
 	Bytes      int // sum of Entry.Size
 }
 
-// Totals counts what is held, in time proportional to the owners.
+// Totals counts the contents of s, in time proportional to the number of owners.
 func (s *State) Totals() Totals {
 	t := Totals{Owners: len(s.owners), Bytes: s.bytes}
 	for _, c := range s.owners {
@@ -372,11 +373,11 @@ func (s *State) Totals() Totals {
 	return t
 }
 
-// Fingerprint is the Fingerprint of Items; it takes time proportional to the owners.
+// Fingerprint returns Fingerprint(s.Items()), in time proportional to the number of owners.
 func (s *State) Fingerprint() [32]byte { return Fingerprint(s.Items()) }
 
-// Fingerprint is SHA-256 over items, which must be sorted by owner: owner, generation, version (u64 big-endian) and root of
-// each. Replicas that hold the same have the same.
+// Fingerprint returns the SHA-256 hash of the owner, generation, version (both big-endian uint64) and root of each item. The items must
+// be sorted by owner. Replicas with equal state have equal fingerprints.
 func Fingerprint(items []wire.Item) [32]byte {
 	h := sha256.New()
 	var b []byte

@@ -7,10 +7,10 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
 )
 
-// Beaten lists the keys under which owner has a live entry of its own writing that a later write of another owner beats: it is to
-// withdraw them. An entry that is beaten only by a copy of an earlier write, or of one of owner's own, is not listed. Nor are the
-// copies that owner keeps for others: a keeper withdraws those after a delay. Nor is an entry that ties with an identical
-// one, as after a backup was adopted: it must outlast that entry's owner.
+// Beaten returns those of keys for which owner has a live entry, written by itself, that has lost to a later write by another owner. The
+// owner should withdraw these entries. Three kinds of entry are not listed: one that loses only to a copy of an earlier write, or of one
+// of owner's own writes; a copy that owner keeps for another owner, which the keeper withdraws after a delay; and one that ties with an
+// identical entry, as happens after a backup is adopted, because it must outlast that entry's owner.
 func (s *State) Beaten(owner ID, keys []string) []string {
 	var beaten []string
 	for _, key := range keys {
@@ -28,8 +28,9 @@ func (s *State) Beaten(owner ID, keys []string) []string {
 	return slices.Compact(beaten)
 }
 
-// Latest is the entry of the last write under a shared key, where a copy counts with the clock and author of its original; the zero
-// Record when no owner has an entry. It differs from Get only while a keeper's copy hides a write that the keeper did not know.
+// Latest returns the entry of the last write to a shared key, or the zero Record if no owner has an entry. An adopted copy ranks with
+// the clock and author of its original. The result differs from Get only while a keeper's copy hides a write that the keeper had not
+// seen.
 func (s *State) Latest(key string) Record {
 	var latest Record
 	for l := range s.merged.of(key) {
@@ -43,7 +44,7 @@ func (s *State) Latest(key string) Record {
 	return latest
 }
 
-// Expired lists owner's keys whose time is over at now: its own node writes their tombstones.
+// Expired returns owner's keys that have expired at now. The owner's node writes their tombstones.
 func (s *State) Expired(owner ID, now time.Time) []string {
 	var keys []string
 	if c := s.owners[owner]; c != nil {
@@ -59,8 +60,8 @@ func (s *State) Expired(owner ID, now time.Time) []string {
 	return keys
 }
 
-// Withdrawal is the mutation with which the owner of r, a live entry, ends it without beating any other write. The tombstone of a
-// copy keeps naming the original write.
+// Withdrawal returns the mutation with which the owner of the live entry r removes it without beating any other write. The tombstone of
+// an adopted copy still refers to the original write.
 func (r Record) Withdrawal() Mutation {
 	m := Mutation{Key: r.Entry.Key, Withdraw: true}
 	if r.write().Copy {
@@ -69,11 +70,11 @@ func (r Record) Withdrawal() Mutation {
 	return m
 }
 
-// Withdrawn reports whether r is a tombstone that is marked as the withdrawal or expiry of its owner's value, and so is no delete.
+// Withdrawn reports whether r is a tombstone that marks the withdrawal or expiry of its owner's value, as opposed to a delete.
 func (r Record) Withdrawn() bool { return r.Entry != nil && isWithdrawal(r.Entry) }
 
-// Author is the owner that first wrote r, which must not be the zero Record. It differs from r.Owner for a copy that r.Owner keeps of a
-// gone owner's entry, and is then r.Owner's claim.
+// Author returns the owner that first wrote r, which must not be the zero Record. It differs from r.Owner if r is a copy that r.Owner
+// adopted from a gone owner, and is then only r.Owner's claim.
 func (r Record) Author() ID { return r.write().Author }
 
 // write is the write that r stands for. r must not be the zero Record.

@@ -5,8 +5,8 @@ import (
 	"slices"
 )
 
-// Writers says who may write which shared keys. Of the rules whose prefix a key begins with, the longest counts; where there is
-// none, everybody may. Nil is no rule at all. It never changes, and may be used concurrently.
+// Writers holds the rules for which owners may write which shared keys. The rule with the longest matching prefix applies; if none
+// matches, any owner may write. A nil *Writers has no rules. It is immutable and safe for concurrent use.
 type Writers struct {
 	rules   map[string][]ID // by prefix; owners rising
 	lengths []int           // of the prefixes, longest first
@@ -25,7 +25,7 @@ func newWriters(rules map[string][]ID) *Writers {
 	return w
 }
 
-// Rule is the rule for key: its prefix, and who may write, rising. ruled is false when everybody may.
+// Rule returns the prefix of the rule for key and its writers, in ascending order. ruled is false if any owner may write key.
 func (w *Writers) Rule(key string) (prefix string, writers []ID, ruled bool) {
 	if w == nil {
 		return "", nil, false
@@ -41,7 +41,7 @@ func (w *Writers) Rule(key string) (prefix string, writers []ID, ruled bool) {
 	return "", nil, false
 }
 
-// Allow says whether owner may write key, which must be shared.
+// Allow reports whether owner may write key, which must be a shared key.
 func (w *Writers) Allow(owner ID, key string) bool {
 	_, writers, ruled := w.Rule(key)
 	if !ruled {
@@ -81,7 +81,7 @@ func appendOwners(b []byte, owners []ID) []byte {
 	return b
 }
 
-// SetWriters has the merged view hold the entries alone whose owners may write them. It reports what readers see of that.
+// SetWriters limits the merged view to the entries that w allows their owners to write. It returns the events that readers see.
 func (s *State) SetWriters(w *Writers) []Event {
 	old, topic := s.merged.allowed, s.cfg.Domain.Topic
 	if old.equal(w) {
@@ -112,7 +112,7 @@ func (s *State) SetWriters(w *Writers) []Event {
 	return events
 }
 
-// Offends says whether u sets a shared key that its owner may not write.
+// Offends reports whether u sets a shared key that its owner may not write.
 func (s *State) Offends(u *Update) bool {
 	return s.merged.allowed != nil && slices.ContainsFunc(u.Entries, func(e Entry) bool {
 		return !e.Tombstone && Shared(s.cfg.Domain.Topic, e.Key) && !s.merged.allowed.Allow(u.Digest.Owner, e.Key)
