@@ -9,18 +9,18 @@ import (
 )
 
 const (
-	CellBytes  = wire.CellBytes     // of one encoded cell
-	FirstBlock = 8                  // cells that an exchange begins with: enough for 4 differences, as a rule
-	MaxCells   = 2 * wire.MaxOwners // of one exchange
-	MaxBlock   = 16384              // cells of one block: 192 KiB, within a frame
-	MaxBlocks  = 32                 // of one exchange
+	CellBytes  = wire.CellBytes     // size of one encoded cell
+	FirstBlock = 8                  // cells in the first block of an exchange; usually enough for 4 differences
+	MaxCells   = 2 * wire.MaxOwners // cells per exchange
+	MaxBlock   = 16384              // cells per block: 192 KiB, which fits in a frame
+	MaxBlocks  = 32                 // blocks per exchange
 )
 
-// Cell sums up the items that fall on it: a coded symbol of the paper. The zero Cell is of no items.
+// Cell summarizes the items that map to it; the paper calls it a coded symbol. The zero Cell contains no items.
 type Cell struct {
-	Xor   uint64 // of the item hashes
+	Xor   uint64 // xor of the item hashes
 	Check uint32 // xor of their checks
-	Count uint8  // of items, mod 256: see the package comment
+	Count uint8  // number of items, mod 256; see the package comment
 }
 
 // EncodeCells encodes one block.

@@ -6,15 +6,14 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Difference says what to send and what to ask for.
+// Difference lists what to send to the other side and what to request from it.
 type Difference struct {
-	Send []wire.Want // what the other side would ask for: owners of which we hold more, with what it holds
-	Ask  []wire.Want // owners of which the other side holds more, with what we hold
+	Send []wire.Want // owners for which this side is newer, with the other side's version
+	Ask  []wire.Want // owners for which the other side is newer, with this side's version
 }
 
-// Compare merges two lists of items, both sorted by owner without repeats, into what each side lacks. Newer is the larger
-// (generation, version, root), as digests are ordered; a fork at equal generation and version needs a snapshot, so the
-// want then names version 0.
+// Compare returns what each side lacks, given two lists of items that are sorted by owner and have no duplicates. Items are ordered like
+// digests, by (generation, version, root). A fork at the same generation and version needs a snapshot, so its want has version 0.
 func Compare(ours, theirs []wire.Item) Difference {
 	var d Difference
 	for len(ours) > 0 || len(theirs) > 0 {

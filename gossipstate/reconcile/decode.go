@@ -7,9 +7,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Decoder finds out of the cells of two sets which items only one of them has. Make one with NewDecoder; not safe for
-// concurrent use. Nothing that the other side sends makes it take more than MaxCells cells, or find more items than it
-// has cells.
+// Decoder computes the symmetric difference of two sets from their cells. Create one with NewDecoder. It is not safe for concurrent use.
+// Whatever the peer sends, a Decoder accepts at most MaxCells cells and finds no more items than it has cells.
 type Decoder struct {
 	ours, theirs uint64  // items of the sets
 	cells        []Cell  // of ours less theirs, without what was found
@@ -17,7 +16,7 @@ type Decoder struct {
 	found        []found // in the order found
 	pure         []int32 // cells that may hold one item alone
 	spread       float64 // see Estimate
-	done, lost   bool    // lost: the cells are of no two sets
+	done, lost   bool    // lost: the cells are inconsistent with any two sets
 	onlyOurs     []uint64
 	onlyTheirs   []uint64
 }
@@ -29,15 +28,15 @@ type found struct {
 	n    uint8 // 1 ours, 255 theirs
 }
 
-// NewDecoder begins an exchange between sets of ours and theirs items, as said in both hellos. Only the choice of steps
-// rests on these numbers.
+// NewDecoder starts an exchange between sets of ours and theirs items, as stated in the two hellos. The sizes affect only the choice of
+// steps.
 func NewDecoder(ours, theirs uint64) *Decoder {
-	const most = 1 << 32 // a peer may say what it likes
+	const most = 1 << 32 // the peer's number is untrusted
 	return &Decoder{ours: min(ours, most), theirs: min(theirs, most)}
 }
 
-// Add takes the next block of cells of both sets, and decodes as far as it goes. It is linear in the block and the items
-// found, times a few cells each. Errors wrap wire.ErrMalformed or wire.ErrTooLarge and leave d as it was.
+// Add takes the next block of cells of both sets and decodes as much as possible. Its cost is linear in the size of the block and in the
+// items found, each of which touches a few cells. Errors wrap wire.ErrMalformed or wire.ErrTooLarge and leave d unchanged.
 func (d *Decoder) Add(ours, theirs []Cell) error {
 	switch {
 	case len(ours) != len(theirs):
@@ -88,8 +87,8 @@ func (d *Decoder) isPure(i int) bool {
 
 // peel takes items that are alone in a cell out of all theirs, until there is none.
 //
-// Each leaves its cell to nobody, so cells of two sets hold no more items than cells. Made-up cells, where one may come
-// back for ever, end there.
+// Each item empties its cell, so the cells of two real sets yield no more items than there are cells. That bound also stops forged
+// cells, from which an item could be peeled forever.
 func (d *Decoder) peel() {
 	for len(d.pure) > 0 {
 		i := int(d.pure[len(d.pure)-1])
@@ -133,11 +132,11 @@ func (d *Decoder) finish() {
 	d.done = len(d.cells) > 0
 }
 
-// Done says whether the difference is known.
+// Done reports whether the difference is fully decoded.
 func (d *Decoder) Done() bool { return d.done }
 
-// Ours are the hashes of the items that only this side has, sorted; none before d is done.
+// Ours returns the sorted hashes of the items that only this side has. It is empty until d is done.
 func (d *Decoder) Ours() []uint64 { return d.onlyOurs }
 
-// Theirs are the hashes of the items that only the other side has, sorted; none before d is done.
+// Theirs returns the sorted hashes of the items that only the other side has. It is empty until d is done.
 func (d *Decoder) Theirs() []uint64 { return d.onlyTheirs }

@@ -8,7 +8,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// MaxHashes is how many one list holds: 112 KiB, within a frame.
+// MaxHashes is the maximum number of hashes in a list. They take 112 KiB, which fits in a frame.
 const MaxHashes = wire.MaxOwners
 
 const hashBytes = wire.HashBytes
@@ -23,7 +23,7 @@ func hashOf(b []byte) uint64 {
 	return uint64(binary.BigEndian.Uint32(b))<<24 | uint64(binary.BigEndian.Uint32(b[3:]))&(1<<24-1)
 }
 
-// EncodeHashes encodes a list of item hashes: those of a set, or those whose items are asked for.
+// EncodeHashes encodes a list of item hashes: either a whole set, or the items being requested.
 func EncodeHashes(hashes []uint64) []byte {
 	b := make([]byte, 0, hashBytes*len(hashes))
 	for _, hash := range hashes {
@@ -32,7 +32,7 @@ func EncodeHashes(hashes []uint64) []byte {
 	return b
 }
 
-// DecodeHashes decodes a list of at most MaxHashes, sorted and without repeats. Errors wrap wire.ErrMalformed or
+// DecodeHashes decodes a list of at most MaxHashes hashes, which must be sorted and have no duplicates. Errors wrap wire.ErrMalformed or
 // wire.ErrTooLarge.
 func DecodeHashes(b []byte) ([]uint64, error) {
 	switch n := len(b) / hashBytes; {
@@ -51,14 +51,14 @@ func DecodeHashes(b []byte) ([]uint64, error) {
 	return hashes, nil
 }
 
-// Hashes lists the set, sorted and without repeats.
+// Hashes returns the hashes of the set, sorted and without duplicates.
 func (k *Sketch) Hashes() []uint64 {
 	hashes := slices.Clone(k.hashes)
 	slices.Sort(hashes)
 	return slices.Compact(hashes)
 }
 
-// Diff finds what only this side has and what only theirs lists, both sorted; theirs is sorted.
+// Diff returns the sorted hashes that are only in this set and only in theirs, which must be sorted.
 func (k *Sketch) Diff(theirs []uint64) (onlyOurs, onlyTheirs []uint64) {
 	ours := k.Hashes()
 	for len(ours) > 0 && len(theirs) > 0 {

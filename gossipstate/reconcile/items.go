@@ -9,9 +9,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Items is the set of items of one topic and keeps a sketch of it up to date for every link. Make one with NewItems; not
-// safe for concurrent use, nor are its sketches. It is as large as its caller lets it become: about 170 bytes an
-// item, and 16 for every link.
+// Items is the set of items of one topic. It maintains a sketch of the set for every link. Create one with NewItems. Neither Items nor
+// its sketches are safe for concurrent use. The caller must limit its size: an item takes about 170 bytes, plus 16 per link.
 type Items struct {
 	items   []wire.Item        // by number
 	numbers map[wire.ID]uint32 // the last takes the number of one that goes, so there are no gaps
@@ -19,15 +18,15 @@ type Items struct {
 	rng     *rand.Rand
 }
 
-// NewItems makes an empty set. What rng gives decides only where things lie in memory.
+// NewItems returns an empty set. rng affects only the memory layout.
 func NewItems(rng *rand.Rand) *Items {
 	return &Items{numbers: map[wire.ID]uint32{}, rng: rng}
 }
 
-// Len is the number of items.
+// Len returns the number of items.
 func (s *Items) Len() int { return len(s.items) }
 
-// Put adds item, in place of what is held of its owner. It costs one hash and at most two rounds of a few cells a link.
+// Put adds item, replacing any item of the same owner. For each link it costs one hash and at most two passes over a few cells.
 func (s *Items) Put(item wire.Item) {
 	number, held := s.numbers[item.Owner]
 	switch {
@@ -48,7 +47,7 @@ func (s *Items) Put(item wire.Item) {
 	}
 }
 
-// Delete takes the item of owner out, if there is one.
+// Delete removes the item of owner, if there is one.
 func (s *Items) Delete(owner wire.ID) {
 	number, held := s.numbers[owner]
 	if !held {
@@ -75,7 +74,7 @@ func (s *Items) sorted(numbers []uint32) []wire.Item {
 	return items
 }
 
-// Shrink gives back the room of items that were deleted, in time proportional to the others.
+// Shrink releases the memory of deleted items, in time proportional to the remaining ones.
 func (s *Items) Shrink() {
 	s.items, s.numbers = slices.Clone(s.items), maps.Collect(maps.All(s.numbers))
 	for _, link := range s.links {
@@ -83,7 +82,8 @@ func (s *Items) Shrink() {
 	}
 }
 
-// Link starts the sketch of a link, in time proportional to the items. It keeps MinPrefix..MaxPrefix cells up to date.
+// Link creates the sketch for a link, in time proportional to the number of items. The sketch keeps its first prefix cells up to date,
+// where prefix is limited to MinPrefix..MaxPrefix.
 func (s *Items) Link(key Key, prefix int) *Sketch {
 	k := &Sketch{
 		items:  s,
@@ -99,7 +99,7 @@ func (s *Items) Link(key Key, prefix int) *Sketch {
 	return k
 }
 
-// Unlink ends the upkeep of a sketch, which is of no use afterwards.
+// Unlink stops maintaining a sketch, which must not be used afterwards.
 func (s *Items) Unlink(k *Sketch) {
 	s.links = slices.DeleteFunc(s.links, func(link *Sketch) bool { return link == k })
 }

@@ -2,13 +2,13 @@ package reconcile
 
 import "math"
 
-// Ask is what an exchange goes on with.
+// Ask is the kind of the next step in an exchange.
 type Ask uint8
 
 const (
-	AskCells  Ask = iota // the other side's next cells
-	AskHashes            // the list of all its hashes
-	SendItems            // all our items, which the other side compares with its own
+	AskCells  Ask = iota // request the other side's next cells
+	AskHashes            // request the list of all its hashes
+	SendItems            // send all local items, for the other side to compare with its own
 )
 
 func (a Ask) String() string {
@@ -22,7 +22,7 @@ func (a Ask) String() string {
 	}
 }
 
-// Step is the next step of an exchange; Cells is how many are asked for with AskCells.
+// Step is the next step of an exchange. For AskCells, Cells is the number of cells to request.
 type Step struct {
 	Ask   Ask
 	Cells int
@@ -34,7 +34,7 @@ const (
 	tripBytes = 512 // what a round trip is worth: guess
 )
 
-// Next chooses the cheapest step by the bytes it takes. It is of use until d is done.
+// Next returns the step that costs the fewest bytes. It is meaningful only until d is done.
 func (d *Decoder) Next() Step {
 	ours, theirs := float64(d.ours), float64(d.theirs)
 	diff := d.Estimate()
@@ -89,11 +89,11 @@ const fineBlocks = 8
 // cellsFor is with how many cells diff items are found about every second time: fitted, TestCellsNeeded.
 func cellsFor(diff float64) float64 { return min(1.33*diff+1.2*math.Sqrt(diff), MaxCells) }
 
-// Estimate is about how many items only one of the two sets has. At a first step it is the difference of their sizes,
-// with 8 cells it is right to a half, with n to sqrt(2/n) of it (standard deviation).
+// Estimate returns the approximate size of the symmetric difference. Before the first block, this is the difference of the set sizes.
+// With n cells, its relative standard deviation is sqrt(2/n), or one half for 8 cells.
 //
-// Of d such items, a cell i > 0 holds each with probability p = 2/(i+2), ours counted up, theirs counted down. So
-// counts scatter about (ours-theirs)*p with the variance d*p*(1-p): their squares tell d.
+// If d items differ, cell i > 0 contains each with probability p = 2/(i+2), counting ours as +1 and theirs as -1. The counts thus have
+// mean (ours-theirs)*p and variance d*p*(1-p), so their squared deviations estimate d.
 func (d *Decoder) Estimate() float64 {
 	diff := math.Abs(float64(d.ours) - float64(d.theirs))
 	if d.done {

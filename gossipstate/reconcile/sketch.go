@@ -8,9 +8,9 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Bounds of how many cells a sketch keeps up to date, 16 bytes each. A change touches few of them: 8 of the least, 14 of
-// the most, 0.09 and 0.13 us (BenchmarkSketchUpkeep). 1,024 will do for 600 differences. An exchange that goes beyond
-// sums its further cells up from all items: 0.15 us an item and block (BenchmarkFurtherCells).
+// Bounds on the number of cells, of 16 bytes each, that a sketch keeps up to date. A change touches 8 cells at the minimum size and 14
+// at the maximum, which takes 0.09 and 0.13 us (BenchmarkSketchUpkeep). 1,024 cells are enough for 600 differences. An exchange that
+// needs more computes the further cells from all items, at 0.15 us per item and block (BenchmarkFurtherCells).
 const (
 	MinPrefix = 128
 	MaxPrefix = 2048
@@ -20,10 +20,10 @@ const (
 // Guess: at a trip of 50 ms, 1,000 updates a second with some to spare.
 const journalSize = 256
 
-// ErrChanged says that a set changed too much since a View of it was taken. The list of hashes still works.
+// ErrChanged means that the set has changed too much since the View was taken. The exchange can continue with the list of hashes.
 var ErrChanged = errors.New("set changed during the exchange")
 
-// Sketch sums up a set of items under one link's key. Items.Link makes one, Items keeps it up to date.
+// Sketch summarizes a set of items under one link's key. Items.Link creates it, and Items keeps it up to date.
 type Sketch struct {
 	items   *Items
 	key     Key
@@ -40,10 +40,10 @@ type change struct {
 	n    uint8 // 1 put in, 255 taken out
 }
 
-// Fingerprint is equal for equal sets under one key, and differs for others but for one chance in 2^64.
+// Fingerprint returns a value that is equal for equal sets under the same key. Different sets collide with probability 2^-64.
 func (k *Sketch) Fingerprint() uint64 { return k.sum }
 
-// Len is the number of items.
+// Len returns the number of items.
 func (k *Sketch) Len() int { return len(k.hashes) }
 
 // add puts in the item of number, whose place in hashes is the last or free.
@@ -82,7 +82,7 @@ func (k *Sketch) renumberLast(to uint32) {
 	k.hashes = k.hashes[:last]
 }
 
-// shrink gives back the room of hashes that were taken out.
+// shrink releases the memory of removed hashes.
 func (k *Sketch) shrink() {
 	k.hashes, k.table = slices.Clone(k.hashes), table{seed: k.table.seed}
 	for number := range k.hashes {
@@ -105,10 +105,10 @@ func (k *Sketch) block(from, n int) []Cell {
 	return cells
 }
 
-// Hash is that of an item, held or not.
+// Hash returns the hash of item, which need not be in the set.
 func (k *Sketch) Hash(item *wire.Item) uint64 { return k.key.hash(item) }
 
-// Items are the items of hashes, sorted by owner, without repeats. What is not held (any more) is left out.
+// Items returns the items with the given hashes, sorted by owner and without duplicates. Hashes that are not in the set are skipped.
 func (k *Sketch) Items(hashes []uint64) []wire.Item { return k.items.sorted(k.numbers(hashes)) }
 
 // numbers are those of the items of hashes that are held.
@@ -122,8 +122,8 @@ func (k *Sketch) numbers(hashes []uint64) []uint32 {
 	return numbers
 }
 
-// Compare is what the function Compare would say of all items here and there, from those that differ: theirs are the
-// items that only the other side has, sorted by owner without repeats, hashes of those that only this side has.
+// Compare returns the same result as the function Compare on the two full sets, given only their differences. theirs lists the items
+// that only the other side has, sorted by owner and without duplicates. hashes identifies the items that only this side has.
 func (k *Sketch) Compare(theirs []wire.Item, hashes []uint64) Difference {
 	ours := k.numbers(hashes)
 	for _, item := range theirs {
@@ -134,7 +134,7 @@ func (k *Sketch) Compare(theirs []wire.Item, hashes []uint64) Difference {
 	return Compare(k.items.sorted(ours), theirs)
 }
 
-// View is a sketch as it was when an exchange began, block by block.
+// View yields, block by block, the cells of a sketch as they were when an exchange began.
 type View struct {
 	sketch  *Sketch
 	changes uint64 // of the sketch, at that time
@@ -143,7 +143,8 @@ type View struct {
 	limit   int
 }
 
-// View begins an exchange between sets of ours and theirs items: as said in both hellos, since the limit follows.
+// View starts an exchange between sets of ours and theirs items. The sizes must be those in the two hellos, because they determine the
+// limit on cells.
 func (k *Sketch) View(ours, theirs uint64) *View {
 	return &View{sketch: k, changes: k.changes, limit: limit(ours, theirs)}
 }
@@ -162,8 +163,8 @@ func leastBlock(sent int) int {
 	return sent / 4
 }
 
-// Cells are the next n cells. It costs n, and beyond the kept prefix, all items. Errors wrap ErrChanged, or, where n is
-// not what a Decoder asks for, wire.ErrMalformed.
+// Cells returns the next n cells. The cost is proportional to n, plus the number of items for cells beyond the maintained prefix. The
+// error wraps ErrChanged, or wire.ErrMalformed if a Decoder would not request n cells.
 func (v *View) Cells(n int) ([]Cell, error) {
 	left := v.limit - v.sent
 	if n > min(left, MaxBlock) || n < min(left, leastBlock(v.sent)) || n <= 0 || v.blocks == MaxBlocks {

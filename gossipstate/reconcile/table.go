@@ -5,7 +5,7 @@ package reconcile
 type table struct {
 	slots []uint32 // number + 1; 0 is free. As many as a power of two
 	used  int
-	seed  uint64 // keeps places from peers, who know the hashes and could crowd them
+	seed  uint64 // hides slot positions from peers, which know the hashes and could force collisions
 }
 
 // home is where the probing for hash begins.

@@ -81,8 +81,8 @@ type checker struct {
 // during the call. Its errors end the walk.
 type visitor func(bucket, key, value []byte) error
 
-// check reads a bbolt file of size bytes. lost tells of one header page that is damaged: what the other one says is whole,
-// but may be one commit old. Errors match errDamaged unless reading the file failed.
+// check reads a bbolt file of size bytes. lost is set if one header page is damaged: the state under the other is intact, but may be one
+// commit old. Errors match errDamaged unless reading the file failed.
 func check(file io.ReaderAt, size int64, visit visitor) (lost, err error) {
 	c := &checker{file: file, size: size, visit: visit}
 	if lost, err = c.readHeaders(); err != nil {
@@ -168,7 +168,7 @@ func (c *checker) read(b []byte, at int64) error {
 		return nil
 	}
 	if err == io.EOF {
-		return damage("the file shrinks")
+		return damage("the file shrank while it was being checked")
 	}
 	return err
 }
@@ -184,7 +184,7 @@ func (c *checker) page(id uint64) ([]byte, error) {
 		return nil, err
 	}
 	if got := order.Uint64(b); got != id {
-		return nil, damagef("page %d says that it is page %d", id, got)
+		return nil, damagef("page %d has the page ID %d", id, got)
 	}
 	overflow := uint64(order.Uint32(b[12:]))
 	if overflow >= c.header.pages-id {
@@ -240,7 +240,7 @@ func (c *checker) freelist() error {
 		return err
 	}
 	if order.Uint16(b[8:]) != freelistFlag {
-		return damagef("page %d is no freelist", id)
+		return damagef("page %d is not a freelist", id)
 	}
 	count, ids := uint64(order.Uint16(b[10:])), b[pageHeader:]
 	if count == 0xffff {

@@ -11,29 +11,28 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Copy is one owner's state on one topic as it was stored. Nothing in it is verified, and nothing in it is shared with the
-// store.
+// Copy is one owner's stored state on one topic. It is not verified, and shares no memory with the store.
 type Copy struct {
 	Owner    wire.ID
-	Signed   wire.SignedDigest // empty when it is among Damaged
-	LastLife time.Time         // last proof of life, whole milliseconds; zero: none known
-	Known    time.Time         // when its owner was first seen, likewise
-	Entries  []wire.Entry      // by key
-	Damaged  []*RecordError    // records that are left out, by key; a copy that has some is not what its owner signed
+	Signed   wire.SignedDigest // empty if the digest record is listed in Damaged
+	LastLife time.Time         // last proof of life, in whole milliseconds; zero if unknown
+	Known    time.Time         // when the owner was first seen, in whole milliseconds; zero if unknown
+	Entries  []wire.Entry      // sorted by key
+	Damaged  []*RecordError    // omitted records, sorted by key; if there are any, the copy differs from what its owner signed
 }
 
-// Write changes one owner's copy on one topic. Put and Delete need only what changed; Put wins over Delete, and both come
-// after Reset.
+// Write changes one owner's copy on one topic. Put and Delete need to list only what changed. Reset is applied first, and Put takes
+// precedence over Delete.
 type Write struct {
 	Topic    string
 	Owner    wire.ID
-	Signed   wire.SignedDigest // replaces the stored one; always needed, except to Drop
-	LastLife time.Time         // replaces the stored one, in whole milliseconds; zero: none known
+	Signed   wire.SignedDigest // replaces the stored digest; required unless Drop is set
+	LastLife time.Time         // replaces the stored time, in whole milliseconds; zero if unknown
 	Known    time.Time         // likewise
 	Put      []wire.Entry      // each must pass Entry.Check
-	Delete   []string          // keys; one that is not there is no error
-	Reset    bool              // forget every entry first: Put is the whole copy
-	Drop     bool              // forget the owner on this topic altogether; Put, Delete and Reset must be unset
+	Delete   []string          // keys to delete; a missing key is not an error
+	Reset    bool              // delete all entries first, so that Put is the whole copy
+	Drop     bool              // delete the owner from this topic; Put, Delete and Reset must be unset
 }
 
 // check refuses what could not be stored or read back.
@@ -66,10 +65,9 @@ func (w *Write) check() error {
 	return nil
 }
 
-// Commit applies the writes in order, in one transaction: it is on disk when Commit returns nil, and on an error nothing of
-// it is. Errors wrap wire.ErrMalformed or wire.ErrTooLarge for a write that can't be stored, else what the file system
-// said, such as syscall.ENOSPC; after one of those the store goes on and the commit may be tried again. The batch is not
-// changed, nor kept.
+// Commit applies the writes in order, in one transaction. If it returns nil, all of them are on disk; otherwise none is. For an invalid
+// write, the error wraps wire.ErrMalformed or wire.ErrTooLarge. Otherwise it wraps the file system's error, such as syscall.ENOSPC,
+// after which the store remains usable and the commit may be retried. Commit neither modifies nor retains batch.
 func (s *Store) Commit(batch []Write) error {
 	for i := range batch {
 		if err := batch[i].check(); err != nil {
@@ -136,9 +134,9 @@ func forget(b *bbolt.Bucket, owner wire.ID) error {
 	return nil
 }
 
-// Load calls each with the copy of every owner on topic, in order of owner, damaged ones included, until each returns an
-// error, which Load returns. Each copy is as one commit left it; commits made meanwhile, by each itself too, are seen in
-// those owners that have not come yet. A topic that was never written has no owners.
+// Load calls each with the copy of every owner on topic, including damaged copies, in owner order. If each returns an error, Load stops
+// and returns it. Every copy is consistent with one commit. Concurrent commits, including those made by each, are visible in the owners
+// not yet visited. A topic that was never written has no owners.
 func (s *Store) Load(topic string, each func(Copy) error) error {
 	if err := wire.CheckName("topic", topic); err != nil {
 		return err

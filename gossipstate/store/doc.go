@@ -1,37 +1,39 @@
-// Package store keeps the durable copy of replicated state: of every owner on every topic what its owner signed, with the
-// entries under it; which owners were forgotten, and which have contradicted themselves ([Note]); and this node's own
-// generation. One bbolt file, one process at a time.
+// Package store persists the replicated state: every owner's signed digest and entries on every topic, notes on which owners were
+// forgotten or have equivocated ([Note]), and this node's generation. It uses one bbolt file, which one process at a time may open.
 //
 //	meta                 "format"      u32  version of this layout
-//	                     "generation"  u64  the last one given out
-//	                     "new"         owner: this node's identity, until it has said something
+//	                     "generation"  u64  the last one issued
+//	                     "new"         owner: this node's identity, until its first commit
 //	topic/<name> crc32c  owner         last life (i64 unix ms, 0 unknown) | u16 length, digest bytes | signature |
 //	                                   first seen (i64 unix ms, left out when unknown)
-//	                     owner | key   entry, as it stands inside an Update
+//	                     owner | key   entry, encoded as inside an Update
 //
 //	quarantine crc32c    owner         generation u64 | version u64 | beat u32 | since (i64 unix ms): an owner that was forgotten
-//	proof/<name> crc32c  owner         two of u16 length, digest bytes | signature: that it signed two histories
+//	proof/<name> crc32c  owner         two of u16 length, digest bytes | signature: proof of equivocation
 //
-// Integers are big-endian. One record per key, so that one changed key rewrites one record, beside its owner's digest.
-// Every record ends in a CRC-32C over its bucket, key and bytes, since bbolt checks nothing but its two header pages.
+// Integers are big-endian. Each key has its own record, so changing a key rewrites only that record and its owner's digest. Every record
+// ends in a CRC-32C over its bucket, key and contents, because bbolt checksums only its two header pages.
 //
-// What is promised. A [Store.Commit] that returned nil survives a crash of the process and, as far as the disk honours
-// fsync, of the machine; one that did not is there whole or not at all. Nothing damaged is taken for good, and nothing is
-// lost in silence: [Open] walks the pages of the whole file before bbolt maps it (bbolt trusts them, and a wrong one is a
-// fault that no caller can catch) and moves a damaged file aside, where the newest three are kept; a record that its
-// checksum refuses is named in [Copy.Damaged]. A generation is never given out twice, even when either header page is
-// lost.
+// # Guarantees
 //
-// What is not. Signatures, roots and the rules of entries in a copy are the caller's to check before it believes it. An
-// older file put back in place of a newer one looks like the older one. Checksums find accidents, not an attacker who can
-// write the file.
+// A [Store.Commit] that returned nil survives a crash of the process and, if the disk honours fsync, of the machine. Any other commit is
+// applied completely or not at all. Damage is always detected and reported. [Open] checks every page of the file before bbolt maps it,
+// because bbolt trusts the pages and a bad one causes a fault that no caller can catch. It renames a damaged file, and keeps the newest
+// three such files. A record with a bad checksum is listed in [Copy.Damaged]. A generation is never issued twice, even if one of the
+// header pages is lost.
 //
-// For operators. The file is no backup of itself: copied while it is open it is a damaged one. A backup is an export,
-// which every reader can check ('p2pnode state export', [replica.Replica.Export]). A damaged file costs what no peer and
-// no export has: a node that starts without its file, or on an older one, takes its own state back from its peers, and
-// signs under a larger generation, so that it never contradicts itself. The files moved aside may be deleted at any time. When
-// the disk is full a commit fails with syscall.ENOSPC and nothing of it is seen by anybody; the store goes on once there
-// is room.
+// # Limitations
+//
+// The caller must verify the signature, root and entries of a copy before trusting it. The store cannot detect that the file was
+// replaced by an older one. Checksums detect accidents, not an attacker who can write to the file.
+//
+// # Operation
+//
+// Do not back up the file by copying it: a copy made while it is open is damaged. Use an export instead, which any reader can verify
+// ('p2pnode state export', [replica.Replica.Export]). A damaged file loses only the data that no peer and no export has. A node that
+// starts without its file, or with an older one, recovers its own state from its peers and signs with a larger generation, so that it
+// never contradicts itself. Renamed damaged files may be deleted at any time. If the disk is full, a commit fails with syscall.ENOSPC
+// and has no visible effect; the store works again once space is available.
 //
 // [replica.Replica.Export]: https://pkg.go.dev/github.com/p2pnode/p2pnode/gossipstate/replica#Replica.Export
 package store

@@ -12,20 +12,20 @@ import (
 )
 
 var (
-	// ErrInUse: another process, or another Store of this one, has the file open.
+	// ErrInUse means that another process, or another Store in this process, has the file open.
 	ErrInUse = errors.New("state store is in use")
-	// ErrClosed: the store was closed.
+	// ErrClosed means that the store has been closed.
 	ErrClosed = errors.New("state store is closed")
-	// ErrGenerationExhausted: there is no generation above the one that must be exceeded.
+	// ErrGenerationExhausted means that no generation is larger than the one that must be exceeded.
 	ErrGenerationExhausted = errors.New("no larger generation is left")
 )
 
-// CorruptError says that the file is damaged and what became of it.
+// CorruptError reports that the file is damaged, and what Open did with it.
 type CorruptError struct {
-	Path       string   // of the store
-	Quarantine string   // where Open moved the damaged file; "" when it stayed in place
-	Pruned     []string // files moved aside earlier that Open removed, oldest first: the newest three stay
-	Err        error    // what is wrong with it
+	Path       string   // path of the store
+	Quarantine string   // where Open moved the damaged file; "" if it was not moved
+	Pruned     []string // older damaged files that Open deleted, oldest first; the newest three are kept
+	Err        error    // the damage that was found
 }
 
 func (e *CorruptError) Error() string {
@@ -34,7 +34,7 @@ func (e *CorruptError) Error() string {
 	}
 	text := fmt.Sprintf("state store %s is damaged: %v; it was moved to %s", e.Path, e.Err, e.Quarantine)
 	if len(e.Pruned) > 0 {
-		text += fmt.Sprintf(", and of those moved aside earlier %s went", strings.Join(e.Pruned, ", "))
+		text += fmt.Sprintf(", and older damaged files were deleted: %s", strings.Join(e.Pruned, ", "))
 	}
 	return text
 }
@@ -42,7 +42,7 @@ func (e *CorruptError) Error() string {
 // Unwrap returns Err.
 func (e *CorruptError) Unwrap() error { return e.Err }
 
-// FormatError says that the file has a layout which this version does not read. The file was not touched.
+// FormatError reports that the file has a data format that this version cannot read. The file was not modified.
 type FormatError struct {
 	Path       string
 	Have, Want uint32
@@ -55,12 +55,12 @@ func (e *FormatError) Error() string {
 	return fmt.Sprintf("state store %s has data format %d; this version reads %d", e.Path, e.Have, e.Want)
 }
 
-// RecordError names one record that was read back damaged.
+// RecordError identifies a record that was found damaged when it was read.
 type RecordError struct {
 	Topic string
 	Owner wire.ID
-	Key   string // "": the owner's digest
-	Err   error  // of wire, when it is the decoder that refused the record
+	Key   string // "" for the owner's digest
+	Err   error  // an error of package wire if the decoder rejected the record
 }
 
 func (e *RecordError) Error() string {
@@ -75,7 +75,7 @@ func (e *RecordError) Unwrap() error { return e.Err }
 
 var (
 	errChecksum = errors.New("checksum mismatch")
-	errNoDigest = errors.New("missing, but entries are there")
+	errNoDigest = errors.New("missing, although the owner has entries")
 )
 
 // errDamaged marks what is wrong with the file itself, as opposed to reading it.

@@ -12,17 +12,18 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Note is what is remembered of an owner beside its copies. Exactly one of Forgotten and Proof is set, unless it is dropped.
+// Note is a record about an owner that is stored separately from its copies. Exactly one of Forgotten and Proof is set, unless Drop is
+// set.
 type Note struct {
 	Owner wire.ID
-	Topic string // of the proof; "" for a note of the quarantine
-	Drop  bool   // forget the note: of the quarantine with Topic "", else the proof on Topic
+	Topic string // topic of the proof; "" for a quarantine note
+	Drop  bool   // delete the quarantine note if Topic is "", otherwise the proof on Topic
 
 	Forgotten *Forgotten
 	Proof     *Proof
 }
 
-// Forgotten says at which point of its life an owner was forgotten.
+// Forgotten records an owner's latest proof of life at the time when it was forgotten.
 type Forgotten struct {
 	Generation wire.Generation
 	Version    wire.Version
@@ -30,7 +31,7 @@ type Forgotten struct {
 	Since      time.Time // whole milliseconds
 }
 
-// Proof is two digests that one owner signed and that contradict each other, in the order in which they are to be kept.
+// Proof is a pair of contradictory digests signed by one owner. The store preserves their order.
 type Proof [2]wire.SignedDigest
 
 const (
@@ -45,7 +46,7 @@ var quarantineBucket = seal(nil, nil, []byte(quarantineName))
 // proofBucket is the name of the bucket of a topic's proofs.
 func proofBucket(topic string) []byte { return seal(nil, nil, []byte(proofPrefix+topic)) }
 
-// noteBucket says whether name, without its checksum, is that of a bucket of notes.
+// noteBucket reports whether name, without its checksum, is the name of a bucket of notes.
 func noteBucket(name []byte) bool {
 	return string(name) == quarantineName || bytes.HasPrefix(name, []byte(proofPrefix))
 }
@@ -100,8 +101,8 @@ func (n *Note) payload() []byte {
 	return b
 }
 
-// CommitNotes applies the notes in order, in one transaction, as Commit does with copies. A note replaces the one of the same
-// kind, owner and topic. Errors as Commit.
+// CommitNotes applies the notes in order, in one transaction. A note replaces any stored note of the same kind, owner and topic. It has
+// the same guarantees and errors as Commit.
 func (s *Store) CommitNotes(batch []Note) error {
 	for i := range batch {
 		if err := batch[i].check(); err != nil {
@@ -136,9 +137,8 @@ func (n *Note) apply(tx *bbolt.Tx) error {
 	return b.Put(n.Owner[:], seal(name, n.Owner[:], n.payload()))
 }
 
-// Notes returns the notes on topic, or with topic "" those of the quarantine, in order of owner. Proofs in them are not
-// verified. What its checksum or its form refuses is left out and named in damaged; nothing in either is shared with the
-// store.
+// Notes returns the proofs on topic, or the quarantine notes if topic is "", in owner order. The proofs are not verified. Records with a
+// bad checksum or format are omitted and listed in damaged. The results share no memory with the store.
 func (s *Store) Notes(topic string) (notes []Note, damaged []*RecordError, err error) {
 	where := Note{Topic: topic}
 	if topic != "" {

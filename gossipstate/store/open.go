@@ -27,16 +27,16 @@ const (
 	maxQuarantines = 100
 )
 
-// Open opens the store at path, whose directory must exist, and makes it, with mode 0600, when there is none. now only names
-// a file that is moved aside.
+// Open opens the store at path, whose directory must exist. If there is no such file, Open creates it with mode 0600. now is used only
+// to name a damaged file.
 //
-// A damaged file costs no start: it is moved to <path>.corrupt-<UTC time>, never over an earlier one, and a fresh store
-// takes its place; damaged then says so beside the store. Of the files moved aside the newest three are kept, and damaged
-// names those that were removed. It also says so, with Quarantine "", when one of the two header pages was lost: the file
-// stays, but its last commit may be missing. damaged is nil when all is well.
+// A damaged file does not prevent a start. Open renames it to <path>.corrupt-<UTC time>, never overwriting an earlier one, and returns a
+// new store together with a non-nil damaged. It keeps the newest three renamed files, and lists those that it deleted in damaged. If
+// only one of the two header pages is lost, the file stays in place but may lack its last commit; damaged is then set with an empty
+// Quarantine. For an intact file, damaged is nil.
 //
-// Errors: ErrInUse after a wait of some seconds, *FormatError, and those of the file system; the file is then left as it is, unless the
-// error wraps a *CorruptError too: that says what became of it, and no later Open will.
+// Possible errors are ErrInUse, after a wait of a few seconds, *FormatError, and file system errors. The file is then unchanged, unless
+// the error also wraps a *CorruptError. That error describes what was done with the file, which a later Open will not report again.
 func Open(path string, now time.Time) (s *Store, damaged *CorruptError, err error) {
 	return open(path, now, options{lockWait: lockWait})
 }
@@ -65,8 +65,8 @@ func open(path string, now time.Time, o options) (*Store, *CorruptError, error) 
 	return s, damaged, nil
 }
 
-// prepare leaves a sound file at path, or none when it moved a damaged one aside, all under the lock that bbolt takes too.
-// bbolt takes it again afterwards: whoever comes between leaves the file as sound as it was.
+// prepare leaves an intact file at path, or none if it renamed a damaged one. It holds the lock that bbolt also uses. bbolt takes the
+// lock again afterwards, and any process that gets it in between leaves the file intact.
 func prepare(path string, now time.Time, o options) (*CorruptError, error) {
 	lock, err := lockFile(path, o.lockWait)
 	if err != nil {

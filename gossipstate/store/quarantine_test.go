@@ -78,5 +78,5 @@ func TestOnlyFilesThatWereMovedAsideArePruned(t *testing.T) {
 
 func TestWhatWasMovedAsideIsSaid(t *testing.T) {
 	e := &CorruptError{Path: "p", Quarantine: "q", Pruned: []string{"r", "s"}, Err: errors.New("bits")}
-	require.Equal(t, "state store p is damaged: bits; it was moved to q, and of those moved aside earlier r, s went", fmt.Sprint(e))
+	require.Equal(t, "state store p is damaged: bits; it was moved to q, and older damaged files were deleted: r, s", fmt.Sprint(e))
 }

@@ -62,7 +62,7 @@ func checkBucketName(name []byte) error {
 	}
 	plain, err := unseal(nil, nil, name)
 	if err != nil || !bytes.HasPrefix(plain, []byte(topicPrefix)) && !noteBucket(plain) {
-		return damagef("bucket %q is not one of a state store", name)
+		return damagef("bucket %q does not belong to a state store", name)
 	}
 	return nil
 }

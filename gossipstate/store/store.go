@@ -16,8 +16,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Store is an open store. All its methods may be called concurrently: writes wait for one another, reads wait for none.
-// The file must not be changed by others while it is open.
+// Store is an open store. Its methods are safe for concurrent use: writes are serialized, and reads do not block. No other program may
+// modify the file while it is open.
 type Store struct {
 	path   string
 	file   *os.File // db's own
@@ -54,7 +54,7 @@ func connect(path string, o options) (*Store, error) {
 	return nil, err
 }
 
-// Close ends the use of the file once running calls have returned. Later calls return ErrClosed, a second Close nil.
+// Close waits for running calls to return and closes the file. Later calls return ErrClosed, except that a second Close returns nil.
 func (s *Store) Close() error {
 	if s.closed.Swap(true) {
 		return nil
@@ -93,13 +93,13 @@ func (s *Store) view(what string, do func(*bbolt.Tx) error) error {
 
 func (s *Store) update(what string, do func(*bbolt.Tx) error) error {
 	err := s.guard(what, func() error { return s.db.Update(do) })
-	_ = s.releasePages() // It only saves memory: who forgets many owners has read all theirs, and may write nothing for hours then.
+	_ = s.releasePages() // Only saves memory: forgetting many owners reads all their pages, and no write may follow for hours.
 	return err
 }
 
-// NextGeneration returns a generation for this process: larger than any that this store gave out, and max(last + 1, seconds
-// of now since 1970 * 2^16 + rnd), so that it also exceeds what a lost store gave out, unless the clock went back. It is on
-// disk before NextGeneration returns. ErrGenerationExhausted when the last one is the largest there is.
+// NextGeneration returns a generation for this process that is larger than any that this store has issued. It is max(last + 1, now in
+// Unix seconds * 2^16 + rnd), so it also exceeds the generations of a lost store, unless the clock went back. The generation is on disk
+// before NextGeneration returns. The error is ErrGenerationExhausted if the last generation was the maximum.
 func (s *Store) NextGeneration(now time.Time, rnd uint16) (wire.Generation, error) {
 	var clock uint64
 	if seconds := now.Unix(); seconds >= 0 && seconds < 1<<48 {
@@ -108,8 +108,8 @@ func (s *Store) NextGeneration(now time.Time, rnd uint16) (wire.Generation, erro
 	return s.raise(0, clock)
 }
 
-// NextGenerationAbove is NextGeneration for a node that met a digest of its own of a newer generation, made from a copy of
-// its store: the result is larger than above and than any that this store gave out.
+// NextGenerationAbove is like NextGeneration, for a node that has seen its own identity with a newer generation, signed from a copy of
+// its store. The result is larger than above and than any generation that this store has issued.
 func (s *Store) NextGenerationAbove(above wire.Generation) (wire.Generation, error) {
 	return s.raise(uint64(above), 0)
 }
@@ -163,16 +163,16 @@ func putGeneration(meta *bbolt.Bucket, g uint64) error {
 	return meta.Put(generationKey, seal(metaBucket, generationKey, binary.BigEndian.AppendUint64(nil, g)))
 }
 
-// SetNew notes that owner, this node's identity, was made just now and has said nothing yet. The first Commit of a copy of its own
-// ends that, as a part of it.
+// SetNew records that owner, this node's identity, was just created and has not published anything. The first Commit of its own copy
+// clears the mark in the same transaction.
 func (s *Store) SetNew(owner wire.ID) error {
 	return s.update("set new", func(tx *bbolt.Tx) error {
 		return tx.Bucket(metaBucket).Put(newKey, seal(metaBucket, newKey, owner[:]))
 	})
 }
 
-// IsNew says whether owner has said nothing yet. If it has, and no copy of its own is here, that is lost: so it is in a store that
-// took the place of another.
+// IsNew reports whether owner is still marked by SetNew. If it is not, and the store has no copy of its state, that state was lost, as
+// when this store replaced another.
 func (s *Store) IsNew(owner wire.ID) (is bool, err error) {
 	err = s.view("is new", func(tx *bbolt.Tx) error {
 		is = isNew(tx.Bucket(metaBucket), owner)

@@ -2,8 +2,8 @@ package wire
 
 import "strings"
 
-// arenaChunk is how many bytes of keys, or of values, are allocated at a time. An entry that stays keeps the chunks of its key
-// and its value, which bounds what a hostile owner can have wasted.
+// arenaChunk is the allocation size for keys and for values, in bytes. A retained entry pins the chunks of its key and value, so this
+// size bounds the memory that a hostile owner can waste.
 const arenaChunk = 512
 
 // arena copies the keys and values of one update into few allocations: most are small. The zero arena is ready to use.

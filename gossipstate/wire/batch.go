@@ -9,15 +9,16 @@ import (
 	"github.com/oasisprotocol/curve25519-voi/primitives/ed25519"
 )
 
-// batchFrom is the number of different signatures from which they are checked together: below it that takes longer than one
-// by one. Measured: BenchmarkVerifyBatch.
+// batchFrom is the smallest number of distinct signatures that are verified as a batch. Fewer are faster to verify one by one. Measured:
+// BenchmarkVerifyBatch.
 const batchFrom = 4
 
-// VerifyBatch verifies many updates, of any owners, for one domain: what Verify returns for each, in their order. Where
-// errs[i] is nil, verified[i] may be used. Signatures are checked together, which takes about half the time; when one of them
-// is bad, each is checked by itself after that, which takes half as long again. So a caller that cannot blame the sender of a
-// bad one should not batch what comes from different peers. The parts of one update carry one signature, which is checked
-// once. Errors as Verify.
+// VerifyBatch verifies updates of any owners for one domain, and returns what Verify would return for each, in order. verified[i] is
+// valid if errs[i] is nil.
+//
+// Batch verification takes about half the time. If one signature is bad, however, each is then verified separately, which makes the
+// total 1.5 times that of Verify. A caller that cannot penalize the sender of a bad signature should therefore not batch updates from
+// different peers. The parts of one update share a signature, which is verified once.
 func VerifyBatch(domain Domain, updates []Update) (verified []Verified, errs []error) {
 	verified, errs = make([]Verified, len(updates)), make([]error, len(updates))
 	digests, signed := make([]*Digest, 0, len(updates)), make([]SignedDigest, 0, len(updates))
@@ -37,7 +38,7 @@ func VerifyBatch(domain Domain, updates []Update) (verified []Verified, errs []e
 	return verified, errs
 }
 
-// VerifyDigests is VerifyDigest for many, in their order: digests[i] must be what signed[i] holds.
+// VerifyDigests is the batch form of VerifyDigest, and returns the errors in order. digests[i] must be the decoded form of signed[i].
 func VerifyDigests(domain Domain, digests []Digest, signed []SignedDigest) (errs []error) {
 	errs = make([]error, len(digests))
 	good, goodSigned, at := make([]*Digest, 0, len(digests)), make([]SignedDigest, 0, len(digests)), make([]int, 0, len(digests))
@@ -71,7 +72,7 @@ func verifySignatures(domain Domain, digests []*Digest, signed []SignedDigest) [
 	} else if valid := verifyTogether(domain, digests, signed, different); valid != nil {
 		for j, i := range different {
 			if !valid[j] {
-				open = append(open, i) // for its error, and so that one rule alone refuses
+				open = append(open, i) // yields the error, and leaves rejection to a single code path
 			}
 		}
 	}
@@ -84,7 +85,7 @@ func verifySignatures(domain Domain, digests []*Digest, signed []SignedDigest) [
 	return errs
 }
 
-// repeats says whether b carries the very bytes of a.
+// repeats reports whether digest b has exactly the same bytes as digest a.
 func repeats(digests []*Digest, signed []SignedDigest, a, b int) bool {
 	return digests[a].Owner == digests[b].Owner && bytes.Equal(signed[a].Digest, signed[b].Digest) &&
 		bytes.Equal(signed[a].Signature, signed[b].Signature)

@@ -8,26 +8,27 @@ import (
 
 // BeatFrame is one message on a beat stream.
 type BeatFrame struct {
-	Hello        *BeatHello    // in the first frame of each side
-	Digest       *SignedDigest // of members; before the first beat under its anchor
-	Beats        []Beat        // the sender's own, then beats it passes on
-	Fingerprints []uint64      // in the order of the topics in the sender's hello; none: as before
-	Unknown      []uint32      // anchor names it could not place: asks for their digests
-	Probes       []BeatProbe   // members to look after: the sender is about to accuse them; at most MaxFrameProbes
-	Answers      []BeatAnswer  // to probes that no beat answers; at most MaxFrameProbes
+	Hello        *BeatHello    // set in each side's first frame
+	Digest       *SignedDigest // a digest on "members", sent before the first beat under its anchor
+	Beats        []Beat        // the sender's own beat, then the beats that it relays
+	Fingerprints []uint64      // in the order of the topics in the sender's hello; empty if unchanged
+	Unknown      []uint32      // anchor names that the sender does not know; requests their digests
+	Probes       []BeatProbe   // members to probe, because the sender is about to accuse them; at most MaxFrameProbes
+	Answers      []BeatAnswer  // replies to probes for which there is no newer beat; at most MaxFrameProbes
 }
 
-// BeatProbe asks a neighbour for a newer beat of a member than the sender has, or, when it has none, to dial the member.
+// BeatProbe is an indirect probe. It asks a neighbour for a newer beat of a member than the sender has. If the neighbour has none, it
+// dials the member.
 type BeatProbe struct {
 	Owner  ID
-	Anchor uint32 // name of the chain of the digest that the sender holds
-	Index  uint32 // of the newest beat that the sender knows under it, 0..MaxBeats; 0: none
+	Anchor uint32 // name of the beat chain in the sender's digest of the member
+	Index  uint32 // index of the sender's newest beat of that chain, 0..MaxBeats; 0 if none
 }
 
-// BeatAnswer says what became of the dial that a BeatProbe of Owner asked for.
+// BeatAnswer reports the result of the dial that a BeatProbe for Owner requested.
 type BeatAnswer struct {
 	Owner   ID
-	Reached bool // it answered under its key
+	Reached bool // the member answered and authenticated with its key
 }
 
 // BeatHello opens one side of a beat stream.

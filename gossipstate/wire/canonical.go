@@ -14,16 +14,16 @@ const (
 	canonicalFixed = 4*8 + 1 + sha256.Size + 2 + 2 // bytes of a canonical entry without content type and ext
 )
 
-// KeyHash is the place of a key in the Merkle tree: SHA-256 of its bytes.
+// KeyHash returns the position of a key in the Merkle tree: the SHA-256 hash of its bytes.
 func KeyHash(key string) [32]byte { return sha256.Sum256([]byte(key)) }
 
-// AppendCanonical appends the canonical form of e, as the package comment shows it. It does not hold the key.
+// AppendCanonical appends the canonical form of e, as shown in the package comment. That form does not include the key.
 func AppendCanonical(b []byte, e *Entry) []byte {
 	value := sha256.Sum256(e.Value)
 	return appendCanonical(b, e, &value)
 }
 
-// appendCanonical is AppendCanonical for who has the SHA-256 of the value.
+// appendCanonical is like AppendCanonical, for a caller that already has the SHA-256 hash of the value.
 func appendCanonical(b []byte, e *Entry, value *[32]byte) []byte {
 	b = binary.BigEndian.AppendUint64(b, uint64(e.Version))
 	b = binary.BigEndian.AppendUint64(b, uint64(e.Clock))
@@ -41,7 +41,7 @@ func appendCanonical(b []byte, e *Entry, value *[32]byte) []byte {
 	return append(b, e.Ext...)
 }
 
-// LeafHash is the Merkle leaf of e under keyHash, which must be KeyHash(e.Key).
+// LeafHash returns the Merkle leaf hash of e. keyHash must be KeyHash(e.Key).
 func LeafHash(keyHash [32]byte, e *Entry) [32]byte {
 	var buf [1 + sha256.Size + canonicalFixed + 64]byte
 	value := sha256.Sum256(e.Value)
@@ -55,7 +55,7 @@ func appendLeaf(b []byte, keyHash *[32]byte, e *Entry, value *[32]byte) []byte {
 	return appendCanonical(b, e, value)
 }
 
-// NodeHash is the Merkle node over its two children.
+// NodeHash returns the hash of a Merkle node with the given children.
 func NodeHash(left, right [32]byte) [32]byte {
 	var buf [1 + 2*sha256.Size]byte
 	return sha256.Sum256(appendNode(buf[:0], &left, &right))

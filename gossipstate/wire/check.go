@@ -5,7 +5,7 @@ import (
 	"unicode/utf8"
 )
 
-// checkDigest enforces what every digest must satisfy on topic, whoever signed it.
+// checkDigest enforces the rules that every digest on topic must satisfy, regardless of its signer.
 func checkDigest(topic string, d *Digest) error {
 	switch {
 	case d.Generation == 0 || d.Version == 0:
@@ -34,7 +34,7 @@ func checkBeatFields(topic string, d *Digest) error {
 	return d.CheckChain()
 }
 
-// CheckChain enforces what d must say of its beat chain on the topic "members". The error wraps ErrMalformed.
+// CheckChain validates the beat chain fields of d, a digest on the topic "members". The error wraps ErrMalformed.
 func (d *Digest) CheckChain() error {
 	switch {
 	case d.BeatAnchor == Anchor{}:

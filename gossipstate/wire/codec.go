@@ -10,11 +10,11 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire/pb"
 )
 
-// MarshalUpdate encodes u. Its Digest field is not read: the signed bytes go out as they are.
+// MarshalUpdate encodes u. It ignores u.Digest and writes the signed bytes unchanged.
 func MarshalUpdate(u *Update) []byte { return marshal(updateToPB(u)) }
 
-// UnmarshalUpdate decodes one update and the digest inside it. It checks sizes and counts, not rules or signatures: that is
-// Verify's part. The result shares no memory with b. Errors wrap ErrMalformed or ErrTooLarge.
+// UnmarshalUpdate decodes one update and the digest inside it. It checks sizes and counts; Verify checks the protocol rules and the
+// signature. The result shares no memory with b. Errors wrap ErrMalformed or ErrTooLarge.
 func UnmarshalUpdate(b []byte) (Update, error) {
 	if len(b) > MaxFrame {
 		return Update{}, fmt.Errorf("%w: update of %d bytes, the limit is %d", ErrTooLarge, len(b), MaxFrame)
@@ -31,7 +31,7 @@ func UnmarshalUpdate(b []byte) (Update, error) {
 	return updateFromPB(&m)
 }
 
-// MarshalDigest encodes d: the bytes to sign.
+// MarshalDigest encodes d. The result is what the owner signs.
 func MarshalDigest(d *Digest) []byte {
 	m := &pb.Digest{
 		Owner: d.Owner[:], Generation: uint64(d.Generation), Version: uint64(d.Version), Floor: uint64(d.Floor),
@@ -96,10 +96,10 @@ func UnmarshalDigest(b []byte) (Digest, error) {
 	return d, nil
 }
 
-// AppendEntry appends the encoding of e, as it stands inside an Update.
+// AppendEntry appends e, encoded as it is inside an Update.
 func AppendEntry(b []byte, e *Entry) []byte { return append(b, marshal(entryToPB(e))...) }
 
-// UnmarshalEntry decodes one entry. Rules are not checked: see Entry.Check. Errors wrap ErrMalformed.
+// UnmarshalEntry decodes one entry without checking the protocol rules; see Entry.Check. Errors wrap ErrMalformed.
 func UnmarshalEntry(b []byte) (Entry, error) {
 	var m pb.Entry
 	if err := m.UnmarshalVTUnsafe(b); err != nil {
@@ -108,7 +108,7 @@ func UnmarshalEntry(b []byte) (Entry, error) {
 	return entryFromPB(&m, &arena{}), nil
 }
 
-// EncodedSize is the number of bytes that e takes inside an Update, tag and length included.
+// EncodedSize returns the number of bytes that e takes inside an Update, including its tag and length.
 func EncodedSize(e *Entry) int {
 	n := sizeBytes(len(e.Key)) + sizeBytes(len(e.Value)) + sizeBytes(len(e.ContentType)) + sizeBytes(len(e.Ext)) +
 		sizeVarint(uint64(e.Version)) + sizeVarint(uint64(e.Clock)) + sizeVarint(e.Written) + sizeVarint(e.Expires)
@@ -209,9 +209,9 @@ func count(b []byte, check func([]byte) error, path []protowire.Number) (int, er
 	return total, nil
 }
 
-// wellFormed refuses what the generated decoder would read although it is no protobuf: field numbers over 31 bits, of which it
-// drops the top, integers over 64 bits, and a group closed by another one's end. A message must mean the same to every
-// implementation: a stricter one would hold it against who passed it on.
+// wellFormed rejects invalid protobuf that the generated decoder would accept: field numbers over 31 bits, which it truncates, integers
+// over 64 bits, and a group closed by another group's end tag. All implementations must agree on what is valid, or a stricter one would
+// penalize the peer that relayed the message.
 func wellFormed(b []byte) error {
 	for len(b) > 0 {
 		_, _, n := protowire.ConsumeField(b)

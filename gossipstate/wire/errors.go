@@ -2,12 +2,12 @@ package wire
 
 import "errors"
 
-// What can be wrong with bytes from a peer. Errors of this package wrap one of these and say what was found.
+// Errors in data received from a peer. The errors of this package wrap one of these and add the details.
 var (
-	// ErrMalformed: not a message, or one that breaks a rule of the protocol.
+	// ErrMalformed means that the data is not a valid message or breaks a rule of the protocol.
 	ErrMalformed = errors.New("malformed message")
-	// ErrTooLarge: over one of the limits that all nodes share.
+	// ErrTooLarge means that the message exceeds one of the limits that all nodes share.
 	ErrTooLarge = errors.New("message over a limit")
-	// ErrBadSignature: the digest is not signed by its owner for this network and topic.
+	// ErrBadSignature means that the digest is not signed by its owner for this network and topic.
 	ErrBadSignature = errors.New("bad signature")
 )

@@ -10,25 +10,25 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire/pb"
 )
 
-// Limits of what one stream frame may list; each is checked before the list is decoded.
+// Limits on the lists in one stream frame. Each is checked before the list is decoded.
 const (
 	MaxTopics     = 64   // topics in a hello
 	MaxFrameItems = 2048 // items or wants in one frame: 2,048 items are 180 KiB
 	MaxFrameBeats = 256  // beats in one frame
-	// MaxFrameProbes bounds probes, and answers, in one frame: as many as the members about whom one node ever asks at a time.
+	// MaxFrameProbes limits the probes, and the answers, in one frame. It equals the most members that a node probes at a time.
 	MaxFrameProbes = 64
 )
 
-// Sizes of what package reconcile encodes, in bytes.
+// Sizes of the elements that package reconcile encodes, in bytes.
 const (
-	HashBytes = 7                 // of the hash of an item
-	CellBytes = HashBytes + 4 + 1 // of a cell: xor of hashes, xor of checks, count
+	HashBytes = 7                 // an item hash
+	CellBytes = HashBytes + 4 + 1 // a cell: xor of hashes, xor of checks, count
 )
 
-// Salt is one side's share of the key of a link.
+// Salt is one side's random contribution to the key of a link.
 type Salt [16]byte
 
-// SyncFrame is one message on a sync stream: exactly one field is set.
+// SyncFrame is one message on a sync stream. Exactly one field is set.
 type SyncFrame struct {
 	Hello  *SyncHello
 	Items  *SyncItems
@@ -38,50 +38,49 @@ type SyncFrame struct {
 	Cells  *SyncCells
 	Hashes *SyncHashes
 	Done   bool
-	More   bool // with Done: not all that was asked for went, the rest is for a new session
+	More   bool // with Done: the response is incomplete, and the rest needs a new session
 }
 
-// SyncHello opens a sync and answers it. The answer carries the fingerprints.
+// SyncHello is the first message of each side of a sync. The responder's hello carries the fingerprints.
 type SyncHello struct {
 	Salt      Salt
 	Topics    []SyncSummary
-	Forgotten *Forgotten // nil: the sender has not forgotten the receiver, or never knew it
+	Forgotten *Forgotten // set if the sender once knew the receiver and has forgotten it
 }
 
-// Forgotten is the point at which the sender of a hello has forgotten its receiver as an owner: the digest on members that
-// it then held.
+// Forgotten identifies the receiver's digest on "members" that the sender of a hello held when it forgot the receiver.
 type Forgotten struct {
 	Generation Generation
 	Version    Version
 }
 
-// SyncSummary sums up what its sender holds of one topic.
+// SyncSummary summarizes the sender's state of one topic.
 type SyncSummary struct {
 	Topic       string
 	Owners      uint64 // 0..MaxOwners
 	Fingerprint uint64 // keyed by both salts; 0 in the opening hello
 }
 
-// SyncAsk asks for the next Cells cells of the items that its receiver holds of one topic; 0: for the hashes of all.
+// SyncAsk requests the next Cells cells of the receiver's item set for one topic. If Cells is 0, it requests all item hashes.
 type SyncAsk struct {
 	Topic string
 	Cells uint32
 }
 
-// SyncCells answers an ask for cells: see reconcile.EncodeCells.
+// SyncCells is the response to a request for cells; see reconcile.EncodeCells.
 type SyncCells struct {
 	Cells []byte // a multiple of CellBytes, not empty
 }
 
-// SyncHashes answers an ask for hashes: see reconcile.EncodeHashes.
+// SyncHashes is the response to a request for hashes; see reconcile.EncodeHashes.
 type SyncHashes struct {
 	Hashes []byte // a multiple of HashBytes
 }
 
-// SyncItems lists what its sender holds of one topic, sorted by owner. More: another such frame follows.
+// SyncItems lists the sender's items for one topic, sorted by owner. If More is set, another such frame follows.
 //
-// With Partial the list is of what its receiver lacks alone, and Hashes, in the last frame, are those of items that the sender
-// lacks: see reconcile.EncodeHashes.
+// If Partial is set, the list has only the items that the receiver lacks, and Hashes in the last frame has the hashes of the items that
+// the sender lacks; see reconcile.EncodeHashes.
 type SyncItems struct {
 	Topic   string
 	Items   []Item
@@ -98,26 +97,26 @@ type Item struct {
 	Root       Root
 }
 
-// SyncWants asks for updates, or with Digests for the items of the owners it names.
+// SyncWants requests updates or, if Digests is set, the items of the listed owners.
 type SyncWants struct {
 	Topic   string
 	Wants   []Want
 	Digests bool
 }
 
-// Want asks for what is newer than Version of Generation; 0 and 0 when the sender holds nothing of Owner.
+// Want requests the state of Owner that is newer than Generation and Version. Both are 0 if the sender has nothing of Owner.
 type Want struct {
 	Owner      ID
 	Generation Generation
 	Version    Version
-	Staged     *Cursor // how far the sender has an update of Owner in parts; nil: nothing of one
+	Staged     *Cursor // how much of a multi-part update of Owner the sender has; nil if none
 
-	// Beat, on Members, asks for a newer proof of life too: who holds the same digest sends it with its newest beat, if that has
-	// this index at least. 0: beats are not asked for.
+	// Beat, on Members, also requests a newer proof of life. A peer that has the same digest sends it with its newest beat, if the index
+	// of that beat is at least Beat. 0 requests no beat.
 	Beat uint32
 }
 
-// Cursor is how far the parts of an update have come: an answer that makes the same update goes on after it.
+// Cursor is the position reached in a multi-part update. A peer that would send the same update resumes after it.
 type Cursor struct {
 	Generation Generation // of the parts, at least 1
 	Previous   Version    // of the parts
@@ -127,12 +126,12 @@ type Cursor struct {
 	Newest     Version    // of the parts' digests, at least Version
 }
 
-// SyncUpdate carries one update, and how long ago its sender had proof that the owner lives.
+// SyncUpdate carries one update, and the age of the sender's latest proof of life of its owner.
 type SyncUpdate struct {
 	Topic  string
 	Update Update
 	Age    time.Duration // whole ms
-	Beat   *Beat         // on members: the newest beat that the sender knows of the owner; nil: none
+	Beat   *Beat         // on "members", the owner's newest beat known to the sender; nil if none
 }
 
 // MarshalSyncFrame encodes f.
@@ -271,7 +270,7 @@ func limitSyncFrame(b []byte) error {
 // checkRow refuses bytes that are not at least least elements of size bytes each.
 func checkRow(b []byte, size, least int) error {
 	if len(b)%size != 0 || len(b) < least*size {
-		return fmt.Errorf("%w: elements of %d bytes in %d", ErrMalformed, size, len(b))
+		return fmt.Errorf("%w: elements of %d bytes in a field of %d bytes", ErrMalformed, size, len(b))
 	}
 	return nil
 }
@@ -364,7 +363,7 @@ func cursorFromPB(m *pb.SyncCursor) (*Cursor, error) {
 	case len(m.Key) > MaxKey:
 		return nil, fmt.Errorf("%w: key of %d bytes, the limit is %d", ErrTooLarge, len(m.Key), MaxKey)
 	case len(m.Key) == 0 || !utf8.Valid(m.Key):
-		return nil, fmt.Errorf("%w: cursor at no key", ErrMalformed)
+		return nil, fmt.Errorf("%w: cursor without a valid key", ErrMalformed)
 	case c.Generation == 0 || c.Version <= c.Previous || c.Newest < c.Version:
 		return nil, fmt.Errorf("%w: cursor at generation %d and version %d of %d to %d", ErrMalformed, c.Generation, c.Version, c.Previous, c.Newest)
 	}

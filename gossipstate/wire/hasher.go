@@ -5,9 +5,10 @@ import (
 	"encoding/binary"
 )
 
-// Hasher is KeyHash, LeafHash and NodeHash for many in a row. Each round of SHA-256 waits for the one before, so a processor with
-// SHA instructions hashes two messages in little more than the time of one: a Hasher has each short message wait for a second one.
-// Elsewhere, and with the build tag purego, it is crypto/sha256. The zero Hasher is ready; it is not safe for concurrent use.
+// Hasher computes KeyHash, LeafHash and NodeHash for many inputs in a row. Each round of SHA-256 depends on the previous one, so a
+// processor with SHA instructions can hash two messages in little more than the time of one. A Hasher therefore pairs up short messages.
+// On other processors, and with the build tag purego, it uses crypto/sha256. The zero Hasher is ready to use. It is not safe for
+// concurrent use.
 type Hasher struct {
 	lanes   [2][laneSize]byte // the message that waits, and the one that joins it
 	waiting *[32]byte         // where the sum of the first lane goes; nil: none waits
@@ -21,7 +22,7 @@ const (
 	maxShort   = laneSize - minPadding // bytes of a message that fits a lane
 )
 
-// Entry is KeyHash and LeafHash of e.
+// Entry returns the KeyHash and LeafHash of e.
 func (h *Hasher) Entry(e *Entry) EntryHash {
 	h.key(&h.entry, e)
 	h.value(&h.entry, e)
@@ -31,7 +32,7 @@ func (h *Hasher) Entry(e *Entry) EntryHash {
 	return h.entry
 }
 
-// Entries is Entry of each, in their order.
+// Entries returns the result of Entry for each entry, in order.
 func (h *Hasher) Entries(entries []Entry) []EntryHash {
 	hashes := make([]EntryHash, len(entries))
 	for _, step := range [...]func(*EntryHash, *Entry){h.key, h.value, h.leaf} { // like with like: they have as many blocks
@@ -58,7 +59,7 @@ func (h *Hasher) leaf(dst *EntryHash, e *Entry) {
 	h.sum(&dst.Leaf, appendLeaf(h.lane(), &dst.Key, e, &dst.Leaf))
 }
 
-// Node sets dst to NodeHash of left and right, by the next Flush at the latest. left and right may be the dst of earlier calls.
+// Node sets dst to the NodeHash of left and right, no later than the next Flush. left and right may be the dst of earlier calls.
 func (h *Hasher) Node(dst, left, right *[32]byte) {
 	if h.waiting == left || h.waiting == right {
 		h.Flush()
@@ -68,7 +69,7 @@ func (h *Hasher) Node(dst, left, right *[32]byte) {
 	h.sum(dst, node)
 }
 
-// Flush sets the hash that still waits for a second one, if there is one.
+// Flush computes the hash that is still waiting to be paired, if any.
 func (h *Hasher) Flush() {
 	if h.waiting != nil {
 		sumOne(h.waiting, &h.lanes[0], h.blocks)
@@ -104,8 +105,8 @@ func (h *Hasher) sum(dst *[32]byte, message []byte) {
 	}
 }
 
-// Sum is sha256.Sum256 for a hash that cannot wait for a second one, as in a chain. With SHA instructions it takes a third
-// less time for one block, as it does without the buffering of a stream. It allocates nothing and is safe for concurrent use.
+// Sum is equivalent to sha256.Sum256, for a hash that cannot be paired with another, as in a hash chain. With SHA instructions it is a
+// third faster for one block, because it avoids stream buffering. It does not allocate and is safe for concurrent use.
 func Sum(message []byte) (sum [32]byte) {
 	if !hasSHA || len(message) > maxShort {
 		return sha256.Sum256(message)
@@ -115,7 +116,7 @@ func Sum(message []byte) (sum [32]byte) {
 	return sum
 }
 
-// pad ends message, in the zeros behind it, and says how many blocks it then has. Source: FIPS 180-4, 5.1.1.
+// pad writes the SHA-256 padding into the zeros after message and returns the number of blocks. Source: FIPS 180-4, 5.1.1.
 func pad(message []byte) (blocks int) {
 	n := len(message)
 	blocks = (n + minPadding + sha256.BlockSize - 1) / sha256.BlockSize

@@ -6,7 +6,7 @@ package wire
 
 import "github.com/klauspost/cpuid/v2"
 
-// hasSHA says whether sumOne and sumTwo may be called.
+// hasSHA reports whether sumOne and sumTwo may be called.
 var hasSHA = cpuid.CPU.Supports(cpuid.SHA, cpuid.AVX)
 
 // sumOne sets dst to the SHA-256 of the padded message in the first blocks of lane: at least one.

@@ -7,18 +7,18 @@ import (
 	"github.com/oasisprotocol/curve25519-voi/primitives/ed25519"
 )
 
-// Members is the reserved topic that every node is on.
+// Members is the reserved topic that every node joins.
 const Members = "members"
 
 const domainLabel = "p2pnode/digest/1"
 
-// Domain is what a signature is bound to beside the digest: it does not verify on another network or topic.
+// Domain is the context to which a signature is bound. A signed digest does not verify on another network or topic.
 type Domain struct {
 	Network string
 	Topic   string
 }
 
-// Validate says what is wrong with the names of d, or nil.
+// Validate returns an error if the network or topic name is invalid.
 func (d Domain) Validate() error {
 	if err := CheckName("network", d.Network); err != nil {
 		return err
@@ -26,8 +26,8 @@ func (d Domain) Validate() error {
 	return CheckName("topic", d.Topic)
 }
 
-// CheckName refuses a network or topic name that is not 1 to 32 characters of a-z, 0-9 and '-'. what names the name in
-// the error.
+// CheckName returns an error unless name consists of 1 to 32 characters of a-z, 0-9 and '-'. what, such as "network" or "topic", is used
+// in the error message.
 func CheckName(what, name string) error {
 	if name == "" || len(name) > MaxName {
 		return fmt.Errorf("%s name %.40q: must have 1 to %d characters", what, name, MaxName)
@@ -40,7 +40,7 @@ func CheckName(what, name string) error {
 
 func nameRune(r rune) bool { return r >= 'a' && r <= 'z' || r >= '0' && r <= '9' || r == '-' }
 
-// SigningBytes is what the owner signs: the label, the length-prefixed names and the digest as encoded.
+// SigningBytes returns the bytes that the owner signs: the label, the length-prefixed names and the encoded digest.
 func (d Domain) SigningBytes(digest []byte) []byte {
 	b := make([]byte, 0, len(domainLabel)+2+len(d.Network)+len(d.Topic)+len(digest))
 	b = append(b, domainLabel...)
@@ -54,7 +54,7 @@ func (d Domain) SigningBytes(digest []byte) []byte {
 // Signer returns the 64-byte Ed25519 signature of message under the owner's key. It must be deterministic.
 type Signer func(message []byte) []byte
 
-// Sign encodes d and signs it for domain. The signer's key must be the one that d.Owner names.
+// Sign encodes d and signs it for domain. The signer's key must be that of d.Owner.
 func Sign(domain Domain, d *Digest, sign Signer) SignedDigest {
 	encoded := MarshalDigest(d)
 	return SignedDigest{Digest: encoded, Signature: sign(domain.SigningBytes(encoded))}
@@ -64,22 +64,22 @@ func Sign(domain Domain, d *Digest, sign Signer) SignedDigest {
 // one is valid for some nodes and not for others. Source: ZIP 215.
 var zip215 = &ed25519.Options{Verify: ed25519.VerifyOptionsZIP_215}
 
-// Verified is an update whose digest its owner signed for the domain, and whose shape and sizes are within the limits.
-// That its entries are those of the digest is only known once the root was recomputed over the owner's whole state.
-// The zero value is not usable: only Verify and VerifyBatch make one.
+// Verified is an update whose digest is signed by its owner for the domain, and whose structure and sizes are within the limits. Whether
+// its entries match the digest is known only after the root has been recomputed over the owner's whole state. The zero value is not
+// usable; only Verify and VerifyBatch create a Verified.
 type Verified struct {
 	update Update
 	hashes []EntryHash
 }
 
-// EntryHash is where an entry stands in the Merkle tree and what it contributes.
+// EntryHash holds an entry's position in the Merkle tree and its leaf hash.
 type EntryHash struct{ Key, Leaf [32]byte }
 
-// Update is the verified update. Its slices are shared: do not write to them.
+// Update returns the verified update. Its slices are shared and must not be modified.
 func (v *Verified) Update() *Update { return &v.update }
 
-// Hashes are the Merkle hashes of the update's entries, in the same order: computed by Verify, so that the goroutine that
-// owns the table need not.
+// Hashes returns the Merkle hashes of the update's entries, in the same order. Verify computes them, so that the goroutine that owns the
+// state does not have to.
 func (v *Verified) Hashes() []EntryHash { return v.hashes }
 
 // Verify checks the shape, the limits and the signature of u for domain. Errors wrap ErrMalformed, ErrTooLarge or
@@ -99,7 +99,8 @@ func hashed(u Update) Verified {
 	return Verified{update: u, hashes: new(Hasher).Entries(u.Entries)}
 }
 
-// VerifyDigest checks the fields of d, which must be what signed.Digest holds, and the signature. Errors as Verify.
+// VerifyDigest checks the fields of d, which must be the decoded form of signed.Digest, and the signature. It returns the same errors as
+// Verify.
 func VerifyDigest(domain Domain, d *Digest, signed SignedDigest) error {
 	if err := checkDigest(domain.Topic, d); err != nil {
 		return err

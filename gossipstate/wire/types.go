@@ -7,58 +7,58 @@ import (
 	"time"
 )
 
-// ID names an owner: its Ed25519 public key. Owners are ordered by these bytes. The zero ID is no owner.
+// ID identifies an owner by its Ed25519 public key. Owners are ordered by these bytes. The zero ID means no owner.
 type ID [32]byte
 
-// Compare orders IDs by their bytes: negative when id comes before other.
+// Compare orders IDs by their bytes. The result is negative if id comes before other.
 func (id ID) Compare(other ID) int { return bytes.Compare(id[:], other[:]) }
 
-// String is the first 8 hex digits: enough to tell owners apart in a log line, not to name one.
+// String returns the first 8 hex digits. That is enough to tell owners apart in a log, but is not a unique identifier.
 func (id ID) String() string { return hex.EncodeToString(id[:4]) }
 
-// Generation is fixed when an owner's process starts and larger than every generation it had before.
-// A larger generation beats any version of a smaller one. 0 means nothing is known.
+// Generation identifies one run of an owner's process. It is chosen at start-up and is larger than all of the owner's earlier
+// generations. A larger generation supersedes every version of a smaller one. 0 means unknown.
 type Generation uint64
 
-// Version counts an owner's changes: the first change is 1, 0 means nothing is known. All entries that one
-// commit changed carry the same version. It goes on through restarts while the owner's store survives.
+// Version counts an owner's changes, starting at 1; 0 means unknown. All entries changed by one commit have the same version. The count
+// continues across restarts as long as the owner's store survives.
 type Version uint64
 
-// Clock orders the entries that several owners wrote under one shared key: the largest wins. A writer takes the
-// winner's clock plus one. 0 is no entry.
+// Clock is a logical clock that orders the entries of several owners under one shared key: the largest wins. A writer uses the current
+// winner's clock plus one. 0 means no entry.
 type Clock uint64
 
-// Root is the Merkle root over all entries of one owner, tombstones included. 32 zero bytes: no entries.
+// Root is the Merkle root over all entries of one owner, including tombstones. It is all zeros if there are no entries.
 type Root [32]byte
 
-// Anchor is the public end of an owner's beat chain. The zero Anchor: the owner does not beat.
+// Anchor is the public end of an owner's beat hash chain. The zero Anchor means that the owner sends no beats.
 type Anchor [16]byte
 
-// Name is the short form under which beats refer to an anchor: its first 4 bytes, big-endian.
+// Name returns the short form by which beats refer to the anchor: its first 4 bytes, big-endian.
 func (a Anchor) Name() uint32 {
 	return uint32(a[0])<<24 | uint32(a[1])<<16 | uint32(a[2])<<8 | uint32(a[3])
 }
 
-// Anchors are several anchors, one behind the other: a string, so that a Digest stays a value that can be compared.
+// Anchors is a concatenation of anchors. It is a string so that Digest stays comparable.
 type Anchors string
 
-// At is the i-th of them, from 0. It panics when there are not so many.
+// At returns the anchor at index i, counted from 0. It panics if i is out of range.
 func (a Anchors) At(i int) (anchor Anchor) {
 	copy(anchor[:], a[i*len(anchor):(i+1)*len(anchor)])
 	return anchor
 }
 
-// Lineage is the encoded list of an owner's earlier generations: see section 6 of PROTOCOL.md. It is a string so that a Digest
-// stays a value that can be compared. This package does not check it.
+// Lineage is the encoded list of an owner's earlier generations, as specified in PROTOCOL.md. It is a string so that Digest stays
+// comparable. This package does not validate it.
 type Lineage string
 
-// Status is what an owner says about itself.
+// Status is the status that an owner declares for itself.
 type Status uint8
 
 const (
-	// Running is the ordinary state.
+	// Running is the normal status.
 	Running Status = iota
-	// Leaving says that the owner stops on purpose: it has left, it has not failed.
+	// Leaving means that the owner is shutting down deliberately, so it has left rather than failed.
 	Leaving
 )
 
@@ -69,27 +69,27 @@ func (s Status) String() string {
 	return "running"
 }
 
-// Digest is what an owner signs about the whole of its state on one topic.
+// Digest is the summary of its whole state on one topic that an owner signs.
 type Digest struct {
 	Owner      ID
 	Generation Generation
 	Version    Version
-	Floor      Version // newest version whose tombstones are dropped; a delta from below it is impossible
+	Floor      Version // tombstones up to this version are dropped, so no delta can start below it
 	Root       Root
 	Entries    uint32 // live entries and kept tombstones
 	Bytes      uint64 // sum of Entry.Size over them
 	Status     Status
-	Lineage    Lineage // which earlier generations this state includes; empty: the owner does not say
+	Lineage    Lineage // the earlier generations that this state includes; empty if not given
 
-	// The owner's beat chain. Set on the topic "members" alone, all zero elsewhere.
-	BeatAnchor   Anchor        // of its first strand; it names the chain
-	BeatT0       uint64        // unix ms at which beat 0 was due; advisory, never compared with a clock here
+	// The owner's beat chain. These fields are set only on the topic "members", and are zero elsewhere.
+	BeatAnchor   Anchor        // anchor of the first strand; identifies the chain
+	BeatT0       uint64        // Unix ms at which beat 0 was due; advisory, never compared with the local clock
 	BeatInterval time.Duration // whole ms, MinBeatInterval..MaxBeatInterval
 	BeatLength   uint32        // beats in the chain, at most MaxBeats
-	BeatStrands  Anchors       // of its other strands, in order: one for each MaxStrand beats, or fewer, after the first
+	BeatStrands  Anchors       // anchors of the further strands, in order; each strand has up to MaxStrand beats
 }
 
-// Compare orders digests of one owner by (generation, version, root): negative when d is older than other.
+// Compare orders digests of one owner by (generation, version, root). The result is negative if d is older than other.
 func (d *Digest) Compare(other *Digest) int {
 	return cmp.Or(
 		cmp.Compare(d.Generation, other.Generation),
@@ -98,13 +98,13 @@ func (d *Digest) Compare(other *Digest) int {
 	)
 }
 
-// Item is d as an element of the set that two replicas reconcile.
+// Item returns d as an element of the set that two replicas reconcile.
 func (d *Digest) Item() Item {
 	return Item{Owner: d.Owner, Generation: d.Generation, Version: d.Version, Root: d.Root}
 }
 
-// SignedDigest is a digest exactly as its owner signed it. It is kept and passed on untouched, never re-encoded:
-// protobuf has no canonical form.
+// SignedDigest is a digest exactly as its owner signed it. It is stored and forwarded unchanged and never re-encoded, because protobuf
+// has no canonical encoding.
 type SignedDigest struct {
 	Digest    []byte // protobuf Digest
 	Signature []byte // 64 bytes, over Domain.SigningBytes(Digest)
@@ -118,41 +118,40 @@ type Entry struct {
 	Clock       Clock
 	Tombstone   bool
 	ContentType string // with Ext at most MaxMeta bytes
-	Written     uint64 // unix ms, the owner's claim: shown, never compared
-	Expires     uint64 // unix ms, 0 never; the owner's own node writes the tombstone
-	Ext         []byte // fields of later versions; signed and passed on, not read
+	Written     uint64 // Unix ms, as claimed by the owner; informational
+	Expires     uint64 // Unix ms, or 0 for never; the owner's node writes the tombstone
+	Ext         []byte // extension fields; signed and forwarded, but not interpreted by this package
 }
 
-// Size is what e counts for in Digest.Bytes and in every limit: the bytes of key, value, content type and ext.
+// Size returns the size of e as counted in Digest.Bytes and in all limits: the total length of its key, value, content type and ext.
 func (e *Entry) Size() int {
 	return len(e.Key) + len(e.Value) + len(e.ContentType) + len(e.Ext)
 }
 
-// Compare orders entries as an Update carries them: by (version, key).
+// Compare orders entries by (version, key), which is their order in an Update.
 func (e *Entry) Compare(other *Entry) int {
 	return cmp.Or(cmp.Compare(e.Version, other.Version), cmp.Compare(e.Key, other.Key))
 }
 
-// Update is the one message that carries state: rumor, delta and snapshot alike. It holds the entries e of one owner
-// with Previous < e.Version <= the digest's version, in (version, key) order. Previous 0 is a snapshot. Previous equal
-// to the digest's version carries nothing: it says that the owner's heartbeat part changed, or announces a change that
-// is too large for a rumor.
+// Update is the only message that carries state, whether as a rumor, a delta or a snapshot. It holds the entries e of one owner with
+// Previous < e.Version <= the digest's version, in (version, key) order. If Previous is 0, it is a snapshot. If Previous equals the
+// digest's version, it has no entries, and announces either a new beat chain or a change that is too large for a rumor.
 type Update struct {
 	Signed   SignedDigest
-	Digest   Digest // what Signed.Digest holds; filled by UnmarshalUpdate, ignored by MarshalUpdate
+	Digest   Digest // decoded Signed.Digest; set by UnmarshalUpdate, ignored by MarshalUpdate
 	Previous Version
 	Entries  []Entry
 	More     bool // further parts follow; only the last part is checked against the root
 }
 
-// Beat is one proof of life: the Index-th preimage of the chain whose anchor has the name Anchor.
+// Beat is a heartbeat, or proof of life: the Index-th preimage in the hash chain whose anchor has the name Anchor.
 type Beat struct {
 	Anchor   uint32 // Anchor.Name()
 	Index    uint32 // 1..BeatLength
 	Preimage [16]byte
 }
 
-// Limits that every node shares. A message over one of them is refused before memory is spent on it.
+// Limits that all nodes share. A message that exceeds one is rejected before memory is allocated for it.
 const (
 	MaxKey     = 256       // bytes of a key
 	MaxValue   = 64 << 10  // bytes of a value
@@ -165,7 +164,7 @@ const (
 	MaxDigest  = 512       // bytes of an encoded Digest
 	MaxName    = 32        // bytes of a network or topic name, of [a-z0-9-]
 
-	MaxStrand       = 4096           // beats of one strand of a chain, and so the most hashes that it takes to check one
+	MaxStrand       = 4096           // beats in one strand of a chain, and thus the most hashes needed to verify a beat
 	MaxBeats        = 16 * MaxStrand // beats of one chain
 	MinBeatInterval = 200 * time.Millisecond
 	MaxBeatInterval = 10 * time.Second

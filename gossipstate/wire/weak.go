@@ -1,8 +1,9 @@
 package wire
 
-// Weak says whether id is a point of small order: one of 14 encodings of 8 points, those with y >= p and with the sign of a
-// zero x among them. Anybody can sign for such a key: under ZIP 215 one signature is valid for every message. So it is no
-// identity. VerifyDigest accepts it all the same, since all must agree on what verifies; who takes in state refuses its owner.
+// Weak reports whether id is a point of small order. There are 8 such points with 14 encodings, including those with y >= p and those
+// with the sign bit set for x = 0. Anyone can sign for such a key, because under ZIP 215 one signature is valid for every message, so it
+// cannot serve as an identity. VerifyDigest still accepts it, because all nodes must agree on which signatures are valid. A replica
+// rejects the owner instead.
 func (id ID) Weak() bool {
 	id[31] &= 0x7f // the sign of x
 	for i := range weakY {
