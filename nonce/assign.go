@@ -8,35 +8,35 @@ import (
 	"time"
 )
 
-// How work is shared out.
+// Parameters of the assignment of cells.
 const (
-	windowPerWorker = 8                // cells looked at for each worker: enough choice to be even, few enough to finish low cells first
-	maxLosses       = 3                // workers that died over a cell before it is failed: it may be the cell that kills them
-	joinGrace       = 5 * time.Second  // in which a live worker is expected to take part in a new job; guess
-	idleGrace       = 30 * time.Second // for which a worker that holds nothing is kept in mind; guess
-	leasePatience   = 4                // times the expected time after which a lease that brings no progress is free
+	windowPerWorker = 8                // candidate cells per worker: enough for an even split, few enough to finish low cells first
+	maxLosses       = 3                // workers that may die holding a cell before the cell fails, since it may be what kills them
+	joinGrace       = 5 * time.Second  // time in which a live worker is expected to join a new job; guess
+	idleGrace       = 30 * time.Second // time for which a worker without a lease still counts as active; guess
+	leasePatience   = 4                // a lease without progress is free after this multiple of its expected duration
 )
 
-// Cadence is how often a worker publishes progress that nobody waits for: 2 s, and more in a large crew so that all
-// workers together publish at most 20 times a second.
+// Cadence returns the interval at which a worker publishes non-urgent progress. It is 2 s, or longer with many workers, so that all of
+// them together publish at most 20 times per second.
 func Cadence(workers int) time.Duration {
 	return max(2*time.Second, time.Duration(workers)*50*time.Millisecond)
 }
 
-// Cell is one cell that a worker may take.
+// Cell is a cell that a worker may lease.
 type Cell struct {
 	Index  uint64
 	Range  Range
-	Losses int // workers that died over it
+	Losses int // number of workers that died while holding it
 }
 
-// Assign gives the cells of job id, at most most of them, that self should lease next, in the order to scan them. It is
-// empty while others hold all there is, and when self is not among workers.
+// Assign returns up to most cells of job id that self should lease next, in scan order. The result is empty if other workers hold all
+// remaining cells, or if self is not in workers.
 //
-// The lowest 8 cells a worker that are neither done nor failed are shared out, by rendezvous hashing, among the crew:
-// the live workers that take part. When some of the crew hold nothing, they get the upper half of what is in store for
-// each of the others, again by rendezvous hashing, so that nobody waits for a slow worker. Every free cell has one
-// worker, the same for all who see the same.
+// The lowest cells that are neither done nor failed, 8 per worker, are distributed by rendezvous hashing among the live workers that are
+// active in the job. Idle workers also receive the upper half of each busy worker's share, again by rendezvous hashing, so that a slow
+// worker does not delay the job. Each free cell is assigned to one worker, and all nodes with the same state compute the same
+// assignment.
 func (b *Board) Assign(id JobID, self ID, workers []Worker, now time.Time, most int) []Cell {
 	j := b.jobs[id]
 	if j == nil || !j.defined || j.over() != 0 || !slices.Contains(workers, Worker{ID: self}) {
@@ -55,8 +55,8 @@ func (b *Board) Assign(id JobID, self ID, workers []Worker, now time.Time, most 
 	return out
 }
 
-// Surrender gives the cells in self's lease of job id that self should stop scanning: another worker has done them, or
-// leases them too and comes before self in an order that is fixed for each cell.
+// Surrender returns the cells in self's lease of job id that self should stop scanning, because another worker has finished them, or has
+// also leased them and precedes self in a fixed per-cell order.
 func (b *Board) Surrender(id JobID, self ID, workers []Worker, now time.Time) []uint64 {
 	j := b.jobs[id]
 	if j == nil || !j.defined || j.workers[self] == nil {
@@ -76,12 +76,12 @@ func (b *Board) Surrender(id JobID, self ID, workers []Worker, now time.Time) []
 	return out
 }
 
-// view is a job in the light of who is alive at one moment.
+// view is the state of a job, given the workers that are alive at one moment.
 type view struct {
 	j      *job
-	crew   []member        // who takes part, by ID
-	leased RangeSet        // what the crew holds
-	lost   map[uint64][]ID // by cell that is not done: the workers that died over it
+	crew   []member        // the active workers, sorted by ID
+	leased RangeSet        // cells leased by the active workers
+	lost   map[uint64][]ID // for each unfinished cell, the workers that died while holding it
 }
 
 type member struct {
@@ -90,7 +90,7 @@ type member struct {
 	lease RangeSet
 }
 
-// look makes the view of one who is itself of the crew, or of an outsider when self is zero.
+// look returns the view of the active worker self, or of an observer if self is zero.
 func (j *job) look(self ID, workers []Worker, now time.Time) view {
 	j.tally()
 	v := view{j: j, lost: make(map[uint64][]ID)}
@@ -124,8 +124,8 @@ func (j *job) look(self ID, workers []Worker, now time.Time) view {
 	return v
 }
 
-// takesPart reports whether a live worker is to be reckoned with: it is new to the job, or it holds cells and finishes
-// some in time, or it has not been idle for long. Without this a worker that ignores the job would hold its share back.
+// takesPart reports whether a live worker counts as active: it is new to the job, it holds cells and finishes some in time, or it has
+// been idle only briefly. Without this test, a worker that ignores the job would block its share.
 func (j *job) takesPart(w ID, workers int, now time.Time) bool {
 	r := j.workers[w]
 	switch {
@@ -193,8 +193,8 @@ func (v view) window() []uint64 {
 	return cells
 }
 
-// first is who comes first for a cell among those of the crew with the given indices, in order and at least one. Who died
-// over the cell comes after everybody else.
+// first returns the worker with the highest priority for cell among the given indices into crew, which must be sorted and not empty.
+// Workers that died while holding the cell come last.
 func (v view) first(cell uint64, among []int) int {
 	lost := v.lost[cell]
 	best, high, bad := -1, uint64(0), true

@@ -8,28 +8,28 @@ import (
 	"time"
 )
 
-// Limits on what one owner may make a Board remember.
+// Limits on the state that a Board keeps for one owner.
 const (
-	MaxJobs       = 128  // jobs that one submitter has defined
-	MaxWorkerJobs = 1024 // jobs that one worker has said something about
-	maxWithdrawn  = 256  // jobs remembered after their definition is gone, for people to look at
+	MaxJobs       = 128  // jobs defined by one submitter
+	MaxWorkerJobs = 1024 // jobs for which one worker has published keys
+	maxWithdrawn  = 256  // withdrawn jobs that are kept for display
 )
 
-// Worker is one live member that offers to work.
+// Worker is a live member that offers to work.
 type Worker struct {
 	ID ID
 }
 
-// Change says what an applied value was about.
+// Change describes the effect of an applied value.
 type Change struct {
 	Job     JobID
-	Part    Part // 0: nothing this version knows
-	Changed bool // the answers of the Board may differ from before
+	Part    Part // 0 if this version does not know the part
+	Changed bool // the Board's results may have changed
 }
 
-// Board is what this node knows about all jobs. It is not safe for concurrent use.
+// Board is this node's view of all jobs. It is not safe for concurrent use.
 //
-// The memory it uses is in proportion to the keys it was given, and those are bounded for each owner.
+// Its memory use is proportional to the number of keys applied, which is bounded for each owner.
 type Board struct {
 	kinds     Kinds
 	jobs      map[JobID]*job
@@ -40,7 +40,7 @@ type Board struct {
 	refused   map[Reason]uint64
 }
 
-// job is everything said about one job. Workers' keys may come before its definition.
+// job holds all that has been published about one job. Workers' keys may arrive before its definition.
 type job struct {
 	id      JobID
 	defined bool
@@ -60,10 +60,10 @@ type job struct {
 	done    RangeSet // union over workers
 	claimed uint64   // nonces of done, summed over workers: what is above the union was done twice
 	hits    int      // verified results, summed over workers
-	end     End      // what its submitter says of its end, if that is true; see keep
+	end     End      // the submitter's end record, if it is valid; see keep
 }
 
-// record is what one worker, or the submitter, says about one job.
+// record holds what one worker, or the submitter, has published about one job.
 type record struct {
 	hasLease   bool
 	lease      Lease
@@ -86,7 +86,7 @@ type segment struct {
 	epoch uint64
 }
 
-// NewBoard is an empty board on which jobs of kinds are known.
+// NewBoard returns an empty Board that accepts jobs of the given kinds.
 func NewBoard(kinds Kinds) *Board {
 	return &Board{
 		kinds:   kinds,
@@ -97,9 +97,9 @@ func NewBoard(kinds Kinds) *Board {
 	}
 }
 
-// Apply takes what owner says under key; a nil value says that the key is gone. A value that is refused leaves what the
-// owner said before under that key withdrawn, is counted, and gives a *RefusedError. Of results, the true ones count
-// even when others beside them are refused.
+// Apply applies the value that owner has published under key; a nil value means that the key was deleted. If the value is rejected,
+// Apply withdraws the owner's previous value for that key, counts the rejection and returns a *RefusedError. Valid results are accepted
+// even if other results in the same value are rejected.
 func (b *Board) Apply(owner ID, key string, value []byte, now time.Time) (Change, error) {
 	k, err := ParseKey(key)
 	if err != nil {
@@ -121,7 +121,7 @@ func (b *Board) Apply(owner ID, key string, value []byte, now time.Time) (Change
 	return c, b.count(err)
 }
 
-// Refused is how many values were refused, by reason. The map is the caller's.
+// Refused returns the number of rejected values by reason, in a new map.
 func (b *Board) Refused() map[Reason]uint64 { return maps.Clone(b.refused) }
 
 func (b *Board) count(err error) error {
@@ -131,11 +131,11 @@ func (b *Board) count(err error) error {
 	return err
 }
 
-// BeginSnapshot says that all keys there are will be applied again, followed by EndSnapshot.
+// BeginSnapshot starts a snapshot. The caller then applies every existing key again and calls EndSnapshot.
 func (b *Board) BeginSnapshot() { b.epoch++ }
 
-// EndSnapshot withdraws every key that was not applied since BeginSnapshot, apart from what self says as a worker: that
-// does not come from snapshots.
+// EndSnapshot withdraws every key that has not been applied since BeginSnapshot, except self's keys as a worker, which do not come from
+// snapshots.
 func (b *Board) EndSnapshot(self ID, now time.Time) {
 	for _, id := range slices.SortedFunc(maps.Keys(b.jobs), JobID.Compare) {
 		j := b.jobs[id]
@@ -186,7 +186,7 @@ func (b *Board) define(owner ID, id JobID, value []byte, now time.Time) (bool, e
 		return false, refuse(TooLarge, "definition has %d bytes, at most %d", len(value), MaxValue)
 	}
 	if got := NewJobID(owner, value); got != id {
-		return false, refuse(WrongID, "definition of %v is that of job %v, not of %v", owner, got, id)
+		return false, refuse(WrongID, "definition by %v has the job ID %v, not %v", owner, got, id)
 	}
 	if b.defines[owner] >= MaxJobs {
 		return false, refuse(TooManyJobs, "%v has %d jobs defined already", owner, MaxJobs)
@@ -255,7 +255,7 @@ func (b *Board) withdraw(owner ID, id JobID, now time.Time) bool {
 	return true
 }
 
-// say takes what a worker says about a job, or its withdrawal when value is nil.
+// say applies a worker's key for a job, or withdraws it if value is nil.
 func (b *Board) say(owner ID, k Key, value []byte, now time.Time) (bool, error) {
 	if j := b.jobs[k.Job]; value == nil && (j == nil || j.workers[owner] == nil) {
 		return false, nil
@@ -316,7 +316,7 @@ func (b *Board) sayLease(j *job, r *record, value []byte, now time.Time) error {
 	return nil
 }
 
-// holds says whether what a worker says names cells that the job does not have, once that is known.
+// holds returns an error if sets contain a cell that the job does not have. It accepts anything while the job is undefined.
 func (j *job) holds(what string, sets ...RangeSet) error {
 	for _, cells := range sets {
 		if end := cells.End(); j.defined && end > j.cells.Count() {
@@ -367,7 +367,7 @@ func (b *Board) sayEnd(j *job, owner ID, value []byte) error {
 	return cmp.Or(err, b.keep(j))
 }
 
-// keep takes what the submitter says of the end of j, unless a part of it is false.
+// keep accepts the submitter's end record for j, unless part of it is invalid.
 func (b *Board) keep(j *job) error {
 	j.end = End{}
 	r := j.workers[j.submitter]
@@ -375,7 +375,7 @@ func (b *Board) keep(j *job) error {
 		return nil
 	}
 	if total := j.def.Range.Len(); r.end.Done > total {
-		return refuse(OutsideJob, "end speaks of %d nonces, the job has %d", r.end.Done, total)
+		return refuse(OutsideJob, "end record claims %d nonces, the job has %d", r.end.Done, total)
 	}
 	for _, claim := range r.end.Found {
 		if err := j.check(claim); err != nil {
@@ -386,8 +386,8 @@ func (b *Board) keep(j *job) error {
 	return nil
 }
 
-// tally brings the done cells, of the workers and of the job, up to date with what was said since the last time. In a large job that
-// takes milliseconds, so it waits until somebody asks, however many keys have changed by then.
+// tally brings the done cells of each worker and of the job up to date. That takes milliseconds in a large job, so it is deferred until
+// a query needs it, however many keys have changed.
 func (j *job) tally() {
 	if !j.defined || !j.changed {
 		return
@@ -424,7 +424,7 @@ func (j *job) recount(r *record) {
 	r.done, r.changed = done, time.Time{}
 }
 
-// verify hashes what worker w claims to have found. The error tells of the first false one; the others are counted here.
+// verify checks the results that worker w claims. It returns an error for the first invalid result, and counts the others itself.
 func (b *Board) verify(j *job, w ID) error {
 	if !j.defined {
 		return nil
@@ -456,7 +456,7 @@ func (j *job) check(claim Result) error {
 		return refuse(OutsideJob, "nonce %d of %v is outside %v", claim.Nonce, claim.Worker, j.def.Range)
 	}
 	if hash, hit := j.problem.Verify(claim.Nonce); !hit || hash != claim.Hash {
-		return refuse(FalseResult, "nonce %d of %v has hash %v: no hit, or not the hash claimed", claim.Nonce, claim.Worker, hash)
+		return refuse(FalseResult, "nonce %d of %v has hash %v: it misses the target or differs from the claimed hash", claim.Nonce, claim.Worker, hash)
 	}
 	return nil
 }

@@ -5,14 +5,14 @@ import (
 	"math/bits"
 )
 
-// Cells is how a job's range is cut: Count cells numbered from 0 whose lengths differ by at most 1. A worker leases and
+// Cells is the partition of a job's range into Count cells, numbered from 0, whose lengths differ by at most 1. A worker leases and
 // finishes whole cells.
 type Cells struct {
 	all   Range
 	count uint64
 }
 
-// NewCells cuts r into the fewest cells of at most size numbers. An empty range or a size of 0 has no cells.
+// NewCells splits r into the fewest cells of at most size numbers each. An empty range or a size of 0 gives no cells.
 func NewCells(r Range, size uint64) Cells {
 	if r.Len() == 0 || size == 0 {
 		return Cells{}
@@ -20,10 +20,10 @@ func NewCells(r Range, size uint64) Cells {
 	return Cells{all: r, count: ceilDiv(r.Len(), size)}
 }
 
-// Count is how many cells there are.
+// Count returns the number of cells.
 func (c Cells) Count() uint64 { return c.count }
 
-// At is the numbers of cell i, which is below Count.
+// At returns the range of cell i, which must be below Count.
 func (c Cells) At(i uint64) Range { return Range{Start: c.bound(i), End: c.bound(i + 1)} }
 
 // bound is where cell i starts: start + floor(i*length/count), in 128 bits on the way.
@@ -33,7 +33,7 @@ func (c Cells) bound(i uint64) uint64 {
 	return c.all.Start + q
 }
 
-// Numbers is how many numbers the cells of set hold together. All of them are below Count.
+// Numbers returns the total length of the cells in set, all of which must be below Count.
 func (c Cells) Numbers(set RangeSet) uint64 {
 	var n uint64
 	for r := range set.Runs() {
@@ -45,22 +45,22 @@ func (c Cells) Numbers(set RangeSet) uint64 {
 // run is all cells as one run.
 func (c Cells) run() Range { return Range{Start: 0, End: c.count} }
 
-// How fine a job is cut.
+// Limits on the size and number of cells.
 const (
-	// MaxCells is how many cells a job has at most: 4,096 for each of 256 workers.
+	// MaxCells is the maximum number of cells in a job: 4,096 for each of 256 workers.
 	MaxCells = 1 << 20
 
 	cellSeconds       = 1.5  // of work in a cell: a worker that dies loses little, keys stay few; guess
 	minCellsPerWorker = 16   // so that a small job still spreads evenly
-	maxCellsPerWorker = 4096 // so that what one worker says about a job stays in a few segments
+	maxCellsPerWorker = 4096 // so that a worker's done cells fit in a few segments
 
 	// sureCells fit into the segments of one worker however scattered they are: below 100,000, a cell takes at most 6 bytes.
 	sureCells = 1 << 15
 )
 
-// DefaultCell is the cell size, in numbers, for a range of length numbers and workers that each try rate numbers a
-// second: about 1.5 s of work, smaller where that gave fewer than 16 cells a worker, larger where it gave more than
-// 4,096 a worker or MaxCells in all. It is at least 1; workers below 1 count as 1.
+// DefaultCell returns the cell size for a range of length numbers and workers that each try rate numbers per second. A cell is about 1.5
+// s of work. It is made smaller if that would give fewer than 16 cells per worker, and larger if it would give more than 4,096 per
+// worker or MaxCells in total. The result is at least 1. A workers value below 1 is treated as 1.
 func DefaultCell(length uint64, workers int, rate float64) uint64 {
 	n := uint64(max(workers, 1))
 	size := uint64(min(max(rate*cellSeconds, 1), 1<<62))
@@ -69,12 +69,12 @@ func DefaultCell(length uint64, workers int, rate float64) uint64 {
 	return max(size, 1)
 }
 
-// CheckCell says what is wrong with a cell size.
+// CheckCell returns an error if size is not a valid cell size for r.
 func CheckCell(r Range, size uint64) error { return checkCell(r, size, MaxCells) }
 
-// CheckNewCell says what is wrong with a cell size for a job that so many workers are to do. Each has room for only so many
-// done cells, and a job whose workers are all full never ends. So it has at most 32,768 cells, which any one of them can do
-// alone, or 4,096 for each worker if that is more.
+// CheckNewCell returns an error if size is not a suitable cell size for a new job with the given number of workers. A worker can record
+// only a limited number of done cells, and a job never ends if all its workers reach that limit. A job may therefore have at most 32,768
+// cells, which any single worker can record, or 4,096 per worker if that is more.
 func CheckNewCell(r Range, size uint64, workers int) error {
 	return checkCell(r, size, min(max(sureCells, maxCellsPerWorker*uint64(max(workers, 1))), MaxCells))
 }

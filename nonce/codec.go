@@ -7,35 +7,35 @@ import (
 	"time"
 )
 
-// ContentType is what the values of this package are.
+// ContentType is the content type of all values that this package encodes.
 const ContentType = "application/json"
 
-// Limits on what one worker says about one job.
+// Limits on what one worker publishes about one job.
 const (
 	MaxValue   = 64 << 10 // bytes of any value
 	MaxSegment = 4 << 10  // bytes of a segment of done cells
 	MaxLease   = 64       // cells leased, and cells lost, at a time
 	MaxResults = 512      // results of one worker in one job
-	MaxEnd     = 256      // results in an End: with who found them they are twice as long
+	MaxEnd     = 256      // results in an End; each is twice as long, as it includes the worker
 
 	maxSegmentRuns = MaxSegment / 2 // shortest run and comma: 2 bytes
 )
 
-// Lease is what a worker says about itself in a job. The zero Lease: it takes part and scans nothing now.
+// Lease is a worker's current claim in a job. The zero Lease means that the worker is active in the job but idle.
 type Lease struct {
-	Cells RangeSet // being scanned, or next; at most MaxLease
-	Lost  RangeSet // leased when an earlier life of this worker ended without notice, and still not done; at most MaxLease
+	Cells RangeSet // cells being scanned or queued; at most MaxLease
+	Lost  RangeSet // unfinished cells that the worker held when an earlier process of it died; at most MaxLease
 }
 
-// Segment is a part of the cells that a worker has scanned in a job.
+// Segment is one part of the set of cells that a worker has finished in a job.
 type Segment struct {
 	Cells RangeSet
-	// Results is how many results the worker had found when it wrote the segment, 0 to MaxResults. The cells count only
-	// once that many are there, so that nobody takes a job for searched who has not seen what was found in it.
+	// Results is the number of results that the worker had found when it wrote the segment, 0 to MaxResults. The cells count as done
+	// only once that many results have arrived, so that no node considers a job finished before it has the results.
 	Results int
 }
 
-// End is how a job stood when it was over. Its submitter says so, for as long as the job is defined.
+// End is the final state of a job. Its submitter publishes it for as long as the job is defined.
 type End struct {
 	Done  uint64   // nonces searched
 	Found []Result // each with its Worker; at most MaxEnd
@@ -88,7 +88,7 @@ type resultJSON struct {
 	Worker string  `json:"worker,omitempty"` // of an End only
 }
 
-// EncodeJob is the value that defines j, which is valid. Its bytes are part of the job's id.
+// EncodeJob returns the definition of j, which must be valid. These bytes determine the job's ID.
 func EncodeJob(j *Job) []byte {
 	return encode(jobJSON{
 		Kind:      j.Kind,
@@ -102,7 +102,7 @@ func EncodeJob(j *Job) []byte {
 	})
 }
 
-// DecodeJob reads a definition and checks all that is not its kind's business.
+// DecodeJob decodes a definition and checks everything that does not depend on the job's kind.
 func DecodeJob(value []byte) (Job, error) {
 	var v jobJSON
 	if err := decode(value, MaxValue, &v); err != nil {
@@ -144,12 +144,12 @@ func DecodeJob(value []byte) (Job, error) {
 // maxMillis is the end of the year 9999 in unix ms: what RFC 3339 can still write.
 const maxMillis = 253402300799999
 
-// EncodeLease is the value of l, whose sets are within MaxLease.
+// EncodeLease encodes l, whose sets must be within MaxLease.
 func EncodeLease(l Lease) []byte {
 	return encode(leaseJSON{Cells: l.Cells.String(), Lost: l.Lost.String()})
 }
 
-// DecodeLease reads a lease. Whether its cells are the job's is for the Board to say.
+// DecodeLease decodes a lease. The Board checks whether its cells belong to the job.
 func DecodeLease(value []byte) (Lease, error) {
 	var v leaseJSON
 	if err := decode(value, MaxValue, &v); err != nil {
@@ -172,19 +172,19 @@ func parseLeased(text string) (RangeSet, error) {
 	return s, err
 }
 
-// EncodeDone is the value of one segment of done cells. Callers keep it within MaxSegment bytes.
+// EncodeDone encodes one segment of done cells. The caller must keep the result within MaxSegment bytes.
 func EncodeDone(s Segment) []byte {
 	return encode(doneJSON{Cells: s.Cells.String(), Results: decimal(s.Results)})
 }
 
-// DecodeDone reads one segment of done cells.
+// DecodeDone decodes one segment of done cells.
 func DecodeDone(value []byte) (Segment, error) {
 	var v doneJSON
 	if err := decode(value, MaxSegment, &v); err != nil {
 		return Segment{}, err
 	}
 	if v.Results > MaxResults {
-		return Segment{}, refuse(TooManyResults, "segment speaks of %d results, at most %d", uint64(v.Results), MaxResults)
+		return Segment{}, refuse(TooManyResults, "segment claims %d results, at most %d", uint64(v.Results), MaxResults)
 	}
 	cells, err := ParseRangeSet(v.Cells, maxSegmentRuns)
 	if err != nil {
@@ -193,7 +193,7 @@ func DecodeDone(value []byte) (Segment, error) {
 	return Segment{Cells: cells, Results: int(v.Results)}, nil
 }
 
-// EncodeFound is the value of results, of which there are at most MaxResults. Workers are not written: the owner is.
+// EncodeFound encodes at most MaxResults results. It omits Result.Worker, because the worker is the key's owner.
 func EncodeFound(results []Result) []byte {
 	v := foundJSON{Results: make([]resultJSON, len(results))}
 	for i, r := range results {
@@ -202,7 +202,7 @@ func EncodeFound(results []Result) []byte {
 	return encode(v)
 }
 
-// DecodeFound reads results as worker claims them: nothing is verified. A nonce that comes twice is malformed.
+// DecodeFound decodes the results that worker claims, without verifying them. A duplicate nonce is malformed.
 func DecodeFound(value []byte, worker ID) ([]Result, error) {
 	var v foundJSON
 	if err := decode(value, MaxValue, &v); err != nil {
@@ -215,7 +215,7 @@ func DecodeFound(value []byte, worker ID) ([]Result, error) {
 	return results, err
 }
 
-// EncodeEnd is the value of e, which has at most MaxEnd results.
+// EncodeEnd encodes e, which must have at most MaxEnd results.
 func EncodeEnd(e End) []byte {
 	v := endJSON{Done: decimal(e.Done), Results: make([]resultJSON, len(e.Found))}
 	for i, r := range e.Found {
@@ -224,7 +224,7 @@ func EncodeEnd(e End) []byte {
 	return encode(v)
 }
 
-// DecodeEnd reads how a job ended, as its submitter claims: nothing is verified.
+// DecodeEnd decodes a submitter's end record, without verifying it.
 func DecodeEnd(value []byte) (End, error) {
 	var v endJSON
 	if err := decode(value, MaxValue, &v); err != nil {
@@ -255,7 +255,7 @@ func readResults(all []resultJSON, most int) ([]Result, error) {
 			return nil, refuse(Malformed, "result %d: %v", i, err)
 		}
 		if seen[r.Nonce] {
-			return nil, refuse(Malformed, "nonce %d comes twice", uint64(r.Nonce))
+			return nil, refuse(Malformed, "nonce %d appears twice", uint64(r.Nonce))
 		}
 		seen[r.Nonce] = true
 		results[i] = Result{Nonce: uint64(r.Nonce), Hash: hash}
@@ -280,7 +280,7 @@ func decode(value []byte, limit int, v any) error {
 		return err
 	}
 	if err := json.Unmarshal(value, v); err != nil {
-		return refuse(Malformed, "value is not the JSON expected: %v", err)
+		return refuse(Malformed, "value does not have the expected JSON form: %v", err)
 	}
 	return nil
 }

@@ -2,25 +2,25 @@ package nonce
 
 import "fmt"
 
-// Reason is why a value of some owner was refused, in words fit for a counter's label.
+// Reason is the reason why a value was rejected, in a form suitable for a counter label.
 type Reason string
 
-// The reasons. Each refused value counts once under one of them; a false result counts once for each.
+// Reasons for rejecting a value. Each rejected value is counted once, except that every false result in it is counted.
 const (
-	Malformed      Reason = "malformed"        // not the JSON, text or key that it should be
+	Malformed      Reason = "malformed"        // invalid JSON, text or key
 	TooLarge       Reason = "too-large"        // more bytes than MaxValue, MaxPayload, MaxJobName or MaxSegment
-	TooManyRuns    Reason = "too-many-runs"    // a set of cells in more runs than it may have
-	TooManyCells   Reason = "too-many-cells"   // a job cut finer than MaxCells, or a lease over MaxLease
-	TooManyJobs    Reason = "too-many-jobs"    // MaxJobs defined, or MaxWorkerJobs worked on, by one owner
+	TooManyRuns    Reason = "too-many-runs"    // a set of cells with too many runs
+	TooManyCells   Reason = "too-many-cells"   // a job with more than MaxCells, or a lease with more than MaxLease
+	TooManyJobs    Reason = "too-many-jobs"    // one owner exceeds MaxJobs or MaxWorkerJobs
 	TooManyResults Reason = "too-many-results" // more than MaxResults in one value
 	WrongID        Reason = "wrong-id"         // the key's job is not the hash of owner and definition
 	UnknownKind    Reason = "unknown-kind"     // no such kind on this node
-	BadDefinition  Reason = "bad-definition"   // the job's kind refuses it
+	BadDefinition  Reason = "bad-definition"   // the job's kind rejects the definition
 	OutsideJob     Reason = "outside-job"      // a cell or nonce that the job does not have
-	FalseResult    Reason = "false-result"     // the nonce is no hit, or its hash is another
+	FalseResult    Reason = "false-result"     // the nonce is not a hit, or the claimed hash is wrong
 )
 
-// RefusedError says that a value is not taken, and why. Whatever a peer can send ends in one of these.
+// RefusedError reports that a value was rejected, and why. Every error caused by a peer's input has this type.
 type RefusedError struct {
 	Reason Reason
 	Detail string
@@ -32,7 +32,7 @@ func refuse(reason Reason, format string, args ...any) error {
 	return &RefusedError{Reason: reason, Detail: fmt.Sprintf(format, args...)}
 }
 
-// UnknownKindError names a kind that this node does not have.
+// UnknownKindError reports a kind that this node does not support.
 type UnknownKindError struct {
 	Kind  string
 	Known []string // sorted

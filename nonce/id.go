@@ -8,20 +8,19 @@ import (
 	"slices"
 )
 
-// ID names a worker or a submitter: the 32-byte key of the owner whose namespace it writes. IDs are ordered by their
-// bytes. The zero ID is nobody.
+// ID identifies a worker or submitter by its 32-byte owner key. IDs are ordered by their bytes. The zero ID means no node.
 type ID [32]byte
 
-// Compare orders IDs by their bytes: negative when id comes before other.
+// Compare orders IDs by their bytes. The result is negative if id comes before other.
 func (id ID) Compare(other ID) int { return bytes.Compare(id[:], other[:]) }
 
-// String is the first 8 hex digits: enough to tell workers apart in a log line, not to name one.
+// String returns the first 8 hex digits. That is enough to tell workers apart in a log, but is not a unique identifier.
 func (id ID) String() string { return hex.EncodeToString(id[:4]) }
 
-// JobID names a job in the whole network. It binds the submitter and every byte of the definition.
+// JobID identifies a job across the network. It is a hash of the submitter and the whole definition.
 type JobID [16]byte
 
-// NewJobID is the id of the job that submitter defines by definition, the value of its key.
+// NewJobID returns the ID of the job with the given submitter and encoded definition.
 func NewJobID(submitter ID, definition []byte) JobID {
 	h := sha256.New()
 	h.Write(submitter[:])
@@ -29,7 +28,7 @@ func NewJobID(submitter ID, definition []byte) JobID {
 	return JobID(h.Sum(nil)[:len(JobID{})])
 }
 
-// ParseJobID reads what String wrote: 32 lowercase hex digits.
+// ParseJobID parses the format of JobID.String: 32 lowercase hex digits.
 func ParseJobID(text string) (JobID, error) {
 	var id JobID
 	if !hexInto(id[:], text) {
@@ -41,20 +40,20 @@ func ParseJobID(text string) (JobID, error) {
 // Compare orders job ids by their bytes.
 func (id JobID) Compare(other JobID) int { return bytes.Compare(id[:], other[:]) }
 
-// String is the id as keys hold it: 32 lowercase hex digits.
+// String returns the ID as it appears in keys: 32 lowercase hex digits.
 func (id JobID) String() string { return hex.EncodeToString(id[:]) }
 
-// Hash is the hash of one try, in the byte order in which the hash function returns it. As a number it is little-endian,
-// as bitcoin reads it.
+// Hash is the hash for one nonce, in the byte order that the hash function returns. As in Bitcoin, it is interpreted as a little-endian
+// number.
 type Hash [32]byte
 
-// String is the hash as bitcoin displays it: 64 hex digits, most significant first, so a good one starts with zeros.
+// String formats the hash as Bitcoin does: 64 hex digits, most significant first, so that a low hash starts with zeros.
 func (h Hash) String() string {
 	slices.Reverse(h[:])
 	return hex.EncodeToString(h[:])
 }
 
-// ParseHash reads what String wrote.
+// ParseHash parses the format of Hash.String.
 func ParseHash(text string) (Hash, error) {
 	var h Hash
 	if !hexInto(h[:], text) {
@@ -64,16 +63,16 @@ func ParseHash(text string) (Hash, error) {
 	return h, nil
 }
 
-// Meets reports whether h is at or below the target: a hit.
+// Meets reports whether h is a hit, that is, at or below the target.
 func (h Hash) Meets(t Target) bool {
 	slices.Reverse(h[:])
 	return bytes.Compare(h[:], t[:]) <= 0
 }
 
-// Target is the largest hash that is a hit, a 256-bit number in big-endian order. Zero: not given.
+// Target is the largest hash that counts as a hit, as a big-endian 256-bit number. The zero Target means not set.
 type Target [32]byte
 
-// ParseTarget reads 64 hex digits, most significant first. A zero target is an error: no hash would be a hit.
+// ParseTarget parses 64 hex digits, most significant first. A zero target is an error, because no hash would be a hit.
 func ParseTarget(text string) (Target, error) {
 	b, err := decodeHex("target", text)
 	switch {
@@ -89,10 +88,10 @@ func ParseTarget(text string) (Target, error) {
 	return t, nil
 }
 
-// String is the target in 64 hex digits, most significant first.
+// String returns the target as 64 hex digits, most significant first.
 func (t Target) String() string { return hex.EncodeToString(t[:]) }
 
-// ParsePayload reads hex digits with white space anywhere around or between them, in either case.
+// ParsePayload parses upper- or lowercase hex digits, ignoring white space.
 func ParsePayload(text string) ([]byte, error) { return decodeHex("payload", text) }
 
 // decodeHex reads hex with white space allowed and says where text, called what, goes wrong.
@@ -121,7 +120,7 @@ func decodeHex(what, text string) ([]byte, error) {
 		high, digits = v, digits+1
 	}
 	if digits%2 == 1 {
-		return nil, fmt.Errorf("%s: %d hex digits, an odd number: one is missing or too many", what, digits)
+		return nil, fmt.Errorf("%s: %d hex digits, an odd number: each byte needs two", what, digits)
 	}
 	return out, nil
 }

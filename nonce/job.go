@@ -9,14 +9,14 @@ import (
 	"unicode/utf8"
 )
 
-// Limits on a definition, checked before anything is kept.
+// Limits on a definition, which are checked before anything is stored.
 const (
 	MaxPayload  = 16 << 10 // bytes of Job.Payload
 	MaxJobName  = 64       // bytes of Job.Name
 	maxKindName = 32       // bytes of Job.Kind
 )
 
-// Stop says when a job ends.
+// Stop is the condition on which a job ends.
 type Stop uint8
 
 const (
@@ -26,7 +26,7 @@ const (
 	All
 )
 
-// ParseStop reads "first" or "all".
+// ParseStop parses "first" or "all".
 func ParseStop(text string) (Stop, error) {
 	switch text {
 	case "first":
@@ -44,22 +44,22 @@ func (s Stop) String() string {
 	return "first"
 }
 
-// Job defines a search. What its submitter may leave open, Kind.Complete fills in.
+// Job defines a search. Kind.Complete fills in the fields that the submitter may omit.
 type Job struct {
 	Kind      string    // name of the kind: 1..32 bytes of [a-z0-9-]
-	Payload   []byte    // what is searched, at most MaxPayload bytes; its form is the kind's
+	Payload   []byte    // input of the search, in a format that the kind defines; at most MaxPayload bytes
 	Range     Range     // nonces to try, not empty
-	Target    Target    // zero: the kind takes it from the payload
+	Target    Target    // if zero, the kind derives it from the payload
 	Stop      Stop      // zero: First
-	Cell      uint64    // nonces in a cell at most; the range has at most MaxCells cells. 0: DefaultCell chooses
-	Name      string    // label for people: printable, at most MaxJobName bytes; may be empty, need not be unique
-	Submitted time.Time // whole milliseconds, the submitter's claim; earlier jobs are worked on first
+	Cell      uint64    // maximum nonces per cell, giving at most MaxCells cells; 0 selects DefaultCell
+	Name      string    // optional display name, not necessarily unique; printable, at most MaxJobName bytes
+	Submitted time.Time // whole milliseconds, as claimed by the submitter; earlier jobs have priority
 }
 
-// Cells is how the job's range is cut.
+// Cells returns the partition of the job's range.
 func (j *Job) Cells() Cells { return NewCells(j.Range, j.Cell) }
 
-// Validate says what is wrong with a complete definition, apart from what only its kind knows.
+// Validate checks a complete definition, except for the parts that depend on its kind.
 func (j *Job) Validate() error {
 	switch {
 	case !validKindName(j.Kind):
@@ -94,7 +94,7 @@ func validKindName(name string) bool {
 	return true
 }
 
-// validateName keeps control characters of strangers out of terminals.
+// validateName keeps control characters from other nodes out of terminals.
 func validateName(name string) error {
 	if len(name) > MaxJobName {
 		return fmt.Errorf("name has %d bytes, at most %d", len(name), MaxJobName)
@@ -104,7 +104,7 @@ func validateName(name string) error {
 	}
 	for _, c := range name {
 		if !unicode.IsPrint(c) {
-			return fmt.Errorf("name %q holds %q, which can't be shown", name, c)
+			return fmt.Errorf("name %q contains the unprintable character %q", name, c)
 		}
 	}
 	return nil
@@ -114,40 +114,40 @@ func validateName(name string) error {
 type Result struct {
 	Nonce  uint64
 	Hash   Hash
-	Worker ID // who found it; zero when nobody has said so yet
+	Worker ID // the worker that found it; zero if not yet attributed
 }
 
-// Kind is one sort of work.
+// Kind is a type of work.
 type Kind interface {
-	// Name is what Job.Kind holds.
+	// Name returns the name used in Job.Kind.
 	Name() string
-	// Complete fills in what a submitter left open and brings the payload to its one form, or says what is wrong with
-	// the job in words for its submitter. Cell, Name and Submitted are not its business.
+	// Complete fills in the fields that the submitter omitted and normalizes the payload. Its errors are shown to the submitter. It
+	// ignores Cell, Name and Submitted.
 	Complete(*Job) error
-	// Open gives the problem that a complete job poses. It refuses what Complete would have changed: the job may come
-	// from anyone.
+	// Open returns the Problem of a complete job. The job may come from any peer, so Open rejects one that Complete would have changed.
 	Open(*Job) (Problem, error)
 }
 
-// Problem is a job made ready for trying nonces. Its methods may be called concurrently.
+// Problem is a job that has been prepared for trying nonces. Its methods are safe for concurrent use.
 type Problem interface {
-	// Scan tries the nonces of r in order up to the first hit, and reports whether there was one. Worker stays zero.
-	// It can't be interrupted, so callers give it few nonces at a time: Slice.
+	// Scan tries the nonces of r in order, stops at the first hit, and reports whether there was one. It leaves hit.Worker zero. Scan
+	// cannot be interrupted, so callers pass short ranges; see Slice.
 	Scan(r Range) (hit Result, ok bool)
-	// Verify gives the hash of one nonce and whether it is a hit. Any nonce may be asked for.
+	// Verify returns the hash for one nonce and whether it is a hit. It must accept any nonce.
 	Verify(nonce uint64) (hash Hash, ok bool)
-	// Rate is how many nonces a second one thread is assumed to try: a guess, for sizing cells and calls of Scan.
+	// Rate returns the assumed number of nonces that one thread tries per second. It is an estimate, used to size cells and calls of
+	// Scan.
 	Rate() float64
 }
 
-// Slice is how many nonces to give to one Scan of p: 2.5 ms of work at the assumed rate, so that a machine of half that
-// speed still answers a cancel within 5 ms.
+// Slice returns the number of nonces to pass to one Scan of p. That is 2.5 ms of work at the assumed rate, so that a machine half as
+// fast still reacts to a cancellation within 5 ms.
 func Slice(p Problem) uint64 { return uint64(max(p.Rate()/400, 1)) }
 
-// Kinds are the kinds that a node knows, by name.
+// Kinds maps names to the kinds that a node supports.
 type Kinds map[string]Kind
 
-// NewKinds makes a registry of kinds. Two of one name are a bug.
+// NewKinds returns a registry of kinds. It panics if two have the same name.
 func NewKinds(kinds ...Kind) Kinds {
 	k := make(Kinds, len(kinds))
 	for _, kind := range kinds {
@@ -159,7 +159,7 @@ func NewKinds(kinds ...Kind) Kinds {
 	return k
 }
 
-// Find gives the kind called name, or an *UnknownKindError that names the known ones.
+// Find returns the kind with the given name, or an *UnknownKindError that lists the known ones.
 func (k Kinds) Find(name string) (Kind, error) {
 	if kind, ok := k[name]; ok {
 		return kind, nil

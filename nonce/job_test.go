@@ -77,9 +77,9 @@ func TestValidateNamesTheFault(t *testing.T) {
 		`cell size 1 cuts range 0:4294967296 into 4294967296 cells, at most 1048576: use 4096 or more`: func(j *Job) {
 			j.Range, j.Cell = Range{End: 1 << 32}, 1
 		},
-		`name has 65 bytes, at most 64`:                     func(j *Job) { j.Name = strings.Repeat("x", 65) },
-		`name "\x1b[2J" holds '\x1b', which can't be shown`: func(j *Job) { j.Name = "\x1b[2J" },
-		`name "\xff" is not UTF-8`:                          func(j *Job) { j.Name = "\xff" },
+		`name has 65 bytes, at most 64`:                            func(j *Job) { j.Name = strings.Repeat("x", 65) },
+		`name "\x1b[2J" contains the unprintable character '\x1b'`: func(j *Job) { j.Name = "\x1b[2J" },
+		`name "\xff" is not UTF-8`:                                 func(j *Job) { j.Name = "\xff" },
 		`submitted 0001-01-01 00:00:00 +0000 UTC is before 1970`: func(j *Job) {
 			j.Submitted = time.Time{}
 		},
@@ -105,7 +105,7 @@ func TestTargetText(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                       "target has 0 bytes, want 32 (64 hex digits, most significant first)",
 		"ff":                     "target has 1 bytes, want 32 (64 hex digits, most significant first)",
-		"fff":                    "target: 3 hex digits, an odd number: one is missing or too many",
+		"fff":                    "target: 3 hex digits, an odd number: each byte needs two",
 		"0xff":                   "target: 'x' at position 2 is not a hex digit",
 		strings.Repeat("00", 32): "target is zero: no hash can be a hit",
 	} {

@@ -5,36 +5,36 @@ import (
 	"strings"
 )
 
-// Prefix starts every key that this package reads.
+// Prefix is the prefix of every key that this package reads.
 const Prefix = "work/"
 
-// MaxSegments is how many segments of done cells one worker has in one job. Measured need: 4,096 scattered cells fill 7.
+// MaxSegments is the maximum number of segments of done cells per worker and job. Measured: 4,096 scattered cells need 7.
 const MaxSegments = 64
 
-// Part is what a key says about its job.
+// Part is the type of record that a key holds for its job.
 type Part uint8
 
 const (
 	// PartDefinition defines the job.
 	PartDefinition Part = iota + 1
-	// PartLease is what a worker scans now.
+	// PartLease holds the cells that a worker is scanning.
 	PartLease
-	// PartDone is one segment of what a worker has scanned.
+	// PartDone holds one segment of the cells that a worker has finished.
 	PartDone
-	// PartFound is what a worker found.
+	// PartFound holds a worker's results.
 	PartFound
-	// PartEnd is how the job ended, said by its submitter.
+	// PartEnd holds the submitter's end record.
 	PartEnd
 )
 
-// Key names one value of one owner.
+// Key is the parsed form of a work key.
 type Key struct {
 	Job     JobID
 	Part    Part
-	Segment int // of PartDone, 0..MaxSegments-1; else 0
+	Segment int // for PartDone, 0..MaxSegments-1; otherwise 0
 }
 
-// String is the key as state holds it.
+// String returns the key as it appears in the state.
 func (k Key) String() string {
 	base := Prefix + k.Job.String()
 	switch k.Part {
@@ -50,8 +50,8 @@ func (k Key) String() string {
 	return base
 }
 
-// ParseKey reads what String wrote. A key of a job that says something this version does not know has Part 0 and is no
-// error; what is not a key of any job is malformed.
+// ParseKey parses the format of Key.String. A job's key with a part that this version does not know is returned with Part 0 and no
+// error. A key that belongs to no job is malformed.
 func ParseKey(text string) (Key, error) {
 	rest, ok := strings.CutPrefix(text, Prefix)
 	if !ok {

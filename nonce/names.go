@@ -9,9 +9,9 @@ import (
 // maxDepth bounds how deep objects and lists of a value may lie in one another: ours in two.
 const maxDepth = 16
 
-// checkNames refuses a value that readers in two languages could take for different things: one that is not UTF-8, and one
-// with an object that has a name twice or a name beyond a-z, 0-9 and _. Go takes the last of equal names, and reads Kind as
-// kind; others do neither.
+// checkNames rejects a value that JSON decoders in different languages could read differently: one that is not UTF-8, or that has a
+// duplicate field name or a name with characters other than a-z, 0-9 and _. Go uses the last of duplicate names and matches Kind to
+// kind; other decoders do neither.
 func checkNames(value []byte) error {
 	if !utf8.Valid(value) {
 		return refuse(Malformed, "value is not UTF-8")
@@ -36,7 +36,7 @@ func checkNames(value []byte) error {
 				open = open[:len(open)-1]
 			}
 			if len(open) > maxDepth {
-				return refuse(TooLarge, "value is more than %d deep", maxDepth)
+				return refuse(TooLarge, "value is nested more than %d levels deep", maxDepth)
 			}
 		case string:
 			if isName {
@@ -55,11 +55,11 @@ func checkNames(value []byte) error {
 func checkName(name string, seen map[string]bool) error {
 	for i := range len(name) {
 		if c := name[i]; (c < 'a' || c > 'z') && (c < '0' || c > '9') && c != '_' {
-			return refuse(Malformed, "name %.40q has other than a-z, 0-9 and _", name)
+			return refuse(Malformed, "name %.40q has characters other than a-z, 0-9 and _", name)
 		}
 	}
 	if seen[name] {
-		return refuse(Malformed, "name %.40q comes twice in one object", name)
+		return refuse(Malformed, "name %.40q appears twice in one object", name)
 	}
 	seen[name] = true
 	return nil

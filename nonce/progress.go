@@ -7,19 +7,19 @@ import (
 	"time"
 )
 
-// State is how a job stands.
+// State is the status of a job.
 type State uint8
 
 const (
-	// Running: there is something left to do.
+	// Running means that work remains.
 	Running State = iota + 1
-	// Done: a job with stop first has a verified result; one with stop all is searched to the end.
+	// Done means that a job with Stop First has a verified result, or that one with Stop All has been searched completely.
 	Done
-	// Exhausted: stop first, and the whole range was searched in vain.
+	// Exhausted means that a job with Stop First has been searched completely without a result.
 	Exhausted
-	// Canceled: its submitter withdrew it before it was over.
+	// Canceled means that the submitter withdrew the job before it ended.
 	Canceled
-	// Failed: all that is left are cells that several workers died over.
+	// Failed means that the only remaining cells are ones that several workers died holding.
 	Failed
 )
 
@@ -39,10 +39,10 @@ func (s State) String() string {
 	return "unknown"
 }
 
-// Over reports whether nobody works on a job in this state.
+// Over reports whether a job in this state has ended.
 func (s State) Over() bool { return s != Running }
 
-// Progress is a job as one node sees it. Its slices are the reader's.
+// Progress is a job as one node sees it. The caller owns its slices.
 type Progress struct {
 	ID         JobID
 	Name       string
@@ -51,24 +51,24 @@ type Progress struct {
 	Range      Range
 	Target     Target
 	Stop       Stop
-	Cell       uint64    // nonces in a cell at most
-	Cells      uint64    // cells in all
-	Submitted  time.Time // the submitter's claim
+	Cell       uint64    // maximum nonces per cell
+	Cells      uint64    // total number of cells
+	Submitted  time.Time // as claimed by the submitter
 	State      State
 	Done       uint64   // nonces searched
 	Total      uint64   // nonces in Range
 	Leased     uint64   // nonces in cells that workers hold now
 	Duplicates uint64   // nonces that more than one worker has searched, counted once for each worker after the first
 	Workers    int      // workers that hold cells now
-	Failed     []Range  // cells given up after 3 workers died over them, in order
-	Found      []Result // verified, by nonce; of several finders of one nonce the one with the lowest ID
-	Rate       float64  // nonces a second searched by this node over the last 10 s
-	// NetworkRate is how many nonces a second all workers search, over 10 s or 8 cells if those take longer; 0 once the job is over.
+	Failed     []Range  // cells abandoned after 3 workers died holding them, in order
+	Found      []Result // verified results, sorted by nonce; a nonce found by several workers is credited to the lowest ID
+	Rate       float64  // nonces per second searched by this node over the last 10 s
+	// NetworkRate is the nonces per second searched by all workers, over the last 10 s or 8 cells, whichever is longer. It is 0 once the
+	// job has ended.
 	NetworkRate float64
 }
 
-// Jobs lists the jobs that have a definition, or had one not long ago, in the order in which they are worked on: by the
-// time they were submitted, then by id.
+// Jobs returns the jobs that are defined or were recently withdrawn, in priority order: by submission time and then by ID.
 func (b *Board) Jobs() []JobID {
 	ids := slices.Collect(maps.Keys(b.jobs))
 	ids = slices.DeleteFunc(ids, func(id JobID) bool { return !b.jobs[id].defined && b.jobs[id].ended == 0 })
@@ -78,7 +78,7 @@ func (b *Board) Jobs() []JobID {
 	return ids
 }
 
-// Job gives the definition of a job that has one, and who submitted it.
+// Job returns the definition and submitter of a job; ok is false if it is not defined.
 func (b *Board) Job(id JobID) (def Job, submitter ID, ok bool) {
 	j := b.jobs[id]
 	if j == nil || !j.defined {
@@ -87,7 +87,7 @@ func (b *Board) Job(id JobID) (def Job, submitter ID, ok bool) {
 	return j.def, j.submitter, true
 }
 
-// Problem is what a defined job poses, nil without a definition.
+// Problem returns the Problem of a job, or nil if it is not defined.
 func (b *Board) Problem(id JobID) Problem {
 	if j := b.jobs[id]; j != nil {
 		return j.problem
@@ -95,8 +95,8 @@ func (b *Board) Problem(id JobID) Problem {
 	return nil
 }
 
-// Progress tells how job id stands at now, given the live workers; ok is false for an unknown job. The rates stay 0:
-// they are the caller's to know.
+// Progress returns the progress of job id at now, given the live workers; ok is false for an unknown job. The rates are left at 0 for
+// the caller to fill in.
 func (b *Board) Progress(id JobID, workers []Worker, now time.Time) (p Progress, ok bool) {
 	j := b.jobs[id]
 	switch {
@@ -128,8 +128,8 @@ func (b *Board) Progress(id JobID, workers []Worker, now time.Time) (p Progress,
 	return p, true
 }
 
-// End is what submitter is to say of the end of its job id. ok is false while the job is not over, when workers found more than MaxEnd
-// results, and when it has said so: it tells more once it hears of more that was done by then.
+// End returns the end record that submitter should publish for its job id. ok is false if the job has not ended, if the workers found
+// more than MaxEnd results, or if the published record is up to date. The record is published again if more finished work becomes known.
 func (b *Board) End(id JobID, submitter ID) (e End, ok bool) {
 	j := b.jobs[id]
 	if j == nil || !j.defined || j.submitter != submitter || j.over() == 0 || j.hits > MaxEnd {
@@ -139,9 +139,9 @@ func (b *Board) End(id JobID, submitter ID) (e End, ok bool) {
 	return e, e.Done > j.end.Done || len(e.Found) > len(j.end.Found)
 }
 
-// Rest is what worker must still say it has done in job id once its submitter says how it ended: the cells that others did too, which
-// count as done twice, as far as they fit into one segment. ok is false while that end does not tell that the job is over and all
-// that worker found.
+// Rest returns the done cells that worker must keep publishing for job id once the submitter has published the end record. These are the
+// cells that other workers also finished, which count as duplicates, limited to one segment. ok is false until the end record shows that
+// the job is over and includes all of worker's results.
 func (b *Board) Rest(id JobID, worker ID) (twice RangeSet, ok bool) {
 	j := b.jobs[id]
 	if j == nil || !j.defined || j.workers[worker] == nil || !j.closed() {
@@ -167,7 +167,7 @@ func (b *Board) Rest(id JobID, worker ID) (twice RangeSet, ok bool) {
 	return twice, true
 }
 
-// Results is how many verified results of job id its workers list together, or its submitter if that is more.
+// Results returns the number of verified results of job id: the sum over its workers, or the number in the end record if that is larger.
 func (b *Board) Results(id JobID) int {
 	if j := b.jobs[id]; j != nil {
 		return max(j.hits, len(j.end.Found))
@@ -175,7 +175,7 @@ func (b *Board) Results(id JobID) int {
 	return 0
 }
 
-// State tells how job id stands, 0 for an unknown one.
+// State returns the status of job id, or 0 if the job is unknown.
 func (b *Board) State(id JobID, workers []Worker, now time.Time) State {
 	j := b.jobs[id]
 	switch {
@@ -190,7 +190,7 @@ func (b *Board) State(id JobID, workers []Worker, now time.Time) State {
 	return j.state(j.look(ID{}, workers, now))
 }
 
-// over is the state of a defined job that the living can't change any more, else 0.
+// over returns the state of a defined job if no live worker can change it any more, and otherwise 0.
 func (j *job) over() State {
 	j.tally()
 	switch {
@@ -220,7 +220,7 @@ func (j *job) state(v view) State {
 	return Running
 }
 
-// failed is the cells that too many workers died over and that nobody is scanning.
+// failed returns the cells that too many workers died holding and that no worker is scanning.
 func (v view) failed() RangeSet {
 	var cells []Range
 	for c, lost := range v.lost {
@@ -231,7 +231,7 @@ func (v view) failed() RangeSet {
 	return NewRangeSet(cells...)
 }
 
-// found lists the verified results by nonce, each nonce once. Who found it says so itself, or the submitter does.
+// found returns the verified results from workers and from the end record, sorted by nonce and without duplicates.
 func (j *job) found() []Result {
 	var all []Result
 	for _, r := range j.workers {
@@ -243,8 +243,8 @@ func (j *job) found() []Result {
 	return slices.CompactFunc(all, func(a, b Result) bool { return a.Nonce == b.Nonce })
 }
 
-// Said is what worker has said about job id, as this board holds it: what a worker that starts anew goes on from.
-// ended: it said how the job ended.
+// Said returns the records that worker has published for job id, from which a restarted worker resumes. ended reports whether it has
+// published an end record.
 func (b *Board) Said(id JobID, worker ID) (lease Lease, hasLease bool, segments map[int]RangeSet, found []Result, ended bool) {
 	j := b.jobs[id]
 	if j == nil || j.workers[worker] == nil {
@@ -258,7 +258,7 @@ func (b *Board) Said(id JobID, worker ID) (lease Lease, hasLease bool, segments 
 	return r.lease, r.hasLease, segments, slices.Clone(r.found), r.hasEnd
 }
 
-// WorksOn lists the jobs that worker has said something about, in the order of their ids, defined or not.
+// WorksOn returns the jobs, defined or not, for which worker has published a record, sorted by ID.
 func (b *Board) WorksOn(worker ID) []JobID {
 	var ids []JobID
 	for id, j := range b.jobs {

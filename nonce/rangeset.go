@@ -11,10 +11,10 @@ import (
 	"strings"
 )
 
-// Range is the numbers from Start up to, not including, End. It is empty when End <= Start. 2^64-1 itself is in no range.
+// Range is the half-open interval [Start, End). It is empty if End <= Start. No range can contain 2^64-1.
 type Range struct{ Start, End uint64 }
 
-// ParseRange reads "A:B", both decimal. An empty or reversed range is an error.
+// ParseRange parses "A:B", where both numbers are decimal. An empty or reversed range is an error.
 func ParseRange(text string) (Range, error) {
 	a, b, ok := strings.Cut(text, ":")
 	if !ok {
@@ -43,7 +43,7 @@ func parseBound(text, bound string) (uint64, error) {
 	return n, nil
 }
 
-// Validate says what is wrong with a range that holds nothing.
+// Validate returns an error if r is empty or reversed.
 func (r Range) Validate() error {
 	switch {
 	case r.Start == r.End:
@@ -54,7 +54,7 @@ func (r Range) Validate() error {
 	return nil
 }
 
-// Len is how many numbers r holds.
+// Len returns the count of numbers in r.
 func (r Range) Len() uint64 {
 	if r.End <= r.Start {
 		return 0
@@ -65,18 +65,17 @@ func (r Range) Len() uint64 {
 // Contains reports whether x is in r.
 func (r Range) Contains(x uint64) bool { return r.Start <= x && x < r.End }
 
-// String is "A:B", what ParseRange reads.
+// String returns "A:B", the format that ParseRange accepts.
 func (r Range) String() string {
 	return strconv.FormatUint(r.Start, 10) + ":" + strconv.FormatUint(r.End, 10)
 }
 
-// RangeSet is a set of numbers as runs. It is a value: no method changes it, and copies may share memory. The zero
-// RangeSet is empty.
+// RangeSet is a set of numbers, stored as runs. It is immutable, so copies may share memory. The zero RangeSet is empty.
 type RangeSet struct {
 	runs []Range // in order, none empty, none touching the next
 }
 
-// NewRangeSet is the union of ranges, in any order; empty and reversed ones add nothing.
+// NewRangeSet returns the union of ranges, which may be in any order. Empty and reversed ranges are ignored.
 func NewRangeSet(ranges ...Range) RangeSet {
 	sorted := slices.DeleteFunc(slices.Clone(ranges), func(r Range) bool { return r.Len() == 0 })
 	slices.SortFunc(sorted, func(a, b Range) int { return cmp.Compare(a.Start, b.Start) })
@@ -87,7 +86,7 @@ func NewRangeSet(ranges ...Range) RangeSet {
 	return s
 }
 
-// Single is the set that holds x alone. x is below 2^64-1.
+// Single returns the set that contains only x, which must be below 2^64-1.
 func Single(x uint64) RangeSet { return RangeSet{runs: []Range{{Start: x, End: x + 1}}} }
 
 // push appends r, whose Start is not below that of any run. Only for sets that nobody else holds yet.
@@ -99,13 +98,13 @@ func (s *RangeSet) push(r Range) {
 	s.runs = append(s.runs, r)
 }
 
-// Runs gives the runs of s in order.
+// Runs yields the runs of s in ascending order.
 func (s RangeSet) Runs() iter.Seq[Range] { return slices.Values(s.runs) }
 
-// Count is how many runs s has.
+// Count returns the number of runs in s.
 func (s RangeSet) Count() int { return len(s.runs) }
 
-// Values gives the numbers of s in order.
+// Values yields the numbers of s in ascending order.
 func (s RangeSet) Values() iter.Seq[uint64] {
 	return func(yield func(uint64) bool) {
 		for _, r := range s.runs {
@@ -118,10 +117,10 @@ func (s RangeSet) Values() iter.Seq[uint64] {
 	}
 }
 
-// Empty reports whether s holds nothing.
+// Empty reports whether s is empty.
 func (s RangeSet) Empty() bool { return len(s.runs) == 0 }
 
-// Len is how many numbers s holds.
+// Len returns the count of numbers in s.
 func (s RangeSet) Len() uint64 {
 	var n uint64
 	for _, r := range s.runs {
@@ -130,7 +129,7 @@ func (s RangeSet) Len() uint64 {
 	return n
 }
 
-// End is one above the largest number of s, 0 when it is empty.
+// End returns the largest number of s plus one, or 0 if s is empty.
 func (s RangeSet) End() uint64 {
 	if s.Empty() {
 		return 0
@@ -144,7 +143,7 @@ func (s RangeSet) Contains(x uint64) bool {
 	return i < len(s.runs) && s.runs[i].Start <= x
 }
 
-// Covers reports whether every number of r is in s: the proof that a range is complete.
+// Covers reports whether every number of r is in s.
 func (s RangeSet) Covers(r Range) bool {
 	if r.Len() == 0 {
 		return true
@@ -164,10 +163,10 @@ func (s RangeSet) after(x uint64) int {
 	return i
 }
 
-// Equal reports whether both hold the same numbers.
+// Equal reports whether s and other contain the same numbers.
 func (s RangeSet) Equal(other RangeSet) bool { return slices.Equal(s.runs, other.runs) }
 
-// Union is every number of s or other.
+// Union returns the numbers that are in s or other.
 func (s RangeSet) Union(other RangeSet) RangeSet {
 	switch {
 	case s.Empty():
@@ -189,7 +188,7 @@ func (s RangeSet) Union(other RangeSet) RangeSet {
 	return u
 }
 
-// Subtract is every number of s that is not in other.
+// Subtract returns the numbers of s that are not in other.
 func (s RangeSet) Subtract(other RangeSet) RangeSet {
 	if s.Empty() || other.Empty() {
 		return s
@@ -216,8 +215,8 @@ func (s RangeSet) Subtract(other RangeSet) RangeSet {
 	return d
 }
 
-// String is the set's one text: runs in order, "A:B" for two numbers or more, "A" for one, with commas between; "" when
-// it is empty.
+// String returns the canonical text of the set: its runs in ascending order, separated by commas, each as "A:B", or as "A" for a single
+// number. The empty set gives "".
 func (s RangeSet) String() string {
 	var b []byte
 	for i, r := range s.runs {
@@ -233,8 +232,8 @@ func (s RangeSet) String() string {
 	return string(b)
 }
 
-// ParseRangeSet reads what String wrote and nothing else: runs out of order, touching or empty and numbers with leading
-// zeros are malformed. A text of more than maxRuns runs is refused before memory is spent on them.
+// ParseRangeSet parses exactly the format of RangeSet.String. Runs that are out of order, adjacent or empty, and numbers with leading
+// zeros, are malformed. A text with more than maxRuns runs is rejected before memory is allocated for them.
 func ParseRangeSet(text string, maxRuns int) (RangeSet, error) {
 	if text == "" {
 		return RangeSet{}, nil
@@ -266,7 +265,7 @@ func parseRun(text string) (Range, error) {
 	if !pair {
 		end, carry := bits.Add64(start, 1, 0)
 		if carry != 0 {
-			return Range{}, refuse(Malformed, "number %s is in no range", a)
+			return Range{}, refuse(Malformed, "number %s is too large for a range", a)
 		}
 		return Range{Start: start, End: end}, nil
 	}

@@ -16,11 +16,11 @@ const (
 	wordsEnd = wordsAt + sha256.Size
 )
 
-// rate is assumed of one core, in nonces a second. Measured: BenchmarkScan, 8.8 M on the development machine, 6.7 M on
+// rate is the assumed speed of one core, in nonces per second. Measured with BenchmarkScan: 8.8 M on the development machine, 6.7 M on
 // an older one.
 const rate = 6.7e6
 
-// Kernel tries nonces for one header and target. It is immutable; its methods may be called concurrently.
+// Kernel tries nonces for one header and target. It is immutable and safe for concurrent use.
 type Kernel struct {
 	header Header
 	target nonce.Target
@@ -28,7 +28,7 @@ type Kernel struct {
 	second [64]byte // the second block of the first hash, padded, with room for the nonce
 }
 
-// NewKernel prepares the search for a nonce of header that meets target.
+// NewKernel prepares the search for a nonce with which header meets target.
 func NewKernel(header Header, target nonce.Target) *Kernel {
 	k := &Kernel{header: header, target: target}
 	e := newEngine()
@@ -38,7 +38,7 @@ func NewKernel(header Header, target nonce.Target) *Kernel {
 	pad(&k.second, fullSize-64, fullSize)
 	e.load(k)
 	if fast, _ := k.Verify(0); e.try(0) != fast {
-		panic("sha256d: this Go's crypto/sha256 writes its state in another form")
+		panic("sha256d: this version of crypto/sha256 encodes its state in an unexpected format")
 	}
 	return k
 }
@@ -49,14 +49,14 @@ func pad(block *[64]byte, n int, size uint64) {
 	binary.BigEndian.PutUint64(block[56:], 8*size)
 }
 
-// Scan tries the nonces of r in order up to the first hit; what lies above 2^32-1 is no nonce and no hit.
+// Scan tries the nonces of r in order and stops at the first hit. Numbers above 2^32-1 are not valid nonces and are skipped.
 func (k *Kernel) Scan(r nonce.Range) (hit nonce.Result, ok bool) {
 	e := newEngine()
 	e.load(k)
 	top := binary.BigEndian.Uint32(k.target[:])
 	for n := r.Start; n < min(r.End, nonceEnd); n++ {
 		h := e.try(uint32(n))
-		// Four billion in a hash's last four bytes tell nearly all misses.
+		// The most significant four bytes of the hash rule out nearly all misses.
 		if binary.LittleEndian.Uint32(h[28:]) > top || !h.Meets(k.target) {
 			continue
 		}
@@ -65,7 +65,7 @@ func (k *Kernel) Scan(r nonce.Range) (hit nonce.Result, ok bool) {
 	return nonce.Result{}, false
 }
 
-// Verify gives the hash of nonce n and whether it meets the target. Above 2^32-1 there is no nonce: no hash, no hit.
+// Verify returns the hash for nonce n and whether it meets the target. For n above 2^32-1 it returns the zero hash and false.
 func (k *Kernel) Verify(n uint64) (h nonce.Hash, ok bool) {
 	if n > math.MaxUint32 {
 		return nonce.Hash{}, false
@@ -73,10 +73,10 @@ func (k *Kernel) Verify(n uint64) (h nonce.Hash, ok bool) {
 	return Verify(k.header, uint32(n), k.target)
 }
 
-// Rate is how many nonces a second one thread is assumed to try.
+// Rate returns the assumed number of nonces that one thread tries per second.
 func (k *Kernel) Rate() float64 { return rate }
 
-// Verify gives the hash of header with nonce n and whether it meets target, the plain way.
+// Verify returns the hash of header with nonce n and whether it meets target. It does not use the midstate optimization.
 func Verify(header Header, n uint32, target nonce.Target) (h nonce.Hash, ok bool) {
 	var full [fullSize]byte
 	copy(full[:], header[:])

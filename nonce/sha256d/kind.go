@@ -11,14 +11,14 @@ import (
 // holds them even if it finds them all: a Poisson variable of mean 256 exceeds nonce.MaxResults with p < 1e-40.
 const maxExpected = nonce.MaxResults / 2
 
-// Kind is the kind "sha256d".
+// Kind implements nonce.Kind for "sha256d" jobs.
 type Kind struct{}
 
-// Name is "sha256d".
+// Name returns "sha256d".
 func (Kind) Name() string { return "sha256d" }
 
-// Complete takes a header of 76 or 80 bytes as payload, cuts off the nonce, and takes the target from its bits when none
-// is given.
+// Complete expects a header of 76 or 80 bytes as the payload. It removes the nonce, and derives the target from the header's bits if the
+// job has none.
 func (k Kind) Complete(j *nonce.Job) error {
 	header, err := NewHeader(j.Payload)
 	if err != nil {
@@ -34,8 +34,8 @@ func (k Kind) Complete(j *nonce.Job) error {
 	return err
 }
 
-// Open refuses a payload other than 76 bytes, a range that leaves the 32 bits of a nonce, and, where all hits are
-// wanted, a target so easy that the range would hold more of them than one worker may list.
+// Open returns the Problem of j. It rejects a payload that is not 76 bytes long and a range that exceeds 32 bits. For Stop All, it also
+// rejects a target so easy that the range could contain more hits than one worker may publish.
 func (Kind) Open(j *nonce.Job) (nonce.Problem, error) {
 	if len(j.Payload) != headerSize {
 		return nil, fmt.Errorf("block header has %d bytes, want 76 in a job", len(j.Payload))
@@ -44,7 +44,7 @@ func (Kind) Open(j *nonce.Job) (nonce.Problem, error) {
 		return nil, fmt.Errorf("range %v goes beyond the 32-bit nonce of a block header: its end is at most %d", j.Range, uint64(nonceEnd))
 	}
 	if n := expected(j.Target, j.Range); j.Stop == nonce.All && n > maxExpected {
-		return nil, fmt.Errorf("about %.0f hits in range %v, at most %d with stop all: take a lower target or a shorter range",
+		return nil, fmt.Errorf("about %.0f hits in range %v, at most %d with stop all: use a lower target or a shorter range",
 			n, j.Range, maxExpected)
 	}
 	return NewKernel(Header(j.Payload), j.Target), nil

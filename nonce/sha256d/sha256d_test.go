@@ -139,7 +139,7 @@ func TestBadHeadersAreNamed(t *testing.T) {
 		"empty":           {"", "block header has 0 bytes, want 76 (without the nonce) or 80"},
 		"75 bytes":        {h[:150], "block header has 75 bytes, want 76 (without the nonce) or 80"},
 		"78 bytes":        {h + "1dac", "block header has 78 bytes, want 76 (without the nonce) or 80"},
-		"odd hex":         {h[:151], "block header: payload: 151 hex digits, an odd number: one is missing or too many"},
+		"odd hex":         {h[:151], "block header: payload: 151 hex digits, an odd number: each byte needs two"},
 		"not hex":         {"01zz", "block header: payload: 'z' at position 3 is not a hex digit"},
 		"a prefix 0x":     {"0x" + h, "block header: payload: 'x' at position 2 is not a hex digit"},
 		"another letter":  {"é" + h, "block header: payload: 'Ã' at position 1 is not a hex digit"},
@@ -173,7 +173,7 @@ func TestTargetOfBits(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			target, err := Target(c.bits)
 			if c.want == "" {
-				require.ErrorContains(t, err, "of the block header are a")
+				require.ErrorContains(t, err, "of the block header encode a")
 				return
 			}
 			require.NoError(t, err)
@@ -212,7 +212,7 @@ func TestJobsThatCannotBeSearchedAreRefused(t *testing.T) {
 		},
 		"more hits than can be listed": {
 			func(j *nonce.Job) { j.Stop, j.Target = nonce.All, nonce.Target{0: 0x80} },
-			"about 2147483648 hits in range 0:4294967296, at most 256 with stop all: take a lower target or a shorter range",
+			"about 2147483648 hits in range 0:4294967296, at most 256 with stop all: use a lower target or a shorter range",
 		},
 		"a short header": {
 			func(j *nonce.Job) { j.Payload = j.Payload[:40] },
@@ -220,7 +220,7 @@ func TestJobsThatCannotBeSearchedAreRefused(t *testing.T) {
 		},
 		"bits without meaning": {
 			func(j *nonce.Job) { copy(j.Payload[72:], []byte{0, 0, 0, 0}) },
-			"bits 00000000 of the block header are a target of zero: no hash can be a hit",
+			"bits 00000000 of the block header encode a target of zero: no hash can be a hit",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

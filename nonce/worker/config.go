@@ -9,16 +9,16 @@ import (
 	"github.com/p2pnode/p2pnode/nonce/sha256d"
 )
 
-// What a caller may want to tell apart. A *JobError is a definition that makes no sense.
+// Errors that callers may test for. An invalid definition is reported as a *JobError.
 var (
 	ErrNotFound     = errors.New("no such job")
 	ErrNotSubmitter = errors.New("only its submitter can cancel it")
-	ErrOver         = errors.New("it is over already")
-	ErrTooManyJobs  = errors.New("too many unfinished jobs of this node: cancel one, or wait for one to finish")
+	ErrOver         = errors.New("it has already ended")
+	ErrTooManyJobs  = errors.New("too many unfinished jobs submitted by this node: cancel one, or wait for one to finish")
 	ErrStopped      = errors.New("the worker pool has stopped")
 )
 
-// JobError says what is wrong with a job that was to be submitted.
+// JobError reports why a submitted job is invalid.
 type JobError struct{ Err error }
 
 func (e *JobError) Error() string { return e.Err.Error() }
@@ -27,41 +27,41 @@ func (e *JobError) Unwrap() error { return e.Err }
 
 const (
 	maxThreads   = 1024
-	maxJobs      = nonce.MaxJobs / 2 // of its own that a node has: others may learn of all their successors before they see them go
+	maxJobs      = nonce.MaxJobs / 2 // this node's own jobs; half the limit, as peers may see all replacements before the withdrawals
 	keepFinished = maxJobs / 2       // finished jobs of its own that a node keeps; older ones go when it submits the next
 )
 
-// Config says who this node is and how it works.
+// Config configures a Pool.
 type Config struct {
 	// Self is the owner of this node's keys. Required.
 	Self nonce.ID
 
-	// Enabled says whether this node scans. A pool that does not still submits, cancels, verifies and tells progress.
+	// Enabled makes this node scan cells. A disabled pool still submits, cancels and verifies jobs, and reports their progress.
 	Enabled bool
 
-	// Threads is how many cells' slices are scanned at a time. 0: one less than the processors that Go may use, at least
-	// 1. Range 0..1024. More than the default slows the network part of this process down.
+	// Threads is the number of goroutines that scan, 0 to 1024. The default, 0, means GOMAXPROCS minus one, but at least 1. More than
+	// that slows down this process's networking.
 	Threads int
 
-	// Workers gives the live members that offer to work, Self among them when it is Enabled. It is called often, by
-	// several goroutines. nil: Self alone.
+	// Workers returns the live members that offer to work, including Self if Enabled is set. It is called often, from several
+	// goroutines. If it is nil, Self is the only worker.
 	Workers func() []nonce.Worker
 
-	// Trusted says whether this node works for a submitter other than itself. It is called by one goroutine and must not
-	// block. nil: for nobody.
+	// Trusted reports whether this node works on the jobs of another submitter. It is called from one goroutine and must not block. If
+	// it is nil, the node works only on its own jobs.
 	Trusted func(submitter nonce.ID) bool
 
-	// Kinds are the kinds of work known here. nil: DefaultKinds().
+	// Kinds are the kinds of work that this node supports. Nil means DefaultKinds().
 	Kinds nonce.Kinds
 
-	// Logger gets results, finished jobs and failing writes. nil: nothing is logged.
+	// Logger receives messages about results, finished jobs and failed writes. If it is nil, nothing is logged.
 	Logger *slog.Logger
 }
 
-// DefaultKinds are the kinds that every node knows.
+// DefaultKinds returns the kinds that every node supports.
 func DefaultKinds() nonce.Kinds { return nonce.NewKinds(sha256d.Kind{}) }
 
-// Validate reports every fault of c.
+// Validate returns an error that lists every invalid field of c, or nil.
 func (c *Config) Validate() error {
 	var faults []error
 	if c.Self == (nonce.ID{}) {
@@ -73,15 +73,15 @@ func (c *Config) Validate() error {
 	return errors.Join(faults...)
 }
 
-// Counters are what a pool has counted since it was made. They only grow.
+// Counters are a pool's totals since it was created. They never decrease.
 type Counters struct {
-	Tried       uint64 // nonces tried here
-	Cells       uint64 // cells that this node scanned to the end
-	TakenOver   uint64 // cells taken over from workers that died over them
-	Surrendered uint64 // cells given up because another worker had done them or had the better claim
-	Found       uint64 // results found here
+	Tried       uint64 // nonces tried by this node
+	Cells       uint64 // cells finished by this node
+	TakenOver   uint64 // cells taken over from workers that died holding them
+	Surrendered uint64 // cells given up because another worker finished them or had priority
+	Found       uint64 // results found by this node
 	Puts        uint64 // commits written
-	PutFailures uint64 // commits that failed and were tried again
-	Rewatches   uint64 // times that Watch had to be called again
+	PutFailures uint64 // commits that failed and were retried
+	Rewatches   uint64 // restarts of State.Watch
 	Refused     map[nonce.Reason]uint64
 }

@@ -1,17 +1,17 @@
-// Package worker works on the jobs of package nonce: it reads all that the network says about them through a State, takes
-// cells, scans them on a few threads, and writes what it leases, has done and has found back as this node's own keys. It
-// knows nothing of how state travels.
+// Package worker executes the jobs of package nonce. It reads the network's job keys through a State, leases cells, scans them on a few
+// threads, and publishes its leases, finished cells and results as this node's own keys. It is independent of how the state is
+// replicated.
 //
-//	State -- Watch: everybody's keys --> loop -- Put: this node's keys --> State
+//	State -- Watch: all owners' keys --> loop -- Put: this node's keys --> State
 //	                                     |  ^
 //	                               cells |  | cells done, results
 //	                                     v  |
-//	                                   scanner: threads, each one slice of at most 5 ms after the other
+//	                                   scanner: threads that each scan slices of at most 5 ms
 //
-// One goroutine, the loop, owns the board and everything that is published. Scanning never waits for a Put: what can't be
-// written is kept and tried again, results first, so a slow or failing State delays the others' knowledge and loses nothing.
+// One goroutine, the loop, owns the board and all published state. Scanning never waits for a Put. Failed writes are kept and retried,
+// results first, so a slow or failing State delays the information that other nodes get but loses nothing.
 //
-// A cell is done once every nonce in it was tried; that, the lease it leaves and a result found in it go into one Put. So a
-// worker that dies leaves either the trace of its work or none, and whatever it left open is scanned again by others: each
-// nonce is tried at least once.
+// A cell is done once all its nonces have been tried. The done cell, the updated lease and any result in the cell are written in one
+// Put. A worker that dies has therefore recorded a cell completely or not at all, and other workers rescan the cells that it left
+// unfinished. Every nonce is tried at least once.
 package worker

@@ -8,8 +8,8 @@ import (
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
-// The keys of finished jobs count against the quota of their owners. Two rules keep them from blocking other writes: a submitter
-// keeps only a limited amount of them, and a State may delete them when it needs the room.
+// The keys of finished jobs count against the quota of their owners. Two rules keep them from blocking other writes: a submitter keeps
+// only a limited amount of them, and a State may delete them when it needs the space.
 
 const (
 	// finishedBytes bounds the finished jobs that a submitter keeps: half of an owner's quota.
@@ -18,7 +18,7 @@ const (
 	jobBytes      = 768 // of a job's other keys, without the payload. Guess
 )
 
-// Reclaimer is a State that can delete keys of this node when a write needs their room. Implementing it is optional.
+// Reclaimer is a State that can delete keys of this node when a write would otherwise exceed the quota. Implementing it is optional.
 type Reclaimer interface {
 	// SetExpendable replaces the list of key prefixes that may be deleted. The keys under one prefix must be deleted together, and
 	// earlier prefixes first. An error means that the State has stopped.

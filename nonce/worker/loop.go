@@ -14,11 +14,11 @@ import (
 const (
 	tick        = time.Second           // between looks at a running job when nothing else happens: rates, stalled workers
 	retryAssign = 50 * time.Millisecond // at least, between tries to get cells when there were none; 1 ms a worker if that is more
-	orphanAfter = time.Hour             // for which this node keeps what it said about a job nobody defines: guess
+	orphanAfter = time.Hour             // how long this node keeps its records of an undefined job; guess
 	drain       = 256                   // changes taken in one go
 	minWait     = time.Millisecond      // that the loop sleeps when nothing happens, so that no mistake makes it spin
-	planShare   = 9                     // times as long as a plan took the next one waits: strangers may change a lot all the time
-	planPause   = 10 * time.Second      // that it waits at most: the process may have been stopped in the middle
+	planShare   = 9                     // the next plan waits this multiple of the last one's duration, since peers may cause constant changes
+	planPause   = 10 * time.Second      // limit on that wait, since the process may have been suspended during a plan
 )
 
 // loop is the goroutine that owns the board and all that this node publishes about its work.
@@ -220,7 +220,7 @@ func (l *loop) onEvent(e event) {
 	l.finish(id, o, e.task.cell, now)
 }
 
-// tell wakes the watchers of jobs with news.
+// tell wakes the watchers of the jobs that have changed.
 func (l *loop) tell() {
 	if len(l.news) == 0 {
 		return
@@ -236,7 +236,7 @@ func (l *loop) tell() {
 	clear(l.news)
 }
 
-// plan brings what this node scans into line with the board and the living.
+// plan updates the cells that this node scans to match the board and the live workers.
 func (l *loop) plan(now time.Time) {
 	if !l.synced || now.Before(l.planAt) {
 		return
@@ -297,7 +297,7 @@ func (l *loop) settle(workers []nonce.Worker, now time.Time) (running []nonce.Jo
 		if l.running[id] != nil {
 			delete(l.running, id)
 			l.news[id] = true
-			l.log.Info("job is over", "job", id, "state", state)
+			l.log.Info("job has ended", "job", id, "state", state)
 		}
 		l.keep(id, now)
 	}
@@ -382,7 +382,7 @@ func (l *loop) progress(id nonce.JobID) (nonce.Progress, bool) {
 	return p, ok
 }
 
-// finished lists the jobs of this node's own that the next one pushes out. full: there is no room even so.
+// finished returns this node's finished jobs that the next submission evicts. full reports that the limit is reached even without them.
 func (l *loop) finished() (old []nonce.JobID, full bool) {
 	workers, now := l.cfg.Workers(), time.Now()
 	defined := 0

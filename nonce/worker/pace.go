@@ -5,8 +5,8 @@ import "time"
 // paceSteps is over how many steps of the count a pace is taken at least: just before the next one it is an eighth too low.
 const paceSteps = 8
 
-// pace tells how many nonces a second all workers search in a job. What is known of them grows by whole cells, in steps that
-// may be minutes apart, so a pace is taken over the last rateWindow or the last paceSteps steps, whichever is longer.
+// pace measures the nonces per second that all workers search in a job. Their progress arrives in whole cells, in steps that may be
+// minutes apart, so the rate is taken over the last rateWindow or the last paceSteps steps, whichever is longer.
 type pace struct {
 	samples []sample // a tick or more apart, each with more nonces than the one before
 }

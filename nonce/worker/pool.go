@@ -16,8 +16,8 @@ import (
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
-// Pool is one node's part in the work of one topic. All methods may be called concurrently. Those that take a context
-// wait until Run has read the first snapshot.
+// Pool runs one node's share of the work on one topic. All methods are safe for concurrent use. Those that take a context block until
+// Run has read the first snapshot.
 type Pool struct {
 	cfg     Config
 	state   State
@@ -53,7 +53,7 @@ type feed struct {
 	begin  bool // a new snapshot starts; change is not set
 }
 
-// New makes a pool over state. Nothing happens before Run.
+// New returns a pool that uses state. It does nothing until Run is called.
 func New(cfg Config, state State) (*Pool, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -87,8 +87,8 @@ func New(cfg Config, state State) (*Pool, error) {
 	return p, nil
 }
 
-// Run works until ctx ends, and then returns nil once every goroutine of the pool has ended. It may be called once. Call
-// Release before, or others take this node's leases over only when they hold it for dead.
+// Run works until ctx ends, and returns nil once all goroutines of the pool have ended. It may be called only once. Call Release before
+// ending ctx; otherwise other workers take over this node's leases only after they declare it dead.
 func (p *Pool) Run(ctx context.Context) error {
 	if p.started.Swap(true) {
 		return errors.New("worker: Run was called twice")
@@ -137,7 +137,7 @@ func (p *Pool) watch(ctx context.Context) {
 			return
 		}
 		p.rewatch.Add(1)
-		p.log.Warn("watching work is interrupted", "err", err)
+		p.log.Warn("watching the job keys failed; retrying", "err", err)
 		select {
 		case <-time.After(backoff(failures)):
 		case <-ctx.Done():
@@ -187,13 +187,13 @@ func (p *Pool) do(ctx context.Context, early bool, fn func(*loop)) error {
 	}
 }
 
-// Submit defines a job and returns its id once the definition is safe here. Of job, Kind, Payload and Range are needed;
-// the kind may take the target from the payload, and Cell 0 chooses by range and live workers. What makes no sense is a
-// *JobError.
+// Submit defines a job and returns its ID once the definition is committed locally. job.Kind, job.Payload and job.Range are required.
+// The kind may derive the target from the payload, and a Cell of 0 selects a size from the range and the number of live workers. An
+// invalid job gives a *JobError.
 //
-// The oldest finished jobs of this node are withdrawn with it: those beyond the newest 32, and more where it would have over
-// 64 jobs. 64 that are not finished are ErrTooManyJobs. Finished jobs go earlier when their results exceed 512 KiB together,
-// or when a Reclaimer needs their room.
+// Submit also withdraws this node's oldest finished jobs: those beyond the newest 32, and more if the node would have over 64 jobs. With
+// 64 unfinished jobs it returns ErrTooManyJobs. Finished jobs are withdrawn earlier if their results exceed 512 KiB in total, or if a
+// Reclaimer needs the space.
 func (p *Pool) Submit(ctx context.Context, job nonce.Job) (nonce.JobID, error) {
 	if err := p.complete(&job, time.Now()); err != nil {
 		return nonce.JobID{}, &JobError{Err: err}
@@ -258,7 +258,7 @@ func (p *Pool) complete(job *nonce.Job, now time.Time) error {
 	return job.Validate()
 }
 
-// Cancel withdraws a running job of this node's own. Errors wrap ErrNotFound, ErrNotSubmitter or ErrOver.
+// Cancel withdraws a running job that this node submitted. Errors wrap ErrNotFound, ErrNotSubmitter or ErrOver.
 func (p *Pool) Cancel(ctx context.Context, id nonce.JobID) error {
 	var refusal error
 	if err := p.do(ctx, false, func(l *loop) { refusal = l.mayCancel(id) }); err != nil {
@@ -278,7 +278,7 @@ func definitionKey(id nonce.JobID) string {
 	return nonce.Key{Job: id, Part: nonce.PartDefinition}.String()
 }
 
-// Jobs lists every job known here, in the order in which they are worked on: by the time of submission, then by id.
+// Jobs returns every job that this node knows, in priority order: by submission time and then by ID.
 func (p *Pool) Jobs(ctx context.Context) ([]nonce.Progress, error) {
 	var jobs []nonce.Progress
 	err := p.do(ctx, false, func(l *loop) {
@@ -293,7 +293,7 @@ func (p *Pool) Jobs(ctx context.Context) ([]nonce.Progress, error) {
 	return jobs, nil
 }
 
-// Job tells how one job stands. An unknown one is an error that wraps ErrNotFound.
+// Job returns the progress of one job. For an unknown job, the error wraps ErrNotFound.
 func (p *Pool) Job(ctx context.Context, id nonce.JobID) (nonce.Progress, error) {
 	var progress nonce.Progress
 	var ok bool
@@ -312,8 +312,8 @@ const (
 	watchPause = 250 * time.Millisecond // between news, other than results and the end
 )
 
-// Watch gives the progress of a job: as it stands, then when it moves (at most 4 times a second, results and the end at
-// once) and at least every second. It ends after a state that is Over, or with an error.
+// Watch yields the progress of a job: immediately, on each change, and at least once per second. Changes are limited to 4 per second,
+// except that results and the end of the job are yielded at once. The sequence ends after a state that is Over, or with an error.
 func (p *Pool) Watch(ctx context.Context, id nonce.JobID) iter.Seq2[nonce.Progress, error] {
 	return func(yield func(nonce.Progress, error) bool) {
 		news := make(chan struct{}, 1)
@@ -350,7 +350,7 @@ func (p *Pool) Watch(ctx context.Context, id nonce.JobID) iter.Seq2[nonce.Progre
 	}
 }
 
-// WorkersChanged says that Config.Workers would answer otherwise than before. It never blocks.
+// WorkersChanged notifies the pool that the result of Config.Workers has changed. It never blocks.
 func (p *Pool) WorkersChanged() {
 	select {
 	case p.hints <- struct{}{}:
@@ -358,8 +358,8 @@ func (p *Pool) WorkersChanged() {
 	}
 }
 
-// Release withdraws this node's leases, writes everything else that is still to be written, and takes no more cells.
-// It returns when that is safe here, or with ctx.
+// Release withdraws this node's leases, flushes all pending writes and stops leasing cells. It returns when the writes are committed
+// locally, or when ctx ends.
 func (p *Pool) Release(ctx context.Context) error {
 	released := make(chan struct{})
 	if err := p.do(ctx, true, func(l *loop) { l.release(released) }); err != nil {
@@ -375,10 +375,10 @@ func (p *Pool) Release(ctx context.Context) error {
 	}
 }
 
-// Rate is how many nonces a second this node tried over the last 10 s.
+// Rate returns the nonces per second that this node tried over the last 10 s.
 func (p *Pool) Rate() float64 { return p.total.rate(time.Now()) }
 
-// Counters are as of now.
+// Counters returns the current counters.
 func (p *Pool) Counters() Counters {
 	return Counters{
 		Tried: p.total.tried.Load(), Cells: p.cells.Load(), TakenOver: p.taken.Load(), Surrendered: p.given.Load(),

@@ -14,16 +14,16 @@ const (
 	thinAfter  = time.Minute           // from when the submitter says how a job ended: by then all know it; guess
 )
 
-// own is what this node says as a worker about one job.
+// own is what this node publishes as a worker about one job.
 type own struct {
 	hasLease bool
 	lease    nonce.Lease
 	segments []nonce.RangeSet // of done cells; only the last one still grows
 	found    []nonce.Result
 	ended    bool      // it says how the job ended, which is this node's own
-	full     bool      // no room for more results or segments: this node does no more for the job
-	told     time.Time // when the submitter had said how the job ended; zero: not yet
-	thin     bool      // of what it did, it says only what others did too; see thinOut
+	full     bool      // the limit on results or segments is reached, so this node stops working on the job
+	told     time.Time // when the submitter's end record arrived; zero until then
+	thin     bool      // only duplicate cells are still published; see thinOut
 	meter    meter
 
 	written map[nonce.Key]bool // by this process: their changes in the state are echoes
@@ -126,8 +126,8 @@ func (l *loop) commitAt(now time.Time) (at time.Time, ok bool) {
 	return l.last.Add(nonce.Cadence(l.crew)), true
 }
 
-// next lists the keys of the next commit: all that are pending. After each other failure it is the results alone, if there
-// are any: all this node's keys together may have no room, and a result is what the work is for.
+// next returns the keys of the next commit, normally all pending ones. After every second failure it returns only the results, if there
+// are any: all keys together may exceed the quota, and the results matter most.
 func (l *loop) next() []string {
 	keys := slices.Sorted(maps.Keys(l.pending))
 	if l.failures%2 == 1 {
@@ -144,7 +144,7 @@ func (l *loop) onPut(err error, now time.Time) {
 	if err != nil {
 		l.putFails.Add(1)
 		if l.failures == 0 {
-			l.log.Warn("writing work is interrupted; it goes on and is written later", "err", err)
+			l.log.Warn("writing the job keys failed; scanning continues and the write will be retried", "err", err)
 		}
 		l.retryAt = now.Add(backoff(l.failures))
 		l.failures++
@@ -183,7 +183,7 @@ func (l *loop) release(done chan struct{}) {
 	l.settleRelease()
 }
 
-// take leases cells and has them scanned. In other jobs this node then takes no part.
+// take leases cells and queues them for scanning. This node then withdraws from other jobs.
 func (l *loop) take(id nonce.JobID, def *nonce.Job, cells []nonce.Cell, now time.Time) {
 	for _, other := range l.jobsTouched() {
 		if other != id && l.own[other].lease.Cells.Empty() {
@@ -248,7 +248,7 @@ func (l *loop) hit(id nonce.JobID, o *own, e event, now time.Time) {
 // stopFull ends this node's part in a job for which it can't write anything more. Others do the rest.
 func (l *loop) stopFull(id nonce.JobID, o *own, now time.Time) {
 	if !o.full {
-		l.log.Warn("no room for more results or cells of this node: it does no more for the job", "job", id)
+		l.log.Warn("this node reached its limit of results or finished cells and stops working on the job", "job", id)
 	}
 	o.full = true
 	l.leave(id, now)
@@ -265,7 +265,7 @@ func (l *loop) drop(id nonce.JobID, cells []uint64, now time.Time) {
 	l.writeLease(id, o, o.lease.Cells.Empty(), now)
 }
 
-// leave gives the cells of a job back. What this node died over it goes on saying: for that a cell is given up.
+// leave releases this node's cells of a job. Its lost cells stay published, because they count towards failing a cell.
 func (l *loop) leave(id nonce.JobID, now time.Time) {
 	o := l.own[id]
 	l.scanner.drop(func(t *task) bool { return t.job == id })
@@ -303,8 +303,8 @@ func (l *loop) takeBack(id nonce.JobID, now time.Time) {
 	o.segments, o.found = nil, nil
 }
 
-// thinOut takes back what this node did in a job that is over, as far as the submitter says how it ended: else the finished jobs
-// fill the room that all keys of a node have.
+// thinOut deletes this node's records of a finished job that the submitter's end record repeats. Otherwise finished jobs would fill the
+// node's quota.
 func (l *loop) thinOut(id nonce.JobID, now time.Time) {
 	o := l.own[id]
 	if o.thin {
@@ -328,7 +328,7 @@ func (l *loop) thinOut(id nonce.JobID, now time.Time) {
 	o.thin = true
 }
 
-// keep says how a job ended if it is this node's own, so that it stays over when those who worked on it are forgotten.
+// keep publishes the end record of a job that this node submitted, so that the job stays finished when its workers are forgotten.
 func (l *loop) keep(id nonce.JobID, now time.Time) {
 	end, ok := l.board.End(id, l.cfg.Self)
 	if !ok {

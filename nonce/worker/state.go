@@ -7,30 +7,30 @@ import (
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
-// State is the replicated state that jobs live in. Both methods are called concurrently.
+// State is the replicated state in which jobs are stored. Its methods are called concurrently.
 type State interface {
-	// Put writes this node's own keys in one commit: all of them become visible together or none. Deleting a key that is
-	// not there is no error. It returns when the commit is safe here; others may see it later.
+	// Put writes this node's own keys in one atomic commit. Deleting a missing key is not an error. Put returns once the commit is
+	// durable locally; other nodes may see it later.
 	Put(ctx context.Context, writes ...Write) error
-	// Watch gives every owner's keys that start with prefix, then a Change with Synced set, then each change in the order
-	// of its owner. It ends with ctx, or with an error when changes were missed; the Pool then calls it again and takes
-	// the new snapshot as the whole truth.
+	// Watch yields all owners' keys that start with prefix, then a Change with Synced set, and then every change, in order for each
+	// owner. It ends when ctx ends, or with an error if changes were missed. The Pool then calls it again and replaces its view with the
+	// new snapshot.
 	Watch(ctx context.Context, prefix string) iter.Seq2[Change, error]
 }
 
 // Write is one key to set or delete.
 type Write struct {
 	Key         string
-	Value       []byte // nil with Delete
+	Value       []byte // nil if Delete is set
 	Delete      bool
-	ContentType string // "" with Delete
+	ContentType string // "" if Delete is set
 }
 
-// Change is one key of one owner as a State gives it.
+// Change is one key of one owner, as yielded by State.Watch.
 type Change struct {
 	Owner   nonce.ID
 	Key     string
-	Value   []byte // nil with Deleted
+	Value   []byte // nil if Deleted is set
 	Deleted bool
-	Synced  bool // the snapshot is complete; nothing else is set
+	Synced  bool // marks the end of the snapshot; no other field is set
 }
