@@ -12,7 +12,7 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-// layout is where a testnet keeps its things. All paths are absolute.
+// layout holds the paths of a testnet. All of them are absolute.
 type layout struct {
 	name   string
 	root   string // of all testnets
@@ -32,8 +32,8 @@ func (o Options) layout() (layout, error) {
 		l.name = DefaultName
 	}
 	if !validName.MatchString(l.name) {
-		return layout{}, node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("%q is no name of a testnet", l.name),
-			"use 1 to 24 of a-z, 0-9 and -")
+		return layout{}, node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("%q is not a valid testnet name", l.name),
+			"use 1 to 24 characters of a-z, 0-9 and -")
 	}
 	var err error
 	if l.root == "" {
@@ -69,8 +69,9 @@ func (l layout) pid(n string) string  { return filepath.Join(l.dir, n, "pid") }
 func (l layout) log(n string) string  { return filepath.Join(l.dir, n, "log") }
 func (l layout) exists() bool         { _, err := os.Stat(l.dir); return err == nil }
 
-// checkOwn returns an error when the testnet's directory, which Up and Down remove as a whole, holds what is no testnet's:
-// P2PNODE_TESTNET_DIR may name any place. Homes are a testnet's only beside its plan, which is written before they are made.
+// checkOwn returns an error if the testnet's directory contains anything that does not belong to a testnet. Up and Down remove the whole
+// directory, and P2PNODE_TESTNET_DIR may point anywhere. Node homes count as the testnet's only if its plan exists, which is written
+// before they are created.
 func (l layout) checkOwn() error {
 	files, err := os.ReadDir(l.dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -81,15 +82,15 @@ func (l layout) checkOwn() error {
 		isPlan := strings.TrimSuffix(f.Name(), ".tmp") == filepath.Base(l.file())
 		isHome := noPlan == nil && nodeName.MatchString(f.Name())
 		if !isPlan && !isHome {
-			return node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("%s holds %q, which is no testnet's", l.dir, f.Name()),
+			return node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("%s contains %q, which does not belong to a testnet", l.dir, f.Name()),
 				"choose another --name or P2PNODE_TESTNET_DIR, or move it away")
 		}
 	}
 	return nil
 }
 
-// remove deletes the testnet's directory, which checkOwn has looked at. The plan goes last: if this is interrupted, what is left is
-// still a testnet's.
+// remove deletes the testnet's directory, which must have passed checkOwn. It deletes the plan last, so that the directory is still
+// recognized as a testnet if it is interrupted.
 func (l layout) remove() error {
 	files, err := os.ReadDir(l.dir)
 	if err != nil && !errors.Is(err, os.ErrNotExist) {
@@ -173,10 +174,10 @@ func (l layout) find(name string) (plan, int, error) {
 		fmt.Sprintf("testnet %q has no node %q: it has n1 to n%d", l.name, name, len(p.Nodes)), "")
 }
 
-// placeError is for files of testnets that this user can't use where they are.
+// placeError returns the error for a testnet directory that this user cannot access.
 func placeError(err error) error {
 	return node.NewError(node.CodeStoreUnreadable, err, fmt.Sprintf("the directory of testnets can't be used: %v", err),
-		"name another one in P2PNODE_TESTNET_DIR")
+		"set P2PNODE_TESTNET_DIR to another directory")
 }
 
 // takenPorts are those of all other testnets in the same root, whether their nodes run or not.

@@ -24,7 +24,7 @@ func TestBadNamesAreUsageErrors(t *testing.T) {
 		o := Options{Name: name, Dir: t.TempDir(), Binary: os.Args[0]}
 		_, err := Up(t.Context(), o, 1)
 		requireCode(t, err, node.CodeBadUsage, node.ExitUsage)
-		require.ErrorContains(t, err, "is no name of a testnet")
+		require.ErrorContains(t, err, "is not a valid testnet name")
 		_, _, err = Down(t.Context(), o)
 		requireCode(t, err, node.CodeBadUsage, node.ExitUsage)
 		_, err = Status(t.Context(), o)
@@ -94,7 +94,7 @@ func TestDirectoryOfSomethingElseIsLeftAlone(t *testing.T) {
 			_, _, down := Down(t.Context(), o)
 			for _, err := range []error{up, down} {
 				requireCode(t, err, node.CodeBadUsage, node.ExitUsage)
-				require.ErrorContains(t, err, dir+" holds ")
+				require.ErrorContains(t, err, dir+" contains ")
 			}
 			for _, file := range files {
 				require.FileExists(t, filepath.Join(dir, file))

@@ -18,8 +18,8 @@ const (
 	lockPoll = 20 * time.Millisecond
 )
 
-// lock takes the lock file, alone among all processes, and makes its directory when needed. Release removes the file, and the
-// directory if nothing else is in it. what says what its holder does, for the error when the wait is too long.
+// lock takes an exclusive lock on file, creating its directory if needed. release removes the file, and the directory if it is then
+// empty. what describes the holder's activity, for the error after a timeout.
 func lock(ctx context.Context, file, what string) (release func(), err error) {
 	ctx, cancel := context.WithTimeoutCause(ctx, lockWait, errBusy)
 	defer cancel()
@@ -41,7 +41,7 @@ func lock(ctx context.Context, file, what string) (release func(), err error) {
 		case err != nil:
 			return nil, fmt.Errorf("lock %s: %w", file, err)
 		}
-		// Who held it before may have removed it meanwhile; then this is a lock on nothing.
+		// The previous holder may have removed the file in the meantime, in which case this lock is void.
 		if sameFile(f, file) {
 			return func() {
 				_ = os.Remove(file)

@@ -12,7 +12,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-// lookTimeout bounds one look at one node. A busy one on a full machine answers in well under a second.
+// lookTimeout limits one status query to one node. A busy node on a loaded machine responds in well under a second.
 const lookTimeout = 5 * time.Second
 
 // looksAtOnce bounds how many nodes are asked together.
@@ -105,8 +105,8 @@ func count(nodes []Node) {
 	}
 }
 
-// odd says what keeps the nodes from being one network of len(nodes), by name of the nodes to blame; nothing when all agree.
-// Who holds what most hold is not to blame.
+// odd returns, by node name, what keeps the nodes from forming one network of len(nodes) members. It is empty if all agree. Nodes with
+// the most common state are not listed for their state.
 func odd(nodes []Node) map[string]string {
 	most := slices.MaxFunc(nodes, func(a, b Node) int { return a.Agrees - b.Agrees })
 	blame := map[string]string{}
@@ -117,7 +117,7 @@ func odd(nodes []Node) map[string]string {
 		case n.MembersAlive != len(nodes):
 			blame[n.Name] = fmt.Sprintf("sees %d of %d members alive", n.MembersAlive, len(nodes))
 		case !maps.Equal(n.Fingerprints, most.Fingerprints):
-			blame[n.Name] = "holds another state than " + most.Name
+			blame[n.Name] = "has a different state than " + most.Name
 		}
 	}
 	return blame

@@ -30,7 +30,7 @@ func identify(pid int) (process, error) {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ESRCH) {
 		if _, err := os.Stat("/proc/self/stat"); err != nil {
-			return process{}, fmt.Errorf("tell processes apart: %w", err)
+			return process{}, fmt.Errorf("cannot identify processes without /proc: %w", err)
 		}
 		return process{}, os.ErrProcessDone
 	}
@@ -67,7 +67,7 @@ func cutLast(s, sep string) (before, after string, found bool) {
 	return s, "", false
 }
 
-// alive says whether this very process still runs.
+// alive reports whether this exact process is still running.
 func (p process) alive() bool {
 	now, err := identify(p.pid)
 	return err == nil && now == p
@@ -131,7 +131,7 @@ func kill(p process) error {
 	ctx, cancel := context.WithTimeout(context.Background(), killWait)
 	defer cancel()
 	if err := p.gone(ctx); err != nil {
-		return fmt.Errorf("process %d lives on after SIGKILL: %w", p.pid, err)
+		return fmt.Errorf("process %d is still running after SIGKILL: %w", p.pid, err)
 	}
 	return nil
 }
@@ -149,13 +149,13 @@ func readPID(file string) (process, error) {
 	}
 	var p process
 	if _, err := fmt.Sscanf(string(b), "%d %d %s\n", &p.pid, &p.start, &p.boot); err != nil || p.pid <= 0 {
-		return process{}, fmt.Errorf("%s is no pid file", file)
+		return process{}, fmt.Errorf("%s is not a valid pid file", file)
 	}
 	return p, nil
 }
 
-// strays finds the processes `PROGRAM run --home DIR/...` of this machine: nodes whose pid file was never written since the
-// command that started them was killed in that very moment.
+// strays finds the processes `PROGRAM run --home DIR/...` on this machine. They include nodes without a pid file, whose parent command
+// was killed before it could write one.
 func strays(dir string) ([]process, error) {
 	files, err := filepath.Glob("/proc/[0-9]*/cmdline")
 	if err != nil {

@@ -14,14 +14,14 @@ import (
 	"time"
 )
 
-// Report is a testnet as it is now.
+// Report is the current status of a testnet.
 type Report struct {
 	Name  string
 	Nodes []Node        // n1, n2, ...
-	Took  time.Duration // by Up, from its start until all agreed; else 0
+	Took  time.Duration // time that Up took until all nodes agreed; otherwise 0
 }
 
-// WriteJSON writes one line of JSON a node.
+// WriteJSON writes one line of JSON per node.
 func (r Report) WriteJSON(w io.Writer) error {
 	enc := json.NewEncoder(w)
 	for _, n := range r.Nodes {
@@ -32,7 +32,7 @@ func (r Report) WriteJSON(w io.Writer) error {
 	return nil
 }
 
-// WriteText writes the testnet as people read it: a summary, one line a node and, after Up, what to try next.
+// WriteText writes the report as text: a summary, one line per node and, after Up, commands to try next.
 func (r Report) WriteText(w io.Writer) error {
 	if _, err := fmt.Fprintln(w, r.summary()); err != nil {
 		return err

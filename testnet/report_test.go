@@ -89,5 +89,5 @@ func TestAgreementIsOverAllTopics(t *testing.T) {
 	r.Nodes[1].Fingerprints = map[string]string{"main": r.Nodes[0].Fingerprints["main"], "members": strings.Repeat("2", 64)}
 	count(r.Nodes)
 	require.Equal(t, 1, r.Nodes[0].Agrees)
-	require.Equal(t, map[string]string{"n2": "holds another state than n1"}, odd(r.Nodes))
+	require.Equal(t, map[string]string{"n2": "has a different state than n1"}, odd(r.Nodes))
 }

@@ -1,17 +1,17 @@
-// Package testnet runs whole networks of real p2pnode processes on one machine's loopback: no docker, no root. It is what
-// `p2pnode testnet` and testnet.sh are made of. It needs Linux, whose /proc tells one process from the next with its pid.
+// Package testnet runs networks of real p2pnode processes on one machine's loopback interface, without Docker or root. It implements
+// `p2pnode testnet` and testnet.sh. It requires Linux, because it uses /proc to detect reused pids.
 //
-// A testnet is a directory. It outlives the command that made it, and every other command finds its way from there:
+// A testnet is a directory. It outlives the command that created it, and all other commands read their information from it:
 //
-//	DIR/NAME.lock            held by the command that changes the testnet, and gone afterwards
+//	DIR/NAME.lock            held by the command that changes the testnet; removed afterwards
 //	DIR/ports.lock           held while free ports are picked
 //	DIR/NAME/testnet.json    nodes, their ports and peer ids
-//	DIR/NAME/n1/             home of node n1: what p2pnode keeps there, and
-//	DIR/NAME/n1/pid          pid, start time and boot of its process, so that a reused pid is never killed
+//	DIR/NAME/n1/             home directory of node n1, with p2pnode's files and:
+//	DIR/NAME/n1/pid          pid, start time and boot ID of its process, so that a reused pid is never killed
 //	DIR/NAME/n1/log          its output, over all restarts
 //
-// Nodes are sessions of their own: they live on when the command ends, and Ctrl-C does not reach them. The network's name
-// is testnet-NAME, so two testnets never mix.
+// Each node runs in its own process session, so it keeps running when the command exits and does not receive Ctrl-C. The network is
+// named testnet-NAME, so two testnets never mix.
 package testnet
 
 import (
@@ -36,39 +36,39 @@ const (
 	MaxNodes        = 200 // guess: 100 processes take some 4 GB
 )
 
-// Options choose a testnet and how it is run. The zero value is the testnet "default" of the calling program.
+// Options select a testnet and configure how it runs. The zero value selects the testnet "default" and runs the calling program.
 type Options struct {
-	Name     string        // 1-24 of [a-z0-9-]; "": DefaultName
-	Dir      string        // where all testnets live; "": $P2PNODE_TESTNET_DIR, else ~/.p2pnode-testnet
-	Binary   string        // the p2pnode to run; "": the calling program
-	Deadline time.Duration // for Up and Restart, until the nodes are ready and agree; 0: DefaultDeadline
+	Name     string        // 1 to 24 characters of [a-z0-9-]; "" means DefaultName
+	Dir      string        // parent directory of all testnets; "" means $P2PNODE_TESTNET_DIR, or else ~/.p2pnode-testnet
+	Binary   string        // the p2pnode binary to run; "" means the calling program
+	Deadline time.Duration // how long Up and Restart wait for the nodes to be ready and agree; 0 means DefaultDeadline
 }
 
-// NodeState says whether a node's process lives.
+// NodeState is the state of a node's process.
 type NodeState string
 
 // The states of a node.
 const (
-	StateUp     NodeState = "up"     // the process lives and answers
-	StateSilent NodeState = "silent" // the process lives, but its API does not answer
+	StateUp     NodeState = "up"     // the process is running and its API responds
+	StateSilent NodeState = "silent" // the process is running, but its API does not respond
 	StateKilled NodeState = "killed" // there is no process
 )
 
-// Node is one node of a testnet as it is now.
+// Node is the current status of one node of a testnet.
 type Node struct {
 	Name         string            `json:"name"`
-	ID           string            `json:"id"` // peer id, full; "" before its first start
+	ID           string            `json:"id"` // full peer ID; "" before the first start
 	State        NodeState         `json:"state"`
-	PID          int               `json:"pid"`           // 0: no process
+	PID          int               `json:"pid"`           // 0 if there is no process
 	Address      string            `json:"address"`       // multiaddr, without /p2p/
-	API          string            `json:"api"`           // path of the API socket; "" while no process lives
+	API          string            `json:"api"`           // path of the API socket; "" if there is no process
 	Home         string            `json:"home"`          // data directory
-	MembersAlive int               `json:"members_alive"` // as this node sees it, itself included; 0 unless up
-	Fingerprints map[string]string `json:"fingerprints"`  // topic -> 64 hex digits for all that it holds; empty unless up
-	Agrees       int               `json:"agrees"`        // nodes that are up and hold the same on every topic, itself included
+	MembersAlive int               `json:"members_alive"` // live members as seen by this node, including itself; 0 unless up
+	Fingerprints map[string]string `json:"fingerprints"`  // state fingerprint of each topic, 64 hex digits; empty unless up
+	Agrees       int               `json:"agrees"`        // nodes that are up and have the same state on every topic, including itself
 }
 
-// Status looks at every node. The error is a *node.Error unknown-testnet when there is no such testnet.
+// Status queries every node. If the testnet does not exist, it returns a *node.Error with the code unknown-testnet.
 func Status(ctx context.Context, o Options) (Report, error) {
 	l, err := o.layout()
 	if err != nil {
@@ -82,9 +82,9 @@ func Status(ctx context.Context, o Options) (Report, error) {
 	return Report{Name: l.name, Nodes: nodes}, err
 }
 
-// Down stops every process of the testnet, by SIGTERM and after a few seconds, or when ctx ends, by SIGKILL, and removes its
-// directory. It says how many processes it stopped; existed is false when there was no such testnet, which is no error. A
-// directory that holds anything else is left alone: the error is a *node.Error bad-usage then.
+// Down stops every process of the testnet and removes its directory. It sends SIGTERM, and then SIGKILL after a few seconds or when ctx
+// ends. It returns the number of processes stopped. If the testnet does not exist, existed is false and there is no error. If the
+// directory contains unrelated files, Down leaves it in place and returns a *node.Error with the code bad-usage.
 func Down(ctx context.Context, o Options) (stopped int, existed bool, err error) {
 	l, err := o.layout()
 	if err != nil {
@@ -109,7 +109,7 @@ func Down(ctx context.Context, o Options) (stopped int, existed bool, err error)
 	return stopped, existed, l.remove()
 }
 
-// Kill ends a node's process by SIGKILL and returns when it is gone. A node without a process is no error.
+// Kill sends SIGKILL to a node's process and waits for it to exit. It is not an error if the node has no process.
 func Kill(ctx context.Context, o Options, name string) (Node, error) {
 	l, err := o.layout()
 	if err != nil {
@@ -134,7 +134,8 @@ func Kill(ctx context.Context, o Options, name string) (Node, error) {
 	return l.node(p.Nodes[i]), nil
 }
 
-// Restart starts a node again on its own home and ports, after a SIGTERM if it still runs, and returns when it is ready.
+// Restart starts a node again with the same home and ports, and waits until it is ready. If the node is still running, Restart first
+// stops it with SIGTERM.
 func Restart(ctx context.Context, o Options, name string) (Node, error) {
 	l, err := o.layout()
 	if err != nil {
@@ -184,7 +185,7 @@ func (l layout) bootstraps(p plan, self int) []string {
 
 // change takes the testnet's lock.
 func (l layout) change(ctx context.Context) (release func(), err error) {
-	return lock(ctx, l.lockFile(), fmt.Sprintf("is at work on testnet %q", l.name))
+	return lock(ctx, l.lockFile(), fmt.Sprintf("is changing testnet %q", l.name))
 }
 
 // Logs copies a node's log to w.
@@ -208,8 +209,8 @@ func Logs(_ context.Context, o Options, name string, w io.Writer) error {
 	return err
 }
 
-// Exec replaces the calling process by argv, with an environment in which `p2pnode` is this testnet's program and talks to
-// the named node. Standard input, exit code and signals are those of argv. It returns only when argv cannot be started.
+// Exec replaces the calling process with argv, in an environment in which `p2pnode` is this testnet's binary and connects to the named
+// node. The command takes over standard input, signals and the exit code. Exec returns only if argv cannot be started.
 func Exec(o Options, name string, argv []string) error {
 	l, err := o.layout()
 	if err != nil {
@@ -219,7 +220,7 @@ func Exec(o Options, name string, argv []string) error {
 		return err
 	}
 	if len(argv) == 0 {
-		return node.NewError(node.CodeBadUsage, nil, "no command to run", "write it behind --")
+		return node.NewError(node.CodeBadUsage, nil, "no command to run", "put the command after --")
 	}
 	bin := filepath.Dir(l.binary)
 	path, err := exec.LookPath(argv[0])
@@ -234,12 +235,12 @@ func Exec(o Options, name string, argv []string) error {
 	return fmt.Errorf("run %s: %w", path, err)
 }
 
-// Locate returns home and API address of the node that ref names: nX of the testnet of o, or NAME/nX. It is what
-// `p2pnode --node` means.
+// Locate returns the home directory and API address of the node that ref names, as for `p2pnode --node`. ref is either nX, in the
+// testnet that o selects, or NAME/nX.
 func Locate(o Options, ref string) (home, api string, err error) {
 	if name, n, ok := strings.Cut(ref, "/"); ok {
 		if name == "" {
-			return "", "", node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("%q is no node of a testnet", ref), "write nX or NAME/nX")
+			return "", "", node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("%q is not the name of a testnet node", ref), "write nX or NAME/nX")
 		}
 		o.Name, ref = name, n
 	}

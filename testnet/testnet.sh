@@ -1,6 +1,6 @@
 #!/bin/sh
-# Runs networks of real p2pnode processes on this machine's loopback: builds p2pnode from this checkout when its sources
-# changed, then is `p2pnode testnet`.
+# Runs networks of real p2pnode processes on this machine's loopback. It builds p2pnode from this checkout if the sources
+# have changed, and then runs `p2pnode testnet`.
 #
 #   testnet.sh up N [--name NAME]        testnet.sh kill|restart|logs [--name NAME] nX
 #   testnet.sh down|status [--name NAME] testnet.sh exec [--name NAME] nX CMD...
@@ -13,7 +13,7 @@ case "${1-} ${2-}" in
 	n=$2
 	shift 2
 	set -- up -n "$n" "$@" ;;
-"exec "*) # what follows nX is CMD's, whatever it looks like
+"exec "*) # everything after nX belongs to CMD, including flags
 	shift
 	name=default
 	if [ "${1-}" = --name ]; then name=${2-}; shift "$(($# < 2 ? $# : 2))"; fi

@@ -20,16 +20,16 @@ const (
 	pollReady     = 20 * time.Millisecond // a refused dial of a socket costs some 50 us
 	pollAgreement = 50 * time.Millisecond // a look costs each node about 1 ms
 	leaveGrace    = 8 * time.Second       // a node that leaves waits up to 5 s for others to have heard it
-	downGrace     = 2 * time.Second       // when all leave together nobody is left to hear it, and their files go anyway
-	cleanupGrace  = time.Second           // nobody waits for what a testnet that never came up has to say
+	downGrace     = 2 * time.Second       // when all nodes leave together no peer remains to be notified, and their files are deleted anyway
+	cleanupGrace  = time.Second           // a testnet that failed to start needs no graceful shutdown
 	logTail       = 8                     // lines of a log that an error shows
 	tailsShown    = 3                     // logs that an error shows
 )
 
-// Up starts a testnet of n nodes and returns when all of them see n members alive and hold the same state. When ctx ends
-// first, everything is stopped and removed. When the deadline passes or a node ends, everything is stopped and the logs
-// stay. Errors are *node.Error: bad-usage, also for a directory that holds anything else, store-unreadable, testnet-runs,
-// testnet-failed; or that of ctx.
+// Up starts a testnet of n nodes, and returns when all of them see n live members and have the same state. If ctx ends first, Up stops
+// the nodes and removes the directory. If the deadline passes or a node exits, it stops the nodes and keeps the logs. The error is
+// ctx's, or a *node.Error with the code bad-usage (also for a directory with unrelated files), store-unreadable, testnet-runs or
+// testnet-failed.
 func Up(ctx context.Context, o Options, n int) (Report, error) {
 	began := time.Now()
 	l, err := o.layout()
@@ -40,7 +40,7 @@ func Up(ctx context.Context, o Options, n int) (Report, error) {
 		return Report{}, node.NewError(node.CodeBadUsage, nil,
 			fmt.Sprintf("a testnet has 1 to %d nodes, not %d", MaxNodes, n), "")
 	}
-	release, err := lock(ctx, l.lockFile(), fmt.Sprintf("is at work on testnet %q", l.name))
+	release, err := lock(ctx, l.lockFile(), fmt.Sprintf("is changing testnet %q", l.name))
 	if err != nil {
 		return Report{}, err
 	}
@@ -80,13 +80,13 @@ func (l layout) prepare(ctx context.Context, n int) (plan, error) {
 		return plan{}, err
 	}
 	if len(running) > 0 {
-		return plan{}, node.NewError(node.CodeTestnetRuns, nil, fmt.Sprintf("testnet %q runs already", l.name),
+		return plan{}, node.NewError(node.CodeTestnetRuns, nil, fmt.Sprintf("testnet %q is already running", l.name),
 			"stop it with 'p2pnode testnet down"+l.nameFlag()+"', or start another one with --name")
 	}
 	if err := l.remove(); err != nil {
 		return plan{}, err
 	}
-	release, err := lock(ctx, l.portsLock(), "looks for free ports")
+	release, err := lock(ctx, l.portsLock(), "is looking for free ports")
 	if err != nil {
 		return plan{}, err
 	}
@@ -97,7 +97,7 @@ func (l layout) prepare(ctx context.Context, n int) (plan, error) {
 	}
 	ports, err := freePorts(n, l.dir, taken)
 	if err != nil {
-		return plan{}, node.NewError(node.CodeTestnetFailed, err, err.Error(), "stop some of what listens on loopback")
+		return plan{}, node.NewError(node.CodeTestnetFailed, err, err.Error(), "stop some of the programs that listen on loopback")
 	}
 	var p plan
 	for i, port := range ports {
@@ -129,7 +129,8 @@ func (l layout) bringUp(ctx context.Context, p plan) ([]Node, error) {
 	return l.converge(ctx, p, children)
 }
 
-// startsAtOnce is how many nodes start at one time. On a few cores more only take the processor from those that they join.
+// startsAtOnce is the number of nodes that start concurrently. On a few cores, more would only take CPU time from the nodes that they
+// join.
 const startsAtOnce = 16
 
 // start runs all nodes until they are ready and fills in their ids: the first one, then the others in rounds. Each bootstraps with
@@ -195,7 +196,7 @@ func (l layout) disagreement(ctx context.Context, p plan) ([]Node, error) {
 		return nodes, nil
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "testnet %q did not agree in time", l.name)
+	fmt.Fprintf(&b, "testnet %q did not converge in time", l.name)
 	shown := 0
 	for _, n := range nodes {
 		if why, ok := blame[n.Name]; !ok {
@@ -210,7 +211,7 @@ func (l layout) disagreement(ctx context.Context, p plan) ([]Node, error) {
 }
 
 func (l layout) logHint(name string) string {
-	return fmt.Sprintf("all of a log: p2pnode testnet logs%s %s", l.nameFlag(), name)
+	return fmt.Sprintf("see the full log: p2pnode testnet logs%s %s", l.nameFlag(), name)
 }
 
 // abandon stops what a failed Up started, and removes all or, so that the logs can be read, nothing.
@@ -282,7 +283,7 @@ func (l layout) spawnBy(start func(*exec.Cmd) error, n planned, bootstrap []stri
 func (c *child) ready(ctx context.Context) (id string, err error) {
 	tick := time.NewTicker(pollReady)
 	defer tick.Stop()
-	why := errors.New("it was not asked")
+	why := errors.New("it was never queried")
 	for {
 		n := Node{API: c.l.socket(c.name)}
 		err := c.l.ready(ctx, n)
@@ -310,7 +311,7 @@ func (c *child) late(ctx context.Context, why error) error {
 	if !errors.Is(context.Cause(ctx), errDeadline) {
 		return ctx.Err()
 	}
-	return node.NewError(node.CodeTestnetFailed, why, fmt.Sprintf("%s is not ready in time: %v; its log ends:\n%s",
+	return node.NewError(node.CodeTestnetFailed, why, fmt.Sprintf("%s was not ready in time: %v; its log ends:\n%s",
 		c.name, why, tail(c.l.log(c.name))), c.l.logHint(c.name))
 }
 

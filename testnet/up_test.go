@@ -46,7 +46,7 @@ func TestLifeOfATestnet(t *testing.T) {
 
 	_, err = Up(t.Context(), o, 3)
 	requireCode(t, err, node.CodeTestnetRuns, node.ExitConflict)
-	require.ErrorContains(t, err, `testnet "default" runs already`)
+	require.ErrorContains(t, err, `testnet "default" is already running`)
 
 	killed, err := Kill(t.Context(), o, "n1")
 	require.NoError(t, err)
@@ -89,7 +89,7 @@ func TestUpFailures(t *testing.T) {
 		want     []string
 	}{
 		"a node that ends is named with its last words": {"fail", 0, []string{"n1 ended (exit status 8)", "the moon is in the wrong phase"}},
-		"a node that never answers is named":            {"wait", time.Second, []string{"n1 is not ready in time: no node answers at "}},
+		"a node that never answers is named":            {"wait", time.Second, []string{"n1 was not ready in time: no node answers at "}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			o := fake(t, c.helper)
@@ -113,7 +113,7 @@ func TestUpFailures(t *testing.T) {
 
 func TestNodeThatDiffersIsNamed(t *testing.T) {
 	for name, c := range map[string]struct{ env, want string }{
-		"another state": {"FAKE_ODD", "n2 holds another state than n1"},
+		"another state": {"FAKE_ODD", "n2 has a different state than n1"},
 		"lonely":        {"FAKE_BLIND", "n2 sees 1 of 3 members alive"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -131,7 +131,7 @@ func TestNodeThatDiffersIsNamed(t *testing.T) {
 			defer cancel()
 			_, err = l.converge(ctx, p, children)
 			requireCode(t, err, node.CodeTestnetFailed, node.ExitCheck)
-			require.ErrorContains(t, err, `testnet "default" did not agree in time`)
+			require.ErrorContains(t, err, `testnet "default" did not converge in time`)
 			require.ErrorContains(t, err, c.want)
 			require.ErrorContains(t, err, "n2 bootstraps: 1", "its log")
 			require.NotContains(t, err.Error(), "n3")

@@ -1,3 +1,3 @@
-// Package bubble makes tests in bubbles of testing/synctest safe under the race detector. A package that has such tests imports it
-// for that effect in a test file.
+// Package bubble makes tests that use testing/synctest bubbles safe under the race detector. A package with such tests imports it from a
+// test file for its side effect.
 package bubble

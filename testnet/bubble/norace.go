@@ -2,5 +2,5 @@
 
 package bubble
 
-// Raced says that the race detector runs: all takes some ten times as long.
+// Raced reports whether the race detector is enabled, which makes tests about ten times slower.
 const Raced = false

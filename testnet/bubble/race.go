@@ -4,12 +4,11 @@ package bubble
 
 import "runtime"
 
-// Raced says that the race detector runs: all takes some ten times as long.
+// Raced reports whether the race detector is enabled, which makes tests about ten times slower.
 const Raced = true
 
-// One processor at a time: bubbles crash under the race detector otherwise. Goroutines of a bubble that find a timer due run it
-// themselves, all under the bubble's one race context, and that context is not safe for two at one time (golang/go issue 78156;
-// go 1.26.8: 6 of 6 runs of 8 goroutines that receive from time.After(0) died, in runtime.(*timer).maybeRunChan or within the
-// detector; none of 6 with one processor). Races are found all the same: the detector looks at what orders two accesses, not at
-// when they happen.
+// Bubbles crash under the race detector unless only one processor is used. A goroutine in a bubble that finds a timer due runs it
+// itself, under the bubble's single race context, which is not safe for concurrent use (golang/go issue 78156). Measured with go 1.26.8
+// and 8 goroutines receiving from time.After(0): 6 of 6 runs crashed, in runtime.(*timer).maybeRunChan or inside the detector, and none
+// of 6 with one processor. Races are still found, because the detector checks the ordering of accesses rather than their timing.
 func init() { runtime.GOMAXPROCS(1) }

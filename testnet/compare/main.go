@@ -1,14 +1,14 @@
-// Command compare measures p2pnode beside other programs that keep a membership: in one run, on one machine, each node a
-// process of its own, every contender by the same clock.
+// Command compare benchmarks p2pnode against other membership programs. All of them run on one machine, with one process per
+// node, and are timed by the same clock.
 //
 //	go -C testnet/compare run .                                   # everything: about two hours
 //	go -C testnet/compare run . -measures crash,freeze -nodes 8   # a first look
 //
-// Contenders are memberlist and serf with their LAN defaults, memberlist with faster clocks, the program p2pnode, and, for
-// what idle nodes cost, bare libp2p hosts with as many connections as p2pnode kept. Nodes live on a simulated LAN, a network
-// namespace each (package lab: Linux and root), or, where that cannot be made and the measure does not need it, on loopback.
+// The contenders are memberlist and serf with their LAN defaults, memberlist with shorter intervals, and p2pnode. The idle
+// measurement adds bare libp2p hosts with as many connections as p2pnode had. Each node runs in its own network namespace on a
+// virtual LAN (package lab, which needs Linux and root), or on loopback if that is unavailable and the measurement allows it.
 //
-// An event counts from when this program reads it: an agent's from a pipe, p2pnode's from the event stream of its API.
+// An event is timed when this program reads it, from an agent's pipe or from the event stream of p2pnode's API.
 package main
 
 import (
@@ -55,26 +55,26 @@ type options struct {
 func parseFlags(args []string) (options, error) {
 	var o options
 	f := flag.NewFlagSet("compare", flag.ContinueOnError)
-	f.StringVar(&o.measures, "measures", "", "which of crash,silent,freeze,loss,overload,idle (default all)")
-	f.StringVar(&o.contenders, "contenders", "", "which, by name, with commas (default all)")
-	f.IntVar(&o.nodes, "nodes", 0, "number of nodes (default 32, loss 64, overload and idle 128)")
-	f.StringVar(&o.net, "net", "auto", "a LAN of private or of public addresses, loopback, or auto: private where it can be made")
-	f.BoolVar(&o.json, "json", false, "write a line of JSON for each contender and measure")
-	f.StringVar(&o.p2pnode, "p2pnode", "", "the program to measure (default: built from this repository)")
+	f.StringVar(&o.measures, "measures", "", "comma-separated measurements to run: crash,silent,freeze,loss,overload,idle (default all)")
+	f.StringVar(&o.contenders, "contenders", "", "comma-separated names of the programs to compare (default all)")
+	f.IntVar(&o.nodes, "nodes", 0, "number of nodes (default 32; 64 for loss; 128 for overload and idle)")
+	f.StringVar(&o.net, "net", "auto", "network: private or public (a virtual LAN), loopback, or auto (private if available)")
+	f.BoolVar(&o.json, "json", false, "write one line of JSON per program and measurement")
+	f.StringVar(&o.p2pnode, "p2pnode", "", "path of the p2pnode binary to measure (default: built from this repository)")
 	f.BoolVar(&o.keep, "keep", false, "keep the nodes' logs")
-	f.Uint64Var(&o.seed, "seed", 1, "chooses the nodes that fail")
-	f.IntVar(&o.faults, "faults", 5, "crash and silent: how many nodes fail, one after the other")
-	f.DurationVar(&o.patience, "patience", time.Minute, "crash and silent: how long the others have to see it")
+	f.Uint64Var(&o.seed, "seed", 1, "random seed that selects the nodes that fail")
+	f.IntVar(&o.faults, "faults", 5, "crash and silent: number of nodes that fail, one at a time")
+	f.DurationVar(&o.patience, "patience", time.Minute, "crash and silent: time limit for all nodes to detect a failure")
 	f.DurationVar(&o.settle, "settle", 5*time.Second, "crash: pause before each fault")
-	// Who was cut off trusts itself less for a while, by Lifeguard's local health: p2pnode for half a minute.
+	// After a partition, Lifeguard's local health score delays a node's verdicts for a while: 30 s in p2pnode.
 	f.DurationVar(&o.recovery, "recovery", 30*time.Second, "silent, freeze, loss and overload: pause before each fault")
 	f.DurationVar(&o.freeze, "freeze", 3*time.Second, "freeze: how long nodes are stopped")
-	f.DurationVar(&o.after, "after", 20*time.Second, "freeze: how long deaths are counted after it")
-	f.Float64Var(&o.loss, "loss", 20, "loss: percent of the packets")
-	f.DurationVar(&o.lossFor, "loss-for", 2*time.Minute, "loss: how long")
-	f.DurationVar(&o.overload, "overload", time.Minute, "overload: how long")
-	f.DurationVar(&o.idle, "idle", time.Minute, "idle: how long")
-	f.DurationVar(&o.idleSettle, "idle-settle", 2*time.Minute, "idle: pause before it")
+	f.DurationVar(&o.after, "after", 20*time.Second, "freeze: how long false deaths are counted afterwards")
+	f.Float64Var(&o.loss, "loss", 20, "loss: percentage of packets to drop")
+	f.DurationVar(&o.lossFor, "loss-for", 2*time.Minute, "loss: duration")
+	f.DurationVar(&o.overload, "overload", time.Minute, "overload: duration")
+	f.DurationVar(&o.idle, "idle", time.Minute, "idle: duration")
+	f.DurationVar(&o.idleSettle, "idle-settle", 2*time.Minute, "idle: pause before the measurement")
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}
@@ -158,7 +158,7 @@ func run(ctx context.Context, o options) (err error) {
 		}
 	}
 	if anyFailed {
-		return errors.New("not everything could be measured: see the notes")
+		return errors.New("some measurements failed: see the notes")
 	}
 	return nil
 }
@@ -168,7 +168,7 @@ func networks(kind string) (func(n int) (network, error), error) {
 	unavailable := lab.Available()
 	if kind == "loopback" || kind == "auto" && unavailable != nil {
 		if kind == "auto" {
-			fmt.Fprintln(os.Stderr, "on loopback:", unavailable)
+			fmt.Fprintln(os.Stderr, "falling back to loopback:", unavailable)
 		}
 		return func(n int) (network, error) { return newLoopback(n) }, nil
 	}

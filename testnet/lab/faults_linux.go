@@ -17,8 +17,8 @@ type faults struct {
 	line   *line   // that delays; nil: there never was a delay
 }
 
-// Silence drops every IP packet from and to host i without a word, as a cut cable far away does: ARP still answers, so nobody's
-// kernel says that the host is gone.
+// Silence drops every IP packet from and to host i, like a distant link failure. ARP still works, so no kernel reports the host as
+// unreachable.
 func (l *Lab) Silence(i int) error {
 	return l.change(func() error {
 		l.hosts[i].silent = true
@@ -26,10 +26,10 @@ func (l *Lab) Silence(i int) error {
 	})
 }
 
-// Loss drops this fraction, 0 to 1, of the IP packets to host i, each by a throw of dice. What it sends itself is not lost.
+// Loss randomly drops the given fraction, 0 to 1, of the IP packets sent to host i. Packets from the host are not affected.
 func (l *Lab) Loss(i int, fraction float64) error {
 	if !(fraction >= 0 && fraction <= 1) {
-		return fmt.Errorf("a loss is 0 to 1, not %v", fraction)
+		return fmt.Errorf("loss must be 0 to 1, not %v", fraction)
 	}
 	return l.change(func() error {
 		l.hosts[i].loss = fraction
@@ -37,7 +37,7 @@ func (l *Lab) Loss(i int, fraction float64) error {
 	})
 }
 
-// Delay has every packet from and to host i take that much longer. It needs /dev/net/tun.
+// Delay adds d to the latency of every packet from and to host i. It requires /dev/net/tun.
 func (l *Lab) Delay(i int, d time.Duration) error {
 	return l.change(func() error {
 		h := l.hosts[i]
@@ -54,7 +54,7 @@ func (l *Lab) Delay(i int, d time.Duration) error {
 	})
 }
 
-// Restore ends silence, loss and delay of host i.
+// Restore removes the effects of Silence, Loss and Delay on host i.
 func (l *Lab) Restore(i int) error {
 	return l.change(func() error {
 		h := l.hosts[i]
@@ -66,8 +66,8 @@ func (l *Lab) Restore(i int) error {
 	})
 }
 
-// Partition parts the hosts named on each side from those on all other sides, without a word, in place of what was parted
-// before. A host on no side hears all. Without sides nobody is parted any more. Hosts behind one NAT are on one side.
+// Partition silently drops all packets between hosts on different sides, replacing any earlier partition. A host that is on no side can
+// reach all hosts. With no sides, the partition is healed. Hosts behind the same NAT are always on the same side.
 func (l *Lab) Partition(sides ...[]int) error {
 	return l.change(func() error {
 		side := map[*host]int{}
@@ -87,7 +87,7 @@ func (l *Lab) Partition(sides ...[]int) error {
 	})
 }
 
-// filter makes the rules of the switch anew, in one step.
+// filter replaces the rules of the switch atomically.
 func (s *segment) filter() error {
 	var from, to, between strings.Builder
 	for _, h := range s.hosts {

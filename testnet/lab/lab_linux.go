@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// MaxHosts is the most public hosts and NATs that a lab has: what fits into their prefix with the last byte from 1 to
-	// hostsPerByte.
+	// MaxHosts is the maximum number of public hosts and NATs in a lab. It is the number of addresses in their prefix whose last byte is
+	// between 1 and hostsPerByte.
 	MaxHosts     = 1000
 	hostsPerByte = 250
 )
@@ -18,11 +18,10 @@ const (
 // prefix is the network of public hosts and NATs. It is no private range, so libp2p takes its addresses for public ones.
 var prefix = netip.MustParsePrefix("11.0.0.0/16")
 
-// ErrClosed: the lab has been closed.
+// ErrClosed means that the lab has been closed.
 var ErrClosed = errors.New("the network lab is closed")
 
-// Lab is hosts, numbered from 0, that reach each other as far as the NATs between them let them. Its methods may be called
-// concurrently.
+// Lab is a set of hosts, numbered from 0, that can reach each other as far as their NATs allow. Its methods are safe for concurrent use.
 type Lab struct {
 	mu     sync.Mutex // held while anything but the hosts' own processes is changed
 	closed bool
@@ -30,8 +29,8 @@ type Lab struct {
 	hosts  []*host // in the order of their numbers
 }
 
-// New makes a lab of n public hosts, 1 to MaxHosts. AddHost and AddNAT add others. Close it. The error is ErrUnavailable, or what the
-// kernel objected to.
+// New creates a lab with n public hosts, 1 to MaxHosts. AddHost and AddNAT add more. The caller must close the lab. The error wraps
+// ErrUnavailable or comes from the kernel.
 func New(n int) (*Lab, error) {
 	if n < 1 || n > MaxHosts {
 		return nil, fmt.Errorf("a lab has 1 to %d public hosts, not %d", MaxHosts, n)
@@ -57,7 +56,7 @@ func (l *Lab) make(n int) (err error) {
 	return err
 }
 
-// AddHost adds a public host and returns its number. Errors: ErrClosed, that the lab is full, or what the kernel objected to.
+// AddHost adds a public host and returns its number. It fails with ErrClosed, if the lab is full, or with an error from the kernel.
 func (l *Lab) AddHost() (i int, err error) {
 	err = l.change(func() error {
 		h, err := l.addPublic()
@@ -88,41 +87,42 @@ func publicAddr(i int) netip.Prefix {
 	return netip.PrefixFrom(addr, prefix.Bits())
 }
 
-// Hosts is how many hosts there are, NATs not counted.
+// Hosts returns the number of hosts, not counting NATs.
 func (l *Lab) Hosts() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return len(l.hosts)
 }
 
-// Addr is where others see host i: its own address, or that of the NAT which it is behind.
+// Addr returns the public address of host i: its own, or that of the NAT in front of it.
 func (l *Lab) Addr(i int) netip.Addr {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.hosts[i].outer().addr.Addr()
 }
 
-// OwnAddr is the address of host i itself. It differs from Addr behind a NAT, and means another host, or none, elsewhere.
+// OwnAddr returns the interface address of host i. Behind a NAT it differs from Addr and is meaningful only on that NAT's private
+// network.
 func (l *Lab) OwnAddr(i int) netip.Addr {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.hosts[i].addr.Addr()
 }
 
-// SetAddr moves host i, or the NAT which it is behind, to another public address while its processes run, and has all others
-// forget which machine had which address, as the announcement of a DHCP client does. Nothing keeps two hosts from having the
-// same one. A NAT forgets its mappings.
+// SetAddr changes the public address of host i, or of the NAT in front of it, while its processes keep running. It flushes the ARP
+// caches of all other hosts, as a DHCP client's announcement would, and the mappings of the NAT. It does not prevent two hosts from
+// having the same address.
 func (l *Lab) SetAddr(i int, addr netip.Addr) error {
 	if !prefix.Contains(addr) {
-		return fmt.Errorf("%s is not of %s", addr, prefix)
+		return fmt.Errorf("%s is not in %s", addr, prefix)
 	}
 	return l.change(func() error {
 		return l.public.move(l.hosts[i].outer(), netip.PrefixFrom(addr, prefix.Bits()))
 	})
 }
 
-// Start starts cmd on host i; what else there is to say of it is as in exec.Cmd. It is killed with this process, and by Close
-// together with all that it started. Files, and so Unix sockets, are those of the machine.
+// Start starts cmd on host i, and otherwise behaves like cmd.Start. The process is killed when this process dies. Close kills it
+// together with its descendants. The file system, including Unix sockets, is shared with the machine.
 func (l *Lab) Start(i int, cmd *exec.Cmd) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -132,8 +132,8 @@ func (l *Lab) Start(i int, cmd *exec.Cmd) error {
 	return l.hosts[i].start(cmd)
 }
 
-// Do runs f on host i: sockets that f makes by itself, not by goroutines that it starts, are of that host, and stay so. It
-// holds up all else that is to be done on that host.
+// Do runs f on host i. Sockets that f creates belong to that host permanently; those created by goroutines that f starts do not. All
+// other operations on that host block until f returns.
 func (l *Lab) Do(i int, f func()) error {
 	l.mu.Lock()
 	if l.closed {
@@ -160,7 +160,7 @@ func (l *Lab) change(f func() error) error {
 	return f()
 }
 
-// Close kills every process on the hosts and removes everything. It may be called again.
+// Close kills every process on the hosts and removes the lab. It may be called more than once.
 func (l *Lab) Close() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()

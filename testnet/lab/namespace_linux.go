@@ -12,13 +12,13 @@ import (
 	"syscall"
 )
 
-// ErrUnavailable: this machine, or this user, cannot make a lab. What wraps it says why.
-var ErrUnavailable = errors.New("no network lab here")
+// ErrUnavailable means that this machine or user cannot create a lab. The wrapping error gives the reason.
+var ErrUnavailable = errors.New("the network lab is not available")
 
-// Available returns nil when a lab can be made, else why not: ErrUnavailable.
+// Available returns nil if a lab can be created, and otherwise an error that wraps ErrUnavailable.
 func Available() error {
 	if os.Geteuid() != 0 {
-		return fmt.Errorf("%w: only root may make network namespaces", ErrUnavailable)
+		return fmt.Errorf("%w: only root can create network namespaces", ErrUnavailable)
 	}
 	for _, program := range []string{"ip", "nft"} {
 		if _, err := exec.LookPath(program); err != nil {

@@ -7,24 +7,24 @@ import (
 	"strings"
 )
 
-// NAT is what a router does with packets between the hosts behind it and others. All kinds show those hosts at one public
-// address, let an answer in, and drop without a word what nobody behind has asked for. As with most routers at home, a port of
-// a host is the same port outside, while no other host behind the NAT uses it: so give those behind one NAT ports of their own.
+// NAT is a kind of NAT behaviour. All kinds map their hosts to one public address, admit replies, and silently drop unsolicited inbound
+// packets. Like most home gateways, they preserve a host's port unless another host behind the same NAT uses it, so give such hosts
+// different ports.
 type NAT string
 
 // The kinds of NAT.
 const (
-	// Cone shows a port of a host as the same one to all others, so that hosts behind two of them reach each other when both
-	// send first: hole punching works.
+	// Cone maps a host's port to the same external port for all destinations. Hosts behind two such NATs can reach each other if both
+	// send first, so hole punching works.
 	Cone NAT = "cone"
-	// Symmetric shows a port of a host as another, random one to each destination: hole punching fails.
+	// Symmetric maps a host's port to a different random port for each destination, so hole punching fails.
 	Symmetric NAT = "symmetric"
-	// Blocked is Cone without UDP, as in many offices.
+	// Blocked is like Cone, but blocks UDP, as many office networks do.
 	Blocked NAT = "blocked"
-	// Forwarded is Cone with every port forwarded to the first host behind it.
+	// Forwarded is like Cone, but forwards every port to the first host behind it.
 	Forwarded NAT = "forwarded"
-	// UPnP is Cone that forwards a port to a host that asks for it, by UPnP or NAT-PMP, as many routers at home do. It needs the
-	// program miniupnpd (Debian: miniupnpd-nftables); without it the error is ErrUnavailable.
+	// UPnP is like Cone, but forwards a port when a host requests it by UPnP or NAT-PMP, as many home gateways do. It requires the
+	// program miniupnpd (Debian: miniupnpd-nftables); without it, AddNAT returns ErrUnavailable.
 	UPnP NAT = "upnp"
 )
 
@@ -40,11 +40,11 @@ func insideAddr(i int) netip.Prefix {
 	return netip.PrefixFrom(netip.AddrFrom4(a), gateway.Bits())
 }
 
-// AddNAT adds a NAT with a public address of its own, and n hosts behind it, 1 to 250. It returns the number of the first; the
-// others follow.
+// AddNAT adds a NAT with its own public address and n hosts behind it, 1 to 250. The hosts are numbered consecutively, and AddNAT
+// returns the number of the first.
 func (l *Lab) AddNAT(kind NAT, n int) (first int, err error) {
 	if n < 1 || n > maxInside {
-		return 0, fmt.Errorf("behind a NAT are 1 to %d hosts, not %d", maxInside, n)
+		return 0, fmt.Errorf("a NAT has 1 to %d hosts behind it, not %d", maxInside, n)
 	}
 	rules, err := kind.rules()
 	if err != nil {
@@ -71,7 +71,7 @@ func (l *Lab) AddNAT(kind NAT, n int) (first int, err error) {
 	return first, err
 }
 
-// route makes h a router with n hosts behind it.
+// route makes h a gateway with n hosts behind it.
 func (h *host) route(rules string, n int) ([]*host, error) {
 	h.inside = &segment{namespace: h.namespace}
 	if err := h.inside.makeSwitch(); err != nil {
@@ -113,11 +113,11 @@ func (kind NAT) rules() (string, error) {
 	case Forwarded:
 		forwarded = "iifname eth0 dnat to " + insideAddr(0).Addr().String()
 	default:
-		return "", fmt.Errorf("there is no NAT %q, but %s", kind, strings.Join([]string{
+		return "", fmt.Errorf("unknown kind of NAT %q; the kinds are %s", kind, strings.Join([]string{
 			string(Cone), string(Symmetric), string(Blocked), string(Forwarded), string(UPnP)}, ", "))
 	}
-	// What comes unasked ends in the chain input. Were it answered, the kernel would remember it as a connection of the router's
-	// own, and give the host behind that sends there next another port.
+	// Unsolicited packets are dropped in the input chain. If the gateway answered them, the kernel would track them as its own
+	// connections, and would map the next host that sends to that destination to a different port.
 	return fmt.Sprintf(`
 table ip nat {
 	chain out {

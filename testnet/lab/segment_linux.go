@@ -22,7 +22,7 @@ type host struct {
 	segment *segment // that it is on
 	port    string   // its end at the switch
 	addr    netip.Prefix
-	behind  *host    // the NAT before it; nil: it is public
+	behind  *host    // the NAT in front of it; nil if it is public
 	inside  *segment // what is behind it, when it is a NAT
 
 	faults
@@ -38,8 +38,8 @@ func (h *host) outer() *host {
 
 // makeSwitch makes the switch, an interface called switch.
 func (s *segment) makeSwitch() error {
-	// Where the kernel's module br_netfilter is loaded, as by Docker, a router's NAT would see each packet again that its bridge
-	// carries, and give it another port.
+	// If the kernel module br_netfilter is loaded, as it is by Docker, a gateway's NAT would process each bridged packet again and give
+	// it another port.
 	var err error
 	s.do(func() { err = os.WriteFile("/proc/sys/net/bridge/bridge-nf-call-iptables", []byte("0"), 0) }) // of the thread's namespace
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -32,7 +32,7 @@ table inet filter {
 }
 `
 
-// forwardToWhoAsks starts miniupnpd on the router h, and returns when it answers.
+// forwardToWhoAsks starts miniupnpd on the gateway h and waits until it is listening.
 func (h *host) forwardToWhoAsks() error {
 	program, err := exec.LookPath("miniupnpd")
 	if err != nil {

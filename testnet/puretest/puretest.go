@@ -1,5 +1,5 @@
-// Package puretest proves that a package is pure: values in, values out, the same every time. It reads the package's
-// own source, so a violation names the file and line.
+// Package puretest checks that a package is pure: deterministic and free of I/O. It inspects the package's source, so each violation is
+// reported with its file and line.
 package puretest
 
 import (
@@ -15,7 +15,7 @@ import (
 
 // forbidden imports and why. A trailing slash forbids the whole tree.
 var forbidden = map[string]string{
-	"context":                  "nothing here waits",
+	"context":                  "pure code does not block",
 	"log":                      "events are returned, not logged",
 	"log/":                     "events are returned, not logged",
 	"net":                      "no network",
@@ -42,8 +42,8 @@ var globalRand = map[string]bool{"Int": true, "IntN": true, "Int32": true, "Int3
 	"Uint32": true, "Uint32N": true, "Uint64": true, "Uint64N": true, "UintN": true, "Float32": true, "Float64": true,
 	"ExpFloat64": true, "NormFloat64": true, "Perm": true, "Shuffle": true, "N": true}
 
-// Check fails t for every line of the package in dir (tests excluded) that reads a clock, uses shared randomness, starts a
-// goroutine, uses a channel, or imports a package that could.
+// Check fails t for every line of the package in dir, excluding tests, that reads a clock, uses global randomness, starts a goroutine,
+// uses a channel, or imports a package that could do so.
 func Check(t *testing.T, dir string) {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join(dir, "*.go"))
@@ -57,7 +57,7 @@ func Check(t *testing.T, dir string) {
 	CheckFiles(t, nil, names...)
 }
 
-// CheckFiles is Check for some files of a package. Imports that begin with one of allowed are no violation.
+// CheckFiles is like Check, for the named files only. Imports that start with one of the prefixes in allowed are permitted.
 func CheckFiles(t *testing.T, allowed []string, names ...string) {
 	t.Helper()
 	fset := token.NewFileSet()

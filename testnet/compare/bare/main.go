@@ -34,7 +34,7 @@ func main() {
 }
 
 func run() error {
-	listen := flag.String("listen", "/ip4/127.0.0.1/tcp/0,/ip4/127.0.0.1/udp/0/quic-v1", "multiaddrs to listen on, with commas")
+	listen := flag.String("listen", "/ip4/127.0.0.1/tcp/0,/ip4/127.0.0.1/udp/0/quic-v1", "comma-separated multiaddrs to listen on")
 	flag.Parse()
 	connections, err := connmgr.NewConnManager(16, 64) // as in p2pnode's defaults
 	if err != nil {

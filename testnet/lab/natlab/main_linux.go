@@ -1,10 +1,10 @@
-// Command natlab makes a network of hosts and NATs inside this machine and does with it what standard input says, a command a
-// line, until that ends: then all is gone. It needs root, ip and nft.
+// Command natlab creates a virtual network of hosts and NATs on this machine and executes commands from standard input, one per line. At
+// the end of the input it removes the network. It requires root, ip and nft.
 //
 //	go run ./testnet/lab/natlab public:2 cone symmetric
 //
-// An argument is a kind of host, with how many there are: public ones, or those behind one NAT, whose kinds are explained in package
-// lab. Default: public:2 cone cone.
+// Each argument is a kind of host with an optional count: either public hosts, or hosts behind one NAT of a kind described in package
+// lab. The default is public:2 cone cone.
 package main
 
 import (

@@ -17,19 +17,19 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/lab"
 )
 
-const help = `exec HOST COMMAND...      run it there; with & at its end, without waiting for it
-partition A,B / C / ...   part hosts; the others hear all
-cut HOST                  drop all its packets without a word
-loss HOST 10%             lose as many of the packets to it
-delay HOST 50ms           let its packets take longer, each way
-heal                      end all that
-rebind HOST 11.0.9.9      move it, or its NAT, to another public address
-hosts                     list them
+const help = `exec HOST COMMAND...      run a command on a host; end it with & to run it in the background
+partition A,B / C / ...   partition hosts; hosts that are not listed reach all others
+cut HOST                  silently drop all packets from and to a host
+loss HOST 10%             drop this share of the packets to a host
+delay HOST 50ms           add latency to a host's packets, in each direction
+heal                      remove all partitions, cuts, loss and delay
+rebind HOST 11.0.9.9      move a host, or its NAT, to another public address
+hosts                     list the hosts
 down                      stop everything`
 
 var (
 	errDown      = errors.New("down") // ends the lab
-	errNoCommand = errors.New("no such command; there are\n" + help)
+	errNoCommand = errors.New("unknown command; the commands are:\n" + help)
 )
 
 // shell does in a lab what lines of text say.
@@ -156,7 +156,7 @@ func (s *shell) host(name string) (int, error) {
 	if i := slices.Index(s.names, name); i >= 0 {
 		return i, nil
 	}
-	return 0, fmt.Errorf("there is no host %q, but %s", name, strings.Join(s.names, ", "))
+	return 0, fmt.Errorf("unknown host %q; the hosts are %s", name, strings.Join(s.names, ", "))
 }
 
 func (s *shell) heal() error {
