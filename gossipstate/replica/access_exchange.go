@@ -167,7 +167,7 @@ func (s *session) askList(ctx context.Context, stream network.Stream) error {
 	if err := s.send(&wire.SyncFrame{Wants: &ask}); err != nil {
 		return err
 	}
-	return s.takeUpdates(ctx, wire.Members, expected{update: anyUpdate})
+	return s.receiveUpdates(ctx, wire.Members, expected{update: anyUpdate})
 }
 
 // serveList answers a request for the authorities' lists, whether or not the peer is a member.

@@ -1,3 +1,5 @@
+// This file opens and accepts beat streams, as policy.Neighbours decides, and sends and receives their frames.
+
 package replica
 
 import (
@@ -31,19 +33,19 @@ type beatLink struct {
 	ourTopics   []string // in the order of this node's fingerprints
 	theirTopics []string // in the order of the neighbour's fingerprints; nil before its hello
 	talk        liveness.Stream
-	due         time.Time // when the next own beat is due that it has not been told; zero before the first frame
-	answered    bool      // the next own beat waits for one of its: see answer
+	due         time.Time // when the next beat that the neighbour has not been sent is due; zero before the first frame
+	answered    bool      // this node's next beat waits for the neighbour's, so that it carries the acknowledgement
 
-	port    multiaddr.Multiaddr // TCP address at which the neighbour has answered under its key; nil: none is known
-	learnAt time.Time           // not before it, look for one
-	knocked time.Time           // last knock there because a beat was late
-	resets  bool                // its connection is by TCP, which its kernel ends with the process: no need to knock
+	port    multiaddr.Multiaddr // TCP address at which the neighbour has authenticated; nil if none is known
+	learnAt time.Time           // earliest time to look for such an address
+	knocked time.Time           // last TCP probe after a late beat
+	resets  bool                // the connection uses TCP, so the kernel resets it when the process dies and no probe is needed
 
-	hurry chan struct{} // holds a token while a frame is to go at once
-	extra *rate.Limiter // of such frames
+	sendNow chan struct{} // holds a token while a frame should be sent at once
+	extra   *rate.Limiter // limits the frames that are sent before the next beat is due
 }
 
-// runBeats sends and takes beats until the stream breaks.
+// runBeats sends and receives beats until the stream fails.
 func (r *Replica) runBeats(ctx context.Context, stream network.Stream) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -80,18 +82,18 @@ func (r *Replica) exchangeBeats(ctx context.Context, cancel context.CancelFunc, 
 		defer cancel()
 		sent <- r.sendBeats(ctx, framer)
 	}()
-	err = r.takeBeats(ctx, framer)
+	err = r.receiveBeats(ctx, framer)
 	stream.Reset()
 	cancel()
 	return errors.Join(err, <-sent)
 }
 
-// sendBeats sends a frame whenever the table wants one: with each own beat, and between them with what should not wait.
+// sendBeats sends a frame whenever the loop asks for one: with each of this node's beats, and in between for urgent data.
 func (r *Replica) sendBeats(ctx context.Context, f *framer) error {
 	for hello := true; ; hello = false {
 		var frame *wire.BeatFrame
-		var hurry <-chan struct{}
-		if err := r.do(ctx, func(t *loop) { frame, hurry = t.beatFrame(f.stream, hello, time.Now()) }); err != nil {
+		var sendNow <-chan struct{}
+		if err := r.do(ctx, func(t *loop) { frame, sendNow = t.beatFrame(f.stream, hello, time.Now()) }); err != nil {
 			return err
 		}
 		if frame == nil {
@@ -103,13 +105,13 @@ func (r *Replica) sendBeats(ctx context.Context, f *framer) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-hurry:
+		case <-sendNow:
 		}
 	}
 }
 
-// beatFrame is the next frame for the link that stream belongs to, and what tells that it is time for the one after it. Nil when the
-// stream is not the link's any more.
+// beatFrame returns the next frame for stream, and a channel that signals when the one after it is due. The frame is nil if stream is no
+// longer the beat stream of its link.
 func (t *loop) beatFrame(stream network.Stream, hello bool, now time.Time) (*wire.BeatFrame, <-chan struct{}) {
 	l := t.links.ofBeatStream(stream)
 	if l == nil || t.me.Conflict {
@@ -130,10 +132,11 @@ func (t *loop) beatFrame(stream network.Stream, hello bool, now time.Time) (*wir
 	}
 	f := l.beats.talk.Frame(t.live, l.owner, &own, greeting, fingerprints, now)
 	l.beats.due = t.me.T0.Add(time.Duration(own.Beat+1) * t.me.Interval)
-	return f, l.beats.hurry
+	return f, l.beats.sendNow
 }
 
-// renewBeats signs a new chain before the old one runs out, and when the wall clock was set: neighbours know that by the chain alone.
+// renewBeats signs a new beat chain before the old one runs out. It also does so after the wall clock was set, because neighbours learn
+// of that only from the chain.
 func (t *loop) renewBeats(now time.Time) {
 	lasts := t.me.Chain.Left(t.me.Beat(now)) > liveness.ReanchorLeft
 	if lasts && !t.me.ClockSet(now) || t.me.Conflict {
@@ -147,13 +150,13 @@ func (t *loop) renewBeats(now time.Time) {
 	}
 }
 
-// takeBeats reads frames until the stream breaks or the neighbour breaks a rule.
-func (r *Replica) takeBeats(ctx context.Context, f *framer) error {
+// receiveBeats reads frames until the stream fails or the neighbour violates the protocol.
+func (r *Replica) receiveBeats(ctx context.Context, f *framer) error {
 	domain := wire.Domain{Network: r.cfg.Network, Topic: wire.Members}
 	limiter := rate.NewLimiter(policy.FrameRate, policy.FrameBurst)
 	for {
 		if !limiter.AllowN(time.Now(), 1) {
-			return fmt.Errorf("%w: over %d frames a second", wire.ErrTooLarge, policy.FrameRate)
+			return fmt.Errorf("%w: more than %d frames per second", wire.ErrTooLarge, policy.FrameRate)
 		}
 		var frame wire.BeatFrame
 		err := f.read(func(b []byte) (err error) {
@@ -168,7 +171,7 @@ func (r *Replica) takeBeats(ctx context.Context, f *framer) error {
 			return err
 		}
 		var fault error
-		if err := r.do(ctx, func(t *loop) { fault = t.takeBeatFrame(f.stream, &frame, announced, time.Now()) }); err != nil {
+		if err := r.do(ctx, func(t *loop) { fault = t.handleBeatFrame(f.stream, &frame, announced, time.Now()) }); err != nil {
 			return err
 		}
 		if fault != nil {
@@ -177,7 +180,7 @@ func (r *Replica) takeBeats(ctx context.Context, f *framer) error {
 	}
 }
 
-// announcement is the update that says no more than digest; nil for nil.
+// announcement verifies a signed digest and returns it as an update without entries. It returns nil if signed is nil.
 func (r *Replica) announcement(domain wire.Domain, signed *wire.SignedDigest) (*wire.Verified, error) {
 	if signed == nil {
 		return nil, nil
@@ -193,8 +196,8 @@ func (r *Replica) announcement(domain wire.Domain, signed *wire.SignedDigest) (*
 	return &v, nil
 }
 
-// takeBeatFrame applies one frame of a neighbour.
-func (t *loop) takeBeatFrame(stream network.Stream, f *wire.BeatFrame, announced *wire.Verified, now time.Time) error {
+// handleBeatFrame processes one frame from a neighbour.
+func (t *loop) handleBeatFrame(stream network.Stream, f *wire.BeatFrame, announced *wire.Verified, now time.Time) error {
 	p := stream.Conn().RemotePeer()
 	l := t.links.ofBeatStream(stream)
 	if l == nil {
@@ -217,15 +220,15 @@ func (t *loop) takeBeatFrame(stream network.Stream, f *wire.BeatFrame, announced
 		}
 		l.beats.Interval = announced.Update().Digest.BeatInterval
 		l.beats.talk.Announced(announced.Update().Digest.BeatAnchor)
-		// A root mismatch means that entries changed with the digest: they are pulled.
+		// A root mismatch means that entries changed along with the digest. They are then pulled.
 		_, _, _ = t.receive(t.members(), announced, arrival{from: p, path: "beat", heard: true, beat: beatUnder(announced, f.Beats)}, now)
 	}
 	l.beats.talk.Lacking(f.Unknown, t.me.Chain)
-	if theirs := l.beats.talk.Fingerprints(f); theirs != nil { // with its own beat
+	if theirs := l.beats.talk.Fingerprints(f); theirs != nil { // the frame carries the neighbour's own beat
 		t.compareFingerprints(l, theirs, now)
 		t.answerBeat(l, now)
 	}
-	if err := t.takeBeatsOf(l, f.Beats, now); err != nil {
+	if err := t.handleBeats(l, f.Beats, now); err != nil {
 		return err
 	}
 	t.answerProbes(l, f.Probes, now)
@@ -233,7 +236,7 @@ func (t *loop) takeBeatFrame(stream network.Stream, f *wire.BeatFrame, announced
 	return nil
 }
 
-// beatUnder is the first of beats that names the anchor of what was announced, nil when there is none.
+// beatUnder returns the first of beats that belongs to the announced chain, or nil.
 func beatUnder(announced *wire.Verified, beats []wire.Beat) *wire.Beat {
 	for i := range beats {
 		if beats[i].Anchor == announced.Update().Digest.BeatAnchor.Name() {
@@ -243,7 +246,7 @@ func beatUnder(announced *wire.Verified, beats []wire.Beat) *wire.Beat {
 	return nil
 }
 
-// compareFingerprints starts a sync when they have differed for longer than a rumor takes.
+// compareFingerprints schedules a sync if the fingerprints have differed for longer than a rumor takes to arrive.
 func (t *loop) compareFingerprints(l *link, theirs []uint64, now time.Time) {
 	b := l.beats
 	agrees, same := true, 0
@@ -252,7 +255,7 @@ func (t *loop) compareFingerprints(l *link, theirs []uint64, now time.Time) {
 		case tt == nil:
 		case theirs[i] == t.links.sketch(l, tt).Fingerprint():
 			same++
-		case theirs[i] != 0: // 0 was sent before the sender knew our salt: it says nothing
+		case theirs[i] != 0: // 0 means that the sender did not know this node's salt yet
 			agrees = false
 		}
 	}
@@ -262,9 +265,9 @@ func (t *loop) compareFingerprints(l *link, theirs []uint64, now time.Time) {
 	}
 }
 
-// takeBeatsOf gives beats to the failure detector. A forged one of the neighbour itself ends the stream and costs it score.
-// One that it relays is counted: it may hold another digest of the owner than this node.
-func (t *loop) takeBeatsOf(l *link, beats []wire.Beat, now time.Time) error {
+// handleBeats passes beats to the failure detector. If the neighbour forges its own beat, the stream ends and its score drops. A relayed
+// beat that fails verification is only counted, because the neighbour may hold a different digest of that owner.
+func (t *loop) handleBeats(l *link, beats []wire.Beat, now time.Time) error {
 	own, _, _ := t.members().state.Digest(l.owner)
 	for i := range beats {
 		outcome, transitions, err := t.live.Beat(l.owner, beats[i], now)
@@ -290,7 +293,7 @@ func (t *loop) takeBeatsOf(l *link, beats []wire.Beat, now time.Time) error {
 	return nil
 }
 
-// openBeats opens beat streams while there are too few.
+// openBeats opens beat streams while this node has too few neighbours.
 func (t *loop) openBeats(now time.Time) {
 	if !t.beats() {
 		return
@@ -301,14 +304,14 @@ func (t *loop) openBeats(now time.Time) {
 	}
 }
 
-// spareBeats drops an excess neighbour, if one is due.
-func (t *loop) spareBeats(now time.Time) {
+// dropExcessNeighbour closes the beat stream of an excess neighbour, if one is due.
+func (t *loop) dropExcessNeighbour(now time.Time) {
 	if l := t.links.of(t.neighbours.Excess(t.view(now))); l != nil {
 		t.endBeats(l, liveness.Released)
 	}
 }
 
-// beats says whether this node beats: it has published, does not leave, and its identity is its own.
+// beats reports whether this node sends beats: it has published itself, is not leaving, and has no duplicate identity.
 func (t *loop) beats() bool {
 	return t.me.Published && t.me.Status != wire.Leaving && !t.me.Conflict
 }
@@ -331,7 +334,7 @@ func (r *Replica) openBeats(ctx context.Context, p peer.ID) {
 	r.runBeats(ctx, stream)
 }
 
-// serveBeats is the handler of beat streams that others open.
+// serveBeats handles an inbound beat stream.
 func (r *Replica) serveBeats(ctx context.Context, stream network.Stream) {
 	admitted := false
 	if err := r.do(ctx, func(t *loop) { admitted = t.admitBeats(stream, false) }); err != nil || !admitted {
@@ -342,7 +345,7 @@ func (r *Replica) serveBeats(ctx context.Context, stream network.Stream) {
 	r.runBeats(ctx, stream)
 }
 
-// admitBeats makes stream the beat stream of its link. When both sides opened one, that of the smaller owner stays.
+// admitBeats makes stream the beat stream of its link if the policy admits it, and reports whether it did.
 func (t *loop) admitBeats(stream network.Stream, opened bool) bool {
 	l := t.link(stream.Conn().RemotePeer())
 	if l == nil {
@@ -360,9 +363,9 @@ func (t *loop) admitBeats(stream network.Stream, opened bool) bool {
 	}
 	l.beats = &beatLink{
 		stream: stream, ourTopics: t.r.topics, learnAt: now.Add(portLearnDelay), resets: probe.IsTCP(stream.Conn().RemoteMultiaddr()),
-		hurry: make(chan struct{}, 1), extra: rate.NewLimiter(extraRate, extraBurst),
+		sendNow: make(chan struct{}, 1), extra: rate.NewLimiter(extraRate, extraBurst),
 	}
 	l.StartBeats(&l.beats.BeatStream, opened, t.me.Interval, now)
-	t.r.host.ConnManager().Protect(l.peer, beatService) // whom a connection manager cuts off looks lost
+	t.r.host.ConnManager().Protect(l.peer, beatService) // a neighbour that the connection manager trims would look lost
 	return true
 }

@@ -174,8 +174,8 @@ func (l *link) probeRefusal(v ownerView, owner gossipstate.ID, now time.Time) st
 // sendIfUrgent wakes the sender of the stream to neighbour if there is a frame that should not wait for this node's next beat. Above the
 // rate limit, the frame waits for the next tick or beat.
 func (b *beatLink) sendIfUrgent(live *liveness.Table, neighbour gossipstate.ID, now time.Time) {
-	if len(b.hurry) == 0 && (b.talk.Waits() || live.Urgent(neighbour)) && b.extra.AllowN(now, 1) {
-		b.hurry <- struct{}{}
+	if len(b.sendNow) == 0 && (b.talk.Waits() || live.Urgent(neighbour)) && b.extra.AllowN(now, 1) {
+		b.sendNow <- struct{}{}
 	}
 }
 

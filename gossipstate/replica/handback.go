@@ -1,3 +1,7 @@
+// This file holds the peer's side of recovery; recovery.go holds the owner's. A replica that holds writes which their owner has lost
+// refuses the owner's newer digests and pulls from the owner itself. The request names the version that the replica holds, so the owner
+// fetches that version and merges it.
+
 package replica
 
 import (
@@ -16,11 +20,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// This file is the peer's side of recovery. A replica that holds writes which their owner has lost refuses the owner's newer
-// digests, and pulls from the owner itself: the want names what it holds, so the owner fetches that and merges it. recovery.go is
-// the owner's side.
-
-// handBack follows the refusal of d, which lacks writes that this replica holds.
+// handBack schedules a pull from the owner of d, which was refused because it lacks writes that this replica holds.
 func (t *loop) handBack(tt *topicState, d *gossipstate.Digest, now time.Time) {
 	t.r.counters.one(CountDropped, "diverged")
 	owner := PeerOf(d.Owner)
@@ -29,14 +29,14 @@ func (t *loop) handBack(tt *topicState, d *gossipstate.Digest, now time.Time) {
 	}
 }
 
-// dialTarget is the peer ID of owner, with its signed addresses ready for a dial.
+// dialTarget returns the peer ID of owner, after adding its signed addresses to the peerstore.
 func (t *loop) dialTarget(owner gossipstate.ID) peer.ID {
 	p := PeerOf(owner)
 	t.r.host.Peerstore().AddAddrs(p, t.r.prober.Dialable(p, t.owners().signedAddrs(owner)), peerstore.TempAddrTTL)
 	return p
 }
 
-// withoutRefused takes the owners of which the other side holds a refused digest out of a difference.
+// withoutRefused removes from a difference the owners of which the peer holds a refused digest.
 func withoutRefused(refused []wire.Item, k *reconcile.Sketch, onlyOurs []wire.Item, onlyTheirs []uint64) ([]wire.Item, []uint64) {
 	for i := range refused {
 		if at := slices.Index(onlyTheirs, k.Hash(&refused[i])); at >= 0 {
@@ -47,7 +47,7 @@ func withoutRefused(refused []wire.Item, k *reconcile.Sketch, onlyOurs []wire.It
 	return onlyOurs, onlyTheirs
 }
 
-// wantsWithoutRefused takes out of wants those that the other side, which holds offered, would answer with a refused digest.
+// wantsWithoutRefused removes the wants that the peer, which holds offered, would answer with a refused digest.
 func wantsWithoutRefused(refused []wire.Item, wants []wire.Want, offered []wire.Item) []wire.Want {
 	for _, it := range refused {
 		if slices.Contains(offered, it) {
@@ -69,13 +69,13 @@ const (
 	holdsAfter = 3
 )
 
-// holder is a member that says it holds writes which this node has lost.
+// holder is a member that claims to hold writes which this node has lost.
 type holder struct {
-	due   time.Time // of the next attempt to sync with it
-	pause time.Duration
+	due     time.Time // of the next attempt to sync with it
+	backoff time.Duration
 }
 
-// announceHolds keeps this node's keyHolds up to date. While it holds no lost writes, which is the rule, it writes nothing.
+// announceHolds keeps this node's keyHolds up to date. Normally the node holds no lost writes, and nothing is written.
 func (t *loop) announceHolds(now time.Time) {
 	if !t.me.Writable() || t.disk.fault != nil {
 		return
@@ -121,8 +121,8 @@ func (t *loop) visitHolders(now time.Time) {
 		if !t.me.Writable() || now.Before(h.due) || t.live.Status(member) != liveness.Alive {
 			continue
 		}
-		h.pause = min(max(2*h.pause, policy.PullBackoffMin), policy.PullBackoffMax)
-		h.due = now.Add(h.pause)
+		h.backoff = min(max(2*h.backoff, policy.PullBackoffMin), policy.PullBackoffMax)
+		h.due = now.Add(h.backoff)
 		p := t.dialTarget(member)
 		if l := t.links[p]; l != nil {
 			l.WantSync(now)
@@ -131,16 +131,16 @@ func (t *loop) visitHolders(now time.Time) {
 		t.tasks.spawn(func(ctx context.Context) {
 			ctx, cancel := context.WithTimeout(ctx, openTimeout)
 			defer cancel()
-			_ = t.r.host.Connect(ctx, peer.AddrInfo{ID: p}) // Recovery reports a holder that stays
+			_ = t.r.host.Connect(ctx, peer.AddrInfo{ID: p}) // Replica.Recovery reports a holder that stays unreachable
 		})
 	}
 }
 
-// unreachedHolders are the live members that hold writes which this node has lost, after several attempts to get them; sorted.
+// unreachedHolders returns, sorted, the live members that still hold this node's lost writes after several attempts to fetch them.
 func (t *loop) unreachedHolders() []peer.ID {
 	var peers []peer.ID
 	for member, h := range t.recovery.holders {
-		if h.pause > 2*policy.PullBackoffMin && t.live.Status(member) == liveness.Alive {
+		if h.backoff > 2*policy.PullBackoffMin && t.live.Status(member) == liveness.Alive {
 			peers = append(peers, PeerOf(member))
 		}
 	}

@@ -182,7 +182,7 @@ func (t *loop) tick(now time.Time) {
 	t.duePulls(now)
 	t.dueSyncs(now)
 	t.openBeats(now)
-	t.spareBeats(now)
+	t.dropExcessNeighbour(now)
 	t.checkPorts(now)
 	t.detector.dials.Overdue(now)
 	t.deliverDials()
@@ -336,7 +336,7 @@ func (t *loop) answerBeat(l *link, now time.Time) {
 // wake has a frame sent at once.
 func (b *beatLink) wake() {
 	select {
-	case b.hurry <- struct{}{}:
+	case b.sendNow <- struct{}{}:
 	default: // one is about to be sent
 	}
 }

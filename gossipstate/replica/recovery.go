@@ -95,7 +95,7 @@ func (t *loop) fetchOwn(tt *topicState, p peer.ID) {
 		s, err := t.r.withPeer(ctx, p, func(ctx context.Context, s *session) error { return s.pull(ctx, tt.name, []wire.Want{want}) })
 		t.r.do(ctx, func(t *loop) {
 			delete(t.recovery.fetches, key)
-			if err == nil && s.cut && s.staged > 0 {
+			if err == nil && s.truncated && s.staged > 0 {
 				t.fetchOwn(tt, p) // the budget of a relayed connection ended the session
 			}
 			t.releaseRumors(time.Now())

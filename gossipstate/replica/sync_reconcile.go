@@ -1,3 +1,5 @@
+// This file holds the part of a sync that finds out which owners' copies differ, and the queries for digests.
+
 package replica
 
 import (
@@ -13,8 +15,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// syncAll reconciles every common topic, members first: owners of the others count only while members holds them. It ends
-// early when a budget does.
+// syncAll reconciles every common topic. The members topic goes first, because other topics accept only owners that it holds. syncAll
+// ends early when either side's byte budget is used up.
 func (s *session) syncAll(ctx context.Context) error {
 	for _, name := range s.r.topics {
 		equal, err := s.agrees(ctx, name)
@@ -25,17 +27,17 @@ func (s *session) syncAll(ctx context.Context) error {
 			continue
 		}
 		named, err := s.askByName(ctx, name)
-		if err != nil || s.cut {
+		if err != nil || s.truncated {
 			return err
 		}
-		if err := s.exchange(ctx, name, named); err != nil || s.cut {
+		if err := s.exchange(ctx, name, named); err != nil || s.truncated {
 			return err
 		}
 	}
 	return nil
 }
 
-// agrees says whether both sides hold the same of a topic, or the other one is not on it.
+// agrees reports whether both sides hold the same state of a topic, or the peer has not joined it.
 func (s *session) agrees(ctx context.Context, topic string) (equal bool, err error) {
 	_, _, both := s.owners(topic)
 	if !both {
@@ -56,8 +58,8 @@ func (s *session) agrees(ctx context.Context, topic string) (equal bool, err err
 	return equal, errors.Join(fault, err)
 }
 
-// askByName asks for the rest of the updates of which parts have arrived: only this side knows how far they have come. named says that
-// it has asked for all owners of whom this side holds nothing, too.
+// askByName requests the rest of partially received updates, because only this node knows how much has arrived. named reports whether it
+// also requested all owners of which this node holds nothing.
 func (s *session) askByName(ctx context.Context, topic string) (named bool, err error) {
 	var wants []wire.Want
 	if err := s.do(ctx, func(t *loop) { wants, named = t.namedWants(t.topics[topic], s.peer) }); err != nil || len(wants) == 0 {
@@ -66,19 +68,20 @@ func (s *session) askByName(ctx context.Context, topic string) (named bool, err 
 	return named, s.pull(ctx, topic, wants)
 }
 
-// exchange is the initiator's side of the reconciliation of one topic. With named it does not ask for owners of whom it holds nothing.
+// exchange is the initiator's side of the reconciliation of one topic. If named is set, it does not request owners of which this node
+// holds nothing.
 func (s *session) exchange(ctx context.Context, topic string, named bool) error {
-	vacancies, full := 0, false
+	capacity, full := 0, false
 	var refused []wire.Item
 	if err := s.do(ctx, func(t *loop) {
-		vacancies, full = t.capacity(t.topics[topic], time.Now()), len(t.memory.rejected) > 0
+		capacity, full = t.capacity(t.topics[topic], time.Now()), len(t.memory.rejected) > 0
 		refused = t.pulls.Refused(topic, s.owner())
 	}); err != nil {
 		return err
 	}
-	// Where all items are sent, all comes back that this side lacks: only from a few can that be borne.
+	// Sending all items makes the peer return everything that this node lacks, which is acceptable only if the peer holds few owners.
 	_, theirs, _ := s.owners(topic)
-	selective := named || full || len(refused) > 0 || theirs > uint64(max(vacancies, policy.ArrivalBurst))
+	selective := named || full || len(refused) > 0 || theirs > uint64(max(capacity, policy.ArrivalBurst))
 	onlyOurs, onlyTheirs, found, err := s.findDifference(ctx, topic, selective)
 	if err != nil {
 		return err
@@ -104,22 +107,22 @@ func (s *session) exchange(ctx context.Context, topic string, named bool) error 
 		defer s.release(ctx, topic)
 	}
 	if named {
-		vacancies = 0
+		capacity = 0
 	}
-	if vacancies > 0 {
-		vacancies += len(onlyOurs) // of as many of their items this side may hold an older one
+	if capacity > 0 {
+		capacity += len(onlyOurs) // that many of the peer's items may only replace older ones
 	}
-	lacking := sample(onlyTheirs, vacancies)
+	lacking := sample(onlyTheirs, capacity)
 	if found && len(list.Items)+len(lacking) == 0 {
-		return nil // it came right meanwhile, or this side has no use for it
+		return nil // the difference has gone, or this node cannot use it
 	}
-	// What the other side has newer of an item is sent without its hash.
+	// The peer sends its newer version of a listed item without being given the hash.
 	list.Hashes = reconcile.EncodeHashes(lacking)
 	if err := s.sendItems(list); err != nil {
 		return err
 	}
 	var wants []wire.Want
-	if err := s.takeUpdates(ctx, topic, expected{update: anyUpdate, wants: func(w *wire.SyncWants) error {
+	if err := s.receiveUpdates(ctx, topic, expected{update: anyUpdate, wants: func(w *wire.SyncWants) error {
 		if wants = append(wants, w.Wants...); len(w.Wants) == 0 {
 			return fmt.Errorf("%w: no wants", wire.ErrMalformed)
 		}
@@ -130,8 +133,8 @@ func (s *session) exchange(ctx context.Context, topic string, named bool) error 
 	return s.sendUpdates(ctx, topic, wants, true)
 }
 
-// findDifference finds the hashes of the items that one side alone has. found is false when it is cheaper to send all items, unless it
-// must be found.
+// findDifference returns the hashes of the items that only one side has. Unless must is set, it gives up and returns found == false when
+// sending all items is cheaper.
 func (s *session) findDifference(ctx context.Context, topic string, must bool) (onlyOurs, onlyTheirs []uint64, found bool, err error) {
 	ours, theirs, _ := s.owners(topic)
 	d := reconcile.NewDecoder(ours, theirs)
@@ -148,13 +151,13 @@ func (s *session) findDifference(ctx context.Context, topic string, must bool) (
 			return nil, nil, false, nil
 		}
 		var cells []reconcile.Cell
-		if step.Ask == reconcile.AskCells { // else for all hashes
+		if step.Ask == reconcile.AskCells { // otherwise ask for all hashes
 			err := s.sketched(ctx, topic, func(*reconcile.Sketch) (err error) {
 				cells, err = view.Cells(step.Cells)
 				return err
 			})
 			if errors.Is(err, reconcile.ErrChanged) {
-				step.Cells = 0 // the list of hashes is of now
+				step.Cells = 0 // ask for the current list of hashes instead
 			} else if err != nil {
 				return nil, nil, false, err
 			}
@@ -167,11 +170,11 @@ func (s *session) findDifference(ctx context.Context, topic string, must bool) (
 			return nil, nil, false, err
 		}
 		switch {
-		case f.Hashes != nil: // whatever was asked for: the other side's set may have changed too much
+		case f.Hashes != nil: // also in place of cells, if the peer's set has changed too much
 			onlyOurs, onlyTheirs, err = s.differ(ctx, topic, f.Hashes)
 			return onlyOurs, onlyTheirs, true, err
 		case f.Cells == nil || step.Cells == 0:
-			return nil, nil, false, fmt.Errorf("%w: frame out of turn", wire.ErrMalformed)
+			return nil, nil, false, fmt.Errorf("%w: unexpected frame", wire.ErrMalformed)
 		}
 		other, err := reconcile.DecodeCells(f.Cells.Cells)
 		if err != nil {
@@ -184,7 +187,7 @@ func (s *session) findDifference(ctx context.Context, topic string, must bool) (
 	return d.Ours(), d.Theirs(), true, nil
 }
 
-// sketched runs f with the sketch of a topic in the loop.
+// sketched runs f in the loop with the sketch of a topic.
 func (s *session) sketched(ctx context.Context, topic string, f func(*reconcile.Sketch) error) error {
 	var fault error
 	err := s.do(ctx, func(t *loop) {
@@ -196,7 +199,7 @@ func (s *session) sketched(ctx context.Context, topic string, f func(*reconcile.
 	return errors.Join(err, fault)
 }
 
-// differ compares the list of the other side's hashes with ours.
+// differ compares the peer's list of hashes with this node's.
 func (s *session) differ(ctx context.Context, topic string, list *wire.SyncHashes) (onlyOurs, onlyTheirs []uint64, err error) {
 	theirs, err := reconcile.DecodeHashes(list.Hashes)
 	if err != nil {
@@ -209,12 +212,12 @@ func (s *session) differ(ctx context.Context, topic string, list *wire.SyncHashe
 	return onlyOurs, onlyTheirs, err
 }
 
-// answerAsk gives the next cells of a topic that both hellos named, or all hashes, also in the place of cells when the set has
-// changed too much since the first ones. Lists of hashes count as requests: no View bounds them.
+// answerAsk sends the next cells, or all hashes, of a topic that both hellos named. It also sends hashes if the set has changed too much
+// since the first cells. A list of hashes counts as a request, because no View limits those.
 func (s *session) answerAsk(ctx context.Context, ask *wire.SyncAsk) error {
 	ours, theirs, both := s.owners(ask.Topic)
 	if !both {
-		return fmt.Errorf("%w: ask for a topic that was not greeted", wire.ErrMalformed)
+		return fmt.Errorf("%w: request for a topic that the hellos did not name", wire.ErrMalformed)
 	}
 	var answer wire.SyncFrame
 	if err := s.sketched(ctx, ask.Topic, func(k *reconcile.Sketch) error {
@@ -237,10 +240,10 @@ func (s *session) answerAsk(ctx context.Context, ask *wire.SyncAsk) error {
 	return s.send(&answer)
 }
 
-// answerItems is the responder's side of the reconciliation of one topic, once the difference is found.
+// answerItems is the responder's side of the reconciliation of one topic, after the difference has been found.
 func (s *session) answerItems(ctx context.Context, f wire.SyncFrame) error {
 	topic := f.Items.Topic
-	theirs, hashes, err := s.takeItems(f, topic)
+	theirs, hashes, err := s.receiveItems(f, topic)
 	if err != nil {
 		return err
 	}
@@ -276,12 +279,12 @@ func (s *session) answerItems(ctx context.Context, f wire.SyncFrame) error {
 	if err := s.sendUpdates(ctx, topic, diff.Send, true); err != nil {
 		return err
 	}
-	return s.takeUpdates(ctx, topic, answers(diff.Ask))
+	return s.receiveUpdates(ctx, topic, answers(diff.Ask))
 }
 
-// sendItems sends a list in frames; the hashes go with the last one, alone when there are many.
+// sendItems sends a list in as many frames as it needs. The hashes go in the last frame, which holds no items if there are many hashes.
 func (s *session) sendItems(list wire.SyncItems) error {
-	const together = wire.MaxFrameItems / 2 * wire.HashBytes // beside a full frame of items they would not fit
+	const together = wire.MaxFrameItems / 2 * wire.HashBytes // more would not fit beside a full frame of items
 	items, hashes := list.Items, list.Hashes
 	for {
 		n := min(len(items), wire.MaxFrameItems)
@@ -297,16 +300,16 @@ func (s *session) sendItems(list wire.SyncItems) error {
 	}
 }
 
-// takeItems collects a list of items that begins with f. It must be sorted by owner, without repeats. hashes are those of
-// a partial list.
-func (s *session) takeItems(f wire.SyncFrame, topic string) (items []wire.Item, hashes []uint64, err error) {
+// receiveItems reads the list of items that begins with f. The list must be sorted by owner, without duplicates. Only a partial list has
+// hashes.
+func (s *session) receiveItems(f wire.SyncFrame, topic string) (items []wire.Item, hashes []uint64, err error) {
 	partial := f.Items != nil && f.Items.Partial
 	for {
 		if f.Items == nil || f.Items.Topic != topic || f.Items.Partial != partial {
-			return nil, nil, fmt.Errorf("%w: frame out of turn", wire.ErrMalformed)
+			return nil, nil, fmt.Errorf("%w: unexpected frame", wire.ErrMalformed)
 		}
 		if len(f.Items.Items) == 0 && f.Items.More {
-			return nil, nil, fmt.Errorf("%w: no items, and more to come", wire.ErrMalformed)
+			return nil, nil, fmt.Errorf("%w: empty item frame that is not the last", wire.ErrMalformed)
 		}
 		for _, it := range f.Items.Items {
 			if len(items) > 0 && items[len(items)-1].Owner.Compare(it.Owner) >= 0 {
@@ -327,7 +330,7 @@ func (s *session) takeItems(f wire.SyncFrame, topic string) (items []wire.Item, 
 	}
 }
 
-// digests asks for the items of owners, all when none is named.
+// digests requests the items of the given owners, or of all owners if none is given.
 func (s *session) digests(topic string, owners []wire.ID) ([]wire.Item, error) {
 	ask := &wire.SyncWants{Topic: topic, Digests: true}
 	for _, owner := range owners {
@@ -340,22 +343,22 @@ func (s *session) digests(topic string, owners []wire.ID) ([]wire.Item, error) {
 	if err != nil {
 		return nil, err
 	}
-	items, _, err := s.takeItems(f, topic)
+	items, _, err := s.receiveItems(f, topic)
 	return items, err
 }
 
-// hasOwn asks whether the other side has this process's state at version v: an error when it has not. A copy of an earlier
-// generation does not count whatever its version, since this node may have lost it.
+// hasOwn returns an error unless the peer holds this process's state at version v or later. A copy of an earlier generation does not
+// count, whatever its version, because this node may have lost that state.
 func (s *session) hasOwn(topic string, v gossipstate.Version) error {
 	items, err := s.digests(topic, []wire.ID{s.r.self})
 	if err == nil && (len(items) != 1 || items[0].Owner != s.r.self || items[0].Version < v ||
 		uint64(items[0].Generation) < s.r.firstGeneration.Load()) {
-		err = fmt.Errorf("peer %s has not taken it", s.peer)
+		err = fmt.Errorf("peer %s has not received the write", s.peer)
 	}
 	return err
 }
 
-// answerDigests lists what is held of the owners in wants, in their order; of all when none is named.
+// answerDigests sends the items of the requested owners in the requested order, or all items if no owner is named.
 func (s *session) answerDigests(ctx context.Context, wants *wire.SyncWants) error {
 	list := wire.SyncItems{Topic: wants.Topic}
 	if err := s.do(ctx, func(t *loop) {

@@ -1,3 +1,5 @@
+// This file holds the sync stream: the hellos, the responder's request loop, and the framing that beat streams also use.
+
 package replica
 
 import (
@@ -20,32 +22,32 @@ import (
 
 const (
 	syncService    = "p2pnode.sync"
-	sessionTimeout = 2 * time.Minute // for a whole session: what is left comes with the next
+	sessionTimeout = 2 * time.Minute // for a whole session; the next one transfers the rest
 
-	// maxRequests is of one session: for each topic what is staged, the list of hashes and the items. Asks that are answered with
-	// cells come on top, as many as a reconcile.View gives.
+	// maxRequests limits the requests of one session. Each topic needs three: staged updates, the list of hashes, and the items. Requests
+	// for cells are not counted, because a reconcile.View limits them.
 	maxRequests = 3 * wire.MaxTopics
 )
 
-// session is one sync stream. The initiator asks, the responder answers; both apply what they get.
+// session is one sync stream. The initiator sends requests and the responder answers them. Both apply the updates they receive.
 type session struct {
 	r      *Replica
 	peer   peer.ID
 	framer *framer
 	key    reconcile.Key
-	ours   []wire.SyncSummary         // from our hello
-	theirs []wire.SyncSummary         // from the other side's
-	views  map[string]*reconcile.View // of the responder, by topic
-	budget int                        // bytes that this side may send: see mayGive
+	ours   []wire.SyncSummary         // from this node's hello
+	theirs []wire.SyncSummary         // from the peer's hello
+	views  map[string]*reconcile.View // by topic; only the responder has them
+	budget int                        // bytes that this node may send; see withinBudget
 
-	lists    bool // it is the access exchange
-	requests int  // that the responder has answered, those for cells apart
+	lists    bool // the session is an access exchange
+	requests int  // answered by the responder, not counting requests for cells
 
-	repaired int  // updates applied here
-	staged   int  // parts of updates that were new here
-	given    int  // frames of updates sent
-	wasted   int  // bytes that came of owners who are no members here
-	cut      bool // one side's budget ended before it had sent all
+	repaired  int  // updates applied here
+	staged    int  // new parts of multi-part updates received here
+	sent      int  // update frames sent
+	wasted    int  // bytes received about owners that are not members here
+	truncated bool // one side used up its budget before it had sent everything
 }
 
 // result summarizes a session that ended with err. s is nil if the stream could not be opened.
@@ -53,10 +55,10 @@ func (s *session) result(err error) policy.SessionResult {
 	if s == nil {
 		return policy.SessionResult{}
 	}
-	return policy.SessionResult{OK: err == nil, Truncated: s.cut, Repaired: s.repaired, Staged: s.staged, Sent: s.given}
+	return policy.SessionResult{OK: err == nil, Truncated: s.truncated, Repaired: s.repaired, Staged: s.staged, Sent: s.sent}
 }
 
-// do is Replica.do in the peer's turn.
+// do runs f in the loop, with the priority that the peer is entitled to.
 func (s *session) do(ctx context.Context, f func(*loop)) error {
 	return s.r.doIn(ctx, s.r.queue(s.r.established.has(s.peer)), f)
 }
@@ -77,17 +79,18 @@ func (s *session) receive() (f wire.SyncFrame, err error) {
 	return f, err
 }
 
-// withPeer opens a session with p that is about owners known by name, says hello and runs f in it.
+// withPeer opens a session with p for requests that name their owners, exchanges hellos and runs f.
 func (r *Replica) withPeer(ctx context.Context, p peer.ID, f func(context.Context, *session) error) (*session, error) {
 	return r.openSession(ctx, p, nil, f)
 }
 
-// syncWith reconciles every common topic with p. The session is there unless it could not begin: it says how far it came.
+// syncWith reconciles every common topic with p. It returns the session even after an error, to show its progress, unless the stream
+// could not be opened.
 func (r *Replica) syncWith(ctx context.Context, p peer.ID) (*session, error) {
 	return r.openSession(ctx, p, r.topics, func(ctx context.Context, s *session) error { return s.syncAll(ctx) })
 }
 
-// openSession opens a session in which topics can be reconciled.
+// openSession opens a session in which the given topics can be reconciled, and runs f.
 func (r *Replica) openSession(ctx context.Context, p peer.ID, topics []string, f func(context.Context, *session) error) (*session, error) {
 	ctx, cancel := context.WithTimeout(ctx, sessionTimeout)
 	defer cancel()
@@ -154,7 +157,8 @@ func (s *session) attach(stream network.Stream) (err error) {
 	return err
 }
 
-// summaries sums up the topics that this node is on, in the order given; for a link that is keyed, with fingerprints.
+// summaries returns the hello's summary of each of topics that this node has joined, in the given order. It includes fingerprints if l is
+// not nil, in which case l must have a key.
 func (t *loop) summaries(l *link, topics []string) []wire.SyncSummary {
 	var all []wire.SyncSummary
 	for _, name := range topics {
@@ -171,7 +175,7 @@ func (t *loop) summaries(l *link, topics []string) []wire.SyncSummary {
 	return all
 }
 
-// owners is how many each side said in its hello that it holds of a topic; false when a hello did not name it.
+// owners returns how many owners of a topic each side announced in its hello. both is false unless both hellos name the topic.
 func (s *session) owners(topic string) (ours, theirs uint64, both bool) {
 	named := func(sum wire.SyncSummary) bool { return sum.Topic == topic }
 	i, j := slices.IndexFunc(s.ours, named), slices.IndexFunc(s.theirs, named)
@@ -181,7 +185,7 @@ func (s *session) owners(topic string) (ours, theirs uint64, both bool) {
 	return s.ours[i].Owners, s.theirs[j].Owners, true
 }
 
-// serveSync is the responder's side of a session.
+// serveSync handles an inbound sync stream.
 func (r *Replica) serveSync(ctx context.Context, stream network.Stream) {
 	ctx, cancel := context.WithTimeout(ctx, sessionTimeout)
 	defer cancel()
@@ -253,9 +257,9 @@ func (r *Replica) respond(ctx context.Context, stream network.Stream) error {
 	return fmt.Errorf("%w: over %d requests", wire.ErrTooLarge, maxRequests)
 }
 
-// ended follows the regular end of a session that the other side began.
+// ended handles the regular end of an inbound session.
 func (s *session) ended(ctx context.Context) error {
-	if len(s.theirs) == 0 || s.cut { // a pull or a question, or only a part of a sync
+	if len(s.theirs) == 0 || s.truncated { // a pull, a digest query or a partial sync
 		return nil
 	}
 	return s.do(ctx, func(t *loop) { t.syncedFully(time.Now()) })
@@ -285,7 +289,7 @@ func (s *session) answerHello(ctx context.Context, l *link) error {
 		}
 		l.setKey(t.r.self, f.Hello.Salt)
 		s.key = l.key
-		t.wake(l.owner, 0, time.Now()) // it lives, and may have lost what is held of it
+		t.wake(l.owner, 0, time.Now()) // the peer is alive, and may have lost the state that is held of it
 		hello.Topics = t.summaries(l, topics)
 		hello.Forgotten = t.retention.forgottenNotice(l.owner, t.me.returned, time.Now())
 	}); err != nil || fault != nil {
@@ -312,25 +316,25 @@ func (s *session) answer(ctx context.Context, f wire.SyncFrame) error {
 		}
 		return s.sendUpdates(ctx, f.Wants.Topic, f.Wants.Wants, false)
 	default:
-		return fmt.Errorf("%w: frame out of turn", wire.ErrMalformed)
+		return fmt.Errorf("%w: unexpected frame", wire.ErrMalformed)
 	}
 }
 
 const (
-	readAhead   = 16 << 10 // bytes of frames that may wait in memory: as many small updates as are worth checking together
+	readAhead   = 16 << 10 // bytes buffered: enough small updates to make batch verification worthwhile
 	frameMemory = wire.MaxFrame + readAhead
 )
 
 // framer reads and writes the length-prefixed frames of one stream. Every frame has its own deadline.
 type framer struct {
 	stream  network.Stream
-	source  *source       // of ahead
-	ahead   *bufio.Reader // of r
+	source  *source       // feeds ahead
+	ahead   *bufio.Reader // feeds r
 	r       msgio.ReadCloser
 	w       msgio.WriteCloser
 	timeout time.Duration
 	count   func(direction string, n int)
-	sent    int // bytes of the frames written
+	sent    int // bytes written, without length prefixes
 }
 
 // newFramer attaches s to service in the resource manager and reserves the memory of one frame. The caller resets s on an
@@ -350,7 +354,7 @@ func newFramer(s network.Stream, service string, timeout time.Duration, count fu
 	}, nil
 }
 
-// source remembers whether it was the stream that failed: if not, a failed read is the sender's fault.
+// source records the stream's last read error. A failed read without one is the sender's fault.
 type source struct {
 	io.Reader
 	err error
@@ -364,11 +368,11 @@ func (s *source) Read(b []byte) (n int, err error) {
 
 func (f *framer) release() { f.stream.Scope().ReleaseMemory(frameMemory) }
 
-// waiting says whether a part of the next frame has arrived at least.
+// waiting reports whether at least part of the next frame has arrived.
 func (f *framer) waiting() bool { return f.ahead.Buffered() > 0 }
 
-// read passes the next frame to decode, which must not keep it. Errors: ErrMalformed and ErrTooLarge of package wire for a
-// length that is none or too large, those of decode, and those of the stream.
+// read passes the next frame to decode, which must not retain it. It returns wire.ErrMalformed for an invalid length prefix,
+// wire.ErrTooLarge for an oversized frame, or the error of decode or of the stream.
 func (f *framer) read(decode func([]byte) error) error {
 	if err := f.stream.SetReadDeadline(time.Now().Add(f.timeout)); err != nil {
 		return err

@@ -74,7 +74,7 @@ func TestASyncOfEqualReplicasTakesOneTripAndAFewBytes(t *testing.T) {
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(a, b) })
 		before, start := a.syncBytes(), time.Now()
 		s := a.syncNow(t, b)
-		require.Zero(t, s.repaired+s.given)
+		require.Zero(t, s.repaired+s.sent)
 		require.Less(t, a.syncBytes()-before, 2*100, "two topics")
 		require.Less(t, time.Since(start), 6*c.latency, "a stream and a trip")
 	})

@@ -1,3 +1,5 @@
+// This file holds the part of a sync or pull that transfers updates: requests, byte budgets, batch verification and claims.
+
 package replica
 
 import (
@@ -18,15 +20,15 @@ import (
 )
 
 const (
-	// sessionBytes is what one side sends in one session, as a rule: then others get their turn, and the rest comes with the
-	// next one. A guess: 13 s at 10 Mbit/s, of the two minutes that a session may take.
+	// sessionBytes is how much one side normally sends in one session. Other peers then get their turn, and the next session transfers
+	// the rest. The value is a guess: it takes 13 s at 10 Mbit/s, well within sessionTimeout.
 	sessionBytes = 16 << 20
-	// limitedBytes is sessionBytes on a limited connection: relays close those after 128 KiB each way, as a rule.
+	// limitedBytes replaces sessionBytes on a limited connection, which a relay typically closes after 128 KiB in either direction.
 	limitedBytes = 96 << 10
-	limitedFrame = 24 << 10 // largest update there but for single entries: so that little is lost with a frame that breaks off
+	limitedFrame = 24 << 10 // largest update there, unless one entry is larger; keeps the loss from an interrupted frame small
 )
 
-// budgetOf is how many bytes a session on conn may send.
+// budgetOf returns how many bytes a session on conn may send.
 func (t *loop) budgetOf(conn network.Conn) int {
 	if conn.Stat().Limited {
 		return limitedBytes
@@ -34,19 +36,19 @@ func (t *loop) budgetOf(conn network.Conn) int {
 	return t.sessionBytes
 }
 
-// frame is how large an update of this session may be.
-func (s *session) frame() int {
-	const room = 1 << 10 // for what surrounds an update in its frame
+// maxUpdate returns the size limit of one update in this session.
+func (s *session) maxUpdate() int {
+	const overhead = 1 << 10 // for the rest of the frame
 	if s.budget <= limitedBytes {
 		return limitedFrame
 	}
-	return wire.MaxFrame - room
+	return wire.MaxFrame - overhead
 }
 
-// mayGive says whether an update of n bytes is within the budget. One is always: else a large one never came.
-func (s *session) mayGive(n int) bool { return s.given == 0 || s.framer.sent+n <= s.budget }
+// withinBudget reports whether an update of n bytes may be sent. The first one always may, or a large one would never be transferred.
+func (s *session) withinBudget(n int) bool { return s.sent == 0 || s.framer.sent+n <= s.budget }
 
-// staged is how far an update of owner in parts has come, for p to go on with.
+// staged returns the position from which p can resume a partially received update of owner, or nil.
 func (tt *topicState) staged(owner gossipstate.ID, p peer.ID) *wire.Cursor {
 	from, err := OwnerOf(p)
 	if err != nil {
@@ -55,7 +57,7 @@ func (tt *topicState) staged(owner gossipstate.ID, p peer.ID) *wire.Cursor {
 	return tt.state.Staged(owner, from)
 }
 
-// wantOf is what to ask p for, to have what it has newer of owner.
+// wantOf returns the request to p for everything of owner that is newer than this node's copy.
 func (tt *topicState) wantOf(owner gossipstate.ID, p peer.ID) wire.Want {
 	want := wire.Want{Owner: owner, Staged: tt.staged(owner, p)}
 	if d, _, held := tt.state.Digest(owner); held {
@@ -64,7 +66,8 @@ func (tt *topicState) wantOf(owner gossipstate.ID, p peer.ID) wire.Want {
 	return want
 }
 
-// namedWants are what to ask p for by name, sorted by owner; named says that they have all that missing gives.
+// namedWants returns the requests to send to p by owner name, sorted by owner: for partially received updates, and possibly for absent
+// members. named reports whether they include the absent members.
 func (t *loop) namedWants(tt *topicState, p peer.ID) (wants []wire.Want, named bool) {
 	for _, owner := range tt.state.StagedOwners() {
 		if want := tt.wantOf(owner, p); want.Staged != nil && !t.memory.rejected.has(tt.name, owner) {
@@ -79,7 +82,7 @@ func (t *loop) namedWants(tt *topicState, p peer.ID) (wants []wire.Want, named b
 	return slices.CompactFunc(wants, func(a, b wire.Want) bool { return a.Owner == b.Owner }), named
 }
 
-// checkWants refuses wants that are not sorted by owner, or name one twice: each costs its answer.
+// checkWants rejects wants that are not sorted by owner or that repeat an owner, because each want costs an answer.
 func checkWants(wants []wire.Want) error {
 	if len(wants) > wire.MaxOwners {
 		return fmt.Errorf("%w: over %d wants", wire.ErrTooLarge, wire.MaxOwners)
@@ -101,70 +104,70 @@ func (s *session) sendWants(topic string, wants []wire.Want) error {
 	return nil
 }
 
-// pull asks for the owners in wants, at most wire.MaxFrameItems.
+// pull requests the owners in wants, at most wire.MaxFrameItems, and applies the answers.
 func (s *session) pull(ctx context.Context, topic string, wants []wire.Want) error {
 	if err := s.sendWants(topic, wants); err != nil {
 		return err
 	}
-	return s.takeUpdates(ctx, topic, answers(wants))
+	return s.receiveUpdates(ctx, topic, answers(wants))
 }
 
-// inTurn orders wants: what their sender has begun to get, then old friends, then those of whom it lacks most versions.
+// prioritize sorts wants: partial transfers first, then established owners, then the owners of which the peer lacks the most versions.
 func (tt *topicState) prioritize(wants []wire.Want, established func(gossipstate.ID) bool) {
 	type rank struct {
-		begun, elder int
-		lag          uint64
+		partial, established int
+		lag                  uint64
 	}
 	ranks := map[gossipstate.ID]rank{}
 	for _, w := range wants {
 		d, _, _ := tt.state.Digest(w.Owner)
 		r := rank{lag: uint64(d.Version - min(w.Version, d.Version))}
-		if w.Version > d.Version { // of an earlier generation
+		if w.Version > d.Version { // the peer holds an earlier generation
 			r.lag = uint64(d.Version)
 		}
 		if w.Staged != nil {
-			r.begun = 1
+			r.partial = 1
 		}
 		if established(w.Owner) {
-			r.elder = 1
+			r.established = 1
 		}
 		ranks[w.Owner] = r
 	}
 	slices.SortStableFunc(wants, func(a, b wire.Want) int {
 		x, y := ranks[b.Owner], ranks[a.Owner]
-		return cmp.Or(cmp.Compare(x.begun, y.begun), cmp.Compare(x.elder, y.elder), cmp.Compare(x.lag, y.lag))
+		return cmp.Or(cmp.Compare(x.partial, y.partial), cmp.Compare(x.established, y.established), cmp.Compare(x.lag, y.lag))
 	})
 }
 
-// sendUpdates answers wants, a few at a time so that a large topic is never in memory twice, and then says done. It stops when the
-// budget is used up, and says that too. With once it leaves out what another sync with the peer sends at this time.
+// sendUpdates answers wants and then sends Done. It works in batches, so that a large topic is never in memory twice. If the budget runs
+// out, it stops and tells the peer. If once is set, it skips copies that a concurrent sync with the peer has sent.
 func (s *session) sendUpdates(ctx context.Context, topic string, wants []wire.Want, once bool) error {
 	if err := s.do(ctx, func(t *loop) { t.topics[topic].prioritize(wants, t.established) }); err != nil {
 		return err
 	}
-	cut := false
-	for len(wants) > 0 && !cut {
+	truncated := false
+	for len(wants) > 0 && !truncated {
 		var updates []wire.SyncUpdate
 		if err := s.do(ctx, func(t *loop) { updates, wants = s.answersTo(t, topic, wants, once) }); err != nil {
 			return err
 		}
 		for i := range updates {
 			b := wire.MarshalSyncFrame(&wire.SyncFrame{Update: &updates[i]})
-			if cut = !s.mayGive(len(b)); cut {
+			if truncated = !s.withinBudget(len(b)); truncated {
 				break
 			}
-			s.given++
+			s.sent++
 			if err := s.framer.write(b); err != nil {
 				return err
 			}
 		}
 	}
-	s.cut = s.cut || cut
-	return s.send(&wire.SyncFrame{Done: true, More: cut})
+	s.truncated = s.truncated || truncated
+	return s.send(&wire.SyncFrame{Done: true, More: truncated})
 }
 
-// answersTo are the updates for the first of wants, about as much as is received at one time, and the wants that are left. A table
-// that is busy need not be asked for each owner.
+// answersTo returns about one batch of updates for the first wants, and the remaining wants. Batching avoids a round trip to a busy loop
+// for each owner.
 func (s *session) answersTo(t *loop, topic string, wants []wire.Want, once bool) (updates []wire.SyncUpdate, left []wire.Want) {
 	state := t.topics[topic].state
 	bytes := 0
@@ -175,13 +178,13 @@ func (s *session) answersTo(t *loop, topic string, wants []wire.Want, once bool)
 			continue
 		}
 		if want.Owner == t.r.self && !t.me.Published && !s.lists {
-			continue // it signs that again in a moment, without what others may have replaced since they forgot it
+			continue // this node is about to sign its state again, without keys that others replaced after forgetting it
 		}
 		d, signed, held := state.Digest(want.Owner)
 		if l := t.links[s.peer]; once && held && l != nil && !l.ShouldSend(topic, &d) {
 			continue
 		}
-		parts, beat := state.Updates(want, s.frame()), t.newestBeat(topic, want.Owner)
+		parts, beat := state.Updates(want, s.maxUpdate()), t.newestBeat(topic, want.Owner)
 		if held && len(parts) == 0 && want.Beat > 0 && beat != nil && beat.Index >= want.Beat {
 			parts = []wire.Update{{Signed: signed, Digest: d, Previous: d.Version}}
 		}
@@ -194,15 +197,15 @@ func (s *session) answersTo(t *loop, topic string, wants []wire.Want, once bool)
 }
 
 const (
-	// inboxUpdates is how many updates of one session are checked together: with 64, a signature costs half of what it costs
-	// alone (wire's BenchmarkVerifyBatch), and more gain little.
+	// inboxUpdates is how many updates of one session are verified as a batch. In a batch of 64 a signature costs half as much as alone
+	// (BenchmarkVerifyBatch in package wire), and larger batches gain little.
 	inboxUpdates = 64
-	// inboxBytes is of the entries of these updates: a moment's work for the table, which takes them at one time.
+	// inboxBytes limits the size of a batch's entries, because the loop applies a batch in one command.
 	inboxBytes = 128 << 10
 )
 
-// inbox holds the updates that arrived together, to check their signatures together: on a slow stream each is taken by itself.
-// All are of one topic and one peer, who answers for a wrong one.
+// inbox collects updates that arrived together, to verify their signatures as a batch. On a slow stream each batch has one update. All
+// are of one topic and from one peer, which is responsible for an invalid one.
 type inbox struct {
 	updates []wire.Update
 	arrived []arrival
@@ -223,14 +226,14 @@ func (b *inbox) add(u *wire.SyncUpdate, a arrival) {
 
 func (b *inbox) full() bool { return len(b.updates) >= inboxUpdates || b.bytes >= inboxBytes }
 
-// expected is what the other side may send until it is done. What may not come is a fault: it would be checked and dropped, at this
-// side's cost.
+// expected describes what the peer may send before Done. Anything else is a protocol violation, because this node would pay for verifying
+// it and then drop it.
 type expected struct {
-	update func(gossipstate.ID) bool   // of an owner
-	wants  func(*wire.SyncWants) error // nil: none
+	update func(gossipstate.ID) bool   // reports whether updates of an owner are expected
+	wants  func(*wire.SyncWants) error // handles wants; nil if none are expected
 }
 
-// answers are updates of the owners in wants, which must be sorted by owner.
+// answers expects updates of the owners in wants, which must be sorted by owner.
 func answers(wants []wire.Want) expected {
 	return expected{update: func(owner gossipstate.ID) bool {
 		_, asked := slices.BinarySearchFunc(wants, owner, func(w wire.Want, id gossipstate.ID) int { return w.Owner.Compare(id) })
@@ -240,14 +243,14 @@ func answers(wants []wire.Want) expected {
 
 func anyUpdate(gossipstate.ID) bool { return true }
 
-// takeUpdates applies updates until the other side is done, and what has come when the stream breaks.
-func (s *session) takeUpdates(ctx context.Context, topic string, e expected) error {
+// receiveUpdates applies updates until the peer sends Done. If the stream fails, it still applies those that have arrived.
+func (s *session) receiveUpdates(ctx context.Context, topic string, e expected) error {
 	var b inbox
 	err := s.collect(ctx, topic, &b, e)
-	return errors.Join(err, s.empty(ctx, topic, &b))
+	return errors.Join(err, s.flush(ctx, topic, &b))
 }
 
-// collect reads frames until the other side is done.
+// collect reads frames until the peer sends Done.
 func (s *session) collect(ctx context.Context, topic string, b *inbox, e expected) error {
 	for {
 		f, err := s.receive()
@@ -256,14 +259,14 @@ func (s *session) collect(ctx context.Context, topic string, b *inbox, e expecte
 		}
 		switch {
 		case f.Done:
-			s.cut = s.cut || f.More
+			s.truncated = s.truncated || f.More
 			return nil
 		case f.Update != nil && f.Update.Topic == topic && e.update(f.Update.Update.Digest.Owner):
 			b.add(f.Update, arrival{from: s.peer, path: "sync", lists: s.lists, age: f.Update.Age, beat: f.Update.Beat})
 			if s.framer.waiting() && !b.full() {
 				continue
 			}
-			if err := s.empty(ctx, topic, b); err != nil {
+			if err := s.flush(ctx, topic, b); err != nil {
 				return err
 			}
 		case f.Wants != nil && f.Wants.Topic == topic && e.wants != nil:
@@ -271,14 +274,14 @@ func (s *session) collect(ctx context.Context, topic string, b *inbox, e expecte
 				return err
 			}
 		default:
-			return fmt.Errorf("%w: frame out of turn", wire.ErrMalformed)
+			return fmt.Errorf("%w: unexpected frame", wire.ErrMalformed)
 		}
 	}
 }
 
-// empty verifies the updates in b and applies them in their order, up to the first that is wrong. Only what its sender could
-// have checked is an error, and too much that is of no use.
-func (s *session) empty(ctx context.Context, topic string, b *inbox) error {
+// flush verifies the updates in b and applies them in order, up to the first invalid one. It returns an error only for faults that the
+// sender could have detected, and for too many useless updates.
+func (s *session) flush(ctx context.Context, topic string, b *inbox) error {
 	if len(b.updates) == 0 {
 		return nil
 	}
@@ -293,11 +296,11 @@ func (s *session) empty(ctx context.Context, topic string, b *inbox) error {
 			outcome, _, err := t.receive(t.topics[topic], &verified[i], b.arrived[i], now)
 			vain := err != nil || outcome != gossipstate.Applied && outcome != gossipstate.Staged
 			if vain && !t.r.established.has(s.peer) && !t.admission.AllowUseless(now) {
-				fault = fmt.Errorf("%w: over %d updates a second for nothing", wire.ErrTooLarge, policy.UselessRate)
+				fault = fmt.Errorf("%w: more than %d useless updates per second", wire.ErrTooLarge, policy.UselessRate)
 				return
 			}
 			switch {
-			case err != nil: // of this replica, or nobody's: counted
+			case err != nil: // not the sender's fault, and already counted
 			case outcome == gossipstate.Applied:
 				s.repaired++
 			case outcome == gossipstate.Staged:
@@ -311,21 +314,23 @@ func (s *session) empty(ctx context.Context, topic string, b *inbox) error {
 	return errors.Join(err, fault)
 }
 
-// A node that starts would get everything from several neighbours at once. So what one was asked for is asked of no other for
-// policy.SyncAlone, but only in the first policy.StartupPeriod: later a peer that offers much and sends nothing could keep others from helping.
+// A starting node would fetch everything from several neighbours at once. To avoid that, a copy requested from one peer is not requested
+// from another for policy.SyncAlone. This applies only just after the start: later, a peer that offers much and sends nothing could use
+// it to keep other peers from helping.
 
-// claim is a session that has asked for an owner's copy, or under the zero ID for all.
+// claim records that a session has requested an owner's copy. A claim under the zero ID covers all owners.
 type claim struct {
 	by      *session
 	offered wire.Item
-	until   time.Time // then others may be asked, too
+	until   time.Time // after this, other peers may be asked too
 }
 
 func (c *claim) holds(s *session, now time.Time) bool {
 	return c.by != nil && c.by.peer != s.peer && now.Before(c.until)
 }
 
-// claim leaves out of wants what another peer was asked for and is as new there as this one has offered. The rest is s's until release.
+// claim removes from wants the copies that were requested from another peer which offered the same version. It claims the rest for s
+// until release is called.
 func (tt *topicState) claim(s *session, wants []wire.Want, offered []wire.Item, now time.Time) []wire.Want {
 	if all := tt.claims[gossipstate.ID{}]; all.holds(s, now) {
 		return nil
@@ -340,7 +345,7 @@ func (tt *topicState) claim(s *session, wants []wire.Want, offered []wire.Item, 
 	})
 }
 
-// claimAll is for a session that gets whatever its peer has newer.
+// claimAll claims all owners for a session that will receive everything in which its peer is ahead.
 func (tt *topicState) claimAll(s *session, now time.Time) {
 	tt.claims[gossipstate.ID{}] = claim{by: s, until: now.Add(policy.SyncAlone)}
 }
