@@ -12,7 +12,6 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
-	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 // established reports whether owner has priority over new owners; see policy.Admission.Established. This node itself always has.
@@ -28,25 +27,6 @@ func (t *loop) share(owner gossipstate.ID, total int) int {
 // capacity returns how many new owners the topic would admit now.
 func (t *loop) capacity(tt *topicState, now time.Time) int {
 	return t.admission.Capacity(t.memory.occupancy(t.owners(), tt), now)
-}
-
-// absentMembers returns members of which the topic holds no state, so that a sync can request them from l by name. byName is false if
-// the sync should request them by hash instead.
-func (t *loop) absentMembers(tt *topicState, l *link, now time.Time) (owners []gossipstate.ID, byName bool) {
-	if l == nil {
-		return nil, false
-	}
-	cost, byName := t.memory.occupancy(t.owners(), tt).AskByName(l.wasted)
-	if !byName {
-		return nil, false
-	}
-	l.wasted = max(0, l.wasted-cost)
-	for _, item := range t.members().state.Items() {
-		if _, _, held := tt.state.Digest(item.Owner); !held && !t.memory.rejected.has(tt.name, item.Owner) {
-			owners = append(owners, item.Owner)
-		}
-	}
-	return sample(owners, min(t.capacity(tt, now), wire.MaxFrameItems/2)), true
 }
 
 // isNewOwner reports whether owner is subject to the rate limit on new owners.

@@ -138,7 +138,12 @@ func (t *loop) commitGroup(tt *topicState, group []*ownWrite) {
 		}
 	}
 	for _, w := range fit { // commit them one by one, so that each gets its own error
-		w.finish(tt, t.commitWithinQuota(tt, w.mutations, now))
+		mutations := w.mutations
+		if t.quotas.mayEvict(tt, mutations) {
+			mutations, _ = t.fitQuota(tt, mutations, now) // the commit reports the error
+		}
+		_, err := t.commit(tt, mutations, now)
+		w.finish(tt, err)
 	}
 }
 

@@ -140,7 +140,7 @@ func (t *loop) sendProbes(now time.Time) {
 func (t *loop) answerProbes(l *link, probes []wire.BeatProbe, now time.Time) {
 	for i := range probes {
 		owner := probes[i].Owner
-		if known, queued := l.beats.talk.AnswerBeat(&probes[i], t.newestBeat(wire.Members, owner)); known {
+		if known, queued := l.beats.talk.AnswerBeat(&probes[i], t.me.newestBeat(t.live, wire.Members, owner, now)); known {
 			t.r.counters.one(CountProbe, "answered_by_beat")
 			t.detector.answered(queued, &t.r.counters)
 			continue

@@ -201,3 +201,19 @@ func (t *loop) resign(now time.Time) error {
 	_, err := t.commitForgetting(t.members(), nil, 0, now)
 	return err
 }
+
+// newestBeat returns the newest known beat of owner, which is sent with its copy on the members topic. It returns nil if there is none,
+// and for any other topic.
+func (me *identity) newestBeat(live *liveness.Table, topic string, owner gossipstate.ID, now time.Time) *wire.Beat {
+	if topic != wire.Members {
+		return nil
+	}
+	b, known := live.NewestBeat(owner)
+	if owner == me.ID && me.Published && me.Beat(now) > 0 {
+		b, known = me.Chain.Beat(me.Beat(now)), true
+	}
+	if !known {
+		return nil
+	}
+	return &b
+}

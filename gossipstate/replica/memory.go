@@ -99,6 +99,25 @@ func (m *memoryBudget) occupancy(v ownerView, tt *topicState) policy.Occupancy {
 	}
 }
 
+// absentMembers returns up to capacity members of which the topic holds no state, for a sync to request from l by name. byName is
+// false if the sync should request them by hash instead.
+func (m *memoryBudget) absentMembers(v ownerView, tt *topicState, l *link, capacity int) (owners []gossipstate.ID, byName bool) {
+	if l == nil {
+		return nil, false
+	}
+	cost, byName := m.occupancy(v, tt).AskByName(l.wasted)
+	if !byName {
+		return nil, false
+	}
+	l.wasted = max(0, l.wasted-cost)
+	for _, item := range v.members().Items() {
+		if _, _, held := tt.state.Digest(item.Owner); !held && !m.rejected.has(tt.name, item.Owner) {
+			owners = append(owners, item.Owner)
+		}
+	}
+	return sample(owners, min(capacity, wire.MaxFrameItems/2)), true
+}
+
 // reserve reports whether another owner's update with digest d may be applied, and returns the owners to evict first. Only owners that
 // have been seen alive for less than half as long as d's owner are evicted, so among equals the one that came first stays.
 func (m *memoryBudget) reserve(v ownerView, tt *topicState, d *gossipstate.Digest, now time.Time) (evict []evictionCandidate, ok bool) {

@@ -155,11 +155,3 @@ func (t *loop) fitQuota(tt *topicState, mutations []gossipstate.Mutation, now ti
 	})
 }
 
-// commitWithinQuota commits mutations, and deletes expendable keys in the same commit if the quota requires it.
-func (t *loop) commitWithinQuota(tt *topicState, mutations []gossipstate.Mutation, now time.Time) error {
-	if t.quotas.mayEvict(tt, mutations) {
-		mutations, _ = t.fitQuota(tt, mutations, now) // the commit reports the error
-	}
-	_, err := t.commit(tt, mutations, now)
-	return err
-}

@@ -293,22 +293,6 @@ func (t *loop) refusal(tt *topicState, d *gossipstate.Digest, a arrival, now tim
 	return why
 }
 
-// newestBeat returns the newest known beat of owner, which is sent with its copy on the members topic. It returns nil if there is none,
-// and for any other topic.
-func (t *loop) newestBeat(topic string, owner gossipstate.ID) *wire.Beat {
-	if topic != wire.Members {
-		return nil
-	}
-	b, known := t.live.NewestBeat(owner)
-	if owner == t.r.self && t.me.Published && t.me.Beat(time.Now()) > 0 {
-		b, known = t.me.Chain.Beat(t.me.Beat(time.Now())), true
-	}
-	if !known {
-		return nil
-	}
-	return &b
-}
-
 // toldForgotten handles a peer's claim that it has forgotten this node. The claim counts only before the first publication, and only
 // if this node's store agrees that it was offline for long. Otherwise any peer could make it withdraw its keys.
 func (t *loop) toldForgotten(f *wire.Forgotten, now time.Time) {

@@ -74,7 +74,7 @@ func (t *loop) namedWants(tt *topicState, p peer.ID) (wants []wire.Want, named b
 			wants = append(wants, want)
 		}
 	}
-	owners, named := t.absentMembers(tt, t.links[p], time.Now())
+	owners, named := t.memory.absentMembers(t.owners(), tt, t.links[p], t.capacity(tt, time.Now()))
 	for _, owner := range owners {
 		wants = append(wants, tt.wantOf(owner, p))
 	}
@@ -184,7 +184,7 @@ func (s *session) answersTo(t *loop, topic string, wants []wire.Want, once bool)
 		if l := t.links[s.peer]; once && held && l != nil && !l.ShouldSend(topic, &d) {
 			continue
 		}
-		parts, beat := state.Updates(want, s.maxUpdate()), t.newestBeat(topic, want.Owner)
+		parts, beat := state.Updates(want, s.maxUpdate()), t.me.newestBeat(t.live, topic, want.Owner, time.Now())
 		if held && len(parts) == 0 && want.Beat > 0 && beat != nil && beat.Index >= want.Beat {
 			parts = []wire.Update{{Signed: signed, Digest: d, Previous: d.Version}}
 		}
