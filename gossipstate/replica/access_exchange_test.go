@@ -18,7 +18,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-func TestAStrangerGetsTheListsOfAuthoritiesAndNothingElse(t *testing.T) {
+func TestANonMemberGetsTheListsOfAuthoritiesAndNothingElse(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, members := c.admitted(1)
@@ -38,7 +38,7 @@ func TestAStrangerGetsTheListsOfAuthoritiesAndNothingElse(t *testing.T) {
 		}
 		wants(wire.SyncWants{Topic: "main"}).isReset(time.Second)
 		wants(wire.SyncWants{Topic: "members", Digests: true}).isReset(time.Second)
-		// It names a member, and gets the authority.
+		// It asks for a member, and gets only the authority's state.
 		s := wants(wire.SyncWants{Topic: "members", Wants: []wire.Want{{Owner: members[0].self}}})
 		u := s.receive().Update
 		require.Equal(t, a.self, u.Update.Digest.Owner)
@@ -54,11 +54,11 @@ func TestAStrangerGetsTheListsOfAuthoritiesAndNothingElse(t *testing.T) {
 	})
 }
 
-func TestStrangersAreLetInAtALimitedRate(t *testing.T) {
+func TestNonMembersAreLetInAtALimitedRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, _ := c.admitted(0)
-		a.inLoop(t, func(tb *loop) { // as after many, from many networks
+		a.inLoop(t, func(tb *loop) { // use up the limit from many subnets
 			for i := range nonMemberBurst - 1 {
 				require.True(t, tb.access.nonMembers.Allow(netip.AddrFrom4([4]byte{99, byte(i), 0, 1})))
 			}
@@ -71,7 +71,7 @@ func TestStrangersAreLetInAtALimitedRate(t *testing.T) {
 	})
 }
 
-func TestStrangersOfOneNetworkKeepOutNoOthers(t *testing.T) {
+func TestNonMembersOfOneNetworkKeepOutNoOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		limit, in := newNonMemberLimiter(), 0
 		for i := range 256 {
@@ -85,7 +85,7 @@ func TestStrangersOfOneNetworkKeepOutNoOthers(t *testing.T) {
 	})
 }
 
-func TestOnlyListsOfAuthoritiesAreTakenFromAStranger(t *testing.T) {
+func TestOnlyListsOfAuthoritiesAreTakenFromANonMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, members := c.admitted(1)

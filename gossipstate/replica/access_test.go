@@ -19,7 +19,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 )
 
-// underAuthorities has the configuration of the node name the owners of these keys.
+// underAuthorities configures the owners of these keys as authorities.
 func underAuthorities(keys ...crypto.PrivKey) nodeOption {
 	return withConfig(func(cfg *Config) {
 		var ids []peer.ID
@@ -38,7 +38,7 @@ func underAuthorities(keys ...crypto.PrivKey) nodeOption {
 	})
 }
 
-// reach dials from n to other, whatever the gate of either says to it.
+// reach dials from n to other, ignoring whether their gates allow it.
 func (n *node) reach(other *node) {
 	_ = n.host.Connect(context.Background(), peer.AddrInfo{ID: other.host.ID(), Addrs: other.host.Addrs()})
 }
@@ -106,7 +106,7 @@ func TestAGrantWaitsUntilTheAuthorityHasPublishedItself(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		key := newKey(t)
-		a := c.start(withKey(key), underAuthorities(key), withFirstSync(5*time.Second)) // nobody is there to sync with
+		a := c.start(withKey(key), underAuthorities(key), withFirstSync(5*time.Second)) // there is no peer to sync with
 		other := c.start(underAuthorities(key))
 		a.grant(t, other)
 		other.reach(a)
@@ -181,7 +181,7 @@ func TestWhoIsBackBeforeItsEndWasNoticedIsTurnedAway(t *testing.T) {
 		c.connect(b, bad)
 		within(t, 5*time.Second, "all agree", func() bool { return c.equal(c.nodes...) })
 
-		// b's host is busy: its events wait until this one reads them, and tell only how things are then.
+		// b's host is busy: its events wait for this subscriber, and then report only the latest state.
 		events, err := b.host.EventBus().Subscribe(new(event.EvtPeerConnectednessChanged), eventbus.BufSize(0))
 		require.NoError(t, err)
 		c.connect(b, other)
@@ -224,7 +224,7 @@ func TestOnlyListedWritersSetASharedKey(t *testing.T) {
 		_, err = other.topic(t).Set(t.Context(), "app/color", []byte("green"), WriteOptions{})
 		require.ErrorAs(t, err, &refused)
 		require.Equal(t, []peer.ID{b.host.ID()}, refused.Writers)
-		// One that does not keep to it wins nowhere, and is not passed on.
+		// A write that breaks the rule wins on no node and is not forwarded.
 		other.inLoop(t, func(tb *loop) {
 			_, err := tb.commit(tb.topics["main"], []gossipstate.Mutation{{Key: "app/color", Value: []byte("black"), Clock: 99}}, time.Now())
 			require.NoError(t, err)
@@ -257,7 +257,7 @@ func TestOnlyListedWritersSetASharedKey(t *testing.T) {
 	})
 }
 
-// P2PNODE_TEST_AWAY is for how long one node is cut off meanwhile: 23h takes half a minute. After a day it would forget by itself.
+// P2PNODE_TEST_AWAY sets how long one node is partitioned: 23h takes half a minute. After a day it would forget the owner anyway.
 func TestForgettingReachesAllAndLasts(t *testing.T) {
 	apart, err := time.ParseDuration(cmp.Or(os.Getenv("P2PNODE_TEST_AWAY"), "10m"))
 	require.NoError(t, err)
@@ -330,7 +330,7 @@ func TestInAnOpenNetworkForgettingIsLocal(t *testing.T) {
 	})
 }
 
-// Had it published an empty list, that would have revoked everybody.
+// Publishing an empty list would have revoked every member.
 func TestAnAuthorityWithoutItsStorePublishesNothingUntilItHasItsListBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -398,10 +398,10 @@ func TestAnAuthorityTakesItsListFromABackup(t *testing.T) {
 	})
 }
 
-// Only the one that the configuration names is known by it; the list of the other is known by the list of that one.
+// The configuration names only one authority. That authority's list names the other.
 func TestTheListOfAnAuthorityLongSilentCountsAfterARestart(t *testing.T) {
 	for _, silent := range []time.Duration{13 * time.Hour, 25 * time.Hour} {
-		synctest.Test(t, func(t *testing.T) { // the nodes of the first do not live through the hours of the second
+		synctest.Test(t, func(t *testing.T) { // so that the nodes of the first case need not run through the hours of the second
 			c := newCluster(t)
 			first, members := c.admitted(2)
 			second, n := members[0], members[1]

@@ -12,7 +12,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// crowd gives the node the members copies of so many new owners, as a peer would that syncs.
+// crowd gives the node count new owners on the members topic, as a sync would.
 func (n *node) crowd(t *testing.T, count int) {
 	t.Helper()
 	for range count {
@@ -21,7 +21,7 @@ func (n *node) crowd(t *testing.T, count int) {
 	}
 }
 
-// opened lets the node take in all owners, as at its start.
+// opened makes the node admit all owners, as it does at its start.
 func (n *node) opened(t *testing.T) {
 	t.Helper()
 	n.inLoop(t, func(tb *loop) { tb.admission.LimitArrivals(policy.ArrivalRate, wire.MaxOwners) })
@@ -70,65 +70,65 @@ func TestOwnersThatComeInTurnAreFetchedLater(t *testing.T) {
 	})
 }
 
-func TestTheStateOfStrangersIsNotFetchedAgainAndAgain(t *testing.T) {
+func TestTheStateOfNonMembersIsNotFetchedAgainAndAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, b := c.start(withoutRumors()), c.start(withoutRumors())
 		c.connect(a, b)
-		friend := newAuthor(t)
-		_, err := a.take(t, wire.Members, friend.update(wire.Members))
+		member := newAuthor(t)
+		_, err := a.take(t, wire.Members, member.update(wire.Members))
 		require.NoError(t, err)
-		a.crowd(t, 100) // who write nothing on main: any of a's owners there may be one of them
+		a.crowd(t, 100) // they write nothing on main, so a hash on main could belong to any of them
 		time.Sleep(2 * policy.StartupPeriod)
 		a.opened(t)
 		b.inLoop(t, func(tb *loop) { tb.admission.LimitArrivals(0, 0) })
 		for range policy.ArrivalBurst + 1 {
-			stranger := newAuthor(t)
-			stranger.set(t, "~/k", strings.Repeat("x", 10_000))
-			a.swallow(t, stranger)
+			nonMember := newAuthor(t)
+			nonMember.set(t, "~/k", strings.Repeat("x", 10_000))
+			a.swallow(t, nonMember)
 		}
 		time.Sleep(time.Minute)
 		before := b.syncBytes()
 		time.Sleep(time.Minute)
 		require.Less(t, b.syncBytes()-before, 500_000, "a has 2.5 MB of them")
 
-		friend.set(t, "~/k", "late")
-		a.swallow(t, friend)
-		within(t, 11*time.Second, "b has what a member writes first", func() bool { return b.holds(t, friend) })
+		member.set(t, "~/k", "late")
+		a.swallow(t, member)
+		within(t, 11*time.Second, "b has what a member writes first", func() bool { return b.holds(t, member) })
 	})
 }
 
-func TestNewcomersWaitForTheTableBehindFriends(t *testing.T) {
+func TestNewOwnersWaitForTheLoopBehindEstablishedOnes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newCluster(t).start()
 		var order []string
 		n.inLoop(t, func(*loop) {
 			for range cap(n.lowPriority) {
-				n.lowPriority <- func(*loop) { order = append(order, "newcomer") }
+				n.lowPriority <- func(*loop) { order = append(order, "new") }
 			}
 			for range 3 {
-				n.commands <- func(*loop) { order = append(order, "friend") }
+				n.commands <- func(*loop) { order = append(order, "established") }
 			}
 		})
 		synctest.Wait()
-		require.Equal(t, []string{"friend", "friend", "friend", "newcomer"}, order[:4])
+		require.Equal(t, []string{"established", "established", "established", "new"}, order[:4])
 		require.Len(t, order, cap(n.lowPriority)+3)
 	})
 }
 
-func TestAFriendIsWhoLivedForHalfOfTheNodesTime(t *testing.T) {
+func TestAnOwnerIsEstablishedAfterHalfOfTheNodesTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, old := c.start(), c.start()
 		c.connect(a, old)
-		require.True(t, a.established.has(old.host.ID()), "nobody is known yet, so all are")
+		require.True(t, a.established.has(old.host.ID()), "every peer is established before the first snapshot")
 		time.Sleep(time.Minute)
 		young := c.start()
 		c.connect(a, young)
 		within(t, 5*time.Second, "it is a member", func() bool { return a.status(t, young) == "alive" })
 		require.True(t, a.established.has(old.host.ID()))
-		within(t, 2*maintainEvery, "it is a newcomer", func() bool { return !a.established.has(young.host.ID()) })
+		within(t, 2*maintainEvery, "it is a new owner", func() bool { return !a.established.has(young.host.ID()) })
 		time.Sleep(2 * time.Minute)
-		within(t, 2*maintainEvery, "it has become a friend", func() bool { return a.established.has(young.host.ID()) })
+		within(t, 2*maintainEvery, "it is established", func() bool { return a.established.has(young.host.ID()) })
 	})
 }

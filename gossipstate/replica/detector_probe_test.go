@@ -22,7 +22,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// beatFrames reads the frames of a beat stream until one fits, and returns that; it fails after a second.
+// beatFrames reads the frames of a beat stream until one matches, and returns it. It fails after a second.
 func (s *rawStream) beatFrames(fits func(*wire.BeatFrame) bool) wire.BeatFrame {
 	s.t.Helper()
 	require.NoError(s.t, s.SetReadDeadline(time.Now().Add(time.Second)))
@@ -82,7 +82,7 @@ func TestAProbeIsAnsweredByANewerBeatOrADial(t *testing.T) {
 	})
 }
 
-func TestNobodyCanHaveANodeDialStrangers(t *testing.T) {
+func TestNobodyCanHaveANodeDialNonMembers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := besiege(t)
 		s.p.join(s.n)
@@ -136,7 +136,7 @@ func TestANeighbourCannotHaveANodeDialWithoutEnd(t *testing.T) {
 	})
 }
 
-// A frame that cannot wait goes beside the own beats, but not so often that the neighbour must take it for an attack.
+// Urgent frames are sent between beats, but within the neighbour's frame rate limit.
 func TestUrgentFramesKeepToTheRateOfTheStream(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := besiege(t)
@@ -182,7 +182,7 @@ func TestUrgentFramesKeepToTheRateOfTheStream(t *testing.T) {
 	})
 }
 
-// realReplica is one on a host that listens on a TCP port of this machine.
+// realReplica returns a replica on a host that listens on a loopback TCP port.
 func realReplica(t *testing.T, change func(*Config)) (*Replica, host.Host) {
 	t.Helper()
 	h, err := libp2p.New(libp2p.ListenAddrStrings("/ip4/127.0.0.1/tcp/0"))
@@ -196,7 +196,7 @@ func realReplica(t *testing.T, change func(*Config)) (*Replica, host.Host) {
 	return r, h
 }
 
-// Who is late has enough to do.
+// A late peer is usually overloaded, and handshakes would add to its load.
 func TestWhoIsConnectedIsSparedHandshakes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -212,8 +212,8 @@ func TestWhoIsConnectedIsSparedHandshakes(t *testing.T) {
 	})
 }
 
-// idleTable is the table of a replica that does not run: the test takes its commands.
-func idleTable(t *testing.T, r *Replica) *loop {
+// idleLoop returns the loop of a replica that is not running. The test executes its commands.
+func idleLoop(t *testing.T, r *Replica) *loop {
 	t.Helper()
 	tb, err := newLoop(r)
 	require.NoError(t, err)
@@ -222,14 +222,14 @@ func idleTable(t *testing.T, r *Replica) *loop {
 	return tb
 }
 
-// A container bridge has the same address on every machine, where nobody listens on the neighbour's port: that is no news when
-// its beat is late.
-func TestALateNeighbourIsKnockedUpOnlyWhereItListened(t *testing.T) {
+// A container bridge has the same address on every machine, and nothing listens there on the neighbour's port. That refusal
+// is no evidence when a beat is late.
+func TestALateNeighbourIsProbedOnlyWhereItListened(t *testing.T) {
 	r, _ := realReplica(t, func(*Config) {})
 	_, other := realReplica(t, func(*Config) {})
 	bridge := multiaddr.StringCast(strings.Replace(other.Addrs()[0].String(), "127.0.0.1", "127.0.0.2", 1))
 	r.host.Peerstore().AddAddrs(other.ID(), []multiaddr.Multiaddr{bridge, other.Addrs()[0]}, time.Hour)
-	tb := idleTable(t, r)
+	tb := idleLoop(t, r)
 	l := tb.link(other.ID())
 	begun := time.Now()
 	beats := &beatLink{stream: stuckStream{}, BeatStream: policy.BeatStream{Interval: 700 * time.Millisecond, Heard: begun},
@@ -265,10 +265,10 @@ func TestALateNeighbourIsKnockedUpOnlyWhereItListened(t *testing.T) {
 	require.Nil(t, l.beats)
 }
 
-// stuckStream is one whose peer reads nothing, so that even a reset waits.
+// stuckStream is a stream whose peer reads nothing, so that even a reset blocks.
 type stuckStream struct {
 	network.Stream
-	ended chan struct{} // nil: for ever, but for the test's end
+	ended chan struct{} // Reset blocks until this is closed; if nil, it does not block
 }
 
 func (s stuckStream) Reset() error {
@@ -278,13 +278,13 @@ func (s stuckStream) Reset() error {
 	return nil
 }
 
-func TestAPeerThatReadsNothingDoesNotHoldUpTheTable(t *testing.T) {
+func TestAPeerThatReadsNothingDoesNotBlockTheLoop(t *testing.T) {
 	r, _ := realReplica(t, func(*Config) {})
-	tb := idleTable(t, r)
+	tb := idleLoop(t, r)
 	l := tb.link(newPeerID(t))
 	stream := stuckStream{ended: make(chan struct{})}
 	l.beats = &beatLink{stream: stream}
-	tb.endBeats(l, liveness.ConnectionLost) // else it hangs here
+	tb.endBeats(l, liveness.ConnectionLost) // must not block
 	require.Nil(t, l.beats)
 	close(stream.ended)
 }
@@ -326,7 +326,7 @@ func TestTheAddressesThatAMemberHasSignedAreDialled(t *testing.T) {
 		})
 		within(t, time.Second, "the dial reaches it", func() bool { return a.count(CountProbe, "reached") == reached+1 })
 
-		far.inLoop(t, func(tb *loop) { // by hand: it is told not to
+		far.inLoop(t, func(tb *loop) { // commit directly, because Describe rejects these values
 			long := []gossipstate.Mutation{{Key: keyName, Value: make([]byte, maxName+1)}, {Key: keyAddrs, Value: make([]byte, maxAddrs+1)}}
 			_, err := tb.commit(tb.members(), long, time.Now())
 			require.NoError(t, err)

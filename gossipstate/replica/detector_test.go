@@ -32,7 +32,7 @@ func (c *cluster) ring(n int, options ...nodeOption) []*node {
 	return c.nodes
 }
 
-// requireStatus checks what every one of nodes thinks of x.
+// requireStatus checks the status of x on each of nodes.
 func requireStatus(t *testing.T, status string, x *node, nodes ...*node) {
 	t.Helper()
 	for _, n := range nodes {
@@ -42,7 +42,7 @@ func requireStatus(t *testing.T, status string, x *node, nodes ...*node) {
 	}
 }
 
-// deadEverywhere waits until all nodes but x have it dead, and returns how long that took.
+// deadEverywhere waits until all nodes but x consider it dead, and returns how long that took.
 func deadEverywhere(t *testing.T, limit time.Duration, x *node, nodes ...*node) time.Duration {
 	t.Helper()
 	begun := time.Now()
@@ -90,7 +90,7 @@ func TestACrashIsSeenEverywhereWithinSeconds(t *testing.T) {
 	}
 }
 
-// One neighbour alone watches it. The quorum is made by those who are chosen, as soon as that one accuses.
+// Only one neighbour monitors a leaf. Once that one accuses it, the chosen members complete the quorum.
 func TestALeafThatCrashesIsDeadEverywhereWithinSeconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -132,14 +132,14 @@ func TestAFreezeOfFourSecondsIsNeverDeath(t *testing.T) {
 	})
 }
 
-// slept is how many pauses of its own process the node has noticed.
+// slept returns how many pauses of its own process the node has noticed.
 func (n *node) slept(t *testing.T) (slept uint64) {
 	n.inLoop(t, func(tb *loop) { slept = tb.live.Counters().Slept })
 	return slept
 }
 
-// A node that sleeps finds, when it wakes, that everybody was silent. It accuses nobody for that, and whoever had it dead hears its
-// next beat. Its neighbours' frames of all that time come at once: that is no fault of theirs, however fast they beat.
+// A frozen node finds on waking that all members were silent. It accuses none of them, and nodes that considered it dead hear its
+// next beat. Its neighbours' queued frames arrive at once, which must not count as a fault, however fast they beat.
 func TestAFrozenNodeThatWakesAccusesNobodyAndIsAliveAtOnce(t *testing.T) {
 	for _, interval := range []time.Duration{200 * time.Millisecond, 700 * time.Millisecond} {
 		t.Run(fmt.Sprintf("beats every %s", interval), func(t *testing.T) {
@@ -175,7 +175,7 @@ func TestAFrozenNodeThatWakesAccusesNobodyAndIsAliveAtOnce(t *testing.T) {
 	}
 }
 
-// While the loop is held up, by a slow disk or a busy machine, nobody is heard either: it is no matter of how much.
+// While a slow disk or a busy machine blocks the loop, no member is heard. That must cause no accusation, however long it lasts.
 func TestALoopThatIsHeldUpAccusesNobody(t *testing.T) {
 	for _, late := range []time.Duration{500 * time.Millisecond, time.Second, 5 * time.Second} {
 		t.Run(late.String(), func(t *testing.T) {
@@ -197,11 +197,11 @@ func TestALoopThatIsHeldUpAccusesNobody(t *testing.T) {
 	}
 }
 
-// lie has a hostile member accuse everybody that n knows but the liars, by the newest proofs of life there are.
-func (p *rawPeer) lie(t *testing.T, n *node, liars []*rawPeer) {
+// lie makes a hostile member send n accusations of all members but the liars, citing the newest proofs of life that source knows.
+func (p *rawPeer) lie(t *testing.T, source, n *node, liars []*rawPeer) {
 	t.Helper()
 	var list []liveness.Accusation
-	n.inLoop(t, func(tb *loop) {
+	source.inLoop(t, func(tb *loop) {
 		for _, m := range tb.live.Members(time.Now()) {
 			if slices.ContainsFunc(liars, func(liar *rawPeer) bool { return liar.id == m.Owner }) {
 				continue
@@ -219,7 +219,7 @@ func (p *rawPeer) lie(t *testing.T, n *node, liars []*rawPeer) {
 	p.publish(n, "test", wire.Members, wire.MarshalUpdate(&u))
 }
 
-// The nodes trust their members, which is where a lie counts most.
+// The nodes trust their members, which gives a false accusation the most weight.
 func TestLiarsThatAccuseEveryoneKillNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -242,10 +242,18 @@ func TestLiarsThatAccuseEveryoneKillNobody(t *testing.T) {
 			}
 			return true
 		})
+		// Nodes dial a member only while a quorum of accusations stands, and a refutation can overtake the last of them. One member is
+		// therefore kept from refuting the first round at once.
+		nodes[4].commands <- func(*loop) { time.Sleep(400 * time.Millisecond) }
+		time.Sleep(200 * time.Millisecond)
 		for k := uint32(1); k < 60; k++ {
 			for i, p := range liars {
 				streams[i].beat(&wire.BeatFrame{Beats: []wire.Beat{p.chain.Beat(k)}})
-				p.lie(t, nodes[i], liars)
+				source := nodes[i]
+				if k == 1 {
+					source = nodes[5] // a neighbour of the blocked member, so it knows its latest beat
+				}
+				p.lie(t, source, nodes[i], liars)
 			}
 			time.Sleep(700 * time.Millisecond)
 		}
@@ -285,7 +293,7 @@ func TestAHubThatDiesWithItsLeavesIsFoundDead(t *testing.T) {
 			leaf.crash()
 		}
 		deadEverywhere(t, 10*time.Second, hub, nodes...)
-		for _, leaf := range leaves { // nobody watched them but the hub: their silence is that of far members
+		for _, leaf := range leaves { // only the hub monitored them directly, so others detect their silence slowly
 			deadEverywhere(t, 40*time.Second, leaf, nodes...)
 		}
 		for _, n := range nodes {
@@ -351,7 +359,7 @@ func TestAFollowerJudgesNobodyByOthersAccusations(t *testing.T) {
 	})
 }
 
-// What others say of a member that died before it came, a newcomer has with its first sync.
+// A new node gets the accusations against a member that died before it joined with its first sync.
 func TestANewcomerFindsTheDeadByWhatOthersSay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -382,14 +390,14 @@ func TestAStoryBeginsWithHowTheMemberBecameKnown(t *testing.T) {
 	})
 }
 
-// starve has the table of each node wait for the processor most of the time, until relieve is called.
+// starve blocks the loop of each node most of the time, as CPU starvation would, until relieve is called.
 func starve(nodes ...*node) (relieve func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var others sync.WaitGroup
 	for _, n := range nodes {
 		others.Go(func() {
 			for ctx.Err() == nil && n.do(ctx, func(*loop) { time.Sleep(530 * time.Millisecond) }) == nil {
-				time.Sleep(time.Millisecond) // in which it catches up
+				time.Sleep(time.Millisecond) // the loop catches up meanwhile
 			}
 		})
 	}

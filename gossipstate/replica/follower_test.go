@@ -46,7 +46,7 @@ func TestAFollowerHearsAllAndSaysNothing(t *testing.T) {
 	})
 }
 
-// What rumors bring to nobody else, a follower has by anti-entropy and passes on by it.
+// Without rumors, a follower receives state by anti-entropy and passes it on the same way.
 func TestAFollowerCatchesUpWithoutRumorsAndTellsOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -206,7 +206,7 @@ func TestAnAppJoinsAndLeavesAsOftenAsItLikes(t *testing.T) {
 	})
 }
 
-// What a later version adds must pass through this one: unknown fields of a digest, which its signature covers, and ext.
+// Additions of later versions must pass through unchanged: unknown digest fields, which the signature covers, and ext.
 func TestWhatALaterVersionAddsPassesThroughUnchanged(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)

@@ -14,7 +14,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// inspection is an Inspector with one friend, and what it lets pass.
+// inspection is an Inspector that knows one established peer.
 type inspection struct {
 	*Inspector
 	t                *testing.T
@@ -31,7 +31,7 @@ func inspect(t *testing.T) *inspection {
 	return i
 }
 
-// passed is how many of so many messages of author that from sends at one time are let through.
+// passed sends a number of messages of author at once, forwarded by from, and returns how many are accepted.
 func (i *inspection) passed(from, author peer.ID, messages int) int {
 	i.t.Helper()
 	rpc := &pubsub.RPC{}
@@ -42,10 +42,10 @@ func (i *inspection) passed(from, author peer.ID, messages int) int {
 	return len(rpc.Publish)
 }
 
-func TestMessagesOfFriendsPassWhateverNewcomersSend(t *testing.T) {
+func TestMessagesOfEstablishedOwnersPassWhateverNewOwnersSend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) { // no time passes
 		i := inspect(t)
-		for range 2 * peerFraction { // more peers than may use their part
+		for range 2 * peerFraction { // enough peers to exceed the shared limit
 			i.passed(PeerOf(newAuthor(t).id), i.newcomer, newOwnerBurst)
 		}
 		require.Less(t, i.passed(PeerOf(newAuthor(t).id), i.newcomer, 10), 10, "nothing is left for newcomers")
@@ -53,8 +53,8 @@ func TestMessagesOfFriendsPassWhateverNewcomersSend(t *testing.T) {
 	})
 }
 
-// Gossipsub does not say it again.
-func TestANewcomerMayAlwaysSayWhichTopicsItIsOn(t *testing.T) {
+// Gossipsub sends its subscriptions only once.
+func TestANewOwnerMayAlwaysSayWhichTopicsItIsOn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		i := inspect(t)
 		for range 2 * peerFraction {

@@ -14,7 +14,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// large writes so many values of 60 KB, each in a rumor of its own.
+// large writes the given number of 60 KB values, each in its own rumor.
 func (n *node) large(t *testing.T, prefix string, count int) {
 	t.Helper()
 	for i := range count {
@@ -61,7 +61,7 @@ func TestAFloodOfOwnersTakesNoRoomFromThoseBeforeItAndIsSoonForgotten(t *testing
 
 		time.Sleep(90 * time.Second)
 		last := flood[39]
-		last.set(t, "~/a", "b") // it lived for longer than the others, and takes little
+		last.set(t, "~/a", "b") // it has lived longer than the others and takes little memory
 		last.set(t, "~/b", "b")
 		n.swallow(t, last)
 		old.large(t, "after/", 10)
@@ -96,7 +96,7 @@ func TestAFloodThatSaysItIsOldTakesNobodyWithIt(t *testing.T) {
 			time.Sleep(10 * time.Minute)
 		}
 		time.Sleep(5 * time.Minute)
-		for range 20 { // 2.4 MB, of who was last heard of yesterday
+		for range 20 { // 2.4 MB, of owners that were last heard yesterday
 			a := newAuthor(t)
 			a.write(t, "main", gossipstate.Mutation{Key: "~/a", Value: make([]byte, 60_000)}, gossipstate.Mutation{Key: "~/b", Value: make([]byte, 60_000)})
 			for _, topic := range []string{"members", "main"} {
@@ -121,7 +121,7 @@ func TestANodeThatStartsAgainKeepsOwnersWhoAreAsleep(t *testing.T) {
 		small := withConfig(func(c *Config) { c.MaxMemory = 4 << 20 })
 		n, asleep := c.start(small, withStore(st)), c.start()
 		c.connect(n, asleep)
-		asleep.large(t, "old/", 5) // more than those in doubt may take
+		asleep.large(t, "old/", 5) // more than silent owners may take
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(n, asleep) })
 		time.Sleep(30 * time.Minute)
 		asleep.crash()
@@ -141,7 +141,7 @@ func TestANodeThatStartsAgainForgetsAFloodAsSoonAsOthers(t *testing.T) {
 		small := withConfig(func(c *Config) { c.MaxMemory = 4 << 20 })
 		n := c.start(small, withStore(st))
 		var flood []*author
-		for range 10 { // more than those in doubt may take, but there is room for others
+		for range 10 { // more than silent owners may take, but there is space for others
 			a := newAuthor(t)
 			a.set(t, "~/a", strings.Repeat("x", 60_000))
 			n.swallow(t, a)
@@ -182,7 +182,7 @@ func TestAFloodOfManyOwnersDoesNotLengthenItsStay(t *testing.T) {
 		c := newCluster(t)
 		n := c.start()
 		time.Sleep(time.Second)
-		for range 3000 { // were they far members, each would be heard once in 23 minutes
+		for range 3000 { // if they were indirectly monitored members, each would be heard once in 23 minutes
 			a := newAuthor(t)
 			a.set(t, "~/k", "v")
 			n.swallow(t, a)
@@ -236,9 +236,15 @@ func TestWhatFindsNoRoomIsNotSentAgainAndAgain(t *testing.T) {
 		a.set(t, "color", "red")
 		within(t, 5*time.Second, "b has the change", func() bool { return b.get(t, "color") == "red" })
 
-		before := a.syncBytes()
+		// The nodes never converge, so they keep syncing, and how often depends on random jitter. Each sync needs about 100 KB to find
+		// the difference. The state that a node has rejected is another 130 KB, and that of the other's owners over 2 MB.
+		syncs := func() uint64 { return c.count(CountSync, "equal") + c.count(CountSync, "repaired") }
+		rejected := func() uint64 { return c.count(CountDropped, "replica_full") + c.count(CountDropped, "owner_unknown") }
+		bytesBefore, syncsBefore, rejectedBefore := a.syncBytes(), syncs(), rejected()
 		time.Sleep(time.Minute)
-		require.Less(t, a.syncBytes()-before, 2<<20, "each of them holds 4 MiB that the other refuses")
+		require.Greater(t, syncs(), syncsBefore)
+		require.Less(t, (a.syncBytes()-bytesBefore)/int(syncs()-syncsBefore), 128<<10, "bytes per sync")
+		require.Equal(t, rejectedBefore, rejected(), "no state is received and rejected again")
 	})
 }
 
@@ -272,7 +278,7 @@ func TestNoMemberTakesAllTheRoomForWhatMembersSayOfThemselves(t *testing.T) {
 		greedy.set(t, "~/k", "v")
 		full.swallow(t, greedy)
 		full.inLoop(t, func(tb *loop) { tb.memory.limit = tb.owners().footprint() })
-		for _, size := range []int{10_000, 20_000} { // there is room for both
+		for _, size := range []int{10_000, 20_000} { // there is space for both
 			greedy.write(t, "members", gossipstate.Mutation{Key: "x", Value: make([]byte, size)})
 			_, err := full.take(t, "members", greedy.update("members"))
 			require.NoError(t, err)

@@ -62,7 +62,7 @@ func TestAReplicaThatRemembersLongerDoesNotTeachAForgottenOwner(t *testing.T) {
 	})
 }
 
-// briefly has owners forgotten after 20 minutes: a day of virtual time costs seconds of a real one. Nothing is adopted, so that
+// briefly makes a node forget owners after 20 minutes, because a day of virtual time takes seconds to run. Nothing is adopted, so
 // keys show whether their owner is held.
 func briefly() nodeOption {
 	return withConfig(func(c *Config) { c.Liveness.ForgetAfter, c.Keep = 20*time.Minute, false })
@@ -81,7 +81,7 @@ func (n *node) updates(t *testing.T, topic string) (all []wire.Verified) {
 	return all
 }
 
-// requireRefused gives the node updates as if a peer had just heard their owner: it drops them for that reason.
+// requireRefused delivers updates as if a peer had just heard their owner, and checks that the node drops them for the given reason.
 func (n *node) requireRefused(t *testing.T, updates []wire.Verified, why string) {
 	t.Helper()
 	for i := range updates {
@@ -148,7 +148,7 @@ func TestAnOwnerThatWasForgottenComesBackWithoutItsSharedKeys(t *testing.T) {
 		other.set(t, "work/x", "job")
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(n, other) })
 		other.lose()
-		time.Sleep(time.Minute) // it accuses n, and signs that: nobody hears it
+		time.Sleep(time.Minute) // it signs an accusation of n, which no peer receives
 		other.kill()
 		time.Sleep(25 * time.Minute)
 		require.Empty(t, n.status(t, other))
@@ -247,7 +247,7 @@ func TestWhoMadeRoomForOthersKeepsItsKeysWhenItComesBackInTime(t *testing.T) {
 					require.Len(t, evict, 1)
 					tb.evict(evict)
 				})
-				time.Sleep(15 * time.Minute) // for so long that it would believe n
+				time.Sleep(15 * time.Minute) // long enough that it would believe n's claim to have forgotten it
 				back := c.start(withKey(other.key), withStore(st), withFirstSync(5*time.Second), briefly())
 				c.connect(back, n)
 				within(t, 10*time.Second, "it is back", func() bool { return n.status(t, other) == "alive" && c.equal(n, back) })
@@ -341,7 +341,7 @@ func TestAnOwnerWithoutItsStoreHasItsStateBackFromACopySilentForHalfTheTime(t *t
 	})
 }
 
-// outage is two nodes that agreed and were then both off for three times as long as it takes to forget them. The functions start
+// outage stops two converged nodes for three times as long as it takes to forget them. The returned functions start
 // them again.
 func outage(t *testing.T, c *cluster) (startA, startB func() *node) {
 	t.Helper()
@@ -393,7 +393,7 @@ func TestWhoComesBackLongAfterTheOthersReplacesNothing(t *testing.T) {
 				startA, startB := outage(t, c)
 				a := startA()
 				<-a.Ready()
-				a.set(t, "shape", "square") // it does not know the clock of b's
+				a.set(t, "shape", "square") // it does not know the clock of b's entry
 				if restarted {
 					a.kill()
 					a = startA()
@@ -414,7 +414,7 @@ func TestWhoWasForgottenWhileItWasAwayTellsTheOthersThatWere(t *testing.T) {
 		startA, startB := outage(t, c)
 		a := startA()
 		<-a.Ready()
-		a.inLoop(t, func(tb *loop) { tb.me.returned = true }) // as a peer that had been there would have told it
+		a.inLoop(t, func(tb *loop) { tb.me.returned = true }) // as if a peer that stayed up had told it
 		a.set(t, "shape", "square")
 		b := startB()
 		c.connect(a, b)
@@ -428,7 +428,7 @@ func TestAStoredCopySilentForHalfTheTimeIsReadableAgainOnceAPeerOffersIt(t *test
 		c := newCluster(t)
 		n, other, _ := silent(t, c, 13*time.Minute)
 		holder := c.start(withoutKeeping(), withConfig(func(c *Config) { c.Liveness.ForgetAfter = 100 * time.Hour }), withFirstSync(0))
-		for _, topic := range []string{"members", "main"} { // as it had it all the time
+		for _, topic := range []string{"members", "main"} { // it kept it the whole time
 			var copies []gossipstate.Update
 			n.inLoop(t, func(tb *loop) {
 				for _, d := range tb.retention.dormant[other.self].copies {
@@ -451,7 +451,7 @@ func TestAStoredCopySilentForHalfTheTimeIsReadableAgainOnceAPeerOffersIt(t *test
 		time.Sleep(6 * time.Minute)
 		n.requireAwake(t, other, true)
 		time.Sleep(90 * time.Second)
-		n.requireAwake(t, other, false) // its time has run on since it was heard
+		n.requireAwake(t, other, false) // its retention counts from when it was last heard
 	})
 }
 
@@ -507,7 +507,7 @@ func TestTheLastLifeOnDiskKeepsUpWithAnOwnerThatOnlyBeats(t *testing.T) {
 		other.set(t, "shape", "round")
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(n, other) })
 		time.Sleep(12 * time.Minute) // it beats, and signs nothing
-		n.crash()                    // writes what is left, but an ordinary second of work would do
+		n.crash()                    // writes what is pending, as the next maintenance would
 		again := c.start(short, withKey(n.key), withStore(st), withFirstSync(0))
 		again.requireAwake(t, other, true)
 		require.Zero(t, again.count(CountForget, "dormant"))
