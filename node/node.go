@@ -28,6 +28,7 @@ import (
 	"github.com/p2pnode/p2pnode/discovery"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
+	"github.com/p2pnode/p2pnode/node/query"
 	"github.com/p2pnode/p2pnode/nonce"
 	"github.com/p2pnode/p2pnode/nonce/worker"
 )
@@ -80,6 +81,7 @@ type Node struct {
 	replica   *replica.Replica
 	bootstrap *bootstrap.Dialer
 	discovery *discovery.Discovery
+	queries   *query.Service
 	phis      phis
 
 	remembered []discovery.Remembered // of earlier runs
@@ -235,6 +237,9 @@ func (n *Node) join() error {
 	if err = n.makeBootstrap(); err != nil {
 		return err
 	}
+	if err = n.makeQueries(); err != nil {
+		return err
+	}
 	return n.makePools()
 }
 
@@ -301,6 +306,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.runReplica(inner, checked) })
 	g.Go(func() error { return n.bootstrap.Run(inner) })
 	g.Go(func() error { return n.discovery.Run(inner) })
+	g.Go(func() error { n.queries.Run(inner); return nil })
 	g.Go(func() error { n.keepPeers(inner); return nil })
 	for _, pool := range n.pools {
 		g.Go(func() error { return n.work(inner, pool) })
