@@ -13,12 +13,6 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// pullKey names one owner's copy on one topic.
-type pullKey struct {
-	topic string
-	owner gossipstate.ID
-}
-
 // key names owner's copy on this topic for package policy.
 func (tt *topicState) key(owner gossipstate.ID) policy.Key {
 	return policy.Key{Topic: tt.name, Owner: owner}

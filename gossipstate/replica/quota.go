@@ -154,4 +154,3 @@ func (t *loop) fitQuota(tt *topicState, mutations []gossipstate.Mutation, now ti
 		return err
 	})
 }
-
