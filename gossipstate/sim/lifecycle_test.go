@@ -134,6 +134,9 @@ func TestACrashOfATenthIsSeenByAll(t *testing.T) {
 					return liveness.Alive
 				})
 			}, "a tenth is dead everywhere")
+			// The first suspicion follows within MissedBeats intervals, sooner or later depending on when in its beat interval the
+			// node was killed. The verdict takes SuspicionMin more.
+			limit := liveness.MissedBeats*cfg.Liveness.BeatInterval + cfg.Liveness.SuspicionMin
 			first := map[int]time.Duration{}
 			for _, seen := range w.Transitions() {
 				if seen.To == liveness.Dead && first[seen.Member] == 0 {
@@ -142,7 +145,7 @@ func TestACrashOfATenthIsSeenByAll(t *testing.T) {
 			}
 			for i := 0; i < len(w.nodes); i += 10 {
 				require.NotZero(t, first[i])
-				require.LessOrEqual(t, first[i], 4*time.Second, "a neighbour sees node %d dead; %s", i, w.seed())
+				require.LessOrEqual(t, first[i], limit, "a neighbour sees node %d dead; %s", i, w.seed())
 			}
 			for i := 0; i < len(w.nodes); i += 10 {
 				w.Restart(i, i%20 == 0)
