@@ -127,8 +127,8 @@ func TestAnOwnerIsEstablishedAfterHalfOfTheNodesTime(t *testing.T) {
 		c.connect(a, young)
 		within(t, 5*time.Second, "it is a member", func() bool { return a.status(t, young) == "alive" })
 		require.True(t, a.established.has(old.host.ID()))
-		within(t, 2*maintainEvery, "it is a new owner", func() bool { return !a.established.has(young.host.ID()) })
+		within(t, 2*policy.MaintainEvery, "it is a new owner", func() bool { return !a.established.has(young.host.ID()) })
 		time.Sleep(2 * time.Minute)
-		within(t, 2*maintainEvery, "it is established", func() bool { return a.established.has(young.host.ID()) })
+		within(t, 2*policy.MaintainEvery, "it is established", func() bool { return a.established.has(young.host.ID()) })
 	})
 }

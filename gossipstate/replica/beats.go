@@ -363,7 +363,7 @@ func (t *loop) admitBeats(stream network.Stream, opened bool) bool {
 	}
 	l.beats = &beatLink{
 		stream: stream, ourTopics: t.r.topics, learnAt: now.Add(portLearnDelay), resets: probe.IsTCP(stream.Conn().RemoteMultiaddr()),
-		sendNow: make(chan struct{}, 1), extra: rate.NewLimiter(extraRate, extraBurst),
+		sendNow: make(chan struct{}, 1), extra: rate.NewLimiter(policy.ExtraRate, policy.ExtraBurst),
 	}
 	l.StartBeats(&l.beats.BeatStream, opened, t.me.Interval, now)
 	t.r.host.ConnManager().Protect(l.peer, beatService) // a neighbour that the connection manager trims would look lost

@@ -13,8 +13,7 @@ import (
 )
 
 const (
-	accuseEvery = policy.PublishEvery // minimum time between two writes of this node's accusations; changes within it are batched
-	accuseRetry = time.Second         // delay after a write that failed
+	accuseRetry = time.Second // delay after a write that failed
 )
 
 // detector decides when to publish this node's accusations, and keeps track of the dials that probe members.
@@ -41,7 +40,7 @@ func (d *detector) due(live *liveness.Table, now time.Time) (changes []gossipsta
 	if !changed && !live.MustSign(now) {
 		return nil, false
 	}
-	d.nextAccuse = now.Add(accuseEvery)
+	d.nextAccuse = now.Add(policy.AccuseEvery)
 	if changed {
 		changes = setAccusations(list)
 	}

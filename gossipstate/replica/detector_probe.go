@@ -11,19 +11,12 @@ import (
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 const (
-	probeRate  = 4  // probes per second from one neighbour that may cause a dial (guess)
-	probeBurst = 32 // half of the members that a neighbour may ask about at once
-
-	extraRate  = 4 // urgent frames per second; together with the fastest beats this is just within policy.FrameRate
-	extraBurst = 4
-
-	probeSettle = 250 * time.Millisecond // a stream may break a moment before its connection does
-
 	portLearnDelay = 2 * time.Second  // after a beat stream begins; nodes that start together are busy at first
 	portLearnRetry = 30 * time.Second // after no port was found
 )
@@ -203,7 +196,7 @@ func (t *loop) neighbourLost(l *link) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-time.After(probeSettle):
+		case <-time.After(policy.ProbeSettle):
 		}
 		t.r.do(ctx, func(t *loop) {
 			if connected() {

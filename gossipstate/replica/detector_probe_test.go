@@ -177,7 +177,7 @@ func TestUrgentFramesKeepToTheRateOfTheStream(t *testing.T) {
 		require.NoError(t, stream.Reset())
 		<-done
 		require.InDelta(t, 5/0.7, own, 2)
-		require.InDelta(t, extraBurst+5*extraRate, frames-own, 3)
+		require.InDelta(t, policy.ExtraBurst+5*policy.ExtraRate, frames-own, 3)
 		require.Zero(t, s.n.count(CountProbe, "unanswered"))
 	})
 }

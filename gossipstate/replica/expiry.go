@@ -12,13 +12,10 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
-
-// followerLag is how long after its expiry a follower hides an entry that its owner has not removed. A follower has no failure detector,
-// so it allows for the largest clock skew that a node tolerates without a warning.
-const followerLag = time.Minute
 
 // userTopics returns the topics other than "members".
 func (t *loop) userTopics() []*topicState {
@@ -46,7 +43,7 @@ func (tt *topicState) noteGone(all []liveness.Transition) {
 func (t *loop) hideExpired(now time.Time) {
 	for _, tt := range t.userTopics() {
 		if t.r.follows {
-			tt.state.SetExpiryLag(followerLag)
+			tt.state.SetExpiryLag(policy.FollowerLag)
 		}
 		events := tt.state.Expire(now)
 		for i := range events {

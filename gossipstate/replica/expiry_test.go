@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 )
 
 // recordChanges watches the topic main from now on; the result returns the changes so far.
@@ -141,7 +142,7 @@ func TestAFollowerHidesAKeyAMinuteAfterItsExpiry(t *testing.T) {
 		within(t, 10*time.Second, "the follower has it", func() bool { return follower.get(t, "svc") == "a" })
 		changes := follower.recordChanges(t)
 		owner.crash()
-		time.Sleep(time.Until(w.Value.Expires.Add(followerLag - time.Second)))
+		time.Sleep(time.Until(w.Value.Expires.Add(policy.FollowerLag - time.Second)))
 		require.Equal(t, "a", follower.get(t, "svc"))
 		time.Sleep(2 * time.Second)
 		require.Empty(t, follower.get(t, "svc"))

@@ -453,7 +453,7 @@ func TestALinkAfterTheEndOfItsConnectionIsDropped(t *testing.T) {
 		gone := newAuthor(t)
 		id := PeerOf(gone.id)
 		s.n.inLoop(t, func(tb *loop) { require.NotNil(t, tb.link(id)) })
-		within(t, 2*maintainEvery, "it is dropped", func() (dropped bool) {
+		within(t, 2*policy.MaintainEvery, "it is dropped", func() (dropped bool) {
 			s.n.inLoop(t, func(tb *loop) { dropped = tb.links[id] == nil })
 			return dropped
 		})

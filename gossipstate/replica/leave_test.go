@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 )
 
 // line connects every node to the next.
@@ -25,7 +27,7 @@ func TestANodeThatLeavesHasLeftEverywhere(t *testing.T) {
 		within(t, 15*time.Second, "all know it", func() bool { return c.equal(c.nodes...) })
 		start := time.Now()
 		require.NoError(t, leaver.Leave(t.Context()))
-		require.Less(t, time.Since(start), leaveTimeout)
+		require.Less(t, time.Since(start), policy.LeaveTimeout)
 		leaver.crash() // nothing that is still on its way arrives
 		require.Equal(t, "left", others[0].status(t, leaver), "its one peer has it for sure")
 		within(t, 10*time.Second, "it has left for all", func() bool {
@@ -127,6 +129,6 @@ func TestLeavingTakesFiveSecondsAtMost(t *testing.T) {
 		time.Sleep(time.Second)
 		start := time.Now()
 		require.ErrorContains(t, n.Leave(t.Context()), "0 of 3 peers")
-		require.LessOrEqual(t, time.Since(start), leaveTimeout)
+		require.LessOrEqual(t, time.Since(start), policy.LeaveTimeout)
 	})
 }

@@ -63,7 +63,7 @@ func (t *loop) link(p peer.ID) *link {
 		if err != nil {
 			return nil
 		}
-		l = &link{Peer: policy.NewPeer(owner), peer: p, owner: owner, asked: rate.NewLimiter(probeRate, probeBurst)}
+		l = &link{Peer: policy.NewPeer(owner), peer: p, owner: owner, asked: rate.NewLimiter(policy.ProbeRate, policy.ProbeBurst)}
 		rand.Read(l.salt[:])
 		t.links[p] = l
 		t.peers.Add(l.Peer)

@@ -187,14 +187,13 @@ func (t *loop) tick(now time.Time) {
 	t.detector.dials.Overdue(now)
 	t.deliverDials()
 	if now.After(t.nextMaintenance) {
-		t.nextMaintenance = now.Add(maintainEvery)
+		t.nextMaintenance = now.Add(policy.MaintainEvery)
 		t.maintain(now)
 	}
 }
 
 const (
-	maintainEvery = time.Second
-	stampEvery    = time.Minute // for dropping old tombstones and refreshing stored proofs of life
+	stampEvery = time.Minute // for dropping old tombstones and refreshing stored proofs of life
 )
 
 // maintain does the work that can wait for a second: expiry, retention, health reports and writing to the store.

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -206,15 +207,13 @@ func (r *Replica) Neighbours(ctx context.Context) (agree, of int, err error) {
 }
 
 const (
-	leavePeers   = 3 // peers that must confirm the departure
-	leaveTimeout = 5 * time.Second
-	leaveLinger  = 500 * time.Millisecond // extra time for the other connected peers, once leavePeers have confirmed
+	leaveLinger = 500 * time.Millisecond // extra time for the other connected peers, once policy.LeavePeers have confirmed
 )
 
 // Leave announces that this node is shutting down deliberately. It waits up to 5 s until three peers have the announcement, or all
 // connected peers if there are fewer. Run continues until Close is called.
 func (r *Replica) Leave(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
+	ctx, cancel := context.WithTimeout(ctx, policy.LeaveTimeout)
 	defer cancel()
 	var peers []peer.ID
 	var last gossipstate.Version
@@ -227,20 +226,20 @@ func (r *Replica) Leave(ctx context.Context) error {
 	}
 	told := make(chan struct{}, len(peers))
 	var g errgroup.Group
-	g.SetLimit(2 * leavePeers)
+	g.SetLimit(2 * policy.LeavePeers)
 	for _, p := range peers {
 		g.Go(func() error {
 			if r.pushOwnState(ctx, p, last) == nil {
 				told <- struct{}{}
 			}
-			if len(told) >= leavePeers { // enough to spread it, but the others should get it before the port closes
+			if len(told) >= policy.LeavePeers { // enough to spread it, but the others should get it before the port closes
 				time.AfterFunc(leaveLinger, cancel)
 			}
 			return nil
 		})
 	}
 	_ = g.Wait() // failures show in the number of confirmations
-	if need := min(leavePeers, len(peers)); len(told) < need {
+	if need := min(policy.LeavePeers, len(peers)); len(told) < need {
 		return fmt.Errorf("only %d of %d peers confirmed that this node is leaving", len(told), need)
 	}
 	return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -136,7 +137,7 @@ func TestANodeWithoutAStoreDoesNotRememberWhatItWouldWrite(t *testing.T) {
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(n, other) })
 		other.kill()
 		n.inLoop(t, func(tb *loop) { tb.forget(other.self, time.Now()) })
-		time.Sleep(2 * maintainEvery)
+		time.Sleep(2 * policy.MaintainEvery)
 		n.inLoop(t, func(tb *loop) {
 			require.Empty(t, tb.disk.changed)
 			require.Empty(t, tb.disk.notes)

@@ -1,3 +1,5 @@
+// This file publishes a node's accusations and passes those of others to its failure detector.
+
 package sim
 
 import (
@@ -8,9 +10,6 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
-
-// accuseEvery is how long at least whom a node accuses gathers before it is written.
-const accuseEvery = policy.PublishEvery
 
 // heed gives the failure detector whom owner accuses, as its copy of members says it now. Before this node takes part itself it
 // heeds nobody: what it has on disk may long be withdrawn.
@@ -66,7 +65,7 @@ func (p *process) accuse(now time.Time) {
 	default:
 		return
 	}
-	p.nextAccuse = now.Add(accuseEvery)
+	p.nextAccuse = now.Add(policy.AccuseEvery)
 	if p.node.slanders {
 		p.nextAccuse = now.Add(slanderEvery)
 	}

@@ -1,3 +1,5 @@
+// This file applies updates from peers and handles what follows from them.
+
 package sim
 
 import (

@@ -1,3 +1,5 @@
+// This file sends and answers the failure detector's probes.
+
 package sim
 
 import (
@@ -5,14 +7,6 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
-)
-
-const (
-	probeRate  = 4  // probes a second of one neighbour that may cause a dial
-	probeBurst = 32 // at one time
-
-	extraRate  = 4 // frames a second beside those of own beats
-	extraBurst = 4 // at one time
 )
 
 // askAbout puts the questions that the failure detector has.

@@ -1,3 +1,5 @@
+// This file opens and accepts beat streams, as policy.Neighbours decides, and sends and receives their frames.
+
 package sim
 
 import (
@@ -44,13 +46,13 @@ func (p *process) dropExcess() {
 	}
 }
 
-// takesPart says whether this node beats: it has published, does not leave, and its identity is its own.
+// takesPart reports whether this node beats: it has published, does not leave, and its identity is its own.
 func (p *process) takesPart() bool {
 	return p.me.Published && p.me.Status != wire.Leaving && !p.me.Conflict
 }
 
 func (p *process) newBeatLink(l *link, outbound bool) *beatLink {
-	l.beats = &beatLink{p: p, link: l, rate: rate.NewLimiter(policy.FrameRate, policy.FrameBurst), extra: rate.NewLimiter(extraRate, extraBurst)}
+	l.beats = &beatLink{p: p, link: l, rate: rate.NewLimiter(policy.FrameRate, policy.FrameBurst), extra: rate.NewLimiter(policy.ExtraRate, policy.ExtraBurst)}
 	l.StartBeats(&l.beats.BeatStream, outbound, p.me.Interval, p.s.now())
 	return l.beats
 }

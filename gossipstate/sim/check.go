@@ -1,3 +1,5 @@
+// This file checks the invariants.
+
 package sim
 
 import (
@@ -220,7 +222,7 @@ func (p *process) sawTransition(tr *liveness.Transition) {
 	}
 }
 
-// surelyAlive says whether m has been running and connected to by for so long that by must know.
+// surelyAlive reports whether m has been running and connected to by for so long that by must know.
 func (s *Sim) surelyAlive(by, m *node) bool {
 	if s.cfg.Loss > 0 || s.cfg.Break > 0 || m.proc == nil || !m.proc.me.Published || m.proc.leaving != nil || m.isFrozen() {
 		return false
@@ -236,8 +238,8 @@ func (s *Sim) proofTime() time.Duration {
 	return 2*period + 10*(s.cfg.Liveness.BeatInterval+s.cfg.Latency+s.cfg.Jitter)
 }
 
-// CheckConverged says what contradicts that the nodes have converged: copies that differ, or replicas that are equal and
-// yet would send each other something. "" when nothing does.
+// CheckConverged returns an error if the running nodes have not converged: if their copies differ, or if equal replicas would still send
+// each other data.
 func (s *Sim) CheckConverged() error {
 	var first *process
 	for _, n := range s.nodes {

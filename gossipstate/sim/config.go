@@ -1,3 +1,5 @@
+// This file holds the configuration of a simulation.
+
 package sim
 
 import (
@@ -11,42 +13,42 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Config says which network is simulated. Make one with DefaultConfig and change what differs.
+// Config describes a simulated network. Start from DefaultConfig.
 type Config struct {
-	// Seed decides everything that is random. The same Config and the same operations at the same times give the same run.
+	// Seed determines everything that is random. The same Config and the same operations at the same times give the same run.
 	Seed uint64
-	// Nodes of the network, all started within StartSpread. 1 to 16,384.
+	// Nodes is the number of nodes, which all start within StartSpread. Range 1 to 16,384.
 	Nodes int
-	// Followers is how many of the nodes, the last ones, only read: they hold everything, pass rumors on and sync, but sign
-	// nothing, do not beat, judge nobody and are no members. Default 0, range 0 to Nodes-1. What a member holds of each other
-	// member is about 2.5 KB here, most of it as in a real node: 1,000 members take 5 GB, and networks that are larger than
-	// that have to be followers, whose cost depends on the members alone.
+	// Followers is how many of the nodes, the last ones, are read-only. They hold all state, forward rumors and sync, but they are not
+	// members: they sign nothing, send no beats and detect no failures. Default 0, range 0 to Nodes-1. A member needs about 2.5 KB for
+	// each other member, mostly as in a real node, and 1,000 members take 5 GB. Larger networks need followers, whose cost depends only
+	// on the number of members.
 	Followers int
-	// Degree is the number of overlay links of each node; all others, when there are no more. Default 8, what discovery
-	// aims for. Range 2 to 64. Raising it costs bytes for rumors and beats and shortens paths.
+	// Degree is the number of overlay links of each node. In a smaller network, every node is linked to all others. Default 8, the target
+	// of discovery; range 2 to 64. A higher degree shortens paths and costs more bytes for rumors and beats.
 	Degree int
 
-	// Latency is the mean one-way latency: that of each link is fixed, uniform in Latency/2 to 3 Latency/2. Default 50 ms.
-	// Range 0 to 10 s.
+	// Latency is the mean one-way latency. Each link has a fixed latency, drawn uniformly from 0.5 to 1.5 times this value. Default 50
+	// ms, range 0 to 10 s.
 	Latency time.Duration
-	// Jitter is the most that is added to the latency of a single frame. Default 10 ms, range 0 to 10 s. Above the time
-	// between two rumors it reorders them; frames of one stream stay in order.
+	// Jitter is the maximum delay added to a single frame. It reorders rumors that are sent closer together than this; the frames of a
+	// stream stay in order. Default 10 ms, range 0 to 10 s.
 	Jitter time.Duration
-	// Loss is the probability that one transmission is lost, 0 to 0.9. A rumor is then gone, as when a pubsub queue is
-	// full; a frame of a stream is sent again, twice, after a time-out that doubles, and those behind it wait. Default 0.
+	// Loss is the probability that a transmission is lost. A lost rumor is gone, as when a pubsub queue is full. A lost stream frame is
+	// retransmitted in two copies after a timeout that doubles, and later frames wait for it. Default 0, range 0 to 0.9.
 	Loss float64
-	// Duplicate is the probability that a rumor comes twice, the second time past the memory of what was seen. Default 0.
+	// Duplicate is the probability that a rumor arrives twice. The second copy bypasses the cache of seen messages. Default 0.
 	Duplicate float64
 	// Break is the probability that a stream breaks instead of carrying a frame, 0 to 0.9. Default 0.
 	Break float64
-	// NoRumors says that nothing is published on pubsub: anti-entropy alone moves state. Default false.
+	// NoRumors disables publishing on pubsub, so that state spreads by anti-entropy alone. Default false.
 	NoRumors bool
-	// Resets says that a connection ends at once when the process at its other end is killed, as with TCP. Default false,
-	// as with QUIC: it ends after IdleTimeout.
+	// Resets makes a connection end as soon as the process at its other end is killed, as with TCP. By default it ends after IdleTimeout,
+	// as with QUIC.
 	Resets bool
-	// IdleTimeout is when a connection without an answer ends. Default 30 s (QUIC in libp2p), range 1 s to 10 min.
+	// IdleTimeout is the time after which a silent connection ends. Default 30 s (QUIC in libp2p), range 1 s to 10 min.
 	IdleTimeout time.Duration
-	// Redial is the mean pause between two tries to restore a link. Default 2 s (guess), range 10 ms to 10 min.
+	// Redial is the mean delay between attempts to restore a link. Default 2 s (guess), range 10 ms to 10 min.
 	Redial time.Duration
 	// StartSpread is the time over which the nodes start. Default 1 s, range 0 to 1 h.
 	StartSpread time.Duration
@@ -57,22 +59,21 @@ type Config struct {
 	TombstoneTTL time.Duration
 	Keep         bool
 	KeepAfter    time.Duration
-	// Tick is how often a node looks after what is due: verdicts, syncs, pulls. Default 100 ms, as in package replica. Range 10 ms to
-	// 250 ms, the most that package liveness allows. Raising it makes large networks cheaper to simulate, and every verdict later
-	// by as much.
+	// Tick is how often a node checks for due verdicts, syncs and pulls. Default 100 ms, as in package replica. Range 10 ms to 250 ms,
+	// the most that package liveness allows. A longer tick makes large networks cheaper to simulate and delays every verdict by as much.
 	Tick time.Duration
-	// BeatLength is the length of a beat chain. Default wire.MaxStrand, which is quickly made and renewed within the hour; that of a
-	// real node is liveness.Config.ChainLength. Range 66 .. wire.MaxBeats: one with 64 left is renewed.
+	// BeatLength is the length of a beat chain. The default, wire.MaxStrand, is quick to compute and is renewed within an hour; a real
+	// node uses liveness.Config.ChainLength. Range 66 to wire.MaxBeats, because a chain is renewed when 64 beats are left.
 	BeatLength uint32
-	// Liveness is that of every node.
+	// Liveness configures the failure detector of every node.
 	Liveness liveness.Config
 
-	// VerifyOnce verifies each distinct message once per simulation instead of once per node that gets it. Default true:
-	// 200 nodes hear of each other in 0.1 s of verifying instead of 1.3 s.
+	// VerifyOnce verifies each distinct message once per simulation instead of once per receiver. Default true: it cuts the verification
+	// time for a join of 200 nodes from 1.3 s to 0.1 s.
 	VerifyOnce bool
 }
 
-// DefaultConfig is a sound network of that many nodes with the defaults that the fields name.
+// DefaultConfig returns a fault-free network of the given size, with the defaults documented on each field.
 func DefaultConfig(seed uint64, nodes int) Config {
 	return Config{
 		Seed: seed, Nodes: nodes, Degree: 8,
@@ -83,7 +84,7 @@ func DefaultConfig(seed uint64, nodes int) Config {
 	}
 }
 
-// Validate returns nil, or one error that joins a line per fault: field, value and range.
+// Validate returns nil, or an error with one line for each invalid field that gives its value and its range.
 func (c *Config) Validate() error {
 	return errors.Join(
 		inRange("Nodes", c.Nodes, 1, wire.MaxOwners),

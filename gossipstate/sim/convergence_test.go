@@ -278,7 +278,7 @@ func (p *play) lose(t *rapid.T) {
 	}
 }
 
-// known says whether all nodes that run hold what a running node wrote last, and one other does.
+// known reports whether all nodes that run hold what a running node wrote last, and one other does.
 func (p *play) known(node int) bool {
 	if !p.Published(node) || p.Sim.nodes[node].isFrozen() {
 		return false

@@ -1,30 +1,68 @@
-// Package sim runs whole networks of the pure core in virtual time: the rules of package replica with messages as values,
-// without libp2p, goroutines or clocks. One seed decides everything, bit for bit: the overlay, latencies, what is lost,
-// repeated and broken off. The first invariant that does not hold ends the run with a [Violation], which names the seed.
-//
-// After every event that changes, or should not change, a copy of an owner, that copy is checked against everything its owner
-// ever signed, and that it did not go back; after every write, the namespace against the operations that made it; after every
-// change of a member's status, that nobody is called dead who runs and is connected. Other copies cannot have changed: a check
-// of all of them after every event would say nothing more. What concerns whole states, that equal nodes count the same and
-// have nothing to say to each other, is checked by CheckConverged.
+// Package sim simulates whole networks in virtual time, without libp2p, goroutines or clocks. It runs the production code for state,
+// reconciliation, failure detection and key adoption, and the same scheduling of pulls, syncs, neighbours and rumors as package
+// replica. The seed determines a run completely: the overlay, the latencies, and every lost, duplicated or interrupted message.
 //
 //	Sim --- queue of events in virtual time, ordered by (time, sequence)
 //	 ├── overlay: a random D-regular graph; each edge has its own latency
-//	 │    └── connection ── streams (ordered, what is lost is sent again): syncs and beats
-//	 │                  └─ rumors (each on its own: lost, repeated, reordered)
+//	 │    └── connection ── streams (ordered, with retransmission): syncs and beats
+//	 │                  └─ rumors (independent messages: lost, duplicated, reordered)
 //	 └── node: identity, disk, counters
-//	      └── process, while it runs: gossipstate.State per topic, liveness.Table, links, pulls
+//	      └── process, while it runs: gossipstate.State per topic, liveness.Table, links, policy
 //
-// What is as in package replica: flood of rumors, gap and pull, reconciliation by sketches, parts with cursors, forgetting with
-// quarantine, syncs on connect, by fingerprint, as backstop and, of followers, by polling, which wait for one another; beats
-// between neighbours with relayed ones, accusations, probes, dials and knocks, refutations, first sync at start, restart with
-// kept or lost store, leaving. What is simpler: every node can be dialled by every other, and where no process runs the port
-// refuses, unless the whole machine is gone; every link is in the gossip mesh and there is no lazy IHAVE; the network is the
-// overlay, and a lost link is dialled again;
-// sizes are those of the wire's own encoding, without the headers of pubsub, streams and transports; bandwidth is endless
-// and handling a message takes no time. There are no byte budgets of syncs, no dormant copies, and no beats that lift a
-// quarantine; followers forget nobody.
+// # Invariants
 //
-// Signatures are made and checked for real. With Config.VerifyOnce each distinct message is decoded and verified once for
-// all nodes, which changes nothing but the time it takes.
+// The first violated invariant ends the run with a [Violation], which names the seed. After every event that changes an owner's copy,
+// or must not change it, the copy must be one that the owner signed and must not be older than before. After every write, the
+// namespace must match the operations that produced it. After every status change, no running and connected node may be reported
+// dead; this check is skipped while [Config.Loss] or [Config.Break] is set. [Sim.CheckConverged] checks whole states: equal replicas
+// must have equal counts and nothing to send to each other.
+//
+// Signatures are really made and verified. With [Config.VerifyOnce], each distinct message is decoded and verified once for all
+// nodes, which changes only the running time.
+//
+// # What is written twice
+//
+// Package replica blocks on I/O and this package is driven by events. Each therefore has its own code for the frames of sync and beat
+// streams, for what follows an applied update, and for carrying out the failure detector's probes and accusations. A test in package
+// replica runs one scenario on both and compares keys, values and member statuses.
+//
+// # What is not modelled
+//
+// Network and host:
+//   - Bandwidth is unlimited and processing takes no time, so there are no queues, queue priorities or CPU starvation.
+//   - Sizes are those of the wire encoding, without the headers of pubsub, streams and transports.
+//   - There is no discovery, NAT, relay, connection manager or resource manager. The overlay is fixed, and a lost link is redialled.
+//   - Every node can dial every other, and every neighbour's TCP port is known at once. The port of a stopped node refuses connections
+//     unless its machine is gone. A late neighbour's port is probed even with [Config.Resets].
+//   - Every link is in the gossip mesh. There is no IHAVE gossip and no peer scoring.
+//   - Opening a stream takes no time, and a pull from a peer that is not connected fails without a dial.
+//
+// Timing:
+//   - A process ticks every [Config.Tick], whereas a replica sleeps until something is due and reports late timers to its failure
+//     detector.
+//   - Beats are not aligned to the wall clock, sent early, or sent in answer to a neighbour's beat. Setting the clock does not renew
+//     the beat chain.
+//   - Every node wants the default number of neighbours.
+//
+// Syncs:
+//   - Sessions have no byte budget, overall timeout or request limit, and updates are sent in owner order instead of by priority.
+//   - A starting node does not avoid requesting the same copy from several peers, and absent members are not requested by name.
+//   - Updates carry no beats, and a hello does not tell a peer that it was forgotten.
+//   - A leaving node syncs with all its peers at once.
+//
+// Recovery:
+//   - The hand-back of lost state is a direct dial that delivers the whole snapshot. It is repeated after the next refused digest,
+//     not by a pull with backoff, and refused digests are not left out of later syncs.
+//   - The key recovery/holds does not exist, so an owner never dials the holders of its lost writes.
+//   - A recovering node neither withholds answers nor holds back rumors.
+//   - The disk never fails and is never damaged, so nothing is salvaged. Writing to it takes no time.
+//
+// Admission and retention:
+//   - There is no memory budget, eviction, access list, or rate limit on new owners or useless updates.
+//   - There are no dormant copies, and beats do not lift a quarantine.
+//   - Followers keep no member table, do not poll for beats and forget no owner.
+//   - No two processes share an identity at the same time, and there is no evidence of equivocation. Faulty nodes only accuse falsely
+//     or replay rumors and beats.
+//
+// Every node is on the same two topics. There are no watches, history, export or import.
 package sim

@@ -1,3 +1,5 @@
+// This file holds the part of a sync that finds out which owners' copies differ.
+
 package sim
 
 import (

@@ -1,3 +1,5 @@
+// This file expires and adopts the keys of members that are gone.
+
 package sim
 
 import (
@@ -5,11 +7,9 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 )
-
-// followerLag is as in package replica.
-const followerLag = time.Minute
 
 // noteGone tells the state of Main that a member has gone or come back.
 func (p *process) noteGone(tr *liveness.Transition) {
@@ -20,7 +20,7 @@ func (p *process) noteGone(tr *liveness.Transition) {
 func (p *process) keepKeys(now time.Time) {
 	t, cfg := p.topic[mainTopic], &p.s.cfg
 	if p.node.follows {
-		t.state.SetExpiryLag(followerLag)
+		t.state.SetExpiryLag(policy.FollowerLag)
 	}
 	t.state.Expire(p.node.wall(now))
 	if p.keeper == nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 )
 
@@ -110,7 +111,7 @@ func TestAKeyGoesWithinASecondOfItsExpiryAndItsOwnersVerdict(t *testing.T) {
 			w.Transitions()
 			w.Vanish(0)
 			went := map[int]time.Duration{}
-			w.within(ttl+2*followerLag, func() bool {
+			w.within(ttl+2*policy.FollowerLag, func() bool {
 				for node := 1; node < cfg.Nodes; node++ {
 					if _, there := w.Get(node, "svc", 0); !there && went[node] == 0 {
 						went[node] = w.Now()
@@ -118,7 +119,7 @@ func TestAKeyGoesWithinASecondOfItsExpiryAndItsOwnersVerdict(t *testing.T) {
 				}
 				return len(went) == cfg.Nodes-1
 			}, "the key is gone everywhere")
-			due := map[int]time.Duration{7: expires + followerLag}
+			due := map[int]time.Duration{7: expires + policy.FollowerLag}
 			for _, seen := range w.Transitions() {
 				if seen.Member == 0 && seen.To == liveness.Dead {
 					due[seen.By] = max(expires, seen.At)

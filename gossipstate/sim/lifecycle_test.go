@@ -10,7 +10,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 )
 
-// everywhere says whether every running node sees every other node as want says.
+// everywhere reports whether every running node sees every other node as want says.
 func (w *world) everywhere(want func(member int) liveness.Status) bool {
 	alive := 0
 	for i := range w.nodes {

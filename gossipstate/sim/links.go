@@ -1,3 +1,5 @@
+// This file tracks a process's connected peers and runs the syncs that policy.Syncs schedules.
+
 package sim
 
 import (
@@ -29,7 +31,7 @@ func (p *process) view() policy.View {
 
 // established reports whether owner has priority over new owners.
 func (p *process) established(owner wire.ID) bool {
-	return owner == p.node.id || p.live.Lived(owner) >= min((p.s.clock-p.began)/2, time.Hour)
+	return owner == p.node.id || p.admission.Established(p.live.Lived(owner), p.s.now())
 }
 
 // connected makes the link of a new connection and has it synced.
@@ -41,7 +43,7 @@ func (p *process) connected(e *edge, c *conn, side int) *link {
 	for i := range l.salt {
 		l.salt[i] = byte(p.rng.Uint32())
 	}
-	l.asked = rate.NewLimiter(probeRate, probeBurst)
+	l.asked = rate.NewLimiter(policy.ProbeRate, policy.ProbeBurst)
 	p.peers.Add(l.Peer)
 	p.syncs.Connected(l.Peer, p.me.Published, p.s.now())
 	p.links[e.at[side]] = l
@@ -56,7 +58,7 @@ func (p *process) disconnected(l *link) {
 	}
 }
 
-// has says whether l is the link of its edge now.
+// has reports whether l is the link of its edge now.
 func (p *process) has(l *link) bool { return l != nil && p.links[l.conn.edge.at[l.side]] == l }
 
 // dueSyncs starts the next sync, if one is due.

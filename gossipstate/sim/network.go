@@ -1,3 +1,5 @@
+// This file models connections and partitions.
+
 package sim
 
 import (
@@ -67,7 +69,7 @@ func (e *edge) dialled(dial int, a, b *process) {
 	}
 }
 
-// stands says whether both sides have the newest connection.
+// stands reports whether both sides have the newest connection.
 func (e *edge) stands() bool { return e.conn != nil && e.conn.up[0] && e.conn.up[1] }
 
 // drop ends the connection at both sides at once.
@@ -121,13 +123,13 @@ func (c *conn) gone(side int, orderly bool) {
 	c.up[side] = false
 }
 
-// separated says whether nothing can pass between a and b.
+// separated reports whether nothing can pass between a and b.
 func (s *Sim) separated(a, b *node) bool {
 	return s.sides != nil && s.sides[a.index] != s.sides[b.index]
 }
 
-// Partition cuts the network into groups of nodes between which nothing passes; nodes that are in no group form one of
-// their own. Connections across end after Config.IdleTimeout, unless it was healed before. It replaces an earlier one.
+// Partition splits the network into groups of nodes that cannot reach each other, replacing any earlier partition. The nodes that are not
+// listed form one more group. Connections between groups end after Config.IdleTimeout, unless the partition is healed first.
 func (s *Sim) Partition(groups ...[]int) {
 	s.sides = make([]int, len(s.nodes))
 	for i, group := range groups {
@@ -154,7 +156,7 @@ func (s *Sim) loseParted(c *conn) {
 	})
 }
 
-// Heal ends the partition. Links come back as they are dialled again.
+// Heal ends the partition. Links return when they are next redialled.
 func (s *Sim) Heal() {
 	s.sides = nil
 	s.changeSides()
@@ -165,7 +167,7 @@ func (s *Sim) changeSides() {
 	s.parted = s.clock
 }
 
-// path says whether beats can reach b from a over members that run: over standing links, in any number of hops.
+// path reports whether beats can reach b from a over members that run: over standing links, in any number of hops.
 func (s *Sim) path(a, b *node) bool {
 	reached := map[*node]bool{a: true}
 	for next := []*node{a}; len(next) > 0; next = next[1:] {

@@ -1,3 +1,5 @@
+// This file holds a node, its disk, and the process that runs on it.
+
 package sim
 
 import (
@@ -6,8 +8,6 @@ import (
 	"encoding/binary"
 	"math/rand/v2"
 	"time"
-
-	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
@@ -87,7 +87,7 @@ const (
 
 var topicNames = [topics]string{wire.Members, Main}
 
-// process is one run of a node: what package replica calls its table.
+// process is one run of a node. It corresponds to the loop of package replica.
 type process struct {
 	s     *Sim
 	node  *node
@@ -104,6 +104,7 @@ type process struct {
 	pulls      *policy.Pulls
 	syncs      *policy.Syncs
 	neighbours *policy.Neighbours
+	admission  *policy.Admission
 	sessions   []*session
 
 	quarantine gossipstate.Quarantine // owners that were forgotten
@@ -114,8 +115,8 @@ type process struct {
 	slandered  int         // members, so far
 	old        []wire.Beat // beats that came, to replay
 
-	leaving       *leaving
-	nextHousework time.Time
+	leaving         *leaving
+	nextMaintenance time.Time
 }
 
 // topic is one state topic of a process.
@@ -127,15 +128,12 @@ type topic struct {
 	waking    bool         // a publication is due
 	quiet     time.Time    // none before it
 	window    policy.RumorWindow
-	rates     map[wire.ID]*rate.Limiter // nil: none is short of tokens
-	seen      bitset                    // rumors, by their numbers
-	held      []moment                  // by node: what state is known to hold, to check it
-	items     *reconcile.Items          // of what state holds: the set that is reconciled
-	lost      *recovery.Inbox           // states of this node that peers have handed back
-	sum       uint64                    // of what is held, to compare nodes at no cost
+	seen      bitset           // rumors, by their numbers
+	held      []moment         // by node: what state is known to hold, to check it
+	items     *reconcile.Items // of what state holds: the set that is reconciled
+	lost      *recovery.Inbox  // states of this node that peers have handed back
+	sum       uint64           // of what is held, to compare nodes at no cost
 }
-
-const houseworkEvery = time.Second
 
 // start starts n. It must be down.
 func (s *Sim) start(n *node) {
@@ -149,6 +147,8 @@ func (s *Sim) start(n *node) {
 		s: s, node: n, me: policy.Self{ID: n.id}, began: s.clock, rng: rand.New(rand.NewPCG(s.cfg.Seed, uint64(n.index)<<32|n.starts)), live: live,
 		links: make([]*link, len(n.edges)), dials: liveness.NewDials(),
 	}
+	p.admission = policy.NewAdmission()
+	p.admission.Start(s.now())
 	p.pulls, p.neighbours = policy.NewPulls(p.rng), policy.NewNeighbours(n.id, policy.NeighboursWanted, p.rng)
 	p.syncs = policy.NewSyncs(policy.SyncConfig{
 		Self: n.id, AntiEntropy: s.cfg.AntiEntropy, Neighbours: policy.NeighboursWanted, Follower: n.follows,
@@ -220,7 +220,7 @@ func (p *process) store(all bool) {
 	for i, t := range p.topic {
 		for _, item := range t.state.Items() {
 			held := t.heldOf(p.s.byID[item.Owner])
-			recent := !held.stored && p.s.clock-held.since < houseworkEvery
+			recent := !held.stored && p.s.clock-held.since < policy.MaintainEvery
 			if item.Owner != p.node.id && recent && !all {
 				continue
 			}
@@ -249,25 +249,19 @@ func (p *process) tick() {
 	p.knockLate(now)
 	p.dials.Overdue(now)
 	p.timeouts(now)
-	if now.After(p.nextHousework) {
-		p.nextHousework = now.Add(houseworkEvery)
-		p.housework(now)
+	if now.After(p.nextMaintenance) {
+		p.nextMaintenance = now.Add(policy.MaintainEvery)
+		p.maintain(now)
 	}
 }
 
-// housework is what may wait a second.
-func (p *process) housework(now time.Time) {
+// maintain does the work that can wait for a second.
+func (p *process) maintain(now time.Time) {
 	for _, t := range p.topic {
 		p.expire(t, now)
-		for owner, limiter := range t.rates {
-			if limiter.TokensAt(now) >= policy.RumorBurst {
-				delete(t.rates, owner)
-			}
-		}
-		if len(t.rates) == 0 {
-			t.rates = nil // a map keeps the room for all that it ever held
-		}
 	}
+	p.admission.Maintain(false, now) // new owners are never limited here
+	p.admission.Shrink()
 	for _, owner := range p.live.ForgetCandidates(now) {
 		p.forget(owner, now)
 	}
@@ -293,7 +287,7 @@ func (p *process) forget(owner wire.ID, now time.Time) {
 	p.live.Forget(owner, now)
 }
 
-// refuses says whether a digest is of an owner that was forgotten and proves no later life than it had then: here, or, by
+// refuses reports whether a digest is of an owner that was forgotten and proves no later life than it had then: here, or, by
 // its age, everywhere.
 func (p *process) refuses(t *topic, d *wire.Digest, age time.Duration) bool {
 	_, quarantined := p.quarantine.Get(d.Owner)
@@ -309,7 +303,7 @@ type bitset []uint64
 
 func (b bitset) has(i int) bool { return i/64 < len(b) && b[i/64]&(1<<(i%64)) != 0 }
 
-// add puts i in and says whether it was not there.
+// add puts i in and reports whether it was not there.
 func (b *bitset) add(i int) bool {
 	for len(*b) <= i/64 {
 		*b = append(*b, 0)

@@ -1,3 +1,5 @@
+// This file holds the counters and the methods that inspect a simulation.
+
 package sim
 
 import (
@@ -9,40 +11,39 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Counters count what one node did since the start of the run, over all its processes. Bytes are those sent, in the wire's
-// own encoding.
+// Counters count what one node has done since the start of the run, across restarts. Byte counts are of bytes sent, in the wire encoding.
 type Counters struct {
 	Rumors, RumorBytes    uint64
-	Syncs                 uint64 // sessions begun, pulls and leaving included
+	Syncs                 uint64 // sessions started, including pulls and departures
 	SyncFrames, SyncBytes uint64
 	Beats, BeatBytes      uint64 // frames
-	BeatsForged           uint64 // taken for forged: a chain not known yet may have the same name
+	BeatsForged           uint64 // failed verification; an unknown chain may have the same anchor name as a known one
 
-	Accusations uint64 // lists published
+	Accusations uint64 // accusation lists published
 	Refutations uint64 // digests signed because a quorum accused it
-	Probes      uint64 // asked of neighbours
-	Dials       uint64 // of members that were silent
+	Probes      uint64 // sent to neighbours
+	Dials       uint64 // of silent members
 
-	SyncsEqual, SyncsRepaired, SyncsFailed uint64 // as their initiator saw them
-	SyncsRefused                           uint64 // of others
+	SyncsEqual, SyncsRepaired, SyncsFailed uint64 // outcomes of the syncs that this node started
+	SyncsRefused                           uint64 // inbound sessions refused
 	Pulls                                  uint64
 
 	Applied                       [paths]uint64 // by rumor, sync, beat
 	Stale, Gaps, Mismatches, Full uint64
 	OwnerUnknown, OverRate        uint64
-	OwnNewer                      uint64 // digests of its own that it did not sign
+	OwnNewer                      uint64 // digests of its own identity that this process did not sign
 	Diverged                      uint64 // digests refused because their owner had lost writes
-	Merges                        uint64 // of its own lost states
-	Forgotten                     uint64 // updates of owners that were forgotten
+	Merges                        uint64 // lost states of its own that it merged
+	Forgotten                     uint64 // updates refused because their owner was forgotten
 }
 
-// Bytes is everything that was sent.
+// Bytes returns the total number of bytes sent.
 func (c *Counters) Bytes() uint64 { return c.RumorBytes + c.SyncBytes + c.BeatBytes }
 
-// Counters are those of one node.
+// Counters returns the counters of one node.
 func (s *Sim) Counters(node int) Counters { return s.nodes[node].Counters }
 
-// Total sums the counters of all nodes.
+// Total returns the sum of the counters of all nodes.
 func (s *Sim) Total() Counters {
 	var t Counters
 	for _, n := range s.nodes {
@@ -65,14 +66,14 @@ func (s *Sim) Total() Counters {
 	return t
 }
 
-// Spread says how rumors spread since ResetSpread.
+// Spread describes how rumors have spread since ResetSpread.
 type Spread struct {
 	Published uint64
-	First     uint64        // arrivals of a rumor at a node for the first time
-	Redundant uint64        // arrivals of one that the node had
-	Hops      uint64        // sum over First
-	MaxHops   int           // of First
-	Slowest   time.Duration // of First, from its publication
+	First     uint64        // first arrivals of a rumor at a node
+	Redundant uint64        // arrivals of a rumor that the node had already seen
+	Hops      uint64        // total over all first arrivals
+	MaxHops   int           // maximum over all first arrivals
+	Slowest   time.Duration // longest time from publication to a first arrival
 }
 
 func (sp *Spread) count(hops int, took time.Duration) {
@@ -82,13 +83,13 @@ func (sp *Spread) count(hops int, took time.Duration) {
 	sp.Slowest = max(sp.Slowest, took)
 }
 
-// Spread is how rumors have spread since ResetSpread.
+// Spread returns the rumor statistics since ResetSpread.
 func (s *Sim) Spread() Spread { return s.spread }
 
-// ResetSpread begins to count anew.
+// ResetSpread resets the rumor statistics.
 func (s *Sim) ResetSpread() { s.spread = Spread{} }
 
-// Seen is one change of a member's status as one node saw it.
+// Seen is a change of a member's status, as observed by one node.
 type Seen struct {
 	At         time.Duration
 	By, Member int // nodes
@@ -99,23 +100,23 @@ type Seen struct {
 // maxSeen bounds the changes kept between two calls of Transitions. More are dropped.
 const maxSeen = 1 << 22
 
-// Transitions returns the changes of members' statuses since the last call, in order, and forgets them.
+// Transitions returns the status changes since the last call, in order.
 func (s *Sim) Transitions() []Seen {
 	seen := s.seen
 	s.seen = nil
 	return seen
 }
 
-// Up says whether the node's process runs, frozen or not.
+// Up reports whether the node has a process, which may be frozen.
 func (s *Sim) Up(node int) bool { return s.nodes[node].proc != nil }
 
-// Published says whether the node runs and has published itself.
+// Published reports whether the node is running and has published itself.
 func (s *Sim) Published(node int) bool {
 	p := s.nodes[node].proc
 	return p != nil && p.me.Published
 }
 
-// Generation is the one of the node's newest process; 0 before its first start.
+// Generation returns the generation of the node's newest process, or 0 before its first start.
 func (s *Sim) Generation(node int) wire.Generation { return s.nodes[node].disk.generation }
 
 // View is one row of a node's member table.
@@ -124,7 +125,7 @@ type View struct {
 	liveness.Member
 }
 
-// Members is the member table of a node, sorted by node; nil when it is down.
+// Members returns a node's member table, sorted by node, or nil if it is down.
 func (s *Sim) Members(node int) []View {
 	p := s.nodes[node].proc
 	if p == nil {
@@ -138,7 +139,7 @@ func (s *Sim) Members(node int) []View {
 	return views
 }
 
-// Count is how many members have the status in the node's table, itself included; 0 when it is down.
+// Count returns how many members have the given status in the node's table, including itself. It returns 0 if the node is down.
 func (s *Sim) Count(node int, status liveness.Status) int {
 	if p := s.nodes[node].proc; p != nil {
 		return p.live.Count(status)
@@ -146,7 +147,7 @@ func (s *Sim) Count(node int, status liveness.Status) int {
 	return 0
 }
 
-// Liveness are the counters of a node's failure detector; zero when it is down.
+// Liveness returns the counters of a node's failure detector, which are zero if the node is down.
 func (s *Sim) Liveness(node int) liveness.Counters {
 	if p := s.nodes[node].proc; p != nil {
 		return p.live.Counters()
@@ -154,8 +155,8 @@ func (s *Sim) Liveness(node int) liveness.Counters {
 	return liveness.Counters{}
 }
 
-// Get is what the node reads under key on Main, in the merged view or, for a key that is its writer's alone, of owner.
-// ok is false when there is none, or the node is down.
+// Get returns the value that the node reads for key on Main: from the merged view for a shared key, and from the namespace of owner
+// otherwise. ok is false if there is no value or the node is down.
 func (s *Sim) Get(node int, key string, owner int) (value string, ok bool) {
 	p := s.nodes[node].proc
 	if p == nil {
@@ -172,7 +173,7 @@ func (s *Sim) Get(node int, key string, owner int) (value string, ok bool) {
 	return string(rec.Entry.Value), true
 }
 
-// State is the node's copy of Main; nil when it is down. It is not to be changed.
+// State returns the node's replica of Main, or nil if the node is down. The caller must not modify it.
 func (s *Sim) State(node int) *gossipstate.State {
 	if p := s.nodes[node].proc; p != nil {
 		return p.topic[mainTopic].state
@@ -180,7 +181,7 @@ func (s *Sim) State(node int) *gossipstate.State {
 	return nil
 }
 
-// Fingerprints are those of the nodes that run, on members and Main.
+// Fingerprints returns the fingerprints of the members topic and of Main for each running node.
 func (s *Sim) Fingerprints() map[int][2][32]byte {
 	all := map[int][2][32]byte{}
 	for _, n := range s.nodes {
@@ -191,7 +192,8 @@ func (s *Sim) Fingerprints() map[int][2][32]byte {
 	return all
 }
 
-// Converged says whether nodes run, all of them have published themselves, and they hold the same.
+// Converged reports whether at least one node is running, all running members have published themselves, and all running nodes hold the
+// same state.
 func (s *Sim) Converged() bool {
 	var first *process
 	for _, n := range s.nodes {

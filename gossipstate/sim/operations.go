@@ -1,3 +1,5 @@
+// This file holds the writes and the faults that a test can apply to a node.
+
 package sim
 
 import (
@@ -8,18 +10,13 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-const (
-	leavePeers   = 3 // peers that must have heard it
-	leaveTimeout = 5 * time.Second
-)
-
-// Set gives key a new value in the node's own namespace on Main. Errors: ErrNotRunning and those of
-// gossipstate.State.Prepare.
+// Set writes key in the node's own namespace on Main. It returns ErrNotRunning or an error of gossipstate.State.Prepare.
 func (s *Sim) Set(node int, key, value string) error {
 	return s.Write(node, gossipstate.Mutation{Key: key, Value: []byte(value)})
 }
 
-// Delete removes key, whoever wrote it. Errors as Set, and gossipstate.ErrNotFound when the node knows no such key.
+// Delete removes key, whichever node wrote it. It returns the errors of Set, or gossipstate.ErrNotFound if the node does not know the
+// key.
 func (s *Sim) Delete(node int, key string) error {
 	return s.Write(node, gossipstate.Mutation{Key: key, Delete: true})
 }
@@ -33,27 +30,27 @@ func (s *Sim) Write(node int, mutations ...gossipstate.Mutation) error {
 	return p.commit(p.topic[mainTopic], mutations, s.now())
 }
 
-// Kill ends the node's process at once. What it wrote itself is on its disk, and what it learnt of others up to a second
-// before. It does nothing to one that is down.
+// Kill ends the node's process immediately. Its disk keeps its own writes, and the state of others up to a second earlier. Kill does
+// nothing if the node is down.
 func (s *Sim) Kill(node int) {
 	if p := s.nodes[node].proc; p != nil {
 		p.stop(false)
 	}
 }
 
-// Vanish is Kill of a node with its whole machine: nothing refuses a dial there.
+// Vanish kills the node together with its machine, so that dials time out instead of being refused.
 func (s *Sim) Vanish(node int) {
 	s.Kill(node)
 	s.nodes[node].host = hostGone
 }
 
-// Slander has the node accuse all who do not slander from now on, in turn and for the newest sign of life that it knows of them.
+// Slander makes the node falsely accuse all honest members in turn from now on, citing the newest proof of life that it knows of each.
 func (s *Sim) Slander(node int) { s.nodes[node].slanders = true }
 
-// ReplayBeats has the node put old beats that it was given into every frame of its beat streams.
+// ReplayBeats makes the node add old beats that it has received to every frame of its beat streams.
 func (s *Sim) ReplayBeats(node int) { s.nodes[node].replays = true }
 
-// Restart starts the node again, killing what runs; with lostStore it finds nothing on its disk.
+// Restart kills the node if it is running and starts it again. If lostStore is set, it starts with an empty disk.
 func (s *Sim) Restart(node int, lostStore bool) {
 	s.Kill(node)
 	n := s.nodes[node]
@@ -66,8 +63,8 @@ func (s *Sim) Restart(node int, lostStore bool) {
 	s.start(n)
 }
 
-// Replace kills the node and starts another one in its place, with an identity and a disk of its own: the machine was set up
-// anew. It returns the new node; the old one stays down for good.
+// Replace kills the node and starts one with a new identity and an empty disk on the same machine. It returns the new node. The old one
+// stays down permanently.
 func (s *Sim) Replace(node int) int {
 	s.Kill(node)
 	old := s.nodes[node]
@@ -84,14 +81,14 @@ func (s *Sim) Replace(node int) int {
 	return n.index
 }
 
-// Freeze stops the node's process for d, as SIGSTOP does: what comes meanwhile waits.
+// Freeze suspends the node's process for d, as SIGSTOP does. Messages that arrive meanwhile are queued.
 func (s *Sim) Freeze(node int, d time.Duration) {
 	n := s.nodes[node]
 	n.frozen = max(n.frozen, s.clock+d)
 	n.since = n.frozen
 }
 
-// SetClock has the node's wall clock stand so much ahead of the true time from now on, or behind it.
+// SetClock sets the offset of the node's wall clock from the true time. A negative offset makes the clock run behind.
 func (s *Sim) SetClock(node int, ahead time.Duration) { s.nodes[node].ahead = ahead }
 
 // leaving is a process that is about to stop.
@@ -99,8 +96,8 @@ type leaving struct {
 	told, asked, ended int
 }
 
-// Leave has the node say that it leaves, as on SIGTERM: it syncs with its peers until three know, all have been asked, or
-// 5 s have passed, and stops.
+// Leave shuts the node down gracefully, as SIGTERM does. It announces its departure and syncs with its peers until three have confirmed
+// it, all have been tried, or 5 s have passed.
 func (s *Sim) Leave(node int) {
 	p := s.nodes[node].proc
 	if p == nil || p.leaving != nil {
@@ -118,7 +115,7 @@ func (s *Sim) Leave(node int) {
 			p.leaving.asked++
 		}
 	}
-	s.after(leaveTimeout, p, func() { p.stop(true) })
+	s.after(policy.LeaveTimeout, p, func() { p.stop(true) })
 	last, _, _ := p.topic[members].state.Digest(p.node.id)
 	for _, l := range p.links {
 		if l != nil {
@@ -138,7 +135,7 @@ func (p *process) told(ok bool) {
 
 // leftAlone stops the process when enough peers know that it leaves.
 func (p *process) leftAlone() {
-	if l := p.leaving; p.running() && (l.told >= leavePeers || l.ended >= l.asked) {
+	if l := p.leaving; p.running() && (l.told >= policy.LeavePeers || l.ended >= l.asked) {
 		p.s.after(0, p, func() { p.stop(true) })
 	}
 }

@@ -1,3 +1,5 @@
+// This file builds the random overlay graph.
+
 package sim
 
 import (

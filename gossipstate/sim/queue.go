@@ -1,3 +1,5 @@
+// This file holds the event queue.
+
 package sim
 
 import "time"

@@ -1,15 +1,13 @@
+// This file models direct dials and TCP probes, and handles the loss of a neighbour.
+
 package sim
 
 import (
 	"time"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
-)
-
-const (
-	refusedGrace = 20 * time.Millisecond // for another path, beside twice what the refusal took
-	probeSettle  = 250 * time.Millisecond
 )
 
 // dialSends is when the first packet of a handshake is sent: QUIC's probe time-out before a round trip was measured, doubling.
@@ -52,7 +50,7 @@ func (p *process) reach(to *node, tell func(answer liveness.Answer)) {
 			case to.host == hostAnothers:
 				after(back, liveness.Unreachable)
 			default:
-				after(back+2*(there+back)+refusedGrace, liveness.PortRefused)
+				after(back+2*(there+back)+policy.RefusedGrace, liveness.PortRefused)
 			}
 		})
 	}
@@ -107,7 +105,7 @@ func (p *process) neighbourLost(l *link) {
 		p.redial(l)
 		return
 	}
-	p.s.after(probeSettle, p, func() { // a stream may break a moment before its connection
+	p.s.after(policy.ProbeSettle, p, func() { // a stream may break a moment before its connection
 		if p.has(l) {
 			p.probed(l, liveness.Released)
 		} else {

@@ -1,3 +1,5 @@
+// This file holds backups and restores, and a simplified hand-back of the writes that a node has lost.
+
 package sim
 
 import (
@@ -23,7 +25,7 @@ func (s *Sim) Backup(node int) Backup {
 	return b
 }
 
-// Restore kills the node if it runs, and starts it on the disk that Backup made of it.
+// Restore kills the node if it is running, and starts it from a backup of its disk.
 func (s *Sim) Restore(node int, b Backup) {
 	s.Kill(node)
 	n := s.nodes[node]

@@ -1,10 +1,10 @@
+// This file publishes, forwards and verifies rumors.
+
 package sim
 
 import (
 	"crypto/sha256"
 	"time"
-
-	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
@@ -92,12 +92,12 @@ func (l *link) deliver(r *rumor, hops int, again bool) {
 	})
 }
 
-// Capture begins to keep every rumor that is published, for Replay.
+// Capture starts recording every published rumor, for Replay.
 func (s *Sim) Capture() { s.captured, s.capture = nil, true }
 
-// Replay ends the capture and has the node, which must run, send each rumor of it to all its peers once more, in their order
-// and at that many times their pace, past the memory of what was seen. It returns how many it will send, and how long that
-// takes.
+// Replay ends the capture and makes the node, which must be running, resend each captured rumor to all its peers. The rumors keep their
+// order, are sent at speed times their original rate, and bypass the cache of seen messages. Replay returns how many messages will be
+// sent and how long that takes.
 func (s *Sim) Replay(node int, speed float64) (sent int, takes time.Duration) {
 	s.capture = false
 	p := s.nodes[node].proc
@@ -132,7 +132,7 @@ func (p *process) rumorCame(from *link, r *rumor, hops int, again bool) {
 	}
 }
 
-// takeRumor applies a rumor and says whether it is passed on.
+// takeRumor applies a rumor and reports whether it is passed on.
 func (p *process) takeRumor(t *topic, v *wire.Verified, from *link) bool {
 	now := p.s.now()
 	owner := v.Update().Digest.Owner
@@ -140,15 +140,7 @@ func (p *process) takeRumor(t *topic, v *wire.Verified, from *link) bool {
 		p.node.Stale++
 		return false
 	}
-	limiter := t.rates[owner]
-	if limiter == nil {
-		limiter = rate.NewLimiter(policy.RumorRate, policy.RumorBurst)
-		if t.rates == nil {
-			t.rates = map[wire.ID]*rate.Limiter{}
-		}
-		t.rates[owner] = limiter
-	}
-	if !limiter.AllowN(now, 1) {
+	if !p.admission.AllowRumor(topicNames[t.index], owner, now) {
 		p.node.OverRate++
 		return false
 	}

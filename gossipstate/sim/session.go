@@ -1,3 +1,5 @@
+// This file holds the event-driven version of the sync stream.
+
 package sim
 
 import (

@@ -1,3 +1,5 @@
+// This file holds Sim and its event loop.
+
 package sim
 
 import (
@@ -9,7 +11,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Network is the name of the simulated network; Main the topic beside wire.Members that every node is on.
+// Network is the name of the simulated network. Main is the topic that every node joins in addition to wire.Members.
 const (
 	Network = "sim"
 	Main    = "main"
@@ -43,7 +45,7 @@ type Sim struct {
 	violation *Violation
 }
 
-// New makes the network of cfg and has its nodes start with the first Run. The error is that of Config.Validate.
+// New builds the network that cfg describes. Its nodes start during the first Run. The error is that of Config.Validate.
 func New(cfg Config) (*Sim, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
@@ -98,16 +100,16 @@ var epoch = time.Unix(1_700_000_000, 0).UTC()
 
 func (s *Sim) now() time.Time { return epoch.Add(s.clock) }
 
-// Now is the virtual time since the start.
+// Now returns the virtual time since the start.
 func (s *Sim) Now() time.Duration { return s.clock }
 
-// Events is how many events have happened.
+// Events returns the number of events processed.
 func (s *Sim) Events() uint64 { return s.events }
 
-// Trace is a hash of everything that has happened, in order: equal for equal runs.
+// Trace returns a hash of all events so far, in order. Equal runs have equal traces.
 func (s *Sim) Trace() uint64 { return s.trace }
 
-// Run lets the network live until that time since the start. The error is a *Violation, the same at every later call.
+// Run advances the simulation to the given time since the start. The error is a *Violation, which every later call returns too.
 func (s *Sim) Run(until time.Duration) error {
 	for s.violation == nil && len(s.queue) > 0 && s.queue[0].at <= until {
 		s.step()
@@ -119,14 +121,14 @@ func (s *Sim) Run(until time.Duration) error {
 	return nil
 }
 
-// RunFor is Run for d from now on.
+// RunFor advances the simulation by d, like Run.
 func (s *Sim) RunFor(d time.Duration) error { return s.Run(s.clock + d) }
 
 // pollEvery is how often RunUntil looks.
 const pollEvery = 10 * time.Millisecond
 
-// RunUntil runs until done holds, looked at every 10 ms, at most for d, and says how long that took. ok is false when the
-// time was over first. The error is that of Run.
+// RunUntil advances the simulation until done returns true, for at most d, and returns how long that took. It calls done every 10 ms. ok
+// is false if the time ran out. The error is that of Run.
 func (s *Sim) RunUntil(d time.Duration, done func() bool) (took time.Duration, ok bool, err error) {
 	start := s.clock
 	for !done() {
@@ -184,7 +186,7 @@ func (s *Sim) within(d time.Duration) time.Duration {
 // chance is true with probability p. It draws nothing for 0, so that a fault that is off does not shift the others.
 func (s *Sim) chance(p float64) bool { return p > 0 && s.rng.Float64() < p }
 
-// Violation is an invariant that did not hold. Its text is all that is needed to run it again.
+// Violation is a violated invariant. Its text includes the seed and the time needed to reproduce it.
 type Violation struct {
 	Seed uint64
 	At   time.Duration

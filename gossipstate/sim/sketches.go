@@ -1,3 +1,5 @@
+// This file maintains the reconciled set of each topic and the sketches of each link.
+
 package sim
 
 import (

@@ -1,3 +1,5 @@
+// This file models ordered streams with retransmission.
+
 package sim
 
 import (
@@ -97,7 +99,7 @@ func (st *stream) pump(side int) {
 	e.waiting = nil
 }
 
-// lost says whether a packet is lost: what is sent again after a time-out goes twice (RFC 9002, section 6.2.4, as quic-go
+// lost reports whether a packet is lost: what is sent again after a time-out goes twice (RFC 9002, section 6.2.4, as quic-go
 // does it).
 func (s *Sim) lost(again bool) bool {
 	first := s.chance(s.cfg.Loss)

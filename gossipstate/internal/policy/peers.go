@@ -110,8 +110,5 @@ type View struct {
 
 // share returns how much of limit is available on behalf of owner: all of it for an established owner, half for a new one.
 func (v View) share(owner wire.ID, limit int) int {
-	if v.Established(owner) {
-		return limit
-	}
-	return limit / 2
+	return Share(v.Established(owner), limit)
 }

@@ -21,11 +21,9 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 )
-
-// refusedGrace is how long other attempts may still succeed after a refusal, in addition to twice the time that the refusal took. Guess.
-const refusedGrace = 20 * time.Millisecond
 
 // Prober probes peers from one host. Its methods are safe for concurrent use, and no goroutine outlives the call that started it.
 type Prober struct {
@@ -124,7 +122,7 @@ func judgeAttempts(ctx context.Context, results <-chan attempt, pending, conclus
 			}
 			if refused && conclusive == 0 && grace == nil {
 				verdict = liveness.PortRefused
-				grace = time.After(2*time.Since(start) + refusedGrace)
+				grace = time.After(2*time.Since(start) + policy.RefusedGrace)
 			}
 		case <-grace:
 			return verdict
