@@ -52,7 +52,10 @@ func (p *process) takesPart() bool {
 }
 
 func (p *process) newBeatLink(l *link, outbound bool) *beatLink {
-	l.beats = &beatLink{p: p, link: l, rate: rate.NewLimiter(policy.FrameRate, policy.FrameBurst), extra: rate.NewLimiter(policy.ExtraRate, policy.ExtraBurst)}
+	l.beats = &beatLink{
+		p: p, link: l,
+		rate: rate.NewLimiter(policy.FrameRate, policy.FrameBurst), extra: rate.NewLimiter(policy.ExtraRate, policy.ExtraBurst),
+	}
 	l.StartBeats(&l.beats.BeatStream, outbound, p.me.Interval, p.s.now())
 	return l.beats
 }
