@@ -89,7 +89,7 @@ type maker struct {
 
 func (m *maker) key(p put) *[32]byte { return &m.hashes[p.at].Key }
 
-// has says whether bit of the key hash of p is set.
+// has reports whether bit of the key hash of p is set.
 func (m *maker) has(p put, bit uint8) bool {
 	if bit < 64 {
 		return p.prefix>>(63-bit)&1 != 0

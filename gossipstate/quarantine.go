@@ -35,26 +35,26 @@ func (f *Forgotten) exceeds(other *Forgotten) bool {
 // later proof of life readmits an owner. Entries are bounded in number and age. The zero Quarantine is empty and ready to use. It is not
 // safe for concurrent use.
 type Quarantine struct {
-	held    map[ID]inmate
-	queue   []entrance // in order of admission; stale if the owner was since released or added again
-	entered uint64     // number of admissions so far
+	held    map[ID]quarantineEntry
+	queue   []admission // in order of admission; stale if the owner was since released or added again
+	entered uint64      // number of admissions so far
 }
 
-// inmate is an owner in quarantine, with the number of its admission.
-type inmate struct {
+// quarantineEntry is an owner in quarantine, with the number of its admission.
+type quarantineEntry struct {
 	Forgotten
-	entrance uint64
+	admission uint64
 }
 
-type entrance struct {
+type admission struct {
 	owner  ID
 	number uint64
 }
 
 // stands reports whether e is still the current admission of its owner.
-func (q *Quarantine) stands(e entrance) bool {
+func (q *Quarantine) stands(e admission) bool {
 	in, there := q.held[e.owner]
-	return there && in.entrance == e.number
+	return there && in.admission == e.number
 }
 
 // Add puts an owner into quarantine, or updates its entry. It ignores an f that is an earlier proof of life than the stored one. evicted
@@ -65,11 +65,11 @@ func (q *Quarantine) Add(f Forgotten) (evicted []ID) {
 		return nil
 	}
 	if q.held == nil {
-		q.held = map[ID]inmate{}
+		q.held = map[ID]quarantineEntry{}
 	}
 	q.entered++
-	q.held[f.Owner] = inmate{f, q.entered}
-	q.queue = append(q.queue, entrance{f.Owner, q.entered})
+	q.held[f.Owner] = quarantineEntry{f, q.entered}
+	q.queue = append(q.queue, admission{f.Owner, q.entered})
 	for len(q.held) > MaxQuarantined {
 		evicted = append(evicted, q.pop())
 	}
@@ -92,7 +92,7 @@ func (q *Quarantine) pop() ID {
 // compact keeps the queue within twice what is held.
 func (q *Quarantine) compact() {
 	if len(q.queue) > 2*len(q.held)+16 {
-		q.queue = slices.DeleteFunc(slices.Clone(q.queue), func(e entrance) bool { return !q.stands(e) })
+		q.queue = slices.DeleteFunc(slices.Clone(q.queue), func(e admission) bool { return !q.stands(e) })
 	}
 }
 

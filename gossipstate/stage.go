@@ -209,7 +209,7 @@ func (s *stages) giveUp(key stageKey) {
 	s.givenUp++
 }
 
-// dropOwner drops what is staged of owner, whoever sent it.
+// dropOwner drops the staged parts of owner from all peers.
 func (s *stages) dropOwner(owner ID) {
 	for _, key := range s.keys(owner) {
 		s.drop(key)

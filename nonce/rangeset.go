@@ -89,7 +89,7 @@ func NewRangeSet(ranges ...Range) RangeSet {
 // Single returns the set that contains only x, which must be below 2^64-1.
 func Single(x uint64) RangeSet { return RangeSet{runs: []Range{{Start: x, End: x + 1}}} }
 
-// push appends r, whose Start is not below that of any run. Only for sets that nobody else holds yet.
+// push appends r, whose Start is not below that of any run. s must not be shared yet.
 func (s *RangeSet) push(r Range) {
 	if n := len(s.runs); n > 0 && r.Start <= s.runs[n-1].End {
 		s.runs[n-1].End = max(s.runs[n-1].End, r.End)

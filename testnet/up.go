@@ -324,7 +324,7 @@ func (c *child) ended() bool {
 	}
 }
 
-// failed is the error when the process has ended though nobody asked it to.
+// failed returns the error for a process that exited unexpectedly.
 func (c *child) failed() error {
 	how := "exit status 0"
 	if c.exit != nil {

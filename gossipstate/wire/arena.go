@@ -15,7 +15,7 @@ type arena struct {
 	kind   string // content type of the entry before
 }
 
-// small says whether a field of n bytes goes into a chunk.
+// small reports whether a field of n bytes goes into a chunk.
 func small(n int) bool { return n <= arenaChunk/4 }
 
 // expect notes that a key and a value of so many bytes will come.

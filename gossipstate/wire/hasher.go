@@ -77,7 +77,7 @@ func (h *Hasher) Flush() {
 	}
 }
 
-// lane is the room for the next message: empty, and zero up to its capacity.
+// lane returns the buffer for the next message. It is empty, and zero up to its capacity.
 func (h *Hasher) lane() []byte {
 	lane := &h.lanes[0]
 	if h.waiting != nil {

@@ -229,7 +229,7 @@ func (l *loop) finish(id nonce.JobID, o *own, cell uint64, now time.Time) {
 	}
 }
 
-// hit keeps a result, whoever the cell belongs to by now.
+// hit records a result, even if another worker has taken over the cell.
 func (l *loop) hit(id nonce.JobID, o *own, e event, now time.Time) {
 	if slices.ContainsFunc(o.found, func(r nonce.Result) bool { return r.Nonce == e.hit.Nonce }) {
 		return

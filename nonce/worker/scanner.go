@@ -31,7 +31,7 @@ type task struct {
 	stop    nonce.Stop
 	problem nonce.Problem
 	meter   *meter
-	dropped atomic.Bool // nobody wants it any more; slices that are out end soon
+	dropped atomic.Bool // the cell was given up; slices in progress end soon
 
 	// Under scanner.mu:
 	next uint64 // first nonce not handed out
@@ -88,7 +88,7 @@ func (s *scanner) close() {
 	s.more.Broadcast()
 }
 
-// work scans until the scanner is closed. The end of ctx frees it from an event that nobody takes.
+// work scans until the scanner is closed. If it is blocked sending an event, the end of ctx unblocks it.
 func (s *scanner) work(ctx context.Context) {
 	for {
 		t, r, ok := s.take()
