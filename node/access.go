@@ -16,15 +16,15 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 )
 
-// guard has h serve members alone, if the network has authorities.
-func (n *Node) guard(h host.Host) (host.Host, error) {
+// guardHost wraps h so that it serves only members, if the network has authorities.
+func (n *Node) guardHost(h host.Host) (host.Host, error) {
 	if len(n.cfg.Network.Authorities) == 0 {
 		return h, nil
 	}
 	for _, s := range n.cfg.Network.Authorities {
 		id, err := peer.Decode(s)
 		if err != nil {
-			return h, err // Validate has accepted it
+			return h, err // unreachable after Validate
 		}
 		n.info.Authorities = append(n.info.Authorities, id)
 	}
@@ -35,8 +35,8 @@ func (n *Node) guard(h host.Host) (host.Host, error) {
 	return n.gate.Guard(h), nil
 }
 
-// MakeStore notes in the state store of a data directory, which it makes when there is none, that an identity was made just now and
-// has said nothing yet. Without that an authority takes its access list for lost.
+// MakeStore records in the state store of dataDir that the identity id is new and has never published anything. It creates
+// the store if needed. Without this record, an authority assumes that it has lost its access list.
 func MakeStore(dataDir string, id peer.ID) error {
 	path := filepath.Join(dataDir, storeFile)
 	st, _, err := store.Open(path, time.Now())
@@ -57,8 +57,8 @@ func setNew(st *store.Store, id peer.ID) error {
 	return st.SetNew(owner)
 }
 
-// awaitsList says whether this node, as an authority without its access list, has lost it: it has said something before, and was not
-// told to begin anew.
+// awaitsList reports whether a missing access list must be treated as lost: the identity has published before, and
+// Options.NewList is not set.
 func (n *Node) awaitsList() (bool, error) {
 	owner, err := replica.OwnerOf(n.info.ID)
 	if err != nil {
@@ -69,35 +69,35 @@ func (n *Node) awaitsList() (bool, error) {
 }
 
 const (
-	trustEnd = 8 // characters of an authority's id in the tag trusts: all fit, and nobody has to be kept from making two that are alike
-	trustSep = "+"
+	trustSuffixLen = 8 // characters of an authority's id in the tag trusts; all ids must fit, and a collision is harmless
+	trustSep       = "+"
 )
 
-// trusted is the value of the tag trusts.
-func trusted(authorities []peer.ID) string {
+// trustTagValue returns the value of the tag trusts.
+func trustTagValue(authorities []peer.ID) string {
 	ends := make([]string, len(authorities))
 	for i, id := range authorities {
 		text := id.String()
-		ends[i] = text[len(text)-trustEnd:]
+		ends[i] = text[len(text)-trustSuffixLen:]
 	}
 	return strings.Join(ends, trustSep)
 }
 
-// trust counts the living members that name each authority; nil in an open network.
+// trust counts, for each authority, the live members that are configured with it. It returns nil in an open network.
 func (n *Node) trust(members []replica.Member) []Trust {
 	if len(n.info.Authorities) == 0 {
 		return nil
 	}
-	named, ids := map[string]int{}, map[string]string{} // both by the end of an id
+	named, ids := map[string]int{}, map[string]string{} // both keyed by id suffix
 	for _, m := range members {
 		id := m.ID.String()
-		ids[id[len(id)-trustEnd:]] = id
+		ids[id[len(id)-trustSuffixLen:]] = id
 		if m.Status != "alive" {
 			continue
 		}
 		ends := strings.Split(m.Tags[trustTag], trustSep)
 		for _, end := range ends[:min(len(ends), maxAuthorities)] {
-			if len(end) == trustEnd {
+			if len(end) == trustSuffixLen {
 				named[end]++
 			}
 		}
@@ -110,7 +110,7 @@ func (n *Node) trust(members []replica.Member) []Trust {
 	return all
 }
 
-// accessProblems are those of this node with the access list, worst first.
+// accessProblems reports this node's problems with the access list, most severe first.
 func (n *Node) accessProblems(list replica.AccessList) []Problem {
 	switch {
 	case len(list.Authorities) == 0:

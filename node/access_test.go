@@ -67,8 +67,8 @@ func TestAMemberNamesNoMoreAuthoritiesThanANetworkHas(t *testing.T) {
 		texts[i] = fmt.Sprintf("%08d", i)
 	}
 	members := []replica.Member{
-		{ID: authority, Status: "alive", Tags: map[string]string{trustTag: trusted([]peer.ID{authority})}},
-		{ID: hostile, Status: "alive", Tags: map[string]string{trustTag: trusted([]peer.ID{authority}) + "+x+" + strings.Join(texts, trustSep)}},
+		{ID: authority, Status: "alive", Tags: map[string]string{trustTag: trustTagValue([]peer.ID{authority})}},
+		{ID: hostile, Status: "alive", Tags: map[string]string{trustTag: trustTagValue([]peer.ID{authority}) + "+x+" + strings.Join(texts, trustSep)}},
 	}
 	require.Nil(t, (&Node{}).trust(members), "an open network has none")
 	all := (&Node{info: Info{Authorities: []peer.ID{authority}}}).trust(members)

@@ -7,28 +7,31 @@ import (
 
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
+
+	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
-// announced is what the node tells others: what the configuration says instead, or what the host found as far as the interfaces
-// agree and somebody outside does not have to take it on trust; and what the configuration adds.
-func (n *Node) announced(found []multiaddr.Multiaddr) []multiaddr.Multiaddr {
+// advertisedAddrs is the host's address factory. It returns network.announce if that is set, and otherwise the detected
+// addresses, corrected by the current interfaces and without unconfirmed observed addresses. It then adds
+// network.announce_add and removes network.no_announce.
+func (n *Node) advertisedAddrs(found []multiaddr.Multiaddr) []multiaddr.Multiaddr {
 	c := &n.cfg.Network
 	if len(c.Announce) > 0 {
-		found = multiaddrs(c.Announce)
-	} else if listening := n.listening.Load(); listening != nil { // not while the host is made
-		found = n.interfaces.amend(found, *listening, time.Now())
-		if n.reachability != nil {
-			found = slices.DeleteFunc(found, func(addr multiaddr.Multiaddr) bool { return n.reachability.doubtful(addr) })
+		found = addrs.MustParse(c.Announce)
+	} else if listening := n.listening.Load(); listening != nil { // nil while the host is being created
+		found = n.interfaces.Amend(found, *listening, time.Now())
+		if n.nat != nil {
+			found = slices.DeleteFunc(found, func(addr multiaddr.Multiaddr) bool { return n.nat.Unconfirmed(addr) })
 		}
 	}
-	return fitting(slices.DeleteFunc(append(multiaddrs(c.AnnounceAdd), found...), func(addr multiaddr.Multiaddr) bool {
-		return within(n.hidden, addr)
+	return truncateToRecord(slices.DeleteFunc(append(addrs.MustParse(c.AnnounceAdd), found...), func(addr multiaddr.Multiaddr) bool {
+		return within(n.noAnnounce, addr)
 	}))
 }
 
-// fitting leaves out what would make the signed record of addrs longer than members read, those of the Internet last.
-func fitting(addrs []multiaddr.Multiaddr) []multiaddr.Multiaddr {
-	const around, each = 256, 6 // bytes of a record beside its addresses, and beside each
+// truncateToRecord drops addresses until their signed peer record fits in maxRecord. Public addresses are dropped last.
+func truncateToRecord(addrs []multiaddr.Multiaddr) []multiaddr.Multiaddr {
+	const around, each = 256, 6 // bytes of overhead per record and per address
 	rank := func(addr multiaddr.Multiaddr) int {
 		if manet.IsPublicAddr(addr) {
 			return 0
@@ -45,7 +48,7 @@ func fitting(addrs []multiaddr.Multiaddr) []multiaddr.Multiaddr {
 	return addrs
 }
 
-// prefixes parses those that are well formed.
+// prefixes parses IP prefixes and skips malformed ones.
 func prefixes(texts []string) []netip.Prefix {
 	var all []netip.Prefix
 	for _, text := range texts {
@@ -56,18 +59,8 @@ func prefixes(texts []string) []netip.Prefix {
 	return all
 }
 
-// within says whether addr begins with an IP address that one of the prefixes contains: its own, or that of its relay.
+// within reports whether the first IP address in addr is in one of the prefixes. For a circuit address, that is the relay's.
 func within(prefixes []netip.Prefix, addr multiaddr.Multiaddr) bool {
-	ip, ok := ipOf(addr)
+	ip, ok := addrs.IP(addr)
 	return ok && slices.ContainsFunc(prefixes, func(p netip.Prefix) bool { return p.Contains(ip) })
-}
-
-// ipOf is the IP address that addr begins with; false for a name.
-func ipOf(addr multiaddr.Multiaddr) (netip.Addr, bool) {
-	ip, err := manet.ToIP(addr)
-	if err != nil {
-		return netip.Addr{}, false
-	}
-	parsed, ok := netip.AddrFromSlice(ip)
-	return parsed.Unmap(), ok
 }

@@ -15,6 +15,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/record"
 	"github.com/multiformats/go-multiaddr"
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
 func TestWhatIsAnnounced(t *testing.T) {
@@ -36,8 +38,8 @@ func TestWhatIsAnnounced(t *testing.T) {
 			cfg := DefaultConfig(ProfileLAN)
 			c.set(&cfg.Network)
 			require.NoError(t, cfg.Validate())
-			n := &Node{cfg: cfg, interfaces: newInterfaces(), hidden: prefixes(cfg.Network.NoAnnounce)}
-			require.Equal(t, multiaddrs(c.want), n.announced(multiaddrs(found)))
+			n := &Node{cfg: cfg, noAnnounce: prefixes(cfg.Network.NoAnnounce)}
+			require.Equal(t, addrs.MustParse(c.want), n.advertisedAddrs(addrs.MustParse(found)))
 		})
 	}
 }
@@ -48,8 +50,8 @@ func TestWhatIsAnnouncedFitsIntoARecordThatMembersRead(t *testing.T) {
 	for i := range found {
 		found[i] = fmt.Sprintf("/ip6/fd00::%x/udp/4747/quic-v1", i+1)
 	}
-	n := &Node{cfg: DefaultConfig(ProfileLAN), interfaces: newInterfaces()}
-	told := n.announced(multiaddrs(append(found, relayed)))
+	n := &Node{cfg: DefaultConfig(ProfileLAN)}
+	told := n.advertisedAddrs(addrs.MustParse(append(found, relayed)))
 	require.Equal(t, relayed, told[0].String(), "the one that all can use stays")
 	key, _, err := crypto.GenerateEd25519Key(nil)
 	require.NoError(t, err)
@@ -101,7 +103,7 @@ func TestAWANNodeTellsNoPrivateAddress(t *testing.T) {
 			require.NoError(t, err)
 			addrs := record.(*peer.PeerRecord).Addrs
 			require.Contains(t, addrs, multiaddr.StringCast(own))
-			private := slices.ContainsFunc(addrs, func(addr multiaddr.Multiaddr) bool { return within(prefixes(unrouted[:]), addr) })
+			private := slices.ContainsFunc(addrs, func(addr multiaddr.Multiaddr) bool { return within(prefixes(privatePrefixes[:]), addr) })
 			require.Equal(t, profile == ProfileLAN, private, addrs)
 		})
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
-// clockOffset is how far this node's wall clock is ahead of the median of those neighbours whose clock is known, less the time
-// a beat travels; negative: behind. It is nil when none is known.
+// clockOffset returns how far this node's wall clock is ahead of the median of its neighbours' clocks, corrected for
+// heartbeat latency. It is negative if the clock is behind, and nil if no neighbour's clock is known.
 func clockOffset(members []replica.Member) *time.Duration {
 	var offsets []time.Duration
 	for _, m := range members {
@@ -28,8 +28,8 @@ func clockOffset(members []replica.Member) *time.Duration {
 	return &middle
 }
 
-// clockProblems warns of this node's own clock or, if that is right, of those that differ from it, by limit or more. Nothing is
-// decided by wall clocks, but times that are shown, and keys that expire, are as wrong as the clock of the node that wrote them.
+// clockProblems warns if this node's clock is off by limit or more, and otherwise about each member whose clock is. Wall
+// clocks do not order writes, but displayed times and key expiry depend on the writer's clock.
 func clockProblems(members []replica.Member, limit time.Duration) []Problem {
 	own := clockOffset(members)
 	if own == nil {

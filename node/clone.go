@@ -11,22 +11,24 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
-// A bootstrap address with this node's own peer id is normal: all nodes of a network may share one list. But a copy of the bootstrap
-// node has such an address too, and would form a network of its own. So the node finds out which process answers there.
+// A bootstrap address with this node's own peer id is normal, because all nodes of a network may share one list. But a copy
+// of the bootstrap node has such an address too, and would form a separate network. The node therefore checks which process
+// answers at that address.
 
 const (
 	// cloneCheckWait is how long the first check may delay the start. Guess.
 	cloneCheckWait = 2 * time.Second
-	// While an address does not answer, the pause between checks doubles from cloneCheckMin. It is at most cloneCheckAlone for a node
-	// without peers, and otherwise cloneCheckMax: many NATs never let a host reach its own public address. Guesses.
+	// While an address is unreachable, the retry delay doubles from cloneCheckMin. It is capped at cloneCheckAlone for a
+	// node without peers, and otherwise at cloneCheckMax, because many NATs never let a host reach its own public address.
+	// Guesses.
 	cloneCheckMin   = time.Second
 	cloneCheckAlone = 10 * time.Second
 	cloneCheckMax   = 10 * time.Minute
 )
 
-// checkForClone checks the bootstrap addresses with this node's id until each has proved to be its own, and closes checked after the
-// first attempt. Another process that answers at once ends this node with an error. One that appears later only stops its writes,
-// so that what was written here until then can still be read.
+// checkForClone checks the bootstrap addresses that have this node's id until each is confirmed to lead to this process. It
+// closes checked after the first attempt. If another process answers that attempt, the node exits with an error. If one
+// appears later, the node only stops writing, so that its earlier writes can still be read.
 func (n *Node) checkForClone(ctx context.Context, checked chan<- struct{}) error {
 	own := map[string]bool{}
 	clone, settled := n.findClone(ctx, own)
@@ -71,8 +73,8 @@ func (n *Node) findClone(ctx context.Context, own map[string]bool) (clone multia
 	return nil, settled
 }
 
-// runReplica runs the replica once the first check for a clone has passed, or has taken too long. So a clone publishes nothing and
-// acknowledges no write.
+// runReplica runs the replica once the first clone check has passed or timed out. This keeps a clone from publishing
+// anything or acknowledging a write.
 func (n *Node) runReplica(ctx context.Context, checked <-chan struct{}) error {
 	select {
 	case <-checked:

@@ -20,8 +20,8 @@ const (
 	RelayOff  = "off"
 )
 
-// unrouted lists the IP prefixes that are not routed on the Internet. Source: the IANA special-purpose address registries.
-var unrouted = [...]string{
+// privatePrefixes lists the IP prefixes that are not routed on the Internet. Source: the IANA special-purpose address registries.
+var privatePrefixes = [...]string{
 	"10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16", "172.16.0.0/12", "192.168.0.0/16", "::1/128", "fc00::/7", "fe80::/10",
 }
 
@@ -320,7 +320,7 @@ func DefaultConfig(profile string) Config {
 		c.Work.Enabled = true
 	case ProfileWAN:
 		c.Network.MDNS = false
-		c.Network.NoAnnounce = slices.Clone(unrouted[:])
+		c.Network.NoAnnounce = slices.Clone(privatePrefixes[:])
 		c.State.Keep = false
 	}
 	return c

@@ -17,18 +17,18 @@ import (
 )
 
 const (
-	workTag   = "work"       // of nodes that offer to work; set by work.enabled
-	relayTag  = "relay"      // of nodes that relay for others; set by network.relay_service
-	trustTag  = "trusts"     // the ends of the authorities' ids that a node's configuration names; see trust
-	addrsKey  = "node.addrs" // on members: the owner's signed peer record
+	workTag   = "work"       // marks nodes that work on jobs; set by work.enabled
+	relayTag  = "relay"      // marks nodes that run a relay; set by network.relay_service
+	trustTag  = "trusts"     // the id suffixes of the node's configured authorities; see Node.trust
+	addrsKey  = "node.addrs" // on the topic members: the owner's signed peer record
 	tagsKey   = "node.tags"
 	agentName = "p2pnode/"
 )
 
-// describePause is how long a node that could not tell others where it is waits before it tries again (guess).
-const describePause = time.Minute
+// describeRetry is the delay before retrying a failed publication of this node's addresses (guess).
+const describeRetry = time.Minute
 
-// describe tells the network where this node is, and again when its addresses change.
+// describe publishes this node's description and addresses, and republishes them whenever the addresses change.
 func (n *Node) describe(ctx context.Context) error {
 	sub, err := n.host.EventBus().Subscribe(new(event.EvtLocalAddressesUpdated))
 	if err != nil {
@@ -42,7 +42,7 @@ func (n *Node) describe(ctx context.Context) error {
 		case <-ctx.Done():
 			return nil
 		case <-again:
-		case e := <-sub.Out(): // the host's present addresses come first
+		case e := <-sub.Out(): // the first event carries the current addresses
 			envelope := e.(event.EvtLocalAddressesUpdated).SignedPeerRecord
 			if envelope == nil {
 				continue
@@ -58,14 +58,14 @@ func (n *Node) describe(ctx context.Context) error {
 			n.log.Info("addresses", "listening", n.info.Listen, "announced", reach.Announced, "confirmed", reach.Reachable)
 		case ctx.Err() != nil || errors.Is(err, replica.ErrStopped):
 			return err
-		default: // a full disk, say: what others know of this node still serves
-			n.log.Warn("cannot publish this node's addresses; will retry", "error", err, "in", describePause)
-			again = time.After(describePause)
+		default: // for example a full disk; the previous record stays in use
+			n.log.Warn("cannot publish this node's addresses; will retry", "error", err, "in", describeRetry)
+			again = time.After(describeRetry)
 		}
 	}
 }
 
-// description is what this node tells about itself, but for its addresses.
+// description returns what this node publishes about itself, except for its addresses.
 func (n *Node) description() replica.Description {
 	d := replica.Description{Name: n.info.Name, Agent: agentName + n.info.Version, Tags: maps.Clone(n.cfg.Node.Tags)}
 	if d.Tags == nil {
@@ -77,12 +77,12 @@ func (n *Node) description() replica.Description {
 		}
 	}
 	if len(n.info.Authorities) > 0 {
-		d.Tags[trustTag] = trusted(n.info.Authorities)
+		d.Tags[trustTag] = trustTagValue(n.info.Authorities)
 	}
 	return d
 }
 
-// followRecords gives the addresses that members tell of themselves to discovery.
+// followRecords passes the addresses that members publish to discovery and NAT traversal.
 func (n *Node) followRecords(ctx context.Context) error {
 	members, err := n.replica.Topic(wire.Members)
 	if err != nil {
@@ -97,28 +97,28 @@ func (n *Node) followRecords(ctx context.Context) error {
 			if addrs := addrsOf(e.New); len(addrs) > 0 {
 				info := peer.AddrInfo{ID: e.New.Owner, Addrs: addrs}
 				n.discovery.Add(info)
-				n.reachability.moved(info)
+				n.nat.AddrsChanged(info)
 			}
 		case e.New.Key == tagsKey || e.Old.Key == tagsKey || e.Kind == replica.Lagged:
 			n.membersChanged()
-			n.reachability.membersChanged()
+			n.nat.MembersChanged()
 		}
 	}
 	return nil
 }
 
 const (
-	// workersPause is the shortest pause after the list of workers was made, and workersShare how many times as long as the list took:
-	// it takes a look at every member, and strangers may come and go by hundreds a second. workersLongest is the longest: the process
-	// may have been stopped meanwhile.
-	workersPause   = 100 * time.Millisecond
-	workersShare   = 50
-	workersLongest = 5 * time.Second
+	// Rebuilding the worker list visits every member, and an open network may see hundreds of joins per second. After a
+	// rebuild the node therefore waits workersDelayFactor times as long as it took, but at least workersMinDelay. The wait
+	// is capped at workersMaxDelay, because the process may have been suspended during the rebuild.
+	workersMinDelay    = 100 * time.Millisecond
+	workersDelayFactor = 50
+	workersMaxDelay    = 5 * time.Second
 )
 
-// followMembers keeps the list of live workers, and tells the pools when it changes.
+// followMembers maintains the list of live workers and notifies the pools when it changes.
 func (n *Node) followMembers(ctx context.Context) error {
-	settled := time.After(workersLongest) // for what changed before the watch began
+	settled := time.After(workersMaxDelay) // catches changes made before the watch started
 	stopped := make(chan error, 1)
 	go func() { stopped <- n.watchMembers(ctx) }()
 	for {
@@ -127,7 +127,7 @@ func (n *Node) followMembers(ctx context.Context) error {
 		select {
 		case err := <-stopped:
 			return err
-		case <-time.After(min(max(workersPause, workersShare*time.Since(began)), workersLongest)):
+		case <-time.After(min(max(workersMinDelay, workersDelayFactor*time.Since(began)), workersMaxDelay)):
 		}
 		select {
 		case err := <-stopped:
@@ -138,7 +138,7 @@ func (n *Node) followMembers(ctx context.Context) error {
 	}
 }
 
-// watchMembers notes changes of members until ctx is done.
+// watchMembers calls membersChanged for every membership event until ctx is done.
 func (n *Node) watchMembers(ctx context.Context) error {
 	for _, err := range n.replica.WatchMembers(ctx) {
 		if err != nil {
@@ -149,7 +149,7 @@ func (n *Node) watchMembers(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// membersChanged has the list of workers made anew: once for all changes that nobody has looked at.
+// membersChanged schedules a rebuild of the worker list. Pending requests are coalesced.
 func (n *Node) membersChanged() {
 	select {
 	case n.changed <- struct{}{}:
@@ -170,8 +170,8 @@ func (n *Node) refreshWorkers(ctx context.Context) {
 	}
 }
 
-// workersOf lists the members that offer to work. A suspect is one of them until it is dead: it may answer the next moment,
-// and what it has leased would be searched twice.
+// workersOf returns the members that work on jobs. A suspected member counts until it is declared dead, because it may still
+// refute the suspicion and its leased range would then be searched twice.
 func workersOf(members []replica.Member) []nonce.Worker {
 	var workers []nonce.Worker
 	for _, m := range members {

@@ -36,7 +36,7 @@ func BenchmarkFullBootstrap(b *testing.B) {
 		}
 		b.ReportMetric(time.Since(began).Seconds(), "s/joined")
 		b.ReportMetric(float64(full.discovery.Counters().LetGo), "let-go")
-		b.ReportMetric(float64(full.refused.connections.Load()), "refused")
+		b.ReportMetric(float64(full.refused.Connections.Load()), "refused")
 		for _, n := range append(all, full) {
 			require.NoError(b, n.stop())
 		}

@@ -18,39 +18,41 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
-// Statuses of a Check.
+// Values of Check.Status.
 const (
 	CheckOK   = "ok"
-	CheckWarn = "warn" // somebody should look at it; the node does all it should
+	CheckWarn = "warn" // needs attention, but the node works correctly
 	CheckFail = "fail"
 )
 
-// Check is one thing about this node that was looked at.
+// Check is the result of one health or readiness check.
 type Check struct {
 	Name    string // one word
 	Status  string // CheckOK, CheckWarn or CheckFail
-	Detail  string // what was found, for people
+	Detail  string // the finding, human-readable
 	Lines   []string
-	Hint    string // what to do about a warn or fail; may be empty
+	Hint    string // how to fix a warning or failure; may be empty
 	Measure *Measure
 }
 
-// Measure is the number that decided a Check: below Warn it warned, below Fail it failed.
+// Measure is the value that determined a Check. The check warns below Warn and fails below Fail.
 type Measure struct {
-	Name              string // of a metric, without its prefix
+	Name              string // a metric name without its prefix
 	Value, Warn, Fail int
 }
 
 const (
-	// minFree is the room on the disk below which people are warned: the state file grows by at most 16 MiB at a time (guess).
+	// minFree is the free disk space below which the storage check warns (guess). The state file grows by at most 16 MiB at
+	// a time.
 	minFree = 256 << 20
-	// healthTimeout bounds what a check waits for the replica, which answers within milliseconds.
+	// healthTimeout limits how long a check waits for the replica, which normally responds within milliseconds.
 	healthTimeout = 5 * time.Second
 )
 
-// Readiness looks at what must hold before this node is of use to others: it has published itself, its store takes writes,
-// it may sign with its identity, and it has synced with a peer once in this process, unless it was given no bootstrap peer
-// but itself and so is the first. That all peers are gone later changes nothing. A Check that fails says that it is not ready.
+// Readiness runs the checks that must pass before the node can serve others: it has published its own state, its store
+// accepts writes, it may sign with its identity, and it has synced with a peer since it started. The sync is not required of
+// the first node of a network, which has no bootstrap peer other than itself. Losing all peers later does not affect
+// readiness. The node is ready if no Check fails.
 func (n *Node) Readiness(ctx context.Context) []Check {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
@@ -58,14 +60,14 @@ func (n *Node) Readiness(ctx context.Context) []Check {
 	if started.Status != CheckOK {
 		return []Check{started, n.diskCheck(nil)}
 	}
-	l, err := n.lookAt(ctx)
+	l, err := n.readReplica(ctx)
 	if err != nil {
 		return []Check{stoppedCheck(err)}
 	}
-	return []Check{started, identityCheck(l.identity), n.diskCheck(l.storage.Fault), syncCheck(l.synced, n.bootstrap.State(), len(n.remembered))}
+	return []Check{started, identityCheck(l.identity), n.diskCheck(l.storage.Fault), syncCheck(l.synced, n.bootstrap.State(), len(n.cachedPeers))}
 }
 
-// Health looks at all that an operator may have to act on, whether the node is ready among it.
+// Health runs all checks that an operator may need to act on, including the readiness checks.
 func (n *Node) Health(ctx context.Context) []Check {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
@@ -74,7 +76,7 @@ func (n *Node) Health(ctx context.Context) []Check {
 	if started := n.startedCheck(); started.Status != CheckOK {
 		return []Check{started, keyCheck(n.cfg.IdentityPath(), n.info.ID), n.diskCheck(nil), boot}
 	}
-	l, err := n.lookAt(ctx)
+	l, err := n.readReplica(ctx)
 	if err != nil {
 		return []Check{stoppedCheck(err)}
 	}
@@ -86,8 +88,8 @@ func (n *Node) Health(ctx context.Context) []Check {
 		storage.Status, storage.Detail, storage.Hint = CheckWarn, n.damaged.Error(), "p2pnode errors "+CodeStoreCorrupt
 	}
 	checks := []Check{
-		identity, storage, syncCheck(l.synced, b, len(n.remembered)), clockCheck(l.members, n.cfg.Membership.MaxClockSkew),
-		membershipCheck(count(l.members)), boot,
+		identity, storage, syncCheck(l.synced, b, len(n.cachedPeers)), clockCheck(l.members, n.cfg.Membership.MaxClockSkew),
+		membershipCheck(countMembers(l.members)), boot,
 	}
 	if n.gate != nil {
 		checks = slices.Insert(checks, 2, n.accessCheck(l.access))
@@ -101,7 +103,7 @@ func (n *Node) Health(ctx context.Context) []Check {
 	if err != nil {
 		return []Check{stoppedCheck(err)}
 	}
-	return slices.Concat(checks, checksOf(roomProblems(room, l.members)), checksOf(recoveryProblems(recovery, l.members)))
+	return slices.Concat(checks, checksOf(memoryProblems(room, l.members)), checksOf(recoveryProblems(recovery, l.members)))
 }
 
 // checkNames names the checks that appear only while there is a problem, by the code of the problem.
@@ -122,8 +124,8 @@ func checksOf(problems []Problem) (checks []Check) {
 	return checks
 }
 
-// look is what the replica says for the checks.
-type look struct {
+// replicaState is the replica's status as input to the checks.
+type replicaState struct {
 	identity replica.Identity
 	storage  replica.Storage
 	access   replica.AccessList
@@ -131,18 +133,18 @@ type look struct {
 	members  []replica.Member
 }
 
-func (n *Node) lookAt(ctx context.Context) (l look, err error) {
+func (n *Node) readReplica(ctx context.Context) (l replicaState, err error) {
 	if l.identity, err = n.replica.Identity(ctx); err != nil {
-		return look{}, err
+		return replicaState{}, err
 	}
 	if l.storage, err = n.replica.Storage(ctx); err != nil {
-		return look{}, err
+		return replicaState{}, err
 	}
 	if l.access, err = n.replica.Access(ctx); err != nil {
-		return look{}, err
+		return replicaState{}, err
 	}
 	if l.synced, err = n.replica.Synced(ctx); err != nil {
-		return look{}, err
+		return replicaState{}, err
 	}
 	l.members, err = n.replica.Members(ctx)
 	return l, err
@@ -151,17 +153,17 @@ func (n *Node) lookAt(ctx context.Context) (l look, err error) {
 func (n *Node) startedCheck() Check {
 	select {
 	case <-n.ready:
-		return Check{Name: "started", Status: CheckOK, Detail: "for " + roughly(time.Since(n.info.Started))}
+		return Check{Name: "started", Status: CheckOK, Detail: "for " + formatDuration(time.Since(n.info.Started))}
 	default:
 	}
 	c := Check{Name: "started", Status: CheckFail, Detail: "the node is starting"}
-	if b := n.bootstrap.State(); b.Wanted+len(n.remembered) > 0 {
-		c.Detail = fmt.Sprintf("the node is starting: waiting up to %s for the first sync; %s", firstSync, sources(b, len(n.remembered)))
+	if b := n.bootstrap.State(); b.Wanted+len(n.cachedPeers) > 0 {
+		c.Detail = fmt.Sprintf("the node is starting: waiting up to %s for the first sync; %s", firstSync, syncSources(b, len(n.cachedPeers)))
 	}
 	return c
 }
 
-// stoppedCheck is what is left to say when the replica does not answer.
+// stoppedCheck is the only result when the replica does not respond.
 func stoppedCheck(err error) Check {
 	return Check{Name: "started", Status: CheckFail, Detail: fmt.Sprintf("the node is not responding: %v", err)}
 }
@@ -179,7 +181,7 @@ func identityCheck(i replica.Identity) Check {
 	return c
 }
 
-// keyCheck reads the identity as the next start of this node will.
+// keyCheck verifies that the next start will be able to load the identity file and will find the same key.
 func keyCheck(file string, self peer.ID) Check {
 	c := Check{Name: "identity", Status: CheckFail}
 	key, err := LoadIdentity(file)
@@ -206,10 +208,10 @@ func keyCheck(file string, self peer.ID) Check {
 	return c
 }
 
-// diskCheck looks at the room that is left. fault is why the newest write of this node's own state failed, nil when it did not.
+// diskCheck checks the free disk space. fault is the error of the last write of this node's own state, or nil.
 func (n *Node) diskCheck(fault error) Check {
 	free, total, err := diskSpace(n.cfg.DataDir)
-	c := Check{Name: "storage", Status: CheckOK, Detail: fmt.Sprintf("%s free of %s", binary(free), binary(total))}
+	c := Check{Name: "storage", Status: CheckOK, Detail: fmt.Sprintf("%s free of %s", formatBytes(free), formatBytes(total))}
 	if err == nil && free == 0 {
 		fault = syscall.ENOSPC
 	}
@@ -222,7 +224,7 @@ func (n *Node) diskCheck(fault error) Check {
 	case err != nil:
 		c.Status, c.Detail = CheckFail, err.Error()
 	case free < minFree:
-		c.Status, c.Detail, c.Hint = CheckWarn, c.Detail+" (less than "+binary(minFree)+")", "free some space"
+		c.Status, c.Detail, c.Hint = CheckWarn, c.Detail+" (less than "+formatBytes(minFree)+")", "free some space"
 	}
 	return c
 }
@@ -246,11 +248,11 @@ func syncCheck(synced bool, b bootstrap.State, remembered int) Check {
 	case b.Wanted == 0:
 		c.Detail = "no bootstrap peers: this is the first node of its network"
 		if remembered > 0 {
-			c.Detail = "no sync with a peer yet; " + sources(b, remembered)
+			c.Detail = "no sync with a peer yet; " + syncSources(b, remembered)
 		}
 	default:
-		c.Status, c.Detail, c.Hint = CheckFail, "no sync with a peer yet; "+sources(b, remembered), unreachableHint
-		c.Lines = failures(b)
+		c.Status, c.Detail, c.Hint = CheckFail, "no sync with a peer yet; "+syncSources(b, remembered), unreachableHint
+		c.Lines = failureLines(b)
 	}
 	return c
 }
@@ -261,15 +263,15 @@ func clockCheck(members []replica.Member, limit time.Duration) Check {
 	if own == nil {
 		return c
 	}
-	c.Detail = fmt.Sprintf("%s from the members' median (limit %s)", signed(*own), roughly(limit))
+	c.Detail = fmt.Sprintf("%s from the members' median (limit %s)", formatOffset(*own), formatDuration(limit))
 	if own.Abs() >= limit {
 		c.Status, c.Hint = CheckWarn, "enable NTP on the machine whose clock is wrong: timedatectl set-ntp true"
 	}
 	return c
 }
 
-// membershipCheck warns when fewer than three in four of the members that have not left are alive, and fails when fewer than
-// three in five are (guesses): rather than that all of them died, this node is cut off.
+// membershipCheck warns when fewer than 75% of the members that have not left are alive, and fails below 60% (guesses). It
+// is then more likely that this node is partitioned than that all those members died.
 func membershipCheck(m MemberCount) Check {
 	all := m.Alive + m.Suspect + m.Dead
 	c := Check{
@@ -289,16 +291,19 @@ func membershipCheck(m MemberCount) Check {
 	return c
 }
 
+const wrongNetworkHint = "correct network.bootstrap, or network.name"
+
 const unreachableHint = "check that this machine is online, that the bootstrap peers are running, and that network.bootstrap is correct"
 
-// bootstrapCheck fails once an attempt at the bootstrap peers was in vain and none is connected, unless one is only not needed.
+// bootstrapCheck fails if no bootstrap peer is connected and a dial has failed, unless the node dropped the connection
+// because it has enough other neighbours.
 func bootstrapCheck(b bootstrap.State, now time.Time) Check {
-	c := Check{Name: "bootstrap", Status: CheckOK, Detail: connected(b)}
+	c := Check{Name: "bootstrap", Status: CheckOK, Detail: connectedSummary(b)}
 	if b.Wanted == 0 {
 		c.Detail = "none configured"
 		return c
 	}
-	c.Lines = failures(b)
+	c.Lines = failureLines(b)
 	if b.Connected > 0 {
 		return c
 	}
@@ -310,30 +315,30 @@ func bootstrapCheck(b bootstrap.State, now time.Time) Check {
 	if b.Foreign != "" {
 		c.Hint = wrongNetworkHint
 	}
-	c.Detail += " for " + roughly(now.Sub(b.Alone))
+	c.Detail += " for " + formatDuration(now.Sub(b.Alone))
 	if len(b.Failures) == 0 {
 		c.Status, c.Detail = CheckWarn, c.Detail+"; dialling"
 	}
 	return c
 }
 
-// sources are whom a node that starts may sync with first: bootstrap peers, and those of an earlier run.
-func sources(b bootstrap.State, remembered int) string {
+// syncSources describes the candidates for a starting node's first sync: bootstrap peers and cached peers.
+func syncSources(b bootstrap.State, remembered int) string {
 	switch {
 	case remembered == 0:
-		return connected(b)
+		return connectedSummary(b)
 	case b.Wanted == 0:
 		return fmt.Sprintf("dialling %d cached peers", remembered)
 	}
-	return fmt.Sprintf("%s; dialling %d cached peers", connected(b), remembered)
+	return fmt.Sprintf("%s; dialling %d cached peers", connectedSummary(b), remembered)
 }
 
-func connected(b bootstrap.State) string {
+func connectedSummary(b bootstrap.State) string {
 	return fmt.Sprintf("%d of %d bootstrap peers connected", b.Connected, b.Wanted)
 }
 
-// failures are a line for each address of a bootstrap peer that is not connected, without its id.
-func failures(b bootstrap.State) []string {
+// failureLines returns one line, without the peer id, for each address of a bootstrap peer that is not connected.
+func failureLines(b bootstrap.State) []string {
 	var lines []string
 	for _, addr := range slices.Sorted(maps.Keys(b.Failures)) {
 		short, _, _ := strings.Cut(addr, "/p2p/12D3")
@@ -342,8 +347,8 @@ func failures(b bootstrap.State) []string {
 	return lines
 }
 
-// roughly is a duration in its largest unit, for people: 3m, 12s, 140ms.
-func roughly(d time.Duration) string {
+// formatDuration formats d in a single unit, such as 3m, 12 s or 140 ms.
+func formatDuration(d time.Duration) string {
 	switch {
 	case d >= 48*time.Hour:
 		return fmt.Sprintf("%dd", d/(24*time.Hour))
@@ -358,16 +363,16 @@ func roughly(d time.Duration) string {
 	}
 }
 
-// signed is a difference of clocks.
-func signed(d time.Duration) string {
+// formatOffset formats a clock offset with its sign.
+func formatOffset(d time.Duration) string {
 	if d.Abs() < time.Second {
 		return fmt.Sprintf("%+d ms", d.Milliseconds())
 	}
 	return fmt.Sprintf("%+.1f s", d.Seconds())
 }
 
-// binary is a number of bytes in IEC units.
-func binary(n uint64) string {
+// formatBytes formats a byte count in IEC units.
+func formatBytes(n uint64) string {
 	f, units := float64(n), []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB"}
 	for len(units) > 1 && f >= 1023.95 {
 		f, units = f/1024, units[1:]

@@ -179,17 +179,17 @@ func TestASuspectIsAProblemThatNamesItsAccusers(t *testing.T) {
 	members[12].Status, members[13].Status = "left", "dead"
 	m := &members[3]
 	m.Status, m.Phi, m.Since, m.Accusers = "suspect", 9.1, now.Add(-6*time.Second), ids[:3]
-	p := suspected(*m, members, now)
+	p := suspectProblem(*m, members, now)
 	end := m.ID.String()[len(m.ID.String())-4:]
 	require.Equal(t, Problem{
 		Level: "warn", Code: CodeMemberSuspected, Hint: "p2pnode members " + end,
 		Detail: "member " + m.ID.String()[:4] + "…" + end + " suspected for 6 s (phi 9.1) by 3 of 11",
 	}, p)
 	m.Name, m.Accusers = "n4", ids[4:12]
-	require.Contains(t, suspected(*m, members, now).Detail, "member n4 suspected for 6 s (phi 9.1) by at least 8 of 11")
+	require.Contains(t, suspectProblem(*m, members, now).Detail, "member n4 suspected for 6 s (phi 9.1) by at least 8 of 11")
 
 	members[0].Name = end // somebody is called as the id ends
-	require.Equal(t, "p2pnode members "+m.ID.String()[len(m.ID.String())-5:], suspected(*m, members, now).Hint)
+	require.Equal(t, "p2pnode members "+m.ID.String()[len(m.ID.String())-5:], suspectProblem(*m, members, now).Hint)
 }
 
 func TestReachFollowsFromTheAddressesThatAreTold(t *testing.T) {
@@ -222,7 +222,7 @@ func TestMembersTellTheirAddressesAndWhatTheySpeak(t *testing.T) {
 }
 
 func TestPhiIsKeptForAMinuteAndThenDropped(t *testing.T) {
-	var p phis
+	var p phiHistory
 	require.Nil(t, p.of("a"))
 	p.add(map[peer.ID]float64{"a": 1})
 	p.add(map[peer.ID]float64{"b": 5})

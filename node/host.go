@@ -12,9 +12,8 @@ import (
 
 	"github.com/libp2p/go-libp2p"
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
-	"github.com/libp2p/go-libp2p/core/control"
+	pubsubpb "github.com/libp2p/go-libp2p-pubsub/pb"
 	"github.com/libp2p/go-libp2p/core/crypto"
-	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/p2p/net/connmgr"
 	"github.com/libp2p/go-libp2p/p2p/net/swarm"
@@ -23,39 +22,42 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
+	"github.com/p2pnode/p2pnode/node/internal/addrs"
+	"github.com/p2pnode/p2pnode/node/internal/dialback"
+	"github.com/p2pnode/p2pnode/node/internal/p2phost"
 )
 
-// peers are how many connections are left when the connection manager has closed the least useful, and above how many it does.
-func (c *Config) peers() (low, high int) {
+// connLimits returns the low and high watermarks of the connection manager.
+func (c *Config) connLimits() (low, high int) {
 	if c.Membership.Quiet {
 		return min(c.Network.LowPeers, quietLowPeers), min(c.Network.MaxPeers, quietMaxPeers)
 	}
 	return c.Network.LowPeers, c.Network.MaxPeers
 }
 
-// makeHost listens on what the configuration names, and on all of it unless listen_strict is off.
+// makeHost creates the libp2p host. It must listen on every configured address unless listen_strict is false.
 func (n *Node) makeHost(key crypto.PrivKey) error {
-	listen, err := n.listenable(multiaddrs(n.cfg.Network.Listen))
+	listen, err := n.listenable(addrs.MustParse(n.cfg.Network.Listen))
 	if err != nil {
 		return err
 	}
-	connections, err := connmgr.NewConnManager(n.cfg.peers())
+	connections, err := connmgr.NewConnManager(n.cfg.connLimits())
 	if err != nil {
 		return fmt.Errorf("connection manager: %w", err)
 	}
-	secured, err := transports()
+	secured, err := p2phost.Transports()
 	if err != nil {
 		return err
 	}
-	resources, err := newResources(n.cfg.Network.MaxPeers, &n.refused)
+	resources, err := p2phost.NewResourceManager(n.cfg.Network.MaxPeers, &n.refused)
 	if err != nil {
 		return err
 	}
-	known, err := newPeerstore()
+	known, err := p2phost.NewPeerstore()
 	if err != nil {
 		return err
 	}
-	if err := fillSegments(connections.Notifee(), known); err != nil {
+	if err := p2phost.PreallocateSegments(connections.Notifee(), known); err != nil {
 		return fmt.Errorf("peer store: %w", err)
 	}
 	options := []libp2p.Option{
@@ -66,33 +68,33 @@ func (n *Node) makeHost(key crypto.PrivKey) error {
 		secured,
 		libp2p.ConnectionManager(connections),
 		libp2p.UserAgent("p2pnode/" + n.info.Version),
-		libp2p.AddrsFactory(n.announced),
-		libp2p.SwarmOpts(swarm.WithDialRanker(tcpNearby)),
-		// A long outage must not make the swarm refuse the dials that would end it.
+		libp2p.AddrsFactory(n.advertisedAddrs),
+		libp2p.SwarmOpts(swarm.WithDialRanker(p2phost.RankDials)),
+		// Disable black hole detection: after a long outage it would block the dials needed to reconnect.
 		libp2p.UDPBlackHoleSuccessCounter(nil),
 		libp2p.IPv6BlackHoleSuccessCounter(nil),
 	}
 	if n.cfg.Profile == ProfileLocal {
-		n.gater = loopbackOnly{}
+		n.gater = p2phost.LoopbackOnly{}
 		options = append(options, libp2p.DisableRelay(),
-			libp2p.ForceReachabilityPublic(), libp2p.DisableIdentifyAddressDiscovery()) // nobody needs to find out, every minute
+			libp2p.ForceReachabilityPublic(), libp2p.DisableIdentifyAddressDiscovery()) // avoids a reachability check every minute
 	} else {
-		n.reachability = n.newReachability()
-		options = append(options, n.reachability.options()...)
+		n.nat = n.newNAT()
+		options = append(options, n.nat.Options()...)
 	}
 	if n.info.ID, err = peer.IDFromPrivateKey(key); err != nil {
 		return fmt.Errorf("peer id: %w", err)
 	}
-	n.twins = replica.NewTwinGater(n.info.ID, n.gater)
-	if n.host, err = libp2p.New(append(options, libp2p.ConnectionGater(n.twins))...); err != nil {
+	n.identityGater = replica.NewTwinGater(n.info.ID, n.gater)
+	if n.host, err = libp2p.New(append(options, libp2p.ConnectionGater(n.identityGater))...); err != nil {
 		return n.listenError(listen, err)
 	}
 	bare := n.host
-	if n.host, err = n.guard(bare); err != nil {
+	if n.host, err = n.guardHost(bare); err != nil {
 		return err
 	}
-	if n.reachability != nil {
-		if err := n.reachability.attach(bare); err != nil {
+	if n.nat != nil {
+		if err := n.nat.Attach(bare); err != nil {
 			return err
 		}
 	}
@@ -108,22 +110,14 @@ func (n *Node) makeHost(key crypto.PrivKey) error {
 	if err := n.checkListening(listen); err != nil {
 		return err
 	}
-	n.stray = newStrays(n.host, n.cfg.Network.Name, n.log)
-	n.host.SetStreamHandler(dialbackProtocol(n.cfg.Network.Name), n.serveDialback)
+	n.networkFilter = p2phost.NewNetworkFilter(n.host, n.cfg.Network.Name, CodeWrongNetwork, n.log)
+	n.dialback = dialback.New(n.host, dialback.Config{Network: n.cfg.Network.Name, Gater: n.gater, Reachability: n.nat.Reachability})
+	n.host.SetStreamHandler(dialback.Protocol(n.cfg.Network.Name), n.dialback.Serve)
 	return nil
 }
 
-// multiaddrs parses addresses that Validate has accepted.
-func multiaddrs(addrs []string) []multiaddr.Multiaddr {
-	parsed := make([]multiaddr.Multiaddr, len(addrs))
-	for i, s := range addrs {
-		parsed[i] = multiaddr.StringCast(s)
-	}
-	return parsed
-}
-
-// listenable are the addresses whose ports can be listened on. Any other is an error where the configuration wants all, or when
-// none is left.
+// listenable returns the addresses whose ports can be bound. It fails if none can, or if any cannot and listen_strict is
+// set.
 func (n *Node) listenable(addrs []multiaddr.Multiaddr) ([]multiaddr.Multiaddr, error) {
 	var left []multiaddr.Multiaddr
 	var first error
@@ -145,8 +139,8 @@ func (n *Node) listenable(addrs []multiaddr.Multiaddr) ([]multiaddr.Multiaddr, e
 	return left, nil
 }
 
-// checkPort listens on a fixed port as an ordinary program would, and lets go again. libp2p itself shares a TCP port that
-// another node holds, and the kernel then spreads connections over both.
+// checkPort binds a fixed port without SO_REUSEPORT and releases it again. libp2p itself would share a TCP port with another
+// node, and the kernel would then distribute connections between the two.
 func checkPort(addr multiaddr.Multiaddr) error {
 	kind, hostport, err := manet.DialArgs(addr)
 	if err != nil {
@@ -186,7 +180,7 @@ func portError(addr multiaddr.Multiaddr, err error) error {
 	}
 }
 
-// withPort0 is addr with a free port in place of its own.
+// withPort0 returns addr with its port replaced by 0.
 func withPort0(addr multiaddr.Multiaddr) multiaddr.Multiaddr {
 	var out multiaddr.Multiaddr
 	multiaddr.ForEach(addr, func(c multiaddr.Component) bool {
@@ -204,13 +198,13 @@ func withPort0(addr multiaddr.Multiaddr) multiaddr.Multiaddr {
 func (n *Node) listenError(listen []multiaddr.Multiaddr, err error) error {
 	for _, addr := range listen {
 		if again := checkPort(addr); again != nil {
-			return again // taken since it was checked
+			return again // the port was taken after the first check
 		}
 	}
 	return NewError(CodeListenLost, err, fmt.Sprintf("can't listen on %v: %v", listen, err), "choose other addresses with --listen")
 }
 
-// checkListening finds the addresses that the host left out without an error.
+// checkListening reports the addresses that libp2p skipped without an error.
 func (n *Node) checkListening(asked []multiaddr.Multiaddr) error {
 	for _, addr := range asked {
 		if listens(n.info.Listen, addr) {
@@ -225,7 +219,7 @@ func (n *Node) checkListening(asked []multiaddr.Multiaddr) error {
 	return nil
 }
 
-// listens says whether one of the addresses is addr, any port standing for port 0.
+// listens reports whether addrs contains addr, where port 0 in addr matches any port.
 func listens(addrs []multiaddr.Multiaddr, addr multiaddr.Multiaddr) bool {
 	for _, have := range addrs {
 		if have.Equal(addr) || withPort0(have).Equal(addr) {
@@ -235,58 +229,47 @@ func listens(addrs []multiaddr.Multiaddr, addr multiaddr.Multiaddr) bool {
 	return false
 }
 
-// loopbackOnly keeps a node of profile local on its machine.
-type loopbackOnly struct{}
-
-func (loopbackOnly) InterceptPeerDial(peer.ID) bool { return true }
-func (loopbackOnly) InterceptAddrDial(_ peer.ID, addr multiaddr.Multiaddr) bool {
-	return manet.IsIPLoopback(addr)
-}
-func (loopbackOnly) InterceptAccept(network.ConnMultiaddrs) bool { return true }
-func (loopbackOnly) InterceptSecured(network.Direction, peer.ID, network.ConnMultiaddrs) bool {
-	return true
-}
-func (loopbackOnly) InterceptUpgraded(network.Conn) (bool, control.DisconnectReason) { return true, 0 }
-
-// gossipsub's queues: under load the default of 32 overflows, and repairs make seconds of milliseconds.
+// gossipsub queue sizes. The default of 32 overflows under load, and repairing the losses turns milliseconds of latency into
+// seconds.
 const (
 	outboundQueue = 1024
 	validateQueue = 2048
-	rumorOverhead = 4 << 10 // of a pubsub message around an Update
+	rumorOverhead = 4 << 10 // bytes that a pubsub message adds to an Update
 
-	// seenFor is how long gossipsub knows a message again, some 100 bytes each; what is repeated later is stale to the replica. Its
-	// own 2 min would have a flood fill eight times the memory. Neighbours offer messages for 3 heartbeats, 15 s at most.
-	seenFor = 15 * time.Second
+	// seenTTL is how long gossipsub remembers a message id, at about 100 bytes each. The replica drops later duplicates as
+	// stale. With the default of 2 min, a flood would use eight times the memory. Neighbours gossip a message for 3
+	// heartbeats, which is at most 15 s.
+	seenTTL = 15 * time.Second
 )
 
 func (n *Node) makePubsub() error {
 	ctx, cancel := context.WithCancel(context.Background())
-	n.endPubsub = cancel
-	n.tracer = newMeshTracer()
+	n.stopPubsub = cancel
+	n.tracer = p2phost.NewMeshTracer()
 	topics := []string{replica.GossipTopic(n.cfg.Network.Name, wire.Members)}
 	for _, topic := range n.cfg.Network.Topics {
 		topics = append(topics, replica.GossipTopic(n.cfg.Network.Name, topic))
 	}
-	options := append(scorePeers(topics, n.inspector.Score, &n.ignores),
+	options := append(p2phost.ScorePeers(topics, n.inspector.Score, seenTTL, &n.ignoredPeers),
 		pubsub.WithMessageSignaturePolicy(pubsub.StrictSign),
 		pubsub.WithGossipSubParams(meshParams(n.cfg.Gossip.MeshSize, n.cfg.Membership.Quiet)),
-		pubsub.WithFloodPublish(true), // the first hop reaches every peer on the topic, mesh or not
+		pubsub.WithFloodPublish(true), // the first hop goes to every peer on the topic, not only the mesh
 		pubsub.WithMaxMessageSize(wire.MaxRumor+rumorOverhead),
 		pubsub.WithPeerOutboundQueueSize(outboundQueue),
 		pubsub.WithValidateQueueSize(validateQueue),
-		pubsub.WithSeenMessagesTTL(seenFor),
+		pubsub.WithSeenMessagesTTL(seenTTL),
 		pubsub.WithSubscriptionFilter(pubsub.WrapLimitSubscriptionFilter(pubsub.NewAllowlistSubscriptionFilter(topics...), 4*wire.MaxTopics)),
 		pubsub.WithRawTracer(n.tracer),
 		pubsub.WithAppSpecificRpcInspector(n.inspect),
 	)
 	var err error
-	if n.pubsub, err = pubsub.NewGossipSub(ctx, hostForPubsub{n.host}, options...); err != nil {
+	if n.pubsub, err = pubsub.NewGossipSub(ctx, p2phost.PubsubHost{Host: n.host}, options...); err != nil {
 		return fmt.Errorf("gossipsub: %w", err)
 	}
 	return nil
 }
 
-// meshParams are gossipsub's parameters for a mesh of size d: it is kept between two less and twice as many.
+// meshParams returns the gossipsub parameters for a mesh of target size d, which is kept between d-2 and 2d.
 func meshParams(d int, quiet bool) pubsub.GossipSubParams {
 	p := pubsub.DefaultGossipSubParams()
 	if quiet {
@@ -296,4 +279,17 @@ func meshParams(d int, quiet bool) pubsub.GossipSubParams {
 	p.Dout = max(0, min(d/2-1, p.Dlo-1))
 	p.Dscore = min(p.Dscore, d)
 	return p
+}
+
+// inspect is called by pubsub for every incoming RPC. It drops this node's own messages: honest peers may echo those from
+// before a restart, and gossipsub would penalize them as forgeries.
+func (n *Node) inspect(from peer.ID, rpc *pubsub.RPC) error {
+	rpc.Publish = slices.DeleteFunc(rpc.Publish, func(m *pubsubpb.Message) bool {
+		own := peer.ID(m.GetFrom()) == n.host.ID()
+		if own {
+			n.tracer.RejectMessage(nil, pubsub.RejectSelfOrigin)
+		}
+		return own
+	})
+	return n.inspector.Inspect(from, rpc)
 }

@@ -13,12 +13,12 @@ import (
 	"github.com/libp2p/go-libp2p/core/crypto"
 )
 
-// maxIdentity bounds what is read as a key file, in bytes. An Ed25519 key has 68.
+// maxIdentity is the maximum size of a key file, in bytes. An Ed25519 key takes 68.
 const maxIdentity = 4096
 
-// LoadIdentity reads the Ed25519 key that MakeIdentity wrote: libp2p's protobuf form of a private key. A file that is
-// not there is fs.ErrNotExist; all else is an *Error: key-permissions when others can read it, key-unreadable,
-// key-corrupt.
+// LoadIdentity reads an Ed25519 private key in libp2p's protobuf encoding, as written by MakeIdentity. If the file does not
+// exist, the error is fs.ErrNotExist. Any other error is an *Error with the code key-permissions (other users can read the
+// file), key-unreadable or key-corrupt.
 func LoadIdentity(file string) (crypto.PrivKey, error) {
 	f, err := os.Open(file)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -54,7 +54,7 @@ func LoadIdentity(file string) (crypto.PrivKey, error) {
 	return key, nil
 }
 
-// identityUnreadable names the owner of the file and this user, since a wrong user is the usual reason.
+// identityUnreadable names the file's owner and the current user if they differ, which is the usual cause.
 func identityUnreadable(file string, cause error) error {
 	detail := fmt.Sprintf("%s: %v", file, cause)
 	if info, err := os.Stat(file); err == nil {
@@ -65,8 +65,8 @@ func identityUnreadable(file string, cause error) error {
 	return NewError(CodeKeyUnreadable, cause, detail, "")
 }
 
-// MakeIdentity makes a new Ed25519 key and stores it durably under file, mode 0600, in a directory that it makes with
-// mode 0700 when needed. It never overwrites: an existing file is an *Error key-exists around fs.ErrExist.
+// MakeIdentity generates an Ed25519 key and writes it durably to file with mode 0600, creating the directory with mode 0700
+// if needed. It never overwrites: if the file exists, it returns an *Error with the code key-exists that wraps fs.ErrExist.
 func MakeIdentity(file string) (crypto.PrivKey, error) {
 	key, _, err := crypto.GenerateEd25519Key(rand.Reader)
 	if err != nil {
@@ -80,7 +80,7 @@ func MakeIdentity(file string) (crypto.PrivKey, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, identityUnwritable(file, err)
 	}
-	// A link, unlike a rename, does not overwrite, and unlike writing in place never shows half a key.
+	// Unlike a rename, a link does not overwrite. Unlike writing in place, it never exposes a partial key.
 	temp, err := writeTemp(dir, text)
 	if err != nil {
 		return nil, identityUnwritable(file, err)
@@ -95,7 +95,7 @@ func MakeIdentity(file string) (crypto.PrivKey, error) {
 	return key, syncDir(dir)
 }
 
-// writeTemp stores text durably in a new file of dir, mode 0600. It leaves none behind on an error.
+// writeTemp writes text durably to a new file in dir, with mode 0600. It removes the file on error.
 func writeTemp(dir string, text []byte) (file string, err error) {
 	f, err := os.CreateTemp(dir, ".identity-*") // mode 0600
 	if err != nil {

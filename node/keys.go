@@ -7,10 +7,10 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
-// maxKeysNamed is how many keys at risk a health check names for each topic.
+// maxKeysNamed is the number of at-risk keys that the health check lists per topic.
 const maxKeysNamed = 3
 
-// keysChecks warns of shared keys that will go when their writer is forgotten. It is empty while there are none.
+// keysChecks warns about shared keys that will be dropped when their writer is forgotten. It returns nil if there are none.
 func (n *Node) keysChecks(ctx context.Context) []Check {
 	c := Check{
 		Name: "keys", Status: CheckWarn,

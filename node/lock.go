@@ -13,16 +13,17 @@ import (
 	"github.com/gofrs/flock"
 )
 
-// LockInfo is what the file LOCK of a data directory says of the process that holds it, or of one that died with it.
+// LockInfo is the content of the LOCK file in a data directory. It describes the process that holds the lock, or one that
+// died holding it.
 type LockInfo struct {
 	PID     int       `json:"pid"`
 	Started time.Time `json:"started"`
-	API     string    `json:"api"` // where its API listens, unix:PATH or off
+	API     string    `json:"api"` // the address of its API, such as unix:PATH or off
 }
 
-// ReadLock reads the LOCK file of a data directory. It does not say whether the lock is held: asking would take it for
-// a moment, and a node that starts in that moment would find it taken. A directory that never was a node's is
-// fs.ErrNotExist; when the last holder has released it there is an error, too.
+// ReadLock reads the LOCK file of a data directory. It does not test whether the lock is held, because testing takes the
+// lock briefly and could make a starting node fail. The error is fs.ErrNotExist if no node has used the directory. ReadLock
+// also returns an error if the last holder released the lock.
 func ReadLock(dir string) (LockInfo, error) {
 	text, err := os.ReadFile(filepath.Join(dir, lockFile))
 	if err != nil {
@@ -35,8 +36,9 @@ func ReadLock(dir string) (LockInfo, error) {
 	return info, nil
 }
 
-// LockDir makes the data directory, mode 0700, when it is missing, takes its lock and writes info into it. Another
-// holder is an *Error data-dir-locked. The lock ends with the process if release is not called.
+// LockDir locks the data directory and writes info to its LOCK file, creating the directory with mode 0700 if needed. If
+// another process holds the lock, it returns an *Error with the code data-dir-locked. The lock is held until release is
+// called or the process exits.
 func LockDir(dir string, info LockInfo) (release func() error, err error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, dirUnusable(dir, err)
@@ -53,12 +55,12 @@ func LockDir(dir string, info LockInfo) (release func() error, err error) {
 	if err != nil {
 		panic(fmt.Sprintf("node: encode lock: %v", err))
 	}
-	// Written in place: a rename would put another file where the lock is.
+	// Write in place, because a rename would replace the locked file.
 	if err := os.WriteFile(file, append(text, '\n'), 0o644); err != nil {
 		return nil, errors.Join(dirUnusable(dir, err), lock.Unlock())
 	}
 	return func() error {
-		_ = os.Truncate(file, 0) // if it can't be emptied, it is as if the process had died
+		_ = os.Truncate(file, 0) // a failure looks the same as a process that died
 		return lock.Unlock()
 	}, nil
 }

@@ -10,13 +10,14 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
+	"github.com/p2pnode/p2pnode/node/internal/p2phost"
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
-// metricsTimeout bounds what Metrics waits for the replica.
+// metricsTimeout limits how long Metrics waits for the replica.
 const metricsTimeout = time.Second
 
-// Metrics are all numbers of this node. Those of the replicated state are left out while it does not answer.
+// Metrics returns all metrics of this node. Those of the replicated state are omitted while the replica is not responding.
 func (n *Node) Metrics() []Metric {
 	m := metrics{
 		{Name: "p2pnode_build_info", Help: "Always 1; the version is a label.", Kind: Gauge, Labels: map[string]string{"version": n.info.Version}, Value: 1},
@@ -34,8 +35,8 @@ func (n *Node) Metrics() []Metric {
 	m.discovery(n)
 	m.reachability(n.Reachability())
 	m.refused(&n.refused)
-	m.gossip(n.tracer.counted())
-	m.gauge("gossipsub_peers_ignored", "Peers that are ignored because they forwarded forged messages.", float64(n.ignores.Load()), "", "")
+	m.gossip(n.tracer.Counts())
+	m.gauge("gossipsub_peers_ignored", "Peers that are ignored because they forwarded forged messages.", float64(n.ignoredPeers.Load()), "", "")
 	m.work(n)
 	if ready == 1 {
 		m.state(n)
@@ -53,13 +54,13 @@ func (m *metrics) counter(name, help string, v uint64, label, value string) {
 	m.add(Counter, name, help, float64(v), label, value)
 }
 
-// labelled is one of several counters of a name, and what its label says.
+// labelled is a counter value together with its label value.
 type labelled struct {
 	label string
 	n     uint64
 }
 
-// counters adds one counter of a name for each value of its label.
+// counters adds one counter per label value, all with the same name.
 func (m *metrics) counters(name, help, label string, all []labelled) {
 	for _, c := range all {
 		m.counter(name, help, c.n, label, c.label)
@@ -74,7 +75,7 @@ func (m *metrics) add(kind MetricKind, name, help string, v float64, label, valu
 	*m = append(*m, metric)
 }
 
-// replicaMetrics names each counter of the replica: metric, label and help.
+// replicaMetrics maps each counter of the replica to its metric name, label name and help text.
 var replicaMetrics = map[string][3]string{
 	replica.CountWrites:      {"p2pnode_state_writes_total", "result", "Writes to this node's own state."},
 	replica.CountApplied:     {"p2pnode_state_applied_total", "path", "Remote updates applied, by the path they arrived on."},
@@ -150,9 +151,9 @@ func (m *metrics) discovery(n *Node) {
 		{"ok", d.DialsOK}, {"refused", d.DialsRefused}, {"timeout", d.DialsTimeout}, {"other", d.DialsOther},
 	})
 	m.gauge("p2pnode_dht_routing_table", "Peers in the DHT routing table.", float64(d.RoutingTable), "", "")
-	m.counter("p2pnode_dialbacks_refused_total", "Dial-back requests refused by the rate limit.", n.dialbacks.refused.Load(), "reason", "busy")
+	m.counter("p2pnode_dialbacks_refused_total", "Dial-back requests refused by the rate limit.", n.dialback.Refused(), "reason", "busy")
 	m.counters("p2pnode_peers_refused_total", "Connections closed by this node.", "reason", []labelled{
-		{"network_mismatch", n.stray.dropped.Load()}, {"full", d.LetGo},
+		{"network_mismatch", n.networkFilter.Dropped()}, {"full", d.LetGo},
 	})
 }
 
@@ -167,14 +168,14 @@ func (m *metrics) reachability(r Reachability) {
 	m.gauge("p2pnode_relay_places", "Relay reservations held by this node.", float64(len(r.Relays)), "", "")
 }
 
-func (m *metrics) refused(r *refusals) {
+func (m *metrics) refused(r *p2phost.Refusals) {
 	m.counters("p2pnode_resources_refused_total", "Requests refused by the resource manager because a limit was reached.", "reason", []labelled{
-		{"connections", r.connections.Load()}, {"address", r.addresses.Load()}, {"streams", r.streams.Load()}, {"peer", r.peers.Load()},
-		{"protocol", r.protocols.Load()}, {"service", r.services.Load()}, {"memory", r.memory.Load()},
+		{"connections", r.Connections.Load()}, {"address", r.Addresses.Load()}, {"streams", r.Streams.Load()}, {"peer", r.Peers.Load()},
+		{"protocol", r.Protocols.Load()}, {"service", r.Services.Load()}, {"memory", r.Memory.Load()},
 	})
 }
 
-func (m *metrics) gossip(c gossipCounts) {
+func (m *metrics) gossip(c p2phost.GossipCounts) {
 	m.counter("gossipsub_messages_delivered_total", "Messages accepted.", c.Delivered, "", "")
 	m.counter("gossipsub_messages_duplicate_total", "Duplicate messages received.", c.Duplicate, "", "")
 	for _, why := range slices.Sorted(maps.Keys(c.Rejected)) {
@@ -220,7 +221,7 @@ func (m *metrics) state(n *Node) {
 	if offset := clockOffset(members); offset != nil {
 		m.gauge("p2pnode_clock_offset_seconds", "How far this node's wall clock is ahead of the median of its neighbours'.", offset.Seconds(), "", "")
 	}
-	for _, member := range members { // neighbours alone
+	for _, member := range members { // only neighbours' clocks are known
 		if member.ClockKnown && member.Status == "alive" {
 			m.gauge("p2pnode_member_clock_offset_seconds", "How far a neighbour's wall clock is ahead of this node's.", member.Clock.Seconds(),
 				"member", member.ID.String())
@@ -229,7 +230,7 @@ func (m *metrics) state(n *Node) {
 	if grace, err := n.replica.Grace(ctx); err == nil {
 		m.gauge("p2pnode_grace_seconds", "Extra time allowed to peers before suspicion because this node is starved of CPU.", grace.Seconds(), "", "")
 	}
-	c := count(members)
+	c := countMembers(members)
 	for _, s := range []struct {
 		status string
 		n      int
@@ -249,6 +250,6 @@ func (m *metrics) state(n *Node) {
 		m.gauge("p2pnode_state_keys", "Live entries of all owners.", float64(d.Keys), "topic", name)
 		m.gauge("p2pnode_state_tombstones", "Tombstones of deleted entries.", float64(d.Tombstones), "topic", name)
 		m.gauge("p2pnode_state_bytes", "Bytes of keys and values.", float64(d.Bytes), "topic", name)
-		m.gauge("gossipsub_mesh_peers", "Peers in the mesh.", float64(n.tracer.peers(replica.GossipTopic(n.cfg.Network.Name, name))), "topic", name)
+		m.gauge("gossipsub_mesh_peers", "Peers in the mesh.", float64(n.tracer.Peers(replica.GossipTopic(n.cfg.Network.Name, name))), "topic", name)
 	}
 }

@@ -8,17 +8,18 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/internal/p2phost"
 )
 
 func TestEveryDropIsCountedWithAReason(t *testing.T) {
-	tracer := newMeshTracer()
+	tracer := p2phost.NewMeshTracer()
 	tracer.RejectMessage(nil, pubsub.RejectValidationThrottled)
 	tracer.RejectMessage(nil, pubsub.RejectValidationIgnored)
 	tracer.RejectMessage(nil, pubsub.RejectValidationIgnored)
 	tracer.UndeliverableMessage(nil)
 	tracer.DropRPC(nil, "")
 	var m metrics
-	m.gossip(tracer.counted())
+	m.gossip(tracer.Counts())
 	m.replica([]replica.Count{
 		{Name: replica.CountLagged, Label: "state", N: 5},
 		{Name: replica.CountLagged, Label: "members", N: 6},
@@ -57,5 +58,19 @@ func TestReachabilityIsOneOfThree(t *testing.T) {
 		require.Len(t, set, 3)
 		require.Equal(t, 1.0, set[want])
 		require.Equal(t, 1.0, set["public"]+set["private"]+set["unknown"])
+	}
+}
+
+func TestRefusedConnectionsAreCountedUnderTheirReason(t *testing.T) {
+	var refused p2phost.Refusals
+	refused.Connections.Add(1)
+	var counted metrics
+	counted.refused(&refused)
+	for _, one := range counted {
+		want := 0.0
+		if one.Labels["reason"] == "connections" {
+			want = 1
+		}
+		require.Equal(t, want, one.Value, one.Labels)
 	}
 }

@@ -22,6 +22,8 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
+	"github.com/p2pnode/p2pnode/node/internal/addrs"
+	"github.com/p2pnode/p2pnode/node/internal/nat"
 )
 
 // libp2p reads the interfaces only once a minute. Other members must learn a new address within a quarter of that.
@@ -59,10 +61,12 @@ func TestANewAddressIsAdvertisedWithinFifteenSeconds(t *testing.T) {
 
 		var ip atomic.Value // of the machine's only interface
 		ip.Store("1.0.0.1")
-		n := blank(localConfig(t, "mover"), Options{})
-		n.interfaces.look = func() ([]multiaddr.Multiaddr, error) { return multiaddrs([]string{"/ip4/" + ip.Load().(string)}), nil }
-		n.listening.Store(new(multiaddrs([]string{"/ip4/0.0.0.0/udp/8000/quic-v1"})))
-		n.host, n.replica = join("1.0.0.1", libp2p.AddrsFactory(n.announced))
+		n := newNode(localConfig(t, "mover"), Options{})
+		n.interfaces = nat.NewInterfaces(func() ([]multiaddr.Multiaddr, error) {
+			return addrs.MustParse([]string{"/ip4/" + ip.Load().(string)}), nil
+		})
+		n.listening.Store(new(addrs.MustParse([]string{"/ip4/0.0.0.0/udp/8000/quic-v1"})))
+		n.host, n.replica = join("1.0.0.1", libp2p.AddrsFactory(n.advertisedAddrs))
 		running.Go(func() { _ = n.describe(ctx) })
 		other, observer := join("1.0.0.2")
 		require.NoError(t, other.Connect(ctx, peer.AddrInfo{ID: n.host.ID(), Addrs: n.host.Addrs()}))

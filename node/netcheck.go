@@ -15,105 +15,141 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/node/internal/addrs"
+	"github.com/p2pnode/p2pnode/node/internal/dialback"
+	"github.com/p2pnode/p2pnode/node/internal/nat"
 )
 
-// Verdicts about an address of this node.
+// Values of AddressCheck.Verdict.
 const (
 	AddrReachable   = "reachable"
 	AddrUnreachable = "unreachable"
 	AddrUntried     = "not tested"
 )
 
-// States of a transport, seen from this node.
+// Values of Netcheck.UDP and Netcheck.TCP.
 const (
 	TransportWorks   = "works"
-	TransportBlocked = "blocked" // peers that answer over the other one do not over this
+	TransportBlocked = "blocked" // peers that are reachable over the other transport are not reachable over this one
 )
 
-// Netcheck is how this node reaches others and others reach it, as the API and --json show it. Lists are never null.
+// Netcheck is a report on this node's outbound and inbound connectivity, as returned by the API and --json. Lists are never
+// null.
 type Netcheck struct {
 	Schema string `json:"schema"` // p2pnode.netcheck/v1
 	ID     string `json:"id"`
 
-	Status  string  `json:"status" enum:"ok,warn,fail"` // fail: nobody can connect to this node, or to the peer it was about
-	Cause   string  `json:"cause"`                      // code of the first of causes; "": none
-	Causes  []Cause `json:"causes"`                     // what is in the way, the gravest first
+	Status  string  `json:"status" enum:"ok,warn,fail"` // fail: peers cannot connect to this node, or the target peer is unreachable
+	Cause   string  `json:"cause"`                      // code of the first cause; "" if there is none
+	Causes  []Cause `json:"causes"`                     // the problems found, most severe first
 	Verdict string  `json:"verdict"`
-	ToDo    string  `json:"to_do"` // "": nothing
+	ToDo    string  `json:"to_do"` // the suggested fix; "" if there is none
 
-	UDP        string         `json:"udp"` // works, blocked; "": not known
+	UDP        string         `json:"udp"` // works or blocked; "" if unknown
 	TCP        string         `json:"tcp"`
-	Reach      string         `json:"reachability"` // as the node tells its own parts: public, private; "": not known
+	Reach      string         `json:"reachability"` // the node's own estimate: public or private; "" if unknown
 	Router     RouterCheck    `json:"router"`
 	Addresses  []AddressCheck `json:"addresses"`
 	Relays     []RelayCheck   `json:"relays"`
 	HolePunch  PunchCheck     `json:"hole_punching"`
-	Dials      []Dial         `json:"dials"`     // of the bootstrap peers, or of the peer that it was about
-	Witnesses  []Witness      `json:"witnesses"` // that were asked to dial back
+	Dials      []Dial         `json:"dials"`     // test dials of the bootstrap peers, or of the target peer
+	Witnesses  []Witness      `json:"witnesses"` // the peers that were asked to dial back
 	Clock      *float64       `json:"clock_offset_seconds"`
 	ClockLimit float64        `json:"clock_limit_seconds"`
 
-	Peer *PeerCheck `json:"peer,omitempty"` // the peer that it was about
+	Peer *PeerCheck `json:"peer,omitempty"` // the target peer, if one was given
 
-	foreign string // why one of dials, that answers, is of no use
+	foreign string // why a peer that answered a test dial is not part of this network
 }
 
-// Cause is one thing that is wrong.
+// Dial is the result of a test dial of exactly one address of a peer.
+type Dial struct {
+	Peer    string  `json:"peer"`
+	Addr    string  `json:"addr"` // multiaddr without /p2p/
+	Seconds float64 `json:"seconds"`
+	SeenAs  string  `json:"seen_as,omitempty"` // the source address that the peer observed
+	Why     string  `json:"why,omitempty"`     // why the dial failed; empty on success
+}
+
+// Witness is a dial-back peer: a peer that was asked to dial this node, together with its response.
+type Witness struct {
+	Peer    string   `json:"peer"`
+	Clock   *float64 `json:"clock_offset_seconds"` // how far this node's wall clock is ahead of the peer's; null if it did not respond
+	Status  string   `json:"reachability"`         // the peer's own reachability: public or private; "" if unknown
+	Mapping string   `json:"udp_mapping"`          // the mapping behaviour of the peer's NAT: same or varies; "" if unknown or without a NAT
+	Dials   []Dial   `json:"dials"`                // its dials of this node's advertised addresses
+	Why     string   `json:"why,omitempty"`        // why the response is incomplete
+}
+
+// dialsOf converts dial results to their public type. The result is never nil.
+func dialsOf(results []dialback.Dial) []Dial {
+	dials := make([]Dial, len(results))
+	for i, d := range results {
+		dials[i] = Dial{Peer: d.Peer, Addr: d.Addr, Seconds: d.Seconds, SeenAs: d.SeenAs, Why: d.Why}
+	}
+	return dials
+}
+
+func witnessOf(id peer.ID, r dialback.Response) Witness {
+	return Witness{Peer: id.String(), Clock: r.Clock, Status: r.Status, Mapping: r.Mapping, Dials: dialsOf(r.Dials), Why: r.Why}
+}
+
+// Cause is one connectivity problem.
 type Cause struct {
-	Code   string `json:"code"` // a slug of `p2pnode errors`
+	Code   string `json:"code"` // an error code; see Explain
 	Detail string `json:"detail"`
 	Hint   string `json:"hint"`
 }
 
-// RouterCheck is about a router that translates addresses.
+// RouterCheck describes the NAT in front of this node.
 type RouterCheck struct {
-	Before     bool     `json:"before"`      // others see this node at an address that is not its own
-	SeenAs     []string `json:"seen_as"`     // IP addresses, the newest first
-	UDPMapping string   `json:"udp_mapping"` // same for every destination, varies; "": not known
+	Before     bool     `json:"before"`      // there is a NAT: peers observe an address that is not this node's own
+	SeenAs     []string `json:"seen_as"`     // observed IP addresses, newest first
+	UDPMapping string   `json:"udp_mapping"` // same (endpoint-independent) or varies; "" if unknown
 	TCPMapping string   `json:"tcp_mapping"`
-	Forwards   bool     `json:"forwards"` // it forwards ports when it is asked, by UPnP or NAT-PMP
+	Forwards   bool     `json:"forwards"` // the gateway supports UPnP or NAT-PMP
 	Forwarded  []string `json:"forwarded"`
 }
 
-// AddressCheck is about one address of this node.
+// AddressCheck is the result for one address of this node.
 type AddressCheck struct {
 	Addr       string `json:"addr"`
 	Verdict    string `json:"verdict" enum:"reachable,unreachable,not tested"`
-	Told       bool   `json:"told"`       // others are told of it
-	Configured bool   `json:"configured"` // by network.announce or announce_add
+	Told       bool   `json:"told"`       // the address is advertised
+	Configured bool   `json:"configured"` // it comes from network.announce or network.announce_add
 	Why        string `json:"why,omitempty"`
 }
 
-// RelayCheck is about one relay.
+// RelayCheck is the result for one relay.
 type RelayCheck struct {
 	Peer string `json:"peer"`
-	Held bool   `json:"held"`          // this node has a place there: others reach it through the relay
-	Full bool   `json:"full"`          // it has none left
-	Why  string `json:"why,omitempty"` // this node has no place
+	Held bool   `json:"held"`          // this node holds a reservation, so peers can reach it through the relay
+	Full bool   `json:"full"`          // the relay has no reservations left
+	Why  string `json:"why,omitempty"` // why this node has no reservation
 }
 
-// PunchCheck is the record of making direct connections of relayed ones, with each peer the last time.
+// PunchCheck counts hole punching attempts. Only the latest attempt with each peer is counted.
 type PunchCheck struct {
 	Tried  int `json:"tried"`
 	Worked int `json:"worked"`
 }
 
-// PeerCheck is about the way to one peer.
+// PeerCheck describes the connection to the target peer.
 type PeerCheck struct {
 	ID        string `json:"id"`
-	Path      string `json:"path" enum:",direct,relay"` // "": not connected
+	Path      string `json:"path" enum:",direct,relay"` // "" if not connected
 	Transport string `json:"transport"`
 	Addr      string `json:"addr"`
 }
 
 const (
-	witnessesAsked = 3
-	netcheckDials  = 16 // addresses that are dialled, at most
+	dialbackPeers    = 3
+	maxNetcheckDials = 16 // addresses
 )
 
-// Netcheck finds out how this node reaches others and others reach it: by dialling its bootstrap peers, by asking up to three
-// peers to dial back, and from what it has learnt before. With about it is the way to that peer that is looked at, from both sides.
-// It takes some 7 s where something does not answer, and 5 s more when a peer has just dialled back.
+// Netcheck tests this node's connectivity. It dials the bootstrap peers, asks up to three peers to dial back, and adds what
+// the node has already observed. If about is not empty, it tests the path to that peer in both directions instead. It takes
+// about 7 s if an address does not respond, and 5 s longer if a peer is rate-limiting dial-back requests.
 func (n *Node) Netcheck(ctx context.Context, about peer.ID) (Netcheck, error) {
 	var connectErr error
 	if about != "" {
@@ -122,7 +158,7 @@ func (n *Node) Netcheck(ctx context.Context, about peer.ID) (Netcheck, error) {
 	c := Netcheck{
 		Schema: "p2pnode.netcheck/v1", ID: n.info.ID.String(), ClockLimit: n.cfg.Membership.MaxClockSkew.Seconds(),
 	}
-	asked := n.witnesses(witnessesAsked)
+	asked := n.dialback.Peers(dialbackPeers)
 	if about != "" {
 		asked = []peer.ID{about}
 	}
@@ -132,24 +168,26 @@ func (n *Node) Netcheck(ctx context.Context, about peer.ID) (Netcheck, error) {
 	c.Witnesses = make([]Witness, len(asked))
 	var wg sync.WaitGroup
 	for i, id := range asked {
-		wg.Go(func() { c.Witnesses[i] = n.askDialback(ctx, id) })
+		wg.Go(func() { c.Witnesses[i] = witnessOf(id, n.dialback.Ask(ctx, id)) })
 	}
-	wg.Go(func() { c.Dials = n.scout(ctx, n.gater, n.netcheckTargets(about)) })
+	var dials []dialback.Dial
+	wg.Go(func() { dials = dialback.DialEach(ctx, n.gater, n.netcheckTargets(about)) })
 	wg.Go(func() { c.Relays = n.checkRelays(ctx) })
 	wg.Wait()
 	if err := ctx.Err(); err != nil {
 		return Netcheck{}, err
 	}
+	c.Dials = dialsOf(dials)
 	r := n.Reachability()
 	c.Reach, c.Router = r.Status, n.checkRouter(r)
 	c.Addresses = n.checkAddresses(r, c.Witnesses)
-	if mapping := mappingSeen(c.Dials); mapping != "" && c.Router.Before {
+	if mapping := dialback.ObservedMapping(dials); mapping != "" && c.Router.Before {
 		c.Router.UDPMapping = mapping
 	}
 	c.UDP, c.TCP = transportState(c.Dials, false), transportState(c.Dials, true)
 	for i, d := range c.Dials {
-		if id, err := peer.Decode(d.Peer); err == nil && d.Why == "" && n.stray.foreign(id) != "" {
-			c.foreign = n.stray.foreign(id)
+		if id, err := peer.Decode(d.Peer); err == nil && d.Why == "" && n.networkFilter.Reason(id) != "" {
+			c.foreign = n.networkFilter.Reason(id)
 			c.Dials[i].Why = c.foreign
 		}
 	}
@@ -159,22 +197,22 @@ func (n *Node) Netcheck(ctx context.Context, about peer.ID) (Netcheck, error) {
 			c.HolePunch.Worked++
 		}
 	}
-	c.Clock = clockOf(c.Witnesses)
+	c.Clock = medianClockOffset(c.Witnesses)
 	if about != "" {
 		c.Peer = n.checkPeer(about)
 	}
-	c.Causes = n.notAdmitted(ctx)
-	c.judge()
+	c.Causes = n.accessCauses(ctx)
+	c.diagnose()
 	return c, nil
 }
 
-// notAdmitted is why the authorities of the network keep others from this node, if they do.
-func (n *Node) notAdmitted(ctx context.Context) []Cause {
+// accessCauses reports whether the access list keeps peers from connecting to this node.
+func (n *Node) accessCauses(ctx context.Context) []Cause {
 	causes := []Cause{}
 	select {
 	case <-n.ready:
 	default:
-		return causes // it takes part in nothing yet
+		return causes // the replica is not running yet
 	}
 	list, err := n.replica.Access(ctx)
 	if err != nil {
@@ -186,31 +224,31 @@ func (n *Node) notAdmitted(ctx context.Context) []Cause {
 	return causes
 }
 
-// netcheckTargets are whom to dial: the bootstrap peers and, since those may be given with one address alone, the first of the
-// connected peers; or only the peer that it is about.
+// netcheckTargets returns the peers to test-dial: the peer about if it is given, and otherwise the bootstrap peers and a few
+// connected peers. The latter are included because a bootstrap peer may be configured with a single transport.
 func (n *Node) netcheckTargets(about peer.ID) (targets []peer.AddrInfo) {
-	ids := n.witnesses(witnessesAsked)
+	ids := n.dialback.Peers(dialbackPeers)
 	if about != "" {
 		ids = []peer.ID{about}
 	} else {
-		targets, _ = bootstrap.ParseAll(n.cfg.Network.Bootstrap) // it was valid at the start
+		targets, _ = bootstrap.ParseAll(n.cfg.Network.Bootstrap) // validated at startup
 	}
 	for _, id := range ids {
 		conns := n.host.Network().ConnsToPeer(id)
 		switch {
 		case len(conns) == 0:
 			targets = append(targets, n.host.Peerstore().PeerInfo(id))
-		case about != "" || !isCircuit(best(conns).RemoteMultiaddr()): // who is relayed would not answer, and no wonder
-			targets = append(targets, peer.AddrInfo{ID: id, Addrs: n.toldBy(id, best(conns).RemoteMultiaddr())})
+		case about != "" || !addrs.IsCircuit(addrs.BestConn(conns).RemoteMultiaddr()): // a direct dial of a relayed peer is expected to fail
+			targets = append(targets, peer.AddrInfo{ID: id, Addrs: n.dialback.AdvertisedBy(id, addrs.BestConn(conns).RemoteMultiaddr())})
 		}
 	}
-	left := netcheckDials
+	left := maxNetcheckDials
 	seen := map[string]bool{}
 	for i := range targets {
 		t := &targets[i]
 		t.Addrs = slices.DeleteFunc(slices.Clone(t.Addrs), func(addr multiaddr.Multiaddr) bool {
 			key := t.ID.String() + addr.String()
-			if t.ID == n.info.ID || isCircuit(addr) || seen[key] || left == 0 {
+			if t.ID == n.info.ID || addrs.IsCircuit(addr) || seen[key] || left == 0 {
 				return true
 			}
 			seen[key] = true
@@ -221,7 +259,7 @@ func (n *Node) netcheckTargets(about peer.ID) (targets []peer.AddrInfo) {
 	return targets
 }
 
-// transportState is how TCP or else QUIC does in dials of peers.
+// transportState returns the state of TCP, or of QUIC if tcp is false, according to the test dials.
 func transportState(dials []Dial, tcp bool) string {
 	is := func(d Dial, tcp bool) bool { return strings.Contains(d.Addr, "/tcp/") == tcp }
 	if slices.ContainsFunc(dials, func(d Dial) bool { return d.Why == "" && is(d, tcp) }) {
@@ -237,7 +275,8 @@ func transportState(dials []Dial, tcp bool) string {
 	return ""
 }
 
-// checkRelays looks at the relays where this node has a place and, if it needs one and has none, asks those that it knows why.
+// checkRelays lists this node's reservations. If it needs one and has none, it requests one from the known relays to find
+// out why.
 func (n *Node) checkRelays(ctx context.Context) []RelayCheck {
 	checks := []RelayCheck{}
 	r := n.Reachability()
@@ -247,8 +286,8 @@ func (n *Node) checkRelays(ctx context.Context) []RelayCheck {
 	if len(checks) > 0 || r.Status != ReachPrivate || n.cfg.Network.Relay == RelayOff {
 		return checks
 	}
-	known := n.reachability.relays.free(ctx)
-	for _, info := range known[:min(len(known), relaysWanted)] {
+	known := n.nat.RelayCandidates(ctx)
+	for _, info := range known[:min(len(known), nat.RelaysWanted)] {
 		check := RelayCheck{Peer: info.ID.String()}
 		_, err := client.Reserve(ctx, n.host, info)
 		refused := client.ReservationError{}
@@ -270,10 +309,10 @@ func (n *Node) checkRelays(ctx context.Context) []RelayCheck {
 func (n *Node) checkRouter(r Reachability) RouterCheck {
 	c := RouterCheck{UDPMapping: r.UDPMapping, TCPMapping: r.TCPMapping, Forwards: r.Router, SeenAs: []string{}, Forwarded: []string{}}
 	for _, seen := range slices.Backward(r.Seen) {
-		if ip, ok := ipOf(seen.Addr); ok && !slices.Contains(c.SeenAs, ip.String()) {
+		if ip, ok := addrs.IP(seen.Addr); ok && !slices.Contains(c.SeenAs, ip.String()) {
 			c.SeenAs = append(c.SeenAs, ip.String())
 		}
-		c.Before = c.Before || !n.interfaces.own(seen.Addr, time.Now())
+		c.Before = c.Before || !n.interfaces.Own(seen.Addr, time.Now())
 	}
 	for _, m := range r.Mappings {
 		c.Forwarded = append(c.Forwarded, m.Outside.String())
@@ -281,15 +320,15 @@ func (n *Node) checkRouter(r Reachability) RouterCheck {
 	return c
 }
 
-// checkAddresses says of each direct address of this node whether others reach it there: as witnesses say now, or else as AutoNAT
-// found before.
+// checkAddresses reports for each direct address of this node whether peers can reach it. Dial-back results take precedence
+// over earlier AutoNAT results.
 func (n *Node) checkAddresses(r Reachability, witnesses []Witness) []AddressCheck {
 	checks := []AddressCheck{}
-	configured := multiaddrs(slices.Concat(n.cfg.Network.Announce, n.cfg.Network.AnnounceAdd))
+	configured := addrs.MustParse(slices.Concat(n.cfg.Network.Announce, n.cfg.Network.AnnounceAdd))
 	all := multiaddr.Unique(slices.Concat(r.Announced, r.Reachable, r.Unreachable, r.Untried))
 	slices.SortFunc(all, multiaddr.Multiaddr.Compare)
 	for _, addr := range all {
-		if isCircuit(addr) || manet.IsIPLoopback(addr) && n.cfg.Profile != ProfileLocal {
+		if addrs.IsCircuit(addr) || manet.IsIPLoopback(addr) && n.cfg.Profile != ProfileLocal {
 			continue
 		}
 		c := AddressCheck{
@@ -301,14 +340,14 @@ func (n *Node) checkAddresses(r Reachability, witnesses []Witness) []AddressChec
 		} else if slices.ContainsFunc(r.Unreachable, addr.Equal) {
 			c.Verdict, c.Why = AddrUnreachable, "peers could not dial it back"
 		}
-		c.hear(witnesses)
+		c.applyDialbacks(witnesses)
 		checks = append(checks, c)
 	}
 	return checks
 }
 
-// hear has what witnesses say count: one that reached the address is right, whatever hinders others.
-func (c *AddressCheck) hear(witnesses []Witness) {
+// applyDialbacks updates the verdict from the dial-back results. One successful dial outweighs any number of failures.
+func (c *AddressCheck) applyDialbacks(witnesses []Witness) {
 	heard := false
 	for _, w := range witnesses {
 		for _, d := range w.Dials {
@@ -325,9 +364,10 @@ func (c *AddressCheck) hear(witnesses []Witness) {
 	}
 }
 
-// clockOf is the median of how far this node's clock is ahead of the witnesses'; nil without any. Between two in the middle it is
-// as near 0 as it can be: one witness against another says nothing of this node.
-func clockOf(witnesses []Witness) *float64 {
+// medianClockOffset returns the median of how far this node's clock is ahead of the dial-back peers' clocks, or nil if there
+// is no sample. With an even number of samples it picks the value closest to 0 between the middle two, because two peers
+// that disagree prove nothing about this node.
+func medianClockOffset(witnesses []Witness) *float64 {
 	var offsets []float64
 	for _, w := range witnesses {
 		if w.Clock != nil {
@@ -348,9 +388,9 @@ func (n *Node) checkPeer(id peer.ID) *PeerCheck {
 	if len(conns) == 0 {
 		return c
 	}
-	addr := best(conns).RemoteMultiaddr()
+	addr := addrs.BestConn(conns).RemoteMultiaddr()
 	c.Path, c.Transport, c.Addr = "direct", transport(addr), addr.String()
-	if isCircuit(addr) {
+	if addrs.IsCircuit(addr) {
 		c.Path = "relay"
 	}
 	return c

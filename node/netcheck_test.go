@@ -2,17 +2,20 @@ package node
 
 import (
 	"context"
+	"fmt"
 	"net"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multiaddr"
 	madns "github.com/multiformats/go-multiaddr-dns"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/node/internal/dialback"
 )
 
 func TestNetcheckAsksOthersToDialBack(t *testing.T) {
@@ -42,12 +45,11 @@ func TestNetcheckAsksOthersToDialBack(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "each side can connect to the other", c.Verdict, "asked again at once")
 
-	// One that has much to do says so, and does not dial.
-	b.dialbacks.mu.Lock()
-	for _, other := range []peer.ID{"1", "2", "3", "4"} {
-		b.dialbacks.now[other] = true
-	}
-	b.dialbacks.mu.Unlock()
+	// A rate-limited peer sends only its greeting.
+	b.host.SetStreamHandler(dialback.Protocol(cfg.Network.Name), func(s network.Stream) {
+		defer s.Close()
+		fmt.Fprintf(s, `{"clock":%d,"busy":true}`, time.Now().UnixMilli())
+	})
 	c, err = a.Netcheck(deadline(t), b.Info().ID)
 	require.NoError(t, err)
 	require.Contains(t, c.Witnesses[0].Why, "ask again in 5s")
@@ -118,7 +120,7 @@ func TestVerdicts(t *testing.T) {
 		"nobody could try":        {Netcheck{Dials: works, Addresses: []AddressCheck{{Addr: inside, Verdict: AddrUntried, Told: true}}}, CheckOK, nil},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c.found.judge()
+			c.found.diagnose()
 			codes := []string(nil)
 			for _, cause := range c.found.Causes {
 				require.NotEmpty(t, cause.Detail)
@@ -140,7 +142,7 @@ func TestOneWrongClockOfTwoIsNotBlamedOnThisNode(t *testing.T) {
 		for _, offset := range offsets {
 			witnesses = append(witnesses, Witness{Clock: &offset})
 		}
-		require.Equal(t, want, *clockOf(witnesses), "%v", offsets)
+		require.Equal(t, want, *medianClockOffset(witnesses), "%v", offsets)
 	}
 }
 
@@ -164,29 +166,6 @@ func TestATransportIsBlockedWhenThePeerAnswersOverTheOther(t *testing.T) {
 	require.Equal(t, TransportWorks, transportState([]Dial{udp, tcp, other}, false))
 }
 
-func TestMappingIsSeenByPeersAtDifferentAddresses(t *testing.T) {
-	seen := func(by, at string, from int) Dial {
-		return Dial{Addr: "/ip4/203.0.113." + by + "/udp/4747/quic-v1", SeenAs: "/ip4/198.51.100.1/udp/" + at + "/quic-v1", from: scoutPort{n: from}}
-	}
-	require.Equal(t, NATSame, mappingSeen([]Dial{seen("1", "7", 0), seen("2", "7", 0)}))
-	require.Equal(t, NATVaries, mappingSeen([]Dial{seen("1", "7", 0), seen("2", "8", 0)}))
-	ip6 := Dial{Addr: "/ip6/2a00::1/udp/4747/quic-v1", SeenAs: "/ip6/2a00::9/udp/7/quic-v1"}
-	require.Equal(t, NATSame, mappingSeen([]Dial{seen("1", "7", 0), ip6, seen("2", "7", 0)}), "each version of IP by itself")
-	require.Empty(t, mappingSeen([]Dial{seen("1", "7", 0), seen("2", "8", 1)}), "from two ports")
-	require.Empty(t, mappingSeen([]Dial{seen("1", "7", 0), seen("1", "8", 0)}), "by one machine")
-}
-
-func TestNobodyHasANodeSearchItsOwnNetwork(t *testing.T) {
-	addrs := func(all ...string) []multiaddr.Multiaddr { return multiaddrs(all) }
-	const public, own, neighbour, loopback = "/ip4/11.0.0.1/tcp/1", "/ip4/192.168.1.2/tcp/1", "/ip4/192.168.1.3/tcp/22", "/ip4/127.0.0.1/tcp/22"
-	const relayed = "/ip4/192.168.1.3/tcp/1/p2p/12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C/p2p-circuit"
-	told := addrs(public, own, neighbour, loopback, relayed)
-	require.Equal(t, addrs(public, own), safe(told, multiaddr.StringCast("/ip4/192.168.1.2/udp/5/quic-v1")))
-	require.Equal(t, addrs(public), safe(told, multiaddr.StringCast("/ip4/11.0.0.9/tcp/5")))
-	require.Equal(t, addrs(public), safe(told, multiaddr.StringCast(relayed)), "that is the relay's address")
-	require.Equal(t, addrs(public, loopback), safe(told, multiaddr.StringCast("/ip4/127.0.0.1/tcp/5")))
-}
-
 func TestNobodyHasANodeSearchItsOwnNetworkByName(t *testing.T) {
 	names, err := madns.NewResolver(madns.WithDefaultResolver(&madns.MockResolver{
 		IP: map[string][]net.IPAddr{"a.example.org": {{IP: net.IPv4(127, 0, 0, 2)}}},
@@ -205,34 +184,10 @@ func TestNobodyHasANodeSearchItsOwnNetworkByName(t *testing.T) {
 	cfg.Network.Bootstrap, cfg.Network.Announce = []string{b.address()}, []string{told}
 	a := start(t, cfg)
 	b.awaitStatus(t, a.Info().ID, "alive")
-	w := a.askDialback(deadline(t), b.Info().ID)
+	w := a.dialback.Ask(deadline(t), b.Info().ID)
 	require.Len(t, w.Dials, 1, w.Why)
 	require.Equal(t, told, w.Dials[0].Addr)
 	require.Contains(t, w.Dials[0].Why, "does not allow")
-}
-
-func TestDialbacksAreFewForEachPeerAndInAll(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var d dialbacks
-		end, ok := d.begin("a")
-		require.True(t, ok)
-		_, ok = d.begin("a")
-		require.False(t, ok)
-		for _, p := range []peer.ID{"b", "c", "d"} {
-			_, ok = d.begin(p)
-			require.True(t, ok)
-		}
-		_, ok = d.begin("e")
-		require.False(t, ok)
-		end()
-		_, ok = d.begin("a")
-		require.False(t, ok, "not so soon")
-		time.Sleep(dialbackPause)
-		synctest.Wait()
-		_, ok = d.begin("e")
-		require.True(t, ok)
-		require.EqualValues(t, 3, d.refused.Load())
-	})
 }
 
 func TestUntilEndsWithItsContext(t *testing.T) {
@@ -240,8 +195,8 @@ func TestUntilEndsWithItsContext(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		began := time.Now()
-		until(ctx, time.Minute, func() bool { return false })
-		until(t.Context(), time.Second, func() bool { return false })
+		waitUntil(ctx, time.Minute, func() bool { return false })
+		waitUntil(t.Context(), time.Second, func() bool { return false })
 		require.LessOrEqual(t, time.Since(began), 2*time.Second)
 	})
 }

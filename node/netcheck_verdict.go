@@ -8,23 +8,23 @@ import (
 	"time"
 )
 
-// judge fills in what follows from the findings: more causes, status, verdict and what to do. It looks at nothing else.
-func (c *Netcheck) judge() {
-	c.Causes = append([]Cause{}, slices.Concat(c.Causes, c.cutOff(), c.noRelay(), c.wrongAnnounce(), c.udpBlocked(), c.closed(), c.wrongClock())...)
+// diagnose derives the remaining causes, the status, the verdict and the suggested fix from the findings in c alone.
+func (c *Netcheck) diagnose() {
+	c.Causes = append([]Cause{}, slices.Concat(c.Causes, c.isolationCauses(), c.relayCauses(), c.announceCauses(), c.udpCauses(), c.inboundCauses(), c.clockCauses())...)
 	c.Status, c.Verdict = c.verdict()
 	if c.Peer != nil {
 		c.Status, c.Verdict = c.peerVerdict()
 	}
 	if len(c.Causes) > 0 {
 		c.Cause, c.ToDo = c.Causes[0].Code, c.Causes[0].Hint
-		if c.Status == CheckOK && !c.helped() {
+		if c.Status == CheckOK && !c.natMitigated() {
 			c.Status = CheckWarn
 		}
 	}
 }
 
-// helped says that nothing is wrong but a router as most homes have one, and that a relay and hole punching make up for it.
-func (c *Netcheck) helped() bool {
+// natMitigated reports whether the only problem is a typical home NAT, which a relay and hole punching compensate for.
+func (c *Netcheck) natMitigated() bool {
 	return len(c.Causes) == 1 && c.Cause == CodeInboundBlocked && c.relayed() && c.Router.UDPMapping == NATSame
 }
 
@@ -32,8 +32,8 @@ func cause(code, hint, format string, args ...any) []Cause {
 	return []Cause{{Code: code, Detail: fmt.Sprintf(format, args...), Hint: hint}}
 }
 
-// directly says whether others connect to this node over TCP, and over QUIC, at an address that they are told of.
-func (c *Netcheck) directly() (tcp, udp bool) {
+// directTransports reports whether peers can reach an advertised address of this node over TCP and over QUIC.
+func (c *Netcheck) directTransports() (tcp, udp bool) {
 	for _, a := range c.Addresses {
 		if a.Verdict == AddrReachable && a.Told {
 			tcp, udp = tcp || strings.Contains(a.Addr, "/tcp/"), udp || strings.Contains(a.Addr, "/udp/")
@@ -42,8 +42,8 @@ func (c *Netcheck) directly() (tcp, udp bool) {
 	return tcp, udp
 }
 
-func (c *Netcheck) reached() bool {
-	tcp, udp := c.directly()
+func (c *Netcheck) reachable() bool {
+	tcp, udp := c.directTransports()
 	return tcp || udp
 }
 
@@ -51,14 +51,14 @@ func (c *Netcheck) relayed() bool {
 	return slices.ContainsFunc(c.Relays, func(r RelayCheck) bool { return r.Held })
 }
 
-// alone says whether no peer answers that was dialled, and none is connected that could dial back.
-func (c *Netcheck) alone() bool {
+// isolated reports whether all test dials failed and no peer that could dial back is connected.
+func (c *Netcheck) isolated() bool {
 	return !slices.ContainsFunc(c.Dials, func(d Dial) bool { return d.Why == "" }) && len(c.Witnesses) == 0
 }
 
-func (c *Netcheck) cutOff() []Cause {
+func (c *Netcheck) isolationCauses() []Cause {
 	switch {
-	case len(c.Dials) == 0 || !c.alone():
+	case len(c.Dials) == 0 || !c.isolated():
 		return nil
 	case c.foreign != "":
 		return cause(CodeWrongNetwork, wrongNetworkHint, "%s", c.foreign)
@@ -69,10 +69,10 @@ func (c *Netcheck) cutOff() []Cause {
 		"none of the %d bootstrap addresses is reachable", len(c.Dials))
 }
 
-// noRelay is for a node that needs a relay: nobody reaches it directly.
-func (c *Netcheck) noRelay() []Cause {
+// relayCauses explains why a node that is not directly reachable has no relay.
+func (c *Netcheck) relayCauses() []Cause {
 	switch {
-	case c.Reach != ReachPrivate || c.reached() || c.relayed() || c.alone():
+	case c.Reach != ReachPrivate || c.reachable() || c.relayed() || c.isolated():
 		return nil
 	case slices.ContainsFunc(c.Relays, func(r RelayCheck) bool { return r.Full }):
 		return cause(CodeRelayFull, "run another relay on a publicly reachable machine: p2pnode run --relay-service",
@@ -84,7 +84,7 @@ func (c *Netcheck) noRelay() []Cause {
 	return nil
 }
 
-func (c *Netcheck) wrongAnnounce() (causes []Cause) {
+func (c *Netcheck) announceCauses() (causes []Cause) {
 	for _, a := range c.Addresses {
 		if !a.Configured || a.Verdict != AddrUnreachable {
 			continue
@@ -99,7 +99,7 @@ func (c *Netcheck) wrongAnnounce() (causes []Cause) {
 	return causes
 }
 
-func (c *Netcheck) udpBlocked() []Cause {
+func (c *Netcheck) udpCauses() []Cause {
 	if c.UDP != TransportBlocked {
 		return nil
 	}
@@ -107,14 +107,14 @@ func (c *Netcheck) udpBlocked() []Cause {
 		"peers that are reachable over TCP are not reachable over UDP")
 }
 
-// closed is for a node to which others cannot connect for what is before it.
-func (c *Netcheck) closed() []Cause {
+// inboundCauses explains which kind of NAT or firewall blocks inbound connections.
+func (c *Netcheck) inboundCauses() []Cause {
 	refuses := slices.ContainsFunc(c.Addresses, func(a AddressCheck) bool { return a.Verdict == AddrUnreachable && !a.Configured })
 	switch {
-	case c.reached() || c.alone() || !c.Router.Before && !refuses:
+	case c.reachable() || c.isolated() || !c.Router.Before && !refuses:
 		return nil
 	case c.Reach != ReachPrivate && slices.ContainsFunc(c.Addresses, func(a AddressCheck) bool { return a.Configured }):
-		return nil // that is all it tells others of, and wrongAnnounce has said it
+		return nil // only configured addresses are advertised, and announceCauses covers those
 	case c.Router.UDPMapping == NATVaries || c.Router.UDPMapping == "" && c.Router.TCPMapping == NATVaries:
 		return cause(CodeSymmetricNAT, "forward this node's port on the NAT, or configure endpoint-independent mapping",
 			"the NAT maps this node to a different port for each destination, so hole punching fails")
@@ -126,7 +126,7 @@ func (c *Netcheck) closed() []Cause {
 		"a firewall drops inbound connections: peers observe this node at its own address but cannot dial it")
 }
 
-func (c *Netcheck) wrongClock() []Cause {
+func (c *Netcheck) clockCauses() []Cause {
 	if c.Clock == nil || math.Abs(*c.Clock) < c.ClockLimit {
 		return nil
 	}
@@ -135,9 +135,9 @@ func (c *Netcheck) wrongClock() []Cause {
 		"this node's clock is %s %s its peers' clocks", ahead.Abs().Round(time.Second), aheadOrBehind(ahead))
 }
 
-// verdict is about this node and all others.
+// verdict summarizes this node's reachability from the network as a whole.
 func (c *Netcheck) verdict() (status, text string) {
-	tcp, udp := c.directly()
+	tcp, udp := c.directTransports()
 	switch {
 	case slices.ContainsFunc(c.Causes, func(c Cause) bool { return c.Code == CodeNotAdmitted }):
 		return CheckFail, "not admitted: peers close their connections to this node"
@@ -153,9 +153,9 @@ func (c *Netcheck) verdict() (status, text string) {
 		return CheckOK, "reachable through a relay; connections become direct if the peer's NAT allows hole punching"
 	case c.relayed():
 		return CheckOK, "reachable through a relay only"
-	case len(c.Dials) > 0 && c.alone():
+	case len(c.Dials) > 0 && c.isolated():
 		return CheckFail, "isolated: no peer of this network is reachable"
-	case c.alone():
+	case c.isolated():
 		return CheckOK, "reachability unknown: no peer is connected to test it"
 	case c.Reach == ReachPrivate || slices.ContainsFunc(c.Addresses, func(a AddressCheck) bool { return a.Verdict == AddrUnreachable }):
 		text = "not reachable: peers cannot connect to this node, and it has no relay reservation"
@@ -167,13 +167,13 @@ func (c *Netcheck) verdict() (status, text string) {
 	text = "outbound connections work; no peer could test inbound connections"
 	for _, w := range c.Witnesses {
 		if w.Why != "" {
-			return CheckOK, text + ": " + w.Why // it may be asked again soon
+			return CheckOK, text + ": " + w.Why // a retry may succeed soon
 		}
 	}
 	return CheckOK, text
 }
 
-// peerVerdict is about this node and one other.
+// peerVerdict summarizes the connectivity between this node and the target peer.
 func (c *Netcheck) peerVerdict() (status, text string) {
 	out := slices.ContainsFunc(c.Dials, func(d Dial) bool { return d.Why == "" })
 	in := slices.ContainsFunc(c.Witnesses, func(w Witness) bool {

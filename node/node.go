@@ -22,12 +22,16 @@ import (
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multiaddr"
+	manet "github.com/multiformats/go-multiaddr/net"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/discovery"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
+	"github.com/p2pnode/p2pnode/node/internal/dialback"
+	"github.com/p2pnode/p2pnode/node/internal/nat"
+	"github.com/p2pnode/p2pnode/node/internal/p2phost"
 	"github.com/p2pnode/p2pnode/node/query"
 	"github.com/p2pnode/p2pnode/nonce"
 	"github.com/p2pnode/p2pnode/nonce/worker"
@@ -36,73 +40,74 @@ import (
 // storeFile is the name of the state store in the data directory.
 const storeFile = "state.db"
 
-// How long a node waits for one sync before it publishes, so that it learns what it said before, and whether another process runs
-// with its key.
+// How long a starting node waits for a first sync before it publishes. The sync tells it what it published in earlier runs,
+// and whether another process is using its key.
 const (
 	firstSync = 5 * time.Second // with bootstrap or remembered peers
-	linkSync  = 2 * time.Second // with a key that was used before, where the local link may have some: they answer within one
+	linkSync  = 2 * time.Second // with a previously used key and mDNS; local peers respond within 1 s
 )
 
-// Options are what a node is given beside its configuration.
+// Options are the inputs of a node that are not part of its configuration.
 type Options struct {
-	Logger  *slog.Logger // nil: none
-	Version string       // of the program, told to others
-	NewList bool         // if this node is an authority that has lost its access list, it begins with an empty one, unless all of it is sound
-	API     string       // where its API will answer, written into the lock file
+	Logger  *slog.Logger // nil disables logging
+	Version string       // the program version, published to peers
+	NewList bool         // an authority that has lost its access list starts with an empty one, unless the list is recovered intact
+	API     string       // the address of the API, written to the lock file
 }
 
-// Node is one node. Make it with New and run it with Run; its other methods may be called concurrently, at any time between.
+// Node is a p2pnode node. Create it with New and start it with Run. Its other methods are safe for concurrent use from the
+// time New returns until the node is closed.
 type Node struct {
-	cfg     Config
-	log     *slog.Logger
-	info    Info
-	host    host.Host
-	gater   connmgr.ConnectionGater // what the profile may dial; nil: anything
-	twins   *replica.TwinGater      // of the host, around gater
-	gate    *replica.Gate           // around the host; nil: the network is open
-	store   *store.Store
-	damaged *store.CorruptError // what the store said when it was opened
-	release func() error        // of the data directory
+	cfg           Config
+	log           *slog.Logger
+	info          Info
+	host          host.Host
+	gater         connmgr.ConnectionGater // restricts what the profile may dial; nil allows everything
+	identityGater *replica.TwinGater      // the host's gater, which wraps gater
+	gate          *replica.Gate           // wraps the host; nil in an open network
+	store         *store.Store
+	damaged       *store.CorruptError // set if the store was found damaged at startup
+	release       func() error        // unlocks the data directory
 
 	newList bool // Options.NewList
 
-	interfaces   *interfaces
-	hidden       []netip.Prefix                        // of addresses that others are not told of
-	reachability *reachability                         // nil in profile local
-	endRelay     func() error                          // of the relay service; nil: there is none
-	listening    atomic.Pointer[[]multiaddr.Multiaddr] // of the host; nil until it is made
+	interfaces *nat.Interfaces
+	noAnnounce []netip.Prefix                        // addresses that are never advertised
+	nat        *nat.Manager                          // nil in profile local
+	closeRelay func() error                          // stops the relay service; nil if there is none
+	listening  atomic.Pointer[[]multiaddr.Multiaddr] // the host's listen addresses; nil until it is created
 
-	refused   refusals
-	tracer    *meshTracer
-	ignores   atomic.Int64 // peers whose gossipsub score is too low
-	stray     *strays
-	dialbacks dialbacks
-	inspector replica.Inspector
-	replica   *replica.Replica
-	bootstrap *bootstrap.Dialer
-	discovery *discovery.Discovery
-	queries   *query.Service
-	phis      phis
+	refused       p2phost.Refusals
+	tracer        *p2phost.MeshTracer
+	ignoredPeers  atomic.Int64 // peers whose gossipsub score is below the graylist threshold
+	networkFilter *p2phost.NetworkFilter
+	dialback      *dialback.Service
+	inspector     replica.Inspector
+	replica       *replica.Replica
+	bootstrap     *bootstrap.Dialer
+	discovery     *discovery.Discovery
+	queries       *query.Service
+	phis          phiHistory
 
-	remembered []discovery.Remembered // of earlier runs
-	pools      map[string]*worker.Pool
-	workers    atomic.Pointer[[]nonce.Worker]
-	changed    chan struct{} // holds a token while members have changed: see membersChanged
+	cachedPeers []discovery.Remembered // from the peer cache of earlier runs
+	pools       map[string]*worker.Pool
+	workers     atomic.Pointer[[]nonce.Worker]
+	changed     chan struct{} // signals a pending membership change; see membersChanged
 
-	pubsub    *pubsub.PubSub
-	endPubsub context.CancelFunc
-	ready     chan struct{}
-	closeOnce sync.Once
-	closeErr  error
+	pubsub     *pubsub.PubSub
+	stopPubsub context.CancelFunc
+	ready      chan struct{}
+	closeOnce  sync.Once
+	closeErr   error
 }
 
-// New takes the data directory, makes or reads the identity, opens the store and listens. The node then takes part in
-// nothing yet: call Run, or Close. Errors that a person can mend are *Error or *ConfigError.
+// New locks the data directory, loads or creates the identity, opens the store and starts listening. The node does not join
+// the network until Run is called; call Close instead to discard it. Errors that a user can fix are *Error or *ConfigError.
 func New(cfg Config, opts Options) (n *Node, err error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	n = blank(cfg, opts)
+	n = newNode(cfg, opts)
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, n.Close())
@@ -121,14 +126,14 @@ func New(cfg Config, opts Options) (n *Node, err error) {
 	if err = n.makeHost(key); err != nil {
 		return n, err
 	}
-	return n, n.join()
+	return n, n.makeComponents()
 }
 
-// blank is a node that has nothing yet.
-func blank(cfg Config, opts Options) *Node {
+// newNode returns a Node that holds no resources yet.
+func newNode(cfg Config, opts Options) *Node {
 	n := &Node{
 		cfg: cfg, log: opts.Logger, ready: make(chan struct{}), changed: make(chan struct{}, 1), pools: map[string]*worker.Pool{},
-		interfaces: newInterfaces(), newList: opts.NewList, hidden: prefixes(cfg.Network.NoAnnounce),
+		interfaces: nat.NewInterfaces(manet.InterfaceMultiaddrs), newList: opts.NewList, noAnnounce: prefixes(cfg.Network.NoAnnounce),
 	}
 	if n.log == nil {
 		n.log = slog.New(slog.DiscardHandler)
@@ -151,7 +156,7 @@ func hostName() string {
 	return name[:min(len(name), 64)]
 }
 
-// identity reads the key of the data directory, or makes it on the first run.
+// identity loads the key from the data directory, or creates it on the first run.
 func (n *Node) identity() (crypto.PrivKey, error) {
 	file := n.cfg.IdentityPath()
 	key, err := LoadIdentity(file)
@@ -196,13 +201,13 @@ func storeError(path string, err error) error {
 	}
 }
 
-// join makes everything that runs on the host.
-func (n *Node) join() error {
+// makeComponents creates the components that run on the host.
+func (n *Node) makeComponents() error {
 	var err error
 	if err = n.makePubsub(); err != nil {
 		return err
 	}
-	n.remembered = n.readPeers()
+	n.cachedPeers = n.readPeers()
 	cfg := replica.DefaultConfig(n.cfg.Network.Name)
 	cfg.Topics = n.cfg.Network.Topics
 	cfg.AntiEntropy = n.cfg.Gossip.AntiEntropy
@@ -212,7 +217,7 @@ func (n *Node) join() error {
 	cfg.Keep, cfg.KeepAfter = n.cfg.State.Keep, n.cfg.State.KeepAfter
 	cfg.Description = n.description()
 	cfg.Store = n.store
-	cfg.Gater, cfg.Inspector = n.twins, &n.inspector
+	cfg.Gater, cfg.Inspector = n.identityGater, &n.inspector
 	cfg.Gate = n.gate
 	if cfg.AwaitList, err = n.awaitsList(); err != nil {
 		return err
@@ -225,9 +230,9 @@ func (n *Node) join() error {
 	cfg.Liveness.ForgetAfter = n.cfg.Membership.ForgetAfter
 	cfg.Liveness.Trusting = n.cfg.Profile != ProfileWAN || n.gate != nil
 	if n.cfg.Membership.Quiet {
-		quieten(&cfg)
+		applyQuiet(&cfg)
 	}
-	cfg.FirstSync = n.syncPatience()
+	cfg.FirstSync = n.firstSyncTimeout()
 	if n.replica, err = replica.New(n.host, n.pubsub, cfg); err != nil {
 		return err
 	}
@@ -243,10 +248,11 @@ func (n *Node) join() error {
 	return n.makePools()
 }
 
-// syncPatience is how long the node waits for its first sync: 0 when there is nobody to expect, or nothing to learn.
-func (n *Node) syncPatience() time.Duration {
+// firstSyncTimeout returns how long the node waits for its first sync. It is 0 if no peer is expected or there is nothing to
+// learn.
+func (n *Node) firstSyncTimeout() time.Duration {
 	switch {
-	case n.introduced():
+	case n.hasKnownPeers():
 		return firstSync
 	case n.cfg.Network.MDNS && !n.info.NewKey:
 		return linkSync
@@ -255,10 +261,11 @@ func (n *Node) syncPatience() time.Duration {
 	}
 }
 
-// introduced says whether this node knows somebody to dial. The first of a network may be given its own address.
-func (n *Node) introduced() bool {
+// hasKnownPeers reports whether this node has a peer to dial. The first node of a network may list itself as a bootstrap
+// peer.
+func (n *Node) hasKnownPeers() bool {
 	self := "/p2p/" + n.info.ID.String()
-	return len(n.remembered) > 0 ||
+	return len(n.cachedPeers) > 0 ||
 		slices.ContainsFunc(n.cfg.Network.Bootstrap, func(addr string) bool { return !strings.HasSuffix(addr, self) })
 }
 
@@ -268,7 +275,7 @@ func (n *Node) makeBootstrap() error {
 		return err
 	}
 	cfg := bootstrap.DefaultConfig()
-	cfg.Addrs, cfg.Foreign, cfg.Logger = addrs, n.stray.foreign, n.log
+	cfg.Addrs, cfg.Foreign, cfg.Logger = addrs, n.networkFilter.Reason, n.log
 	if n.discovery != nil {
 		cfg.Enough = n.discovery.Enough
 	}
@@ -279,8 +286,8 @@ func (n *Node) makeBootstrap() error {
 func (n *Node) makeDiscovery() error {
 	cfg := discovery.DefaultConfig()
 	cfg.Network, cfg.Profile, cfg.MDNS = n.cfg.Network.Name, discovery.Profile(n.cfg.Profile), n.cfg.Network.MDNS
-	cfg.Logger, cfg.Introduced = n.log, n.introduced()
-	_, cfg.Most = n.cfg.peers()
+	cfg.Logger, cfg.Introduced = n.log, n.hasKnownPeers()
+	_, cfg.Most = n.cfg.connLimits()
 	if n.cfg.Network.RelayService {
 		cfg.Stay = relayStay
 	}
@@ -291,14 +298,14 @@ func (n *Node) makeDiscovery() error {
 	if n.discovery, err = discovery.New(n.host, cfg); err != nil {
 		return err
 	}
-	n.discovery.Remember(n.remembered)
+	n.discovery.Remember(n.cachedPeers)
 	return nil
 }
 
-// Run takes part in the network until ctx ends; then it releases its leases, tells the others that it leaves, and closes
-// everything. It returns nil after an ordinary end, when no goroutine of the node is left.
+// Run joins the network and blocks until ctx is done. It then releases the node's work leases, notifies its peers that it is
+// leaving, and closes the node. After a normal shutdown it returns nil, once all of the node's goroutines have exited.
 func (n *Node) Run(ctx context.Context) error {
-	inner, cancel := context.WithCancel(context.WithoutCancel(ctx)) // leaving needs the parts for a little longer
+	inner, cancel := context.WithCancel(context.WithoutCancel(ctx)) // the components must outlive ctx for a graceful leave
 	defer cancel()
 	g, inner := errgroup.WithContext(inner)
 	checked := make(chan struct{})
@@ -307,17 +314,17 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.bootstrap.Run(inner) })
 	g.Go(func() error { return n.discovery.Run(inner) })
 	g.Go(func() error { n.queries.Run(inner); return nil })
-	g.Go(func() error { n.keepPeers(inner); return nil })
+	g.Go(func() error { n.savePeersLoop(inner); return nil })
 	for _, pool := range n.pools {
 		g.Go(func() error { return n.work(inner, pool) })
 	}
-	g.Go(func() error { return ended(n.describe(inner)) })
-	g.Go(func() error { return ended(n.followMembers(inner)) })
-	g.Go(func() error { return ended(n.samplePhi(inner)) })
-	g.Go(func() error { return ended(n.followRecords(inner)) })
-	g.Go(func() error { return n.stray.watch(inner) })
-	if n.reachability != nil {
-		g.Go(func() error { return n.reachability.run(inner) })
+	g.Go(func() error { return ignoreShutdown(n.describe(inner)) })
+	g.Go(func() error { return ignoreShutdown(n.followMembers(inner)) })
+	g.Go(func() error { return ignoreShutdown(n.samplePhi(inner)) })
+	g.Go(func() error { return ignoreShutdown(n.followRecords(inner)) })
+	g.Go(func() error { return n.networkFilter.Run(inner) })
+	if n.nat != nil {
+		g.Go(func() error { return n.nat.Run(inner) })
 	}
 	g.Go(func() error {
 		select {
@@ -330,15 +337,15 @@ func (n *Node) Run(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
 		n.leave(inner)
-	case <-inner.Done(): // a part failed
+	case <-inner.Done(): // a component failed
 	}
 	cancel()
 	err := g.Wait()
-	n.writePeers(context.Background()) // what discovery left behind
+	n.writePeers(context.Background()) // discovery's final peer list
 	return errors.Join(err, n.Close())
 }
 
-// replicaError gives a start that was refused for the sake of another node its code.
+// replicaError adds the error code to a start that failed because of a duplicate identity.
 func replicaError(err error) error {
 	if errors.Is(err, replica.ErrIdentityConflict) {
 		return NewError(CodeIdentityConflict, err, "another node is running with this node's key; refusing to start",
@@ -347,20 +354,20 @@ func replicaError(err error) error {
 	return err
 }
 
-// ended is err, unless it only says that the node stops.
-func ended(err error) error {
+// ignoreShutdown returns err, or nil if err only means that the node is stopping.
+func ignoreShutdown(err error) error {
 	if errors.Is(err, context.Canceled) || errors.Is(err, replica.ErrStopped) {
 		return nil
 	}
 	return err
 }
 
-// leave ends this node's part in an orderly way. What does not work is said: the node stops all the same.
+// leave leaves the network gracefully. Failures are logged and do not prevent the shutdown.
 func (n *Node) leave(ctx context.Context) {
 	select {
 	case <-n.ready:
 	default:
-		return // nobody knows of it yet
+		return // the node has not published anything yet
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
@@ -378,18 +385,18 @@ func (n *Node) leave(ctx context.Context) {
 
 const (
 	leaveTimeout   = 6 * time.Second
-	releaseTimeout = leaveTimeout / 2 // leases must not use up the time for saying that the node leaves
+	releaseTimeout = leaveTimeout / 2 // leaves time to notify the peers
 )
 
-// Close closes what New opened. Run does it by itself; call it when Run was not called. It may be called again.
+// Close releases everything that New acquired. Run calls it, so call it only if Run was not called. It is idempotent.
 func (n *Node) Close() error {
 	n.closeOnce.Do(func() {
 		var errs []error
-		if n.endPubsub != nil {
-			n.endPubsub()
+		if n.stopPubsub != nil {
+			n.stopPubsub()
 		}
-		if n.endRelay != nil {
-			errs = append(errs, n.endRelay())
+		if n.closeRelay != nil {
+			errs = append(errs, n.closeRelay())
 		}
 		if n.host != nil {
 			errs = append(errs, n.host.Close())
@@ -405,23 +412,25 @@ func (n *Node) Close() error {
 	return n.closeErr
 }
 
-// Ready is closed once the node has published itself: its state can be read and written.
+// Ready returns a channel that is closed once the node has published its own state and can serve reads and writes.
 func (n *Node) Ready() <-chan struct{} { return n.ready }
 
-// Info says what this node is.
+// Info returns the node's identity and basic settings.
 func (n *Node) Info() Info {
 	info := n.info
 	info.Addrs = n.host.Addrs()
 	return info
 }
 
-// Replica is the node's replicated state.
+// Replica returns the node's replicated state.
 func (n *Node) Replica() *replica.Replica { return n.replica }
 
-// Topic is the handle of a state topic; "" is the first one. Error: *replica.UnknownTopicError.
+// Topic returns the state topic with the given name, or the first configured topic for "". The error is a
+// *replica.UnknownTopicError.
 func (n *Node) Topic(name string) (*replica.Topic, error) { return n.replica.Topic(name) }
 
-// Work is the worker pool of a state topic; "" is the first one. Error: *replica.UnknownTopicError.
+// Work returns the worker pool of a state topic, or of the first configured topic for "". The error is a
+// *replica.UnknownTopicError.
 func (n *Node) Work(topic string) (*worker.Pool, error) {
 	if topic == "" {
 		topic = n.cfg.Network.Topics[0]

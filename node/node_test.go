@@ -12,7 +12,6 @@ import (
 
 	"github.com/libp2p/go-libp2p"
 	"github.com/libp2p/go-libp2p/core/peer"
-	"github.com/libp2p/go-libp2p/core/protocol"
 	"github.com/multiformats/go-multiaddr"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -194,7 +193,7 @@ func TestANodeWaitsOnlyForWhomItMayMeet(t *testing.T) {
 	} {
 		n := &Node{info: Info{ID: id, NewKey: c.newKey}}
 		n.cfg.Network.Bootstrap, n.cfg.Network.MDNS = c.bootstrap, c.mdns
-		require.Equal(t, c.want, n.syncPatience(), c.name)
+		require.Equal(t, c.want, n.firstSyncTimeout(), c.name)
 	}
 }
 
@@ -340,7 +339,7 @@ func TestANodeOfAnotherNetworkIsDroppedWithAReason(t *testing.T) {
 	require.Equal(t, CodeWrongNetwork, found.Cause)
 	require.Equal(t, CheckFail, found.Status)
 	require.Eventually(t, func() bool {
-		return a.stray.dropped.Load()+b.stray.dropped.Load() > 0 && len(a.Peers()) == 0
+		return a.networkFilter.Dropped()+b.networkFilter.Dropped() > 0 && len(a.Peers()) == 0
 	}, time.Minute, 20*time.Millisecond)
 	members, err := a.Replica().Members(context.Background())
 	require.NoError(t, err)
@@ -363,35 +362,6 @@ func TestALocalNodeDialsLoopbackAlone(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, "127.0.0.1", ip)
 	}
-}
-
-func TestStrayKnowsOtherNetworksAndLeavesOtherAppsAlone(t *testing.T) {
-	s := &strays{network: "lab"}
-	for name, c := range map[string]struct {
-		protocols []string
-		network   string
-		stray     bool
-	}{
-		"a node of this network":      {[]string{"/p2pnode/lab/sync/1.0.0", "/ipfs/ping/1.0.0"}, "", false},
-		"a node of another network":   {[]string{"/p2pnode/test/sync/1.0.0", "/p2pnode/test/kad/1.0.0"}, "test", true},
-		"a node of both":              {[]string{"/p2pnode/test/sync/1.0.0", "/p2pnode/lab/kad/1.0.0"}, "", false},
-		"another libp2p app":          {[]string{"/ipfs/ping/1.0.0", "/meshsub/1.1.0"}, "", false},
-		"a network with a like start": {[]string{"/p2pnode/lab2/sync/1.0.0"}, "lab2", true},
-	} {
-		t.Run(name, func(t *testing.T) {
-			network, stray := s.stray(protocols(c.protocols))
-			require.Equal(t, c.stray, stray)
-			require.Equal(t, c.network, network)
-		})
-	}
-}
-
-func protocols(ids []string) []protocol.ID {
-	all := make([]protocol.ID, len(ids))
-	for i, id := range ids {
-		all[i] = protocol.ID(id)
-	}
-	return all
 }
 
 func TestASecondNodeWithTheSameKeyDoesNotStart(t *testing.T) {

@@ -18,14 +18,14 @@ const (
 	lockFile   = "LOCK"
 )
 
-// Paths are where a node's files are, all absolute.
+// Paths holds the absolute paths of a node's files.
 type Paths struct {
 	Config string // config.toml; need not exist
-	Data   string // directory of identity, state and lock; need not exist
-	Socket string // where the API listens for api.listen = "unix:"
+	Data   string // the data directory; need not exist
+	Socket string // the API socket, if api.listen is "unix:"
 }
 
-// HomePaths puts everything under one directory: --home, P2PNODE_HOME.
+// HomePaths returns paths that are all in the directory home, as for --home and P2PNODE_HOME.
 func HomePaths(home string) (Paths, error) {
 	dir, err := filepath.Abs(home)
 	if err != nil {
@@ -34,8 +34,8 @@ func HomePaths(home string) (Paths, error) {
 	return Paths{Config: filepath.Join(dir, configFile), Data: dir, Socket: dataSocket(dir)}, nil
 }
 
-// UserPaths are the places for a user's node by the XDG base directory specification: the configuration under
-// XDG_CONFIG_HOME, data under XDG_DATA_HOME, the socket under XDG_RUNTIME_DIR or else with the data.
+// UserPaths returns the default paths according to the XDG base directory specification: the configuration under
+// XDG_CONFIG_HOME, the data under XDG_DATA_HOME, and the socket under XDG_RUNTIME_DIR or else in the data directory.
 func UserPaths() (Paths, error) {
 	config, err := xdgDir("XDG_CONFIG_HOME", ".config")
 	if err != nil {
@@ -56,8 +56,8 @@ func UserPaths() (Paths, error) {
 	return p, nil
 }
 
-// xdgDir is the directory that the variable names, or the one below the home directory. The specification says to
-// ignore a relative path.
+// xdgDir returns the directory in the environment variable, or the default below the home directory. The specification
+// requires ignoring a relative path.
 func xdgDir(variable, below string) (string, error) {
 	if dir := os.Getenv(variable); filepath.IsAbs(dir) {
 		return dir, nil
@@ -69,8 +69,8 @@ func xdgDir(variable, below string) (string, error) {
 	return filepath.Join(home, below), nil
 }
 
-// dataSocket is the socket in a data directory, or, for a directory whose path is too long for a socket's, a place that
-// follows from the path: whoever knows the directory finds it.
+// dataSocket returns the socket path for a data directory. If a socket in the directory would exceed the path length limit,
+// the name is derived from a hash of the directory, so that clients can still find it.
 func dataSocket(dir string) string {
 	if socket := filepath.Join(dir, socketFile); len(socket) <= maxSocketPath {
 		return socket
@@ -83,14 +83,15 @@ func dataSocket(dir string) string {
 	return filepath.Join(sharedSocketDir(), name)
 }
 
-// sharedSocketDir is this user's directory for sockets where there is no runtime directory: short, but in a place where
-// everyone can make one of that name.
+// sharedSocketDir returns the per-user fallback directory for sockets. Its path is short, but any user could create it
+// first.
 func sharedSocketDir() string {
 	return filepath.Join(os.TempDir(), fmt.Sprintf("p2pnode-%d", os.Getuid()))
 }
 
-// CheckSocket makes sure that nobody else can put a socket in the place of p.Socket, for who listens there and who
-// connects. It makes the directory among the temporary ones when it is missing; sockets elsewhere are in directories of the user's own.
+// CheckSocket verifies that no other user can replace p.Socket. Both servers and clients should call it. It checks only a
+// socket under the system's temporary directory, whose parent it creates if needed; other sockets are in the user's own
+// directories.
 func (p Paths) CheckSocket() error {
 	dir := sharedSocketDir()
 	if filepath.Dir(p.Socket) != dir {
@@ -110,7 +111,7 @@ func (p Paths) CheckSocket() error {
 	return nil
 }
 
-// runtimeSocket is a socket in the user's runtime directory, if there is one and its path is short enough.
+// runtimeSocket returns a socket path in XDG_RUNTIME_DIR, and reports whether that is set and the path is short enough.
 func runtimeSocket(name string) (string, bool) {
 	run := os.Getenv("XDG_RUNTIME_DIR")
 	socket := filepath.Join(run, "p2pnode", name)

@@ -10,18 +10,18 @@ import (
 )
 
 const (
-	// peersFile is the name of the remembered peers in the data directory.
+	// peersFile is the name of the peer cache in the data directory.
 	peersFile = "peers.json"
 
-	// peersFirst is when they are first written, and peersEvery how often then: what a crash may cost. One write is 40 KB at
-	// most usual sizes. Guesses.
+	// The cache is first written after peersFirst and then every peersEvery, which bounds what a crash loses. A write is
+	// typically at most 40 KB. Guesses.
 	peersFirst = 10 * time.Second
 	peersEvery = 5 * time.Minute
 )
 
 func (n *Node) peersPath() string { return filepath.Join(n.cfg.DataDir, peersFile) }
 
-// readPeers reads whom an earlier run remembered. A file that can't be read is said and costs no start.
+// readPeers reads the peer cache. An unreadable file is logged and does not prevent the start.
 func (n *Node) readPeers() []discovery.Remembered {
 	peers, err := bootstrap.ReadPeers(n.peersPath(), time.Now())
 	if err != nil {
@@ -34,8 +34,8 @@ func (n *Node) readPeers() []discovery.Remembered {
 	return remembered
 }
 
-// keepPeers writes whom this run remembers, until ctx is done.
-func (n *Node) keepPeers(ctx context.Context) {
+// savePeersLoop writes the peer cache periodically until ctx is done.
+func (n *Node) savePeersLoop(ctx context.Context) {
 	timer := time.NewTimer(peersFirst)
 	defer timer.Stop()
 	for {
@@ -49,7 +49,7 @@ func (n *Node) keepPeers(ctx context.Context) {
 	}
 }
 
-// writePeers writes the peers worth remembering, if there are any: a node that met nobody keeps what it had.
+// writePeers writes the peer cache. If there are no peers to write, it keeps the existing file.
 func (n *Node) writePeers(ctx context.Context) {
 	remembered := n.discovery.Remembered(ctx)
 	if len(remembered) == 0 || ctx.Err() != nil {

@@ -10,23 +10,24 @@ import (
 )
 
 const (
-	// PhiEvery is the time between two samples of the suspicion levels: three beats by default, as many as may be missed.
+	// PhiEvery is the sampling interval of PhiHistory. It equals three default heartbeat intervals, the silence that
+	// triggers suspicion.
 	PhiEvery = 2100 * time.Millisecond
-	// phiSamples is how many samples of each member are kept: those of a minute.
+	// phiSamples is the number of samples kept per member, about one minute's worth.
 	phiSamples = 30
 )
 
-// phis are the suspicion levels of members over the last minute: of the neighbours, and of who is suspect or dead.
-type phis struct {
+// phiHistory holds the last minute of phi samples of neighbours and of suspected or dead members.
+type phiHistory struct {
 	mu   sync.Mutex
 	all  map[peer.ID][]float64 // oldest first, at most phiSamples
 	last map[peer.ID]int       // round of the newest sample
-	n    int                   // rounds
+	n    int                   // number of rounds so far
 }
 
-// add takes one sample of each member. Who has none for a minute is dropped, and a gap before that is closed by zeros: nothing
-// spoke against a member that was not looked at.
-func (p *phis) add(sample map[peer.ID]float64) {
+// add records one round of samples. It drops members that have had no sample for a minute. Shorter gaps are filled with
+// zeros, because a member that was not monitored was not suspected.
+func (p *phiHistory) add(sample map[peer.ID]float64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.all == nil {
@@ -49,8 +50,8 @@ func (p *phis) add(sample map[peer.ID]float64) {
 	}
 }
 
-// of is a copy of the samples of a member, oldest first, up to the newest round.
-func (p *phis) of(id peer.ID) []float64 {
+// of returns a copy of a member's samples up to the latest round, oldest first.
+func (p *phiHistory) of(id peer.ID) []float64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	history := p.all[id]
@@ -61,8 +62,8 @@ func (p *phis) of(id peer.ID) []float64 {
 	return history[max(0, len(history)-phiSamples):]
 }
 
-// samplePhi runs until ctx ends or the replica stops. Samples are due at whole multiples of PhiEvery by the clock, when an idle process
-// wakes for a beat anyhow.
+// samplePhi samples phi until ctx is done or the replica stops. Samples are aligned to multiples of PhiEvery on the wall
+// clock, when an idle process wakes up for a heartbeat anyway.
 func (n *Node) samplePhi(ctx context.Context) error {
 	for {
 		sample, err := n.replica.Phis(ctx)
@@ -78,6 +79,6 @@ func (n *Node) samplePhi(ctx context.Context) error {
 	}
 }
 
-// PhiHistory is the suspicion level of a member over the last minute, a sample every PhiEvery, oldest first; nil when it was
-// neither a neighbour nor under suspicion.
+// PhiHistory returns a member's phi (suspicion level) over the last minute, one sample every PhiEvery, oldest first. It
+// returns nil if the member was neither a neighbour nor suspected in that time.
 func (n *Node) PhiHistory(id peer.ID) []float64 { return n.phis.of(id) }

@@ -19,26 +19,26 @@ import (
 	"github.com/p2pnode/p2pnode/bootstrap"
 )
 
-// Pong is a peer's answer to one ping, with the way it took.
+// Pong is the result of one ping.
 type Pong struct {
 	RTT       time.Duration
-	Transport string              // tcp, quic-v1; of a relayed connection: to the relay
-	Addr      multiaddr.Multiaddr // at the other end of the connection
-	Relay     peer.ID             // "": the way is direct
+	Transport string              // tcp or quic-v1; for a relayed connection, the transport to the relay
+	Addr      multiaddr.Multiaddr // the remote address of the connection
+	Relay     peer.ID             // "" if the connection is direct
 }
 
-// Connect connects this node to a peer, whatever it knows of earlier attempts. Without addresses it takes those that the peer
-// tells as a member, and those from elsewhere. The error is a *Error of CodePeerUnreachable that has a line for each address.
+// Connect connects to a peer, ignoring any dial backoff. If info has no addresses, it uses those that the peer publishes as
+// a member and those in the peerstore. The error is an *Error with CodePeerUnreachable and one line per address.
 func (n *Node) Connect(ctx context.Context, info peer.AddrInfo) error {
 	if len(info.Addrs) == 0 {
 		if n.replica != nil {
-			if reach, err := n.Reach(ctx); err == nil { // not while the node starts
+			if reach, err := n.Reach(ctx); err == nil { // fails while the node is starting
 				info.Addrs = slices.Clone(reach[info.ID].Addrs)
 			}
 		}
 		info.Addrs = multiaddr.Unique(append(info.Addrs, n.host.Peerstore().Addrs(info.ID)...))
 	}
-	n.dropSilent(ctx, info.ID)
+	n.dropUnresponsive(ctx, info.ID)
 	err := bootstrap.Dial(network.WithAllowLimitedConn(ctx, "connect"), n.host, info)
 	if err == nil {
 		return nil
@@ -55,22 +55,23 @@ func (n *Node) Connect(ctx context.Context, info peer.AddrInfo) error {
 	return e
 }
 
-// silentAfter is how long a peer may take to answer over a connection that is there. Guess.
-const silentAfter = 2 * time.Second
+// livenessPingTimeout is how long a peer may take to answer a ping on an existing connection. Guess.
+const livenessPingTimeout = 2 * time.Second
 
-// dropSilent closes the connections to a peer that does not answer: those to a process that was killed are there for half a minute.
-func (n *Node) dropSilent(ctx context.Context, id peer.ID) {
+// dropUnresponsive closes the connections to a peer that does not answer a ping. Connections to a killed process otherwise
+// linger for 30 s.
+func (n *Node) dropUnresponsive(ctx context.Context, id peer.ID) {
 	if n.host.Network().Connectedness(id) == network.NotConnected {
 		return
 	}
-	limited, cancel := context.WithTimeout(ctx, silentAfter)
+	limited, cancel := context.WithTimeout(ctx, livenessPingTimeout)
 	defer cancel()
 	if _, err := n.Ping(limited, id); err != nil && limited.Err() != nil && ctx.Err() == nil {
 		_ = n.host.Network().ClosePeer(id)
 	}
 }
 
-// Disconnect closes all connections to a peer and says whether there was one. The node may connect to it again by itself.
+// Disconnect closes all connections to a peer and reports whether there were any. The node may reconnect on its own.
 func (n *Node) Disconnect(id peer.ID) (was bool, err error) {
 	if n.host.Network().Connectedness(id) == network.NotConnected {
 		return false, nil
@@ -81,15 +82,15 @@ func (n *Node) Disconnect(id peer.ID) (was bool, err error) {
 	return true, nil
 }
 
-// Ping asks a connected peer for an answer, by libp2p's own protocol. Each call takes the way that is best by then, so that a
-// direct one shows as soon as it is found.
+// Ping sends one libp2p ping to a connected peer. Each call uses the currently preferred connection, so a new direct
+// connection shows up immediately.
 func (n *Node) Ping(ctx context.Context, id peer.ID) (Pong, error) {
 	ctx = network.WithNoDial(network.WithAllowLimitedConn(ctx, "ping"), "ping")
 	s, err := n.host.NewStream(ctx, id, ping.ID)
 	if err != nil {
 		return Pong{}, fmt.Errorf("ping %s: %w", id, err)
 	}
-	defer s.Reset() // it has no more to say
+	defer s.Reset() // the stream is used for one ping only
 	defer context.AfterFunc(ctx, func() { s.Reset() })()
 	question, answer := make([]byte, ping.PingSize), make([]byte, ping.PingSize)
 	rand.Read(question)
@@ -111,7 +112,7 @@ func (n *Node) Ping(ctx context.Context, id peer.ID) (Pong, error) {
 	return Pong{RTT: rtt, Transport: transport(addr), Addr: addr, Relay: relayOf(addr)}, nil
 }
 
-// relayOf is the relay that an address goes through, "" when it is direct.
+// relayOf returns the relay in a circuit address, or "" for a direct address.
 func relayOf(addr multiaddr.Multiaddr) (relay peer.ID) {
 	if _, err := addr.ValueForProtocol(multiaddr.P_CIRCUIT); err != nil {
 		return ""

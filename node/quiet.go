@@ -6,29 +6,30 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
-// What MembershipConfig.Quiet comes to. Each beat on each stream is one packet and half an acknowledgement, together 130 bytes
-// on the wire (measured).
+// The settings applied by MembershipConfig.Quiet. Each heartbeat on each stream costs one packet and half an
+// acknowledgement, 130 bytes on the wire (measured).
 const (
-	// quietBeats: a beat is late after 5/4 intervals, and a machine that refuses connections then is believed at once: 3.75 s
-	// and what the quorum takes, less than 5 s.
+	// quietBeats is the heartbeat interval. A heartbeat is late after 5/4 intervals, and a refused connection then counts
+	// immediately. Detecting a crash thus takes 3.75 s plus the time to reach a quorum, under 5 s in total.
 	quietBeats = 3 * time.Second
-	// quietNeighbours is a quorum, and the fewest that make a random network connected.
+	// quietNeighbours is enough for a quorum, and is the smallest degree that keeps a random graph connected.
 	quietNeighbours = 3
-	// quietBudget, in bytes a second, is the smallest for beats of far members.
+	// quietBudget is the minimum budget for relaying heartbeats, in bytes per second.
 	quietBudget = 32
-	// quietAntiEntropy is for what rumors and the fingerprints in beats have missed, which is next to nothing.
+	// quietAntiEntropy can be long because rumors and the fingerprints in heartbeats miss almost nothing.
 	quietAntiEntropy = time.Minute
-	// quietHeartbeat is gossipsub's: how long a change of its mesh waits. It sends nothing by itself while the mesh is whole.
+	// quietHeartbeat is the gossipsub heartbeat, which delays mesh changes. It sends nothing while the mesh is complete.
 	quietHeartbeat = 5 * time.Second
-	// quietExchange is for exchanges of peers, which are to follow those who come and go. Sooner while neighbours are missing.
+	// quietExchange is the peer exchange interval, which tracks churn. Exchanges run sooner while the node is short of
+	// neighbours.
 	quietExchange = 5 * time.Minute
-	// quietLowPeers and quietMaxPeers are for the connections that others open, which libp2p keeps alive: the overlay wants 8.
+	// quietLowPeers and quietMaxPeers limit inbound connections, each of which costs keep-alives. The overlay needs 8.
 	quietLowPeers = 10
 	quietMaxPeers = 16
 )
 
-// quieten slows down what repeats itself, unless it is slower already.
-func quieten(cfg *replica.Config) {
+// applyQuiet lengthens the periodic intervals, but keeps any that are already longer.
+func applyQuiet(cfg *replica.Config) {
 	cfg.Liveness.BeatInterval = max(cfg.Liveness.BeatInterval, quietBeats)
 	cfg.Liveness.BeatBudget = quietBudget
 	cfg.Neighbours = quietNeighbours

@@ -12,13 +12,13 @@ import (
 
 func TestWhatMakesANodeQuietIsAllowedAndKeepsWhatIsSlowerStill(t *testing.T) {
 	cfg := replica.DefaultConfig("test")
-	quieten(&cfg)
+	applyQuiet(&cfg)
 	require.NoError(t, cfg.Validate())
 	require.Greater(t, cfg.Liveness.BeatInterval, replica.DefaultConfig("test").Liveness.BeatInterval)
 	require.Less(t, cfg.Neighbours, replica.DefaultConfig("test").Neighbours)
 
 	cfg.Liveness.BeatInterval, cfg.AntiEntropy = 10*time.Second, 10*time.Minute
-	quieten(&cfg)
+	applyQuiet(&cfg)
 	require.Equal(t, 10*time.Second, cfg.Liveness.BeatInterval)
 	require.Equal(t, 10*time.Minute, cfg.AntiEntropy)
 

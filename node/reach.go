@@ -14,20 +14,20 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// How a member can be reached, by the addresses that it tells.
+// Reachability statuses, used in Reach.Status and Reachability.Status.
 const (
-	ReachPublic  = "public"  // one of them is of the Internet; whether a firewall is before it nobody has tried
-	ReachPrivate = "private" // none is: only nodes of its own network, or a relay, reach it
+	ReachPublic  = "public"  // it has a public address; in Reach, a firewall may still block it
+	ReachPrivate = "private" // it is reachable only from its own network or through a relay
 )
 
-// Reach is what is known of how to reach a member.
+// Reach describes how a member can be reached, judging by its advertised addresses.
 type Reach struct {
-	Addrs    []multiaddr.Multiaddr // that it tells, in its order; nil: none
-	Status   string                // ReachPublic or ReachPrivate; "": it tells no address
-	Protocol int                   // the newest version of the sync protocol that it speaks; 0: never connected
+	Addrs    []multiaddr.Multiaddr // its advertised addresses, in its own order; nil if there are none
+	Status   string                // ReachPublic or ReachPrivate; "" if it advertises no address
+	Protocol int                   // the highest sync protocol version it supports; 0 if it was never connected
 }
 
-// Reach says of each member how it can be reached. Members that tell no address are left out.
+// Reach returns the addresses and reachability of each member. Members that advertise no address are omitted.
 func (n *Node) Reach(ctx context.Context) (map[peer.ID]Reach, error) {
 	members, err := n.replica.Topic(wire.Members)
 	if err != nil {
@@ -49,11 +49,11 @@ func (n *Node) Reach(ctx context.Context) (map[peer.ID]Reach, error) {
 	return all, nil
 }
 
-// maxRecord is the size in bytes of the largest peer record that is read: no node tells a larger one of itself.
+// maxRecord is the maximum size of a peer record, in bytes. Nodes neither publish nor read larger ones.
 const maxRecord = 4 << 10
 
-// addrsOf reads the addresses in a signed peer record, nil when it is not its owner's. The record's own signature is not
-// checked again: what holds it is the owner's signed state.
+// addrsOf returns the addresses in a signed peer record, or nil if the record is not that of the value's owner. It does not
+// verify the record's signature, because the owner's signature on the state already covers it.
 func addrsOf(v replica.Value) []multiaddr.Multiaddr {
 	if len(v.Value) > maxRecord {
 		return nil
@@ -78,7 +78,7 @@ func reachStatus(addrs []multiaddr.Multiaddr) string {
 	return ReachPrivate
 }
 
-// syncVersion is the newest version of the sync protocol among those that a peer told when it was connected; 0 for none.
+// syncVersion returns the highest sync protocol version that a peer announced through identify, or 0 if there is none.
 func (n *Node) syncVersion(id peer.ID) int {
 	protocols, err := n.host.Peerstore().GetProtocols(id)
 	if err != nil {

@@ -11,20 +11,21 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// maxListed is how many members a problem names.
+// maxListed is the maximum number of members named in one problem.
 const maxListed = 5
 
-// roomProblems are those of the memory for state, here and at other members, and of this node's quotas; worst first.
-func roomProblems(room replica.Room, members []replica.Member) []Problem {
+// memoryProblems reports problems with the memory budget, on this node and on other members, and with this node's quotas,
+// most severe first.
+func memoryProblems(room replica.Room, members []replica.Member) []Problem {
 	var all []Problem
 	const raise = "raise state.max_memory (in MiB) and restart the node, or delete keys that are no longer needed"
-	usage := fmt.Sprintf("%s of %s used", binary(uint64(room.Used)), binary(uint64(room.Limit)))
+	usage := fmt.Sprintf("%s of %s used", formatBytes(uint64(room.Used)), formatBytes(uint64(room.Limit)))
 	switch {
 	case len(room.Refused) > 0:
 		p := Problem{
 			Level: "warn", Code: CodeStateFull, Hint: raise,
 			Detail: fmt.Sprintf("state.max_memory is full (%s): this node refuses updates of %s", usage,
-				listed(room.Refused, func(id peer.ID) string { return labelOf(id, members) })),
+				joinLimited(room.Refused, func(id peer.ID) string { return labelOf(id, members) })),
 		}
 		if room.RefusesEstablished { // otherwise a flood of new identities could fail the health check of every node
 			p.Level = "error"
@@ -36,8 +37,8 @@ func roomProblems(room replica.Room, members []replica.Member) []Problem {
 	if len(room.RefusedBy) > 0 {
 		all = append(all, Problem{
 			Level: "warn", Code: CodeStateRefused,
-			Detail: "this node's writes are refused where state.max_memory is full: " + listed(room.RefusedBy, func(m replica.FullMember) string {
-				return fmt.Sprintf("%s (%s)", label(replica.Member{ID: m.ID, Name: m.Name}), binary(m.Limit))
+			Detail: "this node's writes are refused where state.max_memory is full: " + joinLimited(room.RefusedBy, func(m replica.FullMember) string {
+				return fmt.Sprintf("%s (%s)", label(replica.Member{ID: m.ID, Name: m.Name}), formatBytes(m.Limit))
 			}),
 			Hint: "raise state.max_memory on those members, or delete keys that are no longer needed",
 		})
@@ -47,7 +48,7 @@ func roomProblems(room replica.Room, members []replica.Member) []Problem {
 			all = append(all, Problem{
 				Level: "warn", Code: CodeQuotaNearlyFull,
 				Detail: fmt.Sprintf("this node's quota on topic %s is nearly used up: %d of %d entries, %s of %s",
-					q.Topic, q.Entries, wire.MaxEntries, binary(uint64(q.Bytes)), binary(wire.MaxBytes)),
+					q.Topic, q.Entries, wire.MaxEntries, formatBytes(uint64(q.Bytes)), formatBytes(wire.MaxBytes)),
 				Hint: "delete keys that are no longer needed, or write on other nodes or topics; the quota is not configurable",
 			})
 		}
@@ -55,8 +56,8 @@ func roomProblems(room replica.Room, members []replica.Member) []Problem {
 	return all
 }
 
-// listed names the first maxListed of all, and counts the rest.
-func listed[T any](all []T, name func(T) string) string {
+// joinLimited joins the names of the first maxListed items and appends a count of the rest.
+func joinLimited[T any](all []T, name func(T) string) string {
 	var names []string
 	for _, x := range all[:min(len(all), maxListed)] {
 		names = append(names, name(x))
@@ -67,7 +68,7 @@ func listed[T any](all []T, name func(T) string) string {
 	return strings.Join(names, ", ")
 }
 
-// labelOf is the label of an owner that may not be among members.
+// labelOf returns the label of an owner, which need not be in members.
 func labelOf(id peer.ID, members []replica.Member) string {
 	if i := slices.IndexFunc(members, func(m replica.Member) bool { return m.ID == id }); i >= 0 {
 		return label(members[i])

@@ -32,11 +32,11 @@ func TestLackOfRoomIsAProblemThatNamesTheSetting(t *testing.T) {
 		{replica.Room{Quotas: []replica.Quota{{Topic: "main", Entries: 3300}}}, "quota", CheckWarn, "3300 of 4096 entries"},
 	} {
 		c.room.Limit = 16 << 20
-		checks := checksOf(roomProblems(c.room, members))
+		checks := checksOf(memoryProblems(c.room, members))
 		require.Len(t, checks, 1)
 		require.Equal(t, map[string]string{c.name: c.status}, statuses(checks))
 		require.Contains(t, checks[0].Detail, c.detail)
 		require.NotEmpty(t, checks[0].Hint)
 	}
-	require.Empty(t, roomProblems(replica.Room{Used: 12 << 20, Limit: 16 << 20, Quotas: []replica.Quota{{Entries: 3000}}}, nil))
+	require.Empty(t, memoryProblems(replica.Room{Used: 12 << 20, Limit: 16 << 20, Quotas: []replica.Quota{{Entries: 3000}}}, nil))
 }

@@ -4,5 +4,5 @@ package node
 
 import "errors"
 
-// diskSpace is not known here.
+// diskSpace is not supported on this platform.
 func diskSpace(string) (free, total uint64, err error) { return 0, 0, errors.ErrUnsupported }

@@ -7,7 +7,7 @@ import (
 	"syscall"
 )
 
-// diskSpace is how many bytes this user may still write to the file system of dir, and how many it has in all.
+// diskSpace returns the bytes available to this user on the file system of dir, and its total size.
 func diskSpace(dir string) (free, total uint64, err error) {
 	var s syscall.Statfs_t
 	if err := syscall.Statfs(dir, &s); err != nil {
@@ -15,7 +15,7 @@ func diskSpace(dir string) (free, total uint64, err error) {
 	}
 	blocks := s.Bavail
 	if os.Geteuid() == 0 {
-		blocks = s.Bfree // some are kept for root
+		blocks = s.Bfree // includes the blocks reserved for root
 	}
 	return blocks * uint64(s.Bsize), s.Blocks * uint64(s.Bsize), nil
 }

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,10 +17,12 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
+	"github.com/p2pnode/p2pnode/node/internal/addrs"
+	"github.com/p2pnode/p2pnode/node/internal/nat"
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
-// Status sums the node up, as of now.
+// Status returns a summary of the node's current state.
 func (n *Node) Status(ctx context.Context) (Status, error) {
 	s := Status{Info: n.Info(), Uptime: time.Since(n.info.Started), Peers: len(n.host.Network().Peers()), Counters: n.Metrics()}
 	b := n.bootstrap.State()
@@ -31,7 +32,7 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
-	s.Members, s.Trust = count(members), n.trust(members)
+	s.Members, s.Trust = countMembers(members), n.trust(members)
 	if s.State, err = n.topicStatus(ctx); err != nil {
 		return Status{}, err
 	}
@@ -60,12 +61,12 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 	}
 	s.ClockOffset, s.Memory = clockOffset(members), Memory{Used: room.Used, Limit: room.Limit}
 	s.Problems = slices.Concat(identityProblems(identity), n.accessProblems(access), storageProblems(n.cfg.DataDir, storage),
-		recoveryProblems(recovery, members), roomProblems(room, members), n.problems(members, b, access),
+		recoveryProblems(recovery, members), memoryProblems(room, members), n.problems(members, b, access),
 		reachProblems(n.Reachability(), s.Uptime), clockProblems(members, n.cfg.Membership.MaxClockSkew))
 	return s, nil
 }
 
-func count(members []replica.Member) MemberCount {
+func countMembers(members []replica.Member) MemberCount {
 	var c MemberCount
 	for _, m := range members {
 		switch m.Status {
@@ -99,7 +100,7 @@ func (n *Node) topicStatus(ctx context.Context) ([]TopicStatus, error) {
 		}
 		all = append(all, TopicStatus{
 			Topic: name, Fingerprint: d.Fingerprint, Owners: d.Owners, Keys: d.Keys, Tombstones: d.Tombstones, Bytes: d.Bytes,
-			Agree: agree, Of: of, MeshPeers: n.tracer.peers(replica.GossipTopic(n.cfg.Network.Name, name)),
+			Agree: agree, Of: of, MeshPeers: n.tracer.Peers(replica.GossipTopic(n.cfg.Network.Name, name)),
 		})
 	}
 	return all, nil
@@ -110,7 +111,7 @@ func (n *Node) workStatus(ctx context.Context) (WorkStatus, error) {
 	select {
 	case <-n.replica.Ready():
 	default:
-		return w, nil // no pool answers yet
+		return w, nil // the pools are not running yet
 	}
 	for _, pool := range n.pools {
 		jobs, err := pool.Jobs(ctx)
@@ -132,7 +133,7 @@ func (n *Node) workStatus(ctx context.Context) (WorkStatus, error) {
 	return w, nil
 }
 
-// problems are what an operator may want to act on, worst first.
+// problems reports a damaged store, unreachable bootstrap peers, and equivocating or suspected members, most severe first.
 func (n *Node) problems(members []replica.Member, b bootstrap.State, access replica.AccessList) []Problem {
 	var all []Problem
 	if n.damaged != nil {
@@ -142,7 +143,7 @@ func (n *Node) problems(members []replica.Member, b bootstrap.State, access repl
 	}
 	switch {
 	case b.Wanted == 0 || b.Connected+b.Spared > 0:
-	case access.Held && access.Role == "": // they refuse it, unless they are away, too
+	case access.Held && access.Role == "": // this node is not admitted, so running peers disconnect it
 		all = append(all, Problem{
 			Level: "warn", Code: CodeBootstrapUnreachable,
 			Detail: fmt.Sprintf("none of %d bootstrap peers stays connected", b.Wanted), Hint: "if they are running, they will accept this node once it is admitted",
@@ -163,18 +164,15 @@ func (n *Node) problems(members []replica.Member, b bootstrap.State, access repl
 			})
 		}
 		if m.Status == "suspect" {
-			all = append(all, suspected(m, members, time.Now()))
+			all = append(all, suspectProblem(m, members, time.Now()))
 		}
 	}
 	return all
 }
 
-// reachSettles is how long a node may take to find a relay: one that had no place is asked again after half a minute.
-const reachSettles = relayRefused + relayAgain
-
-// reachProblems warns of a node that nobody can connect to.
+// reachProblems warns if peers cannot connect to this node, directly or through a relay.
 func reachProblems(r Reachability, uptime time.Duration) []Problem {
-	if r.Status != ReachPrivate || len(r.Relays)+len(r.Reachable) > 0 || uptime < reachSettles {
+	if r.Status != ReachPrivate || len(r.Relays)+len(r.Reachable) > 0 || uptime < nat.RelaySettleTime {
 		return nil
 	}
 	return []Problem{{
@@ -182,8 +180,8 @@ func reachProblems(r Reachability, uptime time.Duration) []Problem {
 	}}
 }
 
-// suspected says of a member that is suspect for how long, and how many of the others that could say so do.
-func suspected(m replica.Member, members []replica.Member, now time.Time) Problem {
+// suspectProblem reports how long m has been suspected, and by how many of the members that could accuse it.
+func suspectProblem(m replica.Member, members []replica.Member, now time.Time) Problem {
 	witnesses := 0
 	for _, other := range members {
 		if other.ID != m.ID && (other.Status == "alive" || slices.Contains(m.Accusers, other.ID)) {
@@ -192,17 +190,17 @@ func suspected(m replica.Member, members []replica.Member, now time.Time) Proble
 	}
 	least := ""
 	if len(m.Accusers) >= liveness.MaxNamed {
-		least = "at least " // no more are named
+		least = "at least " // the list of accusers is truncated
 	}
 	return Problem{
-		Level: "warn", Code: CodeMemberSuspected, Hint: "p2pnode members " + suffix(m.ID, members),
-		Detail: fmt.Sprintf("member %s suspected for %s (phi %.1f) by %s%d of %d", label(m), roughly(now.Sub(m.Since)), m.Phi,
+		Level: "warn", Code: CodeMemberSuspected, Hint: "p2pnode members " + uniqueSuffix(m.ID, members),
+		Detail: fmt.Sprintf("member %s suspected for %s (phi %.1f) by %s%d of %d", label(m), formatDuration(now.Sub(m.Since)), m.Phi,
 			least, len(m.Accusers), witnesses),
 	}
 }
 
-// suffix is the end of a member's id that no other member's id has, at least 4 characters.
-func suffix(id peer.ID, members []replica.Member) string {
+// uniqueSuffix returns the shortest suffix of id, at least 4 characters, that matches no other member's id or name.
+func uniqueSuffix(id peer.ID, members []replica.Member) string {
 	text := id.String()
 	for n := min(4, len(text)); n < len(text); n++ {
 		end := text[len(text)-n:]
@@ -215,7 +213,7 @@ func suffix(id peer.ID, members []replica.Member) string {
 	return text
 }
 
-// identityProblems are those of this node's own key, worst first.
+// identityProblems reports problems with this node's identity, most severe first.
 func identityProblems(i replica.Identity) []Problem {
 	var all []Problem
 	switch {
@@ -246,16 +244,16 @@ func identityProblems(i replica.Identity) []Problem {
 	return all
 }
 
-// storageProblems are those of writing this node's own state to disk.
+// storageProblems reports a failure to write this node's own state to disk.
 func storageProblems(dir string, s replica.Storage) []Problem {
-	if s.Fault == nil || errors.Is(s.Fault, store.ErrClosed) { // the node stops
+	if s.Fault == nil || errors.Is(s.Fault, store.ErrClosed) { // ErrClosed: the node is stopping
 		return nil
 	}
 	e := StorageError(dir, s.Fault)
 	return []Problem{{Level: "error", Code: e.Code, Detail: e.Detail, Hint: e.Hint}}
 }
 
-// label is what people call a member: its name, or else the ends of its id.
+// label returns a member's name, or its abbreviated id if it has none.
 func label(m replica.Member) string {
 	if m.Name != "" {
 		return m.Name
@@ -267,7 +265,7 @@ func label(m replica.Member) string {
 	return id[:4] + "…" + id[len(id)-4:]
 }
 
-// Peers are the connected peers, one row each, sorted by id.
+// Peers returns the connected peers, sorted by id.
 func (n *Node) Peers() []Peer {
 	names := n.names()
 	var all []Peer
@@ -276,13 +274,13 @@ func (n *Node) Peers() []Peer {
 		if len(conns) == 0 {
 			continue
 		}
-		all = append(all, n.peer(id, best(conns), names[id]))
+		all = append(all, n.peer(id, addrs.BestConn(conns), names[id]))
 	}
 	slices.SortFunc(all, func(a, b Peer) int { return strings.Compare(string(a.ID), string(b.ID)) })
 	return all
 }
 
-// names are the names that members give themselves; none while the replica does not run.
+// names returns the members' display names. It is empty while the replica is not running.
 func (n *Node) names() map[peer.ID]string {
 	names := map[peer.ID]string{}
 	select {
@@ -302,26 +300,10 @@ func (n *Node) names() map[peer.ID]string {
 	return names
 }
 
-// best is the connection that is used first: a direct one, then one through a relay without a limit; of several the oldest.
-func best(conns []network.Conn) network.Conn {
-	detour := func(c network.Conn) int {
-		switch {
-		case c.Stat().Limited:
-			return 2
-		case isCircuit(c.RemoteMultiaddr()):
-			return 1
-		}
-		return 0
-	}
-	return slices.MinFunc(conns, func(a, b network.Conn) int {
-		return cmp.Or(cmp.Compare(detour(a), detour(b)), a.Stat().Opened.Compare(b.Stat().Opened))
-	})
-}
-
 func (n *Node) peer(id peer.ID, c network.Conn, name string) Peer {
 	p := Peer{
 		ID: id, Name: name, Direction: "out", Transport: transport(c.RemoteMultiaddr()), Addr: c.RemoteMultiaddr(),
-		RTT: n.host.Peerstore().LatencyEWMA(id), Since: c.Stat().Opened, Relayed: isCircuit(c.RemoteMultiaddr()),
+		RTT: n.host.Peerstore().LatencyEWMA(id), Since: c.Stat().Opened, Relayed: addrs.IsCircuit(c.RemoteMultiaddr()),
 	}
 	if c.Stat().Direction == network.DirInbound {
 		p.Direction = "in"
@@ -329,8 +311,8 @@ func (n *Node) peer(id peer.ID, c network.Conn, name string) Peer {
 	if agent, err := n.host.Peerstore().Get(id, "AgentVersion"); err == nil {
 		p.Agent, _ = agent.(string)
 	}
-	for _, topic := range n.tracer.topics(id) {
-		name := strings.TrimPrefix(topic, prefix+n.cfg.Network.Name+"/state/")
+	for _, topic := range n.tracer.Topics(id) {
+		name := strings.TrimPrefix(topic, addrs.ProtocolPrefix+n.cfg.Network.Name+"/state/")
 		p.Mesh = append(p.Mesh, strings.TrimSuffix(name, "/1"))
 	}
 	return p

@@ -21,11 +21,12 @@ import (
 
 	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
+	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
 const (
 	maxNodeName   = 64  // bytes
-	maxTags       = 512 // bytes of all names and values
+	maxTags       = 512 // bytes, all names and values together
 	maxTopics     = 16
 	maxListen     = 16
 	maxNoAnnounce = 64
@@ -33,22 +34,22 @@ const (
 	maxSubmitters = 256
 
 	maxAuthorities = 16
-	maxSocketPath  = 107 // bytes: sun_path of unix(7) without its final zero
+	maxSocketPath  = 107 // bytes: sun_path of unix(7) without the terminating zero
 
-	topicMembers = "members" // every node is on it
+	topicMembers = "members" // every node joins it
 )
 
-// Fault is one setting whose value is outside its range.
+// Fault describes one invalid setting.
 type Fault struct {
 	Field string // as in config.toml: section.key
 	Value string // as given
-	Want  string // the range, or what is wrong with the value
-	Err   error  // a closer error, such as *bootstrap.AddrError; may be nil
+	Want  string // the allowed range, or what is wrong with the value
+	Err   error  // a more specific error, such as *bootstrap.AddrError; may be nil
 }
 
 func (f Fault) String() string { return fmt.Sprintf("%s = %s: %s", f.Field, f.Value, f.Want) }
 
-// ConfigError holds every fault of a Config, in the order of its fields.
+// ConfigError lists every invalid setting of a Config, in field order.
 type ConfigError struct{ Faults []Fault }
 
 func (e *ConfigError) Error() string {
@@ -63,8 +64,8 @@ func (e *ConfigError) Error() string {
 	return strings.Join(lines, "\n")
 }
 
-// Validate reports every setting that is out of its range at once: the error is an *Error around a *ConfigError. It
-// looks at nothing outside c: no file, no address of this machine.
+// Validate reports all invalid settings at once, as an *Error that wraps a *ConfigError. It checks only c itself, not files
+// or the addresses of this machine.
 func (c *Config) Validate() error {
 	var v validator
 	v.require(slices.Contains([]string{ProfileLocal, ProfileLAN, ProfileWAN}, c.Profile), "profile", strconv.Quote(c.Profile), "must be local, lan or wan")
@@ -89,7 +90,8 @@ func (v *validator) require(ok bool, field, value, want string) {
 	}
 }
 
-// err is nil without faults. A single bad address keeps its own slug and hint: they say more than bad-config does.
+// err returns nil if there are no faults. A single invalid bootstrap address keeps its own code and hint, which are more
+// specific than bad-config.
 func (v *validator) err() error {
 	if len(v.faults) == 0 {
 		return nil
@@ -205,7 +207,7 @@ func (v *validator) work(c *WorkConfig) {
 	v.peers("work.submitters", c.Submitters, maxSubmitters)
 }
 
-// peers wants at most most peer ids of nodes.
+// peers checks that ids holds at most the given number of valid node peer ids.
 func (v *validator) peers(field string, ids []string, most int) {
 	v.count(field, len(ids), 0, most)
 	for _, s := range ids {
@@ -240,14 +242,14 @@ func number[T cmp.Ordered](v *validator, field string, n, low, high T) {
 	v.require(inside, field, fmt.Sprint(n), fmt.Sprintf("must be from %v to %v", low, high))
 }
 
-// namesPort reports whether s is HOST:PORT with a port that others can be told of, not one that the system chooses.
+// namesPort reports whether s is HOST:PORT with a fixed, non-zero port.
 func namesPort(s string) bool {
 	_, port, err := net.SplitHostPort(s)
 	n, notPort := strconv.ParseUint(port, 10, 16)
 	return err == nil && notPort == nil && n > 0
 }
 
-// listenFault says why s cannot be listened on, or nothing.
+// listenFault returns the reason why s is not a valid listen address, or "" if it is valid.
 func listenFault(s, profile string) string {
 	m, err := multiaddr.NewMultiaddr(s)
 	if err != nil {
@@ -255,7 +257,7 @@ func listenFault(s, profile string) string {
 	}
 	ip, err := manet.ToIP(m)
 	switch {
-	case err != nil || !knownTransport(m[1:]):
+	case err != nil || !addrs.KnownTransport(m[1:]):
 		return "must be /ip4/IP or /ip6/IP with /tcp/PORT or /udp/PORT/quic-v1"
 	case profile == ProfileLocal && !ip.IsLoopback():
 		return "must be a loopback address in profile local: no traffic may leave the machine"
@@ -263,37 +265,27 @@ func listenFault(s, profile string) string {
 	return ""
 }
 
-// announceFault says why s cannot be told to others as an address, or nothing.
+// announceFault returns the reason why s cannot be advertised, or "" if it can.
 func announceFault(s string) string {
 	m, err := multiaddr.NewMultiaddr(s)
 	if err != nil {
 		return "must be a multiaddr such as /ip4/203.0.113.7/udp/4747/quic-v1"
 	}
 	names := []int{multiaddr.P_IP4, multiaddr.P_IP6, multiaddr.P_DNS, multiaddr.P_DNS4, multiaddr.P_DNS6}
-	if !slices.Contains(names, m[0].Protocol().Code) || !knownTransport(m[1:]) {
+	if !slices.Contains(names, m[0].Protocol().Code) || !addrs.KnownTransport(m[1:]) {
 		return "must be an IP or DNS name with /tcp/PORT or /udp/PORT/quic-v1, and without /p2p/"
 	}
 	if m[1].Value() == "0" {
 		return "port 0 can't be dialled"
 	}
-	// As package bootstrap has it: libp2p dials no link-local address of IPv6.
-	if ip, ok := ipOf(m); ok && (ip.IsUnspecified() || ip.IsMulticast() || ip.Is6() && ip.IsLinkLocalUnicast()) {
+	// libp2p does not dial IPv6 link-local addresses. Package bootstrap applies the same rule.
+	if ip, ok := addrs.IP(m); ok && (ip.IsUnspecified() || ip.IsMulticast() || ip.Is6() && ip.IsLinkLocalUnicast()) {
 		return "can't be dialled: give the address at which peers reach this node"
 	}
 	return ""
 }
 
-// knownTransport reports whether m, what follows the host, is one of the transports that a node has.
-func knownTransport(m multiaddr.Multiaddr) bool {
-	codes := make([]int, len(m))
-	for i, c := range m {
-		codes[i] = c.Protocol().Code
-	}
-	return slices.Equal(codes, []int{multiaddr.P_TCP}) ||
-		slices.Equal(codes, []int{multiaddr.P_UDP, multiaddr.P_QUIC_V1})
-}
-
-// plainName reports whether s is 1 to wire.MaxName bytes of a-z, 0-9, - and those in extra.
+// plainName reports whether s is 1 to wire.MaxName bytes of a-z, 0-9, - and the characters in extra.
 func plainName(s, extra string) bool {
 	if s == "" || len(s) > wire.MaxName {
 		return false
@@ -306,7 +298,7 @@ func plainName(s, extra string) bool {
 	return true
 }
 
-// printable reports whether s can stand in a table cell: no space, no control character, no broken UTF-8.
+// printable reports whether s is valid UTF-8 without spaces or control characters, so that it fits in a table cell.
 func printable(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsPrint(r) })
 }

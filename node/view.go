@@ -7,7 +7,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 )
 
-// Info says what this node is. It does not change while the node runs, but for Addrs.
+// Info describes a node. Only Addrs changes while the node runs.
 type Info struct {
 	ID      peer.ID
 	Name    string
@@ -16,17 +16,17 @@ type Info struct {
 	Topics  []string
 	Version string
 	Home    string                // data directory
-	NewKey  bool                  // the identity was made by this start
-	Listen  []multiaddr.Multiaddr // what the host listens on, ports filled in
-	Addrs   []multiaddr.Multiaddr // what it tells others, without /p2p/
+	NewKey  bool                  // the identity was created by this run
+	Listen  []multiaddr.Multiaddr // the listen addresses, with the actual ports
+	Addrs   []multiaddr.Multiaddr // the advertised addresses, without /p2p/
 	Started time.Time
 
-	Authorities []peer.ID // whose access lists say who may take part; nil: the network is open
+	Authorities []peer.ID // the nodes whose access lists define who may join; nil in an open network
 
-	MaxClockSkew time.Duration // difference of wall clocks to warn of
+	MaxClockSkew time.Duration // the clock difference at which the node warns
 }
 
-// Peer is one libp2p peer that this node has a connection to.
+// Peer describes a connected libp2p peer.
 type Peer struct {
 	ID        peer.ID
 	Name      string
@@ -34,46 +34,48 @@ type Peer struct {
 	Transport string // tcp, quic-v1
 	Addr      multiaddr.Multiaddr
 	Relayed   bool
-	RTT       time.Duration // 0: not measured
-	Mesh      []string      // topics in whose gossipsub mesh it is
+	RTT       time.Duration // 0 if not measured
+	Mesh      []string      // the topics whose gossipsub mesh includes the peer
 	Agent     string
 	Since     time.Time
 }
 
-// Status sums the node up.
+// Status is a summary of a node's state.
 type Status struct {
 	Info      Info
 	Uptime    time.Duration
-	Joined    bool // some peer is connected, or this node is the first of its network (no bootstrap given)
+	Joined    bool // a peer is connected, or no bootstrap peers are configured
 	Bootstrap Bootstrap
 	Peers     int
 	Members   MemberCount
-	Trust     []Trust       // in a network with authorities: whom the living members' configurations name, most of them first
-	State     []TopicStatus // one a topic, members first
+	Trust     []Trust       // the authorities that live members are configured with, most common first; nil in an open network
+	State     []TopicStatus // one per topic, starting with the topic members
 	Memory    Memory
 	Work      WorkStatus
-	// ClockOffset is how far this node's wall clock is ahead of the median of its neighbours'; nil: no neighbour's is known.
+	// ClockOffset is how far this node's wall clock is ahead of the median of its neighbours' clocks, or nil if none is
+	// known.
 	ClockOffset *time.Duration
 	Counters    []Metric
 	Problems    []Problem
 }
 
-// Bootstrap says how the bootstrap peers are.
+// Bootstrap is the connection state of the bootstrap peers.
 type Bootstrap struct {
 	Wanted, Connected int
-	Failures          map[string]string // multiaddr -> why, in plain words, of the last try
+	Failures          map[string]string // the last dial error for each multiaddr, human-readable
 }
 
 // MemberCount counts members by status.
 type MemberCount struct{ Alive, Suspect, Dead, Left int }
 
-// Trust says how many living members' configurations name an authority: when one replaces another, who is still to be restarted.
+// Trust counts the live members that are configured with an authority. While an authority is being replaced, it shows how
+// many nodes still need a restart.
 type Trust struct {
-	Authority string // a peer id, or the end of one that no member has
+	Authority string // a peer id, or only its suffix if no member has that id
 	Members   int
 }
 
-// TopicStatus sums up one topic.
+// TopicStatus is a summary of one topic.
 type TopicStatus struct {
 	Topic       string
 	Fingerprint [32]byte
@@ -81,43 +83,44 @@ type TopicStatus struct {
 	Keys        int
 	Tombstones  int
 	Bytes       int
-	Agree, Of   int // neighbours whose last beat showed our fingerprints of all topics, of all neighbours; the same on each topic
+	Agree, Of   int // Agree of the Of neighbours last reported the same fingerprints for all topics; equal for every topic
 	MeshPeers   int
 }
 
-// Memory is how many bytes the state of all owners takes, and how many state.max_memory allows.
+// Memory is the size of all owners' state and the limit set by state.max_memory, in bytes.
 type Memory struct{ Used, Limit int }
 
-// WorkStatus sums up the jobs of all topics.
+// WorkStatus is a summary of the jobs on all topics.
 type WorkStatus struct {
 	Enabled                 bool
 	Running, Done, Canceled int
-	Rate                    float64 // nonces/s scanned here over the last 10 s
+	Rate                    float64 // nonces per second tried by this node over the last 10 s
 }
 
-// Problem is something an operator may want to act on.
+// Problem is a condition that an operator may need to act on.
 type Problem struct {
 	Level  string // warn, error
-	Code   string // a slug of `p2pnode errors`
+	Code   string // an error code; see Explain
 	Detail string
 	Hint   string
 }
 
-// MetricKind tells a counter from a gauge.
+// MetricKind distinguishes counters from gauges.
 type MetricKind uint8
 
 const (
-	// Counter only grows while the process lives.
+	// Counter only increases during the life of the process.
 	Counter MetricKind = iota
-	// Gauge goes up and down.
+	// Gauge can increase and decrease.
 	Gauge
 )
 
-// Metric is one number of this node. Names follow Prometheus: prefix p2pnode_, base units, _total for counters.
+// Metric is one sample of a metric. Names follow the Prometheus conventions: the prefix p2pnode_, base units, and _total for
+// counters.
 type Metric struct {
 	Name   string
 	Help   string
 	Kind   MetricKind
-	Labels map[string]string // few and bounded: no peer, key or job
+	Labels map[string]string // of bounded cardinality: no key or job labels
 	Value  float64
 }

@@ -16,21 +16,22 @@ import (
 )
 
 const (
-	visitDials   = 16 * time.Second // until the bootstrap peers have answered, or did not
-	visitSettles = 6 * time.Second  // until a place at a relay is found, or others have dialled back (guess)
-	visitLook    = 50 * time.Millisecond
+	standaloneDialWait   = 16 * time.Second // for the first result of a bootstrap dial
+	standaloneSettleWait = 6 * time.Second  // for a relay reservation or a confirmed address (guess)
+	standalonePoll       = 50 * time.Millisecond
 )
 
-// NetcheckWithout is Netcheck for a node that does not run. A host with its configuration, and its key if there is one, connects to
-// the bootstrap peers, takes part in nothing, and is gone at the end. about may be nil; else it has the peer's addresses. When the node
-// runs all the same it is an *Error data-dir-locked: others would take the host for it.
+// NetcheckWithout is like Node.Netcheck for a node that is not running. It starts a temporary host with the node's
+// configuration and its key, if one exists. The host connects to the bootstrap peers but does not join the network. about is
+// the target peer with its addresses, or nil. If the node is running, the error is an *Error with the code data-dir-locked,
+// because peers would mistake the temporary host for the node.
 func NetcheckWithout(ctx context.Context, cfg Config, opts Options, about *peer.AddrInfo) (c Netcheck, err error) {
 	if err := cfg.Validate(); err != nil {
 		return Netcheck{}, err
 	}
-	n := blank(cfg, opts)
+	n := newNode(cfg, opts)
 	defer func() { err = errors.Join(err, n.Close()) }()
-	if _, err := os.Stat(cfg.DataDir); err == nil { // else it stays away
+	if _, err := os.Stat(cfg.DataDir); err == nil { // do not create a missing directory
 		if n.release, err = LockDir(cfg.DataDir, LockInfo{PID: os.Getpid(), Started: n.info.Started}); err != nil {
 			return Netcheck{}, err
 		}
@@ -52,8 +53,8 @@ func NetcheckWithout(ctx context.Context, cfg Config, opts Options, about *peer.
 	g, inner := errgroup.WithContext(inner)
 	defer func() { cancel(); err = errors.Join(err, g.Wait()) }()
 	g.Go(func() error { return n.bootstrap.Run(inner) })
-	if n.reachability != nil {
-		g.Go(func() error { return n.reachability.run(inner) })
+	if n.nat != nil {
+		g.Go(func() error { return n.nat.Run(inner) })
 	}
 	n.settle(inner)
 	if about == nil {
@@ -63,27 +64,27 @@ func NetcheckWithout(ctx context.Context, cfg Config, opts Options, about *peer.
 	return n.Netcheck(ctx, about.ID)
 }
 
-// settle waits until the bootstrap peers were dialled, and until it is known whether others reach this host or it has a place at
-// a relay; not for ever.
+// settle waits, for a limited time, until the bootstrap peers have been dialled and the host has a confirmed address or a
+// relay reservation.
 func (n *Node) settle(ctx context.Context) {
-	until(ctx, visitDials, func() bool {
+	waitUntil(ctx, standaloneDialWait, func() bool {
 		b := n.bootstrap.State()
 		return b.Connected > 0 || len(b.Failures) > 0 || b.Wanted == 0
 	})
-	if n.bootstrap.State().Connected == 0 || n.reachability == nil {
+	if n.bootstrap.State().Connected == 0 || n.nat == nil {
 		return
 	}
-	until(ctx, visitSettles, func() bool {
+	waitUntil(ctx, standaloneSettleWait, func() bool {
 		r := n.Reachability()
 		return len(r.Relays)+len(r.Reachable) > 0
 	})
 }
 
-// until returns when is holds, after most, or when ctx is done.
-func until(ctx context.Context, most time.Duration, is func() bool) {
+// waitUntil polls is until it returns true, the timeout most expires, or ctx is done.
+func waitUntil(ctx context.Context, most time.Duration, is func() bool) {
 	ctx, cancel := context.WithTimeout(ctx, most)
 	defer cancel()
-	tick := time.NewTicker(visitLook)
+	tick := time.NewTicker(standalonePoll)
 	defer tick.Stop()
 	for !is() {
 		select {

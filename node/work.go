@@ -13,7 +13,7 @@ import (
 	"github.com/p2pnode/p2pnode/nonce/worker"
 )
 
-// makePools makes one worker pool a topic.
+// makePools creates one worker pool per topic.
 func (n *Node) makePools() error {
 	self, err := replica.OwnerOf(n.host.ID())
 	if err != nil {
@@ -23,7 +23,7 @@ func (n *Node) makePools() error {
 	for _, s := range n.cfg.Work.Submitters {
 		id, err := peer.Decode(s)
 		if err != nil {
-			return err // Validate has accepted it
+			return err // unreachable after Validate
 		}
 		owner, err := replica.OwnerOf(id)
 		if err != nil {
@@ -50,11 +50,11 @@ func (n *Node) makePools() error {
 	return nil
 }
 
-// work runs a pool once the node has published itself: before that it may lack what it said in an earlier life.
+// work runs a pool once the node is ready. Before that, the node may not have recovered its writes from earlier runs.
 func (n *Node) work(ctx context.Context, pool *worker.Pool) error {
 	select {
 	case <-n.replica.Ready():
-	case <-ctx.Done(): // the pool still has to end, for those who wait for it
+	case <-ctx.Done(): // run the pool anyway, so that its callers are unblocked
 	}
 	return pool.Run(ctx)
 }
@@ -66,13 +66,13 @@ func (n *Node) liveWorkers() []nonce.Worker {
 	return nil
 }
 
-// workState is a state topic as the worker pool sees it.
+// workState adapts a state topic to the interface of the worker pool.
 type workState struct {
 	topic *replica.Topic
 	self  peer.ID
 }
 
-// errMissed: changes were missed; the pool watches anew.
+// errMissed means that the watch fell behind, which makes the pool restart it.
 var errMissed = errors.New("changes were missed")
 
 func (s *workState) SetExpendable(ctx context.Context, prefixes []string) error {

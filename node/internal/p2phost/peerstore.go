@@ -1,0 +1,137 @@
+package p2phost
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	lru "github.com/hashicorp/golang-lru/v2"
+	"github.com/libp2p/go-libp2p/core/event"
+	"github.com/libp2p/go-libp2p/core/host"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/peerstore"
+	"github.com/libp2p/go-libp2p/core/record"
+	"github.com/libp2p/go-libp2p/p2p/host/peerstore/pstoremem"
+	"github.com/multiformats/go-multiaddr"
+)
+
+// Peerstore limits. Guesses, sized for a DHT of 1,000 nodes with about ten addresses each.
+const (
+	maxProtocols = 64 // per peer; a node has about 20
+	maxPeerAddrs = 16
+	maxAddrs     = 16 << 10 // in total; also the limit on signed records
+)
+
+// boundedPeerstore wraps libp2p's in-memory peerstore to bound it and to work around a leak. Up to at least go-libp2p v0.51,
+// the addresses of a disconnected peer never expire, because pstoremem's peerAddrs.Update skips addresses that had the
+// connected TTL.
+//
+// It evicts peers before the store fills up, because a full store rejects new addresses and the host could not dial them.
+type boundedPeerstore struct {
+	peerstore.Peerstore
+	certified peerstore.CertifiedAddrBook    // the same store
+	mu        *sync.Mutex                    // makes touch and the following update atomic
+	expiring  *lru.Cache[peer.ID, time.Time] // last use of each peer with expiring addresses; the oldest is evicted
+}
+
+func NewPeerstore() (peerstore.Peerstore, error) {
+	ps, err := pstoremem.NewPeerstore(
+		pstoremem.WithMaxProtocols(maxProtocols), pstoremem.WithMaxAddressesPerPeer(maxPeerAddrs),
+		pstoremem.WithMaxAddresses(maxAddrs), pstoremem.WithMaxSignedPeerRecords(maxAddrs))
+	if err != nil {
+		return nil, fmt.Errorf("peer store: %w", err)
+	}
+	certified, ok := peerstore.GetCertifiedAddrBook(ps)
+	if !ok {
+		return nil, errors.Join(errors.New("peer store: signed peer records are not supported"), ps.Close())
+	}
+	const most = maxAddrs/maxPeerAddrs - 1 // one more could fill the store
+	expiring, err := lru.NewWithEvict(most, func(p peer.ID, _ time.Time) {
+		ps.UpdateAddrs(p, peerstore.TempAddrTTL, 0)
+		ps.UpdateAddrs(p, peerstore.RecentlyConnectedAddrTTL, 0) // connected addresses are kept
+	})
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("peer store: %w", err), ps.Close())
+	}
+	return boundedPeerstore{ps, certified, new(sync.Mutex), expiring}, nil
+}
+
+// AddAddrs implements peerstore.AddrBook.
+func (k boundedPeerstore) AddAddrs(p peer.ID, addrs []multiaddr.Multiaddr, ttl time.Duration) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if ttl < peerstore.ConnectedAddrTTL {
+		k.touch(p)
+	}
+	k.Peerstore.AddAddrs(p, addrs, ttl)
+}
+
+// touch marks the addresses of p as used now, and removes the peers whose addresses have expired. The caller must hold mu.
+func (k boundedPeerstore) touch(p peer.ID) {
+	now := time.Now()
+	for {
+		first, at, some := k.expiring.GetOldest()
+		if !some || now.Sub(at) <= peerstore.RecentlyConnectedAddrTTL {
+			break
+		}
+		k.expiring.Remove(first)
+	}
+	k.expiring.Add(p, now)
+}
+
+// ConsumePeerRecord implements peerstore.CertifiedAddrBook.
+func (k boundedPeerstore) ConsumePeerRecord(e *record.Envelope, ttl time.Duration) (accepted bool, err error) {
+	return k.certified.ConsumePeerRecord(e, ttl)
+}
+
+// GetPeerRecord implements peerstore.CertifiedAddrBook.
+func (k boundedPeerstore) GetPeerRecord(p peer.ID) *record.Envelope {
+	return k.certified.GetPeerRecord(p)
+}
+
+// UpdateAddrs implements peerstore.AddrBook. When addresses lose the connected TTL, it reinserts all addresses of the peer
+// so that they expire.
+func (k boundedPeerstore) UpdateAddrs(p peer.ID, oldTTL, newTTL time.Duration) {
+	if oldTTL < peerstore.ConnectedAddrTTL || newTTL == 0 || newTTL >= peerstore.ConnectedAddrTTL {
+		k.mu.Lock()
+		defer k.mu.Unlock()
+		if k.expiring.Contains(p) { // this is how the DHT keeps the peers in its routing table
+			k.touch(p)
+		}
+		k.Peerstore.UpdateAddrs(p, oldTTL, newTTL)
+		return
+	}
+	addrs, signed := k.Addrs(p), k.GetPeerRecord(p)
+	k.ClearAddrs(p)
+	k.AddAddrs(p, addrs, newTTL)
+	if signed != nil {
+		_, _ = k.ConsumePeerRecord(signed, newTTL) // it was accepted before
+	}
+}
+
+// PubsubHost wraps the host that is given to gossipsub. gossipsub copies every peer's addresses into a second address book,
+// which is unbounded and has the same leak. That book serves only gossipsub's peer exchange, which is not used.
+type PubsubHost struct{ host.Host }
+
+// EventBus implements host.Host.
+func (h PubsubHost) EventBus() event.Bus { return pubsubBus{h.Host.EventBus()} }
+
+type pubsubBus struct{ event.Bus }
+
+// Subscribe implements event.Bus. It withholds identify events from the subscriber that fills the address book, which is the
+// only one that also subscribes to connectedness events.
+func (b pubsubBus) Subscribe(types any, opts ...event.SubscriptionOpt) (event.Subscription, error) {
+	several, _ := types.([]any)
+	if slices.ContainsFunc(several, isOf[event.EvtPeerConnectednessChanged]) {
+		types = slices.DeleteFunc(slices.Clone(several), isOf[event.EvtPeerIdentificationCompleted])
+	}
+	return b.Bus.Subscribe(types, opts...)
+}
+
+// isOf reports whether t is the bus's type token for events of type E.
+func isOf[E any](t any) bool {
+	_, is := t.(*E)
+	return is
+}

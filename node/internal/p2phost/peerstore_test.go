@@ -1,0 +1,124 @@
+package p2phost
+
+import (
+	"fmt"
+	"reflect"
+	"testing"
+	"testing/synctest"
+	"time"
+	"unsafe"
+
+	"github.com/libp2p/go-libp2p"
+	pubsub "github.com/libp2p/go-libp2p-pubsub"
+	"github.com/libp2p/go-libp2p/core/crypto"
+	"github.com/libp2p/go-libp2p/core/event"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/peerstore"
+	"github.com/libp2p/go-libp2p/core/record"
+	"github.com/multiformats/go-multiaddr"
+	"github.com/stretchr/testify/require"
+)
+
+// leave does what identify does when the last connection of a peer is gone.
+func leave(ps peerstore.Peerstore, p peer.ID) {
+	addrs := ps.Addrs(p)
+	ps.UpdateAddrs(p, peerstore.ConnectedAddrTTL, peerstore.TempAddrTTL)
+	ps.AddAddrs(p, addrs, peerstore.RecentlyConnectedAddrTTL)
+	ps.UpdateAddrs(p, peerstore.TempAddrTTL, 0)
+}
+
+func TestNothingIsLeftOfPeersThatAreLongGone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ps, err := NewPeerstore()
+		require.NoError(t, err)
+		defer ps.Close()
+		certified, ok := peerstore.GetCertifiedAddrBook(ps)
+		require.True(t, ok)
+		for range 10 {
+			key, _, err := crypto.GenerateEd25519Key(nil)
+			require.NoError(t, err)
+			id, err := peer.IDFromPrivateKey(key)
+			require.NoError(t, err)
+			var addrs []multiaddr.Multiaddr
+			for port := range 10 {
+				addrs = append(addrs, multiaddr.StringCast(fmt.Sprintf("/ip4/192.0.2.1/tcp/%d", 1+port)))
+			}
+			signed, err := record.Seal(&peer.PeerRecord{PeerID: id, Addrs: addrs[:5], Seq: 1}, key)
+			require.NoError(t, err)
+			_, err = certified.ConsumePeerRecord(signed, peerstore.ConnectedAddrTTL)
+			require.NoError(t, err)
+			ps.AddAddrs(id, addrs, peerstore.ConnectedAddrTTL)
+			time.Sleep(time.Hour)
+			require.Len(t, ps.Addrs(id), 10, "those of a connection stay")
+
+			leave(ps, id)
+			require.Len(t, ps.Addrs(id), 10)
+			require.NotNil(t, certified.GetPeerRecord(id))
+			time.Sleep(peerstore.RecentlyConnectedAddrTTL / 2)
+			require.Len(t, ps.Addrs(id), 10, "it may come back")
+		}
+		require.NotEmpty(t, ps.PeersWithAddrs())
+		time.Sleep(peerstore.RecentlyConnectedAddrTTL + 2*time.Minute)
+		require.Empty(t, ps.PeersWithAddrs())
+		ps.AddAddrs("next", []multiaddr.Multiaddr{multiaddr.StringCast("/ip4/192.0.2.1/tcp/1")}, peerstore.TempAddrTTL)
+		require.Equal(t, []peer.ID{"next"}, ps.(boundedPeerstore).expiring.Keys())
+	})
+}
+
+func TestWhatIsKnownOfPeersIsBounded(t *testing.T) {
+	ps, err := NewPeerstore()
+	require.NoError(t, err)
+	defer ps.Close()
+	var addrs []multiaddr.Multiaddr
+	for port := range 2 * maxPeerAddrs {
+		addrs = append(addrs, multiaddr.StringCast(fmt.Sprintf("/ip4/192.0.2.1/tcp/%d", 1+port)))
+	}
+	ps.AddAddrs("connected", addrs[:1], peerstore.ConnectedAddrTTL)
+	ps.AddAddrs("in the DHT's table", addrs[:1], peerstore.RecentlyConnectedAddrTTL)
+	for i := range 2 * maxAddrs / maxPeerAddrs {
+		id := peer.ID(fmt.Sprint(i))
+		ps.AddAddrs(id, addrs, peerstore.RecentlyConnectedAddrTTL)
+		require.Len(t, ps.Addrs(id), maxPeerAddrs, "there is room for whoever is next")
+		ps.UpdateAddrs("in the DHT's table", peerstore.RecentlyConnectedAddrTTL, peerstore.RecentlyConnectedAddrTTL)
+	}
+	known := 0
+	for _, id := range ps.PeersWithAddrs() {
+		known += len(ps.Addrs(id))
+	}
+	require.LessOrEqual(t, known, maxAddrs)
+	require.Len(t, ps.Addrs("in the DHT's table"), 1)
+	leave(ps, "connected")
+	require.Len(t, ps.Addrs("connected"), 1, "it may come back")
+}
+
+// A node's memory grew with every peer that it had ever met, for gossipsub wrote them all down.
+func TestGossipsubWritesNobodyDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h, err := libp2p.New(libp2p.NoListenAddrs, libp2p.NoTransports)
+		require.NoError(t, err)
+		defer h.Close()
+		gossip, err := pubsub.NewGossipSub(t.Context(), PubsubHost{h})
+		require.NoError(t, err)
+		identified, err := h.EventBus().Emitter(new(event.EvtPeerIdentificationCompleted))
+		require.NoError(t, err)
+		defer identified.Close()
+		synctest.Wait() // gossipsub listens
+
+		key, _, err := crypto.GenerateEd25519Key(nil)
+		require.NoError(t, err)
+		id, err := peer.IDFromPrivateKey(key)
+		require.NoError(t, err)
+		addrs := []multiaddr.Multiaddr{multiaddr.StringCast("/ip4/192.0.2.1/tcp/1")}
+		signed, err := record.Seal(&peer.PeerRecord{PeerID: id, Addrs: addrs, Seq: 1}, key)
+		require.NoError(t, err)
+		require.NoError(t, identified.Emit(event.EvtPeerIdentificationCompleted{Peer: id, SignedPeerRecord: signed}))
+		synctest.Wait()
+		require.Empty(t, addressesOf(gossip).PeersWithAddrs())
+	})
+}
+
+// addressesOf is gossipsub's own address book, which it shows to nobody.
+func addressesOf(gossip *pubsub.PubSub) peerstore.AddrBook {
+	book := reflect.ValueOf(gossip).Elem().FieldByName("rt").Elem().Elem().FieldByName("cab")
+	return reflect.NewAt(book.Type(), unsafe.Pointer(book.UnsafeAddr())).Elem().Interface().(peerstore.AddrBook)
+}

@@ -1,0 +1,40 @@
+package p2phost
+
+import (
+	"testing"
+	"time"
+
+	"github.com/multiformats/go-multiaddr"
+	"github.com/stretchr/testify/require"
+)
+
+func TestTCPIsDialledFirstOnTheLocalNetworkAlone(t *testing.T) {
+	const relay = "/p2p/12D3KooWJBaFoQhDUZ43cPstjynvtPXLN7U1qFwcPpjMWbFYEFHm/p2p-circuit"
+	for _, test := range []struct {
+		name  string
+		addrs []string
+		first string
+	}{
+		{"a machine of this site", []string{"/ip4/10.0.0.7/udp/4747/quic-v1", "/ip4/10.0.0.7/tcp/4747"}, "/ip4/10.0.0.7/tcp/4747"},
+		{"this machine", []string{"/ip6/::1/udp/4747/quic-v1", "/ip6/::1/tcp/4747"}, "/ip6/::1/tcp/4747"},
+		{"one that listens by QUIC alone", []string{"/ip4/10.0.0.7/udp/4747/quic-v1"}, "/ip4/10.0.0.7/udp/4747/quic-v1"},
+		{"one on the Internet", []string{"/ip4/11.1.2.3/tcp/4747", "/ip4/11.1.2.3/udp/4747/quic-v1"}, "/ip4/11.1.2.3/udp/4747/quic-v1"},
+		{"behind a relay of this site", []string{"/ip4/10.0.0.7/tcp/4747" + relay, "/ip4/10.0.0.7/udp/4747/quic-v1" + relay}, "/ip4/10.0.0.7/udp/4747/quic-v1" + relay},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			var addrs []multiaddr.Multiaddr
+			for _, s := range test.addrs {
+				addrs = append(addrs, multiaddr.StringCast(s))
+			}
+			ranked := RankDials(addrs)
+			require.Len(t, ranked, len(test.addrs), "all are dialled in the end")
+			for _, r := range ranked {
+				if r.Addr.String() == test.first {
+					require.Zero(t, r.Delay)
+				} else {
+					require.GreaterOrEqual(t, r.Delay, 30*time.Millisecond, r.Addr)
+				}
+			}
+		})
+	}
+}

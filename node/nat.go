@@ -1,0 +1,166 @@
+package node
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/relay"
+	"github.com/multiformats/go-multiaddr"
+
+	"github.com/p2pnode/p2pnode/node/internal/addrs"
+	"github.com/p2pnode/p2pnode/node/internal/nat"
+	"github.com/p2pnode/p2pnode/node/internal/p2phost"
+)
+
+// The types below mirror those of package nat. They are not aliases, because apidiff counts a type that moves to
+// another package as an incompatible change.
+
+// Reachability is what a node knows about how peers can reach it.
+type Reachability struct {
+	// Status is ReachPublic if peers have reached the node or can be expected to, and ReachPrivate if they could not or
+	// it is behind a NAT. It is "" on an isolated network and in profile local.
+	Status string
+
+	Announced                       []multiaddr.Multiaddr // the advertised addresses, including relayed ones
+	Reachable, Unreachable, Untried []multiaddr.Multiaddr // the public addresses, by AutoNAT result
+	Seen                            []Sighting            // the observed addresses, newest last
+	TCPMapping, UDPMapping          string                // NATSame or NATVaries; "" if unknown or without a NAT
+
+	Router   bool      // a gateway that supports UPnP or NAT-PMP was found
+	Mappings []Mapping // the ports that it forwards
+
+	Relays      map[peer.ID][]multiaddr.Multiaddr // the circuit addresses of each relay reservation
+	HolePunches []HolePunch                       // the latest attempt with each peer, newest last
+}
+
+// Mapping is a port mapping on the gateway, created by UPnP or NAT-PMP.
+type Mapping struct {
+	Inside, Outside multiaddr.Multiaddr // the listen address and the external address
+}
+
+// Sighting is an observed address: the source address that a peer saw on a connection with this node.
+type Sighting struct {
+	Addr multiaddr.Multiaddr // a public address, including the transport
+	By   peer.ID
+	At   time.Time
+}
+
+// HolePunch is an attempt to upgrade a relayed connection to a direct one.
+type HolePunch struct {
+	Peer   peer.ID
+	At     time.Time     // when the attempt ended
+	Took   time.Duration // measured from the opening of the relayed connection
+	Dialed bool          // a plain dial succeeded, so no hole punch was needed
+	Err    string        // why the attempt failed; empty on success
+}
+
+// NAT mapping behaviours. Source: RFC 4787, section 4.1.
+const (
+	NATSame   = nat.MappingSame   // endpoint-independent: hole punching is possible
+	NATVaries = nat.MappingVaries // endpoint-dependent: peers cannot predict the port
+)
+
+func (n *Node) newNAT() *nat.Manager {
+	c := &n.cfg.Network
+	return nat.New(nat.Config{
+		Network: c.Name, Announce: addrs.MustParse(c.Announce), AnnounceAdd: addrs.MustParse(c.AnnounceAdd),
+		RelayOff: c.Relay == RelayOff, RelayOnly: c.Relay == RelayOnly, RelayService: c.RelayService,
+		HolePunching: c.HolePunching, PortMapping: c.UPnP,
+		Interfaces: n.interfaces, RelayMembers: n.relayMembers, Logger: n.log,
+	})
+}
+
+// Reachability returns what this node knows about how peers can reach it.
+func (n *Node) Reachability() Reachability {
+	announced, found := n.host.Addrs(), n.nat.Reachability()
+	r := Reachability{
+		Status: found.Status, Announced: announced,
+		Reachable: found.Reachable, Unreachable: found.Unreachable, Untried: found.Untried,
+		TCPMapping: found.TCPMapping, UDPMapping: found.UDPMapping, Router: found.Router, Relays: found.Relays,
+	}
+	for _, s := range found.Seen {
+		r.Seen = append(r.Seen, Sighting{Addr: s.Addr, By: s.By, At: s.At})
+	}
+	for _, m := range found.Mappings {
+		r.Mappings = append(r.Mappings, Mapping(m))
+	}
+	for _, p := range found.HolePunches {
+		r.HolePunches = append(r.HolePunches, HolePunch(p))
+	}
+	return r
+}
+
+const (
+	// relayStay is how long a full relay keeps a peer connected after giving it other peers. The peer needs 20 s to detect
+	// that it is unreachable, and then requests a reservation.
+	relayStay = 30 * time.Second
+
+	// relayReservationsPerIP is higher than libp2p's default of 8, because a whole office may share one IP address.
+	relayReservationsPerIP = 128
+
+	// identifyTimeout limits how long the relay service waits to learn whether a peer is a member.
+	identifyTimeout = 5 * time.Second
+)
+
+// serveRelay starts a circuit relay for members. Its connections are unlimited, because gossipsub does not use limited ones.
+func (n *Node) serveRelay() error {
+	resources := relay.DefaultResources()
+	resources.Limit = nil
+	resources.MaxReservations = n.cfg.Network.MaxPeers
+	resources.MaxReservationsPerIP, resources.MaxReservationsPerASN = relayReservationsPerIP, relayReservationsPerIP
+	resources.MaxCircuits = p2phost.RelayCircuits
+	service, err := relay.New(n.host, relay.WithResources(resources), relay.WithACL(membersOnly{n}))
+	if err != nil {
+		return fmt.Errorf("relay service: %w", err)
+	}
+	n.closeRelay = service.Close
+	return nil
+}
+
+// membersOnly restricts the relay service, which has no limits, to members of this network.
+type membersOnly struct{ n *Node }
+
+func (m membersOnly) AllowReserve(p peer.ID, _ multiaddr.Multiaddr) bool { return m.n.isMember(p) }
+
+func (m membersOnly) AllowConnect(from peer.ID, _ multiaddr.Multiaddr, to peer.ID) bool {
+	return m.n.isMember(from) && m.n.isMember(to)
+}
+
+// isMember reports whether the connected peer p belongs to this network. It waits for identify to complete.
+func (n *Node) isMember(p peer.ID) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), identifyTimeout)
+	defer cancel()
+	ids := n.nat.IDService()
+	for _, conn := range n.host.Network().ConnsToPeer(p) {
+		select {
+		case <-ids.IdentifyWait(conn):
+		case <-ctx.Done():
+		}
+	}
+	return n.gate.Admits(p) && addrs.SupportsNetwork(n.host, p, n.cfg.Network.Name)
+}
+
+// relayMembers returns the live, public members that advertise a relay. It returns nil until the node is ready.
+func (n *Node) relayMembers(ctx context.Context) (relays []peer.AddrInfo) {
+	select {
+	case <-n.ready:
+	default:
+		return nil
+	}
+	members, err := n.replica.Members(ctx)
+	if err != nil {
+		return nil
+	}
+	reach, err := n.Reach(ctx)
+	if err != nil {
+		return nil
+	}
+	for _, m := range members {
+		if m.Status == "alive" && m.Tags[relayTag] != "" && m.ID != n.info.ID && reach[m.ID].Status == ReachPublic {
+			relays = append(relays, peer.AddrInfo{ID: m.ID, Addrs: reach[m.ID].Addrs})
+		}
+	}
+	return relays
+}
