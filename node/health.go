@@ -379,3 +379,91 @@ func formatBytes(n uint64) string {
 	}
 	return strings.Replace(fmt.Sprintf("%.1f %s", f, units[0]), ".0 ", " ", 1)
 }
+
+// clockOffset returns how far this node's wall clock is ahead of the median of its neighbours' clocks, corrected for
+// heartbeat latency. It is negative if the clock is behind, and nil if no neighbour's clock is known.
+func clockOffset(members []replica.Member) *time.Duration {
+	var offsets []time.Duration
+	for _, m := range members {
+		if m.ClockKnown && m.Status == "alive" {
+			offsets = append(offsets, -m.Clock)
+		}
+	}
+	if len(offsets) == 0 {
+		return nil
+	}
+	slices.Sort(offsets)
+	middle := offsets[len(offsets)/2]
+	if len(offsets)%2 == 0 {
+		middle = (middle + offsets[len(offsets)/2-1]) / 2
+	}
+	return &middle
+}
+
+// clockProblems warns if this node's clock is off by limit or more, and otherwise about each member whose clock is. Wall
+// clocks do not order writes, but displayed times and key expiry depend on the writer's clock.
+func clockProblems(members []replica.Member, limit time.Duration) []Problem {
+	own := clockOffset(members)
+	if own == nil {
+		return nil
+	}
+	if own.Abs() >= limit {
+		return []Problem{{
+			Level: "warn", Code: CodeClockSkew, Hint: "p2pnode errors " + CodeClockSkew,
+			Detail: fmt.Sprintf("this node's clock is %s %s the other members' clocks", own.Abs().Round(time.Second), aheadOrBehind(*own)),
+		}}
+	}
+	var all []Problem
+	for _, m := range members {
+		if m.ClockKnown && m.Status == "alive" && m.Clock.Abs() >= limit {
+			all = append(all, Problem{
+				Level: "warn", Code: CodeClockSkew, Hint: "p2pnode errors " + CodeClockSkew,
+				Detail: fmt.Sprintf("the clock of member %s is %s %s this node's", label(m), m.Clock.Abs().Round(time.Second), aheadOrBehind(m.Clock)),
+			})
+		}
+	}
+	return all
+}
+
+func aheadOrBehind(offset time.Duration) string {
+	if offset < 0 {
+		return "behind"
+	}
+	return "ahead of"
+}
+
+// maxKeysNamed is the number of at-risk keys that the health check lists per topic.
+const maxKeysNamed = 3
+
+// keysChecks warns about shared keys that will be dropped when their writer is forgotten. It returns nil if there are none.
+func (n *Node) keysChecks(ctx context.Context) []Check {
+	c := Check{
+		Name: "keys", Status: CheckWarn,
+		Hint: "p2pnode state ls --at-risk lists them; set them again on a running node, or see p2pnode errors " + CodeKeysAtRisk,
+	}
+	total := 0
+	for _, name := range n.cfg.Network.Topics {
+		topic, err := n.replica.Topic(name)
+		if err != nil {
+			return []Check{stoppedCheck(err)}
+		}
+		values, err := topic.List(ctx, replica.ListOptions{AtRisk: true})
+		if err != nil {
+			return []Check{stoppedCheck(err)}
+		}
+		total += len(values)
+		for _, v := range values[:min(len(values), maxKeysNamed)] {
+			c.Lines = append(c.Lines, fmt.Sprintf("%.80q on topic %s", v.Key, name))
+		}
+	}
+	switch total {
+	case 0:
+		return nil
+	case 1:
+		c.Detail = "1 shared key will be lost: its writer is gone and no node has adopted it"
+	default:
+		c.Detail = fmt.Sprintf("%d shared keys will be lost: their writers are gone and no node has adopted them", total)
+	}
+	c.Detail += " (" + CodeKeysAtRisk + ")"
+	return []Check{c}
+}

@@ -5,11 +5,17 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"slices"
+	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/event"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/record"
+	"github.com/multiformats/go-multiaddr"
+	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -196,3 +202,162 @@ func equalWorkers(a, b []nonce.Worker) bool {
 	}
 	return true
 }
+
+// Reachability statuses, used in Reach.Status and Reachability.Status.
+const (
+	ReachPublic  = "public"  // it has a public address; in Reach, a firewall may still block it
+	ReachPrivate = "private" // it is reachable only from its own network or through a relay
+)
+
+// Reach describes how a member can be reached, judging by its advertised addresses.
+type Reach struct {
+	Addrs    []multiaddr.Multiaddr // its advertised addresses, in its own order; nil if there are none
+	Status   string                // ReachPublic or ReachPrivate; "" if it advertises no address
+	Protocol int                   // the highest sync protocol version it supports; 0 if it was never connected
+}
+
+// Reach returns the addresses and reachability of each member. Members that advertise no address are omitted.
+func (n *Node) Reach(ctx context.Context) (map[peer.ID]Reach, error) {
+	members, err := n.replica.Topic(wire.Members)
+	if err != nil {
+		return nil, err
+	}
+	told, err := members.List(ctx, replica.ListOptions{Prefix: addrsKey})
+	if err != nil {
+		return nil, err
+	}
+	all := map[peer.ID]Reach{}
+	for _, v := range told {
+		if v.Key != addrsKey {
+			continue
+		}
+		if addrs := addrsOf(v); len(addrs) > 0 {
+			all[v.Owner] = Reach{Addrs: addrs, Status: reachStatus(addrs), Protocol: n.syncVersion(v.Owner)}
+		}
+	}
+	return all, nil
+}
+
+// maxRecord is the maximum size of a peer record, in bytes. Nodes neither publish nor read larger ones.
+const maxRecord = 4 << 10
+
+// addrsOf returns the addresses in a signed peer record, or nil if the record is not that of the value's owner. It does not
+// verify the record's signature, because the owner's signature on the state already covers it.
+func addrsOf(v replica.Value) []multiaddr.Multiaddr {
+	if len(v.Value) > maxRecord {
+		return nil
+	}
+	envelope, err := record.UnmarshalEnvelope(v.Value)
+	if err != nil {
+		return nil
+	}
+	var rec peer.PeerRecord
+	if err := rec.UnmarshalRecord(envelope.RawPayload); err != nil || rec.PeerID != v.Owner {
+		return nil
+	}
+	return rec.Addrs
+}
+
+func reachStatus(addrs []multiaddr.Multiaddr) string {
+	for _, addr := range addrs {
+		if _, err := addr.ValueForProtocol(multiaddr.P_CIRCUIT); err != nil && manet.IsPublicAddr(addr) {
+			return ReachPublic
+		}
+	}
+	return ReachPrivate
+}
+
+// syncVersion returns the highest sync protocol version that a peer announced through identify, or 0 if there is none.
+func (n *Node) syncVersion(id peer.ID) int {
+	protocols, err := n.host.Peerstore().GetProtocols(id)
+	if err != nil {
+		return 0
+	}
+	prefix := strings.TrimSuffix(string(replica.SyncProtocol(n.cfg.Network.Name)), "1.0.0")
+	newest := 0
+	for _, p := range protocols {
+		version, ok := strings.CutPrefix(string(p), prefix)
+		if !ok {
+			continue
+		}
+		major, _, _ := strings.Cut(version, ".")
+		if v, err := strconv.Atoi(major); err == nil {
+			newest = max(newest, v)
+		}
+	}
+	return newest
+}
+
+const (
+	// PhiEvery is the sampling interval of PhiHistory. It equals three default heartbeat intervals, the silence that
+	// triggers suspicion.
+	PhiEvery = 2100 * time.Millisecond
+	// phiSamples is the number of samples kept per member, about one minute's worth.
+	phiSamples = 30
+)
+
+// phiHistory holds the last minute of phi samples of neighbours and of suspected or dead members.
+type phiHistory struct {
+	mu   sync.Mutex
+	all  map[peer.ID][]float64 // oldest first, at most phiSamples
+	last map[peer.ID]int       // round of the newest sample
+	n    int                   // number of rounds so far
+}
+
+// add records one round of samples. It drops members that have had no sample for a minute. Shorter gaps are filled with
+// zeros, because a member that was not monitored was not suspected.
+func (p *phiHistory) add(sample map[peer.ID]float64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.all == nil {
+		p.all, p.last = map[peer.ID][]float64{}, map[peer.ID]int{}
+	}
+	p.n++
+	for id, phi := range sample {
+		history := p.all[id]
+		if len(history) > 0 {
+			history = append(history, make([]float64, p.n-1-p.last[id])...)
+		}
+		history = append(history, phi)
+		p.all[id], p.last[id] = slices.Clone(history[max(0, len(history)-phiSamples):]), p.n
+	}
+	for id, last := range p.last {
+		if p.n-last >= phiSamples {
+			delete(p.all, id)
+			delete(p.last, id)
+		}
+	}
+}
+
+// of returns a copy of a member's samples up to the latest round, oldest first.
+func (p *phiHistory) of(id peer.ID) []float64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	history := p.all[id]
+	if len(history) == 0 {
+		return nil
+	}
+	history = append(slices.Clone(history), make([]float64, p.n-p.last[id])...)
+	return history[max(0, len(history)-phiSamples):]
+}
+
+// samplePhi samples phi until ctx is done or the replica stops. Samples are aligned to multiples of PhiEvery on the wall
+// clock, when an idle process wakes up for a heartbeat anyway.
+func (n *Node) samplePhi(ctx context.Context) error {
+	for {
+		sample, err := n.replica.Phis(ctx)
+		if err != nil {
+			return err
+		}
+		n.phis.add(sample)
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-time.After(PhiEvery - time.Duration(time.Now().UnixNano())%PhiEvery):
+		}
+	}
+}
+
+// PhiHistory returns a member's phi (suspicion level) over the last minute, one sample every PhiEvery, oldest first. It
+// returns nil if the member was neither a neighbour nor suspected in that time.
+func (n *Node) PhiHistory(id peer.ID) []float64 { return n.phis.of(id) }
