@@ -1,3 +1,5 @@
+// This file holds the access-control wiring: the gate around the host, the tag trusts, and access problems.
+
 package node
 
 import (

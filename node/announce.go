@@ -1,3 +1,5 @@
+// This file holds the selection of the addresses that a node advertises.
+
 package node
 
 import (

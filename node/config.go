@@ -1,3 +1,5 @@
+// This file holds the configuration types, their defaults, and the settings of quiet mode.
+
 package node
 
 import (

@@ -1,5 +1,7 @@
 //go:build !linux && !darwin
 
+// This file holds the fallback for platforms without statfs.
+
 package node
 
 import "errors"

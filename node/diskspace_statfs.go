@@ -1,5 +1,7 @@
 //go:build linux || darwin
 
+// This file holds the free disk space query for platforms with statfs.
+
 package node
 
 import (

@@ -1,9 +1,9 @@
-// Package node is the composition root: it makes a libp2p host and joins the parts on it. Nothing of the network is done
-// here; everything that is said of the node as a whole is.
+// Package node assembles a complete p2pnode node. It creates the libp2p host, runs the other packages on it, and reports on
+// the node as a whole: status, health, metrics and connectivity. The protocols themselves are implemented elsewhere.
 //
-//	Config --> New: data directory lock, identity, store, host, gossipsub
-//	       --> Run: replica (state topics, liveness), bootstrap, discovery, one worker pool a topic
-//	       --> the context ends: leases released, LEAVING signed and told, everything closed in reverse
+//	New:      lock the data directory, load the identity, open the store, create the host and gossipsub
+//	Run:      run the replica (state and liveness), bootstrap, discovery and one worker pool per topic
+//	shutdown: release work leases, publish a signed LEAVING status, close everything in reverse order
 //
-// It knows neither commands nor HTTP: cmd/p2pnode and package node/api stand on it.
+// The package has no command line and no HTTP server. Those are in cmd/p2pnode and package node/api.
 package node

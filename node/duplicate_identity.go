@@ -1,3 +1,5 @@
+// This file holds the startup check for another process that runs with this node's key.
+
 package node
 
 import (

@@ -1,3 +1,5 @@
+// This file holds the exit codes, the error codes and their explanations.
+
 package node
 
 import (

@@ -1,3 +1,5 @@
+// This file holds the health and readiness checks.
+
 package node
 
 import (

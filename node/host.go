@@ -1,3 +1,5 @@
+// This file holds the construction of the libp2p host and gossipsub, and the errors for listen addresses.
+
 package node
 
 import (

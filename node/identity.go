@@ -1,3 +1,5 @@
+// This file holds the loading and creation of the identity key file.
+
 package node
 
 import (

@@ -1,3 +1,5 @@
+// This file holds the lock on the data directory.
+
 package node
 
 import (

@@ -1,3 +1,5 @@
+// This file holds what a node publishes about itself and tracks about other members: addresses, workers and phi.
+
 package node
 
 import (
@@ -222,12 +224,12 @@ func (n *Node) Reach(ctx context.Context) (map[peer.ID]Reach, error) {
 	if err != nil {
 		return nil, err
 	}
-	told, err := members.List(ctx, replica.ListOptions{Prefix: addrsKey})
+	records, err := members.List(ctx, replica.ListOptions{Prefix: addrsKey})
 	if err != nil {
 		return nil, err
 	}
 	all := map[peer.ID]Reach{}
-	for _, v := range told {
+	for _, v := range records {
 		if v.Key != addrsKey {
 			continue
 		}

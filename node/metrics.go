@@ -1,3 +1,5 @@
+// This file holds the names, help texts and collection of the metrics.
+
 package node
 
 import (

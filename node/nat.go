@@ -1,3 +1,5 @@
+// This file holds the wiring of NAT traversal, and the relay service for members.
+
 package node
 
 import (

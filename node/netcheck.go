@@ -1,3 +1,5 @@
+// This file holds the connectivity report and the tests that fill it in.
+
 package node
 
 import (
@@ -144,7 +146,7 @@ type PeerCheck struct {
 
 const (
 	dialbackPeers    = 3
-	maxNetcheckDials = 16 // addresses
+	maxNetcheckDials = 16 // addresses dialled by one netcheck
 )
 
 // Netcheck tests this node's connectivity. It dials the bootstrap peers, asks up to three peers to dial back, and adds what

@@ -1,3 +1,5 @@
+// This file holds the rules that turn netcheck findings into causes and a verdict.
+
 package node
 
 import (
@@ -179,7 +181,7 @@ func (c *Netcheck) peerVerdict() (status, text string) {
 	in := slices.ContainsFunc(c.Witnesses, func(w Witness) bool {
 		return slices.ContainsFunc(w.Dials, func(d Dial) bool { return d.Why == "" })
 	})
-	far := slices.ContainsFunc(c.Witnesses, func(w Witness) bool { return w.Mapping == NATVaries })
+	peerNATVaries := slices.ContainsFunc(c.Witnesses, func(w Witness) bool { return w.Mapping == NATVaries })
 	untried := slices.IndexFunc(c.Witnesses, func(w Witness) bool { return w.Why != "" })
 	switch {
 	case out && in:
@@ -192,7 +194,7 @@ func (c *Netcheck) peerVerdict() (status, text string) {
 		return CheckOK, "the peer can connect to this node, but this node cannot connect to the peer"
 	case c.Peer.Path == "direct":
 		return CheckOK, "connected directly by hole punching; neither side accepts inbound connections from the other"
-	case c.Peer.Path == "relay" && (far || c.Router.UDPMapping == NATVaries):
+	case c.Peer.Path == "relay" && (peerNATVaries || c.Router.UDPMapping == NATVaries):
 		return CheckWarn, "connected through a relay; hole punching is not possible because a NAT uses a different port for each destination"
 	case c.Peer.Path == "relay":
 		return CheckWarn, "connected through a relay: neither side can connect to the other directly"

@@ -1,3 +1,5 @@
+// This file holds netcheck for a node that is not running.
+
 package node
 
 import (

@@ -1,3 +1,5 @@
+// This file holds the Node type and its life cycle: New, Run and Close.
+
 package node
 
 import (

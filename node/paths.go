@@ -1,3 +1,5 @@
+// This file holds the default locations of the configuration, the data directory and the API socket.
+
 package node
 
 import (

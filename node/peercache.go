@@ -1,3 +1,5 @@
+// This file holds the peer cache, which lets a restarted node rejoin without a bootstrap peer.
+
 package node
 
 import (

@@ -1,3 +1,5 @@
+// This file holds the manual connection operations: Connect, Disconnect and Ping.
+
 package node
 
 import (

@@ -1,3 +1,5 @@
+// This file holds the problems that both Status and Health report: memory budget, quotas and recovery.
+
 package node
 
 import (

@@ -1,3 +1,5 @@
+// This file holds the status summary and the list of connected peers.
+
 package node
 
 import (
@@ -182,10 +184,10 @@ func reachProblems(r Reachability, uptime time.Duration) []Problem {
 
 // suspectProblem reports how long m has been suspected, and by how many of the members that could accuse it.
 func suspectProblem(m replica.Member, members []replica.Member, now time.Time) Problem {
-	witnesses := 0
+	possible := 0
 	for _, other := range members {
 		if other.ID != m.ID && (other.Status == "alive" || slices.Contains(m.Accusers, other.ID)) {
-			witnesses++
+			possible++
 		}
 	}
 	least := ""
@@ -195,7 +197,7 @@ func suspectProblem(m replica.Member, members []replica.Member, now time.Time) P
 	return Problem{
 		Level: "warn", Code: CodeMemberSuspected, Hint: "p2pnode members " + uniqueSuffix(m.ID, members),
 		Detail: fmt.Sprintf("member %s suspected for %s (phi %.1f) by %s%d of %d", label(m), formatDuration(now.Sub(m.Since)), m.Phi,
-			least, len(m.Accusers), witnesses),
+			least, len(m.Accusers), possible),
 	}
 }
 

@@ -1,3 +1,5 @@
+// This file holds the plain data types that Node's methods return.
+
 package node
 
 import (
@@ -121,6 +123,6 @@ type Metric struct {
 	Name   string
 	Help   string
 	Kind   MetricKind
-	Labels map[string]string // of bounded cardinality: no key or job labels
+	Labels map[string]string // bounded in number; never a key or a job
 	Value  float64
 }

@@ -1,3 +1,5 @@
+// This file holds the validation of a Config.
+
 package node
 
 import (

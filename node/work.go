@@ -1,3 +1,5 @@
+// This file holds the worker pools and their adapter to the replicated state.
+
 package node
 
 import (

@@ -1,3 +1,5 @@
+// This file holds test dials of single addresses from temporary hosts.
+
 package dialback
 
 import (

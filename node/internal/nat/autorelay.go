@@ -1,3 +1,5 @@
+// This file holds the selection of relay candidates for AutoRelay.
+
 package nat
 
 import (

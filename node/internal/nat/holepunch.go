@@ -1,3 +1,5 @@
+// This file holds the hole puncher and its retry rules.
+
 package nat
 
 import (

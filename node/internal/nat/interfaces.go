@@ -1,3 +1,5 @@
+// This file holds the tracking of the machine's IP addresses.
+
 package nat
 
 import (

@@ -1,3 +1,5 @@
+// This file holds the observed addresses and the NAT mapping behaviour derived from them.
+
 package nat
 
 import (

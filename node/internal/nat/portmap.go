@@ -1,3 +1,5 @@
+// This file holds port mapping by UPnP and NAT-PMP.
+
 package nat
 
 import (

@@ -1,3 +1,5 @@
+// This file holds the Manager, which classifies the host as public or private.
+
 package nat
 
 import (

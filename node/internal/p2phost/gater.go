@@ -1,3 +1,5 @@
+// This file holds the connection gater of profile local.
+
 package p2phost
 
 import (

@@ -1,3 +1,5 @@
+// This file holds the tracer of gossipsub meshes and message counts.
+
 package p2phost
 
 import (

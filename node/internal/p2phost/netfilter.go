@@ -1,3 +1,5 @@
+// This file holds the filter that disconnects nodes of other networks.
+
 package p2phost
 
 import (

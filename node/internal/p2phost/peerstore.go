@@ -1,3 +1,5 @@
+// This file holds the bounded peerstore and the workarounds for libp2p's address leaks.
+
 package p2phost
 
 import (

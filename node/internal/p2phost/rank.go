@@ -1,3 +1,5 @@
+// This file holds the order in which a peer's addresses are dialled.
+
 package p2phost
 
 import (

@@ -1,3 +1,5 @@
+// This file holds the limits of the resource manager.
+
 package p2phost
 
 import (

@@ -1,3 +1,5 @@
+// This file holds the gossipsub peer scoring parameters.
+
 package p2phost
 
 import (

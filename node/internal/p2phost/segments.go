@@ -1,3 +1,5 @@
+// This file holds the preallocation of libp2p's sharded peer maps.
+
 package p2phost
 
 import (

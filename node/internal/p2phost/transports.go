@@ -1,3 +1,5 @@
+// This file holds the transports, security protocols and stream muxer.
+
 package p2phost
 
 import (
