@@ -115,7 +115,7 @@ func (t *loop) takeStored(tt *topicState, c *store.Copy, now time.Time) error {
 		if c.LastLife.After(t.me.lastLife) {
 			t.me.lastLife = c.LastLife
 		}
-	} else if put, err := t.layAside(tt, c, v, now); put || err != nil {
+	} else if put, err := t.keepDormant(tt, c, v, now); put || err != nil {
 		return err
 	}
 	if _, err := tt.state.Apply(&v, t.r.self, now); err != nil {
@@ -136,8 +136,8 @@ func (t *loop) takeStored(tt *topicState, c *store.Copy, now time.Time) error {
 	return err
 }
 
-// layAside keeps a stored copy dormant if its owner has been silent for long. The copy on members decides for all topics.
-func (t *loop) layAside(tt *topicState, c *store.Copy, v wire.Verified, now time.Time) (put bool, err error) {
+// keepDormant keeps a stored copy dormant if its owner has been silent for long. The copy on members decides for all topics.
+func (t *loop) keepDormant(tt *topicState, c *store.Copy, v wire.Verified, now time.Time) (put bool, err error) {
 	until, sleeps := t.retention.dormancy(c.LastLife, now)
 	if tt.name == wire.Members {
 		if t.retention.quarantine.Refuses(&v.Update().Digest) {

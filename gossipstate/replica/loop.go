@@ -46,7 +46,7 @@ type loop struct {
 	detector  *detector
 	poll      followerPoll
 
-	sessionBytes int // that a session of an ordinary connection may send
+	sessionBytes int // how many bytes a sync session may send on a direct connection
 
 	firstSync       chan struct{} // closed when the first outbound sync completes without truncation
 	nextMaintenance time.Time
@@ -66,18 +66,18 @@ type topicState struct {
 	sub         *pubsub.Subscription
 	published   gossipstate.Version      // newest own version that was published as a rumor
 	wake        chan struct{}            // holds a token while there is something to publish
-	claims      map[gossipstate.ID]claim // of sessions that fetch owners' copies
+	claims      map[gossipstate.ID]claim // which sync session is fetching each owner's copy
 	evidence    gossipstate.Evidence     // proofs that owners signed two histories
 	feeds       map[*feed[Event]]string  // watchers and their prefixes
 	self        gossipstate.ID
 	began       uint64 // seq at the start of the process
-	seq         uint64 // of the newest event
+	seq         uint64 // sequence number of the newest event
 	recent      recent
 	history     *gossipstate.History
 	removals    removals
 	removalLogs *removalLogs // shared by all topics
 	keeper      *keeper.Keeper
-	salvaged    []wire.Entry    // from a damaged copy of this node's own, until they are signed again
+	salvaged    []wire.Entry    // entries read from this node's damaged copy, kept until they are signed again
 	lost        *recovery.Inbox // states of this node that peers have handed back
 }
 
@@ -167,7 +167,7 @@ func (t *loop) run(ctx context.Context, introduced <-chan error) error {
 		t.runDetector(now)
 		if at := t.nextTick(now); next.IsZero() || at.Before(next) {
 			next = at
-			tick.Reset(time.Until(at)) // react may have waited for the disk
+			tick.Reset(time.Until(at)) // runDetector may have waited for the disk
 		}
 	}
 }
@@ -192,9 +192,8 @@ func (t *loop) tick(now time.Time) {
 	}
 }
 
-const (
-	stampEvery = time.Minute // for dropping old tombstones and refreshing stored proofs of life
-)
+// stampEvery is the longest interval at which old tombstones are dropped and stored proofs of life are refreshed.
+const stampEvery = time.Minute
 
 // maintain does the work that can wait for a second: expiry, retention, health reports and writing to the store.
 func (t *loop) maintain(now time.Time) {
@@ -332,7 +331,7 @@ func (t *loop) answerBeat(l *link, now time.Time) {
 	}
 }
 
-// wake has a frame sent at once.
+// wake makes the link send a frame at once.
 func (b *beatLink) wake() {
 	select {
 	case b.sendNow <- struct{}{}:

@@ -46,7 +46,7 @@ func (g *graph) add(a, b int) {
 }
 
 // circle is a random order of the nodes in which, if a few tries allow it, no neighbours are linked already. A step that is
-// taken already is mended by turning a random stretch around.
+// taken already is avoided by reversing a random segment.
 func (g *graph) circle(n int, rng *rand.Rand) []int {
 	c := rng.Perm(n)
 	for try := 0; try < 100*n; try++ {

@@ -76,7 +76,7 @@ func (s *Server) registerHealth(api huma.API) {
 	huma.Register(api, operation(api, http.MethodGet, "/v1/health", "health", "Run all health checks; problems come with hints"), s.health)
 }
 
-// livez looks at nothing but that this process answers: a restart would mend nothing else.
+// livez checks only that this process answers, because a restart fixes no other problem.
 func (s *Server) livez(context.Context, *struct{}) (*output[Health], error) {
 	up := time.Since(s.node.Info().Started).Round(time.Second)
 	process := Check{Name: "process", Status: node.CheckOK, Detail: fmt.Sprintf("pid %d, up %s", os.Getpid(), up)}

@@ -182,7 +182,7 @@ func (s *sightings) add(observer string, e event.Event) {
 	s.all = append(s.all, sighting{at: time.Now(), observer: observer, subject: e.Node, see: e.See})
 }
 
-// forget drops what observer has told, for it starts anew.
+// forget drops the reports of observer, because it restarts.
 func (s *sightings) forget(observer string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
