@@ -129,7 +129,12 @@ func (s *schedule) withdraw(t *rapid.T) {
 	var mutations []Mutation
 	for i := range 3 {
 		mine, ok := r.model.copies[r.owner.self.ID].entries[keyName(i)]
-		beaten := ok && !mine.Tombstone && r.model.winner(keyName(i)).Owner != r.owner.self.ID
+		winner := r.model.winner(keyName(i))
+		beaten := ok && !mine.Tombstone && winner.Owner != r.owner.self.ID
+		if w := winner.Entry; beaten && !w.Tombstone && w.Clock == mine.Clock {
+			// An entry that ties with an identical one stays.
+			beaten = w.Written != mine.Written || string(w.Value) != string(mine.Value) || w.ContentType != mine.ContentType || w.Expires != mine.Expires
+		}
 		requireSame(t, beaten, len(r.state.Beaten(r.owner.self.ID, []string{keyName(i)})) == 1)
 		if beaten {
 			mutations = append(mutations, Mutation{Key: keyName(i), Withdraw: true})
