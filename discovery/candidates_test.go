@@ -213,7 +213,7 @@ func TestMendLeavesAloneWhatWasOnlyLetGo(t *testing.T) {
 	require.Len(t, table.next(1, epoch, none, everyone), 1)
 	table.dialed("z", true, true, epoch)
 	table.lost(info("z", 1), epoch)
-	require.Equal(t, []string{"z"}, ids(table.repair(epoch, none)), "an ordinary dial is no mend")
+	require.Equal(t, []string{"z"}, ids(table.repair(epoch, none)), "an ordinary dial is not a repair")
 }
 
 func TestWhatNothingNeedsIsSparedByWhoOpenedIt(t *testing.T) {

@@ -147,6 +147,6 @@ func TestTheLastExcessNeighbourIsKeptLongest(t *testing.T) {
 
 	require.False(t, after(0, 1))
 	require.False(t, after(time.Hour, 0))
-	require.False(t, after(time.Hour, 1), "the pause begins anew")
+	require.False(t, after(time.Hour, 1), "the pause restarts")
 	require.True(t, after(2*LastSparePause, 1))
 }

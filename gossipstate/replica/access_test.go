@@ -302,7 +302,7 @@ func TestForgettingReachesAllAndLasts(t *testing.T) {
 		back := c.start(withKey(gone.key), underAuthorities(a.key))
 		back.reach(a)
 		back.set(t, "shape", "round")
-		within(t, 30*time.Second, "it is back once it starts anew", func() bool { return c.equal(a, b, away, back) && b.get(t, "shape") == "round" })
+		within(t, 30*time.Second, "it is back once it restarts", func() bool { return c.equal(a, b, away, back) && b.get(t, "shape") == "round" })
 	})
 }
 

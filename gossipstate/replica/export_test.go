@@ -183,7 +183,7 @@ func TestANodeThatLostItsStoreImportsItsOwnState(t *testing.T) {
 		require.Equal(t, []ImportResult{ImportStale, ImportApplied}, again.load(t, backup, true), "of itself on members it has said newer things")
 		require.Equal(t, []ImportResult{ImportStale, ImportApplied}, again.load(t, backup, false))
 		require.Equal(t, "from the first life", again.get(t, "mine"))
-		require.Equal(t, again.me(t).Generation, again.digest(t, "main", again.self).Generation, "signed anew in this life")
+		require.Equal(t, again.me(t).Generation, again.digest(t, "main", again.self).Generation, "signed again in this generation")
 		again.set(t, "other", "from the second life")
 		again.kill()
 		third := c.start(withKey(n.key), withStore(st), withFirstSync(0))

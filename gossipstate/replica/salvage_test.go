@@ -52,7 +52,7 @@ func TestAWriteWithoutPeersKeepsWhatIsSoundOfADamagedCopy(t *testing.T) {
 		after := mustGet(t, n, "color")
 		require.Equal(t, []any{before.Value, before.Clock, before.Written}, []any{after.Value, after.Clock, after.Written})
 		n.set(t, "size", "42")
-		require.Empty(t, n.get(t, "work/job"), "a job that is over would begin anew")
+		require.Empty(t, n.get(t, "work/job"), "a finished job would start again")
 		c.connect(n, other)
 		within(t, 20*time.Second, "both agree", func() bool { return c.equal(n, other) })
 		require.Equal(t, "teal", other.get(t, "color"))
