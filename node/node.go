@@ -34,6 +34,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/dialback"
 	"github.com/p2pnode/p2pnode/node/internal/nat"
 	"github.com/p2pnode/p2pnode/node/internal/p2phost"
+	"github.com/p2pnode/p2pnode/node/query"
 	"github.com/p2pnode/p2pnode/nonce"
 	"github.com/p2pnode/p2pnode/nonce/worker"
 )
@@ -87,6 +88,7 @@ type Node struct {
 	replica       *replica.Replica
 	bootstrap     *bootstrap.Dialer
 	discovery     *discovery.Discovery
+	queries       *query.Service
 	phis          phiHistory
 
 	cachedPeers []discovery.Remembered // from the peer cache of earlier runs
@@ -242,6 +244,9 @@ func (n *Node) makeComponents() error {
 	if err = n.makeBootstrap(); err != nil {
 		return err
 	}
+	if err = n.makeQueries(); err != nil {
+		return err
+	}
 	return n.makePools()
 }
 
@@ -310,6 +315,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.runReplica(inner, checked) })
 	g.Go(func() error { return n.bootstrap.Run(inner) })
 	g.Go(func() error { return n.discovery.Run(inner) })
+	g.Go(func() error { n.queries.Run(inner); return nil })
 	g.Go(func() error { n.savePeersLoop(inner); return nil })
 	for _, pool := range n.pools {
 		g.Go(func() error { return n.work(inner, pool) })
