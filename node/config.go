@@ -42,6 +42,7 @@ type Config struct {
 	Membership MembershipConfig `toml:"membership"`
 	Gossip     GossipConfig     `toml:"gossip"`
 	State      StateConfig      `toml:"state"`
+	Broadcast  BroadcastConfig  `toml:"broadcast"`
 	Work       WorkConfig       `toml:"work"`
 	API        APIConfig        `toml:"api"`
 	Metrics    MetricsConfig    `toml:"metrics"`
@@ -226,6 +227,18 @@ type StateConfig struct {
 	KeepAfter time.Duration `toml:"keep_after"`
 }
 
+// BroadcastConfig is the section [broadcast].
+type BroadcastConfig struct {
+	// Retention is how long this node's events stay available to subscribers that start late or are disconnected. 10s to 24h,
+	// or 0 for the default of 10m (guess: it outlasts a reboot or a short partition). Events are dropped earlier if the node
+	// sends more than 256 KiB of them in that time.
+	Retention time.Duration `toml:"retention"`
+
+	// From lists the peer ids whose events are delivered on this node, in addition to its own. At most 256; default none, which
+	// delivers the events of all members. Set it in an open network, where anyone can send events.
+	From []string `toml:"from"`
+}
+
 // WorkConfig is the section [work].
 type WorkConfig struct {
 	// Enabled makes this node work on jobs. Default false; true in profile local. Any node can submit jobs regardless of
@@ -310,11 +323,12 @@ func DefaultConfig(profile string) Config {
 			ForgetAfter:  24 * time.Hour,
 			MaxClockSkew: time.Minute,
 		},
-		Gossip: GossipConfig{MeshSize: 6, AntiEntropy: 10 * time.Second},
-		State:  StateConfig{TombstoneTTL: 168 * time.Hour, MaxMemory: 16, History: 8, Keep: true, KeepAfter: time.Hour},
-		Work:   WorkConfig{Submitters: []string{}},
-		API:    APIConfig{Listen: "unix:"},
-		Log:    LogConfig{Level: "info", Format: "text"},
+		Gossip:    GossipConfig{MeshSize: 6, AntiEntropy: 10 * time.Second},
+		State:     StateConfig{TombstoneTTL: 168 * time.Hour, MaxMemory: 16, History: 8, Keep: true, KeepAfter: time.Hour},
+		Broadcast: BroadcastConfig{Retention: 10 * time.Minute, From: []string{}},
+		Work:      WorkConfig{Submitters: []string{}},
+		API:       APIConfig{Listen: "unix:"},
+		Log:       LogConfig{Level: "info", Format: "text"},
 	}
 	switch profile {
 	case ProfileLocal:

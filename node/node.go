@@ -89,6 +89,7 @@ type Node struct {
 	bootstrap     *bootstrap.Dialer
 	discovery     *discovery.Discovery
 	queries       *query.Service
+	broadcasters  broadcasters
 	phis          phiHistory
 
 	cachedPeers []discovery.Remembered // from the peer cache of earlier runs
@@ -244,6 +245,9 @@ func (n *Node) makeComponents() error {
 	if err = n.makeBootstrap(); err != nil {
 		return err
 	}
+	if err = n.makeBroadcasters(); err != nil {
+		return err
+	}
 	if err = n.makeQueries(); err != nil {
 		return err
 	}
@@ -313,6 +317,7 @@ func (n *Node) Run(ctx context.Context) error {
 	checked := make(chan struct{})
 	g.Go(func() error { return n.checkForClone(inner, checked) })
 	g.Go(func() error { return n.runReplica(inner, checked) })
+	g.Go(func() error { return n.runBroadcasters(inner) })
 	g.Go(func() error { return n.bootstrap.Run(inner) })
 	g.Go(func() error { return n.discovery.Run(inner) })
 	g.Go(func() error { n.queries.Run(inner); return nil })

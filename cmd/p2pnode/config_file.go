@@ -48,6 +48,8 @@ var settingNotes = map[string]string{
 	"state.history":             "number of earlier values kept for each key, 1 to 64",
 	"state.keep":                "adopt the shared keys of dead or departed members; in profile wan, on by default only with authorities",
 	"state.keep_after":          "how long a member must be gone first, 1s to 360h; capped at half of forget_after",
+	"broadcast.retention":       "how long this node's events stay available to late subscribers, 10s to 24h",
+	"broadcast.from":            "peer IDs whose events are delivered, in addition to this node's own; empty for all",
 	"work.enabled":              "work on nonce-search jobs",
 	"work.threads":              "0: the number of cores minus one",
 	"work.submitters":           "peer IDs whose jobs this node works on, in addition to its own",
