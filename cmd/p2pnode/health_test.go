@@ -122,12 +122,8 @@ func TestWatchOfMembersWithATagNamesAccusersAndTimeout(t *testing.T) {
 			}
 			return
 		}
-		shown := members
-		if r.URL.Query().Get("tag") == "zone" {
-			shown = members[:1]
-		}
 		w.Header().Set("Content-Type", "application/json")
-		assert.NoError(t, json.NewEncoder(w).Encode(api.Page[api.Member]{Items: shown}))
+		assert.NoError(t, json.NewEncoder(w).Encode(api.Page[api.Member]{Items: members}))
 	}))
 	defer server.Close()
 	client, err := api.NewClient(server.URL)
@@ -135,7 +131,7 @@ func TestWatchOfMembersWithATagNamesAccusersAndTimeout(t *testing.T) {
 	defer client.Close()
 	var out bytes.Buffer
 	a := &app{out: &out, err: &out}
-	require.Error(t, a.watchMembers(t.Context(), client, api.MemberFilter{Tag: "zone"}, false), "the stream broke off")
+	require.Error(t, a.watchMembers(t.Context(), client, memberFilter{tags: []string{"zone"}}, false), "the stream broke off")
 	require.Contains(t, out.String(), "\n1 member: 0 alive, 1 suspect")
 	require.Contains(t, out.String(), "n2 12D3…gged  alive -> suspect  phi 9.1  (no beat for 2.1s)  by 12D3…user  timeout 3.2s\n")
 	require.NotContains(t, out.String(), "n3")

@@ -14,7 +14,7 @@ import (
 )
 
 func (a *app) membersCommand() *cobra.Command {
-	var filter api.MemberFilter
+	var filter memberFilter
 	var watch, full bool
 	c := &cobra.Command{
 		Use:   "members [PEER]",
@@ -24,10 +24,10 @@ func (a *app) membersCommand() *cobra.Command {
 PEER is a node name, a peer ID, or a unique suffix of a peer ID with at least 4 characters.`,
 		Args: argsBetween(0, "PEER"),
 		RunE: func(c *cobra.Command, args []string) error {
-			switch filter.Status {
+			switch filter.status {
 			case "", "alive", "suspect", "dead", "left":
 			default:
-				return usageError("--status %q: must be alive, suspect, dead or left", filter.Status)
+				return usageError("--status %q: must be alive, suspect, dead or left", filter.status)
 			}
 			if len(args) == 1 {
 				if watch {
@@ -47,7 +47,7 @@ PEER is a node name, a peer ID, or a unique suffix of a peer ID with at least 4 
 				})
 			}
 			return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
-				members, err := node.Members(ctx, filter)
+				members, err := filter.list(ctx, node)
 				if err != nil {
 					return err
 				}
@@ -55,11 +55,23 @@ PEER is a node name, a peer ID, or a unique suffix of a peer ID with at least 4 
 			})
 		},
 	}
-	c.Flags().StringVar(&filter.Status, "status", "", "list only members with this status: alive, suspect, dead or left")
-	c.Flags().StringVar(&filter.Tag, "tag", "", "list only members with this tag: NAME or NAME=VALUE")
+	c.Flags().StringVar(&filter.status, "status", "", "list only members with this status: alive, suspect, dead or left")
+	c.Flags().StringArrayVar(&filter.tags, "tag", nil, "list only members with this tag, given as `NAME[=VALUE]` (repeatable: all must match)")
 	c.Flags().BoolVar(&watch, "watch", false, "print the list, then every status change until interrupted")
 	c.Flags().BoolVar(&full, "full", false, "show full peer IDs")
 	return c
+}
+
+// memberFilter holds the flags that select members.
+type memberFilter struct {
+	status string
+	tags   []string
+}
+
+// list returns the selected members. It matches tags itself, because older nodes accept only one tag.
+func (f memberFilter) list(ctx context.Context, node *api.Client) ([]api.Member, error) {
+	members, err := node.Members(ctx, api.MemberFilter{Status: f.status})
+	return slices.DeleteFunc(members, func(m api.Member) bool { return !m.HasTags(f.tags...) }), err
 }
 
 func (a *app) showMembers(members []api.Member, full bool, now time.Time) error {
@@ -255,10 +267,10 @@ func (a *app) grounds(accusers []string, timeout float64, refuter string) string
 
 // watchMembers lists the members and then tells every change. What changes in the moment between the two is told by
 // neither: the API's stream begins with the present.
-func (a *app) watchMembers(ctx context.Context, node *api.Client, filter api.MemberFilter, full bool) error {
-	tagged := tagged{filter.Tag, map[string]bool{}}
+func (a *app) watchMembers(ctx context.Context, node *api.Client, filter memberFilter, full bool) error {
+	tagged := tagged{filter.tags, map[string]bool{}}
 	if !a.json {
-		members, err := node.Members(ctx, filter)
+		members, err := filter.list(ctx, node)
 		if err != nil {
 			return err
 		}
@@ -274,7 +286,7 @@ func (a *app) watchMembers(ctx context.Context, node *api.Client, filter api.Mem
 			a.warn("some changes were missed", "p2pnode members")
 			continue
 		}
-		if filter.Status != "" && t.To != filter.Status && t.From != filter.Status {
+		if filter.status != "" && t.To != filter.status && t.From != filter.status {
 			continue
 		}
 		if wanted, err := tagged.has(ctx, node, t.ID); err != nil {
@@ -293,30 +305,23 @@ func (a *app) watchMembers(ctx context.Context, node *api.Client, filter api.Mem
 	return ended(ctx)
 }
 
-// tagged knows the members that have a tag, or had it when they were last seen.
+// tagged knows the members that have all of some tags, or had them when they were last seen.
 type tagged struct {
-	tag  string // "": every member
+	tags []string // none: every member
 	seen map[string]bool
 }
 
 // has asks the node, since a tag may have come or gone with what has changed.
 func (s *tagged) has(ctx context.Context, node *api.Client, id string) (bool, error) {
-	if s.tag == "" {
+	if len(s.tags) == 0 {
 		return true, nil
 	}
 	all, err := node.Members(ctx, api.MemberFilter{})
 	if err != nil {
 		return false, err
 	}
-	with, err := node.Members(ctx, api.MemberFilter{Tag: s.tag})
-	if err != nil {
-		return false, err
-	}
 	for _, m := range all {
-		s.seen[m.ID] = false
-	}
-	for _, m := range with {
-		s.seen[m.ID] = true
+		s.seen[m.ID] = m.HasTags(s.tags...)
 	}
 	return s.seen[id], nil
 }

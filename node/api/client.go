@@ -144,7 +144,7 @@ func (c *Client) Version(ctx context.Context) (Version, error) {
 // MemberFilter selects members. The zero value selects all.
 type MemberFilter struct {
 	Status string // alive, suspect, dead or left; "": all
-	Tag    string // NAME, or NAME=VALUE
+	Tag    string // NAME, or NAME=VALUE; to require several tags, filter the result with Member.HasTags
 }
 
 // Members returns the members of the network that match f, including this node, sorted by ID.

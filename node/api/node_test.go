@@ -162,6 +162,14 @@ func TestMembersByStatusAndTag(t *testing.T) {
 			require.ElementsMatch(t, c.want, names)
 		})
 	}
+	for _, c := range []struct {
+		tags []string
+		want int
+	}{{[]string{"zone", "zone=us"}, 1}, {[]string{"zone=us", "zone"}, 1}, {[]string{"zone", "absent"}, 0}} {
+		page, err := get[Page[Member]](t.Context(), s.client, "/v1/members", map[string][]string{"tag": c.tags})
+		require.NoError(t, err)
+		require.Len(t, page.Items, c.want, "every repeated tag must match: %v", c.tags)
+	}
 	m, err := s.client.Member(t.Context(), "n2")
 	require.NoError(t, err)
 	require.Equal(t, Uint64(1<<60), m.Generation)

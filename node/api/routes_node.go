@@ -70,7 +70,16 @@ func (s *Server) registerMembers(api huma.API) {
 
 type membersInput struct {
 	Status string `query:"status" enum:"alive,suspect,dead,left" doc:"only members with this status"`
-	Tag    string `query:"tag" maxLength:"512" doc:"only members with this tag: NAME, or NAME=VALUE"`
+	Tag    string `query:"tag" maxLength:"512" doc:"only members with this tag: NAME, or NAME=VALUE; repeat the parameter to require several tags"`
+
+	tags []string // every value of the parameter tag
+}
+
+// Resolve implements huma.Resolver. Tag is not a slice because that would change its type in the OpenAPI document.
+func (in *membersInput) Resolve(ctx huma.Context) []error {
+	u := ctx.URL()
+	in.tags = u.Query()["tag"]
+	return nil
 }
 
 func (s *Server) members(ctx context.Context, in *membersInput) (*output[Page[Member]], error) {
@@ -78,13 +87,8 @@ func (s *Server) members(ctx context.Context, in *membersInput) (*output[Page[Me
 	if err != nil {
 		return nil, err
 	}
-	name, value, withValue := strings.Cut(in.Tag, "=")
 	chosen := slices.DeleteFunc(all, func(m Member) bool {
-		if in.Status != "" && m.Status != in.Status {
-			return true
-		}
-		tag, tagged := m.Tags[name]
-		return in.Tag != "" && (!tagged || withValue && tag != value)
+		return in.Status != "" && m.Status != in.Status || !m.HasTags(in.tags...)
 	})
 	slices.SortFunc(chosen, func(a, b Member) int { return strings.Compare(a.ID, b.ID) })
 	return &output[Page[Member]]{Page[Member]{Items: chosen}}, nil
