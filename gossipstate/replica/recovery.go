@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -23,6 +24,8 @@ const (
 	maxFetches = 4
 	// rumorHold is how long rumors wait at most for the first sync after a peer has connected. Guess.
 	rumorHold = 5 * time.Second
+	// fetchHold replaces rumorHold while a connected peer is known to hold a lost state that has not arrived. Guess.
+	fetchHold = 30 * time.Second
 	// mergeRetry is the pause after a merge that failed, for lack of quota or disk space. Guess.
 	mergeRetry = 5 * time.Second
 	// loggedKeys is how many keys a log line about a recovery names.
@@ -45,17 +48,20 @@ type fetchKey struct {
 // recoveryState is what the loop knows of recoveries in progress.
 type recoveryState struct {
 	fetches map[fetchKey]bool
-	blocked map[string]error // by topic: why the last merge failed
+	missing map[fetchKey]wire.Want // lost states that connected peers showed before the node was checked
+	blocked map[string]error       // by topic: why the last merge failed
 	retryAt time.Time
 	holders map[gossipstate.ID]*holder
 
 	synced    bool      // a full sync has ended well, whichever side began it
-	checked   bool      // and the fetches that it caused have ended: rumors wait no more
-	holdUntil time.Time // when rumors stop waiting for that; zero: none has waited yet
+	checked   bool      // and no lost state is missing, or the wait has timed out: rumors wait no more
+	holdSince time.Time // when a rumor first waited for that; zero if none has
 }
 
 func newRecoveryState() recoveryState {
-	return recoveryState{fetches: map[fetchKey]bool{}, blocked: map[string]error{}, holders: map[gossipstate.ID]*holder{}}
+	return recoveryState{
+		fetches: map[fetchKey]bool{}, missing: map[fetchKey]wire.Want{}, blocked: map[string]error{}, holders: map[gossipstate.ID]*holder{},
+	}
 }
 
 // keepsLineage reports whether this node's digests on topic carry a lineage. On members only an authority has keys that outlive its
@@ -77,12 +83,25 @@ func (t *loop) withholds(tt *topicState, want wire.Want, p peer.ID) bool {
 		return false
 	}
 	if !tt.lost.Has(want.Generation, want.Version) {
+		if !t.recovery.checked {
+			t.recovery.missing[fetchKey{tt.name, p}] = want
+		}
 		t.fetchOwn(tt, p)
 	}
 	return true
 }
 
-// fetchOwn asks p for its snapshot of this node. If that fails, p's next want starts another try.
+// pruneMissing forgets the missing states that have arrived or whose holders have disconnected.
+func (t *loop) pruneMissing() {
+	maps.DeleteFunc(t.recovery.missing, func(key fetchKey, want wire.Want) bool {
+		tt := t.topics[key.topic]
+		return t.recovery.checked || t.links[key.peer] == nil ||
+			!tt.lacks(want.Generation, want.Version) || tt.lost.Has(want.Generation, want.Version)
+	})
+}
+
+// fetchOwn asks p for its snapshot of this node. A failed fetch is repeated every second while rumors wait for it, and later at p's
+// next want.
 func (t *loop) fetchOwn(tt *topicState, p peer.ID) {
 	key := fetchKey{tt.name, p}
 	from, err := OwnerOf(p)
@@ -188,7 +207,7 @@ func (r *Replica) logRecovered(tt *topicState, got gossipstate.Recovered) {
 		"topic", tt.name, "restored", len(got.Restored), "deleted", len(got.Deleted), "first_keys", keys[:min(len(keys), loggedKeys)])
 }
 
-// maintainRecovery retries merges and hand-backs that failed, and lets rumors go that have waited long enough.
+// maintainRecovery retries fetches, merges and hand-backs that failed, and lets rumors go that have waited long enough.
 func (t *loop) maintainRecovery(now time.Time) {
 	for _, name := range t.r.topics {
 		tt := t.topics[name]
@@ -196,6 +215,10 @@ func (t *loop) maintainRecovery(now time.Time) {
 		if t.recovery.blocked[name] != nil && !now.Before(t.recovery.retryAt) {
 			_ = t.mergeLost(tt, now) // Recovery reports it
 		}
+	}
+	t.pruneMissing()
+	for key := range t.recovery.missing {
+		t.fetchOwn(t.topics[key.topic], key.peer)
 	}
 	t.announceHolds(now)
 	t.visitHolders(now)
@@ -206,16 +229,23 @@ func (t *loop) maintainRecovery(now time.Time) {
 // know lineages would take a rumor for the whole state. Subscribers that do not sync cause no wait.
 func (t *loop) holdsRumors(tt *topicState, now time.Time) bool {
 	r := &t.recovery
-	if r.checked = r.checked || r.synced && len(r.fetches) == 0; r.checked || !t.keepsLineage(tt.name) {
+	t.pruneMissing()
+	if r.checked = r.checked || r.synced && len(r.fetches) == 0 && len(r.missing) == 0; r.checked || !t.keepsLineage(tt.name) {
 		return false
 	}
 	if t.randomLink(func(*link) bool { return true }) == nil {
-		return false
+		// Gossipsub offers the messages of the last seconds to a peer that connects, so a node without connections publishes none.
+		return len(t.r.host.Network().Peers()) == 0
 	}
-	if r.holdUntil.IsZero() {
-		r.holdUntil = now.Add(rumorHold)
+	if r.holdSince.IsZero() {
+		r.holdSince = now
 	}
-	return now.Before(r.holdUntil)
+	hold := rumorHold
+	if len(r.missing) > 0 {
+		hold = fetchHold
+	}
+	r.checked = now.Sub(r.holdSince) >= hold
+	return !r.checked
 }
 
 // syncedFully follows a sync of all topics that has ended well.

@@ -229,7 +229,7 @@ func TestAnOwnerSendsNothingToAPeerThatHoldsWhatItLost(t *testing.T) {
 		m, old, holder := c.lostWrites()
 		lost := holder.digest(t, "main", m.self)
 		m.bootFrom(old)
-		raw, asked := c.raw(), make(chan wire.Want, 10)
+		raw, asked := c.raw(), make(chan wire.Want, 100)
 		raw.serve(m.node, func(s *rawStream) {
 			if hello := s.receive().Hello; hello == nil || len(hello.Topics) > 0 {
 				return
@@ -243,12 +243,34 @@ func TestAnOwnerSendsNothingToAPeerThatHoldsWhatItLost(t *testing.T) {
 		require.True(t, s.receive().Done, "no update comes first")
 		require.Equal(t, wire.Want{Owner: m.self}, <-asked)
 
+		// The peer completes a sync, but answers no fetch, like one that is over its rate limit.
+		require.NoError(t, m.do(t.Context(), func(l *loop) { l.syncedFully(time.Now()) }))
 		published := m.count(CountPublish, "ok")
 		m.set(t, "both", "alone")
+		time.Sleep(fetchHold - 2*time.Second)
+		require.Equal(t, published, m.count(CountPublish, "ok"), "no rumor goes out while the lost state is missing")
+		require.NotEmpty(t, asked, "the fetch is repeated")
+		time.Sleep(4 * time.Second)
+		require.Greater(t, m.count(CountPublish, "ok"), published, "a peer that never answers cannot hold rumors back for ever")
+	})
+}
+
+func TestRumorsWaitForAConnectionAndBrieflyForTheFirstSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		m := c.machine()
+		time.Sleep(time.Second)
+		published := m.count(CountPublish, "ok")
+		raw := c.raw()
+		raw.serve(m.node, func(*rawStream) {})
+		m.set(t, "color", "red")
+		time.Sleep(2*rumorHold + time.Second/2)
+		require.Equal(t, published, m.count(CountPublish, "ok"), "no rumor goes out without a connection")
+		c.dial(raw.host, m.host)
 		time.Sleep(rumorHold - time.Second)
 		require.Equal(t, published, m.count(CountPublish, "ok"), "no rumor goes out before a sync")
-		time.Sleep(3 * time.Second)
-		require.Greater(t, m.count(CountPublish, "ok"), published, "but a peer that never syncs does not hold it up for long")
+		time.Sleep(4 * time.Second)
+		require.Greater(t, m.count(CountPublish, "ok"), published, "a peer that never syncs does not hold rumors back for long")
 	})
 }
 
