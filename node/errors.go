@@ -80,6 +80,7 @@ const (
 	CodeBadExport            = "bad-export"
 	CodeImportIncomplete     = "import-incomplete"
 	CodeNotVerified          = "not-verified"
+	CodeNotAnswered          = "not-answered"
 	CodeNotConverged         = "not-converged"
 	CodeTimeout              = "timeout"
 	CodeBadHeader            = "bad-header"
@@ -170,6 +171,7 @@ var explanations = [...]Explanation{
 	{CodeNotAcceptable, ExitUsage, 406, "the API cannot respond in any media type that the request accepts"},
 	{CodeNotAdmitted, ExitRefused, 403, "the network admits only members, and this node is not one: ask an authority to run 'p2pnode access grant' with this node's peer id"},
 	{CodeNotAllowed, ExitRefused, 403, "this node lacks permission: only the node that submitted a job can cancel it, and authorities can restrict who writes a key"},
+	{CodeNotAnswered, ExitCheck, 0, "some targets of a query gave no answer: the output gives the reason for each"},
 	{CodeNotConverged, ExitCheck, 0, "members have different state; this normally resolves within seconds of the last write"},
 	{CodeNotFound, ExitNotFound, 404, "that key or name does not exist"},
 	{CodeNotReady, ExitUnreachable, 503, "the node is not ready: it is starting, has not synced with a peer, or cannot write; 'p2pnode health' shows which, and 'p2pnode wait ready' blocks until it is ready"},

@@ -17,7 +17,7 @@ const overview = `p2pnode: set a key or submit work on any node, and it replicat
   p2pnode run --bootstrap ADDR                   run a node and join a network
 
 Node      run  init  id  status  health  wait
-Network   peers  members  ping  netcheck
+Network   peers  members  ping  query  netcheck
 Access    access ls|grant|revoke|forget
 State     state set|get|del|ls|watch|history|revert|info|digest|export|import|verify
 Work      work submit|ls|show|watch|cancel
@@ -62,7 +62,7 @@ func (a *app) rootCommand() *cobra.Command {
 	root.SetFlagErrorFunc(flagError)
 	a.globalFlags(root.PersistentFlags())
 	addGroup(root, groupNode, a.runCommand(), a.initCommand(), a.idCommand(), a.statusCommand(), a.healthCommand(), a.waitCommand())
-	addGroup(root, groupNetwork, a.peersCommand(), a.membersCommand(), a.pingCommand(), a.netcheckCommand(), a.accessCommand())
+	addGroup(root, groupNetwork, a.peersCommand(), a.membersCommand(), a.pingCommand(), a.queryCommand(), a.netcheckCommand(), a.accessCommand())
 	addGroup(root, groupData, a.stateCommand(), a.workCommand())
 	addGroup(root, groupTestnet, a.testnetCommand())
 	addGroup(root, groupHelp, a.configCommand(), a.errorsCommand(), a.versionCommand())

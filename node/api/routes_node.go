@@ -25,6 +25,7 @@ func (s *Server) register(api huma.API) {
 	s.registerPeers(api)
 	s.registerNetcheck(api)
 	s.registerMembers(api)
+	s.registerQueries(api)
 	s.registerAccess(api)
 	s.registerState(api)
 	s.registerExport(api)

@@ -202,13 +202,17 @@ func (c *Client) stream(ctx context.Context, path string, query url.Values) iter
 }
 
 func (c *Client) streamOf(ctx context.Context, method, path string, query url.Values) iter.Seq2[rawEvent, error] {
+	return c.streamWithBody(ctx, method, path, query, nil)
+}
+
+func (c *Client) streamWithBody(ctx context.Context, method, path string, query url.Values, body []byte) iter.Seq2[rawEvent, error] {
 	return func(yield func(rawEvent, error) bool) {
 		fail := func(err error) {
 			if ctx.Err() == nil {
 				yield(rawEvent{}, err)
 			}
 		}
-		req, err := c.request(ctx, method, path, query, nil)
+		req, err := c.request(ctx, method, path, query, body)
 		if err != nil {
 			fail(err)
 			return

@@ -10,28 +10,21 @@ import (
 	"iter"
 	"math/rand/v2"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
-	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
-	"github.com/libp2p/go-libp2p/core/protocol"
-	"github.com/libp2p/go-libp2p/p2p/net/swarm"
-	"github.com/multiformats/go-multistream"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
-const (
-	// maxDials bounds the connections that all queries together are opening, or have opened and will close again (guess).
-	maxDials = 32
-	// collectTurn is how long a collect holds such a connection before the next target has its turn (guess).
-	collectTurn = time.Second
-)
+// reviewEvery is how often a query checks whether the members that it still waits for are dead or have left (guess).
+const reviewEvery = time.Second
+
+// errGone is the cause with which the call to a member that is no longer live is cancelled.
+var errGone = errors.New("the member died or left during the query")
 
 // Options select the targets of a query and bound its time. The zero value asks all live members, including this node.
 type Options struct {
@@ -55,7 +48,8 @@ func Check(name string, payload []byte, o Options) error {
 }
 
 // Query asks the selected members and yields exactly one Answer for each, in the order of arrival. A live member is one that this node
-// holds as alive or suspect when the iteration starts. Every iteration sends the query again.
+// holds as alive or suspect when the iteration starts. If it is declared dead or leaves before it has answered, it gets the reason
+// Unreachable. Every iteration sends the query again.
 //
 // An error ends the sequence. It is that of Check, that of ctx, or replica.ErrStopped. Ending early does not stop the responders.
 func (s *Service) Query(ctx context.Context, name string, payload []byte, o Options) iter.Seq2[Answer, error] {
@@ -75,25 +69,52 @@ func (s *Service) Query(ctx context.Context, name string, payload []byte, o Opti
 		asking, cancel := context.WithDeadline(ctx, q.deadline)
 		defer cancel()
 		answers := make(chan Answer, len(targets))
+		waiting := map[peer.ID]context.CancelCauseFunc{} // the live members without an outcome
 		for _, m := range targets {
+			call, abandon := context.WithCancelCause(asking)
+			if o.Peers == nil {
+				waiting[m.ID] = abandon
+			}
 			wg.Go(func() {
-				a := s.askOne(asking, q, m.ID)
+				defer abandon(nil)
+				a := s.askOne(call, q, m.ID)
 				a.Name = m.Name
 				answers <- a
 			})
 		}
-		for range targets {
-			a := <-answers
-			if err := ctx.Err(); err != nil {
-				yield(Answer{}, err)
-				return
-			}
-			if !yield(a, nil) {
-				return
+		review := time.NewTicker(reviewEvery)
+		defer review.Stop()
+		for left := len(targets); left > 0; {
+			select {
+			case <-review.C:
+				s.abandonGone(asking, waiting)
+			case a := <-answers:
+				left--
+				delete(waiting, a.From)
+				if err := ctx.Err(); err != nil {
+					yield(Answer{}, err)
+					return
+				}
+				if !yield(a, nil) {
+					return
+				}
 			}
 		}
 	}
 }
+
+// abandonGone ends the calls to members that are no longer live. A crashed machine sends no error, so the query would otherwise wait
+// for it until the timeout.
+func (s *Service) abandonGone(ctx context.Context, waiting map[peer.ID]context.CancelCauseFunc) {
+	members, _ := s.replica.Members(ctx) // after an error the calls end by themselves
+	for _, m := range members {
+		if abandon := waiting[m.ID]; abandon != nil && !live(m) {
+			abandon(errGone)
+		}
+	}
+}
+
+func live(m replica.Member) bool { return m.Status == "alive" || m.Status == "suspect" }
 
 // Ask asks one peer, which may be this node. It waits until the deadline of ctx, but at most MaxTimeout, or for DefaultTimeout if ctx has
 // no deadline. The error is that of Check; every other failure is reported in Answer.Reason.
@@ -118,7 +139,7 @@ func (s *Service) targets(ctx context.Context, o Options) ([]replica.Member, err
 		return nil, err
 	}
 	if o.Peers == nil {
-		members = slices.DeleteFunc(members, func(m replica.Member) bool { return m.Status != "alive" && m.Status != "suspect" })
+		members = slices.DeleteFunc(members, func(m replica.Member) bool { return !live(m) })
 	} else {
 		known := map[peer.ID]replica.Member{}
 		for _, m := range members {
@@ -163,15 +184,26 @@ func (s *Service) askOne(ctx context.Context, q *outgoing, target peer.ID) Answe
 	a.RTT = rtt
 	acknowledged := resp.status == pending
 	for resp.status == pending {
+		next := time.After(ackAfter)
 		resp, _, err = s.exchange(ctx, target, q.deadline, request{kind: kindCollect, id: q.id})
+		if resp.status == pending { // a target that acknowledges at once must not make this loop spin
+			select {
+			case <-next:
+			case <-ctx.Done():
+			}
+		}
 	}
 	// At the deadline the responder is cancelled too. Its failure is the same event, and must not race with the timeout.
 	late := ctx.Err() != nil || !time.Now().Before(q.deadline)
 	switch {
 	case err == nil && resp.status == "":
 		a.Payload = resp.body
+	case context.Cause(ctx) == errGone:
+		a.Reason, a.Detail = Unreachable, errGone.Error()
 	case late && acknowledged:
 		a.Reason, a.Detail = Timeout, "the member received the query but did not answer in time"
+	case late && errors.Is(err, errNotConnected):
+		a.Reason, a.Detail = Timeout, errNotConnected.Error()
 	case late:
 		a.Reason, a.Detail = Timeout, "the member did not respond in time"
 	case err != nil:
@@ -215,58 +247,4 @@ func (s *Service) exchange(ctx context.Context, target peer.ID, deadline time.Ti
 	rtt = time.Since(sent)
 	_ = stream.Close()
 	return resp, rtt, nil
-}
-
-// open opens a stream to target, dialling it if necessary. The caller must call release after the exchange, even if open failed. If the
-// connection is new and the host has too many to keep it, temporary is true and release closes it.
-func (s *Service) open(ctx context.Context, target peer.ID, id uint64) (_ network.Stream, temporary bool, release func(), _ error) {
-	unprotect := s.protect(target, strconv.FormatUint(id, 16))
-	if s.host.Network().Connectedness(target) != network.NotConnected {
-		stream, err := s.replica.Stream(ctx, target, s.protocol)
-		return stream, false, unprotect, err
-	}
-	select {
-	case s.dials <- struct{}{}:
-	case <-ctx.Done():
-		return nil, false, unprotect, ctx.Err()
-	}
-	stream, err := s.replica.Stream(ctx, target, s.protocol)
-	if len(s.host.Network().Peers()) <= s.keepPeers {
-		<-s.dials
-		return stream, false, unprotect, err
-	}
-	return stream, true, func() {
-		unprotect()
-		if !s.host.ConnManager().IsProtected(target, "") {
-			for _, c := range s.host.Network().ConnsToPeer(target) {
-				if c.Stat().Direction == network.DirOutbound {
-					_ = c.Close()
-				}
-			}
-		}
-		<-s.dials
-	}, err
-}
-
-// explain turns the error of an exchange into a reason and one line of text.
-func explain(err error) (Reason, string) {
-	var dial *swarm.DialError
-	switch {
-	case errors.Is(err, multistream.ErrNotSupported[protocol.ID]{}):
-		return Unsupported, "the member runs a version of p2pnode without queries"
-	case errors.Is(err, errMalformed):
-		return Malformed, err.Error()
-	case errors.Is(err, replica.ErrNotAdmitted):
-		return Unreachable, replica.ErrNotAdmitted.Error()
-	case errors.Is(err, syscall.ECONNREFUSED):
-		return Unreachable, "connection refused"
-	case errors.Is(err, swarm.ErrNoAddresses), errors.Is(err, swarm.ErrNoGoodAddresses):
-		return Unreachable, "no usable address of the member is known"
-	case errors.Is(err, swarm.ErrDialBackoff):
-		return Unreachable, "a recent dial failed"
-	case errors.As(err, &dial) && len(dial.DialErrors) > 0:
-		err = dial.DialErrors[0].Cause
-	}
-	line, _, _ := strings.Cut(err.Error(), "\n")
-	return Unreachable, string(refusal(Unreachable, line).body)
 }

@@ -60,7 +60,7 @@ const (
 // The reasons that the asker determines. Except with Unsupported, the responder may have run.
 const (
 	Unsupported Reason = "unsupported" // the target runs a version without queries
-	Unreachable Reason = "unreachable" // the connection could not be opened, or broke
+	Unreachable Reason = "unreachable" // the connection could not be opened or broke, or the member died or left
 	Timeout     Reason = "timeout"     // there was no answer in time
 	Malformed   Reason = "malformed"   // the target's response violates the protocol
 )
@@ -173,6 +173,9 @@ func (s *Service) Respond(name string, f Responder) (stop func(), err error) {
 	}
 	if Reserved(name) {
 		return nil, fmt.Errorf("%w: the name %q is reserved for a built-in query", ErrInvalid, name)
+	}
+	if f == nil {
+		return nil, fmt.Errorf("%w: the responder for %q is nil", ErrInvalid, name)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
