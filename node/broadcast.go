@@ -5,6 +5,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"path/filepath"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 	"golang.org/x/sync/errgroup"
@@ -16,8 +17,11 @@ import (
 // maxBroadcastFrom bounds BroadcastConfig.From. With no more authors than an event can have causes, a causal send cannot fail.
 const maxBroadcastFrom = 256
 
-// broadcasters holds the broadcaster of each topic.
-type broadcasters map[string]*live.Broadcaster
+// broadcastTopic holds the events of one topic.
+type broadcastTopic struct {
+	*live.Broadcaster
+	consumers *Consumers
+}
 
 // makeBroadcasters creates one broadcaster per topic.
 func (n *Node) makeBroadcasters() error {
@@ -33,20 +37,20 @@ func (n *Node) makeBroadcasters() error {
 		}
 		cfg.From = append(cfg.From, id)
 	}
-	n.broadcasters = broadcasters{}
+	n.broadcasts = map[string]broadcastTopic{}
 	for _, cfg.Topic = range n.cfg.Network.Topics {
 		b, err := live.New(n.replica, cfg)
 		if err != nil {
 			return err
 		}
-		n.broadcasters[cfg.Topic] = b
+		n.broadcasts[cfg.Topic] = broadcastTopic{b, &Consumers{events: b, dir: filepath.Join(n.cfg.DataDir, consumersDir, cfg.Topic)}}
 	}
 	return nil
 }
 
 func (n *Node) runBroadcasters(ctx context.Context) error {
 	g, ctx := errgroup.WithContext(ctx)
-	for _, b := range n.broadcasters {
+	for _, b := range n.broadcasts {
 		g.Go(func() error { return b.Run(ctx) })
 	}
 	return g.Wait()
@@ -55,7 +59,7 @@ func (n *Node) runBroadcasters(ctx context.Context) error {
 // Broadcaster returns the sender and receiver of the events on a state topic, or on the first configured topic for "". The error is a
 // *replica.UnknownTopicError.
 func (n *Node) Broadcaster(topic string) (*live.Broadcaster, error) {
-	b := n.broadcasters[cmp.Or(topic, n.cfg.Network.Topics[0])]
+	b := n.broadcasts[cmp.Or(topic, n.cfg.Network.Topics[0])].Broadcaster
 	if b == nil {
 		return nil, &replica.UnknownTopicError{Topic: topic}
 	}
@@ -72,7 +76,7 @@ func (v *validator) broadcast(c *BroadcastConfig) {
 // broadcast adds the metrics of all topics' events, summed.
 func (m *metrics) broadcast(n *Node) {
 	var sum live.Stats
-	for _, b := range n.broadcasters {
+	for _, b := range n.broadcasts {
 		s := b.Stats()
 		sum.Sent += s.Sent
 		sum.Delivered += s.Delivered

@@ -83,6 +83,9 @@ const (
 	CodeNotAnswered          = "not-answered"
 	CodeNotConverged         = "not-converged"
 	CodeTimeout              = "timeout"
+	CodeEventsRefused        = "events-refused"
+	CodeTooManyCauses        = "too-many-causes"
+	CodeTooManyConsumers     = "too-many-consumers"
 	CodeBadHeader            = "bad-header"
 	CodeBadRange             = "bad-range"
 	CodeBadTarget            = "bad-target"
@@ -145,6 +148,7 @@ var explanations = [...]Explanation{
 	{CodeDataDirLocked, ExitConflict, 0, "another process is using the data directory: give each node its own --home"},
 	{CodeDiskFull, ExitResource, 503, "the disk that holds the data directory is full; the stored data remains valid"},
 	{CodeEquivocation, 0, 0, "a member has signed two different histories with the same version: two processes share its key, or it is malicious"},
+	{CodeEventsRefused, ExitResource, 507, "this node sends no events while more than three quarters of state.max_memory are used, so that events cannot crowd out keys: raise the setting, or delete keys"},
 	{CodeForeignOrigin, ExitRefused, 403, "the request comes from a web page with a different origin"},
 	{CodeForgotten, 0, 0, "an authority removed (forgot) this node while it was offline, so other nodes ignore it: restart it, or grant it membership again"},
 	{CodeIdentityConflict, ExitConflict, 409, "another node is running with the same identity key; the one that started later stops writing"},
@@ -198,6 +202,8 @@ var explanations = [...]Explanation{
 	{CodeTestnetRuns, ExitConflict, 0, "a testnet with that name is already running: use another --name, or run 'p2pnode testnet down' first"},
 	{CodeTimeout, ExitTimeout, 504, "the operation did not complete within --timeout"},
 	{CodeTokenScope, ExitRefused, 403, "the token's scope does not permit this request: api.token_file gives each token the scope read, write or admin"},
+	{CodeTooManyCauses, ExitResource, 409, "a causal event can depend on at most 256 concurrent events: send it in FIFO order, or limit the authors with broadcast.from"},
+	{CodeTooManyConsumers, ExitResource, 409, "a node stores at most 64 consumers per topic: delete one with 'p2pnode broadcast consumer del'"},
 	{CodeUDPBlocked, ExitCheck, 0, "peers that are reachable over TCP are not reachable over UDP, so a firewall is probably dropping UDP; TCP connections work, but hole punching succeeds less often"},
 	{CodeUnknownConfigKey, ExitUsage, 0, "the configuration contains an unknown key: it is misspelt or in the wrong section"},
 	{CodeUnknownHost, ExitUsage, 421, "the request's Host header does not match this server"},
@@ -208,7 +214,7 @@ var explanations = [...]Explanation{
 	{CodeUnsupportedMedia, ExitUsage, 415, "the API does not support the content type of the request body"},
 	{CodeUnusableMultiaddr, ExitUsage, 400, "the address is well-formed but cannot be dialled"},
 	{CodeValidation, ExitUsage, 422, "the request has invalid or missing fields; the error lists all of them"},
-	{CodeValueTooLarge, ExitUsage, 413, "a value can be at most 64 KiB: store larger data elsewhere and put its hash in the key"},
+	{CodeValueTooLarge, ExitUsage, 413, "a value can be at most 64 KiB, and a payload 16 KiB: store larger data elsewhere and put its hash in the key"},
 	{CodeVersionConflict, ExitConflict, 412, "the key's current version differs from the one the command expected: read it again"},
 	{CodeWrongAnnounce, ExitCheck, 0, "peers cannot connect to an address in network.announce or network.announce_add: it is not this node's public address, or the port is not forwarded"},
 	{CodeWrongNetwork, 0, 0, "a peer in network.bootstrap belongs to a different network: correct its address, or network.name"},

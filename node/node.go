@@ -89,7 +89,7 @@ type Node struct {
 	bootstrap     *bootstrap.Dialer
 	discovery     *discovery.Discovery
 	queries       *query.Service
-	broadcasters  broadcasters
+	broadcasts    map[string]broadcastTopic
 	phis          phiHistory
 
 	cachedPeers []discovery.Remembered // from the peer cache of earlier runs

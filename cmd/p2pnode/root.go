@@ -20,6 +20,7 @@ Node      run  init  id  status  health  wait
 Network   peers  members  ping  query  netcheck
 Access    access ls|grant|revoke|forget
 State     state set|get|del|ls|watch|history|revert|info|digest|export|import|verify
+Events    broadcast send|watch|consumer
 Work      work submit|ls|show|watch|cancel
 Testnet   testnet up|down|status|kill|restart|logs|exec
 Help      config show  errors  version  completion
@@ -64,6 +65,7 @@ func (a *app) rootCommand() *cobra.Command {
 	addGroup(root, groupNode, a.runCommand(), a.initCommand(), a.idCommand(), a.statusCommand(), a.healthCommand(), a.waitCommand())
 	addGroup(root, groupNetwork, a.peersCommand(), a.membersCommand(), a.pingCommand(), a.queryCommand(), a.netcheckCommand(), a.accessCommand())
 	addGroup(root, groupData, a.stateCommand(), a.workCommand())
+	addGroup(root, groupData, a.broadcastCommand())
 	addGroup(root, groupTestnet, a.testnetCommand())
 	addGroup(root, groupHelp, a.configCommand(), a.errorsCommand(), a.versionCommand())
 	checkCompletion(root)

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -47,7 +48,7 @@ in '~/role', so that the shell does not expand the ~.`,
 			if o.IfVersion, err = ifVersion(c.Flags(), version, absent); err != nil {
 				return err
 			}
-			value, err := a.readValue(args[1:], file)
+			value, err := a.readInput(append(args[1:], "")[0], file, "value", wire.MaxValue, "store the data elsewhere and set the key to its hash")
 			if err != nil {
 				return err
 			}
@@ -82,8 +83,10 @@ func checkWait(s string) error {
 	return nil
 }
 
-// readValue is the value of the command line, of standard input or of a file.
-func (a *app) readValue(args []string, file string) ([]byte, error) {
+// readInput returns the content of file if that is not "", standard input if arg is "-", and otherwise arg. what and hint are for the
+// error about more than limit bytes.
+func (a *app) readInput(arg, file, what string, limit int, hint string) ([]byte, error) {
+	var r io.Reader = strings.NewReader(arg)
 	switch {
 	case file != "":
 		f, err := os.Open(file)
@@ -91,28 +94,25 @@ func (a *app) readValue(args []string, file string) ([]byte, error) {
 			return nil, usageError("--file: %v", err)
 		}
 		defer f.Close()
-		return readBounded(f, file)
-	case args[0] == "-":
-		return readBounded(a.in, "standard input")
-	default:
-		return []byte(args[0]), nil
+		r = f
+	case arg == "-":
+		r = a.in
 	}
-}
-
-func readBounded(r io.Reader, name string) ([]byte, error) {
-	value, err := io.ReadAll(io.LimitReader(r, maxInput+1))
+	data, err := io.ReadAll(io.LimitReader(r, maxInput+1))
 	if err != nil {
-		return nil, usageError("read %s: %v", name, err)
+		return nil, usageError("read %s: %v", firstOf(file, "standard input"), err)
 	}
-	if len(value) <= wire.MaxValue {
-		return value, nil
+	if len(data) <= limit {
+		return data, nil
 	}
-	has := size(len(value))
-	if len(value) > maxInput {
+	has := size(len(data))
+	switch {
+	case len(data) > maxInput:
 		has = "more than " + size(maxInput)
+	case has == size(limit):
+		has = fmt.Sprintf("%d bytes", len(data))
 	}
-	return nil, node.NewError(node.CodeValueTooLarge, nil, fmt.Sprintf("value is %s, the limit is %s", has, size(wire.MaxValue)),
-		"store the data elsewhere and set the key to its hash")
+	return nil, node.NewError(node.CodeValueTooLarge, nil, fmt.Sprintf("%s is %s, the limit is %s", what, has, size(limit)), hint)
 }
 
 // write bounds a write by --timeout. With --wait the node itself gives up in time, so that its answer can tell how far

@@ -173,11 +173,17 @@ func (l *Logs) Oldest() Cursor {
 	return cursorOf(positions)
 }
 
-// Retained returns the number of events that the logs hold.
-func (l *Logs) Retained() (events int) {
-	for _, log := range l.authors {
+// Retained returns the number of events that the logs hold after a cursor.
+func (l *Logs) Retained(after Cursor) (events int) {
+	for author, log := range l.authors {
+		p := after.Position(author)
 		for _, s := range log.segments {
-			events += len(s.records)
+			switch {
+			case p.before(s.after):
+				events += len(s.records)
+			case p.before(s.last()):
+				events += int(s.last().Seq - p.Seq)
+			}
 		}
 	}
 	return events

@@ -26,6 +26,7 @@ func NewSequencer(logs *Logs, after Cursor) *Sequencer {
 	for _, id := range after.ids {
 		s.positions[id.Author] = id.Position
 	}
+	s.trim()
 	return s
 }
 
@@ -62,10 +63,15 @@ func (s *Sequencer) Next(now time.Time, limit int) (out []Delivery, retry time.T
 		s.positions[e.ID.Author] = e.ID.Position
 		out, waiting = s.load(e.ID.Author, append(out, Delivery{At: e.ID, Event: e}), slices.Delete(waiting, i, i+1))
 	}
+	s.trim()
+	return out, retry
+}
+
+// trim drops the positions of authors that are gone, once there are too many.
+func (s *Sequencer) trim() {
 	if len(s.positions) > maxAuthors {
 		maps.DeleteFunc(s.positions, func(author gossipstate.ID, _ Position) bool { return s.logs.authors[author] == nil })
 	}
-	return out, retry
 }
 
 // behind returns the authors for which there may be something to deliver, sorted.

@@ -49,7 +49,7 @@ func (s *Server) classify(err error, key string) *Error {
 	case errors.As(err, &badKey):
 		return problem(node.CodeBadKey, fmt.Sprintf("key %q: %s", clip(badKey.Key), badKey.Reason), "")
 	case errors.As(err, &badName):
-		return problem(node.CodeValidation, badName.Error(), "choose another name")
+		return invalidName(badName)
 	case errors.As(err, &tooLarge):
 		return valueTooLarge(fmt.Sprintf("value is %d bytes, the limit is %d", tooLarge.Size, tooLarge.Limit))
 	case errors.As(err, &quota):

@@ -30,6 +30,7 @@ func (s *Server) register(api huma.API) {
 	s.registerState(api)
 	s.registerExport(api)
 	s.registerWatch(api)
+	s.registerBroadcast(api)
 	s.registerJobs(api)
 }
 

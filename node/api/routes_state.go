@@ -297,9 +297,9 @@ func (s *Server) write(ctx context.Context, in *WriteParams, o replica.WriteOpti
 	if o.IfClock, err = in.condition(); err != nil {
 		return nil, err
 	}
-	timeout, err := time.ParseDuration(in.WaitTimeout)
-	if err != nil || timeout <= 0 || timeout > maxWait {
-		return nil, invalid("query.wait_timeout", in.WaitTimeout, "is not a duration up to 10m, such as 30s")
+	timeout, err := parseWaitTimeout(in.WaitTimeout)
+	if err != nil {
+		return nil, err
 	}
 	t, err := s.topic(in.Topic)
 	if err != nil {
@@ -340,6 +340,28 @@ func (in *WriteParams) condition() (*gossipstate.Clock, error) {
 
 // waitSeen waits until as many live members as want says hold v, and reports how far it came. v is written, whatever ends that.
 func (s *Server) waitSeen(ctx context.Context, t Topic, v replica.Value, want string, timeout time.Duration) (*Wait, error) {
+	seen := func(ctx context.Context, n int) (int, int, error) { return t.WaitSeen(ctx, v.Version, n) }
+	w, e := s.awaitMembers(ctx, seen, want, timeout, fmt.Sprintf("%s was written as version %d", clip(v.Key), v.Clock))
+	if e == nil {
+		return w, nil
+	}
+	clock := Uint64(v.Clock)
+	e.Version, e.Key = &clock, clip(v.Key)
+	return nil, e
+}
+
+func parseWaitTimeout(given string) (time.Duration, error) {
+	timeout, err := time.ParseDuration(given)
+	if err != nil || timeout <= 0 || timeout > maxWait {
+		return 0, invalid("query.wait_timeout", given, "is not a duration up to 10m, such as 30s")
+	}
+	return timeout, nil
+}
+
+// awaitMembers calls wait with the number of members that want names. If too few confirm, the error's detail begins with done.
+func (s *Server) awaitMembers(ctx context.Context, wait func(ctx context.Context, n int) (seen, of int, err error),
+	want string, timeout time.Duration, done string,
+) (*Wait, *Error) {
 	n := -1
 	if want != "all" {
 		n, _ = strconv.Atoi(want) // the pattern admits digits only
@@ -348,7 +370,7 @@ func (s *Server) waitSeen(ctx context.Context, t Topic, v replica.Value, want st
 	defer cancel()
 	defer s.cancelAtClose(cancel)()
 	start := time.Now()
-	seen, of, err := t.WaitSeen(ctx, v.Version, n)
+	seen, of, err := wait(ctx, n)
 	took := time.Since(start).Round(time.Millisecond)
 	if err == nil {
 		return &Wait{Seen: seen, Of: of, Seconds: took.Seconds()}, nil
@@ -361,10 +383,7 @@ func (s *Server) waitSeen(ctx context.Context, t Topic, v replica.Value, want st
 	if seen == of {
 		hint = "no further members are alive: p2pnode members"
 	}
-	e := problem(node.CodeNotSeen, fmt.Sprintf("%s was written as version %d, but only %d of %d members confirmed it %s",
-		clip(v.Key), v.Clock, seen, of, until), hint)
-	clock := Uint64(v.Clock)
-	e.Version, e.Key = &clock, clip(v.Key)
+	e := problem(node.CodeNotSeen, fmt.Sprintf("%s, but only %d of %d members confirmed it %s", done, seen, of, until), hint)
 	s.nameRefusers(ctx, e)
 	return nil, e
 }

@@ -226,6 +226,6 @@ func (b *Broadcaster) Stats() Stats {
 	defer b.mu.Unlock()
 	b.advance(time.Now())
 	s := b.stats
-	s.Retained = b.logs.Retained()
+	s.Retained = b.logs.Retained(Cursor{})
 	return s
 }

@@ -48,6 +48,17 @@ func (b *Broadcaster) Send(ctx context.Context, name string, payload []byte, o S
 	return idOf(broadcast.ID{Author: b.self, Position: s.position}), nil
 }
 
+// WaitSeen blocks until n other live members, or all of them if n is negative, have every event that this node has sent so far. That
+// does not mean that their subscribers have read the events. The results are those of replica.Topic.WaitSeen; the error is
+// replica.ErrNotFound if this node has never sent an event.
+func (b *Broadcaster) WaitSeen(ctx context.Context, n int) (seen, of int, err error) {
+	head, err := b.topic.Get(ctx, broadcast.Prefix, b.replica.Host().ID())
+	if err != nil {
+		return 0, 0, err
+	}
+	return b.topic.WaitSeen(ctx, head.Version, n)
+}
+
 // awaitOwn waits until the logs hold this node's event at p, so that the present position includes every Send that has returned. It
 // gives up after a second, because a change of the access list can hide the event for good.
 func (b *Broadcaster) awaitOwn(ctx context.Context, p broadcast.Position) {
@@ -173,6 +184,9 @@ func (b *Broadcaster) commit(ctx context.Context, batch []*send) (retry time.Tim
 		accepted, messages = append(accepted, s), append(messages, s.message)
 	}
 	c, err := b.append(ctx, messages, causes)
+	if errors.Is(err, replica.ErrNotFound) {
+		return time.Time{} // a segment that the commit would delete has just expired, so the next attempt differs
+	}
 	if err != nil {
 		if ctx.Err() != nil {
 			err = replica.ErrStopped // the context is that of Run, not the caller's

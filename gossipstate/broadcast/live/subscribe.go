@@ -3,7 +3,6 @@ package live
 import (
 	"context"
 	"errors"
-	"fmt"
 	"iter"
 	"slices"
 	"time"
@@ -12,34 +11,10 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast"
-	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
 // readBatch bounds the events that are sequenced while the lock is held.
 const readBatch = 256
-
-// Cursor is a subscriber's position in the events of all authors. It can be stored as bytes, text or JSON, and is valid on any node.
-type Cursor = broadcast.Cursor
-
-// ID identifies an event.
-type ID struct {
-	Author     peer.ID
-	Generation gossipstate.Generation // the author's generation when it sent the event
-	Seq        uint64                 // counts the author's events from 1, across restarts
-}
-
-// String returns "author/generation/seq".
-func (id ID) String() string { return fmt.Sprintf("%s/%d/%d", id.Author, id.Generation, id.Seq) }
-
-func idOf(id broadcast.ID) ID { return ID{replica.PeerOf(id.Author), id.Generation, id.Seq} }
-
-func idsOf(ids []broadcast.ID) []ID {
-	var out []ID
-	for _, id := range ids {
-		out = append(out, idOf(id))
-	}
-	return out
-}
 
 // Event is a delivered event.
 type Event struct {
@@ -89,11 +64,6 @@ type SubscribeOptions struct {
 	// Progress also yields a Delivery with only a cursor: once at the start, and after events of other names were skipped. A subscriber
 	// that stores these cursors gets no gaps for such events when it resumes.
 	Progress bool
-}
-
-// Present returns the position after all events that have been delivered on this node. Its errors are replica.ErrStopped and that of ctx.
-func (b *Broadcaster) Present(ctx context.Context) (Cursor, error) {
-	return b.start(ctx, SubscribeOptions{})
 }
 
 // start returns the cursor at which a subscription begins.

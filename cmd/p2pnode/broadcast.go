@@ -1,0 +1,134 @@
+package main
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/p2pnode/p2pnode/gossipstate/broadcast"
+	"github.com/p2pnode/p2pnode/node/api"
+)
+
+func (a *app) broadcastCommand() *cobra.Command {
+	consumer := parent("consumer", "List and delete the stored positions of 'broadcast watch --consumer'", a.consumerLsCommand(), a.consumerDelCommand())
+	c := parent("broadcast", "Send events to all members, and receive them in order", a.broadcastSendCommand(), a.broadcastWatchCommand(), consumer)
+	a.topicFlag(c.PersistentFlags())
+	return c
+}
+
+func (a *app) broadcastSendCommand() *cobra.Command {
+	var o api.BroadcastOptions
+	var file string
+	c := &cobra.Command{
+		Use:   "send NAME [PAYLOAD|-]",
+		Short: "Send an event to all members",
+		Long: `Send an event with an optional payload of up to 16 KiB. Use - to read the payload from standard input, or --file to read it from a
+file. NAME is 1 to 64 characters of a-z, 0-9, '.', '_' and '-'.
+
+The command returns once this node has stored the event, which then spreads in the background and is kept for broadcast.retention.
+Use --wait to wait until other members have it.
+
+With --order fifo, subscribers get the event after this node's earlier events. With --order causal, they also get it after all
+causal events that this node had received, so that a reply never arrives before its question.`,
+		Example: `  p2pnode broadcast send deploy v1.4.2
+  p2pnode broadcast send chat 'me too' --order causal --wait all`,
+		Args: func(c *cobra.Command, args []string) error {
+			if c.Flags().Changed("file") {
+				return exactArgs("NAME")(c, args)
+			}
+			return argsBetween(1, "NAME", "PAYLOAD")(c, args)
+		},
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := checkWait(o.Wait); err != nil {
+				return err
+			}
+			if _, err := broadcast.ParseOrder(o.Order); err != nil {
+				return usageError("--order %q: must be fifo or causal", o.Order)
+			}
+			payload, err := a.readInput(append(args[1:], "")[0], file, "payload", broadcast.MaxPayload, "store the data elsewhere and send its hash or key")
+			if err != nil {
+				return err
+			}
+			return a.write(c.Context(), api.WriteOptions{Wait: o.Wait}, func(ctx context.Context, node *api.Client, w api.WriteOptions) error {
+				o.WaitTimeout = w.WaitTimeout
+				sent, err := node.Broadcast(ctx, args[0], payload, o)
+				if err != nil {
+					return err
+				}
+				return a.showSent(sent)
+			})
+		},
+	}
+	f := c.Flags()
+	f.Var((*nonEmpty)(&file), "file", "read the payload from this file")
+	f.StringVar(&o.Order, "order", "fifo", "delivery order: fifo or causal")
+	f.StringVar(&o.Wait, "wait", "", "wait until this many other members have the event: a number, or all")
+	return c
+}
+
+func (a *app) showSent(sent api.BroadcastSent) error {
+	switch {
+	case a.json:
+		return a.writeJSON(sent)
+	case a.quiet:
+		return nil
+	}
+	line := fmt.Sprintf("sent %s as event %d  (%s, %s)", sent.Name, sent.Seq, size(sent.Size), sent.Order)
+	if sent.Wait != nil {
+		line += " " + reach(api.Written{Wait: sent.Wait})
+	}
+	a.printf("%s\n", line)
+	return nil
+}
+
+func (a *app) consumerLsCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "ls",
+		Short: "List the consumers, with the number of events that each has yet to acknowledge",
+		Args:  exactArgs(),
+		RunE: func(c *cobra.Command, _ []string) error {
+			return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
+				all, err := node.Consumers(ctx)
+				switch {
+				case err != nil:
+					return err
+				case a.json:
+					return a.writeJSON(struct {
+						Schema    string         `json:"schema"`
+						Consumers []api.Consumer `json:"consumers"`
+					}{"p2pnode.consumers/v1", orEmpty(all)})
+				case len(all) == 0:
+					a.note("no consumers; create one with: %s", a.next("broadcast", "watch", "--consumer", "NAME"))
+					return nil
+				}
+				t := a.table("NAME", "PENDING")
+				for _, consumer := range all {
+					t.row(plain(consumer.Name), consumer.Pending)
+				}
+				return t.write()
+			})
+		},
+	}
+}
+
+func (a *app) consumerDelCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "del NAME",
+		Short: "Delete a consumer",
+		Args:  exactArgs("NAME"),
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
+				switch err := node.DeleteConsumer(ctx, args[0]); {
+				case err != nil:
+					return err
+				case a.json:
+					return a.writeJSON(api.Consumer{Name: args[0]})
+				case !a.quiet:
+					a.printf("deleted consumer %s\n", args[0])
+				}
+				return nil
+			})
+		},
+	}
+}

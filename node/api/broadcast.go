@@ -1,0 +1,184 @@
+package api
+
+// This file holds the types and the client methods of broadcasts.
+
+import (
+	"context"
+	"encoding/json"
+	"iter"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+)
+
+// Names of the events of GET /v1/broadcast, in addition to EventGap.
+const (
+	EventSubscribed = "subscribed" // the start of the subscription is fixed; no later event is missed without a gap
+	EventBroadcast  = "event"      // a broadcast event
+	EventSkipped    = "skipped"    // an event of another name, which a consumer should acknowledge too
+)
+
+// BroadcastSent is the result of sending an event.
+type BroadcastSent struct {
+	ID    string `json:"id"`
+	Seq   Uint64 `json:"seq"`
+	Name  string `json:"name"`
+	Order string `json:"order"`
+	Size  int    `json:"size"`           // bytes of the payload
+	Wait  *Wait  `json:"wait,omitempty"` // set if the request asked to wait
+}
+
+// BroadcastEvent is a delivered event.
+type BroadcastEvent struct {
+	ID      string   `json:"id" doc:"AUTHOR/GENERATION/SEQ; unique in the network"`
+	Author  string   `json:"author"`
+	Seq     Uint64   `json:"seq" doc:"counts the author's events of all names from 1"`
+	Name    string   `json:"name"`
+	Order   string   `json:"order"`
+	Time    Time     `json:"time" doc:"by the author's clock"`
+	Payload []byte   `json:"payload"` // base64
+	Text    *string  `json:"text,omitempty" doc:"the payload as text, if it is printable UTF-8"`
+	Causes  []string `json:"causes,omitempty" doc:"the events that this one directly depends on"`
+	Missing []string `json:"missing,omitempty" doc:"the causes that may not have been delivered before this event"`
+}
+
+// BroadcastGap reports events of one author that the subscriber will not get.
+type BroadcastGap struct {
+	ID     string `json:"id" doc:"the position after the gap, to acknowledge"`
+	Author string `json:"author"`
+	From   Uint64 `json:"from" doc:"the first missed seq; 0 if the number of missed events is unknown, and may be zero"`
+	To     Uint64 `json:"to" doc:"the last missed seq, or 0"`
+}
+
+// BroadcastMark is the data of the events subscribed and skipped.
+type BroadcastMark struct {
+	ID string `json:"id,omitempty" doc:"the skipped event, to acknowledge"`
+}
+
+// Delivery is one item of WatchBroadcast.
+type Delivery struct {
+	Type  string          `json:"type"`         // EventSubscribed, EventBroadcast, EventGap or EventSkipped
+	ID    string          `json:"id,omitempty"` // for Ack; "" for EventSubscribed
+	Event *BroadcastEvent `json:"event,omitempty"`
+	Gap   *BroadcastGap   `json:"gap,omitempty"`
+}
+
+// Consumer is a named position in the events of a topic, which the node stores.
+type Consumer struct {
+	Name    string `json:"name"`
+	Pending int    `json:"pending" doc:"retained events that the consumer has not acknowledged"`
+}
+
+// Acknowledgement lists the deliveries that a consumer has processed.
+type Acknowledgement struct {
+	IDs []string `json:"ids" minItems:"1" maxItems:"4096" doc:"each ID also acknowledges all earlier events of its author"`
+}
+
+// BroadcastOptions are the options of Broadcast. The zero value sends a FIFO event and does not wait.
+type BroadcastOptions struct {
+	Order       string        // "fifo" or "causal"
+	Wait        string        // a number or "all": return once that many other live members have the event; "": do not wait
+	WaitTimeout time.Duration // 0: 10 s; if it expires or the node stops, the code is not-seen, but the event is still delivered
+}
+
+// Broadcast sends an event with a payload of at most 16 KiB. It returns once the event is on the node's disk.
+func (c *Client) Broadcast(ctx context.Context, name string, payload []byte, o BroadcastOptions) (BroadcastSent, error) {
+	query := c.params("order", o.Order, "wait", o.Wait, "wait_timeout", durationParam(o.WaitTimeout))
+	return callNamed[BroadcastSent](ctx, c, http.MethodPost, "event", "/v1/broadcast/", name, query, payload)
+}
+
+// SubscribeOptions select what WatchBroadcast yields. The zero value selects all subsequent events.
+type SubscribeOptions struct {
+	Name     string // only events of this name
+	Replay   bool   // start at the oldest retained event
+	Consumer string // start after what this consumer has acknowledged; see CreateConsumer. It cannot be combined with Replay.
+}
+
+// WatchBroadcast yields EventSubscribed, and then events and gaps in delivery order, until ctx ends or the caller stops. An error ends
+// the sequence. The end of ctx yields no error.
+func (c *Client) WatchBroadcast(ctx context.Context, o SubscribeOptions) iter.Seq2[Delivery, error] {
+	query := c.params("name", o.Name, "consumer", o.Consumer)
+	if o.Replay {
+		query.Set("replay", "true")
+	}
+	return func(yield func(Delivery, error) bool) {
+		for raw, err := range c.stream(ctx, "/v1/broadcast", query) {
+			var d Delivery
+			if err == nil {
+				d, err = decodeDelivery(raw)
+			}
+			if !yield(d, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+func decodeDelivery(raw rawEvent) (Delivery, error) {
+	switch raw.name {
+	case EventBroadcast:
+		e, err := decodeEvent[BroadcastEvent](raw)
+		return Delivery{Type: raw.name, ID: e.ID, Event: &e}, err
+	case EventGap:
+		g, err := decodeEvent[BroadcastGap](raw)
+		return Delivery{Type: raw.name, ID: g.ID, Gap: &g}, err
+	}
+	m, err := decodeEvent[BroadcastMark](raw)
+	return Delivery{Type: raw.name, ID: m.ID}, err
+}
+
+const consumerPath = "/v1/consumers/"
+
+// CreateConsumer stores a new consumer at the present or, with replay, at the oldest retained event. An existing consumer is returned
+// unchanged.
+func (c *Client) CreateConsumer(ctx context.Context, name string, replay bool) (Consumer, error) {
+	query := c.params()
+	if replay {
+		query.Set("replay", "true")
+	}
+	return callNamed[Consumer](ctx, c, http.MethodPut, "consumer", consumerPath, name, query, nil)
+}
+
+// Consumers returns the stored consumers of the topic, sorted by name.
+func (c *Client) Consumers(ctx context.Context) ([]Consumer, error) {
+	page, err := get[Page[Consumer]](ctx, c, "/v1/consumers", c.params())
+	return page.Items, err
+}
+
+// DeleteConsumer removes a consumer. If there is none of that name, the error is an *Error with the code not-found.
+func (c *Client) DeleteConsumer(ctx context.Context, name string) error {
+	_, err := callNamed[json.RawMessage](ctx, c, http.MethodDelete, "consumer", consumerPath, name, c.params(), nil)
+	return err
+}
+
+// Ack records that a consumer has processed the deliveries with the given IDs, 1 to 4,096 of them, and all earlier ones of the same
+// authors. It returns once the position is on the node's disk.
+func (c *Client) Ack(ctx context.Context, consumer string, ids ...string) (Consumer, error) {
+	if err := gossipstate.CheckName("consumer", consumer); err != nil {
+		return Consumer{}, invalidName(err)
+	}
+	body, err := json.Marshal(Acknowledgement{ids})
+	if err != nil {
+		return Consumer{}, err
+	}
+	req, err := c.request(ctx, http.MethodPost, consumerPath+consumer+"/ack", c.params(), body)
+	if err != nil {
+		return Consumer{}, err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	return do[Consumer](c, req)
+}
+
+// callNamed sends a request to prefix + name. It checks the name first, because an invalid one could select another path.
+func callNamed[T any](ctx context.Context, c *Client, method, what, prefix, name string, query url.Values, body []byte) (none T, _ error) {
+	if err := gossipstate.CheckName(what, name); err != nil {
+		return none, invalidName(err)
+	}
+	req, err := c.request(ctx, method, prefix+name, query, body)
+	if err != nil {
+		return none, err
+	}
+	return do[T](c, req)
+}
