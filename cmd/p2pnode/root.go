@@ -23,6 +23,7 @@ State     state set|get|del|ls|watch|history|revert|info|digest|export|import|ve
 Events    broadcast send|watch|consumer
 Work      work submit|ls|show|watch|cancel
 Testnet   testnet up|down|status|kill|restart|logs|exec
+Simulator sim run|sweep
 Help      config show  errors  version  completion
 
 Run 'p2pnode COMMAND --help' for details.
@@ -53,7 +54,7 @@ func (a *app) rootCommand() *cobra.Command {
 		&cobra.Group{ID: groupNode, Title: "Node:"},
 		&cobra.Group{ID: groupNetwork, Title: "Network:"},
 		&cobra.Group{ID: groupData, Title: "State and work:"},
-		&cobra.Group{ID: groupTestnet, Title: "Testnet:"},
+		&cobra.Group{ID: groupTestnet, Title: "Testnet and simulator:"},
 		&cobra.Group{ID: groupHelp, Title: "Help:"},
 	)
 	root.SetHelpCommandGroupID(groupHelp)
@@ -66,7 +67,7 @@ func (a *app) rootCommand() *cobra.Command {
 	addGroup(root, groupNetwork, a.peersCommand(), a.membersCommand(), a.pingCommand(), a.queryCommand(), a.netcheckCommand(), a.accessCommand())
 	addGroup(root, groupData, a.stateCommand(), a.workCommand())
 	addGroup(root, groupData, a.broadcastCommand())
-	addGroup(root, groupTestnet, a.testnetCommand())
+	addGroup(root, groupTestnet, a.testnetCommand(), a.simCommand())
 	addGroup(root, groupHelp, a.configCommand(), a.errorsCommand(), a.versionCommand())
 	checkCompletion(root)
 	return root

@@ -195,3 +195,14 @@ type link struct {
 
 // other is the end of l that is not ours.
 func (l *link) other() int { return 1 - l.side }
+
+// SetLoss changes Config.Loss from now on. It returns an error, and changes nothing, if loss is out of range.
+func (s *Sim) SetLoss(loss float64) error {
+	cfg := s.cfg
+	cfg.Loss = loss
+	if err := cfg.Validate(); err != nil {
+		return err
+	}
+	s.cfg = cfg
+	return nil
+}

@@ -24,6 +24,7 @@ func (s *Server) register(api huma.API) {
 	s.registerNode(api)
 	s.registerPeers(api)
 	s.registerNetcheck(api)
+	s.registerSim(api)
 	s.registerMembers(api)
 	s.registerQueries(api)
 	s.registerAccess(api)
