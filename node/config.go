@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/handler"
 )
 
 // A profile is a set of defaults for one kind of environment. See DefaultConfig for the differences.
@@ -47,6 +48,10 @@ type Config struct {
 	API        APIConfig        `toml:"api"`
 	Metrics    MetricsConfig    `toml:"metrics"`
 	Log        LogConfig        `toml:"log"`
+
+	// Handlers run programs on broadcast events, queries, member changes and state changes. At most 32; default none. Only
+	// config.toml can set them, as tables [[handler]].
+	Handlers []handler.Config `toml:"handler"`
 
 	// DataDir is the absolute path of the data directory, which holds the identity, the state and the lock file. It is set
 	// by --home or P2PNODE_HOME and is not a key of config.toml, because it determines where that file is. It is created
@@ -329,6 +334,8 @@ func DefaultConfig(profile string) Config {
 		Work:      WorkConfig{Submitters: []string{}},
 		API:       APIConfig{Listen: "unix:"},
 		Log:       LogConfig{Level: "info", Format: "text"},
+
+		Handlers: []handler.Config{},
 	}
 	switch profile {
 	case ProfileLocal:

@@ -41,6 +41,7 @@ func (n *Node) Metrics() []Metric {
 	m.gossip(n.tracer.Counts())
 	m.gauge("gossipsub_peers_ignored", "Peers that are ignored because they forwarded forged messages.", float64(n.ignoredPeers.Load()), "", "")
 	m.queries(n.queries.Counters())
+	m.handlers(n.Handlers())
 	m.work(n)
 	if ready == 1 {
 		m.state(n)

@@ -31,6 +31,7 @@ import (
 	"github.com/p2pnode/p2pnode/discovery"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
+	"github.com/p2pnode/p2pnode/node/handler"
 	"github.com/p2pnode/p2pnode/node/internal/dialback"
 	"github.com/p2pnode/p2pnode/node/internal/nat"
 	"github.com/p2pnode/p2pnode/node/internal/p2phost"
@@ -90,6 +91,7 @@ type Node struct {
 	discovery     *discovery.Discovery
 	queries       *query.Service
 	broadcasts    map[string]broadcastTopic
+	handlers      *handler.Set
 	phis          phiHistory
 
 	cachedPeers []discovery.Remembered // from the peer cache of earlier runs
@@ -251,6 +253,9 @@ func (n *Node) makeComponents() error {
 	if err = n.makeQueries(); err != nil {
 		return err
 	}
+	if err = n.makeHandlers(); err != nil {
+		return err
+	}
 	return n.makePools()
 }
 
@@ -329,6 +334,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return ignoreShutdown(n.followMembers(inner)) })
 	g.Go(func() error { return ignoreShutdown(n.samplePhi(inner)) })
 	g.Go(func() error { return ignoreShutdown(n.followRecords(inner)) })
+	g.Go(func() error { return ignoreShutdown(n.handlers.Run(inner)) })
 	g.Go(func() error { return n.networkFilter.Run(inner) })
 	if n.nat != nil {
 		g.Go(func() error { return n.nat.Run(inner) })
@@ -336,6 +342,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error {
 		select {
 		case <-n.replica.Ready():
+			<-n.handlers.Started() // so that whatever follows Ready triggers them
 			close(n.ready)
 		case <-inner.Done():
 		}

@@ -81,6 +81,7 @@ func (c *Config) Validate() error {
 		"must be HOST:PORT with a port from 1 to 65535, and requires api.listen not to be off")
 	v.require(slices.Contains([]string{"debug", "info", "warn", "error"}, c.Log.Level), "log.level", strconv.Quote(c.Log.Level), "must be debug, info, warn or error")
 	v.require(slices.Contains([]string{"text", "json"}, c.Log.Format), "log.format", strconv.Quote(c.Log.Format), "must be text or json")
+	v.handlers(c)
 	v.require(c.DataDir == "" || filepath.IsAbs(c.DataDir), "data directory", strconv.Quote(c.DataDir), "must be an absolute path")
 	return v.err()
 }

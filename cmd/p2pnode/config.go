@@ -49,7 +49,7 @@ func settingsOf(prefix string, t reflect.Type) []setting {
 	for i := range t.NumField() {
 		f := t.Field(i)
 		switch key := f.Tag.Get(tomlTag); {
-		case key == "-":
+		case key == "-", isTableList(f.Type):
 		case f.Type.Kind() == reflect.Struct:
 			all = append(all, settingsOf(prefix+key+".", f.Type)...)
 		default:
@@ -202,6 +202,7 @@ func (a *app) environment(environ []string) (koanf.Provider, error) {
 		names = append(names, s.env())
 	}
 	others := append(slices.Clone(names), "P2PNODE_TESTNET_DIR", "P2PNODE_EVENT", "P2PNODE_KEY", "P2PNODE_VERSION", "P2PNODE_OWNER")
+	others = append(others, handlerVariables()...)
 	var faults []node.Fault
 	provider := env.Provider(".", env.Opt{
 		Prefix:      envPrefix,

@@ -38,6 +38,8 @@ func mirror(t reflect.Type) reflect.Type {
 	switch {
 	case t == reflect.TypeFor[time.Duration]():
 		return reflect.TypeFor[*string]()
+	case isTableList(t):
+		return reflect.SliceOf(mirror(t.Elem()))
 	case t.Kind() != reflect.Struct:
 		return t
 	}
@@ -61,6 +63,7 @@ func badDurations(file string, read reflect.Value) error {
 			cause.Faults = append(cause.Faults, node.Fault{Field: s.key, Value: strconv.Quote(*text), Want: err.Error()})
 		}
 	}
+	cause.Faults = append(cause.Faults, badHandlerTimeouts(read)...)
 	if len(cause.Faults) == 0 {
 		return nil
 	}
@@ -94,7 +97,7 @@ func unknownKeys(file string, e *toml.StrictMissingError) error {
 func likelyKey(key string) string {
 	var keys []string
 	last, best := key[strings.LastIndexByte(key, '.')+1:], ""
-	for _, s := range settings() {
+	for _, s := range fileSettings() {
 		if strings.HasSuffix(s.key, "."+last) && (best == "" || edits(key, s.key) < edits(key, best)) {
 			best = s.key
 		}
@@ -119,7 +122,7 @@ func likelyKey(key string) string {
 func wrongValue(file string, e *toml.DecodeError) error {
 	message := strings.TrimPrefix(e.Error(), "toml: ")
 	key, said := strings.Join(e.Key(), "."), message
-	for _, s := range settings() {
+	for _, s := range fileSettings() {
 		if s.key != key || !strings.HasPrefix(message, "cannot decode") {
 			continue
 		}

@@ -87,7 +87,7 @@ func freshConfig(profile string) string {
 		}
 		b.WriteString(line + "\n")
 	}
-	return b.String()
+	return b.String() + freshHandlers()
 }
 
 // valueOf finds the field of a configuration by its key.

@@ -85,6 +85,9 @@ func configurationPage(t *testing.T, p *page) {
 		p.block("Default: " + defaults[s.key] + " · Environment: " + backticks(s.env()) + flags[s.key])
 		p.block(docs[s.key])
 	}
+	p.block("### handler")
+	p.block("Default: none. Each table `[[handler]]` runs a program on events, queries or changes; [Handlers](handlers.md#configuration) lists its\n" +
+		"keys. No flag or environment variable sets them.")
 }
 
 // goName matches Field, Type.Field and the same in the brackets of a doc link.

@@ -27,6 +27,7 @@ func (s *Server) register(api huma.API) {
 	s.registerSim(api)
 	s.registerMembers(api)
 	s.registerQueries(api)
+	s.registerHandlers(api)
 	s.registerAccess(api)
 	s.registerState(api)
 	s.registerExport(api)

@@ -1,0 +1,65 @@
+// This file holds the triggers that wait for a member or state handler.
+
+package handler
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+)
+
+// maxWaiting bounds a queue (guess). With the largest values it holds 16 MiB, which it shares with the state until they are overwritten.
+const maxWaiting = 256
+
+// queue is a bounded FIFO queue with one reader.
+type queue struct {
+	wake chan struct{} // has capacity 1
+
+	mu      sync.Mutex
+	waiting []trigger
+}
+
+// push appends t, and reports whether that dropped the oldest trigger. A change of a key replaces a waiting change of the same key, so a
+// key that changes often crowds out no other.
+func (q *queue) push(t trigger) (dropped bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if t.change != "" {
+		owned := strings.HasPrefix(t.name, gossipstate.OwnedPrefix) // every owner has its own key of that name
+		q.waiting = slices.DeleteFunc(q.waiting, func(o trigger) bool { return o.name == t.name && (!owned || o.from == t.from) })
+	}
+	if dropped = len(q.waiting) == maxWaiting; dropped {
+		q.waiting = slices.Delete(q.waiting, 0, 1)
+	}
+	q.waiting = append(q.waiting, t)
+	select {
+	case q.wake <- struct{}{}:
+	default:
+	}
+	return dropped
+}
+
+// pop removes the oldest trigger. It waits for one, and returns false if ctx ends first.
+func (q *queue) pop(ctx context.Context) (trigger, bool) {
+	for q.len() == 0 {
+		select {
+		case <-q.wake:
+		case <-ctx.Done():
+			return trigger{}, false
+		}
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	t := q.waiting[0]
+	q.waiting = slices.Delete(q.waiting, 0, 1)
+	return t, true
+}
+
+func (q *queue) len() int {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return len(q.waiting)
+}

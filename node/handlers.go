@@ -1,0 +1,44 @@
+// This file wires handlers into the node.
+
+package node
+
+import "github.com/p2pnode/p2pnode/node/handler"
+
+// trustsMembers reports whether every member may run programs on this node: only admitted peers, or only local ones, can join.
+func (c *Config) trustsMembers() bool {
+	return c.Profile == ProfileLocal || len(c.Network.Authorities) > 0
+}
+
+func (v *validator) handlers(c *Config) {
+	for _, f := range handler.Check(c.Handlers, c.Network.Topics, c.trustsMembers()) {
+		v.require(false, f.Field, f.Value, f.Want)
+	}
+}
+
+func (n *Node) makeHandlers() (err error) {
+	n.handlers, err = handler.New(n.cfg.Handlers, handler.Options{
+		Replica: n.replica, Topics: n.cfg.Network.Topics, Queries: n.queries, Broadcaster: n.Broadcaster,
+		DataDir: n.cfg.DataDir, Trusted: n.cfg.trustsMembers(), Logger: n.log,
+	})
+	if err != nil {
+		return NewError(CodeBadConfig, err, err.Error(),
+			"the first item of command must be an executable file in PATH, or its path from the data directory; each argument is a separate item")
+	}
+	return nil
+}
+
+// Handlers returns the status of each handler, in the order of Config.Handlers.
+func (n *Node) Handlers() []handler.Status { return n.handlers.Statuses() }
+
+func (m *metrics) handlers(all []handler.Status) {
+	for _, s := range all {
+		for _, c := range []labelled{{"succeeded", s.Succeeded}, {"failed", s.Failed}, {"timed_out", s.TimedOut}, {"denied", s.Denied}, {"dropped", s.Dropped}} {
+			*m = append(*m, Metric{
+				Name: "p2pnode_handler_triggers_total", Help: "Triggers of a handler: runs that succeeded, failed or timed out, and triggers that were denied or dropped.",
+				Kind: Counter, Labels: map[string]string{"handler": s.Name, "result": c.label}, Value: float64(c.n),
+			})
+		}
+		m.counter("p2pnode_handler_gaps_total", "Times that events or changes were lost before they reached a handler.", s.Gaps, "handler", s.Name)
+		m.gauge("p2pnode_handler_waiting", "Queries, member changes or state changes that wait for a handler.", float64(s.Waiting), "handler", s.Name)
+	}
+}
