@@ -1,0 +1,133 @@
+// This file holds how a node learns the group and its voters from the published records, and remembers them.
+
+package group
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+)
+
+// pinFile is the name of the file that holds the pin.
+const pinFile = "consensus.pin"
+
+// pin is the group that a node has accepted, with the newest roster that it has seen. The zero pin means none.
+type pin struct {
+	group, predecessor ID
+	roster
+}
+
+func (p pin) same(q pin) bool { return p.group == q.group && p.Index == q.Index }
+
+// voters returns the peers of the roster, or the configured ones if there is none.
+func (p pin) voters(configured []peer.ID) []peer.ID {
+	if p.Index == 0 {
+		return configured
+	}
+	return p.peers()
+}
+
+// trusted returns the peers whose records count.
+func (p pin) trusted(configured []peer.ID) []peer.ID { return append(p.peers(), configured...) }
+
+// learn follows the records of trusted peers to the newest roster, and from a group to its successor.
+func (p pin) learn(configured []peer.ID, records map[peer.ID]record) pin {
+	left := []ID{} // guards against records that name each other as predecessors
+	for again := true; again; {
+		again = false
+		for _, from := range p.trusted(configured) {
+			r := records[from]
+			newer := r.Group == p.group && r.Index > p.Index
+			succeeds := r.Index > 0 && r.Group != p.group && (p.group == ID{} || r.Predecessor == p.group) && !slices.Contains(left, r.Group)
+			if succeeds {
+				left = append(left, p.group)
+			}
+			if newer || succeeds {
+				p, again = pin{r.Group, r.Predecessor, r.roster}, true
+			}
+		}
+	}
+	return p
+}
+
+// fault returns ErrReplaced if the pinned voters publish only unrelated groups, and ErrVotersUnknown if they publish nothing.
+func (p pin) fault(records map[peer.ID]record) error {
+	held, foreign := false, false
+	for _, from := range p.peers() {
+		r, ok := records[from]
+		if r.Index > 0 && r.Group == p.group {
+			return nil
+		}
+		held, foreign = held || ok, foreign || r.Index > 0 && r.Group != p.predecessor
+	}
+	switch {
+	case foreign:
+		return ErrReplaced
+	case p.Index > 0 && !held:
+		return ErrVotersUnknown
+	}
+	return nil
+}
+
+// leader returns the highest term that a running voter publishes, and its leader. There is none if that peer is down or has stepped down.
+func (p pin) leader(records map[peer.ID]record, down func(peer.ID) bool) (term uint64, leader peer.ID) {
+	for _, from := range p.peers() {
+		r := records[from]
+		if r.Group != p.group || r.Term < term || down(from) {
+			continue
+		}
+		if r.Term > term {
+			term, leader = r.Term, ""
+		}
+		if r.Leader != ownerOf("") {
+			leader = replica.PeerOf(r.Leader)
+		}
+	}
+	if own := records[leader]; down(leader) || own.Term == term && own.Leader != ownerOf(leader) {
+		return term, ""
+	}
+	return term, leader
+}
+
+func readPin(dir string) (p pin, err error) {
+	b, err := os.ReadFile(filepath.Join(dir, pinFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return pin{}, nil
+	}
+	var ids [2]ID
+	if err == nil {
+		b, err = unseal(b)
+	}
+	if err == nil {
+		b, err = cutFixed(b, &ids)
+	}
+	if err == nil {
+		p.roster, _, err = cutRoster(b)
+	}
+	if err != nil {
+		return pin{}, fmt.Errorf("reading %s: %w", pinFile, err)
+	}
+	p.group, p.predecessor = ids[0], ids[1]
+	return p, nil
+}
+
+// write replaces the pin file atomically.
+func (p pin) write(dir string) error {
+	path := filepath.Join(dir, pinFile)
+	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(seal(p.appendTo(appendFixed(nil, [2]ID{p.group, p.predecessor}))))
+	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	return errors.Join(os.Rename(f.Name(), path), syncDir(dir))
+}

@@ -1,0 +1,166 @@
+// This file reports the state of the group to operators.
+
+package group
+
+import (
+	"errors"
+	"slices"
+	"sync/atomic"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+)
+
+// States of a group, as one node sees it.
+const (
+	StateOff           = "off"
+	StateFounding      = "founding"
+	StateReady         = "ready"
+	StateNoLeader      = "no-leader"
+	StateReplaced      = "replaced"
+	StateVotersUnknown = "voters-unknown"
+)
+
+// Roles of a node.
+const (
+	RoleClient   = "client"
+	RoleFounder  = "founder"
+	RoleLeader   = "leader"
+	RoleFollower = "follower"
+	RoleLearner  = "learner"
+	RoleFailed   = "failed"
+)
+
+// Status is a node's view of the group, with what is missing.
+type Status struct {
+	View
+	State       string
+	Role        string
+	Failure     error // why this node's voter has stopped
+	Members     []MemberStatus
+	ListDiffers bool   // the configured voters are not the present ones
+	Index       uint64 // of the last entry that this node has applied; 0 unless it runs Raft
+	Entries     uint64 // applied entries that its log retains
+}
+
+// MemberStatus is one voter or learner, or one configured voter while there is no group.
+type MemberStatus struct {
+	Voter
+	Role     string
+	Liveness string // from the failure detector; "" if it does not know the peer
+	Problem  string // why it does not count, for humans; "" if it does
+}
+
+type counters struct{ leaders, failovers, applied, writes, snapshots, noQuorum, malformed atomic.Uint64 }
+
+// Counters count events since the start of the node.
+type Counters struct {
+	Leaders   uint64 // leaders that this voter has seen take office
+	Failovers uint64 // times that it gave up a leader because of the failure detector
+	Applied   uint64 // log entries that it applied, including those that it replayed at its start
+	Writes    uint64 // synced writes of its log
+	Snapshots uint64 // compactions of its log
+	NoQuorum  uint64 // requests of this node that found no leader
+	Malformed uint64 // records and messages of peers that could not be decoded
+}
+
+// Counters returns the counters.
+func (g *Group) Counters() Counters {
+	c := &g.counters
+	return Counters{c.leaders.Load(), c.failovers.Load(), c.applied.Load(), c.writes.Load(), c.snapshots.Load(), c.noQuorum.Load(), c.malformed.Load()}
+}
+
+// Status returns what this node knows. It sends nothing.
+func (g *Group) Status() Status {
+	g.mu.Lock()
+	s, known, v := Status{View: g.view, Role: RoleClient}, g.known, g.voter
+	g.mu.Unlock()
+	s.Failure, s.ListDiffers = known.failure, !slices.Equal(s.Voters, g.cfg.Voters)
+	switch {
+	case !g.Configured():
+		s.State = StateOff
+	case errors.Is(known.fault, ErrReplaced):
+		s.State = StateReplaced
+	case errors.Is(known.fault, ErrVotersUnknown):
+		s.State = StateVotersUnknown
+	case known.pin.Index == 0:
+		s.State = StateFounding
+	case s.Leader == "":
+		s.State = StateNoLeader
+	default:
+		s.State = StateReady
+	}
+	for _, p := range s.Voters {
+		m := g.member(p)
+		status := MemberStatus{Voter: Voter{p, m.name}, Role: known.role(p, s.Leader), Liveness: m.status, Problem: known.problem(p, g.cfg.Voters)}
+		if p != g.self && m.status == "" {
+			status.Problem = "has not been seen in the network"
+		} else if p != g.self && m.suspected() {
+			status.Problem = "is unreachable"
+		}
+		if s.Members = append(s.Members, status); p == g.self {
+			s.Role = status.Role
+		}
+	}
+	if s.Failure != nil {
+		s.Role = RoleFailed
+	}
+	if v != nil {
+		s.Index, s.Entries = v.index.Load(), v.entries.Load()
+	}
+	return s
+}
+
+func (s standing) role(p, leader peer.ID) string {
+	seat, votes := s.pin.seatOf(p, false)
+	switch r, ok := s.seen[p]; {
+	case s.pin.Index == 0:
+		return RoleFounder
+	case p == leader:
+		return RoleLeader
+	case votes && (!ok || r.Store == seat.Store):
+		return RoleFollower
+	}
+	return RoleLearner
+}
+
+// problem returns what p's record shows to be wrong with it, as the predicate of a sentence.
+func (s standing) problem(p peer.ID, configured []peer.ID) string {
+	r, ok := s.seen[p]
+	if !ok {
+		return "publishes no store: check its consensus.voters and consensus.topic"
+	}
+	if s.pin.Index == 0 {
+		return s.foundingProblem(r, configured)
+	}
+	switch seat, seated := s.pin.find(r.Store); {
+	case r.Index > 0 && r.Group != s.pin.group:
+		return "is in another group"
+	case !seated:
+		return "has lost its store, and waits for a leader to take it back"
+	case r.Term == 0:
+		return "has stopped voting: see its health"
+	case seat.Learner:
+		return "is catching up"
+	}
+	return ""
+}
+
+func (s standing) foundingProblem(r record, configured []peer.ID) string {
+	if r.List != listHash(configured) {
+		return "has a different list in consensus.voters"
+	}
+	if r.Group == (ID{}) {
+		return ""
+	}
+	free := map[peer.ID]record{}
+	for _, p := range configured {
+		if other, ok := s.seen[p]; ok {
+			other.Group = ID{}
+			free[p] = other
+		}
+	}
+	if id, ok := endorse(identity{Store: r.Store}, configured, free); ok && id.Group != r.Group {
+		return "has endorsed a group with a store that no longer exists: run 'p2pnode consensus reset' there"
+	}
+	return ""
+}

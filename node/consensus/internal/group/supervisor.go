@@ -1,0 +1,322 @@
+// This file holds the life cycle of a store: it is free, endorses or joins a group, runs Raft, and retires.
+
+package group
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+	"go.etcd.io/raft/v3/raftpb"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+)
+
+// refreshTimeouts is the number of election timeouts after which the supervisor reads the whole member list again.
+const refreshTimeouts = 5
+
+// standing is the supervisor's state, as other goroutines see it.
+type standing struct {
+	id      identity // zero without a store
+	pin     pin
+	failure error              // why the voter has stopped
+	fault   error              // see pin.fault
+	seen    map[peer.ID]record // with this node's own
+}
+
+// supervisor is the goroutine that owns the pin, the store and the starting and stopping of the voter.
+type supervisor struct {
+	*Group
+	standing
+	store  *store // nil if the node is not listed, or after a failure
+	active *voter
+}
+
+func (s *supervisor) run(ctx context.Context) error {
+	defer s.closeStore()
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-s.replica.Ready(): // by now the replica has checked that no other process has this identity
+	}
+	var err error
+	if s.pin, err = readPin(s.cfg.Dir); err != nil {
+		s.log.Warn("cannot read which consensus group this node knew; it will learn the group again", "error", err)
+	}
+	s.openStore()
+	s.loadMembers(ctx)
+	refresh := time.NewTicker(refreshTimeouts * s.cfg.ElectionTimeout)
+	defer refresh.Stop()
+	for {
+		s.reconcile()
+		var ended <-chan struct{}
+		if s.active != nil {
+			ended = s.active.done
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-s.wake:
+		case task := <-s.tasks:
+			task(s)
+		case <-ended:
+			s.voterEnded()
+		case <-refresh.C:
+			s.loadMembers(ctx)
+			if i, err := s.replica.Identity(ctx); err == nil && i.Stopped && s.store != nil {
+				s.fail(replica.ErrIdentityConflict)
+			}
+		}
+	}
+}
+
+// do runs task on the supervisor's goroutine.
+func (g *Group) do(ctx context.Context, task func(*supervisor) error) error {
+	if !g.Configured() {
+		return ErrNotConfigured
+	}
+	result := make(chan error, 1)
+	select {
+	case g.tasks <- func(s *supervisor) { err := task(s); s.reconcile(); result <- err }:
+		return <-result
+	case <-g.stopped:
+		return replica.ErrStopped
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (s *supervisor) openStore() {
+	if !s.listed {
+		return
+	}
+	var err error
+	if s.store, s.id, err = openStore(s.cfg.Dir, ownerOf(s.self), s.cfg.AroundWrite); err != nil {
+		s.fail(err)
+	}
+}
+
+func (s *supervisor) closeStore() {
+	if s.stopVoter(); s.store != nil {
+		s.store.close()
+		s.store = nil
+	}
+}
+
+// fail stops the voter until the node restarts. After a failed sync, what the file appears to hold may not be on disk.
+func (s *supervisor) fail(err error) {
+	s.log.Error("the consensus voter has stopped", "error", err)
+	s.closeStore()
+	s.failure = err
+}
+
+// become stops the voter, and writes c with a new identity. It reports whether that succeeded.
+func (s *supervisor) become(id identity, c change) bool {
+	s.stopVoter()
+	c.identity = &id
+	if err := s.store.write(c); err != nil {
+		s.fail(err)
+		return false
+	}
+	s.id = id
+	return true
+}
+
+func (s *supervisor) setVoter(v *voter) {
+	s.active = v
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.voter = v
+}
+
+func (s *supervisor) stopVoter() {
+	if v := s.active; v != nil {
+		s.setVoter(nil)
+		v.stop()
+	}
+}
+
+func (s *supervisor) voterEnded() {
+	err := s.active.err
+	if !errors.Is(err, errLostWrites) {
+		s.fail(err)
+		return
+	}
+	s.log.Warn("the consensus store has lost entries that it had acknowledged; this voter rejoins with a new one")
+	s.become(newIdentity(), change{clear: true})
+}
+
+// reconcile takes the steps that the records allow, and announces the result.
+func (s *supervisor) reconcile() {
+	s.mu.Lock()
+	s.seen = maps.Clone(s.records)
+	s.mu.Unlock()
+	if s.store != nil && !s.id.Started {
+		s.found()
+	}
+	if s.store != nil && s.id.Started && !s.id.Retired {
+		s.vote()
+	}
+	s.setPin(s.pin.learn(s.cfg.Voters, s.seen))
+	if s.active != nil && s.obsolete() {
+		s.retire()
+	}
+	s.announce()
+}
+
+// found takes the next steps of founding.
+func (s *supervisor) found() {
+	s.seen[s.self] = s.record()
+	if id, ok := endorse(s.id, s.cfg.Voters, s.seen); ok && s.become(id, change{}) {
+		s.seen[s.self] = s.record()
+	}
+	if unanimous(s.id, s.seen) {
+		s.begin()
+	}
+}
+
+// begin writes the first state of the group that this store has endorsed.
+func (s *supervisor) begin() {
+	first, err := decodeSnapshot(s.id.Founding)
+	if err != nil {
+		s.fail(err)
+		return
+	}
+	id := s.id
+	id.Started = true
+	if s.become(id, change{snapshot: first.at(1, 1), hard: &raftpb.HardState{Term: new(uint64(1)), Commit: new(uint64(1))}}) {
+		s.log.Info("founded the consensus group", "group", id.Group.String(), "voters", len(first.roster.Seats))
+	}
+}
+
+// vote keeps the voter running, and the pin at least as new as its roster.
+func (s *supervisor) vote() {
+	if s.pin.predecessor == s.id.Group {
+		s.retire()
+		return
+	}
+	if s.active == nil {
+		v, err := startVoter(s.Group, s.store, s.id)
+		if err != nil {
+			s.fail(err)
+			return
+		}
+		s.setVoter(v)
+	}
+	if own := s.active.status().roster; s.pin.group != s.id.Group || own.Index > s.pin.Index {
+		s.setPin(pin{s.id.Group, s.id.Predecessor, own})
+	}
+}
+
+// obsolete reports whether the pin shows that the running voter was removed, or that its group has a successor.
+func (s *supervisor) obsolete() bool {
+	_, seated := s.pin.find(s.id.Store)
+	since := s.active.status().seatedAt
+	return s.pin.group != s.id.Group || !seated && since > 0 && s.pin.Index > since
+}
+
+// retire stops the voter for good. The store stays bound, so that it keeps the configured peers from founding a second group.
+func (s *supervisor) retire() {
+	id := s.id
+	id.Retired = true
+	if s.become(id, change{}) {
+		s.log.Warn("this node is no longer a consensus voter: it was removed, or the group was recovered on another voter")
+	}
+}
+
+func (s *supervisor) setPin(p pin) {
+	if p.same(s.pin) {
+		return
+	}
+	s.pin = p
+	if err := p.write(s.cfg.Dir); err != nil {
+		s.log.Warn("cannot store the consensus group; this node will learn it again after a restart", "error", err)
+	}
+}
+
+// record returns what this node publishes. A retired store keeps publishing the roster, which leads nodes that list it to the voters.
+func (s *supervisor) record() record {
+	r := record{recordHead: recordHead{Store: s.id.Store, Created: s.id.Created, List: listHash(s.cfg.Voters), Group: s.id.Group}}
+	if s.pin.Index > 0 && (s.id.Retired || s.id.Group == s.pin.group) {
+		r.Group, r.Predecessor, r.roster = s.pin.group, s.pin.predecessor, s.pin.roster
+	}
+	if s.active != nil {
+		status := s.active.status()
+		r.Term, r.Leader = status.term, ownerOf(status.leader)
+	}
+	return r
+}
+
+// announce makes the supervisor's state visible to the other goroutines, and to other nodes.
+func (s *supervisor) announce() {
+	var own []byte
+	if s.id.Store != 0 {
+		s.seen[s.self] = s.record()
+		own = s.seen[s.self].encode()
+	}
+	s.fault = s.pin.fault(s.seen)
+	view := View{Group: s.pin.group, Predecessor: s.pin.predecessor, Voters: s.pin.voters(s.cfg.Voters)}
+	view.Term, view.Leader = s.pin.leader(s.seen, func(p peer.ID) bool { return p != s.self && s.member(p).down() })
+	if r := s.seen[s.self]; s.active != nil && s.pin.votes(s.self) && r.Term >= view.Term { // Raft knows better than gossip
+		view.Term, view.Leader = r.Term, s.active.status().leader
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.known = s.standing; !bytes.Equal(own, s.own) {
+		s.own = own
+		s.republish.raise()
+	}
+	if !reflect.DeepEqual(view, s.view) {
+		close(s.changed)
+		s.view, s.changed, s.hint = view, make(chan struct{}), ""
+	}
+	s.seen = maps.Clone(s.seen)
+}
+
+// greet returns the voter that takes the Raft stream which a peer opened with h, or nil.
+func (s *supervisor) greet(from peer.ID, h hello) *voter {
+	trusted := slices.Contains(s.pin.trusted(s.cfg.Voters), from)
+	switch {
+	case s.store == nil || !trusted || h.Group == (ID{}):
+		return nil
+	case h.Group == s.id.Group && !s.id.Started:
+		s.begin() // the sender has seen the endorsements of all founders
+	case h.Invite && h.Group == s.pin.group && s.active == nil:
+		id := s.id
+		if id.Group != (ID{}) { // a store is bound only once in its life
+			id = newIdentity()
+		}
+		id.Group, id.Predecessor, id.Started = h.Group, s.pin.predecessor, true
+		if s.become(id, change{clear: true}) {
+			s.log.Info("joining the consensus group as a learner", "group", id.Group.String())
+		}
+	}
+	if s.reconcile(); h.Group != s.id.Group {
+		return nil
+	}
+	return s.active
+}
+
+// Reset discards this node's store and the group that it knows. It has the effect of a lost disk.
+func (g *Group) Reset(ctx context.Context) error {
+	return g.do(ctx, func(s *supervisor) error {
+		s.closeStore()
+		s.standing = standing{}
+		for _, name := range []string{storeFile, pinFile} {
+			if err := os.Remove(filepath.Join(s.cfg.Dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+				s.fail(err)
+				return err
+			}
+		}
+		s.openStore()
+		return s.failure
+	})
+}
