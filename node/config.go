@@ -68,7 +68,7 @@ type NodeConfig struct {
 	// Tags are labels that are published to all members and can be used to select nodes. Default none. A name is 1 to 32
 	// characters of [a-z0-9_-]; all names and values together take at most 512 bytes (guess: the whole set is sent when one
 	// tag changes). The tags work, relay and trusts are reserved: they follow work.enabled, network.relay_service and
-	// network.authorities.
+	// network.authorities. Changes made with p2pnode tags override this setting until p2pnode tags reset.
 	Tags map[string]string `toml:"tags"`
 
 	// IdentityFile is the path of the Ed25519 key file, relative to the data directory; default identity.key.

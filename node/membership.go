@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -36,14 +35,14 @@ const (
 // describeRetry is the delay before retrying a failed publication of this node's addresses (guess).
 const describeRetry = time.Minute
 
-// describe publishes this node's description and addresses, and republishes them whenever the addresses change.
+// describe publishes this node's addresses, and republishes them whenever they change.
 func (n *Node) describe(ctx context.Context) error {
 	sub, err := n.host.EventBus().Subscribe(new(event.EvtLocalAddressesUpdated))
 	if err != nil {
 		return fmt.Errorf("watching own addresses: %w", err)
 	}
 	defer sub.Close()
-	d := n.description()
+	var addrs []byte
 	var again <-chan time.Time
 	for {
 		select {
@@ -55,12 +54,12 @@ func (n *Node) describe(ctx context.Context) error {
 			if envelope == nil {
 				continue
 			}
-			if d.Addrs, err = envelope.Marshal(); err != nil {
+			if addrs, err = envelope.Marshal(); err != nil {
 				return fmt.Errorf("encoding own peer record: %w", err)
 			}
 		}
 		again = nil
-		switch err := n.replica.Describe(ctx, d); {
+		switch err := n.updateSelf(ctx, func(s *selfState) (func(), error) { s.addrs = addrs; return nil, nil }); {
 		case err == nil:
 			reach := n.Reachability()
 			n.log.Info("addresses", "listening", n.info.Listen, "announced", reach.Announced, "confirmed", reach.Reachable)
@@ -71,23 +70,6 @@ func (n *Node) describe(ctx context.Context) error {
 			again = time.After(describeRetry)
 		}
 	}
-}
-
-// description returns what this node publishes about itself, except for its addresses.
-func (n *Node) description() replica.Description {
-	d := replica.Description{Name: n.info.Name, Agent: agentName + n.info.Version, Tags: maps.Clone(n.cfg.Node.Tags)}
-	if d.Tags == nil {
-		d.Tags = map[string]string{}
-	}
-	for tag, on := range map[string]bool{workTag: n.cfg.Work.Enabled, relayTag: n.cfg.Network.RelayService} {
-		if on {
-			d.Tags[tag] = "true"
-		}
-	}
-	if len(n.info.Authorities) > 0 {
-		d.Tags[trustTag] = trustTagValue(n.info.Authorities)
-	}
-	return d
 }
 
 // followRecords passes the addresses that members publish to discovery and NAT traversal.

@@ -94,6 +94,9 @@ type Node struct {
 	handlers      *handler.Set
 	phis          phiHistory
 
+	self       atomic.Pointer[selfState] // what this node has published about itself; see updateSelf
+	describing chan struct{}             // held during updateSelf
+
 	cachedPeers []discovery.Remembered // from the peer cache of earlier runs
 	pools       map[string]*worker.Pool
 	workers     atomic.Pointer[[]nonce.Worker]
@@ -140,6 +143,7 @@ func newNode(cfg Config, opts Options) *Node {
 		cfg: cfg, log: opts.Logger, ready: make(chan struct{}), changed: make(chan struct{}, 1), pools: map[string]*worker.Pool{},
 		interfaces: nat.NewInterfaces(manet.InterfaceMultiaddrs), newList: opts.NewList, noAnnounce: prefixes(cfg.Network.NoAnnounce),
 	}
+	n.describing = make(chan struct{}, 1)
 	if n.log == nil {
 		n.log = slog.New(slog.DiscardHandler)
 	}
@@ -220,7 +224,8 @@ func (n *Node) makeComponents() error {
 	cfg.MaxMemory = n.cfg.State.MaxMemory << 20
 	cfg.History = n.cfg.State.History
 	cfg.Keep, cfg.KeepAfter = n.cfg.State.Keep, n.cfg.State.KeepAfter
-	cfg.Description = n.description()
+	n.self.Store(&selfState{tags: n.loadTags()})
+	cfg.Description = n.description(n.self.Load())
 	cfg.Store = n.store
 	cfg.Gater, cfg.Inspector = n.identityGater, &n.inspector
 	cfg.Gate = n.gate

@@ -110,19 +110,28 @@ func (v *validator) err() error {
 func (v *validator) node(c *NodeConfig) {
 	v.require(len(c.Name) <= maxNodeName && printable(c.Name), "node.name", strconv.Quote(c.Name),
 		fmt.Sprintf("must be at most %d bytes of printable text without spaces", maxNodeName))
+	v.tags(c.Tags)
+	v.require(c.IdentityFile != "", "node.identity_file", `""`, "must be a path")
+}
+
+func (v *validator) tags(tags map[string]string) {
 	size := 0
-	for _, name := range slices.Sorted(maps.Keys(c.Tags)) {
-		value := c.Tags[name]
+	for _, name := range slices.Sorted(maps.Keys(tags)) {
+		value := tags[name]
 		size += len(name) + len(value)
 		shown := strconv.Quote(name + "=" + value)
-		v.require(plainName(name, "_"), "node.tags", shown, "a tag's name must be 1 to 32 characters of a-z, 0-9, - and _")
+		v.tagName(name, shown)
 		v.require(printable(value), "node.tags", shown, "a tag's value must be printable text without spaces")
-		v.require(name != workTag, "node.tags", shown, "the tag work is set by work.enabled")
-		v.require(name != relayTag, "node.tags", shown, "the tag relay is set by network.relay_service")
-		v.require(name != trustTag, "node.tags", shown, "the tag trusts is set by network.authorities")
 	}
 	v.require(size <= maxTags, "node.tags", fmt.Sprintf("%d bytes", size), fmt.Sprintf("must be at most %d bytes in total", maxTags))
-	v.require(c.IdentityFile != "", "node.identity_file", `""`, "must be a path")
+}
+
+// tagName checks the name of a tag. A fault shows the tag as shown.
+func (v *validator) tagName(name, shown string) {
+	v.require(plainName(name, "_"), "node.tags", shown, "a tag's name must be 1 to 32 characters of a-z, 0-9, - and _")
+	v.require(name != workTag, "node.tags", shown, "the tag work is set by work.enabled")
+	v.require(name != relayTag, "node.tags", shown, "the tag relay is set by network.relay_service")
+	v.require(name != trustTag, "node.tags", shown, "the tag trusts is set by network.authorities")
 }
 
 func (v *validator) network(c *NetworkConfig, profile string) {

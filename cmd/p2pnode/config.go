@@ -63,6 +63,7 @@ func settingsOf(prefix string, t reflect.Type) []setting {
 var configFlags = map[string]string{
 	"profile":       "profile",
 	"name":          "node.name",
+	"tag":           "node.tags",
 	"network":       "network.name",
 	"listen":        "network.listen",
 	"announce":      "network.announce",
@@ -183,6 +184,9 @@ func (rawBytes) Read() (map[string]any, error) {
 // configFlag gives koanf the value of a flag that is a setting.
 func configFlag(f *pflag.Flag) (string, any) {
 	key := configFlags[f.Name]
+	if tags, ok := f.Value.(tagFlag); ok {
+		return key, map[string]string(tags)
+	}
 	if list, ok := f.Value.(pflag.SliceValue); ok {
 		return key, list.GetSlice()
 	}

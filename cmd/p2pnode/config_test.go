@@ -88,6 +88,12 @@ func TestTagsOfTheEnvironmentReplaceThoseOfTheFile(t *testing.T) {
 	require.Equal(t, map[string]string{"b": "2"}, cfg.Node.Tags)
 }
 
+func TestTagFlagsReplaceAllOtherTags(t *testing.T) {
+	cfg, _, err := load(t, "[node.tags]\na = \"1\"\n", map[string]string{"P2PNODE_NODE_TAGS": "b=2"}, "--tag", "c=3,4", "--tag", "d=5")
+	require.NoError(t, err)
+	require.Equal(t, map[string]string{"c": "3,4", "d": "5"}, cfg.Node.Tags)
+}
+
 func TestSettingsAreFoundWhereTheyStand(t *testing.T) {
 	for file, line := range map[string]int{
 		"\n[node]\ntags = { a = \"1\" }\n":    3,

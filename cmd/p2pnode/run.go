@@ -53,6 +53,7 @@ func addConfigFlags(f *pflag.FlagSet) {
 	f.StringArray("authority", nil, "peer ID of a node that manages the access list (repeatable; default none: the network is open)")
 	f.StringArray("topic", nil, "state topic to join (repeatable; default main)")
 	f.String("name", "", "node name shown to other members (default: the host name)")
+	f.Var(tagFlag{}, "tag", "tag to publish to all members (repeatable; replaces node.tags)")
 	f.String("network", "", "name of the network to join (default main)")
 	f.String("profile", "", "set of defaults: lan, wan or local (default lan)")
 	f.String("relay", "", "whether peers may reach this node through relays: auto, only (it is not directly reachable) or off")

@@ -21,7 +21,7 @@ type scope int
 
 const (
 	scopeRead  scope = iota + 1 // look at everything
-	scopeWrite                  // write keys, give and cancel jobs, try the network
+	scopeWrite                  // write keys and tags, give and cancel jobs, try the network
 	scopeAdmin                  // end the node, change its peers and the access list, import state
 )
 

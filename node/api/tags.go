@@ -1,0 +1,76 @@
+package api
+
+// This file holds the routes and client methods for the node's own tags.
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/p2pnode/p2pnode/node"
+)
+
+const tagsPath = "/v1/node/tags"
+
+// NodeTags holds the tags of a node.
+type NodeTags struct {
+	Current    map[string]string `json:"tags" doc:"the tags that the node publishes, including the reserved ones"`
+	Configured map[string]string `json:"configured" doc:"the tags that it would publish after a reset"`
+}
+
+// TagChange is a change to a node's tags. Its parts take effect together. Tags that it does not name keep their values.
+type TagChange struct {
+	Reset  bool              `json:"reset,omitempty" doc:"discard all earlier changes before applying set and delete"`
+	Set    map[string]string `json:"set,omitempty" doc:"tags to add or overwrite"`
+	Delete []string          `json:"delete,omitempty" doc:"tags to remove; a tag that is absent is ignored"`
+}
+
+func (s *Server) registerTags(api huma.API) {
+	huma.Register(api, operation(api, http.MethodGet, tagsPath, "tags", "Get the node's tags"), s.tags)
+	huma.Register(api, operation(api, http.MethodPatch, tagsPath, "tags-change", "Change the node's tags; the change survives restarts"), s.setTags)
+}
+
+func (s *Server) tags(context.Context, *struct{}) (*output[NodeTags], error) {
+	n, err := s.fullNode()
+	if err != nil {
+		return nil, err
+	}
+	return &output[NodeTags]{NodeTags(n.Tags())}, nil
+}
+
+type tagsInput struct{ Body TagChange }
+
+func (s *Server) setTags(ctx context.Context, in *tagsInput) (*output[NodeTags], error) {
+	n, err := s.fullNode()
+	if err != nil {
+		return nil, err
+	}
+	tags, err := n.SetTags(ctx, node.TagChange(in.Body))
+	if err != nil {
+		return nil, s.fail(err, "")
+	}
+	return &output[NodeTags]{NodeTags(tags)}, nil
+}
+
+// Tags returns the node's tags.
+func (c *Client) Tags(ctx context.Context) (NodeTags, error) {
+	return get[NodeTags](ctx, c, tagsPath, nil)
+}
+
+// SetTags changes the node's tags and returns the result. An invalid change has no effect and returns an *Error with the code
+// validation.
+func (c *Client) SetTags(ctx context.Context, change TagChange) (NodeTags, error) {
+	body, err := json.Marshal(change)
+	if err != nil {
+		return NodeTags{}, fmt.Errorf("encode tags: %w", err)
+	}
+	req, err := c.request(ctx, http.MethodPatch, tagsPath, nil, body)
+	if err != nil {
+		return NodeTags{}, err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	return do[NodeTags](c, req)
+}
