@@ -1,6 +1,7 @@
 package broadcast
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -34,8 +35,13 @@ func (f *Frontier) Add(d Delivery) {
 	f.latest[d.At.Author] = delivered{Position: d.At.Position}
 }
 
-// Forget drops an author that has been removed from the logs.
-func (f *Frontier) Forget(author gossipstate.ID) { delete(f.latest, author) }
+// Trim drops the authors that logs no longer has, once there are too many. Until then they are kept, because an author that returns with
+// the same events is not delivered again.
+func (f *Frontier) Trim(logs *Logs) {
+	if len(f.latest) > maxAuthors {
+		maps.DeleteFunc(f.latest, func(author gossipstate.ID, _ delivered) bool { return logs.authors[author] == nil })
+	}
+}
 
 // Causes returns the causes of the next causal event of self, sorted by author: the latest causal event of every other author, if logs
 // retains it and no retained event names it. There may be more than MaxCauses.

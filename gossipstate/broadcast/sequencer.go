@@ -96,12 +96,10 @@ func (s *Sequencer) load(author gossipstate.ID, out []Delivery, waiting []candid
 	if p.before(seg.after) {
 		if gap, missed := gapBefore(seg.header, p); missed {
 			out = append(out, Delivery{At: ID{author, seg.after}, Gap: gap})
-			s.positions[author] = seg.after
 		}
-		p = seg.after
+		p, s.positions[author] = seg.after, seg.after
 	}
 	if len(seg.records) == 0 {
-		s.positions[author] = p
 		return out, waiting
 	}
 	i := int(p.Seq - seg.after.Seq)

@@ -159,12 +159,12 @@ func (b *Broadcaster) update(owners []layer.Owner) {
 		if err != nil {
 			continue // the replica holds no state of such a peer
 		}
-		if len(o.Values) == 0 || !b.replica.Contributes(o.ID, broadcast.Prefix) {
+		if !b.replica.Contributes(o.ID, broadcast.Prefix) {
 			o.Values = nil
-			b.frontier.Forget(author)
 		}
 		b.stats.Malformed += uint64(b.logs.Update(author, valuesOf(o.Values), now))
 	}
+	b.frontier.Trim(b.logs)
 	if b.node == nil {
 		b.node = broadcast.NewSequencer(b.logs, b.logs.Oldest())
 		close(b.loaded)
