@@ -25,6 +25,12 @@ const (
 	RelayOff  = "off"
 )
 
+// Values of GossipConfig.Mode.
+const (
+	GossipPushPull = "push-pull"
+	GossipPull     = "pull"
+)
+
 // privatePrefixes lists the IP prefixes that are not routed on the Internet. Source: the IANA special-purpose address registries.
 var privatePrefixes = [...]string{
 	"10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16", "172.16.0.0/12", "192.168.0.0/16", "::1/128", "fc00::/7", "fe80::/10",
@@ -203,6 +209,12 @@ type GossipConfig struct {
 	// heartbeats of enough neighbours show identical state, they count as comparisons, and the node syncs with another peer
 	// only about once a minute.
 	AntiEntropy time.Duration `toml:"anti_entropy"`
+
+	// Mode selects how changes reach and leave this node: push-pull or pull; default push-pull, which an empty value also
+	// selects. With push-pull, rumors push each change at once, and anti-entropy repairs what they miss. With pull, the node
+	// joins no gossipsub topic and relies on anti-entropy. That saves the duplicates of rumors, but each hop takes about two
+	// heartbeat intervals, also for news of failures. Nodes of one network may differ in this setting.
+	Mode string `toml:"mode"`
 }
 
 // StateConfig is the section [state].
@@ -328,7 +340,7 @@ func DefaultConfig(profile string) Config {
 			ForgetAfter:  24 * time.Hour,
 			MaxClockSkew: time.Minute,
 		},
-		Gossip:    GossipConfig{MeshSize: 6, AntiEntropy: 10 * time.Second},
+		Gossip:    GossipConfig{MeshSize: 6, AntiEntropy: 10 * time.Second, Mode: GossipPushPull},
 		State:     StateConfig{TombstoneTTL: 168 * time.Hour, MaxMemory: 16, History: 8, Keep: true, KeepAfter: time.Hour},
 		Broadcast: BroadcastConfig{Retention: 10 * time.Minute, From: []string{}},
 		Work:      WorkConfig{Submitters: []string{}},

@@ -117,6 +117,7 @@ func TestValidateNamesEachFault(t *testing.T) {
 		{"clocks that always differ", func(c *Config) { c.Membership.MaxClockSkew = 999 * time.Millisecond }, "membership.max_clock_skew"},
 		{"clocks that never differ", func(c *Config) { c.Membership.MaxClockSkew = 25 * time.Hour }, "membership.max_clock_skew"},
 		{"forgetting too soon", func(c *Config) { c.Membership.ForgetAfter = time.Second }, "membership.forget_after"},
+		{"push alone", func(c *Config) { c.Gossip.Mode = "push" }, "gossip.mode"},
 		{"mesh too small", func(c *Config) { c.Gossip.MeshSize = 1 }, "gossip.mesh_size"},
 		{"anti-entropy too rare", func(c *Config) { c.Gossip.AntiEntropy = time.Hour }, "gossip.anti_entropy"},
 		{"tombstones too short", func(c *Config) { c.State.TombstoneTTL = 0 }, "state.tombstone_ttl"},

@@ -219,7 +219,7 @@ func (n *Node) makeComponents() error {
 	n.cachedPeers = n.readPeers()
 	cfg := replica.DefaultConfig(n.cfg.Network.Name)
 	cfg.Topics = n.cfg.Network.Topics
-	cfg.AntiEntropy = n.cfg.Gossip.AntiEntropy
+	cfg.AntiEntropy, cfg.PullOnly = n.cfg.Gossip.AntiEntropy, n.cfg.Gossip.Mode == GossipPull
 	cfg.TombstoneTTL = n.cfg.State.TombstoneTTL
 	cfg.MaxMemory = n.cfg.State.MaxMemory << 20
 	cfg.History = n.cfg.State.History

@@ -43,6 +43,7 @@ var settingNotes = map[string]string{
 	"membership.max_clock_skew": "clock difference that triggers a warning, 1s to 24h",
 	"gossip.mesh_size":          "number of peers that rumors are pushed to, 2 to 12",
 	"gossip.anti_entropy":       "maximum interval between state comparisons, 1s to 10m",
+	"gossip.mode":               "push-pull, or pull to send and receive no rumors",
 	"state.tombstone_ttl":       "how long deletions are remembered, 1m to 8760h",
 	"state.max_memory":          "memory limit for the state of all members in MiB, 4 to 65536",
 	"state.history":             "number of earlier values kept for each key, 1 to 64",

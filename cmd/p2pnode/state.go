@@ -92,6 +92,9 @@ func ifVersion(f *pflag.FlagSet, version uint64, absent bool) (*uint64, error) {
 
 // reach says how far a write has come.
 func reach(w api.Written) string {
+	if w.Wait == nil && w.PeersSent == 0 {
+		return "sent to 0 peers; peers get it when they sync"
+	}
 	if w.Wait == nil {
 		return fmt.Sprintf("sent to %s", count(w.PeersSent, "peer"))
 	}

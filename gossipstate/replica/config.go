@@ -31,6 +31,10 @@ type Config struct {
 	// 10 s, range 1 s to 10 min, with 25% jitter. While the beats of Neighbours peers show the same state as this node's, the interval
 	// is raised to about a minute if it is shorter.
 	AntiEntropy time.Duration
+	// PullOnly makes the node join no gossipsub topic, so that it neither sends, receives nor forwards rumors. State then spreads to and
+	// from it by anti-entropy alone, which saves the duplicates of gossipsub but takes about two beat intervals per hop, also for
+	// accusations. A follower gets no beats, and so waits for its periodic sync. Nodes of one network may differ. Default false.
+	PullOnly bool
 	// Neighbours is the target number of peers with which this node exchanges beats. The node opens beat streams until it has this many,
 	// accepts inbound ones up to twice this many, and later closes those that it does not need. Default 4, range 3 to 64: three nodes
 	// must monitor a member to declare it dead without asking other nodes, and one of four may itself be down. Each neighbour costs two

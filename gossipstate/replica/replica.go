@@ -359,7 +359,7 @@ func (r *Replica) joinNetwork(ctx context.Context) error {
 // noticed the end of the previous process keeps using the old gossipsub stream and never sends its subscriptions to the new one. The
 // fingerprints in beats would reveal the difference only after two beats.
 func (r *Replica) syncIfNoTopicPeers(ctx context.Context) {
-	if len(r.pubsub.ListPeers(GossipTopic(r.cfg.Network, wire.Members))) > 0 {
+	if r.rumorPeers(wire.Members) > 0 {
 		return
 	}
 	r.do(ctx, func(t *loop) {

@@ -152,8 +152,11 @@ func (r *Replica) publishOnce(ctx context.Context, tt *topicState) (size int, er
 	return size, nil
 }
 
-// join subscribes to the gossipsub topics and starts their goroutines.
+// join subscribes to the gossipsub topics and starts their goroutines, unless the node only pulls.
 func (t *loop) join() error {
+	if t.r.cfg.PullOnly {
+		return nil
+	}
 	for _, name := range t.r.topics {
 		if err := t.topics[name].join(t.r, t.tasks); err != nil {
 			return fmt.Errorf("joining topic %q: %w", name, err)
@@ -180,6 +183,14 @@ func (tt *topicState) join(r *Replica, tasks *tasks) error {
 		tasks.spawn(func(ctx context.Context) { r.publish(ctx, tt) })
 	}
 	return nil
+}
+
+// rumorPeers returns the number of peers that a rumor of this node on topic is sent to.
+func (r *Replica) rumorPeers(topic string) int {
+	if r.cfg.PullOnly {
+		return 0
+	}
+	return len(r.pubsub.ListPeers(GossipTopic(r.cfg.Network, topic)))
 }
 
 // drain discards delivered messages; the validator has applied them.

@@ -102,7 +102,7 @@ func (t *Topic) write(ctx context.Context, ifClock *gossipstate.Clock, mutations
 		m := &mutations[i]
 		m.Value, m.Ext = slices.Clone(m.Value), slices.Clone(m.Ext) // the caller may reuse its slices
 	}
-	peers := len(t.r.pubsub.ListPeers(GossipTopic(t.r.cfg.Network, t.name)))
+	peers := t.r.rumorPeers(t.name)
 	return t.commitWrite(ctx, &ownWrite{ifClock: ifClock, mutations: mutations, peers: peers, done: make(chan struct{})})
 }
 
