@@ -1,29 +1,140 @@
-// This file holds the application that runs on the voter group.
+// This file holds the application that runs on the voter group: locks and the total-order log.
 
 package consensus
 
 import (
 	"context"
-	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
 
+	"github.com/p2pnode/p2pnode/node/consensus/fsm"
 	"github.com/p2pnode/p2pnode/node/consensus/internal/group"
 )
 
-// service is the group's application. It has no state and accepts no requests.
-type service struct{}
+// service has a voter's side (machine.go, serve.go, lead.go) and a client's side (mirror.go, locks.go, append.go, read.go).
+type service struct {
+	group *group.Group
 
-func newService() *service { return &service{} }
+	voter   atomic.Pointer[machine] // the live machine of this node's voter; it may be out of date if the voter has stopped
+	picture atomic.Pointer[picture] // what the voters have published
+	locks   signal                  // the picture has changed
+	records signal                  // the picture has changed, or this node's voter has applied records
+	appends appendQueue
+	stopped chan struct{} // closed when run has returned
 
-func (*service) bind(*group.Group)                       {}
-func (*service) run(context.Context, *group.Group) error { return nil }
-func (s *service) NewMachine(bool) group.StateMachine    { return s }
-func (*service) Lead(context.Context, *group.Leader)     {}
-func (*service) Apply(uint64, []byte) any                { return nil }
-func (*service) Recover(uint64)                          {}
-func (*service) Compact(uint64)                          {}
-func (*service) Snapshot() []byte                        { return nil }
-func (*service) Restore([]byte) error                    { return nil }
+	appended, batches, fetches, expired, malformed atomic.Uint64
+}
 
-func (*service) Handle(context.Context, group.Request) ([]byte, error) {
-	return nil, errors.ErrUnsupported
+func newService() *service {
+	s := &service{stopped: make(chan struct{})}
+	s.picture.Store(&picture{})
+	return s
+}
+
+func (s *service) bind(g *group.Group) { s.group = g }
+
+// run does the client's background work until ctx ends.
+func (s *service) run(ctx context.Context, _ *group.Group) error {
+	defer close(s.stopped)
+	var wg sync.WaitGroup
+	wg.Go(func() { s.mirror(ctx) })
+	wg.Go(func() { s.sendBatches(ctx) })
+	wg.Wait()
+	return nil
+}
+
+// NewMachine implements group.Service.
+func (s *service) NewMachine(live bool) group.StateMachine {
+	m := &machine{state: fsm.New()}
+	if live {
+		m.onRecords = &s.records
+		s.voter.Store(m)
+	}
+	return m
+}
+
+// call sends a request to the leader. A status other than OK is left to the caller.
+func (s *service) call(ctx context.Context, r fsm.Request) (fsm.Reply, error) {
+	return s.decode(s.group.Call(ctx, r.Encode()))
+}
+
+func (s *service) decode(answer []byte, err error) (fsm.Reply, error) {
+	if err != nil {
+		return fsm.Reply{}, err
+	}
+	reply, err := fsm.DecodeReply(answer)
+	if err != nil {
+		s.malformed.Add(1)
+	}
+	return reply, err
+}
+
+// Usage describes the locks and the log as one node sees them. The counters start at 0 in every process.
+type Usage struct {
+	Sessions int    // open sessions; 0 unless this node is a voter
+	Locks    int    // held locks, as published by the voters
+	Last     Cursor // after the last record that this node knows to be committed
+
+	Appended  uint64 // records that this node has added to the log
+	Batches   uint64 // batches in which it has sent records
+	Fetches   uint64 // requests to other voters for records that gossip did not bring
+	Expired   uint64 // sessions that it has expired as the leader
+	Malformed uint64 // invalid requests, replies and published values from peers
+}
+
+// Usage returns the present figures without any I/O.
+func (c *Client) Usage() Usage {
+	s := c.service
+	p := s.picture.Load()
+	u := Usage{
+		Last: Cursor{p.group, p.last}, Appended: s.appended.Load(), Batches: s.batches.Load(), Fetches: s.fetches.Load(), Expired: s.expired.Load(),
+		Malformed: s.malformed.Load(),
+	}
+	for _, b := range p.buckets {
+		if b != nil {
+			u.Locks += len(b.Holders)
+		}
+	}
+	if m := s.localVoter(); m != nil {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		u.Sessions, _ = m.state.Counts()
+		u.Last.Seq = max(u.Last.Seq, m.state.Last())
+	}
+	return u
+}
+
+// signal wakes all goroutines that wait for a change. The zero value is ready to use.
+type signal struct {
+	mu sync.Mutex
+	ch chan struct{}
+}
+
+// next returns a channel that the next fire closes. Call it before reading the state that may change.
+func (s *signal) next() <-chan struct{} {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ch == nil {
+		s.ch = make(chan struct{})
+	}
+	return s.ch
+}
+
+func (s *signal) fire() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ch != nil {
+		close(s.ch)
+		s.ch = nil
+	}
+}
+
+// sleep waits for d and reports whether ctx is still live.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
 }

@@ -1,0 +1,139 @@
+// This file follows what the voters publish about locks and the log.
+
+package consensus
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/consensus/fsm"
+)
+
+// picture is the merged content of the voters' keys. It is immutable. Within one group its buckets and its head never go back.
+type picture struct {
+	group    fsm.Group                // zero while no group is known
+	buckets  [fsm.Buckets]*fsm.Bucket // nil until a voter has published it
+	last     uint64
+	segments []*fsm.Segment
+}
+
+// after returns the published records that directly follow the number seq, if there are any.
+func (p *picture) after(seq uint64) fsm.Segment {
+	for _, s := range p.segments {
+		if s.After <= seq && seq < s.Last() {
+			return fsm.Segment{After: seq, Records: s.Records[seq-s.After:]}
+		}
+	}
+	return fsm.Segment{After: seq}
+}
+
+var publishedPrefixes = []string{fsm.LocksPrefix, fsm.LogKey}
+
+// mirror keeps s.picture up to date until ctx ends. A watch event only says that the voters' keys must be read again.
+func (s *service) mirror(ctx context.Context) {
+	var written signal
+	var watchers sync.WaitGroup
+	defer watchers.Wait()
+	for _, prefix := range publishedPrefixes {
+		watchers.Go(func() {
+			for e := range s.group.Topic().Watch(ctx, prefix) {
+				if view, _ := s.group.View(); e.Kind == replica.Synced || slices.Contains(view.Voters, e.New.Owner) {
+					written.fire()
+				}
+			}
+		})
+	}
+	var decoded map[publishedKey]*published
+	for {
+		keysChanged := written.next()
+		view, viewChanged := s.group.View()
+		var err error
+		if decoded, err = s.readPublished(ctx, view.Voters, decoded); err != nil {
+			return // the replica has stopped
+		}
+		s.picture.Store(merge(s.picture.Load(), view.Group, decoded))
+		s.locks.fire()
+		s.records.fire()
+		select {
+		case <-keysChanged:
+		case <-viewChanged:
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+type publishedKey struct {
+	voter peer.ID
+	key   string
+}
+
+// published is one decoded key. A malformed value has neither a bucket nor a log value.
+type published struct {
+	data   []byte
+	number int // of the bucket
+	bucket *fsm.Bucket
+	log    *fsm.LogValue
+}
+
+// readPublished lists the voters' keys, and decodes those that differ from the previous result.
+func (s *service) readPublished(ctx context.Context, voters []peer.ID, previous map[publishedKey]*published) (map[publishedKey]*published, error) {
+	all := make(map[publishedKey]*published, len(previous))
+	for _, voter := range voters {
+		for _, prefix := range publishedPrefixes {
+			values, err := s.group.Topic().List(ctx, replica.ListOptions{Prefix: prefix, Owner: voter})
+			if err != nil {
+				return nil, err
+			}
+			for _, v := range values {
+				key := publishedKey{voter, v.Key}
+				if all[key] = previous[key]; all[key] == nil || !bytes.Equal(all[key].data, v.Value) {
+					all[key] = s.decodePublished(v.Key, v.Value)
+				}
+			}
+		}
+	}
+	return all, nil
+}
+
+func (s *service) decodePublished(key string, data []byte) *published {
+	p := &published{data: data}
+	if digits, ok := strings.CutPrefix(key, fsm.LocksPrefix); ok {
+		number, numberErr := strconv.Atoi(digits)
+		if bucket, err := fsm.DecodeBucket(number, data); err == nil && numberErr == nil && number >= 0 && number < fsm.Buckets {
+			p.number, p.bucket = number, &bucket
+			return p
+		}
+	} else if log, err := fsm.DecodeLogValue(data); err == nil {
+		p.log = &log
+		return p
+	}
+	s.malformed.Add(1)
+	return p
+}
+
+// merge takes the newest version of each bucket, and the records of all voters. It ignores the values of other groups.
+func merge(old *picture, group fsm.Group, values map[publishedKey]*published) *picture {
+	p := &picture{group: group}
+	if old.group == group {
+		p.buckets, p.last = old.buckets, old.last
+	}
+	for _, v := range values {
+		switch {
+		case v.bucket != nil && v.bucket.Group == group:
+			if have := p.buckets[v.number]; have == nil || have.Index < v.bucket.Index {
+				p.buckets[v.number] = v.bucket
+			}
+		case v.log != nil && v.log.Group == group:
+			p.last, p.segments = max(p.last, v.log.Last()), append(p.segments, &v.log.Segment)
+		}
+	}
+	return p
+}
