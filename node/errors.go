@@ -75,6 +75,8 @@ const (
 	CodeStateRefused         = "state-refused"
 	CodeVersionConflict      = "version-conflict"
 	CodeClockExhausted       = "clock-exhausted"
+	CodeRingChanged          = "ring-changed"
+	CodeRingLeaving          = "ring-leaving"
 	CodeNotSeen              = "not-seen"
 	CodeBadProof             = "bad-proof"
 	CodeBadExport            = "bad-export"
@@ -191,6 +193,8 @@ var explanations = [...]Explanation{
 	{CodeRecoveryBlocked, 0, 0, "this node started with an outdated or empty store and cannot recover its own writes from its peers: they exceed its quota or disk space, or neither side can dial the other; those peers reject its new writes until that is fixed"},
 	{CodeRelayFull, ExitCheck, 0, "peers cannot connect to this node directly, and every known relay is out of reservations: run another relay with --relay-service, or raise network.max_peers on the relay"},
 	{CodeReservedKey, ExitRefused, 403, "the key is reserved for the node's internal use: choose another key"},
+	{CodeRingChanged, ExitConflict, 409, "the ring has changed since the reported fingerprint, and this node may need more partitions: copy those of the next change from 'p2pnode ring watch', and report its fingerprint"},
+	{CodeRingLeaving, ExitConflict, 409, "this node cannot join a ring that it is still leaving: wait for the handoff to finish, or end it with 'p2pnode ring leave --force'"},
 	{CodeStateFull, 0, 0, "state.max_memory is full, so this node rejects updates from other nodes and its reads may be stale: raise the setting and restart the node, or delete keys; it then catches up automatically"},
 	{CodeStateNearlyFull, 0, 0, "80% of state.max_memory is used; when it is full, this node rejects updates from other nodes: raise the setting and restart the node, or delete keys"},
 	{CodeStateRefused, 0, 0, "this node's writes are stored locally, but some members reject them because their state.max_memory is full: raise the setting on those members, or delete keys"},

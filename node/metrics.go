@@ -35,6 +35,7 @@ func (n *Node) Metrics() []Metric {
 	m.gauge("p2pnode_ready", "1 once the node has published its own state.", ready, "", "")
 	m.replica(n.replica.Counts())
 	m.broadcast(n)
+	m.rings(n)
 	m.discovery(n)
 	m.reachability(n.Reachability())
 	m.refused(&n.refused)

@@ -30,6 +30,7 @@ import (
 	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/discovery"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	ringlive "github.com/p2pnode/p2pnode/gossipstate/ring/live"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/node/handler"
 	"github.com/p2pnode/p2pnode/node/internal/dialback"
@@ -92,6 +93,7 @@ type Node struct {
 	queries       *query.Service
 	broadcasts    map[string]broadcastTopic
 	handlers      *handler.Set
+	rings         map[string]*ringlive.Rings // by topic
 	phis          phiHistory
 
 	self       atomic.Pointer[selfState] // what this node has published about itself; see updateSelf
@@ -246,6 +248,9 @@ func (n *Node) makeComponents() error {
 	if n.replica, err = replica.New(n.host, n.pubsub, cfg); err != nil {
 		return err
 	}
+	if err = n.makeRings(); err != nil {
+		return err
+	}
 	if err = n.makeDiscovery(); err != nil {
 		return err
 	}
@@ -340,6 +345,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return ignoreShutdown(n.samplePhi(inner)) })
 	g.Go(func() error { return ignoreShutdown(n.followRecords(inner)) })
 	g.Go(func() error { return ignoreShutdown(n.handlers.Run(inner)) })
+	g.Go(func() error { return n.runRings(inner) })
 	g.Go(func() error { return n.networkFilter.Run(inner) })
 	if n.nat != nil {
 		g.Go(func() error { return n.nat.Run(inner) })

@@ -15,7 +15,9 @@ func (n *Node) makeQueries() (err error) {
 	_, maxPeers := n.cfg.connLimits()
 	n.queries, err = query.New(n.replica, query.Config{
 		KeepPeers: maxPeers,
-		Builtin:   map[string]query.Responder{},
+		Builtin: map[string]query.Responder{
+			ringQuery: n.answerRing,
+		},
 	})
 	return err
 }

@@ -21,6 +21,7 @@ Network   peers  members  ping  query  netcheck
 Access    access ls|grant|revoke|forget
 State     state set|get|del|ls|watch|history|revert|info|digest|export|import|verify
 Events    broadcast send|watch|consumer
+Rings     ring join|get|status|watch|ready|leave
 Work      work submit|ls|show|watch|cancel
 Testnet   testnet up|down|status|kill|restart|logs|exec
 Simulator sim run|sweep
@@ -67,6 +68,7 @@ func (a *app) rootCommand() *cobra.Command {
 	addGroup(root, groupNetwork, a.peersCommand(), a.membersCommand(), a.pingCommand(), a.queryCommand(), a.netcheckCommand(), a.accessCommand())
 	addGroup(root, groupData, a.stateCommand(), a.workCommand())
 	addGroup(root, groupData, a.broadcastCommand())
+	addGroup(root, groupData, a.ringCommand())
 	addGroup(root, groupTestnet, a.testnetCommand(), a.simCommand())
 	addGroup(root, groupHelp, a.configCommand(), a.errorsCommand(), a.versionCommand())
 	checkCompletion(root)

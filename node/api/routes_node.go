@@ -32,6 +32,7 @@ func (s *Server) register(api huma.API) {
 	s.registerAccess(api)
 	s.registerState(api)
 	s.registerExport(api)
+	s.registerRings(api)
 	s.registerWatch(api)
 	s.registerBroadcast(api)
 	s.registerJobs(api)

@@ -1,0 +1,142 @@
+// This file wires consistent-hash rings into the node.
+
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/gossipstate/ring"
+	"github.com/p2pnode/p2pnode/gossipstate/ring/live"
+	"github.com/p2pnode/p2pnode/node/query"
+)
+
+const (
+	// ringQuery is the built-in query for a node's fingerprint of a ring. Its payload is TOPIC/RING.
+	ringQuery = query.BuiltinPrefix + "ring"
+	// ringQueryTimeout is shorter than the default timeout of a command, so that a silent member does not fail the command (guess).
+	ringQueryTimeout = 5 * time.Second
+)
+
+// makeRings creates the rings of each topic.
+func (n *Node) makeRings() (err error) {
+	n.rings = map[string]*live.Rings{}
+	cfg := live.DefaultConfig()
+	for _, cfg.Topic = range n.cfg.Network.Topics {
+		if n.rings[cfg.Topic], err = live.New(n.replica, cfg); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (n *Node) runRings(ctx context.Context) error {
+	g, ctx := errgroup.WithContext(ctx)
+	for _, rings := range n.rings {
+		g.Go(func() error { return rings.Run(ctx) })
+	}
+	return g.Wait()
+}
+
+// Rings returns the rings of a state topic, or of the first configured topic for "". The error is a *replica.UnknownTopicError.
+func (n *Node) Rings(topic string) (*live.Rings, error) {
+	rings := n.rings[cmp.Or(topic, n.cfg.Network.Topics[0])]
+	if rings == nil {
+		return nil, &replica.UnknownTopicError{Topic: topic}
+	}
+	return rings, nil
+}
+
+// Ring returns a handle on one ring of a topic. It waits until the node is ready. Its errors are those of Rings and live.Rings.Ring.
+func (n *Node) Ring(ctx context.Context, topic, name string) (*live.Ring, error) {
+	rings, err := n.Rings(topic)
+	if err != nil {
+		return nil, err
+	}
+	return rings.Ring(ctx, name)
+}
+
+// RingView is the fingerprint that one node has of a ring.
+type RingView struct {
+	ID          peer.ID
+	Name        string           // of the node
+	Fingerprint ring.Fingerprint // zero if Err is set
+	Err         error            // why there is no answer; its text may come from the node, so escape it for a terminal
+}
+
+// AskRing asks all live nodes, including this one, for their fingerprint of a ring. It waits up to 5 s, and sorts the result by node name.
+// Its errors are those of Ring.
+func (n *Node) AskRing(ctx context.Context, topic, name string) (views []RingView, _ error) {
+	if _, err := n.Ring(ctx, topic, name); err != nil {
+		return nil, err
+	}
+	payload := cmp.Or(topic, n.cfg.Network.Topics[0]) + "/" + name
+	for a, err := range n.queries.Query(ctx, ringQuery, []byte(payload), query.Options{Timeout: ringQueryTimeout}) {
+		if err != nil {
+			return nil, err
+		}
+		view := RingView{ID: a.From, Name: a.Name}
+		if a.Reason != "" {
+			view.Err = fmt.Errorf("%s: %s", a.Reason, a.Detail)
+		} else if view.Fingerprint, err = ring.ParseFingerprint(string(a.Payload)); err != nil {
+			view.Err = fmt.Errorf("%s: the answer is not a fingerprint", query.Malformed)
+		}
+		views = append(views, view)
+	}
+	slices.SortFunc(views, func(a, b RingView) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID)) })
+	return views, nil
+}
+
+// answerRing is the responder of ringQuery.
+func (n *Node) answerRing(ctx context.Context, q query.Request) ([]byte, error) {
+	topic, name, ok := strings.Cut(string(q.Payload), "/")
+	if !ok {
+		return nil, errors.New("the payload must be TOPIC/RING")
+	}
+	r, err := n.Ring(ctx, topic, name)
+	if err != nil {
+		return nil, err
+	}
+	return []byte(r.Table().Fingerprint().String()), nil
+}
+
+// rings adds the sums over all topics. No metric is labelled with a ring's name, because any peer can invent names.
+func (m *metrics) rings(n *Node) {
+	var sum live.Stats
+	known := 0
+	for _, rings := range n.rings {
+		s := rings.Stats()
+		sum.Changes, sum.Malformed = sum.Changes+s.Changes, sum.Malformed+s.Malformed
+		sum.Unconfirmed, sum.Failed = sum.Unconfirmed+s.Unconfirmed, sum.Failed+s.Failed
+		known += len(rings.Names())
+	}
+	m.gauge("p2pnode_rings", "Rings that have members.", float64(known), "", "")
+	joined := n.ringStates()
+	for s := ring.Joining; s <= ring.Drained; s++ {
+		m.gauge("p2pnode_ring_memberships", "Rings that this node is a member of, by its state in them.", float64(joined[s]), "state", s.String())
+	}
+	m.counter("p2pnode_ring_changes_total", "Changes of a ring's fingerprint.", sum.Changes, "", "")
+	m.counter("p2pnode_ring_malformed_total", "Times that an invalid ring entry was read and ignored.", sum.Malformed, "", "")
+	m.counters("p2pnode_ring_handoff_problems_total", "Handoff steps that not all nodes confirmed in time, or that could not be written.", "reason",
+		[]labelled{{"unconfirmed", sum.Unconfirmed}, {"write_failed", sum.Failed}})
+}
+
+// ringStates counts this node's memberships by state.
+func (n *Node) ringStates() map[ring.State]int {
+	counts := map[ring.State]int{}
+	for _, rings := range n.rings {
+		for _, state := range rings.Memberships() {
+			counts[state]++
+		}
+	}
+	return counts
+}
