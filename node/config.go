@@ -143,6 +143,11 @@ type NetworkConfig struct {
 	// UPnP asks the gateway to forward the listen ports, by UPnP or NAT-PMP. Default true; false in profile local.
 	UPnP bool `toml:"upnp"`
 
+	// Coordinates makes this node compute and publish a network coordinate, from which any member can estimate the round-trip
+	// time between two members that have one (p2pnode rtt). It costs one small probe of a connected peer every 2s, and at most
+	// one update a minute after the first minute. Default false.
+	Coordinates bool `toml:"coordinates"`
+
 	// MaxPeers is the number of connections above which the least useful ones are closed. LowPeers to 10,000; default 64
 	// (guess). Inbound connections are limited to twice this number; one public address may use a third of that limit, and
 	// one subnet (IPv4 /24, IPv6 /48) two thirds. An idle connection costs about 5 B/s (libp2p keep-alives, measured), and

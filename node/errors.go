@@ -109,6 +109,7 @@ const (
 	CodeNotAdmitted          = "not-admitted"
 	CodeForgotten            = "forgotten"
 	CodeNoAuthority          = "no-authority"
+	CodeNoCoordinate         = "no-coordinate"
 	CodeOpenNetwork          = "open-network"
 	CodeMemberAlive          = "member-alive"
 	CodeUDPBlocked           = "udp-blocked"
@@ -172,6 +173,7 @@ var explanations = [...]Explanation{
 	{CodeMissingPeerID, ExitUsage, 400, "the address has no peer id: append /p2p/PEER-ID"},
 	{CodeNoAccessList, 0, 0, "the node has not received an access list yet and applies no other state until it does; any node of the network can supply the list; an authority that has lost its own list can wait for it, restore it from a backup with 'p2pnode state import', or start a new one with 'p2pnode run --new-access-list'"},
 	{CodeNoAuthority, ExitRefused, 403, "only an authority can change the access list: run the command on an authority"},
+	{CodeNoCoordinate, ExitNotFound, 404, "a member has no network coordinate: set network.coordinates = true on each node and restart it, then allow 10 s for the first measurement"},
 	{CodeNoRelay, ExitCheck, 0, "peers cannot connect to this node directly, and it knows no relay: run a publicly reachable node with --relay-service"},
 	{CodeNoToken, ExitRefused, 401, "over TCP the API requires a token listed in api.token_file: commands read it from the file named by P2PNODE_TOKEN_FILE"},
 	{CodeNotAcceptable, ExitUsage, 406, "the API cannot respond in any media type that the request accepts"},

@@ -72,7 +72,7 @@ func (n *Node) describe(ctx context.Context) error {
 	}
 }
 
-// followRecords passes the addresses that members publish to discovery and NAT traversal.
+// followRecords passes the addresses that members publish to discovery and NAT traversal, and reacts to their tags and coordinates.
 func (n *Node) followRecords(ctx context.Context) error {
 	members, err := n.replica.Topic(wire.Members)
 	if err != nil {
@@ -89,6 +89,8 @@ func (n *Node) followRecords(ctx context.Context) error {
 				n.discovery.Add(info)
 				n.nat.AddrsChanged(info)
 			}
+		case e.Kind == replica.Put && e.New.Key == coordinateKey:
+			n.coordinates.decode(e.New.Value) // only to count it if it is malformed
 		case e.New.Key == tagsKey || e.Old.Key == tagsKey || e.Kind == replica.Lagged:
 			n.membersChanged()
 			n.nat.MembersChanged()

@@ -37,6 +37,7 @@ func (n *Node) Metrics() []Metric {
 	m.broadcast(n)
 	m.rings(n)
 	m.discovery(n)
+	m.coordinates(n)
 	m.reachability(n.Reachability())
 	m.refused(&n.refused)
 	m.gossip(n.tracer.Counts())

@@ -94,6 +94,7 @@ type Node struct {
 	broadcasts    map[string]broadcastTopic
 	handlers      *handler.Set
 	rings         map[string]*ringlive.Rings // by topic
+	coordinates   coordinates
 	phis          phiHistory
 
 	self       atomic.Pointer[selfState] // what this node has published about itself; see updateSelf
@@ -226,7 +227,7 @@ func (n *Node) makeComponents() error {
 	cfg.MaxMemory = n.cfg.State.MaxMemory << 20
 	cfg.History = n.cfg.State.History
 	cfg.Keep, cfg.KeepAfter = n.cfg.State.Keep, n.cfg.State.KeepAfter
-	n.self.Store(&selfState{tags: n.loadTags()})
+	n.self.Store(&selfState{tags: n.loadTags(), coordinate: n.initialCoordinate()})
 	cfg.Description = n.description(n.self.Load())
 	cfg.Store = n.store
 	cfg.Gater, cfg.Inspector = n.identityGater, &n.inspector
@@ -336,6 +337,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.bootstrap.Run(inner) })
 	g.Go(func() error { return n.discovery.Run(inner) })
 	g.Go(func() error { n.queries.Run(inner); return nil })
+	g.Go(func() error { n.runCoordinates(inner); return nil })
 	g.Go(func() error { n.savePeersLoop(inner); return nil })
 	for _, pool := range n.pools {
 		g.Go(func() error { return n.work(inner, pool) })

@@ -16,7 +16,8 @@ func (n *Node) makeQueries() (err error) {
 	n.queries, err = query.New(n.replica, query.Config{
 		KeepPeers: maxPeers,
 		Builtin: map[string]query.Responder{
-			ringQuery: n.answerRing,
+			ringQuery:       n.answerRing,
+			coordinateQuery: n.answerCoordinate,
 		},
 	})
 	return err

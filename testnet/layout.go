@@ -125,6 +125,8 @@ type planned struct {
 	Name string `json:"name"` // n1, n2, ...
 	Port int    `json:"port"` // TCP and UDP
 	ID   string `json:"id"`   // peer id; "" before the first start
+
+	Coordinates bool `json:"coordinates,omitempty"` // run with --coordinates
 }
 
 // address is where the node listens for others, without its id.

@@ -42,6 +42,8 @@ type Options struct {
 	Dir      string        // parent directory of all testnets; "" means $P2PNODE_TESTNET_DIR, or else ~/.p2pnode-testnet
 	Binary   string        // the p2pnode binary to run; "" means the calling program
 	Deadline time.Duration // how long Up and Restart wait for the nodes to be ready and agree; 0 means DefaultDeadline
+
+	Coordinates bool // Up enables network.coordinates on all nodes; a restarted node keeps it
 }
 
 // NodeState is the state of a node's process.

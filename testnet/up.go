@@ -49,6 +49,9 @@ func Up(ctx context.Context, o Options, n int) (Report, error) {
 	if err != nil {
 		return Report{}, err
 	}
+	for i := range p.Nodes {
+		p.Nodes[i].Coordinates = o.Coordinates
+	}
 
 	runCtx, cancel := o.withDeadline(ctx)
 	defer cancel()
@@ -249,6 +252,9 @@ func (l layout) spawnBy(start func(*exec.Cmd) error, n planned, bootstrap []stri
 	}
 	defer log.Close()
 	args := append([]string{"run", "--home", l.home(n.Name), "--network", l.network(), "--name", n.Name}, flags...)
+	if n.Coordinates {
+		args = append(args, "--coordinates")
+	}
 	for _, addr := range bootstrap {
 		args = append(args, "--bootstrap", addr)
 	}

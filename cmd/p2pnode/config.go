@@ -71,6 +71,7 @@ var configFlags = map[string]string{
 	"no-announce":   "network.no_announce",
 	"relay":         "network.relay",
 	"relay-service": "network.relay_service",
+	"coordinates":   "network.coordinates",
 	"bootstrap":     "network.bootstrap",
 	"authority":     "network.authorities",
 	"topic":         "network.topics",

@@ -92,7 +92,7 @@ func TestMembersTableShowsGenerationReachAndWhoseClockIsOff(t *testing.T) {
 			ID: "12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zofLgRt", Name: "n3", Status: "suspect", Phi: 9.1, Neighbour: true,
 			LastHeard: api.Time{Time: now.Add(-6200 * time.Millisecond)}, Generation: 2, ClockOffset: &off, ClockSkewed: true,
 		},
-	}, false, now))
+	}, nil, false, now))
 	require.Equal(t, ""+
 		"NAME  ID         STATUS   PHI  HEARD  GEN    REACH   VERSION  CLOCK    STATE    TAGS\n"+
 		"n2    12D3…fmSx  alive    0.3  180ms  3h00m  public  0.4.0    +12ms    same     zone=eu\n"+

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,6 +18,7 @@ import (
 func (a *app) membersCommand() *cobra.Command {
 	var filter memberFilter
 	var watch, full bool
+	var order string
 	c := &cobra.Command{
 		Use:   "members [PEER]",
 		Short: "List the members of the network, or show one member",
@@ -28,6 +31,12 @@ PEER is a node name, a peer ID, or a unique suffix of a peer ID with at least 4 
 			case "", "alive", "suspect", "dead", "left":
 			default:
 				return usageError("--status %q: must be alive, suspect, dead or left", filter.status)
+			}
+			switch {
+			case order != "name" && order != "rtt":
+				return usageError("--sort %q: must be name or rtt", order)
+			case order == "rtt" && (watch || len(args) == 1):
+				return usageError("--sort rtt cannot be used with --watch or PEER")
 			}
 			if len(args) == 1 {
 				if watch {
@@ -51,12 +60,19 @@ PEER is a node name, a peer ID, or a unique suffix of a peer ID with at least 4 
 				if err != nil {
 					return err
 				}
-				return a.showMembers(members, full, time.Now())
+				var rtts map[string]float64
+				if order == "rtt" {
+					if rtts, err = roundTrips(ctx, node); err != nil {
+						return err
+					}
+				}
+				return a.showMembers(members, rtts, full, time.Now())
 			})
 		},
 	}
 	c.Flags().StringVar(&filter.status, "status", "", "list only members with this status: alive, suspect, dead or left")
 	c.Flags().StringArrayVar(&filter.tags, "tag", nil, "list only members with this tag, given as `NAME[=VALUE]` (repeatable: all must match)")
+	c.Flags().StringVar(&order, "sort", "name", "order of the table: name, or rtt for the nearest first (also with --json and --quiet; see 'p2pnode rtt')")
 	c.Flags().BoolVar(&watch, "watch", false, "print the list, then every status change until interrupted")
 	c.Flags().BoolVar(&full, "full", false, "show full peer IDs")
 	return c
@@ -74,21 +90,49 @@ func (f memberFilter) list(ctx context.Context, node *api.Client) ([]api.Member,
 	return slices.DeleteFunc(members, func(m api.Member) bool { return !m.HasTags(f.tags...) }), err
 }
 
-func (a *app) showMembers(members []api.Member, full bool, now time.Time) error {
+// listedMember is a member as --json lists it.
+type listedMember struct {
+	api.Member
+	RTT *float64 `json:"rtt_seconds,omitempty"` // with --sort rtt, if the member has a coordinate
+}
+
+// showMembers lists members. If rtts is not nil, it adds those round trips, in seconds by peer ID, and sorts by them.
+func (a *app) showMembers(members []api.Member, rtts map[string]float64, full bool, now time.Time) error {
+	if !a.json && !a.quiet {
+		slices.SortStableFunc(members, func(x, y api.Member) int { return strings.Compare(x.Name, y.Name) })
+	}
+	distance := func(m api.Member) float64 {
+		if rtt, ok := rtts[m.ID]; ok {
+			return rtt
+		}
+		return math.Inf(1)
+	}
+	slices.SortStableFunc(members, func(x, y api.Member) int { return cmp.Compare(distance(x), distance(y)) })
 	switch {
 	case a.json:
+		listed := make([]listedMember, len(members))
+		for i, m := range members {
+			listed[i].Member = m
+			if rtt, ok := rtts[m.ID]; ok {
+				listed[i].RTT = &rtt
+			}
+		}
 		return a.writeJSON(struct {
-			Schema  string       `json:"schema"`
-			Members []api.Member `json:"members"`
-		}{"p2pnode.members/v1", orEmpty(members)})
+			Schema  string         `json:"schema"`
+			Members []listedMember `json:"members"`
+		}{"p2pnode.members/v1", listed})
 	case a.quiet:
 		for _, m := range members {
 			a.printf("%s\n", m.ID)
 		}
 		return nil
 	}
-	slices.SortStableFunc(members, func(x, y api.Member) int { return strings.Compare(x.Name, y.Name) })
-	t := a.table("NAME", "ID", "STATUS", "PHI", "HEARD", "GEN", "REACH", "VERSION", "CLOCK", "STATE", "TAGS")
+	const rttColumn = 2
+	headings := []string{"NAME", "ID", "STATUS", "PHI", "HEARD", "GEN", "REACH", "VERSION", "CLOCK", "STATE", "TAGS"}
+	if rtts != nil {
+		headings = slices.Insert(headings, rttColumn, "RTT")
+	}
+	t := a.table(headings...)
 	equivocated := 0
 	for _, m := range members {
 		status, phi := m.Status, none
@@ -101,8 +145,16 @@ func (a *app) showMembers(members []api.Member, full bool, now time.Time) error 
 		} else if m.Neighbour {
 			phi = strconv.FormatFloat(m.Phi, 'f', 1, 64)
 		}
-		t.row(cell(m.Name, 20), a.id(m.ID, full), a.status(status), phi, age(m.LastHeard.Time, now),
-			generation(m, now), firstOf(m.Reachability, none), cell(m.Version, 16), clock(m), agreement(m), tags(m.Tags))
+		cells := []any{
+			cell(m.Name, 20), a.id(m.ID, full), a.status(status), phi, age(m.LastHeard.Time, now),
+			generation(m, now), firstOf(m.Reachability, none), cell(m.Version, 16), clock(m), agreement(m), tags(m.Tags),
+		}
+		if rtt, ok := rtts[m.ID]; ok {
+			cells = slices.Insert(cells, rttColumn, any(short(seconds(rtt))))
+		} else if rtts != nil {
+			cells = slices.Insert(cells, rttColumn, any(none))
+		}
+		t.row(cells...)
 	}
 	if len(members) > 0 {
 		if err := t.write(); err != nil {
@@ -274,7 +326,7 @@ func (a *app) watchMembers(ctx context.Context, node *api.Client, filter memberF
 		if err != nil {
 			return err
 		}
-		if err := a.showMembers(members, full, time.Now()); err != nil {
+		if err := a.showMembers(members, nil, full, time.Now()); err != nil {
 			return err
 		}
 	}

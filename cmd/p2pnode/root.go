@@ -17,7 +17,7 @@ const overview = `p2pnode: set a key or submit work on any node, and it replicat
   p2pnode run --bootstrap ADDR                   run a node and join a network
 
 Node      run  init  id  tags  status  health  handlers  wait
-Network   peers  members  ping  query  netcheck
+Network   peers  members  ping  rtt  query  netcheck
 Access    access ls|grant|revoke|forget
 State     state set|get|del|ls|watch|history|revert|info|digest|export|import|verify
 Events    broadcast send|watch|consumer
@@ -65,7 +65,7 @@ func (a *app) rootCommand() *cobra.Command {
 	root.SetFlagErrorFunc(flagError)
 	a.globalFlags(root.PersistentFlags())
 	addGroup(root, groupNode, a.runCommand(), a.initCommand(), a.idCommand(), a.tagsCommand(), a.statusCommand(), a.healthCommand(), a.handlersCommand(), a.waitCommand())
-	addGroup(root, groupNetwork, a.peersCommand(), a.membersCommand(), a.pingCommand(), a.queryCommand(), a.netcheckCommand(), a.accessCommand())
+	addGroup(root, groupNetwork, a.peersCommand(), a.membersCommand(), a.pingCommand(), a.rttCommand(), a.queryCommand(), a.netcheckCommand(), a.accessCommand())
 	addGroup(root, groupData, a.stateCommand(), a.workCommand())
 	addGroup(root, groupData, a.broadcastCommand())
 	addGroup(root, groupData, a.ringCommand())

@@ -58,6 +58,7 @@ func addConfigFlags(f *pflag.FlagSet) {
 	f.String("profile", "", "set of defaults: lan, wan or local (default lan)")
 	f.String("relay", "", "whether peers may reach this node through relays: auto, only (it is not directly reachable) or off")
 	f.Bool("relay-service", false, "act as a relay for other members; the node must be publicly reachable")
+	f.Bool("coordinates", false, "measure and publish a network coordinate, for 'p2pnode rtt'")
 	f.Bool("quiet-node", false, "minimise idle traffic at the cost of slower failure detection")
 	f.String("api", "", "API listen address: unix:PATH, tcp://127.0.0.1:PORT, https://HOST:PORT or off")
 	f.String("metrics", "", "HOST:PORT that serves /metrics, /livez and /readyz without a token (default: disabled)")

@@ -24,5 +24,6 @@ To run another command against one of them, pass --node nX or --node NAME/nX.`,
 		},
 	}
 	c.Flags().IntVarP(&n, "nodes", "n", 5, "number of nodes")
+	c.Flags().BoolVar(&o.Coordinates, "coordinates", false, "enable network coordinates on all nodes, for 'p2pnode rtt'")
 	return c
 }

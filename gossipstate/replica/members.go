@@ -25,10 +25,12 @@ const (
 	keyAgent = "node.agent" // UTF-8
 	keyTags  = "node.tags"  // JSON object of strings
 	keyAddrs = "node.addrs" // libp2p signed peer record
+	keyCoord = "node.coord" // network coordinate
 
 	maxName  = 64      // bytes
 	maxTags  = 1024    // bytes of JSON
 	maxAddrs = 4 << 10 // bytes; libp2p's own limit for a signed record is larger
+	maxCoord = 41      // bytes
 )
 
 // Description is the metadata that a node advertises about itself. Empty fields are not published.
@@ -37,6 +39,8 @@ type Description struct {
 	Agent string // program and version, at most 64 bytes
 	Tags  map[string]string
 	Addrs []byte // signed peer record, as a marshalled libp2p envelope
+
+	Coordinate []byte // network coordinate, as encoded by package vivaldi
 }
 
 // values returns the entries that represent d, in a fixed order. An empty value means that the field is not published.
@@ -50,7 +54,7 @@ func (d *Description) values() []gossipstate.Mutation {
 	}
 	return []gossipstate.Mutation{
 		{Key: keyName, Value: []byte(d.Name)}, {Key: keyAgent, Value: []byte(d.Agent)},
-		{Key: keyTags, Value: tags}, {Key: keyAddrs, Value: d.Addrs},
+		{Key: keyTags, Value: tags}, {Key: keyAddrs, Value: d.Addrs}, {Key: keyCoord, Value: d.Coordinate},
 	}
 }
 
@@ -63,6 +67,8 @@ func maxFieldSize(key string) int {
 		return maxTags
 	case keyAddrs:
 		return maxAddrs
+	case keyCoord:
+		return maxCoord
 	default:
 		return wire.MaxValue
 	}

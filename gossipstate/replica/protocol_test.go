@@ -24,7 +24,7 @@ func TestTheNamesOfTheProtocolAreThoseOfTheCode(t *testing.T) {
 	shows("`" + string(r.syncProtocol()) + "`")
 	shows("`" + string(r.accessProtocol()) + "`")
 	require.Equal(t, r.syncProtocol(), SyncProtocol(network))
-	for _, key := range []string{keyName, keyAgent, keyTags, keyAddrs} {
+	for _, key := range []string{keyName, keyAgent, keyTags, keyAddrs, keyCoord} {
 		shows("| `" + key + "` |")
 	}
 }

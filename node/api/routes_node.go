@@ -23,6 +23,7 @@ func (s *Server) register(api huma.API) {
 	s.registerHealth(api)
 	s.registerNode(api)
 	s.registerTags(api)
+	s.registerCoordinates(api)
 	s.registerPeers(api)
 	s.registerNetcheck(api)
 	s.registerSim(api)
