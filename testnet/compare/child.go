@@ -83,7 +83,9 @@ func tellingChild(cl *cluster, i int, cmd *exec.Cmd, seen func(event.Event)) (*c
 		defer close(c.read)
 		defer done()
 		err := event.Read(out, func(e event.Event) {
-			c.log.add(c.name, e)
+			if e.OfMember() {
+				c.log.add(c.name, e)
+			}
 			if seen != nil {
 				seen(e)
 			}
@@ -124,13 +126,18 @@ func agent(binary, kind string) starter {
 		}
 		up := make(chan struct{})
 		var once sync.Once
-		c, _, err := tellingChild(cl, i, exec.Command(binary, args...), func(event.Event) { once.Do(func() { close(up) }) })
+		a := &agentNode{}
+		c, write, err := tellingChild(cl, i, exec.Command(binary, args...), func(e event.Event) {
+			once.Do(func() { close(up) })
+			a.received(e)
+		})
 		if err != nil {
 			return nil, err
 		}
+		a.child, a.write = c, write
 		select {
 		case <-up: // a node tells of itself when it listens
-			return c, nil
+			return a, nil
 		case <-c.read:
 			return nil, c.ended()
 		case <-ctx.Done():

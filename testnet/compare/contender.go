@@ -10,6 +10,7 @@ type contender struct {
 
 	absent   string // why it cannot take part; "": it can
 	idleOnly bool   // it detects nothing
+	messages bool   // its members are messengers
 }
 
 // starter starts node i of a cluster, to join through another one that runs; join is -1 when there is none.
@@ -33,11 +34,11 @@ func contenders(bin binaries, degree *int) ([]*contender, error) {
 	}
 	connected := func(n int) int { return 1 + ringDegree(n, *degree) }
 	return []*contender{
-		{name: reference, start: p2pnode(bin.p2pnode), sees: all},
+		{name: reference, start: p2pnode(bin.p2pnode), sees: all, messages: true},
 		quietly,
 		{name: "libp2p alone", start: bare(bin.bare, degree), sees: connected, idleOnly: true},
 		{name: "memberlist", start: agent(bin.agent, "memberlist"), sees: all},
 		{name: "memberlist fast", start: agent(bin.agent, "memberlist-fast"), sees: all},
-		{name: "serf", start: agent(bin.agent, "serf"), sees: all},
+		{name: "serf", start: agent(bin.agent, "serf"), sees: all, messages: true},
 	}, nil
 }

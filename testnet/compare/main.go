@@ -49,13 +49,15 @@ type options struct {
 
 	overload time.Duration
 
+	events, rate int // of stream: in all, and in a second
+
 	idle, idleSettle time.Duration
 }
 
 func parseFlags(args []string) (options, error) {
 	var o options
 	f := flag.NewFlagSet("compare", flag.ContinueOnError)
-	f.StringVar(&o.measures, "measures", "", "comma-separated measurements to run: crash,silent,freeze,loss,overload,idle (default all)")
+	f.StringVar(&o.measures, "measures", "", "comma-separated measurements to run: crash,silent,freeze,loss,overload,idle,event,stream,query (default all)")
 	f.StringVar(&o.contenders, "contenders", "", "comma-separated names of the programs to compare (default all)")
 	f.IntVar(&o.nodes, "nodes", 0, "number of nodes (default 32; 64 for loss; 128 for overload and idle)")
 	f.StringVar(&o.net, "net", "auto", "network: private or public (a virtual LAN), loopback, or auto (private if available)")
@@ -67,14 +69,16 @@ func parseFlags(args []string) (options, error) {
 	f.DurationVar(&o.patience, "patience", time.Minute, "crash and silent: time limit for all nodes to detect a failure")
 	f.DurationVar(&o.settle, "settle", 5*time.Second, "crash: pause before each fault")
 	// After a partition, Lifeguard's local health score delays a node's verdicts for a while: 30 s in p2pnode.
-	f.DurationVar(&o.recovery, "recovery", 30*time.Second, "silent, freeze, loss and overload: pause before each fault")
+	f.DurationVar(&o.recovery, "recovery", 30*time.Second, "pause before each fault other than a crash, and before events and queries")
 	f.DurationVar(&o.freeze, "freeze", 3*time.Second, "freeze: how long nodes are stopped")
 	f.DurationVar(&o.after, "after", 20*time.Second, "freeze: how long false deaths are counted afterwards")
-	f.Float64Var(&o.loss, "loss", 20, "loss: percentage of packets to drop")
+	f.Float64Var(&o.loss, "loss", 20, "loss and stream: percentage of packets to drop")
 	f.DurationVar(&o.lossFor, "loss-for", 2*time.Minute, "loss: duration")
 	f.DurationVar(&o.overload, "overload", time.Minute, "overload: duration")
 	f.DurationVar(&o.idle, "idle", time.Minute, "idle: duration")
 	f.DurationVar(&o.idleSettle, "idle-settle", 2*time.Minute, "idle: pause before the measurement")
+	f.IntVar(&o.events, "events", 10000, "stream: number of events")
+	f.IntVar(&o.rate, "rate", 100, "stream: events per second")
 	if err := f.Parse(args); err != nil {
 		return o, err
 	}
@@ -83,6 +87,8 @@ func parseFlags(args []string) (options, error) {
 		return o, fmt.Errorf("unexpected argument %q", f.Arg(0))
 	case o.nodes < 0 || o.nodes == 1:
 		return o, errors.New("-nodes must be 2 or more")
+	case o.events < 1 || o.rate < 1:
+		return o, errors.New("-events and -rate must be 1 or more")
 	case o.faults < 1:
 		return o, errors.New("-faults must be 1 or more")
 	case o.net != "auto" && o.net != "private" && o.net != "public" && o.net != "loopback":

@@ -17,12 +17,13 @@ const startWait = 5 * time.Minute
 
 // measure is one thing that is measured of every contender alike.
 type measure struct {
-	name  string
-	what  string // in words, for the report
-	nodes int    // unless the caller says otherwise
-	needs need
-	idle  bool // contenders that detect nothing take part too
-	run   func(ctx context.Context, s *session, cl *cluster) ([]figure, error)
+	name     string
+	what     string // in words, for the report
+	nodes    int    // unless the caller says otherwise
+	needs    need
+	messages bool // only contenders with user events and queries take part
+	idle     bool // contenders that detect nothing take part too
+	run      func(ctx context.Context, s *session, cl *cluster) ([]figure, error)
 }
 
 // need is what a measure wants of its network.
@@ -73,7 +74,7 @@ func (s *session) compare(ctx context.Context, m measure, all []*contender) (t t
 	}
 	t = table{measure: m.name, nodes: n}
 	for _, c := range all {
-		if c.idleOnly && !m.idle {
+		if c.idleOnly && !m.idle || m.messages && !c.messages {
 			continue
 		}
 		if c.absent != "" {
@@ -158,6 +159,7 @@ func (cl *cluster) others(i int) map[string]bool {
 func measures(o options) []measure {
 	return []measure{
 		crashMeasure(o), silentMeasure(o), freezeMeasure(o), lossMeasure(o), overloadMeasure(o), idleMeasure(o),
+		eventMeasure(), streamMeasure(o), queryMeasure(),
 	}
 }
 

@@ -3,6 +3,7 @@
 package main
 
 import (
+	"bufio"
 	"flag"
 	"fmt"
 	"io"
@@ -21,6 +22,8 @@ type options struct {
 	join string         // ADDR:PORT of a node of the cluster; "": the first one
 	tell *event.Writer
 	log  io.Writer
+	// commands carries the lines of standard input. Only contenders with user events are sent any.
+	commands chan string
 }
 
 // contenders start a node that has joined, by name of the contender.
@@ -53,8 +56,11 @@ func run() error {
 	}
 	// The libraries log each probe at level DEBUG; a production set-up filters that out too.
 	o := options{name: *name, bind: addr, join: *join, tell: event.NewWriter(os.Stdout), log: withoutDebug{os.Stderr}}
+	o.commands = make(chan string)
 	go func() {
-		_, _ = io.Copy(io.Discard, os.Stdin)
+		for lines := bufio.NewScanner(os.Stdin); lines.Scan(); {
+			o.commands <- lines.Text()
+		}
 		os.Exit(0)
 	}()
 	if err := start(o); err != nil {

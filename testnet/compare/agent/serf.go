@@ -1,6 +1,10 @@
 package main
 
 import (
+	"fmt"
+	"os"
+	"strings"
+
 	"github.com/hashicorp/serf/serf"
 
 	"github.com/p2pnode/p2pnode/testnet/compare/event"
@@ -24,6 +28,31 @@ func runSerf(o options) error {
 		_, err := s.Join(addrs, true)
 		return err
 	})
+	go func() {
+		for line := range o.commands {
+			if err := serfCommand(s, o.tell, line); err != nil {
+				fmt.Fprintln(os.Stderr, "agent:", err)
+			}
+		}
+	}()
+	return nil
+}
+
+// serfCommand sends a user event, which is not coalesced, or a query.
+func serfCommand(s *serf.Serf, tell *event.Writer, line string) error {
+	command, payload, _ := strings.Cut(line, " ")
+	if command == event.SendCommand {
+		return s.UserEvent("compare", []byte(payload), false)
+	}
+	response, err := s.Query("compare", []byte(payload), nil)
+	if err != nil {
+		return err
+	}
+	go func() {
+		for r := range response.ResponseCh() {
+			must(tell.Write(event.Event{See: event.Answer, Node: r.From, Text: payload}))
+		}
+	}()
 	return nil
 }
 
@@ -36,12 +65,17 @@ var serfSees = map[serf.EventType]event.See{
 
 func tellSerf(tell *event.Writer, events <-chan serf.Event) {
 	for e := range events {
-		see, ok := serfSees[e.EventType()]
-		if !ok {
-			continue
-		}
-		for _, m := range e.(serf.MemberEvent).Members {
-			must(tell.Tell(see, m.Name))
+		switch e := e.(type) {
+		case serf.UserEvent:
+			must(tell.Write(event.Event{See: event.Message, Text: string(e.Payload)}))
+		case *serf.Query:
+			_ = e.Respond(nil) // the asker counts a missing answer
+		case serf.MemberEvent:
+			for _, m := range e.Members {
+				if see, ok := serfSees[e.Type]; ok {
+					must(tell.Tell(see, m.Name))
+				}
+			}
 		}
 	}
 }

@@ -27,11 +27,27 @@ const (
 	Left    See = "left" // by the node's own word
 )
 
+// What else an agent may report.
+const (
+	Message See = "message" // it has delivered the user event whose payload is Text
+	Answer  See = "answer"  // Node has answered its query whose payload is Text
+)
+
+// The commands that an agent reads from standard input, one in a line, each followed by a space and a payload.
+const (
+	SendCommand  = "send"
+	QueryCommand = "query"
+)
+
 // Event says that the sender now sees Node, the name of a node, itself included, as See.
 type Event struct {
 	See  See    `json:"see"`
 	Node string `json:"node"`
+	Text string `json:"text,omitempty"`
 }
+
+// OfMember reports whether e is about the status of a member.
+func (e Event) OfMember() bool { return e.See != Message && e.See != Answer }
 
 // maxLine bounds a line in bytes; names are short.
 const maxLine = 4096
@@ -45,11 +61,14 @@ type Writer struct {
 // NewWriter returns a Writer to w, which sees one Write an event.
 func NewWriter(w io.Writer) *Writer { return &Writer{enc: json.NewEncoder(w)} }
 
-// Tell writes one event.
-func (w *Writer) Tell(see See, node string) error {
+// Tell writes an event about the status of a member.
+func (w *Writer) Tell(see See, node string) error { return w.Write(Event{See: see, Node: node}) }
+
+// Write writes one event.
+func (w *Writer) Write(e Event) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.enc.Encode(Event{See: see, Node: node})
+	return w.enc.Encode(e)
 }
 
 // Read calls each for every event of r, until r ends, which is no error.
@@ -62,7 +81,7 @@ func Read(r io.Reader, each func(Event)) error {
 			return fmt.Errorf("event %q: %w", lines.Text(), err)
 		}
 		switch e.See {
-		case Alive, Suspect, Dead, Left:
+		case Alive, Suspect, Dead, Left, Message, Answer:
 		default:
 			return fmt.Errorf("event %q: unknown", lines.Text())
 		}
