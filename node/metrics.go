@@ -38,6 +38,7 @@ func (n *Node) Metrics() []Metric {
 	m.rings(n)
 	m.discovery(n)
 	m.coordinates(n)
+	m.aggregates(n.aggregators)
 	m.reachability(n.Reachability())
 	m.refused(&n.refused)
 	m.gossip(n.tracer.Counts())

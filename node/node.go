@@ -101,6 +101,7 @@ type Node struct {
 	describing chan struct{}             // held during updateSelf
 
 	cachedPeers []discovery.Remembered // from the peer cache of earlier runs
+	aggregators aggregators
 	pools       map[string]*worker.Pool
 	workers     atomic.Pointer[[]nonce.Worker]
 	changed     chan struct{} // signals a pending membership change; see membersChanged
@@ -255,6 +256,9 @@ func (n *Node) makeComponents() error {
 	if err = n.makeDiscovery(); err != nil {
 		return err
 	}
+	if err = n.makeAggregators(); err != nil {
+		return err
+	}
 	if err = n.makeBootstrap(); err != nil {
 		return err
 	}
@@ -335,6 +339,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.runReplica(inner, checked) })
 	g.Go(func() error { return n.runBroadcasters(inner) })
 	g.Go(func() error { return n.bootstrap.Run(inner) })
+	g.Go(func() error { return n.aggregators.run(inner) })
 	g.Go(func() error { return n.discovery.Run(inner) })
 	g.Go(func() error { n.queries.Run(inner); return nil })
 	g.Go(func() error { n.runCoordinates(inner); return nil })
@@ -405,6 +410,7 @@ func (n *Node) leave(ctx context.Context) {
 			n.log.Warn("cannot release leases; other workers will take them over once this node is declared dead", "topic", topic, "error", err)
 		}
 	}
+	n.flushGauges(releasing)
 	if err := n.replica.Leave(ctx); err != nil {
 		n.log.Warn("could not notify all neighbours that this node is leaving", "error", err)
 	}

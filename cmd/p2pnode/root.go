@@ -23,6 +23,7 @@ State     state set|get|del|ls|watch|history|revert|info|digest|export|import|ve
 Events    broadcast send|watch|consumer
 Rings     ring join|get|status|watch|ready|leave
 Work      work submit|ls|show|watch|cancel
+Gauges    agg set|get|ls|del
 Testnet   testnet up|down|status|kill|restart|logs|exec
 Simulator sim run|sweep
 Help      config show  errors  version  completion
@@ -66,7 +67,7 @@ func (a *app) rootCommand() *cobra.Command {
 	a.globalFlags(root.PersistentFlags())
 	addGroup(root, groupNode, a.runCommand(), a.initCommand(), a.idCommand(), a.tagsCommand(), a.statusCommand(), a.healthCommand(), a.handlersCommand(), a.waitCommand())
 	addGroup(root, groupNetwork, a.peersCommand(), a.membersCommand(), a.pingCommand(), a.rttCommand(), a.queryCommand(), a.netcheckCommand(), a.accessCommand())
-	addGroup(root, groupData, a.stateCommand(), a.workCommand())
+	addGroup(root, groupData, a.stateCommand(), a.workCommand(), a.aggCommand())
 	addGroup(root, groupData, a.broadcastCommand())
 	addGroup(root, groupData, a.ringCommand())
 	addGroup(root, groupTestnet, a.testnetCommand(), a.simCommand())

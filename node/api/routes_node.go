@@ -32,6 +32,7 @@ func (s *Server) register(api huma.API) {
 	s.registerHandlers(api)
 	s.registerAccess(api)
 	s.registerState(api)
+	s.registerAggregates(api)
 	s.registerExport(api)
 	s.registerRings(api)
 	s.registerWatch(api)

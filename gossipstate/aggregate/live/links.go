@@ -136,6 +136,11 @@ func (l *links) maintain(ctx context.Context, p peer.ID, messages <-chan aggrega
 func (l *links) write(ctx context.Context, s network.Stream, messages <-chan aggregate.Message) {
 	defer s.Reset()
 	defer context.AfterFunc(ctx, func() { _ = s.Reset() })() // interrupts a blocked write
+	// libp2p negotiates the protocol with the first write. The peer would give up waiting for that if its turn came late.
+	_ = s.SetWriteDeadline(time.Now().Add(ioTimeout))
+	if _, err := s.Write(nil); err != nil {
+		return
+	}
 	for {
 		select {
 		case <-ctx.Done():
