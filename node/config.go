@@ -50,6 +50,7 @@ type Config struct {
 	Gossip     GossipConfig     `toml:"gossip"`
 	State      StateConfig      `toml:"state"`
 	Broadcast  BroadcastConfig  `toml:"broadcast"`
+	Consensus  ConsensusConfig  `toml:"consensus"`
 	Work       WorkConfig       `toml:"work"`
 	API        APIConfig        `toml:"api"`
 	Metrics    MetricsConfig    `toml:"metrics"`
@@ -261,6 +262,29 @@ type BroadcastConfig struct {
 	From []string `toml:"from"`
 }
 
+// ConsensusConfig is the section [consensus], which sets up the voter group behind locks and total-order broadcast.
+type ConsensusConfig struct {
+	// Voters lists the peer ids of the nodes that found the group. At most 7; use 3 or 5. Default none, which turns
+	// consensus off. The list must be the same on those nodes, and founding needs them all. Every other node that uses the
+	// group needs it too, to learn the present voters. Editing it does not change a founded group: use p2pnode consensus add
+	// and remove.
+	Voters []string `toml:"voters"`
+
+	// Clients lists the peer ids that a voter lets take locks and send total-order events in an open network, in addition to
+	// the voters. At most 256; default none. Any peer may read. In profile local every peer is a client, and with
+	// Network.Authorities every member is.
+	Clients []string `toml:"clients"`
+
+	// Topic is the state topic on which the voters publish the leader, the lock holders and the records. It must be the same
+	// on all nodes. Default empty, which means the first of Network.Topics.
+	Topic string `toml:"topic"`
+
+	// ElectionTimeout is how long a voter waits for a silent leader before it starts an election; the failure detector can
+	// start one sooner. 200ms to 6s; default 1s, as in etcd, and 3s in profile wan. It should be the same on all nodes and at
+	// least ten round trips between voters. Requests fail after five times as long without a leader.
+	ElectionTimeout time.Duration `toml:"election_timeout"`
+}
+
 // WorkConfig is the section [work].
 type WorkConfig struct {
 	// Enabled makes this node work on jobs. Default false; true in profile local. Any node can submit jobs regardless of
@@ -348,6 +372,7 @@ func DefaultConfig(profile string) Config {
 		Gossip:    GossipConfig{MeshSize: 6, AntiEntropy: 10 * time.Second, Mode: GossipPushPull},
 		State:     StateConfig{TombstoneTTL: 168 * time.Hour, MaxMemory: 16, History: 8, Keep: true, KeepAfter: time.Hour},
 		Broadcast: BroadcastConfig{Retention: 10 * time.Minute, From: []string{}},
+		Consensus: ConsensusConfig{Voters: []string{}, Clients: []string{}, ElectionTimeout: time.Second},
 		Work:      WorkConfig{Submitters: []string{}},
 		API:       APIConfig{Listen: "unix:"},
 		Log:       LogConfig{Level: "info", Format: "text"},
@@ -364,6 +389,7 @@ func DefaultConfig(profile string) Config {
 		c.Network.MDNS = false
 		c.Network.NoAnnounce = slices.Clone(privatePrefixes[:])
 		c.State.Keep = false
+		c.Consensus.ElectionTimeout = 3 * time.Second
 	}
 	return c
 }

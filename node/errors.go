@@ -88,6 +88,15 @@ const (
 	CodeEventsRefused        = "events-refused"
 	CodeTooManyCauses        = "too-many-causes"
 	CodeTooManyConsumers     = "too-many-consumers"
+	CodeConsensusRefused     = "consensus-refused"
+	CodeConsensusReplaced    = "consensus-replaced"
+	CodeNoQuorum             = "no-quorum"
+	CodeNoVoters             = "no-voters"
+	CodeNotAClient           = "not-a-client"
+	CodeVoterFailed          = "voter-failed"
+	CodeVoterMissing         = "voter-missing"
+	CodeVotersDiffer         = "voters-differ"
+	CodeVotersUnknown        = "voters-unknown"
 	CodeBadHeader            = "bad-header"
 	CodeBadRange             = "bad-range"
 	CodeBadTarget            = "bad-target"
@@ -148,6 +157,8 @@ var explanations = [...]Explanation{
 	{CodeBootstrapUnreachable, 0, 0, "no bootstrap peer is reachable; the node keeps running and retries indefinitely: 'p2pnode health' shows the error for each address; " + unreachableHint},
 	{CodeClockExhausted, ExitConflict, 409, "a writer has set the key's logical clock to its maximum, so the key cannot be overwritten"},
 	{CodeClockSkew, 0, 0, "wall clocks differ by membership.max_clock_skew or more: no write is lost or rejected, but displayed times and key expiry are off by the error of the writer's clock"},
+	{CodeConsensusRefused, ExitConflict, 409, "the change of the voter group is impossible or unsafe now: the error says why"},
+	{CodeConsensusReplaced, ExitConflict, 409, "the voters have founded a group that does not continue the one this node knows, so its fencing tokens and record numbers mean nothing there: accept the new group with 'p2pnode consensus reset'"},
 	{CodeDataDirLocked, ExitConflict, 0, "another process is using the data directory: give each node its own --home"},
 	{CodeDiskFull, ExitResource, 503, "the disk that holds the data directory is full; the stored data remains valid"},
 	{CodeEquivocation, 0, 0, "a member has signed two different histories with the same version: two processes share its key, or it is malicious"},
@@ -174,8 +185,11 @@ var explanations = [...]Explanation{
 	{CodeNoAccessList, 0, 0, "the node has not received an access list yet and applies no other state until it does; any node of the network can supply the list; an authority that has lost its own list can wait for it, restore it from a backup with 'p2pnode state import', or start a new one with 'p2pnode run --new-access-list'"},
 	{CodeNoAuthority, ExitRefused, 403, "only an authority can change the access list: run the command on an authority"},
 	{CodeNoCoordinate, ExitNotFound, 404, "a member has no network coordinate: set network.coordinates = true on each node and restart it, then allow 10 s for the first measurement"},
+	{CodeNoQuorum, ExitUnreachable, 503, "the voter group has no leader, because it is not founded yet or a majority of the voters is not connected; a requested change may still take effect: 'p2pnode consensus status' names what is missing"},
 	{CodeNoRelay, ExitCheck, 0, "peers cannot connect to this node directly, and it knows no relay: run a publicly reachable node with --relay-service"},
 	{CodeNoToken, ExitRefused, 401, "over TCP the API requires a token listed in api.token_file: commands read it from the file named by P2PNODE_TOKEN_FILE"},
+	{CodeNoVoters, ExitUsage, 409, "locks, leader election and total order need a voter group: list the peer ids of 3 or 5 nodes in consensus.voters on every node"},
+	{CodeNotAClient, ExitRefused, 403, "the voters let this node read but not write: in an open network add it to their consensus.clients; with authorities, grant it the write rule for ~/.p2pnode/consensus"},
 	{CodeNotAcceptable, ExitUsage, 406, "the API cannot respond in any media type that the request accepts"},
 	{CodeNotAdmitted, ExitRefused, 403, "the network admits only members, and this node is not one: ask an authority to run 'p2pnode access grant' with this node's peer id"},
 	{CodeNotAllowed, ExitRefused, 403, "this node lacks permission: only the node that submitted a job can cancel it, and authorities can restrict who writes a key"},
@@ -222,6 +236,10 @@ var explanations = [...]Explanation{
 	{CodeValidation, ExitUsage, 422, "the request has invalid or missing fields; the error lists all of them"},
 	{CodeValueTooLarge, ExitUsage, 413, "a value can be at most 64 KiB, and a payload 16 KiB: store larger data elsewhere and put its hash in the key"},
 	{CodeVersionConflict, ExitConflict, 412, "the key's current version differs from the one the command expected: read it again"},
+	{CodeVoterFailed, 0, 0, "this node's voter has stopped because it could not read or write consensus.db, or because of a duplicate identity; the rest of the node keeps working: fix the cause and restart the node, or discard a damaged file with 'p2pnode consensus reset'"},
+	{CodeVoterMissing, 0, 0, "a voter is unreachable or does not vote, so the group tolerates fewer further failures: bring it back, or replace it with 'p2pnode consensus remove' and 'add'"},
+	{CodeVotersDiffer, 0, 0, "voters were added or removed since consensus.voters was written: update the list, because a node with an empty data directory finds the group only through a listed node"},
+	{CodeVotersUnknown, ExitUnreachable, 503, "this node holds the state of none of the voters that it knows, because all were replaced or forgotten: list the present voters in consensus.voters"},
 	{CodeWrongAnnounce, ExitCheck, 0, "peers cannot connect to an address in network.announce or network.announce_add: it is not this node's public address, or the port is not forwarded"},
 	{CodeWrongNetwork, 0, 0, "a peer in network.bootstrap belongs to a different network: correct its address, or network.name"},
 }

@@ -97,6 +97,7 @@ func (n *Node) Health(ctx context.Context) []Check {
 		checks = slices.Insert(checks, 2, n.accessCheck(l.access))
 	}
 	checks = append(checks, n.keysChecks(ctx)...)
+	checks = append(checks, consensusChecks(n.consensus.Status())...)
 	room, err := n.replica.Room(ctx)
 	if err != nil {
 		return []Check{stoppedCheck(err)}

@@ -51,7 +51,11 @@ func (n *Node) makeHost(key crypto.PrivKey) error {
 	if err != nil {
 		return err
 	}
-	resources, err := p2phost.NewResourceManager(n.cfg.Network.MaxPeers, &n.refused)
+	self, err := peer.IDFromPrivateKey(key)
+	if err != nil {
+		return err
+	}
+	resources, err := p2phost.NewResourceManager(n.cfg.Network.MaxPeers, &n.refused, n.consensusResources(self)...)
 	if err != nil {
 		return err
 	}

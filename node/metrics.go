@@ -45,6 +45,7 @@ func (n *Node) Metrics() []Metric {
 	m.gauge("gossipsub_peers_ignored", "Peers that are ignored because they forwarded forged messages.", float64(n.ignoredPeers.Load()), "", "")
 	m.queries(n.queries.Counters())
 	m.handlers(n.Handlers())
+	m.consensus(n.consensus)
 	m.work(n)
 	if ready == 1 {
 		m.state(n)

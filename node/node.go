@@ -32,6 +32,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	ringlive "github.com/p2pnode/p2pnode/gossipstate/ring/live"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
+	"github.com/p2pnode/p2pnode/node/consensus"
 	"github.com/p2pnode/p2pnode/node/handler"
 	"github.com/p2pnode/p2pnode/node/internal/dialback"
 	"github.com/p2pnode/p2pnode/node/internal/nat"
@@ -95,6 +96,7 @@ type Node struct {
 	handlers      *handler.Set
 	rings         map[string]*ringlive.Rings // by topic
 	coordinates   coordinates
+	consensus     *consensus.Client
 	phis          phiHistory
 
 	self       atomic.Pointer[selfState] // what this node has published about itself; see updateSelf
@@ -268,6 +270,9 @@ func (n *Node) makeComponents() error {
 	if err = n.makeQueries(); err != nil {
 		return err
 	}
+	if err = n.makeConsensus(); err != nil {
+		return err
+	}
 	if err = n.makeHandlers(); err != nil {
 		return err
 	}
@@ -338,6 +343,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.checkForClone(inner, checked) })
 	g.Go(func() error { return n.runReplica(inner, checked) })
 	g.Go(func() error { return n.runBroadcasters(inner) })
+	g.Go(func() error { return n.consensus.Run(inner) })
 	g.Go(func() error { return n.bootstrap.Run(inner) })
 	g.Go(func() error { return n.aggregators.run(inner) })
 	g.Go(func() error { return n.discovery.Run(inner) })
@@ -405,6 +411,7 @@ func (n *Node) leave(ctx context.Context) {
 	defer cancel()
 	releasing, stop := context.WithTimeout(ctx, releaseTimeout)
 	defer stop()
+	n.consensus.StepDown(releasing)
 	for topic, pool := range n.pools {
 		if err := pool.Release(releasing); err != nil {
 			n.log.Warn("cannot release leases; other workers will take them over once this node is declared dead", "topic", topic, "error", err)

@@ -75,6 +75,7 @@ func (c *Config) Validate() error {
 	v.network(&c.Network, c.Profile)
 	v.tuning(c)
 	v.broadcast(&c.Broadcast)
+	v.consensus(&c.Consensus, c.Network.Topics)
 	v.work(&c.Work)
 	v.api(&c.API)
 	v.require(c.Metrics.Listen == "" || namesPort(c.Metrics.Listen) && c.API.Listen != "off", "metrics.listen", strconv.Quote(c.Metrics.Listen),

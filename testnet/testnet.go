@@ -44,6 +44,7 @@ type Options struct {
 	Deadline time.Duration // how long Up and Restart wait for the nodes to be ready and agree; 0 means DefaultDeadline
 
 	Coordinates bool // Up enables network.coordinates on all nodes; a restarted node keeps it
+	Voters      int  // Up makes the first so many nodes the voters of a consensus group, and waits for its leader; 0 means no group
 }
 
 // NodeState is the state of a node's process.

@@ -40,6 +40,9 @@ func Up(ctx context.Context, o Options, n int) (Report, error) {
 		return Report{}, node.NewError(node.CodeBadUsage, nil,
 			fmt.Sprintf("a testnet has 1 to %d nodes, not %d", MaxNodes, n), "")
 	}
+	if err := checkVoters(o.Voters, n); err != nil {
+		return Report{}, err
+	}
 	release, err := lock(ctx, l.lockFile(), fmt.Sprintf("is changing testnet %q", l.name))
 	if err != nil {
 		return Report{}, err
@@ -52,6 +55,10 @@ func Up(ctx context.Context, o Options, n int) (Report, error) {
 	for i := range p.Nodes {
 		p.Nodes[i].Coordinates = o.Coordinates
 	}
+	if err := l.configureVoters(p, o.Voters); err != nil {
+		return Report{}, err
+	}
+	p.Voters = o.Voters
 
 	runCtx, cancel := o.withDeadline(ctx)
 	defer cancel()
@@ -171,7 +178,7 @@ func (l layout) converge(ctx context.Context, p plan, children []*child) ([]Node
 	tick := time.NewTicker(pollAgreement)
 	defer tick.Stop()
 	for {
-		if nodes, err := l.survey(ctx, p); err == nil && len(odd(nodes)) == 0 {
+		if nodes, err := l.survey(ctx, p); err == nil && len(odd(nodes)) == 0 && l.founded(ctx, p) {
 			return nodes, nil
 		}
 		if i := slices.IndexFunc(children, (*child).ended); i >= 0 {
@@ -195,6 +202,9 @@ func (l layout) disagreement(ctx context.Context, p plan) ([]Node, error) {
 		return nil, err
 	}
 	blame := odd(nodes)
+	if len(blame) == 0 && !l.founded(ctx, p) {
+		return nil, node.NewError(node.CodeTestnetFailed, errDeadline, fmt.Sprintf("the voters of testnet %q did not elect a leader in time", l.name), l.logHint("n1"))
+	}
 	if len(blame) == 0 {
 		return nodes, nil
 	}

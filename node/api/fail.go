@@ -44,6 +44,8 @@ func (s *Server) classify(err error, key string) *Error {
 		e := problem(coded.Code, coded.Error(), coded.Hint)
 		e.Lines = coded.Lines
 		return e
+	case groupProblem(err) != nil:
+		return groupProblem(err)
 	case errors.As(err, &addr):
 		return problem(addr.Slug, strings.TrimPrefix(addr.Detail, "bootstrap "), addr.Hint)
 	case errors.As(err, &badKey):

@@ -37,6 +37,7 @@ func (s *Server) register(api huma.API) {
 	s.registerRings(api)
 	s.registerWatch(api)
 	s.registerBroadcast(api)
+	s.registerConsensus(api)
 	s.registerJobs(api)
 }
 

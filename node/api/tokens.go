@@ -38,6 +38,8 @@ func needs(r *http.Request) scope {
 	switch path := r.URL.Path; {
 	case r.Method == http.MethodGet, r.Method == http.MethodHead:
 		return scopeRead
+	case strings.HasPrefix(path, consensusPath+"/"):
+		return scopeAdmin
 	case slices.Contains(administers, path), r.Method == http.MethodDelete && strings.HasPrefix(path, "/v1/peers/"):
 		return scopeAdmin
 	}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/protocol"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
@@ -61,6 +62,10 @@ func (c *Config) Validate() error {
 	}
 	return errors.Join(errs...)
 }
+
+// ProtocolID returns the protocol on which nodes send requests to the voters. A request that waits for a lock keeps its stream open, so
+// a host's resource manager should allow a peer about 200 such streams.
+func ProtocolID(network string) protocol.ID { return group.CallProtocol(network) }
 
 // Client is one node's access to the group. If the node is a voter, the Client also runs its Raft node. Its methods are safe for
 // concurrent use.

@@ -43,11 +43,26 @@ const (
 	newRate = 4
 )
 
+// Allowance raises the limits for a protocol of which a peer may have many streams open at once.
+type Allowance struct {
+	Protocol    protocol.ID
+	Connections int // additional inbound connections
+}
+
+// Limits with an Allowance. Over TCP, each stream reserves 256 KiB of its peer's memory.
+const (
+	allowedStreams    = 192 // of the protocol, per peer; leaves 64 of libp2p's 256 inbound streams for other protocols
+	allowedPeerMemory = 64 << 20
+)
+
 // NewResourceManager returns a resource manager for a host that aims for at most maxPeers connections. Until the connection
 // manager trims them, it allows twice as many inbound connections and three times as many in total. A malicious connection
 // costs 0.4 MiB (measured with 100). libp2p's default limits instead scale with the machine's memory. Refusals are counted
 // in c.
-func NewResourceManager(maxPeers int, c *Refusals) (network.ResourceManager, error) {
+func NewResourceManager(maxPeers int, c *Refusals, allowances ...Allowance) (network.ResourceManager, error) {
+	for _, a := range allowances {
+		maxPeers += a.Connections / 2
+	}
 	inbound, all := rcmgr.LimitVal(max(2*maxPeers, 16)), rcmgr.LimitVal(max(3*maxPeers, 32))
 	least := rcmgr.DefaultLimits
 	libp2p.SetDefaultServiceLimits(&least)
@@ -68,6 +83,11 @@ func NewResourceManager(maxPeers int, c *Refusals) (network.ResourceManager, err
 		Service:     map[string]rcmgr.ResourceLimits{relay.ServiceName: relayed},
 		ServicePeer: map[string]rcmgr.ResourceLimits{relay.ServiceName: streams(2 * RelayCircuits)}, // leaves streams for renewing the reservation
 		Protocol:    map[protocol.ID]rcmgr.ResourceLimits{proto.ProtoIDv2Hop: relayed, proto.ProtoIDv2Stop: relayed},
+	}
+	limits.ProtocolPeer = map[protocol.ID]rcmgr.ResourceLimits{}
+	for _, a := range allowances {
+		limits.PeerDefault.Memory = allowedPeerMemory
+		limits.Protocol[a.Protocol], limits.ProtocolPeer[a.Protocol] = streams(streamsPerPeer*inbound/2), streams(allowedStreams)
 	}
 	stats, err := rcmgr.NewStatsTraceReporter() // libp2p's own metrics
 	if err != nil {

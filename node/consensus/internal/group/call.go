@@ -175,7 +175,7 @@ func (s *search) exchange(ctx context.Context, p peer.ID) (frame, error) {
 	defer cancel()
 	silence := time.AfterFunc(s.cfg.ElectionTimeout, cancel)
 	defer silence.Stop()
-	stream, err := s.replica.Stream(ctx, p, callProtocol(s.replica.Network()))
+	stream, err := s.replica.Stream(ctx, p, CallProtocol(s.replica.Network()))
 	if err != nil {
 		return frame{}, err
 	}

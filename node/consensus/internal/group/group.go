@@ -180,7 +180,7 @@ func New(r *replica.Replica, cfg Config, s Service) (*Group, error) {
 	_, err = os.Stat(filepath.Join(cfg.Dir, storeFile))
 	if g.listed = err == nil || slices.Contains(cfg.Voters, g.self); g.listed {
 		r.Host().SetStreamHandler(raftProtocol(r.Network()), g.streams.handler(g.serveRaft))
-		r.Host().SetStreamHandler(callProtocol(r.Network()), g.streams.handler(g.serveCall))
+		r.Host().SetStreamHandler(CallProtocol(r.Network()), g.streams.handler(g.serveCall))
 	}
 	return g, nil
 }

@@ -30,7 +30,8 @@ func raftProtocol(network string) protocol.ID {
 	return protocol.ID("/p2pnode/" + network + "/raft/1.0.0")
 }
 
-func callProtocol(network string) protocol.ID {
+// CallProtocol returns the protocol of requests to voters.
+func CallProtocol(network string) protocol.ID {
 	return protocol.ID("/p2pnode/" + network + "/consensus/1.0.0")
 }
 

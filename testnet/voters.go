@@ -1,0 +1,68 @@
+package testnet
+
+// This file sets up the consensus group of a testnet.
+
+import (
+	"context"
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/consensus"
+)
+
+func checkVoters(voters, nodes int) error {
+	if most := min(nodes, consensus.MaxVoters); voters < 0 || voters > most {
+		return node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("a testnet of %d nodes has 0 to %d voters, not %d", nodes, most, voters), "")
+	}
+	return nil
+}
+
+// configureVoters creates the identities of the first nodes, and lists them as the voters in every node's config.toml.
+func (l layout) configureVoters(p plan, voters int) error {
+	if voters == 0 {
+		return nil
+	}
+	var ids []string
+	for _, n := range p.Nodes[:voters] {
+		key, err := node.MakeIdentity(filepath.Join(l.home(n.Name), node.DefaultConfig(node.ProfileLocal).Node.IdentityFile))
+		if err != nil {
+			return err
+		}
+		id, err := peer.IDFromPrivateKey(key)
+		if err != nil {
+			return err
+		}
+		ids = append(ids, strconv.Quote(id.String()))
+	}
+	config := "[consensus]\nvoters = [" + strings.Join(ids, ", ") + "]\n"
+	for _, n := range p.Nodes {
+		paths, err := node.HomePaths(l.home(n.Name))
+		if err != nil {
+			return err
+		}
+		if err := writeFile(paths.Config, []byte(config)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// founded reports whether every node knows a leader and all voters vote, or the testnet has no group.
+func (l layout) founded(ctx context.Context, p plan) bool {
+	return p.Voters == 0 || !slices.ContainsFunc(p.Nodes, func(n planned) bool {
+		client, err := api.NewClient("unix:" + l.socket(n.Name))
+		if err != nil {
+			return true
+		}
+		defer client.Close()
+		s, err := client.Consensus(ctx)
+		return err != nil || s.State != consensus.StateReady || slices.ContainsFunc(s.Voters, func(v api.ConsensusVoter) bool { return v.Problem != "" })
+	})
+}
