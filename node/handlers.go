@@ -2,7 +2,11 @@
 
 package node
 
-import "github.com/p2pnode/p2pnode/node/handler"
+import (
+	"context"
+
+	"github.com/p2pnode/p2pnode/node/handler"
+)
 
 // trustsMembers reports whether every member may run programs on this node: only admitted peers, or only local ones, can join.
 func (c *Config) trustsMembers() bool {
@@ -25,6 +29,14 @@ func (n *Node) makeHandlers() (err error) {
 			"the first item of command must be an executable file in PATH, or its path from the data directory; each argument is a separate item")
 	}
 	return nil
+}
+
+// runHandlers runs the handlers until ctx or untilLeave ends. A node that is leaving starts no further programs.
+func (n *Node) runHandlers(ctx, untilLeave context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	defer context.AfterFunc(untilLeave, cancel)()
+	return ignoreShutdown(n.handlers.Run(ctx))
 }
 
 // Handlers returns the status of each handler, in the order of Config.Handlers.

@@ -357,8 +357,8 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return ignoreShutdown(n.followMembers(inner)) })
 	g.Go(func() error { return ignoreShutdown(n.samplePhi(inner)) })
 	g.Go(func() error { return ignoreShutdown(n.followRecords(inner)) })
-	g.Go(func() error { return ignoreShutdown(n.handlers.Run(inner)) })
 	g.Go(func() error { return n.runRings(inner) })
+	g.Go(func() error { return n.runHandlers(inner, ctx) })
 	g.Go(func() error { return n.networkFilter.Run(inner) })
 	if n.nat != nil {
 		g.Go(func() error { return n.nat.Run(inner) })

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast/live"
+	"github.com/p2pnode/p2pnode/node/internal/atomicfile"
 )
 
 const (
@@ -67,33 +68,9 @@ func (f *cursorFile) flush() {
 	}
 	f.stored = time.Now()
 	data, _ := f.pending.Cursor().MarshalBinary() // it never fails
-	if err := replace(f.path, data); err != nil {
+	if err := atomicfile.Write(f.path, data); err != nil {
 		f.log.Warn("cannot store a handler's cursor; after a restart it may run again for the same events", "error", err)
 		return
 	}
 	f.pending = nil
-}
-
-// replace writes a file atomically and durably.
-func replace(path string, data []byte) error {
-	dir := filepath.Dir(path)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return err
-	}
-	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(f.Name(), path); err != nil {
-		return err
-	}
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }

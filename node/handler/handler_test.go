@@ -152,6 +152,22 @@ func TestNoEventIsSkippedAcrossRestarts(t *testing.T) {
 	require.Zero(t, s.Statuses()[0].Gaps)
 }
 
+// A service manager sends SIGTERM to the program and to the node at the same time.
+func TestEventIsRepeatedIfItsProgramIsTerminatedFirst(t *testing.T) {
+	n := start(t, nil)
+	_, stop := n.handle(script("broadcast:e", `echo >started; kill -TERM $$`))
+	sent := time.Now()
+	n.send("e", "one")
+	n.awaitLines("started", "")
+	time.Sleep(50 * time.Millisecond)
+	stop()
+	if time.Since(sent) > 2*time.Second {
+		t.Skip("the machine stalled for longer than the node waits for its own signal")
+	}
+	n.handle(script("broadcast:e", record))
+	n.awaitLines("log", "one")
+}
+
 func TestDamagedCursorReplaysTheRetainedEvents(t *testing.T) {
 	n, h := start(t, nil), script("broadcast:*", record)
 	s, stop := n.handle(h)

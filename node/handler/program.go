@@ -73,12 +73,15 @@ func (h *handler) run(ctx context.Context, t trigger) ([]byte, error) {
 		}
 	})
 	attrs := []any{"name", t.name, "id", t.id, "from", t.from, "took", time.Since(began), "output", output}
-	if err != nil {
+	switch err {
+	case nil:
+		h.log.Debug("a handler ran", attrs...)
+	case errInterrupted:
+		h.log.Info("a handler was interrupted by the shutdown", attrs...)
+	default:
 		h.log.Warn("a handler failed", append(attrs, "error", err)...)
-		return nil, err
 	}
-	h.log.Debug("a handler ran", attrs...)
-	return answer, nil
+	return answer, err
 }
 
 // execute runs the program. output is the end of what it wrote besides an answer, or the reason why it did not start.
@@ -106,6 +109,14 @@ func (h *handler) execute(ctx context.Context, t trigger) (answer []byte, output
 	if err != nil && ctx.Err() != nil && cmd.Process != nil {
 		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // fails if no child is left
 	}
+	if terminated(cmd.ProcessState) {
+		// A service manager signals the node and its programs together. If the program ends first, its run must still count as
+		// interrupted, or the event would be skipped.
+		select {
+		case <-ctx.Done():
+		case <-time.After(stopGrace):
+		}
+	}
 	output = strings.ToValidUTF8(strings.TrimSpace(string(rest.kept)), "\uFFFD")
 	switch cause := context.Cause(ctx); {
 	case cause == errTooLarge:
@@ -122,6 +133,15 @@ func (h *handler) execute(ctx context.Context, t trigger) (answer []byte, output
 		return nil, output, errLeftOpen
 	}
 	return nil, output, fmt.Errorf("the handler ended with %w", err)
+}
+
+// terminated reports whether a program was ended by SIGTERM, or is a shell that reports this of its child.
+func terminated(p *os.ProcessState) bool {
+	if p == nil {
+		return false
+	}
+	status, _ := p.Sys().(syscall.WaitStatus)
+	return status.Signal() == syscall.SIGTERM || status.ExitStatus() == 128+int(syscall.SIGTERM)
 }
 
 func (h *handler) environment(kind string, t trigger) []string {

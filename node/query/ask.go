@@ -20,17 +20,19 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
-// reviewEvery is how often a query checks whether the members that it still waits for are dead or have left (guess).
-const reviewEvery = time.Second
+// reviewEvery is how often a query checks whether the members that it still waits for are dead or have left. It is also the
+// time in which a member that is wrongly held as dead can still answer (guess).
+const reviewEvery = 2 * time.Second
 
 // errGone is the cause with which the call to a member that is no longer live is cancelled.
-var errGone = errors.New("the member died or left during the query")
+var errGone = errors.New("the member is dead or has left")
 
 // Options select the targets of a query and bound its time. The zero value asks all live members, including this node.
 type Options struct {
 	// Tags selects the members that have all of these tags with these values.
 	Tags map[string]string
-	// Peers, unless it is nil, replaces the live members as the candidates. They are asked whatever their status.
+	// Peers, unless it is nil, replaces the live members as the candidates. They are asked whatever their status, but a query waits
+	// only 2 s for a member that is dead or has left.
 	Peers []peer.ID
 	// Timeout is 1 ms to MaxTimeout, or 0 for DefaultTimeout. Targets that have not answered by then get the reason Timeout.
 	Timeout time.Duration
@@ -69,12 +71,10 @@ func (s *Service) Query(ctx context.Context, name string, payload []byte, o Opti
 		asking, cancel := context.WithDeadline(ctx, q.deadline)
 		defer cancel()
 		answers := make(chan Answer, len(targets))
-		waiting := map[peer.ID]context.CancelCauseFunc{} // the live members without an outcome
+		waiting := map[peer.ID]context.CancelCauseFunc{} // the targets without an outcome
 		for _, m := range targets {
 			call, abandon := context.WithCancelCause(asking)
-			if o.Peers == nil {
-				waiting[m.ID] = abandon
-			}
+			waiting[m.ID] = abandon
 			wg.Go(func() {
 				defer abandon(nil)
 				a := s.askOne(call, q, m.ID)

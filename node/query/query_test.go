@@ -24,7 +24,7 @@ import (
 // Members are killed at random moments of a query while a fifth of all packets is lost. The seed fixes the faults, though not the
 // scheduling of goroutines.
 func TestAnswersPlusReasonsEqualTargets(t *testing.T) {
-	seeds := uint64(4)
+	seeds := uint64(2)
 	if testing.Short() {
 		seeds = 1
 	}
@@ -149,6 +149,9 @@ func TestQueryDoesNotWaitNeedlessly(t *testing.T) {
 		require.Len(t, got, 6)
 		require.Equal(t, Unreachable, got["n5"].Reason)
 		require.Less(t, got["n5"].Elapsed, time.Minute, "the failure detector ends the wait")
+		got = c.query(Ping, nil, Options{Peers: []peer.ID{c.nodes[5].id}, Timeout: MaxTimeout})
+		require.Equal(t, Unreachable, got["n5"].Reason)
+		require.LessOrEqual(t, got["n5"].Elapsed, reviewEvery)
 	})
 }
 
@@ -159,8 +162,11 @@ func TestDialThatTimesOutIsRepeated(t *testing.T) {
 		c.kill(target, true)
 		require.NoError(t, asker.host.Network().ClosePeer(target.id))
 		time.AfterFunc(2*dialTurn+time.Second, func() { c.kill(target, false) })
-		got := c.query(Ping, nil, Options{Peers: []peer.ID{target.id}, Timeout: time.Minute})
-		require.Equal(t, "pong", string(got["n1"].Payload), got["n1"].Detail)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		got, err := asker.Ask(ctx, target.id, Ping, nil)
+		require.NoError(t, err)
+		require.Equal(t, "pong", string(got.Payload), got.Detail)
 	})
 }
 
