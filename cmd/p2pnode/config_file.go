@@ -32,6 +32,7 @@ var settingNotes = map[string]string{
 	"network.topics":             "state topics to join; the first is the default",
 	"network.mdns":               "discover nodes on the local network",
 	"network.upnp":               "request port mappings from the NAT gateway",
+	"network.coordinates":        "measure and publish a network coordinate, for p2pnode rtt",
 	"network.max_peers":          "start closing connections above this number",
 	"network.low_peers":          "stop closing connections at this number",
 	"membership.beat_interval":   "time between heartbeats, 200ms to 10s",
