@@ -17,7 +17,11 @@ import (
 )
 
 func start(t *testing.T, n *layertest.Node) *live.Broadcaster {
-	b, err := live.New(n.Replica, live.DefaultConfig())
+	return startWith(t, n, live.DefaultConfig())
+}
+
+func startWith(t *testing.T, n *layertest.Node, cfg live.Config) *live.Broadcaster {
+	b, err := live.New(n.Replica, cfg)
 	require.NoError(t, err)
 	ctx := n.Context()
 	go func() {
@@ -36,7 +40,7 @@ func send(t *testing.T, b *live.Broadcaster, order broadcast.Order, payload []by
 
 // take returns the first n deliveries of a subscription.
 func take(t *testing.T, b *live.Broadcaster, o live.SubscribeOptions, n int) (all []live.Delivery) {
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	for d, err := range b.Subscribe(ctx, o) {
 		require.NoError(t, err)

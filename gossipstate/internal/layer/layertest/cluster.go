@@ -7,8 +7,10 @@ import (
 	"crypto/rand"
 	"fmt"
 	"log/slog"
+	mathrand "math/rand/v2"
 	"net"
 	"path/filepath"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -38,6 +40,7 @@ type Cluster struct {
 	net   *simnet.Simnet
 	hosts int
 	apart atomic.Pointer[map[string]bool] // IP addresses on the far side of a partition
+	loss  atomic.Int64                    // percent
 }
 
 // Node is one identity with its store. Its Replica and Main are replaced at every start.
@@ -60,8 +63,13 @@ type Node struct {
 func New(t *testing.T, n int, configure ...func(*replica.Config)) *Cluster {
 	c := &Cluster{t: t, net: &simnet.Simnet{Logger: slog.New(slog.DiscardHandler)}}
 	c.apart.Store(&map[string]bool{})
+	var mu sync.Mutex
+	dice := mathrand.New(mathrand.NewPCG(1, 2))
 	c.net.LatencyFunc = func(p *simnet.Packet) time.Duration {
-		if apart := *c.apart.Load(); apart[p.From.(*net.UDPAddr).IP.String()] != apart[p.To.(*net.UDPAddr).IP.String()] {
+		mu.Lock()
+		lost := dice.Int64N(100) < c.loss.Load()
+		mu.Unlock()
+		if apart := *c.apart.Load(); lost || apart[p.From.(*net.UDPAddr).IP.String()] != apart[p.To.(*net.UDPAddr).IP.String()] {
 			return 1000 * time.Hour // as good as dropped
 		}
 		return Latency
@@ -171,6 +179,9 @@ func (c *Cluster) Partition(nodes ...*Node) {
 	}
 	c.apart.Store(&apart)
 }
+
+// Lose drops the given percentage of all packets from now on.
+func (c *Cluster) Lose(percent int) { c.loss.Store(int64(percent)) }
 
 // Heal ends the partition and restores the connections.
 func (c *Cluster) Heal() {
