@@ -398,13 +398,6 @@ func OwnerOf(p peer.ID) (gossipstate.ID, error) {
 
 // PeerOf returns the libp2p peer ID of owner.
 func PeerOf(owner gossipstate.ID) peer.ID {
-	key, err := crypto.UnmarshalEd25519PublicKey(owner[:])
-	if err != nil {
-		panic("replica: 32 bytes are always an Ed25519 key: " + err.Error())
-	}
-	id, err := peer.IDFromPublicKey(key)
-	if err != nil {
-		panic("replica: an Ed25519 key always has a peer id: " + err.Error())
-	}
-	return id
+	// An identity multihash of 36 bytes: the protobuf header of an Ed25519 public key, and the key. Listing calls this for every entry.
+	return peer.ID("\x00\x24\x08\x01\x12\x20" + string(owner[:]))
 }

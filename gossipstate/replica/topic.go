@@ -175,8 +175,10 @@ func (t *Reader) List(ctx context.Context, o ListOptions) (values []Value, err e
 		return nil, err
 	}
 	err = t.do(ctx, func(tb *loop, tt *topicState) {
-		records := tt.state.List(o.Prefix)
-		if o.Owner != "" {
+		var records []gossipstate.Record
+		if o.Owner == "" {
+			records = tt.state.List(o.Prefix)
+		} else {
 			records = tt.state.ListOwned(id, o.Prefix)
 		}
 		var atRisk map[string]bool

@@ -84,7 +84,7 @@ func (s *Server) classify(err error, key string) *Error {
 }
 
 func valueTooLarge(detail string) *Error {
-	return problem(node.CodeValueTooLarge, detail, "store the data elsewhere and set the key to its hash")
+	return problem(node.CodeValueTooLarge, detail, "store the data elsewhere and send its hash instead")
 }
 
 func versionConflict(c *replica.ConflictError) *Error {
