@@ -43,8 +43,10 @@ func (n *Node) makeBroadcasters() error {
 		if err != nil {
 			return err
 		}
-		n.broadcasts[cfg.Topic] = broadcastTopic{b, &Consumers{events: b, dir: filepath.Join(n.cfg.DataDir, consumersDir, cfg.Topic)}}
+		files := &consumerFiles{dir: filepath.Join(n.cfg.DataDir, consumersDir, cfg.Topic), where: "on topic " + cfg.Topic}
+		n.broadcasts[cfg.Topic] = broadcastTopic{b, &Consumers{b, files}}
 	}
+	n.logConsumers = &consumerFiles{dir: filepath.Join(n.cfg.DataDir, consumersDir, logConsumersDir), where: "of the log", flags: " --order total"}
 	return nil
 }
 

@@ -28,9 +28,7 @@ const (
 // *Error with the codes not-found, too-many-consumers, store-unreadable and disk-full, and those of the Broadcaster.
 type Consumers struct {
 	events *live.Broadcaster
-	dir    string
-
-	mu sync.Mutex // serializes changes to the files; nothing else waits for it
+	files  *consumerFiles
 }
 
 // Consumer describes one stored consumer.
@@ -60,61 +58,34 @@ func (c *Consumers) Create(ctx context.Context, name string, replay bool) (Consu
 	if err != nil {
 		return Consumer{}, err
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	c.files.mu.Lock()
+	defer c.files.mu.Unlock()
 	if existing, err := c.Get(name); !errors.Is(err, fs.ErrNotExist) {
 		return existing, err
 	}
-	names, err := c.names()
-	if err != nil {
+	if err := c.files.checkRoom(); err != nil {
 		return Consumer{}, err
-	}
-	if len(names) >= maxConsumers {
-		return Consumer{}, NewError(CodeTooManyConsumers, nil, fmt.Sprintf("this node already stores %d consumers on topic %s", len(names), c.events.Topic()),
-			"delete one with 'p2pnode broadcast consumer del NAME'")
 	}
 	return c.write(name, cursor)
 }
 
 // Get returns one consumer. Pass its cursor as live.SubscribeOptions.After.
 func (c *Consumers) Get(name string) (Consumer, error) {
-	if err := gossipstate.CheckName("consumer", name); err != nil {
-		return Consumer{}, err
-	}
-	data, err := os.ReadFile(filepath.Join(c.dir, name))
-	if err != nil {
-		return Consumer{}, c.fileError(name, err)
-	}
 	var cursor live.Cursor
-	if err := cursor.UnmarshalBinary(data); err != nil {
-		return Consumer{}, NewError(CodeStoreUnreadable, err, fmt.Sprintf("the file of consumer %s is damaged", name),
-			"delete it with 'p2pnode broadcast consumer del "+name+"', and create it again with --replay")
+	if err := c.files.read(name, cursor.UnmarshalBinary); err != nil {
+		return Consumer{}, err
 	}
 	return Consumer{name, cursor, c.events.Pending(cursor)}, nil
 }
 
 // List returns all consumers, sorted by name.
-func (c *Consumers) List() ([]Consumer, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	names, err := c.names()
-	if err != nil {
-		return nil, err
-	}
-	all := make([]Consumer, len(names))
-	for i, name := range names {
-		if all[i], err = c.Get(name); err != nil {
-			return nil, err
-		}
-	}
-	return all, nil
-}
+func (c *Consumers) List() ([]Consumer, error) { return listConsumers(c.files, c.Get) }
 
 // Ack records that the consumer has processed the given deliveries, and with each all earlier ones of the same author. The IDs are those
 // of live.Delivery.At. Ack returns once the position is on disk.
 func (c *Consumers) Ack(ctx context.Context, name string, ids ...live.ID) (Consumer, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	c.files.mu.Lock()
+	defer c.files.mu.Unlock()
 	old, err := c.Get(name)
 	if err != nil {
 		return Consumer{}, err
@@ -127,7 +98,51 @@ func (c *Consumers) Ack(ctx context.Context, name string, ids ...live.ID) (Consu
 }
 
 // Delete removes a consumer.
-func (c *Consumers) Delete(name string) error {
+func (c *Consumers) Delete(name string) error { return c.files.remove(name) }
+
+func (c *Consumers) write(name string, cursor live.Cursor) (Consumer, error) {
+	data, err := cursor.MarshalBinary()
+	if err == nil {
+		err = c.files.write(name, data)
+	}
+	if err != nil {
+		return Consumer{}, err
+	}
+	return Consumer{name, cursor, c.events.Pending(cursor)}, nil
+}
+
+// consumerFiles is a directory with one file per consumer.
+type consumerFiles struct {
+	dir   string
+	where string // for errors, such as "on topic main"
+	flags string // that select these consumers on the command line
+
+	mu sync.Mutex // serializes changes to the files; nothing else waits for it
+}
+
+func (c *consumerFiles) read(name string, decode func([]byte) error) error {
+	if err := gossipstate.CheckName("consumer", name); err != nil {
+		return err
+	}
+	data, err := os.ReadFile(filepath.Join(c.dir, name))
+	if err != nil {
+		return c.fileError(name, err)
+	}
+	if err := decode(data); err != nil {
+		return NewError(CodeStoreUnreadable, err, fmt.Sprintf("the file of consumer %s is damaged", name),
+			"delete it with 'p2pnode broadcast consumer del "+name+c.flags+"', and create it again with --replay")
+	}
+	return nil
+}
+
+func (c *consumerFiles) write(name string, data []byte) error {
+	if err := atomicfile.Write(filepath.Join(c.dir, name), data); err != nil {
+		return StorageError(c.dir, err)
+	}
+	return nil
+}
+
+func (c *consumerFiles) remove(name string) error {
 	if err := gossipstate.CheckName("consumer", name); err != nil {
 		return err
 	}
@@ -139,19 +154,35 @@ func (c *Consumers) Delete(name string) error {
 	return nil
 }
 
-func (c *Consumers) write(name string, cursor live.Cursor) (Consumer, error) {
-	data, err := cursor.MarshalBinary()
-	if err == nil {
-		err = atomicfile.Write(filepath.Join(c.dir, name), data)
+// checkRoom fails if no consumer may be added.
+func (c *consumerFiles) checkRoom() error {
+	names, err := c.names()
+	if err == nil && len(names) >= maxConsumers {
+		return NewError(CodeTooManyConsumers, nil, fmt.Sprintf("this node already stores %d consumers %s", len(names), c.where),
+			"delete one with 'p2pnode broadcast consumer del NAME"+c.flags+"'")
 	}
+	return err
+}
+
+// listConsumers calls get for each consumer, in the order of the names.
+func listConsumers[T any](c *consumerFiles, get func(name string) (T, error)) ([]T, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	names, err := c.names()
 	if err != nil {
-		return Consumer{}, StorageError(c.dir, err)
+		return nil, err
 	}
-	return Consumer{name, cursor, c.events.Pending(cursor)}, nil
+	all := make([]T, len(names))
+	for i, name := range names {
+		if all[i], err = get(name); err != nil {
+			return nil, err
+		}
+	}
+	return all, nil
 }
 
 // names returns the sorted names of the consumers. It skips other files, such as a temporary one that a crash has left.
-func (c *Consumers) names() ([]string, error) {
+func (c *consumerFiles) names() ([]string, error) {
 	entries, err := os.ReadDir(c.dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, c.fileError("", err)
@@ -165,9 +196,9 @@ func (c *Consumers) names() ([]string, error) {
 	return names, nil
 }
 
-func (c *Consumers) fileError(name string, err error) error {
+func (c *consumerFiles) fileError(name string, err error) error {
 	if errors.Is(err, fs.ErrNotExist) {
-		return NewError(CodeNotFound, err, fmt.Sprintf("this node has no consumer %s on topic %s", name, c.events.Topic()), "p2pnode broadcast consumer ls")
+		return NewError(CodeNotFound, err, fmt.Sprintf("this node has no consumer %s %s", name, c.where), "p2pnode broadcast consumer ls"+c.flags)
 	}
 	return NewError(CodeStoreUnreadable, err, "cannot access the stored consumers: "+err.Error(), "check that this user can read and write the data directory")
 }

@@ -128,6 +128,11 @@ const (
 	CodeNoRelay              = "no-relay"
 	CodeWrongAnnounce        = "wrong-announce"
 	CodeNoToken              = "no-token"
+	CodeLeaseLost            = "lease-lost"
+	CodeLockHeld             = "lock-held"
+	CodeNoSession            = "no-session"
+	CodeNotHolder            = "not-holder"
+	CodeTooManyLocks         = "too-many-locks"
 	CodeTokenScope           = "token-scope"
 )
 
@@ -177,7 +182,9 @@ var explanations = [...]Explanation{
 	{CodeKeyUnreadable, ExitResource, 0, "the current user cannot read or write the identity file"},
 	{CodeKeysAtRisk, 0, 0, "the writer of some shared keys is dead or has left and no node has adopted them, so they are dropped after membership.forget_after: set them again, or run a node with state.keep that may write them, is below its limit of adopted keys, and uses less than half of state.max_memory"},
 	{CodeKeysWithdrawn, 0, 0, "this node was offline for so long that its peers dropped its state; it withdrew its shared keys because they may have been deleted in the meantime: set the ones you still need again"},
+	{CodeLeaseLost, ExitConflict, 0, "the lock could not be renewed in time or was broken, so the command was stopped; another node may now hold it"},
 	{CodeListenLost, ExitConflict, 0, "the node cannot listen on a configured address: the address does not belong to this machine, or permission was denied"},
+	{CodeLockHeld, ExitConflict, 409, "another session holds the lock, and the request did not ask to wait"},
 	{CodeMemberAlive, ExitConflict, 409, "a live member cannot be forgotten because it would rejoin immediately: stop it first, or revoke it"},
 	{CodeMemberSuspected, 0, 0, "a member has stopped sending heartbeats; it is declared dead unless it refutes the suspicion"},
 	{CodeMethodNotAllowed, ExitUsage, 405, "the API path exists but does not support that HTTP method"},
@@ -187,6 +194,7 @@ var explanations = [...]Explanation{
 	{CodeNoCoordinate, ExitNotFound, 404, "a member has no network coordinate: set network.coordinates = true on each node and restart it, then allow 10 s for the first measurement"},
 	{CodeNoQuorum, ExitUnreachable, 503, "the voter group has no leader, because it is not founded yet or a majority of the voters is not connected; a requested change may still take effect: 'p2pnode consensus status' names what is missing"},
 	{CodeNoRelay, ExitCheck, 0, "peers cannot connect to this node directly, and it knows no relay: run a publicly reachable node with --relay-service"},
+	{CodeNoSession, ExitNotFound, 404, "the session has expired, was closed or broken, or belongs to another node: stop using its locks, and open a new one"},
 	{CodeNoToken, ExitRefused, 401, "over TCP the API requires a token listed in api.token_file: commands read it from the file named by P2PNODE_TOKEN_FILE"},
 	{CodeNoVoters, ExitUsage, 409, "locks, leader election and total order need a voter group: list the peer ids of 3 or 5 nodes in consensus.voters on every node"},
 	{CodeNotAClient, ExitRefused, 403, "the voters let this node read but not write: in an open network add it to their consensus.clients; with authorities, grant it the write rule for ~/.p2pnode/consensus"},
@@ -196,6 +204,7 @@ var explanations = [...]Explanation{
 	{CodeNotAnswered, ExitCheck, 0, "some targets of a query gave no answer: the output gives the reason for each"},
 	{CodeNotConverged, ExitCheck, 0, "members have different state; this normally resolves within seconds of the last write"},
 	{CodeNotFound, ExitNotFound, 404, "that key or name does not exist"},
+	{CodeNotHolder, ExitConflict, 409, "the fencing token does not hold the lock: it was released, has expired, or never held it"},
 	{CodeNotReady, ExitUnreachable, 503, "the node is not ready: it is starting, has not synced with a peer, or cannot write; 'p2pnode health' shows which, and 'p2pnode wait ready' blocks until it is ready"},
 	{CodeNotSeen, ExitTimeout, 504, "the write is stored on this node, but fewer members than requested acknowledged it in time"},
 	{CodeNotVerified, ExitCheck, 0, "the proof or a line of the export failed verification, or does not match the requested owner, network or topic"},
@@ -224,6 +233,7 @@ var explanations = [...]Explanation{
 	{CodeTokenScope, ExitRefused, 403, "the token's scope does not permit this request: api.token_file gives each token the scope read, write or admin"},
 	{CodeTooManyCauses, ExitResource, 409, "a causal event can depend on at most 256 concurrent events: send it in FIFO order, or limit the authors with broadcast.from"},
 	{CodeTooManyConsumers, ExitResource, 409, "a node stores at most 64 consumers per topic: delete one with 'p2pnode broadcast consumer del'"},
+	{CodeTooManyLocks, ExitResource, 429, "the voters hold at most 256 locks, 2,048 holders and waiters, and 1,024 sessions, 64 of them per node: release some"},
 	{CodeUDPBlocked, ExitCheck, 0, "peers that are reachable over TCP are not reachable over UDP, so a firewall is probably dropping UDP; TCP connections work, but hole punching succeeds less often"},
 	{CodeUnknownConfigKey, ExitUsage, 0, "the configuration contains an unknown key: it is misspelt or in the wrong section"},
 	{CodeUnknownHost, ExitUsage, 421, "the request's Host header does not match this server"},

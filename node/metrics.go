@@ -46,6 +46,7 @@ func (n *Node) Metrics() []Metric {
 	m.queries(n.queries.Counters())
 	m.handlers(n.Handlers())
 	m.consensus(n.consensus)
+	m.locks(n.consensus)
 	m.work(n)
 	if ready == 1 {
 		m.state(n)

@@ -93,6 +93,7 @@ type Node struct {
 	discovery     *discovery.Discovery
 	queries       *query.Service
 	broadcasts    map[string]broadcastTopic
+	logConsumers  *consumerFiles
 	handlers      *handler.Set
 	rings         map[string]*ringlive.Rings // by topic
 	coordinates   coordinates

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -30,9 +31,14 @@ The command returns once this node has stored the event, which then spreads in t
 Use --wait to wait until other members have it.
 
 With --order fifo, subscribers get the event after this node's earlier events. With --order causal, they also get it after all
-causal events that this node had received, so that a reply never arrives before its question.`,
+causal events that this node had received, so that a reply never arrives before its question.
+
+With --order total, the voters give the event the next number of one log, which all subscribers see in the same order. The command
+returns once a majority of them has stored it, and keeps waiting through a change of leader. If it fails, the event may still be
+committed: with --id it can be repeated safely.`,
 		Example: `  p2pnode broadcast send deploy v1.4.2
-  p2pnode broadcast send chat 'me too' --order causal --wait all`,
+  p2pnode broadcast send chat 'me too' --order causal --wait all
+  p2pnode broadcast send ledger 'pay 5' --order total --id payment-17`,
 		Args: func(c *cobra.Command, args []string) error {
 			if c.Flags().Changed("file") {
 				return exactArgs("NAME")(c, args)
@@ -43,28 +49,81 @@ causal events that this node had received, so that a reply never arrives before 
 			if err := checkWait(o.Wait); err != nil {
 				return err
 			}
-			if _, err := broadcast.ParseOrder(o.Order); err != nil {
-				return usageError("--order %q: must be fifo or causal", o.Order)
+			if err := checkOrder(o); err != nil {
+				return err
 			}
 			payload, err := a.readInput(append(args[1:], "")[0], file, "payload", broadcast.MaxPayload, "store the data elsewhere and send its hash or key")
 			if err != nil {
 				return err
 			}
-			return a.write(c.Context(), api.WriteOptions{Wait: o.Wait}, func(ctx context.Context, node *api.Client, w api.WriteOptions) error {
-				o.WaitTimeout = w.WaitTimeout
+			send := func(ctx context.Context, node *api.Client) error {
 				sent, err := node.Broadcast(ctx, args[0], payload, o)
 				if err != nil {
 					return err
 				}
 				return a.showSent(sent)
+			}
+			if o.Order == api.OrderTotal {
+				return a.talk(c.Context(), consensusTimeout, send)
+			}
+			return a.write(c.Context(), api.WriteOptions{Wait: o.Wait}, func(ctx context.Context, node *api.Client, w api.WriteOptions) error {
+				o.WaitTimeout = w.WaitTimeout
+				return send(ctx, node)
 			})
 		},
 	}
 	f := c.Flags()
 	f.Var((*nonEmpty)(&file), "file", "read the payload from this file")
-	f.StringVar(&o.Order, "order", "fifo", "delivery order: fifo or causal")
+	f.StringVar(&o.Order, "order", "fifo", "delivery order: fifo, causal or total")
+	f.Var((*nonEmpty)(&o.ID), "id", "with --order total: do nothing if an event with this name and ID has been committed")
+	f.Var((*nonEmpty)(&o.Fence), "fence", "with --order total: LOCK:TOKEN; commit the event only if the token holds the lock")
 	f.StringVar(&o.Wait, "wait", "", "wait until this many other members have the event: a number, or all")
 	return c
+}
+
+func checkOrder(o api.BroadcastOptions) error {
+	_, err := broadcast.ParseOrder(o.Order)
+	switch {
+	case o.Order == api.OrderTotal && o.Wait != "":
+		return usageError("--wait cannot be combined with --order total, which waits for a majority of the voters")
+	case o.Order == api.OrderTotal:
+	case err != nil:
+		return usageError("--order %q: must be fifo, causal or total", o.Order)
+	case o.ID != "" || o.Fence != "":
+		return usageError("--id and --fence need --order total")
+	}
+	return nil
+}
+
+// totalOrder is the flag --order of the commands that read: it selects the total-order log instead of a topic's events.
+type totalOrder bool
+
+func (t *totalOrder) register(c *cobra.Command) *cobra.Command {
+	c.Flags().Var(t, "order", "total: use the total-order log instead of the FIFO and causal events")
+	return c
+}
+
+func (t *totalOrder) String() string {
+	if *t {
+		return api.OrderTotal
+	}
+	return ""
+}
+
+func (t *totalOrder) Set(order string) error {
+	if *t = order == api.OrderTotal; !*t {
+		return errors.New("must be total; without the flag, both FIFO and causal events are read")
+	}
+	return nil
+}
+
+func (t *totalOrder) Type() string { return "string" }
+
+func (t totalOrder) of(client *api.Client) *api.Client {
+	if t {
+		return client.WithTotalOrder()
+	}
+	return client
 }
 
 func (a *app) showSent(sent api.BroadcastSent) error {
@@ -72,6 +131,9 @@ func (a *app) showSent(sent api.BroadcastSent) error {
 	case a.json:
 		return a.writeJSON(sent)
 	case a.quiet:
+		return nil
+	case sent.Duplicate:
+		a.printf("%s was already sent as event %d\n", sent.Name, sent.Seq)
 		return nil
 	}
 	line := fmt.Sprintf("sent %s as event %d  (%s, %s)", sent.Name, sent.Seq, size(sent.Size), sent.Order)
@@ -83,13 +145,14 @@ func (a *app) showSent(sent api.BroadcastSent) error {
 }
 
 func (a *app) consumerLsCommand() *cobra.Command {
-	return &cobra.Command{
+	var total totalOrder
+	return total.register(&cobra.Command{
 		Use:   "ls",
 		Short: "List the consumers, with the number of events that each has yet to acknowledge",
 		Args:  exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
-				all, err := node.Consumers(ctx)
+				all, err := total.of(node).Consumers(ctx)
 				switch {
 				case err != nil:
 					return err
@@ -109,17 +172,18 @@ func (a *app) consumerLsCommand() *cobra.Command {
 				return t.write()
 			})
 		},
-	}
+	})
 }
 
 func (a *app) consumerDelCommand() *cobra.Command {
-	return &cobra.Command{
+	var total totalOrder
+	return total.register(&cobra.Command{
 		Use:   "del NAME",
 		Short: "Delete a consumer",
 		Args:  exactArgs("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
-				switch err := node.DeleteConsumer(ctx, args[0]); {
+				switch err := total.of(node).DeleteConsumer(ctx, args[0]); {
 				case err != nil:
 					return err
 				case a.json:
@@ -130,5 +194,5 @@ func (a *app) consumerDelCommand() *cobra.Command {
 				return nil
 			})
 		},
-	}
+	})
 }

@@ -14,6 +14,7 @@ import (
 func (a *app) broadcastWatchCommand() *cobra.Command {
 	var o api.SubscribeOptions
 	var limit uint
+	var total totalOrder
 	c := &cobra.Command{
 		Use:   "watch [NAME]",
 		Short: "Print events as they are delivered",
@@ -25,10 +26,13 @@ after a restart of the node. If either is killed, the last events may be printed
 consumer is new.
 
 Each line has the author's time, the name, the author, its sequence number and the payload, which is escaped and cut at 200
-characters. Use --json for the complete payload.`,
+characters. Use --json for the complete payload.
+
+With --order total, the watch prints the total-order log instead, whose sequence numbers count the events of all authors.`,
 		Example: `  p2pnode broadcast watch --replay
   p2pnode broadcast watch deploy --consumer deployer --json
-  p2pnode broadcast watch ready --count 1 --timeout 1m`,
+  p2pnode broadcast watch ready --count 1 --timeout 1m
+  p2pnode broadcast watch ledger --order total --replay`,
 		Args: argsBetween(0, "NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) == 1 {
@@ -40,7 +44,7 @@ characters. Use --json for the complete payload.`,
 				return usageError("--count must be at least 1")
 			}
 			return a.talk(c.Context(), 0, func(ctx context.Context, node *api.Client) error {
-				if o.Consumer == "" {
+				if node = total.of(node); o.Consumer == "" {
 					return a.watchBroadcast(ctx, node, o, limit, func(string) {})
 				}
 				return a.consume(ctx, node, o, limit)
@@ -51,7 +55,7 @@ characters. Use --json for the complete payload.`,
 	f.BoolVar(&o.Replay, "replay", false, "start at the oldest retained event")
 	f.Var((*nonEmpty)(&o.Consumer), "consumer", "resume at the position that the node stores under this name")
 	f.UintVar(&limit, "count", 0, "exit after this many events")
-	return c
+	return total.register(c)
 }
 
 // watchBroadcast prints deliveries until it has printed limit events, or without end if limit is 0. It calls printed with the ID of each
@@ -85,6 +89,10 @@ func (a *app) showDelivery(ctx context.Context, d api.Delivery, who *names) (err
 		err = a.writeJSON(d)
 	case d.Type == api.EventSubscribed && a.terminal():
 		a.note("waiting for events; press Ctrl-C to stop")
+	case d.Type == api.EventReset:
+		a.warn("the voter group was replaced, and events may have been lost; its log follows from the start", "")
+	case d.Gap != nil && d.Gap.Author == "":
+		a.warn(fmt.Sprintf("gap: events %d to %d are no longer retained", d.Gap.From, d.Gap.To), "")
 	case d.Gap != nil && d.Gap.From == 0:
 		a.warn("gap: some events of "+who.of(ctx, d.Gap.Author)+" may have been missed", "")
 	case d.Gap != nil:

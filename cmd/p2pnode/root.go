@@ -23,6 +23,7 @@ State     state set|get|del|ls|watch|history|revert|info|digest|export|import|ve
 Events    broadcast send|watch|consumer
 Rings     ring join|get|status|watch|ready|leave
 Consensus consensus status|add|remove|reset|recover
+Locks     lock run|ls|check|break  leader
 Work      work submit|ls|show|watch|cancel
 Gauges    agg set|get|ls|del
 Testnet   testnet up|down|status|kill|restart|logs|exec
@@ -71,7 +72,7 @@ func (a *app) rootCommand() *cobra.Command {
 	addGroup(root, groupData, a.stateCommand(), a.workCommand(), a.aggCommand())
 	addGroup(root, groupData, a.broadcastCommand())
 	addGroup(root, groupData, a.ringCommand())
-	addGroup(root, groupData, a.consensusCommand())
+	addGroup(root, groupData, a.consensusCommand(), a.lockCommand(), a.leaderCommand())
 	addGroup(root, groupTestnet, a.testnetCommand(), a.simCommand())
 	addGroup(root, groupHelp, a.configCommand(), a.errorsCommand(), a.versionCommand())
 	checkCompletion(root)

@@ -22,22 +22,23 @@ const (
 
 // BroadcastSent is the result of sending an event.
 type BroadcastSent struct {
-	ID    string `json:"id"`
-	Seq   Uint64 `json:"seq"`
-	Name  string `json:"name"`
-	Order string `json:"order"`
-	Size  int    `json:"size"`           // bytes of the payload
-	Wait  *Wait  `json:"wait,omitempty"` // set if the request asked to wait
+	ID        string `json:"id"`
+	Seq       Uint64 `json:"seq"`
+	Name      string `json:"name"`
+	Order     string `json:"order"`
+	Size      int    `json:"size"`           // bytes of the payload
+	Wait      *Wait  `json:"wait,omitempty"` // set if the request asked to wait
+	Duplicate bool   `json:"duplicate,omitempty" doc:"with order=total: an earlier request with the same id added the record"`
 }
 
 // BroadcastEvent is a delivered event.
 type BroadcastEvent struct {
-	ID      string   `json:"id" doc:"AUTHOR/GENERATION/SEQ; unique in the network"`
+	ID      string   `json:"id" doc:"AUTHOR/GENERATION/SEQ, or GROUP:SEQ in total order; unique in the network"`
 	Author  string   `json:"author"`
-	Seq     Uint64   `json:"seq" doc:"counts the author's events of all names from 1"`
+	Seq     Uint64   `json:"seq" doc:"counts the author's events of all names from 1, or all records in total order"`
 	Name    string   `json:"name"`
 	Order   string   `json:"order"`
-	Time    Time     `json:"time" doc:"by the author's clock"`
+	Time    Time     `json:"time" doc:"by the author's clock, or the leader's in total order"`
 	Payload []byte   `json:"payload"` // base64
 	Text    *string  `json:"text,omitempty" doc:"the payload as text, if it is printable UTF-8"`
 	Causes  []string `json:"causes,omitempty" doc:"the events that this one directly depends on"`
@@ -47,7 +48,7 @@ type BroadcastEvent struct {
 // BroadcastGap reports events of one author that the subscriber will not get.
 type BroadcastGap struct {
 	ID     string `json:"id" doc:"the position after the gap, to acknowledge"`
-	Author string `json:"author"`
+	Author string `json:"author" doc:"empty in total order"`
 	From   Uint64 `json:"from" doc:"the first missed seq; 0 if the number of missed events is unknown, and may be zero"`
 	To     Uint64 `json:"to" doc:"the last missed seq, or 0"`
 }
@@ -59,7 +60,7 @@ type BroadcastMark struct {
 
 // Delivery is one item of WatchBroadcast.
 type Delivery struct {
-	Type  string          `json:"type"`         // EventSubscribed, EventBroadcast, EventGap or EventSkipped
+	Type  string          `json:"type"`         // EventSubscribed, EventBroadcast, EventGap, EventSkipped or EventReset
 	ID    string          `json:"id,omitempty"` // for Ack; "" for EventSubscribed
 	Event *BroadcastEvent `json:"event,omitempty"`
 	Gap   *BroadcastGap   `json:"gap,omitempty"`
@@ -78,14 +79,17 @@ type Acknowledgement struct {
 
 // BroadcastOptions are the options of Broadcast. The zero value sends a FIFO event and does not wait.
 type BroadcastOptions struct {
-	Order       string        // "fifo" or "causal"
+	Order       string        // "fifo", "causal" or OrderTotal
+	ID          string        // with OrderTotal: a record with the same name and ID is not added again
+	Fence       string        // with OrderTotal: LOCK:TOKEN; the code is not-holder unless the token holds the lock
 	Wait        string        // a number or "all": return once that many other live members have the event; "": do not wait
 	WaitTimeout time.Duration // 0: 10 s; if it expires or the node stops, the code is not-seen, but the event is still delivered
 }
 
-// Broadcast sends an event with a payload of at most 16 KiB. It returns once the event is on the node's disk.
+// Broadcast sends an event with a payload of at most 16 KiB. It returns once the event is on the node's disk or, with OrderTotal,
+// on those of a majority of the voters.
 func (c *Client) Broadcast(ctx context.Context, name string, payload []byte, o BroadcastOptions) (BroadcastSent, error) {
-	query := c.params("order", o.Order, "wait", o.Wait, "wait_timeout", durationParam(o.WaitTimeout))
+	query := c.params("order", o.Order, "id", o.ID, "fence", o.Fence, "wait", o.Wait, "wait_timeout", durationParam(o.WaitTimeout))
 	return callNamed[BroadcastSent](ctx, c, http.MethodPost, "event", "/v1/broadcast/", name, query, payload)
 }
 
@@ -94,12 +98,13 @@ type SubscribeOptions struct {
 	Name     string // only events of this name
 	Replay   bool   // start at the oldest retained event
 	Consumer string // start after what this consumer has acknowledged; see CreateConsumer. It cannot be combined with Replay.
+	After    string // with WithTotalOrder: start after the delivery with this ID, from any node
 }
 
 // WatchBroadcast yields EventSubscribed, and then events and gaps in delivery order, until ctx ends or the caller stops. An error ends
 // the sequence. The end of ctx yields no error.
 func (c *Client) WatchBroadcast(ctx context.Context, o SubscribeOptions) iter.Seq2[Delivery, error] {
-	query := c.params("name", o.Name, "consumer", o.Consumer)
+	query := c.params("name", o.Name, "consumer", o.Consumer, "order", c.order, "after", o.After)
 	if o.Replay {
 		query.Set("replay", "true")
 	}
@@ -134,7 +139,7 @@ const consumerPath = "/v1/consumers/"
 // CreateConsumer stores a new consumer at the present or, with replay, at the oldest retained event. An existing consumer is returned
 // unchanged.
 func (c *Client) CreateConsumer(ctx context.Context, name string, replay bool) (Consumer, error) {
-	query := c.params()
+	query := c.params("order", c.order)
 	if replay {
 		query.Set("replay", "true")
 	}
@@ -143,13 +148,13 @@ func (c *Client) CreateConsumer(ctx context.Context, name string, replay bool) (
 
 // Consumers returns the stored consumers of the topic, sorted by name.
 func (c *Client) Consumers(ctx context.Context) ([]Consumer, error) {
-	page, err := get[Page[Consumer]](ctx, c, "/v1/consumers", c.params())
+	page, err := get[Page[Consumer]](ctx, c, "/v1/consumers", c.params("order", c.order))
 	return page.Items, err
 }
 
 // DeleteConsumer removes a consumer. If there is none of that name, the error is an *Error with the code not-found.
 func (c *Client) DeleteConsumer(ctx context.Context, name string) error {
-	_, err := callNamed[json.RawMessage](ctx, c, http.MethodDelete, "consumer", consumerPath, name, c.params(), nil)
+	_, err := callNamed[json.RawMessage](ctx, c, http.MethodDelete, "consumer", consumerPath, name, c.params("order", c.order), nil)
 	return err
 }
 
@@ -163,7 +168,7 @@ func (c *Client) Ack(ctx context.Context, consumer string, ids ...string) (Consu
 	if err != nil {
 		return Consumer{}, err
 	}
-	req, err := c.request(ctx, http.MethodPost, consumerPath+consumer+"/ack", c.params(), body)
+	req, err := c.request(ctx, http.MethodPost, consumerPath+consumer+"/ack", c.params("order", c.order), body)
 	if err != nil {
 		return Consumer{}, err
 	}

@@ -26,6 +26,7 @@ type Client struct {
 	exposed bool   // what is sent leaves the machine, and not in TLS
 	http    *http.Client
 	topic   string
+	order   string // OrderTotal, or ""
 	token   string
 }
 
@@ -66,8 +67,8 @@ func NewClient(addr string) (*Client, error) {
 		},
 		DisableCompression:    true, // the other end is this machine
 		IdleConnTimeout:       30 * time.Second,
-		MaxIdleConnsPerHost:   4,
-		ResponseHeaderTimeout: 0, // wait=all takes as long as the caller's context allows
+		MaxIdleConnsPerHost:   256, // so that concurrent writers keep their connections
+		ResponseHeaderTimeout: 0,   // wait=all takes as long as the caller's context allows
 	}
 	return &Client{addr: addr, base: l.url(), exposed: !l.tls && !l.loopback(), http: &http.Client{Transport: transport}}, nil
 }

@@ -25,7 +25,8 @@ func (s *Server) registerBroadcast(api huma.API) {
 	huma.Register(api, send, s.sendBroadcast)
 	send.RequestBody.Required = false // the payload may be empty
 	registerStream(api, operation(api, http.MethodGet, "/v1/broadcast", "broadcast-watch", "Stream events and gaps in delivery order"),
-		map[string]any{EventSubscribed: BroadcastMark{}, EventBroadcast: BroadcastEvent{}, EventGap: BroadcastGap{}, EventSkipped: BroadcastMark{}},
+		map[string]any{EventSubscribed: BroadcastMark{}, EventBroadcast: BroadcastEvent{}, EventGap: BroadcastGap{}, EventSkipped: BroadcastMark{},
+			EventReset: BroadcastMark{}},
 		s.watchBroadcast)
 	huma.Register(api, operation(api, http.MethodGet, "/v1/consumers", "consumer-list", "List the stored consumers of events"), s.listConsumers)
 	huma.Register(api, operation(api, http.MethodPut, consumerPath+"{name}", "consumer-create", "Create a consumer of events, unless it exists"), s.createConsumer)
@@ -51,7 +52,7 @@ func (s *Server) events(topic string) (*live.Broadcaster, *node.Consumers, error
 func (s *Server) broadcastError(err error) *Error {
 	switch {
 	case errors.Is(err, broadcast.ErrTooManyCauses):
-		return problem(node.CodeTooManyCauses, err.Error(), "send it in FIFO order, or limit the authors with broadcast.from")
+		return problem(node.CodeTooManyCauses, err.Error(), "send it in FIFO or total order, or limit the authors with broadcast.from")
 	case errors.Is(err, live.ErrStateFull):
 		return problem(node.CodeEventsRefused, err.Error(), "raise state.max_memory, or delete keys that are no longer needed")
 	case errors.Is(err, live.ErrNotAllowed):
@@ -65,13 +66,21 @@ func (s *Server) broadcastError(err error) *Error {
 type broadcastInput struct {
 	TopicParam
 	Name        string `path:"name" doc:"the event's name: 1 to 64 characters of a-z, 0-9, '.', '_' and '-'"`
-	Order       string `query:"order" enum:"fifo,causal" default:"fifo" doc:"fifo: delivered after this node's earlier events; causal: also after the causal events that this node has received"`
+	Order       string `query:"order" enum:"fifo,causal,total" default:"fifo" doc:"fifo: delivered after this node's earlier events; causal: also after the causal events that this node has received; total: committed by the voters, in one order for all subscribers"`
+	ID          string `query:"id" doc:"with order=total: up to 128 bytes; if one of the last 16,384 records with an id has this name and id, nothing is added"`
+	Fence       string `query:"fence" doc:"with order=total: LOCK:TOKEN; the record is refused unless the token holds the lock"`
 	Wait        string `query:"wait" pattern:"^(all|[1-9][0-9]{0,4})$" patternDescription:"a number of members, or all" doc:"respond once this many other live members have the event: a number, or all"`
 	WaitTimeout string `query:"wait_timeout" maxLength:"16" default:"10s" doc:"how long to wait, at most 10m; if it expires or the node stops, the response is 504 not-seen, but the event is still delivered"`
 	RawBody     []byte
 }
 
 func (s *Server) sendBroadcast(ctx context.Context, in *broadcastInput) (*output[BroadcastSent], error) {
+	switch {
+	case in.Order == OrderTotal:
+		return withConsensus(s, appendRecord)(ctx, in)
+	case in.ID != "" || in.Fence != "":
+		return nil, invalid("query.order", in.Order, "must be total if id or fence is given")
+	}
 	timeout, err := parseWaitTimeout(in.WaitTimeout)
 	if err != nil {
 		return nil, err
@@ -100,17 +109,25 @@ func (s *Server) sendBroadcast(ctx context.Context, in *broadcastInput) (*output
 
 type subscribeInput struct {
 	TopicParam
+	OrderParam
 	Name     string `query:"name" doc:"only events of this name; gaps are sent regardless"`
 	Replay   bool   `query:"replay" doc:"start at the oldest retained event; default: at the present"`
 	Consumer string `query:"consumer" doc:"start after what this stored consumer has acknowledged; events of other names are then sent as skipped"`
+	After    string `query:"after" doc:"with order=total: start after the delivery with this id"`
 }
 
-func (s *Server) watchBroadcast(_ context.Context, in *subscribeInput) (func(huma.Context), error) {
+func (s *Server) watchBroadcast(ctx context.Context, in *subscribeInput) (func(huma.Context), error) {
 	if err := gossipstate.CheckName("event", in.Name); in.Name != "" && err != nil {
 		return nil, invalidName(err)
 	}
 	if in.Replay && in.Consumer != "" {
 		return nil, invalid("query.replay", "true", "cannot be combined with consumer: give it when the consumer is created")
+	}
+	switch {
+	case in.Order == OrderTotal:
+		return s.watchLog(ctx, in)
+	case in.After != "":
+		return nil, invalid("query.after", in.After, "needs order=total")
 	}
 	b, consumers, err := s.events(in.Topic)
 	if err != nil {
@@ -158,7 +175,15 @@ func broadcastEventOf(e *live.Event) BroadcastEvent {
 	}
 }
 
-func (s *Server) listConsumers(_ context.Context, in *TopicParam) (*output[Page[Consumer]], error) {
+type listConsumersInput struct {
+	TopicParam
+	OrderParam
+}
+
+func (s *Server) listConsumers(_ context.Context, in *listConsumersInput) (*output[Page[Consumer]], error) {
+	if in.Order == OrderTotal {
+		return s.listLogConsumers()
+	}
 	_, consumers, err := s.events(in.Topic)
 	if err != nil {
 		return nil, err
@@ -177,6 +202,7 @@ func (s *Server) listConsumers(_ context.Context, in *TopicParam) (*output[Page[
 // ConsumerParam holds the parameters of an operation on one consumer.
 type ConsumerParam struct {
 	TopicParam
+	OrderParam
 	Name string `path:"name" doc:"the consumer's name: 1 to 64 characters of a-z, 0-9, '.', '_' and '-'"`
 }
 
@@ -199,10 +225,18 @@ type createConsumerInput struct {
 }
 
 func (s *Server) createConsumer(ctx context.Context, in *createConsumerInput) (*output[Consumer], error) {
+	if in.Order == OrderTotal {
+		return s.changeLogConsumer(func(c *node.LogConsumers) (node.LogConsumer, error) { return c.Create(ctx, in.Name, in.Replay) })
+	}
 	return s.changeConsumer(in.Topic, func(c *node.Consumers) (node.Consumer, error) { return c.Create(ctx, in.Name, in.Replay) })
 }
 
 func (s *Server) deleteConsumer(_ context.Context, in *ConsumerParam) (*output[Consumer], error) {
+	if in.Order == OrderTotal {
+		return s.changeLogConsumer(func(c *node.LogConsumers) (node.LogConsumer, error) {
+			return node.LogConsumer{Name: in.Name}, c.Delete(in.Name)
+		})
+	}
 	return s.changeConsumer(in.Topic, func(c *node.Consumers) (node.Consumer, error) { return node.Consumer{Name: in.Name}, c.Delete(in.Name) })
 }
 
@@ -212,6 +246,9 @@ type ackInput struct {
 }
 
 func (s *Server) ack(ctx context.Context, in *ackInput) (*output[Consumer], error) {
+	if in.Order == OrderTotal {
+		return s.ackRecords(ctx, in)
+	}
 	ids := make([]live.ID, len(in.Body.IDs))
 	for i, given := range in.Body.IDs {
 		var err error

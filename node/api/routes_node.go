@@ -39,6 +39,7 @@ func (s *Server) register(api huma.API) {
 	s.registerBroadcast(api)
 	s.registerConsensus(api)
 	s.registerJobs(api)
+	s.registerLocks(api)
 }
 
 func (s *Server) registerNode(api huma.API) {

@@ -40,6 +40,8 @@ func needs(r *http.Request) scope {
 		return scopeRead
 	case strings.HasPrefix(path, consensusPath+"/"):
 		return scopeAdmin
+	case strings.HasPrefix(path, lockPath) && r.Method == http.MethodPost: // break
+		return scopeAdmin
 	case slices.Contains(administers, path), r.Method == http.MethodDelete && strings.HasPrefix(path, "/v1/peers/"):
 		return scopeAdmin
 	}

@@ -101,6 +101,8 @@ func TestATokenAllowsWhatItsScopeSays(t *testing.T) {
 		"POST /v1/jobs":                     scopeWrite,
 		"POST /v1/stop":                     scopeAdmin,
 		"POST /v1/st%6Fp":                   scopeAdmin,
+		"PUT /v1/locks/job":                 scopeWrite,
+		"POST /v1/locks/job/break":          scopeAdmin,
 		"GET /v1/consensus":                 scopeRead,
 		"PUT /v1/consensus/voters/n4":       scopeAdmin,
 		"POST /v1/consensus/recover":        scopeAdmin,

@@ -1,0 +1,203 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"strconv"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/consensus"
+)
+
+// deadlineCheck is how often lock run compares the lease's deadline with the clock and passes it to the guard.
+const deadlineCheck = 50 * time.Millisecond
+
+func (a *app) lockRunCommand() *cobra.Command {
+	var (
+		value string
+		ttl   duration
+		try   bool
+	)
+	c := &cobra.Command{
+		Use:   "run NAME -- COMMAND [ARG...]",
+		Short: "Wait for a lock, and run a command while holding it",
+		Long: `Wait until this node holds the lock NAME, run COMMAND, and release the lock when it exits. Waiters get the lock in order, and keep
+waiting through a change of leader. --timeout limits only the wait.
+
+The command gets P2PNODE_LOCK_NAME and the fencing token P2PNODE_LOCK_TOKEN in its environment. It runs in a process group of its
+own, so it cannot read from a terminal. Signals are passed to that group, and whatever is left of it is killed before the release.
+
+If the lock is broken or cannot be renewed for 0.7 of its TTL, the group gets SIGTERM. At 0.9 it gets SIGKILL, even if this process
+has been paused or killed. The exit code is then 8, as it is if --try finds the lock held. Otherwise it is that of the command.
+
+With --json, a line for each wait and for the grant is written to standard error.`,
+		Example: `  p2pnode lock run backup -- ./backup.sh
+  p2pnode lock run scheduler --value 10.0.0.5:8080 -- ./scheduler
+  p2pnode lock run nightly --try -- make report`,
+		Args: func(c *cobra.Command, args []string) error {
+			dash := c.ArgsLenAtDash()
+			if dash < 0 || dash == len(args) {
+				return usageError("missing COMMAND: write it after --")
+			}
+			return exactArgs("NAME")(c, args[:dash])
+		},
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.runLocked(c.Context(), args[0], consensus.CampaignOptions{Value: []byte(value), TTL: ttl.d, Try: try}, args[1:])
+		},
+	}
+	f := c.Flags()
+	f.StringVar(&value, "value", "", "text of up to 128 bytes that 'p2pnode leader NAME' shows, such as an address")
+	f.Var(&ttl, "ttl", "how long the lock outlives a holder that has crashed: 2s to 60s (default: ten election timeouts)")
+	f.BoolVar(&try, "try", false, "exit with code 8 instead of waiting if the lock is held")
+	return c
+}
+
+func (a *app) runLocked(ctx context.Context, name string, o consensus.CampaignOptions, argv []string) error {
+	if _, err := exec.LookPath(argv[0]); err != nil {
+		return usageError("%v", err)
+	}
+	client, err := a.client()
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	guard, err := startGuard() // before the wait, so that it does not delay a handover
+	if err != nil {
+		return err
+	}
+	defer guard.stop()
+	lease, err := a.awaitLock(ctx, client, name, o)
+	if err != nil {
+		return err
+	}
+	cmd := exec.Command(argv[0], argv[1:]...)
+	cmd.Env = append(os.Environ(), "P2PNODE_LOCK_NAME="+name, "P2PNODE_LOCK_TOKEN="+strconv.FormatUint(lease.Token(), 10))
+	if cmd.Stdout, cmd.Stderr = a.out, a.err; !isTerminal(a.in) {
+		cmd.Stdin = a.in
+	}
+	err = supervise(ctx, cmd, lease, guard)
+
+	patience := consensusTimeout
+	if lease.Err() != nil {
+		patience = time.Second // the voters are probably unreachable, and the lock is about to expire
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), patience)
+	defer cancel()
+	if failure := lease.Release(ctx); failure != nil && errors.Is(lease.Err(), consensus.ErrReleased) {
+		a.warn("the lock was not released, and is freed when its TTL ends: "+plain(failure.Error()), "")
+	}
+	return err
+}
+
+// lockEvent is a line of lock run --json.
+type lockEvent struct {
+	Type   string     `json:"type"` // waiting or granted
+	Name   string     `json:"name"`
+	Holder string     `json:"holder,omitempty"`
+	Token  api.Uint64 `json:"token,omitempty"`
+	Error  string     `json:"error,omitempty"`
+}
+
+// awaitLock campaigns, and reports each change of what it is waiting for.
+func (a *app) awaitLock(ctx context.Context, client *api.Client, name string, o consensus.CampaignOptions) (*consensus.Lease, error) {
+	ctx, cancel := a.deadline(ctx, 0)
+	defer cancel()
+	stderr, who := &app{out: a.err}, &names{node: client}
+	var last lockEvent
+	var reason string
+	o.Waiting = func(h consensus.Holder, err error) {
+		e := lockEvent{Type: "waiting", Name: name, Holder: h.Peer.String(), Token: api.Uint64(h.Token)}
+		switch {
+		case err != nil:
+			e.Error, reason = err.Error(), plain(err.Error())
+		case h.Token == 0:
+			reason = "no lock is granted for 60 s after a recovery"
+		case e != last:
+			reason = who.of(ctx, e.Holder) + " holds it"
+		}
+		if e != last {
+			if a.note("waiting for %s: %s", name, reason); a.json {
+				_ = stderr.writeJSON(e)
+			}
+		}
+		last = e
+	}
+	lease, err := client.Campaign(ctx, name, o)
+	switch {
+	case errors.Is(err, context.DeadlineExceeded) && reason != "":
+		return nil, node.NewError(node.CodeTimeout, err, fmt.Sprintf("timed out waiting for %s: %s", name, reason), "raise the limit with --timeout")
+	case err != nil:
+		return nil, err
+	case a.json:
+		_ = stderr.writeJSON(lockEvent{Type: "granted", Name: name, Token: api.Uint64(lease.Token())})
+	}
+	a.note("holding %s with token %d", name, lease.Token())
+	return lease, nil
+}
+
+// supervise runs cmd until it exits or the lease ends, and leaves nothing of its process group.
+func supervise(ctx context.Context, cmd *exec.Cmd, lease *consensus.Lease, guard *guard) error {
+	lost := func() error {
+		if lease.Err() == nil && time.Now().Before(lease.Deadline()) {
+			return nil
+		}
+		cause := lease.Err()
+		if cause == nil { // this process was paused, and the lease has not noticed yet
+			cause = consensus.ErrLeaseLost
+		}
+		return node.NewError(node.CodeLeaseLost, cause, "the command was stopped because "+plain(cause.Error()), "")
+	}
+	if err := lost(); err != nil { // writing the last message may have blocked
+		return err
+	}
+	exited, err := startInGroup(cmd)
+	if err != nil {
+		return usageError("%v", err)
+	}
+	group := cmd.Process.Pid
+	defer guard.watch(0, time.Time{})
+	defer signalGroup(group, syscall.SIGKILL)
+	ticker := time.NewTicker(deadlineCheck)
+	defer ticker.Stop()
+	for ending, interrupted := lease.Done(), ctx.Done(); ; {
+		deadline := lease.Deadline()
+		if guard.watch(group, deadline); !time.Now().Before(deadline) {
+			signalGroup(group, syscall.SIGKILL)
+		}
+		select {
+		case <-ticker.C:
+		case <-ending:
+			ending = nil
+			signalGroup(group, syscall.SIGTERM)
+		case <-interrupted:
+			interrupted = nil
+			cause := &signalError{syscall.SIGTERM}
+			errors.As(context.Cause(ctx), &cause)
+			signalGroup(group, cause.signal)
+		case <-exited:
+			if err := lost(); err != nil {
+				return err
+			}
+			return exitOf(cmd.ProcessState)
+		}
+	}
+}
+
+// exitOf returns the error that makes this process exit as the command did.
+func exitOf(state *os.ProcessState) error {
+	if status, ok := state.Sys().(syscall.WaitStatus); ok && status.Signaled() {
+		return saidError{signalExit(status.Signal())}
+	}
+	if state.Success() {
+		return nil
+	}
+	return saidError{state.ExitCode()}
+}

@@ -1,0 +1,211 @@
+package api
+
+// This file holds the routes of sessions and locks.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"net/http"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/consensus"
+)
+
+func (s *Server) registerLocks(api huma.API) {
+	huma.Register(api, operation(api, http.MethodPost, "/v1/sessions", "session-open", "Open a session, which holds locks for as long as it is renewed"),
+		withConsensus(s, openSession))
+	huma.Register(api, operation(api, http.MethodPost, sessionPath+"{id}/renew", "session-renew", "Renew a session, and list its locks"),
+		withConsensus(s, renewSession))
+	huma.Register(api, operation(api, http.MethodDelete, sessionPath+"{id}", "session-close", "End a session and release its locks"),
+		withConsensus(s, closeSession))
+	huma.Register(api, operation(api, http.MethodGet, "/v1/locks", "lock-list", "List the locks that are held, sorted by name"), withConsensus(s, listLocks))
+	huma.Register(api, operation(api, http.MethodGet, lockPath+"{name}", "lock-get", "Get a lock and its holder"), withConsensus(s, getLock))
+	acquire := operation(api, http.MethodPut, lockPath+"{name}", "lock-acquire",
+		"Take a lock or join its queue, and renew the session; the request body is the lock's value of at most 128 bytes")
+	acquire.MaxBodyBytes = 64 << 10 // above the limit of a value, so that the error comes from the check that names it
+	acquire.RequestBody = &huma.RequestBody{}
+	huma.Register(api, acquire, withConsensus(s, acquireLock))
+	acquire.RequestBody.Required = false
+	huma.Register(api, operation(api, http.MethodDelete, lockPath+"{name}", "lock-release", "Release a lock, or leave its queue"), withConsensus(s, releaseLock))
+	huma.Register(api, operation(api, http.MethodPost, lockPath+"{name}/break", "lock-break", "Refuse the holder's renewals, so that the lock is freed when its TTL ends"),
+		withConsensus(s, breakLock))
+	registerStream(api, operation(api, http.MethodGet, "/v1/watch/locks", "lock-watch", "Stream the holders of locks, starting with the present ones"),
+		map[string]any{EventLock: Lock{}}, s.watchLocks)
+}
+
+// withConsensus makes a handler of a function that uses the node's consensus client.
+func withConsensus[I, O any](s *Server, f func(context.Context, *consensus.Client, *I) (O, error)) func(context.Context, *I) (*output[O], error) {
+	return func(ctx context.Context, in *I) (*output[O], error) {
+		n, err := s.fullNode()
+		if err != nil {
+			return nil, err
+		}
+		out, err := f(ctx, n.Consensus(), in)
+		if err != nil {
+			return nil, s.lockError(err)
+		}
+		return &output[O]{out}, nil
+	}
+}
+
+// lockError converts an error of sessions, locks or the log.
+func (s *Server) lockError(err error) *Error {
+	switch {
+	case errors.As(err, new(*consensus.LimitError)):
+		return problem(node.CodeValidation, err.Error(), "")
+	case errors.Is(err, consensus.ErrNoSession):
+		return problem(node.CodeNoSession, err.Error(), "stop using its locks, and open a new session")
+	case errors.Is(err, consensus.ErrLockHeld):
+		return problem(node.CodeLockHeld, err.Error(), "wait for the lock instead of trying once")
+	case errors.Is(err, consensus.ErrNotHolder):
+		return problem(node.CodeNotHolder, err.Error(), "'p2pnode lock ls --consistent' shows the present holders")
+	case errors.Is(err, consensus.ErrTooManySessions), errors.Is(err, consensus.ErrTooManyLocks):
+		return problem(node.CodeTooManyLocks, err.Error(), "release locks and close sessions that are no longer needed")
+	}
+	return s.fail(err, "")
+}
+
+func lockOf(h consensus.Holder) Lock {
+	l := Lock{
+		Name: h.Name, Held: h.Token != 0, Holder: text(h.Peer), Token: Uint64(h.Token), Value: h.Value, Since: stamp(h.Since),
+		TTLSeconds: h.TTL.Seconds(), Waiters: h.Waiters, Broken: h.Broken,
+	}
+	if len(h.Value) > 0 {
+		l.Text = printed(h.Value)
+	}
+	return l
+}
+
+func sessionOf(s consensus.Session) Session {
+	return Session{Uint64(s.ID), s.TTL.Seconds(), list(s.Locks, lockOf)}
+}
+
+// optionalDuration parses a query parameter. "" is 0.
+func optionalDuration(name, value string) (time.Duration, error) {
+	d, err := time.ParseDuration(value)
+	if value != "" && err != nil {
+		return 0, invalid("query."+name, value, "is not a duration such as 5s")
+	}
+	return d, nil
+}
+
+type openSessionInput struct {
+	TTL string `query:"ttl" maxLength:"32" doc:"the session ends unless it is renewed within this time: 2s to 60s; default: ten election timeouts"`
+}
+
+func openSession(ctx context.Context, c *consensus.Client, in *openSessionInput) (Session, error) {
+	ttl, err := optionalDuration("ttl", in.TTL)
+	if err != nil {
+		return Session{}, err
+	}
+	session, err := c.OpenSession(ctx, ttl)
+	return sessionOf(session), err
+}
+
+type sessionInput struct {
+	ID uint64 `path:"id"`
+}
+
+func renewSession(ctx context.Context, c *consensus.Client, in *sessionInput) (Session, error) {
+	session, err := c.RenewSession(ctx, in.ID)
+	return sessionOf(session), err
+}
+
+func closeSession(ctx context.Context, c *consensus.Client, in *sessionInput) (Session, error) {
+	return sessionOf(consensus.Session{ID: in.ID}), c.CloseSession(ctx, in.ID)
+}
+
+type listLocksInput struct {
+	Consistent bool `query:"consistent" doc:"ask the leader; default: read what gossip has brought, which may be out of date"`
+}
+
+func listLocks(ctx context.Context, c *consensus.Client, in *listLocksInput) (Page[Lock], error) {
+	holders, err := c.Locks(ctx, consensus.LocksOptions{Consistent: in.Consistent})
+	return Page[Lock]{Items: list(holders, lockOf)}, err
+}
+
+type getLockInput struct {
+	Name       string `path:"name" doc:"1 to 64 characters of a-z, 0-9, '.', '_' and '-'"`
+	Consistent bool   `query:"consistent" doc:"ask the leader; default: read what gossip has brought, which may be out of date"`
+}
+
+func getLock(ctx context.Context, c *consensus.Client, in *getLockInput) (Lock, error) {
+	holders, err := c.Locks(ctx, consensus.LocksOptions{Name: in.Name, Consistent: in.Consistent})
+	if len(holders) == 0 {
+		return Lock{Name: in.Name}, err
+	}
+	return lockOf(holders[0]), err
+}
+
+type acquireInput struct {
+	Name    string `path:"name" doc:"1 to 64 characters of a-z, 0-9, '.', '_' and '-'"`
+	Session uint64 `query:"session" required:"true"`
+	Try     bool   `query:"try" doc:"fail with lock-held instead of joining the queue"`
+	Wait    string `query:"wait" maxLength:"32" doc:"delay the response until the lock is granted, for at most this time: up to 5s, and no more than a third of the TTL"`
+	RawBody []byte
+}
+
+func acquireLock(ctx context.Context, c *consensus.Client, in *acquireInput) (Claim, error) {
+	wait, err := optionalDuration("wait", in.Wait)
+	if err != nil {
+		return Claim{}, err
+	}
+	claim, err := c.Acquire(ctx, in.Session, in.Name, consensus.AcquireOptions{Value: in.RawBody, Try: in.Try, Wait: wait})
+	if h := claim.Holder; errors.Is(err, consensus.ErrLockHeld) && h.Token != 0 {
+		err = fmt.Errorf("%w: %s is held by %s with token %d", err, h.Name, h.Peer, h.Token)
+	}
+	return Claim{claim.Granted, lockOf(claim.Holder)}, err
+}
+
+type releaseInput struct {
+	Name    string `path:"name"`
+	Session uint64 `query:"session" required:"true"`
+}
+
+func releaseLock(ctx context.Context, c *consensus.Client, in *releaseInput) (Lock, error) {
+	if err := c.Release(ctx, in.Session, in.Name); err != nil {
+		return Lock{}, err
+	}
+	return getLock(ctx, c, &getLockInput{in.Name, true})
+}
+
+type breakInput struct {
+	Name  string `path:"name"`
+	Token uint64 `query:"token" required:"true" doc:"the token of the holder, so that a later holder is not affected"`
+}
+
+func breakLock(ctx context.Context, c *consensus.Client, in *breakInput) (Lock, error) {
+	if err := c.Break(ctx, in.Name, in.Token); err != nil {
+		return Lock{}, err
+	}
+	return getLock(ctx, c, &getLockInput{in.Name, true})
+}
+
+type watchLocksInput struct {
+	Name string `query:"name" doc:"only this lock, which is also sent while it is free"`
+}
+
+func (s *Server) watchLocks(_ context.Context, in *watchLocksInput) (func(huma.Context), error) {
+	if err := gossipstate.CheckName("lock", in.Name); in.Name != "" && err != nil {
+		return nil, invalidName(err)
+	}
+	n, err := s.fullNode()
+	if err != nil {
+		return nil, err
+	}
+	if n.Consensus().Status().State == consensus.StateOff {
+		return nil, s.fail(consensus.ErrNotConfigured, "")
+	}
+	observe := func(ctx context.Context) iter.Seq2[consensus.Holder, error] {
+		return n.Consensus().Observe(ctx, in.Name)
+	}
+	return func(hc huma.Context) {
+		relay(s, hc, observe, func(out *sender, h consensus.Holder) (bool, error) { return false, out.send(EventLock, 0, lockOf(h)) })
+	}, nil
+}
