@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -265,15 +266,32 @@ func (t *loop) checkPorts(now time.Time) {
 				}
 			})
 		case b.mayProbePort(now) && now.Sub(b.Heard) >= b.portProbeDelay():
-			b.knocked = now
-			port, heard := b.port, b.Heard
-			t.tasks.spawn(func(ctx context.Context) {
-				if t.r.prober.Refuses(ctx, port) {
-					t.r.do(ctx, func(t *loop) { t.portRefused(l, b, heard) })
-				}
-			})
+			t.probePort(l, now)
 		}
 	}
+}
+
+// probePort tests whether a neighbour's port refuses connections. mayProbePort must hold.
+func (t *loop) probePort(l *link, now time.Time) {
+	b := l.beats
+	b.knocked = now
+	port, heard := b.port, b.Heard
+	t.tasks.spawn(func(ctx context.Context) {
+		if t.r.prober.Refuses(ctx, port) {
+			t.r.do(ctx, func(t *loop) { t.portRefused(l, b, heard) })
+		}
+	})
+}
+
+// Probe tells the failure detector that a layer has missed a message of member. If the member is a neighbour with a known TCP port, the
+// detector tests that port now instead of when the next beat is late. Probe does not wait for the result, and repeated calls are rate
+// limited. Errors: ErrStopped and that of ctx.
+func (r *Replica) Probe(ctx context.Context, member peer.ID) error {
+	return r.do(ctx, func(t *loop) {
+		if l, now := t.links[member], time.Now(); l != nil && l.beats != nil && l.beats.mayProbePort(now) {
+			t.probePort(l, now)
+		}
+	})
 }
 
 // portRefused ends the beat stream b after the neighbour's port refused a connection. It does nothing if a frame has arrived since

@@ -158,19 +158,19 @@ func (s *search) attempt(ctx context.Context, p peer.ID) (f frame, err error) {
 	}()
 	if p == s.self {
 		start := time.Now()
-		if f = s.answer(ctx, p, true, s.request); time.Since(start) >= keepAliveTicks*s.tick() {
+		if f = s.answer(ctx, p, true, before.Group, s.request); time.Since(start) >= keepAliveTicks*s.tick() {
 			s.progress = time.Now()
 		}
 		return f, nil
 	}
-	if f, err = s.exchange(ctx, p); err != nil && ctx.Err() != nil {
+	if f, err = s.exchange(ctx, p, before.Group); err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
 	return f, err
 }
 
 // exchange sends the request on a new stream and returns the answer. It fails if the voter is silent for an election timeout.
-func (s *search) exchange(ctx context.Context, p peer.ID) (frame, error) {
+func (s *search) exchange(ctx context.Context, p peer.ID, known ID) (frame, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	silence := time.AfterFunc(s.cfg.ElectionTimeout, cancel)
@@ -181,7 +181,7 @@ func (s *search) exchange(ctx context.Context, p peer.ID) (frame, error) {
 	}
 	context.AfterFunc(ctx, func() { _ = stream.Reset() })
 	// Keep-alives arrive while a large request is still being written, and a voter may refuse it without reading it.
-	go func() { _, _ = stream.Write(s.request.encode()) }()
+	go func() { _, _ = stream.Write(encodeRequest(known, s.request)) }()
 	for {
 		f, err := readFrame(progressReader{stream, func() { silence.Reset(s.cfg.ElectionTimeout) }}, MaxMessage)
 		if err != nil || f.kind != kindWorking {

@@ -4,6 +4,7 @@
 package group
 
 import (
+	"context"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -11,13 +12,14 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// silentTicks is how long a suspected leader whose stream is open must have been silent (guess). An accusation alone, which any member
-// can make, deposes no leader.
-const silentTicks = 3
+// silentTicks is how long a suspected leader whose stream is open must have been silent: it has then missed a heartbeat and is late
+// with the next (guess). An accusation alone, which any member can make, deposes no leader.
+const silentTicks = 2
 
 // failover is a follower's evidence about its leader, and its plan for the next election.
 type failover struct {
 	heard   map[peer.ID]time.Time // when each peer last sent a message; absent once its stream has closed
+	silence *time.Timer           // fires when the leader has been silent for silentTicks
 	preVote *raftpb.Message       // the latest request, which Raft ignores while it still trusts the leader
 
 	timer <-chan time.Time // fires when it is this voter's turn to campaign; nil outside a failover
@@ -26,13 +28,16 @@ type failover struct {
 	until time.Time
 }
 
-func (f *failover) observe(in inbound) {
+func newFailover() failover {
+	f := failover{heard: map[peer.ID]time.Time{}, silence: time.NewTimer(time.Hour)}
+	f.silence.Stop()
+	return f
+}
+
+func (f *failover) observe(in inbound, tick time.Duration) {
 	if in.message == nil {
 		delete(f.heard, in.from)
 		return
-	}
-	if f.heard == nil {
-		f.heard = map[peer.ID]time.Time{}
 	}
 	f.heard[in.from] = time.Now()
 	switch in.message.GetType() {
@@ -40,6 +45,15 @@ func (f *failover) observe(in inbound) {
 		f.preVote = in.message
 	case raftpb.MsgHeartbeat:
 		f.preVote = nil
+		f.silence.Reset(silentTicks * tick)
+	}
+}
+
+// probeLeader asks the failure detector to check a silent leader now. A QUIC connection stays open when its peer is killed, and the
+// detector's own beats are seven times as far apart as Raft's heartbeats.
+func (v *voter) probeLeader(ctx context.Context) {
+	if leader := v.peerOf(v.raft.BasicStatus().Lead); leader != "" && leader != v.self {
+		v.workers.Go(func() { _ = v.replica.Probe(ctx, leader) }) // fails only when the node stops
 	}
 }
 

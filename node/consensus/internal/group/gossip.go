@@ -123,14 +123,14 @@ func (g *Group) publishOnce(ctx context.Context) error {
 		return err
 	}
 	g.mu.Lock()
-	own := g.own
+	own, decided := g.own, g.known.seen != nil
 	g.mu.Unlock()
 	switch {
-	case bytes.Equal(own, stored.Value):
+	case !decided || bytes.Equal(own, stored.Value):
 		return nil
 	case own != nil:
 		_, err = g.topic.Set(ctx, Key, own, replica.WriteOptions{})
-	case !g.listed:
+	default:
 		_, err = g.topic.Delete(ctx, Key, replica.WriteOptions{})
 	}
 	return err

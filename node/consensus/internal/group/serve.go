@@ -150,10 +150,10 @@ func (g *Group) serveCall(ctx context.Context, stream network.Stream) {
 	defer helpers.Wait()
 	defer stream.CloseRead()
 	helpers.Go(func() {
-		request, err := readFrame(stream, size)
+		known, request, err := readRequest(stream, size)
 		switch {
 		case err == nil:
-			helpers.Go(func() { answers <- g.answer(ctx, from, client, request) })
+			helpers.Go(func() { answers <- g.answer(ctx, from, client, known, request) })
 			_ = stream.SetReadDeadline(time.Time{})
 			_, _ = stream.Read(make([]byte, 1)) // returns when the caller has gone
 		case errors.Is(err, errMalformed) && !client:
@@ -182,10 +182,10 @@ func (g *Group) serveCall(ctx context.Context, stream network.Stream) {
 	}
 }
 
-// answer returns the answer to a request of a peer or of this node.
-func (g *Group) answer(ctx context.Context, from peer.ID, client bool, request frame) frame {
+// answer returns the answer to a request of a peer or of this node. known is the group that the sender knows, if any.
+func (g *Group) answer(ctx context.Context, from peer.ID, client bool, known ID, request frame) frame {
 	v := g.running()
-	if v == nil || v.status().seatedAt == 0 {
+	if v == nil || v.status().seatedAt == 0 || !slices.Contains([]ID{{}, v.id.Group, v.id.Predecessor}, known) {
 		return frame{kind: kindNotVoting}
 	}
 	l := v.status().office

@@ -127,7 +127,7 @@ func (s standing) role(p, leader peer.ID) string {
 func (s standing) problem(p peer.ID, configured []peer.ID) string {
 	r, ok := s.seen[p]
 	if !ok {
-		return "publishes no store: check its consensus.voters and consensus.topic"
+		return "publishes no store: check its consensus.voters, consensus.topic and health"
 	}
 	if s.pin.Index == 0 {
 		return s.foundingProblem(r, configured)

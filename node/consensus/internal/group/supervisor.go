@@ -29,7 +29,7 @@ type standing struct {
 	pin     pin
 	failure error              // why the voter has stopped
 	fault   error              // see pin.fault
-	seen    map[peer.ID]record // with this node's own
+	seen    map[peer.ID]record // with this node's own; replaced, never changed, once it is announced
 }
 
 // supervisor is the goroutine that owns the pin, the store and the starting and stopping of the voter.
@@ -51,7 +51,9 @@ func (s *supervisor) run(ctx context.Context) error {
 	if s.pin, err = readPin(s.cfg.Dir); err != nil {
 		s.log.Warn("cannot read which consensus group this node knew; it will learn the group again", "error", err)
 	}
-	s.openStore()
+	if s.listed {
+		s.openStore()
+	}
 	s.loadMembers(ctx)
 	refresh := time.NewTicker(refreshTimeouts * s.cfg.ElectionTimeout)
 	defer refresh.Stop()
@@ -95,9 +97,6 @@ func (g *Group) do(ctx context.Context, task func(*supervisor) error) error {
 }
 
 func (s *supervisor) openStore() {
-	if !s.listed {
-		return
-	}
 	var err error
 	if s.store, s.id, err = openStore(s.cfg.Dir, ownerOf(s.self), s.cfg.AroundWrite); err != nil {
 		s.fail(err)
@@ -270,15 +269,14 @@ func (s *supervisor) announce() {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.known = s.standing; !bytes.Equal(own, s.own) {
-		s.own = own
+	if s.known.seen == nil || !bytes.Equal(own, s.own) {
 		s.republish.raise()
 	}
+	s.known, s.own = s.standing, own
 	if !reflect.DeepEqual(view, s.view) {
 		close(s.changed)
 		s.view, s.changed, s.hint = view, make(chan struct{}), ""
 	}
-	s.seen = maps.Clone(s.seen)
 }
 
 // greet returns the voter that takes the Raft stream which a peer opened with h, or nil.
@@ -316,7 +314,9 @@ func (g *Group) Reset(ctx context.Context) error {
 				return err
 			}
 		}
-		s.openStore()
+		if slices.Contains(s.cfg.Voters, s.self) {
+			s.openStore()
+		}
 		return s.failure
 	})
 }

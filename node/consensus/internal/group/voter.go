@@ -81,7 +81,7 @@ func startVoter(g *Group, s *store, id identity) (*voter, error) {
 	v := &voter{
 		Group: g, id: id, store: s, inbox: make(chan inbound, maxInbox), tasks: make(chan func()), wake: newSignal(), done: make(chan struct{}),
 		live: machine{StateMachine: g.service.NewMachine(true)}, lagging: machine{StateMachine: g.service.NewMachine(false)},
-		links: map[peer.ID]*link{}, senders: map[peer.ID]uint64{},
+		links: map[peer.ID]*link{}, senders: map[peer.ID]uint64{}, failover: newFailover(),
 	}
 	v.machine = v.live.StateMachine
 	if err := contain(v.load); err != nil {
@@ -181,6 +181,8 @@ func (v *voter) run(ctx context.Context) error {
 		case task := <-v.tasks:
 			task()
 		case <-v.wake:
+		case <-v.failover.silence.C:
+			v.probeLeader(ctx)
 		case <-v.failover.timer:
 			v.campaignInTurn()
 		}
@@ -210,8 +212,11 @@ func (v *voter) step(ctx context.Context) error {
 		}
 	}
 	v.updateOffice(ctx)
+	if err := v.compact(); err != nil {
+		return err
+	}
 	v.report()
-	return v.compact()
+	return nil
 }
 
 // do runs task on the voter's goroutine.
@@ -234,7 +239,7 @@ func (v *voter) do(ctx context.Context, task func() error) error {
 
 func (v *voter) receive(ctx context.Context, in inbound) error {
 	m := in.message
-	if v.failover.observe(in); m == nil {
+	if v.failover.observe(in, v.tick()); m == nil {
 		return nil
 	}
 	if s, ok := v.live.roster.find(m.GetFrom()); ok && s.Owner != ownerOf(in.from) {

@@ -111,7 +111,7 @@ type frame struct {
 	body []byte
 }
 
-// Kinds of frames that a client sends.
+// Kinds of frames that a client sends. The frame follows the ID of the group that the client knows.
 const (
 	kindLeader = 1 + iota // a request of the service, for the leader
 	kindAny               // a request of the service, for any voter
@@ -124,7 +124,7 @@ const (
 	kindAnswer    = iota
 	kindWorking   // a keep-alive; another frame follows
 	kindRedirect  // the body is the key of the leader, or empty
-	kindNotVoting // the node does not run Raft
+	kindNotVoting // the node does not run Raft in the client's group or its successor
 	kindNotClient
 	kindRefused // the body is a text
 	kindFailed  // the body is a text
@@ -152,11 +152,20 @@ func readFrame(r io.Reader, limit uint32) (frame, error) {
 	}
 	size := binary.BigEndian.Uint32(head[1:])
 	if size > limit {
-		return frame{kind: head[0]}, fmt.Errorf("%w: %d bytes; the limit is %d", errMalformed, size, limit)
+		return frame{}, fmt.Errorf("%w: %d bytes; the limit is %d", errMalformed, size, limit)
 	}
 	f := frame{head[0], make([]byte, size)}
 	_, err := io.ReadFull(r, f.body)
 	return f, err
+}
+
+func encodeRequest(known ID, f frame) []byte { return append(known[:], f.encode()...) }
+
+func readRequest(r io.Reader, limit uint32) (known ID, f frame, err error) {
+	if _, err = io.ReadFull(r, known[:]); err == nil {
+		f, err = readFrame(r, limit)
+	}
+	return known, f, err
 }
 
 // readMessage reads a Raft message from the store from to the store to. It refuses the types that voters do not send to each other.
