@@ -87,7 +87,8 @@ func TestANodeThatCannotTellWhereItIsGoesOn(t *testing.T) {
 	running := start(t, localConfig(t, "a"))
 	ctx, cancel := context.WithCancel(deadline(t))
 	log := slog.New(slog.NewTextHandler(lines(func(line string) { require.Contains(t, line, "will retry"); cancel() }), nil))
-	n := &Node{host: running.host, replica: running.replica, log: log, info: Info{Name: strings.Repeat("x", 1000)}} // too long
+	n := newNode(localConfig(t, "b"), Options{Logger: log})
+	n.host, n.replica, n.info.Name = running.host, running.replica, strings.Repeat("x", 1000) // too long
 	require.NoError(t, n.describe(ctx))
 	require.ErrorIs(t, ctx.Err(), context.Canceled, "it was refused")
 }

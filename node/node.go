@@ -151,6 +151,7 @@ func newNode(cfg Config, opts Options) *Node {
 		interfaces: nat.NewInterfaces(manet.InterfaceMultiaddrs), newList: opts.NewList, noAnnounce: prefixes(cfg.Network.NoAnnounce),
 	}
 	n.describing = make(chan struct{}, 1)
+	n.self.Store(&selfState{})
 	if n.log == nil {
 		n.log = slog.New(slog.DiscardHandler)
 	}

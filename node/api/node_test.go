@@ -314,6 +314,7 @@ func TestOpenAPIDescribesEveryPath(t *testing.T) {
 		"/livez": {"get"}, "/readyz": {"get"}, "/v1/health": {"get"}, "/v1/status": {"get"}, "/v1/node": {"get"}, "/v1/version": {"get"},
 		"/v1/peers": {"get", "post"}, "/v1/peers/{id}": {"delete"}, "/v1/peers/{id}/ping": {"post"}, "/v1/netcheck": {"get", "post"}, "/v1/sim": {"get"},
 		"/v1/queries/{name}": {"post"}, "/v1/handlers": {"get"},
+		"/v1/node/tags": {"get", "patch"}, "/v1/coordinates": {"get"}, "/v1/rtt": {"get"},
 		"/v1/members": {"get"}, "/v1/members/{id}": {"get"}, "/v1/events": {"get"},
 		"/v1/state": {"get"}, "/v1/state/{key}": {"get", "put", "delete"}, "/v1/watch/state": {"get"}, "/v1/digest": {"get"},
 		"/v1/broadcast": {"get"}, "/v1/broadcast/{name}": {"post"}, "/v1/consumers": {"get"}, "/v1/consumers/{name}": {"put", "delete"}, "/v1/consumers/{name}/ack": {"post"},
