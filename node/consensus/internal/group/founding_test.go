@@ -85,7 +85,6 @@ func TestOneSurvivingStorePreventsASecondGroup(t *testing.T) {
 					time.Sleep([]time.Duration{0, 20 * time.Millisecond, 70 * time.Millisecond, 3 * time.Second}[rng.IntN(4)])
 				}
 				// The fresh replacements of a lost majority see all three stores, and still must not found a group.
-				c.Heal()
 				var founded int
 				for round := range 2 {
 					founded = c.committedGroups()
@@ -95,9 +94,12 @@ func TestOneSurvivingStorePreventsASecondGroup(t *testing.T) {
 						}
 						n.Voters = list
 					}
+					c.Partition(n1) // so that the others see each other's new stores first
 					for _, n := range c.Nodes {
 						n.Start()
 					}
+					time.Sleep(time.Second)
+					c.Heal()
 					time.Sleep(8 * time.Second)
 				}
 				require.LessOrEqual(t, c.committedGroups(), 1)
