@@ -2,6 +2,9 @@ module github.com/p2pnode/p2pnode
 
 go 1.26.0
 
+// Some npm packages contain Go files.
+ignore ./gossipstate/js/node_modules
+
 require (
 	github.com/anishathalye/porcupine v1.3.1
 	github.com/danielgtaylor/huma/v2 v2.37.2

@@ -17,6 +17,8 @@ import (
 	envelopes "github.com/libp2p/go-libp2p/core/record"
 	ma "github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
+
+	"github.com/p2pnode/p2pnode/bootstrap"
 )
 
 const (
@@ -178,7 +180,7 @@ func verifyRecord(b []byte) (signedRecord, error) {
 
 // boundAddrs returns at most maxRecordAddrs of addrs. Any IP address may be the only reachable one, so no IP address
 // gets a second slot before each has one. Private ranges are interleaved, because a host has an address in each of its
-// container networks.
+// container networks. Addresses for browsers come last.
 func boundAddrs(addrs []ma.Multiaddr) []ma.Multiaddr {
 	type slot struct {
 		addr ma.Multiaddr
@@ -188,6 +190,10 @@ func boundAddrs(addrs []ma.Multiaddr) []ma.Multiaddr {
 	ofIP, ofRange := map[string]int{}, map[string]int{}
 	for _, a := range addrs {
 		if len(a) == 0 || len(a.Bytes()) > maxAddrBytes {
+			continue
+		}
+		if bootstrap.BrowserTransport(a) != "" {
+			slots = append(slots, slot{a, [2]int{len(addrs)}})
 			continue
 		}
 		ip := a[0].Value()

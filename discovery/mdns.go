@@ -13,6 +13,8 @@ import (
 	"github.com/libp2p/zeroconf/v2"
 	ma "github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
+
+	"github.com/p2pnode/p2pnode/bootstrap"
 )
 
 // This is libp2p's mDNS discovery (github.com/libp2p/specs, discovery/mdns.md) with one difference. go-libp2p queries
@@ -110,6 +112,9 @@ func (d *Discovery) mdnsAddrs() ([]ma.Multiaddr, error) {
 	listening = ma.FilterAddrs(listening, manet.IsThinWaist) // relays are of no use on a link, and its packets are small
 	if len(listening) == 0 {
 		return nil, errors.New("the host listens on no IP address")
+	}
+	if forNodes := ma.FilterAddrs(listening, func(a ma.Multiaddr) bool { return bootstrap.BrowserTransport(a) == "" }); len(forNodes) > 0 {
+		listening = forNodes
 	}
 	return peer.AddrInfoToP2pAddrs(&peer.AddrInfo{ID: d.host.ID(), Addrs: ma.Unique(listening)})
 }

@@ -89,8 +89,15 @@ type NetworkConfig struct {
 	Name string `toml:"name"`
 
 	// Listen lists 1 to 16 multiaddrs to listen on: /ip4 or /ip6 with /tcp/PORT or /udp/PORT/quic-v1. Port 0 picks a free
-	// port. Default: port 4747 on all interfaces over TCP and QUIC; in profile local, free ports on loopback.
+	// port. Default: port 4747 on all interfaces over TCP and QUIC; in profile local, free ports on loopback. For
+	// browsers, add addresses with /tcp/PORT/ws, /tcp/PORT/wss, /udp/PORT/quic-v1/webtransport or /udp/PORT/webrtc-direct.
+	// WebSocket needs a TCP port of its own; the UDP transports can share one.
 	Listen []string `toml:"listen"`
+
+	// TLSCert and TLSKey are the PEM files of the certificate chain and private key for /wss addresses, relative to the data
+	// directory. Default none. A renewed certificate is used within a minute.
+	TLSCert string `toml:"tls_cert"`
+	TLSKey  string `toml:"tls_key"`
 
 	// ListenStrict makes it an error if any listen address cannot be bound. If false, such an address is skipped with a
 	// warning, unless no address is left. Default true, because libp2p would skip it silently.

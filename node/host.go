@@ -59,6 +59,10 @@ func (n *Node) makeHost(key crypto.PrivKey) error {
 	if err != nil {
 		return err
 	}
+	browsers, err := n.browserTransports(listen)
+	if err != nil {
+		return err
+	}
 	known, err := p2phost.NewPeerstore()
 	if err != nil {
 		return err
@@ -72,6 +76,7 @@ func (n *Node) makeHost(key crypto.PrivKey) error {
 		libp2p.Peerstore(known),
 		libp2p.ListenAddrs(listen...),
 		secured,
+		browsers,
 		libp2p.ConnectionManager(connections),
 		libp2p.UserAgent("p2pnode/" + n.info.Version),
 		libp2p.AddrsFactory(n.advertisedAddrs),
@@ -112,6 +117,9 @@ func (n *Node) makeHost(key crypto.PrivKey) error {
 	n.info.Listen = slices.DeleteFunc(n.host.Network().ListenAddresses(), func(addr multiaddr.Multiaddr) bool {
 		return !manet.IsThinWaist(addr) // the relay transport "listens" on /p2p-circuit
 	})
+	for i, addr := range n.info.Listen {
+		n.info.Listen[i] = addrs.Canonical(addr)
+	}
 	n.listening.Store(&n.info.Listen)
 	if err := n.checkListening(listen); err != nil {
 		return err
@@ -213,7 +221,7 @@ func (n *Node) listenError(listen []multiaddr.Multiaddr, err error) error {
 // checkListening reports the addresses that libp2p skipped without an error.
 func (n *Node) checkListening(asked []multiaddr.Multiaddr) error {
 	for _, addr := range asked {
-		if listens(n.info.Listen, addr) {
+		if listens(n.info.Listen, addrs.Canonical(addr)) {
 			continue
 		}
 		err := portError(addr, errors.New("libp2p skipped the address"))

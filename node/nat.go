@@ -5,6 +5,7 @@ package node
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -67,8 +68,9 @@ const (
 func (n *Node) newNAT() *nat.Manager {
 	c := &n.cfg.Network
 	return nat.New(nat.Config{
-		Network: c.Name, Announce: addrs.MustParse(c.Announce), AnnounceAdd: addrs.MustParse(c.AnnounceAdd),
-		RelayOff: c.Relay == RelayOff, RelayOnly: c.Relay == RelayOnly, RelayService: c.RelayService,
+		Network: c.Name, Announce: addrs.MustParse(c.Announce),
+		AnnounceAdd: slices.DeleteFunc(addrs.MustParse(c.AnnounceAdd), addrs.ForBrowsers), // these do not make the node reachable for nodes
+		RelayOff:    c.Relay == RelayOff, RelayOnly: c.Relay == RelayOnly, RelayService: c.RelayService,
 		HolePunching: c.HolePunching, PortMapping: c.UPnP,
 		Interfaces: n.interfaces, RelayMembers: n.relayMembers, Logger: n.log,
 	})

@@ -321,8 +321,14 @@ func (n *Node) peer(id peer.ID, c network.Conn, name string) Peer {
 }
 
 func transport(addr multiaddr.Multiaddr) string {
+	if name := bootstrap.BrowserTransport(addr); name != "" {
+		return name
+	}
 	if _, err := addr.ValueForProtocol(multiaddr.P_QUIC_V1); err == nil {
 		return "quic-v1"
+	}
+	if _, err := addr.ValueForProtocol(multiaddr.P_UDP); err == nil {
+		return "webrtc-direct" // libp2p gives the remote address of an inbound connection only up to the port
 	}
 	return "tcp"
 }

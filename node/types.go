@@ -33,7 +33,7 @@ type Peer struct {
 	ID        peer.ID
 	Name      string
 	Direction string // in, out
-	Transport string // tcp, quic-v1
+	Transport string // tcp, quic-v1; for a browser ws, webtransport, webrtc-direct
 	Addr      multiaddr.Multiaddr
 	Relayed   bool
 	RTT       time.Duration // 0 if not measured

@@ -146,6 +146,7 @@ func (v *validator) network(c *NetworkConfig, profile string) {
 		}
 	}
 	v.announce(c)
+	v.browsers(c)
 	v.count("network.bootstrap", len(c.Bootstrap), 0, maxBootstrap)
 	for _, s := range c.Bootstrap {
 		if _, err := bootstrap.Parse(s); err != nil {
@@ -273,8 +274,8 @@ func listenFault(s, profile string) string {
 	}
 	ip, err := manet.ToIP(m)
 	switch {
-	case err != nil || !addrs.KnownTransport(m[1:]):
-		return "must be /ip4/IP or /ip6/IP with /tcp/PORT or /udp/PORT/quic-v1"
+	case err != nil || !addrs.Listenable(m[1:]):
+		return "must be /ip4/IP or /ip6/IP with /tcp/PORT or /udp/PORT/quic-v1; " + browserForms
 	case profile == ProfileLocal && !ip.IsLoopback():
 		return "must be a loopback address in profile local: no traffic may leave the machine"
 	}
@@ -288,8 +289,8 @@ func announceFault(s string) string {
 		return "must be a multiaddr such as /ip4/203.0.113.7/udp/4747/quic-v1"
 	}
 	names := []int{multiaddr.P_IP4, multiaddr.P_IP6, multiaddr.P_DNS, multiaddr.P_DNS4, multiaddr.P_DNS6}
-	if !slices.Contains(names, m[0].Protocol().Code) || !addrs.KnownTransport(m[1:]) {
-		return "must be an IP or DNS name with /tcp/PORT or /udp/PORT/quic-v1, and without /p2p/"
+	if !slices.Contains(names, m[0].Protocol().Code) || !addrs.Listenable(m[1:]) {
+		return "must be an IP or DNS name with /tcp/PORT or /udp/PORT/quic-v1, and without /p2p/ or /certhash/; " + browserForms
 	}
 	if m[1].Value() == "0" {
 		return "port 0 can't be dialled"

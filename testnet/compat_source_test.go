@@ -132,7 +132,7 @@ func inspectSource(t *testing.T, root string, visit func(ast.Node, token.Positio
 		switch {
 		case err != nil:
 			return err
-		case d.IsDir() && slices.Contains([]string{".git", "testdata", "compare", "hostile", "pb"}, d.Name()):
+		case d.IsDir() && slices.Contains([]string{".git", "testdata", "compare", "hostile", "pb", "node_modules"}, d.Name()):
 			return filepath.SkipDir
 		case !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go"):
 			return nil

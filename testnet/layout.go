@@ -18,6 +18,8 @@ type layout struct {
 	root   string // of all testnets
 	dir    string // of this one
 	binary string
+
+	browsers bool // new nodes get a WebSocket port
 }
 
 var (
@@ -27,7 +29,7 @@ var (
 
 // layout resolves o's defaults.
 func (o Options) layout() (layout, error) {
-	l := layout{name: o.Name, root: o.Dir, binary: o.Binary}
+	l := layout{name: o.Name, root: o.Dir, binary: o.Binary, browsers: o.Browsers}
 	if l.name == "" {
 		l.name = DefaultName
 	}
@@ -127,13 +129,29 @@ type planned struct {
 	Port int    `json:"port"` // TCP and UDP
 	ID   string `json:"id"`   // peer id; "" before the first start
 
-	Coordinates bool `json:"coordinates,omitempty"` // run with --coordinates
+	Coordinates   bool `json:"coordinates,omitempty"`    // run with --coordinates
+	WebSocketPort int  `json:"websocket_port,omitempty"` // if not 0, the node listens for browsers too
 }
 
 // address is where the node listens for others, without its id.
 func (n planned) address() string { return fmt.Sprintf("/ip4/127.0.0.1/udp/%d/quic-v1", n.Port) }
 
 func (n planned) tcpAddress() string { return fmt.Sprintf("/ip4/127.0.0.1/tcp/%d", n.Port) }
+
+func (n planned) webSocketAddress() string {
+	return fmt.Sprintf("/ip4/127.0.0.1/tcp/%d/ws", n.WebSocketPort)
+}
+
+// browserFlags returns the flags that make the node listen for browsers, if it is to do so.
+func (n planned) browserFlags() []string {
+	if n.WebSocketPort == 0 {
+		return nil
+	}
+	return []string{
+		"--listen", n.webSocketAddress(), "--listen", n.address() + "/webtransport",
+		"--listen", fmt.Sprintf("/ip4/127.0.0.1/udp/%d/webrtc-direct", n.Port),
+	}
+}
 
 // dialAddress is the address that others bootstrap with.
 func (n planned) dialAddress() string { return n.address() + "/p2p/" + n.ID }
@@ -201,6 +219,9 @@ func (l layout) takenPorts() (map[int]bool, error) {
 		}
 		for _, n := range p.Nodes {
 			taken[n.Port] = true
+			if n.WebSocketPort != 0 {
+				taken[n.WebSocketPort] = true
+			}
 		}
 	}
 	return taken, nil

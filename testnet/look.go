@@ -84,6 +84,9 @@ func (l layout) survey(ctx context.Context, p plan) ([]Node, error) {
 func (l layout) node(pn planned) Node {
 	n := Node{Name: pn.Name, ID: pn.ID, State: StateKilled, Address: pn.address(), Home: l.home(pn.Name),
 		Fingerprints: map[string]string{}}
+	if pn.WebSocketPort != 0 && pn.ID != "" {
+		n.WebSocket = pn.webSocketAddress() + "/p2p/" + pn.ID
+	}
 	if p, err := readPID(l.pid(pn.Name)); err == nil && p.alive() {
 		n.State, n.PID, n.API = StateSilent, p.pid, l.socket(pn.Name)
 	}

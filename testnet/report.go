@@ -90,6 +90,9 @@ func (r Report) next() string {
 		"try   p2pnode --node " + first + " state set hello world",
 		"      p2pnode --node " + last + " state get hello",
 	}
+	if addr := r.Nodes[0].WebSocket; addr != "" {
+		lines = slices.Insert(lines, 0, "web   "+addr)
+	}
 	if len(r.Nodes) > 2 {
 		lines = append(lines, fmt.Sprintf("      p2pnode testnet kill%s n3 && p2pnode --node %s members --watch", flag, first))
 	}

@@ -45,6 +45,7 @@ type Options struct {
 
 	Coordinates bool // Up enables network.coordinates on all nodes; a restarted node keeps it
 	Voters      int  // Up makes the first so many nodes the voters of a consensus group, and waits for its leader; 0 means no group
+	Browsers    bool // Up makes all nodes listen on WebSocket, WebTransport and WebRTC too; a restarted node keeps it
 }
 
 // NodeState is the state of a node's process.
@@ -69,6 +70,8 @@ type Node struct {
 	MembersAlive int               `json:"members_alive"` // live members as seen by this node, including itself; 0 unless up
 	Fingerprints map[string]string `json:"fingerprints"`  // state fingerprint of each topic, 64 hex digits; empty unless up
 	Agrees       int               `json:"agrees"`        // nodes that are up and have the same state on every topic, including itself
+
+	WebSocket string `json:"websocket,omitempty"` // multiaddr for browsers, with /p2p/; "" without Options.Browsers
 }
 
 // Status queries every node. If the testnet does not exist, it returns a *node.Error with the code unknown-testnet.

@@ -105,13 +105,20 @@ func (l layout) prepare(ctx context.Context, n int) (plan, error) {
 	if err != nil {
 		return plan{}, err
 	}
-	ports, err := freePorts(n, l.dir, taken)
+	needed := n
+	if l.browsers {
+		needed = 2 * n
+	}
+	ports, err := freePorts(needed, l.dir, taken)
 	if err != nil {
 		return plan{}, node.NewError(node.CodeTestnetFailed, err, err.Error(), "stop some of the programs that listen on loopback")
 	}
 	var p plan
-	for i, port := range ports {
+	for i, port := range ports[:n] {
 		p.Nodes = append(p.Nodes, planned{Name: fmt.Sprintf("n%d", i+1), Port: port})
+	}
+	for i, port := range ports[n:] {
+		p.Nodes[i].WebSocketPort = port
 	}
 	if err := os.MkdirAll(l.dir, 0o700); err != nil {
 		return plan{}, err
@@ -262,6 +269,7 @@ func (l layout) spawnBy(start func(*exec.Cmd) error, n planned, bootstrap []stri
 	}
 	defer log.Close()
 	args := append([]string{"run", "--home", l.home(n.Name), "--network", l.network(), "--name", n.Name}, flags...)
+	args = append(args, n.browserFlags()...)
 	if n.Coordinates {
 		args = append(args, "--coordinates")
 	}

@@ -20,6 +20,8 @@ var settingNotes = map[string]string{
 	"node.identity_file":         "relative to the data directory",
 	"network.name":               "nodes of other networks are ignored",
 	"network.listen":             "",
+	"network.tls_cert":           "PEM certificate chain; required to listen on /wss",
+	"network.tls_key":            "PEM private key; required to listen on /wss",
 	"network.listen_strict":      "fail if any listen address cannot be bound",
 	"network.announce":           "addresses to advertise instead of the detected ones",
 	"network.announce_add":       "addresses to advertise in addition to the detected ones",

@@ -46,7 +46,7 @@ is enabled, finds one on the local network.`,
 // elsewhere, so none has a default here.
 func addConfigFlags(f *pflag.FlagSet) {
 	f.StringArray("bootstrap", nil, "multiaddr, with /p2p/, of a node to join through (repeatable)")
-	f.StringArray("listen", nil, "multiaddr to listen on (repeatable)")
+	f.StringArray("listen", nil, "multiaddr to listen on, also /ws, /wss, /webtransport or /webrtc-direct for browsers (repeatable)")
 	f.StringArray("announce", nil, "multiaddr to advertise instead of the detected addresses (repeatable)")
 	f.StringArray("announce-add", nil, "multiaddr to advertise in addition to the detected addresses (repeatable)")
 	f.StringArray("no-announce", nil, "IP prefix that is never advertised, such as 10.0.0.0/8 (repeatable)")

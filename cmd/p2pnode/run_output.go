@@ -11,6 +11,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
 )
@@ -76,6 +77,11 @@ func (a *app) showBanner(info node.Info, apiAddr string) {
 	if share := shareable(info.Addrs); share != nil {
 		line("share this", "%s/p2p/%s", share, info.ID)
 	}
+	for _, transport := range []string{"ws", "webtransport", "webrtc-direct"} {
+		if share := shareableOver(transport, info.Addrs); share != nil {
+			line("browsers", "%s/p2p/%s", share, info.ID)
+		}
+	}
 	made := ""
 	if info.NewKey {
 		made = " (new identity created)"
@@ -86,10 +92,16 @@ func (a *app) showBanner(info node.Info, apiAddr string) {
 
 // shareable is the address to give to others: one of the Internet before one of a site, that before loopback; then QUIC before TCP. An
 // IPv6 address of the Internet counts as one of a site: at home a router seldom lets anybody in to it.
-func shareable(addrs []multiaddr.Multiaddr) multiaddr.Multiaddr {
+func shareable(addrs []multiaddr.Multiaddr) multiaddr.Multiaddr { return shareableOver("", addrs) }
+
+// shareableOver is shareable for one browser transport, or for the transports of nodes if transport is "".
+func shareableOver(transport string, addrs []multiaddr.Multiaddr) multiaddr.Multiaddr {
 	var best multiaddr.Multiaddr
 	most := -1
 	for _, m := range addrs {
+		if bootstrap.BrowserTransport(m) != transport {
+			continue
+		}
 		score := 0
 		if _, err := m.ValueForProtocol(multiaddr.P_IP4); err == nil && manet.IsPublicAddr(m) {
 			score += 4

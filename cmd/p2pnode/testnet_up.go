@@ -26,5 +26,6 @@ To run another command against one of them, pass --node nX or --node NAME/nX.`,
 	c.Flags().IntVarP(&n, "nodes", "n", 5, "number of nodes")
 	c.Flags().BoolVar(&o.Coordinates, "coordinates", false, "enable network coordinates on all nodes, for 'p2pnode rtt'")
 	c.Flags().IntVar(&o.Voters, "voters", 0, "make the first K nodes the voters of a consensus group, for locks and total order")
+	c.Flags().BoolVar(&o.Browsers, "browsers", false, "listen on WebSocket, WebTransport and WebRTC too")
 	return c
 }

@@ -203,7 +203,7 @@ type Peer struct {
 	ID         string   `json:"id"`
 	Name       string   `json:"name"`
 	Direction  string   `json:"direction" enum:"in,out"`
-	Transport  string   `json:"transport"` // tcp, quic-v1
+	Transport  string   `json:"transport"` // tcp, quic-v1; for a browser ws, webtransport, webrtc-direct
 	Path       string   `json:"path" enum:"direct,relay"`
 	Addr       string   `json:"addr"`
 	RTTSeconds *float64 `json:"rtt_seconds"` // null: not measured

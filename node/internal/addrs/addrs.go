@@ -4,6 +4,7 @@ package addrs
 import (
 	"cmp"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -13,6 +14,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/protocol"
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
+
+	"github.com/p2pnode/p2pnode/bootstrap"
 )
 
 // ProtocolPrefix starts every protocol id of p2pnode. The network's name follows it.
@@ -65,6 +68,36 @@ func KnownTransport(m multiaddr.Multiaddr) bool {
 	}
 	return slices.Equal(codes, []int{multiaddr.P_TCP}) ||
 		slices.Equal(codes, []int{multiaddr.P_UDP, multiaddr.P_QUIC_V1})
+}
+
+// browserTransport matches the transports that a node can listen on for browsers.
+var browserTransport = regexp.MustCompile(`^/tcp/\d+/(ws|wss|tls/ws|tls/sni/[^/]+/ws)$|^/udp/\d+/(quic-v1/webtransport|webrtc-direct)$`)
+
+// Listenable reports whether m, the part of a multiaddr after the host, is a transport for nodes or for browsers.
+func Listenable(m multiaddr.Multiaddr) bool {
+	return KnownTransport(m) || browserTransport.MatchString(m.String())
+}
+
+// ForBrowsers reports whether addr uses a transport that only browsers and other clients dial.
+func ForBrowsers(addr multiaddr.Multiaddr) bool { return bootstrap.BrowserTransport(addr) != "" }
+
+// IsSecureWebSocket reports whether addr uses WebSocket over TLS.
+func IsSecureWebSocket(addr multiaddr.Multiaddr) bool {
+	return slices.ContainsFunc(addr, func(c multiaddr.Component) bool { return c.Code() == multiaddr.P_WSS || c.Code() == multiaddr.P_TLS })
+}
+
+// Canonical returns addr with /tls/ws in place of /wss, as libp2p reports it, and without certificate hashes, which change over time.
+func Canonical(addr multiaddr.Multiaddr) (canonical multiaddr.Multiaddr) {
+	for _, c := range addr {
+		switch c.Code() {
+		case multiaddr.P_CERTHASH:
+		case multiaddr.P_WSS:
+			canonical = append(canonical, multiaddr.StringCast("/tls/ws")...)
+		default:
+			canonical = append(canonical, c)
+		}
+	}
+	return canonical
 }
 
 // BestConn returns the preferred connection: a direct one, else an unlimited relayed one, else a limited one. Ties go to the

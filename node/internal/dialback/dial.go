@@ -51,13 +51,16 @@ type dialerID struct {
 
 // DialEach dials every address of every target separately and returns the results. It uses temporary hosts, each of which
 // dials at most one address per peer, because the node's own host would reuse an existing connection or try other addresses.
-// gater filters the resolved addresses; nil allows all.
+// gater filters the resolved addresses; nil allows all. Addresses for browsers are skipped.
 func DialEach(ctx context.Context, gater connmgr.ConnectionGater, targets []peer.AddrInfo) []Dial {
 	dials := []Dial{}
 	jobs := map[dialerID][]int{}
 	for _, t := range targets {
 		next := map[bool]int{}
 		for _, addr := range t.Addrs {
+			if addrs.ForBrowsers(addr) {
+				continue
+			}
 			tcp := addrs.IsTCP(addr)
 			from := dialerID{tcp, next[tcp]}
 			next[tcp]++

@@ -136,7 +136,7 @@ func (d *Service) Serve(s network.Stream) {
 // AdvertisedBy returns up to maxAddrs advertised addresses of a peer that are safe to dial. remote is the peer's address on
 // an existing connection.
 func (d *Service) AdvertisedBy(id peer.ID, remote multiaddr.Multiaddr) []multiaddr.Multiaddr {
-	addrs := safe(d.host.Peerstore().Addrs(id), remote)
+	addrs := slices.DeleteFunc(safe(d.host.Peerstore().Addrs(id), remote), addrs.ForBrowsers)
 	slices.SortFunc(addrs, multiaddr.Multiaddr.Compare)
 	return addrs[:min(len(addrs), maxAddrs)]
 }

@@ -19,10 +19,13 @@ const quicDelay = 100 * time.Millisecond
 // RankDials ranks a peer's addresses as libp2p does, except that TCP goes first on a local network. The kernel acknowledges
 // TCP, whereas QUIC wakes both processes for acknowledgements and timers (measured: an idle node uses 1.7 times the CPU).
 // The kernel also closes the TCP connections of a dead process, whereas QUIC peers must time out. Over the Internet, QUIC is
-// better at NAT traversal and packet loss.
+// better at NAT traversal and packet loss. Addresses for browsers are left out, so they are never dialled.
 func RankDials(list []multiaddr.Multiaddr) []network.AddrDelay {
 	var nearby, others []multiaddr.Multiaddr
 	for _, addr := range list {
+		if addrs.ForBrowsers(addr) {
+			continue
+		}
 		if _, err := addr.ValueForProtocol(multiaddr.P_TCP); err == nil && !addrs.IsCircuit(addr) && manet.IsPrivateAddr(addr) {
 			nearby = append(nearby, addr)
 		} else {

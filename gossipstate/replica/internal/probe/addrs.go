@@ -8,6 +8,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multiaddr"
+
+	"github.com/p2pnode/p2pnode/bootstrap"
 )
 
 // maxDialAddrs is how many addresses of one peer are dialled.
@@ -30,7 +32,12 @@ func (pr *Prober) Dialable(p peer.ID, signed []multiaddr.Multiaddr) []multiaddr.
 		tcp  bool
 	}
 	taken := map[endpoint]bool{}
-	for _, addr := range append(slices.Clone(signed), pr.Host.Peerstore().Addrs(p)...) {
+	known := append(slices.Clone(signed), pr.Host.Peerstore().Addrs(p)...)
+	// An address for browsers must not take the place of one that nodes can dial.
+	if forNodes := multiaddr.FilterAddrs(known, func(a multiaddr.Multiaddr) bool { return bootstrap.BrowserTransport(a) == "" }); len(forNodes) > 0 {
+		known = forNodes
+	}
+	for _, addr := range known {
 		addr, id := peer.SplitAddr(addr)
 		if addr == nil || id != "" && id != p || len(selected) == maxDialAddrs {
 			continue
