@@ -166,7 +166,7 @@ func (t *loop) reloadAccess(now time.Time) {
 	for _, p := range t.r.host.Network().Peers() {
 		if id, err := OwnerOf(p); err == nil && old.Member(id) && !t.access.list.Member(id) {
 			t.tasks.spawn(func(context.Context) {
-				t.r.disconnect(p, "revoked", func() error { return t.r.bare.Network().ClosePeer(p) })
+				t.r.disconnect(p, "revoked", t.r.bare.Network().ConnsToPeer(p)...)
 			})
 		} else if !old.Member(id) && t.access.list.Member(id) {
 			t.connected(p)

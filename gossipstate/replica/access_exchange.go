@@ -33,6 +33,10 @@ const (
 	// other non-members must not be able to lock it out.
 	subnetRate  = 1
 	subnetBurst = 16
+
+	// After a burst, one refused peer is logged in each refusalLogEvery, and the others only at debug level. Guess.
+	refusalLogEvery = time.Minute
+	refusalLogBurst = 5
 )
 
 func newNonMemberLimiter() *rate.Limiter {
@@ -80,7 +84,7 @@ func (r *Replica) exchangeLists(ctx context.Context, c network.Conn) {
 	known := r.gate.Admits(p)
 	if !known {
 		if r.gate.denied(p) {
-			r.disconnect(p, "told", c.Close)
+			r.disconnect(p, "told", c)
 			return
 		}
 		over := false
@@ -88,7 +92,7 @@ func (r *Replica) exchangeLists(ctx context.Context, c network.Conn) {
 			return
 		}
 		if over {
-			r.disconnect(p, "over_rate", c.Close)
+			r.disconnect(p, "over_rate", c)
 			return
 		}
 	}
@@ -104,7 +108,7 @@ func (r *Replica) exchangeLists(ctx context.Context, c network.Conn) {
 			r.gate.deny(p)
 		}
 		if !c.IsClosed() && (ctx.Err() == nil || errors.Is(ctx.Err(), context.DeadlineExceeded)) {
-			r.disconnect(p, "not_member", c.Close)
+			r.disconnect(p, "not_member", c)
 		}
 		return
 	}
@@ -114,11 +118,24 @@ func (r *Replica) exchangeLists(ctx context.Context, c network.Conn) {
 	}
 }
 
-// disconnect closes one or all connections of p by calling closeConns, and counts and logs the reason.
-func (r *Replica) disconnect(p peer.ID, why string, closeConns func() error) {
+// disconnect closes connections of the non-member p with an error code that tells it why, and counts and logs the reason.
+func (r *Replica) disconnect(p peer.ID, why string, conns ...network.Conn) {
 	r.counters.one(CountAccess, why)
-	r.log.Debug("connection closed", "peer", p, "reason", why)
-	_ = closeConns() // the connection is closed even if the transport reports an error
+	code := network.ConnGated
+	switch {
+	case why == "over_rate":
+		code = network.ConnRateLimited
+	case !r.gate.holdsList():
+		code = network.ConnNoError // this node does not know who is a member
+	}
+	if why == "not_member" && code == network.ConnGated && r.refusals.Allow() {
+		r.log.Warn("refused a peer that is not a member", "peer", p, "reason", why, "hint", "to admit it, run on an authority: p2pnode access grant "+p.String())
+	} else {
+		r.log.Debug("connection closed", "peer", p, "reason", why)
+	}
+	for _, c := range conns {
+		_ = c.CloseWithError(code) // the connection is closed even if the transport reports an error
+	}
 }
 
 // askList requests newer versions of the authorities' state on c, and reports whether any were applied.

@@ -33,9 +33,9 @@ func (a arrival) cause() Cause {
 	return Cause(a.path)
 }
 
-// sender returns a.from as an owner. A peer with another kind of key gets no further than the handshake of a stream.
+// sender returns the linkID of a.from, or zero if no peer sent the update.
 func (a arrival) sender() gossipstate.ID {
-	id, _ := OwnerOf(a.from)
+	id, _ := linkID(a.from)
 	return id
 }
 

@@ -348,7 +348,7 @@ func (r *Replica) serveBeats(ctx context.Context, stream network.Stream) {
 // admitBeats makes stream the beat stream of its link if the policy admits it, and reports whether it did.
 func (t *loop) admitBeats(stream network.Stream, opened bool) bool {
 	l := t.link(stream.Conn().RemotePeer())
-	if l == nil {
+	if l == nil || !l.isOwner() {
 		return false
 	}
 	now := time.Now()

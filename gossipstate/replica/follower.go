@@ -23,9 +23,12 @@ import (
 // Create one with Subscribe and start it with Run. Its methods are safe for concurrent use, and block until Run has begun.
 type Follower struct{ r *Replica }
 
-// Subscribe returns a follower of cfg's topics. It starts nothing, and the caller still owns h and ps. The host's identity must be an
-// Ed25519 key, although nothing is signed with it. The fields Description, TombstoneTTL and Keep of cfg are ignored, and FirstSync is
-// how long Ready waits for the first sync. With a Store, the follower keeps its state across restarts.
+// Subscribe returns a follower of cfg's topics. It starts nothing, and the caller still owns h and ps. The host may have any type of
+// key, except in a network with authorities, whose members need Ed25519. The fields Description, TombstoneTTL and Keep of cfg are ignored,
+// and FirstSync is how long Ready waits for the first sync. With a Store, the follower keeps its state across restarts.
+//
+// Connect h to one node of the network. Whenever the follower has lost all nodes, it dials that node and other members again, with a
+// backoff of 1 to 30 s.
 func Subscribe(h host.Host, ps *pubsub.PubSub, cfg Config) (*Follower, error) {
 	r, err := newReplica(h, ps, cfg)
 	if err != nil {

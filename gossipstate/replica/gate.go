@@ -85,6 +85,13 @@ func (g *Gate) Submits(owner gossipstate.ID) bool {
 	return g.list.Authority(owner) || prefix == gossipstate.WorkPrefix && slices.Contains(writers, owner)
 }
 
+// holdsList reports whether this node holds the list of an authority.
+func (g *Gate) holdsList() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.list.Held()
+}
+
 // set replaces the access list.
 func (g *Gate) set(list *gossipstate.Access) {
 	g.mu.Lock()

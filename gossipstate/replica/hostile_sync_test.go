@@ -402,7 +402,7 @@ func TestHalfOpenStreamsLeaveRoomForOthers(t *testing.T) {
 	})
 }
 
-// Identities of other kinds may be on the host's network, but not on ours.
+// A peer with another type of key may sync, but cannot be a neighbour.
 func TestAPeerThatCannotBeAnOwnerIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := besiege(t)
@@ -413,12 +413,11 @@ func TestAPeerThatCannotBeAnOwnerIsRefused(t *testing.T) {
 		other := &rawPeer{t: t, host: h, on: "test"}
 		other.hang(s.n.Replica)
 		s.dial(h, s.n.host)
-		other.stream(s.n, "sync").isReset(15 * time.Second)
 		stream := other.beats(s.n)
 		stream.sendBytes(wire.MarshalBeatFrame(&wire.BeatFrame{Hello: &wire.BeatHello{}}))
 		stream.isReset(5 * time.Second)
 		time.Sleep(10 * time.Second)
-		s.n.inLoop(t, func(tb *loop) { require.NotContains(t, tb.links, h.ID()) })
+		s.n.inLoop(t, func(tb *loop) { require.False(t, tb.links[h.ID()].TakesBeats) })
 		require.NoError(t, h.Close())
 		s.withstood(t)
 	})

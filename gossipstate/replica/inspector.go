@@ -4,6 +4,8 @@ package replica
 
 import (
 	"errors"
+	"maps"
+	"strings"
 	"sync"
 	"time"
 
@@ -11,6 +13,8 @@ import (
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"golang.org/x/time/rate"
+
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 const (
@@ -19,6 +23,10 @@ const (
 	newOwnerRumors = 400
 	newOwnerBurst  = 2 * newOwnerRumors
 	peerFraction   = 8 // one peer may use an eighth of that
+
+	// joinBurst is how many RPCs with subscriptions or grafts a peer may send at once: enough to join every topic twice. They have their
+	// own limit, because gossipsub does not repeat them if they are dropped.
+	joinBurst = 4 * wire.MaxTopics
 )
 
 // Inspector keeps new owners from filling the pubsub queues that also carry the rumors of established owners. Pass it to both pubsub
@@ -29,14 +37,16 @@ const (
 //	cfg.Inspector = inspector
 //
 // An owner is new until it has been seen alive for half of this node's uptime, or for an hour. Messages of new owners are rate limited,
-// and those of owners that would not be admitted now are dropped. Anti-entropy later delivers any dropped state that is needed. The zero
-// value accepts every message until a Replica uses it. An Inspector is safe for concurrent use.
+// and those of owners that would not be admitted now are dropped. Anti-entropy later delivers any dropped state that is needed. Pubsub
+// topics that do not begin with /p2pnode/ belong to the application, and are not limited. The zero value accepts every message until a
+// Replica uses it. An Inspector is safe for concurrent use.
 type Inspector struct {
 	established establishedPeers
 
 	mu      sync.Mutex
-	total   *rate.Limiter             // shared by all peers; created on first use
-	peers   map[peer.ID]*rate.Limiter // for each peer that has recently sent rate-limited messages
+	total   *rate.Limiter // shared by all peers; created on first use
+	peers   peerLimiters  // for messages, and for RPCs that hold only gossip
+	joins   peerLimiters  // for RPCs with subscriptions or grafts
 	dropped uint64
 	forgers *simplelru.LRU[peer.ID, forgeries] // created on first use; see Score
 }
@@ -50,10 +60,10 @@ func (i *Inspector) Inspect(from peer.ID, rpc *pubsub.RPC) error {
 	defer i.mu.Unlock()
 	now := time.Now()
 	established := i.established.has(from)
-	if !established && len(rpc.Publish) == 0 { // only subscriptions and control messages
-		// Gossipsub sends subscriptions and grafts only once per connection, so the shared limit must not drop them.
-		joins := len(rpc.Subscriptions)+len(rpc.GetControl().GetGraft()) > 0
-		if !i.allowPeer(from, now) || !joins && !i.allowTotal(now) {
+	if !established && len(rpc.Publish) == 0 && !onlyAppTopics(rpc) { // only subscriptions and control messages
+		if joins := len(rpc.Subscriptions)+len(rpc.GetControl().GetGraft()) > 0; !joins && !i.admit(from, now) {
+			return errRateLimited
+		} else if joins && !i.joins.allow(from, joinBurst, now) {
 			i.dropped++
 			return errRateLimited
 		}
@@ -61,6 +71,8 @@ func (i *Inspector) Inspect(from peer.ID, rpc *pubsub.RPC) error {
 	kept := rpc.Publish[:0]
 	for _, m := range rpc.Publish {
 		switch author := peer.ID(m.GetFrom()); {
+		case isAppTopic(m.GetTopic()):
+			kept = append(kept, m)
 		case i.established.rejects(author):
 			i.dropped++
 		case established && i.established.has(author) || i.admit(from, now):
@@ -73,25 +85,11 @@ func (i *Inspector) Inspect(from peer.ID, rpc *pubsub.RPC) error {
 
 // admit reports whether one more message from a peer is within both limits, and counts it as dropped if not.
 func (i *Inspector) admit(from peer.ID, now time.Time) bool {
-	if i.allowPeer(from, now) && i.allowTotal(now) {
+	if i.peers.allow(from, newOwnerBurst/peerFraction, now) && i.allowTotal(now) {
 		return true
 	}
 	i.dropped++
 	return false
-}
-
-// allowPeer charges one message to the limit of a single peer.
-func (i *Inspector) allowPeer(from peer.ID, now time.Time) bool {
-	limiter := i.peers[from]
-	if limiter == nil {
-		i.pruneLimiters(now)
-		limiter = rate.NewLimiter(newOwnerRumors/peerFraction, newOwnerBurst/peerFraction)
-		if i.peers == nil {
-			i.peers = map[peer.ID]*rate.Limiter{}
-		}
-		i.peers[from] = limiter
-	}
-	return limiter.AllowN(now, 1)
 }
 
 // allowTotal charges one message to the limit that all peers share.
@@ -102,13 +100,38 @@ func (i *Inspector) allowTotal(now time.Time) bool {
 	return i.total.AllowN(now, 1)
 }
 
-// pruneLimiters drops the limiters that have refilled completely.
-func (i *Inspector) pruneLimiters(now time.Time) {
-	for p, limiter := range i.peers {
-		if limiter.TokensAt(now) >= newOwnerBurst/peerFraction {
-			delete(i.peers, p)
+// peerLimiters holds a rate limiter for each peer that has recently used some of its burst. The zero value is empty.
+type peerLimiters map[peer.ID]*rate.Limiter
+
+// allow charges one message to the limit of p.
+func (ls *peerLimiters) allow(p peer.ID, burst int, now time.Time) bool {
+	if *ls == nil {
+		*ls = peerLimiters{}
+	}
+	if (*ls)[p] == nil {
+		maps.DeleteFunc(*ls, func(_ peer.ID, l *rate.Limiter) bool { return l.TokensAt(now) >= float64(burst) })
+		(*ls)[p] = rate.NewLimiter(newOwnerRumors/peerFraction, burst)
+	}
+	return (*ls)[p].AllowN(now, 1)
+}
+
+// isAppTopic reports whether a pubsub topic is one of the application's own.
+func isAppTopic(topic string) bool { return topic != "" && !strings.HasPrefix(topic, "/p2pnode/") }
+
+// onlyAppTopics reports whether rpc subscribes to or grafts topics of the application, and no others.
+func onlyAppTopics(rpc *pubsub.RPC) bool {
+	for _, sub := range rpc.Subscriptions {
+		if !isAppTopic(sub.GetTopicid()) {
+			return false
 		}
 	}
+	control := rpc.GetControl()
+	for _, graft := range control.GetGraft() {
+		if !isAppTopic(graft.GetTopicID()) {
+			return false
+		}
+	}
+	return len(rpc.Subscriptions)+len(control.GetGraft()) > 0 && len(control.GetIhave())+len(control.GetIwant())+len(control.GetIdontwant()) == 0
 }
 
 // droppedCount returns how many messages have been dropped. i may be nil.

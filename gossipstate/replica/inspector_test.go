@@ -63,7 +63,7 @@ func TestANewOwnerMayAlwaysSayWhichTopicsItIsOn(t *testing.T) {
 		joins := &pubsub.RPC{RPC: pubsubpb.RPC{Subscriptions: []*pubsubpb.RPC_SubOpts{{}}}}
 		joiner := PeerOf(newAuthor(t).id)
 		require.ErrorIs(t, i.Inspect(joiner, &pubsub.RPC{}), errRateLimited)
-		for range newOwnerBurst/peerFraction - 1 {
+		for range joinBurst {
 			require.NoError(t, i.Inspect(joiner, joins))
 		}
 		require.ErrorIs(t, i.Inspect(joiner, joins), errRateLimited, "it says that too often")

@@ -5,10 +5,12 @@ package replica
 import (
 	"context"
 	"crypto/rand"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/crypto/pb"
 	"github.com/libp2p/go-libp2p/core/event"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -25,10 +27,10 @@ import (
 type link struct {
 	*policy.Peer
 	peer  peer.ID
-	owner gossipstate.ID
-	salt  wire.Salt     // this node's half of the link key, fixed while the peer is connected
-	beats *beatLink     // nil unless a beat stream is running
-	asked *rate.Limiter // limits the peer's probes that cause a dial
+	owner gossipstate.ID // see linkID
+	salt  wire.Salt      // this node's half of the link key, fixed while the peer is connected
+	beats *beatLink      // nil unless a beat stream is running
+	asked *rate.Limiter  // limits the peer's probes that cause a dial
 
 	key      reconcile.Key                     // zero until the peer's salt is known
 	sketches map[*topicState]*reconcile.Sketch // created on first use
@@ -38,6 +40,9 @@ type link struct {
 	wasted int
 }
 
+// isOwner reports whether the peer has an Ed25519 key, without which it cannot be a member.
+func (l *link) isOwner() bool { return l.peer == PeerOf(l.owner) }
+
 // linkSet holds the links by peer ID.
 type linkSet map[peer.ID]*link
 
@@ -46,7 +51,28 @@ func (ls linkSet) of(p *policy.Peer) *link {
 	if p == nil {
 		return nil
 	}
-	return ls[PeerOf(p.Owner)]
+	if l := ls[PeerOf(p.Owner)]; l != nil {
+		return l
+	}
+	for _, l := range ls { // the peer has no Ed25519 key
+		if l.owner == p.Owner {
+			return l
+		}
+	}
+	return nil
+}
+
+// linkID returns the 32 bytes that stand for p in syncs: its owner ID or, if its key is not Ed25519, the SHA-256 of its peer ID. Such a
+// peer can read and pass on state, but cannot own any. The only error is for an Ed25519 key that is not valid.
+func linkID(p peer.ID) (gossipstate.ID, error) {
+	owner, err := OwnerOf(p)
+	if err == nil {
+		return owner, nil
+	}
+	if key, _ := p.ExtractPublicKey(); p == "" || key != nil && key.Type() == pb.KeyType_Ed25519 {
+		return gossipstate.ID{}, err
+	}
+	return sha256.Sum256([]byte(p)), nil
 }
 
 // view returns the input of the decisions in package policy.
@@ -54,12 +80,11 @@ func (t *loop) view(now time.Time) policy.View {
 	return policy.View{Now: now, Peers: t.peers, Lived: t.live.Lived, Established: t.established}
 }
 
-// link returns the link of p and creates it if necessary. It returns nil for a peer without an Ed25519 identity, which cannot be an
-// owner.
+// link returns the link of p and creates it if necessary. It returns nil for a peer whose key is not valid.
 func (t *loop) link(p peer.ID) *link {
 	l := t.links[p]
 	if l == nil {
-		owner, err := OwnerOf(p)
+		owner, err := linkID(p)
 		if err != nil {
 			return nil
 		}
@@ -115,6 +140,9 @@ func (r *Replica) followHost(ctx context.Context, sub event.Subscription) {
 // connected creates the link to a peer that supports the sync protocol and schedules a sync. A peer that has stopped supporting the
 // protocol is no longer used.
 func (t *loop) connected(p peer.ID) {
+	if t.r.follows {
+		t.rememberNode(p)
+	}
 	if t.r.host.Network().Connectedness(p) == network.NotConnected || !t.r.gate.Admits(p) {
 		return
 	}
@@ -129,7 +157,7 @@ func (t *loop) connected(p peer.ID) {
 		return
 	}
 	beats, err := t.r.host.Peerstore().SupportsProtocols(p, t.r.beatProtocol())
-	l.TakesBeats = err == nil && len(beats) > 0
+	l.TakesBeats = err == nil && len(beats) > 0 && l.isOwner()
 	t.syncs.Connected(l.Peer, t.me.Published, time.Now())
 }
 
@@ -166,6 +194,9 @@ func (r *Replica) runSync(ctx context.Context, l *link) {
 			r.counters.one(CountSync, "repaired")
 		default:
 			r.counters.one(CountSync, "equal")
+		}
+		if r.follows && (err == nil || closedAsNonMember(err)) {
+			t.setRefused(err != nil)
 		}
 		if s != nil {
 			l.wasted += s.wasted

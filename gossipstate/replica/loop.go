@@ -45,6 +45,8 @@ type loop struct {
 	quotas    quotas
 	detector  *detector
 	poll      followerPoll
+	redial    redialer
+	refused   chan struct{} // closed while the network refuses this follower
 
 	sessionBytes int // how many bytes a sync session may send on a direct connection
 
@@ -89,7 +91,7 @@ func newLoop(r *Replica) (*loop, error) {
 	t := &loop{
 		r: r, live: live, rng: rand.New(rand.NewPCG(rand.Uint64(), rand.Uint64())),
 		topics: map[string]*topicState{}, links: linkSet{},
-		feeds: map[*feed[Transition]]bool{}, firstSync: make(chan struct{}),
+		feeds: map[*feed[Transition]]bool{}, firstSync: make(chan struct{}), refused: make(chan struct{}),
 		me: identity{Self: policy.Self{ID: r.self}}, recovery: newRecoveryState(), removalLogs: newRemovalLogs(r.log),
 		access: newAccessControl(r.self), retention: newRetention(r.cfg.Liveness.ForgetAfter), detector: newDetector(),
 		memory: newMemoryBudget(r.cfg.MaxMemory, r.cfg.Liveness.ForgetAfter), report: newMemoryReport(), quotas: newQuotas(r.cfg.Topics),
@@ -243,6 +245,9 @@ func (t *loop) maintain(now time.Time) {
 	}
 	for p := range t.links {
 		t.disconnected(p) // a stream may have created a link after its connection ended
+	}
+	if t.r.follows {
+		t.maintainConnection(now)
 	}
 	t.r.gate.prune()
 	t.disk.retry(now)

@@ -24,7 +24,7 @@ func (t *loop) requestPull(tt *topicState, owner gossipstate.ID, from peer.ID, d
 		t.r.counters.one(CountPull, "flagged") // periodic syncs fetch what it signs
 		return false
 	}
-	source, _ := OwnerOf(from) // zero for a peer that cannot be an owner, and so cannot serve a pull
+	source, _ := linkID(from) // zero for a peer that cannot serve a pull
 	if !t.pulls.Request(t.view(time.Now()), tt.key(owner), source, due) {
 		t.r.counters.one(CountPull, "refused")
 		return false
@@ -36,9 +36,11 @@ func (t *loop) requestPull(tt *topicState, owner gossipstate.ID, from peer.ID, d
 func (t *loop) duePulls(now time.Time) {
 	for _, a := range t.pulls.Due(t.view(now)) {
 		var from peer.ID // if it stays empty, the attempt fails without a dial
-		switch {
+		switch l := t.links.of(t.peers.Get(a.From)); {
 		case a.HandBack:
 			from = t.dialTarget(a.From)
+		case l != nil:
+			from = l.peer
 		case a.From != gossipstate.ID{}:
 			from = PeerOf(a.From)
 		}

@@ -104,7 +104,7 @@ func (t *loop) pruneMissing() {
 // next want.
 func (t *loop) fetchOwn(tt *topicState, p peer.ID) {
 	key := fetchKey{tt.name, p}
-	from, err := OwnerOf(p)
+	from, err := linkID(p)
 	if err != nil || t.me.Conflict || t.recovery.fetches[key] || len(t.recovery.fetches) >= t.share(from, maxFetches) {
 		return
 	}

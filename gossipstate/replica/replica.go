@@ -19,6 +19,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
+	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
@@ -40,6 +41,7 @@ type Replica struct {
 	self     gossipstate.ID
 	sign     wire.Signer
 	log      *slog.Logger
+	refusals *rate.Limiter // limits the log lines about refused peers
 	counters counters
 	topics   []string // "members" is first
 	follows  bool     // true in a Follower, which signs nothing
@@ -69,6 +71,9 @@ func New(h host.Host, ps *pubsub.PubSub, cfg Config) (*Replica, error) {
 	if err != nil {
 		return nil, err
 	}
+	if _, err := OwnerOf(h.ID()); err != nil {
+		return nil, err
+	}
 	if r.sign, err = signer(h); err != nil {
 		return nil, err
 	}
@@ -79,7 +84,7 @@ func newReplica(h host.Host, ps *pubsub.PubSub, cfg Config) (*Replica, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	self, err := OwnerOf(h.ID())
+	self, err := linkID(h.ID())
 	if err != nil {
 		return nil, err
 	}
@@ -97,6 +102,7 @@ func newReplica(h host.Host, ps *pubsub.PubSub, cfg Config) (*Replica, error) {
 		log: log, prober: &probe.Prober{Host: guarded, Gater: cfg.Gater, Timeout: liveness.DialTimeout},
 		topics:       append([]string{wire.Members}, cfg.Topics...),
 		writes:       writes,
+		refusals:     rate.NewLimiter(rate.Every(refusalLogEvery), refusalLogBurst),
 		commands:     make(chan func(*loop), 256),
 		lowPriority:  make(chan func(*loop), 64),
 		established:  cfg.Inspector.establishedPeers(),

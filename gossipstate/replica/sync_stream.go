@@ -63,9 +63,9 @@ func (s *session) do(ctx context.Context, f func(*loop)) error {
 	return s.r.doIn(ctx, s.r.queue(s.r.established.has(s.peer)), f)
 }
 
-// owner returns the peer's owner ID. No session gets past the hello with a peer that has none.
+// owner returns the peer's linkID. No session gets past the hello with a peer that has none.
 func (s *session) owner() wire.ID {
-	id, _ := OwnerOf(s.peer)
+	id, _ := linkID(s.peer)
 	return id
 }
 
@@ -112,7 +112,7 @@ func (r *Replica) openSession(ctx context.Context, p peer.ID, topics []string, f
 }
 
 func (s *session) initiate(ctx context.Context, stream network.Stream, topics []string, f func(context.Context, *session) error) error {
-	if _, err := OwnerOf(s.peer); err != nil {
+	if _, err := linkID(s.peer); err != nil {
 		return err
 	}
 	if err := s.attach(stream); err != nil {

@@ -50,7 +50,7 @@ func (s *session) withinBudget(n int) bool { return s.sent == 0 || s.framer.sent
 
 // staged returns the position from which p can resume a partially received update of owner, or nil.
 func (tt *topicState) staged(owner gossipstate.ID, p peer.ID) *wire.Cursor {
-	from, err := OwnerOf(p)
+	from, err := linkID(p)
 	if err != nil {
 		return nil
 	}
