@@ -248,7 +248,6 @@ func listens(addrs []multiaddr.Multiaddr, addr multiaddr.Multiaddr) bool {
 const (
 	outboundQueue = 1024
 	validateQueue = 2048
-	rumorOverhead = 4 << 10 // bytes that a pubsub message adds to an Update
 
 	// seenTTL is how long gossipsub remembers a message id, at about 100 bytes each. The replica drops later duplicates as
 	// stale. With the default of 2 min, a flood would use eight times the memory. Neighbours gossip a message for 3
@@ -264,20 +263,31 @@ func (n *Node) makePubsub() error {
 	for _, topic := range n.cfg.Network.Topics {
 		topics = append(topics, replica.GossipTopic(n.cfg.Network.Name, topic))
 	}
-	options := append(p2phost.ScorePeers(topics, n.inspector.Score, seenTTL, &n.ignoredPeers),
+	h := p2phost.PubsubHost{Host: n.host}
+	router := pubsub.DefaultGossipSubRouter(h)
+	subscribers := p2phost.NewSubscribers(h, router, n.tracer, n.cfg.Network.Name, topics)
+	score := func(p peer.ID) float64 { return n.inspector.Score(p) + subscribers.Score(p) }
+	options := append(p2phost.ScorePeers(topics, score, seenTTL, &n.ignoredPeers),
 		pubsub.WithMessageSignaturePolicy(pubsub.StrictSign),
 		pubsub.WithGossipSubParams(meshParams(n.cfg.Gossip.MeshSize, n.cfg.Membership.Quiet)),
 		pubsub.WithFloodPublish(true), // the first hop goes to every peer on the topic, not only the mesh
-		pubsub.WithMaxMessageSize(wire.MaxRumor+rumorOverhead),
+		pubsub.WithMaxMessageSize(p2phost.MaxRPC),
 		pubsub.WithPeerOutboundQueueSize(outboundQueue),
 		pubsub.WithValidateQueueSize(validateQueue),
 		pubsub.WithSeenMessagesTTL(seenTTL),
-		pubsub.WithSubscriptionFilter(pubsub.WrapLimitSubscriptionFilter(pubsub.NewAllowlistSubscriptionFilter(topics...), 4*wire.MaxTopics)),
-		pubsub.WithRawTracer(n.tracer),
-		pubsub.WithAppSpecificRpcInspector(n.inspect),
+		pubsub.WithSubscriptionFilter(pubsub.NewAllowlistSubscriptionFilter(topics...)),
+		pubsub.WithRawTracer(subscribers),
+		router.WithDefaultTagTracer(),
+		pubsub.WithAppSpecificRpcInspector(func(from peer.ID, rpc *pubsub.RPC) error {
+			err := n.inspect(from, rpc)
+			if err == nil {
+				subscribers.Inspect(from, rpc)
+			}
+			return err
+		}),
 	)
 	var err error
-	if n.pubsub, err = pubsub.NewGossipSub(ctx, p2phost.PubsubHost{Host: n.host}, options...); err != nil {
+	if n.pubsub, err = pubsub.NewGossipSubWithRouter(ctx, h, router, options...); err != nil {
 		return fmt.Errorf("gossipsub: %w", err)
 	}
 	return nil

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -14,14 +15,17 @@ import (
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/peerstore"
+	"github.com/libp2p/go-libp2p/core/protocol"
 	"github.com/libp2p/go-libp2p/core/record"
 	"github.com/libp2p/go-libp2p/p2p/host/peerstore/pstoremem"
 	"github.com/multiformats/go-multiaddr"
+
+	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
 // Peerstore limits. Guesses, sized for a DHT of 1,000 nodes with about ten addresses each.
 const (
-	maxProtocols = 64 // per peer; a node has about 20
+	maxProtocols = 128 // per peer; a node has about 20, and up to one more for each topic
 	maxPeerAddrs = 16
 	maxAddrs     = 16 << 10 // in total; also the limit on signed records
 )
@@ -68,6 +72,26 @@ func (k boundedPeerstore) AddAddrs(p peer.ID, addrs []multiaddr.Multiaddr, ttl t
 		k.touch(p)
 	}
 	k.Peerstore.AddAddrs(p, addrs, ttl)
+}
+
+// SetProtocols implements peerstore.ProtoBook. The wrapped store would keep none of a list that exceeds its limit. This one keeps as
+// many as fit, starting with those that a node may use.
+func (k boundedPeerstore) SetProtocols(p peer.ID, protocols ...protocol.ID) error {
+	if len(protocols) > maxProtocols {
+		protocols = slices.Clone(protocols)
+		slices.SortStableFunc(protocols, func(a, b protocol.ID) int { return protocolRank(a) - protocolRank(b) })
+		protocols = protocols[:maxProtocols]
+	}
+	return k.Peerstore.SetProtocols(p, protocols...)
+}
+
+// protocolRank returns a smaller number for a protocol that is more important to a node.
+func protocolRank(id protocol.ID) int {
+	prefixes := []string{"/meshsub/", "/floodsub/", addrs.ProtocolPrefix, "/ipfs/", "/libp2p/"}
+	if i := slices.IndexFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(string(id), prefix) }); i >= 0 {
+		return i
+	}
+	return len(prefixes)
 }
 
 // touch marks the addresses of p as used now, and removes the peers whose addresses have expired. The caller must hold mu.

@@ -1,0 +1,147 @@
+package node
+
+import (
+	"encoding/binary"
+	"fmt"
+	"io"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/libp2p/go-libp2p"
+	pubsub "github.com/libp2p/go-libp2p-pubsub"
+	pubsubpb "github.com/libp2p/go-libp2p-pubsub/pb"
+	"github.com/libp2p/go-libp2p/core/host"
+	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/protocol"
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+)
+
+var mainTopic = replica.GossipTopic("test", "main")
+
+// stockHost returns a libp2p host with the default settings that does not listen.
+func stockHost(t *testing.T) host.Host {
+	t.Helper()
+	h, err := libp2p.New(libp2p.NoListenAddrs)
+	require.NoError(t, err)
+	t.Cleanup(func() { h.Close() })
+	return h
+}
+
+func (n *running) accept(t *testing.T, h host.Host) {
+	t.Helper()
+	require.NoError(t, h.Connect(deadline(t), peer.AddrInfo{ID: n.Info().ID, Addrs: n.Info().Listen}))
+}
+
+func subscribe(t *testing.T, ps *pubsub.PubSub, name string) *pubsub.Subscription {
+	t.Helper()
+	topic, err := ps.Join(name)
+	require.NoError(t, err)
+	sub, err := topic.Subscribe()
+	require.NoError(t, err)
+	return sub
+}
+
+// writeUntilHeard writes on n until each of subs has received a rumor of n.
+func (n *running) writeUntilHeard(t *testing.T, subs ...*pubsub.Subscription) {
+	t.Helper()
+	ctx, topic, heard, stopped := deadline(t), n.topic(t), make(chan struct{}), make(chan struct{})
+	defer func() { close(heard); <-stopped }()
+	go func() {
+		defer close(stopped)
+		for {
+			_, _ = topic.Set(ctx, "tick", nil, replica.WriteOptions{}) // a failure shows as a missing rumor
+			select {
+			case <-heard:
+				return
+			case <-time.After(100 * time.Millisecond):
+			}
+		}
+	}()
+	for _, sub := range subs {
+		for from := peer.ID(""); from != n.Info().ID; {
+			m, err := sub.Next(ctx)
+			require.NoError(t, err)
+			from = m.GetFrom()
+		}
+	}
+}
+
+// js-libp2p answers an IWANT with all requested messages in one RPC, however large.
+func TestALargeRPCDoesNotResetASubscriber(t *testing.T) {
+	n, h := start(t, localConfig(t, "node")), stockHost(t)
+	h.SetStreamHandler(pubsub.GossipSubID_v11, func(s network.Stream) { _, _ = io.Copy(io.Discard, s) })
+	n.accept(t, h)
+	rpc := &pubsubpb.RPC{}
+	for range 100 {
+		rpc.Publish = append(rpc.Publish, &pubsubpb.Message{Topic: new("other"), Data: make([]byte, 30_000)})
+	}
+	large, err := proto.Marshal(rpc)
+	require.NoError(t, err)
+	joins, err := proto.Marshal(&pubsubpb.RPC{Subscriptions: []*pubsubpb.RPC_SubOpts{{Subscribe: new(true), Topicid: &mainTopic}}})
+	require.NoError(t, err)
+	large = append(large, joins...) // read only if everything before it was
+	s, err := h.NewStream(deadline(t), n.Info().ID, pubsub.GossipSubID_v11)
+	require.NoError(t, err)
+	_, err = s.Write(append(binary.AppendUvarint(nil, uint64(len(large))), large...))
+	require.NoError(t, err)
+	require.Eventually(t, func() bool { return slices.Contains(n.pubsub.ListPeers(mainTopic), h.ID()) }, time.Minute, 20*time.Millisecond)
+}
+
+func TestAnAppWithManyTopicsReceivesRumors(t *testing.T) {
+	n := start(t, localConfig(t, "node"))
+	var subs []*pubsub.Subscription
+	for _, topics := range []int{200, 256, 3000} {
+		h := stockHost(t)
+		ps, err := pubsub.NewGossipSub(t.Context(), h)
+		require.NoError(t, err)
+		for i := range topics {
+			subscribe(t, ps, fmt.Sprint("/the-app/a-topic-of-its-own/", i))
+		}
+		subs = append(subs, subscribe(t, ps, mainTopic))
+		n.accept(t, h)
+	}
+	n.writeUntilHeard(t, subs...)
+}
+
+func TestAPeerWithManyProtocolsIsKnownByTheOnesThatMatter(t *testing.T) {
+	n, h := start(t, localConfig(t, "node")), stockHost(t)
+	for i := range 200 {
+		h.SetStreamHandler(protocol.ID(fmt.Sprint("/app/", i)), func(s network.Stream) { s.Reset() })
+	}
+	wanted := []protocol.ID{replica.SyncProtocol("test"), pubsub.GossipSubID_v11}
+	for _, id := range wanted {
+		h.SetStreamHandler(id, func(s network.Stream) { s.Reset() })
+	}
+	n.accept(t, h)
+	require.Eventually(t, func() bool {
+		known, err := n.host.Peerstore().SupportsProtocols(h.ID(), wanted...)
+		return err == nil && len(known) == len(wanted)
+	}, time.Minute, 20*time.Millisecond)
+}
+
+func TestSubscribersDoNotDisplaceNodesFromTheMesh(t *testing.T) {
+	cfg := localConfig(t, "first")
+	first := start(t, cfg)
+	var subs []*pubsub.Subscription
+	for range 2*cfg.Gossip.MeshSize + 2 {
+		h := stockHost(t)
+		ps, err := pubsub.NewGossipSub(t.Context(), h)
+		require.NoError(t, err)
+		subs = append(subs, subscribe(t, ps, mainTopic))
+		first.accept(t, h)
+	}
+	first.writeUntilHeard(t, subs...)
+
+	cfg = localConfig(t, "second")
+	cfg.Network.Bootstrap = []string{first.address()}
+	second := start(t, cfg)
+	second.writeUntilHeard(t, subs...) // they are connected only to first, which must forward to all of them
+	require.Eventually(t, func() bool {
+		return first.tracer.Peers(mainTopic) == 1 && slices.Contains(first.tracer.Topics(second.Info().ID), mainTopic)
+	}, time.Minute, 20*time.Millisecond, "the mesh consists of the other node")
+}
