@@ -36,7 +36,7 @@ type Cell struct {
 // The lowest cells that are neither done nor failed, 8 per worker, are distributed by rendezvous hashing among the live workers that are
 // active in the job. Idle workers also receive the upper half of each busy worker's share, again by rendezvous hashing, so that a slow
 // worker does not delay the job. Each free cell is assigned to one worker, and all nodes with the same state compute the same
-// assignment.
+// assignment. Cells that were reported but do not count come last, and go to workers that can confirm them.
 func (b *Board) Assign(id JobID, self ID, workers []Worker, now time.Time, most int) []Cell {
 	j := b.jobs[id]
 	if j == nil || !j.defined || j.over() != 0 || !slices.Contains(workers, Worker{ID: self}) {
@@ -47,6 +47,13 @@ func (b *Board) Assign(id JobID, self ID, workers []Worker, now time.Time, most 
 		return nil
 	}
 	cells := v.share(self)
+	if len(cells) < most {
+		for _, r := range v.repeats() {
+			if v.crew[r.owner].id == self {
+				cells = append(cells, r.cell)
+			}
+		}
+	}
 	cells = cells[:min(len(cells), most)]
 	out := make([]Cell, len(cells))
 	for i, c := range cells {
@@ -100,7 +107,7 @@ func (j *job) look(self ID, workers []Worker, now time.Time) view {
 			continue
 		}
 		live[w.ID] = true
-		if w.ID != self && !j.takesPart(w.ID, len(workers), now) {
+		if j.excluded(w.ID) != "" || w.ID != self && !j.takesPart(w.ID, len(workers), now) {
 			continue
 		}
 		m := member{id: w.ID, seed: j.seed(w.ID)}
@@ -113,6 +120,9 @@ func (j *job) look(self ID, workers []Worker, now time.Time) view {
 	slices.SortFunc(v.crew, func(a, b member) int { return a.id.Compare(b.id) })
 	for _, w := range j.ids() {
 		r := j.workers[w]
+		if r.disregarded {
+			continue
+		}
 		lost := r.lease.Lost
 		if !live[w] {
 			lost = lost.Union(r.lease.Cells)
@@ -136,7 +146,7 @@ func (j *job) takesPart(w ID, workers int, now time.Time) bool {
 	}
 	expected := Cadence(workers)
 	if j.defined {
-		seconds := float64(j.cells.Numbers(r.lease.Cells)) / j.problem.Rate()
+		seconds := float64(j.cells.Numbers(r.lease.Cells)) / j.problem.Rate() * float64(1+r.lease.Load)
 		expected += time.Duration(min(seconds, 1e8) * float64(time.Second)) // a lease of years is as good as one for ever
 	}
 	return now.Sub(r.moved) <= leasePatience*expected
@@ -176,11 +186,11 @@ func (v view) share(self ID) []uint64 {
 	return append(own, help...)
 }
 
-// window lists the lowest cells that are neither done nor failed, 8 for each of the crew.
+// window lists the lowest cells that are neither reported nor failed, 8 for each of the crew.
 func (v view) window() []uint64 {
 	size := windowPerWorker * len(v.crew)
 	cells := make([]uint64, 0, size)
-	for gap := range NewRangeSet(v.j.cells.run()).Subtract(v.j.done).Runs() {
+	for gap := range NewRangeSet(v.j.cells.run()).Subtract(v.j.reported).Runs() {
 		for c := gap.Start; c < gap.End; c++ {
 			if len(cells) == size {
 				return cells
@@ -191,6 +201,41 @@ func (v view) window() []uint64 {
 		}
 	}
 	return cells
+}
+
+// repeat is a cell that must be scanned again, with the index into crew of the worker that should do it.
+type repeat struct {
+	cell  uint64
+	owner int
+}
+
+// repeats assigns the lowest cells that were reported but do not count, 8 for each of the crew, and returns those that are free.
+func (v view) repeats() []repeat {
+	var out []repeat
+	var able []int
+	left, skipped := windowPerWorker*len(v.crew), 0
+	for c := range v.j.reported.Subtract(v.j.done).Values() {
+		if left--; left < 0 {
+			break
+		}
+		able = able[:0]
+		for i, m := range v.crew {
+			if v.j.mayRepeat(m.id, c) {
+				able = append(able, i)
+			}
+		}
+		switch {
+		case len(v.lost[c]) >= maxLosses:
+			left++
+		case len(able) == 0:
+			if skipped++; skipped <= provableCells {
+				left++ // the cell must not block those after it
+			}
+		case !v.leased.Contains(c):
+			out = append(out, repeat{cell: c, owner: v.first(c, able)})
+		}
+	}
+	return out
 }
 
 // first returns the worker with the highest priority for cell among the given indices into crew, which must be sorted and not empty.

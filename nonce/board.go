@@ -54,13 +54,16 @@ type job struct {
 	problem   Problem
 	cells     Cells
 
-	workers map[ID]*record
-	changed bool     // done and claimed are out of date; see tally
-	shrunk  bool     // done has cells that some worker took back
-	done    RangeSet // union over workers
-	claimed uint64   // nonces of done, summed over workers: what is above the union was done twice
-	hits    int      // verified results, summed over workers
-	end     End      // the submitter's end record, if it is valid; see keep
+	shareProblem Problem // nil unless the job needs shares
+
+	workers  map[ID]*record
+	changed  bool     // reported, done and claimed are out of date; see tally
+	shrunk   bool     // reported has cells that some worker took back
+	reported RangeSet // union of the workers' done cells
+	done     RangeSet // the reported cells that count; see counted
+	claimed  uint64   // reported nonces, summed over workers: what is above the union was done twice
+	hits     int      // verified results, summed over workers
+	end      End      // the submitter's end record, if it is valid; see keep
 }
 
 // record holds what one worker, or the submitter, has published about one job.
@@ -79,11 +82,20 @@ type record struct {
 	end        End // as claimed; only the submitter's counts
 	endEpoch   uint64
 	moved      time.Time // when its done grew, or it leased more cells; see job.takesPart
+	nonces     uint64    // in done
+	standing
+
+	hasStatus   bool
+	status      Status
+	statusEpoch uint64
+	waiver      []ID // nil if there is none; only the submitter's counts
+	waiverEpoch uint64
 }
 
 type segment struct {
 	Segment
 	epoch uint64
+	proof proof
 }
 
 // NewBoard returns an empty Board that accepts jobs of the given kinds.
@@ -168,6 +180,12 @@ func (b *Board) stale(j *job, r *record) []Key {
 	if r.hasEnd && r.endEpoch != b.epoch {
 		keys = append(keys, Key{Job: j.id, Part: PartEnd})
 	}
+	if r.hasStatus && r.statusEpoch != b.epoch {
+		keys = append(keys, Key{Job: j.id, Part: PartStatus})
+	}
+	if r.waiver != nil && r.waiverEpoch != b.epoch {
+		keys = append(keys, Key{Job: j.id, Part: PartWaiver})
+	}
 	for _, n := range slices.Sorted(maps.Keys(r.segments)) {
 		if r.segments[n].epoch != b.epoch {
 			keys = append(keys, Key{Job: j.id, Part: PartDone, Segment: n})
@@ -206,6 +224,7 @@ func (b *Board) define(owner ID, id JobID, value []byte, now time.Time) (bool, e
 	j := b.job(id)
 	j.defined, j.epoch, j.ended, j.frozen = true, b.epoch, 0, Progress{}
 	j.submitter, j.def, j.problem, j.cells, j.first = owner, def, problem, def.Cells(), now
+	j.shareProblem = openShares(kind, &def)
 	b.withdrawn = slices.DeleteFunc(b.withdrawn, func(w JobID) bool { return w == id })
 	b.defines[owner]++
 	for _, w := range j.ids() {
@@ -218,7 +237,10 @@ func (b *Board) define(owner ID, id JobID, value []byte, now time.Time) (bool, e
 			if err := j.holds("segment", s.Cells); err != nil {
 				delete(r.segments, n)
 				b.count(err)
+				continue
 			}
+			b.count(j.prove(&s, nil))
+			r.segments[n] = s
 		}
 		b.count(b.verify(j, w))
 		j.changed, r.changed = true, now
@@ -238,11 +260,11 @@ func (b *Board) withdraw(owner ID, id JobID, now time.Time) bool {
 	if j.ended = j.frozen.State; j.ended == Running || j.ended == Failed {
 		j.ended = Canceled
 	}
-	j.frozen.State, j.frozen.Leased, j.frozen.Workers = j.ended, 0, 0
+	j.frozen.State, j.frozen.Leased, j.frozen.Workers, j.frozen.Waiting = j.ended, 0, 0, Waiting{}
 	j.defined, j.problem, j.done, j.claimed, j.hits = false, nil, RangeSet{}, 0, 0
-	j.end = End{}
+	j.end, j.shareProblem, j.reported = End{}, nil, RangeSet{}
 	for _, r := range j.workers {
-		r.done, r.verified = RangeSet{}, nil
+		r.done, r.verified, r.nonces, r.standing = RangeSet{}, nil, 0, standing{}
 	}
 	release(b.defines, owner)
 	b.withdrawn = append(b.withdrawn, id)
@@ -283,6 +305,11 @@ func (b *Board) say(owner ID, k Key, value []byte, now time.Time) (bool, error) 
 		j.changed, r.changed = true, now
 	case PartEnd:
 		err = b.sayEnd(j, owner, value)
+	case PartStatus:
+		err = b.sayStatus(r, value)
+	case PartWaiver:
+		err = b.sayWaiver(r, value)
+		j.changed = true
 	}
 	b.tidy(j, owner)
 	return true, err
@@ -290,7 +317,7 @@ func (b *Board) say(owner ID, k Key, value []byte, now time.Time) (bool, error) 
 
 // tidy drops the record of worker w when it says nothing any more.
 func (b *Board) tidy(j *job, w ID) {
-	if r := j.workers[w]; !r.hasLease && !r.hasFound && !r.hasEnd && len(r.segments) == 0 {
+	if r := j.workers[w]; !r.hasLease && !r.hasFound && !r.hasEnd && !r.hasStatus && r.waiver == nil && len(r.segments) == 0 {
 		j.recount(r)
 		delete(j.workers, w)
 		release(b.works, w)
@@ -327,6 +354,7 @@ func (j *job) holds(what string, sets ...RangeSet) error {
 }
 
 func (b *Board) sayDone(j *job, r *record, n int, value []byte) error {
+	known := r.segments[n].proof.shares
 	delete(r.segments, n)
 	if value == nil {
 		return nil
@@ -338,8 +366,10 @@ func (b *Board) sayDone(j *job, r *record, n int, value []byte) error {
 	if err := j.holds("segment", s.Cells); err != nil {
 		return err
 	}
-	r.segments[n] = segment{Segment: s, epoch: b.epoch}
-	return nil
+	kept := segment{Segment: s, epoch: b.epoch}
+	err = j.prove(&kept, known) // a segment with a false share stays, and counts against its worker
+	r.segments[n] = kept
+	return err
 }
 
 func (b *Board) sayFound(j *job, owner ID, value []byte) error {
@@ -398,11 +428,12 @@ func (j *job) tally() {
 		}
 	}
 	if j.shrunk { // another worker may hold what one took back
-		j.done = RangeSet{}
+		j.reported = RangeSet{}
 		for _, r := range j.workers {
-			j.done = j.done.Union(r.done)
+			j.reported = j.reported.Union(r.done)
 		}
 	}
+	j.done = j.counted()
 	j.changed, j.shrunk = false, false
 }
 
@@ -418,10 +449,14 @@ func (j *job) recount(r *record) {
 	if !done.Subtract(was).Empty() {
 		r.moved = r.changed
 	}
-	j.claimed += j.cells.Numbers(done) - j.cells.Numbers(was)
+	nonces := j.cells.Numbers(done)
+	j.claimed += nonces - r.nonces
 	j.shrunk = j.shrunk || !was.Subtract(done).Empty()
-	j.done = j.done.Union(done)
-	r.done, r.changed = done, time.Time{}
+	j.reported = j.reported.Union(done)
+	r.done, r.nonces, r.changed = done, nonces, time.Time{}
+	if j.shares() {
+		r.standing = j.assess(r)
+	}
 }
 
 // verify checks the results that worker w claims. It returns an error for the first invalid result, and counts the others itself.

@@ -15,6 +15,7 @@ const (
 	MaxValue   = 64 << 10 // bytes of any value
 	MaxSegment = 4 << 10  // bytes of a segment of done cells
 	MaxLease   = 64       // cells leased, and cells lost, at a time
+	MaxLoad    = 4096     // largest Lease.Load
 	MaxResults = 512      // results of one worker in one job
 	MaxEnd     = 256      // results in an End; each is twice as long, as it includes the worker
 
@@ -25,6 +26,8 @@ const (
 type Lease struct {
 	Cells RangeSet // cells being scanned or queued; at most MaxLease
 	Lost  RangeSet // unfinished cells that the worker held when an earlier process of it died; at most MaxLease
+	// Load is the time that the worker gives to other jobs, as a multiple of the time that it gives to this one: 0 to MaxLoad.
+	Load int
 }
 
 // Segment is one part of the set of cells that a worker has finished in a job.
@@ -33,6 +36,9 @@ type Segment struct {
 	// Results is the number of results that the worker had found when it wrote the segment, 0 to MaxResults. The cells count as done
 	// only once that many results have arrived, so that no node considers a job finished before it has the results.
 	Results int
+	// HasShares reports whether the worker lists the shares of Cells. It does in a job that needs them, unless its version has none.
+	HasShares bool
+	Shares    []uint64 // ascending
 }
 
 // End is the final state of a job. Its submitter publishes it for as long as the job is defined.
@@ -61,16 +67,20 @@ type jobJSON struct {
 	Cell      decimal `json:"cell"`
 	Name      string  `json:"name,omitempty"`
 	Submitted decimal `json:"submitted"`
+	Priority  decimal `json:"priority,omitempty"`
+	Shares    bool    `json:"shares,omitempty"`
 }
 
 type leaseJSON struct {
-	Cells string `json:"cells"`
-	Lost  string `json:"lost,omitempty"`
+	Cells string  `json:"cells"`
+	Lost  string  `json:"lost,omitempty"`
+	Load  decimal `json:"load,omitempty"`
 }
 
 type doneJSON struct {
 	Cells   string  `json:"cells"`
 	Results decimal `json:"results,omitempty"`
+	Shares  *string `json:"shares,omitempty"`
 }
 
 type foundJSON struct {
@@ -99,6 +109,8 @@ func EncodeJob(j *Job) []byte {
 		Cell:      decimal(j.Cell),
 		Name:      j.Name,
 		Submitted: decimal(j.Submitted.UnixMilli()),
+		Priority:  decimal(j.Priority),
+		Shares:    j.Shares,
 	})
 }
 
@@ -116,6 +128,7 @@ func DecodeJob(value []byte) (Job, error) {
 		return Job{}, refuse(Malformed, "payload is not hex")
 	}
 	j := Job{Kind: v.Kind, Payload: payload, Cell: uint64(v.Cell), Name: v.Name}
+	j.Priority, j.Shares = int(min(v.Priority, MaxPriority)), v.Shares
 	if j.Range, err = ParseRange(v.Range); err != nil {
 		return Job{}, refuse(Malformed, "%v", err)
 	}
@@ -146,7 +159,7 @@ const maxMillis = 253402300799999
 
 // EncodeLease encodes l, whose sets must be within MaxLease.
 func EncodeLease(l Lease) []byte {
-	return encode(leaseJSON{Cells: l.Cells.String(), Lost: l.Lost.String()})
+	return encode(leaseJSON{Cells: l.Cells.String(), Lost: l.Lost.String(), Load: decimal(l.Load)})
 }
 
 // DecodeLease decodes a lease. The Board checks whether its cells belong to the job.
@@ -155,7 +168,7 @@ func DecodeLease(value []byte) (Lease, error) {
 	if err := decode(value, MaxValue, &v); err != nil {
 		return Lease{}, err
 	}
-	var l Lease
+	l := Lease{Load: int(min(v.Load, MaxLoad))}
 	var err error
 	if l.Cells, err = parseLeased(v.Cells); err != nil {
 		return Lease{}, err
@@ -174,7 +187,12 @@ func parseLeased(text string) (RangeSet, error) {
 
 // EncodeDone encodes one segment of done cells. The caller must keep the result within MaxSegment bytes.
 func EncodeDone(s Segment) []byte {
-	return encode(doneJSON{Cells: s.Cells.String(), Results: decimal(s.Results)})
+	v := doneJSON{Cells: s.Cells.String(), Results: decimal(s.Results)}
+	if s.HasShares {
+		shares := encodeShares(s.Shares)
+		v.Shares = &shares
+	}
+	return encode(v)
 }
 
 // DecodeDone decodes one segment of done cells.
@@ -190,7 +208,13 @@ func DecodeDone(value []byte) (Segment, error) {
 	if err != nil {
 		return Segment{}, err
 	}
-	return Segment{Cells: cells, Results: int(v.Results)}, nil
+	s := Segment{Cells: cells, Results: int(v.Results), HasShares: v.Shares != nil}
+	if s.HasShares {
+		if s.Shares, err = decodeShares(*v.Shares); err != nil {
+			return Segment{}, err
+		}
+	}
+	return s, nil
 }
 
 // EncodeFound encodes at most MaxResults results. It omits Result.Worker, because the worker is the key's owner.

@@ -47,7 +47,7 @@ func TestUnknownFieldsAreIgnored(t *testing.T) {
 	lease, err := DecodeLease([]byte(`{"cells":"3","rate":{"1m":5}}`))
 	require.NoError(t, err)
 	require.Equal(t, Lease{Cells: Single(3)}, lease)
-	done, err := DecodeDone([]byte(`{"cells":"3","shares":["a"]}`))
+	done, err := DecodeDone([]byte(`{"cells":"3","later":["a"]}`))
 	require.NoError(t, err)
 	require.Equal(t, Segment{Cells: Single(3)}, done)
 }

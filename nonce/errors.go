@@ -18,6 +18,7 @@ const (
 	BadDefinition  Reason = "bad-definition"   // the job's kind rejects the definition
 	OutsideJob     Reason = "outside-job"      // a cell or nonce that the job does not have
 	FalseResult    Reason = "false-result"     // the nonce is not a hit, or the claimed hash is wrong
+	FalseShare     Reason = "false-share"      // a share misses the share target or lies outside its segment
 )
 
 // RefusedError reports that a value was rejected, and why. Every error caused by a peer's input has this type.

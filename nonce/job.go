@@ -14,6 +14,7 @@ const (
 	MaxPayload  = 16 << 10 // bytes of Job.Payload
 	MaxJobName  = 64       // bytes of Job.Name
 	maxKindName = 32       // bytes of Job.Kind
+	MaxPriority = 100      // largest Job.Priority
 )
 
 // Stop is the condition on which a job ends.
@@ -53,8 +54,13 @@ type Job struct {
 	Stop      Stop      // zero: First
 	Cell      uint64    // maximum nonces per cell, giving at most MaxCells cells; 0 selects DefaultCell
 	Name      string    // optional display name, not necessarily unique; printable, at most MaxJobName bytes
-	Submitted time.Time // whole milliseconds, as claimed by the submitter; earlier jobs have priority
+	Submitted time.Time // whole milliseconds, as claimed by the submitter
+	Priority  int       // weight in the sharing of workers between running jobs, 1 to MaxPriority; 0 means 1
+	Shares    bool      // cells must be proved with shares; a worker pool sets it on submission if the job is Provable
 }
+
+// Weight returns the job's priority, with the default applied.
+func (j *Job) Weight() int { return max(j.Priority, 1) }
 
 // Cells returns the partition of the job's range.
 func (j *Job) Cells() Cells { return NewCells(j.Range, j.Cell) }
@@ -70,6 +76,8 @@ func (j *Job) Validate() error {
 		return fmt.Errorf("target is zero: no hash can be a hit")
 	case j.Stop > All:
 		return fmt.Errorf("stop %d is neither first nor all", j.Stop)
+	case j.Priority < 0 || j.Priority > MaxPriority:
+		return fmt.Errorf("priority is %d, want 1 to %d", j.Priority, MaxPriority)
 	case j.Submitted.UnixMilli() < 0:
 		return fmt.Errorf("submitted %v is before 1970", j.Submitted.UTC())
 	}

@@ -25,6 +25,10 @@ const (
 	PartFound
 	// PartEnd holds the submitter's end record.
 	PartEnd
+	// PartStatus holds a worker's answer to the job.
+	PartStatus
+	// PartWaiver holds the submitter's list of workers whose cells count without shares.
+	PartWaiver
 )
 
 // Key is the parsed form of a work key.
@@ -46,6 +50,10 @@ func (k Key) String() string {
 		return base + "/found"
 	case PartEnd:
 		return base + "/end"
+	case PartStatus:
+		return base + "/status"
+	case PartWaiver:
+		return base + "/waiver"
 	}
 	return base
 }
@@ -72,6 +80,10 @@ func ParseKey(text string) (Key, error) {
 		k.Part = PartFound
 	case part == "end":
 		k.Part = PartEnd
+	case part == "status":
+		k.Part = PartStatus
+	case part == "waiver":
+		k.Part = PartWaiver
 	case strings.HasPrefix(part, "done/"):
 		n, err := parseDecimal(part[len("done/"):])
 		if err != nil || n >= MaxSegments {

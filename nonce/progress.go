@@ -66,9 +66,35 @@ type Progress struct {
 	// NetworkRate is the nonces per second searched by all workers, over the last 10 s or 8 cells, whichever is longer. It is 0 once the
 	// job has ended.
 	NetworkRate float64
+	Priority    int // 1 to MaxPriority
+	Proof       Proof
+	Unconfirmed uint64 // nonces in reported cells that do not count until another worker has scanned them
+	Waiting     Waiting
 }
 
-// Jobs returns the jobs that are defined or were recently withdrawn, in priority order: by submission time and then by ID.
+// Proof is the evidence that the cells of a job were scanned.
+type Proof string
+
+const (
+	// ProofNone means that the job does not use shares.
+	ProofNone Proof = "none"
+	// ProofShares means that each cell needs shares or a second worker.
+	ProofShares Proof = "shares"
+	// ProofWaived means that the submitter accepted some cells without shares, because no worker could confirm them.
+	ProofWaived Proof = "waived"
+)
+
+func (j *job) proofKind() Proof {
+	switch {
+	case !j.shares():
+		return ProofNone
+	case len(j.waiver()) > 0:
+		return ProofWaived
+	}
+	return ProofShares
+}
+
+// Jobs returns the jobs that are defined or were recently withdrawn, sorted by submission time and then by ID.
 func (b *Board) Jobs() []JobID {
 	ids := slices.Collect(maps.Keys(b.jobs))
 	ids = slices.DeleteFunc(ids, func(id JobID) bool { return !b.jobs[id].defined && b.jobs[id].ended == 0 })
@@ -108,11 +134,12 @@ func (b *Board) Progress(id JobID, workers []Worker, now time.Time) (p Progress,
 		return p, true
 	}
 	v := j.look(ID{}, workers, now)
-	done := j.cells.Numbers(j.done)
+	done, reported := j.cells.Numbers(j.done), j.cells.Numbers(j.reported)
 	p = Progress{
 		ID: id, Name: j.def.Name, Kind: j.def.Kind, Submitter: j.submitter, Range: j.def.Range, Target: j.def.Target,
 		Stop: j.def.Stop, Cell: j.def.Cell, Cells: j.cells.Count(), Submitted: j.def.Submitted,
-		State: j.state(v), Done: max(done, j.end.Done), Total: j.def.Range.Len(), Duplicates: j.claimed - done, Found: j.found(),
+		State: j.state(v), Done: max(done, j.end.Done), Total: j.def.Range.Len(), Duplicates: j.claimed - reported, Found: j.found(),
+		Priority: j.def.Weight(), Proof: j.proofKind(),
 	}
 	if p.State == Running {
 		p.Leased = j.cells.Numbers(v.leased)
@@ -120,6 +147,9 @@ func (b *Board) Progress(id JobID, workers []Worker, now time.Time) (p Progress,
 			if !m.lease.Empty() {
 				p.Workers++
 			}
+		}
+		if p.Unconfirmed = reported - done; p.Workers == 0 {
+			p.Waiting = v.waiting(workers)
 		}
 	}
 	for c := range v.failed().Values() {
@@ -256,6 +286,24 @@ func (b *Board) Said(id JobID, worker ID) (lease Lease, hasLease bool, segments 
 		segments[n] = s.Cells
 	}
 	return r.lease, r.hasLease, segments, slices.Clone(r.found), r.hasEnd
+}
+
+// Segment returns the segment that worker has published under k, or the zero Segment. The caller must not modify its shares.
+func (b *Board) Segment(worker ID, k Key) Segment {
+	if j := b.jobs[k.Job]; j != nil && j.workers[worker] != nil {
+		return j.workers[worker].segments[k.Segment].Segment
+	}
+	return Segment{}
+}
+
+// Has reports whether owner has published the status or waiver k.
+func (b *Board) Has(owner ID, k Key) bool {
+	j := b.jobs[k.Job]
+	if j == nil || j.workers[owner] == nil {
+		return false
+	}
+	r := j.workers[owner]
+	return k.Part == PartStatus && r.hasStatus || k.Part == PartWaiver && r.waiver != nil
 }
 
 // WorksOn returns the jobs, defined or not, for which worker has published a record, sorted by ID.

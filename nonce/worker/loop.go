@@ -1,12 +1,13 @@
 package worker
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"math"
 	"slices"
 	"time"
+
+	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/nonce"
 )
@@ -30,8 +31,8 @@ type loop struct {
 	leaving bool   // Release was called
 
 	own      map[nonce.JobID]*own
-	running  map[nonce.JobID]*pace // jobs seen running, to tell once that they are over, and how fast they get on
-	canceled map[nonce.JobID]bool  // withdrawn by this node, and not yet seen to be in the state
+	running  map[nonce.JobID]*run // jobs seen running, to tell once that they are over, and how fast they get on
+	canceled map[nonce.JobID]bool // withdrawn by this node, and not yet seen to be in the state
 	watchers map[chan struct{}]nonce.JobID
 	news     map[nonce.JobID]bool // jobs whose watchers are to be told
 
@@ -44,6 +45,8 @@ type loop struct {
 	offered []string      // see offerFinished
 	offers  chan []string // holds the newest list until it is passed on
 
+	untrusted *rate.Limiter // of answers to untrusted submitters
+
 	outbox
 }
 
@@ -52,12 +55,14 @@ func newLoop(p *Pool) *loop {
 		Pool:     p,
 		board:    nonce.NewBoard(p.cfg.Kinds),
 		own:      make(map[nonce.JobID]*own),
-		running:  make(map[nonce.JobID]*pace),
+		running:  make(map[nonce.JobID]*run),
 		canceled: make(map[nonce.JobID]bool),
 		watchers: make(map[chan struct{}]nonce.JobID),
 		news:     make(map[nonce.JobID]bool),
 		offers:   make(chan []string, 1),
 		outbox:   newOutbox(),
+
+		untrusted: rate.NewLimiter(rate.Every(untrustedEvery), maxUntrusted),
 	}
 }
 
@@ -217,7 +222,7 @@ func (l *loop) onEvent(e event) {
 		return // given up meanwhile
 	}
 	l.cells.Add(1)
-	l.finish(id, o, e.task.cell, now)
+	l.finish(id, o, e.task.cell, e.shares, now)
 }
 
 // tell wakes the watchers of the jobs that have changed.
@@ -256,6 +261,10 @@ func (l *loop) plan(now time.Time) {
 		l.sampleAt = now.Add(tick)
 		l.sample(workers, now)
 	}
+	for _, id := range running {
+		l.answer(id, now)
+		l.waive(id, workers, now)
+	}
 	skipped := false
 	if l.cfg.Enabled && !l.leaving && has(workers, l.cfg.Self) {
 		l.surrender(workers, now)
@@ -278,6 +287,7 @@ func (l *loop) sample(workers []nonce.Worker, now time.Time) {
 	for id, p := range l.running {
 		job, _ := l.board.Progress(id, workers, now)
 		p.sample(job.Done, job.Workers > 0, now)
+		p.sampleWorkers(l.board.Reported(id), now)
 	}
 }
 
@@ -290,7 +300,7 @@ func (l *loop) settle(workers []nonce.Worker, now time.Time) (running []nonce.Jo
 		if !state.Over() {
 			running = append(running, id)
 			if l.running[id] == nil {
-				l.running[id] = &pace{}
+				l.running[id] = &run{}
 			}
 			continue
 		}
@@ -301,7 +311,7 @@ func (l *loop) settle(workers []nonce.Worker, now time.Time) (running []nonce.Jo
 		}
 		l.keep(id, now)
 	}
-	maps.DeleteFunc(l.running, func(id nonce.JobID, _ *pace) bool { return !known[id] })
+	maps.DeleteFunc(l.running, func(id nonce.JobID, _ *run) bool { return !known[id] })
 	for _, id := range l.jobsTouched() {
 		_, _, defined := l.board.Job(id)
 		switch {
@@ -309,6 +319,7 @@ func (l *loop) settle(workers []nonce.Worker, now time.Time) (running []nonce.Jo
 			l.withdraw(id, now)
 		case known[id] && !slices.Contains(running, id):
 			l.leave(id, now)
+			l.unsay(id, nonce.PartStatus, now)
 			l.thinOut(id, now)
 		}
 	}
@@ -328,41 +339,12 @@ func (l *loop) surrender(workers []nonce.Worker, now time.Time) {
 	}
 }
 
-// refill takes the next cells when there are none left to hand out, from the first job that has some for this node.
-// skipped: it is too early to ask again.
-func (l *loop) refill(running []nonce.JobID, workers []nonce.Worker, now time.Time) (skipped bool) {
-	if !l.scanner.starving() {
-		return false
+// ownOf returns what this node publishes about a job, which may be nothing yet.
+func (l *loop) ownOf(id nonce.JobID) *own {
+	if l.own[id] == nil {
+		l.own[id] = &own{}
 	}
-	if now.Before(l.assignAt) {
-		return true
-	}
-	for _, id := range running {
-		def, submitter, ok := l.board.Job(id)
-		if !ok || submitter != l.cfg.Self && !l.cfg.Trusted(submitter) || l.own[id] != nil && l.own[id].full {
-			continue
-		}
-		most := l.batch(id, &def, len(workers), now)
-		if cells := l.board.Assign(id, l.cfg.Self, workers, now, most); len(cells) > 0 {
-			l.take(id, &def, cells, now)
-			return false
-		}
-	}
-	l.assignAt = now.Add(max(retryAssign, time.Duration(len(workers))*time.Millisecond))
-	return false
-}
-
-// batch is how many more cells of a job to lease: what this node scans in half of the time between two publications, so
-// that leasing adds little to what is published and a death frees little.
-func (l *loop) batch(id nonce.JobID, def *nonce.Job, workers int, now time.Time) int {
-	rate := l.board.Problem(id).Rate() * float64(l.cfg.Threads)
-	held := uint64(0)
-	if o := l.own[id]; o != nil {
-		rate = cmp.Or(o.meter.rate(now), rate)
-		held = o.lease.Cells.Len()
-	}
-	cells := nonce.Cadence(workers).Seconds() / 2 * rate / float64(min(def.Cell, def.Range.Len()))
-	return int(min(max(math.Ceil(cells), 1), float64(nonce.MaxLease-held)))
+	return l.own[id]
 }
 
 // jobsTouched lists the jobs that this node has said something about, in order.

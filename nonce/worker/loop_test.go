@@ -73,15 +73,16 @@ func TestCellGivenUpIsNotDoneWhenItsLastSliceEndsAfterwards(t *testing.T) {
 	require.Len(t, l.own[id].found, 1, "but a result is never lost")
 }
 
-func TestTakingCellsOfOneJobEndsTakingPartInOthers(t *testing.T) {
+func TestWorkerLeavesTheJobsThatMustWaitForTheirTurn(t *testing.T) {
 	now := time.Now()
 	l := bench(t)
 	idle, _ := l.define(t, sleepJob(nonce.All), now)
-	l.own[idle] = &own{}
-	l.writeLease(idle, l.own[idle], false, now)
-	earlier, _ := l.define(t, sleepJob(nonce.All), now.Add(-time.Hour))
+	l.writeLease(idle, l.ownOf(idle), false, now)
+	for i := range maxActive {
+		l.define(t, sleepJob(nonce.All), now.Add(-time.Duration(i+1)*time.Hour))
+	}
 	l.plan(now)
-	require.False(t, l.own[earlier].lease.Cells.Empty())
+	require.Len(t, l.scanner.queued(), maxActive)
 	require.True(t, l.pending[nonce.Key{Job: idle, Part: nonce.PartLease}.String()].write.Delete)
 }
 
@@ -93,7 +94,7 @@ func TestWriteThatIsOvertakenStaysPending(t *testing.T) {
 	l.flush(now)
 	first := <-l.batches
 	require.Len(t, first, 1)
-	l.finish(id, l.own[id], 0, now)
+	l.finish(id, l.own[id], 0, nil, now)
 	l.onPut(nil, now)
 	l.flush(now.Add(nonce.Cadence(1)))
 	second := <-l.batches
@@ -109,7 +110,7 @@ func TestResultsAreWrittenFirstWhenTheRestFindsNoRoom(t *testing.T) {
 	l := bench(t)
 	id, _ := l.define(t, sleepJob(nonce.All), now)
 	l.plan(now)
-	l.finish(id, l.own[id], 0, now)
+	l.finish(id, l.own[id], 0, nil, now)
 	l.hit(id, l.own[id], event{hit: nonce.Result{Nonce: 7}}, now)
 	next := func(err error) (keys []string) {
 		now = now.Add(time.Minute)
@@ -152,7 +153,7 @@ func TestCellEndsWithItsLastSliceWhicheverThatIs(t *testing.T) {
 		defer cancel()
 		defer s.close()
 		// Slices take 50, 40, 30, 20 and 10 s.
-		s.add(nonce.JobID{}, nonce.Cell{Range: nonce.Range{End: 5}}, nonce.All, downhill{}, &meter{})
+		s.add(&search{def: &nonce.Job{Stop: nonce.All}, problem: downhill{}, meter: &meter{}, lane: &lane{}}, nonce.Cell{Range: nonce.Range{End: 5}})
 		start := time.Now()
 		e := <-s.events
 		require.True(t, e.end)

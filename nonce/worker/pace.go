@@ -1,6 +1,11 @@
 package worker
 
-import "time"
+import (
+	"iter"
+	"time"
+
+	"github.com/p2pnode/p2pnode/nonce"
+)
 
 // paceSteps is over how many steps of the count a pace is taken at least: just before the next one it is an eighth too low.
 const paceSteps = 8
@@ -41,4 +46,32 @@ func (p *pace) rate(done uint64, now time.Time) float64 {
 		return 0
 	}
 	return float64(done-first.tried) / seconds
+}
+
+// latest is the rate up to now, as of the last sample.
+func (p *pace) latest(now time.Time) float64 {
+	if len(p.samples) == 0 {
+		return 0
+	}
+	return p.rate(p.samples[len(p.samples)-1].tried, now)
+}
+
+// run holds the paces of a running job: that of all workers together, and that of each.
+type run struct {
+	pace
+	workers map[nonce.ID]*pace
+}
+
+// sampleWorkers notes the nonces that each worker has reported, and forgets the workers that are not listed.
+func (r *run) sampleWorkers(reported iter.Seq2[nonce.ID, uint64], now time.Time) {
+	old := r.workers
+	r.workers = make(map[nonce.ID]*pace, len(old))
+	for w, nonces := range reported {
+		p := old[w]
+		if p == nil {
+			p = &pace{}
+		}
+		p.sample(nonces, true, now)
+		r.workers[w] = p
+	}
 }

@@ -251,6 +251,7 @@ func (p *Pool) complete(job *nonce.Job, now time.Time) error {
 	if err := nonce.CheckNewCell(job.Range, job.Cell, workers); err != nil {
 		return err
 	}
+	job.Shares = nonce.Provable(kind, job, workers)
 	if job.Submitted.IsZero() {
 		job.Submitted = now
 	}
@@ -278,7 +279,7 @@ func definitionKey(id nonce.JobID) string {
 	return nonce.Key{Job: id, Part: nonce.PartDefinition}.String()
 }
 
-// Jobs returns every job that this node knows, in priority order: by submission time and then by ID.
+// Jobs returns every job that this node knows, sorted by submission time and then by ID.
 func (p *Pool) Jobs(ctx context.Context) ([]nonce.Progress, error) {
 	var jobs []nonce.Progress
 	err := p.do(ctx, false, func(l *loop) {

@@ -227,21 +227,27 @@ func TestLeasesAreWrittenAtOnceAndProgressAtItsPace(t *testing.T) {
 	})
 }
 
-func TestEarlierJobsAreWorkedOnFirst(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := newNetwork()
-		peers := n.startAll(t, 3)
-		first := submit(t, peers[0], sleepJob(nonce.All))
-		settle(time.Second)
-		second := submit(t, peers[1], sleepJob(nonce.All))
-		require.Equal(t, nonce.Done, await(t, peers[2], first).State)
-		got, err := peers[2].Job(context.Background(), second)
-		require.NoError(t, err)
-		require.Less(t, got.Done, uint64(1_000))
-		got = await(t, peers[2], second)
-		require.Equal(t, uint64(10_000), got.Done)
-		require.Zero(t, got.Duplicates)
-	})
+func TestJobsShareTheWorkersByPriority(t *testing.T) {
+	for _, priority := range []int{1, 3, 50} {
+		synctest.Test(t, func(t *testing.T) {
+			n := newNetwork()
+			peers := n.startAll(t, 3)
+			low := submit(t, peers[0], sleepJob(nonce.All))
+			job := sleepJob(nonce.All)
+			job.Priority = priority
+			require.Zero(t, await(t, peers[2], submit(t, peers[1], job)).Duplicates)
+			got, err := peers[2].Job(context.Background(), low)
+			require.NoError(t, err)
+			require.InDelta(t, 10_000/priority, got.Done, 700)
+			got = await(t, peers[2], low)
+			require.Equal(t, uint64(10_000), got.Done)
+			tried := uint64(0)
+			for _, p := range peers {
+				tried += p.Counters().Tried
+			}
+			require.InDelta(t, 20_000, tried, 200, "a cell that two workers lease at once is given up within a few nonces")
+		})
+	}
 }
 
 func TestManyScatteredCellsFillSealedSegments(t *testing.T) {
@@ -474,9 +480,9 @@ func TestTheTimeThatAJobWaitedDoesNotCountInItsRate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
 		client := n.start(t, 1, func(c *Config) { c.Enabled = false })
+		second := submit(t, client, sleepJob(nonce.First))
+		settle(100 * time.Second)
 		n.start(t, 2)
-		first, second := submit(t, client, sleepJob(nonce.All)), submit(t, client, sleepJob(nonce.First))
-		await(t, client, first)
 		settle(6 * time.Second)
 		got, err := client.Job(context.Background(), second)
 		require.NoError(t, err)

@@ -20,11 +20,14 @@ type own struct {
 	lease    nonce.Lease
 	segments []nonce.RangeSet // of done cells; only the last one still grows
 	found    []nonce.Result
-	ended    bool      // it says how the job ended, which is this node's own
-	full     bool      // the limit on results or segments is reached, so this node stops working on the job
-	told     time.Time // when the submitter's end record arrived; zero until then
-	thin     bool      // only duplicate cells are still published; see thinOut
+	ended    bool        // it says how the job ended, which is this node's own
+	full     bool        // the limit on results or segments is reached, so this node stops working on the job
+	told     time.Time   // when the submitter's end record arrived; zero until then
+	thin     bool        // only duplicate cells are still published; see thinOut
+	held     nonce.Cause // Paused or Refused if the operator said so
+	stuck    time.Time   // since when no worker can confirm cells of this node's own job; see waive
 	meter    meter
+	lane     lane
 
 	written map[nonce.Key]bool // by this process: their changes in the state are echoes
 	loaded  time.Time          // when a key of an earlier process last arrived; zero: none has
@@ -40,7 +43,8 @@ type outbox struct {
 	last     time.Time
 	failures int
 	retryAt  time.Time
-	released []chan struct{} // closed when nothing is pending
+	released []chan struct{}            // closed when nothing is pending
+	awaited  map[string][]chan struct{} // closed when their key is no longer pending
 
 	batches chan []Write // of one, and no more than one is under way: the loop never waits
 	results chan error
@@ -53,7 +57,9 @@ type pending struct {
 }
 
 func newOutbox() outbox {
-	return outbox{pending: make(map[string]pending), batches: make(chan []Write, 1), results: make(chan error)}
+	return outbox{
+		pending: make(map[string]pending), awaited: make(map[string][]chan struct{}), batches: make(chan []Write, 1), results: make(chan error),
+	}
 }
 
 // put commits one batch after the other.
@@ -156,6 +162,10 @@ func (l *loop) onPut(err error, now time.Time) {
 	for key, revision := range l.sending {
 		if l.pending[key].revision == revision {
 			delete(l.pending, key)
+			for _, done := range l.awaited[key] {
+				close(done)
+			}
+			delete(l.awaited, key)
 		}
 	}
 	l.sending = nil
@@ -183,18 +193,23 @@ func (l *loop) release(done chan struct{}) {
 	l.settleRelease()
 }
 
-// take leases cells and queues them for scanning. This node then withdraws from other jobs.
+// afterCommit closes done once the pending write of k, if there is one, is committed.
+func (l *loop) afterCommit(k nonce.Key, done chan struct{}) {
+	if _, ok := l.pending[k.String()]; !ok {
+		close(done)
+		return
+	}
+	l.awaited[k.String()] = append(l.awaited[k.String()], done)
+}
+
+// take leases cells and queues them for scanning.
 func (l *loop) take(id nonce.JobID, def *nonce.Job, cells []nonce.Cell, now time.Time) {
-	for _, other := range l.jobsTouched() {
-		if other != id && l.own[other].lease.Cells.Empty() {
-			l.leave(other, now)
-		}
+	o := l.ownOf(id)
+	s := &search{job: id, def: def, problem: l.board.Problem(id), meter: &o.meter, lane: &o.lane}
+	if p := l.board.ShareProblem(id); p != nil {
+		s.problem, s.shareTarget = p, def.ShareTarget()
 	}
-	o := l.own[id]
-	if o == nil {
-		o = &own{}
-		l.own[id] = o
-	}
+	o.lease.Load = 0 // see announceLoad
 	o.meter.sample(now)
 	l.total.sample(now)
 	for _, c := range cells {
@@ -202,26 +217,31 @@ func (l *loop) take(id nonce.JobID, def *nonce.Job, cells []nonce.Cell, now time
 		if c.Losses > 0 {
 			l.taken.Add(1)
 		}
-		l.scanner.add(id, c, def.Stop, l.board.Problem(id), &o.meter)
+		l.scanner.add(s, c)
 	}
 	l.writeLease(id, o, true, now)
 }
 
 // finish marks a cell done. Only the last cell of a lease is urgent.
-func (l *loop) finish(id nonce.JobID, o *own, cell uint64, now time.Time) {
-	n := len(o.segments) - 1
-	if n < 0 {
-		o.segments, n = append(o.segments, nonce.RangeSet{}), 0
+func (l *loop) finish(id nonce.JobID, o *own, cell uint64, shares []uint64, now time.Time) {
+	n := max(len(o.segments)-1, 0)
+	last := l.board.Segment(l.cfg.Self, nonce.Key{Job: id, Part: nonce.PartDone, Segment: n})
+	alone := nonce.Segment{Cells: nonce.Single(cell), Results: len(o.found), HasShares: l.board.ShareProblem(id) != nil, Shares: shares}
+	grown := alone
+	if len(o.segments) > 0 {
+		grown.Cells = o.segments[n].Union(alone.Cells)
+		grown.Shares = slices.Compact(slices.Sorted(slices.Values(slices.Concat(last.Shares, shares))))
 	}
-	grown := o.segments[n].Union(nonce.Single(cell))
-	value := nonce.EncodeDone(nonce.Segment{Cells: grown, Results: len(o.found)})
-	if len(value) > nonce.MaxSegment {
-		n++
-		grown = nonce.Single(cell)
-		value = nonce.EncodeDone(nonce.Segment{Cells: grown, Results: len(o.found)})
-		o.segments = append(o.segments, nonce.RangeSet{})
+	value := nonce.EncodeDone(grown)
+	// Cells that an earlier version finished without shares must not lower this node's total.
+	if len(value) > nonce.MaxSegment || !last.Cells.Empty() && last.HasShares != alone.HasShares {
+		n, grown, value = n+1, alone, nonce.EncodeDone(alone)
 	}
-	o.segments[n] = grown
+	if n == nonce.MaxSegments {
+		l.stopFull(id, o, now)
+		return
+	}
+	o.segments = append(o.segments[:n], grown.Cells)
 	l.write(nonce.Key{Job: id, Part: nonce.PartDone, Segment: n}, value, false, now)
 	l.drop(id, []uint64{cell}, now)
 	if n == nonce.MaxSegments-1 && len(value) > nonce.MaxSegment/2 {
@@ -283,6 +303,8 @@ func (l *loop) leave(id nonce.JobID, now time.Time) {
 // withdraw takes back everything said about a job that has no definition any more.
 func (l *loop) withdraw(id nonce.JobID, now time.Time) {
 	l.takeBack(id, now)
+	l.unsay(id, nonce.PartStatus, now)
+	l.unsay(id, nonce.PartWaiver, now)
 	if l.own[id].ended {
 		l.write(nonce.Key{Job: id, Part: nonce.PartEnd}, nil, false, now)
 	}
@@ -334,10 +356,7 @@ func (l *loop) keep(id nonce.JobID, now time.Time) {
 	if !ok {
 		return
 	}
-	if l.own[id] == nil {
-		l.own[id] = &own{}
-	}
-	l.own[id].ended = true
+	l.ownOf(id).ended = true
 	l.write(nonce.Key{Job: id, Part: nonce.PartEnd}, nonce.EncodeEnd(end), true, now)
 }
 

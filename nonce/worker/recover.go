@@ -31,10 +31,10 @@ func (l *loop) recovered(k nonce.Key, deleted bool, now time.Time) {
 
 // reload takes this node's results, done cells and end of a job from the board.
 func (l *loop) reload(id nonce.JobID, now time.Time) {
-	if l.own[id] == nil {
-		l.own[id] = &own{}
+	o := l.ownOf(id)
+	if s, _ := l.board.Status(id, l.cfg.Self); s.Declined == nonce.Paused || s.Declined == nonce.Refused {
+		o.held = s.Declined
 	}
-	o := l.own[id]
 	_, hasLease, segments, found, ended := l.board.Said(id, l.cfg.Self)
 	o.found, o.hasLease, o.ended, o.full = found, hasLease, ended, o.full || len(found) >= nonce.MaxResults
 	o.loaded, o.thin, o.segments = now, false, nil

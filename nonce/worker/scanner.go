@@ -6,43 +6,57 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
-// scanner tries the nonces of the cells it is given, the first cell first, on as many goroutines as call work.
+// maxCellShares limits the shares reported for one cell, so that they always fit in a segment. 16 are expected.
+const maxCellShares = 128
+
+// scanner tries the nonces of the cells it is given, in order within each job, on as many goroutines as call work.
 type scanner struct {
 	total  *meter
 	events chan event
-	low    chan struct{} // of one: the last slice was handed out
+	low    chan struct{} // of one: the last slice of a job was handed out
 
 	mu     sync.Mutex
 	more   sync.Cond // tasks were added, or closed
 	tasks  []*task
 	closed bool
+	clock  float64 // highest pass at which a slice was handed out
+}
+
+// search is what the tasks of one job have in common.
+type search struct {
+	job         nonce.JobID
+	def         *nonce.Job
+	problem     nonce.Problem
+	shareTarget nonce.Target // zero if the job needs no shares; otherwise problem finds shares as well as results
+	meter       *meter
+	lane        *lane
 }
 
 // task is one cell being scanned.
 type task struct {
-	job     nonce.JobID
+	*search
 	cell    uint64
 	end     uint64
-	slice   uint64 // nonces handed out at a time
-	stop    nonce.Stop
-	problem nonce.Problem
-	meter   *meter
+	slice   uint64      // nonces handed out at a time
 	dropped atomic.Bool // the cell was given up; slices in progress end soon
 
 	// Under scanner.mu:
-	next uint64 // first nonce not handed out
-	out  int    // slices being scanned
+	next   uint64   // first nonce not handed out
+	out    int      // slices being scanned
+	shares []uint64 // of the slices that have ended
 }
 
 // event is what a scanner tells the loop. Every hit in a cell comes before the end of the cell.
 type event struct {
-	task *task
-	hit  nonce.Result // when end is not set
-	end  bool         // all of the cell was tried
+	task   *task
+	hit    nonce.Result // when end is not set
+	end    bool         // all of the cell was tried
+	shares []uint64     // when end is set; ascending
 }
 
 func newScanner(total *meter) *scanner {
@@ -51,13 +65,12 @@ func newScanner(total *meter) *scanner {
 	return s
 }
 
-// add puts a cell at the end of the queue.
-func (s *scanner) add(job nonce.JobID, cell nonce.Cell, stop nonce.Stop, p nonce.Problem, m *meter) {
+// add puts a cell at the end of its job's queue.
+func (s *scanner) add(of *search, cell nonce.Cell) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.tasks = append(s.tasks, &task{
-		job: job, cell: cell.Index, next: cell.Range.Start, end: cell.Range.End, slice: nonce.Slice(p), stop: stop, problem: p, meter: m,
-	})
+	of.lane.pass = max(of.lane.pass, s.clock) // a job earns no credit while it has no cells
+	s.tasks = append(s.tasks, &task{search: of, cell: cell.Index, next: cell.Range.Start, end: cell.Range.End, slice: nonce.Slice(of.problem)})
 	s.more.Broadcast()
 }
 
@@ -73,11 +86,23 @@ func (s *scanner) drop(which func(*task) bool) {
 	})
 }
 
-// starving reports whether every slice was handed out.
-func (s *scanner) starving() bool {
+// queued returns the jobs that have slices left to hand out, with their priorities.
+func (s *scanner) queued() map[nonce.JobID]int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return !slices.ContainsFunc(s.tasks, func(t *task) bool { return t.next < t.end })
+	weights := make(map[nonce.JobID]int)
+	for _, t := range s.tasks {
+		if t.next < t.end {
+			weights[t.job] = t.def.Weight()
+		}
+	}
+	return weights
+}
+
+func (s *scanner) pass(l *lane) float64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return l.pass
 }
 
 // close ends every work.
@@ -100,32 +125,64 @@ func (s *scanner) work(ctx context.Context) {
 	}
 }
 
-// take waits for the next slice.
+// take waits for the next slice. It comes from the first cell of the job with the lowest pass.
 func (s *scanner) take() (*task, nonce.Range, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for !s.closed {
-		for i, t := range s.tasks {
-			if t.next == t.end {
-				continue
+	for ; !s.closed; s.more.Wait() {
+		var t *task
+		for _, x := range s.tasks {
+			if x.next < x.end && (t == nil || x.lane.pass < t.lane.pass) {
+				t = x
 			}
-			r := nonce.Range{Start: t.next, End: t.next + min(t.slice, t.end-t.next)}
-			t.next = r.End
-			t.out++
-			if t.next == t.end && i == len(s.tasks)-1 {
-				select {
-				case s.low <- struct{}{}:
-				default:
-				}
-			}
-			return t, r, true
 		}
-		s.more.Wait()
+		if t == nil {
+			continue
+		}
+		r := nonce.Range{Start: t.next, End: t.next + min(t.slice, t.end-t.next)}
+		t.next = r.End
+		t.out++
+		s.clock = max(s.clock, t.lane.pass)
+		t.charge(t.estimate(r))
+		if t.next == t.end && !slices.ContainsFunc(s.tasks, func(x *task) bool { return x.job == t.job && x.next < x.end }) {
+			select {
+			case s.low <- struct{}{}:
+			default:
+			}
+		}
+		return t, r, true
 	}
 	return nil, nonce.Range{}, false
 }
 
+// estimate returns the seconds that scanning r should take.
+func (s *search) estimate(r nonce.Range) float64 { return float64(r.Len()) / s.problem.Rate() }
+
+// charge adds seconds of scanning to the job's account. The caller holds scanner.mu.
+func (s *search) charge(seconds float64) { s.lane.pass += seconds / float64(s.def.Weight()) }
+
+// scan scans one slice, and reports the end of the cell if the slice was its last.
 func (s *scanner) scan(ctx context.Context, t *task, r nonce.Range) {
+	began := time.Now()
+	shares := s.try(ctx, t, r)
+	took := time.Since(began)
+	s.mu.Lock()
+	if took > 0 {
+		t.charge(took.Seconds() - t.estimate(r))
+	}
+	t.out--
+	t.shares = append(t.shares, shares...)
+	ended := t.next == t.end && t.out == 0 && !t.dropped.Load()
+	s.tasks = slices.DeleteFunc(s.tasks, func(x *task) bool { return x == t && ended || x.dropped.Load() })
+	s.mu.Unlock()
+	if ended {
+		slices.Sort(t.shares)
+		s.tell(ctx, event{task: t, end: true, shares: t.shares[:min(len(t.shares), maxCellShares)]})
+	}
+}
+
+// try reports the results in r and returns its shares.
+func (s *scanner) try(ctx context.Context, t *task, r nonce.Range) (shares []uint64) {
 	for r.Len() > 0 && !t.dropped.Load() {
 		hit, ok := t.problem.Scan(r)
 		tried := r.Len()
@@ -137,20 +194,21 @@ func (s *scanner) scan(ctx context.Context, t *task, r nonce.Range) {
 		if !ok {
 			break
 		}
-		if t.stop == nonce.First {
+		r.Start += tried
+		if t.shareTarget != (nonce.Target{}) {
+			if hit.Hash.Meets(t.shareTarget) {
+				shares = append(shares, hit.Nonce)
+			}
+			if !hit.Hash.Meets(t.def.Target) {
+				continue
+			}
+		}
+		if t.def.Stop == nonce.First {
 			t.dropped.Store(true) // the rest of the cell is not tried, so it must not count as done
 		}
 		s.tell(ctx, event{task: t, hit: hit})
-		r.Start += tried
 	}
-	s.mu.Lock()
-	t.out--
-	ended := t.next == t.end && t.out == 0 && !t.dropped.Load()
-	s.tasks = slices.DeleteFunc(s.tasks, func(x *task) bool { return x == t && ended || x.dropped.Load() })
-	s.mu.Unlock()
-	if ended {
-		s.tell(ctx, event{task: t, end: true})
-	}
+	return shares
 }
 
 func (s *scanner) tell(ctx context.Context, e event) {

@@ -1,0 +1,171 @@
+package worker
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/p2pnode/p2pnode/nonce"
+)
+
+const (
+	// Any member can submit jobs, so the answers to untrusted submitters are limited in number and rate. Guesses.
+	maxUntrusted   = 32
+	untrustedEvery = 5 * time.Second
+
+	// waiveAfter is how long a submitter waits for a worker that can confirm cells before it accepts them without shares. Guess.
+	waiveAfter = 5 * time.Second
+)
+
+// Pause stops this node's work on a running job until Resume is called, also across restarts. The cells that it has finished still
+// count, and other workers take over the rest. Errors wrap ErrNotFound or ErrOver.
+func (p *Pool) Pause(ctx context.Context, id nonce.JobID) error { return p.hold(ctx, id, nonce.Paused) }
+
+// Refuse is like Pause, but tells the submitter not to expect this node to work on the job.
+func (p *Pool) Refuse(ctx context.Context, id nonce.JobID) error {
+	return p.hold(ctx, id, nonce.Refused)
+}
+
+// Resume undoes Pause and Refuse.
+func (p *Pool) Resume(ctx context.Context, id nonce.JobID) error { return p.hold(ctx, id, "") }
+
+// hold records the operator's decision about a job and waits until it is committed.
+func (p *Pool) hold(ctx context.Context, id nonce.JobID, cause nonce.Cause) error {
+	var refusal error
+	committed := make(chan struct{})
+	err := p.do(ctx, false, func(l *loop) {
+		now := time.Now()
+		switch state := l.board.State(id, l.cfg.Workers(), now); {
+		case state == 0:
+			refusal = ErrNotFound
+		case state.Over():
+			refusal = ErrOver
+		default:
+			l.ownOf(id).held = cause
+			l.answer(id, now)
+			l.assignAt, l.stale = time.Time{}, true
+			l.afterCommit(nonce.Key{Job: id, Part: nonce.PartStatus}, committed)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	if refusal != nil {
+		return fmt.Errorf("job %v: %w", id, refusal)
+	}
+	select {
+	case <-committed:
+		return nil
+	case <-p.stopped:
+		return ErrStopped
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// declines returns why this node does not work on a defined job, or "" if it does.
+func (l *loop) declines(id nonce.JobID) nonce.Cause {
+	_, submitter, _ := l.board.Job(id)
+	o := l.own[id]
+	switch {
+	case o != nil && o.held != "":
+		return o.held
+	case submitter != l.cfg.Self && !l.cfg.Trusted(submitter):
+		return nonce.Untrusted
+	case o != nil && o.full:
+		return nonce.Full
+	}
+	return ""
+}
+
+// answer publishes whether this node works on a running job, and releases its cells if it does not. Taking part needs an announcement
+// only in a job with shares, where it distinguishes this node from workers that report none.
+func (l *loop) answer(id nonce.JobID, now time.Time) {
+	cause, o := l.declines(id), l.own[id]
+	if cause != "" && o != nil {
+		l.leave(id, now)
+	}
+	old, has := l.board.Status(id, l.cfg.Self)
+	byOperator := o != nil && o.held != ""
+	switch {
+	case !byOperator && (!l.cfg.Enabled || l.leaving), cause == "" && l.board.ShareProblem(id) == nil:
+		l.unsay(id, nonce.PartStatus, now)
+	case has && old.Declined == cause:
+	case o == nil && (len(l.own) >= nonce.MaxWorkerJobs/2 || cause == nonce.Untrusted && !l.mayAnswerUntrusted(now)):
+	default:
+		l.ownOf(id)
+		l.write(nonce.Key{Job: id, Part: nonce.PartStatus}, nonce.EncodeStatus(nonce.Status{Declined: cause}), true, now)
+	}
+}
+
+func (l *loop) mayAnswerUntrusted(now time.Time) bool {
+	if l.untrusted.TokensAt(now) < 1 {
+		return false
+	}
+	answered := 0
+	for id := range l.own {
+		if s, _ := l.board.Status(id, l.cfg.Self); s.Declined == nonce.Untrusted {
+			answered++
+		}
+	}
+	return answered < maxUntrusted && l.untrusted.AllowN(now, 1)
+}
+
+// unsay deletes this node's status or waiver of a job, if it has published one.
+func (l *loop) unsay(id nonce.JobID, part nonce.Part, now time.Time) {
+	if k := (nonce.Key{Job: id, Part: part}); l.own[id] != nil && l.board.Has(l.cfg.Self, k) {
+		l.write(k, nil, true, now)
+	}
+}
+
+// waive keeps the waiver of a running job that this node submitted up to date.
+func (l *loop) waive(id nonce.JobID, workers []nonce.Worker, now time.Time) {
+	want, have := l.board.Waiver(id, l.cfg.Self, workers)
+	if len(want) == 0 {
+		if o := l.own[id]; o != nil {
+			o.stuck = time.Time{}
+			l.unsay(id, nonce.PartWaiver, now)
+		}
+		return
+	}
+	o := l.ownOf(id)
+	if o.stuck.IsZero() {
+		o.stuck = now
+	}
+	if now.Sub(o.stuck) >= waiveAfter && !slices.Equal(want, have) {
+		l.log.Warn("no worker can confirm the cells that lack shares; accepting them without proof", "job", id, "workers", len(want))
+		l.write(nonce.Key{Job: id, Part: nonce.PartWaiver}, nonce.EncodeWaiver(want), true, now)
+	}
+}
+
+// Contributions returns each worker's part in a job, sorted by worker. Workers delete their records a minute after the job has ended.
+// For an unknown job, the error wraps ErrNotFound.
+func (p *Pool) Contributions(ctx context.Context, id nonce.JobID) ([]nonce.Contribution, error) {
+	var all []nonce.Contribution
+	var known bool
+	err := p.do(ctx, false, func(l *loop) {
+		now := time.Now()
+		known, all = l.board.State(id, nil, now) != 0, l.board.Contributions(id)
+		run := l.running[id]
+		for i, c := range all {
+			switch {
+			case run == nil || c.Excluded != "":
+			case c.Worker == l.cfg.Self && l.own[id] != nil:
+				all[i].Rate = l.own[id].meter.rate(now)
+			case run.workers[c.Worker] != nil:
+				all[i].Rate = run.workers[c.Worker].latest(now)
+			}
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	if !known {
+		return nil, fmt.Errorf("job %v: %w", id, ErrNotFound)
+	}
+	return all, nil
+}
+
+// Workers returns the live members that offer to work.
+func (p *Pool) Workers() []nonce.Worker { return slices.Clone(p.cfg.Workers()) }
