@@ -8,6 +8,8 @@
 // measurement adds bare libp2p hosts with as many connections as p2pnode had. Each node runs in its own network namespace on a
 // virtual LAN (package lab, which needs Linux and root), or on loopback if that is unavailable and the measurement allows it.
 //
+// The consensus measures compare three p2pnode voters with three members of etcd, if etcd and etcdctl are on the PATH.
+//
 // An event is timed when this program reads it, from an agent's pipe or from the event stream of p2pnode's API.
 package main
 
@@ -18,6 +20,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"syscall"
 	"time"
 
@@ -57,7 +60,8 @@ type options struct {
 func parseFlags(args []string) (options, error) {
 	var o options
 	f := flag.NewFlagSet("compare", flag.ContinueOnError)
-	f.StringVar(&o.measures, "measures", "", "comma-separated measurements to run: crash,silent,freeze,loss,overload,idle,event,stream,query (default all)")
+	f.StringVar(&o.measures, "measures", "", "comma-separated measurements to run (default all): crash, silent, freeze, loss, overload, idle,\n"+
+		"event, stream, query, leader-crash, leader-silent, commit, lock")
 	f.StringVar(&o.contenders, "contenders", "", "comma-separated names of the programs to compare (default all)")
 	f.IntVar(&o.nodes, "nodes", 0, "number of nodes (default 32; 64 for loss; 128 for overload and idle)")
 	f.StringVar(&o.net, "net", "auto", "network: private or public (a virtual LAN), loopback, or auto (private if available)")
@@ -67,7 +71,7 @@ func parseFlags(args []string) (options, error) {
 	f.Uint64Var(&o.seed, "seed", 1, "random seed that selects the nodes that fail")
 	f.IntVar(&o.faults, "faults", 5, "crash and silent: number of nodes that fail, one at a time")
 	f.DurationVar(&o.patience, "patience", time.Minute, "crash and silent: time limit for all nodes to detect a failure")
-	f.DurationVar(&o.settle, "settle", 5*time.Second, "crash: pause before each fault")
+	f.DurationVar(&o.settle, "settle", 5*time.Second, "pause before each crash, and before each step of the consensus measures")
 	// After a partition, Lifeguard's local health score delays a node's verdicts for a while: 30 s in p2pnode.
 	f.DurationVar(&o.recovery, "recovery", 30*time.Second, "pause before each fault other than a crash, and before events and queries")
 	f.DurationVar(&o.freeze, "freeze", 3*time.Second, "freeze: how long nodes are stopped")
@@ -140,10 +144,13 @@ func run(ctx context.Context, o options) (err error) {
 	if err != nil {
 		return err
 	}
-	chosen, err := named(all, func(c *contender) string { return c.name }, o.contenders)
+	groups := groupContenders(bin)
+	chosen, err := named(slices.Concat(all, groups), func(c *contender) string { return c.name }, o.contenders)
 	if err != nil {
 		return fmt.Errorf("-contenders: %w", err)
 	}
+	s.groups = slices.DeleteFunc(slices.Clone(chosen), func(c *contender) bool { return !slices.Contains(groups, c) })
+	chosen = slices.DeleteFunc(chosen, func(c *contender) bool { return slices.Contains(groups, c) })
 	measured, err := named(measures(o), func(m measure) string { return m.name }, o.measures)
 	if err != nil {
 		return fmt.Errorf("-measures: %w", err)

@@ -21,6 +21,7 @@ type measure struct {
 	what     string // in words, for the report
 	nodes    int    // unless the caller says otherwise
 	needs    need
+	group    bool // it measures a consensus group of groupSize nodes, with the contenders of groupContenders
 	messages bool // only contenders with user events and queries take part
 	idle     bool // contenders that detect nothing take part too
 	run      func(ctx context.Context, s *session, cl *cluster) ([]figure, error)
@@ -54,6 +55,7 @@ type session struct {
 	options
 	dir      string
 	progress io.Writer
+	groups   []*contender // of the consensus measures
 	makeNet  func(n int) (network, error)
 	degree   int // connections that p2pnode kept when it was idle; libp2p alone keeps as many
 }
@@ -71,6 +73,9 @@ func (s *session) compare(ctx context.Context, m measure, all []*contender) (t t
 	n := m.nodes
 	if s.nodes > 0 {
 		n = s.nodes
+	}
+	if m.group {
+		n, all = groupSize, s.groups
 	}
 	t = table{measure: m.name, nodes: n}
 	for _, c := range all {
@@ -157,10 +162,10 @@ func (cl *cluster) others(i int) map[string]bool {
 
 // measures are those of the comparison, with the options' durations in their words.
 func measures(o options) []measure {
-	return []measure{
+	return append([]measure{
 		crashMeasure(o), silentMeasure(o), freezeMeasure(o), lossMeasure(o), overloadMeasure(o), idleMeasure(o),
 		eventMeasure(), streamMeasure(o), queryMeasure(),
-	}
+	}, groupMeasures(o)...)
 }
 
 // named are the items that a list with commas names, in the order of all; an unknown name is an error.

@@ -115,10 +115,14 @@ func timeEvents(ctx context.Context, s *session, cl *cluster) ([]figure, error) 
 
 // sampleFigures summarizes the times of the samples that completed.
 func sampleFigures(times []float64) []figure {
+	return append(timeFigures(times), figure{name: "incomplete", value: float64(samples - len(times))})
+}
+
+// timeFigures summarizes times in seconds.
+func timeFigures(times []float64) []figure {
 	return []figure{
 		{name: "median", value: quantile(times, 0.5), unit: "s", digits: 3, ratio: true},
 		{name: "slowest", value: quantile(times, 1), unit: "s", digits: 3, ratio: true},
-		{name: "incomplete", value: float64(samples - len(times))},
 	}
 }
 

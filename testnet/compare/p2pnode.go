@@ -34,6 +34,7 @@ type p2pNode struct {
 }
 
 func (p *p2pNode) process() *os.Process { return p.cmd.Process }
+func (p *p2pNode) peerID() string       { return p.id }
 func (p *p2pNode) wait()                { <-p.gone }
 
 func (p *p2pNode) ended() error {
@@ -111,7 +112,7 @@ func p2pnodeCommand(ctx context.Context, binary string, cl *cluster, i, join int
 		args = append(args, "--profile", profile, "--listen", tcpAddress(at), "--listen", quicAddress(at))
 	}
 	if join >= 0 {
-		args = append(args, "--bootstrap", dialAddress(cl.net.place(join))+"/p2p/"+cl.members[join].(*p2pNode).id)
+		args = append(args, "--bootstrap", dialAddress(cl.net.place(join))+"/p2p/"+cl.members[join].(interface{ peerID() string }).peerID())
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, err

@@ -92,7 +92,8 @@ func TestFlagsThatMakeNoSenseAreRefused(t *testing.T) {
 	for _, m := range measures(o) {
 		names = append(names, m.name)
 	}
-	require.Equal(t, []string{"crash", "silent", "freeze", "loss", "overload", "idle"}, names)
+	require.Equal(t, []string{"crash", "silent", "freeze", "loss", "overload", "idle", "event", "stream", "query",
+		"leader-crash", "leader-silent", "commit", "lock"}, names)
 }
 
 func TestNamesChooseInTheOrderOfAll(t *testing.T) {
