@@ -24,7 +24,7 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/linearize"
 )
 
-func upWithVoters(t *testing.T, nodes, voters int) testNet {
+func upWithVoters(t testing.TB, nodes, voters int) testNet {
 	o := real(t)
 	o.Voters = voters
 	return upWith(t, o, nodes)
@@ -235,11 +235,14 @@ func checkHistory(ctx context.Context, t *testing.T, clients []*api.Client, faul
 		appends, writes := h.Appends.Load(), h.Writes.Load()
 		poll(ctx, "appends and a fenced write", func() (any, bool) { return h.Grants.Load(), h.Appends.Load() > appends+1 && h.Writes.Load() > writes })
 	}
-	for _, fault := range faults {
-		progress()
-		fault(progress)
-	}
 	progress()
+	for i, fault := range faults {
+		start := time.Now()
+		fault(progress)
+		repaired := time.Now()
+		progress()
+		t.Logf("fault %d lasted %s, and the clients made progress %s later", i+1, repaired.Sub(start), time.Since(repaired))
+	}
 	poll(ctx, "a write with an old token", func() (any, bool) { return nil, h.Refusals.Load() > 0 })
 	stop()
 	var end uint64

@@ -16,6 +16,10 @@ const (
 	// 11 MiB idle, 35 under attack.
 	besideState = 48 << 20
 
+	// raftLog is added for a node that may be a voter, in bytes: its log of up to 72 MiB with its indexes, and room for the heap to grow.
+	// Without it, the collector would run all the time once the log is full.
+	raftLog = 144 << 20
+
 	// growth is by how many percent the heap may grow before it is collected; Go's own is 100. Measured: a node that has written for
 	// two minutes takes 41 MiB instead of 44, and answers no later.
 	growth = 50
@@ -32,7 +36,11 @@ func boundMemory(cfg *node.Config) {
 		debug.SetGCPercent(growth)
 	}
 	if debug.SetMemoryLimit(-1) == math.MaxInt64 {
-		debug.SetMemoryLimit(besideState + int64(cfg.State.MaxMemory)<<20)
+		limit := besideState + int64(cfg.State.MaxMemory)<<20
+		if len(cfg.Consensus.Voters) > 0 {
+			limit += raftLog
+		}
+		debug.SetMemoryLimit(limit)
 	}
 }
 
