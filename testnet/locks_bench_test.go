@@ -1,7 +1,6 @@
 package testnet
 
 import (
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -11,27 +10,6 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/node/consensus"
 )
-
-// BenchmarkTotalOrder has 256 writers append records of 100 bytes through the APIs of three voters.
-func BenchmarkTotalOrder(b *testing.B) {
-	n := upWithVoters(b, 3, 3)
-	clients := []*api.Client{n.client("n1"), n.client("n2"), n.client("n3")}
-	const writers, records = 256, 10_000
-	for b.Loop() {
-		var sent atomic.Int64
-		var g errgroup.Group
-		for i := range writers {
-			g.Go(func() (err error) {
-				for err == nil && sent.Add(1) <= records {
-					_, err = clients[i%3].Broadcast(b.Context(), "bench", make([]byte, 100), api.BroadcastOptions{Order: api.OrderTotal})
-				}
-				return err
-			})
-		}
-		require.NoError(b, g.Wait())
-	}
-	b.ReportMetric(float64(b.N*records)/b.Elapsed().Seconds(), "records/s")
-}
 
 // BenchmarkLockHandover measures the time from the call of Release on one voter to the grant on another.
 func BenchmarkLockHandover(b *testing.B) {
