@@ -16,6 +16,11 @@
 //	work/<job>/end        submitter  {"done":"10000000","results":[{"nonce":"2083236893","hash":"<64 hex>","worker":"<64 hex>"}]}:
 //	                                 the nonces searched when the job ended, and the results with their workers. It keeps the job
 //	                                 finished when its workers are forgotten or delete their own records
+//	work/<job>/status     worker     {"declined":"paused"}: why it takes no part; {} if it takes part and reports shares
+//	work/<job>/waiver     submitter  {"workers":["<64 hex>"]}: workers whose cells count without shares
+//
+// If the definition has "shares":true, segments also list the shares of their cells: nonces that meet [Job.ShareTarget]. A cell then
+// counts only with two shares or a second worker, and a worker with too few shares in total is disregarded.
 //
 // The range is half-open and cut into ceil(length / cell) cells, numbered from 0, whose lengths differ by at most 1:
 //

@@ -110,6 +110,10 @@ func (a *app) showStatus(s api.Status, onlyProblems bool) error {
 	line("work", "%s", workSummary(s))
 	for _, job := range s.Work {
 		line("", "%s", jobLine(job))
+		if w := job.Waiting; w != nil {
+			line("", "  waiting: %s", plain(w.Detail))
+			line("", "  fix: %s", plain(w.Hint))
+		}
 	}
 	if len(s.Problems) == 0 {
 		return nil

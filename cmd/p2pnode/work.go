@@ -10,11 +10,13 @@ import (
 
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/nonce"
 )
 
 func (a *app) workCommand() *cobra.Command {
 	c := parent("work", "Distribute nonce searches across the network",
 		a.workSubmitCommand(), a.workLsCommand(), a.workShowCommand(), a.workWatchCommand(), a.workCancelCommand())
+	c.AddCommand(a.workWorkersCommand(), a.workPauseCommand(), a.workRefuseCommand(), a.workResumeCommand())
 	a.topicFlag(c.PersistentFlags())
 	return c
 }
@@ -54,10 +56,16 @@ type foundLine struct {
 func (a *app) follow(ctx context.Context, c *api.Client, id string) error {
 	p := progress{app: a}
 	var job api.Job
+	var cause string // of waiting, as last shown
 	for j, err := range c.WatchJob(ctx, id) {
 		if err != nil {
 			p.clear()
 			return err
+		}
+		if w := j.Waiting; w != nil && w.Cause != cause {
+			cause = w.Cause
+			p.clear()
+			a.noteWaiting(ctx, w, &names{node: c})
 		}
 		if job = j; !j.Ended() {
 			if err := p.show(j, time.Now()); err != nil {
@@ -103,6 +111,9 @@ func (a *app) showEnd(j api.Job) {
 		a.printf("nonce %s  hash %s\n", f.Nonce, plain(f.Hash))
 	}
 	a.note("%s %s: searched %s of %s nonces", cell(firstOf(j.Name, j.ID), 40), j.State, group(uint64(j.Done)), group(uint64(j.Total)))
+	if j.Proof == string(nonce.ProofWaived) {
+		a.note("%s", proofText(j.Proof))
+	}
 }
 
 // progress shows one job over and over: a line that is redrawn on a terminal, else one line a second.

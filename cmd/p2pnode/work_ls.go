@@ -48,6 +48,9 @@ func (a *app) showJobs(ctx context.Context, jobs []api.Job, who *names) error {
 		if j.ETASeconds != nil && !j.Ended() {
 			eta = span(seconds(*j.ETASeconds))
 		}
+		if j.Waiting != nil {
+			eta = "waiting"
+		}
 		t.row(j.ID, cell(j.Name, 20), cell(j.Kind, 12), a.status(j.State), share(uint64(j.Done), uint64(j.Total)),
 			rate(networkRate(j.JobSummary)), eta, j.Workers, len(j.Found), who.of(ctx, j.Submitter))
 	}

@@ -38,11 +38,22 @@ func (a *app) showJob(ctx context.Context, j api.Job, who *names) error {
 	line("job", "%s", j.ID)
 	line("name", "%s", cell(j.Name, 64))
 	line("state", "%s", a.status(j.State))
+	if w := j.Waiting; w != nil {
+		line("waiting", "%s", waitingDetail(ctx, w, who))
+		line("fix", "%s", plain(w.Hint))
+	}
 	line("by", "%s", who.of(ctx, j.Submitter))
 	line("kind", "%s, stop %s", plain(j.Kind), plain(j.Stop))
 	line("target", "%s", plain(j.Target))
+	if j.Priority > 0 { // an older node reports neither
+		line("priority", "%d", j.Priority)
+		line("proof", "%s", proofText(j.Proof))
+	}
 	line("range", "%s : %s, in cells of %s", group(uint64(j.Range.Start)), group(uint64(j.Range.End)), group(uint64(j.Chunk)))
 	line("done", "%s of %s, %s", group(uint64(j.Done)), group(uint64(j.Total)), share(uint64(j.Done), uint64(j.Total)))
+	if j.Unconfirmed > 0 {
+		line("reissued", "%s reported without proof; see %s", group(uint64(j.Unconfirmed)), a.next("work", "workers", j.ID))
+	}
 	if !j.Ended() {
 		left := ""
 		if j.ETASeconds != nil {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/nonce"
 )
 
 // maxPayload bounds what is read as a payload, in bytes. A header in hex has 160.
@@ -49,6 +50,9 @@ With --wait, print the result when the job ends. The exit code is 0, or 4 if --s
 			if spec.Payload, err = a.readPayload(payload); err != nil {
 				return err
 			}
+			if c.Flags().Changed("priority") && (spec.Priority < 1 || spec.Priority > nonce.MaxPriority) {
+				return usageError("--priority %d: must be 1 to %d", spec.Priority, nonce.MaxPriority)
+			}
 			spec.Chunk = api.Uint64(chunk)
 			return a.submit(c.Context(), spec, wait)
 		},
@@ -61,6 +65,7 @@ With --wait, print the result when the job ends. The exit code is 0, or 4 if --s
 	f.Var(&chunk, "chunk", "number of nonces per cell, the unit of work, such as 1Mi (default: chosen by the node)")
 	f.StringVar(&spec.Stop, "stop", "first", "when to stop: first (at the first result) or all (after the whole range)")
 	f.StringVar(&spec.Name, "name", "", "human-readable name of the job")
+	f.IntVar(&spec.Priority, "priority", 0, "weight with which running jobs share the workers, 1 to 100 (default 1)")
 	f.BoolVar(&wait, "wait", false, "wait for the result")
 	return c
 }
@@ -68,8 +73,17 @@ With --wait, print the result when the job ends. The exit code is 0, or 4 if --s
 func (a *app) submit(ctx context.Context, spec api.JobSpec, wait bool) error {
 	var job api.Job
 	err := a.ask(ctx, func(ctx context.Context, c *api.Client) (err error) {
-		job, err = c.SubmitJob(ctx, spec)
-		return err
+		if job, err = c.SubmitJob(ctx, spec); err != nil {
+			return err
+		}
+		if job.Kind == "sha256d" && job.Proof == string(nonce.ProofNone) {
+			a.note("the job has too many cells for shares, so workers' reports are not verified; use a larger --chunk to change that")
+		}
+		if !wait && !a.quiet {
+			job = awaitAnswer(ctx, c, job)
+			a.noteWaiting(ctx, job.Waiting, &names{node: c})
+		}
+		return nil
 	})
 	if err != nil {
 		return err

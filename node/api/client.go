@@ -350,7 +350,7 @@ func (c *Client) SubmitJob(ctx context.Context, spec JobSpec) (Job, error) {
 	return do[Job](c, req)
 }
 
-// Jobs returns the jobs of the topic, in the order in which they are worked on.
+// Jobs returns the jobs of the topic, oldest first.
 func (c *Client) Jobs(ctx context.Context) ([]Job, error) {
 	page, err := get[Page[Job]](ctx, c, "/v1/jobs", c.params())
 	return page.Items, err
@@ -383,11 +383,7 @@ func (c *Client) WatchJob(ctx context.Context, job string) iter.Seq2[Job, error]
 
 // CancelJob cancels a job that this node submitted. For another node's job, the error is an *Error with the code not-allowed.
 func (c *Client) CancelJob(ctx context.Context, job string) (Job, error) {
-	req, err := c.request(ctx, http.MethodPost, "/v1/jobs/"+url.PathEscape(job)+"/cancel", c.params(), nil)
-	if err != nil {
-		return Job{}, err
-	}
-	return do[Job](c, req)
+	return c.postToJob(ctx, job, "cancel")
 }
 
 // Stop asks the node to leave its network and exit. It returns once the node has accepted the request, not when it has exited.

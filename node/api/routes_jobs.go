@@ -40,11 +40,12 @@ func (s *Server) registerJobs(api huma.API) {
 	submit.DefaultStatus = http.StatusAccepted
 	submit.MaxBodyBytes = maxJobBody
 	huma.Register(api, submit, s.submitJob)
-	huma.Register(api, operation(api, http.MethodGet, "/v1/jobs", "jobs", "List the jobs in the order in which they are worked on"), s.jobs)
+	huma.Register(api, operation(api, http.MethodGet, "/v1/jobs", "jobs", "List the jobs, oldest first"), s.jobs)
 	huma.Register(api, operation(api, http.MethodGet, "/v1/jobs/{id}", "job", "Get one job"), s.job)
 	huma.Register(api, operation(api, http.MethodPost, "/v1/jobs/{id}/cancel", "job-cancel", "Cancel a job that this node submitted"), s.cancelJob)
 	registerStream(api, operation(api, http.MethodGet, "/v1/jobs/{id}/events", "job-watch",
 		"Stream a job's progress, at most twice per second, until the job ends"), map[string]any{EventJob: Job{}}, s.watchJob)
+	s.registerWorkers(api)
 }
 
 // work finds the jobs of a topic and its name.
@@ -101,6 +102,8 @@ func definition(spec *JobSpec) (nonce.Job, error) {
 		Range: nonce.Range{Start: uint64(spec.Range.Start), End: uint64(spec.Range.End)},
 		Cell:  uint64(spec.Chunk),
 		Name:  spec.Name,
+
+		Priority: spec.Priority,
 	}
 	if err := job.Range.Validate(); err != nil {
 		return job, problem(node.CodeBadRange, err.Error(), "the start of a range must be less than its end")
@@ -325,11 +328,12 @@ func jobOf(p nonce.Progress, topic string) Job {
 	j := Job{
 		JobSummary: JobSummary{
 			ID: p.ID.String(), Name: p.Name, Topic: topic, State: p.State.String(),
-			Done: Uint64(p.Done), Total: Uint64(p.Total), Rate: finite(p.Rate),
+			Done: Uint64(p.Done), Total: Uint64(p.Total), Rate: finite(p.Rate), Waiting: waitingOf(p),
 		},
 		Submitter: ownerText(p.Submitter), Submitted: stamp(p.Submitted), Kind: p.Kind, Range: rangeOf(p.Range),
 		Target: p.Target.String(), Stop: p.Stop.String(), Chunk: Uint64(p.Cell), Cells: Uint64(p.Cells),
 		Leased: Uint64(p.Leased), Duplicates: Uint64(p.Duplicates), Workers: p.Workers, Failed: list(p.Failed, rangeOf),
+		Priority: p.Priority, Proof: string(p.Proof), Unconfirmed: Uint64(p.Unconfirmed),
 		Found: list(p.Found, func(r nonce.Result) Found {
 			return Found{Nonce: Uint64(r.Nonce), Hash: r.Hash.String(), Worker: ownerText(r.Worker)}
 		}),

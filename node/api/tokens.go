@@ -22,7 +22,7 @@ type scope int
 const (
 	scopeRead  scope = iota + 1 // look at everything
 	scopeWrite                  // write keys and tags, give and cancel jobs, try the network
-	scopeAdmin                  // end the node, change its peers and the access list, import state
+	scopeAdmin                  // end the node, change its peers and the access list, import state, pause its work
 )
 
 // scopes are their names in a token file, from the least on.
@@ -42,7 +42,7 @@ func needs(r *http.Request) scope {
 		return scopeAdmin
 	case strings.HasPrefix(path, lockPath) && r.Method == http.MethodPost: // break
 		return scopeAdmin
-	case slices.Contains(administers, path), r.Method == http.MethodDelete && strings.HasPrefix(path, "/v1/peers/"):
+	case slices.Contains(administers, path), isHold(path), r.Method == http.MethodDelete && strings.HasPrefix(path, "/v1/peers/"):
 		return scopeAdmin
 	}
 	return scopeWrite

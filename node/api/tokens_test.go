@@ -99,6 +99,8 @@ func TestATokenAllowsWhatItsScopeSays(t *testing.T) {
 		"PUT /v1/state/k":                   scopeWrite,
 		"DELETE /v1/state/k":                scopeWrite,
 		"POST /v1/jobs":                     scopeWrite,
+		"POST /v1/jobs/x/pause":             scopeAdmin,
+		"GET /v1/workers":                   scopeRead,
 		"POST /v1/stop":                     scopeAdmin,
 		"POST /v1/st%6Fp":                   scopeAdmin,
 		"PUT /v1/locks/job":                 scopeWrite,

@@ -360,6 +360,8 @@ type JobSpec struct {
 	Stop    string `json:"stop,omitempty" enum:"first,all" default:"first" doc:"stop at the first result, or search the whole range"`
 	Chunk   Uint64 `json:"chunk,omitempty" doc:"maximum number of nonces per cell, the unit of work; 0 or absent: chosen by the node"`
 	Name    string `json:"name,omitempty" maxLength:"64" doc:"human-readable name of the job"`
+
+	Priority int `json:"priority,omitempty" minimum:"0" maximum:"100" doc:"weight with which running jobs share the workers, 1 to 100; 0 or absent: 1"`
 }
 
 // States of a job.
@@ -382,6 +384,8 @@ type JobSummary struct {
 	Rate        float64  `json:"rate"`         // nonces/s searched by this node over the last 10 s
 	NetworkRate *float64 `json:"network_rate"` // nonces/s of all workers over the last 10 s or 8 cells, whichever is longer; null if unknown or 0
 	ETASeconds  *float64 `json:"eta_seconds"`  // remaining time at NetworkRate; null if that is null
+
+	Waiting *JobWaiting `json:"waiting,omitempty"` // why no worker is searching the running job; absent otherwise
 }
 
 // Job is a job and its progress.
@@ -400,6 +404,10 @@ type Job struct {
 	Workers    int     `json:"workers"`    // workers that hold cells now
 	Failed     []Range `json:"failed"`     // abandoned cells
 	Found      []Found `json:"found"`      // results verified by this node, sorted by nonce
+
+	Priority    int    `json:"priority,omitempty"` // weight with which running jobs share the workers
+	Proof       string `json:"proof,omitempty" doc:"shares: cells need shares or a second worker; waived: the submitter accepted some without; none: the job uses no shares"`
+	Unconfirmed Uint64 `json:"unconfirmed,omitempty"` // nonces in reported cells that another worker must search before they count
 }
 
 // Ended reports whether the job is no longer running.

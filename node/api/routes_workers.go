@@ -1,0 +1,214 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/worker"
+)
+
+// JobWaiting explains why no worker is searching a running job.
+type JobWaiting struct {
+	Cause   string   `json:"cause" doc:"such as no-workers, untrusted, paused, refused, full, disregarded, absent or unconfirmed"`
+	Detail  string   `json:"detail" doc:"the cause, for people"`
+	Hint    string   `json:"hint" doc:"how to get the job going"`
+	Workers []string `json:"workers" doc:"peer IDs of the workers to which the cause applies"`
+}
+
+// JobWorker is one worker's part in a job, or the sum of its parts in all jobs of a topic.
+type JobWorker struct {
+	ID          string  `json:"id" doc:"peer ID"`
+	State       string  `json:"state" doc:"working, idle, gone, or why it takes no part, such as disregarded, paused, refused, untrusted or full"`
+	Rate        float64 `json:"rate" doc:"nonces/s over the last 10 s or 8 cells, whichever is longer"`
+	Leased      Uint64  `json:"leased" doc:"cells that it holds"`
+	Accepted    Uint64  `json:"accepted" doc:"reported cells that count"`
+	Unconfirmed Uint64  `json:"unconfirmed" doc:"reported cells that lack shares and wait for a second worker"`
+	Rejected    Uint64  `json:"rejected" doc:"reported cells that were reissued because it has too few shares"`
+	Shares      Uint64  `json:"shares" doc:"valid shares"`
+}
+
+// holds are the operations with which an operator stops and restarts this node's work on one job.
+var holds = []struct {
+	verb, summary string
+	do            func(*worker.Pool, context.Context, nonce.JobID) error
+}{
+	{"pause", "Pause this node's work on a job", (*worker.Pool).Pause},
+	{"refuse", "Refuse to work on a job on this node", (*worker.Pool).Refuse},
+	{"resume", "Let this node work on a paused or refused job again", (*worker.Pool).Resume},
+}
+
+// isHold reports whether path is that of one of holds.
+func isHold(path string) bool {
+	for _, h := range holds {
+		if strings.HasPrefix(path, "/v1/jobs/") && strings.HasSuffix(path, "/"+h.verb) {
+			return true
+		}
+	}
+	return false
+}
+
+func (s *Server) registerWorkers(api huma.API) {
+	huma.Register(api, operation(api, http.MethodGet, "/v1/workers", "workers", "List the workers with their rates and cells"), s.workers)
+	for _, h := range holds {
+		huma.Register(api, operation(api, http.MethodPost, "/v1/jobs/{id}/"+h.verb, "job-"+h.verb, h.summary),
+			func(ctx context.Context, in *jobInput) (*output[Job], error) {
+				pool, p, err := s.findInPool(ctx, in)
+				if err != nil {
+					return nil, err
+				}
+				if err := h.do(pool, ctx, p.ID); err != nil && !errors.Is(err, worker.ErrOver) {
+					return nil, s.failJob(err, in.ID)
+				}
+				return s.job(ctx, &jobInput{TopicParam: in.TopicParam, ID: p.ID.String()})
+			})
+	}
+}
+
+// findInPool returns the worker pool of the request's topic and, if the request names one, the job.
+func (s *Server) findInPool(ctx context.Context, in *jobInput) (pool *worker.Pool, p nonce.Progress, err error) {
+	n, err := s.fullNode()
+	if err != nil {
+		return nil, p, err
+	}
+	if pool, err = n.Work(in.Topic); err != nil {
+		return nil, p, s.fail(err, "")
+	}
+	if in.ID != "" {
+		_, _, p, err = s.find(ctx, in)
+	}
+	return pool, p, err
+}
+
+type workersInput struct {
+	TopicParam
+	Job string `query:"job" maxLength:"128" doc:"job ID, job name or unique ID prefix; default: the sum over all jobs"`
+}
+
+func (s *Server) workers(ctx context.Context, in *workersInput) (*output[Page[JobWorker]], error) {
+	pool, p, err := s.findInPool(ctx, &jobInput{TopicParam: in.TopicParam, ID: in.Job})
+	if err != nil {
+		return nil, err
+	}
+	jobs := []nonce.Progress{p}
+	if in.Job == "" {
+		if jobs, err = pool.Jobs(ctx); err != nil {
+			return nil, s.failJob(err, "")
+		}
+	}
+	var parts []nonce.Contribution
+	for _, j := range jobs {
+		more, err := pool.Contributions(ctx, j.ID)
+		if err != nil && !errors.Is(err, worker.ErrNotFound) {
+			return nil, s.failJob(err, in.Job)
+		}
+		parts = append(parts, more...)
+	}
+	return &output[Page[JobWorker]]{Page[JobWorker]{Items: sumByWorker(parts, pool.Workers())}}, nil
+}
+
+// sumByWorker returns one item for each worker that is live or has a part, sorted by owner key.
+func sumByWorker(parts []nonce.Contribution, live []nonce.Worker) []JobWorker {
+	byWorker, isLive := map[nonce.ID][]nonce.Contribution{}, map[nonce.ID]bool{}
+	for _, w := range live {
+		byWorker[w.ID], isLive[w.ID] = nil, true
+	}
+	for _, c := range parts {
+		byWorker[c.Worker] = append(byWorker[c.Worker], c)
+	}
+	return list(slices.SortedFunc(maps.Keys(byWorker), nonce.ID.Compare), func(id nonce.ID) JobWorker {
+		w := JobWorker{ID: ownerText(id), State: "idle"}
+		for _, c := range byWorker[id] {
+			w.Rate, w.Leased, w.Shares = w.Rate+finite(c.Rate), w.Leased+Uint64(c.Leased), w.Shares+Uint64(c.Shares)
+			w.Accepted, w.Unconfirmed, w.Rejected = w.Accepted+Uint64(c.Accepted), w.Unconfirmed+Uint64(c.Unconfirmed), w.Rejected+Uint64(c.Rejected)
+			if c.Excluded != "" {
+				w.State = string(c.Excluded)
+			}
+		}
+		switch {
+		case w.Rejected > 0:
+			w.State = string(nonce.Disregarded)
+		case !isLive[id]:
+			w.State, w.Rate, w.Leased = "gone", 0, 0
+		case w.Leased > 0:
+			w.State = "working"
+		}
+		return w
+	})
+}
+
+// waitingOf describes why a job waits. It returns nil if the job does not.
+func waitingOf(p nonce.Progress) *JobWaiting {
+	w := &JobWaiting{Cause: string(p.Waiting.Cause), Workers: list(p.Waiting.Workers, ownerText)}
+	who := fmt.Sprintf("%d workers", len(w.Workers))
+	if len(w.Workers) == 1 {
+		who = "1 worker"
+	}
+	const enable = "start a node with work.enabled = true (P2PNODE_WORK_ENABLED=true)"
+	trust := fmt.Sprintf("add %s to work.submitters on the workers and restart them", ownerText(p.Submitter))
+	switch p.Waiting.Cause {
+	case "":
+		return nil
+	case nonce.NoWorkers:
+		w.Detail, w.Hint = "no live member offers to work", enable
+	case nonce.Untrusted:
+		w.Detail, w.Hint = "the submitter is not in work.submitters of "+who, trust
+	case nonce.Paused, nonce.Refused:
+		w.Detail, w.Hint = "the job is "+w.Cause+" on "+who, "run this on a worker: p2pnode work resume "+p.ID.String()
+	case nonce.Full:
+		w.Detail, w.Hint = who+" reached the limit of results or cells for one job", enable+", or submit smaller jobs"
+	case nonce.Disregarded:
+		w.Detail, w.Hint = who+" reported too few shares for the cells claimed", enable+", or submit the job again with another --chunk"
+	case nonce.Unconfirmed:
+		w.Detail = "the remaining cells were reported without enough shares, and no worker can confirm them"
+		w.Hint = "add a worker of this version, or keep the submitter running: it then accepts the cells of live workers without proof"
+	case nonce.Absent:
+		w.Detail = who + " took no cells and gave no reason; older versions do this when busy, or when work.submitters does not list the submitter"
+		w.Hint = "if no earlier job is running, " + trust
+	default:
+		w.Detail, w.Hint = who+" declined the job: "+w.Cause, "see the log of a worker"
+	}
+	return w
+}
+
+// Workers returns the live workers of the topic and the others that have reported cells, with their parts in one job, or in all jobs if
+// job is "".
+func (c *Client) Workers(ctx context.Context, job string) ([]JobWorker, error) {
+	query := c.params()
+	if job != "" {
+		query.Set("job", job)
+	}
+	page, err := get[Page[JobWorker]](ctx, c, "/v1/workers", query)
+	return page.Items, err
+}
+
+// PauseJob stops the node's own work on a job until ResumeJob, also across restarts. It does nothing if the job has ended.
+func (c *Client) PauseJob(ctx context.Context, job string) (Job, error) {
+	return c.postToJob(ctx, job, "pause")
+}
+
+// RefuseJob is like PauseJob, but tells the submitter not to expect the node to work on the job.
+func (c *Client) RefuseJob(ctx context.Context, job string) (Job, error) {
+	return c.postToJob(ctx, job, "refuse")
+}
+
+// ResumeJob undoes PauseJob and RefuseJob.
+func (c *Client) ResumeJob(ctx context.Context, job string) (Job, error) {
+	return c.postToJob(ctx, job, "resume")
+}
+
+func (c *Client) postToJob(ctx context.Context, job, verb string) (Job, error) {
+	req, err := c.request(ctx, http.MethodPost, "/v1/jobs/"+url.PathEscape(job)+"/"+verb, c.params(), nil)
+	if err != nil {
+		return Job{}, err
+	}
+	return do[Job](c, req)
+}

@@ -1,0 +1,40 @@
+package api
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/nonce"
+)
+
+func TestWaitingJobNamesTheSubmitterToTrust(t *testing.T) {
+	p := nonce.Progress{State: nonce.Running, Submitter: nonce.ID{1}}
+	require.Nil(t, jobOf(p, "main").Waiting)
+	for _, cause := range []nonce.Cause{nonce.Untrusted, nonce.Absent} {
+		p.Waiting = nonce.Waiting{Cause: cause, Workers: []nonce.ID{{2}}}
+		j := jobOf(p, "main")
+		require.Equal(t, []string{ownerText(nonce.ID{2})}, j.Waiting.Workers)
+		require.Contains(t, j.Waiting.Detail, "work.submitters")
+		require.Contains(t, j.Waiting.Hint, "add "+j.Submitter+" to work.submitters")
+	}
+	p.Waiting.Cause = "from-a-later-version"
+	require.Equal(t, "1 worker declined the job: from-a-later-version", waitingOf(p).Detail)
+}
+
+func TestWorkersAreSummedOverJobs(t *testing.T) {
+	busy, cheater, gone, idle := nonce.ID{1}, nonce.ID{2}, nonce.ID{3}, nonce.ID{4}
+	got := sumByWorker([]nonce.Contribution{
+		{Worker: busy, Accepted: 2, Shares: 30, Excluded: nonce.Paused},
+		{Worker: cheater, Rejected: 6, Excluded: nonce.Disregarded},
+		{Worker: gone, Unconfirmed: 1, Leased: 1, Rate: 5},
+		{Worker: busy, Accepted: 1, Shares: 20, Leased: 1, Rate: 7},
+		{Worker: cheater, Leased: 1},
+	}, []nonce.Worker{{ID: idle}, {ID: cheater}, {ID: busy}})
+	require.Equal(t, []JobWorker{
+		{ID: ownerText(busy), State: "working", Rate: 7, Leased: 1, Accepted: 3, Shares: 50},
+		{ID: ownerText(cheater), State: "disregarded", Leased: 1, Rejected: 6},
+		{ID: ownerText(gone), State: "gone", Unconfirmed: 1},
+		{ID: ownerText(idle), State: "idle"},
+	}, got)
+}
