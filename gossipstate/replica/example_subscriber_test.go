@@ -16,7 +16,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// An app that has a pubsub of its own reads the rumors of a topic without a replica: it sees what changes while it listens.
+// An app that has a pubsub of its own reads the rumors of a topic without a replica: it sees what changes while it listens. This
+// example only verifies one message. The README has a reader that also merges the writes of several nodes and detects gaps.
 func Example_subscriber() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
