@@ -83,7 +83,10 @@ func (l layout) survey(ctx context.Context, p plan) ([]Node, error) {
 // node is what is known of a node without asking it. State is StateSilent when its process lives.
 func (l layout) node(pn planned) Node {
 	n := Node{Name: pn.Name, ID: pn.ID, State: StateKilled, Address: pn.address(), Home: l.home(pn.Name),
-		Fingerprints: map[string]string{}}
+		Network: l.network(), Fingerprints: map[string]string{}}
+	if pn.ID != "" {
+		n.TCP = pn.tcpAddress() + "/p2p/" + pn.ID
+	}
 	if pn.WebSocketPort != 0 && pn.ID != "" {
 		n.WebSocket = pn.webSocketAddress() + "/p2p/" + pn.ID
 	}

@@ -12,6 +12,8 @@ import (
 	"strings"
 	"text/tabwriter"
 	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
 // Report is the current status of a testnet.
@@ -90,13 +92,23 @@ func (r Report) next() string {
 		"try   p2pnode --node " + first + " state set hello world",
 		"      p2pnode --node " + last + " state get hello",
 	}
-	if addr := r.Nodes[0].WebSocket; addr != "" {
-		lines = slices.Insert(lines, 0, "web   "+addr)
-	}
 	if len(r.Nodes) > 2 {
 		lines = append(lines, fmt.Sprintf("      p2pnode testnet kill%s n3 && p2pnode --node %s members --watch", flag, first))
 	}
-	return strings.Join(append(lines, "stop  p2pnode testnet down"+flag), "\n") + "\n"
+	return strings.Join(append(append(r.Nodes[0].contact(), lines...), "stop  p2pnode testnet down"+flag), "\n") + "\n"
+}
+
+// contact returns the lines that tell other programs how to reach the testnet through n.
+func (n Node) contact() []string {
+	lines := []string{
+		"net   " + n.Network + " (other nodes and subscribers must use this network name, not the default)",
+		"topic " + replica.GossipTopic(n.Network, "main"),
+		"addr  " + n.TCP,
+	}
+	if n.WebSocket != "" {
+		lines = append(lines, "web   "+n.WebSocket)
+	}
+	return lines
 }
 
 func (r Report) alive(n Node) string {

@@ -15,6 +15,7 @@ func sample() Report {
 	fingerprints := map[string]string{"main": digest, "members": strings.Repeat("1", 64)}
 	t := Report{Name: "default", Nodes: []Node{
 		{Name: "n1", ID: "12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C", State: StateUp, PID: 4101, MembersAlive: 2,
+			Network: "testnet-default", TCP: "/ip4/127.0.0.1/tcp/20001/p2p/12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C",
 			Address: "/ip4/127.0.0.1/udp/20001/quic-v1", API: "/home/x/.p2pnode-testnet/default/n1/api.sock", Fingerprints: fingerprints},
 		{Name: "n2", ID: "12D3KooWGLUd", State: StateUp, PID: 4102, MembersAlive: 2,
 			Address: "/ip4/127.0.0.1/udp/20002/quic-v1", API: "/tmp/n2.sock", Fingerprints: fingerprints},
@@ -40,6 +41,9 @@ func TestTextOfUp(t *testing.T) {
 NODE  ID         ADDRESS                           API                                     PID
 n1    12D3…979C  /ip4/127.0.0.1/udp/20001/quic-v1  ~/.p2pnode-testnet/default/n1/api.sock  4101
 n2    12D3…GLUd  /ip4/127.0.0.1/udp/20002/quic-v1  /tmp/n2.sock                            4102
+net   testnet-default (other nodes and subscribers must use this network name, not the default)
+topic /p2pnode/testnet-default/state/main/1
+addr  /ip4/127.0.0.1/tcp/20001/p2p/12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C
 try   p2pnode --node n1 state set hello world
       p2pnode --node n2 state get hello
 stop  p2pnode testnet down

@@ -65,6 +65,8 @@ type Node struct {
 	State        NodeState         `json:"state"`
 	PID          int               `json:"pid"`           // 0 if there is no process
 	Address      string            `json:"address"`       // multiaddr, without /p2p/
+	Network      string            `json:"network"`       // name of the testnet's network
+	TCP          string            `json:"tcp"`           // multiaddr with /p2p/; "" before the first start
 	API          string            `json:"api"`           // path of the API socket; "" if there is no process
 	Home         string            `json:"home"`          // data directory
 	MembersAlive int               `json:"members_alive"` // live members as seen by this node, including itself; 0 unless up

@@ -9,8 +9,10 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/multiformats/go-multiaddr"
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
@@ -98,6 +100,14 @@ func (a *app) showStatus(s api.Status, onlyProblems bool) error {
 	}
 	line("gossip", "%s, %s, %s", count(s.Peers, "peer"), count(s.Gossip.MeshPeers, "mesh link"), count(s.Gossip.Topics, "topic"))
 	for _, t := range s.Topics {
+		if t.Topic != wire.Members && t.GossipTopic != "" { // an older node does not report it
+			line("pubsub topic", "%s", plain(t.GossipTopic))
+		}
+	}
+	for _, addr := range subscriberAddrs(s.Addrs) {
+		line("address", "%s", plain(addr.String()))
+	}
+	for _, t := range s.Topics {
 		line("state "+plain(t.Topic), "%s, %s, %s, digest %s, agrees with %d of %s",
 			count(t.Keys, "key"), count(t.Tombstones, "tombstone"), size(t.Bytes), shortHash(t.Digest), t.Agree, count(t.Of, "neighbour"))
 	}
@@ -120,6 +130,26 @@ func (a *app) showStatus(s api.Status, onlyProblems bool) error {
 	}
 	a.printf("\nproblems\n")
 	return a.showProblems(s.Problems)
+}
+
+// subscriberAddrs returns the most widely reachable of addrs for each transport, since a client may support only one of them.
+func subscriberAddrs(addrs []string) (best []multiaddr.Multiaddr) {
+	var tcp, udp []multiaddr.Multiaddr
+	for _, text := range addrs {
+		addr, err := multiaddr.NewMultiaddr(text)
+		if err != nil {
+			continue
+		}
+		if _, err := addr.ValueForProtocol(multiaddr.P_TCP); err == nil {
+			tcp = append(tcp, addr)
+		} else {
+			udp = append(udp, addr)
+		}
+	}
+	for _, transport := range []string{"", "ws", "webtransport", "webrtc-direct"} {
+		best = append(best, shareableOver(transport, tcp), shareableOver(transport, udp))
+	}
+	return slices.DeleteFunc(best, func(addr multiaddr.Multiaddr) bool { return addr == nil })
 }
 
 // problemWidth is how wide a problem may be for its hint to stand beside it, so that most terminals show both.

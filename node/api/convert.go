@@ -94,6 +94,7 @@ func statusOfNode(st node.Status) Status {
 		},
 		Network: StatusNetwork{Name: i.Network, Profile: i.Profile, Authorities: list(i.Authorities, text), Protocol: protocol,
 			Trust: list(st.Trust, func(t node.Trust) Trust { return Trust(t) })},
+		Addrs:  nodeInfoOf(i).Addrs,
 		Joined: st.Joined,
 		Bootstrap: Bootstrap{
 			Wanted: st.Bootstrap.Wanted, Connected: st.Bootstrap.Connected, Failures: map[string]string{},
@@ -112,11 +113,13 @@ func statusOfNode(st node.Status) Status {
 		Problems:    list(st.Problems, func(p node.Problem) Problem { return Problem(p) }),
 	}
 	maps.Copy(out.Bootstrap.Failures, st.Bootstrap.Failures)
-	for _, t := range out.Topics {
+	for k := range out.Topics {
+		t := &out.Topics[k]
+		t.GossipTopic = replica.GossipTopic(i.Network, t.Topic)
 		out.Gossip.Topics++
 		out.Gossip.MeshPeers += t.MeshPeers
 		if len(i.Topics) > 0 && t.Topic == i.Topics[0] {
-			out.State = t
+			out.State = *t
 		}
 	}
 	return out

@@ -100,6 +100,7 @@ type Status struct {
 	Members   MemberCount   `json:"members"`
 	Gossip    StatusGossip  `json:"gossip"`
 	State     TopicStatus   `json:"state"`  // the node's first topic
+	Addrs     []string      `json:"addrs"`  // the node's advertised multiaddrs, with its peer ID
 	Topics    []TopicStatus `json:"topics"` // all topics, starting with members
 	Work      []JobSummary  `json:"work"`   // running jobs of all topics
 	Worker    Worker        `json:"worker"`
@@ -162,15 +163,16 @@ type MemberCount struct {
 
 // TopicStatus summarises one state topic.
 type TopicStatus struct {
-	Topic      string `json:"topic"`
-	Digest     string `json:"digest"` // fingerprint, 64 hex digits; equal on replicas that agree
-	Owners     int    `json:"owners"`
-	Keys       int    `json:"keys"`
-	Tombstones int    `json:"tombstones"`
-	Bytes      int    `json:"bytes"`
-	Agree      int    `json:"agree"` // neighbours whose last beat matched this node's digests on all topics
-	Of         int    `json:"of"`    // number of neighbours
-	MeshPeers  int    `json:"mesh_peers"`
+	Topic       string `json:"topic"`
+	Digest      string `json:"digest"` // fingerprint, 64 hex digits; equal on replicas that agree
+	Owners      int    `json:"owners"`
+	Keys        int    `json:"keys"`
+	Tombstones  int    `json:"tombstones"`
+	Bytes       int    `json:"bytes"`
+	Agree       int    `json:"agree"` // neighbours whose last beat matched this node's digests on all topics
+	Of          int    `json:"of"`    // number of neighbours
+	MeshPeers   int    `json:"mesh_peers"`
+	GossipTopic string `json:"gossip_topic"` // the gossipsub topic that carries its changes
 }
 
 // Worker reports the activity of the node's own worker.
