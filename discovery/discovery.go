@@ -53,7 +53,10 @@ func New(h host.Host, cfg Config) (*Discovery, error) {
 //
 // Call Run only once, and early: peers that connected before it are advertised to others only after they sign a new
 // record.
-func (d *Discovery) Run(ctx context.Context) error {
+func (d *Discovery) Run(ctx context.Context) error { return d.run(ctx, func() {}) }
+
+// run implements Run. It calls started once it serves its protocols.
+func (d *Discovery) run(ctx context.Context, started func()) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	k, err := newKademlia(ctx, frameHost{d.host, &d.count.droppedFrame}, d.cfg)
@@ -71,7 +74,7 @@ func (d *Discovery) Run(ctx context.Context) error {
 		wg.Go(func() { d.mdnsAnswer(ctx) })
 		wg.Go(func() { d.mdnsLoop(ctx, local) })
 	}
-	err = d.runConnector(ctx, advertise, lookup, local)
+	err = d.runConnector(ctx, started, advertise, lookup, local)
 	stop() // at once, if it could not start
 	wg.Wait()
 	if err := k.close(); err != nil {
@@ -81,7 +84,7 @@ func (d *Discovery) Run(ctx context.Context) error {
 }
 
 // runConnector maintains the neighbours until ctx is done, and signals wakes when they change.
-func (d *Discovery) runConnector(ctx context.Context, wakes ...chan struct{}) error {
+func (d *Discovery) runConnector(ctx context.Context, started func(), wakes ...chan struct{}) error {
 	sub, err := d.host.EventBus().Subscribe(
 		[]any{new(event.EvtPeerIdentificationCompleted), new(event.EvtPeerProtocolsUpdated), new(event.EvtPeerConnectednessChanged)},
 		eventbus.Name("discovery"), eventbus.BufSize(256))
@@ -93,6 +96,7 @@ func (d *Discovery) runConnector(ctx context.Context, wakes ...chan struct{}) er
 	d.connector.Store(c)
 	d.host.SetStreamHandler(PeersProtocol(d.cfg.Network), c.accept)
 	defer d.host.RemoveStreamHandler(PeersProtocol(d.cfg.Network))
+	started()
 	c.run(ctx, sub.Out(), wakes...)
 	return nil
 }

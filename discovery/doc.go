@@ -1,5 +1,5 @@
 // Package discovery finds the other nodes of a network and keeps connections to a few of them. It is independent of the
-// protocols that the nodes then use.
+// protocols that the nodes then use. An application that owns its host needs only [Join].
 //
 //	DHT rendezvous ---+
 //	mDNS -------------+

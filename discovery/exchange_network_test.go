@@ -42,7 +42,7 @@ func (c *cluster) configured(h host.Host, cfg Config, wake chan struct{}, rememb
 	d.Remember(remembered)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() { done <- d.runConnector(ctx, wake) }()
+	go func() { done <- d.runConnector(ctx, func() {}, wake) }()
 	n := &node{Host: h, found: d, stop: func() {
 		cancel()
 		if done != nil {
