@@ -65,6 +65,9 @@ type Config struct {
 	FirstSync time.Duration
 	// Description is the metadata that this node advertises, starting with its first publication. Replica.Describe changes it.
 	Description Description
+	// AdvertiseAddrs publishes the host's addresses as Description.Addrs and keeps them up to date, so that other members can list them
+	// and dial this node without having met it. Default false.
+	AdvertiseAddrs bool
 	// Store persists the state on disk. If it is nil, the state is kept in memory only and the node starts empty every time.
 	Store *store.Store
 	// Gate enables access control: only peers to which an authority has granted membership take part. Pubsub and all other services on

@@ -8,6 +8,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -21,6 +22,8 @@ import (
 
 // Keys on "members" under which every node describes itself, and their size limits.
 const (
+	descriptionPrefix = "node."
+
 	keyName  = "node.name"  // UTF-8
 	keyAgent = "node.agent" // UTF-8
 	keyTags  = "node.tags"  // JSON object of strings
@@ -84,9 +87,30 @@ func (d *Description) Validate() error {
 	return nil
 }
 
-// Describe publishes d as this node's description on "members". Unchanged fields are not written again. Possible errors are
-// *gossipstate.KeyError, ErrIdentityConflict and ErrStopped.
+// onlyTags reports whether Tags is the only field of d that is set.
+func (d *Description) onlyTags() bool {
+	return d.Tags != nil && !slices.ContainsFunc(d.values(), func(m gossipstate.Mutation) bool { return m.Key != keyTags && len(m.Value) > 0 })
+}
+
+// Describe publishes d as this node's description on "members". If Tags is the only field that is set, only the tags change, as with
+// SetTags. Otherwise d replaces the whole description, except for addresses that Config.AdvertiseAddrs maintains. Unchanged fields are
+// not written again. Possible errors are *gossipstate.KeyError, ErrIdentityConflict and ErrStopped.
 func (r *Replica) Describe(ctx context.Context, d Description) error {
+	if d.onlyTags() {
+		return r.SetTags(ctx, d.Tags)
+	}
+	return r.describe(ctx, d, func(key string) bool { return key != keyAddrs || !r.cfg.AdvertiseAddrs })
+}
+
+// SetTags replaces this node's tags, and keeps the rest of its description. A nil map removes all tags. The errors are those of
+// Describe. The next process starts with Config.Description again. For the replica of a node.Node, use Node.SetTags instead, because the
+// node publishes its own tags again whenever its description changes.
+func (r *Replica) SetTags(ctx context.Context, tags map[string]string) error {
+	return r.describe(ctx, Description{Tags: tags}, func(key string) bool { return key == keyTags })
+}
+
+// describe publishes the fields of d whose keys are selected.
+func (r *Replica) describe(ctx context.Context, d Description, selected func(key string) bool) error {
 	if err := d.Validate(); err != nil {
 		return err
 	}
@@ -95,7 +119,8 @@ func (r *Replica) Describe(ctx context.Context, d Description) error {
 	}
 	var err error
 	stopped := r.do(ctx, func(t *loop) {
-		if mutations := t.members().descriptionChanges(&d); len(mutations) > 0 {
+		mutations := slices.DeleteFunc(t.members().descriptionChanges(&d), func(m gossipstate.Mutation) bool { return !selected(m.Key) })
+		if len(mutations) > 0 {
 			_, err = t.commit(t.members(), mutations, time.Now())
 		}
 	})

@@ -69,8 +69,12 @@ func (v ownerView) described(owner gossipstate.ID, key string) []byte {
 
 // signedAddrs returns the addresses in owner's signed peer record, or nil if it has published no valid one.
 func (v ownerView) signedAddrs(owner gossipstate.ID) []multiaddr.Multiaddr {
-	envelope := v.described(owner, keyAddrs)
-	if envelope == nil {
+	return verifiedAddrs(owner, v.described(owner, keyAddrs))
+}
+
+// verifiedAddrs returns the addresses in envelope, or nil if it is not a valid peer record of owner.
+func verifiedAddrs(owner gossipstate.ID, envelope []byte) []multiaddr.Multiaddr {
+	if len(envelope) == 0 {
 		return nil
 	}
 	_, untyped, err := record.ConsumeEnvelope(envelope, peer.PeerRecordEnvelopeDomain)

@@ -231,6 +231,9 @@ func (r *Replica) run(ctx context.Context) error {
 	if r.cfg.Store != nil {
 		tasks.spawn(func(ctx context.Context) { r.persist(ctx, &t.disk) })
 	}
+	if r.cfg.AdvertiseAddrs && !r.follows {
+		tasks.spawn(r.advertiseAddrs)
+	}
 	introduced := make(chan error, 1)
 	tasks.spawn(func(ctx context.Context) { introduced <- r.joinNetwork(ctx) })
 	return t.run(ctx, introduced)

@@ -234,7 +234,7 @@ func peerOrNone(owner gossipstate.ID) peer.ID {
 
 // WatchMembers yields every later change of a member's status. The sequence ends when the caller stops iterating, or with an error when
 // ctx ends or the replica stops. A slow reader misses changes and receives the zero Transition in their place; it should then call
-// Members for the current state.
+// Members for the current state. FollowMembers starts with a snapshot, and also reports changes of tags and addresses.
 func (r *Replica) WatchMembers(ctx context.Context) iter.Seq2[Transition, error] {
 	return func(yield func(Transition, error) bool) {
 		f := newFeed[Transition]()
