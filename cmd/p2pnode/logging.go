@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"log"
 	"log/slog"
+	"maps"
+	"os"
+	"strings"
 
 	golog "github.com/ipfs/go-log/v2"
 	"github.com/libp2p/go-libp2p/gologshim"
@@ -15,32 +18,81 @@ import (
 // ownLogger is the name under which the node and its packages log.
 const ownLogger = "p2pnode"
 
-// logger makes the logger of the node, and has everything else in the process log through the same handler: libp2p, and
-// what uses the standard library's logger. What others say below an error is about ordinary networks, where peers go and
-// addresses do not answer, and is shown at level debug only; p2p-config says again, in three lines, what the error of a
-// host that does not start says.
+// logger returns the node's logger. It also sends the logs of libp2p, pubsub, the DHT and the standard library to the same output, in the
+// same format.
 func logger(cfg node.LogConfig) (*slog.Logger, error) {
-	level, err := golog.LevelFromString(cfg.Level)
+	level, err := golog.Parse(cfg.Level)
 	if err != nil {
 		return nil, err
 	}
-	others, silent := golog.LevelError, golog.LevelDPanic
-	if level == golog.LevelDebug {
-		others, silent = golog.LevelInfo, golog.LevelInfo
-	}
-	format := golog.PlaintextOutput
+	rest, named := parseGologLevel(os.Getenv("GOLOG_LOG_LEVEL"))
+	setup := gologConfig(level, rest, named)
 	if cfg.Format == "json" {
-		format = golog.JSONOutput
+		setup.Format = golog.JSONOutput
 	}
-	golog.SetupLogging(golog.Config{
-		Format: format, Level: others, Stderr: true,
-		SubsystemLevels: map[string]golog.LogLevel{ownLogger: level, "p2p-config": silent},
-	})
-	handler := slog.Handler(limitHandler{readable{golog.SlogHandler()}, new(logLimiter)})
+	golog.SetupLogging(setup)
+	unlimited := readable{golog.SlogHandler()}
+	handler := exempting{limitHandler{unlimited, new(logLimiter)}, unlimited, named}
 	gologshim.SetDefaultHandler(handler)
 	log.SetFlags(0)
 	log.SetOutput(slog.NewLogLogger(handler.WithAttrs([]slog.Attr{slog.String("logger", "go")}), slog.LevelDebug).Writer())
 	return slog.New(handler).With("logger", ownLogger), nil
+}
+
+// parseGologLevel parses a value of GOLOG_LOG_LEVEL, such as "warn,dht=debug". rest is the level without a name, or nil. Invalid items
+// are skipped; go-log has already reported them.
+func parseGologLevel(value string) (rest *golog.LogLevel, named map[string]golog.LogLevel) {
+	named = map[string]golog.LogLevel{}
+	for item := range strings.SplitSeq(value, ",") {
+		name, text, hasName := strings.Cut(item, "=")
+		if !hasName {
+			text = name
+		}
+		switch level, err := golog.Parse(text); {
+		case err != nil || text == "":
+		case hasName:
+			named[name] = level
+		default:
+			rest = &level
+		}
+	}
+	return rest, named
+}
+
+// gologConfig combines log.level with the result of parseGologLevel. By default the libraries log only errors, because their other
+// messages describe ordinary events, such as peers that disconnect.
+func gologConfig(own golog.LogLevel, rest *golog.LogLevel, named map[string]golog.LogLevel) golog.Config {
+	libraries := golog.LevelError
+	switch {
+	case rest != nil:
+		libraries, own = *rest, min(own, *rest)
+	case own == golog.LevelDebug:
+		libraries = own
+	}
+	// p2p-config logs each step of constructing the host at level debug, and repeats the error of a host that fails to start.
+	construction := golog.LevelDPanic
+	if libraries < golog.LevelError {
+		construction = max(libraries, golog.LevelInfo)
+	}
+	levels := map[string]golog.LogLevel{ownLogger: own, "p2p-config": construction}
+	maps.Copy(levels, named)
+	return golog.Config{Format: golog.PlaintextOutput, Level: libraries, Stderr: true, SubsystemLevels: levels}
+}
+
+// exempting is a rate-limited handler that lifts the limit for the subsystems that GOLOG_LOG_LEVEL names.
+type exempting struct {
+	slog.Handler
+	unlimited slog.Handler
+	named     map[string]golog.LogLevel
+}
+
+func (h exempting) WithAttrs(attrs []slog.Attr) slog.Handler {
+	for _, a := range attrs {
+		if _, ok := h.named[a.Value.String()]; ok && a.Key == "logger" {
+			return h.unlimited.WithAttrs(attrs)
+		}
+	}
+	return h.Handler.WithAttrs(attrs)
 }
 
 // readable is a handler that gives errors and named values as text: go-log would write {} for an error, and the bytes of
@@ -72,10 +124,8 @@ func readableAttr(a slog.Attr) slog.Attr {
 		return a
 	}
 	switch v := value.Any().(type) {
-	case error:
-		return slog.String(a.Key, v.Error())
-	case fmt.Stringer:
-		return slog.String(a.Key, v.String())
+	case error, fmt.Stringer:
+		return slog.String(a.Key, fmt.Sprint(v)) // unlike a direct call, this tolerates a nil pointer
 	}
 	return a
 }

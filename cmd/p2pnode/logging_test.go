@@ -1,0 +1,83 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"os"
+	"os/exec"
+	"testing"
+	"time"
+
+	golog "github.com/ipfs/go-log/v2"
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/node"
+)
+
+func TestLogLevels(t *testing.T) {
+	debug, info, warn, errs := golog.LevelDebug, golog.LevelInfo, golog.LevelWarn, golog.LevelError
+	for _, c := range []struct {
+		flag           golog.LogLevel
+		env            string
+		own, dht, rest golog.LogLevel
+	}{
+		{info, "", info, errs, errs},
+		{debug, "", debug, debug, debug},
+		{info, "dht=debug", info, debug, errs},
+		{info, "debug", debug, debug, debug},
+		{info, "warn,dht=DEBUG", info, debug, warn},
+		{debug, "error", debug, errs, errs},
+		{debug, "dht=error", debug, errs, debug},
+		{info, "p2pnode=warn", warn, errs, errs},
+		{info, "loud,,swarm2=,dht=info", info, info, errs},
+	} {
+		rest, named := parseGologLevel(c.env)
+		cfg := gologConfig(c.flag, rest, named)
+		dht, ok := cfg.SubsystemLevels["dht"]
+		if !ok {
+			dht = cfg.Level
+		}
+		require.Equal(t, []golog.LogLevel{c.own, c.dht, c.rest}, []golog.LogLevel{cfg.SubsystemLevels[ownLogger], dht, cfg.Level}, "%+v", c)
+	}
+}
+
+// debugLoggers runs a node that joins a seed, until each wanted logger has written a debug line. It returns all loggers that wrote one,
+// and fails if a line is not JSON.
+func debugLoggers(t *testing.T, level, env string, want ...string) map[string]bool {
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	seed, err := node.Start(ctx, node.DefaultConfig(node.ProfileLocal), node.Options{})
+	require.NoError(t, err)
+	defer seed.Close()
+	cmd := exec.CommandContext(ctx, "p2pnode", "run", "--profile", "local", "--home", t.TempDir(), "--api", "off", "--json",
+		"--bootstrap", seed.Addrs()[0], "--log-format", "json", "--log-level", level)
+	cmd.Env = append(os.Environ(), "GOLOG_LOG_LEVEL="+env)
+	stderr, err := cmd.StderrPipe()
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
+	defer func() { cancel(); _ = cmd.Wait() }() // it is killed
+
+	seen := map[string]bool{}
+	lines := bufio.NewScanner(stderr)
+	lines.Buffer(nil, 1<<20)
+	for _, name := range want {
+		for !seen[name] {
+			require.True(t, lines.Scan(), "no debug line of %s, only of %v", name, seen)
+			var line struct{ Level, Logger string }
+			require.NoError(t, json.Unmarshal(lines.Bytes(), &line), lines.Text())
+			if line.Level == "debug" {
+				seen[line.Logger] = true
+			}
+		}
+	}
+	return seen
+}
+
+func TestDebugLogIncludesTheLibraries(t *testing.T) {
+	debugLoggers(t, "debug", "", "pubsub", "pubsub/rpc", "swarm2", "dht", ownLogger)
+}
+
+func TestGologLevelSelectsSubsystems(t *testing.T) {
+	require.Equal(t, map[string]bool{"dht": true, "pubsub": true}, debugLoggers(t, "info", "dht=debug,pubsub=debug", "dht", "pubsub"))
+}
