@@ -62,6 +62,9 @@ func setNew(st *store.Store, id peer.ID) error {
 // awaitsList reports whether a missing access list must be treated as lost: the identity has published before, and
 // Options.NewList is not set.
 func (n *Node) awaitsList() (bool, error) {
+	if n.cfg.inMemory() {
+		return !n.info.NewKey && !n.newList, nil
+	}
 	owner, err := replica.OwnerOf(n.info.ID)
 	if err != nil {
 		return false, err

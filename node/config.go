@@ -60,9 +60,12 @@ type Config struct {
 	// config.toml can set them, as tables [[handler]].
 	Handlers []handler.Config `toml:"handler"`
 
-	// DataDir is the absolute path of the data directory, which holds the identity, the state and the lock file. It is set
-	// by --home or P2PNODE_HOME and is not a key of config.toml, because it determines where that file is. It is created
-	// with mode 0700 if missing.
+	// DataDir is the path of the data directory, which holds the identity, the state and the lock file. It is set by --home
+	// or P2PNODE_HOME and is not a key of config.toml, because it determines where that file is. New resolves a relative
+	// path against the working directory, and creates a missing directory with mode 0700.
+	//
+	// If it is empty, as in DefaultConfig, the node runs in memory. It then starts without state, and with a new identity
+	// unless Node.IdentityFile is an absolute path. Handlers, consensus and stored consumers are not available.
 	DataDir string `toml:"-"`
 }
 
@@ -335,7 +338,9 @@ type MetricsConfig struct {
 
 // LogConfig is the section [log]. Logs go to stderr.
 type LogConfig struct {
-	// Level is the minimum level that is logged: debug, info, warn or error; default info.
+	// Level is the minimum level that is logged: debug, info, warn or error; default info. libp2p, pubsub and the DHT log only
+	// errors, except at level debug, which includes all their messages. The environment variable GOLOG_LOG_LEVEL overrides that for
+	// single subsystems, as in GOLOG_LOG_LEVEL=dht=debug.
 	Level string `toml:"level"`
 
 	// Format is text or json; default text.

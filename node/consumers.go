@@ -39,8 +39,11 @@ type Consumer struct {
 }
 
 // Consumers returns the stored consumers of a state topic, or of the first configured topic for "". The error is a
-// *replica.UnknownTopicError.
+// *replica.UnknownTopicError, or an *Error with CodeValidation if the node runs in memory.
 func (n *Node) Consumers(topic string) (*Consumers, error) {
+	if n.cfg.inMemory() {
+		return nil, needsDataDir(CodeValidation, "stored consumers")
+	}
 	b, err := n.Broadcaster(topic)
 	if err != nil {
 		return nil, err

@@ -5,5 +5,7 @@
 //	Run:      run the replica (state and liveness), bootstrap, discovery and one worker pool per topic
 //	shutdown: release work leases, publish a signed LEAVING status, close everything in reverse order
 //
+// Start does all of this in the background, and is the shortest way to embed a node in a program.
+//
 // The package has no command line and no HTTP server. Those are in cmd/p2pnode and package node/api.
 package node

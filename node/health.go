@@ -76,7 +76,7 @@ func (n *Node) Health(ctx context.Context) []Check {
 	b := n.bootstrap.State()
 	boot := bootstrapCheck(b, time.Now())
 	if started := n.startedCheck(); started.Status != CheckOK {
-		return []Check{started, keyCheck(n.cfg.IdentityPath(), n.info.ID), n.diskCheck(nil), boot}
+		return []Check{started, n.ownKeyCheck(), n.diskCheck(nil), boot}
 	}
 	l, err := n.readReplica(ctx)
 	if err != nil {
@@ -84,7 +84,7 @@ func (n *Node) Health(ctx context.Context) []Check {
 	}
 	identity, storage := identityCheck(l.identity), n.diskCheck(l.storage.Fault)
 	if identity.Status == CheckOK {
-		identity = keyCheck(n.cfg.IdentityPath(), n.info.ID)
+		identity = n.ownKeyCheck()
 	}
 	if storage.Status == CheckOK && n.damaged != nil {
 		storage.Status, storage.Detail, storage.Hint = CheckWarn, n.damaged.Error(), "p2pnode errors "+CodeStoreCorrupt
@@ -184,6 +184,14 @@ func identityCheck(i replica.Identity) Check {
 	return c
 }
 
+// ownKeyCheck checks this node's key file, if it has one.
+func (n *Node) ownKeyCheck() Check {
+	if !n.cfg.hasKeyFile() {
+		return Check{Name: "identity", Status: CheckOK, Detail: "key in memory; the next start creates a new identity"}
+	}
+	return keyCheck(n.cfg.IdentityPath(), n.info.ID)
+}
+
 // keyCheck verifies that the next start will be able to load the identity file and will find the same key.
 func keyCheck(file string, self peer.ID) Check {
 	c := Check{Name: "identity", Status: CheckFail}
@@ -213,6 +221,9 @@ func keyCheck(file string, self peer.ID) Check {
 
 // diskCheck checks the free disk space. fault is the error of the last write of this node's own state, or nil.
 func (n *Node) diskCheck(fault error) Check {
+	if n.cfg.inMemory() {
+		return Check{Name: "storage", Status: CheckOK, Detail: "in memory; nothing is stored"}
+	}
 	free, total, err := diskSpace(n.cfg.DataDir)
 	c := Check{Name: "storage", Status: CheckOK, Detail: fmt.Sprintf("%s free of %s", formatBytes(free), formatBytes(total))}
 	if err == nil && free == 0 {

@@ -17,6 +17,7 @@ import (
 	pubsubpb "github.com/libp2p/go-libp2p-pubsub/pb"
 	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/gologshim"
 	"github.com/libp2p/go-libp2p/p2p/net/connmgr"
 	"github.com/libp2p/go-libp2p/p2p/net/swarm"
 	"github.com/multiformats/go-multiaddr"
@@ -267,6 +268,9 @@ func (n *Node) makePubsub() error {
 	router := pubsub.DefaultGossipSubRouter(h)
 	subscribers := p2phost.NewSubscribers(h, router, n.tracer, n.cfg.Network.Name, topics)
 	score := func(p peer.ID) float64 { return n.inspector.Score(p) + subscribers.Score(p) }
+	// Without these options pubsub writes to stderr by itself. With them it logs as the rest of go-libp2p does. They come first, because
+	// other options copy the logger.
+	logging := []pubsub.Option{pubsub.WithLogger(gologshim.Logger("pubsub")), pubsub.WithRPCLogger(gologshim.Logger("pubsub/rpc"))}
 	options := append(p2phost.ScorePeers(topics, score, seenTTL, &n.ignoredPeers),
 		pubsub.WithMessageSignaturePolicy(pubsub.StrictSign),
 		pubsub.WithGossipSubParams(meshParams(n.cfg.Gossip.MeshSize, n.cfg.Membership.Quiet)),
@@ -287,7 +291,7 @@ func (n *Node) makePubsub() error {
 		}),
 	)
 	var err error
-	if n.pubsub, err = pubsub.NewGossipSubWithRouter(ctx, h, router, options...); err != nil {
+	if n.pubsub, err = pubsub.NewGossipSubWithRouter(ctx, h, router, append(logging, options...)...); err != nil {
 		return fmt.Errorf("gossipsub: %w", err)
 	}
 	return nil

@@ -60,8 +60,8 @@ type Options struct {
 	API     string       // the address of the API, written to the lock file
 }
 
-// Node is a p2pnode node. Create it with New and start it with Run. Its other methods are safe for concurrent use from the
-// time New returns until the node is closed.
+// Node is a p2pnode node. Create it with Start, or with New and then Run. Its other methods are safe for concurrent use from
+// the time it is created until it is closed.
 type Node struct {
 	cfg           Config
 	log           *slog.Logger
@@ -112,15 +112,22 @@ type Node struct {
 	pubsub     *pubsub.PubSub
 	stopPubsub context.CancelFunc
 	ready      chan struct{}
+	shutdown   func() error // ends the Run that Start began, and returns its result; nil without Start
 	closeOnce  sync.Once
 	closeErr   error
 }
 
 // New locks the data directory, loads or creates the identity, opens the store and starts listening. The node does not join
 // the network until Run is called; call Close instead to discard it. Errors that a user can fix are *Error or *ConfigError.
+// Without Config.DataDir the node runs in memory.
 func New(cfg Config, opts Options) (n *Node, err error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
+	}
+	if !cfg.inMemory() {
+		if cfg.DataDir, err = filepath.Abs(cfg.DataDir); err != nil {
+			return nil, fmt.Errorf("data directory: %w", err)
+		}
 	}
 	n = newNode(cfg, opts)
 	defer func() {
@@ -128,20 +135,28 @@ func New(cfg Config, opts Options) (n *Node, err error) {
 			err = errors.Join(err, n.Close())
 		}
 	}()
-	if n.release, err = LockDir(cfg.DataDir, LockInfo{PID: os.Getpid(), Started: n.info.Started, API: opts.API}); err != nil {
-		return n, err
-	}
-	key, err := n.identity()
+	key, err := n.open(opts.API)
 	if err != nil {
-		return n, err
-	}
-	if err = n.openStore(key); err != nil {
 		return n, err
 	}
 	if err = n.makeHost(key); err != nil {
 		return n, err
 	}
 	return n, n.makeComponents()
+}
+
+// open locks the data directory, opens the store and returns the node's key. api is written to the lock file.
+func (n *Node) open(api string) (key crypto.PrivKey, err error) {
+	if n.cfg.inMemory() {
+		return n.openInMemory()
+	}
+	if n.release, err = LockDir(n.cfg.DataDir, LockInfo{PID: os.Getpid(), Started: n.info.Started, API: api}); err != nil {
+		return nil, err
+	}
+	if key, err = n.identity(); err != nil {
+		return nil, err
+	}
+	return key, n.openStore(key)
 }
 
 // newNode returns a Node that holds no resources yet.
@@ -382,7 +397,7 @@ func (n *Node) Run(ctx context.Context) error {
 	cancel()
 	err := g.Wait()
 	n.writePeers(context.Background()) // discovery's final peer list
-	return errors.Join(err, n.Close())
+	return errors.Join(err, n.close())
 }
 
 // replicaError adds the error code to a start that failed because of a duplicate identity.
@@ -430,8 +445,16 @@ const (
 	releaseTimeout = leaveTimeout / 2 // leaves time to notify the peers
 )
 
-// Close releases everything that New acquired. Run calls it, so call it only if Run was not called. It is idempotent.
+// Close releases everything that the node holds. A node from Start first leaves the network gracefully. A node from New needs Close only
+// if Run was not called, because Run closes it. Close is idempotent.
 func (n *Node) Close() error {
+	if n.shutdown != nil {
+		return n.shutdown()
+	}
+	return n.close()
+}
+
+func (n *Node) close() error {
 	n.closeOnce.Do(func() {
 		var errs []error
 		if n.stopPubsub != nil {

@@ -25,6 +25,9 @@ func (n *Node) peersPath() string { return filepath.Join(n.cfg.DataDir, peersFil
 
 // readPeers reads the peer cache. An unreadable file is logged and does not prevent the start.
 func (n *Node) readPeers() []discovery.Remembered {
+	if n.cfg.inMemory() {
+		return nil
+	}
 	peers, err := bootstrap.ReadPeers(n.peersPath(), time.Now())
 	if err != nil {
 		n.log.Warn("cannot read the peer cache; starting without it", "error", err)
@@ -53,6 +56,9 @@ func (n *Node) savePeersLoop(ctx context.Context) {
 
 // writePeers writes the peer cache. If there are no peers to write, it keeps the existing file.
 func (n *Node) writePeers(ctx context.Context) {
+	if n.cfg.inMemory() {
+		return
+	}
 	remembered := n.discovery.Remembered(ctx)
 	if len(remembered) == 0 || ctx.Err() != nil {
 		return

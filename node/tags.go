@@ -156,6 +156,9 @@ func tagDifference(from, to map[string]string) storedTags {
 
 // storeTags makes tags the ones that the next start uses. Without a difference from the configuration there is no file.
 func (n *Node) storeTags(tags map[string]string) error {
+	if n.cfg.inMemory() {
+		return nil
+	}
 	path, diff := filepath.Join(n.cfg.DataDir, tagsFile), tagDifference(n.cfg.Node.Tags, tags)
 	text, err := json.Marshal(diff)
 	if err != nil {
@@ -178,6 +181,9 @@ func (n *Node) storeTags(tags map[string]string) error {
 // loadTags returns the configured tags with the stored changes. Changes that are unreadable, or invalid together with the present
 // configuration, are ignored: a node that refused to start could not be told to reset them.
 func (n *Node) loadTags() map[string]string {
+	if n.cfg.inMemory() {
+		return n.cfg.Node.Tags
+	}
 	path := filepath.Join(n.cfg.DataDir, tagsFile)
 	text, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"net"
 	"net/netip"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -83,7 +82,6 @@ func (c *Config) Validate() error {
 	v.require(slices.Contains([]string{"debug", "info", "warn", "error"}, c.Log.Level), "log.level", strconv.Quote(c.Log.Level), "must be debug, info, warn or error")
 	v.require(slices.Contains([]string{"text", "json"}, c.Log.Format), "log.format", strconv.Quote(c.Log.Format), "must be text or json")
 	v.handlers(c)
-	v.require(c.DataDir == "" || filepath.IsAbs(c.DataDir), "data directory", strconv.Quote(c.DataDir), "must be an absolute path")
 	return v.err()
 }
 

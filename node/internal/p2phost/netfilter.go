@@ -74,6 +74,13 @@ func (s *NetworkFilter) otherNetwork(protocols []protocol.ID) (network string, f
 	return slices.Min(others), true
 }
 
+// Foreign reports whether p has been identified as a node of another network.
+func (s *NetworkFilter) Foreign(p peer.ID) bool {
+	protocols, _ := s.host.Peerstore().GetProtocols(p) // none if p is unknown
+	_, foreign := s.otherNetwork(protocols)
+	return foreign
+}
+
 // Reason returns why p is not part of this network. It returns "" if p is part of it or has not been identified yet.
 func (s *NetworkFilter) Reason(p peer.ID) string {
 	protocols, err := s.host.Peerstore().GetProtocols(p)

@@ -1,0 +1,133 @@
+// This file holds Start and Join, with which a program runs a node in the background.
+
+package node
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+)
+
+const (
+	joinTimeout = time.Minute // bounds Join; guess: several times the longest dial
+	joinRedial  = time.Second // the delay before Join redials a seed that closed the connection; guess
+)
+
+// Start creates a node as New does, runs it in the background, and returns once it is ready for reads and writes. ctx bounds only the
+// start. Call Close to leave the network and stop the node; do not call Run.
+//
+// If the node fails later, the error is logged, its operations return replica.ErrStopped, and Close returns the cause.
+func Start(ctx context.Context, cfg Config, opts Options) (*Node, error) {
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	n, err := New(cfg, opts)
+	if err != nil {
+		return nil, err
+	}
+	running, stop := context.WithCancel(context.WithoutCancel(ctx))
+	done := make(chan struct{})
+	var result error
+	n.shutdown = func() error {
+		stop()
+		<-done
+		return result
+	}
+	go func() {
+		defer close(done)
+		if result = n.Run(running); result != nil {
+			n.log.Error("the node has stopped", "error", result)
+		}
+	}()
+	select {
+	case <-n.Ready():
+		return n, nil
+	case <-done:
+	case <-ctx.Done():
+	}
+	return nil, errors.Join(n.Close(), ctx.Err())
+}
+
+// Addrs returns the addresses, with /p2p/, through which other nodes can Join this one.
+func (n *Node) Addrs() []string {
+	var all []string
+	for _, addr := range n.host.Addrs() {
+		all = append(all, addr.String()+"/p2p/"+n.info.ID.String())
+	}
+	return all
+}
+
+// Join connects a running node to the network of the seeds, which are multiaddrs with /p2p/. It returns once one seed is known as a
+// member and the node has completed a sync. Discovery then finds the other members and redials lost ones. Join skips this node's own
+// addresses, and does nothing without others, so that all nodes can share one list.
+//
+// Join gives up on a seed that is unreachable, and waits at most a minute. The seeds in NetworkConfig.Bootstrap are instead retried
+// indefinitely. If a seed is malformed, the error wraps a *bootstrap.AddrError. If none can be joined, it wraps an *Error for each.
+func (n *Node) Join(ctx context.Context, seeds ...string) error {
+	infos, err := bootstrap.ParseAll(seeds)
+	if err != nil {
+		return err
+	}
+	infos = slices.DeleteFunc(infos, func(info peer.AddrInfo) bool { return info.ID == n.info.ID })
+	attempts, cancel := context.WithTimeout(ctx, joinTimeout)
+	defer cancel()
+	errs := make([]error, len(infos))
+	var wg sync.WaitGroup
+	for i, info := range infos {
+		wg.Go(func() {
+			if errs[i] = n.joinThrough(attempts, info); errs[i] == nil {
+				cancel()
+			}
+		})
+	}
+	wg.Wait()
+	if len(errs) == 0 || slices.Contains(errs, nil) {
+		return nil
+	}
+	return errors.Join(append(errs, ctx.Err())...)
+}
+
+// joinThrough connects to seed, and waits until it is a member and this node has synced.
+func (n *Node) joinThrough(ctx context.Context, seed peer.AddrInfo) error {
+	if _, err := n.replica.Generation(ctx); err != nil { // the node is not running
+		return err
+	}
+	var err error
+	for {
+		// The seed may close a connection before it has been identified, as a node of another network does.
+		if n.host.Network().Connectedness(seed.ID) == network.NotConnected {
+			if err := n.Connect(ctx, seed); err != nil {
+				return err
+			}
+		}
+		waitUntil(ctx, joinRedial, func() bool {
+			_, err = n.replica.Story(ctx, seed.ID)
+			return !errors.Is(err, replica.ErrNotFound) || n.networkFilter.Foreign(seed.ID)
+		})
+		if err = cmp.Or(ctx.Err(), err); !errors.Is(err, replica.ErrNotFound) || n.networkFilter.Foreign(seed.ID) {
+			break
+		}
+	}
+	if err == nil {
+		err = n.replica.AwaitSync(ctx)
+	}
+	switch why := n.networkFilter.Reason(seed.ID); {
+	case err == nil || errors.Is(err, replica.ErrStopped):
+		return err
+	case why != "":
+		return NewError(CodeWrongNetwork, nil, why, "correct the seed's address, or the network's name")
+	default:
+		return NewError(CodeTimeout, err, fmt.Sprintf("%s is reachable, but has not sent its state", seed.ID),
+			"if the network has authorities, list them in network.authorities and ask one to admit this node")
+	}
+}
