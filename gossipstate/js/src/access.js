@@ -1,0 +1,65 @@
+// The access list of a network with authorities (section 20).
+
+import { bytesToHex, utf8ToBytes } from '@noble/hashes/utils.js'
+import { viewOf } from './protobuf.js'
+import { compare, compareBytes } from './wire.js'
+
+/** @typedef {Pick<import('./wire.js').Entry, 'key' | 'value' | 'clock' | 'tombstone'>} Entry */
+
+const AUTHORITY = utf8ToBytes('authority')
+
+/** @type {(a: Entry, b: Entry | undefined) => boolean} */
+const outweighs = (a, b) => !b || (compare(a.clock, b.clock) || compare(a.tombstone, b.tombstone) || compareBytes(a.value, b.value)) > 0
+
+export class Access {
+  /** @type {Set<string>} */
+  authorities = new Set()
+  /** @type {Set<string>} */
+  granted = new Set()
+  /** @type {Map<string, bigint>} the last forgotten generation of each owner */
+  forgotten = new Map()
+  /** @type {Map<string, Set<string>>} the writers of each prefix */
+  writers = new Map()
+
+  /**
+   * @param {string[]} configured The authorities that the application trusts; none in an open network.
+   * @param {(owner: string) => Iterable<Entry>} entriesOf An owner's entries on the topic members.
+   */
+  constructor(configured, entriesOf) {
+    /** @type {Map<string, Entry>} */
+    const list = new Map()
+    /** @type {(kind: string) => [string, Uint8Array][]} */
+    const rules = (kind) => [...list.values()].filter((e) => !e.tombstone && e.key.startsWith(`access/${kind}/`))
+      .map((e) => [e.key.slice(`access/${kind}/`.length), e.value])
+    /** @type {(kind: string) => [string, Uint8Array][]} */
+    const ownerRules = (kind) => rules(kind).filter(([owner]) => /^[0-9a-f]{64}$/.test(owner))
+
+    for (let next = configured; next.length > 0;) {
+      for (const owner of next) {
+        this.authorities.add(owner)
+        for (const e of entriesOf(owner)) if (outweighs(e, list.get(e.key))) list.set(e.key, e)
+      }
+      next = ownerRules('member').filter(([owner, role]) => compareBytes(role, AUTHORITY) === 0 && !this.authorities.has(owner)).map(([owner]) => owner)
+    }
+    for (const [owner] of ownerRules('member')) this.granted.add(owner)
+    for (const [owner, value] of ownerRules('forget')) if (value.length === 8) this.forgotten.set(owner, viewOf(value).getBigUint64(0))
+    for (const [prefix, value] of rules('write')) {
+      const owners = bytesToHex(value).match(/.{64}/g) ?? []
+      const valid = value.length % 32 === 0 && owners.every((owner, i) => i === 0 || owners[i - 1] < owner)
+      this.writers.set(prefix, new Set(valid ? owners : []))
+    }
+  }
+
+  /** @type {(digest: { owner: string, generation: bigint }) => boolean} whether the state under a digest counts */
+  admits = ({ owner, generation }) => this.authorities.size === 0 ||
+    ((this.authorities.has(owner) || this.granted.has(owner)) && generation > (this.forgotten.get(owner) ?? 0n))
+
+  /** @type {(owner: string, key: string) => boolean} whether the rule with the longest prefix lets owner write a shared key */
+  mayWrite = (owner, key) => {
+    for (let length = key.length; length >= 0 && this.writers.size > 0; length--) {
+      const writers = this.writers.get(key.slice(0, length))
+      if (writers) return writers.has(owner)
+    }
+    return true
+  }
+}

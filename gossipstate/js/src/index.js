@@ -1,0 +1,318 @@
+// The public API of the package.
+
+import { publicKeyToProtobuf } from '@libp2p/crypto/keys'
+import { peerIdFromString } from '@libp2p/peer-id'
+import { multiaddr } from '@multiformats/multiaddr'
+import { sha256 } from '@noble/hashes/sha2.js'
+import { bytesToHex, concatBytes, utf8ToBytes } from '@noble/hashes/utils.js'
+import { decodeCursor, encodeCursor, Sequencer } from './broadcast.js'
+import { uint64 } from './protobuf.js'
+import { Replicator } from './replicator.js'
+import { peerIdOf, View } from './view.js'
+import { validName } from './wire.js'
+
+/**
+ * @import { Libp2p, PeerId, PublicKey } from '@libp2p/interface'
+ * @import { Multiaddr } from '@multiformats/multiaddr'
+ */
+
+/** @typedef {import('./view.js').Item} Item */
+/** @typedef {import('./view.js').Change} Change */
+
+/**
+ * The part of `@libp2p/gossipsub` that the client uses.
+ *
+ * @typedef {object} PubSub
+ * @property {Map<string, (peer: any, message: any) => any>} topicValidators
+ * @property {(topic: string) => void} subscribe
+ * @property {(topic: string) => void} unsubscribe
+ */
+
+/**
+ * @typedef {object} Options
+ * @property {string} [network] The name of the network; default "main". A testnet's is "testnet-default".
+ * @property {string} [topic] The topic to follow; default "main".
+ * @property {(string | Multiaddr)[]} [peers] Addresses of nodes. The client uses one until it fails, and then the next. Default: the
+ *   peers that libp2p is connected to, in which case the application must redial.
+ * @property {string[]} [authorities] The peer IDs of the network's authorities. Required if it has any.
+ * @property {PubSub | null} [pubsub] The gossipsub service that delivers changes at once; default `libp2p.services.pubsub`. Without
+ *   one, changes arrive with the next sync.
+ * @property {number} [interval] The time between syncs, in ms; default 5000 with gossipsub, otherwise 1000.
+ * @property {number} [timeout] How long `follow` retries the first sync, in ms; default 10000. Infinity never gives up.
+ * @property {number} [maxMemory] The estimated memory that the topic's state may take, in bytes; default 512 MiB.
+ * @property {AbortSignal} [signal] Closes the follower.
+ * @property {(error: Error) => void} [onError] Called for each failed sync. The client retries by itself.
+ */
+
+/** @typedef {{ author: string, generation: bigint, seq: number }} EventID author is a peer ID. */
+
+/**
+ * @typedef {object} BroadcastEvent
+ * @property {'event'} type
+ * @property {EventID} id
+ * @property {string} name
+ * @property {Uint8Array} payload It must not be modified.
+ * @property {number} time The author's clock, as Unix time in ms.
+ * @property {'fifo' | 'causal'} order
+ * @property {EventID[]} missing The causes that were not delivered before this event.
+ * @property {string} cursor Resumes after this event when passed as `after`.
+ */
+
+/**
+ * Events of one author that are no longer retained.
+ *
+ * @typedef {object} Gap
+ * @property {'gap'} type
+ * @property {string} author
+ * @property {number} from The first missed seq, or 0 if the size of the gap is unknown.
+ * @property {number} to The last missed seq, or 0.
+ * @property {string} cursor Resumes after this gap when passed as `after`.
+ */
+
+/** How often the follower looks for expired keys and for events whose causes are overdue, in ms. */
+const TICK = 1000
+
+/**
+ * Follows a topic on the application's libp2p node. It resolves once the follower holds the state of a node, and rejects if it cannot
+ * get that state within `options.timeout`.
+ *
+ * @param {Libp2p<any>} libp2p
+ * @param {Options} [options]
+ * @returns {Promise<Follower>}
+ */
+export async function follow(libp2p, options = {}) {
+  const follower = new Follower(libp2p, options)
+  await follower.ready
+  return follower
+}
+
+/**
+ * The gossipsub message ID of p2pnode's topics. Pass it as `msgIdFn` to save duplicate messages. On all other topics it returns
+ * gossipsub's default ID.
+ *
+ * @param {{ topic: string, data: Uint8Array, from?: PeerId, key?: PublicKey, sequenceNumber?: bigint }} message
+ * @returns {Uint8Array}
+ */
+export function messageId({ topic, data, from, key, sequenceNumber }) {
+  if (!from || !key) return sha256(data)
+  if (!topic.startsWith('/p2pnode/')) return concatBytes(publicKeyToProtobuf(key), uint64(sequenceNumber ?? 0))
+  return sha256(concatBytes(from.toMultihash().bytes, utf8ToBytes(topic), data)).subarray(0, 20)
+}
+
+/** @param {string} id */
+function ownerOf(id) {
+  try {
+    const peer = peerIdFromString(id)
+    if (peer.type === 'Ed25519') return bytesToHex(peer.publicKey.raw)
+  } catch { /* reported below */ }
+  throw new TypeError(`authority ${JSON.stringify(id)} is not the peer ID of a node`)
+}
+
+/** @param {string | Multiaddr} address */
+function addressOf(address) {
+  try {
+    return multiaddr(address.toString())
+  } catch (cause) {
+    throw new TypeError(`peer ${JSON.stringify(address)} is not a multiaddr such as /ip4/127.0.0.1/tcp/4748/ws/p2p/PEER-ID`, { cause })
+  }
+}
+
+/** A verified, read-only copy of one topic. It keeps itself up to date until it is closed or its libp2p node stops. */
+export class Follower {
+  #view
+  #stop = new AbortController()
+  #stopped
+  #synced = false
+  /** @type {Set<(changes: Change[]) => void>} */
+  #listeners = new Set()
+
+  /**
+   * Starts following. Most programs call `follow`, which also waits for `ready`.
+   *
+   * @param {Libp2p<any>} libp2p
+   * @param {Options} [options]
+   */
+  constructor(libp2p, options = {}) {
+    const { network = 'main', topic = 'main', peers = [], authorities = [], timeout = 10_000, maxMemory = 512 << 20, signal, onError } = options
+    const { pubsub = /** @type {PubSub | undefined} */ (libp2p.services.pubsub), interval = pubsub ? 5000 : 1000 } = options
+    for (const [option, name] of Object.entries({ network, topic })) {
+      if (!validName(name)) throw new TypeError(`${option} ${JSON.stringify(name)} must be 1 to 32 characters of a-z, 0-9 and -`)
+    }
+    for (const [option, value] of Object.entries({ interval, timeout, maxMemory })) {
+      if (!(value >= 0) || (option === 'interval' && value >= 2 ** 31)) throw new TypeError(`${option} ${value} is out of range`)
+    }
+    if (!Array.isArray(peers) || !Array.isArray(authorities)) throw new TypeError('peers and authorities must be arrays')
+    const gossipTopic = `/p2pnode/${network}/state/${topic}/1`
+    if (pubsub?.topicValidators.has(gossipTopic)) throw new Error(`this libp2p node already follows ${gossipTopic}: share that follower, or close it`)
+    if (libp2p.status !== 'started') throw new Error('the libp2p node is not started')
+    signal?.throwIfAborted()
+
+    const stop = this.#stop, close = () => stop.abort(signal?.reason ?? new Error('the follower was closed before its first sync'))
+    const giveUp = performance.now() + timeout
+    /** @type {(() => void) | undefined} */
+    let becomeReady
+    let attempts = 0 // every peer is tried at least once
+    this.#view = new View(topic, authorities.map(ownerOf), maxMemory)
+    const replicator = new Replicator(libp2p, this.#view, {
+      network, topic, interval, peers: peers.map(addressOf),
+      onChange: () => this.#refresh(),
+      onSync: (error) => {
+        this.#synced = !error
+        if (error) {
+          if (becomeReady && ++attempts >= peers.length && performance.now() >= giveUp) stop.abort(error)
+          else if (onError) queueMicrotask(() => onError(error)) // so that a throwing callback does not stop the follower
+        } else {
+          becomeReady?.()
+          becomeReady = undefined
+        }
+      },
+    })
+    pubsub?.subscribe(gossipTopic)
+    pubsub?.topicValidators.set(gossipTopic, (_, message) => replicator.rumor(message))
+    /** @type {Promise<void>} Resolves after the first complete sync, and rejects if the follower gives up or is closed before it. */
+    this.ready = new Promise((resolve, reject) => {
+      becomeReady = resolve
+      stop.signal.addEventListener('abort', () => reject(stop.signal.reason))
+    })
+    const ticker = setInterval(() => this.#refresh(), TICK)
+    signal?.addEventListener('abort', close)
+    libp2p.addEventListener('stop', close)
+    stop.signal.addEventListener('abort', () => {
+      clearInterval(ticker)
+      signal?.removeEventListener('abort', close)
+      libp2p.removeEventListener('stop', close)
+      pubsub?.topicValidators.delete(gossipTopic)
+      if (libp2p.status === 'started') pubsub?.unsubscribe(gossipTopic)
+      this.#refresh()
+    })
+    this.#stopped = replicator.run(stop.signal)
+  }
+
+  /** Whether the latest sync succeeded. While it is false, reads return the last known state. */
+  get connected() {
+    return this.#synced && !this.#stop.signal.aborted
+  }
+
+  /**
+   * Returns the value of a key, or undefined if it is absent.
+   *
+   * @param {string} key
+   * @param {{ owner?: string }} [options] owner is a peer ID. Owned keys, which start with `~/` or `work/`, require it.
+   * @returns {Item | undefined}
+   */
+  get(key, { owner } = {}) {
+    if (this.#view.owned(key) !== Boolean(owner)) {
+      throw new TypeError(owner ? `${JSON.stringify(key)} is a shared key: omit owner` : `${JSON.stringify(key)} is an owned key: pass its owner, or use list`)
+    }
+    return this.#view.get(key, owner)
+  }
+
+  /**
+   * Returns the shared keys that start with prefix, sorted. A prefix that starts with `~/` or `work/` selects the owned keys of all
+   * owners instead.
+   *
+   * @param {string} [prefix]
+   * @returns {Item[]}
+   */
+  list(prefix = '') {
+    return this.#view.list(prefix)
+  }
+
+  /**
+   * Yields a `set` for each key that `list(prefix)` returns, and then every change. A slow reader gets only the latest change of each
+   * key. The iteration ends when signal aborts or the follower is closed.
+   *
+   * @param {string} [prefix]
+   * @param {{ signal?: AbortSignal }} [options]
+   * @returns {AsyncGenerator<Change, void, void>}
+   */
+  watch(prefix = '', { signal } = {}) {
+    const view = this.#view
+    /** @type {Map<string, Change> | undefined} by slot */
+    let pending
+    /** @type {Set<string>} the slots that the reader knows as present */
+    const present = new Set()
+    return this.#iterate(signal, () => {
+      pending ??= new Map(view.list(prefix).map((item) => [view.slot(item.key, item.owner), { type: 'set', key: item.key, item }]))
+      for (const [slot, change] of pending) {
+        pending.delete(slot)
+        present[change.type === 'set' ? 'add' : 'delete'](slot)
+        return change
+      }
+      return undefined
+    }, (change) => {
+      const slot = view.slot(change.key, change.item.owner)
+      if (change.type === 'delete' && !present.has(slot)) pending?.delete(slot)
+      else if (view.selects(change.key, prefix)) pending?.set(slot, change)
+    })
+  }
+
+  /**
+   * Yields the broadcast events that arrive from now on, in FIFO or causal order, and a gap where events are no longer retained. The
+   * iteration ends when signal aborts or the follower is closed.
+   *
+   * @param {object} [options]
+   * @param {string} [options.name] Only events with this name. Gaps are always reported.
+   * @param {boolean} [options.replay] Start with the oldest retained events.
+   * @param {string} [options.after] Start after this cursor.
+   * @param {AbortSignal} [options.signal]
+   * @returns {AsyncGenerator<BroadcastEvent | Gap, void, void>}
+   */
+  events({ name, replay = false, after, signal } = {}) {
+    const { logs } = this.#view
+    const sequencer = new Sequencer(logs, after ? decodeCursor(after) : logs.positions(replay))
+    /** @type {(id: import('./broadcast.js').ID) => EventID} */
+    const publicID = ({ author, generation, seq }) => ({ author: peerIdOf(author), generation, seq: Number(seq) })
+    return this.#iterate(signal, () => {
+      for (let d; (d = sequencer.next(Date.now()));) {
+        if ('record' in d && name !== undefined && d.record.name !== name) continue
+        const id = publicID(d.id), cursor = encodeCursor(sequencer.positions)
+        if (!('record' in d)) return { type: 'gap', author: id.author, from: Number(d.from), to: Number(d.to), cursor }
+        const { payload, time, causal } = d.record
+        return { type: 'event', id, name: d.record.name, payload, time, order: causal ? 'causal' : 'fifo', missing: d.missing.map(publicID), cursor }
+      }
+      return undefined
+    })
+  }
+
+  /** Stops following and ends all iterations. The state stays readable, and the libp2p node keeps running. */
+  async close() {
+    this.#stop.abort(new Error('the follower was closed before its first sync'))
+    await this.#stopped
+  }
+
+  #refresh() {
+    const changes = this.#view.refresh(Date.now())
+    for (const listener of this.#listeners) listener(changes)
+  }
+
+  /**
+   * Yields the results of take, and waits for the next refresh whenever it returns undefined.
+   *
+   * @template T
+   * @param {AbortSignal | undefined} signal
+   * @param {() => T | undefined} take
+   * @param {(change: Change) => void} [onChange]
+   * @returns {AsyncGenerator<T, void, void>}
+   */
+  async * #iterate(signal, take, onChange = () => {}) {
+    let wake = () => {}
+    const abort = () => wake()
+    const listener = (/** @type {Change[]} */ changes) => {
+      changes.forEach(onChange)
+      wake()
+    }
+    this.#listeners.add(listener)
+    signal?.addEventListener('abort', abort)
+    try {
+      while (!signal?.aborted && !this.#stop.signal.aborted) {
+        const next = take()
+        if (next) yield next
+        else await new Promise((resolve) => { wake = () => resolve(undefined) })
+      }
+    } finally {
+      this.#listeners.delete(listener)
+      signal?.removeEventListener('abort', abort)
+    }
+  }
+}

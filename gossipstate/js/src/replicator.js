@@ -1,0 +1,253 @@
+// Keeps a view up to date: it dials nodes, validates rumors, and syncs periodically and after a gap.
+
+import { bytesToHex } from '@noble/hashes/utils.js'
+import { ProtocolError } from './protobuf.js'
+import { sync } from './sync.js'
+import { decodeUpdate, MAX_RUMOR, MEMBERS, newer } from './wire.js'
+
+/**
+ * @import { Connection, Libp2p } from '@libp2p/interface'
+ * @import { Multiaddr } from '@multiformats/multiaddr'
+ * @import { Fetched, Topic } from './sync.js'
+ * @import { View } from './view.js'
+ * @import { Digest } from './wire.js'
+ *
+ * @typedef {object} Settings
+ * @property {string} network
+ * @property {string} topic
+ * @property {Multiaddr[]} peers
+ * @property {number} interval
+ * @property {() => void} onChange Called when the states may have changed.
+ * @property {(error: Error | undefined) => void} onSync Called after each complete sync, and each failed one.
+ */
+
+// All times are in ms.
+/** The pause between two syncs. A node accepts five a second from one peer. */
+const MIN_PAUSE = 250
+const MAX_BACKOFF = 5_000
+const DIAL_TIMEOUT = 10_000
+/** How long the client keeps asking for a change that a rumor announced. A node forwards such a rumor before it has the change. */
+const REPAIR_TIME = 5_000
+/** How long nodes must omit an owner before the client drops it. A node that has just started may not hold it yet. */
+export const FORGET_AFTER = 30_000
+
+export class Replicator {
+  #libp2p
+  #view
+  #settings
+  /** @type {(Topic & { omitted: Map<string, number> })[]} members first; omitted is when a node first omitted each owner */
+  #topics
+  /** @type {Map<string, Digest>} the newest digest of each member that a rumor announced and that is not applied */
+  #announced = new Map()
+  #repairUntil = 0
+  /** @type {WeakSet<Connection>} */
+  #knownOpen = new WeakSet()
+  /** @type {Connection | undefined} */
+  #connection
+  #failures = 0
+  #turn = 0
+  #due = false
+  #wake = () => {}
+
+  /**
+   * @param {Libp2p} libp2p
+   * @param {View} view
+   * @param {Settings} settings
+   */
+  constructor(libp2p, view, settings) {
+    this.#libp2p = libp2p
+    this.#view = view
+    this.#settings = settings
+    this.#topics = [...new Set([MEMBERS, settings.topic])].map((name) =>
+      ({ name, state: name === MEMBERS ? view.members : view.state, reset: new Set(), omitted: new Map() }))
+  }
+
+  /** @param {AbortSignal} signal */
+  async run(signal) {
+    const closed = (/** @type {CustomEvent<Connection>} */ event) => event.detail === this.#connection && this.#syncSoon()
+    this.#libp2p.addEventListener('connection:close', closed)
+    signal.addEventListener('abort', () => this.#wake())
+    while (!signal.aborted) {
+      this.#due = false
+      try {
+        while (!await this.#sync(signal)) await this.#sleep(MIN_PAUSE / 5, signal)
+        this.#failures = 0
+        this.#settings.onSync(undefined)
+      } catch (error) {
+        if (signal.aborted) break
+        this.#failures++
+        this.#turn++
+        this.#settings.onSync(/** @type {Error} */ (error))
+      }
+      const rounds = Math.floor(this.#failures / Math.max(1, this.#settings.peers.length))
+      await this.#sleep(Math.min(MAX_BACKOFF, MIN_PAUSE * 2 ** rounds * (1 + Math.random() / 4)), signal)
+      if (this.#failures === 0 && !this.#due && !this.#behind()) await this.#sleep(this.#settings.interval - MIN_PAUSE, signal, true)
+    }
+    this.#libp2p.removeEventListener('connection:close', closed)
+  }
+
+  /**
+   * Validates and applies a gossipsub message (section 11).
+   *
+   * @param {{ data: Uint8Array, from?: import('@libp2p/interface').PeerId }} message
+   * @returns {'accept' | 'ignore' | 'reject'}
+   */
+  rumor({ data, from }) {
+    const view = this.#view
+    let update
+    try {
+      update = decodeUpdate(this.#settings, data, MAX_RUMOR)
+    } catch (error) {
+      if (error instanceof ProtocolError) return 'reject'
+      throw error
+    }
+    const { digest } = update, held = view.state.copies.get(digest.owner)?.digest
+    if (update.more || from?.type !== 'Ed25519' || bytesToHex(from.publicKey.raw) !== digest.owner) return 'reject'
+    if (!newer(digest, held) || !view.access.admits(digest)) return 'ignore'
+    // The first state of an owner's generation is taken from a node, which refuses it if the owner has lost writes (section 9).
+    const outcome = held?.generation === digest.generation && !view.withdrawsWinner(update) ? view.state.apply(update) : 'gap'
+    if (outcome === 'applied') {
+      this.#settings.onChange()
+      return 'accept'
+    }
+    const news = view.members.copies.has(digest.owner) && newer(digest, this.#announced.get(digest.owner))
+    if (news) {
+      this.#announced.set(digest.owner, digest)
+      this.#repairUntil = performance.now() + REPAIR_TIME
+    }
+    this.#syncSoon()
+    return news && outcome === 'gap' ? 'accept' : 'ignore'
+  }
+
+  #syncSoon() {
+    this.#due = true
+    this.#wake()
+  }
+
+  /** Reports whether a recently announced change is still missing. */
+  #behind() {
+    for (const [owner, digest] of this.#announced) {
+      if (performance.now() > this.#repairUntil || !newer(digest, this.#view.state.copies.get(owner)?.digest)) this.#announced.delete(owner)
+    }
+    return this.#announced.size > 0
+  }
+
+  /**
+   * @param {number} ms
+   * @param {AbortSignal} signal
+   * @param {boolean} untilDue End early if a sync becomes due.
+   * @returns {Promise<void>}
+   */
+  #sleep(ms, signal, untilDue = false) {
+    return new Promise((resolve) => {
+      const timer = setTimeout(resolve, Math.max(0, ms))
+      this.#wake = () => {
+        if (!signal.aborted && !(untilDue && this.#due)) return
+        clearTimeout(timer)
+        resolve()
+      }
+      this.#wake()
+    })
+  }
+
+  /**
+   * Syncs with the current node, and reports whether the state is complete.
+   *
+   * @param {AbortSignal} signal
+   */
+  async #sync(signal) {
+    const { network, peers } = this.#settings
+    const candidates = peers.length > 0 ? peers : this.#libp2p.getPeers()
+    if (candidates.length === 0) throw new Error('libp2p has no connection: pass the addresses of nodes in peers')
+    const target = candidates[this.#turn % candidates.length]
+    /** @type {Fetched[]} */
+    const results = []
+    let complete = false, connection
+    try {
+      connection = this.#connection = await this.#dial(target, signal)
+      await this.#checkOpen(connection)
+      complete = await sync(connection, network, this.#topics, results, signal)
+    } catch (cause) {
+      this.#apply(results)
+      const { name, message } = /** @type {Error} */ (cause)
+      const why = name === 'UnsupportedProtocolError' ? `it is not a node of the network ${network}`
+        : connection && connection.status !== 'open' ? `it closed the connection (in a network with authorities, ${this.#libp2p.peerId} needs a grant)`
+          : message
+      throw new Error(`can't sync with ${target}: ${why}`, { cause })
+    }
+    const applied = this.#apply(results)
+    if (applied.has('refused')) throw new Error('the state exceeds maxMemory: raise that option')
+    if (applied.has('invalid')) throw new Error(`can't sync with ${target}: a snapshot does not match its signed Merkle root`)
+    if (!complete && applied.size === 0) throw new Error(`can't sync with ${target}: it ends the stream without sending anything new`)
+    return complete && !applied.has('retry')
+  }
+
+  /**
+   * @param {Parameters<Libp2p['dial']>[0]} target
+   * @param {AbortSignal} signal
+   */
+  async #dial(target, signal) {
+    const dial = new AbortController(), abort = () => dial.abort()
+    const timer = setTimeout(abort, DIAL_TIMEOUT)
+    signal.addEventListener('abort', abort)
+    try {
+      signal.throwIfAborted()
+      return this.#failures === 0 && this.#connection?.status === 'open' ? this.#connection : await this.#libp2p.dial(target, { signal: dial.signal })
+    } finally {
+      clearTimeout(timer)
+      signal.removeEventListener('abort', abort)
+    }
+  }
+
+  /**
+   * Fails if the node has authorities but the client has none. The client would otherwise show values that write rules exclude.
+   *
+   * @param {Connection} connection
+   */
+  async #checkOpen(connection) {
+    if (this.#view.access.authorities.size > 0 || this.#knownOpen.has(connection)) return
+    try {
+      const options = { signal: AbortSignal.timeout(DIAL_TIMEOUT), runOnLimitedConnection: true }
+      const stream = await connection.newStream(`/p2pnode/${this.#settings.network}/access/1.0.0`, options)
+      stream.abort(new Error('only a test for the protocol'))
+    } catch (error) {
+      if (/** @type {Error} */ (error).name !== 'UnsupportedProtocolError') throw error
+      this.#knownOpen.add(connection)
+      return
+    }
+    throw new Error('its network has authorities: pass their peer IDs in authorities')
+  }
+
+  /**
+   * Applies the results of a sync in one step, so that a withdrawal is not seen before the write that caused it.
+   *
+   * @param {Fetched[]} results in the order of the topics
+   */
+  #apply(results) {
+    /** @type {Set<'applied' | 'refused' | 'retry' | 'invalid'>} */
+    const outcomes = new Set()
+    results.forEach(({ owners, updates }, i) => {
+      const { state, reset, omitted } = this.#topics[i]
+      for (const update of updates) {
+        const { owner } = update.digest, outcome = state.apply(update)
+        if (outcome === 'gap' || outcome === 'mismatch') {
+          outcomes.add(reset.has(owner) ? 'invalid' : 'retry')
+          reset.add(owner)
+        } else {
+          outcomes.add(outcome === 'refused' ? outcome : 'applied')
+          reset.delete(owner)
+        }
+      }
+      for (const owner of reset) if (!owners.has(owner)) reset.delete(owner)
+      for (const owner of state.copies.keys()) {
+        const since = omitted.get(owner) ?? performance.now()
+        omitted.delete(owner)
+        if (owners.has(owner)) continue
+        if (performance.now() - since < FORGET_AFTER) omitted.set(owner, since)
+        else state.drop(owner)
+      }
+    })
+    this.#settings.onChange()
+    return outcomes
+  }
+}

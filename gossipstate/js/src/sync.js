@@ -1,0 +1,156 @@
+// The client's side of the sync stream (section 12). It asks a node for its digests and pulls the owners that are newer. It never
+// offers its own copies, so a node has nothing to ask in return.
+
+import { lpStream } from '@libp2p/utils'
+import { bytesToHex, hexToBytes, randomBytes, utf8ToBytes } from '@noble/hashes/utils.js'
+import { atMost, wellFormed } from './protobuf.js'
+import {
+  decodeFrame, encodeFrame, fingerprint, MAX_BYTES, MAX_ENTRIES, MAX_FRAME, MAX_FRAME_ITEMS, MAX_OWNERS, newer, text, verifyUpdate,
+} from './wire.js'
+
+/**
+ * @import { Connection, Stream } from '@libp2p/interface'
+ * @import { State } from './state.js'
+ * @import { Summary, Update } from './wire.js'
+ *
+ * @typedef {object} Topic What the client holds of one topic.
+ * @property {string} name
+ * @property {State} state
+ * @property {Set<string>} reset The owners whose last delta did not apply, and whose snapshot is needed.
+ *
+ * @typedef {{ topic: Topic, owners: Set<string>, updates: Update[] }} Fetched The owners that the node holds, and verified updates.
+ */
+
+/** How long a node may stay silent, in ms. */
+const IDLE_TIMEOUT = 20_000
+/** How long one stream may last, in ms, so that a node cannot keep the client by sending slowly. */
+const STREAM_TIMEOUT = 300_000
+/** The bytes after which the client ends a stream and applies what it has. It bounds the memory of unapplied updates. */
+const STREAM_BUDGET = 16 << 20
+
+/** @type {WeakMap<Connection, Uint8Array>} A node expects the same salt for as long as it is connected. */
+const salts = new WeakMap()
+
+class Session {
+  received = 0
+
+  /** @param {Stream} stream */
+  constructor(stream) {
+    this.stream = stream
+    this.frames = lpStream(stream, { maxDataLength: MAX_FRAME, maxBufferSize: 2 * STREAM_BUDGET })
+  }
+
+  /** @param {object} frame */
+  send(frame) {
+    return this.frames.write(encodeFrame(frame), { signal: AbortSignal.timeout(IDLE_TIMEOUT) })
+  }
+
+  async receive() {
+    const bytes = (await this.frames.read({ signal: AbortSignal.timeout(IDLE_TIMEOUT) })).subarray()
+    this.received += bytes.length
+    return decodeFrame(bytes)
+  }
+
+  /** @param {string} topic */
+  async digests(topic) {
+    await this.send({ wants: { topic: utf8ToBytes(topic), digests: true } })
+    /** @type {Summary[]} */
+    const all = []
+    for (let more = true; more;) {
+      const { items } = await this.receive()
+      wellFormed(items && (!items.more || items.items.length > 0), 'expected a list of items')
+      for (const item of items.items) all.push({ ...item, owner: bytesToHex(item.owner) })
+      atMost(all.length, MAX_OWNERS, 'items')
+      more = items.more
+    }
+    return all
+  }
+
+  /**
+   * Adds the updates that lead to the given digests to fetched. It reports whether the node has sent them all.
+   *
+   * @param {string} network
+   * @param {Fetched} fetched
+   * @param {Summary[]} digests sorted by owner
+   */
+  async pull(network, { topic, updates }, digests) {
+    const wants = digests.map(({ owner, generation, version }) => {
+      // Across a restart the client asks for the snapshot: an owner does not answer a want that names a state which it has lost.
+      const held = topic.state.copies.get(owner)?.digest
+      const delta = held?.generation === generation && held.version < version && !topic.reset.has(owner)
+      return { owner: hexToBytes(owner), generation: delta ? generation : 0n, version: delta ? held.version : 0n }
+    })
+    await this.send({ wants: { topic: utf8ToBytes(topic.name), wants } })
+    const wanted = new Set(digests.map((d) => d.owner))
+    /** @type {Map<string, Update>} the parts received so far */
+    const staged = new Map()
+    while (this.received < STREAM_BUDGET) {
+      const frame = await this.receive()
+      if (frame.done) return !frame.done.more
+      wellFormed(frame.update && text(frame.update.topic) === topic.name, 'expected an update')
+      const update = verifyUpdate({ network, topic: topic.name }, frame.update.update)
+      const { owner, generation } = update.digest, earlier = staged.get(owner)
+      wellFormed(wanted.has(owner), 'an update was not requested')
+      if (earlier?.digest.generation === generation && earlier.previous === update.previous) update.entries = [...earlier.entries, ...update.entries]
+      atMost(update.entries.length, 2 * MAX_ENTRIES, 'entries in the parts of an update')
+      atMost(update.entries.reduce((sum, e) => sum + e.size, 0), 2 * MAX_BYTES, 'bytes in the parts of an update')
+      staged.set(owner, update)
+      if (update.more) continue
+      wanted.delete(owner)
+      updates.push(update)
+    }
+    return false
+  }
+}
+
+/**
+ * Runs one sync. It adds what it fetches to results as it goes, so the caller can apply that even after an error. It reports whether
+ * the node has sent everything.
+ *
+ * @param {Connection} connection
+ * @param {string} network
+ * @param {Topic[]} topics
+ * @param {Fetched[]} results
+ * @param {AbortSignal} signal
+ */
+export async function sync(connection, network, topics, results, signal) {
+  const stream = await connection.newStream(`/p2pnode/${network}/sync/1.0.0`, { signal: AbortSignal.timeout(IDLE_TIMEOUT), runOnLimitedConnection: true })
+  const abort = () => stream.abort(new Error('the sync was stopped or took too long'))
+  const timer = setTimeout(abort, STREAM_TIMEOUT)
+  signal.addEventListener('abort', abort)
+  try {
+    signal.throwIfAborted()
+    const session = new Session(stream), salt = salts.get(connection) ?? randomBytes(16)
+    salts.set(connection, salt)
+    await session.send({ hello: { salt, topics: topics.map((t) => ({ topic: utf8ToBytes(t.name), owners: t.state.copies.size })) } })
+    const { hello } = await session.receive()
+    wellFormed(hello, 'expected a hello')
+    for (const topic of topics) {
+      const theirs = hello.topics.find((/** @type {any} */ t) => text(t.topic) === topic.name)
+      if (!theirs) throw new Error(`it does not replicate the topic ${topic.name}`)
+      // The order of the salts depends on the two identities. Trying both works with any type of key.
+      const held = topic.state.summaries()
+      const equal = Number(theirs.owners) === held.length &&
+        (theirs.fingerprint === fingerprint(held, salt, hello.salt) || theirs.fingerprint === fingerprint(held, hello.salt, salt))
+      const digests = equal ? held : await session.digests(topic.name)
+      const fetched = { topic, owners: new Set(digests.map((d) => d.owner)), updates: [] }
+      results.push(fetched)
+      const behind = digests.filter((d) => newer(d, topic.state.copies.get(d.owner)?.digest))
+      for (let i = 0; i < behind.length; i += MAX_FRAME_ITEMS) {
+        if (!await session.pull(network, fetched, behind.slice(i, i + MAX_FRAME_ITEMS))) {
+          if (session.received < STREAM_BUDGET) await stream.close()
+          else abort()
+          return false
+        }
+      }
+    }
+    await stream.close()
+    return true
+  } catch (error) {
+    abort()
+    throw error
+  } finally {
+    clearTimeout(timer)
+    signal.removeEventListener('abort', abort)
+  }
+}

@@ -1,0 +1,222 @@
+// What an application reads: the merged view of a topic (section 10) and its event logs. This module has no I/O and reads no clock.
+
+import { publicKeyFromRaw } from '@libp2p/crypto/keys'
+import { peerIdFromPublicKey } from '@libp2p/peer-id'
+import { bytesToHex, hexToBytes } from '@noble/hashes/utils.js'
+import { Access } from './access.js'
+import { EVENTS, Logs } from './broadcast.js'
+import { viewOf } from './protobuf.js'
+import { State } from './state.js'
+import { compare, compareBytes, MEMBERS } from './wire.js'
+
+/** @import { Entry, Update } from './wire.js' */
+
+/** @type {(owner: string) => string} the peer ID of an owner, as text */
+export const peerIdOf = (owner) => peerIdFromPublicKey(publicKeyFromRaw(hexToBytes(owner))).toString()
+
+const ACCUSATION_SIZE = 69, EARLY = 2
+const lenientUTF8 = new TextDecoder()
+
+/** A key and its value. */
+export class Item {
+  /**
+   * @param {Entry} entry
+   * @param {string} owner
+   */
+  constructor(entry, owner) {
+    this.key = entry.key
+    /** The value. It must not be modified. */
+    this.value = entry.value
+    /** The media type that the writer gave, or "". */
+    this.contentType = entry.contentType
+    /** The peer ID of the node that signed the value. */
+    this.owner = owner
+    /** Orders the writes to this key. The command line calls it the version. */
+    this.clock = entry.clock
+    /** When the value was written, by its writer's clock, as Unix time in ms. */
+    this.written = Number(entry.written)
+    /** When the value expires, as Unix time in ms, or 0 for never. */
+    this.expires = Number(entry.expires)
+  }
+
+  /** Returns the value decoded as UTF-8. */
+  text() {
+    return lenientUTF8.decode(this.value)
+  }
+
+  /** @returns {any} the value parsed as JSON */
+  json() {
+    return JSON.parse(this.text())
+  }
+}
+
+/**
+ * @typedef {{ item: Item, entry: Entry, owner: string }} Visible
+ * @typedef {{ type: 'set', key: string, item: Item } | { type: 'delete', key: string, item: Item }} Change
+ *   For a deletion, item is the last value.
+ */
+
+export class View {
+  /** @type {Map<string, Visible>} by slot */
+  #visible = new Map()
+  /** @type {Map<string, bigint>} when each key with an expiring winner must be resolved again, at the earliest */
+  #expiring = new Map()
+  /** @type {Map<string, string>} */
+  #peerIds = new Map()
+  /** @type {Set<string> | undefined} computed on demand */
+  #departed
+  #authorities
+  logs = new Logs()
+
+  /**
+   * @param {string} topic
+   * @param {string[]} authorities
+   * @param {number} maxMemory
+   */
+  constructor(topic, authorities, maxMemory) {
+    this.#authorities = authorities
+    this.members = new State(maxMemory)
+    this.state = topic === MEMBERS ? this.members : new State(maxMemory)
+    this.access = new Access(authorities, () => [])
+  }
+
+  /** @param {string} key */
+  owned(key) {
+    return this.state === this.members || key.startsWith('~/') || key.startsWith('work/')
+  }
+
+  /** @type {(key: string, owner: string) => string} the name of a shared key, or of one owner's owned key, in the view */
+  slot = (key, owner) => (this.owned(key) ? `${owner} ${key}` : ` ${key}`)
+
+  /** @type {(key: string, prefix: string) => boolean} whether a prefix selects key. Only an owned prefix selects owned keys. */
+  selects = (key, prefix) => key.startsWith(prefix) && this.owned(key) === this.owned(prefix)
+
+  /** @type {(key: string, peerId?: string) => Item | undefined} */
+  get = (key, peerId = '') => this.#visible.get(this.slot(key, peerId))?.item
+
+  /** @param {string} prefix */
+  list(prefix) {
+    return [...this.#visible.values()].filter(({ entry }) => this.selects(entry.key, prefix))
+      .sort((a, b) => compareBytes(a.entry.keyBytes, b.entry.keyBytes) || compare(a.owner, b.owner)).map(({ item }) => item)
+  }
+
+  /**
+   * Reports whether an update withdraws a value that is still visible. The write that beat it has then not arrived yet, and applying
+   * the update first would show the key as deleted for a moment.
+   *
+   * @param {Update} update
+   */
+  withdrawsWinner({ digest, entries }) {
+    return entries.some((e) => {
+      const visible = e.tombstone ? this.#visible.get(` ${e.key}`) : undefined
+      return visible?.owner === digest.owner && visible.entry.clock === e.clock && !visible.entry.expires
+    })
+  }
+
+  /**
+   * Brings the view up to date with the states, and returns what has changed.
+   *
+   * @param {number} now Unix time in ms
+   */
+  refresh(now) {
+    const { members, state } = this
+    if (members.changed.size > 0) this.#departed = undefined
+    if (this.#authorities.length > 0 && [...members.changed.values()].some((keys) => [...keys].some((key) => key.startsWith('access/')))) {
+      this.access = new Access(this.#authorities, (owner) => members.copies.get(owner)?.entries.values() ?? [])
+      for (const [owner, { entries }] of state.copies) state.changed.set(owner, new Set([...entries.keys(), ...(state.changed.get(owner) ?? [])]))
+    }
+    /** @type {Change[]} */
+    const changes = []
+    for (const [owner, keys] of state.changed) {
+      for (const key of keys) this.#resolve(key, owner, now, changes)
+      if ([...keys].some((key) => key.startsWith(EVENTS))) this.logs.update(owner, this.#eventsOf(owner), now)
+    }
+    const due = []
+    for (const [key, expires] of this.#expiring) if (expires <= now) due.push(key)
+    for (const key of due) {
+      const holders = [...(state.holders.get(key) ?? [])]
+      this.#expiring.delete(key)
+      for (const owner of this.owned(key) ? holders : holders.slice(0, 1)) this.#resolve(key, owner, now, changes)
+    }
+    for (const owner of state.changed.keys()) if (!state.copies.has(owner)) this.#peerIds.delete(owner)
+    members.changed.clear()
+    state.changed.clear()
+    return changes
+  }
+
+  /**
+   * Finds the winner of a shared key, or the entry of one owner under an owned key, and adds any change to changes.
+   *
+   * @param {string} key
+   * @param {string} changedBy
+   * @param {number} now
+   * @param {Change[]} changes
+   */
+  #resolve(key, changedBy, now, changes) {
+    const owned = this.owned(key)
+    /** @type {{ entry: Entry, owner: string } | undefined} */
+    let winner
+    for (const owner of owned ? [changedBy] : (this.state.holders.get(key) ?? [])) {
+      const entry = this.#copyOf(owner)?.entries.get(key)
+      if (!entry || (!owned && !this.access.mayWrite(owner, key))) continue
+      if (!winner || (compare(entry.clock, winner.entry.clock) || compare(owner, winner.owner)) > 0) winner = { entry, owner }
+    }
+    if (winner?.entry.tombstone) winner = undefined
+    if (!this.state.holders.has(key)) this.#expiring.delete(key)
+    if (winner?.entry.expires) {
+      if (winner.entry.expires < (this.#expiring.get(key) ?? Infinity)) this.#expiring.set(key, winner.entry.expires)
+      if (winner.entry.expires <= now && this.#hasDeparted(winner.owner)) winner = undefined
+    }
+    const slot = this.slot(key, this.#peerId(changedBy)), old = this.#visible.get(slot)
+    if (winner && (old?.owner !== winner.owner || compareBytes(old.entry.hash, winner.entry.hash) !== 0)) {
+      const item = new Item(winner.entry, this.#peerId(winner.owner))
+      this.#visible.set(slot, { ...winner, item })
+      changes.push({ type: 'set', key, item })
+    } else if (!winner && old) {
+      this.#visible.delete(slot)
+      changes.push({ type: 'delete', key, item: old.item })
+    }
+  }
+
+  /** @param {string} owner */
+  #copyOf(owner) {
+    const copy = this.state.copies.get(owner)
+    return copy && this.access.admits(copy.digest) ? copy : undefined
+  }
+
+  /** @param {string} owner */
+  #eventsOf(owner) {
+    const entries = this.access.writers.get(EVENTS)?.has(owner) === false ? undefined : this.#copyOf(owner)?.entries
+    return [...(entries?.values() ?? [])].filter((e) => !e.tombstone && e.key.startsWith(EVENTS))
+  }
+
+  /** @param {string} owner */
+  #peerId(owner) {
+    const id = this.#peerIds.get(owner) ?? peerIdOf(owner)
+    this.#peerIds.set(owner, id)
+    return id
+  }
+
+  /**
+   * Reports whether an owner has left, or is accused by a confirmed accusation that no newer digest refutes (section 15). Without
+   * beats, this is the client's estimate of "dead". It only decides when expired keys disappear.
+   *
+   * @param {string} owner
+   */
+  #hasDeparted(owner) {
+    if (!this.#departed) {
+      this.#departed = new Set()
+      for (const { digest, entries } of this.members.copies.values()) {
+        if (digest.status === 1) this.#departed.add(digest.owner)
+        const list = entries.get('liveness/suspects')?.value ?? new Uint8Array()
+        if (list.length % ACCUSATION_SIZE !== 0 || list.length > 64 * ACCUSATION_SIZE) continue
+        for (let at = 0, view = viewOf(list); at < list.length; at += ACCUSATION_SIZE) {
+          const accused = this.members.copies.get(bytesToHex(list.subarray(at, at + 32)))?.digest
+          const stands = accused?.generation === view.getBigUint64(at + 32) && accused.version <= view.getBigUint64(at + 40)
+          if (stands && list[at + 68] < EARLY) this.#departed.add(accused.owner)
+        }
+      }
+    }
+    return this.#departed.has(owner)
+  }
+}

@@ -1,0 +1,164 @@
+// The rules for applying and merging updates, and what the client does with forged ones.
+
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { peerIdFromString } from '@libp2p/peer-id'
+import { lpStream } from '@libp2p/utils'
+import { ed25519 } from '@noble/curves/ed25519.js'
+import { bytesToHex, hexToBytes, utf8ToBytes } from '@noble/hashes/utils.js'
+import { follow, Follower } from '../src/index.js'
+import { encode, uint64 } from '../src/protobuf.js'
+import { Replicator } from '../src/replicator.js'
+import { State } from '../src/state.js'
+import { insert, root } from '../src/tree.js'
+import { peerIdOf, View } from '../src/view.js'
+import * as wire from '../src/wire.js'
+import { cleanups, eventually, startLibp2p } from './helpers.js'
+
+const domain = { network: 'test', topic: 'main' }, none = new Uint8Array()
+
+/** An owner whose commits return encoded deltas. */
+class Owner {
+  entries = new Map()
+  version = 0n
+  floor = 0n
+
+  constructor(seed, topic = 'main') {
+    this.secret = new Uint8Array(32).fill(seed)
+    this.topic = topic
+    this.id = bytesToHex(ed25519.getPublicKey(this.secret))
+  }
+
+  /** Writes a key, or deletes it if value is null. */
+  commit(key, value, clock = 1n, expires = 0n) {
+    this.entries.set(key, {
+      key: utf8ToBytes(key), value: typeof value === 'string' ? utf8ToBytes(value) : (value ?? none), tombstone: value === null,
+      version: ++this.version, clock, expires, written: 0n, contentType: none, ext: none,
+    })
+    for (const [k, e] of this.entries) if (e.tombstone && e.version <= this.floor) this.entries.delete(k)
+    return this.update(this.version - 1n)
+  }
+
+  update(previous) {
+    const all = [...this.entries.values()].sort((a, b) => Number(a.version - b.version)), checked = all.map(wire.checkEntry)
+    const digest = encode(wire.schemas.digest, {
+      owner: hexToBytes(this.id), generation: 1n, version: this.version, floor: this.floor, root: root(checked.reduce(insert, undefined)),
+      entries: all.length, bytes: checked.reduce((sum, e) => sum + e.size, 0),
+      ...(this.topic === 'members' && { beatAnchor: new Uint8Array(16).fill(1), beatInterval: 700, beatLength: 1 }),
+    })
+    const signature = ed25519.sign(wire.signingBytes({ ...domain, topic: this.topic }, digest), this.secret)
+    return { signed: { digest, signature }, previous, entries: all.filter((e) => e.version > previous).map((e) => ({ ...e })) }
+  }
+}
+
+const bytesOf = (update) => encode(wire.schemas.update, update)
+const verified = (update, topic = 'main') => wire.decodeUpdate({ ...domain, topic }, bytesOf(update))
+const texts = (changes) => changes.map((c) => `${c.type} ${c.key} ${c.item.text()}`)
+
+test('a state applies an update completely or not at all', () => {
+  const a = new Owner(1), state = new State(1 << 20), keys = () => [...state.copies.get(a.id).entries.keys()].sort()
+  const first = a.commit('a', '1'), second = a.commit('b', '2'), third = a.commit('a', null)
+  assert.equal(state.apply(verified(second)), 'gap')
+  assert.equal(state.apply(verified(first)), 'applied')
+  assert.equal(state.apply(verified(first)), 'stale')
+  assert.equal(state.apply(verified(third)), 'gap')
+  assert.equal(state.apply(verified({ ...second, entries: [{ ...second.entries[0], value: utf8ToBytes('3') }] })), 'mismatch')
+  assert.deepEqual(keys(), ['a'])
+  assert.equal(state.apply(verified(a.update(1n))), 'applied')
+  a.floor = 3n
+  assert.equal(state.apply(verified(a.commit('c', '3'))), 'applied')
+  assert.deepEqual(keys(), ['b', 'c'], 'a higher floor drops the tombstone')
+  assert.equal(new State(100).apply(verified(a.update(0n))), 'refused')
+  assert.equal(state.apply({ ...verified(first), digest: { ...verified(first).digest, owner: '01'.padEnd(64, '0') } }), 'stale', 'a key of small order')
+})
+
+test('the highest clock wins, then the larger owner, and a withdrawal changes nothing', () => {
+  const [small, large] = [new Owner(1), new Owner(2)].sort((a, b) => wire.compare(a.id, b.id)), view = new View('main', [], 1 << 20)
+  const apply = (update) => {
+    assert.equal(view.state.apply(verified(update)), 'applied')
+    return texts(view.refresh(0))
+  }
+  assert.deepEqual(apply(large.commit('color', 'red')), ['set color red'])
+  assert.deepEqual(apply(small.commit('color', 'green')), [])
+  const withdrawal = large.commit('color', null)
+  assert.ok(view.withdrawsWinner(verified(withdrawal)))
+  assert.deepEqual(apply(small.commit('color', 'blue', 2n)), ['set color blue'])
+  assert.ok(!view.withdrawsWinner(verified(withdrawal)))
+  assert.deepEqual(apply(withdrawal), [])
+  assert.deepEqual(apply(large.commit('color', null, 3n)), ['delete color blue'])
+  assert.deepEqual([...apply(small.commit('~/x', 's')), ...apply(large.commit('~/x', 'l'))], ['set ~/x s', 'set ~/x l'])
+  assert.deepEqual([view.list(''), view.list('~/').map((item) => item.text())], [[], ['s', 'l']])
+  assert.equal(view.get('~/x', peerIdOf(small.id)).text(), 's')
+})
+
+test('an expired key disappears only while its owner is accused', () => {
+  const a = new Owner(1), member = new Owner(1, 'members'), accuser = new Owner(2, 'members'), view = new View('main', [], 1 << 20)
+  view.members.apply(verified(member.commit('node.name', 'a'), 'members'))
+  view.state.apply(verified(a.commit('lease', 'x', 1n, 1000n)))
+  assert.deepEqual(texts(view.refresh(2000)), ['set lease x'])
+  const accusation = Uint8Array.of(...hexToBytes(a.id), ...uint64(1), ...uint64(1), ...new Uint8Array(21))
+  view.members.apply(verified(accuser.commit('liveness/suspects', accusation), 'members'))
+  assert.deepEqual(texts(view.refresh(999)), [])
+  assert.deepEqual(texts(view.refresh(1000)), ['delete lease x'])
+  view.members.apply(verified(member.commit('node.name', 'back'), 'members'))
+  assert.deepEqual(texts(view.refresh(2000)), ['set lease x'])
+})
+
+test('rumors are validated', () => {
+  const a = new Owner(1), view = new View('main', [], 1 << 20), replicator = new Replicator(undefined, view, { ...domain, onChange() {} })
+  const rumor = (update, from = a) => replicator.rumor({ data: bytesOf(update), from: peerIdFromString(peerIdOf(from.id)) })
+  view.members.apply(verified(new Owner(1, 'members').commit('node.name', 'a'), 'members'))
+  view.state.apply(verified(a.commit('k', '1')))
+  const second = a.commit('k', '2')
+  assert.equal(rumor(second, new Owner(2)), 'reject')
+  assert.equal(rumor({ ...second, more: true }), 'reject')
+  assert.equal(rumor({ ...second, signed: { ...second.signed, signature: new Uint8Array(64) } }), 'reject')
+  assert.equal(rumor({ ...second, entries: [] }), 'ignore')
+  assert.equal(rumor(second), 'accept')
+  assert.equal(rumor(second), 'ignore')
+  a.commit('k', '3')
+  const afterGap = a.commit('k', '4')
+  assert.deepEqual([rumor(afterGap), rumor(afterGap)], ['accept', 'ignore'])
+  assert.equal(view.state.copies.get(a.id).digest.version, 2n)
+})
+
+/** Starts a node that answers every pull with update. */
+async function startForger(defer, update) {
+  const node = await startLibp2p(defer, { pubsub: false, addresses: { listen: ['/ip4/127.0.0.1/tcp/0'] } })
+  const topic = utf8ToBytes('main'), digest = wire.decodeDigest(update.signed.digest)
+  const answers = ({ hello, wants }) => hello
+    ? [{ hello: { salt: hello.salt, topics: [{ topic: utf8ToBytes('members') }, { topic, owners: 1 }] } }]
+    : wants.digests ? [{ items: { topic, items: [{ ...digest, owner: hexToBytes(digest.owner) }] } }] : [{ update: { topic, update } }, { done: {} }]
+  await node.handle('/p2pnode/test/sync/1.0.0', async (stream) => {
+    for (const frames = lpStream(stream); ;) await frames.writeV(answers(wire.decodeFrame((await frames.read()).subarray())).map(wire.encodeFrame))
+  })
+  return node.getMultiaddrs()
+}
+
+test('a follower shows nothing that the owner has not signed', async (t) => {
+  const defer = cleanups(t), honest = new Owner(1).commit('k', 'good')
+  const forgeries = [
+    [{ ...honest, entries: [{ ...honest.entries[0], value: utf8ToBytes('evil') }] }, /does not match its signed Merkle root/],
+    [{ ...honest, signed: { ...honest.signed, signature: new Uint8Array(64) } }, /bad signature/],
+  ]
+  for (const [update, message] of forgeries) {
+    const errors = [], peers = await startForger(defer, update)
+    const state = new Follower(await startLibp2p(defer), { ...domain, peers, timeout: Infinity, onError: (error) => errors.push(error) })
+    const closed = assert.rejects(state.ready, /closed before its first sync/)
+    await eventually(() => assert.match(errors.at(-1).message, message))
+    assert.deepEqual([state.list(), state.connected], [[], false])
+    await state.close()
+    await closed
+  }
+  const state = await follow(await startLibp2p(defer), { ...domain, peers: await startForger(defer, honest), timeout: 120_000 })
+  assert.equal(state.get('k').text(), 'good')
+})
+
+test('bad options are explained', async (t) => {
+  const libp2p = await startLibp2p(cleanups(t))
+  await assert.rejects(follow(libp2p, { network: 'Main' }), /network "Main" must be/)
+  await assert.rejects(follow(libp2p, { peers: ['localhost:4747'] }), /is not a multiaddr/)
+  await assert.rejects(follow(libp2p, { authorities: ['n1'] }), /is not the peer ID/)
+  await assert.rejects(follow(libp2p, { interval: -1 }), /out of range/)
+  await assert.rejects(follow(libp2p, { timeout: 0 }), /pass the addresses of nodes in peers/)
+})
