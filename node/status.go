@@ -22,6 +22,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/nat"
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/sha256d"
 )
 
 // Status returns a summary of the node's current state.
@@ -109,7 +110,7 @@ func (n *Node) topicStatus(ctx context.Context) ([]TopicStatus, error) {
 }
 
 func (n *Node) workStatus(ctx context.Context) (WorkStatus, error) {
-	w := WorkStatus{Enabled: n.cfg.Work.Enabled}
+	w := WorkStatus{Enabled: n.cfg.Work.Enabled, Kernel: sha256d.Implementation()}
 	select {
 	case <-n.replica.Ready():
 	default:

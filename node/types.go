@@ -97,6 +97,7 @@ type WorkStatus struct {
 	Enabled                 bool
 	Running, Done, Canceled int
 	Rate                    float64 // nonces per second tried by this node over the last 10 s
+	Kernel                  string  // the code that scans sha256d jobs; see sha256d.Implementation
 }
 
 // Problem is a condition that an operator may need to act on.

@@ -63,7 +63,8 @@ func TestWorkOfKilledWorkersIsTakenOver(t *testing.T) {
 	n := up(t, 5)
 	c := n.client("n1")
 	ctx := n.within(5 * time.Minute)
-	start, end := uint64(2_080_000_000), uint64(2_090_000_000)
+	// About 15 s of CPU time for the fastest kernel, so that the job outlasts the kills.
+	start, end := uint64(1_650_000_000), uint64(2_100_000_000)
 	job, err := c.SubmitJob(ctx, api.JobSpec{
 		Kind: "sha256d", Payload: genesis, Stop: "all", Range: api.Range{Start: api.Uint64(start), End: api.Uint64(end)},
 	})

@@ -216,6 +216,9 @@ func workSummary(s api.Status) string {
 			here = rate(s.Worker.Rate) + " on this node"
 		}
 	}
+	if s.Worker.Kernel != "" {
+		here += ", kernel " + plain(s.Worker.Kernel)
+	}
 	return fmt.Sprintf("%d running, %d done, %d cancelled; %s", s.Worker.Running, s.Worker.Done, s.Worker.Canceled, here)
 }
 

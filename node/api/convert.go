@@ -104,7 +104,7 @@ func statusOfNode(st node.Status) Status {
 		Topics:  list(st.State, topicStatusOf),
 		Work:    []JobSummary{},
 		Worker: Worker{
-			Enabled: st.Work.Enabled, Rate: finite(st.Work.Rate),
+			Enabled: st.Work.Enabled, Rate: finite(st.Work.Rate), Kernel: st.Work.Kernel,
 			Running: st.Work.Running, Done: st.Work.Done, Canceled: st.Work.Canceled,
 		},
 		Memory:      StatusMemory{UsedBytes: st.Memory.Used, LimitBytes: st.Memory.Limit},

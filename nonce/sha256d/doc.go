@@ -12,5 +12,7 @@
 //	76      4     nonce, little-endian
 //
 // The first 64 bytes are the same for every nonce, so their SHA-256 state (the midstate) is computed once, and each try
-// costs two more blocks instead of three.
+// costs two more blocks instead of three. On amd64, generated assembly also skips the rounds that do not depend on the nonce, hashes
+// several nonces at once, and stops as soon as the most significant word of the hash is known. See Implementation. The build tag purego
+// leaves the assembly out.
 package sha256d

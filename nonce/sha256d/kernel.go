@@ -2,23 +2,19 @@ package sha256d
 
 import (
 	"crypto/sha256"
-	"encoding"
 	"encoding/binary"
-	"hash"
 	"math"
 
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
-// Where the eight words are in a SHA-256 state as the standard library writes it: after a 4-byte magic, big-endian.
-const (
-	wordsAt  = 4
-	wordsEnd = wordsAt + sha256.Size
-)
-
-// rate is the assumed speed of one core, in nonces per second. Measured with BenchmarkScan: 8.8 M on the development machine, 6.7 M on
-// an older one.
+// rate is the assumed speed of one core, in nonces per second. It is that of the plain Go path on an older machine (measured with
+// BenchmarkScan) and does not depend on this machine's path, because a node also uses it to judge the leases of other workers.
 const rate = 6.7e6
+
+// maxCall is the most nonces in one call of the assembly, which the Go scheduler cannot preempt. That keeps a call under 5 ms on any core
+// that reaches 1.7 million nonces per second.
+const maxCall = 1 << 13
 
 // Kernel tries nonces for one header and target. It is immutable and safe for concurrent use.
 type Kernel struct {
@@ -26,11 +22,16 @@ type Kernel struct {
 	target nonce.Target
 	mid    []byte   // state after the first 64 bytes, as sha256 writes it
 	second [64]byte // the second block of the first hash, padded, with room for the nonce
+	plan   plan
+	filter filter // nil for plain Go
 }
 
 // NewKernel prepares the search for a nonce with which header meets target.
-func NewKernel(header Header, target nonce.Target) *Kernel {
-	k := &Kernel{header: header, target: target}
+func NewKernel(header Header, target nonce.Target) *Kernel { return chosen.kernel(header, target) }
+
+// kernel is NewKernel for a given path.
+func (p path) kernel(header Header, target nonce.Target) *Kernel {
+	k := &Kernel{header: header, target: target, filter: p.filter}
 	e := newEngine()
 	e.h.Write(header[:64])
 	k.mid = e.state()
@@ -40,27 +41,29 @@ func NewKernel(header Header, target nonce.Target) *Kernel {
 	if fast, _ := k.Verify(0); e.try(0) != fast {
 		panic("sha256d: this version of crypto/sha256 encodes its state in an unexpected format")
 	}
+	k.plan = newPlan(k.mid[wordsAt:wordsEnd], header, target)
 	return k
-}
-
-// pad ends a message of size bytes whose last n are at the start of block.
-func pad(block *[64]byte, n int, size uint64) {
-	block[n] = 0x80
-	binary.BigEndian.PutUint64(block[56:], 8*size)
 }
 
 // Scan tries the nonces of r in order and stops at the first hit. Numbers above 2^32-1 are not valid nonces and are skipped.
 func (k *Kernel) Scan(r nonce.Range) (hit nonce.Result, ok bool) {
-	e := newEngine()
-	e.load(k)
-	top := binary.BigEndian.Uint32(k.target[:])
-	for n := r.Start; n < min(r.End, nonceEnd); n++ {
-		h := e.try(uint32(n))
-		// The most significant four bytes of the hash rule out nearly all misses.
-		if binary.LittleEndian.Uint32(h[28:]) > top || !h.Meets(k.target) {
+	r.End = min(r.End, nonceEnd)
+	if k.filter == nil {
+		return k.scanPlain(r)
+	}
+	p := &k.plan
+	for n := r.Start; n < r.End; {
+		count := uint32(min(r.End-n, maxCall))
+		misses := k.filter(&p.mid, &p.start, &p.words, p.top, uint32(n), count)
+		if misses >= count {
+			n += uint64(count)
 			continue
 		}
-		return nonce.Result{Nonce: n, Hash: h}, true
+		n += uint64(misses)
+		if h, ok := k.Verify(n); ok {
+			return nonce.Result{Nonce: n, Hash: h}, true
+		}
+		n++
 	}
 	return nonce.Result{}, false
 }
@@ -85,52 +88,3 @@ func Verify(header Header, n uint32, target nonce.Target) (h nonce.Hash, ok bool
 	h = sha256.Sum256(first[:])
 	return h, h.Meets(target)
 }
-
-// engine hashes one nonce after the other without allocating. It belongs to one goroutine.
-//
-// The standard library's assembly does a block, but offers neither its state nor an unpadded sum; writing and reading
-// the state through encoding is the way around, measured 1.4 times as fast as Sum on a copy.
-type engine struct {
-	h      hash.Hash
-	put    encoding.BinaryUnmarshaler
-	get    encoding.BinaryAppender
-	mid    []byte
-	second [64]byte
-	last   [64]byte // the one block of the second hash: the first hash, padded
-	buf    []byte
-}
-
-func newEngine() *engine {
-	h := sha256.New()
-	e := &engine{h: h, put: h.(encoding.BinaryUnmarshaler), get: h.(encoding.BinaryAppender), buf: make([]byte, 0, 128)}
-	pad(&e.last, sha256.Size, sha256.Size)
-	return e
-}
-
-func (e *engine) load(k *Kernel) { e.mid, e.second = k.mid, k.second }
-
-// try gives the double hash of the loaded header with nonce n.
-func (e *engine) try(n uint32) (h nonce.Hash) {
-	binary.LittleEndian.PutUint32(e.second[headerSize-64:], n)
-	if err := e.put.UnmarshalBinary(e.mid); err != nil {
-		panic("sha256d: " + err.Error()) // it is what sha256 wrote
-	}
-	e.h.Write(e.second[:])
-	copy(e.last[:], e.read()[wordsAt:wordsEnd])
-	e.h.Reset()
-	e.h.Write(e.last[:])
-	copy(h[:], e.read()[wordsAt:wordsEnd])
-	return h
-}
-
-// read gives the state; the next read overwrites it.
-func (e *engine) read() []byte {
-	b, err := e.get.AppendBinary(e.buf)
-	if err != nil {
-		panic("sha256d: " + err.Error()) // a SHA-256 state always encodes
-	}
-	return b
-}
-
-// state is a copy of the state.
-func (e *engine) state() []byte { return append([]byte(nil), e.read()...) }
