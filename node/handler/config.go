@@ -17,6 +17,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
+	"github.com/p2pnode/p2pnode/node/internal/program"
 	"github.com/p2pnode/p2pnode/node/query"
 )
 
@@ -109,7 +110,7 @@ func Check(all []Config, topics []string, trusted bool) (faults []Fault) {
 		}
 		why := triggerFault(c.On)
 		require(why == "", "on", strconv.Quote(c.On), why)
-		require(len(c.Command) > 0 && c.Command[0] != "" && !strings.ContainsRune(strings.Join(c.Command, ""), 0), "command", fmt.Sprintf("%q", c.Command),
+		require(program.Valid(c.Command), "command", fmt.Sprintf("%q", c.Command),
 			`must list a program and its arguments, such as ["systemctl", "reload", "nginx"]`)
 		require(len(c.From) <= maxFrom, "from", fmt.Sprintf("%d values", len(c.From)), fmt.Sprintf("must have at most %d values", maxFrom))
 		for _, s := range c.From {

@@ -21,6 +21,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast/live"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/internal/program"
 	"github.com/p2pnode/p2pnode/node/query"
 )
 
@@ -82,7 +83,7 @@ func New(configs []Config, o Options) (*Set, error) {
 	}
 	s := &Set{started: make(chan struct{})}
 	for i, c := range configs {
-		if err := findProgram(c.Command[0], o.DataDir); err != nil {
+		if err := program.Find(c.Command[0], o.DataDir); err != nil {
 			return nil, fmt.Errorf("handler[%d].command: %w", i+1, err)
 		}
 		s.handlers = append(s.handlers, newHandler(c, o))

@@ -1,6 +1,6 @@
 //go:build !linux
 
-package handler
+package program
 
 import "syscall"
 
