@@ -308,6 +308,10 @@ type WorkConfig struct {
 	// Submitters lists the peer ids whose jobs this node works on, in addition to its own. At most 256; default none. In
 	// profile local the node accepts jobs from any submitter.
 	Submitters []string `toml:"submitters"`
+
+	// Programs are the programs that exec jobs may run on this node. At most 64; default none. Only config.toml can set them,
+	// as tables [[work.program]].
+	Programs []ProgramConfig `toml:"program"`
 }
 
 // APIConfig is the section [api].
@@ -385,7 +389,7 @@ func DefaultConfig(profile string) Config {
 		State:     StateConfig{TombstoneTTL: 168 * time.Hour, MaxMemory: 16, History: 8, Keep: true, KeepAfter: time.Hour},
 		Broadcast: BroadcastConfig{Retention: 10 * time.Minute, From: []string{}},
 		Consensus: ConsensusConfig{Voters: []string{}, Clients: []string{}, ElectionTimeout: time.Second},
-		Work:      WorkConfig{Submitters: []string{}},
+		Work:      WorkConfig{Submitters: []string{}, Programs: []ProgramConfig{}},
 		API:       APIConfig{Listen: "unix:"},
 		Log:       LogConfig{Level: "info", Format: "text"},
 

@@ -8,6 +8,8 @@ import (
 	"github.com/p2pnode/p2pnode/node/handler"
 )
 
+const commandHint = "the first item of command must be an executable file in PATH, or its path from the data directory; each argument is a separate item"
+
 // trustsMembers reports whether every member may run programs on this node: only admitted peers, or only local ones, can join.
 func (c *Config) trustsMembers() bool {
 	return c.Profile == ProfileLocal || len(c.Network.Authorities) > 0
@@ -25,8 +27,7 @@ func (n *Node) makeHandlers() (err error) {
 		DataDir: n.cfg.DataDir, Trusted: n.cfg.trustsMembers(), Logger: n.log,
 	})
 	if err != nil {
-		return NewError(CodeBadConfig, err, err.Error(),
-			"the first item of command must be an executable file in PATH, or its path from the data directory; each argument is a separate item")
+		return NewError(CodeBadConfig, err, err.Error(), commandHint)
 	}
 	return nil
 }

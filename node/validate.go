@@ -220,6 +220,7 @@ func (v *validator) tuning(c *Config) {
 func (v *validator) work(c *WorkConfig) {
 	number(v, "work.threads", c.Threads, 0, 1024)
 	v.peers("work.submitters", c.Submitters, maxSubmitters)
+	v.programs(c.Programs)
 }
 
 // peers checks that ids holds at most the given number of valid node peer ids.

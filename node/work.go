@@ -33,6 +33,10 @@ func (n *Node) makePools() error {
 		}
 		trusted[nonce.ID(owner)] = true
 	}
+	programs, err := n.makePrograms()
+	if err != nil {
+		return err
+	}
 	for _, name := range n.cfg.Network.Topics {
 		topic, err := n.replica.Topic(name)
 		if err != nil {
@@ -43,7 +47,7 @@ func (n *Node) makePools() error {
 			Trusted: func(id nonce.ID) bool {
 				return n.cfg.Profile == ProfileLocal || trusted[id] || n.gate.Submits(gossipstate.ID(id))
 			},
-			Logger: n.log,
+			Kinds: workKinds(), Programs: programs, Logger: n.log,
 		}, &workState{topic: topic, self: n.host.ID()})
 		if err != nil {
 			return err

@@ -27,7 +27,7 @@ func Cadence(workers int) time.Duration {
 type Cell struct {
 	Index  uint64
 	Range  Range
-	Losses int // number of workers that died while holding it
+	Losses int // number of workers that died while holding it; in an exec job, the number of failed runs
 }
 
 // Assign returns up to most cells of job id that self should lease next, in scan order. The result is empty if other workers hold all
@@ -45,6 +45,9 @@ func (b *Board) Assign(id JobID, self ID, workers []Worker, now time.Time, most 
 	v := j.look(self, workers, now)
 	if j.state(v) != Running {
 		return nil
+	}
+	if v.program != nil {
+		return v.assignRuns(self, most)
 	}
 	cells := v.share(self)
 	if len(cells) < most {
@@ -70,6 +73,9 @@ func (b *Board) Surrender(id JobID, self ID, workers []Worker, now time.Time) []
 		return nil
 	}
 	v := j.look(self, workers, now)
+	if v.program != nil {
+		return v.surplusRuns(self)
+	}
 	me := member{id: self, seed: j.seed(self)}
 	var out []uint64
 	for c := range j.workers[self].lease.Cells.Values() {
@@ -89,6 +95,8 @@ type view struct {
 	crew   []member        // the active workers, sorted by ID
 	leased RangeSet        // cells leased by the active workers
 	lost   map[uint64][]ID // for each unfinished cell, the workers that died while holding it
+
+	program *programView // nil except in an exec job, which does not use lost
 }
 
 type member struct {
@@ -99,7 +107,9 @@ type member struct {
 
 // look returns the view of the active worker self, or of an observer if self is zero.
 func (j *job) look(self ID, workers []Worker, now time.Time) view {
-	j.tally()
+	if j.tally(); j.program() != nil {
+		return j.lookAtProgram(self, workers, now)
+	}
 	v := view{j: j, lost: make(map[uint64][]ID)}
 	live := make(map[ID]bool, len(workers))
 	for _, w := range workers {

@@ -54,7 +54,8 @@ type job struct {
 	problem   Problem
 	cells     Cells
 
-	shareProblem Problem // nil unless the job needs shares
+	agreed       agreement // of an exec job; see agree
+	shareProblem Problem   // nil unless the job needs shares
 
 	workers  map[ID]*record
 	changed  bool     // reported, done and claimed are out of date; see tally
@@ -224,12 +225,12 @@ func (b *Board) define(owner ID, id JobID, value []byte, now time.Time) (bool, e
 	j := b.job(id)
 	j.defined, j.epoch, j.ended, j.frozen = true, b.epoch, 0, Progress{}
 	j.submitter, j.def, j.problem, j.cells, j.first = owner, def, problem, def.Cells(), now
-	j.shareProblem = openShares(kind, &def)
+	j.shareProblem, j.changed = openShares(kind, &def), true
 	b.withdrawn = slices.DeleteFunc(b.withdrawn, func(w JobID) bool { return w == id })
 	b.defines[owner]++
 	for _, w := range j.ids() {
 		r := j.workers[w]
-		if err := j.holds("lease", r.lease.Cells, r.lease.Lost); err != nil {
+		if err := j.holds("lease", r.lease.Cells, r.lease.Lost, r.lease.Program.Failures[0]); err != nil {
 			r.hasLease, r.lease = false, Lease{}
 			b.count(err)
 		}
@@ -262,7 +263,7 @@ func (b *Board) withdraw(owner ID, id JobID, now time.Time) bool {
 	}
 	j.frozen.State, j.frozen.Leased, j.frozen.Workers, j.frozen.Waiting = j.ended, 0, 0, Waiting{}
 	j.defined, j.problem, j.done, j.claimed, j.hits = false, nil, RangeSet{}, 0, 0
-	j.end, j.shareProblem, j.reported = End{}, nil, RangeSet{}
+	j.end, j.shareProblem, j.reported, j.agreed = End{}, nil, RangeSet{}, agreement{}
 	for _, r := range j.workers {
 		r.done, r.verified, r.nonces, r.standing = RangeSet{}, nil, 0, standing{}
 	}
@@ -334,7 +335,7 @@ func (b *Board) sayLease(j *job, r *record, value []byte, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	if err := j.holds("lease", lease.Cells, lease.Lost); err != nil {
+	if err := j.holds("lease", lease.Cells, lease.Lost, lease.Program.Failures[0]); err != nil {
 		return err
 	}
 	if r.hasLease, r.lease = true, lease; !lease.Cells.Subtract(was).Empty() || r.moved.IsZero() {
@@ -433,7 +434,9 @@ func (j *job) tally() {
 			j.reported = j.reported.Union(r.done)
 		}
 	}
-	j.done = j.counted()
+	if j.done = j.counted(); j.program() != nil {
+		j.agree()
+	}
 	j.changed, j.shrunk = false, false
 }
 
@@ -489,6 +492,9 @@ func (b *Board) verify(j *job, w ID) error {
 func (j *job) check(claim Result) error {
 	if !j.def.Range.Contains(claim.Nonce) {
 		return refuse(OutsideJob, "nonce %d of %v is outside %v", claim.Nonce, claim.Worker, j.def.Range)
+	}
+	if j.program() != nil {
+		return checkValue(claim)
 	}
 	if hash, hit := j.problem.Verify(claim.Nonce); !hit || hash != claim.Hash {
 		return refuse(FalseResult, "nonce %d of %v has hash %v: it misses the target or differs from the claimed hash", claim.Nonce, claim.Worker, hash)

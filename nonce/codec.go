@@ -28,6 +28,8 @@ type Lease struct {
 	Lost  RangeSet // unfinished cells that the worker held when an earlier process of it died; at most MaxLease
 	// Load is the time that the worker gives to other jobs, as a multiple of the time that it gives to this one: 0 to MaxLoad.
 	Load int
+	// Program is zero except in exec jobs.
+	Program ProgramLease
 }
 
 // Segment is one part of the set of cells that a worker has finished in a job.
@@ -75,6 +77,7 @@ type leaseJSON struct {
 	Cells string  `json:"cells"`
 	Lost  string  `json:"lost,omitempty"`
 	Load  decimal `json:"load,omitempty"`
+	programJSON
 }
 
 type doneJSON struct {
@@ -94,8 +97,26 @@ type endJSON struct {
 
 type resultJSON struct {
 	Nonce  decimal `json:"nonce"`
-	Hash   string  `json:"hash"`
+	Hash   string  `json:"hash,omitempty"`
+	Value  string  `json:"value,omitempty"`  // in place of the hash, in an exec job
 	Worker string  `json:"worker,omitempty"` // of an End only
+}
+
+// writeResult returns r without its worker.
+func writeResult(r Result) resultJSON {
+	if r.Value != "" {
+		return resultJSON{Nonce: decimal(r.Nonce), Value: r.Value}
+	}
+	return resultJSON{Nonce: decimal(r.Nonce), Hash: r.Hash.String()}
+}
+
+// read returns r without its worker.
+func (r resultJSON) read() (Result, error) {
+	if r.Hash == "" && r.Value != "" {
+		return ValueResult(uint64(r.Nonce), r.Value), nil
+	}
+	hash, err := ParseHash(r.Hash)
+	return Result{Nonce: uint64(r.Nonce), Hash: hash}, err
 }
 
 // EncodeJob returns the definition of j, which must be valid. These bytes determine the job's ID.
@@ -159,7 +180,7 @@ const maxMillis = 253402300799999
 
 // EncodeLease encodes l, whose sets must be within MaxLease.
 func EncodeLease(l Lease) []byte {
-	return encode(leaseJSON{Cells: l.Cells.String(), Lost: l.Lost.String(), Load: decimal(l.Load)})
+	return encode(leaseJSON{Cells: l.Cells.String(), Lost: l.Lost.String(), Load: decimal(l.Load), programJSON: l.Program.encode()})
 }
 
 // DecodeLease decodes a lease. The Board checks whether its cells belong to the job.
@@ -171,6 +192,9 @@ func DecodeLease(value []byte) (Lease, error) {
 	l := Lease{Load: int(min(v.Load, MaxLoad))}
 	var err error
 	if l.Cells, err = parseLeased(v.Cells); err != nil {
+		return Lease{}, err
+	}
+	if l.Program, err = v.programJSON.decode(); err != nil {
 		return Lease{}, err
 	}
 	l.Lost, err = parseLeased(v.Lost)
@@ -221,7 +245,7 @@ func DecodeDone(value []byte) (Segment, error) {
 func EncodeFound(results []Result) []byte {
 	v := foundJSON{Results: make([]resultJSON, len(results))}
 	for i, r := range results {
-		v.Results[i] = resultJSON{Nonce: decimal(r.Nonce), Hash: r.Hash.String()}
+		v.Results[i] = writeResult(r)
 	}
 	return encode(v)
 }
@@ -243,7 +267,8 @@ func DecodeFound(value []byte, worker ID) ([]Result, error) {
 func EncodeEnd(e End) []byte {
 	v := endJSON{Done: decimal(e.Done), Results: make([]resultJSON, len(e.Found))}
 	for i, r := range e.Found {
-		v.Results[i] = resultJSON{Nonce: decimal(r.Nonce), Hash: r.Hash.String(), Worker: hex.EncodeToString(r.Worker[:])}
+		v.Results[i] = writeResult(r)
+		v.Results[i].Worker = hex.EncodeToString(r.Worker[:])
 	}
 	return encode(v)
 }
@@ -274,7 +299,7 @@ func readResults(all []resultJSON, most int) ([]Result, error) {
 	results := make([]Result, len(all))
 	seen := make(map[decimal]bool, len(all))
 	for i, r := range all {
-		hash, err := ParseHash(r.Hash)
+		result, err := r.read()
 		if err != nil {
 			return nil, refuse(Malformed, "result %d: %v", i, err)
 		}
@@ -282,7 +307,7 @@ func readResults(all []resultJSON, most int) ([]Result, error) {
 			return nil, refuse(Malformed, "nonce %d appears twice", uint64(r.Nonce))
 		}
 		seen[r.Nonce] = true
-		results[i] = Result{Nonce: uint64(r.Nonce), Hash: hash}
+		results[i] = result
 	}
 	return results, nil
 }

@@ -123,6 +123,8 @@ type Result struct {
 	Nonce  uint64
 	Hash   Hash
 	Worker ID // the worker that found it; zero if not yet attributed
+	// Value is the JSON text that the program of an exec job reported for the nonce. It is empty in other jobs.
+	Value string
 }
 
 // Kind is a type of work.

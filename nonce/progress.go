@@ -19,7 +19,7 @@ const (
 	Exhausted
 	// Canceled means that the submitter withdrew the job before it ended.
 	Canceled
-	// Failed means that the only remaining cells are ones that several workers died holding.
+	// Failed means that the only remaining cells are ones that several workers died holding or, in an exec job, that have failed.
 	Failed
 )
 
@@ -70,6 +70,7 @@ type Progress struct {
 	Proof       Proof
 	Unconfirmed uint64 // nonces in reported cells that do not count until another worker has scanned them
 	Waiting     Waiting
+	Exec        ProgramProgress // zero except in exec jobs
 }
 
 // Proof is the evidence that the cells of a job were scanned.
@@ -152,6 +153,9 @@ func (b *Board) Progress(id JobID, workers []Worker, now time.Time) (p Progress,
 			p.Waiting = v.waiting(workers)
 		}
 	}
+	if v.program != nil {
+		v.describeProgram(&p)
+	}
 	for c := range v.failed().Values() {
 		p.Failed = append(p.Failed, j.cells.At(c))
 	}
@@ -159,14 +163,15 @@ func (b *Board) Progress(id JobID, workers []Worker, now time.Time) (p Progress,
 }
 
 // End returns the end record that submitter should publish for its job id. ok is false if the job has not ended, if the workers found
-// more than MaxEnd results, or if the published record is up to date. The record is published again if more finished work becomes known.
+// more than MaxEnd results or MaxValue bytes of them, or if the published record is up to date. The record is published again if more
+// finished work becomes known.
 func (b *Board) End(id JobID, submitter ID) (e End, ok bool) {
 	j := b.jobs[id]
 	if j == nil || !j.defined || j.submitter != submitter || j.over() == 0 || j.hits > MaxEnd {
 		return End{}, false
 	}
 	e = End{Done: max(j.cells.Numbers(j.done), j.end.Done), Found: j.found()}
-	return e, e.Done > j.end.Done || len(e.Found) > len(j.end.Found)
+	return e, (e.Done > j.end.Done || len(e.Found) > len(j.end.Found)) && len(EncodeEnd(e)) <= MaxValue
 }
 
 // Rest returns the done cells that worker must keep publishing for job id once the submitter has published the end record. These are the
@@ -183,6 +188,9 @@ func (b *Board) Rest(id JobID, worker ID) (twice RangeSet, ok bool) {
 		if !slices.ContainsFunc(j.end.Found, func(kept Result) bool { return kept.Nonce == r.Nonce }) {
 			return RangeSet{}, false
 		}
+	}
+	if j.program() != nil {
+		return RangeSet{}, true // a cell without its results would contradict the other workers
 	}
 	alone := me.done
 	for _, r := range j.workers {
@@ -244,7 +252,7 @@ func (j *job) state(v view) State {
 	if s := j.over(); s != 0 {
 		return s
 	}
-	if failed := v.failed(); !failed.Empty() && j.done.Union(failed).Covers(j.cells.run()) {
+	if failed := v.failed(); !failed.Empty() && j.done.Union(failed).Covers(j.cells.run()) || v.broken(failed) {
 		return Failed
 	}
 	return Running
@@ -252,6 +260,9 @@ func (j *job) state(v view) State {
 
 // failed returns the cells that too many workers died holding and that no worker is scanning.
 func (v view) failed() RangeSet {
+	if v.program != nil {
+		return v.failedRuns()
+	}
 	var cells []Range
 	for c, lost := range v.lost {
 		if len(lost) >= maxLosses && !v.leased.Contains(c) {
@@ -264,8 +275,12 @@ func (v view) failed() RangeSet {
 // found returns the verified results from workers and from the end record, sorted by nonce and without duplicates.
 func (j *job) found() []Result {
 	var all []Result
-	for _, r := range j.workers {
-		all = append(all, r.verified...)
+	if j.program() != nil {
+		all = slices.Clone(j.agreed.results)
+	} else {
+		for _, r := range j.workers {
+			all = append(all, r.verified...)
+		}
 	}
 	slices.SortFunc(all, func(a, b Result) int { return a.Worker.Compare(b.Worker) })
 	all = append(all, j.end.Found...)

@@ -12,18 +12,20 @@ type Cause string
 
 // Causes that a worker publishes.
 const (
-	Untrusted Cause = "untrusted" // the worker does not accept jobs from the submitter
-	Paused    Cause = "paused"    // its operator has paused the job
-	Refused   Cause = "refused"   // its operator has refused the job
-	Full      Cause = "full"      // it has no room for more results or finished cells
+	Untrusted Cause = "untrusted"  // the worker does not accept jobs from the submitter
+	Paused    Cause = "paused"     // its operator has paused the job
+	Refused   Cause = "refused"    // its operator has refused the job
+	Full      Cause = "full"       // it has no room for more results or finished cells
+	NoProgram Cause = "no-program" // its configuration does not list the program of an exec job
 )
 
 // Causes that a Board derives.
 const (
-	NoWorkers   Cause = "no-workers"  // no live member offers to work
-	Absent      Cause = "absent"      // the worker has not joined the job or makes no progress, and gives no reason
-	Disregarded Cause = "disregarded" // the worker reported too few shares
-	Unconfirmed Cause = "unconfirmed" // only cells without enough shares remain, and no worker can confirm them
+	NoWorkers     Cause = "no-workers"      // no live member offers to work
+	Absent        Cause = "absent"          // the worker has not joined the job or makes no progress, and gives no reason
+	Disregarded   Cause = "disregarded"     // the worker reported too few shares
+	Unconfirmed   Cause = "unconfirmed"     // only cells without enough shares remain, and no worker can confirm them
+	TooFewWorkers Cause = "too-few-workers" // fewer workers take part in an exec job than must agree on each cell
 )
 
 // Status is a worker's answer to a job. The zero Status means that the worker takes part and reports shares.
@@ -82,7 +84,7 @@ func (j *job) excluded(w ID) Cause {
 // Waiting explains why no worker is scanning a running job. The zero Waiting means that the job is not waiting.
 type Waiting struct {
 	Cause   Cause
-	Workers []ID // the live workers to which Cause applies, sorted; none for NoWorkers and Unconfirmed
+	Workers []ID // the live workers to which Cause applies, sorted; none for NoWorkers, Unconfirmed and TooFewWorkers
 }
 
 // waiting returns why no worker holds cells of the job. If workers have different causes, it returns the most frequent one, preferring
@@ -95,10 +97,12 @@ func (v view) waiting(workers []Worker) Waiting {
 			byCause[cause] = append(byCause[cause], w.ID)
 		}
 	}
-	allReported := j.reported.Covers(j.cells.run())
+	allReported := v.program == nil && j.reported.Covers(j.cells.run())
 	switch {
 	case len(workers) == 0:
 		return Waiting{Cause: NoWorkers}
+	case v.program != nil && len(v.crew) > 0 && len(v.crew) < j.program().Verify:
+		return Waiting{Cause: TooFewWorkers}
 	case !allReported && len(v.crew) > 0, allReported && len(v.repeats()) > 0:
 		return Waiting{} // a worker is about to lease cells
 	case len(byCause) > 0:
@@ -125,7 +129,7 @@ type Contribution struct {
 	Leased      uint64  // cells that it holds
 	Accepted    uint64  // reported cells that count
 	Unconfirmed uint64  // reported cells that wait for a second worker
-	Rejected    uint64  // reported cells that were reissued because the worker is disregarded
+	Rejected    uint64  // reported cells that were reissued because the worker is disregarded, or on which it was outvoted
 	Shares      uint64  // valid shares
 	Excluded    Cause   // why it is assigned no cells; "" if it takes part
 	Rate        float64 // nonces per second, averaged like Progress.NetworkRate; a Board leaves it 0
@@ -146,6 +150,9 @@ func (b *Board) Contributions(id JobID) []Contribution {
 			c.Rejected = r.done.Len()
 		} else if c.Accepted = r.done.intersect(j.done).Len(); running {
 			c.Unconfirmed, c.Leased = r.done.Len()-c.Accepted, r.lease.Cells.Len()
+		}
+		if n := j.agreed.outvoted[w]; n > 0 {
+			c.Accepted, c.Rejected = c.Accepted-n, n
 		}
 		if c != (Contribution{Worker: w}) {
 			all = append(all, c)

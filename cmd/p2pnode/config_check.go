@@ -63,7 +63,7 @@ func badDurations(file string, read reflect.Value) error {
 			cause.Faults = append(cause.Faults, node.Fault{Field: s.key, Value: strconv.Quote(*text), Want: err.Error()})
 		}
 	}
-	cause.Faults = append(cause.Faults, badHandlerTimeouts(read)...)
+	cause.Faults = append(cause.Faults, badTableTimeouts(read)...)
 	if len(cause.Faults) == 0 {
 		return nil
 	}

@@ -58,7 +58,7 @@ var settingNotes = map[string]string{
 	"consensus.clients":          "on a voter in an open network: peer IDs that may take locks and send, in addition to the voters",
 	"consensus.topic":            "topic on which the voters publish; empty: the first of network.topics",
 	"consensus.election_timeout": "how long voters wait for a silent leader, 200ms to 6s",
-	"work.enabled":               "work on nonce-search jobs",
+	"work.enabled":               "work on jobs",
 	"work.threads":               "0: the number of cores minus one",
 	"work.submitters":            "peer IDs whose jobs this node works on, in addition to its own",
 	"api.listen":                 "unix: | unix:PATH | tcp://127.0.0.1:PORT | https://HOST:PORT | off",
@@ -95,7 +95,7 @@ func freshConfig(profile string) string {
 		}
 		b.WriteString(line + "\n")
 	}
-	return b.String() + freshHandlers()
+	return b.String() + freshPrograms() + freshHandlers()
 }
 
 // valueOf finds the field of a configuration by its key.

@@ -47,7 +47,7 @@ func (a *app) showConfig(cfg node.Config, from layers, origin bool) error {
 	for _, s := range settings() {
 		all = append(all, shownSetting{s.key, tomlValue(valueOf(reflect.ValueOf(cfg), s.key)), from.origin(s, lines)})
 	}
-	all = append(all, shownHandlers(cfg.Handlers, from.name)...)
+	all = append(all, shownTables(cfg, from.name)...)
 	if a.json {
 		return a.writeJSON(struct {
 			Schema   string         `json:"schema"`

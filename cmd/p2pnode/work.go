@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"strings"
 	"time"
@@ -48,8 +49,9 @@ type resultLine struct {
 }
 
 type foundLine struct {
-	Nonce api.Uint64 `json:"nonce"`
-	Hash  string     `json:"hash"`
+	Nonce api.Uint64      `json:"nonce"`
+	Hash  string          `json:"hash,omitempty"`
+	Value json.RawMessage `json:"value,omitempty"` // of an exec job
 }
 
 // follow shows a job's progress until it has ended, and then its result. The error is that of how it ended.
@@ -86,7 +88,7 @@ func (a *app) finish(j api.Job) error {
 	if a.json {
 		line := resultLine{Type: "result", Job: j.ID, State: j.State, Found: []foundLine{}, Done: j.Done, Total: j.Total}
 		for _, f := range j.Found {
-			line.Found = append(line.Found, foundLine{f.Nonce, f.Hash})
+			line.Found = append(line.Found, foundLine{f.Nonce, f.Hash, json.RawMessage(f.Value)})
 		}
 		if err := a.writeJSON(line); err != nil {
 			return err
@@ -98,8 +100,11 @@ func (a *app) finish(j api.Job) error {
 	case api.JobCanceled:
 		return node.NewError(node.CodeJobCanceled, nil, "job "+j.ID+" was cancelled", "")
 	case api.JobFailed:
-		return node.NewError(node.CodeJobFailed, nil, "job "+j.ID+" failed: several workers died while searching the same part of its range", "see "+a.next("work", "show", j.ID))
+		return node.NewError(node.CodeJobFailed, nil, "job "+j.ID+" failed: "+failureOf(j), "see "+a.next("work", "show", j.ID))
 	case api.JobExhausted:
+		if j.Exec != nil {
+			return node.NewError(node.CodeNothingFound, nil, fmt.Sprintf("the program reported no result from %s to %s", j.Range.Start, j.Range.End), "")
+		}
 		return node.NewError(node.CodeNothingFound, nil, fmt.Sprintf("none of the %s nonces from %s to %s meets the target", group(uint64(j.Total)), j.Range.Start, j.Range.End), "")
 	}
 	return nil
@@ -108,7 +113,7 @@ func (a *app) finish(j api.Job) error {
 // showEnd is how a job ended, for people.
 func (a *app) showEnd(j api.Job) {
 	for _, f := range j.Found {
-		a.printf("nonce %s  hash %s\n", f.Nonce, plain(f.Hash))
+		a.printf("%s\n", resultText(f))
 	}
 	a.note("%s %s: searched %s of %s nonces", cell(firstOf(j.Name, j.ID), 40), j.State, group(uint64(j.Done)), group(uint64(j.Total)))
 	if j.Proof == string(nonce.ProofWaived) {

@@ -44,9 +44,15 @@ func (a *app) showJob(ctx context.Context, j api.Job, who *names) error {
 	}
 	line("by", "%s", who.of(ctx, j.Submitter))
 	line("kind", "%s, stop %s", plain(j.Kind), plain(j.Stop))
-	line("target", "%s", plain(j.Target))
-	if j.Priority > 0 { // an older node reports neither
+	if j.Exec != nil {
+		showExec(ctx, j.Exec, who, line)
+	} else {
+		line("target", "%s", plain(j.Target))
+	}
+	if j.Priority > 0 { // an older node reports neither the priority nor the proof
 		line("priority", "%d", j.Priority)
+	}
+	if j.Proof != "" && j.Exec == nil {
 		line("proof", "%s", proofText(j.Proof))
 	}
 	line("range", "%s : %s, in cells of %s", group(uint64(j.Range.Start)), group(uint64(j.Range.End)), group(uint64(j.Chunk)))
@@ -65,7 +71,7 @@ func (a *app) showJob(ctx context.Context, j api.Job, who *names) error {
 		line("given up", "%s : %s", group(uint64(r.Start)), group(uint64(r.End)))
 	}
 	for _, f := range j.Found {
-		line("found", "nonce %s  hash %s  by %s", f.Nonce, plain(f.Hash), who.of(ctx, f.Worker))
+		line("found", "%s  by %s", resultText(f), who.of(ctx, f.Worker))
 	}
 	return nil
 }

@@ -32,11 +32,23 @@ For sha256d, the payload is a block header in hex: 76 bytes without the nonce, o
 white space is allowed. The range includes A and excludes B. The target is the largest hash that counts as a result; by default
 it comes from the header. The work of a failed or partitioned node is reassigned, so a nonce may be searched more than once.
 
+` + execHelp + `
+
 With --wait, print the result when the job ends. The exit code is 0, or 4 if --stop is first and no nonce meets the target.`,
 		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) (err error) {
 			if spec.Stop != "first" && spec.Stop != "all" {
 				return usageError("--stop %q: must be first or all", spec.Stop)
+			}
+			if c.Flags().Changed("priority") && (spec.Priority < 1 || spec.Priority > nonce.MaxPriority) {
+				return usageError("--priority %d: must be 1 to %d", spec.Priority, nonce.MaxPriority)
+			}
+			spec.Chunk = api.Uint64(chunk)
+			if isExec(c.Flags(), &spec) {
+				if err := a.completeExec(c.Flags(), &spec, span, payload); err != nil {
+					return err
+				}
+				return a.submit(c.Context(), spec, wait)
 			}
 			if !c.Flags().Changed("payload") {
 				return usageError("--payload is missing")
@@ -50,16 +62,12 @@ With --wait, print the result when the job ends. The exit code is 0, or 4 if --s
 			if spec.Payload, err = a.readPayload(payload); err != nil {
 				return err
 			}
-			if c.Flags().Changed("priority") && (spec.Priority < 1 || spec.Priority > nonce.MaxPriority) {
-				return usageError("--priority %d: must be 1 to %d", spec.Priority, nonce.MaxPriority)
-			}
-			spec.Chunk = api.Uint64(chunk)
 			return a.submit(c.Context(), spec, wait)
 		},
 	}
 	f := c.Flags()
 	f.StringVar(&spec.Kind, "algo", "sha256d", "hash algorithm: sha256d, the double SHA-256 of Bitcoin block headers")
-	f.StringVar(&payload, "payload", "", "block header in hex; @FILE reads it from a file, - from standard input")
+	f.StringVar(&payload, "payload", "", "block header in hex, or text for the program; @FILE reads it from a file, - from standard input")
 	f.StringVar(&span, "range", "", "nonces to search, A:B in decimal")
 	f.StringVar(&spec.Target, "target", "", "largest hash that counts as a result, in hex (default: from the header's bits field)")
 	f.Var(&chunk, "chunk", "number of nonces per cell, the unit of work, such as 1Mi (default: chosen by the node)")
@@ -67,6 +75,7 @@ With --wait, print the result when the job ends. The exit code is 0, or 4 if --s
 	f.StringVar(&spec.Name, "name", "", "human-readable name of the job")
 	f.IntVar(&spec.Priority, "priority", 0, "weight with which running jobs share the workers, 1 to 100 (default 1)")
 	f.BoolVar(&wait, "wait", false, "wait for the result")
+	addExecFlags(f, &spec)
 	return c
 }
 
@@ -103,30 +112,36 @@ func (a *app) submit(ctx context.Context, spec api.JobSpec, wait bool) error {
 	return nil
 }
 
-// readPayload is the payload of the flag, of a file or of standard input, without white space around it.
+// readPayload returns the block header that --payload gives, without white space around it.
 func (a *app) readPayload(s string) (string, error) {
+	text, name, err := a.payloadText(s, maxPayload)
+	if len(text) > maxPayload {
+		return "", node.NewError(node.CodeBadHeader, nil, name+" is larger than 8 KiB, too large for a block header in hex", "a header is 152 or 160 hex digits")
+	}
+	return strings.TrimSpace(text), err
+}
+
+// payloadText returns the value of --payload, or up to limit+1 bytes of the file or standard input that it names, and its origin.
+func (a *app) payloadText(s string, limit int64) (text, name string, err error) {
 	r, name := io.Reader(nil), "standard input"
 	switch file, isFile := strings.CutPrefix(s, "@"); {
 	case isFile:
 		f, err := os.Open(file)
 		if err != nil {
-			return "", usageError("--payload: %v", err)
+			return "", file, usageError("--payload: %v", err)
 		}
 		defer f.Close()
 		r, name = f, file
 	case s == "-":
 		r = a.in
 	default:
-		return strings.TrimSpace(s), nil
+		return s, "the payload", nil
 	}
-	text, err := io.ReadAll(io.LimitReader(r, maxPayload+1))
+	read, err := io.ReadAll(io.LimitReader(r, limit+1))
 	if err != nil {
-		return "", usageError("--payload: read %s: %v", name, err)
+		return "", name, usageError("--payload: read %s: %v", name, err)
 	}
-	if len(text) > maxPayload {
-		return "", node.NewError(node.CodeBadHeader, nil, name+" is larger than 8 KiB, too large for a block header in hex", "a header is 152 or 160 hex digits")
-	}
-	return strings.TrimSpace(string(text)), nil
+	return string(read), name, nil
 }
 
 // parseRange reads A:B.

@@ -109,8 +109,8 @@ func definition(spec *JobSpec) (nonce.Job, error) {
 		return job, problem(node.CodeBadRange, err.Error(), "the start of a range must be less than its end")
 	}
 	var err error
-	if job.Payload, err = nonce.ParsePayload(spec.Payload); err != nil {
-		return job, problem(node.CodeBadHeader, err.Error(), "a block header is 76 or 80 bytes in hex")
+	if job.Payload, err = payloadOf(spec); err != nil {
+		return job, err
 	}
 	if spec.Kind == (sha256d.Kind{}).Name() {
 		if _, err = sha256d.NewHeader(job.Payload); err != nil {
@@ -334,15 +334,21 @@ func jobOf(p nonce.Progress, topic string) Job {
 		Target: p.Target.String(), Stop: p.Stop.String(), Chunk: Uint64(p.Cell), Cells: Uint64(p.Cells),
 		Leased: Uint64(p.Leased), Duplicates: Uint64(p.Duplicates), Workers: p.Workers, Failed: list(p.Failed, rangeOf),
 		Priority: p.Priority, Proof: string(p.Proof), Unconfirmed: Uint64(p.Unconfirmed),
-		Found: list(p.Found, func(r nonce.Result) Found {
-			return Found{Nonce: Uint64(r.Nonce), Hash: r.Hash.String(), Worker: ownerText(r.Worker)}
-		}),
+		Found: list(p.Found, foundOf), Exec: execOf(p.Exec),
 	}
 	if rate := finite(p.NetworkRate); rate > 0 {
 		eta := float64(p.Total-p.Done) / rate
 		j.NetworkRate, j.ETASeconds = &rate, &eta
 	}
 	return j
+}
+
+func foundOf(r nonce.Result) Found {
+	f := Found{Nonce: Uint64(r.Nonce), Worker: ownerText(r.Worker), Value: r.Value}
+	if r.Value == "" {
+		f.Hash = r.Hash.String()
+	}
+	return f
 }
 
 func rangeOf(r nonce.Range) Range { return Range{Start: Uint64(r.Start), End: Uint64(r.End)} }

@@ -18,7 +18,7 @@ import (
 
 // JobWaiting explains why no worker is searching a running job.
 type JobWaiting struct {
-	Cause   string   `json:"cause" doc:"such as no-workers, untrusted, paused, refused, full, disregarded, absent or unconfirmed"`
+	Cause   string   `json:"cause" doc:"such as no-workers, untrusted, paused, refused, full, disregarded, absent, unconfirmed, no-program or too-few-workers"`
 	Detail  string   `json:"detail" doc:"the cause, for people"`
 	Hint    string   `json:"hint" doc:"how to get the job going"`
 	Workers []string `json:"workers" doc:"peer IDs of the workers to which the cause applies"`
@@ -154,6 +154,7 @@ func waitingOf(p nonce.Progress) *JobWaiting {
 	}
 	const enable = "start a node with work.enabled = true (P2PNODE_WORK_ENABLED=true)"
 	trust := fmt.Sprintf("add %s to work.submitters on the workers and restart them", ownerText(p.Submitter))
+	addProgram := fmt.Sprintf("add a [[work.program]] with name = %q to a worker's config.toml and restart it", p.Exec.Name)
 	switch p.Waiting.Cause {
 	case "":
 		return nil
@@ -170,6 +171,12 @@ func waitingOf(p nonce.Progress) *JobWaiting {
 	case nonce.Unconfirmed:
 		w.Detail = "the remaining cells were reported without enough shares, and no worker can confirm them"
 		w.Hint = "add a worker of this version, or keep the submitter running: it then accepts the cells of live workers without proof"
+	case nonce.NoProgram:
+		w.Detail = fmt.Sprintf("the program %q is not configured on %s", p.Exec.Name, who)
+		w.Hint = addProgram
+	case nonce.TooFewWorkers:
+		w.Detail = fmt.Sprintf("each cell needs %d workers that have the program %q, and the job has %d", p.Exec.Verify, p.Exec.Name, p.Exec.Ready)
+		w.Hint = addProgram + ", or submit the job again with a lower --verify"
 	case nonce.Absent:
 		w.Detail = who + " took no cells and gave no reason; older versions do this when busy, or when work.submitters does not list the submitter"
 		w.Hint = "if no earlier job is running, " + trust

@@ -356,8 +356,8 @@ type Range struct {
 
 // JobSpec defines a job.
 type JobSpec struct {
-	Kind    string `json:"kind" maxLength:"32" doc:"the hash algorithm: sha256d"`
-	Payload string `json:"payload" maxLength:"65536" doc:"hex, white space allowed; for sha256d, a block header of 76 bytes, or of 80 bytes whose nonce is ignored"`
+	Kind    string `json:"kind" maxLength:"32" doc:"sha256d, or exec to run a program for each cell"`
+	Payload string `json:"payload" maxLength:"65536" doc:"for sha256d, a block header in hex, white space allowed: 76 bytes, or 80 whose nonce is ignored; for exec, text that is passed to the program"`
 	Range   Range  `json:"range" doc:"nonces to search"`
 	Target  string `json:"target,omitempty" maxLength:"128" doc:"largest hash that counts as a result, 64 hex digits, most significant first; default: from the header's bits field"`
 	Stop    string `json:"stop,omitempty" enum:"first,all" default:"first" doc:"stop at the first result, or search the whole range"`
@@ -365,6 +365,9 @@ type JobSpec struct {
 	Name    string `json:"name,omitempty" maxLength:"64" doc:"human-readable name of the job"`
 
 	Priority int `json:"priority,omitempty" minimum:"0" maximum:"100" doc:"weight with which running jobs share the workers, 1 to 100; 0 or absent: 1"`
+
+	Program string `json:"program,omitempty" maxLength:"256" doc:"for exec: the name of a program in the configuration of the workers"`
+	Verify  int    `json:"verify,omitempty" doc:"for exec: the number of workers, up to 7, that must report the same results for a cell; 0 or absent: 1"`
 }
 
 // States of a job.
@@ -411,6 +414,8 @@ type Job struct {
 	Priority    int    `json:"priority,omitempty"` // weight with which running jobs share the workers
 	Proof       string `json:"proof,omitempty" doc:"shares: cells need shares or a second worker; waived: the submitter accepted some without; none: the job uses no shares"`
 	Unconfirmed Uint64 `json:"unconfirmed,omitempty"` // nonces in reported cells that another worker must search before they count
+
+	Exec *JobExec `json:"exec,omitempty"` // only for the kind exec
 }
 
 // Ended reports whether the job is no longer running.
@@ -421,6 +426,9 @@ type Found struct {
 	Nonce  Uint64 `json:"nonce"`
 	Hash   string `json:"hash"`   // 64 hex digits, most significant first, as block explorers show it
 	Worker string `json:"worker"` // "" when not known
+
+	// Value is the JSON text that the program of an exec job reported. Hash is then empty.
+	Value string `json:"value,omitempty"`
 }
 
 // Event kinds, which are also the event names in streams.

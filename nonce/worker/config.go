@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
+	"slices"
 
 	"github.com/p2pnode/p2pnode/nonce"
 	"github.com/p2pnode/p2pnode/nonce/sha256d"
@@ -54,6 +56,10 @@ type Config struct {
 	// Kinds are the kinds of work that this node supports. Nil means DefaultKinds().
 	Kinds nonce.Kinds
 
+	// Programs are the programs that exec jobs may run on this node, by name. Up to Threads of them run at once, beside the goroutines
+	// that scan. Kinds must include nonce.ExecKind, also on nodes that only submit or watch such jobs.
+	Programs map[string]Program
+
 	// Logger receives messages about results, finished jobs and failed writes. If it is nil, nothing is logged.
 	Logger *slog.Logger
 }
@@ -69,6 +75,9 @@ func (c *Config) Validate() error {
 	}
 	if c.Threads < 0 || c.Threads > maxThreads {
 		faults = append(faults, fmt.Errorf("worker.Config.Threads is %d, want 0 to %d", c.Threads, maxThreads))
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Programs)) {
+		faults = append(faults, c.Programs[name].validate(name))
 	}
 	return errors.Join(faults...)
 }

@@ -47,6 +47,7 @@ type loop struct {
 
 	untrusted *rate.Limiter // of answers to untrusted submitters
 
+	runs runs
 	outbox
 }
 
@@ -60,6 +61,7 @@ func newLoop(p *Pool) *loop {
 		watchers: make(map[chan struct{}]nonce.JobID),
 		news:     make(map[nonce.JobID]bool),
 		offers:   make(chan []string, 1),
+		runs:     newRuns(p.cfg.Threads),
 		outbox:   newOutbox(),
 
 		untrusted: rate.NewLimiter(rate.Every(untrustedEvery), maxUntrusted),
@@ -79,6 +81,8 @@ func (l *loop) run(ctx context.Context) {
 			l.onEvent(e)
 		case <-l.scanner.low:
 			l.assignAt, l.stale = time.Time{}, true
+		case r := <-l.runs.returned:
+			l.onRun(r, time.Now())
 		case c := <-l.calls:
 			l.onCall(c)
 		case <-l.hints:
@@ -89,6 +93,7 @@ func (l *loop) run(ctx context.Context) {
 		}
 		now := time.Now()
 		l.plan(now)
+		l.stopUnleased()
 		l.tell()
 		l.flush(now)
 		timer.Reset(l.idleFor(now))
@@ -268,6 +273,7 @@ func (l *loop) plan(now time.Time) {
 	skipped := false
 	if l.cfg.Enabled && !l.leaving && has(workers, l.cfg.Self) {
 		l.surrender(workers, now)
+		l.planRuns(running, workers, now)
 		skipped = l.refill(running, workers, now)
 	}
 	l.stale = skipped

@@ -109,6 +109,9 @@ func (p *Pool) Run(ctx context.Context) error {
 	if p.cfg.Enabled {
 		for range p.cfg.Threads {
 			wg.Go(func() { p.scanner.work(ctx) })
+			if len(p.cfg.Programs) > 0 {
+				wg.Go(func() { l.execute(ctx) })
+			}
 		}
 	}
 	l.run(ctx)

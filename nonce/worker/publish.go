@@ -27,6 +27,7 @@ type own struct {
 	held     nonce.Cause // Paused or Refused if the operator said so
 	stuck    time.Time   // since when no worker can confirm cells of this node's own job; see waive
 	meter    meter
+	usage    usage // of an exec job
 	lane     lane
 
 	written map[nonce.Key]bool // by this process: their changes in the state are echoes
@@ -159,6 +160,7 @@ func (l *loop) onPut(err error, now time.Time) {
 	}
 	l.puts.Add(1)
 	l.failures = 0
+	l.startCommitted()
 	for key, revision := range l.sending {
 		if l.pending[key].revision == revision {
 			delete(l.pending, key)
@@ -292,7 +294,7 @@ func (l *loop) leave(id nonce.JobID, now time.Time) {
 	busy := !o.lease.Cells.Empty()
 	o.lease.Cells = nonce.RangeSet{}
 	switch {
-	case o.hasLease && o.lease.Lost.Empty():
+	case o.hasLease && o.lease.Lost.Empty() && o.lease.Program.Failures[0].Empty():
 		o.hasLease = false
 		l.write(nonce.Key{Job: id, Part: nonce.PartLease}, nil, true, now)
 	case busy:
@@ -314,7 +316,7 @@ func (l *loop) withdraw(id nonce.JobID, now time.Time) {
 // takeBack withdraws all that this node said about a job as a worker.
 func (l *loop) takeBack(id nonce.JobID, now time.Time) {
 	o := l.own[id]
-	o.lease.Lost = nonce.RangeSet{}
+	o.lease.Lost, o.lease.Program = nonce.RangeSet{}, nonce.ProgramLease{}
 	l.leave(id, now)
 	for n := range o.segments {
 		l.write(nonce.Key{Job: id, Part: nonce.PartDone, Segment: n}, nil, false, now)

@@ -52,6 +52,10 @@ func (l *loop) recoverLease(id nonce.JobID, now time.Time) {
 	if !hasLease {
 		return
 	}
+	if lease.Program.Timeout > 0 {
+		l.recoverRuns(id, lease, now)
+		return
+	}
 	o, lost := l.own[id], lease.Lost.Union(lease.Cells)
 	for _, done := range o.segments {
 		lost = lost.Subtract(done)

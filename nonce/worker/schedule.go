@@ -26,7 +26,7 @@ func (l *loop) refill(running []nonce.JobID, workers []nonce.Worker, now time.Ti
 	queued := l.scanner.queued()
 	var hungry []nonce.JobID
 	for _, id := range running {
-		if queued[id] == 0 && l.declines(id) == "" {
+		if queued[id] == 0 && !l.isProgram(id) && l.declines(id) == "" {
 			hungry = append(hungry, id)
 		}
 	}

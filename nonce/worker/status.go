@@ -73,6 +73,8 @@ func (l *loop) declines(id nonce.JobID) nonce.Cause {
 		return o.held
 	case submitter != l.cfg.Self && !l.cfg.Trusted(submitter):
 		return nonce.Untrusted
+	case l.lacksProgram(id):
+		return nonce.NoProgram
 	case o != nil && o.full:
 		return nonce.Full
 	}
@@ -80,7 +82,7 @@ func (l *loop) declines(id nonce.JobID) nonce.Cause {
 }
 
 // answer publishes whether this node works on a running job, and releases its cells if it does not. Taking part needs an announcement
-// only in a job with shares, where it distinguishes this node from workers that report none.
+// only in an exec job or one with shares, where it distinguishes this node from workers of earlier versions.
 func (l *loop) answer(id nonce.JobID, now time.Time) {
 	cause, o := l.declines(id), l.own[id]
 	if cause != "" && o != nil {
@@ -89,7 +91,7 @@ func (l *loop) answer(id nonce.JobID, now time.Time) {
 	old, has := l.board.Status(id, l.cfg.Self)
 	byOperator := o != nil && o.held != ""
 	switch {
-	case !byOperator && (!l.cfg.Enabled || l.leaving), cause == "" && l.board.ShareProblem(id) == nil:
+	case !byOperator && (!l.cfg.Enabled || l.leaving), cause == "" && l.board.ShareProblem(id) == nil && !l.isProgram(id):
 		l.unsay(id, nonce.PartStatus, now)
 	case has && old.Declined == cause:
 	case o == nil && (len(l.own) >= nonce.MaxWorkerJobs/2 || cause == nonce.Untrusted && !l.mayAnswerUntrusted(now)):

@@ -1,0 +1,82 @@
+package main
+
+// This file holds what is special about the tables [[handler]] and [[work.program]]: there can be many, and only the file can set them.
+
+import (
+	"fmt"
+	"os"
+	"reflect"
+	"strconv"
+	"strings"
+
+	"github.com/p2pnode/p2pnode/node"
+)
+
+// tableLists are the keys of the arrays of tables.
+var tableLists = []string{"work.program", "handler"}
+
+// isTableList reports whether a setting of type t is an array of tables.
+func isTableList(t reflect.Type) bool {
+	return t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Struct
+}
+
+// tableSettings returns the keys of one table of the array with the given key, with a prefix.
+func tableSettings(key, prefix string) []setting {
+	return settingsOf(prefix, valueOf(reflect.ValueOf(node.Config{}), key).Type().Elem())
+}
+
+// fileSettings returns all keys that config.toml can hold.
+func fileSettings() []setting {
+	all := settings()
+	for _, key := range tableLists {
+		all = append(all, tableSettings(key, key+".")...)
+	}
+	return all
+}
+
+// badTableTimeouts returns a fault for each timeout in the mirror of a configuration that is not a duration.
+func badTableTimeouts(read reflect.Value) (faults []node.Fault) {
+	for _, key := range tableLists {
+		for i, table := range valueOf(read, key).Seq2() {
+			if text := valueOf(table, "timeout").Interface().(*string); text != nil {
+				if _, err := parseDuration(*text); err != nil {
+					faults = append(faults, node.Fault{Field: fmt.Sprintf("%s[%d].timeout", key, i.Int()+1), Value: strconv.Quote(*text), Want: err.Error()})
+				}
+			}
+		}
+	}
+	return faults
+}
+
+// shownTables returns the keys that the tables set, for config show.
+func shownTables(cfg node.Config, file string) (all []shownSetting) {
+	for _, key := range tableLists {
+		for i, table := range valueOf(reflect.ValueOf(cfg), key).Seq2() {
+			for _, s := range tableSettings(key, "") {
+				if v := valueOf(table, s.key); !v.IsZero() {
+					all = append(all, shownSetting{fmt.Sprintf("%s[%d].%s", key, i.Int()+1, s.key), tomlValue(v), file})
+				}
+			}
+		}
+	}
+	return all
+}
+
+// freshPrograms is the part of a fresh config.toml that explains [[work.program]].
+func freshPrograms() string {
+	return "\n## Jobs can run only the programs listed here; see 'p2pnode work submit --help'. An example:\n## " +
+		strings.ReplaceAll(programExample, "\n", "\n## ") + "\n"
+}
+
+// freshHandlers is the end of a fresh config.toml.
+func freshHandlers() string {
+	return "\n## Handlers run programs; see 'p2pnode handlers --help'. An example:\n## " + strings.ReplaceAll(handlerExample, "\n", "\n## ") + "\n"
+}
+
+// handlerVariables returns the environment variables that a node has set, if this process was started by a handler.
+func handlerVariables() []string {
+	if os.Getenv("P2PNODE_EVENT") == "" {
+		return nil
+	}
+	return []string{"P2PNODE_NAME", "P2PNODE_ID", "P2PNODE_FROM", "P2PNODE_CHANGE"}
+}

@@ -1,0 +1,92 @@
+// This file holds the programs that a node runs for exec jobs.
+
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/p2pnode/p2pnode/node/internal/program"
+	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/worker"
+)
+
+// Limits of the tables [[work.program]]. Both are guesses.
+const (
+	maxPrograms    = 64
+	programTimeout = 10 * time.Minute
+)
+
+// ProgramConfig is a program that exec jobs may run on this node: a table [[work.program]] of config.toml.
+type ProgramConfig struct {
+	// Name is what jobs call the program: 1 to 32 characters of [a-z0-9-].
+	Name string `toml:"name"`
+
+	// Command is the program and its arguments, which are passed without a shell. A program without a slash is looked up in PATH, and a
+	// relative path starts at the data directory.
+	Command []string `toml:"command"`
+
+	// Timeout is how long the run of one cell may take: 1s to 24h, or 0 for 10m.
+	Timeout time.Duration `toml:"timeout"`
+}
+
+func (v *validator) programs(all []ProgramConfig) {
+	v.count("work.program", len(all), 0, maxPrograms)
+	for i, c := range all {
+		field := fmt.Sprintf("work.program[%d].", i+1)
+		v.require(nonce.CheckProgramName(c.Name) == nil, field+"name", strconv.Quote(c.Name), "must be 1 to 32 characters from a-z, 0-9 and -")
+		v.require(!slices.ContainsFunc(all[:i], func(o ProgramConfig) bool { return o.Name == c.Name }), field+"name", strconv.Quote(c.Name),
+			"an earlier program has this name")
+		v.require(program.Valid(c.Command), field+"command", fmt.Sprintf("%q", c.Command),
+			`must list a program and its arguments, such as ["python3", "render.py"]`)
+		v.require(c.Timeout == 0 || time.Second <= c.Timeout && c.Timeout <= nonce.MaxRunTime, field+"timeout", c.Timeout.String(), "must be from 1s to 24h")
+	}
+}
+
+// workKinds returns the kinds of jobs that a node knows.
+func workKinds() nonce.Kinds {
+	kinds := worker.DefaultKinds()
+	kinds[nonce.ExecKind{}.Name()] = nonce.ExecKind{}
+	return kinds
+}
+
+// makePrograms checks that the configured programs exist, and returns them by name.
+func (n *Node) makePrograms() (map[string]worker.Program, error) {
+	programs := make(map[string]worker.Program)
+	for i, c := range n.cfg.Work.Programs {
+		if err := program.Find(c.Command[0], n.cfg.DataDir); err != nil {
+			return nil, NewError(CodeBadConfig, err, fmt.Sprintf("work.program[%d].command: %v", i+1, err), commandHint)
+		}
+		c.Timeout = cmp.Or(c.Timeout, programTimeout)
+		programs[c.Name] = worker.Program{
+			Timeout: c.Timeout,
+			Run:     func(ctx context.Context, request []byte) ([]byte, error) { return n.runProgram(ctx, c, request) },
+		}
+	}
+	if len(programs) > 0 && !n.cfg.Work.Enabled {
+		n.log.Warn("work.program has no effect because work.enabled is false")
+	}
+	return programs, nil
+}
+
+// runProgram runs a program for one cell. All nodes see the error, so standard error, which may hold secrets, goes only to the log.
+func (n *Node) runProgram(ctx context.Context, c ProgramConfig, request []byte) ([]byte, error) {
+	output, stderr, err := program.Run(ctx, program.Spec{
+		Command: c.Command, Dir: n.cfg.DataDir, Env: []string{"P2PNODE_HOME=" + n.cfg.DataDir},
+		Input: request, Timeout: c.Timeout, MaxOutput: worker.MaxOutput,
+	})
+	if err == nil {
+		return output, nil
+	}
+	if err != program.ErrInterrupted && stderr != "" {
+		n.log.Warn("standard error of a program that failed", "program", c.Name, "output", stderr)
+	}
+	if err == program.ErrTooLarge {
+		return nil, fmt.Errorf("the program wrote more than %d KiB to standard output", worker.MaxOutput>>10)
+	}
+	return nil, fmt.Errorf("the program %w", err)
+}

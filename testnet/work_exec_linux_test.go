@@ -1,0 +1,143 @@
+package testnet
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/node/api"
+)
+
+// cellScript returns a [[work.program]] that runs a shell script with the start of its cell in $start.
+func cellScript(name, timeout, script string) string {
+	return fmt.Sprintf(`
+[[work.program]]
+name = %q
+timeout = %q
+command = ["sh", "-c", '''
+start=$(sed 's/.*"start":"\([0-9]*\)".*/\1/')
+%s
+''']
+`, name, timeout, script)
+}
+
+// jobWhere polls a job until ok accepts it. Unlike a watch, it outlasts a state that a wrongly suspected worker causes for a moment.
+func (n testNet) jobWhere(name, job, what string, ok func(api.Job) bool) (j api.Job) {
+	n.t.Helper()
+	c, ctx := n.client(name), n.within(4*soon)
+	n.poll(ctx, what, func() (any, bool) {
+		var err error
+		j, err = c.Job(ctx, job)
+		return j, err == nil && ok(j)
+	})
+	return j
+}
+
+func TestExecSweepIsVerifiedByTwoWorkers(t *testing.T) {
+	n := up(t, 3)
+	sweep := filepath.Join(t.TempDir(), "sweep")
+	built, err := command(t.Context(), "go", "build", "-o", sweep, "../docs/sweep").CombinedOutput()
+	require.NoError(t, err, string(built))
+	for _, name := range []string{"n2", "n3"} {
+		n.restartWithConfig(name, fmt.Sprintf(`
+[[work.program]]
+name = "seeds"
+command = [%q, "sh", "-c", 'echo {} >>tried; case {} in *$(cat)) exit 3;; esac']
+`, sweep))
+	}
+	n.cli("n1", "work", "submit", "--name", "seeds", "--program", "seeds", "--payload", "7", "--verify", "2", "--chunk", "5",
+		"--range", "18446744073709551595:18446744073709551615")
+	n.jobWhere("n1", "seeds", "the job to be done", func(j api.Job) bool { return j.State == api.JobDone })
+
+	var end struct {
+		Found []struct{ Nonce, Value string }
+	}
+	require.NoError(t, json.Unmarshal([]byte(n.cli("n1", "work", "watch", "seeds", "--json")), &end))
+	require.Equal(t, "[{18446744073709551597 exit status 3} {18446744073709551607 exit status 3}]", fmt.Sprint(end.Found))
+	require.Contains(t, n.cli("n1", "work", "show", "seeds"), `nonce 18446744073709551597  value "exit status 3"`)
+	for _, name := range []string{"n2", "n3"} {
+		tried, err := os.ReadFile(filepath.Join(n.l.home(name), "tried"))
+		require.NoError(t, err)
+		for i := range uint64(20) {
+			require.Contains(t, string(tried), fmt.Sprint(18446744073709551595+i), name)
+		}
+	}
+}
+
+func TestExecLimitsFailTheCell(t *testing.T) {
+	if testing.Short() {
+		t.Skip("waits for three timeouts")
+	}
+	n := up(t, 1)
+	n.restartWithConfig("n1", cellScript("slow", "1s", "sleep 600")+cellScript("loud", "10m", "yes")+cellScript("crash", "10m", "echo secret >&2; exit 3"))
+	for program, want := range map[string]string{"slow": "did not finish within 1s", "loud": "more than 64 KiB", "crash": "exit status 3"} {
+		n.cli("n1", "work", "submit", "--name", program, "--program", program, "--range", "0:1")
+		j := n.jobWhere("n1", program, "the job to fail", func(j api.Job) bool { return j.State == api.JobFailed })
+		require.Contains(t, j.Exec.Error, want)
+		require.NotContains(t, j.Exec.Error, "secret")
+	}
+}
+
+func TestExecCancelKillsTheProcessGroup(t *testing.T) {
+	n := up(t, 1)
+	n.restartWithConfig("n1", cellScript("sleep", "1h", "sleep 3600 & echo $! >child; wait"))
+	n.cli("n1", "work", "submit", "--name", "sleep", "--program", "sleep", "--range", "0:1")
+	var child string
+	n.poll(n.within(2*soon), "the program to start", func() (any, bool) {
+		text, err := os.ReadFile(filepath.Join(n.l.home("n1"), "child"))
+		child = strings.TrimSpace(string(text))
+		return err, child != ""
+	})
+	n.cli("n1", "work", "cancel", "sleep", "--yes")
+	n.poll(n.within(2*soon), "the program's child to end", func() (any, bool) {
+		stat, err := os.ReadFile("/proc/" + child + "/stat")
+		return string(stat), err != nil || strings.Contains(string(stat), ") Z ")
+	})
+}
+
+func TestExecCellThatKillsItsNodeFails(t *testing.T) {
+	if testing.Short() {
+		t.Skip("restarts a node four times")
+	}
+	n := up(t, 1)
+	n.restartWithConfig("n1", "[work]\nthreads = 1\n"+cellScript("fatal", "1h", `
+if [ "$start" = 2 ]; then echo run >>fatal; exec sleep 3600; fi
+echo "{\"nonce\":$start}"`))
+	n.cli("n1", "work", "submit", "--name", "fatal", "--program", "fatal", "--range", "0:5")
+	runs := func() int {
+		text, _ := os.ReadFile(filepath.Join(n.l.home("n1"), "fatal"))
+		return len(strings.Fields(string(text)))
+	}
+	for death := 1; death <= 3; death++ {
+		n.poll(n.within(2*soon), "the fatal cell to run", func() (any, bool) { return runs(), runs() == death })
+		_, err := Kill(t.Context(), n.o, "n1")
+		require.NoError(t, err)
+		_, err = Restart(t.Context(), n.o, "n1")
+		require.NoError(t, err)
+	}
+	j := n.jobWhere("n1", "fatal", "the job to fail", func(j api.Job) bool { return j.State == api.JobFailed })
+	require.Equal(t, []api.Range{{Start: 2, End: 3}}, j.Failed)
+	require.Len(t, j.Found, 4)
+	require.Equal(t, 3, runs())
+}
+
+func TestCompatReleasedNodeIgnoresExecJobs(t *testing.T) {
+	released := releasedBinary(t)
+	n := upMixed(t, released, released)
+	n.restartWithConfig("n2", cellScript("echo", "10m", `echo "{\"nonce\":$start}"`))
+	id := strings.TrimSpace(n.cli("n2", "work", "submit", "--quiet", "--program", "echo", "--range", "0:8"))
+	j := n.jobWhere("n2", id, "the job to be done", func(j api.Job) bool { return j.State == api.JobDone })
+	require.Len(t, j.Found, 8)
+
+	old := n.using(released)
+	n.poll(n.within(2*soon), "the released node to hold the end record", func() (any, bool) {
+		keys := old.cli("n1", "state", "ls", "work/", "--json")
+		return keys, strings.Contains(keys, id+"/end")
+	})
+	require.NotContains(t, old.cli("n1", "work", "ls", "--json"), id)
+}
