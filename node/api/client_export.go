@@ -48,8 +48,8 @@ type tail struct {
 }
 
 func (t *tail) Write(p []byte) (int, error) {
-	t.last = append(t.last, p[max(0, len(p)-exportStartLen):]...)
-	t.last = t.last[max(0, len(t.last)-exportStartLen):]
+	t.last = append(t.last, p[max(0, len(p)-maxEndLine):]...)
+	t.last = t.last[max(0, len(t.last)-maxEndLine):]
 	var n int
 	n, t.err = t.out.Write(p)
 	return n, t.err

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"encoding/hex"
 	"maps"
 	"math"
@@ -245,17 +246,9 @@ func printed(b []byte) *string {
 	return &s
 }
 
-// printable reports whether b is UTF-8 that a terminal shows as it is: graphic characters, spaces, line ends, tabs.
+// printable reports whether b is UTF-8 without control characters other than line ends and tabs.
 func printable(b []byte) bool {
-	if !utf8.Valid(b) {
-		return false
-	}
-	for _, r := range string(b) {
-		if !unicode.IsGraphic(r) && r != '\n' && r != '\t' && r != '\r' {
-			return false
-		}
-	}
-	return true
+	return utf8.Valid(b) && !bytes.ContainsFunc(b, func(r rune) bool { return unicode.IsControl(r) && r != '\n' && r != '\t' && r != '\r' })
 }
 
 func versionsOf(v replica.Versions) Versions {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/input"
 )
 
 // Schema names of the lines of an export. An export is NDJSON: an ExportHead, one ExportedOwner per line, and an ExportEnd. A
@@ -27,6 +28,10 @@ const MaxExportLine = 4 << 20
 
 // maxEndLine bounds the last line of an export, so that long ones need not be looked through for what they are.
 const maxEndLine = 1 << 10
+
+// maxForeignLines is how many consecutive lines may be blank or not part of an export before the rest is taken for other data. A
+// guess: damage to a file affects fewer lines, and endless input must not be read for ever.
+const maxForeignLines = 1000
 
 // ExportHead is the first line of an export.
 type ExportHead struct {
@@ -91,16 +96,17 @@ func (o *ExportedOwner) Open() (*replica.Snapshot, error) {
 	return s, nil
 }
 
-// exportStart is how a document begins that is an export or some lines of one.
-var exportStart = regexp.MustCompile(`^\s*\{\s*"schema"\s*:\s*"p2pnode\.(export|update|export-end)/`)
+// exportStart matches the beginning of an export, or of some lines of one, with the fields in any order.
+var exportStart = regexp.MustCompile(`(?s)^\s*[\[{].*"schema"\s*:\s*"p2pnode\.(export|update|export-end)/`)
 
-// exportStartLen is enough of a document to see by exportStart what it is.
-const exportStartLen = 256
+// exportStartLen is the number of bytes that IsExport examines. It covers the first line with the longest prefix.
+const exportStartLen = 4 << 10
 
 // IsExport peeks at in and reports whether it holds an export, as opposed to a Proof or anything else. The buffer of in must be
-// at least 256 bytes.
+// at least 256 bytes, or have the default size if the fields may be in any order. To accept gzip and UTF-16, wrap the source of in
+// with [input.NewReader].
 func IsExport(in *bufio.Reader) bool {
-	start, _ := in.Peek(exportStartLen) // an error is met again by who reads on
+	start, _ := in.Peek(min(exportStartLen, in.Size())) // the next read meets the error again
 	return exportStart.Match(start)
 }
 
@@ -116,19 +122,21 @@ func (e *LineError) Error() string { return fmt.Sprintf("line %d: %v", e.Line, e
 // Unwrap returns the underlying error.
 func (e *LineError) Unwrap() error { return e.Err }
 
-// ExportReader reads an export, holding one line in memory at a time.
+// ExportReader reads an export, holding one line in memory at a time. It accepts the forms of [input.NewReader], blank lines, and
+// objects that are indented over several lines, as jq prints them.
 type ExportReader struct {
-	Head ExportHead // the first line, set by NewExportReader
-	in   *bufio.Reader
-	line int
-	buf  []byte
-	n    int  // owners so far, bad ones included
-	end  bool // the last line was read
+	Head    ExportHead // the first line, set by NewExportReader
+	in      *bufio.Reader
+	line    int
+	buf     []byte
+	n       int  // owners so far, bad ones included
+	foreign int  // consecutive lines that are not part of an export
+	end     bool // the last line was read
 }
 
 // NewExportReader reads the first line of an export. It returns a fatal *LineError or an error from in.
 func NewExportReader(in io.Reader) (*ExportReader, error) {
-	r := &ExportReader{in: bufio.NewReaderSize(in, 64<<10)}
+	r := &ExportReader{in: bufio.NewReaderSize(input.NewReader(in), 64<<10)}
 	line, err := r.read()
 	if errors.Is(err, io.EOF) {
 		return nil, r.fatal(errors.New("the file is empty"))
@@ -140,7 +148,9 @@ func NewExportReader(in io.Reader) (*ExportReader, error) {
 	err = readObject(line, map[string]any{
 		"schema": &h.Schema, "network": &h.Network, "topic": &h.Topic, "prefix": &h.Prefix, "node": &h.Node, "exported": &h.Exported,
 	})
-	if schema := schemaOf(line); schema != ExportSchema {
+	if line[0] == '[' {
+		err = errors.New("is a JSON array, but an export has one object per line: convert it with jq -c '.[]'")
+	} else if schema := schemaOf(line); schema != ExportSchema {
 		err = fmt.Errorf("not an export header: schema %q is not %s", clip(schema), ExportSchema)
 	}
 	if err != nil {
@@ -184,6 +194,11 @@ func (r *ExportReader) Next() (*replica.Snapshot, error) {
 	}
 	r.n++
 	s, err := openLine(line, r.Head.Network)
+	if err != nil && schemaOf(line) != UpdateSchema {
+		r.foreign++
+	} else {
+		r.foreign = 0
+	}
 	if err != nil {
 		return nil, &LineError{Line: r.line, Err: err}
 	}
@@ -225,30 +240,55 @@ func (r *ExportReader) fatal(err error) error {
 	return &LineError{Line: max(1, r.line), Err: err, Fatal: true}
 }
 
-// read gives the next line without its end. The memory is used again.
+// read returns the text of the next object, which is not empty. The memory is used again.
 func (r *ExportReader) read() ([]byte, error) {
-	r.buf = r.buf[:0]
-	for {
-		piece, err := r.in.ReadSlice('\n')
-		if len(r.buf) == 0 && len(piece) == 0 && errors.Is(err, io.EOF) {
-			return nil, io.EOF
+	for r.buf = r.buf[:0]; ; {
+		if r.foreign >= maxForeignLines {
+			return nil, r.fatal(fmt.Errorf("%d lines in a row are not part of an export, so the rest was not read", maxForeignLines))
 		}
-		if len(r.buf) == 0 {
+		start := len(r.buf)
+		err := r.appendLine()
+		if err != nil && !errors.Is(err, io.EOF) {
+			return nil, err
+		}
+		text, last := bytes.TrimSpace(r.buf), bytes.TrimRight(r.buf[start:], " \t\n")
+		switch {
+		case len(text) == 0 && err != nil:
+			return nil, io.EOF
+		case len(text) == 0:
+			r.buf, r.foreign = r.buf[:0], r.foreign+1
+		case err != nil && !json.Valid(text): // valid JSON only lacks the last line end, which editors remove
+			return nil, r.fatal(errors.New("ends too early: the file is truncated; export again, or use the lines before this one"))
+		case err == nil && start == 0 && string(last) == "{" && r.indented(), err == nil && start > 0 && string(last) != "}":
+			// The object continues on the next line.
+		default:
+			return text, nil
+		}
+	}
+}
+
+// indented reports whether the next line begins with white space.
+func (r *ExportReader) indented() bool {
+	next, err := r.in.Peek(1)
+	return err == nil && (next[0] == ' ' || next[0] == '\t')
+}
+
+// appendLine appends the next line to r.buf. It returns io.EOF if the input ends before a line end.
+func (r *ExportReader) appendLine() error {
+	for start := len(r.buf); ; {
+		piece, err := r.in.ReadSlice('\n')
+		if len(r.buf) == start && len(piece) > 0 {
 			r.line++
 		}
 		if len(r.buf)+len(piece) > MaxExportLine+1 {
-			return nil, r.fatal(fmt.Errorf("is longer than %d MiB", MaxExportLine>>20))
+			return r.fatal(fmt.Errorf("is longer than %d MiB", MaxExportLine>>20))
 		}
 		r.buf = append(r.buf, piece...)
-		switch {
-		case err == nil:
-			return bytes.TrimSuffix(r.buf[:len(r.buf)-1], []byte("\r")), nil
-		case errors.Is(err, io.EOF) && json.Valid(r.buf): // an editor took the last line end away
-			return r.buf, nil
-		case errors.Is(err, io.EOF):
-			return nil, r.fatal(errors.New("ends too early: the file is truncated; export again, or use the lines before this one"))
-		case !errors.Is(err, bufio.ErrBufferFull):
-			return nil, err
+		if errors.Is(err, input.ErrFormat) {
+			return r.fatal(err)
+		}
+		if !errors.Is(err, bufio.ErrBufferFull) {
+			return err
 		}
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/aggregate/live"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/input"
 )
 
 const maxGaugeBody = 1 << 10
@@ -60,7 +61,7 @@ func (s *Server) setGauge(ctx context.Context, in *setGaugeInput) (*output[Gauge
 	}
 	o := live.Options{Estimate: in.Estimate}
 	if in.TTL != "" {
-		if o.TTL, err = time.ParseDuration(in.TTL); err != nil || o.TTL < time.Second {
+		if o.TTL, err = input.Duration(in.TTL); err != nil || o.TTL < time.Second {
 			return nil, invalid("query.ttl", in.TTL, "is not a duration of at least 1s, such as 90m")
 		}
 	}

@@ -1,12 +1,13 @@
 package api
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
+	"strconv"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -117,17 +118,40 @@ func (s *Server) load(_ context.Context, in *importInput) (*huma.StreamResponse,
 		defer cancel()
 		defer s.cancelAtClose(cancel)()
 		report, err := s.readImport(ctx, r.Body, in)
-		if _, drainErr := io.CopyN(io.Discard, r.Body, maxUnread); drainErr != nil && !errors.Is(drainErr, io.EOF) {
-			return // the sender is gone
-		}
-		if err != nil {
-			writeProblem(w, r, s.fail(err, ""))
-			return
-		}
-		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(report) // an error is the client's leaving
+		answerEarly(w, r, func(w http.ResponseWriter) {
+			if err != nil {
+				writeProblem(w, r, s.fail(err, ""))
+				return
+			}
+			w.Header().Set("Content-Type", "application/json")
+			_ = json.NewEncoder(w).Encode(report) // fails only if the client has left
+		})
 	}}, nil
 }
+
+// answerEarly sends the whole response that write produces, and then discards the rest of the request's body. A client that reads
+// while it sends can stop at once, and any other client is not cut off before it reads.
+func answerEarly(w http.ResponseWriter, r *http.Request, write func(http.ResponseWriter)) {
+	rc := http.NewResponseController(w)
+	_ = rc.EnableFullDuplex() // HTTP/2 always is
+	response := &heldResponse{ResponseWriter: w, status: http.StatusOK}
+	write(response)
+	w.Header().Set("Content-Length", strconv.Itoa(response.body.Len())) // so that the response is complete before the handler returns
+	w.WriteHeader(response.status)
+	if _, err := response.body.WriteTo(w); err == nil && rc.Flush() == nil {
+		_, _ = io.CopyN(io.Discard, r.Body, maxUnread)
+	}
+}
+
+// heldResponse keeps a response's status and body in memory.
+type heldResponse struct {
+	http.ResponseWriter
+	status int
+	body   bytes.Buffer
+}
+
+func (h *heldResponse) WriteHeader(status int)      { h.status = status }
+func (h *heldResponse) Write(p []byte) (int, error) { return h.body.Write(p) }
 
 // readImport takes in an export. An error means that nothing was taken in, that it is not on disk, or that the node can't go on.
 func (s *Server) readImport(ctx context.Context, body io.Reader, o *importInput) (*ImportReport, error) {

@@ -15,6 +15,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/consensus"
+	"github.com/p2pnode/p2pnode/node/input"
 )
 
 func (s *Server) registerLocks(api huma.API) {
@@ -88,7 +89,7 @@ func sessionOf(s consensus.Session) Session {
 
 // optionalDuration parses a query parameter. "" is 0.
 func optionalDuration(name, value string) (time.Duration, error) {
-	d, err := time.ParseDuration(value)
+	d, err := input.Duration(value)
 	if value != "" && err != nil {
 		return 0, invalid("query."+name, value, "is not a duration such as 5s")
 	}

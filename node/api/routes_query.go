@@ -19,6 +19,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/input"
 	"github.com/p2pnode/p2pnode/node/query"
 )
 
@@ -90,7 +91,7 @@ func (s *Server) queryOptions(ctx context.Context, in *queryInput) (query.Option
 	}
 	if in.Timeout != "" {
 		var err error
-		if o.Timeout, err = time.ParseDuration(in.Timeout); err != nil || o.Timeout <= 0 {
+		if o.Timeout, err = input.Duration(in.Timeout); err != nil || o.Timeout <= 0 {
 			return o, invalid("query.timeout", in.Timeout, "is not a duration above zero, such as 30s")
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/input"
 )
 
 const (
@@ -268,7 +269,7 @@ type writtenOutput struct {
 func (s *Server) set(ctx context.Context, in *setInput) (*writtenOutput, error) {
 	o := replica.WriteOptions{ContentType: contentType(in.ContentType, in.RawBody)}
 	if in.TTL != "" {
-		ttl, err := time.ParseDuration(in.TTL)
+		ttl, err := input.Duration(in.TTL)
 		if err != nil || ttl < time.Second {
 			return nil, invalid("query.ttl", in.TTL, "is not a duration of at least 1s, such as 90m")
 		}
@@ -351,7 +352,7 @@ func (s *Server) waitSeen(ctx context.Context, t Topic, v replica.Value, want st
 }
 
 func parseWaitTimeout(given string) (time.Duration, error) {
-	timeout, err := time.ParseDuration(given)
+	timeout, err := input.Duration(given)
 	if err != nil || timeout <= 0 || timeout > maxWait {
 		return 0, invalid("query.wait_timeout", given, "is not a duration up to 10m, such as 30s")
 	}

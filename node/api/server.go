@@ -20,6 +20,7 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/input"
 )
 
 const (
@@ -170,7 +171,7 @@ func (s *Server) readFiles() (err error) {
 	if !s.listen.tls {
 		return nil
 	}
-	cert, err := tls.LoadX509KeyPair(s.cfg.CertFile, s.cfg.KeyFile)
+	cert, err := input.LoadKeyPair(s.cfg.CertFile, s.cfg.KeyFile)
 	if err != nil {
 		return node.NewError(node.CodeBadConfig, err, "api.tls_cert and api.tls_key: cannot load the certificate: "+err.Error(), "fix the certificate and key files")
 	}

@@ -14,6 +14,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/sim/experiment"
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/input"
 )
 
 // A simulation takes CPU time and memory from the node, so the route has lower limits than the command.
@@ -50,10 +51,10 @@ func (in *simInput) config() (experiment.Config, error) {
 		cfg.Seeds = in.Seeds
 	}
 	var err error
-	if cfg.Interval, err = time.ParseDuration(in.Interval); err != nil {
+	if cfg.Interval, err = input.Duration(in.Interval); err != nil {
 		return cfg, invalid("query.interval", in.Interval, "must be a duration such as 200ms")
 	}
-	if cfg.Latency, err = time.ParseDuration(in.Latency); err != nil {
+	if cfg.Latency, err = input.Duration(in.Latency); err != nil {
 		return cfg, invalid("query.latency", in.Latency, "must be a duration such as 50ms")
 	}
 	if bad := (*experiment.ConfigError)(nil); errors.As(cfg.Validate(), &bad) {

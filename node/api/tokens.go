@@ -1,17 +1,16 @@
 package api
 
 import (
-	"bufio"
 	"crypto/sha256"
 	"crypto/subtle"
 	"encoding/hex"
 	"fmt"
 	"net/http"
-	"os"
 	"slices"
 	"strings"
 
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/input"
 )
 
 // Over TCP, where anybody may connect, requests bring a token: Authorization: Bearer TOKEN. The node knows only their hashes.
@@ -55,28 +54,26 @@ type token struct {
 	hash  [sha256.Size]byte
 }
 
-// readTokens reads a token file: NAME:SCOPE:SHA256 on each line, the hash in hex. Empty lines and those that begin with # say nothing.
+// maxTokenFile limits a token file, in bytes. A guess: enough for 200,000 tokens.
+const maxTokenFile = 16 << 20
+
+// readTokens reads a token file: NAME:SCOPE:SHA256 on each line, with the hash in hex. It skips blank lines and those that begin with #.
 func readTokens(path string) ([]token, error) {
-	f, err := os.Open(path)
+	text, err := input.ReadFile(path, maxTokenFile)
 	if err != nil {
 		return nil, err
 	}
-	defer f.Close()
 	var all []token
-	lines := bufio.NewScanner(f)
-	for n := 1; lines.Scan(); n++ {
-		line := strings.TrimSpace(lines.Text())
+	for i, line := range strings.Split(string(text), "\n") {
+		line = strings.TrimSpace(line)
 		if line == "" || strings.HasPrefix(line, "#") {
 			continue
 		}
 		t, err := parseToken(line)
 		if err != nil {
-			return nil, fmt.Errorf("%s:%d: %w", path, n, err)
+			return nil, fmt.Errorf("%s:%d: %w", path, i+1, err)
 		}
 		all = append(all, t)
-	}
-	if err := lines.Err(); err != nil {
-		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	if len(all) == 0 {
 		return nil, fmt.Errorf("%s: the file contains no tokens", path)
@@ -89,11 +86,11 @@ func parseToken(line string) (t token, err error) {
 	if len(parts) != 3 || parts[0] == "" {
 		return t, fmt.Errorf("expected NAME:SCOPE:SHA256")
 	}
-	t = token{name: parts[0], scope: scope(slices.Index(scopes[:], parts[1]) + 1)}
+	t = token{name: strings.TrimSpace(parts[0]), scope: scope(slices.Index(scopes[:], input.Word(parts[1])) + 1)}
 	if t.scope == 0 {
 		return t, fmt.Errorf("scope %q is not one of %s", clip(parts[1]), strings.Join(scopes[:], ", "))
 	}
-	hash, err := hex.DecodeString(parts[2])
+	hash, err := hex.DecodeString(strings.TrimSpace(strings.TrimSuffix(parts[2], " -"))) // sha256sum prints "-" for standard input
 	if err != nil || len(hash) != len(t.hash) {
 		return t, fmt.Errorf("token %s: the SHA-256 hash must be 64 hex digits", clip(t.name))
 	}
@@ -115,5 +112,9 @@ func (s *Server) authorize(r *http.Request) *Error {
 		}
 		return nil
 	}
-	return problem(node.CodeNoToken, "the request has no valid token", "set P2PNODE_TOKEN_FILE to a file that contains a token")
+	hint := "set P2PNODE_TOKEN_FILE to a file that contains a token"
+	if _, err := parseToken(text); err == nil {
+		hint = "the request carries a line of api.token_file: send the token itself, not its hash"
+	}
+	return problem(node.CodeNoToken, "the request has no valid token", hint)
 }

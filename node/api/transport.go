@@ -130,6 +130,9 @@ func (c *Client) roundTrip(req *http.Request) ([]byte, error) {
 
 // send sends req. What it returns is an answer with a status below 300.
 func (c *Client) send(req *http.Request) (*http.Response, error) {
+	if err := checkHeaders(req.Header); err != nil {
+		return nil, err
+	}
 	resp, err := c.http.Do(req)
 	if err != nil {
 		return nil, c.failed(req, err)
@@ -143,6 +146,17 @@ func (c *Client) send(req *http.Request) (*http.Response, error) {
 		return nil, err
 	}
 	return nil, answerError(resp, body)
+}
+
+// checkHeaders rejects the values that package http refuses to send, because its error would look like a failure to connect. The
+// error does not quote the value, which may be a token.
+func checkHeaders(h http.Header) error {
+	for name := range h {
+		if strings.ContainsFunc(h.Get(name), func(r rune) bool { return r < ' ' && r != '\t' || r == 0x7f }) {
+			return node.NewError(node.CodeBadUsage, nil, "the value for the HTTP header "+name+" contains a line break or another control character", "remove that character")
+		}
+	}
+	return nil
 }
 
 // failed tells a context that ended from a node that does not answer.

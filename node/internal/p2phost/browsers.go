@@ -15,6 +15,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/node/input"
 )
 
 // certificateRefresh is how often the files of a Certificate are read again, at most.
@@ -56,7 +57,7 @@ type Certificate struct {
 
 // LoadCertificate reads a certificate chain and its private key from PEM files.
 func LoadCertificate(certFile, keyFile string) (*Certificate, error) {
-	pair, err := tls.LoadX509KeyPair(certFile, keyFile)
+	pair, err := input.LoadKeyPair(certFile, keyFile)
 	if err != nil {
 		return nil, err
 	}
@@ -75,7 +76,7 @@ func (c *Certificate) at(now time.Time) *tls.Certificate {
 	if !due {
 		return current
 	}
-	pair, err := tls.LoadX509KeyPair(c.certFile, c.keyFile)
+	pair, err := input.LoadKeyPair(c.certFile, c.keyFile)
 	if err != nil {
 		return current
 	}

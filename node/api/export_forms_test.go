@@ -1,0 +1,124 @@
+package api
+
+import (
+	"bufio"
+	"bytes"
+	"compress/gzip"
+	"encoding/json"
+	"errors"
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/text/encoding/unicode"
+
+	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/input"
+)
+
+func gzipped(t *testing.T, text string) string {
+	var b bytes.Buffer
+	z := gzip.NewWriter(&b)
+	_, err := io.WriteString(z, text)
+	require.NoError(t, errors.Join(err, z.Close()))
+	return b.String()
+}
+
+func utf16(t *testing.T, text string) string {
+	encoded, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(text)
+	require.NoError(t, err)
+	return encoded
+}
+
+// reencoded returns the export with sorted keys, as jq -S prints it.
+func reencoded(t *testing.T, export, indent string) string {
+	var b strings.Builder
+	enc := json.NewEncoder(&b)
+	enc.SetIndent("", indent)
+	for line := range strings.Lines(export) {
+		var object map[string]any
+		require.NoError(t, json.Unmarshal([]byte(line), &object))
+		require.NoError(t, enc.Encode(object))
+	}
+	return b.String()
+}
+
+func TestAnExportIsReadInEverySavedForm(t *testing.T) {
+	s, export := exporting(t)
+	want, err := s.client.Import(t.Context(), strings.NewReader(export), true)
+	require.NoError(t, err)
+	require.Equal(t, 3, want.Applied)
+	for name, form := range map[string]string{
+		"BOM and CRLF": "\ufeff" + strings.ReplaceAll(export, "\n", "\r\n"),
+		"UTF-16":       utf16(t, export),
+		"blank lines":  "\n" + strings.ReplaceAll(export, "\n", "\n \n") + " ",
+		"sorted keys":  reencoded(t, export, ""),
+		"indented":     reencoded(t, export, "  "),
+		"gzip":         gzipped(t, export),
+	} {
+		require.True(t, IsExport(bufio.NewReader(input.NewReader(strings.NewReader(form)))), name)
+		got, err := s.client.Import(t.Context(), strings.NewReader(form), true)
+		require.NoError(t, err, name)
+		require.Equal(t, want, got, name)
+	}
+
+	packed := gzipped(t, export)
+	owners, bad, err := readExport(strings.NewReader(packed[:len(packed)-30]))
+	require.NoError(t, err)
+	require.GreaterOrEqual(t, len(owners), 2, "the lines before the cut are kept")
+	require.Contains(t, bad[0], "the gzip data is truncated")
+
+	_, _, err = readExport(strings.NewReader("[" + strings.Join(lines(export), ",") + "]"))
+	require.ErrorContains(t, err, "is a JSON array")
+}
+
+func TestImportAnswersWithoutWaitingForTheEndOfOtherData(t *testing.T) {
+	s, export := exporting(t)
+	neverEnding := func(text string) io.Reader {
+		r, w := io.Pipe()
+		t.Cleanup(func() { w.Close() })
+		return io.MultiReader(strings.NewReader(text), r)
+	}
+	_, err := s.client.Import(t.Context(), neverEnding("some text\n"), false)
+	require.Equal(t, node.CodeBadExport, codeOf(t, err))
+
+	for _, line := range []string{"y\n", "\n", "{}\n"} {
+		report, err := s.client.Import(t.Context(), neverEnding(lines(export)[0]+strings.Repeat(line, maxForeignLines)), false)
+		require.NoError(t, err)
+		require.False(t, report.Complete())
+	}
+}
+
+func TestATokenFileIsReadInEverySavedForm(t *testing.T) {
+	hash := strings.Repeat("0f", 32)
+	want, err := readTokens(write(t, "tokens", "ci:read:"+hash+"\n"))
+	require.NoError(t, err)
+	for _, form := range []string{
+		"\ufeff# tokens\r\n\r\nci:read:" + hash + "\r\n", utf16(t, "ci:read:"+hash), "ci : READ : " + strings.ToUpper(hash) + "  -\n",
+	} {
+		got, err := readTokens(write(t, "tokens", form))
+		require.NoError(t, err, "%q", form)
+		require.Equal(t, want, got)
+	}
+}
+
+func TestAnInvalidHeaderValueIsNotAConnectionFailure(t *testing.T) {
+	s := serve(t, newFakeNode())
+	_, badType := s.client.Set(t.Context(), "k", nil, WriteOptions{ContentType: "text/plain\r"})
+	_, badToken := s.client.WithToken("sec\nret").Node(t.Context())
+	for header, err := range map[string]error{"Content-Type": badType, "Authorization": badToken} {
+		require.ErrorContains(t, err, header)
+		require.NotContains(t, err.Error(), "sec")
+		require.Equal(t, node.ExitUsage, node.ExitCode(err))
+	}
+}
+
+func TestOrdinaryTextIsPrintable(t *testing.T) {
+	for _, text := range []string{"a\r\nb", "5\u00a0km", "نامه\u200cها\u200f", "👩\u200d💻", "\ufeffa"} {
+		require.Equal(t, &text, printed([]byte(text)))
+	}
+	for _, data := range []string{"\x00", "\x1b[2J", "\u009b2J", "\xff"} {
+		require.Nil(t, printed([]byte(data)))
+	}
+}
