@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"math"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -15,6 +14,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/aggregate"
 	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/input"
 )
 
 func (a *app) aggCommand() *cobra.Command {
@@ -53,7 +53,7 @@ For a value that changes quickly in a large network, use --estimate on all nodes
   p2pnode agg set temperature -- -5`,
 		Args: gaugeArgs("NAME", "VALUE"),
 		RunE: func(c *cobra.Command, args []string) error {
-			value, err := strconv.ParseFloat(args[1], 64)
+			value, err := input.Float(args[1])
 			if err != nil || math.IsNaN(value) || math.Abs(value) > aggregate.MaxValue {
 				return usageError("VALUE %.80q is not a number between %g and %g", args[1], -aggregate.MaxValue, aggregate.MaxValue)
 			}

@@ -1,13 +1,13 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -135,18 +135,6 @@ func (a *app) client() (*api.Client, error) {
 	return c.WithTopic(a.topic).WithToken(token), err
 }
 
-// readToken is what stands in a file beside white space; "" without a file.
-func readToken(path string) (string, error) {
-	if path == "" {
-		return "", nil
-	}
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return "", node.NewError(node.CodeBadUsage, err, envTokenFile+": "+err.Error(), "")
-	}
-	return strings.TrimSpace(string(text)), nil
-}
-
 // deadline bounds ctx by --timeout, or else by standard; 0 is no bound.
 func (a *app) deadline(ctx context.Context, standard time.Duration) (context.Context, context.CancelFunc) {
 	d := standard
@@ -183,11 +171,20 @@ func ended(ctx context.Context) error {
 	return nil
 }
 
-// writeJSON writes v on one line.
+// writeJSON writes v on one line. For a terminal, it also escapes the unsafe characters that package json leaves as they are.
 func (a *app) writeJSON(v any) error {
-	enc := json.NewEncoder(a.out)
+	var b bytes.Buffer
+	enc := json.NewEncoder(&b)
 	enc.SetEscapeHTML(false)
-	return enc.Encode(v)
+	if err := enc.Encode(v); err != nil {
+		return err
+	}
+	text := b.Bytes()
+	if isTerminal(a.out) {
+		text = escapeJSON(text)
+	}
+	_, err := a.out.Write(text)
+	return err
 }
 
 // printf writes data to stdout. Callers need not look whether it could: execute does at the end.

@@ -52,7 +52,7 @@ committed: with --id it can be repeated safely.`,
 			if err := checkOrder(o); err != nil {
 				return err
 			}
-			payload, err := a.readInput(append(args[1:], "")[0], file, "payload", broadcast.MaxPayload, "store the data elsewhere and send its hash or key")
+			payload, err := a.readInput(c.Context(), append(args[1:], "")[0], file, "payload", broadcast.MaxPayload, "store the data elsewhere and send its hash or key")
 			if err != nil {
 				return err
 			}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
+
+	"github.com/p2pnode/p2pnode/node/input"
 )
 
 // none stands in a table for what is not known or not there.
@@ -75,14 +77,49 @@ func shortID(id string) string {
 // shortHash is a hash as tables show it.
 func shortHash(h string) string { return shortID(h) }
 
-// plain makes text from elsewhere safe to show: what would not print, such as the escape sequences that steer a
-// terminal, is written as \x1b and the like.
+// plain makes text from elsewhere safe to show on one line. It writes invalid UTF-8 and unprintable characters, such as those of
+// a terminal's escape sequences, as \x1b and the like.
 func plain(s string) string {
-	if utf8.ValidString(s) && strings.IndexFunc(s, unprintable) < 0 {
+	if utf8.ValidString(s) && !strings.ContainsFunc(s, unprintable) {
 		return s
 	}
-	quoted := strconv.Quote(s)
-	return strings.ReplaceAll(quoted[1:len(quoted)-1], `\"`, `"`)
+	return escape(strings.ReplaceAll(s, `\`, `\\`), unprintable)
+}
+
+// plainLines is plain for text that may keep its tabs and its LF or CRLF line ends.
+func plainLines(s string) string {
+	lines := strings.Split(s, "\r\n")
+	for i, line := range lines {
+		lines[i] = escape(line, func(r rune) bool { return r != '\n' && r != '\t' && unprintable(r) })
+	}
+	return strings.Join(lines, "\r\n")
+}
+
+// escape writes invalid UTF-8 and the selected characters of s as Go escape sequences.
+func escape(s string, selected func(rune) bool) string {
+	var b strings.Builder
+	for s != "" {
+		r, n := utf8.DecodeRuneInString(s)
+		if selected(r) || r == utf8.RuneError && n == 1 {
+			b.WriteString(strings.Trim(strconv.QuoteToASCII(s[:n]), `"`))
+		} else {
+			b.WriteString(s[:n])
+		}
+		s = s[n:]
+	}
+	return b.String()
+}
+
+// escapeJSON writes the unprintable characters in the strings of compact JSON as \u202e and the like.
+func escapeJSON(text []byte) (out []byte) {
+	for _, r := range string(text) {
+		if r != '\n' && unprintable(r) {
+			out = fmt.Appendf(out, `\u%04x`, r)
+		} else {
+			out = utf8.AppendRune(out, r)
+		}
+	}
+	return out
 }
 
 // shellWord is s as a shell takes it for one word.
@@ -96,7 +133,8 @@ func shellWord(s string) string {
 	return plain("'" + strings.ReplaceAll(s, "'", `'\''`) + "'")
 }
 
-func unprintable(r rune) bool { return !unicode.IsPrint(r) }
+// unprintable reports whether r can control a terminal or reorder the text around it. Joiners and no-break spaces are ordinary text.
+func unprintable(r rune) bool { return unicode.IsControl(r) || unicode.Is(unicode.Bidi_Control, r) }
 
 // cell is plain text of at most width runes; none for the empty string.
 func cell(s string, width int) string {
@@ -211,12 +249,9 @@ func share(done, total uint64) string {
 
 // parseDuration reads a duration above zero with its unit.
 func parseDuration(s string) (time.Duration, error) {
-	if _, err := strconv.ParseFloat(s, 64); err == nil {
-		return 0, fmt.Errorf("has no unit: write %ss or %sm", s, s)
-	}
-	d, err := time.ParseDuration(s)
+	d, err := input.Duration(s)
 	if err != nil {
-		return 0, errors.New("is not a duration: write 500ms, 5s, 5m or 1h30m")
+		return 0, err
 	}
 	if d <= 0 {
 		return 0, errors.New("must be above zero")

@@ -27,6 +27,11 @@ func (a *app) membersCommand() *cobra.Command {
 PEER is a node name, a peer ID, or a unique suffix of a peer ID with at least 4 characters.`,
 		Args: argsBetween(0, "PEER"),
 		RunE: func(c *cobra.Command, args []string) error {
+			var tags []string
+			for _, value := range filter.tags {
+				tags = append(tags, splitTags(value)...)
+			}
+			filter.tags = tags
 			switch filter.status {
 			case "", "alive", "suspect", "dead", "left":
 			default:

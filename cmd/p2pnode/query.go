@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/input"
 	"github.com/p2pnode/p2pnode/node/query"
 )
 
@@ -33,7 +33,7 @@ the answers. The exit code is 5 if some target gave no answer, and 4 if no membe
   p2pnode query restart nginx --peer web1 --timeout 1m`,
 		Args: argsBetween(1, "NAME", "PAYLOAD"),
 		RunE: func(c *cobra.Command, args []string) error {
-			payload, err := a.queryPayload(args[1:])
+			payload, err := a.queryPayload(c.Context(), args[1:])
 			if err != nil {
 				return err
 			}
@@ -49,6 +49,7 @@ the answers. The exit code is 5 if some target gave no answer, and 4 if no membe
 			o.Timeout = cmp.Or(a.timeout.d, query.DefaultTimeout)
 			ctx, cancel := context.WithTimeout(c.Context(), o.Timeout+requestTimeout)
 			defer cancel()
+			o.Peers = splitPeers(ctx, client, o.Peers)
 			return a.query(ctx, client, args[0], payload, o)
 		},
 	}
@@ -57,14 +58,28 @@ the answers. The exit code is 5 if some target gave no answer, and 4 if no membe
 	return c
 }
 
+// splitPeers splits the values of --peer that are lists. A name may contain a comma, so a value that names a member stays whole.
+func splitPeers(ctx context.Context, client *api.Client, values []string) (peers []string) {
+	for _, value := range values {
+		items := input.List(value)
+		if strings.Contains(value, ",") {
+			if _, err := client.Member(ctx, value); err == nil {
+				items = []string{value}
+			}
+		}
+		peers = append(peers, items...)
+	}
+	return peers
+}
+
 // queryPayload returns the optional payload argument, or standard input for "-".
-func (a *app) queryPayload(args []string) ([]byte, error) {
+func (a *app) queryPayload(ctx context.Context, args []string) ([]byte, error) {
 	if len(args) == 0 || args[0] != "-" {
 		return []byte(strings.Join(args, "")), nil
 	}
-	payload, err := io.ReadAll(io.LimitReader(a.in, query.MaxPayload+1))
+	payload, _, err := a.readBytes(ctx, "-", query.MaxPayload+1)
 	if err != nil {
-		return nil, usageError("read standard input: %v", err)
+		return nil, err
 	}
 	if len(payload) > query.MaxPayload {
 		return nil, node.NewError(node.CodeValueTooLarge, nil, "the payload is larger than the limit of "+size(query.MaxPayload),

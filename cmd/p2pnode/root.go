@@ -43,6 +43,7 @@ const (
 )
 
 func (a *app) rootCommand() *cobra.Command {
+	var version bool
 	root := &cobra.Command{
 		Use:           "p2pnode",
 		Short:         "A peer-to-peer node with signed, replicated state and distributed work",
@@ -50,6 +51,9 @@ func (a *app) rootCommand() *cobra.Command {
 		SilenceUsage:  true,
 		Args:          knownSubcommand,
 		RunE: func(*cobra.Command, []string) error {
+			if version {
+				return a.showVersion()
+			}
 			a.printf("%s", overview)
 			return nil
 		},
@@ -67,6 +71,7 @@ func (a *app) rootCommand() *cobra.Command {
 	root.SetErr(a.err)
 	root.SetFlagErrorFunc(flagError)
 	a.globalFlags(root.PersistentFlags())
+	root.Flags().BoolVarP(&version, "version", "V", false, "show the program version")
 	addGroup(root, groupNode, a.runCommand(), a.initCommand(), a.idCommand(), a.tagsCommand(), a.statusCommand(), a.healthCommand(), a.handlersCommand(), a.waitCommand())
 	addGroup(root, groupNetwork, a.peersCommand(), a.membersCommand(), a.pingCommand(), a.rttCommand(), a.queryCommand(), a.netcheckCommand(), a.accessCommand())
 	addGroup(root, groupData, a.stateCommand(), a.workCommand(), a.aggCommand())
@@ -76,6 +81,7 @@ func (a *app) rootCommand() *cobra.Command {
 	addGroup(root, groupTestnet, a.testnetCommand(), a.simCommand())
 	addGroup(root, groupHelp, a.configCommand(), a.errorsCommand(), a.versionCommand())
 	checkCompletion(root)
+	acceptTypedForms(root)
 	return root
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/p2pnode/p2pnode/gossipstate/sim/experiment"
+	"github.com/p2pnode/p2pnode/node/input"
 )
 
 // maxSweep is the most values that a sweep takes.
@@ -83,14 +84,7 @@ func newInput[T any](kind, unit string, field func(*experiment.Config) *T, parse
 }
 
 func countInput(field func(*experiment.Config) *int) *simInput {
-	parse := func(text string) (int, error) {
-		n, err := strconv.Atoi(text)
-		if err != nil {
-			return 0, errors.New("must be a whole number")
-		}
-		return n, nil
-	}
-	return newInput("int", "", field, parse, strconv.Itoa, func(n int) float64 { return float64(n) })
+	return newInput("int", "", field, input.Int[int], strconv.Itoa, func(n int) float64 { return float64(n) })
 }
 
 func durationInput(field func(*experiment.Config) *time.Duration) *simInput {
@@ -104,8 +98,8 @@ func shareInput(field func(*experiment.Config) *float64) *simInput {
 
 // parseShare reads a fraction or a percentage.
 func parseShare(text string) (float64, error) {
-	digits, percent := strings.CutSuffix(text, "%")
-	share, err := strconv.ParseFloat(digits, 64)
+	digits, percent := strings.CutSuffix(strings.TrimSpace(text), "%")
+	share, err := input.Float(digits)
 	switch {
 	case err != nil:
 		return 0, errors.New("must be a percentage such as 5% or a fraction such as 0.05")
@@ -120,9 +114,16 @@ func parseShare(text string) (float64, error) {
 func (in *simInput) Type() string   { return in.kind }
 func (in *simInput) String() string { return in.format(in.base) }
 
-// Set takes one value or a comma-separated list.
+// Set takes one value or a list. Spaces separate values unless they are part of one, as in "5 ms" or "10 000".
 func (in *simInput) Set(text string) error {
-	in.values = strings.Split(strings.ReplaceAll(text, " ", ""), ",")
+	in.values = nil
+	for part := range strings.SplitSeq(strings.ReplaceAll(strings.TrimSpace(text), "\n", ","), ",") {
+		if in.parse(new(experiment.Config), part) == nil {
+			in.values = append(in.values, part)
+		} else {
+			in.values = append(in.values, input.List(part)...)
+		}
+	}
 	if len(in.values) > maxSweep {
 		return fmt.Errorf("must have at most %d values", maxSweep)
 	}
@@ -143,6 +144,7 @@ func (f *simFlags) lists() []*simInput {
 func (f *simFlags) configs(seedsGiven bool) ([]experiment.Config, error) {
 	var models []experiment.Model
 	for _, name := range f.models {
+		name = input.Word(name)
 		named := []experiment.Model{experiment.Model(name)}
 		if name == "all" {
 			named = experiment.Models()

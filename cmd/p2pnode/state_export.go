@@ -91,19 +91,19 @@ func fileError(path string, err error) error {
 }
 
 // verifyExport checks every line of an export and tells those that do not hold.
-func (a *app) verifyExport(in io.Reader, name, network string) error {
+func (a *app) verifyExport(ctx context.Context, in io.Reader, name, network string) error {
 	r, err := api.NewExportReader(in)
 	if bad := (*api.LineError)(nil); errors.As(err, &bad) {
 		return node.NewError(node.CodeNotVerified, err, plain(name)+": "+bad.Error(), "create an export with 'p2pnode state export'")
 	}
 	if err != nil {
-		return usageError("%v", err)
+		return readError(name, err)
 	}
 	if network != "" && r.Head.Network != network {
 		return node.NewError(node.CodeNotVerified, nil, fmt.Sprintf("%s is an export of network %s, not %s", plain(name), plain(r.Head.Network), network), "")
 	}
 	sum := exportSummary{Schema: "p2pnode.verified-export/v1", Network: r.Head.Network, Topics: map[string]int{}}
-	for {
+	for ctx.Err() == nil {
 		s, err := r.Next()
 		var bad *api.LineError
 		switch {
@@ -116,12 +116,13 @@ func (a *app) verifyExport(in io.Reader, name, network string) error {
 				return a.showExport(name, sum)
 			}
 		case err != nil:
-			return usageError("%v", err)
+			return readError(name, err)
 		default:
 			sum.Owners++
 			sum.Topics[s.Topic()]++
 		}
 	}
+	return ctx.Err()
 }
 
 // exportSummary is what was found in an export, as --json writes it.

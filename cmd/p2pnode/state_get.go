@@ -3,6 +3,8 @@ package main
 import (
 	"context"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -17,7 +19,8 @@ func (a *app) stateGetCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "get KEY",
 		Short: "Read a key",
-		Long: `Print the value of a key, followed by a newline. With --raw, print exactly the bytes of the value.
+		Long: `Print the value of a key, followed by a newline. On a terminal, control and bidirectional formatting characters are escaped.
+With --raw, print exactly the bytes of the value.
 
 With --proof, print a JSON document that proves that the owner signed the entry, or the tombstone of a deleted key. 'p2pnode
 state verify' checks the proof offline.
@@ -71,10 +74,19 @@ func (a *app) showValue(v api.Value, raw bool) error {
 		return err
 	}
 	text := string(v.Value)
-	if a.terminal() && strings.ContainsFunc(text, func(r rune) bool { return r != '\n' && r != '\t' && unprintable(r) }) {
-		return node.NewError(node.CodeBadUsage, nil, "the value of "+plain(v.Key)+" is "+size(len(v.Value))+" of data that a terminal cannot display",
-			"redirect --raw to a file, or use --json to see it as base64")
+	if a.terminal() {
+		if isBinary(text) {
+			return node.NewError(node.CodeBadUsage, nil, "the value of "+plain(v.Key)+" is "+size(len(v.Value))+" of data that a terminal cannot display",
+				"redirect --raw to a file, or use --json to see it as base64")
+		}
+		text = plainLines(text)
 	}
 	a.printf("%s\n", text)
 	return nil
+}
+
+// isBinary reports whether s is data rather than text: it has a zero byte, or both invalid UTF-8 and ASCII control characters.
+func isBinary(s string) bool {
+	control := func(r rune) bool { return r < ' ' && !unicode.IsSpace(r) }
+	return strings.ContainsRune(s, 0) || !utf8.ValidString(s) && strings.ContainsFunc(s, control)
 }

@@ -3,12 +3,12 @@ package main
 import (
 	"cmp"
 	"context"
-	"strconv"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/input"
 )
 
 func (a *app) stateHistoryCommand() *cobra.Command {
@@ -88,7 +88,7 @@ does not remove any version from the history.`,
 			if err := checkWait(o.Wait); err != nil {
 				return err
 			}
-			to, err := strconv.ParseUint(args[1], 10, 64)
+			to, err := input.Int[uint64](args[1])
 			if err != nil || to == 0 {
 				return usageError("VERSION %q: must be a positive integer", args[1])
 			}

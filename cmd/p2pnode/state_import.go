@@ -22,7 +22,8 @@ func (a *app) stateImportCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "import FILE|-",
 		Short: "Import an export file",
-		Long: `Import the output of 'p2pnode state export' into a node of the same network. Use - to read standard input.
+		Long: `Import the output of 'p2pnode state export' into a node of the same network. The file may be gzipped. Use - to read
+standard input.
 
 A plain import verifies each line and applies it like an update from a peer: newer state is kept, and a second import changes
 nothing. The keys still belong to their original owners, and are dropped once those have been silent for
@@ -42,12 +43,12 @@ The exit code is 5 if a line was not imported. With exit code 0 or 5, everything
 			if o.Prefix != "" && !adopt {
 				return usageError("--prefix needs --adopt: a plain import applies each owner's state as a whole")
 			}
-			in, name, err := a.open(args[0])
-			if err != nil {
-				return err
-			}
-			defer in.Close()
 			return a.talk(c.Context(), 0, func(ctx context.Context, node *api.Client) error {
+				in, name, err := a.open(ctx, args[0])
+				if err != nil {
+					return readError(name, err)
+				}
+				defer in.Close()
 				var report api.ImportReport
 				if adopt {
 					report, err = node.Adopt(ctx, in, o)

@@ -3,10 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
-	"os"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -48,7 +45,7 @@ in '~/role', so that the shell does not expand the ~.`,
 			if o.IfVersion, err = ifVersion(c.Flags(), version, absent); err != nil {
 				return err
 			}
-			value, err := a.readInput(append(args[1:], "")[0], file, "value", wire.MaxValue, "store the data elsewhere and set the key to its hash")
+			value, err := a.readInput(c.Context(), append(args[1:], "")[0], file, "value", wire.MaxValue, "store the data elsewhere and set the key to its hash")
 			if err != nil {
 				return err
 			}
@@ -85,22 +82,11 @@ func checkWait(s string) error {
 
 // readInput returns the content of file if that is not "", standard input if arg is "-", and otherwise arg. what and hint are for the
 // error about more than limit bytes.
-func (a *app) readInput(arg, file, what string, limit int, hint string) ([]byte, error) {
-	var r io.Reader = strings.NewReader(arg)
-	switch {
-	case file != "":
-		f, err := os.Open(file)
-		if err != nil {
-			return nil, usageError("--file: %v", err)
-		}
-		defer f.Close()
-		r = f
-	case arg == "-":
-		r = a.in
-	}
-	data, err := io.ReadAll(io.LimitReader(r, maxInput+1))
-	if err != nil {
-		return nil, usageError("read %s: %v", firstOf(file, "standard input"), err)
+func (a *app) readInput(ctx context.Context, arg, file, what string, limit int, hint string) (data []byte, err error) {
+	if file == "" && arg != "-" {
+		data = []byte(arg)
+	} else if data, _, err = a.readBytes(ctx, firstOf(file, arg), maxInput+1); err != nil {
+		return nil, err
 	}
 	if len(data) <= limit {
 		return data, nil

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -15,6 +14,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/input"
 )
 
 func (a *app) stateVerifyCommand() *cobra.Command {
@@ -37,17 +37,19 @@ The exit code is 5 if verification fails or a requirement is not met, and 2 if t
 			if err := want.check(c.Flags()); err != nil {
 				return err
 			}
-			in, name, err := a.open(args[0])
+			ctx, cancel := a.deadline(c.Context(), 0)
+			defer cancel()
+			in, name, err := a.open(ctx, args[0])
 			if err != nil {
-				return err
+				return readError(name, err)
 			}
 			defer in.Close()
-			text := bufio.NewReader(in)
+			text := bufio.NewReader(input.NewReader(in))
 			if api.IsExport(text) {
 				if want.owner != "" || want.topic != "" {
 					return usageError("%s is an export: --owner and --topic apply only to a proof", plain(name))
 				}
-				return a.verifyExport(text, name, want.network)
+				return a.verifyExport(ctx, text, name, want.network)
 			}
 			p, err := readProof(text, name)
 			if err != nil {
@@ -114,23 +116,11 @@ func (o *origin) compare(v api.Verified) error {
 	return node.NewError(node.CodeNotVerified, nil, "the proof is valid, but it is "+strings.Join(others, "; "), "")
 }
 
-// open opens a file, or standard input for "-", and says how to call it.
-func (a *app) open(file string) (in io.ReadCloser, name string, err error) {
-	if file == "-" {
-		return io.NopCloser(a.in), "standard input", nil
-	}
-	f, err := os.Open(file)
-	if err != nil {
-		return nil, "", usageError("%v", err)
-	}
-	return f, file, nil
-}
-
 // readProof reads a proof from in, which people know as name.
 func readProof(in io.Reader, name string) (api.Proof, error) {
 	text, err := io.ReadAll(io.LimitReader(in, api.MaxProof+1))
 	if err != nil {
-		return api.Proof{}, usageError("%v", err)
+		return api.Proof{}, readError(name, err)
 	}
 	p, err := api.ParseProof(text)
 	if err != nil {

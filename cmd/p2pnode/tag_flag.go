@@ -20,8 +20,28 @@ func addTagFlag(c *cobra.Command, usage string) map[string]string {
 	return f
 }
 
-// Set adds one tag. Only the first "=" separates, so a value may contain "=" and ",".
+// Set adds one tag, or several that are separated by white space. Only the first "=" of a tag separates, so a value may contain "="
+// and ",".
 func (f tagFlag) Set(s string) error {
+	for _, tag := range splitTags(s) {
+		if err := f.add(tag); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// splitTags splits s at white space if every part is NAME=VALUE. Otherwise s is one tag, so that "a=two words" is rejected as a value
+// with a space instead of setting a tag named words.
+func splitTags(s string) []string {
+	tags := strings.Fields(s)
+	if len(tags) == 0 || slices.ContainsFunc(tags, func(tag string) bool { return !strings.Contains(tag, "=") }) {
+		return []string{strings.TrimSpace(s)}
+	}
+	return tags
+}
+
+func (f tagFlag) add(s string) error {
 	name, value, ok := strings.Cut(s, "=")
 	if !ok || name == "" {
 		return errors.New("must be NAME=VALUE, for example zone=eu")

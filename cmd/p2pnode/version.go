@@ -70,17 +70,19 @@ func (a *app) versionCommand() *cobra.Command {
 		Use:   "version",
 		Short: "Show the program version",
 		Args:  exactArgs(),
-		RunE: func(*cobra.Command, []string) error {
-			v := readVersion()
-			switch {
-			case a.json:
-				return a.writeJSON(v)
-			case a.quiet:
-				a.printf("%s\n", v.Version)
-			default:
-				a.printf("%s\n", v)
-			}
-			return nil
-		},
+		RunE:  func(*cobra.Command, []string) error { return a.showVersion() },
 	}
+}
+
+func (a *app) showVersion() error {
+	v := readVersion()
+	switch {
+	case a.json:
+		return a.writeJSON(v)
+	case a.quiet:
+		a.printf("%s\n", v.Version)
+	default:
+		a.printf("%s\n", v)
+	}
+	return nil
 }

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/input"
 )
 
 const (
@@ -36,18 +36,18 @@ The default --timeout is 30s. If it expires, the command prints the reason and e
 		Args: exactArgs("CONDITION"),
 		RunE: func(c *cobra.Command, args []string) error {
 			what, number, _ := strings.Cut(args[0], "=")
-			switch what {
+			switch input.Word(what) {
 			case "ready":
 				return a.waitFor(c.Context(), waitPause, isReady)
 			case "converged":
 				return a.waitFor(c.Context(), askPause, a.hasConverged)
 			case "members":
 				digits, orMore := strings.CutSuffix(number, "+")
-				n, err := strconv.ParseUint(digits, 10, 31)
-				if err != nil {
+				n, err := input.Int[int](digits)
+				if err != nil || n < 0 {
 					return usageError("%q: write members=N, such as members=5, or members=N+ for at least N", args[0])
 				}
-				return a.waitFor(c.Context(), waitPause, (&headcount{n: int(n), orMore: orMore}).holds)
+				return a.waitFor(c.Context(), waitPause, (&headcount{n: n, orMore: orMore}).holds)
 			default:
 				return usageError("unknown condition %q%s", args[0], didYouMean(what, []string{"ready", "converged", "members=N"}))
 			}
