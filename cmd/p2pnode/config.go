@@ -11,10 +11,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/go-viper/mapstructure/v2"
-	"github.com/knadh/koanf/parsers/toml/v2"
 	"github.com/knadh/koanf/providers/env/v2"
 	"github.com/knadh/koanf/providers/posflag"
 	"github.com/knadh/koanf/providers/structs"
@@ -22,6 +20,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/input"
 )
 
 const (
@@ -113,12 +112,16 @@ func (a *app) loadLayers(file string, flags *pflag.FlagSet) (node.Config, layers
 	if l.name, l.text, err = readConfigFile(file, paths); err != nil {
 		return node.Config{}, l, err
 	}
+	fromFile, err := readTOML(l.name, l.text)
+	if err != nil {
+		return node.Config{}, l, err
+	}
 	fromEnv, err := a.environment(os.Environ())
 	if err != nil {
 		return node.Config{}, l, err
 	}
 	all, told := koanf.New("."), koanf.New(".")
-	err = cmp.Or(l.file.Load(rawBytes(l.text), toml.Parser()), l.env.Load(fromEnv, nil),
+	err = cmp.Or(l.file.Load(fromFile, nil), l.env.Load(fromEnv, nil),
 		l.flags.Load(posflag.ProviderWithFlag(flags, ".", nil, configFlag), nil),
 		told.Merge(l.file), told.Merge(l.env), told.Merge(l.flags))
 	if told.Exists("profile") {
@@ -129,9 +132,7 @@ func (a *app) loadLayers(file string, flags *pflag.FlagSet) (node.Config, layers
 	}
 	var cfg node.Config
 	if err == nil {
-		err = all.UnmarshalWithConf("", &cfg, koanf.UnmarshalConf{Tag: tomlTag, DecoderConfig: &mapstructure.DecoderConfig{
-			DecodeHook: decodeDuration,
-		}})
+		err = all.UnmarshalWithConf("", &cfg, koanf.UnmarshalConf{Tag: tomlTag, DecoderConfig: &mapstructure.DecoderConfig{}})
 	}
 	if err != nil {
 		return node.Config{}, l, fmt.Errorf("read configuration: %w", err)
@@ -158,43 +159,41 @@ func (a *app) loadLayers(file string, flags *pflag.FlagSet) (node.Config, layers
 	return cfg, l, cfg.Validate()
 }
 
-// readConfigFile reads and checks the file that the flag names, or P2PNODE_CONFIG, or else the one at its usual place,
-// which need not be there.
+// maxConfigFile limits config.toml, in bytes. A guess: a thousand times the file that init writes.
+const maxConfigFile = 8 << 20
+
+// readConfigFile reads the file that the flag or P2PNODE_CONFIG names, or else the one in the default location, if it exists.
 func readConfigFile(file string, paths node.Paths) (name string, text []byte, err error) {
 	named := firstOf(file, os.Getenv(envConfig))
 	name = firstOf(named, paths.Config)
-	text, err = os.ReadFile(name)
+	text, err = input.ReadFile(name, maxConfigFile)
 	switch {
 	case errors.Is(err, fs.ErrNotExist) && named == "":
 		return "", nil, nil
 	case err != nil:
 		return name, nil, node.NewError(node.CodeBadConfig, err, fmt.Sprintf("configuration: %v", err), "")
 	}
-	return name, text, checkTOML(name, text)
-}
-
-// rawBytes is a koanf.Provider of what was read already.
-type rawBytes []byte
-
-func (b rawBytes) ReadBytes() ([]byte, error) { return b, nil }
-
-func (rawBytes) Read() (map[string]any, error) {
-	return nil, errors.New("this provider supports only ReadBytes")
+	return name, text, nil
 }
 
 // configFlag gives koanf the value of a flag that is a setting.
 func configFlag(f *pflag.Flag) (string, any) {
 	key := configFlags[f.Name]
-	if tags, ok := f.Value.(tagFlag); ok {
-		return key, map[string]string(tags)
+	if key == "" || !f.Changed {
+		return "", nil
 	}
-	if list, ok := f.Value.(pflag.SliceValue); ok {
-		return key, list.GetSlice()
+	texts := []string{f.Value.String()}
+	switch v := f.Value.(type) {
+	case tagFlag:
+		return key, map[string]string(v)
+	case pflag.SliceValue:
+		texts = v.GetSlice()
 	}
-	if on, err := strconv.ParseBool(f.Value.String()); err == nil && f.Value.Type() == "bool" {
-		return key, on
+	value, err := setting{key, valueOf(reflect.ValueOf(node.Config{}), key).Type()}.parse(texts...)
+	if err != nil {
+		return key, texts[0] // decoding it into the setting reports the error
 	}
-	return key, f.Value.String()
+	return key, value
 }
 
 // environment reads the settings among the environment variables. One that means nothing is warned of, since a
@@ -221,7 +220,7 @@ func (a *app) environment(environ []string) (koanf.Provider, error) {
 			case !ok || text == "":
 				return "", nil
 			}
-			value, err := parseSetting(s.typ, text)
+			value, err := s.parse(strings.TrimRight(text, "\r\n")) // an env file may have CRLF line ends
 			if err != nil {
 				faults = append(faults, node.Fault{Field: name, Value: strconv.Quote(text), Want: err.Error()})
 			}
@@ -246,65 +245,3 @@ type tree map[string]any
 func (t tree) Read() (map[string]any, error) { return t, nil }
 
 func (tree) ReadBytes() ([]byte, error) { return nil, errors.New("this provider supports only Read") }
-
-// parseSetting reads the text of an environment variable as a value of type t. Items of lists and maps are separated by
-// commas.
-func parseSetting(t reflect.Type, text string) (any, error) {
-	var value any
-	var err error
-	switch {
-	case t == reflect.TypeFor[time.Duration]():
-		return parseDuration(text)
-	case t.Kind() == reflect.String:
-		return text, nil
-	case t.Kind() == reflect.Bool:
-		value, err = strconv.ParseBool(text)
-	case t.Kind() == reflect.Int:
-		value, err = strconv.Atoi(text)
-	case t.Kind() == reflect.Float64:
-		value, err = strconv.ParseFloat(text, 64)
-	case t.Kind() == reflect.Slice:
-		return strings.Split(text, ","), nil
-	case t.Kind() == reflect.Map:
-		pairs := map[string]string{} // koanf would add a map[string]any to that of the file
-		for pair := range strings.SplitSeq(text, ",") {
-			name, v, _ := strings.Cut(pair, "=")
-			pairs[name] = v
-		}
-		return pairs, nil
-	default:
-		panic(fmt.Sprintf("no text form for a setting of type %v", t))
-	}
-	if err != nil {
-		return nil, errors.New("must be " + kindOf(t))
-	}
-	return value, nil
-}
-
-// kindOf names the values of a setting.
-func kindOf(t reflect.Type) string {
-	switch {
-	case t == reflect.TypeFor[time.Duration]():
-		return "a quoted duration with a unit, such as \"5s\" or \"5m\""
-	case t.Kind() == reflect.String:
-		return "a string, in quotes"
-	case t.Kind() == reflect.Bool:
-		return "true or false"
-	case t.Kind() == reflect.Int:
-		return "a whole number"
-	case t.Kind() == reflect.Float64:
-		return "a number"
-	case t.Kind() == reflect.Slice:
-		return "a list of strings, such as [\"a\", \"b\"]"
-	default:
-		return "a table of strings, such as { a = \"b\" }"
-	}
-}
-
-// decodeDuration is a mapstructure hook for the durations of the file.
-func decodeDuration(_, to reflect.Type, data any) (any, error) {
-	if text, ok := data.(string); ok && to == reflect.TypeFor[time.Duration]() {
-		return parseDuration(text)
-	}
-	return data, nil
-}

@@ -5,69 +5,52 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"strconv"
+	"regexp"
 	"strings"
-	"time"
+	"unicode/utf8"
 
 	"github.com/pelletier/go-toml/v2"
 
 	"github.com/p2pnode/p2pnode/node"
 )
 
-// checkTOML reports what is wrong with the text of a configuration file before any of it is used: its syntax, keys that
-// do not exist, values of another type. The excerpts with their markers are go-toml's.
+// checkTOML checks the encoding and syntax of a configuration file, and that its keys exist. The excerpts in its errors are go-toml's.
 func checkTOML(file string, text []byte) error {
+	for i, line := range bytes.Split(text, []byte("\n")) {
+		if !utf8.Valid(line) {
+			return node.NewError(node.CodeBadConfig, nil, fmt.Sprintf("%s:%d: the line is not UTF-8\n%d| %s", file, i+1, i+1, plainLines(string(line))),
+				"save the file as UTF-8")
+		}
+	}
 	into := reflect.New(mirror(reflect.TypeFor[node.Config]()))
 	err := toml.NewDecoder(bytes.NewReader(text)).DisallowUnknownFields().Decode(into.Interface())
 	var unknown *toml.StrictMissingError
 	var wrong *toml.DecodeError
 	switch {
 	case err == nil:
-		return badDurations(file, into.Elem())
+		return nil
 	case errors.As(err, &unknown):
 		return unknownKeys(file, unknown)
 	case errors.As(err, &wrong):
-		return wrongValue(file, wrong)
+		return syntaxError(file, text, wrong)
 	default:
 		return node.NewError(node.CodeBadConfig, err, fmt.Sprintf("%s: %v", file, err), "")
 	}
 }
 
-// mirror is the type of a configuration in which durations are text, as they are in a file; nil when absent.
+// mirror returns a type with the sections and keys of t, in which a key can have any value.
 func mirror(t reflect.Type) reflect.Type {
 	switch {
-	case t == reflect.TypeFor[time.Duration]():
-		return reflect.TypeFor[*string]()
 	case isTableList(t):
 		return reflect.SliceOf(mirror(t.Elem()))
 	case t.Kind() != reflect.Struct:
-		return t
+		return reflect.TypeFor[any]()
 	}
 	var fields []reflect.StructField
-	for i := range t.NumField() {
-		f := t.Field(i)
+	for f := range t.Fields() {
 		fields = append(fields, reflect.StructField{Name: f.Name, Type: mirror(f.Type), Tag: f.Tag})
 	}
 	return reflect.StructOf(fields)
-}
-
-// badDurations tells of every duration of a mirror that cannot be read.
-func badDurations(file string, read reflect.Value) error {
-	cause := &node.ConfigError{}
-	for _, s := range settings() {
-		text, ok := valueOf(read, s.key).Interface().(*string)
-		if !ok || text == nil {
-			continue
-		}
-		if _, err := parseDuration(*text); err != nil {
-			cause.Faults = append(cause.Faults, node.Fault{Field: s.key, Value: strconv.Quote(*text), Want: err.Error()})
-		}
-	}
-	cause.Faults = append(cause.Faults, badTableTimeouts(read)...)
-	if len(cause.Faults) == 0 {
-		return nil
-	}
-	return node.NewError(node.CodeBadConfig, cause, file+": "+cause.Error(), "")
 }
 
 // unknownKeys tells of every key that means nothing, with one suggestion for each.
@@ -118,23 +101,28 @@ func likelyKey(key string) string {
 	return ""
 }
 
-// wrongValue tells of a value of another type, in our words: go-toml's name Go types.
-func wrongValue(file string, e *toml.DecodeError) error {
+// unquoted matches a line whose value is not a string, an array or a table.
+var unquoted = regexp.MustCompile(`^\s*([\w.]+)\s*=\s*([^\s"'\[{#][^"#]*?)\s*(#.*)?$`)
+
+// syntaxError explains an error of go-toml without naming Go types.
+func syntaxError(file string, text []byte, e *toml.DecodeError) error {
 	message := strings.TrimPrefix(e.Error(), "toml: ")
-	key, said := strings.Join(e.Key(), "."), message
-	for _, s := range fileSettings() {
-		if s.key != key || !strings.HasPrefix(message, "cannot decode") {
-			continue
-		}
-		said = "must be " + kindOf(s.typ)
-	}
-	shown := strings.ReplaceAll(excerpt(e), message, said)
 	line, _ := e.Position()
+	source := strings.Split(string(text), "\n")[line-1]
+	said, hint := message, ""
+	switch m := unquoted.FindStringSubmatch(source); {
+	case strings.HasPrefix(message, "cannot "):
+		said = "is a section: write [NAME] or [[NAME]] as 'p2pnode init' does, with its keys on the following lines"
+	case strings.ContainsAny(source, "“”‘’"):
+		hint = `replace the typographic quotes with "`
+	case m != nil && !strings.Contains(message, "already"):
+		hint = fmt.Sprintf("put the value in quotes: %s = %q", m[1], m[2])
+	}
 	what := fmt.Sprintf("%s:%d: ", file, line)
-	if key != "" {
+	if key := strings.Join(e.Key(), "."); key != "" {
 		what += key + " "
 	}
-	return node.NewError(node.CodeBadConfig, e, what+said+"\n"+shown, "")
+	return node.NewError(node.CodeBadConfig, e, what+said+"\n"+strings.ReplaceAll(excerpt(e), message, said), hint)
 }
 
 func excerpt(e *toml.DecodeError) string { return strings.TrimRight(e.String(), "\n") }

@@ -5,7 +5,6 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/pelletier/go-toml/v2/unstable"
 	"github.com/spf13/cobra"
 
 	"github.com/p2pnode/p2pnode/node"
@@ -103,29 +102,4 @@ func (l layers) defaultOrigin(key string) string {
 		}
 	}
 	return "default"
-}
-
-// linesOf are the lines on which the settings of a configuration file stand, from 1; of a table, where it is named first.
-func linesOf(text []byte) map[string]int {
-	lines := map[string]int{}
-	var p unstable.Parser
-	p.Reset(text)
-	section := ""
-	for p.NextExpression() {
-		e := p.Expression()
-		name := section
-		if e.Kind == unstable.Table {
-			name = ""
-		}
-		for key := e.Key(); key.Next(); {
-			name = strings.TrimPrefix(name+"."+string(key.Node().Data), ".")
-			if lines[name] == 0 {
-				lines[name] = p.Shape(key.Node().Raw).Start.Line
-			}
-		}
-		if e.Kind == unstable.Table {
-			section = name
-		}
-	}
-	return lines
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"os"
 	"reflect"
-	"strconv"
 	"strings"
 
 	"github.com/p2pnode/p2pnode/node"
@@ -32,20 +31,6 @@ func fileSettings() []setting {
 		all = append(all, tableSettings(key, key+".")...)
 	}
 	return all
-}
-
-// badTableTimeouts returns a fault for each timeout in the mirror of a configuration that is not a duration.
-func badTableTimeouts(read reflect.Value) (faults []node.Fault) {
-	for _, key := range tableLists {
-		for i, table := range valueOf(read, key).Seq2() {
-			if text := valueOf(table, "timeout").Interface().(*string); text != nil {
-				if _, err := parseDuration(*text); err != nil {
-					faults = append(faults, node.Fault{Field: fmt.Sprintf("%s[%d].timeout", key, i.Int()+1), Value: strconv.Quote(*text), Want: err.Error()})
-				}
-			}
-		}
-	}
-	return faults
 }
 
 // shownTables returns the keys that the tables set, for config show.

@@ -99,12 +99,12 @@ func TestNumbers(t *testing.T) {
 }
 
 func TestCount64(t *testing.T) {
-	for in, want := range map[string]uint64{"1": 1, "4096": 4096, "64Ki": 64 << 10, "1Mi": 1 << 20, "2Gi": 2 << 30, "17592186044415Mi": 17592186044415 << 20} {
+	for in, want := range map[string]uint64{"1": 1, "4096": 4096, "64Ki": 64 << 10, "1Mi": 1 << 20, "1M": 1e6, "2^24": 1 << 24, "2Gi": 2 << 30, "17592186044415Mi": 17592186044415 << 20} {
 		var n count64
 		require.NoError(t, n.Set(in))
 		require.Equal(t, want, uint64(n))
 	}
-	for _, in := range []string{"", "0", "-1", "1M", "1.5Mi", "17592186044416Mi", "18446744073709551616", "Mi"} {
+	for _, in := range []string{"", "0", "-1", "1m", "1.5", "17592186044416Mi", "18446744073709551616", "Mi"} {
 		var n count64
 		require.Error(t, n.Set(in), in)
 	}

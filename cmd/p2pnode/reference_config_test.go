@@ -28,9 +28,35 @@ prints the effective value of each key and its source. Settings are read once, w
 3. 'config.toml'.
 4. The default of the profile.
 
-A list or table from a higher level replaces the one below it. To give a list, repeat the flag, or separate the items with commas in
-the environment variable ('a=1,b=2' for a table). Durations need a unit, such as '500ms', '5s' or '1h30m'. An unknown key in the file
-is an error; an unknown 'P2PNODE_' variable causes a warning. '--verbose' sets 'log.level' to 'debug' unless '--log-level' is given.
+A list or table from a higher level replaces the one below it. An unknown key in the file is an error; an unknown 'P2PNODE_' variable
+causes a warning. '--verbose' sets 'log.level' to 'debug' unless '--log-level' is given.
+
+## Values
+
+Each type has the same forms in the flags of every command, in environment variables and in 'config.toml'. In the file, put quotes
+around any form that TOML itself does not have, as in 'forget_after = "7d"'.
+
+| Type | Forms | Notes |
+|---|---|---|
+| number | '1000', '1_000', '1e9', '0xffff', '2^32', '2^32-1', '10k', '4Gi' | 'k', 'M', 'G' and 'T' are powers of 1000; 'Ki' to 'Ti' of 1024. '1,000' is ambiguous and refused, as is '1.000' for a whole number. Most flags read a leading '0' as octal. |
+| size | '64MiB', '1.5GB', '512k' | Rounded to the unit of the setting, which is also the unit of a plain number. |
+| duration | '500ms', '1h30m', '7d', '2w', '90 minutes' | The unit is required. A day is 24 hours. The API accepts the same forms. |
+| boolean | 'true', 'yes', 'on', '1'; 'false', 'no', 'off', '0' | Any case. A flag needs '=', as in '--coordinates=no'. |
+| choice | 'debug', 'DEBUG', 'Warning' | Levels, profiles, formats, statuses and sort orders, in any case. |
+| list | 'a,b', 'a b', one item per line, '["a", "b"]', a repeated flag | '--bootstrap "$(p2pnode id --addrs)"' works. The 'command' of a handler or program is never split. |
+| tags | 'a=1,b=2', 'a=1 b=2', '{ port = 8080, canary = true }' | Values stay as written: '1.10' is not '1.1'. In '--tag', a comma is part of the value. |
+
+The subcommands 'set', 'del' and 'ls' are also named 'put', 'rm' or 'delete', and 'list'. 'p2pnode --version' is 'p2pnode version'.
+
+## File formats
+
+Configurations, token files, PEM files, block headers, exports and proofs can be UTF-8, UTF-16 or UTF-32, with or without a byte
+order mark, with any line ends and blank lines, and gzipped. Values and payloads that you store or send are never converted.
+
+| File | Also accepted |
+|---|---|
+| export, proof | JSON keys in any order, and objects indented as 'jq' prints them |
+| block header | '0x', quotes, white space between digits, or the JSON-RPC reply of bitcoind to 'getblockheader HASH false' |
 
 ## Files
 

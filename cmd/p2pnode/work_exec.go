@@ -39,7 +39,7 @@ func isExec(f *pflag.FlagSet, spec *api.JobSpec) bool {
 }
 
 // completeExec checks the flags of an exec job, and fills in the kind, the range, the stop condition and the payload.
-func (a *app) completeExec(f *pflag.FlagSet, spec *api.JobSpec, span, payload string) (err error) {
+func (a *app) completeExec(ctx context.Context, f *pflag.FlagSet, spec *api.JobSpec, span, payload string) (err error) {
 	switch {
 	case spec.Program == "":
 		return usageError("--program is missing: --verify and the kind exec need the name of a [[work.program]] in the workers' config.toml")
@@ -56,7 +56,7 @@ func (a *app) completeExec(f *pflag.FlagSet, spec *api.JobSpec, span, payload st
 	if spec.Range, err = parseRange(span); err != nil {
 		return err
 	}
-	text, name, err := a.payloadText(payload, nonce.MaxInput)
+	text, name, err := a.payloadText(ctx, payload, nonce.MaxInput)
 	switch spec.Payload = text; {
 	case err != nil:
 		return err

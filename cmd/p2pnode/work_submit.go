@@ -3,8 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
-	"os"
 	"strconv"
 	"strings"
 
@@ -12,11 +10,9 @@ import (
 
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/input"
 	"github.com/p2pnode/p2pnode/nonce"
 )
-
-// maxPayload bounds what is read as a payload, in bytes. A header in hex has 160.
-const maxPayload = 8 << 10
 
 func (a *app) workSubmitCommand() *cobra.Command {
 	var spec api.JobSpec
@@ -28,8 +24,10 @@ func (a *app) workSubmitCommand() *cobra.Command {
 		Short: "Submit a range of nonces for the network to search",
 		Long: `Submit a range of nonces for the network to search.
 
-For sha256d, the payload is a block header in hex: 76 bytes without the nonce, or 80 bytes whose nonce is ignored. Surrounding
-white space is allowed. The range includes A and excludes B. The target is the largest hash that counts as a result; by default
+For sha256d, the payload is a block header in hex: 76 bytes without the nonce, or 80 bytes whose nonce is ignored. It may
+have 0x or quotes, or be bitcoind's JSON-RPC reply to getblockheader.
+
+The range includes A and excludes B. The target is the largest hash that counts as a result; by default
 it comes from the header. The work of a failed or partitioned node is reassigned, so a nonce may be searched more than once.
 
 ` + execHelp + `
@@ -45,7 +43,7 @@ With --wait, print the result when the job ends. The exit code is 0, or 4 if --s
 			}
 			spec.Chunk = api.Uint64(chunk)
 			if isExec(c.Flags(), &spec) {
-				if err := a.completeExec(c.Flags(), &spec, span, payload); err != nil {
+				if err := a.completeExec(c.Context(), c.Flags(), &spec, span, payload); err != nil {
 					return err
 				}
 				return a.submit(c.Context(), spec, wait)
@@ -59,16 +57,17 @@ With --wait, print the result when the job ends. The exit code is 0, or 4 if --s
 			if spec.Range, err = parseRange(span); err != nil {
 				return err
 			}
-			if spec.Payload, err = a.readPayload(payload); err != nil {
+			if spec.Payload, err = a.readPayload(c.Context(), payload); err != nil {
 				return err
 			}
+			spec.Target = bareHex(spec.Target)
 			return a.submit(c.Context(), spec, wait)
 		},
 	}
 	f := c.Flags()
 	f.StringVar(&spec.Kind, "algo", "sha256d", "hash algorithm: sha256d, the double SHA-256 of Bitcoin block headers")
 	f.StringVar(&payload, "payload", "", "block header in hex, or text for the program; @FILE reads it from a file, - from standard input")
-	f.StringVar(&span, "range", "", "nonces to search, A:B in decimal")
+	f.StringVar(&span, "range", "", "nonces to search, A:B, such as 0:2^32")
 	f.StringVar(&spec.Target, "target", "", "largest hash that counts as a result, in hex (default: from the header's bits field)")
 	f.Var(&chunk, "chunk", "number of nonces per cell, the unit of work, such as 1Mi (default: chosen by the node)")
 	f.StringVar(&spec.Stop, "stop", "first", "when to stop: first (at the first result) or all (after the whole range)")
@@ -112,54 +111,32 @@ func (a *app) submit(ctx context.Context, spec api.JobSpec, wait bool) error {
 	return nil
 }
 
-// readPayload returns the block header that --payload gives, without white space around it.
-func (a *app) readPayload(s string) (string, error) {
-	text, name, err := a.payloadText(s, maxPayload)
-	if len(text) > maxPayload {
-		return "", node.NewError(node.CodeBadHeader, nil, name+" is larger than 8 KiB, too large for a block header in hex", "a header is 152 or 160 hex digits")
-	}
-	return strings.TrimSpace(text), err
-}
-
 // payloadText returns the value of --payload, or up to limit+1 bytes of the file or standard input that it names, and its origin.
-func (a *app) payloadText(s string, limit int64) (text, name string, err error) {
-	r, name := io.Reader(nil), "standard input"
-	switch file, isFile := strings.CutPrefix(s, "@"); {
-	case isFile:
-		f, err := os.Open(file)
-		if err != nil {
-			return "", file, usageError("--payload: %v", err)
-		}
-		defer f.Close()
-		r, name = f, file
-	case s == "-":
-		r = a.in
-	default:
+func (a *app) payloadText(ctx context.Context, s string, limit int64) (text, name string, err error) {
+	file, isFile := strings.CutPrefix(s, "@")
+	if !isFile && s != "-" {
 		return s, "the payload", nil
 	}
-	read, err := io.ReadAll(io.LimitReader(r, limit+1))
-	if err != nil {
-		return "", name, usageError("--payload: read %s: %v", name, err)
-	}
-	return string(read), name, nil
+	data, name, err := a.readBytes(ctx, file, limit+1)
+	return string(data), name, err
 }
 
 // parseRange reads A:B.
 func parseRange(s string) (api.Range, error) {
 	bad := func(format string, args ...any) (api.Range, error) {
-		return api.Range{}, node.NewError(node.CodeBadRange, nil, fmt.Sprintf("range %q ", s)+fmt.Sprintf(format, args...), "use --range A:B, which includes A and excludes B, such as 0:4294967296")
+		return api.Range{}, node.NewError(node.CodeBadRange, nil, fmt.Sprintf("range %q ", s)+fmt.Sprintf(format, args...), "use --range A:B, which includes A and excludes B, such as 0:2^32")
 	}
 	first, last, ok := strings.Cut(s, ":")
 	if !ok {
 		return bad("is not A:B")
 	}
-	start, err := strconv.ParseUint(first, 10, 64)
+	start, err := input.Int[uint64](first)
 	if err != nil {
-		return bad("starts with %q, which is not a number from 0 to 2^64-1", first)
+		return bad("starts with %q, which is not a number from 0 to 2^64-1: it %v", first, err)
 	}
-	end, err := strconv.ParseUint(last, 10, 64)
+	end, err := input.Int[uint64](last)
 	if err != nil {
-		return bad("ends with %q, which is not a number from 0 to 2^64-1", last)
+		return bad("ends with %q, which is not a number from 0 to 2^64-1: it %v", last, err)
 	}
 	switch {
 	case start == end:
@@ -170,7 +147,7 @@ func parseRange(s string) (api.Range, error) {
 	return api.Range{Start: api.Uint64(start), End: api.Uint64(end)}, nil
 }
 
-// count64 is a flag of a number above zero that may have a suffix: Ki, Mi, Gi.
+// count64 is a flag of a number above zero.
 type count64 uint64
 
 func (n *count64) String() string {
@@ -181,17 +158,11 @@ func (n *count64) String() string {
 }
 
 func (n *count64) Set(s string) error {
-	digits, shift := s, 0
-	for suffix, bits := range map[string]int{"Ki": 10, "Mi": 20, "Gi": 30} {
-		if d, ok := strings.CutSuffix(s, suffix); ok {
-			digits, shift = d, bits
-		}
-	}
-	v, err := strconv.ParseUint(digits, 10, 64-shift)
+	v, err := input.Int[uint64](s)
 	if err != nil || v == 0 {
 		return fmt.Errorf("must be a number above zero, such as 4096, 64Ki or 1Mi")
 	}
-	*n = count64(v << shift)
+	*n = count64(v)
 	return nil
 }
 

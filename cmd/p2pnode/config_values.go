@@ -1,0 +1,88 @@
+package main
+
+// This file parses the value of a setting. Flags, environment variables and config.toml all use it.
+
+import (
+	"fmt"
+	"reflect"
+	"strings"
+	"time"
+
+	"github.com/p2pnode/p2pnode/node/input"
+)
+
+// settingParsers holds the parsers of the settings whose type does not tell enough: sizes and choices.
+var settingParsers = map[string]func(string) (any, error){
+	"state.max_memory":       func(text string) (any, error) { return input.Size(text, 1<<20) },
+	"membership.beat_budget": func(text string) (any, error) { return input.Size(strings.TrimSuffix(text, "/s"), 1) },
+	"log.level":              func(text string) (any, error) { return input.Level(text), nil },
+	"log.format":             parseChoice,
+	"profile":                parseChoice,
+	"network.relay":          parseChoice,
+	"gossip.mode":            parseChoice,
+}
+
+func parseChoice(text string) (any, error) { return input.Word(text), nil }
+
+var durationType = reflect.TypeFor[time.Duration]()
+
+// parse returns the value of s for one text, or for the items of a list or a table. Validate checks its range later.
+func (s setting) parse(texts ...string) (any, error) {
+	switch s.typ.Kind() {
+	case reflect.Slice:
+		return input.List(texts...), nil
+	case reflect.Map:
+		return parseTags(texts), nil
+	}
+	text := texts[0]
+	switch parse := settingParsers[s.key]; {
+	case parse != nil:
+		return parse(text)
+	case s.typ == durationType:
+		return parseDuration(text)
+	case s.typ.Kind() == reflect.String:
+		return text, nil
+	case s.typ.Kind() == reflect.Bool:
+		return input.Bool(text)
+	case s.typ.Kind() == reflect.Int:
+		return input.Int[int](text)
+	case s.typ.Kind() == reflect.Float64:
+		return input.Float(text)
+	}
+	panic(fmt.Sprintf("no text form for a setting of type %v", s.typ))
+}
+
+// parseTags reads lists of NAME=VALUE. The result is not a map[string]any, which koanf would merge with the tags of the file.
+func parseTags(texts []string) map[string]string {
+	tags := map[string]string{}
+	for _, text := range texts {
+		for part := range strings.FieldsFuncSeq(text, func(r rune) bool { return r == ',' || r == '\n' }) {
+			for _, tag := range splitTags(part) {
+				if name, value, _ := strings.Cut(tag, "="); tag != "" {
+					tags[name] = value
+				}
+			}
+		}
+	}
+	return tags
+}
+
+// kindOf describes how config.toml writes a value of type t.
+func kindOf(t reflect.Type) string {
+	switch {
+	case t == durationType:
+		return `a quoted duration with a unit, such as "5s" or "5m"`
+	case t.Kind() == reflect.String:
+		return "a string, in quotes"
+	case t.Kind() == reflect.Bool:
+		return "true or false"
+	case t.Kind() == reflect.Int:
+		return "a whole number"
+	case t.Kind() == reflect.Float64:
+		return "a number"
+	case t.Kind() == reflect.Slice:
+		return `a list of strings, such as ["a", "b"]`
+	default:
+		return `a table of strings, such as { a = "b" }`
+	}
+}
