@@ -13,6 +13,8 @@ import (
 	"syscall"
 
 	"github.com/libp2p/go-libp2p/core/crypto"
+
+	"github.com/p2pnode/p2pnode/node/internal/atomicfile"
 )
 
 // maxIdentity is the maximum size of a key file, in bytes. An Ed25519 key takes 68.
@@ -60,8 +62,8 @@ func LoadIdentity(file string) (crypto.PrivKey, error) {
 func identityUnreadable(file string, cause error) error {
 	detail := fmt.Sprintf("%s: %v", file, cause)
 	if info, err := os.Stat(file); err == nil {
-		if sys, ok := info.Sys().(*syscall.Stat_t); ok && int(sys.Uid) != os.Getuid() {
-			detail = fmt.Sprintf("%s belongs to uid %d, but this process runs as uid %d: %v", file, sys.Uid, os.Getuid(), cause)
+		if uid, _, ok := fileOwner(info); ok && uid != os.Getuid() {
+			detail = fmt.Sprintf("%s belongs to uid %d, but this process runs as uid %d: %v", file, uid, os.Getuid(), cause)
 		}
 	}
 	return NewError(CodeKeyUnreadable, cause, detail, "")
@@ -94,7 +96,7 @@ func MakeIdentity(file string) (crypto.PrivKey, error) {
 	case err != nil:
 		return nil, identityUnwritable(file, err)
 	}
-	return key, syncDir(dir)
+	return key, atomicfile.SyncDir(dir)
 }
 
 // writeTemp writes text durably to a new file in dir, with mode 0600. It removes the file on error.
@@ -122,13 +124,4 @@ func identityUnwritable(file string, cause error) error {
 		return NewError(CodeDiskFull, cause, "no space left to write "+file, "")
 	}
 	return NewError(CodeKeyUnreadable, cause, fmt.Sprintf("the identity %s can't be written: %v", file, cause), "choose another directory with --home")
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return d.Sync()
 }

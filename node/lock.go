@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"syscall"
 	"time"
 
@@ -46,7 +47,11 @@ func LockDir(dir string, info LockInfo) (release func() error, err error) {
 		return nil, dirUnusable(dir, err)
 	}
 	file := filepath.Join(dir, lockFile)
-	lock := flock.New(file, flock.SetFlag(os.O_CREATE|os.O_RDWR), flock.SetPermissions(0o644))
+	locked := file
+	if runtime.GOOS == "windows" {
+		locked += ".held" // a lock there also blocks reading and writing the file
+	}
+	lock := flock.New(locked, flock.SetFlag(os.O_CREATE|os.O_RDWR), flock.SetPermissions(0o644))
 	switch taken, err := lock.TryLock(); {
 	case err != nil:
 		return nil, dirUnusable(dir, err)

@@ -10,7 +10,6 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
 )
 
 // Names of files in the data directory.
@@ -106,8 +105,8 @@ func (p Paths) CheckSocket() error {
 	if err != nil {
 		return NewError(CodeStoreUnreadable, err, fmt.Sprintf("cannot use the directory for the API socket: %v", err), "choose a shorter --home, or --api unix:PATH")
 	}
-	owner, ok := info.Sys().(*syscall.Stat_t)
-	if !info.IsDir() || info.Mode().Perm()&0o077 != 0 || ok && int(owner.Uid) != os.Getuid() {
+	uid, _, ok := fileOwner(info)
+	if !info.IsDir() || ok && (info.Mode().Perm()&0o077 != 0 || uid != os.Getuid()) {
 		return NewError(CodeStoreUnreadable, nil, dir+" is not private to this user, so it is not safe for the API socket", "choose a shorter --home, or --api unix:PATH")
 	}
 	return nil

@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/p2pnode/p2pnode/node/internal/atomicfile"
 )
 
 // tagsFile is the name of the file in the data directory that holds the run-time changes to the configured tags.
@@ -170,7 +172,7 @@ func (n *Node) storeTags(tags map[string]string) error {
 		return nil
 	}
 	if err == nil {
-		err = syncDir(n.cfg.DataDir)
+		err = atomicfile.SyncDir(n.cfg.DataDir)
 	}
 	if err != nil {
 		return StorageError(n.cfg.DataDir, err)

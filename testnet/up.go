@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -280,7 +279,7 @@ func (l layout) spawnBy(start func(*exec.Cmd) error, n planned, bootstrap []stri
 	cmd.Env = environment()
 	cmd.Dir = l.home(n.Name)
 	cmd.Stdout, cmd.Stderr = log, log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	cmd.SysProcAttr = ownSession()
 	if err := start(cmd); err != nil {
 		return nil, node.NewError(node.CodeTestnetFailed, err, fmt.Sprintf("start %s: %v", n.Name, err), "")
 	}

@@ -28,7 +28,9 @@ func startGuard() (*guard, error) {
 		return nil, fmt.Errorf("starting the guard: %w", err)
 	}
 	g := &guard{cmd: exec.Command(self, "lock", "guard")}
-	g.cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // so that signals from the terminal do not reach it
+	if g.cmd.SysProcAttr, err = ownGroup(); err != nil { // so that signals from the terminal do not reach it
+		return nil, err
+	}
 	if g.input, err = g.cmd.StdinPipe(); err == nil {
 		err = g.cmd.Start()
 	}
@@ -78,7 +80,10 @@ func (a *app) lockGuardCommand() *cobra.Command {
 
 // startInGroup starts cmd as the leader of a new process group, and returns a channel that is closed when it has exited.
 func startInGroup(cmd *exec.Cmd) (<-chan struct{}, error) {
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	var err error
+	if cmd.SysProcAttr, err = ownGroup(); err != nil {
+		return nil, err
+	}
 	dieWithParent(cmd.SysProcAttr)
 	started, exited := make(chan error), make(chan struct{})
 	go func() {
@@ -91,11 +96,4 @@ func startInGroup(cmd *exec.Cmd) (<-chan struct{}, error) {
 		}
 	}()
 	return exited, <-started
-}
-
-// signalGroup signals the processes of a group, if any are left. It ignores the numbers that kill(2) takes to mean more than one group.
-func signalGroup(group int, signal syscall.Signal) {
-	if group > 1 {
-		_ = syscall.Kill(-group, signal)
-	}
 }

@@ -3,8 +3,6 @@ package main
 import (
 	"os"
 	"strconv"
-
-	"golang.org/x/sys/unix"
 )
 
 // terminalSize returns the columns and lines of the terminal behind stream, or 80 by 24 if there is none. The variable COLUMNS
@@ -12,8 +10,8 @@ import (
 func terminalSize(stream any) (width, height int) {
 	width, height = 80, 24
 	if f, ok := stream.(*os.File); ok {
-		if size, err := unix.IoctlGetWinsize(int(f.Fd()), unix.TIOCGWINSZ); err == nil && size.Col > 0 && size.Row > 0 {
-			width, height = int(size.Col), int(size.Row)
+		if w, h := windowSize(f); w > 0 && h > 0 {
+			width, height = w, h
 		}
 	}
 	if columns, err := strconv.ParseUint(os.Getenv("COLUMNS"), 10, 16); err == nil && columns > 0 {

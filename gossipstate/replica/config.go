@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 	"time"
 
@@ -120,7 +121,7 @@ func (c *Config) Validate() error {
 		inRange("neighbours", c.Neighbours, 3, 64),
 		inRange("tombstone ttl", c.TombstoneTTL, time.Minute, 365*24*time.Hour),
 		inRange("keep after", cmp.Or(c.KeepAfter, keeper.DefaultAfter), time.Second, 15*24*time.Hour),
-		inRange("max memory", c.MaxMemory, 4<<20, 64<<30),
+		inRange("max memory", c.MaxMemory, 4<<20, min(64<<30, math.MaxInt/2+1)), // 1 GiB on 32-bit systems
 		inRange("first sync", c.FirstSync, 0, time.Minute),
 		inRange("history", c.History, 1, 64),
 		c.Description.Validate(),

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"time"
 
 	"github.com/gofrs/flock"
@@ -244,6 +245,9 @@ func moveAside(path string, now time.Time) (string, error) {
 
 // syncDir makes what happened to the name path durable.
 func syncDir(path string) error {
+	if runtime.GOOS == "windows" {
+		return nil // it cannot sync a directory
+	}
 	d, err := os.Open(filepath.Dir(path))
 	if err != nil {
 		return err

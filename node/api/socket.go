@@ -17,7 +17,7 @@ const probeTimeout = time.Second
 // open listens on e. addr is how e was written, for errors.
 func (e endpoint) open(addr string) (net.Listener, error) {
 	if e.network == "unix" {
-		return openSocket(addr, e.address)
+		return openSocket(addr, e.address, restrictSocket)
 	}
 	l, err := net.Listen("tcp", e.address)
 	if err != nil {
@@ -31,18 +31,17 @@ func (e endpoint) open(addr string) (net.Listener, error) {
 
 // openSocket listens on a unix socket that only this user can use. A socket that a dead process left is replaced;
 // the lock of the data directory keeps two nodes from doing so at once.
-func openSocket(addr, path string) (net.Listener, error) {
+func openSocket(addr, path string, restrict func(fd uintptr) error) (net.Listener, error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, &ListenError{Addr: addr, Detail: cause(err), Err: err, Hint: "choose another --home or --api"}
 	}
 	if err := removeStale(addr, path); err != nil {
 		return nil, err
 	}
-	// The mode is set before the socket has a name: there is no moment at which others could connect.
+	// Linux lets the mode be set before the socket has a name, so that other users can never connect. Systems such as macOS refuse
+	// that: there, the directory's mode and the umask protect the socket until the Chmod below.
 	lc := net.ListenConfig{Control: func(_, _ string, conn syscall.RawConn) error {
-		var chmodErr error
-		err := conn.Control(func(fd uintptr) { chmodErr = syscall.Fchmod(int(fd), 0o600) })
-		return errors.Join(err, chmodErr)
+		return conn.Control(func(fd uintptr) { _ = restrict(fd) })
 	}}
 	l, err := lc.Listen(context.Background(), "unix", path)
 	if err != nil {
@@ -54,7 +53,7 @@ func openSocket(addr, path string) (net.Listener, error) {
 	l.(*net.UnixListener).SetUnlinkOnClose(false)
 	own := &ownSocket{Listener: l, path: path}
 	if own.made, err = os.Lstat(path); err == nil {
-		err = os.Chmod(path, 0o600) // where the kernel ignores the descriptor's mode
+		err = os.Chmod(path, 0o600)
 	}
 	if err != nil {
 		own.Close()

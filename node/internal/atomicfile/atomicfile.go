@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"runtime"
 )
 
 // Write replaces the file at path with data, and returns once both are on disk. It creates missing directories. Only the user can read
@@ -25,6 +26,14 @@ func Write(path string, data []byte) error {
 	if err != nil {
 		_ = os.Remove(temp) // the next call overwrites it otherwise
 		return err
+	}
+	return SyncDir(dir)
+}
+
+// SyncDir makes the creation, renaming and removal of files in dir durable. It does nothing on Windows, which cannot sync a directory.
+func SyncDir(dir string) error {
+	if runtime.GOOS == "windows" {
+		return nil
 	}
 	d, err := os.Open(dir)
 	if err != nil {

@@ -80,14 +80,14 @@ func Run(ctx context.Context, s Spec) (output []byte, log string, err error) {
 	}
 	// The program leads a process group, so that its children can be stopped with it.
 	cmd.SysProcAttr = processAttributes()
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM) }
+	cmd.Cancel = func() error { return signalGroup(cmd.Process, syscall.SIGTERM) }
 	cmd.WaitDelay = StopGrace
 
 	runtime.LockOSThread() // Linux sends the parent-death signal when the thread that started the program ends
 	defer runtime.UnlockOSThread()
 	err = cmd.Run()
 	if err != nil && cmd.Process != nil && (ctx.Err() != nil || s.MaxOutput > 0 && errors.Is(err, exec.ErrWaitDelay)) {
-		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // fails if no child is left
+		_ = signalGroup(cmd.Process, syscall.SIGKILL) // fails if no child is left
 	}
 	if terminated(cmd.ProcessState) {
 		// A service manager signals the node and its programs together. If the program ends first, its run must still count as

@@ -13,6 +13,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/internal/atomicfile"
 )
 
 // pinFile is the name of the file that holds the pin.
@@ -129,5 +130,5 @@ func (p pin) write(dir string) error {
 	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
 		return err
 	}
-	return errors.Join(os.Rename(f.Name(), path), syncDir(dir))
+	return errors.Join(os.Rename(f.Name(), path), atomicfile.SyncDir(dir))
 }

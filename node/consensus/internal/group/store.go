@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
-	"os"
 	"path/filepath"
 	"runtime/debug"
 	"slices"
@@ -21,6 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/node/internal/atomicfile"
 )
 
 // storeFile is the name of a voter's store.
@@ -52,14 +52,6 @@ func unseal(b []byte) ([]byte, error) {
 		return nil, errDamaged
 	}
 	return b[:n], nil
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // contain calls f, and returns a panic or a fault in mapped memory as an error. bbolt panics on a damaged file, and Raft on a violated
@@ -121,7 +113,7 @@ func openStore(dir string, owner gossipstate.ID, around func() error) (s *store,
 		})
 	})
 	if err == nil {
-		err = syncDir(dir)
+		err = atomicfile.SyncDir(dir)
 	}
 	if err != nil {
 		s.close()

@@ -1,0 +1,27 @@
+package api
+
+import (
+	"net"
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestSocketIsPrivateWhereFchmodFails(t *testing.T) {
+	dir, err := os.MkdirTemp("", "api") // t.TempDir may be too long for a socket
+	require.NoError(t, err)
+	defer os.RemoveAll(dir)
+	path := filepath.Join(dir, "api.sock")
+	l, err := openSocket("unix:"+path, path, func(uintptr) error { return syscall.EINVAL }) // as on macOS
+	require.NoError(t, err)
+	defer l.Close()
+	info, err := os.Stat(path)
+	require.NoError(t, err)
+	require.Equal(t, os.FileMode(0o600), info.Mode().Perm())
+	conn, err := net.Dial("unix", path)
+	require.NoError(t, err)
+	conn.Close()
+}

@@ -1,0 +1,8 @@
+//go:build unix
+
+package testnet
+
+import "syscall"
+
+// ownSession returns the attributes of a process that outlives the terminal that started it.
+func ownSession() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
