@@ -6,7 +6,6 @@ import (
 	"iter"
 	"math"
 	"math/bits"
-	"strings"
 
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -179,31 +178,4 @@ func (m *merged) writers(key string) []Record {
 		all = append(all, l.record())
 	}
 	return all
-}
-
-// winners are the winners of the keys under prefix, in no order.
-func (m *merged) winners(prefix string) []Record {
-	var all []Record
-	for _, l := range m.buckets {
-		start := len(all) // a bucket holds few keys, but maybe many owners
-		for ; l != nil; l = l.next {
-			if strings.HasPrefix(l.entry.Key, prefix) {
-				all = addWinner(all, start, l.record())
-			}
-		}
-	}
-	return all
-}
-
-// addWinner puts r among all[start:], unless one of the same key there beats it.
-func addWinner(all []Record, start int, r Record) []Record {
-	for i := start; i < len(all); i++ {
-		if all[i].Entry.Key == r.Entry.Key {
-			if r.beats(all[i]) {
-				all[i] = r
-			}
-			return all
-		}
-	}
-	return append(all, r)
 }

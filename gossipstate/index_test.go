@@ -2,6 +2,7 @@ package gossipstate
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -127,4 +128,31 @@ func requireIndexHolds(t *rapid.T, m *merged, model map[sharedKey]*leaf) {
 	}
 	prefixed := slices.DeleteFunc(winners, func(r Record) bool { return r.Entry.Key[:5] != "key/1" })
 	require.ElementsMatch(t, prefixed, m.winners("key/1"))
+}
+
+// winners are the winners of the keys under prefix, in no order.
+func (m *merged) winners(prefix string) []Record {
+	var all []Record
+	for _, l := range m.buckets {
+		start := len(all) // a bucket holds few keys, but maybe many owners
+		for ; l != nil; l = l.next {
+			if strings.HasPrefix(l.entry.Key, prefix) {
+				all = addWinner(all, start, l.record())
+			}
+		}
+	}
+	return all
+}
+
+// addWinner puts r among all[start:], unless one of the same key there beats it.
+func addWinner(all []Record, start int, r Record) []Record {
+	for i := start; i < len(all); i++ {
+		if all[i].Entry.Key == r.Entry.Key {
+			if r.beats(all[i]) {
+				all[i] = r
+			}
+			return all
+		}
+	}
+	return append(all, r)
 }

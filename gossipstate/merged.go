@@ -2,7 +2,6 @@ package gossipstate
 
 import (
 	"cmp"
-	"slices"
 	"strings"
 )
 
@@ -163,44 +162,4 @@ func (s *State) GetOwned(owner ID, key string) Record {
 		return Record{}
 	}
 	return Record{owner, e}
-}
-
-// List returns the entries under prefix, including tombstones, sorted by key and then owner: the winner of each shared key, and every
-// owner's entry for owned keys.
-func (s *State) List(prefix string) []Record {
-	all := s.merged.winners(prefix)
-	for owner, c := range s.owners {
-		c.tree.each(func(e *Entry) bool {
-			if strings.HasPrefix(e.Key, prefix) && !Shared(s.cfg.Domain.Topic, e.Key) {
-				all = append(all, Record{owner, e})
-			}
-			return true
-		})
-	}
-	sortRecords(all)
-	return all
-}
-
-// ListOwned returns owner's entries under prefix, including tombstones, sorted by key.
-func (s *State) ListOwned(owner ID, prefix string) []Record {
-	var all []Record
-	if c := s.owners[owner]; c != nil {
-		c.tree.each(func(e *Entry) bool {
-			if strings.HasPrefix(e.Key, prefix) {
-				all = append(all, Record{owner, e})
-			}
-			return true
-		})
-	}
-	sortRecords(all)
-	return all
-}
-
-func sortRecords(all []Record) {
-	slices.SortFunc(all, func(a, b Record) int {
-		if c := strings.Compare(a.Entry.Key, b.Entry.Key); c != 0 {
-			return c
-		}
-		return a.Owner.Compare(b.Owner)
-	})
 }

@@ -34,6 +34,7 @@ type State struct {
 	bytes       int // sum of their Entry.Size
 	strandBytes int // in Digest.BeatStrands of all owners
 	merged      merged
+	order       ordered
 	stages      stages
 	hasher      *wire.Hasher
 }
@@ -226,7 +227,11 @@ func (s *State) replace(held, next *copyOf, swaps []swap, r *Result) {
 	s.stages.dropOwner(*owner)
 	r.Changed = slices.Grow(r.Changed, len(swaps))
 	r.Events = slices.Grow(r.Events, len(swaps)+len(r.Removed))
+	s.order.expect(len(swaps)+len(r.Removed), s.entries)
 	for _, sw := range swaps {
+		if sw.after != nil {
+			s.order.put(sw.after)
+		}
 		switch before, now := sw.before.content(), sw.after.content(); {
 		case now == nil:
 		case before != nil && sameEntry(now, before):
@@ -237,7 +242,9 @@ func (s *State) replace(held, next *copyOf, swaps []swap, r *Result) {
 		}
 	}
 	for _, key := range r.Removed {
-		r.Events = s.merged.change(r.Events, topic, owner, held.leaf(key), nil)
+		l := held.leaf(key)
+		s.order.remove(l)
+		r.Events = s.merged.change(r.Events, topic, owner, l, nil)
 	}
 }
 
@@ -284,8 +291,11 @@ func (s *State) Drop(owner ID) Result {
 		return true
 	})
 	slices.Sort(r.Removed)
+	s.order.expect(len(r.Removed), s.entries)
 	for _, key := range r.Removed {
-		r.Events = s.merged.change(r.Events, s.cfg.Domain.Topic, held.owner, held.leaf(key), nil)
+		l := held.leaf(key)
+		s.order.remove(l)
+		r.Events = s.merged.change(r.Events, s.cfg.Domain.Topic, held.owner, l, nil)
 	}
 	s.merged.shrink()
 	return r
@@ -296,7 +306,8 @@ func (s *State) Drop(owner ID) Result {
 func (s *State) Shrink() {
 	s.owners = maps.Collect(maps.All(s.owners))
 	s.merged.clear()
-	var few slabs // for owners whose entries do not fill a slab
+	s.order = ordered{} // it refers to the leaves that are about to move
+	var few slabs       // for owners whose entries do not fill a slab
 	for _, c := range s.owners {
 		switch {
 		case c.tree.entries >= innerSlab:

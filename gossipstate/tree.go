@@ -220,6 +220,21 @@ func (c child) each(f func(*Entry) bool) bool {
 	return c.inner.left.each(f) && c.inner.right.each(f)
 }
 
+// eachLeaf calls f for every leaf, in the order of their key hashes.
+func (t *tree) eachLeaf(f func(*leaf)) {
+	if t.entries > 0 {
+		t.top.eachLeaf(f)
+	}
+}
+
+func (c child) eachLeaf(f func(*leaf)) {
+	for c.leaf == nil {
+		c.inner.left.eachLeaf(f)
+		c = c.inner.right
+	}
+	f(c.leaf)
+}
+
 // since calls f for every entry with a version above from, in the order of their key hashes. It goes down only to these.
 func (t *tree) since(from Version, f func(*Entry)) {
 	if t.entries > 0 {

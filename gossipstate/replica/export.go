@@ -163,7 +163,7 @@ func (r *Replica) exportKeys(ctx context.Context, o ExportOptions) (list []diskK
 			}
 			state := t.topics[name].state
 			for _, item := range state.Items() {
-				if o.Prefix == "" || len(state.ListOwned(item.Owner, o.Prefix)) > 0 {
+				if o.Prefix == "" || hasKeys(state, item.Owner, o.Prefix) {
 					others = append(others, diskKey{name, item.Owner})
 					needed[item.Owner] = true
 				}
@@ -184,6 +184,14 @@ func (r *Replica) exportKeys(ctx context.Context, o ExportOptions) (list []diskK
 		list = slices.Concat(list, members, others)
 	})
 	return list, err
+}
+
+// hasKeys reports whether owner has an entry under prefix.
+func hasKeys(state *gossipstate.State, owner gossipstate.ID, prefix string) bool {
+	for range state.ScanOwned(owner, prefix, "") {
+		return true
+	}
+	return false
 }
 
 // snapshot returns the snapshot for key, or nil if the owner has been dropped since it was listed.

@@ -89,15 +89,6 @@ func (tt *topicState) noticeCopies(changed []*gossipstate.Entry) {
 	}
 }
 
-// atRisk returns the shared keys whose value is held only by gone owners, and that no node has adopted in time.
-func (tt *topicState) atRisk(view *keeper.View) map[string]bool {
-	keys := map[string]bool{}
-	for _, key := range tt.keeper.AtRisk(view) {
-		keys[key] = true
-	}
-	return keys
-}
-
 // keptSeenWithin is how long an authority waits for the live members to receive the keys that it has adopted, before it tells them to
 // forget the writer. A member that receives the two changes in the opposite order lacks the keys in between. Guess.
 const keptSeenWithin = 2 * time.Second

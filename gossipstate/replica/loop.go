@@ -70,7 +70,7 @@ type topicState struct {
 	wake        chan struct{}            // holds a token while there is something to publish
 	claims      map[gossipstate.ID]claim // which sync session is fetching each owner's copy
 	evidence    gossipstate.Evidence     // proofs that owners signed two histories
-	feeds       map[*feed[Event]]string  // watchers and their prefixes
+	feeds       map[*feed[*Event]]string // watchers and their prefixes
 	self        gossipstate.ID
 	began       uint64 // seq at the start of the process
 	seq         uint64 // sequence number of the newest event
@@ -79,6 +79,7 @@ type topicState struct {
 	removals    removals
 	removalLogs *removalLogs // shared by all topics
 	keeper      *keeper.Keeper
+	atRisk      []string        // sorted keys that the latest listing with AtRisk found
 	salvaged    []wire.Entry    // entries read from this node's damaged copy, kept until they are signed again
 	lost        *recovery.Inbox // states of this node that peers have handed back
 }
@@ -108,7 +109,7 @@ func newLoop(r *Replica) (*loop, error) {
 		t.topics[name] = &topicState{
 			name: name, domain: domain, state: gossipstate.New(gossipstate.DefaultConfig(domain)), items: reconcile.NewItems(t.rng),
 			wake: make(chan struct{}, 1), claims: map[gossipstate.ID]claim{},
-			feeds: map[*feed[Event]]string{},
+			feeds: map[*feed[*Event]]string{},
 			self:  r.self, began: began, seq: began, keeper: newKeeper(r), removalLogs: t.removalLogs,
 			history: gossipstate.NewHistory(name, r.cfg.History, gossipstate.DefaultHistoryBytes), lost: recovery.NewInbox(domain, r.self),
 		}

@@ -57,7 +57,7 @@ func (r *Replica) followMembers(ctx context.Context, yield func(MemberEvent) boo
 	if err := r.awaitReady(ctx); err != nil {
 		return err
 	}
-	statuses, keys := newFeed[Transition](), newFeed[Event]()
+	statuses, keys := newFeed[Transition](), newFeed[*Event]()
 	if err := r.do(ctx, func(t *loop) { t.feeds[statuses], t.members().feeds[keys] = true, descriptionPrefix }); err != nil {
 		return err
 	}
@@ -105,7 +105,7 @@ func (r *Replica) followMembers(ctx context.Context, yield func(MemberEvent) boo
 }
 
 // takeStale empties the feeds. It returns the members that their events concern, and reports whether events were dropped.
-func takeStale(statuses *feed[Transition], keys *feed[Event]) (stale []peer.ID, missed bool) {
+func takeStale(statuses *feed[Transition], keys *feed[*Event]) (stale []peer.ID, missed bool) {
 	transitions, missedStatuses := statuses.take()
 	for _, tr := range transitions {
 		stale = append(stale, tr.ID)

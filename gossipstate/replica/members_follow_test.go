@@ -119,7 +119,7 @@ func TestASlowReaderOfMembersGetsTheCurrentState(t *testing.T) {
 					f.put(Transition{ID: a.host.ID()}, 0)
 				}
 				for f := range l.members().feeds {
-					f.put(Event{}, 0)
+					f.put(&Event{}, 0)
 				}
 			}
 		})

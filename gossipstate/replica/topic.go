@@ -168,39 +168,6 @@ func (r *Replica) ownerOrSelf(owner peer.ID) (gossipstate.ID, error) {
 	return OwnerOf(owner)
 }
 
-// List returns the entries that o selects, sorted by key and then owner.
-func (t *Reader) List(ctx context.Context, o ListOptions) (values []Value, err error) {
-	id, err := t.r.ownerOrSelf(o.Owner)
-	if err != nil {
-		return nil, err
-	}
-	err = t.do(ctx, func(tb *loop, tt *topicState) {
-		var records []gossipstate.Record
-		if o.Owner == "" {
-			records = tt.state.List(o.Prefix)
-		} else {
-			records = tt.state.ListOwned(id, o.Prefix)
-		}
-		var atRisk map[string]bool
-		if o.AtRisk {
-			atRisk = tt.atRisk(tb.keeperView(tt, time.Now()))
-		}
-		isLive := func(owner gossipstate.ID) bool {
-			s := tb.live.Status(owner)
-			return owner == tt.self || s != 0 && !isGone(s)
-		}
-		for _, rec := range records {
-			if o.LiveOwners && !isLive(rec.Author()) || o.AtRisk && !atRisk[rec.Entry.Key] {
-				continue
-			}
-			if rec = tt.state.Visible(rec); o.Tombstones || rec.Live() {
-				values = append(values, tt.value(rec))
-			}
-		}
-	})
-	return values, err
-}
-
 // Digest returns a summary of this replica's state of the topic.
 func (t *Reader) Digest(ctx context.Context) (d Digest, err error) {
 	err = t.do(ctx, func(_ *loop, tt *topicState) {

@@ -49,6 +49,10 @@ type ListOptions struct {
 	Tombstones bool    // include deleted keys whose tombstones are still held
 	LiveOwners bool    // only keys whose writer is alive or suspect; a Follower can exclude only writers that have left
 	AtRisk     bool    // only shared keys that will be lost: their holders have been gone for Config.KeepAfter and no node adopted them
+
+	After      string  // only entries that follow this key
+	AfterOwner peer.ID // if set, also the entries under the key After whose owner follows this one
+	Limit      int     // the maximum number of entries; 0 means all
 }
 
 // EventKind is the type of an Event.

@@ -22,39 +22,48 @@ import (
 // followed by a new snapshot. The sequence ends when the caller stops iterating, or with an error when ctx ends or the replica stops.
 // The caller may use any method of the replica while iterating.
 func (t *Reader) Watch(ctx context.Context, prefix string) iter.Seq2[Event, error] {
-	return t.watch(ctx, prefix, func(tt *topicState) []Event { return tt.snapshot(prefix) })
+	return t.watch(ctx, prefix, func(tt *topicState) iter.Seq[Event] { return tt.snapshot(prefix) })
+}
+
+// Changes is like Watch without the first snapshot: it yields Synced at once, and then every change. Its cost does not depend on the
+// size of the state, unless the reader falls behind.
+func (t *Reader) Changes(ctx context.Context, prefix string) iter.Seq2[Event, error] {
+	return t.watch(ctx, prefix, func(tt *topicState) iter.Seq[Event] { return tt.resumed(prefix, tt.seq) })
 }
 
 // Resume is like Watch for a reader that has seen all events up to sequence number since. It yields Synced with that number, and then
 // the later changes. The replica buffers the newest 4,096 events of this process, for up to five minutes and up to 1 MiB. If a needed
 // event is no longer buffered, Resume yields Lagged and continues as Watch does.
 func (t *Reader) Resume(ctx context.Context, prefix string, since uint64) iter.Seq2[Event, error] {
-	return t.watch(ctx, prefix, func(tt *topicState) []Event { return tt.resumed(prefix, since) })
+	return t.watch(ctx, prefix, func(tt *topicState) iter.Seq[Event] { return tt.resumed(prefix, since) })
 }
 
-// watch yields the events that begin returns, and then all later changes.
-func (t *Reader) watch(ctx context.Context, prefix string, begin func(*topicState) []Event) iter.Seq2[Event, error] {
+// watch yields the events that begin returns, and then all later changes. begin runs in the loop, and its result outside of it.
+func (t *Reader) watch(ctx context.Context, prefix string, begin func(*topicState) iter.Seq[Event]) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) {
-		f := newFeed[Event]()
-		events, _, err := t.watchFrom(ctx, f, prefix, begin)
+		f := newFeed[*Event]()
+		var events iter.Seq[Event]
+		err := t.do(ctx, func(_ *loop, tt *topicState) { tt.feeds[f], events = prefix, begin(tt) })
 		if err == nil {
 			defer t.do(context.WithoutCancel(ctx), func(_ *loop, tt *topicState) { delete(tt.feeds, f) })
 		}
 		var missed uint64
 		for err == nil {
-			for _, e := range events {
+			for e := range events {
 				if !yield(e, nil) {
 					return
 				}
 			}
-			if missed > 0 {
+			if events = nil; missed > 0 { // a snapshot must not stay in memory while the reader waits
 				events, err = t.catchUp(ctx, f, prefix, missed)
 				missed = 0
 				continue
 			}
 			select {
 			case <-f.wake:
-				events, missed = f.take()
+				var queued []*Event
+				queued, missed = f.take()
+				events = copiesOf(queued)
 			case <-ctx.Done():
 				err = ctx.Err()
 			case <-t.r.idle:
@@ -65,47 +74,58 @@ func (t *Reader) watch(ctx context.Context, prefix string, begin func(*topicStat
 	}
 }
 
-// catchUp returns the events for a reader whose queue overflowed: Lagged and a new snapshot.
-func (t *Reader) catchUp(ctx context.Context, f *feed[Event], prefix string, missed uint64) ([]Event, error) {
-	snapshot, skipped, err := t.watchFrom(ctx, f, prefix, func(tt *topicState) []Event { return tt.snapshot(prefix) })
-	if err != nil {
-		return nil, err
-	}
-	missed += skipped
-	t.r.counters.add(CountLagged, "state", missed)
-	synced := snapshot[len(snapshot)-1]
-	return append([]Event{{Seq: synced.Seq, Kind: Lagged, Missed: missed}}, snapshot...), nil
-}
-
-// watchFrom registers f and returns the initial events from begin. These replace whatever was queued in f or dropped from it, and
-// skipped is the number of events replaced.
-func (t *Reader) watchFrom(ctx context.Context, f *feed[Event], prefix string, begin func(*topicState) []Event,
-) (events []Event, skipped uint64, err error) {
-	err = t.do(ctx, func(_ *loop, tt *topicState) {
-		waiting, missed := f.take()
-		skipped = uint64(len(waiting)) + missed
-		tt.feeds[f] = prefix
-		events = begin(tt)
-	})
-	return events, skipped, err
-}
-
-// snapshot returns the live entries under prefix as Put events, followed by Synced.
-func (tt *topicState) snapshot(prefix string) []Event {
-	var events []Event
-	for _, rec := range tt.state.List(prefix) {
-		if tt.state.Visible(rec).Live() {
-			events = append(events, Event{Seq: tt.seq, Kind: Put, New: tt.value(rec), Remote: rec.Owner != tt.self})
+// copiesOf yields the values of events, which all watchers share.
+func copiesOf(events []*Event) iter.Seq[Event] {
+	return func(yield func(Event) bool) {
+		for _, e := range events {
+			if !yield(*e) {
+				return
+			}
 		}
 	}
-	return append(events, Event{Seq: tt.seq, Kind: Synced})
+}
+
+// catchUp returns the events for a reader whose queue overflowed: Lagged and a new snapshot, which replaces whatever f has queued or
+// dropped since.
+func (t *Reader) catchUp(ctx context.Context, f *feed[*Event], prefix string, missed uint64) (events iter.Seq[Event], err error) {
+	err = t.do(ctx, func(_ *loop, tt *topicState) {
+		queued, dropped := f.take()
+		missed += uint64(len(queued)) + dropped
+		t.r.counters.add(CountLagged, "state", missed)
+		events = tt.lagged(prefix, missed)
+	})
+	return events, err
+}
+
+// snapshot returns the live entries under prefix as Put events, followed by Synced. Each event is built only when it is read.
+func (tt *topicState) snapshot(prefix string) iter.Seq[Event] {
+	live := slices.DeleteFunc(tt.state.List(prefix), func(rec gossipstate.Record) bool { return !tt.state.Visible(rec).Live() })
+	found, seq, self := tt.capture(live), tt.seq, tt.self
+	return func(yield func(Event) bool) {
+		for _, rec := range found.records {
+			if !yield(Event{Seq: seq, Kind: Put, New: found.value(rec), Remote: rec.Owner != self}) {
+				return
+			}
+		}
+		yield(Event{Seq: seq, Kind: Synced})
+	}
+}
+
+// lagged returns Lagged, followed by a snapshot.
+func (tt *topicState) lagged(prefix string, missed uint64) iter.Seq[Event] {
+	first, snapshot := Event{Seq: tt.seq, Kind: Lagged, Missed: missed}, tt.snapshot(prefix)
+	return func(yield func(Event) bool) {
+		if yield(first) {
+			snapshot(yield)
+		}
+	}
 }
 
 // resumed returns the initial events for a reader that has seen all events up to since.
-func (tt *topicState) resumed(prefix string, since uint64) []Event {
+func (tt *topicState) resumed(prefix string, since uint64) iter.Seq[Event] {
 	missed, remembered := tt.recent.after(since, tt.seq)
 	if !remembered {
-		return append([]Event{{Seq: tt.seq, Kind: Lagged, Missed: tt.seq - min(tt.seq, max(since, tt.began))}}, tt.snapshot(prefix)...)
+		return tt.lagged(prefix, tt.seq-min(tt.seq, max(since, tt.began)))
 	}
 	events := []Event{{Seq: since, Kind: Synced}}
 	for i, e := range missed {
@@ -113,7 +133,7 @@ func (tt *topicState) resumed(prefix string, since uint64) []Event {
 			events = append(events, tt.eventOf(&e, since+1+uint64(i)))
 		}
 	}
-	return events
+	return slices.Values(events)
 }
 
 // notify delivers the events of one change to the topic's watchers and buffers them for Resume. access is nil in an open network.
@@ -127,14 +147,15 @@ func (tt *topicState) notify(events []gossipstate.Event, cause Cause, access *go
 		r := recentEvent{now, e, causeOf(&e, cause, access), cause != CauseWrite}
 		tt.recordRemoval(&e, r.cause, now)
 		tt.recent.add(r)
-		if len(tt.feeds) == 0 {
-			continue
-		}
-		out := tt.eventOf(&r, tt.seq)
+		var out *Event // built once, and only if a watcher wants it
 		for f, prefix := range tt.feeds {
-			if strings.HasPrefix(e.Key, prefix) {
-				f.put(out, len(out.Old.Value)+len(out.New.Value))
+			if !strings.HasPrefix(e.Key, prefix) {
+				continue
 			}
+			if out == nil {
+				out = new(tt.eventOf(&r, tt.seq))
+			}
+			f.put(out, len(out.Old.Value)+len(out.New.Value))
 		}
 	}
 }
@@ -161,18 +182,31 @@ func (tt *topicState) value(rec gossipstate.Record) Value {
 	if rec.Entry == nil {
 		return Value{}
 	}
+	return tt.ownerFields(rec.Owner).value(rec)
+}
+
+// ownerFields are the fields of a Value that all entries of one owner share.
+type ownerFields struct {
+	peer peer.ID
+	root gossipstate.Root
+}
+
+func (tt *topicState) ownerFields(owner gossipstate.ID) ownerFields {
+	d, _, _ := tt.state.Digest(owner)
+	return ownerFields{PeerOf(owner), d.Root}
+}
+
+// value converts rec, an entry of that owner, to its public form.
+func (o ownerFields) value(rec gossipstate.Record) Value {
 	e := rec.Entry
 	v := Value{
-		Key: e.Key, Owner: PeerOf(rec.Owner), Value: e.Value, Clock: e.Clock, Version: e.Version,
+		Key: e.Key, Owner: o.peer, Root: o.root, Value: e.Value, Clock: e.Clock, Version: e.Version,
 		ContentType: e.ContentType, Deleted: e.Tombstone, Ext: e.Ext,
 	}
 	if author := rec.Author(); author != rec.Owner {
 		v.Author = PeerOf(author)
 	}
 	v.Written, v.Expires = timestamp(e.Written), timestamp(e.Expires)
-	if d, _, held := tt.state.Digest(rec.Owner); held {
-		v.Root = d.Root
-	}
 	return v
 }
 
@@ -267,7 +301,7 @@ func (r *Replica) WatchMembers(ctx context.Context) iter.Seq2[Transition, error]
 	}
 }
 
-// Limits on how far a reader may fall behind before it lags. They bound the memory used per reader. Even the largest update of one owner
+// Limits on how far a reader may fall behind before it lags. They bound the memory used per reader. An update of 4,096 entries
 // fits into an empty queue, and at 5,000 changes per second a reader can pause for almost a second, for example to process a snapshot.
 // With a limit of 256 events, readers of 5,000 keys at that rate received one snapshot after another (measured).
 const (

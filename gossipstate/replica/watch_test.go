@@ -163,7 +163,7 @@ func TestASlowReaderLagsOnceAndThenSeesEveryFinalValue(t *testing.T) {
 		n := c.start()
 		n.set(t, "k/0", "first")
 		var v view
-		var f *feed[Event]
+		var f *feed[*Event]
 		resume := make(chan struct{})
 		ended := make(chan struct{})
 		go func() {

@@ -97,17 +97,14 @@ func (s *Server) list(ctx context.Context, in *listInput) (*output[Page[Value]],
 	if err != nil {
 		return nil, err
 	}
-	all, err := t.List(ctx, replica.ListOptions{
+	all, err := listVisible(ctx, t, replica.ListOptions{
 		Prefix: in.Prefix, Owner: owner, Tombstones: in.Tombstones, LiveOwners: in.Live, AtRisk: in.AtRisk,
+		After: after.key, AfterOwner: after.owner, Limit: in.Limit + 1, // one more shows whether another page follows
 	})
 	if err != nil {
 		return nil, s.fail(err, "")
 	}
-	all = slices.DeleteFunc(all, func(v replica.Value) bool { return hidden(v.Key, in.Prefix) })
-	for after != (cursor{}) && len(all) > 0 && !after.before(all[0]) {
-		all = all[1:]
-	}
-	page := Page[Value]{Items: []Value{}}
+	page := Page[Value]{Items: make([]Value, 0, min(len(all), in.Limit))}
 	var size int
 	for i, v := range all {
 		if i == in.Limit || i > 0 && size+len(v.Value) > pageBytes {
@@ -119,6 +116,27 @@ func (s *Server) list(ctx context.Context, in *listInput) (*output[Page[Value]],
 		page.Items = append(page.Items, valueOf(v))
 	}
 	return &output[Page[Value]]{page}, nil
+}
+
+// listVisible lists at least o.Limit entries that are not hidden, if there are that many. It also works with a Topic that ignores
+// After and Limit.
+func listVisible(ctx context.Context, t Topic, o replica.ListOptions) (visible []replica.Value, err error) {
+	for len(visible) < o.Limit {
+		values, err := t.List(ctx, o)
+		if err != nil {
+			return nil, err
+		}
+		after, complete := cursor{o.After, o.AfterOwner}, len(values) != o.Limit
+		if values = slices.DeleteFunc(values, func(v replica.Value) bool { return !after.before(v) }); len(values) == 0 {
+			break
+		}
+		o.After, o.AfterOwner = values[len(values)-1].Key, values[len(values)-1].Owner
+		visible = append(visible, slices.DeleteFunc(values, func(v replica.Value) bool { return hidden(v.Key, o.Prefix) })...)
+		if complete {
+			break
+		}
+	}
+	return visible, nil
 }
 
 // cursor is the last entry of a page. The next page begins behind it, whatever has changed meanwhile.

@@ -30,9 +30,22 @@ type watchInput struct {
 	LastEventID string `header:"Last-Event-ID" pattern:"^[0-9]{1,20}$" patternDescription:"decimal digits" doc:"same as since, which takes precedence; browsers send it when they reconnect"`
 }
 
+// changeWatcher is a Topic that can be watched without a snapshot, as a *replica.Topic can.
+type changeWatcher interface {
+	Changes(ctx context.Context, prefix string) iter.Seq2[replica.Event, error]
+}
+
+// watchAhead is how many events of a state watch may be written with one flush. Guess.
+const watchAhead = 16
+
 func (s *Server) watchState(_ context.Context, in *watchInput) (func(huma.Context), error) {
 	w := stateWriter{server: s, snapshot: in.Initial}
-	begin := func(ctx context.Context, t Topic) iter.Seq2[replica.Event, error] { return t.Watch(ctx, in.Prefix) }
+	begin := func(ctx context.Context, t Topic) iter.Seq2[replica.Event, error] {
+		if t, ok := t.(changeWatcher); ok && !in.Initial {
+			return t.Changes(ctx, in.Prefix)
+		}
+		return t.Watch(ctx, in.Prefix)
+	}
 	location, text := "query.since", in.Since
 	if text == "" {
 		location, text = "header.Last-Event-ID", in.LastEventID
@@ -51,9 +64,10 @@ func (s *Server) watchState(_ context.Context, in *watchInput) (func(huma.Contex
 	if err != nil {
 		return nil, err
 	}
+	w.topic = t.Name()
 	return func(hc huma.Context) {
 		w := w // one for each stream
-		relay(s, hc, func(ctx context.Context) iter.Seq2[replica.Event, error] {
+		relayAhead(s, hc, watchAhead, func(ctx context.Context) iter.Seq2[replica.Event, error] {
 			return withoutHidden(begin(ctx, t), in.Prefix)
 		}, w.write)
 	}, nil
@@ -62,6 +76,7 @@ func (s *Server) watchState(_ context.Context, in *watchInput) (func(huma.Contex
 // stateWriter turns the events of one Watch into those of one stream.
 type stateWriter struct {
 	server   *Server
+	topic    string
 	last     uint64 // newest number the reader has seen
 	behind   bool   // the reader has missed what came after last, and is not told yet
 	snapshot bool   // the reader wants the snapshot that comes now
@@ -93,16 +108,22 @@ func (w *stateWriter) write(out *sender, e replica.Event) (done bool, err error)
 		return false, out.send(EventPut, 0, changeOf(e))
 	}
 	w.last = e.Seq
-	switch e.Kind {
-	case replica.Put:
-		return false, out.send(EventPut, e.Seq, changeOf(e))
-	case replica.Deleted:
-		return false, out.send(EventDel, e.Seq, changeOf(e))
-	case replica.Lost:
-		return false, out.send(EventLost, e.Seq, changeOf(e))
+	name, known := changeEvents[e.Kind]
+	if !known {
+		return false, nil
 	}
-	return false, nil
+	key := eventKey{w.topic, e.Seq, name, out.ndjson}
+	encoded, err := w.server.encoded.get(key, len(e.Old.Value)+len(e.New.Value), func() ([]byte, error) {
+		return out.encode(name, e.Seq, changeOf(e))
+	})
+	if err != nil {
+		return false, err
+	}
+	return false, out.write(encoded)
 }
+
+// changeEvents are the names of the events that report a change.
+var changeEvents = map[replica.EventKind]string{replica.Put: EventPut, replica.Deleted: EventDel, replica.Lost: EventLost}
 
 // gap is what the reader has missed when the snapshot that follows is of the number now. A reader that knows a larger
 // number saw it in an earlier life of the node, whose numbers say nothing in this one.

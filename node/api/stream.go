@@ -48,13 +48,24 @@ type line struct {
 
 // sender writes events to one reader: as server-sent events, or as NDJSON when it asked for that.
 type sender struct {
-	w      http.ResponseWriter
-	rc     *http.ResponseController
-	ndjson bool
+	w         http.ResponseWriter
+	rc        *http.ResponseController
+	ndjson    bool
+	batch     bool // more events are waiting, so write does not flush
+	unflushed bool
 }
 
 // send writes one event. An id of 0 is none. An error means that the reader is gone.
 func (s *sender) send(event string, id uint64, data any) error {
+	encoded, err := s.encode(event, id, data)
+	if err != nil {
+		return err
+	}
+	return s.write(encoded)
+}
+
+// encode returns one event in the reader's format.
+func (s *sender) encode(event string, id uint64, data any) ([]byte, error) {
 	var b bytes.Buffer
 	encoder := json.NewEncoder(&b) // ends with a line feed and writes no other
 	encoder.SetEscapeHTML(false)
@@ -64,7 +75,7 @@ func (s *sender) send(event string, id uint64, data any) error {
 			l.ID = (*Uint64)(&id)
 		}
 		if err := encoder.Encode(l); err != nil {
-			return err
+			return nil, err
 		}
 	} else {
 		if id > 0 {
@@ -72,16 +83,31 @@ func (s *sender) send(event string, id uint64, data any) error {
 		}
 		b.WriteString("event: " + event + "\ndata: ")
 		if err := encoder.Encode(data); err != nil {
-			return err
+			return nil, err
 		}
 		b.WriteByte('\n')
 	}
+	return b.Bytes(), nil
+}
+
+// write sends an encoded event.
+func (s *sender) write(encoded []byte) error {
 	if err := s.rc.SetWriteDeadline(time.Now().Add(writeTimeout)); err != nil {
 		return err
 	}
-	if _, err := s.w.Write(b.Bytes()); err != nil {
+	if _, err := s.w.Write(encoded); err != nil {
 		return err
 	}
+	s.unflushed = true
+	return s.flush()
+}
+
+// flush passes what was written to the connection, unless more is about to follow.
+func (s *sender) flush() error {
+	if s.batch || !s.unflushed {
+		return nil
+	}
+	s.unflushed = false
 	return s.rc.Flush()
 }
 
@@ -117,11 +143,11 @@ type item[T any] struct {
 	err   error
 }
 
-// pump runs seq in a goroutine, so that its reader can wait for other things too. The channel is unbuffered: a slow
+// pump runs seq in a goroutine, so that its reader can wait for other things too. The channel holds ahead items: a slow
 // reader slows seq down, whose own bounded queue then drops and says so. stop ends the goroutine and waits for it.
-func pump[T any](ctx context.Context, seq func(context.Context) iter.Seq2[T, error]) (items <-chan item[T], stop func()) {
+func pump[T any](ctx context.Context, ahead int, seq func(context.Context) iter.Seq2[T, error]) (items <-chan item[T], stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	ch := make(chan item[T])
+	ch := make(chan item[T], ahead)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -140,7 +166,7 @@ func pump[T any](ctx context.Context, seq func(context.Context) iter.Seq2[T, err
 // atMost yields the newest item of seq, at most once in interval, and the last one in any case.
 func atMost[T any](ctx context.Context, interval time.Duration, seq func(context.Context) iter.Seq2[T, error]) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
-		items, stop := pump(ctx, seq)
+		items, stop := pump(ctx, 0, seq)
 		defer stop()
 		pause := time.NewTimer(interval)
 		defer pause.Stop()
@@ -181,6 +207,13 @@ func atMost[T any](ctx context.Context, interval time.Duration, seq func(context
 func relay[T any](s *Server, hc huma.Context, seq func(context.Context) iter.Seq2[T, error],
 	send func(out *sender, v T) (done bool, err error),
 ) {
+	relayAhead(s, hc, 0, seq, send)
+}
+
+// relayAhead is relay for a seq that may run ahead of the reader by that many items. Items that are waiting share one flush.
+func relayAhead[T any](s *Server, hc huma.Context, ahead int, seq func(context.Context) iter.Seq2[T, error],
+	send func(out *sender, v T) (done bool, err error),
+) {
 	s.metrics.streams.Inc()
 	defer s.metrics.streams.Dec()
 	out := openStream(hc)
@@ -188,7 +221,7 @@ func relay[T any](s *Server, hc huma.Context, seq func(context.Context) iter.Seq
 		return // the reader is gone, or wants no more
 	}
 	defer out.rc.SetWriteDeadline(time.Time{}) // the connection may serve other requests
-	items, stop := pump(hc.Context(), seq)
+	items, stop := pump(hc.Context(), ahead, seq)
 	defer stop()
 	ping := time.NewTicker(pingInterval)
 	defer ping.Stop()
@@ -211,7 +244,10 @@ func relay[T any](s *Server, hc huma.Context, seq func(context.Context) iter.Seq
 				return
 			}
 			ping.Reset(pingInterval)
-			done, err = send(out, it.value)
+			out.batch = len(items) > 0
+			if done, err = send(out, it.value); err == nil {
+				err = out.flush() // send may have skipped the last item of a batch
+			}
 		}
 		if done || err != nil {
 			return
