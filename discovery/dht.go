@@ -1,12 +1,17 @@
 package discovery
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
 	dht "github.com/libp2p/go-libp2p-kad-dht"
+	pb "github.com/libp2p/go-libp2p-kad-dht/pb"
 	"github.com/libp2p/go-libp2p/core/connmgr"
 	"github.com/libp2p/go-libp2p/core/discovery"
 	"github.com/libp2p/go-libp2p/core/host"
@@ -27,6 +32,7 @@ const (
 	concurrency = 3
 
 	lookupTimeout = 30 * time.Second
+	putTimeout    = 10 * time.Second // for sending the record to a peer that has just answered the lookup (guess)
 )
 
 // kademlia is the rendezvous over one network's DHT.
@@ -34,6 +40,7 @@ type kademlia struct {
 	dht        *dht.IpfsDHT
 	host       host.Host
 	rendezvous string
+	key        multihash.Multihash // of rendezvous
 	protocol   protocol.ID
 }
 
@@ -105,16 +112,38 @@ func newKademlia(ctx context.Context, h host.Host, cfg Config) (*kademlia, error
 		return nil, fmt.Errorf("discovery: start the DHT: %w", err)
 	}
 	g.dht.Store(d)
-	return &kademlia{dht: d, host: h, rendezvous: name, protocol: DHTProtocol(cfg.Network)}, nil
+	return &kademlia{dht: d, host: h, rendezvous: name, key: key, protocol: DHTProtocol(cfg.Network)}, nil
 }
 
 // size is how many peers the routing table has.
 func (k *kademlia) size() int { return k.dht.RoutingTable().Size() }
 
 // advertise stores this node's record at the nodes closest to the rendezvous. They may need a moment more to have it.
+// It fails unless at least one of them was sent the record. The DHT's own Provide ignores the errors of its puts.
 func (k *kademlia) advertise(ctx context.Context) error {
-	_, err := routing.NewRoutingDiscovery(k.dht).Advertise(ctx, k.rendezvous)
-	return err
+	lookup, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	closest, err := k.dht.GetClosestPeers(lookup, string(k.key)) // after a timeout, the closest so far
+	if len(closest) == 0 {
+		return cmp.Or(err, errors.New("no peer answered the lookup"))
+	}
+	messenger, err := pb.NewProtocolMessenger(k.dht.MessageSender())
+	if err != nil {
+		return err
+	}
+	ctx, cancel = context.WithTimeout(ctx, putTimeout)
+	defer cancel()
+	self := peer.AddrInfo{ID: k.host.ID(), Addrs: k.dht.FilteredAddrs()}
+	errs := make([]error, len(closest))
+	var puts sync.WaitGroup
+	for i, p := range closest {
+		puts.Go(func() { errs[i] = messenger.PutProviderAddrs(ctx, p, k.key, self) })
+	}
+	puts.Wait()
+	if slices.Contains(errs, nil) {
+		return nil
+	}
+	return fmt.Errorf("all %d puts failed: %w", len(errs), errs[0])
 }
 
 // find calls found for every peer that a lookup of the rendezvous returns.
