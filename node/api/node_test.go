@@ -204,7 +204,18 @@ func TestMembersByStatusAndTag(t *testing.T) {
 }
 
 func TestMemberIsFoundByWhatPeopleWrite(t *testing.T) {
-	s := serve(t, newFakeNode())
+	n := newFakeNode()
+	for i, m := range []replica.Member{
+		{Name: "pod", Status: "left"}, {Name: "pod", Status: "alive"}, {Name: "pod", Status: "dead"},
+		{Name: "twin", Status: "alive"}, {Name: "gone", Status: "left"}, {Name: "gone", Status: "dead"},
+	} {
+		m.ID = testPeer(byte(20 + i))
+		n.members = append(n.members, m)
+	}
+	s := serve(t, n)
+	pod, err := s.client.Member(t.Context(), "pod")
+	require.NoError(t, err)
+	require.Equal(t, testPeer(21).String(), pod.ID, "the others of that name are gone")
 	id := testPeer(2).String()
 	for _, who := range []string{id, "n2", id[len(id)-4:], id[len(id)-10:]} {
 		m, err := s.client.Member(t.Context(), who)
@@ -215,7 +226,8 @@ func TestMemberIsFoundByWhatPeopleWrite(t *testing.T) {
 		"nobody":             node.CodeUnknownMember,
 		id[len(id)-3:]:       node.CodeUnknownMember, // shorter than 4
 		testPeer(9).String(): node.CodeUnknownMember, // an id, but no member's
-		"twin":               node.CodeAmbiguousPeer,
+		"twin":               node.CodeAmbiguousPeer, // a suspect may be alive
+		"gone":               node.CodeAmbiguousPeer,
 		"a/b c":              node.CodeUnknownMember,
 		"QmYyQSo1c1Ym7orWxLYvCrM2EmxFTANf8wXmmE7DWjhx5N": node.CodeBadPeerID, // no Ed25519 key
 	} {

@@ -149,7 +149,8 @@ func (s *Server) member(ctx context.Context, in *memberInput) (*output[MemberSto
 // minSuffix is how short a suffix of a peer id may be.
 const minSuffix = 4
 
-// resolve finds the peer that who names: by its id, by a member's name, or by the suffix of one member's id.
+// resolve finds the peer that who names: by its id, by a member's name, or by the suffix of one member's id. A name means the
+// live member if the others of that name are dead or have left, as after a pod was replaced.
 func (s *Server) resolve(ctx context.Context, who string) (peer.ID, error) {
 	if id, err := peer.Decode(who); err == nil {
 		if _, err := replica.OwnerOf(id); err != nil {
@@ -165,6 +166,9 @@ func (s *Server) resolve(ctx context.Context, who string) (peer.ID, error) {
 		return "", s.fail(err, "")
 	}
 	matches := choose(members, func(m replica.Member) bool { return m.Name == who })
+	if live := choose(matches, func(m replica.Member) bool { return m.Status == "alive" || m.Status == "suspect" }); len(live) > 0 {
+		matches = live
+	}
 	if len(matches) == 0 && len(who) >= minSuffix {
 		matches = choose(members, func(m replica.Member) bool { return strings.HasSuffix(text(m.ID), who) })
 	}
