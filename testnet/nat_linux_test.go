@@ -17,6 +17,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/testnet/lab"
 )
 
@@ -216,6 +217,24 @@ func TestWhoIsBehindAMovedRouterStaysAMember(t *testing.T) {
 	require.NoError(t, written())
 	n.agree(n.within(soon))
 	n.kept(writers)
+}
+
+// The QUIC connection to the relay survives the change, so no peer reports the new address unless the node asks.
+func TestHolePunchingUsesTheNewAddressOfANAT(t *testing.T) {
+	hosts := newLab(t, 1, lab.Cone, lab.Cone)
+	n := startLab(t, hosts, apart(t, hosts, fmt.Sprintf("/ip4/0.0.0.0/udp/%d/quic-v1", labPort)))
+	n.poll(n.within(soon), "a direct connection", func() (any, bool) {
+		paths := n.paths("n3", "n2")
+		return paths, slices.Contains(paths, "direct quic-v1")
+	})
+	require.NoError(t, hosts.SetAddr(1, netip.MustParseAddr("11.0.99.99")))
+	n.poll(n.within(3*soon), "a direct connection at the new address", func() (any, bool) {
+		peers, err := n.client("n3").Peers(t.Context())
+		return peers, err == nil && slices.ContainsFunc(peers, func(p api.Peer) bool {
+			return p.Name == "n2" && p.Path == "direct" && strings.HasPrefix(p.Addr, "/ip4/11.0.99.99/")
+		})
+	})
+	n.exchange()
 }
 
 func TestWhereUDPIsBlockedTCPServes(t *testing.T) {

@@ -58,6 +58,7 @@ type holePuncher struct {
 	host     host.Host
 	service  *holepunch.Service // nil until there is a public address
 	recent   []HolePunch        // the latest attempt with each peer, newest last
+	watching bool               // closeStalledLoop has been started
 	retrying map[peer.ID]bool   // peers being retried by addrsChanged; true if their addresses changed again meanwhile
 }
 
@@ -132,7 +133,7 @@ func (p *holePuncher) retryLoop(n network.Network, service *holepunch.Service) {
 }
 
 // addrsChanged immediately retries a relayed peer that has published new addresses. Its gateway may have just created a port
-// mapping, which takes a few seconds after startup.
+// mapping, which takes a few seconds after startup. It is also called, without addresses, when this host's own have changed.
 func (p *holePuncher) addrsChanged(info peer.AddrInfo) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -278,6 +279,10 @@ func (p *holePuncher) Trace(e *holepunch.Event) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.recent = slices.DeleteFunc(p.recent, func(old HolePunch) bool { return old.Peer == punch.Peer })
+	if !p.watching && !p.stopped() { // only now, so that other hosts are not woken for it
+		p.watching = true
+		p.wg.Go(func() { p.closeStalledLoop(p.host.Network()) })
+	}
 	p.recent = append(p.recent, punch)
 	p.recent = p.recent[max(0, len(p.recent)-maxPunches):]
 	if punch.Err == "" && !p.stopped() {

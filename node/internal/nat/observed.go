@@ -56,6 +56,20 @@ func (s observations) addrs() (addrs []multiaddr.Multiaddr) {
 	return addrs
 }
 
+// hasIP reports whether the IP address of addr has been observed.
+func (s observations) hasIP(addr multiaddr.Multiaddr) bool {
+	return len(addr) > 0 && slices.ContainsFunc(s, func(seen Sighting) bool { return seen.Addr[0].Equal(&addr[0]) })
+}
+
+// dropContradicted drops the observations from before since whose IP address no later one confirms. It keeps those of an IP version
+// that has not been observed since.
+func (s *observations) dropContradicted(since time.Time) {
+	later := slices.DeleteFunc(slices.Clone(*s), func(seen Sighting) bool { return seen.At.Before(since) })
+	*s = slices.DeleteFunc(*s, func(old Sighting) bool {
+		return !later.hasIP(old.Addr) && slices.ContainsFunc(later, func(seen Sighting) bool { return seen.Addr[0].Code() == old.Addr[0].Code() })
+	})
+}
+
 // NAT mapping behaviours. Source: RFC 4787, section 4.1.
 const (
 	MappingSame   = "same"   // endpoint-independent: hole punching is possible

@@ -84,3 +84,25 @@ func TestOldSightingsAreForgotten(t *testing.T) {
 	s.add(multiaddr.StringCast("/ip4/11.0.0.7/tcp/1"), connOf{remote: "/ip4/11.0.0.3/tcp/1"}, at.Add(observationTTL))
 	require.Equal(t, addrs.MustParse([]string{"/ip4/11.0.0.7/tcp/1", "/ip4/11.0.0.8/tcp/1"}), s.addrs())
 }
+
+func TestRecheckDropsContradictedAddresses(t *testing.T) {
+	began := time.Unix(1e9, 0)
+	var s observations
+	see := func(addr, by string, at time.Time) { s.add(multiaddr.StringCast(addr), connOf{remote: by}, at) }
+	before := began.Add(-time.Minute)
+	see("/ip4/11.0.0.1/tcp/1", "/ip4/12.0.0.1/tcp/1", before)
+	see("/ip4/11.0.0.1/udp/1/quic-v1", "/ip4/12.0.0.2/udp/1/quic-v1", before)
+	see("/ip6/2600::1/tcp/1", "/ip6/2600::2/tcp/1", before)
+	s.dropContradicted(began)
+	require.Len(t, s, 3, "no peer answered")
+
+	see("/ip4/11.0.0.1/udp/1/quic-v1", "/ip4/12.0.0.3/udp/1/quic-v1", began)
+	see("/ip4/11.0.0.2/udp/1/quic-v1", "/ip4/12.0.0.4/udp/1/quic-v1", began)
+	s.dropContradicted(began)
+	require.Len(t, s, 5, "one peer confirmed the old address")
+
+	began = began.Add(time.Minute)
+	see("/ip4/11.0.0.3/udp/1/quic-v1", "/ip4/12.0.0.3/udp/1/quic-v1", began)
+	s.dropContradicted(began)
+	require.Equal(t, []multiaddr.Multiaddr{multiaddr.StringCast("/ip4/11.0.0.3/udp/1/quic-v1"), multiaddr.StringCast("/ip6/2600::1/tcp/1")}, s.addrs())
+}

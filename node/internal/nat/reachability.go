@@ -137,6 +137,9 @@ func (r *Manager) Run(ctx context.Context) error {
 	defer r.events.Close()
 	defer r.emitter.Close()
 	defer r.punches.close()
+	var rechecks sync.WaitGroup
+	defer rechecks.Wait()
+	rechecks.Go(func() { r.recheckLoop(ctx) })
 	for {
 		r.update()
 		select {
