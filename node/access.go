@@ -118,6 +118,12 @@ func (n *Node) trust(members []replica.Member) []Trust {
 // accessProblems reports this node's problems with the access list, most severe first.
 func (n *Node) accessProblems(list replica.AccessList) []Problem {
 	switch {
+	case len(list.Authorities) == 0 && list.Refused:
+		return []Problem{{
+			Level: "error", Code: CodeNotAdmitted,
+			Detail: fmt.Sprintf("network %q admits only members, and has refused %s", n.cfg.Network.Name, n.info.ID),
+			Hint:   fmt.Sprintf("set network.authorities as on the other nodes, and ask an authority to run p2pnode access grant %s", n.info.ID),
+		}}
 	case len(list.Authorities) == 0:
 		return nil
 	case !list.Held:

@@ -93,7 +93,7 @@ func (n *Node) Health(ctx context.Context) []Check {
 		identity, storage, syncCheck(l.synced, b, len(n.cachedPeers)), clockCheck(l.members, n.cfg.Membership.MaxClockSkew),
 		membershipCheck(countMembers(l.members)), boot,
 	}
-	if n.gate != nil {
+	if n.gate != nil || l.access.Refused {
 		checks = slices.Insert(checks, 2, n.accessCheck(l.access))
 	}
 	checks = append(checks, n.keysChecks(ctx)...)

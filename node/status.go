@@ -146,7 +146,7 @@ func (n *Node) problems(members []replica.Member, b bootstrap.State, access repl
 	}
 	switch {
 	case b.Wanted == 0 || b.Connected+b.Spared > 0:
-	case access.Held && access.Role == "": // this node is not admitted, so running peers disconnect it
+	case access.Refused || access.Held && access.Role == "": // this node is not admitted, so running peers disconnect it
 		all = append(all, Problem{
 			Level: "warn", Code: CodeBootstrapUnreachable,
 			Detail: fmt.Sprintf("none of %d bootstrap peers stays connected", b.Wanted), Hint: "if they are running, they will accept this node once it is admitted",

@@ -25,6 +25,7 @@ func (a *app) stateDelCommand() *cobra.Command {
 			}
 			return a.write(c.Context(), o, func(ctx context.Context, node *api.Client, o api.WriteOptions) error {
 				w, err := node.Delete(ctx, args[0], o)
+				a.warnOfWrite(w)
 				switch {
 				case err != nil:
 					return err

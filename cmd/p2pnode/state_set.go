@@ -123,6 +123,7 @@ func (a *app) write(ctx context.Context, o api.WriteOptions, f func(context.Cont
 }
 
 func (a *app) showWritten(ctx context.Context, node *api.Client, w api.Written) error {
+	a.warnOfWrite(w)
 	switch {
 	case a.json:
 		return a.writeJSON(w)
@@ -132,6 +133,13 @@ func (a *app) showWritten(ctx context.Context, node *api.Client, w api.Written) 
 	who := names{node: node}
 	a.printf("%s = %s  version %s  (%s, owner %s) %s\n", cell(w.Key, 60), quoted(w.Value, 60), w.Version, size(w.Size), who.of(ctx, w.Owner), reach(w))
 	return nil
+}
+
+// warnOfWrite prints the warning that came with a write, if any.
+func (a *app) warnOfWrite(w api.Written) {
+	if w.Warning != nil {
+		a.warn(plain(w.Warning.Detail), plain(w.Warning.Hint))
+	}
 }
 
 // quoted is text in quotes, or what the bytes are; cut to width.

@@ -150,6 +150,9 @@ func (t *loop) reloadAccess(now time.Time) {
 		again = len(dormant) > 0
 	}
 	t.r.gate.set(t.access.list)
+	if !t.r.follows { // a follower also goes by its syncs: see maintainConnection
+		t.setRefused(t.access.list.Held() && !t.access.list.Member(t.r.self))
+	}
 	for _, name := range t.r.topics {
 		tt := t.topics[name]
 		tt.keeper.Hurry()
@@ -249,9 +252,13 @@ type AccessList struct {
 	Role        gossipstate.Role // of this node
 	Rules       []gossipstate.Rule
 	Forgotten   bool // an authority has forgotten this node: peers drop its state until it restarts or is granted membership again
+
+	// Refused means that this node is not admitted. A node that is configured without authorities sets it if it has never synced and a peer
+	// has disconnected it as a non-member.
+	Refused bool
 }
 
-// Access returns the access list. In an open network it returns the zero value.
+// Access returns the access list. In an open network only Refused may be set.
 func (r *Replica) Access(ctx context.Context) (list AccessList, err error) {
 	err = r.do(ctx, func(t *loop) {
 		if a := t.access.list; a != nil {
@@ -260,6 +267,7 @@ func (r *Replica) Access(ctx context.Context) (list AccessList, err error) {
 				Forgotten: a.Forgotten(r.self, t.me.Generation),
 			}
 		}
+		list.Refused = t.isRefused()
 	})
 	return list, err
 }

@@ -4,8 +4,6 @@ package replica
 
 import (
 	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -89,35 +87,6 @@ func (t *loop) redialNodes(now time.Time) {
 			}
 		})
 	}
-}
-
-// closedAsNonMember reports whether err means that the peer closed the connection because this host is not a member.
-func closedAsNonMember(err error) bool {
-	return errors.Is(err, &network.ConnError{Remote: true, ErrorCode: network.ConnGated})
-}
-
-// setRefused records whether the network refuses this follower, and logs the start of a refusal.
-func (t *loop) setRefused(refused bool) {
-	select {
-	case <-t.refused:
-		if !refused {
-			t.refused = make(chan struct{})
-		}
-	default:
-		if refused {
-			close(t.refused)
-			t.r.log.Warn("this follower is not admitted", "error", t.r.notAdmitted())
-		}
-	}
-}
-
-// notAdmitted returns the error of a follower that the network refuses.
-func (r *Replica) notAdmitted() error {
-	if _, err := OwnerOf(r.host.ID()); err != nil {
-		return fmt.Errorf("%w: network %q admits only members, and a member needs an Ed25519 key, which %s does not have",
-			ErrNotAdmitted, r.cfg.Network, r.host.ID())
-	}
-	return fmt.Errorf("%w: network %q admits only members; ask an authority to run p2pnode access grant %s", ErrNotAdmitted, r.cfg.Network, r.host.ID())
 }
 
 // AwaitSync blocks until the follower has received everything that one peer holds. Unlike Ready, it does not give up after

@@ -195,8 +195,9 @@ func (r *Replica) runSync(ctx context.Context, l *link) {
 		default:
 			r.counters.one(CountSync, "equal")
 		}
-		if r.follows && (err == nil || closedAsNonMember(err)) {
-			t.setRefused(err != nil)
+		// A node with a gate knows from the access list. One without believes a refusal only until its first sync.
+		if (err == nil || closedAsNonMember(err)) && (r.follows || r.gate == nil) {
+			t.setRefused(err != nil && (r.follows || !t.syncs.Succeeded()))
 		}
 		if s != nil {
 			l.wasted += s.wasted

@@ -265,3 +265,16 @@ func (c *Client) ChangeAccessOutcome(ctx context.Context, change AccessChange) (
 	req.Header.Set("Content-Type", "application/json")
 	return do[AccessOutcome](c, req)
 }
+
+// refusedWarning returns the warning for a write on a node that is not admitted, and otherwise nil.
+func (s *Server) refusedWarning(ctx context.Context) *Problem {
+	if list, err := s.node.Access(ctx); err != nil || !list.Refused {
+		return nil
+	}
+	info := s.node.Info()
+	return &Problem{
+		Level: "warn", Code: node.CodeNotAdmitted,
+		Detail: fmt.Sprintf("network %q has not admitted this node; until it does, no other node receives this write", info.Network),
+		Hint:   fmt.Sprintf("ask an authority to run p2pnode access grant %s", info.ID),
+	}
+}

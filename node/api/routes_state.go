@@ -329,6 +329,9 @@ func (s *Server) write(ctx context.Context, in *WriteParams, o replica.WriteOpti
 		return nil, s.fail(err, in.Key)
 	}
 	out := &writtenOutput{etag(Uint64(w.Value.Clock)), Written{Value: valueOf(w.Value), PeersSent: w.PeersSent}}
+	if w.PeersSent == 0 {
+		out.Body.Warning = s.refusedWarning(ctx)
+	}
 	if in.Wait != "" {
 		if out.Body.Wait, err = s.waitSeen(ctx, t, w.Value, in.Wait, timeout); err != nil {
 			return nil, err

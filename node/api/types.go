@@ -311,6 +311,8 @@ type Written struct {
 	Value
 	PeersSent int   `json:"peers_sent"`     // peers that the rumor was sent to; 0 is not an error
 	Wait      *Wait `json:"wait,omitempty"` // set if the request asked to wait
+
+	Warning *Problem `json:"warning,omitempty"` // set if the network has not admitted this node, so that no other node receives the write
 }
 
 // Digest summarises a replica's copy of one topic.
