@@ -20,9 +20,14 @@ import (
 // maxIdentity is the maximum size of a key file, in bytes. An Ed25519 key takes 68.
 const maxIdentity = 4096
 
+// mountedKeyMode is the mode of a key that Kubernetes mounts from a Secret for a pod with fsGroup. The file belongs to root, so the node
+// can read it only through its group. It is the only accepted mode with group access: a key that was left readable by mistake, for
+// example by a umask, is writable too.
+const mountedKeyMode = 0o440
+
 // LoadIdentity reads an Ed25519 private key in libp2p's protobuf encoding, as written by MakeIdentity. If the file does not
 // exist, the error is fs.ErrNotExist. Any other error is an *Error with the code key-permissions (other users can read the
-// file), key-unreadable or key-corrupt.
+// file, unless its mode is 0440), key-unreadable or key-corrupt.
 func LoadIdentity(file string) (crypto.PrivKey, error) {
 	f, err := os.Open(file)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -39,7 +44,7 @@ func LoadIdentity(file string) (crypto.PrivKey, error) {
 	if !info.Mode().IsRegular() {
 		return nil, NewError(CodeKeyCorrupt, nil, fmt.Sprintf("%s is not a regular file", file), "")
 	}
-	if mode := info.Mode().Perm(); mode&0o077 != 0 {
+	if mode := info.Mode().Perm(); mode&0o077 != 0 && mode != mountedKeyMode {
 		return nil, NewError(CodeKeyPermissions, nil, fmt.Sprintf("%s can be read by other users (mode %04o)", file, mode),
 			fmt.Sprintf("chmod 600 %s; if it may have been copied, create a new key with 'p2pnode init --force'", file))
 	}

@@ -55,6 +55,8 @@ func TestLoadIdentityRefuses(t *testing.T) {
 		code string
 	}{
 		{"a file that others can read", []byte("x"), 0o644, CodeKeyPermissions},
+		{"a file left readable for its group", []byte("x"), 0o640, CodeKeyPermissions},
+		{"a read-only file that others can read", []byte("x"), 0o444, CodeKeyPermissions},
 		{"a file that the group can write", []byte("x"), 0o620, CodeKeyPermissions},
 		{"an empty file", nil, 0o600, CodeKeyCorrupt},
 		{"a file of something else", []byte("ssh-ed25519 AAAA"), 0o600, CodeKeyCorrupt},
@@ -73,6 +75,16 @@ func TestLoadIdentityRefuses(t *testing.T) {
 			require.NotEmpty(t, e.Hint)
 		})
 	}
+}
+
+func TestLoadIdentityAcceptsAKeyMountedWithFSGroup(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "identity.key")
+	made, err := MakeIdentity(file)
+	require.NoError(t, err)
+	require.NoError(t, os.Chmod(file, 0o440))
+	loaded, err := LoadIdentity(file)
+	require.NoError(t, err)
+	require.True(t, made.Equals(loaded))
 }
 
 func TestLockDirAdmitsOne(t *testing.T) {
