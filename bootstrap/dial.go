@@ -1,6 +1,7 @@
 package bootstrap
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -17,7 +18,7 @@ import (
 
 // DialError explains why a peer could not be reached at any of its addresses.
 type DialError struct {
-	Peer     peer.ID
+	Peer     peer.ID           // "" if the addresses were given without one
 	Failures map[string]string // the reason for each multiaddr, keyed as given and with /p2p/
 	Err      error             // the error returned by the host
 
@@ -27,7 +28,7 @@ type DialError struct {
 // Error names the peer and lists each address, sorted, with the reason why it failed.
 func (e *DialError) Error() string {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s can't be reached", e.Peer)
+	fmt.Fprintf(&b, "%s can't be reached", cmp.Or(e.Peer.String(), "the address"))
 	for _, addr := range slices.Sorted(maps.Keys(e.Failures)) {
 		fmt.Fprintf(&b, "; %s: %s", addr, e.Failures[addr])
 	}
@@ -50,14 +51,19 @@ func systemResolver() network.MultiaddrDNSResolver {
 	return swarm.ResolverFromMaDNS{Resolver: madns.DefaultResolver}
 }
 
+// clearBackoff lets the swarm dial p again at once.
+func clearBackoff(h host.Host, p peer.ID) {
+	if s, ok := h.Network().(interface{ Backoff() *swarm.DialBackoff }); ok {
+		s.Backoff().Clear(p)
+	}
+}
+
 func dial(ctx context.Context, h host.Host, names network.MultiaddrDNSResolver, info peer.AddrInfo) *DialError {
 	started := time.Now()
 	addrs := resolve(ctx, names, info)
 	var err error = errNoRecords
 	if dialable := addrs.dialable(); len(dialable) > 0 {
-		if s, ok := h.Network().(interface{ Backoff() *swarm.DialBackoff }); ok {
-			s.Backoff().Clear(info.ID)
-		}
+		clearBackoff(h, info.ID)
 		err = h.Connect(ctx, peer.AddrInfo{ID: info.ID, Addrs: dialable})
 	}
 	if err == nil {

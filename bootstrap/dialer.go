@@ -22,8 +22,11 @@ import (
 
 // Config lists the peers that a Dialer keeps connected, and sets its backoff.
 type Config struct {
-	// Addrs are the bootstrap peers, as returned by Parse. Entries for the same peer are merged, and the host's own
-	// entry is skipped: see OwnAddrs. The default is none, for the first node of a network.
+	// Addrs are the bootstrap peers, as returned by Parse or ParseSeeds. Entries for the same peer are merged, and the
+	// host's own entry is skipped: see OwnAddrs. The default is none, for the first node of a network.
+	//
+	// An entry without ID stands for whichever peers answer at its addresses. The Dialer connects to all of them and keeps
+	// one connection. Only the host's Connect method can reject such a peer, as that of replica.Gate does.
 	Addrs []peer.AddrInfo
 
 	// MinBackoff is the shortest delay between two attempts to reach a peer. The default is 1 s and the range is 10 ms
@@ -90,7 +93,7 @@ func (c Config) Validate() error {
 	check("SpareBackoff", c.SpareBackoff, c.MaxBackoff, 24*time.Hour)
 	check("AttemptTimeout", c.AttemptTimeout, time.Second, 5*time.Minute)
 	for _, info := range c.Addrs {
-		if err := info.ID.Validate(); err != nil {
+		if err := info.ID.Validate(); err != nil && len(info.Addrs) == 0 {
 			faults = append(faults, fmt.Errorf("bootstrap: Addrs: %w", err))
 		}
 	}
@@ -112,6 +115,9 @@ const (
 	maxResolved  = 16
 	dnsaddrDepth = 4
 
+	// maxNameAddrs bounds the addresses taken from a name without a peer ID, which may list every node of a service (guess).
+	maxNameAddrs = 256
+
 	// protectTag keeps the connection manager from trimming connections to bootstrap peers.
 	protectTag = "bootstrap"
 )
@@ -126,22 +132,30 @@ type Dialer struct {
 	cfg     Config
 	log     *slog.Logger
 	targets []*target
-	byID    map[peer.ID]*target
 	own     peer.AddrInfo // the entry with the host's id, if there is one
 	dials   [results]atomic.Uint64
 }
 
-// target is one bootstrap peer. Only its goroutine writes the fields below mu.
+// target is one bootstrap peer, or a name that may lead to several.
 type target struct {
 	info    peer.AddrInfo
+	name    *name         // nil if info has an ID
+	tag     string        // protects the connection to peer
 	changed chan struct{} // capacity 1; signals that connectedness may have changed
 
 	mu         sync.Mutex
+	peer       peer.ID // info.ID, or the peer that currently stands for the name; "" before one is found
 	connected  bool
 	lost       time.Time         // when it became disconnected
 	failures   map[string]string // the reason for each multiaddr, with /p2p/
 	retry      time.Time         // time of the next attempt; zero if none is scheduled
 	backingOff bool              // it is not dialled until then, because there are enough neighbours
+}
+
+func (t *target) peerID() peer.ID {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.peer
 }
 
 func (t *target) setRetry(at time.Time) {
@@ -164,16 +178,18 @@ func New(h host.Host, cfg Config) (*Dialer, error) {
 	if cfg.Logger == nil {
 		cfg.Logger = slog.New(slog.DiscardHandler)
 	}
-	d := &Dialer{host: h, cfg: cfg, log: cfg.Logger, byID: make(map[peer.ID]*target)}
+	d := &Dialer{host: h, cfg: cfg, log: cfg.Logger}
 	for _, info := range merge(cfg.Addrs) {
 		if info.ID == h.ID() {
 			d.log.Info("bootstrap address skipped: it has this node's own peer id", "addrs", info.Addrs)
 			d.own = info
 			continue
 		}
-		t := &target{info: info, changed: make(chan struct{}, 1), lost: time.Now()}
+		t := &target{info: info, peer: info.ID, tag: protectTag, changed: make(chan struct{}, 1), lost: time.Now()}
+		if info.ID == "" {
+			t.name, t.tag = newName(), fmt.Sprint(protectTag, "-", len(d.targets)) // another target may have the same peer
+		}
 		d.targets = append(d.targets, t)
-		d.byID[info.ID] = t
 	}
 	return d, nil
 }
@@ -181,11 +197,20 @@ func New(h host.Host, cfg Config) (*Dialer, error) {
 // OwnAddrs returns the bootstrap addresses that carry the host's own peer ID, with names resolved and without /p2p/.
 // The Dialer never dials them, although a duplicate of this identity may listen there. complete is false if a name
 // could not be resolved.
+//
+// If there are entries without ID, OwnAddrs waits until Run has tried them, and includes the addresses at which the host's
+// ID has answered. complete is then false, because Run may find more.
 func (d *Dialer) OwnAddrs(ctx context.Context) (addrs []ma.Multiaddr, complete bool) {
 	ctx, cancel := context.WithTimeout(ctx, d.cfg.AttemptTimeout)
 	defer cancel()
 	all := resolve(ctx, d.cfg.Resolver, d.own)
-	return all.dialable(), !slices.ContainsFunc(all, func(r resolution) bool { return r.err != nil })
+	addrs, complete = all.dialable(), !slices.ContainsFunc(all, func(r resolution) bool { return r.err != nil })
+	for _, t := range d.targets {
+		if t.name != nil {
+			addrs, complete = append(addrs, t.ownAddrs(ctx)...), false
+		}
+	}
+	return addrs, complete
 }
 
 // Run dials all bootstrap peers immediately, and redials disconnected ones with backoff until ctx is done. It returns
@@ -199,10 +224,12 @@ func (d *Dialer) Run(ctx context.Context) error {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for _, t := range d.targets {
-		d.host.ConnManager().Protect(t.info.ID, protectTag)
+		if t.name == nil {
+			d.host.ConnManager().Protect(t.info.ID, t.tag)
+		}
 		wg.Go(func() {
-			defer d.host.ConnManager().Unprotect(t.info.ID, protectTag)
 			d.keep(ctx, t)
+			d.host.ConnManager().Unprotect(t.peerID(), t.tag)
 		})
 	}
 	for {
@@ -213,7 +240,10 @@ func (d *Dialer) Run(ctx context.Context) error {
 			if !open {
 				return nil
 			}
-			if t := d.byID[e.(event.EvtPeerConnectednessChanged).Peer]; t != nil {
+			for _, t := range d.targets {
+				if t.peerID() != e.(event.EvtPeerConnectednessChanged).Peer {
+					continue
+				}
 				select {
 				case t.changed <- struct{}{}:
 				default: // a signal is already pending
@@ -282,25 +312,29 @@ func exponential(first time.Duration, times int, most time.Duration) time.Durati
 }
 
 func (d *Dialer) connected(t *target) bool {
-	return d.host.Network().Connectedness(t.info.ID) != network.NotConnected
+	return d.host.Network().Connectedness(t.peerID()) != network.NotConnected
 }
 
-// awaitLoss returns when t is no longer connected, or ctx is done.
+// awaitLoss returns when t is no longer connected, or ctx is done. Meanwhile it looks for new peers behind a name.
 func (d *Dialer) awaitLoss(ctx context.Context, t *target) {
-	for d.connected(t) {
+	for scans, due := 0, d.rescanAfter(t, 0); d.connected(t); {
 		select {
 		case <-ctx.Done():
 			return
+		case <-due:
+			d.rescan(ctx, t)
+			scans++
+			due = d.rescanAfter(t, scans)
 		case <-t.changed:
 		}
 	}
 	t.mu.Lock()
 	t.connected = false
-	if d.cfg.Foreign(t.info.ID) == "" { // otherwise it never counted as connected
+	if d.cfg.Foreign(t.peer) == "" { // otherwise it never counted as connected
 		t.lost = time.Now()
 	}
 	t.mu.Unlock()
-	d.log.Info("bootstrap peer lost", "peer", t.info.ID)
+	d.log.Info("bootstrap peer lost", "peer", t.peerID())
 }
 
 // awaitConnection returns after delay, or earlier if t is connected by other means or ctx is done.
@@ -322,14 +356,25 @@ func (d *Dialer) setConnected(t *target) {
 	t.mu.Lock()
 	t.connected, t.failures, t.retry = true, nil, time.Time{}
 	t.mu.Unlock()
-	d.log.Info("bootstrap peer connected", "peer", t.info.ID)
+	d.log.Info("bootstrap peer connected", "peer", t.peerID())
+}
+
+func (d *Dialer) attemptContext(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(network.WithAllowLimitedConn(ctx, protectTag), d.cfg.AttemptTimeout)
 }
 
 // attempt dials all addresses of t once, and reports whether t is connected.
 func (d *Dialer) attempt(ctx context.Context, t *target) bool {
-	dialCtx, cancel := context.WithTimeout(network.WithAllowLimitedConn(ctx, protectTag), d.cfg.AttemptTimeout)
+	dialCtx, cancel := d.attemptContext(ctx)
 	defer cancel()
-	err := dial(dialCtx, d.host, d.cfg.Resolver, t.info)
+	var err *DialError
+	if t.name == nil {
+		err = dial(dialCtx, d.host, d.cfg.Resolver, t.info)
+	} else if connected, failed := d.scan(dialCtx, t); connected || failed != nil {
+		err = failed
+	} else {
+		return false // the name leads only to this host
+	}
 	if ctx.Err() != nil {
 		return false
 	}
@@ -346,13 +391,13 @@ func (d *Dialer) attempt(ctx context.Context, t *target) bool {
 	if news {
 		level = slog.LevelWarn
 	}
-	d.log.Log(ctx, level, "bootstrap peer can't be reached, trying again", "peer", t.info.ID, "failures", err.Failures)
+	d.log.Log(ctx, level, "bootstrap peer can't be reached, trying again", "peer", t.peerID(), "failures", err.Failures)
 	return false
 }
 
 // State is a snapshot of the connections to the bootstrap peers.
 type State struct {
-	Wanted    int               // number of bootstrap peers, excluding this node
+	Wanted    int               // number of bootstrap peers, excluding this node; an address without ID counts as one
 	Connected int               // how many of them are connected
 	Spared    int               // how many are in backoff because the node has enough neighbours
 	Foreign   string            // why a reachable peer is unusable, from Config.Foreign; "" if all are usable
@@ -363,10 +408,18 @@ type State struct {
 
 // State returns the current state of the bootstrap peers.
 func (d *Dialer) State() State {
-	s := State{Wanted: len(d.targets), Failures: make(map[string]string)}
+	s := State{Failures: make(map[string]string)}
 	for _, t := range d.targets {
 		t.mu.Lock()
-		why := d.cfg.Foreign(t.info.ID)
+		if t.name != nil && t.name.first {
+			t.mu.Unlock()
+			continue
+		}
+		s.Wanted++
+		var why string
+		if t.peer != "" {
+			why = d.cfg.Foreign(t.peer)
+		}
 		if t.connected && why == "" {
 			s.Connected++
 		}

@@ -8,6 +8,9 @@
 //	Dialer.Run                  per peer:  resolve names -> dial -> connected -> lost
 //	                                          ^------- jittered backoff ------------+
 //
+// ParseSeeds also accepts HOST:PORT and multiaddrs without a peer ID. The Dialer then tries every address of the name, and
+// accepts the peers that answer there.
+//
 // An unreachable peer never stops the node. It is retried indefinitely with exponential backoff, and State explains why
 // each address failed, in terms that an operator can act on.
 //

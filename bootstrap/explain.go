@@ -41,6 +41,9 @@ type failure struct {
 // errNoRecords means that a name exists, but none of its records is for the wanted peer.
 var errNoRecords = errors.New("the DNS name lists no address of this peer")
 
+// errOwnAddress means that an address without a peer ID leads to this host.
+var errOwnAddress = errors.New("the address belongs to this node")
+
 // explain classifies and describes the error of one address. waited is how long the attempt took.
 func explain(addr ma.Multiaddr, err error, waited time.Duration) failure {
 	var (

@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
@@ -45,6 +47,11 @@ func Parse(s string) (peer.AddrInfo, error) {
 	if err != nil {
 		return peer.AddrInfo{}, err
 	}
+	return parseParts(s, parts)
+}
+
+// parseParts parses the address s of one peer, which split has taken apart.
+func parseParts(s string, parts []part) (peer.AddrInfo, error) {
 	if err := checkUsable(s, parts); err != nil {
 		return peer.AddrInfo{}, err
 	}
@@ -61,11 +68,47 @@ func Parse(s string) (peer.AddrInfo, error) {
 
 // ParseAll parses every address and merges those of the same peer, in order of first appearance. If any address is
 // invalid, it returns no peers and an error that joins all *AddrErrors, so that the user sees every mistake at once.
-func ParseAll(addrs []string) ([]peer.AddrInfo, error) {
+func ParseAll(addrs []string) ([]peer.AddrInfo, error) { return parseEach(addrs, Parse) }
+
+// ParseSeeds is ParseAll for the addresses that ParseSeed accepts. Each one without a peer ID has an entry of its own.
+func ParseSeeds(addrs []string) ([]peer.AddrInfo, error) { return parseEach(addrs, ParseSeed) }
+
+// ParseSeed is like Parse, but also accepts an address without a peer ID: a multiaddr without /p2p/, or HOST:PORT, which stands for both
+// QUIC and TCP at that port. The result then has an empty ID, and suits Config.Addrs and Identify.
+func ParseSeed(s string) (peer.AddrInfo, error) {
+	s = strings.TrimSpace(s)
+	if host, port, ok := splitHostPort(s); ok {
+		quic, err := ParseSeed(host + "/udp/" + port + "/quic-v1")
+		if err != nil {
+			return peer.AddrInfo{}, err
+		}
+		tcp, err := ParseSeed(host + "/tcp/" + port)
+		return peer.AddrInfo{Addrs: append(quic.Addrs, tcp.Addrs...)}, err
+	}
+	if s != "" && s[0] != '/' && len(s) <= maxAddrLen {
+		if _, err := peer.Decode(s); err != nil {
+			return peer.AddrInfo{}, fault(SlugBadMultiaddr, s, hintSeed, "bootstrap %s is neither HOST:PORT nor a multiaddr", quote(s))
+		}
+	}
+	parts, err := split(s)
+	if err != nil {
+		return peer.AddrInfo{}, err
+	}
+	if rest, err := checkHop(s, parts); err != nil || len(rest) > 0 {
+		return parseParts(s, parts)
+	}
+	addr, err := ma.NewMultiaddr(s)
+	if err != nil {
+		return peer.AddrInfo{}, fault(SlugBadMultiaddr, s, hintSeed, "bootstrap %s is not a multiaddr: %v", quote(s), err)
+	}
+	return peer.AddrInfo{Addrs: []ma.Multiaddr{addr}}, nil
+}
+
+func parseEach(addrs []string, parse func(string) (peer.AddrInfo, error)) ([]peer.AddrInfo, error) {
 	infos := make([]peer.AddrInfo, 0, len(addrs))
 	var faults []error
 	for _, s := range addrs {
-		info, err := Parse(s)
+		info, err := parse(s)
 		if err != nil {
 			faults = append(faults, err)
 			continue
@@ -78,11 +121,19 @@ func ParseAll(addrs []string) ([]peer.AddrInfo, error) {
 	return merge(infos), nil
 }
 
-// merge makes one entry of each peer, in order of first mention, and drops repeated addresses.
+// merge makes one entry of each peer, in order of first mention, and drops repeated addresses. Entries without ID stay apart.
 func merge(infos []peer.AddrInfo) []peer.AddrInfo {
 	var merged []peer.AddrInfo
 	at := make(map[peer.ID]int, len(infos))
 	for _, info := range infos {
+		if info.ID == "" {
+			if !slices.ContainsFunc(merged, func(m peer.AddrInfo) bool {
+				return m.ID == "" && slices.EqualFunc(m.Addrs, info.Addrs, ma.Multiaddr.Equal)
+			}) {
+				merged = append(merged, info)
+			}
+			continue
+		}
 		i, known := at[info.ID]
 		if !known {
 			i = len(merged)
@@ -101,6 +152,7 @@ func merge(infos []peer.AddrInfo) []peer.AddrInfo {
 const (
 	hintForm = "write /ip4/ADDRESS/tcp/4747/p2p/PEER-ID or /ip4/ADDRESS/udp/4747/quic-v1/p2p/PEER-ID; " +
 		"run 'p2pnode id --addrs' on the other node to list its addresses"
+	hintSeed       = "write HOST:PORT, such as node1.example.org:4747, or an address from 'p2pnode id --addrs' on the other node"
 	hintTransports = "the supported transports are /tcp/PORT and /udp/PORT/quic-v1"
 	hintPeerID     = "add /p2p/ and the peer's id"
 	hintWholeID    = "copy the whole id; run 'p2pnode id' on the other node to print it"
@@ -175,9 +227,19 @@ func notMultiaddr(s string) *AddrError {
 	if _, err := peer.Decode(s); err == nil {
 		return fault(SlugBadMultiaddr, s, "write /ip4/ADDRESS/tcp/4747/p2p/"+s, "bootstrap %s is a peer id without an address", quote(s))
 	}
-	host, port, err := net.SplitHostPort(s)
-	if n, convErr := strconv.ParseUint(port, 10, 16); err != nil || convErr != nil || n == 0 || host == "" {
+	host, port, ok := splitHostPort(s)
+	if !ok {
 		return fault(SlugBadMultiaddr, s, hintForm, "bootstrap %s is not a multiaddr: it does not start with a slash", quote(s))
+	}
+	hint := fmt.Sprintf("write %s/tcp/%s/p2p/PEER-ID; run 'p2pnode id --addrs' on the other node to list its addresses", host, port)
+	return fault(SlugBadMultiaddr, s, hint, "bootstrap %s is a host:port, not a multiaddr", quote(s))
+}
+
+// splitHostPort splits HOST:PORT, and returns the host as the start of a multiaddr, such as /dns/example.org.
+func splitHostPort(s string) (host, port string, ok bool) {
+	host, port, err := net.SplitHostPort(s)
+	if n, convErr := strconv.ParseUint(port, 10, 16); err != nil || convErr != nil || n == 0 || host == "" || strings.ContainsFunc(host, notInHost) {
+		return "", "", false
 	}
 	kind := "dns"
 	if ip, err := netip.ParseAddr(host); err == nil {
@@ -186,8 +248,12 @@ func notMultiaddr(s string) *AddrError {
 			kind = "ip6"
 		}
 	}
-	hint := fmt.Sprintf("write /%s/%s/tcp/%s/p2p/PEER-ID; run 'p2pnode id --addrs' on the other node to list its addresses", kind, host, port)
-	return fault(SlugBadMultiaddr, s, hint, "bootstrap %s is a host:port, not a multiaddr", quote(s))
+	return "/" + kind + "/" + host, port, true
+}
+
+// notInHost reports whether r can occur in neither a host name nor an IP address.
+func notInHost(r rune) bool {
+	return !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune(".-_:", r)
 }
 
 func missingValue(s, name string) *AddrError {

@@ -3,6 +3,7 @@ package bootstrap
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -50,10 +51,14 @@ func resolve(ctx context.Context, names network.MultiaddrDNSResolver, info peer.
 
 // lookUp replaces a name at the start of addr by what it stands for: nothing when no record leads to id.
 func lookUp(ctx context.Context, names network.MultiaddrDNSResolver, id peer.ID, addr ma.Multiaddr) ([]ma.Multiaddr, error) {
+	most := maxResolved
+	if id == "" {
+		most = maxNameAddrs
+	}
 	addrs := []ma.Multiaddr{addr}
 	if startsWith(addr, ma.P_DNSADDR) {
 		var err error
-		if addrs, err = names.ResolveDNSAddr(ctx, id, addr, dnsaddrDepth, maxResolved); err != nil {
+		if addrs, err = names.ResolveDNSAddr(ctx, id, addr, dnsaddrDepth, most); err != nil {
 			return nil, err
 		}
 	}
@@ -63,7 +68,7 @@ func lookUp(ctx context.Context, names network.MultiaddrDNSResolver, id peer.ID,
 		next := []ma.Multiaddr{a}
 		if startsWith(a, ma.P_DNS, ma.P_DNS4, ma.P_DNS6) {
 			var err error
-			if next, err = names.ResolveDNSComponent(ctx, a, maxResolved); err != nil {
+			if next, err = names.ResolveDNSComponent(ctx, a, most); err != nil {
 				faults = append(faults, err)
 				continue
 			}
@@ -72,7 +77,7 @@ func lookUp(ctx context.Context, names network.MultiaddrDNSResolver, id peer.ID,
 			if transport, last := peer.SplitAddr(n); last == id {
 				n = transport
 			}
-			if n != nil && len(out) < maxResolved {
+			if n != nil && len(out) < most {
 				out = append(out, n)
 			}
 		}
@@ -92,19 +97,34 @@ func (rs resolutions) dialable() []ma.Multiaddr {
 	return ma.Unique(out)
 }
 
-// explain returns the reason why each given address failed, and the overall result. err is the error from Connect.
-// Addresses that it does not mention were still waiting for an answer, or failed with the dial as a whole.
-func (rs resolutions) explain(err error, waited time.Duration) (worst result, reasons map[string]string) {
-	causes := make(map[string]error)
+// dialCauses holds the error of each address that was dialled.
+type dialCauses map[string]error
+
+// add records why addr failed. err may be the error of a dial of several addresses.
+func (c dialCauses) add(addr ma.Multiaddr, err error) {
 	var dial *swarm.DialError
 	if errors.As(err, &dial) {
-		for _, te := range dial.DialErrors {
-			causes[string(te.Address.Bytes())] = te.Cause
-		}
-		if dial.Cause != nil {
+		if i := slices.IndexFunc(dial.DialErrors, func(te swarm.TransportError) bool { return te.Address.Equal(addr) }); i >= 0 {
+			err = dial.DialErrors[i].Cause
+		} else if dial.Cause != nil {
 			err = dial.Cause // without the errors of the other addresses
 		}
 	}
+	c[string(addr.Bytes())] = err
+}
+
+// explain returns the reason why each given address failed, and the overall result. err is the error from Connect.
+// Addresses that it does not mention were still waiting for an answer, or failed with the dial as a whole.
+func (rs resolutions) explain(err error, waited time.Duration) (worst result, reasons map[string]string) {
+	causes := dialCauses{}
+	for _, addr := range rs.dialable() {
+		causes.add(addr, err)
+	}
+	return rs.explainEach(causes, err, waited)
+}
+
+// explainEach is explain with the error of each address. err stands in for missing ones.
+func (rs resolutions) explainEach(causes dialCauses, err error, waited time.Duration) (worst result, reasons map[string]string) {
 	reasons = make(map[string]string, len(rs))
 	for _, r := range rs {
 		f := r.explain(causes, err, waited)
@@ -115,13 +135,16 @@ func (rs resolutions) explain(err error, waited time.Duration) (worst result, re
 }
 
 // explain picks the most informative failure among the addresses that one given address resolved to.
-func (r resolution) explain(causes map[string]error, whole error, waited time.Duration) failure {
+func (r resolution) explain(causes dialCauses, whole error, waited time.Duration) failure {
 	if r.err != nil {
 		return explain(r.given, r.err, waited)
 	}
 	best := failure{result: -1}
 	for _, a := range r.addrs {
 		cause, known := causes[string(a.Bytes())]
+		if transport, _ := peer.SplitAddr(a); !known { // from a dnsaddr record with a peer ID
+			cause, known = causes[string(transport.Bytes())]
+		}
 		if !known {
 			cause = whole
 		}
@@ -133,6 +156,9 @@ func (r resolution) explain(causes map[string]error, whole error, waited time.Du
 }
 
 func withPeer(addr ma.Multiaddr, id peer.ID) string {
+	if id == "" {
+		return addr.String()
+	}
 	if addr == nil {
 		return "/p2p/" + id.String()
 	}

@@ -133,7 +133,8 @@ type NetworkConfig struct {
 	// local.
 	HolePunching bool `toml:"hole_punching"`
 
-	// Bootstrap lists the multiaddrs, with /p2p/, of the nodes to join the network through. They are retried indefinitely.
+	// Bootstrap lists the nodes to join the network through, each as HOST:PORT or a multiaddr. With /p2p/, only that peer is
+	// accepted at the address; without it, every address of the name is tried. They are retried indefinitely.
 	// At most 256; default none, for the first node of a network or one that finds its peers by mDNS.
 	Bootstrap []string `toml:"bootstrap"`
 
@@ -347,7 +348,7 @@ type LogConfig struct {
 	// single subsystems, as in GOLOG_LOG_LEVEL=dht=debug.
 	Level string `toml:"level"`
 
-	// Format is text or json; default text.
+	// Format is text or json; default text. With json, changes of a member's status are logged instead of printed.
 	Format string `toml:"format"`
 }
 

@@ -16,7 +16,6 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
-	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/dialback"
 	"github.com/p2pnode/p2pnode/node/internal/nat"
@@ -173,7 +172,7 @@ func (n *Node) Netcheck(ctx context.Context, about peer.ID) (Netcheck, error) {
 		wg.Go(func() { c.Witnesses[i] = witnessOf(id, n.dialback.Ask(ctx, id)) })
 	}
 	var dials []dialback.Dial
-	wg.Go(func() { dials = dialback.DialEach(ctx, n.gater, n.netcheckTargets(about)) })
+	wg.Go(func() { dials = n.testDials(ctx, about) })
 	wg.Go(func() { c.Relays = n.checkRelays(ctx) })
 	wg.Wait()
 	if err := ctx.Err(); err != nil {
@@ -228,12 +227,12 @@ func (n *Node) accessCauses(ctx context.Context) []Cause {
 
 // netcheckTargets returns the peers to test-dial: the peer about if it is given, and otherwise the bootstrap peers and a few
 // connected peers. The latter are included because a bootstrap peer may be configured with a single transport.
-func (n *Node) netcheckTargets(about peer.ID) (targets []peer.AddrInfo) {
+func (n *Node) netcheckTargets(about peer.ID, seeds []peer.AddrInfo) (targets []peer.AddrInfo) {
 	ids := n.dialback.Peers(dialbackPeers)
 	if about != "" {
 		ids = []peer.ID{about}
 	} else {
-		targets, _ = bootstrap.ParseAll(n.cfg.Network.Bootstrap) // validated at startup
+		targets = seeds
 	}
 	for _, id := range ids {
 		conns := n.host.Network().ConnsToPeer(id)

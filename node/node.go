@@ -318,7 +318,7 @@ func (n *Node) hasKnownPeers() bool {
 }
 
 func (n *Node) makeBootstrap() error {
-	addrs, err := bootstrap.ParseAll(n.cfg.Network.Bootstrap)
+	addrs, err := bootstrap.ParseSeeds(n.cfg.Network.Bootstrap)
 	if err != nil {
 		return err
 	}

@@ -67,26 +67,41 @@ func (n *Node) Addrs() []string {
 	return all
 }
 
-// Join connects a running node to the network of the seeds, which are multiaddrs with /p2p/. It returns once one seed is known as a
-// member and the node has completed a sync. Discovery then finds the other members and redials lost ones. Join skips this node's own
-// addresses, and does nothing without others, so that all nodes can share one list.
+// Join connects a running node to the network of the seeds, each a HOST:PORT or a multiaddr. Without a peer ID, every address
+// of a name is tried. Join returns once one seed is known as a member and the node has completed a sync. Discovery then finds the other
+// members and redials lost ones. Join skips this node's own addresses, and does nothing without others, so that all nodes can share one
+// list.
 //
 // Join gives up on a seed that is unreachable, and waits at most a minute. The seeds in NetworkConfig.Bootstrap are instead retried
 // indefinitely. If a seed is malformed, the error wraps a *bootstrap.AddrError. If none can be joined, it wraps an *Error for each.
 func (n *Node) Join(ctx context.Context, seeds ...string) error {
-	infos, err := bootstrap.ParseAll(seeds)
+	infos, err := bootstrap.ParseSeeds(seeds)
 	if err != nil {
 		return err
 	}
-	infos = slices.DeleteFunc(infos, func(info peer.AddrInfo) bool { return info.ID == n.info.ID })
 	attempts, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
-	errs := make([]error, len(infos))
+	var mu sync.Mutex
+	var errs []error // of each attempt
+	report := func(err error) {
+		mu.Lock()
+		defer mu.Unlock()
+		if errs = append(errs, err); err == nil {
+			cancel()
+		}
+	}
+	join := func(seed peer.AddrInfo) {
+		if seed.ID != n.info.ID {
+			report(n.joinThrough(attempts, seed))
+		}
+	}
 	var wg sync.WaitGroup
-	for i, info := range infos {
+	for _, info := range infos {
 		wg.Go(func() {
-			if errs[i] = n.joinThrough(attempts, info); errs[i] == nil {
-				cancel()
+			if info.ID != "" {
+				join(info)
+			} else if err := bootstrap.Identify(attempts, n.host, info.Addrs, join); err != nil {
+				report(NewError(CodePeerUnreachable, err, err.Error(), ""))
 			}
 		})
 	}

@@ -148,7 +148,7 @@ func (v *validator) network(c *NetworkConfig, profile string) {
 	v.browsers(c)
 	v.count("network.bootstrap", len(c.Bootstrap), 0, maxBootstrap)
 	for _, s := range c.Bootstrap {
-		if _, err := bootstrap.Parse(s); err != nil {
+		if _, err := bootstrap.ParseSeed(s); err != nil {
 			v.faults = append(v.faults, Fault{Field: "network.bootstrap", Value: strconv.Quote(s), Want: err.Error(), Err: err})
 		}
 	}

@@ -29,7 +29,7 @@ var settingNotes = map[string]string{
 	"network.relay":              "auto | only | off: whether peers may reach this node through relays",
 	"network.relay_service":      "act as a relay for other members",
 	"network.hole_punching":      "upgrade relayed connections to direct ones",
-	"network.bootstrap":          "multiaddrs, with /p2p/, of the nodes to join through",
+	"network.bootstrap":          "nodes to join through: HOST:PORT or multiaddrs",
 	"network.authorities":        "peer IDs of the nodes that manage the access list; empty: open network",
 	"network.topics":             "state topics to join; the first is the default",
 	"network.mdns":               "discover nodes on the local network",

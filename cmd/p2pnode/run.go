@@ -45,7 +45,7 @@ is enabled, finds one on the local network.`,
 // addConfigFlags adds the flags that are settings; configFlags says which. Without a flag the setting comes from
 // elsewhere, so none has a default here.
 func addConfigFlags(f *pflag.FlagSet) {
-	f.StringArray("bootstrap", nil, "multiaddr, with /p2p/, of a node to join through (repeatable)")
+	f.StringArray("bootstrap", nil, "HOST:PORT or multiaddr of a node to join through (repeatable)")
 	f.StringArray("listen", nil, "multiaddr to listen on, also /ws, /wss, /webtransport or /webrtc-direct for browsers (repeatable)")
 	f.StringArray("announce", nil, "multiaddr to advertise instead of the detected addresses (repeatable)")
 	f.StringArray("announce-add", nil, "multiaddr to advertise in addition to the detected addresses (repeatable)")
@@ -99,7 +99,7 @@ func (a *app) run(ctx context.Context, cfg node.Config, newList bool) error {
 	})
 	g.Go(func() error { return serve(ctx) })
 	g.Go(func() error {
-		a.reportRun(ctx, n, cfg.API.Listen, began)
+		a.reportRun(ctx, n, cfg, log, began)
 		return nil
 	})
 	g.Go(func() error {

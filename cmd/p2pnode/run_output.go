@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"math"
 	"strings"
 	"sync"
@@ -18,9 +19,9 @@ import (
 
 // reportRun prints the progress of a running node: its banner, when it has joined, every change of a member's status, and that
 // it is leaving. Finer detail goes to the log.
-func (a *app) reportRun(ctx context.Context, n *node.Node, apiAddr string, began time.Time) {
+func (a *app) reportRun(ctx context.Context, n *node.Node, cfg node.Config, log *slog.Logger, began time.Time) {
 	if !a.quiet {
-		a.showBanner(n.Info(), apiAddr)
+		a.showBanner(n.Info(), cfg.API.Listen)
 	}
 	select {
 	case <-ctx.Done():
@@ -29,7 +30,12 @@ func (a *app) reportRun(ctx context.Context, n *node.Node, apiAddr string, began
 		if !a.showReady(ctx, n, began) {
 			late.Go(func() { a.showLateJoin(ctx, n, began) })
 		}
-		a.showTransitions(ctx, n)
+		if cfg.Log.Format == "json" {
+			late.Go(func() { logTransitions(ctx, n, log) })
+		}
+		if cfg.Log.Format != "json" || a.json {
+			a.showTransitions(ctx, n)
+		}
 		late.Wait()
 	}
 	<-ctx.Done()
@@ -223,6 +229,24 @@ func (a *app) showTransitions(ctx context.Context, n *node.Node) {
 			_ = a.writeJSON(newMemberLine(t))
 		default:
 			a.showTransition(t, &lines)
+		}
+	}
+}
+
+// logTransitions logs every change of another member's status, with the fields of a memberLine.
+func logTransitions(ctx context.Context, n *node.Node, log *slog.Logger) {
+	self := n.Info().ID
+	for t, err := range n.Replica().WatchMembers(ctx) {
+		switch {
+		case err != nil:
+			return // the node is stopping
+		case t.ID == "":
+			log.Warn("some membership changes were missed")
+		case t.ID != self:
+			l := newMemberLine(t)
+			// The message names the status, so that the rate limit on joins does not suppress deaths.
+			log.Info("member "+l.To, "peer", l.ID, "name", l.Name, "from", l.From, "to", l.To, "phi", l.Phi, "reason", l.Reason,
+				"accusers", l.Accusers, "timeout_seconds", l.Timeout, "refuter", l.Refuter)
 		}
 	}
 }
