@@ -57,10 +57,12 @@ func TestComposeExampleIsReachedFromOutside(t *testing.T) {
 func TestKubernetesExampleFormsANetworkInAnyOrder(t *testing.T) {
 	e := newEngine(t, 1)
 	set := readStatefulSet(t)
-	secret := e.secret(set.Spec.Replicas)
 	e.run("podman", "network", "create", set.Spec.ServiceName)
-	for i := set.Spec.Replicas - 1; i >= 0; i-- { // the first, through which all join, comes last
-		e.runPod(set, i, secret)
+	for i := set.Spec.Replicas - 1; i >= 0; i-- {
+		e.runPod(set, i)
+		if i == set.Spec.Replicas-1 { // by default, Kubernetes starts the next pod only when this one is ready
+			e.run("podman", "exec", fmt.Sprint(set.Metadata.Name, "-", i), "/p2pnode", "--timeout", "1m", "wait", "ready")
+		}
 	}
 	for i := range set.Spec.Replicas {
 		pod := fmt.Sprint(set.Metadata.Name, "-", i)
@@ -77,6 +79,7 @@ type engine struct {
 	t       *testing.T
 	lab     *lab.Lab
 	env     []string
+	dir     string // removed after the containers
 	program string // p2pnode, as it is in the image
 }
 
@@ -92,7 +95,7 @@ func newEngine(t *testing.T, hosts int) *engine {
 	dir, err := os.MkdirTemp("", "pods") // podman wants a short path
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
-	e := &engine{t: t, lab: newLab(t, hosts), program: filepath.Join(dir, "image", "p2pnode")}
+	e := &engine{t: t, lab: newLab(t, hosts), dir: dir, program: filepath.Join(dir, "image", "p2pnode")}
 	e.env = append(os.Environ(), "CONTAINERS_CONF="+e.write(dir, "containers.conf", containersConf(dir)),
 		"CONTAINERS_STORAGE_CONF="+e.write(dir, "storage.conf", storageConf(dir)))
 	t.Cleanup(func() {
@@ -176,14 +179,12 @@ type statefulSet struct {
 		Template struct {
 			Metadata struct{ Labels map[string]string }
 			Spec     struct {
-				Containers []container
-				Volumes    []struct {
-					Name   string
-					Secret struct {
-						SecretName  string `yaml:"secretName"`
-						DefaultMode uint32 `yaml:"defaultMode"`
-					}
-				}
+				Containers      []container
+				SecurityContext struct {
+					RunAsNonRoot        bool   `yaml:"runAsNonRoot"`
+					FSGroup             int    `yaml:"fsGroup"`
+					FSGroupChangePolicy string `yaml:"fsGroupChangePolicy"`
+				} `yaml:"securityContext"`
 			}
 		}
 		VolumeClaimTemplates []struct {
@@ -197,16 +198,8 @@ type statefulSet struct {
 }
 
 type container struct {
-	Name, Image string
-	Env         []struct {
-		Name, Value string
-		ValueFrom   struct {
-			FieldRef struct {
-				FieldPath string `yaml:"fieldPath"`
-			} `yaml:"fieldRef"`
-			SecretKeyRef struct{ Name, Key string } `yaml:"secretKeyRef"`
-		} `yaml:"valueFrom"`
-	}
+	Name, Image     string
+	Env             []struct{ Name, Value string }
 	LivenessProbe   httpProbe `yaml:"livenessProbe"`
 	ReadinessProbe  httpProbe `yaml:"readinessProbe"`
 	SecurityContext struct {
@@ -254,47 +247,31 @@ func readStatefulSet(t *testing.T) *statefulSet {
 	return &s
 }
 
-// secret makes the identities that the example asks for: a file for each key of the secret.
-func (e *engine) secret(nodes int) (dir string) {
-	e.t.Helper()
-	dir = e.t.TempDir()
-	for i := range nodes {
-		pod := fmt.Sprint("p2pnode-", i)
-		home := filepath.Join(e.t.TempDir(), pod)
-		e.run(e.program, "--home", home, "init")
-		key, err := os.ReadFile(filepath.Join(home, "identity.key"))
-		require.NoError(e.t, err)
-		e.write(dir, pod, string(key))
-		if i == 0 {
-			e.write(dir, "first", strings.TrimSpace(e.run(e.program, "--home", home, "id")))
-		}
-	}
-	return dir
-}
-
 // runPod does what a cluster does for one pod of the set: its name, its volumes, its environment.
-func (e *engine) runPod(s *statefulSet, ordinal int, secret string) {
+func (e *engine) runPod(s *statefulSet, ordinal int) {
 	e.t.Helper()
 	c, pod := s.container(), fmt.Sprint(s.Metadata.Name, "-", ordinal)
 	args := []string{"run", "--detach", "--name", pod, "--hostname", pod, "--network", s.Spec.ServiceName,
-		"--network-alias", pod + "." + s.Spec.ServiceName, fmt.Sprint("--read-only=", c.SecurityContext.ReadOnlyRootFilesystem), "--read-only-tmpfs=false"}
+		"--network-alias", s.Spec.ServiceName, fmt.Sprint("--read-only=", c.SecurityContext.ReadOnlyRootFilesystem), "--read-only-tmpfs=false"}
 	if !c.SecurityContext.AllowPrivilegeEscalation {
 		args = append(args, "--security-opt", "no-new-privileges")
 	}
 	for _, capability := range c.SecurityContext.Capabilities.Drop {
 		args = append(args, "--cap-drop", capability)
 	}
-	sources := map[string]string{}
-	for _, v := range s.Spec.Template.Spec.Volumes {
-		sources[v.Name] = secret
-		files, err := filepath.Glob(filepath.Join(secret, "*"))
-		require.NoError(e.t, err)
-		for _, file := range files {
-			require.NoError(e.t, os.Chmod(file, os.FileMode(v.Secret.DefaultMode)))
-		}
+	security := s.Spec.Template.Spec.SecurityContext
+	if security.RunAsNonRoot {
+		require.Regexp(e.t, `^[1-9]\d*(:\d+)?\s*$`, e.run("podman", "image", "inspect", "--format", "{{.Config.User}}", c.Image))
 	}
-	for _, v := range s.Spec.VolumeClaimTemplates {
-		sources[v.Metadata.Name] = v.Metadata.Name + "-" + pod
+	require.Equal(e.t, "OnRootMismatch", security.FSGroupChangePolicy, "the default policy would change the mode of the key at each restart")
+	args = append(args, "--group-add", strconv.Itoa(security.FSGroup))
+	sources := map[string]string{}
+	for _, v := range s.Spec.VolumeClaimTemplates { // a new volume belongs to root and the fsGroup
+		dir := filepath.Join(e.dir, v.Metadata.Name+"-"+pod)
+		require.NoError(e.t, os.Mkdir(dir, 0o700))
+		require.NoError(e.t, os.Chown(dir, 0, security.FSGroup))
+		require.NoError(e.t, os.Chmod(dir, os.ModeSetgid|0o775))
+		sources[v.Metadata.Name] = dir
 	}
 	for _, m := range c.VolumeMounts {
 		mode := "rw"
@@ -304,18 +281,8 @@ func (e *engine) runPod(s *statefulSet, ordinal int, secret string) {
 		require.Contains(e.t, sources, m.Name)
 		args = append(args, "--volume", sources[m.Name]+":"+m.MountPath+":"+mode)
 	}
-	var known []string // $(NAME) stands for what was said before
 	for _, v := range c.Env {
-		value := strings.NewReplacer(known...).Replace(v.Value)
-		if v.ValueFrom.FieldRef.FieldPath == "metadata.name" {
-			value = pod
-		} else if key := v.ValueFrom.SecretKeyRef.Key; key != "" {
-			text, err := os.ReadFile(filepath.Join(secret, key))
-			require.NoError(e.t, err)
-			value = string(text)
-		}
-		known = append(known, "$("+v.Name+")", value)
-		args = append(args, "--env", v.Name+"="+value)
+		args = append(args, "--env", v.Name+"="+v.Value)
 	}
 	e.run("podman", append(args, c.Image)...)
 }

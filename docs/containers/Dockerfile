@@ -1,8 +1,14 @@
 # A p2pnode image: the static binary and a volume for its data. Build it from the root of the repository:
 #
 #	CGO_ENABLED=0 go build -o docs/containers ./cmd/p2pnode && docker build -t p2pnode docs/containers
+FROM scratch AS empty
+WORKDIR /data
+
 FROM scratch
 COPY p2pnode /p2pnode
+# A new volume takes its owner from this directory.
+COPY --from=empty --chown=65532:65532 /data /data
+USER 65532:65532
 ENV P2PNODE_HOME=/data
 VOLUME /data
 EXPOSE 4747/tcp 4747/udp

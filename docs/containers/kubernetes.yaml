@@ -1,9 +1,5 @@
-# Three nodes in Kubernetes. All join through the first, so its peer id must be known before it starts. The identities are kept in a
-# Secret, so that a node that loses its volume keeps its identity:
+# Three nodes in Kubernetes, which find each other through the name of a headless Service:
 #
-#	for i in 0 1 2; do p2pnode --home p2pnode-$i init; done
-#	kubectl create secret generic p2pnode --from-literal=first="$(p2pnode --home p2pnode-0 id)" \
-#	    --from-file=p2pnode-0=p2pnode-0/identity.key --from-file=p2pnode-1=p2pnode-1/identity.key --from-file=p2pnode-2=p2pnode-2/identity.key
 #	kubectl apply -f docs/containers/kubernetes.yaml
 apiVersion: v1
 kind: Service
@@ -33,18 +29,16 @@ spec:
       labels:
         app: p2pnode
     spec:
+      securityContext:
+        runAsNonRoot: true
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch # otherwise each mount makes identity.key group-writable, and the node refuses it
       containers:
         - name: p2pnode
           image: p2pnode
           env:
-            - name: POD
-              valueFrom: {fieldRef: {fieldPath: metadata.name}}
-            - name: FIRST
-              valueFrom: {secretKeyRef: {name: p2pnode, key: first}}
-            - name: P2PNODE_NODE_IDENTITY_FILE
-              value: /identities/$(POD)
             - name: P2PNODE_NETWORK_BOOTSTRAP
-              value: /dns4/p2pnode-0.p2pnode/tcp/4747/p2p/$(FIRST)
+              value: p2pnode:4747
             - name: P2PNODE_METRICS_LISTEN
               value: 0.0.0.0:4749
           livenessProbe:
@@ -57,10 +51,6 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /data}
-            - {name: identities, mountPath: /identities, readOnly: true}
-      volumes:
-        - name: identities
-          secret: {secretName: p2pnode, defaultMode: 0400}
   volumeClaimTemplates:
     - metadata:
         name: data
