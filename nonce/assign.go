@@ -15,6 +15,10 @@ const (
 	joinGrace       = 5 * time.Second  // time in which a live worker is expected to join a new job; guess
 	idleGrace       = 30 * time.Second // time for which a worker without a lease still counts as active; guess
 	leasePatience   = 4                // a lease without progress is free after this multiple of its expected duration
+
+	// briefLease is the duration below which a worker is likely to lease its next cells before others have seen its current lease. Idle
+	// workers do not take from such a worker's share, because both would scan the same cells. Guess.
+	briefLease = 500 * time.Millisecond
 )
 
 // Cadence returns the interval at which a worker publishes non-urgent progress. It is 2 s, or longer with many workers, so that all of
@@ -103,6 +107,7 @@ type member struct {
 	id    ID
 	seed  uint64
 	lease RangeSet
+	brief bool // the lease is new and should end within briefLease
 }
 
 // look returns the view of the active worker self, or of an observer if self is zero.
@@ -123,6 +128,7 @@ func (j *job) look(self ID, workers []Worker, now time.Time) view {
 		m := member{id: w.ID, seed: j.seed(w.ID)}
 		if r := j.workers[w.ID]; r != nil {
 			m.lease = r.lease.Cells.Subtract(j.done)
+			m.brief = j.defined && now.Sub(r.moved) < briefLease && float64(j.cells.Numbers(m.lease)) < briefLease.Seconds()*j.problem.Rate()
 		}
 		v.crew = append(v.crew, m)
 		v.leased = v.leased.Union(m.lease)
@@ -183,7 +189,7 @@ func (v view) share(self ID) []uint64 {
 	for i, c := range free {
 		o := owners[i]
 		seen[o]++
-		busy := !v.crew[o].lease.Empty()
+		busy := !v.crew[o].lease.Empty() && !v.crew[o].brief
 		helped := busy && len(idle) > 0 && seen[o] > total[o]/2
 		switch {
 		case !helped && v.crew[o].id == self:
