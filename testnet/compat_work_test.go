@@ -15,6 +15,8 @@ import (
 // n1 is current, and n2 is released and reports no shares.
 func TestCompatWorkersWithoutShares(t *testing.T) {
 	n := upMixed(t, currentBinary(t), releasedBinary(t))
+	n.restartWithConfig("n1", oneThread)
+	n.using(releasedBinary(t)).restartWithConfig("n2", oneThread)
 	c, ctx := n.client("n1"), n.within(10*time.Minute)
 	long, err := c.SubmitJob(ctx, api.JobSpec{
 		Kind: "sha256d", Payload: genesis, Target: strings.Repeat("0", 63) + "1", Range: api.Range{End: 1 << 32}, Chunk: 1 << 20, Priority: 2,

@@ -105,7 +105,7 @@ func TestExecCellThatKillsItsNodeFails(t *testing.T) {
 		t.Skip("restarts a node four times")
 	}
 	n := up(t, 1)
-	n.restartWithConfig("n1", "[work]\nthreads = 1\n"+cellScript("fatal", "1h", `
+	n.restartWithConfig("n1", oneThread+cellScript("fatal", "1h", `
 if [ "$start" = 2 ]; then echo run >>fatal; exec sleep 3600; fi
 echo "{\"nonce\":$start}"`))
 	n.cli("n1", "work", "submit", "--name", "fatal", "--program", "fatal", "--range", "0:5")

@@ -1,8 +1,10 @@
 package testnet
 
 import (
+	"context"
 	"encoding/json"
 	"path"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -63,29 +65,26 @@ func TestWorkOfKilledWorkersIsTakenOver(t *testing.T) {
 	n := up(t, 5)
 	c := n.client("n1")
 	ctx := n.within(5 * time.Minute)
-	// About 15 s of CPU time for the fastest kernel, so that the job outlasts the kills.
-	start, end := uint64(1_650_000_000), uint64(2_100_000_000)
-	job, err := c.SubmitJob(ctx, api.JobSpec{
-		Kind: "sha256d", Payload: genesis, Stop: "all", Range: api.Range{Start: api.Uint64(start), End: api.Uint64(end)},
-	})
-	require.NoError(t, err)
-
-	victims := map[string]bool{}
-	for e, err := range c.WatchState(ctx, api.WatchOptions{Prefix: path.Join("work", job.ID, "lease"), Initial: true}) {
+	var job api.Job
+	for size := uint64(1 << 27); ; size *= 2 { // until the job outlasts the kills, whatever the speed of the workers
+		start := genesisNonce - min(size-size/8, genesisNonce)
+		require.LessOrEqual(t, start+size, uint64(1<<32), "even the largest job ended before two workers were killed")
+		var err error
+		job, err = c.SubmitJob(ctx, api.JobSpec{
+			Kind: "sha256d", Payload: genesis, Stop: "all", Range: api.Range{Start: api.Uint64(start), End: api.Uint64(start + size)},
+		})
 		require.NoError(t, err)
-		name := n.name(e.Value.Owner)
-		if e.Kind == api.EventPut && name != "n1" && !victims[name] {
-			victims[name] = true
-			_, err := Kill(ctx, n.o, name)
-			require.NoError(t, err)
-		}
-		if len(victims) == 2 {
+		victims := n.killTwoWorkers(ctx, c, job.ID)
+		job, err = c.Job(ctx, job.ID)
+		require.NoError(t, err)
+		if len(victims) == 2 && !job.Ended() {
 			break
 		}
+		for _, name := range victims {
+			_, err := Restart(ctx, n.o, name)
+			require.NoError(t, err)
+		}
 	}
-	now, err := c.Job(ctx, job.ID)
-	require.NoError(t, err)
-	require.False(t, now.Ended(), "they died after the work was done, which tests nothing")
 
 	var last api.Job
 	for j, err := range c.WatchJob(ctx, job.ID) {
@@ -93,15 +92,41 @@ func TestWorkOfKilledWorkersIsTakenOver(t *testing.T) {
 		last = j
 	}
 	require.Equal(t, api.JobDone, last.State)
-	require.EqualValues(t, end-start, last.Done)
+	require.Equal(t, job.Range.End-job.Range.Start, last.Done)
 	require.Equal(t, last.Total, last.Done)
 	require.Len(t, last.Found, 1)
 	require.EqualValues(t, genesisNonce, last.Found[0].Nonce)
 	require.Equal(t, genesisHash, last.Found[0].Hash)
 }
 
+// killTwoWorkers kills the first two nodes other than n1 that lease cells of a job of n1, or fewer if the job ends before that.
+func (n testNet) killTwoWorkers(ctx context.Context, c *api.Client, job string) (victims []string) {
+	n.t.Helper()
+	for e, err := range c.WatchState(ctx, api.WatchOptions{Prefix: path.Join("work", job), Initial: true}) {
+		require.NoError(n.t, err)
+		if e.Kind != api.EventPut {
+			continue
+		}
+		name, part := n.name(e.Value.Owner), path.Base(e.Value.Key)
+		if part == "lease" && name != "n1" && !slices.Contains(victims, name) {
+			victims = append(victims, name)
+			_, err := Kill(ctx, n.o, name)
+			require.NoError(n.t, err)
+		}
+		if len(victims) == 2 || part == "end" {
+			break
+		}
+	}
+	return victims
+}
+
+// oneThread is the configuration of a worker that needs more than a minute for all nonces, however many cores the machine has.
+const oneThread = "[work]\nthreads = 1\n"
+
 func TestAWorkerThatIsToldToEndReleasesItsLeases(t *testing.T) {
 	n := up(t, 2)
+	n.restartWithConfig("n1", "[work]\nenabled = false\n")
+	n.restartWithConfig("n2", oneThread)
 	c, ctx := n.client("n1"), n.within(time.Minute)
 	job, err := c.SubmitJob(ctx, api.JobSpec{Kind: "sha256d", Payload: genesis, Stop: "all", Range: api.Range{End: 1 << 32}})
 	require.NoError(t, err)
