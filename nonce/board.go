@@ -48,6 +48,7 @@ type job struct {
 	first   time.Time // when the definition came; zero: never
 	ended   State     // what it was when the definition went; 0 while defined
 	frozen  Progress  // the rest of what it was then
+	hidden  bool      // it was withdrawn and removed; see Board.Hidden
 
 	submitter ID
 	def       Job
@@ -223,7 +224,7 @@ func (b *Board) define(owner ID, id JobID, value []byte, now time.Time) (bool, e
 		return false, refuse(BadDefinition, "%v", err)
 	}
 	j := b.job(id)
-	j.defined, j.epoch, j.ended, j.frozen = true, b.epoch, 0, Progress{}
+	j.defined, j.epoch, j.ended, j.frozen, j.hidden = true, b.epoch, 0, Progress{}, false
 	j.submitter, j.def, j.problem, j.cells, j.first = owner, def, problem, def.Cells(), now
 	j.shareProblem, j.changed = openShares(kind, &def), true
 	b.withdrawn = slices.DeleteFunc(b.withdrawn, func(w JobID) bool { return w == id })
@@ -261,7 +262,8 @@ func (b *Board) withdraw(owner ID, id JobID, now time.Time) bool {
 	if j.ended = j.frozen.State; j.ended == Running || j.ended == Failed {
 		j.ended = Canceled
 	}
-	j.frozen.State, j.frozen.Leased, j.frozen.Workers, j.frozen.Waiting = j.ended, 0, 0, Waiting{}
+	j.frozen.State, j.frozen.Leased, j.frozen.Workers, j.frozen.Waiting, j.frozen.Map = j.ended, 0, 0, Waiting{}, ""
+	j.noteRemoval()
 	j.defined, j.problem, j.done, j.claimed, j.hits = false, nil, RangeSet{}, 0, 0
 	j.end, j.shareProblem, j.reported, j.agreed = End{}, nil, RangeSet{}, agreement{}
 	for _, r := range j.workers {
@@ -308,6 +310,7 @@ func (b *Board) say(owner ID, k Key, value []byte, now time.Time) (bool, error) 
 		err = b.sayEnd(j, owner, value)
 	case PartStatus:
 		err = b.sayStatus(r, value)
+		j.noteRemoval()
 	case PartWaiver:
 		err = b.sayWaiver(r, value)
 		j.changed = true

@@ -71,6 +71,9 @@ type Progress struct {
 	Unconfirmed uint64 // nonces in reported cells that do not count until another worker has scanned them
 	Waiting     Waiting
 	Exec        ProgramProgress // zero except in exec jobs
+	// Map divides the range of a running job into up to 128 parts of about equal size, and has a character such as MapDone for each. It is
+	// empty once the job has ended.
+	Map string
 }
 
 // Proof is the evidence that the cells of a job were scanned.
@@ -143,7 +146,7 @@ func (b *Board) Progress(id JobID, workers []Worker, now time.Time) (p Progress,
 		Priority: j.def.Weight(), Proof: j.proofKind(),
 	}
 	if p.State == Running {
-		p.Leased = j.cells.Numbers(v.leased)
+		p.Leased, p.Map = j.cells.Numbers(v.leased), v.rangeMap(p.Found)
 		for _, m := range v.crew {
 			if !m.lease.Empty() {
 				p.Workers++

@@ -24,7 +24,7 @@ Events    broadcast send|watch|consumer
 Rings     ring join|get|status|watch|ready|leave
 Consensus consensus status|add|remove|reset|recover
 Locks     lock run|ls|check|break  leader
-Work      work submit|ls|show|watch|cancel
+Work      work submit|ls|show|watch|cancel|rm|workers|pause|refuse|resume
 Gauges    agg set|get|ls|del
 Testnet   testnet up|down|status|kill|restart|logs|exec
 Simulator sim run|sweep

@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/nonce"
 )
 
 func (a *app) stateLsCommand() *cobra.Command {
@@ -19,7 +21,9 @@ func (a *app) stateLsCommand() *cobra.Command {
 		Short: "List keys",
 		Long: `List keys. If any key has a time to live, the EXPIRES column shows the remaining time.
 
-An owner shown as "a via b" means that a wrote the key and b adopted it after a died or left.`,
+An owner shown as "a via b" means that a wrote the key and b adopted it after a died or left.
+
+The table leaves out the keys in which jobs are stored, unless PREFIX begins with work/. --json and --quiet always list them.`,
 		Args: argsBetween(0, "PREFIX"),
 		RunE: func(c *cobra.Command, args []string) error {
 			order, ok := entryOrders[sort]
@@ -47,7 +51,7 @@ An owner shown as "a via b" means that a wrote the key and b adopted it after a 
 					}
 					return nil
 				}
-				return a.showEntries(ctx, entries, &names{node: node}, time.Now())
+				return a.showEntries(ctx, a.withoutJobKeys(entries, o.Prefix), &names{node: node}, time.Now())
 			})
 		},
 	}
@@ -57,6 +61,22 @@ An owner shown as "a via b" means that a wrote the key and b adopted it after a 
 	c.Flags().BoolVar(&o.AtRisk, "at-risk", false, "list only shared keys that will be lost because their writer is gone and no node has adopted them")
 	c.Flags().StringVar(&sort, "sort", "key", "sort order: key, updated (newest first) or size (largest first)")
 	return c
+}
+
+// withoutJobKeys removes the keys of jobs from entries, unless prefix asks for them, and says how many it removed.
+func (a *app) withoutJobKeys(entries []api.Value, prefix string) []api.Value {
+	if strings.HasPrefix(prefix+"/", nonce.Prefix) {
+		return entries
+	}
+	all := len(entries)
+	entries = slices.DeleteFunc(entries, func(e api.Value) bool {
+		_, err := nonce.ParseKey(e.Key)
+		return err == nil
+	})
+	if hidden := all - len(entries); hidden > 0 {
+		a.note("not shown: %s of jobs; see %s", count(hidden, "key"), a.next("state", "ls", nonce.Prefix))
+	}
+	return entries
 }
 
 var entryOrders = map[string]func(x, y api.Value) int{

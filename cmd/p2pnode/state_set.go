@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
@@ -30,8 +31,8 @@ func (a *app) stateSetCommand() *cobra.Command {
 The command returns once this node has stored the change, which then replicates in the background. Use --wait to wait for other
 members. --if-version and --if-absent are checked against this node's copy only; they do not provide consensus.
 
-Keys that begin with ~/ belong to this node, and no other node can write them. All other keys are shared. Quote such a key, as
-in '~/role', so that the shell does not expand the ~.`,
+Keys that begin with ~/ belong to this node, and no other node can write them. Quote such a key, as in '~/role', so that the shell
+does not expand the ~. The same ownership applies under work/, where jobs are stored. All other keys are shared.`,
 		Args: func(c *cobra.Command, args []string) error {
 			if c.Flags().Changed("file") {
 				return exactArgs("KEY")(c, args)
@@ -54,6 +55,9 @@ in '~/role', so that the shell does not expand the ~.`,
 				w, err := node.Set(ctx, args[0], value, o)
 				if err != nil {
 					return err
+				}
+				if strings.HasPrefix(w.Key, gossipstate.WorkPrefix) && !a.json {
+					a.warn("keys under work/ are not shared: each node has its own, and jobs are stored there", "use another prefix for a key that all nodes can write")
 				}
 				return a.showWritten(ctx, node, w)
 			})

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -15,9 +14,9 @@ import (
 )
 
 func (a *app) workCommand() *cobra.Command {
-	c := parent("work", "Distribute nonce searches across the network",
+	c := parent("work", "Distribute nonce searches and program runs across the network",
 		a.workSubmitCommand(), a.workLsCommand(), a.workShowCommand(), a.workWatchCommand(), a.workCancelCommand())
-	c.AddCommand(a.workWorkersCommand(), a.workPauseCommand(), a.workRefuseCommand(), a.workResumeCommand())
+	c.AddCommand(a.workRmCommand(), a.workWorkersCommand(), a.workPauseCommand(), a.workRefuseCommand(), a.workResumeCommand())
 	a.topicFlag(c.PersistentFlags())
 	return c
 }
@@ -119,54 +118,4 @@ func (a *app) showEnd(j api.Job) {
 	if j.Proof == string(nonce.ProofWaived) {
 		a.note("%s", proofText(j.Proof))
 	}
-}
-
-// progress shows one job over and over: a line that is redrawn on a terminal, else one line a second.
-type progress struct {
-	app   *app
-	last  time.Time
-	drawn bool
-}
-
-const progressPause = time.Second
-
-func (p *progress) show(j api.Job, now time.Time) error {
-	a := p.app
-	redraw := a.terminal() && !a.json
-	if a.quiet || !redraw && now.Sub(p.last) < progressPause {
-		return nil
-	}
-	p.last = now
-	if a.json {
-		return a.writeJSON(progressLine{
-			Type: "progress", Job: j.ID, Done: j.Done, Total: j.Total, Leased: j.Leased,
-			Rate: networkRate(j.JobSummary), ETA: j.ETASeconds, Workers: activeWorkers{j.Workers},
-		})
-	}
-	line := jobProgress(j)
-	if !redraw {
-		a.note("%s", line)
-		return nil
-	}
-	fmt.Fprintf(a.out, "\r\x1b[K%s", line)
-	p.drawn = true
-	return nil
-}
-
-// clear takes the redrawn line away.
-func (p *progress) clear() {
-	if p.drawn {
-		fmt.Fprint(p.app.out, "\r\x1b[K")
-	}
-}
-
-// jobProgress is a job on one line: name, bar, share, rate, time left, workers.
-func jobProgress(j api.Job) string {
-	const width = 30
-	full := 0
-	if j.Total > 0 {
-		full = int(float64(j.Done) / float64(j.Total) * width)
-	}
-	bar := strings.Repeat("█", full) + strings.Repeat("░", width-full)
-	return fmt.Sprintf("[%s]  %s  %s", bar, jobLine(j.JobSummary), count(j.Workers, "worker"))
 }

@@ -66,6 +66,9 @@ func (a *app) showJob(ctx context.Context, j api.Job, who *names) error {
 			left = ", ETA " + span(seconds(*j.ETASeconds))
 		}
 		line("running", "%s leased by %s, %s%s", group(uint64(j.Leased)), count(j.Workers, "worker"), rate(networkRate(j.JobSummary)), left)
+		width, _ := terminalSize(a.out)
+		line("map", "[%s]", rangeMap(j, width-len("map        [] ")))
+		line("", "%s", mapLegend)
 	}
 	for _, r := range j.Failed {
 		line("given up", "%s : %s", group(uint64(r.Start)), group(uint64(r.End)))

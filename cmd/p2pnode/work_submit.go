@@ -14,13 +14,16 @@ import (
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
+// allNonces is the default range of a sha256d job.
+const allNonces = "0:4294967296"
+
 func (a *app) workSubmitCommand() *cobra.Command {
 	var spec api.JobSpec
 	var span, payload string
 	var chunk count64
 	var wait bool
 	c := &cobra.Command{
-		Use:   "submit --payload HEX|@FILE|- --range A:B",
+		Use:   "submit --payload HEX|@FILE|- [--range A:B]",
 		Short: "Submit a range of nonces for the network to search",
 		Long: `Submit a range of nonces for the network to search.
 
@@ -33,6 +36,9 @@ it comes from the header. The work of a failed or partitioned node is reassigned
 ` + execHelp + `
 
 With --wait, print the result when the job ends. The exit code is 0, or 4 if --stop is first and no nonce meets the target.`,
+		Example: `  p2pnode work submit --payload @header.hex --wait
+  p2pnode work submit --payload @header.hex --range 0:1000000000 --stop all --priority 5 --name first-billion
+  p2pnode work submit --program render --range 0:240 --chunk 10 --verify 2`,
 		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) (err error) {
 			if spec.Stop != "first" && spec.Stop != "all" {
@@ -52,7 +58,7 @@ With --wait, print the result when the job ends. The exit code is 0, or 4 if --s
 				return usageError("--payload is missing")
 			}
 			if !c.Flags().Changed("range") {
-				return usageError("--range is missing")
+				span = allNonces
 			}
 			if spec.Range, err = parseRange(span); err != nil {
 				return err
@@ -67,7 +73,7 @@ With --wait, print the result when the job ends. The exit code is 0, or 4 if --s
 	f := c.Flags()
 	f.StringVar(&spec.Kind, "algo", "sha256d", "hash algorithm: sha256d, the double SHA-256 of Bitcoin block headers")
 	f.StringVar(&payload, "payload", "", "block header in hex, or text for the program; @FILE reads it from a file, - from standard input")
-	f.StringVar(&span, "range", "", "nonces to search, A:B, such as 0:2^32")
+	f.StringVar(&span, "range", "", "nonces to search, A:B, such as 0:1000000 (default for sha256d: all, 0:2^32)")
 	f.StringVar(&spec.Target, "target", "", "largest hash that counts as a result, in hex (default: from the header's bits field)")
 	f.Var(&chunk, "chunk", "number of nonces per cell, the unit of work, such as 1Mi (default: chosen by the node)")
 	f.StringVar(&spec.Stop, "stop", "first", "when to stop: first (at the first result) or all (after the whole range)")

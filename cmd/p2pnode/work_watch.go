@@ -12,8 +12,10 @@ func (a *app) workWatchCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "watch JOB",
 		Short: "Show the progress of a job until it ends",
-		Long:  "Show the progress of a job until it ends. The exit codes are those of 'work submit --wait'. Ctrl-C does not cancel the job.",
-		Args:  exactArgs("JOB"),
+		Long: `Show the progress of a job until it ends. The exit codes are those of 'work submit --wait'. Ctrl-C does not cancel the job.
+
+The line begins with a map of the job's range: ` + mapLegend,
+		Args: exactArgs("JOB"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.talk(c.Context(), 0, func(ctx context.Context, node *api.Client) error {
 				return a.follow(ctx, node, args[0])

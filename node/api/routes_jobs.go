@@ -43,6 +43,7 @@ func (s *Server) registerJobs(api huma.API) {
 	huma.Register(api, operation(api, http.MethodGet, "/v1/jobs", "jobs", "List the jobs, oldest first"), s.jobs)
 	huma.Register(api, operation(api, http.MethodGet, "/v1/jobs/{id}", "job", "Get one job"), s.job)
 	huma.Register(api, operation(api, http.MethodPost, "/v1/jobs/{id}/cancel", "job-cancel", "Cancel a job that this node submitted"), s.cancelJob)
+	huma.Register(api, operation(api, http.MethodDelete, "/v1/jobs/{id}", "job-remove", "Remove a finished job that this node submitted"), s.removeJob)
 	registerStream(api, operation(api, http.MethodGet, "/v1/jobs/{id}/events", "job-watch",
 		"Stream a job's progress, at most twice per second, until the job ends"), map[string]any{EventJob: Job{}}, s.watchJob)
 	s.registerWorkers(api)
@@ -252,6 +253,21 @@ func (s *Server) cancelJob(ctx context.Context, in *jobInput) (*output[Job], err
 	return &output[Job]{jobOf(p, topic)}, nil
 }
 
+func (s *Server) removeJob(ctx context.Context, in *jobInput) (*output[Job], error) {
+	pool, _, err := s.findInPool(ctx, &jobInput{TopicParam: in.TopicParam})
+	if err != nil {
+		return nil, err
+	}
+	_, topic, p, err := s.find(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	if err := pool.Remove(ctx, p.ID); err != nil {
+		return nil, s.failJob(err, in.ID)
+	}
+	return &output[Job]{jobOf(p, topic)}, nil
+}
+
 // A job that was submitted on another node a moment ago is not known here yet. Who wants to watch it waits for it.
 const (
 	jobComes = 2 * time.Second
@@ -333,7 +349,7 @@ func jobOf(p nonce.Progress, topic string) Job {
 		Submitter: ownerText(p.Submitter), Submitted: stamp(p.Submitted), Kind: p.Kind, Range: rangeOf(p.Range),
 		Target: p.Target.String(), Stop: p.Stop.String(), Chunk: Uint64(p.Cell), Cells: Uint64(p.Cells),
 		Leased: Uint64(p.Leased), Duplicates: Uint64(p.Duplicates), Workers: p.Workers, Failed: list(p.Failed, rangeOf),
-		Priority: p.Priority, Proof: string(p.Proof), Unconfirmed: Uint64(p.Unconfirmed),
+		Priority: p.Priority, Proof: string(p.Proof), Unconfirmed: Uint64(p.Unconfirmed), Map: p.Map,
 		Found: list(p.Found, foundOf), Exec: execOf(p.Exec),
 	}
 	if rate := finite(p.NetworkRate); rate > 0 {
@@ -370,7 +386,10 @@ func (s *Server) failJob(err error, job string) *Error {
 	case errors.Is(err, worker.ErrNotFound):
 		return unknownJob(job)
 	case errors.Is(err, worker.ErrNotSubmitter):
-		return problem(node.CodeNotAllowed, fmt.Sprintf("job %s belongs to another node: only its submitter can cancel it", clip(job)), "")
+		return problem(node.CodeNotAllowed, fmt.Sprintf("job %s belongs to another node: only its submitter can cancel or remove it", clip(job)),
+			"to keep this node from working on it: p2pnode work refuse "+clip(job))
+	case errors.Is(err, worker.ErrRunning):
+		return problem(node.CodeNotAllowed, fmt.Sprintf("job %s is still running", clip(job)), "cancel it first")
 	case errors.Is(err, worker.ErrTooManyJobs):
 		return problem(node.CodeQuotaExceeded, worker.ErrTooManyJobs.Error(), "p2pnode work ls")
 	case errors.Is(err, worker.ErrStopped):

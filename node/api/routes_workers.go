@@ -212,6 +212,16 @@ func (c *Client) ResumeJob(ctx context.Context, job string) (Job, error) {
 	return c.postToJob(ctx, job, "resume")
 }
 
+// RemoveJob removes a finished job that the node submitted from all connected nodes, and returns it as it was. For a running job or another
+// node's job, the error is an *Error with the code not-allowed.
+func (c *Client) RemoveJob(ctx context.Context, job string) (Job, error) {
+	req, err := c.request(ctx, http.MethodDelete, "/v1/jobs/"+url.PathEscape(job), c.params(), nil)
+	if err != nil {
+		return Job{}, err
+	}
+	return do[Job](c, req)
+}
+
 func (c *Client) postToJob(ctx context.Context, job, verb string) (Job, error) {
 	req, err := c.request(ctx, http.MethodPost, "/v1/jobs/"+url.PathEscape(job)+"/"+verb, c.params(), nil)
 	if err != nil {

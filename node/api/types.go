@@ -417,6 +417,8 @@ type Job struct {
 	Proof       string `json:"proof,omitempty" doc:"shares: cells need shares or a second worker; waived: the submitter accepted some without; none: the job uses no shares"`
 	Unconfirmed Uint64 `json:"unconfirmed,omitempty"` // nonces in reported cells that another worker must search before they count
 
+	Map string `json:"map,omitempty" doc:"the range of a running job in up to 128 parts: * has a result, ! has a failed cell, > in progress, # done, + partly done, . open"`
+
 	Exec *JobExec `json:"exec,omitempty"` // only for the kind exec
 }
 

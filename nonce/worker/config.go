@@ -14,8 +14,9 @@ import (
 // Errors that callers may test for. An invalid definition is reported as a *JobError.
 var (
 	ErrNotFound     = errors.New("no such job")
-	ErrNotSubmitter = errors.New("only its submitter can cancel it")
+	ErrNotSubmitter = errors.New("only its submitter can cancel or remove it")
 	ErrOver         = errors.New("it has already ended")
+	ErrRunning      = errors.New("it is still running")
 	ErrTooManyJobs  = errors.New("too many unfinished jobs submitted by this node: cancel one, or wait for one to finish")
 	ErrStopped      = errors.New("the worker pool has stopped")
 )

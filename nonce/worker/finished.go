@@ -41,9 +41,7 @@ func (l *loop) trimFinished(finished []nonce.JobID, now time.Time) {
 		def, _, _ := l.board.Job(id)
 		bytes += jobBytes + 2*len(def.Payload) + resultBytes*l.board.Results(id) + l.board.ValueBytes(id)
 		if bytes > finishedBytes && i < len(finished)-1 {
-			l.canceled[id] = true
-			l.enqueue(nonce.Key{Job: id, Part: nonce.PartDefinition}, nil, true, now)
-			l.stale = true
+			l.deleteDefinition(id, now)
 		}
 	}
 }

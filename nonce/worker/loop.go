@@ -259,7 +259,7 @@ func (l *loop) plan(now time.Time) {
 	l.crew = len(workers)
 	running := l.settle(workers, now)
 	l.tickAt = time.Time{}
-	if len(running) > 0 {
+	if len(running) > 0 || l.noticesRemoval() {
 		l.tickAt = now.Add(tick)
 	}
 	if !now.Before(l.sampleAt) {
@@ -358,7 +358,11 @@ func (l *loop) jobsTouched() []nonce.JobID {
 	return slices.SortedFunc(maps.Keys(l.own), nonce.JobID.Compare)
 }
 
+// progress returns a job as callers see it, or false if it is unknown or removed.
 func (l *loop) progress(id nonce.JobID) (nonce.Progress, bool) {
+	if l.board.Hidden(id) {
+		return nonce.Progress{}, false
+	}
 	now := time.Now()
 	p, ok := l.board.Progress(id, l.cfg.Workers(), now)
 	if o := l.own[id]; o != nil {

@@ -287,8 +287,9 @@ func (p *Pool) Jobs(ctx context.Context) ([]nonce.Progress, error) {
 	var jobs []nonce.Progress
 	err := p.do(ctx, false, func(l *loop) {
 		for _, id := range l.board.Jobs() {
-			progress, _ := l.progress(id)
-			jobs = append(jobs, progress)
+			if progress, ok := l.progress(id); ok {
+				jobs = append(jobs, progress)
+			}
 		}
 	})
 	if err != nil {

@@ -30,6 +30,8 @@ type own struct {
 	usage    usage // of an exec job
 	lane     lane
 
+	noticeUntil time.Time // until when the status says that this node has removed its job; zero if it has not
+
 	written map[nonce.Key]bool // by this process: their changes in the state are echoes
 	loaded  time.Time          // when a key of an earlier process last arrived; zero: none has
 }
@@ -304,12 +306,17 @@ func (l *loop) leave(id nonce.JobID, now time.Time) {
 
 // withdraw takes back everything said about a job that has no definition any more.
 func (l *loop) withdraw(id nonce.JobID, now time.Time) {
+	o := l.own[id]
 	l.takeBack(id, now)
-	l.unsay(id, nonce.PartStatus, now)
 	l.unsay(id, nonce.PartWaiver, now)
-	if l.own[id].ended {
+	if o.ended {
+		o.ended = false
 		l.write(nonce.Key{Job: id, Part: nonce.PartEnd}, nil, false, now)
 	}
+	if now.Before(o.noticeUntil) {
+		return
+	}
+	l.unsay(id, nonce.PartStatus, now)
 	delete(l.own, id)
 }
 

@@ -32,19 +32,26 @@ func (p *Pool) Resume(ctx context.Context, id nonce.JobID) error { return p.hold
 
 // hold records the operator's decision about a job and waits until it is committed.
 func (p *Pool) hold(ctx context.Context, id nonce.JobID, cause nonce.Cause) error {
+	return p.changeStatus(ctx, id, func(l *loop, now time.Time) error {
+		switch state := l.board.State(id, l.cfg.Workers(), now); {
+		case state == 0:
+			return ErrNotFound
+		case state.Over():
+			return ErrOver
+		}
+		l.ownOf(id).held = cause
+		l.answer(id, now)
+		l.assignAt, l.stale = time.Time{}, true
+		return nil
+	})
+}
+
+// changeStatus runs change on the loop and, unless it fails, waits until this node's status of the job is committed.
+func (p *Pool) changeStatus(ctx context.Context, id nonce.JobID, change func(*loop, time.Time) error) error {
 	var refusal error
 	committed := make(chan struct{})
 	err := p.do(ctx, false, func(l *loop) {
-		now := time.Now()
-		switch state := l.board.State(id, l.cfg.Workers(), now); {
-		case state == 0:
-			refusal = ErrNotFound
-		case state.Over():
-			refusal = ErrOver
-		default:
-			l.ownOf(id).held = cause
-			l.answer(id, now)
-			l.assignAt, l.stale = time.Time{}, true
+		if refusal = change(l, time.Now()); refusal == nil {
 			l.afterCommit(nonce.Key{Job: id, Part: nonce.PartStatus}, committed)
 		}
 	})

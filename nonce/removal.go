@@ -1,0 +1,22 @@
+package nonce
+
+// Removed is the status with which a submitter asks all nodes to stop listing a job whose definition it has deleted.
+const Removed Cause = "removed"
+
+// noteRemoval hides a withdrawn job if its submitter has asked for that. The job stays hidden when the status is deleted.
+func (j *job) noteRemoval() {
+	if r := j.workers[j.submitter]; j.ended != 0 && r != nil && r.status.Declined == Removed {
+		j.hidden = true
+	}
+}
+
+// Hide marks a withdrawn job as removed on this Board only. It does nothing for other jobs.
+func (b *Board) Hide(id JobID) {
+	if j := b.jobs[id]; j != nil && j.ended != 0 {
+		j.hidden = true
+	}
+}
+
+// Hidden reports whether a withdrawn job was removed, by its submitter or with Hide, and should not be shown. The Board still lists the job,
+// so that its workers delete their records.
+func (b *Board) Hidden(id JobID) bool { return b.jobs[id] != nil && b.jobs[id].hidden }
