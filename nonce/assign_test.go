@@ -103,6 +103,8 @@ func TestIdleWorkersTakeTheUpperHalfOfABusyOnesShare(t *testing.T) {
 	own := x.assign(1, 1, 2)
 	x.lease(1, own[0])
 	x.lease(2)
+	require.Equal(t, own[1:], x.assign(1, 1, 2), "the lease takes 50 ms, so its worker may have renewed it already")
+	x.now = x.now.Add(briefLease)
 	kept, helped := x.assign(1, 1, 2), x.assign(2, 1, 2)
 	require.Equal(t, own[1:1+(len(own)-1)/2], kept)
 	require.Subset(t, helped, own[1+(len(own)-1)/2:])

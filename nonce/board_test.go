@@ -107,7 +107,7 @@ func TestAllResultsOfTheRangeAreWantedWithStopAll(t *testing.T) {
 	x.say(2, Key{Part: PartFound}, results(42, 77))
 	p := x.progress()
 	require.Equal(t, Done, p.State)
-	require.Equal(t, []Result{{42, hashOf(42), id(2)}, {77, hashOf(77), id(1)}}, p.Found)
+	require.Equal(t, []Result{{Nonce: 42, Hash: hashOf(42), Worker: id(2)}, {Nonce: 77, Hash: hashOf(77), Worker: id(1)}}, p.Found)
 }
 
 func TestCellsCountOnlyWithTheResultsFoundInThem(t *testing.T) {
