@@ -54,7 +54,10 @@ For a value that changes quickly in a large network, use --estimate on all nodes
 		Args: gaugeArgs("NAME", "VALUE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			value, err := input.Float(args[1])
-			if err != nil || math.IsNaN(value) || math.Abs(value) > aggregate.MaxValue {
+			if err != nil {
+				return usageError("VALUE %.80q %v", args[1], err)
+			}
+			if math.IsNaN(value) || math.Abs(value) > aggregate.MaxValue {
 				return usageError("VALUE %.80q is not a number between %g and %g", args[1], -aggregate.MaxValue, aggregate.MaxValue)
 			}
 			o.TTL = ttl.d

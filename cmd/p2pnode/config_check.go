@@ -7,6 +7,7 @@ import (
 	"reflect"
 	"regexp"
 	"strings"
+	"unicode"
 	"unicode/utf8"
 
 	"github.com/pelletier/go-toml/v2"
@@ -115,6 +116,8 @@ func syntaxError(file string, text []byte, e *toml.DecodeError) error {
 		said = "is a section: write [NAME] or [[NAME]] as 'p2pnode init' does, with its keys on the following lines"
 	case strings.ContainsAny(source, "“”‘’"):
 		hint = `replace the typographic quotes with "`
+	case strings.ContainsFunc(source, func(r rune) bool { return r > unicode.MaxASCII && unicode.In(r, unicode.Zs, unicode.Cf) }):
+		hint = "the line has a no-break space or an invisible character, as text copied from a web page can: type it again"
 	case m != nil && !strings.Contains(message, "already"):
 		hint = fmt.Sprintf("put the value in quotes: %s = %q", m[1], m[2])
 	}

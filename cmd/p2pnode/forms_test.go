@@ -89,6 +89,7 @@ func TestAmbiguousSettingsAreExplained(t *testing.T) {
 		"# gr\xf6\xdfe":                                        "config.toml:1: the line is not UTF-8",
 		"log = \"debug\"":                                      "log is a section",
 		"[membership]\nforget_after = 7d # a week":             `forget_after = "7d"`,
+		"profile =\u00a0\"local\"":                             "no-break space",
 		"profile = “local”":                                    "typographic quotes",
 		"[[handler]]\non = \"query:a\"\ncommand = \"echo hi\"": "no shell splits it",
 	} {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"bytes"
 	"fmt"
 	"io"
 	"strings"
@@ -121,6 +122,9 @@ func readProof(in io.Reader, name string) (api.Proof, error) {
 	text, err := io.ReadAll(io.LimitReader(in, api.MaxProof+1))
 	if err != nil {
 		return api.Proof{}, readError(name, err)
+	}
+	if len(bytes.TrimSpace(text)) == 0 {
+		return api.Proof{}, node.NewError(node.CodeBadProof, nil, plain(name)+" is empty", "check that the command that wrote it succeeded")
 	}
 	p, err := api.ParseProof(text)
 	if err != nil {

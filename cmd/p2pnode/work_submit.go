@@ -138,11 +138,11 @@ func parseRange(s string) (api.Range, error) {
 	}
 	start, err := input.Int[uint64](first)
 	if err != nil {
-		return bad("starts with %q, which is not a number from 0 to 2^64-1: it %v", first, err)
+		return bad("starts with %q, which %v", first, err)
 	}
 	end, err := input.Int[uint64](last)
 	if err != nil {
-		return bad("ends with %q, which is not a number from 0 to 2^64-1: it %v", last, err)
+		return bad("ends with %q, which %v", last, err)
 	}
 	switch {
 	case start == end:

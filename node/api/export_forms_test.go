@@ -86,7 +86,7 @@ func TestImportAnswersWithoutWaitingForTheEndOfOtherData(t *testing.T) {
 	for _, line := range []string{"y\n", "\n", "{}\n"} {
 		report, err := s.client.Import(t.Context(), neverEnding(lines(export)[0]+strings.Repeat(line, maxForeignLines)), false)
 		require.NoError(t, err)
-		require.False(t, report.Complete())
+		require.Contains(t, report.Problems[len(report.Problems)-1].Detail, "the rest was not read")
 	}
 }
 

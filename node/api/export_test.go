@@ -185,6 +185,7 @@ func TestExportLinesThatDoNotHoldAreNamed(t *testing.T) {
 		{"not JSON", edit(3, func(string) string { return "{nonsense}\n" }), "line 3: is not JSON"},
 		{"text after an empty line", edit(3, func(s string) string { return "\ntext\n" + s }), "line 4: is not a JSON object"},
 		{"a line cut after its brace", edit(3, func(string) string { return "{\n" }), "line 3: ends too early"},
+		{"a comma in the last line", replace(5, "}", ",}"), "line 5: is not JSON"},
 		{"a line too few", edit(3, func(string) string { return "" }), "line 4: the export should have 3 owners but has 2"},
 		{"a line twice", edit(3, func(s string) string { return s + s }), "line 6: the export should have 3 owners but has 4"},
 		{"cut in a line", export[:len(export)-60], "line 4: ends too early: the file is truncated"},

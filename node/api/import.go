@@ -32,7 +32,7 @@ type ImportReport struct {
 	UnknownTopic int `json:"unknown_topic"`
 	Bad          int `json:"bad"`
 
-	Problems []ImportProblem `json:"problems"` // the first 100 lines that were neither applied nor stale, in order
+	Problems []ImportProblem `json:"problems"` // the first 100 lines that were neither applied nor stale, in order; a line that ended the import is always last
 	Omitted  int             `json:"omitted"`  // number of further problems
 
 	Warnings []ImportWarning `json:"warnings,omitempty"`
@@ -109,8 +109,10 @@ func (r *ImportReport) eachLine(in *ExportReader, take func(*replica.Snapshot) e
 		case errors.Is(err, io.EOF):
 			return nil
 		case errors.As(err, &bad):
-			r.add(ImportProblem{Line: bad.Line, Result: ImportBad, Detail: bad.Err.Error()})
+			p := ImportProblem{Line: bad.Line, Result: ImportBad, Detail: bad.Err.Error()}
+			r.add(p)
 			if bad.Fatal {
+				r.Problems[len(r.Problems)-1] = p // the reason for stopping is listed even if the list is full
 				return nil
 			}
 			continue

@@ -59,6 +59,8 @@ func readObject(text []byte, fields map[string]any) error {
 		}
 		field, known := fields[name]
 		switch {
+		case !known && !json.Valid(text): // the syntax error is the better explanation
+			return broken(json.Unmarshal(text, new(json.RawMessage)))
 		case !known:
 			return fmt.Errorf("has an unknown field %q", clip(name))
 		case seen[name]:
