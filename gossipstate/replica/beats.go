@@ -93,7 +93,7 @@ func (r *Replica) sendBeats(ctx context.Context, f *framer) error {
 	for hello := true; ; hello = false {
 		var frame *wire.BeatFrame
 		var sendNow <-chan struct{}
-		if err := r.do(ctx, func(t *loop) { frame, sendNow = t.beatFrame(f.stream, hello, time.Now()) }); err != nil {
+		if err := r.doIn(ctx, r.beatFrames, func(t *loop) { frame, sendNow = t.beatFrame(f.stream, hello, time.Now()) }); err != nil {
 			return err
 		}
 		if frame == nil {
@@ -117,12 +117,16 @@ func (t *loop) beatFrame(stream network.Stream, hello bool, now time.Time) (*wir
 	if l == nil || t.me.Conflict {
 		return nil, nil
 	}
-	t.renewBeats(now)
+	me := &t.me.signed
+	if !t.storing {
+		t.renewBeats(now)
+		me = &t.me.Self
+	}
 	var greeting *wire.BeatHello
 	if hello {
 		greeting = &wire.BeatHello{Salt: l.salt, Topics: l.beats.ourTopics}
 	}
-	own := liveness.Own{Chain: t.me.Chain, Beat: t.me.Beat(now.Add(beatEarly))}
+	own := liveness.Own{Chain: me.Chain, Beat: me.Beat(now.Add(beatEarly))}
 	_, own.Digest, _ = t.members().state.Digest(t.r.self)
 	fingerprints := make([]uint64, len(l.beats.ourTopics)) // 0 means unknown: the neighbour's hello has not named the topic
 	for i, topic := range l.beats.ourTopics {
@@ -131,7 +135,7 @@ func (t *loop) beatFrame(stream network.Stream, hello bool, now time.Time) (*wir
 		}
 	}
 	f := l.beats.talk.Frame(t.live, l.owner, &own, greeting, fingerprints, now)
-	l.beats.due = t.me.T0.Add(time.Duration(own.Beat+1) * t.me.Interval)
+	l.beats.due = me.T0.Add(time.Duration(own.Beat+1) * me.Interval)
 	return f, l.beats.sendNow
 }
 

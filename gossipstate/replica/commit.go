@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 // commit prepares a change of this node's own namespace, stores it, and then makes it visible and publishes it. After an error
@@ -21,18 +22,25 @@ func (t *loop) commit(tt *topicState, mutations []gossipstate.Mutation, now time
 
 // commitForgetting is like commit, with the time before which tombstones may be dropped: see gossipstate.State.Prepare.
 func (t *loop) commitForgetting(tt *topicState, mutations []gossipstate.Mutation, forgetBefore uint64, now time.Time) (gossipstate.Result, error) {
-	if !t.me.Published {
-		return gossipstate.Result{}, ErrStopped
-	}
-	if t.me.Conflict {
-		return gossipstate.Result{}, ErrIdentityConflict
-	}
-	pending, err := tt.state.Prepare(t.selfOn(tt.name), mutations, t.r.sign, now, forgetBefore)
+	pending, err := t.prepare(tt, mutations, forgetBefore, now)
 	if err != nil {
-		t.r.counters.one(CountWrites, "refused")
+		if t.me.Writable() {
+			t.r.counters.one(CountWrites, "refused")
+		}
 		return gossipstate.Result{}, err
 	}
 	return t.install(tt, pending, arrival{heard: true}, now)
+}
+
+// prepare signs a change of this node's own namespace. It has no effect.
+func (t *loop) prepare(tt *topicState, mutations []gossipstate.Mutation, forgetBefore uint64, now time.Time) (*gossipstate.Pending, error) {
+	if !t.me.Published {
+		return nil, ErrStopped
+	}
+	if t.me.Conflict {
+		return nil, ErrIdentityConflict
+	}
+	return tt.state.Prepare(t.selfOn(tt.name), mutations, t.r.sign, now, forgetBefore)
 }
 
 // install stores a prepared change of this node's own namespace, and then makes it visible and publishes it.
@@ -41,6 +49,9 @@ func (t *loop) install(tt *topicState, pending *gossipstate.Pending, a arrival, 
 		return gossipstate.Result{}, fmt.Errorf("%w: %w", ErrNotStored, err)
 	}
 	result := tt.state.Install(pending)
+	if tt.name == wire.Members {
+		t.me.signed = t.me.Self
+	}
 	t.r.counters.one(CountWrites, "applied")
 	t.applied(tt, t.r.self, &result, a, now)
 	tt.wakePublisher()

@@ -33,6 +33,13 @@ type ownWrite struct {
 type ownWrites struct {
 	mu      sync.Mutex
 	waiting []*ownWrite
+	turn    chan struct{} // holds a token while no commit is queued; one writer takes it and queues one for all
+}
+
+func newOwnWrites() *ownWrites {
+	q := &ownWrites{turn: make(chan struct{}, 1)}
+	q.turn <- struct{}{}
+	return q
 }
 
 func (q *ownWrites) add(w *ownWrite) {
@@ -63,22 +70,45 @@ func (q *ownWrites) takeAll() []*ownWrite {
 
 // commitWrite has the loop commit w together with the other waiting writes. If it returns ctx's error, w had no effect.
 func (t *Topic) commitWrite(ctx context.Context, w *ownWrite) ([]Written, error) {
-	q := t.r.writes[t.name]
-	q.add(w)
-	err := t.do(ctx, func(tb *loop, tt *topicState) { tb.commitWaiting(tt, q.takeAll()) })
-	if err != nil && q.remove(w) {
+	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	select {
-	case <-w.done: // committed by this command or by an earlier one
-	case <-t.r.idle:
+	q := t.r.writes[t.name]
+	q.add(w)
+	turn, cancelled := q.turn, ctx.Done()
+	for {
 		select {
 		case <-w.done:
-		default:
-			return nil, ErrStopped
+			return w.written, w.err
+		case <-turn:
+			turn = nil
+			t.requestCommit(ctx, q)
+		case <-cancelled:
+			if q.remove(w) {
+				return nil, ctx.Err()
+			}
+			turn, cancelled = nil, nil // the loop is committing it
+		case <-t.r.idle:
+			if q.remove(w) {
+				return nil, ErrStopped
+			}
+			<-w.done
 		}
 	}
-	return w.written, w.err
+}
+
+// requestCommit queues the command that commits the waiting writes. The caller has taken the turn, which passes to the command, or to
+// another writer if ctx ends first.
+func (t *Topic) requestCommit(ctx context.Context, q *ownWrites) {
+	select {
+	case t.r.commands <- func(tb *loop) {
+		q.turn <- struct{}{} // first, so that a write that misses this commit finds the turn or a later command
+		tb.commitWaiting(tb.topics[t.name], q.takeAll())
+	}:
+	case <-ctx.Done():
+		q.turn <- struct{}{}
+	case <-t.r.idle:
+	}
 }
 
 // commitWaiting commits all writes in order, as many as possible together.
@@ -129,8 +159,8 @@ func (t *loop) commitGroup(tt *topicState, group []*ownWrite) {
 		}
 	}
 	if len(fit) > 1 {
-		if _, err := tt.state.Prepare(t.selfOn(tt.name), mutations, t.r.sign, now, t.forgetBefore(now)); err == nil {
-			_, err := t.commit(tt, mutations, now)
+		if pending, err := t.prepare(tt, mutations, t.forgetBefore(now), now); err == nil {
+			_, err := t.install(tt, pending, arrival{heard: true}, now)
 			for _, w := range fit {
 				w.finish(tt, err)
 			}

@@ -20,6 +20,7 @@ import (
 // identity is what this node signs about itself, and what it has learned about its earlier processes.
 type identity struct {
 	policy.Self
+	signed policy.Self // as of the newest digest on members; Self is ahead of it while a new beat chain is being stored
 
 	copiedAt multiaddr.Multiaddr // see Identity.CopiedAt
 

@@ -48,6 +48,8 @@ type loop struct {
 	redial    redialer
 	refused   chan struct{} // closed while the network refuses this follower
 
+	storing bool // see awaitDisk
+
 	sessionBytes int // how many bytes a sync session may send on a direct connection
 
 	firstSync       chan struct{} // closed when the first outbound sync completes without truncation
@@ -98,7 +100,7 @@ func newLoop(r *Replica) (*loop, error) {
 		memory: newMemoryBudget(r.cfg.MaxMemory, r.cfg.Liveness.ForgetAfter), report: newMemoryReport(), quotas: newQuotas(r.cfg.Topics),
 		admission: policy.NewAdmission(), sessionBytes: sessionBytes,
 	}
-	t.disk = newPersister(r.cfg.Store, r.self, t.topics, live, &r.counters)
+	t.disk = newPersister(r.cfg.Store, r.self, t.topics, live, &r.counters, t.awaitDisk)
 	t.pulls, t.neighbours = policy.NewPulls(t.rng), policy.NewNeighbours(r.self, r.cfg.Neighbours, t.rng)
 	t.syncs = policy.NewSyncs(policy.SyncConfig{
 		Self: r.self, AntiEntropy: r.cfg.AntiEntropy, Neighbours: r.cfg.Neighbours, Follower: r.follows,
@@ -158,6 +160,8 @@ func (t *loop) run(ctx context.Context, introduced <-chan error) error {
 		case f := <-t.r.commands:
 			f(t)
 		case f := <-others:
+			f(t)
+		case f := <-t.r.beatFrames:
 			f(t)
 		case from := <-duplicates:
 			t.duplicateDialled(from)

@@ -1,7 +1,7 @@
 package replica
 
-// This file writes state to the store. This node's own changes are stored in the loop, before any peer sees them. The copies of
-// other owners are signed and can be fetched again, so a separate goroutine writes them in batches, about once a second.
+// This file writes state to the store. This node's own changes are stored while the loop waits, before any peer sees them. The
+// copies of other owners are signed and can be fetched again, so a separate goroutine writes them in batches, about once a second.
 
 import (
 	"context"
@@ -18,7 +18,7 @@ import (
 
 const (
 	// A batch is committed in pieces, because a write of the loop must wait for the transaction in progress, and with it all
-	// beats, rumors and syncs.
+	// rumors and syncs.
 	pieceCount = 64        // owners in a piece; most have a few small keys
 	pieceBytes = 256 << 10 // of entries, after which a piece ends: a few milliseconds of work
 
@@ -38,6 +38,7 @@ type persister struct {
 	topics   map[string]*topicState // read only
 	live     *liveness.Table        // read only
 	counters *counters
+	await    func(write func() error) error // runs a write of this node's own state; see loop.awaitDisk
 
 	changed map[diskKey]*diskChange
 	notes   map[noteKey]store.Note       // not stored yet
@@ -71,9 +72,11 @@ type diskBatch struct {
 	awaited []chan<- error
 }
 
-func newPersister(st *store.Store, self gossipstate.ID, topics map[string]*topicState, live *liveness.Table, c *counters) persister {
+func newPersister(st *store.Store, self gossipstate.ID, topics map[string]*topicState, live *liveness.Table, c *counters,
+	await func(func() error) error,
+) persister {
 	return persister{
-		store: st, self: self, topics: topics, live: live, counters: c,
+		store: st, self: self, topics: topics, live: live, counters: c, await: await,
 		changed: map[diskKey]*diskChange{}, notes: map[noteKey]store.Note{}, stamps: map[gossipstate.ID]time.Time{},
 		batches: make(chan diskBatch, 1),
 	}
@@ -121,7 +124,7 @@ func (d *persister) storeOwn(topic string, p *gossipstate.Pending, now time.Time
 // commitOwn stores w, which must hold everything that differs in this node's own copy. A failed write may have reached the disk all
 // the same, so the next one replaces the whole copy.
 func (d *persister) commitOwn(w store.Write, now time.Time) error {
-	d.fault, d.faultAt = d.store.Commit([]store.Write{w}), now
+	d.fault, d.faultAt = d.await(func() error { return d.store.Commit([]store.Write{w}) }), now
 	if d.fault != nil {
 		d.counters.one(CountStoreFailed, "own")
 		d.dirty(w.Topic, w.Owner).all()

@@ -51,6 +51,7 @@ type Replica struct {
 	writes       map[string]*ownWrites // by topic
 	commands     chan func(*loop)      // commands for the loop, run in arrival order
 	lowPriority  chan func(*loop)      // commands on behalf of new owners, run only while commands is empty
+	beatFrames   chan func(*loop)      // commands that build a beat frame, run even while the loop waits for the disk
 	established  *establishedPeers
 	ready        chan struct{} // closed once this node has published its own state
 	awaitingList chan struct{} // closed if this node must first wait for its access list; see awaitList
@@ -94,7 +95,7 @@ func newReplica(h host.Host, ps *pubsub.PubSub, cfg Config) (*Replica, error) {
 	}
 	writes := map[string]*ownWrites{}
 	for _, topic := range cfg.Topics {
-		writes[topic] = &ownWrites{}
+		writes[topic] = newOwnWrites()
 	}
 	guarded := cfg.Gate.Guard(h)
 	return &Replica{
@@ -105,6 +106,7 @@ func newReplica(h host.Host, ps *pubsub.PubSub, cfg Config) (*Replica, error) {
 		refusals:     rate.NewLimiter(rate.Every(refusalLogEvery), refusalLogBurst),
 		commands:     make(chan func(*loop), 256),
 		lowPriority:  make(chan func(*loop), 64),
+		beatFrames:   make(chan func(*loop)),
 		established:  cfg.Inspector.establishedPeers(),
 		ready:        make(chan struct{}),
 		awaitingList: make(chan struct{}),

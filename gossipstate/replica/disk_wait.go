@@ -1,0 +1,34 @@
+package replica
+
+// This file keeps a node's beats going while its loop waits for the disk.
+
+import "time"
+
+// diskPatience is how long a node keeps sending beats while it waits for one write. A node whose disk hangs can do nothing else, so
+// after that its peers should declare it dead. Guess: a busy disk stalls for seconds.
+const diskPatience = 30 * time.Second
+
+// awaitDisk runs write in another goroutine and returns its error. Meanwhile the loop sends this node's beats, so that peers do not
+// take a slow disk for a failure. It runs no other command, so the caller finds the state as it left it.
+func (t *loop) awaitDisk(write func() error) error {
+	if !t.beats() {
+		return write()
+	}
+	done := make(chan error, 1)
+	go func() { done <- write() }()
+	t.storing = true
+	defer func() { t.storing = false }()
+	tick := time.NewTicker(tickEvery)
+	defer tick.Stop()
+	for began := time.Now(); time.Since(began) < diskPatience; {
+		select {
+		case err := <-done:
+			return err
+		case f := <-t.r.beatFrames:
+			f(t)
+		case <-tick.C:
+			t.sendDueBeats(time.Now())
+		}
+	}
+	return <-done
+}

@@ -1,0 +1,106 @@
+package replica
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// slowDisk makes each write of n's own state take d.
+func (n *node) slowDisk(t *testing.T, d time.Duration) {
+	t.Helper()
+	n.inLoop(t, func(tb *loop) {
+		tb.disk.await = func(write func() error) error {
+			return tb.awaitDisk(func() error {
+				time.Sleep(d)
+				return write()
+			})
+		}
+	})
+}
+
+// settledWithDisk returns four connected nodes, of which the first has a store.
+func settledWithDisk(t *testing.T) (*cluster, []*node) {
+	t.Helper()
+	c := newCluster(t)
+	nodes := []*node{c.start(withStore(openStore(t, t.TempDir()))), c.start(), c.start(), c.start()}
+	for i, n := range nodes {
+		for _, other := range nodes[:i] {
+			c.connect(n, other)
+		}
+	}
+	time.Sleep(time.Minute)
+	return c, nodes
+}
+
+func TestASlowDiskMakesNoNodeSuspectAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, nodes := settledWithDisk(t)
+		slow := nodes[0]
+		slow.slowDisk(t, 15*time.Second)
+		time.AfterFunc(14*time.Second, func() { require.Empty(t, nodes[1].get(t, "color"), "not sent before it is stored") })
+		began := time.Now()
+		slow.set(t, "color", "teal")
+		require.GreaterOrEqual(t, time.Since(began), 15*time.Second, "not acknowledged before it is stored")
+		slow.slowDisk(t, 0)
+		within(t, 10*time.Second, "all have the key", func() bool { return c.equal(nodes...) })
+		time.Sleep(20 * time.Second)
+		for _, n := range nodes {
+			require.Zero(t, n.count(CountTransition, "suspect")+n.count(CountTransition, "dead"))
+		}
+	})
+}
+
+func TestBeatsUseTheOldChainWhileANewOneIsStored(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, nodes := settledWithDisk(t)
+		slow := nodes[0]
+		slow.slowDisk(t, 15*time.Second)
+		slow.inLoop(t, func(tb *loop) {
+			tb.renewChain(time.Now())
+			require.NoError(t, tb.resign(time.Now()))
+		})
+		slow.slowDisk(t, 0)
+		time.Sleep(20 * time.Second)
+		for _, n := range nodes {
+			require.Zero(t, n.count(CountTransition, "suspect")+n.count(CountBeat, "forged")+n.count(CountBeat, "unknown_anchor"))
+		}
+	})
+}
+
+func TestANodeWhoseDiskHangsIsDeclaredDead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, nodes := settledWithDisk(t)
+		hung := nodes[0]
+		hung.slowDisk(t, 4*diskPatience)
+		hung.set(t, "color", "teal")
+		require.NotZero(t, nodes[1].count(CountTransition, "dead"))
+		hung.slowDisk(t, 0)
+		within(t, 10*time.Minute, "it returns with the disk", func() bool { return nodes[1].status(t, hung) == "alive" })
+	})
+}
+
+func TestWritersThatEachWaitForTheirWriteShareCommits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const writers, each = 16, 20
+		n := newCluster(t).start(withStore(openStore(t, t.TempDir())))
+		<-n.Ready()
+		n.slowDisk(t, time.Millisecond)
+		before := n.count(CountWrites, "applied")
+		done := make(chan struct{})
+		for w := range writers {
+			go func() {
+				defer func() { done <- struct{}{} }()
+				for range each {
+					n.set(t, string(rune('a'+w)), "x")
+				}
+			}()
+		}
+		for range writers {
+			<-done
+		}
+		require.LessOrEqual(t, n.count(CountWrites, "applied")-before, uint64(2*each+1), "a write waits for at most one commit before its own")
+	})
+}
