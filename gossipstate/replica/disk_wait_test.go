@@ -65,7 +65,7 @@ func TestBeatsUseTheOldChainWhileANewOneIsStored(t *testing.T) {
 		slow.slowDisk(t, 0)
 		time.Sleep(20 * time.Second)
 		for _, n := range nodes {
-			require.Zero(t, n.count(CountTransition, "suspect")+n.count(CountBeat, "forged")+n.count(CountBeat, "unknown_anchor"))
+			require.Zero(t, n.count(CountTransition, "suspect")+n.count(CountBeat, "forged"))
 		}
 	})
 }

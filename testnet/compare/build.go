@@ -9,7 +9,7 @@ import (
 )
 
 // binaries are the programs of the comparison, in a directory that may be removed.
-type binaries struct{ dir, p2pnode, agent, bare string }
+type binaries struct{ dir, p2pnode, agent, bare, crowd string }
 
 // build makes the programs from this directory's sources; p2pnode is one that exists already, or "".
 func build(dir, p2pnode string) (binaries, error) {
@@ -17,12 +17,11 @@ func build(dir, p2pnode string) (binaries, error) {
 		return binaries{}, errors.New("no agent/main.go here: start with 'go -C testnet/compare run .' in the repository")
 	}
 	in := func(name string) string { return filepath.Join(dir, name) }
-	b := binaries{dir: dir, agent: in("agent"), bare: in("bare"), p2pnode: in("p2pnode")}
-	if err := goBuild(".", b.agent, "./agent"); err != nil {
-		return b, err
-	}
-	if err := goBuild(".", b.bare, "./bare"); err != nil {
-		return b, err
+	b := binaries{dir: dir, agent: in("agent"), bare: in("bare"), crowd: in("crowd"), p2pnode: in("p2pnode")}
+	for _, program := range []string{"agent", "bare", "crowd"} {
+		if err := goBuild(".", in(program), "./"+program); err != nil {
+			return b, err
+		}
 	}
 	if p2pnode != "" {
 		var err error

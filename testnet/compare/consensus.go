@@ -28,11 +28,11 @@ const (
 func groupMeasures(o options) []measure {
 	const untilCommit = ", until a write through another voter commits"
 	return []measure{
-		{name: "leader-crash", group: true, what: fmt.Sprintf("%d times kill -9 of the leader", o.faults) + untilCommit,
+		{name: "leader-crash", family: voters, nodes: groupSize, what: fmt.Sprintf("%d times kill -9 of the leader", o.faults) + untilCommit,
 			run: func(ctx context.Context, s *session, cl *cluster) ([]figure, error) {
 				return s.failovers(ctx, cl, s.settle, cl.kill, cl.restart)
 			}},
-		{name: "leader-silent", group: true, needs: needsBreaker,
+		{name: "leader-silent", family: voters, nodes: groupSize, needs: needsBreaker,
 			what: fmt.Sprintf("%d times all packets of the leader dropped", o.faults) + untilCommit,
 			run: func(ctx context.Context, s *session, cl *cluster) ([]figure, error) {
 				net := cl.net.(breaker)
@@ -40,9 +40,9 @@ func groupMeasures(o options) []measure {
 					func(i int) (time.Time, error) { return time.Now(), net.silence(i) },
 					func(_ context.Context, i int) error { return net.heal(i) })
 			}},
-		{name: "commit", group: true, run: commitRate,
+		{name: "commit", family: voters, nodes: groupSize, run: commitRate,
 			what: fmt.Sprintf("%d writers, spread over the voters, commit values of %d B for %v", groupWriters, payloadBytes, writeFor)},
-		{name: "lock", group: true, run: lockHandover,
+		{name: "lock", family: voters, nodes: groupSize, run: lockHandover,
 			what: fmt.Sprintf("%d commands queue for one lock; from the end of one program to the start of the next", lockHolders)},
 	}
 }

@@ -1,17 +1,32 @@
 package main
 
-import "context"
+import (
+	"context"
+	"slices"
+)
 
 // contender is a program that keeps a membership, or for idle one that only keeps connections.
 type contender struct {
-	name  string
-	start starter
-	sees  func(n int) int // how many members each of n nodes sees when all is well
+	name   string
+	family family
+	start  starter
+	sees   func(n int) int // how many members each of n nodes sees when all is well
 
-	absent   string // why it cannot take part; "": it can
-	idleOnly bool   // it detects nothing
-	messages bool   // its members are messengers
+	absent    string // why it cannot take part; "": it can
+	idleOnly  bool   // it detects nothing
+	messages  bool   // its members are messengers
+	untracked bool   // it has no list of members
 }
+
+// family is a set of contenders that take part in the same measures.
+type family int
+
+const (
+	processes family = iota // a process for each node, each on a host of its own
+	voters                  // a consensus group of groupSize processes
+	stores                  // a single process, used through its API
+	crowds                  // all nodes in one process; the contender has no starter
+)
 
 // starter starts node i of a cluster, to join through another one that runs; join is -1 when there is none.
 type starter func(ctx context.Context, cl *cluster, i, join int) (member, error)
@@ -33,12 +48,12 @@ func contenders(bin binaries, degree *int) ([]*contender, error) {
 		quietly.absent = "this p2pnode has no setting quiet"
 	}
 	connected := func(n int) int { return 1 + ringDegree(n, *degree) }
-	return []*contender{
+	return slices.Concat([]*contender{
 		{name: reference, start: p2pnode(bin.p2pnode), sees: all, messages: true},
 		quietly,
 		{name: "libp2p alone", start: bare(bin.bare, degree), sees: connected, idleOnly: true},
 		{name: "memberlist", start: agent(bin.agent, "memberlist"), sees: all},
 		{name: "memberlist fast", start: agent(bin.agent, "memberlist-fast"), sees: all},
 		{name: "serf", start: agent(bin.agent, "serf"), sees: all, messages: true},
-	}, nil
+	}, besideEtcd(voters, p2pnodeVoters(bin.p2pnode)), besideEtcd(stores, p2pnode(bin.p2pnode)), crowdContenders()), nil
 }

@@ -1,7 +1,7 @@
 package main
 
 // This file runs and calls etcd. Its Go client cannot be linked with libp2p's pubsub, because both register a protobuf file named
-// rpc.proto, so the one gRPC call that the measures need is made directly over HTTP/2.
+// rpc.proto, so the two gRPC calls that the measures need are made directly over HTTP/2.
 
 import (
 	"bytes"
@@ -62,21 +62,62 @@ func startEtcd(_ context.Context, cl *cluster, i, _ int) (member, error) {
 
 func (e *etcdMember) alive(ctx context.Context) (int, error) { return committing(ctx, e) }
 
-func (e *etcdMember) writer() (func(context.Context) error, error) { return e.put, nil }
+func (e *etcdMember) writer() (func(context.Context) error, error) {
+	return func(ctx context.Context) error { return e.put(ctx, "compare-key", payloadOf(0)) }, nil
+}
 
-// put calls KV.Put, whose request has the key in field 1 and the value in field 2.
-func (e *etcdMember) put(ctx context.Context) error {
-	var message []byte
-	for i, field := range []string{"compare-key", payloadOf(0)} {
-		message = protowire.AppendString(protowire.AppendTag(message, protowire.Number(i+1), protowire.BytesType), field)
+func (e *etcdMember) putter() (func(context.Context, string, string) error, error) { return e.put, nil }
+
+// message encodes a protobuf message whose fields 1, 2, ... are strings or messages.
+func message(fields ...string) (b []byte) {
+	for i, field := range fields {
+		b = protowire.AppendString(protowire.AppendTag(b, protowire.Number(i+1), protowire.BytesType), field)
 	}
+	return b
+}
+
+// fieldsAt returns the values that a path of field numbers leads to in a protobuf message.
+func fieldsAt(b []byte, path ...protowire.Number) (values [][]byte) {
+	if len(path) == 0 {
+		return [][]byte{b}
+	}
+	for {
+		number, kind, size := protowire.ConsumeField(b)
+		if size < 0 {
+			return values
+		}
+		if number == path[0] && kind == protowire.BytesType {
+			value, _ := protowire.ConsumeBytes(b[protowire.SizeTag(number):])
+			values = append(values, fieldsAt(value, path[1:]...)...)
+		}
+		b = b[size:]
+	}
+}
+
+// call sends one gRPC request.
+func call(ctx context.Context, client *http.Client, method string, message []byte) (*http.Response, error) {
 	frame := append(binary.BigEndian.AppendUint32([]byte{0}, uint32(len(message))), message...) // 0: not compressed
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://localhost/etcdserverpb.KV/Put", bytes.NewReader(frame))
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://localhost/etcdserverpb."+method, bytes.NewReader(frame))
 	if err != nil {
-		return err
+		return nil, err
 	}
 	request.Header.Set("Content-Type", "application/grpc")
-	response, err := e.client.Do(request)
+	return client.Do(request)
+}
+
+// receive reads one message of a gRPC response.
+func receive(body io.Reader) ([]byte, error) {
+	var header [5]byte
+	if _, err := io.ReadFull(body, header[:]); err != nil {
+		return nil, err
+	}
+	b := make([]byte, binary.BigEndian.Uint32(header[1:]))
+	_, err := io.ReadFull(body, b)
+	return b, err
+}
+
+func (e *etcdMember) put(ctx context.Context, key, value string) error {
+	response, err := call(ctx, e.client, "KV/Put", message(key, value))
 	if err != nil {
 		return err
 	}
@@ -88,6 +129,29 @@ func (e *etcdMember) put(ctx context.Context) error {
 		return fmt.Errorf("etcd refused a write: %s%s", response.Header.Get("Grpc-Message"), response.Trailer.Get("Grpc-Message"))
 	}
 	return nil
+}
+
+func (e *etcdMember) watchKey(ctx context.Context, key string, got func([]byte)) error {
+	const events, kv, value = 11, 2, 5 // field numbers in a WatchResponse
+	own := &http.Client{Transport: e.client.Transport.(*http.Transport).Clone()}
+	response, err := call(ctx, own, "Watch/Watch", message(string(message(key))))
+	if err != nil {
+		return err
+	}
+	_, err = receive(response.Body) // confirms the watch
+	go func() {
+		defer response.Body.Close()
+		for b, err := receive(response.Body); err == nil; b, err = receive(response.Body) {
+			for _, v := range fieldsAt(b, events, kv, value) {
+				got(v)
+			}
+		}
+	}()
+	return err
+}
+
+func (e *etcdMember) list(ctx context.Context, prefix string) *exec.Cmd {
+	return e.etcdctl(ctx, "get", "--prefix", prefix)
 }
 
 func (e *etcdMember) etcdctl(ctx context.Context, args ...string) *exec.Cmd {

@@ -3,12 +3,14 @@
 //
 //	go -C testnet/compare run .                                   # everything: about two hours
 //	go -C testnet/compare run . -measures crash,freeze -nodes 8   # a first look
+//	go -C testnet/compare run . -measures load                    # throughput and capacity: under 15 minutes
 //
 // The contenders are memberlist and serf with their LAN defaults, memberlist with shorter intervals, and p2pnode. The idle
 // measurement adds bare libp2p hosts with as many connections as p2pnode had. Each node runs in its own network namespace on a
 // virtual LAN (package lab, which needs Linux and root), or on loopback if that is unavailable and the measurement allows it.
 //
-// The consensus measures compare three p2pnode voters with three members of etcd, if etcd and etcdctl are on the PATH.
+// The consensus measures compare three p2pnode voters with three members of etcd, if etcd and etcdctl are on the PATH. The
+// load measures run all nodes in one process beside plain gossipsub, serf and memberlist (see ./crowd), and one node beside one etcd.
 //
 // An event is timed when this program reads it, from an agent's pipe or from the event stream of p2pnode's API.
 package main
@@ -20,7 +22,6 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"slices"
 	"syscall"
 	"time"
 
@@ -29,6 +30,9 @@ import (
 
 // defaultDegree is how many connections libp2p alone keeps when p2pnode was not measured before it: p2pnode's target.
 const defaultDegree = 8
+
+// loadMeasures are the measures of throughput and capacity.
+const loadMeasures = "throughput,burst,spread-16,spread-64,spread-128,form,put,list,watch"
 
 // options are what the caller chose.
 type options struct {
@@ -61,7 +65,8 @@ func parseFlags(args []string) (options, error) {
 	var o options
 	f := flag.NewFlagSet("compare", flag.ContinueOnError)
 	f.StringVar(&o.measures, "measures", "", "comma-separated measurements to run (default all): crash, silent, freeze, loss, overload, idle,\n"+
-		"event, stream, query, leader-crash, leader-silent, commit, lock")
+		"event, stream, query, leader-crash, leader-silent, commit, lock,\n"+
+		loadMeasures+" (load selects these nine)")
 	f.StringVar(&o.contenders, "contenders", "", "comma-separated names of the programs to compare (default all)")
 	f.IntVar(&o.nodes, "nodes", 0, "number of nodes (default 32; 64 for loss; 128 for overload and idle)")
 	f.StringVar(&o.net, "net", "auto", "network: private or public (a virtual LAN), loopback, or auto (private if available)")
@@ -136,7 +141,7 @@ func run(ctx context.Context, o options) (err error) {
 	if err != nil {
 		return err
 	}
-	s := &session{options: o, dir: dir, progress: os.Stderr, degree: defaultDegree}
+	s := &session{options: o, dir: dir, crowd: bin.crowd, progress: os.Stderr, degree: defaultDegree}
 	if s.makeNet, err = networks(o.net); err != nil {
 		return err
 	}
@@ -144,13 +149,13 @@ func run(ctx context.Context, o options) (err error) {
 	if err != nil {
 		return err
 	}
-	groups := groupContenders(bin)
-	chosen, err := named(slices.Concat(all, groups), func(c *contender) string { return c.name }, o.contenders)
+	chosen, err := named(all, func(c *contender) string { return c.name }, o.contenders)
 	if err != nil {
 		return fmt.Errorf("-contenders: %w", err)
 	}
-	s.groups = slices.DeleteFunc(slices.Clone(chosen), func(c *contender) bool { return !slices.Contains(groups, c) })
-	chosen = slices.DeleteFunc(chosen, func(c *contender) bool { return slices.Contains(groups, c) })
+	if o.measures == "load" {
+		o.measures = loadMeasures
+	}
 	measured, err := named(measures(o), func(m measure) string { return m.name }, o.measures)
 	if err != nil {
 		return fmt.Errorf("-measures: %w", err)

@@ -21,7 +21,8 @@ type measure struct {
 	what     string // in words, for the report
 	nodes    int    // unless the caller says otherwise
 	needs    need
-	group    bool // it measures a consensus group of groupSize nodes, with the contenders of groupContenders
+	family   family
+	tracking bool // only contenders with a list of members take part
 	messages bool // only contenders with user events and queries take part
 	idle     bool // contenders that detect nothing take part too
 	run      func(ctx context.Context, s *session, cl *cluster) ([]figure, error)
@@ -55,7 +56,7 @@ type session struct {
 	options
 	dir      string
 	progress io.Writer
-	groups   []*contender // of the consensus measures
+	crowd    string // path of the program
 	makeNet  func(n int) (network, error)
 	degree   int // connections that p2pnode kept when it was idle; libp2p alone keeps as many
 }
@@ -71,15 +72,12 @@ func (s *session) choose(m string) *rand.Rand {
 // failed is true; err is only for what ends the whole run.
 func (s *session) compare(ctx context.Context, m measure, all []*contender) (t table, failed bool, err error) {
 	n := m.nodes
-	if s.nodes > 0 {
+	if s.nodes > 0 && (m.family == processes || m.family == crowds) {
 		n = s.nodes
-	}
-	if m.group {
-		n, all = groupSize, s.groups
 	}
 	t = table{measure: m.name, nodes: n}
 	for _, c := range all {
-		if c.idleOnly && !m.idle || m.messages && !c.messages {
+		if c.family != m.family || c.untracked && m.tracking || c.idleOnly && !m.idle || m.messages && !c.messages {
 			continue
 		}
 		if c.absent != "" {
@@ -103,7 +101,11 @@ func (s *session) compare(ctx context.Context, m measure, all []*contender) (t t
 
 // one runs a measure for one contender, in a network of its own.
 func (s *session) one(ctx context.Context, m measure, c *contender, n int) (figures []figure, what string, err error) {
-	net, err := s.makeNet(n)
+	hosts := n
+	if m.family == crowds {
+		hosts = 1
+	}
+	net, err := s.makeNet(hosts)
 	if err != nil {
 		return nil, "", err
 	}
@@ -113,12 +115,20 @@ func (s *session) one(ctx context.Context, m measure, c *contender, n int) (figu
 		}
 	}()
 	what = m.what + "; " + net.what()
+	if m.family == crowds {
+		what = m.what + "; one process, on loopback"
+	}
 	if !m.needs.meets(net) {
 		return nil, what, errNeedsLab
 	}
 	dir := filepath.Join(s.dir, m.name+"-"+strings.ReplaceAll(c.name, " ", "-"))
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		return nil, what, err
+	}
+	if m.family == crowds {
+		s.say("%s: %s", m.name, c.name)
+		figures, err = m.run(ctx, s, &cluster{c: c, net: net, dir: dir, members: make([]member, n)})
+		return figures, what, err
 	}
 	began := time.Now()
 	starting, cancel := context.WithTimeout(ctx, startWait)
@@ -162,10 +172,10 @@ func (cl *cluster) others(i int) map[string]bool {
 
 // measures are those of the comparison, with the options' durations in their words.
 func measures(o options) []measure {
-	return append([]measure{
+	return slices.Concat([]measure{
 		crashMeasure(o), silentMeasure(o), freezeMeasure(o), lossMeasure(o), overloadMeasure(o), idleMeasure(o),
 		eventMeasure(), streamMeasure(o), queryMeasure(),
-	}, groupMeasures(o)...)
+	}, groupMeasures(o), crowdMeasures(), storeMeasures())
 }
 
 // named are the items that a list with commas names, in the order of all; an unknown name is an error.

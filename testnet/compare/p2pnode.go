@@ -26,6 +26,7 @@ const (
 // p2pNode is a process `p2pnode run`, followed through its API.
 type p2pNode struct {
 	name   string
+	binary string
 	cmd    *exec.Cmd
 	errors string // file
 	client *api.Client
@@ -65,7 +66,7 @@ func p2pnode(binary string, settings ...string) starter {
 	var mu sync.Mutex
 	names := map[*cluster]map[string]string{} // id -> name
 	return func(ctx context.Context, cl *cluster, i, join int) (member, error) {
-		p := &p2pNode{name: nodeName(i), errors: cl.logFile(i), gone: make(chan struct{})}
+		p := &p2pNode{name: nodeName(i), binary: binary, errors: cl.logFile(i), gone: make(chan struct{})}
 		socket := filepath.Join(cl.dir, p.name+".sock")
 		cmd, err := p2pnodeCommand(ctx, binary, cl, i, join, socket)
 		if err != nil {

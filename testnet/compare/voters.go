@@ -27,15 +27,15 @@ type voter interface {
 	locked(ctx context.Context, program ...string) *exec.Cmd
 }
 
-// groupContenders returns the contenders of the consensus measures.
-func groupContenders(bin binaries) []*contender {
-	etcd := &contender{name: "etcd", start: startEtcd, sees: all}
+// besideEtcd returns p2pnode, started by start, and etcd as the contenders of a family.
+func besideEtcd(f family, start starter) []*contender {
+	etcd := &contender{name: "etcd", family: f, start: startEtcd, sees: all}
 	for _, program := range []string{"etcd", "etcdctl"} {
 		if _, err := exec.LookPath(program); err != nil {
 			etcd.absent = "skipped: " + program + " is not on the PATH"
 		}
 	}
-	return []*contender{{name: reference, start: p2pnodeVoters(bin.p2pnode), sees: all}, etcd}
+	return []*contender{{name: reference, family: f, start: start, sees: all}, etcd}
 }
 
 // committing returns groupSize if v can commit a value, which is when a cluster counts it as ready.
@@ -50,10 +50,7 @@ func committing(ctx context.Context, v voter) (int, error) {
 }
 
 // p2pVoter is a p2pNode that votes.
-type p2pVoter struct {
-	*p2pNode
-	binary string
-}
+type p2pVoter struct{ *p2pNode }
 
 // p2pnodeVoters starts nodes that all vote. It creates their identities first, because each node needs the whole list.
 func p2pnodeVoters(binary string) starter {
@@ -84,7 +81,7 @@ func p2pnodeVoters(binary string) starter {
 		if err != nil {
 			return nil, err
 		}
-		return &p2pVoter{m.(*p2pNode), binary}, nil
+		return &p2pVoter{m.(*p2pNode)}, nil
 	}
 }
 
@@ -117,7 +114,5 @@ func (p *p2pVoter) leads(ctx context.Context) (bool, error) {
 }
 
 func (p *p2pVoter) locked(ctx context.Context, program ...string) *exec.Cmd {
-	cmd := exec.CommandContext(ctx, p.binary, append([]string{"--api", p.client.Addr(), "lock", "run", "compare", "--"}, program...)...)
-	cmd.Env = cleanEnvironment()
-	return cmd
+	return p.command(ctx, append([]string{"lock", "run", "compare", "--"}, program...)...)
 }

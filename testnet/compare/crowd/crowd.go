@@ -1,0 +1,107 @@
+package main
+
+// This file forms the network.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+)
+
+const (
+	formWait = 3 * time.Minute
+	poll     = 50 * time.Millisecond
+)
+
+// member is one node of any contender.
+type member interface {
+	// addr returns the address through which others join.
+	addr() string
+	// joined reports whether the node is part of a network of n nodes: it sees all of them alive, if it tracks members.
+	joined(ctx context.Context, n int) bool
+	// set publishes a new value of a key.
+	set(ctx context.Context, key string, value []byte) error
+	// observe calls got with each value that the node learns from now on.
+	observe(ctx context.Context, got func(value []byte))
+	// suspicions returns how often the node has reported a member as suspect or dead.
+	suspicions() int
+}
+
+// starter starts a node. seeds are the addresses of the nodes before it that have started, and are empty for the first.
+type starter func(ctx context.Context, name, dir string, seeds []string) (member, error)
+
+var kinds = map[string]starter{"p2pnode": startP2pnode, "gossipsub": startGossipsub, "serf": startSerf, "memberlist": startMemberlist}
+
+// crowd is a network that has formed.
+type crowd struct {
+	members []member
+	formed  figures
+}
+
+// newCrowd starts the nodes in waves that double the network, and returns when all have joined.
+func newCrowd(ctx context.Context, start starter, o options) (*crowd, error) {
+	c := &crowd{members: make([]member, o.nodes)}
+	before, err := loopbackBytes()
+	if err != nil {
+		return nil, err
+	}
+	began := time.Now()
+	var seeds []string
+	for len(seeds) < o.nodes {
+		var wave errgroup.Group
+		end := min(max(1, 2*len(seeds)), o.nodes)
+		for i := len(seeds); i < end; i++ {
+			wave.Go(func() (err error) {
+				name := "n" + strconv.Itoa(i+1)
+				c.members[i], err = start(ctx, name, filepath.Join(o.dir, name), seeds)
+				return err
+			})
+		}
+		if err := wave.Wait(); err != nil {
+			return nil, err
+		}
+		for _, m := range c.members[len(seeds):end] {
+			seeds = append(seeds, m.addr())
+		}
+	}
+	for i, m := range c.members {
+		for !m.joined(ctx, o.nodes) {
+			if time.Since(began) > formWait {
+				return nil, fmt.Errorf("n%d has not joined after %v", i+1, formWait)
+			}
+			time.Sleep(poll)
+		}
+	}
+	after, err := loopbackBytes()
+	c.formed = figures{"time": time.Since(began).Seconds(), "sent": (after - before) / (1 << 20)}
+	return c, err
+}
+
+func (c *crowd) suspicions() (n float64) {
+	for _, m := range c.members {
+		n += float64(m.suspicions())
+	}
+	return n
+}
+
+// loopbackBytes returns the bytes that have crossed the loopback interface of this network namespace, with all headers.
+func loopbackBytes() (float64, error) {
+	table, err := os.ReadFile("/proc/self/net/dev")
+	if err != nil {
+		return 0, err
+	}
+	for line := range strings.Lines(string(table)) {
+		if counters, found := strings.CutPrefix(strings.TrimSpace(line), "lo:"); found {
+			received, _, _ := strings.Cut(strings.TrimSpace(counters), " ")
+			return strconv.ParseFloat(received, 64)
+		}
+	}
+	return 0, errors.New("/proc/self/net/dev does not list lo")
+}

@@ -1,0 +1,143 @@
+package main
+
+// This file starts the contenders that run on libp2p.
+
+import (
+	"context"
+	"math/rand/v2"
+	"sync/atomic"
+
+	"github.com/libp2p/go-libp2p"
+	pubsub "github.com/libp2p/go-libp2p-pubsub"
+	"github.com/libp2p/go-libp2p/core/host"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/p2p/transport/tcp"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node"
+)
+
+// p2pMember is a whole node with the defaults of profile local, and its store on disk.
+type p2pMember struct {
+	*node.Node
+	topic *replica.Topic
+}
+
+func startP2pnode(ctx context.Context, name, dir string, seeds []string) (member, error) {
+	cfg := node.DefaultConfig("local")
+	cfg.DataDir, cfg.Node.Name = dir, name
+	if len(seeds) > 0 {
+		cfg.Network.Bootstrap = []string{seeds[rand.IntN(len(seeds))]}
+	}
+	n, err := node.Start(ctx, cfg, node.Options{})
+	if err != nil {
+		return nil, err
+	}
+	topic, err := n.Topic("")
+	return p2pMember{n, topic}, err
+}
+
+func (m p2pMember) addr() string { return m.Addrs()[0] }
+
+func (m p2pMember) joined(ctx context.Context, n int) bool {
+	members, _ := m.Replica().Members(ctx) // after an error, there are none
+	for _, other := range members {
+		if other.Status == "alive" {
+			n--
+		}
+	}
+	return n == 0
+}
+
+func (m p2pMember) set(ctx context.Context, key string, value []byte) error {
+	_, err := m.topic.Set(ctx, key, value, replica.WriteOptions{})
+	return err
+}
+
+func (m p2pMember) observe(ctx context.Context, got func([]byte)) {
+	go func() {
+		for e, err := range m.topic.Watch(ctx, "k") {
+			if err == nil && e.Kind == replica.Put {
+				got(e.New.Value)
+			}
+		}
+	}()
+}
+
+func (m p2pMember) suspicions() (n int) {
+	for _, c := range m.Replica().Counts() {
+		if c.Name == replica.CountTransition && (c.Label == "suspect" || c.Label == "dead") {
+			n += int(c.N)
+		}
+	}
+	return n
+}
+
+// listener passes values to the function of observe, once there is one.
+type listener struct{ got atomic.Pointer[func([]byte)] }
+
+func (l *listener) observe(_ context.Context, got func([]byte)) { l.got.Store(&got) }
+
+// deliver takes a message as messageOf makes it.
+func (l *listener) deliver(message []byte) {
+	if got := l.got.Load(); got != nil {
+		(*got)(message[len(message)-valueBytes:])
+	}
+}
+
+func messageOf(key string, value []byte) []byte { return append([]byte(key), value...) }
+
+// gossipsubDials is how many earlier nodes a gossipsub node dials, which gives it as many connections as a p2pnode has on average.
+const gossipsubDials = 4
+
+// gossipsubMember is a host with default gossipsub, which signs its messages and stores nothing.
+type gossipsubMember struct {
+	listener
+	host  host.Host
+	topic *pubsub.Topic
+}
+
+func startGossipsub(ctx context.Context, _, _ string, seeds []string) (member, error) {
+	h, err := libp2p.New(libp2p.ListenAddrStrings("/ip4/127.0.0.1/tcp/0"), libp2p.Transport(tcp.NewTCPTransport))
+	if err != nil {
+		return nil, err
+	}
+	ps, err := pubsub.NewGossipSub(ctx, h)
+	if err != nil {
+		return nil, err
+	}
+	m := &gossipsubMember{host: h}
+	if m.topic, err = ps.Join("compare"); err != nil {
+		return nil, err
+	}
+	messages, err := m.topic.Subscribe(pubsub.WithBufferSize(4096))
+	if err != nil {
+		return nil, err
+	}
+	go func() {
+		for message, err := messages.Next(ctx); err == nil; message, err = messages.Next(ctx) {
+			m.deliver(message.Data)
+		}
+	}()
+	for _, i := range rand.Perm(len(seeds))[:min(gossipsubDials, len(seeds))] {
+		seed, err := peer.AddrInfoFromString(seeds[i])
+		if err != nil {
+			return nil, err
+		}
+		if err := h.Connect(ctx, *seed); err != nil {
+			return nil, err
+		}
+	}
+	return m, nil
+}
+
+func (m *gossipsubMember) addr() string {
+	return m.host.Addrs()[0].String() + "/p2p/" + m.host.ID().String()
+}
+
+func (m *gossipsubMember) joined(context.Context, int) bool { return len(m.topic.ListPeers()) > 0 }
+func (m *gossipsubMember) suspicions() int                  { return 0 }
+
+func (m *gossipsubMember) set(ctx context.Context, key string, value []byte) error {
+	return m.topic.Publish(ctx, messageOf(key, value))
+}

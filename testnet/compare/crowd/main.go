@@ -1,0 +1,86 @@
+// Command crowd runs a whole network of one contender in one process, on loopback, and writes what it measures to standard output as a
+// JSON object of numbers. With one process, a small machine can run many busy nodes and time them by one clock.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"os"
+	"runtime/pprof"
+	"time"
+)
+
+// figures are the results of a measurement, by name.
+type figures map[string]float64
+
+// options are the flags.
+type options struct {
+	kind, measure, dir, profile string
+	nodes, rate                 int
+	settle                      time.Duration
+}
+
+var measures = map[string]func(context.Context, *crowd, options) (figures, error){
+	"throughput": throughput,
+	"burst":      burst,
+	"spread":     spread,
+	"form":       func(_ context.Context, c *crowd, _ options) (figures, error) { return c.formed, nil },
+}
+
+func main() {
+	var o options
+	flag.StringVar(&o.kind, "kind", "p2pnode", "p2pnode, gossipsub, serf or memberlist")
+	flag.StringVar(&o.measure, "measure", "throughput", "throughput, burst, spread or form")
+	flag.StringVar(&o.dir, "dir", "", "empty directory for the nodes' data")
+	flag.StringVar(&o.profile, "cpuprofile", "", "write a CPU profile of the measurement to this file")
+	flag.IntVar(&o.nodes, "nodes", 32, "number of nodes")
+	flag.IntVar(&o.rate, "rate", 6400, "burst: changes per second")
+	flag.DurationVar(&o.settle, "settle", 10*time.Second, "pause between forming the network and the first change")
+	flag.Parse()
+	if err := run(context.Background(), o); err != nil {
+		fmt.Fprintln(os.Stderr, "crowd:", err)
+		os.Exit(1)
+	}
+}
+
+// run does not stop the nodes: they end with the process.
+func run(ctx context.Context, o options) error {
+	start, measure := kinds[o.kind], measures[o.measure]
+	if start == nil || measure == nil || o.dir == "" || o.nodes < 2 || o.rate < 1 {
+		return fmt.Errorf("need a known -kind and -measure, a -dir, at least 2 -nodes and a positive -rate; got %+v", o)
+	}
+	var c *crowd
+	form := func() (err error) {
+		c, err = newCrowd(ctx, start, o)
+		return err
+	}
+	if o.measure != "form" {
+		if err := form(); err != nil {
+			return err
+		}
+		time.Sleep(o.settle)
+	}
+	if o.profile != "" {
+		file, err := os.Create(o.profile)
+		if err != nil {
+			return err
+		}
+		defer file.Close()
+		if err := pprof.StartCPUProfile(file); err != nil {
+			return err
+		}
+		defer pprof.StopCPUProfile()
+	}
+	if c == nil {
+		if err := form(); err != nil {
+			return err
+		}
+	}
+	result, err := measure(ctx, c, o)
+	if err != nil {
+		return err
+	}
+	return json.NewEncoder(os.Stdout).Encode(result)
+}
