@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -59,7 +60,7 @@ func (g *Group) call(ctx context.Context, request frame) (answer []byte, err err
 		if errors.Is(fault, ErrReplaced) {
 			return nil, fault
 		}
-		if f, ok := s.round(ctx, s.order(view, hint)); ok {
+		if f, ok := s.round(ctx, view, s.order(view, hint)); ok {
 			return result(f)
 		}
 		if time.Since(s.progress) >= callTimeouts*g.cfg.ElectionTimeout {
@@ -101,7 +102,7 @@ func (s *search) order(view View, hint peer.ID) []peer.ID {
 }
 
 // round asks each voter at most once, and a leader that one of them names next. ok reports whether f is a final answer.
-func (s *search) round(ctx context.Context, queue []peer.ID) (f frame, ok bool) {
+func (s *search) round(ctx context.Context, view View, queue []peer.ID) (f frame, ok bool) {
 	var asked []peer.ID
 	for len(queue) > 0 && ctx.Err() == nil {
 		p := queue[0]
@@ -109,11 +110,11 @@ func (s *search) round(ctx context.Context, queue []peer.ID) (f frame, ok bool) 
 			continue
 		}
 		asked = append(asked, p)
-		f, err := s.attempt(ctx, p)
+		f, err := s.attempt(ctx, view, p)
 		switch {
 		case errors.Is(err, errSuperseded):
 			return frame{}, false
-		case err != nil && ctx.Err() != nil:
+		case err != nil && ctx.Err() != nil: // says nothing about the voter
 		case err != nil:
 			s.missing[p] = err
 		case f.kind == kindNotVoting:
@@ -134,13 +135,21 @@ func (s *search) round(ctx context.Context, queue []peer.ID) (f frame, ok bool) 
 	return frame{}, false
 }
 
-// attempt asks one voter. It gives up with errSuperseded when the view shows that another voter has taken over.
-func (s *search) attempt(ctx context.Context, p peer.ID) (f frame, err error) {
+// attempt asks one voter. It gives up with errSuperseded when the view shows that another voter has taken over since before.
+func (s *search) attempt(ctx context.Context, before View, p peer.ID) (f frame, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	before, changed := s.View()
+	superseded := func() (bool, <-chan struct{}) {
+		now, changed := s.View()
+		moved := now.Term > before.Term || now.Leader != before.Leader
+		return moved && s.request.kind != kindAny && now.Leader != "" && now.Leader != p, changed
+	}
+	over, changed := superseded()
+	if over {
+		return frame{}, errSuperseded
+	}
 	go func() {
-		for {
+		for ; !over; over, changed = superseded() {
 			select {
 			case <-ctx.Done():
 				return
@@ -149,12 +158,8 @@ func (s *search) attempt(ctx context.Context, p peer.ID) (f frame, err error) {
 				return
 			case <-changed:
 			}
-			var now View
-			now, changed = s.View()
-			if s.request.kind != kindAny && now.Leader != "" && now.Leader != p && (now.Term > before.Term || now.Leader != before.Leader) {
-				cancel(errSuperseded)
-			}
 		}
+		cancel(errSuperseded)
 	}()
 	if p == s.self {
 		start := time.Now()
@@ -173,12 +178,17 @@ func (s *search) attempt(ctx context.Context, p peer.ID) (f frame, err error) {
 func (s *search) exchange(ctx context.Context, p peer.ID, known ID) (frame, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	silence := time.AfterFunc(s.cfg.ElectionTimeout, cancel)
+	opening := s.cfg.ElectionTimeout
+	if s.missing[p] != nil && s.replica.Host().Network().Connectedness(p) == network.NotConnected {
+		opening *= linkTimeouts // a dial through a relay can be slow, so the second one gets more time
+	}
+	silence := time.AfterFunc(opening, cancel)
 	defer silence.Stop()
 	stream, err := s.replica.Stream(ctx, p, CallProtocol(s.replica.Network()))
 	if err != nil {
 		return frame{}, err
 	}
+	silence.Reset(s.cfg.ElectionTimeout)
 	context.AfterFunc(ctx, func() { _ = stream.Reset() })
 	// Keep-alives arrive while a large request is still being written, and a voter may refuse it without reading it.
 	go func() { _, _ = stream.Write(encodeRequest(known, s.request)) }()

@@ -3,6 +3,7 @@ package group
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -79,5 +80,6 @@ func join(voters []Voter) string {
 	for i, v := range voters {
 		names[i] = v.String()
 	}
+	slices.Sort(names)
 	return strings.Join(names, ", ")
 }

@@ -72,7 +72,7 @@ func TestWithoutAMajorityTheErrorNamesTheMissingVoters(t *testing.T) {
 			_, err := n.App().Call(t.Context(), []byte("a"))
 			require.ErrorIs(t, err, group.ErrNoQuorum)
 			require.EqualError(t, err, "no leader was found among the 3 voters, of which 2 must be connected; unreachable: n2; running but not voting: n3")
-			require.Less(t, time.Since(begin), 7*time.Second)
+			require.Less(t, time.Since(begin), 9*time.Second)
 			require.Equal(t, group.StateNoLeader, n.App().Status().State)
 		}
 		_, err := client.App().Topic().Set(t.Context(), "key", []byte("value"), replica.WriteOptions{})

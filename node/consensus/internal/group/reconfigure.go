@@ -79,10 +79,13 @@ func (v *voter) administer(ctx context.Context, from peer.ID, kind byte, p peer.
 	}
 }
 
-// add keeps p among the candidates, which reconfigure does the rest for.
+// add keeps p among the candidates, and reports whether it votes. reconfigure makes the changes.
 func (v *voter) add(p peer.ID, waited time.Duration) (done bool, err error) {
 	r := v.live.roster
-	_, learns := r.seatOf(p, true)
+	learner, learns := r.seatOf(p, true)
+	if learns && !v.reaches(learner.Store) && waited >= inviteTimeouts*v.cfg.ElectionTimeout {
+		return false, refuse("the leader has lost contact with %s, which stays a learner until it returns or is removed", v.named(p))
+	}
 	if r.votes(p) || learns {
 		return !learns, nil
 	}

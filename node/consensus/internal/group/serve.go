@@ -188,6 +188,9 @@ func (g *Group) answer(ctx context.Context, from peer.ID, client bool, known ID,
 	if v == nil || v.status().seatedAt == 0 || !slices.Contains([]ID{{}, v.id.Group, v.id.Predecessor}, known) {
 		return frame{kind: kindNotVoting}
 	}
+	if request.kind != kindAny {
+		v.awaitLeader(ctx)
+	}
 	l := v.status().office
 	if l == nil && request.kind != kindAny {
 		return v.redirect()
@@ -230,6 +233,24 @@ func (g *Group) answer(ctx context.Context, from peer.ID, client bool, known ID,
 		return textFrame(kindRefused, err)
 	}
 	return textFrame(kindFailed, err)
+}
+
+// awaitLeader waits up to a tick for an election to end. A caller that is sent away just before may try a dead voter next, and lose an
+// election timeout there.
+func (v *voter) awaitLeader(ctx context.Context) {
+	var limit <-chan time.Time
+	for _, changed := v.View(); v.status().leader == ""; _, changed = v.View() {
+		if limit == nil {
+			limit = time.After(v.tick())
+		}
+		select {
+		case <-changed:
+		case <-limit:
+			return
+		case <-ctx.Done():
+			return
+		}
+	}
 }
 
 func (v *voter) redirect() frame {

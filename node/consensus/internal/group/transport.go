@@ -189,7 +189,9 @@ func (g *Group) serveRaft(ctx context.Context, stream network.Stream) {
 	}
 	var v *voter
 	if g.trusts(from) {
-		_ = g.do(ctx, func(s *supervisor) error { v = s.greet(from, h); return nil })
+		greeting, cancel := context.WithTimeout(ctx, linkTimeouts*g.cfg.ElectionTimeout) // the node may still be starting
+		_ = g.do(greeting, func(s *supervisor) error { v = s.greet(from, h); return nil })
+		cancel()
 	}
 	if v == nil || h.Store == v.id.Store {
 		_, _ = stream.Write(appendFixed(nil, welcome{}))
