@@ -98,16 +98,21 @@ func (a *app) showDelivery(ctx context.Context, d api.Delivery, who *names) (err
 	case d.Gap != nil:
 		a.warn(fmt.Sprintf("gap: events %d to %d of %s were missed", d.Gap.From, d.Gap.To, who.of(ctx, d.Gap.Author)), "")
 	case e != nil:
-		author, payload := who.of(ctx, e.Author), "(binary, "+size(len(e.Payload))+")"
-		if e.Text != nil {
-			payload = cell(*e.Text, 200)
-		}
 		if len(e.Missing) > 0 {
-			a.warn(fmt.Sprintf("event %d of %s is delivered without %s", e.Seq, author, count(len(e.Missing), "cause")), "")
+			a.warn(fmt.Sprintf("event %d of %s is delivered without %s", e.Seq, who.of(ctx, e.Author), count(len(e.Missing), "cause")), "")
 		}
-		_, err = fmt.Fprintf(a.out, "%s  %s  %s #%d  %s\n", e.Time.Local().Format(time.TimeOnly), plain(e.Name), author, e.Seq, payload)
+		_, err = fmt.Fprintf(a.out, "%s  %s\n", e.Time.Local().Format(time.TimeOnly), describeBroadcast(ctx, e, who))
 	}
 	return err
+}
+
+// describeBroadcast returns one line with an event's name, author, sequence number and payload.
+func describeBroadcast(ctx context.Context, e *api.BroadcastEvent, who *names) string {
+	payload := "(binary, " + size(len(e.Payload)) + ")"
+	if e.Text != nil {
+		payload = cell(*e.Text, 200)
+	}
+	return fmt.Sprintf("%s  %s #%d  %s", plain(e.Name), who.of(ctx, e.Author), e.Seq, payload)
 }
 
 // ackBatch bounds the deliveries that are printed but not acknowledged, and so the repeats after a crash, to twice its value.

@@ -17,21 +17,40 @@ import (
 
 func (a *app) membersCommand() *cobra.Command {
 	var filter memberFilter
-	var watch, full bool
+	var watch, initial, full bool
 	var order string
 	c := &cobra.Command{
-		Use:   "members [PEER]",
+		Use:   "members [PEER] [--watch -- CMD ARG...]",
 		Short: "List the members of the network, or show one member",
 		Long: `List the members of the network as this node sees them, or show the details and status history of one member.
 
-PEER is a node name, a peer ID, or a unique suffix of a peer ID with at least 4 characters.`,
-		Args: argsBetween(0, "PEER"),
+PEER is a node name, a peer ID, or a unique suffix of a peer ID with at least 4 characters.
+
+With --watch and CMD, run the command whenever a member joins or changes its status or tags, one run at a time. The environment has
+P2PNODE_EVENT=member, P2PNODE_ID, P2PNODE_MEMBER (the name), P2PNODE_STATUS (alive, suspect, dead, left or forgotten) and
+P2PNODE_PREVIOUS (empty for a new member). Standard input has the same and the tags as one line of JSON. --status and --tag select
+the members that match before or after the change. If the node restarts, the watch reconnects and catches up on the changes.`,
+		Example: `  p2pnode members --tag role=db
+  p2pnode members --watch --initial --tag role=web -- ./update-backends.sh`,
+		Args: func(c *cobra.Command, args []string) error {
+			if watch {
+				return argsThenCommand("PEER")(c, args)
+			}
+			if c.ArgsLenAtDash() == 0 && len(args) > 1 {
+				return usageError("CMD needs --watch")
+			}
+			return argsBetween(0, "PEER")(c, args)
+		},
 		RunE: func(c *cobra.Command, args []string) error {
 			var tags []string
 			for _, value := range filter.tags {
 				tags = append(tags, splitTags(value)...)
 			}
 			filter.tags = tags
+			var argv []string
+			if watch {
+				args, argv = splitCommand(c, args)
+			}
 			switch filter.status {
 			case "", "alive", "suspect", "dead", "left":
 			default:
@@ -40,6 +59,8 @@ PEER is a node name, a peer ID, or a unique suffix of a peer ID with at least 4 
 			switch {
 			case order != "name" && order != "rtt":
 				return usageError("--sort %q: must be name or rtt", order)
+			case initial && argv == nil:
+				return usageError("--initial needs --watch and CMD")
 			case order == "rtt" && (watch || len(args) == 1):
 				return usageError("--sort rtt cannot be used with --watch or PEER")
 			}
@@ -54,6 +75,9 @@ PEER is a node name, a peer ID, or a unique suffix of a peer ID with at least 4 
 					}
 					return a.showMember(m, time.Now())
 				})
+			}
+			if argv != nil {
+				return a.runOnMembers(c.Context(), filter, initial, argv)
 			}
 			if watch {
 				return a.talk(c.Context(), 0, func(ctx context.Context, node *api.Client) error {
@@ -79,6 +103,7 @@ PEER is a node name, a peer ID, or a unique suffix of a peer ID with at least 4 
 	c.Flags().StringArrayVar(&filter.tags, "tag", nil, "list only members with this tag, given as `NAME[=VALUE]` (repeatable: all must match)")
 	c.Flags().StringVar(&order, "sort", "name", "order of the table: name, or rtt for the nearest first (also with --json and --quiet; see 'p2pnode rtt')")
 	c.Flags().BoolVar(&watch, "watch", false, "print the list, then every status change until interrupted")
+	c.Flags().BoolVar(&initial, "initial", false, "with CMD, first run it for each existing member")
 	c.Flags().BoolVar(&full, "full", false, "show full peer IDs")
 	return c
 }

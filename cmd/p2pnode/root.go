@@ -16,7 +16,7 @@ const overview = `p2pnode: set a key or submit work on any node, and it replicat
   p2pnode --node n5 state get hello
   p2pnode run --bootstrap ADDR                   run a node and join a network
 
-Node      run  init  id  tags  status  health  handlers  wait
+Node      run  stop  init  id  tags  status  health  events  handlers  wait
 Network   peers  members  ping  rtt  query  netcheck
 Access    access ls|grant|revoke|forget
 State     state set|get|del|ls|watch|history|revert|info|digest|export|import|verify
@@ -72,7 +72,7 @@ func (a *app) rootCommand() *cobra.Command {
 	root.SetFlagErrorFunc(flagError)
 	a.globalFlags(root.PersistentFlags())
 	root.Flags().BoolVarP(&version, "version", "V", false, "show the program version")
-	addGroup(root, groupNode, a.runCommand(), a.initCommand(), a.idCommand(), a.tagsCommand(), a.statusCommand(), a.healthCommand(), a.handlersCommand(), a.waitCommand())
+	addGroup(root, groupNode, a.runCommand(), a.stopCommand(), a.initCommand(), a.idCommand(), a.tagsCommand(), a.statusCommand(), a.healthCommand(), a.eventsCommand(), a.handlersCommand(), a.waitCommand())
 	addGroup(root, groupNetwork, a.peersCommand(), a.membersCommand(), a.pingCommand(), a.rttCommand(), a.queryCommand(), a.netcheckCommand(), a.accessCommand())
 	addGroup(root, groupData, a.stateCommand(), a.workCommand(), a.aggCommand())
 	addGroup(root, groupData, a.broadcastCommand())

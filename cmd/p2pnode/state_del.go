@@ -11,14 +11,38 @@ import (
 func (a *app) stateDelCommand() *cobra.Command {
 	var o api.WriteOptions
 	var version uint64
+	var prefix string
+	var dryRun bool
 	c := &cobra.Command{
-		Use:   "del KEY",
-		Short: "Delete a key",
-		Long:  "Delete a key. A tombstone replaces it for state.tombstone_ttl, so that the deletion also reaches nodes that are offline.",
-		Args:  exactArgs("KEY"),
+		Use:   "del KEY|--prefix PREFIX",
+		Short: "Delete a key, or all keys with a prefix",
+		Long: `Delete a key. A tombstone replaces it for state.tombstone_ttl, so that the deletion also reaches nodes that are offline.
+
+With --prefix, delete all shared keys, and this node's own ~/ keys, that begin with PREFIX. This is one atomic write, and it
+covers the keys that this node knows at that moment. It is not an error if there are none.`,
+		Example: `  p2pnode state del app/color
+  p2pnode state del --prefix app/ --dry-run
+  p2pnode state del --prefix app/ --wait all`,
+		Args: func(c *cobra.Command, args []string) error {
+			switch {
+			case prefix == "" && dryRun:
+				return usageError("--dry-run needs --prefix")
+			case prefix == "":
+				return exactArgs("KEY")(c, args)
+			case c.Flags().Changed("if-version"):
+				return usageError("--prefix and --if-version are mutually exclusive")
+			}
+			return exactArgs()(c, args)
+		},
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if err := checkWait(o.Wait); err != nil {
 				return err
+			}
+			if prefix != "" {
+				if err := a.checkTilde(c, []string{prefix}); err != nil {
+					return err
+				}
+				return a.deletePrefix(c.Context(), prefix, o, dryRun)
 			}
 			if o.IfVersion, err = ifVersion(c.Flags(), version, false); err != nil {
 				return err
@@ -38,7 +62,32 @@ func (a *app) stateDelCommand() *cobra.Command {
 			})
 		},
 	}
+	c.Flags().Var((*nonEmpty)(&prefix), "prefix", "delete all keys that begin with this text")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "with --prefix, list the keys instead of deleting them")
 	c.Flags().Uint64Var(&version, "if-version", 0, "delete only if the key is at this version")
 	c.Flags().StringVar(&o.Wait, "wait", "", "wait until this many other members have the change: a number, or all")
 	return c
+}
+
+func (a *app) deletePrefix(ctx context.Context, prefix string, o api.WriteOptions, dryRun bool) error {
+	return a.write(ctx, o, func(ctx context.Context, node *api.Client, o api.WriteOptions) error {
+		d, err := node.DeletePrefix(ctx, prefix, api.DeletePrefixOptions{DryRun: dryRun, Wait: o.Wait, WaitTimeout: o.WaitTimeout})
+		switch {
+		case err != nil:
+			return err
+		case a.json:
+			return a.writeJSON(d)
+		case dryRun:
+			for _, key := range d.Keys {
+				a.printf("%s\n", plain(key))
+			}
+			a.note("%s would be deleted", count(len(d.Keys), "key"))
+		case a.quiet:
+		case d.Wait != nil:
+			a.printf("%s deleted  %s\n", count(len(d.Keys), "key"), reach(api.Written{Wait: d.Wait}))
+		default:
+			a.printf("%s deleted\n", count(len(d.Keys), "key"))
+		}
+		return nil
+	})
 }

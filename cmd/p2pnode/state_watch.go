@@ -1,12 +1,8 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"errors"
-	"os"
-	"os/exec"
-	"strings"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -25,39 +21,32 @@ func (a *app) stateWatchCommand() *cobra.Command {
 
 With CMD, run the command once for each change, one at a time. It receives the value on standard input, and P2PNODE_EVENT (put,
 del or lost), P2PNODE_KEY, P2PNODE_VERSION and P2PNODE_OWNER in its environment. Changes are queued while it runs. If the queue
-overflows, the command runs once with P2PNODE_EVENT=gap, and then once for each current key.`,
-		Args: func(c *cobra.Command, args []string) error {
-			if dash := c.ArgsLenAtDash(); dash >= 0 {
-				if dash == len(args) {
-					return usageError("CMD is missing after --")
-				}
-				args = args[:dash]
-			}
-			return argsBetween(0, "PREFIX")(c, args)
-		},
+overflows, the command runs once with P2PNODE_EVENT=gap, and then once for each current key.
+
+A watch with CMD survives a restart of the node. It reconnects, and runs the command once for each key that was set or deleted in
+the meantime, with the key's latest value. A watch without CMD exits with 3 when the node stops.`,
+		Example: `  p2pnode state watch app/ --initial
+  p2pnode state watch app/config -- sh -c 'cat >app.conf && systemctl reload app'`,
+		Args: argsThenCommand("PREFIX"),
 		RunE: func(c *cobra.Command, args []string) error {
-			var argv []string
-			if dash := c.ArgsLenAtDash(); dash >= 0 {
-				args, argv = args[:dash], args[dash:]
-			}
-			o := api.WatchOptions{Initial: initial}
-			if len(args) == 1 {
-				o.Prefix = args[0]
-			}
+			args, argv := splitCommand(c, args)
+			o := api.WatchOptions{Prefix: firstOf(args...), Initial: initial}
 			if c.Flags().Changed("since") {
 				o.Since = &since
 			}
+			if argv != nil {
+				f := newStateFollower(a.topic, o)
+				return a.reconnecting(c.Context(), func(ctx context.Context, node *api.Client) error {
+					return f.follow(ctx, node, func(e api.Event) error { return a.runFor(ctx, argv, e) })
+				})
+			}
 			return a.talk(c.Context(), 0, func(ctx context.Context, node *api.Client) error {
 				who := &names{node: node}
-				show := func(e api.Event) error { return a.showEvent(ctx, e, who) }
-				if argv != nil {
-					show = func(e api.Event) error { return a.runFor(ctx, argv, e) }
-				}
 				for e, err := range node.WatchState(ctx, o) {
-					if err != nil {
-						return err
+					if err == nil {
+						err = a.showEvent(ctx, e, who)
 					}
-					if err := show(e); err != nil {
+					if err != nil {
 						return err
 					}
 				}
@@ -90,33 +79,46 @@ type eventLine struct {
 	Gap    *api.Gap    `json:"gap,omitempty"`
 }
 
+func newEventLine(e api.Event) eventLine {
+	line := eventLine{Type: e.Kind}
+	if e.ID != 0 {
+		line.ID = &e.ID
+	}
+	switch e.Kind {
+	case api.EventGap:
+		line.Gap = &e.Gap
+	case api.EventPut, api.EventDel, api.EventLost:
+		line.Value, line.Old, line.Remote, line.Cause, line.Why = &e.Value, e.Old, e.Remote, e.Cause, e.Why
+	}
+	return line
+}
+
 func (a *app) showEvent(ctx context.Context, e api.Event, who *names) error {
 	if a.json {
-		line := eventLine{Type: e.Kind}
-		if e.ID != 0 {
-			line.ID = &e.ID
-		}
-		switch e.Kind {
-		case api.EventGap:
-			line.Gap = &e.Gap
-		case api.EventPut, api.EventDel, api.EventLost:
-			line.Value, line.Old, line.Remote, line.Cause, line.Why = &e.Value, e.Old, e.Remote, e.Cause, e.Why
-		}
-		return a.writeJSON(line)
+		return a.writeJSON(newEventLine(e))
 	}
-	now := time.Now().Format(time.TimeOnly)
+	if e.Kind == api.EventGap {
+		a.warn("some changes were missed; the current keys follow", "")
+	} else if text := describeChange(ctx, e, who); text != "" {
+		a.printf("%s  %s\n", time.Now().Format(time.TimeOnly), text)
+	}
+	return nil
+}
+
+// describeChange returns one line for a change of a key, or "" if e is no such change.
+func describeChange(ctx context.Context, e api.Event, who *names) string {
 	key, owner := cell(e.Value.Key, 48), none
 	if e.Value.Owner != "" {
 		owner = who.writer(ctx, e.Value)
 	}
-	switch e.Kind {
-	case api.EventPut:
+	switch {
+	case e.Kind == api.EventPut:
 		value := "(binary)"
 		if e.Value.Text != nil {
 			value = cell(*e.Value.Text, 48)
 		}
-		a.printf("%s  put  %s  v%s  %s  %s\n", now, key, e.Value.Version, owner, value)
-	case api.EventDel:
+		return fmt.Sprintf("put  %s  v%s  %s  %s", key, e.Value.Version, owner, value)
+	case e.Kind == api.EventDel:
 		version := e.Value.Version
 		if version == 0 && e.Old != nil { // the value left no tombstone
 			version = e.Old.Version
@@ -124,44 +126,19 @@ func (a *app) showEvent(ctx context.Context, e api.Event, who *names) error {
 		if note, undeleted := endingNotes[e.Cause]; undeleted {
 			owner += "  " + note
 		}
-		a.printf("%s  del  %s  v%s  %s\n", now, key, version, owner)
-	case api.EventLost:
-		if e.Old != nil {
-			winner := "a deletion by " + owner
-			if !e.Value.Deleted {
-				winner = quoted(e.Value, 24)
-			}
-			a.printf("%s  lost %s  %s  %s lost to %s (%s)\n", now, key, who.writer(ctx, *e.Old), quoted(*e.Old, 24), winner, plain(e.Why))
+		return fmt.Sprintf("del  %s  v%s  %s", key, version, owner)
+	case e.Kind == api.EventLost && e.Old != nil:
+		winner := "a deletion by " + owner
+		if !e.Value.Deleted {
+			winner = quoted(e.Value, 24)
 		}
-	case api.EventGap:
-		a.warn("some changes were missed; the current keys follow", "")
+		return fmt.Sprintf("lost %s  %s  %s lost to %s (%s)", key, who.writer(ctx, *e.Old), quoted(*e.Old, 24), winner, plain(e.Why))
 	}
-	return nil
+	return ""
 }
 
-// runFor runs argv for one change and waits for it. A program that fails is told of and does not end the watch.
+// runFor runs argv for one change of the state and waits for it.
 func (a *app) runFor(ctx context.Context, argv []string, e api.Event) error {
-	if e.Kind == api.EventSynced {
-		return nil
-	}
-	if strings.ContainsRune(e.Value.Key, 0) {
-		a.warn(argv[0]+" was not run for "+plain(e.Value.Key)+": an environment variable cannot contain a NUL byte", "")
-		return nil
-	}
-	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
-	cmd.Env = append(os.Environ(), "P2PNODE_EVENT="+e.Kind, "P2PNODE_KEY="+e.Value.Key,
+	return a.runWatcher(ctx, argv, e.Value.Key, e.Value.Value, "P2PNODE_EVENT="+e.Kind, "P2PNODE_KEY="+e.Value.Key,
 		"P2PNODE_VERSION="+e.Value.Version.String(), "P2PNODE_OWNER="+e.Value.Owner)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(e.Value.Value), a.out, a.err
-	err := cmd.Run()
-	if exit := (*exec.ExitError)(nil); errors.As(err, &exit) && ctx.Err() == nil {
-		a.warn(argv[0]+" for "+plain(e.Value.Key)+": "+exit.Error(), "")
-		return nil
-	}
-	if ctx.Err() != nil {
-		return nil
-	}
-	if err != nil {
-		return usageError("%v", err)
-	}
-	return nil
 }

@@ -39,8 +39,8 @@ func (s *Server) registerState(api huma.API) {
 	huma.Register(api, operation(api, http.MethodGet, "/v1/state", "state-list", "List entries, sorted by key and then by owner"), s.list)
 	one := operation(api, http.MethodGet, "/v1/state/{key...}", "state-get", "Get one entry or, with history, all known versions of the key")
 	one.Responses["200"] = &huma.Response{
-		Description: "the entry or, with history, the known versions of the key",
-		Content:     map[string]*huma.MediaType{"application/json": {Schema: oneOf(api, Value{}, Versions{})}},
+		Description: "the entry; with history, the known versions of the key; with raw, the value itself",
+		Content:     map[string]*huma.MediaType{"application/json": {Schema: oneOf(api, Value{}, Versions{})}, "*/*": {}},
 	}
 	huma.Register(api, one, s.get)
 	put := operation(api, http.MethodPut, "/v1/state/{key...}", "state-set",
@@ -50,6 +50,7 @@ func (s *Server) registerState(api huma.API) {
 	huma.Register(api, put, s.set)
 	put.RequestBody.Required = false // an empty value is one
 	huma.Register(api, operation(api, http.MethodDelete, "/v1/state/{key...}", "state-delete", "Delete a key, leaving a tombstone"), s.delete)
+	huma.Register(api, operation(api, http.MethodDelete, "/v1/state", "state-delete-prefix", "Delete all keys with a prefix, atomically"), s.deletePrefix)
 	huma.Register(api, operation(api, http.MethodGet, "/v1/proof/{key...}", "state-prove",
 		"Get a proof, verifiable offline, that the owner signed an entry or its tombstone"), s.prove)
 	huma.Register(api, operation(api, http.MethodGet, "/v1/digest", "digest",
@@ -184,17 +185,23 @@ type oneInput struct {
 	GetParams
 	History bool   `query:"history" doc:"return all versions that this node has: values of other owners that lost a conflict, and values replaced since the node started"`
 	At      string `query:"at" pattern:"^[1-9][0-9]{0,19}$" patternDescription:"decimal digits" doc:"return this version of the entry, if the node still has it"`
+	Raw     bool   `query:"raw" doc:"return exactly the bytes of the value, with its stored Content-Type, instead of JSON"`
 }
 
 // valueOutput is an entry and its ETag, or what was under its key.
 type valueOutput struct {
-	ETag string `header:"ETag"`
-	Body any
+	ETag        string `header:"ETag"`
+	ContentType string `header:"Content-Type" hidden:"true"`            // only of a raw value
+	Policy      string `header:"Content-Security-Policy" hidden:"true"` // likewise
+	Body        any
 }
 
 func (s *Server) get(ctx context.Context, in *oneInput) (*valueOutput, error) {
 	if in.History && in.At != "" {
 		return nil, invalid("query.at", in.At, "cannot be combined with history")
+	}
+	if in.History && in.Raw {
+		return nil, invalid("query.raw", "true", "cannot be combined with history")
 	}
 	owner, err := s.owner(ctx, in.Owner)
 	if err != nil {
@@ -214,7 +221,7 @@ func (s *Server) get(ctx context.Context, in *oneInput) (*valueOutput, error) {
 	if err != nil {
 		return nil, s.fail(err, in.Key)
 	}
-	return &valueOutput{etag(Uint64(v.Clock)), valueOf(v)}, nil
+	return in.respond(v), nil
 }
 
 // past answers what stood under a key: all of it, or one version.
@@ -240,7 +247,7 @@ func (s *Server) past(ctx context.Context, t Topic, in *oneInput, owner peer.ID)
 		e.Key = clip(in.Key)
 		return nil, e
 	}
-	return &valueOutput{etag(Uint64(v.Clock)), valueOf(v)}, nil
+	return in.respond(v), nil
 }
 
 func (s *Server) prove(ctx context.Context, in *GetParams) (*output[Proof], error) {

@@ -20,6 +20,8 @@ func (s *Server) registerWatch(api huma.API) {
 		s.watchState)
 	registerStream(api, operation(api, http.MethodGet, "/v1/events", "events", "Stream membership events; after each connection and each gap, read GET /v1/members for the current state"),
 		map[string]any{EventMember: Transition{}, EventGap: Gap{}}, s.watchEvents)
+	registerStream(api, operation(api, http.MethodGet, followMembersPath, "members-watch", "Stream the member list, and then its changes"),
+		map[string]any{EventPut: MemberState{}, EventDel: MemberState{}, EventSynced: Synced{}}, s.followMembers)
 }
 
 type watchInput struct {

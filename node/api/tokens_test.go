@@ -98,6 +98,7 @@ func TestATokenAllowsWhatItsScopeSays(t *testing.T) {
 		"GET /v1/export":                    scopeRead,
 		"PUT /v1/state/k":                   scopeWrite,
 		"DELETE /v1/state/k":                scopeWrite,
+		"DELETE /v1/state?prefix=k":         scopeWrite,
 		"POST /v1/jobs":                     scopeWrite,
 		"POST /v1/jobs/x/pause":             scopeAdmin,
 		"GET /v1/workers":                   scopeRead,

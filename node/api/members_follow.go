@@ -1,0 +1,71 @@
+package api
+
+// This file holds the stream of the member list, and its client.
+
+import (
+	"context"
+	"iter"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+)
+
+const followMembersPath = "/v1/watch/members"
+
+// MemberState is the part of a member that changes only by events, and not with every heartbeat.
+type MemberState struct {
+	ID     string            `json:"id"`
+	Name   string            `json:"name"`
+	Self   bool              `json:"self"`
+	Status string            `json:"status" enum:"alive,suspect,dead,left,forgotten"`
+	Tags   map[string]string `json:"tags"`
+}
+
+// MemberChange is an event that FollowMembers yields.
+type MemberChange struct {
+	Kind   string      // EventPut, EventDel or EventSynced
+	Member MemberState // for EventDel, its last state with the status forgotten; zero for EventSynced
+}
+
+func memberStateOf(m replica.MemberInfo) MemberState {
+	if m.Tags == nil {
+		m.Tags = map[string]string{}
+	}
+	return MemberState{ID: text(m.ID), Name: m.Name, Self: m.Self, Status: m.Status, Tags: m.Tags}
+}
+
+func (s *Server) followMembers(context.Context, *struct{}) (func(huma.Context), error) {
+	n, err := s.fullNode()
+	if err != nil {
+		return nil, err
+	}
+	return func(hc huma.Context) {
+		relay(s, hc, n.Replica().FollowMembers, func(out *sender, e replica.MemberEvent) (bool, error) {
+			switch e.Kind {
+			case replica.Synced:
+				return false, out.send(EventSynced, 0, Synced{})
+			case replica.Deleted:
+				e.Old.Status = "forgotten"
+				return false, out.send(EventDel, 0, memberStateOf(e.Old))
+			}
+			return false, out.send(EventPut, 0, memberStateOf(e.New))
+		})
+	}, nil
+}
+
+// FollowMembers yields EventPut for each member, then EventSynced, and then an event whenever a member appears, changes or is
+// forgotten. A slow reader misses only intermediate states. An error ends the sequence. The end of ctx yields no error.
+func (c *Client) FollowMembers(ctx context.Context) iter.Seq2[MemberChange, error] {
+	return func(yield func(MemberChange, error) bool) {
+		for e, err := range c.stream(ctx, followMembersPath, nil) {
+			change := MemberChange{Kind: e.name}
+			if err == nil && e.name != EventSynced {
+				change.Member, err = decodeEvent[MemberState](e)
+			}
+			if !yield(change, err) || err != nil {
+				return
+			}
+		}
+	}
+}
