@@ -60,10 +60,19 @@ func (n *Node) browserTransports(listen []multiaddr.Multiaddr) (libp2p.Option, e
 	if !slices.ContainsFunc(listen, addrs.IsSecureWebSocket) {
 		return p2phost.BrowserTransports(listen, nil), nil
 	}
-	certificate, err := p2phost.LoadCertificate(n.cfg.InDataDir(n.cfg.Network.TLSCert), n.cfg.InDataDir(n.cfg.Network.TLSKey))
+	certificate, err := n.cfg.loadCertificate()
+	if err != nil {
+		return nil, err
+	}
+	return p2phost.BrowserTransports(listen, certificate), nil
+}
+
+// loadCertificate reads the certificate for /wss.
+func (c *Config) loadCertificate() (*p2phost.Certificate, error) {
+	certificate, err := p2phost.LoadCertificate(c.InDataDir(c.Network.TLSCert), c.InDataDir(c.Network.TLSKey))
 	if err != nil {
 		return nil, NewError(CodeBadConfig, err, fmt.Sprintf("can't load the certificate for /wss: %v", err),
 			"set network.tls_cert and network.tls_key to PEM files; relative paths start in the data directory")
 	}
-	return p2phost.BrowserTransports(listen, certificate), nil
+	return certificate, nil
 }

@@ -11,6 +11,8 @@ import (
 // selfState holds the parts of this node's description that change at run time. Its maps and slices are replaced, never modified.
 type selfState struct {
 	tags       map[string]string // without the reserved tags
+	configured map[string]string // NodeConfig.Tags, as last loaded
+	works      bool              // WorkConfig.Enabled, as last loaded
 	addrs      []byte            // the signed peer record
 	coordinate []byte            // nil unless network.coordinates is set
 }
@@ -18,7 +20,7 @@ type selfState struct {
 // description returns the full description of this node in state s.
 func (n *Node) description(s *selfState) replica.Description {
 	return replica.Description{
-		Name: n.info.Name, Agent: agentName + n.info.Version, Tags: n.withReservedTags(s.tags), Addrs: s.addrs, Coordinate: s.coordinate,
+		Name: n.info.Name, Agent: agentName + n.info.Version, Tags: n.withReservedTags(s.tags, s.works), Addrs: s.addrs, Coordinate: s.coordinate,
 	}
 }
 

@@ -32,7 +32,7 @@ func (n *Node) testDials(ctx context.Context, about peer.ID) []dialback.Dial {
 // identifyBootstrap returns the bootstrap peers. An address without a peer ID is replaced by one peer that answers there, or else
 // reported as a failed dial.
 func (n *Node) identifyBootstrap(ctx context.Context) (seeds []peer.AddrInfo, failed []dialback.Dial) {
-	seeds, _ = bootstrap.ParseSeeds(n.cfg.Network.Bootstrap) // validated at startup
+	seeds, _ = bootstrap.ParseSeeds(n.bootstrap.Addrs()) // validated at startup
 	errs := make([]error, len(seeds))
 	var wg sync.WaitGroup
 	for i, seed := range seeds {

@@ -89,7 +89,7 @@ type Node struct {
 	dialback      *dialback.Service
 	inspector     replica.Inspector
 	replica       *replica.Replica
-	bootstrap     *bootstrap.Dialer
+	bootstrap     bootstrapList
 	discovery     *discovery.Discovery
 	queries       *query.Service
 	broadcasts    map[string]broadcastTopic
@@ -102,6 +102,7 @@ type Node struct {
 
 	self       atomic.Pointer[selfState] // what this node has published about itself; see updateSelf
 	describing chan struct{}             // held during updateSelf
+	reloading  sync.Mutex                // held during Reload
 
 	cachedPeers []discovery.Remembered // from the peer cache of earlier runs
 	aggregators aggregators
@@ -166,7 +167,7 @@ func newNode(cfg Config, opts Options) *Node {
 		interfaces: nat.NewInterfaces(manet.InterfaceMultiaddrs), newList: opts.NewList, noAnnounce: prefixes(cfg.Network.NoAnnounce),
 	}
 	n.describing = make(chan struct{}, 1)
-	n.self.Store(&selfState{})
+	n.self.Store(&selfState{configured: cfg.Node.Tags, works: cfg.Work.Enabled})
 	if n.log == nil {
 		n.log = slog.New(slog.DiscardHandler)
 	}
@@ -247,7 +248,7 @@ func (n *Node) makeComponents() error {
 	cfg.MaxMemory = n.cfg.State.MaxMemory << 20
 	cfg.History = n.cfg.State.History
 	cfg.Keep, cfg.KeepAfter = n.cfg.State.Keep, n.cfg.State.KeepAfter
-	n.self.Store(&selfState{tags: n.loadTags(), coordinate: n.initialCoordinate()})
+	n.self.Store(&selfState{tags: n.loadTags(), configured: n.cfg.Node.Tags, works: n.cfg.Work.Enabled, coordinate: n.initialCoordinate()})
 	cfg.Description = n.description(n.self.Load())
 	cfg.Store = n.store
 	cfg.Gater, cfg.Inspector = n.identityGater, &n.inspector
@@ -318,17 +319,24 @@ func (n *Node) hasKnownPeers() bool {
 }
 
 func (n *Node) makeBootstrap() error {
-	addrs, err := bootstrap.ParseSeeds(n.cfg.Network.Bootstrap)
+	d, err := n.newDialer(n.cfg.Network.Bootstrap)
+	if err == nil {
+		n.bootstrap.replace(n.cfg.Network.Bootstrap, d)
+	}
+	return err
+}
+
+func (n *Node) newDialer(list []string) (*bootstrap.Dialer, error) {
+	addrs, err := bootstrap.ParseSeeds(list)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	cfg := bootstrap.DefaultConfig()
 	cfg.Addrs, cfg.Foreign, cfg.Logger = addrs, n.networkFilter.Reason, n.log
 	if n.discovery != nil {
 		cfg.Enough = n.discovery.Enough
 	}
-	n.bootstrap, err = bootstrap.New(n.host, cfg)
-	return err
+	return bootstrap.New(n.host, cfg)
 }
 
 func (n *Node) makeDiscovery() error {

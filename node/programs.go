@@ -54,20 +54,30 @@ func workKinds() nonce.Kinds {
 	return kinds
 }
 
-// makePrograms checks that the configured programs exist, and returns them by name.
-func (n *Node) makePrograms() (map[string]worker.Program, error) {
-	programs := make(map[string]worker.Program)
-	for i, c := range n.cfg.Work.Programs {
-		if err := program.Find(c.Command[0], n.cfg.DataDir); err != nil {
-			return nil, NewError(CodeBadConfig, err, fmt.Sprintf("work.program[%d].command: %v", i+1, err), commandHint)
+// findPrograms returns an error unless all programs can be executed from dir.
+func (w *WorkConfig) findPrograms(dir string) error {
+	for i, c := range w.Programs {
+		if err := program.Find(c.Command[0], dir); err != nil {
+			return NewError(CodeBadConfig, err, fmt.Sprintf("work.program[%d].command: %v", i+1, err), commandHint)
 		}
+	}
+	return nil
+}
+
+// makePrograms checks that the configured programs exist, and returns them by name.
+func (n *Node) makePrograms(w *WorkConfig) (map[string]worker.Program, error) {
+	if err := w.findPrograms(n.cfg.DataDir); err != nil {
+		return nil, err
+	}
+	programs := make(map[string]worker.Program)
+	for _, c := range w.Programs {
 		c.Timeout = cmp.Or(c.Timeout, programTimeout)
 		programs[c.Name] = worker.Program{
 			Timeout: c.Timeout,
 			Run:     func(ctx context.Context, request []byte) ([]byte, error) { return n.runProgram(ctx, c, request) },
 		}
 	}
-	if len(programs) > 0 && !n.cfg.Work.Enabled {
+	if len(programs) > 0 && !w.Enabled {
 		n.log.Warn("work.program has no effect because work.enabled is false")
 	}
 	return programs, nil

@@ -110,7 +110,7 @@ func (n *Node) topicStatus(ctx context.Context) ([]TopicStatus, error) {
 }
 
 func (n *Node) workStatus(ctx context.Context) (WorkStatus, error) {
-	w := WorkStatus{Enabled: n.cfg.Work.Enabled, Kernel: sha256d.Implementation()}
+	w := WorkStatus{Enabled: n.self.Load().works, Kernel: sha256d.Implementation()}
 	select {
 	case <-n.replica.Ready():
 	default:

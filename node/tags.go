@@ -38,7 +38,7 @@ type Tags struct {
 func (n *Node) Tags() Tags { return n.tagsOf(n.self.Load()) }
 
 func (n *Node) tagsOf(s *selfState) Tags {
-	return Tags{Current: n.withReservedTags(s.tags), Configured: n.withReservedTags(n.cfg.Node.Tags)}
+	return Tags{Current: n.withReservedTags(s.tags, s.works), Configured: n.withReservedTags(s.configured, s.works)}
 }
 
 // SetTags changes this node's tags, publishes them and returns the result. It waits until the node is ready. The difference from
@@ -52,26 +52,30 @@ func (n *Node) SetTags(ctx context.Context, c TagChange) (Tags, error) {
 	}
 	var result Tags
 	err := n.updateSelf(ctx, func(s *selfState) (undo func(), err error) {
-		before := s.tags
+		before := *s
 		if c.Reset {
-			s.tags = n.cfg.Node.Tags
+			s.tags = s.configured
 		}
 		s.tags = storedTags{Set: c.Set, Deleted: c.Delete}.applyTo(s.tags)
-		if err := n.checkTags(s.tags); err != nil {
+		if err := n.checkTags(s); err != nil {
 			return nil, err
 		}
 		result = n.tagsOf(s)
-		undo = func() {
-			if err := n.storeTags(before); err != nil {
-				n.log.Warn("cannot undo a rejected change of tags; it may take effect at the next start", "error", err)
-			}
-		}
-		return undo, n.storeTags(s.tags)
+		return n.restoreTags(&before), n.storeTags(s)
 	})
 	if err != nil {
 		return Tags{}, err
 	}
 	return result, nil
+}
+
+// restoreTags returns a function that stores the tags of an earlier state again.
+func (n *Node) restoreTags(before *selfState) func() {
+	return func() {
+		if err := n.storeTags(before); err != nil {
+			n.log.Warn("cannot undo a rejected change of tags; it may take effect at the next start", "error", err)
+		}
+	}
 }
 
 // check rejects a change that is invalid whatever the current tags are.
@@ -87,13 +91,13 @@ func (c TagChange) check() error {
 }
 
 // checkTags rejects a set of tags that cannot be published.
-func (n *Node) checkTags(tags map[string]string) error {
+func (n *Node) checkTags(s *selfState) error {
 	var v validator
-	v.tags(tags)
+	v.tags(s.tags)
 	if len(v.faults) > 0 {
 		return tagError(v.faults)
 	}
-	d := n.description(&selfState{tags: tags})
+	d := n.description(&selfState{tags: s.tags, works: s.works})
 	if err := d.Validate(); err != nil {
 		return NewError(CodeValidation, err, "the tags are too large when encoded as JSON: "+err.Error(), "use fewer or shorter tags")
 	}
@@ -109,10 +113,10 @@ func tagError(faults []Fault) error {
 }
 
 // withReservedTags returns a copy of tags with the reserved tags that the configuration implies.
-func (n *Node) withReservedTags(tags map[string]string) map[string]string {
+func (n *Node) withReservedTags(tags map[string]string, works bool) map[string]string {
 	all := map[string]string{}
 	maps.Copy(all, tags)
-	for tag, on := range map[string]bool{workTag: n.cfg.Work.Enabled, relayTag: n.cfg.Network.RelayService} {
+	for tag, on := range map[string]bool{workTag: works, relayTag: n.cfg.Network.RelayService} {
 		if on {
 			all[tag] = "true"
 		}
@@ -156,12 +160,12 @@ func tagDifference(from, to map[string]string) storedTags {
 	return diff
 }
 
-// storeTags makes tags the ones that the next start uses. Without a difference from the configuration there is no file.
-func (n *Node) storeTags(tags map[string]string) error {
+// storeTags makes the next start use the tags of s. Without a difference from the configuration there is no file.
+func (n *Node) storeTags(s *selfState) error {
 	if n.cfg.inMemory() {
 		return nil
 	}
-	path, diff := filepath.Join(n.cfg.DataDir, tagsFile), tagDifference(n.cfg.Node.Tags, tags)
+	path, diff := filepath.Join(n.cfg.DataDir, tagsFile), tagDifference(s.configured, s.tags)
 	text, err := json.Marshal(diff)
 	if err != nil {
 		return err
@@ -197,7 +201,7 @@ func (n *Node) loadTags() map[string]string {
 	}
 	tags := stored.applyTo(n.cfg.Node.Tags)
 	if err == nil {
-		err = n.checkTags(tags)
+		err = n.checkTags(&selfState{tags: tags, works: n.cfg.Work.Enabled})
 	}
 	if err != nil {
 		n.log.Warn("cannot apply the tags that were changed at run time; using the configured tags", "file", path, "error", err)

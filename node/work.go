@@ -21,39 +21,51 @@ func (n *Node) makePools() error {
 	if err != nil {
 		return err
 	}
-	trusted := map[nonce.ID]bool{}
-	for _, s := range n.cfg.Work.Submitters {
-		id, err := peer.Decode(s)
-		if err != nil {
-			return err // unreachable after Validate
-		}
-		owner, err := replica.OwnerOf(id)
-		if err != nil {
-			return NewError(CodeBadPeerID, err, "work.submitters: "+err.Error(), "list the peer ids of p2pnode nodes")
-		}
-		trusted[nonce.ID(owner)] = true
-	}
-	programs, err := n.makePrograms()
+	cfg, err := n.workSettings(&n.cfg.Work)
 	if err != nil {
 		return err
 	}
+	cfg.Self, cfg.Workers, cfg.Kinds, cfg.Logger = nonce.ID(self), n.liveWorkers, workKinds(), n.log
 	for _, name := range n.cfg.Network.Topics {
 		topic, err := n.replica.Topic(name)
 		if err != nil {
 			return err
 		}
-		n.pools[name], err = worker.New(worker.Config{
-			Self: nonce.ID(self), Enabled: n.cfg.Work.Enabled, Threads: n.cfg.Work.Threads, Workers: n.liveWorkers,
-			Trusted: func(id nonce.ID) bool {
-				return n.cfg.Profile == ProfileLocal || trusted[id] || n.gate.Submits(gossipstate.ID(id))
-			},
-			Kinds: workKinds(), Programs: programs, Logger: n.log,
-		}, &workState{topic: topic, self: n.host.ID()})
-		if err != nil {
+		if n.pools[name], err = worker.New(cfg, &workState{topic: topic, self: n.host.ID()}); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// workSettings returns the part of a pool's configuration that comes from c, and that a reload can change.
+func (n *Node) workSettings(c *WorkConfig) (worker.Config, error) {
+	listed, err := c.submitters()
+	if err != nil {
+		return worker.Config{}, err
+	}
+	trusted := func(id nonce.ID) bool {
+		return n.cfg.Profile == ProfileLocal || listed[id] || n.gate.Submits(gossipstate.ID(id))
+	}
+	programs, err := n.makePrograms(c)
+	return worker.Config{Enabled: c.Enabled, Threads: c.Threads, Trusted: trusted, Programs: programs}, err
+}
+
+// submitters returns the owners that Submitters lists.
+func (c *WorkConfig) submitters() (map[nonce.ID]bool, error) {
+	listed := map[nonce.ID]bool{}
+	for _, s := range c.Submitters {
+		id, err := peer.Decode(s)
+		if err != nil {
+			return nil, err // unreachable after Validate
+		}
+		owner, err := replica.OwnerOf(id)
+		if err != nil {
+			return nil, NewError(CodeBadPeerID, err, "work.submitters: "+err.Error(), "list the peer ids of p2pnode nodes")
+		}
+		listed[nonce.ID(owner)] = true
+	}
+	return listed, nil
 }
 
 // work runs a pool once the node is ready. Before that, the node may not have recovered its writes from earlier runs.

@@ -30,7 +30,7 @@ sources that it overrides. Flags override environment variables, which override 
 	show.Flags().BoolVar(&origin, "origin", false, "show the source of each value")
 	show.Flags().Var((*nonEmpty)(&file), "config", "configuration file (default: config.toml in the default location, if it exists)")
 	addConfigFlags(show.Flags())
-	return parent("config", "Show the configuration", show)
+	return parent("config", "Show or check the configuration", show, a.configCheckCommand())
 }
 
 // shownSetting is a setting as --json writes it.

@@ -58,10 +58,10 @@ func freshHandlers() string {
 	return "\n## Handlers run programs; see 'p2pnode handlers --help'. An example:\n## " + strings.ReplaceAll(handlerExample, "\n", "\n## ") + "\n"
 }
 
-// handlerVariables returns the environment variables that a node has set, if this process was started by a handler.
+// handlerVariables returns the environment variables that were set for this process, if a handler or a watch started it.
 func handlerVariables() []string {
 	if os.Getenv("P2PNODE_EVENT") == "" {
 		return nil
 	}
-	return []string{"P2PNODE_NAME", "P2PNODE_ID", "P2PNODE_FROM", "P2PNODE_CHANGE"}
+	return []string{"P2PNODE_NAME", "P2PNODE_ID", "P2PNODE_FROM", "P2PNODE_CHANGE", "P2PNODE_MEMBER", "P2PNODE_STATUS", "P2PNODE_PREVIOUS"}
 }

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/input"
 )
 
 // eventTypes are the values of events --type.
@@ -38,8 +39,9 @@ With --json, each line has the fields time, type, text and data.`,
   p2pnode events --type member,problem --json`,
 		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
-			for _, t := range types {
-				if !slices.Contains(eventTypes, t) {
+			types = input.List(types...)
+			for i, t := range types {
+				if types[i] = input.Word(t); !slices.Contains(eventTypes, types[i]) {
 					return usageError("--type %q: must be one of %s", t, strings.Join(eventTypes, ", "))
 				}
 			}
@@ -48,7 +50,7 @@ With --json, each line has the fields time, type, text and data.`,
 			return a.printEvents(c.Context(), sources)
 		},
 	}
-	c.Flags().StringSliceVar(&types, "type", nil, "print only these types of events (comma-separated or repeated; default: all)")
+	c.Flags().StringArrayVar(&types, "type", nil, "print only these types of events (comma-separated or repeated; default: all)")
 	a.topicFlag(c.Flags())
 	return c
 }

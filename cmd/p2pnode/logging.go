@@ -18,25 +18,29 @@ import (
 // ownLogger is the name under which the node and its packages log.
 const ownLogger = "p2pnode"
 
+// logging is what a running process can change and read of its log.
+type logging struct {
+	levels logLevels
+	recent recentLog
+}
+
 // logger returns the node's logger. It also sends the logs of libp2p, pubsub, the DHT and the standard library to the same output, in the
 // same format.
-func logger(cfg node.LogConfig) (*slog.Logger, error) {
-	level, err := golog.Parse(cfg.Level)
-	if err != nil {
-		return nil, err
-	}
+func logger(cfg node.LogConfig) (*slog.Logger, *logging, error) {
 	rest, named := parseGologLevel(os.Getenv("GOLOG_LOG_LEVEL"))
-	setup := gologConfig(level, rest, named)
+	logs := &logging{levels: logLevels{format: golog.PlaintextOutput, configured: levelSet{rest: rest, named: named}}}
 	if cfg.Format == "json" {
-		setup.Format = golog.JSONOutput
+		logs.levels.format = golog.JSONOutput
 	}
-	golog.SetupLogging(setup)
-	unlimited := readable{golog.SlogHandler()}
+	if err := logs.levels.configure(cfg.Level); err != nil {
+		return nil, nil, err
+	}
+	unlimited := recording{Handler: readable{golog.SlogHandler()}, log: &logs.recent}
 	handler := exempting{limitHandler{unlimited, new(logLimiter)}, unlimited, named}
 	gologshim.SetDefaultHandler(handler)
 	log.SetFlags(0)
 	log.SetOutput(slog.NewLogLogger(handler.WithAttrs([]slog.Attr{slog.String("logger", "go")}), slog.LevelDebug).Writer())
-	return slog.New(handler).With("logger", ownLogger), nil
+	return slog.New(handler).With("logger", ownLogger), logs, nil
 }
 
 // parseGologLevel parses a value of GOLOG_LOG_LEVEL, such as "warn,dht=debug". rest is the level without a name, or nil. Invalid items

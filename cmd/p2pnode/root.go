@@ -16,7 +16,7 @@ const overview = `p2pnode: set a key or submit work on any node, and it replicat
   p2pnode --node n5 state get hello
   p2pnode run --bootstrap ADDR                   run a node and join a network
 
-Node      run  stop  init  id  tags  status  health  events  handlers  wait
+Node      run  stop  reload  init  id  tags  status  health  events  handlers  wait
 Network   peers  members  ping  rtt  query  netcheck
 Access    access ls|grant|revoke|forget
 State     state set|get|del|ls|watch|history|revert|info|digest|export|import|verify
@@ -28,7 +28,7 @@ Work      work submit|ls|show|watch|cancel|rm|workers|pause|refuse|resume
 Gauges    agg set|get|ls|del
 Testnet   testnet up|down|status|kill|restart|logs|exec
 Simulator sim run|sweep
-Help      config show  errors  version  completion
+Help      config show|check  log level  debug bundle  errors  version  completion
 
 Run 'p2pnode COMMAND --help' for details.
 `
@@ -72,14 +72,14 @@ func (a *app) rootCommand() *cobra.Command {
 	root.SetFlagErrorFunc(flagError)
 	a.globalFlags(root.PersistentFlags())
 	root.Flags().BoolVarP(&version, "version", "V", false, "show the program version")
-	addGroup(root, groupNode, a.runCommand(), a.stopCommand(), a.initCommand(), a.idCommand(), a.tagsCommand(), a.statusCommand(), a.healthCommand(), a.eventsCommand(), a.handlersCommand(), a.waitCommand())
+	addGroup(root, groupNode, a.runCommand(), a.stopCommand(), a.reloadCommand(), a.initCommand(), a.idCommand(), a.tagsCommand(), a.statusCommand(), a.healthCommand(), a.eventsCommand(), a.handlersCommand(), a.waitCommand())
 	addGroup(root, groupNetwork, a.peersCommand(), a.membersCommand(), a.pingCommand(), a.rttCommand(), a.queryCommand(), a.netcheckCommand(), a.accessCommand())
 	addGroup(root, groupData, a.stateCommand(), a.workCommand(), a.aggCommand())
 	addGroup(root, groupData, a.broadcastCommand())
 	addGroup(root, groupData, a.ringCommand())
 	addGroup(root, groupData, a.consensusCommand(), a.lockCommand(), a.leaderCommand())
 	addGroup(root, groupTestnet, a.testnetCommand(), a.simCommand())
-	addGroup(root, groupHelp, a.configCommand(), a.errorsCommand(), a.versionCommand())
+	addGroup(root, groupHelp, a.configCommand(), a.logCommand(), a.debugCommand(), a.errorsCommand(), a.versionCommand())
 	checkCompletion(root)
 	acceptTypedForms(root)
 	return root

@@ -21,19 +21,15 @@ func (a *app) runCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "run",
 		Short: "Run a node in the foreground",
-		Long: `Run a node until it receives SIGINT (Ctrl-C), SIGTERM or SIGHUP. The node then announces that it is leaving and exits. A second
-SIGINT or SIGTERM stops it immediately.
+		Long: `Run a node until it receives SIGINT (Ctrl-C), SIGTERM or SIGHUP, or until 'p2pnode stop'. The node then announces that it is
+leaving and exits. A second SIGINT or SIGTERM stops it immediately.
 
 Flags override environment variables (P2PNODE_SECTION_KEY), which override config.toml, which overrides the profile's defaults.
 A list given by flags replaces the list from any other source. Without --bootstrap, the node starts a new network or, if mDNS
 is enabled, finds one on the local network.`,
 		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
-			cfg, err := a.loadConfig(config, c.Flags())
-			if err != nil {
-				return err
-			}
-			return a.run(c.Context(), cfg, newList)
+			return a.run(c.Context(), func() (node.Config, layers, error) { return a.loadLayers(config, c.Flags()) }, newList)
 		},
 	}
 	c.Flags().Var((*nonEmpty)(&config), "config", "configuration file (default: config.toml in the default location, if it exists)")
@@ -67,10 +63,14 @@ func addConfigFlags(f *pflag.FlagSet) {
 }
 
 // run runs a node and its API until ctx ends, and then until the node has left.
-func (a *app) run(ctx context.Context, cfg node.Config, newList bool) error {
+func (a *app) run(ctx context.Context, load func() (node.Config, layers, error), newList bool) error {
+	cfg, _, err := load()
+	if err != nil {
+		return err
+	}
 	began := time.Now()
 	signal.Ignore(syscall.SIGPIPE) // a reader of its output that goes away does not end a node
-	log, err := logger(cfg.Log)
+	log, logs, err := logger(cfg.Log)
 	if err != nil {
 		return err
 	}
@@ -83,10 +83,11 @@ func (a *app) run(ctx context.Context, cfg node.Config, newList bool) error {
 	defer stop()
 	serve := func(context.Context) error { return nil }
 	if cfg.API.Listen != apiOff {
-		server, err := listenAPI(n, api.Config{
-			Listen: cfg.API.Listen, TokenFile: cfg.InDataDir(cfg.API.TokenFile), CertFile: cfg.InDataDir(cfg.API.TLSCert),
-			KeyFile: cfg.InDataDir(cfg.API.TLSKey), Probes: cfg.Metrics.Listen, Stop: stop, Logger: log,
-		})
+		p := &process{node: n, log: log, logs: logs, load: load}
+		p.running.Store(&cfg)
+		serving := apiConfig(&cfg)
+		serving.Stop, serving.Process, serving.Logger = stop, p.operations(), log
+		server, err := listenAPI(n, serving)
 		if err != nil {
 			return errors.Join(err, n.Close())
 		}

@@ -22,6 +22,7 @@ type output[T any] struct{ Body T }
 func (s *Server) register(api huma.API) {
 	s.registerHealth(api)
 	s.registerNode(api)
+	s.registerProcess(api)
 	s.registerTags(api)
 	s.registerCoordinates(api)
 	s.registerPeers(api)

@@ -153,7 +153,7 @@ func waitingOf(p nonce.Progress) *JobWaiting {
 		who = "1 worker"
 	}
 	const enable = "start a node with work.enabled = true (P2PNODE_WORK_ENABLED=true)"
-	trust := fmt.Sprintf("add %s to work.submitters on the workers and restart them", ownerText(p.Submitter))
+	trust := fmt.Sprintf("add %s to work.submitters on the workers and run 'p2pnode reload' there", ownerText(p.Submitter))
 	addProgram := fmt.Sprintf("add a [[work.program]] with name = %q to a worker's config.toml and restart it", p.Exec.Name)
 	switch p.Waiting.Cause {
 	case "":

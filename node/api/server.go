@@ -62,6 +62,8 @@ type Config struct {
 	AllowHosts []string
 	// Stop is called for POST /v1/stop. It must ask the node to leave and return immediately. Required.
 	Stop func()
+	// Process holds the optional operations reload, log levels and diagnostics.
+	Process Process
 	// Logger receives errors and one debug line per request. Required.
 	Logger *slog.Logger
 }
@@ -84,6 +86,18 @@ func (c *Config) Validate() error {
 		faults = append(faults, errors.New("field Logger is nil"))
 	}
 	return errors.Join(faults...)
+}
+
+// CheckFiles checks Listen and reads the tokens and the certificate that it needs, as New would.
+func (c *Config) CheckFiles() error {
+	listen, err := parseListen(c.Listen)
+	if err == nil {
+		err = c.secured(listen)
+	}
+	if err != nil {
+		return err
+	}
+	return (&Server{cfg: *c, listen: listen}).readFiles()
 }
 
 // secured says what is missing to serve at e.

@@ -21,7 +21,7 @@ type scope int
 const (
 	scopeRead  scope = iota + 1 // look at everything
 	scopeWrite                  // write keys and tags, give and cancel jobs, try the network
-	scopeAdmin                  // end the node, change its peers and the access list, import state, pause its work
+	scopeAdmin                  // stop or reload the node, change its peers and the access list, import state, pause its work
 )
 
 // scopes are their names in a token file, from the least on.
@@ -29,8 +29,8 @@ var scopes = [...]string{"read", "write", "admin"}
 
 func (s scope) String() string { return scopes[s-1] }
 
-// administers are the paths to which a POST needs scopeAdmin.
-var administers = []string{"/v1/stop", "/v1/access", "/v1/import", "/v1/peers"}
+// administers are the paths on which a change needs scopeAdmin.
+var administers = []string{"/v1/stop", "/v1/access", "/v1/import", "/v1/peers", reloadPath, logLevelsPath}
 
 // needs is the scope that r needs.
 func needs(r *http.Request) scope {

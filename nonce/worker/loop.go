@@ -47,7 +47,8 @@ type loop struct {
 
 	untrusted *rate.Limiter // of answers to untrusted submitters
 
-	runs runs
+	staff staff
+	runs  runs
 	outbox
 }
 
@@ -61,7 +62,7 @@ func newLoop(p *Pool) *loop {
 		watchers: make(map[chan struct{}]nonce.JobID),
 		news:     make(map[nonce.JobID]bool),
 		offers:   make(chan []string, 1),
-		runs:     newRuns(p.cfg.Threads),
+		runs:     newRuns(),
 		outbox:   newOutbox(),
 
 		untrusted: rate.NewLimiter(rate.Every(untrustedEvery), maxUntrusted),
@@ -72,6 +73,7 @@ func (l *loop) run(ctx context.Context) {
 	timer := time.NewTimer(math.MaxInt64)
 	defer timer.Stop()
 	for {
+		l.adjustStaff(ctx)
 		select {
 		case <-ctx.Done():
 			return

@@ -8,8 +8,6 @@ import (
 	"log/slog"
 	"maps"
 	"math/rand/v2"
-	"runtime"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -19,7 +17,8 @@ import (
 // Pool runs one node's share of the work on one topic. All methods are safe for concurrent use. Those that take a context block until
 // Run has read the first snapshot.
 type Pool struct {
-	cfg     Config
+	cfg     Config       // the fields that Reconfigure applies belong to the loop
+	threads atomic.Int64 // cfg.Threads, for other goroutines
 	state   State
 	log     *slog.Logger
 	total   meter
@@ -58,15 +57,10 @@ func New(cfg Config, state State) (*Pool, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
-	if cfg.Threads == 0 {
-		cfg.Threads = max(1, runtime.GOMAXPROCS(0)-1)
-	}
+	cfg.completeSettings()
 	if cfg.Workers == nil {
 		alone := []nonce.Worker{{ID: cfg.Self}}
 		cfg.Workers = func() []nonce.Worker { return alone }
-	}
-	if cfg.Trusted == nil {
-		cfg.Trusted = func(nonce.ID) bool { return false }
 	}
 	if cfg.Kinds == nil {
 		cfg.Kinds = DefaultKinds()
@@ -82,6 +76,7 @@ func New(cfg Config, state State) (*Pool, error) {
 		changes: make(chan feed, drain),
 		submits: make(chan struct{}, 1),
 	}
+	p.threads.Store(int64(cfg.Threads))
 	p.scanner = newScanner(&p.total)
 	p.refused.Store(&map[nonce.Reason]uint64{})
 	return p, nil
@@ -95,24 +90,16 @@ func (p *Pool) Run(ctx context.Context) error {
 	}
 	defer close(p.stopped)
 	ctx, cancel := context.WithCancel(ctx)
-	var wg sync.WaitGroup
+	l := newLoop(p)
+	wg := &l.staff.running
 	defer wg.Wait()
 	defer p.scanner.close()
 	defer cancel()
 
-	l := newLoop(p)
 	wg.Go(func() { p.watch(ctx) })
 	wg.Go(func() { l.put(ctx) })
 	if state, ok := p.state.(Reclaimer); ok {
 		wg.Go(func() { l.passOffers(ctx, state) })
-	}
-	if p.cfg.Enabled {
-		for range p.cfg.Threads {
-			wg.Go(func() { p.scanner.work(ctx) })
-			if len(p.cfg.Programs) > 0 {
-				wg.Go(func() { l.execute(ctx) })
-			}
-		}
 	}
 	l.run(ctx)
 	return nil
@@ -249,7 +236,7 @@ func (p *Pool) complete(job *nonce.Job, now time.Time) error {
 		if err != nil {
 			return err
 		}
-		job.Cell = nonce.DefaultCell(job.Range.Len(), workers, problem.Rate()*float64(p.cfg.Threads))
+		job.Cell = nonce.DefaultCell(job.Range.Len(), workers, problem.Rate()*float64(p.threads.Load()))
 	}
 	if err := nonce.CheckNewCell(job.Range, job.Cell, workers); err != nil {
 		return err

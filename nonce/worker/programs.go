@@ -21,8 +21,8 @@ type runs struct {
 	clock    float64 // the usage at which the latest run began; see usage
 }
 
-func newRuns(threads int) runs {
-	return runs{starts: make(chan *execution, threads), returned: make(chan *execution)}
+func newRuns() runs {
+	return runs{starts: make(chan *execution, maxThreads), returned: make(chan *execution)}
 }
 
 // usage is the time that a job's runs have had on this node. The job with the least goes next, as in start-time fair queueing.

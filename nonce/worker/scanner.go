@@ -20,11 +20,12 @@ type scanner struct {
 	events chan event
 	low    chan struct{} // of one: the last slice of a job was handed out
 
-	mu     sync.Mutex
-	more   sync.Cond // tasks were added, or closed
-	tasks  []*task
-	closed bool
-	clock  float64 // highest pass at which a slice was handed out
+	mu      sync.Mutex
+	more    sync.Cond // tasks were added, or closed
+	tasks   []*task
+	closed  bool
+	surplus int     // calls of work that are to end
+	clock   float64 // highest pass at which a slice was handed out
 }
 
 // search is what the tasks of one job have in common.
@@ -113,7 +114,7 @@ func (s *scanner) close() {
 	s.more.Broadcast()
 }
 
-// work scans until the scanner is closed. If it is blocked sending an event, the end of ctx unblocks it.
+// work scans until the scanner is closed or retires it. If it is blocked sending an event, the end of ctx unblocks it.
 func (s *scanner) work(ctx context.Context) {
 	for {
 		t, r, ok := s.take()
@@ -130,6 +131,10 @@ func (s *scanner) take() (*task, nonce.Range, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for ; !s.closed; s.more.Wait() {
+		if s.surplus > 0 {
+			s.surplus--
+			break
+		}
 		var t *task
 		for _, x := range s.tasks {
 			if x.next < x.end && (t == nil || x.lane.pass < t.lane.pass) {

@@ -1,0 +1,161 @@
+package api
+
+// This file holds the routes that act on the process around the node, and their client methods.
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"runtime/pprof"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/p2pnode/p2pnode/node"
+)
+
+const (
+	reloadPath    = "/v1/reload"
+	logLevelsPath = "/v1/node/log-levels"
+	debugPath     = "/v1/debug"
+)
+
+// Process holds the operations that only the program around a node can carry out, because it owns the configuration file and the
+// log. Each function must be safe for concurrent use. If one is nil, its route responds with not-found.
+type Process struct {
+	// Reload reads the configuration again and applies what can change at run time.
+	Reload func(ctx context.Context) (Reloaded, error)
+	// LogLevels applies a change, which may be empty, and returns the levels in effect.
+	LogLevels func(LogLevelChange) (LogLevels, error)
+	// Describe returns the settings in effect and the recent log. Neither may contain secrets or users' data.
+	Describe func() (settings map[string]string, log []LogRecord)
+}
+
+// Reloaded is the result of a reload. Its lists hold keys of config.toml.
+type Reloaded struct {
+	File       string   `json:"file" doc:"the configuration file that was read; empty if there is none"`
+	Applied    []string `json:"applied" doc:"the settings that changed and are now in effect"`
+	Restart    []string `json:"needs_restart" doc:"the settings that differ from those in effect, but change only at the next start"`
+	Overridden []string `json:"overridden" doc:"the settings of the file that a flag or an environment variable of the node overrides"`
+}
+
+// LogLevels are the minimum levels that a node logs.
+type LogLevels struct {
+	Node       string            `json:"node" doc:"the level of the node itself, the subsystem p2pnode"`
+	Libraries  string            `json:"libraries" doc:"the level of the libraries that subsystems does not list"`
+	Subsystems map[string]string `json:"subsystems" doc:"the subsystems that were given a level by name"`
+}
+
+// LogLevelChange is a change to the log levels. It lasts until the node reloads or stops.
+type LogLevelChange struct {
+	Reset      bool              `json:"reset,omitempty" doc:"discard all earlier changes first"`
+	Level      string            `json:"level,omitempty" maxLength:"16" doc:"debug, info, warn or error, with the meaning of log.level"`
+	Subsystems map[string]string `json:"subsystems,omitempty" maxProperties:"64" doc:"levels by subsystem, such as p2pnode, dht or pubsub"`
+}
+
+// LogRecord is one message of the node's log.
+type LogRecord struct {
+	Time    Time              `json:"time"`
+	Level   string            `json:"level"`
+	Message string            `json:"msg"`
+	Fields  map[string]string `json:"fields,omitempty"`
+}
+
+// Diagnostics describes the process of a node. It holds no secrets and no users' data.
+type Diagnostics struct {
+	Settings   map[string]string `json:"settings" doc:"the settings in effect, as TOML values; commands are shown without their arguments"`
+	Log        []LogRecord       `json:"log" doc:"the node's recent messages of level info and above, oldest first, without the fields that may hold users' data"`
+	Goroutines string            `json:"goroutines" doc:"the goroutine profile, as text"`
+	Heap       []byte            `json:"heap" doc:"the heap profile, for go tool pprof; it holds sizes and call stacks, but no contents"`
+}
+
+func (s *Server) registerProcess(api huma.API) {
+	huma.Register(api, operation(api, http.MethodPost, reloadPath, "reload", "Read the configuration again and apply it"), s.reload)
+	huma.Register(api, operation(api, http.MethodGet, logLevelsPath, "log-levels", "Get the log levels"),
+		func(ctx context.Context, _ *struct{}) (*output[LogLevels], error) {
+			return s.logLevels(ctx, &logLevelsInput{})
+		})
+	huma.Register(api, operation(api, http.MethodPatch, logLevelsPath, "log-levels-change", "Change the log levels until the next reload or start"), s.logLevels)
+	huma.Register(api, operation(api, http.MethodGet, debugPath, "debug", "Get the settings, the recent log and profiles of the process"), s.diagnostics)
+}
+
+func notOffered() *Error {
+	return problem(node.CodeNotFound, "the program that runs this node does not offer the operation", "set it in api.Config.Process")
+}
+
+func (s *Server) reload(ctx context.Context, _ *struct{}) (*output[Reloaded], error) {
+	if s.cfg.Process.Reload == nil {
+		return nil, notOffered()
+	}
+	r, err := s.cfg.Process.Reload(ctx)
+	if err != nil {
+		return nil, s.fail(err, "")
+	}
+	return &output[Reloaded]{r}, nil
+}
+
+type logLevelsInput struct{ Body LogLevelChange }
+
+func (s *Server) logLevels(_ context.Context, in *logLevelsInput) (*output[LogLevels], error) {
+	if s.cfg.Process.LogLevels == nil {
+		return nil, notOffered()
+	}
+	levels, err := s.cfg.Process.LogLevels(in.Body)
+	if err != nil {
+		return nil, s.fail(err, "")
+	}
+	return &output[LogLevels]{levels}, nil
+}
+
+// diagnostics does not call the node, so that it also works while the node is stuck.
+func (s *Server) diagnostics(context.Context, *struct{}) (*output[Diagnostics], error) {
+	if s.cfg.Process.Describe == nil {
+		return nil, notOffered()
+	}
+	var goroutines, heap bytes.Buffer
+	if err := pprof.Lookup("goroutine").WriteTo(&goroutines, 1); err != nil { // level 2 would print the arguments of calls
+		return nil, s.fail(err, "")
+	}
+	if err := pprof.WriteHeapProfile(&heap); err != nil {
+		return nil, s.fail(err, "")
+	}
+	d := Diagnostics{Goroutines: goroutines.String(), Heap: heap.Bytes()}
+	d.Settings, d.Log = s.cfg.Process.Describe()
+	return &output[Diagnostics]{d}, nil
+}
+
+// Reload makes the node read its configuration again. If that is invalid, nothing changes and the error is an *Error with the code
+// validation.
+func (c *Client) Reload(ctx context.Context) (Reloaded, error) {
+	req, err := c.request(ctx, http.MethodPost, reloadPath, nil, nil)
+	if err != nil {
+		return Reloaded{}, err
+	}
+	return do[Reloaded](c, req)
+}
+
+// LogLevels returns the node's log levels.
+func (c *Client) LogLevels(ctx context.Context) (LogLevels, error) {
+	return get[LogLevels](ctx, c, logLevelsPath, nil)
+}
+
+// SetLogLevels changes the node's log levels and returns the result. An invalid change has no effect and returns an *Error with
+// the code validation.
+func (c *Client) SetLogLevels(ctx context.Context, change LogLevelChange) (LogLevels, error) {
+	body, err := json.Marshal(change)
+	if err != nil {
+		return LogLevels{}, fmt.Errorf("encode log levels: %w", err)
+	}
+	req, err := c.request(ctx, http.MethodPatch, logLevelsPath, nil, body)
+	if err != nil {
+		return LogLevels{}, err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	return do[LogLevels](c, req)
+}
+
+// Diagnostics returns the settings, the recent log and profiles of the node's process.
+func (c *Client) Diagnostics(ctx context.Context) (Diagnostics, error) {
+	return get[Diagnostics](ctx, c, debugPath, nil)
+}
