@@ -92,7 +92,7 @@ var replicaMetrics = map[string][3]string{
 	replica.CountDropped:     {"p2pnode_state_dropped_total", "reason", "Remote updates that were not applied."},
 	replica.CountSync:        {"p2pnode_sync_sessions_total", "result", "Sync sessions."},
 	replica.CountSyncBytes:   {"p2pnode_sync_bytes_total", "direction", "Bytes on sync streams."},
-	replica.CountPull:        {"p2pnode_state_pulls_total", "result", "Pulls of an owner's state after a gap."},
+	replica.CountPull:        {"p2pnode_state_pulls_total", "result", "Pulls of an owner's state after a gap, and polls of a neighbour under load."},
 	replica.CountBeat:        {"p2pnode_beats_total", "result", "Heartbeats received, and heartbeat streams refused."},
 	replica.CountBeatBytes:   {"p2pnode_beat_bytes_total", "direction", "Bytes on heartbeat streams."},
 	replica.CountAccusation:  {"p2pnode_accusations_total", "result", "Accusation lists published, refutations signed, and malformed lists received."},

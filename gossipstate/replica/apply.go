@@ -10,7 +10,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -114,7 +113,7 @@ func (t *loop) apply(tt *topicState, v *wire.Verified, a arrival, now time.Time)
 		t.applied(tt, owner, &result, a, now)
 	case gossipstate.Gap:
 		t.r.counters.one(CountDropped, "gap")
-		newer = t.requestPull(tt, owner, a.from, now.Add(policy.GapDelay(u))) && t.pulls.Gap(tt.key(owner), u.Digest)
+		newer = t.requestPull(tt, owner, a.from, now.Add(tt.pacer.GapDelay(u, now))) && t.pulls.Gap(tt.key(owner), u.Digest)
 	case gossipstate.Stale:
 		if a.beat != nil && t.poll.received(owner) {
 			t.transitions(t.live.Told(a.sender(), owner, *a.beat, now.Add(-a.age), now))
@@ -129,6 +128,7 @@ func (t *loop) apply(tt *topicState, v *wire.Verified, a arrival, now time.Time)
 func (t *loop) applied(tt *topicState, owner gossipstate.ID, result *gossipstate.Result, a arrival, now time.Time) {
 	digest, _, _ := tt.state.Digest(owner)
 	tt.refreshItem(owner)
+	tt.observe(&result.Old, &digest, a.heard, now)
 	t.pulls.Applied(tt.key(owner), &digest)
 	remote := a.from != ""
 	if remote {
@@ -166,6 +166,7 @@ func (t *loop) membersChanged(d *gossipstate.Digest, a arrival, now time.Time) {
 	t.transitions(transitions)
 	t.loadAccusations(d.Owner, now)
 	t.noteHolder(d.Owner)
+	t.noteRumorNeed(d.Owner)
 }
 
 // onDisk describes the origin of a member that was loaded from the store.

@@ -254,17 +254,18 @@ func beatUnder(announced *wire.Verified, beats []wire.Beat) *wire.Beat {
 func (t *loop) compareFingerprints(l *link, theirs []uint64, now time.Time) {
 	b := l.beats
 	agrees, same := true, 0
+	polled := true // polls are fetching all that differs
 	for i, name := range b.theirTopics {
 		switch tt := t.topics[name]; {
 		case tt == nil:
 		case theirs[i] == t.links.sketch(l, tt).Fingerprint():
 			same++
 		case theirs[i] != 0: // 0 means that the sender did not know this node's salt yet
-			agrees = false
+			agrees, polled = false, polled && tt.pacer.Polling(now) && l.serves(tt)
 		}
 	}
 	l.Compared(agrees, same == len(b.ourTopics))
-	if b.talk.Compared(agrees, b.Interval, now) {
+	if b.talk.Compared(agrees, b.Interval, now) && (!polled || !l.InSession() && t.polls.AllowSync(now)) {
 		l.WantSync(now)
 	}
 }

@@ -18,12 +18,12 @@ type Count struct {
 
 // Counter names. The comments list each counter's labels.
 const (
-	CountWrites      = "writes"       // local writes: applied, refused
+	CountWrites      = "writes"       // local writes: applied, refused; delayed by back pressure
 	CountApplied     = "applied"      // remote updates applied, by source: rumor, sync, beat, import
 	CountDropped     = "dropped"      // remote updates not applied: stale, gap, malformed, too_large, bad_signature, ...
 	CountSync        = "sync"         // sync sessions: equal, repaired, failed, faulty, refused, served
 	CountSyncBytes   = "sync_bytes"   // bytes on sync streams: in, out
-	CountPull        = "pull"         // pulls after a gap: ok, failed; not started: refused, flagged
+	CountPull        = "pull"         // pulls after a gap: ok, failed; not started: refused, flagged; polls: polled, poll_failed
 	CountBeat        = "beat"         // beats received: fresh, stale, unknown_anchor, over_budget, forged; streams: refused, malformed
 	CountBeatBytes   = "beat_bytes"   // bytes on beat streams: in, out
 	CountAccusation  = "accusation"   // local: lists published, refuting digests, failed writes; remote: malformed, early, ...

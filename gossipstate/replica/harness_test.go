@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"path/filepath"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -34,6 +35,7 @@ type cluster struct {
 	split   atomic.Pointer[func(ip net.IP) int] // packets pass only within one part
 	cut     sync.Map                            // IP addresses whose packets are lost both ways
 	frozen  sync.Map                            // IP address -> until when nothing from or to it gets on
+	bytes   atomic.Uint64                       // of all packets, with their IP and UDP headers
 	hosts   int
 	nodes   []*node
 }
@@ -97,6 +99,7 @@ func newCluster(t *testing.T) *cluster {
 	c := &cluster{t: t, latency: 10 * time.Millisecond, net: &simnet.Simnet{Logger: slog.New(slog.DiscardHandler)}}
 	c.net.LatencyFunc = func(p *simnet.Packet) time.Duration {
 		from, to := p.From.(*net.UDPAddr).IP, p.To.(*net.UDPAddr).IP
+		c.bytes.Add(uint64(reflect.ValueOf(p).Elem().FieldByName("buf").Len()) + 28) // a Packet does not export its size
 		part := c.split.Load()
 		if c.isCut(from) || c.isCut(to) || part != nil && (*part)(from) != (*part)(to) {
 			return 1000 * time.Hour // as good as dropped

@@ -63,6 +63,7 @@ func (t *loop) publishSelf() error {
 	}
 	for _, item := range t.members().state.Items() {
 		t.loadAccusations(item.Owner, now)
+		t.noteRumorNeed(item.Owner)
 	}
 	t.openBeats(now)
 	if err := t.renew(now); err != nil {

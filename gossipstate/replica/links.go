@@ -32,6 +32,8 @@ type link struct {
 	beats *beatLink      // nil unless a beat stream is running
 	asked *rate.Limiter  // limits the peer's probes that cause a dial
 
+	takesPolls bool // it supports the poll protocol
+
 	key      reconcile.Key                     // zero until the peer's salt is known
 	sketches map[*topicState]*reconcile.Sketch // created on first use
 
@@ -158,6 +160,8 @@ func (t *loop) connected(p peer.ID) {
 	}
 	beats, err := t.r.host.Peerstore().SupportsProtocols(p, t.r.beatProtocol())
 	l.TakesBeats = err == nil && len(beats) > 0 && l.isOwner()
+	polls, err := t.r.host.Peerstore().SupportsProtocols(p, t.r.pollProtocol())
+	l.takesPolls = err == nil && len(polls) > 0
 	t.syncs.Connected(l.Peer, t.me.Published, time.Now())
 }
 

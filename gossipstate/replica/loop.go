@@ -30,6 +30,7 @@ type loop struct {
 	links      linkSet
 	peers      policy.Peers // the same links, as package policy sees them
 	pulls      *policy.Pulls
+	polls      pollState
 	syncs      *policy.Syncs
 	neighbours *policy.Neighbours
 	me         identity
@@ -68,7 +69,8 @@ type topicState struct {
 	validated   bool             // our validator is registered
 	gossip      *pubsub.Topic
 	sub         *pubsub.Subscription
-	published   gossipstate.Version      // newest own version that was published as a rumor
+	published   gossipstate.Version // newest own version that was published as a rumor
+	pacer       *policy.Pacer
 	wake        chan struct{}            // holds a token while there is something to publish
 	claims      map[gossipstate.ID]claim // which sync session is fetching each owner's copy
 	evidence    gossipstate.Evidence     // proofs that owners signed two histories
@@ -101,6 +103,7 @@ func newLoop(r *Replica) (*loop, error) {
 		admission: policy.NewAdmission(), sessionBytes: sessionBytes,
 	}
 	t.disk = newPersister(r.cfg.Store, r.self, t.topics, live, &r.counters, t.awaitDisk)
+	t.polls.needRumors = map[gossipstate.ID]bool{}
 	t.pulls, t.neighbours = policy.NewPulls(t.rng), policy.NewNeighbours(r.self, r.cfg.Neighbours, t.rng)
 	t.syncs = policy.NewSyncs(policy.SyncConfig{
 		Self: r.self, AntiEntropy: r.cfg.AntiEntropy, Neighbours: r.cfg.Neighbours, Follower: r.follows,
@@ -110,7 +113,7 @@ func newLoop(r *Replica) (*loop, error) {
 		domain := wire.Domain{Network: r.cfg.Network, Topic: name}
 		t.topics[name] = &topicState{
 			name: name, domain: domain, state: gossipstate.New(gossipstate.DefaultConfig(domain)), items: reconcile.NewItems(t.rng),
-			wake: make(chan struct{}, 1), claims: map[gossipstate.ID]claim{},
+			wake: make(chan struct{}, 1), claims: map[gossipstate.ID]claim{}, pacer: policy.NewPacer(r.self),
 			feeds: map[*feed[*Event]]string{},
 			self:  r.self, began: began, seq: began, keeper: newKeeper(r), removalLogs: t.removalLogs,
 			history: gossipstate.NewHistory(name, r.cfg.History, gossipstate.DefaultHistoryBytes), lost: recovery.NewInbox(domain, r.self),
@@ -186,6 +189,7 @@ func (t *loop) tick(now time.Time) {
 	}
 	t.hideExpired(now)
 	t.keepKeys(now)
+	t.duePolls(now)
 	t.duePulls(now)
 	t.dueSyncs(now)
 	t.openBeats(now)
@@ -207,6 +211,7 @@ func (t *loop) maintain(now time.Time) {
 	givenUp := uint64(0)
 	for _, tt := range t.topics {
 		t.expire(tt, now)
+		tt.pacer.Maintain(tt.items.Len(), now)
 		givenUp += tt.state.StagesGivenUp()
 	}
 	if !t.r.follows { // see maintainFollower
@@ -219,6 +224,9 @@ func (t *loop) maintain(now time.Time) {
 	})
 	t.r.counters.set(CountDropped, "newcomer_rate", t.r.cfg.Inspector.droppedCount())
 	t.r.counters.set(CountDropped, "unfinished", givenUp)
+	for member := range t.polls.needRumors {
+		t.noteRumorNeed(member) // it may have been forgotten
+	}
 	t.admission.Maintain(!t.syncs.CaughtUp().IsZero(), now)
 	t.signUnclaimed(now)
 	t.maintainRecovery(now)
@@ -290,6 +298,9 @@ func (t *loop) nextTick(now time.Time) time.Time {
 	}
 	if t.pulls.Len() > 0 || t.detector.busy(now) {
 		by(now)
+	}
+	if len(t.polledTopics(now)) > 0 {
+		by(t.polls.Next())
 	}
 	if !t.r.follows {
 		by(t.live.Due())

@@ -22,6 +22,7 @@ func TestTheNamesOfTheProtocolAreThoseOfTheCode(t *testing.T) {
 	r := Replica{cfg: Config{Network: network}}
 	shows("`" + string(r.beatProtocol()) + "`")
 	shows("`" + string(r.syncProtocol()) + "`")
+	shows("`" + string(r.pollProtocol()) + "`")
 	shows("`" + string(r.accessProtocol()) + "`")
 	require.Equal(t, r.syncProtocol(), SyncProtocol(network))
 	for _, key := range []string{keyName, keyAgent, keyTags, keyAddrs, keyCoord} {

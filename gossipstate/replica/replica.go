@@ -56,7 +56,8 @@ type Replica struct {
 	ready        chan struct{} // closed once this node has published its own state
 	awaitingList chan struct{} // closed if this node must first wait for its access list; see awaitList
 
-	firstGeneration atomic.Uint64 // generation of this node's first publication; 0 until then
+	writesResume    atomic.Pointer[time.Time] // the end of the latest back pressure; see awaitIntake
+	firstGeneration atomic.Uint64             // generation of this node's first publication; 0 until then
 
 	started  atomic.Bool // set by Run, or by a Close that precedes Run
 	stopOnce sync.Once
@@ -221,6 +222,8 @@ func (r *Replica) run(ctx context.Context) error {
 	r.host.SetStreamHandler(r.syncProtocol(), tasks.handler(r.serveSync))
 	defer r.host.RemoveStreamHandler(r.syncProtocol())
 	if !r.follows {
+		r.host.SetStreamHandler(r.pollProtocol(), tasks.handler(r.serveSync))
+		defer r.host.RemoveStreamHandler(r.pollProtocol())
 		r.host.SetStreamHandler(r.beatProtocol(), tasks.handler(r.serveBeats))
 		defer r.host.RemoveStreamHandler(r.beatProtocol())
 	}

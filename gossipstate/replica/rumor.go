@@ -87,6 +87,9 @@ func (t *loop) takeRumor(tt *topicState, v *wire.Verified, from peer.ID) pubsub.
 	held, _, ok := tt.state.Digest(owner)
 	if ok && v.Update().Digest.Compare(&held) <= 0 && !gossipstate.Contradict(&v.Update().Digest, &held) {
 		t.r.counters.one(CountDropped, "stale") // before the rate limit, since any peer can replay a rumor
+		if tt.pacer.Overtaken(v.Update(), now) && t.admission.AllowRumor(tt.name, owner, now) && !tt.state.Offends(v.Update()) {
+			return pubsub.ValidationAccept
+		}
 		return pubsub.ValidationIgnore
 	}
 	if !t.admission.AllowRumor(tt.name, owner, now) {
@@ -94,6 +97,9 @@ func (t *loop) takeRumor(tt *topicState, v *wire.Verified, from peer.ID) pubsub.
 		return pubsub.ValidationIgnore
 	}
 	outcome, newer, err := t.receive(tt, v, arrival{from: from, path: "rumor", heard: true}, now)
+	if newer {
+		tt.observe(&held, &v.Update().Digest, true, now)
+	}
 	if tt.state.Offends(v.Update()) {
 		t.r.counters.one(CountDropped, "not_allowed") // held because it is signed, but hidden and not forwarded
 		return pubsub.ValidationIgnore
@@ -104,7 +110,8 @@ func (t *loop) takeRumor(tt *topicState, v *wire.Verified, from peer.ID) pubsub.
 	return pubsub.ValidationIgnore
 }
 
-// publish sends this node's changes on a topic as rumors: the first at once, then one batch in each window.
+// publish sends this node's changes on a topic as rumors: the first at once, then one batch in each window, unless the
+// topic's pacer holds them back.
 func (r *Replica) publish(ctx context.Context, tt *topicState) {
 	var batching policy.RumorWindow
 	for {
@@ -114,12 +121,15 @@ func (r *Replica) publish(ctx context.Context, tt *topicState) {
 		case <-tt.wake:
 		}
 		start := time.Now()
-		size, err := r.publishOnce(ctx, tt)
+		size, wait, err := r.publishOnce(ctx, tt)
 		if err != nil && ctx.Err() == nil {
 			r.counters.one(CountPublish, "failed")
 			r.log.Warn("cannot publish a rumor; anti-entropy will deliver the change", "topic", tt.name, "error", err)
 		}
-		window := time.NewTimer(batching.Next(size, time.Since(start)))
+		if wait == 0 {
+			wait = batching.Next(size, time.Since(start))
+		}
+		window := time.NewTimer(wait)
 		select {
 		case <-ctx.Done():
 			window.Stop()
@@ -130,26 +140,40 @@ func (r *Replica) publish(ctx context.Context, tt *topicState) {
 }
 
 // publishOnce publishes the changes since the last rumor, if there are any, and returns the size of the message. An announcement
-// counts as the largest rumor, because peers then fetch more than that.
-func (r *Replica) publishOnce(ctx context.Context, tt *topicState) (size int, err error) {
+// counts as the largest rumor, because peers then fetch more than that. If the changes are held back, it returns when to try again.
+func (r *Replica) publishOnce(ctx context.Context, tt *topicState) (size int, wait time.Duration, err error) {
 	var u wire.Update
 	var fresh bool
-	if err := r.do(ctx, func(t *loop) {
-		d, _, held := tt.state.Digest(r.self)
-		if fresh = held && d.Version > tt.published && !t.holdsRumors(tt, time.Now()); fresh {
-			u, _ = tt.state.Rumor(r.self, tt.published)
-			tt.published = d.Version
-		}
-	}); err != nil || !fresh {
-		return 0, err
+	if err := r.do(ctx, func(t *loop) { u, fresh, wait = t.nextRumor(tt, time.Now()) }); err != nil || !fresh {
+		return 0, wait, err
 	}
 	data := wire.MarshalUpdate(&u)
 	size = policy.RumorLoad(&u, len(data))
 	if err := tt.gossip.Publish(ctx, data); err != nil {
-		return size, err
+		return size, 0, err
 	}
 	r.counters.one(CountPublish, "ok")
-	return size, nil
+	return size, 0, nil
+}
+
+// nextRumor returns the rumor to publish now, if there is one, and counts it as published. If the pacer holds it back, wait is not 0.
+func (t *loop) nextRumor(tt *topicState, now time.Time) (u wire.Update, ok bool, wait time.Duration) {
+	d, signed, held := tt.state.Digest(t.r.self)
+	if !held || d.Version <= tt.published || t.holdsRumors(tt, now) {
+		return u, false, 0
+	}
+	wait, announce := tt.pacer.Release(t.rumorsNeeded(tt), now)
+	switch {
+	case wait > 0:
+		tt.wakePublisher()
+		return u, false, wait
+	case announce:
+		u = wire.Update{Signed: signed, Digest: d, Previous: d.Version}
+	default:
+		u, _ = tt.state.Rumor(t.r.self, tt.published)
+	}
+	tt.published = d.Version
+	return u, true, 0
 }
 
 // join subscribes to the gossipsub topics and starts their goroutines, unless the node only pulls.
@@ -186,11 +210,14 @@ func (tt *topicState) join(r *Replica, tasks *tasks) error {
 }
 
 // rumorPeers returns the number of peers that a rumor of this node on topic is sent to.
-func (r *Replica) rumorPeers(topic string) int {
+func (r *Replica) rumorPeers(topic string) int { return len(r.topicPeers(topic)) }
+
+// topicPeers returns the connected peers that subscribe to the rumors of topic, or nil if this node only pulls.
+func (r *Replica) topicPeers(topic string) []peer.ID {
 	if r.cfg.PullOnly {
-		return 0
+		return nil
 	}
-	return len(r.pubsub.ListPeers(GossipTopic(r.cfg.Network, topic)))
+	return r.pubsub.ListPeers(GossipTopic(r.cfg.Network, topic))
 }
 
 // drain discards delivered messages; the validator has applied them.

@@ -5,6 +5,7 @@ package replica
 import (
 	"bufio"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/protocol"
 	"github.com/libp2p/go-msgio"
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
@@ -40,6 +42,10 @@ type session struct {
 	views  map[string]*reconcile.View // by topic; only the responder has them
 	budget int                        // bytes that this node may send; see withinBudget
 
+	opening *wire.SyncFrame // the initiator's first request, if it is sent along with the hello to save a round trip
+	intake  time.Duration   // spent on verifying and applying updates
+
+	poll     bool // the responder serves a poll
 	lists    bool // the session is an access exchange
 	requests int  // answered by the responder, not counting requests for cells
 
@@ -92,17 +98,22 @@ func (r *Replica) syncWith(ctx context.Context, p peer.ID) (*session, error) {
 
 // openSession opens a session in which the given topics can be reconciled, and runs f.
 func (r *Replica) openSession(ctx context.Context, p peer.ID, topics []string, f func(context.Context, *session) error) (*session, error) {
+	return (&session{r: r, peer: p}).open(ctx, r.syncProtocol(), topics, f)
+}
+
+// open is openSession for a session that has its replica and peer. It returns s, or nil if the stream could not be opened.
+func (s *session) open(ctx context.Context, id protocol.ID, topics []string, f func(context.Context, *session) error) (*session, error) {
+	r, p := s.r, s.peer
 	ctx, cancel := context.WithTimeout(ctx, sessionTimeout)
 	defer cancel()
 	go r.cancelWhenIdle(ctx, cancel)
 	open, cancelOpen := context.WithTimeout(network.WithAllowLimitedConn(ctx, syncService), policy.SyncTimeout)
 	defer cancelOpen()
-	stream, err := r.host.NewStream(open, p, r.syncProtocol())
+	stream, err := r.host.NewStream(open, p, id)
 	if err != nil {
 		return nil, fmt.Errorf("opening a sync stream to %s: %w", p, err)
 	}
 	defer resetWith(ctx, stream)()
-	s := &session{r: r, peer: p}
 	if err := s.initiate(ctx, stream, topics, f); err != nil {
 		stream.Reset()
 		r.countFault(err)
@@ -127,7 +138,11 @@ func (s *session) initiate(ctx context.Context, stream network.Stream, topics []
 	}); err != nil {
 		return err
 	}
-	if err := s.send(&wire.SyncFrame{Hello: hello}); err != nil {
+	s.framer.queue(wire.MarshalSyncFrame(&wire.SyncFrame{Hello: hello}))
+	if s.opening != nil {
+		s.framer.queue(wire.MarshalSyncFrame(s.opening))
+	}
+	if err := s.framer.flush(); err != nil {
 		return err
 	}
 	answer, err := s.receive()
@@ -214,7 +229,7 @@ func syncFailure(err error) string {
 }
 
 func (r *Replica) respond(ctx context.Context, stream network.Stream) error {
-	s := &session{r: r, peer: stream.Conn().RemotePeer(), views: map[string]*reconcile.View{}}
+	s := &session{r: r, peer: stream.Conn().RemotePeer(), views: map[string]*reconcile.View{}, poll: stream.Protocol() == r.pollProtocol()}
 	if err := s.attach(stream); err != nil {
 		return err
 	}
@@ -331,7 +346,7 @@ type framer struct {
 	source  *source       // feeds ahead
 	ahead   *bufio.Reader // feeds r
 	r       msgio.ReadCloser
-	w       msgio.WriteCloser
+	queued  []byte // frames that the next flush writes, with their length prefixes
 	timeout time.Duration
 	count   func(direction string, n int)
 	sent    int // bytes written, without length prefixes
@@ -350,7 +365,7 @@ func newFramer(s network.Stream, service string, timeout time.Duration, count fu
 	ahead := bufio.NewReaderSize(src, readAhead)
 	return &framer{
 		stream: s, source: src, ahead: ahead, timeout: timeout, count: count,
-		r: msgio.NewVarintReaderSize(ahead, wire.MaxFrame), w: msgio.NewVarintWriter(s),
+		r: msgio.NewVarintReaderSize(ahead, wire.MaxFrame),
 	}, nil
 }
 
@@ -391,11 +406,26 @@ func (f *framer) read(decode func([]byte) error) error {
 	return decode(b)
 }
 
+// write sends the queued frames and then the frame b.
 func (f *framer) write(b []byte) error {
+	f.queue(b)
+	return f.flush()
+}
+
+// queue adds the frame b to the next write. Small frames then share packets, and the receiver can verify them as a batch.
+func (f *framer) queue(b []byte) {
+	f.count("out", len(b))
+	f.sent += len(b)
+	f.queued = append(binary.AppendUvarint(slices.Grow(f.queued, binary.MaxVarintLen32+len(b)), uint64(len(b))), b...)
+}
+
+// flush sends the queued frames.
+func (f *framer) flush() error {
+	b := f.queued
+	f.queued = nil
 	if err := f.stream.SetWriteDeadline(time.Now().Add(f.timeout)); err != nil {
 		return err
 	}
-	f.count("out", len(b))
-	f.sent += len(b)
-	return f.w.WriteMsg(b)
+	_, err := f.stream.Write(b)
+	return err
 }

@@ -157,7 +157,10 @@ func (s *session) sendUpdates(ctx context.Context, topic string, wants []wire.Wa
 				break
 			}
 			s.sent++
-			if err := s.framer.write(b); err != nil {
+			if s.framer.queue(b); len(s.framer.queued) < readAhead {
+				continue
+			}
+			if err := s.framer.flush(); err != nil {
 				return err
 			}
 		}
@@ -181,6 +184,9 @@ func (s *session) answersTo(t *loop, topic string, wants []wire.Want, once bool)
 			continue // this node is about to sign its state again, without keys that others replaced after forgetting it
 		}
 		d, signed, held := state.Digest(want.Owner)
+		if s.poll && !policy.AnswersPoll(&d, want) {
+			continue
+		}
 		if l := t.links[s.peer]; once && held && l != nil && !l.ShouldSend(topic, &d) {
 			continue
 		}
@@ -285,6 +291,7 @@ func (s *session) flush(ctx context.Context, topic string, b *inbox) error {
 	if len(b.updates) == 0 {
 		return nil
 	}
+	defer func(start time.Time) { s.intake += time.Since(start) }(time.Now())
 	verified, faults := wire.VerifyBatch(wire.Domain{Network: s.r.cfg.Network, Topic: topic}, b.updates)
 	var fault error
 	err := s.do(ctx, func(t *loop) {

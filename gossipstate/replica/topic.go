@@ -55,9 +55,9 @@ func (t *Reader) do(ctx context.Context, f func(*loop, *topicState)) error {
 }
 
 // Set writes a value for key in this node's own namespace. It returns once the value is on this node's disk and visible to local
-// readers. It does not wait for peers, and succeeds even if there are none. These errors mean that nothing was written: ErrReservedKey,
-// *gossipstate.KeyError, *gossipstate.ValueTooLargeError, *gossipstate.QuotaError, *ConflictError, gossipstate.ErrClockExhausted,
-// ErrIdentityConflict and ErrStopped.
+// readers. It does not wait for peers, and succeeds even if there are none, but it waits for up to a second while this node cannot keep
+// up with the changes of others. These errors mean that nothing was written: ErrReservedKey, *gossipstate.KeyError,
+// *gossipstate.ValueTooLargeError, *gossipstate.QuotaError, *ConflictError, gossipstate.ErrClockExhausted, ErrIdentityConflict and ErrStopped.
 func (t *Topic) Set(ctx context.Context, key string, value []byte, o WriteOptions) (Written, error) {
 	m := gossipstate.Mutation{Key: key, Value: value, ContentType: o.ContentType}
 	switch {
@@ -96,6 +96,9 @@ func (t *Topic) write(ctx context.Context, ifClock *gossipstate.Clock, mutations
 		return nil, ErrReservedKey
 	}
 	if err := t.r.awaitReady(ctx); err != nil {
+		return nil, err
+	}
+	if err := t.r.awaitIntake(ctx); err != nil {
 		return nil, err
 	}
 	for i := range mutations {

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -94,7 +93,7 @@ func (p *process) apply(t *topic, v *wire.Verified, a arrival, now time.Time) (
 		p.applied(t, owner, &result, a, now)
 	case gossipstate.Gap:
 		p.node.Gaps++
-		newer = p.requestPull(t, owner, a.from, now.Add(policy.GapDelay(u))) && p.pulls.Gap(t.key(owner), u.Digest)
+		newer = p.requestPull(t, owner, a.from, now.Add(t.pacer.GapDelay(u, now))) && p.pulls.Gap(t.key(owner), u.Digest)
 	case gossipstate.Stale:
 		if a.by != byBeat { // every beat stream begins with a digest, known or not
 			p.node.Stale++
@@ -107,6 +106,7 @@ func (p *process) apply(t *topic, v *wire.Verified, a arrival, now time.Time) (
 func (p *process) applied(t *topic, owner wire.ID, result *gossipstate.Result, a arrival, now time.Time) {
 	digest, _, _ := t.state.Digest(owner)
 	t.list(&result.Old, &digest)
+	t.observe(&result.Old, &digest, a.heard, now)
 	p.pulls.Applied(t.key(owner), &digest)
 	if t.index == members {
 		p.quarantine.Lift(owner)

@@ -226,13 +226,14 @@ func (b *beatLink) compare(theirs []uint64, now time.Time) {
 	if len(theirs) != topics {
 		return // a frame without a beat
 	}
-	agrees, confirms := true, true
+	agrees, confirms, polled := true, true, true
 	for i := range theirs {
 		same := theirs[i] == b.p.sketch(b.link, i).Fingerprint()
 		agrees, confirms = agrees && (same || theirs[i] == 0), confirms && same
+		polled = polled && (same || theirs[i] == 0 || b.p.topic[i].pacer.Polling(now))
 	}
 	b.link.Compared(agrees, confirms)
-	if b.talk.Compared(agrees, b.Interval, now) {
+	if b.talk.Compared(agrees, b.Interval, now) && (!polled || !b.link.InSession() && b.p.polls.AllowSync(now)) {
 		b.link.WantSync(now)
 	}
 }

@@ -102,6 +102,7 @@ type process struct {
 
 	peers      policy.Peers // the connected links, as package policy sees them
 	pulls      *policy.Pulls
+	polls      policy.Polls
 	syncs      *policy.Syncs
 	neighbours *policy.Neighbours
 	admission  *policy.Admission
@@ -128,6 +129,7 @@ type topic struct {
 	waking    bool         // a publication is due
 	quiet     time.Time    // none before it
 	window    policy.RumorWindow
+	pacer     *policy.Pacer
 	seen      bitset           // rumors, by their numbers
 	held      []moment         // by node: what state is known to hold, to check it
 	items     *reconcile.Items // of what state holds: the set that is reconciled
@@ -157,7 +159,7 @@ func (s *Sim) start(n *node) {
 		domain := wire.Domain{Network: Network, Topic: name}
 		p.topic[i] = &topic{
 			index: i, domain: domain, state: gossipstate.New(gossipstate.DefaultConfig(domain)),
-			items: reconcile.NewItems(p.rng), lost: recovery.NewInbox(domain, n.id),
+			items: reconcile.NewItems(p.rng), lost: recovery.NewInbox(domain, n.id), pacer: policy.NewPacer(n.id),
 		}
 	}
 	n.proc = p
@@ -242,6 +244,7 @@ func (p *process) tick() {
 		p.transitions(p.live.Tick(now))
 	}
 	p.keepKeys(now)
+	p.duePolls(now)
 	p.duePulls()
 	p.dueSyncs()
 	p.openBeats(now)
@@ -259,6 +262,7 @@ func (p *process) tick() {
 func (p *process) maintain(now time.Time) {
 	for _, t := range p.topic {
 		p.expire(t, now)
+		t.pacer.Maintain(t.items.Len(), now)
 	}
 	p.admission.Maintain(false, now) // new owners are never limited here
 	p.admission.Shrink()

@@ -40,6 +40,6 @@ func (p *process) duePulls() {
 		if a.Snapshot {
 			want.Generation, want.Version = 0, 0
 		}
-		p.startSession(from, &session{pull: &want, topic: t.index, done: done})
+		p.startSession(from, &session{pull: []wire.Want{want}, topic: t.index, done: done})
 	}
 }

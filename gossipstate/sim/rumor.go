@@ -32,12 +32,21 @@ func (p *process) wakePublisher(t *topic) {
 
 func (p *process) publish(t *topic) {
 	t.waking = false
-	d, _, held := t.state.Digest(p.node.id)
+	d, signed, held := t.state.Digest(p.node.id)
 	if !held || d.Version <= t.published || p.s.cfg.NoRumors {
 		t.quiet = p.s.now().Add(t.window.Next(0, 0))
 		return
 	}
-	u, _ := t.state.Rumor(p.node.id, t.published)
+	wait, announce := t.pacer.Release(p.s.cfg.Followers > 0, p.s.now()) // a real node learns of followers from the members topic
+	if wait > 0 {
+		t.quiet = p.s.now().Add(wait)
+		p.wakePublisher(t)
+		return
+	}
+	u := wire.Update{Signed: signed, Digest: d, Previous: d.Version}
+	if !announce {
+		u, _ = t.state.Rumor(p.node.id, t.published)
+	}
 	t.published = d.Version
 	r := &rumor{number: p.s.rumors, topic: t.index, author: p.node, data: wire.MarshalUpdate(&u), at: p.s.clock}
 	t.quiet = p.s.now().Add(t.window.Next(policy.RumorLoad(&u, len(r.data)), 0))
@@ -136,15 +145,19 @@ func (p *process) rumorCame(from *link, r *rumor, hops int, again bool) {
 func (p *process) takeRumor(t *topic, v *wire.Verified, from *link) bool {
 	now := p.s.now()
 	owner := v.Update().Digest.Owner
-	if held, _, ok := t.state.Digest(owner); ok && v.Update().Digest.Compare(&held) <= 0 {
+	held, _, ok := t.state.Digest(owner)
+	if ok && v.Update().Digest.Compare(&held) <= 0 {
 		p.node.Stale++
-		return false
+		return t.pacer.Overtaken(v.Update(), now) && p.admission.AllowRumor(topicNames[t.index], owner, now)
 	}
 	if !p.admission.AllowRumor(topicNames[t.index], owner, now) {
 		p.node.OverRate++
 		return false
 	}
 	outcome, newer, err := p.receive(t, v, arrival{from: from, by: byRumor, heard: true}, now)
+	if newer {
+		t.observe(&held, &v.Update().Digest, true, now)
+	}
 	return err == nil && (outcome == gossipstate.Applied || newer)
 }
 

@@ -36,11 +36,12 @@ type session struct {
 	repaired int                     // updates applied here
 	staged   int                     // parts of updates that were new here
 	given    int                     // frames of updates sent
+	poll     bool                    // it is a poll
 	heard    time.Time               // when its last frame came
 
 	// Of the initiator.
 	done  func(policy.SessionResult) // once, at the end; nil at the responder
-	pull  *wire.Want                 // what it asks for; nil: everything that differs
+	pull  []wire.Want                // what it asks for; nil: everything that differs
 	tell  wire.Version               // at the end, ask whether this node's members are held at it; 0: do not
 	topic int                        // that is under way; -1 before the first
 	wants []wire.Want
@@ -60,7 +61,7 @@ func (p *process) startSession(l *link, s *session) {
 	if s.pull == nil {
 		s.topic = -1
 	}
-	s.stream = l.open(s, (*process).serveSync)
+	s.stream = l.open(s, func(other *process, st *stream) receiver { return other.serveSync(st, s.poll) })
 	p.sessions = append(p.sessions, s)
 	l.sessions++
 	p.node.Syncs++
@@ -77,14 +78,14 @@ func (s *session) greet(keyed bool) {
 }
 
 // serveSync is the responder of a new stream, if it is admitted.
-func (p *process) serveSync(st *stream) receiver {
+func (p *process) serveSync(st *stream, poll bool) receiver {
 	l := st.linkOf(p)
 	if !p.has(l) || !p.syncs.Serve(p.view(), l.Peer) {
 		p.node.SyncsRefused++
 		return nil
 	}
 	l.sessions++
-	s := &session{p: p, link: l, stream: st, heard: p.s.now()}
+	s := &session{p: p, link: l, stream: st, poll: poll, heard: p.s.now()}
 	p.sessions = append(p.sessions, s)
 	return s
 }
@@ -181,7 +182,7 @@ func (s *session) hello(h *wire.SyncHello) {
 	case s.done == nil:
 		s.greet(true)
 	case s.pull != nil:
-		s.send(&wire.SyncFrame{Wants: &wire.SyncWants{Topic: topicNames[s.topic], Wants: []wire.Want{*s.pull}}})
+		s.send(&wire.SyncFrame{Wants: &wire.SyncWants{Topic: topicNames[s.topic], Wants: s.pull}})
 	default:
 		s.next()
 	}
@@ -297,7 +298,8 @@ func topicOf(name string) int { return slices.Index(topicNames[:], name) }
 func (s *session) sendUpdates(topic int, wants []wire.Want, once bool) {
 	const room = 1 << 10 // for what surrounds an update in its frame
 	for _, want := range wants {
-		if d, _, held := s.p.topic[topic].state.Digest(want.Owner); once && held && !s.link.ShouldSend(topicNames[topic], &d) {
+		d, _, held := s.p.topic[topic].state.Digest(want.Owner)
+		if s.poll && !policy.AnswersPoll(&d, want) || once && held && !s.link.ShouldSend(topicNames[topic], &d) {
 			continue
 		}
 		age := s.p.age(want.Owner).Truncate(time.Millisecond)

@@ -31,6 +31,9 @@ type Peer struct {
 	Sent        map[Key]wire.Digest // what the running syncs have sent; see ShouldSend
 	syncLimit   *rate.Limiter       // limits the sessions that the peer starts
 
+	polling  bool      // a poll of it is running
+	polledAt time.Time // when the last one started
+
 	Stream       *BeatStream   // nil unless the peer is a neighbour
 	BeatsAt      time.Time     // earliest time to open a beat stream
 	beatsBackoff time.Duration // delay after the last attempt to open one
