@@ -6,6 +6,7 @@ import (
 	"iter"
 	"slices"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/fifo"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -34,10 +35,11 @@ type History struct {
 	bytes    int
 	dropped  uint64 // values dropped because of the size limit, over all keys
 	keys     map[historyKey]keyHistory
-	past     []remembered // oldest first; the first is none that was dropped
-	first    int          // number of past[0], counted from the first value ever
-	block    []byte       // the next values go behind its last
-	gone     int          // bytes dropped since the last call of gather
+	past     fifo.Queue[remembered] // oldest first; the first is none that was dropped
+	first    int                    // number of the oldest value, counted from the first value ever
+	block    []byte                 // the next values go behind its last
+	gone     int                    // size of the dropped values that still leave a gap in past
+	scratch  []byte                 // for encoding a value
 }
 
 // historyKey is what has one history: a shared key, or the key of one owner.
@@ -51,7 +53,7 @@ type keyHistory struct {
 	cut           bool // older ones were dropped
 }
 
-// remembered is one value; zero when it was dropped.
+// remembered is one value. Once it is dropped, only size is set.
 type remembered struct {
 	of      historyKey
 	owner   ID
@@ -102,11 +104,11 @@ func (h *History) add(key historyKey, rec Record) {
 		}
 		oldest = n
 	}
-	h.push(remembered{
-		of: key, owner: rec.Owner, clock: rec.Entry.Clock, version: rec.Entry.Version,
-		size: size, entry: wire.AppendEntry(nil, rec.Entry),
+	h.scratch = wire.AppendEntry(h.scratch[:0], rec.Entry)
+	count := h.push(remembered{
+		of: key, owner: rec.Owner, clock: rec.Entry.Clock, version: rec.Entry.Version, size: size, entry: h.scratch,
 	}, h.dropped > 0) // it may have been dropped altogether before
-	if h.keys[key].count > h.perKey {
+	if count > h.perKey {
 		h.drop(oldest)
 	}
 	for h.bytes > h.maxBytes {
@@ -123,7 +125,7 @@ func (h *History) of(key historyKey) iter.Seq2[int, *remembered] {
 	return func(yield func(int, *remembered) bool) {
 		k := h.keys[key]
 		for n := k.newest; k.count > 0; k.count-- {
-			r := &h.past[n-h.first]
+			r := &h.past.All()[n-h.first]
 			if !yield(n, r) {
 				return
 			}
@@ -132,18 +134,19 @@ func (h *History) of(key historyKey) iter.Seq2[int, *remembered] {
 	}
 }
 
-// push makes r the newest value. cut is for a key that has none.
-func (h *History) push(r remembered, cut bool) {
+// push adds a copy of r as the newest value, and returns how many its key has. cut is for a key that had none.
+func (h *History) push(r remembered, cut bool) int {
 	k, known := h.keys[r.of]
 	if !known {
 		k.cut = cut
 	}
 	r.older, r.entry = k.newest, h.own(r.entry)
-	k.newest = h.first + len(h.past)
+	k.newest = h.first + h.past.Len()
 	k.count++
 	h.keys[r.of] = k
-	h.past = append(h.past, r)
+	h.past.Push(r)
 	h.bytes += r.size
+	return k.count
 }
 
 // own is a copy of b.
@@ -160,29 +163,31 @@ func (h *History) own(b []byte) []byte {
 
 // drop forgets value n, which is the oldest of its key.
 func (h *History) drop(n int) {
-	r := &h.past[n-h.first]
+	r := &h.past.All()[n-h.first]
 	k := h.keys[r.of]
 	k.count, k.cut = k.count-1, true
-	h.keys[r.of] = k
 	if k.count == 0 {
 		delete(h.keys, r.of)
+	} else {
+		h.keys[r.of] = k
 	}
 	h.clear(r)
-	for len(h.past) > 0 && h.past[0].entry == nil {
-		h.past, h.first = h.past[1:], h.first+1
+	for h.past.Len() > 0 && h.past.All()[0].entry == nil {
+		h.gone -= h.past.Pop().size
+		h.first++
 	}
 }
 
 func (h *History) clear(r *remembered) {
 	h.bytes -= r.size
 	h.gone += r.size
-	*r = remembered{}
+	*r = remembered{size: r.size}
 }
 
 // gather compacts the remaining values, which releases the memory of the gaps left by dropped ones.
 func (h *History) gather() {
-	past, keys := h.past, h.keys
-	h.keys, h.past, h.first = make(map[historyKey]keyHistory, len(keys)), make([]remembered, 0, h.Len()), 0
+	past, keys := h.past.All(), h.keys
+	h.keys, h.past, h.first = make(map[historyKey]keyHistory, len(keys)), fifo.Of(make([]remembered, 0, h.Len())), 0
 	h.block, h.bytes, h.gone = nil, 0, 0
 	for _, r := range past {
 		if r.entry != nil {
@@ -194,8 +199,8 @@ func (h *History) gather() {
 // Prune drops the values of all owners for which held returns false, so that a forgotten owner leaves no history.
 func (h *History) Prune(held func(ID) bool) {
 	pruned := false
-	for i := range h.past {
-		r := &h.past[i]
+	for i := range h.past.Len() {
+		r := &h.past.All()[i]
 		if r.entry == nil || held(r.owner) {
 			continue
 		}

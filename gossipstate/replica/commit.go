@@ -86,7 +86,7 @@ func (t *loop) withdrawBeaten(tt *topicState, result *gossipstate.Result, now ti
 		return
 	}
 	tt.noticeCopies(result.Changed)
-	var keys []string
+	keys := make([]string, 0, len(result.Changed))
 	for _, e := range result.Changed {
 		keys = append(keys, e.Key)
 	}

@@ -69,7 +69,7 @@ func TestAFloodOfOwnersTakesNoRoomFromThoseBeforeItAndIsSoonForgotten(t *testing
 		require.NotZero(t, n.count(CountForget, "no_room"))
 		require.NotEmpty(t, n.get(t, "before/0"))
 		n.inLoop(t, func(tb *loop) {
-			for _, e := range tb.topics["main"].recent.events {
+			for _, e := range tb.topics["main"].recent.events.All() {
 				if old := e.event.Old; old.Entry != nil {
 					_, _, held := tb.topics["main"].state.Digest(old.Owner)
 					require.True(t, held, "an event keeps %s of an owner who made room", old.Entry.Key)

@@ -22,6 +22,11 @@ const (
 	pieceCount = 64        // owners in a piece; most have a few small keys
 	pieceBytes = 256 << 10 // of entries, after which a piece ends: a few milliseconds of work
 
+	// After a batch of changed entries, the next one waits a millisecond for each of them, and at most restLimit. Under heavy load a key
+	// is then stored once for many of its changes. A crash loses only copies that peers send again.
+	restPerEntry = time.Millisecond
+	restLimit    = 5 * time.Second
+
 	// retryAfter is how long a node reports a failed write of its own before it tests the disk again. It may get no other write in
 	// that time. Guess.
 	retryAfter = time.Minute
@@ -45,6 +50,7 @@ type persister struct {
 	stamps  map[gossipstate.ID]time.Time // each owner's last proof of life, as stored with its copy on members
 	batches chan diskBatch               // to the writing goroutine; holds one
 	writing bool                         // a batch is queued or being written
+	resting time.Time                    // the next batch waits until then, unless it is awaited or has notes
 	awaited []chan<- error               // get the result of the next batch; each is buffered
 
 	fault   error     // of the last write of this node's own state; nil if that is stored
@@ -169,8 +175,17 @@ func (d *persister) flush(now time.Time) {
 	if len(d.changed)+len(d.notes)+len(d.awaited) == 0 || d.writing {
 		return
 	}
-	d.writing = true
-	d.batches <- d.batch(now)
+	if len(d.notes)+len(d.awaited) == 0 && now.Before(d.resting) {
+		return
+	}
+	batch, changes := d.batch(now), 0
+	for _, w := range batch.writes {
+		if !w.Reset {
+			changes += len(w.Put)
+		}
+	}
+	d.writing, d.resting = true, now.Add(min(time.Duration(changes)*restPerEntry, restLimit))
+	d.batches <- batch
 }
 
 // batch takes all notes and all changes of other owners.
@@ -269,6 +284,7 @@ func (tt *topicState) write(owner gossipstate.ID, c *diskChange, heard time.Time
 		}
 		return w
 	}
+	w.Put = make([]wire.Entry, 0, len(c.keys))
 	for key := range c.keys {
 		if rec := tt.state.GetOwned(owner, key); rec.Entry != nil {
 			w.Put = append(w.Put, *rec.Entry)

@@ -155,3 +155,32 @@ func TestABatchIsWrittenInPieces(t *testing.T) {
 	require.Equal(t, 1, pieceOf([]store.Write{large, small}), "one owner is never divided")
 	require.Equal(t, 2, pieceOf([]store.Write{small, large, small}))
 }
+
+func TestAfterALargeBatchOtherOwnersChangesAreStoredWithinTheRestLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		st := openStore(t, t.TempDir())
+		n, writer := c.start(withStore(st)), c.start()
+		c.connect(writer, n)
+		stored := func(entries int) func() bool {
+			return func() (all bool) {
+				require.NoError(t, st.Load("main", func(c store.Copy) error { all = len(c.Entries) == entries; return nil }))
+				return all
+			}
+		}
+		writer.set(t, "first", "x")
+		within(t, 10*time.Second, "the first key is stored", stored(1))
+		many := make([]gossipstate.Mutation, 4000)
+		for i := range many {
+			many[i].Key = fmt.Sprint("k", i)
+		}
+		_, err := writer.topic(t).Write(t.Context(), many...)
+		require.NoError(t, err)
+		within(t, 10*time.Second, "the large batch is stored", stored(4001))
+		writer.set(t, "last", "x")
+		time.Sleep(3 * time.Second)
+		require.Equal(t, "x", n.get(t, "last"))
+		require.False(t, stored(4002)(), "the store rests")
+		within(t, restLimit, "the last key is stored", stored(4002))
+	})
+}

@@ -130,10 +130,10 @@ func TestWhatIsRememberedForReadersIsBounded(t *testing.T) {
 			e.New.Entry = large
 		}
 		r.add(recentEvent{event: e})
-		require.LessOrEqual(t, len(r.events), recentEvents)
+		require.LessOrEqual(t, r.events.Len(), recentEvents)
 		require.LessOrEqual(t, r.bytes, recentBytes)
 	}
-	require.Greater(t, len(r.events), 100)
+	require.Greater(t, r.events.Len(), 100)
 	f := newFeed[int]()
 	require.True(t, f.put(1, 2*feedBytes), "one always fits")
 	require.False(t, f.put(2, 1))
@@ -253,7 +253,7 @@ func TestAStalledReaderDisturbsNobody(t *testing.T) {
 				f.mu.Unlock()
 				require.LessOrEqual(t, waiting, feedSize)
 			}
-			require.LessOrEqual(t, len(tb.topics["main"].recent.events), recentEvents)
+			require.LessOrEqual(t, len(tb.topics["main"].recent.events.All()), recentEvents)
 		})
 		within(t, 3*time.Second, "the other node has all", func() bool { return c.equal(n, other) })
 		close(resume)

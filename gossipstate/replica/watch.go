@@ -13,6 +13,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/fifo"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -358,7 +359,7 @@ const (
 
 // recent buffers the newest events of a topic. The zero value is empty.
 type recent struct {
-	events []recentEvent // consecutive; the last one has the topic's latest sequence number
+	events fifo.Queue[recentEvent] // consecutive; the last one has the topic's latest sequence number
 	bytes  int
 }
 
@@ -382,31 +383,30 @@ func (e *recentEvent) size() int {
 
 // add appends e and drops the oldest events that exceed the limits.
 func (r *recent) add(e recentEvent) {
-	r.events = append(r.events, e)
+	r.events.Push(e)
 	r.bytes += e.size()
-	for len(r.events) > recentEvents || r.bytes > recentBytes {
-		r.bytes -= r.events[0].size()
-		r.events[0] = recentEvent{} // release the entries, since the backing array is kept
-		r.events = r.events[1:]
+	for r.events.Len() > recentEvents || r.bytes > recentBytes {
+		e = r.events.Pop()
+		r.bytes -= e.size()
 	}
 }
 
 // expire drops the events that are older than then.
 func (r *recent) expire(then time.Time) {
-	n := 0
-	for ; n < len(r.events) && r.events[n].at.Before(then); n++ {
-		r.bytes -= r.events[n].size()
+	n, events := 0, r.events.All()
+	for ; n < len(events) && events[n].at.Before(then); n++ {
+		r.bytes -= events[n].size()
 	}
 	if n > 0 {
-		r.events = slices.Clone(r.events[n:]) // release the larger backing array
+		r.events = fifo.Of(slices.Clone(events[n:])) // release the larger backing array
 	}
 }
 
 // after returns the events that follow sequence number since; newest is the number of the last event. It returns false if one of them
 // has been dropped, or if since is not a number of this process. The caller must not retain the slice.
 func (r *recent) after(since, newest uint64) ([]recentEvent, bool) {
-	if since > newest || newest-since > uint64(len(r.events)) {
+	if since > newest || newest-since > uint64(r.events.Len()) {
 		return nil, false
 	}
-	return r.events[uint64(len(r.events))-(newest-since):], true
+	return r.events.All()[uint64(r.events.Len())-(newest-since):], true
 }

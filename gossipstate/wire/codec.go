@@ -97,7 +97,13 @@ func UnmarshalDigest(b []byte) (Digest, error) {
 }
 
 // AppendEntry appends e, encoded as it is inside an Update.
-func AppendEntry(b []byte, e *Entry) []byte { return append(b, marshal(entryToPB(e))...) }
+func AppendEntry(b []byte, e *Entry) []byte {
+	m := entryToPB(e)
+	start, size := len(b), m.SizeVT()
+	b = append(b, make([]byte, size)...)
+	_, _ = m.MarshalToSizedBufferVT(b[start:]) // it fails only in a nested message
+	return b
+}
 
 // UnmarshalEntry decodes one entry without checking the protocol rules; see Entry.Check. Errors wrap ErrMalformed.
 func UnmarshalEntry(b []byte) (Entry, error) {
