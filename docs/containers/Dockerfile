@@ -1,8 +1,11 @@
 # A p2pnode image: the static binary and a volume for its data. Build it from the root of the repository:
 #
 #	CGO_ENABLED=0 go build -o docs/containers ./cmd/p2pnode && docker build -t p2pnode docs/containers
+
+# This stage only makes an empty directory. Some builders create a WORKDIR only for a step that follows it.
 FROM scratch AS empty
 WORKDIR /data
+COPY p2pnode /p2pnode
 
 FROM scratch
 COPY p2pnode /p2pnode
