@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"os"
 	"strconv"
 )
@@ -10,9 +11,8 @@ import (
 func terminalSize(stream any) (width, height int) {
 	width, height = 80, 24
 	if f, ok := stream.(*os.File); ok {
-		if w, h := windowSize(f); w > 0 && h > 0 {
-			width, height = w, h
-		}
+		w, h := windowSize(f)
+		width, height = cmp.Or(w, width), cmp.Or(h, height)
 	}
 	if columns, err := strconv.ParseUint(os.Getenv("COLUMNS"), 10, 16); err == nil && columns > 0 {
 		width = int(columns)

@@ -367,6 +367,9 @@ func (l *loop) progress(id nonce.JobID) (nonce.Progress, bool) {
 	}
 	now := time.Now()
 	p, ok := l.board.Progress(id, l.cfg.Workers(), now)
+	if p.Waiting.Cause == nonce.NoWorkers && l.cfg.Enabled && !l.leaving {
+		p.Waiting = nonce.Waiting{} // this node has just started and is about to be listed as a worker
+	}
 	if o := l.own[id]; o != nil {
 		p.Rate = o.meter.rate(now)
 	}

@@ -14,6 +14,10 @@ import (
 // maxCellShares limits the shares reported for one cell, so that they always fit in a segment. 16 are expected.
 const maxCellShares = 128
 
+// yieldEvery is how long a thread scans before it lets other goroutines run, so that hashing does not starve this process's networking.
+// Yielding wakes an idle thread, which is too costly after every slice of a fast kernel. Guess.
+const yieldEvery = 2 * time.Millisecond
+
 // scanner tries the nonces of the cells it is given, in order within each job, on as many goroutines as call work.
 type scanner struct {
 	total  *meter
@@ -116,13 +120,16 @@ func (s *scanner) close() {
 
 // work scans until the scanner is closed or retires it. If it is blocked sending an event, the end of ctx unblocks it.
 func (s *scanner) work(ctx context.Context) {
-	for {
+	for yielded := time.Now(); ; {
 		t, r, ok := s.take()
 		if !ok {
 			return
 		}
 		s.scan(ctx, t, r)
-		runtime.Gosched() // hashing must not starve the network of this process
+		if time.Since(yielded) >= yieldEvery {
+			runtime.Gosched()
+			yielded = time.Now()
+		}
 	}
 }
 

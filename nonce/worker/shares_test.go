@@ -232,6 +232,13 @@ func TestPauseHoldsAcrossARestartUntilResume(t *testing.T) {
 	})
 }
 
+func TestWorkerThatIsNotListedYetDoesNotAskForWorkers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := newNetwork().start(t, 1, func(c *Config) { c.Workers = func() []nonce.Worker { return nil } })
+		require.Zero(t, progressOf(t, p, submit(t, p, sleepJob(nonce.All))).Waiting)
+	})
+}
+
 func TestWorkerSaysThatItDoesNotTrustTheSubmitter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := newNetwork()
