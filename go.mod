@@ -3,7 +3,7 @@ module github.com/p2pnode/p2pnode
 go 1.26.0
 
 // Some npm packages contain Go files.
-ignore ./gossipstate/js/node_modules
+ignore node_modules
 
 require (
 	github.com/anishathalye/porcupine v1.3.1

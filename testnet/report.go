@@ -95,6 +95,7 @@ func (r Report) next() string {
 	if len(r.Nodes) > 2 {
 		lines = append(lines, fmt.Sprintf("      p2pnode testnet kill%s n3 && p2pnode --node %s members --watch", flag, first))
 	}
+	lines = append(lines, "ui    p2pnode ui --node "+first+" (opens a live dashboard of all nodes)")
 	return strings.Join(append(append(r.Nodes[0].contact(), lines...), "stop  p2pnode testnet down"+flag), "\n") + "\n"
 }
 

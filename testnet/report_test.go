@@ -46,6 +46,7 @@ topic /p2pnode/testnet-default/state/main/1
 addr  /ip4/127.0.0.1/tcp/20001/p2p/12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C
 try   p2pnode --node n1 state set hello world
       p2pnode --node n2 state get hello
+ui    p2pnode ui --node n1 (opens a live dashboard of all nodes)
 stop  p2pnode testnet down
 `, text(t, r))
 }
@@ -56,6 +57,7 @@ func TestTextOfUpNamesOtherTestnets(t *testing.T) {
 	require.Contains(t, text(t, r), `try   p2pnode --node lab/n1 state set hello world
       p2pnode --node lab/n3 state get hello
       p2pnode testnet kill --name lab n3 && p2pnode --node lab/n1 members --watch
+ui    p2pnode ui --node lab/n1 (opens a live dashboard of all nodes)
 stop  p2pnode testnet down --name lab
 `)
 }

@@ -90,6 +90,20 @@ func Status(ctx context.Context, o Options) (Report, error) {
 	return Report{Name: l.name, Nodes: nodes}, err
 }
 
+// List is Status without the queries, so it does not wait for any node. Every node that has a process is in StateSilent.
+func List(o Options) ([]Node, error) {
+	l, err := o.layout()
+	if err != nil {
+		return nil, err
+	}
+	p, err := l.load()
+	nodes := make([]Node, len(p.Nodes))
+	for i, pn := range p.Nodes {
+		nodes[i] = l.node(pn)
+	}
+	return nodes, err
+}
+
 // Down stops every process of the testnet and removes its directory. It sends SIGTERM, and then SIGKILL after a few seconds or when ctx
 // ends. It returns the number of processes stopped. If the testnet does not exist, existed is false and there is no error. If the
 // directory contains unrelated files, Down leaves it in place and returns a *node.Error with the code bad-usage.

@@ -14,10 +14,11 @@ const overview = `p2pnode: set a key or submit work on any node, and it replicat
   p2pnode testnet up -n 5                        start five nodes on this machine
   p2pnode --node n1 state set hello world
   p2pnode --node n5 state get hello
+  p2pnode ui                                     watch them in the browser
   p2pnode run --bootstrap ADDR                   run a node and join a network
 
 Node      run  stop  reload  init  id  tags  status  health  events  handlers  wait
-Network   peers  members  ping  rtt  query  netcheck
+Network   ui  peers  members  ping  rtt  query  netcheck
 Access    access ls|grant|revoke|forget
 State     state set|get|del|ls|watch|history|revert|info|digest|export|import|verify
 Events    broadcast send|watch|consumer
@@ -73,7 +74,7 @@ func (a *app) rootCommand() *cobra.Command {
 	a.globalFlags(root.PersistentFlags())
 	root.Flags().BoolVarP(&version, "version", "V", false, "show the program version")
 	addGroup(root, groupNode, a.runCommand(), a.stopCommand(), a.reloadCommand(), a.initCommand(), a.idCommand(), a.tagsCommand(), a.statusCommand(), a.healthCommand(), a.eventsCommand(), a.handlersCommand(), a.waitCommand())
-	addGroup(root, groupNetwork, a.peersCommand(), a.membersCommand(), a.pingCommand(), a.rttCommand(), a.queryCommand(), a.netcheckCommand(), a.accessCommand())
+	addGroup(root, groupNetwork, a.uiCommand(), a.peersCommand(), a.membersCommand(), a.pingCommand(), a.rttCommand(), a.queryCommand(), a.netcheckCommand(), a.accessCommand())
 	addGroup(root, groupData, a.stateCommand(), a.workCommand(), a.aggCommand())
 	addGroup(root, groupData, a.broadcastCommand())
 	addGroup(root, groupData, a.ringCommand())

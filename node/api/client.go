@@ -270,16 +270,7 @@ const listPage = 1000
 // List returns the selected entries, sorted by key and then by owner. It reads one page at a time, so concurrent writes may or
 // may not be included.
 func (c *Client) List(ctx context.Context, o ListOptions) ([]Value, error) {
-	query := c.params("prefix", o.Prefix, "owner", o.Owner, "limit", strconv.Itoa(listPage))
-	if o.Tombstones {
-		query.Set("tombstones", "true")
-	}
-	if o.LiveOwners {
-		query.Set("live", "true")
-	}
-	if o.AtRisk {
-		query.Set("at_risk", "true")
-	}
+	query := c.listQuery(o, listPage)
 	var all []Value
 	for {
 		page, err := get[Page[Value]](ctx, c, "/v1/state", query)
@@ -299,6 +290,26 @@ type WatchOptions struct {
 	Prefix  string
 	Initial bool    // first yield the existing entries as EventPut, followed by EventSynced
 	Since   *uint64 // resume after this event ID; if events were dropped since, yield EventGap and continue as with Initial
+}
+
+// ListFirst is List for only the first limit entries, which may be 1 to 1000. It returns fewer if their values exceed 1 MiB.
+// NextCursor is nil if there are no others.
+func (c *Client) ListFirst(ctx context.Context, o ListOptions, limit int) (Page[Value], error) {
+	return get[Page[Value]](ctx, c, "/v1/state", c.listQuery(o, limit))
+}
+
+func (c *Client) listQuery(o ListOptions, limit int) url.Values {
+	query := c.params("prefix", o.Prefix, "owner", o.Owner, "limit", strconv.Itoa(limit))
+	if o.Tombstones {
+		query.Set("tombstones", "true")
+	}
+	if o.LiveOwners {
+		query.Set("live", "true")
+	}
+	if o.AtRisk {
+		query.Set("at_risk", "true")
+	}
+	return query
 }
 
 // WatchState yields the changes of the topic in order, until ctx ends or the caller stops. An error ends the sequence. The end

@@ -1,0 +1,116 @@
+package dashboard
+
+// This file decides who may use the dashboard.
+
+import (
+	"crypto/rand"
+	"crypto/sha256"
+	"maps"
+	"net/http"
+	"net/url"
+	"sync"
+	"time"
+)
+
+// CodeLifetime is how long the code in a link is valid.
+const CodeLifetime = time.Minute
+
+// secret is the hash of a code or a cookie. Looking up hashes keeps the time of a lookup from revealing the value.
+type secret [sha256.Size]byte
+
+func secretOf(text string) secret { return sha256.Sum256([]byte(text)) }
+
+// access holds the unused codes, and the cookies for which codes were exchanged. The zero value admits nobody.
+type access struct {
+	mu      sync.Mutex
+	codes   map[secret]time.Time // when each expires
+	cookies map[secret]bool
+}
+
+func (a *access) newCode(now time.Time) string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.codes == nil {
+		a.codes, a.cookies = map[secret]time.Time{}, map[secret]bool{}
+	}
+	maps.DeleteFunc(a.codes, func(_ secret, expires time.Time) bool { return now.After(expires) })
+	code := rand.Text()
+	a.codes[secretOf(code)] = now.Add(CodeLifetime)
+	return code
+}
+
+// redeem uses up a code and returns the value of a new cookie.
+func (a *access) redeem(code string, now time.Time) (cookie string, ok bool) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	expires, ok := a.codes[secretOf(code)]
+	if !ok || now.After(expires) {
+		return "", false
+	}
+	delete(a.codes, secretOf(code))
+	cookie = rand.Text()
+	a.cookies[secretOf(cookie)] = true
+	return cookie, true
+}
+
+func (a *access) admits(r *http.Request) bool {
+	cookie, err := r.Cookie(cookieName(r))
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	return err == nil && a.cookies[secretOf(cookie.Value)]
+}
+
+// cookieName includes the port, because browsers share cookies between ports and several dashboards may be open.
+func cookieName(r *http.Request) string { return "p2pnode-ui-" + (&url.URL{Host: r.Host}).Port() }
+
+const newLinkHint = "Press Enter in the terminal that runs 'p2pnode ui' to get a new link."
+
+// login exchanges a code for a cookie.
+func (a *access) login(w http.ResponseWriter, r *http.Request) {
+	var body struct{ Code string }
+	if !readJSON(w, r, &body) {
+		return
+	}
+	if cookie, ok := a.redeem(body.Code, time.Now()); ok {
+		http.SetCookie(w, &http.Cookie{Name: cookieName(r), Value: cookie, Path: "/ui/api/", HttpOnly: true, SameSite: http.SameSiteStrictMode})
+	} else if !a.admits(r) {
+		writeJSON(w, http.StatusUnauthorized, failure{"This link has expired or was already used.", newLinkHint})
+		return
+	}
+	writeJSON(w, http.StatusOK, struct{}{})
+}
+
+// require passes on only the requests that have a valid cookie.
+func (a *access) require(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !a.admits(r) {
+			writeJSON(w, http.StatusUnauthorized, failure{"This browser is not signed in.", newLinkHint})
+			return
+		}
+		next.ServeHTTP(w, r)
+	})
+}
+
+// guard sets the security headers. It refuses unknown host names, which DNS rebinding would produce, and requests by pages of other
+// origins. SameSite does not cover the latter, since all ports of a host are one site.
+func guard(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h := w.Header()
+		h.Set("Content-Security-Policy", "default-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'")
+		h.Set("Cross-Origin-Resource-Policy", "same-origin")
+		h.Set("X-Content-Type-Options", "nosniff")
+		h.Set("Cache-Control", "no-store")
+
+		host := (&url.URL{Host: r.Host}).Hostname()
+		origin, site := r.Header.Get("Origin"), r.Header.Get("Sec-Fetch-Site")
+		link := r.Method == http.MethodGet && r.URL.Path == "/ui/" // any page may link to the dashboard
+		switch {
+		case host != "127.0.0.1" && host != "localhost" && host != "::1":
+			writeJSON(w, http.StatusMisdirectedRequest, failure{"The Host header is not a name of this dashboard.", "Use 127.0.0.1 or localhost."})
+		case origin != "" && origin != "http://"+r.Host, !link && site != "" && site != "same-origin" && site != "none":
+			writeJSON(w, http.StatusForbidden, failure{Detail: "Cross-origin requests are not allowed."})
+		default:
+			next.ServeHTTP(w, r)
+		}
+	})
+}

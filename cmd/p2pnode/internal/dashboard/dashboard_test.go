@@ -1,0 +1,226 @@
+package dashboard
+
+import (
+	"bufio"
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"io"
+	"io/fs"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/nonce"
+)
+
+const origin = "http://127.0.0.1:4750"
+
+// call sends a request to s. headers are pairs of a name and a value.
+func call(s *Server, method, path, body string, headers ...string) *httptest.ResponseRecorder {
+	r := httptest.NewRequest(method, origin+path, strings.NewReader(body))
+	for i := 0; i < len(headers); i += 2 {
+		r.Header.Set(headers[i], headers[i+1])
+	}
+	if host := r.Header.Get("Host"); host != "" {
+		r.Host = host
+	}
+	w := httptest.NewRecorder()
+	s.ServeHTTP(w, r)
+	return w
+}
+
+// signIn returns a Cookie header for the server at host.
+func signIn(t testing.TB, s *Server, host string) string {
+	t.Helper()
+	code := s.access.newCode(time.Now().Add(time.Hour)) // so that it outlasts a stall of the machine
+	w := call(s, "POST", "/ui/api/login", `{"code":"`+code+`"}`, "Host", host)
+	require.Equal(t, http.StatusOK, w.Code)
+	cookie := w.Result().Cookies()[0]
+	require.True(t, cookie.HttpOnly)
+	require.Equal(t, http.SameSiteStrictMode, cookie.SameSite)
+	return cookie.Name + "=" + cookie.Value
+}
+
+func TestACodeWorksOnceAndExpires(t *testing.T) {
+	var a access
+	now := time.Now()
+	first, second := a.newCode(now), a.newCode(now)
+	redeem := func(code string, after time.Duration) bool {
+		_, ok := a.redeem(code, now.Add(after))
+		return ok
+	}
+	assert.False(t, redeem("", 0))
+	assert.True(t, redeem(first, CodeLifetime))
+	assert.False(t, redeem(first, 0))
+	assert.False(t, redeem(second, CodeLifetime+time.Second))
+}
+
+func TestDataNeedsTheCookieAndTheSameOrigin(t *testing.T) {
+	s := New(Config{Write: true})
+	cookie := signIn(t, s, "127.0.0.1:4750")
+	for _, route := range []string{"GET session", "GET stream", "GET sim", "POST actions"} {
+		method, name, _ := strings.Cut(route, " ")
+		for _, c := range []struct {
+			want    int
+			headers []string
+		}{
+			{http.StatusUnauthorized, nil},
+			{http.StatusUnauthorized, []string{"Cookie", "p2pnode-ui-4750=wrong"}},
+			{http.StatusForbidden, []string{"Cookie", cookie, "Origin", "http://127.0.0.1:4751"}},
+			{http.StatusForbidden, []string{"Cookie", cookie, "Origin", "null"}},
+			{http.StatusForbidden, []string{"Cookie", cookie, "Sec-Fetch-Site", "same-site"}},
+			{http.StatusMisdirectedRequest, []string{"Cookie", cookie, "Host", "other.example:4750"}},
+		} {
+			assert.Equal(t, c.want, call(s, method, "/ui/api/"+name, "{}", c.headers...).Code, "%s %v", route, c.headers)
+		}
+	}
+	assert.Equal(t, http.StatusOK, call(s, "GET", "/ui/api/session", "", "Cookie", cookie, "Origin", origin, "Sec-Fetch-Site", "same-origin").Code)
+
+	page := call(s, "GET", "/ui/", "", "Sec-Fetch-Site", "cross-site")
+	assert.Equal(t, http.StatusOK, page.Code)
+	assert.Contains(t, page.Header().Get("Content-Security-Policy"), "default-src 'self';")
+}
+
+func TestActionsAreRefused(t *testing.T) {
+	for _, c := range []struct {
+		write      bool
+		body, want string
+	}{
+		{false, `{"action":"set","key":"k"}`, "read-only"},
+		{true, `{"action":"kill","node":"n1"}`, "outside a testnet"},
+		{true, `{"act":"set"}`, "invalid request"},
+		{true, `{"value":"` + strings.Repeat("x", maxBody) + `"}`, "too large"},
+	} {
+		s := New(Config{Write: c.write})
+		w := call(s, "POST", "/ui/api/actions", c.body, "Cookie", signIn(t, s, "127.0.0.1:4750"))
+		assert.GreaterOrEqual(t, w.Code, http.StatusBadRequest)
+		assert.Contains(t, w.Body.String(), c.want)
+	}
+}
+
+func TestSimulationsAreBounded(t *testing.T) {
+	const valid = "model=push&nodes=10&fanout=3&interval=200&latency=50&loss=10&failed=0"
+	for change, want := range map[string]string{
+		"":                         "",
+		"nodes=10001":              "at most 10000 nodes",
+		"model=p2pnode&nodes=1001": "at most 1000 nodes",
+		"loss=-1":                  "loss must be a whole number",
+		"fanout=0":                 "fanout",
+	} {
+		q, err := url.ParseQuery(change + "&" + valid) // the first value of a parameter counts
+		require.NoError(t, err)
+		if cfg, err := simConfig(q); want != "" {
+			assert.ErrorContains(t, err, want)
+		} else if assert.NoError(t, err) {
+			assert.Equal(t, 0.1, cfg.Loss)
+			assert.Equal(t, 200*time.Millisecond, cfg.Interval)
+		}
+	}
+}
+
+func TestTheMapOfAJob(t *testing.T) {
+	record := func(owner string, part nonce.Part, value []byte) api.Value {
+		return api.Value{Key: nonce.Key{Part: part}.String(), Owner: owner, Value: value}
+	}
+	cells := func(start, end uint64) nonce.RangeSet { return nonce.NewRangeSet(nonce.Range{Start: start, End: end}) }
+	records := []api.Value{
+		record("a", nonce.PartLease, nonce.EncodeLease(nonce.Lease{Cells: cells(1, 2)})),
+		record("b", nonce.PartDone, nonce.EncodeDone(nonce.Segment{Cells: cells(0, 2)})),
+		record("c", nonce.PartDone, nonce.EncodeDone(nonce.Segment{Cells: cells(3, 1000)})),
+		record("d", nonce.PartLease, []byte("malformed")),
+	}
+	assert.Equal(t, []slot{{"reported", "b"}, {"leased", "a"}, {}, {"reported", "c"}}, slotsOf(4, records))
+	assert.Equal(t, []slot{{"leased", "a"}, {}}, slotsOf(1000*maxSlots, records)[:2])
+	assert.Empty(t, slotsOf(0, records))
+}
+
+// floodedNode is a node's API whose state stream has more changes than the dashboard reads.
+func floodedNode(w http.ResponseWriter, r *http.Request) {
+	if r.URL.Path != "/v1/watch/state" {
+		w.Header().Set("Content-Type", "application/json")
+		io.WriteString(w, "{}")
+		return
+	}
+	w.Header().Set("Content-Type", "text/event-stream")
+	for range 2 * maxChanges {
+		fmt.Fprintf(w, "event: put\ndata: {\"value\":{\"key\":\"k\",\"text\":%q}}\n\n", strings.Repeat("é", 2*maxText))
+	}
+}
+
+func TestTheNodeIsQueriedOnlyWhileAPageIsOpen(t *testing.T) {
+	var requests, active atomic.Int64
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		requests.Add(1)
+		active.Add(1)
+		defer active.Add(-1)
+		floodedNode(w, r)
+	}))
+	defer node.Close()
+	client, err := api.NewClient("tcp://" + node.Listener.Addr().(*net.TCPAddr).String())
+	require.NoError(t, err)
+	defer client.Close()
+	s := New(Config{Client: client})
+	server := httptest.NewServer(s)
+	defer server.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	r, err := http.NewRequestWithContext(ctx, "GET", server.URL+"/ui/api/stream", nil)
+	require.NoError(t, err)
+	r.Header.Set("Cookie", signIn(t, s, r.Host))
+	require.Zero(t, requests.Load())
+
+	response, err := server.Client().Do(r)
+	require.NoError(t, err)
+	defer response.Body.Close()
+	seen := map[string]string{} // the last data of each event
+	for lines := bufio.NewScanner(response.Body); seen["view"] == "" || seen["keys"] == "" || seen["skipped"] == ""; {
+		require.True(t, lines.Scan(), "the stream ended after %v", seen)
+		if name, ok := strings.CutPrefix(lines.Text(), "event: "); ok && lines.Scan() {
+			seen[name] = strings.TrimPrefix(lines.Text(), "data: ")
+		}
+	}
+	var last change
+	require.NoError(t, json.Unmarshal([]byte(seen["change"]), &last))
+	assert.Equal(t, strings.Repeat("é", maxText)+"…", *last.Text)
+
+	response.Body.Close()
+	// A stream gives up its place only after all of its goroutines have ended.
+	require.Eventually(t, func() bool { return len(s.streams) == 0 && active.Load() == 0 }, time.Minute, 10*time.Millisecond)
+}
+
+func TestThePageIsSmall(t *testing.T) {
+	size := 0
+	require.NoError(t, fs.WalkDir(embedded, ".", func(path string, _ fs.DirEntry, err error) error {
+		data, _ := embedded.ReadFile(path) // a directory has none
+		size += len(data)
+		return err
+	}))
+	t.Logf("%d bytes", size)
+	assert.Less(t, size, 400_000)
+}
+
+func TestVendoredFilesMatchTheirHashes(t *testing.T) {
+	files, err := fs.Glob(embedded, "web/vendor/*.js")
+	require.NoError(t, err)
+	var sums strings.Builder
+	for _, path := range files {
+		data, err := embedded.ReadFile(path)
+		require.NoError(t, err)
+		fmt.Fprintf(&sums, "%x  %s\n", sha256.Sum256(data), strings.TrimPrefix(path, "web/vendor/"))
+	}
+	want, err := os.ReadFile("web/vendor/SHA256SUMS")
+	require.NoError(t, err)
+	assert.Equal(t, string(want), sums.String())
+}

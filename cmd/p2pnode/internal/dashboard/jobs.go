@@ -1,0 +1,86 @@
+package dashboard
+
+// This file reads the jobs, and the map of their cells.
+
+import (
+	"context"
+	"slices"
+
+	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/nonce"
+)
+
+const (
+	maxJobs    = 6
+	maxSlots   = 256  // parts of a job's map
+	maxRecords = 1000 // of one job; a job with more has no map
+)
+
+type job struct {
+	api.Job
+	Team  []api.JobWorker `json:"team,omitempty"`  // of a running job
+	Slots []slot          `json:"slots,omitempty"` // of a running job
+}
+
+// slot is one of the equal parts of a job's range. It shows what a worker reports about any of its cells; a lease takes precedence.
+type slot struct {
+	State  string `json:"state,omitempty"` // leased, reported or ""
+	Worker string `json:"worker,omitempty"`
+}
+
+// readJobs returns the running jobs, and then the others, newest first.
+func readJobs(ctx context.Context, c *api.Client) []job {
+	all, _ := c.Jobs(ctx)
+	var running, ended []job
+	for _, j := range slices.Backward(all) {
+		if j.Ended() {
+			ended = append(ended, job{Job: j})
+		} else if len(running) < maxJobs {
+			detailed := job{Job: j}
+			detailed.Team, _ = c.Workers(ctx, j.ID)
+			if page, err := c.ListFirst(ctx, api.ListOptions{Prefix: nonce.Prefix + j.ID + "/"}, maxRecords); err == nil && page.NextCursor == nil {
+				detailed.Slots = slotsOf(uint64(j.Cells), page.Items)
+			}
+			running = append(running, detailed)
+		}
+	}
+	return append(running, ended[:min(len(ended), maxJobs-len(running))]...)
+}
+
+// slotsOf returns the map of a job with the given number of cells. It ignores malformed records.
+func slotsOf(cells uint64, records []api.Value) []slot {
+	cells = min(cells, nonce.MaxCells)
+	n := min(cells, maxSlots)
+	slots := make([]slot, n)
+	paint := func(set nonce.RangeSet, s slot) {
+		for run := range set.Runs() {
+			if run.Start >= cells {
+				return
+			}
+			for i := run.Start * n / cells; i <= (min(run.End, cells)-1)*n/cells; i++ {
+				if slots[i].State != "leased" {
+					slots[i] = s
+				}
+			}
+		}
+	}
+	for _, r := range records {
+		switch key, _ := nonce.ParseKey(r.Key); key.Part {
+		case nonce.PartDone:
+			if done, err := nonce.DecodeDone(r.Value); err == nil {
+				paint(done.Cells, slot{"reported", r.Owner})
+			}
+		case nonce.PartLease:
+			if lease, err := nonce.DecodeLease(r.Value); err == nil {
+				paint(lease.Cells, slot{"leased", r.Owner})
+			}
+		}
+	}
+	return slots
+}
+
+// ofJob reports whether key holds a record of a job.
+func ofJob(key string) bool {
+	_, err := nonce.ParseKey(key)
+	return err == nil
+}

@@ -1,0 +1,241 @@
+// The dashboard in headless Chromium, against a real testnet and against mocks of a node.
+
+import assert from 'node:assert/strict'
+import { readFile } from 'node:fs/promises'
+import { join } from 'node:path'
+import { after, afterEach, before, describe, test } from 'node:test'
+import { eventually, HEADER, Lab, network, press, setKey, shows, skip } from './helpers.js'
+
+const MARKUP = '<img/src=x/onerror=alert(1)><b/id=injected>'
+
+describe('the dashboard', { skip }, () => {
+  const lab = new Lab()
+  let dashboard, page
+
+  before(async () => {
+    await lab.start()
+    await lab.testnet('-n 3 --voters 1')
+    dashboard = await lab.dashboard('--node', 'n1')
+    page = await lab.open(dashboard)
+  })
+  afterEach(() => assert.deepEqual(lab.errors.splice(0), []))
+  after(() => lab.stop())
+
+  const member = (name) => `#members tr[data-name=${name}]`
+  const hasKey = (node, key, value) => eventually(async () => assert.equal((await lab.cli(`--node ${node} state get ${key}`)).trim(), value))
+
+  test('shows every node, and removes the code from the address', async () => {
+    for (const name of ['n1', 'n2', 'n3']) {
+      await shows(page, member(name), 'alive')
+      await shows(page, '#graph .node', name)
+    }
+    await shows(page, '#agreement', '3/3 agree')
+    await shows(page, '#reachability', '/ip4/127.0.0.1/')
+    await page.locator('#graph .drawing .edge.mesh[d^=M]').waitFor({ state: 'attached' })
+    assert.equal(page.url(), `${dashboard.origin}/ui/`)
+  })
+
+  test('saves the graph as SVG', async () => {
+    const [download] = await Promise.all([page.waitForEvent('download'), press(page, 'Save SVG')])
+    assert.match(await readFile(await download.path(), 'utf8'), /^<svg xmlns=.*stroke="rgb.*>n3<\/text>/s)
+  })
+
+  test('follows writes, deletions and the filter', async () => {
+    await lab.cli('--node n2 state set app/color teal')
+    await lab.cli('--node n3 state set other 1')
+    await shows(page, '#keys tr', /app\/color\s*teal\s*n2/)
+    await shows(page, '#keys tr', 'other')
+    await press(page, 'Delete other')
+    await page.locator('#keys tr', { hasText: 'other' }).waitFor({ state: 'detached' })
+    await page.getByLabel('deleted').check()
+    await shows(page, '#keys tr', /other\s*deleted/)
+    await page.getByLabel('Key prefix').fill('nothing/')
+    await shows(page, '#keys', 'No key matches')
+    await page.getByLabel('Key prefix').fill('')
+    await shows(page, '#keys tr', 'app/color')
+  })
+
+  test('shows a write reaching each node', async () => {
+    // Only a write that happens while the page is watching is timed, so a write is repeated if the stream was not yet open.
+    let i = 0
+    await eventually(async () => {
+      await setKey(page, 'shape', `round-${++i}`)
+      await page.locator('#write', { hasText: 'shape' }).waitFor({ timeout: 5000 })
+    })
+    await shows(page, '#write .reached', '3/3')
+    await shows(page, '#write', 'last to hear')
+    await shows(page, '#events li', /put\s*shape v\d+ by n1/)
+    await eventually(async () => assert.equal(await page.locator('#graph .node .arrival').count(), 3))
+  })
+
+  test('explains a refused write', async () => {
+    const other = await lab.open(dashboard, { failing: true })
+    await setKey(other, 'k'.repeat(300), 'v')
+    await shows(other, '[role=alert]', 'Could not set')
+    await other.close()
+  })
+
+  test('shows jobs, rings, aggregates and locks', async () => {
+    await lab.cli('--node n2 ring join cache')
+    await lab.cli('--node n3 agg set load 42')
+    const lock = lab.spawn(['--node', 'n1', '--quiet', 'lock', 'run', 'deploy', '--ttl', '60s', '--', 'cat'])
+    await shows(page, '#rings tr', /cache\s*n2/)
+    await shows(page, '#aggregates tr', /load\s*1\s*42/)
+    await shows(page, '#locks tr', /deploy\s*n1/)
+    await shows(page, '#locks', 'Raft leader n1')
+    await lock.stop()
+    await lab.cli(`--node n2 work submit --name genesis --payload ${HEADER} --range 2083200000:2083300000`)
+    await shows(page, '#jobs li', /genesis.*found\s*2083236893/s)
+  })
+
+  test('kills and restarts a node', async () => {
+    await press(page, 'Kill n3')
+    await shows(page, member('n3'), /killed\s*seen dead/)
+    await shows(page, '#events li', 'kill n3')
+    await lab.cli('--node n1 state set missed yes')
+    await press(page, 'Restart n3')
+    await shows(page, `${member('n3')} .badge`, 'alive')
+    await shows(page, '#agreement', '3/3 agree')
+    await hasKey('n3', 'missed', 'yes')
+  })
+
+  test('says how old the data is while the viewed node is down, and recovers', async () => {
+    await page.getByLabel('Seen from').selectOption('n2')
+    await shows(page, member('n2'), 'this node')
+    await lab.cli('testnet kill n2')
+    await shows(page, '#stale', /Cannot reach n2.*Its data is .* old/s)
+    await lab.cli('testnet restart n2 --timeout 2m')
+    await page.locator('#stale').waitFor({ state: 'detached' })
+    await lab.cli('--node n2 state set back again')
+    await shows(page, '#keys tr', /back\s*again/)
+    await page.getByLabel('Seen from').selectOption('n1')
+    await shows(page, member('n1'), 'this node')
+  })
+
+  test('works by keyboard', async () => {
+    const other = await lab.open(dashboard)
+    await shows(other, member('n3'), 'alive')
+    const focused = () => other.evaluate(() => document.activeElement.ariaLabel ?? document.activeElement.textContent)
+    const tabTo = async (name) => {
+      for (let i = 0; await focused() !== name; i++) {
+        assert.ok(i < 200, `Tab does not reach ${name}`)
+        await other.keyboard.press('Tab')
+      }
+    }
+    await tabTo('Key')
+    await other.keyboard.type('typed')
+    await tabTo('Value')
+    await other.keyboard.type('by-hand\n')
+    await shows(other, '#keys tr', /typed\s*by-hand/)
+    await tabTo('Name')
+    await other.keyboard.press('Enter')
+    await shows(other, '#members tbody tr:first-child', 'n3')
+    await tabTo('n2')
+    await other.keyboard.press('Enter')
+    await shows(other, 'dialog[open]', /Peer ID\s*12D3KooW/)
+    await other.keyboard.press('Escape')
+    await other.locator('dialog').waitFor({ state: 'detached' })
+    assert.equal(await focused(), 'n2')
+    await other.close()
+  })
+
+  test('follows the dark mode, and fits a phone', async () => {
+    const luminance = () => page.evaluate(() => ['backgroundColor', 'color'].map((name) => Number(getComputedStyle(document.body)[name].match(/\d+/)[0])))
+    const [lightPage, lightText] = await luminance()
+    await page.emulateMedia({ colorScheme: 'dark' })
+    const [darkPage, darkText] = await luminance()
+    assert.ok(lightPage > 200 && lightText < 50 && darkPage < 50 && darkText > 200)
+    await page.setViewportSize({ width: 360, height: 740 })
+    await eventually(async () => assert.equal(await page.evaluate(() => document.documentElement.scrollWidth), 360))
+    await page.setViewportSize({ width: 1440, height: 900 })
+  })
+
+  test('simulates all four models, and follows the sliders', async () => {
+    const other = await lab.open(dashboard)
+    await other.getByRole('link', { name: 'Simulator' }).click()
+    await other.getByLabel('Nodes', { exact: true }).press('Home')
+    for (const model of ['push', 'pull', 'push-pull', 'p2pnode']) await shows(other, `tr[data-model=${model}]:not(.outdated)`, /\d m?s/)
+    await eventually(async () => assert.equal(await other.locator('.drawing .curve').count(), 4))
+    const push = other.locator('tr[data-model=push]:not(.outdated)'), fast = await push.innerText()
+    await other.getByLabel('Fanout').press('Home')
+    await shows(other, 'tr[data-model=p2pnode]', 'needs a fanout of at least 2')
+    assert.notEqual(await push.innerText(), fast)
+    await other.close()
+  })
+
+  test('keeps markup in keys, values and tags as text', async () => {
+    await lab.cli(['--node', 'n2', 'state', 'set', MARKUP, MARKUP])
+    await lab.cli(['--node', 'n2', 'tags', 'set', `role=${MARKUP}`])
+    for (const place of ['#keys th', '#keys .value', '#members .tag']) await shows(page, place, MARKUP)
+    assert.equal(await page.locator('main img, #injected').count(), 0)
+  })
+
+  test('keeps markup in names and problems as text', async () => {
+    const responses = network([MARKUP, MARKUP])
+    responses['/v1/status'].problems = [{ level: 'warn', code: 'x', detail: MARKUP, hint: MARKUP }]
+    responses['/v1/jobs'] = { items: [{ id: '1', name: MARKUP, state: 'done', done: '1', total: '1', submitter: 'peer-1' }] }
+    const mock = await lab.dashboard('--api', await lab.mockNode('markup', responses)), other = await lab.open(mock)
+    for (const place of ['#node-name', '#members th', '#graph title', '#problems li', '#jobs li']) await shows(other, place, MARKUP)
+    await other.locator('#members tbody button').first().click()
+    await shows(other, 'dialog h2', MARKUP)
+    assert.equal(await other.locator('main img, .facts img, #injected').count(), 0)
+    await other.close()
+    await mock.stop()
+  })
+
+  test('draws 200 members inside the graph', async () => {
+    const mock = await lab.dashboard('--api', await lab.mockNode('large', network(Array.from({ length: 200 }, (_, i) => `host-${i}`))))
+    const other = await lab.open(mock)
+    await shows(other, '#members', '200 alive')
+    await shows(other, '#timeline', 'of this node and its neighbours')
+    await eventually(async () => assert.equal(await other.evaluate(() => {
+      const box = document.querySelector('.drawing.graph').getBoundingClientRect()
+      const inside = (r) => r.left >= box.left && r.right <= box.right && r.top >= box.top && r.bottom <= box.bottom
+      return new Set([...document.querySelectorAll('.node .disc')].map((e) => e.getBoundingClientRect()).filter(inside).map((r) => `${r.x} ${r.y}`)).size
+    }), 200))
+    await other.close()
+    await mock.stop()
+  })
+
+  test('is read-only for one node, and says when the command has ended', async () => {
+    const single = await lab.dashboard('--home', join(lab.dir, 'default', 'n1')), other = await lab.open(single, { failing: true })
+    await shows(other, '#agreement', '3/3 agree')
+    await shows(other, '#keys tr', 'app/color')
+    await shows(other, '.top', 'read-only')
+    assert.equal(await other.locator('form, td button:not(.link)').count(), 0)
+    assert.equal(await other.evaluate(async () => (await fetch('api/actions', { method: 'POST', body: '{"action":"set","key":"k"}' })).status), 403)
+    await single.stop()
+    await shows(other, '#stale', /'p2pnode ui' is not running.*Its data is .* old/s)
+    await other.close()
+  })
+
+  test('shows nothing without the cookie, and accepts a link only once', async () => {
+    const first = await lab.page(), second = await lab.page({ failing: true }), link = await dashboard.link()
+    await first.goto(link)
+    await shows(first, '#members', 'n1')
+    assert.equal(await first.evaluate(() => document.cookie), '')
+    await second.goto(link)
+    await shows(second, '[role=alert]', 'expired or was already used')
+    await second.reload()
+    await shows(second, '[role=alert]', 'not signed in')
+    assert.deepEqual(await second.evaluate(() => Promise.all([fetch('api/stream'), fetch('api/actions', { method: 'POST', body: '{}' })]
+      .map(async (response) => (await response).status))), [401, 401])
+    await first.close()
+    await second.close()
+  })
+
+  test('lets no other origin read or write, even in a browser that is signed in', async () => {
+    const { port } = await lab.serve((_, response) => response.setHeader('Content-Type', 'text/html').end('<!doctype html><title>other</title>'))
+    const other = await lab.open(dashboard, { failing: true })
+    await shows(other, '#members', 'n1')
+    await other.goto(`http://127.0.0.1:${port}/`)
+    const read = await other.evaluate(async (api) => {
+      const body = JSON.stringify({ action: 'set', key: 'foreign', value: 'x' })
+      await fetch(`${api}/actions`, { method: 'POST', mode: 'no-cors', credentials: 'include', body }).catch(() => {})
+      return fetch(`${api}/session`, { credentials: 'include' }).then(() => true, () => false)
+    }, `${dashboard.origin}/ui/api`)
+    assert.equal(read, false)
+    assert.doesNotMatch(await lab.cli('--node n1 state ls'), /foreign/)
+    await other.close()
+  })
+})

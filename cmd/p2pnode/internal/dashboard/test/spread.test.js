@@ -1,0 +1,45 @@
+import assert from 'node:assert/strict'
+import { test } from 'node:test'
+import { Spread, timeTo } from '../web/spread.js'
+
+const change = (node, at, more) => ({ key: 'k', owner: 'a', version: '1', written: new Date(1000).toISOString(), cause: 'rumor', node, at, ...more })
+
+function tracked() {
+  const spread = new Spread(true)
+  spread.compared({ began: 0, at: 0, groups: [['a', 'b', 'c', 'd']] })
+  assert.equal(spread.applied(change('b', 1020)), true)
+  assert.equal(spread.applied(change('a', 1030)), false)
+  return { spread, write: [...spread.writes.values()][0] }
+}
+
+test('times count from the write, even if a receiver reports it first', () => {
+  const { spread, write } = tracked()
+  assert.deepEqual([timeTo(write, 0.25), timeTo(write, 0.5), timeTo(write, 1)], [0, 20, null])
+  spread.applied(change('c', 1040))
+  spread.applied(change('d', 1900))
+  assert.deepEqual([timeTo(write, 0.9), write.complete], [900, true])
+})
+
+test('equal digests prove an arrival only if they were read after the write', () => {
+  const { spread, write } = tracked()
+  spread.compared({ began: 990, at: 1100, groups: [['a', 'b', 'c', 'd']] })
+  assert.equal(write.arrivals.size, 2)
+  spread.compared({ began: 2000, at: 2100, groups: [['a', 'c'], ['b'], ['d']] })
+  assert.deepEqual([write.arrivals.get('c'), write.arrivals.has('d')], [{ after: 1100, exact: false }, false])
+})
+
+test('a write does not wait for a killed node, and a late return does not change its times', () => {
+  const { spread, write } = tracked()
+  spread.compared({ began: 2000, at: 2100, groups: [['a', 'b']] })
+  spread.applied(change('d', 60_000, { cause: 'sync' }))
+  assert.deepEqual([write.of, timeTo(write, 1)], [2, 20])
+})
+
+test('expiry and catching up are no writes, and the number of writes is bounded', () => {
+  const spread = new Spread(true)
+  spread.applied(change('a', 1001, { cause: 'expired' }))
+  spread.applied(change('b', 60_000, { cause: 'sync' }))
+  assert.equal(spread.writes.size, 0)
+  for (let i = 0; i < 1000; i++) spread.applied(change('a', 1001, { version: String(i) }))
+  assert.equal(spread.writes.size, 200)
+})

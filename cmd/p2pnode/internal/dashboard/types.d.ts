@@ -1,0 +1,61 @@
+// The JSON that the page receives, as far as it uses it. Times named `at` are milliseconds, as from Date.now.
+// Package node/api documents the fields that come from a node.
+
+interface Session { write: boolean, testnet: boolean, node: string }
+interface Failure { detail: string, hint?: string }
+
+interface Member {
+  id: string, name: string, self: boolean, status: string, phi: number, last_heard: string | null, generation: string, version: string,
+  neighbour: boolean, agrees: boolean, clock_offset_seconds: number | null, since: string | null, suspected_by: string[] | null,
+  refuter: string, refuted_at: string | null, tags: Record<string, string> | null, reachability: string, addrs: string[] | null
+}
+interface Link { id: string, path: string, mesh: string[] | null }
+interface Peer extends Link { name: string, transport: string, rtt_seconds: number | null }
+interface Status {
+  node: { id: string, name: string, version: string, uptime_seconds: number }
+  network: { name: string, profile: string, authorities: string[] | null }
+  state: { topic: string }
+  topics: { topic: string }[]
+  addrs: string[] | null
+  counters: { name: string, value: number }[]
+  problems: (Failure & { level: string, code: string })[] | null
+}
+interface Job {
+  id: string, name: string, kind: string, state: string, submitter: string, done: string, total: string, leased: string, duplicates: string,
+  unconfirmed?: string, network_rate: number | null, eta_seconds: number | null, found: { nonce: string }[] | null, waiting?: Failure
+  range: { start: string, end: string }, slots?: { state?: string, worker?: string }[]
+  team?: { id: string, state: string, rate: number, leased: string, accepted: string, rejected: string }[]
+}
+interface Ring { name: string, partitions: number, members: { id: string, state: string, health: string, zone: string, partitions: number }[] }
+interface Aggregate { name: string, count: number, estimated: boolean, sum: number | null, mean: number | null, min: number | null, max: number | null }
+interface Consensus { state: string, term: string, leader: string, voters: { id: string, role: string, status: string }[] }
+interface NamedLock { name: string, held: boolean, holder?: string, token?: string, waiters: number }
+interface Netcheck {
+  status: string, verdict: string, to_do: string, udp: string, tcp: string, addresses: { addr: string, verdict: string }[] | null
+  router: { before: boolean, udp_mapping: string, forwards: boolean }, hole_punching: { tried: number, worked: number }
+}
+interface View {
+  at: number, ready: boolean, status: Status, members: Member[], peers: Peer[], jobs?: Job[], rings?: Ring[], aggregates?: Aggregate[],
+  consensus?: Consensus, locks?: NamedLock[], netcheck?: Netcheck
+}
+
+interface Entry {
+  key: string, owner: string, version: string, text: string | null, size: number, written: string | null, expires: string | null, deleted: boolean
+}
+interface Keys { items: Entry[], more: boolean, error?: Failure }
+interface Change extends Entry { node: string, at: number, kind: string, cause: string, why?: string }
+interface Transition { id: string, name: string, from: string, to: string, phi: number, reason: string, at: string }
+interface Agreement { began: number, at: number, groups: string[][], sample: boolean }
+
+interface Process { name: string, id: string, state: string, links: Link[] }
+interface Faults { partition: string[][] | null, delay_ms: number, loss_percent: number }
+interface Network { nodes: Process[], faults: Faults }
+
+interface Milestone { seconds: number }
+interface SimResult {
+  to_50?: Milestone, to_99?: Milestone, to_100?: Milestone, messages_per_node: number, seeds: number
+  curve: { seconds: number, mean: number, min: number, max: number }[]
+}
+
+/** Defined by vendor/d3-force.min.js. */
+declare const d3: typeof import('d3-force')

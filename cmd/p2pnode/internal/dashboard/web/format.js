@@ -1,0 +1,52 @@
+// Numbers and times as text.
+
+/** @param {number} n */
+const round = (n) => String(Number(n.toPrecision(n < 10 ? 2 : 3)))
+
+/** @param {number | null | undefined} ms */
+export function duration(ms) {
+  if (ms === null || ms === undefined) return '–'
+  if (ms < 1) return '<1 ms'
+  if (ms < 1000) return `${Math.round(ms)} ms`
+  if (ms < 10_000) return `${round(ms / 1000)} s`
+  if (ms < 120_000) return `${Math.round(ms / 1000)} s`
+  if (ms < 7_200_000) return `${Math.round(ms / 60_000)} min`
+  return ms < 172_800_000 ? `${Math.round(ms / 3_600_000)} h` : `${Math.round(ms / 86_400_000)} d`
+}
+
+/**
+ * Returns the time from `time` until `now`, in whole seconds or more.
+ * @param {string | number | null} time
+ * @param {number} now
+ */
+export function age(time, now) {
+  if (time === null) return '–'
+  const seconds = Math.floor((now - new Date(time).getTime()) / 1000)
+  return seconds < 1 ? '<1 s' : duration(seconds * 1000)
+}
+
+/** @param {number} at */
+export const clock = (at) => new Date(at).toTimeString().slice(0, 8)
+
+/** @param {number} n */
+export const bytes = (n) => n < 1024 ? `${n} B` : n < 1 << 20 ? `${round(n / 1024)} KiB` : `${round(n / (1 << 20))} MiB`
+
+const compact = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 })
+
+/** @param {number | null} n */
+export const amount = (n) => n === null ? '–' : Math.abs(n) >= 1e15 ? n.toExponential(2) : compact.format(n)
+
+/** @param {number} share from 0 to 1; rounded down, so that 100 % means all */
+export const percent = (share) => `${Math.floor(share * 1000) / 10} %`
+
+/** @param {string} id */
+export const shortID = (id) => `${id.slice(0, 4)}…${id.slice(-4)}`
+
+/**
+ * @param {number} n
+ * @param {string} noun
+ */
+export const count = (n, noun) => `${n} ${noun}${n === 1 ? '' : 's'}`
+
+/** Compares texts so that n2 comes before n10. */
+export const naturally = new Intl.Collator('en', { numeric: true }).compare

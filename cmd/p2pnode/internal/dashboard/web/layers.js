@@ -1,0 +1,41 @@
+// Rings, aggregates and locks. Each has a panel only while it is in use.
+
+import { amount, count, naturally, percent } from './format.js'
+import { nameOf, state } from './store.js'
+import { Badge, Bar, html, Panel, Table } from './widgets.js'
+
+export function Rings() {
+  const rings = state.view?.rings
+  return rings && html`<${Panel} id="rings" title="Rings" note=${count(rings.length, 'ring')}>
+    <${Table} label="Rings" head=${['Ring', 'Member', 'State', 'Share']} empty="No members.">${rings.flatMap((ring) =>
+      ring.members.toSorted((a, b) => naturally(nameOf(a.id), nameOf(b.id))).map((m) => html`<tr key=${`${ring.name} ${m.id}`}>
+        <th scope="row" class="clip">${ring.name}</th>
+        <td class="clip">${nameOf(m.id)} <span class="dim">${m.zone}</span></td>
+        <td><${Badge} status=${m.health}>${m.health === 'up' ? m.state : m.health}<//></td>
+        <td><span class="holders"><${Bar} parts=${[['info', m.partitions / ring.partitions]]} />${percent(m.partitions / ring.partitions)}</span></td>
+      </tr>`))}<//>
+  <//>`
+}
+
+export function Aggregates() {
+  const all = state.view?.aggregates
+  return all && html`<${Panel} id="aggregates" title="Aggregates" note="over the live members">
+    <${Table} label="Aggregates" head=${['Gauge', 'Nodes', 'Sum', 'Mean', 'Min*', 'Max*']}>${all.map((a) => html`<tr key=${a.name}>
+      <th scope="row" class="clip">${a.name} ${a.estimated && html`<span class="dim">estimate</span>`}</th>
+      <td>${a.count}</td><td>${amount(a.sum)}</td><td>${amount(a.mean)}</td><td class="wide">${amount(a.min)}</td><td class="wide">${amount(a.max)}</td>
+    </tr>`)}<//>
+  <//>`
+}
+
+export function Locks() {
+  const group = state.view?.consensus, locks = state.view?.locks ?? []
+  return group && html`<${Panel} id="locks" title="Locks" tools=${html`<${Badge} status=${group.state} />`}
+      note=${group.leader ? `Raft leader ${nameOf(group.leader)}, term ${group.term}` : 'no Raft leader'}>
+    <p class="voters"><span class="dim">voters</span>${group.voters.map((v) =>
+      html`<${Badge} status=${v.status}>${nameOf(v.id)} ${v.status === 'alive' ? v.role : v.status}<//>`)}</p>
+    <${Table} label="Locks" head=${['Lock', 'Holder', 'Token', 'Waiting']} empty="No lock is held.">${locks.map((lock) => html`<tr key=${lock.name}>
+      <th scope="row" class="clip">${lock.name}</th>
+      <td class="clip">${lock.holder ? nameOf(lock.holder) : 'free'}</td><td>${lock.token ?? '–'}</td><td>${lock.waiters}</td>
+    </tr>`)}<//>
+  <//>`
+}

@@ -1,0 +1,100 @@
+// The frame of the page: its header, its notices and its two views.
+
+import { Controls } from './controls.js'
+import { Events } from './events.js'
+import { age, count, duration, shortID } from './format.js'
+import { Graph } from './graph.js'
+import { KeyList } from './keys.js'
+import { Aggregates, Locks, Rings } from './layers.js'
+import { MemberDetails, Members } from './members.js'
+import { Reachability } from './reachability.js'
+import { select, signIn } from './server.js'
+import { Simulator } from './simulator.js'
+import { agreeing, currentTopic, state, subscribe, update } from './store.js'
+import { Timeline } from './timeline.js'
+import { render } from './vendor/preact.module.js'
+import { Badge, Copy, html, Picker } from './widgets.js'
+import { Jobs } from './work.js'
+
+const REDRAW = 50 // shortest time between two redraws, in milliseconds
+
+const simulating = () => location.hash === '#simulator'
+
+function Header() {
+  const { view, network, query, unreachable } = state, status = view?.status, { most, of } = agreeing()
+  const topics = status?.topics.map((t) => t.topic).filter((topic) => topic !== 'members') ?? []
+  return html`<header class="top">
+    <h1 class="brand"><img src="icon.svg" alt="" />p2pnode</h1>
+    ${state.session && html`<nav>
+      <a href="#network" aria-current=${!simulating() && 'page'}>Network</a>
+      <a href="#simulator" aria-current=${simulating() && 'page'}>Simulator</a>
+    </nav>`}
+    <div class="facts">
+      ${status && html`<span><b>${status.network.name}</b> <span class="dim">${status.network.authorities?.length ? 'restricted' : 'open'}</span></span>`}
+      ${network ? html`<label><span class="dim">seen from </span><${Picker} label="Seen from" value=${query.node}
+          options=${network.nodes.map((n) => [n.name, n.name])} onPick=${(/** @type {string} */ node) => select({ node })} /></label>`
+        : status && html`<b id="node-name">${status.node.name}</b>`}
+      ${topics.length > 1 && html`<label><span class="dim">topic </span><${Picker} label="Topic" value=${currentTopic()}
+          options=${topics.map((t) => [t, t])} onPick=${(/** @type {string} */ topic) => select({ topic })} /></label>`}
+      ${status && html`<code class="dim wide" title=${status.node.id}>${shortID(status.node.id)}</code>`}
+      ${status?.addrs?.length ? html`<span class="wide"><${Copy} text=${status.addrs[0]}>Copy address<//></span>` : null}
+      ${(view || unreachable) && html`<${Badge} status=${unreachable ? 'unreachable' : view?.ready ? 'ready' : 'not ready'} />`}
+      ${of > 0 && (network || !unreachable) && html`<span id="agreement"><${Badge} status=${most === of ? 'ok' : 'warn'}>${most}/${of} agree<//></span>`}
+      ${status && html`<span class="dim wide" title=${status.node.version}>
+        ${status.node.version.split('-')[0]} · up ${duration(1000 * Math.ceil(status.node.uptime_seconds))}</span>`}
+      ${state.session?.write === false && html`<span class="badge plain" title="Start the dashboard with --write to make changes.">read-only</span>`}
+    </div>
+  </header>`
+}
+
+function Notices() {
+  const { view, network, unreachable, failed, query } = state, problems = unreachable ? [] : view?.status.problems ?? []
+  const hint = unreachable?.hint ?? (network?.nodes.length ? 'Choose another node under “seen from”.' : network ? 'The testnet was stopped.' : '')
+  return html`
+    ${unreachable && html`<p class="notice bad" id="stale" role="status">
+      <b>Cannot reach ${query.node || view?.status.node.name || 'the node'}: ${unreachable.detail}.</b>
+      ${view && ` Its data is ${age(view.at, Date.now())} old.`} ${hint}</p>`}
+    ${problems.length > 0 && html`<details class="notice warn" id="problems">
+      <summary><b>${count(problems.length, 'problem')}:</b> ${problems.map((p) => p.detail).join(' · ')}</summary>
+      <ul>${problems.map((p) => html`<li><${Badge} status=${p.level}>${p.code}<//> ${p.detail}${p.hint && html`<br /><b>What to do:</b> ${p.hint}`}</li>`)}</ul>
+    </details>`}
+    ${failed && html`<p class="notice bad toast" role="alert"><span><b>${failed.detail}</b> ${failed.hint}</span>
+      <button type="button" onClick=${() => update({ failed: null })}>Dismiss</button></p>`}`
+}
+
+function Page() {
+  const { denied, session } = state
+  return html`<${Header} />
+    ${denied && html`<main><section class="panel denied" role="alert"><h2>${denied.detail}</h2><p>${denied.hint}</p></section></main>`}
+    ${session && !denied && (simulating() ? html`<main><${Simulator} /></main>` : html`<main class=${state.unreachable ? 'stale' : ''}>
+      <${Controls} />
+      <${Notices} />
+      <div class="row"><${Graph} /><${Timeline} /></div>
+      <div class="row"><${Members} /><${KeyList} /></div>
+      <${Jobs} />
+      <div class="row layers"><${Rings} /><${Aggregates} /><${Locks} /></div>
+      <div class="row"><${Reachability} /><${Events} /></div>
+      <${MemberDetails} />
+    </main>`)}`
+}
+
+const root = /** @type {HTMLElement} */ (document.getElementById('page'))
+let pending = false, drawn = 0
+
+function draw() {
+  pending = false
+  render(html`<${Page} />`, root)
+  drawn = performance.now()
+  if (state.view) document.title = `${state.view.status.node.name} · ${state.view.status.network.name} · p2pnode`
+}
+
+subscribe(() => {
+  if (pending) return
+  pending = true
+  setTimeout(() => requestAnimationFrame(draw), drawn + REDRAW - performance.now()) // a hidden tab draws nothing
+})
+addEventListener('hashchange', () => location.hash.startsWith('#code=') ? signIn() : update())
+setInterval(update, 1000) // ages advance even if no event arrives
+root.replaceChildren()
+draw()
+signIn()

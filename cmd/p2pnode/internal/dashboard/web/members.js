@@ -1,0 +1,122 @@
+// The table of members, and the details of one.
+
+import { age, clock, duration, naturally } from './format.js'
+import { select } from './server.js'
+import { nameOf, state, update } from './store.js'
+import { Action, Badge, Copy, Dialog, html, line, Panel, Table } from './widgets.js'
+
+/** @typedef {import('./store.js').NodeRow} NodeRow */
+
+const SEVERITY = ['dead', 'killed', 'suspect', 'paused', 'unknown', 'left', 'alive']
+
+/** @type {Record<string, (row: NodeRow) => number>} What each column sorts by. Equal rows stay sorted by name. */
+const ORDERS = {
+  Name: () => 0,
+  Status: (row) => SEVERITY.indexOf(row.status),
+  Phi: (row) => -(row.member?.phi ?? 0),
+  Heard: (row) => Date.parse(row.member?.last_heard ?? '') || Number.MAX_VALUE,
+  RTT: (row) => row.peer?.rtt_seconds ?? Number.MAX_VALUE,
+}
+
+const DEFAULT_TAG = 'work=true' // every node has it unless its worker is off, so the table leaves it out
+
+const sort = { by: 'Name', sign: 1 }
+
+/**
+ * @param {string} name
+ * @param {string} [kind]
+ */
+function sortable(name, kind) {
+  const active = sort.by === name
+  const pick = () => {
+    Object.assign(sort, { by: name, sign: active ? -sort.sign : 1 })
+    update()
+  }
+  return html`<th scope="col" class=${kind} aria-sort=${active ? (sort.sign > 0 ? 'ascending' : 'descending') : null}>
+    <button type="button" class="link" onClick=${pick}>${name}</button></th>`
+}
+
+/** @param {{id: string}} props */
+function Sparkline({ id }) {
+  const values = state.phi.get(id) ?? [], top = Math.max(4, ...values)
+  return html`<svg class="spark" width="48" height="16" aria-hidden="true">
+    <path d=${line(values.map((phi, i) => [47 - (values.length - 1 - i) * 1.6, 15 - 14 * phi / top]))} /></svg>`
+}
+
+/**
+ * @param {Member | undefined} member
+ * @param {string} [except] a tag to leave out
+ */
+const tags = (member, except) => Object.entries(member?.tags ?? {}).map(([name, value]) => `${name}=${value}`).filter((tag) => tag !== except)
+  .sort(naturally).map((tag) => html`<span class="tag">${tag}</span>`)
+
+/** @param {Peer | undefined} peer */
+const path = (peer) => !peer ? '–' : peer.path === 'relay' ? 'relay' : peer.transport.replace('-v1', '')
+
+/** @param {Peer | undefined} peer */
+const rtt = (peer) => duration(peer?.rtt_seconds ? 1000 * peer.rtt_seconds : null)
+
+/** @param {{process: Process}} props */
+function ProcessActions({ process: { name, state: now } }) {
+  const button = (/** @type {string} */ text) =>
+    html`<${Action} action=${text.toLowerCase()} fields=${{ node: name }} label="${text} ${name}">${text}<//>`
+  return html`<span class="actions">${button(now === 'killed' ? 'Restart' : 'Kill')}</span>`
+}
+
+export function Members() {
+  const { nodes, view, network, session } = state, order = ORDERS[sort.by], actions = network && session?.write
+  const rows = nodes.toSorted((a, b) => sort.sign * (order(a) - order(b) || naturally(a.name, b.name)))
+  const tally = SEVERITY.toReversed().map((status) => [nodes.filter((n) => n.status === status).length, status]).filter(([n]) => n)
+  const tagged = nodes.some((n) => tags(n.member, DEFAULT_TAG).length > 0)
+  const head = [sortable('Name'), sortable('Status'), sortable('Phi', 'wide'), sortable('Heard', actions ? 'wide' : ''), sortable('RTT', 'wide'),
+    tagged && 'Tags*', actions && html`<th scope="col" class="end"><span class="hidden">Actions</span></th>`]
+  return html`<${Panel} id="members" title="Members" note=${tally.map((part) => part.join(' ')).join(', ')}>
+    <${Table} label="Members" head=${head} empty="Waiting for the node…">${rows.map(({ id, name, status, member, peer, process }) => {
+      const live = member && !member.self && (member.status === 'alive' || member.status === 'suspect')
+      return html`<tr key=${id} data-name=${name}>
+        <th scope="row" class="clip"><button type="button" class="link" onClick=${() => update({ inspected: id })}>${name}</button></th>
+        <td><${Badge} status=${status} /> <span class="dim wide">${member?.self ? 'this node' : member && member.status !== status ? `seen ${member.status}` : ''}</span></td>
+        <td class="wide">${live ? html`<${Sparkline} id=${id} /> ${member.phi.toFixed(1)}` : '–'}</td>
+        <td class=${actions ? 'wide' : ''}>${age(member && !member.self ? member.last_heard : null, view?.at ?? 0)}</td>
+        <td class="wide">${peer && live ? html`${rtt(peer)} <span class="dim">${path(peer)}</span>` : '–'}</td>
+        ${tagged && html`<td class="wide clip">${tags(member, DEFAULT_TAG)}</td>`}
+        ${actions && html`<td class="end">${process && html`<${ProcessActions} process=${process} />`}</td>`}
+      </tr>`
+    })}<//>
+  <//>`
+}
+
+/** @param {Member} m */
+function facts(m) {
+  const now = state.view?.at ?? 0, offset = m.clock_offset_seconds
+  return [
+    ['Status', `${m.status}${m.since ? ` for ${age(m.since, now)}` : ''}`],
+    ['Phi', !m.self && m.phi.toFixed(1)],
+    ['Suspected by', m.suspected_by?.map(nameOf).join(', ')],
+    ['Last refuted', m.refuted_at && `${age(m.refuted_at, now)} ago${m.refuter ? `, through ${nameOf(m.refuter)}` : ''}`],
+    ['Beats', !m.self && (m.neighbour ? `direct; its state ${m.agrees ? 'is the same' : 'differs'}` : 'not direct')],
+    ['Clock', offset !== null && `${duration(1000 * Math.abs(offset))} ${offset < 0 ? 'behind' : 'ahead'}`],
+    ['Reachability', m.reachability],
+    ['Version', m.version],
+    ['Generation', m.generation],
+    ['Tags', tags(m).length > 0 && tags(m)],
+    ['Addresses', m.addrs?.map((addr) => html`<code class="line">${addr}</code>`)],
+  ]
+}
+
+export function MemberDetails() {
+  const row = state.nodes.find((n) => n.id === state.inspected)
+  if (!row) return null
+  const { id, name, member, peer, process } = row, history = state.log.filter((entry) => entry.member === id).slice(0, 15)
+  const all = [['Peer ID', html`<code>${id}</code>`], ['Process', process?.state], ['Connection', peer && `${path(peer)}, round trip ${rtt(peer)}`],
+    ...(member ? facts(member) : [])]
+  return html`<${Dialog} title=${name} kind="side" onClose=${() => update({ inspected: '' })}>
+    <p class="actions">
+      <${Copy} text=${id}>Copy ID<//>
+      ${process && html`<button type="button" onClick=${() => select({ node: name })}>See the network from ${name}</button>`}
+    </p>
+    <dl class="facts-list">${all.filter(([, value]) => value).map(([term, value]) => html`<dt>${term}</dt><dd>${value}</dd>`)}</dl>
+    ${history.length > 0 && html`<h3>History</h3>
+      <ul class="log">${history.map((e) => html`<li key=${e.serial}><time>${clock(e.at)}</time><${Badge} status=${e.kind} /><span>${e.text}</span></li>`)}</ul>`}
+  <//>`
+}

@@ -1,0 +1,199 @@
+// The page's state, and how each event of the stream changes it.
+
+import { duration, naturally } from './format.js'
+import { Spread } from './spread.js'
+
+export const WINDOW = 300_000 // milliseconds of history in the timeline
+const MAX_EVENTS = 300
+const PHI_SAMPLES = 30
+
+/**
+ * @typedef {object} LogLine
+ * @property {number} serial
+ * @property {number} at
+ * @property {string} kind
+ * @property {string} text
+ * @property {string} [member] peer ID of the member that it is about
+ *
+ * @typedef {object} NodeRow one node, from the testnet's processes and the viewed node's members
+ * @property {string} id
+ * @property {string} name
+ * @property {string} status killed or paused if its process is, and otherwise its status as a member
+ * @property {Member} [member]
+ * @property {Peer} [peer] the viewed node's connection to it
+ * @property {Process} [process]
+ */
+
+export const state = {
+  /** @type {Session | null} */ session: null,
+  /** @type {Failure | null} why the page cannot start */ denied: null,
+  /** @type {Failure | null} why the data is stale */ unreachable: null,
+  /** @type {Failure | null} why the last action failed */ failed: null,
+  /** @type {Set<string>} actions in progress */ busy: new Set(),
+
+  /** What the stream is asked for. */
+  query: { node: '', topic: '', prefix: '', owner: '', tombstones: false },
+  /** @type {View | null} */ view: null,
+  /** @type {Keys | null} */ keys: null,
+  /** @type {Network | null} */ network: null,
+  /** @type {Agreement | null} */ agreement: null,
+  /** @type {NodeRow[]} sorted by name */ nodes: [],
+  /** @type {Map<string, string>} by peer ID */ names: new Map(),
+
+  spread: new Spread(false),
+  /** @type {{at: number, share: number}[]} the share of the live nodes that agree */ samples: [],
+  /** @type {{at: number, label: string}[]} */ marks: [],
+  /** @type {Map<string, number[]>} recent values of phi, by peer ID */ phi: new Map(),
+  /** @type {LogLine[]} newest first */ log: [],
+
+  /** The ID of the write that the graph shows; '' selects the newest. */
+  pinned: '',
+  replays: 0,
+  /** The peer ID of the member whose details are open. */
+  inspected: '',
+}
+
+/** @type {() => void} */
+let onChange = () => {}
+
+/** @param {() => void} listener */
+export function subscribe(listener) {
+  onChange = listener
+}
+
+/**
+ * Applies a change to the state and redraws the page.
+ * @param {Partial<typeof state>} [change]
+ */
+export function update(change) {
+  Object.assign(state, change)
+  onChange()
+}
+
+/** @param {string} id */
+export const nameOf = (id) => state.names.get(id) ?? id.slice(-6)
+
+export const currentTopic = () => state.query.topic || state.view?.status.state.topic || ''
+
+export const shownWrite = () => state.spread.writes.get(state.pinned) ?? [...state.spread.writes.values()].at(-1)
+
+/** Returns the size of the largest group of nodes with equal state, and the number of live nodes. */
+export function agreeing() {
+  const groups = state.agreement?.groups ?? []
+  return { most: Math.max(0, ...groups.map((group) => group.length)), of: groups.flat().length }
+}
+
+let serial = 0
+
+/**
+ * @param {string} kind
+ * @param {string} text
+ * @param {{at?: number, member?: string, mark?: string}} [options] mark also labels the time in the timeline
+ */
+function log(kind, text, { at = Date.now(), member, mark } = {}) {
+  state.log = [{ serial: serial++, at, kind, text, member }, ...state.log.slice(0, MAX_EVENTS - 1)]
+  if (mark) state.marks = [...state.marks.slice(1 - MAX_EVENTS), { at, label: mark }]
+}
+
+function mergeNodes() {
+  const peers = new Map(state.view?.peers.map((peer) => [peer.id, peer]))
+  /** @type {Map<string, NodeRow>} */
+  const rows = new Map()
+  for (const member of state.view?.members ?? []) {
+    rows.set(member.id, { id: member.id, name: member.name || member.id.slice(-6), status: member.status, member, peer: peers.get(member.id) })
+  }
+  for (const process of state.network?.nodes ?? []) {
+    const row = rows.get(process.id), stopped = process.state === 'killed' || process.state === 'paused'
+    const seen = state.unreachable ? 'unknown' : row?.status ?? 'unknown'
+    rows.set(process.id, { ...row, id: process.id, name: process.name, status: stopped ? process.state : seen, process })
+  }
+  state.nodes = [...rows.values()].sort((a, b) => naturally(a.name, b.name))
+  state.names = new Map(state.nodes.map((row) => [row.id, row.name]))
+}
+
+/** @param {string[][] | null} groups */
+export const partitionText = (groups) => groups?.map((group) => group.join(' ')).join(' / ') ?? ''
+
+/**
+ * Logs what has changed in a testnet, whether this page or a command has done it.
+ * @param {Network} before
+ * @param {Network} after
+ */
+function logFaults(before, after) {
+  const states = new Map(before.nodes.map((process) => [process.name, process.state]))
+  for (const { name, id, state: now } of after.nodes) {
+    const was = states.get(name)
+    const verb = was === now ? '' : now === 'killed' ? 'kill' : now === 'paused' ? 'pause'
+      : was === undefined ? 'add' : was === 'killed' ? 'restart' : was === 'paused' ? 'resume' : ''
+    if (verb) log('fault', `${verb} ${name}`, { member: id, mark: `${verb} ${name}` })
+  }
+  const a = before.faults, b = after.faults, split = partitionText(b.partition)
+  if (partitionText(a.partition) !== split) log('fault', split ? `partition ${split}` : 'heal', { mark: split ? 'partition' : 'heal' })
+  if (a.delay_ms !== b.delay_ms) log('fault', `delay ${b.delay_ms ? duration(b.delay_ms) : 'off'}`, { mark: 'delay' })
+  if (a.loss_percent !== b.loss_percent) log('fault', `loss ${b.loss_percent ? `${b.loss_percent} %` : 'off'}`, { mark: 'loss' })
+}
+
+/** Forgets the history that belongs to one topic. */
+export function resetTopic() {
+  update({ spread: new Spread(state.session?.testnet ?? false), samples: [], agreement: null, keys: null, pinned: '' })
+}
+
+/** The handlers of the stream's events, by name. */
+export const handlers = {
+  /** @param {View} view */
+  view(view) {
+    const earlier = state.view?.status.node.id === view.status.node.id ? state.phi : new Map()
+    state.phi = new Map(view.members.map((m) => [m.id, [...(earlier.get(m.id) ?? []).slice(1 - PHI_SAMPLES), m.phi]]))
+    state.view = view
+    state.unreachable = null
+    mergeNodes()
+  },
+
+  /** @param {Failure} failure */
+  unreachable(failure) {
+    state.unreachable = failure
+    mergeNodes()
+  },
+
+  /** @param {Keys} keys */
+  keys(keys) {
+    state.keys = keys
+  },
+
+  /** @param {Network} network */
+  testnet(network) {
+    if (state.network) logFaults(state.network, network)
+    state.network = network
+    mergeNodes()
+  },
+
+  /** @param {Agreement} agreement */
+  agreement(agreement) {
+    state.agreement = agreement
+    state.spread.compared(agreement)
+    const { most, of } = agreeing()
+    if (of) state.samples = [...state.samples.filter((s) => s.at > agreement.at - WINDOW), { at: agreement.at, share: most / of }]
+  },
+
+  /** @param {Change} change */
+  change(change) {
+    const first = state.spread.applied(change), { key, version, owner, at } = change
+    const text = change.kind === 'lost' ? `${key} v${version} by ${nameOf(owner)}: ${change.why ?? 'lost a conflict'}`
+      : `${key} v${version} by ${nameOf(owner)}${['write', 'rumor', 'sync'].includes(change.cause) ? '' : ` (${change.cause})`}`
+    const repeated = state.log.slice(0, 20).some((line) => line.kind === change.kind && line.text === text) // by another node
+    if ((first || change.kind === 'lost') && !repeated) log(change.kind, text, { at })
+  },
+
+  /** @param {Transition} t */
+  member(t) {
+    const name = t.name || nameOf(t.id), kind = t.from ? t.to : 'joined'
+    const marked = !state.network && ['joined', 'dead', 'left'].includes(kind) // a testnet marks the faults instead
+    log(kind, t.reason ? `${name}: ${t.reason}` : name, { at: Date.parse(t.at), member: t.id, mark: marked ? `${name} ${kind}` : '' })
+  },
+
+  skipped() {
+    if (!state.log.some((line) => line.kind === 'skipped' && line.at > Date.now() - 10_000)) {
+      log('skipped', 'Keys change too fast to list every write.')
+    }
+  },
+}

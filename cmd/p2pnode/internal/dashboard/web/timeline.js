@@ -1,0 +1,91 @@
+// The convergence timeline: the share of the nodes that agree, the time that each write took, and faults.
+
+import { duration } from './format.js'
+import { inOrder, timeTo } from './spread.js'
+import { nameOf, shownWrite, state, update, WINDOW } from './store.js'
+import { Drawing, html, line, Panel } from './widgets.js'
+
+const LEFT = 50, RIGHT = 14, TOP = 22, BOTTOM = 22, GAP = 26 // margins in pixels
+const SLOWEST = 100_000 // milliseconds at the top of the logarithmic axis
+const MAX_GAP = 12_000 // milliseconds without a sample after which the line is interrupted
+const MAX_NAMES = 12
+
+/** @param {string} id */
+export const showWrite = (id) => update({ pinned: id, replays: state.replays + 1 })
+
+/**
+ * @param {number} width
+ * @param {number} height
+ */
+function draw(width, height) {
+  const { samples, marks, spread } = state, now = Date.now(), shown = shownWrite()
+  const span = [30_000, 60_000, 120_000].find((s) => now - s < (samples[0]?.at ?? now)) ?? WINDOW
+  const end = width - RIGHT, bottom = height - BOTTOM, middle = TOP + (bottom - TOP - GAP) * 0.45
+  const x = (/** @type {number} */ at) => Math.max(LEFT, Math.min(end, end - (now - at) / span * (end - LEFT)))
+  const yShare = (/** @type {number} */ share) => middle - share * (middle - TOP)
+  const yTime = (/** @type {number} */ ms) => bottom - Math.log(Math.min(Math.max(ms, 1), SLOWEST)) / Math.log(SLOWEST) * (bottom - middle - GAP)
+
+  /** @type {number[][][]} */
+  const runs = []
+  samples.forEach(({ at, share }, i) => {
+    if (i === 0 || at - samples[i - 1].at > MAX_GAP) runs.push([])
+    const next = samples[i + 1]?.at ?? now
+    runs.at(-1)?.push([x(at), yShare(share)], [x(next - at > MAX_GAP ? at : next), yShare(share)])
+  })
+  const rule = (/** @type {number} */ y, /** @type {string} */ text) =>
+    html`<path class="grid" d="M${LEFT} ${y}H${end}" /><text class="axis end" x=${LEFT - 7} y=${y + 4}>${text}</text>`
+  let free = 0 // where the last mark's label ends
+  return html`
+    ${[0, 0.5, 1].map((share) => rule(yShare(share), `${100 * share} %`))}
+    ${[1, 100, 10_000].map((ms) => rule(yTime(ms), duration(ms)))}
+    ${[1, 0.5, 0].map((part) => html`<text class="axis ${['end', 'middle', ''][2 * part]}" x=${x(now - part * span)} y=${height - 5}>
+      ${part ? `${part * span / 1000} s ago` : 'now'}</text>`)}
+    ${runs.map((run) => html`<path class="area" d="${line(run)}V${middle}H${run[0][0]}Z" /><path class="share" d=${line(run)} />`)}
+    <text class="caption" x=${LEFT + 6} y=${middle - 7}>nodes that agree</text>
+    <text class="caption" x=${LEFT + 6} y=${middle + GAP + 6}>time for a write to reach 50 % and all nodes</text>
+    ${marks.filter((mark) => mark.at > now - span).map(({ at, label }) => {
+      const text = label.slice(0, 20), wide = 6.5 * text.length, start = Math.min(x(at) - wide / 2, end - wide), fits = start > free
+      if (fits) free = start + wide + 4
+      return html`<g class="mark"><title>${label}</title><path d="M${x(at)} ${TOP - 5}V${bottom}" />
+        ${fits && html`<text x=${start + wide / 2} y=${TOP - 9}>${text}</text>`}</g>`
+    })}
+    ${[...spread.writes.values()].filter((write) => write.at > now - span).map((write) => {
+      const all = timeTo(write, 1), half = timeTo(write, 0.5), top = yTime(all ?? now - write.at)
+      return html`<g key=${write.id} class="write ${all === null ? 'open' : ''} ${write === shown ? 'shown' : ''}"
+          transform="translate(${x(write.at)})" onClick=${() => showWrite(write.id)}>
+        <title>${write.entry.key}: ${write.arrivals.size} of ${write.of} nodes${all === null ? '' : ` in ${duration(all)}`}</title>
+        <path d="M0 ${bottom}V${top}" />${half !== null && html`<path class="half" d="M-4 ${yTime(half)}h8" />`}
+        <circle cy=${top} r="4.5" /><circle class="target" cy=${top} r="11" />
+      </g>`
+    })}`
+}
+
+/** @param {{write: import('./spread.js').Write}} props */
+function WriteDetails({ write }) {
+  const { entry, arrivals, of } = write, order = inOrder(write), missing = write.complete ? [] : state.spread.live.filter((id) => !arrivals.has(id))
+  const [lastID, last] = order[order.length - 1], bound = order.some(([, a]) => !a.exact) ? '≤ ' : ''
+  const time = (/** @type {number} */ share) => timeTo(write, share) === null ? '–' : bound + duration(timeTo(write, share))
+  return html`<div id="write" class="write-details">
+    <div class="what">
+      <p><code>${entry.key}</code> ${entry.deleted ? 'deleted' : html`= <code>${entry.text ?? '(binary)'}</code>`}</p>
+      <p class="dim">v${entry.version} by ${nameOf(entry.owner)} · ${missing.length > 0
+        ? `waiting for ${missing.slice(0, MAX_NAMES).map(nameOf).join(', ')}${missing.length > MAX_NAMES ? ', …' : ''}`
+        : order.length > 1 ? `last to hear: ${nameOf(lastID)} after ${last.exact ? '' : 'at most '}${duration(last.after)}` : 'no other live node'}</p>
+    </div>
+    <dl>
+      <div><dt>nodes</dt><dd class="reached">${arrivals.size}/${of}</dd></div>
+      ${[0.5, 0.9, 1].map((share) => html`<div><dt>${100 * share} %</dt><dd>${time(share)}</dd></div>`)}
+    </dl>
+    <button type="button" onClick=${() => showWrite(write.id)}>Replay</button>
+  </div>`
+}
+
+export function Timeline() {
+  const write = shownWrite()
+  const tools = state.pinned && html`<button type="button" onClick=${() => update({ pinned: '' })}>Follow the newest write</button>`
+  return html`<${Panel} id="timeline" title="Convergence" tools=${tools}
+      note=${state.agreement?.sample ? 'of this node and its neighbours' : 'since this page was opened'}>
+    <${Drawing} kind="timeline" label="Convergence over time" draw=${draw} />
+    ${write ? html`<${WriteDetails} write=${write} />` : html`<p class="write-details dim">Set a key on any node to see it spread.</p>`}
+  <//>`
+}

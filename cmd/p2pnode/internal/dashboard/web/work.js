@@ -1,0 +1,56 @@
+// The jobs, with their progress and workers.
+
+import { amount, duration, percent } from './format.js'
+import { nameOf, state } from './store.js'
+import { Action, Badge, Bar, html, Panel } from './widgets.js'
+
+const MAX_WORKERS = 24
+
+/**
+ * Shows which parts of a job's range are reported, leased and open.
+ * @param {{job: Job}} props
+ */
+function CellMap({ job: { slots = [], range, total } }) {
+  const start = (/** @type {number} */ i) => BigInt(range.start) + BigInt(total) * BigInt(i) / BigInt(slots.length)
+  return html`<div class="cells" role="img" aria-label="Map of the range">${slots.map(({ state: now, worker }, i) =>
+    html`<i class=${now} title="around nonce ${start(i)}: ${worker ? `${now} by ${nameOf(worker)}` : 'open'}" />`)}</div>
+    <p class="legend">${['reported', 'leased', 'open'].map((now) => html`<span><span class="cells"><i class=${now} /></span>${now}</span>`)}</p>`
+}
+
+/** @param {{job: Job}} props */
+function JobRow({ job }) {
+  const share = (/** @type {string | undefined} */ nonces) => Number(nonces ?? 0) / Number(job.total)
+  const running = job.state === 'running', team = job.team ?? [], name = job.name || job.id.slice(0, 8)
+  const fastest = Math.max(1, ...team.map((w) => w.rate)), rejected = team.reduce((sum, w) => sum + Number(w.rejected), 0)
+  const figures = [
+    ['searched', percent(share(job.done))],
+    ['rate', running && job.network_rate && `${amount(job.network_rate)} nonces/s`],
+    ['time left', running && job.eta_seconds !== null && duration(1000 * job.eta_seconds)],
+    ['repeated', Number(job.duplicates) > 0 && percent(share(job.duplicates))],
+    ['rejected cells', rejected],
+    ['found', job.found?.slice(0, 3).map((f) => f.nonce).join(', ')],
+  ]
+  // Only the submitter can cancel a job. In a testnet the page can reach it.
+  const submitter = state.nodes.find((n) => n.id === job.submitter && (n.process || n.member?.self))
+  return html`<li class="job">
+    <div class="summary">
+      <b>${name}</b><${Badge} status=${job.state} /><span class="dim">${job.kind}, from ${nameOf(job.submitter)}</span>
+      <span class="figures">${figures.filter(([, value]) => value).map(([term, value]) => html`<span><span class="dim">${term}</span> ${value}</span>`)}</span>
+      ${running && submitter && html`<${Action} action="cancel" fields=${{ job: job.id, node: submitter.process?.name }} label="Cancel ${name}">Cancel<//>`}
+    </div>
+    ${running && html`<${Bar} parts=${[['good', share(job.done)], ['warn', share(job.unconfirmed)]]} />`}
+    ${job.slots && html`<${CellMap} job=${job} />`}
+    ${job.waiting && html`<p><${Badge} status="warn">waiting<//> ${job.waiting.detail} <span class="dim">${job.waiting.hint}</span></p>`}
+    ${team.length > 0 && html`<ul class="team">${team.slice(0, MAX_WORKERS).map((w) => html`<li key=${w.id}>
+      <b>${nameOf(w.id)}</b><${Bar} parts=${[['info', w.rate / fastest]]} />
+      <span class="dim">${w.state === 'working' ? `${amount(w.rate)}/s` : w.state}, ${w.accepted} cells</span></li>`)}
+      ${team.length > MAX_WORKERS && html`<li class="dim">and ${team.length - MAX_WORKERS} more</li>`}</ul>`}
+  </li>`
+}
+
+export function Jobs() {
+  const jobs = state.view?.jobs ?? []
+  return html`<${Panel} id="jobs" title="Work" note=${jobs.length === 0 && html`No jobs. <code>p2pnode work submit</code> shares one out among the nodes.`}>
+    ${jobs.length > 0 && html`<ul>${jobs.map((job) => html`<${JobRow} key=${job.id} job=${job} />`)}</ul>`}
+  <//>`
+}
