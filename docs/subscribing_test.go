@@ -71,7 +71,7 @@ func readRumors(ctx context.Context, ps *pubsub.PubSub, network string, out io.W
 		if err != nil || m.GetFrom() != replica.PeerOf(u.Digest.Owner) {
 			continue // the entries are authentic only if their owner signed the pubsub message
 		}
-		if _, err := wire.Verify(wire.Domain{Network: network, Topic: "main"}, u); err != nil {
+		if _, err := wire.Verify(wire.Domain{Network: network, Topic: "main", Large: true}, u); err != nil {
 			continue
 		}
 		owner := u.Digest.Owner

@@ -95,7 +95,7 @@ func TestSubscriberSnippetsReadEveryWorkload(t *testing.T) {
 					require.True(t, maps.Equal(n.want, got), "follow has %d of %d keys", len(got), len(n.want))
 				}
 
-				domain := wire.Domain{Network: "example", Topic: "main"}
+				domain := wire.Domain{Network: "example", Topic: "main", Large: true}
 				state := gossipstate.New(gossipstate.DefaultConfig(domain))
 				for range 2 { // the second time there is nothing to fetch
 					more, err := fetch(t.Context(), h, n.hosts[1].ID(), domain, state)

@@ -1,7 +1,9 @@
 package gossipstate
 
 import (
+	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -17,8 +19,8 @@ func (c *copyOf) overhead() int { return updateOverhead + len(c.digest.Lineage) 
 // the same version in another generation. (The last means that the owner restarted without its store, since a normal restart raises the
 // version.)
 //
-// Each update encodes to at most maxBytes, and all but the last have More set. Entries that want has already staged are omitted. The
-// result is nil if the owner is unknown or want is up to date.
+// Each update encodes to at most maxBytes and has at most wire.MaxEntries entries, and all but the last have More set. Entries that want
+// has already staged are omitted. The result is nil if the owner is unknown or want is up to date.
 func (s *State) Updates(want wire.Want, maxBytes int) []Update {
 	c := s.owners[want.Owner]
 	if c == nil || want.Generation == c.digest.Generation && want.Version == c.digest.Version {
@@ -29,27 +31,41 @@ func (s *State) Updates(want wire.Want, maxBytes int) []Update {
 	if from < c.digest.Floor || from > c.digest.Version || forked {
 		from = 0
 	}
-	entries := c.since(from)
-	if at := want.Staged; at != nil && goesOn(at, from, &c.digest) {
-		next, _ := slices.BinarySearchFunc(entries, at, func(e Entry, at *wire.Cursor) int {
-			if behind(at, &e) {
-				return 1
-			}
-			return -1
-		})
-		entries = entries[next:]
+	at := want.Staged
+	if at != nil && !goesOn(at, from, &c.digest) {
+		at = nil
 	}
-	return split(c, from, entries, maxBytes)
+	return split(c, from, c.after(from, at), maxBytes)
 }
 
 // since is every entry with a version above from, in (version, key) order.
-func (c *copyOf) since(from Version) []Entry {
-	var entries []Entry
-	if from == 0 {
-		entries = make([]Entry, 0, c.tree.entries)
+func (c *copyOf) since(from Version) []Entry { return c.after(from, nil) }
+
+// after is since without the entries up to the cursor at, which may be nil.
+func (c *copyOf) after(from Version, at *wire.Cursor) []Entry {
+	type ranked struct { // small enough to sort quickly
+		version Version
+		entry   *Entry
 	}
-	c.tree.since(from, func(e *Entry) { entries = append(entries, *e) })
-	slices.SortFunc(entries, func(a, b Entry) int { return a.Compare(&b) })
+	var found []ranked
+	if from == 0 && at == nil {
+		found = make([]ranked, 0, c.tree.entries)
+	}
+	c.tree.since(from, func(e *Entry) {
+		if at == nil || behind(at, e) {
+			found = append(found, ranked{e.Version, e})
+		}
+	})
+	slices.SortFunc(found, func(a, b ranked) int {
+		if a.version != b.version {
+			return cmp.Compare(a.version, b.version)
+		}
+		return strings.Compare(a.entry.Key, b.entry.Key)
+	})
+	entries := slices.Grow([]Entry(nil), len(found))
+	for _, r := range found {
+		entries = append(entries, *r.entry)
+	}
 	return entries
 }
 
@@ -58,7 +74,7 @@ func split(c *copyOf, from Version, entries []Entry, maxBytes int) []Update {
 	start, size := 0, c.overhead()
 	for i := range entries {
 		n := wire.EncodedSize(&entries[i])
-		if size+n > maxBytes && i > start {
+		if size+n > maxBytes && i > start || i-start == wire.MaxEntries {
 			parts = append(parts, Update{Signed: c.signed, Digest: c.digest, Previous: from, Entries: entries[start:i:i], More: true})
 			start, size = i, c.overhead()
 		}
@@ -105,10 +121,20 @@ func (s *State) Rumor(owner ID, published Version) (u Update, ok bool) {
 // recent is every entry above from, in (version, key) order: from is 0, or so far below published that the entries between the
 // two are more than reach. It looks back ever further, so that it takes time for what it finds and not for all that is held.
 func (c *copyOf) recent(published Version) (from Version, entries []Entry) {
-	for back := Version(16); ; back *= 4 {
+	for back, near := Version(16), published; ; back, near = back*4, from {
 		from = 0
 		if back < published && back < 1<<60 {
 			from = published - back
+		}
+		if c.beyondReach(from, published) { // a large commit, which is found by bisection and left out
+			for near-from > 1 {
+				if middle := from + (near-from)/2; c.beyondReach(middle, published) {
+					from = middle
+				} else {
+					near = middle
+				}
+			}
+			return near, c.since(near)
 		}
 		entries = c.since(from)
 		size := 0
@@ -121,6 +147,12 @@ func (c *copyOf) recent(published Version) (from Version, entries []Entry) {
 			return from, entries
 		}
 	}
+}
+
+// beyondReach reports whether the entries with from < version <= to are so many that they exceed reach whatever their size.
+func (c *copyOf) beyondReach(from, to Version) bool {
+	const most = reach / 4 // an encoded entry takes more than 4 bytes
+	return c.tree.entries > most && c.tree.top.countBetween(from, to, most) == most
 }
 
 // versionGroup is where the entries that share the last one's version begin.

@@ -40,7 +40,7 @@ func (e *ValueTooLargeError) Error() string {
 	return fmt.Sprintf("value of key %.80q is %d bytes, the limit is %d", e.Key, e.Size, e.Limit)
 }
 
-// QuotaError reports a write that would exceed the per-owner quota that every node enforces.
+// QuotaError reports a write that would exceed the owner's quota on the topic: see Self.Quota.
 type QuotaError struct {
 	What        string // "entries" or "bytes"
 	Size, Limit int

@@ -49,6 +49,7 @@ func (e *Equivocation) Verify(domain wire.Domain) (loser, winner Digest, err err
 }
 
 func openDigest(domain wire.Domain, signed SignedDigest) (Digest, error) {
+	domain.Large = true // a proof holds whatever the size of the state
 	d, err := wire.UnmarshalDigest(signed.Digest)
 	if err != nil {
 		return Digest{}, err

@@ -139,18 +139,20 @@ func (s *State) moveHorizon(events []Event, owner ID, before uint64) []Event {
 	x := &s.merged.expiry
 	horizon := x.horizon(owner)
 	delete(x.next, owner)
-	for _, r := range s.ListOwned(owner, "") {
-		e := r.Entry
-		if e.Tombstone || e.Expires == 0 {
-			continue
-		}
+	var crossed []Record
+	s.owners[owner].tree.top.eachExpiring(func(e *Entry) {
 		if e.Expires > horizon {
 			x.track(owner, e)
 		} else if _, known := x.next[owner]; !known {
 			x.next[owner] = math.MaxUint64 // stays listed, in case its horizon moves back
 		}
-		crossed := (e.Expires <= before) != (e.Expires <= horizon)
-		if crossed && (!Shared(s.cfg.Domain.Topic, e.Key) || s.merged.winner(e.Key) == r) {
+		if (e.Expires <= before) != (e.Expires <= horizon) {
+			crossed = append(crossed, Record{owner, e})
+		}
+	})
+	sortByKey(crossed)
+	for _, r := range crossed {
+		if e := r.Entry; !Shared(s.cfg.Domain.Topic, e.Key) || s.merged.winner(e.Key) == r {
 			events = appendChange(events, e.Key, asOf(r, before), asOf(r, horizon))
 		}
 	}

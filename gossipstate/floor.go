@@ -10,16 +10,18 @@ import (
 // This file decides when an owner drops its tombstones. The floor of a digest removes every tombstone at or below it, so a
 // tombstone that is still needed must either stop the floor or be signed again at a version above it.
 
-// maxTombstones is how many tombstones that hide nothing an owner keeps before it drops the oldest early.
+// maxTombstones is how many tombstones that hide nothing an owner keeps before it drops the oldest early. An owner with more
+// than wire.MaxEntries live entries keeps a quarter of their number, because a replica behind its floor needs all of them again.
 const maxTombstones = wire.MaxEntries / 4
 
 // raiseFloor drops tombstones from the pending state, oldest first, and raises its floor past them.
 func (s *State) raiseFloor(p *Pending, forgetBefore uint64) {
 	d := &p.next.digest
-	c := collector{state: s, self: d.Owner, forgetBefore: forgetBefore}
+	c := collector{state: s, self: d.Owner, forgetBefore: forgetBefore, quota: p.quota, limit: p.limit, lastKept: p.next.needed}
 	for {
 		oldest := c.next(&p.next.tree)
 		if len(oldest) == 0 {
+			p.next.needed = c.lastKept
 			return
 		}
 		if oldest[0].Version == d.Version && slices.ContainsFunc(oldest, c.needed) {
@@ -44,16 +46,22 @@ func (s *State) raiseFloor(p *Pending, forgetBefore uint64) {
 // CanForget reports whether Prepare, with the same forgetBefore, would drop tombstones of owner.
 func (s *State) CanForget(owner ID, forgetBefore uint64) bool {
 	held := s.owners[owner]
-	c := collector{state: s, self: owner, forgetBefore: forgetBefore}
-	return held != nil && len(c.next(&held.tree)) > 0
+	if held == nil {
+		return false
+	}
+	limits := s.cfg.Domain.Limits()
+	c := collector{state: s, self: owner, forgetBefore: forgetBefore, quota: limits, limit: limits, lastKept: held.needed}
+	return len(c.next(&held.tree)) > 0
 }
 
 // collector chooses the tombstones that the floor of one change passes.
 type collector struct {
 	state        *State
 	self         ID
-	forgetBefore uint64 // unix ms
-	kept         int    // tombstones that are needed; counted when the first of them is in the way
+	forgetBefore uint64      // unix ms
+	kept         int         // tombstones that are needed; counted when the first of them is in the way
+	lastKept     int         // the result of the latest such count, in this change or an earlier one
+	quota, limit wire.Limits // as in Pending
 }
 
 // next returns the tombstones of the oldest version, sorted by key, if the floor is to pass them.
@@ -62,14 +70,14 @@ func (c *collector) next(t *tree) []*Entry {
 	if !some {
 		return nil
 	}
+	young := func(e *Entry) bool { return e.Written >= c.forgetBefore && c.forgetBefore != ForgetAll }
+	if !c.crowded(t) && t.top.anyTombstoneTo(version, young) {
+		return nil
+	}
+	if t.top.anyTombstoneTo(version, c.needed) && !c.worthCarrying(t) {
+		return nil
+	}
 	oldest := t.tombstonesTo(version)
-	young := slices.ContainsFunc(oldest, func(e *Entry) bool { return e.Written >= c.forgetBefore && c.forgetBefore != ForgetAll })
-	if young && !c.crowded(t) {
-		return nil
-	}
-	if slices.ContainsFunc(oldest, c.needed) && !c.worthCarrying(t) {
-		return nil
-	}
 	slices.SortFunc(oldest, (*Entry).Compare)
 	return oldest
 }
@@ -77,7 +85,15 @@ func (c *collector) next(t *tree) []*Entry {
 // crowded reports whether t must drop tombstones whatever their age.
 func (c *collector) crowded(t *tree) bool {
 	spare := t.tombstones - c.kept
-	return spare > maxTombstones || spare > 0 && quota(t) != nil
+	switch {
+	case spare <= 0:
+		return false
+	case exceeds(t, c.limit) != nil, t.entries > c.quota.Entries && t.entries-spare <= c.quota.Entries:
+		return true
+	case c.kept == 0 && t.tombstones > wire.MaxEntries: // too many to count at every write
+		spare -= c.lastKept
+	}
+	return spare > max(maxTombstones, (t.entries-t.tombstones)/4)
 }
 
 // worthCarrying reports whether the floor must rise although needed tombstones are in its way. Age alone is no reason: signing them
@@ -89,6 +105,7 @@ func (c *collector) worthCarrying(t *tree) bool {
 				c.kept++
 			}
 		}
+		c.lastKept = c.kept
 	}
 	return c.crowded(t)
 }
@@ -110,4 +127,14 @@ func (c *collector) needed(e *Entry) bool {
 	return slices.ContainsFunc(others, func(r Record) bool {
 		return r.Owner != c.self && r.Live() && (Record{c.self, e}).beats(r)
 	})
+}
+
+// Tombstones returns owner's tombstones, in no particular order. It takes time in proportion to their number.
+func (s *State) Tombstones(owner ID) (all []Record) {
+	if c := s.owners[owner]; c != nil {
+		for _, e := range c.tree.tombstonesTo(noTombstone - 1) {
+			all = append(all, Record{owner, e})
+		}
+	}
+	return all
 }

@@ -142,6 +142,16 @@ func (m *merged) of(key string) iter.Seq[*leaf] {
 	}
 }
 
+// hasRival reports whether another owner has a leaf under the key of l.
+func (m *merged) hasRival(l *leaf) bool {
+	for other := m.buckets[m.bucket(l.prefix)]; other != nil; other = other.next {
+		if other != l && other.prefix == l.prefix && other.entry.Key == l.entry.Key {
+			return true
+		}
+	}
+	return false
+}
+
 // winner is the best entry under key; the zero Record when there is none.
 func (m *merged) winner(key string) Record {
 	var best *leaf

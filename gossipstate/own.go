@@ -21,6 +21,10 @@ type Self struct {
 	// writes that the owner has lost, and the owner recovers those writes with PrepareMerge.
 	Lineage bool
 
+	// Quota is the size up to which the owner's state may grow. The zero value selects the limits of the domain. A state that already
+	// exceeds it may still be changed, but a change that writes a value must not make it larger.
+	Quota wire.Limits
+
 	// The parameters of the beat chain, used only on the topic Members.
 	BeatAnchor   wire.Anchor
 	BeatT0       uint64
@@ -53,6 +57,10 @@ type Pending struct {
 	held    *copyOf
 	changed []Entry
 	removed []string
+
+	superseded bool        // changed has entries that the same change has replaced or removed since
+	quota      wire.Limits // Self.Quota
+	limit      wire.Limits // what this change may not exceed; more than quota only if the state exceeds that already
 }
 
 // Signed returns the signed digest of the pending state.
@@ -93,20 +101,30 @@ func (s *State) Prepare(self Self, mutations []Mutation, sign wire.Signer, now t
 		}
 		p.put(e, s.hasher)
 	}
+	if held := p.held.digestOrZero(); !p.quota.Allow(&held) {
+		p.limit = s.cfg.Domain.Limits()
+		if slices.ContainsFunc(p.changed, func(e Entry) bool { return !e.Tombstone }) {
+			p.limit = wire.Limits{Entries: max(p.quota.Entries, int(held.Entries)), Bytes: max(p.quota.Bytes, int(held.Bytes))}
+		}
+	}
 	return s.finish(p, sign, forgetBefore)
 }
 
 // begin starts a change of self's namespace, at the first version above both its own and above.
 func (s *State) begin(self Self, above Version) (*Pending, error) {
 	p := &Pending{held: s.owners[self.ID]}
-	p.next = p.held.successor(self.ID)
+	p.quota = s.cfg.Domain.Limits()
+	if self.Quota != (wire.Limits{}) {
+		p.quota = wire.Limits{Entries: min(p.quota.Entries, self.Quota.Entries), Bytes: min(p.quota.Bytes, self.Quota.Bytes)}
+	}
+	p.limit, p.next = p.quota, p.held.successor(self.ID)
 	held := p.held.digestOrZero()
 	last := max(held.Version, above)
 	if last == math.MaxUint64 {
 		return nil, ErrVersionExhausted
 	}
 	if p.held != nil {
-		p.next.tree = p.held.tree
+		p.next.tree, p.next.needed = p.held.tree, p.held.needed
 	}
 	p.next.digest = Digest{
 		Owner: self.ID, Generation: self.Generation, Version: last + 1, Floor: held.Floor, Status: self.Status,
@@ -123,9 +141,10 @@ func (s *State) begin(self Self, above Version) (*Pending, error) {
 func (s *State) finish(p *Pending, sign wire.Signer, forgetBefore uint64) (*Pending, error) {
 	s.raiseFloor(p, forgetBefore)
 	t, d := &p.next.tree, &p.next.digest
-	if err := quota(t); err != nil {
+	if err := exceeds(t, p.limit); err != nil {
 		return nil, err
 	}
+	p.dropSuperseded()
 	d.Root, d.Entries, d.Bytes = t.seal(s.hasher), uint32(t.entries), uint64(t.bytes)
 	p.next.signed = wire.Sign(s.cfg.Domain, d, sign)
 	return p, nil
@@ -148,11 +167,24 @@ func (p *Pending) remove(e *Entry) {
 	p.unchange(e)
 }
 
-// unchange takes old from the entries that the change puts, if it is one of them.
+// unchange notes that old has left the pending tree. It may be one of the entries that the change puts.
 func (p *Pending) unchange(old *Entry) {
-	if old.Version > p.held.digestOrZero().Version {
-		p.changed = slices.DeleteFunc(p.changed, func(e Entry) bool { return e.Key == old.Key })
+	p.superseded = p.superseded || old.Version > p.held.digestOrZero().Version
+}
+
+// dropSuperseded leaves in p.changed only the last entry of each key, and only if the key is still in the tree.
+func (p *Pending) dropSuperseded() {
+	if !p.superseded {
+		return
 	}
+	seen := make(map[string]bool, len(p.changed))
+	slices.Reverse(p.changed)
+	p.changed = slices.DeleteFunc(p.changed, func(e Entry) bool {
+		replaced := seen[e.Key]
+		seen[e.Key] = true
+		return replaced || p.next.tree.get(e.Key) == nil
+	})
+	slices.Reverse(p.changed)
 }
 
 // entryFor is the entry that m makes of its key.
@@ -225,12 +257,13 @@ func checkKey(m *Mutation) error {
 	return nil
 }
 
-func quota(t *tree) error {
-	if t.entries > wire.MaxEntries {
-		return &QuotaError{"entries", t.entries, wire.MaxEntries}
+// exceeds returns a *QuotaError if t is larger than l.
+func exceeds(t *tree, l wire.Limits) error {
+	if t.entries > l.Entries {
+		return &QuotaError{"entries", t.entries, l.Entries}
 	}
-	if t.bytes > wire.MaxBytes {
-		return &QuotaError{"bytes", t.bytes, wire.MaxBytes}
+	if t.bytes > l.Bytes {
+		return &QuotaError{"bytes", t.bytes, l.Bytes}
 	}
 	return nil
 }

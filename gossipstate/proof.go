@@ -50,6 +50,7 @@ func (t *tree) path(key [32]byte) []ProofStep {
 // Verify checks p for domain and returns the digest that covers the entry. Errors wrap wire.ErrMalformed, wire.ErrTooLarge,
 // wire.ErrBadSignature or ErrRootMismatch.
 func (p *Proof) Verify(domain wire.Domain) (Digest, error) {
+	domain.Large = true // the size of a proof does not depend on that of the state
 	digest, err := wire.UnmarshalDigest(p.Signed.Digest)
 	if err != nil {
 		return Digest{}, err

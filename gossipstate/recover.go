@@ -39,6 +39,9 @@ func (s *State) PrepareMerge(self Self, lost *State, sign wire.Signer, started, 
 		return nil, Recovered{}, err
 	}
 	d := &p.next.digest
+	if held := p.held.digestOrZero(); !p.quota.Allow(&held) || !p.quota.Allow(&theirs.digest) {
+		p.limit = s.cfg.Domain.Limits() // the quota was higher when these writes were accepted
+	}
 	m := newThreeWay(p.held, theirs, started, now)
 	var recovered Recovered
 	for _, key := range m.differences() {

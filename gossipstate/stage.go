@@ -12,7 +12,7 @@ import (
 
 const (
 	stageIdle      = 10 * time.Minute // an incomplete update is kept this long after its last part
-	stageBytes     = 4 << 20          // of entries staged in all; beyond it the longest idle goes first
+	stageBytes     = 4 << 20          // of entries staged in all, under the base limits; beyond it the longest idle goes first
 	stagePeerBytes = 2 << 20          // of entries staged from one peer; likewise
 	stageEntry     = 128              // counted for each entry beside its Size, so that small ones do not take many times that
 	maxStages      = 256              // incomplete updates in all; likewise. Their cursors fit one frame of wants
@@ -31,6 +31,8 @@ type stages struct {
 	bytes   int              // sum over open: a fork counts as a whole, since it outlives what it was forked from
 	apart   map[ID]time.Time // owners whose parts are not combined across peers, and since when: a mixed update did not match
 	givenUp uint64           // how many were dropped for their size, number or age
+	limits  wire.Limits      // of one owner
+	scale   int              // by which stageBytes and stagePeerBytes are multiplied
 }
 
 type stageKey struct{ owner, from ID }
@@ -48,7 +50,14 @@ type stage struct {
 	mixed      bool // parts of several peers are in it
 }
 
-func newStages() stages { return stages{open: map[stageKey]*stage{}, apart: map[ID]time.Time{}} }
+func newStages(cfg *Config) stages {
+	limits := cfg.Domain.Limits()
+	scale := limits.Bytes / wire.MaxBytes
+	if cfg.MaxState > 0 { // a staged entry counts less than its footprint, so one peer's share holds any state that is accepted
+		scale = min(scale, (cfg.MaxState-1)/stagePeerBytes+1)
+	}
+	return stages{open: map[stageKey]*stage{}, apart: map[ID]time.Time{}, limits: limits, scale: scale}
+}
 
 // cursor is where st stands.
 func (st *stage) cursor() *wire.Cursor {
@@ -147,7 +156,7 @@ func (s *stages) add(v *wire.Verified, from ID, now time.Time) (st *stage, compl
 		return st, true
 	}
 	// An owner's copy over its own limit can never match a digest.
-	if st.bytes <= 2*(wire.MaxBytes+wire.MaxEntries*stageEntry) && len(st.entries) <= 2*wire.MaxEntries {
+	if st.bytes <= 2*(s.limits.Bytes+s.limits.Entries*stageEntry) && len(st.entries) <= 2*s.limits.Entries {
 		s.open[key] = st
 		s.bytes += st.bytes
 	} else {
@@ -234,12 +243,12 @@ func (s *stages) bound(from ID) {
 			ofPeer += st.bytes
 		}
 	}
-	for ofPeer > stagePeerBytes {
+	for ofPeer > s.scale*stagePeerBytes {
 		key := s.idlest(func(key stageKey) bool { return key.from == from })
 		ofPeer -= s.open[key].bytes
 		s.giveUp(key)
 	}
-	for s.bytes > stageBytes || len(s.open) > maxStages {
+	for s.bytes > s.scale*stageBytes || len(s.open) > maxStages {
 		s.giveUp(s.idlest(func(stageKey) bool { return true }))
 	}
 }

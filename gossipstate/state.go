@@ -14,11 +14,14 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Config sets the limits of a State. The zero value is not valid; use DefaultConfig. Each owner may have 1 MiB. The caller is
-// responsible for limiting the total, and can use Growth to learn the cost of an update before calling Apply.
+// Config sets the limits of a State. The zero value is not valid; use DefaultConfig. Each owner may have what Domain.Limits
+// allows. The caller is responsible for limiting the total, and can use Growth to learn the cost of an update before calling Apply.
 type Config struct {
 	Domain    wire.Domain // network and topic
 	MaxOwners int         // maximum number of owners. Default 16,384, which makes a digest list of 1.4 MiB
+	// MaxState is the largest Footprint of one owner that the caller will accept, or 0 for no such bound. It lowers the memory that
+	// incomplete updates may take in a domain with large limits.
+	MaxState int
 }
 
 // DefaultConfig returns the Config for a topic with the default limit.
@@ -46,6 +49,7 @@ type copyOf struct {
 	signed SignedDigest
 	digest Digest
 	tree   tree
+	needed int // in an owner's own copy: its tombstones that hid an entry when they were last counted; see collector
 }
 
 // successor is a copy, as yet without entries, that is to take the place of c; c nil: to be the first of owner.
@@ -58,7 +62,7 @@ func (c *copyOf) successor(owner ID) *copyOf {
 
 // New returns an empty State.
 func New(cfg Config) *State {
-	return &State{cfg: cfg, owners: map[ID]*copyOf{}, merged: newMerged(), stages: newStages(), hasher: new(wire.Hasher)}
+	return &State{cfg: cfg, owners: map[ID]*copyOf{}, merged: newMerged(), stages: newStages(&cfg), hasher: new(wire.Hasher)}
 }
 
 // Outcome is the result of applying a valid update.
@@ -96,8 +100,8 @@ type Result struct {
 // Apply applies a verified update. Whatever the outcome, the owner's copy matches exactly one signed digest afterwards. from is the peer
 // that sent the update, or the zero ID for this node; the parts of one update may come from several peers.
 //
-// Possible errors are ErrRootMismatch (ErrMixedParts if the parts came from several peers), ErrDiverged and ErrLimit. After an error the
-// state is unchanged.
+// Possible errors are ErrRootMismatch (ErrMixedParts if the parts came from several peers), ErrDiverged, ErrLimit, and wire.ErrTooLarge
+// for an update that was verified under larger limits. After an error the state is unchanged.
 func (s *State) Apply(v *wire.Verified, from ID, now time.Time) (Result, error) {
 	u := v.Update()
 	held := s.owners[u.Digest.Owner]
@@ -110,6 +114,9 @@ func (s *State) apply(held *copyOf, v *wire.Verified, from ID, now time.Time) (R
 	u := v.Update()
 	if held != nil && u.Digest.Compare(&held.digest) <= 0 {
 		return Result{Outcome: Stale, Old: held.digest}, nil
+	}
+	if !s.cfg.Domain.Limits().Allow(&u.Digest) {
+		return Result{}, fmt.Errorf("%w: %s has %d entries and %d bytes", wire.ErrTooLarge, u.Digest.Owner, u.Digest.Entries, u.Digest.Bytes)
 	}
 	if held != nil && s.wouldUndo(held, &u.Digest) {
 		return Result{}, fmt.Errorf("%w: %s at generation %d", ErrDiverged, u.Digest.Owner, u.Digest.Generation)

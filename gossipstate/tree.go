@@ -35,6 +35,7 @@ type inner struct {
 	common      uint32  // the first bits of a key hash below: all below have the same before bit
 	bit         uint8   // the first bit, counted from the most significant, in which the keys below differ
 	dirty       bool    // hash is not up to date
+	expiring    bool    // a live entry below has an expiry
 }
 
 const noTombstone Version = math.MaxUint64
@@ -93,6 +94,13 @@ func (c child) oldest() Version {
 	return noTombstone
 }
 
+func (c child) expiring() bool {
+	if c.inner != nil {
+		return c.inner.expiring
+	}
+	return c.leaf != nil && c.leaf.entry.Expires != 0 && !c.leaf.entry.Tombstone
+}
+
 func (c child) hash() *[32]byte {
 	if c.inner != nil {
 		return &c.inner.hash
@@ -110,10 +118,11 @@ func (n *inner) edit() *inner {
 	return &c
 }
 
-// sum brings up to date what n says about the versions below it.
+// sum brings up to date what n says about the entries below it.
 func (n *inner) sum() {
 	n.newest = max(n.left.newest(), n.right.newest())
 	n.oldest = min(n.left.oldest(), n.right.oldest())
+	n.expiring = n.left.expiring() || n.right.expiring()
 }
 
 // find is the leaf of key, whose hash is hash, or nil.
@@ -277,4 +286,39 @@ func (c child) tombstonesTo(version Version, found []*Entry) []*Entry {
 		return append(found, &c.leaf.entry)
 	}
 	return c.inner.right.tombstonesTo(version, c.inner.left.tombstonesTo(version, found))
+}
+
+// anyTombstoneTo reports whether match holds for a tombstone at or below version. c must not be empty.
+func (c child) anyTombstoneTo(version Version, match func(*Entry) bool) bool {
+	switch {
+	case c.oldest() > version:
+		return false
+	case c.leaf != nil:
+		return match(&c.leaf.entry)
+	}
+	return c.inner.left.anyTombstoneTo(version, match) || c.inner.right.anyTombstoneTo(version, match)
+}
+
+// eachExpiring calls f for every live entry that has an expiry, in the order of their key hashes. It goes down only to these.
+func (c child) eachExpiring(f func(*Entry)) {
+	switch {
+	case !c.expiring():
+	case c.leaf != nil:
+		f(&c.leaf.entry)
+	default:
+		c.inner.left.eachExpiring(f)
+		c.inner.right.eachExpiring(f)
+	}
+}
+
+// countBetween counts the entries with from < version <= to, and stops at limit. c must not be empty.
+func (c child) countBetween(from, to Version, limit int) int {
+	switch {
+	case limit == 0 || c.newest() <= from || c.leaf != nil && c.newest() > to:
+		return 0
+	case c.leaf != nil:
+		return 1
+	}
+	n := c.inner.left.countBetween(from, to, limit)
+	return n + c.inner.right.countBetween(from, to, limit-n)
 }

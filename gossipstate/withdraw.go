@@ -44,16 +44,29 @@ func (s *State) Latest(key string) Record {
 	return latest
 }
 
+// Contested returns, sorted by key, owner's entries under shared keys that another owner has written too, and those that have
+// extensions, as adopted copies do. All its other entries are the only ones under their keys.
+func (s *State) Contested(owner ID) (all []Record) {
+	if c := s.owners[owner]; c != nil {
+		c.tree.eachLeaf(func(l *leaf) {
+			if Shared(s.cfg.Domain.Topic, l.entry.Key) && (len(l.entry.Ext) > 0 || s.merged.hasRival(l)) {
+				all = append(all, l.record())
+			}
+		})
+	}
+	sortByKey(all)
+	return all
+}
+
 // Expired returns owner's keys that have expired at now. The owner's node writes their tombstones.
 func (s *State) Expired(owner ID, now time.Time) []string {
 	var keys []string
 	if c := s.owners[owner]; c != nil {
 		ms := uint64(now.UnixMilli())
-		c.tree.each(func(e *Entry) bool {
-			if !e.Tombstone && e.Expires != 0 && e.Expires <= ms {
+		c.tree.top.eachExpiring(func(e *Entry) {
+			if e.Expires <= ms {
 				keys = append(keys, e.Key)
 			}
-			return true
 		})
 	}
 	slices.Sort(keys)

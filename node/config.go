@@ -240,10 +240,12 @@ type StateConfig struct {
 	// that was offline for longer needs a full snapshot. Each tombstone costs the bytes of its key until it expires.
 	TombstoneTTL time.Duration `toml:"tombstone_ttl"`
 
-	// MaxMemory is the memory budget for the state of all members, in MiB. 4 to 65,536; default 16, enough for about 3,500
-	// nodes with little state or 15 that use their full quota. When it is full, new owners are rejected, and an established
-	// owner evicts those that have been known for less than half as long. In an open network, anyone who can connect can
-	// make the node use the whole budget.
+	// MaxMemory is the memory budget for the state of all members, in MiB. 4 to 65,536; default 256, enough for about
+	// 700,000 small keys; 16 in profile wan, enough for about 3,500 nodes with little state. The p2pnode command defaults
+	// to 256 in profile wan too if Network.Authorities is set, and lowers the default to a quarter of a container's memory
+	// limit, but not below 16. When the budget is full, new owners are rejected, and an established owner evicts those that
+	// have been known for less than half as long. In an open network, anyone who can connect can make the node use the
+	// whole budget.
 	MaxMemory int `toml:"max_memory"`
 
 	// History is the number of previous values kept in memory for each key, for state history and state revert. 1 to 64;
@@ -251,7 +253,7 @@ type StateConfig struct {
 	History int `toml:"history"`
 
 	// Keep makes this node adopt the shared keys of dead or departed members, so that the keys outlive their writer. It
-	// adopts at most 1,024 values and 256 KiB per topic, and nothing while more than half of MaxMemory is used. Default
+	// adopts at most a quarter of its quota per topic, and nothing while more than half of MaxMemory is used. Default
 	// true; false in profile wan, where it would also preserve keys written by unknown nodes indefinitely. The p2pnode
 	// command defaults to true in profile wan if Network.Authorities is set.
 	Keep bool `toml:"keep"`
@@ -387,7 +389,7 @@ func DefaultConfig(profile string) Config {
 			MaxClockSkew: time.Minute,
 		},
 		Gossip:    GossipConfig{MeshSize: 6, AntiEntropy: 10 * time.Second, Mode: GossipPushPull},
-		State:     StateConfig{TombstoneTTL: 168 * time.Hour, MaxMemory: 16, History: 8, Keep: true, KeepAfter: time.Hour},
+		State:     StateConfig{TombstoneTTL: 168 * time.Hour, MaxMemory: 256, History: 8, Keep: true, KeepAfter: time.Hour},
 		Broadcast: BroadcastConfig{Retention: 10 * time.Minute, From: []string{}},
 		Consensus: ConsensusConfig{Voters: []string{}, Clients: []string{}, ElectionTimeout: time.Second},
 		Work:      WorkConfig{Submitters: []string{}, Programs: []ProgramConfig{}},
@@ -405,7 +407,7 @@ func DefaultConfig(profile string) Config {
 	case ProfileWAN:
 		c.Network.MDNS = false
 		c.Network.NoAnnounce = slices.Clone(privatePrefixes[:])
-		c.State.Keep = false
+		c.State.Keep, c.State.MaxMemory = false, 16
 		c.Consensus.ElectionTimeout = 3 * time.Second
 	}
 	return c

@@ -246,6 +246,7 @@ func (n *Node) makeComponents() error {
 	cfg.AntiEntropy, cfg.PullOnly = n.cfg.Gossip.AntiEntropy, n.cfg.Gossip.Mode == GossipPull
 	cfg.TombstoneTTL = n.cfg.State.TombstoneTTL
 	cfg.MaxMemory = n.cfg.State.MaxMemory << 20
+	cfg.LargeState = n.cfg.Profile != ProfileWAN // a Gate selects the large limits too
 	cfg.History = n.cfg.State.History
 	cfg.Keep, cfg.KeepAfter = n.cfg.State.Keep, n.cfg.State.KeepAfter
 	n.self.Store(&selfState{tags: n.loadTags(), configured: n.cfg.Node.Tags, works: n.cfg.Work.Enabled, coordinate: n.initialCoordinate()})

@@ -10,7 +10,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
-	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 // maxListed is the maximum number of members named in one problem.
@@ -47,15 +46,31 @@ func memoryProblems(room replica.Room, members []replica.Member) []Problem {
 	}
 	for _, q := range room.Quotas {
 		if q.NearlyFull() {
-			all = append(all, Problem{
-				Level: "warn", Code: CodeQuotaNearlyFull,
-				Detail: fmt.Sprintf("this node's quota on topic %s is nearly used up: %d of %d entries, %s of %s",
-					q.Topic, q.Entries, wire.MaxEntries, formatBytes(uint64(q.Bytes)), formatBytes(wire.MaxBytes)),
-				Hint: "delete keys that are no longer needed, or write on other nodes or topics; the quota is not configurable",
-			})
+			all = append(all, quotaProblem(q, room.Limiting))
 		}
 	}
 	return all
+}
+
+// quotaProblem reports a quota that is nearly full. limiting are the members that lower it.
+func quotaProblem(q replica.Quota, limiting []replica.LimitingMember) Problem {
+	limits := q.Limits()
+	p := Problem{
+		Level: "warn", Code: CodeQuotaNearlyFull,
+		Detail: fmt.Sprintf("this node's quota on topic %s is nearly used up: %d of %d entries, %s of %s",
+			q.Topic, q.Entries, limits.Entries, formatBytes(uint64(q.Bytes)), formatBytes(uint64(limits.Bytes))),
+		Hint: "delete keys that are no longer needed, or write on other nodes or topics",
+	}
+	if len(limiting) == 0 {
+		return p
+	}
+	names := joinLimited(limiting, func(m replica.LimitingMember) string { return label(replica.Member{ID: m.ID, Name: m.Name}) })
+	p.Hint = "to raise the quota, upgrade these members, or forget them if they are gone: " + names
+	if q.Entries > limits.Entries || q.Bytes > limits.Bytes {
+		p.Detail = fmt.Sprintf("this node's state on topic %s (%d entries, %s) is too large for %s: they do not receive it, and it cannot grow",
+			q.Topic, q.Entries, formatBytes(uint64(q.Bytes)), names)
+	}
+	return p
 }
 
 // joinLimited joins the names of the first maxListed items and appends a count of the rest.

@@ -95,7 +95,9 @@ func fromOutside(t *testing.T) besieged {
 // fromInside is nodes and attackers on loopback. As in any private network, no limit for an address holds there.
 func fromInside(t *testing.T) besieged {
 	t.Helper()
-	b := besieged{testNet: up(t, hostileNodes), sites: []func(*exec.Cmd) error{(*exec.Cmd).Start}}
+	o := real(t)
+	o.Config = "state.max_memory = 16\n" // as outside: attackers can fill any budget
+	b := besieged{testNet: upWith(t, o, hostileNodes), sites: []func(*exec.Cmd) error{(*exec.Cmd).Start}}
 	p, err := b.l.load()
 	require.NoError(t, err)
 	for _, pn := range p.Nodes {

@@ -140,6 +140,9 @@ func (a *app) loadLayers(file string, flags *pflag.FlagSet) (node.Config, layers
 	if len(cfg.Network.Authorities) > 0 && !told.Exists("state.keep") {
 		cfg.State.Keep = true // in every profile: only members can write
 	}
+	if !told.Exists("state.max_memory") {
+		cfg.State.MaxMemory = defaultMaxMemory(&cfg)
+	}
 	cfg.DataDir = paths.Data
 	if cfg.API.Listen == "unix:" {
 		cfg.API.Listen += paths.Socket

@@ -48,7 +48,7 @@ var settingNotes = map[string]string{
 	"gossip.anti_entropy":        "maximum interval between state comparisons, 1s to 10m",
 	"gossip.mode":                "push-pull, or pull to send and receive no rumors",
 	"state.tombstone_ttl":        "how long deletions are remembered, 1m to 8760h",
-	"state.max_memory":           "memory limit for the state of all members in MiB, 4 to 65536",
+	"state.max_memory":           "memory limit for the state of all members in MiB, 4 to 65536; by default at most a quarter of a container's",
 	"state.history":              "number of earlier values kept for each key, 1 to 64",
 	"state.keep":                 "adopt the shared keys of dead or departed members; in profile wan, on by default only with authorities",
 	"state.keep_after":           "how long a member must be gone first, 1s to 360h; capped at half of forget_after",

@@ -88,7 +88,7 @@ func (a *Adoption) Commit(ctx context.Context) (adopted Adopted, err error) {
 		return Adopted{}, err
 	}
 	stopped := a.r.do(ctx, func(t *loop) { adopted, err = a.commit(t, time.Now()) })
-	return adopted, errors.Join(stopped, err)
+	return adopted, errors.Join(stopped, a.r.explainQuota(ctx, err))
 }
 
 func (a *Adoption) commit(t *loop, now time.Time) (Adopted, error) {

@@ -169,7 +169,7 @@ func (t *loop) commitGroup(tt *topicState, group []*ownWrite) {
 	}
 	for _, w := range fit { // commit them one by one, so that each gets its own error
 		mutations := w.mutations
-		if t.quotas.mayEvict(tt, mutations) {
+		if t.quotas.mayEvict(tt, mutations, t.quota(tt)) {
 			mutations, _ = t.fitQuota(tt, mutations, now) // the commit reports the error
 		}
 		_, err := t.commit(tt, mutations, now)

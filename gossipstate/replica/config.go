@@ -45,7 +45,7 @@ type Config struct {
 	// deletions. Default 168 h, range 1 min to 365 days. Raising it costs memory for every deleted key.
 	TombstoneTTL time.Duration
 	// Keep makes this node adopt the shared keys of members that are dead or have left, so that the keys outlive their writer. It adopts
-	// at most 1,024 values and 256 KiB per topic, and nothing while more than half of MaxMemory is in use. Default true. Turn it off in
+	// at most a quarter of its quota per topic, and nothing while more than half of MaxMemory is in use. Default true. Turn it off in
 	// an open network that untrusted peers can reach, because their keys would also be kept forever.
 	Keep bool
 	// KeepAfter is how long a member must have been dead or left before its keys are adopted. Default 1 h, which 0 also selects; range 1
@@ -56,6 +56,11 @@ type Config struct {
 	// evict members that have been known for less than half as long. Default 16 MiB, which holds about 3,500 nodes with little state, or
 	// 15 at their quota. Range 4 MiB to 64 GiB. In an open network, any peer that can connect can fill the whole budget.
 	MaxMemory int
+	// LargeState raises the limits of each owner on each topic from wire.MaxEntries and wire.MaxBytes to wire.MaxLargeEntries and
+	// wire.MaxLargeBytes. The node advertises this, and writes beyond the lower limits only while all members do. Raise MaxMemory with
+	// it. Default false, because a single peer could then fill the memory of an open network. A replica with a Gate and a Follower
+	// always have the large limits.
+	LargeState bool
 	// History is the number of superseded values per key that this node keeps in memory for Topic.History. Default 8, range 1 to 64.
 	// They are limited to 4 MiB per topic.
 	History int

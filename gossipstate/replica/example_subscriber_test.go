@@ -59,7 +59,7 @@ func Example_subscriber() {
 	if err != nil || author != update.Digest.Owner {
 		log.Fatal("only the owner may speak for itself: its signature on the message covers the entries")
 	}
-	if _, err := wire.Verify(wire.Domain{Network: "example", Topic: "main"}, update); err != nil {
+	if _, err := wire.Verify(wire.Domain{Network: "example", Topic: "main", Large: true}, update); err != nil {
 		log.Fatal(err)
 	}
 	for _, e := range update.Entries {

@@ -95,8 +95,8 @@ func (tt *topicState) removalKey(owner gossipstate.ID, key string) removalKey {
 	return removalKey{owner, wire.KeyHash(key)}
 }
 
-// removals holds the most recent removals, of 200 bytes each: at least wire.MaxEntries, the most that one owner can cause, and at most
-// twice that. The zero value is empty.
+// removals holds the most recent removals, of 200 bytes each: at least wire.MaxEntries and at most twice that.
+// The zero value is empty.
 type removals struct{ newer, older map[removalKey]removal }
 
 func (all *removals) add(key removalKey, e removal) {

@@ -15,8 +15,11 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// MaxParts is the maximum number of updates in one Snapshot. An owner at its limits, 1 MiB in 4,096 entries, needs six.
-const MaxParts = 8
+// The maximum number of updates in one Snapshot.
+const (
+	MaxParts      = 8   // under the base limits: an owner with 1 MiB in 4,096 entries needs six
+	MaxLargeParts = 512 // under the large limits: 77 MiB when encoded, of which a part holds at least 190 KiB or 4,096 entries
+)
 
 // Snapshot is the complete state of one owner on one topic, verified against the owner's signature. It is self-contained: no other
 // snapshot is needed to verify it. The zero value is not usable; Export and OpenSnapshot create snapshots.
@@ -41,7 +44,7 @@ func (s *Snapshot) Heard() time.Time { return s.heard }
 
 // Entries returns all entries, including tombstones, in (version, key) order. Their slices are shared and must not be modified.
 func (s *Snapshot) Entries() []gossipstate.Entry {
-	var all []gossipstate.Entry
+	all := slices.Grow([]gossipstate.Entry(nil), int(s.Digest().Entries))
 	for i := range s.parts {
 		all = append(all, s.parts[i].Update().Entries...)
 	}
@@ -61,12 +64,12 @@ func (s *Snapshot) Updates() [][]byte {
 // signature and the root over all entries. It works offline, on any node and at any later time. heard may be zero. Errors wrap
 // wire.ErrMalformed, wire.ErrTooLarge, wire.ErrBadSignature or gossipstate.ErrRootMismatch.
 func OpenSnapshot(network, topic string, updates [][]byte, heard time.Time) (*Snapshot, error) {
-	domain := wire.Domain{Network: network, Topic: topic}
+	domain := wire.Domain{Network: network, Topic: topic, Large: true}
 	if err := domain.Validate(); err != nil {
 		return nil, fmt.Errorf("%w: %w", wire.ErrMalformed, err)
 	}
-	if len(updates) == 0 || len(updates) > MaxParts {
-		return nil, fmt.Errorf("%w: %d parts, must be 1 to %d", wire.ErrMalformed, len(updates), MaxParts)
+	if len(updates) == 0 || len(updates) > MaxLargeParts {
+		return nil, fmt.Errorf("%w: %d parts, must be 1 to %d", wire.ErrMalformed, len(updates), MaxLargeParts)
 	}
 	s := &Snapshot{topic: topic, heard: heard}
 	for i, b := range updates {
@@ -207,7 +210,7 @@ func (r *Replica) snapshot(ctx context.Context, key diskKey) (s *Snapshot, err e
 	}
 	s = &Snapshot{topic: key.topic, heard: time.Now().Add(-age)}
 	for _, u := range updates {
-		v, err := wire.Verify(wire.Domain{Network: r.cfg.Network, Topic: key.topic}, u)
+		v, err := wire.Verify(r.domain(key.topic), u)
 		if err != nil {
 			return nil, fmt.Errorf("local copy of %s on topic %s: %w", key.owner, key.topic, err)
 		}

@@ -39,7 +39,11 @@ func (t *loop) renewChain(now time.Time) {
 }
 
 // selfOn returns the fields that this node signs in a digest on topic.
-func (t *loop) selfOn(topic string) gossipstate.Self { return t.me.On(topic, t.keepsLineage(topic)) }
+func (t *loop) selfOn(topic string) gossipstate.Self {
+	self := t.me.On(topic, t.keepsLineage(topic))
+	self.Quota = t.quota(t.topics[topic])
+	return self
+}
 
 // publishSelf signs this node's first digests of this generation. After that the node can write.
 func (t *loop) publishSelf() error {
@@ -58,7 +62,7 @@ func (t *loop) publishSelf() error {
 	if err := t.signSalvaged(t.members(), now); err != nil {
 		return err
 	}
-	if _, err := t.commit(t.members(), t.members().descriptionChanges(&t.r.cfg.Description), now); err != nil {
+	if _, err := t.commit(t.members(), t.members().descriptionChanges(&t.r.cfg.Description, t.r.limits()), now); err != nil {
 		return err
 	}
 	for _, item := range t.members().state.Items() {

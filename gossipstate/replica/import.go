@@ -181,7 +181,10 @@ func (im *Import) predict(t *loop, s *Snapshot, a arrival, now time.Time) (Impor
 	_, _, known := t.members().state.Digest(d.Owner)
 	_, would := im.wouldApply[diskKey{wire.Members, d.Owner}]
 	own := d.Owner == t.r.self
-	switch {
+	switch limits := t.topics[s.topic].domain.Limits(); {
+	case !limits.Allow(&d):
+		return ImportRefused, fmt.Errorf("%s has %d entries and %d bytes, but this node accepts at most %d and %d of one owner",
+			s.Owner(), d.Entries, d.Bytes, limits.Entries, limits.Bytes)
 	case own && t.topics[s.topic].lacks(d.Generation, d.Version):
 		return ImportApplied, nil // merged by key
 	case have && d.Compare(&held) <= 0:

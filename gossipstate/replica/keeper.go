@@ -27,7 +27,7 @@ func newKeeper(r *Replica) *keeper.Keeper {
 func (t *loop) keeperView(tt *topicState, now time.Time) *keeper.View {
 	return &keeper.View{
 		State: tt.state, Members: keeper.MembersOf(t.live, now), Access: t.access.list, Full: t.owners().footprint() > t.memory.limit/2,
-		Now: now, Wall: now,
+		Quota: t.quota(tt), Now: now, Wall: now,
 	}
 }
 

@@ -72,6 +72,11 @@ func (t *loop) loadNotes() error {
 // restore verifies one stored copy like an update from a peer. It applies the copy, or keeps it dormant if its owner has been
 // silent for long.
 func (t *loop) restore(tt *topicState, c *store.Copy) error {
+	if c.Owner == t.r.self {
+		if err := tt.checkStoredOwn(c.Signed); err != nil {
+			return err
+		}
+	}
 	now := time.Now()
 	err := errors.Join(damage(c)...)
 	if err == nil {

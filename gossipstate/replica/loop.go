@@ -44,6 +44,7 @@ type loop struct {
 	memory    memoryBudget
 	report    memoryReport
 	quotas    quotas
+	limits    networkLimits
 	detector  *detector
 	poll      followerPoll
 	redial    redialer
@@ -110,9 +111,11 @@ func newLoop(r *Replica) (*loop, error) {
 	}, t.rng)
 	began := uint64(time.Now().UnixMicro())
 	for _, name := range r.topics {
-		domain := wire.Domain{Network: r.cfg.Network, Topic: name}
+		domain := r.domain(name)
+		stateConfig := gossipstate.DefaultConfig(domain)
+		stateConfig.MaxState = r.cfg.MaxMemory
 		t.topics[name] = &topicState{
-			name: name, domain: domain, state: gossipstate.New(gossipstate.DefaultConfig(domain)), items: reconcile.NewItems(t.rng),
+			name: name, domain: domain, state: gossipstate.New(stateConfig), items: reconcile.NewItems(t.rng),
 			wake: make(chan struct{}, 1), claims: map[gossipstate.ID]claim{}, pacer: policy.NewPacer(r.self),
 			feeds: map[*feed[*Event]]string{},
 			self:  r.self, began: began, seq: began, keeper: newKeeper(r), removalLogs: t.removalLogs,

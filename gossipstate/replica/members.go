@@ -72,6 +72,8 @@ func maxFieldSize(key string) int {
 		return maxAddrs
 	case keyCoord:
 		return maxCoord
+	case keyLimits:
+		return maxLimits
 	default:
 		return wire.MaxValue
 	}
@@ -119,7 +121,7 @@ func (r *Replica) describe(ctx context.Context, d Description, selected func(key
 	}
 	var err error
 	stopped := r.do(ctx, func(t *loop) {
-		mutations := slices.DeleteFunc(t.members().descriptionChanges(&d), func(m gossipstate.Mutation) bool { return !selected(m.Key) })
+		mutations := slices.DeleteFunc(t.members().descriptionChanges(&d, r.limits()), func(m gossipstate.Mutation) bool { return !selected(m.Key) })
 		if len(mutations) > 0 {
 			_, err = t.commit(t.members(), mutations, time.Now())
 		}
@@ -127,10 +129,10 @@ func (r *Replica) describe(ctx context.Context, d Description, selected func(key
 	return errors.Join(stopped, err)
 }
 
-// descriptionChanges returns the mutations that make d this node's description. tt must be the members topic.
-func (tt *topicState) descriptionChanges(d *Description) []gossipstate.Mutation {
+// descriptionChanges returns the mutations that make d this node's description and advertise its limits. tt must be the members topic.
+func (tt *topicState) descriptionChanges(d *Description, limits wire.Limits) []gossipstate.Mutation {
 	var mutations []gossipstate.Mutation
-	for _, m := range d.values() {
+	for _, m := range append(d.values(), gossipstate.Mutation{Key: keyLimits, Value: encodeLimits(limits)}) {
 		rec := tt.state.GetOwned(tt.self, m.Key)
 		switch {
 		case len(m.Value) == 0 && rec.Live():

@@ -31,6 +31,8 @@ type Room struct {
 	RefusedBy []FullMember
 
 	Quotas []Quota // one for each configured topic, in the configured order
+	// Limiting are the members whose limits are below this node's, and so lower its quotas. They are sorted by owner.
+	Limiting []LimitingMember
 }
 
 // FullMember is a member whose memory for state is full.
@@ -52,9 +54,10 @@ func (r *Replica) Room(ctx context.Context) (room Room, err error) {
 		room = Room{
 			Used: v.footprint(), Limit: t.memory.limit, Refused: peersOf(lacking),
 			RefusesEstablished: slices.ContainsFunc(lacking, t.established), RefusedBy: t.report.refusingMembers(v),
+			Limiting: t.limitingMembers(),
 		}
 		for _, name := range r.cfg.Topics {
-			room.Quotas = append(room.Quotas, t.quotas.usage(t.topics[name]))
+			room.Quotas = append(room.Quotas, t.quotas.usage(t.topics[name], t.quota(t.topics[name])))
 		}
 	})
 	return room, err
@@ -214,7 +217,7 @@ func (t *loop) checkMemory(now time.Time) {
 		}
 	}
 	t.report.warn(t.r.log, v, t.memory.limit, lacking, now)
-	t.quotas.warn(t.r.log, t.topics, now)
+	t.quotas.warn(t.r.log, t.topics, t.quota, now)
 	for _, c := range t.memory.takeFitting(v) {
 		t.requestPull(t.topics[c.topic], c.owner, c.from, now)
 	}

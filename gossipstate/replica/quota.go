@@ -3,27 +3,31 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Quota is how much of wire.MaxEntries and wire.MaxBytes this node uses on a topic. It excludes entries that are deleted automatically
+// Quota is how much of its quota this node uses on a topic. It excludes entries that are deleted automatically
 // when a write needs the space: expendable keys, and tombstones that hide no value of another owner.
 type Quota struct {
 	Topic          string
 	Entries, Bytes int
+	Max            wire.Limits // the smallest limits among the members; the zero value means the base limits
 }
+
+// Limits returns the size up to which this node's state may grow.
+func (q Quota) Limits() wire.Limits { return cmp.Or(q.Max, wire.BaseLimits()) }
 
 // NearlyFull reports whether four fifths of the entries or of the bytes are used.
 func (q Quota) NearlyFull() bool {
-	return nearly(q.Entries, wire.MaxEntries) || nearly(q.Bytes, wire.MaxBytes)
+	return nearly(q.Entries, q.Limits().Entries) || nearly(q.Bytes, q.Limits().Bytes)
 }
 
 // quotas tracks this node's quotas.
@@ -38,40 +42,37 @@ func newQuotas(topics []string) quotas {
 	return quotas{topics: topics, expendable: map[string][]string{}, warnings: make([]warning, len(topics))}
 }
 
-func (qs *quotas) usage(tt *topicState) Quota {
-	q := Quota{Topic: tt.name}
-	own := tt.state.ListOwned(tt.self, "")
-	expendable := map[string]bool{}
+// usage takes time in proportion to this node's tombstones and expendable keys.
+func (qs *quotas) usage(tt *topicState, limits wire.Limits) Quota {
+	d, _, _ := tt.state.Digest(tt.self)
+	q := Quota{Topic: tt.name, Entries: int(d.Entries), Bytes: int(d.Bytes)}
+	if limits != wire.BaseLimits() {
+		q.Max = limits
+	}
+	free := map[*wire.Entry]bool{} // a set, because prefixes may overlap
 	for _, prefix := range qs.expendable[tt.name] {
-		for _, rec := range withPrefix(own, prefix) {
-			expendable[rec.Entry.Key] = true
+		for rec := range tt.state.ScanOwned(tt.self, prefix, "") {
+			free[rec.Entry] = true
 		}
 	}
-	for _, rec := range own {
+	for _, rec := range tt.state.Tombstones(tt.self) {
 		hidden := func(other gossipstate.Record) bool { return other.Live() && other.Entry.Clock <= rec.Entry.Clock }
-		if rec.Live() && !expendable[rec.Entry.Key] || !rec.Live() && slices.ContainsFunc(tt.state.Writers(rec.Entry.Key), hidden) {
-			q.Entries++
-			q.Bytes += rec.Entry.Size()
+		if !slices.ContainsFunc(tt.state.Writers(rec.Entry.Key), hidden) {
+			free[rec.Entry] = true
 		}
+	}
+	for e := range free {
+		q.Entries--
+		q.Bytes -= e.Size()
 	}
 	return q
 }
 
-// withPrefix returns the records whose keys begin with prefix. sorted must be sorted by key.
-func withPrefix(sorted []gossipstate.Record, prefix string) []gossipstate.Record {
-	from, _ := slices.BinarySearchFunc(sorted, prefix, func(r gossipstate.Record, p string) int { return strings.Compare(r.Entry.Key, p) })
-	to := from
-	for to < len(sorted) && strings.HasPrefix(sorted[to].Entry.Key, prefix) {
-		to++
-	}
-	return sorted[from:to]
-}
-
-// quotasEvery is the time between two checks of the quotas for the log. A check of a full quota sorts 4,096 entries.
+// quotasEvery is the time between two checks of the quotas for the log.
 const quotasEvery = 5 * time.Second
 
 // warn logs the quotas that have become nearly full.
-func (qs *quotas) warn(log *slog.Logger, topics map[string]*topicState, now time.Time) {
+func (qs *quotas) warn(log *slog.Logger, topics map[string]*topicState, limitsOf func(*topicState) wire.Limits, now time.Time) {
 	if now.Before(qs.nextCheck) {
 		return
 	}
@@ -79,13 +80,13 @@ func (qs *quotas) warn(log *slog.Logger, topics map[string]*topicState, now time
 	for i, name := range qs.topics {
 		tt := topics[name]
 		d, _, _ := tt.state.Digest(tt.self)
-		q := Quota{Entries: int(d.Entries), Bytes: int(d.Bytes)} // an upper bound
+		q := Quota{Entries: int(d.Entries), Bytes: int(d.Bytes), Max: limitsOf(tt)} // an upper bound
 		if q.NearlyFull() {
-			q = qs.usage(tt)
+			q = qs.usage(tt, q.Max)
 		}
 		if begun, _ := qs.warnings[i].update(q.NearlyFull(), now); begun {
 			log.Warn("this node's quota on a topic is nearly used up: delete keys, or write on other nodes", "topic", name,
-				"entries", q.Entries, "max_entries", wire.MaxEntries, "bytes", q.Bytes, "max_bytes", wire.MaxBytes)
+				"entries", q.Entries, "max_entries", q.Limits().Entries, "bytes", q.Bytes, "max_bytes", q.Limits().Bytes)
 		}
 	}
 }
@@ -98,8 +99,8 @@ func (t *Topic) SetExpendable(ctx context.Context, prefixes []string) error {
 	return t.do(ctx, func(tb *loop, _ *topicState) { tb.quotas.expendable[t.name] = prefixes })
 }
 
-// mayEvict reports whether the topic has expendable keys, and mutations would exceed the quota if none of them replaced an entry.
-func (qs *quotas) mayEvict(tt *topicState, mutations []gossipstate.Mutation) bool {
+// mayEvict reports whether the topic has expendable keys, and mutations would exceed limits if none of them replaced an entry.
+func (qs *quotas) mayEvict(tt *topicState, mutations []gossipstate.Mutation, limits wire.Limits) bool {
 	if len(qs.expendable[tt.name]) == 0 {
 		return false
 	}
@@ -108,13 +109,13 @@ func (qs *quotas) mayEvict(tt *topicState, mutations []gossipstate.Mutation) boo
 	for _, m := range mutations {
 		bytes += len(m.Key) + len(m.Value) + len(m.ContentType) + len(m.Ext)
 	}
-	return bytes > wire.MaxBytes || int(d.Entries)+len(mutations) > wire.MaxEntries
+	return bytes > limits.Bytes || int(d.Entries)+len(mutations) > limits.Entries
 }
 
 // fit returns mutations, preceded by as few deletions of expendable keys as the quota requires. check tests whether a list of mutations
 // can be committed. If deletions do not help, fit returns mutations unchanged, with the error of check.
 func (qs *quotas) fit(tt *topicState, mutations []gossipstate.Mutation, check func([]gossipstate.Mutation) error) ([]gossipstate.Mutation, error) {
-	own, prefixes := tt.state.ListOwned(tt.self, ""), qs.expendable[tt.name]
+	prefixes := qs.expendable[tt.name]
 	taken := map[string]bool{}
 	for _, m := range mutations {
 		taken[m.Key] = true
@@ -131,7 +132,7 @@ func (qs *quotas) fit(tt *topicState, mutations []gossipstate.Mutation, check fu
 			return mutations, err
 		}
 		for excess := max(1, over.Size-over.Limit); excess > 0 && len(prefixes) > 0; prefixes = prefixes[1:] {
-			for _, rec := range withPrefix(own, prefixes[0]) {
+			for rec := range tt.state.ScanOwned(tt.self, prefixes[0], "") {
 				if !rec.Live() || taken[rec.Entry.Key] {
 					continue
 				}

@@ -113,10 +113,11 @@ func (s *session) pull(ctx context.Context, topic string, wants []wire.Want) err
 }
 
 // prioritize sorts wants: partial transfers first, then established owners, then the owners of which the peer lacks the most versions.
+// States beyond the base limits come last, because they take long, and because a subscriber of an older release stops at the first.
 func (tt *topicState) prioritize(wants []wire.Want, established func(gossipstate.ID) bool) {
 	type rank struct {
-		partial, established int
-		lag                  uint64
+		small, partial, established int
+		lag                         uint64
 	}
 	ranks := map[gossipstate.ID]rank{}
 	for _, w := range wants {
@@ -124,6 +125,9 @@ func (tt *topicState) prioritize(wants []wire.Want, established func(gossipstate
 		r := rank{lag: uint64(d.Version - min(w.Version, d.Version))}
 		if w.Version > d.Version { // the peer holds an earlier generation
 			r.lag = uint64(d.Version)
+		}
+		if wire.BaseLimits().Allow(&d) {
+			r.small = 1
 		}
 		if w.Staged != nil {
 			r.partial = 1
@@ -135,7 +139,8 @@ func (tt *topicState) prioritize(wants []wire.Want, established func(gossipstate
 	}
 	slices.SortStableFunc(wants, func(a, b wire.Want) int {
 		x, y := ranks[b.Owner], ranks[a.Owner]
-		return cmp.Or(cmp.Compare(x.partial, y.partial), cmp.Compare(x.established, y.established), cmp.Compare(x.lag, y.lag))
+		return cmp.Or(cmp.Compare(x.small, y.small), cmp.Compare(x.partial, y.partial),
+			cmp.Compare(x.established, y.established), cmp.Compare(x.lag, y.lag))
 	})
 }
 
@@ -184,7 +189,7 @@ func (s *session) answersTo(t *loop, topic string, wants []wire.Want, once bool)
 			continue // this node is about to sign its state again, without keys that others replaced after forgetting it
 		}
 		d, signed, held := state.Digest(want.Owner)
-		if s.poll && !policy.AnswersPoll(&d, want) {
+		if s.poll && !policy.AnswersPoll(&d, want) || t.exceedsPeer(&d, s.peer) {
 			continue
 		}
 		if l := t.links[s.peer]; once && held && l != nil && !l.ShouldSend(topic, &d) {
@@ -292,7 +297,7 @@ func (s *session) flush(ctx context.Context, topic string, b *inbox) error {
 		return nil
 	}
 	defer func(start time.Time) { s.intake += time.Since(start) }(time.Now())
-	verified, faults := wire.VerifyBatch(wire.Domain{Network: s.r.cfg.Network, Topic: topic}, b.updates)
+	verified, faults := wire.VerifyBatch(s.r.domain(topic), b.updates)
 	var fault error
 	err := s.do(ctx, func(t *loop) {
 		for i := range verified {

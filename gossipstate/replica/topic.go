@@ -58,6 +58,7 @@ func (t *Reader) do(ctx context.Context, f func(*loop, *topicState)) error {
 // readers. It does not wait for peers, and succeeds even if there are none, but it waits for up to a second while this node cannot keep
 // up with the changes of others. These errors mean that nothing was written: ErrReservedKey, *gossipstate.KeyError,
 // *gossipstate.ValueTooLargeError, *gossipstate.QuotaError, *ConflictError, gossipstate.ErrClockExhausted, ErrIdentityConflict and ErrStopped.
+// A QuotaError is wrapped in a *LimitedError if the limits of other members are its cause.
 func (t *Topic) Set(ctx context.Context, key string, value []byte, o WriteOptions) (Written, error) {
 	m := gossipstate.Mutation{Key: key, Value: value, ContentType: o.ContentType}
 	switch {
@@ -106,7 +107,8 @@ func (t *Topic) write(ctx context.Context, ifClock *gossipstate.Clock, mutations
 		m.Value, m.Ext = slices.Clone(m.Value), slices.Clone(m.Ext) // the caller may reuse its slices
 	}
 	peers := t.r.rumorPeers(t.name)
-	return t.commitWrite(ctx, &ownWrite{ifClock: ifClock, mutations: mutations, peers: peers, done: make(chan struct{})})
+	written, err := t.commitWrite(ctx, &ownWrite{ifClock: ifClock, mutations: mutations, peers: peers, done: make(chan struct{})})
+	return written, t.r.explainQuota(ctx, err)
 }
 
 // checkClock checks the first mutation against the visible state: WriteOptions.IfClock must match, and an expired key cannot be deleted.

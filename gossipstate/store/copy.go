@@ -2,8 +2,11 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/ed25519"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"go.etcd.io/bbolt"
@@ -109,14 +112,29 @@ func (w *Write) apply(tx *bbolt.Tx) error {
 			return err
 		}
 	}
-	for i := range w.Put {
-		k := recordKey(w.Owner, w.Put[i].Key)
-		if err := b.Put(k, seal(name, k, wire.AppendEntry(nil, &w.Put[i]))); err != nil {
+	for _, e := range byKey(w.Put) {
+		k := recordKey(w.Owner, e.Key)
+		if err := b.Put(k, seal(name, k, wire.AppendEntry(nil, e))); err != nil {
 			return err
 		}
 	}
 	k := recordKey(w.Owner, "")
 	return b.Put(k, seal(name, k, appendCopyHead(nil, w.Signed, w.LastLife, w.Known)))
+}
+
+// byKey orders entries by key, and keeps the order of those with the same key. bbolt splits a page only at the commit, so keys in any
+// other order take quadratic time to insert.
+func byKey(entries []wire.Entry) []*wire.Entry {
+	order := make([]int, len(entries))
+	for i := range order {
+		order[i] = i
+	}
+	slices.SortFunc(order, func(a, b int) int { return cmp.Or(strings.Compare(entries[a].Key, entries[b].Key), a-b) })
+	sorted := make([]*wire.Entry, len(entries))
+	for i, at := range order {
+		sorted[i] = &entries[at]
+	}
+	return sorted
 }
 
 // forget deletes all records of owner. The keys are collected first: bbolt's cursor skips some when it deletes.

@@ -24,7 +24,7 @@ func VerifyBatch(domain Domain, updates []Update) (verified []Verified, errs []e
 	digests, signed := make([]*Digest, 0, len(updates)), make([]SignedDigest, 0, len(updates))
 	at := make([]int, 0, len(updates)) // in updates, of each digest
 	for i := range updates {
-		if errs[i] = checkUpdate(domain.Topic, &updates[i]); errs[i] == nil {
+		if errs[i] = checkUpdate(domain, &updates[i]); errs[i] == nil {
 			digests, signed, at = append(digests, &updates[i].Digest), append(signed, updates[i].Signed), append(at, i)
 		}
 	}
@@ -43,7 +43,7 @@ func VerifyDigests(domain Domain, digests []Digest, signed []SignedDigest) (errs
 	errs = make([]error, len(digests))
 	good, goodSigned, at := make([]*Digest, 0, len(digests)), make([]SignedDigest, 0, len(digests)), make([]int, 0, len(digests))
 	for i := range digests {
-		if errs[i] = checkDigest(domain.Topic, &digests[i]); errs[i] == nil {
+		if errs[i] = checkDigest(domain, &digests[i]); errs[i] == nil {
 			good, goodSigned, at = append(good, &digests[i]), append(goodSigned, signed[i]), append(at, i)
 		}
 	}

@@ -5,23 +5,23 @@ import (
 	"unicode/utf8"
 )
 
-// checkDigest enforces the rules that every digest on topic must satisfy, regardless of its signer.
-func checkDigest(topic string, d *Digest) error {
-	switch {
+// checkDigest enforces the rules that every digest in domain must satisfy, regardless of its signer.
+func checkDigest(domain Domain, d *Digest) error {
+	switch limits := domain.Limits(); {
 	case d.Generation == 0 || d.Version == 0:
 		return fmt.Errorf("%w: digest with generation %d and version %d", ErrMalformed, d.Generation, d.Version)
 	case d.Floor > d.Version:
 		return fmt.Errorf("%w: floor %d above version %d", ErrMalformed, d.Floor, d.Version)
 	case d.Status > Leaving:
 		return fmt.Errorf("%w: status %d", ErrMalformed, d.Status)
-	case d.Entries > MaxEntries:
-		return fmt.Errorf("%w: %d entries, the limit is %d", ErrTooLarge, d.Entries, MaxEntries)
-	case d.Bytes > MaxBytes:
-		return fmt.Errorf("%w: state of %d bytes, the limit is %d", ErrTooLarge, d.Bytes, MaxBytes)
+	case d.Entries > uint32(limits.Entries):
+		return fmt.Errorf("%w: %d entries, the limit is %d", ErrTooLarge, d.Entries, limits.Entries)
+	case d.Bytes > uint64(limits.Bytes):
+		return fmt.Errorf("%w: state of %d bytes, the limit is %d", ErrTooLarge, d.Bytes, limits.Bytes)
 	case (d.Entries == 0) != (d.Root == Root{}):
 		return fmt.Errorf("%w: %d entries under root %x", ErrMalformed, d.Entries, d.Root[:4])
 	}
-	return checkBeatFields(topic, d)
+	return checkBeatFields(domain.Topic, d)
 }
 
 func checkBeatFields(topic string, d *Digest) error {
@@ -50,15 +50,15 @@ func (d *Digest) CheckChain() error {
 }
 
 // checkUpdate enforces the order and limits of an update on top of those of its digest.
-func checkUpdate(topic string, u *Update) error {
-	if err := checkDigest(topic, &u.Digest); err != nil {
+func checkUpdate(domain Domain, u *Update) error {
+	if err := checkDigest(domain, &u.Digest); err != nil {
 		return err
 	}
 	if u.Previous > u.Digest.Version {
 		return fmt.Errorf("%w: previous %d above version %d", ErrMalformed, u.Previous, u.Digest.Version)
 	}
-	if len(u.Entries) > MaxEntries {
-		return fmt.Errorf("%w: update of %d entries, the limit is %d", ErrTooLarge, len(u.Entries), MaxEntries)
+	if limit := domain.Limits().Entries; len(u.Entries) > limit { // a stored copy is one update; the decoder limits those from peers
+		return fmt.Errorf("%w: update of %d entries, the limit is %d", ErrTooLarge, len(u.Entries), limit)
 	}
 	if u.More && len(u.Entries) == 0 {
 		return fmt.Errorf("%w: a part without entries", ErrMalformed)

@@ -16,6 +16,10 @@ const domainLabel = "p2pnode/digest/1"
 type Domain struct {
 	Network string
 	Topic   string
+
+	// Large accepts owners with up to MaxLargeEntries and MaxLargeBytes, instead of MaxEntries and MaxBytes. It is not part of the
+	// signature. A program that reads a network must set it, unless the nodes have the profile wan and no authorities.
+	Large bool
 }
 
 // Validate returns an error if the network or topic name is invalid.
@@ -85,7 +89,7 @@ func (v *Verified) Hashes() []EntryHash { return v.hashes }
 // Verify checks the shape, the limits and the signature of u for domain. Errors wrap ErrMalformed, ErrTooLarge or
 // ErrBadSignature.
 func Verify(domain Domain, u Update) (Verified, error) {
-	if err := checkUpdate(domain.Topic, &u); err != nil {
+	if err := checkUpdate(domain, &u); err != nil {
 		return Verified{}, err
 	}
 	if err := VerifyDigest(domain, &u.Digest, u.Signed); err != nil {
@@ -102,7 +106,7 @@ func hashed(u Update) Verified {
 // VerifyDigest checks the fields of d, which must be the decoded form of signed.Digest, and the signature. It returns the same errors as
 // Verify.
 func VerifyDigest(domain Domain, d *Digest, signed SignedDigest) error {
-	if err := checkDigest(domain.Topic, d); err != nil {
+	if err := checkDigest(domain, d); err != nil {
 		return err
 	}
 	return verifySignature(domain, d, signed)

@@ -156,7 +156,7 @@ const (
 	MaxKey     = 256       // bytes of a key
 	MaxValue   = 64 << 10  // bytes of a value
 	MaxMeta    = 1 << 10   // bytes of content type and ext together
-	MaxEntries = 4096      // entries of one owner on one topic, tombstones included
+	MaxEntries = 4096      // entries of one owner on one topic, tombstones included; see also MaxLargeEntries
 	MaxBytes   = 1 << 20   // sum of Entry.Size of one owner on one topic
 	MaxOwners  = 16384     // owners on one topic
 	MaxRumor   = 64 << 10  // bytes of an Update on the gossipsub topic

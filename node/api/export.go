@@ -3,6 +3,7 @@ package api
 import (
 	"bufio"
 	"bytes"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -22,9 +23,13 @@ const (
 	ExportEndSchema = "p2pnode.export-end/v1"
 )
 
-// MaxExportLine is the maximum length of a line of an export in bytes, excluding the newline. The longest line that a node
-// writes is 2 MiB: an owner at its quota, in base64.
-const MaxExportLine = 4 << 20
+// The maximum length of a line of an export in bytes, excluding the newline.
+const (
+	// MaxExportLine holds an owner at the base limits, which takes 2 MiB in base64.
+	MaxExportLine = 4 << 20
+	// MaxLargeExportLine applies instead to the line of an owner. One at the large limits takes 103 MiB.
+	MaxLargeExportLine = 128 << 20
+)
 
 // maxEndLine bounds the last line of an export, so that long ones need not be looked through for what they are.
 const maxEndLine = 1 << 10
@@ -280,8 +285,8 @@ func (r *ExportReader) appendLine() error {
 		if len(r.buf) == start && len(piece) > 0 {
 			r.line++
 		}
-		if len(r.buf)+len(piece) > MaxExportLine+1 {
-			return r.fatal(fmt.Errorf("is longer than %d MiB", MaxExportLine>>20))
+		if limit := lineLimit(r.buf, len(piece)); len(r.buf)+len(piece) > limit+1 {
+			return r.fatal(fmt.Errorf("is longer than %d MiB", limit>>20))
 		}
 		r.buf = append(r.buf, piece...)
 		if errors.Is(err, input.ErrFormat) {
@@ -291,6 +296,15 @@ func (r *ExportReader) appendLine() error {
 			return err
 		}
 	}
+}
+
+// lineLimit returns the maximum length of the line that begins with start and continues with more bytes. Only the line of an owner may
+// exceed MaxExportLine, so that other files are rejected early.
+func lineLimit(start []byte, more int) int {
+	if len(start)+more > MaxExportLine && bytes.Contains(start[:min(len(start), MaxExportLine)], []byte(`"updates"`)) {
+		return MaxLargeExportLine
+	}
+	return MaxExportLine
 }
 
 // exportWriter writes the lines of an export.
@@ -310,9 +324,28 @@ func (w *exportWriter) line(v any) error {
 	return err
 }
 
+// owner writes the line of s one update at a time, so that the line of a large owner is never in memory as a whole.
 func (w *exportWriter) owner(network string, s *replica.Snapshot) error {
 	w.owners++
-	return w.line(exportedOwner(network, s))
+	o := exportedOwner(network, s)
+	updates := o.Updates
+	o.Updates = [][]byte{}
+	b, err := json.Marshal(o)
+	if err != nil {
+		return err
+	}
+	b = bytes.TrimSuffix(b, []byte("]}")) // Updates is the last field
+	for i, u := range updates {
+		if i > 0 {
+			if _, err := w.out.Write(b); err != nil {
+				return err
+			}
+			b = append(b[:0], ',')
+		}
+		b = append(base64.StdEncoding.AppendEncode(append(b, '"'), u), '"')
+	}
+	_, err = w.out.Write(append(b, "]}\n"...))
+	return err
 }
 
 func (w *exportWriter) end() error {

@@ -33,6 +33,7 @@ func (s *Server) classify(err error, key string) *Error {
 		badName  *gossipstate.NameError
 		tooLarge *gossipstate.ValueTooLargeError
 		quota    *gossipstate.QuotaError
+		limited  *replica.LimitedError
 		conflict *replica.ConflictError
 		topic    *replica.UnknownTopicError
 		writer   *replica.NotAllowedError
@@ -54,6 +55,8 @@ func (s *Server) classify(err error, key string) *Error {
 		return invalidName(badName)
 	case errors.As(err, &tooLarge):
 		return valueTooLarge(fmt.Sprintf("value is %d bytes, the limit is %d", tooLarge.Size, tooLarge.Limit))
+	case errors.As(err, &limited):
+		return limitedProblem(limited)
 	case errors.As(err, &quota):
 		return problem(node.CodeQuotaExceeded, quota.Error(), "delete keys that are no longer needed")
 	case errors.As(err, &conflict):

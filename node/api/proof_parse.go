@@ -195,8 +195,8 @@ func readParts(raw json.RawMessage, all *parts) error {
 	}
 	*all = parts{}
 	for in.More() {
-		if len(*all) == replica.MaxParts {
-			return fmt.Errorf("has more than %d parts", replica.MaxParts)
+		if len(*all) == replica.MaxLargeParts {
+			return fmt.Errorf("has more than %d parts", replica.MaxLargeParts)
 		}
 		var element json.RawMessage
 		if err := in.Decode(&element); err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node"
 )
 
 // roomReporter is a Node that knows which members refuse its state, as the one returned by Of does.
@@ -45,4 +46,10 @@ func (s *Server) nameRefusers(ctx context.Context, e *Error) {
 	}
 	e.Detail += "; refused because state.max_memory is full at " + strings.Join(names, ", ")
 	e.Hint = "raise state.max_memory on those members, or delete keys that are no longer needed; the members then catch up automatically"
+}
+
+// limitedProblem explains a write that exceeds the limits of other members.
+func limitedProblem(err *replica.LimitedError) *Error {
+	return problem(node.CodeQuotaExceeded, err.Error(),
+		"upgrade those members, or give them a profile other than wan; remove one that is gone with 'p2pnode members forget'")
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node"
 )
@@ -48,9 +49,18 @@ func TestAWriteThatAFullMemberRefusesNamesIt(t *testing.T) {
 }
 
 func TestFinishedJobsGiveWayToValues(t *testing.T) {
-	_, client, _ := realNode(t)
+	n, client, _ := realNode(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
+	var filler []gossipstate.Mutation // leaves 1 MiB of the quota
+	value := make([]byte, wire.MaxValue-len("filler/0000"))
+	for i := range (wire.MaxLargeBytes - wire.MaxBytes) / wire.MaxValue {
+		filler = append(filler, gossipstate.Mutation{Key: fmt.Sprintf("filler/%04d", i), Value: value})
+	}
+	topic, err := n.Topic("")
+	require.NoError(t, err)
+	_, err = topic.Write(ctx, filler...)
+	require.NoError(t, err)
 	for i := range Uint64(3) {
 		spec := genesisJob()
 		spec.Range, spec.Stop, spec.Target = Range{i * 3000, (i + 1) * 3000}, "all", "0f"+fmt.Sprintf("%062d", 0)

@@ -5,7 +5,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// What one keeper adopts on one topic. Guess: a quarter of an owner's quota.
+// What one keeper adopts on one topic under the base limits. Guess: a quarter of an owner's quota. A larger quota raises the first
+// two in proportion.
 const (
 	MaxValues = wire.MaxEntries / 4
 	MaxBytes  = wire.MaxBytes / 4
@@ -21,10 +22,10 @@ type budget struct {
 	entries, bytes                 int
 }
 
-func budgetOf(own []gossipstate.Record) budget {
+func budgetOf(own []gossipstate.Record, quota wire.Limits) budget {
 	b := budget{
-		values: MaxValues, valueBytes: MaxBytes, tombstones: maxTombstones,
-		entries: wire.MaxEntries*3/4 - len(own), bytes: wire.MaxBytes * 3 / 4,
+		values: quota.Entries / wire.MaxEntries * MaxValues, valueBytes: quota.Bytes / wire.MaxBytes * MaxBytes, tombstones: maxTombstones,
+		entries: quota.Entries*3/4 - len(own), bytes: quota.Bytes * 3 / 4,
 	}
 	for _, r := range own {
 		b.bytes -= r.Entry.Size()

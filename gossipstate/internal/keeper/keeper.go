@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 // withdrawAfter is how long a keeper holds on to a copy that was overwritten. Its tombstone could otherwise overtake the new value, and
@@ -20,6 +21,7 @@ type View struct {
 	Members []Member
 	Access  *gossipstate.Access // nil in an open network
 	Full    bool                // the memory for state is over half full
+	Quota   wire.Limits         // of this node; the zero value means the base limits
 	Now     time.Time           // by the clock of Members
 	Wall    time.Time           // by the clock that entries are stamped with
 }
@@ -63,15 +65,15 @@ func (k *Keeper) Hurry() { k.next = time.Time{} }
 // Plan as long as nothing changes. What is not committed is returned again by a later call.
 func (k *Keeper) Step(v *View) Plan {
 	k.next = v.Now.Add(k.cfg.period())
-	own, gone := v.State.ListOwned(k.self, ""), k.absentees(v)
-	plan := k.maintain(v, own, gone)
+	gone := k.absentees(v)
+	plan := k.maintain(v, v.State.Contested(k.self), gone)
 	if k.cfg.Keep && !v.Full {
-		plan.Adopt, _ = k.adopt(v, own, k.whoseTurn(v, k.orphans(v, gone)))
+		plan.Adopt, _ = k.adopt(v, k.whoseTurn(v, k.orphans(v, gone)))
 	}
 	return plan
 }
 
-// maintain looks after the entries that this node has.
+// maintain looks after those entries of this node that are copies, or that compete with others.
 func (k *Keeper) maintain(v *View, own []gossipstate.Record, gone absentees) (plan Plan) {
 	beaten := map[string]time.Time{}
 	for _, mine := range own {
@@ -159,8 +161,11 @@ func (k *Keeper) whoseTurn(v *View, orphans []orphan) []orphan {
 }
 
 // adopt returns the copies of orphans that this node may write and has room for, and the number of values that it leaves out.
-func (k *Keeper) adopt(v *View, own []gossipstate.Record, orphans []orphan) (copies []gossipstate.Mutation, left int) {
-	b := budgetOf(own)
+func (k *Keeper) adopt(v *View, orphans []orphan) (copies []gossipstate.Mutation, left int) {
+	if len(orphans) == 0 {
+		return nil, 0
+	}
+	b := budgetOf(v.State.ListOwned(k.self, ""), cmp.Or(v.Quota, wire.BaseLimits()))
 	for _, o := range orphans {
 		m, ok := v.copyFor(k.self, o.standing)
 		if ok && v.mayWrite(k.self, m.Key) && b.take(&m, o.rival.Entry != nil) {
@@ -201,6 +206,6 @@ func (k *Keeper) Takeover(v *View, owner gossipstate.ID) (t Takeover) {
 			t.Values++
 		}
 	}
-	t.Adopt, t.Left = k.adopt(v, v.State.ListOwned(k.self, ""), orphans)
+	t.Adopt, t.Left = k.adopt(v, orphans)
 	return t
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// maxWaiting is how many lost states of one topic wait to be merged, at up to 1 MiB each. The oldest gives way: its holder keeps it
+// maxWaiting is how many lost states of one topic wait to be merged, each up to an owner's limits. The oldest gives way: its holder keeps it
 // and offers it again.
 const maxWaiting = 4
 

@@ -59,7 +59,7 @@ export class Replicator {
     this.#view = view
     this.#settings = settings
     this.#topics = [...new Set([MEMBERS, settings.topic])].map((name) =>
-      ({ name, state: name === MEMBERS ? view.members : view.state, reset: new Set(), omitted: new Map() }))
+      ({ name, state: name === MEMBERS ? view.members : view.state, reset: new Set(), staged: new Map(), omitted: new Map() }))
   }
 
   /** @param {AbortSignal} signal */
@@ -96,7 +96,7 @@ export class Replicator {
     const view = this.#view
     let update
     try {
-      update = decodeUpdate(this.#settings, data, MAX_RUMOR)
+      update = decodeUpdate({ ...this.#settings, large: true }, data, MAX_RUMOR)
     } catch (error) {
       if (error instanceof ProtocolError) return 'reject'
       throw error
@@ -178,7 +178,7 @@ export class Replicator {
     const applied = this.#apply(results)
     if (applied.has('refused')) throw new Error('the state exceeds maxMemory: raise that option')
     if (applied.has('invalid')) throw new Error(`can't sync with ${target}: a snapshot does not match its signed Merkle root`)
-    if (!complete && applied.size === 0) throw new Error(`can't sync with ${target}: it ends the stream without sending anything new`)
+    if (!complete && applied.size === 0 && !results.some((r) => r.advanced)) throw new Error(`can't sync with ${target}: it ends the stream without sending anything new`)
     return complete && !applied.has('retry')
   }
 

@@ -5,7 +5,8 @@ import { lpStream } from '@libp2p/utils'
 import { bytesToHex, hexToBytes, randomBytes, utf8ToBytes } from '@noble/hashes/utils.js'
 import { atMost, wellFormed } from './protobuf.js'
 import {
-  decodeFrame, encodeFrame, fingerprint, MAX_BYTES, MAX_ENTRIES, MAX_FRAME, MAX_FRAME_ITEMS, MAX_OWNERS, newer, text, verifyUpdate,
+  compareBytes, decodeFrame, encodeFrame, fingerprint, MAX_FRAME, MAX_FRAME_ITEMS, MAX_LARGE_BYTES, MAX_LARGE_ENTRIES, MAX_OWNERS, newer, text,
+  verifyUpdate,
 } from './wire.js'
 
 /**
@@ -17,8 +18,15 @@ import {
  * @property {string} name
  * @property {State} state
  * @property {Set<string>} reset The owners whose last delta did not apply, and whose snapshot is needed.
+ * @property {Map<string, Staged>} staged The incomplete updates, by owner. A large one takes several streams.
  *
- * @typedef {{ topic: Topic, owners: Set<string>, updates: Update[] }} Fetched The owners that the node holds, and verified updates.
+ * @typedef {{ update: Update, floor: bigint, bytes: number }} Staged The parts so far as one update, the first one's floor, and their size.
+ *
+ * @typedef {object} Fetched
+ * @property {Topic} topic
+ * @property {Set<string>} owners The owners that the node holds.
+ * @property {Update[]} updates Complete, verified updates.
+ * @property {boolean} advanced Whether an incomplete update has begun or grown.
  */
 
 /** How long a node may stay silent, in ms. */
@@ -27,9 +35,53 @@ const IDLE_TIMEOUT = 20_000
 const STREAM_TIMEOUT = 300_000
 /** The bytes after which the client ends a stream and applies what it has. It bounds the memory of unapplied updates. */
 const STREAM_BUDGET = 16 << 20
+/** How many incomplete updates the client keeps on a topic. Each stream leaves at most one. Guess. */
+const MAX_STAGED = 16
 
 /** @type {WeakMap<Connection, Uint8Array>} A node expects the same salt for as long as it is connected. */
 const salts = new WeakMap()
+
+/**
+ * Returns the cursor with which a node resumes an incomplete update (section 8).
+ *
+ * @param {Staged} staged
+ */
+function cursorOf({ update: { digest, previous, entries }, floor }) {
+  const last = entries[entries.length - 1]
+  return { generation: digest.generation, previous, floor, version: last.version, key: last.keyBytes, newest: digest.version }
+}
+
+/**
+ * Adds a part to the incomplete update of its owner, or starts over if it does not continue that one.
+ *
+ * @param {Map<string, Staged>} staged
+ * @param {Update} part
+ * @returns {{ update: Update, restarted: boolean }} all parts so far
+ */
+function stage(staged, part) {
+  const { digest, previous, entries } = part, earlier = staged.get(digest.owner), at = earlier && cursorOf(earlier), [first] = entries
+  const continues = at?.generation === digest.generation && at.previous === previous && at.newest <= digest.version &&
+    (digest.floor <= at.floor || digest.floor <= at.version) &&
+    (!first || first.version > at.version || (first.version === at.version && compareBytes(first.keyBytes, at.key) > 0))
+  const next = earlier && continues ? earlier : { update: { ...part, entries: [], more: false }, floor: digest.floor, bytes: 0 }
+  next.update.digest = digest
+  for (const entry of entries) {
+    next.update.entries.push(entry)
+    next.bytes += entry.size
+  }
+  staged.delete(digest.owner)
+  if (part.more) staged.set(digest.owner, next)
+  const all = [...staged.values()]
+  try {
+    atMost(all.length, MAX_STAGED, 'incomplete updates')
+    atMost(all.reduce((sum, s) => sum + s.update.entries.length, 0), 2 * MAX_LARGE_ENTRIES, 'entries in incomplete updates')
+    atMost(all.reduce((sum, s) => sum + s.bytes, 0), 2 * MAX_LARGE_BYTES, 'bytes in incomplete updates')
+  } catch (error) {
+    staged.clear()
+    throw error
+  }
+  return { update: next.update, restarted: Boolean(earlier) && !continues }
+}
 
 class Session {
   received = 0
@@ -73,29 +125,27 @@ class Session {
    * @param {Fetched} fetched
    * @param {Summary[]} digests sorted by owner
    */
-  async pull(network, { topic, updates }, digests) {
+  async pull(network, fetched, digests) {
+    const { topic, updates } = fetched
     const wants = digests.map(({ owner, generation, version }) => {
       // Across a restart the client asks for the snapshot: an owner does not answer a want that names a state which it has lost.
       const held = topic.state.copies.get(owner)?.digest
       const delta = held?.generation === generation && held.version < version && !topic.reset.has(owner)
-      return { owner: hexToBytes(owner), generation: delta ? generation : 0n, version: delta ? held.version : 0n }
+      const want = { owner: hexToBytes(owner), generation: delta ? generation : 0n, version: delta ? held.version : 0n }
+      const staged = topic.staged.get(owner)
+      return staged ? { ...want, staged: cursorOf(staged) } : want
     })
     await this.send({ wants: { topic: utf8ToBytes(topic.name), wants } })
     const wanted = new Set(digests.map((d) => d.owner))
-    /** @type {Map<string, Update>} the parts received so far */
-    const staged = new Map()
     while (this.received < STREAM_BUDGET) {
       const frame = await this.receive()
       if (frame.done) return !frame.done.more
       wellFormed(frame.update && text(frame.update.topic) === topic.name, 'expected an update')
-      const update = verifyUpdate({ network, topic: topic.name }, frame.update.update)
-      const { owner, generation } = update.digest, earlier = staged.get(owner)
+      const part = verifyUpdate({ network, topic: topic.name, large: true }, frame.update.update), { owner } = part.digest
       wellFormed(wanted.has(owner), 'an update was not requested')
-      if (earlier?.digest.generation === generation && earlier.previous === update.previous) update.entries = [...earlier.entries, ...update.entries]
-      atMost(update.entries.length, 2 * MAX_ENTRIES, 'entries in the parts of an update')
-      atMost(update.entries.reduce((sum, e) => sum + e.size, 0), 2 * MAX_BYTES, 'bytes in the parts of an update')
-      staged.set(owner, update)
-      if (update.more) continue
+      const { update, restarted } = stage(topic.staged, part)
+      fetched.advanced ||= part.more && !restarted
+      if (part.more) continue
       wanted.delete(owner)
       updates.push(update)
     }
@@ -133,9 +183,10 @@ export async function sync(connection, network, topics, results, signal) {
       const equal = Number(theirs.owners) === held.length &&
         (theirs.fingerprint === fingerprint(held, salt, hello.salt) || theirs.fingerprint === fingerprint(held, hello.salt, salt))
       const digests = equal ? held : await session.digests(topic.name)
-      const fetched = { topic, owners: new Set(digests.map((d) => d.owner)), updates: [] }
+      const fetched = { topic, owners: new Set(digests.map((d) => d.owner)), updates: [], advanced: false }
       results.push(fetched)
       const behind = digests.filter((d) => newer(d, topic.state.copies.get(d.owner)?.digest))
+      for (const owner of topic.staged.keys()) if (!behind.some((d) => d.owner === owner)) topic.staged.delete(owner)
       for (let i = 0; i < behind.length; i += MAX_FRAME_ITEMS) {
         if (!await session.pull(network, fetched, behind.slice(i, i + MAX_FRAME_ITEMS))) {
           if (session.received < STREAM_BUDGET) await stream.close()

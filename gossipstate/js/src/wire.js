@@ -8,6 +8,8 @@ import { atMost, decode, encode, ProtocolError, uint64, viewOf, wellFormed } fro
 export const MEMBERS = 'members'
 export const MAX_ENTRIES = 4096
 export const MAX_BYTES = 1 << 20
+export const MAX_LARGE_ENTRIES = 262144
+export const MAX_LARGE_BYTES = 64 << 20
 export const MAX_OWNERS = 16384
 export const MAX_RUMOR = 64 << 10
 export const MAX_FRAME = 256 << 10
@@ -16,7 +18,7 @@ export const MAX_FRAME_ITEMS = 2048
 /**
  * @import { Schema } from './protobuf.js'
  *
- * @typedef {{ network: string, topic: string }} Domain
+ * @typedef {{ network: string, topic: string, large?: boolean }} Domain With large, the large limits of section 5 apply.
  * @typedef {{ owner: string, generation: bigint, version: bigint, root: Uint8Array }} Summary owner is the public key in hex.
  * @typedef {Summary & { floor: bigint, entries: number, bytes: bigint, status: number }} Digest
  * @typedef {{ digest: Digest, previous: bigint, entries: Entry[], more: boolean }} Update
@@ -132,8 +134,9 @@ export function verifyDigest(domain, signed) {
   const d = decodeDigest(signed.digest)
   wellFormed(d.generation > 0n && d.version > 0n && d.floor <= d.version, 'a number of a digest is out of range')
   wellFormed((d.entries > 0) === d.root.some(Boolean), 'the root contradicts the number of entries')
-  atMost(d.entries, MAX_ENTRIES, 'entries of an owner')
-  atMost(d.bytes, MAX_BYTES, 'bytes of an owner')
+  const large = domain.large && domain.topic !== MEMBERS
+  atMost(d.entries, large ? MAX_LARGE_ENTRIES : MAX_ENTRIES, 'entries of an owner')
+  atMost(d.bytes, large ? MAX_LARGE_BYTES : MAX_BYTES, 'bytes of an owner')
   const anchored = d.beatAnchor.some(Boolean)
   wellFormed(domain.topic === MEMBERS
     ? anchored && d.beatInterval >= 200 && d.beatInterval <= 10000 && d.beatLength >= 1 && d.beatLength <= 65536 &&

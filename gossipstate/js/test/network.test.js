@@ -148,3 +148,13 @@ test('a follower needs a grant in a network with authorities, and obeys its writ
   await eventually(async () => assert.deepEqual(pairs(state.list()), await stateOf({ call: (...args) => call(socket, ...args) })))
   await eventually(() => assert.deepEqual(state.list().map((item) => item.key), ['size']))
 })
+
+test('an owner with more state than one stream carries', async (t) => {
+  const defer = cleanups(t), { nodes: [n1], options } = await startTestnet(defer, 1)
+  await each(0, 300, (i, agent) => n1.set(`large/${i}`, 'x'.repeat(60_000), agent))
+  const state = await follow(await startLibp2p(defer), options)
+  assert.equal(state.list().length, 300)
+  await n1.set('more', 'y')
+  await eventually(() => assert.equal(state.get('more')?.text(), 'y'))
+  await state.close()
+})
