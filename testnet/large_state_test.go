@@ -71,3 +71,12 @@ func TestCompatAReleasedNodeJoinsALargeOwner(t *testing.T) {
 	n.agree(n.within(soon))
 	require.Contains(t, n.cli("n3", "state", "ls"), "large/14")
 }
+
+func TestUpPassesSettingsToItsNodes(t *testing.T) {
+	o := real(t)
+	o.Config = "state.max_memory = 48\n"
+	n := upWith(t, o, 1)
+	status, err := n.client("n1").Status(n.within(soon))
+	require.NoError(t, err)
+	require.EqualValues(t, 48<<20, status.Memory.LimitBytes)
+}

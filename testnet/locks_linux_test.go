@@ -15,7 +15,7 @@ import (
 func TestHistoryUnderPartitions(t *testing.T) {
 	hosts := newLab(t, 3)
 	planned, p := planLab(t, hosts)
-	require.NoError(t, planned.l.configureVoters(p, 3))
+	require.NoError(t, planned.l.configure(p, 3, ""))
 	n := labNet{planned, hosts, func(int) []string { return []string{"--profile", node.ProfileLAN} }}
 	t.Cleanup(func() {
 		if t.Failed() {

@@ -46,6 +46,8 @@ type Options struct {
 	Coordinates bool // Up enables network.coordinates on all nodes; a restarted node keeps it
 	Voters      int  // Up makes the first so many nodes the voters of a consensus group, and waits for its leader; 0 means no group
 	Browsers    bool // Up makes all nodes listen on WebSocket, WebTransport and WebRTC too; a restarted node keeps it
+
+	Config string // TOML text that Up writes to the config.toml of every node; with Voters, it must have no table [consensus]
 }
 
 // NodeState is the state of a node's process.

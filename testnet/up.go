@@ -54,7 +54,7 @@ func Up(ctx context.Context, o Options, n int) (Report, error) {
 	for i := range p.Nodes {
 		p.Nodes[i].Coordinates = o.Coordinates
 	}
-	if err := l.configureVoters(p, o.Voters); err != nil {
+	if err := l.configure(p, o.Voters, o.Config); err != nil {
 		return Report{}, err
 	}
 	p.Voters = o.Voters

@@ -1,6 +1,6 @@
 package testnet
 
-// This file sets up the consensus group of a testnet.
+// This file writes the configuration of a testnet, and sets up its consensus group.
 
 import (
 	"context"
@@ -24,9 +24,9 @@ func checkVoters(voters, nodes int) error {
 	return nil
 }
 
-// configureVoters creates the identities of the first nodes, and lists them as the voters in every node's config.toml.
-func (l layout) configureVoters(p plan, voters int) error {
-	if voters == 0 {
+// configure writes config to every node's config.toml. It creates the identities of the first nodes, and lists them there as the voters.
+func (l layout) configure(p plan, voters int, config string) error {
+	if voters == 0 && config == "" {
 		return nil
 	}
 	var ids []string
@@ -41,7 +41,9 @@ func (l layout) configureVoters(p plan, voters int) error {
 		}
 		ids = append(ids, strconv.Quote(id.String()))
 	}
-	config := "[consensus]\nvoters = [" + strings.Join(ids, ", ") + "]\n"
+	if voters > 0 {
+		config = "consensus.voters = [" + strings.Join(ids, ", ") + "]\n" + config
+	}
 	for _, n := range p.Nodes {
 		paths, err := node.HomePaths(l.home(n.Name))
 		if err != nil {

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"maps"
+	"math"
 	"reflect"
 	"slices"
 	"strconv"
@@ -119,6 +120,9 @@ func tomlValue(v reflect.Value) string {
 	case string:
 		return strconv.Quote(x)
 	case float64:
+		if x != math.Trunc(x) {
+			return strconv.FormatFloat(x, 'f', -1, 64)
+		}
 		return strconv.FormatFloat(x, 'f', 1, 64)
 	case []string:
 		quoted := make([]string, len(x))
