@@ -15,7 +15,7 @@ import (
 // setLarge writes the i-th of a series of values of which 16 fill the base limits.
 func (n testNet) setLarge(name string, i int) error {
 	key := fmt.Sprintf("large/%02d", i)
-	_, err := n.client(name).Set(n.within(soon), key, make([]byte, wire.MaxValue-len(key)), api.WriteOptions{})
+	_, err := n.client(name).Set(n.within(soon), key, make([]byte, wire.MaxValue-len(key)-len("application/octet-stream")), api.WriteOptions{})
 	return err
 }
 
