@@ -44,7 +44,8 @@ func LoadIdentity(file string) (crypto.PrivKey, error) {
 	if !info.Mode().IsRegular() {
 		return nil, NewError(CodeKeyCorrupt, nil, fmt.Sprintf("%s is not a regular file", file), "")
 	}
-	if mode := info.Mode().Perm(); mode&0o077 != 0 && mode != mountedKeyMode {
+	_, _, hasMode := fileOwner(info)
+	if mode := info.Mode().Perm(); hasMode && mode&0o077 != 0 && mode != mountedKeyMode {
 		return nil, NewError(CodeKeyPermissions, nil, fmt.Sprintf("%s can be read by other users (mode %04o)", file, mode),
 			fmt.Sprintf("chmod 600 %s; if it may have been copied, create a new key with 'p2pnode init --force'", file))
 	}

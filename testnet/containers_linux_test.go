@@ -107,7 +107,7 @@ func newEngine(t *testing.T, hosts int) *engine {
 		e.run("podman", "rm", "--all", "--force", "--time", "0")
 	})
 
-	build := exec.CommandContext(t.Context(), "go", "build", "-o", e.program, "../cmd/p2pnode")
+	build := exec.CommandContext(t.Context(), "go", "build", "-trimpath", "-o", e.program, "../cmd/p2pnode") // shares the deb's build cache
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	out, err := build.CombinedOutput()
 	require.NoError(t, err, "%s", out)

@@ -44,6 +44,8 @@ type app struct {
 	timeout duration
 	topic   string // of state and work commands
 	config  string // of init
+
+	ownsFiles bool // the command creates or locks a node's files, so it must not default to those of the system service
 }
 
 func (a *app) globalFlags(f *pflag.FlagSet) {
@@ -69,7 +71,7 @@ func (a *app) paths() (node.Paths, error) {
 	if home := firstOf(a.home, os.Getenv(envHome)); home != "" {
 		return node.HomePaths(home)
 	}
-	return node.UserPaths()
+	return a.defaultPaths()
 }
 
 // namedAPI is the address that --api or P2PNODE_API names, "" when neither does. The variable does not count beside a flag that

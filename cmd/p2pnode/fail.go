@@ -127,7 +127,7 @@ func unreachableError(e *api.UnreachableError, a *app) *node.Error {
 			where = p.Data
 		}
 	}
-	hint := "start it with 'p2pnode run', or select another node with --home, --node, --api or P2PNODE_API"
+	hint := firstOf(a.serviceHint(where), "start it with 'p2pnode run', or select another node with --home, --node, --api or P2PNODE_API")
 	detail := "no node is running for " + where
 	switch {
 	case e.Stale():

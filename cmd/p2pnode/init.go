@@ -32,6 +32,7 @@ restores the previous files.`,
 			if def := node.DefaultConfig(p); def.Validate() != nil {
 				return usageError("--profile %q: must be local, lan or wan", profile)
 			}
+			a.ownsFiles = true
 			paths, err := a.paths()
 			if err != nil {
 				return err

@@ -87,6 +87,7 @@ func (a *app) netcheck(ctx context.Context, c *cobra.Command, config, about stri
 		}
 		a.note("no node answers: checking with a temporary host")
 	}
+	a.ownsFiles = true
 	cfg, err := a.loadConfig(config, c.Flags())
 	if err != nil {
 		return node.Netcheck{}, err

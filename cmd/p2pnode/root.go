@@ -81,6 +81,7 @@ func (a *app) rootCommand() *cobra.Command {
 	addGroup(root, groupData, a.consensusCommand(), a.lockCommand(), a.leaderCommand())
 	addGroup(root, groupTestnet, a.testnetCommand(), a.simCommand())
 	addGroup(root, groupHelp, a.configCommand(), a.logCommand(), a.debugCommand(), a.errorsCommand(), a.versionCommand())
+	root.AddCommand(a.manCommand())
 	checkCompletion(root)
 	acceptTypedForms(root)
 	return root

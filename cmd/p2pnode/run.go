@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"os"
 	"os/signal"
 	"syscall"
 	"time"
@@ -29,6 +30,7 @@ A list given by flags replaces the list from any other source. Without --bootstr
 is enabled, finds one on the local network.`,
 		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
+			a.ownsFiles = true
 			return a.run(c.Context(), func() (node.Config, layers, error) { return a.loadLayers(config, c.Flags()) }, newList)
 		},
 	}
@@ -101,6 +103,10 @@ func (a *app) run(ctx context.Context, load func() (node.Config, layers, error),
 	g.Go(func() error { return serve(ctx) })
 	g.Go(func() error {
 		a.reportRun(ctx, n, cfg, log, began)
+		return nil
+	})
+	g.Go(func() error {
+		notifyService(ctx, os.Getenv("NOTIFY_SOCKET"), n.Ready(), log)
 		return nil
 	})
 	g.Go(func() error {
