@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -16,6 +17,7 @@ import (
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	pubsubpb "github.com/libp2p/go-libp2p-pubsub/pb"
 	"github.com/libp2p/go-libp2p/core/crypto"
+	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/gologshim"
 	"github.com/libp2p/go-libp2p/p2p/net/connmgr"
@@ -28,6 +30,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/dialback"
 	"github.com/p2pnode/p2pnode/node/internal/p2phost"
+	"github.com/p2pnode/p2pnode/testnet/faultnet"
 )
 
 // connLimits returns the low and high watermarks of the connection manager.
@@ -48,15 +51,15 @@ func (n *Node) makeHost(key crypto.PrivKey) error {
 	if err != nil {
 		return fmt.Errorf("connection manager: %w", err)
 	}
-	secured, err := p2phost.Transports()
-	if err != nil {
-		return err
-	}
 	self, err := peer.IDFromPrivateKey(key)
 	if err != nil {
 		return err
 	}
 	resources, err := p2phost.NewResourceManager(n.cfg.Network.MaxPeers, &n.refused, n.consensusResources(self)...)
+	if err != nil {
+		return err
+	}
+	secured, err := n.transports(resources)
 	if err != nil {
 		return err
 	}
@@ -129,6 +132,16 @@ func (n *Node) makeHost(key crypto.PrivKey) error {
 	n.dialback = dialback.New(n.host, dialback.Config{Network: n.cfg.Network.Name, Gater: n.gater, Reachability: n.nat.Reachability})
 	n.host.SetStreamHandler(dialback.Protocol(n.cfg.Network.Name), n.dialback.Serve)
 	return nil
+}
+
+// transports returns the transports between nodes. Only in a testnet, whose files mark its nodes' homes, can faults be injected.
+func (n *Node) transports(resources network.ResourceManager) (libp2p.Option, error) {
+	if n.cfg.Profile == ProfileLocal && n.cfg.DataDir != "" && strings.HasPrefix(n.cfg.Network.Name, "testnet-") {
+		if faults := faultnet.Open(n.cfg.DataDir); faults != nil {
+			return p2phost.FaultyTransports(faults, resources)
+		}
+	}
+	return p2phost.Transports()
 }
 
 // listenable returns the addresses whose ports can be bound. It fails if none can, or if any cannot and listen_strict is

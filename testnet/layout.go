@@ -121,7 +121,8 @@ func (l layout) socket(n string) string {
 // plan is what testnet.json holds: what stays the same while nodes come and go.
 type plan struct {
 	Nodes  []planned `json:"nodes"`
-	Voters int       `json:"-"` // during Up, the first so many nodes found a consensus group
+	Faults Faults    `json:"faults,omitzero"` // without Paused, which the kernel knows
+	Voters int       `json:"-"`               // during Up, the first so many nodes found a consensus group
 }
 
 type planned struct {

@@ -62,7 +62,7 @@ func (l layout) survey(ctx context.Context, p plan) ([]Node, error) {
 	for i, pn := range p.Nodes {
 		g.Go(func() error {
 			nodes[i] = l.node(pn)
-			if nodes[i].State == StateKilled {
+			if nodes[i].State == StateKilled || nodes[i].Paused {
 				return nil
 			}
 			nodes[i].State = StateUp
@@ -91,7 +91,7 @@ func (l layout) node(pn planned) Node {
 		n.WebSocket = pn.webSocketAddress() + "/p2p/" + pn.ID
 	}
 	if p, err := readPID(l.pid(pn.Name)); err == nil && p.alive() {
-		n.State, n.PID, n.API = StateSilent, p.pid, l.socket(pn.Name)
+		n.State, n.PID, n.API, n.Paused = StateSilent, p.pid, l.socket(pn.Name), p.paused()
 	}
 	return n
 }

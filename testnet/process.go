@@ -73,6 +73,13 @@ func (p process) alive() bool {
 	return err == nil && now == p
 }
 
+// paused reports whether this exact process is stopped by a signal.
+func (p process) paused() bool {
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.pid))
+	_, fields, _ := cutLast(string(stat), ")")
+	return err == nil && strings.HasPrefix(fields, " T") && p.alive()
+}
+
 // signal sends sig to this very process, or returns os.ErrProcessDone.
 func (p process) signal(sig syscall.Signal) error {
 	// The handle is taken first: whatever has the pid later, it stands for the process that the check then looks at.
@@ -109,6 +116,7 @@ func stop(ctx context.Context, grace time.Duration, ps []process) (int, error) {
 		if err := p.signal(syscall.SIGTERM); err != nil && !errors.Is(err, os.ErrProcessDone) {
 			return 0, fmt.Errorf("stop process %d: %w", p.pid, err)
 		}
+		_ = p.signal(sigCont) // it may be paused
 	}
 	ctx, cancel := context.WithTimeout(ctx, grace)
 	defer cancel()

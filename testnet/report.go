@@ -21,13 +21,19 @@ type Report struct {
 	Name  string
 	Nodes []Node        // n1, n2, ...
 	Took  time.Duration // time that Up took until all nodes agreed; otherwise 0
+
+	Faults Faults
 }
 
-// WriteJSON writes one line of JSON per node.
+// WriteJSON writes one line of JSON per node. While faults are active, each line lists them.
 func (r Report) WriteJSON(w io.Writer) error {
 	enc := json.NewEncoder(w)
 	for _, n := range r.Nodes {
-		if err := enc.Encode(n); err != nil {
+		line := struct {
+			Node
+			Faults Faults `json:"faults,omitzero"`
+		}{n, r.Faults}
+		if err := enc.Encode(line); err != nil {
 			return err
 		}
 	}
@@ -38,6 +44,9 @@ func (r Report) WriteJSON(w io.Writer) error {
 func (r Report) WriteText(w io.Writer) error {
 	if _, err := fmt.Fprintln(w, r.summary()); err != nil {
 		return err
+	}
+	if faults := r.Faults.String(); faults != "" {
+		fmt.Fprintln(w, "faults:", faults)
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	if r.Took > 0 {

@@ -6,3 +6,6 @@ import "syscall"
 func ownSession() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{CreationFlags: syscall.CREATE_NEW_PROCESS_GROUP}
 }
+
+// Linux's signals that pause and resume a process. Windows refuses to send them.
+const sigStop, sigCont = syscall.Signal(19), syscall.Signal(18)

@@ -5,9 +5,10 @@
 //
 //	DIR/NAME.lock            held by the command that changes the testnet; removed afterwards
 //	DIR/ports.lock           held while free ports are picked
-//	DIR/NAME/testnet.json    nodes, their ports and peer ids
+//	DIR/NAME/testnet.json    nodes, their ports and peer ids, and the faults
 //	DIR/NAME/n1/             home directory of node n1, with p2pnode's files and:
 //	DIR/NAME/n1/pid          pid, start time and boot ID of its process, so that a reused pid is never killed
+//	DIR/NAME/n1/testnet-faults.json   the faults that it applies; see package faultnet
 //	DIR/NAME/n1/log          its output, over all restarts
 //
 // Each node runs in its own process session, so it keeps running when the command exits and does not receive Ctrl-C. The network is
@@ -76,6 +77,8 @@ type Node struct {
 	Agrees       int               `json:"agrees"`        // nodes that are up and have the same state on every topic, including itself
 
 	WebSocket string `json:"websocket,omitempty"` // multiaddr for browsers, with /p2p/; "" without Options.Browsers
+
+	Paused bool `json:"paused,omitempty"` // the process is stopped by a signal; State is then StateSilent
 }
 
 // Status queries every node. If the testnet does not exist, it returns a *node.Error with the code unknown-testnet.
@@ -89,7 +92,7 @@ func Status(ctx context.Context, o Options) (Report, error) {
 		return Report{}, err
 	}
 	nodes, err := l.survey(ctx, p)
-	return Report{Name: l.name, Nodes: nodes}, err
+	return Report{Name: l.name, Nodes: nodes, Faults: l.faults(p)}, err
 }
 
 // List is Status without the queries, so it does not wait for any node. Every node that has a process is in StateSilent.
@@ -179,6 +182,14 @@ func Restart(ctx context.Context, o Options, name string) (Node, error) {
 			return Node{}, err
 		}
 	}
+	if err := l.writeRules(p); err != nil {
+		return Node{}, err
+	}
+	return l.startAgain(ctx, o, p, i)
+}
+
+// startAgain starts node i of a testnet that is already up, and waits until it is ready.
+func (l layout) startAgain(ctx context.Context, o Options, p plan, i int) (Node, error) {
 	ctx, cancel := o.withDeadline(ctx)
 	defer cancel()
 	c, err := l.spawn(p.Nodes[i], l.bootstraps(p, i))
@@ -196,11 +207,12 @@ func Restart(ctx context.Context, o Options, name string) (Node, error) {
 	return n, l.look(ctx, &n)
 }
 
-// bootstraps are the addresses that a restarted node joins through: of the first two others that run.
+// bootstraps are the addresses that a restarted node joins through: of the first two others that run on its side of any partition.
 func (l layout) bootstraps(p plan, self int) []string {
 	var addrs []string
 	for i, pn := range p.Nodes {
-		if i != self && len(addrs) < 2 && pn.ID != "" && l.node(pn).State != StateKilled {
+		reachable := p.Faults.groupOf(pn.Name) == p.Faults.groupOf(p.Nodes[self].Name)
+		if i != self && len(addrs) < 2 && pn.ID != "" && reachable && l.node(pn).State != StateKilled {
 			addrs = append(addrs, pn.dialAddress())
 		}
 	}

@@ -130,7 +130,7 @@ func (l layout) prepare(ctx context.Context, n int) (plan, error) {
 			return plan{}, err
 		}
 	}
-	return p, nil
+	return p, l.writeRules(p)
 }
 
 // bringUp starts all nodes and returns them when they agree.

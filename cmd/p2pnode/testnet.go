@@ -10,7 +10,8 @@ func (a *app) testnetCommand() *cobra.Command {
 	o := testnet.Options{Name: testnet.DefaultName}
 	c := parent("testnet", "Run a test network on this machine",
 		a.testnetUpCommand(&o), a.testnetDownCommand(&o), a.testnetStatusCommand(&o), a.testnetKillCommand(&o),
-		a.testnetRestartCommand(&o), a.testnetLogsCommand(&o), a.testnetExecCommand(&o))
+		a.testnetRestartCommand(&o), a.testnetLogsCommand(&o), a.testnetExecCommand(&o), a.testnetAddCommand(&o))
+	c.AddCommand(a.testnetFaultCommands(&o)...)
 	c.PersistentFlags().Var((*nonEmpty)(&o.Name), "name", "name of the testnet; several can run at the same time")
 	return c
 }

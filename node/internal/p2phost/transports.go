@@ -25,7 +25,10 @@ const measureRTT = 10 * time.Minute
 // Transports configures TCP and QUIC so that clock skew cannot prevent a connection. By default a host's TLS certificate is
 // valid from one hour before it starts, and a peer whose clock is further behind rejects it. The certificate only proves a
 // key, so QUIC uses one that is always valid, and TCP prefers Noise, which uses none.
-func Transports() (libp2p.Option, error) {
+func Transports() (libp2p.Option, error) { return transports(tcp.NewTCPTransport) }
+
+// transports is Transports with the given constructor for TCP.
+func transports(newTCP any) (libp2p.Option, error) {
 	certificate, err := certificateTemplate()
 	if err != nil {
 		return nil, err
@@ -38,7 +41,7 @@ func Transports() (libp2p.Option, error) {
 	muxer := *yamux.DefaultTransport
 	muxer.MeasureRTTInterval = measureRTT
 	return libp2p.ChainOptions(
-		libp2p.Transport(tcp.NewTCPTransport),
+		libp2p.Transport(newTCP),
 		libp2p.Transport(quic.NewTransport, quic.WithTLSIdentityOption(template)),
 		libp2p.Security(noise.ID, noise.New),
 		libp2p.Security(libp2ptls.ID, libp2ptls.New),

@@ -1,0 +1,217 @@
+package testnet
+
+// This file injects faults: partitions, delay and loss through package faultnet, and pauses through signals.
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/testnet/faultnet"
+)
+
+// Limits of Delay and Loss. Beyond them no connection survives, which is what Partition is for.
+const (
+	MaxDelay = 10 * time.Second
+	MaxLoss  = 0.9
+)
+
+// Faults are the faults that are active in a testnet.
+type Faults struct {
+	Partition [][]string    `json:"partition,omitempty"` // groups of node names that cannot reach each other; each node is in one
+	Paused    []string      `json:"paused,omitempty"`
+	Delay     time.Duration `json:"delay_ns,omitempty"` // one way, between any two nodes
+	Loss      float64       `json:"loss,omitempty"`     // the share of packets between nodes that are dropped
+}
+
+// String describes the faults in one line. It returns "" if there are none.
+func (f Faults) String() string {
+	var parts, groups []string
+	for _, group := range f.Partition {
+		groups = append(groups, strings.Join(group, ","))
+	}
+	if len(groups) > 0 {
+		parts = append(parts, "partition "+strings.Join(groups, " / "))
+	}
+	if f.Delay > 0 {
+		parts = append(parts, "delay "+f.Delay.String())
+	}
+	if f.Loss > 0 {
+		parts = append(parts, fmt.Sprintf("loss %.4g%%", 100*f.Loss))
+	}
+	if len(f.Paused) > 0 {
+		parts = append(parts, "paused "+strings.Join(f.Paused, ","))
+	}
+	return strings.Join(parts, "; ")
+}
+
+// groupOf returns the index of the node's group in the partition, or -1 if there is no partition.
+func (f Faults) groupOf(name string) int {
+	return slices.IndexFunc(f.Partition, func(group []string) bool { return slices.Contains(group, name) })
+}
+
+// ActiveFaults returns the faults of a testnet. It does not wait for any node.
+func ActiveFaults(o Options) (Faults, error) {
+	l, err := o.layout()
+	if err != nil {
+		return Faults{}, err
+	}
+	p, err := l.load()
+	return l.faults(p), err
+}
+
+func (l layout) faults(p plan) Faults {
+	f := p.Faults
+	for _, n := range p.Nodes {
+		if proc, err := readPID(l.pid(n.Name)); err == nil && proc.paused() {
+			f.Paused = append(f.Paused, n.Name)
+		}
+	}
+	return f
+}
+
+// Partition silently drops all packets between the groups of nodes, on existing connections too. The nodes that are not named form one
+// more group. It replaces any earlier partition.
+func Partition(ctx context.Context, o Options, groups [][]string) error {
+	return o.changeFaults(ctx, func(l layout, p *plan) error {
+		named := map[string]bool{}
+		for _, name := range slices.Concat(groups...) {
+			if _, _, err := l.find(name); err != nil {
+				return err
+			}
+			if named[name] {
+				return node.NewError(node.CodeBadUsage, nil, name+" is named twice", "put each node into one group")
+			}
+			named[name] = true
+		}
+		var rest []string
+		for _, n := range p.Nodes {
+			if !named[n.Name] {
+				rest = append(rest, n.Name)
+			}
+		}
+		p.Faults.Partition = slices.DeleteFunc(append(slices.Clone(groups), rest), func(group []string) bool { return len(group) == 0 })
+		if len(p.Faults.Partition) < 2 {
+			return node.NewError(node.CodeBadUsage, nil, "a partition needs at least two groups", "separate them with a slash, as in n1,n2 / n3,n4")
+		}
+		return nil
+	})
+}
+
+// Delay delays every packet between two nodes by d, so a round trip takes twice as long. 0 ends the delay.
+func Delay(ctx context.Context, o Options, d time.Duration) error {
+	if d < 0 || d > MaxDelay {
+		return node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("the delay must be 0 to %v, not %v", MaxDelay, d), "")
+	}
+	return o.changeFaults(ctx, func(_ layout, p *plan) error { p.Faults.Delay = d; return nil })
+}
+
+// Loss drops that share of the packets between nodes. 0 ends the loss.
+func Loss(ctx context.Context, o Options, share float64) error {
+	if !(share >= 0 && share <= MaxLoss) {
+		return node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("the loss must be 0%% to %g%%, not %.4g%%", 100*MaxLoss, 100*share),
+			"to drop all packets, use 'p2pnode testnet partition'")
+	}
+	return o.changeFaults(ctx, func(_ layout, p *plan) error { p.Faults.Loss = share; return nil })
+}
+
+// Heal ends the partition, the delay and the loss. Paused nodes stay paused.
+func Heal(ctx context.Context, o Options) error {
+	return o.changeFaults(ctx, func(_ layout, p *plan) error { p.Faults = Faults{}; return nil })
+}
+
+// changeFaults edits the plan under the testnet's lock, and returns once all nodes follow it.
+func (o Options) changeFaults(ctx context.Context, edit func(layout, *plan) error) error {
+	return o.withPlan(ctx, func(l layout, p plan) error {
+		if err := edit(l, &p); err != nil {
+			return err
+		}
+		if err := errors.Join(l.save(p), l.writeRules(p)); err != nil {
+			return err
+		}
+		time.Sleep(faultnet.Refresh)
+		return nil
+	})
+}
+
+// withPlan runs f under the testnet's lock.
+func (o Options) withPlan(ctx context.Context, f func(layout, plan) error) error {
+	l, err := o.layout()
+	if err != nil {
+		return err
+	}
+	release, err := l.change(ctx)
+	if err != nil {
+		return err
+	}
+	defer release()
+	p, err := l.load()
+	if err != nil {
+		return err
+	}
+	return f(l, p)
+}
+
+// writeRules writes each node's view of the faults into its home.
+func (l layout) writeRules(p plan) error {
+	groups := make([]int, len(p.Nodes))
+	for i, n := range p.Nodes {
+		groups[i] = p.Faults.groupOf(n.Name)
+	}
+	for i, n := range p.Nodes {
+		rules := faultnet.Rules{Delay: p.Faults.Delay, Loss: p.Faults.Loss}
+		for j, other := range p.Nodes {
+			rules.Ports = append(rules.Ports, other.Port)
+			if groups[i] != groups[j] {
+				rules.Cut = append(rules.Cut, other.Port)
+			}
+		}
+		text, err := json.Marshal(rules)
+		if err == nil {
+			err = os.MkdirAll(l.home(n.Name), 0o700) // it may have been removed to simulate a lost disk
+		}
+		if err == nil {
+			err = writeFile(filepath.Join(l.home(n.Name), faultnet.File), text)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Pause stops a node's process with SIGSTOP, as a long garbage collection or a suspended machine would.
+func Pause(ctx context.Context, o Options, name string) error { return o.signal(ctx, name, sigStop) }
+
+// Resume continues a paused node.
+func Resume(ctx context.Context, o Options, name string) error { return o.signal(ctx, name, sigCont) }
+
+// signal sends sigStop or sigCont to a node, and waits until it has taken effect.
+func (o Options) signal(ctx context.Context, name string, sig syscall.Signal) error {
+	return o.withPlan(ctx, func(l layout, _ plan) error {
+		if _, _, err := l.find(name); err != nil {
+			return err
+		}
+		proc, err := readPID(l.pid(name))
+		if err == nil {
+			err = proc.signal(sig)
+		}
+		if errors.Is(err, os.ErrNotExist) || errors.Is(err, os.ErrProcessDone) {
+			return node.NewError(node.CodeBadUsage, err, name+" is not running", "start it with 'p2pnode testnet restart"+l.nameFlag()+" "+name+"'")
+		}
+		ctx, cancel := o.withDeadline(ctx)
+		defer cancel()
+		for ; err == nil && proc.alive() && proc.paused() != (sig == sigStop); err = ctx.Err() {
+			time.Sleep(pollProcess)
+		}
+		return err
+	})
+}
