@@ -37,13 +37,18 @@ func (r *Replica) validator(tt *topicState) pubsub.ValidatorEx {
 		if from == r.host.ID() {
 			return pubsub.ValidationAccept // applied before it was published
 		}
+		arrived := time.Now()
 		v, err := r.checkRumor(tt.domain, m)
 		if err != nil {
 			return pubsub.ValidationReject
 		}
 		verdict := pubsub.ValidationIgnore
 		known := r.established.has(from) && r.established.has(m.GetFrom())
-		if !r.try(r.queue(known), func(t *loop) { verdict = t.takeRumor(tt, &v, from) }) {
+		if !r.try(r.queue(known), func(t *loop) {
+			now := time.Now()
+			tt.pacer.Waited(now.Sub(arrived), now)
+			verdict = t.takeRumor(tt, &v, from)
+		}) {
 			r.counters.one(CountDropped, "queue_full")
 		}
 		return verdict

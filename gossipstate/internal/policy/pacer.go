@@ -17,7 +17,7 @@ const (
 	// RumorBudget is the load, in rumors per second, up to which a large network only pushes. Measured: 32 nodes that share two cores
 	// can process about twice as many.
 	RumorBudget = 25
-	// DeliveryBudget raises the budget of a network with fewer than 32 owners to this number divided by the owners. Up to five owners
+	// DeliveryBudget raises the budget of a network with fewer than 32 owners to this number divided by the owners. Up to six owners
 	// cannot exceed that.
 	DeliveryBudget = 800
 
@@ -36,6 +36,15 @@ const (
 	holdRecheck = 250 * time.Millisecond
 	// maxCredit is the most rumors that one update stands for. It keeps a single owner's batches within RumorBudget.
 	maxCredit = 8
+)
+
+// A slow or busy machine is saturated below the budget, so the load that it sees may never exceed it. It notices instead that rumors
+// wait for it, and divides its budget by their mean wait in units of strainUnit. All four values are guesses.
+const (
+	strainUnit  = 10 * time.Millisecond
+	maxStrain   = 8
+	strainDecay = 10 * time.Second // time constant; a node that polls gets few rumors to measure
+	strainGain  = 0.125            // weight of one rumor in the mean
 )
 
 // Thresholds of the load, as multiples of the budget. Nodes start to poll before owners hold rumors back, and stop after they resume.
@@ -66,6 +75,8 @@ type Pacer struct {
 
 	load     float64 // at the time measured; it decays with a time constant of one second
 	measured time.Time
+	strain   float64   // mean wait of rumors, in units of strainUnit
+	polledAt time.Time // when a neighbour last polled this node
 	polling  bool
 	holding  bool
 
@@ -118,13 +129,30 @@ func (p *Pacer) Observe(old, d *wire.Digest, pushed bool, now time.Time) {
 // add brings the load up to date and adds some rumors to it.
 func (p *Pacer) add(rumors float64, now time.Time) {
 	if now.After(p.measured) {
-		p.load, p.measured = p.load*math.Exp(-now.Sub(p.measured).Seconds()), now
+		passed := now.Sub(p.measured).Seconds()
+		p.load, p.strain, p.measured = p.load*math.Exp(-passed), p.strain*math.Exp(-passed/strainDecay.Seconds()), now
 	}
 	p.load = min(p.load+rumors, maxLoad*p.budget)
 	share := p.load / p.budget
-	p.polling = share > pollFrom || p.polling && share > pollUntil
+	strained := share * max(1, p.strain)
+	p.polling = strained > pollFrom || p.polling && strained > pollUntil
+	if now.Sub(p.polledAt) < ActiveFor { // otherwise this node alone is slow, and no other would fetch what it holds back
+		share = strained
+	}
 	p.holding = share > holdFrom || p.holding && share > holdUntil
 }
+
+// Waited records how long a rumor waited until this node could apply it. It has no effect in a network that is too small to exceed
+// its budget.
+func (p *Pacer) Waited(wait time.Duration, now time.Time) {
+	if owners := DeliveryBudget / p.budget; owners*RumorRate > p.budget {
+		p.add(0, now)
+		p.strain += strainGain * (min(float64(wait)/float64(strainUnit), maxStrain) - p.strain)
+	}
+}
+
+// Polled records that a neighbour has polled this node for the topic.
+func (p *Pacer) Polled(now time.Time) { p.polledAt = now }
 
 // Polling reports whether the load is so high that this node must poll its neighbours for the topic.
 func (p *Pacer) Polling(now time.Time) bool {

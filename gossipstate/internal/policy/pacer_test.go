@@ -117,6 +117,32 @@ func TestChangesAreHeldBackOnlyUnderLoad(t *testing.T) {
 	require.False(t, announce)
 }
 
+func TestANodeForWhichRumorsWaitPollsBelowTheBudget(t *testing.T) {
+	strained := func(owners int, wait time.Duration) *paced {
+		p := newPaced(owners)
+		for range 100 {
+			p.Waited(wait, p.now)
+			p.run(1, PublishEvery, PublishEvery)
+		}
+		p.Release(false, p.now) // the first change is lone
+		return p
+	}
+	for _, p := range []*paced{strained(32, time.Millisecond), strained(5, time.Second)} {
+		require.False(t, p.Polling(p.now))
+	}
+	p := strained(32, time.Second)
+	require.True(t, p.Polling(p.now))
+	wait, _ := p.Release(false, p.now)
+	require.Zero(t, wait, "no neighbour polls")
+	p.Polled(p.now)
+	wait, _ = p.Release(false, p.now)
+	require.Positive(t, wait)
+
+	p.run(1, PublishEvery, time.Minute)
+	wait, _ = p.Release(false, p.now)
+	require.Zero(t, wait, "it has recovered")
+}
+
 func TestARumorThatAPollHasOvertakenIsForwardedOnce(t *testing.T) {
 	p := newPaced(32)
 	rumor := func(d wire.Digest) *wire.Update { return &wire.Update{Digest: d, Entries: make([]wire.Entry, 1)} }
