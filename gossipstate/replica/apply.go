@@ -113,7 +113,7 @@ func (t *loop) apply(tt *topicState, v *wire.Verified, a arrival, now time.Time)
 		t.applied(tt, owner, &result, a, now)
 	case gossipstate.Gap:
 		t.r.counters.one(CountDropped, "gap")
-		newer = t.requestPull(tt, owner, a.from, now.Add(tt.pacer.GapDelay(u, now))) && t.pulls.Gap(tt.key(owner), u.Digest)
+		newer = t.requestPull(tt, owner, a.from, now.Add(tt.pacer.GapDelay(u, t.r.follows, now))) && t.pulls.Gap(tt.key(owner), u.Digest)
 	case gossipstate.Stale:
 		if a.beat != nil && t.poll.received(owner) {
 			t.transitions(t.live.Told(a.sender(), owner, *a.beat, now.Add(-a.age), now))

@@ -82,7 +82,7 @@ func (t *loop) duePolls(now time.Time) {
 		}
 	}
 	if len(requests) == 0 {
-		t.polls.Done(l.Peer, 0)
+		t.polls.Done(l.Peer, false, 0, now)
 		return
 	}
 	t.tasks.spawn(func(ctx context.Context) { t.r.runPoll(ctx, l, requests) })
@@ -107,7 +107,7 @@ func (r *Replica) runPoll(ctx context.Context, l *link, requests []wire.SyncWant
 	}
 	r.do(ctx, func(t *loop) {
 		now := time.Now()
-		if pause := t.polls.Done(l.Peer, s.intake); pause > 0 {
+		if pause := t.polls.Done(l.Peer, err == nil, s.intake, now); pause > 0 {
 			resume := now.Add(pause)
 			r.writesResume.Store(&resume)
 		}
@@ -123,7 +123,7 @@ func (r *Replica) awaitIntake(ctx context.Context) error {
 	}
 	r.counters.one(CountWrites, "delayed")
 	resumed := make(chan struct{})
-	defer time.AfterFunc(time.Until(*resume), func() { close(resumed) }).Stop()
+	defer time.AfterFunc(min(time.Until(*resume), policy.MaxWritePause), func() { close(resumed) }).Stop()
 	return r.await(ctx, resumed)
 }
 

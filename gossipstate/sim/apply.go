@@ -93,7 +93,7 @@ func (p *process) apply(t *topic, v *wire.Verified, a arrival, now time.Time) (
 		p.applied(t, owner, &result, a, now)
 	case gossipstate.Gap:
 		p.node.Gaps++
-		newer = p.requestPull(t, owner, a.from, now.Add(t.pacer.GapDelay(u, now))) && p.pulls.Gap(t.key(owner), u.Digest)
+		newer = p.requestPull(t, owner, a.from, now.Add(t.pacer.GapDelay(u, p.node.follows, now))) && p.pulls.Gap(t.key(owner), u.Digest)
 	case gossipstate.Stale:
 		if a.by != byBeat { // every beat stream begins with a digest, known or not
 			p.node.Stale++

@@ -31,6 +31,6 @@ func (p *process) duePolls(now time.Time) {
 	for _, owner := range t.pacer.Active() {
 		wants = append(wants, t.wantOf(owner, from))
 	}
-	done := func(policy.SessionResult) { p.polls.Done(peer, 0) }
+	done := func(r policy.SessionResult) { p.polls.Done(peer, r.OK, 0, p.s.now()) } // simulated writers never wait
 	p.startSession(from, &session{poll: true, pull: wants, topic: t.index, done: done})
 }

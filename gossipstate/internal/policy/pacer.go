@@ -168,10 +168,11 @@ func (p *Pacer) Active() []wire.ID {
 	return owners[:min(len(owners), wire.MaxFrameItems)]
 }
 
-// GapDelay returns the delay for the pull of the gap that u revealed. While this node polls, a poll is likely to close the gap first.
-func (p *Pacer) GapDelay(u *wire.Update, now time.Time) time.Duration {
-	if p.Polling(now) {
-		return PollPatience
+// GapDelay returns the delay for the pull of the gap that u revealed. While a member polls, the gap is left to its polls, and
+// a pull would only add load. A follower has no neighbours to poll.
+func (p *Pacer) GapDelay(u *wire.Update, follower bool, now time.Time) time.Duration {
+	if !follower && p.Polling(now) {
+		return ActiveFor
 	}
 	return GapDelay(u)
 }

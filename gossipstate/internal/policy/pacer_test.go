@@ -164,7 +164,7 @@ func TestNeighboursArePolledInTurnAndOneAtATime(t *testing.T) {
 	for _, n := range []int{1, 2, 3, 1, 2, 3} {
 		p := due()
 		require.Same(t, f.peer(n), p)
-		require.Zero(t, ps.Done(p, PollEvery))
+		require.Zero(t, ps.Done(p, true, PollEvery, f.Now))
 		require.Nil(t, due())
 		f.advance(PollEvery)
 	}
@@ -173,8 +173,12 @@ func TestNeighboursArePolledInTurnAndOneAtATime(t *testing.T) {
 	require.Nil(t, due())
 	f.advance(1)
 	require.Same(t, f.peer(2), due())
-	require.Equal(t, 2*PollEvery, ps.Done(f.peer(2), 2*PollEvery))
+	require.Equal(t, 2*PollEvery, ps.Done(f.peer(2), true, 2*PollEvery, f.Now))
 	f.advance(PollEvery)
 	require.Same(t, f.peer(3), due(), "the stalled poll delays no further one")
-	require.Equal(t, MaxWritePause, ps.Done(stalled, time.Minute))
+	require.Zero(t, ps.Done(stalled, true, 0, f.Now), "one slow neighbour")
+	f.advance(PollPatience)
+	require.Equal(t, PollPatience, ps.Done(f.peer(3), true, 0, f.Now), "two slow neighbours")
+	failed := due()
+	require.Zero(t, ps.Done(failed, false, 0, f.Now.Add(SyncTimeout)), "an unreachable neighbour")
 }

@@ -19,6 +19,8 @@ const (
 	// PolledSyncEvery is the shortest time between two syncs that are caused by polled topics, whose fingerprints differ all the time.
 	// Such a sync finds the owners whose lone rumor was lost.
 	PolledSyncEvery = 4 * time.Second
+	// SlowPoll is the duration above which polls show that the network is overloaded. A poll needs one round trip. Guess.
+	SlowPoll = 500 * time.Millisecond
 	// MaxWritePause is the longest that back pressure delays one write.
 	MaxWritePause = time.Second
 )
@@ -29,6 +31,8 @@ const (
 type Polls struct {
 	latest   *Peer // the neighbour of the newest poll, while that is running
 	next     time.Time
+	answered wire.ID       // the neighbour of the last successful poll
+	took     time.Duration // by that poll
 	nextSync time.Time
 }
 
@@ -64,18 +68,27 @@ func (ps *Polls) Due(v View, ok func(*Peer) bool) *Peer {
 	return due
 }
 
-// Done records the end of a poll of p, whose answers took this node the time intake to verify and apply. It returns how long the
-// node's own writes must wait: a node that cannot keep up with its polls leaves its processor to them. Time spent waiting for the
-// network must not be part of intake, so that a slow peer cannot delay writes.
-func (ps *Polls) Done(p *Peer, intake time.Duration) (pause time.Duration) {
+// Done records the end of a poll of p, whose answers took this node the time intake to verify and apply. It returns for how long from
+// now the node's own writes must wait, each for at most MaxWritePause.
+//
+// Writes wait if intake exceeds PollEvery, or if two successful polls of different neighbours in a row took longer than SlowPoll. One
+// slow peer, or any number of unreachable ones, therefore cannot delay them.
+func (ps *Polls) Done(p *Peer, ok bool, intake time.Duration, now time.Time) (pause time.Duration) {
 	p.polling = false
 	if ps.latest == p {
 		ps.latest = nil
 	}
-	if intake <= PollEvery {
-		return 0
+	if intake > PollEvery {
+		pause = intake
 	}
-	return min(intake, MaxWritePause)
+	if ok {
+		took := now.Sub(p.polledAt)
+		if both := min(took, ps.took); p.Owner != ps.answered && both > SlowPoll {
+			pause = max(pause, both)
+		}
+		ps.answered, ps.took = p.Owner, took
+	}
+	return min(pause, ActiveFor)
 }
 
 // AnswersPoll reports whether the copy with the digest held is newer than what a poll's want names. An older copy would be sent as
