@@ -44,7 +44,7 @@ interface Entry {
 }
 interface Keys { items: Entry[], more: boolean, error?: Failure }
 interface Change extends Entry { node: string, at: number, kind: string, cause: string, why?: string }
-interface Transition { id: string, name: string, from: string, to: string, phi: number, reason: string, at: string }
+interface Transition { id: string, name: string, from: string, to: string, accusers: string[] | null, reason: string, at: string }
 interface Agreement { began: number, at: number, groups: string[][], sample: boolean }
 
 interface Process { name: string, id: string, state: string, links: Link[] }

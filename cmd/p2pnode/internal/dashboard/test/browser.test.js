@@ -88,6 +88,13 @@ describe('the dashboard', { skip }, () => {
     await shows(page, '#jobs li', /genesis.*found\s*2083236893/s)
   })
 
+  test('maps the cells of a running job, and cancels it', async () => {
+    await lab.cli(`--node n2 work submit --name endless --payload ${HEADER} --range 0:4294967296 --stop all`)
+    await page.locator('#jobs .cells [title*=" by n"]').first().waitFor({ state: 'attached' })
+    await press(page, 'Cancel endless')
+    await shows(page, '#jobs li', /endless.*canceled/s)
+  })
+
   test('kills and restarts a node', async () => {
     await press(page, 'Kill n3')
     await shows(page, member('n3'), /killed\s*seen dead/)
@@ -210,7 +217,7 @@ describe('the dashboard', { skip }, () => {
   })
 
   test('shows nothing without the cookie, and accepts a link only once', async () => {
-    const first = await lab.page(), second = await lab.page({ failing: true }), link = await dashboard.link()
+    const first = await lab.page(), second = await lab.page({ failing: true, options: {} }), link = await dashboard.link()
     await first.goto(link)
     await shows(first, '#members', 'n1')
     assert.equal(await first.evaluate(() => document.cookie), '')

@@ -50,6 +50,7 @@ export class Lab {
     const args = ['--disable-background-networking', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1']
     this.browser = await chromium.launch({ executablePath, args, timeout: DEADLINE })
     this.cleanups.push(() => this.browser.close())
+    this.profile = await this.browser.newContext({ viewport: { width: 1440, height: 900 } })
   }
 
   async stop() {
@@ -85,9 +86,9 @@ export class Lab {
     return { origin, stop, link: () => child.stdin.write('\n') && next() }
   }
 
-  /** Returns a page in a new browser profile. Its console is checked, unless the test expects failing requests. */
-  async page({ failing = false, ...options } = {}) {
-    const page = await this.browser.newPage({ viewport: { width: 1440, height: 900 }, ...options })
+  /** Returns a new page, in a profile of its own if there are options. Its console is checked, unless the test expects failing requests. */
+  async page({ failing = false, options } = {}) {
+    const page = await (options ? this.browser.newPage(options) : this.profile.newPage())
     page.setDefaultTimeout(DEADLINE)
     page.on('pageerror', (error) => this.errors.push(error.stack))
     page.on('console', (message) => {

@@ -22,7 +22,7 @@ async function saveVariants(page, name) {
 
 async function photograph() {
   await lab.testnet('-n 7 --voters 3')
-  const page = await lab.open(await lab.dashboard('--node', 'n1'), { viewport: { width: 1360, height: 850 }, deviceScaleFactor: 1.5 })
+  const page = await lab.open(await lab.dashboard('--node', 'n1'), { options: { viewport: { width: 1360, height: 850 }, deviceScaleFactor: 1.5 } })
   await shows(page, '#agreement', '7/7')
   const commands = ['n2 state set app/replicas 3', 'n5 state set app/version 2.4.1', 'n4 state set feature/search on', 'n3 state set service/db 10.0.0.7:5432']
   for (const command of commands) {
@@ -42,10 +42,10 @@ async function photograph() {
   }
   lab.spawn(['--node', 'n4', '--quiet', 'lock', 'run', 'deploy', '--', 'cat'])
   await press(page, 'Run netcheck')
-  await lab.cli(`--node n1 work submit --name genesis --payload ${HEADER} --range 0:2000000000`)
-  await sleep(3000)
+  await lab.cli(`--node n1 work submit --name genesis --payload ${HEADER} --range 0:1000000000 --chunk 4000000`)
+  await page.locator('.cells .reported[title]').first().waitFor()
+  for (let n = 1; n < 7; n++) await lab.cli(`--node n${n} work pause genesis`)
   await saveVariants(page, 'network')
-  await press(page, 'Cancel genesis')
   await press(page, 'n7')
   await shows(page, 'dialog', 'Peer ID')
   await page.screenshot({ path: join(gallery, 'member.png'), scale: 'css' })

@@ -94,7 +94,7 @@ subscribe(() => {
   setTimeout(() => requestAnimationFrame(draw), drawn + REDRAW - performance.now()) // a hidden tab draws nothing
 })
 addEventListener('hashchange', () => location.hash.startsWith('#code=') ? signIn() : update())
-setInterval(update, 1000) // ages advance even if no event arrives
+setInterval(() => state.unreachable && update(), 1000) // the age of stale data advances without events
 root.replaceChildren()
 draw()
 signIn()

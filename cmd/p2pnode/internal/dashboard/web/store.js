@@ -188,7 +188,7 @@ export const handlers = {
   member(t) {
     const name = t.name || nameOf(t.id), kind = t.from ? t.to : 'joined'
     const marked = !state.network && ['joined', 'dead', 'left'].includes(kind) // a testnet marks the faults instead
-    log(kind, t.reason ? `${name}: ${t.reason}` : name, { at: Date.parse(t.at), member: t.id, mark: marked ? `${name} ${kind}` : '' })
+    log(kind, t.accusers?.length ? `${name}, accused by ${t.accusers.map(nameOf).join(', ')}` : t.reason ? `${name}: ${t.reason}` : name, { at: Date.parse(t.at), member: t.id, mark: marked ? `${name} ${kind}` : '' })
   },
 
   skipped() {

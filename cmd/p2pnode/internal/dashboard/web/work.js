@@ -40,7 +40,7 @@ function JobRow({ job }) {
     </div>
     ${running && html`<${Bar} parts=${[['good', share(job.done)], ['warn', share(job.unconfirmed)]]} />`}
     ${job.slots && html`<${CellMap} job=${job} />`}
-    ${job.waiting && html`<p><${Badge} status="warn">waiting<//> ${job.waiting.detail} <span class="dim">${job.waiting.hint}</span></p>`}
+    ${job.waiting && html`<p><${Badge} status="warn">waiting<//> ${job.waiting.detail} · <span class="dim">${job.waiting.hint}</span></p>`}
     ${team.length > 0 && html`<ul class="team">${team.slice(0, MAX_WORKERS).map((w) => html`<li key=${w.id}>
       <b>${nameOf(w.id)}</b><${Bar} parts=${[['info', w.rate / fastest]]} />
       <span class="dim">${w.state === 'working' ? `${amount(w.rate)}/s` : w.state}, ${w.accepted} cells</span></li>`)}
