@@ -25,6 +25,9 @@ type action struct {
 	Key   string `json:"key"`
 	Value string `json:"value"`
 	Job   string `json:"job"`
+
+	Groups [][]string `json:"groups"` // of a partition
+	Amount float64    `json:"amount"` // milliseconds of delay, or percent of loss
 }
 
 func (s *Server) act(w http.ResponseWriter, r *http.Request) {
@@ -81,6 +84,20 @@ func doInTestnet(ctx context.Context, o testnet.Options, a action) (err error) {
 		_, err = testnet.Kill(ctx, o, a.Node)
 	case "restart":
 		_, err = testnet.Restart(ctx, o, a.Node)
+	case "add":
+		_, err = testnet.Add(ctx, o)
+	case "pause":
+		err = testnet.Pause(ctx, o, a.Node)
+	case "resume":
+		err = testnet.Resume(ctx, o, a.Node)
+	case "partition":
+		err = testnet.Partition(ctx, o, a.Groups)
+	case "heal":
+		err = testnet.Heal(ctx, o)
+	case "delay":
+		err = testnet.Delay(ctx, o, time.Duration(a.Amount*float64(time.Millisecond)))
+	case "loss":
+		err = testnet.Loss(ctx, o, a.Amount/100)
 	default:
 		err = fmt.Errorf("there is no action %q", a.Name)
 	}

@@ -36,7 +36,7 @@ type faults struct {
 type process struct {
 	Name  string `json:"name"`
 	ID    string `json:"id"`
-	State string `json:"state"` // a testnet.NodeState
+	State string `json:"state"` // up, silent, paused or killed
 	Links []link `json:"links"`
 
 	digest string // "" unless it is up
@@ -55,12 +55,13 @@ func (f *feed) pollTestnet(ctx context.Context) {
 	f.poll(ctx, func() {
 		began := time.Now()
 		nodes, err := testnet.List(*f.server.cfg.Testnet)
-		if err != nil {
+		active, faultsErr := testnet.ActiveFaults(*f.server.cfg.Testnet)
+		if err != nil || faultsErr != nil {
 			f.send(ctx, "testnet", network{Nodes: []process{}}) // it was stopped
 			return
 		}
 		nodes = slices.DeleteFunc(nodes, func(n testnet.Node) bool { return n.ID == "" }) // still starting for the first time
-		net := network{Nodes: make([]process, len(nodes))}
+		net := network{make([]process, len(nodes)), faults{active.Partition, active.Delay.Seconds() * 1000, active.Loss * 100}}
 		var probes errgroup.Group
 		probes.SetLimit(probesAtOnce)
 		for i, n := range nodes {
@@ -69,7 +70,9 @@ func (f *feed) pollTestnet(ctx context.Context) {
 			if clients[n.Name] == nil {
 				clients[n.Name] = f.follow(ctx, n.Name)
 			}
-			if c := clients[n.Name]; c != nil && n.State == testnet.StateSilent {
+			if slices.Contains(active.Paused, n.Name) {
+				p.State = "paused"
+			} else if c := clients[n.Name]; c != nil && n.State == testnet.StateSilent {
 				probes.Go(func() error { return p.probe(ctx, c) })
 			}
 		}

@@ -119,6 +119,36 @@ describe('the dashboard', { skip }, () => {
     await shows(page, member('n1'), 'this node')
   })
 
+  test('partitions the network, and heals it', async () => {
+    await press(page, 'Partition…')
+    await press(page, 'Partition')
+    await shows(page, '#partition', 'n1 n2 / n3')
+    await setKey(page, 'split', 'yes')
+    await hasKey('n2', 'split', 'yes')
+    await shows(page, '#agreement', '2/3 agree')
+    await shows(page, '#write', /split.*waiting for n3/s)
+    await assert.rejects(lab.cli('--node n3 state get split'))
+    await press(page, 'Heal')
+    await shows(page, '#write .reached', '3/3')
+    await shows(page, '#agreement', '3/3 agree')
+    await shows(page, '#events li', 'heal')
+    await hasKey('n3', 'split', 'yes')
+  })
+
+  test('pauses a node, and sets delay and loss', async () => {
+    await press(page, 'Pause n3')
+    await shows(page, member('n3'), 'paused')
+    await press(page, 'Resume n3')
+    await page.getByRole('button', { name: 'Pause n3' }).waitFor()
+    await page.getByLabel('Delay').selectOption('10')
+    await shows(page, '#events li', 'delay 10 ms')
+    await page.getByLabel('Loss').selectOption('1')
+    await shows(page, '#events li', 'loss 1 %')
+    await press(page, 'Heal')
+    await shows(page, '#events li', 'loss off')
+    await shows(page, `${member('n3')} .badge`, 'alive')
+  })
+
   test('works by keyboard', async () => {
     const other = await lab.open(dashboard)
     await shows(other, member('n3'), 'alive')
@@ -244,5 +274,11 @@ describe('the dashboard', { skip }, () => {
     assert.equal(read, false)
     assert.doesNotMatch(await lab.cli('--node n1 state ls'), /foreign/)
     await other.close()
+  })
+
+  test('adds a node', async () => {
+    await press(page, 'Add node')
+    await shows(page, member('n4'), 'alive')
+    await shows(page, '#agreement', '4/4 agree')
   })
 })

@@ -29,14 +29,20 @@ async function photograph() {
     await lab.cli(`--node ${command}`)
     await sleep(2000)
   }
-  await press(page, 'Kill n7')
-  await sleep(5000)
+  await press(page, 'Partition…')
+  await press(page, 'Partition')
+  await shows(page, '#partition', 'n7')
+  await sleep(3000)
   await setKey(page, 'app/color', 'teal')
-  await shows(page, '#write', 'last to hear')
+  await shows(page, '#write', 'waiting for n5, n6, n7')
+  await shows(page, '#members tr[data-name=n7]', 'dead')
   await sleep(3000)
   await page.screenshot({ path: fileURLToPath(new URL('../../../../../docs/dashboard.png', import.meta.url)) })
   if (!gallery) return
 
+  await press(page, 'Heal')
+  await shows(page, '#agreement', '7/7')
+  await press(page, 'Kill n7')
   for (const command of ['n2 ring join cache', 'n3 ring join cache', 'n2 agg set load 0.4', 'n3 agg set load 1.7', 'n2 tags set role=db']) {
     await lab.cli(`--node ${command}`)
   }

@@ -1,8 +1,14 @@
 // The toolbar that writes a key and injects faults.
 
+import { duration, percent } from './format.js'
 import { act } from './server.js'
-import { state, update } from './store.js'
-import { html } from './widgets.js'
+import { partitionText, state, update } from './store.js'
+import { Action, Badge, Dialog, html, Picker } from './widgets.js'
+
+const DELAYS = [0, 10, 50, 100, 250, 500] // milliseconds
+const LOSSES = [0, 1, 5, 10, 25, 50] // percent
+
+let partitioning = false
 
 /** @param {SubmitEvent} event */
 function formData(event) {
@@ -23,6 +29,56 @@ function SetKey() {
   </form>`
 }
 
+/** @param {{names: string[]}} props */
+function PartitionDialog({ names }) {
+  const submit = (/** @type {SubmitEvent} */ event) => {
+    const apart = formData(event).getAll('apart'), first = /** @type {HTMLFormElement} */ (event.currentTarget).querySelector('input')
+    if (apart.length === 0 || apart.length === names.length) {
+      first?.setCustomValidity('Choose at least one node, and leave at least one.')
+      first?.reportValidity()
+      first?.setCustomValidity('')
+      return
+    }
+    first?.closest('dialog')?.close()
+    act('partition', { groups: [names.filter((name) => !apart.includes(name)), apart] })
+  }
+  return html`<${Dialog} title="Partition the network" onClose=${() => { partitioning = false; update() }}>
+    <form onSubmit=${submit}>
+      <fieldset>
+        <legend>Cut these nodes off from the others. Packets between the two sides are dropped silently.</legend>
+        ${names.map((name, i) => html`<label key=${name}>
+          <input type="checkbox" name="apart" value=${name} defaultChecked=${i >= names.length / 2} /> ${name}</label>`)}
+      </fieldset>
+      <button class="primary">Partition</button>
+    </form>
+  <//>`
+}
+
+/**
+ * Returns a picker's options, including the current value if a command has set another one.
+ * @param {number[]} values
+ * @param {number} current
+ * @param {(value: number) => string} text
+ */
+const choices = (values, current, text) => [...new Set([...values, current])].sort((a, b) => a - b).map((v) => [String(v), v ? text(v) : 'none'])
+
+/** @param {{network: Network}} props */
+function FaultControls({ network: { nodes, faults } }) {
+  const split = partitionText(faults.partition)
+  return html`<div class="group" role="group" aria-label="Faults">
+    ${split && html`<span id="partition" title=${split}><${Badge} status="fault">${split.length > 40 ? 'partitioned' : split}<//></span>`}
+    <button type="button" disabled=${nodes.length < 2} onClick=${() => { partitioning = true; update() }}>Partition…</button>
+    <${Action} action="heal">Heal<//>
+    <label><span class="dim">delay </span><${Picker} label="Delay" value=${String(faults.delay_ms)} options=${choices(DELAYS, faults.delay_ms, duration)}
+      onPick=${(/** @type {string} */ ms) => act('delay', { amount: Number(ms) })} /></label>
+    <label><span class="dim">loss </span><${Picker} label="Loss" value=${String(faults.loss_percent)}
+      options=${choices(LOSSES, faults.loss_percent, (v) => percent(v / 100))}
+      onPick=${(/** @type {string} */ share) => act('loss', { amount: Number(share) })} /></label>
+    <${Action} action="add">Add node<//>
+    ${partitioning && html`<${PartitionDialog} names=${nodes.map((n) => n.name)} />`}
+  </div>`
+}
+
 export function Controls() {
-  return state.session?.write && html`<div class="controls"><${SetKey} /></div>`
+  return state.session?.write && html`<div class="controls"><${SetKey} />${state.network && html`<${FaultControls} network=${state.network} />`}</div>`
 }

@@ -37,7 +37,7 @@ const compact = new Intl.NumberFormat('en', { notation: 'compact', maximumSignif
 export const amount = (n) => n === null ? '–' : Math.abs(n) >= 1e15 ? n.toExponential(2) : compact.format(n)
 
 /** @param {number} share from 0 to 1; rounded down, so that 100 % means all */
-export const percent = (share) => `${Math.floor(share * 1000) / 10} %`
+export const percent = (share) => `${Math.floor(share * 1000 + 1e-6) / 10} %`
 
 /** @param {string} id */
 export const shortID = (id) => `${id.slice(0, 4)}…${id.slice(-4)}`

@@ -60,7 +60,7 @@ const rtt = (peer) => duration(peer?.rtt_seconds ? 1000 * peer.rtt_seconds : nul
 function ProcessActions({ process: { name, state: now } }) {
   const button = (/** @type {string} */ text) =>
     html`<${Action} action=${text.toLowerCase()} fields=${{ node: name }} label="${text} ${name}">${text}<//>`
-  return html`<span class="actions">${button(now === 'killed' ? 'Restart' : 'Kill')}</span>`
+  return html`<span class="actions">${now !== 'killed' && button(now === 'paused' ? 'Resume' : 'Pause')}${button(now === 'killed' ? 'Restart' : 'Kill')}</span>`
 }
 
 export function Members() {

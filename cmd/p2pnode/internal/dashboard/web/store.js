@@ -1,6 +1,6 @@
 // The page's state, and how each event of the stream changes it.
 
-import { duration, naturally } from './format.js'
+import { duration, naturally, percent } from './format.js'
 import { Spread } from './spread.js'
 
 export const WINDOW = 300_000 // milliseconds of history in the timeline
@@ -130,7 +130,7 @@ function logFaults(before, after) {
   const a = before.faults, b = after.faults, split = partitionText(b.partition)
   if (partitionText(a.partition) !== split) log('fault', split ? `partition ${split}` : 'heal', { mark: split ? 'partition' : 'heal' })
   if (a.delay_ms !== b.delay_ms) log('fault', `delay ${b.delay_ms ? duration(b.delay_ms) : 'off'}`, { mark: 'delay' })
-  if (a.loss_percent !== b.loss_percent) log('fault', `loss ${b.loss_percent ? `${b.loss_percent} %` : 'off'}`, { mark: 'loss' })
+  if (a.loss_percent !== b.loss_percent) log('fault', `loss ${b.loss_percent ? percent(b.loss_percent / 100) : 'off'}`, { mark: 'loss' })
 }
 
 /** Forgets the history that belongs to one topic. */
