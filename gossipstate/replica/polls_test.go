@@ -97,7 +97,7 @@ func (d *delays) p99(t *testing.T, n int) time.Duration {
 	return all[len(all)*99/100]
 }
 
-// P2PNODE_TEST_WRITERS=32 gives the figures of docs/figures.md.
+// With P2PNODE_TEST_WRITERS=N, it logs the figures of N nodes that make 100 changes a second.
 func TestManyWritersArePolledInsteadOfPushed(t *testing.T) {
 	size, perSecond, length := busyNodes, 200, 3*time.Second
 	if n, err := strconv.Atoi(os.Getenv("P2PNODE_TEST_WRITERS")); err == nil {
