@@ -5,6 +5,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"encoding/binary"
 	"maps"
 	"slices"
 	"strings"
@@ -256,6 +257,8 @@ func (m *metrics) state(n *Node) {
 		if err != nil {
 			return
 		}
+		m.gauge("p2pnode_state_fingerprint", "The first 48 bits of the topic's digest, as a number. It is equal on nodes that hold the same state.",
+			float64(binary.BigEndian.Uint64(d.Fingerprint[:])>>16), "topic", name) // a float64 holds 48 bits exactly
 		m.gauge("p2pnode_state_owners", "Owners whose state this node holds.", float64(d.Owners), "topic", name)
 		m.gauge("p2pnode_state_keys", "Live entries of all owners.", float64(d.Keys), "topic", name)
 		m.gauge("p2pnode_state_tombstones", "Tombstones of deleted entries.", float64(d.Tombstones), "topic", name)
