@@ -10,7 +10,6 @@ import (
 	"unicode"
 	"unicode/utf8"
 
-	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/jedib0t/go-pretty/v6/text"
 
 	"github.com/p2pnode/p2pnode/node/input"
@@ -18,36 +17,6 @@ import (
 
 // none stands in a table for what is not known or not there.
 const none = "-"
-
-// rows is a table for people: a line of headings, columns two spaces apart, no lines drawn.
-type rows struct {
-	app *app
-	w   table.Writer
-}
-
-func (a *app) table(headings ...string) *rows {
-	w := table.NewWriter()
-	w.SetStyle(table.Style{
-		Name:    "p2pnode",
-		Box:     table.BoxStyle{PaddingRight: "  "},
-		Format:  table.FormatOptions{Header: text.FormatDefault},
-		Options: table.OptionsNoBordersAndSeparators,
-	})
-	w.SuppressTrailingSpaces()
-	header := make(table.Row, len(headings))
-	for i, h := range headings {
-		header[i] = h
-	}
-	w.AppendHeader(header)
-	return &rows{app: a, w: w}
-}
-
-func (r *rows) row(cells ...any) { r.w.AppendRow(cells) }
-
-func (r *rows) write() error {
-	_, err := fmt.Fprintln(r.app.out, r.w.Render())
-	return err
-}
 
 // status colours a member's status or a job's state; the word says the same.
 func (a *app) status(s string) string {

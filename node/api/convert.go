@@ -220,9 +220,12 @@ func transitionOf(t replica.Transition) Transition {
 	}
 }
 
-func valueOf(v replica.Value) Value {
+func valueOf(v replica.Value) Value { return valueOwnedBy(text(v.Owner), v) }
+
+// valueOwnedBy is valueOf for a caller that already has the text of v.Owner, which is costly to compute.
+func valueOwnedBy(owner string, v replica.Value) Value {
 	out := Value{
-		Key: v.Key, Owner: text(v.Owner), Version: Uint64(v.Clock), OwnerVersion: Uint64(v.Version), Encoding: "base64",
+		Key: v.Key, Owner: owner, Version: Uint64(v.Clock), OwnerVersion: Uint64(v.Version), Encoding: "base64",
 		Size: len(v.Value), ContentType: v.ContentType, Written: stamp(v.Written), Expires: stamp(v.Expires),
 		Digest: hex.EncodeToString(v.Root[:]), Deleted: v.Deleted, Author: text(v.Author),
 	}

@@ -107,6 +107,7 @@ func (s *Server) list(ctx context.Context, in *listInput) (*output[Page[Value]],
 	}
 	page := Page[Value]{Items: make([]Value, 0, min(len(all), in.Limit))}
 	var size int
+	var ownerText string
 	for i, v := range all {
 		if i == in.Limit || i > 0 && size+len(v.Value) > pageBytes {
 			next := cursor{all[i-1].Key, all[i-1].Owner}.String()
@@ -114,7 +115,10 @@ func (s *Server) list(ctx context.Context, in *listInput) (*output[Page[Value]],
 			break
 		}
 		size += len(v.Value)
-		page.Items = append(page.Items, valueOf(v))
+		if i == 0 || v.Owner != all[i-1].Owner {
+			ownerText = text(v.Owner)
+		}
+		page.Items = append(page.Items, valueOwnedBy(ownerText, v))
 	}
 	return &output[Page[Value]]{page}, nil
 }

@@ -1,0 +1,85 @@
+package main
+
+// This file lays out tables for people.
+
+import (
+	"bytes"
+	"fmt"
+	"reflect"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/jedib0t/go-pretty/v6/text"
+)
+
+// rows is a table: a line of headings, and columns two spaces apart. A column of numbers is aligned to the right. Each cell must be a
+// single line. The layout is done here because go-pretty's table takes seconds for 100,000 rows.
+type rows struct {
+	app     *app
+	lines   [][]string
+	columns []column
+}
+
+type column struct {
+	width   int
+	hasText bool // some cell below the heading is not a number
+}
+
+func (a *app) table(headings ...string) *rows {
+	r := &rows{app: a}
+	r.add(headings)
+	return r
+}
+
+func (r *rows) row(cells ...any) {
+	line := make([]string, len(cells))
+	for i, c := range cells {
+		if s, ok := c.(string); ok {
+			line[i] = s
+		} else {
+			line[i] = fmt.Sprint(c)
+		}
+	}
+	r.add(line)
+	for i, c := range cells {
+		if v := reflect.ValueOf(c); !v.CanInt() && !v.CanUint() && !v.CanFloat() {
+			r.columns[i].hasText = true
+		}
+	}
+}
+
+func (r *rows) add(line []string) {
+	r.lines = append(r.lines, line)
+	for i, s := range line {
+		if i == len(r.columns) {
+			r.columns = append(r.columns, column{})
+		}
+		r.columns[i].width = max(r.columns[i].width, displayWidth(s))
+	}
+}
+
+func (r *rows) write() error {
+	var out []byte
+	for _, line := range r.lines {
+		for i, s := range line {
+			padding := strings.Repeat(" ", r.columns[i].width-displayWidth(s))
+			if !r.columns[i].hasText {
+				s, padding = padding, s
+			}
+			out = append(append(append(out, s...), padding...), "  "...)
+		}
+		out = append(bytes.TrimRight(out, " "), '\n')
+	}
+	_, err := r.app.out.Write(out)
+	return err
+}
+
+// displayWidth returns the number of terminal columns that s takes.
+func displayWidth(s string) int {
+	for i := range len(s) {
+		if s[i] < ' ' || s[i] >= utf8.RuneSelf {
+			return text.StringWidthWithoutEscSequences(s)
+		}
+	}
+	return len(s)
+}
