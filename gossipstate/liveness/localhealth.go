@@ -120,6 +120,14 @@ func (t *Table) Woke(due, now time.Time) {
 	t.lag = lag{mean: t.lag.mean + off*span/over, last: now}
 }
 
+// SurgeGrace is the allowance that Surge gives at first (guess).
+const SurgeGrace = 8 * time.Second
+
+// Surge reports that the whole network has just become busy. The work that nodes sent before they noticed may delay beats everywhere,
+// and sooner than timer lag would show. Surge therefore raises the allowance to at least SurgeGrace. Unless timers do fire late, it is
+// back at 0 within 25 s.
+func (t *Table) Surge() { t.lag.mean = max(t.lag.mean, lagTolerated+SurgeGrace/lagMultiplier) }
+
 // Grace returns the scheduling-lag allowance: the extra time, from 0 to MaxGrace, that this node gives all members
 // while it is starved of CPU. It is 128 times the amount by which the average timer lag exceeds 62.5 ms, and returns to
 // 0 within 70 s after the starvation ends.

@@ -72,6 +72,18 @@ func TestGraceOutlastsItsCauseHoweverOftenTimersGoOff(t *testing.T) {
 	}
 }
 
+func TestASurgeGivesABriefGrace(t *testing.T) {
+	w := newWorld(t)
+	w.table.Surge()
+	require.Equal(t, SurgeGrace, w.table.Grace())
+	w.timers(25*time.Second, interval, 0)
+	require.Zero(t, w.table.Grace())
+	w.starve()
+	starved := w.table.Grace()
+	w.table.Surge()
+	require.Equal(t, starved, w.table.Grace())
+}
+
 func TestGraceMakesNoMoreAccusers(t *testing.T) {
 	w, of := largeTestbed(t, 17)
 	w.starve()

@@ -128,7 +128,7 @@ func (t *loop) apply(tt *topicState, v *wire.Verified, a arrival, now time.Time)
 func (t *loop) applied(tt *topicState, owner gossipstate.ID, result *gossipstate.Result, a arrival, now time.Time) {
 	digest, _, _ := tt.state.Digest(owner)
 	tt.refreshItem(owner)
-	tt.observe(&result.Old, &digest, a.heard, now)
+	t.observe(tt, &result.Old, &digest, a.heard, now)
 	t.pulls.Applied(tt.key(owner), &digest)
 	remote := a.from != ""
 	if remote {

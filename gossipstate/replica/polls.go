@@ -28,9 +28,14 @@ type pollState struct {
 }
 
 // observe passes a change of an owner to the topic's pacer. Members is never paced, because failure detection depends on its speed.
-func (tt *topicState) observe(old, d *gossipstate.Digest, pushed bool, now time.Time) {
-	if tt.name != wire.Members {
-		tt.pacer.Observe(old, d, pushed, now)
+// When a topic becomes busy, the failure detector is told to expect late beats.
+func (t *loop) observe(tt *topicState, old, d *gossipstate.Digest, pushed bool, now time.Time) {
+	if tt.name == wire.Members {
+		return
+	}
+	tt.pacer.Observe(old, d, pushed, now)
+	if tt.pacer.Surged() && !t.r.follows {
+		t.live.Surge()
 	}
 }
 

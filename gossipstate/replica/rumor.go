@@ -103,7 +103,7 @@ func (t *loop) takeRumor(tt *topicState, v *wire.Verified, from peer.ID) pubsub.
 	}
 	outcome, newer, err := t.receive(tt, v, arrival{from: from, path: "rumor", heard: true}, now)
 	if newer {
-		tt.observe(&held, &v.Update().Digest, true, now)
+		t.observe(tt, &held, &v.Update().Digest, true, now)
 	}
 	if tt.state.Offends(v.Update()) {
 		t.r.counters.one(CountDropped, "not_allowed") // held because it is signed, but hidden and not forwarded

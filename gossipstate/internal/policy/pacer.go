@@ -49,11 +49,13 @@ const (
 
 // Thresholds of the load, as multiples of the budget. Nodes start to poll before owners hold rumors back, and stop after they resume.
 const (
-	holdFrom  = 1.25
-	holdUntil = 1
-	pollFrom  = 1
-	pollUntil = 0.5
-	maxLoad   = 3 // limits how long the estimate takes to fall after a burst
+	holdFrom   = 1.25
+	holdUntil  = 1
+	pollFrom   = 1
+	pollUntil  = 0.5
+	surgeFrom  = 0.4 // low, because a node that is flooded sees only part of the load
+	surgeUntil = 0.1
+	maxLoad    = 3 // limits how long the estimate takes to fall after a burst
 )
 
 // writer is what a Pacer knows of an owner that has changed within ActiveFor.
@@ -79,6 +81,8 @@ type Pacer struct {
 	polledAt time.Time // when a neighbour last polled this node
 	polling  bool
 	holding  bool
+	busy     bool // between surgeFrom and surgeUntil
+	surged   bool // busy has been set since the last call of Surged
 
 	lone      bool      // the unpublished changes of this node began with a lone one
 	heldSince time.Time // when they were first held back; zero if they have not been
@@ -134,6 +138,8 @@ func (p *Pacer) add(rumors float64, now time.Time) {
 	}
 	p.load = min(p.load+rumors, maxLoad*p.budget)
 	share := p.load / p.budget
+	busy := share > surgeFrom || p.busy && share > surgeUntil+rumors/p.budget
+	p.surged, p.busy = p.surged || busy && !p.busy, busy
 	strained := share * max(1, p.strain)
 	p.polling = strained > pollFrom || p.polling && strained > pollUntil
 	if now.Sub(p.polledAt) < ActiveFor { // otherwise this node alone is slow, and no other would fetch what it holds back
@@ -145,10 +151,19 @@ func (p *Pacer) add(rumors float64, now time.Time) {
 // Waited records how long a rumor waited until this node could apply it. It has no effect in a network that is too small to exceed
 // its budget.
 func (p *Pacer) Waited(wait time.Duration, now time.Time) {
-	if owners := DeliveryBudget / p.budget; owners*RumorRate > p.budget {
+	if p.mayExceedBudget() {
 		p.add(0, now)
 		p.strain += strainGain * (min(float64(wait)/float64(strainUnit), maxStrain) - p.strain)
 	}
+}
+
+func (p *Pacer) mayExceedBudget() bool { return DeliveryBudget/p.budget*RumorRate > p.budget }
+
+// Surged reports whether the topic has become busy since the last call, in a network that is large enough to exceed its budget.
+func (p *Pacer) Surged() bool {
+	surged := p.surged
+	p.surged = false
+	return surged && p.mayExceedBudget()
 }
 
 // Polled records that a neighbour has polled this node for the topic.

@@ -182,3 +182,23 @@ func TestNeighboursArePolledInTurnAndOneAtATime(t *testing.T) {
 	failed := due()
 	require.Zero(t, ps.Done(failed, false, 0, f.Now.Add(SyncTimeout)), "an unreachable neighbour")
 }
+
+func TestASurgeIsReportedOnceAndAgainAfterAQuietTime(t *testing.T) {
+	for owners, want := range map[int]int{5: 0, 32: 1} {
+		p, now := NewPacer(wire.ID{1}), time.Unix(1000, 0)
+		p.Maintain(owners, now)
+		var version wire.Version
+		for range 2 {
+			surges := 0
+			for i := range 1000 {
+				now, version = now.Add(10*time.Millisecond), version+1
+				p.Observe(&wire.Digest{}, &wire.Digest{Owner: wire.ID{byte(i % owners)}, Generation: 1, Version: version}, true, now)
+				if p.Surged() {
+					surges++
+				}
+			}
+			require.Equal(t, want, surges, "%d owners", owners)
+			now = now.Add(time.Minute)
+		}
+	}
+}
