@@ -117,10 +117,12 @@ func (t *loop) beatFrame(stream network.Stream, hello bool, now time.Time) (*wir
 	if l == nil || t.me.Conflict {
 		return nil, nil
 	}
-	me := &t.me.signed
-	if !t.storing {
+	// While the loop waits for the disk it receives nothing. The failure detector's clock stands still, so that it sees a pause
+	// afterwards and does not blame the silence on the neighbours.
+	me, detectorNow := &t.me.signed, t.storing
+	if t.storing.IsZero() {
 		t.renewBeats(now)
-		me = &t.me.Self
+		me, detectorNow = &t.me.Self, now
 	}
 	var greeting *wire.BeatHello
 	if hello {
@@ -134,7 +136,7 @@ func (t *loop) beatFrame(stream network.Stream, hello bool, now time.Time) (*wir
 			fingerprints[i] = t.links.sketch(l, t.topics[topic]).Fingerprint()
 		}
 	}
-	f := l.beats.talk.Frame(t.live, l.owner, &own, greeting, fingerprints, now)
+	f := l.beats.talk.Frame(t.live, l.owner, &own, greeting, fingerprints, detectorNow)
 	l.beats.due = me.T0.Add(time.Duration(own.Beat+1) * me.Interval)
 	return f, l.beats.sendNow
 }

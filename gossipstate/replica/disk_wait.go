@@ -16,11 +16,11 @@ func (t *loop) awaitDisk(write func() error) error {
 	}
 	done := make(chan error, 1)
 	go func() { done <- write() }()
-	t.storing = true
-	defer func() { t.storing = false }()
+	t.storing = time.Now()
+	defer func() { t.storing = time.Time{} }()
 	tick := time.NewTicker(tickEvery)
 	defer tick.Stop()
-	for began := time.Now(); time.Since(began) < diskPatience; {
+	for time.Since(t.storing) < diskPatience {
 		select {
 		case err := <-done:
 			return err

@@ -46,6 +46,7 @@ func TestASlowDiskMakesNoNodeSuspectAnother(t *testing.T) {
 		require.GreaterOrEqual(t, time.Since(began), 15*time.Second, "not acknowledged before it is stored")
 		slow.slowDisk(t, 0)
 		within(t, 10*time.Second, "all have the key", func() bool { return c.equal(nodes...) })
+		slow.inLoop(t, func(tb *loop) { require.NotZero(t, tb.live.Counters().Slept, "it knows that it could not listen") })
 		time.Sleep(20 * time.Second)
 		for _, n := range nodes {
 			require.Zero(t, n.count(CountTransition, "suspect")+n.count(CountTransition, "dead"))

@@ -50,7 +50,7 @@ type loop struct {
 	redial    redialer
 	refused   chan struct{} // closed while the network refuses this follower
 
-	storing bool // see awaitDisk
+	storing time.Time // when awaitDisk began to wait; zero if it does not
 
 	sessionBytes int // how many bytes a sync session may send on a direct connection
 
