@@ -235,7 +235,8 @@ func TestUnknownPathsAndMethodsAreProblemsToo(t *testing.T) {
 		"GET /docs":               node.CodeNotFound,
 		"GET /openapi.yaml":       node.CodeNotFound,
 		"POST /v1/status":         node.CodeMethodNotAllowed,
-		"DELETE /v1/state":        node.CodeNotFound, // the mux would redirect to /v1/state/
+		"DELETE /v1/state":        node.CodeValidation, // it needs a prefix
+		"PUT /v1/state":           node.CodeNotFound,   // the mux would redirect to /v1/state/
 		"GET //v1/status":         node.CodeNotFound,
 		"PUT /v1/digest":          node.CodeMethodNotAllowed,
 		"BREW /v1/jobs":           node.CodeMethodNotAllowed,

@@ -93,7 +93,8 @@ func TestFlagsThatMakeNoSenseAreRefused(t *testing.T) {
 		names = append(names, m.name)
 	}
 	require.Equal(t, []string{"crash", "silent", "freeze", "loss", "overload", "idle", "event", "stream", "query",
-		"leader-crash", "leader-silent", "commit", "lock"}, names)
+		"leader-crash", "leader-silent", "commit", "lock"}, names[:13])
+	require.Equal(t, loadMeasures, strings.Join(names[13:], ","))
 }
 
 func TestNamesChooseInTheOrderOfAll(t *testing.T) {
