@@ -318,7 +318,12 @@ func TestAFullPeerIsAskedForBeatsSeldomUntilANeighbourIsLost(t *testing.T) {
 		for range policy.NeighboursMax {
 			c.connect(c.start(), full)
 		}
-		time.Sleep(time.Minute)
+		// It drops the streams that it opened without reserving their slots, so until they are gone a newcomer may get one.
+		for inbound, began := 0, time.Now(); inbound < policy.NeighboursMax; {
+			require.Less(t, time.Since(began), time.Hour, "all its neighbours are guests")
+			time.Sleep(10 * time.Second)
+			full.inLoop(t, func(tb *loop) { inbound = tb.peers.Neighbours(func(p *policy.Peer) bool { return !p.Stream.Outbound }) })
+		}
 		first, late := c.nodes[1], c.start()
 		before := full.count(CountBeat, "refused")
 		c.connect(late, full)

@@ -133,6 +133,7 @@ func TestRandomReplicasConvergeInOneSession(t *testing.T) {
 			from := rapid.IntRange(0, 1).Draw(rt, "initiator")
 			nodes[from].syncNow(rt, nodes[1-from])
 			c.equalSoon(nodes...)
+			time.Sleep(time.Second / policy.SyncRate) // a node refuses more sessions than that
 		})
 	})
 }
