@@ -8,10 +8,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/hashicorp/memberlist"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -71,6 +73,11 @@ func newCrowd(ctx context.Context, start starter, o options) (*crowd, error) {
 			seeds = append(seeds, m.addr())
 		}
 	}
+	if o.measure != "form" {
+		if err := c.rejoin(); err != nil {
+			return nil, err
+		}
+	}
 	for i, m := range c.members {
 		for !m.joined(ctx, o.nodes) {
 			if time.Since(began) > formWait {
@@ -82,6 +89,19 @@ func newCrowd(ctx context.Context, start starter, o options) (*crowd, error) {
 	after, err := loopbackBytes()
 	c.formed = figures{"time": time.Since(began).Seconds(), "sent": (after - before) / (1 << 20)}
 	return c, err
+}
+
+// rejoin has each node of serf or memberlist exchange its members with the first node, twice. Nodes that start together miss some of
+// each other's gossip, and would otherwise wait a minute or more for a periodic exchange.
+func (c *crowd) rejoin() error {
+	for _, m := range slices.Concat(c.members[1:], c.members[1:]) {
+		if m, ok := m.(interface{ memberlist() *memberlist.Memberlist }); ok {
+			if _, err := m.memberlist().Join([]string{c.members[0].addr()}); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 func (c *crowd) suspicions() (n float64) {

@@ -55,6 +55,8 @@ func startSerf(_ context.Context, name, _ string, seeds []string) (_ member, err
 	return m, err
 }
 
+func (m *serfMember) memberlist() *memberlist.Memberlist { return m.serf.Memberlist() }
+
 func (m *serfMember) addr() string { return m.serf.Memberlist().LocalNode().Address() }
 func (m *serfMember) joined(_ context.Context, n int) bool {
 	return m.serf.Memberlist().NumMembers() == n
@@ -84,6 +86,8 @@ func startMemberlist(_ context.Context, name, _ string, seeds []string) (member,
 	}
 	return m, err
 }
+
+func (m *memberlistMember) memberlist() *memberlist.Memberlist { return m.list.Load() }
 
 func (m *memberlistMember) addr() string { return m.list.Load().LocalNode().Address() }
 func (m *memberlistMember) joined(_ context.Context, n int) bool {

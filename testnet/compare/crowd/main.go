@@ -37,7 +37,7 @@ func main() {
 	flag.StringVar(&o.profile, "cpuprofile", "", "write a CPU profile of the measurement to this file")
 	flag.IntVar(&o.nodes, "nodes", 32, "number of nodes")
 	flag.IntVar(&o.rate, "rate", 6400, "burst: changes per second")
-	flag.DurationVar(&o.settle, "settle", 10*time.Second, "pause between forming the network and the first change")
+	flag.DurationVar(&o.settle, "settle", 5*time.Second, "pause between forming the network and the first change")
 	flag.Parse()
 	if err := run(context.Background(), o); err != nil {
 		fmt.Fprintln(os.Stderr, "crowd:", err)
