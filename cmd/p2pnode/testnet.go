@@ -32,3 +32,14 @@ func (a *app) showReport(r testnet.Report) error {
 	}
 	return r.WriteText(a.out)
 }
+
+// showTestnetNode reports a change of n: as JSON, or with the message.
+func (a *app) showTestnetNode(n testnet.Node, format string, args ...any) error {
+	if a.json {
+		return a.writeJSON(n)
+	}
+	if !a.quiet {
+		a.printf(format, args...)
+	}
+	return nil
+}

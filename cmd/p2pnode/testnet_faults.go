@@ -97,15 +97,10 @@ func (a *app) testnetAddCommand(o *testnet.Options) *cobra.Command {
 		Args:  exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			n, err := testnet.Add(c.Context(), a.testnetOptions(o))
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
-			case a.json:
-				return a.writeJSON(n)
-			case !a.quiet:
-				a.printf("%s added (pid %d)\n", n.Name, n.PID)
 			}
-			return nil
+			return a.showTestnetNode(n, "%s added (pid %d)\n", n.Name, n.PID)
 		},
 	}
 }

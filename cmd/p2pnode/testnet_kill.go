@@ -13,15 +13,10 @@ func (a *app) testnetKillCommand(o *testnet.Options) *cobra.Command {
 		Args:  exactArgs("nX"),
 		RunE: func(c *cobra.Command, args []string) error {
 			n, err := testnet.Kill(c.Context(), a.testnetOptions(o), args[0])
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
-			case a.json:
-				return a.writeJSON(n)
-			case !a.quiet:
-				a.printf("%s killed\n", n.Name)
 			}
-			return nil
+			return a.showTestnetNode(n, "%s killed\n", n.Name)
 		},
 	}
 }

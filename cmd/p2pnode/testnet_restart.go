@@ -13,15 +13,10 @@ func (a *app) testnetRestartCommand(o *testnet.Options) *cobra.Command {
 		Args:  exactArgs("nX"),
 		RunE: func(c *cobra.Command, args []string) error {
 			n, err := testnet.Restart(c.Context(), a.testnetOptions(o), args[0])
-			switch {
-			case err != nil:
+			if err != nil {
 				return err
-			case a.json:
-				return a.writeJSON(n)
-			case !a.quiet:
-				a.printf("%s restarted (pid %d)\n", n.Name, n.PID)
 			}
-			return nil
+			return a.showTestnetNode(n, "%s restarted (pid %d)\n", n.Name, n.PID)
 		},
 	}
 }
