@@ -13,8 +13,13 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
-// quicDelay is how long a QUIC dial on the local network waits for the TCP dial.
-const quicDelay = 100 * time.Millisecond
+// How long other dials on the local network wait for the TCP dials. They start at once when all TCP dials have failed.
+const (
+	// quicDelay covers the TCP dial's handshakes on a busy machine. With 100 ms, nodes that started together made most handshakes
+	// twice and kept the QUIC connection (measured).
+	quicDelay  = time.Second
+	relayDelay = 100 * time.Millisecond // a peer that uses a relay is probably not reachable directly (guess)
+)
 
 // RankDials ranks a peer's addresses as libp2p does, except that TCP goes first on a local network. The kernel acknowledges
 // TCP, whereas QUIC wakes both processes for acknowledgements and timers (measured: an idle node uses 1.7 times the CPU).
@@ -37,7 +42,11 @@ func RankDials(list []multiaddr.Multiaddr) []network.AddrDelay {
 		return ranked
 	}
 	for i := range ranked {
-		if manet.IsPrivateAddr(ranked[i].Addr) {
+		switch addr := ranked[i].Addr; {
+		case !manet.IsPrivateAddr(addr):
+		case addrs.IsCircuit(addr):
+			ranked[i].Delay += relayDelay
+		default:
 			ranked[i].Delay += quicDelay
 		}
 	}

@@ -38,3 +38,17 @@ func TestTCPIsDialledFirstOnTheLocalNetworkAlone(t *testing.T) {
 		})
 	}
 }
+
+func TestOnlyDirectQUICOnTheLocalNetworkWaitsForTheTCPHandshakes(t *testing.T) {
+	const relay = "/p2p/12D3KooWJBaFoQhDUZ43cPstjynvtPXLN7U1qFwcPpjMWbFYEFHm/p2p-circuit"
+	for addr, want := range map[string]time.Duration{
+		"/ip4/10.0.0.7/udp/4747/quic-v1":         quicDelay,
+		"/ip4/10.0.0.8/udp/4747/quic-v1" + relay: relayDelay,
+		"/ip4/11.1.2.3/udp/4747/quic-v1":         0,
+	} {
+		ranked := RankDials([]multiaddr.Multiaddr{multiaddr.StringCast(addr), multiaddr.StringCast("/ip4/10.0.0.7/tcp/4747")})
+		require.Len(t, ranked, 2)
+		require.Equal(t, addr, ranked[1].Addr.String())
+		require.Equal(t, want, ranked[1].Delay, addr)
+	}
+}
