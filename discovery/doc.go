@@ -56,6 +56,10 @@
 // peers in the view. Lookups thus do not turn the nodes closest to the rendezvous into hubs. The first nodes of a
 // network still have more connections than others, because every later node may choose them.
 //
+// A node stores its own record in the DHT within half a minute of its start. If it has enough neighbours and knows n
+// peers, it does so only with a probability of 16/(n+1), and otherwise within six minutes. Peer exchange advertises it
+// meanwhile.
+//
 // A host with more than Config.Most peers advertises other peers to new nodes, and then closes the connections that it
 // does not need, with libp2p's error code for a resource limit. This frees capacity for the next new node. Peers that
 // request nothing are left to the connection manager.

@@ -94,6 +94,9 @@ func (d *Discovery) advertiseLoop(ctx context.Context, r rendezvousDHT, wake <-c
 		if fresh {
 			fresh = false
 			sleep(ctx, jitter(firstAdvertise), nil, 0)
+			if !d.advertisesEarly() {
+				sleep(ctx, renewal.next(), nil, 0)
+			}
 			continue
 		}
 		if err := r.advertise(ctx); err != nil {
@@ -110,6 +113,13 @@ func (d *Discovery) advertiseLoop(ctx context.Context, r rendezvousDHT, wake <-c
 		d.count.lastAdvertise.Store(&now)
 		sleep(ctx, renewal.next(), nil, 0)
 	}
+}
+
+// advertisesEarly decides whether this node stores its first record after firstAdvertise, or only when the first renewal would be
+// due. A record costs about ten connections, more than the node needs for its neighbours, and a response to a lookup holds only
+// sampleSize records. Of many nodes that start together, about that many therefore advertise early, as do all that lack neighbours.
+func (d *Discovery) advertisesEarly() bool {
+	return d.shortage() != noShortage || rand.Int64N(d.count.candidates.Load()+1) < sampleSize
 }
 
 // lookupLoop looks up other nodes until ctx is done: repeatedly while there have been too few neighbours for longer

@@ -198,3 +198,29 @@ func TestWakesDoNotMakeALoopSpin(t *testing.T) {
 		require.NotEmpty(t, r.lookedUp, "and none is put off by them")
 	})
 }
+
+func TestFewOfManyNodesAdvertiseEarlyAndTheRestSoonAfter(t *testing.T) {
+	for _, test := range []struct {
+		name                           string
+		candidates, neighbours, chosen int64
+		early                          bool
+	}{
+		{"a small network", sampleSize - 1, 8, 4, true},
+		{"a huge one", 1 << 60, 8, 4, false},
+		{"too few neighbours", 1 << 60, 1, 1, true},
+		{"too few chosen neighbours", 1 << 60, 8, 0, true},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			r := &fakeRouter{peers: 1}
+			loops(t, r, func(t *testing.T, d *Discovery, _ func()) {
+				d.count.candidates.Store(test.candidates)
+				d.count.neighbours.Store(test.neighbours)
+				d.count.chosen.Store(test.chosen)
+				after(firstAdvertise)
+				require.Equal(t, test.early, d.Counters().Advertisements > 0)
+				after(firstRenewal)
+				require.NotZero(t, d.Counters().Advertisements)
+			})
+		})
+	}
+}
