@@ -101,6 +101,7 @@ type candidates struct {
 	stay    time.Duration // how long inbound peers may stay while this host is full
 	rng     *rand.Rand
 	byPeer  map[peer.ID]*candidate
+	order   []*candidate // the values of byPeer, sorted by peer id
 	view    *view
 
 	evicted uint64 // candidates evicted to make space for others
@@ -133,7 +134,7 @@ func (t *candidates) entry(id peer.ID, now time.Time) *candidate {
 			t.evict()
 		}
 		c = &candidate{id: id, due: now.Add(t.yield(id))}
-		t.byPeer[id] = c
+		t.byPeer[id], t.order = c, slices.Insert(t.order, t.position(id), c)
 		t.added, t.newest = t.added+1, now
 	}
 	c.mentioned = now
@@ -154,7 +155,7 @@ func (t *candidates) setGroup(c *candidate, group string, seen bool) {
 // resample feeds the empty samplers all peers that the view has observed and that may be alive.
 func (t *candidates) resample() {
 	var seats []seat
-	for _, c := range t.sorted() {
+	for _, c := range t.order {
 		if c.failures == 0 && (c.ours || c.record != nil) {
 			seats = append(seats, c.seat())
 		}
@@ -259,6 +260,8 @@ func (t *candidates) forget(now time.Time, links links) {
 }
 
 func (t *candidates) remove(c *candidate) {
+	i := t.position(c.id)
+	t.order = slices.Delete(t.order, i, i+1)
 	delete(t.byPeer, c.id)
 	if t.view.drop(c.id) {
 		t.resample()
@@ -303,14 +306,13 @@ func (t *candidates) random(d time.Duration) time.Duration {
 	return time.Duration(t.rng.Int64N(int64(d) + 1))
 }
 
-// sorted returns all candidates by peer id, so that the same seed makes the same choices.
-func (t *candidates) sorted() []*candidate {
-	all := make([]*candidate, 0, len(t.byPeer))
-	for _, c := range t.byPeer {
-		all = append(all, c)
-	}
-	slices.SortFunc(all, func(a, b *candidate) int { return cmp.Compare(a.id, b.id) })
-	return all
+// sorted returns a copy of the list of candidates. It is sorted by peer id, so that the same seed makes the same choices.
+func (t *candidates) sorted() []*candidate { return slices.Clone(t.order) }
+
+// position returns the index in order at which id is, or belongs.
+func (t *candidates) position(id peer.ID) int {
+	i, _ := slices.BinarySearchFunc(t.order, id, func(c *candidate, id peer.ID) int { return cmp.Compare(c.id, id) })
+	return i
 }
 
 // distinct concatenates lists of addresses, keeping the first occurrence of each.

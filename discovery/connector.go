@@ -110,6 +110,9 @@ func (c *connector) run(ctx context.Context, events <-chan any, wakes ...chan st
 			return
 		case info := <-c.offers:
 			c.take(info)
+			for range len(c.offers) { // a sync finds many peers at once, and one selection serves them all
+				c.take(<-c.offers)
+			}
 		case f := <-c.calls:
 			f()
 		case s := <-c.streams:
@@ -340,6 +343,9 @@ func (c *connector) link(id peer.ID) link {
 
 // speaks reports whether id speaks any protocol of this network.
 func (c *connector) speaks(id peer.ID) bool {
+	if c.answers(id) { // true of nearly all peers, and cheaper than listing their protocols
+		return true
+	}
 	protocols, err := c.host.Peerstore().GetProtocols(id)
 	if err != nil {
 		return false
@@ -361,7 +367,9 @@ func (c *connector) updateGauges() {
 		if c.host.Network().Connectedness(id) != network.Connected {
 			continue
 		}
-		if protocols, err := c.host.Peerstore().GetProtocols(id); err == nil && len(protocols) == 0 || c.speaks(id) {
+		if c.speaks(id) {
+			neighbours++
+		} else if protocols, err := c.host.Peerstore().GetProtocols(id); err == nil && len(protocols) == 0 {
 			neighbours++
 		}
 	}

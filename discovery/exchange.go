@@ -87,8 +87,8 @@ func (c *connector) exchangeDelay() time.Duration {
 
 // answers reports whether id serves exchanges.
 func (c *connector) answers(id peer.ID) bool {
-	speaks, err := c.host.Peerstore().SupportsProtocols(id, PeersProtocol(c.cfg.Network))
-	return err == nil && len(speaks) > 0
+	supported, err := c.host.Peerstore().FirstSupportedProtocol(id, PeersProtocol(c.cfg.Network))
+	return err == nil && supported != ""
 }
 
 // ask is the asking side of an exchange.
@@ -307,7 +307,7 @@ func (t *candidates) partner(links links, answers func(peer.ID) bool) peer.ID {
 		byGroup[c.group] = append(byGroup[c.group], c)
 	}
 	var others []*candidate
-	for _, c := range t.sorted() {
+	for _, c := range t.order {
 		switch {
 		case !c.ours || links(c.id) == disconnected || !answers(c.id):
 		case c.chosen:
@@ -341,7 +341,7 @@ func (t *candidates) partner(links links, answers func(peer.ID) bool) peer.ID {
 // connected to some node. No group gets more than a quarter while others are available.
 func (t *candidates) offers(to peer.ID, n int, now time.Time, links links) []*candidate {
 	var pool []seat
-	for _, c := range t.sorted() {
+	for _, c := range t.order {
 		near := c.ours && links(c.id) != disconnected
 		if c.id != to && c.record != nil && (near || holds(t.view.members, c.id) && c.credible(now)) {
 			pool = append(pool, c.seat())

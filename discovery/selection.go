@@ -3,7 +3,6 @@
 package discovery
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
@@ -50,7 +49,7 @@ const (
 // dial.
 func (t *candidates) choose(missing int, now time.Time, links links) []peer.AddrInfo {
 	slots := reserved
-	for _, c := range t.byPeer {
+	for _, c := range t.order {
 		c.proven = c.proven || c.chosen && now.Sub(c.chosenAt) >= provenAfter
 		if c.proven && (c.chosen || c.dialing) {
 			slots--
@@ -70,7 +69,7 @@ func (t *candidates) choose(missing int, now time.Time, links links) []peer.Addr
 // groups counts the chosen neighbours, and those being dialled, by group.
 func (t *candidates) groups() map[string]int {
 	groups := map[string]int{}
-	for _, c := range t.byPeer {
+	for _, c := range t.order {
 		if c.chosen || c.dialing {
 			groups[c.group]++
 		}
@@ -84,7 +83,7 @@ func (t *candidates) release(most int, fit func(*candidate) bool) {
 	for t.chosen() > most {
 		groups := t.groups()
 		var open []*candidate
-		for _, c := range t.sorted() {
+		for _, c := range t.order {
 			if !c.chosen || !fit(c) {
 				continue
 			}
@@ -148,7 +147,7 @@ func (t *candidates) satisfied() bool { return t.chosen() >= t.choices }
 // chosen counts the neighbours of this node's own choice, and those being dialled.
 func (t *candidates) chosen() int {
 	n := 0
-	for _, c := range t.byPeer {
+	for _, c := range t.order {
 		if c.chosen || c.dialing {
 			n++
 		}
@@ -164,7 +163,7 @@ func (t *candidates) adopt(now time.Time, links links) {
 		return
 	}
 	var open []*candidate
-	for _, c := range t.sorted() {
+	for _, c := range t.order {
 		if c.ours && !c.chosen && !c.dialing && links(c.id) == outbound {
 			open = append(open, c)
 		}
@@ -184,7 +183,7 @@ func (t *candidates) next(n int, now time.Time, links links, fit func(*candidate
 		return nil
 	}
 	var due []*candidate
-	for _, c := range t.sorted() {
+	for _, c := range t.order {
 		if !c.due.After(now) && !c.forgotten(now) && fit(c) && c.dialable(links) {
 			due = append(due, c)
 		}
@@ -305,7 +304,7 @@ func (t *candidates) retry(times int) time.Duration {
 
 // wake returns when next may find a disconnected candidate. ok is false if there is none.
 func (t *candidates) wake(now time.Time, links links) (at time.Time, ok bool) {
-	for _, c := range t.byPeer {
+	for _, c := range t.order {
 		if (!ok || c.due.Before(at)) && !c.forgotten(now) && c.dialable(links) {
 			at, ok = c.due, true
 		}
@@ -324,11 +323,10 @@ func (t *candidates) yield(id peer.ID) time.Duration {
 // keep returns the chosen neighbours, which must not be trimmed.
 func (t *candidates) keep() []peer.ID {
 	var ids []peer.ID
-	for id, c := range t.byPeer {
+	for _, c := range t.order {
 		if c.chosen {
-			ids = append(ids, id)
+			ids = append(ids, c.id)
 		}
 	}
-	slices.SortFunc(ids, func(a, b peer.ID) int { return cmp.Compare(a, b) })
 	return ids
 }
