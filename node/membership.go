@@ -14,6 +14,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/event"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/peerstore"
 	"github.com/libp2p/go-libp2p/core/record"
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
@@ -34,6 +35,21 @@ const (
 
 // describeRetry is the delay before retrying a failed publication of this node's addresses (guess).
 const describeRetry = time.Minute
+
+// initialAddrs returns the host's signed peer record, or nil if it has none yet. With the record in its first publication, a
+// starting node costs every member one update instead of two.
+func (n *Node) initialAddrs() []byte {
+	book, ok := peerstore.GetCertifiedAddrBook(n.host.Peerstore())
+	if !ok {
+		return nil
+	}
+	envelope := book.GetPeerRecord(n.host.ID())
+	if envelope == nil {
+		return nil
+	}
+	addrs, _ := envelope.Marshal() // describe reports a failure
+	return addrs
+}
 
 // describe publishes this node's addresses, and republishes them whenever they change.
 func (n *Node) describe(ctx context.Context) error {

@@ -249,7 +249,9 @@ func (n *Node) makeComponents() error {
 	cfg.LargeState = n.cfg.Profile != ProfileWAN // a Gate selects the large limits too
 	cfg.History = n.cfg.State.History
 	cfg.Keep, cfg.KeepAfter = n.cfg.State.Keep, n.cfg.State.KeepAfter
-	n.self.Store(&selfState{tags: n.loadTags(), configured: n.cfg.Node.Tags, works: n.cfg.Work.Enabled, coordinate: n.initialCoordinate()})
+	n.self.Store(&selfState{
+		tags: n.loadTags(), configured: n.cfg.Node.Tags, works: n.cfg.Work.Enabled, addrs: n.initialAddrs(), coordinate: n.initialCoordinate(),
+	})
 	cfg.Description = n.description(n.self.Load())
 	cfg.Store = n.store
 	cfg.Gater, cfg.Inspector = n.identityGater, &n.inspector
