@@ -156,10 +156,23 @@ func (tt *topicState) nameOf(owner gossipstate.ID) string {
 	return string(tt.describedAs(owner, keyName))
 }
 
+// tagsOf returns the tags of owner. Malformed tags are the owner's fault and are shown as no tags.
+func (tt *topicState) tagsOf(owner gossipstate.ID) map[string]string {
+	encoded := tt.describedAs(owner, keyTags)
+	if encoded == nil {
+		return nil
+	}
+	var tags map[string]string
+	_ = json.Unmarshal(encoded, &tags)
+	return tags
+}
+
 // Members returns all members, including this node, sorted by owner ID.
 func (r *Replica) Members(ctx context.Context) (members []Member, err error) {
 	err = r.do(ctx, func(t *loop) {
-		for _, m := range t.live.Members(time.Now()) {
+		all := t.live.Members(time.Now())
+		members = slices.Grow(members, len(all))
+		for _, m := range all {
 			out := Member{
 				ID: PeerOf(m.Owner), Name: t.members().nameOf(m.Owner), Self: m.Owner == r.self, Status: m.Status.String(), Phi: m.Phi,
 				Heard: m.Heard, Generation: m.Generation, Version: m.Version, Agent: string(t.members().describedAs(m.Owner, keyAgent)),
@@ -168,8 +181,7 @@ func (r *Replica) Members(ctx context.Context) (members []Member, err error) {
 			if out.Self && !t.me.Published { // the stored status is that of the previous run
 				out.Status = liveness.Alive.String()
 			}
-			// Malformed tags are the owner's fault and are shown as no tags.
-			_ = json.Unmarshal(t.members().describedAs(m.Owner, keyTags), &out.Tags)
+			out.Tags = t.members().tagsOf(m.Owner)
 			out.Equivocated = t.flagged(m.Owner)
 			out.Clock, out.ClockKnown = m.Clock, m.ClockKnown
 			if l := t.links[out.ID]; l != nil && l.beats != nil {

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -390,8 +391,18 @@ func (r *Replica) awaitFirstSync(ctx context.Context) {
 	_ = r.AwaitSync(ctx) // start-up continues without a sync
 }
 
+// ownerPrefix precedes the key in an owner's peer ID: the header of an identity multihash of 36 bytes, and the protobuf header of an
+// Ed25519 public key.
+const ownerPrefix = "\x00\x24\x08\x01\x12\x20"
+
 // OwnerOf returns the owner ID, which is the public key embedded in p. Only Ed25519 identities can own state.
 func OwnerOf(p peer.ID) (gossipstate.ID, error) {
+	// Every pubsub message needs several calls, so the usual encoding is read without a protobuf decoder.
+	if key, ok := strings.CutPrefix(string(p), ownerPrefix); ok && len(key) == len(gossipstate.ID{}) {
+		if id := gossipstate.ID([]byte(key)); !id.Weak() {
+			return id, nil
+		}
+	}
 	key, err := p.ExtractPublicKey()
 	if err != nil {
 		return gossipstate.ID{}, fmt.Errorf("peer %s: its ID does not contain an Ed25519 key: %w", p, err)
@@ -412,6 +423,5 @@ func OwnerOf(p peer.ID) (gossipstate.ID, error) {
 
 // PeerOf returns the libp2p peer ID of owner.
 func PeerOf(owner gossipstate.ID) peer.ID {
-	// An identity multihash of 36 bytes: the protobuf header of an Ed25519 public key, and the key. Listing calls this for every entry.
-	return peer.ID("\x00\x24\x08\x01\x12\x20" + string(owner[:]))
+	return peer.ID(ownerPrefix + string(owner[:]))
 }
