@@ -138,6 +138,9 @@ func (s *Server) panicked(w *answerWriter, r *http.Request, fault any) {
 }
 
 func (s *Server) logRequest(r *http.Request, status int, took time.Duration) {
+	if !s.cfg.Logger.Enabled(r.Context(), slog.LevelDebug) {
+		return
+	}
 	attrs := []slog.Attr{
 		slog.String("method", r.Method), slog.String("path", clip(r.URL.Path)), slog.Int("status", status),
 		slog.Duration("took", took), slog.String("request_id", requestID(r.Context())),

@@ -335,13 +335,15 @@ func (s *Server) write(ctx context.Context, in *WriteParams, o replica.WriteOpti
 	if err != nil {
 		return nil, err
 	}
+	s.admission.begin()
+	defer s.admission.end()
 	w, err := do(t, o)
 	if err != nil {
 		return nil, s.fail(err, in.Key)
 	}
 	out := &writtenOutput{etag(Uint64(w.Value.Clock)), Written{Value: valueOf(w.Value), PeersSent: w.PeersSent}}
 	if w.PeersSent == 0 {
-		out.Body.Warning = s.refusedWarning(ctx)
+		out.Body.Warning = s.admission.warning(time.Now(), func() *Problem { return s.refusedWarning(ctx) })
 	}
 	if in.Wait != "" {
 		if out.Body.Wait, err = s.waitSeen(ctx, t, w.Value, in.Wait, timeout); err != nil {
