@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -37,8 +38,8 @@ type changeWatcher interface {
 	Changes(ctx context.Context, prefix string) iter.Seq2[replica.Event, error]
 }
 
-// watchAhead is how many events of a state watch may be written with one flush. Guess.
-const watchAhead = 16
+// watchBurst is the interval below which the events of a state watch share flushes. Guess: less than a commit takes.
+const watchBurst = 100 * time.Microsecond
 
 func (s *Server) watchState(_ context.Context, in *watchInput) (func(huma.Context), error) {
 	w := stateWriter{server: s, snapshot: in.Initial}
@@ -69,7 +70,7 @@ func (s *Server) watchState(_ context.Context, in *watchInput) (func(huma.Contex
 	w.topic = t.Name()
 	return func(hc huma.Context) {
 		w := w // one for each stream
-		relayAhead(s, hc, watchAhead, func(ctx context.Context) iter.Seq2[replica.Event, error] {
+		relayBursts(s, hc, watchBurst, func(ctx context.Context) iter.Seq2[replica.Event, error] {
 			return withoutHidden(begin(ctx, t), in.Prefix)
 		}, w.write)
 	}, nil

@@ -51,7 +51,7 @@ type sender struct {
 	w         http.ResponseWriter
 	rc        *http.ResponseController
 	ndjson    bool
-	batch     bool // more events are waiting, so write does not flush
+	batch     bool // more events are likely to follow, so write does not flush
 	unflushed bool
 }
 
@@ -143,11 +143,10 @@ type item[T any] struct {
 	err   error
 }
 
-// pump runs seq in a goroutine, so that its reader can wait for other things too. The channel holds ahead items: a slow
-// reader slows seq down, whose own bounded queue then drops and says so. stop ends the goroutine and waits for it.
-func pump[T any](ctx context.Context, ahead int, seq func(context.Context) iter.Seq2[T, error]) (items <-chan item[T], stop func()) {
+// pump runs seq in a goroutine, so that its reader can wait for other things too. stop ends the goroutine and waits for it.
+func pump[T any](ctx context.Context, seq func(context.Context) iter.Seq2[T, error]) (items <-chan item[T], stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
-	ch := make(chan item[T], ahead)
+	ch := make(chan item[T])
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
@@ -166,7 +165,7 @@ func pump[T any](ctx context.Context, ahead int, seq func(context.Context) iter.
 // atMost yields the newest item of seq, at most once in interval, and the last one in any case.
 func atMost[T any](ctx context.Context, interval time.Duration, seq func(context.Context) iter.Seq2[T, error]) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
-		items, stop := pump(ctx, 0, seq)
+		items, stop := pump(ctx, seq)
 		defer stop()
 		pause := time.NewTimer(interval)
 		defer pause.Stop()
@@ -197,60 +196,6 @@ func atMost[T any](ctx context.Context, interval time.Duration, seq func(context
 			}
 			newest, quiet = newest[:0], true
 			pause.Reset(interval)
-		}
-	}
-}
-
-// relay answers with a stream: it gives every item of seq to send, and a ping in every pause, until seq ends, the
-// reader is gone, the server stops, or send reports that the stream is done. An error of seq goes out as the event
-// error and ends the stream.
-func relay[T any](s *Server, hc huma.Context, seq func(context.Context) iter.Seq2[T, error],
-	send func(out *sender, v T) (done bool, err error),
-) {
-	relayAhead(s, hc, 0, seq, send)
-}
-
-// relayAhead is relay for a seq that may run ahead of the reader by that many items. Items that are waiting share one flush.
-func relayAhead[T any](s *Server, hc huma.Context, ahead int, seq func(context.Context) iter.Seq2[T, error],
-	send func(out *sender, v T) (done bool, err error),
-) {
-	s.metrics.streams.Inc()
-	defer s.metrics.streams.Dec()
-	out := openStream(hc)
-	if err := out.rc.Flush(); err != nil || hc.Method() == http.MethodHead {
-		return // the reader is gone, or wants no more
-	}
-	defer out.rc.SetWriteDeadline(time.Time{}) // the connection may serve other requests
-	items, stop := pump(hc.Context(), ahead, seq)
-	defer stop()
-	ping := time.NewTicker(pingInterval)
-	defer ping.Stop()
-	for {
-		var done bool
-		var err error
-		select {
-		case <-hc.Context().Done():
-			return
-		case <-s.closing:
-			return
-		case now := <-ping.C:
-			err = out.send(EventPing, 0, Ping{Time: stamp(now)})
-		case it, ok := <-items:
-			switch {
-			case !ok:
-				return
-			case it.err != nil:
-				s.sendFailure(hc, out, it.err)
-				return
-			}
-			ping.Reset(pingInterval)
-			out.batch = len(items) > 0
-			if done, err = send(out, it.value); err == nil {
-				err = out.flush() // send may have skipped the last item of a batch
-			}
-		}
-		if done || err != nil {
-			return
 		}
 	}
 }
