@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -9,10 +10,13 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 )
 
 // Client is a client for the API of one node. It is safe for concurrent use.
@@ -264,25 +268,54 @@ type ListOptions struct {
 	AtRisk     bool   // only shared keys that will be lost: their writer is gone and no node has adopted them
 }
 
-// listPage is how many entries List asks for at a time.
-const listPage = 1000
+const (
+	listPath = "/v1/state"
+	// listPage is how many entries List asks for at a time.
+	listPage = 1000
+	// listDecoders is how many pages List decodes while it waits for the next. Decoding a page takes about as long as the node takes to send it.
+	listDecoders = 2
+)
 
 // List returns the selected entries, sorted by key and then by owner. It reads one page at a time, so concurrent writes may or
 // may not be included.
 func (c *Client) List(ctx context.Context, o ListOptions) ([]Value, error) {
 	query := c.listQuery(o, listPage)
-	var all []Value
+	var pages []*Page[Value]
+	var decoding errgroup.Group
+	decoding.SetLimit(listDecoders)
 	for {
-		page, err := get[Page[Value]](ctx, c, "/v1/state", query)
+		body, next, err := c.rawPage(ctx, query)
 		if err != nil {
-			return nil, err
+			return nil, cmp.Or(decoding.Wait(), err)
 		}
-		all = append(all, page.Items...)
-		if page.NextCursor == nil {
-			return all, nil
+		page := new(Page[Value])
+		pages = append(pages, page)
+		decoding.Go(func() error { return decodeResponse(listPath, body, page) })
+		if next == nil {
+			break
 		}
-		query.Set("cursor", *page.NextCursor)
+		query.Set("cursor", *next)
 	}
+	if err := decoding.Wait(); err != nil {
+		return nil, err
+	}
+	return slices.Concat(list(pages, func(p *Page[Value]) []Value { return p.Items })...), nil
+}
+
+// rawPage returns one page of a list as JSON, and the cursor of the next one.
+func (c *Client) rawPage(ctx context.Context, query url.Values) (body []byte, next *string, err error) {
+	req, err := c.request(ctx, http.MethodGet, listPath, query, nil)
+	if err != nil {
+		return nil, nil, err
+	}
+	if body, err = c.roundTrip(req); err != nil {
+		return nil, nil, err
+	}
+	var page struct {
+		NextCursor *string `json:"next_cursor"`
+	}
+	err = decodeResponse(listPath, body, &page)
+	return body, page.NextCursor, err
 }
 
 // WatchOptions select what WatchState yields. The zero value selects every subsequent change.
@@ -295,7 +328,7 @@ type WatchOptions struct {
 // ListFirst is List for only the first limit entries, which may be 1 to 1000. It returns fewer if their values exceed 1 MiB.
 // NextCursor is nil if there are no others.
 func (c *Client) ListFirst(ctx context.Context, o ListOptions, limit int) (Page[Value], error) {
-	return get[Page[Value]](ctx, c, "/v1/state", c.listQuery(o, limit))
+	return get[Page[Value]](ctx, c, listPath, c.listQuery(o, limit))
 }
 
 func (c *Client) listQuery(o ListOptions, limit int) url.Values {

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"io"
 	"strings"
 	"testing"
@@ -30,8 +31,9 @@ func FuzzReadEvents(f *testing.F) {
 	read := func(r io.Reader) (all []rawEvent) {
 		for raw, err := range readEvents(r) {
 			if err == nil {
-				all = append(all, raw)
 				_, _ = stateEvent(raw) // an error is as good
+				raw.data = bytes.Clone(raw.data)
+				all = append(all, raw)
 			}
 		}
 		return all

@@ -26,6 +26,8 @@ const (
 	maxAnswer = 32 << 20
 	// maxEventLine bounds one line of a stream: two values of 64 KiB, each as base64 and text, and their fields.
 	maxEventLine = 2 << 20
+	// maxSpare bounds the buffer that a stream keeps between events. A change of a small value takes 1 to 2 KiB.
+	maxSpare = 16 << 10
 )
 
 // etag is a version as it stands in ETag and If-Match.
@@ -112,10 +114,15 @@ func do[T any](c *Client, req *http.Request) (T, error) {
 	if err != nil {
 		return v, err
 	}
-	if err := json.Unmarshal(body, &v); err != nil {
-		return v, fmt.Errorf("decode the response of %s: %w", req.URL.Path, err)
+	err = decodeResponse(req.URL.Path, body, &v)
+	return v, err
+}
+
+func decodeResponse(path string, body []byte, v any) error {
+	if err := decode(body, v); err != nil {
+		return fmt.Errorf("decode the response of %s: %w", path, err)
 	}
-	return v, nil
+	return nil
 }
 
 // roundTrip sends req and gives the body of an answer that is no error.
@@ -204,7 +211,7 @@ func answerError(resp *http.Response, body []byte) error {
 type rawEvent struct {
 	id   uint64
 	name string
-	data []byte
+	data []byte // valid until the next event is read
 }
 
 // errStreamEnded says that the node closed a stream which had not ended.
@@ -262,11 +269,15 @@ func readEvents(r io.Reader) iter.Seq2[rawEvent, error] {
 		lines := bufio.NewScanner(r)
 		lines.Buffer(nil, maxEventLine)
 		e := rawEvent{}
+		var spare []byte // the buffer of an earlier event
 		for lines.Scan() {
 			line := lines.Bytes()
 			if len(line) == 0 {
 				if e.data != nil && !yield(e, nil) {
 					return
+				}
+				if e.data != nil && cap(e.data) <= maxSpare {
+					spare = e.data[:0]
 				}
 				e = rawEvent{}
 				continue
@@ -281,6 +292,8 @@ func readEvents(r io.Reader) iter.Seq2[rawEvent, error] {
 			case "data":
 				if e.data != nil {
 					e.data = append(e.data, '\n')
+				} else if len(value) > 0 {
+					e.data = spare
 				}
 				e.data = append(e.data, value...)
 			}
@@ -293,7 +306,7 @@ func readEvents(r io.Reader) iter.Seq2[rawEvent, error] {
 
 func decodeEvent[T any](e rawEvent) (T, error) {
 	var v T
-	if err := json.Unmarshal(e.data, &v); err != nil {
+	if err := decode(e.data, &v); err != nil {
 		return v, fmt.Errorf("event %s: %w", e.name, err)
 	}
 	return v, nil

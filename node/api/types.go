@@ -2,7 +2,6 @@ package api
 
 import (
 	"bytes"
-	"encoding/json"
 	"fmt"
 	"strconv"
 	"time"
@@ -39,7 +38,8 @@ func (t Time) MarshalJSON() ([]byte, error) {
 	if t.IsZero() {
 		return []byte("null"), nil
 	}
-	return []byte(t.UTC().Format(`"` + timeLayout + `"`)), nil
+	const quoted = `"` + timeLayout + `"`
+	return t.UTC().AppendFormat(make([]byte, 0, len(quoted)), quoted), nil
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
@@ -48,7 +48,7 @@ func (t *Time) UnmarshalJSON(text []byte) error {
 		*t = Time{}
 		return nil
 	}
-	return json.Unmarshal(text, &t.Time)
+	return t.Time.UnmarshalJSON(text)
 }
 
 // Page is one page of a list response. If NextCursor is not nil, pass it as the cursor parameter to get the next page.
