@@ -46,9 +46,11 @@ The table leaves out the keys in which jobs are stored, unless PREFIX begins wit
 					}{"p2pnode.state/v1", orEmpty(entries)})
 				}
 				if a.quiet {
+					var keys strings.Builder
 					for _, e := range entries {
-						a.printf("%s\n", plain(e.Key))
+						keys.WriteString(plain(e.Key) + "\n")
 					}
+					a.printf("%s", &keys)
 					return nil
 				}
 				return a.showEntries(ctx, a.withoutJobKeys(entries, o.Prefix), &names{node: node}, time.Now())
@@ -70,6 +72,9 @@ func (a *app) withoutJobKeys(entries []api.Value, prefix string) []api.Value {
 	}
 	all := len(entries)
 	entries = slices.DeleteFunc(entries, func(e api.Value) bool {
+		if !strings.HasPrefix(e.Key, nonce.Prefix) { // ParseKey would format an error
+			return false
+		}
 		_, err := nonce.ParseKey(e.Key)
 		return err == nil
 	})
