@@ -1,6 +1,7 @@
 package api
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -284,13 +285,20 @@ func (c *Client) List(ctx context.Context, o ListOptions) ([]Value, error) {
 	var decoding errgroup.Group
 	decoding.SetLimit(listDecoders)
 	for {
-		body, next, err := c.rawPage(ctx, query)
+		body := takeBuffer()
+		next, err := c.rawPage(ctx, query, body)
 		if err != nil {
 			return nil, cmp.Or(decoding.Wait(), err)
 		}
 		page := new(Page[Value])
+		if next != nil {
+			page.Items = make([]Value, 0, listPage)
+		}
 		pages = append(pages, page)
-		decoding.Go(func() error { return decodeResponse(listPath, body, page) })
+		decoding.Go(func() error {
+			defer returnBuffer(body)
+			return decodeResponse(listPath, body.Bytes(), page)
+		})
 		if next == nil {
 			break
 		}
@@ -302,20 +310,20 @@ func (c *Client) List(ctx context.Context, o ListOptions) ([]Value, error) {
 	return slices.Concat(list(pages, func(p *Page[Value]) []Value { return p.Items })...), nil
 }
 
-// rawPage returns one page of a list as JSON, and the cursor of the next one.
-func (c *Client) rawPage(ctx context.Context, query url.Values) (body []byte, next *string, err error) {
+// rawPage reads one page of a list into body as JSON, and returns the cursor of the next one.
+func (c *Client) rawPage(ctx context.Context, query url.Values, body *bytes.Buffer) (next *string, err error) {
 	req, err := c.request(ctx, http.MethodGet, listPath, query, nil)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	if body, err = c.roundTrip(req); err != nil {
-		return nil, nil, err
+	if err := c.roundTripInto(body, req); err != nil {
+		return nil, err
 	}
 	var page struct {
 		NextCursor *string `json:"next_cursor"`
 	}
-	err = decodeResponse(listPath, body, &page)
-	return body, page.NextCursor, err
+	err = decodeResponse(listPath, body.Bytes(), &page)
+	return page.NextCursor, err
 }
 
 // WatchOptions select what WatchState yields. The zero value selects every subsequent change.

@@ -220,14 +220,21 @@ func transitionOf(t replica.Transition) Transition {
 	}
 }
 
-func valueOf(v replica.Value) Value { return valueOwnedBy(text(v.Owner), v) }
+func valueOf(v replica.Value) Value { return valueOwnedBy(ownerFieldsOf(&v), &v) }
 
-// valueOwnedBy is valueOf for a caller that already has the text of v.Owner, which is costly to compute.
-func valueOwnedBy(owner string, v replica.Value) Value {
+// ownerFields holds the fields of a Value that all entries of one owner share. They are costly to compute.
+type ownerFields struct{ id, digest string }
+
+func ownerFieldsOf(v *replica.Value) ownerFields {
+	return ownerFields{text(v.Owner), hex.EncodeToString(v.Root[:])}
+}
+
+// valueOwnedBy is valueOf for a caller that already has the text of v's owner.
+func valueOwnedBy(owner ownerFields, v *replica.Value) Value {
 	out := Value{
-		Key: v.Key, Owner: owner, Version: Uint64(v.Clock), OwnerVersion: Uint64(v.Version), Encoding: "base64",
+		Key: v.Key, Owner: owner.id, Version: Uint64(v.Clock), OwnerVersion: Uint64(v.Version), Encoding: "base64",
 		Size: len(v.Value), ContentType: v.ContentType, Written: stamp(v.Written), Expires: stamp(v.Expires),
-		Digest: hex.EncodeToString(v.Root[:]), Deleted: v.Deleted, Author: text(v.Author),
+		Digest: owner.digest, Deleted: v.Deleted, Author: text(v.Author),
 	}
 	if v.Deleted {
 		return out
@@ -251,6 +258,9 @@ func printed(b []byte) *string {
 
 // printable reports whether b is UTF-8 without control characters other than line ends and tabs.
 func printable(b []byte) bool {
+	for len(b) > 0 && ' ' <= b[0] && b[0] <= '~' { // the common case, without a call for each character
+		b = b[1:]
+	}
 	return utf8.Valid(b) && !bytes.ContainsFunc(b, func(r rune) bool { return unicode.IsControl(r) && r != '\n' && r != '\t' && r != '\r' })
 }
 

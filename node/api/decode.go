@@ -7,5 +7,5 @@ import (
 )
 
 // decode is json.Unmarshal, four times as fast (BenchmarkDecodePage). With package json, decoding is most of the work of listing keys
-// and of watching them. The server keeps to package json, so that what it sends and accepts does not depend on another library.
+// and of watching them. The result never refers to text. The server reads requests with package json.
 func decode(text []byte, v any) error { return fastjson.Unmarshal(text, v) }

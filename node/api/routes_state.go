@@ -107,20 +107,29 @@ func (s *Server) list(ctx context.Context, in *listInput) (*output[Page[Value]],
 	}
 	page := Page[Value]{Items: make([]Value, 0, min(len(all), in.Limit))}
 	var size int
-	var ownerText string
-	for i, v := range all {
+	owners := map[ownerState]ownerFields{}
+	for i := range all {
+		v := &all[i]
 		if i == in.Limit || i > 0 && size+len(v.Value) > pageBytes {
 			next := cursor{all[i-1].Key, all[i-1].Owner}.String()
 			page.NextCursor = &next
 			break
 		}
 		size += len(v.Value)
-		if i == 0 || v.Owner != all[i-1].Owner {
-			ownerText = text(v.Owner)
+		owner, known := owners[ownerState{v.Owner, v.Root}]
+		if !known {
+			owner = ownerFieldsOf(v)
+			owners[ownerState{v.Owner, v.Root}] = owner
 		}
-		page.Items = append(page.Items, valueOwnedBy(ownerText, v))
+		page.Items = append(page.Items, valueOwnedBy(owner, v))
 	}
 	return &output[Page[Value]]{page}, nil
+}
+
+// ownerState identifies one version of an owner's state.
+type ownerState struct {
+	id   peer.ID
+	root gossipstate.Root
 }
 
 // listVisible lists at least o.Limit entries that are not hidden, if there are that many. It also works with a Topic that ignores
@@ -136,7 +145,11 @@ func listVisible(ctx context.Context, t Topic, o replica.ListOptions) (visible [
 			break
 		}
 		o.After, o.AfterOwner = values[len(values)-1].Key, values[len(values)-1].Owner
-		visible = append(visible, slices.DeleteFunc(values, func(v replica.Value) bool { return hidden(v.Key, o.Prefix) })...)
+		if values = slices.DeleteFunc(values, func(v replica.Value) bool { return hidden(v.Key, o.Prefix) }); len(visible) == 0 {
+			visible = values // usually all of them, which need no copy
+		} else {
+			visible = append(visible, values...)
+		}
 		if complete {
 			break
 		}

@@ -370,6 +370,8 @@ func (s *Server) humaConfig() huma.Config {
 	cfg.SchemasPath = ""
 	cfg.OpenAPIPath = "" // huma builds the document in a handler, unguarded; see serveOpenAPI
 	cfg.CreateHooks = nil
+	format := huma.Format{Marshal: encodeResponse, Unmarshal: huma.DefaultJSONFormat.Unmarshal}
+	cfg.Formats = map[string]huma.Format{"application/json": format, "json": format}
 	cfg.RejectUnknownQueryParameters = true
 	cfg.Transformers = []huma.Transformer{s.transformError}
 	return cfg

@@ -110,11 +110,12 @@ func get[T any](ctx context.Context, c *Client, path string, query url.Values) (
 // do sends req and decodes the answer.
 func do[T any](c *Client, req *http.Request) (T, error) {
 	var v T
-	body, err := c.roundTrip(req)
-	if err != nil {
+	body := takeBuffer()
+	defer returnBuffer(body)
+	if err := c.roundTripInto(body, req); err != nil {
 		return v, err
 	}
-	err = decodeResponse(req.URL.Path, body, &v)
+	err := decodeResponse(req.URL.Path, body.Bytes(), &v)
 	return v, err
 }
 
@@ -127,12 +128,21 @@ func decodeResponse(path string, body []byte, v any) error {
 
 // roundTrip sends req and gives the body of an answer that is no error.
 func (c *Client) roundTrip(req *http.Request) ([]byte, error) {
-	resp, err := c.send(req)
-	if err != nil {
+	var body bytes.Buffer
+	if err := c.roundTripInto(&body, req); err != nil {
 		return nil, err
 	}
+	return body.Bytes(), nil
+}
+
+// roundTripInto is roundTrip with the caller's buffer.
+func (c *Client) roundTripInto(body *bytes.Buffer, req *http.Request) error {
+	resp, err := c.send(req)
+	if err != nil {
+		return err
+	}
 	defer resp.Body.Close()
-	return c.readAll(req, resp)
+	return c.readInto(body, req, resp)
 }
 
 // send sends req. What it returns is an answer with a status below 300.
@@ -183,14 +193,22 @@ func (c *Client) failed(req *http.Request, err error) error {
 }
 
 func (c *Client) readAll(req *http.Request, resp *http.Response) ([]byte, error) {
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxAnswer+1))
+	var body bytes.Buffer
+	if err := c.readInto(&body, req, resp); err != nil {
+		return nil, err
+	}
+	return body.Bytes(), nil
+}
+
+func (c *Client) readInto(body *bytes.Buffer, req *http.Request, resp *http.Response) error {
+	n, err := body.ReadFrom(io.LimitReader(resp.Body, maxAnswer+1))
 	switch {
 	case err != nil:
-		return nil, c.failed(req, err)
-	case len(body) > maxAnswer:
-		return nil, fmt.Errorf("the response of %s is larger than %d MiB", req.URL.Path, maxAnswer>>20)
+		return c.failed(req, err)
+	case n > maxAnswer:
+		return fmt.Errorf("the response of %s is larger than %d MiB", req.URL.Path, maxAnswer>>20)
 	}
-	return body, nil
+	return nil
 }
 
 // answerError makes an *Error of an answer with an error status, whoever wrote it.

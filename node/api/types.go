@@ -35,11 +35,17 @@ type Time struct{ time.Time }
 
 // MarshalJSON implements json.Marshaler.
 func (t Time) MarshalJSON() ([]byte, error) {
+	return appendTime(make([]byte, 0, len(timeLayout)+2), t), nil
+}
+
+// appendTime appends t as JSON. It adds the milliseconds itself, because package time formats only its own RFC 3339 layouts quickly.
+func appendTime(b []byte, t Time) []byte {
 	if t.IsZero() {
-		return []byte("null"), nil
+		return append(b, "null"...)
 	}
-	const quoted = `"` + timeLayout + `"`
-	return t.UTC().AppendFormat(make([]byte, 0, len(quoted)), quoted), nil
+	b = t.UTC().AppendFormat(append(b, '"'), time.RFC3339)
+	ms := t.Nanosecond() / int(time.Millisecond)
+	return append(b[:len(b)-len("Z")], '.', byte('0'+ms/100), byte('0'+ms/10%10), byte('0'+ms%10), 'Z', '"')
 }
 
 // UnmarshalJSON implements json.Unmarshaler.
