@@ -49,10 +49,20 @@ func shortHash(h string) string { return shortID(h) }
 // plain makes text from elsewhere safe to show on one line. It writes invalid UTF-8 and unprintable characters, such as those of
 // a terminal's escape sequences, as \x1b and the like.
 func plain(s string) string {
-	if utf8.ValidString(s) && !strings.ContainsFunc(s, unprintable) {
+	if rest := s[printableASCII(s):]; utf8.ValidString(rest) && !strings.ContainsFunc(rest, unprintable) {
 		return s
 	}
 	return escape(strings.ReplaceAll(s, `\`, `\\`), unprintable)
+}
+
+// printableASCII returns the length of the longest prefix of s that is printable ASCII. Such text needs no look at Unicode's tables.
+func printableASCII(s string) int {
+	for i := range len(s) {
+		if s[i] < ' ' || s[i] > '~' {
+			return i
+		}
+	}
+	return len(s)
 }
 
 // plainLines is plain for text that may keep its tabs and its LF or CRLF line ends.
@@ -110,17 +120,21 @@ func cell(s string, width int) string {
 	if s == "" {
 		return none
 	}
-	r := []rune(plain(s))
-	if len(r) <= width {
-		return string(r)
+	s = plain(s)
+	runes, cut := 0, 0
+	for i := range s {
+		if runes++; runes > width {
+			return s[:cut] + "…"
+		}
+		cut = i
 	}
-	return string(r[:width-1]) + "…"
+	return s
 }
 
 // size is a number of bytes for people.
 func size(n int) string {
 	if n < 1024 {
-		return fmt.Sprintf("%d B", n)
+		return strconv.Itoa(n) + " B"
 	}
 	f, units := float64(n)/1024, []string{"KiB", "MiB", "GiB", "TiB"}
 	for len(units) > 1 && f >= 1023.95 {

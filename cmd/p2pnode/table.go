@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"reflect"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/jedib0t/go-pretty/v6/text"
 )
@@ -59,7 +58,11 @@ func (r *rows) add(line []string) {
 }
 
 func (r *rows) write() error {
-	var out []byte
+	lineBytes := 0 // if all is ASCII
+	for _, c := range r.columns {
+		lineBytes += c.width + len("  ")
+	}
+	out := make([]byte, 0, len(r.lines)*lineBytes)
 	for _, line := range r.lines {
 		for i, s := range line {
 			padding := strings.Repeat(" ", r.columns[i].width-displayWidth(s))
@@ -76,10 +79,9 @@ func (r *rows) write() error {
 
 // displayWidth returns the number of terminal columns that s takes.
 func displayWidth(s string) int {
-	for i := range len(s) {
-		if s[i] < ' ' || s[i] >= utf8.RuneSelf {
-			return text.StringWidthWithoutEscSequences(s)
-		}
+	n := printableASCII(s)
+	if n == len(s) {
+		return n
 	}
-	return len(s)
+	return n + text.StringWidthWithoutEscSequences(s[n:])
 }
