@@ -53,6 +53,7 @@ func DecodeHashes(b []byte) ([]uint64, error) {
 
 // Hashes returns the hashes of the set, sorted and without duplicates.
 func (k *Sketch) Hashes() []uint64 {
+	k.refresh()
 	hashes := slices.Clone(k.hashes)
 	slices.Sort(hashes)
 	return slices.Compact(hashes)

@@ -27,6 +27,7 @@ func NewItems(rng *rand.Rand) *Items {
 func (s *Items) Len() int { return len(s.items) }
 
 // Put adds item, replacing any item of the same owner. For each link it costs one hash and at most two passes over a few cells.
+// A sketch defers that work for a replaced item until it is read, and so does it once for all changes of a busy owner.
 func (s *Items) Put(item wire.Item) {
 	number, held := s.numbers[item.Owner]
 	switch {
@@ -41,9 +42,10 @@ func (s *Items) Put(item wire.Item) {
 	}
 	for _, link := range s.links {
 		if held {
-			link.remove(number)
+			link.outdate(number)
+		} else {
+			link.add(number)
 		}
-		link.add(number)
 	}
 }
 
@@ -54,6 +56,7 @@ func (s *Items) Delete(owner wire.ID) {
 		return
 	}
 	for _, link := range s.links {
+		link.refresh()
 		link.remove(number)
 		link.renumberLast(number)
 	}

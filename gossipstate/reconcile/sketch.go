@@ -33,6 +33,30 @@ type Sketch struct {
 	table   table    // of hashes
 	journal [journalSize]change
 	changes uint64 // made so far; the newest is in journal[(changes-1) % journalSize]
+
+	outdated []uint32 // numbers of replaced items, for which the fields above still describe the old item
+}
+
+// maxOutdated is how many replaced items a sketch defers. It keeps the search in them short (guess).
+const maxOutdated = 64
+
+// outdate records that the item of number has been replaced.
+func (k *Sketch) outdate(number uint32) {
+	if slices.Contains(k.outdated, number) {
+		return
+	}
+	if k.outdated = append(k.outdated, number); len(k.outdated) == maxOutdated {
+		k.refresh()
+	}
+}
+
+// refresh takes in the replaced items. Every method that depends on the current set calls it first.
+func (k *Sketch) refresh() {
+	for _, number := range k.outdated {
+		k.remove(number)
+		k.add(number)
+	}
+	k.outdated = k.outdated[:0]
 }
 
 type change struct {
@@ -41,7 +65,10 @@ type change struct {
 }
 
 // Fingerprint returns a value that is equal for equal sets under the same key. Different sets collide with probability 2^-64.
-func (k *Sketch) Fingerprint() uint64 { return k.sum }
+func (k *Sketch) Fingerprint() uint64 {
+	k.refresh()
+	return k.sum
+}
 
 // Len returns the number of items.
 func (k *Sketch) Len() int { return len(k.hashes) }
@@ -92,6 +119,7 @@ func (k *Sketch) shrink() {
 
 // block is cells from..from+n-1. Beyond the kept prefix it costs a walk over from+n cells for every item.
 func (k *Sketch) block(from, n int) []Cell {
+	k.refresh()
 	cells := make([]Cell, n)
 	kept := 0
 	if from < len(k.cells) {
@@ -113,6 +141,7 @@ func (k *Sketch) Items(hashes []uint64) []wire.Item { return k.items.sorted(k.nu
 
 // numbers are those of the items of hashes that are held.
 func (k *Sketch) numbers(hashes []uint64) []uint32 {
+	k.refresh()
 	numbers := make([]uint32, 0, min(len(hashes), len(k.hashes)))
 	for _, hash := range hashes {
 		if number, held := k.table.find(k.hashes, hash); held {
@@ -146,6 +175,7 @@ type View struct {
 // View starts an exchange between sets of ours and theirs items. The sizes must be those in the two hellos, because they determine the
 // limit on cells.
 func (k *Sketch) View(ours, theirs uint64) *View {
+	k.refresh()
 	return &View{sketch: k, changes: k.changes, limit: limit(ours, theirs)}
 }
 
@@ -171,6 +201,7 @@ func (v *View) Cells(n int) ([]Cell, error) {
 		return nil, fmt.Errorf("%w: block of %d cells after %d of at most %d in %d blocks", wire.ErrMalformed, n, v.sent, v.limit, v.blocks)
 	}
 	k := v.sketch
+	k.refresh()
 	if k.changes-v.changes > journalSize {
 		return nil, fmt.Errorf("%w: %d changes", ErrChanged, k.changes-v.changes)
 	}

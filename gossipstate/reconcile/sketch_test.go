@@ -103,6 +103,7 @@ func TestAnExchangeEndsWhenTheSetChangesTooMuch(t *testing.T) {
 	want := k.block(0, 64)
 	for v := range wire.Version(journalSize / 2) {
 		set.Put(itemOf(1, v+2))
+		k.Fingerprint() // otherwise all would count as one change
 	}
 	cells, err := view.Cells(64)
 	require.NoError(t, err)
@@ -210,4 +211,31 @@ func TestPuttingTheSameItemChangesNothing(t *testing.T) {
 func TestEqualHashesAreListedOnce(t *testing.T) {
 	k := &Sketch{hashes: []uint64{5, 1, 5}}
 	require.Equal(t, []uint64{1, 5}, k.Hashes())
+}
+
+func TestEveryReaderOfASketchSeesReplacedItems(t *testing.T) {
+	for name, read := range map[string]func(k, want *Sketch) any{
+		"Fingerprint": func(k, _ *Sketch) any { return k.Fingerprint() },
+		"Hashes":      func(k, _ *Sketch) any { return k.Hashes() },
+		"Items":       func(k, want *Sketch) any { return k.Items(want.Hashes()) },
+		"View": func(k, _ *Sketch) any {
+			cells, err := k.View(100, 100).Cells(FirstBlock)
+			require.NoError(t, err)
+			return cells
+		},
+	} {
+		for _, owners := range []int{1, maxOutdated + 1} {
+			set := NewItems(testRand())
+			k := set.Link(testKey, MinPrefix)
+			var newest []wire.Item
+			for owner := range owners {
+				set.Put(itemOf(owner, 1))
+				set.Put(itemOf(owner, 2))
+				set.Put(itemOf(owner, 3))
+				newest = append(newest, itemOf(owner, 3))
+			}
+			want := sketchOf(newest)
+			require.Equal(t, read(want, want), read(k, want), "%s of %d", name, owners)
+		}
+	}
 }
