@@ -22,9 +22,9 @@ const (
 	pieceCount = 64        // owners in a piece; most have a few small keys
 	pieceBytes = 256 << 10 // of entries, after which a piece ends: a few milliseconds of work
 
-	// After a batch of changed entries, the next one waits a millisecond for each of them, and at most restLimit. Under heavy load a key
+	// After a batch of changed entries, the next one waits 10 ms for each of them, and at most restLimit. Under heavy load a key
 	// is then stored once for many of its changes. A crash loses only copies that peers send again.
-	restPerEntry = time.Millisecond
+	restPerEntry = 10 * time.Millisecond
 	restLimit    = 5 * time.Second
 
 	// retryAfter is how long a node reports a failed write of its own before it tests the disk again. It may get no other write in
