@@ -123,8 +123,8 @@ func (t *Table) Woke(due, now time.Time) {
 // SurgeGrace is the allowance that Surge gives at first (guess).
 const SurgeGrace = 8 * time.Second
 
-// Surge reports that the whole network has just become busy. The work that nodes sent before they noticed may delay beats everywhere,
-// and sooner than timer lag would show. Surge therefore raises the allowance to at least SurgeGrace. Unless timers do fire late, it is
+// Surge reports that the whole network or this process has just become busy. The work that is already queued may delay beats, and
+// sooner than the average lag would show. Surge therefore raises the allowance to at least SurgeGrace. Unless timers do fire late, it is
 // back at 0 within 25 s.
 func (t *Table) Surge() { t.lag.mean = max(t.lag.mean, lagTolerated+SurgeGrace/lagMultiplier) }
 

@@ -32,7 +32,8 @@ type link struct {
 	beats *beatLink      // nil unless a beat stream is running
 	asked *rate.Limiter  // limits the peer's probes that cause a dial
 
-	takesPolls bool // it supports the poll protocol
+	takesPolls bool        // it supports the poll protocol
+	pollStream *pollStream // nil unless this node has one open
 
 	key      reconcile.Key                     // zero until the peer's salt is known
 	sketches map[*topicState]*reconcile.Sketch // created on first use

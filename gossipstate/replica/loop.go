@@ -50,7 +50,8 @@ type loop struct {
 	redial    redialer
 	refused   chan struct{} // closed while the network refuses this follower
 
-	storing time.Time // when awaitDisk began to wait; zero if it does not
+	storing  time.Time // when awaitDisk began to wait; zero if it does not
+	runQueue runQueueMeter
 
 	sessionBytes int // how many bytes a sync session may send on a direct connection
 
@@ -172,7 +173,8 @@ func (t *loop) run(ctx context.Context, introduced <-chan error) error {
 		case from := <-duplicates:
 			t.duplicateDialled(from)
 		case now := <-tick.C:
-			t.live.Woke(next, time.Now()) // now is when the timer was due, not the present
+			woke := time.Now() // now is when the timer was due, not the present
+			t.noteLag(next, t.runQueue.sample(t.tasks, woke), woke)
 			t.tick(now)
 			next = time.Time{}
 		}
@@ -193,7 +195,9 @@ func (t *loop) tick(now time.Time) {
 	t.hideExpired(now)
 	t.keepKeys(now)
 	t.duePolls(now)
-	t.duePulls(now)
+	if !t.polls.Starved() || len(t.polledTopics(now)) == 0 { // otherwise pulls would fetch what the late polls are fetching
+		t.duePulls(now)
+	}
 	t.dueSyncs(now)
 	t.openBeats(now)
 	t.dropExcessNeighbour(now)

@@ -90,34 +90,22 @@ func (t *loop) duePolls(now time.Time) {
 		t.polls.Done(l.Peer, false, 0, now)
 		return
 	}
-	t.tasks.spawn(func(ctx context.Context) { t.r.runPoll(ctx, l, requests) })
+	t.startPoll(l, requests)
 }
 
-// runPoll sends the requests of one poll to l, applies the answers and reports the result to the loop.
-func (r *Replica) runPoll(ctx context.Context, l *link, requests []wire.SyncWants) {
-	s := &session{r: r, peer: l.peer, opening: &wire.SyncFrame{Wants: &requests[0]}}
-	_, err := s.open(ctx, r.pollProtocol(), nil, func(ctx context.Context, s *session) error {
-		err := s.receiveUpdates(ctx, requests[0].Topic, answers(requests[0].Wants))
-		for _, request := range requests[1:] {
-			if err == nil && !s.truncated {
-				err = s.pull(ctx, request.Topic, request.Wants)
-			}
-		}
-		return err
-	})
-	if err != nil {
-		r.counters.one(CountPull, "poll_failed")
+// pollDone records the end of a poll of l, whose answers took the time intake to verify and apply, and starts the next if it is due.
+func (t *loop) pollDone(l *link, ok bool, intake time.Duration) {
+	if ok {
+		t.r.counters.one(CountPull, "polled")
 	} else {
-		r.counters.one(CountPull, "polled")
+		t.r.counters.one(CountPull, "poll_failed")
 	}
-	r.do(ctx, func(t *loop) {
-		now := time.Now()
-		if pause := t.polls.Done(l.Peer, err == nil, s.intake, now); pause > 0 {
-			resume := now.Add(pause)
-			r.writesResume.Store(&resume)
-		}
-		t.duePolls(now)
-	})
+	now := time.Now()
+	if pause := t.polls.Done(l.Peer, ok, intake, now); pause > 0 {
+		resume := now.Add(pause)
+		t.r.writesResume.Store(&resume)
+	}
+	t.duePolls(now)
 }
 
 // awaitIntake delays a write while this node cannot keep up with the changes of others; see policy.Polls.Done.

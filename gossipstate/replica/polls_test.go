@@ -106,7 +106,7 @@ func TestManyWritersArePolledInsteadOfPushed(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		nodes := c.busy(size)
-		d := watchAll(t, nodes)
+		d, served := watchAll(t, nodes), c.count(CountSync, "served")
 		d.write(t, nodes, perSecond, 3*time.Second)
 		rumors, bytes, applied := c.count(CountPublish, "ok"), c.bytes.Load(), c.count(CountApplied, "sync")
 		stale := c.count(CountDropped, "stale")
@@ -126,11 +126,55 @@ func TestManyWritersArePolledInsteadOfPushed(t *testing.T) {
 
 		time.Sleep(10 * time.Second)
 		polls := c.count(CountPull, "polled")
+		require.Less(t, c.count(CountSync, "served")-served, polls/2, "polls share streams")
+		require.Zero(t, c.count(CountPull, "poll_failed"))
 		for i := range 5 {
 			nodes[0].set(t, "quiet", fmt.Sprint(i))
 			within(t, 200*time.Millisecond, "changes are pushed again", func() bool { return nodes[1].get(t, "quiet") == fmt.Sprint(i) })
 		}
 		require.Equal(t, polls, c.count(CountPull, "polled"))
+		for _, n := range nodes {
+			n.inLoop(t, func(tb *loop) {
+				for _, l := range tb.links {
+					require.Nil(t, l.pollStream, "idle streams are closed")
+				}
+			})
+		}
+	})
+}
+
+func TestPollsGoOnWhenTheirStreamIsUsedUpOrBreaks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		nodes := c.mesh(2)
+		poller, writer := nodes[0], nodes[1]
+		poll := func() {
+			before := poller.count(CountPull, "polled") + poller.count(CountPull, "poll_failed")
+			poller.inLoop(t, func(tb *loop) {
+				want := tb.topics["main"].wantOf(writer.self, writer.host.ID())
+				tb.startPoll(tb.links[writer.host.ID()], []wire.SyncWants{{Topic: "main", Wants: []wire.Want{want}}})
+			})
+			for i := 0; poller.count(CountPull, "polled")+poller.count(CountPull, "poll_failed") == before; i++ {
+				require.Less(t, i, 10_000, "the poll does not end")
+				time.Sleep(time.Millisecond)
+			}
+		}
+		for range maxRequests + 1 {
+			poll()
+		}
+		require.Zero(t, poller.count(CountPull, "poll_failed"))
+
+		for _, conn := range writer.host.Network().Conns() {
+			for _, stream := range conn.GetStreams() {
+				if stream.Protocol() == writer.pollProtocol() {
+					require.NoError(t, stream.Reset())
+				}
+			}
+		}
+		poll()
+		poll()
+		require.EqualValues(t, 1, poller.count(CountPull, "poll_failed"))
+		require.EqualValues(t, maxRequests+2, poller.count(CountPull, "polled"))
 	})
 }
 

@@ -119,6 +119,7 @@ func (t *loop) takeRumor(tt *topicState, v *wire.Verified, from peer.ID) pubsub.
 // topic's pacer holds them back.
 func (r *Replica) publish(ctx context.Context, tt *topicState) {
 	var batching policy.RumorWindow
+	var queued time.Duration
 	for {
 		select {
 		case <-ctx.Done():
@@ -126,7 +127,7 @@ func (r *Replica) publish(ctx context.Context, tt *topicState) {
 		case <-tt.wake:
 		}
 		start := time.Now()
-		size, wait, err := r.publishOnce(ctx, tt)
+		size, wait, err := r.publishOnce(ctx, tt, queued)
 		if err != nil && ctx.Err() == nil {
 			r.counters.one(CountPublish, "failed")
 			r.log.Warn("cannot publish a rumor; anti-entropy will deliver the change", "topic", tt.name, "error", err)
@@ -141,15 +142,23 @@ func (r *Replica) publish(ctx context.Context, tt *topicState) {
 			return
 		case <-window.C:
 		}
+		if queued = 0; len(tt.wake) > 0 && tt.name != wire.Members {
+			queued = runQueueWait() // the loop's sample may be older than the load
+		}
 	}
 }
 
 // publishOnce publishes the changes since the last rumor, if there are any, and returns the size of the message. An announcement
 // counts as the largest rumor, because peers then fetch more than that. If the changes are held back, it returns when to try again.
-func (r *Replica) publishOnce(ctx context.Context, tt *topicState) (size int, wait time.Duration, err error) {
+// queued is a fresh result of runQueueWait, or 0.
+func (r *Replica) publishOnce(ctx context.Context, tt *topicState, queued time.Duration) (size int, wait time.Duration, err error) {
 	var u wire.Update
 	var fresh bool
-	if err := r.do(ctx, func(t *loop) { u, fresh, wait = t.nextRumor(tt, time.Now()) }); err != nil || !fresh {
+	if err := r.do(ctx, func(t *loop) {
+		now := time.Now()
+		tt.pacer.Lagged(queued, now)
+		u, fresh, wait = t.nextRumor(tt, now)
+	}); err != nil || !fresh {
 		return 0, wait, err
 	}
 	data := wire.MarshalUpdate(&u)

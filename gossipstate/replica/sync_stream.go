@@ -236,7 +236,7 @@ func (r *Replica) respond(ctx context.Context, stream network.Stream) error {
 	defer s.framer.release()
 	var l *link
 	if err := s.do(ctx, func(t *loop) {
-		if l = t.link(s.peer); l != nil && !t.syncs.Serve(t.view(time.Now()), l.Peer) {
+		if l = t.link(s.peer); l != nil && !t.syncs.Serve(t.view(time.Now()), l.Peer, s.poll) {
 			l = nil
 		}
 		s.budget = t.budgetOf(stream.Conn())
@@ -247,7 +247,7 @@ func (r *Replica) respond(ctx context.Context, stream network.Stream) error {
 		return errRefused
 	}
 	defer r.do(context.WithoutCancel(ctx), func(t *loop) {
-		if t.syncs.ServeDone(l.Peer) {
+		if t.syncs.ServeDone(l.Peer, s.poll) {
 			t.dueSyncs(time.Now())
 		}
 	})

@@ -147,13 +147,15 @@ func (tt *topicState) prioritize(wants []wire.Want, established func(gossipstate
 // sendUpdates answers wants and then sends Done. It works in batches, so that a large topic is never in memory twice. If the budget runs
 // out, it stops and tells the peer. If once is set, it skips copies that a concurrent sync with the peer has sent.
 func (s *session) sendUpdates(ctx context.Context, topic string, wants []wire.Want, once bool) error {
-	if err := s.do(ctx, func(t *loop) { t.topics[topic].prioritize(wants, t.established) }); err != nil {
-		return err
-	}
 	truncated := false
-	for len(wants) > 0 && !truncated {
+	for first := true; len(wants) > 0 && !truncated; first = false {
 		var updates []wire.SyncUpdate
-		if err := s.do(ctx, func(t *loop) { updates, wants = s.answersTo(t, topic, wants, once) }); err != nil {
+		if err := s.do(ctx, func(t *loop) {
+			if first {
+				t.topics[topic].prioritize(wants, t.established)
+			}
+			updates, wants = s.answersTo(t, topic, wants, once)
+		}); err != nil {
 			return err
 		}
 		for i := range updates {

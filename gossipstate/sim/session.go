@@ -80,7 +80,7 @@ func (s *session) greet(keyed bool) {
 // serveSync is the responder of a new stream, if it is admitted.
 func (p *process) serveSync(st *stream, poll bool) receiver {
 	l := st.linkOf(p)
-	if !p.has(l) || !p.syncs.Serve(p.view(), l.Peer) {
+	if !p.has(l) || !p.syncs.Serve(p.view(), l.Peer, poll) {
 		p.node.SyncsRefused++
 		return nil
 	}
@@ -119,7 +119,7 @@ func (s *session) over(ok bool) {
 	s.link.sessions--
 	s.p.unsketch(s.link)
 	if s.done == nil {
-		if s.p.syncs.ServeDone(s.link.Peer) {
+		if s.p.syncs.ServeDone(s.link.Peer, s.poll) {
 			s.p.dueSyncs()
 		}
 		return

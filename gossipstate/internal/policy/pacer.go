@@ -47,6 +47,17 @@ const (
 	strainGain  = 0.125            // weight of one rumor in the mean
 )
 
+// A node that waits long for the CPU receives almost nothing, so it cannot see the load at all. It therefore spaces its own rumors by a
+// multiple of that wait, and counts the wait as strain. All four values are guesses.
+const (
+	// Starved is the wait for a CPU from which a node counts as starved. An idle node waits some microseconds.
+	Starved = 125 * time.Millisecond
+
+	lagSpacing    = 16                    // a rumor or a poll waits for a CPU about this often on its way
+	lagStrainUnit = 25 * time.Millisecond // the wait that counts as a strain of 1
+	lagDecay      = time.Second           // time constant
+)
+
 // Thresholds of the load, as multiples of the budget. Nodes start to poll before owners hold rumors back, and stop after they resume.
 const (
 	holdFrom   = 1.25
@@ -78,6 +89,7 @@ type Pacer struct {
 	load     float64 // at the time measured; it decays with a time constant of one second
 	measured time.Time
 	strain   float64   // mean wait of rumors, in units of strainUnit
+	lag      float64   // longest recent wait for a CPU, in seconds
 	polledAt time.Time // when a neighbour last polled this node
 	polling  bool
 	holding  bool
@@ -86,6 +98,7 @@ type Pacer struct {
 
 	lone      bool      // the unpublished changes of this node began with a lone one
 	heldSince time.Time // when they were first held back; zero if they have not been
+	toPolls   bool      // they were held back because of the load, so polls deliver them
 }
 
 // NewPacer returns the pacer of the node self for a topic without load.
@@ -135,6 +148,7 @@ func (p *Pacer) add(rumors float64, now time.Time) {
 	if now.After(p.measured) {
 		passed := now.Sub(p.measured).Seconds()
 		p.load, p.strain, p.measured = p.load*math.Exp(-passed), p.strain*math.Exp(-passed/strainDecay.Seconds()), now
+		p.lag *= math.Exp(-passed / lagDecay.Seconds())
 	}
 	p.load = min(p.load+rumors, maxLoad*p.budget)
 	share := p.load / p.budget
@@ -154,6 +168,14 @@ func (p *Pacer) Waited(wait time.Duration, now time.Time) {
 	if p.mayExceedBudget() {
 		p.add(0, now)
 		p.strain += strainGain * (min(float64(wait)/float64(strainUnit), maxStrain) - p.strain)
+	}
+}
+
+// Lagged records how long this node has just waited for a CPU. Like Waited, it has no effect in a small network.
+func (p *Pacer) Lagged(wait time.Duration, now time.Time) {
+	if wait >= strainUnit && p.mayExceedBudget() {
+		p.add(0, now)
+		p.lag, p.strain = max(p.lag, wait.Seconds()), max(p.strain, min(float64(wait)/float64(lagStrainUnit), maxStrain))
 	}
 }
 
@@ -208,24 +230,36 @@ func (p *Pacer) Overtaken(u *wire.Update, now time.Time) bool {
 // time. Otherwise it must publish them now, as an announcement if announce is set. needed tells whether some node needs rumors.
 //
 // Above the budget, changes are published when they are lone, when the owner has stopped writing, and, if needed is set, so seldom
-// that all owners together use half of the budget.
+// that all owners together use half of the budget. A node that waits for the CPU holds them back for up to PacedMax at any load.
 func (p *Pacer) Release(needed bool, now time.Time) (wait time.Duration, announce bool) {
 	p.add(0, now)
 	if p.heldSince.IsZero() {
 		p.heldSince = now
 	}
 	held := now.Sub(p.heldSince)
-	if own := p.writers[p.self]; p.holding && !p.lone && own != nil {
+	if own := p.writers[p.self]; !p.lone && own != nil {
 		wait = min(holdRecheck, LoneAfter-now.Sub(own.changed))
-		if needed {
-			paced := time.Duration(2 * float64(len(p.writers)) / p.budget * float64(time.Second))
-			wait = min(wait, min(paced, PacedMax)-held)
+		if needed || !p.holding {
+			wait = min(wait, p.spacing()-held)
 		}
 		if wait > 0 {
+			p.toPolls = p.toPolls || p.holding
 			return wait, false
 		}
 	}
-	announce = !needed && !p.lone && held >= AnnounceAfter
-	p.lone, p.heldSince = false, time.Time{}
+	announce = !needed && !p.lone && p.toPolls && held >= AnnounceAfter
+	p.lone, p.toPolls, p.heldSince = false, false, time.Time{}
 	return 0, announce
+}
+
+// spacing returns for how long changes are held back if they must be published as rumors.
+func (p *Pacer) spacing() time.Duration {
+	var seconds float64
+	if p.lag >= strainUnit.Seconds() {
+		seconds = lagSpacing * p.lag
+	}
+	if p.holding {
+		seconds = max(seconds, 2*float64(len(p.writers))/p.budget)
+	}
+	return min(time.Duration(seconds*float64(time.Second)), PacedMax)
 }

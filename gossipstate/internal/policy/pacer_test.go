@@ -202,3 +202,51 @@ func TestASurgeIsReportedOnceAndAgainAfterAQuietTime(t *testing.T) {
 		}
 	}
 }
+
+func TestANodeThatWaitsForTheCPUSpacesItsRumorsWithoutSeeingAnyLoad(t *testing.T) {
+	for _, c := range []struct {
+		owners    int
+		lag, want time.Duration
+	}{
+		{32, time.Millisecond, 0},
+		{32, 50 * time.Millisecond, lagSpacing * 50 * time.Millisecond},
+		{32, time.Minute, PacedMax},
+		{5, time.Minute, 0},
+	} {
+		p := newPaced(c.owners)
+		p.Lagged(c.lag, p.now)
+		p.change(0, 1, true)
+		wait, _ := p.Release(false, p.now)
+		require.Zero(t, wait, "a lone change")
+
+		for held := time.Duration(0); ; held += PublishEvery {
+			p.run(1, PublishEvery, PublishEvery)
+			p.Lagged(c.lag, p.now)
+			if wait, announce := p.Release(false, p.now); wait == 0 {
+				require.InDelta(t, c.want, held, float64(PublishEvery), c)
+				require.False(t, announce, "no poll has delivered the entries")
+				break
+			}
+			require.Less(t, held, time.Minute, c)
+		}
+
+		p.run(1, PublishEvery, 10*time.Second)
+		wait, _ = p.Release(false, p.now)
+		require.Zero(t, wait, "it has recovered")
+	}
+}
+
+func TestANodeThatWaitsForTheCPUWaitsLongerForItsPollsAndSyncsLessOften(t *testing.T) {
+	for lag, patience := range map[time.Duration]time.Duration{0: PollPatience, Starved: lagSpacing * Starved, time.Minute: MaxPollPatience} {
+		f := newFixture(2)
+		f.beat(true, f.peer(1), f.peer(2))
+		var ps Polls
+		ps.Lagged(lag)
+		require.Equal(t, lag > 0, ps.Starved())
+		require.NotNil(t, ps.Due(f.View, func(*Peer) bool { return true }))
+		require.Equal(t, f.Now.Add(patience), ps.Next())
+		require.True(t, ps.AllowSync(f.Now))
+		require.False(t, ps.AllowSync(f.Now.Add(4*patience-1)))
+		require.True(t, ps.AllowSync(f.Now.Add(4*patience)))
+	}
+}

@@ -14,8 +14,10 @@ const (
 	PollEvery = 125 * time.Millisecond
 	// PollPeerEvery is the shortest time between two polls of one neighbour. It leaves part of SyncRate for syncs and pulls.
 	PollPeerEvery = 300 * time.Millisecond
-	// PollPatience is how long a running poll delays the next one, which would fetch the same data.
-	PollPatience = time.Second
+	// PollPatience is how long a running poll delays the next one, which would fetch the same data. A node that waits for the
+	// CPU allows more, up to MaxPollPatience (guess).
+	PollPatience    = time.Second
+	MaxPollPatience = 8 * time.Second
 	// PolledSyncEvery is the shortest time between two syncs that are caused by polled topics, whose fingerprints differ all the time.
 	// Such a sync finds the owners whose lone rumor was lost.
 	PolledSyncEvery = 4 * time.Second
@@ -34,12 +36,24 @@ type Polls struct {
 	answered wire.ID       // the neighbour of the last successful poll
 	took     time.Duration // by that poll
 	nextSync time.Time
+	lag      time.Duration // this node's wait for a CPU
+}
+
+// Lagged records how long this node has just waited for a CPU.
+func (ps *Polls) Lagged(wait time.Duration) { ps.lag = wait }
+
+// Starved reports whether that wait was at least Starved.
+func (ps *Polls) Starved() bool { return ps.lag >= Starved }
+
+// patience returns how long a running poll delays the next one.
+func (ps *Polls) patience() time.Duration {
+	return min(max(PollPatience, lagSpacing*ps.lag), MaxPollPatience)
 }
 
 // Next returns the earliest time of the next poll.
 func (ps *Polls) Next() time.Time {
 	if ps.latest != nil {
-		return ps.latest.polledAt.Add(PollPatience)
+		return ps.latest.polledAt.Add(ps.patience())
 	}
 	return ps.next
 }
@@ -102,6 +116,6 @@ func (ps *Polls) AllowSync(now time.Time) bool {
 	if now.Before(ps.nextSync) {
 		return false
 	}
-	ps.nextSync = now.Add(PolledSyncEvery)
+	ps.nextSync = now.Add(PolledSyncEvery / PollPatience * ps.patience())
 	return true
 }

@@ -189,13 +189,13 @@ func (s *Syncs) Done(v View, p *Peer, r SessionResult) (resume bool) {
 	return resume
 }
 
-// Serve reports whether p may open another session now. If so, the caller must report its end to ServeDone.
-func (s *Syncs) Serve(v View, p *Peer) bool {
-	if s.served >= v.share(p.Owner, MaxSyncsServed) || p.Serving >= MaxServedPeer || !p.syncLimit.AllowN(v.Now, 1) {
+// Serve reports whether p may open another session now, which is a poll stream if poll is set. If so, the caller must report its end to ServeDone.
+func (s *Syncs) Serve(v View, p *Peer, poll bool) bool {
+	if s.served >= v.share(p.Owner, MaxSyncsServed) || p.Serving+p.pollStreams >= MaxServedPeer || !p.syncLimit.AllowN(v.Now, 1) {
 		return false
 	}
 	s.served++
-	p.Serving++
+	*p.served(poll)++
 	if s.lastStart.IsZero() {
 		s.lastStart = v.Now
 	}
@@ -204,11 +204,19 @@ func (s *Syncs) Serve(v View, p *Peer) bool {
 
 // ServeDone records the end of an inbound session. It reports whether the caller should call Due at once: a starting node delays
 // its first sync while it serves one.
-func (s *Syncs) ServeDone(p *Peer) (recheck bool) {
+func (s *Syncs) ServeDone(p *Peer, poll bool) (recheck bool) {
 	s.served--
-	p.Serving--
+	*p.served(poll)--
 	p.sessionEnded()
 	return !s.succeeded
+}
+
+// served returns the counter of p's poll streams or of its other inbound sessions.
+func (p *Peer) served(poll bool) *int {
+	if poll {
+		return &p.pollStreams
+	}
+	return &p.Serving
 }
 
 // InSession reports whether an outbound sync or an inbound session with p is running.

@@ -130,9 +130,9 @@ func TestInboundSessionsAreLimited(t *testing.T) {
 		s, served := f.syncs(0, false), 0
 		for _, p := range f.Peers {
 			f.isNew[p.Owner] = c.isNew
-			for s.Serve(f.View, p) {
+			for s.Serve(f.View, p, false) {
 				if served++; c.finish {
-					s.ServeDone(p)
+					s.ServeDone(p, false)
 				}
 			}
 		}
@@ -144,10 +144,23 @@ func TestConcurrentSyncsSendACopyOnce(t *testing.T) {
 	f := newFixture(1)
 	s, p := f.syncs(0, false), f.peer(1)
 	s.Start(p, f.Now)
-	require.True(t, s.Serve(f.View, p))
+	require.True(t, s.Serve(f.View, p, false))
 	require.True(t, p.ShouldSend("main", digestAt(1)))
-	s.ServeDone(p)
+	s.ServeDone(p, false)
 	require.False(t, p.ShouldSend("main", digestAt(1)))
 	s.Done(f.View, p, SessionResult{OK: true})
 	require.True(t, p.ShouldSend("main", digestAt(1)))
+}
+
+func TestPollStreamsCountTowardsThePeerLimitButDelayNoSync(t *testing.T) {
+	f := newFixture(1)
+	s, p := f.syncs(0, false), f.peer(1)
+	for range MaxServedPeer {
+		require.True(t, s.Serve(f.View, p, true))
+	}
+	require.False(t, p.InSession())
+	require.False(t, s.Serve(f.View, p, false))
+	s.ServeDone(p, true)
+	require.True(t, s.Serve(f.View, p, false))
+	require.True(t, p.InSession())
 }
