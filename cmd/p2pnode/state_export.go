@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -39,15 +40,37 @@ With -o, the file is replaced only after the export is complete.`,
 				prefix = args[0]
 			}
 			return a.talk(c.Context(), 0, func(ctx context.Context, node *api.Client) error {
+				export := func(out io.Writer) error { return a.export(ctx, node, prefix, out) }
 				if file == "" || file == "-" {
-					return node.Export(ctx, prefix, a.out)
+					return export(a.out)
 				}
-				return replaceFile(file, func(out io.Writer) error { return node.Export(ctx, prefix, out) })
+				return replaceFile(file, export)
 			})
 		},
 	}
 	c.Flags().StringVarP(&file, "output", "o", "", "file to write, with mode 0600 (default: standard output)")
 	return c
+}
+
+// export writes an export to out. It warns if prefix selects nothing, since a file name is easily passed in its place.
+func (a *app) export(ctx context.Context, node *api.Client, prefix string, out io.Writer) error {
+	const headerAndTrailer = 2
+	var lines lineCounter
+	if err := node.Export(ctx, prefix, io.MultiWriter(out, &lines)); err != nil {
+		return err
+	}
+	if prefix != "" && lines <= headerAndTrailer {
+		a.warn(fmt.Sprintf("the export is empty: no key begins with %q", prefix), "the argument is a key prefix; name the file to write with -o FILE")
+	}
+	return nil
+}
+
+// lineCounter counts the lines that are written to it.
+type lineCounter int
+
+func (n *lineCounter) Write(p []byte) (int, error) {
+	*n += lineCounter(bytes.Count(p, []byte("\n")))
+	return len(p), nil
 }
 
 // replaceFile puts what write writes in the place of the file at path, whole or not at all.
