@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
@@ -229,6 +230,19 @@ func (a *app) warnOfLocked(ctx context.Context, node *api.Client) {
 		if r.Kind == "write" && len(r.Writers) == 0 {
 			a.warn(fmt.Sprintf("no peer may write keys with prefix %q", r.Prefix),
 				fmt.Sprintf("allow one peer with 'p2pnode access grant PEER --write %q', or all members with 'p2pnode access revoke --write %q'", r.Prefix, r.Prefix))
+		}
+	}
+}
+
+// warnIfNotAdmitted warns if the network has refused the node, whose answers then do not reflect the network.
+func (a *app) warnIfNotAdmitted(ctx context.Context, c *api.Client) {
+	s, err := c.Status(ctx)
+	if err != nil {
+		return
+	}
+	for _, p := range s.Problems {
+		if p.Code == node.CodeNotAdmitted {
+			a.warn("this node is not admitted, so its view is incomplete: "+plain(p.Detail), plain(p.Hint))
 		}
 	}
 }

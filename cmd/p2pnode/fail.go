@@ -105,6 +105,14 @@ func explain(err error, a *app) *node.Error {
 	}
 }
 
+// answerWithCode returns the node's answer in err if it has that code, and otherwise nil.
+func answerWithCode(err error, code string) *api.Error {
+	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == code {
+		return e
+	}
+	return nil
+}
+
 // answerError is what the node answered. A code that this program does not know is of a newer node.
 func answerError(e *api.Error) *node.Error {
 	detail := e.Error()

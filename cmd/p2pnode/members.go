@@ -89,6 +89,7 @@ the members that match before or after the change. If the node restarts, the wat
 				if err != nil {
 					return err
 				}
+				defer a.warnIfNotAdmitted(ctx, node)
 				var rtts map[string]float64
 				if order == "rtt" {
 					if rtts, err = roundTrips(ctx, node); err != nil {

@@ -27,7 +27,10 @@ leaving and exits. A second SIGINT or SIGTERM stops it immediately.
 
 Flags override environment variables (P2PNODE_SECTION_KEY), which override config.toml, which overrides the profile's defaults.
 A list given by flags replaces the list from any other source. Without --bootstrap, the node starts a new network or, if mDNS
-is enabled, finds one on the local network.`,
+is enabled, finds one on the local network.
+
+The line "ready" means that the node accepts commands. It also appears if the node cannot join its network, and a warning with the
+cause then follows it. 'p2pnode wait ready' blocks until the node has joined.`,
 		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			a.ownsFiles = true

@@ -2,9 +2,11 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -27,8 +29,12 @@ func (a *app) reportRun(ctx context.Context, n *node.Node, cfg node.Config, log 
 	case <-ctx.Done():
 	case <-n.Ready():
 		var late sync.WaitGroup
-		if !a.showReady(ctx, n, began) {
-			late.Go(func() { a.showLateJoin(ctx, n, began) })
+		warn := a.warn
+		if cfg.Log.Format == "json" {
+			warn = func(detail, hint string) { log.Warn(notJoined, "detail", detail, "hint", hint) }
+		}
+		if !a.showReady(ctx, n, began, warn) {
+			late.Go(func() { a.showLateJoin(ctx, n, began, warn) })
 		}
 		if cfg.Log.Format == "json" {
 			late.Go(func() { logTransitions(ctx, n, log) })
@@ -133,45 +139,78 @@ type readyLine struct {
 	Members   int     `json:"members"`
 	Seconds   float64 `json:"seconds"` // since the start
 	Joined    bool    `json:"joined"`  // it has synced with a peer; the first of a network has not
+
+	Problem string `json:"problem,omitempty"` // the code of the problem that keeps it from joining
 }
 
 func newReadyLine(kind string, s node.Status, joined bool, began time.Time) readyLine {
-	return readyLine{kind, s.Bootstrap.Connected, s.Bootstrap.Wanted, s.Members.Alive, time.Since(began).Seconds(), joined}
+	l := readyLine{kind, s.Bootstrap.Connected, s.Bootstrap.Wanted, s.Members.Alive, time.Since(began).Seconds(), joined, ""}
+	if why, hindered := hindrance(s.Problems); hindered && !joined {
+		l.Problem = why.Code
+	}
+	return l
 }
 
-// showReady says that the node is ready, and whether it has joined its network: it has once it has synced with a peer.
-func (a *app) showReady(ctx context.Context, n *node.Node, began time.Time) (joined bool) {
+const (
+	notJoined      = "this node has not joined its network"
+	notJoinedEvery = time.Minute // between repetitions of that warning, which the log of the retries would push out of sight (guess)
+)
+
+// showReady prints that the node is ready, and reports whether it has joined its network, that is, synced with a peer. Scripts wait for
+// the line "ready", so it appears in either case. If a problem keeps the node out, a warning follows it, also with --quiet.
+func (a *app) showReady(ctx context.Context, n *node.Node, began time.Time, warn func(detail, hint string)) (joined bool) {
 	s, err := n.Status(ctx)
 	if err != nil {
 		return false
 	}
-	if joined, err = n.Replica().Synced(ctx); err != nil || a.quiet {
-		return joined
+	if joined, err = n.Replica().Synced(ctx); err != nil {
+		return false
 	}
-	if a.json {
+	why, hindered := hindrance(s.Problems)
+	switch {
+	case a.quiet:
+	case a.json:
 		_ = a.writeJSON(newReadyLine("ready", s, joined, began))
-		return joined
-	}
-	switch why, hindered := hindrance(s.Problems); {
 	case joined:
 		a.showJoined(s, began)
 	case hindered:
 		a.printf("not joined yet: %s; retrying\n", plain(why.Detail))
-		a.note("p2pnode: hint: %s", plain(why.Hint))
 	case s.Bootstrap.Wanted > 0:
 		a.printf("not joined yet: no sync with a peer; retrying\n")
 	}
-	a.printf("ready\n")
+	if !a.quiet && !a.json {
+		a.printf("ready\n")
+	}
+	if hindered && !joined {
+		warn(notJoinedWarning(why.Detail), plain(why.Hint))
+	}
 	return joined
 }
 
-// showLateJoin waits until a node that was ready before has joined its network.
-func (a *app) showLateJoin(ctx context.Context, n *node.Node, began time.Time) {
-	if n.Replica().AwaitSync(ctx) != nil {
-		return
-	}
-	if s, err := n.Status(ctx); err == nil && !a.quiet {
-		a.showJoined(s, began)
+func notJoinedWarning(cause string) string {
+	return notJoined + ", so it neither sends nor receives keys: " + plain(cause)
+}
+
+// showLateJoin waits until a node that was ready before has joined its network. Meanwhile it repeats the warning of a problem that
+// retrying does not solve.
+func (a *app) showLateJoin(ctx context.Context, n *node.Node, began time.Time, warn func(detail, hint string)) {
+	for {
+		round, cancel := context.WithTimeout(ctx, notJoinedEvery)
+		waiting := n.Replica().AwaitSync(round)
+		cancel()
+		s, err := n.Status(ctx)
+		switch {
+		case err != nil, waiting != nil && !errors.Is(waiting, context.DeadlineExceeded):
+			return
+		case waiting == nil:
+			if !a.quiet {
+				a.showJoined(s, began)
+			}
+			return
+		}
+		if why, hindered := hindrance(s.Problems); hindered && why.Code != node.CodeBootstrapUnreachable {
+			warn(notJoinedWarning(why.Detail), plain(why.Hint))
+		}
 	}
 }
 
@@ -190,12 +229,16 @@ func (a *app) showJoined(s node.Status, began time.Time) {
 // hindrance is the problem that keeps a node from its network, if one does.
 func hindrance(problems []node.Problem) (why node.Problem, hindered bool) {
 	for _, p := range problems {
-		switch p.Code {
-		case node.CodeNotAdmitted, node.CodeForgotten, node.CodeWrongNetwork, node.CodeBootstrapUnreachable:
+		if hinders(p.Code) {
 			return p, true
 		}
 	}
 	return node.Problem{}, false
+}
+
+// hinders reports whether a problem with this code can keep a node from its network.
+func hinders(code string) bool {
+	return slices.Contains([]string{node.CodeNotAdmitted, node.CodeForgotten, node.CodeWrongNetwork, node.CodeBootstrapUnreachable}, code)
 }
 
 // memberLine is a change of a member's status, as --json writes it.

@@ -38,19 +38,22 @@ With --at, print one of the earlier versions that 'p2pnode state history' lists.
 			case past && at == 0:
 				return usageError("--at 0: versions start at 1")
 			}
-			return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
+			return a.ask(c.Context(), func(ctx context.Context, client *api.Client) error {
 				if proof {
-					p, err := node.Prove(ctx, args[0], owner)
+					p, err := client.Prove(ctx, args[0], owner)
 					if err != nil {
 						return err
 					}
 					return a.writeJSON(p)
 				}
-				read := node.Get
+				read := client.Get
 				if past {
-					read = func(ctx context.Context, key, owner string) (api.Value, error) { return node.At(ctx, key, owner, at) }
+					read = func(ctx context.Context, key, owner string) (api.Value, error) { return client.At(ctx, key, owner, at) }
 				}
 				v, err := read(ctx, args[0], owner)
+				if answerWithCode(err, node.CodeNotFound) != nil {
+					a.warnIfNotAdmitted(ctx, client)
+				}
 				if err != nil {
 					return err
 				}

@@ -98,10 +98,18 @@ func (a *app) waitFor(ctx context.Context, pause time.Duration, holds func(conte
 func isReady(ctx context.Context, c *api.Client) error {
 	_, err := c.Readyz(ctx)
 	var answer *api.Error
-	if errors.As(err, &answer) && answer.Code == node.CodeNotReady {
-		return notYet{node.NewError(node.CodeTimeout, answer, answer.Error(), "")}
+	if !errors.As(err, &answer) || answer.Code != node.CodeNotReady {
+		return err
 	}
-	return err
+	why := node.NewError(node.CodeTimeout, answer, answer.Error(), "see 'p2pnode health'")
+	s, err := c.Status(ctx) // unlike the probe, it may need a token, so it is optional
+	if err != nil && ctx.Err() != nil {
+		return err
+	}
+	if i := slices.IndexFunc(s.Problems, func(p api.Problem) bool { return hinders(p.Code) }); i >= 0 {
+		why.Lines, why.Hint = []string{s.Problems[i].Detail}, plain(s.Problems[i].Hint)
+	}
+	return notYet{why}
 }
 
 const (
