@@ -26,6 +26,14 @@ func (a *app) membersCommand() *cobra.Command {
 
 PEER is a node name, a peer ID, or a unique suffix of a peer ID with at least 4 characters.
 
+Columns:
+  PHI    the failure detector's level of suspicion, for neighbours only; by default a member is suspected at 8
+  HEARD  the time since the member's last proof of life arrived
+  GEN    the age of the member's generation, which begins when its process starts
+  REACH  how the member can be reached, judging by its addresses
+  CLOCK  the member's clock relative to this node's; ! marks a large difference
+  STATE  whether a neighbour's last heartbeat showed the same state as this node's
+
 With --watch and CMD, run the command whenever a member joins or changes its status or tags, one run at a time. The environment has
 P2PNODE_EVENT=member, P2PNODE_ID, P2PNODE_MEMBER (the name), P2PNODE_STATUS (alive, suspect, dead, left or forgotten) and
 P2PNODE_PREVIOUS (empty for a new member). Standard input has the same and the tags as one line of JSON. --status and --tag select

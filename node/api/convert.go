@@ -167,11 +167,14 @@ const maxAddrs = 16
 // memberOf converts a member; skew is the difference of clocks to warn of.
 func memberOf(m replica.Member, reach node.Reach, skew time.Duration) Member {
 	out := Member{
-		ID: text(m.ID), Name: m.Name, Self: m.Self, Status: m.Status, Phi: min(finite(m.Phi), maxPhi), LastHeard: stamp(m.Heard),
+		ID: text(m.ID), Name: m.Name, Self: m.Self, Status: m.Status, Phi: min(finite(m.Phi), maxPhi),
 		Generation: Uint64(m.Generation), StateVersion: Uint64(m.Version), Agent: m.Agent,
 		Neighbour: m.Neighbour, Agrees: m.Agrees, Equivocated: m.Equivocated, Tags: map[string]string{},
 		Since: stamp(m.Since), SuspectedBy: list(m.Accusers, text), Refuter: text(m.Refuter), RefutedAt: stamp(m.Refuted),
 		Began: began(uint64(m.Generation)), Reachability: reach.Status, Addrs: []string{},
+	}
+	if !m.Self {
+		out.LastHeard = stamp(m.Heard)
 	}
 	for _, addr := range reach.Addrs[:min(len(reach.Addrs), maxAddrs)] {
 		out.Addrs = append(out.Addrs, addr.String())
