@@ -274,18 +274,34 @@ func Exec(o Options, name string, argv []string) error {
 // Locate returns the home directory and API address of the node that ref names, as for `p2pnode --node`. ref is either nX, in the
 // testnet that o selects, or NAME/nX.
 func Locate(o Options, ref string) (home, api string, err error) {
+	l, p, i, err := o.resolve(ref)
+	if err != nil {
+		return "", "", err
+	}
+	return l.home(p.Nodes[i].Name), "unix:" + l.socket(p.Nodes[i].Name), nil
+}
+
+// RunFlags returns the flags of `p2pnode run`, except --home, with which Restart would start the node that ref names. ref is as for Locate.
+func RunFlags(o Options, ref string) ([]string, error) {
+	l, p, i, err := o.resolve(ref)
+	if err != nil {
+		return nil, err
+	}
+	return l.settingFlags(p.Nodes[i], l.bootstraps(p, i), p.Nodes[i].loopbackFlags()), nil
+}
+
+// resolve returns the testnet of the node that ref names, and the node's index in its plan.
+func (o Options) resolve(ref string) (layout, plan, int, error) {
 	if name, n, ok := strings.Cut(ref, "/"); ok {
 		if name == "" {
-			return "", "", node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("%q is not the name of a testnet node", ref), "write nX or NAME/nX")
+			return layout{}, plan{}, 0, node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("%q is not the name of a testnet node", ref), "write nX or NAME/nX")
 		}
 		o.Name, ref = name, n
 	}
 	l, err := o.layout()
 	if err != nil {
-		return "", "", err
+		return layout{}, plan{}, 0, err
 	}
-	if _, _, err := l.find(ref); err != nil {
-		return "", "", err
-	}
-	return l.home(ref), "unix:" + l.socket(ref), nil
+	p, i, err := l.find(ref)
+	return l, p, i, err
 }

@@ -257,7 +257,25 @@ type child struct {
 
 // spawn starts a node's process in a session of its own. Its end is collected whenever it comes, while this program lives.
 func (l layout) spawn(n planned, bootstrap []string) (*child, error) {
-	return l.spawnBy((*exec.Cmd).Start, n, bootstrap, "--profile", "local", "--listen", n.tcpAddress(), "--listen", n.address())
+	return l.spawnBy((*exec.Cmd).Start, n, bootstrap, n.loopbackFlags()...)
+}
+
+// loopbackFlags returns the flags that keep the node on the loopback interface.
+func (n planned) loopbackFlags() []string {
+	return []string{"--profile", "local", "--listen", n.tcpAddress(), "--listen", n.address()}
+}
+
+// settingFlags returns flags together with the other flags of `p2pnode run` that configure n.
+func (l layout) settingFlags(n planned, bootstrap, flags []string) []string {
+	args := append([]string{"--network", l.network(), "--name", n.Name}, flags...)
+	args = append(args, n.browserFlags()...)
+	if n.Coordinates {
+		args = append(args, "--coordinates")
+	}
+	for _, addr := range bootstrap {
+		args = append(args, "--bootstrap", addr)
+	}
+	return args
 }
 
 // spawnBy is spawn with another way to start a process, and other flags.
@@ -267,14 +285,7 @@ func (l layout) spawnBy(start func(*exec.Cmd) error, n planned, bootstrap []stri
 		return nil, err
 	}
 	defer log.Close()
-	args := append([]string{"run", "--home", l.home(n.Name), "--network", l.network(), "--name", n.Name}, flags...)
-	args = append(args, n.browserFlags()...)
-	if n.Coordinates {
-		args = append(args, "--coordinates")
-	}
-	for _, addr := range bootstrap {
-		args = append(args, "--bootstrap", addr)
-	}
+	args := append([]string{"run", "--home", l.home(n.Name)}, l.settingFlags(n, bootstrap, flags)...)
 	cmd := exec.Command(l.binary, args...)
 	cmd.Env = environment()
 	cmd.Dir = l.home(n.Name)

@@ -21,6 +21,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/input"
+	"github.com/p2pnode/p2pnode/testnet"
 )
 
 const (
@@ -120,8 +121,13 @@ func (a *app) loadLayers(file string, flags *pflag.FlagSet) (node.Config, layers
 	if err != nil {
 		return node.Config{}, l, err
 	}
+	fromTestnet, err := a.testnetFlags()
+	if err != nil {
+		return node.Config{}, l, err
+	}
 	all, told := koanf.New("."), koanf.New(".")
 	err = cmp.Or(l.file.Load(fromFile, nil), l.env.Load(fromEnv, nil),
+		l.flags.Load(posflag.ProviderWithFlag(fromTestnet, ".", nil, configFlag), nil),
 		l.flags.Load(posflag.ProviderWithFlag(flags, ".", nil, configFlag), nil),
 		told.Merge(l.file), told.Merge(l.env), told.Merge(l.flags))
 	if told.Exists("profile") {
@@ -160,6 +166,20 @@ func (a *app) loadLayers(file string, flags *pflag.FlagSet) (node.Config, layers
 		cfg.Log.Level = "debug"
 	}
 	return cfg, l, cfg.Validate()
+}
+
+// testnetFlags returns the flags that the testnet passes to the node that --node names, or none without --node.
+func (a *app) testnetFlags() (*pflag.FlagSet, error) {
+	flags := pflag.NewFlagSet("", pflag.ContinueOnError)
+	if a.node == "" {
+		return flags, nil
+	}
+	args, err := testnet.RunFlags(testnet.Options{}, a.node)
+	if err != nil {
+		return nil, err
+	}
+	addConfigFlags(flags)
+	return flags, flags.Parse(args)
 }
 
 // maxConfigFile limits config.toml, in bytes. A guess: a thousand times the file that init writes.

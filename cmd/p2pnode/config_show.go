@@ -17,7 +17,9 @@ func (a *app) configCommand() *cobra.Command {
 		Use:   "show",
 		Short: "Show the effective settings",
 		Long: `Show the settings that 'p2pnode run' would use with the same flags. With --origin, also show the source of each value and the
-sources that it overrides. Flags override environment variables, which override config.toml, which overrides the profile.`,
+sources that it overrides. Flags override environment variables, which override config.toml, which overrides the profile.
+
+The command does not ask a running node, so it does not know that node's flags. With --node, it includes those that the testnet passes.`,
 		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			cfg, from, err := a.loadLayers(file, c.Flags())
