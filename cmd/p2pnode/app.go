@@ -207,7 +207,7 @@ func (a *app) note(format string, args ...any) {
 func (a *app) warn(detail, hint string) {
 	fmt.Fprintf(a.err, "p2pnode: warning: %s\n", detail)
 	if hint != "" {
-		fmt.Fprintf(a.err, "p2pnode: hint: %s\n", hint)
+		fmt.Fprintf(a.err, "p2pnode: hint: %s\n", a.forSameNode(hint))
 	}
 }
 

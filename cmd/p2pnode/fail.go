@@ -15,6 +15,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/testnet"
 )
 
 // fail writes err to stderr and returns the exit code it stands for.
@@ -25,7 +26,8 @@ func (a *app) fail(ctx context.Context, cmd *cobra.Command, args []string, err e
 	if said := (saidError{}); errors.As(err, &said) {
 		return said.exit
 	}
-	e := explain(err, a)
+	e := *explain(err, a)
+	e.Hint = a.forSameNode(e.Hint)
 	if a.json || wantsJSON(args) {
 		text, err := json.Marshal(errorLine{errorFields{e.Code, e.Detail, e.Lines, e.Hint, e.Exit}})
 		if err != nil {
@@ -97,6 +99,9 @@ func explain(err error, a *app) *node.Error {
 	case errors.As(err, &address):
 		return addressError(address)
 	case errors.Is(err, context.DeadlineExceeded):
+		if n, ok := a.testnetNode(); ok && n.Paused {
+			return node.NewError(node.CodeTimeout, err, "testnet node "+a.node+" is paused", "resume it with '"+a.testnetCommandLine("resume")+"'")
+		}
 		return node.NewError(node.CodeTimeout, err, "no answer in time", "raise the limit with --timeout")
 	case errors.Is(err, syscall.ENOSPC):
 		return node.NewError(node.CodeDiskFull, err, err.Error(), "")
@@ -116,6 +121,10 @@ func answerWithCode(err error, code string) *api.Error {
 // answerError is what the node answered. A code that this program does not know is of a newer node.
 func answerError(e *api.Error) *node.Error {
 	detail := e.Error()
+	if lacksRoute(e) {
+		return node.NewError(e.Code, e, "the node does not support this command: "+detail,
+			"the node probably runs an older version of p2pnode: restart it with this one")
+	}
 	if _, known := node.Explain(e.Code); known {
 		known := node.NewError(e.Code, e, detail, e.Hint)
 		known.Lines = e.Lines
@@ -129,13 +138,17 @@ func answerError(e *api.Error) *node.Error {
 }
 
 func unreachableError(e *api.UnreachableError, a *app) *node.Error {
+	if n, ok := a.testnetNode(); ok && n.State == testnet.StateKilled {
+		return node.NewError(node.CodeAPINotRunning, e, "testnet node "+a.node+" is not running", "start it with '"+a.testnetCommandLine("restart")+"'")
+	}
 	where := e.Addr
 	if a.namedAPI() == "" {
 		if p, err := a.paths(); err == nil {
 			where = p.Data
 		}
 	}
-	hint := firstOf(a.serviceHint(where), "start it with 'p2pnode run', or select another node with --home, --node, --api or P2PNODE_API")
+	hint := firstOf(a.runningTestnetHint(), a.serviceHint(where),
+		"start it with 'p2pnode run', or select another node with --home, --node, --api or P2PNODE_API")
 	detail := "no node is running for " + where
 	switch {
 	case e.Stale():

@@ -115,7 +115,7 @@ func (a *app) showChecks(checks []api.Check) {
 	}
 	for _, c := range checks {
 		if c.Status != node.CheckOK && c.Hint != "" {
-			a.note("p2pnode: hint: %s: %s", plain(c.Name), plain(c.Hint))
+			a.note("p2pnode: hint: %s: %s", plain(c.Name), a.forSameNode(plain(c.Hint)))
 		}
 	}
 }

@@ -80,7 +80,8 @@ func (a *app) waitFor(ctx context.Context, pause time.Duration, holds func(conte
 		case errors.As(err, &not):
 			last = not.err
 		case explain(err, a).Code == node.CodeAPINotRunning: // as one that died may have left word, too
-			last = node.NewError(node.CodeTimeout, err, explain(err, a).Detail, "")
+			absent := explain(err, a)
+			last = node.NewError(node.CodeTimeout, err, absent.Detail, absent.Hint)
 		case limited.Err() == nil:
 			return err
 		}
