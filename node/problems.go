@@ -32,6 +32,8 @@ func memoryProblems(room replica.Room, members []replica.Member) []Problem {
 			p.Level = "error"
 		}
 		all = append(all, p)
+	case room.Used > room.Limit: // it does not limit this node's own writes
+		all = append(all, Problem{Level: "warn", Code: CodeStateNearlyFull, Detail: "state.max_memory is exceeded: " + usage, Hint: raise})
 	case room.NearlyFull():
 		all = append(all, Problem{Level: "warn", Code: CodeStateNearlyFull, Detail: "state.max_memory is nearly full: " + usage, Hint: raise})
 	}

@@ -21,6 +21,7 @@ func TestLackOfRoomIsAProblemThatNamesTheSetting(t *testing.T) {
 		name, status, detail string
 	}{
 		{replica.Room{Used: 13 << 20}, "memory", CheckWarn, "state.max_memory is nearly full: 13 MiB of 16 MiB used"},
+		{replica.Room{Used: 24 << 20}, "memory", CheckWarn, "state.max_memory is exceeded: 24 MiB of 16 MiB used"},
 		{replica.Room{Used: 16 << 20, Refused: ids}, "memory", CheckWarn, " and 2 more"},
 		{
 			replica.Room{Used: 16 << 20, Refused: ids[:1], RefusesEstablished: true}, "memory", CheckFail,

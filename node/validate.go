@@ -211,7 +211,9 @@ func (v *validator) tuning(c *Config) {
 	number(v, "gossip.mesh_size", c.Gossip.MeshSize, 2, 12)
 	number(v, "gossip.anti_entropy", c.Gossip.AntiEntropy, time.Second, 10*time.Minute)
 	number(v, "state.tombstone_ttl", c.State.TombstoneTTL, time.Minute, 8760*time.Hour)
-	number(v, "state.max_memory", c.State.MaxMemory, 4, min(65_536, math.MaxInt>>21+1)) // 1 GiB on 32-bit systems
+	const minMemory, maxMemory = 4, min(65_536, math.MaxInt>>21+1) // 1 GiB on 32-bit systems
+	v.require(minMemory <= c.State.MaxMemory && c.State.MaxMemory <= maxMemory, "state.max_memory", fmt.Sprint(c.State.MaxMemory),
+		fmt.Sprintf("must be from %d to %d MiB", minMemory, maxMemory))
 	number(v, "state.history", c.State.History, 1, 64)
 	if c.State.KeepAfter != 0 {
 		number(v, "state.keep_after", c.State.KeepAfter, time.Second, 360*time.Hour)

@@ -30,6 +30,7 @@ func TestCompatAReleasedMemberLowersTheQuota(t *testing.T) {
 	require.ErrorAs(t, n.setLarge("n1", 16), &refused)
 	require.Equal(t, node.CodeQuotaExceeded, refused.Code)
 	require.Contains(t, refused.Detail, `until these members are upgraded: "n2"`)
+	require.Contains(t, refused.Hint, "p2pnode access forget NAME")
 
 	_, err := Restart(t.Context(), n.o, "n2") // with the current binary
 	require.NoError(t, err)

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 
@@ -182,11 +183,20 @@ func usageError(format string, args ...any) error {
 }
 
 // didYouMean is a suffix for an error about a misspelt word, or nothing when no candidate is close.
-func didYouMean(word string, candidates []string) string {
-	if best := closest(word, candidates); best != "" {
-		return fmt.Sprintf("; did you mean %q?", best)
+func didYouMean(word string, candidates []string) string { return suggest(closest(word, candidates)) }
+
+// suggest is a suffix for an error that offers the alternatives, or nothing when all are empty.
+func suggest(alternatives ...string) string {
+	var quoted []string
+	for _, s := range alternatives {
+		if s != "" {
+			quoted = append(quoted, strconv.Quote(s))
+		}
 	}
-	return ""
+	if len(quoted) == 0 {
+		return ""
+	}
+	return "; did you mean " + strings.Join(quoted, " or ") + "?"
 }
 
 // closest is the candidate nearest to word by edits, if they are few enough for a slip of the fingers.

@@ -63,7 +63,7 @@ func testnetConfig(assignments []string, voters int) (string, error) {
 		case !found:
 			return "", usageError("--set %q: must be KEY=VALUE, such as state.max_memory=512", assignment)
 		case i < 0:
-			return "", usageError("--set %q: no such setting%s", key, didYouMean(key, keys))
+			return "", usageError("--set %q: no such setting%s", key, suggest(likelyKey(key)))
 		case slices.Contains(testnetSettings, key), key == "consensus.voters" && voters > 0:
 			return "", usageError("--set %s: the testnet chooses this setting itself", key)
 		}

@@ -22,7 +22,8 @@ state.max_memory = 1024
 		"state.max_memory":     "must be KEY=VALUE",
 		"state.max_memry=1":    "state.max_memory",
 		"state.max_memory=a":   `--set state.max_memory="a"`,
-		"state.max_memory=1":   "state.max_memory",
+		"state.max_memory=1":   " MiB",
+		"max_memory=64":        `did you mean "state.max_memory"?`,
 		"network.name=another": "the testnet chooses this setting itself",
 	} {
 		_, err := testnetConfig([]string{assignment}, 0)
