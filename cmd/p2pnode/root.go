@@ -2,11 +2,14 @@ package main
 
 import (
 	"errors"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/p2pnode/p2pnode/node"
 )
 
 const overview = `p2pnode: set a key or submit work on any node, and it replicates to every node of the network.
@@ -27,7 +30,8 @@ Consensus consensus status|add|remove|reset|recover
 Locks     lock run|ls|check|break  leader
 Work      work submit|ls|show|watch|cancel|rm|workers|pause|refuse|resume
 Gauges    agg set|get|ls|del
-Testnet   testnet up|down|status|kill|restart|logs|exec
+Testnet   testnet up|down|status|add|logs|exec
+Faults    testnet kill|restart|pause|resume|partition|delay|loss|heal
 Simulator sim run|sweep
 Help      config show|check  log level  debug bundle  errors  version  completion
 
@@ -123,13 +127,35 @@ func knownSubcommand(c *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
-	var names []string
+	return usageError("unknown command %q%s", strings.TrimPrefix(c.CommandPath()+" ", "p2pnode ")+args[0], commandAdvice(c, args[0]))
+}
+
+var testnetNodeName = regexp.MustCompile(`^([a-z0-9-]+/)?n[0-9]+$`)
+
+// commandAdvice is a suffix for the error that word is not a subcommand of c.
+func commandAdvice(c *cobra.Command, word string) string {
+	var names, nested []string
 	for _, sub := range c.Commands() {
-		if sub.IsAvailableCommand() {
-			names = append(names, sub.Name())
+		if !sub.IsAvailableCommand() {
+			continue
+		}
+		if slices.Contains(sub.SuggestFor, word) {
+			return suggest(sub.Name())
+		}
+		names = append(names, sub.Name())
+		if slices.ContainsFunc(sub.Commands(), func(c *cobra.Command) bool { return c.Name() == word || c.HasAlias(word) }) {
+			nested = append(nested, sub.Name()+" "+word)
 		}
 	}
-	return usageError("unknown command %q%s", strings.TrimPrefix(c.CommandPath()+" ", "p2pnode ")+args[0], didYouMean(args[0], names))
+	switch misspelt := didYouMean(word, names); {
+	case len(nested) > 0:
+		return suggest(nested...)
+	case !c.HasParent() && testnetNodeName.MatchString(word):
+		return suggest("--node " + word)
+	case misspelt != "" || !c.HasParent():
+		return misspelt
+	}
+	return "; the subcommands are " + strings.Join(names, ", ")
 }
 
 // exactArgs wants the arguments named, no more and no fewer.
@@ -164,7 +190,11 @@ func flagError(c *cobra.Command, err error) error {
 	switch {
 	case errors.As(err, &unknown):
 		if short := unknown.GetSpecifiedShortnames(); short != "" {
-			return usageError("unknown flag -%s", unknown.GetSpecifiedName())
+			hint := ""
+			if '0' <= short[0] && short[0] <= '9' {
+				hint = "to pass a negative number as an argument, put -- before it and all flags before that"
+			}
+			return node.NewError(node.CodeBadUsage, nil, "unknown flag -"+unknown.GetSpecifiedName(), hint)
 		}
 		var names []string
 		c.Flags().VisitAll(func(f *pflag.Flag) { names = append(names, "--"+f.Name) })

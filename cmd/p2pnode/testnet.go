@@ -43,3 +43,11 @@ func (a *app) showTestnetNode(n testnet.Node, format string, args ...any) error 
 	}
 	return nil
 }
+
+// oneTestnetNode requires the name of a node as the only argument.
+func oneTestnetNode(c *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return usageError("missing the name of a node, as in '%s n3'", c.CommandPath())
+	}
+	return exactArgs("nX")(c, args)
+}

@@ -8,9 +8,10 @@ import (
 
 func (a *app) testnetDownCommand(o *testnet.Options) *cobra.Command {
 	return &cobra.Command{
-		Use:   "down",
-		Short: "Stop all nodes and remove their files",
-		Args:  exactArgs(),
+		Use:        "down",
+		Short:      "Stop all nodes and remove their files",
+		SuggestFor: []string{"stop", "rm"},
+		Args:       exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			stopped, existed, err := testnet.Down(c.Context(), a.testnetOptions(o))
 			switch {

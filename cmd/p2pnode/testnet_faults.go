@@ -50,11 +50,11 @@ A new partition replaces the previous one, and 'p2pnode testnet heal' ends it.
 		}),
 		fault(&cobra.Command{Use: "heal", Short: "End the partition, the delay and the loss", Args: exactArgs()},
 			func(ctx context.Context, o testnet.Options, _ []string) error { return testnet.Heal(ctx, o) }),
-		fault(&cobra.Command{Use: "pause nX", Short: "Freeze a node with SIGSTOP", Args: exactArgs("nX")},
+		fault(&cobra.Command{Use: "pause nX", Short: "Freeze a node with SIGSTOP", Args: oneTestnetNode},
 			func(ctx context.Context, o testnet.Options, args []string) error {
 				return testnet.Pause(ctx, o, args[0])
 			}),
-		fault(&cobra.Command{Use: "resume nX", Short: "Let a paused node continue", Args: exactArgs("nX")},
+		fault(&cobra.Command{Use: "resume nX", Short: "Let a paused node continue", Args: oneTestnetNode},
 			func(ctx context.Context, o testnet.Options, args []string) error {
 				return testnet.Resume(ctx, o, args[0])
 			}),
@@ -68,7 +68,7 @@ A new partition replaces the previous one, and 'p2pnode testnet heal' ends it.
 		}, func(ctx context.Context, o testnet.Options, args []string) error {
 			d, err := input.Duration(args[0])
 			if err != nil {
-				return usageError("the delay %q %v", args[0], err)
+				return usageError("the delay %q is not a duration such as 100ms", args[0])
 			}
 			return testnet.Delay(ctx, o, d)
 		}),

@@ -10,7 +10,7 @@ func (a *app) testnetKillCommand(o *testnet.Options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "kill nX",
 		Short: "Kill a node with SIGKILL to simulate a crash",
-		Args:  exactArgs("nX"),
+		Args:  oneTestnetNode,
 		RunE: func(c *cobra.Command, args []string) error {
 			n, err := testnet.Kill(c.Context(), a.testnetOptions(o), args[0])
 			if err != nil {

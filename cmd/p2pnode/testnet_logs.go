@@ -10,7 +10,7 @@ func (a *app) testnetLogsCommand(o *testnet.Options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "logs nX",
 		Short: "Print a node's output, including that of earlier runs",
-		Args:  exactArgs("nX"),
+		Args:  oneTestnetNode,
 		RunE: func(c *cobra.Command, args []string) error {
 			return testnet.Logs(c.Context(), a.testnetOptions(o), args[0], a.out)
 		},

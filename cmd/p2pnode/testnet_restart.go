@@ -10,7 +10,7 @@ func (a *app) testnetRestartCommand(o *testnet.Options) *cobra.Command {
 	return &cobra.Command{
 		Use:   "restart nX",
 		Short: "Restart a node with the same files and ports",
-		Args:  exactArgs("nX"),
+		Args:  oneTestnetNode,
 		RunE: func(c *cobra.Command, args []string) error {
 			n, err := testnet.Restart(c.Context(), a.testnetOptions(o), args[0])
 			if err != nil {

@@ -24,7 +24,8 @@ To run another command against one of them, pass --node nX or --node NAME/nX.
 
 --set writes a key of config.toml for all nodes, such as --set state.max_memory=1GiB --set network.topics=main,logs. The testnet
 itself chooses the profile, the names and the addresses.`,
-		Args: exactArgs(),
+		SuggestFor: []string{"start", "create"},
+		Args:       exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			var err error
 			if o.Config, err = testnetConfig(assignments, o.Voters); err != nil {

@@ -12,7 +12,6 @@ import (
 	"os/exec"
 	"runtime"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -82,10 +81,8 @@ func (a *app) dashboardConfig(ctx context.Context) (dashboard.Config, error) {
 
 // testnetDashboard selects the testnet of the node that ref names, as for --node.
 func testnetDashboard(ref string) (dashboard.Config, error) {
-	cfg := dashboard.Config{Testnet: &testnet.Options{Name: testnet.DefaultName}, Node: ref}
-	if name, n, ok := strings.Cut(ref, "/"); ok {
-		cfg.Testnet.Name, cfg.Node = name, n
-	}
+	net, name := splitNodeRef(ref)
+	cfg := dashboard.Config{Testnet: &testnet.Options{Name: net}, Node: name}
 	_, _, err := testnet.Locate(testnet.Options{}, ref)
 	return cfg, err
 }

@@ -5,8 +5,10 @@ package main
 import (
 	"bytes"
 	"context"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/p2pnode/p2pnode/node"
@@ -18,6 +20,10 @@ const maxPayload = 8 << 10
 
 // readPayload returns the block header that --payload gives, in hex. The node checks the digits.
 func (a *app) readPayload(ctx context.Context, s string) (string, error) {
+	if _, notHex := hex.DecodeString(bareHex(s)); notHex != nil && s != "-" && !strings.HasPrefix(s, "@") && exists(s) {
+		return "", node.NewError(node.CodeBadHeader, nil, fmt.Sprintf("the payload %q is a file name, not a block header in hex", s),
+			"to read the file, write --payload "+shellWord("@"+s))
+	}
 	saved, name, err := a.payloadText(ctx, s, maxPayload)
 	if err != nil {
 		return "", err
