@@ -188,13 +188,16 @@ func forgetEffects(done api.AccessOutcome) (effects string) {
 
 // changeAccess has the node change its access list and says what is so now.
 func (a *app) changeAccess(ctx context.Context, change api.AccessChange, what string) error {
-	return a.ask(ctx, func(ctx context.Context, node *api.Client) error {
-		done, err := node.ChangeAccessOutcome(ctx, change)
+	return a.ask(ctx, func(ctx context.Context, client *api.Client) error {
+		done, err := client.ChangeAccessOutcome(ctx, change)
+		if unknown := answerWithCode(err, node.CodeUnknownMember); unknown != nil && change.Do == "grant" && change.Write == nil {
+			unknown.Hint = "a node that is not a member yet is known only by its full peer ID: run 'p2pnode id' on it"
+		}
 		if err != nil {
 			return err
 		}
 		if change.Do == "revoke" {
-			a.warnOfLocked(ctx, node)
+			a.warnOfLocked(ctx, client)
 		}
 		if done.Local && done.Changed {
 			a.warn("the network is open, so other nodes still hold this member's state and will not agree with this node",

@@ -25,6 +25,8 @@ const (
 	envConfig    = "P2PNODE_CONFIG"
 	envAPI       = "P2PNODE_API"
 	envTokenFile = "P2PNODE_TOKEN_FILE"
+	envLockName  = "P2PNODE_LOCK_NAME" // this one and the next are set by lock run for its command
+	envLockToken = "P2PNODE_LOCK_TOKEN"
 )
 
 // requestTimeout is how long a command that asks one question waits for its answer, unless --timeout says otherwise.

@@ -161,8 +161,12 @@ func (a *app) consumerLsCommand() *cobra.Command {
 						Schema    string         `json:"schema"`
 						Consumers []api.Consumer `json:"consumers"`
 					}{"p2pnode.consumers/v1", orEmpty(all)})
+				case len(all) == 0 && bool(total):
+					a.note("no consumers of the total-order log; create one with: %s", a.next("broadcast", "watch", "--order", "total", "--consumer", "NAME"))
+					return nil
 				case len(all) == 0:
 					a.note("no consumers; create one with: %s", a.next("broadcast", "watch", "--consumer", "NAME"))
+					a.note("consumers of the total-order log are listed with --order total")
 					return nil
 				}
 				t := a.table("NAME", "PENDING")

@@ -228,7 +228,8 @@ func (a *app) environment(environ []string) (koanf.Provider, error) {
 		known[s.env()] = s
 		names = append(names, s.env())
 	}
-	others := append(slices.Clone(names), "P2PNODE_TESTNET_DIR", "P2PNODE_EVENT", "P2PNODE_KEY", "P2PNODE_VERSION", "P2PNODE_OWNER")
+	others := append(slices.Clone(names), "P2PNODE_TESTNET_DIR", "P2PNODE_EVENT", "P2PNODE_KEY", "P2PNODE_VERSION", "P2PNODE_OWNER",
+		envLockName, envLockToken)
 	others = append(others, handlerVariables()...)
 	var faults []node.Fault
 	provider := env.Provider(".", env.Opt{

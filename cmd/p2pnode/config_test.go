@@ -175,3 +175,9 @@ func TestLikelyKey(t *testing.T) {
 		require.Equal(t, want, likelyKey(wrong), wrong)
 	}
 }
+
+func TestVariablesOfLockRunAreKnown(t *testing.T) {
+	_, warnings, err := load(t, "", map[string]string{"P2PNODE_LOCK_NAME": "job", "P2PNODE_LOCK_TOKEN": "7"})
+	require.NoError(t, err)
+	require.NotContains(t, warnings, "P2PNODE_LOCK")
+}

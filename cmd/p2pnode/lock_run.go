@@ -79,7 +79,7 @@ func (a *app) runLocked(ctx context.Context, name string, o consensus.CampaignOp
 		return err
 	}
 	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Env = append(os.Environ(), "P2PNODE_LOCK_NAME="+name, "P2PNODE_LOCK_TOKEN="+strconv.FormatUint(lease.Token(), 10))
+	cmd.Env = append(os.Environ(), envLockName+"="+name, envLockToken+"="+strconv.FormatUint(lease.Token(), 10))
 	if cmd.Stdout, cmd.Stderr = a.out, a.err; !isTerminal(a.in) {
 		cmd.Stdin = a.in
 	}

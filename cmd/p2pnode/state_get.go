@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 )
@@ -51,7 +52,10 @@ With --at, print one of the earlier versions that 'p2pnode state history' lists.
 					read = func(ctx context.Context, key, owner string) (api.Value, error) { return client.At(ctx, key, owner, at) }
 				}
 				v, err := read(ctx, args[0], owner)
-				if answerWithCode(err, node.CodeNotFound) != nil {
+				if missing := answerWithCode(err, node.CodeNotFound); missing != nil {
+					if owner == "" && !past && strings.HasPrefix(args[0], gossipstate.OwnedPrefix) {
+						missing.Hint = "each node has its own keys under ~/: read another node's with --owner NAME"
+					}
 					a.warnIfNotAdmitted(ctx, client)
 				}
 				if err != nil {

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"time"
 
@@ -61,7 +62,7 @@ func (a *app) follow(ctx context.Context, c *api.Client, id string) error {
 	for j, err := range c.WatchJob(ctx, id) {
 		if err != nil {
 			p.clear()
-			return err
+			return jobTimeout(err)
 		}
 		if w := j.Waiting; w != nil && w.Cause != cause {
 			cause = w.Cause
@@ -77,9 +78,17 @@ func (a *app) follow(ctx context.Context, c *api.Client, id string) error {
 	p.clear()
 	if !job.Ended() {
 		a.note("the job is still running; to resume watching, run: %s", a.next("work", "watch", id))
-		return ctx.Err()
+		return jobTimeout(ctx.Err())
 	}
 	return a.finish(job)
+}
+
+// jobTimeout explains an expired time limit of waiting for a job, and returns other errors unchanged.
+func jobTimeout(err error) error {
+	if errors.Is(err, context.DeadlineExceeded) {
+		return node.NewError(node.CodeTimeout, err, "the job did not end within --timeout", "")
+	}
+	return err
 }
 
 // finish shows how a job ended.
