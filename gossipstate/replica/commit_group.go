@@ -33,13 +33,22 @@ type ownWrite struct {
 type ownWrites struct {
 	mu      sync.Mutex
 	waiting []*ownWrite
-	turn    chan struct{} // holds a token while no commit is queued; one writer takes it and queues one for all
+	turn    chan struct{} // holds a token while no commit is queued, running or resting; one writer takes it and queues one for all
 }
 
 func newOwnWrites() *ownWrites {
 	q := &ownWrites{turn: make(chan struct{}, 1)}
 	q.turn <- struct{}{}
 	return q
+}
+
+// passTurn lets a writer queue the next commit after rest.
+func (q *ownWrites) passTurn(rest time.Duration) {
+	if rest > 0 {
+		time.AfterFunc(rest, func() { q.passTurn(0) })
+		return
+	}
+	q.turn <- struct{}{}
 }
 
 func (q *ownWrites) add(w *ownWrite) {
@@ -102,8 +111,10 @@ func (t *Topic) commitWrite(ctx context.Context, w *ownWrite) ([]Written, error)
 func (t *Topic) requestCommit(ctx context.Context, q *ownWrites) {
 	select {
 	case t.r.commands <- func(tb *loop) {
-		q.turn <- struct{}{} // first, so that a write that misses this commit finds the turn or a later command
-		tb.commitWaiting(tb.topics[t.name], q.takeAll())
+		tt, began := tb.topics[t.name], time.Now()
+		tb.commitWaiting(tt, q.takeAll())
+		now := time.Now()
+		q.passTurn(tt.pacer.CommitRest(now.Sub(began), now))
 	}:
 	case <-ctx.Done():
 		q.turn <- struct{}{}

@@ -6,6 +6,9 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 )
 
 // slowDisk makes each write of n's own state take d.
@@ -103,5 +106,30 @@ func TestWritersThatEachWaitForTheirWriteShareCommits(t *testing.T) {
 			<-done
 		}
 		require.LessOrEqual(t, n.count(CountWrites, "applied")-before, uint64(2*each+1), "a write waits for at most one commit before its own")
+	})
+}
+
+func TestANodeWithASlowDiskRestsBetweenCommitsWhileItPolls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const disk = 50 * time.Millisecond
+		n := newCluster(t).start(withStore(openStore(t, t.TempDir())))
+		<-n.Ready()
+		n.slowDisk(t, disk)
+		secondWrite := func() time.Duration {
+			n.set(t, "first", "x")
+			began := time.Now()
+			n.set(t, "second", "x")
+			return time.Since(began)
+		}
+		require.Equal(t, disk, secondWrite())
+		n.inLoop(t, func(tb *loop) {
+			for i := range 3 * policy.DeliveryBudget {
+				writer := gossipstate.Digest{Owner: gossipstate.ID{1, byte(i), byte(i >> 8)}, Generation: 1, Version: 1}
+				tb.observe(tb.topics["main"], &gossipstate.Digest{}, &writer, true, time.Now())
+			}
+		})
+		require.GreaterOrEqual(t, secondWrite(), disk+policy.MaxCommitRest)
+		time.Sleep(time.Minute)
+		require.Equal(t, disk, secondWrite())
 	})
 }

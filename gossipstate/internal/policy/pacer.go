@@ -48,7 +48,7 @@ const (
 )
 
 // A node that waits long for the CPU receives almost nothing, so it cannot see the load at all. It therefore spaces its own rumors by a
-// multiple of that wait, and counts the wait as strain. All four values are guesses.
+// multiple of that wait, and counts the wait as strain. The values are guesses.
 const (
 	// Starved is the wait for a CPU from which a node counts as starved. An idle node waits some microseconds.
 	Starved = 125 * time.Millisecond
@@ -56,6 +56,15 @@ const (
 	lagSpacing    = 16                    // a rumor or a poll waits for a CPU about this often on its way
 	lagStrainUnit = 25 * time.Millisecond // the wait that counts as a strain of 1
 	lagDecay      = time.Second           // time constant
+)
+
+// These values determine CommitRest. They are guesses, checked with 32 nodes that share two cores.
+const (
+	// MaxCommitRest is the longest that a polling node delays a commit in order to group more writes.
+	MaxCommitRest = 250 * time.Millisecond
+
+	quickCommit = 2 * time.Millisecond // a commit on an idle SSD takes less
+	restFactor  = 8
 )
 
 // Thresholds of the load, as multiples of the budget. Nodes start to poll before owners hold rumors back, and stop after they resume.
@@ -188,6 +197,16 @@ func (p *Pacer) Surged() bool {
 	return surged && p.mayExceedBudget()
 }
 
+// CommitRest returns how long this node's next commit must wait after one that took the given time. It is 0 unless the node polls and
+// its disk or CPU is slow. Writes then share fewer commits, each of which keeps this node from answering polls, and costs every other
+// node a signature check.
+func (p *Pacer) CommitRest(took time.Duration, now time.Time) time.Duration {
+	if !p.Polling(now) {
+		return 0
+	}
+	return min(restFactor*max(took-quickCommit, p.recentLag()), MaxCommitRest)
+}
+
 // Polled records that a neighbour has polled this node for the topic.
 func (p *Pacer) Polled(now time.Time) { p.polledAt = now }
 
@@ -254,12 +273,17 @@ func (p *Pacer) Release(needed bool, now time.Time) (wait time.Duration, announc
 
 // spacing returns for how long changes are held back if they must be published as rumors.
 func (p *Pacer) spacing() time.Duration {
-	var seconds float64
-	if p.lag >= strainUnit.Seconds() {
-		seconds = lagSpacing * p.lag
+	if !p.holding && p.recentLag() == 0 {
+		return 0
 	}
-	if p.holding {
-		seconds = max(seconds, 2*float64(len(p.writers))/p.budget)
+	share := time.Duration(2 * float64(len(p.writers)) / p.budget * float64(time.Second))
+	return min(max(share, lagSpacing*p.recentLag()), PacedMax)
+}
+
+// recentLag returns the longest recent wait for a CPU, or 0 if that is too short to matter.
+func (p *Pacer) recentLag() time.Duration {
+	if p.lag < strainUnit.Seconds() {
+		return 0
 	}
-	return min(time.Duration(seconds*float64(time.Second)), PacedMax)
+	return time.Duration(p.lag * float64(time.Second))
 }

@@ -250,3 +250,14 @@ func TestANodeThatWaitsForTheCPUWaitsLongerForItsPollsAndSyncsLessOften(t *testi
 		require.True(t, ps.AllowSync(f.Now.Add(4*patience)))
 	}
 }
+
+func TestCommitsRestOnlyOnASlowNodeThatPolls(t *testing.T) {
+	p := newPaced(32)
+	require.Zero(t, p.CommitRest(time.Second, p.now), "no load")
+	p.run(32, PublishEvery, time.Second)
+	require.Zero(t, p.CommitRest(quickCommit, p.now))
+	require.Equal(t, restFactor*time.Millisecond, p.CommitRest(quickCommit+time.Millisecond, p.now))
+	require.Equal(t, MaxCommitRest, p.CommitRest(time.Minute, p.now))
+	p.Lagged(20*time.Millisecond, p.now)
+	require.InDelta(t, restFactor*20*time.Millisecond, p.CommitRest(0, p.now), float64(time.Microsecond))
+}
