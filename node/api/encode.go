@@ -1,6 +1,6 @@
 package api
 
-// This file encodes responses. Pages of entries, which can be many and large, are encoded without reflection.
+// This file encodes responses. Pages of entries and the results of writes, which come in large numbers, are encoded without reflection.
 
 import (
 	"bytes"
@@ -15,10 +15,30 @@ import (
 
 // encodeResponse writes the same bytes as huma's default format.
 func encodeResponse(w io.Writer, v any) error {
-	page, ok := v.(Page[Value])
-	if !ok || page.Items == nil {
-		return huma.DefaultJSONFormat.Marshal(w, v)
+	switch v := v.(type) {
+	case Page[Value]:
+		if v.Items != nil {
+			return encodePage(w, v)
+		}
+	case Written:
+		if v.Wait == nil && v.Warning == nil {
+			return encodeWritten(w, &v)
+		}
 	}
+	return huma.DefaultJSONFormat.Marshal(w, v)
+}
+
+func encodeWritten(w io.Writer, v *Written) error {
+	buffer := takeBuffer()
+	defer returnBuffer(buffer)
+	buffer.Grow(1 << 10) // enough for a small value
+	b := appendFields(append(buffer.AvailableBuffer(), '{'), &v.Value)
+	b = strconv.AppendInt(append(b, `,"peers_sent":`...), int64(v.PeersSent), 10)
+	_, err := w.Write(append(b, "}\n"...))
+	return err
+}
+
+func encodePage(w io.Writer, page Page[Value]) error {
 	const chunk = 64 << 10 // bytes per write; the reader receives one while the next is encoded
 	buffer := takeBuffer()
 	defer returnBuffer(buffer)
@@ -28,7 +48,7 @@ func encodeResponse(w io.Writer, v any) error {
 		if i > 0 {
 			b = append(b, ',')
 		}
-		if b = appendValue(b, &page.Items[i]); len(b) >= chunk {
+		if b = append(appendFields(append(b, '{'), &page.Items[i]), '}'); len(b) >= chunk {
 			if _, err := w.Write(b); err != nil {
 				return err
 			}
@@ -44,8 +64,9 @@ func encodeResponse(w io.Writer, v any) error {
 	return err
 }
 
-func appendValue(b []byte, v *Value) []byte {
-	b = appendString(append(b, `{"key":`...), v.Key)
+// appendFields appends the JSON of v without its braces.
+func appendFields(b []byte, v *Value) []byte {
+	b = appendString(append(b, `"key":`...), v.Key)
 	b = appendString(append(b, `,"owner":`...), v.Owner)
 	b = strconv.AppendUint(append(b, `,"version":"`...), uint64(v.Version), 10)
 	b = strconv.AppendUint(append(b, `","owner_version":"`...), uint64(v.OwnerVersion), 10)
@@ -67,7 +88,7 @@ func appendValue(b []byte, v *Value) []byte {
 	if v.Author != "" {
 		b = appendString(append(b, `,"author":`...), v.Author)
 	}
-	return append(b, '}')
+	return b
 }
 
 // appendString leaves to package json every string that may need an escape.

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The pages have random values in all fields, so a field that is added to Value but not to appendValue fails this test.
-func TestAPageIsEncodedAsPackageJSONWould(t *testing.T) {
+// All fields have random values, so a field that is added to a type but not to its encoder fails this test.
+func TestResponsesAreEncodedAsPackageJSONWould(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	for i := range 300 {
 		var page Page[Value]
@@ -23,10 +23,16 @@ func TestAPageIsEncodedAsPackageJSONWould(t *testing.T) {
 				fill(r, reflect.ValueOf(&page.Items[k]).Elem(), 1)
 			}
 		}
-		var want, got strings.Builder
-		require.NoError(t, huma.DefaultJSONFormat.Marshal(&want, page))
-		require.NoError(t, encodeResponse(&got, page))
-		require.Equal(t, want.String(), got.String())
+		var written Written
+		fill(r, reflect.ValueOf(&written).Elem(), 1)
+		plain := written
+		plain.Wait, plain.Warning = nil, nil
+		for _, v := range []any{page, written, plain} {
+			var want, got strings.Builder
+			require.NoError(t, huma.DefaultJSONFormat.Marshal(&want, v))
+			require.NoError(t, encodeResponse(&got, v))
+			require.Equal(t, want.String(), got.String())
+		}
 	}
 }
 
