@@ -17,8 +17,12 @@ import (
 const (
 	// quicDelay covers the TCP dial's handshakes on a busy machine. With 100 ms, nodes that started together made most handshakes
 	// twice and kept the QUIC connection (measured).
-	quicDelay  = time.Second
-	relayDelay = 100 * time.Millisecond // a peer that uses a relay is probably not reachable directly (guess)
+	quicDelay = time.Second
+	// loopbackDelay replaces quicDelay on this machine. No firewall or packet loss delays TCP there, so a slow dial means that the
+	// cores are busy, and a second handshake would slow it further (measured with 128 nodes on two cores).
+	loopbackDelay = 4 * time.Second
+	// relayDelay is short, because a peer that uses a relay is probably not reachable directly (guess).
+	relayDelay = 100 * time.Millisecond
 )
 
 // RankDials ranks a peer's addresses as libp2p does, except that TCP goes first on a local network. The kernel acknowledges
@@ -46,6 +50,8 @@ func RankDials(list []multiaddr.Multiaddr) []network.AddrDelay {
 		case !manet.IsPrivateAddr(addr):
 		case addrs.IsCircuit(addr):
 			ranked[i].Delay += relayDelay
+		case manet.IsIPLoopback(addr):
+			ranked[i].Delay += loopbackDelay
 		default:
 			ranked[i].Delay += quicDelay
 		}

@@ -44,6 +44,7 @@ func TestOnlyDirectQUICOnTheLocalNetworkWaitsForTheTCPHandshakes(t *testing.T) {
 	for addr, want := range map[string]time.Duration{
 		"/ip4/10.0.0.7/udp/4747/quic-v1":         quicDelay,
 		"/ip4/10.0.0.8/udp/4747/quic-v1" + relay: relayDelay,
+		"/ip4/127.0.0.1/udp/4747/quic-v1":        loopbackDelay,
 		"/ip4/11.1.2.3/udp/4747/quic-v1":         0,
 	} {
 		ranked := RankDials([]multiaddr.Multiaddr{multiaddr.StringCast(addr), multiaddr.StringCast("/ip4/10.0.0.7/tcp/4747")})
