@@ -125,9 +125,9 @@ func (t *Table) judge(m *member, now time.Time) []Transition {
 func (t *Table) describeSuspicion(m *member, n tally, need int, timeout time.Duration, now time.Time) transitionDetails {
 	w := transitionDetails{timeout: timeout, accusers: t.accusers(m, now)}
 	w.phi, _ = t.phi(m, now)
-	w.reason = fmt.Sprintf("accused by %d, %d of %d count", n.current, n.counted, need)
+	w.reason = fmt.Sprintf("accused by %d, confirmed by %d of %d needed", n.current, n.counted, need)
 	if n.refused > 0 {
-		w.reason += fmt.Sprintf(", %d refused", n.refused)
+		w.reason += fmt.Sprintf(", connection refused to %d", n.refused)
 	}
 	if t.ownAccusation(m) != nil {
 		w.reason += "; " + t.evidence(m, now)

@@ -124,7 +124,7 @@ func (n *fakeNode) Story(_ context.Context, member peer.ID) ([]replica.Transitio
 		{ID: member, To: "alive", Reason: "first seen"},
 		{
 			ID: member, From: "alive", To: "suspect", Phi: 9.1, Accusers: []peer.ID{testPeer(1)}, Timeout: 3200 * time.Millisecond,
-			Reason: "accused by 1, 1 of 3 count",
+			Reason: "accused by 1, confirmed by 1 of 3 needed",
 		},
 	}, nil
 }
