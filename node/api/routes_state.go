@@ -428,10 +428,14 @@ func (s *Server) awaitMembers(ctx context.Context, wait func(ctx context.Context
 		until = "before the node stopped"
 	}
 	hint := "the other members receive it once they are reachable: p2pnode state digest --all"
+	detail := fmt.Sprintf("%s, but only %d of %d members confirmed it %s", done, seen, of, until)
 	if seen == of {
 		hint = "no further members are alive: p2pnode members"
+		if n > of {
+			detail += fmt.Sprintf("; the wait asked for %d, which is more than there are", n)
+		}
 	}
-	e := problem(node.CodeNotSeen, fmt.Sprintf("%s, but only %d of %d members confirmed it %s", done, seen, of, until), hint)
+	e := problem(node.CodeNotSeen, detail, hint)
 	s.nameRefusers(ctx, e)
 	return nil, e
 }

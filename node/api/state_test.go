@@ -231,6 +231,10 @@ func TestWriteWaitsForMembers(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "late", *v.Text, "the write stands")
 	require.Equal(t, v.Version, *e.Version)
+
+	topic.setSeen(3)
+	_, err = s.client.Set(t.Context(), "k", nil, WriteOptions{Wait: "9", WaitTimeout: time.Millisecond})
+	require.ErrorContains(t, err, "the wait asked for 9, which is more than there are")
 }
 
 func TestWaitEndsWithItsRequest(t *testing.T) {
