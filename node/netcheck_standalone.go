@@ -73,6 +73,7 @@ func (n *Node) settle(ctx context.Context) {
 		b := n.bootstrap.State()
 		return b.Connected > 0 || len(b.Failures) > 0 || b.Wanted == 0
 	})
+	waitUntil(ctx, netcheckIdentifyTimeout, n.peersIdentified) // only a peer whose protocols are known is asked to dial back
 	if n.bootstrap.State().Connected == 0 || n.nat == nil {
 		return
 	}
@@ -80,6 +81,16 @@ func (n *Node) settle(ctx context.Context) {
 		r := n.Reachability()
 		return len(r.Relays)+len(r.Reachable) > 0
 	})
+}
+
+// peersIdentified reports whether the protocols of all connected peers are known.
+func (n *Node) peersIdentified() bool {
+	for _, id := range n.host.Network().Peers() {
+		if protocols, err := n.host.Peerstore().GetProtocols(id); err == nil && len(protocols) == 0 {
+			return false
+		}
+	}
+	return true
 }
 
 // waitUntil polls is until it returns true, the timeout most expires, or ctx is done.
