@@ -17,6 +17,9 @@ import (
 // still published as one message.
 const groupBytes = wire.MaxRumor / 2
 
+// maxGather is the longest that a commit waits for the writers of the previous one (guess).
+const maxGather = 10 * time.Millisecond
+
 // ownWrite is a write that waits for the loop.
 type ownWrite struct {
 	ifClock   *gossipstate.Clock
@@ -34,6 +37,9 @@ type ownWrites struct {
 	mu      sync.Mutex
 	waiting []*ownWrite
 	turn    chan struct{} // holds a token while no commit is queued, running or resting; one writer takes it and queues one for all
+
+	gathering *time.Timer // passes the turn, unless expected writes wait before it fires; see passTurn
+	expected  int
 }
 
 func newOwnWrites() *ownWrites {
@@ -42,19 +48,30 @@ func newOwnWrites() *ownWrites {
 	return q
 }
 
-// passTurn lets a writer queue the next commit after rest.
-func (q *ownWrites) passTurn(rest time.Duration) {
-	if rest > 0 {
-		time.AfterFunc(rest, func() { q.passTurn(0) })
-		return
+// passTurn lets a writer queue the next commit: after rest, or if that is 0, once the writers of the last commit have written again.
+// Otherwise the first of them would commit alone, and the others would wait for two commits. A single writer is never delayed.
+// committed is the number of writes in the last commit. The wait for them is at most took, the duration of that commit.
+func (q *ownWrites) passTurn(committed int, took, rest time.Duration) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	pass := func() { q.turn <- struct{}{} }
+	switch {
+	case rest > 0:
+		time.AfterFunc(rest, pass)
+	case took > 0 && committed > 0 && committed+len(q.waiting) > 1:
+		q.expected, q.gathering = committed+len(q.waiting), time.AfterFunc(min(took, maxGather), pass)
+	default:
+		pass()
 	}
-	q.turn <- struct{}{}
 }
 
 func (q *ownWrites) add(w *ownWrite) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.waiting = append(q.waiting, w)
+	if q.gathering != nil && len(q.waiting) >= q.expected && q.gathering.Stop() {
+		q.turn <- struct{}{}
+	}
 }
 
 // remove takes a write out of the queue. It returns false if the loop has taken it already.
@@ -111,10 +128,7 @@ func (t *Topic) commitWrite(ctx context.Context, w *ownWrite) ([]Written, error)
 func (t *Topic) requestCommit(ctx context.Context, q *ownWrites) {
 	select {
 	case t.r.commands <- func(tb *loop) {
-		tt, began := tb.topics[t.name], time.Now()
-		tb.commitWaiting(tt, q.takeAll())
-		now := time.Now()
-		q.passTurn(tt.pacer.CommitRest(now.Sub(began), now))
+		tb.commitWaiting(tb.topics[t.name], q)
 	}:
 	case <-ctx.Done():
 		q.turn <- struct{}{}
@@ -122,15 +136,23 @@ func (t *Topic) requestCommit(ctx context.Context, q *ownWrites) {
 	}
 }
 
-// commitWaiting commits all writes in order, as many as possible together.
-func (t *loop) commitWaiting(tt *topicState, all []*ownWrite) {
-	for len(all) > 0 {
-		n := together(all)
-		t.commitGroup(tt, all[:n])
-		for _, w := range all[:n] {
+// commitWaiting commits all writes of q in order, as many as possible together, and passes the turn on.
+func (t *loop) commitWaiting(tt *topicState, q *ownWrites) {
+	for all := q.takeAll(); ; {
+		began, group := time.Now(), all[:together(all)]
+		if len(group) > 0 { // otherwise all writers have cancelled
+			t.commitGroup(tt, group)
+		}
+		if all = all[len(group):]; len(all) == 0 { // before the group's writers return, or passTurn would count them twice
+			took := time.Since(began)
+			q.passTurn(len(group), took, tt.pacer.CommitRest(took, time.Now()))
+		}
+		for _, w := range group {
 			close(w.done)
 		}
-		all = all[n:]
+		if len(all) == 0 {
+			return
+		}
 	}
 }
 

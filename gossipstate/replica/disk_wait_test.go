@@ -105,7 +105,7 @@ func TestWritersThatEachWaitForTheirWriteShareCommits(t *testing.T) {
 		for range writers {
 			<-done
 		}
-		require.LessOrEqual(t, n.count(CountWrites, "applied")-before, uint64(2*each+1), "a write waits for at most one commit before its own")
+		require.LessOrEqual(t, n.count(CountWrites, "applied")-before, uint64(each+2), "after the first commit, each holds a write of all")
 	})
 }
 
