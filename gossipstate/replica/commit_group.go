@@ -49,7 +49,7 @@ func newOwnWrites() *ownWrites {
 }
 
 // passTurn lets a writer queue the next commit: after rest, or if that is 0, once the writers of the last commit have written again.
-// Otherwise the first of them would commit alone, and the others would wait for two commits. A single writer is never delayed.
+// Otherwise the first of them would commit alone, and the others would wait for two commits. A single writer waits only for rest.
 // committed is the number of writes in the last commit. The wait for them is at most took, the duration of that commit.
 func (q *ownWrites) passTurn(committed int, took, rest time.Duration) {
 	q.mu.Lock()
