@@ -11,7 +11,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -39,10 +38,8 @@ func (t *Topic) Ask(ctx context.Context) ([]Agreement, error) {
 
 func (t *Topic) liveMembers(ctx context.Context) (peers []peer.ID, err error) {
 	err = t.do(ctx, func(tb *loop, _ *topicState) {
-		for _, m := range tb.live.Members(time.Now()) {
-			if m.Owner != t.r.self && m.Status == liveness.Alive {
-				peers = append(peers, PeerOf(m.Owner))
-			}
+		for _, owner := range tb.owners().liveHolders(t.name, time.Now()) {
+			peers = append(peers, tb.dialTarget(owner))
 		}
 	})
 	return peers, err

@@ -62,7 +62,8 @@ func (t *loop) publishSelf() error {
 	if err := t.signSalvaged(t.members(), now); err != nil {
 		return err
 	}
-	if _, err := t.commit(t.members(), t.members().descriptionChanges(&t.r.cfg.Description, t.r.limits()), now); err != nil {
+	description := t.members().descriptionChanges(&t.r.cfg.Description, t.r.limits())
+	if _, err := t.commit(t.members(), t.owners().withTopicList(description), now); err != nil {
 		return err
 	}
 	for _, item := range t.members().state.Items() {

@@ -123,7 +123,7 @@ func (r *Replica) describe(ctx context.Context, d Description, selected func(key
 	stopped := r.do(ctx, func(t *loop) {
 		mutations := slices.DeleteFunc(t.members().descriptionChanges(&d, r.limits()), func(m gossipstate.Mutation) bool { return !selected(m.Key) })
 		if len(mutations) > 0 {
-			_, err = t.commit(t.members(), mutations, time.Now())
+			_, err = t.commit(t.members(), t.owners().withTopicList(mutations), time.Now())
 		}
 	})
 	return errors.Join(stopped, err)
@@ -181,7 +181,7 @@ func (r *Replica) Members(ctx context.Context) (members []Member, err error) {
 			if out.Self && !t.me.Published { // the stored status is that of the previous run
 				out.Status = liveness.Alive.String()
 			}
-			out.Tags = t.members().tagsOf(m.Owner)
+			out.Tags, out.Topics = t.members().tagsOf(m.Owner), t.owners().topicsOf(m.Owner)
 			out.Equivocated = t.flagged(m.Owner)
 			out.Clock, out.ClockKnown = m.Clock, m.ClockKnown
 			if l := t.links[out.ID]; l != nil && l.beats != nil {

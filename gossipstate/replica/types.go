@@ -143,6 +143,7 @@ type Member struct {
 	Version    gossipstate.Version // version of its state on "members"
 	Agent      string
 	Tags       map[string]string
+	Topics     []string  // the topics that it holds, except "members"; nil if it runs a release that does not publish them
 	Agrees     bool      // its last beat carried this node's fingerprints; meaningful only for neighbours
 	Neighbour  bool      // it exchanges beats with this node
 	Since      time.Time // when it entered this status
