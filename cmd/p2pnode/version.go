@@ -3,13 +3,12 @@ package main
 import (
 	"runtime"
 	"runtime/debug"
-	"strings"
 
 	"github.com/spf13/cobra"
 )
 
-// release is set by the linker in released binaries: -X main.release=0.4.0.
-var release string
+// release is the version of this tree. packaging/release.sh reads it here, and overrides it through the linker.
+var release = "0.3.0"
 
 // The protocol and the data format of this program.
 const (
@@ -42,7 +41,6 @@ func readVersion() versionInfo {
 	}
 	info, ok := debug.ReadBuildInfo()
 	if !ok {
-		v.Version = firstOf(v.Version, "devel")
 		return v
 	}
 	for _, s := range info.Settings {
@@ -53,7 +51,6 @@ func readVersion() versionInfo {
 			v.Date = s.Value
 		}
 	}
-	v.Version = firstOf(v.Version, strings.Trim(strings.TrimPrefix(info.Main.Version, "v"), "()"), "devel")
 	return v
 }
 

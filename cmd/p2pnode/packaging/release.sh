@@ -8,7 +8,7 @@ usage() {
 	cat <<'TEXT'
 usage: release.sh [-v VERSION] [-o DIR] [-f FORMATS] [TARGET...]
 
-  -v VERSION   such as 1.2.3 or 1.2.3-rc.1 (default: the commit's tag, or 0.0.0+DATE.COMMIT)
+  -v VERSION   such as 1.2.3 or 1.2.3-rc.1 (default: the commit's tag, or the tree's VERSION+DATE.COMMIT)
   -o DIR       where to write the files (default: .dist in the checkout)
   -f FORMATS   any of tar.gz,deb,rpm (default: all; deb and rpm are for Linux only)
   TARGET       any of linux/amd64 linux/arm64 linux/arm darwin/amd64 darwin/arm64 (default: all)
@@ -44,8 +44,9 @@ done
 [[ $formats == *tar.gz* || $targets == *linux* ]] || die "there is no $formats for $targets: use -f tar.gz"
 if [ -z "$version" ]; then
 	git -C "$root" rev-parse HEAD >/dev/null 2>&1 || die "$root is not a git checkout: give the version with -v"
+	tree=$(sed -n 's/^var release = "\(.*\)"$/\1/p' "$root/cmd/p2pnode/version.go")
 	version=$(git -C "$root" describe --tags --exact-match --match 'v[0-9]*' 2>/dev/null ||
-		TZ=UTC git -C "$root" log -1 --date=format-local:%Y%m%d%H%M%S --format=0.0.0+%cd.%h)
+		TZ=UTC git -C "$root" log -1 --date=format-local:%Y%m%d%H%M%S --format="$tree+%cd.%h")
 	version=${version#v}
 fi
 [[ $version =~ ^[0-9]+\.[0-9]+\.[0-9]+([-+][0-9A-Za-z.]+)?$ ]] || die "version '$version': expected a form such as 1.2.3 or 1.2.3-rc.1"
