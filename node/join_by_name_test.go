@@ -4,33 +4,26 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/testnet/porttest"
 )
 
 // startOnOnePort starts a node that listens on the same port with TCP and QUIC and is its own bootstrap peer. It returns its HOST:PORT.
 func startOnOnePort(t *testing.T, cfg Config) (*Node, string) {
 	t.Helper()
-	for try := 0; ; try++ {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		require.NoError(t, err)
-		port := l.Addr().(*net.TCPAddr).Port
-		require.NoError(t, l.Close())
-		cfg.Network.Listen = []string{fmt.Sprintf("/ip4/127.0.0.1/tcp/%d", port), fmt.Sprintf("/ip4/127.0.0.1/udp/%d/quic-v1", port)}
-		cfg.Network.Bootstrap = []string{l.Addr().String()}
-		n, err := Start(t.Context(), cfg, Options{})
-		if err != nil && try < 5 { // another process has taken the port
-			continue
-		}
-		require.NoError(t, err)
-		t.Cleanup(func() { require.NoError(t, n.Close()) })
-		return n, l.Addr().String()
-	}
+	port := porttest.Reserve(t)
+	addr := fmt.Sprint("127.0.0.1:", port)
+	cfg.Network.Listen = []string{fmt.Sprintf("/ip4/127.0.0.1/tcp/%d", port), fmt.Sprintf("/ip4/127.0.0.1/udp/%d/quic-v1", port)}
+	cfg.Network.Bootstrap = []string{addr}
+	n, err := Start(t.Context(), cfg, Options{})
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, n.Close()) })
+	return n, addr
 }
 
 func TestNodesJoinThroughHostAndPort(t *testing.T) {

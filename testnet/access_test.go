@@ -130,8 +130,10 @@ func overQUIC(p planned) []string { return []string{"--listen", p.address()} }
 
 // TestARevokedNodeIsCutOffAndComesBackWithANewGrant in package replica asserts the limit of five seconds, in virtual time.
 func TestRevokedNodeIsCutOff(t *testing.T) {
+	t.Parallel()
 	for transport, listen := range map[string]func(planned) []string{"TCP": overTCP, "QUIC": overQUIC} {
 		t.Run(transport, func(t *testing.T) {
+			t.Parallel()
 			c := newClosed(t, 4, listen)
 			const last = 3
 			c.change(0, api.AccessChange{Do: "revoke", Peer: c.p.Nodes[last].ID})
@@ -150,6 +152,7 @@ func TestRevokedNodeIsCutOff(t *testing.T) {
 }
 
 func TestAuthorityIsReplacedUnderLoadWithoutLosingAnUpdate(t *testing.T) {
+	t.Parallel()
 	c := newClosed(t, 10, func(p planned) []string { return append(overTCP(p), overQUIC(p)...) })
 	c.change(0, api.AccessChange{Do: "grant", Peer: c.p.Nodes[1].ID, Authority: true})
 	c.eventually(time.Minute, "the next authority has the whole list", func(ctx context.Context) bool {

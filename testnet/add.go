@@ -44,9 +44,9 @@ func (l layout) grow(ctx context.Context, p *plan) error {
 	for _, n := range p.Nodes {
 		taken[n.Port], taken[n.WebSocketPort] = true, true
 	}
-	ports, err := freePorts(2, l.dir, taken)
+	ports, err := l.freePorts(2, taken)
 	if err != nil {
-		return node.NewError(node.CodeTestnetFailed, err, err.Error(), "stop some of the programs that listen on loopback")
+		return err
 	}
 	first := p.Nodes[0]
 	n := planned{Name: fmt.Sprintf("n%d", len(p.Nodes)+1), Port: ports[0], Coordinates: first.Coordinates}

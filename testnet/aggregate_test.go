@@ -22,6 +22,7 @@ func (n testNet) aggregates(name, gauge string, count int, sum float64) {
 }
 
 func TestAggregatesFollowACrashAndARestart(t *testing.T) {
+	t.Parallel()
 	n := up(t, 3)
 	set := func(name string, args ...string) {
 		out, code := n.run(name, "", append([]string{"agg", "set"}, args...)...)

@@ -16,6 +16,7 @@ import (
 const soon = time.Minute
 
 func TestKilledProcessIsDeadToAllAndNobodyElseIs(t *testing.T) {
+	t.Parallel()
 	o := real(t)
 	o.Deadline = 3 * time.Minute
 	n := upWith(t, o, 32)
@@ -41,6 +42,7 @@ func (n testNet) wakes(observers []string, member string, woke time.Time) storie
 // Package replica asserts the times, in virtual time: TestAFreezeOfFourSecondsIsNeverDeath and
 // TestAFrozenNodeThatWakesAccusesNobodyAndIsAliveAtOnce.
 func TestFrozenProcessAccusesNobodyWhenItWakes(t *testing.T) {
+	t.Parallel()
 	n := up(t, 8)
 	others := n.names("n3")
 	accusesNobody := func(froze time.Time) {
@@ -71,6 +73,7 @@ func TestFrozenProcessAccusesNobodyWhenItWakes(t *testing.T) {
 
 // A node that was silent for too long, and then says that it leaves, has left.
 func TestWhoLeavesAfterItsDeathHasLeft(t *testing.T) {
+	t.Parallel()
 	n := up(t, 5)
 	others := n.names("n3")
 	before := n.generation("n1", "n3")

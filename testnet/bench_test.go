@@ -88,8 +88,7 @@ func follow(ctx context.Context, c *api.Client, synced chan<- struct{}, arrived 
 
 // BenchmarkStart is the time from exec of a new node until it listens and its API answers.
 func BenchmarkStart(b *testing.B) {
-	binary, err := built()
-	require.NoError(b, err)
+	binary := currentBinary(b)
 	var took []time.Duration
 	for b.Loop() {
 		took = append(took, startOnce(b, binary))
@@ -119,8 +118,7 @@ func startOnce(b *testing.B, binary string) time.Duration {
 
 // BenchmarkHelp is the time of a command that talks to nobody.
 func BenchmarkHelp(b *testing.B) {
-	binary, err := built()
-	require.NoError(b, err)
+	binary := currentBinary(b)
 	var took []time.Duration
 	for b.Loop() {
 		began := time.Now()

@@ -11,6 +11,7 @@ import (
 
 // The node through which all joined is gone for good, and then all others stop too: they find each other by what they remember.
 func TestNodesFindEachOtherWithoutTheirBootstrap(t *testing.T) {
+	t.Parallel()
 	n := upLANOf(t, node.ProfileWAN, 11)
 	_, err := Kill(t.Context(), n.o, "n1")
 	require.NoError(t, err)

@@ -12,6 +12,7 @@ import (
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -28,15 +29,16 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
 )
 
 // The fixtures are files that the released binary wrote. A node drops the state of silent owners, expired keys and old tombstones
 // as time passes, so the complete content is checked in virtual time, on the day when the fixtures were made. Tests on the real
 // clock check only what never expires.
 
-const fixtureDir = "testdata/release"
+var updateFixtures = flag.String("update-fixtures", "", "make the fixtures of this `release` again with its binary")
 
-var updateFixtures = flag.Bool("update-fixtures", false, "make "+fixtureDir+" again with the released binary")
+func fixtureDir(version string) string { return filepath.Join("testdata", "release", version) }
 
 // fixtureManifest records what the released binary reported when it made the fixtures.
 type fixtureManifest struct {
@@ -46,6 +48,8 @@ type fixtureManifest struct {
 	Self    string            // peer id of the node that owns the data directory
 	Members map[string]string // names by peer id
 	Entries []fixtureEntry    // of every owner on topic main, with tombstones
+
+	version string
 }
 
 type fixtureEntry struct {
@@ -81,10 +85,11 @@ func (m fixtureManifest) permanent(entries []fixtureEntry) []fixtureEntry {
 }
 
 func TestMakeFixtures(t *testing.T) {
-	if !*updateFixtures {
-		t.Skip("run it with -update-fixtures")
+	version := *updateFixtures
+	if version == "" {
+		t.Skip("run it with -update-fixtures RELEASE")
 	}
-	released := releasedBinary(t)
+	released := testbin.Release(t, version)
 	n := upMixed(t, released, released, released).using(released)
 	require.NoError(t, writeFile(filepath.Join(n.l.home("n1"), "blob"), []byte{0, 1, 0xfe, 0xff}))
 	for _, step := range []string{
@@ -100,7 +105,7 @@ func TestMakeFixtures(t *testing.T) {
 
 	p, err := n.l.load()
 	require.NoError(t, err)
-	m := fixtureManifest{Commit: releaseCommit, Network: n.l.network(), Self: p.Nodes[0].ID, Members: map[string]string{}}
+	m := fixtureManifest{Commit: testbin.Commits[version], Network: n.l.network(), Self: p.Nodes[0].ID, Members: map[string]string{}}
 	for _, pn := range p.Nodes {
 		m.Members[pn.ID] = pn.Name
 		m.Entries = append(m.Entries, n.entriesOf("n1", pn.ID)...)
@@ -118,37 +123,43 @@ func TestMakeFixtures(t *testing.T) {
 		files["home/"+name], err = os.ReadFile(filepath.Join(n.l.home("n1"), name))
 		require.NoError(t, err)
 	}
-	require.NoError(t, os.MkdirAll(filepath.Join(fixtureDir, "home"), 0o755))
+	require.NoError(t, os.MkdirAll(filepath.Join(fixtureDir(version), "home"), 0o755))
 	for name, data := range files {
-		require.NoError(t, os.WriteFile(filepath.Join(fixtureDir, name), data, 0o644))
+		require.NoError(t, os.WriteFile(filepath.Join(fixtureDir(version), name), data, 0o644))
 	}
 }
 
-func readFixture(t *testing.T, name string) []byte {
+func (m fixtureManifest) read(t *testing.T, name string) []byte {
 	t.Helper()
-	data, err := os.ReadFile(filepath.Join(fixtureDir, name))
+	data, err := os.ReadFile(filepath.Join(fixtureDir(m.version), name))
 	require.NoError(t, err)
 	return data
 }
 
-func readManifest(t *testing.T) (m fixtureManifest) {
+func readManifest(t *testing.T, version string) (m fixtureManifest) {
 	t.Helper()
-	require.NoError(t, json.Unmarshal(readFixture(t, "manifest.json"), &m))
-	require.Equal(t, releaseCommit, m.Commit, "the fixtures were made by another release")
+	m.version = version
+	require.NoError(t, json.Unmarshal(m.read(t, "manifest.json"), &m))
+	require.Equal(t, testbin.Commits[version], m.Commit, "the fixtures were made by another release")
 	require.NotEmpty(t, m.permanent(m.Entries))
 	return m
 }
 
 // copyHome copies files of the fixture's data directory to dir, with the mode that a node requires. Git does not keep it.
-func copyHome(t *testing.T, dir string, names ...string) {
+func (m fixtureManifest) copyHome(t *testing.T, dir string, names ...string) {
 	t.Helper()
 	for _, name := range names {
-		require.NoError(t, writeFile(filepath.Join(dir, name), readFixture(t, "home/"+name)))
+		require.NoError(t, writeFile(filepath.Join(dir, name), m.read(t, "home/"+name)))
 	}
 }
 
+// oneBubble keeps parallel tests from changing GOMAXPROCS at the same time.
+var oneBubble sync.Mutex
+
 // atTime runs f in virtual time, starting at the given time.
 func atTime(t *testing.T, start time.Time, f func(*testing.T)) {
+	oneBubble.Lock()
+	defer oneBubble.Unlock()
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1)) // for the race detector; see package bubble
 	synctest.Test(t, func(t *testing.T) {
 		time.Sleep(time.Until(start))
@@ -186,7 +197,7 @@ func (m fixtureManifest) runReplica(t *testing.T, key crypto.PrivKey, st *store.
 func (m fixtureManifest) openHome(t *testing.T) *replica.Replica {
 	t.Helper()
 	dir := t.TempDir()
-	copyHome(t, dir, "identity.key", "state.db")
+	m.copyHome(t, dir, "identity.key", "state.db")
 	key, err := node.LoadIdentity(filepath.Join(dir, "identity.key"))
 	require.NoError(t, err)
 	st, damaged, err := store.Open(filepath.Join(dir, "state.db"), time.Now())
@@ -227,74 +238,86 @@ func (m fixtureManifest) requireWhole(t *testing.T, r *replica.Replica) {
 }
 
 func TestCompatFixtureStoreOpensWhole(t *testing.T) {
-	m := readManifest(t)
-	atTime(t, m.Made, func(t *testing.T) { m.requireWhole(t, m.openHome(t)) })
+	eachRelease(t, func(t *testing.T, version string) {
+		m := readManifest(t, version)
+		atTime(t, m.Made, func(t *testing.T) { m.requireWhole(t, m.openHome(t)) })
+	})
 }
 
 // This test also shows that TestCompatFixtureNodeStarts does not depend on the date.
 func TestCompatFixtureStoreKeepsOwnKeysAtAnyAge(t *testing.T) {
-	m := readManifest(t)
-	for _, years := range []int{-10, 1, 50} {
-		atTime(t, m.Made.AddDate(years, 0, 0), func(t *testing.T) {
-			require.ElementsMatch(t, m.permanent(m.Entries), m.permanent(m.entries(t, m.openHome(t))), "after %d years", years)
-		})
-	}
+	eachRelease(t, func(t *testing.T, version string) {
+		m := readManifest(t, version)
+		for _, years := range []int{-10, 1, 50} {
+			atTime(t, m.Made.AddDate(years, 0, 0), func(t *testing.T) {
+				require.ElementsMatch(t, m.permanent(m.Entries), m.permanent(m.entries(t, m.openHome(t))), "after %d years", years)
+			})
+		}
+	})
 }
 
 func TestCompatFixturePeersAreRead(t *testing.T) {
-	m, dir := readManifest(t), t.TempDir()
-	copyHome(t, dir, "peers.json")
-	peers, err := bootstrap.ReadPeers(filepath.Join(dir, "peers.json"), m.Made)
-	require.NoError(t, err)
-	require.Len(t, peers, len(m.Members)-1)
-	for _, p := range peers {
-		require.Contains(t, m.Members, p.Info.ID.String())
-		require.NotEmpty(t, p.Info.Addrs)
-	}
+	eachRelease(t, func(t *testing.T, version string) {
+		m, dir := readManifest(t, version), t.TempDir()
+		m.copyHome(t, dir, "peers.json")
+		peers, err := bootstrap.ReadPeers(filepath.Join(dir, "peers.json"), m.Made)
+		require.NoError(t, err)
+		require.Len(t, peers, len(m.Members)-1)
+		for _, p := range peers {
+			require.Contains(t, m.Members, p.Info.ID.String())
+			require.NotEmpty(t, p.Info.Addrs)
+		}
+	})
 }
 
 func TestCompatFixtureExportImportsWhole(t *testing.T) {
-	m := readManifest(t)
-	atTime(t, m.Made, func(t *testing.T) {
-		key, _, err := crypto.GenerateEd25519Key(nil)
-		require.NoError(t, err)
-		r := m.runReplica(t, key, nil)
-		export, err := api.NewExportReader(bytes.NewReader(readFixture(t, "export.ndjson")))
-		require.NoError(t, err)
-		importer := r.Import(false)
-		for snapshot, err := export.Next(); err != io.EOF; snapshot, err = export.Next() {
+	eachRelease(t, func(t *testing.T, version string) {
+		m := readManifest(t, version)
+		atTime(t, m.Made, func(t *testing.T) {
+			key, _, err := crypto.GenerateEd25519Key(nil)
 			require.NoError(t, err)
-			result, err := importer.Add(t.Context(), snapshot)
+			r := m.runReplica(t, key, nil)
+			export, err := api.NewExportReader(bytes.NewReader(m.read(t, "export.ndjson")))
 			require.NoError(t, err)
-			require.Equal(t, replica.ImportApplied, result, "line %d", export.Line())
-		}
-		m.requireWhole(t, r)
+			importer := r.Import(false)
+			for snapshot, err := export.Next(); err != io.EOF; snapshot, err = export.Next() {
+				require.NoError(t, err)
+				result, err := importer.Add(t.Context(), snapshot)
+				require.NoError(t, err)
+				require.Equal(t, replica.ImportApplied, result, "line %d", export.Line())
+			}
+			m.requireWhole(t, r)
+		})
 	})
 }
 
 func TestCompatFixtureProofVerifies(t *testing.T) {
-	m := readManifest(t)
-	proof, err := api.ParseProof(readFixture(t, "proof.json"))
-	require.NoError(t, err)
-	v, err := proof.Verify()
-	require.NoError(t, err)
-	require.Equal(t, []string{m.Network, m.Self, "app/color", "teal"}, []string{v.Network, v.Value.Owner, v.Value.Key, string(v.Value.Value)})
+	eachRelease(t, func(t *testing.T, version string) {
+		m := readManifest(t, version)
+		proof, err := api.ParseProof(m.read(t, "proof.json"))
+		require.NoError(t, err)
+		v, err := proof.Verify()
+		require.NoError(t, err)
+		require.Equal(t, []string{m.Network, m.Self, "app/color", "teal"}, []string{v.Network, v.Value.Owner, v.Value.Key, string(v.Value.Value)})
+	})
 }
 
 func TestCompatFixtureNodeStarts(t *testing.T) {
-	m := readManifest(t)
-	n, _ := planNet(t, 1)
-	// peers.json is left out: other programs may be listening on the ports that it names.
-	copyHome(t, n.l.home("n1"), "config.toml", "identity.key", "state.db")
-	started, err := Restart(t.Context(), n.o, "n1")
-	require.NoError(t, err)
-	require.Equal(t, m.Self, started.ID)
-	require.ElementsMatch(t, m.permanent(m.Entries), m.permanent(n.entriesOf("n1", m.Self)))
-	n.cli("n1", "state", "set", "app/color", "blue")
-	require.Equal(t, "blue\n", n.cli("n1", "state", "get", "app/color"))
+	eachRelease(t, func(t *testing.T, version string) {
+		m := readManifest(t, version)
+		n, _ := planNet(t, 1)
+		// peers.json is left out: other programs may be listening on the ports that it names.
+		m.copyHome(t, n.l.home("n1"), "config.toml", "identity.key", "state.db")
+		started, err := Restart(t.Context(), n.o, "n1")
+		require.NoError(t, err)
+		require.Equal(t, m.Self, started.ID)
+		require.ElementsMatch(t, m.permanent(m.Entries), m.permanent(n.entriesOf("n1", m.Self)))
+		n.cli("n1", "state", "set", "app/color", "blue")
+		require.Equal(t, "blue\n", n.cli("n1", "state", "get", "app/color"))
 
-	for _, name := range []string{"export.ndjson", "proof.json"} {
-		require.NoError(t, writeFile(filepath.Join(n.l.home("n1"), name), readFixture(t, name)))
-		n.cli("n1", "state", "verify", name, "--network", m.Network)
-	}
+		for _, name := range []string{"export.ndjson", "proof.json"} {
+			require.NoError(t, writeFile(filepath.Join(n.l.home("n1"), name), m.read(t, name)))
+			n.cli("n1", "state", "verify", name, "--network", m.Network)
+		}
+	})
 }

@@ -10,13 +10,15 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
 )
 
 // n1 is current, and n2 is released and reports no shares.
 func TestCompatWorkersWithoutShares(t *testing.T) {
-	n := upMixed(t, currentBinary(t), releasedBinary(t))
+	t.Parallel()
+	n := upMixed(t, currentBinary(t), testbin.Release(t, "0.1"))
 	n.restartWithConfig("n1", oneThread)
-	n.using(releasedBinary(t)).restartWithConfig("n2", oneThread)
+	n.using(testbin.Release(t, "0.1")).restartWithConfig("n2", oneThread)
 	c, ctx := n.client("n1"), n.within(10*time.Minute)
 	long, err := c.SubmitJob(ctx, api.JobSpec{
 		Kind: "sha256d", Payload: genesis, Target: strings.Repeat("0", 63) + "1", Range: api.Range{End: 1 << 32}, Chunk: 1 << 20, Priority: 2,

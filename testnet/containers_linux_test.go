@@ -27,6 +27,7 @@ const examples = "../docs/containers"
 
 // A node on another machine joins through the port that the machine of the containers forwards.
 func TestComposeExampleIsReachedFromOutside(t *testing.T) {
+	t.Parallel()
 	e := newEngine(t, 2)
 	if _, err := exec.LookPath("podman-compose"); err != nil {
 		t.Skip(err)
@@ -55,6 +56,7 @@ func TestComposeExampleIsReachedFromOutside(t *testing.T) {
 }
 
 func TestKubernetesExampleFormsANetworkInAnyOrder(t *testing.T) {
+	t.Parallel()
 	e := newEngine(t, 1)
 	set := readStatefulSet(t)
 	e.run("podman", "network", "create", set.Spec.ServiceName)

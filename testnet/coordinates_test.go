@@ -9,6 +9,7 @@ import (
 )
 
 func TestCoordinatesGiveTheRTTOfAnyPair(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("the first coordinates take 10 s")
 	}

@@ -238,6 +238,7 @@ type life struct {
 // TestNothingAcknowledgedIsLostByKill9 kills a node again and again while it writes and hears others write. Its choices come
 // from a seed; when the kill hits is the machine's. P2PNODE_TEST_CRASH_KILLS=200 is the long run.
 func TestNothingAcknowledgedIsLostByKill9(t *testing.T) {
+	t.Parallel()
 	seed := uint64(time.Now().UnixNano())
 	if text := os.Getenv(crashSeedEnv); text != "" {
 		var err error

@@ -51,6 +51,7 @@ func (s *subject) has(values map[string]string) {
 // A file that is cut, or in which a bit is wrong, costs no start and no key that a peer has: the node says what happened, puts
 // the file aside if it can't be trusted, and shows nothing that does not verify.
 func TestANodeWhoseStateFileIsDamagedComesBack(t *testing.T) {
+	t.Parallel()
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))

@@ -88,6 +88,7 @@ func startNotifying(t *testing.T, cmd *exec.Cmd) (stop func()) {
 }
 
 func TestDeb(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("builds the deb")
 	}
@@ -187,6 +188,7 @@ func checkDebService(t *testing.T, u unpacked) {
 }
 
 func TestReleaseScriptRefusesBadArguments(t *testing.T) {
+	t.Parallel()
 	for args, want := range map[string]string{
 		"linux/mips":          "unknown target 'linux/mips'",
 		"-f zip":              "expected any of tar.gz,deb,rpm",

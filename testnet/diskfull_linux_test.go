@@ -25,6 +25,7 @@ const (
 
 // TestANodeOnAFullDisk runs itself again where it may mount a small file system: in a user and mount namespace of its own.
 func TestANodeOnAFullDisk(t *testing.T) {
+	t.Parallel()
 	if binary := os.Getenv(fullDiskEnv); binary != "" {
 		onAFullDisk(t, binary)
 		return

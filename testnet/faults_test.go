@@ -21,8 +21,10 @@ import (
 
 // The nodes run in this process and listen on one transport only, since a testnet's nodes would always choose TCP.
 func TestFaultsActOnExistingConnectionsOfEachTransport(t *testing.T) {
+	t.Parallel()
 	for _, transport := range []string{"/tcp/0", "/udp/0/quic-v1"} {
 		t.Run(transport, func(t *testing.T) {
+			t.Parallel()
 			l, err := Options{Dir: t.TempDir()}.layout()
 			require.NoError(t, err)
 			p := plan{Nodes: []planned{{Name: "n1"}, {Name: "n2"}}}
@@ -73,6 +75,7 @@ func TestFaultsActOnExistingConnectionsOfEachTransport(t *testing.T) {
 }
 
 func TestANodeOutsideATestnetIgnoresTheRules(t *testing.T) {
+	t.Parallel()
 	var nodes []*node.Node
 	var ports []string
 	for range 2 {

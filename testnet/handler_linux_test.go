@@ -11,6 +11,7 @@ import (
 )
 
 func TestHandlerRepeatsTheRunThatAKillInterrupted(t *testing.T) {
+	t.Parallel()
 	n := up(t, 2)
 	n.cli("n2", "broadcast", "send", "deploy", "before-the-handler")
 	n.restartWithConfig("n2", `

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
 )
 
 var historySeed = flag.Uint64("history.seed", 1, "seed of the writes and the order of faults in TestNoAcknowledgedWriteIsLost")
@@ -189,6 +190,7 @@ func (h *history) others(name string) []string {
 // The invariant: after healing, a write that another node had received is still there unless it was overwritten, deleted or
 // expired. So is a write that a lone node acknowledged, and no deleted key is back.
 func TestNoAcknowledgedWriteIsLost(t *testing.T) {
+	t.Parallel()
 	n, p := planNet(t, 4)
 	for i := range p.Nodes {
 		config := filepath.Join(n.l.home(p.Nodes[i].Name), "config.toml")
@@ -225,12 +227,15 @@ func TestNoAcknowledgedWriteIsLost(t *testing.T) {
 	h.healed()
 }
 
-// A released peer knows no lineage. The owner protects it by fetching its copy before it sends its own.
+// A peer of 0.1 knows no lineage. The owner protects it by fetching its copy before it sends its own.
 func TestCompatAWipedNodeTakesItsKeysBackFromAReleasedPeer(t *testing.T) {
-	n := upMixed(t, releasedBinary(t), currentBinary(t))
-	h := &history{testNet: n, rng: rand.New(rand.NewPCG(1, 0)), running: n.names(), want: map[string]string{}}
-	h.work("n2")
-	h.change("n2", "app/kept", false, true)
-	h.startAloneOn("n2", nil)
-	h.healed()
+	t.Parallel()
+	eachRelease(t, func(t *testing.T, version string) {
+		n := upMixed(t, testbin.Release(t, version), currentBinary(t))
+		h := &history{testNet: n, rng: rand.New(rand.NewPCG(1, 0)), running: n.names(), want: map[string]string{}}
+		h.work("n2")
+		h.change("n2", "app/kept", false, true)
+		h.startAloneOn("n2", nil)
+		h.healed()
+	})
 }

@@ -20,6 +20,7 @@ import (
 // Who is alive, as real processes on hosts of their own see it.
 
 func TestSilentHostIsSuspectThenDead(t *testing.T) {
+	t.Parallel()
 	n := upLAN(t, 8)
 	others := n.names("n4")
 	silent := time.Now()
@@ -45,6 +46,7 @@ func TestSilentHostIsSuspectThenDead(t *testing.T) {
 const lossEnv = "P2PNODE_TEST_LOSS"
 
 func TestTenPercentLossKillsNobody(t *testing.T) {
+	t.Parallel()
 	lossy := 15 * time.Second
 	if text := os.Getenv(lossEnv); text != "" {
 		var err error
@@ -73,6 +75,7 @@ func TestTenPercentLossKillsNobody(t *testing.T) {
 // The host's address changes while its node runs, and all write. TestANewAddressIsAdvertisedWithinFifteenSeconds in package node
 // asserts how soon others learn the address, in virtual time.
 func TestMovedHostStaysAMember(t *testing.T) {
+	t.Parallel()
 	n := upLAN(t, 5)
 	others := n.names("n3")
 	writers := newWriters(n.lab.Hosts())
@@ -88,6 +91,7 @@ func TestMovedHostStaysAMember(t *testing.T) {
 }
 
 func TestHostsThatSwapAddressesKeepTheirIdentities(t *testing.T) {
+	t.Parallel()
 	n := upLAN(t, 5)
 	p, err := n.l.load()
 	require.NoError(t, err)

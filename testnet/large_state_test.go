@@ -10,6 +10,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
 )
 
 // setLarge writes the i-th of a series of values of which 16 fill the base limits.
@@ -20,7 +21,8 @@ func (n testNet) setLarge(name string, i int) error {
 }
 
 func TestCompatAReleasedMemberLowersTheQuota(t *testing.T) {
-	released := releasedBinary(t)
+	t.Parallel()
+	released := testbin.Release(t, "0.1")
 	n := upMixed(t, currentBinary(t), released)
 	for i := range 16 {
 		require.NoError(t, n.setLarge("n1", i))
@@ -41,7 +43,8 @@ func TestCompatAReleasedMemberLowersTheQuota(t *testing.T) {
 }
 
 func TestCompatAReleasedNodeJoinsALargeOwner(t *testing.T) {
-	released := releasedBinary(t)
+	t.Parallel()
+	released := testbin.Release(t, "0.1")
 	n, p := planNet(t, 3)
 	start := func(i int, binary string) {
 		c, err := n.using(binary).l.spawn(p.Nodes[i], n.l.bootstraps(p, i))
@@ -74,6 +77,7 @@ func TestCompatAReleasedNodeJoinsALargeOwner(t *testing.T) {
 }
 
 func TestUpPassesSettingsToItsNodes(t *testing.T) {
+	t.Parallel()
 	o := real(t)
 	o.Config = "state.max_memory = 48\n"
 	n := upWith(t, o, 1)

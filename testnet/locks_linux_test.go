@@ -13,6 +13,7 @@ import (
 
 // The leader is cut off twice, together with the clients that use it.
 func TestHistoryUnderPartitions(t *testing.T) {
+	t.Parallel()
 	hosts := newLab(t, 3)
 	planned, p := planLab(t, hosts)
 	require.NoError(t, planned.l.configure(p, 3, ""))

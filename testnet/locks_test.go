@@ -107,6 +107,7 @@ func leads(ctx context.Context, c *api.Client) bool {
 }
 
 func TestLockCommands(t *testing.T) {
+	t.Parallel()
 	n := upWithVoters(t, 4, 3)
 	ctx := n.within(5 * time.Minute)
 	expect := func(want int, name string, args ...string) string {
@@ -153,6 +154,7 @@ func TestLockCommands(t *testing.T) {
 
 // The command ends although lock run is paused, and the lock passes on.
 func TestPausedLockRunLosesItsCommand(t *testing.T) {
+	t.Parallel()
 	n := upWithVoters(t, 1, 1)
 	ctx := n.within(5 * time.Minute)
 	fifo := filepath.Join(t.TempDir(), "fifo") // open for as long as the command or its child runs
@@ -260,6 +262,7 @@ func checkHistory(ctx context.Context, t *testing.T, clients []*api.Client, faul
 }
 
 func TestHistoryUnderKillsPausesAndVoterChanges(t *testing.T) {
+	t.Parallel()
 	n := upWithVoters(t, 4, 3)
 	ctx := n.within(10 * time.Minute)
 	voters := map[string]*api.Client{"n1": n.client("n1"), "n2": n.client("n2"), "n3": n.client("n3")}

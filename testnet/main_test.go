@@ -2,6 +2,7 @@ package testnet
 
 import (
 	"context"
+	"debug/buildinfo"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -9,11 +10,10 @@ import (
 	"os"
 	"os/exec"
 	"os/signal"
-	"path/filepath"
 	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -22,6 +22,8 @@ import (
 
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
+	"github.com/p2pnode/p2pnode/testnet/porttest"
 )
 
 // helperEnv makes this test binary play another program: one of the helpers below.
@@ -47,13 +49,7 @@ func TestMain(m *testing.M) {
 	if name := os.Getenv(helperEnv); name != "" {
 		os.Exit(helpers[name](os.Args[1:]))
 	}
-	code := m.Run()
-	for _, dir := range []string{builtDir, releaseDir} {
-		if dir != "" {
-			os.RemoveAll(dir)
-		}
-	}
-	os.Exit(code)
+	os.Exit(testbin.Main(m))
 }
 
 // helpWait lives until SIGTERM.
@@ -212,33 +208,19 @@ func startHelper(t *testing.T, helper string, args ...string) process {
 	return p
 }
 
-var builtDir string
-
-// built is p2pnode, compiled once.
-var built = sync.OnceValues(func() (string, error) {
-	dir, err := os.MkdirTemp("", "p2pnode-testnet-")
-	if err != nil {
-		return "", err
-	}
-	builtDir = dir
-	binary := filepath.Join(dir, "p2pnode")
-	out, err := exec.Command("go", "build", "-o", binary, "../cmd/p2pnode").CombinedOutput()
-	if err != nil {
-		return "", fmt.Errorf("%w: %s", err, out)
-	}
-	return binary, nil
-})
-
-// real are options for a testnet of p2pnode in a directory of its own, which is gone with all processes at the end of t.
+// real returns the options for a testnet of p2pnode with its own directory and ports. Its processes are stopped at the end of t.
 func real(t testing.TB) Options {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("starts processes of p2pnode")
-	}
-	binary, err := built()
+	// The deadline allows for other tests that run at the same time.
+	o := Options{Binary: testbin.Current(t), Dir: t.TempDir(), Deadline: 2 * time.Minute}
+	porttest.ReserveForTestnets(t, o.Dir)
+	return atEnd(t, o)
+}
+
+func TestNodesHaveTheRaceDetectorIfTheTestsDo(t *testing.T) {
+	info, err := buildinfo.ReadFile(testbin.Current(t))
 	require.NoError(t, err)
-	// Long enough for a machine that runs all other packages' tests at the same time.
-	return atEnd(t, Options{Dir: t.TempDir(), Binary: binary, Deadline: time.Minute})
+	require.Equal(t, testbin.Raced(), slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"}))
 }
 
 // command is a program that is interrupted when ctx ends.

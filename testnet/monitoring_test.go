@@ -77,6 +77,7 @@ func promNames(query string) (metrics, labels []string) {
 // A node exports many counters only after their first event, so this test reads metrics.md, which is generated from the declarations.
 // TestMonitoringShowsAPartition looks for the metrics of the libraries.
 func TestMonitoringUsesDeclaredMetrics(t *testing.T) {
+	t.Parallel()
 	declared := map[string]string{} // the labels of each metric
 	for _, row := range regexp.MustCompile("(?m)^\\| `(\\w+)` \\| \\w+ \\|([^|]*)").FindAllStringSubmatch(readDoc(t, "metrics.md"), -1) {
 		declared[row[1]] = row[2]
@@ -116,6 +117,7 @@ func (n testNet) scrape(ctx context.Context, name string) map[string]float64 {
 }
 
 func TestMonitoringShowsAPartition(t *testing.T) {
+	t.Parallel()
 	const fingerprint, alive = `p2pnode_state_fingerprint{topic="main"}`, `p2pnode_members{status="alive"}`
 	rules := alertRules(t)
 	metrics, _ := promNames(rules["P2PNodeStateDiverged"])

@@ -53,11 +53,13 @@ func apart(t *testing.T, hosts *lab.Lab, listen ...string) func(host int) []stri
 }
 
 func TestNodesBehindConesConnectDirectly(t *testing.T) {
+	t.Parallel()
 	for transport, listen := range map[string]string{
 		"tcp":     fmt.Sprintf("/ip4/0.0.0.0/tcp/%d", labPort),
 		"quic-v1": fmt.Sprintf("/ip4/0.0.0.0/udp/%d/quic-v1", labPort),
 	} {
 		t.Run(transport, func(t *testing.T) {
+			t.Parallel()
 			hosts := newLab(t, 1, lab.Cone, lab.Cone)
 			planned, p := planLab(t, hosts)
 			n := labNet{planned, hosts, apart(t, hosts, listen)}
@@ -88,8 +90,10 @@ func TestNodesBehindConesConnectDirectly(t *testing.T) {
 
 // A node that is told that nobody reaches it asks for a place at a relay at once; else it has to find out.
 func TestWhoIsBehindANATGetsAPlaceAtARelay(t *testing.T) {
+	t.Parallel()
 	for _, relay := range []string{"only", "auto"} {
 		t.Run(relay, func(t *testing.T) {
+			t.Parallel()
 			hosts := newLab(t, 1, lab.Cone)
 			planned, p := planLab(t, hosts)
 			n := labNet{planned, hosts, func(host int) []string {
@@ -111,6 +115,7 @@ func TestWhoIsBehindANATGetsAPlaceAtARelay(t *testing.T) {
 
 // Nodes ask by AutoNAT v2; a libp2p program with its defaults knows only v1.
 func TestARelayTellsOtherProgramsWhetherTheyAreReached(t *testing.T) {
+	t.Parallel()
 	const public, hidden = 1, 2
 	hosts := newLab(t, 2, lab.Cone)
 	planned, p := planLab(t, hosts)
@@ -139,6 +144,7 @@ func TestARelayTellsOtherProgramsWhetherTheyAreReached(t *testing.T) {
 
 // P2PNODE_TEST_RELAYED is for how long; a stranger's relay would end the connection after 2m.
 func TestNodesBehindSymmetricNATsStayRelayed(t *testing.T) {
+	t.Parallel()
 	lasts, err := time.ParseDuration(cmp.Or(os.Getenv("P2PNODE_TEST_RELAYED"), "5s"))
 	require.NoError(t, err)
 	n := upBehind(t, lab.Symmetric, lab.Symmetric)
@@ -146,6 +152,7 @@ func TestNodesBehindSymmetricNATsStayRelayed(t *testing.T) {
 }
 
 func TestWhoIsRelayedTriesAgainToConnectDirectly(t *testing.T) {
+	t.Parallel()
 	hosts := newLab(t, 1, lab.Cone, lab.Cone)
 	require.NoError(t, hosts.Partition([]int{1}, []int{2}))
 	n := upIn(t, hosts)
@@ -177,6 +184,7 @@ func (n labNet) staysRelayed(lasts time.Duration) {
 
 // No hole can be punched to n3, so it can only have dialled the port that n2's router forwards.
 func TestARouterForwardsAPortToTheNodeThatAsks(t *testing.T) {
+	t.Parallel()
 	n := upBehind(t, lab.UPnP, lab.Symmetric)
 	began := time.Now()
 	n.poll(n.within(soon), "n3 to be connected directly to n2", func() (any, bool) {
@@ -189,6 +197,7 @@ func TestARouterForwardsAPortToTheNodeThatAsks(t *testing.T) {
 
 // libp2p tries an address at which four others have seen a host, and the node tells it once one of them has dialled it back.
 func TestAPortThatIsForwardedByHandIsFoundOut(t *testing.T) {
+	t.Parallel()
 	const behind = 4
 	hosts := newLab(t, behind, lab.Forwarded)
 	at := func(ip netip.Addr) string { return fmt.Sprintf("/ip4/%s/udp/%d/quic-v1", ip, labPort) }
@@ -201,6 +210,7 @@ func TestAPortThatIsForwardedByHandIsFoundOut(t *testing.T) {
 
 // The router gets another address, as many at home do each night, and forgets its mappings, while all write.
 func TestWhoIsBehindAMovedRouterStaysAMember(t *testing.T) {
+	t.Parallel()
 	hosts := newLab(t, 2, lab.Cone, lab.Cone)
 	n := upLab(t, hosts, func(host int) []string {
 		flags := []string{"--profile", "wan"}
@@ -221,6 +231,7 @@ func TestWhoIsBehindAMovedRouterStaysAMember(t *testing.T) {
 
 // The QUIC connection to the relay survives the change, so no peer reports the new address unless the node asks.
 func TestHolePunchingUsesTheNewAddressOfANAT(t *testing.T) {
+	t.Parallel()
 	hosts := newLab(t, 1, lab.Cone, lab.Cone)
 	n := startLab(t, hosts, apart(t, hosts, fmt.Sprintf("/ip4/0.0.0.0/udp/%d/quic-v1", labPort)))
 	n.poll(n.within(soon), "a direct connection", func() (any, bool) {
@@ -238,6 +249,7 @@ func TestHolePunchingUsesTheNewAddressOfANAT(t *testing.T) {
 }
 
 func TestWhereUDPIsBlockedTCPServes(t *testing.T) {
+	t.Parallel()
 	n := upBehind(t, lab.Blocked, lab.Cone)
 	n.exchange()
 	require.Equal(t, []string{"direct tcp"}, n.paths("n2", "n1"))

@@ -18,6 +18,7 @@ import (
 const partitionEnv = "P2PNODE_TEST_PARTITION"
 
 func TestHalvesThatWroteBecomeOneAgain(t *testing.T) {
+	t.Parallel()
 	parted := 10 * time.Second
 	if text := os.Getenv(partitionEnv); text != "" {
 		var err error

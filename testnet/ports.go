@@ -1,10 +1,16 @@
 package testnet
 
 import (
+	"errors"
 	"fmt"
 	"hash/fnv"
+	"math"
 	"net"
+	"os"
+	"path/filepath"
 	"strconv"
+
+	"github.com/p2pnode/p2pnode/node"
 )
 
 // Ports of nodes lie below the range from which Linux takes ports of outgoing connections (32768-60999), so that none is
@@ -14,22 +20,42 @@ const (
 	lastPort  = 31999
 )
 
-// freePorts picks n ports on which loopback is free for TCP and UDP both, none of them in taken. The search starts at a place
-// that depends on seed alone: the same testnet gets the same ports again, and different ones seldom meet.
-func freePorts(n int, seed string, taken map[int]bool) ([]int, error) {
+// portRange returns the ports that the testnets in l.root may use: those that its ports.txt names, or the default range.
+func (l layout) portRange() (first, last int, err error) {
+	file := filepath.Join(l.root, "ports.txt")
+	text, err := os.ReadFile(file)
+	if errors.Is(err, os.ErrNotExist) {
+		return firstPort, lastPort, nil
+	} else if err != nil {
+		return 0, 0, placeError(err)
+	}
+	if _, err := fmt.Sscanf(string(text), "%d-%d", &first, &last); err != nil || first < 1 || last < first || last > math.MaxUint16 {
+		return 0, 0, node.NewError(node.CodeBadUsage, err, file+" does not hold a range of ports", "write one such as 20001-20100, or delete the file")
+	}
+	return first, last, nil
+}
+
+// freePorts picks n ports on which loopback is free for both TCP and UDP, none of them in taken. The search starts at a port that
+// depends only on the testnet's directory, so the same testnet gets the same ports again.
+func (l layout) freePorts(n int, taken map[int]bool) ([]int, error) {
+	first, last, err := l.portRange()
+	if err != nil {
+		return nil, err
+	}
 	h := fnv.New32a()
-	h.Write([]byte(seed))
-	const span = lastPort - firstPort + 1
-	start := int(h.Sum32() % span)
+	h.Write([]byte(l.dir))
+	span := last - first + 1
+	start := int(h.Sum32() % uint32(span))
 	var ports []int
 	for i := 0; i < span && len(ports) < n; i++ {
-		port := firstPort + (start+i)%span
+		port := first + (start+i)%span
 		if !taken[port] && portFree(port) {
 			ports = append(ports, port)
 		}
 	}
 	if len(ports) < n {
-		return nil, fmt.Errorf("only %d of %d ports between %d and %d are free", len(ports), n, firstPort, lastPort)
+		return nil, node.NewError(node.CodeTestnetFailed, nil, fmt.Sprintf("only %d of %d ports between %d and %d are free", len(ports), n, first, last),
+			"stop some of the programs that listen on loopback")
 	}
 	return ports, nil
 }

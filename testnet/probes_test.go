@@ -130,6 +130,7 @@ func (r *replicas) healthy(i int) {
 }
 
 func TestThreeReplicasThatNameEachOtherBecomeReadyInParallel(t *testing.T) {
+	t.Parallel()
 	r := newReplicas(t, 3)
 	var clients []*api.Client
 	for i := range r.p.Nodes {
@@ -143,6 +144,7 @@ func TestThreeReplicasThatNameEachOtherBecomeReadyInParallel(t *testing.T) {
 }
 
 func TestThreeReplicasBecomeReadyWhicheverStartsFirst(t *testing.T) {
+	t.Parallel()
 	for _, order := range [][]int{{2, 0, 1}, {1, 2, 0}} {
 		t.Run("", func(t *testing.T) {
 			r := newReplicas(t, 3)
@@ -163,6 +165,7 @@ func TestThreeReplicasBecomeReadyWhicheverStartsFirst(t *testing.T) {
 }
 
 func TestReplicasThatWaitForOneAnotherNeedOneThatIsTheFirst(t *testing.T) {
+	t.Parallel()
 	r := newReplicas(t, 3)
 	first := r.start(0, r.addrs[0]) // the only bootstrap peer is itself
 	r.ready(first)

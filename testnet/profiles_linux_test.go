@@ -14,6 +14,7 @@ import (
 
 // Networks of each profile, of which each node is given one address: that of the first.
 func TestEveryProfileFormsANetworkThatOutlivesItsFirstNode(t *testing.T) {
+	t.Parallel()
 	real(t) // compiles p2pnode, so that it counts for none of them
 	for profile, start := range map[string]func(t *testing.T, n int) testNet{
 		node.ProfileLocal: func(t *testing.T, n int) testNet { return up(t, n) },
@@ -22,6 +23,7 @@ func TestEveryProfileFormsANetworkThatOutlivesItsFirstNode(t *testing.T) {
 	} {
 		for _, size := range []int{2, 3, 10} {
 			t.Run(fmt.Sprintf("%s/%d", profile, size), func(t *testing.T) {
+				t.Parallel()
 				began := time.Now()
 				n := start(t, size)
 				n.linked(n.within(soon), n.names(), min(4, size-1))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
 )
 
 // restartWithConfig gives a node a config.toml and restarts it.
@@ -47,6 +48,7 @@ func (n testNet) queryGives(name string, exit int, want map[string]string, args 
 }
 
 func TestQueryReportsEveryMember(t *testing.T) {
+	t.Parallel()
 	n := up(t, 3)
 	n.restartWithConfig("n2", `
 node.tags = { role = "web" }
@@ -66,6 +68,7 @@ command = ["sh", "-c", "sleep 0.2; tr a-z A-Z"] # slow enough to be acknowledged
 }
 
 func TestCompatReleasedNodeIsReportedByAQuery(t *testing.T) {
-	n := upMixed(t, currentBinary(t), releasedBinary(t))
+	t.Parallel()
+	n := upMixed(t, currentBinary(t), testbin.Release(t, "0.1"))
 	n.queryGives("n1", node.ExitCheck, map[string]string{"n1": "pong", "n2": "!unsupported"}, "ping")
 }

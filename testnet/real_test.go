@@ -171,6 +171,7 @@ func (n testNet) set(name, key, value string) {
 }
 
 func TestKeySetOnOneNodeIsReadOnAnother(t *testing.T) {
+	t.Parallel()
 	n := up(t, 3)
 	out, code := n.run("n1", "", "state", "set", "app/color", "teal")
 	require.Zero(t, code, out)
@@ -191,6 +192,7 @@ func TestKeySetOnOneNodeIsReadOnAnother(t *testing.T) {
 }
 
 func TestTwentyNodes(t *testing.T) {
+	t.Parallel()
 	o := real(t)
 	o.Deadline = 3 * time.Minute
 	n := upWith(t, o, 20)
@@ -201,6 +203,7 @@ func TestTwentyNodes(t *testing.T) {
 
 // A node that was killed is noticed, and is itself again when it returns.
 func TestKilledNodeIsNoticedAndComesBack(t *testing.T) {
+	t.Parallel()
 	n := up(t, 3)
 	before, err := Status(t.Context(), n.o)
 	require.NoError(t, err)
@@ -226,6 +229,7 @@ func TestKilledNodeIsNoticedAndComesBack(t *testing.T) {
 }
 
 func TestSecondTestnetBesideTheFirst(t *testing.T) {
+	t.Parallel()
 	a := up(t, 2)
 	other := a.o
 	other.Name = "b"
@@ -242,6 +246,7 @@ func TestSecondTestnetBesideTheFirst(t *testing.T) {
 
 // A node that bootstraps with a node of another network hears and tells nothing.
 func TestBridgedNetworksExchangeNothing(t *testing.T) {
+	t.Parallel()
 	a := up(t, 2)
 	other := a.o
 	other.Name = "b"
@@ -294,6 +299,7 @@ func (n testNet) until(ctx context.Context, name, what string, ok func(api.Statu
 
 // All four ways in which a node can come back with the same key.
 func TestRestartedNodeIsAccepted(t *testing.T) {
+	t.Parallel()
 	n := up(t, 3)
 	for i, c := range []struct {
 		name      string
@@ -363,6 +369,7 @@ func (n testNet) terminate(name string) {
 }
 
 func TestNodeThatIsToldToEndHasLeft(t *testing.T) {
+	t.Parallel()
 	n := up(t, 5)
 	others := []string{"n1", "n2", "n4", "n5"}
 	var seen []func() []string
@@ -379,6 +386,7 @@ func TestNodeThatIsToldToEndHasLeft(t *testing.T) {
 
 // A rolling restart is nobody's death.
 func TestRollingRestartKillsNobody(t *testing.T) {
+	t.Parallel()
 	n := up(t, 5)
 	for i := 1; i <= 5; i++ {
 		name, observer := fmt.Sprintf("n%d", i), fmt.Sprintf("n%d", i%5+1)
@@ -391,6 +399,7 @@ func TestRollingRestartKillsNobody(t *testing.T) {
 }
 
 func TestNodeJoinsWhenItsBootstrapAppears(t *testing.T) {
+	t.Parallel()
 	n := up(t, 2)
 	p, err := n.l.load()
 	require.NoError(t, err)
@@ -411,6 +420,7 @@ func TestNodeJoinsWhenItsBootstrapAppears(t *testing.T) {
 }
 
 func TestCommandsOfTheCommandLine(t *testing.T) {
+	t.Parallel()
 	o := real(t)
 	p2pnode := func(args ...string) (string, string, int) {
 		cmd := command(t.Context(), o.Binary, append([]string{"testnet"}, args...)...)

@@ -3,80 +3,28 @@ package testnet
 import (
 	"bytes"
 	"fmt"
-	"os"
 	"os/exec"
-	"path/filepath"
-	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
 )
 
-// releaseCommit is the released version that this checkout must stay compatible with.
-const releaseCommit = "2aeff519628fb4254cedaae4ae0c50b8c535d97c"
-
-// releaseEnv names a p2pnode that was built from releaseCommit, which saves building it in every run.
-const releaseEnv = "P2PNODE_TEST_RELEASED"
-
-// releaseDir is removed by TestMain.
-var releaseDir string
-
-var extractRelease = sync.OnceValues(func() (string, error) {
-	if _, err := runIn("..", "git", "cat-file", "-e", releaseCommit+"^{commit}"); err != nil {
-		return "", fmt.Errorf("the released commit %.7s is not available: this test needs git and a full clone "+
-			"(in a shallow clone, run 'git fetch --unshallow'): %w", releaseCommit, err)
+// eachRelease runs f as a parallel subtest for each released version.
+func eachRelease(t *testing.T, f func(t *testing.T, version string)) {
+	for _, version := range testbin.Releases {
+		t.Run(version, func(t *testing.T) {
+			t.Parallel()
+			f(t, version)
+		})
 	}
-	var err error
-	if releaseDir, err = os.MkdirTemp("", "p2pnode-release-"); err != nil {
-		return "", err
-	}
-	archive := filepath.Join(releaseDir, "source.tar")
-	if _, err := runIn("..", "git", "archive", "--prefix=source/", "-o", archive, releaseCommit); err != nil {
-		return "", err
-	}
-	_, err = runIn(releaseDir, "tar", "-xf", archive)
-	return filepath.Join(releaseDir, "source"), err
-})
-
-var buildRelease = sync.OnceValues(func() (string, error) {
-	if binary := os.Getenv(releaseEnv); binary != "" {
-		return filepath.Abs(binary)
-	}
-	source, err := extractRelease()
-	if err != nil {
-		return "", err
-	}
-	binary := filepath.Join(releaseDir, "p2pnode")
-	_, err = runIn(source, "go", "build", "-buildvcs=false", "-o", binary, "./cmd/p2pnode")
-	return binary, err
-})
-
-// releasedSource returns a directory with the source of the release. Tests must not change it.
-func releasedSource(t testing.TB) string {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("needs the released commit")
-	}
-	source, err := extractRelease()
-	require.NoError(t, err)
-	return source
-}
-
-// releasedBinary returns the path of the released p2pnode. It is built once per test process.
-func releasedBinary(t testing.TB) string {
-	t.Helper()
-	if testing.Short() {
-		t.Skip("builds the released p2pnode")
-	}
-	binary, err := buildRelease()
-	require.NoError(t, err)
-	return binary
 }
 
 // currentBinary returns the path of the p2pnode of this checkout.
 func currentBinary(t testing.TB) string {
 	t.Helper()
-	return real(t).Binary
+	return testbin.Current(t)
 }
 
 // upMixed starts a testnet in which node nX runs binaries[X-1], and returns when all nodes agree. Later starts and commands use
@@ -113,7 +61,7 @@ func planNet(t testing.TB, size int) (testNet, plan) {
 }
 
 // using returns the same testnet with another binary for starting nodes and running commands, as in
-// Restart(ctx, n.using(releasedBinary(t)).o, "n2").
+// Restart(ctx, n.using(testbin.Release(t, "0.1")).o, "n2").
 func (n testNet) using(binary string) testNet {
 	n.o.Binary, n.l.binary = binary, binary
 	return n

@@ -73,6 +73,7 @@ func requireBalanced(t require.TestingT, copies int, members ...cacheProcess) {
 
 // The keys are written to two members, of which one crashes and the other leaves. Two members that joined in between then serve them all.
 func TestTheExampleCacheKeepsItsKeysThroughAJoinACrashAndALeave(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("starts processes of the example")
 	}

@@ -8,6 +8,7 @@ import (
 )
 
 func TestTagsReachOtherMembersAndSurviveACrash(t *testing.T) {
+	t.Parallel()
 	n := up(t, 2)
 	// selects waits until n1 lists exactly the named member, or none for "", for these flags.
 	selects := func(name string, flags ...string) {

@@ -14,6 +14,7 @@ import (
 
 // TestTutorial runs every line of the tutorial's shell blocks as written. A line must succeed, and print what its comment promises.
 func TestTutorial(t *testing.T) {
+	t.Parallel()
 	o := real(t)
 	l, err := o.layout()
 	require.NoError(t, err)

@@ -108,9 +108,9 @@ func (l layout) prepare(ctx context.Context, n int) (plan, error) {
 	if l.browsers {
 		needed = 2 * n
 	}
-	ports, err := freePorts(needed, l.dir, taken)
+	ports, err := l.freePorts(needed, taken)
 	if err != nil {
-		return plan{}, node.NewError(node.CodeTestnetFailed, err, err.Error(), "stop some of the programs that listen on loopback")
+		return plan{}, err
 	}
 	var p plan
 	for i, port := range ports[:n] {

@@ -84,6 +84,7 @@ func (n voterNet) each(ctx context.Context, act func(context.Context, Options, s
 }
 
 func TestAGroupSurvivesAKilledLeaderALostDiskAndALostMajority(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("waits for several elections and for a request to fail")
 	}

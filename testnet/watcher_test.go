@@ -24,6 +24,7 @@ const (
 // A watcher over the API that reads nothing for ten seconds while 5,000 changes a second come gets, when it reads on, one gap
 // and what all keys hold in the end. What it missed its node has counted, not kept.
 func TestAStalledWatcherCostsItsNodeNoMemoryAndSeesEveryFinalValue(t *testing.T) {
+	t.Parallel()
 	n := up(t, 3)
 	load := n.newLoad()
 	n.reader("n2")

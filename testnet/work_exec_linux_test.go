@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
 )
 
 // cellScript returns a [[work.program]] that runs a shell script with the start of its cell in $start.
@@ -39,6 +40,7 @@ func (n testNet) jobWhere(name, job, what string, ok func(api.Job) bool) (j api.
 }
 
 func TestExecSweepIsVerifiedByTwoWorkers(t *testing.T) {
+	t.Parallel()
 	n := up(t, 3)
 	sweep := filepath.Join(t.TempDir(), "sweep")
 	built, err := command(t.Context(), "go", "build", "-o", sweep, "../docs/sweep").CombinedOutput()
@@ -70,6 +72,7 @@ command = [%q, "sh", "-c", 'echo {} >>tried; case {} in *$(cat)) exit 3;; esac']
 }
 
 func TestExecLimitsFailTheCell(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("waits for three timeouts")
 	}
@@ -84,6 +87,7 @@ func TestExecLimitsFailTheCell(t *testing.T) {
 }
 
 func TestExecCancelKillsTheProcessGroup(t *testing.T) {
+	t.Parallel()
 	n := up(t, 1)
 	n.restartWithConfig("n1", cellScript("sleep", "1h", "sleep 3600 & echo $! >child; wait"))
 	n.cli("n1", "work", "submit", "--name", "sleep", "--program", "sleep", "--range", "0:1")
@@ -101,6 +105,7 @@ func TestExecCancelKillsTheProcessGroup(t *testing.T) {
 }
 
 func TestExecCellThatKillsItsNodeFails(t *testing.T) {
+	t.Parallel()
 	if testing.Short() {
 		t.Skip("restarts a node four times")
 	}
@@ -127,7 +132,8 @@ echo "{\"nonce\":$start}"`))
 }
 
 func TestCompatReleasedNodeIgnoresExecJobs(t *testing.T) {
-	released := releasedBinary(t)
+	t.Parallel()
+	released := testbin.Release(t, "0.1")
 	n := upMixed(t, released, released)
 	n.restartWithConfig("n2", cellScript("echo", "10m", `echo "{\"nonce\":$start}"`))
 	id := strings.TrimSpace(n.cli("n2", "work", "submit", "--quiet", "--program", "echo", "--range", "0:8"))

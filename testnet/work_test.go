@@ -41,6 +41,7 @@ func lastLine(t *testing.T, out string) result {
 }
 
 func TestGenesisNonceIsFound(t *testing.T) {
+	t.Parallel()
 	n := up(t, 5)
 	out, code := n.run("n2", " "+genesis+"\n", "work", "submit", "--algo", "sha256d", "--payload", "-",
 		"--range", "2080000000:2090000000", "--wait", "--json")
@@ -62,6 +63,7 @@ func TestGenesisNonceIsFound(t *testing.T) {
 
 // Two of five workers die while they work: the others take over what those had not finished.
 func TestWorkOfKilledWorkersIsTakenOver(t *testing.T) {
+	t.Parallel()
 	n := up(t, 5)
 	c := n.client("n1")
 	ctx := n.within(5 * time.Minute)
@@ -124,6 +126,7 @@ func (n testNet) killTwoWorkers(ctx context.Context, c *api.Client, job string) 
 const oneThread = "[work]\nthreads = 1\n"
 
 func TestAWorkerThatIsToldToEndReleasesItsLeases(t *testing.T) {
+	t.Parallel()
 	n := up(t, 2)
 	n.restartWithConfig("n1", "[work]\nenabled = false\n")
 	n.restartWithConfig("n2", oneThread)

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
-	"net"
 	"os/exec"
 	"os/signal"
 	"path/filepath"
@@ -17,6 +15,7 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 
 	"github.com/p2pnode/p2pnode/testnet"
+	"github.com/p2pnode/p2pnode/testnet/porttest"
 )
 
 func TestMain(m *testing.M) {
@@ -31,6 +30,9 @@ func TestScripts(t *testing.T) {
 			env.Setenv("HOME", filepath.Join(env.WorkDir, "user"))
 			testnets := filepath.Join(env.WorkDir, "testnets")
 			env.Setenv("P2PNODE_TESTNET_DIR", testnets)
+			env.Setenv("GORACE", "atexit_sleep_ms=0") // or each command sleeps for a second under -race
+			env.Values[scriptTest{}] = env.T()
+			porttest.ReserveForTestnets(env.T().(testing.TB), testnets)
 			env.Defer(func() { // a script that failed half-way leaves no process
 				if _, _, err := testnet.Down(context.Background(), testnet.Options{Dir: testnets}); err != nil {
 					t.Error(err)
@@ -83,19 +85,13 @@ func capture(ts *testscript.TestScript, neg bool, args []string) {
 	ts.Setenv(args[0], match[1])
 }
 
-// port NAME sets an environment variable to a TCP port that stays free until the script listens there: Linux takes none below 32768
-// for outgoing connections, and a testnet none above 31999.
+// port NAME sets an environment variable to a port that stays free until the script listens there.
 func port(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) != 1 {
 		ts.Fatalf("usage: port NAME")
 	}
-	for _, i := range rand.Perm(32768 - 32000) {
-		port := strconv.Itoa(32000 + i)
-		if l, err := net.Listen("tcp", "127.0.0.1:"+port); err == nil {
-			ts.Check(l.Close())
-			ts.Setenv(args[0], port)
-			return
-		}
-	}
-	ts.Fatalf("no port is free")
+	ts.Setenv(args[0], strconv.Itoa(porttest.Reserve(ts.Value(scriptTest{}).(testing.TB))))
 }
+
+// scriptTest is the key of a script's own test among its values.
+type scriptTest struct{}

@@ -1,0 +1,140 @@
+// Package testbin provides tests with the p2pnode of this checkout and of each release. A package that uses it calls Main from its
+// TestMain.
+package testbin
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// Releases names the released versions, oldest first.
+var Releases = []string{"0.1", "0.2"}
+
+// Commits holds the commit of each release.
+var Commits = map[string]string{
+	"0.1": "2aeff519628fb4254cedaae4ae0c50b8c535d97c",
+	"0.2": "3474b71312e346456fe6f5260524102e0cc130ec",
+}
+
+const (
+	// binaryEnv names a p2pnode that was built from this checkout without the race detector.
+	binaryEnv = "P2PNODE_TEST_BINARY"
+	// releasesEnv names a directory that keeps the binaries of the releases between runs.
+	releasesEnv = "P2PNODE_TEST_RELEASES"
+)
+
+var (
+	scratch string   // created and removed by Main
+	made    sync.Map // by path: a func() error that creates the path once
+)
+
+// Main runs the tests, removes what they built, and returns the exit code. If the tests run under the race detector, so do the
+// programs that they start, and a data race in one of them fails the run, even if the program was killed later.
+func Main(m *testing.M) int {
+	var err error
+	if scratch, err = os.MkdirTemp("", "p2pnode-testbin-"); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
+	}
+	defer os.RemoveAll(scratch)
+	reportPrefix := filepath.Join(scratch, "race-report")
+	os.Setenv("GORACE", os.Getenv("GORACE")+" atexit_sleep_ms=0 log_path="+reportPrefix)
+	code := m.Run()
+	reports, _ := filepath.Glob(reportPrefix + ".*") // the pattern is valid
+	for _, file := range reports {
+		report, _ := os.ReadFile(file) // the run fails either way
+		fmt.Fprintf(os.Stderr, "FAIL: data race in a program that a test started:\n%s", report)
+		code = 1
+	}
+	return code
+}
+
+// Raced reports whether this program was built with the race detector.
+func Raced() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
+}
+
+// Current returns the path of this checkout's p2pnode, which has the race detector if the test has it.
+func Current(t testing.TB) string {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("starts processes of p2pnode")
+	}
+	if binary := os.Getenv(binaryEnv); binary != "" && !Raced() {
+		return binary
+	}
+	return once(t, scratch, "p2pnode", func(binary string) error {
+		return run(exec.Command("go", "build", fmt.Sprint("-race=", Raced()), "-o", binary, "github.com/p2pnode/p2pnode/cmd/p2pnode"))
+	})
+}
+
+// Release returns the path of a released p2pnode.
+func Release(t testing.TB, version string) string {
+	t.Helper()
+	source, dir := Source(t, version), os.Getenv(releasesEnv)
+	if dir == "" {
+		dir = scratch
+	}
+	return once(t, dir, "p2pnode-"+version, func(binary string) error {
+		if _, err := os.Stat(binary); err == nil {
+			return nil
+		}
+		// With -trimpath, the build cache works although the source is in a new directory.
+		partial := fmt.Sprint(binary, ".", os.Getpid())
+		build := exec.Command("go", "-C", source, "build", "-buildvcs=false", "-trimpath", "-o", partial, "./cmd/p2pnode")
+		build.Env = append(os.Environ(), "CGO_ENABLED=0")
+		if err := run(build); err != nil {
+			return err
+		}
+		return os.Rename(partial, binary)
+	})
+}
+
+// Source returns a directory with the source of a release. Tests must not change it.
+func Source(t testing.TB, version string) string {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("needs release " + version)
+	}
+	require.Contains(t, Commits, version)
+	return once(t, scratch, "source-"+version, func(source string) error {
+		module, err := exec.Command("go", "env", "GOMOD").Output()
+		if err != nil {
+			return err
+		}
+		root, archive := filepath.Dir(strings.TrimSpace(string(module))), source+".tar"
+		if err := run(exec.Command("git", "-C", root, "archive", "--prefix="+filepath.Base(source)+"/", "-o", archive, Commits[version])); err != nil {
+			return fmt.Errorf("release %s is not available: this test needs git and a full clone "+
+				"(in a shallow clone, run 'git fetch --unshallow'): %w", version, err)
+		}
+		return run(exec.Command("tar", "-C", scratch, "-xf", archive))
+	})
+}
+
+// once returns the path of name in dir, which the first caller creates.
+func once(t testing.TB, dir, name string, create func(path string) error) string {
+	t.Helper()
+	require.NotEmpty(t, scratch, "TestMain must call testbin.Main")
+	path, err := filepath.Abs(filepath.Join(dir, name))
+	require.NoError(t, err)
+	first, _ := made.LoadOrStore(path, sync.OnceValue(func() error { return create(path) }))
+	require.NoError(t, first.(func() error)())
+	return path
+}
+
+func run(cmd *exec.Cmd) error {
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s: %w\n%s", cmd, err, out)
+	}
+	return nil
+}
