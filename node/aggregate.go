@@ -3,42 +3,22 @@
 package node
 
 import (
-	"cmp"
 	"context"
 
-	"golang.org/x/sync/errgroup"
-
 	"github.com/p2pnode/p2pnode/gossipstate/aggregate/live"
-	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
-// aggregators holds the aggregator of each topic.
-type aggregators map[string]*live.Aggregator
-
-func (n *Node) makeAggregators() (err error) {
-	n.aggregators = aggregators{}
+func (n *Node) makeAggregator(s *topicServices) (err error) {
 	estimates := n.cfg.Profile != ProfileWAN || n.gate != nil // in an open wan network anybody could falsify them
-	for _, topic := range n.cfg.Network.Topics {
-		if n.aggregators[topic], err = live.New(n.replica, live.Config{Topic: topic, Estimates: estimates}); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (all aggregators) run(ctx context.Context) error {
-	g, ctx := errgroup.WithContext(ctx)
-	for _, a := range all {
-		g.Go(func() error { return a.Run(ctx) })
-	}
-	return g.Wait()
+	s.aggregator, err = live.New(n.replica, live.Config{Topic: s.name, Estimates: estimates})
+	return err
 }
 
 // flushGauges stores the deferred changes of gauges, so that they survive an orderly restart.
 func (n *Node) flushGauges(ctx context.Context) {
-	for topic, a := range n.aggregators {
-		if err := ignoreShutdown(a.Flush(ctx)); err != nil {
-			n.log.Warn("cannot store the latest changes of this node's gauges", "topic", topic, "error", err)
+	for _, s := range n.topics.all() {
+		if err := ignoreShutdown(s.aggregator.Flush(ctx)); err != nil {
+			n.log.Warn("cannot store the latest changes of this node's gauges", "topic", s.name, "error", err)
 		}
 	}
 }
@@ -46,18 +26,18 @@ func (n *Node) flushGauges(ctx context.Context) {
 // Aggregator returns the gauges and aggregates of a state topic, or of the first configured topic for "". The error is a
 // *replica.UnknownTopicError.
 func (n *Node) Aggregator(topic string) (*live.Aggregator, error) {
-	a := n.aggregators[cmp.Or(topic, n.cfg.Network.Topics[0])]
-	if a == nil {
-		return nil, &replica.UnknownTopicError{Topic: topic}
+	s, err := n.services(topic)
+	if err != nil {
+		return nil, err
 	}
-	return a, nil
+	return s.aggregator, nil
 }
 
 // aggregates adds the metrics of all topics' aggregators, summed.
-func (m *metrics) aggregates(all aggregators) {
+func (m *metrics) aggregates(all []*topicServices) {
 	var sum live.Stats
-	for _, a := range all {
-		s := a.Stats()
+	for _, topic := range all {
+		s := topic.aggregator.Stats()
 		sum.Published += s.Published
 		sum.PublishFailed += s.PublishFailed
 		sum.MalformedEntries += s.MalformedEntries

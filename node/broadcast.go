@@ -4,11 +4,9 @@ package node
 
 import (
 	"cmp"
-	"context"
 	"path/filepath"
 
 	"github.com/libp2p/go-libp2p/core/peer"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast/live"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
@@ -17,14 +15,7 @@ import (
 // maxBroadcastFrom bounds BroadcastConfig.From. With no more authors than an event can have causes, a causal send cannot fail.
 const maxBroadcastFrom = 256
 
-// broadcastTopic holds the events of one topic.
-type broadcastTopic struct {
-	*live.Broadcaster
-	consumers *Consumers
-}
-
-// makeBroadcasters creates one broadcaster per topic.
-func (n *Node) makeBroadcasters() error {
+func (n *Node) makeBroadcaster(topic *topicServices) error {
 	cfg := live.DefaultConfig()
 	cfg.Retention = cmp.Or(n.cfg.Broadcast.Retention, cfg.Retention)
 	for _, s := range n.cfg.Broadcast.From {
@@ -37,35 +28,21 @@ func (n *Node) makeBroadcasters() error {
 		}
 		cfg.From = append(cfg.From, id)
 	}
-	n.broadcasts = map[string]broadcastTopic{}
-	for _, cfg.Topic = range n.cfg.Network.Topics {
-		b, err := live.New(n.replica, cfg)
-		if err != nil {
-			return err
-		}
-		files := &consumerFiles{dir: filepath.Join(n.cfg.DataDir, consumersDir, cfg.Topic), where: "on topic " + cfg.Topic}
-		n.broadcasts[cfg.Topic] = broadcastTopic{b, &Consumers{b, files}}
-	}
-	n.logConsumers = &consumerFiles{dir: filepath.Join(n.cfg.DataDir, consumersDir, logConsumersDir), where: "of the log", flags: " --order total"}
-	return nil
-}
-
-func (n *Node) runBroadcasters(ctx context.Context) error {
-	g, ctx := errgroup.WithContext(ctx)
-	for _, b := range n.broadcasts {
-		g.Go(func() error { return b.Run(ctx) })
-	}
-	return g.Wait()
+	cfg.Topic = topic.name
+	b, err := live.New(n.replica, cfg)
+	files := &consumerFiles{dir: filepath.Join(n.cfg.DataDir, consumersDir, cfg.Topic), where: "on topic " + cfg.Topic}
+	topic.broadcaster, topic.consumers = b, &Consumers{b, files}
+	return err
 }
 
 // Broadcaster returns the sender and receiver of the events on a state topic, or on the first configured topic for "". The error is a
 // *replica.UnknownTopicError.
 func (n *Node) Broadcaster(topic string) (*live.Broadcaster, error) {
-	b := n.broadcasts[cmp.Or(topic, n.cfg.Network.Topics[0])].Broadcaster
-	if b == nil {
-		return nil, &replica.UnknownTopicError{Topic: topic}
+	s, err := n.services(topic)
+	if err != nil {
+		return nil, err
 	}
-	return b, nil
+	return s.broadcaster, nil
 }
 
 func (v *validator) broadcast(c *BroadcastConfig) {
@@ -78,8 +55,8 @@ func (v *validator) broadcast(c *BroadcastConfig) {
 // broadcast adds the metrics of all topics' events, summed.
 func (m *metrics) broadcast(n *Node) {
 	var sum live.Stats
-	for _, b := range n.broadcasts {
-		s := b.Stats()
+	for _, topic := range n.topics.all() {
+		s := topic.broadcaster.Stats()
 		sum.Sent += s.Sent
 		sum.Delivered += s.Delivered
 		sum.Gaps += s.Gaps

@@ -44,11 +44,11 @@ func (n *Node) Consumers(topic string) (*Consumers, error) {
 	if n.cfg.inMemory() {
 		return nil, needsDataDir(CodeValidation, "stored consumers")
 	}
-	b, err := n.Broadcaster(topic)
+	s, err := n.services(topic)
 	if err != nil {
 		return nil, err
 	}
-	return n.broadcasts[b.Topic()].consumers, nil
+	return s.consumers, nil
 }
 
 // Create stores a new consumer at the present or, with replay, at the oldest retained event. An existing consumer is returned unchanged.

@@ -456,7 +456,7 @@ func (n *Node) keysChecks(ctx context.Context) []Check {
 		Hint: "p2pnode state ls --at-risk lists them; set them again on a running node, or see p2pnode errors " + CodeKeysAtRisk,
 	}
 	total := 0
-	for _, name := range n.cfg.Network.Topics {
+	for _, name := range n.Topics() {
 		topic, err := n.replica.Topic(name)
 		if err != nil {
 			return []Check{stoppedCheck(err)}

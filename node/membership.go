@@ -170,10 +170,10 @@ func (n *Node) refreshWorkers(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	workers := workersOf(members)
-	if old := n.workers.Swap(&workers); old == nil || !equalWorkers(*old, workers) {
-		for _, pool := range n.pools {
-			pool.WorkersChanged()
+	for _, s := range n.topics.all() {
+		workers := workersOf(members)
+		if old := s.workers.Swap(&workers); old == nil || !equalWorkers(*old, workers) {
+			s.pool.WorkersChanged()
 		}
 	}
 }

@@ -39,7 +39,7 @@ func (n *Node) Metrics() []Metric {
 	m.rings(n)
 	m.discovery(n)
 	m.coordinates(n)
-	m.aggregates(n.aggregators)
+	m.aggregates(n.topics.all())
 	m.reachability(n.Reachability())
 	m.refused(&n.refused)
 	m.gossip(n.tracer.Counts())
@@ -202,14 +202,14 @@ func (m *metrics) work(n *Node) {
 	var tried, found, taken, surrendered, failures uint64
 	refused := map[nonce.Reason]uint64{}
 	rate := 0.0
-	for _, pool := range n.pools {
-		c := pool.Counters()
+	for _, s := range n.topics.all() {
+		c := s.pool.Counters()
 		tried, found, taken = tried+c.Tried, found+c.Found, taken+c.TakenOver
 		surrendered, failures = surrendered+c.Surrendered, failures+c.PutFailures
 		for reason, count := range c.Refused {
 			refused[reason] += count
 		}
-		rate += pool.Rate()
+		rate += s.pool.Rate()
 	}
 	m.counter("p2pnode_work_nonces_total", "Nonces tried by this node.", tried, "", "")
 	m.counter("p2pnode_work_results_total", "Results found by this node.", found, "", "")
@@ -248,7 +248,7 @@ func (m *metrics) state(n *Node) {
 	}{{"alive", c.Alive}, {"suspect", c.Suspect}, {"dead", c.Dead}, {"left", c.Left}} {
 		m.gauge("p2pnode_members", "Members by status.", float64(s.n), "status", s.status)
 	}
-	for _, name := range append([]string{wire.Members}, n.cfg.Network.Topics...) {
+	for _, name := range append([]string{wire.Members}, n.Topics()...) {
 		topic, err := n.replica.Topic(name)
 		if err != nil {
 			continue

@@ -30,7 +30,6 @@ import (
 	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/discovery"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
-	ringlive "github.com/p2pnode/p2pnode/gossipstate/ring/live"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/node/consensus"
 	"github.com/p2pnode/p2pnode/node/handler"
@@ -38,7 +37,6 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/nat"
 	"github.com/p2pnode/p2pnode/node/internal/p2phost"
 	"github.com/p2pnode/p2pnode/node/query"
-	"github.com/p2pnode/p2pnode/nonce"
 	"github.com/p2pnode/p2pnode/nonce/worker"
 )
 
@@ -92,10 +90,9 @@ type Node struct {
 	bootstrap     bootstrapList
 	discovery     *discovery.Discovery
 	queries       *query.Service
-	broadcasts    map[string]broadcastTopic
+	topics        topicSet
 	logConsumers  *consumerFiles
 	handlers      *handler.Set
-	rings         map[string]*ringlive.Rings // by topic
 	coordinates   coordinates
 	consensus     *consensus.Client
 	phis          phiHistory
@@ -105,10 +102,7 @@ type Node struct {
 	reloading  sync.Mutex                // held during Reload
 
 	cachedPeers []discovery.Remembered // from the peer cache of earlier runs
-	aggregators aggregators
-	pools       map[string]*worker.Pool
-	workers     atomic.Pointer[[]nonce.Worker]
-	changed     chan struct{} // signals a pending membership change; see membersChanged
+	changed     chan struct{}          // signals a pending membership change; see membersChanged
 
 	pubsub     *pubsub.PubSub
 	stopPubsub context.CancelFunc
@@ -163,7 +157,7 @@ func (n *Node) open(api string) (key crypto.PrivKey, err error) {
 // newNode returns a Node that holds no resources yet.
 func newNode(cfg Config, opts Options) *Node {
 	n := &Node{
-		cfg: cfg, log: opts.Logger, ready: make(chan struct{}), changed: make(chan struct{}, 1), pools: map[string]*worker.Pool{},
+		cfg: cfg, log: opts.Logger, ready: make(chan struct{}), changed: make(chan struct{}, 1),
 		interfaces: nat.NewInterfaces(manet.InterfaceMultiaddrs), newList: opts.NewList, noAnnounce: prefixes(cfg.Network.NoAnnounce),
 	}
 	n.describing = make(chan struct{}, 1)
@@ -172,7 +166,7 @@ func newNode(cfg Config, opts Options) *Node {
 		n.log = slog.New(slog.DiscardHandler)
 	}
 	n.info = Info{
-		Name: cfg.Node.Name, Network: cfg.Network.Name, Profile: cfg.Profile, Topics: cfg.Network.Topics,
+		Name: cfg.Node.Name, Network: cfg.Network.Name, Profile: cfg.Profile,
 		Version: opts.Version, Home: cfg.DataDir, Started: time.Now(), MaxClockSkew: cfg.Membership.MaxClockSkew,
 	}
 	if n.info.Name == "" {
@@ -273,31 +267,23 @@ func (n *Node) makeComponents() error {
 	if n.replica, err = replica.New(n.host, n.pubsub, cfg); err != nil {
 		return err
 	}
-	if err = n.makeRings(); err != nil {
+	if err = n.makeTopics(); err != nil {
 		return err
 	}
 	if err = n.makeDiscovery(); err != nil {
 		return err
 	}
-	if err = n.makeAggregators(); err != nil {
-		return err
-	}
 	if err = n.makeBootstrap(); err != nil {
 		return err
 	}
-	if err = n.makeBroadcasters(); err != nil {
-		return err
-	}
+	n.logConsumers = &consumerFiles{dir: filepath.Join(n.cfg.DataDir, consumersDir, logConsumersDir), where: "of the log", flags: " --order total"}
 	if err = n.makeQueries(); err != nil {
 		return err
 	}
 	if err = n.makeConsensus(); err != nil {
 		return err
 	}
-	if err = n.makeHandlers(); err != nil {
-		return err
-	}
-	return n.makePools()
+	return n.makeHandlers()
 }
 
 // firstSyncTimeout returns how long the node waits for its first sync. It is 0 if no peer is expected or there is nothing to
@@ -370,22 +356,17 @@ func (n *Node) Run(ctx context.Context) error {
 	checked := make(chan struct{})
 	g.Go(func() error { return n.checkForClone(inner, checked) })
 	g.Go(func() error { return n.runReplica(inner, checked) })
-	g.Go(func() error { return n.runBroadcasters(inner) })
+	g.Go(func() error { return n.runTopics(inner) })
 	g.Go(func() error { return n.consensus.Run(inner) })
 	g.Go(func() error { return n.bootstrap.Run(inner) })
-	g.Go(func() error { return n.aggregators.run(inner) })
 	g.Go(func() error { return n.discovery.Run(inner) })
 	g.Go(func() error { n.queries.Run(inner); return nil })
 	g.Go(func() error { n.runCoordinates(inner); return nil })
 	g.Go(func() error { n.savePeersLoop(inner); return nil })
-	for _, pool := range n.pools {
-		g.Go(func() error { return n.work(inner, pool) })
-	}
 	g.Go(func() error { return ignoreShutdown(n.describe(inner)) })
 	g.Go(func() error { return ignoreShutdown(n.followMembers(inner)) })
 	g.Go(func() error { return ignoreShutdown(n.samplePhi(inner)) })
 	g.Go(func() error { return ignoreShutdown(n.followRecords(inner)) })
-	g.Go(func() error { return n.runRings(inner) })
 	g.Go(func() error { return n.runHandlers(inner, ctx) })
 	g.Go(func() error { return n.networkFilter.Run(inner) })
 	if n.nat != nil {
@@ -440,9 +421,9 @@ func (n *Node) leave(ctx context.Context) {
 	releasing, stop := context.WithTimeout(ctx, releaseTimeout)
 	defer stop()
 	n.consensus.StepDown(releasing)
-	for topic, pool := range n.pools {
-		if err := pool.Release(releasing); err != nil {
-			n.log.Warn("cannot release leases; other workers will take them over once this node is declared dead", "topic", topic, "error", err)
+	for _, s := range n.topics.all() {
+		if err := s.pool.Release(releasing); err != nil {
+			n.log.Warn("cannot release leases; other workers will take them over once this node is declared dead", "topic", s.name, "error", err)
 		}
 	}
 	n.flushGauges(releasing)
@@ -494,7 +475,7 @@ func (n *Node) Ready() <-chan struct{} { return n.ready }
 // Info returns the node's identity and basic settings.
 func (n *Node) Info() Info {
 	info := n.info
-	info.Addrs = n.host.Addrs()
+	info.Addrs, info.Topics = n.host.Addrs(), n.Topics()
 	return info
 }
 
@@ -508,12 +489,9 @@ func (n *Node) Topic(name string) (*replica.Topic, error) { return n.replica.Top
 // Work returns the worker pool of a state topic, or of the first configured topic for "". The error is a
 // *replica.UnknownTopicError.
 func (n *Node) Work(topic string) (*worker.Pool, error) {
-	if topic == "" {
-		topic = n.cfg.Network.Topics[0]
+	s, err := n.services(topic)
+	if err != nil {
+		return nil, err
 	}
-	pool := n.pools[topic]
-	if pool == nil {
-		return nil, &replica.UnknownTopicError{Topic: topic}
-	}
-	return pool, nil
+	return s.pool, nil
 }

@@ -40,8 +40,9 @@ func (n *Node) Reload(ctx context.Context, cfg Config) error {
 	if dialer != nil {
 		n.bootstrap.replace(next.Network.Bootstrap, dialer)
 	}
-	for _, pool := range n.pools {
-		err = errors.Join(err, pool.Reconfigure(context.WithoutCancel(ctx), work)) // the published tag must not be left alone
+	n.topics.work = work
+	for _, s := range n.topics.all() {
+		err = errors.Join(err, s.pool.Reconfigure(context.WithoutCancel(ctx), work)) // the published tag must not be left alone
 	}
 	return err
 }

@@ -12,9 +12,7 @@ import (
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
-	"golang.org/x/sync/errgroup"
 
-	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/ring"
 	"github.com/p2pnode/p2pnode/gossipstate/ring/live"
 	"github.com/p2pnode/p2pnode/node/query"
@@ -27,33 +25,20 @@ const (
 	ringQueryTimeout = 5 * time.Second
 )
 
-// makeRings creates the rings of each topic.
-func (n *Node) makeRings() (err error) {
-	n.rings = map[string]*live.Rings{}
+func (n *Node) makeRings(s *topicServices) (err error) {
 	cfg := live.DefaultConfig()
-	for _, cfg.Topic = range n.cfg.Network.Topics {
-		if n.rings[cfg.Topic], err = live.New(n.replica, cfg); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func (n *Node) runRings(ctx context.Context) error {
-	g, ctx := errgroup.WithContext(ctx)
-	for _, rings := range n.rings {
-		g.Go(func() error { return rings.Run(ctx) })
-	}
-	return g.Wait()
+	cfg.Topic = s.name
+	s.rings, err = live.New(n.replica, cfg)
+	return err
 }
 
 // Rings returns the rings of a state topic, or of the first configured topic for "". The error is a *replica.UnknownTopicError.
 func (n *Node) Rings(topic string) (*live.Rings, error) {
-	rings := n.rings[cmp.Or(topic, n.cfg.Network.Topics[0])]
-	if rings == nil {
-		return nil, &replica.UnknownTopicError{Topic: topic}
+	s, err := n.services(topic)
+	if err != nil {
+		return nil, err
 	}
-	return rings, nil
+	return s.rings, nil
 }
 
 // Ring returns a handle on one ring of a topic. It waits until the node is ready. Its errors are those of Rings and live.Rings.Ring.
@@ -113,11 +98,11 @@ func (n *Node) answerRing(ctx context.Context, q query.Request) ([]byte, error) 
 func (m *metrics) rings(n *Node) {
 	var sum live.Stats
 	known := 0
-	for _, rings := range n.rings {
-		s := rings.Stats()
+	for _, topic := range n.topics.all() {
+		s := topic.rings.Stats()
 		sum.Changes, sum.Malformed = sum.Changes+s.Changes, sum.Malformed+s.Malformed
 		sum.Unconfirmed, sum.Failed = sum.Unconfirmed+s.Unconfirmed, sum.Failed+s.Failed
-		known += len(rings.Names())
+		known += len(topic.rings.Names())
 	}
 	m.gauge("p2pnode_rings", "Rings that have members.", float64(known), "", "")
 	joined := n.ringStates()
@@ -133,8 +118,8 @@ func (m *metrics) rings(n *Node) {
 // ringStates counts this node's memberships by state.
 func (n *Node) ringStates() map[ring.State]int {
 	counts := map[ring.State]int{}
-	for _, rings := range n.rings {
-		for _, state := range rings.Memberships() {
+	for _, topic := range n.topics.all() {
+		for _, state := range topic.rings.Memberships() {
 			counts[state]++
 		}
 	}

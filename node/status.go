@@ -92,7 +92,7 @@ func (n *Node) topicStatus(ctx context.Context) ([]TopicStatus, error) {
 		return nil, err
 	}
 	var all []TopicStatus
-	for _, name := range append([]string{wire.Members}, n.cfg.Network.Topics...) {
+	for _, name := range append([]string{wire.Members}, n.Topics()...) {
 		topic, err := n.replica.Topic(name)
 		if err != nil {
 			return nil, err
@@ -116,8 +116,8 @@ func (n *Node) workStatus(ctx context.Context) (WorkStatus, error) {
 	default:
 		return w, nil // the pools are not running yet
 	}
-	for _, pool := range n.pools {
-		jobs, err := pool.Jobs(ctx)
+	for _, s := range n.topics.all() {
+		jobs, err := s.pool.Jobs(ctx)
 		if err != nil {
 			return WorkStatus{}, err
 		}
@@ -131,7 +131,7 @@ func (n *Node) workStatus(ctx context.Context) (WorkStatus, error) {
 				w.Done++
 			}
 		}
-		w.Rate += pool.Rate()
+		w.Rate += s.pool.Rate()
 	}
 	return w, nil
 }

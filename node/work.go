@@ -15,27 +15,19 @@ import (
 	"github.com/p2pnode/p2pnode/nonce/worker"
 )
 
-// makePools creates one worker pool per topic.
-func (n *Node) makePools() error {
+func (n *Node) makePool(s *topicServices) error {
 	self, err := replica.OwnerOf(n.host.ID())
 	if err != nil {
 		return err
 	}
-	cfg, err := n.workSettings(&n.cfg.Work)
+	topic, err := n.replica.Topic(s.name)
 	if err != nil {
 		return err
 	}
-	cfg.Self, cfg.Workers, cfg.Kinds, cfg.Logger = nonce.ID(self), n.liveWorkers, workKinds(), n.log
-	for _, name := range n.cfg.Network.Topics {
-		topic, err := n.replica.Topic(name)
-		if err != nil {
-			return err
-		}
-		if n.pools[name], err = worker.New(cfg, &workState{topic: topic, self: n.host.ID()}); err != nil {
-			return err
-		}
-	}
-	return nil
+	cfg := n.topics.work
+	cfg.Self, cfg.Workers, cfg.Kinds, cfg.Logger = nonce.ID(self), s.liveWorkers, workKinds(), n.log
+	s.pool, err = worker.New(cfg, &workState{topic: topic, self: n.host.ID()})
+	return err
 }
 
 // workSettings returns the part of a pool's configuration that comes from c, and that a reload can change.
@@ -77,8 +69,8 @@ func (n *Node) work(ctx context.Context, pool *worker.Pool) error {
 	return pool.Run(ctx)
 }
 
-func (n *Node) liveWorkers() []nonce.Worker {
-	if workers := n.workers.Load(); workers != nil {
+func (s *topicServices) liveWorkers() []nonce.Worker {
+	if workers := s.workers.Load(); workers != nil {
 		return *workers
 	}
 	return nil

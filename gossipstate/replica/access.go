@@ -153,7 +153,7 @@ func (t *loop) reloadAccess(now time.Time) {
 	if !t.r.follows { // a follower also goes by its syncs: see maintainConnection
 		t.setRefused(t.access.list.Held() && !t.access.list.Member(t.r.self))
 	}
-	for _, name := range t.r.topics {
+	for _, name := range t.r.topicNames() {
 		tt := t.topics[name]
 		tt.keeper.Hurry()
 		tt.notify(tt.state.SetWriters(t.access.list.Writers()), CauseAccess, t.access.list)

@@ -48,7 +48,7 @@ func (r *Replica) Adopt(o AdoptOptions) *Adoption {
 // Add reads one snapshot and changes nothing yet. Errors: *UnknownTopicError, after which other snapshots may follow, and
 // ErrBackupTooLarge.
 func (a *Adoption) Add(s *Snapshot) error {
-	if !slices.Contains(a.r.topics, s.topic) {
+	if !a.r.hasTopic(s.topic) {
 		return &UnknownTopicError{s.topic}
 	}
 	if err := a.backup.add(s); err != nil {
@@ -94,7 +94,7 @@ func (a *Adoption) Commit(ctx context.Context) (adopted Adopted, err error) {
 func (a *Adoption) commit(t *loop, now time.Time) (Adopted, error) {
 	adopted := Adopted{Skipped: a.backup.skipped}
 	writes := map[string]*ownWrite{}
-	for _, name := range a.r.cfg.Topics {
+	for _, name := range a.r.Topics() {
 		tt := t.topics[name]
 		mutations := adopted.plan(tt, a.backup.topics[name], uint64(now.UnixMilli()))
 		if len(mutations) == 0 {
@@ -109,7 +109,7 @@ func (a *Adoption) commit(t *loop, now time.Time) (Adopted, error) {
 		}
 		writes[name] = &ownWrite{mutations: mutations}
 	}
-	for _, name := range a.r.cfg.Topics {
+	for _, name := range a.r.Topics() {
 		if w := writes[name]; w != nil && !a.dryRun {
 			if t.commitGroup(t.topics[name], []*ownWrite{w}); w.err != nil {
 				return Adopted{}, fmt.Errorf("topic %s: %w", name, w.err)

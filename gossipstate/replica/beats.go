@@ -369,7 +369,7 @@ func (t *loop) admitBeats(stream network.Stream, opened bool) bool {
 		return false
 	}
 	l.beats = &beatLink{
-		stream: stream, ourTopics: t.r.topics, learnAt: now.Add(portLearnDelay), resets: probe.IsTCP(stream.Conn().RemoteMultiaddr()),
+		stream: stream, ourTopics: t.r.topicNames(), learnAt: now.Add(portLearnDelay), resets: probe.IsTCP(stream.Conn().RemoteMultiaddr()),
 		sendNow: make(chan struct{}, 1), extra: rate.NewLimiter(policy.ExtraRate, policy.ExtraBurst),
 	}
 	l.StartBeats(&l.beats.BeatStream, opened, t.me.Interval, now)

@@ -99,7 +99,7 @@ func (t *Topic) commitWrite(ctx context.Context, w *ownWrite) ([]Written, error)
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	q := t.r.writes[t.name]
+	q := t.handle.writes
 	q.add(w)
 	turn, cancelled := q.turn, ctx.Done()
 	for {

@@ -19,8 +19,9 @@ import (
 
 // userTopics returns the topics other than "members".
 func (t *loop) userTopics() []*topicState {
-	all := make([]*topicState, 0, len(t.r.cfg.Topics))
-	for _, name := range t.r.cfg.Topics {
+	names := t.r.topicNames()[1:]
+	all := make([]*topicState, 0, len(names))
+	for _, name := range names {
 		all = append(all, t.topics[name])
 	}
 	return all

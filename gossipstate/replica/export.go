@@ -154,13 +154,13 @@ func (r *Replica) Export(ctx context.Context, o ExportOptions) iter.Seq2[*Snapsh
 
 // exportKeys lists the topics and owners that o selects, in the order of Export.
 func (r *Replica) exportKeys(ctx context.Context, o ExportOptions) (list []diskKey, err error) {
-	if o.Topic != "" && !slices.Contains(r.topics, o.Topic) {
+	if o.Topic != "" && !r.hasTopic(o.Topic) {
 		return nil, &UnknownTopicError{o.Topic}
 	}
 	err = r.do(ctx, func(t *loop) {
 		needed := map[gossipstate.ID]bool{}
 		var others []diskKey
-		for _, name := range r.topics[1:] {
+		for _, name := range r.topicNames()[1:] {
 			if o.Topic != "" && o.Topic != name {
 				continue
 			}

@@ -78,7 +78,7 @@ func (t *loop) publishSelf() error {
 		t.r.log.Warn("peers had forgotten this node, so it has withdrawn its shared keys: they may have been deleted meanwhile",
 			"keys", t.me.withdrew)
 	}
-	for _, name := range t.r.topics {
+	for _, name := range t.r.topicNames() {
 		_ = t.mergeLost(t.topics[name], now) // a failure is logged and retried
 	}
 	return nil
@@ -87,7 +87,7 @@ func (t *loop) publishSelf() error {
 // renew signs this node's states from earlier generations again, so that all topics show the same generation. It withdraws the
 // entries that other owners have overwritten meanwhile.
 func (t *loop) renew(now time.Time) error {
-	for _, name := range t.r.topics {
+	for _, name := range t.r.topicNames() {
 		tt := t.topics[name]
 		held, _, ok := tt.state.Digest(t.r.self)
 		if ok || t.me.returned { // otherwise a peer may still give the copy back

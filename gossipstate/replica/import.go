@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -94,7 +93,7 @@ var errAwaitingList = errors.New("this authority has lost its access list, and m
 // other topics. An authority that is waiting for its access list accepts only its own snapshot of "members", and then publishes. With
 // ImportRefused, the error gives the reason. Any other error is an *UnknownTopicError, ErrStopped or ctx's error.
 func (im *Import) Add(ctx context.Context, s *Snapshot) (result ImportResult, err error) {
-	if !slices.Contains(im.r.topics, s.topic) {
+	if !im.r.hasTopic(s.topic) {
 		return "", &UnknownTopicError{s.topic}
 	}
 	select {

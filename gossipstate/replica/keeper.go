@@ -190,7 +190,9 @@ func (r *Replica) takeOver(ctx context.Context, owner gossipstate.ID) (kept int,
 	ctx, cancel := context.WithTimeout(ctx, keptSeenWithin)
 	defer cancel()
 	for name, version := range written {
-		_, _, _ = (&Topic{Reader{r, name}}).WaitSeen(ctx, version, -1) // anti-entropy reaches the rest
+		if topic, err := r.Topic(name); err == nil {
+			_, _, _ = topic.WaitSeen(ctx, version, -1) // anti-entropy reaches the rest
+		}
 	}
 	return kept, nil
 }

@@ -28,7 +28,7 @@ func (t *loop) load() error {
 	if err := t.loadNotes(); err != nil {
 		return err
 	}
-	for _, name := range t.r.topics {
+	for _, name := range t.r.topicNames() {
 		tt := t.topics[name]
 		if err := t.r.cfg.Store.Load(name, func(c store.Copy) error { return t.restore(tt, &c) }); err != nil {
 			return fmt.Errorf("loading topic %q: %w", name, err)
@@ -39,7 +39,7 @@ func (t *loop) load() error {
 
 // loadNotes loads the quarantine and the proofs of equivocation. Damaged notes are logged and dropped.
 func (t *loop) loadNotes() error {
-	for _, topic := range append([]string{""}, t.r.topics...) {
+	for _, topic := range append([]string{""}, t.r.topicNames()...) {
 		notes, damaged, err := t.r.cfg.Store.Notes(topic)
 		if err != nil {
 			return fmt.Errorf("loading notes: %w", err)

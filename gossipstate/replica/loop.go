@@ -78,16 +78,32 @@ type topicState struct {
 	evidence    gossipstate.Evidence     // proofs that owners signed two histories
 	feeds       map[*feed[*Event]]string // watchers and their prefixes
 	self        gossipstate.ID
-	began       uint64 // seq at the start of the process
+	began       uint64 // seq when the topic was joined
 	seq         uint64 // sequence number of the newest event
 	recent      recent
 	history     *gossipstate.History
 	removals    removals
 	removalLogs *removalLogs // shared by all topics
 	keeper      *keeper.Keeper
+	nearlyFull  warning         // about this node's quota
 	atRisk      []string        // sorted keys that the latest listing with AtRisk found
 	salvaged    []wire.Entry    // entries read from this node's damaged copy, kept until they are signed again
 	lost        *recovery.Inbox // states of this node that peers have handed back
+}
+
+// newTopicState returns a topic that holds no copies.
+func newTopicState(r *Replica, name string, rng *rand.Rand, logs *removalLogs) *topicState {
+	began := uint64(time.Now().UnixMicro())
+	domain := r.domain(name)
+	stateConfig := gossipstate.DefaultConfig(domain)
+	stateConfig.MaxState = r.cfg.MaxMemory
+	return &topicState{
+		name: name, domain: domain, state: gossipstate.New(stateConfig), items: reconcile.NewItems(rng),
+		wake: make(chan struct{}, 1), claims: map[gossipstate.ID]claim{}, pacer: policy.NewPacer(r.self),
+		feeds: map[*feed[*Event]]string{},
+		self:  r.self, began: began, seq: began, keeper: newKeeper(r), removalLogs: logs,
+		history: gossipstate.NewHistory(name, r.cfg.History, gossipstate.DefaultHistoryBytes), lost: recovery.NewInbox(domain, r.self),
+	}
 }
 
 func newLoop(r *Replica) (*loop, error) {
@@ -101,7 +117,7 @@ func newLoop(r *Replica) (*loop, error) {
 		feeds: map[*feed[Transition]]bool{}, firstSync: make(chan struct{}), refused: make(chan struct{}),
 		me: identity{Self: policy.Self{ID: r.self}}, recovery: newRecoveryState(), removalLogs: newRemovalLogs(r.log),
 		access: newAccessControl(r.self), retention: newRetention(r.cfg.Liveness.ForgetAfter), detector: newDetector(),
-		memory: newMemoryBudget(r.cfg.MaxMemory, r.cfg.Liveness.ForgetAfter), report: newMemoryReport(), quotas: newQuotas(r.cfg.Topics),
+		memory: newMemoryBudget(r.cfg.MaxMemory, r.cfg.Liveness.ForgetAfter), report: newMemoryReport(), quotas: newQuotas(),
 		admission: policy.NewAdmission(), sessionBytes: sessionBytes,
 	}
 	t.disk = newPersister(r.cfg.Store, r.self, t.topics, live, &r.counters, t.awaitDisk)
@@ -110,18 +126,8 @@ func newLoop(r *Replica) (*loop, error) {
 	t.syncs = policy.NewSyncs(policy.SyncConfig{
 		Self: r.self, AntiEntropy: r.cfg.AntiEntropy, Neighbours: r.cfg.Neighbours, Follower: r.follows,
 	}, t.rng)
-	began := uint64(time.Now().UnixMicro())
-	for _, name := range r.topics {
-		domain := r.domain(name)
-		stateConfig := gossipstate.DefaultConfig(domain)
-		stateConfig.MaxState = r.cfg.MaxMemory
-		t.topics[name] = &topicState{
-			name: name, domain: domain, state: gossipstate.New(stateConfig), items: reconcile.NewItems(t.rng),
-			wake: make(chan struct{}, 1), claims: map[gossipstate.ID]claim{}, pacer: policy.NewPacer(r.self),
-			feeds: map[*feed[*Event]]string{},
-			self:  r.self, began: began, seq: began, keeper: newKeeper(r), removalLogs: t.removalLogs,
-			history: gossipstate.NewHistory(name, r.cfg.History, gossipstate.DefaultHistoryBytes), lost: recovery.NewInbox(domain, r.self),
-		}
+	for _, name := range r.topicNames() {
+		t.topics[name] = newTopicState(r, name, t.rng, t.removalLogs)
 	}
 	if err := t.load(); err != nil {
 		return nil, err

@@ -293,7 +293,7 @@ func (r *Replica) Leave(ctx context.Context) error {
 // pushOwnState syncs with p and confirms that p has this node's state at version v. The confirmation is needed because data that was
 // only sent may be lost when this process exits.
 func (r *Replica) pushOwnState(ctx context.Context, p peer.ID, v gossipstate.Version) error {
-	_, err := r.openSession(ctx, p, r.topics, func(ctx context.Context, s *session) error {
+	_, err := r.openSession(ctx, p, r.topicNames(), func(ctx context.Context, s *session) error {
 		if err := s.syncAll(ctx); err != nil {
 			return err
 		}

@@ -56,7 +56,7 @@ func (r *Replica) Room(ctx context.Context) (room Room, err error) {
 			RefusesEstablished: slices.ContainsFunc(lacking, t.established), RefusedBy: t.report.refusingMembers(v),
 			Limiting: t.limitingMembers(),
 		}
-		for _, name := range r.cfg.Topics {
+		for _, name := range r.Topics() {
 			room.Quotas = append(room.Quotas, t.quotas.usage(t.topics[name], t.quota(t.topics[name])))
 		}
 	})
@@ -217,7 +217,7 @@ func (t *loop) checkMemory(now time.Time) {
 		}
 	}
 	t.report.warn(t.r.log, v, t.memory.limit, lacking, now)
-	t.quotas.warn(t.r.log, t.topics, t.quota, now)
+	t.quotas.warn(t.r.log, t.userTopics(), t.quota, now)
 	for _, c := range t.memory.takeFitting(v) {
 		t.requestPull(t.topics[c.topic], c.owner, c.from, now)
 	}

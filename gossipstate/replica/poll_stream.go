@@ -47,7 +47,7 @@ func (p *pollStream) run(ctx context.Context) {
 			if err := p.poll(ctx, s); err != nil {
 				return err
 			}
-			if s.truncated || p.sent+len(p.r.topics) >= maxRequests || time.Since(opened) >= pollStreamAge {
+			if s.truncated || p.sent+len(p.r.topicNames()) >= maxRequests || time.Since(opened) >= pollStreamAge {
 				break
 			}
 			if err := p.r.do(ctx, func(t *loop) { t.pollDone(p.link, true, s.intake) }); err != nil {

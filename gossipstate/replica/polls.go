@@ -41,7 +41,7 @@ func (t *loop) observe(tt *topicState, old, d *gossipstate.Digest, pushed bool, 
 
 // polledTopics returns the topics that this node polls for now. A follower has no neighbours to poll.
 func (t *loop) polledTopics(now time.Time) (polled []*topicState) {
-	for _, name := range t.r.topics {
+	for _, name := range t.r.topicNames() {
 		if tt := t.topics[name]; t.beats() && tt.pacer.Polling(now) {
 			polled = append(polled, tt)
 		}
@@ -156,7 +156,7 @@ func (t *loop) dueRumorNeed(polled []*topicState, now time.Time) {
 		return
 	}
 	var topics []string
-	for _, name := range t.r.topics {
+	for _, name := range t.r.topicNames() {
 		if tt := t.topics[name]; slices.Contains(polled, tt) || t.needsRumors(t.r.self, tt) {
 			topics = append(topics, name)
 		}

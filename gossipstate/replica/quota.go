@@ -32,14 +32,12 @@ func (q Quota) NearlyFull() bool {
 
 // quotas tracks this node's quotas.
 type quotas struct {
-	topics     []string            // as configured
 	expendable map[string][]string // key prefixes by topic; see Topic.SetExpendable
-	warnings   []warning           // in the order of topics
 	nextCheck  time.Time
 }
 
-func newQuotas(topics []string) quotas {
-	return quotas{topics: topics, expendable: map[string][]string{}, warnings: make([]warning, len(topics))}
+func newQuotas() quotas {
+	return quotas{expendable: map[string][]string{}}
 }
 
 // usage takes time in proportion to this node's tombstones and expendable keys.
@@ -72,20 +70,19 @@ func (qs *quotas) usage(tt *topicState, limits wire.Limits) Quota {
 const quotasEvery = 5 * time.Second
 
 // warn logs the quotas that have become nearly full.
-func (qs *quotas) warn(log *slog.Logger, topics map[string]*topicState, limitsOf func(*topicState) wire.Limits, now time.Time) {
+func (qs *quotas) warn(log *slog.Logger, topics []*topicState, limitsOf func(*topicState) wire.Limits, now time.Time) {
 	if now.Before(qs.nextCheck) {
 		return
 	}
 	qs.nextCheck = now.Add(quotasEvery)
-	for i, name := range qs.topics {
-		tt := topics[name]
+	for _, tt := range topics {
 		d, _, _ := tt.state.Digest(tt.self)
 		q := Quota{Entries: int(d.Entries), Bytes: int(d.Bytes), Max: limitsOf(tt)} // an upper bound
 		if q.NearlyFull() {
 			q = qs.usage(tt, q.Max)
 		}
-		if begun, _ := qs.warnings[i].update(q.NearlyFull(), now); begun {
-			log.Warn("this node's quota on a topic is nearly used up: delete keys, or write on other nodes", "topic", name,
+		if begun, _ := tt.nearlyFull.update(q.NearlyFull(), now); begun {
+			log.Warn("this node's quota on a topic is nearly used up: delete keys, or write on other nodes", "topic", tt.name,
 				"entries", q.Entries, "max_entries", q.Limits().Entries, "bytes", q.Bytes, "max_bytes", q.Limits().Bytes)
 		}
 	}

@@ -209,7 +209,7 @@ func (r *Replica) logRecovered(tt *topicState, got gossipstate.Recovered) {
 
 // maintainRecovery retries fetches, merges and hand-backs that failed, and lets rumors go that have waited long enough.
 func (t *loop) maintainRecovery(now time.Time) {
-	for _, name := range t.r.topics {
+	for _, name := range t.r.topicNames() {
 		tt := t.topics[name]
 		tt.lost.Expire(now)
 		if t.recovery.blocked[name] != nil && !now.Before(t.recovery.retryAt) {
@@ -278,7 +278,7 @@ type Recovery struct {
 func (r *Replica) Recovery(ctx context.Context) (recovery Recovery, err error) {
 	err = r.do(ctx, func(t *loop) {
 		recovery.Holders = t.unreachedHolders()
-		for _, name := range r.topics {
+		for _, name := range r.topicNames() {
 			if blocked := t.recovery.blocked[name]; blocked != nil {
 				recovery.Blocked = errors.Join(recovery.Blocked, fmt.Errorf("topic %q: %w", name, blocked))
 			}

@@ -44,15 +44,14 @@ type Replica struct {
 	log      *slog.Logger
 	refusals *rate.Limiter // limits the log lines about refused peers
 	counters counters
-	topics   []string // "members" is first
-	follows  bool     // true in a Follower, which signs nothing
+	joined   atomic.Pointer[topicList] // only the loop replaces it
+	follows  bool                      // true in a Follower, which signs nothing
 
 	prober *probe.Prober
 
-	writes       map[string]*ownWrites // by topic
-	commands     chan func(*loop)      // commands for the loop, run in arrival order
-	lowPriority  chan func(*loop)      // commands on behalf of new owners, run only while commands is empty
-	beatFrames   chan func(*loop)      // commands that build a beat frame, run even while the loop waits for the disk
+	commands     chan func(*loop) // commands for the loop, run in arrival order
+	lowPriority  chan func(*loop) // commands on behalf of new owners, run only while commands is empty
+	beatFrames   chan func(*loop) // commands that build a beat frame, run even while the loop waits for the disk
 	established  *establishedPeers
 	ready        chan struct{} // closed once this node has published its own state
 	awaitingList chan struct{} // closed if this node must first wait for its access list; see awaitList
@@ -95,16 +94,10 @@ func newReplica(h host.Host, ps *pubsub.PubSub, cfg Config) (*Replica, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	writes := map[string]*ownWrites{}
-	for _, topic := range cfg.Topics {
-		writes[topic] = newOwnWrites()
-	}
 	guarded := cfg.Gate.Guard(h)
-	return &Replica{
+	r := &Replica{
 		cfg: cfg, host: guarded, bare: bare(h), gate: cfg.Gate, pubsub: ps, self: self,
 		log: log, prober: &probe.Prober{Host: guarded, Gater: cfg.Gater, Timeout: liveness.DialTimeout},
-		topics:       append([]string{wire.Members}, cfg.Topics...),
-		writes:       writes,
 		refusals:     rate.NewLimiter(rate.Every(refusalLogEvery), refusalLogBurst),
 		commands:     make(chan func(*loop), 256),
 		lowPriority:  make(chan func(*loop), 64),
@@ -115,7 +108,9 @@ func newReplica(h host.Host, ps *pubsub.PubSub, cfg Config) (*Replica, error) {
 		stop:         make(chan struct{}),
 		idle:         make(chan struct{}),
 		stopped:      make(chan struct{}),
-	}, nil
+	}
+	r.joined.Store(newTopicList(cfg.Topics, nil))
+	return r, nil
 }
 
 func signer(h host.Host) (wire.Signer, error) {

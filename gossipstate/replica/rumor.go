@@ -195,7 +195,7 @@ func (t *loop) join() error {
 	if t.r.cfg.PullOnly {
 		return nil
 	}
-	for _, name := range t.r.topics {
+	for _, name := range t.r.topicNames() {
 		if err := t.topics[name].join(t.r, t.tasks); err != nil {
 			return fmt.Errorf("joining topic %q: %w", name, err)
 		}

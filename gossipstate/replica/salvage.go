@@ -97,7 +97,7 @@ func (t *loop) signUnclaimed(now time.Time) {
 	if !t.me.Published || t.syncs.CaughtUp().IsZero() || t.disk.fault != nil || now.Sub(t.syncs.CaughtUp()) < salvageSyncs*t.r.cfg.AntiEntropy {
 		return
 	}
-	for _, name := range t.r.topics {
+	for _, name := range t.r.topicNames() {
 		_ = t.signSalvaged(t.topics[name], now) // Storage reports a failed write, and this is retried
 	}
 }

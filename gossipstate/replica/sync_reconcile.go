@@ -18,7 +18,7 @@ import (
 // syncAll reconciles every common topic. The members topic goes first, because other topics accept only owners that it holds. syncAll
 // ends early when either side's byte budget is used up.
 func (s *session) syncAll(ctx context.Context) error {
-	for _, name := range s.r.topics {
+	for _, name := range s.r.topicNames() {
 		equal, err := s.agrees(ctx, name)
 		if err != nil {
 			return err

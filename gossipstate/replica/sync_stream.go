@@ -93,7 +93,7 @@ func (r *Replica) withPeer(ctx context.Context, p peer.ID, f func(context.Contex
 // syncWith reconciles every common topic with p. It returns the session even after an error, to show its progress, unless the stream
 // could not be opened.
 func (r *Replica) syncWith(ctx context.Context, p peer.ID) (*session, error) {
-	return r.openSession(ctx, p, r.topics, func(ctx context.Context, s *session) error { return s.syncAll(ctx) })
+	return r.openSession(ctx, p, r.topicNames(), func(ctx context.Context, s *session) error { return s.syncAll(ctx) })
 }
 
 // openSession opens a session in which the given topics can be reconciled, and runs f.
@@ -316,7 +316,7 @@ func (s *session) answerHello(ctx context.Context, l *link) error {
 
 // answer serves one request of the initiator.
 func (s *session) answer(ctx context.Context, f wire.SyncFrame) error {
-	on := func(topic string) bool { return slices.Contains(s.r.topics, topic) }
+	on := func(topic string) bool { return s.r.hasTopic(topic) }
 	switch {
 	case f.Ask != nil && on(f.Ask.Topic):
 		return s.answerAsk(ctx, f.Ask)

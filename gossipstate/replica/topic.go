@@ -3,6 +3,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,8 +21,9 @@ const minTTL = time.Second
 
 // Reader is a read-only handle on one state topic of a running replica or follower. It is safe for concurrent use.
 type Reader struct {
-	r    *Replica
-	name string
+	r      *Replica
+	name   string
+	handle *topicHandle
 }
 
 // Topic is a read-write handle on one state topic of a running replica. It is safe for concurrent use.
@@ -39,19 +41,26 @@ func (r *Replica) Topic(name string) (*Topic, error) {
 
 func (r *Replica) reader(name string) (Reader, error) {
 	if name == "" {
-		name = r.topics[1]
+		name = r.topicNames()[1]
 	}
-	if !slices.Contains(r.topics, name) {
+	handle := r.joined.Load().handles[name]
+	if handle == nil {
 		return Reader{}, &UnknownTopicError{name}
 	}
-	return Reader{r, name}, nil
+	return Reader{r, name, handle}, nil
 }
 
 // Name returns the name of the topic.
 func (t *Reader) Name() string { return t.name }
 
 func (t *Reader) do(ctx context.Context, f func(*loop, *topicState)) error {
-	return t.r.do(ctx, func(tb *loop) { f(tb, tb.topics[t.name]) })
+	var left error
+	stopped := t.r.do(ctx, func(tb *loop) {
+		if left = t.checkJoined(); left == nil {
+			f(tb, tb.topics[t.name])
+		}
+	})
+	return cmp.Or(stopped, left)
 }
 
 // Set writes a value for key in this node's own namespace. It returns once the value is on this node's disk and visible to local
@@ -114,7 +123,7 @@ func (t *Topic) write(ctx context.Context, ifClock *gossipstate.Clock, mutations
 // peersOfNextCommit returns the number of peers that a write is sent to. Counting them is a round trip to pubsub's goroutine, so a write
 // takes the number from one that already waits for the same commit.
 func (t *Topic) peersOfNextCommit() int {
-	if peers, ok := t.r.writes[t.name].peers(); ok {
+	if peers, ok := t.handle.writes.peers(); ok {
 		return peers
 	}
 	return t.r.rumorPeers(t.name)

@@ -67,6 +67,8 @@ func (t *Reader) watch(ctx context.Context, prefix string, begin func(*topicStat
 				events = copiesOf(queued)
 			case <-ctx.Done():
 				err = ctx.Err()
+			case <-t.handle.left:
+				err = t.checkJoined()
 			case <-t.r.idle:
 				err = ErrStopped
 			}
