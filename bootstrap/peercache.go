@@ -9,11 +9,12 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 	ma "github.com/multiformats/go-multiaddr"
+
+	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
 )
 
 const (
@@ -162,11 +163,11 @@ func WritePeers(path string, peers []Peer) error {
 	for _, p := range peers[:min(len(peers), MaxPeers)] {
 		m.Peers = append(m.Peers, encodePeer(p))
 	}
-	text, err := json.MarshalIndent(m, "", "\t")
-	if err != nil {
-		panic("bootstrap: encode the peer cache: " + err.Error()) // every field is encodable
-	}
-	if err := replace(path, append(text, '\n')); err != nil {
+	if err := atomicfile.Replace(path, func(w io.Writer) error {
+		encoder := json.NewEncoder(w)
+		encoder.SetIndent("", "\t")
+		return encoder.Encode(m)
+	}); err != nil {
 		return fmt.Errorf("writing the peer cache: %w", err)
 	}
 	return nil
@@ -181,25 +182,4 @@ func encodePeer(p Peer) cacheEntry {
 		m.Addrs = append(m.Addrs, a.String())
 	}
 	return m
-}
-
-// replace writes text to a temporary file in the same directory and renames it to path.
-func replace(path string, text []byte) (err error) {
-	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".new-*") // made with mode 0600
-	if err != nil {
-		return err
-	}
-	defer func() {
-		if err != nil {
-			os.Remove(f.Name())
-		}
-	}()
-	_, err = f.Write(text)
-	if err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(f.Name(), path)
 }

@@ -9,12 +9,11 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"path/filepath"
 	"syscall"
 
 	"github.com/libp2p/go-libp2p/core/crypto"
 
-	"github.com/p2pnode/p2pnode/node/internal/atomicfile"
+	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
 )
 
 // maxIdentity is the maximum size of a key file, in bytes. An Ed25519 key takes 68.
@@ -86,43 +85,13 @@ func MakeIdentity(file string) (crypto.PrivKey, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make identity: %w", err)
 	}
-	dir := filepath.Dir(file)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, identityUnwritable(file, err)
-	}
-	// Unlike a rename, a link does not overwrite. Unlike writing in place, it never exposes a partial key.
-	temp, err := writeTemp(dir, text)
-	if err != nil {
-		return nil, identityUnwritable(file, err)
-	}
-	defer os.Remove(temp)
-	switch err := os.Link(temp, file); {
+	switch err := atomicfile.Create(file, text); {
 	case errors.Is(err, fs.ErrExist):
 		return nil, NewError(CodeKeyExists, err, file+" already exists and will not be overwritten", "'p2pnode init --force' renames it and creates a new identity")
 	case err != nil:
 		return nil, identityUnwritable(file, err)
 	}
-	return key, atomicfile.SyncDir(dir)
-}
-
-// writeTemp writes text durably to a new file in dir, with mode 0600. It removes the file on error.
-func writeTemp(dir string, text []byte) (file string, err error) {
-	f, err := os.CreateTemp(dir, ".identity-*") // mode 0600
-	if err != nil {
-		return "", err
-	}
-	_, err = f.Write(text)
-	if err == nil {
-		err = f.Sync()
-	}
-	if closed := f.Close(); err == nil {
-		err = closed
-	}
-	if err != nil {
-		os.Remove(f.Name())
-		return "", err
-	}
-	return f.Name(), nil
+	return key, nil
 }
 
 func identityUnwritable(file string, cause error) error {

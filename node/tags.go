@@ -15,7 +15,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/p2pnode/p2pnode/node/internal/atomicfile"
+	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
 )
 
 // tagsFile is the name of the file in the data directory that holds the run-time changes to the configured tags.
@@ -171,11 +171,10 @@ func (n *Node) storeTags(s *selfState) error {
 		return err
 	}
 	if len(diff.Set)+len(diff.Deleted) > 0 {
-		err = replaceFile(path, append(text, '\n'))
+		err = atomicfile.Write(path, append(text, '\n'))
 	} else if err = os.Remove(path); errors.Is(err, fs.ErrNotExist) {
 		return nil
-	}
-	if err == nil {
+	} else if err == nil {
 		err = atomicfile.SyncDir(n.cfg.DataDir)
 	}
 	if err != nil {
@@ -212,19 +211,4 @@ func (n *Node) loadTags() map[string]string {
 			"tags", strings.Join(slices.Sorted(maps.Keys(hidden)), ","))
 	}
 	return tags
-}
-
-// replaceFile replaces the content of path atomically. Calls for one path must not overlap.
-func replaceFile(path string, text []byte) error {
-	temp := path + ".new"
-	f, err := os.OpenFile(temp, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	defer os.Remove(temp) // it is gone after a successful rename
-	_, err = f.Write(text)
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return os.Rename(temp, path)
 }

@@ -101,7 +101,7 @@ func TestARejectedChangeOfTagsHasNoEffect(t *testing.T) {
 		_, err = n.SetTags(deadline(t), TagChange{Reset: true})
 		require.NoError(t, err)
 	}
-	require.NoError(t, os.Mkdir(filepath.Join(cfg.DataDir, tagsFile+".new"), 0o700)) // makes the write fail
+	require.NoError(t, os.Mkdir(filepath.Join(cfg.DataDir, tagsFile+"~"), 0o700)) // makes the write fail
 	_, err := n.SetTags(deadline(t), valid)
 	require.Equal(t, ExitResource, ExitCode(err))
 

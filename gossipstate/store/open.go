@@ -9,11 +9,12 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
-	"runtime"
 	"time"
 
 	"github.com/gofrs/flock"
 	"go.etcd.io/bbolt"
+
+	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
 )
 
 const (
@@ -120,7 +121,7 @@ func create(path string, o options) (err error) {
 	if err := os.Rename(temp, path); err != nil {
 		return err
 	}
-	return syncDir(path)
+	return atomicfile.SyncDir(filepath.Dir(path))
 }
 
 // lockFile locks the file that is at path once it has the lock, making an empty one when there is none.
@@ -238,20 +239,7 @@ func moveAside(path string, now time.Time) (string, error) {
 			os.Remove(to)
 			return "", err
 		}
-		return to, syncDir(path)
+		return to, atomicfile.SyncDir(filepath.Dir(path))
 	}
 	return "", fmt.Errorf("%d files named %s-*: %w", maxQuarantines, base, fs.ErrExist)
-}
-
-// syncDir makes what happened to the name path durable.
-func syncDir(path string) error {
-	if runtime.GOOS == "windows" {
-		return nil // it cannot sync a directory
-	}
-	d, err := os.Open(filepath.Dir(path))
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return d.Sync()
 }

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast/live"
-	"github.com/p2pnode/p2pnode/node/internal/atomicfile"
+	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
-	"github.com/p2pnode/p2pnode/node/internal/atomicfile"
+	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
 )
 
 // pinFile is the name of the file that holds the pin.
@@ -121,14 +121,5 @@ func readPin(dir string) (p pin, err error) {
 
 // write replaces the pin file atomically.
 func (p pin) write(dir string) error {
-	path := filepath.Join(dir, pinFile)
-	f, err := os.OpenFile(path+".new", os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(seal(p.appendTo(appendFixed(nil, [2]ID{p.group, p.predecessor}))))
-	if err = errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return err
-	}
-	return errors.Join(os.Rename(f.Name(), path), atomicfile.SyncDir(dir))
+	return atomicfile.Write(filepath.Join(dir, pinFile), seal(p.appendTo(appendFixed(nil, [2]ID{p.group, p.predecessor}))))
 }

@@ -20,7 +20,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/node/internal/atomicfile"
+	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
 )
 
 // storeFile is the name of a voter's store.
