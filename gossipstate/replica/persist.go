@@ -28,8 +28,11 @@ const (
 	restLimit    = 5 * time.Second
 
 	// retryAfter is how long a node reports a failed write of its own before it tests the disk again. It may get no other write in
-	// that time. Guess.
-	retryAfter = time.Minute
+	// that time. The test rewrites whole copies while the loop waits, so a slow one is followed by a pause of retryShare times its
+	// duration, up to retryLimit. Guesses.
+	retryAfter = 2 * time.Second
+	retryShare = 10
+	retryLimit = time.Minute
 
 	// stampsPerForget is how often within ForgetAfter an owner's last proof of life is refreshed on disk. A crash makes owners look
 	// older by one such period; they become dormant at half of ForgetAfter. Guess.
@@ -53,8 +56,9 @@ type persister struct {
 	resting time.Time                    // the next batch waits until then, unless it is awaited or has notes
 	awaited []chan<- error               // get the result of the next batch; each is buffered
 
-	fault   error     // of the last write of this node's own state; nil if that is stored
-	faultAt time.Time // of the last attempt
+	fault     error         // of the last write of this node's own state; nil if that is stored
+	faultAt   time.Time     // of the last attempt
+	retryTook time.Duration // the duration of the last test of the disk
 }
 
 type diskKey struct {
@@ -143,11 +147,13 @@ func (d *persister) commitOwn(w store.Write, now time.Time) error {
 
 // retry stores this node's own copies again, retryAfter after a write of one failed. It always writes the copy on members.
 func (d *persister) retry(now time.Time) {
-	if d.fault == nil || now.Sub(d.faultAt) < retryAfter {
+	if d.fault == nil || now.Sub(d.faultAt) < min(max(retryAfter, retryShare*d.retryTook), retryLimit) {
 		return
 	}
 	d.dirty(wire.Members, d.self).all()
+	start := time.Now()
 	_ = d.storeChangedOwn(now) // Storage reports it
+	d.retryTook = time.Since(start)
 }
 
 // storeChangedOwn stores those of this node's own copies that differ from the store. The node must have published itself.
@@ -353,7 +359,7 @@ func (r *Replica) persist(ctx context.Context, d *persister) {
 type Storage struct {
 	// Fault is why the last change of this node's own state could not be stored. It wraps the error of the file system, such as
 	// syscall.ENOSPC, which also stands for an exhausted disk quota. It is nil after a successful write, and without a Store. The
-	// node tests the disk again after a minute.
+	// node tests the disk again every few seconds.
 	Fault error
 }
 

@@ -52,6 +52,16 @@ func TestANodeSaysThatItCouldNotStoreItsOwnChangeUntilTheDiskTakesWritesAgain(t 
 	})
 }
 
+func TestStorageFaultClearsWithinFiveSeconds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newCluster(t).start(withStore(openStore(t, t.TempDir())))
+		n.set(t, "color", "teal")
+		n.inLoop(t, func(tb *loop) { tb.disk.fault, tb.disk.faultAt = syscall.ENOSPC, time.Now() })
+		time.Sleep(5 * time.Second)
+		require.NoError(t, n.fault(t))
+	})
+}
+
 func TestTryingTheDiskAgainLeavesTheOwnCopiesWhole(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
