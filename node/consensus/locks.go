@@ -62,6 +62,8 @@ func errorOf(status fsm.Status) error {
 		return ErrTooManySessions
 	case fsm.TooManyLocks:
 		return ErrTooManyLocks
+	case fsm.Restoring:
+		return errRestoring
 	case fsm.Superseded:
 		return fmt.Errorf("the voters have seen newer records from this peer ID: %w", replica.ErrIdentityConflict)
 	}

@@ -14,6 +14,12 @@ import (
 
 // Handle implements group.Service.
 func (s *service) Handle(ctx context.Context, in group.Request) ([]byte, error) {
+	if len(in.Body) == 1 && fsm.Op(in.Body[0]) == fsm.Summarize {
+		return serveSummary(ctx, in)
+	}
+	if part, err := fsm.DecodePart(in.Body); err == nil {
+		return serveLoad(ctx, in, &part)
+	}
 	request, err := fsm.DecodeRequest(in.Body)
 	from, fromErr := replica.OwnerOf(in.From)
 	reply := fsm.Reply{Status: fsm.Invalid}

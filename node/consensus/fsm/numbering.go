@@ -44,6 +44,9 @@ func hashID(m *Message) idHash {
 func (n *numbering) append(e *entry, holds func(lock string, token uint64) bool, r *Result) {
 	w := n.writers[e.from]
 	switch {
+	case n.loading():
+		r.Reply.Status = Restoring
+		return
 	case w != nil && e.Batch.before(w.batch):
 		r.Reply.Status = Superseded
 		return
@@ -128,7 +131,8 @@ type Batch struct {
 func (b *Batch) Records(data []byte) ([]Record, error) {
 	e, err := decodeEntry(data)
 	if err != nil {
-		return nil, err
+		p, err := decodePartEntry(data)
+		return p.Segment.Records, err
 	}
 	records := make([]Record, 0, b.Last-b.After)
 	for i, m := range e.Messages {

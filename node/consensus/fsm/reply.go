@@ -29,6 +29,7 @@ const (
 	TooManyLocks           // MaxLocks or MaxClaims is reached
 	Superseded             // a later batch of the same peer has been applied
 	Duplicate              // a record with the same name and ID exists
+	Restoring              // the log is being loaded from a backup
 )
 
 // Group is the ID of a voter group.
@@ -124,7 +125,7 @@ func (r *Reply) Encode() []byte {
 // DecodeReply decodes and validates a reply. The result refers to data.
 func DecodeReply(data []byte) (Reply, error) {
 	d := &decoder{rest: data}
-	status := func() Status { return Status(d.uint(uint64(Duplicate))) }
+	status := func() Status { return Status(d.uint(uint64(Restoring))) }
 	r := Reply{
 		Status: status(), Group: d.group(), Index: d.number(), Session: d.number(), TTL: d.duration(0, MaxTTL),
 		Holders:  list(d, MaxLocks, decodeHolder),

@@ -65,7 +65,7 @@ func (s *State) Apply(index uint64, data []byte) Result {
 	r := Result{Reply: Reply{Index: index}}
 	e, err := decodeEntry(data)
 	if err != nil {
-		r.Reply.Status = Invalid
+		r.Reply.Status = s.log.load(data, &r) // the only other valid encoding
 		return r
 	}
 	switch e.Op {

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/binary"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -44,10 +45,14 @@ func (l *Leader) Done() <-chan struct{} { return l.done }
 // Propose appends a command to the log, and returns the result of StateMachine.Apply. Concurrent calls share a write to the store.
 // After ErrNotLeader or an error of ctx, the command may still be committed.
 func (l *Leader) Propose(ctx context.Context, command []byte) (any, error) {
+	return l.proposeEntry(ctx, []byte{entryCommand}, command)
+}
+
+func (l *Leader) proposeEntry(ctx context.Context, header, command []byte) (any, error) {
 	if len(command) > MaxMessage {
 		return nil, ErrTooLarge
 	}
-	p := &proposal{data: append(append(make([]byte, 0, 1+len(command)), entryCommand), command...), done: make(chan struct{})}
+	p := &proposal{data: slices.Concat(header, command), done: make(chan struct{})}
 	if err := submit(ctx, l, l.proposals, p, p.done); err != nil {
 		return nil, err
 	}

@@ -32,7 +32,7 @@ func (m *machine) restore(from *raftpb.Snapshot) (err error) {
 }
 
 func isCommand(e *raftpb.Entry) bool {
-	return e.GetType() == raftpb.EntryNormal && len(e.GetData()) > 0 && e.GetData()[0] == entryCommand
+	return e.GetType() == raftpb.EntryNormal && len(e.GetData()) > 0 && e.GetData()[0] == entryCommand || hasFloor(e)
 }
 
 func isConfChange(e *raftpb.Entry) bool { return e.GetType() == raftpb.EntryConfChange }
@@ -41,6 +41,8 @@ func isConfChange(e *raftpb.Entry) bool { return e.GetType() == raftpb.EntryConf
 func (m *machine) apply(e *raftpb.Entry) (any, error) {
 	m.applied = e.GetIndex()
 	switch data := e.GetData(); {
+	case hasFloor(e):
+		return m.applyAbove(data), nil
 	case isCommand(e):
 		return m.Apply(m.base+m.applied, data[1:]), nil
 	case isConfChange(e):
