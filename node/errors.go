@@ -65,6 +65,7 @@ const (
 	CodeUnknownMember        = "unknown-member"
 	CodeAmbiguousPeer        = "ambiguous-peer"
 	CodeBadKey               = "bad-key"
+	CodeTopicSplit           = "topic-split"
 	CodeRecoveryBlocked      = "recovery-blocked"
 	CodeReservedKey          = "reserved-key"
 	CodeValueTooLarge        = "value-too-large"
@@ -215,6 +216,7 @@ var explanations = [...]Explanation{
 	{CodePortInUse, ExitConflict, 0, "another process is using the port: stop that process, or listen on port 0 to pick a free port"},
 	{CodeQuotaExceeded, ExitResource, 507, "this node has used up its quota on the topic: delete keys that are no longer needed, or upgrade the members that the error names"},
 	{CodeQuotaNearlyFull, 0, 0, "this node has used 80% of its quota on a topic, and writes fail at the limit: delete keys, write on other nodes or topics, or upgrade the members that the hint names"},
+	{CodeTopicSplit, 0, 0, "some live members that hold a topic cannot connect to the others, and members without the topic do not pass it on; each side keeps its writes, and they merge once there is a path: run a node that all holders can reach with --relay-service, or let it hold the topic"},
 	{CodeRecoveryBlocked, 0, 0, "this node started with an outdated or empty store and cannot recover its own writes from its peers: they exceed its quota or disk space, or neither side can dial the other; those peers reject its new writes until that is fixed"},
 	{CodeRelayFull, ExitCheck, 0, "peers cannot connect to this node directly, and every known relay is out of reservations: run another relay with --relay-service, or raise network.max_peers on the relay"},
 	{CodeReservedKey, ExitRefused, 403, "the key is reserved for the node's internal use: choose another key"},

@@ -98,6 +98,7 @@ func (n *Node) Health(ctx context.Context) []Check {
 	}
 	checks = append(checks, n.keysChecks(ctx)...)
 	checks = append(checks, consensusChecks(n.consensus.Status())...)
+	checks = append(checks, checksOf(n.splitProblems(ctx, l.members))...)
 	room, err := n.replica.Room(ctx)
 	if err != nil {
 		return []Check{stoppedCheck(err)}
@@ -112,7 +113,7 @@ func (n *Node) Health(ctx context.Context) []Check {
 // checkNames names the checks that appear only while there is a problem, by the code of the problem.
 var checkNames = map[string]string{
 	CodeStateFull: "memory", CodeStateNearlyFull: "memory", CodeStateRefused: "replication", CodeQuotaNearlyFull: "quota",
-	CodeRecoveryBlocked: "recovery",
+	CodeRecoveryBlocked: "recovery", CodeTopicSplit: "topics",
 }
 
 // checksOf returns one check for each problem.

@@ -30,6 +30,7 @@ const (
 	trustTag  = "trusts"     // the id suffixes of the node's configured authorities; see Node.trust
 	addrsKey  = "node.addrs" // on the topic members: the owner's signed peer record
 	tagsKey   = "node.tags"
+	topicsKey = "node.topics"
 	agentName = "p2pnode/"
 )
 
@@ -107,7 +108,7 @@ func (n *Node) followRecords(ctx context.Context) error {
 			}
 		case e.Kind == replica.Put && e.New.Key == coordinateKey:
 			n.coordinates.decode(e.New.Value) // only to count it if it is malformed
-		case e.New.Key == tagsKey || e.Old.Key == tagsKey || e.Kind == replica.Lagged:
+		case e.New.Key == tagsKey || e.Old.Key == tagsKey || e.New.Key == topicsKey || e.Kind == replica.Lagged:
 			n.membersChanged()
 			n.nat.MembersChanged()
 		}
@@ -171,7 +172,7 @@ func (n *Node) refreshWorkers(ctx context.Context) {
 		return
 	}
 	for _, s := range n.topics.all() {
-		workers := workersOf(members)
+		workers := workersOf(slices.DeleteFunc(slices.Clone(members), func(m replica.Member) bool { return !m.MayHold(s.name) }))
 		if old := s.workers.Swap(&workers); old == nil || !equalWorkers(*old, workers) {
 			s.pool.WorkersChanged()
 		}

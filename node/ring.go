@@ -58,14 +58,24 @@ type RingView struct {
 	Err         error            // why there is no answer; its text may come from the node, so escape it for a terminal
 }
 
-// AskRing asks all live nodes, including this one, for their fingerprint of a ring. It waits up to 5 s, and sorts the result by node name.
-// Its errors are those of Ring.
+// AskRing asks the topic's live holders, including this node, for their fingerprint of a ring. It waits up to 5 s, and sorts the result by
+// node name. Its errors are those of Ring.
 func (n *Node) AskRing(ctx context.Context, topic, name string) (views []RingView, _ error) {
 	if _, err := n.Ring(ctx, topic, name); err != nil {
 		return nil, err
 	}
-	payload := cmp.Or(topic, n.cfg.Network.Topics[0]) + "/" + name
-	for a, err := range n.queries.Query(ctx, ringQuery, []byte(payload), query.Options{Timeout: ringQueryTimeout}) {
+	topic = cmp.Or(topic, n.cfg.Network.Topics[0])
+	holders, err := n.replica.Holders(ctx, topic)
+	if err != nil {
+		return nil, err
+	}
+	peers := []peer.ID{n.host.ID()}
+	for _, h := range holders {
+		if h.Status == "alive" || h.Status == "suspect" {
+			peers = append(peers, h.ID)
+		}
+	}
+	for a, err := range n.queries.Query(ctx, ringQuery, []byte(topic+"/"+name), query.Options{Peers: peers, Timeout: ringQueryTimeout}) {
 		if err != nil {
 			return nil, err
 		}

@@ -39,7 +39,7 @@ func (a *app) stateDigestCommand() *cobra.Command {
 			})
 		},
 	}
-	c.Flags().BoolVar(&all, "all", false, "query every live member and compare the digests")
+	c.Flags().BoolVar(&all, "all", false, "query every live member that holds the topic and compare the digests")
 	return c
 }
 

@@ -28,7 +28,7 @@ func (a *app) waitCommand() *cobra.Command {
 		Long: `Block until a condition is met. The command prints nothing on success.
 
   ready       the node has synced with its network, or is the first node, and its store accepts writes
-  converged   the node is ready, and every live member holds the same state on all of the node's topics, or on --topic
+  converged   the node is ready, and on each of its topics, or on --topic, all live holders have the same state
   members=N   this node sees exactly N live members
   members=N+  this node sees at least N live members
 
@@ -40,7 +40,7 @@ The default --timeout is 30s. If it expires, the command prints the reason and e
 			case "ready":
 				return a.waitFor(c.Context(), waitPause, isReady)
 			case "converged":
-				return a.waitFor(c.Context(), askPause, a.hasConverged)
+				return a.waitFor(c.Context(), askPause, (&convergence{topic: a.topic}).holds)
 			case "members":
 				digits, orMore := strings.CutSuffix(number, "+")
 				n, err := input.Int[int](digits)
@@ -171,14 +171,20 @@ func (w *headcount) lookForMissing(ctx context.Context, c *api.Client) error {
 	return nil
 }
 
-// hasConverged asks every live member about each topic, once the node is ready: before that it may know of no other, and agree with
+// convergence is the condition that the holders of a topic, or of each topic if it is "", have the same state.
+type convergence struct {
+	topic  string
+	blamed string // the topic of the latest disagreement, until it has converged
+}
+
+// holds asks the live holders of each topic, once the node is ready: before that it may know of no other, and agree with
 // itself.
-func (a *app) hasConverged(ctx context.Context, c *api.Client) error {
+func (w *convergence) holds(ctx context.Context, c *api.Client) error {
 	if err := isReady(ctx, c); err != nil {
 		return err
 	}
-	topics := []string{a.topic}
-	if a.topic == "" {
+	topics := []string{w.topic}
+	if w.topic == "" {
 		self, err := c.Node(ctx)
 		if err != nil {
 			return err
@@ -190,13 +196,21 @@ func (a *app) hasConverged(ctx context.Context, c *api.Client) error {
 	}
 	for _, topic := range topics {
 		all, err := c.WithTopic(topic).Ask(ctx)
+		hint := "see 'p2pnode state digest --all --topic " + plain(topic) + "'"
+		if err != nil && ctx.Err() != nil && w.blamed == "" {
+			return notYet{node.NewError(node.CodeTimeout, err, "not all members that hold topic "+plain(topic)+" answered in time", hint)}
+		}
 		if err != nil {
 			return err
 		}
 		if all.Agree < all.Of {
+			w.blamed = topic
 			return notYet{node.NewError(node.CodeNotConverged, nil,
 				fmt.Sprintf("%d of %d members agree on topic %s; not converged: %s", all.Agree, all.Of, plain(topic), strings.Join(dissenters(all), ", ")),
-				"see 'p2pnode state digest --all --topic "+plain(topic)+"'")}
+				hint)}
+		}
+		if w.blamed == topic {
+			w.blamed = ""
 		}
 	}
 	return nil

@@ -1,60 +1,60 @@
-// This file holds the queries that ask other members how much of a topic they have: Ask and WaitSeen.
+// This file holds the queries that ask the other holders of a topic how much of it they have: Ask and WaitSeen.
 
 package replica
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"slices"
 	"sync"
 	"time"
-
-	"github.com/libp2p/go-libp2p/core/peer"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// askParallel is the number of members that are queried concurrently.
-const askParallel = 16
+// askSilence is how long Ask waits for the next response. It exceeds the 5 s after which a dial fails with a more useful error.
+const askSilence = 6 * time.Second
 
-// Ask requests the topic's digests from every other live member, dialling those that are not connected. The responses are in the order
-// of Members.
+// Ask requests the topic's digests from every other live member that holds the topic. It dials those that are not connected, and asks
+// through a peer if that fails. The responses are in the order of Members.
 func (t *Topic) Ask(ctx context.Context) ([]Agreement, error) {
-	members, err := t.liveMembers(ctx)
+	holders, err := t.liveHolders(ctx)
 	if err != nil {
 		return nil, err
 	}
-	answers := make([]Agreement, len(members))
-	var g errgroup.Group
-	g.SetLimit(askParallel)
-	for i, p := range members {
-		g.Go(func() error {
-			answers[i] = t.ask(ctx, p)
-			return nil
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	silence := time.AfterFunc(askSilence, func() { cancel(fmt.Errorf("no answer within %s", askSilence)) })
+	defer silence.Stop()
+	answers := make([]Agreement, len(holders))
+	var asking sync.WaitGroup
+	for i, holder := range holders {
+		asking.Go(func() {
+			if answers[i] = t.ask(ctx, holder); answers[i].Err == nil {
+				silence.Reset(askSilence)
+			} else if errors.Is(answers[i].Err, context.Canceled) && ctx.Err() != nil {
+				answers[i].Err = context.Cause(ctx)
+			}
 		})
 	}
-	return answers, g.Wait()
+	asking.Wait()
+	return slices.DeleteFunc(answers, func(a Agreement) bool { return errors.Is(a.Err, errLacksTopic) }), nil
 }
 
-func (t *Topic) liveMembers(ctx context.Context) (peers []peer.ID, err error) {
-	err = t.do(ctx, func(tb *loop, _ *topicState) {
-		for _, owner := range tb.owners().liveHolders(t.name, time.Now()) {
-			peers = append(peers, tb.dialTarget(owner))
-		}
-	})
-	return peers, err
+func (t *Topic) liveHolders(ctx context.Context) (holders []gossipstate.ID, err error) {
+	err = t.do(ctx, func(tb *loop, _ *topicState) { holders = tb.owners().liveHolders(t.name, time.Now()) })
+	return holders, err
 }
 
-func (t *Topic) ask(ctx context.Context, p peer.ID) Agreement {
-	a := Agreement{Peer: p}
-	_, a.Err = t.r.withPeer(ctx, p, func(ctx context.Context, s *session) error {
-		items, err := s.digests(t.name, nil)
-		if err != nil {
-			return err
-		}
-		a.Digest = Digest{Topic: t.name, Fingerprint: gossipstate.Fingerprint(items), Owners: len(items)}
-		return t.do(ctx, func(_ *loop, tt *topicState) { a.Behind = tt.behind(items) })
-	})
+func (t *Topic) ask(ctx context.Context, holder gossipstate.ID) Agreement {
+	answer := t.r.digests.ask(ctx, holder, digestQuery{topic: t.name})
+	a := Agreement{Peer: PeerOf(holder), Err: answer.err}
+	if a.Err == nil {
+		a.Digest = Digest{Topic: t.name, Fingerprint: gossipstate.Fingerprint(answer.items), Owners: len(answer.items)}
+		a.Err = t.do(ctx, func(_ *loop, tt *topicState) { a.Behind = tt.behind(answer.items) })
+	}
 	return a
 }
 
@@ -74,64 +74,125 @@ func (tt *topicState) behind(items []wire.Item) int {
 	return n
 }
 
+// All values are guesses.
 const (
-	seenPollMin = 20 * time.Millisecond
+	// The pause between two queries to a holder that lacks the write doubles from seenPollMin to seenPollMax.
+	seenPollMin = 5 * time.Millisecond
 	seenPollMax = time.Second
+	// seenRecheck is how often WaitSeen reads the holders again, and the shortest pause after a failed query.
+	seenRecheck = 250 * time.Millisecond
 )
 
-// WaitSeen blocks until n live members, or all of them if n < 0, have this node's state at version v or later. It returns the number
-// that have it and the number of live members. If ctx ends first, it returns ctx's error, and both counts are still valid.
+// WaitSeen blocks until n other live members that hold the topic, or all of them if n < 0, have this node's state at version v or later.
+// It returns the number that have confirmed it and the number of such members. It reaches them as Ask does. If ctx ends first, it returns
+// ctx's error, and both counts are still valid.
 func (t *Topic) WaitSeen(ctx context.Context, v gossipstate.Version, n int) (seen, of int, err error) {
-	has := map[peer.ID]bool{}
-	for pause := seenPollMin; ; pause = min(2*pause, seenPollMax) {
-		members, err := t.liveMembers(ctx)
-		if err != nil {
-			return seen, of, err
-		}
-		t.askSeen(ctx, v, members, has)
-		seen, of = 0, len(members)
-		for _, p := range members { // a member that confirmed earlier may have died since
-			if has[p] {
+	w := seenWait{topic: t, version: v, asked: map[gossipstate.ID]context.CancelFunc{}, results: make(chan seenResult)}
+	defer w.asking.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	recheck := time.NewTicker(seenRecheck)
+	defer recheck.Stop()
+	holders, err := t.liveHolders(ctx)
+	if err != nil {
+		return 0, 0, err
+	}
+	// A wait for some holders starts with the connected ones, and widens only while they do not suffice.
+	width := len(holders)
+	if n >= 0 {
+		width = min(n, width)
+	}
+	if n != 0 {
+		w.ask(ctx, holders, width)
+	}
+	for held := map[gossipstate.ID]holding{}; err == nil; {
+		seen, of = 0, 0
+		for _, id := range holders { // a member that confirmed earlier may have died since
+			if held[id] == holds {
 				seen++
+			}
+			if held[id] != lacks {
+				of++
 			}
 		}
 		if n < 0 && seen == of || n >= 0 && seen >= n {
-			return seen, of, nil
+			break
 		}
 		select {
 		case <-ctx.Done():
-			return seen, of, ctx.Err()
-		case <-time.After(pause):
+			err = ctx.Err()
+		case r := <-w.results:
+			held[r.holder] = r.held
+		case <-recheck.C:
+			holders, err = t.liveHolders(ctx)
+			width = min(2*width+1, len(holders))
+			w.ask(ctx, holders, width)
 		}
 	}
+	return seen, of, err
 }
 
-// askSeen queries the members that are not yet in has, and adds those that have version v.
-func (t *Topic) askSeen(ctx context.Context, v gossipstate.Version, members []peer.ID, has map[peer.ID]bool) {
-	var mu sync.Mutex
-	var g errgroup.Group
-	g.SetLimit(askParallel)
-	for _, p := range members {
-		mu.Lock()
-		known := has[p]
-		mu.Unlock()
-		if known {
-			continue
+// seenWait holds the goroutines of one WaitSeen. Each holder has its own, so that a stalled one delays no other.
+type seenWait struct {
+	topic   *Topic
+	version gossipstate.Version
+	asked   map[gossipstate.ID]context.CancelFunc
+	asking  sync.WaitGroup
+	results chan seenResult
+}
+
+// seenResult reports that a member holds the write, or lacks the whole topic.
+type seenResult struct {
+	holder gossipstate.ID
+	held   holding
+}
+
+// ask queries all connected holders, and others until width are being asked. It stops asking members that are no longer in holders,
+// which must be sorted.
+func (w *seenWait) ask(ctx context.Context, holders []gossipstate.ID, width int) {
+	for id, cancel := range w.asked {
+		if _, found := slices.BinarySearchFunc(holders, id, gossipstate.ID.Compare); !found {
+			cancel()
+			delete(w.asked, id)
 		}
-		g.Go(func() error {
-			if t.r.hasOwn(ctx, p, t.name, v) == nil { // otherwise the next round retries
-				mu.Lock()
-				has[p] = true
-				mu.Unlock()
+	}
+	for _, dial := range []bool{false, true} {
+		for _, id := range holders {
+			if w.asked[id] == nil && (dial && len(w.asked) < width || w.topic.r.isConnected(PeerOf(id))) {
+				ctx, cancel := context.WithCancel(ctx)
+				w.asked[id] = cancel
+				w.asking.Go(func() { w.poll(ctx, id) })
 			}
-			return nil
-		})
+		}
 	}
-	_ = g.Wait() // the goroutines return no errors
 }
 
-// hasOwn asks p whether it has this node's state at version v. It returns an error if p does not have it or does not respond.
-func (r *Replica) hasOwn(ctx context.Context, p peer.ID, topic string, v gossipstate.Version) error {
-	_, err := r.withPeer(ctx, p, func(_ context.Context, s *session) error { return s.hasOwn(topic, v) })
-	return err
+// poll queries holder until there is a result or ctx ends.
+func (w *seenWait) poll(ctx context.Context, holder gossipstate.ID) {
+	r, result := w.topic.r, seenResult{holder, holds}
+	for pause := seenPollMin; ; pause = min(2*pause, seenPollMax) {
+		a := r.digests.ask(ctx, holder, digestQuery{w.topic.name, r.self})
+		if errors.Is(a.err, errLacksTopic) {
+			result.held = lacks
+			break
+		}
+		if a.err != nil {
+			pause = max(pause, seenRecheck)
+		} else if r.includesOwn(a.items, w.version) {
+			break
+		}
+		if sleepFor(ctx, pause) != nil {
+			return
+		}
+	}
+	select {
+	case w.results <- result:
+	case <-ctx.Done():
+	}
+}
+
+// includesOwn reports whether items, the answer to a query for this node, shows this process's state at version v or later. A copy of an
+// earlier generation does not count, whatever its version, because this node may have lost that state.
+func (r *Replica) includesOwn(items []wire.Item, v gossipstate.Version) bool {
+	return len(items) == 1 && items[0].Owner == r.self && items[0].Version >= v && uint64(items[0].Generation) >= r.firstGeneration.Load()
 }

@@ -266,6 +266,11 @@ func (t *loop) compareFingerprints(l *link, theirs []uint64, now time.Time) {
 			agrees, polled = false, polled && tt.pacer.Polling(now) && l.serves(tt)
 		}
 	}
+	for _, name := range b.ourTopics {
+		if !slices.Contains(b.theirTopics, name) && t.owners().omits(l.owner, name) {
+			same++ // syncs with partners cover the topic
+		}
+	}
 	l.Compared(agrees, same == len(b.ourTopics))
 	if b.talk.Compared(agrees, b.Interval, now) && (!polled || !l.InSession() && t.polls.AllowSync(now)) {
 		l.WantSync(now)

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
-	"github.com/libp2p/go-libp2p/core/peerstore"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
@@ -27,13 +26,6 @@ func (t *loop) handBack(tt *topicState, d *gossipstate.Digest, now time.Time) {
 	if t.requestPull(tt, d.Owner, owner, now) && t.pulls.Diverged(tt.key(d.Owner), d, now) {
 		t.r.log.Debug("a member has lost writes that this node holds; handing them back", "peer", owner, "topic", tt.name)
 	}
-}
-
-// dialTarget returns the peer ID of owner, after adding its signed addresses to the peerstore.
-func (t *loop) dialTarget(owner gossipstate.ID) peer.ID {
-	p := PeerOf(owner)
-	t.r.host.Peerstore().AddAddrs(p, t.r.prober.Dialable(p, t.owners().signedAddrs(owner)), peerstore.TempAddrTTL)
-	return p
 }
 
 // withoutRefused removes from a difference the owners of which the peer holds a refused digest.

@@ -82,6 +82,9 @@ func (v ownerView) holding(member gossipstate.ID, topic string) holding {
 		}
 		return lacks
 	}
+	if record := v.hellos[member]; record != nil && record.topics[topic] != mayHold {
+		return record.topics[topic]
+	}
 	current, _ := v.members().Item(member)
 	if tt != nil {
 		// A node signs its state on each of its topics again at every start.
@@ -92,6 +95,11 @@ func (v ownerView) holding(member gossipstate.ID, topic string) holding {
 	return mayHold
 }
 
+// omits reports whether member publishes a list without topic.
+func (v ownerView) omits(member gossipstate.ID, topic string) bool {
+	return v.topicList(member) != nil && v.holding(member, topic) == lacks
+}
+
 // liveHolders returns the other members that are alive and hold topic or may hold it, sorted.
 func (v ownerView) liveHolders(topic string, now time.Time) (holders []gossipstate.ID) {
 	for _, m := range v.live.Members(now) {
@@ -100,6 +108,11 @@ func (v ownerView) liveHolders(topic string, now time.Time) (holders []gossipsta
 		}
 	}
 	return holders
+}
+
+// MayHold reports whether m holds topic, or publishes no list that rules it out.
+func (m *Member) MayHold(topic string) bool {
+	return m.Topics == nil || topic == wire.Members || slices.Contains(m.Topics, topic)
 }
 
 // Holder is a member that replicates a topic.

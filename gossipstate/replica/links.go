@@ -32,6 +32,10 @@ type link struct {
 	beats *beatLink      // nil unless a beat stream is running
 	asked *rate.Limiter  // limits the peer's probes that cause a dial
 
+	synced        map[string]time.Time // when each topic was last synced completely
+	digestStreams *rate.Limiter        // limits the streams that this node opens for digest queries
+	forwards      *rate.Limiter        // limits the digest queries that this node forwards for the peer
+
 	takesPolls bool        // it supports the poll protocol
 	pollStream *pollStream // nil unless this node has one open
 
@@ -92,6 +96,7 @@ func (t *loop) link(p peer.ID) *link {
 			return nil
 		}
 		l = &link{Peer: policy.NewPeer(owner), peer: p, owner: owner, asked: rate.NewLimiter(policy.ProbeRate, policy.ProbeBurst)}
+		l.digestStreams, l.forwards = rate.NewLimiter(digestStreamRate, digestStreamBurst), rate.NewLimiter(forwardRate, forwardRate)
 		rand.Read(l.salt[:])
 		t.links[p] = l
 		t.peers.Add(l.Peer)
@@ -209,6 +214,7 @@ func (r *Replica) runSync(ctx context.Context, l *link) {
 		}
 		now := time.Now()
 		if result.OK && !result.Truncated {
+			l.noteSynced(s.ours, now)
 			t.syncedFully(now)
 			if t.syncs.CaughtUp().IsZero() {
 				close(t.firstSync)

@@ -33,6 +33,7 @@ type loop struct {
 	polls      pollState
 	syncs      *policy.Syncs
 	neighbours *policy.Neighbours
+	partners   *partners
 	me         identity
 	disk       persister
 	recovery   recoveryState
@@ -118,7 +119,7 @@ func newLoop(r *Replica) (*loop, error) {
 		me: identity{Self: policy.Self{ID: r.self}}, recovery: newRecoveryState(), removalLogs: newRemovalLogs(r.log),
 		access: newAccessControl(r.self), retention: newRetention(r.cfg.Liveness.ForgetAfter), detector: newDetector(),
 		memory: newMemoryBudget(r.cfg.MaxMemory, r.cfg.Liveness.ForgetAfter), report: newMemoryReport(), quotas: newQuotas(),
-		admission: policy.NewAdmission(), sessionBytes: sessionBytes,
+		admission: policy.NewAdmission(), sessionBytes: sessionBytes, partners: newPartners(r),
 	}
 	t.disk = newPersister(r.cfg.Store, r.self, t.topics, live, &r.counters, t.awaitDisk)
 	t.polls.needRumors = map[gossipstate.ID]bool{}
@@ -275,6 +276,7 @@ func (t *loop) maintain(now time.Time) {
 	if t.r.follows {
 		t.maintainConnection(now)
 	}
+	t.partners.maintain(t, false, now)
 	t.r.gate.prune()
 	t.disk.retry(now)
 	t.disk.flush(now)

@@ -21,10 +21,14 @@ type ownerView struct {
 	topics  map[string]*topicState
 	live    *liveness.Table
 	access  *gossipstate.Access // nil in an open network
+	links   linkSet
+	hellos  helloTopics
 }
 
 func (t *loop) owners() ownerView {
-	return ownerView{self: t.r.self, started: t.began, topics: t.topics, live: t.live, access: t.access.list}
+	return ownerView{
+		self: t.r.self, started: t.began, topics: t.topics, live: t.live, access: t.access.list, links: t.links, hellos: t.partners.hellos,
+	}
 }
 
 // members returns the state of the members topic.

@@ -34,7 +34,9 @@ func (t *loop) requestPull(tt *topicState, owner gossipstate.ID, from peer.ID, d
 
 // duePulls starts the pulls that are due, each in its own goroutine.
 func (t *loop) duePulls(now time.Time) {
-	for _, a := range t.pulls.Due(t.view(now)) {
+	v := t.view(now)
+	v.Lacks = func(k policy.Key) bool { return t.owners().holding(k.Owner, k.Topic) == lacks }
+	for _, a := range t.pulls.Due(v) {
 		var from peer.ID // if it stays empty, the attempt fails without a dial
 		switch l := t.links.of(t.peers.Get(a.From)); {
 		case a.HandBack:

@@ -47,7 +47,8 @@ type Replica struct {
 	joined   atomic.Pointer[topicList] // only the loop replaces it
 	follows  bool                      // true in a Follower, which signs nothing
 
-	prober *probe.Prober
+	prober  *probe.Prober
+	digests *digestRouter
 
 	commands     chan func(*loop) // commands for the loop, run in arrival order
 	lowPriority  chan func(*loop) // commands on behalf of new owners, run only while commands is empty
@@ -109,6 +110,7 @@ func newReplica(h host.Host, ps *pubsub.PubSub, cfg Config) (*Replica, error) {
 		idle:         make(chan struct{}),
 		stopped:      make(chan struct{}),
 	}
+	r.digests = newDigestRouter(r)
 	r.joined.Store(newTopicList(cfg.Topics, nil))
 	return r, nil
 }
@@ -200,6 +202,7 @@ func (r *Replica) run(ctx context.Context) error {
 		return err
 	}
 	defer t.leaveTopics()
+	defer t.partners.release(r)
 	defer func() { t.disk.close(time.Now(), t.beats(), r.log) }()
 	tasks := newTasks(ctx)
 	defer tasks.end()
@@ -220,6 +223,8 @@ func (r *Replica) run(ctx context.Context) error {
 	if !r.follows {
 		r.host.SetStreamHandler(r.pollProtocol(), tasks.handler(r.serveSync))
 		defer r.host.RemoveStreamHandler(r.pollProtocol())
+		r.host.SetStreamHandler(r.forwardProtocol(), tasks.handler(r.digests.serve))
+		defer r.host.RemoveStreamHandler(r.forwardProtocol())
 		r.host.SetStreamHandler(r.beatProtocol(), tasks.handler(r.serveBeats))
 		defer r.host.RemoveStreamHandler(r.beatProtocol())
 	}
@@ -383,7 +388,9 @@ func (r *Replica) syncIfNoTopicPeers(ctx context.Context) {
 func (r *Replica) awaitFirstSync(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, r.cfg.FirstSync)
 	defer cancel()
-	_ = r.AwaitSync(ctx) // start-up continues without a sync
+	if r.AwaitSync(ctx) == nil { // start-up continues without either
+		_ = r.awaitHolders(ctx)
+	}
 }
 
 // ownerPrefix precedes the key in an owner's peer ID: the header of an identity multihash of 36 bytes, and the protobuf header of an

@@ -330,13 +330,17 @@ func (s *session) receiveItems(f wire.SyncFrame, topic string) (items []wire.Ite
 	}
 }
 
-// digests requests the items of the given owners, or of all owners if none is given.
-func (s *session) digests(topic string, owners []wire.ID) ([]wire.Item, error) {
+func digestsFrame(topic string, owners []wire.ID) *wire.SyncFrame {
 	ask := &wire.SyncWants{Topic: topic, Digests: true}
 	for _, owner := range owners {
 		ask.Wants = append(ask.Wants, wire.Want{Owner: owner})
 	}
-	if err := s.send(&wire.SyncFrame{Wants: ask}); err != nil {
+	return &wire.SyncFrame{Wants: ask}
+}
+
+// digests requests the items of the given owners, or of all owners if none is given.
+func (s *session) digests(topic string, owners []wire.ID) ([]wire.Item, error) {
+	if err := s.send(digestsFrame(topic, owners)); err != nil {
 		return nil, err
 	}
 	f, err := s.receive()
@@ -347,12 +351,10 @@ func (s *session) digests(topic string, owners []wire.ID) ([]wire.Item, error) {
 	return items, err
 }
 
-// hasOwn returns an error unless the peer holds this process's state at version v or later. A copy of an earlier generation does not
-// count, whatever its version, because this node may have lost that state.
+// hasOwn returns an error unless the peer holds this process's state at version v or later.
 func (s *session) hasOwn(topic string, v gossipstate.Version) error {
 	items, err := s.digests(topic, []wire.ID{s.r.self})
-	if err == nil && (len(items) != 1 || items[0].Owner != s.r.self || items[0].Version < v ||
-		uint64(items[0].Generation) < s.r.firstGeneration.Load()) {
+	if err == nil && !s.r.includesOwn(items, v) {
 		err = fmt.Errorf("peer %s has not received the write", s.peer)
 	}
 	return err

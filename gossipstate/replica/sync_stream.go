@@ -133,6 +133,9 @@ func (s *session) initiate(ctx context.Context, stream network.Stream, topics []
 	hello := &wire.SyncHello{}
 	if err := s.do(ctx, func(t *loop) {
 		hello.Salt = t.link(s.peer).salt
+		if t.me.Published { // until then, the peer's list may be an old one from the store
+			topics = slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return t.owners().omits(s.owner(), name) })
+		}
 		hello.Topics = t.summaries(nil, topics)
 		s.budget = t.budgetOf(stream.Conn())
 	}); err != nil {
@@ -158,6 +161,7 @@ func (s *session) initiate(ctx context.Context, stream network.Stream, topics []
 			l.setKey(t.r.self, answer.Hello.Salt)
 			s.key = l.key
 		}
+		s.noteHello(t, topics)
 		t.toldForgotten(answer.Hello.Forgotten, time.Now())
 	}); err != nil {
 		return err
@@ -277,7 +281,10 @@ func (s *session) ended(ctx context.Context) error {
 	if len(s.theirs) == 0 || s.truncated { // a pull, a digest query or a partial sync
 		return nil
 	}
-	return s.do(ctx, func(t *loop) { t.syncedFully(time.Now()) })
+	return s.do(ctx, func(t *loop) {
+		t.links[s.peer].noteSynced(s.ours, time.Now())
+		t.syncedFully(time.Now())
+	})
 }
 
 func (s *session) answerHello(ctx context.Context, l *link) error {
@@ -305,6 +312,9 @@ func (s *session) answerHello(ctx context.Context, l *link) error {
 		l.setKey(t.r.self, f.Hello.Salt)
 		s.key = l.key
 		t.wake(l.owner, 0, time.Now()) // the peer is alive, and may have lost the state that is held of it
+		if len(topics) > 1 {           // a sync, whose hello names all topics of the peer
+			s.noteHello(t, t.r.Topics())
+		}
 		hello.Topics = t.summaries(l, topics)
 		hello.Forgotten = t.retention.forgottenNotice(l.owner, t.me.returned, time.Now())
 	}); err != nil || fault != nil {

@@ -5,6 +5,7 @@ package replica
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
 )
@@ -64,4 +65,15 @@ func (t *tasks) end() {
 func resetWith(ctx context.Context, s network.Stream) (stop func()) {
 	unhook := context.AfterFunc(ctx, func() { s.Reset() })
 	return func() { unhook() }
+}
+
+// sleepFor waits for d, or returns ctx's error if that ends first.
+func sleepFor(ctx context.Context, d time.Duration) error {
+	if d > 0 {
+		select {
+		case <-time.After(d):
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err()
 }

@@ -228,6 +228,7 @@ func timestamp(ms uint64) time.Time {
 // passed here, even if it is empty, so that the loop also checks the detector's other pending output.
 func (t *loop) transitions(all []liveness.Transition) {
 	t.detector.dirty = true
+	t.partners.stale = t.partners.stale || len(all) > 0
 	for _, tt := range t.userTopics() {
 		tt.noteGone(all)
 	}

@@ -177,7 +177,7 @@ func (a *Aggregator) view(ctx context.Context) (view, error) {
 			return view{}, err
 		}
 		member := aggregate.Member{ID: id, Tags: m.Tags}
-		if a.replica.Contributes(m.ID, aggregate.Key) {
+		if m.MayHold(a.topic.Name()) && a.replica.Contributes(m.ID, aggregate.Key) {
 			member.Gauges, v.alive[m.ID] = a.gaugesOf(m.ID), alive
 		}
 		v.members = append(v.members, member)

@@ -38,7 +38,7 @@ type BeatStream struct {
 	Interval time.Duration // the neighbour's signed beat interval
 	Greeted  bool          // the neighbour's hello has arrived
 	Agrees   bool          // none of the neighbour's last fingerprints differed from this node's
-	Confirms bool          // they matched on every topic of this node
+	Confirms bool          // they matched on every topic of this node, except those that partners cover
 	returned bool          // the neighbour came back to its reserved slot, so it has no alternative
 }
 

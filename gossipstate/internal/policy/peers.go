@@ -110,6 +110,8 @@ type View struct {
 	Lived func(wire.ID) time.Duration
 	// Established reports whether an owner has priority over new owners.
 	Established func(wire.ID) bool
+	// Lacks reports whether a member is known not to hold a topic. If it is nil, none is.
+	Lacks func(Key) bool
 }
 
 // share returns how much of limit is available on behalf of owner: all of it for an established owner, half for a new one.

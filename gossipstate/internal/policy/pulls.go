@@ -167,7 +167,7 @@ type PullAttempt struct {
 }
 
 // Due returns the attempts to start now, oldest pull first. The first attempt goes to the peer that announced the missing version,
-// and later ones go to random peers.
+// and later ones go to random peers that hold the topic.
 func (ps *Pulls) Due(v View) []PullAttempt {
 	var attempts []PullAttempt
 	for _, p := range ps.queue {
@@ -178,7 +178,8 @@ func (ps *Pulls) Due(v View) []PullAttempt {
 		if p.handsBack() {
 			from = p.key.Owner
 		} else if p.tries > 0 || v.Peers.Get(from) == nil {
-			if peer := v.Peers.Random(ps.rng, nil); peer != nil {
+			holds := func(peer *Peer) bool { return v.Lacks == nil || !v.Lacks(Key{p.key.Topic, peer.Owner}) }
+			if peer := v.Peers.Random(ps.rng, holds); peer != nil {
 				from = peer.Owner
 			}
 		}

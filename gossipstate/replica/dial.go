@@ -1,0 +1,77 @@
+// This file dials members at the addresses that they publish.
+
+package replica
+
+import (
+	"context"
+	"slices"
+
+	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/peerstore"
+	"github.com/libp2p/go-libp2p/p2p/net/connmgr"
+	"github.com/libp2p/go-libp2p/p2p/net/swarm"
+	"github.com/multiformats/go-multiaddr"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/probe"
+)
+
+// maxRelaysDialled is how many relays this node connects to in order to reach one member. A node has two reservations.
+const maxRelaysDialled = 2
+
+// dialTarget returns the peer ID of owner, after adding its signed addresses to the peerstore. A relay that is not connected is used
+// only if it is a live member, and only at the addresses that it has signed itself.
+func (t *loop) dialTarget(owner gossipstate.ID) peer.ID {
+	p, v, book := PeerOf(owner), t.owners(), t.r.host.Peerstore()
+	signed := v.signedAddrs(owner)
+	book.AddAddrs(p, t.r.prober.Dialable(p, signed), peerstore.TempAddrTTL)
+	var relays []peer.ID
+	for _, addr := range signed {
+		relay, relayed := probe.RelayOf(addr)
+		if !relayed || len(relays) == maxRelaysDialled || slices.Contains(relays, relay) || t.r.isConnected(relay) {
+			continue
+		}
+		if id, err := OwnerOf(relay); err == nil && id != v.self && v.live.Status(id) == liveness.Alive {
+			relays = append(relays, relay)
+			book.AddAddrs(relay, t.r.prober.Dialable(relay, v.signedAddrs(id)), peerstore.TempAddrTTL)
+			book.AddAddr(p, multiaddr.StringCast("/p2p/"+relay.String()+"/p2p-circuit"), peerstore.TempAddrTTL)
+		}
+	}
+	return p
+}
+
+func (r *Replica) isConnected(p peer.ID) bool {
+	return r.host.Network().Connectedness(p) != network.NotConnected
+}
+
+// connect dials member, through a relay if necessary, unless it is connected. The caller must limit its rate of attempts.
+func (r *Replica) connect(ctx context.Context, member gossipstate.ID) error {
+	var p peer.ID
+	if err := r.do(ctx, func(t *loop) { p = t.dialTarget(member) }); err != nil {
+		return err
+	}
+	if sw, ok := r.host.Network().(interface{ Backoff() *swarm.DialBackoff }); ok {
+		sw.Backoff().Clear(p) // it would hide a member that has just come back
+	}
+	ctx, cancel := context.WithTimeout(network.WithAllowLimitedConn(ctx, syncService), policy.SyncTimeout)
+	defer cancel()
+	return r.host.Connect(ctx, peer.AddrInfo{ID: p})
+}
+
+// hasExcessPeers reports whether the host has more peers than its connection manager wants to keep.
+func (r *Replica) hasExcessPeers() bool {
+	m, ok := r.host.ConnManager().(*connmgr.BasicConnMgr)
+	return ok && len(r.host.Network().Peers()) > m.GetInfo().HighWater
+}
+
+// hangUp closes the connections that this node has opened to p, unless a component has protected them.
+func (r *Replica) hangUp(p peer.ID) {
+	for _, c := range r.host.Network().ConnsToPeer(p) {
+		if c.Stat().Direction == network.DirOutbound && !r.host.ConnManager().IsProtected(p, "") {
+			_ = c.Close()
+		}
+	}
+}

@@ -1,0 +1,269 @@
+// This file sends digest queries. All queries to one member share a stream, because members limit the rate of new ones.
+
+package replica
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// All values are guesses.
+const (
+	// digestStreamIdle is how long a stream waits for the next query, and digestStreamAge the age from which it takes no further one.
+	// Both are short, because it occupies one of the member's slots for syncs.
+	digestStreamIdle = 500 * time.Millisecond
+	digestStreamAge  = 3 * time.Second
+	// digestStreamRate and digestStreamBurst limit the new streams to one member, and leave the rest of its limit to syncs and pulls.
+	digestStreamRate  = policy.SyncRate * 0.6
+	digestStreamBurst = policy.SyncBurst / 2
+
+	maxDigestStreams = 96 // open at once
+	maxIdleStreams   = 64 // of those, waiting for a query
+	maxDigestDials   = 32 // running dials, and connections that are closed again after their query
+)
+
+// errLacksTopic is the result of a query to a member that turns out not to hold the topic.
+var errLacksTopic = errors.New("the member does not hold the topic")
+
+// digestQuery asks for the item of one owner on a topic, or for all items if owner is zero.
+type digestQuery struct {
+	topic string
+	owner gossipstate.ID
+}
+
+func (q digestQuery) owners() []gossipstate.ID {
+	if q.owner == (gossipstate.ID{}) {
+		return nil
+	}
+	return []gossipstate.ID{q.owner}
+}
+
+type digestAnswer struct {
+	items []wire.Item // shared; must not be modified
+	err   error
+}
+
+// conclusive reports whether the member was reached.
+func (a digestAnswer) conclusive() bool { return a.err == nil || errors.Is(a.err, errLacksTopic) }
+
+type digestRequest struct {
+	digestQuery
+	answer chan digestAnswer // has room for the answer
+}
+
+// digestStream is the goroutine that queries one member.
+type digestStream struct {
+	requests chan digestRequest
+	callers  int           // guarded by digestStreams.mu
+	done     chan struct{} // closed once err is set
+	err      error
+}
+
+// digestStreams holds the streams to all members. It is safe for concurrent use.
+type digestStreams struct {
+	r                 *Replica
+	open, idle, dials *semaphore.Weighted
+
+	mu      sync.Mutex
+	streams map[gossipstate.ID]*digestStream
+}
+
+func newDigestStreams(r *Replica) *digestStreams {
+	return &digestStreams{
+		r: r, streams: map[gossipstate.ID]*digestStream{},
+		open: semaphore.NewWeighted(maxDigestStreams), idle: semaphore.NewWeighted(maxIdleStreams), dials: semaphore.NewWeighted(maxDigestDials),
+	}
+}
+
+// ask sends q to member, which it dials if necessary.
+func (d *digestStreams) ask(ctx context.Context, member gossipstate.ID, q digestQuery) digestAnswer {
+	var tasks *tasks
+	var held holding
+	if err := d.r.do(ctx, func(t *loop) { tasks, held = t.tasks, t.owners().holding(member, q.topic) }); err != nil {
+		return digestAnswer{err: err}
+	}
+	if held == lacks {
+		return digestAnswer{err: errLacksTopic}
+	}
+	request := digestRequest{q, make(chan digestAnswer, 1)}
+	for sent := false; !sent; {
+		var err error
+		if sent, err = d.submit(ctx, tasks, member, request); err != nil {
+			return digestAnswer{err: err}
+		}
+	}
+	select {
+	case a := <-request.answer:
+		return a
+	case <-ctx.Done():
+		return digestAnswer{err: ctx.Err()}
+	}
+}
+
+// submit hands request to the stream of member, which it starts if necessary. It returns false and no error if that stream was closing.
+func (d *digestStreams) submit(ctx context.Context, tasks *tasks, member gossipstate.ID, request digestRequest) (bool, error) {
+	d.mu.Lock()
+	st := d.streams[member]
+	if st == nil {
+		st = &digestStream{requests: make(chan digestRequest), done: make(chan struct{})}
+		if !tasks.spawn(func(ctx context.Context) {
+			st.err = d.run(ctx, member, st)
+			d.locked(func() { delete(d.streams, member) })
+			close(st.done)
+		}) {
+			d.mu.Unlock()
+			return false, ErrStopped
+		}
+		d.streams[member] = st
+	}
+	st.callers++
+	d.mu.Unlock()
+	defer d.locked(func() { st.callers-- })
+	select {
+	case st.requests <- request:
+		return true, nil
+	case <-st.done:
+		return false, st.err
+	case <-ctx.Done():
+		return false, ctx.Err()
+	}
+}
+
+func (d *digestStreams) locked(f func()) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	f()
+}
+
+// run connects to member and serves the requests of st. A new connection that the host has no room for is closed afterwards.
+func (d *digestStreams) run(ctx context.Context, member gossipstate.ID, st *digestStream) error {
+	if d.r.isConnected(PeerOf(member)) {
+		return d.serve(ctx, member, st, true)
+	}
+	if err := d.dials.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	release := sync.OnceFunc(func() { d.dials.Release(1) })
+	defer release()
+	var needed bool
+	if d.locked(func() { needed = st.callers > 0 }); !needed {
+		return nil
+	}
+	if err := d.r.connect(ctx, member); err != nil {
+		return err
+	}
+	if d.r.hasExcessPeers() {
+		defer d.r.hangUp(PeerOf(member))
+		return d.serve(ctx, member, st, false)
+	}
+	release()
+	return d.serve(ctx, member, st, true)
+}
+
+// serve opens a stream and answers requests until there are none. If linger is set, it waits a little for more.
+func (d *digestStreams) serve(ctx context.Context, member gossipstate.ID, st *digestStream, linger bool) error {
+	r, p := d.r, PeerOf(member)
+	var delay time.Duration
+	if err := r.do(ctx, func(t *loop) { delay = t.link(p).digestStreams.Reserve().Delay() }); err != nil {
+		return err
+	}
+	if err := sleepFor(ctx, delay); err != nil {
+		return err
+	}
+	if err := d.open.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer d.open.Release(1)
+	id, _ := r.host.Peerstore().FirstSupportedProtocol(p, r.pollProtocol()) // unlike a sync stream, it does not delay the member's syncs
+	if id == "" {
+		id = r.syncProtocol()
+	}
+	var failed error
+	_, err := (&session{r: r, peer: p}).open(ctx, id, nil, func(ctx context.Context, s *session) error {
+		for opened, sent := time.Now(), 0; sent+wire.MaxTopics < maxRequests && time.Since(opened) < digestStreamAge; {
+			batch := d.nextBatch(ctx, st, linger)
+			if len(batch) == 0 {
+				break
+			}
+			sent += len(batch)
+			if failed = batch.send(ctx, s); failed != nil {
+				break
+			}
+		}
+		return failed
+	})
+	if failed != nil {
+		return nil // the requests that are still waiting get a new stream
+	}
+	return err
+}
+
+// digestBatch holds the callers of each query. Equal queries, as from concurrent writers, share one round trip.
+type digestBatch map[digestQuery][]chan digestAnswer
+
+// nextBatch returns the waiting requests, with at most wire.MaxTopics different queries.
+func (d *digestStreams) nextBatch(ctx context.Context, st *digestStream, linger bool) digestBatch {
+	batch := digestBatch{}
+	add := func(r digestRequest) { batch[r.digestQuery] = append(batch[r.digestQuery], r.answer) }
+	if linger && d.idle.TryAcquire(1) {
+		select {
+		case r := <-st.requests:
+			add(r)
+		case <-time.After(digestStreamIdle):
+		case <-ctx.Done():
+		}
+		d.idle.Release(1)
+	}
+	for len(batch) < wire.MaxTopics {
+		select {
+		case r := <-st.requests:
+			add(r)
+		default:
+			return batch
+		}
+	}
+	return batch
+}
+
+// send runs the queries and answers every caller. It returns an error if the stream has failed.
+func (b digestBatch) send(ctx context.Context, s *session) (failed error) {
+	for q, callers := range b {
+		a := digestAnswer{err: failed}
+		if failed == nil {
+			if a.err = s.checkHolds(ctx, q.topic); a.err == nil {
+				a.items, a.err = s.digests(q.topic, q.owners())
+			}
+			if !a.conclusive() {
+				failed = a.err
+			}
+		}
+		for _, c := range callers {
+			c <- a
+		}
+	}
+	return failed
+}
+
+// checkHolds returns errLacksTopic if the peer does not hold topic, and would therefore reset the stream in response to a query. If the
+// peer publishes no list, a sync shows its topics.
+func (s *session) checkHolds(ctx context.Context, topic string) error {
+	var held holding
+	read := func(t *loop) { held = t.owners().holding(s.owner(), topic) }
+	err := s.r.do(ctx, read)
+	if err == nil && held == mayHold && s.r.hasTopic(topic) {
+		_, _ = s.r.syncWith(ctx, s.peer) // only its hello matters
+		err = s.r.do(ctx, read)
+	}
+	if held == lacks {
+		return errLacksTopic
+	}
+	return err
+}

@@ -1,0 +1,245 @@
+// This file keeps the connections that policy.Partners chooses, syncs over them, and reports topics whose holders are split.
+
+package replica
+
+import (
+	"bytes"
+	"context"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+const (
+	// routePrefix, followed by a topic, is the key on members of a holder's policy.Route.
+	routePrefix = "route/"
+	// holderPoll is how often awaitHolders checks its condition.
+	holderPoll = 20 * time.Millisecond
+)
+
+// partners is the loop's state for the topics that only some members hold.
+type partners struct {
+	*policy.Partners
+	tag    string // protects their connections
+	hellos helloTopics
+	seq    uint64            // of the members topic when the holders were last read
+	stale  bool              // something else that decides who the holders are has changed since
+	pushed map[string]uint64 // the seq of each topic when syncs were last scheduled
+}
+
+func newPartners(r *Replica) *partners {
+	return &partners{
+		Partners: policy.NewPartners(r.self), tag: "p2pnode.partner/" + r.cfg.Network, hellos: helloTopics{}, pushed: map[string]uint64{},
+	}
+}
+
+// readHolders passes the holders of topics to the policy, if they may have changed.
+func (ps *partners) readHolders(v ownerView, topics []string, now time.Time) {
+	for name := range ps.Topics() {
+		if !slices.Contains(topics, name) {
+			ps.SetHolders(name, nil, 0, nil)
+			delete(ps.pushed, name)
+		}
+	}
+	seq := v.topics[wire.Members].seq
+	if expired := ps.hellos.expire(v); !expired && !ps.stale && seq == ps.seq {
+		return
+	}
+	ps.seq, ps.stale = seq, false
+	alive := v.liveHolders(wire.Members, now)
+	for _, topic := range topics {
+		holders := slices.DeleteFunc(slices.Clone(alive), func(id gossipstate.ID) bool { return v.holding(id, topic) == lacks })
+		var others []policy.Holder
+		if len(holders) < len(alive) {
+			for _, id := range holders {
+				others = append(others, v.holder(id, topic))
+			}
+		}
+		ps.SetHolders(topic, others, len(alive)-len(holders), v.holder(v.self, topic).Route)
+	}
+}
+
+func (v ownerView) holder(id gossipstate.ID, topic string) policy.Holder {
+	item, _ := v.members().Item(id)
+	h := policy.Holder{
+		ID: id, Legacy: v.topicList(id) == nil, Assumed: v.holding(id, topic) == mayHold, Addrs: uint64(item.Generation),
+		Route: policy.DecodeRoute(v.described(id, routePrefix+topic)),
+	}
+	if addrs := v.members().GetOwned(id, keyAddrs); addrs.Live() {
+		h.Addrs += uint64(addrs.Entry.Version)
+	}
+	return h
+}
+
+// routeChanges returns the mutations that bring this node's published routes up to date.
+func (ps *partners) routeChanges(v ownerView) (changes []gossipstate.Mutation) {
+	routes := map[string][]byte{}
+	for _, rec := range v.members().ListOwned(v.self, routePrefix) {
+		routes[rec.Entry.Key] = nil
+	}
+	for name, links := range ps.Topics() {
+		routes[routePrefix+name] = links.Route.Encode()
+	}
+	for _, key := range slices.Sorted(maps.Keys(routes)) {
+		if value := routes[key]; !bytes.Equal(value, v.described(v.self, key)) {
+			changes = append(changes, gossipstate.Mutation{Key: key, Value: value, Delete: value == nil})
+		}
+	}
+	return changes
+}
+
+// maintain dials the missing partners, schedules syncs with the others, and publishes this node's routes and topics.
+func (ps *partners) maintain(t *loop, urgent bool, now time.Time) {
+	r, v := t.r, t.owners()
+	ps.readHolders(v, r.Topics(), now)
+	plan := ps.Plan(t.view(now), urgent)
+	for _, id := range plan.Keep {
+		r.host.ConnManager().Protect(PeerOf(id), ps.tag)
+	}
+	for _, id := range plan.Release {
+		r.host.ConnManager().Unprotect(PeerOf(id), ps.tag)
+	}
+	for _, id := range plan.Dial {
+		t.tasks.spawn(func(ctx context.Context) {
+			err := r.connect(ctx, id)
+			r.do(ctx, func(*loop) { ps.Dialled(id, err == nil, time.Now()) })
+		})
+	}
+	for name, links := range ps.Topics() {
+		ps.scheduleSyncs(r, t.links, t.topics[name], links.Connected, now)
+	}
+	if !t.beats() || t.disk.fault != nil {
+		return
+	}
+	if changes := v.withTopicList(ps.routeChanges(v)); len(changes) > 0 {
+		if _, err := t.commit(t.members(), changes, now); err != nil {
+			r.log.Debug("cannot publish this node's topics and routes; will retry", "error", err)
+		}
+	}
+}
+
+// release ends the protection of all partners, because the host may outlive the replica.
+func (ps *partners) release(r *Replica) {
+	for _, id := range ps.All() {
+		r.host.ConnManager().Unprotect(PeerOf(id), ps.tag)
+	}
+}
+
+// scheduleSyncs runs anti-entropy with the partners on tt that are not neighbours, and so send no fingerprints. They take turns, one in
+// each interval. Where no rumors flow, every change causes a sync.
+func (ps *partners) scheduleSyncs(r *Replica, links linkSet, tt *topicState, connected []gossipstate.ID, now time.Time) {
+	interval := r.cfg.AntiEntropy
+	for _, l := range links {
+		if l.compares(tt) {
+			interval = max(interval, policy.IdleSyncEvery/2)
+		}
+	}
+	changed := ps.pushed[tt.name] != tt.seq
+	ps.pushed[tt.name] = tt.seq
+	for _, id := range connected {
+		l := links[PeerOf(id)]
+		if l.compares(tt) || !l.SyncAt.IsZero() {
+			continue
+		}
+		due := l.syncedAt(tt).Add(interval * time.Duration(len(connected)))
+		if r.self.Compare(id) > 0 {
+			due = due.Add(policy.YieldSync)
+		}
+		if !l.InSession() && now.After(due) || changed && (r.cfg.PullOnly || r.host.Network().Connectedness(l.peer) == network.Limited) {
+			l.SyncAt = now
+		}
+	}
+}
+
+// compares reports whether the peer's beats carry a fingerprint of tt.
+func (l *link) compares(tt *topicState) bool {
+	return l.beats != nil && slices.Contains(l.beats.theirTopics, tt.name) && slices.Contains(l.beats.ourTopics, tt.name)
+}
+
+// noteSynced records a complete sync of topics. l may be nil.
+func (l *link) noteSynced(topics []wire.SyncSummary, now time.Time) {
+	if l == nil {
+		return
+	}
+	if l.synced == nil {
+		l.synced = map[string]time.Time{}
+	}
+	for _, sum := range topics {
+		l.synced[sum.Topic] = now
+	}
+}
+
+// syncedAt returns when tt was last synced with the peer, or the zero time if it has not been since this node joined it.
+func (l *link) syncedAt(tt *topicState) time.Time {
+	if at := l.synced[tt.name]; at.UnixMicro() >= int64(tt.began) {
+		return at
+	}
+	return time.Time{}
+}
+
+// fetching reports whether a topic that has not been synced with any holder is likely to be soon, and brings those syncs forward.
+func (ps *partners) fetching(v ownerView, now time.Time) (fetching bool) {
+	for name, topic := range ps.Topics() {
+		synced := false
+		for _, l := range v.links {
+			synced = synced || !l.syncedAt(v.topics[name]).IsZero() && v.live.Status(l.owner) == liveness.Alive && v.holding(l.owner, name) == holds
+		}
+		if synced {
+			continue
+		}
+		fetching = fetching || topic.Searching || len(topic.Connected) > 0
+		for _, id := range topic.Connected {
+			if l := v.links[PeerOf(id)]; !l.InSession() && l.SyncBackoff == 0 {
+				l.SyncAt = now
+			}
+		}
+	}
+	return fetching
+}
+
+// awaitHolders blocks until each topic that only some members hold has been synced with one of them, or none can be reached, or ctx
+// ends. A sync with any other peer leaves such a topic empty, and a write to it could then lose to an older value.
+func (r *Replica) awaitHolders(ctx context.Context) error {
+	for {
+		var fetching bool
+		if err := r.do(ctx, func(t *loop) {
+			now := time.Now()
+			t.partners.maintain(t, true, now)
+			if fetching = t.partners.fetching(t.owners(), now); fetching {
+				t.dueSyncs(now)
+			}
+		}); err != nil || !fetching {
+			return err
+		}
+		if err := sleepFor(ctx, holderPoll); err != nil {
+			return err
+		}
+	}
+}
+
+// TopicSplit is a topic whose live holders are not all connected to each other, directly or through other holders.
+type TopicSplit struct {
+	Topic       string
+	Unreachable []peer.ID // the holders with which this node does not replicate the topic
+	Established bool      // one of them has been a member for some time
+}
+
+// Splits returns the topics of this node that have been split for 10 s or more, sorted by name. Errors: ErrStopped and that of ctx.
+func (r *Replica) Splits(ctx context.Context) (splits []TopicSplit, err error) {
+	err = r.do(ctx, func(t *loop) {
+		for name, links := range t.partners.Topics() {
+			if ids := links.Unreachable; len(ids) > 0 {
+				splits = append(splits, TopicSplit{Topic: name, Unreachable: peersOf(ids), Established: slices.ContainsFunc(ids, t.established)})
+			}
+		}
+	})
+	return splits, err
+}
