@@ -53,12 +53,13 @@ type Config struct {
 	KeepAfter time.Duration
 	// MaxMemory is the memory budget for the state of all owners on all topics, in bytes, as estimated by gossipstate.Footprint. State
 	// on "members" may exceed it by a sixteenth. When the budget is used up, new owners are rejected, and an established member may
-	// evict members that have been known for less than half as long. Default 16 MiB, which holds about 3,500 nodes with little state, or
-	// 15 at their quota. Range 4 MiB to 64 GiB. In an open network, any peer that can connect can fill the whole budget.
+	// evict members that have been known for less than half as long. A Follower returns ErrMemoryFull instead. Default 256 MiB, as for
+	// a node; range 4 MiB to 64 GiB. In an open network, any peer that can connect can fill the whole budget, so lower it there: 16 MiB
+	// hold about 3,500 nodes with little state, or 15 at their quota.
 	MaxMemory int
 	// LargeState raises the limits of each owner on each topic from wire.MaxEntries and wire.MaxBytes to wire.MaxLargeEntries and
-	// wire.MaxLargeBytes. The node advertises this, and writes beyond the lower limits only while all members do. Raise MaxMemory with
-	// it. Default false, because a single peer could then fill the memory of an open network. A replica with a Gate and a Follower
+	// wire.MaxLargeBytes. The node advertises this, and writes beyond the lower limits only while all members do.
+	// Default false, because a single peer could then fill the memory of an open network. A replica with a Gate and a Follower
 	// always have the large limits.
 	LargeState bool
 	// History is the number of superseded values per key that this node keeps in memory for Topic.History. Default 8, range 1 to 64.
@@ -97,7 +98,7 @@ type Config struct {
 func DefaultConfig(network string) Config {
 	return Config{
 		Network: network, Topics: []string{"main"}, AntiEntropy: 10 * time.Second, TombstoneTTL: 168 * time.Hour,
-		Keep: true, KeepAfter: keeper.DefaultAfter, MaxMemory: 16 << 20,
+		Keep: true, KeepAfter: keeper.DefaultAfter, MaxMemory: 256 << 20,
 		Neighbours: policy.NeighboursWanted, History: gossipstate.DefaultHistoryPerKey, Liveness: liveness.DefaultConfig(), FirstSync: 5 * time.Second,
 	}
 }

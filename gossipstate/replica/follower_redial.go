@@ -91,14 +91,16 @@ func (t *loop) redialNodes(now time.Time) {
 
 // AwaitSync blocks until the follower has received everything that one peer holds. Unlike Ready, it does not give up after
 // Config.FirstSync. In a network with authorities, it returns ErrNotAdmitted for as long as the host is refused; the follower keeps
-// redialling, and so joins when it has been granted membership. Other errors: ErrStopped, or that of ctx.
+// redialling, and so joins when it has been granted membership. It returns ErrMemoryFull for as long as any state does not fit into
+// Config.MaxMemory. Other errors: ErrStopped, or that of ctx.
 func (f *Follower) AwaitSync(ctx context.Context) error {
-	var synced, refused chan struct{}
-	if err := f.r.do(ctx, func(t *loop) { synced, refused = t.firstSync, t.refused }); err != nil {
+	var synced, refused, exceeded chan struct{}
+	if err := f.r.do(ctx, func(t *loop) { synced, refused, exceeded = t.firstSync, t.refused, t.memory.exceeded }); err != nil {
 		return err
 	}
 	select {
 	case <-refused:
+	case <-exceeded:
 	case <-synced:
 	case <-ctx.Done():
 		return ctx.Err()
@@ -109,7 +111,7 @@ func (f *Follower) AwaitSync(ctx context.Context) error {
 	case <-refused:
 		return f.r.notAdmitted()
 	default:
-		return nil
+		return f.r.checkExceeded(exceeded)
 	}
 }
 

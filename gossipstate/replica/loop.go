@@ -121,6 +121,9 @@ func newLoop(r *Replica) (*loop, error) {
 		memory: newMemoryBudget(r.cfg.MaxMemory, r.cfg.Liveness.ForgetAfter), report: newMemoryReport(), quotas: newQuotas(),
 		admission: policy.NewAdmission(), sessionBytes: sessionBytes, partners: newPartners(r),
 	}
+	if r.follows {
+		t.memory.reportToReaders()
+	}
 	t.disk = newPersister(r.cfg.Store, r.self, t.topics, live, &r.counters, t.awaitDisk)
 	t.polls.needRumors = map[gossipstate.ID]bool{}
 	t.pulls, t.neighbours = policy.NewPulls(t.rng), policy.NewNeighbours(r.self, r.cfg.Neighbours, t.rng)

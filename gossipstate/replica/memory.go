@@ -66,6 +66,7 @@ type memoryBudget struct {
 	flood    flood
 	rejected rejectedCopies          // copies that syncs do not request for now
 	lacking  map[copyKey]lackingCopy // copies that this node reports as lacking; at most maxRejected
+	exceeded chan struct{}           // closed while a follower lacks copies; nil in a member
 
 	forgotten uint64 // number of forgotten owners at the last call of shouldShrink
 	shrunk    uint64 // the same number when it last returned true
@@ -93,9 +94,10 @@ func (m *memoryBudget) nearlyFull(v ownerView) bool {
 }
 
 func (m *memoryBudget) occupancy(v ownerView, tt *topicState) policy.Occupancy {
+	nearlyFull := m.nearlyFull(v) && (!m.ofFollower() || len(m.lacking) > 0)
 	return policy.Occupancy{
 		Topic: tt.name, Absent: v.topics[wire.Members].items.Len() - tt.items.Len(),
-		NearlyFull: m.nearlyFull(v), RejectedFull: len(m.rejected) >= maxRejected,
+		NearlyFull: nearlyFull, RejectedFull: len(m.rejected) >= maxRejected,
 	}
 }
 
@@ -131,7 +133,7 @@ func (m *memoryBudget) reserve(v ownerView, tt *topicState, d *gossipstate.Diges
 		return nil, true
 	}
 	lived := v.live.Lived(d.Owner)
-	if lived == 0 || lived <= m.backoffLived && now.Before(m.backoffUntil) {
+	if m.ofFollower() || lived == 0 || lived <= m.backoffLived && now.Before(m.backoffUntil) {
 		return nil, false
 	}
 	younger := v.evictionCandidates(func(owner gossipstate.ID) bool { return v.live.Lived(owner) < lived/2 })
@@ -196,6 +198,7 @@ func (m *memoryBudget) reject(topic string, d *gossipstate.Digest, from peer.ID,
 		return
 	}
 	m.lacking[key] = lackingCopy{digest: *d, from: from, at: now}
+	m.updateExceeded()
 }
 
 // pruneLacking removes the lacking copies that have arrived or expired, and those that are now unwanted for another reason.
@@ -208,6 +211,7 @@ func (m *memoryBudget) pruneLacking(v ownerView, unwanted func(*topicState, *gos
 		}
 		return now.Sub(c.at) > lackingFor || unwanted(tt, &c.digest)
 	})
+	m.updateExceeded()
 }
 
 // copyRequest is a copy to pull, and the peer that offered it.

@@ -180,7 +180,7 @@ func TestManyMembersAreNotInDoubtBeforeTheirBeatsCanHaveCome(t *testing.T) {
 func TestAFloodOfManyOwnersDoesNotLengthenItsStay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		n := c.start()
+		n := c.start(withConfig(func(c *Config) { c.MaxMemory = 16 << 20 }))
 		time.Sleep(time.Second)
 		for range 3000 { // if they were indirectly monitored members, each would be heard once in 23 minutes
 			a := newAuthor(t)

@@ -22,6 +22,8 @@ import (
 // for shared keys, and each owner's entry for owned keys. A reader that falls behind receives Lagged with the number of missed events,
 // followed by a new snapshot. The sequence ends when the caller stops iterating, or with an error when ctx ends or the replica stops.
 // The caller may use any method of the replica while iterating.
+//
+// On a Follower, the sequence ends with ErrMemoryFull as soon as any state does not fit into Config.MaxMemory.
 func (t *Reader) Watch(ctx context.Context, prefix string) iter.Seq2[Event, error] {
 	return t.watch(ctx, prefix, func(tt *topicState) iter.Seq[Event] { return tt.snapshot(prefix) })
 }
@@ -44,9 +46,11 @@ func (t *Reader) watch(ctx context.Context, prefix string, begin func(*topicStat
 	return func(yield func(Event, error) bool) {
 		f := newFeed[*Event]()
 		var events iter.Seq[Event]
-		err := t.do(ctx, func(_ *loop, tt *topicState) { tt.feeds[f], events = prefix, begin(tt) })
+		var exceeded <-chan struct{}
+		err := t.do(ctx, func(l *loop, tt *topicState) { tt.feeds[f], events, exceeded = prefix, begin(tt), l.memory.exceeded })
 		if err == nil {
 			defer t.do(context.WithoutCancel(ctx), func(_ *loop, tt *topicState) { delete(tt.feeds, f) })
+			err = t.r.checkExceeded(exceeded)
 		}
 		var missed uint64
 		for err == nil {
@@ -65,6 +69,8 @@ func (t *Reader) watch(ctx context.Context, prefix string, begin func(*topicStat
 				var queued []*Event
 				queued, missed = f.take()
 				events = copiesOf(queued)
+			case <-exceeded:
+				err = t.r.memoryFull()
 			case <-ctx.Done():
 				err = ctx.Err()
 			case <-t.handle.left:

@@ -7,7 +7,7 @@ import { sha256 } from '@noble/hashes/sha2.js'
 import { bytesToHex, concatBytes, utf8ToBytes } from '@noble/hashes/utils.js'
 import { decodeCursor, encodeCursor, Sequencer } from './broadcast.js'
 import { uint64 } from './protobuf.js'
-import { Replicator } from './replicator.js'
+import { MemoryFullError, Replicator } from './replicator.js'
 import { peerIdOf, View } from './view.js'
 import { validName } from './wire.js'
 
@@ -123,6 +123,8 @@ export class Follower {
   #stop = new AbortController()
   #stopped
   #synced = false
+  /** @type {Error | undefined} set from a sync that exceeds maxMemory until the next complete one */
+  #full
   /** @type {Set<(changes: Change[]) => void>} */
   #listeners = new Set()
 
@@ -158,10 +160,15 @@ export class Follower {
       onChange: () => this.#refresh(),
       onSync: (error) => {
         this.#synced = !error
+        if (error instanceof MemoryFullError) {
+          this.#full = error
+          this.#refresh()
+        }
         if (error) {
-          if (becomeReady && ++attempts >= peers.length && performance.now() >= giveUp) stop.abort(error)
+          if (becomeReady && (this.#full || (++attempts >= peers.length && performance.now() >= giveUp))) stop.abort(error)
           else if (onError) queueMicrotask(() => onError(error)) // so that a throwing callback does not stop the follower
         } else {
+          this.#full = undefined
           becomeReady?.()
           becomeReady = undefined
         }
@@ -220,7 +227,7 @@ export class Follower {
 
   /**
    * Yields a `set` for each key that `list(prefix)` returns, and then every change. A slow reader gets only the latest change of each
-   * key. The iteration ends when signal aborts or the follower is closed.
+   * key. The iteration ends when signal aborts or the follower is closed. It throws if the state exceeds `maxMemory`.
    *
    * @param {string} [prefix]
    * @param {{ signal?: AbortSignal }} [options]
@@ -249,7 +256,7 @@ export class Follower {
 
   /**
    * Yields the broadcast events that arrive from now on, in FIFO or causal order, and a gap where events are no longer retained. The
-   * iteration ends when signal aborts or the follower is closed.
+   * iteration ends when signal aborts or the follower is closed. It throws if the state exceeds `maxMemory`.
    *
    * @param {object} [options]
    * @param {string} [options.name] Only events with this name. Gaps are always reported.
@@ -306,6 +313,7 @@ export class Follower {
     signal?.addEventListener('abort', abort)
     try {
       while (!signal?.aborted && !this.#stop.signal.aborted) {
+        if (this.#full) throw this.#full
         const next = take()
         if (next) yield next
         else await new Promise((resolve) => { wake = () => resolve(undefined) })

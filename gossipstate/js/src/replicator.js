@@ -31,6 +31,15 @@ const REPAIR_TIME = 5_000
 /** How long nodes must omit an owner before the client drops it. A node that has just started may not hold it yet. */
 export const FORGET_AFTER = 30_000
 
+/** The state of the topic does not fit into maxMemory. */
+export class MemoryFullError extends Error {
+  name = 'MemoryFullError'
+
+  constructor() {
+    super('the state exceeds maxMemory: raise that option')
+  }
+}
+
 export class Replicator {
   #libp2p
   #view
@@ -168,7 +177,7 @@ export class Replicator {
       await this.#checkOpen(connection)
       complete = await sync(connection, network, this.#topics, results, signal)
     } catch (cause) {
-      this.#apply(results)
+      if (this.#apply(results).has('refused')) throw new MemoryFullError()
       const { name, message } = /** @type {Error} */ (cause)
       const why = name === 'UnsupportedProtocolError' ? `it is not a node of the network ${network}`
         : connection && connection.status !== 'open' ? `it closed the connection (in a network with authorities, ${this.#libp2p.peerId} needs a grant)`
@@ -176,7 +185,7 @@ export class Replicator {
       throw new Error(`can't sync with ${target}: ${why}`, { cause })
     }
     const applied = this.#apply(results)
-    if (applied.has('refused')) throw new Error('the state exceeds maxMemory: raise that option')
+    if (applied.has('refused')) throw new MemoryFullError()
     if (applied.has('invalid')) throw new Error(`can't sync with ${target}: a snapshot does not match its signed Merkle root`)
     if (!complete && applied.size === 0 && !results.some((r) => r.advanced)) throw new Error(`can't sync with ${target}: it ends the stream without sending anything new`)
     return complete && !applied.has('retry')

@@ -72,6 +72,18 @@ test('a follower of a testnet', async (t) => {
     await eventually(() => assert.deepEqual([payloads(resumed), payloads(replayed)], [['hi', 'v2'], ['v1', 'hi', 'v2']]))
   })
 
+  await t.test('fails while the state exceeds maxMemory', { timeout: DEADLINE }, async () => {
+    const limited = { ...options, maxMemory: 200_000, timeout: Infinity }, full = { name: 'MemoryFullError' }
+    const small = await follow(await startLibp2p(defer), limited), keys = ['big/1', 'big/2', 'big/3', 'big/4']
+    const failures = [small.watch('none/'), small.events()].map((iteration) => assert.rejects(iteration.next(), full))
+    for (const key of keys) await n1.set(key, 'x'.repeat(60_000))
+    await Promise.all(failures)
+    await assert.rejects(follow(await startLibp2p(defer), { ...limited, peers: [n1.tcp] }), full)
+    for (const key of keys) await n1.call('DELETE', `/v1/state/${key}`)
+    await eventually(async () => assert.equal((await small.watch('other').next()).value.key, 'other'))
+    await small.close()
+  })
+
   await t.test('explains a wrong network or topic', async () => {
     await eventually(() => assert.rejects(follow(libp2p, { ...options, network: 'main', timeout: 0 }), /is not a node of the network main/))
     await eventually(() => assert.rejects(follow(libp2p, { ...options, topic: 'nope', timeout: 0 }), /does not replicate the topic nope/))
