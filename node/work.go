@@ -40,7 +40,7 @@ func (n *Node) workSettings(c *WorkConfig) (worker.Config, error) {
 		return n.cfg.Profile == ProfileLocal || listed[id] || n.gate.Submits(gossipstate.ID(id))
 	}
 	programs, err := n.makePrograms(c)
-	return worker.Config{Enabled: c.Enabled, Threads: c.Threads, Trusted: trusted, Programs: programs}, err
+	return worker.Config{Enabled: c.Enabled, Threads: c.Threads, Trusted: trusted, Programs: programs, Keep: n.cfg.State.Keep}, err
 }
 
 // submitters returns the owners that Submitters lists.
@@ -130,6 +130,7 @@ func (s *workState) Watch(ctx context.Context, prefix string) iter.Seq2[worker.C
 				c.Synced = true
 			case e.Kind == replica.Put || e.Kind == replica.Deleted:
 				c, err = workChange(e.New)
+				c.Retired = c.Deleted && (e.Cause == replica.CauseForgotten || e.Cause == replica.CauseAccess)
 			default:
 				continue
 			}

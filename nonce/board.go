@@ -50,10 +50,11 @@ type job struct {
 	frozen  Progress  // the rest of what it was then
 	hidden  bool      // it was withdrawn and removed; see Board.Hidden
 
-	submitter ID
-	def       Job
-	problem   Problem
-	cells     Cells
+	submitter  ID
+	def        Job
+	definition []byte // def as published
+	problem    Problem
+	cells      Cells
 
 	agreed       agreement // of an exec job; see agree
 	shareProblem Problem   // nil unless the job needs shares
@@ -66,6 +67,7 @@ type job struct {
 	claimed  uint64   // reported nonces, summed over workers: what is above the union was done twice
 	hits     int      // verified results, summed over workers
 	end      End      // the submitter's end record, if it is valid; see keep
+	outcome  outcome  // the outcome record that counts; see chooseOutcome
 }
 
 // record holds what one worker, or the submitter, has published about one job.
@@ -92,6 +94,9 @@ type record struct {
 	statusEpoch uint64
 	waiver      []ID // nil if there is none; only the submitter's counts
 	waiverEpoch uint64
+
+	pages   map[int]outcomePage
+	outcome outcome // assembled from pages
 }
 
 type segment struct {
@@ -193,6 +198,11 @@ func (b *Board) stale(j *job, r *record) []Key {
 			keys = append(keys, Key{Job: j.id, Part: PartDone, Segment: n})
 		}
 	}
+	for _, n := range slices.Sorted(maps.Keys(r.pages)) {
+		if r.pages[n].epoch != b.epoch {
+			keys = append(keys, Key{Job: j.id, Part: PartOutcome, Segment: n})
+		}
+	}
 	return keys
 }
 
@@ -226,7 +236,7 @@ func (b *Board) define(owner ID, id JobID, value []byte, now time.Time) (bool, e
 	j := b.job(id)
 	j.defined, j.epoch, j.ended, j.frozen, j.hidden = true, b.epoch, 0, Progress{}, false
 	j.submitter, j.def, j.problem, j.cells, j.first = owner, def, problem, def.Cells(), now
-	j.shareProblem, j.changed = openShares(kind, &def), true
+	j.shareProblem, j.changed, j.definition = openShares(kind, &def), true, slices.Clone(value)
 	b.withdrawn = slices.DeleteFunc(b.withdrawn, func(w JobID) bool { return w == id })
 	b.defines[owner]++
 	for _, w := range j.ids() {
@@ -245,10 +255,12 @@ func (b *Board) define(owner ID, id JobID, value []byte, now time.Time) (bool, e
 			r.segments[n] = s
 		}
 		b.count(b.verify(j, w))
+		b.count(b.assembleOutcome(j, w))
 		j.changed, r.changed = true, now
 		b.tidy(j, w)
 	}
 	b.count(b.keep(j))
+	b.chooseOutcome(j)
 	return true, nil
 }
 
@@ -270,6 +282,13 @@ func (b *Board) withdraw(owner ID, id JobID, now time.Time) bool {
 		r.done, r.verified, r.nonces, r.standing = RangeSet{}, nil, 0, standing{}
 	}
 	release(b.defines, owner)
+	j.definition = nil
+	b.chooseOutcome(j)
+	return true
+}
+
+// listWithdrawn keeps a job without a definition for display, and forgets the oldest one beyond the limit.
+func (b *Board) listWithdrawn(id JobID) {
 	b.withdrawn = append(b.withdrawn, id)
 	if len(b.withdrawn) > maxWithdrawn {
 		old := b.jobs[b.withdrawn[0]]
@@ -277,7 +296,6 @@ func (b *Board) withdraw(owner ID, id JobID, now time.Time) bool {
 		old.ended, old.frozen = 0, Progress{}
 		b.forget(old)
 	}
-	return true
 }
 
 // say applies a worker's key for a job, or withdraws it if value is nil.
@@ -308,6 +326,8 @@ func (b *Board) say(owner ID, k Key, value []byte, now time.Time) (bool, error) 
 		j.changed, r.changed = true, now
 	case PartEnd:
 		err = b.sayEnd(j, owner, value)
+	case PartOutcome:
+		err = b.sayOutcome(j, owner, k.Segment, value)
 	case PartStatus:
 		err = b.sayStatus(r, value)
 		j.noteRemoval()
@@ -321,7 +341,7 @@ func (b *Board) say(owner ID, k Key, value []byte, now time.Time) (bool, error) 
 
 // tidy drops the record of worker w when it says nothing any more.
 func (b *Board) tidy(j *job, w ID) {
-	if r := j.workers[w]; !r.hasLease && !r.hasFound && !r.hasEnd && !r.hasStatus && r.waiver == nil && len(r.segments) == 0 {
+	if r := j.workers[w]; !r.hasLease && !r.hasFound && !r.hasEnd && !r.hasStatus && r.waiver == nil && len(r.segments)+len(r.pages) == 0 {
 		j.recount(r)
 		delete(j.workers, w)
 		release(b.works, w)

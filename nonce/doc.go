@@ -18,6 +18,8 @@
 //	                                 finished when its workers are forgotten or delete their own records
 //	work/<job>/status     worker     {"declined":"paused"}: why it takes no part; {} if it takes part and reports shares
 //	work/<job>/waiver     submitter  {"workers":["<64 hex>"]}: workers whose cells count without shares
+//	work/<job>/outcome/<n> any node  {"done":"95","results":"1","failed":"2"}, and the results in the pages n = 1, 2, ..: how the job
+//	                                 ended, if it has no end record or its submitter has gone
 //
 // If the definition has "shares":true, segments also list the shares of their cells: nonces that meet [Job.ShareTarget]. A cell then
 // counts only with two shares or a second worker, and a worker with too few shares in total is disregarded.

@@ -29,13 +29,15 @@ const (
 	PartStatus
 	// PartWaiver holds the submitter's list of workers whose cells count without shares.
 	PartWaiver
+	// PartOutcome holds one page of a record of how the job ended, which any node may publish.
+	PartOutcome
 )
 
 // Key is the parsed form of a work key.
 type Key struct {
 	Job     JobID
 	Part    Part
-	Segment int // for PartDone, 0..MaxSegments-1; otherwise 0
+	Segment int // for PartDone, 0..MaxSegments-1; for PartOutcome, the page; otherwise 0
 }
 
 // String returns the key as it appears in the state.
@@ -54,6 +56,8 @@ func (k Key) String() string {
 		return base + "/status"
 	case PartWaiver:
 		return base + "/waiver"
+	case PartOutcome:
+		return base + "/outcome/" + strconv.Itoa(k.Segment)
 	}
 	return base
 }
@@ -90,6 +94,12 @@ func ParseKey(text string) (Key, error) {
 			return Key{}, refuse(Malformed, "key %.80q: segment is not 0 to %d", text, MaxSegments-1)
 		}
 		k.Part, k.Segment = PartDone, int(n)
+	case strings.HasPrefix(part, "outcome/"):
+		n, err := parseDecimal(part[len("outcome/"):])
+		if err != nil || n >= maxOutcomePages {
+			return Key{}, refuse(Malformed, "key %.80q: page is not 0 to %d", text, maxOutcomePages-1)
+		}
+		k.Part, k.Segment = PartOutcome, int(n)
 	}
 	return k, nil
 }

@@ -187,6 +187,10 @@ func (v view) describeProgram(p *Progress) {
 			p.Exec.Ready++
 		}
 	}
+	if j.over() == Failed {
+		p.Exec.Error, p.Exec.ErrorBy = j.outcome.err, j.outcome.errBy
+		return
+	}
 	failed := v.program.failed
 	for _, w := range j.ids() {
 		l := j.workers[w].lease.Program

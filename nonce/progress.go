@@ -74,6 +74,8 @@ type Progress struct {
 	// Map divides the range of a running job into up to 128 parts of about equal size, and has a character such as MapDone for each. It is
 	// empty once the job has ended.
 	Map string
+	// Keeper is the node that publishes the outcome of a job whose submitter has gone, and can remove it. It is zero for other jobs.
+	Keeper ID
 }
 
 // Proof is the evidence that the cells of a job were scanned.
@@ -92,7 +94,7 @@ func (j *job) proofKind() Proof {
 	switch {
 	case !j.shares():
 		return ProofNone
-	case len(j.waiver()) > 0:
+	case len(j.waiver()) > 0 || j.outcome.waived:
 		return ProofWaived
 	}
 	return ProofShares
@@ -142,7 +144,7 @@ func (b *Board) Progress(id JobID, workers []Worker, now time.Time) (p Progress,
 	p = Progress{
 		ID: id, Name: j.def.Name, Kind: j.def.Kind, Submitter: j.submitter, Range: j.def.Range, Target: j.def.Target,
 		Stop: j.def.Stop, Cell: j.def.Cell, Cells: j.cells.Count(), Submitted: j.def.Submitted,
-		State: j.state(v), Done: max(done, j.end.Done), Total: j.def.Range.Len(), Duplicates: j.claimed - reported, Found: j.found(),
+		State: j.state(v), Done: max(done, j.end.Done, j.outcome.done), Total: j.def.Range.Len(), Duplicates: j.claimed - reported, Found: j.found(),
 		Priority: j.def.Weight(), Proof: j.proofKind(),
 	}
 	if p.State == Running {
@@ -165,16 +167,16 @@ func (b *Board) Progress(id JobID, workers []Worker, now time.Time) (p Progress,
 	return p, true
 }
 
-// End returns the end record that submitter should publish for its job id. ok is false if the job has not ended, if the workers found
-// more than MaxEnd results or MaxValue bytes of them, or if the published record is up to date. The record is published again if more
-// finished work becomes known.
+// End returns the end record that submitter should publish for its job id. ok is false if the job is running or has failed, if the
+// workers found more than MaxEnd results or MaxValue bytes of them, or if the published record is up to date. The record is published
+// again if more finished work becomes known.
 func (b *Board) End(id JobID, submitter ID) (e End, ok bool) {
 	j := b.jobs[id]
-	if j == nil || !j.defined || j.submitter != submitter || j.over() == 0 || j.hits > MaxEnd {
+	if j == nil || !j.defined || j.submitter != submitter || j.over() == 0 || j.over() == Failed || j.hits > MaxEnd {
 		return End{}, false
 	}
-	e = End{Done: max(j.cells.Numbers(j.done), j.end.Done), Found: j.found()}
-	return e, (e.Done > j.end.Done || len(e.Found) > len(j.end.Found)) && len(EncodeEnd(e)) <= MaxValue
+	e = End{Done: max(j.cells.Numbers(j.done), j.end.Done, j.outcome.done), Found: j.found()}
+	return e, (e.Done > j.end.Done || len(e.Found) > len(j.end.Found)) && len(e.Found) <= MaxEnd && len(EncodeEnd(e)) <= MaxValue
 }
 
 // Rest returns the done cells that worker must keep publishing for job id once the submitter has published the end record. These are the
@@ -211,7 +213,7 @@ func (b *Board) Rest(id JobID, worker ID) (twice RangeSet, ok bool) {
 // Results returns the number of verified results of job id: the sum over its workers, or the number in the end record if that is larger.
 func (b *Board) Results(id JobID) int {
 	if j := b.jobs[id]; j != nil {
-		return max(j.hits, len(j.end.Found))
+		return max(j.hits, len(j.end.Found), len(j.outcome.found))
 	}
 	return 0
 }
@@ -238,7 +240,7 @@ func (j *job) over() State {
 	case j.def.Stop == First && j.hits+len(j.end.Found) > 0:
 		return Done
 	case !j.closed() && !j.done.Covers(j.cells.run()):
-		return 0
+		return j.outcome.state
 	case j.def.Stop == First:
 		return Exhausted
 	}
@@ -263,6 +265,9 @@ func (j *job) state(v view) State {
 
 // failed returns the cells that too many workers died holding and that no worker is scanning.
 func (v view) failed() RangeSet {
+	if v.j.over() == Failed {
+		return v.j.outcome.failed.Subtract(v.j.done)
+	}
 	if v.program != nil {
 		return v.failedRuns()
 	}
@@ -275,7 +280,7 @@ func (v view) failed() RangeSet {
 	return NewRangeSet(cells...)
 }
 
-// found returns the verified results from workers and from the end record, sorted by nonce and without duplicates.
+// found returns the verified results from workers and from the end and outcome records, sorted by nonce and without duplicates.
 func (j *job) found() []Result {
 	var all []Result
 	if j.program() != nil {
@@ -286,7 +291,7 @@ func (j *job) found() []Result {
 		}
 	}
 	slices.SortFunc(all, func(a, b Result) int { return a.Worker.Compare(b.Worker) })
-	all = append(all, j.end.Found...)
+	all = slices.Concat(j.outcome.found, all, j.end.Found)
 	slices.SortStableFunc(all, func(a, b Result) int { return cmp.Compare(a.Nonce, b.Nonce) })
 	return slices.CompactFunc(all, func(a, b Result) bool { return a.Nonce == b.Nonce })
 }

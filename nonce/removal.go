@@ -1,11 +1,13 @@
 package nonce
 
+import "cmp"
+
 // Removed is the status with which a submitter asks all nodes to stop listing a job whose definition it has deleted.
 const Removed Cause = "removed"
 
-// noteRemoval hides a withdrawn job if its submitter has asked for that. The job stays hidden when the status is deleted.
+// noteRemoval hides a withdrawn job if its submitter or keeper has asked for that. The job stays hidden when the status is deleted.
 func (j *job) noteRemoval() {
-	if r := j.workers[j.submitter]; j.ended != 0 && r != nil && r.status.Declined == Removed {
+	if r := j.workers[cmp.Or(j.frozen.Keeper, j.submitter)]; j.ended != 0 && r != nil && r.status.Declined == Removed {
 		j.hidden = true
 	}
 }

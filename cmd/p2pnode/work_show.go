@@ -43,6 +43,9 @@ func (a *app) showJob(ctx context.Context, j api.Job, who *names) error {
 		line("fix", "%s", plain(w.Hint))
 	}
 	line("by", "%s", who.of(ctx, j.Submitter))
+	if j.Keeper != "" {
+		line("keeper", "%s", who.of(ctx, j.Keeper))
+	}
 	line("kind", "%s, stop %s", plain(j.Kind), plain(j.Stop))
 	if j.Exec != nil {
 		showExec(ctx, j.Exec, who, line)

@@ -352,6 +352,9 @@ func jobOf(p nonce.Progress, topic string) Job {
 		Priority: p.Priority, Proof: string(p.Proof), Unconfirmed: Uint64(p.Unconfirmed), Map: p.Map,
 		Found: list(p.Found, foundOf), Exec: execOf(p.Exec),
 	}
+	if p.Keeper != (nonce.ID{}) {
+		j.Keeper = ownerText(p.Keeper)
+	}
 	if rate := finite(p.NetworkRate); rate > 0 {
 		eta := float64(p.Total-p.Done) / rate
 		j.NetworkRate, j.ETASeconds = &rate, &eta
@@ -386,7 +389,8 @@ func (s *Server) failJob(err error, job string) *Error {
 	case errors.Is(err, worker.ErrNotFound):
 		return unknownJob(job)
 	case errors.Is(err, worker.ErrNotSubmitter):
-		return problem(node.CodeNotAllowed, fmt.Sprintf("job %s belongs to another node: only its submitter can cancel or remove it", clip(job)),
+		return problem(node.CodeNotAllowed, fmt.Sprintf("job %s belongs to another node: only its submitter can cancel or remove it, "+
+			"or the keeper that 'work show' names once the submitter has gone", clip(job)),
 			"to keep this node from working on it: p2pnode work refuse "+clip(job))
 	case errors.Is(err, worker.ErrRunning):
 		return problem(node.CodeNotAllowed, fmt.Sprintf("job %s is still running", clip(job)), "cancel it first")

@@ -406,6 +406,7 @@ type JobSummary struct {
 type Job struct {
 	JobSummary
 	Submitter  string  `json:"submitter"`
+	Keeper     string  `json:"keeper,omitempty" doc:"the node that keeps the outcome of a job whose submitter has gone, and can remove it"`
 	Submitted  Time    `json:"submitted"` // according to the submitter
 	Kind       string  `json:"kind"`
 	Range      Range   `json:"range"`

@@ -42,6 +42,10 @@ type Config struct {
 	// Enabled makes this node scan cells. A disabled pool still submits, cancels and verifies jobs, and reports their progress.
 	Enabled bool
 
+	// Keep lets this node publish the outcome of other nodes' finished jobs when their submitter or workers are retired, for up to 256
+	// jobs and 16 MiB. Leave it off in an open network, where any peer could use up this node's quota.
+	Keep bool
+
 	// Threads is the number of goroutines that scan, 0 to 1024. The default, 0, means GOMAXPROCS minus one, but at least 1. More than
 	// that slows down this process's networking.
 	Threads int

@@ -156,6 +156,9 @@ func (l *loop) onFeed(f feed, now time.Time) {
 	if mine && l.echo(k, c.Deleted) {
 		return
 	}
+	if err == nil && c.Deleted && c.Owner != l.cfg.Self {
+		l.beforeDeletion(k, c, now)
+	}
 	value := c.Value
 	if c.Deleted {
 		value = nil
@@ -264,6 +267,7 @@ func (l *loop) plan(now time.Time) {
 	if len(running) > 0 || l.noticesRemoval() {
 		l.tickAt = now.Add(tick)
 	}
+	l.wakeForOutcomes()
 	if !now.Before(l.sampleAt) {
 		l.sampleAt = now.Add(tick)
 		l.sample(workers, now)
@@ -305,6 +309,7 @@ func (l *loop) settle(workers []nonce.Worker, now time.Time) (running []nonce.Jo
 	for _, id := range l.board.Jobs() {
 		known[id] = true
 		state := l.board.State(id, workers, now)
+		l.recordFailure(id, state, now)
 		if !state.Over() {
 			running = append(running, id)
 			if l.running[id] == nil {
@@ -321,6 +326,7 @@ func (l *loop) settle(workers []nonce.Worker, now time.Time) (running []nonce.Jo
 	}
 	maps.DeleteFunc(l.running, func(id nonce.JobID, _ *run) bool { return !known[id] })
 	for _, id := range l.jobsTouched() {
+		l.settleOutcome(id, now)
 		_, _, defined := l.board.Job(id)
 		switch {
 		case known[id] && !defined, !known[id] && now.Sub(l.own[id].loaded) >= orphanAfter:

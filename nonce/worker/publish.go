@@ -30,6 +30,10 @@ type own struct {
 	usage    usage // of an exec job
 	lane     lane
 
+	draft      *draft    // nil if there is none
+	published  int       // pages of the outcome record that may be in the state while there is a draft
+	failureDue time.Time // when to record that this node's job has failed; zero if it has not
+
 	noticeUntil time.Time // until when the status says that this node has removed its job; zero if it has not
 
 	written map[nonce.Key]bool // by this process: their changes in the state are echoes
@@ -150,6 +154,7 @@ func (l *loop) next() []string {
 // onPut ends a commit. What failed, or was overtaken, stays pending.
 func (l *loop) onPut(err error, now time.Time) {
 	l.last = now
+	l.draftsPut(err, now)
 	if err != nil {
 		l.putFails.Add(1)
 		if l.failures == 0 {
@@ -158,6 +163,7 @@ func (l *loop) onPut(err error, now time.Time) {
 		l.retryAt = now.Add(backoff(l.failures))
 		l.failures++
 		l.sending = nil
+		l.settleRelease()
 		return
 	}
 	l.puts.Add(1)
@@ -190,6 +196,7 @@ func (l *loop) settleRelease() {
 func (l *loop) release(done chan struct{}) {
 	now := time.Now()
 	l.leaving = true
+	l.publishDrafts(now)
 	for _, id := range l.jobsTouched() {
 		l.leave(id, now)
 	}
@@ -317,6 +324,10 @@ func (l *loop) withdraw(id nonce.JobID, now time.Time) {
 		return
 	}
 	l.unsay(id, nonce.PartStatus, now)
+	if s := l.board.OutcomeStatus(id, l.cfg.Self); s.Counts || s.Recorded && o.draft != nil {
+		return // the job outlives its submitter
+	}
+	l.dropOutcome(id, now)
 	delete(l.own, id)
 }
 

@@ -12,15 +12,17 @@ const removalNotice = 10 * time.Second
 
 // Remove deletes a finished job that this node submitted, with its results. All connected nodes stop listing it, and its workers delete
 // their records. If another node submitted the job and has already deleted it, Remove hides it on this node only. Errors wrap ErrNotFound,
-// ErrNotSubmitter or ErrRunning.
+// ErrNotSubmitter or ErrRunning. If the submitter has gone, the job's keeper takes its place.
 func (p *Pool) Remove(ctx context.Context, id nonce.JobID) error {
 	return p.changeStatus(ctx, id, func(l *loop, now time.Time) error {
 		job, known := l.progress(id)
 		_, _, defined := l.board.Job(id)
+		outcome := l.board.OutcomeStatus(id, l.cfg.Self)
 		switch {
 		case !known:
 			return ErrNotFound
-		case job.Submitter != l.cfg.Self && defined:
+		case !defined && outcome.Counts:
+		case !defined && outcome.Recorded, job.Submitter != l.cfg.Self && defined:
 			return ErrNotSubmitter
 		case job.Submitter != l.cfg.Self:
 			l.board.Hide(id)
@@ -30,6 +32,7 @@ func (p *Pool) Remove(ctx context.Context, id nonce.JobID) error {
 		case defined:
 			l.deleteDefinition(id, now)
 		}
+		l.dropOutcome(id, now)
 		l.ownOf(id).noticeUntil = now.Add(removalNotice)
 		l.write(nonce.Key{Job: id, Part: nonce.PartStatus}, nonce.EncodeStatus(nonce.Status{Declined: nonce.Removed}), true, now)
 		return nil

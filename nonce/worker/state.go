@@ -32,5 +32,6 @@ type Change struct {
 	Key     string
 	Value   []byte // nil if Deleted is set
 	Deleted bool
+	Retired bool // with Deleted: the owner did not delete the key, but was forgotten or lost its membership
 	Synced  bool // marks the end of the snapshot; no other field is set
 }

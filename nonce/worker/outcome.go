@@ -1,0 +1,180 @@
+package worker
+
+// This file publishes outcome records, which keep a job finished when the keys that show it disappear with their owner.
+//
+// Every node that sees such a key go makes a draft: a record that is only on its own board. It publishes the draft after a random delay,
+// unless another node was first. If several records are published, all but the one that counts are deleted again.
+
+import (
+	"math/rand/v2"
+	"time"
+
+	"github.com/p2pnode/p2pnode/nonce"
+)
+
+// All are guesses.
+const (
+	// failureGrace is how long a job must look failed before its submitter records that. It can look so for a moment while the submitter
+	// learns which workers are alive.
+	failureGrace = 3 * time.Second
+	draftDelay   = 100 * time.Millisecond // least delay of a draft, in which the other keys of a retired owner go
+	draftSpread  = 2 * time.Second        // longest random delay on top of that
+	draftRetry   = time.Minute            // after a draft could not be published
+	maxKeptJobs  = nonce.MaxWorkerJobs / 4
+	maxKeptBytes = 16 << 20 // a quarter of the quota in a trusted network
+)
+
+// draft is an outcome record of this node that is not committed yet.
+type draft struct {
+	pages [][]byte
+	due   time.Time
+	sent  bool // the pages are in the outbox
+}
+
+func outcomeKey(id nonce.JobID, page int) nonce.Key {
+	return nonce.Key{Job: id, Part: nonce.PartOutcome, Segment: page}
+}
+
+// beforeDeletion is called before the board learns that another owner's key k is gone.
+func (l *loop) beforeDeletion(k nonce.Key, c Change, now time.Time) {
+	_, submitter, defined := l.board.Job(k.Job)
+	ofSubmitter := defined && c.Owner == submitter
+	switch {
+	case !c.Retired:
+		if ofSubmitter && k.Part == nonce.PartDefinition {
+			l.dropOutcome(k.Job, now)
+		}
+	case submitter == l.cfg.Self:
+		l.draftOutcome(k.Job, false, draftDelay, now)
+	case l.cfg.Keep:
+		l.draftOutcome(k.Job, ofSubmitter, draftDelay+rand.N(draftSpread), now)
+	case defined && !ofSubmitter:
+		l.draftOutcome(k.Job, false, draftRetry, now) // the job must not run again while another node publishes its record
+	}
+}
+
+// recordFailure drafts the outcome of a job of this node that has looked failed for failureGrace.
+func (l *loop) recordFailure(id nonce.JobID, state nonce.State, now time.Time) {
+	_, submitter, _ := l.board.Job(id)
+	switch {
+	case state != nonce.Failed || submitter != l.cfg.Self || l.board.OutcomeStatus(id, submitter).Recorded:
+		if o := l.own[id]; o != nil {
+			o.failureDue = time.Time{}
+		}
+	case l.ownOf(id).failureDue.IsZero():
+		l.own[id].failureDue = now.Add(failureGrace)
+	case !now.Before(l.own[id].failureDue):
+		l.own[id].failureDue = now.Add(draftRetry)
+		l.draftOutcome(id, false, 0, now)
+	}
+}
+
+// draftOutcome puts this node's record of a job on the board, if the job has ended.
+func (l *loop) draftOutcome(id nonce.JobID, standalone bool, delay time.Duration, now time.Time) {
+	pages := l.board.Outcome(id, standalone, l.cfg.Workers(), now)
+	if pages == nil {
+		return
+	}
+	o, before := l.ownOf(id), l.board.OutcomeStatus(id, l.cfg.Self)
+	if o.draft == nil {
+		o.published = before.Pages
+	}
+	o.draft = &draft{pages: pages, due: now.Add(delay)}
+	for len(o.draft.pages) < before.Pages {
+		o.draft.pages = append(o.draft.pages, nil)
+	}
+	for n, page := range o.draft.pages {
+		l.apply(l.cfg.Self, outcomeKey(id, n).String(), page, now)
+	}
+}
+
+// settleOutcome publishes this node's record of a job when it is due, and deletes it when it is no longer needed.
+func (l *loop) settleOutcome(id nonce.JobID, now time.Time) {
+	o, status := l.own[id], l.board.OutcomeStatus(id, l.cfg.Self)
+	switch d := o.draft; {
+	case d != nil && now.Before(d.due):
+	case status.Superseded, d != nil && o.published == 0 && status.Matched:
+		l.dropOutcome(id, now)
+	case d == nil || d.sent:
+	case !l.mayKeep(id):
+		l.log.Warn("no node has recorded the outcome of a finished job, and this node does not keep it: remove old jobs with 'work rm', "+
+			"or set state.keep", "job", id)
+		l.dropOutcome(id, now)
+	default:
+		d.sent, o.published = true, len(d.pages)
+		for n, page := range d.pages {
+			l.write(outcomeKey(id, n), page, true, now)
+		}
+	}
+}
+
+// mayKeep reports whether this node may publish its draft for a job.
+func (l *loop) mayKeep(id nonce.JobID) bool {
+	if _, submitter, _ := l.board.Job(id); submitter == l.cfg.Self || l.own[id].published > 0 {
+		return true
+	}
+	jobs, bytes := 0, 0
+	for other, o := range l.own {
+		if s := l.board.OutcomeStatus(other, l.cfg.Self); s.Pages > 0 && (other == id || o.draft == nil || o.published > 0) {
+			jobs, bytes = jobs+1, bytes+s.Bytes
+		}
+	}
+	return l.cfg.Keep && jobs <= maxKeptJobs && bytes <= maxKeptBytes
+}
+
+// dropOutcome deletes this node's record of a job.
+func (l *loop) dropOutcome(id nonce.JobID, now time.Time) {
+	o := l.own[id]
+	if o == nil {
+		return
+	}
+	for n := range max(o.published, l.board.OutcomeStatus(id, l.cfg.Self).Pages) {
+		if o.draft == nil || n < o.published {
+			l.write(outcomeKey(id, n), nil, true, now)
+		} else {
+			l.apply(l.cfg.Self, outcomeKey(id, n).String(), nil, now)
+		}
+	}
+	o.draft, o.published = nil, 0
+}
+
+// draftsPut ends the drafts in the commit that has just returned. If it failed, they leave the outbox for a while: they may exceed the
+// quota, and must not hold up the writes of running jobs.
+func (l *loop) draftsPut(err error, now time.Time) {
+	for id, o := range l.own {
+		if o.draft == nil || !o.draft.sent || l.sending[outcomeKey(id, 0).String()] != l.pending[outcomeKey(id, 0).String()].revision {
+			continue
+		}
+		if err == nil {
+			o.draft = nil
+			continue
+		}
+		for n := range o.draft.pages {
+			delete(l.pending, outcomeKey(id, n).String())
+		}
+		o.draft.sent, o.draft.due, l.stale = false, now.Add(draftRetry), true
+	}
+}
+
+// publishDrafts publishes the drafts without further delay, because this node is about to stop.
+func (l *loop) publishDrafts(now time.Time) {
+	for _, id := range l.jobsTouched() {
+		if d := l.own[id].draft; d != nil {
+			d.due = now
+			l.settleOutcome(id, now)
+		}
+	}
+}
+
+// wakeForOutcomes makes the loop plan again when the next draft or failure is due.
+func (l *loop) wakeForOutcomes() {
+	for _, o := range l.own {
+		due := o.failureDue
+		if o.draft != nil && !o.draft.sent {
+			due = o.draft.due
+		}
+		if !due.IsZero() && (l.tickAt.IsZero() || due.Before(l.tickAt)) {
+			l.tickAt = due
+		}
+	}
+}
