@@ -53,9 +53,9 @@ func (v *validator) broadcast(c *BroadcastConfig) {
 }
 
 // broadcast adds the metrics of all topics' events, summed.
-func (m *metrics) broadcast(n *Node) {
+func (m *metrics) broadcast(all []*topicServices) {
 	var sum live.Stats
-	for _, topic := range n.topics.all() {
+	for _, topic := range all {
 		s := topic.broadcaster.Stats()
 		sum.Sent += s.Sent
 		sum.Delivered += s.Delivered

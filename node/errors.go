@@ -62,6 +62,8 @@ const (
 	CodeValidation           = "validation"
 	CodeNotFound             = "not-found"
 	CodeUnknownTopic         = "unknown-topic"
+	CodeLastHolder           = "last-holder"
+	CodeTopicInUse           = "topic-in-use"
 	CodeUnknownMember        = "unknown-member"
 	CodeAmbiguousPeer        = "ambiguous-peer"
 	CodeBadKey               = "bad-key"
@@ -183,6 +185,7 @@ var explanations = [...]Explanation{
 	{CodeKeyUnreadable, ExitResource, 0, "the current user cannot read or write the identity file"},
 	{CodeKeysAtRisk, 0, 0, "the writer of some shared keys is dead or has left and no node has adopted them, so they are dropped after membership.forget_after: set them again, or run a node with state.keep that may write them, is below its limit of adopted keys, and uses less than half of state.max_memory"},
 	{CodeKeysWithdrawn, 0, 0, "this node was offline for so long that its peers dropped its state; it withdrew its shared keys because they may have been deleted in the meantime: set the ones you still need again"},
+	{CodeLastHolder, ExitConflict, 409, "no other holder has confirmed that it has the topic's state: join the topic on another node first, or leave with --force"},
 	{CodeLeaseLost, ExitConflict, 0, "the lock could not be renewed in time or was broken, so the command was stopped; another node may now hold it"},
 	{CodeListenLost, ExitConflict, 0, "the node cannot listen on a configured address: the address does not belong to this machine, or permission was denied"},
 	{CodeLockHeld, ExitConflict, 409, "another session holds the lock, and the request did not ask to wait"},
@@ -236,13 +239,14 @@ var explanations = [...]Explanation{
 	{CodeTooManyCauses, ExitResource, 409, "a causal event can depend on at most 256 concurrent events: send it in FIFO order, or limit the authors with broadcast.from"},
 	{CodeTooManyConsumers, ExitResource, 409, "a node stores at most 64 consumers per topic: delete one with 'p2pnode broadcast consumer del'"},
 	{CodeTooManyLocks, ExitResource, 429, "the voters hold at most 256 locks, 2,048 holders and waiters, and 1,024 sessions, 64 of them per node: release some"},
+	{CodeTopicInUse, ExitConflict, 409, "the node cannot leave its default topic, consensus.topic, or a topic with a ring whose partitions it must hand off first"},
 	{CodeUDPBlocked, ExitCheck, 0, "peers that are reachable over TCP are not reachable over UDP, so a firewall is probably dropping UDP; TCP connections work, but hole punching succeeds less often"},
 	{CodeUnknownConfigKey, ExitUsage, 0, "the configuration contains an unknown key: it is misspelt or in the wrong section"},
 	{CodeUnknownHost, ExitUsage, 421, "the request's Host header does not match this server"},
 	{CodeUnknownJob, ExitNotFound, 404, "no job has that id, name or unique prefix: 'p2pnode work ls' lists them"},
 	{CodeUnknownMember, ExitNotFound, 404, "no member has that id, unique suffix or name: 'p2pnode members' lists them"},
 	{CodeUnknownTestnet, ExitNotFound, 0, "no testnet or testnet node has that name: 'p2pnode testnet status' lists the nodes"},
-	{CodeUnknownTopic, ExitNotFound, 404, "the node has not joined that topic: start it with --topic"},
+	{CodeUnknownTopic, ExitNotFound, 404, "the node has not joined that topic: join it with 'p2pnode topics join TOPIC'"},
 	{CodeUnsupportedMedia, ExitUsage, 415, "the API does not support the content type of the request body"},
 	{CodeUnusableMultiaddr, ExitUsage, 400, "the address is well-formed but cannot be dialled"},
 	{CodeValidation, ExitUsage, 422, "the request has invalid or missing fields; the error lists all of them"},

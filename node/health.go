@@ -460,9 +460,12 @@ func (n *Node) keysChecks(ctx context.Context) []Check {
 	for _, name := range n.Topics() {
 		topic, err := n.replica.Topic(name)
 		if err != nil {
-			return []Check{stoppedCheck(err)}
+			continue // it has just been left
 		}
 		values, err := topic.List(ctx, replica.ListOptions{AtRisk: true})
+		if err != nil && n.hasLeft(name) {
+			continue
+		}
 		if err != nil {
 			return []Check{stoppedCheck(err)}
 		}

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"path"
 	"slices"
 	"strings"
 	"syscall"
@@ -269,17 +270,18 @@ const (
 	seenTTL = 15 * time.Second
 )
 
-func (n *Node) makePubsub() error {
+func (n *Node) makePubsub(joined []string) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	n.stopPubsub = cancel
 	n.tracer = p2phost.NewMeshTracer()
 	topics := []string{replica.GossipTopic(n.cfg.Network.Name, wire.Members)}
-	for _, topic := range n.cfg.Network.Topics {
+	for _, topic := range joined {
 		topics = append(topics, replica.GossipTopic(n.cfg.Network.Name, topic))
 	}
 	h := p2phost.PubsubHost{Host: n.host}
 	router := pubsub.DefaultGossipSubRouter(h)
-	subscribers := p2phost.NewSubscribers(h, router, n.tracer, n.cfg.Network.Name, topics)
+	subscribers := p2phost.NewSubscribers(h, router, n.tracer, n.cfg.Network.Name, n.isGossipTopic)
+	connected := func(p peer.ID) bool { return len(n.host.Network().ConnsToPeer(p)) > 0 }
 	score := func(p peer.ID) float64 { return n.inspector.Score(p) + subscribers.Score(p) }
 	// Without these options pubsub writes to stderr by itself. With them it logs as the rest of go-libp2p does. They come first, because
 	// other options copy the logger.
@@ -292,7 +294,7 @@ func (n *Node) makePubsub() error {
 		pubsub.WithPeerOutboundQueueSize(outboundQueue),
 		pubsub.WithValidateQueueSize(validateQueue),
 		pubsub.WithSeenMessagesTTL(seenTTL),
-		pubsub.WithSubscriptionFilter(pubsub.NewAllowlistSubscriptionFilter(topics...)),
+		pubsub.WithSubscriptionFilter(p2phost.NewSubscriptionFilter(n.isGossipTopic, connected)),
 		pubsub.WithRawTracer(subscribers),
 		router.WithDefaultTagTracer(),
 		pubsub.WithAppSpecificRpcInspector(func(from peer.ID, rpc *pubsub.RPC) error {
@@ -308,6 +310,12 @@ func (n *Node) makePubsub() error {
 		return fmt.Errorf("gossipsub: %w", err)
 	}
 	return nil
+}
+
+// isGossipTopic reports whether a gossipsub topic carries the rumors of any state topic of this network.
+func (n *Node) isGossipTopic(gossip string) bool {
+	name := path.Base(path.Dir(gossip))
+	return plainName(name, "") && gossip == replica.GossipTopic(n.cfg.Network.Name, name)
 }
 
 // meshParams returns the gossipsub parameters for a mesh of target size d, which is kept between d-2 and 2d.

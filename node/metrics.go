@@ -35,11 +35,9 @@ func (n *Node) Metrics() []Metric {
 	}
 	m.gauge("p2pnode_ready", "1 once the node has published its own state.", ready, "", "")
 	m.replica(n.replica.Counts())
-	m.broadcast(n)
-	m.rings(n)
+	m = append(m, n.topics.metrics()...)
 	m.discovery(n)
 	m.coordinates(n)
-	m.aggregates(n.topics.all())
 	m.reachability(n.Reachability())
 	m.refused(&n.refused)
 	m.gossip(n.tracer.Counts())
@@ -48,7 +46,6 @@ func (n *Node) Metrics() []Metric {
 	m.handlers(n.Handlers())
 	m.consensus(n.consensus)
 	m.locks(n.consensus)
-	m.work(n)
 	if ready == 1 {
 		m.state(n)
 	}
@@ -198,11 +195,11 @@ func (m *metrics) gossip(c p2phost.GossipCounts) {
 	m.counter("gossipsub_prune_total", "Peers removed from a mesh.", c.Prune, "", "")
 }
 
-func (m *metrics) work(n *Node) {
+func (m *metrics) work(all []*topicServices) {
 	var tried, found, taken, surrendered, failures uint64
 	refused := map[nonce.Reason]uint64{}
 	rate := 0.0
-	for _, s := range n.topics.all() {
+	for _, s := range all {
 		c := s.pool.Counters()
 		tried, found, taken = tried+c.Tried, found+c.Found, taken+c.TakenOver
 		surrendered, failures = surrendered+c.Surrendered, failures+c.PutFailures
@@ -255,7 +252,7 @@ func (m *metrics) state(n *Node) {
 		}
 		d, err := topic.Digest(ctx)
 		if err != nil {
-			return
+			continue
 		}
 		m.gauge("p2pnode_state_fingerprint", "The first 48 bits of the topic's digest, as a number. It is equal on nodes that hold the same state.",
 			float64(binary.BigEndian.Uint64(d.Fingerprint[:])>>16), "topic", name) // a float64 holds 48 bits exactly

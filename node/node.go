@@ -99,7 +99,7 @@ type Node struct {
 
 	self       atomic.Pointer[selfState] // what this node has published about itself; see updateSelf
 	describing chan struct{}             // held during updateSelf
-	reloading  sync.Mutex                // held during Reload
+	reloading  sync.Mutex                // held during Reload, JoinTopic and LeaveTopic
 
 	cachedPeers []discovery.Remembered // from the peer cache of earlier runs
 	changed     chan struct{}          // signals a pending membership change; see membersChanged
@@ -230,13 +230,16 @@ func storeError(path string, err error) error {
 
 // makeComponents creates the components that run on the host.
 func (n *Node) makeComponents() error {
-	var err error
-	if err = n.makePubsub(); err != nil {
+	topics, err := n.loadTopics()
+	if err != nil {
+		return err
+	}
+	if err = n.makePubsub(topics); err != nil {
 		return err
 	}
 	n.cachedPeers = n.readPeers()
 	cfg := replica.DefaultConfig(n.cfg.Network.Name)
-	cfg.Topics = n.cfg.Network.Topics
+	cfg.Topics = topics
 	cfg.AntiEntropy, cfg.PullOnly = n.cfg.Gossip.AntiEntropy, n.cfg.Gossip.Mode == GossipPull
 	cfg.TombstoneTTL = n.cfg.State.TombstoneTTL
 	cfg.MaxMemory = n.cfg.State.MaxMemory << 20
@@ -484,7 +487,12 @@ func (n *Node) Replica() *replica.Replica { return n.replica }
 
 // Topic returns the state topic with the given name, or the first configured topic for "". The error is a
 // *replica.UnknownTopicError.
-func (n *Node) Topic(name string) (*replica.Topic, error) { return n.replica.Topic(name) }
+func (n *Node) Topic(name string) (*replica.Topic, error) {
+	if _, err := n.services(name); err != nil && name != topicMembers { // the replica has a topic before its first sync
+		return nil, err
+	}
+	return n.replica.Topic(name)
+}
 
 // Work returns the worker pool of a state topic, or of the first configured topic for "". The error is a
 // *replica.UnknownTopicError.

@@ -9,11 +9,15 @@ import (
 	"slices"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
-// Reload applies Node.Tags, Network.Bootstrap and Work of cfg to the running node, and ignores all other settings. It waits until
+// Reload applies Node.Tags, Network.Bootstrap, Network.Topics and Work of cfg, and ignores all other settings. It waits until
 // the node is ready. Changes made with SetTags still override the configured tags. Connections to former bootstrap peers stay open.
 // Cells that the node may no longer work on are released to other workers.
+//
+// The node joins the topics that were added to the list and leaves those that were removed. If LeaveTopic would refuse that, nothing
+// changes and the error is that of LeaveTopic. A list with another first topic is ignored, because the default topic cannot change.
 //
 // If the settings are invalid, nothing changes and the error is an *Error. The other errors are those of SetTags.
 func (n *Node) Reload(ctx context.Context, cfg Config) error {
@@ -34,6 +38,14 @@ func (n *Node) Reload(ctx context.Context, cfg Config) error {
 			return err
 		}
 	}
+	topics := n.ConfiguredTopics()
+	if len(cfg.Network.Topics) > 0 && cfg.Network.Topics[0] == topics[0] {
+		topics = slices.Clone(cfg.Network.Topics)
+	}
+	topicChanges := n.reloadedTopics(topics)
+	if err := n.checkTopicChanges(ctx, topicChanges, replica.LeaveOptions{}); err != nil {
+		return err
+	}
 	if err := n.reconfigureSelf(ctx, next.Node.Tags, next.Work.Enabled); err != nil {
 		return err
 	}
@@ -43,6 +55,9 @@ func (n *Node) Reload(ctx context.Context, cfg Config) error {
 	n.topics.work = work
 	for _, s := range n.topics.all() {
 		err = errors.Join(err, s.pool.Reconfigure(context.WithoutCancel(ctx), work)) // the published tag must not be left alone
+	}
+	if !slices.Equal(topics, n.ConfiguredTopics()) {
+		err = errors.Join(err, n.applyTopicChanges(ctx, topicChanges, topics, replica.LeaveOptions{}))
 	}
 	return err
 }

@@ -105,17 +105,17 @@ func (n *Node) answerRing(ctx context.Context, q query.Request) ([]byte, error) 
 }
 
 // rings adds the sums over all topics. No metric is labelled with a ring's name, because any peer can invent names.
-func (m *metrics) rings(n *Node) {
+func (m *metrics) rings(all []*topicServices) {
 	var sum live.Stats
 	known := 0
-	for _, topic := range n.topics.all() {
+	for _, topic := range all {
 		s := topic.rings.Stats()
 		sum.Changes, sum.Malformed = sum.Changes+s.Changes, sum.Malformed+s.Malformed
 		sum.Unconfirmed, sum.Failed = sum.Unconfirmed+s.Unconfirmed, sum.Failed+s.Failed
 		known += len(topic.rings.Names())
 	}
 	m.gauge("p2pnode_rings", "Rings that have members.", float64(known), "", "")
-	joined := n.ringStates()
+	joined := ringStates(all)
 	for s := ring.Joining; s <= ring.Drained; s++ {
 		m.gauge("p2pnode_ring_memberships", "Rings that this node is a member of, by its state in them.", float64(joined[s]), "state", s.String())
 	}
@@ -126,9 +126,9 @@ func (m *metrics) rings(n *Node) {
 }
 
 // ringStates counts this node's memberships by state.
-func (n *Node) ringStates() map[ring.State]int {
+func ringStates(all []*topicServices) map[ring.State]int {
 	counts := map[ring.State]int{}
-	for _, topic := range n.topics.all() {
+	for _, topic := range all {
 		for _, state := range topic.rings.Memberships() {
 			counts[state]++
 		}

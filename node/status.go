@@ -95,9 +95,12 @@ func (n *Node) topicStatus(ctx context.Context) ([]TopicStatus, error) {
 	for _, name := range append([]string{wire.Members}, n.Topics()...) {
 		topic, err := n.replica.Topic(name)
 		if err != nil {
-			return nil, err
+			continue // it has just been left
 		}
 		d, err := topic.Digest(ctx)
+		if err != nil && n.hasLeft(name) {
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}
@@ -118,6 +121,9 @@ func (n *Node) workStatus(ctx context.Context) (WorkStatus, error) {
 	}
 	for _, s := range n.topics.all() {
 		jobs, err := s.pool.Jobs(ctx)
+		if err != nil && n.hasLeft(s.name) {
+			continue
+		}
 		if err != nil {
 			return WorkStatus{}, err
 		}

@@ -14,8 +14,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
 )
 
 // tagsFile is the name of the file in the data directory that holds the run-time changes to the configured tags.
@@ -162,25 +160,8 @@ func tagDifference(from, to map[string]string) storedTags {
 
 // storeTags makes the next start use the tags of s. Without a difference from the configuration there is no file.
 func (n *Node) storeTags(s *selfState) error {
-	if n.cfg.inMemory() {
-		return nil
-	}
-	path, diff := filepath.Join(n.cfg.DataDir, tagsFile), tagDifference(s.configured, s.tags)
-	text, err := json.Marshal(diff)
-	if err != nil {
-		return err
-	}
-	if len(diff.Set)+len(diff.Deleted) > 0 {
-		err = atomicfile.Write(path, append(text, '\n'))
-	} else if err = os.Remove(path); errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err == nil {
-		err = atomicfile.SyncDir(n.cfg.DataDir)
-	}
-	if err != nil {
-		return StorageError(n.cfg.DataDir, err)
-	}
-	return nil
+	diff := tagDifference(s.configured, s.tags)
+	return n.storeChanges(tagsFile, diff, len(diff.Set)+len(diff.Deleted) > 0)
 }
 
 // loadTags returns the configured tags with the stored changes. Changes that are unreadable, or invalid together with the present

@@ -22,7 +22,10 @@ func (a *app) reloadCommand() *cobra.Command {
 		Short: "Apply changes of config.toml to a running node",
 		Long: `Make a running node read its configuration file again. These settings take effect at once:
 
-  node.tags  network.bootstrap  log.level  and all of [work]
+  node.tags  network.bootstrap  network.topics  log.level  and all of [work]
+
+The node joins the topics that were added and leaves those that were removed. If 'p2pnode topics leave' would refuse that, nothing
+changes. A list with another first topic needs a restart.
 
 Other settings that have changed are listed in a warning, and take effect at the next start. The flags and the environment with
 which the node was started still override the file, and so do changes made with 'p2pnode tags'. Changes made with 'p2pnode log
@@ -70,7 +73,7 @@ func (a *app) showReloaded(r api.Reloaded) error {
 
 // reloadable reports whether a running node can apply the setting with this key.
 func reloadable(key string) bool {
-	return key == "node.tags" || key == "network.bootstrap" || key == "log.level" || strings.HasPrefix(key, "work.")
+	return key == "node.tags" || key == "network.bootstrap" || key == "network.topics" || key == "log.level" || strings.HasPrefix(key, "work.")
 }
 
 // process is the part of a running node's program that the API can control.
@@ -136,6 +139,8 @@ func planReload(running, read node.Config, from layers) (node.Config, api.Reload
 		}
 		switch {
 		case sameSetting(old, now):
+		case key == "network.topics" && running.Network.Topics[0] != firstOf(read.Network.Topics...):
+			r.Restart = append(r.Restart, key)
 		case reloadable(key):
 			old.Set(now)
 			r.Applied = append(r.Applied, key)

@@ -77,7 +77,7 @@ func (a *app) rootCommand() *cobra.Command {
 	root.SetFlagErrorFunc(flagError)
 	a.globalFlags(root.PersistentFlags())
 	root.Flags().BoolVarP(&version, "version", "V", false, "show the program version")
-	addGroup(root, groupNode, a.runCommand(), a.stopCommand(), a.reloadCommand(), a.initCommand(), a.idCommand(), a.tagsCommand(), a.statusCommand(), a.healthCommand(), a.eventsCommand(), a.handlersCommand(), a.waitCommand())
+	addGroup(root, groupNode, a.runCommand(), a.stopCommand(), a.reloadCommand(), a.initCommand(), a.idCommand(), a.tagsCommand(), a.topicsCommand(), a.statusCommand(), a.healthCommand(), a.eventsCommand(), a.handlersCommand(), a.waitCommand())
 	addGroup(root, groupNetwork, a.uiCommand(), a.peersCommand(), a.membersCommand(), a.pingCommand(), a.rttCommand(), a.queryCommand(), a.netcheckCommand(), a.accessCommand())
 	addGroup(root, groupData, a.stateCommand(), a.workCommand(), a.aggCommand())
 	addGroup(root, groupData, a.broadcastCommand())

@@ -52,7 +52,7 @@ func addConfigFlags(f *pflag.FlagSet) {
 	f.StringArray("announce-add", nil, "multiaddr to advertise in addition to the detected addresses (repeatable)")
 	f.StringArray("no-announce", nil, "IP prefix that is never advertised, such as 10.0.0.0/8 (repeatable)")
 	f.StringArray("authority", nil, "peer ID of a node that manages the access list (repeatable; default none: the network is open)")
-	f.StringArray("topic", nil, "state topic to join (repeatable; default main)")
+	f.StringArray("topic", nil, "state topics, in place of the default main (repeatable); 'p2pnode topics join' adds one")
 	f.String("name", "", "node name shown to other members (default: the host name)")
 	f.Var(tagFlag{}, "tag", "tag to publish to all members (repeatable; replaces node.tags)")
 	f.String("network", "", "name of the network to join (default main)")

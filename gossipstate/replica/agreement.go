@@ -59,13 +59,16 @@ func (t *Topic) ask(ctx context.Context, holder gossipstate.ID) Agreement {
 }
 
 // behind counts the owners for which items is older than this replica's state.
-func (tt *topicState) behind(items []wire.Item) int {
+func (tt *topicState) behind(items []wire.Item) int { return countNewer(tt.state.Items(), items) }
+
+// countNewer counts the owners for which held is newer than items.
+func countNewer(held, items []wire.Item) int {
 	have := map[gossipstate.ID]wire.Item{}
 	for _, it := range items {
 		have[it.Owner] = it
 	}
 	n := 0
-	for _, ours := range tt.state.Items() {
+	for _, ours := range held {
 		theirs := have[ours.Owner]
 		if theirs.Generation < ours.Generation || theirs.Generation == ours.Generation && theirs.Version < ours.Version {
 			n++

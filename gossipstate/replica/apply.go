@@ -41,6 +41,9 @@ func (a arrival) sender() gossipstate.ID {
 // receive admits and applies a verified update from a peer. All state of other owners enters through it. newer is true if the
 // update is not applied and its digest is the newest seen of its owner.
 func (t *loop) receive(tt *topicState, v *wire.Verified, a arrival, now time.Time) (outcome gossipstate.Outcome, newer bool, err error) {
+	if tt.phase == topicLeft {
+		return gossipstate.Stale, false, nil
+	}
 	digest := &v.Update().Digest
 	owner := digest.Owner
 	if owner == t.r.self {
@@ -164,6 +167,7 @@ func (t *loop) membersChanged(d *gossipstate.Digest, a arrival, now time.Time) {
 		return
 	}
 	t.transitions(transitions)
+	t.owners().noteGone(d.Owner, now) // its topics may have changed
 	t.loadAccusations(d.Owner, now)
 	t.noteHolder(d.Owner)
 	t.noteRumorNeed(d.Owner)

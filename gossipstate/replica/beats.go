@@ -132,7 +132,7 @@ func (t *loop) beatFrame(stream network.Stream, hello bool, now time.Time) (*wir
 	_, own.Digest, _ = t.members().state.Digest(t.r.self)
 	fingerprints := make([]uint64, len(l.beats.ourTopics)) // 0 means unknown: the neighbour's hello has not named the topic
 	for i, topic := range l.beats.ourTopics {
-		if slices.Contains(l.beats.theirTopics, topic) {
+		if slices.Contains(l.beats.theirTopics, topic) && t.r.hasTopic(topic) {
 			fingerprints[i] = t.links.sketch(l, t.topics[topic]).Fingerprint()
 		}
 	}
@@ -259,19 +259,19 @@ func (t *loop) compareFingerprints(l *link, theirs []uint64, now time.Time) {
 	polled := true // polls are fetching all that differs
 	for i, name := range b.theirTopics {
 		switch tt := t.topics[name]; {
-		case tt == nil:
+		case !t.r.hasTopic(name):
 		case theirs[i] == t.links.sketch(l, tt).Fingerprint():
 			same++
 		case theirs[i] != 0: // 0 means that the sender did not know this node's salt yet
 			agrees, polled = false, polled && tt.pacer.Polling(now) && l.serves(tt)
 		}
 	}
-	for _, name := range b.ourTopics {
+	for _, name := range t.r.topicNames() {
 		if !slices.Contains(b.theirTopics, name) && t.owners().omits(l.owner, name) {
 			same++ // syncs with partners cover the topic
 		}
 	}
-	l.Compared(agrees, same == len(b.ourTopics))
+	l.Compared(agrees, same == len(t.r.topicNames()))
 	if b.talk.Compared(agrees, b.Interval, now) && (!polled || !l.InSession() && t.polls.AllowSync(now)) {
 		l.WantSync(now)
 	}

@@ -40,6 +40,9 @@ func (t *loop) prepare(tt *topicState, mutations []gossipstate.Mutation, forgetB
 	if t.me.Conflict {
 		return nil, ErrIdentityConflict
 	}
+	if tt.phase == topicLeft {
+		return nil, &UnknownTopicError{tt.name}
+	}
 	return tt.state.Prepare(t.selfOn(tt.name), mutations, t.r.sign, now, forgetBefore)
 }
 

@@ -186,7 +186,7 @@ func (t *loop) commitGroup(tt *topicState, group []*ownWrite) {
 	var mutations []gossipstate.Mutation
 	var fit []*ownWrite
 	for _, w := range group {
-		if w.err = cmp.Or(t.access.checkWrite(tt.name, w.mutations), tt.checkClock(w.ifClock, w.mutations)); w.err == nil {
+		if w.err = cmp.Or(tt.checkJoined(), t.access.checkWrite(tt.name, w.mutations), tt.checkClock(w.ifClock, w.mutations)); w.err == nil {
 			fit = append(fit, w)
 			mutations = append(mutations, w.mutations...)
 		}

@@ -30,15 +30,6 @@ func (t *loop) userTopics() []*topicState {
 // isGone reports whether a member with status s can no longer remove its own entries.
 func isGone(s liveness.Status) bool { return s == liveness.Dead || s == liveness.Left }
 
-// noteGone records in the topic's state which members have gone or returned.
-func (tt *topicState) noteGone(all []liveness.Transition) {
-	for i := range all {
-		if tr := &all[i]; isGone(tr.From) != isGone(tr.To) {
-			tt.state.SetGone(tr.Owner, isGone(tr.To), tr.At)
-		}
-	}
-}
-
 // hideExpired hides from readers the expired entries of owners that cannot remove them. It runs on every tick, so a key disappears at
 // most tickIdle after it expires or its owner is declared gone.
 func (t *loop) hideExpired(now time.Time) {

@@ -47,7 +47,8 @@ func (v ownerView) topicList(member gossipstate.ID) []byte {
 // withTopicList appends the mutation that publishes this node's topics to other changes of its state on members, unless the published
 // list is current and stays valid.
 func (v ownerView) withTopicList(changes []gossipstate.Mutation) []gossipstate.Mutation {
-	list := []byte(strings.Join(slices.Sorted(maps.Keys(v.topics)), " "))
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(v.topics)), func(name string) bool { return v.topics[name].phase == topicLeft })
+	list := []byte(strings.Join(names, " "))
 	if bytes.Equal(list, v.topicList(v.self)) && !slices.ContainsFunc(changes, func(m gossipstate.Mutation) bool { return m.Key == keyAgent }) {
 		return changes
 	}
@@ -69,7 +70,7 @@ func (v ownerView) topicsOf(member gossipstate.ID) []string {
 func (v ownerView) holding(member gossipstate.ID, topic string) holding {
 	tt := v.topics[topic]
 	switch {
-	case topic == wire.Members || member == v.self && tt != nil:
+	case topic == wire.Members || member == v.self && tt != nil && tt.phase != topicLeft:
 		return holds
 	case member == v.self:
 		return lacks

@@ -141,11 +141,19 @@ func (im *Import) Add(ctx context.Context, s *Snapshot) (result ImportResult, er
 // failed write the state stays in memory and the write is retried, so Flush may be called again. Possible errors are ErrNotStored,
 // ErrStopped and ctx's error.
 func (im *Import) Flush(ctx context.Context) error {
-	if im.dryRun || im.r.cfg.Store == nil {
+	if im.dryRun {
+		return nil
+	}
+	return im.r.flushStore(ctx)
+}
+
+// flushStore blocks until all copies that the replica holds now are in its store, if it has one.
+func (r *Replica) flushStore(ctx context.Context) error {
+	if r.cfg.Store == nil {
 		return nil
 	}
 	written := make(chan error, 1)
-	if err := im.r.do(ctx, func(t *loop) {
+	if err := r.do(ctx, func(t *loop) {
 		if t.me.Published { // before that, peers give its own copies back
 			if err := t.disk.storeChangedOwn(time.Now()); err != nil {
 				written <- err
@@ -165,7 +173,7 @@ func (im *Import) Flush(ctx context.Context) error {
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
-	case <-im.r.idle:
+	case <-r.idle:
 		return ErrStopped
 	}
 }

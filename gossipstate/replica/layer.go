@@ -23,7 +23,8 @@ func (r *Replica) Network() string { return r.cfg.Network }
 func (r *Replica) Host() host.Host { return r.host }
 
 // Generation returns the generation in which this node signs. It waits until the node has published itself. The generation is higher
-// in every process, and rises within one only after an identity conflict. Errors: ErrStopped and that of ctx.
+// in every process, and rises within one only after an identity conflict or on a return to a topic that it has left.
+// Errors: ErrStopped and that of ctx.
 func (r *Replica) Generation(ctx context.Context) (g gossipstate.Generation, err error) {
 	if err := r.awaitReady(ctx); err != nil {
 		return 0, err

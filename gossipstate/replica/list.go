@@ -33,8 +33,7 @@ func (t *Reader) List(ctx context.Context, o ListOptions) ([]Value, error) {
 // selectRecords returns the records that o selects, as readers see them. owner is that of o.Owner.
 func (t *loop) selectRecords(tt *topicState, o *ListOptions, owner gossipstate.ID) (records []gossipstate.Record) {
 	isLive := func(owner gossipstate.ID) bool {
-		s := t.live.Status(owner)
-		return owner == tt.self || s != 0 && !isGone(s)
+		return owner == tt.self || t.live.Status(owner) != 0 && !t.owners().goneFrom(owner, tt.name)
 	}
 	for rec := range t.candidates(tt, o, owner) {
 		if rec.Entry.Key == o.After && (o.AfterOwner == "" || PeerOf(rec.Owner) <= o.AfterOwner) || o.LiveOwners && !isLive(rec.Author()) {

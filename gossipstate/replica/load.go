@@ -25,7 +25,7 @@ func (t *loop) load() error {
 	if t.me.Generation, err = t.r.cfg.Store.NextGeneration(time.Now(), uint16(rand.Uint32N(1<<16))); err != nil {
 		return fmt.Errorf("taking a generation: %w", err)
 	}
-	if err := t.loadNotes(); err != nil {
+	if err := t.loadNotes(append([]string{""}, t.r.topicNames()...)...); err != nil {
 		return err
 	}
 	for _, name := range t.r.topicNames() {
@@ -37,9 +37,9 @@ func (t *loop) load() error {
 	return nil
 }
 
-// loadNotes loads the quarantine and the proofs of equivocation. Damaged notes are logged and dropped.
-func (t *loop) loadNotes() error {
-	for _, topic := range append([]string{""}, t.r.topicNames()...) {
+// loadNotes loads the proofs of equivocation on topics, and for "" the quarantine. Damaged notes are logged and dropped.
+func (t *loop) loadNotes(topics ...string) error {
+	for _, topic := range topics {
 		notes, damaged, err := t.r.cfg.Store.Notes(topic)
 		if err != nil {
 			return fmt.Errorf("loading notes: %w", err)

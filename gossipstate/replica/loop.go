@@ -66,12 +66,16 @@ type loop struct {
 // topicState is one state topic.
 type topicState struct {
 	name        string
+	phase       topicPhase
+	joinedLate  bool                   // by JoinTopic
+	leftIn      gossipstate.Generation // of this node's own state when it left the topic; 0 if it had none
 	domain      wire.Domain
 	state       *gossipstate.State
 	items       *reconcile.Items // one for each held owner: the set that syncs reconcile
 	validated   bool             // our validator is registered
 	gossip      *pubsub.Topic
 	sub         *pubsub.Subscription
+	stopRumors  context.CancelFunc  // ends the publisher; nil if there is none
 	published   gossipstate.Version // newest own version that was published as a rumor
 	pacer       *policy.Pacer
 	wake        chan struct{}            // holds a token while there is something to publish
@@ -280,6 +284,10 @@ func (t *loop) maintain(now time.Time) {
 		t.maintainConnection(now)
 	}
 	t.partners.maintain(t, false, now)
+	if l := t.links.outdatedBeats(t.r.topicNames(), now); l != nil { // one at a time, so that the others keep monitoring this node
+		t.endBeats(l, liveness.Released)
+		l.BeatsAt = now.Add(tickEvery)
+	}
 	t.r.gate.prune()
 	t.disk.retry(now)
 	t.disk.flush(now)

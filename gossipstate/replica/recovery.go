@@ -183,6 +183,9 @@ func (t *loop) merge(tt *topicState, lost *gossipstate.State, now time.Time) err
 
 // noteTakenBack logs what changed when this node took a peer's copy of its own state as a whole.
 func (r *Replica) noteTakenBack(tt *topicState, result *gossipstate.Result) {
+	if tt.joinedLate && result.Old.Generation == 0 {
+		return // nothing was lost: the node erased its copy when it left the topic
+	}
 	var recovered gossipstate.Recovered
 	for _, e := range result.Changed {
 		switch {

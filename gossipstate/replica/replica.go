@@ -53,12 +53,13 @@ type Replica struct {
 	commands     chan func(*loop) // commands for the loop, run in arrival order
 	lowPriority  chan func(*loop) // commands on behalf of new owners, run only while commands is empty
 	beatFrames   chan func(*loop) // commands that build a beat frame, run even while the loop waits for the disk
+	changing     chan struct{}    // held while a topic is joined or left
 	established  *establishedPeers
 	ready        chan struct{} // closed once this node has published its own state
 	awaitingList chan struct{} // closed if this node must first wait for its access list; see awaitList
 
 	writesResume    atomic.Pointer[time.Time] // the end of the latest back pressure; see awaitIntake
-	firstGeneration atomic.Uint64             // generation of this node's first publication; 0 until then
+	firstGeneration atomic.Uint64             // generation of this node's first publication, or of its latest return to a topic; 0 until then
 
 	started  atomic.Bool // set by Run, or by a Close that precedes Run
 	stopOnce sync.Once
@@ -103,6 +104,7 @@ func newReplica(h host.Host, ps *pubsub.PubSub, cfg Config) (*Replica, error) {
 		commands:     make(chan func(*loop), 256),
 		lowPriority:  make(chan func(*loop), 64),
 		beatFrames:   make(chan func(*loop)),
+		changing:     make(chan struct{}, 1),
 		established:  cfg.Inspector.establishedPeers(),
 		ready:        make(chan struct{}),
 		awaitingList: make(chan struct{}),
@@ -227,6 +229,10 @@ func (r *Replica) run(ctx context.Context) error {
 		defer r.host.RemoveStreamHandler(r.forwardProtocol())
 		r.host.SetStreamHandler(r.beatProtocol(), tasks.handler(r.serveBeats))
 		defer r.host.RemoveStreamHandler(r.beatProtocol())
+	}
+	if !r.follows && r.cfg.Store != nil {
+		r.host.SetStreamHandler(r.handoverProtocol(), tasks.handler(r.serveSync))
+		defer r.host.RemoveStreamHandler(r.handoverProtocol())
 	}
 	if r.gate != nil {
 		r.bare.SetStreamHandler(r.accessProtocol(), tasks.handler(r.serveList))

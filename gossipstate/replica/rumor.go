@@ -218,7 +218,9 @@ func (tt *topicState) join(r *Replica, tasks *tasks) error {
 	}
 	tasks.spawn(func(ctx context.Context) { drain(ctx, tt.sub) })
 	if !r.follows {
-		tasks.spawn(func(ctx context.Context) { r.publish(ctx, tt) })
+		var ctx context.Context
+		ctx, tt.stopRumors = context.WithCancel(tasks.ctx)
+		tasks.spawn(func(context.Context) { r.publish(ctx, tt) })
 	}
 	return nil
 }
@@ -246,16 +248,24 @@ func drain(ctx context.Context, sub *pubsub.Subscription) {
 // leaveTopics undoes join, even one that failed halfway.
 func (t *loop) leaveTopics() {
 	for _, tt := range t.topics {
-		if tt.sub != nil {
-			tt.sub.Cancel()
+		tt.unsubscribe(t.r)
+	}
+}
+
+// unsubscribe undoes topicState.join.
+func (tt *topicState) unsubscribe(r *Replica) {
+	if tt.stopRumors != nil {
+		tt.stopRumors()
+	}
+	if tt.sub != nil {
+		tt.sub.Cancel()
+	}
+	if tt.gossip != nil {
+		if err := tt.gossip.Close(); err != nil && !errors.Is(err, context.Canceled) { // the application ended pubsub first
+			r.log.Warn("cannot leave a topic", "topic", tt.name, "error", err)
 		}
-		if tt.gossip != nil {
-			if err := tt.gossip.Close(); err != nil && !errors.Is(err, context.Canceled) { // the application ended pubsub first
-				t.r.log.Warn("cannot leave a topic", "topic", tt.name, "error", err)
-			}
-		}
-		if tt.validated {
-			_ = t.r.pubsub.UnregisterTopicValidator(GossipTopic(t.r.cfg.Network, tt.name)) // it fails when pubsub has ended
-		}
+	}
+	if tt.validated {
+		_ = r.pubsub.UnregisterTopicValidator(GossipTopic(r.cfg.Network, tt.name)) // it fails when pubsub has ended
 	}
 }

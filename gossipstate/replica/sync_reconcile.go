@@ -363,7 +363,9 @@ func (s *session) hasOwn(topic string, v gossipstate.Version) error {
 // answerDigests sends the items of the requested owners in the requested order, or all items if no owner is named.
 func (s *session) answerDigests(ctx context.Context, wants *wire.SyncWants) error {
 	list := wire.SyncItems{Topic: wants.Topic}
+	var phase topicPhase
 	if err := s.do(ctx, func(t *loop) {
+		phase = t.topics[wants.Topic].phase
 		state := t.topics[wants.Topic].state
 		if len(wants.Wants) == 0 {
 			list.Items = state.Items()
@@ -375,6 +377,14 @@ func (s *session) answerDigests(ctx context.Context, wants *wire.SyncWants) erro
 		}
 	}); err != nil {
 		return err
+	}
+	if phase != topicJoined {
+		return errTopicLeft
+	}
+	if s.handover {
+		if err := s.r.flushStore(ctx); err != nil {
+			return err
+		}
 	}
 	return s.sendItems(list)
 }

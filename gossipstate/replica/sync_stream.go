@@ -46,6 +46,7 @@ type session struct {
 	intake  time.Duration   // spent on verifying and applying updates
 
 	poll     bool // the responder serves a poll
+	handover bool // the responder stores its copies before it reports their digests
 	lists    bool // the session is an access exchange
 	requests int  // answered by the responder, not counting requests for cells
 
@@ -182,7 +183,7 @@ func (t *loop) summaries(l *link, topics []string) []wire.SyncSummary {
 	var all []wire.SyncSummary
 	for _, name := range topics {
 		tt := t.topics[name]
-		if tt == nil {
+		if !t.r.hasTopic(name) {
 			continue
 		}
 		sum := wire.SyncSummary{Topic: name, Owners: uint64(tt.items.Len())}
@@ -234,6 +235,7 @@ func syncFailure(err error) string {
 
 func (r *Replica) respond(ctx context.Context, stream network.Stream) error {
 	s := &session{r: r, peer: stream.Conn().RemotePeer(), views: map[string]*reconcile.View{}, poll: stream.Protocol() == r.pollProtocol()}
+	s.handover = stream.Protocol() == r.handoverProtocol()
 	if err := s.attach(stream); err != nil {
 		return err
 	}
@@ -326,7 +328,11 @@ func (s *session) answerHello(ctx context.Context, l *link) error {
 
 // answer serves one request of the initiator.
 func (s *session) answer(ctx context.Context, f wire.SyncFrame) error {
-	on := func(topic string) bool { return s.r.hasTopic(topic) }
+	left := false
+	on := func(topic string) bool {
+		left = s.r.hasLeft(topic)
+		return s.r.hasTopic(topic)
+	}
 	switch {
 	case f.Ask != nil && on(f.Ask.Topic):
 		return s.answerAsk(ctx, f.Ask)
@@ -340,6 +346,8 @@ func (s *session) answer(ctx context.Context, f wire.SyncFrame) error {
 			return s.answerDigests(ctx, f.Wants)
 		}
 		return s.sendUpdates(ctx, f.Wants.Topic, f.Wants.Wants, false)
+	case left: // not a fault: the peer may not know yet
+		return errTopicLeft
 	default:
 		return fmt.Errorf("%w: unexpected frame", wire.ErrMalformed)
 	}

@@ -29,7 +29,7 @@ type Reader struct {
 // Topic is a read-write handle on one state topic of a running replica. It is safe for concurrent use.
 type Topic struct{ Reader }
 
-// Topic returns the handle for a configured topic; "" selects the first one. The topic "members" is read-only. For any other name, Topic
+// Topic returns the handle for a joined topic; "" selects the first one. The topic "members" is read-only. For any other name, Topic
 // returns an *UnknownTopicError.
 func (r *Replica) Topic(name string) (*Topic, error) {
 	reader, err := r.reader(name)
@@ -105,7 +105,7 @@ func (t *Topic) write(ctx context.Context, ifClock *gossipstate.Clock, mutations
 	if t.name == wire.Members {
 		return nil, ErrReservedKey
 	}
-	if err := t.r.awaitReady(ctx); err != nil {
+	if err := cmp.Or(t.r.awaitReady(ctx), t.checkJoined()); err != nil {
 		return nil, err
 	}
 	if err := t.r.awaitIntake(ctx); err != nil {

@@ -11,7 +11,7 @@ import (
 // topicList is an immutable list of topics.
 type topicList struct {
 	names   []string                // "members" is first
-	handles map[string]*topicHandle // by name
+	handles map[string]*topicHandle // by name; nil for a topic that was left
 }
 
 // topicHandle is what all Readers of a topic share, from its join until it is left.
@@ -23,6 +23,9 @@ type topicHandle struct {
 // newTopicList returns a list of "members" and topics. It reuses the handles in old.
 func newTopicList(topics []string, old map[string]*topicHandle) *topicList {
 	l := &topicList{names: slices.Concat([]string{wire.Members}, topics), handles: map[string]*topicHandle{}}
+	for name := range old {
+		l.handles[name] = nil
+	}
 	for _, name := range l.names {
 		if l.handles[name] = old[name]; old[name] == nil {
 			l.handles[name] = &topicHandle{writes: newOwnWrites(), left: make(chan struct{})}
@@ -40,6 +43,12 @@ func (r *Replica) topicNames() []string { return r.joined.Load().names }
 // hasTopic reports whether the replica is on a topic.
 func (r *Replica) hasTopic(name string) bool { return r.joined.Load().handles[name] != nil }
 
+// hasLeft reports whether the replica was on a topic, and no longer is.
+func (r *Replica) hasLeft(name string) bool {
+	handle, known := r.joined.Load().handles[name]
+	return known && handle == nil
+}
+
 // checkJoined returns an *UnknownTopicError if the replica has left the topic since t was made.
 func (t *Reader) checkJoined() error {
 	select {
@@ -48,4 +57,12 @@ func (t *Reader) checkJoined() error {
 	default:
 		return nil
 	}
+}
+
+// checkJoined returns an *UnknownTopicError if the replica is leaving the topic or has left it.
+func (tt *topicState) checkJoined() error {
+	if tt.phase != topicJoined {
+		return &UnknownTopicError{tt.name}
+	}
+	return nil
 }

@@ -235,10 +235,8 @@ func timestamp(ms uint64) time.Time {
 func (t *loop) transitions(all []liveness.Transition) {
 	t.detector.dirty = true
 	t.partners.stale = t.partners.stale || len(all) > 0
-	for _, tt := range t.userTopics() {
-		tt.noteGone(all)
-	}
 	for i := range all {
+		t.owners().noteGone(all[i].Owner, all[i].At)
 		out := t.members().transition(&all[i])
 		t.r.counters.one(CountTransition, out.To)
 		t.r.log.Debug("member "+out.To, "peer", out.ID, "name", out.Name, "from", out.From, "phi", out.Phi, "accusers", out.Accusers,

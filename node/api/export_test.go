@@ -267,7 +267,7 @@ func TestImportSaysForEachRefusalWhatHelps(t *testing.T) {
 		{replica.ImportOwnerUnknown, nil, ImportProblem{Result: "owner_unknown", Detail: "line for the topic members first"}},
 		{replica.ImportOwnChanged, nil, ImportProblem{Result: "own_changed", Detail: "a later process of this node"}},
 		{replica.ImportRefused, gossipstate.ErrLimit, ImportProblem{Result: "refused", Detail: gossipstate.ErrLimit.Error()}},
-		{"", &replica.UnknownTopicError{Topic: "main"}, ImportProblem{Result: "unknown_topic", Detail: "start it with --topic main"}},
+		{"", &replica.UnknownTopicError{Topic: "main"}, ImportProblem{Result: "unknown_topic", Detail: "p2pnode topics join main"}},
 	} {
 		s.node.exports.take = func(*replica.Snapshot) (replica.ImportResult, error) { return tt.result, tt.err }
 		report, err := s.client.Import(t.Context(), strings.NewReader(export), true)

@@ -36,6 +36,7 @@ func (s *Server) classify(err error, key string) *Error {
 		limited  *replica.LimitedError
 		conflict *replica.ConflictError
 		topic    *replica.UnknownTopicError
+		last     *replica.LastHolderError
 		writer   *replica.NotAllowedError
 	)
 	switch {
@@ -64,8 +65,10 @@ func (s *Server) classify(err error, key string) *Error {
 	case errors.As(err, &writer):
 		return s.notAllowed(writer)
 	case errors.As(err, &topic):
-		return problem(node.CodeUnknownTopic, fmt.Sprintf("this node is not on topic %q", clip(topic.Topic)),
-			"start it with --topic")
+		return problem(node.CodeUnknownTopic, fmt.Sprintf("this node is not on topic %q", clip(topic.Topic)), joinHint(topic.Topic))
+	case errors.As(err, &last):
+		return problem(node.CodeLastHolder, last.Error(),
+			fmt.Sprintf("join it on another running node first, or leave anyway with 'p2pnode topics leave %s --force'", last.Topic))
 	case errors.Is(err, replica.ErrNotFound):
 		return problem(node.CodeNotFound, fmt.Sprintf("no key %q", clip(key)), "p2pnode state ls")
 	case errors.Is(err, replica.ErrReservedKey):

@@ -131,7 +131,7 @@ func (r *ImportReport) take(line int, s *replica.Snapshot, result replica.Import
 	var topic *replica.UnknownTopicError
 	switch {
 	case errors.As(err, &topic):
-		p.Result, p.Detail = ImportUnknownTopic, fmt.Sprintf("this node is not on topic %q: start it with --topic %s", s.Topic(), s.Topic())
+		p.Result, p.Detail = ImportUnknownTopic, fmt.Sprintf("this node is not on topic %q: run 'p2pnode topics join %s'", s.Topic(), s.Topic())
 	case err != nil && result != replica.ImportRefused:
 		return err
 	case result == replica.ImportRefused:

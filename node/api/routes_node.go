@@ -24,6 +24,7 @@ func (s *Server) register(api huma.API) {
 	s.registerNode(api)
 	s.registerProcess(api)
 	s.registerTags(api)
+	s.registerTopics(api)
 	s.registerCoordinates(api)
 	s.registerPeers(api)
 	s.registerNetcheck(api)

@@ -204,6 +204,7 @@ func atMost[T any](ctx context.Context, interval time.Duration, seq func(context
 func (s *Server) sendFailure(hc huma.Context, out *sender, err error) {
 	e := *s.fail(err, "")
 	r, _ := humago.Unwrap(hc)
+	s.explainStop(&e, r)
 	complete(&e, r)
 	_ = out.send(EventError, 0, e)
 }

@@ -21,7 +21,7 @@ type scope int
 const (
 	scopeRead  scope = iota + 1 // look at everything
 	scopeWrite                  // write keys and tags, give and cancel jobs, try the network
-	scopeAdmin                  // stop or reload the node, change its peers and the access list, import state, pause its work
+	scopeAdmin                  // stop or reload the node, change its peers, its topics and the access list, import state, pause its work
 )
 
 // scopes are their names in a token file, from the least on.
@@ -37,7 +37,7 @@ func needs(r *http.Request) scope {
 	switch path := r.URL.Path; {
 	case r.Method == http.MethodGet, r.Method == http.MethodHead:
 		return scopeRead
-	case strings.HasPrefix(path, consensusPath+"/"):
+	case strings.HasPrefix(path, consensusPath+"/"), strings.HasPrefix(path, topicsPath+"/"):
 		return scopeAdmin
 	case strings.HasPrefix(path, lockPath) && r.Method == http.MethodPost: // break
 		return scopeAdmin

@@ -28,7 +28,7 @@ import (
 // Options are the parts of a node that handlers use. All but Trusted and Logger are required.
 type Options struct {
 	Replica     *replica.Replica
-	Topics      []string // the replica's state topics; the first is the default
+	Topics      []string // the topics that handlers may name; the first is the default
 	Queries     *query.Service
 	Broadcaster func(topic string) (*live.Broadcaster, error)
 	// DataDir is the absolute path of the programs' working directory. Cursors are stored in its subdirectory "handler-cursors".
@@ -72,6 +72,9 @@ type handler struct {
 	turn    chan struct{}    // held by the query that is running
 	queue   queue            // of member and state triggers
 
+	switches chan topicSwitch // see Set.SetJoined
+	ended    chan struct{}    // closed when switches is no longer read
+
 	mu     sync.Mutex
 	status Status
 }
@@ -106,6 +109,7 @@ func newHandler(c Config, o Options) *handler {
 	}
 	h := &handler{o: o, log: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)).With("handler", c.Name), turn: make(chan struct{}, 1)}
 	h.queue.wake = make(chan struct{}, 1)
+	h.switches, h.ended = make(chan topicSwitch), make(chan struct{})
 	if slices.Contains(c.From, wildcard) || len(c.From) == 0 && o.Trusted {
 		c.From = []string{wildcard}
 	} else {
@@ -129,7 +133,7 @@ func (s *Set) Run(ctx context.Context) error {
 		started := sync.OnceFunc(starting.Done)
 		g.Go(func() error {
 			defer started()
-			return h.follow(ctx, started)
+			return h.followWhileJoined(ctx, started)
 		})
 		g.Go(func() error { return h.drain(ctx) })
 	}

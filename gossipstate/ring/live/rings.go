@@ -324,7 +324,7 @@ func (l *loop) members(ctx context.Context) (map[string][]ring.Member, error) {
 	now, rings := time.Now(), map[string][]ring.Member{}
 	l.due = now.Add(recheck)
 	for _, n := range nodes {
-		if l.entries[n.ID] == nil {
+		if l.entries[n.ID] == nil || !n.MayHold(l.topic.Name()) {
 			continue
 		}
 		id, err := replica.OwnerOf(n.ID)

@@ -3,6 +3,7 @@
 package p2phost
 
 import (
+	"errors"
 	"sync/atomic"
 	"time"
 
@@ -44,13 +45,7 @@ func ScorePeers(topics []string, byBeats func(peer.ID) float64, seenTTL time.Dur
 		SeenMsgTTL:           seenTTL,
 	}
 	for _, topic := range topics {
-		params.Topics[topic] = &pubsub.TopicScoreParams{
-			SkipAtomicValidation:           true,
-			TopicWeight:                    1,
-			TimeInMeshQuantum:              time.Second, // has no weight, but pubsub divides by it
-			InvalidMessageDeliveriesWeight: forgeryWeight,
-			InvalidMessageDeliveriesDecay:  pubsub.ScoreParameterDecayWithBase(forgeryDecay, scoreInterval, pubsub.DefaultDecayToZero),
-		}
+		params.Topics[topic] = topicScore()
 	}
 	thresholds := &pubsub.PeerScoreThresholds{
 		GossipThreshold: noGossip, PublishThreshold: noPublish, GraylistThreshold: ignored,
@@ -66,4 +61,23 @@ func ScorePeers(topics []string, byBeats func(peer.ID) float64, seenTTL time.Dur
 		ignores.Store(n)
 	}
 	return []pubsub.Option{pubsub.WithPeerScore(params, thresholds), pubsub.WithPeerScoreInspect(count, scoreInterval)}
+}
+
+// ScoreTopic enables peer scoring on one more topic. Call it before the topic is joined.
+func ScoreTopic(ps *pubsub.PubSub, name string) error {
+	topic, err := ps.Join(name) // only a handle can set the parameters, and they outlast it
+	if err != nil {
+		return err
+	}
+	return errors.Join(topic.SetScoreParams(topicScore()), topic.Close())
+}
+
+func topicScore() *pubsub.TopicScoreParams {
+	return &pubsub.TopicScoreParams{
+		SkipAtomicValidation:           true,
+		TopicWeight:                    1,
+		TimeInMeshQuantum:              time.Second, // has no weight, but pubsub divides by it
+		InvalidMessageDeliveriesWeight: forgeryWeight,
+		InvalidMessageDeliveriesDecay:  pubsub.ScoreParameterDecayWithBase(forgeryDecay, scoreInterval, pubsub.DefaultDecayToZero),
+	}
 }

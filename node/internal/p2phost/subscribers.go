@@ -14,6 +14,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
 
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
@@ -34,18 +35,18 @@ type Subscribers struct {
 	*MeshTracer
 	host          host.Host
 	router        *pubsub.GossipSubRouter
-	topics        []string
+	valid         func(topic string) bool
 	nodeProtocols []protocol.ID
 
 	mu      sync.Mutex
 	grafted map[peer.ID][]string // the topics of each subscriber; never empty
 }
 
-// NewSubscribers returns the subscribers of the given gossipsub topics of a network.
-func NewSubscribers(h host.Host, router *pubsub.GossipSubRouter, mesh *MeshTracer, network string, topics []string) *Subscribers {
+// NewSubscribers returns the subscribers of those gossipsub topics of a network that valid accepts.
+func NewSubscribers(h host.Host, router *pubsub.GossipSubRouter, mesh *MeshTracer, network string, valid func(topic string) bool) *Subscribers {
 	prefix := protocol.ID(addrs.ProtocolPrefix + network)
 	return &Subscribers{
-		MeshTracer: mesh, host: h, router: router, topics: topics, grafted: map[peer.ID][]string{},
+		MeshTracer: mesh, host: h, router: router, valid: valid, grafted: map[peer.ID][]string{},
 		// Every replica that writes serves beats. A starting node serves dial-backs earlier.
 		nodeProtocols: []protocol.ID{prefix + "/beat/1.0.0", prefix + "/dialback/1.0.0"},
 	}
@@ -96,7 +97,7 @@ func (s *Subscribers) Inspect(from peer.ID, rpc *pubsub.RPC) {
 	case len(grafts) > 0:
 		rpc.Control.Graft = nil
 		for _, graft := range grafts {
-			if topic := graft.GetTopicID(); slices.Contains(s.topics, topic) && !slices.Contains(s.grafted[from], topic) {
+			if topic := graft.GetTopicID(); s.valid(topic) && len(s.grafted[from]) < wire.MaxTopics && !slices.Contains(s.grafted[from], topic) {
 				s.grafted[from] = append(s.grafted[from], topic)
 			}
 		}

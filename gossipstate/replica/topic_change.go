@@ -1,0 +1,303 @@
+// This file joins and leaves topics while the replica runs.
+
+package replica
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/store"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// ErrDefaultTopic is returned for an attempt to leave the first topic of the configuration, which the name "" selects.
+var ErrDefaultTopic = errors.New("the default topic cannot be left while the node runs")
+
+// topicPhase is a replica's relation to a topic.
+type topicPhase uint8
+
+const (
+	topicJoined  topicPhase = iota
+	topicLeaving            // it still replicates, but takes no writes and confirms nothing to peers
+	topicLeft               // it takes no updates; an empty topicState remains, because sessions and pulls in progress refer to it
+)
+
+// JoinTopic starts to replicate a topic, and does nothing if the replica is on it already. It loads what the Store has of the topic, and
+// then waits up to 5 s for a sync with one holder. If that does not finish, JoinTopic still succeeds and the state arrives later.
+//
+// The next process starts with Config.Topics again. A subscription filter of the pubsub router must have allowed the topic from the
+// start. For the replica of a node.Node, use Node.JoinTopic instead.
+//
+// After an error the topic is not joined. Errors: those of Config.Validate and of the Store, ErrNotStored, ErrIdentityConflict,
+// ErrStopped and that of ctx.
+func (r *Replica) JoinTopic(ctx context.Context, name string) error {
+	return r.changeTopic(ctx, name, func(c *topicChange) error {
+		if slices.Contains(r.Topics(), name) {
+			return nil
+		}
+		cfg := r.cfg
+		cfg.Topics = append(r.Topics(), name)
+		if err := cfg.Validate(); err != nil {
+			return err
+		}
+		if err := c.do(ctx, c.create); err != nil {
+			return err
+		}
+		if err := c.join(ctx); err != nil {
+			_ = c.do(context.WithoutCancel(ctx), c.unload) // fails only if the replica has stopped
+			return err
+		}
+		if err := r.syncWithHolder(ctx, name); err != nil && !errors.Is(err, errNoHolder) {
+			r.log.Warn("joined a topic, but its first sync has not finished yet", "topic", name, "error", err)
+		}
+		return nil
+	})
+}
+
+// LeaveOptions are the options of LeaveTopic.
+type LeaveOptions struct {
+	// Force leaves even if no other holder confirms that it has the state. Without a Store, the state may then be lost.
+	Force bool
+	// DryRun hands the state over and reports whether leaving would be refused, but stays on the topic.
+	DryRun bool
+}
+
+// LeaveTopic stops replicating a topic, once another holder has confirmed that it has all that this replica has of it. If that holder
+// has it on disk, the topic is erased from the Store. Otherwise it stays there, and JoinTopic loads it again.
+//
+// This node's keys remain with the other holders. The topic's handles and watches end with an *UnknownTopicError, and stay invalid
+// after another JoinTopic. For the replica of a node.Node, use Node.LeaveTopic instead.
+//
+// After an error the replica is still on the topic. Errors: *LastHolderError, *UnknownTopicError, ErrDefaultTopic, ErrReservedKey for
+// "members", ErrNotStored, ErrIdentityConflict, ErrStopped and that of ctx.
+func (r *Replica) LeaveTopic(ctx context.Context, name string, o LeaveOptions) error {
+	return r.changeTopic(ctx, name, func(c *topicChange) error {
+		switch {
+		case name == wire.Members:
+			return ErrReservedKey
+		case name == r.topicNames()[1]:
+			return ErrDefaultTopic
+		case !r.hasTopic(name):
+			return &UnknownTopicError{name}
+		}
+		err := c.leave(ctx, o)
+		if err != nil {
+			r.do(context.WithoutCancel(ctx), func(t *loop) { t.topics[name].phase = topicJoined })
+		}
+		return err
+	})
+}
+
+// topicChange is one join or leave. Its methods that take the loop are its steps there.
+type topicChange struct {
+	r    *Replica
+	name string
+}
+
+// changeTopic runs f once the replica is ready and no other change is in progress.
+func (r *Replica) changeTopic(ctx context.Context, name string, f func(*topicChange) error) error {
+	if err := r.awaitReady(ctx); err != nil {
+		return err
+	}
+	select {
+	case r.changing <- struct{}{}:
+		defer func() { <-r.changing }()
+		return f(&topicChange{r, name})
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+// do runs step in the loop. Its topicState is nil if this process has never been on the topic.
+func (c *topicChange) do(ctx context.Context, step func(*loop, *topicState) error) (err error) {
+	stopped := c.r.do(ctx, func(t *loop) { err = step(t, t.topics[c.name]) })
+	return cmp.Or(stopped, err)
+}
+
+// create makes the empty state of the topic. If this generation has signed a state on it before, the node takes a new one, as at a
+// restart: it may have erased that state, and must not use its versions again.
+func (c *topicChange) create(t *loop, old *topicState) error {
+	if t.me.Conflict {
+		return ErrIdentityConflict
+	}
+	if old != nil && old.leftIn == t.me.Generation {
+		if err := t.raiseGeneration(t.me.Generation); err != nil {
+			return fmt.Errorf("%w: %w", ErrNotStored, err)
+		}
+		now := time.Now()
+		t.renewChain(now) // the chain is bound to the generation
+		if err := t.renew(now); err != nil {
+			return err
+		}
+		c.r.firstGeneration.Store(uint64(t.me.Generation))
+	}
+	c.reset(t).joinedLate = true
+	return nil
+}
+
+// reset replaces the state of the topic with an empty one that is not joined.
+func (c *topicChange) reset(t *loop) *topicState {
+	tt := newTopicState(c.r, c.name, t.rng, t.removalLogs)
+	tt.phase = topicLeft
+	t.topics[c.name] = tt
+	return tt
+}
+
+// join loads the stored copies, one in each step so that the loop keeps sending beats, and then activates the topic.
+func (c *topicChange) join(ctx context.Context) error {
+	if st := c.r.cfg.Store; st != nil {
+		if err := c.do(ctx, func(t *loop, _ *topicState) error { return t.loadNotes(c.name) }); err != nil {
+			return err
+		}
+		if err := st.Load(c.name, func(stored store.Copy) error {
+			return c.do(ctx, func(t *loop, tt *topicState) error { return t.restore(tt, &stored) })
+		}); err != nil {
+			return fmt.Errorf("loading topic %q: %w", c.name, err)
+		}
+	}
+	return c.do(ctx, c.activate)
+}
+
+func (c *topicChange) activate(t *loop, tt *topicState) error {
+	if !c.r.cfg.PullOnly {
+		if err := tt.join(c.r, t.tasks); err != nil {
+			return fmt.Errorf("joining topic %q: %w", c.name, err)
+		}
+	}
+	for _, item := range tt.state.Items() {
+		tt.items.Put(item)
+	}
+	own, _, _ := tt.state.Digest(tt.self)
+	tt.phase, tt.published = topicJoined, own.Version
+	if err := c.publish(t, append(c.r.Topics(), c.name)); err != nil {
+		return err
+	}
+	now := time.Now()
+	for _, m := range t.live.Members(now) {
+		t.owners().noteGone(m.Owner, now)
+	}
+	t.reloadAccess(now)
+	t.hideExpired(now)
+	if err := t.renew(now); err != nil {
+		c.r.log.Warn("cannot sign this node's stored state of a topic again; its next write does that", "topic", c.name, "error", err)
+	}
+	return nil
+}
+
+// publish tells the members about the new phase of the topic, and then makes topics the replica's list.
+func (c *topicChange) publish(t *loop, topics []string) error {
+	if _, err := t.commit(t.members(), t.owners().withTopicList(nil), time.Now()); err != nil {
+		return err
+	}
+	c.r.joined.Store(newTopicList(topics, c.r.joined.Load().handles))
+	return nil
+}
+
+func (c *topicChange) leave(ctx context.Context, o LeaveOptions) error {
+	var held []wire.Item
+	if err := c.do(ctx, func(t *loop, tt *topicState) error {
+		if !o.DryRun {
+			tt.phase = topicLeaving // before any holder is asked, so that two that leave at once cannot confirm each other
+		}
+		err := t.signSalvaged(tt, time.Now())
+		held = tt.state.Items()
+		return err
+	}); err != nil {
+		return err
+	}
+	stored, err := c.r.handOver(ctx, c.name, held)
+	if o.Force && errors.As(err, new(*LastHolderError)) {
+		err = nil
+	}
+	if err == nil && !stored {
+		err = c.r.flushStore(ctx)
+	}
+	if err != nil || o.DryRun {
+		return err
+	}
+	if err := c.do(ctx, c.deactivate); err != nil || !stored {
+		return err
+	}
+	if err := c.erase(context.WithoutCancel(ctx), held); err != nil {
+		c.r.log.Warn("cannot erase a topic that was left from the store", "topic", c.name, "error", err)
+	}
+	return nil
+}
+
+func (c *topicChange) deactivate(t *loop, tt *topicState) error {
+	handle := c.r.joined.Load().handles[c.name]
+	tt.phase = topicLeft
+	if err := c.publish(t, slices.DeleteFunc(c.r.Topics(), func(name string) bool { return name == c.name })); err != nil {
+		return err
+	}
+	close(handle.left)
+	return c.unload(t, tt)
+}
+
+// unload drops all that the loop has of the topic. The store does not change.
+func (c *topicChange) unload(t *loop, tt *topicState) error {
+	tt.phase = topicLeft
+	tt.unsubscribe(c.r)
+	own, _, _ := tt.state.Digest(tt.self)
+	c.reset(t).leftIn = own.Generation
+	for _, l := range t.links {
+		delete(l.sketches, tt)
+	}
+	for _, member := range t.members().state.Items() {
+		t.pulls.Drop(tt.key(member.Owner))
+	}
+	for _, o := range t.retention.dormant {
+		o.copies = slices.DeleteFunc(o.copies, func(d dormantCopy) bool { return d.topic == c.name })
+	}
+	maps.DeleteFunc(t.disk.changed, func(key diskKey, _ *diskChange) bool { return key.topic == c.name })
+	maps.DeleteFunc(t.memory.lacking, func(key copyKey, _ lackingCopy) bool { return key.topic == c.name })
+	clear(t.memory.rejected) // they may fit now
+	delete(t.recovery.blocked, c.name)
+	delete(t.quotas.expendable, c.name)
+	return nil
+}
+
+// erase removes the copies that were handed over from the store. Loaded later, they would show keys that have been deleted since.
+func (c *topicChange) erase(ctx context.Context, copies []wire.Item) error {
+	if err := c.r.do(ctx, func(t *loop) {
+		for _, item := range copies {
+			t.disk.dirty(c.name, item.Owner).all()
+		}
+	}); err != nil {
+		return err
+	}
+	return c.r.flushStore(ctx)
+}
+
+// noteGone records on each topic whether member can still remove its own entries there.
+func (v ownerView) noteGone(member gossipstate.ID, now time.Time) {
+	for name, tt := range v.topics {
+		if name != wire.Members && tt.phase != topicLeft {
+			tt.state.SetGone(member, v.goneFrom(member, name), now)
+		}
+	}
+}
+
+// goneFrom reports whether member is dead, has left the network, or runs without the topic.
+func (v ownerView) goneFrom(member gossipstate.ID, topic string) bool {
+	status := v.live.Status(member)
+	return isGone(status) || (status == liveness.Alive || status == liveness.Suspect) && v.holding(member, topic) == lacks
+}
+
+// outdatedBeats returns one link whose beat stream was opened with other topics, or nil. Only a new stream can name new topics. A late
+// neighbour is not returned, so that it stays monitored.
+func (ls linkSet) outdatedBeats(topics []string, now time.Time) *link {
+	for _, l := range ls {
+		if l.beats != nil && !slices.Equal(l.beats.ourTopics, topics) && !l.beats.Late(now) {
+			return l
+		}
+	}
+	return nil
+}
