@@ -19,6 +19,8 @@ const (
 	memberPrefix = AccessPrefix + "member/" // followed by an owner; the value is its Role
 	forgetPrefix = AccessPrefix + "forget/" // followed by an owner; the value is the last forgotten generation, 8 bytes
 	writePrefix  = AccessPrefix + "write/"  // followed by a key prefix; the value is its writers, 32 bytes each, ascending
+
+	retiredPrefix = AccessPrefix + "retired/" // followed by an owner whose adopted keys stay; the value is its name
 )
 
 // Role is the level of access that an authority grants.
@@ -40,13 +42,14 @@ type Access struct {
 	entries   map[string]Record // the winning entry of each key, including tombstones
 	granted   map[ID]bool
 	forgotten map[ID]Generation
+	retired   map[ID]string
 	writers   *Writers
 }
 
 // Access reads the access list from s, which must be the state of Members. roots are the configured authorities. An authority that they
 // appoint may appoint further ones. An authority that is fewer appointments away from a root outranks those that are further away.
 func (s *State) Access(roots []ID) *Access {
-	a := &Access{ranks: map[ID]int{}, entries: map[string]Record{}, granted: map[ID]bool{}, forgotten: map[ID]Generation{}}
+	a := &Access{ranks: map[ID]int{}, entries: map[string]Record{}, granted: map[ID]bool{}, forgotten: map[ID]Generation{}, retired: map[ID]string{}}
 	for rank, next := 0, roots; len(next) > 0; rank++ {
 		for _, id := range next {
 			a.ranks[id] = rank
@@ -117,6 +120,9 @@ func (a *Access) read(key string, value []byte, rules map[string][]ID) {
 	if id, ok := ownerIn(key, forgetPrefix); ok && len(value) == 8 {
 		a.forgotten[id] = Generation(binary.BigEndian.Uint64(value))
 	}
+	if id, ok := ownerIn(key, retiredPrefix); ok {
+		a.retired[id] = string(value)
+	}
 	if prefix, ok := strings.CutPrefix(key, writePrefix); ok {
 		rules[prefix] = parseOwners(value)
 	}
@@ -161,6 +167,12 @@ func (a *Access) Role(owner ID) Role {
 // Forgotten reports whether the state that owner signed in generation g has been forgotten.
 func (a *Access) Forgotten(owner ID, g Generation) bool { return g <= a.forgotten[owner] }
 
+// Retired reports whether owner was once removed by Retire. Adopted copies of its writes then stay, whatever its present rights.
+func (a *Access) Retired(owner ID) bool {
+	_, is := a.retired[owner]
+	return is
+}
+
 // Writers returns the write rules for shared keys. Nil means that every member may write every shared key.
 func (a *Access) Writers() *Writers { return a.writers }
 
@@ -177,6 +189,7 @@ type Rule struct {
 	Owner      ID         // the owner that the rule applies to; zero for RuleWrite
 	Role       Role       // for RuleMember
 	Generation Generation // for RuleForget: the last forgotten generation
+	Name       string     // for RuleRetired: the name that the owner had
 	Prefix     string     // for RuleWrite: the prefix of the shared keys
 	Writers    []ID       // for RuleWrite: the only owners that may write those keys, ascending
 	By         ID         // an authority that published the rule; zero for the rule of a configured authority
@@ -190,6 +203,7 @@ const (
 	RuleTakesPart RuleKind = "member"
 	RuleWrite     RuleKind = "write"
 	RuleForget    RuleKind = "forget"
+	RuleRetired   RuleKind = "retired"
 )
 
 // Rules returns all rules of the list, sorted by kind and then by owner or prefix.
@@ -209,6 +223,8 @@ func (a *Access) Rules() []Rule {
 			rule.Kind, rule.Owner, rule.Role = RuleTakesPart, id, a.Role(id)
 		} else if id, ok := ownerIn(key, forgetPrefix); ok {
 			rule.Kind, rule.Owner, rule.Generation = RuleForget, id, a.forgotten[id]
+		} else if id, ok := ownerIn(key, retiredPrefix); ok {
+			rule.Kind, rule.Owner, rule.Name = RuleRetired, id, a.retired[id]
 		} else if prefix, ok := strings.CutPrefix(key, writePrefix); ok {
 			rule.Kind, rule.Prefix, rule.Writers = RuleWrite, prefix, a.writers.rules[prefix]
 		} else {

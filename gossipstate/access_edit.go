@@ -30,9 +30,31 @@ func (a *Access) Grant(owner ID, role Role) []Mutation {
 }
 
 // Revoke removes owner's membership and the rights that AllowWrite gave it, so that a later Grant does not restore them. Keys for which
-// it was the only writer can then be written by no member. Revoke returns ErrNotFound if owner is not a member, or ErrOutranked.
+// it was the only writer can then be written by no member. Keepers withdraw their copies of its writes, also if it was retired before.
+// Revoke returns ErrNotFound if owner is neither a member nor retired, or ErrOutranked.
 func (a *Access) Revoke(by, owner ID) ([]Mutation, error) {
+	edit, err := a.endMembership(by, owner)
+	if err == nil && a.Retired(owner) {
+		edit = append(edit, a.drop(keyOf(retiredPrefix, owner)))
+	}
+	return edit, err
+}
+
+// Retire is like Revoke, but the adopted copies of owner's writes stay. Keys that no node has adopted are removed all the same. name is
+// recorded for people.
+func (a *Access) Retire(by, owner ID, name string) ([]Mutation, error) {
+	edit, err := a.endMembership(by, owner)
+	if err == nil && !a.Retired(owner) {
+		edit = append(edit, a.put(keyOf(retiredPrefix, owner), []byte(name)))
+	}
+	return edit, err
+}
+
+func (a *Access) endMembership(by, owner ID) ([]Mutation, error) {
 	if !a.Member(owner) {
+		if a.Retired(owner) {
+			return nil, nil
+		}
 		return nil, fmt.Errorf("%w: %s is not a member", ErrNotFound, owner)
 	}
 	if err := a.mayDemote(by, owner); err != nil {

@@ -24,6 +24,8 @@ type merged struct {
 	seed    [2]uint64
 	buckets []*leaf
 	leaves  int
+
+	contests uint64 // see State.Contests
 }
 
 // minShrink is how many buckets are worth giving back: 8 KiB.

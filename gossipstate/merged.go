@@ -72,6 +72,9 @@ func (m *merged) change(events []Event, topic string, owner *ID, before, next *l
 	var other *leaf
 	if shared {
 		other = m.swap(before, next)
+		if other != nil || (Record{*owner, &like.entry}).write().Copy {
+			m.contests++
+		}
 	}
 	now := m.expiry.visible(Record{*owner, next.content()})
 	if before == nil && other == nil && now.Live() { // as most are

@@ -92,6 +92,9 @@ type Result struct {
 	Reset   bool     // a snapshot replaced the owner's whole copy
 	Events  []Event  // the changes visible to readers, in order
 
+	// ReplacedCopies are the owner's adopted copies that entries of Changed have replaced. They must not be modified.
+	ReplacedCopies []*Entry
+
 	// Equivocation is set if the update and the local copy together prove that the owner signed two histories. It may be set with any
 	// outcome, and also when an error is returned.
 	Equivocation *Equivocation
@@ -245,6 +248,9 @@ func (s *State) replace(held, next *copyOf, swaps []swap, r *Result) {
 			s.merged.refresh(topic, sw.before, sw.after)
 		default:
 			r.Changed = append(r.Changed, now)
+			if before != nil && (Record{*owner, before}).write().Copy {
+				r.ReplacedCopies = append(r.ReplacedCopies, before)
+			}
 			r.Events = s.merged.change(r.Events, topic, owner, sw.before, sw.after)
 		}
 	}

@@ -58,6 +58,20 @@ func (s *State) Contested(owner ID) (all []Record) {
 	return all
 }
 
+// Contests counts the changes of adopted copies, and of entries under shared keys that several owners have written.
+func (s *State) Contests() uint64 { return s.merged.contests }
+
+// HasShared reports whether owner has an entry under a shared key, which may be a tombstone.
+func (s *State) HasShared(owner ID) (has bool) {
+	if c := s.owners[owner]; c != nil {
+		c.tree.each(func(e *Entry) bool {
+			has = Shared(s.cfg.Domain.Topic, e.Key)
+			return !has
+		})
+	}
+	return has
+}
+
 // Expired returns owner's keys that have expired at now. The owner's node writes their tombstones.
 func (s *State) Expired(owner ID, now time.Time) []string {
 	var keys []string

@@ -55,6 +55,8 @@ const (
 	CodePeerIDMismatch       = "peer-id-mismatch"
 	CodePeerUnreachable      = "peer-unreachable"
 	CodeMemberSuspected      = "member-suspected"
+	CodeCannotRetire         = "cannot-retire"
+	CodeCannotRollBack       = "cannot-roll-back"
 	CodeClockSkew            = "clock-skew"
 	CodeAPINotRunning        = "api-not-running"
 	CodeNotReady             = "not-ready"
@@ -163,6 +165,8 @@ var explanations = [...]Explanation{
 	{CodeBadTarget, ExitUsage, 400, "a target must be 64 hex digits and greater than zero; the default comes from the header's bits field"},
 	{CodeBadUsage, ExitUsage, 0, "the command line is invalid: see 'p2pnode COMMAND --help'"},
 	{CodeBootstrapUnreachable, 0, 0, "no bootstrap peer is reachable; the node keeps running and retries indefinitely: 'p2pnode health' shows the error for each address; " + unreachableHint},
+	{CodeCannotRetire, ExitConflict, 409, "the node was not retired or revoked, because shared keys, a ring's handoff or the voters' majority would be lost: do what the error says and repeat the command, or accept the loss with --force"},
+	{CodeCannotRollBack, ExitConflict, 0, "release 0.2 would discard keys that this node keeps for a retired or silent member: set them again on a running node, or delete them"},
 	{CodeClockExhausted, ExitConflict, 409, "a writer has set the key's logical clock to its maximum, so the key cannot be overwritten"},
 	{CodeClockSkew, 0, 0, "wall clocks differ by membership.max_clock_skew or more: no write is lost or rejected, but displayed times and key expiry are off by the error of the writer's clock"},
 	{CodeConsensusRefused, ExitConflict, 409, "the change of the voter group is impossible or unsafe now: the error says why"},
@@ -183,7 +187,7 @@ var explanations = [...]Explanation{
 	{CodeKeyExists, ExitConflict, 0, "an identity file already exists and is never overwritten; 'p2pnode init --force' renames it and creates a new one"},
 	{CodeKeyPermissions, ExitResource, 0, "the identity file can be read by other users: run chmod 600 on it; if it may have been copied, create a new key with 'p2pnode init --force'"},
 	{CodeKeyUnreadable, ExitResource, 0, "the current user cannot read or write the identity file"},
-	{CodeKeysAtRisk, 0, 0, "the writer of some shared keys is dead or has left and no node has adopted them, so they are dropped after membership.forget_after: set them again, or run a node with state.keep that may write them, is below its limit of adopted keys, and uses less than half of state.max_memory"},
+	{CodeKeysAtRisk, 0, 0, "the writer of some shared keys is dead or has left and no node has adopted them; a trusted network keeps the writer's signed copy, but an open wan network drops it after membership.forget_after: set them again, or run a node with state.keep that may write them, is below its limit of adopted keys, and uses less than half of state.max_memory"},
 	{CodeKeysWithdrawn, 0, 0, "this node was offline for so long that its peers dropped its state; it withdrew its shared keys because they may have been deleted in the meantime: set the ones you still need again"},
 	{CodeLastHolder, ExitConflict, 409, "no other holder has confirmed that it has the topic's state: join the topic on another node first, or leave with --force"},
 	{CodeLeaseLost, ExitConflict, 0, "the lock could not be renewed in time or was broken, so the command was stopped; another node may now hold it"},

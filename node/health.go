@@ -96,7 +96,7 @@ func (n *Node) Health(ctx context.Context) []Check {
 	if n.gate != nil || l.access.Refused {
 		checks = slices.Insert(checks, 2, n.accessCheck(l.access))
 	}
-	checks = append(checks, n.keysChecks(ctx)...)
+	checks = append(checks, n.keysChecks(ctx, l.members)...)
 	checks = append(checks, consensusChecks(n.consensus.Status())...)
 	checks = append(checks, checksOf(n.splitProblems(ctx, l.members))...)
 	room, err := n.replica.Room(ctx)
@@ -450,38 +450,35 @@ func aheadOrBehind(offset time.Duration) string {
 // maxKeysNamed is the number of at-risk keys that the health check lists per topic.
 const maxKeysNamed = 3
 
-// keysChecks warns about shared keys that will be dropped when their writer is forgotten. It returns nil if there are none.
-func (n *Node) keysChecks(ctx context.Context) []Check {
-	c := Check{
-		Name: "keys", Status: CheckWarn,
-		Hint: "p2pnode state ls --at-risk lists them; set them again on a running node, or see p2pnode errors " + CodeKeysAtRisk,
+// keysChecks warns about shared keys that no node has adopted. It returns nil if there are none.
+func (n *Node) keysChecks(ctx context.Context, members []replica.Member) []Check {
+	unadopted, err := n.replica.Unadopted(ctx)
+	if err != nil {
+		return []Check{stoppedCheck(err)}
 	}
-	total := 0
+	if len(unadopted) == 0 {
+		return nil
+	}
+	p := unadoptedProblems(unadopted, members)[0]
+	c := Check{Name: "keys", Status: CheckWarn, Detail: p.Detail + " (" + p.Code + ")", Hint: p.Hint}
 	for _, name := range n.Topics() {
 		topic, err := n.replica.Topic(name)
 		if err != nil {
 			continue // it has just been left
 		}
-		values, err := topic.List(ctx, replica.ListOptions{AtRisk: true})
+		values, err := topic.List(ctx, replica.ListOptions{AtRisk: true, Limit: maxKeysNamed})
 		if err != nil && n.hasLeft(name) {
 			continue
 		}
 		if err != nil {
 			return []Check{stoppedCheck(err)}
 		}
-		total += len(values)
-		for _, v := range values[:min(len(values), maxKeysNamed)] {
+		for _, v := range values {
 			c.Lines = append(c.Lines, fmt.Sprintf("%.80q on topic %s", v.Key, name))
 		}
 	}
-	switch total {
-	case 0:
-		return nil
-	case 1:
-		c.Detail = "1 shared key will be lost: its writer is gone and no node has adopted it"
-	default:
-		c.Detail = fmt.Sprintf("%d shared keys will be lost: their writers are gone and no node has adopted them", total)
+	if len(c.Lines) == 0 {
+		return nil // they have just been set again
 	}
-	c.Detail += " (" + CodeKeysAtRisk + ")"
 	return []Check{c}
 }

@@ -110,6 +110,8 @@ type Node struct {
 	shutdown   func() error // ends the Run that Start began, and returns its result; nil without Start
 	closeOnce  sync.Once
 	closeErr   error
+
+	removing sync.Mutex // serializes RemoveMember
 }
 
 // New locks the data directory, loads or creates the identity, opens the store and starts listening. The node does not join

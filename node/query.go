@@ -16,6 +16,7 @@ func (n *Node) makeQueries() (err error) {
 	n.queries, err = query.New(n.replica, query.Config{
 		KeepPeers: maxPeers,
 		Builtin: map[string]query.Responder{
+			removeQuery:     n.answerRemove,
 			ringQuery:       n.answerRing,
 			coordinateQuery: n.answerCoordinate,
 		},

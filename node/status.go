@@ -62,9 +62,13 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
+	unadopted, err := n.replica.Unadopted(ctx)
+	if err != nil {
+		return Status{}, err
+	}
 	s.ClockOffset, s.Memory = clockOffset(members), Memory{Used: room.Used, Limit: room.Limit}
 	s.Problems = slices.Concat(identityProblems(identity), n.accessProblems(access), storageProblems(n.cfg.DataDir, storage),
-		recoveryProblems(recovery, members), memoryProblems(room, members), n.splitProblems(ctx, members), n.problems(members, b, access),
+		recoveryProblems(recovery, members), memoryProblems(room, members), n.splitProblems(ctx, members), n.problems(members, b, access), unadoptedProblems(unadopted, members),
 		consensusProblems(n.consensus.Status()), reachProblems(n.Reachability(), s.Uptime), clockProblems(members, n.cfg.Membership.MaxClockSkew))
 	return s, nil
 }

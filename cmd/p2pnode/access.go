@@ -13,7 +13,7 @@ import (
 
 func (a *app) accessCommand() *cobra.Command {
 	return parent("access", "Manage the access list of a network with authorities",
-		a.accessLsCommand(), a.accessGrantCommand(), a.accessRevokeCommand(), a.accessForgetCommand())
+		a.accessLsCommand(), a.accessGrantCommand(), a.accessRetireCommand(), a.accessRevokeCommand(), a.accessForgetCommand())
 }
 
 func (a *app) accessLsCommand() *cobra.Command {
@@ -60,7 +60,7 @@ func (a *app) showAccess(ctx context.Context, node *api.Client, list api.AccessL
 		}
 		name := called.of(ctx, id)
 		if name == shortID(id) {
-			name = none
+			name = cell(firstOf(r.Name, none), 24)
 		}
 		t.row(a.id(id, full), name, rule, by, since)
 	}
@@ -70,6 +70,8 @@ func (a *app) showAccess(ctx context.Context, node *api.Client, list api.AccessL
 			row(r.Peer, r.Role, r)
 		case "forget":
 			row(r.Peer, "forgotten", r)
+		case "retired":
+			row(r.Peer, "retired", r)
 		case "write":
 			for _, w := range r.Writers {
 				row(w, "writes "+cell(r.Prefix, 40)+"*", r)
@@ -112,37 +114,6 @@ must already be a member. With --authority, the peer's own access list also appl
 	}
 	c.Flags().BoolVar(&change.Authority, "authority", false, "make the peer an authority, so that its own access list also applies")
 	c.Flags().StringVar(&prefix, "write", "", "grant write access to the shared keys with this prefix, and deny it to peers without a grant")
-	return c
-}
-
-func (a *app) accessRevokeCommand() *cobra.Command {
-	change := api.AccessChange{Do: "revoke"}
-	var prefix string
-	c := &cobra.Command{
-		Use:   "revoke PEER",
-		Short: "Revoke a peer's membership or write access",
-		Long: `Revoke a peer's membership. Every node closes its connections to the peer and drops its state, including the shared keys that
-other nodes have adopted from it. A new grant restores the membership, but not the peer's write grants.
-
-With --write, revoke only the peer's write access to the shared keys with that prefix. With --write and no PEER, remove the
-restriction, so that every member may write those keys again.`,
-		Args: argsBetween(0, "PEER"),
-		RunE: func(c *cobra.Command, args []string) error {
-			what := "is revoked"
-			if c.Flags().Changed("write") {
-				change.Write = &prefix
-				what = fmt.Sprintf("may not write keys with prefix %q", prefix)
-			}
-			switch {
-			case len(args) > 0:
-				change.Peer = args[0]
-			case change.Write == nil:
-				return usageError("PEER is missing")
-			}
-			return a.changeAccess(c.Context(), change, what)
-		},
-	}
-	c.Flags().StringVar(&prefix, "write", "", "revoke only write access to the shared keys with this prefix")
 	return c
 }
 

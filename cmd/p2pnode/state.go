@@ -18,7 +18,7 @@ func (a *app) stateCommand() *cobra.Command {
 	c := parent("state", "Read and write the replicated state",
 		a.stateSetCommand(), a.stateGetCommand(), a.stateDelCommand(), a.stateLsCommand(), a.stateWatchCommand(), a.stateHistoryCommand(),
 		a.stateRevertCommand(), a.stateInfoCommand(), a.stateDigestCommand(),
-		a.stateExportCommand(), a.stateImportCommand(), a.stateVerifyCommand())
+		a.stateExportCommand(), a.stateImportCommand(), a.stateVerifyCommand(), a.stateAllowRollbackCommand())
 	a.topicFlag(c.PersistentFlags())
 	c.PersistentPreRunE = a.checkTilde
 	return c

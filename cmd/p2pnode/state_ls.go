@@ -60,7 +60,7 @@ The table leaves out the keys in which jobs are stored, unless PREFIX begins wit
 	c.Flags().Var((*nonEmpty)(&o.Owner), "owner", "list only this owner's entries: a name, peer ID or ID suffix")
 	c.Flags().BoolVar(&o.Tombstones, "tombstones", false, "include deleted keys whose tombstones are still stored")
 	c.Flags().BoolVar(&o.LiveOwners, "live", false, "list only keys whose writer is alive or suspect")
-	c.Flags().BoolVar(&o.AtRisk, "at-risk", false, "list only shared keys that will be lost because their writer is gone and no node has adopted them")
+	c.Flags().BoolVar(&o.AtRisk, "at-risk", false, "list only shared keys whose writer is gone and that no node has adopted")
 	c.Flags().StringVar(&sort, "sort", "key", "sort order: key, updated (newest first) or size (largest first)")
 	return c
 }

@@ -50,7 +50,8 @@ type Config struct {
 
 	// Trusting means that members are trusted to advertise their real addresses, as when the network has authorities or
 	// the profile is local or lan. The default is false. If it is set, a member whose port refuses connections from a
-	// whole quorum and from this node is declared dead after RefusedTimeout instead of SuspicionMin.
+	// whole quorum and from this node is declared dead after RefusedTimeout instead of SuspicionMin. A replica then also
+	// keeps a silent member for as long as shared keys depend on it.
 	Trusting bool
 }
 

@@ -30,6 +30,8 @@ type accessControl struct {
 	list       *gossipstate.Access // nil in an open network
 	changed    bool                // since this node last copied the lists of other authorities
 	nonMembers *rate.Limiter       // connections of non-members
+
+	retiringUntil time.Time // see Replica.RefuseWrites
 }
 
 func newAccessControl(self gossipstate.ID) accessControl {
@@ -39,6 +41,9 @@ func newAccessControl(self gossipstate.ID) accessControl {
 // load builds the list from the state of the members topic, starting at the configured authorities.
 func (a *accessControl) load(members *gossipstate.State, roots []gossipstate.ID) {
 	a.list, a.changed = members.Access(roots), true
+	if !a.list.Member(a.self) {
+		a.retiringUntil = time.Time{}
+	}
 }
 
 // affectedBy reports whether a change of owner's copy on the members topic may have changed the list.
@@ -68,8 +73,8 @@ func (a *accessControl) refusal(topic string, owner gossipstate.ID, g gossipstat
 
 // checkWrite returns a *NotAllowedError if mutations write a shared key that this node may not write. Withdrawals are always allowed.
 func (a *accessControl) checkWrite(topic string, mutations []gossipstate.Mutation) error {
-	if a.list == nil {
-		return nil
+	if err := a.checkRetiring(topic, mutations); err != nil || a.list == nil {
+		return err
 	}
 	for i := range mutations {
 		key := mutations[i].Key
@@ -155,7 +160,7 @@ func (t *loop) reloadAccess(now time.Time) {
 	}
 	for _, name := range t.r.topicNames() {
 		tt := t.topics[name]
-		tt.keeper.Hurry()
+		tt.keeper.Reset()
 		tt.notify(tt.state.SetWriters(t.access.list.Writers()), CauseAccess, t.access.list)
 		for _, item := range tt.state.Items() {
 			if item.Owner != t.r.self && t.access.refusal(name, item.Owner, item.Generation) != "" {
@@ -299,6 +304,7 @@ func (r *Replica) EditAccess(ctx context.Context, edit AccessEdit) (changed bool
 			err = ErrNoAuthority
 			return
 		}
+		t.copyAccessLists(time.Now()) // the edit may revoke an authority whose grants this node has not copied yet
 		var mutations []gossipstate.Mutation
 		if mutations, err = edit(t.access.list, r.self); err != nil || len(mutations) == 0 {
 			return

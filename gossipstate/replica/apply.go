@@ -146,6 +146,12 @@ func (t *loop) applied(tt *topicState, owner gossipstate.ID, result *gossipstate
 		}
 		t.report.memberChanged(t.owners(), owner)
 	}
+	if owner != t.r.self && tt.name != wire.Members && t.retention.trusted {
+		tt.noticeKeeper(owner, result, now)
+		if t.r.gate != nil {
+			tt.copies.arrived(tt, owner, result, a.cause(), now)
+		}
+	}
 	tt.notify(result.Events, a.cause(), t.access.list)
 	if remote {
 		t.withdrawBeaten(tt, result, now)

@@ -58,7 +58,7 @@ func causeOf(e *gossipstate.Event, cause Cause, access *gossipstate.Access) Caus
 	switch {
 	case !ended.SameOrigin(origin.Of(e.New.Owner, e.New.Entry)):
 		return cause
-	case access != nil && (!access.Member(ended.Author) || !access.Writers().Allow(ended.Author, e.Key)):
+	case access != nil && !access.Retired(ended.Author) && (!access.Member(ended.Author) || !access.Writers().Allow(ended.Author, e.Key)):
 		return CauseAccess
 	case e.Old.Entry.Expires != 0:
 		return CauseExpired

@@ -118,7 +118,9 @@ func (t *loop) maintainFollower(now time.Time) {
 		}
 	}
 	for _, owner := range t.owners().unheard(t.r.cfg.Liveness.ForgetAfter, now) {
-		t.forget(owner, now)
+		if !t.retention.custody.isNeeded(t.owners(), owner, t.live.Heard(owner), now) {
+			t.forget(owner, now)
+		}
 	}
 }
 

@@ -103,14 +103,24 @@ func (t *loop) renew(now time.Time) error {
 			keys = append(keys, rec.Entry.Key)
 		}
 		withdrawals, forgetBefore := tt.withdrawals(keys), t.forgetBefore(now)
-		if t.me.returned && held.Generation < t.me.First { // keys that this process wrote stay
+		var later []gossipstate.Mutation
+		if upTo := t.retention.forgottenUpTo(t.owners(), tt.name, &held, t.me.returned); upTo > 0 && held.Generation < t.me.First { // keys that this process wrote stay
 			// Peers have written without knowing this node's clocks, so neither its entries nor its tombstones may beat theirs.
-			withdrawals, forgetBefore = tt.withdrawShared(), gossipstate.ForgetAll
+			withdrawals, later = tt.withdrawShared(upTo)
+			forgetBefore = gossipstate.ForgetAll
 			t.me.withdrew += len(withdrawals)
 			t.r.counters.add(CountForget, "withdrawn", uint64(len(withdrawals)))
 		}
 		if _, err := t.commitForgetting(tt, withdrawals, forgetBefore, now); err != nil {
 			return err
+		}
+		if forgetBefore == gossipstate.ForgetAll {
+			later = append(later, tt.withdrawals(keys)...)
+		}
+		if len(later) > 0 {
+			if _, err := t.commit(tt, later, now); err != nil {
+				return err
+			}
 		}
 		t.expire(tt, now) // at once: peers have hidden these keys while this node was gone
 	}

@@ -21,19 +21,44 @@ import (
 func newKeeper(r *Replica) *keeper.Keeper {
 	return keeper.New(r.self, keeper.Config{
 		Keep: r.cfg.Keep, After: r.cfg.KeepAfter, ForgetAfter: r.cfg.Liveness.ForgetAfter, TombstoneTTL: r.cfg.TombstoneTTL,
+		Retain: r.trusted(),
 	})
 }
 
 func (t *loop) keeperView(tt *topicState, now time.Time) *keeper.View {
-	return &keeper.View{
-		State: tt.state, Members: keeper.MembersOf(t.live, now), Access: t.access.list, Full: t.owners().footprint() > t.memory.limit/2,
-		Quota: t.quota(tt), Now: now, Wall: now,
+	owners, members := t.owners(), keeper.MembersOf(t.live, now)
+	for i := range members {
+		m := &members[i]
+		m.Lacks, m.Legacy = owners.holding(m.ID, tt.name) == lacks, owners.topicList(m.ID) == nil
 	}
+	leaving := t.access.retiring() || tt.phase != topicJoined
+	return &keeper.View{
+		State: tt.state, Members: members, Access: t.access.list, Full: owners.footprint() > t.memory.limit/2 || leaving,
+		Quota: t.quota(tt), Now: now, Wall: now, Started: t.began, Unverified: &tt.copies.Unverified,
+	}
+}
+
+// keeping reports whether this node runs its keepers.
+func (me *identity) keeping() bool { return me.Writable() && me.Status != wire.Leaving }
+
+// keepersBusy reports whether a keeper waits for the next tick.
+func (v ownerView) keepersBusy() bool {
+	for name, tt := range v.topics {
+		if name != wire.Members && tt.phase != topicLeft && tt.keeper.Busy() {
+			return true
+		}
+	}
+	return false
+}
+
+// inherits reports whether this node keeps values of a retired member.
+func (tt *topicState) inherits(access *gossipstate.Access) bool {
+	return slices.ContainsFunc(tt.state.Contested(tt.self), (&keeper.View{Access: access}).Inherited)
 }
 
 // keepKeys commits what the keeper of each topic decides: it adopts the shared keys of gone owners and maintains this node's copies.
 func (t *loop) keepKeys(now time.Time) {
-	if !t.me.Writable() || t.me.Status == wire.Leaving {
+	if !t.me.keeping() {
 		return
 	}
 	for _, tt := range t.userTopics() {
@@ -41,6 +66,10 @@ func (t *loop) keepKeys(now time.Time) {
 			continue
 		}
 		plan := tt.keeper.Step(t.keeperView(tt, now))
+		if inherits, known := tt.keeper.Inherits(); known {
+			t.disk.marks.set(markInherited+tt.name, inherits)
+		}
+		tt.copies.Expire(now)
 		if err := errors.Join(
 			t.commitKept(tt, plan.Withdraw, "withdrawn", now), t.commitKept(tt, plan.Reassert, "reasserted", now), t.adopt(tt, plan.Adopt, now),
 		); err != nil {
@@ -89,9 +118,36 @@ func (tt *topicState) noticeCopies(changed []*gossipstate.Entry) {
 	}
 }
 
-// keptSeenWithin is how long an authority waits for the live members to receive the keys that it has adopted, before it tells them to
-// forget the writer. A member that receives the two changes in the opposite order lacks the keys in between. Guess.
-const keptSeenWithin = 2 * time.Second
+// noticeKeeper makes this node's keeper wait if another owner has just adopted keys.
+func (tt *topicState) noticeKeeper(owner gossipstate.ID, change *gossipstate.Result, now time.Time) {
+	adopted := func(e *gossipstate.Entry) bool { return origin.Of(owner, e).Author != owner }
+	if len(change.ReplacedCopies) == 0 && slices.ContainsFunc(change.Changed, adopted) {
+		tt.keeper.Yield(owner, now)
+	}
+}
+
+// Unadopted describes the shared keys of one gone member on one topic that no node has adopted.
+type Unadopted struct {
+	Topic  string
+	Member peer.ID
+	Keys   int
+	// Retained is set in a trusted network, where the member is not forgotten while it holds such keys. Otherwise they are lost then.
+	Retained bool
+}
+
+// Unadopted summarizes the keys that ListOptions.AtRisk lists, by topic and then member. It may be a few seconds out of date.
+func (r *Replica) Unadopted(ctx context.Context) (all []Unadopted, err error) {
+	err = r.do(ctx, func(t *loop) {
+		for _, tt := range t.userTopics() {
+			for _, item := range tt.state.Items() {
+				if left, _ := tt.keeper.Remainder(tt.state, item.Owner); len(left.Unadopted) > 0 {
+					all = append(all, Unadopted{Topic: tt.name, Member: PeerOf(item.Owner), Keys: len(left.Unadopted), Retained: r.trusted()})
+				}
+			}
+		}
+	})
+	return all, err
+}
 
 // ForgetOptions are the options of ForgetMember. The zero value drops the member's keys together with the member.
 type ForgetOptions struct {
@@ -134,21 +190,29 @@ func (r *Replica) ForgetMember(ctx context.Context, member peer.ID, o ForgetOpti
 		return ForgetResult{}, err
 	}
 	result := ForgetResult{Local: r.gate == nil}
-	if o.KeepKeys {
-		if result.Kept, err = r.takeOver(ctx, owner); err != nil {
-			return ForgetResult{}, err
+	stopped := r.do(ctx, func(t *loop) {
+		if _, err = t.forgettable(owner); err == nil && !result.Local && !t.access.list.Authority(r.self) {
+			err = ErrNoAuthority
 		}
+	})
+	if err = errors.Join(stopped, err); err == nil {
+		result.Removed, err = r.takeOverAll(ctx, owner, true, o.KeepKeys)
+	}
+	if err == nil && o.KeepKeys {
+		result.Removed = 0
+		result.Kept, err = r.takeOverAll(ctx, owner, false, true)
+	}
+	if err != nil {
+		return ForgetResult{}, err
 	}
 	var generation gossipstate.Generation
-	stopped := r.do(ctx, func(t *loop) {
-		if generation, err = t.forgettable(owner); err != nil {
-			return
-		}
-		now := time.Now()
-		for _, tt := range t.userTopics() {
-			result.Removed += tt.keeper.Takeover(t.keeperView(tt, now), owner).Values
-		}
-		if result.Local && t.owners().isMember(owner) {
+	stopped = r.do(ctx, func(t *loop) {
+		if generation, err = t.forgettable(owner); err == nil && result.Local && t.owners().isMember(owner) {
+			now := time.Now()
+			if t.retention.trusted {
+				t.retention.custody.record(t.retention.custody.releases(t.owners(), owner, now))
+				t.forgetSilent(now) // publishes them, before a peer's notice can bring the member back
+			}
 			t.forget(owner, now)
 			result.Changed = true
 		}
@@ -177,51 +241,25 @@ func (t *loop) forgettable(owner gossipstate.ID) (gossipstate.Generation, error)
 	return max(d.Generation, f.Generation), nil
 }
 
-// takeOver adopts the shared keys that only owner holds, and returns how many of them have a value.
-func (r *Replica) takeOver(ctx context.Context, owner gossipstate.ID) (kept int, err error) {
+// takeOverAll adopts the shared keys that only owner holds on any of this node's topics, and returns how many of them have a value. If
+// complete is set, keys that this node cannot adopt are an error.
+func (r *Replica) takeOverAll(ctx context.Context, owner gossipstate.ID, dryRun, complete bool) (values int, err error) {
 	if err := r.awaitReady(ctx); err != nil {
 		return 0, err
 	}
-	var written map[string]gossipstate.Version
-	stopped := r.do(ctx, func(t *loop) { kept, written, err = t.takeOver(owner, time.Now()) })
-	if err := errors.Join(stopped, err); err != nil || r.gate == nil {
-		return kept, err
-	}
-	ctx, cancel := context.WithTimeout(ctx, keptSeenWithin)
-	defer cancel()
-	for name, version := range written {
-		if topic, err := r.Topic(name); err == nil {
-			_, _, _ = topic.WaitSeen(ctx, version, -1) // anti-entropy reaches the rest
+	for _, name := range r.Topics() {
+		topic, err := r.Topic(name)
+		if err != nil {
+			return 0, err
 		}
-	}
-	return kept, nil
-}
-
-// takeOver writes nothing unless every value fits. written is this node's new version on each topic where it wrote.
-func (t *loop) takeOver(owner gossipstate.ID, now time.Time) (kept int, written map[string]gossipstate.Version, err error) {
-	if _, err := t.forgettable(owner); err != nil {
-		return 0, nil, err
-	}
-	if t.access.list != nil && !t.access.list.Authority(t.r.self) {
-		return 0, nil, ErrNoAuthority
-	}
-	copies := map[*topicState][]gossipstate.Mutation{}
-	for _, tt := range t.userTopics() {
-		plan := tt.keeper.Takeover(t.keeperView(tt, now), owner)
-		if plan.Left > 0 {
-			return 0, nil, &CannotKeepError{Topic: tt.name, Keys: plan.Left}
+		count, err := topic.takeOver(ctx, owner, keeper.Scope{Own: true, Unverified: true}, dryRun)
+		if err != nil {
+			return 0, err
 		}
-		if kept += plan.Values; len(plan.Adopt) > 0 {
-			copies[tt] = plan.Adopt
+		if complete && count.Left > 0 {
+			return 0, &CannotKeepError{Topic: name, Keys: count.Left}
 		}
+		values += count.Values
 	}
-	written = map[string]gossipstate.Version{}
-	for tt, mutations := range copies {
-		if err := t.adopt(tt, mutations, now); err != nil {
-			return 0, nil, err
-		}
-		d, _, _ := tt.state.Digest(t.r.self)
-		written[tt.name] = d.Version
-	}
-	return kept, written, nil
+	return values, nil
 }

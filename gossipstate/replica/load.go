@@ -25,6 +25,9 @@ func (t *loop) load() error {
 	if t.me.Generation, err = t.r.cfg.Store.NextGeneration(time.Now(), uint16(rand.Uint32N(1<<16))); err != nil {
 		return fmt.Errorf("taking a generation: %w", err)
 	}
+	if err := t.disk.marks.load(t.r.cfg.Store); err != nil {
+		return err
+	}
 	if err := t.loadNotes(append([]string{""}, t.r.topicNames()...)...); err != nil {
 		return err
 	}
@@ -32,6 +35,9 @@ func (t *loop) load() error {
 		tt := t.topics[name]
 		if err := t.r.cfg.Store.Load(name, func(c store.Copy) error { return t.restore(tt, &c) }); err != nil {
 			return fmt.Errorf("loading topic %q: %w", name, err)
+		}
+		if err := tt.copies.load(t.r.cfg.Store, tt); err != nil {
+			return fmt.Errorf("loading the unverified copies of topic %q: %w", name, err)
 		}
 	}
 	return nil
@@ -130,7 +136,7 @@ func (t *loop) takeStored(tt *topicState, c *store.Copy, now time.Time) error {
 		return nil
 	}
 	heard := c.LastLife
-	if heard.IsZero() {
+	if heard.IsZero() || heard.After(now) && c.Owner != t.r.self {
 		heard = now.Add(-t.assumedAge())
 	}
 	t.disk.stamps[c.Owner] = c.LastLife

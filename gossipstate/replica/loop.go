@@ -90,6 +90,7 @@ type topicState struct {
 	removals    removals
 	removalLogs *removalLogs // shared by all topics
 	keeper      *keeper.Keeper
+	copies      copyCheck
 	nearlyFull  warning         // about this node's quota
 	atRisk      []string        // sorted keys that the latest listing with AtRisk found
 	salvaged    []wire.Entry    // entries read from this node's damaged copy, kept until they are signed again
@@ -121,7 +122,7 @@ func newLoop(r *Replica) (*loop, error) {
 		topics: map[string]*topicState{}, links: linkSet{},
 		feeds: map[*feed[Transition]]bool{}, firstSync: make(chan struct{}), refused: make(chan struct{}),
 		me: identity{Self: policy.Self{ID: r.self}}, recovery: newRecoveryState(), removalLogs: newRemovalLogs(r.log),
-		access: newAccessControl(r.self), retention: newRetention(r.cfg.Liveness.ForgetAfter), detector: newDetector(),
+		access: newAccessControl(r.self), retention: newRetention(r.cfg.Liveness.ForgetAfter, r.trusted()), detector: newDetector(),
 		memory: newMemoryBudget(r.cfg.MaxMemory, r.cfg.Liveness.ForgetAfter), report: newMemoryReport(), quotas: newQuotas(),
 		admission: policy.NewAdmission(), sessionBytes: sessionBytes, partners: newPartners(r),
 	}
@@ -144,6 +145,11 @@ func newLoop(r *Replica) (*loop, error) {
 	t.began = now
 	t.admission.Start(now)
 	t.retention.start(t.me.lastLife, now)
+	if r.trusted() {
+		if err := t.retention.custody.start(r.cfg.Store, t.me.lastLife, now); err != nil {
+			r.log.Warn("cannot record for how long this node was down", "error", err)
+		}
+	}
 	t.reloadAccess(now)
 	t.expireDormant(now)
 	t.hideExpired(now)
@@ -236,9 +242,7 @@ func (t *loop) maintain(now time.Time) {
 		givenUp += tt.state.StagesGivenUp()
 	}
 	if !t.r.follows { // see maintainFollower
-		for _, owner := range t.live.ForgetCandidates(now) {
-			t.forget(owner, now)
-		}
+		t.forgetSilent(now)
 	}
 	t.r.established.refresh(func() *ownerSnapshot {
 		return newOwnerSnapshot(t.owners(), t.admission, t.capacity(t.members(), now) == 0, now)
@@ -322,7 +326,7 @@ func (t *loop) nextTick(now time.Time) time.Time {
 			due = at
 		}
 	}
-	if t.pulls.Len() > 0 || t.detector.busy(now) {
+	if t.pulls.Len() > 0 || t.detector.busy(now) || t.me.keeping() && t.owners().keepersBusy() {
 		by(now)
 	}
 	if len(t.polledTopics(now)) > 0 {

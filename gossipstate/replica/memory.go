@@ -15,6 +15,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -136,7 +137,9 @@ func (m *memoryBudget) reserve(v ownerView, tt *topicState, d *gossipstate.Diges
 	if m.ofFollower() || lived == 0 || lived <= m.backoffLived && now.Before(m.backoffUntil) {
 		return nil, false
 	}
-	younger := v.evictionCandidates(func(owner gossipstate.ID) bool { return v.live.Lived(owner) < lived/2 })
+	younger := v.evictionCandidates(func(owner gossipstate.ID) bool {
+		return v.live.Lived(owner) < lived/2 && (v.live.Status(owner) == liveness.Alive || !v.irreplaceable(owner))
+	})
 	if totalFootprint(younger) < over {
 		m.backoffLived, m.backoffUntil = lived, now.Add(evictionBackoff)
 		return nil, false
@@ -155,7 +158,8 @@ func (m *memoryBudget) silentOwners(v ownerView, now time.Time) []evictionCandid
 	silent := v.evictionCandidates(func(owner gossipstate.ID) bool {
 		lived := v.live.Lived(owner)
 		unheard := now.Sub(v.live.Known(owner).Add(lived))
-		return min(unheard, now.Sub(v.started)) > max(silence, lived) // this node was not listening before its start
+		// This node was not listening before its start.
+		return min(unheard, now.Sub(v.started)) > max(silence, lived) && !v.irreplaceable(owner)
 	})
 	taken := totalFootprint(silent)
 	evict := m.free(silent, taken-max(v.footprint()-taken, m.limit/silentFraction), now)

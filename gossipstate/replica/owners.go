@@ -23,11 +23,13 @@ type ownerView struct {
 	access  *gossipstate.Access // nil in an open network
 	links   linkSet
 	hellos  helloTopics
+	trusted bool // see Replica.trusted
 }
 
 func (t *loop) owners() ownerView {
 	return ownerView{
 		self: t.r.self, started: t.began, topics: t.topics, live: t.live, access: t.access.list, links: t.links, hellos: t.partners.hellos,
+		trusted: t.retention.trusted,
 	}
 }
 

@@ -56,6 +56,8 @@ type persister struct {
 	resting time.Time                    // the next batch waits until then, unless it is awaited or has notes
 	awaited []chan<- error               // get the result of the next batch; each is buffered
 
+	marks storeMarks
+
 	fault     error         // of the last write of this node's own state; nil if that is stored
 	faultAt   time.Time     // of the last attempt
 	retryTook time.Duration // the duration of the last test of the disk
@@ -134,7 +136,7 @@ func (d *persister) storeOwn(topic string, p *gossipstate.Pending, now time.Time
 // commitOwn stores w, which must hold everything that differs in this node's own copy. A failed write may have reached the disk all
 // the same, so the next one replaces the whole copy.
 func (d *persister) commitOwn(w store.Write, now time.Time) error {
-	d.fault, d.faultAt = d.await(func() error { return d.store.Commit([]store.Write{w}) }), now
+	d.fault, d.faultAt = d.await(func() error { return d.commitMarked(w) }), now
 	if d.fault != nil {
 		d.counters.one(CountStoreFailed, "own")
 		d.dirty(w.Topic, w.Owner).all()
@@ -178,6 +180,7 @@ func (d *persister) flush(now time.Time) {
 		clear(d.notes)
 		return
 	}
+	d.storeLocal()
 	if len(d.changed)+len(d.notes)+len(d.awaited) == 0 || d.writing {
 		return
 	}
@@ -263,6 +266,7 @@ func (d *persister) close(now time.Time, beating bool, log *slog.Logger) {
 		return
 	}
 	d.stampLives(now, time.Minute, beating)
+	d.storeLocal()
 	var batches []diskBatch
 	select {
 	case batch := <-d.batches: // the writing goroutine never took it

@@ -205,7 +205,10 @@ func (r *Replica) run(ctx context.Context) error {
 	}
 	defer t.leaveTopics()
 	defer t.partners.release(r)
-	defer func() { t.disk.close(time.Now(), t.beats(), r.log) }()
+	defer func() {
+		t.disk.finishMarks(t.owners())
+		t.disk.close(time.Now(), t.beats(), r.log)
+	}()
 	tasks := newTasks(ctx)
 	defer tasks.end()
 	defer close(r.idle) // runs first, so that tasks blocked on the loop can end

@@ -1,10 +1,11 @@
 // This file holds retention: the quarantine of forgotten owners, and the dormant copies of owners that may have been forgotten while
-// this node was down.
+// this node was down. In a trusted network custody.go decides whom to forget, and copies do not become dormant with age.
 
 package replica
 
 import (
 	"errors"
+	"math"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -25,6 +26,9 @@ type retention struct {
 	forgetAfter time.Duration // Liveness.ForgetAfter
 	started     time.Time     // when this node finished loading its store
 	lastLife    time.Time     // about when this node last ran before that; zero if unknown
+
+	trusted bool // see Replica.trusted
+	custody custody
 
 	quarantine gossipstate.Quarantine // forgotten owners, which a peer with a longer memory must not bring back
 	dormant    map[gossipstate.ID]*dormantOwner
@@ -55,8 +59,9 @@ func quarantineEnded(owner gossipstate.ID, label string) quarantineChange {
 	return quarantineChange{store.Note{Owner: owner, Drop: true}, label}
 }
 
-func newRetention(forgetAfter time.Duration) retention {
+func newRetention(forgetAfter time.Duration, trusted bool) retention {
 	return retention{
+		trusted: trusted, custody: newCustody(forgetAfter),
 		forgetAfter: forgetAfter, dormant: map[gossipstate.ID]*dormantOwner{}, anchors: map[uint32]gossipstate.ID{},
 		beatChecks: rate.NewLimiter(beatCheckRate, beatCheckBurst),
 	}
@@ -98,8 +103,12 @@ func (r *retention) remembers(owner gossipstate.ID) bool {
 }
 
 // refusal returns the reason to drop the update with digest d, or "" if there is none. If the update came with a beat from after its
-// owner was forgotten, the quarantine is lifted.
-func (r *retention) refusal(tt *topicState, d *gossipstate.Digest, a arrival, now time.Time) (why string, changes []quarantineChange) {
+// owner was forgotten, the quarantine is lifted. follows is whether this node is a follower.
+func (r *retention) refusal(v ownerView, follows bool, tt *topicState, d *gossipstate.Digest, a arrival, now time.Time) (why string, changes []quarantineChange) {
+	heard, readsNotices := now.Add(-a.age), r.trusted || follows
+	if readsNotices && tt.name == wire.Members && (a.age > r.forgetAfter || r.quarantine.Refuses(d)) && r.custody.isNeeded(v, d.Owner, heard, now) {
+		return "", nil // applying it lifts the quarantine
+	}
 	if tt.name != wire.Members {
 		if _, quarantined := r.quarantine.Get(d.Owner); quarantined {
 			return "quarantined", nil // only a digest on members can show that the owner is alive
@@ -110,10 +119,15 @@ func (r *retention) refusal(tt *topicState, d *gossipstate.Digest, a arrival, no
 		}
 		changes = r.liftQuarantine(d.Owner)
 	}
-	if _, _, held := tt.state.Digest(d.Owner); !held && a.age > r.forgetAfter {
-		return "forgotten", changes // otherwise a replica that was offline for a long time would spread it again
+	if _, _, held := tt.state.Digest(d.Owner); held || a.age <= r.forgetAfter {
+		return "", changes
 	}
-	return "", changes
+	if readsNotices && a.cause() != CauseImport { // the sender may be keeping it for its shared keys, or after an outage
+		if r.custody.notices.refresh(v); !r.custody.notices.isReleased(noticeOf(tt.name, d), heard) {
+			return "", changes
+		}
+	}
+	return "forgotten", changes // otherwise a replica that was offline for a long time would spread it again
 }
 
 // forgottenNotice returns the point at which a peer was forgotten, for the hello of a sync. It returns nil if the peer is not
@@ -154,6 +168,8 @@ func (r *retention) wasLongOffline(now time.Time) bool {
 // in the future means that the clock was wrong then or is wrong now, so it proves nothing.
 func (r *retention) dormancy(heard, now time.Time) (until time.Time, dormant bool) {
 	switch {
+	case r.trusted:
+		return now.Add(r.forgetAfter), false
 	case heard.IsZero():
 		return now.Add(r.forgetAfter / 2), false
 	case heard.After(now):
@@ -244,6 +260,40 @@ func (t *loop) recordQuarantine(changes []quarantineChange) {
 	}
 }
 
+// forgetSilent forgets the owners whose time is over.
+func (t *loop) forgetSilent(now time.Time) {
+	c := &t.retention.custody
+	if !t.retention.trusted {
+		for _, owner := range t.live.ForgetCandidates(now) {
+			t.forget(owner, now)
+		}
+		return
+	}
+	if !c.due(t.owners(), now) {
+		return
+	}
+	review := c.review(t.owners(), t.me.returned, now)
+	if review.retains || !review.undecided {
+		t.disk.marks.set(markRetained, review.retains)
+	}
+	for _, released := range review.drop {
+		t.dropCopy(t.topics[released.Topic], released.Owner, CauseForgotten)
+	}
+	if len(review.publish) > 0 {
+		if !t.me.keeping() || t.disk.fault != nil {
+			return
+		}
+		if _, err := t.commit(t.members(), review.publish, now); err != nil {
+			t.r.log.Warn("cannot announce which silent members this node keeps; trying again", "error", err)
+			return
+		}
+	}
+	c.unpublished = nil
+	for _, owner := range review.forget {
+		t.forget(owner, now)
+	}
+}
+
 // forget drops an owner from every topic and quarantines it. Until since, which may be in the future, the owner itself may return as if
 // it had not been forgotten.
 func (t *loop) forget(owner gossipstate.ID, since time.Time) {
@@ -264,16 +314,28 @@ func (t *loop) forget(owner gossipstate.ID, since time.Time) {
 // dropOwner removes an owner from the failure detector and from every topic.
 func (t *loop) dropOwner(owner gossipstate.ID, cause Cause) {
 	t.transitions(t.live.Forget(owner, time.Now())) // first, while its name is still known
-	for _, tt := range t.topics {
-		result := tt.state.Drop(owner)
-		if result.Outcome != gossipstate.Applied {
-			continue
-		}
-		tt.items.Delete(owner)
-		clear(t.memory.rejected) // they may fit now
-		tt.notify(result.Events, cause, t.access.list)
-		t.disk.dirty(tt.name, owner).all()
+	if t.retention.trusted {
+		t.retention.custody.inherit(t.owners(), owner, time.Now())
 	}
+	for _, tt := range t.topics {
+		t.dropCopy(tt, owner, cause)
+	}
+}
+
+// dropCopy removes an owner from one topic.
+func (t *loop) dropCopy(tt *topicState, owner gossipstate.ID, cause Cause) {
+	result := tt.state.Drop(owner)
+	if result.Outcome != gossipstate.Applied {
+		return
+	}
+	tt.items.Delete(owner)
+	tt.keeper.Reset()
+	if t.r.gate != nil && t.retention.trusted && tt.name != wire.Members {
+		tt.copies.Drop(owner, result.Events, time.Now())
+	}
+	clear(t.memory.rejected) // they may fit now
+	tt.notify(result.Events, cause, t.access.list)
+	t.disk.dirty(tt.name, owner).all()
 }
 
 // refusal returns the reason to drop another owner's update with digest d without applying it, or "" if there is none.
@@ -288,7 +350,7 @@ func (t *loop) refusal(tt *topicState, d *gossipstate.Digest, a arrival, now tim
 	if why := t.access.refusal(tt.name, d.Owner, d.Generation); why != "" || authority {
 		return why
 	}
-	why, changes := t.retention.refusal(tt, d, a, now)
+	why, changes := t.retention.refusal(t.owners(), t.r.follows, tt, d, a, now)
 	t.recordQuarantine(changes)
 	return why
 }
@@ -307,15 +369,35 @@ func (t *loop) toldForgotten(f *wire.Forgotten, now time.Time) {
 	t.r.counters.one(CountForget, "told")
 }
 
-// withdrawShared returns withdrawals for all of this node's live shared keys, which others may have written while it was forgotten.
-func (tt *topicState) withdrawShared() []gossipstate.Mutation {
-	var all []gossipstate.Mutation
+// forgottenUpTo returns the version up to which peers have forgotten this node's stored state on topic, whose digest is held, or 0 if
+// they have not. In a trusted network only a release shows that: a peer that has forgotten this node may never have held the topic.
+func (r *retention) forgottenUpTo(v ownerView, topic string, held *gossipstate.Digest, returned bool) gossipstate.Version {
+	switch {
+	case returned && !r.trusted:
+		return math.MaxUint64
+	case !r.trusted || topic == wire.Members:
+		return 0
+	case returned:
+		return r.custody.releasedUpTo(v, topic, held, time.Time{})
+	case !r.lastLife.IsZero() && r.wasLongOffline(r.started):
+		return r.custody.releasedUpTo(v, topic, held, r.lastLife)
+	}
+	return 0
+}
+
+// withdrawShared returns withdrawals for this node's live shared keys up to a version, which others may have written while it was
+// forgotten. deletions rewrite its later tombstones, which go when the withdrawals are committed without a trace.
+func (tt *topicState) withdrawShared(upTo gossipstate.Version) (withdrawals, deletions []gossipstate.Mutation) {
 	for _, rec := range tt.state.ListOwned(tt.self, "") {
-		if rec.Live() && gossipstate.Shared(tt.name, rec.Entry.Key) {
-			all = append(all, gossipstate.Mutation{Key: rec.Entry.Key, Withdraw: true})
+		switch e := rec.Entry; {
+		case !gossipstate.Shared(tt.name, e.Key):
+		case rec.Live() && e.Version <= upTo:
+			withdrawals = append(withdrawals, gossipstate.Mutation{Key: e.Key, Withdraw: true})
+		case !rec.Live() && e.Version > upTo:
+			deletions = append(deletions, gossipstate.Mutation{Key: e.Key, Delete: true, Clock: e.Clock, Written: e.Written, Ext: e.Ext})
 		}
 	}
-	return all
+	return withdrawals, deletions
 }
 
 // wake applies the dormant copies of an owner whose latest proof of life has the given age.

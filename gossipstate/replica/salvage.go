@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -43,7 +44,7 @@ func salvage(domain wire.Domain, c *store.Copy) []wire.Entry {
 // listIntact reports whether none of the damaged records of a copy on members can belong to the access list. The damage may be in a
 // record's key, so only known keys count as harmless.
 func listIntact(c *store.Copy) bool {
-	harmless := []string{"", keyName, keyAgent, keyTags, keyAddrs, keyCoord, keyLimits, keyFull, keyHolds, liveness.SuspectsKey}
+	harmless := []string{"", keyName, keyAgent, keyTags, keyAddrs, keyCoord, keyLimits, keyFull, keyHolds, liveness.SuspectsKey, keeper.NeededKey, keeper.ReleasedKey}
 	return len(c.Damaged) > 0 && !slices.ContainsFunc(c.Damaged, func(d *store.RecordError) bool {
 		return !slices.Contains(harmless, d.Key)
 	})
@@ -57,13 +58,14 @@ func (t *loop) signSalvaged(tt *topicState, now time.Time) error {
 		return nil
 	}
 	given, _, held := tt.state.Digest(t.r.self)
+	forgotten := t.retention.forgottenUpTo(t.owners(), tt.name, &given, t.me.returned)
 	var mutations []gossipstate.Mutation
 	for i := range tt.salvaged {
 		e := &tt.salvaged[i]
 		if e.Version <= given.Version {
 			continue
 		}
-		if t.me.returned && gossipstate.Shared(tt.name, e.Key) { // as in renew: peers wrote without knowing this node's clocks
+		if e.Version <= forgotten && gossipstate.Shared(tt.name, e.Key) { // as in renew: peers wrote without knowing this node's clocks
 			if !e.Tombstone {
 				t.me.withdrew++
 			}

@@ -161,6 +161,9 @@ func (c *topicChange) join(ctx context.Context) error {
 		}); err != nil {
 			return fmt.Errorf("loading topic %q: %w", c.name, err)
 		}
+		if err := c.do(ctx, func(_ *loop, tt *topicState) error { return tt.copies.load(st, tt) }); err != nil {
+			return fmt.Errorf("loading the unverified copies of topic %q: %w", c.name, err)
+		}
 	}
 	return c.do(ctx, c.activate)
 }
@@ -270,6 +273,7 @@ func (c *topicChange) erase(ctx context.Context, copies []wire.Item) error {
 		for _, item := range copies {
 			t.disk.dirty(c.name, item.Owner).all()
 		}
+		t.topics[c.name].copies.Changed = true // the set is empty now
 	}); err != nil {
 		return err
 	}

@@ -48,7 +48,7 @@ type ListOptions struct {
 	Owner      peer.ID // only this owner's entries; "" selects the merged view of shared keys and all owners' other keys
 	Tombstones bool    // include deleted keys whose tombstones are still held
 	LiveOwners bool    // only keys whose writer is alive or suspect; a Follower can exclude only writers that have left
-	AtRisk     bool    // only shared keys that will be lost: their holders have been gone for Config.KeepAfter and no node adopted them
+	AtRisk     bool    // only shared keys whose holders have been gone for Config.KeepAfter and that no node has adopted: see Unadopted
 
 	After      string  // only entries that follow this key
 	AfterOwner peer.ID // if set, also the entries under the key After whose owner follows this one

@@ -1,7 +1,9 @@
 // Package store persists the replicated state: every owner's signed digest and entries on every topic, notes on which owners were
 // forgotten or have equivocated ([Note]), and this node's generation. It uses one bbolt file, which one process at a time may open.
 //
-//	meta                 "format"      u32  version of this layout
+//	meta                 "format"      u32  1, or 2 while the store has marks ([Store.SetMarks])
+//	                     "marks"       the marks, one per line
+//	                     "local/<name>"  see [Store.SetLocal]
 //	                     "generation"  u64  the last one issued
 //	                     "new"         owner: this node's identity, until its first commit
 //	topic/<name> crc32c  owner         last life (i64 unix ms, 0 unknown) | u16 length, digest bytes | signature |

@@ -205,12 +205,12 @@ func (l *layout) visit(bucket, key, value []byte) error {
 
 func (l *layout) err(path string) error {
 	switch {
-	case l.format == formatVersion:
+	case l.format == formatVersion, l.format == formatMarked:
 		return nil
 	case l.format == 0:
 		return damage("no data format: not a state store")
 	}
-	return &FormatError{Path: path, Have: l.format, Want: formatVersion}
+	return &FormatError{Path: path, Have: l.format, Want: formatMarked}
 }
 
 // moveAside renames path to a name that nothing has and returns it.

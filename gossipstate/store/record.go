@@ -13,6 +13,8 @@ import (
 
 const (
 	formatVersion = 1
+	// formatMarked has the same layout. It is the format while the store has marks: releases before 0.3 refuse it.
+	formatMarked = 2
 
 	sealSize    = 4
 	topicPrefix = "topic/"

@@ -29,14 +29,16 @@ type AccessList struct {
 
 // AccessRule is one rule of an AccessList.
 type AccessRule struct {
-	Kind       string   `json:"kind"`       // member, write or forget
-	Peer       string   `json:"peer"`       // for member and forget rules
+	Kind       string   `json:"kind"`       // member, write, forget or retired
+	Peer       string   `json:"peer"`       // for all but write rules
 	Role       string   `json:"role"`       // for member rules: member or authority
 	Generation Uint64   `json:"generation"` // for forget rules: the peer's state up to this generation is forgotten
 	Prefix     string   `json:"prefix"`     // for write rules: the prefix of the restricted shared keys
 	Writers    []string `json:"writers"`    // for write rules: the only peers that may write those keys
 	By         string   `json:"by"`         // the authority that made the rule; "" if it comes from the configuration
 	Since      Time     `json:"since"`      // when the rule was made, according to that authority
+
+	Name string `json:"name,omitempty"` // for retired rules: the name that the peer had
 }
 
 // AccessChange is a request to change the access list.
@@ -45,7 +47,7 @@ type AccessChange struct {
 	Peer      string  `json:"peer,omitempty" minLength:"1" maxLength:"128" doc:"peer ID, node name or unique ID suffix; omit it with revoke and write to let every member write the prefix again"`
 	Authority bool    `json:"authority,omitempty" doc:"with grant: make the peer an authority, so that its own access list also applies"`
 	Write     *string `json:"write,omitempty" maxLength:"256" doc:"with grant or revoke: change only write access to the shared keys with this prefix"`
-	KeepKeys  bool    `json:"keep_keys,omitempty" doc:"with forget: first adopt the shared keys that only this peer holds"`
+	KeepKeys  bool    `json:"keep_keys,omitempty" doc:"with forget or revoke: first adopt the shared keys that only this peer holds"`
 }
 
 // AccessChanged is the result of an AccessChange.
@@ -54,12 +56,12 @@ type AccessChanged struct {
 	Peer    string `json:"peer"`
 }
 
-// AccessOutcome is the full response to an AccessChange. The fields other than AccessChanged are set only by forget.
+// AccessOutcome is the full response to an AccessChange. The fields other than AccessChanged are set only by forget and revoke.
 type AccessOutcome struct {
 	AccessChanged
 	Local       bool `json:"local,omitempty" doc:"the network is open, so only this node has forgotten the peer"`
 	KeysRemoved int  `json:"keys_removed,omitempty" doc:"number of shared keys removed with the peer"`
-	KeysKept    int  `json:"keys_kept,omitempty" doc:"number of shared keys that this node adopted first"`
+	KeysKept    int  `json:"keys_kept,omitempty" doc:"number of shared keys that were adopted first"`
 }
 
 func (s *Server) registerAccess(api huma.API) {
@@ -73,19 +75,28 @@ func (s *Server) registerAccess(api huma.API) {
 		})
 	huma.Register(api, operation(api, http.MethodPost, "/v1/access", "access-change",
 		"Change the access list on an authority; in an open network only forget works, and only on this node"), s.changeAccess)
+	huma.Register(api, operation(api, http.MethodPost, removePath, "access-remove", "Retire or revoke a member, on an authority"), s.removeMember)
 }
 
 type changeAccessInput struct{ Body AccessChange }
 
 func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*output[AccessOutcome], error) {
 	c := &in.Body
+	if c.Do == "revoke" && c.Write == nil {
+		out, err := s.removeMember(ctx, &removeMemberInput{Removal{Peer: c.Peer, KeepKeys: c.KeepKeys}})
+		if err != nil {
+			return nil, err
+		}
+		done := &out.Body
+		return &output[AccessOutcome]{AccessOutcome{AccessChanged: done.AccessChanged, KeysRemoved: done.KeysRemoved, KeysKept: done.KeysKept}}, nil
+	}
 	if c.KeepKeys && c.Do != "forget" {
-		return nil, invalid("body.keep_keys", "true", "is valid only with forget")
+		return nil, invalid("body.keep_keys", "true", "is valid only with forget, and with revoke of a membership")
 	}
 	var id peer.ID
 	if c.Peer != "" || c.Do != "revoke" || c.Write == nil {
 		var err error
-		if id, err = s.resolveListed(ctx, c.Peer); err != nil {
+		if id, err = s.resolveListed(ctx, c.Peer, false); err != nil {
 			return nil, err
 		}
 	}
@@ -156,21 +167,27 @@ func editOf(c *AccessChange, id peer.ID) replica.AccessEdit {
 	}
 }
 
-// resolveListed is resolve that also finds a peer of the access list which is no member now by the end of its id.
-func (s *Server) resolveListed(ctx context.Context, who string) (peer.ID, error) {
-	return s.resolveAmong(ctx, who, func() ([]peer.ID, error) {
-		list, err := s.node.Access(ctx)
-		if err != nil {
-			return nil, s.fail(err, "")
+// resolveListed is like resolve, but also finds a peer of the access list by the end of its ID. With byOldName it finds a retired
+// one by its name; a grant must not, because the name may be meant for its replacement.
+func (s *Server) resolveListed(ctx context.Context, who string, byOldName bool) (peer.ID, error) {
+	list, err := s.node.Access(ctx)
+	if err != nil {
+		return "", s.fail(err, "")
+	}
+	var listed, retired []peer.ID
+	for _, r := range list.Rules {
+		if r.Kind != gossipstate.RuleWrite {
+			listed = append(listed, replica.PeerOf(r.Owner))
 		}
-		var listed []peer.ID
-		for _, r := range list.Rules {
-			if r.Kind != gossipstate.RuleWrite {
-				listed = append(listed, replica.PeerOf(r.Owner))
-			}
+		if r.Name != "" && r.Name == who {
+			retired = append(retired, replica.PeerOf(r.Owner))
 		}
-		return listed, nil
-	})
+	}
+	id, err := s.resolveAmong(ctx, who, func() ([]peer.ID, error) { return listed, nil })
+	if e, ok := errors.AsType[*Error](err); ok && e.Code == node.CodeUnknownMember && len(retired) == 1 && byOldName {
+		return retired[0], nil
+	}
+	return id, err
 }
 
 // failAccess makes an answer of why the list was not changed.
@@ -227,7 +244,7 @@ func accessListOf(l replica.AccessList) AccessList {
 
 func accessRuleOf(r gossipstate.Rule) AccessRule {
 	out := AccessRule{
-		Kind: string(r.Kind), Role: string(r.Role), Generation: Uint64(r.Generation), Prefix: r.Prefix,
+		Kind: string(r.Kind), Role: string(r.Role), Generation: Uint64(r.Generation), Prefix: r.Prefix, Name: r.Name,
 		Writers: list(r.Writers, func(id gossipstate.ID) string { return replica.PeerOf(id).String() }),
 	}
 	if r.Kind != gossipstate.RuleWrite {

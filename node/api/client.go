@@ -266,7 +266,7 @@ type ListOptions struct {
 	Owner      string // only this owner's entries; "": the merged view, plus every owner's entry of per-owner keys
 	Tombstones bool   // include deleted keys whose tombstones are still stored
 	LiveOwners bool   // only keys whose writer is alive or suspect
-	AtRisk     bool   // only shared keys that will be lost: their writer is gone and no node has adopted them
+	AtRisk     bool   // only shared keys whose writer is gone and that no node has adopted
 }
 
 const (

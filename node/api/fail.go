@@ -71,6 +71,8 @@ func (s *Server) classify(err error, key string) *Error {
 			fmt.Sprintf("join it on another running node first, or leave anyway with 'p2pnode topics leave %s --force'", last.Topic))
 	case errors.Is(err, replica.ErrNotFound):
 		return problem(node.CodeNotFound, fmt.Sprintf("no key %q", clip(key)), "p2pnode state ls")
+	case errors.Is(err, replica.ErrRetiring):
+		return problem(node.CodeNotAllowed, replica.ErrRetiring.Error(), "write on another node")
 	case errors.Is(err, replica.ErrReservedKey):
 		return problem(node.CodeReservedKey, replica.ErrReservedKey.Error(), "choose another topic")
 	case errors.Is(err, replica.ErrIdentityConflict):

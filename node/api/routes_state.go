@@ -80,7 +80,7 @@ type listInput struct {
 	Owner      string `query:"owner" maxLength:"128" doc:"only this owner's entries: peer ID, node name or unique ID suffix; default: the merged view"`
 	Tombstones bool   `query:"tombstones" doc:"include deleted keys whose tombstones are still stored"`
 	Live       bool   `query:"live" doc:"only keys whose writer is alive or suspect"`
-	AtRisk     bool   `query:"at_risk" doc:"only shared keys that will be lost: their writer is gone and no node has adopted them"`
+	AtRisk     bool   `query:"at_risk" doc:"only shared keys whose writer is gone and that no node has adopted"`
 	Limit      int    `query:"limit" minimum:"1" maximum:"1000" default:"100" doc:"maximum number of entries per page; a page also ends after 1 MiB of values"`
 	Cursor     string `query:"cursor" maxLength:"600" doc:"next_cursor of the previous page"`
 }

@@ -1,6 +1,8 @@
 package keeper
 
 import (
+	"cmp"
+
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -22,26 +24,32 @@ type budget struct {
 	entries, bytes                 int
 }
 
-func budgetOf(own []gossipstate.Record, quota wire.Limits) budget {
-	b := budget{
-		values: quota.Entries / wire.MaxEntries * MaxValues, valueBytes: quota.Bytes / wire.MaxBytes * MaxBytes, tombstones: maxTombstones,
-		entries: quota.Entries*3/4 - len(own), bytes: quota.Bytes * 3 / 4,
+// budgetOf returns the budget of self, as if it held no copies yet: deduct those with holds.
+func budgetOf(v *View, self gossipstate.ID) budget {
+	quota := cmp.Or(v.Quota, wire.BaseLimits())
+	own, _, _ := v.State.Digest(self)
+	return budget{
+		values: quota.Entries / wire.MaxEntries * MaxValues, valueBytes: quota.Bytes / wire.MaxBytes * MaxBytes,
+		tombstones: maxTombstones - len(v.State.Tombstones(self)),
+		entries:    quota.Entries*3/4 - int(own.Entries), bytes: quota.Bytes*3/4 - int(own.Bytes),
 	}
-	for _, r := range own {
-		b.bytes -= r.Entry.Size()
-		if !r.Live() {
-			b.tombstones--
-		} else if writeOf(r).Author != r.Owner {
-			b.values--
-			b.valueBytes -= r.Entry.Size()
-		}
+}
+
+// holds deducts r, an entry of this node, if it is an adopted value.
+func (b *budget) holds(r gossipstate.Record) {
+	if r.Live() && r.Author() != r.Owner {
+		b.values--
+		b.valueBytes -= r.Entry.Size()
 	}
-	return b
+}
+
+func sizeOf(m *gossipstate.Mutation) int {
+	return len(m.Key) + len(m.Value) + len(m.ContentType) + len(m.Ext)
 }
 
 // take reports whether m fits, and deducts it if so. hides is whether m is a tombstone that hides a live entry.
 func (b *budget) take(m *gossipstate.Mutation, hides bool) bool {
-	size := len(m.Key) + len(m.Value) + len(m.ContentType) + len(m.Ext)
+	size := sizeOf(m)
 	switch {
 	case b.entries < 1 || b.bytes < size:
 		return false

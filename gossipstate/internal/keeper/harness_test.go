@@ -131,3 +131,14 @@ func (n *node) step() int {
 	n.commit(plan.Adopt...)
 	return len(plan.Withdraw) + len(plan.Reassert) + len(plan.Adopt)
 }
+
+// takeOver commits a whole takeover from other.
+func (n *node) takeOver(v *View, other *node, scope Scope) Count {
+	t := n.Takeover(v, other.self, scope)
+	for {
+		copies, done := t.Next(v)
+		if n.commit(copies...); done {
+			return t.Count
+		}
+	}
+}

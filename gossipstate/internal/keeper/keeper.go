@@ -1,10 +1,8 @@
 package keeper
 
 import (
-	"cmp"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -20,10 +18,13 @@ type View struct {
 	State   *gossipstate.State
 	Members []Member
 	Access  *gossipstate.Access // nil in an open network
-	Full    bool                // the memory for state is over half full
+	Full    bool                // the memory for state is over half full, or the node is being retired
 	Quota   wire.Limits         // of this node; the zero value means the base limits
 	Now     time.Time           // by the clock of Members
 	Wall    time.Time           // by the clock that entries are stamped with
+
+	Started    time.Time   // when this process began to observe Members
+	Unverified *Unverified // nil if copies are not checked
 }
 
 func (v *View) wall() uint64 { return uint64(max(0, v.Wall.UnixMilli())) }
@@ -39,10 +40,15 @@ func (v *View) mayWrite(owner gossipstate.ID, key string) bool { return v.writer
 
 // Keeper decides for one node on one topic. Make one with New. It is not safe for concurrent use.
 type Keeper struct {
-	self   gossipstate.ID
-	cfg    Config
-	next   time.Time            // when Step is due
-	beaten map[string]time.Time // own copies that were overwritten, and when that was first seen
+	self    gossipstate.ID
+	cfg     Config
+	next    time.Time // when Step is due
+	hurried bool      // another pass must follow at once
+	yielded time.Time // until then another keeper is at work, and this one adopts nothing
+
+	current *pass                // nil between passes
+	last    *pass                // the latest complete one; nil if there is none, or if it is void
+	beaten  map[string]time.Time // own copies that were overwritten, and when that was first seen
 }
 
 // New returns the keeper of the node self.
@@ -58,154 +64,96 @@ type Plan struct {
 // Due reports whether Step should be called.
 func (k *Keeper) Due(now time.Time) bool { return !now.Before(k.next) }
 
-// Hurry makes Step due at once: the access list has changed, or a copy has arrived that may hide an entry of this node.
-func (k *Keeper) Hurry() { k.next = time.Time{} }
+// Busy reports whether Step has work left that should not wait.
+func (k *Keeper) Busy() bool { return k.current != nil || k.hurried }
 
-// Step decides what to write now. It takes time proportional to the entries of this node and of the gone owners, and returns an empty
-// Plan as long as nothing changes. What is not committed is returned again by a later call.
-func (k *Keeper) Step(v *View) Plan {
-	k.next = v.Now.Add(k.cfg.period())
+// Hurry makes Step due at once: a copy has arrived that may hide an entry of this node.
+func (k *Keeper) Hurry() { k.next, k.hurried = time.Time{}, true }
+
+// Reset discards all findings and makes Step due: the access list has changed, or an owner was dropped.
+func (k *Keeper) Reset() {
+	k.current, k.last = nil, nil
+	k.Hurry()
+}
+
+// yieldFor is how long a keeper waits for the next slice of another keeper. Guess: twice the longest batching window of rumors.
+const yieldFor = 2 * time.Second
+
+// Yield postpones adoption because new copies of another keeper have arrived, so that a large adoption is not done twice. Of two
+// keepers that have both begun, the smaller one continues.
+func (k *Keeper) Yield(other gossipstate.ID, now time.Time) {
+	if k.current == nil || !k.current.wrote || other.Compare(k.self) < 0 {
+		k.yielded = now.Add(yieldFor)
+	}
+}
+
+// Step decides what to write now. It does one slice of a pass over the entries of this node and of the gone owners, and begins a pass
+// only if something has changed since the last one. What is not committed is returned again by a later call.
+func (k *Keeper) Step(v *View) (plan Plan) {
 	gone := k.absentees(v)
-	plan := k.maintain(v, v.State.Contested(k.self), gone)
-	if k.cfg.Keep && !v.Full {
-		plan.Adopt, _ = k.adopt(v, k.whoseTurn(v, k.orphans(v, gone)))
+	in := inputsOf(v, gone)
+	if k.current == nil && !k.hurried && k.last != nil && !k.last.outdated(v, in) {
+		k.schedule(v.Now)
+		return Plan{}
 	}
+	if k.current == nil || !maps.Equal(k.current.in.gone, in.gone) {
+		k.current, k.hurried = k.newPass(v, gone, in), false
+	}
+	if k.current.advance(v, &plan) {
+		k.current, k.last, k.beaten = nil, k.current, k.current.beaten
+	}
+	k.schedule(v.Now)
 	return plan
 }
 
-// maintain looks after those entries of this node that are copies, or that compete with others.
-func (k *Keeper) maintain(v *View, own []gossipstate.Record, gone absentees) (plan Plan) {
-	beaten := map[string]time.Time{}
-	for _, mine := range own {
-		key := mine.Entry.Key
-		s := v.standingOf(key)
-		switch {
-		case s == nil || !v.mayWrite(k.self, key): // not shared, or hidden by a rule
-		case mine.Live() && v.revoked(mine):
-			plan.Withdraw = append(plan.Withdraw, mine.Withdrawal())
-		case s.heldBy(k.self):
-			if s.secure(gone) {
-				continue
-			}
-			if m, ok := v.copyFor(k.self, s); ok {
-				plan.Reassert = append(plan.Reassert, m)
-			}
-		case mine.Live() && writeOf(mine).Copy && v.State.Get(key).Owner != k.self:
-			beaten[key] = cmp.Or(k.beaten[key], v.Now)
-			if v.Now.Sub(beaten[key]) >= withdrawAfter {
-				plan.Withdraw = append(plan.Withdraw, mine.Withdrawal())
-			}
-		}
+func (k *Keeper) schedule(now time.Time) {
+	k.next = now.Add(k.cfg.period())
+	if k.Busy() {
+		k.next = now
+	} else if at := k.last.again; !at.IsZero() && at.Before(k.next) {
+		k.next = at
 	}
-	k.beaten = beaten
-	return plan
 }
 
-// orphan is a key whose latest write only gone owners hold.
-type orphan struct {
-	*standing
-	owner gossipstate.ID // the holder that went last
-	absentee
+// Remainder is what depends on the copy of one gone owner.
+type Remainder struct {
+	// Needed means that a value would be lost without the copy, or that a deleted or overwritten one would return.
+	Needed bool
+	// Unadopted are the keys with a value that no node has adopted although every live member has had its turn, sorted. A key that
+	// several gone owners hold is listed for one of them.
+	Unadopted []string
 }
 
-// orphans lists those worth keeping: the keys of the longest-known owners first, so that a flood of new owners cannot use up the budget.
-func (k *Keeper) orphans(v *View, gone absentees) []orphan {
-	var all []orphan
-	forgetBefore := uint64(max(0, v.Wall.Add(-k.cfg.TombstoneTTL).UnixMilli()))
-	seen := map[string]bool{}
-	for _, owner := range slices.SortedFunc(maps.Keys(gone), gossipstate.ID.Compare) {
-		for _, r := range v.State.ListOwned(owner, "") {
-			if seen[r.Entry.Key] {
-				continue
-			}
-			seen[r.Entry.Key] = true
-			s := v.standingOf(r.Entry.Key)
-			if s == nil || !s.orphaned(gone) || s.absent && s.rival.Entry == nil && v.ended(s) < forgetBefore {
-				continue
-			}
-			o := orphan{s, s.holders[0].Owner, gone[s.holders[0].Owner]}
-			for _, h := range s.holders[1:] {
-				if a := gone[h.Owner]; a.from.After(o.from) {
-					o.owner, o.absentee = h.Owner, a
-				}
-			}
-			all = append(all, o)
-		}
+// Remainder returns what the latest pass found for the copy that state holds of owner. known is false if no pass has examined it.
+func (k *Keeper) Remainder(state *gossipstate.State, owner gossipstate.ID) (r Remainder, known bool) {
+	item, held := state.Item(owner)
+	if k.last == nil || !held || k.last.in.gone[owner] != item {
+		return Remainder{}, false
 	}
-	slices.SortFunc(all, func(a, b orphan) int {
-		return cmp.Or(a.known.Compare(b.known), strings.Compare(a.latest.Entry.Key, b.latest.Entry.Key))
-	})
-	return all
+	return *k.last.remainders[owner], true
 }
 
-// whoseTurn keeps the orphans for which this node has waited long enough, and makes Step due when the next of the others is.
-func (k *Keeper) whoseTurn(v *View, orphans []orphan) []orphan {
-	type group struct {
-		owner gossipstate.ID
-		rule  string
-		ruled bool
+// AtRisk lists, sorted, the unadopted keys of all gone owners that the latest pass found and that still have no other holder.
+func (k *Keeper) AtRisk(v *View) (keys []string) {
+	gone := k.absentees(v)
+	for owner := range gone {
+		r, _ := k.Remainder(v.State, owner)
+		keys = append(keys, r.Unadopted...)
 	}
-	delays := map[group]time.Duration{}
-	return slices.DeleteFunc(orphans, func(o orphan) bool {
-		key, g := o.latest.Entry.Key, group{owner: o.owner}
-		g.rule, _, g.ruled = v.writers().Rule(key)
-		if _, known := delays[g]; !known {
-			delays[g] = k.cfg.delay(rank(v, k.self, o.owner, key))
-		}
-		turn := o.from.Add(delays[g])
-		if turn.After(v.Now) && turn.Before(k.next) {
-			k.next = turn
-		}
-		return turn.After(v.Now)
-	})
-}
-
-// adopt returns the copies of orphans that this node may write and has room for, and the number of values that it leaves out.
-func (k *Keeper) adopt(v *View, orphans []orphan) (copies []gossipstate.Mutation, left int) {
-	if len(orphans) == 0 {
-		return nil, 0
-	}
-	b := budgetOf(v.State.ListOwned(k.self, ""), cmp.Or(v.Quota, wire.BaseLimits()))
-	for _, o := range orphans {
-		m, ok := v.copyFor(k.self, o.standing)
-		if ok && v.mayWrite(k.self, m.Key) && b.take(&m, o.rival.Entry != nil) {
-			copies = append(copies, m)
-		} else if !o.absent {
-			left++
-		}
-	}
-	return copies, left
-}
-
-// AtRisk lists, sorted, the keys with a value that no node has adopted although every live member has had its turn. They go when
-// their holders are forgotten.
-func (k *Keeper) AtRisk(v *View) []string {
-	wait := k.cfg.delay(len(v.Members)) + 2*k.cfg.period()
-	var keys []string
-	for _, o := range k.orphans(v, k.absentees(v)) {
-		if !o.absent && v.Now.Sub(o.from) >= wait {
-			keys = append(keys, o.latest.Entry.Key)
-		}
+	if len(keys) > 0 && k.last.in.contests != v.State.Contests() {
+		keys = slices.DeleteFunc(keys, func(key string) bool {
+			s := v.standingOf(key)
+			return s == nil || s.absent || !s.orphaned(gone)
+		})
 	}
 	slices.Sort(keys)
 	return keys
 }
 
-// Takeover is what forgetting one owner would cost, and how this node can prevent that.
-type Takeover struct {
-	Values int                    // shared keys with a value that the owner alone holds
-	Adopt  []gossipstate.Mutation // copies of those, and of its tombstones
-	Left   int                    // how many of Values this node may not write or has no room for
-}
-
-// Takeover plans the adoption of what owner alone holds, at once and whatever Config.Keep says.
-func (k *Keeper) Takeover(v *View, owner gossipstate.ID) (t Takeover) {
-	orphans := k.orphans(v, absentees{owner: {}})
-	for _, o := range orphans {
-		if !o.absent {
-			t.Values++
-		}
+// Inherits reports whether View.Inherited is true for an entry of this node. known is false until a pass has shown that.
+func (k *Keeper) Inherits() (inherits, known bool) {
+	if k.current != nil && k.current.inherits {
+		return true, true
 	}
-	t.Adopt, t.Left = k.adopt(v, orphans)
-	return t
+	return k.last != nil && k.last.inherits, k.last != nil
 }

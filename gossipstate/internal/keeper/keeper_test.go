@@ -175,15 +175,20 @@ func TestWhatDoesNotFitIsAtRisk(t *testing.T) {
 			keeper.hear(writer)
 			keeper.miss(writer)
 			w.wait(DefaultAfter)
-			require.Empty(t, keeper.AtRisk(keeper.view()), "members are still taking turns")
+			early := keeper.view()
+			early.Full = true
+			keeper.Step(early)
+			require.Empty(t, keeper.AtRisk(early), "members are still taking turns")
 			w.wait(time.Hour)
 			for range 2 {
 				v := keeper.view()
 				v.Full = tc.full
-				keeper.commit(keeper.Step(v).Adopt...)
+				for more := true; more; more = keeper.Busy() {
+					keeper.commit(keeper.Step(v).Adopt...)
+				}
 				require.Len(t, keeper.AtRisk(keeper.view()), tc.atRisk)
 			}
-			require.Equal(t, tc.atRisk, keeper.Takeover(keeper.view(), writer.self).Values)
+			require.Equal(t, tc.atRisk, keeper.takeOver(keeper.view(), writer, Scope{Own: true}).Values)
 		})
 	}
 }

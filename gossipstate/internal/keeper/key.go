@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
@@ -57,7 +58,17 @@ func (v *View) expired(r gossipstate.Record) bool {
 }
 
 // revoked reports whether r is a copy of a write whose author the authorities no longer allow to write the key.
+// The writes of a retired author are exempt.
 func (v *View) revoked(r gossipstate.Record) bool {
+	return v.authorBarred(r) && !v.Access.Retired(r.Author())
+}
+
+// Inherited reports whether r is a value that stays only because its author was retired.
+func (v *View) Inherited(r gossipstate.Record) bool {
+	return r.Live() && v.authorBarred(r) && v.Access.Retired(r.Author())
+}
+
+func (v *View) authorBarred(r gossipstate.Record) bool {
 	if v.Access == nil || !v.Access.Held() {
 		return false
 	}
@@ -77,6 +88,19 @@ func (s *standing) orphaned(gone absentees) bool {
 // secure reports whether the latest write wins in whatever order the gone owners are forgotten.
 func (s *standing) secure(gone absentees) bool {
 	return slices.ContainsFunc(s.holders, func(r gossipstate.Record) bool { return !gone.has(r.Owner) && beats(r, s.rival) })
+}
+
+// matters reports whether readers would notice the loss of the latest write: it is a value, or it hides one.
+func (s *standing) matters() bool { return !s.absent || s.rival.Entry != nil }
+
+// worthKeeping reports whether the latest write matters, or is a deletion younger than tombstoneTTL.
+func (v *View) worthKeeping(s *standing, tombstoneTTL time.Duration) bool {
+	return s.matters() || v.ended(s) >= uint64(max(0, v.Wall.Add(-tombstoneTTL).UnixMilli()))
+}
+
+// verified reports whether some holder's entry is an original, or a copy that this node has checked.
+func (v *View) verified(s *standing) bool {
+	return slices.ContainsFunc(s.holders, func(r gossipstate.Record) bool { return !v.Unverified.has(r) })
 }
 
 // ended is when the key became absent by its latest write, in unix ms, and not after now.

@@ -2,6 +2,7 @@ package keeper
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
 	"math"
 	"time"
@@ -22,6 +23,7 @@ type Config struct {
 	After        time.Duration // how long an owner must be gone; 0 means DefaultAfter; at most half of ForgetAfter counts
 	ForgetAfter  time.Duration // liveness.Config.ForgetAfter
 	TombstoneTTL time.Duration // how long a tombstone that hides nothing is kept
+	Retain       bool          // the node forgets no owner whose copy is needed, so adoption has no deadline
 }
 
 func (c *Config) after() time.Duration {
@@ -50,6 +52,9 @@ type Member struct {
 	Since  time.Time // when it came into that status here
 	Heard  time.Time // its newest proof of life; zero: not known
 	Known  time.Time // when it was first seen
+
+	Lacks  bool // it does not replicate the topic
+	Legacy bool // it runs a release that withdraws its copies of a retired author's writes
 }
 
 // MembersOf returns the members of a failure detector, in order of owner.
@@ -86,31 +91,50 @@ func (a absentees) has(owner gossipstate.ID) bool {
 }
 
 // absentees are the owners that have been gone for long enough. A suspect counts too, since one without a quorum of accusers is
-// forgotten without a verdict. An authority does not, since it is never forgotten.
+// forgotten without a verdict. An authority does not, since it is never forgotten. With Config.Retain, an owner that
+// may soon be forgotten counts before its keys may be adopted, so that Remainder covers it.
 func (k *Keeper) absentees(v *View) absentees {
 	gone := absentees{}
 	for i := range v.Members {
 		m := &v.Members[i]
-		if m.ID == k.self || m.Status == liveness.Alive || v.Access != nil && v.Access.Authority(m.ID) {
+		if m.ID == k.self || v.Access != nil && v.Access.Authority(m.ID) {
 			continue
 		}
-		if from := k.cfg.adoptableFrom(m); !from.After(v.Now) {
+		from, silent := k.cfg.adoptableFrom(m), false
+		if k.cfg.Retain {
+			from = later(m.Since, v.Started).Add(k.cfg.after())
+			silent = LongSilent(cmp.Or(m.Heard, m.Since), k.cfg.ForgetAfter, v.Now)
+		}
+		if silent || m.Status != liveness.Alive && !from.After(v.Now) {
 			gone[m.ID] = absentee{from, m.Known}
 		}
 	}
 	return gone
 }
 
-// rank is the place of self, from 0, among the live members that may write key, ordered by SHA-256(gone | member).
+// rank is the place of self, from 0, among the live holders of the topic that may write key, ordered by SHA-256(gone | member).
 func rank(v *View, self, gone gossipstate.ID, key string) int {
 	score := func(member gossipstate.ID) [sha256.Size]byte { return sha256.Sum256(append(gone[:], member[:]...)) }
 	mine, ahead := score(self), 0
 	for i := range v.Members {
-		if m := &v.Members[i]; m.Status == liveness.Alive && v.mayWrite(m.ID, key) {
+		if m := &v.Members[i]; m.Status == liveness.Alive && !m.Lacks && v.mayWrite(m.ID, key) {
 			if theirs := score(m.ID); bytes.Compare(theirs[:], mine[:]) < 0 {
 				ahead++
 			}
 		}
 	}
 	return ahead
+}
+
+// LongSilent reports whether an owner that was last heard at the given time is close enough to being forgotten for nodes to decide
+// whether its copy is needed. A running owner signs a digest within half of forgetAfter.
+func LongSilent(heard time.Time, forgetAfter time.Duration, now time.Time) bool {
+	return now.Sub(heard) > forgetAfter/4*3
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
 }

@@ -1,0 +1,167 @@
+package main
+
+// This file holds 'access retire' and 'access revoke'.
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/api"
+)
+
+// removalTimeout is longer than all steps of a removal may take on the node.
+const removalTimeout = 6 * time.Minute
+
+func removalFlags(c *cobra.Command, r *api.Removal) {
+	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "show what would happen, and change nothing")
+	c.Flags().BoolVar(&r.Force, "force", false, "keep what can be kept, and continue even if something is lost")
+}
+
+func (a *app) accessRetireCommand() *cobra.Command {
+	r := api.Removal{Retire: true}
+	c := &cobra.Command{
+		Use:   "retire NODE",
+		Short: "Take a node out of service and keep its shared keys",
+		Long: `Take a node out of service, whether it is running or not. It leaves its rings and the voters, other nodes adopt its shared keys
+on every topic, and it loses access. Its keys under ~/ are removed. Run the command on an authority, and stop NODE afterwards.
+
+If keys cannot be adopted or the voters would have no majority, NODE stays a member and the error says what to do. The command
+can be repeated. It trusts NODE: use 'p2pnode access revoke' for a node that may be compromised.`,
+		Args: exactArgs("NODE"),
+		RunE: func(c *cobra.Command, args []string) error {
+			r.Peer = args[0]
+			return a.removeMember(c.Context(), r, nil)
+		},
+	}
+	removalFlags(c, &r)
+	return c
+}
+
+func (a *app) accessRevokeCommand() *cobra.Command {
+	var r api.Removal
+	var prefix string
+	var yes bool
+	c := &cobra.Command{
+		Use:   "revoke PEER",
+		Short: "Revoke a peer's membership or write access",
+		Long: `Revoke a peer's membership. Every node closes its connections to the peer and drops its state. The shared keys that it wrote
+are removed, including adopted copies; on a terminal the command asks first. The keys of an authority stay, and so do those that
+the peer kept for others, if another node has seen their originals. A new grant restores the membership, but not the peer's
+write grants. To take a trusted node out of service, use 'p2pnode access retire'.
+
+With --write, revoke only the peer's write access to the shared keys with that prefix. With --write and no PEER, remove the
+restriction, so that every member may write those keys again.`,
+		Args: argsBetween(0, "PEER"),
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) > 0 {
+				r.Peer = args[0]
+			}
+			switch write := c.Flags().Changed("write"); {
+			case write && r != api.Removal{Peer: r.Peer}:
+				return usageError("--write cannot be combined with --keep-keys, --drop-keys, --dry-run or --force")
+			case write:
+				change := api.AccessChange{Do: "revoke", Peer: r.Peer, Write: &prefix}
+				return a.changeAccess(c.Context(), change, fmt.Sprintf("may not write keys with prefix %q", prefix))
+			case len(args) == 0:
+				return usageError("PEER is missing")
+			case r.KeepKeys && r.DropKeys:
+				return usageError("--keep-keys and --drop-keys are mutually exclusive")
+			}
+			return a.revoke(c.Context(), r, !yes && !r.DryRun && isTerminal(a.in) && isTerminal(a.err))
+		},
+	}
+	c.Flags().StringVar(&prefix, "write", "", "revoke only write access to the shared keys with this prefix")
+	c.Flags().BoolVar(&r.KeepKeys, "keep-keys", false, "have other nodes adopt the shared keys that the peer wrote")
+	c.Flags().BoolVar(&r.DropKeys, "drop-keys", false, "also remove the keys that it keeps for others, and those of an authority or a retired node")
+	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
+	removalFlags(c, &r)
+	return c
+}
+
+// revoke revokes a member. If interactive is set, it first shows what would be lost, if anything, and asks.
+func (a *app) revoke(ctx context.Context, r api.Removal, interactive bool) error {
+	var plan api.RemovalReport
+	var err error
+	if interactive {
+		trial := r
+		trial.DryRun = true
+		err = a.talk(ctx, removalTimeout, func(ctx context.Context, client *api.Client) (err error) {
+			plan, err = client.RemoveMember(ctx, trial)
+			return err
+		})
+	}
+	if err == nil && (plan.KeysRemoved > 0 || len(plan.Warnings) > 0) {
+		a.warnOfRemoval(plan.Warnings, nil)
+		err = a.confirm(fmt.Sprintf("revoke %s and remove %s?", plain(r.Peer), count(plan.KeysRemoved, "shared key")))
+		r.Peer = plan.Peer
+	}
+	if err == nil {
+		err = a.removeMember(ctx, r, plan.Warnings)
+	}
+	if answerWithCode(err, node.CodeNotFound) != nil && !r.KeepKeys && !r.DryRun { // a node of an older release lacks the route
+		return a.changeAccess(ctx, api.AccessChange{Do: "revoke", Peer: r.Peer}, "is revoked")
+	}
+	return err
+}
+
+// removeMember carries out r and prints the result, without the warnings that were shown before.
+func (a *app) removeMember(ctx context.Context, r api.Removal, shown []api.Problem) error {
+	return a.talk(ctx, removalTimeout, func(ctx context.Context, client *api.Client) error {
+		done, err := client.RemoveMember(ctx, r)
+		if err != nil {
+			return err
+		}
+		a.warnOfRemoval(done.Warnings, shown)
+		a.warnOfLocked(ctx, client)
+		switch {
+		case a.json:
+			return a.writeJSON(done)
+		case !a.quiet:
+			a.showRemoval(done, r.Retire)
+		}
+		return nil
+	})
+}
+
+func (a *app) warnOfRemoval(warnings, shown []api.Problem) {
+	for _, w := range warnings {
+		if !slices.Contains(shown, w) {
+			a.warn(plain(w.Detail), plain(w.Hint))
+		}
+	}
+}
+
+func (a *app) showRemoval(done api.RemovalReport, retired bool) {
+	verb, what := "is", "revoked"
+	if retired {
+		what = "retired"
+	}
+	if !done.Changed {
+		what += " (no change)"
+	} else if done.DryRun {
+		verb = "would be"
+	}
+	a.printf("%s %s %s%s\n", shortID(done.Peer), verb, what, forgetEffects(api.AccessOutcome{KeysKept: done.KeysKept, KeysRemoved: done.KeysRemoved}))
+	for _, t := range done.Topics {
+		line := fmt.Sprintf("%d kept, %d removed", t.Kept, t.Removed)
+		if t.Unverified > 0 {
+			line += fmt.Sprintf(" (%d that it claimed to keep for others could not be verified)", t.Unverified)
+		}
+		if t.Owned > 0 {
+			line += "; " + count(t.Owned, "key") + " under ~/ removed"
+		}
+		a.printf("  topic %s: %s\n", plain(t.Topic), line)
+	}
+	if len(done.Rings) > 0 {
+		a.printf("  leaves the rings: %s\n", plain(strings.Join(done.Rings, ", ")))
+	}
+	if done.Voter {
+		a.printf("  leaves the voters: remove it from consensus.voters on all nodes\n")
+	}
+}

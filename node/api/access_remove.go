@@ -1,0 +1,126 @@
+package api
+
+// This file holds the route that retires or revokes a member, and its client.
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node"
+)
+
+const removePath = "/v1/access/remove"
+
+// Removal is a request to end a membership. At most one of Retire, KeepKeys and DropKeys may be set. Without any, the member is revoked:
+// the shared keys that it wrote are removed, unless it is an authority, and those that it keeps for others stay.
+type Removal struct {
+	Peer     string `json:"peer" minLength:"1" maxLength:"128" doc:"peer ID, node name or unique ID suffix"`
+	Retire   bool   `json:"retire,omitempty" doc:"keep all its shared keys, and take it out of its rings and the voters"`
+	KeepKeys bool   `json:"keep_keys,omitempty" doc:"keep the shared keys that it wrote"`
+	DropKeys bool   `json:"drop_keys,omitempty" doc:"also remove the keys that it keeps for others, and those of an authority or a retired member"`
+	DryRun   bool   `json:"dry_run,omitempty" doc:"change nothing, and report what would happen"`
+	Force    bool   `json:"force,omitempty" doc:"continue even if keys, a handoff or the voters' majority are lost"`
+}
+
+// RemovalReport is the result of a Removal.
+type RemovalReport struct {
+	AccessChanged
+	Name        string         `json:"name"`
+	DryRun      bool           `json:"dry_run"`
+	KeysKept    int            `json:"keys_kept" doc:"shared keys that stay, on all topics"`
+	KeysRemoved int            `json:"keys_removed" doc:"shared keys that are removed, on all topics"`
+	Topics      []TopicRemoval `json:"topics"`
+	Rings       []string       `json:"rings" doc:"the rings that it was in, as TOPIC/RING"`
+	Voter       bool           `json:"voter" doc:"it was removed from the voters"`
+	Warnings    []Problem      `json:"warnings"`
+}
+
+// TopicRemoval counts the keys of a removed member on one topic.
+type TopicRemoval struct {
+	Topic      string `json:"topic"`
+	Kept       int    `json:"kept"`
+	Removed    int    `json:"removed"`
+	Unverified int    `json:"unverified" doc:"removed keys that it claimed to keep for others, but whose original no node has held"`
+	Owned      int    `json:"owned" doc:"its keys under ~/, which are always removed"`
+}
+
+// memberRemover is a Node that can retire members, as the one returned by Of can.
+type memberRemover interface {
+	RemoveMember(ctx context.Context, member peer.ID, o node.RemoveOptions) (node.Removal, error)
+}
+
+var _ memberRemover = ofNode{}
+
+func (r *Removal) options() (node.RemoveOptions, error) {
+	o := node.RemoveOptions{DryRun: r.DryRun, Force: r.Force}
+	switch {
+	case r.DropKeys && (r.Retire || r.KeepKeys):
+		return o, invalid("body.drop_keys", "true", "cannot be combined with retire or keep_keys")
+	case r.Retire:
+		o.Mode = node.RemoveRetire
+	case r.KeepKeys:
+		o.Mode = node.RemoveKeepKeys
+	case r.DropKeys:
+		o.Mode = node.RemoveDropKeys
+	}
+	return o, nil
+}
+
+type removeMemberInput struct{ Body Removal }
+
+func (s *Server) removeMember(ctx context.Context, in *removeMemberInput) (*output[RemovalReport], error) {
+	o, err := in.Body.options()
+	if err != nil {
+		return nil, err
+	}
+	id, err := s.resolveListed(ctx, in.Body.Peer, true)
+	if err != nil {
+		return nil, err
+	}
+	var done node.Removal
+	if n, ok := s.node.(memberRemover); ok {
+		done, err = n.RemoveMember(ctx, id, o)
+	} else if o == (node.RemoveOptions{}) {
+		done.Changed, err = s.node.EditAccess(ctx, editOf(&AccessChange{Do: "revoke"}, id))
+	} else {
+		return nil, invalid("body", "", "has options that this node does not support")
+	}
+	if err != nil {
+		e := s.failAccess(err, id)
+		if in.Body.Retire && errors.Is(err, replica.ErrOpenNetwork) {
+			e.Hint = "there is no access to lose: stop the node, and the others adopt its keys; 'p2pnode access forget NODE --keep-keys' does so at once"
+		}
+		return nil, e
+	}
+	report := RemovalReport{
+		AccessChanged: AccessChanged{Changed: done.Changed, Peer: text(id)}, Name: done.Name, DryRun: o.DryRun, Voter: done.Voter,
+		Rings:    append([]string{}, done.Rings...),
+		Topics:   list(done.Topics, func(t node.TopicRemoval) TopicRemoval { return TopicRemoval(t) }),
+		Warnings: list(done.Warnings, func(p node.Problem) Problem { return Problem(p) }),
+	}
+	for _, t := range done.Topics {
+		report.KeysKept, report.KeysRemoved = report.KeysKept+t.Kept, report.KeysRemoved+t.Removed
+	}
+	return &output[RemovalReport]{report}, nil
+}
+
+// RemoveMember retires or revokes a member, on an authority. It can take minutes. If something would be lost, the error is an *Error
+// with the code cannot-retire.
+func (c *Client) RemoveMember(ctx context.Context, r Removal) (RemovalReport, error) {
+	body, err := json.Marshal(r)
+	if err != nil {
+		return RemovalReport{}, fmt.Errorf("encode removal: %w", err)
+	}
+	req, err := c.request(ctx, http.MethodPost, removePath, nil, body)
+	if err != nil {
+		return RemovalReport{}, err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	return do[RemovalReport](c, req)
+}

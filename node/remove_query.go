@@ -1,0 +1,331 @@
+// This file holds both sides of the built-in query by which an authority has members take part in a removal. Section 20 of
+// gossipstate/PROTOCOL.md specifies it.
+
+package node
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/gossipstate/ring"
+	"github.com/p2pnode/p2pnode/gossipstate/ring/live"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+	"github.com/p2pnode/p2pnode/node/consensus"
+	"github.com/p2pnode/p2pnode/node/query"
+)
+
+const (
+	removeQuery = query.BuiltinPrefix + "remove"
+
+	stepSurvey       = "survey"
+	stepLeaveRings   = "leave-rings"
+	stepRefuseWrites = "refuse-writes"
+	stepAcceptWrites = "accept-writes"
+	stepAdopt        = "adopt"
+	stepRemoveVoter  = "remove-voter"
+
+	maxRingsNamed = 32                     // in one answer
+	busyRetry     = 250 * time.Millisecond // a member answers five queries a second
+)
+
+type removalRequest struct {
+	Step       string  `json:"step"`
+	Member     peer.ID `json:"member"`
+	Own        bool    `json:"own,omitzero"`
+	Unverified bool    `json:"unverified,omitzero"`
+
+	// Only for stepAdopt.
+	Topic      string                 `json:"topic,omitzero"`
+	Source     peer.ID                `json:"source,omitzero"`
+	Generation gossipstate.Generation `json:"generation,omitzero"`
+	Version    gossipstate.Version    `json:"version,omitzero"`
+}
+
+// surveyAnswer is what one node knows of the member.
+type surveyAnswer struct {
+	from peer.ID
+
+	Topics map[string]keyCount `json:"topics"`          // all that the node holds
+	Rings  []string            `json:"rings,omitempty"` // as Removal.Rings
+	Keeps  bool                `json:"keeps,omitzero"`  // the node has state.keep
+	Votes  bool                `json:"votes,omitzero"`
+	Leads  bool                `json:"leads,omitzero"`
+	Group  *groupCount         `json:"group,omitzero"` // nil if the node knows no voters
+}
+
+type groupCount struct {
+	Listed   bool `json:"listed"`    // the member is a voter or a learner
+	Others   int  `json:"others"`    // the other voters
+	OthersUp int  `json:"others_up"` // those that count towards a majority now
+}
+
+// keyCount is the wire form of replica.TakeoverResult. Times are in unix ms.
+type keyCount struct {
+	Generation      gossipstate.Generation `json:"generation,omitzero"`
+	Version         gossipstate.Version    `json:"version,omitzero"`
+	Written         int                    `json:"written,omitzero"`
+	Kept            int                    `json:"kept,omitzero"`
+	Unverified      int                    `json:"unverified,omitzero"`
+	Owned           int                    `json:"owned,omitzero"`
+	Adopted         int                    `json:"adopted,omitzero"`
+	Left            int                    `json:"left,omitzero"`
+	Forbidden       []string               `json:"forbidden,omitempty"`
+	KnownSince      int64                  `json:"known_since,omitzero"`
+	UnverifiedSince int64                  `json:"unverified_since,omitzero"`
+
+	InUse bool `json:"in_use,omitzero"` // only from the member itself: the topic has a shared key of any writer
+}
+
+// compare orders counts by the state that was counted.
+func (c keyCount) compare(other keyCount) int {
+	return cmp.Or(cmp.Compare(c.Generation, other.Generation), cmp.Compare(c.Version, other.Version))
+}
+
+// askAll sends req to targets and returns their answers. It asks again those that are busy.
+func (r *remover) askAll(ctx context.Context, targets []peer.ID, req removalRequest, timeout time.Duration) (answers []query.Answer, _ error) {
+	req.Member = r.member.ID
+	payload, err := json.Marshal(req)
+	if err != nil {
+		return nil, err
+	}
+	for giveUp := time.Now().Add(surveyTimeout); ; {
+		var busy []peer.ID
+		for a, err := range r.n.queries.Query(ctx, removeQuery, payload, query.Options{Peers: targets, Timeout: timeout}) {
+			switch {
+			case err != nil:
+				return nil, err
+			case a.Reason == query.Busy && time.Now().Before(giveUp):
+				busy = append(busy, a.From)
+			default:
+				answers = append(answers, a)
+			}
+		}
+		if targets = busy; len(busy) == 0 {
+			return answers, nil
+		}
+		select {
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		case <-time.After(busyRetry):
+		}
+	}
+}
+
+// ask sends req to one node, and decodes its answer into result unless that is nil.
+func (r *remover) ask(ctx context.Context, target peer.ID, req removalRequest, timeout time.Duration, result any) error {
+	answers, err := r.askAll(ctx, []peer.ID{target}, req, timeout)
+	switch {
+	case err != nil:
+		return err
+	case answers[0].Reason != "":
+		return errors.New(cmp.Or(answers[0].Detail, string(answers[0].Reason)))
+	case result == nil:
+		return nil
+	}
+	return json.Unmarshal(answers[0].Payload, result)
+}
+
+// survey asks all running members. The member itself is asked only if it is being retired, and so is trusted.
+func (r *remover) survey(ctx context.Context) (err error) {
+	if r.members, err = r.n.replica.Members(ctx); err != nil {
+		return err
+	}
+	targets := []peer.ID{r.n.info.ID}
+	for _, m := range r.members {
+		if m.ID == r.member.ID {
+			r.member = m
+		}
+		if (m.Status == "alive" || m.Status == "suspect") && m.ID != r.member.ID {
+			targets = append(targets, m.ID)
+		}
+	}
+	if r.Mode == RemoveRetire { // whatever its status: it may have just started
+		targets = append(targets, r.member.ID)
+	}
+	answers, err := r.askAll(ctx, targets, r.request(stepSurvey), surveyTimeout)
+	for _, a := range answers {
+		s := &surveyAnswer{from: a.From}
+		if a.Reason != "" || json.Unmarshal(a.Payload, s) != nil || len(s.Topics) > wire.MaxTopics {
+			if a.From == r.n.info.ID && r.Mode != RemoveDropKeys {
+				r.object("this node could not count its keys: "+a.Detail, "repeat the command")
+			}
+			continue
+		}
+		maps.DeleteFunc(s.Topics, func(topic string, _ keyCount) bool { return wire.CheckName("topic", topic) != nil })
+		switch a.From {
+		case r.member.ID:
+			r.own = s
+		case r.n.info.ID:
+			r.others = slices.Insert(r.others, 0, s)
+		default:
+			r.others = append(r.others, s)
+		}
+	}
+	return err
+}
+
+// answerRemove is the responder of removeQuery. Only an authority may ask.
+func (n *Node) answerRemove(ctx context.Context, q query.Request) ([]byte, error) {
+	list, err := n.replica.Access(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if !slices.ContainsFunc(list.Rules, func(r gossipstate.Rule) bool {
+		return r.Role == gossipstate.RoleAuthority && replica.PeerOf(r.Owner) == q.From
+	}) {
+		return nil, query.ErrDenied
+	}
+	var req removalRequest
+	if err := json.Unmarshal(q.Payload, &req); err != nil {
+		return nil, fmt.Errorf("the payload is not a step of a removal: %w", err)
+	}
+	select {
+	case <-n.replica.Ready():
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	result, err := n.removalStep(ctx, &req)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(result)
+}
+
+func (n *Node) removalStep(ctx context.Context, req *removalRequest) (any, error) {
+	switch self := req.Member == n.info.ID; {
+	case req.Step == stepSurvey:
+		return n.surveyMember(ctx, req)
+	case req.Step == stepAdopt:
+		return n.takeOver(ctx, req.Topic, req)
+	case req.Step == stepRemoveVoter:
+		if g := countVoters(n.consensus.Status(), req.Member); g != nil && !g.Listed {
+			return nil, nil
+		}
+		return nil, n.consensus.RemoveVoter(ctx, req.Member)
+	case req.Step == stepLeaveRings && self:
+		return nil, n.leaveRings(ctx)
+	case req.Step == stepAcceptWrites && self:
+		return nil, n.replica.RefuseWrites(ctx, 0)
+	case req.Step == stepRefuseWrites && self:
+		if err := n.replica.RefuseWrites(ctx, refuseFor); err != nil {
+			return nil, err
+		}
+		n.log.Info("an authority is retiring this node; it accepts no more writes")
+		return n.surveyMember(ctx, req)
+	}
+	return nil, fmt.Errorf("step %.32q does not apply to this node", req.Step)
+}
+
+// takeOver counts the member's keys on one topic, and adopts them if req says so.
+func (n *Node) takeOver(ctx context.Context, name string, req *removalRequest) (keyCount, error) {
+	topic, err := n.replica.Topic(name)
+	if err != nil {
+		return keyCount{}, err
+	}
+	t, err := topic.TakeOver(ctx, req.Member, replica.TakeoverOptions{
+		Own: req.Own, Unverified: req.Unverified, DryRun: req.Step != stepAdopt, Source: req.Source, Generation: req.Generation, Version: req.Version,
+	})
+	c := keyCount{
+		Generation: t.Generation, Version: t.Version, Written: t.Written, Kept: t.Kept, Unverified: t.Unverified, Owned: t.Owned,
+		Adopted: t.Adopted, Left: t.Left, Forbidden: t.Forbidden,
+		KnownSince: max(0, t.KnownSince.UnixMilli()), UnverifiedSince: max(0, t.UnverifiedSince.UnixMilli()),
+	}
+	if err == nil && req.Member == n.info.ID {
+		c.InUse, err = hasSharedKey(ctx, topic, name)
+	}
+	return c, err
+}
+
+func hasSharedKey(ctx context.Context, topic *replica.Topic, name string) (bool, error) {
+	for o := (replica.ListOptions{Limit: 256}); ; {
+		page, err := topic.List(ctx, o)
+		if len(page) == 0 || slices.ContainsFunc(page, func(v replica.Value) bool { return gossipstate.Shared(name, v.Key) }) {
+			return len(page) > 0, err
+		}
+		o.After = page[len(page)-1].Key
+	}
+}
+
+func (n *Node) surveyMember(ctx context.Context, req *removalRequest) (a surveyAnswer, err error) {
+	group := n.consensus.Status()
+	a = surveyAnswer{
+		Topics: map[string]keyCount{}, Keeps: n.cfg.State.Keep, Group: countVoters(group, req.Member),
+		Leads: group.Role == consensus.RoleLeader, Votes: group.Role == consensus.RoleLeader || group.Role == consensus.RoleFollower,
+	}
+	for _, topic := range n.Topics() {
+		if a.Topics[topic], err = n.takeOver(ctx, topic, req); err != nil {
+			return a, err
+		}
+	}
+	rings, err := n.ringsOf(ctx, req.Member)
+	a.Rings = slices.Sorted(maps.Keys(rings))[:min(len(rings), maxRingsNamed)]
+	return a, err
+}
+
+func countVoters(s consensus.Status, member peer.ID) *groupCount {
+	if len(s.Voters) == 0 {
+		return nil
+	}
+	g := &groupCount{}
+	for _, v := range s.Voters {
+		if v.ID == member {
+			g.Listed = true
+		} else if v.Role != consensus.RoleLearner {
+			if g.Others++; v.Problem == "" && (v.Liveness == "alive" || v.Liveness == "suspect") {
+				g.OthersUp++
+			}
+		}
+	}
+	return g
+}
+
+// ringsOf returns the rings on this node's topics that member is in, by TOPIC/RING.
+func (n *Node) ringsOf(ctx context.Context, member peer.ID) (map[string]*live.Ring, error) {
+	owner, err := replica.OwnerOf(member)
+	if err != nil {
+		return nil, err
+	}
+	all := map[string]*live.Ring{}
+	for _, topic := range n.Topics() {
+		rings, err := n.Rings(topic)
+		if err != nil {
+			return nil, err
+		}
+		for _, name := range rings.Names() {
+			r, err := rings.Ring(ctx, name)
+			if err != nil {
+				return nil, err
+			}
+			if _, in := r.Table().Member(owner); in {
+				all[topic+"/"+name] = r
+			}
+		}
+	}
+	return all, nil
+}
+
+// leaveRings leaves all rings, and waits for their handoffs.
+func (n *Node) leaveRings(ctx context.Context) error {
+	rings, err := n.ringsOf(ctx, n.info.ID)
+	var g errgroup.Group
+	for name, r := range rings {
+		g.Go(func() error {
+			if err := r.Leave(ctx); err != nil && !errors.Is(err, ring.ErrNotMember) {
+				return fmt.Errorf("ring %s: %w", name, err)
+			}
+			return nil
+		})
+	}
+	return errors.Join(err, g.Wait())
+}
