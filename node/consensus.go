@@ -30,6 +30,7 @@ func (n *Node) makeConsensus() (err error) {
 	c, cfg := &n.cfg.Consensus, consensus.DefaultConfig()
 	cfg.Voters, cfg.Clients, cfg.AnyClient = decodePeers(c.Voters), decodePeers(c.Clients), n.cfg.Profile == ProfileLocal
 	cfg.Topic, cfg.Dir, cfg.Logger = c.Topic, n.cfg.DataDir, n.log
+	cfg.TrustMembers = n.cfg.Profile != ProfileWAN
 	cfg.ElectionTimeout = cmp.Or(c.ElectionTimeout, cfg.ElectionTimeout)
 	if n.consensus, err = consensus.New(n.replica, cfg); err != nil {
 		return NewError(CodeBadConfig, err, "consensus.voters: "+err.Error(), "list the peer ids of p2pnode nodes")
@@ -88,7 +89,25 @@ func consensusChecks(s consensus.Status) []Check {
 	return []Check{c}
 }
 
-// consensusProblems returns what is wrong with the group, most severe first. Only the failure of this node's own voter is an error,
+// voterChecks returns a failed readiness check while this node is a voter that does not vote yet, and otherwise nil. A rolling update
+// must not go on to the next voter meanwhile.
+func voterChecks(s consensus.Status) []Check {
+	if s.Pending == "" {
+		return nil
+	}
+	p := pendingProblem(s)
+	return []Check{{Name: "consensus", Status: CheckFail, Detail: p.Detail, Hint: p.Hint}}
+}
+
+func pendingProblem(s consensus.Status) Problem {
+	p := Problem{Level: "error", Code: CodeVoterPending, Detail: "this node does not vote yet: it " + s.Pending, Hint: "wait, and stop no other voter"}
+	if s.State != consensus.StateReady {
+		p.Hint = "p2pnode errors " + CodeVoterPending
+	}
+	return p
+}
+
+// consensusProblems returns what is wrong with the group, most severe first. Only a problem of this node's own voter is an error,
 // because the rest of the node works without the group.
 func consensusProblems(s consensus.Status) (all []Problem) {
 	const look = "p2pnode consensus status"
@@ -97,6 +116,9 @@ func consensusProblems(s consensus.Status) (all []Problem) {
 			Level: "error", Code: CodeVoterFailed, Detail: "this node's voter has stopped: " + s.Failure.Error(),
 			Hint: "fix the cause and restart the node; if consensus.db is damaged, run 'p2pnode consensus reset'",
 		})
+	}
+	if s.Pending != "" {
+		all = append(all, pendingProblem(s))
 	}
 	var missing, ids []string
 	for _, v := range s.Voters {
@@ -111,6 +133,8 @@ func consensusProblems(s consensus.Status) (all []Problem) {
 	switch {
 	case s.State == consensus.StateReplaced:
 		warn(CodeConsensusReplaced, consensus.ErrReplaced.Error(), "p2pnode errors "+CodeConsensusReplaced)
+	case s.State == consensus.StateRolledBack:
+		warn(CodeConsensusRolledBack, consensus.ErrRolledBack.Error(), "p2pnode errors "+CodeConsensusRolledBack)
 	case s.State == consensus.StateVotersUnknown:
 		warn(CodeVotersUnknown, consensus.ErrVotersUnknown.Error(), "p2pnode errors "+CodeVotersUnknown)
 	case s.State == consensus.StateFounding:

@@ -22,12 +22,15 @@ func TestTheConsensusCheckFailsOnlyForThisNodesOwnVoter(t *testing.T) {
 		{consensus.Status{State: consensus.StateNoLeader, Voters: voters}, CheckWarn, CodeNoQuorum, "no leader; n2 is unreachable"},
 		{consensus.Status{State: consensus.StateReady, ListDiffers: true}, CheckWarn, CodeVotersDiffer, "consensus.voters"},
 		{consensus.Status{State: consensus.StateReplaced}, CheckWarn, CodeConsensusReplaced, "different group"},
+		{consensus.Status{State: consensus.StateRolledBack}, CheckWarn, CodeConsensusRolledBack, "gone back"},
+		{consensus.Status{State: consensus.StateReady, Pending: "is catching up"}, CheckFail, CodeVoterPending, "is catching up"},
 		{consensus.Status{State: consensus.StateVotersUnknown}, CheckWarn, CodeVotersUnknown, "none of the voters"},
 		{consensus.Status{State: consensus.StateNoLeader, Failure: syscall.ENOSPC}, CheckFail, CodeVoterFailed, "no space left"},
 	} {
 		check := consensusChecks(c.status)[0]
 		require.Equal(t, c.want, check.Status, c.detail)
 		require.Contains(t, check.Detail, c.detail)
+		require.Equal(t, c.code == CodeVoterPending, len(voterChecks(c.status)) > 0, "readiness: %s", c.detail)
 		if c.code != "" {
 			require.Equal(t, c.code, consensusProblems(c.status)[0].Code)
 		}

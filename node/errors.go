@@ -95,11 +95,13 @@ const (
 	CodeTooManyConsumers     = "too-many-consumers"
 	CodeConsensusRefused     = "consensus-refused"
 	CodeConsensusReplaced    = "consensus-replaced"
+	CodeConsensusRolledBack  = "consensus-rolled-back"
 	CodeNoQuorum             = "no-quorum"
 	CodeNoVoters             = "no-voters"
 	CodeNotAClient           = "not-a-client"
 	CodeVoterFailed          = "voter-failed"
 	CodeVoterMissing         = "voter-missing"
+	CodeVoterPending         = "voter-pending"
 	CodeVotersDiffer         = "voters-differ"
 	CodeVotersUnknown        = "voters-unknown"
 	CodeBadHeader            = "bad-header"
@@ -171,6 +173,7 @@ var explanations = [...]Explanation{
 	{CodeClockSkew, 0, 0, "wall clocks differ by membership.max_clock_skew or more: no write is lost or rejected, but displayed times and key expiry are off by the error of the writer's clock"},
 	{CodeConsensusRefused, ExitConflict, 409, "the change of the voter group is impossible or unsafe now: the error says why"},
 	{CodeConsensusReplaced, ExitConflict, 409, "the voters have founded a group that does not continue the one this node knows, so its fencing tokens and record numbers mean nothing there: accept the new group with 'p2pnode consensus reset'"},
+	{CodeConsensusRolledBack, ExitConflict, 409, "the voters have lost log entries that a node had seen, as after a restore of their disks, and would repeat record numbers and fencing tokens: run 'p2pnode consensus recover' on the voter with the highest index"},
 	{CodeDataDirLocked, ExitConflict, 0, "another process is using the data directory: give each node its own --home"},
 	{CodeDiskFull, ExitResource, 503, "the disk that holds the data directory is full; the stored data remains valid"},
 	{CodeEquivocation, 0, 0, "a member has signed two different histories with the same version: two processes share its key, or it is malicious"},
@@ -258,6 +261,7 @@ var explanations = [...]Explanation{
 	{CodeVersionConflict, ExitConflict, 412, "the key's current version differs from the one the command expected: read it again"},
 	{CodeVoterFailed, 0, 0, "this node's voter has stopped because it could not read or write consensus.db, or because of a duplicate identity; the rest of the node keeps working: fix the cause and restart the node, or discard a damaged file with 'p2pnode consensus reset'"},
 	{CodeVoterMissing, 0, 0, "a voter is unreachable or does not vote, so the group tolerates fewer further failures: bring it back, or replace it with 'p2pnode consensus remove' and 'add'"},
+	{CodeVoterPending, 0, 0, "this node is a voter with a new, old or lagging log, and is not ready until it has copied the log from a leader: start the other voters; if a majority of their disks is lost or old, run 'p2pnode consensus recover' on the voter with the highest index; if no log is left, retire or forget the dead voters"},
 	{CodeVotersDiffer, 0, 0, "voters were added or removed since consensus.voters was written: update the list, because a node with an empty data directory finds the group only through a listed node"},
 	{CodeVotersUnknown, ExitUnreachable, 503, "this node holds the state of none of the voters that it knows, because all were replaced or forgotten: list the present voters in consensus.voters"},
 	{CodeWrongAnnounce, ExitCheck, 0, "peers cannot connect to an address in network.announce or network.announce_add: it is not this node's public address, or the port is not forwarded"},

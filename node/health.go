@@ -54,7 +54,7 @@ const (
 // Readiness runs the checks that must pass before the node can serve others: it has published its own state, its store
 // accepts writes, it may sign with its identity, and it has synced with a peer since it started. The sync is not required of
 // the first node of a network, which has no bootstrap peer other than itself. Losing all peers later does not affect
-// readiness. The node is ready if no Check fails.
+// readiness. A voter must also have caught up with its group. The node is ready if no Check fails.
 func (n *Node) Readiness(ctx context.Context) []Check {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
@@ -66,7 +66,8 @@ func (n *Node) Readiness(ctx context.Context) []Check {
 	if err != nil {
 		return []Check{stoppedCheck(err)}
 	}
-	return []Check{started, identityCheck(l.identity), n.diskCheck(l.storage.Fault), syncCheck(l.synced, n.bootstrap.State(), len(n.cachedPeers))}
+	checks := []Check{started, identityCheck(l.identity), n.diskCheck(l.storage.Fault), syncCheck(l.synced, n.bootstrap.State(), len(n.cachedPeers))}
+	return append(checks, voterChecks(n.consensus.Status())...)
 }
 
 // Health runs all checks that an operator may need to act on, including the readiness checks.

@@ -26,8 +26,8 @@ func (a *app) consensusStatusCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "status",
 		Short: "Show the voters, their leader, and what is missing",
-		Long: `Show this node's view of the voter group. With --quiet, print only its state: founding, ready, no-leader, replaced or
-voters-unknown.
+		Long: `Show this node's view of the voter group. With --quiet, print only its state: founding, ready, no-leader, replaced,
+rolled-back or voters-unknown.
 
 To found a group, put the peer IDs of 3 or 5 nodes into the config.toml of every node, and start all of those:
 
@@ -55,6 +55,7 @@ var consensusStates = map[string]string{
 	consensus.StateFounding:      "founding needs all configured voters",
 	consensus.StateNoLeader:      "an election is under way, or a majority is missing",
 	consensus.StateReplaced:      "the voters run another group; 'p2pnode consensus reset' accepts it",
+	consensus.StateRolledBack:    "the log has gone back; run 'p2pnode consensus recover' on the voter with the highest index",
 	consensus.StateVotersUnknown: "list the present voters in consensus.voters",
 }
 
@@ -180,7 +181,7 @@ func (a *app) consensusRecoverCommand() *cobra.Command {
 		Short: "Found a new group from this voter's log, after a majority is lost",
 		Long: `Found a successor group from this voter's log, with this node as its only voter. Run it on ONE survivor, the one with the
 highest index in 'p2pnode consensus status', and only if the lost voters will not return with their logs: otherwise two groups
-can grant the same lock.
+can grant the same lock. The command also works on a voter whose disk is old, and in the state rolled-back.
 
 Records that this voter had not received are lost, even acknowledged ones. All sessions end, and no lock is granted for 60 s.
 Afterwards, restore the other voters with 'p2pnode consensus add'.`,

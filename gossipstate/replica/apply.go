@@ -47,6 +47,7 @@ func (t *loop) receive(tt *topicState, v *wire.Verified, a arrival, now time.Tim
 	digest := &v.Update().Digest
 	owner := digest.Owner
 	if owner == t.r.self {
+		t.r.rollback.received(tt.name, digest, t.me.First)
 		if t.me.Published {
 			outcome, err = t.receiveOwn(tt, v, a, now)
 			return outcome, false, err

@@ -132,6 +132,9 @@ func (t *loop) takeStored(tt *topicState, c *store.Copy, now time.Time) error {
 	if _, err := tt.state.Apply(&v, t.r.self, now); err != nil {
 		return err
 	}
+	if c.Owner == t.r.self {
+		t.r.rollback.loaded(tt.name, digest)
+	}
 	if tt.name != wire.Members {
 		return nil
 	}

@@ -60,6 +60,7 @@ type Replica struct {
 
 	writesResume    atomic.Pointer[time.Time] // the end of the latest back pressure; see awaitIntake
 	firstGeneration atomic.Uint64             // generation of this node's first publication, or of its latest return to a topic; 0 until then
+	rollback        rollbackCheck
 
 	started  atomic.Bool // set by Run, or by a Close that precedes Run
 	stopOnce sync.Once

@@ -21,7 +21,7 @@ const consensusPath = "/v1/consensus"
 // ConsensusStatus is a node's view of the voter group.
 type ConsensusStatus struct {
 	Schema      string           `json:"schema"` // p2pnode.consensus/v1
-	State       string           `json:"state" doc:"founding, ready, no-leader, replaced or voters-unknown"`
+	State       string           `json:"state" doc:"founding, ready, no-leader, replaced, rolled-back or voters-unknown"`
 	Role        string           `json:"role" doc:"of this node: client, founder, leader, follower, learner or failed"`
 	Group       string           `json:"group" doc:"the group's id; empty if none is known"`
 	Predecessor string           `json:"predecessor" doc:"the group that it was recovered from; empty if none"`
@@ -30,6 +30,7 @@ type ConsensusStatus struct {
 	Voters      []ConsensusVoter `json:"voters" doc:"the configured voters while no group is known"`
 	ListDiffers bool             `json:"list_differs" doc:"consensus.voters is not the list of the present voters"`
 	Failure     string           `json:"failure,omitempty" doc:"why this node's voter has stopped"`
+	Pending     string           `json:"pending,omitempty" doc:"why this node does not vote yet although it is a voter, for humans"`
 	Index       Uint64           `json:"index" doc:"the last log entry that this node has applied; 0 on a client"`
 	Entries     Uint64           `json:"entries" doc:"the number of applied entries that its log retains"`
 }
@@ -95,7 +96,7 @@ func (s *Server) operateGroup(act func(*consensus.Client) error) (*output[Consen
 func consensusStatusOf(s consensus.Status) ConsensusStatus {
 	status := ConsensusStatus{
 		Schema: "p2pnode.consensus/v1", State: s.State, Role: s.Role, Group: s.Group, Predecessor: s.Predecessor, Term: Uint64(s.Term),
-		Leader: text(s.Leader), ListDiffers: s.ListDiffers, Index: Uint64(s.Index), Entries: Uint64(s.Entries),
+		Leader: text(s.Leader), ListDiffers: s.ListDiffers, Pending: s.Pending, Index: Uint64(s.Index), Entries: Uint64(s.Entries),
 		Voters: list(s.Voters, func(v consensus.Voter) ConsensusVoter {
 			return ConsensusVoter{ID: text(v.ID), Name: v.Name, Role: v.Role, Status: v.Liveness, Problem: v.Problem}
 		}),
@@ -118,6 +119,8 @@ func groupProblem(err error) *Error {
 		return problem(node.CodeNotAClient, err.Error(), "add this node's id to consensus.clients on the voters; with authorities, see 'p2pnode access ls'")
 	case errors.Is(err, consensus.ErrReplaced):
 		return problem(node.CodeConsensusReplaced, err.Error(), "if that is intended, accept the new group with 'p2pnode consensus reset'")
+	case errors.Is(err, consensus.ErrRolledBack):
+		return problem(node.CodeConsensusRolledBack, err.Error(), "run 'p2pnode consensus recover' on the voter with the highest index")
 	case errors.Is(err, consensus.ErrVotersUnknown):
 		return problem(node.CodeVotersUnknown, err.Error(), "list the present voters in consensus.voters, and restart the node")
 	case errors.Is(err, consensus.ErrRefused):

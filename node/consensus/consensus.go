@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/consensus/fsm"
 	"github.com/p2pnode/p2pnode/node/consensus/internal/group"
 )
 
@@ -34,6 +35,9 @@ type Config struct {
 	Clients []peer.ID
 	// AnyClient makes every peer of an open network a client.
 	AnyClient bool
+	// TrustMembers lets a node of an open network learn the group from any member, if the peers in Voters do not lead to it. Otherwise it
+	// learns the group only from voters that it knows and from clients.
+	TrustMembers bool
 	// Topic is the state topic on which the voters publish. It must be the same on all nodes. Default "", the replica's first topic.
 	Topic string
 	// Dir is an existing directory for a voter's log, and for the group that the node knows. It is required with Voters.
@@ -82,12 +86,13 @@ func New(r *replica.Replica, cfg Config) (*Client, error) {
 	}
 	return newClient(r, group.Config{
 		Voters: cfg.Voters, Clients: cfg.Clients, AnyClient: cfg.AnyClient, Topic: cfg.Topic, Dir: cfg.Dir,
-		ElectionTimeout: cfg.ElectionTimeout, Logger: cfg.Logger,
+		ElectionTimeout: cfg.ElectionTimeout, Logger: cfg.Logger, TrustMembers: cfg.TrustMembers,
 	})
 }
 
 func newClient(r *replica.Replica, cfg group.Config) (*Client, error) {
 	s := newService()
+	cfg.MaxLease = fsm.MaxTTL
 	g, err := group.New(r, cfg, s)
 	if err != nil {
 		return nil, err
@@ -129,5 +134,5 @@ func (c *Client) Reset(ctx context.Context) error { return c.group.Reset(ctx) }
 
 // Recover founds a successor group from this voter's log, with this node as its only voter. Use it on one survivor after a majority is
 // lost for good; the caller must make sure of that. Acknowledged records that this voter had not received are lost, and all sessions end.
-// Recover is refused while the group has a leader.
+// Recover is refused while the group has a leader, except after ErrRolledBack.
 func (c *Client) Recover(ctx context.Context) error { return c.group.Recover(ctx) }

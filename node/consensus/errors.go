@@ -14,6 +14,9 @@ var (
 	// ErrReplaced means that the voters have founded a group that does not continue the one that this node knows, so its tokens and
 	// record numbers mean nothing. Client.Reset accepts the new group.
 	ErrReplaced = group.ErrReplaced
+	// ErrRolledBack means that the voters have lost entries that a node had seen, as when their disks were restored. Requests fail until
+	// Client.Recover is called on one voter.
+	ErrRolledBack = group.ErrRolledBack
 	// ErrVotersUnknown means that this node holds the state of none of the voters that it knows, as when all were replaced during a long
 	// absence. Config.Voters must then list a present voter.
 	ErrVotersUnknown = group.ErrVotersUnknown

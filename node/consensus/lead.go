@@ -40,7 +40,7 @@ func (s *service) Lead(ctx context.Context, l *group.Leader) {
 	defer wg.Wait()
 	for _, publish := range []func(context.Context) error{o.publishLocks, o.publishLog} {
 		wg.Go(func() {
-			// A write fails for reasons that the node's health reports, such as a full disk. Requests are still served.
+			// A write fails for reasons that the node's health reports, such as a full quota. See standIn.
 			for publish(ctx) != nil && sleep(ctx, time.Second) {
 			}
 		})
@@ -96,7 +96,7 @@ func (o *office) publishLocks(ctx context.Context) error {
 	var from uint64
 	for {
 		changed := o.m.locksChanged.next()
-		mutations, index := o.bucketsSince(from)
+		mutations, index := o.m.encodeBuckets(o.Group, func(_ int, changed uint64) bool { return changed >= from })
 		if err := o.publish(ctx, mutations, changed); err != nil {
 			return err
 		}
@@ -104,23 +104,29 @@ func (o *office) publishLocks(ctx context.Context) error {
 	}
 }
 
-// bucketsSince returns the buckets that have changed at or after the index from, and the index that they reflect.
-func (o *office) bucketsSince(from uint64) (mutations []gossipstate.Mutation, index uint64) {
-	o.m.mu.Lock()
-	holders, index, changed := o.m.state.Holders(""), o.m.state.Index(), o.m.changed
-	o.m.mu.Unlock()
-	var byBucket [fsm.Buckets][]fsm.Holder
-	for _, h := range holders {
-		i := fsm.BucketOf(h.Name)
-		byBucket[i] = append(byBucket[i], h)
-	}
-	for i, holders := range byBucket {
-		if changed[i] >= from {
-			bucket := fsm.Bucket{Group: o.Group, Index: index, Holders: holders}
+// encodeBuckets returns the mutations that publish the wanted buckets, and the index that they reflect. wanted gets the number of a bucket
+// and the index of its last change.
+func (m *machine) encodeBuckets(id fsm.Group, wanted func(bucket int, changed uint64) bool) (mutations []gossipstate.Mutation, index uint64) {
+	m.mu.Lock()
+	holders, index, changed := m.state.Holders(""), m.state.Index(), m.changed
+	m.mu.Unlock()
+	for i, bucket := range bucketsOf(id, index, holders) {
+		if wanted(i, changed[i]) {
 			mutations = append(mutations, gossipstate.Mutation{Key: fsm.BucketKey(i), Value: bucket.Encode()})
 		}
 	}
 	return mutations, index
+}
+
+func bucketsOf(id fsm.Group, index uint64, holders []fsm.Holder) (buckets [fsm.Buckets]*fsm.Bucket) {
+	for i := range buckets {
+		buckets[i] = &fsm.Bucket{Group: id, Index: index}
+	}
+	for _, h := range holders {
+		b := buckets[fsm.BucketOf(h.Name)]
+		b.Holders = append(b.Holders, h)
+	}
+	return buckets
 }
 
 // publishLog deletes this node's segments of earlier terms and writes the head. Then it writes the records as they are committed.

@@ -13,6 +13,7 @@ import (
 // machine implements group.StateMachine.
 type machine struct {
 	onRecords *signal // nil in the instance that only makes snapshots, which keeps no records
+	onChange  *signal // likewise
 
 	sessionsChanged signal
 	locksChanged    signal
@@ -49,6 +50,9 @@ func (m *machine) Apply(index uint64, command []byte) any {
 		m.retained = append(m.retained, retainedBatch{r.Batch, command})
 		m.onRecords.fire()
 	}
+	if m.onChange != nil {
+		m.onChange.fire()
+	}
 	return r.Reply
 }
 
@@ -56,6 +60,12 @@ func (m *machine) Recover(index uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.state.Recover(index)
+	for bucket := range m.changed {
+		m.changed[bucket] = index
+		m.bucketChanged[bucket].fire()
+	}
+	m.locksChanged.fire()
+	m.sessionsChanged.fire()
 }
 
 func (m *machine) Compact(index uint64) {

@@ -14,9 +14,10 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/consensus/fsm"
+	"github.com/p2pnode/p2pnode/node/consensus/internal/group"
 )
 
-// picture is the merged content of the voters' keys. It is immutable. Within one group its buckets and its head never go back.
+// picture is the merged content of the voters' keys. It is immutable. Within one group, service.picture never goes back.
 type picture struct {
 	group    fsm.Group                // zero while no group is known
 	buckets  [fsm.Buckets]*fsm.Bucket // nil until a voter has published it
@@ -38,27 +39,27 @@ var publishedPrefixes = []string{fsm.LocksPrefix, fsm.LogKey}
 
 // mirror keeps s.picture up to date until ctx ends. A watch event only says that the voters' keys must be read again.
 func (s *service) mirror(ctx context.Context) {
-	var written signal
 	var watchers sync.WaitGroup
 	defer watchers.Wait()
 	for _, prefix := range publishedPrefixes {
 		watchers.Go(func() {
 			for e := range s.group.Topic().Watch(ctx, prefix) {
 				if view, _ := s.group.View(); e.Kind == replica.Synced || slices.Contains(view.Voters, e.New.Owner) {
-					written.fire()
+					s.written.fire()
 				}
 			}
 		})
 	}
 	var decoded map[publishedKey]*published
 	for {
-		keysChanged := written.next()
+		keysChanged := s.written.next()
 		view, viewChanged := s.group.View()
-		var err error
-		if decoded, err = s.readPublished(ctx, view.Voters, decoded); err != nil {
+		values, err := s.readPublished(ctx, view.Voters, decoded)
+		if err != nil {
 			return // the replica has stopped
 		}
-		s.picture.Store(merge(s.picture.Load(), view.Group, decoded))
+		s.updatePicture(view.Group, decoded, values)
+		decoded = values
 		s.locks.fire()
 		s.records.fire()
 		select {
@@ -66,6 +67,52 @@ func (s *service) mirror(ctx context.Context) {
 		case <-viewChanged:
 		case <-ctx.Done():
 			return
+		}
+	}
+}
+
+// updatePicture replaces the pictures and advances the mark. A value below what is known may just be late, so the leader is asked.
+func (s *service) updatePicture(id fsm.Group, previous, values map[publishedKey]*published) {
+	old, gossiped := s.gossiped.Load(), merge(id, values)
+	behind := old.group != id && gossiped.last < s.group.Mark().Last
+	for key, v := range values {
+		switch {
+		case v == previous[key] || old.group != id:
+		case v.bucket != nil && v.bucket.Group == id && old.buckets[v.number] != nil:
+			behind = behind || v.bucket.Index < old.buckets[v.number].Index
+		case v.log != nil && v.log.Group == id && key.key == fsm.LogKey:
+			behind = behind || v.log.Last() < old.last
+		}
+	}
+	p := *gossiped
+	p.include(s.picture.Load())
+	p.include(s.queried.Load())
+	mark := group.Mark{Group: id, Last: p.last}
+	for _, b := range p.buckets {
+		if b != nil {
+			mark.Index = max(mark.Index, b.Index)
+		}
+	}
+	s.group.Advance(mark)
+	s.gossiped.Store(gossiped)
+	s.picture.Store(&p)
+	if behind {
+		select {
+		case s.verify <- struct{}{}:
+		default:
+		}
+	}
+}
+
+// include takes the newer buckets and head of another picture of the same group. p must not be in use yet.
+func (p *picture) include(other *picture) {
+	if other.group != p.group {
+		return
+	}
+	p.last = max(p.last, other.last)
+	for i, b := range other.buckets {
+		if b != nil && (p.buckets[i] == nil || p.buckets[i].Index < b.Index) {
+			p.buckets[i] = b
 		}
 	}
 }
@@ -120,11 +167,8 @@ func (s *service) decodePublished(key string, data []byte) *published {
 }
 
 // merge takes the newest version of each bucket, and the records of all voters. It ignores the values of other groups.
-func merge(old *picture, group fsm.Group, values map[publishedKey]*published) *picture {
+func merge(group fsm.Group, values map[publishedKey]*published) *picture {
 	p := &picture{group: group}
-	if old.group == group {
-		p.buckets, p.last = old.buckets, old.last
-	}
 	for _, v := range values {
 		switch {
 		case v.bucket != nil && v.bucket.Group == group:

@@ -75,7 +75,7 @@ func (c *Client) Head(ctx context.Context) (Cursor, error) {
 
 // Read yields the records that follow a cursor, and waits for more. All readers on all nodes get the same records under the same
 // numbers. Records arrive by gossip, and what gossip misses is fetched from any voter, so Read needs no majority. It waits while no
-// voter is reachable. An error is the last thing yielded: ErrNotConfigured, replica.ErrStopped or that of ctx.
+// voter is reachable. An error is the last thing yielded: ErrNotConfigured, ErrReplaced, ErrRolledBack, replica.ErrStopped or that of ctx.
 func (c *Client) Read(ctx context.Context, after Cursor) iter.Seq2[Delivery, error] {
 	return func(yield func(Delivery, error) bool) {
 		r := &reader{service: c.service, at: after, fromOldest: after == Cursor{}, yield: yield}
@@ -105,7 +105,9 @@ func (r *reader) step(ctx context.Context) error {
 	}
 	changed := r.records.next()
 	p, voter := r.picture.Load(), r.localVoter()
-	switch {
+	switch view, _ := r.group.View(); {
+	case view.RolledBack:
+		return ErrRolledBack
 	case p.group == fsm.Group{}:
 		return r.await(ctx, changed)
 	case r.fromOldest:

@@ -16,18 +16,25 @@ import (
 type service struct {
 	group *group.Group
 
-	voter   atomic.Pointer[machine] // the live machine of this node's voter; it may be out of date if the voter has stopped
-	picture atomic.Pointer[picture] // what the voters have published
-	locks   signal                  // the picture has changed
-	records signal                  // the picture has changed, or this node's voter has applied records
-	appends appendQueue
-	stopped chan struct{} // closed when run has returned
+	voter    atomic.Pointer[machine] // the live machine of this node's voter; it may be out of date if the voter has stopped
+	picture  atomic.Pointer[picture] // the newest of gossiped and queried
+	gossiped atomic.Pointer[picture] // what the voters' keys hold now
+	queried  atomic.Pointer[picture] // what consult has last got from the leader
+	written  signal                  // the mirror must read its sources again
+	verify   chan struct{}           // holds a token if consult must check the group
+	applied  signal                  // this node's voter has applied an entry
+	locks    signal                  // the picture has changed
+	records  signal                  // the picture has changed, or this node's voter has applied records
+	appends  appendQueue
+	stopped  chan struct{} // closed when run has returned
 
 	appended, batches, fetches, expired, malformed atomic.Uint64
 }
 
 func newService() *service {
-	s := &service{stopped: make(chan struct{})}
+	s := &service{stopped: make(chan struct{}), verify: make(chan struct{}, 1)}
+	s.gossiped.Store(&picture{})
+	s.queried.Store(&picture{})
 	s.picture.Store(&picture{})
 	return s
 }
@@ -40,6 +47,8 @@ func (s *service) run(ctx context.Context, _ *group.Group) error {
 	var wg sync.WaitGroup
 	wg.Go(func() { s.mirror(ctx) })
 	wg.Go(func() { s.sendBatches(ctx) })
+	wg.Go(func() { s.standIn(ctx) })
+	wg.Go(func() { s.consult(ctx) })
 	wg.Wait()
 	return nil
 }
@@ -48,7 +57,7 @@ func (s *service) run(ctx context.Context, _ *group.Group) error {
 func (s *service) NewMachine(live bool) group.StateMachine {
 	m := &machine{state: fsm.New()}
 	if live {
-		m.onRecords = &s.records
+		m.onRecords, m.onChange = &s.records, &s.applied
 		s.voter.Store(m)
 	}
 	return m
@@ -56,7 +65,12 @@ func (s *service) NewMachine(live bool) group.StateMachine {
 
 // call sends a request to the leader. A status other than OK is left to the caller.
 func (s *service) call(ctx context.Context, r fsm.Request) (fsm.Reply, error) {
-	return s.decode(s.group.Call(ctx, r.Encode()))
+	before := s.group.Mark()
+	reply, err := s.decode(s.group.Call(ctx, r.Encode()))
+	if err == nil {
+		err = s.checkReply(before, r.Op, reply)
+	}
+	return reply, err
 }
 
 func (s *service) decode(answer []byte, err error) (fsm.Reply, error) {

@@ -15,6 +15,7 @@ const (
 	StateReady         = group.StateReady         // a leader is known
 	StateNoLeader      = group.StateNoLeader      // an election is under way, or there is no majority
 	StateReplaced      = group.StateReplaced      // see ErrReplaced
+	StateRolledBack    = group.StateRolledBack    // see ErrRolledBack
 	StateVotersUnknown = group.StateVotersUnknown // see ErrVotersUnknown
 )
 
@@ -39,6 +40,7 @@ type Status struct {
 	Voters      []Voter // sorted by ID; the configured ones while no group is known
 	ListDiffers bool    // Config.Voters is not the list of the present voters
 	Failure     error   // why this node's voter has stopped, until the node restarts; nil if it has not
+	Pending     string  // why this node does not vote yet although it is a voter, for humans, such as "is catching up"; otherwise ""
 	Index       uint64  // of the last log entry that this node has applied; 0 on a client
 	Entries     uint64  // the number of applied entries that its log retains
 }
@@ -57,7 +59,7 @@ func (c *Client) Status() Status {
 	s := c.group.Status()
 	status := Status{
 		State: s.State, Role: s.Role, Group: s.Group.String(), Predecessor: s.Predecessor.String(), Term: s.Term, Leader: s.Leader,
-		ListDiffers: s.ListDiffers, Failure: s.Failure, Index: s.Index, Entries: s.Entries,
+		ListDiffers: s.ListDiffers, Failure: s.Failure, Pending: s.Pending, Index: s.Index, Entries: s.Entries,
 	}
 	for _, m := range s.Members {
 		status.Voters = append(status.Voters, Voter{ID: m.ID, Name: m.Name, Role: m.Role, Liveness: m.Liveness, Problem: m.Problem})

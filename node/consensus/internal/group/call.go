@@ -26,7 +26,7 @@ const callTimeouts = 5
 var errSuperseded = errors.New("another voter has become the leader")
 
 // Call sends a request to the leader's Service.Handle and returns the answer. The request is repeated after a change of leader, so it may
-// be handled more than once. Errors: ErrNotConfigured, ErrTooLarge, ErrReplaced, ErrVotersUnknown, ErrNotClient, *RemoteError,
+// be handled more than once. Errors: ErrNotConfigured, ErrTooLarge, ErrReplaced, ErrRolledBack, ErrVotersUnknown, ErrNotClient, *RemoteError,
 // replica.ErrStopped, that of ctx, and a *NoQuorumError if no leader was reached for five election timeouts.
 func (g *Group) Call(ctx context.Context, body []byte) ([]byte, error) {
 	return g.call(ctx, frame{kindLeader, body})
@@ -55,9 +55,9 @@ func (g *Group) call(ctx context.Context, request frame) (answer []byte, err err
 	s := &search{Group: g, request: request, progress: time.Now(), missing: map[peer.ID]error{}}
 	for backoff := g.tick() / 10; ; backoff = min(2*backoff, g.tick()/2) {
 		g.mu.Lock()
-		view, changed, hint, fault := g.view, g.changed, g.hint, g.known.fault
+		view, changed, hint, fault := g.view, g.changed, g.route.first(detourTimeouts*g.cfg.ElectionTimeout), g.known.fault
 		g.mu.Unlock()
-		if errors.Is(fault, ErrReplaced) {
+		if errors.Is(fault, ErrReplaced) || errors.Is(fault, ErrRolledBack) {
 			return nil, fault
 		}
 		if f, ok := s.round(ctx, view, s.order(view, hint)); ok {
@@ -126,7 +126,10 @@ func (s *search) round(ctx context.Context, view View, queue []peer.ID) (f frame
 		default:
 			if s.request.kind != kindAny {
 				s.mu.Lock()
-				s.hint = p
+				// A follower stays the first choice only if the leader has failed, and not merely because the view was out of date.
+				if s.route.failed = (time.Time{}); p == s.view.Leader || s.view.Leader == "" || s.missing[s.view.Leader] != nil {
+					s.route.via = p
+				}
 				s.mu.Unlock()
 			}
 			return f, true
@@ -231,6 +234,11 @@ func result(f frame) ([]byte, error) {
 
 func (s *search) noQuorum(ctx context.Context, view View) error {
 	s.counters.noQuorum.Add(1)
+	s.mu.Lock()
+	if s.missing[s.view.Leader] != nil {
+		s.route.failed = time.Now()
+	}
+	s.mu.Unlock()
 	e := &NoQuorumError{Voters: len(view.Voters), Founded: view.Group != ID{}, Cause: ctx.Err()}
 	for _, p := range view.Voters {
 		if err := s.missing[p]; errors.Is(err, errDeclined) {

@@ -16,6 +16,7 @@ var (
 	ErrNotLeader     = errors.New("this voter is not the leader")
 	ErrNotClient     = errors.New("the voters do not accept changes from this node")
 	ErrReplaced      = errors.New("the voters run a different group than the one that this node knows")
+	ErrRolledBack    = errors.New("the voters' log has gone back, so they would repeat record numbers and fencing tokens")
 	ErrVotersUnknown = errors.New("this node holds the state of none of the voters that it knows")
 	ErrRefused       = errors.New("refused")
 	ErrTooLarge      = fmt.Errorf("the message is larger than %d bytes", MaxMessage)

@@ -21,7 +21,12 @@ type identity struct {
 	Predecessor ID
 	Founding    []byte // the first snapshot of the group, if the store is one of its founders
 	Started     bool   // it takes part in Raft
-	Retired     bool   // it was removed, or its group has a successor
+	Retired     bool   // it was removed, its group has a successor, or it is outdated
+
+	Founded  int64  // when it started the group as a founder, in Unix ms; 0 if it has not, or if that is not known
+	Follows  bool   // it saw signs of another group before it started
+	Outdated bool   // it has lost writes
+	Applied  uint64 // the index that it had applied when it was found to be outdated
 }
 
 func hash(domain string, data []byte) ID {

@@ -5,12 +5,14 @@ package group
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"maps"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
@@ -28,22 +30,29 @@ func (g *Group) member(p peer.ID) member {
 
 func (g *Group) named(p peer.ID) Voter { return Voter{p, g.member(p).name} }
 
-// watchRecords keeps g.records up to date. Each owner has one key, so the latest event about it is its state.
+// watchRecords keeps g.records and g.notices up to date. The keys are owned, so the latest event about one is its state.
 func (g *Group) watchRecords(ctx context.Context) error {
-	records, synced := map[peer.ID]record{}, false
+	records, notices, synced := map[peer.ID]record{}, map[peer.ID]notice{}, false
 	for e, err := range g.topic.Watch(ctx, Key) {
 		switch {
 		case err != nil:
 			return err
 		case e.Kind == replica.Lagged:
-			records, synced = map[peer.ID]record{}, false
+			records, notices, synced = map[peer.ID]record{}, map[peer.ID]notice{}, false
 		case e.Kind == replica.Synced:
 			synced = true
 			g.republish.raise()
-		case e.New.Key != Key:
+		case e.New.Key != Key && e.New.Key != noticeKey:
 			continue
 		case e.New.Owner == g.self: // an old record can come back from peers after the state was lost
 			g.republish.raise()
+		case e.New.Key == noticeKey:
+			var n notice
+			if _, err := cutFixed(e.New.Value, &n); err == nil {
+				notices[e.New.Owner] = n
+			} else {
+				delete(notices, e.New.Owner)
+			}
 		case e.Kind == replica.Deleted:
 			delete(records, e.New.Owner)
 		case e.Kind == replica.Put:
@@ -54,7 +63,7 @@ func (g *Group) watchRecords(ctx context.Context) error {
 		}
 		if synced {
 			g.mu.Lock()
-			g.records = maps.Clone(records)
+			g.records, g.notices = maps.Clone(records), maps.Clone(notices)
 			g.mu.Unlock()
 			g.wake.raise()
 		}
@@ -101,7 +110,7 @@ func (g *Group) loadMembers(ctx context.Context) {
 	g.wake.raise()
 }
 
-// publish writes g.own whenever it differs from the stored record.
+// publish writes this node's record and notice whenever they differ from the stored ones.
 func (g *Group) publish(ctx context.Context) error {
 	var retry <-chan time.Time
 	for {
@@ -118,20 +127,30 @@ func (g *Group) publish(ctx context.Context) error {
 }
 
 func (g *Group) publishOnce(ctx context.Context) error {
-	stored, err := g.topic.Get(ctx, Key, g.self)
-	if err != nil && !errors.Is(err, replica.ErrNotFound) {
-		return err
-	}
 	g.mu.Lock()
-	own, decided := g.own, g.known.seen != nil
+	own, notice, decided := g.own, g.known.pin.history.notice(), g.known.seen != nil
 	g.mu.Unlock()
-	switch {
-	case !decided || bytes.Equal(own, stored.Value):
+	if !decided {
 		return nil
-	case own != nil:
-		_, err = g.topic.Set(ctx, Key, own, replica.WriteOptions{})
+	}
+	err := g.publishKey(ctx, Key, own)
+	if _, full := errors.AsType[*gossipstate.QuotaError](err); full && own != nil { // the stored record may be one without a tail
+		err = errors.Join(err, g.publishKey(ctx, Key, own[:len(own)-binary.Size(recordTail{})]))
+	}
+	return errors.Join(err, g.publishKey(ctx, noticeKey, notice))
+}
+
+// publishKey sets one of this node's keys to value, or deletes it if value is nil.
+func (g *Group) publishKey(ctx context.Context, key string, value []byte) error {
+	stored, err := g.topic.Get(ctx, key, g.self)
+	switch {
+	case err != nil && !errors.Is(err, replica.ErrNotFound):
+	case bytes.Equal(value, stored.Value):
+		return nil
+	case value != nil:
+		_, err = g.topic.Set(ctx, key, value, replica.WriteOptions{})
 	default:
-		_, err = g.topic.Delete(ctx, Key, replica.WriteOptions{})
+		_, err = g.topic.Delete(ctx, key, replica.WriteOptions{})
 	}
 	return err
 }

@@ -14,6 +14,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -66,7 +67,7 @@ func ParseID(s string) (id ID, err error) {
 type StateMachine interface {
 	// Apply executes a committed command. Its result is returned by Leader.Propose. command is immutable and may be retained.
 	Apply(index uint64, command []byte) any
-	// Recover marks the point at which the log continues in a successor group.
+	// Recover marks the point at which the log continues in a successor group, or at which a new group has learned of an earlier one.
 	Recover(index uint64)
 	// Compact tells the live instance that the entries up to index have left the log.
 	Compact(index uint64)
@@ -105,13 +106,17 @@ type View struct {
 	Term               uint64
 	Leader             peer.ID   // "" if none is known
 	Voters             []peer.ID // sorted, with learners; the configured list while no group is known
+	RolledBack         bool      // see ErrRolledBack
+	Unpublished        uint64    // 0 unless a voter has called SetUnpublished; it then changes as the log grows
 }
 
 // Config configures a Group.
 type Config struct {
-	Voters          []peer.ID // none turns the group off
-	Clients         []peer.ID // in an open network, the peers beside the voters that may change the state
-	AnyClient       bool      // in an open network, every peer may
+	Voters          []peer.ID     // none turns the group off
+	Clients         []peer.ID     // in an open network, the peers beside the voters that may change the state
+	AnyClient       bool          // in an open network, every peer may
+	TrustMembers    bool          // in an open network, any member may lead this node to the group
+	MaxLease        time.Duration // how long a client may rely on an answer; a new group calls Recover if it is within that of an earlier one
 	Topic           string
 	Dir             string
 	ElectionTimeout time.Duration
@@ -133,22 +138,28 @@ type Group struct {
 	log     *slog.Logger
 	listed  bool // this node is configured as a voter, or has the store of one
 
-	tasks     chan func(*supervisor)
-	wake      signal // of the supervisor
-	republish signal
-	stopped   chan struct{}
-	streams   streamSet
-	counters  counters
+	tasks       chan func(*supervisor)
+	wake        signal // of the supervisor
+	republish   signal
+	leased      signal // of stayConnected
+	evidence    atomic.Pointer[evidence]
+	unpublished atomic.Bool
+	stopped     chan struct{}
+	streams     streamSet
+	counters    counters
 
-	mu      sync.Mutex
-	records map[peer.ID]record // what the other nodes publish
-	members map[peer.ID]member // from the failure detector
-	own     []byte             // the record to publish; nil if there is none
-	voter   *voter             // nil unless Raft is running
-	known   standing
-	view    View
-	changed chan struct{} // closed and replaced when view changes
-	hint    peer.ID       // the voter that last answered as the leader
+	mu        sync.Mutex
+	records   map[peer.ID]record // what the other nodes publish
+	notices   map[peer.ID]notice // likewise; replaced, never changed
+	requested ID                 // the latest group other than the voter's that a client has named in a request
+	history   history
+	members   map[peer.ID]member // from the failure detector
+	own       []byte             // the record to publish; nil if there is none
+	voter     *voter             // nil unless Raft is running
+	known     standing
+	view      View
+	changed   chan struct{} // closed and replaced when view changes
+	route     route
 }
 
 // New returns a node's part in the group of cfg.Voters. It starts nothing, and registers its protocols only if the node is a voter.
@@ -168,9 +179,10 @@ func New(r *replica.Replica, cfg Config, s Service) (*Group, error) {
 	}
 	g := &Group{
 		cfg: cfg, replica: r, topic: topic, service: s, self: r.Host().ID(), log: cfg.Logger,
-		tasks: make(chan func(*supervisor)), wake: newSignal(), republish: newSignal(), stopped: make(chan struct{}),
+		tasks: make(chan func(*supervisor)), wake: newSignal(), republish: newSignal(), leased: newSignal(), stopped: make(chan struct{}),
 		records: map[peer.ID]record{}, members: map[peer.ID]member{}, view: View{Voters: cfg.Voters}, changed: make(chan struct{}),
 	}
+	g.evidence.Store(&evidence{})
 	if g.log == nil {
 		g.log = slog.New(slog.DiscardHandler)
 	}
@@ -198,6 +210,7 @@ func (g *Group) Run(ctx context.Context) error {
 	tasks.Go(func() error { return g.watchRecords(ctx) })
 	tasks.Go(func() error { return g.watchMembers(ctx) })
 	tasks.Go(func() error { return g.publish(ctx) })
+	tasks.Go(func() error { return g.stayConnected(ctx) })
 	tasks.Go(func() error { return (&supervisor{Group: g}).run(ctx) })
 	if err := tasks.Wait(); !errors.Is(err, context.Canceled) && !errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, replica.ErrStopped) {
 		return err
@@ -224,6 +237,21 @@ func (g *Group) View() (View, <-chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	return g.view, g.changed
+}
+
+// Machine returns the live state machine of this node's voter and its group, or nil if no voter is running.
+func (g *Group) Machine() (StateMachine, ID) {
+	if v := g.running(); v != nil {
+		return v.machine, v.id.Group
+	}
+	return nil, ID{}
+}
+
+// SetUnpublished tells all nodes whether the Service's keys are behind the log. It needs no free quota, as the record keeps its size.
+func (g *Group) SetUnpublished(behind bool) {
+	if g.unpublished.Swap(behind) != behind {
+		g.wake.raise()
+	}
 }
 
 // running returns this node's voter, or nil.

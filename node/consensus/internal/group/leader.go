@@ -94,6 +94,7 @@ type office struct {
 	rounds     map[uint64]*readRound
 	lastRound  uint64
 	changing   bool                  // a membership change is proposed and not yet applied
+	paused     bool                  // see pauseGrants
 	candidates map[peer.ID]time.Time // peers that an operator is adding, with the time of the latest request
 }
 

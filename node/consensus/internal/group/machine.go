@@ -17,6 +17,8 @@ type machine struct {
 	applied uint64 // a Raft index
 	base    uint64
 	roster  roster
+
+	recovered bool // this instance has applied a recovery entry
 }
 
 // restore replaces the state. A nil snapshot is that of a store which has just joined.
@@ -56,6 +58,7 @@ func (m *machine) apply(e *raftpb.Entry) (any, error) {
 	case len(data) == 9 && data[0] == entryRecovery:
 		m.base = max(m.base, binary.BigEndian.Uint64(data[1:]))
 		m.Recover(m.base + m.applied)
+		m.recovered = true
 	default:
 		return nil, fmt.Errorf("log entry %d is of a kind that this version does not know", m.applied)
 	}

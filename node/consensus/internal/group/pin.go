@@ -23,6 +23,7 @@ const pinFile = "consensus.pin"
 type pin struct {
 	group, predecessor ID
 	roster
+	history history // as last stored
 }
 
 func (p pin) same(q pin) bool { return p.group == q.group && p.Index == q.Index }
@@ -51,7 +52,7 @@ func (p pin) learn(configured []peer.ID, records map[peer.ID]record) pin {
 				left = append(left, p.group)
 			}
 			if newer || succeeds {
-				p, again = pin{r.Group, r.Predecessor, r.roster}, true
+				p, again = pin{group: r.Group, predecessor: r.Predecessor, roster: r.roster}, true
 			}
 		}
 	}
@@ -110,7 +111,10 @@ func readPin(dir string) (p pin, err error) {
 		b, err = cutFixed(b, &ids)
 	}
 	if err == nil {
-		p.roster, _, err = cutRoster(b)
+		p.roster, b, err = cutRoster(b)
+	}
+	if err == nil && len(b) > 0 { // version 0.2 stores no history
+		_, err = cutFixed(b, &p.history)
 	}
 	if err != nil {
 		return pin{}, fmt.Errorf("reading %s: %w", pinFile, err)
@@ -121,5 +125,5 @@ func readPin(dir string) (p pin, err error) {
 
 // write replaces the pin file atomically.
 func (p pin) write(dir string) error {
-	return atomicfile.Write(filepath.Join(dir, pinFile), seal(p.appendTo(appendFixed(nil, [2]ID{p.group, p.predecessor}))))
+	return atomicfile.Write(filepath.Join(dir, pinFile), seal(appendFixed(p.appendTo(appendFixed(nil, [2]ID{p.group, p.predecessor})), p.history)))
 }

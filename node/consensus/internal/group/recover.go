@@ -11,13 +11,19 @@ import (
 
 // Recover makes this node the only voter of a new group that continues its log. Entries that the lost majority had committed but this
 // voter had not received are lost, and entries in its log that were not committed become so. The caller must make sure that the old
-// majority does not return. The error is ErrRefused if this node has no log, or if the group has a leader.
+// majority does not return. The error is ErrRefused if this node has no log, or if the group has a leader and its log has
+// not gone back.
 func (g *Group) Recover(ctx context.Context) error {
 	return g.do(ctx, func(s *supervisor) error {
-		if s.active == nil || s.active.status().roster.Index == 0 {
+		view, _ := s.View()
+		leader, applied := view.Leader, s.id.Applied
+		if s.active != nil {
+			leader, applied = s.active.status().leader, s.active.index.Load()
+		}
+		if s.store == nil || applied == 0 || s.id.Group != s.pin.group {
 			return refuse("this node has no log to recover from: run the command on a surviving voter")
 		}
-		if leader := s.active.status().leader; leader != "" {
+		if leader != "" && !view.RolledBack {
 			return refuse("the group has a majority, led by %s: remove the lost voters instead", s.named(leader))
 		}
 		s.stopVoter()
@@ -28,7 +34,8 @@ func (g *Group) Recover(ctx context.Context) error {
 		}
 		id := newIdentity()
 		id.Group, id.Predecessor, id.Started = successorID(s.id.Group, id.Store, id.Created), s.id.Group, true
-		c, err := succeed(old, seat{Owner: ownerOf(s.self), Store: id.Store}, id.Created)
+		now := max(id.Created, max(applied, s.Mark().Index)>>baseShift+1) // the clock may have been restored with the disk
+		c, err := succeed(old, seat{Owner: ownerOf(s.self), Store: id.Store}, now)
 		if err != nil {
 			return err
 		}

@@ -68,6 +68,12 @@ func (r roster) votes(p peer.ID) bool {
 	return ok
 }
 
+// has reports whether p has a seat of either kind.
+func (r roster) has(p peer.ID) bool {
+	_, learns := r.seatOf(p, true)
+	return learns || r.votes(p)
+}
+
 // peers returns the peers that have a seat, sorted.
 func (r roster) peers() []peer.ID {
 	peers := make([]peer.ID, len(r.Seats))

@@ -128,7 +128,7 @@ func (g *Group) serveCall(ctx context.Context, stream network.Stream) {
 	client := g.isClient(from)
 	key, streams, size := peer.ID(""), maxReaderStreams, uint32(maxReaderRequest)
 	if client {
-		key, streams, size = from, maxClientStreams, MaxMessage
+		key, streams, size = from, maxClientStreams, MaxMessage+forwardSize
 		tag := "p2pnode/consensus/" + stream.ID()
 		g.replica.Host().ConnManager().Protect(from, tag)
 		defer g.replica.Host().ConnManager().Unprotect(from, tag)
@@ -153,7 +153,7 @@ func (g *Group) serveCall(ctx context.Context, stream network.Stream) {
 		known, request, err := readRequest(stream, size)
 		switch {
 		case err == nil:
-			helpers.Go(func() { answers <- g.answer(ctx, from, client, known, request) })
+			helpers.Go(func() { answers <- g.answerPeer(ctx, from, client, known, request) })
 			_ = stream.SetReadDeadline(time.Time{})
 			_, _ = stream.Read(make([]byte, 1)) // returns when the caller has gone
 		case errors.Is(err, errMalformed) && !client:
@@ -187,6 +187,9 @@ func (g *Group) answer(ctx context.Context, from peer.ID, client bool, known ID,
 	v := g.running()
 	if v == nil || v.status().seatedAt == 0 || !slices.Contains([]ID{{}, v.id.Group, v.id.Predecessor}, known) {
 		return frame{kind: kindNotVoting}
+	}
+	if view, _ := g.View(); view.RolledBack { // for clients that have not seen the notice
+		return textFrame(kindRefused, ErrRolledBack)
 	}
 	if request.kind != kindAny {
 		v.awaitLeader(ctx)

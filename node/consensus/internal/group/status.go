@@ -6,6 +6,7 @@ import (
 	"errors"
 	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 )
@@ -17,6 +18,7 @@ const (
 	StateReady         = "ready"
 	StateNoLeader      = "no-leader"
 	StateReplaced      = "replaced"
+	StateRolledBack    = "rolled-back"
 	StateVotersUnknown = "voters-unknown"
 )
 
@@ -35,10 +37,11 @@ type Status struct {
 	View
 	State       string
 	Role        string
-	Failure     error // why this node's voter has stopped
+	Failure     error  // why this node's voter has stopped
+	Pending     string // why this node does not vote although it should, as the predicate of a sentence; "" otherwise
 	Members     []MemberStatus
 	ListDiffers bool   // the configured voters are not the present ones
-	Index       uint64 // of the last entry that this node has applied; 0 unless it runs Raft
+	Index       uint64 // of the last entry that this node has applied; 0 unless it runs Raft or is outdated
 	Entries     uint64 // applied entries that its log retains
 }
 
@@ -73,13 +76,19 @@ func (g *Group) Counters() Counters {
 func (g *Group) Status() Status {
 	g.mu.Lock()
 	s, known, v := Status{View: g.view, Role: RoleClient}, g.known, g.voter
+	cutOff := time.Since(g.route.failed) < detourTimeouts*g.cfg.ElectionTimeout
 	g.mu.Unlock()
+	if s.Pending, s.Index = known.pending, known.id.Applied; g.listed && known.seen == nil {
+		s.Pending = "is starting"
+	}
 	s.Failure, s.ListDiffers = known.failure, !slices.Equal(s.Voters, g.cfg.Voters)
 	switch {
 	case !g.Configured():
 		s.State = StateOff
 	case errors.Is(known.fault, ErrReplaced):
 		s.State = StateReplaced
+	case errors.Is(known.fault, ErrRolledBack):
+		s.State = StateRolledBack
 	case errors.Is(known.fault, ErrVotersUnknown):
 		s.State = StateVotersUnknown
 	case known.pin.Index == 0:
@@ -96,6 +105,10 @@ func (g *Group) Status() Status {
 			status.Problem = "has not been seen in the network"
 		} else if p != g.self && m.suspected() {
 			status.Problem = "is unreachable"
+		} else if p != g.self && p == s.Leader && cutOff {
+			status.Problem = "did not answer this node's last request"
+		} else if p == g.self && known.obstacle != "" && s.Leader == "" && known.pin.Index == 0 {
+			status.Problem = known.obstacle
 		}
 		if s.Members = append(s.Members, status); p == g.self {
 			s.Role = status.Role
@@ -110,6 +123,32 @@ func (g *Group) Status() Status {
 	return s
 }
 
+// whyPending returns Status.Pending. led is whether the records name a leader. A voter with an intact store is not pending while there
+// is none, and neither is a founder, because the voters that they wait for may be started only after them.
+func (s *supervisor) whyPending(led bool) string {
+	seat, seated := s.pin.find(s.id.Store)
+	switch {
+	case s.store == nil:
+		return ""
+	case s.pin.Index == 0 && !s.id.Started && (s.searching || s.seen[s.rival()].has(s.self)):
+		return s.obstacle
+	case s.active == nil && !s.pin.has(s.self): // it was removed, or has not been added yet
+		return ""
+	case s.id.Outdated:
+		return "has an old disk, and waits for a leader to take it back"
+	case s.active == nil && !seated:
+		return "has lost its store, and waits for a leader to take it back"
+	case s.active == nil:
+		return ""
+	}
+	status := s.active.status()
+	own, known := status.roster.find(s.id.Store)
+	if s.pin.has(s.self) && (!seated || seat.Learner || !known || own.Learner || led && !status.caughtUp) {
+		return "is catching up"
+	}
+	return ""
+}
+
 func (s standing) role(p, leader peer.ID) string {
 	seat, votes := s.pin.seatOf(p, false)
 	switch r, ok := s.seen[p]; {
@@ -117,7 +156,7 @@ func (s standing) role(p, leader peer.ID) string {
 		return RoleFounder
 	case p == leader:
 		return RoleLeader
-	case votes && (!ok || r.Store == seat.Store):
+	case votes && (!ok || r.Store == seat.Store && !r.Outdated):
 		return RoleFollower
 	}
 	return RoleLearner
@@ -137,6 +176,8 @@ func (s standing) problem(p peer.ID, configured []peer.ID) string {
 		return "is in another group"
 	case !seated:
 		return "has lost its store, and waits for a leader to take it back"
+	case r.Outdated:
+		return "has an old disk, and waits for a leader to take it back"
 	case r.Term == 0:
 		return "has stopped voting: see its health"
 	case seat.Learner:

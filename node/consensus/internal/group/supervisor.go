@@ -30,6 +30,10 @@ type standing struct {
 	failure error              // why the voter has stopped
 	fault   error              // see pin.fault
 	seen    map[peer.ID]record // with this node's own; replaced, never changed, once it is announced
+
+	follows  bool   // there are signs of a group before the one that this store founds
+	obstacle string // see foundingObstacle
+	pending  string // see Status.Pending
 }
 
 // supervisor is the goroutine that owns the pin, the store and the starting and stopping of the voter.
@@ -38,23 +42,26 @@ type supervisor struct {
 	standing
 	store  *store // nil if the node is not listed, or after a failure
 	active *voter
+
+	former        record  // this node's record from before its start or its last reset, which peers may have given back
+	inherited     uint64  // see evidence.inherited
+	searching     bool    // see searchTimeouts
+	invitedBy     peer.ID // the latest leader of another group that has invited this node
+	founders      uint64  // changes with the stores of the configured voters
+	foundersSince time.Time
 }
 
 func (s *supervisor) run(ctx context.Context) error {
 	defer s.closeStore()
+	searched := time.After(searchTimeouts * s.cfg.ElectionTimeout)
+	s.searching = true
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-s.replica.Ready(): // by now the replica has checked that no other process has this identity
 	}
-	var err error
-	if s.pin, err = readPin(s.cfg.Dir); err != nil {
-		s.log.Warn("cannot read which consensus group this node knew; it will learn the group again", "error", err)
-	}
-	if s.listed {
-		s.openStore()
-	}
-	s.loadMembers(ctx)
+	s.load(ctx)
+	defer s.saveHistory(true)
 	refresh := time.NewTicker(refreshTimeouts * s.cfg.ElectionTimeout)
 	defer refresh.Stop()
 	for {
@@ -71,13 +78,37 @@ func (s *supervisor) run(ctx context.Context) error {
 			task(s)
 		case <-ended:
 			s.voterEnded()
+		case <-searched:
+			s.searching = false
 		case <-refresh.C:
+			s.saveHistory(true)
 			s.loadMembers(ctx)
 			if i, err := s.replica.Identity(ctx); err == nil && i.Stopped && s.store != nil {
 				s.fail(replica.ErrIdentityConflict)
 			}
 		}
 	}
+}
+
+// load reads what the node has on its disk.
+func (s *supervisor) load(ctx context.Context) {
+	var err error
+	if s.pin, err = readPin(s.cfg.Dir); err != nil {
+		s.log.Warn("cannot read which consensus group this node knew; it will learn the group again", "error", err)
+	}
+	s.mu.Lock()
+	s.history = s.pin.history.under(s.pin)
+	s.mu.Unlock()
+	if stored, err := s.topic.Get(ctx, Key, s.self); err == nil {
+		s.former, _ = decodeRecord(stored.Value) // a malformed record reads as absent
+	}
+	if s.listed {
+		_, missing := os.Stat(filepath.Join(s.cfg.Dir, storeFile))
+		if s.openStore(); missing == nil {
+			s.inherited = s.id.Store
+		}
+	}
+	s.loadMembers(ctx)
 }
 
 // do runs task on the supervisor's goroutine.
@@ -149,8 +180,7 @@ func (s *supervisor) voterEnded() {
 		s.fail(err)
 		return
 	}
-	s.log.Warn("the consensus store has lost entries that it had acknowledged; this voter rejoins with a new one")
-	s.become(newIdentity(), change{clear: true})
+	s.outdate()
 }
 
 // reconcile takes the steps that the records allow, and announces the result.
@@ -158,9 +188,19 @@ func (s *supervisor) reconcile() {
 	s.mu.Lock()
 	s.seen = maps.Clone(s.records)
 	s.mu.Unlock()
-	if s.store != nil && !s.id.Started {
+	if s.store != nil && !s.id.Started && s.id.Store == s.inherited && s.replica.RolledBack() {
+		s.become(newIdentity(), change{}) // the store may have voted since the copy was made
+	}
+	if s.learnGroup(); s.store != nil {
+		s.noteEarlierGroup()
+	}
+	if s.active != nil {
+		s.yield()
+	}
+	if s.obstacle = ""; s.store != nil && !s.id.Started {
 		s.found()
 	}
+	s.gatherEvidence()
 	if s.store != nil && s.id.Started && !s.id.Retired {
 		s.vote()
 	}
@@ -174,6 +214,9 @@ func (s *supervisor) reconcile() {
 // found takes the next steps of founding.
 func (s *supervisor) found() {
 	s.seen[s.self] = s.record()
+	if s.obstacle = s.foundingObstacle(); s.obstacle != "" {
+		return
+	}
 	if id, ok := endorse(s.id, s.cfg.Voters, s.seen); ok && s.become(id, change{}) {
 		s.seen[s.self] = s.record()
 	}
@@ -190,7 +233,7 @@ func (s *supervisor) begin() {
 		return
 	}
 	id := s.id
-	id.Started = true
+	id.Started, id.Founded = true, time.Now().UnixMilli()
 	if s.become(id, change{snapshot: first.at(1, 1), hard: &raftpb.HardState{Term: new(uint64(1)), Commit: new(uint64(1))}}) {
 		s.log.Info("founded the consensus group", "group", id.Group.String(), "voters", len(first.roster.Seats))
 	}
@@ -211,7 +254,7 @@ func (s *supervisor) vote() {
 		s.setVoter(v)
 	}
 	if own := s.active.status().roster; s.pin.group != s.id.Group || own.Index > s.pin.Index {
-		s.setPin(pin{s.id.Group, s.id.Predecessor, own})
+		s.setPin(pin{group: s.id.Group, predecessor: s.id.Predecessor, roster: own})
 	}
 }
 
@@ -235,21 +278,33 @@ func (s *supervisor) setPin(p pin) {
 	if p.same(s.pin) {
 		return
 	}
+	s.mu.Lock()
+	s.history = s.history.under(p)
+	p.history = s.history
+	s.mu.Unlock()
 	s.pin = p
-	if err := p.write(s.cfg.Dir); err != nil {
+	s.writePin()
+}
+
+func (s *supervisor) writePin() {
+	if err := s.pin.write(s.cfg.Dir); err != nil {
 		s.log.Warn("cannot store the consensus group; this node will learn it again after a restart", "error", err)
 	}
 }
 
 // record returns what this node publishes. A retired store keeps publishing the roster, which leads nodes that list it to the voters.
 func (s *supervisor) record() record {
-	r := record{recordHead: recordHead{Store: s.id.Store, Created: s.id.Created, List: listHash(s.cfg.Voters), Group: s.id.Group}}
+	r := record{recordHead: recordHead{Store: s.id.Store, Created: s.id.Created, List: listHash(s.cfg.Voters), Group: s.id.Group}, extended: true}
+	r.Follows, r.Outdated = s.follows && s.id.Founding != nil, s.id.Outdated
 	if s.pin.Index > 0 && (s.id.Retired || s.id.Group == s.pin.group) {
 		r.Group, r.Predecessor, r.roster = s.pin.group, s.pin.predecessor, s.pin.roster
 	}
 	if s.active != nil {
 		status := s.active.status()
 		r.Term, r.Leader = status.term, ownerOf(status.leader)
+		r.Commit, r.Unpublished = status.commit, s.unpublished.Load()
+	} else if e := s.evidence.Load(); e.group == r.Group && s.id.Outdated {
+		r.Commit = e.committed
 	}
 	return r
 }
@@ -261,26 +316,43 @@ func (s *supervisor) announce() {
 		s.seen[s.self] = s.record()
 		own = s.seen[s.self].encode()
 	}
+	s.saveHistory(false)
 	s.fault = s.pin.fault(s.seen)
 	view := View{Group: s.pin.group, Predecessor: s.pin.predecessor, Voters: s.pin.voters(s.cfg.Voters)}
 	view.Term, view.Leader = s.pin.leader(s.seen, func(p peer.ID) bool { return p != s.self && s.member(p).down() })
+	s.pending = s.whyPending(view.Leader != "")
 	if r := s.seen[s.self]; s.active != nil && s.pin.votes(s.self) && r.Term >= view.Term { // Raft knows better than gossip
 		view.Term, view.Leader = r.Term, s.active.status().leader
 	}
+	for _, p := range view.Voters {
+		if r := s.seen[p]; r.Unpublished && r.Group == view.Group {
+			view.Unpublished = max(view.Unpublished, r.Commit.Index)
+		}
+	}
+	reported := s.rollbackReported()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.known.seen == nil || !bytes.Equal(own, s.own) {
+	if view.RolledBack = s.fault == nil && (reported || s.history.RolledBack); view.RolledBack {
+		s.fault = ErrRolledBack
+	}
+	if view.Group != s.view.Group || view.Term != s.view.Term || view.Leader != s.view.Leader {
+		s.route = route{}
+	}
+	if s.known.seen == nil || !bytes.Equal(own, s.own) || !bytes.Equal(s.pin.history.notice(), s.known.pin.history.notice()) {
 		s.republish.raise()
 	}
 	s.known, s.own = s.standing, own
 	if !reflect.DeepEqual(view, s.view) {
 		close(s.changed)
-		s.view, s.changed, s.hint = view, make(chan struct{}), ""
+		s.view, s.changed = view, make(chan struct{})
 	}
 }
 
 // greet returns the voter that takes the Raft stream which a peer opened with h, or nil.
 func (s *supervisor) greet(from peer.ID, h hello) *voter {
+	if h.Invite && h.Group != s.id.Group && s.active != nil {
+		s.invitedBy = from
+	}
 	trusted := slices.Contains(s.pin.trusted(s.cfg.Voters), from)
 	switch {
 	case s.store == nil || !trusted || h.Group == (ID{}):
@@ -307,7 +379,13 @@ func (s *supervisor) greet(from peer.ID, h hello) *voter {
 func (g *Group) Reset(ctx context.Context) error {
 	return g.do(ctx, func(s *supervisor) error {
 		s.closeStore()
-		s.standing = standing{}
+		if own := s.seen[s.self]; own.Index > 0 {
+			s.former = own
+		}
+		s.standing, s.invitedBy = standing{}, ""
+		s.mu.Lock()
+		s.history = history{}
+		s.mu.Unlock()
 		for _, name := range []string{storeFile, pinFile} {
 			if err := os.Remove(filepath.Join(s.cfg.Dir, name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 				s.fail(err)

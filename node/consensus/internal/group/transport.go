@@ -15,6 +15,8 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/protocol"
+	"github.com/libp2p/go-libp2p/p2p/net/swarm"
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
@@ -91,6 +93,9 @@ func (v *voter) reaches(store uint64) bool {
 }
 
 func (v *voter) send(m *raftpb.Message) {
+	if v.unelectable(m) {
+		return
+	}
 	outcome := raft.SnapshotFailure
 	if v.reaches(m.GetTo()) {
 		select {
@@ -124,6 +129,14 @@ func (v *voter) maintain(ctx context.Context, p peer.ID, l *link) {
 	}
 }
 
+// redial opens a stream regardless of libp2p's dial backoff, which grows to minutes. The caller must pace its attempts.
+func (g *Group) redial(ctx context.Context, p peer.ID, id protocol.ID) (network.Stream, error) {
+	if s, ok := g.replica.Host().Network().(interface{ Backoff() *swarm.DialBackoff }); ok {
+		s.Backoff().Clear(p)
+	}
+	return g.replica.Stream(ctx, p, id)
+}
+
 // transmit opens a stream and writes the queued messages to it until it fails.
 func (v *voter) transmit(ctx context.Context, p peer.ID, l *link) error {
 	timeout := linkTimeouts * v.cfg.ElectionTimeout
@@ -131,7 +144,7 @@ func (v *voter) transmit(ctx context.Context, p peer.ID, l *link) error {
 	defer cancel(nil)
 	opening := time.AfterFunc(timeout, func() { cancel(context.DeadlineExceeded) })
 	defer opening.Stop()
-	stream, err := v.replica.Stream(ctx, p, raftProtocol(v.replica.Network()))
+	stream, err := v.redial(ctx, p, raftProtocol(v.replica.Network()))
 	if err != nil {
 		return err
 	}
@@ -188,7 +201,7 @@ func (g *Group) serveRaft(ctx context.Context, stream network.Stream) {
 		return
 	}
 	var v *voter
-	if g.trusts(from) {
+	if g.believes(from) {
 		greeting, cancel := context.WithTimeout(ctx, linkTimeouts*g.cfg.ElectionTimeout) // the node may still be starting
 		_ = g.do(greeting, func(s *supervisor) error { v = s.greet(from, h); return nil })
 		cancel()

@@ -25,16 +25,15 @@ const (
 	maxInbox            = 256 // messages that are stepped before the next write to the store
 )
 
-// errLostWrites means that the store lacks entries that it has acknowledged, as after a restore from a backup.
-var errLostWrites = errors.New("the store has lost acknowledged entries")
-
 // voterStatus is the part of a voter's state that other goroutines read. It is immutable.
 type voterStatus struct {
 	term     uint64
 	leader   peer.ID
 	roster   roster
-	seatedAt uint64  // the index of the newest roster that has this store; 0 if none had
-	office   *Leader // nil unless this voter leads
+	seatedAt uint64   // the index of the newest roster that has this store; 0 if none had
+	office   *Leader  // nil unless this voter leads
+	commit   position // see progress
+	caughtUp bool
 }
 
 // inbound is a Raft message from a peer. The message is nil if the peer's stream has closed.
@@ -74,6 +73,7 @@ type voter struct {
 	office        *office
 	lastLead      <-chan struct{} // closed when the latest call of Service.Lead has returned
 	failover      failover
+	progress      progress
 }
 
 // startVoter loads the store and starts Raft.
@@ -156,6 +156,9 @@ func (v *voter) rosterChanged() {
 func (v *voter) run(ctx context.Context) error {
 	ticker := time.NewTicker(v.tick())
 	defer ticker.Stop()
+	if err := v.checkStore(); err != nil {
+		return err
+	}
 	v.connect(ctx)
 	v.campaignEarly()
 	for {
@@ -205,6 +208,9 @@ func (v *voter) step(ctx context.Context) error {
 	if v.office != nil && len(v.office.proposals) > 0 {
 		v.propose(<-v.office.proposals)
 	}
+	if err := v.checkStore(); err != nil { // before any message leaves
+		return err
+	}
 	v.watchLeader()
 	for v.raft.HasReady() {
 		if err := v.process(v.raft.Ready()); err != nil {
@@ -212,6 +218,7 @@ func (v *voter) step(ctx context.Context) error {
 		}
 	}
 	v.updateOffice(ctx)
+	v.pauseGrants()
 	if err := v.compact(); err != nil {
 		return err
 	}
@@ -239,6 +246,10 @@ func (v *voter) do(ctx context.Context, task func() error) error {
 
 func (v *voter) receive(ctx context.Context, in inbound) error {
 	m := in.message
+	if m != nil && v.unelectable(m) {
+		v.takeTurnOf(m)
+		return nil
+	}
 	if v.failover.observe(in, v.tick()); m == nil {
 		return nil
 	}
@@ -250,6 +261,7 @@ func (v *voter) receive(ctx context.Context, in inbound) error {
 	if last, _ := v.memory.LastIndex(); m.GetType() == raftpb.MsgHeartbeat && m.GetCommit() > last {
 		return errLostWrites
 	}
+	v.progress.target = max(v.progress.target, m.GetCommit())
 	v.senders[in.from] = m.GetFrom()
 	v.link(ctx, in.from)
 	_ = v.raft.Step(m) // fails only for a response from a store that is not a member
@@ -358,14 +370,19 @@ func (v *voter) report() {
 	v.index.Store(v.live.base + v.live.applied)
 	v.entries.Store(v.live.applied - v.lagging.applied)
 	basic := v.raft.BasicStatus()
-	now := voterStatus{term: basic.GetTerm(), leader: v.peerOf(basic.Lead), roster: v.live.roster, seatedAt: v.seatedAt}
+	v.updateProgress(basic)
+	now := voterStatus{
+		term: basic.GetTerm(), leader: v.peerOf(basic.Lead), roster: v.live.roster, seatedAt: v.seatedAt,
+		commit: v.progress.commit, caughtUp: v.progress.caughtUp,
+	}
 	if v.office != nil {
 		now.office = v.office.Leader
 	} else if now.leader == v.self {
 		now.leader = "" // it cannot serve requests yet
 	}
 	was := v.status()
-	if was != nil && was.term == now.term && was.leader == now.leader && was.roster.Index == now.roster.Index && was.office == now.office {
+	if was != nil && was.term == now.term && was.leader == now.leader && was.roster.Index == now.roster.Index && was.office == now.office &&
+		was.commit == now.commit && was.caughtUp == now.caughtUp {
 		return
 	}
 	if was != nil && now.leader != "" && (was.leader != now.leader || was.term != now.term) {

@@ -73,21 +73,41 @@ type recordHead struct {
 	Leader      gossipstate.ID // zero if none is known
 }
 
+// recordTail follows the roster. Version 0.2 does not write it.
+type recordTail struct {
+	Commit      position // a recent entry that is committed
+	Follows     bool     // the store is a founder, and has seen signs of an earlier group
+	Outdated    bool     // the store has lost writes and does not vote
+	Unpublished bool     // see Group.SetUnpublished
+}
+
 // record is what a node with a store publishes under Key. It has a roster once the group is known to have started.
 type record struct {
 	recordHead
 	roster
+	recordTail
+	extended bool // it has a tail
 }
 
-func (r record) encode() []byte { return r.appendTo(appendFixed(nil, r.recordHead)) }
+func (r record) encode() []byte {
+	b := r.appendTo(appendFixed(nil, r.recordHead))
+	if r.extended {
+		b = appendFixed(b, r.recordTail)
+	}
+	return b
+}
 
-// decodeRecord ignores bytes after the roster, which later versions may add.
+// decodeRecord ignores bytes after the tail, which later versions may add.
 func decodeRecord(b []byte) (r record, err error) {
 	if b, err = cutFixed(b, &r.recordHead); err != nil {
 		return record{}, err
 	}
-	if r.roster, _, err = cutRoster(b); err != nil {
+	if r.roster, b, err = cutRoster(b); err != nil {
 		return record{}, err
+	}
+	var tail recordTail
+	if _, err := cutFixed(b, &tail); err == nil {
+		r.recordTail, r.extended = tail, true
 	}
 	if !validStore(r.Store) || r.Created >= 1<<40 || r.Index != 0 && (r.Group == ID{} || r.Group == r.Predecessor) {
 		return record{}, fmt.Errorf("%w: store, time or group out of range", errMalformed)
@@ -113,10 +133,11 @@ type frame struct {
 
 // Kinds of frames that a client sends. The frame follows the ID of the group that the client knows.
 const (
-	kindLeader = 1 + iota // a request of the service, for the leader
-	kindAny               // a request of the service, for any voter
-	kindAdd               // the body is the key of a peer to add
-	kindRemove            // the body is the key of a voter to remove
+	kindLeader  = 1 + iota // a request of the service, for the leader
+	kindAny                // a request of the service, for any voter
+	kindAdd                // the body is the key of a peer to add
+	kindRemove             // the body is the key of a voter to remove
+	kindForward            // from a follower: the body is a forwardHead and the body of another peer's request
 )
 
 // Kinds of frames that a voter answers with.

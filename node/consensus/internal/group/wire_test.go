@@ -47,7 +47,7 @@ func TestVectorsOfTheProtocol(t *testing.T) {
 	require.True(t, ok)
 	first, err := decodeSnapshot(id.Founding)
 	require.NoError(t, err)
-	running := record{free.recordHead, first.roster}
+	running := record{recordHead: free.recordHead, roster: first.roster}
 	running.Group, running.Term, running.Leader = id.Group, 2, ownerOf(b)
 	heartbeat := &raftpb.Message{Type: raftpb.MsgHeartbeat.Enum(), To: new(uint64(10)), From: new(uint64(11)), Term: new(uint64(2)), Commit: new(uint64(2))}
 	successor := successorID(id.Group, 12, 1<<30+100)

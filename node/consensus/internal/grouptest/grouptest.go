@@ -8,10 +8,12 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"os"
 	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/libp2p/go-libp2p"
@@ -66,7 +68,8 @@ type Node[T Runner] struct {
 	process *process[T] // the latest
 	up      bool
 	apart   bool
-	resume  time.Time // the end of its pause
+	cut     []*Node[T] // the nodes that it cannot reach
+	resume  time.Time  // the end of its pause
 }
 
 type process[T Runner] struct {
@@ -128,7 +131,7 @@ func (c *Cluster[T]) latency(p *simnet.Packet) time.Duration {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	from, to := c.hosts[p.From.(*net.UDPAddr).IP.String()], c.hosts[p.To.(*net.UDPAddr).IP.String()]
-	if from == nil || to == nil || from.apart != to.apart {
+	if from == nil || to == nil || !from.reaches(to) {
 		return never
 	}
 	return Latency + max(0, time.Until(from.resume), time.Until(to.resume))
@@ -218,7 +221,7 @@ func (n *Node[T]) connect() {
 	var dials sync.WaitGroup
 	defer dials.Wait()
 	for _, other := range n.c.Nodes {
-		if other == n || !other.Up() || n.apart != other.apart {
+		if other == n || !other.Up() || !n.reaches(other) {
 			continue
 		}
 		a, b := n.latest(), other.latest()
@@ -268,6 +271,17 @@ func (n *Node[T]) Wipe() {
 	n.Dir = n.c.t.TempDir()
 }
 
+// Snapshot copies the node's data directory. The returned function kills the node and gives it that copy.
+func (n *Node[T]) Snapshot() (restore func()) {
+	dir := n.c.t.TempDir()
+	synctest.Wait() // no write is in progress
+	require.NoError(n.c.t, os.CopyFS(dir, os.DirFS(n.Dir)))
+	return func() {
+		n.Kill()
+		n.Dir = dir
+	}
+}
+
 // Pause freezes the node's voter, and holds the packets from and to the node, for d from now. It does not block.
 func (n *Node[T]) Pause(d time.Duration) {
 	n.c.mu.Lock()
@@ -294,6 +308,17 @@ func (c *Cluster[T]) Partition(nodes ...*Node[T]) {
 	for _, n := range c.Nodes {
 		n.apart = slices.Contains(nodes, n)
 	}
+}
+
+// Cut drops all packets between two nodes for the rest of the test.
+func (c *Cluster[T]) Cut(a, b *Node[T]) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	a.cut, b.cut = append(a.cut, b), append(b.cut, a)
+}
+
+func (n *Node[T]) reaches(other *Node[T]) bool {
+	return n.apart == other.apart && !slices.Contains(n.cut, other)
 }
 
 // Heal ends the partition and restores the connections.

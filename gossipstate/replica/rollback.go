@@ -1,0 +1,39 @@
+package replica
+
+// This file detects that the node has started on an older copy of its store.
+
+import (
+	"sync/atomic"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// rollbackCheck compares this node's stored states with the copies that peers hold of them.
+type rollbackCheck struct {
+	stored map[string]gossipstate.Digest // by topic; belongs to the loop
+	found  atomic.Bool
+}
+
+// loaded records the digest that the store held. The topic members is left out, because it can change without being stored.
+func (c *rollbackCheck) loaded(topic string, d gossipstate.Digest) {
+	if c.stored == nil {
+		c.stored = map[string]gossipstate.Digest{}
+	}
+	if topic != wire.Members {
+		c.stored[topic] = d
+	}
+}
+
+// received checks a verified digest of this node. first is the generation of this process's first publication, or 0 before that.
+func (c *rollbackCheck) received(topic string, d *gossipstate.Digest, first gossipstate.Generation) {
+	stored, ok := c.stored[topic]
+	if ok && (first == 0 || d.Generation < first) && d.Compare(&stored) > 0 && d.Root != stored.Root {
+		c.found.Store(true)
+	}
+}
+
+// RolledBack reports whether a peer has proved that this process started on an older copy of its store, as after a restore from a
+// snapshot of the machine. Other files on that disk are then likely to be old too. An empty or damaged store does not count. It does
+// not block.
+func (r *Replica) RolledBack() bool { return r.rollback.found.Load() }

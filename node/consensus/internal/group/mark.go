@@ -1,0 +1,106 @@
+// This file holds what a node has seen of its group's log, so that it can refuse a log that goes back, and the notice in which it tells
+// the other nodes.
+
+package group
+
+// noticeKey is the key under which a node publishes its notice, if one of the flags is set.
+const noticeKey = Key + "/notice"
+
+// notice is what a client publishes about its group.
+type notice struct {
+	Group      ID
+	Leased     bool // it has had a lease from the group
+	RolledBack bool // it has seen the group's log go back
+}
+
+// Mark is how far the log of a group is known to have come.
+type Mark struct {
+	Group ID
+	Index uint64 // as the state machine sees it; it must also rise from a group to its successor
+	Last  uint64 // a second number that never falls within one group; its meaning is left to the Service
+}
+
+// history is a node's experience with the group that it has pinned. It is stored with the pin.
+type history struct {
+	Mark
+	Leased, RolledBack bool
+}
+
+// under returns the history that remains once p is pinned.
+func (h history) under(p pin) history {
+	switch h.Group {
+	case p.group:
+		return h
+	case p.predecessor:
+		return history{Mark: Mark{Group: p.group, Index: h.Index}}
+	}
+	return history{Mark: Mark{Group: p.group}}
+}
+
+// notice returns the encoded notice, or nil if there is nothing to publish.
+func (h history) notice() []byte {
+	if !h.Leased && !h.RolledBack {
+		return nil
+	}
+	return appendFixed(nil, notice{h.Group, h.Leased, h.RolledBack})
+}
+
+// Mark returns the highest numbers that were passed to Advance. After a crash, those of the last five election timeouts may be missing.
+func (g *Group) Mark() Mark {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.history.Mark
+}
+
+// Advance raises the mark to m, if m is of the pinned group.
+func (g *Group) Advance(m Mark) {
+	g.updateHistory(m.Group, func(h *history) { h.Index, h.Last = max(h.Index, m.Index), max(h.Last, m.Last) })
+}
+
+// NoteLease records that a group has granted or renewed a lease of this node.
+func (g *Group) NoteLease(group ID) {
+	g.updateHistory(group, func(h *history) { h.Leased = true })
+	g.leased.raise()
+}
+
+// NoteRollback records that a group has answered with numbers below the mark. Calls then fail with ErrRolledBack, on all nodes, until
+// the group has a successor.
+func (g *Group) NoteRollback(group ID) {
+	g.updateHistory(group, func(h *history) { h.RolledBack, g.known.fault = true, ErrRolledBack })
+}
+
+func (g *Group) updateHistory(group ID, update func(*history)) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	was := g.history
+	if group != was.Group || group == (ID{}) {
+		return
+	}
+	if update(&g.history); g.history.Leased != was.Leased || g.history.RolledBack != was.RolledBack {
+		g.wake.raise()
+	}
+}
+
+// saveHistory stores the history if its flags have changed or, with all set, if anything has.
+func (s *supervisor) saveHistory(all bool) {
+	s.mu.Lock()
+	h := s.history
+	s.mu.Unlock()
+	if was := s.pin.history; h.Leased != was.Leased || h.RolledBack != was.RolledBack || all && h != was {
+		s.pin.history = h
+		s.writePin()
+	}
+}
+
+// rollbackReported reports whether a client has published that the log of the pinned group went back.
+func (s *supervisor) rollbackReported() bool {
+	s.mu.Lock()
+	notices := s.notices
+	s.mu.Unlock()
+	for p, n := range notices {
+		if n.RolledBack && n.Group == s.pin.group && s.isClient(p) {
+			return true
+		}
+	}
+	return false
+}
