@@ -61,6 +61,9 @@ func TestVectorsOfTheProtocol(t *testing.T) {
 		"welcome of A":                                      appendFixed(nil, welcome{10}),
 		"heartbeat from B to A, term 2, commit 2":           raftFrame(t, heartbeat),
 		"request to add A":                                  encodeRequest(id.Group, frame{kindAdd, appendFixed(nil, ownerOf(a))}),
+		"tail: entry 7 of term 2, `follows`":                appendFixed(nil, recordTail{Commit: position{7, 2}, Follows: true}),
+		"notice of a lease":                                 history{Mark: Mark{Group: id.Group}, Leased: true}.notice(),
+		"request `0b` of A, forwarded":                      encodeRequest(id.Group, frame{kindForward, append(appendFixed(nil, forwardHead{ownerOf(a), kindLeader}), 11)}),
 		"redirect to B":                                     frame{kindRedirect, appendFixed(nil, ownerOf(b))}.encode(),
 		"refusal `no`":                                      textFrame(kindRefused, errors.New("no")).encode(),
 	}
