@@ -80,6 +80,9 @@ func (r *Replica) handOver(ctx context.Context, topic string, copies []wire.Item
 		} else if s == nil { // p has no store, or runs an earlier release
 			_, err = r.openSession(ctx, p, topics, confirm)
 		}
+		if errors.Is(err, network.ErrReset) {
+			return fmt.Errorf("%s ended the sync; it may be leaving the topic too, or unable to store it", p)
+		}
 		return err
 	})
 	switch {
@@ -137,7 +140,7 @@ func (r *Replica) withAnyHolder(ctx context.Context, topic string, try func(cont
 func (r *Replica) tryHolder(ctx context.Context, holder gossipstate.ID, try func(context.Context, peer.ID) error) error {
 	failure := fmt.Errorf("the sync with %s did not finish within %s", PeerOf(holder), holderTimeout)
 	for ctx.Err() == nil {
-		err := r.do(ctx, func(t *loop) { t.dialTarget(holder) })
+		err := r.connect(ctx, holder)
 		if err == nil {
 			err = try(ctx, PeerOf(holder))
 		}
@@ -153,21 +156,28 @@ func (r *Replica) tryHolder(ctx context.Context, holder gossipstate.ID, try func
 	return failure
 }
 
-// holdersByPreference returns the other live holders of topic: known ones before assumed ones, and then connected ones first.
+// holdersByPreference returns the other live holders of topic in the order in which to try them. Known holders precede assumed ones.
+// Those that have just changed their topics come later, because they may not have the state yet. Otherwise connected ones are first.
 func (r *Replica) holdersByPreference(ctx context.Context, topic string) (holders []gossipstate.ID, err error) {
-	cost := map[gossipstate.ID]int{}
 	err = r.do(ctx, func(t *loop) {
-		holders = t.owners().liveHolders(topic, time.Now())
-		t.rng.Shuffle(len(holders), func(i, j int) { holders[i], holders[j] = holders[j], holders[i] })
+		v, now := t.owners(), time.Now()
+		costs := map[gossipstate.ID][]uint64{}
+		holders = v.liveHolders(topic, now)
 		for _, h := range holders {
-			if t.owners().holding(h, topic) != holds {
-				cost[h] += 2
+			var assumed, distant uint64
+			if v.holding(h, topic) != holds {
+				assumed = 1
+			}
+			changed := uint64(now.Add(-2 * holderTimeout).UnixMilli())
+			if list := v.members().GetOwned(h, keyTopics); list.Live() {
+				changed = max(changed, list.Entry.Written)
 			}
 			if r.host.Network().Connectedness(PeerOf(h)) != network.Connected {
-				cost[h]++
+				distant = 1
 			}
+			costs[h] = []uint64{assumed, changed, distant, t.rng.Uint64()}
 		}
+		slices.SortFunc(holders, func(a, b gossipstate.ID) int { return slices.Compare(costs[a], costs[b]) })
 	})
-	slices.SortStableFunc(holders, func(a, b gossipstate.ID) int { return cost[a] - cost[b] })
 	return holders, err
 }
