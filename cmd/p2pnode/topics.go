@@ -50,7 +50,7 @@ Changes take effect immediately and survive restarts. They override network.topi
 characters of a-z, 0-9 and -. A node can be on 16 topics.`,
 		Args: exactArgs("TOPIC"),
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.changeTopic(c.Context(), "joined", args[0], func(ctx context.Context, node *api.Client) (api.Topics, error) {
+			return a.changeTopic(c.Context(), args[0], func(ctx context.Context, node *api.Client) (api.Topics, error) {
 				return node.JoinTopic(ctx, args[0])
 			})
 		},
@@ -69,7 +69,7 @@ If no other holder confirms that it has the state, the node stays on the topic a
 and keeps the state on its disk until it joins again. The default topic and consensus.topic cannot be left.`,
 		Args: exactArgs("TOPIC"),
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.changeTopic(c.Context(), "left", args[0], func(ctx context.Context, node *api.Client) (api.Topics, error) {
+			return a.changeTopic(c.Context(), args[0], func(ctx context.Context, node *api.Client) (api.Topics, error) {
 				return node.LeaveTopic(ctx, args[0], force)
 			})
 		},
@@ -78,8 +78,8 @@ and keeps the state on its disk until it joins again. The default topic and cons
 	return c
 }
 
-// changeTopic applies change, and reports it with the verb done.
-func (a *app) changeTopic(ctx context.Context, done, name string, change func(context.Context, *api.Client) (api.Topics, error)) error {
+// changeTopic applies change, and reports the result.
+func (a *app) changeTopic(ctx context.Context, name string, change func(context.Context, *api.Client) (api.Topics, error)) error {
 	if wire.CheckName("topic", name) != nil {
 		return usageError("topic %.80q: must be 1 to 32 characters of a-z, 0-9 and -", name)
 	}
@@ -93,11 +93,12 @@ func (a *app) changeTopic(ctx context.Context, done, name string, change func(co
 		case a.quiet:
 			return nil
 		}
-		live := 0
-		if i := slices.IndexFunc(topics.Topics, func(t api.TopicInfo) bool { return t.Topic == name }); i >= 0 {
-			live = countLiveHolders(topics.Topics[i].Holders)
+		i := slices.IndexFunc(topics.Topics, func(t api.TopicInfo) bool { return t.Topic == name && t.Joined })
+		if i < 0 {
+			a.printf("left %s\n", name)
+		} else {
+			a.printf("joined %s, which now has %s\n", name, count(countLiveHolders(topics.Topics[i].Holders), "live holder"))
 		}
-		a.printf("%s %s, which now has %s\n", done, name, count(live, "live holder"))
 		return nil
 	})
 }

@@ -134,6 +134,21 @@ func TestRejoinNeitherEquivocatesNorRestoresDeletedKeys(t *testing.T) {
 	}
 }
 
+func TestRejoinDoesNotLookLikeARestoredDisk(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		_, a, b := storedPair(t)
+		a.joinLogs(t, "stored")
+		require.NoError(t, a.LeaveTopic(t.Context(), "logs", LeaveOptions{Force: true}))
+		a.joinLogs(t, "later")
+		b.joinLogs(t)
+		time.Sleep(time.Second)
+		require.NoError(t, a.LeaveTopic(t.Context(), "logs", LeaveOptions{}))
+		require.Equal(t, []string{"later", "stored"}, listedKeys(t, a.joinLogs(t), ListOptions{}))
+		require.False(t, a.RolledBack())
+		require.Zero(t, a.count(CountRecovery, "restored"))
+	})
+}
+
 func TestLastHolderLeavesOnlyWithForceAndKeepsItsStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, a, b := storedPair(t)
