@@ -3,6 +3,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -40,7 +41,7 @@ func (c *LogConsumers) Create(ctx context.Context, name string, replay bool) (Lo
 	}
 	start, err := c.log.Head(ctx)
 	if replay && (err == nil || errors.Is(err, consensus.ErrNoQuorum)) {
-		start, err = consensus.Cursor{}, nil
+		start, err = c.oldest(ctx, cmp.Or(start, c.log.Usage().Last)), nil
 	}
 	if err != nil {
 		return LogConsumer{}, err
@@ -56,6 +57,22 @@ func (c *LogConsumers) Create(ctx context.Context, name string, replay bool) (Lo
 	return c.describe(name, start), c.files.write(name, []byte(start.String()))
 }
 
+// oldest returns the position before the oldest record that is retained now, so that records which are dropped later leave a gap. If no
+// voter answers, it returns the start of the log.
+func (c *LogConsumers) oldest(ctx context.Context, head consensus.Cursor) consensus.Cursor {
+	if head.Seq == 0 {
+		return head
+	}
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	for d := range c.log.Read(ctx, consensus.Cursor{}) {
+		if d.Record != nil {
+			return consensus.Cursor{Group: d.Cursor.Group, Seq: d.Record.Seq - 1}
+		}
+	}
+	return consensus.Cursor{Group: head.Group}
+}
+
 // Get returns one consumer. Pass its cursor to consensus.Client.Read.
 func (c *LogConsumers) Get(name string) (LogConsumer, error) {
 	var cursor consensus.Cursor
@@ -68,6 +85,9 @@ func (c *LogConsumers) Get(name string) (LogConsumer, error) {
 
 func (c *LogConsumers) describe(name string, cursor consensus.Cursor) LogConsumer {
 	last := c.log.Usage().Last
+	if cursor == (consensus.Cursor{}) { // stored by release 0.2 or before a group was known; Read would skip dropped records silently
+		cursor.Group = last.Group
+	}
 	if cursor.Group == last.Group {
 		last.Seq -= min(cursor.Seq, last.Seq)
 	}

@@ -76,7 +76,16 @@ func (s *Server) watchLog(ctx context.Context, in *subscribeInput) (func(huma.Co
 			if !yield(nil, nil) {
 				return
 			}
+			// A consumer has the zero cursor while this node knows no group. Read reports no gap before its first record.
+			unplaced := in.Consumer != "" && after == consensus.Cursor{}
 			for d, err := range n.Consensus().Read(ctx, after) {
+				if unplaced && d.Cursor.Seq > 1 {
+					dropped := consensus.Cursor{Group: d.Cursor.Group, Seq: d.Cursor.Seq - 1}
+					if !yield(&consensus.Delivery{Cursor: dropped, Gap: consensus.Gap{From: 1, To: dropped.Seq}}, nil) {
+						return
+					}
+				}
+				unplaced = false
 				if !yield(&d, err) {
 					return
 				}
