@@ -1,15 +1,20 @@
 package gossipstate
 
 import (
+	"iter"
 	"maps"
 	"math"
 	"slices"
 	"time"
 )
 
-// An owner ends its own expired entries with tombstones, so that a reader's wrong clock cannot hide them. An owner that is dead or has
-// left cannot do that. Readers then treat its expired entries as tombstones of the same clock. Copies, roots and fingerprints do not
-// change.
+// An owner ends its own expired entries with tombstones, so that a reader's wrong clock cannot hide them. An owner that is dead, has
+// left or has a full disk cannot do that. Readers then treat its expired entries as tombstones of the same clock. Copies, roots and
+// fingerprints do not change.
+
+// overdueAfter is how long readers wait for the tombstone or the renewal of an expired entry whose owner is not gone. A guess: the owner
+// writes the tombstone within two seconds.
+const overdueAfter = 5 * time.Second
 
 // returnGrace is how long the expired entries of an owner that has come back stay hidden. It gives the owner's tombstones time to
 // arrive, so that the keys do not reappear in between. A guess: the owner writes them within two seconds.
@@ -20,6 +25,7 @@ type expiry struct {
 	lag      time.Duration // see SetExpiryLag
 	everyone uint64        // horizon of all owners; 0 without a lag
 	gone     map[ID]*absence
+	overdue  map[ID]overdue
 	next     map[ID]uint64 // no live entry of the owner expires between its horizon and this time; absent: none at all
 }
 
@@ -29,11 +35,18 @@ type absence struct {
 	back    uint64 // when the owner came back; 0: it has not
 }
 
+// overdue is the horizon that follows from an owner's own clock.
+type overdue struct {
+	horizon uint64
+	next    uint64 // the horizon after the next Expire
+}
+
 func (x *expiry) horizon(owner ID) uint64 {
+	horizon := max(x.everyone, x.overdue[owner].horizon)
 	if a := x.gone[owner]; a != nil {
-		return max(a.horizon, x.everyone)
+		return max(a.horizon, horizon)
 	}
-	return x.everyone
+	return horizon
 }
 
 // track notes that owner has the entry e.
@@ -90,6 +103,26 @@ func (s *State) SetGone(owner ID, gone bool, now time.Time) {
 	}
 }
 
+// Expiring yields the owners that may have entries with an expiry, in no particular order. Call SetOwnerTime for each before Expire.
+func (s *State) Expiring() iter.Seq[ID] { return maps.Keys(s.merged.expiry.next) }
+
+// SetOwnerTime records a time that the clock of owner has reached. Its entries that expired 5 s or more before that are hidden, even if
+// it is not gone. For entries already held, it takes effect at the next Expire.
+func (s *State) SetOwnerTime(owner ID, reached time.Time) {
+	x := &s.merged.expiry
+	o := x.overdue[owner]
+	if o.next = unixMilli(reached.Add(-overdueAfter)); unixMilli(reached) >= o.horizon {
+		o.next = max(o.next, o.horizon) // a slightly lower estimate must not bring keys back
+	}
+	if _, some := x.next[owner]; !some {
+		o.horizon = o.next
+	}
+	if x.overdue == nil {
+		x.overdue = map[ID]overdue{}
+	}
+	x.overdue[owner] = o
+}
+
 // SetExpiryLag makes Expire hide the entries of every owner, gone or not, lag after they expire. It is meant for replicas that run no
 // failure detector. The default, 0, disables it.
 func (s *State) SetExpiryLag(lag time.Duration) { s.merged.expiry.lag = lag }
@@ -123,6 +156,13 @@ func (x *expiry) advance(now time.Time) {
 	ms := unixMilli(now)
 	if x.everyone = 0; x.lag > 0 {
 		x.everyone = unixMilli(now.Add(-x.lag))
+	}
+	for owner, o := range x.overdue {
+		if _, some := x.next[owner]; some {
+			x.overdue[owner] = overdue{o.next, o.next}
+		} else {
+			delete(x.overdue, owner)
+		}
 	}
 	for owner, a := range x.gone {
 		switch {

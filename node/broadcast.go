@@ -15,6 +15,9 @@ import (
 // maxBroadcastFrom bounds BroadcastConfig.From. With no more authors than an event can have causes, a causal send cannot fail.
 const maxBroadcastFrom = 256
 
+// sendersDir is the directory in the data directory that holds the live.Config.TraceFile of each topic.
+const sendersDir = "event-senders"
+
 func (n *Node) makeBroadcaster(topic *topicServices) error {
 	cfg := live.DefaultConfig()
 	cfg.Retention = cmp.Or(n.cfg.Broadcast.Retention, cfg.Retention)
@@ -28,7 +31,11 @@ func (n *Node) makeBroadcaster(topic *topicServices) error {
 		}
 		cfg.From = append(cfg.From, id)
 	}
-	cfg.Topic = topic.name
+	cfg.Topic, cfg.Logger = topic.name, n.log
+	cfg.Trusted = n.cfg.Profile != ProfileWAN || n.gate != nil
+	if !n.cfg.inMemory() {
+		cfg.TraceFile = filepath.Join(n.cfg.DataDir, sendersDir, cfg.Topic+".json")
+	}
 	b, err := live.New(n.replica, cfg)
 	files := &consumerFiles{dir: filepath.Join(n.cfg.DataDir, consumersDir, cfg.Topic), where: "on topic " + cfg.Topic}
 	topic.broadcaster, topic.consumers = b, &Consumers{b, files}

@@ -123,11 +123,14 @@ type Logs struct {
 	authors map[gossipstate.ID]*log
 	from    map[gossipstate.ID]bool
 	updates uint64 // calls of Update
+
+	traces     map[gossipstate.ID]Trace
+	departures int // times that a trace has ended a log
 }
 
 // NewLogs returns empty logs. If from is not empty, all other authors are ignored, and causes that name them count as met.
 func NewLogs(from ...gossipstate.ID) *Logs {
-	l := &Logs{authors: map[gossipstate.ID]*log{}, from: map[gossipstate.ID]bool{}}
+	l := &Logs{authors: map[gossipstate.ID]*log{}, from: map[gossipstate.ID]bool{}, traces: map[gossipstate.ID]Trace{}}
 	for _, author := range from {
 		l.from[author] = true
 	}
@@ -136,9 +139,10 @@ func NewLogs(from ...gossipstate.ID) *Logs {
 
 func (l *Logs) ignores(author gossipstate.ID) bool { return len(l.from) > 0 && !l.from[author] }
 
-// Update replaces all values of one author, which must be from one commit. No values remove the author. A malformed value is read as
-// absent. Update returns the number of keys that have become malformed.
+// Update replaces all values of one author, which must be from one commit. No values mean that the author has departed, which leaves
+// only its Trace. A malformed value is read as absent. Update returns the number of keys that have become malformed.
 func (l *Logs) Update(author gossipstate.ID, values []Value, now time.Time) (malformed int) {
+	defer l.updateTrace(author, l.Last(author), now)
 	if len(values) == 0 || l.ignores(author) {
 		delete(l.authors, author)
 		return 0
@@ -147,7 +151,7 @@ func (l *Logs) Update(author gossipstate.ID, values []Value, now time.Time) (mal
 	old := cmp.Or(l.authors[author], &log{})
 	next, malformed := old.read(values, now)
 	for _, s := range next.segments {
-		if s.after.Generation >= old.last().Generation {
+		if s.after.Generation >= old.last().Generation || !l.traces[author].Departed.IsZero() {
 			break
 		}
 		if !old.holds(s.last()) {

@@ -94,7 +94,9 @@ func (s *Sequencer) load(author gossipstate.ID, out []Delivery, waiting []candid
 		return out, waiting
 	}
 	if p.before(seg.after) {
-		if gap, missed := gapBefore(seg.header, p); missed {
+		if s.logs.lostBetween(author, p, seg.after) {
+			out = append(out, Delivery{At: ID{author, seg.after}})
+		} else if gap, missed := gapBefore(seg.header, p); missed {
 			out = append(out, Delivery{At: ID{author, seg.after}, Gap: gap})
 		}
 		p, s.positions[author] = seg.after, seg.after
@@ -106,10 +108,14 @@ func (s *Sequencer) load(author gossipstate.ID, out []Delivery, waiting []candid
 	return out, append(waiting, candidate{seg.event(author, i), time.UnixMilli(seg.records[i].arrived).Add(CauseTimeout)})
 }
 
+// continues reports whether the sequence numbers of h carry on from the earlier position p.
+func (h header) continues(p Position) bool {
+	return p.Generation == 0 || p.Generation == h.after.Generation || p.Generation == h.base.Generation && p.Seq <= h.base.Seq
+}
+
 // gapBefore returns what lies between p and a later segment, and false if the segment directly follows p.
 func gapBefore(h header, p Position) (Gap, bool) {
-	continues := p.Generation == 0 || p.Generation == h.after.Generation || p.Generation == h.base.Generation && p.Seq <= h.base.Seq
-	if !continues {
+	if !h.continues(p) {
 		return Gap{}, true
 	}
 	return Gap{p.Seq + 1, h.after.Seq}, p.Seq < h.after.Seq

@@ -127,6 +127,11 @@ func scenarios() []scenario {
 			{1, a, []Value{value(0, wiped, record())}, "a[?] a1"},
 			{2, b, one(at(a, 1, 2)), "b1(a2)"},
 		}},
+		{"author-departs", []step{{0, a, one(at(b, 1, 1)), ""}, {1, a, []Value{}, "a[1-1]"}, {2, a, one(), ""}}},
+		{"unread-event-overwritten", []step{
+			{0, a, one(at(b, 1, 1)), ""},
+			{1, a, []Value{value(0, wiped, record())}, "a[?] a1"},
+		}},
 		{"cause-arrives", []step{
 			{0, b, []Value{value(0, after(0), record(at(a, 1, 1)), record())}, ""},
 			{29, a, one(), "a1 b1 b2"},

@@ -32,7 +32,7 @@ func NewWriter(retention time.Duration) *Writer { return &Writer{retention: rete
 
 // Commit is the result of Writer.Append.
 type Commit struct {
-	Mutations []gossipstate.Mutation // to be written atomically
+	Mutations []gossipstate.Mutation // to be written atomically; the last one is the head
 	Positions []Position             // of the messages that the mutations hold, which are the first ones given
 	// Retry is set if there are no mutations because the window is full. It is the time at which the oldest segment can be dropped.
 	Retry time.Time

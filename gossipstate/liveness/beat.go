@@ -126,6 +126,8 @@ func (t *Table) acceptBeat(m *member, from wire.ID, b wire.Beat, now time.Time) 
 	m.verifier.advance(b)
 	t.checkMissedAnchor(m)
 	m.heard, m.silentSince, m.beatSource = now, now, from
+	m.seenAlive = m.seenAlive || from == m.owner
+	m.readClock(b.Index, now)
 	t.scheduleRelay(m, now)
 	if from == m.owner && m.status != Left && m.owner != t.self && t.sources[from].neighbour {
 		m.clock.arrived(&m.digest, b.Index, now)

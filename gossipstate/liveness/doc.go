@@ -88,7 +88,8 @@
 //
 // Digests are forwarded by other nodes and stored on disk, so an owner's first digest does not prove that it is alive
 // now. The owner is listed as alive and its silence starts to count. It then either proves that it is alive, or becomes
-// suspect and dead like any other indirectly monitored member.
+// suspect and dead like any other indirectly monitored member. A death that was declared before this process started is
+// not judged again: see Table.Deaths and Table.Synced.
 //
 // # Rules that delay an accusation or a verdict
 //

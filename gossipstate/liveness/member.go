@@ -67,6 +67,8 @@ type Transition struct {
 	Refuter  wire.ID       // the peer that delivered the proof of life that ended a suspicion or death, otherwise zero
 	Reason   string        // human-readable evidence, such as "no beat for 2.1s", "connection refused" or "restarted"
 	At       time.Time
+	// Inherited marks a death that an earlier process or other nodes had already declared: see Table.Synced.
+	Inherited bool
 }
 
 // historyLength is the number of transitions kept per member.
@@ -166,6 +168,10 @@ type member struct {
 	ignoredUntil time.Time    // its accusations are ignored until this time
 	countsFrom   time.Time    // it was dead, and does not count towards a quorum before this time: see fromPartition
 
+	seenAlive    bool   // this process has had a recent digest of it, or a beat directly from it
+	reportedBeat uint32 // Arrival.Beat of its newest digest
+
+	reading clockReading
 	clock   clock
 	refuter wire.ID
 	refuted time.Time

@@ -61,6 +61,7 @@ type Table struct {
 	lastRecovery recovery  // the last neighbour that came back: see recordRecovery
 	backlog      time.Time // when the bucket of late digests is empty: see recordLateDigest
 	anchored     time.Time // when this node last replaced its chain; zero if it never has
+	synced       bool      // Synced has been called
 	anchorOwed   bool      // members that missed the new anchor are reachable again
 
 	suspicions   map[wire.ID]*suspicion // by accused owner, member or not
@@ -157,6 +158,12 @@ type Arrival struct {
 	// Way is optional human-readable text, used only for an owner's first digest. For example, "in a sync with n2"
 	// yields the reason "first seen in a sync with n2".
 	Way string
+	// Beat is the index of the owner's newest beat according to the sender, or 0. It need not be verified, and is not a proof
+	// of life.
+	Beat uint32
+	// Death is the owner's entry in the Deaths of an earlier process, if any. If it names the owner's first digest, the owner
+	// starts as dead.
+	Death Accusation
 }
 
 // Digest processes an owner's digest in the topic "members", after its signature has been verified and the state engine
@@ -214,9 +221,15 @@ func (t *Table) digest(d wire.Digest, a Arrival, now time.Time) ([]Transition, e
 	if a.Heard.After(m.heard) {
 		m.heard = a.Heard
 	}
+	m.seenAlive, m.reportedBeat = m.seenAlive || !a.Heard.Before(t.started), a.Beat
+	if a.Beat > 0 || a.Heard.Equal(now) {
+		m.readClock(a.Beat, a.Heard)
+	}
 	switch {
 	case d.Status == wire.Leaving:
 		return t.setStatus(m, Left, transitionDetails{phi: phi, reason: "said it leaves"}, now), nil
+	case m.status == 0 && m.owner != t.self && m.recallDeath(a.Death):
+		return t.setStatus(m, Dead, transitionDetails{reason: "was dead when this node last ran", inherited: true}, now), nil
 	case m.status == 0:
 		return t.setStatus(m, Alive, transitionDetails{reason: strings.TrimSpace("first seen " + a.Way)}, now), nil
 	case m.status == Alive:
@@ -266,7 +279,7 @@ func (t *Table) adopt(m *member, d wire.Digest) {
 	m.digest = d
 	t.timers.advance(m, time.Time{}) // its interval may be shorter now
 	if !sameChain {
-		m.verifier, m.seed = newVerifier(&d), 0
+		m.verifier, m.seed, m.reading = newVerifier(&d), 0, clockReading{}
 		if m.arrivals == nil {
 			m.clock = clock{} // the clock may have been stepped, and no direct beat will show it
 		}

@@ -272,11 +272,12 @@ func (t *Table) refute(m *member, phi float64, from wire.ID, reason string, now 
 
 // transitionDetails holds the fields of a Transition other than the statuses.
 type transitionDetails struct {
-	phi      float64
-	reason   string
-	timeout  time.Duration
-	accusers []wire.ID
-	refuter  wire.ID
+	phi       float64
+	reason    string
+	timeout   time.Duration
+	accusers  []wire.ID
+	refuter   wire.ID
+	inherited bool
 }
 
 // setStatus changes the status of m. All status changes go through it.
@@ -313,7 +314,7 @@ func (t *Table) setStatus(m *member, to Status, w transitionDetails, now time.Ti
 	}
 	tr := Transition{
 		Owner: m.owner, From: from, To: to, Phi: w.phi, Accusers: w.accusers, Timeout: w.timeout, Refuter: w.refuter,
-		Reason: w.reason, At: now,
+		Reason: w.reason, At: now, Inherited: w.inherited,
 	}
 	m.recordTransition(tr)
 	return []Transition{tr}

@@ -85,6 +85,9 @@ func (t *loop) receive(tt *topicState, v *wire.Verified, a arrival, now time.Tim
 func (t *loop) apply(tt *topicState, v *wire.Verified, a arrival, now time.Time) (outcome gossipstate.Outcome, newer bool, err error) {
 	u := v.Update()
 	owner := u.Digest.Owner
+	if tt.name != wire.Members && !t.r.follows {
+		tt.state.SetOwnerTime(owner, t.live.OwnerTime(owner, now)) // what arrives long expired is never shown
+	}
 	result, err := tt.state.Apply(v, a.sender(), now)
 	t.noteEquivocation(tt, owner, result.Equivocation)
 	diverged := errors.Is(err, gossipstate.ErrDiverged)
@@ -161,7 +164,10 @@ func (t *loop) applied(tt *topicState, owner gossipstate.ID, result *gossipstate
 
 // membersChanged passes a newer digest on members to the failure detector.
 func (t *loop) membersChanged(d *gossipstate.Digest, a arrival, now time.Time) {
-	came := liveness.Arrival{Heard: now}
+	came := liveness.Arrival{Heard: now, Death: t.disk.deaths.take(d.Owner)}
+	if a.beat != nil {
+		came.Beat = a.beat.Index
+	}
 	if !a.heard {
 		came.Heard = now.Add(-a.age)
 	}

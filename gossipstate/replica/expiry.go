@@ -36,6 +36,10 @@ func (t *loop) hideExpired(now time.Time) {
 	for _, tt := range t.userTopics() {
 		if t.r.follows {
 			tt.state.SetExpiryLag(policy.FollowerLag)
+		} else {
+			for owner := range tt.state.Expiring() {
+				tt.state.SetOwnerTime(owner, t.live.OwnerTime(owner, now))
+			}
 		}
 		events := tt.state.Expire(now)
 		for i := range events {

@@ -65,7 +65,7 @@ func TestAKeyGoesWithinASecondOfItsExpiryAndItsOwnersVerdict(t *testing.T) {
 		ttl    time.Duration
 		leaves bool
 	}{
-		"expires before the verdict": {ttl: 2 * time.Second},
+		"expires before the verdict": {ttl: 5 * time.Second},
 		"expires after the verdict":  {ttl: 30 * time.Second},
 		"owner leaves":               {ttl: 5 * time.Second, leaves: true},
 	} {

@@ -70,6 +70,11 @@ func (t *loop) publishSelf() error {
 		t.loadAccusations(item.Owner, now)
 		t.noteRumorNeed(item.Owner)
 	}
+	if t.recovery.synced {
+		t.transitions(t.live.Synced(now))
+	}
+	t.hideExpired(now)
+	t.news.started = true
 	t.openBeats(now)
 	if err := t.renew(now); err != nil {
 		return err

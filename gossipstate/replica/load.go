@@ -31,6 +31,10 @@ func (t *loop) load() error {
 	if err := t.loadNotes(append([]string{""}, t.r.topicNames()...)...); err != nil {
 		return err
 	}
+	if err := t.disk.deaths.load(t.r.cfg.Store); err != nil {
+		return err
+	}
+	defer t.disk.deaths.keepDormant(&t.retention)
 	for _, name := range t.r.topicNames() {
 		tt := t.topics[name]
 		if err := t.r.cfg.Store.Load(name, func(c store.Copy) error { return t.restore(tt, &c) }); err != nil {
@@ -143,7 +147,7 @@ func (t *loop) takeStored(tt *topicState, c *store.Copy, now time.Time) error {
 		heard = now.Add(-t.assumedAge())
 	}
 	t.disk.stamps[c.Owner] = c.LastLife
-	transitions, err := t.live.Digest(digest, liveness.Arrival{Heard: heard, Way: onDisk}, now)
+	transitions, err := t.live.Digest(digest, liveness.Arrival{Heard: heard, Way: onDisk, Death: t.disk.deaths.take(c.Owner)}, now)
 	t.live.Recall(c.Owner, c.Known)
 	t.noteHolder(c.Owner)
 	t.transitions(transitions)

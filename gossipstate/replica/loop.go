@@ -38,6 +38,7 @@ type loop struct {
 	disk       persister
 	recovery   recoveryState
 	feeds      map[*feed[Transition]]bool // watchers of members
+	news       memberNews
 
 	admission *policy.Admission
 	access    accessControl
@@ -130,6 +131,7 @@ func newLoop(r *Replica) (*loop, error) {
 		t.memory.reportToReaders()
 	}
 	t.disk = newPersister(r.cfg.Store, r.self, t.topics, live, &r.counters, t.awaitDisk)
+	t.news.feeds = t.feeds
 	t.polls.needRumors = map[gossipstate.ID]bool{}
 	t.pulls, t.neighbours = policy.NewPulls(t.rng), policy.NewNeighbours(r.self, r.cfg.Neighbours, t.rng)
 	t.syncs = policy.NewSyncs(policy.SyncConfig{
@@ -212,6 +214,7 @@ func (t *loop) tick(now time.Time) {
 	if !t.r.follows { // a follower receives no beats, so it runs no failure detector
 		t.transitions(t.live.Tick(now))
 	}
+	t.news.releaseOverdue(now)
 	t.hideExpired(now)
 	t.keepKeys(now)
 	t.duePolls(now)

@@ -49,6 +49,7 @@ type persister struct {
 	await    func(write func() error) error // runs a write of this node's own state; see loop.awaitDisk
 
 	changed map[diskKey]*diskChange
+	deaths  storedDeaths
 	notes   map[noteKey]store.Note       // not stored yet
 	stamps  map[gossipstate.ID]time.Time // each owner's last proof of life, as stored with its copy on members
 	batches chan diskBatch               // to the writing goroutine; holds one
@@ -80,6 +81,7 @@ type diskChange struct {
 // diskBatch is written in order: notes first, so that a forgotten owner is in quarantine before its copies are dropped.
 type diskBatch struct {
 	notes   []store.Note
+	deaths  []byte // nil if they have not changed
 	writes  []store.Write
 	awaited []chan<- error
 }
@@ -181,10 +183,10 @@ func (d *persister) flush(now time.Time) {
 		return
 	}
 	d.storeLocal()
-	if len(d.changed)+len(d.notes)+len(d.awaited) == 0 || d.writing {
+	if len(d.changed)+len(d.notes)+len(d.awaited) == 0 && !d.deaths.changed || d.writing {
 		return
 	}
-	if len(d.notes)+len(d.awaited) == 0 && now.Before(d.resting) {
+	if len(d.notes)+len(d.awaited) == 0 && !d.deaths.changed && now.Before(d.resting) {
 		return
 	}
 	batch, changes := d.batch(now), 0
@@ -199,7 +201,7 @@ func (d *persister) flush(now time.Time) {
 
 // batch takes all notes and all changes of other owners.
 func (d *persister) batch(now time.Time) diskBatch {
-	batch := diskBatch{awaited: d.awaited, notes: slices.Collect(maps.Values(d.notes))}
+	batch := diskBatch{awaited: d.awaited, notes: slices.Collect(maps.Values(d.notes)), deaths: d.deaths.takeChange(d.live)}
 	changed := d.changed
 	d.awaited, d.notes, d.changed = nil, map[noteKey]store.Note{}, map[diskKey]*diskChange{} // new maps, since maps never shrink
 	for key, c := range changed {
@@ -229,6 +231,7 @@ func (d *persister) written(batch diskBatch, err error) {
 	if err == nil {
 		return
 	}
+	d.deaths.changed = d.deaths.changed || batch.deaths != nil
 	for _, n := range batch.notes {
 		if _, newer := d.notes[noteKey{n.Topic, n.Owner}]; !newer {
 			d.note(n)
@@ -308,6 +311,11 @@ func (tt *topicState) write(owner gossipstate.ID, c *diskChange, heard time.Time
 func (b diskBatch) commit(st *store.Store) error {
 	for notes := range slices.Chunk(b.notes, pieceCount) {
 		if err := st.CommitNotes(notes); err != nil {
+			return err
+		}
+	}
+	if b.deaths != nil {
+		if err := st.SetDeaths(b.deaths); err != nil {
 			return err
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/broadcast"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -171,9 +172,18 @@ func (t *loop) merge(tt *topicState, lost *gossipstate.State, now time.Time) err
 	if err != nil {
 		return err
 	}
+	ours := broadcast.BranchOf(tt.state, t.r.self, now)
 	result, err := t.install(tt, pending, arrival{heard: true, path: string(CauseRecovered)}, now)
 	if err != nil {
 		return err
+	}
+	if repair := broadcast.BranchOf(tt.state, t.r.self, now).Repair(ours, broadcast.BranchOf(lost, t.r.self, now)); len(repair) > 0 {
+		if _, err = t.commit(tt, repair, now); err != nil {
+			_, err = t.commit(tt, repair[:1], now) // the head alone reports a gap
+		}
+		if err != nil {
+			t.r.log.Warn("cannot restore the events that this node had lost", "topic", tt.name, "error", err)
+		}
 	}
 	t.r.logRecovered(tt, recovered)
 	t.withdrawBeaten(tt, &result, now)
@@ -254,6 +264,10 @@ func (t *loop) holdsRumors(tt *topicState, now time.Time) bool {
 // syncedFully follows a sync of all topics that has ended well.
 func (t *loop) syncedFully(now time.Time) {
 	t.recovery.synced = true
+	if t.me.Published { // otherwise the accusations are not loaded yet
+		t.transitions(t.live.Synced(now))
+	}
+	t.news.release()
 	t.releaseRumors(now)
 }
 

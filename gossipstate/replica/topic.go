@@ -101,6 +101,12 @@ func (t *Topic) Write(ctx context.Context, mutations ...gossipstate.Mutation) ([
 	return t.write(ctx, nil, slices.Clone(mutations)...)
 }
 
+// WriteIf is like Write, but returns a *ConflictError unless the key of the first mutation has the given clock. The clock of an absent
+// key is 0.
+func (t *Topic) WriteIf(ctx context.Context, clock gossipstate.Clock, first gossipstate.Mutation, others ...gossipstate.Mutation) ([]Written, error) {
+	return t.write(ctx, &clock, append([]gossipstate.Mutation{first}, others...)...)
+}
+
 func (t *Topic) write(ctx context.Context, ifClock *gossipstate.Clock, mutations ...gossipstate.Mutation) ([]Written, error) {
 	if t.name == wire.Members {
 		return nil, ErrReservedKey

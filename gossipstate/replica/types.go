@@ -168,4 +168,6 @@ type Transition struct {
 	Refuter  peer.ID       // on refutation: the peer that delivered the newer proof of life; "" if it came as a state update
 	Reason   string        // human-readable evidence, such as "connection refused" or "no beat for 2.1s"
 	At       time.Time
+	// Initial marks a status that this node found at its start, such as a death that had been declared before. It is not a new event.
+	Initial bool
 }

@@ -241,9 +241,8 @@ func (t *loop) transitions(all []liveness.Transition) {
 		t.r.counters.one(CountTransition, out.To)
 		t.r.log.Debug("member "+out.To, "peer", out.ID, "name", out.Name, "from", out.From, "phi", out.Phi, "accusers", out.Accusers,
 			"timeout", out.Timeout, "refuter", out.Refuter, "reason", out.Reason)
-		for f := range t.feeds {
-			f.put(out, len(out.Accusers)*accuserBytes)
-		}
+		t.disk.deaths.note(&all[i])
+		t.news.publish(out, len(t.links) > 0 && !t.r.follows)
 	}
 }
 
@@ -255,6 +254,7 @@ func (tt *topicState) transition(tr *liveness.Transition) Transition {
 	return Transition{
 		ID: PeerOf(tr.Owner), Name: tt.nameOf(tr.Owner), From: tr.From.String(), To: tr.To.String(), Phi: tr.Phi,
 		Accusers: peersOf(tr.Accusers), Timeout: tr.Timeout, Refuter: peerOrNone(tr.Refuter), Reason: tr.Reason, At: tr.At,
+		Initial: tr.Inherited,
 	}
 }
 

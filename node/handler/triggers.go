@@ -78,7 +78,7 @@ func (h *handler) followEvents(ctx context.Context, name string, started func())
 				return ctx.Err() // the cursor stays before this event, so the next start repeats it
 			}
 		case d.Gap != nil && (h.allowed == nil || h.allowed[d.Gap.Author]):
-			h.gap("cause", "events are no longer retained", "author", d.Gap.Author, "first", d.Gap.From, "last", d.Gap.To)
+			h.gap("cause", "events have expired, or their sender has departed or lost them", "author", d.Gap.Author, "first", d.Gap.From, "last", d.Gap.To)
 		}
 		cursor.advance(d, ran)
 		started() // the first delivery carries only the starting point
@@ -134,12 +134,8 @@ func (h *handler) followMembers(ctx context.Context, status string) error {
 		if err != nil {
 			return err
 		}
-		select {
-		case <-h.o.Replica.Ready():
-		default:
-			continue // these members were there before this node
-		}
 		switch {
+		case t.Initial: // it happened before this node started
 		case t.ID == "":
 			h.gap("cause", "members changed faster than they could be read")
 		case t.ID != h.o.Replica.Host().ID() && (status == wildcard || status == t.To):

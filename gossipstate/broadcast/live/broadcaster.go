@@ -11,6 +11,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync"
 	"time"
 
@@ -36,6 +37,14 @@ type Config struct {
 	Retention time.Duration
 	// From, if not empty, lists the only authors besides this node whose events are delivered.
 	From []peer.ID
+	// TraceFile, if not empty, is the file that records how far each author's events reach. With it, a subscriber that resumes after a
+	// restart gets a gap for the unread events of an author that was forgotten or revoked.
+	TraceFile string
+	// Trusted makes this node publish the last positions of departed authors, and believe those that other members publish. Subscribers
+	// then get a gap even for events that never reached this node. Do not set it in a network that anybody can join.
+	Trusted bool
+	// Logger receives warnings about TraceFile; nil disables logging.
+	Logger *slog.Logger
 }
 
 // DefaultConfig returns a retention of 10 minutes, which is a guess: it outlasts a reboot or a short partition.
@@ -77,14 +86,19 @@ type Stats struct {
 // Broadcaster sends and receives the events of one topic. A replica must have at most one per topic. Its methods are safe for concurrent
 // use, and wait until Run has read the replica's state.
 type Broadcaster struct {
+	cfg     Config
 	replica *replica.Replica
 	topic   *replica.Topic
 	self    gossipstate.ID
 	writer  *broadcast.Writer // used only by the goroutine of write
 	queue   sendQueue
+	lacking map[broadcast.ID]time.Time // since when known events are expected; used only by confirmDepartures
 
 	loaded  chan struct{} // closed when the logs hold the replica's state
 	stopped chan struct{} // closed when Run returns
+
+	storeNow chan struct{} // holds a token if a trace may be all that is left of some events
+	checkNow chan struct{} // holds a token if an author may have departed, or a report has changed
 
 	mu       sync.Mutex
 	logs     *broadcast.Logs
@@ -92,6 +106,7 @@ type Broadcaster struct {
 	frontier broadcast.Frontier
 	changed  chan struct{} // closed and replaced when the logs change
 	stats    Stats
+	reports  map[gossipstate.ID]Cursor // of departures, by the node that published them
 }
 
 // New returns a Broadcaster for one topic of r. It starts nothing: call Run.
@@ -107,7 +122,9 @@ func New(r *replica.Replica, cfg Config) (*Broadcaster, error) {
 	if err != nil {
 		return nil, err
 	}
+	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
 	b := &Broadcaster{
+		cfg: cfg, storeNow: make(chan struct{}, 1), checkNow: make(chan struct{}, 1), reports: map[gossipstate.ID]Cursor{},
 		replica: r, topic: topic, self: from[0], writer: broadcast.NewWriter(cfg.Retention), queue: sendQueue{wake: make(chan struct{}, 1)},
 		loaded: make(chan struct{}), stopped: make(chan struct{}), logs: broadcast.NewLogs(), changed: make(chan struct{}),
 	}
@@ -121,14 +138,19 @@ func New(r *replica.Replica, cfg Config) (*Broadcaster, error) {
 func (b *Broadcaster) Topic() string { return b.topic.Name() }
 
 // Run follows the replica's state and commits sends until ctx ends or the replica stops, and then returns nil. Call it once. It sends
-// nothing unless Send is called.
+// no event unless Send is called.
 func (b *Broadcaster) Run(ctx context.Context) error {
 	defer close(b.stopped)
-	var writer sync.WaitGroup
-	defer writer.Wait()
+	b.loadTraces()
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	writer.Go(func() { b.write(ctx) })
+	tasks.Go(func() { b.write(ctx) })
+	tasks.Go(func() { b.watchDepartures(ctx) })
+	if b.cfg.TraceFile != "" {
+		tasks.Go(func() { b.storeTraces(ctx) })
+	}
 	if err := b.follow(ctx); ctx.Err() == nil && !errors.Is(err, replica.ErrStopped) {
 		return err
 	}
@@ -136,6 +158,10 @@ func (b *Broadcaster) Run(ctx context.Context) error {
 }
 
 func (b *Broadcaster) follow(ctx context.Context) error {
+	stored, err := b.readStored(ctx)
+	if err != nil {
+		return err
+	}
 	// Wait for the replica's first sync, so that a new node does not take the retained events for new ones.
 	if _, err := b.replica.Generation(ctx); err != nil {
 		return err
@@ -144,9 +170,45 @@ func (b *Broadcaster) follow(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		b.update(owners)
+		select {
+		case <-b.loaded:
+			b.update(owners)
+		default:
+			b.load(ctx, stored, owners)
+		}
 	}
 	return nil
+}
+
+// readStored reads the events that the replica has loaded from its store, before a sync can remove them. It returns their authors.
+func (b *Broadcaster) readStored(ctx context.Context) (authors map[peer.ID]bool, err error) {
+	authors = map[peer.ID]bool{}
+	var owners []layer.Owner
+	for owners, err = range layer.Follow(ctx, b.replica, b.topic, broadcast.Prefix) {
+		break
+	}
+	for _, o := range owners {
+		authors[o.ID] = true
+	}
+	b.update(owners)
+	return authors, err
+}
+
+// load replaces the events of the stored authors with the state after the first sync, and starts the delivery.
+func (b *Broadcaster) load(ctx context.Context, stored map[peer.ID]bool, owners []layer.Owner) {
+	for _, o := range owners {
+		delete(stored, o.ID)
+	}
+	for id := range stored {
+		owners = append(owners, layer.Owner{ID: id})
+	}
+	b.update(owners)
+	b.confirmDepartures(ctx)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.node = broadcast.NewSequencer(b.logs, b.logs.Oldest())
+	close(b.loaded)
+	b.wakeSubscribers()
 }
 
 // update applies a batch of changes to the logs and wakes the subscribers.
@@ -159,17 +221,26 @@ func (b *Broadcaster) update(owners []layer.Owner) {
 		if err != nil {
 			continue // the replica holds no state of such a peer
 		}
+		if b.cfg.Trusted {
+			b.readReport(author, o.Values)
+		}
 		if !b.replica.Contributes(o.ID, broadcast.Prefix) {
 			o.Values = nil
 		}
+		before := b.logs.Last(author)
 		b.stats.Malformed += uint64(b.logs.Update(author, valuesOf(o.Values), now))
+		if len(o.Values) == 0 || b.logs.Last(author).Generation != before.Generation {
+			signal(b.storeNow)
+			signal(b.checkNow)
+		}
 	}
 	b.frontier.Trim(b.logs)
-	if b.node == nil {
-		b.node = broadcast.NewSequencer(b.logs, b.logs.Oldest())
-		close(b.loaded)
-	}
-	b.advance(now)
+	b.wakeSubscribers()
+}
+
+// wakeSubscribers announces a change of the logs. The caller holds b.mu.
+func (b *Broadcaster) wakeSubscribers() {
+	b.advance(time.Now())
 	close(b.changed)
 	b.changed = make(chan struct{})
 }

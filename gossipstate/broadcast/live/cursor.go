@@ -51,6 +51,10 @@ func ParseID(s string) (ID, error) {
 	return ID{author, gossipstate.Generation(generation), seq}, nil
 }
 
+func (id ID) position() broadcast.Position {
+	return broadcast.Position{Generation: id.Generation, Seq: id.Seq}
+}
+
 func idOf(id broadcast.ID) ID { return ID{replica.PeerOf(id.Author), id.Generation, id.Seq} }
 
 func idsOf(ids []broadcast.ID) []ID {
@@ -79,7 +83,7 @@ func (b *Broadcaster) Pending(c Cursor) int {
 }
 
 // Advance returns c moved forward to the given values of Delivery.At, for a subscriber that acknowledges deliveries by ID. It ignores
-// IDs that c has passed and those of authors that this node has dropped. An ID beyond its author's newest event would hide later events
+// IDs that c has passed and those of authors that this node does not know. An ID beyond its author's newest event would hide later events
 // without a gap, so the error then wraps ErrUnknownID. The other errors are those of Present.
 func (b *Broadcaster) Advance(ctx context.Context, c Cursor, ids ...ID) (Cursor, error) {
 	if err := b.await(ctx, b.loaded); err != nil {
@@ -90,7 +94,7 @@ func (b *Broadcaster) Advance(ctx context.Context, c Cursor, ids ...ID) (Cursor,
 	var moves []broadcast.ID
 	for _, id := range ids {
 		author, err := replica.OwnerOf(id.Author)
-		to, last := broadcast.Position{Generation: id.Generation, Seq: id.Seq}, b.logs.Last(author)
+		to, last := id.position(), b.logs.Last(author)
 		switch {
 		case err != nil || last == broadcast.Position{}:
 		case last.Compare(to) < 0:

@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
@@ -96,10 +97,7 @@ func (q *sendQueue) add(s *send) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	q.waiting = append(q.waiting, s)
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
+	signal(q.wake)
 }
 
 // cancel removes s from the queue. It returns false if s has finished, after waiting for a commit that is under way.
@@ -184,8 +182,8 @@ func (b *Broadcaster) commit(ctx context.Context, batch []*send) (retry time.Tim
 		accepted, messages = append(accepted, s), append(messages, s.message)
 	}
 	c, err := b.append(ctx, messages, causes)
-	if errors.Is(err, replica.ErrNotFound) {
-		return time.Time{} // a segment that the commit would delete has just expired, so the next attempt differs
+	if conflict := (*replica.ConflictError)(nil); errors.Is(err, replica.ErrNotFound) || errors.As(err, &conflict) {
+		return time.Time{} // an expiry or a recovery has just changed the keys, so the next attempt differs
 	}
 	if err != nil {
 		if ctx.Err() != nil {
@@ -227,7 +225,16 @@ func (b *Broadcaster) append(ctx context.Context, messages []broadcast.Message, 
 		return c, err
 	}
 	c = b.writer.Append(valuesOf(own), generation, messages, causes, time.Now())
-	if _, err := b.topic.Write(ctx, c.Mutations...); err != nil {
+	head := len(c.Mutations) - 1
+	if head < 0 {
+		return c, nil
+	}
+	var clock gossipstate.Clock
+	if len(own) > 0 && own[0].Key == broadcast.Prefix {
+		clock = own[0].Clock
+	}
+	// A recovery since the listing may have filled the slots that the commit takes for free. It has then changed the head too.
+	if _, err := b.topic.WriteIf(ctx, clock, c.Mutations[head], c.Mutations[:head]...); err != nil {
 		return c, err
 	}
 	b.writer.Committed(c)

@@ -8,13 +8,14 @@ export const EVENTS = '~/.p2pnode/ev'
 const HEAD = -1 // the slot of the key EVENTS itself
 const ID_SIZE = 48
 const CAUSE_TIMEOUT = 30_000
+const MAX_DEPARTED = 1024
 
 /**
  * @typedef {{ generation: bigint, seq: bigint }} Position
  * @typedef {Position & { author: string }} ID
  * @typedef {{ name: string, causal: boolean, time: number, causes: ID[], payload: Uint8Array, arrived: number }} EventRecord
  * @typedef {{ slot: number, bytes: Uint8Array, base: Position, start: Position, end: Position, records: EventRecord[] }} Segment
- * @typedef {{ segments: Segment[], recovered?: { generation: bigint, update: number } }} Log
+ * @typedef {{ segments: Segment[], lost?: Position, departed?: boolean, recovered?: { generation: bigint, update: number } }} Log
  * @typedef {{ id: ID, record: EventRecord }} Candidate
  * @typedef {(Candidate & { missing: ID[] }) | { id: ID, from: bigint, to: bigint }} Delivery An event, or a gap that ends at id.
  */
@@ -126,8 +127,15 @@ export class Logs {
     const recovered = segments.find((s) => s.start.generation < endOf(old.segments).generation &&
       !old.segments.some((o) => before(o.start, s.end) && !before(o.end, s.end)))
     this.updates++
-    if (segments.length === 0) this.authors.delete(author)
-    else this.authors.set(author, { segments, recovered: recovered ? { generation: recovered.start.generation, update: this.updates } : old.recovered })
+    // Events that disappear unread leave a gap: a departed author keeps a head, and a lost event is remembered.
+    const end = endOf(old.segments), departed = segments.length === 0
+    if (departed && !end.generation) return
+    if (departed) segments.push({ slot: HEAD, bytes: new Uint8Array(), base: ZERO, start: end, end, records: [] })
+    const lost = segments.some((s) => end.generation < s.start.generation && before(s.base, end)) ? end : old.lost
+    this.authors.set(author, {
+      segments, lost, departed, recovered: recovered && !old.departed ? { generation: recovered.start.generation, update: this.updates } : old.recovered,
+    })
+    if (departed) for (const [oldest] of [...this.authors].filter(([, log]) => log.departed).slice(0, -MAX_DEPARTED)) this.authors.delete(oldest)
   }
 
   /** @type {(author: string) => Segment[]} */
@@ -166,7 +174,7 @@ export class Sequencer {
     }
     /** @type {Map<string, Candidate>} */
     const waiting = new Map()
-    for (const [author, { segments, recovered }] of [...this.#logs.authors].sort(([a], [b]) => compare(a, b))) {
+    for (const [author, { segments, lost, recovered }] of [...this.#logs.authors].sort(([a], [b]) => compare(a, b))) {
       let p = this.#position(author)
       if (recovered && recovered.update > (this.#reported.get(author) ?? this.#since)) {
         this.#reported.set(author, recovered.update)
@@ -178,7 +186,7 @@ export class Sequencer {
       if (before(p, start)) {
         this.positions.set(author, start)
         const continues = !p.generation || p.generation === start.generation || (p.generation === base.generation && p.seq <= base.seq)
-        if (!continues) return { id: { ...start, author }, from: 0n, to: 0n }
+        if (!continues || (lost && before(p, lost) && before(lost, start))) return { id: { ...start, author }, from: 0n, to: 0n }
         if (p.seq < start.seq) return { id: { ...start, author }, from: p.seq + 1n, to: start.seq }
         p = start
       }

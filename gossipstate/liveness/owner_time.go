@@ -1,0 +1,38 @@
+// This file estimates the wall clock of each member from its beats, so that readers can expire a member's keys without trusting
+// their own clock alone.
+
+package liveness
+
+import (
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// clockReading records that a member's clock showed at least wall at the local time at. The zero value means unknown.
+type clockReading struct{ wall, at time.Time }
+
+func (r clockReading) project(now time.Time) time.Time { return r.wall.Add(now.Sub(r.at)) }
+
+// readClock records that m had sent the beat with the given index by the local time at. Delays only lower a reading, so the
+// highest one is kept.
+func (m *member) readClock(index uint32, at time.Time) {
+	if m.digest.BeatT0 == 0 || m.digest.BeatT0 > maxT0 || index > m.verifier.length {
+		return
+	}
+	wall := time.UnixMilli(int64(m.digest.BeatT0)).Add(time.Duration(index) * m.digest.BeatInterval)
+	if m.reading.at.IsZero() || wall.After(m.reading.project(at)) {
+		m.reading = clockReading{wall, at}
+	}
+}
+
+// OwnerTime returns a time that both this node's clock and that of owner have reached. It returns now if nothing is known of
+// the owner's clock.
+func (t *Table) OwnerTime(owner wire.ID, now time.Time) time.Time {
+	if m := t.members[owner]; m != nil && owner != t.self && !m.reading.at.IsZero() {
+		if theirs := m.reading.project(now); theirs.Before(now) {
+			return theirs
+		}
+	}
+	return now
+}
