@@ -72,8 +72,9 @@ type handler struct {
 	turn    chan struct{}    // held by the query that is running
 	queue   queue            // of member and state triggers
 
-	switches chan topicSwitch // see Set.SetJoined
-	ended    chan struct{}    // closed when switches is no longer read
+	switches     chan topicSwitch // see Set.SetJoined
+	ended        chan struct{}    // closed when switches is no longer read
+	shutdownWait time.Duration    // see program.Spec; only tests set it
 
 	mu     sync.Mutex
 	status Status

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -30,6 +31,8 @@ type testNode struct {
 	t    *testing.T
 	dir  string
 	stop func()
+
+	shutdownWait time.Duration // of the handlers that handle starts; 0 for the default
 }
 
 // start runs a node that joins through seed, unless that is nil.
@@ -43,7 +46,7 @@ func start(t *testing.T, seed *testNode, handlers ...handler.Config) *testNode {
 	require.NoError(t, err)
 	stop := background(t, func(ctx context.Context) { assert.NoError(t, n.Run(ctx)) })
 	<-n.Ready()
-	return &testNode{n, t, cfg.DataDir, stop}
+	return &testNode{Node: n, t: t, dir: cfg.DataDir, stop: stop}
 }
 
 // background runs f until stop is called or the test ends.
@@ -62,6 +65,7 @@ func (n *testNode) handle(handlers ...handler.Config) (*handler.Set, func()) {
 		Replica: n.Replica(), Topics: n.Info().Topics, Queries: n.Queries(), Broadcaster: n.Broadcaster, DataDir: n.dir,
 	})
 	require.NoError(n.t, err)
+	s.SetShutdownWait(n.shutdownWait)
 	stop := background(n.t, func(ctx context.Context) { _ = s.Run(ctx) })
 	<-s.Started()
 	return s, stop
@@ -155,15 +159,14 @@ func TestNoEventIsSkippedAcrossRestarts(t *testing.T) {
 // A service manager sends SIGTERM to the program and to the node at the same time.
 func TestEventIsRepeatedIfItsProgramIsTerminatedFirst(t *testing.T) {
 	n := start(t, nil)
-	_, stop := n.handle(script("broadcast:e", `echo >started; kill -TERM $$`))
-	sent := time.Now()
+	n.shutdownWait = patience
+	_, stop := n.handle(script("broadcast:e", `echo $$ >pid; kill -TERM $$`))
 	n.send("e", "one")
-	n.awaitLines("started", "")
-	time.Sleep(50 * time.Millisecond)
+	await(t, func() bool { // the program has ended, and the handler has collected its exit status
+		pid := n.lines("pid")
+		return len(pid) == 1 && exec.Command("sh", "-c", "kill -0 "+pid[0]).Run() != nil
+	})
 	stop()
-	if time.Since(sent) > 2*time.Second {
-		t.Skip("the machine stalled for longer than the node waits for its own signal")
-	}
 	n.handle(script("broadcast:e", record))
 	n.awaitLines("log", "one")
 }

@@ -59,6 +59,7 @@ func (h *handler) run(ctx context.Context, t trigger) ([]byte, error) {
 func (h *handler) execute(ctx context.Context, t trigger) (answer []byte, output string, err error) {
 	kind, _ := h.cfg.trigger()
 	spec := program.Spec{Command: h.cfg.Command, Dir: h.o.DataDir, Env: h.environment(kind, t), Input: t.payload, Timeout: h.cfg.Timeout}
+	spec.ShutdownWait = h.shutdownWait
 	if kind == onQuery {
 		spec.MaxOutput = query.MaxPayload
 	}

@@ -62,6 +62,8 @@ type Spec struct {
 	Timeout time.Duration
 	// MaxOutput is the limit on standard output, in bytes. If it is 0, standard output goes to the log like standard error.
 	MaxOutput int
+	// ShutdownWait is how long Run waits for its context to end after another process has terminated the program. 0 means StopGrace.
+	ShutdownWait time.Duration
 }
 
 // Run runs a program until it exits, its time is up or ctx ends; the last two stop its whole process group. It returns the standard
@@ -94,7 +96,7 @@ func Run(ctx context.Context, s Spec) (output []byte, log string, err error) {
 		// interrupted, not as failed.
 		select {
 		case <-ctx.Done():
-		case <-time.After(StopGrace):
+		case <-time.After(cmp.Or(s.ShutdownWait, StopGrace)):
 		}
 	}
 	log = strings.ToValidUTF8(strings.TrimSpace(string(rest.kept)), "\uFFFD")

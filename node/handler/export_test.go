@@ -1,0 +1,10 @@
+package handler
+
+import "time"
+
+// SetShutdownWait sets how long a run whose program was terminated waits for the node to stop too. Call it before Run.
+func (s *Set) SetShutdownWait(d time.Duration) {
+	for _, h := range s.handlers {
+		h.shutdownWait = d
+	}
+}
