@@ -122,26 +122,22 @@ func TestNetcheckNamesTheCause(t *testing.T) {
 	known := append(n.addresses(hostRelay), n.addresses(hostOther)...)
 
 	t.Run("nothing is wrong", func(t *testing.T) {
-		t.Parallel()
 		c, exit := n.check(t, n.start(t, hostWell, known))
 		require.Empty(t, c.Causes)
 		require.Equal(t, node.CheckOK, c.Status)
 		require.Zero(t, exit)
 	})
 	t.Run("UDP is blocked", func(t *testing.T) {
-		t.Parallel()
 		c, exit := n.check(t, n.placed(t, n.start(t, hostBlocked, known)))
 		require.Equal(t, node.CodeUDPBlocked, c.Cause)
 		require.Zero(t, exit, "it is reached through the relay")
 	})
 	t.Run("inbound connections are blocked", func(t *testing.T) {
-		t.Parallel()
 		n.shut(t, hostShut)
 		c, _ := n.check(t, n.start(t, hostShut, known)) // exit code 0 as soon as it has a place at the relay
 		require.Equal(t, node.CodeInboundBlocked, c.Cause)
 	})
 	t.Run("the NAT is symmetric", func(t *testing.T) {
-		t.Parallel()
 		name := n.placed(t, n.start(t, hostSymmetric, known))
 		c, exit := n.check(t, name)
 		require.Equal(t, node.CodeSymmetricNAT, c.Cause)
@@ -151,13 +147,11 @@ func TestNetcheckNamesTheCause(t *testing.T) {
 		require.Equal(t, "this node can connect to the peer, but the peer cannot connect to this node", c.Verdict)
 	})
 	t.Run("the announced address is wrong", func(t *testing.T) {
-		t.Parallel()
 		c, exit := n.check(t, n.start(t, hostAnnounce, known, "--announce", "/ip4/11.0.99.99/udp/4747/quic-v1"))
 		require.Equal(t, node.CodeWrongAnnounce, c.Cause)
 		require.Equal(t, node.ExitCheck, exit)
 	})
 	t.Run("the relay is full", func(t *testing.T) {
-		t.Parallel()
 		n.settings(t, hostFull, "[network]\nmax_peers = 1\nlow_peers = 1\n")
 		n.start(t, hostFull, nil, "--relay-service")
 		n.settings(t, hostFiller, "[network]\nrelay = \"only\"\n")
@@ -167,7 +161,6 @@ func TestNetcheckNamesTheCause(t *testing.T) {
 		require.Equal(t, node.ExitCheck, exit)
 	})
 	t.Run("the clock is an hour ahead", func(t *testing.T) {
-		t.Parallel()
 		if os.Getenv(clocksEnv) == "" {
 			t.Skipf("compiles all of p2pnode with another package time, which takes minutes: set %s=1", clocksEnv)
 		}
