@@ -85,6 +85,9 @@ const (
 	CodeNotSeen              = "not-seen"
 	CodeBadProof             = "bad-proof"
 	CodeBadExport            = "bad-export"
+	CodeBadBackup            = "bad-backup"
+	CodeBackupIncomplete     = "backup-incomplete"
+	CodeRestoreIncomplete    = "restore-incomplete"
 	CodeImportIncomplete     = "import-incomplete"
 	CodeNotVerified          = "not-verified"
 	CodeNotAnswered          = "not-answered"
@@ -155,6 +158,8 @@ type Explanation struct {
 var explanations = [...]Explanation{
 	{CodeAmbiguousPeer, ExitUsage, 400, "more than one peer matches that name or id suffix: give more of the id"},
 	{CodeAPINotRunning, ExitUnreachable, 0, "no node is listening on the API socket: start one with 'p2pnode run', or select another with --home, --node or --api"},
+	{CodeBackupIncomplete, ExitCheck, 0, "a topic or the log could not be read for the backup: the output names each missing part and its fix"},
+	{CodeBadBackup, ExitUsage, 400, "the file is damaged, is not a backup, or belongs to another network; nothing was restored"},
 	{CodeBadConfig, ExitUsage, 0, "a setting is invalid: the error lists every invalid setting with its allowed range"},
 	{CodeBadExport, ExitUsage, 400, "the file is not a state export, or belongs to another network: create one with 'p2pnode state export'"},
 	{CodeBadHeader, ExitUsage, 400, "a block header must be 76 bytes without its nonce or 80 bytes with it, in hex"},
@@ -229,6 +234,7 @@ var explanations = [...]Explanation{
 	{CodeRecoveryBlocked, 0, 0, "this node started with an outdated or empty store and cannot recover its own writes from its peers: they exceed its quota or disk space, or neither side can dial the other; those peers reject its new writes until that is fixed"},
 	{CodeRelayFull, ExitCheck, 0, "peers cannot connect to this node directly, and every known relay is out of reservations: run another relay with --relay-service, or raise network.max_peers on the relay"},
 	{CodeReservedKey, ExitRefused, 403, "the key is reserved for the node's internal use: choose another key"},
+	{CodeRestoreIncomplete, ExitCheck, 0, "a part of the backup was not restored: fix the cause that the output names, and repeat the restore"},
 	{CodeRingChanged, ExitConflict, 409, "the ring has changed since the reported fingerprint, and this node may need more partitions: copy those of the next change from 'p2pnode ring watch', and report its fingerprint"},
 	{CodeRingLeaving, ExitConflict, 409, "this node cannot join a ring that it is still leaving: wait for the handoff to finish, or end it with 'p2pnode ring leave --force'"},
 	{CodeStateFull, 0, 0, "state.max_memory is full, so this node rejects updates from other nodes and its reads may be stale: raise the setting and restart the node, or delete keys; it then catches up automatically"},
@@ -307,7 +313,7 @@ func NewError(code string, cause error, detail, hint string) *Error {
 func StorageError(dir string, fault error) *Error {
 	if errors.Is(fault, syscall.ENOSPC) {
 		return NewError(CodeDiskFull, fault, fmt.Sprintf("no space left in %s; the node keeps running but rejects writes", dir),
-			"free some space; after a rejected write the node checks the disk again within a minute")
+			"free some space; after a rejected write the node checks the disk again every few seconds")
 	}
 	return NewError(CodeStoreUnreadable, fault, fmt.Sprintf("cannot write to %s: %v; the node keeps running but rejects writes", dir, fault),
 		"check that the disk is healthy and not mounted read-only; if the error persists, restart the node")

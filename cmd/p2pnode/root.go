@@ -24,6 +24,7 @@ Node      run  stop  reload  init  id  tags  status  health  events  handlers  w
 Network   ui  peers  members  ping  rtt  query  netcheck
 Access    access ls|grant|revoke|forget
 State     state set|get|del|ls|watch|history|revert|info|digest|export|import|verify
+Backup    backup  restore
 Events    broadcast send|watch|consumer
 Rings     ring join|get|status|watch|ready|leave
 Consensus consensus status|add|remove|reset|recover
@@ -83,6 +84,7 @@ func (a *app) rootCommand() *cobra.Command {
 	addGroup(root, groupData, a.broadcastCommand())
 	addGroup(root, groupData, a.ringCommand())
 	addGroup(root, groupData, a.consensusCommand(), a.lockCommand(), a.leaderCommand())
+	addGroup(root, groupData, a.backupCommand(), a.restoreCommand())
 	addGroup(root, groupTestnet, a.testnetCommand(), a.simCommand())
 	addGroup(root, groupHelp, a.configCommand(), a.logCommand(), a.debugCommand(), a.errorsCommand(), a.versionCommand())
 	root.AddCommand(a.manCommand())

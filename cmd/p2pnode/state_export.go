@@ -22,9 +22,9 @@ func (a *app) stateExportCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "export [PREFIX]",
 		Short: "Export the signed state of every owner",
-		Long: `Export the signed state of every owner that the node holds, for example as a backup. The format is NDJSON: a header, one line
-for each owner and topic, and a trailer that reveals truncation. 'p2pnode state verify' checks an export offline, and 'p2pnode
-state import' loads it into a node of the same network.
+		Long: `Export the signed state of every owner that the node holds; 'p2pnode backup' covers the whole network. The format is NDJSON: a
+header, one line for each owner and topic, and a trailer that reveals truncation. 'p2pnode state verify' checks an export offline,
+and 'p2pnode state import' loads it into a node of the same network.
 
 An owner signs its state as a whole, so a part of it cannot be verified. PREFIX therefore selects owners, not keys: an owner
 that has a key or a tombstone under PREFIX is exported with all its keys. With --topic, the export holds that topic and the

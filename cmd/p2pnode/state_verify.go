@@ -22,8 +22,9 @@ func (a *app) stateVerifyCommand() *cobra.Command {
 	var want origin
 	c := &cobra.Command{
 		Use:   "verify FILE|-",
-		Short: "Verify a proof or an export offline",
-		Long: `Verify the output of 'p2pnode state get KEY --proof' or 'p2pnode state export'. Use - to read standard input. No node is needed.
+		Short: "Verify a proof, an export or a backup offline",
+		Long: `Verify the output of 'p2pnode state get KEY --proof', 'p2pnode state export' or 'p2pnode backup'. Use - to read standard input.
+No node is needed.
 
 A proof shows that an owner signed an entry for one network and topic. It does not show that the entry is current: the key may
 have been changed or deleted since. The creator of a proof chooses its owner, network and topic, so use --owner, --network and
@@ -32,7 +33,7 @@ have been changed or deleted since. The creator of a proof chooses its owner, ne
 Each line of an export is verified separately, to check that its owner signed exactly that state for the network. Lines that
 fail are reported by number, and so is a missing trailer. Use --network to require a network.
 
-The exit code is 5 if verification fails or a requirement is not met, and 2 if the file is neither a proof nor an export.`,
+The exit code is 5 if verification fails or a requirement is not met, and 2 if the file is none of these.`,
 		Args: exactArgs("FILE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := want.check(c.Flags()); err != nil {
@@ -46,6 +47,12 @@ The exit code is 5 if verification fails or a requirement is not met, and 2 if t
 			}
 			defer in.Close()
 			text := bufio.NewReader(input.NewReader(in))
+			if api.IsBackup(text) {
+				if want.owner != "" || want.topic != "" {
+					return usageError("%s is a backup: --owner and --topic apply only to a proof", plain(name))
+				}
+				return a.verifyBackup(text, name, want.network)
+			}
 			if api.IsExport(text) {
 				if want.owner != "" || want.topic != "" {
 					return usageError("%s is an export: --owner and --topic apply only to a proof", plain(name))

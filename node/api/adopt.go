@@ -95,13 +95,17 @@ func adoptedPrefix(exported, asked string) (string, error) {
 	return "", invalid("query.prefix", asked, fmt.Sprintf("is outside the prefix %q that the export was made with", clip(exported)))
 }
 
-func (r *ImportReport) setAdopted(a replica.Adopted) {
-	r.Adopted = &AdoptReport{
+func adoptReportOf(a replica.Adopted) *AdoptReport {
+	return &AdoptReport{
 		Written: a.Written, Unchanged: a.Unchanged, Deleted: a.Deleted, Gone: a.Gone, Skipped: a.Skipped, Kept: len(a.Conflicts),
 		Conflicts: list(a.Conflicts[:min(len(a.Conflicts), maxImportProblems)], func(c replica.AdoptConflict) AdoptConflict {
 			return AdoptConflict{Topic: c.Topic, Key: c.Key, Owner: text(c.Owner), Deleted: c.Deleted}
 		}),
 	}
+}
+
+func (r *ImportReport) setAdopted(a replica.Adopted) {
+	r.Adopted = adoptReportOf(a)
 	if len(a.Conflicts) > 0 {
 		r.warn(fmt.Sprintf("keys not restored, because the network holds a value or a deletion that may be newer: %d", len(a.Conflicts)),
 			"to replace one, use 'p2pnode state set'")

@@ -88,16 +88,22 @@ func (c *Client) sendExport(ctx context.Context, in io.Reader, query url.Values,
 	if dryRun {
 		query.Set("dry_run", "true")
 	}
-	req, err := c.request(ctx, http.MethodPost, "/v1/import", query, nil)
+	return upload[ImportReport](ctx, c, "/v1/import", query, "export", in)
+}
+
+// upload posts the lines of in and returns the response. what names the input in errors.
+func upload[T any](ctx context.Context, c *Client, path string, query url.Values, what string, in io.Reader) (T, error) {
+	var none T
+	req, err := c.request(ctx, http.MethodPost, path, query, nil)
 	if err != nil {
-		return ImportReport{}, err
+		return none, err
 	}
 	source := &source{in: in}
 	req.Body, req.ContentLength, req.GetBody = io.NopCloser(source), -1, nil
 	req.Header.Set("Content-Type", ndjson)
-	report, err := do[ImportReport](c, req)
+	report, err := do[T](c, req)
 	if failed := source.failed(); err != nil && failed != nil {
-		return ImportReport{}, fmt.Errorf("reading the export: %w", failed)
+		return none, fmt.Errorf("reading the %s: %w", what, failed)
 	}
 	return report, err
 }

@@ -155,7 +155,9 @@ func NewExportReader(in io.Reader) (*ExportReader, error) {
 	})
 	if line[0] == '[' {
 		err = errors.New("is a JSON array, but an export has one object per line: convert it with jq -c '.[]'")
-	} else if schema := schemaOf(line); schema != ExportSchema {
+	} else if schema := schemaOf(line); schema == backupSchema {
+		err = errors.New("this is a backup, not a state export: load it with 'p2pnode restore'")
+	} else if schema != ExportSchema {
 		err = fmt.Errorf("not an export header: schema %q is not %s", clip(schema), ExportSchema)
 	}
 	if err != nil {
@@ -245,6 +247,8 @@ func (r *ExportReader) fatal(err error) error {
 	return &LineError{Line: max(1, r.line), Err: err, Fatal: true}
 }
 
+var errExportTruncated = errors.New("ends too early: the file is truncated; export again, or use the lines before this one")
+
 // read returns the text of the next object, which is not empty. The memory is used again.
 func (r *ExportReader) read() ([]byte, error) {
 	for r.buf = r.buf[:0]; ; {
@@ -263,7 +267,7 @@ func (r *ExportReader) read() ([]byte, error) {
 		case len(text) == 0:
 			r.buf, r.foreign = r.buf[:0], r.foreign+1
 		case err != nil && !json.Valid(text): // valid JSON only lacks the last line end, which editors remove
-			return nil, r.fatal(errors.New("ends too early: the file is truncated; export again, or use the lines before this one"))
+			return nil, r.fatal(errExportTruncated)
 		case err == nil && start == 0 && string(last) == "{" && r.indented(), err == nil && start > 0 && string(last) != "}":
 			// The object continues on the next line.
 		default:

@@ -36,6 +36,7 @@ func (s *Server) register(api huma.API) {
 	s.registerState(api)
 	s.registerAggregates(api)
 	s.registerExport(api)
+	s.registerBackup(api)
 	s.registerRings(api)
 	s.registerWatch(api)
 	s.registerBroadcast(api)

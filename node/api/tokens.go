@@ -30,7 +30,7 @@ var scopes = [...]string{"read", "write", "admin"}
 func (s scope) String() string { return scopes[s-1] }
 
 // administers are the paths on which a change needs scopeAdmin.
-var administers = []string{"/v1/stop", "/v1/access", removePath, "/v1/import", "/v1/peers", reloadPath, logLevelsPath}
+var administers = []string{"/v1/stop", "/v1/access", removePath, "/v1/import", restorePath, "/v1/peers", reloadPath, logLevelsPath}
 
 // needs is the scope that r needs.
 func needs(r *http.Request) scope {

@@ -113,6 +113,7 @@ func TestATokenAllowsWhatItsScopeSays(t *testing.T) {
 		"PUT /v1/consensus/voters/n4":       scopeAdmin,
 		"POST /v1/consensus/recover":        scopeAdmin,
 		"POST /v1/access":                   scopeAdmin,
+		"POST /v1/restore":                  scopeAdmin,
 		"POST /v1/import":                   scopeAdmin,
 		"POST /v1/peers":                    scopeAdmin,
 		"DELETE /v1/peers/12D3KooWnobody":   scopeAdmin,

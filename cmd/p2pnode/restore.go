@@ -1,0 +1,118 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+
+	"github.com/spf13/cobra"
+
+	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/api"
+)
+
+func (a *app) restoreCommand() *cobra.Command {
+	var o api.RestoreOptions
+	c := &cobra.Command{
+		Use:   "restore FILE|-",
+		Short: "Restore a backup, also onto new machines",
+		Long: `Restore the output of 'p2pnode backup', and print what was restored and what was not. Start the new authority and voters first,
+and run the command on the authority, or on any voter of an open network. The file may be gzipped. Use - to read standard input.
+The whole file is verified first, so a damaged one changes nothing.
+
+This node joins the backup's topics, and takes over their shared keys and finished jobs. The saved rules are added to the access list.
+Values, deletions and rules that may be newer than the backup are kept. The records keep their numbers, so nothing must have been
+sent to the new log yet. Later fencing tokens are larger than the saved ones.
+
+With --topic or --prefix, only those keys are restored. Use them with --no-keys to divide a backup among several nodes.
+
+The exit code is 5 if a part was not restored. Fix the cause and repeat the command; it skips what is already there.`,
+		Args: exactArgs("FILE"),
+		RunE: func(c *cobra.Command, args []string) error {
+			return a.talk(c.Context(), 0, func(ctx context.Context, client *api.Client) error {
+				in, name, err := a.open(ctx, args[0])
+				if err != nil {
+					return readError(name, err)
+				}
+				defer in.Close()
+				report, err := client.Restore(ctx, in, o)
+				if errors.As(err, new(*fs.PathError)) {
+					return readError(name, err)
+				}
+				if err != nil {
+					return err
+				}
+				return a.showRestore(name, report)
+			})
+		},
+	}
+	f := c.Flags()
+	f.BoolVar(&o.DryRun, "dry-run", false, "report what would happen without changing anything")
+	f.StringVar(&o.Topic, "topic", "", "restore only the keys of this topic")
+	f.StringVar(&o.Prefix, "prefix", "", "restore only the keys with this prefix")
+	f.BoolVar(&o.NoKeys, "no-keys", false, "restore only the access list, the log and the fencing tokens")
+	f.StringVar(&o.FromNetwork, "from-network", "", "the network of the backup, if it is not that of this node")
+	return c
+}
+
+func (a *app) showRestore(name string, r api.RestoreReport) error {
+	if a.json {
+		if err := a.writeJSON(r); err != nil {
+			return err
+		}
+	} else {
+		if !a.quiet {
+			a.showRestored(r)
+		}
+		for _, t := range r.Topics {
+			a.showConflicts(name, &t.Keys)
+		}
+		for _, m := range r.Backup.Missing {
+			a.warn("not in the backup: "+plain(m.Detail), "")
+		}
+	}
+	if a.warnMissing("not restored", r.Missing); len(r.Missing) > 0 {
+		return node.NewError(node.CodeRestoreIncomplete, nil, count(len(r.Missing), "part")+" of the backup could not be restored", "")
+	}
+	return nil
+}
+
+func (a *app) showRestored(r api.RestoreReport) {
+	did := "restored from"
+	if r.DryRun {
+		did = "would restore from"
+	}
+	a.showBackupTitle(did, r.Backup)
+	for _, t := range r.Topics {
+		name := plain(t.Name)
+		if t.Joined {
+			name += " (joined)"
+		}
+		a.printf("  topic %s: %s", name, count(t.Keys.Written, "key"))
+		a.endCounts([]namedCount{
+			{t.Keys.Unchanged, "already present"}, {t.Keys.Kept, "newer in the network"}, {t.Keys.Deleted, "deleted as in the backup"},
+			{t.Keys.Gone, "deleted or expired"}, {t.Keys.Skipped, "skipped (~/ of other nodes)"},
+		})
+		if t.Jobs+t.Unfinished > 0 {
+			a.printf("    %s", count(t.Jobs, "finished job"))
+			a.endCounts([]namedCount{{t.Unfinished, "unfinished (submit again)"}})
+		}
+		for _, prefix := range t.Allowed {
+			a.printf("    this node is now a writer of %q\n", prefix)
+		}
+	}
+	if r.Access != nil {
+		a.printf("  access list: %s added", count(r.Access.Added, "rule"))
+		a.endCounts([]namedCount{{r.Access.Kept, "changed in the network and left so"}})
+	}
+	switch r.Log {
+	case "restored":
+		a.printf("  log: %s\n", savedRecords(r.Backup.Log))
+	case "present":
+		a.printf("  log: already present\n")
+	}
+	if r.Tokens {
+		a.printf("  fencing tokens: continue above %s\n", r.Backup.Log.Token)
+	}
+	a.showExcluded(r.Backup)
+}

@@ -1,0 +1,263 @@
+// This file holds Backup, which exports every topic of the network, and reads those that this node has not joined from their holders.
+
+package replica
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// Limits of reading a topic from its holders. All are guesses.
+const (
+	backupSources  = 3 // holders whose copies are merged, since one may be behind
+	backupAttempts = 4 // sessions without progress for each holder; a busy one refuses some
+	backupBackoff  = 500 * time.Millisecond
+	backupTimeout  = 10 * time.Minute
+)
+
+// SavedTopic describes one topic of a backup.
+type SavedTopic struct {
+	Name    string
+	Keys    int   // shared keys that have a value
+	Owned   int   // keys under "~/" of all nodes, without the reserved ones
+	Work    int   // keys under "work/" of all nodes
+	Missing error // why the topic could not be read; nil if it was
+}
+
+// Backup calls save with the state of every owner, first on "members", and then on each topic that a member is known to hold. It joins
+// no topic: one that this node lacks is read from other members, which takes up to Config.MaxMemory of additional memory. The result is
+// sorted by name. Errors: those of Export and of save.
+func (r *Replica) Backup(ctx context.Context, save func(*Snapshot) error) (topics []SavedTopic, err error) {
+	members, err := r.Members(ctx)
+	if err != nil {
+		return nil, err
+	}
+	names := slices.Clone(r.Topics())
+	for _, m := range members {
+		names = append(names, m.Topics...)
+	}
+	slices.Sort(names)
+	merged := newBackup(r, "")
+	for _, name := range append([]string{wire.Members}, slices.Compact(names)...) {
+		topic := SavedTopic{Name: name}
+		take := func(s *Snapshot) error {
+			owned, work := ownedKeys(s, "")
+			topic.Owned, topic.Work = topic.Owned+owned, topic.Work+work
+			return errors.Join(merged.add(s), save(s))
+		}
+		if r.hasTopic(name) {
+			err = r.exportJoined(ctx, name, take)
+		} else {
+			remote := &remoteTopic{r: r, name: name, state: gossipstate.New(gossipstate.DefaultConfig(r.domain(name)))}
+			if topic.Missing = remote.read(ctx); topic.Missing == nil {
+				err = remote.export(take)
+			}
+		}
+		if err = cmp.Or(ctx.Err(), err); err != nil {
+			return nil, err
+		}
+		now := uint64(time.Now().UnixMilli())
+		for key, k := range merged.topics[name] {
+			if gossipstate.Shared(name, key) && readable(k.winner.Entry, now) {
+				topic.Keys++
+			}
+		}
+		delete(merged.topics, name)
+		topics = append(topics, topic)
+	}
+	return topics[1:], nil
+}
+
+// ownedKeys counts the values in s under "~/", without those of layers, and under "work/". Only keys with prefix count.
+func ownedKeys(s *Snapshot, prefix string) (owned, work int) {
+	for _, e := range s.Entries() {
+		switch {
+		case e.Tombstone || !strings.HasPrefix(e.Key, prefix) || gossipstate.Shared(s.topic, e.Key):
+		case strings.HasPrefix(e.Key, gossipstate.WorkPrefix):
+			work++
+		case !gossipstate.Internal(e.Key):
+			owned++
+		}
+	}
+	return owned, work
+}
+
+// exportJoined calls take with the snapshots of one topic. They are all of the same moment, since a key may move from one owner to
+// another at any time.
+func (r *Replica) exportJoined(ctx context.Context, topic string, take func(*Snapshot) error) error {
+	var owners [][]wire.Update
+	joined := false
+	if err := r.do(ctx, func(t *loop) { owners, joined = allUpdates(t.topics[topic].state), r.hasTopic(topic) }); err != nil {
+		return err
+	}
+	if !joined {
+		return &UnknownTopicError{topic}
+	}
+	return takeSnapshots(r.domain(topic), owners, take)
+}
+
+// allUpdates returns the whole copy of each owner.
+func allUpdates(state *gossipstate.State) (owners [][]wire.Update) {
+	const overhead = 1 << 10
+	for _, item := range state.Items() {
+		owners = append(owners, state.Updates(wire.Want{Owner: item.Owner}, wire.MaxFrame-overhead))
+	}
+	return owners
+}
+
+func takeSnapshots(domain wire.Domain, owners [][]wire.Update, take func(*Snapshot) error) error {
+	for _, updates := range owners {
+		parts, faults := wire.VerifyBatch(domain, updates)
+		if err := errors.Join(faults...); err != nil {
+			return fmt.Errorf("a copy on topic %s: %w", domain.Topic, err)
+		}
+		if err := take(&Snapshot{topic: domain.Topic, parts: parts}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// remoteTopic is a temporary copy of a topic that this node has not joined.
+type remoteTopic struct {
+	r        *Replica
+	name     string
+	state    *gossipstate.State
+	received int // updates that were applied or staged
+}
+
+var errRemoteTooLarge = errors.New("it does not fit into this node's state.max_memory")
+
+func (c *remoteTopic) export(take func(*Snapshot) error) error {
+	return takeSnapshots(c.r.domain(c.name), allUpdates(c.state), take)
+}
+
+// read merges the copies of some holders. It fails unless at least one has sent all that it has.
+func (c *remoteTopic) read(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, backupTimeout)
+	defer cancel()
+	holders, err := c.r.Holders(ctx, c.name)
+	if err != nil {
+		return err
+	}
+	sources, failure := 0, errors.New("none of its holders is running")
+	for _, h := range holders {
+		if h.Assumed || h.Status == "dead" || h.Status == "left" || sources == backupSources {
+			continue
+		}
+		switch err := c.readFrom(ctx, h.ID); {
+		case err == nil:
+			sources++
+		case errors.Is(err, errRemoteTooLarge):
+			return errRemoteTooLarge
+		default:
+			failure = fmt.Errorf("no holder has sent it: %w", err)
+		}
+	}
+	if sources == 0 {
+		return failure
+	}
+	return nil
+}
+
+// readFrom runs sessions with p until the copy is at least as new as that of p.
+func (c *remoteTopic) readFrom(ctx context.Context, p peer.ID) error {
+	owner, err := OwnerOf(p)
+	if err != nil {
+		return err
+	}
+	if err := c.r.do(ctx, func(t *loop) { t.dialTarget(owner) }); err != nil {
+		return err
+	}
+	for failed := 0; ; {
+		before := c.received
+		_, err := c.r.withPeer(ctx, p, c.pull)
+		if err == nil || errors.Is(err, errRemoteTooLarge) {
+			return err
+		}
+		if c.received > before {
+			continue
+		}
+		if failed++; failed == backupAttempts {
+			return err
+		}
+		select {
+		case <-time.After(backupBackoff):
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+}
+
+// pull requests the owners in which the peer is ahead. It fails unless they have all arrived.
+func (c *remoteTopic) pull(ctx context.Context, s *session) error {
+	items, err := s.digests(c.name, nil)
+	if err != nil {
+		return err
+	}
+	if err := s.do(ctx, func(t *loop) {
+		items = slices.DeleteFunc(items, func(it wire.Item) bool { return t.access.refusal(c.name, it.Owner, it.Generation) != "" })
+	}); err != nil {
+		return err
+	}
+	for wants := range slices.Chunk(c.wants(items, s.owner()), wire.MaxFrameItems) {
+		if err := s.sendWants(c.name, wants); err != nil {
+			return err
+		}
+		if err := c.receive(s, answers(wants)); err != nil {
+			return err
+		}
+	}
+	if left := c.wants(items, s.owner()); len(left) > 0 {
+		return fmt.Errorf("the state of %s did not arrive", PeerOf(left[0].Owner))
+	}
+	return nil
+}
+
+// wants returns the requests for those of a peer's items that are newer than the copy.
+func (c *remoteTopic) wants(items []wire.Item, from wire.ID) (wants []wire.Want) {
+	for _, it := range items {
+		held, _ := c.state.Item(it.Owner)
+		if cmp.Or(cmp.Compare(it.Generation, held.Generation), cmp.Compare(it.Version, held.Version)) > 0 {
+			wants = append(wants, wire.Want{Owner: it.Owner, Generation: held.Generation, Version: held.Version, Staged: c.state.Staged(it.Owner, from)})
+		}
+	}
+	return wants
+}
+
+// receive applies updates until the peer sends Done.
+func (c *remoteTopic) receive(s *session, e expected) error {
+	for {
+		f, err := s.receive()
+		if err != nil || f.Done {
+			return err
+		}
+		if f.Update == nil || !e.update(f.Update.Update.Digest.Owner) {
+			return fmt.Errorf("%w: unexpected frame", wire.ErrMalformed)
+		}
+		v, err := wire.Verify(c.r.domain(c.name), f.Update.Update)
+		if err != nil {
+			return err
+		}
+		result, err := c.state.Apply(&v, s.owner(), time.Now())
+		if err != nil {
+			return err
+		}
+		if result.Outcome == gossipstate.Applied || result.Outcome == gossipstate.Staged {
+			c.received++
+		}
+		if c.state.Footprint() > c.r.cfg.MaxMemory {
+			return errRemoteTooLarge
+		}
+	}
+}

@@ -1,0 +1,191 @@
+// This file holds Restoration, which brings the access list and the keys of a backup into a network of other machines.
+
+package replica
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// Restoration restores the result of Backup. It treats keys like an Adoption, but takes the write rules from the backup's own
+// authorities, and omits the keys of layers, which describe processes that have ended.
+//
+// Add every snapshot in order, which changes nothing. Then call Begin, Access, and Keys for each topic. Each step can be repeated. A
+// Restoration is not safe for concurrent use.
+type Restoration struct {
+	r       *Replica
+	dryRun  bool
+	backup  *backup
+	own     *Snapshot      // of this node on members, if the backup is of the same network
+	foreign bool           // the backup is of another network
+	skipped map[string]int // owned keys of other nodes, by topic
+}
+
+// Restore begins the Restoration of a backup that was made in the named network, by a node configured with the given authorities.
+func (r *Replica) Restore(network string, authorities []peer.ID, o AdoptOptions) (*Restoration, error) {
+	b := newBackup(r, o.Prefix)
+	b.roots, b.lists = nil, gossipstate.New(gossipstate.DefaultConfig(wire.Domain{Network: network, Topic: wire.Members}))
+	for _, p := range authorities {
+		root, err := OwnerOf(p)
+		if err != nil {
+			return nil, err
+		}
+		b.roots = append(b.roots, root)
+	}
+	return &Restoration{r: r, dryRun: o.DryRun, backup: b, foreign: network != r.cfg.Network, skipped: map[string]int{}}, nil
+}
+
+// Add reads one snapshot, of any topic. Error: ErrBackupTooLarge.
+func (rs *Restoration) Add(s *Snapshot) error {
+	if err := rs.backup.add(s); err != nil {
+		return err
+	}
+	if s.Digest().Owner != rs.r.self {
+		owned, _ := ownedKeys(s, rs.backup.prefix)
+		rs.skipped[s.topic] += owned
+	} else if s.topic == wire.Members && !rs.foreign {
+		rs.own = s
+	}
+	if rs.backup.bytes > rs.r.cfg.MaxMemory {
+		return ErrBackupTooLarge
+	}
+	return nil
+}
+
+// ErrListLost means that this node is an authority that waits for its lost access list, and that a Restoration did not supply it.
+var ErrListLost = errors.New("this authority has lost its access list, and cannot write until it has it back")
+
+// Begin waits until this node can write. An authority that has lost its access list first takes its own from the backup.
+func (rs *Restoration) Begin(ctx context.Context) error {
+	select {
+	case <-rs.r.awaitingList:
+	case <-rs.r.ready:
+	case <-rs.r.idle:
+	case <-ctx.Done():
+	}
+	held := false
+	if err := rs.r.do(ctx, func(t *loop) { held = t.owners().isMember(rs.r.self) }); err != nil {
+		return err
+	}
+	switch {
+	case held:
+		return rs.r.awaitReady(ctx)
+	case rs.own == nil || rs.dryRun:
+		return ErrListLost
+	}
+	_, err := rs.r.Import(false).Add(ctx, rs.own)
+	return err
+}
+
+// Access adds the backup's rules to the access list; see [gossipstate.Access.Restore]. If any is missing, this node must be an
+// authority. Errors: those of EditAccess.
+func (rs *Restoration) Access(ctx context.Context) (added, kept int, err error) {
+	if rs.r.gate == nil {
+		return 0, 0, ErrOpenNetwork
+	}
+	saved := rs.backup.lists.Access(rs.backup.roots)
+	stopped := rs.r.do(ctx, func(t *loop) {
+		var edit []gossipstate.Mutation
+		switch edit, kept = t.access.list.Restore(saved); {
+		case len(edit) == 0:
+		case !t.access.list.Authority(rs.r.self):
+			err = ErrNoAuthority
+		case !rs.dryRun:
+			_, err = t.commit(t.members(), edit, time.Now())
+		}
+		added = len(edit)
+	})
+	return added, kept, errors.Join(stopped, err)
+}
+
+// RestoredKeys is the outcome of restoring one topic. Unchanged includes the keys whose value another running member holds, and
+// Skipped counts only those under "~/".
+type RestoredKeys struct {
+	Adopted
+	Forbidden int      // not written, because of a write rule
+	Allowed   []string // the prefixes of the write rules to which this node, an authority, has added itself; sorted
+}
+
+// Keys writes the backup's keys on one topic as this node's own, in one commit. Except in a dry run, this node must have joined the
+// topic. Errors: *UnknownTopicError and those of Topic.Write.
+func (rs *Restoration) Keys(ctx context.Context, topic string) (keys RestoredKeys, err error) {
+	stopped := rs.r.do(ctx, func(t *loop) { keys, err = rs.write(t, topic, time.Now()) })
+	return keys, errors.Join(stopped, rs.r.explainQuota(ctx, err))
+}
+
+func (rs *Restoration) write(t *loop, topic string, now time.Time) (RestoredKeys, error) {
+	tt := t.topics[topic]
+	if !rs.r.hasTopic(topic) {
+		if !rs.dryRun {
+			return RestoredKeys{}, &UnknownTopicError{topic}
+		}
+		tt = &topicState{name: topic, self: rs.r.self, state: gossipstate.New(gossipstate.DefaultConfig(rs.r.domain(topic)))}
+	}
+	out, mutations := rs.plan(t, tt, uint64(now.UnixMilli()))
+	if len(mutations) == 0 || !rs.r.hasTopic(topic) {
+		return out, nil
+	}
+	if _, err := t.fitQuota(tt, mutations, now); err != nil || rs.dryRun {
+		return out, err
+	}
+	var grants []gossipstate.Mutation
+	for _, m := range mutations {
+		if prefix, forbidden := rs.forbiddenBy(t, topic, m.Key); forbidden && !slices.Contains(out.Allowed, prefix) {
+			out.Allowed, grants = append(out.Allowed, prefix), append(grants, t.access.list.AllowWrite(rs.r.self, prefix)...)
+		}
+	}
+	if slices.Sort(out.Allowed); len(grants) > 0 {
+		if _, err := t.commit(t.members(), grants, now); err != nil {
+			return out, err
+		}
+	}
+	w := &ownWrite{mutations: mutations}
+	t.commitGroup(tt, []*ownWrite{w})
+	return out, w.err
+}
+
+// plan returns the mutations that restore a topic. now is in unix ms.
+func (rs *Restoration) plan(t *loop, tt *topicState, now uint64) (out RestoredKeys, mutations []gossipstate.Mutation) {
+	out.Skipped = rs.skipped[tt.name]
+	keys := maps.Clone(rs.backup.topics[tt.name])
+	maps.DeleteFunc(keys, func(key string, k *backupKey) bool {
+		if strings.HasPrefix(key, gossipstate.LayerPrefix) {
+			return true
+		}
+		held := tt.signed(key, tt.self)
+		present := sameValue(held.Entry, k.winner.Entry) && t.live.Status(held.Owner) == liveness.Alive
+		if present {
+			out.Unchanged++
+		}
+		return present
+	})
+	for _, m := range out.plan(tt, keys, now) {
+		switch _, forbidden := rs.forbiddenBy(t, tt.name, m.Key); {
+		case !forbidden || t.access.list.Authority(rs.r.self):
+			mutations = append(mutations, m)
+		case m.Delete:
+			out.Deleted, out.Forbidden = out.Deleted-1, out.Forbidden+1
+		default:
+			out.Written, out.Forbidden = out.Written-1, out.Forbidden+1
+		}
+	}
+	return out, mutations
+}
+
+// forbiddenBy returns the prefix of the write rule that keeps this node from writing key.
+func (rs *Restoration) forbiddenBy(t *loop, topic, key string) (prefix string, forbidden bool) {
+	if e, ok := errors.AsType[*NotAllowedError](t.access.checkWrite(topic, []gossipstate.Mutation{{Key: key}})); ok {
+		return e.Prefix, true
+	}
+	return "", false
+}

@@ -1,0 +1,59 @@
+package api
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/node/consensus/fsm"
+)
+
+// sampleBackup returns a backup with every kind of line.
+func sampleBackup(t *testing.T) (string, BackupReport) {
+	var b strings.Builder
+	report := BackupReport{Schema: backupReportSchema, Network: "lab", Topics: []BackupTopic{{Name: "main", Keys: 1}}, Log: &BackupLog{1, 1, 7}}
+	part := fsm.Part{Of: fsm.Summary{Token: 7, Last: 1}, Segment: fsm.Segment{Records: []fsm.Record{{Name: "e", Payload: []byte("pay 5")}}}}
+	w := newBackupWriter(&b, "lab")
+	require.NoError(t, errors.Join(
+		w.line(backupHead{Schema: backupSchema, Network: "lab"}), w.owner(snapshotOf(t, 1, gossipstate.Mutation{Key: "color"})),
+		w.line(backupLogPart{backupLogSchema, part.Encode()}), w.line(report), w.end()))
+	return b.String(), report
+}
+
+func TestVerifyBackupAcceptsReformattedFile(t *testing.T) {
+	file, want := sampleBackup(t)
+	var indented bytes.Buffer
+	for line := range strings.Lines(file) {
+		require.NoError(t, json.Indent(&indented, []byte(line), "", "  "))
+	}
+	for _, text := range []string{file, strings.TrimSpace(file), "\ufeff" + strings.ReplaceAll(file, "\n", "\r\n\r\n"), indented.String()} {
+		report, err := VerifyBackup(strings.NewReader(text))
+		require.NoError(t, err)
+		require.Equal(t, want, report)
+	}
+}
+
+func TestVerifyBackupRejectsDamage(t *testing.T) {
+	file, _ := sampleBackup(t)
+	lines := slices.Collect(strings.Lines(file))
+	damaged := []string{file + file, file + "x"}
+	for i, line := range lines {
+		with := func(text string) string { return strings.Join(slices.Replace(slices.Clone(lines), i, i+1, text), "") }
+		damaged = append(damaged, with(""), with(line+line), strings.Join(lines[:i], ""), strings.Join(lines[:i], "")+line[:len(line)/2])
+		for at := 0; at < len(line)-1 && i != 1; at++ { // the line of an owner is signed
+			flipped := []byte(line)
+			flipped[at] ^= 1
+			damaged = append(damaged, with(string(flipped)))
+		}
+	}
+	for _, text := range damaged {
+		_, err := VerifyBackup(strings.NewReader(text))
+		require.ErrorAs(t, err, new(*LineError), text)
+	}
+}
