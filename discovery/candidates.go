@@ -33,6 +33,7 @@ const (
 // candidate is a peer that may become a neighbour.
 type candidate struct {
 	id       peer.ID
+	worked   []ma.Multiaddr // of its latest direct connection; no other address displaces them
 	signed   []ma.Multiaddr // from its newest record
 	unsigned []ma.Multiaddr // advertised by others, newest first
 	group    string         // network group of its connection if there was one, otherwise of its addresses
@@ -66,7 +67,8 @@ type candidate struct {
 
 // addrs are where it may be dialled.
 func (c *candidate) addrs() []ma.Multiaddr {
-	return distinct(c.signed, c.unsigned)
+	all := distinct(c.worked, c.signed, c.unsigned)
+	return all[:min(len(all), 2*maxCandidateAddrs)] // as many as the peer cache holds
 }
 
 func (c *candidate) seat() seat { return seat{c.id, c.group} }
@@ -117,11 +119,11 @@ func newCandidates(self peer.ID, cfg Config, rng *rand.Rand) *candidates {
 	}
 }
 
-// offer adds info, or its new addresses. A known candidate keeps its backoff, because a mention does not prove that it
-// is reachable. The view is not affected: it learns of peers only by push and pull.
+// offer adds info, or its new addresses, best first. A known candidate keeps its backoff, because a mention does not
+// prove that it is reachable. The view is not affected: it learns of peers only by push and pull.
 func (t *candidates) offer(info peer.AddrInfo, now time.Time) {
 	c := t.entry(info.ID, now)
-	unsigned := distinct(boundAddrs(info.Addrs), c.unsigned)
+	unsigned := distinct(ma.FilterAddrs(info.Addrs, storable), c.unsigned)
 	c.unsigned = unsigned[:min(len(unsigned), maxCandidateAddrs)]
 	t.setGroup(c, groupOf(c.addrs()...), false)
 }
@@ -184,6 +186,22 @@ func (t *candidates) met(id peer.ID, group string, now time.Time) *candidate {
 	c.ours = true
 	t.view.observe(c.seat())
 	return c
+}
+
+// reached records the addresses that have led to id, if it is a candidate.
+func (t *candidates) reached(id peer.ID, worked []ma.Multiaddr) {
+	if c := t.byPeer[id]; c != nil && len(worked) > 0 {
+		c.worked = worked
+	}
+}
+
+// retrySoon ends the backoff of the candidates whose dials have failed, because this machine's network has changed.
+func (t *candidates) retrySoon(now time.Time) {
+	for _, c := range t.order {
+		if c.failures > 0 && !c.dialing {
+			c.due = minTime(c.due, now.Add(t.random(yield)))
+		}
+	}
 }
 
 // pushed records that the connected peer c opened an exchange.

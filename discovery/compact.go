@@ -28,7 +28,7 @@ func (t *candidates) compact(now time.Time) {
 	t.added, t.byPeer = 0, make(map[peer.ID]*candidate, len(all))
 	for _, c := range all {
 		c.id, c.group, c.record = peer.ID(strings.Clone(string(c.id))), strings.Clone(c.group), bytes.Clone(c.record)
-		c.signed, c.unsigned = cloneAddrs(c.signed), cloneAddrs(c.unsigned)
+		c.worked, c.signed, c.unsigned = cloneAddrs(c.worked), cloneAddrs(c.signed), cloneAddrs(c.unsigned)
 		t.byPeer[c.id] = c
 	}
 }

@@ -222,7 +222,7 @@ func (c *connector) take(info peer.AddrInfo) {
 	if len(info.Addrs) == 0 {
 		info.Addrs = c.host.Peerstore().Addrs(info.ID)
 	}
-	if info.Addrs = c.allowed(info.Addrs); len(info.Addrs) == 0 {
+	if info.Addrs = boundAddrs(c.allowed(info.Addrs)); len(info.Addrs) == 0 {
 		c.count.droppedAddress.Add(1)
 		return
 	}
@@ -243,6 +243,7 @@ func (c *connector) handle(e any) bool {
 	switch e := e.(type) {
 	case event.EvtPeerIdentificationCompleted:
 		changed := c.meet(e.Peer)
+		c.table.reached(e.Peer, c.allowed(workedAddrs(e.Conn, e.ListenAddrs)))
 		if e.SignedPeerRecord != nil && c.speaks(e.Peer) && c.link(e.Peer) != disconnected {
 			c.learn(e.Conn, e.SignedPeerRecord)
 		}
@@ -257,7 +258,7 @@ func (c *connector) handle(e any) bool {
 			return c.table.left(e.Peer, time.Now())
 		}
 		info := c.host.Peerstore().PeerInfo(e.Peer)
-		info.Addrs = c.allowed(info.Addrs)
+		info.Addrs = boundAddrs(c.allowed(info.Addrs))
 		c.table.lost(info, time.Now())
 		return true
 	}

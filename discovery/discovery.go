@@ -12,7 +12,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/p2p/host/eventbus"
-	"github.com/libp2p/zeroconf/v2"
 )
 
 // maxOffers is how many found peers may wait for the connector: as many as one lookup finds.
@@ -30,6 +29,8 @@ type Discovery struct {
 	announce announce
 	dht      atomic.Pointer[kademlia] // nil unless running
 
+	reannounce, requery chan struct{} // tell the two sides of mDNS that the interfaces have changed
+
 	connector  atomic.Pointer[connector] // nil before Run
 	remembered atomic.Pointer[[]Remembered]
 }
@@ -44,7 +45,7 @@ func New(h host.Host, cfg Config) (*Discovery, error) {
 	}
 	return &Discovery{
 		host: h, cfg: cfg, log: cfg.Logger, offers: make(chan peer.AddrInfo, maxOffers),
-		browse: zeroconf.Browse, announce: announceMDNS,
+		browse: browseMDNS, announce: announceMDNS, reannounce: make(chan struct{}, 1), requery: make(chan struct{}, 1),
 	}, nil
 }
 
@@ -71,6 +72,8 @@ func (d *Discovery) run(ctx context.Context, started func()) error {
 	wg.Go(func() { d.advertiseLoop(ctx, k, advertise) })
 	wg.Go(func() { d.lookupLoop(ctx, k, lookup) })
 	if d.cfg.MDNS {
+		_, state := multicastInterfaces()
+		wg.Go(func() { d.followInterfaces(ctx, state) })
 		wg.Go(func() { d.mdnsAnswer(ctx) })
 		wg.Go(func() { d.mdnsLoop(ctx, local) })
 	}

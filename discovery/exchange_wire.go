@@ -8,17 +8,12 @@ import (
 	"fmt"
 	"io"
 	"math/bits"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
 	envelopes "github.com/libp2p/go-libp2p/core/record"
 	ma "github.com/multiformats/go-multiaddr"
-	manet "github.com/multiformats/go-multiaddr/net"
-
-	"github.com/p2pnode/p2pnode/bootstrap"
 )
 
 const (
@@ -176,39 +171,4 @@ func verifyRecord(b []byte) (signedRecord, error) {
 		return signedRecord{}, fmt.Errorf("%w: a peer record has no address", errExchange)
 	}
 	return r, nil
-}
-
-// boundAddrs returns at most maxRecordAddrs of addrs. Any IP address may be the only reachable one, so no IP address
-// gets a second slot before each has one. Private ranges are interleaved, because a host has an address in each of its
-// container networks. Addresses for browsers come last.
-func boundAddrs(addrs []ma.Multiaddr) []ma.Multiaddr {
-	type slot struct {
-		addr ma.Multiaddr
-		rank [2]int // the number of earlier addresses with the same IP address, and in the same range
-	}
-	var slots []slot
-	ofIP, ofRange := map[string]int{}, map[string]int{}
-	for _, a := range addrs {
-		if len(a) == 0 || len(a.Bytes()) > maxAddrBytes {
-			continue
-		}
-		if bootstrap.BrowserTransport(a) != "" {
-			slots = append(slots, slot{a, [2]int{len(addrs)}})
-			continue
-		}
-		ip := a[0].Value()
-		within := ip
-		if manet.IsPrivateAddr(a) {
-			within, _, _ = strings.Cut(ip, ".")
-		}
-		slots = append(slots, slot{a, [2]int{ofIP[ip], ofRange[within]}})
-		ofIP[ip]++
-		ofRange[within]++
-	}
-	slices.SortStableFunc(slots, func(a, b slot) int { return slices.Compare(a.rank[:], b.rank[:]) })
-	var bounded []ma.Multiaddr
-	for _, p := range slots[:min(len(slots), maxRecordAddrs)] {
-		bounded = append(bounded, p.addr)
-	}
-	return bounded
 }

@@ -15,6 +15,7 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
 )
 
 // This is libp2p's mDNS discovery (github.com/libp2p/specs, discovery/mdns.md) with one difference. go-libp2p queries
@@ -22,7 +23,7 @@ import (
 // KB/s (measured), and the cost grows with the network. Here all nodes answer, but mostly those that are short of
 // neighbours query.
 
-// browse is zeroconf.Browse.
+// browse is browseMDNS.
 type browse func(ctx context.Context, service, domain string, entries chan<- *zeroconf.ServiceEntry, opts ...zeroconf.ClientOption) error
 
 // announce is announceMDNS: it answers questions for service with addrs until stop is called.
@@ -30,7 +31,10 @@ type announce func(service string, addrs []ma.Multiaddr) (stop func(), err error
 
 const (
 	maxMDNSRetry  = 5 * time.Minute
-	mdnsAddrCheck = time.Minute // between checks of this node's addresses; the swarm caches them for this long
+	mdnsAddrCheck = time.Minute // between checks of this node's addresses while its interfaces do not change
+
+	// mdnsAddrsPerPacket is how many addresses fit into an answer of one Ethernet frame. Bridges beyond that are left out.
+	mdnsAddrsPerPacket = 8
 
 	mdnsInterval = time.Hour        // between chances to query for a node that has enough neighbours: see mdnsAskers
 	mdnsBackoff  = time.Minute      // initial backoff with too few chosen neighbours; doubles up to mdnsInterval
@@ -92,12 +96,14 @@ func (d *Discovery) mdnsAnswer(ctx context.Context) {
 			if retry.now == 0 {
 				d.log.Warn("mDNS failed to start, retrying", "err", err)
 			}
-			sleep(ctx, retry.next(), nil, 0)
+			sleep(ctx, retry.next(), d.reannounce, 0)
 			continue
 		}
 		retry.reset()
 		for now := addrs; ctx.Err() == nil && slices.EqualFunc(now, addrs, ma.Multiaddr.Equal); now, _ = d.mdnsAddrs() {
-			sleep(ctx, mdnsAddrCheck, nil, 0)
+			if sleep(ctx, mdnsAddrCheck, d.reannounce, 0) {
+				break
+			}
 		}
 		stop()
 	}
@@ -105,18 +111,18 @@ func (d *Discovery) mdnsAnswer(ctx context.Context) {
 
 // mdnsAddrs are the addresses of this node, with its id, that others on a link may dial: one at least, in a fixed order.
 func (d *Discovery) mdnsAddrs() ([]ma.Multiaddr, error) {
-	listening, err := d.host.Network().InterfaceListenAddresses()
-	if err != nil {
-		return nil, err
-	}
-	listening = ma.FilterAddrs(listening, manet.IsThinWaist) // relays are of no use on a link, and its packets are small
+	listening := ma.FilterAddrs(d.host.Network().ListenAddresses(), manet.IsThinWaist) // relays are of no use on a link, and its packets are small
 	if len(listening) == 0 {
 		return nil, errors.New("the host listens on no IP address")
+	}
+	listening, err := manet.ResolveUnspecifiedAddresses(listening, nil) // the swarm's own list may be a minute old
+	if err != nil {
+		return nil, err
 	}
 	if forNodes := ma.FilterAddrs(listening, func(a ma.Multiaddr) bool { return bootstrap.BrowserTransport(a) == "" }); len(forNodes) > 0 {
 		listening = forNodes
 	}
-	return peer.AddrInfoToP2pAddrs(&peer.AddrInfo{ID: d.host.ID(), Addrs: ma.Unique(listening)})
+	return peer.AddrInfoToP2pAddrs(&peer.AddrInfo{ID: d.host.ID(), Addrs: addrrank.Trim(ma.Unique(listening), mdnsAddrsPerPacket)})
 }
 
 func announceMDNS(service string, addrs []ma.Multiaddr) (stop func(), err error) {
@@ -129,11 +135,17 @@ func announceMDNS(service string, addrs []ma.Multiaddr) (stop func(), err error)
 		texts[i] = mdnsAddress + addr.String()
 	}
 	name := mdnsName()
-	server, err := zeroconf.RegisterProxy(name, service, mdnsDomain, mdnsPort, name, []string{ip.String()}, texts, nil)
+	interfaces, _ := multicastInterfaces()
+	server, err := zeroconf.RegisterProxy(name, service, mdnsDomain, mdnsPort, name, []string{ip.String()}, texts, interfaces)
 	if err != nil {
 		return nil, err
 	}
 	return server.Shutdown, nil
+}
+
+func browseMDNS(ctx context.Context, service, domain string, entries chan<- *zeroconf.ServiceEntry, opts ...zeroconf.ClientOption) error {
+	interfaces, _ := multicastInterfaces()
+	return zeroconf.Browse(ctx, service, domain, entries, append(opts, zeroconf.SelectIfaces(interfaces))...)
 }
 
 // mdnsName is the name of a node's record, which the specification wants random, of 32 to 63 characters.
@@ -159,16 +171,38 @@ func (d *Discovery) mdnsAsk(ctx context.Context, most time.Duration, wake <-chan
 	asking.Go(func() {
 		retry := backoff{first: eagerRetry, most: maxMDNSRetry}
 		for ctx.Err() == nil {
-			entries, browsed := make(chan *zeroconf.ServiceEntry), make(chan struct{})
-			asking.Go(func() { d.takeEntries(entries, browsed) })
-			if err := d.browse(ctx, MDNSService(d.cfg.Network), mdnsDomain, entries); err != nil {
-				d.log.Debug("mDNS query failed, retrying", "err", err)
+			if !d.mdnsBrowse(ctx) {
+				sleep(ctx, retry.next(), d.requery, 0)
 			}
-			close(browsed)
-			sleep(ctx, retry.next(), nil, 0)
 		}
 	})
 	for end := time.Now().Add(most); wanted() && sleep(ctx, time.Until(end), wake, 0); {
+	}
+}
+
+// mdnsBrowse queries until ctx is done, browsing fails or the interfaces change. It reports whether they have changed.
+func (d *Discovery) mdnsBrowse(ctx context.Context) (changed bool) {
+	select {
+	case <-d.requery: // from before this query
+	default:
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	defer running.Wait()
+	defer cancel()
+	entries, browsed := make(chan *zeroconf.ServiceEntry), make(chan struct{})
+	running.Go(func() { d.takeEntries(entries, browsed) })
+	running.Go(func() {
+		defer close(browsed)
+		if err := d.browse(ctx, MDNSService(d.cfg.Network), mdnsDomain, entries); err != nil {
+			d.log.Debug("mDNS query failed, retrying", "err", err)
+		}
+	})
+	select {
+	case <-d.requery:
+		return true
+	case <-browsed:
+		return false
 	}
 }
 

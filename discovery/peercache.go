@@ -55,7 +55,8 @@ func (t *candidates) restore(r Remembered, now time.Time) {
 	if r.Info.ID == t.self || len(r.Info.Addrs) == 0 {
 		return
 	}
-	t.offer(r.Info, now)
+	t.offer(peer.AddrInfo{ID: r.Info.ID, Addrs: boundAddrs(r.Info.Addrs)}, now)
+	t.reached(r.Info.ID, boundAddrs(r.Info.Addrs[:min(len(r.Info.Addrs), maxWorkedAddrs)])) // the cache lists them first
 	c := t.byPeer[r.Info.ID]
 	c.lostAt, c.heard, c.failedAt = r.Alive, r.Alive, r.Failed
 	c.failures = max(0, min(r.Failures, maxFailures))

@@ -10,8 +10,13 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
+
+// manyAddrs is the number of addresses beyond which container bridges are not advertised. Peer exchange passes on records of up to 1 KiB,
+// which hold about 60 IPv4 addresses.
+const manyAddrs = 24
 
 // advertisedAddrs is the host's address factory. It returns network.announce if that is set, and otherwise the detected
 // addresses, corrected by the current interfaces and without unconfirmed observed addresses. It then adds
@@ -24,6 +29,9 @@ func (n *Node) advertisedAddrs(found []multiaddr.Multiaddr) []multiaddr.Multiadd
 		found = n.interfaces.Amend(found, *listening, time.Now())
 		if n.nat != nil {
 			found = slices.DeleteFunc(found, func(addr multiaddr.Multiaddr) bool { return n.nat.Unconfirmed(addr) })
+		}
+		if len(found) > manyAddrs {
+			found = addrrank.Trim(multiaddr.Unique(found), manyAddrs) // sorted, so that the same ones stay
 		}
 	}
 	return truncateToRecord(slices.DeleteFunc(append(addrs.MustParse(c.AnnounceAdd), found...), func(addr multiaddr.Multiaddr) bool {

@@ -36,6 +36,7 @@ const (
 	CodeMissingPeerID        = "missing-peer-id"
 	CodeBadPeerID            = "bad-peer-id"
 	CodeUnusableMultiaddr    = "unusable-multiaddr"
+	CodePathMTU              = "path-mtu"
 	CodePortInUse            = "port-in-use"
 	CodeListenLost           = "listen-lost"
 	CodeDataDirLocked        = "data-dir-locked"
@@ -226,6 +227,7 @@ var explanations = [...]Explanation{
 	{CodeNotVerified, ExitCheck, 0, "the proof or a line of the export failed verification, or does not match the requested owner, network or topic"},
 	{CodeNothingFound, ExitNotFound, 0, "the whole range was searched and no nonce meets the target"},
 	{CodeOpenNetwork, ExitRefused, 403, "the network is open and has no access list: set network.authorities to use one"},
+	{CodePathMTU, ExitCheck, 0, "the path to a peer silently drops packets that this machine's MTU allows, as a tunnel or an overlay network can; TCP stalls there, and nodes change to QUIC"},
 	{CodePeerIDMismatch, 0, 0, "the peer at that address has a different peer id than expected"},
 	{CodePeerUnreachable, ExitTimeout, 504, "none of the peer's addresses is reachable; the error lists the reason for each"},
 	{CodePortInUse, ExitConflict, 0, "another process is using the port: stop that process, or listen on port 0 to pick a free port"},

@@ -60,6 +60,7 @@ func (n *Node) makeHost(key crypto.PrivKey) error {
 	if err != nil {
 		return err
 	}
+	n.paths = p2phost.NewPaths()
 	secured, err := n.transports(resources)
 	if err != nil {
 		return err
@@ -85,7 +86,7 @@ func (n *Node) makeHost(key crypto.PrivKey) error {
 		libp2p.ConnectionManager(connections),
 		libp2p.UserAgent("p2pnode/" + n.info.Version),
 		libp2p.AddrsFactory(n.advertisedAddrs),
-		libp2p.SwarmOpts(swarm.WithDialRanker(p2phost.RankDials)),
+		libp2p.SwarmOpts(swarm.WithDialRanker(n.paths.RankDials)),
 		// Disable black hole detection: after a long outage it would block the dials needed to reconnect.
 		libp2p.UDPBlackHoleSuccessCounter(nil),
 		libp2p.IPv6BlackHoleSuccessCounter(nil),
@@ -142,7 +143,7 @@ func (n *Node) transports(resources network.ResourceManager) (libp2p.Option, err
 			return p2phost.FaultyTransports(faults, resources)
 		}
 	}
-	return p2phost.Transports()
+	return n.paths.Transports()
 }
 
 // listenable returns the addresses whose ports can be bound. It fails if none can, or if any cannot and listen_strict is

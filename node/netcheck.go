@@ -202,7 +202,7 @@ func (n *Node) Netcheck(ctx context.Context, about peer.ID) (Netcheck, error) {
 	if about != "" {
 		c.Peer = n.checkPeer(about)
 	}
-	c.Causes = n.accessCauses(ctx)
+	c.Causes = append(n.accessCauses(ctx), n.mtuCauses(ctx, c.Dials, about == "")...)
 	c.diagnose()
 	return c, nil
 }

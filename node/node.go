@@ -75,6 +75,7 @@ type Node struct {
 	newList bool // Options.NewList
 
 	interfaces *nat.Interfaces
+	paths      *p2phost.Paths
 	noAnnounce []netip.Prefix                        // addresses that are never advertised
 	nat        *nat.Manager                          // nil in profile local
 	closeRelay func() error                          // stops the relay service; nil if there is none
@@ -376,6 +377,7 @@ func (n *Node) Run(ctx context.Context) error {
 	g.Go(func() error { return n.networkFilter.Run(inner) })
 	if n.nat != nil {
 		g.Go(func() error { return n.nat.Run(inner) })
+		g.Go(func() error { return n.paths.Run(inner, n.host, n.log) })
 	}
 	g.Go(func() error {
 		select {

@@ -16,6 +16,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
 )
@@ -176,7 +177,7 @@ func memberOf(m replica.Member, reach node.Reach, skew time.Duration) Member {
 	if !m.Self {
 		out.LastHeard = stamp(m.Heard)
 	}
-	for _, addr := range reach.Addrs[:min(len(reach.Addrs), maxAddrs)] {
+	for _, addr := range addrrank.Best(reach.Addrs, maxAddrs) {
 		out.Addrs = append(out.Addrs, addr.String())
 	}
 	if reach.Protocol > 0 {

@@ -20,6 +20,7 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/host/peerstore/pstoremem"
 	"github.com/multiformats/go-multiaddr"
 
+	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
@@ -64,14 +65,15 @@ func NewPeerstore() (peerstore.Peerstore, error) {
 	return boundedPeerstore{ps, certified, new(sync.Mutex), expiring}, nil
 }
 
-// AddAddrs implements peerstore.AddrBook.
+// AddAddrs implements peerstore.AddrBook. It leaves out most of a peer's container bridges, because the wrapped store evicts arbitrary
+// addresses at its limit.
 func (k boundedPeerstore) AddAddrs(p peer.ID, addrs []multiaddr.Multiaddr, ttl time.Duration) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if ttl < peerstore.ConnectedAddrTTL {
 		k.touch(p)
 	}
-	k.Peerstore.AddAddrs(p, addrs, ttl)
+	k.Peerstore.AddAddrs(p, addrrank.Trim(addrs, maxPeerAddrs/2), ttl)
 }
 
 // SetProtocols implements peerstore.ProtoBook. The wrapped store would keep none of a list that exceeds its limit. This one keeps as
@@ -131,10 +133,10 @@ func (k boundedPeerstore) UpdateAddrs(p peer.ID, oldTTL, newTTL time.Duration) {
 	}
 	addrs, signed := k.Addrs(p), k.GetPeerRecord(p)
 	k.ClearAddrs(p)
-	k.AddAddrs(p, addrs, newTTL)
 	if signed != nil {
 		_, _ = k.ConsumePeerRecord(signed, newTTL) // it was accepted before
 	}
+	k.AddAddrs(p, addrrank.Best(addrs, maxPeerAddrs), newTTL)
 }
 
 // PubsubHost wraps the host that is given to gossipsub. gossipsub copies every peer's addresses into a second address book,

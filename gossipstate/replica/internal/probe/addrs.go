@@ -10,6 +10,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
 )
 
 // maxDialAddrs is how many addresses of one peer are dialled.
@@ -39,7 +40,7 @@ func (pr *Prober) Dialable(p peer.ID, signed []multiaddr.Multiaddr) []multiaddr.
 	}
 	for _, addr := range known {
 		addr, id := peer.SplitAddr(addr)
-		if addr == nil || id != "" && id != p || len(selected) == maxDialAddrs {
+		if addr == nil || id != "" && id != p {
 			continue
 		}
 		if relay, relayed := RelayOf(addr); relayed && pr.Host.Network().Connectedness(relay) != network.Connected {
@@ -56,7 +57,7 @@ func (pr *Prober) Dialable(p peer.ID, signed []multiaddr.Multiaddr) []multiaddr.
 			selected = append(selected, addr)
 		}
 	}
-	return selected
+	return addrrank.Best(selected, maxDialAddrs)
 }
 
 // conclusiveAddrs returns the addresses that must all refuse a connection to show that the peer has stopped. That is port, if it is
