@@ -89,7 +89,8 @@ func (t *loop) redialNodes(now time.Time) {
 	}
 }
 
-// AwaitSync blocks until the follower has received everything that one peer holds. Unlike Ready, it does not give up after
+// AwaitSync blocks until the follower has received everything that one peer holds, and each topic that this peer lacks from a member
+// that has it, if one can be reached. Unlike Ready, it does not give up after
 // Config.FirstSync. In a network with authorities, it returns ErrNotAdmitted for as long as the host is refused; the follower keeps
 // redialling, and so joins when it has been granted membership. It returns ErrMemoryFull for as long as any state does not fit into
 // Config.MaxMemory. Other errors: ErrStopped, or that of ctx.
@@ -102,6 +103,9 @@ func (f *Follower) AwaitSync(ctx context.Context) error {
 	case <-refused:
 	case <-exceeded:
 	case <-synced:
+		if err := f.r.awaitHolders(ctx); err != nil {
+			return err
+		}
 	case <-ctx.Done():
 		return ctx.Err()
 	case <-f.r.idle:

@@ -263,3 +263,18 @@ func TestWhatALaterVersionAddsPassesThroughUnchanged(t *testing.T) {
 		requireSame(late, "by sync, from a node that has it from disk")
 	})
 }
+
+func TestFollowerAwaitsTopicThatItsFirstNodeLacks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		holder := c.start(withConfig(func(cfg *Config) { cfg.AdvertiseAddrs = true }))
+		entry := c.start(withConfig(func(cfg *Config) { cfg.Topics = []string{"other"} }))
+		c.line(holder, entry)
+		holder.set(t, "color", "teal")
+		time.Sleep(15 * time.Second)
+		follower := c.start(asFollower())
+		c.line(entry, follower)
+		require.NoError(t, (&Follower{follower.Replica}).AwaitSync(t.Context()))
+		require.Equal(t, "teal", follower.get(t, "color"))
+	})
+}
