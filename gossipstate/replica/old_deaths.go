@@ -22,11 +22,14 @@ type storedDeaths struct {
 	changed  bool                                   // the stored list is out of date
 }
 
+// deathsRecord names the list among the local records of the store.
+const deathsRecord = "deaths"
+
 // deathsChunk is the size in bytes of the longest list of accusations. The stored list is a sequence of such lists.
 const deathsChunk = liveness.MaxAccusations * 69
 
 func (s *storedDeaths) load(st *store.Store) error {
-	encoded, err := st.Deaths()
+	encoded, err := st.Local(deathsRecord)
 	if err != nil {
 		return fmt.Errorf("loading the dead members: %w", err)
 	}

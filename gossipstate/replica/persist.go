@@ -315,7 +315,7 @@ func (b diskBatch) commit(st *store.Store) error {
 		}
 	}
 	if b.deaths != nil {
-		if err := st.SetDeaths(b.deaths); err != nil {
+		if err := st.SetLocal(deathsRecord, b.deaths); err != nil {
 			return err
 		}
 	}

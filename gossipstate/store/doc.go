@@ -6,7 +6,6 @@
 //	                     "local/<name>"  see [Store.SetLocal]
 //	                     "generation"  u64  the last one issued
 //	                     "new"         owner: this node's identity, until its first commit
-//	                     "deaths"      the dead members with their last proofs of life, encoded as accusations
 //	topic/<name> crc32c  owner         last life (i64 unix ms, 0 unknown) | u16 length, digest bytes | signature |
 //	                                   first seen (i64 unix ms, left out when unknown)
 //	                     owner | key   entry, encoded as inside an Update
