@@ -206,8 +206,8 @@ type MembershipConfig struct {
 	SuspicionMin time.Duration `toml:"suspicion_min"`
 
 	// ForgetAfter is how long the state of a dead or departed member is kept. 1m to 720h, which is the length of the
-	// quarantine that follows; default 24h. The member's shared keys survive if a node has adopted them: see
-	// StateConfig.Keep.
+	// quarantine that follows; default 24h. Except in an open wan network, this node's own downtime does not count, and the state
+	// stays for as long as it has shared keys that no node has adopted: see StateConfig.Keep.
 	ForgetAfter time.Duration `toml:"forget_after"`
 
 	// MaxClockSkew is the wall-clock difference at which the node warns. 1s to 24h; default 60s. Clock skew never loses or

@@ -183,6 +183,10 @@ func (p *removalPlan) account(topic string, c keyCount) {
 		p.object(fmt.Sprintf("the other holders of topic %s have no capacity for %d of its keys", topic, c.Left),
 			"add a node that holds the topic, or delete keys")
 	}
+	if c.Jobs > 0 {
+		p.warn(CodeKeysAtRisk, fmt.Sprintf("the running jobs that %s submitted on topic %s are canceled: %d", label(p.member), topic, c.Jobs),
+			"let them finish first, or submit them again on another node")
+	}
 	t.Removed = min(t.Removed, all)
 	if t.Kept = all - t.Removed; all+c.Owned > 0 {
 		p.result.Topics = append(p.result.Topics, t)

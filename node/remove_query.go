@@ -23,6 +23,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node/consensus"
 	"github.com/p2pnode/p2pnode/node/query"
+	"github.com/p2pnode/p2pnode/nonce"
 )
 
 const (
@@ -37,6 +38,7 @@ const (
 
 	maxRingsNamed = 32                     // in one answer
 	busyRetry     = 250 * time.Millisecond // a member answers five queries a second
+	listWait      = 3 * time.Second        // for a grant that was made just before the command (guess)
 )
 
 type removalRequest struct {
@@ -44,6 +46,8 @@ type removalRequest struct {
 	Member     peer.ID `json:"member"`
 	Own        bool    `json:"own,omitzero"`
 	Unverified bool    `json:"unverified,omitzero"`
+
+	ListVersion gossipstate.Version `json:"list_version,omitzero"` // of the authority's state on members
 
 	// Only for stepAdopt.
 	Topic      string                 `json:"topic,omitzero"`
@@ -84,6 +88,7 @@ type keyCount struct {
 	KnownSince      int64                  `json:"known_since,omitzero"`
 	UnverifiedSince int64                  `json:"unverified_since,omitzero"`
 
+	Jobs  int  `json:"jobs,omitzero"`   // running jobs that the member submitted
 	InUse bool `json:"in_use,omitzero"` // only from the member itself: the topic has a shared key of any writer
 }
 
@@ -94,7 +99,7 @@ func (c keyCount) compare(other keyCount) int {
 
 // askAll sends req to targets and returns their answers. It asks again those that are busy.
 func (r *remover) askAll(ctx context.Context, targets []peer.ID, req removalRequest, timeout time.Duration) (answers []query.Answer, _ error) {
-	req.Member = r.member.ID
+	req.Member, req.ListVersion = r.member.ID, versionOf(r.n.info.ID, r.members)
 	payload, err := json.Marshal(req)
 	if err != nil {
 		return nil, err
@@ -195,11 +200,28 @@ func (n *Node) answerRemove(ctx context.Context, q query.Request) ([]byte, error
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
+	n.awaitList(ctx, q.From, req.ListVersion)
 	result, err := n.removalStep(ctx, &req)
 	if err != nil {
 		return nil, err
 	}
 	return json.Marshal(result)
+}
+
+// awaitList waits up to listWait for a version of an authority's state on members.
+func (n *Node) awaitList(ctx context.Context, authority peer.ID, version gossipstate.Version) {
+	for giveUp := time.Now().Add(listWait); time.Now().Before(giveUp); time.Sleep(listWait / 100) {
+		if members, err := n.replica.Members(ctx); err != nil || versionOf(authority, members) >= version {
+			return
+		}
+	}
+}
+
+func versionOf(id peer.ID, members []replica.Member) gossipstate.Version {
+	if i := slices.IndexFunc(members, func(m replica.Member) bool { return m.ID == id }); i >= 0 {
+		return members[i].Version
+	}
+	return 0
 }
 
 func (n *Node) removalStep(ctx context.Context, req *removalRequest) (any, error) {
@@ -241,10 +263,27 @@ func (n *Node) takeOver(ctx context.Context, name string, req *removalRequest) (
 		Adopted: t.Adopted, Left: t.Left, Forbidden: t.Forbidden,
 		KnownSince: max(0, t.KnownSince.UnixMilli()), UnverifiedSince: max(0, t.UnverifiedSince.UnixMilli()),
 	}
+	if err == nil && req.Step == stepSurvey {
+		c.Jobs, err = n.runningJobsOf(ctx, name, req.Member)
+	}
 	if err == nil && req.Member == n.info.ID {
 		c.InUse, err = hasSharedKey(ctx, topic, name)
 	}
 	return c, err
+}
+
+func (n *Node) runningJobsOf(ctx context.Context, topic string, submitter peer.ID) (count int, _ error) {
+	s, err := n.services(topic)
+	if err != nil {
+		return 0, err
+	}
+	jobs, err := s.pool.Jobs(ctx)
+	for _, j := range jobs {
+		if j.State == nonce.Running && replica.PeerOf(gossipstate.ID(j.Submitter)) == submitter {
+			count++
+		}
+	}
+	return count, err
 }
 
 func hasSharedKey(ctx context.Context, topic *replica.Topic, name string) (bool, error) {

@@ -17,7 +17,7 @@ import (
 
 const removePath = "/v1/access/remove"
 
-// Removal is a request to end a membership. At most one of Retire, KeepKeys and DropKeys may be set. Without any, the member is revoked:
+// Removal is a request to end a membership. DropKeys excludes Retire and KeepKeys. Without any of them, the member is revoked:
 // the shared keys that it wrote are removed, unless it is an authority, and those that it keeps for others stay.
 type Removal struct {
 	Peer     string `json:"peer" minLength:"1" maxLength:"128" doc:"peer ID, node name or unique ID suffix"`

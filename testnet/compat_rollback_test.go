@@ -1,0 +1,38 @@
+package testnet
+
+import (
+	"fmt"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
+)
+
+func TestCompatReleasesRefuseOnlyAMarkedStore(t *testing.T) {
+	t.Parallel()
+	n := up(t, 1)
+	runs := func(binary string, keys int) {
+		t.Helper()
+		_, err := Restart(t.Context(), n.using(binary).o, "n1")
+		require.NoError(t, err)
+		require.Len(t, n.appValues("n1"), keys)
+	}
+	n.set("n1", "app/small", "v")
+	runs(testbin.Release(t, "0.1"), 1)
+	runs(currentBinary(t), 1)
+
+	for i := range 20 {
+		n.set("n1", fmt.Sprint("app/", i), strings.Repeat("x", 60_000))
+	}
+	n.kill("n1")
+	out, err := exec.CommandContext(n.within(soon), testbin.Release(t, "0.1"), "run", "--home", n.l.home("n1"), "--profile", "local").CombinedOutput()
+	require.Error(t, err)
+	require.Contains(t, string(out), "written by a newer version")
+
+	out, err = exec.CommandContext(n.within(soon), currentBinary(t), "--home", n.l.home("n1"), "state", "allow-rollback").CombinedOutput()
+	require.NoError(t, err, string(out))
+	runs(testbin.Release(t, "0.2"), 21)
+}
