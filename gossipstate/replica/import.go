@@ -44,7 +44,7 @@ type Import struct {
 // Transient describes the imported keys whose owners are not running. They are dropped when their owner is forgotten, unless
 // a node adopts them first: see Adoption. The zero value means that there are none.
 type Transient struct {
-	Keys  int       // live keys on topics other than members
+	Keys  int       // live keys on topics other than members; in a trusted network only owned ones, since shared keys stay
 	Until time.Time // when the first of their owners will be forgotten
 }
 
@@ -66,7 +66,7 @@ func (im *Import) noteTransient(t *loop, s *Snapshot, age time.Duration, now tim
 	}
 	keys := 0
 	for _, e := range s.Entries() {
-		if readable(&e, uint64(now.UnixMilli())) {
+		if readable(&e, uint64(now.UnixMilli())) && !(t.retention.trusted && gossipstate.Shared(s.topic, e.Key)) {
 			keys++
 		}
 	}

@@ -95,7 +95,7 @@ func (r *ImportReport) takeAll(ctx context.Context, in *ExportReader, importer I
 	if im, ok := importer.(interface{ Transient() replica.Transient }); ok && im.Transient().Keys > 0 {
 		t := im.Transient()
 		r.warn(fmt.Sprintf("keys that will not last, because their owners are not running: %d; they can be dropped from %s on (membership.forget_after)",
-			t.Keys, t.Until.UTC().Format(time.RFC3339)), "to keep the shared keys, run 'p2pnode state import --adopt'")
+			t.Keys, t.Until.UTC().Format(time.RFC3339)), "keys under ~/ and work/ need their owner; to keep shared keys in an open wan network, run 'p2pnode state import --adopt'")
 	}
 	return err
 }
