@@ -134,7 +134,11 @@ func (r *backupReader) decode(line []byte, v any) error {
 	if err := r.sum.line(line); err != nil {
 		return err
 	}
-	return json.Unmarshal(line, v)
+	err := json.Unmarshal(line, v)
+	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
+		return fmt.Errorf("%s: unexpected %s", wrong.Field, clip(wrong.Value))
+	}
+	return err
 }
 
 // readAll reads the other lines, and calls take with each owner's state. Nothing may be acted on unless it returns nil.
