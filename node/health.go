@@ -221,6 +221,10 @@ func keyCheck(file string, self peer.ID) Check {
 	return c
 }
 
+// fullBelow is the free disk space below which the disk counts as full, since a large value no longer fits. Small writes may still succeed
+// on the store's spare pages, so their success does not show that space was freed.
+const fullBelow = 128 << 10
+
 // diskCheck checks the free disk space. fault is the error of the last write of this node's own state, or nil.
 func (n *Node) diskCheck(fault error) Check {
 	if n.cfg.inMemory() {
@@ -228,7 +232,7 @@ func (n *Node) diskCheck(fault error) Check {
 	}
 	free, total, err := diskSpace(n.cfg.DataDir)
 	c := Check{Name: "storage", Status: CheckOK, Detail: fmt.Sprintf("%s free of %s", formatBytes(free), formatBytes(total))}
-	if err == nil && free == 0 {
+	if err == nil && free < fullBelow {
 		fault = syscall.ENOSPC
 	}
 	switch {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
@@ -257,8 +258,11 @@ func identityProblems(i replica.Identity) []Problem {
 	return all
 }
 
-// storageProblems reports a failure to write this node's own state to disk.
+// storageProblems reports a full disk, or a failure to write this node's own state to disk.
 func storageProblems(dir string, s replica.Storage) []Problem {
+	if free, _, err := diskSpace(dir); err == nil && free < fullBelow {
+		s.Fault = syscall.ENOSPC
+	}
 	if s.Fault == nil || errors.Is(s.Fault, store.ErrClosed) { // ErrClosed: the node is stopping
 		return nil
 	}

@@ -57,6 +57,7 @@ func onAFullDisk(t *testing.T, binary string) {
 	require.NoError(t, err)
 	ballast := filepath.Join(s.home, "ballast")
 	fillDisk(t, ballast)
+	require.True(t, saysDiskFull(t, s), "although the last write has succeeded")
 
 	// bbolt has some pages of its own to fill first.
 	value := bytes.Repeat([]byte("v"), 60_000)
