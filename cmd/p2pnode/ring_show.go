@@ -117,7 +117,7 @@ Nodes that show the same fingerprint place every key identically. With --quiet, 
 		},
 	}
 	replicasFlag(c, &replicas)
-	c.Flags().BoolVar(&all, "all", false, "also ask every live node for its fingerprint, and compare them")
+	c.Flags().BoolVar(&all, "all", false, "also ask every live holder of the topic for its fingerprint, and compare them")
 	return c
 }
 

@@ -54,7 +54,7 @@ func TestTheBackstopRestsWhileBeatsShowThatAllTopicsAgree(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 		require.InDelta(t, 5, syncs(confirmed), 1, "one a minute")
 		require.Greater(t, syncs(lonely), 20, "it has fewer neighbours than it wants")
-		require.Greater(t, syncs(further), 20, "no beat says anything of one topic")
+		require.InDelta(t, 5, syncs(further), 1, "no peer holds its other topic")
 		confirmed.inLoop(t, func(tb *loop) {
 			now := time.Now()
 			assert.True(t, tb.links[lonely.host.ID()].beats.Confirms)
@@ -85,7 +85,7 @@ func TestANodeRenewsItsBeatChainAndStaysAliveThoughItsDiskTakesNoWrites(t *testi
 		within(t, 5*time.Second, "all agree", func() bool { return c.equal(c.nodes...) })
 		require.NoError(t, st.Close())
 		time.Sleep(2 * time.Minute) // the tombstone need not be kept any more, but cannot be dropped
-		require.EqualValues(t, 1, a.digest(t, "members", a.self).Entries)
+		require.EqualValues(t, 2, a.digest(t, "members", a.self).Entries, "the tombstone and the topic list")
 		a.renewIn(t, 20)
 		within(t, 5*time.Second, "all know the short chain", func() bool { return c.equal(c.nodes...) })
 		short := a.digest(t, "members", a.self)

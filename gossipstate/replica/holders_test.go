@@ -208,25 +208,19 @@ func TestTopicListOlderThanTheAgentIsIgnored(t *testing.T) {
 	})
 }
 
-func TestIdleTrafficIgnoresTopicsOfOtherMembers(t *testing.T) {
-	idleBytes := func(foreign int) (bytes uint64) {
-		synctest.Test(t, func(t *testing.T) {
-			c := newCluster(t)
-			hub, topics := c.start(), []string{"main"}
-			for i := range foreign {
-				topics = append(topics, fmt.Sprint("topic-", i))
-			}
-			c.spokes(hub, 4, dialable(), holderOf(topics...))
-			total := func() uint64 {
-				return hub.count(CountBeatBytes, "in") + hub.count(CountBeatBytes, "out") + hub.count(CountSyncBytes, "in") + hub.count(CountSyncBytes, "out")
-			}
-			time.Sleep(20 * time.Second)
-			before := total()
-			time.Sleep(2 * time.Minute)
-			bytes = (total() - before) / 120
-			t.Logf("%d B/s beside %d other topics", bytes, foreign)
-		})
-		return bytes
-	}
-	require.InEpsilon(t, idleBytes(0), idleBytes(wire.MaxTopics-2), 0.1)
+func TestSyncCostIgnoresTopicsThatThePeerLacks(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		hub, topics := c.start(), []string{"main"}
+		for i := range wire.MaxTopics - 2 {
+			topics = append(topics, fmt.Sprint("topic-", i))
+		}
+		few, many := c.spokes(hub, 1)[0], c.spokes(hub, 1, holderOf(topics...))[0]
+		sent := func(n *node) int {
+			s, err := n.syncWith(t.Context(), hub.host.ID())
+			require.NoError(t, err)
+			return s.framer.sent
+		}
+		require.Equal(t, sent(few), sent(many))
+	})
 }

@@ -227,7 +227,7 @@ type WriteOptions struct {
 	ContentType string        // Set only; "": text/plain for printable UTF-8, else application/octet-stream
 	TTL         time.Duration // Set only; at least 1 s, or 0 for no expiry
 	IfVersion   *uint64       // write only if the key is at this version (0: absent); else the code is version-conflict
-	Wait        string        // a number or "all": return once that many other live members have the write; "": do not wait
+	Wait        string        // a number or "all": return once that many other live holders of the topic have the write; "": do not wait
 	WaitTimeout time.Duration // 0: 10 s; if it expires or the node stops, the code is not-seen, but the write is kept
 }
 
@@ -383,7 +383,7 @@ func (c *Client) Digest(ctx context.Context) (Digest, error) {
 	return get[Digest](ctx, c, "/v1/digest", c.params())
 }
 
-// Ask queries every live member for its digest of the topic, and compares each with the node's own.
+// Ask queries every live holder for its digest of the topic, and compares each with the node's own.
 func (c *Client) Ask(ctx context.Context) (Agreements, error) {
 	return get[Agreements](ctx, c, "/v1/digest", c.params("all", "true"))
 }

@@ -69,7 +69,7 @@ type broadcastInput struct {
 	Order       string `query:"order" enum:"fifo,causal,total" default:"fifo" doc:"fifo: delivered after this node's earlier events; causal: also after the causal events that this node has received; total: committed by the voters, in one order for all subscribers"`
 	ID          string `query:"id" doc:"with order=total: up to 128 bytes; if one of the last 16,384 records with an id has this name and id, nothing is added"`
 	Fence       string `query:"fence" doc:"with order=total: LOCK:TOKEN; the record is refused unless the token holds the lock"`
-	Wait        string `query:"wait" pattern:"^(all|[1-9][0-9]{0,4})$" patternDescription:"a number of members, or all" doc:"respond once this many other live members have the event: a number, or all"`
+	Wait        string `query:"wait" pattern:"^(all|[1-9][0-9]{0,4})$" patternDescription:"a number of members, or all" doc:"respond once this many other live holders of the topic have the event: a number, or all"`
 	WaitTimeout string `query:"wait_timeout" maxLength:"16" default:"10s" doc:"how long to wait, at most 10m; if it expires or the node stops, the response is 504 not-seen, but the event is still delivered"`
 	RawBody     []byte
 }

@@ -54,7 +54,7 @@ func (s *Server) registerState(api huma.API) {
 	huma.Register(api, operation(api, http.MethodGet, "/v1/proof/{key...}", "state-prove",
 		"Get a proof, verifiable offline, that the owner signed an entry or its tombstone"), s.prove)
 	huma.Register(api, operation(api, http.MethodGet, "/v1/digest", "digest",
-		"Get the digest of a topic and, with all, the digest of every live member"), s.digest)
+		"Get the digest of a topic and, with all, the digest of every live holder"), s.digest)
 }
 
 // topic finds the topic that a request names.
@@ -292,7 +292,7 @@ type WriteParams struct {
 	KeyParam
 	IfMatch     string `header:"If-Match" doc:"write only if the key is at this version, given as an ETag"`
 	IfNoneMatch string `header:"If-None-Match" enum:"*" doc:"write only if the key does not exist"`
-	Wait        string `query:"wait" pattern:"^(all|[1-9][0-9]{0,4})$" patternDescription:"a number of members, or all" doc:"respond once this many other live members have the write: a number, or all"`
+	Wait        string `query:"wait" pattern:"^(all|[1-9][0-9]{0,4})$" patternDescription:"a number of members, or all" doc:"respond once this many other live holders of the topic have the write: a number, or all"`
 	WaitTimeout string `query:"wait_timeout" maxLength:"16" default:"10s" doc:"how long to wait, at most 10m; if it expires or the node stops, the response is 504 not-seen, but the write is kept"`
 }
 
@@ -468,7 +468,7 @@ func contentType(header string, value []byte) string {
 
 type digestInput struct {
 	TopicParam
-	All bool `query:"all" doc:"query every live member and compare the digests"`
+	All bool `query:"all" doc:"query every live holder of the topic and compare the digests"`
 }
 
 func (s *Server) digest(ctx context.Context, in *digestInput) (*output[Agreements], error) {

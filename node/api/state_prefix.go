@@ -32,7 +32,7 @@ type deletePrefixInput struct {
 	TopicParam
 	Prefix      string `query:"prefix" required:"true" minLength:"1" maxLength:"256" doc:"delete the shared keys, and this node's own ~/ keys, that begin with this text"`
 	DryRun      bool   `query:"dry_run" doc:"only list the keys"`
-	Wait        string `query:"wait" pattern:"^(all|[1-9][0-9]{0,4})$" patternDescription:"a number of members, or all" doc:"respond once this many other live members have the deletion: a number, or all"`
+	Wait        string `query:"wait" pattern:"^(all|[1-9][0-9]{0,4})$" patternDescription:"a number of members, or all" doc:"respond once this many other live holders of the topic have the deletion: a number, or all"`
 	WaitTimeout string `query:"wait_timeout" maxLength:"16" default:"10s" doc:"how long to wait, at most 10m; if it expires or the node stops, the response is 504 not-seen, but the keys stay deleted"`
 }
 
