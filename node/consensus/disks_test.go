@@ -2,6 +2,8 @@ package consensus
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -243,5 +245,19 @@ func TestClientRefusesALogThatGoesBack(t *testing.T) {
 		client.App().group.Advance(mark)
 		_, err = client.App().Campaign(t.Context(), "job", nil, 0)
 		require.ErrorIs(t, err, ErrRolledBack)
+	})
+}
+
+func TestLostStateFileDoesNotStopAVoterWithAnIntactLog(t *testing.T) {
+	inStoppedCluster(t, 2, 1, func(t *testing.T, c testCluster) {
+		voter, client := c.Nodes[0], c.Nodes[1]
+		c.startInTurn(voter, client)
+		c.appendAs(client, 1)
+		time.Sleep(time.Second)
+		voter.Kill()
+		require.NoError(t, os.Remove(filepath.Join(voter.Dir, "state.db")))
+		voter.Start()
+		time.Sleep(5 * time.Second)
+		c.appendAs(client, 2)
 	})
 }

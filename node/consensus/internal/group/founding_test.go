@@ -109,6 +109,21 @@ func TestOneSurvivingStorePreventsASecondGroup(t *testing.T) {
 	}
 }
 
+func TestFounderWaitsWhileAGroupCallsWhoseRecordsAreLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := prepare(t, 2, 1)
+		n := c.Nodes[0]
+		n.Start()
+		for range 10 {
+			require.NoError(t, n.App().Greet(t.Context(), c.Nodes[1].ID, group.ID{1}))
+			time.Sleep(time.Second)
+			require.Equal(t, "is looking for an existing group", n.App().Status().Pending)
+		}
+		require.Zero(t, c.committedGroups())
+		c.settle(1)
+	})
+}
+
 func TestResetFreesAStuckFounding(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := prepare(t, 3, 3)

@@ -20,6 +20,22 @@ import (
 // an existing group dial it at least once per election timeout, so it learns of them even if it has no bootstrap peer.
 const searchTimeouts = 2
 
+// maxSearchTimeouts bounds the wait for the state of a connected peer, which may not be a member at all (guess).
+const maxSearchTimeouts = 15
+
+// awaitsState reports whether a peer has connected but no member's state has arrived, which takes long on a busy machine.
+func (s *supervisor) awaitsState(began time.Time) bool {
+	connected := len(s.replica.Host().Network().Peers()) > 0
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return connected && len(s.members) <= 1 && time.Since(began) < maxSearchTimeouts*s.cfg.ElectionTimeout
+}
+
+// looking reports whether the search goes on, or a voter of a running group has just called. Its record may still be on the way.
+func (s *supervisor) looking() bool {
+	return s.searching || s.pin.Index == 0 && time.Since(s.greeted) < refreshTimeouts*s.cfg.ElectionTimeout
+}
+
 // survivors returns the peers that still have the store with which they are seated in a group, sorted.
 func survivors(records map[peer.ID]record) []peer.ID {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(records)), func(p peer.ID) bool {
@@ -88,7 +104,7 @@ func (s *supervisor) foundingObstacle() string {
 		return fmt.Sprintf("founds no group while %s may return with the log of one: start that node, or retire or forget it", s.named(rival))
 	case rival != "":
 		return fmt.Sprintf("founds no group, because %s is a voter of one: list that group's voters in consensus.voters", s.named(rival))
-	case s.searching:
+	case s.looking():
 		return "is looking for an existing group"
 	case s.follows && older && s.id.Group == ID{} && time.Since(s.foundersSince) < s.cfg.MaxLease:
 		return "waits until the leases of the previous group have ended"

@@ -130,7 +130,7 @@ func (s *supervisor) whyPending(led bool) string {
 	switch {
 	case s.store == nil:
 		return ""
-	case s.pin.Index == 0 && !s.id.Started && (s.searching || s.seen[s.rival()].has(s.self)):
+	case s.pin.Index == 0 && !s.id.Started && (s.looking() || s.seen[s.rival()].has(s.self)):
 		return s.obstacle
 	case s.active == nil && !s.pin.has(s.self): // it was removed, or has not been added yet
 		return ""

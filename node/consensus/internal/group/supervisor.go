@@ -43,18 +43,17 @@ type supervisor struct {
 	store  *store // nil if the node is not listed, or after a failure
 	active *voter
 
-	former        record  // this node's record from before its start or its last reset, which peers may have given back
-	inherited     uint64  // see evidence.inherited
-	searching     bool    // see searchTimeouts
-	invitedBy     peer.ID // the latest leader of another group that has invited this node
-	founders      uint64  // changes with the stores of the configured voters
+	former        record    // this node's record from before its start or its last reset, which peers may have given back
+	inherited     uint64    // see evidence.inherited
+	searching     bool      // see searchTimeouts
+	greeted       time.Time // when a voter of another group last opened a Raft stream
+	invitedBy     peer.ID   // the latest leader of another group that has invited this node
+	founders      uint64    // changes with the stores of the configured voters
 	foundersSince time.Time
 }
 
 func (s *supervisor) run(ctx context.Context) error {
 	defer s.closeStore()
-	searched := time.After(searchTimeouts * s.cfg.ElectionTimeout)
-	s.searching = true
 	select {
 	case <-ctx.Done():
 		return ctx.Err()
@@ -62,6 +61,8 @@ func (s *supervisor) run(ctx context.Context) error {
 	}
 	s.load(ctx)
 	defer s.saveHistory(true)
+	began, searched := time.Now(), time.After(searchTimeouts*s.cfg.ElectionTimeout)
+	s.searching = true
 	refresh := time.NewTicker(refreshTimeouts * s.cfg.ElectionTimeout)
 	defer refresh.Stop()
 	for {
@@ -79,7 +80,9 @@ func (s *supervisor) run(ctx context.Context) error {
 		case <-ended:
 			s.voterEnded()
 		case <-searched:
-			s.searching = false
+			if s.searching = s.awaitsState(began); s.searching {
+				searched = time.After(s.cfg.ElectionTimeout)
+			}
 		case <-refresh.C:
 			s.saveHistory(true)
 			s.loadMembers(ctx)
@@ -350,6 +353,9 @@ func (s *supervisor) announce() {
 
 // greet returns the voter that takes the Raft stream which a peer opened with h, or nil.
 func (s *supervisor) greet(from peer.ID, h hello) *voter {
+	if h.Group != s.id.Group {
+		s.greeted = time.Now()
+	}
 	if h.Invite && h.Group != s.id.Group && s.active != nil {
 		s.invitedBy = from
 	}
