@@ -63,6 +63,9 @@ func stallsAbove(ctx context.Context, addr multiaddr.Multiaddr, patience time.Du
 		return 0
 	}
 	defer conn.Close()
+	if socket, ok := conn.(*net.TCPConn); ok {
+		_ = socket.SetLinger(0) // a FIN would wait behind the stalled data, and leave the peer's side open
+	}
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	patience += 4 * time.Since(began)
 	if roundTrip(conn, []byte(selectHeader), []byte(selectHeader), connectTimeout) != nil {

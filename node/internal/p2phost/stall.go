@@ -1,10 +1,10 @@
-// This file watches TCP connections for data that the kernel retransmits without success.
+// This file watches TCP connections for data that makes no progress.
 
 package p2phost
 
 import (
 	"context"
-	"sync/atomic"
+	"sync"
 	"syscall"
 	"time"
 
@@ -15,16 +15,21 @@ import (
 )
 
 const (
-	// A connection is checked only after a write of largeWrite bytes, or after smallWrites bytes that the kernel may have merged into
-	// large packets. An idle node is thus rarely woken.
-	largeWrite  = 1000
+	// A connection is checked only after largeBurst bytes within a second, which the kernel may merge into a large packet, or after
+	// smallWrites bytes in total. An idle node is thus rarely woken.
+	largeBurst  = 1000
 	smallWrites = 8 << 10
 
-	stallCheck = 500 * time.Millisecond // between checks while data is unacknowledged (guess)
-	stallRetry = 5 * time.Second        // before the next check of a connection that was reported (guess)
-
-	stallTimeouts = 2 // retransmission timeouts in a row that make a stall; about 0.8 s on a LAN
+	stallCheck = 500 * time.Millisecond // between checks while data is pending, besides two round trips (guess)
+	stallRetry = 3 * time.Second        // before the next check of a connection that was reported (guess)
 )
+
+// sendState is the progress of the sending side of a TCP socket.
+type sendState struct {
+	pending bool   // data is unacknowledged or unsent; it stays unsent if a virtual link of this machine drops it
+	acked   uint64 // bytes
+	rtt     time.Duration
+}
 
 // watchedConn is a TCP connection that sends itself on stalls when it has stalled.
 type watchedConn struct {
@@ -32,8 +37,11 @@ type watchedConn struct {
 	socket syscall.RawConn
 	stalls chan<- *watchedConn
 
-	written  atomic.Int64 // bytes since the last check was scheduled
-	checking atomic.Bool  // a check is scheduled
+	mu       sync.Mutex
+	written  int   // bytes since the last check
+	second   int64 // Unix time of the latest write
+	burst    int   // bytes written in that second
+	checking bool  // a check is scheduled
 }
 
 // watch wraps conn, unless it stays on this machine.
@@ -47,30 +55,35 @@ func watch(conn manet.Conn, stalls chan<- *watchedConn) manet.Conn {
 }
 
 func (c *watchedConn) Write(b []byte) (int, error) {
-	if c.written.Add(int64(len(b))) >= smallWrites || len(b) >= largeWrite {
-		c.checkAfter(stallCheck)
+	c.mu.Lock()
+	if now := time.Now().Unix(); now != c.second {
+		c.second, c.burst = now, 0
 	}
+	c.written, c.burst = c.written+len(b), c.burst+len(b)
+	if !c.checking && (c.burst >= largeBurst || c.written >= smallWrites) {
+		c.checking = true
+		time.AfterFunc(stallCheck, func() { c.check(sendState{}) })
+	}
+	c.mu.Unlock()
 	return c.Conn.Write(b)
 }
 
-func (c *watchedConn) checkAfter(d time.Duration) {
-	if c.checking.CompareAndSwap(false, true) {
-		c.written.Store(0)
-		time.AfterFunc(d, c.check)
-	}
-}
-
-func (c *watchedConn) check() {
-	c.checking.Store(false)
-	switch unacknowledged, timeouts := sendState(c.socket); {
-	case timeouts >= stallTimeouts:
-		c.checkAfter(stallRetry)
+// check reports a stall if none of the data that was pending at the previous check has been acknowledged. It repeats until the
+// connection is quiet.
+func (c *watchedConn) check(previous sendState) {
+	state := sendStateOf(c.socket)
+	delay := stallCheck + 2*state.rtt
+	if previous.pending && state.pending && state.acked == previous.acked {
+		delay = stallRetry
 		select {
 		case c.stalls <- c:
 		default:
 		}
-	case unacknowledged:
-		c.checkAfter(stallCheck)
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.checking, c.written = state.pending || c.written >= largeBurst, 0; c.checking {
+		time.AfterFunc(delay, func() { c.check(state) })
 	}
 }
 

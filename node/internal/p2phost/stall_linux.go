@@ -2,16 +2,17 @@ package p2phost
 
 import (
 	"syscall"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-// sendState reports whether a TCP socket has unacknowledged data, and how many retransmission timeouts in a row it has had.
-func sendState(socket syscall.RawConn) (unacknowledged bool, timeouts int) {
-	_ = socket.Control(func(fd uintptr) { // a closed socket has neither
+// sendStateOf returns the state of a TCP socket, or the zero value if it is closed.
+func sendStateOf(socket syscall.RawConn) (s sendState) {
+	_ = socket.Control(func(fd uintptr) {
 		if info, err := unix.GetsockoptTCPInfo(int(fd), unix.IPPROTO_TCP, unix.TCP_INFO); err == nil {
-			unacknowledged, timeouts = info.Unacked > 0, int(info.Retransmits)
+			s = sendState{pending: info.Unacked > 0 || info.Notsent_bytes > 0, acked: info.Bytes_acked, rtt: time.Duration(info.Rtt) * time.Microsecond}
 		}
 	})
-	return unacknowledged, timeouts
+	return s
 }

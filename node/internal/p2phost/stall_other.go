@@ -4,5 +4,5 @@ package p2phost
 
 import "syscall"
 
-// sendState reports no stall. Unlike Linux, macOS and Windows by default shrink the packets of a stalled connection themselves.
-func sendState(syscall.RawConn) (unacknowledged bool, timeouts int) { return false, 0 }
+// sendStateOf reports no stall. Unlike Linux, macOS and Windows by default shrink the packets of a stalled connection themselves.
+func sendStateOf(syscall.RawConn) sendState { return sendState{} }
