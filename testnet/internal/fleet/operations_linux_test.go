@@ -368,7 +368,6 @@ func (f *fleet) rebuild() {
 		f.record(m, Retired)
 	}
 	roles[0].topics = []string{"main", "some", "few"} // a restore joins them
-	f.history.Jobs = nil                              // a backup says that it lacks them
 	f.found(roles)
 	f.run(f.authority, "restore", file)
 }
