@@ -27,6 +27,7 @@ var (
 	freshFlag    = flag.Int("fresh", 0, "run this many random seeds instead")
 	nodesFlag    = flag.Int("nodes", 20, "number of running machines, at least 6")
 	extraFlag    = flag.Int("extra", 0, "number of random operations in addition to one of each kind")
+	limitFlag    = flag.Int("limit", 0, "run only this many of the operations; 0 runs all")
 	opsFlag      = flag.String("ops", "", "comma-separated operations to run instead of those that the seed chooses")
 	turnoverFlag = flag.Bool("turnover", false, "go on until no original machine remains")
 	keepFlag     = flag.Bool("keep", false, "keep the files of a run that passes")
@@ -46,7 +47,6 @@ func TestFleet(t *testing.T) {
 			plan := f.plan()
 			f.logf("plan: -ops %s", strings.Join(plan, ","))
 			f.found(f.initialRoles(plan))
-			f.settle()
 			f.runStep("load", (*fleet).load)
 			for _, name := range plan {
 				f.runStep(name, operations[name])

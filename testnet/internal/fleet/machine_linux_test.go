@@ -4,12 +4,14 @@ package fleet
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -83,21 +85,30 @@ func (f *fleet) nameOf(id string) string {
 	return id
 }
 
-// provision creates a machine with a new identity.
-func (f *fleet) provision(r role) *machine {
-	m := &machine{role: r, name: fmt.Sprintf("n%02d", len(f.machines)+1), original: f.step == 0, offsets: map[string]int64{}}
+// provision creates a machine with a new identity for each role.
+func (f *fleet) provision(roles ...role) (machines []*machine) {
+	for i, r := range roles {
+		machines = append(machines, f.newMachine(len(f.machines)+i+1, r))
+	}
+	for i, id := range f.runOnAll(machines, "init", "--quiet", "--profile", "local") {
+		machines[i].id = id
+		f.notef("%s is %s, with the role %+v", machines[i].name, id, roles[i])
+	}
+	f.locked(func() { f.machines = append(f.machines, machines...) })
+	return machines
+}
+
+func (f *fleet) newMachine(number int, r role) *machine {
+	m := &machine{role: r, name: fmt.Sprintf("n%02d", number), original: f.step == 0, offsets: map[string]int64{}}
 	m.home = filepath.Join(f.dir, m.name)
 	m.address = fmt.Sprint("/ip4/127.0.0.1/tcp/", porttest.Reserve(f.t))
 	if m.binary = testbin.Current(f.t); m.old {
 		m.binary = testbin.Release(f.t, "0.2")
 	}
-	m.id = f.run(m, "init", "--quiet", "--profile", "local")
 	var err error
 	m.client, err = api.NewClient("unix:" + filepath.Join(m.home, "api.sock"))
 	f.must(err)
 	f.t.Cleanup(m.client.Close)
-	f.notef("%s has the role %+v", m.name, r)
-	f.locked(func() { f.machines = append(f.machines, m) })
 	return m
 }
 
@@ -151,6 +162,7 @@ const forgetAfter = time.Minute
 func (m *machine) command(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, m.binary, append([]string{"--home", m.home}, args...)...)
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "P2PNODE_") })
+	cmd.Env = append(cmd.Env, "GOGC=400") // 20 nodes on one computer are short of CPU time, not of memory
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	return cmd
 }
@@ -162,7 +174,7 @@ func (f *fleet) try(ctx context.Context, m *machine, args ...string) (string, er
 	raw, err := m.command(ctx, args...).CombinedOutput()
 	out := strings.TrimSpace(string(raw))
 	if out != "" {
-		f.notef("  %s", strings.ReplaceAll(out, "\n", "\n\t\t"))
+		f.notef("  %s: %s", m.name, strings.ReplaceAll(out, "\n", "\n\t\t"))
 	}
 	if err != nil {
 		return out, fmt.Errorf("%s: %w: %s", line, err, out)
@@ -171,11 +183,23 @@ func (f *fleet) try(ctx context.Context, m *machine, args ...string) (string, er
 }
 
 // run runs a command that must succeed at the first attempt.
-func (f *fleet) run(m *machine, args ...string) string {
+func (f *fleet) run(m *machine, args ...string) {
 	f.t.Helper()
-	out, err := f.try(f.t.Context(), m, append(args, "--timeout", deadlineFlag.String())...)
-	f.must(err)
-	return out
+	f.runOnAll([]*machine{m}, args...)
+}
+
+// runOnAll is like run, on several machines at once. It returns their outputs.
+func (f *fleet) runOnAll(machines []*machine, args ...string) []string {
+	f.t.Helper()
+	args = append(args, "--timeout", deadlineFlag.String())
+	outputs, errs := make([]string, len(machines)), make([]error, len(machines))
+	var commands sync.WaitGroup
+	for i, m := range machines {
+		commands.Go(func() { outputs[i], errs[i] = f.try(f.t.Context(), m, args...) })
+	}
+	commands.Wait()
+	f.must(errors.Join(errs...))
+	return outputs
 }
 
 // repeat runs a command until it succeeds. It is for commands that may refuse for a while, such as during an election.
@@ -212,11 +236,7 @@ func (f *fleet) launch(machines ...*machine) {
 	}
 }
 
-func (f *fleet) awaitReady(machines ...*machine) {
-	for _, m := range machines {
-		f.run(m, "wait", "ready")
-	}
-}
+func (f *fleet) awaitReady(machines ...*machine) { f.runOnAll(machines, "wait", "ready") }
 
 func (f *fleet) start(machines ...*machine) {
 	f.launch(machines...)

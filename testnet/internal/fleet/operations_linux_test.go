@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -45,6 +46,9 @@ func (f *fleet) plan() []string {
 		plan = append(plan, all[f.rng.IntN(len(all))])
 	}
 	f.rng.Shuffle(len(plan), func(i, j int) { plan[i], plan[j] = plan[j], plan[i] })
+	if *limitFlag > 0 {
+		plan = plan[:min(*limitFlag, len(plan))]
+	}
 	if *opsFlag != "" {
 		plan = strings.Split(*opsFlag, ",")
 		require.Subset(f.t, all, plan, "-ops")
@@ -99,10 +103,7 @@ func (f *fleet) anySignal() syscall.Signal {
 
 // found starts a network on new machines. The first one is its authority.
 func (f *fleet) found(roles []role) {
-	var machines []*machine
-	for _, r := range roles {
-		machines = append(machines, f.provision(r))
-	}
+	machines := f.provision(roles...)
 	f.authority = machines[0]
 	f.launch(f.authority)
 	for _, m := range machines[1:] {
@@ -127,14 +128,16 @@ func (f *fleet) commission(m *machine) {
 
 // load gives every machine something to lose.
 func (f *fleet) load() {
+	var clients sync.WaitGroup
 	for _, m := range f.matching(isRunning) {
-		f.exercise(m)
+		clients.Go(func() { f.exercise(m) })
 	}
+	clients.Wait()
 }
 
 func (f *fleet) join(r role) *machine {
 	r.old = false
-	m := f.provision(r)
+	m := f.provision(r)[0]
 	f.logf("  %s: joins", m.name)
 	f.run(f.authority, "access", "grant", m.id)
 	f.launch(m)
