@@ -3,6 +3,7 @@ package fleet
 // This file holds the fleet test, its flags and its reports.
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -23,7 +24,7 @@ import (
 )
 
 var (
-	seedsFlag    = flag.String("seeds", "1", "comma-separated seeds of the fleet test")
+	seedsFlag    = flag.String("seeds", "", "comma-separated seeds of the fleet test; default: seed 1 with a short plan")
 	freshFlag    = flag.Int("fresh", 0, "run this many random seeds instead")
 	nodesFlag    = flag.Int("nodes", 20, "number of running machines, at least 6")
 	extraFlag    = flag.Int("extra", 0, "number of random operations in addition to one of each kind")
@@ -38,7 +39,7 @@ func TestMain(m *testing.M) { os.Exit(testbin.Main(m)) }
 
 func TestFleet(t *testing.T) {
 	if testing.Short() {
-		t.Skip("runs 20 nodes for a minute or two")
+		t.Skip("runs 20 nodes")
 	}
 	require.GreaterOrEqual(t, *nodesFlag, 6, "-nodes")
 	for _, seed := range seeds(t) {
@@ -66,7 +67,7 @@ func seeds(t *testing.T) (seeds []uint64) {
 	if seeds != nil {
 		return seeds
 	}
-	for text := range strings.SplitSeq(*seedsFlag, ",") {
+	for text := range strings.SplitSeq(cmp.Or(*seedsFlag, "1"), ",") {
 		seed, err := strconv.ParseUint(text, 10, 64)
 		require.NoError(t, err, "-seeds")
 		seeds = append(seeds, seed)

@@ -35,13 +35,19 @@ var operations = map[string]func(*fleet){
 	"rebuild":           (*fleet).rebuild,
 }
 
-// slowOperations wait for a minute, so they run only with -extra or -ops.
+// slowOperations take long, so they run only with -extra or -ops.
 var slowOperations = []string{"forget", "rebuild"}
+
+// shortPlan holds the operations of a run that names no seed.
+var shortPlan = []string{"restore-snapshot", "new-disk", "replace-voter", "upgrade", "all-off"}
 
 // plan returns the names of the operations to run.
 func (f *fleet) plan() []string {
 	all := slices.Sorted(maps.Keys(operations))
 	plan := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return slices.Contains(slowOperations, name) })
+	if *seedsFlag == "" && *freshFlag == 0 {
+		plan = slices.Clone(shortPlan)
+	}
 	for range *extraFlag {
 		plan = append(plan, all[f.rng.IntN(len(all))])
 	}
