@@ -33,9 +33,10 @@ import (
 )
 
 const (
-	maxAddrs       = 8               // addresses dialled per request
-	maxResponse    = 16 << 10        // size of a response
-	requestTimeout = 2 * dialTimeout // for a whole request
+	maxAddrs       = 8                                          // addresses dialled per request
+	maxResponse    = 16 << 10                                   // size of a response
+	requestTimeout = 2 * dialTimeout                            // for a whole request
+	identifyWait   = requestTimeout - dialTimeout - time.Second // leaves time for the dials and the response
 
 	// A node serves at most maxConcurrent requests per cooldown, and one per peer. Guesses: requests are manual and rare.
 	maxConcurrent = 4
@@ -124,6 +125,7 @@ func (d *Service) Serve(s network.Stream) {
 		if gater == nil {
 			gater = safeGater{remote: remote}
 		}
+		d.awaitAddrs(requester)
 		err = answer.Encode(DialEach(ctx, gater, []peer.AddrInfo{{ID: requester, Addrs: d.AdvertisedBy(requester, remote)}}))
 	}
 	if err != nil {
@@ -131,6 +133,16 @@ func (d *Service) Serve(s network.Stream) {
 		return
 	}
 	_ = s.Close()
+}
+
+// awaitAddrs waits until the peer's addresses are known, for at most identifyWait. On a new connection, a request can arrive before
+// the identify protocol has delivered them.
+func (d *Service) awaitAddrs(id peer.ID) {
+	ctx, cancel := context.WithTimeout(context.Background(), identifyWait)
+	defer cancel()
+	if len(d.host.Peerstore().Addrs(id)) == 0 {
+		<-d.host.Peerstore().AddrStream(ctx, id) // closed when ctx ends
+	}
 }
 
 // AdvertisedBy returns up to maxAddrs advertised addresses of a peer that are safe to dial. remote is the peer's address on

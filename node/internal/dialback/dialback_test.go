@@ -6,7 +6,10 @@ import (
 	"time"
 
 	"github.com/libp2p/go-libp2p"
+	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/peerstore"
+	"github.com/libp2p/go-libp2p/p2p/host/peerstore/pstoremem"
 	"github.com/multiformats/go-multiaddr"
 	"github.com/stretchr/testify/require"
 
@@ -81,4 +84,26 @@ func TestABusyPeerSaysSoAndDoesNotDial(t *testing.T) {
 	require.Empty(t, w.Dials)
 	require.NotNil(t, w.Clock)
 	require.EqualValues(t, 1, busy.Refused())
+}
+
+// peerstoreHost is a host that has only a peerstore.
+type peerstoreHost struct {
+	host.Host
+	peers peerstore.Peerstore
+}
+
+func (h peerstoreHost) Peerstore() peerstore.Peerstore { return h.peers }
+
+func TestResponderWaitsForTheAddressesOfANewPeer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		peers, err := pstoremem.NewPeerstore()
+		require.NoError(t, err)
+		defer peers.Close()
+		d, began := New(peerstoreHost{peers: peers}, Config{}), time.Now()
+		time.AfterFunc(time.Second, func() { peers.AddAddr("late", multiaddr.StringCast("/ip4/11.0.0.1/tcp/1"), time.Hour) })
+		d.awaitAddrs("late")
+		require.Equal(t, time.Second, time.Since(began))
+		d.awaitAddrs("silent")
+		require.Equal(t, time.Second+identifyWait, time.Since(began))
+	})
 }
