@@ -114,9 +114,13 @@ func (r *replicas) ready(clients ...*api.Client) {
 // neverKilled is that no liveness probe failed, whatever the network was like.
 func (r *replicas) neverKilled(n int) {
 	r.t.Helper()
+	require.Eventually(r.t, func() bool { // a node can be ready before its first liveness probe has returned
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		return len(r.lived) == n
+	}, soon, pollReady, "a node has not answered a liveness probe")
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	require.Len(r.t, r.lived, n)
 	require.Empty(r.t, r.faults)
 }
 
