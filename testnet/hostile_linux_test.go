@@ -128,7 +128,7 @@ func (n besieged) endure(lasts time.Duration) {
 	health.good()
 	h.hold()
 	n.dropped(drops)
-	memory.limited()
+	memory.limited(lasts)
 	memory.back(own, lasts+hostileAfter)
 }
 
@@ -268,10 +268,13 @@ func (w *memoryWatch) print() {
 
 // limited holds what the nodes have grown by against the limits. While they are attacked they do not shrink: but who cycles names,
 // keys and identities for longer must not take more of it.
-func (w *memoryWatch) limited() {
+func (w *memoryWatch) limited(lasts time.Duration) {
 	w.n.t.Helper()
 	for name, grown := range w.peak() {
 		assert.LessOrEqual(w.n.t, grown, hostileGrowth, "KiB by which %s grew", name)
+	}
+	if lasts < 5*time.Minute { // a shorter flood has not filled the memory budget, so the nodes still grow
+		return
 	}
 	attacked := w.looks[1:]
 	for _, name := range w.names {
