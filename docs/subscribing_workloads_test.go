@@ -29,9 +29,7 @@ import (
 )
 
 func TestSubscriberSnippetsAreTheTestedCode(t *testing.T) {
-	_, section, _ := strings.Cut(read(t, "../README.md"), "\n## Subscribe\n")
-	section, _, _ = strings.Cut(section, "\n## ")
-	snippets := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(section+read(t, "subscribing.md"), -1)
+	snippets := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(read(t, "subscribing.md"), -1)
 	require.Len(t, snippets, 3)
 	for _, s := range snippets {
 		require.Contains(t, read(t, "subscribing_test.go"), s[1])

@@ -96,7 +96,7 @@ func TestMonitoringUsesDeclaredMetrics(t *testing.T) {
 		}
 	}
 	for alert := range alertRules(t) {
-		assert.Contains(t, readDoc(t, "monitoring/README.md"), "| `"+alert+"` |")
+		assert.Contains(t, readDoc(t, "health.md"), "| `"+alert+"` |")
 	}
 }
 

@@ -112,7 +112,7 @@ func configurationPage(t *testing.T, p *page) {
 		p.block(docs[s.key])
 	}
 	p.block("### work.program")
-	p.block("Default: none. Each table `[[work.program]]` allows exec jobs to run one program; [Programs as jobs](exec.md#configuration) lists\n" +
+	p.block("Default: none. Each table `[[work.program]]` allows exec jobs to run one program; [Programs as jobs](work.md#configuration) lists\n" +
 		"its keys. No flag or environment variable sets them.")
 	p.block("### handler")
 	p.block("Default: none. Each table `[[handler]]` runs a program on events, queries or changes; [Handlers](handlers.md#configuration) lists its\n" +

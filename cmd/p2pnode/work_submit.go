@@ -23,7 +23,7 @@ func (a *app) workSubmitCommand() *cobra.Command {
 	var chunk count64
 	var wait bool
 	c := &cobra.Command{
-		Use:   "submit --payload HEX|@FILE|- [--range A:B]",
+		Use:   "submit (--payload HEX|@FILE|- | --program NAME) [--range A:B]",
 		Short: "Submit a range of nonces for the network to search",
 		Long: `Submit a range of nonces for the network to search.
 
