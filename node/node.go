@@ -482,6 +482,7 @@ func (n *Node) Ready() <-chan struct{} { return n.ready }
 // Info returns the node's identity and basic settings.
 func (n *Node) Info() Info {
 	info := n.info
+	info.node = n
 	info.Addrs, info.Topics = n.host.Addrs(), n.Topics()
 	return info
 }

@@ -185,7 +185,11 @@ func (l *apiList) addSchema(at string, s *apiSchema, parents ...string) {
 		l.addSchema(at, l.schemas[strings.TrimPrefix(s.Ref, "#/components/schemas/")], append(parents, s.Ref)...)
 		return
 	}
-	if s.Type != nil {
+	if names, ok := s.Type.([]any); ok { // listed singly, because the documents of 0.1 and 0.2 omit nulls that those releases send
+		for _, name := range names {
+			l.items = append(l.items, fmt.Sprintf("%s of type %v", at, name))
+		}
+	} else if s.Type != nil {
 		l.items = append(l.items, fmt.Sprintf("%s of type %v", at, s.Type))
 	}
 	for _, value := range append(s.Enum, s.Const) {

@@ -128,7 +128,7 @@ func (n ofNode) ForgetMember(ctx context.Context, member peer.ID, o replica.Forg
 var errCannotKeep = errors.New("this node cannot adopt keys")
 
 func (s *Server) forget(ctx context.Context, id peer.ID, o replica.ForgetOptions) (replica.ForgetResult, error) {
-	if n, ok := s.node.(memberForgetter); ok {
+	if n, ok := extension[memberForgetter](s, !o.KeepKeys); ok {
 		return n.ForgetMember(ctx, id, o)
 	}
 	if o.KeepKeys {

@@ -84,7 +84,7 @@ func (s *Server) removeMember(ctx context.Context, in *removeMemberInput) (*outp
 		return nil, err
 	}
 	var done node.Removal
-	if n, ok := s.node.(memberRemover); ok {
+	if n, ok := extension[memberRemover](s, o == node.RemoveOptions{}); ok {
 		done, err = n.RemoveMember(ctx, id, o)
 	} else if o == (node.RemoveOptions{}) {
 		done.Changed, err = s.node.EditAccess(ctx, editOf(&AccessChange{Do: "revoke"}, id))

@@ -40,7 +40,7 @@ func (n ofNode) Adopt(o replica.AdoptOptions) *replica.Adoption { return n.Repli
 
 // adopt writes the keys of an export as the node's own, and fills in report.
 func (s *Server) adopt(ctx context.Context, in *ExportReader, prefix string, report *ImportReport) error {
-	n, ok := s.node.(adopter)
+	n, ok := extension[adopter](s, false)
 	if !ok {
 		return invalid("query.adopt", "true", "is not supported by this node")
 	}

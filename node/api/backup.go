@@ -70,7 +70,7 @@ func (s *Server) registerBackup(api huma.API) {
 	restore.Responses["200"] = &huma.Response{
 		Description: "what was restored, and what is missing",
 		Content: map[string]*huma.MediaType{"application/json": {
-			Schema: huma.SchemaFromType(api.OpenAPI().Components.Schemas, reflect.TypeFor[RestoreReport]()),
+			Schema: api.OpenAPI().Components.Schemas.Schema(reflect.TypeFor[RestoreReport](), true, ""),
 		}},
 	}
 	huma.Register(api, restore, s.restore)

@@ -61,6 +61,7 @@ func serve(t *testing.T, n *fakeNode, allowHosts ...string) *served {
 	var err error
 	s.server, err = New(n, cfg)
 	require.NoError(t, err)
+	checkResponses(t, s.server)
 	require.NoError(t, s.server.Listen())
 	ctx, cancel := context.WithCancel(context.Background())
 	s.cancel = cancel

@@ -37,11 +37,3 @@ func checkWritable(key string) error {
 	e.Key = clip(key)
 	return e
 }
-
-// fullNode returns the node for the routes of layers, which the interface Node does not cover.
-func (s *Server) fullNode() (*node.Node, error) {
-	if n, ok := s.node.(ofNode); ok {
-		return n.Node, nil
-	}
-	return nil, problem(node.CodeNotFound, "this server's node does not offer the operation", "create the server with api.Of")
-}

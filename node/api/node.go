@@ -73,7 +73,30 @@ type Topic interface {
 }
 
 // Of adapts n to the Node interface.
+//
+// A program may wrap the result to override some methods. The server still offers every route, provided that the wrapper's Info
+// returns the Info of n, whose fields it may change. Operations for which the interfaces have no method, such as locks, rings,
+// restoring a backup and writing several keys at once, go directly to n. A wrapper therefore cannot restrict access: use tokens.
 func Of(n *node.Node) Node { return ofNode{n} }
+
+// fullNode returns the node for the operations that the interface Node does not cover.
+func (s *Server) fullNode() (*node.Node, error) {
+	if s.full == nil {
+		return nil, problem(node.CodeNotFound, "this server's node does not offer the operation",
+			"create the server with api.Of, or with a wrapper of it that passes on Info")
+	}
+	return s.full, nil
+}
+
+// extension returns the implementation of T, an optional method of a Node: the server's Node if it has the method, and otherwise
+// the node behind it. If the required methods suffice for the request, it never bypasses a wrapper, which may override them.
+func extension[T any](s *Server, requiredSuffice bool) (T, bool) {
+	n, ok := s.node.(T)
+	if !ok && !requiredSuffice && s.full != nil {
+		n, ok = Of(s.full).(T)
+	}
+	return n, ok
+}
 
 type ofNode struct{ *node.Node }
 

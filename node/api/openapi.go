@@ -1,7 +1,6 @@
 package api
 
 import (
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"reflect"
@@ -43,6 +42,7 @@ func operation(api huma.API, method, path, id, summary string) huma.Operation {
 // serveOpenAPI serves the description of what is registered. It is made once, when somebody asks for it: few do, and it takes 15 ms
 // of a core. huma would make it unguarded.
 func serveOpenAPI(mux *http.ServeMux, api huma.API) {
+	describeServer(api)
 	doc := api.OpenAPI()
 	for path, item := range doc.Paths {
 		if plain := strings.ReplaceAll(path, "...}", "}"); plain != path { // net/http's way to say: the rest
@@ -50,7 +50,7 @@ func serveOpenAPI(mux *http.ServeMux, api huma.API) {
 			doc.Paths[plain] = item
 		}
 	}
-	text := sync.OnceValues(func() ([]byte, error) { return json.Marshal(doc) })
+	text := sync.OnceValues(func() ([]byte, error) { return marshalDocument(doc) })
 	mux.HandleFunc("GET /openapi.json", func(w http.ResponseWriter, _ *http.Request) {
 		text, err := text()
 		if err != nil {

@@ -45,7 +45,7 @@ func (f *fakeLinks) Ping(context.Context, peer.ID) (node.Pong, error) {
 func linked() *fakeNode {
 	n := newFakeNode()
 	n.connects = func(id peer.ID) {
-		n.peers = append(n.peers, node.Peer{ID: id, Name: "n2", Transport: "tcp", Addr: multiaddr.StringCast("/ip4/203.0.113.7/tcp/4747")})
+		n.peers = append(n.peers, node.Peer{ID: id, Name: "n2", Direction: "out", Transport: "tcp", Addr: multiaddr.StringCast("/ip4/203.0.113.7/tcp/4747")})
 	}
 	return n
 }

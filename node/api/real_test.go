@@ -33,6 +33,7 @@ func serveReal(t *testing.T, cfg node.Config) (n *node.Node, client *Client, sta
 	require.NoError(t, err)
 	server, err := New(Of(n), config(t, socket))
 	require.NoError(t, err)
+	checkResponses(t, server)
 	require.NoError(t, server.Listen())
 	ctx, cancel := context.WithCancel(context.Background())
 	ran, serving := make(chan error, 1), make(chan error, 1)

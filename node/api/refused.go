@@ -22,7 +22,7 @@ const maxRefusers = 16
 
 // nameRefusers adds to e, the error of a write that too few members confirmed, those that have no room for this node's state.
 func (s *Server) nameRefusers(ctx context.Context, e *Error) {
-	n, ok := s.node.(roomReporter)
+	n, ok := extension[roomReporter](s, false)
 	if !ok {
 		return
 	}

@@ -38,7 +38,7 @@ func (s *Server) registerExport(api huma.API) {
 	load.Responses["200"] = &huma.Response{
 		Description: "the outcome of the import, including invalid lines",
 		Content: map[string]*huma.MediaType{"application/json": {
-			Schema: huma.SchemaFromType(api.OpenAPI().Components.Schemas, importReportType),
+			Schema: api.OpenAPI().Components.Schemas.Schema(importReportType, true, ""),
 		}},
 	}
 	huma.Register(api, load, s.load)

@@ -119,6 +119,7 @@ func (c *Config) secured(e endpoint) error {
 // Server serves the API of one node.
 type Server struct {
 	node      Node
+	full      *node.Node // behind node; nil if there is none
 	cfg       Config
 	listen    endpoint
 	tokens    []token          // accepted; nil on a unix socket
@@ -155,6 +156,7 @@ func New(n Node, cfg Config) (*Server, error) {
 	}
 	s := &Server{
 		node:      n,
+		full:      n.Info().Node(),
 		cfg:       cfg,
 		listen:    listen,
 		metrics:   newMetrics(n),
