@@ -30,7 +30,7 @@ nothing. The built-in gauge "members" is 1 for every member. An estimated gauge 
 		Args: gaugeArgs("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if watch {
-				return a.talk(c.Context(), 0, func(ctx context.Context, node *api.Client) error { return a.watchAggregate(ctx, node, args[0], o) })
+				return a.watching(c.Context(), func(ctx context.Context, node *api.Client) error { return a.watchAggregate(ctx, node, args[0], o) })
 			}
 			return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
 				agg, err := node.Aggregate(ctx, args[0], o)
@@ -49,7 +49,7 @@ nothing. The built-in gauge "members" is 1 for every member. An estimated gauge 
 	c.Flags().BoolVar(&o.Samples, "samples", false, "also list each member's value")
 	c.Flags().BoolVar(&o.Estimate, "estimate", false, "show the estimate even if some members report the name as an exact gauge")
 	c.Flags().BoolVar(&watch, "watch", false, "print the aggregate again whenever it changes, until interrupted")
-	return c
+	return a.reconnectFlag(c)
 }
 
 func (a *app) aggLsCommand() *cobra.Command {

@@ -48,6 +48,8 @@ type app struct {
 	config  string // of init
 
 	ownsFiles bool // the command creates or locks a node's files, so it must not default to those of the system service
+
+	reconnect bool // watches outlive a restart of the node
 }
 
 func (a *app) globalFlags(f *pflag.FlagSet) {

@@ -43,7 +43,7 @@ With --order total, the watch prints the total-order log instead, whose sequence
 			if c.Flags().Changed("count") && limit == 0 {
 				return usageError("--count must be at least 1")
 			}
-			return a.talk(c.Context(), 0, func(ctx context.Context, node *api.Client) error {
+			return a.watching(c.Context(), func(ctx context.Context, node *api.Client) error {
 				if node = total.of(node); o.Consumer == "" {
 					return a.watchBroadcast(ctx, node, o, limit, func(string) {})
 				}
@@ -55,7 +55,7 @@ With --order total, the watch prints the total-order log instead, whose sequence
 	f.BoolVar(&o.Replay, "replay", false, "start at the oldest retained event")
 	f.Var((*nonEmpty)(&o.Consumer), "consumer", "resume at the position that the node stores under this name")
 	f.UintVar(&limit, "count", 0, "exit after this many events")
-	return total.register(c)
+	return a.reconnectFlag(total.register(c))
 }
 
 // watchBroadcast prints deliveries until it has printed limit events, or without end if limit is 0. It calls printed with the ID of each
@@ -91,6 +91,8 @@ func (a *app) showDelivery(ctx context.Context, d api.Delivery, who *names) (err
 		a.note("waiting for events; press Ctrl-C to stop")
 	case d.Type == api.EventReset:
 		a.warn("the voter group was replaced, and events may have been lost; its log follows from the start", "")
+	case d.Gap != nil && *d.Gap == api.BroadcastGap{}:
+		a.warn("gap: events may have been missed while the watch was disconnected", "")
 	case d.Gap != nil && d.Gap.Author == "":
 		a.warn(fmt.Sprintf("gap: events %d to %d are no longer retained", d.Gap.From, d.Gap.To), "")
 	case d.Gap != nil && d.Gap.From == 0:
@@ -128,7 +130,7 @@ func (a *app) consume(ctx context.Context, node *api.Client, o api.SubscribeOpti
 	defer stop()
 	ids, acked := make(chan string, ackBatch), make(chan error, 1)
 	go func() {
-		acked <- acknowledge(context.WithoutCancel(ctx), node, o.Consumer, ids) // also what was printed just before Ctrl-C
+		acked <- acknowledge(ctx, node, o.Consumer, ids)
 		stop()
 	}()
 	err := a.watchBroadcast(watching, node, o, limit, func(id string) {
@@ -142,16 +144,20 @@ func (a *app) consume(ctx context.Context, node *api.Client, o api.SubscribeOpti
 	return cmp.Or(err, <-acked)
 }
 
-// acknowledge sends the IDs to the node in batches, until ids is closed or a request fails.
+// acknowledge sends the IDs to the node in batches, until ids is closed or a request fails. The end of ctx only ends the wait
+// for a node that is gone, so what was printed just before Ctrl-C is still acknowledged.
 func acknowledge(ctx context.Context, node *api.Client, consumer string, ids <-chan string) error {
 	for id := range ids {
 		batch := []string{id}
 		for len(batch) < ackBatch && len(ids) > 0 {
 			batch = append(batch, <-ids)
 		}
-		ctx, cancel := context.WithTimeout(ctx, time.Minute)
-		_, err := node.Ack(ctx, consumer, batch...)
-		cancel()
+		err := node.Retry(ctx, func(ctx context.Context, node *api.Client) error {
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+			defer cancel()
+			_, err := node.Ack(ctx, consumer, batch...)
+			return err
+		})
 		if err != nil {
 			return err
 		}

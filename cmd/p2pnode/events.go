@@ -29,7 +29,7 @@ func (a *app) eventsCommand() *cobra.Command {
   member     a member joined, or changed its status or tags
   peer       a connection to a peer was opened or closed, or changed between relayed and direct
   state      a key was set or deleted, or a value lost a conflict
-  broadcast  a broadcast event was delivered; those sent while the command is disconnected are not printed
+  broadcast  a broadcast event was delivered
   job        a job was submitted, found a result, ended or was removed
   problem    a problem of 'p2pnode status' appeared or cleared; existing problems are printed first
 
@@ -45,12 +45,13 @@ With --json, each line has the fields time, type, text and data.`,
 					return usageError("--type %q: must be one of %s", t, strings.Join(eventTypes, ", "))
 				}
 			}
-			sources := a.eventSources()
+			sources := eventSources()
 			maps.DeleteFunc(sources, func(t string, _ eventSource) bool { return len(types) > 0 && !slices.Contains(types, t) })
 			return a.printEvents(c.Context(), sources)
 		},
 	}
 	c.Flags().StringArrayVar(&types, "type", nil, "print only these types of events (comma-separated or repeated; default: all)")
+	c.Flags().Bool("reconnect", false, "has no effect: this command always reconnects")
 	a.topicFlag(c.Flags())
 	return c
 }
@@ -63,7 +64,7 @@ type nodeEvent struct {
 	Data any      `json:"data"`
 }
 
-// printEvents runs all sources on each connection to the node.
+// printEvents runs all sources.
 func (a *app) printEvents(ctx context.Context, sources map[string]eventSource) error {
 	var output sync.Mutex
 	return a.reconnecting(ctx, func(ctx context.Context, node *api.Client) error {

@@ -16,16 +16,16 @@ import (
 // samplePause is the time between two samples of a list that has no stream. A guess.
 const samplePause = time.Second
 
-// An eventSource reports events of one type until its connection ends. It keeps what it knows for the next connection.
+// An eventSource reports events of one type until ctx ends.
 type eventSource func(ctx context.Context, node *api.Client, emit emitFunc) error
 
 // An emitFunc prints one event. text must be safe for a terminal.
 type emitFunc func(text string, data any) error
 
 // eventSources returns a new source for each of eventTypes.
-func (a *app) eventSources() map[string]eventSource {
+func eventSources() map[string]eventSource {
 	return map[string]eventSource{
-		"member": memberEvents(), "peer": peerEvents().follow, "state": stateEvents(a.topic), "broadcast": broadcastEvents,
+		"member": memberEvents, "peer": peerEvents().follow, "state": stateEvents, "broadcast": broadcastEvents,
 		"job": jobEvents().follow, "problem": problemEvents().follow,
 	}
 }
@@ -33,33 +33,30 @@ func (a *app) eventSources() map[string]eventSource {
 // named is a peer's name followed by its shortened ID.
 func named(name, id string) string { return cell(name, 20) + " " + shortID(id) }
 
-func memberEvents() eventSource {
-	var f memberFollower
-	return func(ctx context.Context, node *api.Client, emit emitFunc) error {
-		return f.follow(ctx, node, func(c memberChange) error {
-			what := c.Previous + " -> " + c.Status
-			switch c.Previous {
-			case "":
-				what = "joined, " + c.Status
-			case c.Status:
-				what = "tags " + tags(c.Tags)
-			}
-			return emit(named(c.Name, c.ID)+"  "+plain(what), c)
-		})
-	}
+func memberEvents(ctx context.Context, node *api.Client, emit emitFunc) error {
+	return followMembers(ctx, node, false, func(c memberChange) error {
+		what := c.Previous + " -> " + c.Status
+		switch c.Previous {
+		case "":
+			what = "joined, " + c.Status
+		case c.Status:
+			what = "tags " + tags(c.Tags)
+		}
+		return emit(named(c.Name, c.ID)+"  "+plain(what), c)
+	})
 }
 
-func stateEvents(topic string) eventSource {
-	f := newStateFollower(topic, api.WatchOptions{})
-	return func(ctx context.Context, node *api.Client, emit emitFunc) error {
-		who := &names{node: node}
-		return f.follow(ctx, node, func(e api.Event) error {
-			if e.Kind == api.EventGap {
-				return emit("some changes were missed; the current keys follow", newEventLine(e))
-			}
-			return emit(describeChange(ctx, e, who), newEventLine(e))
-		})
-	}
+func stateEvents(ctx context.Context, node *api.Client, emit emitFunc) error {
+	who := &names{node: node}
+	return each(node.WatchState(ctx, api.WatchOptions{}), func(e api.Event) error {
+		switch e.Kind {
+		case api.EventSynced:
+			return nil
+		case api.EventGap:
+			return emit("some changes were missed; the current keys follow", newEventLine(e))
+		}
+		return emit(describeChange(ctx, e, who), newEventLine(e))
+	})
 }
 
 func broadcastEvents(ctx context.Context, node *api.Client, emit emitFunc) error {
@@ -69,6 +66,8 @@ func broadcastEvents(ctx context.Context, node *api.Client, emit emitFunc) error
 		case err != nil:
 		case d.Event != nil:
 			err = emit(describeBroadcast(ctx, d.Event, who), d)
+		case d.Gap != nil && d.Gap.Author == "":
+			err = emit("some events may have been missed", d)
 		case d.Gap != nil:
 			err = emit("some events of "+who.of(ctx, d.Gap.Author)+" may have been missed", d)
 		}
@@ -148,10 +147,13 @@ type sampledChange[T any] struct {
 
 func (s *sampler[T]) follow(ctx context.Context, node *api.Client, emit emitFunc) error {
 	for {
-		items, err := s.list(node, ctx)
-		if err == nil {
-			err = s.take(items, emit)
-		}
+		err := node.Retry(ctx, func(ctx context.Context, node *api.Client) error {
+			items, err := s.list(node, ctx)
+			if err != nil {
+				return err
+			}
+			return s.take(items, emit)
+		})
 		if err != nil || !pause(ctx, samplePause) {
 			return err
 		}

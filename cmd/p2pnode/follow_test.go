@@ -1,87 +1,67 @@
 package main
 
 import (
+	"context"
+	"errors"
 	"fmt"
-	"strings"
+	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-func TestStateFollowerReportsEachChangeOnce(t *testing.T) {
-	since := uint64(5)
-	// A step is "connect", "gap", "synced", "del KEY" or "put KEY VALUE [OWNER]".
-	for name, c := range map[string]struct {
-		options     api.WatchOptions
-		steps, want string
-	}{
-		"the first snapshot is not reported": {
-			api.WatchOptions{}, "connect, put a 1, synced, put b 1", "put b"},
-		"a restart reports only the differences": {
-			api.WatchOptions{}, "connect, put a 1, put b 1, put c 1, synced, connect, gap, put a 1, put b 2, put d 1, synced", "put b, put d, del c"},
-		"a resumed stream has no snapshot": {
-			api.WatchOptions{}, "connect, put a 1, synced, connect, synced, put b 1", "put b"},
-		"an interrupted first snapshot stays unreported": {
-			api.WatchOptions{}, "connect, put a 1, connect, put b 1, synced, put c 1", "put c"},
-		"an interrupted initial snapshot continues": {
-			api.WatchOptions{Initial: true}, "connect, put a 1, connect, put a 1, put b 1, synced", "put a, put b"},
-		"an overflow is followed by all keys, also across a restart": {
-			api.WatchOptions{}, "connect, put a 1, put b 1, synced, gap, put a 1, connect, put a 1, put b 1, synced", "gap, put a, put b"},
-		"without a snapshot, a restart is a gap": {
-			api.WatchOptions{Since: &since}, "connect, synced, put a 1, connect, gap, put a 1, put b 1, synced", "put a, gap, put a, put b"},
-		"a deletion is not repeated": {
-			api.WatchOptions{}, "connect, put a 1, synced, del a, connect, gap, synced", "del a"},
-		"owned keys are told apart by owner, and shared ones are not": {
-			api.WatchOptions{}, "connect, put ~/a 1 x, put ~/a 1 y, put b 1 x, synced, connect, gap, put ~/a 1 x, put b 1 y, synced", "del ~/a"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			f := newStateFollower("", c.options)
-			var got []string
-			var inSnapshot bool
-			for i, step := range strings.Split(c.steps, ", ") {
-				words := append(strings.Fields(step), "", "", "")
-				if words[0] == "connect" {
-					o := f.connect()
-					require.Equal(t, o.Since == nil, o.Initial)
-					inSnapshot = o.Initial
-					continue
-				}
-				e := api.Event{Kind: words[0], Change: api.Change{Value: api.Value{Key: words[1], Value: []byte(words[2]), Owner: words[3]}}}
-				if inSnapshot = e.Kind == api.EventGap || inSnapshot && e.Kind != api.EventSynced; !inSnapshot {
-					e.ID = api.Uint64(i)
-				}
-				for _, change := range f.take(e) {
-					got = append(got, strings.TrimSpace(change.Kind+" "+change.Value.Key))
-				}
-			}
-			require.Equal(t, c.want, strings.Join(got, ", "))
-		})
+func TestMemberStatusesCatchUpAfterAGap(t *testing.T) {
+	s := memberStatuses{}
+	s.catchUp([]api.Member{{ID: "a", Status: "alive"}, {ID: "b", Status: "alive"}, {ID: "c", Status: "dead"}}, time.Time{})
+	now := []api.Member{{ID: "a", Status: "alive"}, {ID: "b", Status: "dead"}, {ID: "d", Status: "alive"}}
+	var got []string
+	for _, c := range s.catchUp(now, time.Time{}) {
+		got = append(got, c.ID+" "+c.From+">"+c.To)
 	}
+	require.Equal(t, []string{"b alive>dead", "d >alive", "c dead>forgotten"}, got)
+	require.Empty(t, s.catchUp(now, time.Time{}))
 }
 
-func TestMemberFollowerReportsWhatChangedDuringARestart(t *testing.T) {
-	var f memberFollower
-	list := func(members ...api.MemberState) (changes []string) {
-		f.connect()
-		var all []memberChange
-		for _, m := range members {
-			all = append(all, f.take(api.MemberChange{Kind: api.EventPut, Member: m})...)
-		}
-		for _, c := range append(all, f.take(api.MemberChange{Kind: api.EventSynced})...) {
-			changes = append(changes, fmt.Sprintf("%s %s>%s %v", c.ID, c.Previous, c.Status, memberFilter{tags: []string{"web"}}.selects(c)))
-		}
-		return changes
+func TestMemberFilterSelectsBeforeOrAfterAChange(t *testing.T) {
+	f, web := memberFilter{tags: []string{"web"}}, map[string]string{"web": ""}
+	require.True(t, f.selects(memberChange{api.MemberState{Status: "alive"}, "alive", web}))
+	require.True(t, f.selects(memberChange{api.MemberState{Status: "alive", Tags: web}, "", nil}))
+	require.False(t, f.selects(memberChange{api.MemberState{Status: "dead"}, "alive", nil}))
+}
+
+func TestDebounceRunsOncePerBurst(t *testing.T) {
+	const ms = time.Millisecond
+	for name, c := range map[string]struct {
+		pauses []time.Duration // before each change
+		want   []string        // time, last change and count of each run, which takes a second
+	}{
+		"one burst":            {[]time.Duration{0, 0, 90 * ms}, []string{"190ms 2 3"}},
+		"changes during a run": {[]time.Duration{0, 300 * ms, 300 * ms}, []string{"100ms 0 1", "1.1s 2 2"}},
+		"no pause":             {slices.Repeat([]time.Duration{90 * ms}, 60), []string{"5.09s 55 56", "6.09s 59 4"}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			watch := func(_ context.Context, changed func(int) error) (err error) {
+				for i, d := range c.pauses {
+					time.Sleep(d)
+					err = errors.Join(err, changed(i))
+				}
+				time.Sleep(time.Minute)
+				return err
+			}
+			var got []string
+			start := time.Now()
+			require.NoError(t, debounce(t.Context(), 100*ms, watch, func(last, n int) error {
+				got = append(got, fmt.Sprint(time.Since(start), last, n))
+				time.Sleep(time.Second)
+				return nil
+			}))
+			require.Equal(t, c.want, got, name)
+		})
 	}
-	web := map[string]string{"web": ""}
-	member := func(id, status string, tags map[string]string) api.MemberState {
-		return api.MemberState{ID: id, Status: status, Tags: tags}
-	}
-	require.Empty(t, list(member("a", "alive", web), member("b", "alive", nil), member("c", "alive", web), member("d", "dead", web)))
-	now := []api.MemberState{member("a", "alive", web), member("b", "dead", nil), member("c", "alive", nil), member("e", "alive", web)}
-	require.Equal(t, []string{"b alive>dead false", "c alive>alive true", "e >alive true", "d dead>forgotten true"}, list(now...))
-	require.Empty(t, list(now...))
 }
 
 func sampled[T any](t *testing.T, s *sampler[T], items ...T) (lines []string) {

@@ -44,7 +44,7 @@ The answer comes from gossip and may be out of date. --consistent asks the leade
 				limit = 0
 			}
 			return a.talk(c.Context(), limit, func(ctx context.Context, client *api.Client) error {
-				switch {
+				switch client = a.withReconnect(client); {
 				case len(args) == 1 && watch:
 					return a.watchElected(ctx, client, args[0])
 				case len(args) == 1:
@@ -58,7 +58,7 @@ The answer comes from gossip and may be out of date. --consistent asks the leade
 	}
 	c.Flags().BoolVar(&watch, "watch", false, "print every change until interrupted")
 	c.Flags().BoolVar(&consistent, "consistent", false, consistentHelp)
-	return c
+	return a.reconnectFlag(c)
 }
 
 func (a *app) elected(ctx context.Context, client *api.Client, name string, consistent bool) error {
@@ -142,7 +142,11 @@ func (a *app) raftLeader(ctx context.Context, client *api.Client, consistent boo
 
 func (a *app) watchRaftLeader(ctx context.Context, client *api.Client) error {
 	for last := (*leaderLine)(nil); ; {
-		line, err := knownLeader(ctx, client)
+		var line leaderLine
+		err := client.Retry(ctx, func(ctx context.Context, client *api.Client) (err error) {
+			line, err = knownLeader(ctx, client)
+			return err
+		})
 		if err == nil && (last == nil || line.Leader != last.Leader || line.Leader != "" && line.Term != last.Term) {
 			last, err = &line, a.showRaftLeader(line)
 		}

@@ -19,6 +19,7 @@ func (a *app) membersCommand() *cobra.Command {
 	var filter memberFilter
 	var watch, initial, full bool
 	var order string
+	var quiet duration
 	c := &cobra.Command{
 		Use:   "members [PEER] [--watch -- CMD ARG...]",
 		Short: "List the members of the network, or show one member",
@@ -67,6 +68,8 @@ the members that match before or after the change. If the node restarts, the wat
 			switch {
 			case order != "name" && order != "rtt":
 				return usageError("--sort %q: must be name or rtt", order)
+			case quiet.set && argv == nil:
+				return usageError("--debounce needs --watch and CMD")
 			case initial && argv == nil:
 				return usageError("--initial needs --watch and CMD")
 			case order == "rtt" && (watch || len(args) == 1):
@@ -85,10 +88,10 @@ the members that match before or after the change. If the node restarts, the wat
 				})
 			}
 			if argv != nil {
-				return a.runOnMembers(c.Context(), filter, initial, argv)
+				return a.runOnMembers(c.Context(), filter, initial, quiet.d, argv)
 			}
 			if watch {
-				return a.talk(c.Context(), 0, func(ctx context.Context, node *api.Client) error {
+				return a.watching(c.Context(), func(ctx context.Context, node *api.Client) error {
 					return a.watchMembers(ctx, node, filter, full)
 				})
 			}
@@ -114,7 +117,8 @@ the members that match before or after the change. If the node restarts, the wat
 	c.Flags().BoolVar(&watch, "watch", false, "print the list, then every status change until interrupted")
 	c.Flags().BoolVar(&initial, "initial", false, "with CMD, first run it for each existing member")
 	c.Flags().BoolVar(&full, "full", false, "show full peer IDs")
-	return c
+	debounceFlag(c, &quiet)
+	return a.reconnectFlag(c)
 }
 
 // memberFilter holds the flags that select members.
@@ -369,29 +373,21 @@ func (a *app) watchMembers(ctx context.Context, node *api.Client, filter memberF
 			return err
 		}
 	}
-	for t, err := range node.WatchMembers(ctx) {
-		if err != nil {
-			return err
-		}
-		if t.ID == "" {
-			a.warn("some changes were missed", "p2pnode members")
-			continue
-		}
+	err := a.watchTransitions(ctx, node, func(t api.Transition) error {
 		if filter.status != "" && t.To != filter.status && t.From != filter.status {
-			continue
+			return nil
 		}
-		if wanted, err := tagged.has(ctx, node, t.ID); err != nil {
+		if wanted, err := tagged.has(ctx, node, t.ID); err != nil || !wanted {
 			return err
-		} else if !wanted {
-			continue
 		}
 		if a.json {
-			if err := a.writeJSON(t); err != nil {
-				return err
-			}
-			continue
+			return a.writeJSON(t)
 		}
 		a.printf("%s%s\n", a.transition(t.At.Time, t.Name, t.ID, t.From, t.To, t.Phi, t.Reason), a.grounds(t.Accusers, t.Timeout, t.Refuter))
+		return nil
+	})
+	if ctx.Err() == nil {
+		return err
 	}
 	return ended(ctx)
 }
@@ -407,7 +403,7 @@ func (s *tagged) has(ctx context.Context, node *api.Client, id string) (bool, er
 	if len(s.tags) == 0 {
 		return true, nil
 	}
-	all, err := node.Members(ctx, api.MemberFilter{})
+	all, err := allMembers(ctx, node)
 	if err != nil {
 		return false, err
 	}

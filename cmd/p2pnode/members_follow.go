@@ -1,12 +1,13 @@
 package main
 
-// This file follows the members over many connections, for members --watch with a command and for events.
+// This file follows the members, for members --watch with a command and for events.
 
 import (
 	"context"
 	"encoding/json"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/p2pnode/p2pnode/node/api"
 )
@@ -19,63 +20,88 @@ type memberChange struct {
 	oldTags map[string]string
 }
 
-// memberFollower reports each change of a member once. Every connection begins with the whole list, which it compares with the
-// members that it knows. The zero value is ready to use, and takes the first list as its starting point.
-type memberFollower struct {
-	known   map[string]api.MemberState // by ID
-	started bool                       // the first list is complete
-	listed  map[string]bool            // the members of the list that is arriving; nil after it
+// followMembers calls handle for each change of a member's status or tags. With initial, the existing members count as new ones.
+func followMembers(ctx context.Context, node *api.Client, initial bool, handle func(memberChange) error) error {
+	known, report := map[string]api.MemberState{}, initial
+	return each(node.FollowMembers(ctx), func(e api.MemberChange) error {
+		if e.Kind == api.EventSynced {
+			report = true
+			return nil
+		}
+		m, old := e.Member, known[e.Member.ID]
+		if known[m.ID] = m; e.Kind == api.EventDel {
+			delete(known, m.ID)
+		}
+		if !report || m.Status == old.Status && maps.Equal(m.Tags, old.Tags) {
+			return nil
+		}
+		return handle(memberChange{m, old.Status, old.Tags})
+	})
 }
 
-// follow passes the changes to handle until the connection ends.
-func (f *memberFollower) follow(ctx context.Context, node *api.Client, handle func(memberChange) error) error {
-	f.connect()
-	for e, err := range node.FollowMembers(ctx) {
+// memberStatuses holds the latest transition of each member, by ID.
+type memberStatuses map[string]api.Transition
+
+func (s memberStatuses) record(t api.Transition) {
+	if s[t.ID] = t; t.To == "forgotten" {
+		delete(s, t.ID)
+	}
+}
+
+// catchUp records and returns the transitions that lead to the given list.
+func (s memberStatuses) catchUp(members []api.Member, now time.Time) (missed []api.Transition) {
+	change := func(id, name, to string) {
+		if from := s[id].To; from != to {
+			t := api.Transition{ID: id, Name: name, From: from, To: to, Accusers: []string{}, Reason: "found after a gap", At: api.Time{Time: now}}
+			missed = append(missed, t)
+			s.record(t)
+		}
+	}
+	gone := maps.Clone(s)
+	for _, m := range members {
+		delete(gone, m.ID)
+		change(m.ID, m.Name, m.Status)
+	}
+	for _, id := range slices.Sorted(maps.Keys(gone)) {
+		change(id, gone[id].Name, "forgotten")
+	}
+	return missed
+}
+
+// allMembers lists the members. With --reconnect it waits for a node that is gone.
+func allMembers(ctx context.Context, node *api.Client) (all []api.Member, err error) {
+	err = node.Retry(ctx, func(ctx context.Context, node *api.Client) error {
+		all, err = node.Members(ctx, api.MemberFilter{})
+		return err
+	})
+	return all, err
+}
+
+// watchTransitions calls handle for each change of a member's status. After a gap it reports how the member list differs.
+func (a *app) watchTransitions(ctx context.Context, node *api.Client, handle func(api.Transition) error) error {
+	members, err := allMembers(ctx, node)
+	if err != nil {
+		return err
+	}
+	statuses := memberStatuses{}
+	statuses.catchUp(members, time.Now())
+	return each(node.WatchMembers(ctx), func(t api.Transition) error {
+		if t.ID != "" {
+			statuses.record(t)
+			return handle(t)
+		}
+		a.warn("some changes were missed; the members whose status differs now follow", "")
+		members, err := allMembers(ctx, node)
 		if err != nil {
 			return err
 		}
-		for _, change := range f.take(e) {
-			if err := handle(change); err != nil {
+		for _, t := range statuses.catchUp(members, time.Now()) {
+			if err := handle(t); err != nil {
 				return err
 			}
 		}
-	}
-	return nil
-}
-
-func (f *memberFollower) connect() {
-	if f.listed = map[string]bool{}; !f.started {
-		f.known = map[string]api.MemberState{}
-	}
-}
-
-// take records an event of the node and returns the changes that the user has not seen yet.
-func (f *memberFollower) take(e api.MemberChange) (changes []memberChange) {
-	if e.Kind != api.EventSynced {
-		if f.listed != nil {
-			f.listed[e.Member.ID] = true
-		}
-		return f.update(e.Member)
-	}
-	for _, id := range slices.Sorted(maps.Keys(f.known)) {
-		if m := f.known[id]; !f.listed[id] {
-			m.Status = "forgotten"
-			changes = append(changes, f.update(m)...)
-		}
-	}
-	f.started, f.listed = true, nil
-	return changes
-}
-
-func (f *memberFollower) update(m api.MemberState) []memberChange {
-	old := f.known[m.ID]
-	if f.known[m.ID] = m; m.Status == "forgotten" {
-		delete(f.known, m.ID)
-	}
-	if !f.started || m.Status == old.Status && maps.Equal(m.Tags, old.Tags) {
 		return nil
-	}
-	return []memberChange{{m, old.Status, old.Tags}}
+	})
 }
 
 // selects reports whether the member passes the filter before or after the change.
@@ -87,18 +113,22 @@ func (f memberFilter) selects(c memberChange) bool {
 }
 
 // runOnMembers runs argv for each change that filter selects. With initial, the existing members count as new ones.
-func (a *app) runOnMembers(ctx context.Context, filter memberFilter, initial bool, argv []string) error {
-	f := memberFollower{known: map[string]api.MemberState{}, started: initial}
+func (a *app) runOnMembers(ctx context.Context, filter memberFilter, initial bool, quiet time.Duration, argv []string) error {
 	return a.reconnecting(ctx, func(ctx context.Context, node *api.Client) error {
-		return f.follow(ctx, node, func(c memberChange) error {
-			if !filter.selects(c) {
-				return nil
-			}
+		watch := func(ctx context.Context, changed func(memberChange) error) error {
+			return followMembers(ctx, node, initial, func(c memberChange) error {
+				if !filter.selects(c) {
+					return nil
+				}
+				return changed(c)
+			})
+		}
+		return debounce(ctx, quiet, watch, func(c memberChange, n int) error {
 			input, err := json.Marshal(c)
 			if err != nil {
 				return err
 			}
-			return a.runWatcher(ctx, argv, firstOf(c.Name, c.ID), append(input, '\n'),
+			return a.runWatcher(ctx, argv, firstOf(c.Name, c.ID), append(input, '\n'), changesVariable(n),
 				"P2PNODE_EVENT=member", "P2PNODE_ID="+c.ID, "P2PNODE_MEMBER="+c.Name, "P2PNODE_STATUS="+c.Status, "P2PNODE_PREVIOUS="+c.Previous)
 		})
 	})

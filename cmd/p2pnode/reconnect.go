@@ -6,58 +6,70 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"iter"
 	"os"
 	"os/exec"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-// reconnectPause is the time between two attempts to reach a node that has gone. A guess.
-const reconnectPause = 250 * time.Millisecond
-
-// reconnecting calls watch, and calls it again whenever the node has gone and come back, until ctx or --timeout ends. It fails if
-// the node does not answer at first, since that usually means a wrong address.
-func (a *app) reconnecting(ctx context.Context, watch func(context.Context, *api.Client) error) error {
-	ctx, cancel := a.deadline(ctx, 0)
-	defer cancel()
-	var reached, connected bool
-	for {
-		err := a.talk(ctx, 0, func(ctx context.Context, c *api.Client) error { // the node's address may have changed
-			if started, err := hasStarted(ctx, c); err != nil || !started {
-				return err
+// reconnectFlag adds --reconnect to a command that watches. If the command has --watch, add that flag first.
+func (a *app) reconnectFlag(c *cobra.Command) *cobra.Command {
+	c.Flags().BoolVar(&a.reconnect, "reconnect", false, "keep watching across a restart of the node, instead of exiting with 3")
+	if watch := c.Flags().Lookup("watch"); watch != nil {
+		c.Args = cobra.MatchAll(c.Args, func(*cobra.Command, []string) error {
+			if a.reconnect && watch.Value.String() != "true" {
+				return usageError("--reconnect needs --watch")
 			}
-			if reached {
-				a.note("p2pnode: reconnected")
-			}
-			reached, connected = true, true
-			return watch(ctx, c)
+			return nil
 		})
-		switch {
-		case ctx.Err() != nil:
-			return ended(ctx)
-		case err != nil && !(reached && explain(err, a).Exit == node.ExitUnreachable):
-			return err
-		case connected:
-			a.warn("lost the connection to the node; reconnecting", "")
-			connected = false
-		}
-		pause(ctx, reconnectPause)
 	}
+	return c
 }
 
-// hasStarted reports whether the node has had its first sync, or has given up waiting for it. Until then its state may be outdated.
-func hasStarted(ctx context.Context, c *api.Client) (bool, error) {
-	h, err := c.Readyz(ctx)
-	if h.Checks == nil {
-		return false, err
+// watching is talk for a watch: it has no default time limit, and its client follows --reconnect.
+func (a *app) watching(ctx context.Context, watch func(context.Context, *api.Client) error) error {
+	return a.talk(ctx, 0, func(ctx context.Context, c *api.Client) error { return watch(ctx, a.withReconnect(c)) })
+}
+
+// reconnecting is watching for an endless watch that reconnects without the flag.
+func (a *app) reconnecting(ctx context.Context, watch func(context.Context, *api.Client) error) error {
+	a.reconnect = true
+	return a.watching(ctx, func(ctx context.Context, c *api.Client) error {
+		if err := watch(ctx, c); ctx.Err() == nil {
+			return err
+		}
+		return ended(ctx)
+	})
+}
+
+// withReconnect applies --reconnect to c.
+func (a *app) withReconnect(c *api.Client) *api.Client {
+	if !a.reconnect {
+		return c
 	}
-	return !slices.ContainsFunc(h.Checks, func(c api.Check) bool { return c.Name == "started" && c.Status != node.CheckOK }), nil
+	return c.WithReconnect(api.ReconnectOptions{
+		Locate:   a.client,
+		Lost:     func(error) { a.warn("lost the connection to the node; reconnecting", "") },
+		Restored: func() { a.note("p2pnode: reconnected") },
+	})
+}
+
+// each calls handle for the items of a watch, until either fails or the watch ends.
+func each[T any](items iter.Seq2[T, error], handle func(T) error) error {
+	for item, err := range items {
+		if err == nil {
+			err = handle(item)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // argsThenCommand accepts up to the named arguments, optionally followed by -- and a command.

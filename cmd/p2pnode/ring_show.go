@@ -200,7 +200,7 @@ A ring has 16,384 partitions. The partition of a key is the first 14 bits of its
 		Example: `  p2pnode ring watch store --json`,
 		Args:    ringArgs(1, "NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.talk(c.Context(), 0, func(ctx context.Context, client *api.Client) error {
+			return a.watching(c.Context(), func(ctx context.Context, client *api.Client) error {
 				who := &names{node: client}
 				for change, err := range client.WatchRing(ctx, args[0], replicas) {
 					if err != nil {
@@ -215,7 +215,7 @@ A ring has 16,384 partitions. The partition of a key is the first 14 bits of its
 		},
 	}
 	replicasFlag(c, &replicas)
-	return c
+	return a.reconnectFlag(c)
 }
 
 func (a *app) showRingChange(ctx context.Context, c api.RingChange, who *names) error {

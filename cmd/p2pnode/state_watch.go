@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -13,50 +14,69 @@ import (
 
 func (a *app) stateWatchCommand() *cobra.Command {
 	var since uint64
-	var initial bool
+	var o api.WatchOptions
+	var quiet duration
 	c := &cobra.Command{
 		Use:   "watch [PREFIX] [-- CMD ARG...]",
 		Short: "Print changes to keys as they happen",
-		Long: `Print every change to the keys under PREFIX until interrupted.
+		Long: `Print every change to the keys under PREFIX, or with --exact to one key, until interrupted.
 
 With CMD, run the command once for each change, one at a time. It receives the value on standard input, and P2PNODE_EVENT (put,
 del or lost), P2PNODE_KEY, P2PNODE_VERSION and P2PNODE_OWNER in its environment. Changes are queued while it runs. If the queue
-overflows, the command runs once with P2PNODE_EVENT=gap, and then once for each current key.
+overflows, the command runs once with P2PNODE_EVENT=gap, and then once for each current or deleted key. With --skip-unchanged it
+runs only for put and del, and only if the value differs.
 
-A watch with CMD survives a restart of the node. It reconnects, and runs the command once for each key that was set or deleted in
-the meantime, with the key's latest value. A watch without CMD exits with 3 when the node stops.`,
+With --debounce, the command runs once after a burst or a batch. It receives the last change, and their number in P2PNODE_CHANGES.
+If the changes never pause, it runs after 5s, or after ten times the duration if that is longer.
+
+A watch with CMD or --reconnect survives a restart of the node. It then reports each key that was set or deleted in the meantime,
+with the key's latest value. Any other watch exits with 3 when the node stops.`,
 		Example: `  p2pnode state watch app/ --initial
-  p2pnode state watch app/config -- sh -c 'cat >app.conf && systemctl reload app'`,
+  p2pnode state watch app/config --exact --initial --skip-unchanged -- sh -c 'if [ $P2PNODE_EVENT = put ]; then cat >app.conf; else rm -f app.conf; fi && systemctl reload app'
+  p2pnode state watch nginx/ --skip-unchanged --debounce 200ms -- ./render-and-reload.sh`,
 		Args: argsThenCommand("PREFIX"),
 		RunE: func(c *cobra.Command, args []string) error {
 			args, argv := splitCommand(c, args)
-			o := api.WatchOptions{Prefix: firstOf(args...), Initial: initial}
-			if c.Flags().Changed("since") {
+			if o.Prefix = firstOf(args...); c.Flags().Changed("since") {
 				o.Since = &since
 			}
-			if argv != nil {
-				f := newStateFollower(a.topic, o)
-				return a.reconnecting(c.Context(), func(ctx context.Context, node *api.Client) error {
-					return f.follow(ctx, node, func(e api.Event) error { return a.runFor(ctx, argv, e) })
-				})
+			switch {
+			case o.Exact && o.Prefix == "":
+				return usageError("--exact needs a key")
+			case argv != nil:
+				return a.runOnState(c.Context(), o, quiet.d, argv)
+			case quiet.set:
+				return usageError("--debounce needs CMD")
 			}
-			return a.talk(c.Context(), 0, func(ctx context.Context, node *api.Client) error {
+			return a.watching(c.Context(), func(ctx context.Context, node *api.Client) error {
 				who := &names{node: node}
-				for e, err := range node.WatchState(ctx, o) {
-					if err == nil {
-						err = a.showEvent(ctx, e, who)
-					}
-					if err != nil {
-						return err
-					}
-				}
-				return ended(ctx)
+				err := each(node.WatchState(ctx, o), func(e api.Event) error { return a.showEvent(ctx, e, who) })
+				return cmp.Or(err, ended(ctx))
 			})
 		},
 	}
 	c.Flags().Uint64Var(&since, "since", 0, "resume after the event with this ID, as shown by --json")
-	c.Flags().BoolVar(&initial, "initial", false, "print the existing keys first")
-	return c
+	c.Flags().BoolVar(&o.Initial, "initial", false, "print the existing keys first")
+	c.Flags().BoolVar(&o.Exact, "exact", false, "watch only the key PREFIX itself, and no longer ones")
+	c.Flags().BoolVar(&o.SkipUnchanged, "skip-unchanged", false, "skip writes that leave the value as it is, such as renewals of a TTL")
+	debounceFlag(c, &quiet)
+	return a.reconnectFlag(c)
+}
+
+// runOnState runs argv for the changes that o selects.
+func (a *app) runOnState(ctx context.Context, o api.WatchOptions, quiet time.Duration, argv []string) error {
+	return a.reconnecting(ctx, func(ctx context.Context, node *api.Client) error {
+		watch := func(ctx context.Context, changed func(api.Event) error) error {
+			return each(node.WatchState(ctx, o), func(e api.Event) error {
+				// A lost value changes nothing, so it must not hide the last change of a burst.
+				if e.Kind == api.EventSynced || e.Kind == api.EventLost && quiet > 0 || e.Kind == api.EventGap && o.SkipUnchanged {
+					return nil
+				}
+				return changed(e)
+			})
+		}
+		return debounce(ctx, quiet, watch, func(e api.Event, n int) error { return a.runFor(ctx, argv, e, changesVariable(n)) })
+	})
 }
 
 // endingNotes describe the causes for which a key goes without a delete.
@@ -138,7 +158,7 @@ func describeChange(ctx context.Context, e api.Event, who *names) string {
 }
 
 // runFor runs argv for one change of the state and waits for it.
-func (a *app) runFor(ctx context.Context, argv []string, e api.Event) error {
-	return a.runWatcher(ctx, argv, e.Value.Key, e.Value.Value, "P2PNODE_EVENT="+e.Kind, "P2PNODE_KEY="+e.Value.Key,
-		"P2PNODE_VERSION="+e.Value.Version.String(), "P2PNODE_OWNER="+e.Value.Owner)
+func (a *app) runFor(ctx context.Context, argv []string, e api.Event, env ...string) error {
+	env = append(env, "P2PNODE_EVENT="+e.Kind, "P2PNODE_KEY="+e.Value.Key, "P2PNODE_VERSION="+e.Value.Version.String(), "P2PNODE_OWNER="+e.Value.Owner)
+	return a.runWatcher(ctx, argv, e.Value.Key, e.Value.Value, env...)
 }

@@ -27,24 +27,30 @@ func (a *app) statusCommand() *cobra.Command {
 		Long:  "Show a one-page summary of the node. The exit code is 0 even if there are warnings, and 3 if no node is running.",
 		Args:  exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
-			show := func() error {
-				return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
-					s, err := node.Status(ctx)
-					if err != nil {
-						return err
-					}
-					return a.showStatus(s, problems)
-				})
+			show := func(ctx context.Context, node *api.Client) error {
+				ctx, cancel := a.deadline(ctx, requestTimeout) // --timeout bounds each request, not the watch
+				defer cancel()
+				s, err := node.Status(ctx)
+				if err != nil {
+					return err
+				}
+				return a.showStatus(s, problems)
 			}
+			client, err := a.client()
+			if err != nil {
+				return err
+			}
+			defer client.Close()
 			if !watch {
-				return show()
+				return show(c.Context(), client)
 			}
-			return a.repeat(c.Context(), statusPause, show)
+			client = a.withReconnect(client)
+			return a.repeat(c.Context(), statusPause, func() error { return client.Retry(c.Context(), show) })
 		},
 	}
 	c.Flags().BoolVar(&watch, "watch", false, "refresh every 2s until interrupted")
 	c.Flags().BoolVar(&problems, "problems", false, "show only the problems")
-	return c
+	return a.reconnectFlag(c)
 }
 
 // repeat calls show again and again until the context ends. On a terminal each look replaces the last.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"iter"
+	"maps"
 	"net/http"
 	"net/url"
 	"time"
@@ -48,7 +49,7 @@ type BroadcastEvent struct {
 // BroadcastGap reports events of one author that the subscriber will not get.
 type BroadcastGap struct {
 	ID     string `json:"id" doc:"the position after the gap, to acknowledge"`
-	Author string `json:"author" doc:"empty in total order"`
+	Author string `json:"author" doc:"empty in total order, and if events of any author may have been missed"`
 	From   Uint64 `json:"from" doc:"the first missed seq; 0 if the number of missed events is unknown, and may be zero"`
 	To     Uint64 `json:"to" doc:"the last missed seq, or 0"`
 }
@@ -108,17 +109,7 @@ func (c *Client) WatchBroadcast(ctx context.Context, o SubscribeOptions) iter.Se
 	if o.Replay {
 		query.Set("replay", "true")
 	}
-	return func(yield func(Delivery, error) bool) {
-		for raw, err := range c.stream(ctx, "/v1/broadcast", query) {
-			var d Delivery
-			if err == nil {
-				d, err = decodeDelivery(raw)
-			}
-			if !yield(d, err) || err != nil {
-				return
-			}
-		}
-	}
+	return watchStream(ctx, c, func() streamReader[Delivery] { return &deliveryReader{query: maps.Clone(query)} })
 }
 
 func decodeDelivery(raw rawEvent) (Delivery, error) {

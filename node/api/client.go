@@ -33,6 +33,8 @@ type Client struct {
 	topic   string
 	order   string // OrderTotal, or ""
 	token   string
+
+	reconnect *reconnector // nil without WithReconnect
 }
 
 // UnreachableError reports that no node responds at Addr.
@@ -167,25 +169,7 @@ func (c *Client) Member(ctx context.Context, who string) (MemberStory, error) {
 // WatchMembers yields every subsequent change of a member's status, until ctx ends or the caller stops. A zero Transition means
 // that changes were missed; call Members for the current state. An error ends the sequence. The end of ctx yields no error.
 func (c *Client) WatchMembers(ctx context.Context) iter.Seq2[Transition, error] {
-	return func(yield func(Transition, error) bool) {
-		for e, err := range c.stream(ctx, "/v1/events", params("types", EventMember)) {
-			if err != nil {
-				yield(Transition{}, err)
-				return
-			}
-			var t Transition
-			switch e.name {
-			case EventMember:
-				t, err = decodeEvent[Transition](e)
-			case EventGap:
-			default:
-				continue
-			}
-			if !yield(t, err) || err != nil {
-				return
-			}
-		}
-	}
+	return watchStream(ctx, c, func() streamReader[Transition] { return &transitionReader{} })
 }
 
 // Get returns the merged value of a key, or the given owner's entry if owner is not "". If the key is absent or deleted, the
@@ -326,13 +310,6 @@ func (c *Client) rawPage(ctx context.Context, query url.Values, body *bytes.Buff
 	return page.NextCursor, err
 }
 
-// WatchOptions select what WatchState yields. The zero value selects every subsequent change.
-type WatchOptions struct {
-	Prefix  string
-	Initial bool    // first yield the existing entries as EventPut, followed by EventSynced
-	Since   *uint64 // resume after this event ID; if events were dropped since, yield EventGap and continue as with Initial
-}
-
 // ListFirst is List for only the first limit entries, which may be 1 to 1000. It returns fewer if their values exceed 1 MiB.
 // NextCursor is nil if there are no others.
 func (c *Client) ListFirst(ctx context.Context, o ListOptions, limit int) (Page[Value], error) {
@@ -351,31 +328,6 @@ func (c *Client) listQuery(o ListOptions, limit int) url.Values {
 		query.Set("at_risk", "true")
 	}
 	return query
-}
-
-// WatchState yields the changes of the topic in order, until ctx ends or the caller stops. An error ends the sequence. The end
-// of ctx yields no error. EventSynced is yielded once before the changes, and again after each EventGap and the snapshot that
-// follows it. The loop body may call any method of the client.
-func (c *Client) WatchState(ctx context.Context, o WatchOptions) iter.Seq2[Event, error] {
-	query := c.params("prefix", o.Prefix)
-	if o.Initial {
-		query.Set("initial", "true")
-	}
-	if o.Since != nil {
-		query.Set("since", strconv.FormatUint(*o.Since, 10))
-	}
-	return func(yield func(Event, error) bool) {
-		for raw, err := range c.stream(ctx, "/v1/watch/state", query) {
-			if err != nil {
-				yield(Event{}, err)
-				return
-			}
-			e, err := stateEvent(raw)
-			if !yield(e, err) || err != nil {
-				return
-			}
-		}
-	}
 }
 
 // Digest returns the digest of the node's copy of the topic.
@@ -417,16 +369,8 @@ func (c *Client) Job(ctx context.Context, job string) (Job, error) {
 // or the caller stops. An error ends the sequence. The end of ctx yields no error.
 func (c *Client) WatchJob(ctx context.Context, job string) iter.Seq2[Job, error] {
 	return func(yield func(Job, error) bool) {
-		for e, err := range c.stream(ctx, "/v1/jobs/"+url.PathEscape(job)+"/events", c.params()) {
-			if err != nil {
-				yield(Job{}, err)
-				return
-			}
-			if e.name != EventJob {
-				continue
-			}
-			j, err := decodeEvent[Job](e)
-			if !yield(j, err) || err != nil || j.Ended() {
+		for j, err := range watchNamed[Job](ctx, c, "/v1/jobs/"+url.PathEscape(job)+"/events", c.params(), EventJob) {
+			if !yield(j, err) || j.Ended() {
 				return
 			}
 		}

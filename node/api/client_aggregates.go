@@ -137,18 +137,5 @@ func (c *Client) Aggregates(ctx context.Context) ([]Aggregate, error) {
 // WatchAggregate yields the aggregate of a gauge and then its changes, at most twice per second, until ctx ends or the caller stops. The
 // count is 0 while no live member reports the gauge. An error ends the sequence. The end of ctx yields no error.
 func (c *Client) WatchAggregate(ctx context.Context, name string, o AggregateOptions) iter.Seq2[Aggregate, error] {
-	return func(yield func(Aggregate, error) bool) {
-		for e, err := range c.stream(ctx, "/v1/watch/aggregates/"+url.PathEscape(name), c.aggregateParams(o)) {
-			if err != nil {
-				yield(Aggregate{}, err)
-				return
-			}
-			if e.name != EventAggregate {
-				continue
-			}
-			if a, err := decodeEvent[Aggregate](e); !yield(a, err) || err != nil {
-				return
-			}
-		}
-	}
+	return watchNamed[Aggregate](ctx, c, "/v1/watch/aggregates/"+url.PathEscape(name), c.aggregateParams(o), EventAggregate)
 }

@@ -78,18 +78,7 @@ func (c *Client) LeaveRing(ctx context.Context, name string, o LeaveRingOptions)
 // WatchRing yields the partitions that the node gains and loses, until ctx ends or the caller stops. The first change has all partitions
 // that the node needs. An error ends the sequence. The end of ctx yields no error.
 func (c *Client) WatchRing(ctx context.Context, name string, replicas int) iter.Seq2[RingChange, error] {
-	return func(yield func(RingChange, error) bool) {
-		for e, err := range c.stream(ctx, ringPath("/v1/watch", name), c.params("replicas", strconv.Itoa(replicas))) {
-			var change RingChange
-			if err == nil {
-				if e.name != EventRing {
-					continue
-				}
-				change, err = decodeEvent[RingChange](e)
-			}
-			if !yield(change, err) || err != nil {
-				return
-			}
-		}
-	}
+	return watchStream(ctx, c, func() streamReader[RingChange] {
+		return &ringReader{path: ringPath("/v1/watch", name), query: c.params("replicas", strconv.Itoa(replicas))}
+	})
 }

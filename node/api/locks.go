@@ -120,17 +120,7 @@ func (c *Client) Lock(ctx context.Context, name string, consistent bool) (Lock, 
 // WatchLocks yields the state of a lock, and again whenever it is granted, broken or freed. For the name "" it does so for all locks.
 // An error ends the sequence. The end of ctx yields no error.
 func (c *Client) WatchLocks(ctx context.Context, name string) iter.Seq2[Lock, error] {
-	return func(yield func(Lock, error) bool) {
-		for raw, err := range c.stream(ctx, "/v1/watch/locks", params("name", name)) {
-			var l Lock
-			if err == nil {
-				l, err = decodeEvent[Lock](raw)
-			}
-			if !yield(l, err) || err != nil {
-				return
-			}
-		}
-	}
+	return watchStream(ctx, c, func() streamReader[Lock] { return &lockReader{name: name, known: map[string]Lock{}} })
 }
 
 // Campaign waits until it holds the named lock, as consensus.Campaign does. The lease is renewed and timed in this process, so it

@@ -41,15 +41,15 @@ func (s *Server) followMembers(context.Context, *struct{}) (func(huma.Context), 
 		return nil, err
 	}
 	return func(hc huma.Context) {
-		relay(s, hc, n.Replica().FollowMembers, func(out *sender, e replica.MemberEvent) (bool, error) {
+		relayChanges(s, hc, n.Replica().FollowMembers, func(out *sender, e replica.MemberEvent) (bool, error) {
 			switch e.Kind {
 			case replica.Synced:
-				return false, out.send(EventSynced, 0, Synced{})
+				return false, out.sendNext(EventSynced, Synced{})
 			case replica.Deleted:
 				e.Old.Status = "forgotten"
-				return false, out.send(EventDel, 0, memberStateOf(e.Old))
+				return false, out.sendNext(EventDel, memberStateOf(e.Old))
 			}
-			return false, out.send(EventPut, 0, memberStateOf(e.New))
+			return false, out.sendNext(EventPut, memberStateOf(e.New))
 		})
 	}, nil
 }
@@ -57,15 +57,5 @@ func (s *Server) followMembers(context.Context, *struct{}) (func(huma.Context), 
 // FollowMembers yields EventPut for each member, then EventSynced, and then an event whenever a member appears, changes or is
 // forgotten. A slow reader misses only intermediate states. An error ends the sequence. The end of ctx yields no error.
 func (c *Client) FollowMembers(ctx context.Context) iter.Seq2[MemberChange, error] {
-	return func(yield func(MemberChange, error) bool) {
-		for e, err := range c.stream(ctx, followMembersPath, nil) {
-			change := MemberChange{Kind: e.name}
-			if err == nil && e.name != EventSynced {
-				change.Member, err = decodeEvent[MemberState](e)
-			}
-			if !yield(change, err) || err != nil {
-				return
-			}
-		}
-	}
+	return watchStream(ctx, c, func() streamReader[MemberChange] { return &memberReader{known: map[string]MemberState{}} })
 }

@@ -70,7 +70,7 @@ type relayed struct {
 
 	busy chan struct{} // holds a token while a goroutine uses the fields below, which may take as long as writeTimeout
 	out  *sender
-	last time.Time // of the latest item
+	last time.Time // of the latest item that was sent
 }
 
 func (r *relayed) acquire() { r.busy <- struct{}{} }
@@ -81,8 +81,12 @@ func (r *relayed) item(write func() bool) bool {
 	r.acquire()
 	defer r.release()
 	now := time.Now()
-	r.out.batch, r.last = now.Sub(r.last) < r.burst, now
+	r.out.batch = now.Sub(r.last) < r.burst
+	before := r.out.written
 	more := write()
+	if r.out.written != before { // items that are left out must not delay the ping
+		r.last = now
+	}
 	if r.out.unflushed {
 		select {
 		case r.unflushed <- struct{}{}:
@@ -128,5 +132,5 @@ func (r *relayed) pingIfQuiet() (next time.Duration, err error) {
 		return left, nil
 	}
 	r.out.batch = false
-	return pingInterval, r.out.send(EventPing, 0, Ping{Time: stamp(now)})
+	return pingInterval, r.out.ping(now)
 }

@@ -166,7 +166,7 @@ func (s *Server) watchAggregate(ctx context.Context, in *aggregateInput) (func(h
 	}
 	return func(hc huma.Context) {
 		relay(s, hc, results, func(out *sender, r live.Result) (bool, error) {
-			return false, out.send(EventAggregate, 0, aggregateOf(r, in.Samples))
+			return false, out.sendLatest(EventAggregate, aggregateOf(r, in.Samples))
 		})
 	}, nil
 }

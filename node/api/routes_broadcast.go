@@ -4,6 +4,7 @@ package api
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -114,6 +115,23 @@ type subscribeInput struct {
 	Replay   bool   `query:"replay" doc:"start at the oldest retained event; default: at the present"`
 	Consumer string `query:"consumer" doc:"start after what this stored consumer has acknowledged; events of other names are then sent as skipped"`
 	After    string `query:"after" doc:"with order=total: start after the delivery with this id"`
+
+	LastEventID string `header:"Last-Event-ID" hidden:"true"` // see resumeParam
+}
+
+// The ID of a FIFO or causal event is the cursor after it, which takes 64 characters per author. A cursor that would not fit into a
+// request's header is replaced by unknownPosition.
+const (
+	maxCursorID     = 24 << 10
+	unknownPosition = "unknown"
+)
+
+func cursorID(d live.Delivery) string {
+	text, _ := d.Cursor().MarshalText() // it never fails
+	if len(text) > maxCursorID {
+		return unknownPosition
+	}
+	return string(text)
 }
 
 func (s *Server) watchBroadcast(ctx context.Context, in *subscribeInput) (func(huma.Context), error) {
@@ -133,13 +151,19 @@ func (s *Server) watchBroadcast(ctx context.Context, in *subscribeInput) (func(h
 	if err != nil {
 		return nil, err
 	}
-	o := live.SubscribeOptions{Replay: in.Replay, Progress: true}
+	o := live.SubscribeOptions{Replay: in.Replay && in.LastEventID == "", Progress: true}
 	if in.Consumer != "" {
 		consumer, err := consumers.Get(in.Consumer)
 		if err != nil {
 			return nil, s.broadcastError(err)
 		}
 		o.After = &consumer.Cursor
+	}
+	if in.LastEventID != "" && in.LastEventID != unknownPosition {
+		o.After = new(live.Cursor)
+		if err := o.After.UnmarshalText([]byte(in.LastEventID)); err != nil {
+			return nil, invalid("header."+lastEventID, clip(in.LastEventID), "is not an ID of this stream: send the id of the stream's event, not the one in its data")
+		}
 	}
 	subscribe := func(ctx context.Context) iter.Seq2[live.Delivery, error] { return b.Subscribe(ctx, o) }
 	return func(hc huma.Context) {
@@ -149,15 +173,19 @@ func (s *Server) watchBroadcast(ctx context.Context, in *subscribeInput) (func(h
 
 // write sends one delivery of a subscription to all names.
 func (in *subscribeInput) write(out *sender, d live.Delivery) error {
+	out.position = func() string { return cursorID(d) }
 	switch {
 	case d.Gap != nil:
-		return out.send(EventGap, 0, BroadcastGap{d.At.String(), text(d.Gap.Author), Uint64(d.Gap.From), Uint64(d.Gap.To)})
+		return out.sendAt(EventGap, cursorID(d), BroadcastGap{d.At.String(), text(d.Gap.Author), Uint64(d.Gap.From), Uint64(d.Gap.To)})
 	case d.Event == nil:
-		return out.send(EventSubscribed, 0, BroadcastMark{})
+		if in.LastEventID == unknownPosition && in.Consumer == "" {
+			return cmp.Or(out.send(EventSubscribed, 0, BroadcastMark{}), out.sendAt(EventGap, cursorID(d), BroadcastGap{}))
+		}
+		return out.sendAt(EventSubscribed, cursorID(d), BroadcastMark{})
 	case in.Name == "" || in.Name == d.Event.Name:
-		return out.send(EventBroadcast, 0, broadcastEventOf(d.Event))
+		return out.sendAt(EventBroadcast, cursorID(d), broadcastEventOf(d.Event))
 	case in.Consumer != "":
-		return out.send(EventSkipped, 0, BroadcastMark{d.At.String()})
+		return out.sendAt(EventSkipped, cursorID(d), BroadcastMark{d.At.String()})
 	}
 	return nil
 }

@@ -302,7 +302,7 @@ func (s *Server) watchJob(ctx context.Context, in *jobInput) (func(huma.Context)
 		}
 		relay(s, hc, watch, func(out *sender, p nonce.Progress) (bool, error) {
 			j := jobOf(p, topic)
-			return j.Ended(), out.send(EventJob, 0, j)
+			return j.Ended(), out.sendLatest(EventJob, j)
 		})
 	}, nil
 }

@@ -37,7 +37,7 @@ func (s *Server) registerLocks(api huma.API) {
 	huma.Register(api, operation(api, http.MethodPost, lockPath+"{name}/break", "lock-break", "Refuse the holder's renewals, so that the lock is freed when its TTL ends"),
 		withConsensus(s, breakLock))
 	registerStream(api, operation(api, http.MethodGet, "/v1/watch/locks", "lock-watch", "Stream the holders of locks, starting with the present ones"),
-		map[string]any{EventLock: Lock{}}, s.watchLocks)
+		map[string]any{EventLock: Lock{}, EventGap: Gap{}}, s.watchLocks)
 }
 
 // withConsensus makes a handler of a function that uses the node's consensus client.
@@ -207,6 +207,6 @@ func (s *Server) watchLocks(_ context.Context, in *watchLocksInput) (func(huma.C
 		return n.Consensus().Observe(ctx, in.Name)
 	}
 	return func(hc huma.Context) {
-		relay(s, hc, observe, func(out *sender, h consensus.Holder) (bool, error) { return false, out.send(EventLock, 0, lockOf(h)) })
+		relayChanges(s, hc, observe, func(out *sender, h consensus.Holder) (bool, error) { return false, out.sendNext(EventLock, lockOf(h)) })
 	}, nil
 }

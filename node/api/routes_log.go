@@ -93,7 +93,7 @@ func (s *Server) watchLog(ctx context.Context, in *subscribeInput) (func(huma.Co
 		}
 	}
 	return func(hc huma.Context) {
-		relay(s, hc, read, func(out *sender, d *consensus.Delivery) (bool, error) { return false, in.writeRecord(out, d) })
+		relay(s, hc, read, func(out *sender, d *consensus.Delivery) (bool, error) { return false, in.writeRecord(out, after, d) })
 	}, nil
 }
 
@@ -104,6 +104,8 @@ func (in *subscribeInput) start(ctx context.Context, n *node.Node) (consensus.Cu
 		return consensus.Cursor{}, consensus.ErrNotConfigured
 	case in.After != "" && (in.Replay || in.Consumer != ""):
 		return consensus.Cursor{}, invalid("query.after", in.After, "cannot be combined with replay or consumer")
+	case in.LastEventID != "":
+		return parseLogCursor("header."+lastEventID, in.LastEventID)
 	case in.After != "":
 		return parseLogCursor("query.after", in.After)
 	case in.Consumer != "":
@@ -124,22 +126,23 @@ func parseLogCursor(location, given string) (consensus.Cursor, error) {
 }
 
 // writeRecord sends one delivery of the log. nil stands for the start of the subscription.
-func (in *subscribeInput) writeRecord(out *sender, d *consensus.Delivery) error {
+func (in *subscribeInput) writeRecord(out *sender, start consensus.Cursor, d *consensus.Delivery) error {
 	if d == nil {
-		return out.send(EventSubscribed, 0, BroadcastMark{})
+		return out.sendAt(EventSubscribed, start.String(), BroadcastMark{})
 	}
+	out.position = d.Cursor.String
 	switch id, r := d.Cursor.String(), d.Record; {
 	case d.Reset:
-		return out.send(EventReset, 0, BroadcastMark{id})
+		return out.sendAt(EventReset, id, BroadcastMark{id})
 	case r == nil:
-		return out.send(EventGap, 0, BroadcastGap{ID: id, From: Uint64(d.Gap.From), To: Uint64(d.Gap.To)})
+		return out.sendAt(EventGap, id, BroadcastGap{ID: id, From: Uint64(d.Gap.From), To: Uint64(d.Gap.To)})
 	case in.Name == "" || in.Name == r.Name:
-		return out.send(EventBroadcast, 0, BroadcastEvent{
+		return out.sendAt(EventBroadcast, id, BroadcastEvent{
 			ID: id, Author: text(r.Author), Seq: Uint64(r.Seq), Name: r.Name, Order: OrderTotal, Time: stamp(r.Time),
 			Payload: append([]byte{}, r.Payload...), Text: printed(r.Payload),
 		})
 	case in.Consumer != "":
-		return out.send(EventSkipped, 0, BroadcastMark{id})
+		return out.sendAt(EventSkipped, id, BroadcastMark{id})
 	}
 	return nil
 }

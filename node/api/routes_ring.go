@@ -29,7 +29,7 @@ func (s *Server) registerRings(api huma.API) {
 	huma.Register(api, operation(api, http.MethodDelete, "/v1/rings/{name}/self", "ring-leave", "Leave a ring"), s.leaveRing)
 	huma.Register(api, operation(api, http.MethodPost, "/v1/rings/{name}/ready", "ring-ready", "Report that this node has copied its partitions"), s.ringReady)
 	registerStream(api, operation(api, http.MethodGet, "/v1/watch/rings/{name}", "ring-watch",
-		"Stream the partitions that this node gains and loses; the first event has all that it needs"), map[string]any{EventRing: RingChange{}}, s.watchRing)
+		"Stream the partitions that this node gains and loses; the first event has all that it needs"), map[string]any{EventRing: RingChange{}, EventGap: Gap{}}, s.watchRing)
 }
 
 // RingParam names a ring in a request.
@@ -258,8 +258,8 @@ func (s *Server) watchRing(ctx context.Context, in *ringWatchInput) (func(huma.C
 	}
 	watch := func(ctx context.Context) iter.Seq2[live.Change, error] { return r.Watch(ctx, in.Replicas) }
 	return func(hc huma.Context) {
-		relay(s, hc, watch, func(out *sender, c live.Change) (bool, error) {
-			return false, out.send(EventRing, 0, RingChange{
+		relayChanges(s, hc, watch, func(out *sender, c live.Change) (bool, error) {
+			return false, out.sendNext(EventRing, RingChange{
 				Fingerprint: c.Fingerprint.String(), Member: c.Member,
 				Gained: append([]ring.Partition{}, c.Gained...), Lost: append([]ring.Partition{}, c.Lost...), // [] rather than null
 				Sources: list(c.Sources, func(s live.Source) RingSource { return RingSource{text(s.ID), s.Partitions} }),

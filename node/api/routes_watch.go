@@ -1,6 +1,8 @@
 package api
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -22,15 +24,27 @@ func (s *Server) registerWatch(api huma.API) {
 	registerStream(api, operation(api, http.MethodGet, "/v1/events", "events", "Stream membership events; after each connection and each gap, read GET /v1/members for the current state"),
 		map[string]any{EventMember: Transition{}, EventGap: Gap{}}, s.watchEvents)
 	registerStream(api, operation(api, http.MethodGet, followMembersPath, "members-watch", "Stream the member list, and then its changes"),
-		map[string]any{EventPut: MemberState{}, EventDel: MemberState{}, EventSynced: Synced{}}, s.followMembers)
+		map[string]any{EventPut: MemberState{}, EventDel: MemberState{}, EventSynced: Synced{}, EventGap: Gap{}}, s.followMembers)
 }
 
 type watchInput struct {
 	TopicParam
 	Prefix      string `query:"prefix" maxLength:"256"`
 	Initial     bool   `query:"initial" doc:"first send the existing entries as put events, followed by synced; ignored with since"`
-	Since       string `query:"since" pattern:"^[0-9]{1,20}$" patternDescription:"decimal digits" doc:"resume after this event ID: send synced and the later events or, if the node no longer has all of them, send gap and continue as with initial"`
-	LastEventID string `header:"Last-Event-ID" pattern:"^[0-9]{1,20}$" patternDescription:"decimal digits" doc:"same as since, which takes precedence; browsers send it when they reconnect"`
+	Since       string `query:"since" pattern:"^[0-9]{1,20}$" patternDescription:"decimal digits" doc:"resume after this event ID, or after Last-Event-ID if that is larger: send synced and the later events or, if the node no longer has all of them, send gap and continue as with initial"`
+	LastEventID string `header:"Last-Event-ID" pattern:"^[0-9]{1,20}$" patternDescription:"decimal digits" hidden:"true"` // see resumeParam
+
+	Exact         bool `query:"exact" doc:"prefix is a whole key: leave out longer ones"`
+	SkipUnchanged bool `query:"skip_unchanged" doc:"leave out events after which the value is the same: renewals of a TTL, repeated writes and lost"`
+}
+
+// omits reports whether the request leaves e out.
+func (in *watchInput) omits(e replica.Event) bool {
+	if in.Exact && e.New.Key != "" && e.New.Key != in.Prefix {
+		return true
+	}
+	rewritten := e.Kind == replica.Put && e.Old.Key != "" && !e.Old.Deleted
+	return in.SkipUnchanged && (e.Kind == replica.Lost || rewritten && bytes.Equal(e.Old.Value, e.New.Value))
 }
 
 // changeWatcher is a Topic that can be watched without a snapshot, as a *replica.Topic can.
@@ -42,7 +56,10 @@ type changeWatcher interface {
 const watchBurst = 100 * time.Microsecond
 
 func (s *Server) watchState(_ context.Context, in *watchInput) (func(huma.Context), error) {
-	w := stateWriter{server: s, snapshot: in.Initial}
+	if in.Exact && in.Prefix == "" {
+		return nil, invalid("query.prefix", "", "must name a key if exact is true")
+	}
+	w := stateWriter{server: s, omits: in.omits, snapshot: in.Initial}
 	begin := func(ctx context.Context, t Topic) iter.Seq2[replica.Event, error] {
 		if t, ok := t.(changeWatcher); ok && !in.Initial {
 			return t.Changes(ctx, in.Prefix)
@@ -50,7 +67,7 @@ func (s *Server) watchState(_ context.Context, in *watchInput) (func(huma.Contex
 		return t.Watch(ctx, in.Prefix)
 	}
 	location, text := "query.since", in.Since
-	if text == "" {
+	if cmp.Or(cmp.Compare(len(in.LastEventID), len(text)), cmp.Compare(in.LastEventID, text)) > 0 { // a browser reconnects with the same URL
 		location, text = "header.Last-Event-ID", in.LastEventID
 	}
 	if text != "" {
@@ -80,6 +97,7 @@ func (s *Server) watchState(_ context.Context, in *watchInput) (func(huma.Contex
 type stateWriter struct {
 	server   *Server
 	topic    string
+	omits    func(replica.Event) bool
 	last     uint64 // newest number the reader has seen
 	behind   bool   // the reader has missed what came after last, and is not told yet
 	snapshot bool   // the reader wants the snapshot that comes now
@@ -89,6 +107,9 @@ type stateWriter struct {
 // write sends e. Changes and synced carry numbers; what is in a snapshot does not, so that a reader who leaves in the
 // middle of one does not resume behind it.
 func (w *stateWriter) write(out *sender, e replica.Event) (done bool, err error) {
+	if w.omits(e) {
+		return false, nil
+	}
 	if e.Kind == replica.Lagged {
 		w.server.metrics.gaps.Inc()
 		w.behind, w.snapshot, w.live = true, true, false
@@ -117,7 +138,7 @@ func (w *stateWriter) write(out *sender, e replica.Event) (done bool, err error)
 	}
 	key := eventKey{w.topic, e.Seq, name, out.ndjson}
 	encoded, err := w.server.encoded.get(key, len(e.Old.Value)+len(e.New.Value), func() ([]byte, error) {
-		return out.encode(name, e.Seq, changeOf(e))
+		return out.encode(name, numberID(e.Seq), changeOf(e))
 	})
 	if err != nil {
 		return false, err
@@ -153,12 +174,12 @@ func (s *Server) watchEvents(_ context.Context, in *eventsInput) (func(huma.Cont
 		}
 	}
 	return func(hc huma.Context) {
-		relay(s, hc, s.node.WatchMembers, func(out *sender, t replica.Transition) (bool, error) {
+		relayChanges(s, hc, s.node.WatchMembers, func(out *sender, t replica.Transition) (bool, error) {
 			if t.ID == "" {
 				s.metrics.gaps.Inc()
-				return false, out.send(EventGap, 0, Gap{})
+				return false, out.sendNext(EventGap, Gap{})
 			}
-			return false, out.send(EventMember, 0, transitionOf(t))
+			return false, out.sendNext(EventMember, transitionOf(t))
 		})
 	}, nil
 }

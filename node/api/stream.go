@@ -41,9 +41,9 @@ type Synced struct{}
 
 // line is one event as NDJSON has it.
 type line struct {
-	Event string  `json:"event"`
-	ID    *Uint64 `json:"id,omitempty"`
-	Data  any     `json:"data"`
+	Event string `json:"event"`
+	ID    string `json:"id,omitempty"`
+	Data  any    `json:"data"`
 }
 
 // sender writes events to one reader: as server-sent events, or as NDJSON when it asked for that.
@@ -53,10 +53,37 @@ type sender struct {
 	ndjson    bool
 	batch     bool // more events are likely to follow, so write does not flush
 	unflushed bool
+	written   uint64 // events
+
+	resumed  string        // the request's Last-Event-ID
+	number   uint64        // the latest ID of sendNext
+	position func() string // if not nil, returns the ID for a ping
 }
 
 // send writes one event. An id of 0 is none. An error means that the reader is gone.
 func (s *sender) send(event string, id uint64, data any) error {
+	return s.sendAt(event, numberID(id), data)
+}
+
+// numberID returns the text of a numeric event ID, or "" for 0.
+func numberID(id uint64) string {
+	if id == 0 {
+		return ""
+	}
+	return strconv.FormatUint(id, 10)
+}
+
+// ping writes a ping. With an ID, it moves a reader's position past the events that were left out.
+func (s *sender) ping(now time.Time) error {
+	var id string
+	if s.position != nil {
+		id = s.position()
+	}
+	return s.sendAt(EventPing, id, Ping{Time: stamp(now)})
+}
+
+// sendAt is send for an ID of any form.
+func (s *sender) sendAt(event, id string, data any) error {
 	encoded, err := s.encode(event, id, data)
 	if err != nil {
 		return err
@@ -65,21 +92,17 @@ func (s *sender) send(event string, id uint64, data any) error {
 }
 
 // encode returns one event in the reader's format.
-func (s *sender) encode(event string, id uint64, data any) ([]byte, error) {
+func (s *sender) encode(event, id string, data any) ([]byte, error) {
 	var b bytes.Buffer
 	encoder := json.NewEncoder(&b) // ends with a line feed and writes no other
 	encoder.SetEscapeHTML(false)
 	if s.ndjson {
-		l := line{Event: event, Data: data}
-		if id > 0 {
-			l.ID = (*Uint64)(&id)
-		}
-		if err := encoder.Encode(l); err != nil {
+		if err := encoder.Encode(line{event, id, data}); err != nil {
 			return nil, err
 		}
 	} else {
-		if id > 0 {
-			b.WriteString("id: " + strconv.FormatUint(id, 10) + "\n")
+		if id != "" {
+			b.WriteString("id: " + id + "\n")
 		}
 		b.WriteString("event: " + event + "\ndata: ")
 		if err := encoder.Encode(data); err != nil {
@@ -99,6 +122,7 @@ func (s *sender) write(encoded []byte) error {
 		return err
 	}
 	s.unflushed = true
+	s.written++
 	return s.flush()
 }
 
@@ -114,7 +138,7 @@ func (s *sender) flush() error {
 // openStream begins the answer.
 func openStream(ctx huma.Context) *sender {
 	r, w := humago.Unwrap(ctx)
-	s := &sender{w: w, rc: http.NewResponseController(w), ndjson: wantsNDJSON(r.Header.Get("Accept"))}
+	s := &sender{w: w, rc: http.NewResponseController(w), ndjson: wantsNDJSON(r.Header.Get("Accept")), resumed: r.Header.Get(lastEventID)}
 	contentType := eventStream
 	if s.ndjson {
 		contentType = ndjson
@@ -219,6 +243,9 @@ func registerStream[I any](api huma.API, op huma.Operation, events map[string]an
 			"JSON object per line with the fields event, id and data.",
 		Content: map[string]*huma.MediaType{eventStream: {Schema: eventSchema(api, events)}},
 	}
+	if op.Method == http.MethodGet {
+		op.Parameters = append(op.Parameters, resumeParam())
+	}
 	huma.Register(api, op, func(ctx context.Context, in *I) (*huma.StreamResponse, error) {
 		body, err := prepare(ctx, in)
 		if err != nil {
@@ -238,7 +265,7 @@ func eventSchema(api huma.API, events map[string]any) *huma.Schema {
 			Title: "Event " + name,
 			Type:  huma.TypeObject,
 			Properties: map[string]*huma.Schema{
-				"id":    {Type: huma.TypeString, Description: "event ID: increasing, and local to this node"},
+				"id":    {Type: huma.TypeString, Description: "event ID, for Last-Event-ID; its form depends on the stream"},
 				"event": {Type: huma.TypeString, Extensions: map[string]any{"const": name}},
 				"data":  api.OpenAPI().Components.Schemas.Schema(reflect.TypeOf(all[name]), true, name),
 			},

@@ -3,6 +3,7 @@ package api
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -227,9 +228,10 @@ func answerError(resp *http.Response, body []byte) error {
 
 // rawEvent is one server-sent event.
 type rawEvent struct {
-	id   uint64
-	name string
-	data []byte // valid until the next event is read
+	id     uint64 // 0 unless idText is a number
+	idText string
+	name   string
+	data   []byte // valid until the next event is read
 }
 
 // errStreamEnded says that the node closed a stream which had not ended.
@@ -245,6 +247,11 @@ func (c *Client) streamOf(ctx context.Context, method, path string, query url.Va
 }
 
 func (c *Client) streamWithBody(ctx context.Context, method, path string, query url.Values, body []byte) iter.Seq2[rawEvent, error] {
+	return c.streamAfter(ctx, method, path, query, body, new(string))
+}
+
+// streamAfter resumes after *lastID unless that is empty, and stores each new event ID there.
+func (c *Client) streamAfter(ctx context.Context, method, path string, query url.Values, body []byte, lastID *string) iter.Seq2[rawEvent, error] {
 	return func(yield func(rawEvent, error) bool) {
 		fail := func(err error) {
 			if ctx.Err() == nil {
@@ -257,6 +264,9 @@ func (c *Client) streamWithBody(ctx context.Context, method, path string, query 
 			return
 		}
 		req.Header.Set("Accept", "text/event-stream")
+		if *lastID != "" {
+			req.Header.Set(lastEventID, *lastID)
+		}
 		resp, err := c.send(req)
 		if err != nil {
 			fail(err)
@@ -264,6 +274,7 @@ func (c *Client) streamWithBody(ctx context.Context, method, path string, query 
 		}
 		defer resp.Body.Close()
 		for e, err := range readEvents(resp.Body) {
+			*lastID = cmp.Or(e.idText, *lastID)
 			switch {
 			case err != nil:
 				fail(&UnreachableError{Addr: c.addr, Err: err})
@@ -306,7 +317,8 @@ func readEvents(r io.Reader) iter.Seq2[rawEvent, error] {
 			case "event":
 				e.name = string(value)
 			case "id":
-				e.id, _ = strconv.ParseUint(string(value), 10, 64) // another's id is none of ours
+				e.idText = string(value)
+				e.id, _ = strconv.ParseUint(e.idText, 10, 64)
 			case "data":
 				if e.data != nil {
 					e.data = append(e.data, '\n')

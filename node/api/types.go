@@ -474,7 +474,7 @@ type Change struct {
 }
 
 // Gap is the data of a gap event: the events From through To were not sent. If To is less than From, none were missed.
-// Membership events have no IDs, so both fields are 0 in their stream.
+// Both fields are 0 in the streams of members, locks and rings.
 type Gap struct {
 	From Uint64 `json:"from"`
 	To   Uint64 `json:"to"`

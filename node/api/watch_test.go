@@ -273,6 +273,7 @@ func TestSlowReaderOfMembersIsToldTheGap(t *testing.T) {
 	s := serve(t, n)
 	lines := s.lines("/v1/events", "Accept", eventStream)
 	n.transitions <- replica.Transition{}
+	require.Regexp(t, `^id: \d+\n\nid: \d+$`, strings.Join(lines.take(3), "\n"), "the starting point, and the ID of the gap")
 	require.Equal(t, []string{"event: gap", `data: {"from":"0","to":"0"}`, ""}, lines.take(3))
 }
 

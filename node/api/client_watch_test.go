@@ -1,0 +1,183 @@
+package api
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate/ring"
+)
+
+func TestStateReaderReportsEachChangeOnce(t *testing.T) {
+	since := uint64(5)
+	// A step is "connect", "gap", "synced", "del KEY" or "put KEY VALUE [OWNER]".
+	for name, c := range map[string]struct {
+		options     WatchOptions
+		steps, want string
+	}{
+		"the first snapshot is not reported": {
+			WatchOptions{}, "connect, put a 1, synced, put b 1", "put b"},
+		"a restart reports only the differences": {
+			WatchOptions{}, "connect, put a 1, put b 1, put c 1, synced, connect, gap, put a 1, put b 2, put d 1, synced", "put b, put d, del c"},
+		"a resumed stream has no snapshot": {
+			WatchOptions{}, "connect, put a 1, synced, connect, synced, put b 1", "put b"},
+		"an interrupted first snapshot stays unreported": {
+			WatchOptions{}, "connect, put a 1, connect, put b 1, synced, put c 1", "put c"},
+		"an interrupted initial snapshot continues": {
+			WatchOptions{Initial: true}, "connect, put a 1, connect, put a 1, put b 1, synced", "put a, put b"},
+		"an overflow is followed by all keys, also across a restart": {
+			WatchOptions{}, "connect, put a 1, put b 1, synced, gap, put a 1, connect, put a 1, put b 1, synced", "gap, put a, put b"},
+		"without a snapshot, a restart is a gap": {
+			WatchOptions{Since: &since}, "connect, synced, put a 1, connect, gap, put a 1, put b 1, synced", "put a, gap, put a, put b"},
+		"an overflow does not hide a deletion": {
+			WatchOptions{}, "connect, put a 1, put b 1, synced, gap, put b 1, synced", "gap, put b, del a"},
+		"with SkipUnchanged, an overflow reports only the differences": {
+			WatchOptions{SkipUnchanged: true}, "connect, put a 1, put b 1, synced, lost a, gap, put a 1, put b 2, synced", "put b"},
+		"an exact watch ignores longer keys": {
+			WatchOptions{Prefix: "a", Exact: true}, "connect, put ab 1, synced, put ac 1, put a 1, connect, gap, synced", "put a, del a"},
+		"a deletion is not repeated": {
+			WatchOptions{}, "connect, put a 1, synced, del a, connect, gap, synced", "del a"},
+		"owned keys are told apart by owner, and shared ones are not": {
+			WatchOptions{}, "connect, put ~/a 1 x, put ~/a 1 y, put b 1 x, synced, connect, gap, put ~/a 1 x, put b 1 y, synced", "del ~/a"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newStateReader("", c.options, true)
+			var got []string
+			var inSnapshot bool
+			for i, step := range strings.Split(c.steps, ", ") {
+				words := append(strings.Fields(step), "", "", "")
+				if words[0] == "connect" {
+					f.open(t.Context(), &Client{})
+					inSnapshot = f.since == nil
+					continue
+				}
+				e := Event{Kind: words[0], Change: Change{Value: Value{Key: words[1], Value: []byte(words[2]), Owner: words[3]}}}
+				if inSnapshot = e.Kind == EventGap || inSnapshot && e.Kind != EventSynced; !inSnapshot {
+					e.ID = Uint64(i)
+				}
+				for _, change := range f.take(e) {
+					if change.Kind != EventSynced {
+						got = append(got, strings.TrimSpace(change.Kind+" "+change.Value.Key))
+					}
+				}
+			}
+			require.Equal(t, c.want, strings.Join(got, ", "))
+		})
+	}
+}
+
+// feed gives a reader one event, and returns its items.
+func feed[T any](t *testing.T, r streamReader[T], name string, data any) []T {
+	encoded, err := json.Marshal(data)
+	require.NoError(t, err)
+	items, err := r.read(rawEvent{name: name, data: encoded})
+	require.NoError(t, err)
+	return items
+}
+
+func TestMemberReaderReportsWhatChangedDuringARestart(t *testing.T) {
+	r := &memberReader{known: map[string]MemberState{}}
+	connect := func(members ...MemberState) (all []MemberChange) {
+		r.open(t.Context(), &Client{})
+		for _, m := range members {
+			all = append(all, feed(t, r, EventPut, m)...)
+		}
+		return append(all, feed(t, r, EventSynced, Synced{})...)
+	}
+	a, b, c := MemberState{ID: "a", Status: "alive"}, MemberState{ID: "b", Status: "alive"}, MemberState{ID: "c", Status: "dead"}
+	require.Equal(t, []MemberChange{{EventPut, a}, {EventPut, b}, {EventPut, c}, {Kind: EventSynced}}, connect(a, b, c))
+	b.Tags, c.Status = map[string]string{"role": "web"}, "forgotten"
+	require.Equal(t, []MemberChange{{EventPut, b}, {EventDel, c}}, connect(a, b))
+	require.Empty(t, connect(a, b))
+}
+
+func TestRingReaderReportsWhatChangedDuringARestart(t *testing.T) {
+	type parts = []ring.Partition
+	r := &ringReader{}
+	r.open(t.Context(), &Client{})
+	feed(t, r, EventRing, RingChange{Gained: parts{1, 2, 3}})
+	feed(t, r, EventRing, RingChange{Lost: parts{3}})
+	r.open(t.Context(), &Client{})
+	got := feed(t, r, EventRing, RingChange{Gained: parts{2, 3}, Sources: []RingSource{{"x", parts{2}}, {"y", parts{3}}}})
+	require.Equal(t, []RingChange{{Gained: parts{3}, Lost: parts{1}, Sources: []RingSource{{"y", parts{3}}}}}, got)
+}
+
+func TestLockWatchReportsALockThatWasFreedDuringAnOutage(t *testing.T) {
+	var connections atomic.Int32
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		const held = "event: lock\ndata: {\"name\":%q,\"held\":true,\"token\":\"1\"}\n\n"
+		switch {
+		case r.URL.Path == "/readyz":
+			fmt.Fprint(w, `{"checks":[]}`)
+		case r.URL.Path == "/v1/locks":
+			fmt.Fprint(w, `{"items":[{"name":"b"},{"name":"c"}]}`)
+		case connections.Add(1) == 1:
+			fmt.Fprintf(w, held+held, "a", "b")
+		default:
+			fmt.Fprintf(w, held+held, "b", "c")
+		}
+	}))
+	defer server.Close()
+	c, err := NewClient("tcp://" + server.Listener.Addr().String())
+	require.NoError(t, err)
+	var got []string
+	c = c.WithReconnect(ReconnectOptions{Lost: func(error) { got = append(got, "lost") }, Restored: func() { got = append(got, "restored") }})
+	for l, err := range c.WatchLocks(t.Context(), "") {
+		require.NoError(t, err)
+		if got = append(got, fmt.Sprint(l.Name, " ", l.Held)); l.Name == "c" {
+			break
+		}
+	}
+	require.Equal(t, []string{"a true", "b true", "lost", "restored", "a false", "c true"}, got)
+}
+
+func TestStreamsResumeAfterLastEventID(t *testing.T) {
+	_, c, _ := realNode(t)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	var id string
+	// connect reads n events after id, and returns them as text.
+	connect := func(path string, n int) (got string) {
+		for e, err := range c.streamAfter(ctx, http.MethodGet, path, nil, nil, &id) {
+			require.NoError(t, err)
+			got += fmt.Sprintf("%s %s;", e.name, e.data)
+			if n--; n == 0 {
+				break
+			}
+		}
+		require.NotEmpty(t, id, path)
+		return got
+	}
+	connect("/v1/broadcast", 1)
+	for _, path := range []string{"/v1/broadcast", "/v1/broadcast?replay=true"} {
+		sent, err := c.Broadcast(ctx, "e", nil, BroadcastOptions{})
+		require.NoError(t, err)
+		require.Contains(t, connect(path, 2), sent.ID)
+	}
+	id = unknownPosition
+	require.Contains(t, connect("/v1/broadcast", 2), ";gap ")
+
+	for path, first := range map[string]string{followMembersPath: "put", "/v1/watch/rings/r": "ring"} {
+		id = ""
+		require.Regexp(t, "^"+first, connect(path, 1))
+		require.Regexp(t, "^gap .*;"+first, connect(path, 2))
+	}
+	require.Regexp(t, "^gap ", connect("/v1/events", 1))
+
+	id = ""
+	connect("/v1/watch/state", 1)
+	path := "/v1/watch/state?prefix=k&exact=true&skip_unchanged=true&since=" + id
+	for _, write := range [][2]string{{"k", "1"}, {"k", "1"}, {"k.bak", "2"}, {"k", "3"}} {
+		set(t, c, write[0], write[1])
+	}
+	require.Contains(t, connect(path, 2), `"text":"1"`)
+	require.Contains(t, connect(path, 2), `"text":"3"`)
+}
