@@ -127,10 +127,10 @@ func (p *Pool) watch(ctx context.Context) {
 			return
 		}
 		p.rewatch.Add(1)
-		p.log.Warn("watching the job keys failed; retrying", "err", err)
 		select {
 		case <-time.After(backoff(failures)):
-		case <-ctx.Done():
+			p.log.Warn("watching the job keys failed; retrying", "err", err)
+		case <-ctx.Done(): // the state may stop just before the pool does, which is no failure
 			return
 		}
 	}
