@@ -27,8 +27,12 @@ const (
 	recorders = 2
 	// maxForgets is how many owners one review forgets, so that their notices fit into the list.
 	maxForgets = keeper.MaxNotices / 4
+	// releaseGrace is how long a release stays published after its owner has returned, so that the owner can read it. Guess.
+	releaseGrace = time.Minute
 
 	downtimeRecord = "downtime" // see store.Store.SetLocal
+
+	withdrewMessage = "peers had forgotten this node, so it has withdrawn its shared keys: they may have been deleted meanwhile"
 )
 
 // trusted reports whether this node is a member of a network whose peers are trusted not to fill its memory on purpose.
@@ -41,12 +45,14 @@ type custody struct {
 	notices             noticeIndex
 	unpublished         []keeper.Notice // releases that this node has yet to publish; at most keeper.MaxNotices
 
+	withdrawn map[string]gossipstate.Version // by topic: the last release of this node that withdrawReleased has acted on
+
 	next    time.Time // of the next review, unless the number of members changes
 	members int
 }
 
 func newCustody(forgetAfter time.Duration) custody {
-	return custody{forgetAfter: forgetAfter, jitter: rand.N(min(maxForgetJitter, forgetAfter/64))}
+	return custody{forgetAfter: forgetAfter, jitter: rand.N(min(maxForgetJitter, forgetAfter/64)), withdrawn: map[string]gossipstate.Version{}}
 }
 
 // start records the outage that has just ended. lastLife is zero for a node that has not run before, and st may be nil.
@@ -111,7 +117,7 @@ func (c *custody) review(v ownerView, returned bool, now time.Time) (r review) {
 			r.forget, released = append(r.forget, m.Owner), append(released, c.releases(v, m.Owner, now)...)
 		}
 	}
-	r.publish = append(v.noticeChange(keeper.NeededKey, r.needed), v.noticeChange(keeper.ReleasedKey, v.pruneReleases(released))...)
+	r.publish = append(v.noticeChange(keeper.NeededKey, r.needed), v.noticeChange(keeper.ReleasedKey, v.pruneReleases(released, now))...)
 	return r
 }
 
@@ -187,13 +193,14 @@ func (v ownerView) records(owner gossipstate.ID, now time.Time) bool {
 	return ahead < recorders
 }
 
-// pruneReleases returns, oldest first, the latest release of each copy whose owner has not been heard since. If there are too many, those
-// on members go first, because they protect no deletion.
-func (v ownerView) pruneReleases(all []keeper.Notice) (kept []keeper.Notice) {
+// pruneReleases returns, oldest first, the latest release of each copy whose owner has not been heard since, or has only just returned.
+// If there are too many, those on members go first, because they protect no deletion.
+func (v ownerView) pruneReleases(all []keeper.Notice, now time.Time) (kept []keeper.Notice) {
 	slices.SortStableFunc(all, func(a, b keeper.Notice) int { return cmp.Compare(a.At, b.At) })
 	seen := map[copyKey]bool{}
 	for _, n := range slices.Backward(all) {
-		if key := (copyKey{n.Topic, n.Owner}); !seen[key] && n.Owner != v.self && n.After(v.live.Heard(n.Owner)) {
+		current := n.After(v.live.Heard(n.Owner)) || n.Topic != wire.Members && now.Sub(v.live.Known(n.Owner)) < releaseGrace
+		if key := (copyKey{n.Topic, n.Owner}); !seen[key] && n.Owner != v.self && current {
 			seen[key], kept = true, append(kept, n)
 		}
 	}
@@ -218,6 +225,46 @@ func (c *custody) releasedUpTo(v ownerView, topic string, held *gossipstate.Dige
 		}
 	}
 	return version
+}
+
+// newlyReleased is releasedUpTo for a node that is already writing, because it found no peer at its start. Only a release from a long
+// outage counts, and only if the present state continues the released one. It returns 0 for a release that has been acted on.
+func (c *custody) newlyReleased(v ownerView, tt *topicState) (version gossipstate.Version) {
+	c.notices.refresh(v)
+	held, _, _ := tt.state.Digest(v.self)
+	for _, n := range c.notices.released[v.self] {
+		if n.Topic == tt.name && n.Version > c.withdrawn[tt.name] && c.downtime.OutageAt(time.UnixMilli(n.At)) >= c.forgetAfter/2 &&
+			n.Generation < held.Generation && gossipstate.Includes(&held, n.Generation, n.Version) {
+			version = max(version, n.Version)
+		}
+	}
+	return version
+}
+
+// withdrawReleased gives up the shared keys on tt that peers released while this node was down: they have been adopted or deleted. No peer
+// may get this node's copy before it has succeeded.
+func (c *custody) withdrawReleased(t *loop, tt *topicState, now time.Time) error {
+	if !t.retention.trusted || !t.me.Writable() || tt.name == wire.Members {
+		return nil
+	}
+	upTo := c.newlyReleased(t.owners(), tt)
+	if upTo == 0 {
+		return nil
+	}
+	if withdrawals, deletions := tt.withdrawShared(upTo); len(withdrawals) > 0 {
+		if _, err := t.commitForgetting(tt, withdrawals, gossipstate.ForgetAll, now); err != nil {
+			return err
+		}
+		t.r.counters.add(CountForget, "withdrawn", uint64(len(withdrawals)))
+		t.r.log.Warn(withdrewMessage, "topic", tt.name, "keys", len(withdrawals))
+		if len(deletions) > 0 {
+			if _, err := t.commit(tt, deletions, now); err != nil {
+				return err
+			}
+		}
+	}
+	c.withdrawn[tt.name] = upTo
+	return nil
 }
 
 // irreplaceable reports whether evicting a silent owner could lose shared keys that this node must keep.

@@ -146,6 +146,36 @@ func TestCustodyBringsBackNoDeletedKey(t *testing.T) {
 	})
 }
 
+func TestForgottenWriterThatStartsAloneBringsBackNoDeletedKey(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		n := c.custodian().boot()
+		writer := c.custodian().boot(n)
+		for _, key := range []string{"deleted", "deleted-offline", "kept", "set-again"} {
+			writer.set(t, key, "old")
+			writer.set(t, key, "old, with a higher clock")
+		}
+		writer.shutDown()
+		time.Sleep(pastForgetting)
+		n.remove("deleted")
+		n.remove("set-again")
+		time.Sleep(pastForgetting)
+		n.set(t, "set-again", "new") // would be withdrawn if the old value returned even for a moment
+
+		c.partition(func(index int) int { return index })
+		writer.boot().set(t, "offline", "v")
+		writer.remove("deleted-offline")
+		c.partition(nil)
+		time.Sleep(20 * time.Second)
+		c.connect(writer.node, n.node)
+		time.Sleep(20 * time.Second)
+		for _, reader := range []*custodian{n, writer} {
+			require.Equal(t, []string{"kept", "offline", "set-again"}, reader.listKeys(t, ListOptions{}))
+			require.Equal(t, "new", reader.get(t, "set-again"))
+		}
+	})
+}
+
 func TestCustodySoleHolderReturnsWithItsKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)

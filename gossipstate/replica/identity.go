@@ -80,8 +80,7 @@ func (t *loop) publishSelf() error {
 		return err
 	}
 	if t.me.withdrew > 0 {
-		t.r.log.Warn("peers had forgotten this node, so it has withdrawn its shared keys: they may have been deleted meanwhile",
-			"keys", t.me.withdrew)
+		t.r.log.Warn(withdrewMessage, "keys", t.me.withdrew)
 	}
 	for _, name := range t.r.topicNames() {
 		_ = t.mergeLost(t.topics[name], now) // a failure is logged and retried

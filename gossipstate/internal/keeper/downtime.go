@@ -41,6 +41,16 @@ func (d Downtime) Uptime(since, now time.Time) time.Duration {
 	return max(0, up)
 }
 
+// OutageAt returns the length of the outage that includes t, or 0 if the node was running then.
+func (d Downtime) OutageAt(t time.Time) time.Duration {
+	for _, o := range d {
+		if o.from.Before(t) && t.Before(o.to) {
+			return o.to.Sub(o.from)
+		}
+	}
+	return 0
+}
+
 // Encode returns the stored form: the two ends of each outage, in unix ms.
 func (d Downtime) Encode() (b []byte) {
 	for _, o := range d {
