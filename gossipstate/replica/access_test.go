@@ -433,6 +433,23 @@ func TestTheListOfAnAuthorityLongSilentCountsAfterARestart(t *testing.T) {
 }
 
 // Members restart one by one with another authority in their configuration while all write.
+func TestNewAuthorityCopiesTheListWithItsGrant(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		old, members := newCluster(t).admitted(2)
+		next := members[0]
+		old.grantAs(t, next, gossipstate.RoleAuthority)
+		copied := false
+		within(t, 10*time.Second, "the grant arrives", func() (granted bool) {
+			next.inLoop(t, func(tb *loop) {
+				granted = tb.access.list.Authority(next.self)
+				copied = tb.members().state.Access([]gossipstate.ID{next.self}).Member(members[1].self)
+			})
+			return granted
+		})
+		require.True(t, copied, "a restart as the only authority would drop all members")
+	})
+}
+
 func TestAnAuthorityIsReplacedUnderLoadAndNoUpdateIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)

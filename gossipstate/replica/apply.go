@@ -159,6 +159,7 @@ func (t *loop) applied(tt *topicState, owner gossipstate.ID, result *gossipstate
 	tt.notify(result.Events, a.cause(), t.access.list)
 	if remote {
 		t.withdrawBeaten(tt, result, now)
+		t.copyAccessLists(now) // at once: a new authority may be restarted as the only one as soon as it has its grant
 	}
 }
 
