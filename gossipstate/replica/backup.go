@@ -56,6 +56,7 @@ func (r *Replica) Backup(ctx context.Context, save func(*Snapshot) error) (topic
 			return errors.Join(merged.add(s), save(s))
 		}
 		if r.hasTopic(name) {
+			r.catchUp(ctx, name)
 			err = r.exportJoined(ctx, name, take)
 		} else {
 			remote := &remoteTopic{r: r, name: name, state: gossipstate.New(gossipstate.DefaultConfig(r.domain(name)))}
@@ -90,6 +91,23 @@ func ownedKeys(s *Snapshot, prefix string) (owned, work int) {
 		}
 	}
 	return owned, work
+}
+
+// catchUp syncs a topic with the holders whose state differs, so that a backup includes the writes that are still on their way to this
+// node. It gives up after holderTimeout: this node's state is worth saving in any case.
+func (r *Replica) catchUp(ctx context.Context, name string) {
+	topic, err := r.Topic(name)
+	if err != nil {
+		return
+	}
+	answers, _ := topic.Ask(ctx)
+	ctx, cancel := context.WithTimeout(ctx, holderTimeout)
+	defer cancel()
+	for _, a := range answers {
+		if own, err := topic.Digest(ctx); err == nil && a.Err == nil && own.Fingerprint != a.Digest.Fingerprint {
+			_ = r.syncTopic(ctx, a.Peer, name)
+		}
+	}
 }
 
 // exportJoined calls take with the snapshots of one topic. They are all of the same moment, since a key may move from one owner to

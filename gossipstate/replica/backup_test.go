@@ -57,6 +57,20 @@ func TestBackupReadsUnjoinedTopicFromItsHolder(t *testing.T) {
 	})
 }
 
+func TestBackupIncludesWritesThatHaveNotSpreadYet(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		n, writer := c.start(), c.start()
+		c.connect(n, writer)
+		time.Sleep(10 * time.Second)
+		for i := range 3 {
+			writer.set(t, strconv.Itoa(i), "v")
+		}
+		_, topics := n.backUp(t)
+		require.Equal(t, []SavedTopic{{Name: "main", Keys: 3}}, topics)
+	})
+}
+
 func TestRestoreKeepsLaterRevocationsAndDeletions(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		authority, members := newCluster(t).admitted(2)

@@ -53,10 +53,13 @@ func (r *Replica) handoverProtocol() protocol.ID {
 
 // syncWithHolder completes a sync of topic with one of its holders.
 func (r *Replica) syncWithHolder(ctx context.Context, topic string) error {
-	return r.withAnyHolder(ctx, topic, func(ctx context.Context, p peer.ID) error {
-		_, err := r.openSession(ctx, p, []string{wire.Members, topic}, func(ctx context.Context, s *session) error { return s.syncHeld(ctx, topic) })
-		return err
-	})
+	return r.withAnyHolder(ctx, topic, func(ctx context.Context, p peer.ID) error { return r.syncTopic(ctx, p, topic) })
+}
+
+// syncTopic completes a sync of members and topic with p.
+func (r *Replica) syncTopic(ctx context.Context, p peer.ID, topic string) error {
+	_, err := r.openSession(ctx, p, []string{wire.Members, topic}, func(ctx context.Context, s *session) error { return s.syncHeld(ctx, topic) })
+	return err
 }
 
 // handOver makes sure that another holder of topic has the given copies or newer ones. stored reports whether it has them on disk.
