@@ -11,7 +11,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
-	"github.com/p2pnode/p2pnode/node/internal/program"
+	"github.com/p2pnode/p2pnode/node/program"
 )
 
 // CheckFiles validates c and then reads the files that New would read: the identity if it exists, the certificate for /wss and the

@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/p2pnode/p2pnode/node/internal/program"
+	"github.com/p2pnode/p2pnode/node/program"
 	"github.com/p2pnode/p2pnode/nonce"
 	"github.com/p2pnode/p2pnode/nonce/worker"
 )
@@ -86,8 +86,8 @@ func (n *Node) makePrograms(w *WorkConfig) (map[string]worker.Program, error) {
 // runProgram runs a program for one cell. All nodes see the error, so standard error, which may hold secrets, goes only to the log.
 func (n *Node) runProgram(ctx context.Context, c ProgramConfig, request []byte) ([]byte, error) {
 	output, stderr, err := program.Run(ctx, program.Spec{
-		Command: c.Command, Dir: n.cfg.DataDir, Env: []string{"P2PNODE_HOME=" + n.cfg.DataDir},
-		Input: request, Timeout: c.Timeout, MaxOutput: worker.MaxOutput,
+		Command: c.Command, Dir: n.cfg.DataDir, Env: append(program.EventEnv("work", c.Name, "", ""), "P2PNODE_HOME="+n.cfg.DataDir),
+		Input: request, Timeout: c.Timeout, MaxOutput: worker.MaxOutput, WholeOutput: true,
 	})
 	if err == nil {
 		return output, nil

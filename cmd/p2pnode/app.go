@@ -37,6 +37,7 @@ type app struct {
 	in       io.Reader
 	out, err io.Writer
 	lost     atomic.Pointer[error] // why printf could not write, the first time; run calls it from several goroutines
+	signals  chan os.Signal        // those that end the command
 
 	json, quiet, verbose, noColor bool
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/program"
 )
 
 // tableLists are the keys of the arrays of tables.
@@ -63,5 +64,5 @@ func handlerVariables() []string {
 	if os.Getenv("P2PNODE_EVENT") == "" {
 		return nil
 	}
-	return []string{"P2PNODE_NAME", "P2PNODE_ID", "P2PNODE_FROM", "P2PNODE_CHANGE", "P2PNODE_MEMBER", "P2PNODE_STATUS", "P2PNODE_PREVIOUS"}
+	return program.Variables()
 }

@@ -1,99 +1,151 @@
 package main
 
-// This file holds the guard of lock run: a second process that kills the command if lock run is paused or killed.
+// This file holds the guard of lock run: a second process, which is the command's parent. Both are subreapers and both keep the
+// lease's deadline, so the command ends in time if either is paused or killed.
 
 import (
-	"bufio"
+	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
-	"io"
 	"os"
-	"os/exec"
+	"os/signal"
 	"runtime"
+	"strconv"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/p2pnode/p2pnode/node/program"
 )
+
+// guardOrder is a message from lock run to its guard. The first one starts the command.
+type guardOrder struct {
+	Command  [][]byte       // of the first order; as bytes, because arguments need not be UTF-8
+	Env      []string       // likewise of the first order
+	Grace    time.Duration  // likewise
+	Deadline time.Time      // when to kill the command, unless a later order moves it
+	Signal   syscall.Signal // to pass on, or 0
+}
 
 // guard is the handle that lock run has on its guard.
 type guard struct {
-	cmd      *exec.Cmd
-	input    io.WriteCloser
-	deadline time.Time // the last one sent
+	orders  *os.File
+	signals chan syscall.Signal
+	exited  chan struct{} // closed when the guard and all its descendants have ended, and result is set
+	result  error
 }
 
-func startGuard() (*guard, error) {
+func (a *app) startGuard(grace time.Duration) (*guard, error) {
+	env, err := a.commandEnv()
+	if err != nil {
+		return nil, err
+	}
 	self, err := os.Executable()
 	if err != nil {
 		return nil, fmt.Errorf("starting the guard: %w", err)
 	}
-	g := &guard{cmd: exec.Command(self, "lock", "guard")}
-	if g.cmd.SysProcAttr, err = ownGroup(); err != nil { // so that signals from the terminal do not reach it
-		return nil, err
-	}
-	if g.input, err = g.cmd.StdinPipe(); err == nil {
-		err = g.cmd.Start()
-	}
+	r, w, err := os.Pipe()
 	if err != nil {
 		return nil, fmt.Errorf("starting the guard: %w", err)
 	}
+	defer r.Close()
+	inherited, err := inheritable(r)
+	if err != nil {
+		w.Close()
+		return nil, err
+	}
+	command := []string{self, "lock", "guard", fmt.Sprint(inherited.Fd())}
+	g := &guard{orders: w, signals: make(chan syscall.Signal), exited: make(chan struct{})}
+	go func() {
+		defer close(g.exited)
+		defer inherited.Close()
+		g.result = a.runAsSubreaper(program.Spec{Command: command, Env: env, Grace: grace, Outlive: true, Signals: g.signals})
+	}()
 	return g, nil
 }
 
-// watch has the guard kill a process group at the deadline, or nothing if group is 0. If the guard is gone, lock run still keeps the
-// deadline itself.
-func (g *guard) watch(group int, deadline time.Time) {
-	if deadline.Sub(g.deadline).Abs() > deadlineCheck {
-		g.deadline = deadline
-		fmt.Fprintln(g.input, group, deadline.UnixMilli())
+// runAsSubreaper runs a program on this process's streams, and returns the error that makes this process exit as the program did.
+func (a *app) runAsSubreaper(s program.Spec) error {
+	s.Stdout, s.Stderr, s.Subreaper, s.ShutdownWait = a.out, a.err, true, -1
+	if !isTerminal(a.in) {
+		s.Stdin, _ = a.in.(*os.File)
 	}
+	_, reason, err := program.Run(context.Background(), s)
+	if exit, ok := errors.AsType[*program.ExitError](err); ok {
+		return saidError{exit.Code}
+	} else if err != nil {
+		return notRun(err, reason)
+	}
+	return nil
 }
 
-func (g *guard) stop() {
-	_ = g.cmd.Process.Kill()
-	_ = g.cmd.Wait()
+// send gives up at the order's deadline. A guard that has ended shows in g.exited.
+func (g *guard) send(o guardOrder) {
+	_ = g.orders.SetWriteDeadline(o.Deadline)
+	_ = json.NewEncoder(g.orders).Encode(o)
+}
+
+// kill kills the command and its descendants, and waits for the guard to end.
+func (g *guard) kill() {
+	g.orders.Close()
+	if runtime.GOOS == "linux" { // elsewhere only the guard can find the command
+		select {
+		case g.signals <- syscall.SIGKILL:
+		case <-g.exited:
+		}
+	}
+	<-g.exited
+}
+
+// takeSignals returns the signals that are meant for a command. They no longer end this process or its context.
+func (a *app) takeSignals() <-chan os.Signal {
+	signals := make(chan os.Signal, 16)
+	signal.Notify(signals, passedSignals()...)
+	signal.Stop(a.signals)
+	return signals
 }
 
 func (a *app) lockGuardCommand() *cobra.Command {
 	return &cobra.Command{
-		Use:    "guard",
-		Short:  "Kill a process group at a deadline, or when standard input ends (used by 'lock run')",
+		Use:    "guard FD",
+		Short:  "Run a command for 'lock run', and kill it at a deadline or when 'lock run' ends",
 		Hidden: true,
-		Args:   exactArgs(),
-		RunE: func(*cobra.Command, []string) error {
-			var group int
-			timer := time.AfterFunc(time.Hour, func() {})
-			for lines := bufio.NewScanner(a.in); lines.Scan(); {
-				var deadline int64
-				if _, err := fmt.Sscan(lines.Text(), &group, &deadline); err != nil {
-					return usageError("expected a process group and a deadline: %v", err)
-				}
-				timer.Stop()
-				watched := group
-				timer = time.AfterFunc(time.Until(time.UnixMilli(deadline)), func() { signalGroup(watched, syscall.SIGKILL) })
+		Args:   exactArgs("FD"),
+		RunE: func(_ *cobra.Command, args []string) error {
+			fd, err := strconv.Atoi(args[0])
+			if err != nil {
+				return usageError("FD: %v", err)
 			}
-			signalGroup(group, syscall.SIGKILL)
-			return nil
+			a.takeSignals() // and drop them: a service manager signals lock run too, which passes them on
+			orders := json.NewDecoder(openInherited(fd))
+			var first guardOrder
+			if orders.Decode(&first) != nil || !time.Now().Before(first.Deadline) {
+				return saidError{signalExit(syscall.SIGKILL)} // lock run did not get the lock, or has lost it
+			}
+			signals := make(chan syscall.Signal)
+			go followOrders(orders, first.Deadline, signals)
+			spec := program.Spec{Env: append(os.Environ(), first.Env...), Grace: first.Grace, Signals: signals}
+			for _, arg := range first.Command {
+				spec.Command = append(spec.Command, string(arg))
+			}
+			return a.runAsSubreaper(spec)
 		},
 	}
 }
 
-// startInGroup starts cmd as the leader of a new process group, and returns a channel that is closed when it has exited.
-func startInGroup(cmd *exec.Cmd) (<-chan struct{}, error) {
-	var err error
-	if cmd.SysProcAttr, err = ownGroup(); err != nil {
-		return nil, err
-	}
-	dieWithParent(cmd.SysProcAttr)
-	started, exited := make(chan error), make(chan struct{})
-	go func() {
-		runtime.LockOSThread() // Linux sends the parent-death signal when the thread that started the child ends
-		defer runtime.UnlockOSThread()
-		defer close(exited)
-		err := cmd.Start()
-		if started <- err; err == nil {
-			_ = cmd.Wait() // the caller reads cmd.ProcessState
+// followOrders sends the ordered signals, and SIGKILL at the deadline or when the orders end.
+func followOrders(orders *json.Decoder, deadline time.Time, signals chan<- syscall.Signal) {
+	kill := time.AfterFunc(time.Until(deadline), func() { signals <- syscall.SIGKILL })
+	for {
+		var o guardOrder
+		if orders.Decode(&o) != nil {
+			kill.Reset(0)
+			return
 		}
-	}()
-	return exited, <-started
+		if kill.Reset(time.Until(o.Deadline)); o.Signal != 0 {
+			signals <- o.Signal
+		}
+	}
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -15,6 +16,7 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/node/consensus"
+	"github.com/p2pnode/p2pnode/node/program"
 )
 
 // deadlineCheck is how often lock run compares the lease's deadline with the clock and passes it to the guard.
@@ -22,9 +24,9 @@ const deadlineCheck = 50 * time.Millisecond
 
 func (a *app) lockRunCommand() *cobra.Command {
 	var (
-		value string
-		ttl   duration
-		try   bool
+		value      string
+		ttl, grace duration
+		try        bool
 	)
 	c := &cobra.Command{
 		Use:   "run NAME -- COMMAND [ARG...]",
@@ -33,9 +35,10 @@ func (a *app) lockRunCommand() *cobra.Command {
 waiting through a change of leader. --timeout limits only the wait.
 
 The command gets P2PNODE_LOCK_NAME and the fencing token P2PNODE_LOCK_TOKEN in its environment. It runs in a process group of its
-own, so it cannot read from a terminal. Signals are passed to that group, and whatever is left of it is killed before the release.
+own, so it cannot read from a terminal. Signals are passed on, and the lock is held until the command exits. A second SIGINT or
+SIGTERM leaves it only --grace. Processes that it leaves behind get SIGTERM, and SIGKILL after --grace, before the release.
 
-If the lock is broken or cannot be renewed for 0.7 of its TTL, the group gets SIGTERM. At 0.9 it gets SIGKILL, even if this process
+If the lock is broken or cannot be renewed for 0.7 of its TTL, all these get SIGTERM. At 0.9 they get SIGKILL, even if this process
 has been paused or killed. The exit code is then 8, as it is if --try finds the lock held. Otherwise it is that of the command.
 
 With --json, a line for each wait and for the grant is written to standard error.`,
@@ -50,17 +53,18 @@ With --json, a line for each wait and for the grant is written to standard error
 			return exactArgs("NAME")(c, args[:dash])
 		},
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.runLocked(c.Context(), args[0], consensus.CampaignOptions{Value: []byte(value), TTL: ttl.d, Try: try}, args[1:])
+			return a.runLocked(c.Context(), args[0], consensus.CampaignOptions{Value: []byte(value), TTL: ttl.d, Try: try}, cmp.Or(grace.d, program.StopGrace), args[1:])
 		},
 	}
 	f := c.Flags()
 	f.StringVar(&value, "value", "", "text of up to 128 bytes that 'p2pnode leader NAME' shows, such as an address")
 	f.Var(&ttl, "ttl", "how long the lock outlives a holder that has crashed: 2s to 60s (default: ten election timeouts)")
+	f.Var(&grace, "grace", "time between SIGTERM and SIGKILL for processes that the command leaves behind (default 3s)")
 	f.BoolVar(&try, "try", false, "exit with code 8 instead of waiting if the lock is held")
 	return c
 }
 
-func (a *app) runLocked(ctx context.Context, name string, o consensus.CampaignOptions, argv []string) error {
+func (a *app) runLocked(ctx context.Context, name string, o consensus.CampaignOptions, grace time.Duration, argv []string) error {
 	if _, err := exec.LookPath(argv[0]); err != nil {
 		return usageError("%v", err)
 	}
@@ -69,21 +73,20 @@ func (a *app) runLocked(ctx context.Context, name string, o consensus.CampaignOp
 		return err
 	}
 	defer client.Close()
-	guard, err := startGuard() // before the wait, so that it does not delay a handover
+	guard, err := a.startGuard(grace) // before the wait, so that it does not delay a handover
 	if err != nil {
 		return err
 	}
-	defer guard.stop()
+	defer guard.kill()
 	lease, err := a.awaitLock(ctx, client, name, o)
 	if err != nil {
 		return err
 	}
-	cmd := exec.Command(argv[0], argv[1:]...)
-	cmd.Env = append(os.Environ(), envLockName+"="+name, envLockToken+"="+strconv.FormatUint(lease.Token(), 10))
-	if cmd.Stdout, cmd.Stderr = a.out, a.err; !isTerminal(a.in) {
-		cmd.Stdin = a.in
+	first := guardOrder{Env: lockEnv(name, lease), Grace: grace}
+	for _, arg := range argv {
+		first.Command = append(first.Command, []byte(arg))
 	}
-	err = supervise(ctx, cmd, lease, guard)
+	err = supervise(ctx, guard, first, lease, a.takeSignals())
 
 	patience := consensusTimeout
 	if lease.Err() != nil {
@@ -143,61 +146,60 @@ func (a *app) awaitLock(ctx context.Context, client *api.Client, name string, o 
 	return lease, nil
 }
 
-// supervise runs cmd until it exits or the lease ends, and leaves nothing of its process group.
-func supervise(ctx context.Context, cmd *exec.Cmd, lease *consensus.Lease, guard *guard) error {
-	lost := func() error {
-		if lease.Err() == nil && time.Now().Before(lease.Deadline()) {
-			return nil
-		}
-		cause := lease.Err()
-		if cause == nil { // this process was paused, and the lease has not noticed yet
-			cause = consensus.ErrLeaseLost
-		}
-		return node.NewError(node.CodeLeaseLost, cause, "the command was stopped because "+plain(cause.Error()), "")
+// lockEnv returns the variables that describe a lease. Within a handler or a watch, those of the outer event stay.
+func lockEnv(name string, lease *consensus.Lease) []string {
+	token := strconv.FormatUint(lease.Token(), 10)
+	env := []string{envLockName + "=" + name, envLockToken + "=" + token}
+	if outer := os.Getenv("P2PNODE_EVENT"); outer == "" || outer == "lock" {
+		env = append(env, program.EventEnv("lock", name, token, "")...)
 	}
-	if err := lost(); err != nil { // writing the last message may have blocked
+	return env
+}
+
+// checkLease returns an error if the lease has been lost.
+func checkLease(lease *consensus.Lease) error {
+	if lease.Err() == nil && time.Now().Before(lease.Deadline()) {
+		return nil
+	}
+	cause := cmp.Or(lease.Err(), consensus.ErrLeaseLost) // if this process was paused, the lease may not have noticed yet
+	return node.NewError(node.CodeLeaseLost, cause, "the command was stopped because "+plain(cause.Error()), "")
+}
+
+// supervise has the guard run the command of the first order until it exits or the lease ends.
+func supervise(ctx context.Context, g *guard, first guardOrder, lease *consensus.Lease, signals <-chan os.Signal) error {
+	if err := cmp.Or(ctx.Err(), checkLease(lease)); err != nil { // writing the last message may have blocked
 		return err
 	}
-	exited, err := startInGroup(cmd)
-	if err != nil {
-		return usageError("%v", err)
-	}
-	group := cmd.Process.Pid
-	defer guard.watch(0, time.Time{})
-	defer signalGroup(group, syscall.SIGKILL)
+	first.Deadline = lease.Deadline()
+	g.send(first)
 	ticker := time.NewTicker(deadlineCheck)
 	defer ticker.Stop()
-	for ending, interrupted := lease.Done(), ctx.Done(); ; {
-		deadline := lease.Deadline()
-		if guard.watch(group, deadline); !time.Now().Before(deadline) {
-			signalGroup(group, syscall.SIGKILL)
-		}
+	var stops int
+	var graceOver <-chan time.Time
+	for sent, ending, interrupted := first.Deadline, lease.Done(), ctx.Done(); ; {
+		var o guardOrder
 		select {
 		case <-ticker.C:
 		case <-ending:
-			ending = nil
-			signalGroup(group, syscall.SIGTERM)
-		case <-interrupted:
-			interrupted = nil
-			cause := &signalError{syscall.SIGTERM}
-			errors.As(context.Cause(ctx), &cause)
-			signalGroup(group, cause.signal)
-		case <-exited:
-			if err := lost(); err != nil {
-				return err
+			ending, o.Signal = nil, syscall.SIGTERM
+		case <-interrupted: // by a signal just before takeSignals
+			interrupted, o.Signal = nil, syscall.SIGTERM
+		case sig := <-signals:
+			if o.Signal = sig.(syscall.Signal); sig == syscall.SIGINT || sig == syscall.SIGTERM {
+				if stops++; stops == 2 {
+					graceOver = time.After(first.Grace)
+				}
 			}
-			return exitOf(cmd.ProcessState)
+		case <-graceOver:
+			g.kill()
+		case <-g.exited:
+			return cmp.Or(checkLease(lease), g.result)
+		}
+		if o.Deadline = lease.Deadline(); !time.Now().Before(o.Deadline) {
+			g.kill()
+		} else if o.Signal != 0 || o.Deadline.Sub(sent).Abs() > deadlineCheck {
+			sent = o.Deadline
+			g.send(o)
 		}
 	}
-}
-
-// exitOf returns the error that makes this process exit as the command did.
-func exitOf(state *os.ProcessState) error {
-	if status, ok := state.Sys().(syscall.WaitStatus); ok && status.Signaled() {
-		return saidError{signalExit(status.Signal())}
-	}
-	if state.Success() {
-		return nil
-	}
-	return saidError{state.ExitCode()}
 }

@@ -35,7 +35,7 @@ func execute(args []string) int {
 		os.Exit(signalExit(second.(syscall.Signal)))
 	}()
 
-	a := &app{in: os.Stdin, out: os.Stdout, err: os.Stderr}
+	a := &app{in: os.Stdin, out: os.Stdout, err: os.Stderr, signals: signals}
 	root := a.rootCommand()
 	root.SetArgs(args)
 	cmd, err := root.ExecuteContextC(ctx)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/program"
 )
 
 // memberChange is a member whose status or tags have changed.
@@ -128,8 +129,8 @@ func (a *app) runOnMembers(ctx context.Context, filter memberFilter, initial boo
 			if err != nil {
 				return err
 			}
-			return a.runWatcher(ctx, argv, firstOf(c.Name, c.ID), append(input, '\n'), changesVariable(n),
-				"P2PNODE_EVENT=member", "P2PNODE_ID="+c.ID, "P2PNODE_MEMBER="+c.Name, "P2PNODE_STATUS="+c.Status, "P2PNODE_PREVIOUS="+c.Previous)
+			return a.runWatcher(ctx, argv, firstOf(c.Name, c.ID), append(input, '\n'),
+				append(program.MemberEnv(c.ID, c.Name, c.Status, c.Previous), changesVariable(n))...)
 		})
 	})
 }

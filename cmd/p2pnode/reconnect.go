@@ -3,14 +3,8 @@ package main
 // This file holds what the watches that outlive a restart of their node have in common.
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"iter"
-	"os"
-	"os/exec"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -89,24 +83,4 @@ func splitCommand(c *cobra.Command, args []string) (own, argv []string) {
 		return args[:dash], args[dash:]
 	}
 	return args, nil
-}
-
-// runWatcher runs argv for one change of subject, with env added to the environment, and waits for it. If the program fails, it
-// prints a warning and the watch continues.
-func (a *app) runWatcher(ctx context.Context, argv []string, subject string, input []byte, env ...string) error {
-	if slices.ContainsFunc(env, func(v string) bool { return strings.ContainsRune(v, 0) }) {
-		a.warn(argv[0]+" was not run for "+plain(subject)+": an environment variable cannot contain a NUL byte", "")
-		return nil
-	}
-	cmd := exec.CommandContext(ctx, argv[0], argv[1:]...)
-	cmd.Env = append(os.Environ(), env...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = bytes.NewReader(input), a.out, a.err
-	switch err := cmd.Run(); {
-	case err == nil || ctx.Err() != nil:
-	case errors.As(err, new(*exec.ExitError)):
-		a.warn(argv[0]+" for "+plain(subject)+": "+err.Error(), "")
-	default:
-		return usageError("%v", err)
-	}
-	return nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/api"
+	"github.com/p2pnode/p2pnode/node/program"
 )
 
 func (a *app) stateWatchCommand() *cobra.Command {
@@ -159,6 +160,6 @@ func describeChange(ctx context.Context, e api.Event, who *names) string {
 
 // runFor runs argv for one change of the state and waits for it.
 func (a *app) runFor(ctx context.Context, argv []string, e api.Event, env ...string) error {
-	env = append(env, "P2PNODE_EVENT="+e.Kind, "P2PNODE_KEY="+e.Value.Key, "P2PNODE_VERSION="+e.Value.Version.String(), "P2PNODE_OWNER="+e.Value.Owner)
-	return a.runWatcher(ctx, argv, e.Value.Key, e.Value.Value, env...)
+	env = append(env, program.StateEnv(e.Kind, e.Value.Key, e.Value.Version.String(), e.Value.Owner)...)
+	return a.runWatcher(ctx, argv, e.Value.Key, e.Value.Value, append(env, "P2PNODE_EVENT="+e.Kind)...)
 }

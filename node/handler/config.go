@@ -17,7 +17,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
-	"github.com/p2pnode/p2pnode/node/internal/program"
+	"github.com/p2pnode/p2pnode/node/program"
 	"github.com/p2pnode/p2pnode/node/query"
 )
 

@@ -4,12 +4,13 @@ package handler
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
 	"time"
 
-	"github.com/p2pnode/p2pnode/node/internal/program"
+	"github.com/p2pnode/p2pnode/node/program"
 	"github.com/p2pnode/p2pnode/node/query"
 )
 
@@ -81,11 +82,14 @@ func (h *handler) execute(ctx context.Context, t trigger) (answer []byte, output
 }
 
 func (h *handler) environment(kind string, t trigger) []string {
-	env := []string{
-		"P2PNODE_HOME=" + h.o.DataDir, "P2PNODE_EVENT=" + kind, "P2PNODE_NAME=" + t.name, "P2PNODE_ID=" + t.id, "P2PNODE_FROM=" + t.from.String(),
+	env := program.EventEnv(kind, t.name, t.id, t.from.String())
+	switch kind {
+	case onState:
+		env = program.StateEnv(t.change, t.name, t.id, t.from.String())
+	case onMember:
+		var c memberChange
+		_ = json.Unmarshal(t.payload, &c) // this package has encoded it
+		env = program.MemberEnv(c.ID, c.Name, c.Status, c.Previous)
 	}
-	if t.change != "" {
-		env = append(env, "P2PNODE_CHANGE="+t.change)
-	}
-	return env
+	return append(env, "P2PNODE_HOME="+h.o.DataDir)
 }
