@@ -4,10 +4,12 @@ package dashboard
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"time"
 
+	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/testnet"
 )
@@ -25,6 +27,11 @@ type action struct {
 	Key   string `json:"key"`
 	Value string `json:"value"`
 	Job   string `json:"job"`
+
+	Data        []byte      `json:"data"` // the value, if it need not be text
+	ContentType string      `json:"content_type"`
+	Expires     api.Time    `json:"expires"`
+	IfVersion   *api.Uint64 `json:"if_version"` // the version that the user saw; 0 if the key was absent
 
 	Groups [][]string `json:"groups"` // of a partition
 	Amount float64    `json:"amount"` // milliseconds of delay, or percent of loss
@@ -44,6 +51,10 @@ func (s *Server) act(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	err := s.do(ctx, a)
 	s.announceAction()
+	if e, ok := errors.AsType[*api.Error](err); ok && e.Code == node.CodeVersionConflict {
+		writeJSON(w, http.StatusConflict, failure{"The key has changed in the meantime.", "Nothing was written."})
+		return
+	}
 	if err != nil {
 		writeJSON(w, http.StatusUnprocessableEntity, failureOf(err))
 		return
@@ -61,9 +72,16 @@ func (s *Server) do(ctx context.Context, a action) error {
 	defer cancel()
 	switch a.Name {
 	case "set":
-		_, err = c.Set(brief, a.Key, []byte(a.Value), api.WriteOptions{})
+		o := api.WriteOptions{ContentType: a.ContentType, IfVersion: (*uint64)(a.IfVersion)}
+		if !a.Expires.IsZero() {
+			o.TTL = max(time.Until(a.Expires.Time).Round(time.Millisecond), time.Second)
+		}
+		if a.Data == nil {
+			a.Data = []byte(a.Value)
+		}
+		_, err = c.Set(brief, a.Key, a.Data, o)
 	case "delete":
-		_, err = c.Delete(brief, a.Key, api.WriteOptions{})
+		_, err = c.Delete(brief, a.Key, api.WriteOptions{IfVersion: (*uint64)(a.IfVersion)})
 	case "cancel":
 		_, err = c.CancelJob(brief, a.Job)
 	case "netcheck":

@@ -53,6 +53,8 @@ func New(cfg Config) *Server {
 	private := http.NewServeMux()
 	private.HandleFunc("GET /ui/api/session", s.session)
 	private.HandleFunc("GET /ui/api/stream", s.stream)
+	private.HandleFunc("GET /ui/api/keys", read(s, listKeys))
+	private.HandleFunc("GET /ui/api/key", read(s, keyHistory))
 	private.HandleFunc("GET /ui/api/sim", s.simulate)
 	private.HandleFunc("POST /ui/api/actions", s.act)
 

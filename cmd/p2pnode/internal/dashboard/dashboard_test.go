@@ -185,7 +185,7 @@ func TestTheNodeIsQueriedOnlyWhileAPageIsOpen(t *testing.T) {
 	require.NoError(t, err)
 	defer response.Body.Close()
 	seen := map[string]string{} // the last data of each event
-	for lines := bufio.NewScanner(response.Body); seen["view"] == "" || seen["keys"] == "" || seen["skipped"] == ""; {
+	for lines := bufio.NewScanner(response.Body); seen["view"] == "" || seen["skipped"] == ""; {
 		require.True(t, lines.Scan(), "the stream ended after %v", seen)
 		if name, ok := strings.CutPrefix(lines.Text(), "event: "); ok && lines.Scan() {
 			seen[name] = strings.TrimPrefix(lines.Text(), "data: ")

@@ -12,14 +12,16 @@ import (
 
 const (
 	maxJobs    = 6
+	maxResults = 100  // of one job
 	maxSlots   = 256  // parts of a job's map
 	maxRecords = 1000 // of one job; a job with more has no map
 )
 
 type job struct {
 	api.Job
-	Team  []api.JobWorker `json:"team,omitempty"`  // of a running job
-	Slots []slot          `json:"slots,omitempty"` // of a running job
+	Results int             `json:"results"`         // Found holds only the first of them
+	Team    []api.JobWorker `json:"team,omitempty"`  // of a running job
+	Slots   []slot          `json:"slots,omitempty"` // of a running job
 }
 
 // slot is one of the equal parts of a job's range. It shows what a worker reports about any of its cells; a lease takes precedence.
@@ -33,10 +35,12 @@ func readJobs(ctx context.Context, c *api.Client) []job {
 	all, _ := c.Jobs(ctx)
 	var running, ended []job
 	for _, j := range slices.Backward(all) {
+		results := len(j.Found)
+		j.Found = j.Found[:min(results, maxResults)]
 		if j.Ended() {
-			ended = append(ended, job{Job: j})
+			ended = append(ended, job{Job: j, Results: results})
 		} else if len(running) < maxJobs {
-			detailed := job{Job: j}
+			detailed := job{Job: j, Results: results}
 			detailed.Team, _ = c.Workers(ctx, j.ID)
 			if page, err := c.ListFirst(ctx, api.ListOptions{Prefix: nonce.Prefix + j.ID + "/"}, maxRecords); err == nil && page.NextCursor == nil {
 				detailed.Slots = slotsOf(uint64(j.Cells), page.Items)

@@ -9,8 +9,6 @@ import (
 	"net/http"
 	"sync"
 	"time"
-
-	"github.com/p2pnode/p2pnode/node/api"
 )
 
 // These values are guesses.
@@ -31,14 +29,13 @@ type event struct {
 type feed struct {
 	server *Server
 	topic  string
-	filter api.ListOptions // selects the keys that the page lists
 	events chan event
 	wrote  chan struct{} // signals that a key has changed; holds one element
 	tasks  sync.WaitGroup
 }
 
 // stream sends server-sent events until the page closes. Every poll sends complete data, so a page that reconnects needs no
-// replay. To view another node, topic or set of keys, the page opens a new stream.
+// replay. To view another node or topic, the page opens a new stream.
 func (s *Server) stream(w http.ResponseWriter, r *http.Request) {
 	select {
 	case s.streams <- struct{}{}:
@@ -54,10 +51,7 @@ func (s *Server) stream(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	defer release()
-	f := &feed{
-		server: s, topic: q.Get("topic"), events: make(chan event, 1024), wrote: make(chan struct{}, 1),
-		filter: api.ListOptions{Prefix: q.Get("prefix"), Owner: q.Get("owner"), Tombstones: q.Get("tombstones") == "true"},
-	}
+	f := &feed{server: s, topic: q.Get("topic"), events: make(chan event, 1024), wrote: make(chan struct{}, 1)}
 	ctx, cancel := context.WithCancel(r.Context())
 	defer f.tasks.Wait()
 	defer cancel()

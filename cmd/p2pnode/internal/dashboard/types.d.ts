@@ -2,7 +2,8 @@
 // Package node/api documents the fields that come from a node.
 
 interface Session { write: boolean, testnet: boolean, node: string }
-interface Failure { detail: string, hint?: string }
+interface Failure { detail: string, hint?: string, conflict?: boolean }
+interface Question { title: string, subject: string, detail: string, verb: string, action: string, fields: Record<string, unknown> }
 
 interface Member {
   id: string, name: string, self: boolean, status: string, phi: number, last_heard: string | null, generation: string, version: string,
@@ -10,19 +11,20 @@ interface Member {
   refuter: string, refuted_at: string | null, tags: Record<string, string> | null, reachability: string, addrs: string[] | null
 }
 interface Link { id: string, path: string, mesh: string[] | null }
-interface Peer extends Link { name: string, transport: string, rtt_seconds: number | null }
+interface Peer extends Link { name: string, addr: string, transport: string, rtt_seconds: number | null }
 interface Status {
   node: { id: string, name: string, version: string, uptime_seconds: number }
   network: { name: string, profile: string, authorities: string[] | null }
   state: { topic: string }
-  topics: { topic: string }[]
+  topics: { topic: string, keys: number, bytes: number }[]
   addrs: string[] | null
   counters: { name: string, value: number }[]
   problems: (Failure & { level: string, code: string })[] | null
 }
 interface Job {
   id: string, name: string, kind: string, state: string, submitter: string, done: string, total: string, leased: string, duplicates: string,
-  unconfirmed?: string, network_rate: number | null, eta_seconds: number | null, found: { nonce: string }[] | null, waiting?: Failure
+  unconfirmed?: string, network_rate: number | null, eta_seconds: number | null, waiting?: Failure
+  results: number, found: { nonce: string, value?: string, worker: string }[] | null, exec?: { program: string, error: string, error_by: string }
   range: { start: string, end: string }, slots?: { state?: string, worker?: string }[]
   team?: { id: string, state: string, rate: number, leased: string, accepted: string, rejected: string }[]
 }
@@ -34,15 +36,21 @@ interface Netcheck {
   status: string, verdict: string, to_do: string, udp: string, tcp: string, addresses: { addr: string, verdict: string }[] | null
   router: { before: boolean, udp_mapping: string, forwards: boolean }, hole_punching: { tried: number, worked: number }
 }
+interface Topic { topic: string, holders?: { id: string, status: string }[] | null }
+interface AccessRule { kind: string, peer: string, role: string, prefix: string, writers: string[] | null, by: string, since: string | null, name?: string }
+interface AccessList { open: boolean, held: boolean, role: string, rules: AccessRule[] | null }
 interface View {
   at: number, ready: boolean, status: Status, members: Member[], peers: Peer[], jobs?: Job[], rings?: Ring[], aggregates?: Aggregate[],
-  consensus?: Consensus, locks?: NamedLock[], netcheck?: Netcheck
+  consensus?: Consensus, locks?: NamedLock[], netcheck?: Netcheck, digest: { keys: number }, topics?: Topic[], access?: AccessList
 }
 
 interface Entry {
   key: string, owner: string, version: string, text: string | null, size: number, written: string | null, expires: string | null, deleted: boolean
+  shared: boolean, folder?: boolean
 }
-interface Keys { items: Entry[], more: boolean, error?: Failure }
+interface Keys { items?: Entry[], more?: boolean, error?: Failure, path?: string }
+interface Version extends Omit<Entry, 'text' | 'shared' | 'folder'> { value: string | null, text?: string, content_type: string, author?: string, current: boolean }
+interface Versions { items?: Version[], cut?: boolean, cause?: string, error?: Failure }
 interface Change extends Entry { node: string, at: number, kind: string, cause: string, why?: string }
 interface Transition { id: string, name: string, from: string, to: string, accusers: string[] | null, reason: string, at: string }
 interface Agreement { began: number, at: number, groups: string[][], sample: boolean }

@@ -12,12 +12,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-// The page shows at most so much. These values are guesses.
-const (
-	maxKeys  = 200
-	maxText  = 256 // characters of a value
-	maxRings = 8
-)
+const maxRings = 8 // the page shows no more; a guess
 
 // view is what one node knows. The parts after Peers are empty if the node does not use the feature.
 type view struct {
@@ -27,6 +22,9 @@ type view struct {
 	Members []api.Member `json:"members"`
 	Peers   []api.Peer   `json:"peers"`
 
+	Digest     api.Digest           `json:"digest"` // when it changes, the page reads its keys again
+	Topics     []api.TopicInfo      `json:"topics,omitempty"`
+	Access     *api.AccessList      `json:"access,omitempty"`
 	Jobs       []job                `json:"jobs,omitempty"`
 	Rings      []api.RingStatus     `json:"rings,omitempty"`
 	Aggregates []api.Aggregate      `json:"aggregates,omitempty"`
@@ -35,37 +33,8 @@ type view struct {
 	Netcheck   *node.Netcheck       `json:"netcheck,omitempty"`
 }
 
-// keys is the start of the list of keys that the page's filter selects.
-type keys struct {
-	Items []entry  `json:"items"`
-	More  bool     `json:"more"`
-	Error *failure `json:"error,omitempty"`
-}
-
-// entry is a key with the start of its value.
-type entry struct {
-	Key     string     `json:"key"`
-	Owner   string     `json:"owner"`
-	Version api.Uint64 `json:"version"`
-	Text    *string    `json:"text"` // nil if the value is not text
-	Size    int        `json:"size"`
-	Written api.Time   `json:"written"`
-	Expires api.Time   `json:"expires"`
-	Deleted bool       `json:"deleted"`
-}
-
-func entryOf(v api.Value) entry {
-	if v.Text != nil && len(*v.Text) > maxText {
-		if runes := []rune(*v.Text); len(runes) > maxText {
-			v.Text = new(string(runes[:maxText]) + "…")
-		}
-	}
-	return entry{v.Key, v.Owner, v.Version, v.Text, v.Size, v.Written, v.Expires, v.Deleted}
-}
-
-// pollView sends the events view or unreachable on every poll, and keys when they may have changed.
+// pollView sends the event view or unreachable on every poll.
 func (f *feed) pollView(ctx context.Context, c *api.Client) {
-	var listed *api.Digest // the state at the last listing that succeeded
 	f.poll(ctx, func() {
 		limited, cancel := context.WithTimeout(ctx, pollTimeout)
 		defer cancel()
@@ -75,20 +44,6 @@ func (f *feed) pollView(ctx context.Context, c *api.Client) {
 			return
 		}
 		f.send(ctx, "view", v)
-
-		digest, err := c.Digest(limited)
-		if err == nil && listed != nil && digest == *listed {
-			return
-		}
-		page, err := c.ListFirst(limited, f.filter, maxKeys)
-		list := keys{Items: make([]entry, len(page.Items)), More: page.NextCursor != nil}
-		for i, value := range page.Items {
-			list.Items[i] = entryOf(value)
-		}
-		if listed = &digest; err != nil {
-			list.Error, listed = new(failureOf(err)), nil
-		}
-		f.send(ctx, "keys", list)
 	})
 }
 
@@ -106,6 +61,13 @@ func readView(ctx context.Context, c *api.Client) (v view, err error) {
 	v.Ready = err == nil
 
 	// An error from here on means that the feature is off, or that the node is too old to have it.
+	v.Digest, _ = c.Digest(ctx)
+	if all, err := c.Topics(ctx); err == nil {
+		v.Topics = all.Topics
+	}
+	if list, err := c.Access(ctx); err == nil {
+		v.Access = &list
+	}
 	v.Jobs, v.Rings = readJobs(ctx, c), readRings(ctx, c)
 	v.Aggregates, _ = c.Aggregates(ctx)
 	v.Aggregates = slices.DeleteFunc(v.Aggregates, func(a api.Aggregate) bool { return a.Name == aggregate.Members }) // built in

@@ -4,7 +4,7 @@ import assert from 'node:assert/strict'
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { after, afterEach, before, describe, test } from 'node:test'
-import { eventually, HEADER, Lab, network, press, setKey, shows, skip } from './helpers.js'
+import { eventually, fleet, HEADER, Lab, network, press, setKey, shows, skip } from './helpers.js'
 
 const MARKUP = '<img/src=x/onerror=alert(1)><b/id=injected>'
 
@@ -30,6 +30,8 @@ describe('the dashboard', { skip }, () => {
       await shows(page, '#graph .node', name)
     }
     await shows(page, '#agreement', '3/3 agree')
+    await shows(page, member('n2'), /127\.0\.0\.1:\d+.*main/s)
+    await shows(page, '#access', 'open network')
     await shows(page, '#reachability', '/ip4/127.0.0.1/')
     await page.locator('#graph .drawing .edge.mesh[d^=M]').waitFor({ state: 'attached' })
     assert.equal(page.url(), `${dashboard.origin}/ui/`)
@@ -43,9 +45,11 @@ describe('the dashboard', { skip }, () => {
   test('follows writes, deletions and the filter', async () => {
     await lab.cli('--node n2 state set app/color teal')
     await lab.cli('--node n3 state set other 1')
+    await page.getByLabel('folders').uncheck()
     await shows(page, '#keys tr', /app\/color\s*teal\s*n2/)
     await shows(page, '#keys tr', 'other')
     await press(page, 'Delete other')
+    await press(page, 'Delete key')
     await page.locator('#keys tr', { hasText: 'other' }).waitFor({ state: 'detached' })
     await page.getByLabel('deleted').check()
     await shows(page, '#keys tr', /other\s*deleted/)
@@ -75,6 +79,106 @@ describe('the dashboard', { skip }, () => {
     await other.close()
   })
 
+  /** Returns a new page that shows a folder. Its requests may fail. */
+  async function openFolder(folder) {
+    const other = await lab.open(dashboard, { failing: true })
+    await press(other, `Open ${folder}`)
+    return other
+  }
+  const entry = async (key) => JSON.parse(await lab.cli(`--node n1 state get ${key} --json`))
+
+  test('deletes a key only after a confirmation, and not if it has changed', async () => {
+    for (const key of ['a', 'b']) await lab.cli(`--node n1 state set old/${key} 1`)
+    const other = await openFolder('old/')
+    await other.getByRole('button', { name: 'Delete old/a' }).dblclick()
+    await shows(other, 'dialog[open]', 'old/a')
+    await press(other, 'Keep it')
+    await other.locator('dialog').waitFor({ state: 'detached' })
+    await hasKey('n1', 'old/a', '1')
+    await press(other, 'Delete old/a')
+    await lab.cli('--node n1 state set old/a 2')
+    await press(other, 'Delete key')
+    await shows(other, 'dialog [role=alert]', 'has changed')
+    await hasKey('n1', 'old/a', '2')
+    await press(other, 'Delete key anyway')
+    await other.getByLabel('Open old/a').waitFor({ state: 'detached' })
+    await hasKey('n1', 'old/b', '1')
+    await other.close()
+  })
+
+  test('opens a key, edits it without losing a concurrent write, and restores it', async () => {
+    const long = `${'é line\r\n'.repeat(500)}${MARKUP}`
+    await lab.cli(['--node', 'n1', 'state', 'set', 'conf/app', long, '--ttl', '10h', '--content-type', 'text/x-conf'])
+    const other = await openFolder('conf/')
+    await press(other, 'Open conf/app')
+    assert.equal(await other.locator('#whole-value').textContent(), long)
+    await press(other, 'Edit')
+    await other.getByLabel('New value').fill('one\ntwo')
+    await press(other, 'Save')
+    await shows(other, '#whole-value', 'two')
+    const saved = await entry('conf/app')
+    assert.deepEqual([saved.text, saved.content_type], ['one\r\ntwo', 'text/x-conf'])
+    assert.equal(Math.round((Date.parse(saved.expires) - Date.now()) / 3_600_000), 10)
+
+    await press(other, 'Edit')
+    await other.getByLabel('New value').fill('mine')
+    await press(other, 'Close') // Playwright declines the question whether to discard the draft
+    await lab.cli('--node n1 state set conf/app theirs')
+    await press(other, 'Save')
+    await shows(other, 'dialog [role=alert]', 'has changed')
+    await shows(other, '#whole-value', 'theirs')
+    await press(other, 'Save anyway')
+    await shows(other, '#whole-value', 'mine')
+
+    await press(other, 'Delete…')
+    await press(other, 'Delete key')
+    await shows(other, '#whole-value', 'deleted')
+    await other.locator('dialog tbody button').last().click()
+    await press(other, 'Restore…')
+    await press(other, 'Save')
+    await hasKey('n2', 'conf/app', long)
+    await other.close()
+  })
+
+  test('opens a key of another node read-only', async () => {
+    for (const node of ['n1', 'n2']) await lab.cli(`--node ${node} state set ~/load of-${node}`)
+    const other = await openFolder('~/')
+    await other.locator('#keys tr', { hasText: 'of-n2' }).getByLabel('Open ~/load').click()
+    await shows(other, '#whole-value', 'of-n2')
+    assert.deepEqual(await other.locator('dialog .actions button').allInnerTexts(), ['Copy value'])
+    assert.equal(await other.getByLabel('Delete ~/load').count(), 1)
+    await other.close()
+  })
+
+  test('browses the keys of a topic by folder and by page', async () => {
+    await lab.cli('--node n1 topics join bulk')
+    await lab.load('n1', 'bulk', Array.from({ length: 250 }, (_, i) => `users/eu/${1000 + i}`))
+    const other = await lab.open(dashboard)
+    await shows(other, '#topics tr', /bulk\s*250.*1\/1 alive/s)
+    for (const button of ['bulk', 'Open users/', 'Open users/eu/']) await press(other, button)
+    for (const [button, first] of [['Next', '1100'], ['Next', '1200'], ['Previous', '1100'], ['First', '1000'], ['users/', 'eu/'], ['All keys', 'users/']]) {
+      await press(other, button)
+      await shows(other, '#keys tbody tr:first-child th', new RegExp(`^${first}$`))
+    }
+    await other.close()
+  })
+
+  test('shows an operator problems, addresses, topics, the access list and results', async () => {
+    const mock = await lab.dashboard('--api', await lab.mockNode('fleet', fleet())), other = await lab.open(mock)
+    await shows(other, '#members tbody tr:first-child', /web-17.*dead.*192\.0\.2\.17:4747.*main/s)
+    const [problems, members, graph] = await Promise.all(['#problems li', '#members', '#graph'].map((place) => other.locator(place).boundingBox()))
+    assert.ok(problems.y < members.y && members.y + members.height < graph.y)
+    await shows(other, '#topics tr', /logs\s*not joined.*3\/3 alive/s)
+    for (const rule of [/web-0\s*authority/, /config\/\*\s*written only by web-1/, /old-db\s*retired/]) await shows(other, '#access tr', rule)
+    await shows(other, '#jobs tr', /4711\s*\{"seed":18446744073709551615\}\s*web-2/)
+    await other.getByLabel('Find members').fill('192.0.2.9')
+    await shows(other, '#members tbody tr:only-child', 'web-9')
+    await other.setViewportSize({ width: 360, height: 740 })
+    await eventually(async () => assert.equal(await other.evaluate(() => document.documentElement.scrollWidth), 360))
+    await other.close()
+    await mock.stop()
+  })
+
   test('shows jobs, rings, aggregates and locks', async () => {
     await lab.cli('--node n2 ring join cache')
     await lab.cli('--node n3 agg set load 42')
@@ -92,6 +196,7 @@ describe('the dashboard', { skip }, () => {
     await lab.cli(`--node n2 work submit --name endless --payload ${HEADER} --range 0:4294967296 --stop all`)
     await page.locator('#jobs .cells [title*=" by n"]').first().waitFor({ state: 'attached' })
     await press(page, 'Cancel endless')
+    await press(page, 'Cancel job')
     await shows(page, '#jobs li', /endless.*canceled/s)
   })
 
@@ -237,7 +342,10 @@ describe('the dashboard', { skip }, () => {
   test('is read-only for one node, and says when the command has ended', async () => {
     const single = await lab.dashboard('--home', join(lab.dir, 'default', 'n1')), other = await lab.open(single, { failing: true })
     await shows(other, '#agreement', '3/3 agree')
-    await shows(other, '#keys tr', 'app/color')
+    await press(other, 'Open app/')
+    await press(other, 'Open app/color')
+    await shows(other, '#whole-value', 'teal')
+    assert.deepEqual(await other.locator('dialog .actions button').allInnerTexts(), ['Copy value'])
     await shows(other, '.top', 'read-only')
     assert.equal(await other.locator('form, td button:not(.link)').count(), 0)
     assert.equal(await other.evaluate(async () => (await fetch('api/actions', { method: 'POST', body: '{"action":"set","key":"k"}' })).status), 403)

@@ -4,7 +4,7 @@ import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
-import { createServer } from 'node:http'
+import { createServer, request } from 'node:http'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -60,6 +60,17 @@ export class Lab {
   /** Runs a command, given as its words or as one string of them, and returns its output. */
   async cli(words) {
     return (await run(this.program, typeof words === 'string' ? words.split(' ') : words, { env: this.env })).stdout
+  }
+
+  /** Sets many keys on a testnet node, each to its own name. */
+  async load(node, topic, keys) {
+    const socketPath = join(this.dir, 'default', node, 'api.sock'), queue = keys.values()
+    await Promise.all(Array.from({ length: 32 }, async () => {
+      for (const key of queue) {
+        const [response] = await once(request({ socketPath, method: 'PUT', path: `/v1/state/${key}?topic=${topic}` }).end(key), 'response')
+        if (response.resume().statusCode !== 200) throw new Error(`cannot set ${key}: status ${response.statusCode}`)
+      }
+    }))
   }
 
   async testnet(flags) {
@@ -136,6 +147,27 @@ export function network(names) {
     '/v1/peers': { items: members.slice(1).map(({ id }, i) => ({ id, path: i % 10 ? 'direct' : 'relay', transport: 'tcp', mesh: i < 6 ? ['main'] : [] })) },
     '/v1/digest': { digest: 'a' },
     '/v1/state': { items: [] },
+  }
+}
+
+/** Returns the responses of a node in a private network of 20, of which one is dead. */
+export function fleet() {
+  const responses = network(Array.from({ length: 20 }, (_, i) => `web-${i}`)), members = responses['/v1/members'].items
+  members.forEach((m, i) => Object.assign(m, {
+    status: i === 17 ? 'dead' : 'alive', version: 'v0.3.0', tags: { zone: `eu-${i % 3}` }, addrs: ['/ip4/127.0.0.1/tcp/4747', `/ip4/192.0.2.${i}/tcp/4747`],
+  }))
+  responses['/v1/status'].network.authorities = ['peer-0']
+  responses['/v1/status'].problems = [{ level: 'warn', code: 'members', detail: 'web-17 is dead', hint: 'restart it, or retire it' }]
+  const rules = [
+    ...members.map(({ id }, i) => ({ kind: 'member', peer: id, role: i ? 'member' : 'authority', by: i ? 'peer-0' : '' })),
+    { kind: 'write', prefix: 'config/', writers: ['peer-1'], by: 'peer-0' }, { kind: 'retired', peer: 'peer-99', name: 'old-db', by: 'peer-0' },
+  ]
+  const found = [{ nonce: '4711', value: '{"seed":18446744073709551615}', worker: 'peer-2' }]
+  return {
+    ...responses,
+    '/v1/topics': { topics: [{ topic: 'logs', holders: members.slice(1, 4) }, { topic: 'main', holders: members }] },
+    '/v1/access': { held: true, role: 'authority', rules },
+    '/v1/jobs': { items: [{ id: '1', name: 'sweep', kind: 'exec', exec: { program: 'model' }, state: 'done', done: '1', total: '1', submitter: 'peer-1', found }] },
   }
 }
 

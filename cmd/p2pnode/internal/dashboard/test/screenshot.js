@@ -22,13 +22,14 @@ async function saveVariants(page, name) {
 
 async function photograph() {
   await lab.testnet('-n 7 --voters 3')
-  const page = await lab.open(await lab.dashboard('--node', 'n1'), { options: { viewport: { width: 1360, height: 850 }, deviceScaleFactor: 1.5 } })
+  const page = await lab.open(await lab.dashboard('--node', 'n1'), { options: { viewport: { width: 1360, height: 1200 }, deviceScaleFactor: 1.5 } })
   await shows(page, '#agreement', '7/7')
-  const commands = ['n2 state set app/replicas 3', 'n5 state set app/version 2.4.1', 'n4 state set feature/search on', 'n3 state set service/db 10.0.0.7:5432']
+  const commands = ['n2 state set app/replicas 3', 'n5 state set app/version 2.4.1', 'n4 state set feature/search on', 'n3 state set app/db/primary 10.0.0.7:5432']
   for (const command of commands) {
     await lab.cli(`--node ${command}`)
     await sleep(2000)
   }
+  await press(page, 'Open app/')
   await press(page, 'Partition…')
   await press(page, 'Partition')
   await shows(page, '#partition', 'n7')
@@ -37,7 +38,9 @@ async function photograph() {
   await shows(page, '#write', 'waiting for n5, n6, n7')
   await shows(page, '#members tr[data-name=n7]', 'dead')
   await sleep(3000)
-  await page.screenshot({ path: fileURLToPath(new URL('../../../../../docs/dashboard.png', import.meta.url)) })
+  await page.evaluate(() => scrollTo(0, 0))
+  const { y, height } = await page.locator('#keys').boundingBox(), clip = { x: 0, y: 0, width: 1360, height: y + height + 12 }
+  await page.screenshot({ fullPage: true, clip, path: fileURLToPath(new URL('../../../../../docs/dashboard.png', import.meta.url)) })
   if (!gallery) return
 
   await press(page, 'Heal')

@@ -46,7 +46,16 @@ export const shortID = (id) => `${id.slice(0, 4)}…${id.slice(-4)}`
  * @param {number} n
  * @param {string} noun
  */
-export const count = (n, noun) => `${n} ${noun}${n === 1 ? '' : 's'}`
+export const count = (n, noun) => `${n.toLocaleString('en')} ${noun}${n === 1 ? '' : 's'}`
+
+/**
+ * Returns a multiaddr as HOST:PORT, or unchanged if it has no such form.
+ * @param {string} addr
+ */
+export function hostPort(addr) {
+  const [, family, host, port] = addr.match(/^\/(ip[46]|dns[46]?)\/([^/]+)\/(?:tcp|udp)\/(\d+)/) ?? []
+  return host ? `${addr.includes('/p2p-circuit') ? 'via ' : ''}${family === 'ip6' ? `[${host}]` : host}:${port}` : addr
+}
 
 /** Compares texts so that n2 comes before n10. */
 export const naturally = new Intl.Collator('en', { numeric: true }).compare

@@ -1,20 +1,12 @@
-// The table of keys.
+// The table of keys, by folder and by page.
 
-import { age, bytes, count } from './format.js'
-import { select } from './server.js'
+import { browse, keysPath } from './browse.js'
+import { age, count } from './format.js'
+import { askToDelete, preview, writable } from './key.js'
 import { writeID } from './spread.js'
-import { agreeing, nameOf, state } from './store.js'
+import { agreeing, currentTopic, nameOf, state, update } from './store.js'
 import { showWrite } from './timeline.js'
-import { Action, Bar, field, html, Panel, Picker, Table } from './widgets.js'
-
-let typing = 0
-
-/** @param {Event} event */
-function filter(event) {
-  const prefix = field(event).value
-  clearTimeout(typing)
-  typing = setTimeout(() => select({ prefix }), 200)
-}
+import { Bar, field, html, Panel, Picker, Table } from './widgets.js'
 
 /**
  * Shows how many live nodes are known to have a version: those that received it while the page was open, and those with the same
@@ -31,29 +23,58 @@ function Holders({ entry }) {
     ${write ? html`<button type="button" class="link" aria-label="${text} nodes have ${entry.key}; show its spread" onClick=${() => showWrite(write.id)}>${text}</button>` : text}</span>`
 }
 
-export function KeyList() {
-  const { keys, query, view, nodes, session } = state, now = view?.at ?? 0
-  const tools = html`
-    <input type="search" aria-label="Key prefix" placeholder="prefix" maxlength="256" defaultValue=${query.prefix} onInput=${filter} />
-    <${Picker} label="Owner" value=${query.owner} options=${[['', 'any owner'], ...nodes.map((n) => [n.id, n.name])]}
-      onPick=${(/** @type {string} */ owner) => select({ owner })} />
-    <label><input type="checkbox" checked=${query.tombstones} onChange=${(/** @type {Event} */ e) => select({ tombstones: field(e).checked })} /> deleted</label>`
-  const empty = !keys ? 'Waiting for the node…' : keys.error?.detail ??
-    (query.prefix || query.owner ? 'No key matches the filter.' : html`No keys yet. Try <code>p2pnode state set color teal</code>.`)
-  const head = ['Key', 'Value', 'Owner*', 'Ver.*', 'Age*', 'Holders', session?.write && html`<th scope="col" class="wide"><span class="hidden">Actions</span></th>`]
-  return html`<${Panel} id="keys" title="State" tools=${tools} note=${keys && `${keys.more ? 'over ' : ''}${count(keys.items.length, 'key')}`}>
-    <${Table} label="Keys" head=${head} empty=${empty}>${keys?.items.map((entry) => html`<tr key=${`${entry.owner} ${entry.key}`}>
-      <th scope="row" class="clip" title=${entry.key}><code>${entry.key}</code></th>
-      <td class="clip value" title="${entry.text ?? ''} (${bytes(entry.size)})">
-        ${entry.deleted ? html`<i class="dim">deleted</i>` : entry.text === null ? html`<i class="dim">binary, ${bytes(entry.size)}</i>` : html`<code>${entry.text}</code>`}
-      </td>
+/** Shows the folders that lead to the prefix. */
+function Path() {
+  const names = state.filter.prefix.match(/[^/]*\//g) ?? []
+  return html`<span class="path" role="group" aria-label="Folder">${['All keys', ...names].map((name, i) =>
+    html`${i > 0 && html`<span class="dim" aria-hidden="true">›</span>`}
+      <button type="button" class="link" onClick=${() => browse({ prefix: names.slice(0, i).join('') })}>${name}</button>`)}</span>`
+}
+
+function Pager() {
+  const { keys, pages } = state, last = keys?.more && keys.items?.at(-1)
+  const next = () => last && keys.path === keysPath() && update({ pages: [...pages, last] }) // not while another page is loading
+  return (last || pages.length > 0) && html`<span class="tools" role="group" aria-label="Pages">
+    <span class="dim">page ${pages.length + 1}</span>
+    <button type="button" disabled=${pages.length === 0} onClick=${() => update({ pages: [] })}>First</button>
+    <button type="button" disabled=${pages.length === 0} onClick=${() => update({ pages: pages.slice(0, -1) })}>Previous</button>
+    <button type="button" disabled=${!last} onClick=${next}>Next</button>
+  </span>`
+}
+
+/** @param {{entry: Entry}} props */
+function Row({ entry }) {
+  const { filter: { prefix, folders }, view, session } = state, { key } = entry, now = view?.at ?? 0
+  const name = folders && key.startsWith(prefix) && key.slice(prefix.lastIndexOf('/') + 1) || key
+  const open = () => entry.folder ? browse({ prefix: key }) : update({ opened: { ...entry } })
+  return html`<tr>
+    <th scope="row" class="name"><button type="button" class="link ${entry.folder ? 'folder' : ''}" aria-label="Open ${key}" onClick=${open}><code>${name}</code></button></th>
+    ${entry.folder ? html`<td colspan="6" class="dim">folder</td>` : html`
+      <td class="clip value">${preview(entry)}</td>
       <td class="wide clip">${nameOf(entry.owner)}</td>
       <td class="wide">${entry.version}</td>
       <td class="wide">${age(entry.written, now)}${entry.expires && html` <span class="dim">(${age(now, Date.parse(entry.expires))} left)</span>`}</td>
       <td><${Holders} entry=${entry} /></td>
-      ${session?.write && html`<td class="wide end">${!entry.deleted &&
-        html`<${Action} action="delete" fields=${{ key: entry.key }} label="Delete ${entry.key}">Delete<//>`}</td>`}
-    </tr>`) ?? []}<//>
-    ${keys?.more && html`<p class="legend">These are the first ${keys.items.length} keys. Type a prefix to see others.</p>`}
+      ${session?.write && html`<td class="wide end">${!entry.deleted && writable(entry) &&
+        html`<button type="button" aria-label="Delete ${key}" onClick=${() => askToDelete(entry)}>Delete…</button>`}</td>`}`}
+  </tr>`
+}
+
+export function KeyList() {
+  const { keys, filter, pages, view, nodes, session } = state
+  const tools = html`
+    <input type="search" aria-label="Key prefix" placeholder="prefix" maxlength="256" value=${filter.prefix}
+      onInput=${(/** @type {Event} */ e) => browse({ prefix: field(e).value })} />
+    <${Picker} label="Owner" value=${filter.owner} options=${[['', 'any owner'], ...nodes.map((n) => [n.id, n.name])]}
+      onPick=${(/** @type {string} */ owner) => browse({ owner })} />
+    <label><input type="checkbox" checked=${filter.folders} onChange=${(/** @type {Event} */ e) => browse({ folders: field(e).checked })} /> folders</label>
+    <label><input type="checkbox" checked=${filter.tombstones} onChange=${(/** @type {Event} */ e) => browse({ tombstones: field(e).checked })} /> deleted</label>`
+  const empty = !keys ? 'Waiting for the node…' : keys.error?.detail ?? (pages.length > 0 ? 'No more keys.'
+    : filter.prefix || filter.owner ? 'No key matches the filter.' : html`No keys yet. Try <code>p2pnode state set color teal</code>.`)
+  const head = ['Key', 'Value', 'Owner*', 'Version*', 'Age*', 'Holders', session?.write && html`<th scope="col" class="wide"><span class="hidden">Actions</span></th>`]
+  return html`<${Panel} id="keys" title="State" tools=${tools} note=${view && `${count(view.digest.keys, 'key')} on ${currentTopic()}`}>
+    <div class="place"><${Path} /><${Pager} /></div>
+    <${Table} key=${keys?.path} label="Keys" head=${head} empty=${empty}>
+      ${keys?.items?.map((entry) => html`<${Row} key=${entry.shared ? entry.key : `${entry.key} ${entry.owner}`} entry=${entry} />`) ?? []}<//>
   <//>`
 }

@@ -1,9 +1,13 @@
 // The frame of the page: its header, its notices and its two views.
 
+import { Access } from './access.js'
+import { refreshKeys } from './browse.js'
+import { Confirmation } from './confirm.js'
 import { Controls } from './controls.js'
 import { Events } from './events.js'
 import { age, count, duration, shortID } from './format.js'
 import { Graph } from './graph.js'
+import { KeyDetails } from './key.js'
 import { KeyList } from './keys.js'
 import { Aggregates, Locks, Rings } from './layers.js'
 import { MemberDetails, Members } from './members.js'
@@ -12,6 +16,7 @@ import { select, signIn } from './server.js'
 import { Simulator } from './simulator.js'
 import { agreeing, currentTopic, state, subscribe, update } from './store.js'
 import { Timeline } from './timeline.js'
+import { Topics } from './topics.js'
 import { render } from './vendor/preact.module.js'
 import { Badge, Copy, html, Picker } from './widgets.js'
 import { Jobs } from './work.js'
@@ -54,8 +59,8 @@ function Notices() {
     ${unreachable && html`<p class="notice bad" id="stale" role="status">
       <b>Cannot reach ${query.node || view?.status.node.name || 'the node'}: ${unreachable.detail}.</b>
       ${view && ` Its data is ${age(view.at, Date.now())} old.`} ${hint}</p>`}
-    ${problems.length > 0 && html`<details class="notice warn" id="problems">
-      <summary><b>${count(problems.length, 'problem')}:</b> ${problems.map((p) => p.detail).join(' · ')}</summary>
+    ${problems.length > 0 && html`<details class="notice ${problems.some((p) => p.level === 'error') ? 'bad' : 'warn'}" id="problems" open>
+      <summary><b>${count(problems.length, 'problem')}</b><span>: ${problems.map((p) => p.detail).join(' · ')}</span></summary>
       <ul>${problems.map((p) => html`<li><${Badge} status=${p.level}>${p.code}<//> ${p.detail}${p.hint && html`<br /><b>What to do:</b> ${p.hint}`}</li>`)}</ul>
     </details>`}
     ${failed && html`<p class="notice bad toast" role="alert"><span><b>${failed.detail}</b> ${failed.hint}</span>
@@ -69,12 +74,16 @@ function Page() {
     ${session && !denied && (simulating() ? html`<main><${Simulator} /></main>` : html`<main class=${state.unreachable ? 'stale' : ''}>
       <${Controls} />
       <${Notices} />
+      <${Members} />
       <div class="row"><${Graph} /><${Timeline} /></div>
-      <div class="row"><${Members} /><${KeyList} /></div>
+      <${KeyList} />
+      <div class="row"><${Topics} /><${Access} /></div>
       <${Jobs} />
       <div class="row layers"><${Rings} /><${Aggregates} /><${Locks} /></div>
       <div class="row"><${Reachability} /><${Events} /></div>
       <${MemberDetails} />
+      <${KeyDetails} />
+      <${Confirmation} />
     </main>`)}`
 }
 
@@ -89,6 +98,7 @@ function draw() {
 }
 
 subscribe(() => {
+  refreshKeys()
   if (pending) return
   pending = true
   setTimeout(() => requestAnimationFrame(draw), drawn + REDRAW - performance.now()) // a hidden tab draws nothing

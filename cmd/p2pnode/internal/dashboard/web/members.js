@@ -1,13 +1,13 @@
 // The table of members, and the details of one.
 
-import { age, clock, duration, naturally } from './format.js'
+import { age, clock, duration, hostPort, naturally } from './format.js'
 import { select } from './server.js'
 import { nameOf, state, update } from './store.js'
-import { Action, Badge, Copy, Dialog, html, line, Panel, Table } from './widgets.js'
+import { Action, Badge, Copy, Dialog, field, html, line, Panel, Table } from './widgets.js'
 
 /** @typedef {import('./store.js').NodeRow} NodeRow */
 
-const SEVERITY = ['dead', 'killed', 'suspect', 'paused', 'unknown', 'left', 'alive']
+const SEVERITY = ['dead', 'killed', 'suspect', 'paused', 'unknown', 'alive', 'left']
 
 /** @type {Record<string, (row: NodeRow) => number>} What each column sorts by. Equal rows stay sorted by name. */
 const ORDERS = {
@@ -20,14 +20,18 @@ const ORDERS = {
 
 const DEFAULT_TAG = 'work=true' // every node has it unless its worker is off, so the table leaves it out
 
-const sort = { by: 'Name', sign: 1 }
+const sort = { by: '', sign: 1 }
+let search = ''
+
+/** Members that need attention come first, except in a testnet, where a row must not move while its buttons are in use. */
+const sortedBy = () => sort.by || (state.session?.testnet ? 'Name' : 'Status')
 
 /**
  * @param {string} name
  * @param {string} [kind]
  */
 function sortable(name, kind) {
-  const active = sort.by === name
+  const active = sortedBy() === name
   const pick = () => {
     Object.assign(sort, { by: name, sign: active ? -sort.sign : 1 })
     update()
@@ -56,6 +60,23 @@ const path = (peer) => !peer ? '–' : peer.path === 'relay' ? 'relay' : peer.tr
 /** @param {Peer | undefined} peer */
 const rtt = (peer) => duration(peer?.rtt_seconds ? 1000 * peer.rtt_seconds : null)
 
+/**
+ * Returns a member's distinct addresses as HOST:PORT. Direct ones that other machines can use come first.
+ * @param {NodeRow} row
+ */
+function addresses({ member, peer }) {
+  const known = member?.addrs?.length ? member.addrs : (member?.self ? state.view?.status.addrs : peer?.addr && [peer.addr]) || []
+  const rank = (/** @type {string} */ addr) => /^(127\.|\[::1\])/.test(addr) ? 3 : addr.startsWith('via ') ? 2 : peer && addr === hostPort(peer.addr) ? 0 : 1
+  return [...new Set(known.map(hostPort))].sort((a, b) => rank(a) - rank(b))
+}
+
+/** @param {string} id */
+const topicsOf = (id) => (state.view?.topics ?? []).filter((t) => t.holders?.some((h) => h.id === id)).map((t) => t.topic).join(', ')
+
+/** @param {NodeRow} row */
+const matches = (row) => !search || row.id === search || [row.name, row.status, ...addresses(row), topicsOf(row.id), row.member?.version,
+  ...Object.entries(row.member?.tags ?? {}).map((tag) => tag.join('='))].some((text) => text?.toLowerCase().includes(search.toLowerCase()))
+
 /** @param {{process: Process}} props */
 function ProcessActions({ process: { name, state: now } }) {
   const button = (/** @type {string} */ text) =>
@@ -64,20 +85,27 @@ function ProcessActions({ process: { name, state: now } }) {
 }
 
 export function Members() {
-  const { nodes, view, network, session } = state, order = ORDERS[sort.by], actions = network && session?.write
-  const rows = nodes.toSorted((a, b) => sort.sign * (order(a) - order(b) || naturally(a.name, b.name)))
+  const { nodes, view, network, session } = state, order = ORDERS[sortedBy()], actions = network && session?.write
+  const rows = nodes.filter(matches).sort((a, b) => sort.sign * (order(a) - order(b) || naturally(a.name, b.name)))
   const tally = SEVERITY.toReversed().map((status) => [nodes.filter((n) => n.status === status).length, status]).filter(([n]) => n)
   const tagged = nodes.some((n) => tags(n.member, DEFAULT_TAG).length > 0)
-  const head = [sortable('Name'), sortable('Status'), sortable('Phi', 'wide'), sortable('Heard', actions ? 'wide' : ''), sortable('RTT', 'wide'),
-    tagged && 'Tags*', actions && html`<th scope="col" class="end"><span class="hidden">Actions</span></th>`]
-  return html`<${Panel} id="members" title="Members" note=${tally.map((part) => part.join(' ')).join(', ')}>
-    <${Table} label="Members" head=${head} empty="Waiting for the node…">${rows.map(({ id, name, status, member, peer, process }) => {
+  const head = [sortable('Name'), sortable('Status'), actions ? 'Address*' : 'Address', 'Topics*', 'Version*',
+    sortable('Phi', 'wide'), sortable('Heard', 'wide'), sortable('RTT', 'wide'), tagged && 'Tags*', actions && html`<th scope="col" class="end"><span class="hidden">Actions</span></th>`]
+  const tools = html`<input type="search" aria-label="Find members" placeholder="name, address or tag" value=${search}
+    onInput=${(/** @type {Event} */ e) => { search = field(e).value; update() }} />`
+  return html`<${Panel} id="members" title="Members" tools=${tools} note=${tally.map((part) => part.join(' ')).join(', ')}>
+    <${Table} label="Members" head=${head} empty=${nodes.length ? 'No member matches.' : 'Waiting for the node…'}>${rows.map((row) => {
+      const { id, name, status, member, peer, process } = row, addrs = addresses(row)
       const live = member && !member.self && (member.status === 'alive' || member.status === 'suspect')
       return html`<tr key=${id} data-name=${name}>
         <th scope="row" class="clip"><button type="button" class="link" onClick=${() => update({ inspected: id })}>${name}</button></th>
         <td><${Badge} status=${status} /> <span class="dim wide">${member?.self ? 'this node' : member && member.status !== status ? `seen ${member.status}` : ''}</span></td>
+        <td class="clip address ${actions ? 'wide' : ''}" title=${addrs.join('\n')}>
+          <code>${addrs[0] ?? '–'}</code>${addrs.length > 1 && html` <span class="dim wide">+${addrs.length - 1}</span>`}</td>
+        <td class="wide clip">${topicsOf(id) || '–'}</td>
+        <td class="wide clip" title=${member?.version}>${member?.version.split('-')[0] || '–'}</td>
         <td class="wide">${live ? html`<${Sparkline} id=${id} /> ${member.phi.toFixed(1)}` : '–'}</td>
-        <td class=${actions ? 'wide' : ''}>${age(member && !member.self ? member.last_heard : null, view?.at ?? 0)}</td>
+        <td class="wide">${age(member && !member.self ? member.last_heard : null, view?.at ?? 0)}</td>
         <td class="wide">${peer && live ? html`${rtt(peer)} <span class="dim">${path(peer)}</span>` : '–'}</td>
         ${tagged && html`<td class="wide clip">${tags(member, DEFAULT_TAG)}</td>`}
         ${actions && html`<td class="end">${process && html`<${ProcessActions} process=${process} />`}</td>`}
@@ -99,6 +127,7 @@ function facts(m) {
     ['Reachability', m.reachability],
     ['Version', m.version],
     ['Generation', m.generation],
+    ['Topics', topicsOf(m.id)],
     ['Tags', tags(m).length > 0 && tags(m)],
     ['Addresses', m.addrs?.map((addr) => html`<code class="line">${addr}</code>`)],
   ]

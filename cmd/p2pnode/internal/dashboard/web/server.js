@@ -16,7 +16,7 @@ export async function request(path, { body, signal } = {}) {
   try {
     const post = body && { method: 'POST', headers: { 'Content-Type': 'application/json' }, body: JSON.stringify(body) }
     const response = await fetch(`api/${path}`, { signal, ...post }), json = await response.json()
-    return response.ok ? { value: json } : { failure: json }
+    return response.ok ? { value: json } : { failure: { ...json, conflict: response.status === 409 } }
   } catch {
     return { failure: GONE }
   }
@@ -47,12 +47,15 @@ let retry = 0
  * @param {Partial<typeof state.query>} change
  */
 export function select(change) {
-  if (change.topic !== undefined) resetTopic()
+  if (change.topic !== undefined) {
+    resetTopic()
+    update({ keys: null, pages: [], filter: { ...state.filter, prefix: '' } })
+  }
   if (change.node !== undefined && change.node !== state.query.node) update({ view: null, keys: null, unreachable: null })
   update({ query: { ...state.query, ...change } })
   stream?.close()
   clearTimeout(retry)
-  stream = new EventSource(`api/stream?${new URLSearchParams({ ...state.query, tombstones: String(state.query.tombstones) })}`)
+  stream = new EventSource(`api/stream?${new URLSearchParams(state.query)}`)
   for (const [name, handle] of Object.entries(handlers)) {
     stream.addEventListener(name, (event) => {
       handle(JSON.parse(event.data))
@@ -69,7 +72,14 @@ export function select(change) {
 }
 
 /**
- * Carries out an action, by default on the viewed node, and reports whether it succeeded.
+ * Carries out an action, by default on the viewed node, and returns its failure, if any.
+ * @param {string} action
+ * @param {Record<string, unknown>} fields
+ */
+export const attempt = async (action, fields) => (await request('actions', { body: { action, ...state.query, ...fields } })).failure
+
+/**
+ * Attempts an action, shows a failure as a notice, and reports whether it succeeded.
  * @param {string} action
  * @param {{node?: string} & Record<string, unknown>} [fields]
  */
@@ -78,7 +88,7 @@ export async function act(action, fields = {}) {
   if (state.busy.has(label)) return false
   state.busy.add(label)
   update({ failed: null })
-  const { failure } = await request('actions', { body: { action, node: state.query.node, topic: state.query.topic, ...fields } })
+  const failure = await attempt(action, fields)
   state.busy.delete(label)
   update({ failed: failure ? { ...failure, detail: `Could not ${label}: ${failure.detail}` } : state.failed })
   return !failure

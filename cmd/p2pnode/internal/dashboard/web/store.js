@@ -32,13 +32,19 @@ export const state = {
   /** @type {Set<string>} actions in progress */ busy: new Set(),
 
   /** What the stream is asked for. */
-  query: { node: '', topic: '', prefix: '', owner: '', tombstones: false },
+  query: { node: '', topic: '' },
   /** @type {View | null} */ view: null,
-  /** @type {Keys | null} */ keys: null,
   /** @type {Network | null} */ network: null,
   /** @type {Agreement | null} */ agreement: null,
   /** @type {NodeRow[]} sorted by name */ nodes: [],
   /** @type {Map<string, string>} by peer ID */ names: new Map(),
+
+  filter: { prefix: '', owner: '', tombstones: false, folders: true },
+  /** @type {Entry[]} the last row of each page before the one that is shown */ pages: [],
+  /** @type {Keys | null} */ keys: null,
+  /** @type {Entry | null} the key whose details are open */ opened: null,
+  /** @type {Versions | null} of that key */ versions: null,
+  /** @type {Question | null} the action that waits for a confirmation */ question: null,
 
   spread: new Spread(false),
   /** @type {{at: number, share: number}[]} the share of the live nodes that agree */ samples: [],
@@ -135,7 +141,7 @@ function logFaults(before, after) {
 
 /** Forgets the history that belongs to one topic. */
 export function resetTopic() {
-  update({ spread: new Spread(state.session?.testnet ?? false), samples: [], agreement: null, keys: null, pinned: '' })
+  update({ spread: new Spread(state.session?.testnet ?? false), samples: [], agreement: null, pinned: '' })
 }
 
 /** The handlers of the stream's events, by name. */
@@ -153,11 +159,6 @@ export const handlers = {
   unreachable(failure) {
     state.unreachable = failure
     mergeNodes()
-  },
-
-  /** @param {Keys} keys */
-  keys(keys) {
-    state.keys = keys
   },
 
   /** @param {Network} network */

@@ -69,8 +69,8 @@ export function Picker({ label, value, options, onPick }) {
   </select>`
 }
 
-/** @param {{text: string, children: Children}} props */
-export function Copy({ text, children }) {
+/** @param {{text: string, title?: string, children: Children}} props */
+export function Copy({ text, title = text, children }) {
   const copy = async (/** @type {Event} */ e) => {
     const button = field(e)
     try {
@@ -78,18 +78,21 @@ export function Copy({ text, children }) {
       button.classList.add('copied')
       setTimeout(() => button.classList.remove('copied'), 1500)
     } catch {
-      update({ failed: { detail: 'The browser does not allow copying.', hint: text } })
+      update({ failed: { detail: 'The browser does not allow copying.', hint: title } })
     }
   }
-  return html`<button type="button" title=${text} onClick=${copy}>${children}</button>`
+  return html`<button type="button" title=${title} onClick=${copy}>${children}</button>`
 }
+
+/** @param {{failure?: Failure}} props */
+export const Refusal = ({ failure }) => failure && html`<p class="notice bad" role="alert"><b>${failure.detail}</b> ${failure.hint}</p>`
 
 /** @param {Event} event */
 export const field = (event) => /** @type {HTMLInputElement} */ (event.currentTarget)
 
 /**
  * A modal dialog that is open while it is rendered. A form with method="dialog" or Escape closes it.
- * @extends {Component<{title: string, kind?: string, onClose: () => void}>}
+ * @extends {Component<{title: string, kind?: string, mayClose?: () => boolean, onClose: () => void}>}
  */
 export class Dialog extends Component {
   get element() {
@@ -101,9 +104,9 @@ export class Dialog extends Component {
   }
 
   render() {
-    const { title, kind, onClose, children } = this.props
-    return html`<dialog class=${kind} aria-label=${title} onClose=${onClose}>
-      <header><h2>${title}</h2><button type="button" onClick=${() => this.element.close()}>Close</button></header>
+    const { title, kind, mayClose = () => true, onClose, children } = this.props
+    return html`<dialog class=${kind} aria-label=${title} onClose=${onClose} onCancel=${(/** @type {Event} */ e) => mayClose() || e.preventDefault()}>
+      <header><h2>${title}</h2><button type="button" onClick=${() => mayClose() && this.element.close()}>Close</button></header>
       ${children}
     </dialog>`
   }

@@ -1,8 +1,8 @@
 // The jobs, with their progress and workers.
 
-import { amount, duration, percent } from './format.js'
-import { nameOf, state } from './store.js'
-import { Action, Badge, Bar, html, Panel } from './widgets.js'
+import { amount, count, duration, percent } from './format.js'
+import { nameOf, state, update } from './store.js'
+import { Badge, Bar, html, Panel, Table } from './widgets.js'
 
 const MAX_WORKERS = 24
 
@@ -17,6 +17,18 @@ function CellMap({ job: { slots = [], range, total } }) {
     <p class="legend">${['reported', 'leased', 'open'].map((now) => html`<span><span class="cells"><i class=${now} /></span>${now}</span>`)}</p>`
 }
 
+/**
+ * Lists the values that a job's program reported. They stay JSON text, because parsing would round large numbers.
+ * @param {{job: Job}} props
+ */
+function Results({ job: { id, found, results } }) {
+  return found?.length ? html`<${Table} label="Results" head=${['Nonce', 'Value', 'Worker*']}>${found.map((f) => html`<tr>
+      <th scope="row">${f.nonce}</th><td class="wrap"><code>${f.value ?? '–'}</code></td><td class="wide clip">${nameOf(f.worker)}</td>
+    </tr>`)}<//>
+    ${results > found.length && html`<p class="dim">
+      These are the first ${found.length}. <code>p2pnode work show ${id.slice(0, 8)} --json</code> prints all of them.</p>`}` : null
+}
+
 /** @param {{job: Job}} props */
 function JobRow({ job }) {
   const share = (/** @type {string | undefined} */ nonces) => Number(nonces ?? 0) / Number(job.total)
@@ -28,18 +40,25 @@ function JobRow({ job }) {
     ['time left', running && job.eta_seconds !== null && duration(1000 * job.eta_seconds)],
     ['repeated', Number(job.duplicates) > 0 && percent(share(job.duplicates))],
     ['rejected cells', rejected],
-    ['found', job.found?.slice(0, 3).map((f) => f.nonce).join(', ')],
+    ['found', job.exec ? count(job.results, 'result') : job.found?.slice(0, 3).map((f) => f.nonce).join(', ')],
   ]
   // Only the submitter can cancel a job. In a testnet the page can reach it.
   const submitter = state.nodes.find((n) => n.id === job.submitter && (n.process || n.member?.self))
+  const question = {
+    title: 'Cancel this job?', subject: name, detail: 'All workers will stop, and the job cannot be resumed.', verb: 'Cancel job',
+    action: 'cancel', fields: { job: job.id, node: submitter?.process?.name },
+  }
   return html`<li class="job">
     <div class="summary">
-      <b>${name}</b><${Badge} status=${job.state} /><span class="dim">${job.kind}, from ${nameOf(job.submitter)}</span>
+      <b>${name}</b><${Badge} status=${job.state} /><span class="dim">${job.exec ? `program ${job.exec.program}` : job.kind}, from ${nameOf(job.submitter)}</span>
       <span class="figures">${figures.filter(([, value]) => value).map(([term, value]) => html`<span><span class="dim">${term}</span> ${value}</span>`)}</span>
-      ${running && submitter && html`<${Action} action="cancel" fields=${{ job: job.id, node: submitter.process?.name }} label="Cancel ${name}">Cancel<//>`}
+      ${running && submitter && state.session?.write &&
+        html`<button type="button" aria-label="Cancel ${name}" onClick=${() => update({ question })}>Cancel…</button>`}
     </div>
     ${running && html`<${Bar} parts=${[['good', share(job.done)], ['warn', share(job.unconfirmed)]]} />`}
     ${job.slots && html`<${CellMap} job=${job} />`}
+    ${job.exec && html`<${Results} job=${job} />`}
+    ${job.exec?.error && html`<p><${Badge} status="error">failed on ${nameOf(job.exec.error_by)}<//> <code>${job.exec.error}</code></p>`}
     ${job.waiting && html`<p><${Badge} status="warn">waiting<//> ${job.waiting.detail} · <span class="dim">${job.waiting.hint}</span></p>`}
     ${team.length > 0 && html`<ul class="team">${team.slice(0, MAX_WORKERS).map((w) => html`<li key=${w.id}>
       <b>${nameOf(w.id)}</b><${Bar} parts=${[['info', w.rate / fastest]]} />

@@ -1,0 +1,35 @@
+// The access list.
+
+import { age, naturally, shortID } from './format.js'
+import { nameOf, state } from './store.js'
+import { html, Panel, Table } from './widgets.js'
+
+const ORDER = ['authority', 'write', 'member', 'retired', 'forget']
+
+/** @param {AccessRule} rule */
+const kindOf = (rule) => rule.kind === 'member' ? rule.role : rule.kind
+
+/** @param {AccessRule} rule */
+const subjectOf = (rule) => rule.kind === 'write' ? `${rule.prefix}*` : rule.name || state.names.get(rule.peer) || shortID(rule.peer)
+
+/** @param {AccessRule} rule */
+function effectOf(rule) {
+  if (rule.kind === 'write') return `written only by ${rule.writers?.map(nameOf).join(', ') || 'nobody'}`
+  if (rule.kind === 'member' && !state.names.has(rule.peer)) return `${rule.role}, not seen`
+  return rule.kind === 'forget' ? 'forgotten' : kindOf(rule)
+}
+
+export function Access() {
+  const { view } = state, list = view?.access
+  const rules = (list?.rules ?? []).toSorted((a, b) => ORDER.indexOf(kindOf(a)) - ORDER.indexOf(kindOf(b)) || naturally(subjectOf(a), subjectOf(b)))
+  const note = list && (list.open ? 'open network' : `this node: ${list.role || 'not admitted'}${list.held ? '' : '; no list has arrived from an authority'}`)
+  const empty = !view ? 'Waiting for the node…' : list?.open ? 'Any peer that can reach a member may join, read and write.' : 'The list is not available.'
+  return html`<${Panel} id="access" title="Access list" note=${note}>
+    <${Table} label="Access list" head=${['Peer or keys', 'Rule', 'Set by*', 'Age*']} empty=${empty}>${rules.map((rule) => html`<tr>
+      <th scope="row" class="clip" title=${rule.peer || rule.prefix}>${subjectOf(rule)}</th>
+      <td class="wrap">${effectOf(rule)}</td>
+      <td class="wide clip">${rule.by ? nameOf(rule.by) : 'configuration'}</td>
+      <td class="wide">${age(rule.since, view?.at ?? 0)}</td>
+    </tr>`)}<//>
+  <//>`
+}

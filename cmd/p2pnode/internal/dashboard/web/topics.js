@@ -1,0 +1,30 @@
+// The topics and their holders.
+
+import { bytes, count, naturally } from './format.js'
+import { select } from './server.js'
+import { currentTopic, nameOf, state } from './store.js'
+import { Badge, html, Panel, Table } from './widgets.js'
+
+/** @param {Topic} topic */
+function holders(topic) {
+  const all = topic.holders ?? [], alive = all.filter((h) => h.status === 'alive').length
+  const names = all.map((h) => h.status === 'alive' ? nameOf(h.id) : `${nameOf(h.id)} (${h.status})`).sort(naturally)
+  return all.length === 0 ? '–' : html`<details><summary><${Badge} status=${alive === all.length ? 'ok' : alive ? 'warn' : 'down'}>
+    ${alive}/${all.length} alive<//></summary>${names.join(', ')}</details>`
+}
+
+export function Topics() {
+  const own = state.view?.status.topics.filter((t) => t.topic !== 'members') ?? []
+  const topics = state.view?.topics ?? own // a node of 0.1 lists only its own
+  return html`<${Panel} id="topics" title="Topics" note=${state.view && count(topics.length, 'topic')}>
+    <${Table} label="Topics" head=${['Topic', 'Keys', 'Size*', 'Holders']} empty="Waiting for the node…">${topics.map((t) => {
+      const held = own.find(({ topic }) => topic === t.topic), shown = t.topic === currentTopic()
+      return html`<tr key=${t.topic} aria-current=${shown}>
+        <th scope="row" class="clip">${held ? html`<button type="button" class="link" onClick=${() => shown || select({ topic: t.topic })}>${t.topic}</button>` : t.topic}</th>
+        <td>${held ? held.keys.toLocaleString('en') : html`<span class="dim">not joined</span>`}</td>
+        <td class="wide">${held ? bytes(held.bytes) : '–'}</td>
+        <td class="wrap">${holders(t)}</td>
+      </tr>`
+    })}<//>
+  <//>`
+}
