@@ -141,6 +141,7 @@ const (
 	CodeNoToken              = "no-token"
 	CodeLeaseLost            = "lease-lost"
 	CodeLockHeld             = "lock-held"
+	CodeTooSoon              = "too-soon"
 	CodeNoSession            = "no-session"
 	CodeNotHolder            = "not-holder"
 	CodeTooManyLocks         = "too-many-locks"
@@ -177,7 +178,7 @@ var explanations = [...]Explanation{
 	{CodeCannotRollBack, ExitConflict, 0, "release 0.2 would discard keys that this node keeps for a retired or silent member: set them again on a running node, or delete them"},
 	{CodeClockExhausted, ExitConflict, 409, "a writer has set the key's logical clock to its maximum, so the key cannot be overwritten"},
 	{CodeClockSkew, 0, 0, "wall clocks differ by membership.max_clock_skew or more: no write is lost or rejected, but displayed times and key expiry are off by the error of the writer's clock"},
-	{CodeConsensusRefused, ExitConflict, 409, "the change of the voter group is impossible or unsafe now: the error says why"},
+	{CodeConsensusRefused, ExitConflict, 409, "the request to the voter group is impossible or unsafe now: the error says why"},
 	{CodeConsensusReplaced, ExitConflict, 409, "the voters have founded a group that does not continue the one this node knows, so its fencing tokens and record numbers mean nothing there: accept the new group with 'p2pnode consensus reset'"},
 	{CodeConsensusRolledBack, ExitConflict, 409, "the voters have lost log entries that a node had seen, as after a restore of their disks, and would repeat record numbers and fencing tokens: run 'p2pnode consensus recover' on the voter with the highest index"},
 	{CodeDataDirLocked, ExitConflict, 0, "another process is using the data directory: give each node its own --home"},
@@ -252,7 +253,8 @@ var explanations = [...]Explanation{
 	{CodeTokenScope, ExitRefused, 403, "the token's scope does not permit this request: api.token_file gives each token the scope read, write or admin"},
 	{CodeTooManyCauses, ExitResource, 409, "a causal event can depend on at most 256 concurrent events: send it in FIFO order, or limit the authors with broadcast.from"},
 	{CodeTooManyConsumers, ExitResource, 409, "a node stores at most 64 consumers per topic: delete one with 'p2pnode broadcast consumer del'"},
-	{CodeTooManyLocks, ExitResource, 429, "the voters hold at most 256 locks, 2,048 holders and waiters, and 1,024 sessions, 64 of them per node: release some"},
+	{CodeTooManyLocks, ExitResource, 429, "the voters hold at most 256 locks, 2,048 holders and waiters, 512 running periods, and 1,024 sessions, 64 of them per node: release some"},
+	{CodeTooSoon, ExitConflict, 409, "the lock was requested once per period, and has been granted within that period: skip this run"},
 	{CodeTopicInUse, ExitConflict, 409, "the node cannot leave its default topic, consensus.topic, or a topic with a ring whose partitions it must hand off first"},
 	{CodeTopicSplit, 0, 0, "some live members that hold a topic cannot connect to the others, and members without the topic do not pass it on; each side keeps its writes, and they merge once there is a path: run a node that all holders can reach with --relay-service, or let it hold the topic"},
 	{CodeUDPBlocked, ExitCheck, 0, "peers that are reachable over TCP are not reachable over UDP, so a firewall is probably dropping UDP; TCP connections work, but hole punching succeeds less often"},

@@ -97,7 +97,7 @@ The lock can be lost right after the check. To protect a resource, have the reso
 has seen.`,
 		Example: `  p2pnode lock check backup "$P2PNODE_LOCK_TOKEN"`,
 	}, func(ctx context.Context, client *api.Client, name string, token api.Uint64) error {
-		l, err := client.Lock(ctx, name, true)
+		l, err := findHolder(ctx, client, name, token)
 		who := &names{node: client}
 		switch {
 		case err != nil:
@@ -114,6 +114,21 @@ has seen.`,
 		}
 		return nil
 	})
+}
+
+// findHolder asks the leader for the holder of a lock that has the given token, or else for its oldest holder.
+func findHolder(ctx context.Context, client *api.Client, name string, token api.Uint64) (api.Lock, error) {
+	oldest, err := client.Lock(ctx, name, true)
+	if err != nil || !oldest.Held || oldest.Token >= token {
+		return oldest, err
+	}
+	all, err := client.Locks(ctx, true)
+	for _, l := range all {
+		if l.Name == name && l.Token == token {
+			return l, nil
+		}
+	}
+	return oldest, err
 }
 
 func (a *app) lockBreakCommand() *cobra.Command {

@@ -24,15 +24,19 @@ const deadlineCheck = 50 * time.Millisecond
 
 func (a *app) lockRunCommand() *cobra.Command {
 	var (
-		value      string
-		ttl, grace duration
-		try        bool
+		value               string
+		ttl, grace, oncePer duration
+		limit               int
+		try                 bool
 	)
 	c := &cobra.Command{
 		Use:   "run NAME -- COMMAND [ARG...]",
 		Short: "Wait for a lock, and run a command while holding it",
 		Long: `Wait until this node holds the lock NAME, run COMMAND, and release the lock when it exits. Waiters get the lock in order, and keep
-waiting through a change of leader. --timeout limits only the wait.
+waiting through a change of leader. --timeout limits only the wait. With --limit N, up to N commands hold the lock at a time.
+
+--once-per is for a job that cron starts on several nodes. The command is skipped if a run with this flag has begun within that time,
+whether or not it succeeded. The exit code is then 0, or 8 with --try.
 
 The command gets P2PNODE_LOCK_NAME and the fencing token P2PNODE_LOCK_TOKEN in its environment. It runs in a process group of its
 own, so it cannot read from a terminal. Signals are passed on, and the lock is held until the command exits. A second SIGINT or
@@ -41,10 +45,11 @@ SIGTERM leaves it only --grace. Processes that it leaves behind get SIGTERM, and
 If the lock is broken or cannot be renewed for 0.7 of its TTL, all these get SIGTERM. At 0.9 they get SIGKILL, even if this process
 has been paused or killed. The exit code is then 8, as it is if --try finds the lock held. Otherwise it is that of the command.
 
-With --json, a line for each wait and for the grant is written to standard error.`,
+With --json, a line for each wait and for the grant or the skip is written to standard error.`,
 		Example: `  p2pnode lock run backup -- ./backup.sh
   p2pnode lock run scheduler --value 10.0.0.5:8080 -- ./scheduler
-  p2pnode lock run nightly --try -- make report`,
+  p2pnode lock run nightly --once-per 12h -- make report
+  p2pnode lock run restart --limit 2 -- systemctl restart app`,
 		Args: func(c *cobra.Command, args []string) error {
 			dash := c.ArgsLenAtDash()
 			if dash < 0 || dash == len(args) {
@@ -53,13 +58,19 @@ With --json, a line for each wait and for the grant is written to standard error
 			return exactArgs("NAME")(c, args[:dash])
 		},
 		RunE: func(c *cobra.Command, args []string) error {
-			return a.runLocked(c.Context(), args[0], consensus.CampaignOptions{Value: []byte(value), TTL: ttl.d, Try: try}, cmp.Or(grace.d, program.StopGrace), args[1:])
+			if limit < 1 {
+				return usageError("--limit is %d, but must be at least 1", limit)
+			}
+			o := consensus.CampaignOptions{Value: []byte(value), TTL: ttl.d, Try: try, Limit: limit, OncePer: oncePer.d}
+			return a.runLocked(c.Context(), args[0], o, cmp.Or(grace.d, program.StopGrace), args[1:])
 		},
 	}
 	f := c.Flags()
 	f.StringVar(&value, "value", "", "text of up to 128 bytes that 'p2pnode leader NAME' shows, such as an address")
 	f.Var(&ttl, "ttl", "how long the lock outlives a holder that has crashed: 2s to 60s (default: ten election timeouts)")
 	f.Var(&grace, "grace", "time between SIGTERM and SIGKILL for processes that the command leaves behind (default 3s)")
+	f.Var(&oncePer, "once-per", "skip the command if any node has started it within this time: 1s to 366d")
+	f.IntVar(&limit, "limit", 1, "how many commands may hold the lock at a time: 1 to 128")
 	f.BoolVar(&try, "try", false, "exit with code 8 instead of waiting if the lock is held")
 	return c
 }
@@ -79,6 +90,12 @@ func (a *app) runLocked(ctx context.Context, name string, o consensus.CampaignOp
 	}
 	defer guard.kill()
 	lease, err := a.awaitLock(ctx, client, name, o)
+	if errors.Is(err, consensus.ErrTooSoon) && !o.Try {
+		if a.note("skipped %s: %s", name, plain(err.Error())); a.json {
+			return (&app{out: a.err}).writeJSON(lockEvent{Type: "skipped", Name: name, Error: err.Error()})
+		}
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -102,7 +119,7 @@ func (a *app) runLocked(ctx context.Context, name string, o consensus.CampaignOp
 
 // lockEvent is a line of lock run --json.
 type lockEvent struct {
-	Type   string     `json:"type"` // waiting or granted
+	Type   string     `json:"type"` // waiting, granted or skipped
 	Name   string     `json:"name"`
 	Holder string     `json:"holder,omitempty"`
 	Token  api.Uint64 `json:"token,omitempty"`

@@ -9,6 +9,7 @@ import (
 	"iter"
 	"net/http"
 	"net/url"
+	"strconv"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -44,7 +45,7 @@ type Session struct {
 
 // Claim is the result of a request for a lock.
 type Claim struct {
-	Granted bool `json:"granted" doc:"if false, the session is in the queue: repeat the request"`
+	Granted bool `json:"granted" doc:"if false, the session waits: repeat the request"`
 	Lock    Lock `json:"lock"`
 }
 
@@ -88,7 +89,10 @@ func (c *Client) CloseSession(ctx context.Context, session Uint64) error {
 
 // AcquireLock takes a lock for a session or joins its queue, and renews the session.
 func (c *Client) AcquireLock(ctx context.Context, session Uint64, name string, o consensus.AcquireOptions) (Claim, error) {
-	query := params("session", session.String(), "try", boolParam(o.Try), "wait", durationParam(o.Wait))
+	query := params("session", session.String(), "try", boolParam(o.Try), "wait", durationParam(o.Wait), "once_per", durationParam(o.OncePer))
+	if o.Limit != 0 && o.Limit != 1 {
+		query.Set("limit", strconv.Itoa(o.Limit))
+	}
 	return callNamed[Claim](ctx, c, http.MethodPut, "lock", lockPath, name, query, o.Value)
 }
 
@@ -106,13 +110,13 @@ func (c *Client) BreakLock(ctx context.Context, name string, token Uint64) (Lock
 	return call[Lock](ctx, c, http.MethodPost, lockPath+name+"/break", params("token", token.String()))
 }
 
-// Locks returns the locks that are held, sorted by name. The result may be out of date unless consistent is set.
+// Locks returns a Lock for each holder, sorted by name and token. The result may be out of date unless consistent is set.
 func (c *Client) Locks(ctx context.Context, consistent bool) ([]Lock, error) {
 	page, err := get[Page[Lock]](ctx, c, "/v1/locks", params("consistent", boolParam(consistent)))
 	return page.Items, err
 }
 
-// Lock returns one lock, whether or not it is held. The result may be out of date unless consistent is set.
+// Lock returns one lock with its oldest holder, if any. The result may be out of date unless consistent is set.
 func (c *Client) Lock(ctx context.Context, name string, consistent bool) (Lock, error) {
 	return callNamed[Lock](ctx, c, http.MethodGet, "lock", lockPath, name, params("consistent", boolParam(consistent)), nil)
 }
@@ -171,6 +175,7 @@ func (l Lock) native() consensus.Holder {
 var sentinels = map[string]error{
 	node.CodeNoSession: consensus.ErrNoSession,
 	node.CodeLockHeld:  consensus.ErrLockHeld,
+	node.CodeTooSoon:   consensus.ErrTooSoon,
 	node.CodeNoQuorum:  consensus.ErrNoQuorum,
 	node.CodeStopped:   consensus.ErrUnavailable,
 	node.CodeNotReady:  consensus.ErrUnavailable,

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"iter"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -25,8 +26,8 @@ func (s *Server) registerLocks(api huma.API) {
 		withConsensus(s, renewSession))
 	huma.Register(api, operation(api, http.MethodDelete, sessionPath+"{id}", "session-close", "End a session and release its locks"),
 		withConsensus(s, closeSession))
-	huma.Register(api, operation(api, http.MethodGet, "/v1/locks", "lock-list", "List the locks that are held, sorted by name"), withConsensus(s, listLocks))
-	huma.Register(api, operation(api, http.MethodGet, lockPath+"{name}", "lock-get", "Get a lock and its holder"), withConsensus(s, getLock))
+	huma.Register(api, operation(api, http.MethodGet, "/v1/locks", "lock-list", "List the holders of all locks, sorted by name and token"), withConsensus(s, listLocks))
+	huma.Register(api, operation(api, http.MethodGet, lockPath+"{name}", "lock-get", "Get a lock and its oldest holder"), withConsensus(s, getLock))
 	acquire := operation(api, http.MethodPut, lockPath+"{name}", "lock-acquire",
 		"Take a lock or join its queue, and renew the session; the request body is the lock's value of at most 128 bytes")
 	acquire.MaxBodyBytes = 64 << 10 // above the limit of a value, so that the error comes from the check that names it
@@ -64,6 +65,8 @@ func (s *Server) lockError(err error) *Error {
 		return problem(node.CodeNoSession, err.Error(), "stop using its locks, and open a new session")
 	case errors.Is(err, consensus.ErrLockHeld):
 		return problem(node.CodeLockHeld, err.Error(), "wait for the lock instead of trying once")
+	case errors.Is(err, consensus.ErrTooSoon):
+		return problem(node.CodeTooSoon, err.Error(), "")
 	case errors.Is(err, consensus.ErrNotHolder):
 		return problem(node.CodeNotHolder, err.Error(), "'p2pnode lock ls --consistent' shows the present holders")
 	case errors.Is(err, consensus.ErrTooManySessions), errors.Is(err, consensus.ErrTooManyLocks):
@@ -137,11 +140,17 @@ type getLockInput struct {
 }
 
 func getLock(ctx context.Context, c *consensus.Client, in *getLockInput) (Lock, error) {
-	holders, err := c.Locks(ctx, consensus.LocksOptions{Name: in.Name, Consistent: in.Consistent})
+	return findHolder(ctx, c, consensus.LocksOptions{Name: in.Name, Consistent: in.Consistent}, 0)
+}
+
+// findHolder describes a lock by the holder with the given token, or else by its oldest holder.
+func findHolder(ctx context.Context, c *consensus.Client, o consensus.LocksOptions, token uint64) (Lock, error) {
+	holders, err := c.Locks(ctx, o)
 	if len(holders) == 0 {
-		return Lock{Name: in.Name}, err
+		return Lock{Name: o.Name}, err
 	}
-	return lockOf(holders[0]), err
+	i := slices.IndexFunc(holders, func(h consensus.Holder) bool { return h.Token == token })
+	return lockOf(holders[max(i, 0)]), err
 }
 
 type acquireInput struct {
@@ -149,6 +158,8 @@ type acquireInput struct {
 	Session uint64 `query:"session" required:"true"`
 	Try     bool   `query:"try" doc:"fail with lock-held instead of joining the queue"`
 	Wait    string `query:"wait" maxLength:"32" doc:"delay the response until the lock is granted, for at most this time: up to 5s, and no more than a third of the TTL"`
+	Limit   int    `query:"limit" minimum:"1" maximum:"128" doc:"how many sessions may hold the lock at a time; default: 1"`
+	OncePer string `query:"once_per" maxLength:"32" doc:"fail with too-soon if a request with this parameter got the lock within this time: 1s to 366d"`
 	RawBody []byte
 }
 
@@ -157,7 +168,11 @@ func acquireLock(ctx context.Context, c *consensus.Client, in *acquireInput) (Cl
 	if err != nil {
 		return Claim{}, err
 	}
-	claim, err := c.Acquire(ctx, in.Session, in.Name, consensus.AcquireOptions{Value: in.RawBody, Try: in.Try, Wait: wait})
+	oncePer, err := optionalDuration("once_per", in.OncePer)
+	if err != nil {
+		return Claim{}, err
+	}
+	claim, err := c.Acquire(ctx, in.Session, in.Name, consensus.AcquireOptions{Value: in.RawBody, Try: in.Try, Wait: wait, Limit: in.Limit, OncePer: oncePer})
 	if h := claim.Holder; errors.Is(err, consensus.ErrLockHeld) && h.Token != 0 {
 		err = fmt.Errorf("%w: %s is held by %s with token %d", err, h.Name, h.Peer, h.Token)
 	}
@@ -185,7 +200,7 @@ func breakLock(ctx context.Context, c *consensus.Client, in *breakInput) (Lock, 
 	if err := c.Break(ctx, in.Name, in.Token); err != nil {
 		return Lock{}, err
 	}
-	return getLock(ctx, c, &getLockInput{in.Name, true})
+	return findHolder(ctx, c, consensus.LocksOptions{Name: in.Name, Consistent: true}, in.Token)
 }
 
 type watchLocksInput struct {

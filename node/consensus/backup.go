@@ -19,11 +19,11 @@ const maxBackupBytes = 640 << 20
 var (
 	errRestoring = group.Refusal("the log is being restored from a backup: wait, or repeat 'p2pnode restore' if it was interrupted")
 	errLogInUse  = group.Refusal("the log of this group has other records already, and the saved ones must keep their numbers")
-	errOldVoter  = errors.New("the voter runs a release without backups")
+	errOldVoter  = errors.New("the voter runs release 0.2")
 )
 
-// Backup holds the retained records of a log, their IDs, and the highest fencing token. To store it, store its Parts; to read it back,
-// Add them to the zero value.
+// Backup holds the retained records of a log, their IDs, the periods of locks, and the highest fencing token. To store it, store its
+// Parts; to read it back, Add them to the zero value.
 type Backup struct {
 	// Unconfirmed means that the group had no leader, so that the log is that of one voter and may lack the newest records. WithoutIDs
 	// means that the leader runs an older release, which does not reveal the records' IDs. Neither is stored in the parts.
@@ -146,7 +146,7 @@ func (c *Client) Restore(ctx context.Context, b *Backup, dryRun bool) (r Restore
 	if err != nil {
 		return r, err
 	}
-	if !dryRun && sum.Token < b.of.Token {
+	if !dryRun && (sum.Token < b.of.Token || b.of.HasPeriods()) {
 		if err := c.load(ctx, (&fsm.Part{Of: b.of}).Encode()); err != nil {
 			return r, err
 		}

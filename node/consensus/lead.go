@@ -112,7 +112,7 @@ func (m *machine) encodeBuckets(id fsm.Group, wanted func(bucket int, changed ui
 	m.mu.Unlock()
 	for i, bucket := range bucketsOf(id, index, holders) {
 		if wanted(i, changed[i]) {
-			mutations = append(mutations, gossipstate.Mutation{Key: fsm.BucketKey(i), Value: bucket.Encode()})
+			mutations = append(mutations, bucket.Publish(i)...)
 		}
 	}
 	return mutations, index

@@ -3,6 +3,7 @@
 package consensus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,6 +45,12 @@ type CampaignOptions struct {
 	Try   bool          // fail with ErrLockHeld instead of waiting
 	// Waiting, if not nil, is called before each wait, with the present holder or with the error of the last attempt.
 	Waiting func(Holder, error)
+
+	// Limit is how many sessions may hold the lock at a time: 1 to 128, or 0 for 1. If they name different limits, each holder's is kept.
+	Limit int
+	// OncePer, if not 0, makes the campaign fail with ErrTooSoon if a request with this option got the lock within that time: 1 s to 366
+	// days by the voters' clocks, less 5% or a minute, whichever is shorter. Such a campaign waits behind all that have no period.
+	OncePer time.Duration
 }
 
 // Campaign waits until this node holds the named lock, which elects it leader for that name. It is short for the function Campaign
@@ -57,7 +64,7 @@ func (c *Client) Campaign(ctx context.Context, name string, value []byte, ttl ti
 // If no majority of the voters is reachable at the start, Campaign fails with ErrNoQuorum. Once it is in the queue, it keeps waiting
 // through changes of leader and outages until ctx ends. ctx does not affect the lease, which the caller must release.
 func Campaign(ctx context.Context, node Sessions, name string, o CampaignOptions) (*Lease, error) {
-	if err := checkLock(name, o.Value); err != nil {
+	if err := cmp.Or(checkLock(name, o.Value), checkConditions(o.Limit, o.OncePer)); err != nil {
 		return nil, err
 	}
 	c := &campaign{node: node, name: name, CampaignOptions: o}
@@ -98,7 +105,7 @@ func (c *campaign) attempt(ctx context.Context) (_ *Lease, _ Holder, err error) 
 		}
 	}
 	timing := fsm.Lease{TTL: c.session.TTL, Sent: time.Now()}
-	o := AcquireOptions{Value: c.Value, Try: c.Try}
+	o := AcquireOptions{Value: c.Value, Try: c.Try, Limit: c.Limit, OncePer: c.OncePer}
 	if c.queued { // the first call returns at once, so that Waiting learns the holder
 		o.Wait = min(timing.RenewAt(), fsm.MaxWait)
 	}

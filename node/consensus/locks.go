@@ -3,6 +3,7 @@
 package consensus
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,7 +27,8 @@ var (
 	ErrLockHeld        = errors.New("the lock is not available")
 	ErrNotHolder       = errors.New("the token does not hold the lock")
 	ErrTooManySessions = fmt.Errorf("too many sessions: the limits are %d per node and %d in all", fsm.MaxPeerSessions, fsm.MaxSessions)
-	ErrTooManyLocks    = fmt.Errorf("too many locks: the limits are %d locks, and %d holders and waiters in all", fsm.MaxLocks, fsm.MaxClaims)
+	ErrTooManyLocks    = fmt.Errorf("too many locks: the limits are %d locks, %d holders and waiters in all, and %d running periods",
+		fsm.MaxLocks, fsm.MaxClaims, fsm.MaxPeriods)
 )
 
 // LimitError reports an argument that is out of range. The request was not sent.
@@ -140,24 +142,34 @@ type AcquireOptions struct {
 	Value []byte        // shown to observers; at most 128 bytes. A repeated call does not change it
 	Try   bool          // fail with ErrLockHeld instead of joining the queue
 	Wait  time.Duration // how long to wait for the grant before returning, at most 5 s
+
+	Limit   int           // see CampaignOptions. A repeated call does not change it
+	OncePer time.Duration // see CampaignOptions
 }
 
 // Claim is the result of Acquire.
 type Claim struct {
-	Granted bool   // if false, the session is in the queue
-	Holder  Holder // the present holder
+	Granted bool   // if false, the session waits: call Acquire again
+	Holder  Holder // the session if Granted, and otherwise the oldest holder
 }
 
 // Acquire takes a lock for a session, or puts the session into the lock's queue. Calling it again keeps the session's place. A call
 // that succeeds also renews the session. With ErrLockHeld, the Claim names the holder.
 func (c *Client) Acquire(ctx context.Context, session uint64, name string, o AcquireOptions) (Claim, error) {
-	if err := checkLock(name, o.Value); err != nil {
+	if err := cmp.Or(checkLock(name, o.Value), checkConditions(o.Limit, o.OncePer)); err != nil {
 		return Claim{}, err
 	}
 	if o.Wait < 0 || o.Wait > fsm.MaxWait {
 		return Claim{}, &LimitError{"the time to wait", o.Wait.String(), "between 0s and 5s"}
 	}
-	reply, err := c.service.request(ctx, fsm.Request{Op: fsm.Acquire, Session: session, Name: name, Value: o.Value, Try: o.Try, Wait: o.Wait})
+	r := fsm.Request{Op: fsm.Acquire, Session: session, Name: name, Value: o.Value, Try: o.Try, Wait: o.Wait, Limit: o.Limit, OncePer: o.OncePer}
+	reply, err := c.service.request(ctx, r)
+	switch {
+	case reply.Status == fsm.TooSoon:
+		err = fmt.Errorf("%w, %s ago to %s", ErrTooSoon, reply.Age.Round(100*time.Millisecond), replica.PeerOf(reply.Previous))
+	case reply.Status == fsm.Invalid && r.Conditional():
+		err = errNoConditions("the leader")
+	}
 	claim := Claim{Holder: Holder{Name: name}}
 	if len(reply.Holders) > 0 {
 		claim = Claim{err == nil && reply.Status == fsm.OK, holdersOf(reply.Holders)[0]}
@@ -201,7 +213,7 @@ type LocksOptions struct {
 	Consistent bool   // ask the leader, so that the result reflects every grant and release before the call
 }
 
-// Locks returns the locks that are held, sorted by name. Unless o.Consistent is set, it reads what gossip has brought, which may be
+// Locks returns the holders, sorted by name and token. Unless o.Consistent is set, it reads what gossip has brought, which may be
 // out of date, and asks the leader only if nothing has arrived yet.
 func (c *Client) Locks(ctx context.Context, o LocksOptions) ([]Holder, error) {
 	if err := c.checkObserved(o.Name); err != nil {
@@ -241,13 +253,14 @@ func (p *picture) holders(name string) (holders []Holder, known bool) {
 		holders = append(holders, holdersOf(b.Holders)...)
 	}
 	holders = slices.DeleteFunc(holders, func(h Holder) bool { return name != "" && h.Name != name })
-	slices.SortFunc(holders, func(a, b Holder) int { return strings.Compare(a.Name, b.Name) })
+	slices.SortStableFunc(holders, func(a, b Holder) int { return strings.Compare(a.Name, b.Name) })
 	return holders, true
 }
 
 // Observe yields the holder of a lock, and again whenever the lock is granted, broken or freed. For the name "" it does so for all
 // locks. It works on any node, because it reads only what gossip brings. It may therefore lag and skip holders, but it never returns
 // to an earlier one. An error is the last thing yielded: that of an invalid name, ErrNotConfigured, replica.ErrStopped or that of ctx.
+// Of several holders of one lock, it follows the oldest.
 func (c *Client) Observe(ctx context.Context, name string) iter.Seq2[Holder, error] {
 	return func(yield func(Holder, error) bool) {
 		var shown map[string]Holder // nil before the first result
@@ -276,6 +289,9 @@ func (c *Client) Observe(ctx context.Context, name string) iter.Seq2[Holder, err
 func changes(old map[string]Holder, holders []Holder) (news []Holder, present map[string]Holder) {
 	present = map[string]Holder{}
 	for _, h := range holders {
+		if _, older := present[h.Name]; older {
+			continue
+		}
 		if present[h.Name] = h; h.Token != old[h.Name].Token || h.Broken != old[h.Name].Broken {
 			news = append(news, h)
 		}

@@ -35,7 +35,7 @@ func (p *picture) after(seq uint64) fsm.Segment {
 	return fsm.Segment{After: seq}
 }
 
-var publishedPrefixes = []string{fsm.LocksPrefix, fsm.LogKey}
+var publishedPrefixes = []string{fsm.LocksPrefix, fsm.SharedPrefix, fsm.LogKey}
 
 // mirror keeps s.picture up to date until ctx ends. A watch event only says that the voters' keys must be read again.
 func (s *service) mirror(ctx context.Context) {
@@ -111,10 +111,15 @@ func (p *picture) include(other *picture) {
 	}
 	p.last = max(p.last, other.last)
 	for i, b := range other.buckets {
-		if b != nil && (p.buckets[i] == nil || p.buckets[i].Index < b.Index) {
+		if b != nil && supersedes(b, p.buckets[i]) {
 			p.buckets[i] = b
 		}
 	}
+}
+
+// supersedes reports whether b is newer than old, which may be nil, or is its complete form.
+func supersedes(b, old *fsm.Bucket) bool {
+	return old == nil || b.Index > old.Index || b.Index == old.Index && len(b.Holders) > len(old.Holders)
 }
 
 type publishedKey struct {
@@ -152,7 +157,11 @@ func (s *service) readPublished(ctx context.Context, voters []peer.ID, previous 
 
 func (s *service) decodePublished(key string, data []byte) *published {
 	p := &published{data: data}
-	if digits, ok := strings.CutPrefix(key, fsm.LocksPrefix); ok {
+	digits, ok := strings.CutPrefix(key, fsm.LocksPrefix)
+	if !ok {
+		digits, ok = strings.CutPrefix(key, fsm.SharedPrefix)
+	}
+	if ok {
 		number, numberErr := strconv.Atoi(digits)
 		if bucket, err := fsm.DecodeBucket(number, data); err == nil && numberErr == nil && number >= 0 && number < fsm.Buckets {
 			p.number, p.bucket = number, &bucket
@@ -172,7 +181,7 @@ func merge(group fsm.Group, values map[publishedKey]*published) *picture {
 	for _, v := range values {
 		switch {
 		case v.bucket != nil && v.bucket.Group == group:
-			if have := p.buckets[v.number]; have == nil || have.Index < v.bucket.Index {
+			if supersedes(v.bucket, p.buckets[v.number]) {
 				p.buckets[v.number] = v.bucket
 			}
 		case v.log != nil && v.log.Group == group:

@@ -23,9 +23,9 @@ func (s *service) Handle(ctx context.Context, in group.Request) ([]byte, error) 
 	request, err := fsm.DecodeRequest(in.Body)
 	from, fromErr := replica.OwnerOf(in.From)
 	reply := fsm.Reply{Status: fsm.Invalid}
-	if err != nil || fromErr != nil || request.Op == fsm.Expire || request.Op == fsm.Resume {
+	if err != nil || fromErr != nil || request.Op == fsm.Expire || request.Op == fsm.Resume || request.Op == fsm.Grant {
 		s.malformed.Add(1)
-	} else if reply, err = (&served{in, request, from, in.Machine.(*machine)}).answer(ctx); err != nil {
+	} else if reply, err = (&served{in, request, from, in.Machine.(*machine), s.group}).answer(ctx); err != nil {
 		return nil, err
 	}
 	reply.Group = in.Group
@@ -36,14 +36,17 @@ func (s *service) Handle(ctx context.Context, in group.Request) ([]byte, error) 
 type served struct {
 	in group.Request
 	fsm.Request
-	from gossipstate.ID
-	m    *machine
+	from  gossipstate.ID
+	m     *machine
+	group *group.Group
 }
 
 func (r *served) answer(ctx context.Context) (fsm.Reply, error) {
 	switch {
 	case r.Op == fsm.Fetch:
 		return r.fetch()
+	case r.Op == fsm.Clock:
+		return fsm.Reply{Last: uint64(max(time.Now().UnixMilli(), 0))}, nil
 	case r.in.Leader == nil:
 		return fsm.Reply{}, group.ErrNotLeader
 	case r.Op == fsm.Query, r.Op == fsm.Head:
@@ -59,6 +62,9 @@ func (r *served) answer(ctx context.Context) (fsm.Reply, error) {
 }
 
 func (r *served) propose(ctx context.Context) (fsm.Reply, error) {
+	if r.Conditional() {
+		return r.proposeConditional(ctx)
+	}
 	result, err := r.in.Leader.Propose(ctx, fsm.Entry(r.from, time.Now(), r.in.Body))
 	reply, _ := result.(fsm.Reply)
 	return reply, err
@@ -109,7 +115,11 @@ func (r *served) renew(ctx context.Context) (fsm.Reply, error) {
 // commit of the release and this reply.
 func (r *served) acquire(ctx context.Context) (fsm.Reply, error) {
 	if status := r.claim().Status; status != fsm.OK && status != fsm.Queued {
-		if reply, err := r.propose(ctx); err != nil || reply.Status != fsm.OK && reply.Status != fsm.Queued {
+		changed := r.m.bucketChanged[fsm.BucketOf(r.Name)].next()
+		switch reply, err := r.propose(ctx); {
+		case reply.Status == fsm.Held && !r.Try:
+			return r.waitOutsideQueue(ctx, reply, changed)
+		case err != nil || reply.Status != fsm.OK && reply.Status != fsm.Queued:
 			return reply, err
 		}
 	}
@@ -121,6 +131,9 @@ func (r *served) acquire(ctx context.Context) (fsm.Reply, error) {
 		changed := r.m.bucketChanged[fsm.BucketOf(r.Name)].next()
 		if reply := r.claim(); reply.Status != fsm.Queued {
 			return reply, nil
+		}
+		if err := r.grantNext(ctx); err != nil {
+			return fsm.Reply{}, err
 		}
 		select {
 		case <-changed:
@@ -137,5 +150,5 @@ func (r *served) claim() fsm.Reply {
 	r.m.mu.Lock()
 	defer r.m.mu.Unlock()
 	s := r.m.state
-	return fsm.Reply{Status: s.Claim(r.from, r.Session, r.Name), Index: s.Index(), TTL: s.TTL(r.from, r.Session), Holders: s.Holders(r.Name)}
+	return fsm.Reply{Status: s.Claim(r.from, r.Session, r.Name), Index: s.Index(), TTL: s.TTL(r.from, r.Session), Holders: s.HolderFor(r.Session, r.Name)}
 }

@@ -4,6 +4,8 @@ package fsm
 
 import (
 	"encoding/binary"
+	"maps"
+	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 )
@@ -23,8 +25,9 @@ type Summary struct {
 	Token uint64 // no fencing token so far is larger
 	Last  uint64 // the number of the last record
 
-	source BatchID // see numbering.source
-	ids    []rememberedID
+	source  BatchID // see numbering.source
+	ids     []rememberedID
+	periods periods
 }
 
 type rememberedID struct {
@@ -35,11 +38,17 @@ type rememberedID struct {
 // Summary describes the state, which is that of the given group.
 func (s *State) Summary(group Group) Summary {
 	sum := Summary{Group: group, Token: s.index, Last: s.log.last, source: s.log.source()}
+	if len(s.periods) > 0 {
+		sum.periods = maps.Clone(s.periods)
+	}
 	for _, hash := range s.log.order {
 		sum.ids = append(sum.ids, rememberedID{hash, s.log.ids[hash]})
 	}
 	return sum
 }
+
+// HasPeriods reports whether s records a grant to a request with OncePer.
+func (s *Summary) HasPeriods() bool { return len(s.periods) > 0 }
 
 // id identifies the summarized log in the state into which it is loaded.
 func (s *Summary) id() BatchID { return BatchID{binary.BigEndian.Uint64(s.Group[:]), s.Last} }
@@ -53,8 +62,10 @@ func (s *Summary) Contains(saved *Summary) bool {
 // Accepts reports whether the log of saved can be loaded into that of s: it is empty, or the same load has begun.
 func (s *Summary) Accepts(saved *Summary) bool { return s.Last == 0 || s.source == saved.id() }
 
-// Encode returns the encoding of s, which takes less than 400 KiB. Like that of a Reply, it starts with a Status.
-func (s *Summary) Encode() []byte {
+// Encode returns the encoding of s, which takes less than 600 KiB. Like that of a Reply, it starts with a Status.
+func (s *Summary) Encode() []byte { return s.periods.append(s.encodeLog()) }
+
+func (s *Summary) encodeLog() []byte {
 	b := appendUints(append([]byte{byte(OK)}, s.Group[:]...), s.Token, s.Last, s.source.Generation, s.source.Counter)
 	return appendList(b, s.ids, func(id *rememberedID, b []byte) []byte { return appendUints(append(b, id.hash[:]...), id.seq) })
 }
@@ -62,7 +73,9 @@ func (s *Summary) Encode() []byte {
 // DecodeSummary decodes and validates a summary.
 func DecodeSummary(data []byte) (Summary, error) {
 	d := &decoder{rest: data}
-	return decodeSummary(d), d.end()
+	s := decodeSummary(d)
+	s.periods = decodePeriods(d)
+	return s, d.end()
 }
 
 func decodeSummary(d *decoder) Summary {
@@ -84,13 +97,16 @@ type Part struct {
 	Segment Segment
 }
 
-// Encode returns the request that loads p. Only the part that ends the log carries the remembered IDs.
+// Encode returns the request that loads p. Only the part that ends the log carries the remembered IDs. That part and one without
+// a segment carry the periods.
 func (p *Part) Encode() []byte {
 	of := p.Of
 	if p.Segment.Last() < of.Last {
-		of.ids = nil
+		if of.ids = nil; p.Segment.Last() > 0 {
+			of.periods = nil
+		}
 	}
-	return p.Segment.append(append([]byte{byte(Load)}, of.Encode()...))
+	return of.periods.append(p.Segment.append(append([]byte{byte(Load)}, of.encodeLog()...)))
 }
 
 // DecodePart decodes and validates a part. The result refers to data.
@@ -102,16 +118,17 @@ func DecodePart(data []byte) (Part, error) {
 func decodePart(d *decoder) Part {
 	d.require(Op(d.uint(uint64(Load))) == Load)
 	p := Part{decodeSummary(d), decodeSegment(d)}
+	p.Of.periods = decodePeriods(d)
 	d.require(p.Of.Token <= maxLoaded && p.Of.Last <= maxLoaded && p.Segment.Last() <= p.Of.Last)
 	return p
 }
 
 // decodePartEntry decodes the data of a Raft entry that holds a part.
-func decodePartEntry(data []byte) (Part, error) {
+func decodePartEntry(data []byte) (p Part, proposed time.Time, err error) {
 	d := &decoder{rest: data}
 	d.peer()
-	d.time()
-	return decodePart(d), d.end()
+	proposed = d.time()
+	return decodePart(d), proposed, d.end()
 }
 
 // sourcePeer is the writer whose last batch stores the source. No node has its private key.
@@ -129,13 +146,20 @@ func (n *numbering) source() BatchID {
 func (n *numbering) loading() bool { return n.last < n.source().Counter }
 
 // load applies an entry that holds a part. A repeated part changes nothing.
-func (n *numbering) load(data []byte, r *Result) Status {
-	p, err := decodePartEntry(data)
-	switch {
+func (s *State) load(data []byte, r *Result) Status {
+	switch p, now, err := decodePartEntry(data); {
 	case err != nil:
 		return Invalid
-	case p.Segment.Last() == 0:
-		return OK
+	case p.Segment.Last() > 0:
+		return s.log.load(&p, r)
+	case !s.periods.merge(p.Of.periods, []Reading{{Time: now}}):
+		return TooManyLocks
+	}
+	return OK
+}
+
+func (n *numbering) load(p *Part, r *Result) Status {
+	switch {
 	case n.last == 0:
 		if len(n.writers) >= MaxWriters {
 			n.forgetOldestWriter()

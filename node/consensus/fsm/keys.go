@@ -14,6 +14,8 @@ import (
 const (
 	// LocksPrefix is followed by the number of a bucket.
 	LocksPrefix = gossipstate.LayerPrefix + "locks/"
+	// SharedPrefix is like LocksPrefix, for buckets that list several holders of one lock.
+	SharedPrefix = gossipstate.LayerPrefix + "shared-locks/"
 	// LogKey is the key of the log's head. The segments are at LogKey/0 to LogKey/127.
 	LogKey = gossipstate.LayerPrefix + "log"
 	// Buckets is the number of keys over which the locks are spread.
@@ -35,7 +37,7 @@ func BucketOf(name string) int { return int(sha256.Sum256([]byte(name))[0]) % Bu
 // BucketKey returns the key of a bucket.
 func BucketKey(bucket int) string { return LocksPrefix + strconv.Itoa(bucket) }
 
-// Bucket lists the held locks of one bucket, sorted by name, as of the Raft entry Index.
+// Bucket lists the holders of one bucket, sorted by name and token, as of the Raft entry Index.
 type Bucket struct {
 	Group   Group
 	Index   uint64
@@ -47,12 +49,25 @@ func (k *Bucket) Encode() []byte {
 	return appendList(appendUints(slices.Clone(k.Group[:]), k.Index), k.Holders, (*Holder).append)
 }
 
+// Publish returns the mutations that publish k as the given bucket. Release 0.2 rejects a second holder of a lock, so its key lists only
+// the oldest ones.
+func (k *Bucket) Publish(bucket int) []gossipstate.Mutation {
+	oldest := Bucket{k.Group, k.Index, slices.CompactFunc(slices.Clone(k.Holders), func(a, b Holder) bool { return a.Name == b.Name })}
+	mutations := []gossipstate.Mutation{{Key: BucketKey(bucket), Value: oldest.Encode()}}
+	if len(oldest.Holders) < len(k.Holders) {
+		mutations = append(mutations, gossipstate.Mutation{Key: SharedPrefix + strconv.Itoa(bucket), Value: k.Encode()})
+	}
+	return mutations
+}
+
 // DecodeBucket decodes and validates the value of the given bucket. The result refers to data.
 func DecodeBucket(bucket int, data []byte) (Bucket, error) {
 	d := &decoder{rest: data}
 	k := Bucket{d.group(), d.number(), list(d, MaxLocks, decodeHolder)}
-	for i, h := range k.Holders {
-		d.require(BucketOf(h.Name) == bucket && h.Token != 0 && (i == 0 || k.Holders[i-1].Name < h.Name))
+	var previous Holder
+	for _, h := range k.Holders {
+		d.require(BucketOf(h.Name) == bucket && h.Token != 0 && (previous.Name < h.Name || previous.Name == h.Name && previous.Token < h.Token))
+		previous = h
 	}
 	return k, d.end()
 }

@@ -131,7 +131,7 @@ type Batch struct {
 func (b *Batch) Records(data []byte) ([]Record, error) {
 	e, err := decodeEntry(data)
 	if err != nil {
-		p, err := decodePartEntry(data)
+		p, _, err := decodePartEntry(data)
 		return p.Segment.Records, err
 	}
 	records := make([]Record, 0, b.Last-b.After)

@@ -26,10 +26,11 @@ const (
 	Queued                 // the session waits for the lock
 	NotHolder              // the token does not hold the lock
 	TooManySessions        // MaxSessions or MaxPeerSessions is reached
-	TooManyLocks           // MaxLocks or MaxClaims is reached
+	TooManyLocks           // MaxLocks, MaxClaims or MaxPeriods is reached
 	Superseded             // a later batch of the same peer has been applied
 	Duplicate              // a record with the same name and ID exists
 	Restoring              // the log is being loaded from a backup
+	TooSoon                // the lock was granted within the period of the request
 )
 
 // Group is the ID of a voter group.
@@ -46,6 +47,9 @@ type Reply struct {
 	Outcomes []Outcome     // of Append, one for each message
 	Last     uint64        // of Head and Fetch, the number of the last record
 	Records  Segment       // of Fetch
+
+	Previous gossipstate.ID // with TooSoon, the peer that got the lock
+	Age      time.Duration  // with TooSoon, the time since then
 }
 
 // Outcome is the result of appending one message.
@@ -119,18 +123,24 @@ func (r *Reply) Encode() []byte {
 	b = appendDuration(appendUints(b, r.Index, r.Session), r.TTL)
 	b = appendList(b, r.Holders, (*Holder).append)
 	b = appendList(b, r.Outcomes, func(o *Outcome, b []byte) []byte { return appendUints(b, uint64(o.Status), o.Seq) })
-	return r.Records.append(appendUints(b, r.Last))
+	if b = r.Records.append(appendUints(b, r.Last)); r.Status == TooSoon {
+		b = appendDuration(append(b, r.Previous[:]...), r.Age)
+	}
+	return b
 }
 
 // DecodeReply decodes and validates a reply. The result refers to data.
 func DecodeReply(data []byte) (Reply, error) {
 	d := &decoder{rest: data}
-	status := func() Status { return Status(d.uint(uint64(Restoring))) }
+	status := func() Status { return Status(d.uint(uint64(TooSoon))) }
 	r := Reply{
 		Status: status(), Group: d.group(), Index: d.number(), Session: d.number(), TTL: d.duration(0, MaxTTL),
 		Holders:  list(d, MaxLocks, decodeHolder),
 		Outcomes: list(d, MaxBatch, func(d *decoder) Outcome { return Outcome{status(), d.number()} }),
 		Last:     d.number(), Records: decodeSegment(d),
+	}
+	if r.Status == TooSoon {
+		r.Previous, r.Age = d.peer(), d.duration(0, MaxPeriod)
 	}
 	return r, d.end()
 }

@@ -15,8 +15,9 @@ const (
 	MaxTTL          = 60 * time.Second
 	MaxWait         = 5 * time.Second // of one Acquire
 	MaxValue        = 128             // bytes of a lock's value
-	MaxLocks        = 256
-	MaxClaims       = 2048 // holders and waiters of all locks together
+	MaxLocks        = 256             // a lock with a limit counts once for each claim, up to that limit
+	MaxLimit        = 128             // holders of one lock
+	MaxClaims       = 2048            // holders and waiters of all locks together
 	MaxSessions     = 1024
 	MaxPeerSessions = 64
 	MaxPayload      = 16 << 10  // bytes of a record
@@ -30,8 +31,8 @@ const (
 // Op is the operation of a request.
 type Op uint8
 
-// The operations up to Append change the state at a client's request. The following two are proposed only by the leader itself. The
-// others change nothing and never appear in the Raft log.
+// The operations up to Append change the state at a client's request. Only the leader itself proposes Expire, Resume and Grant.
+// The others change nothing and never appear in the Raft log.
 const (
 	Open    Op = iota + 1 // open a session with TTL; Nonce identifies retries
 	Close                 // end Session and release its locks
@@ -47,6 +48,10 @@ const (
 	Query // list the holder of Name, or all holders if Name is ""
 	Head  // return the number of the last record
 	Fetch // return the retained records after the number After
+
+	acquireIf // the encoding of an Acquire that is Conditional
+	Grant     // give the lock Name to its first waiter, if it has room
+	Clock     // return the voter's time as Last, in Unix ms
 )
 
 // Request is a message from a client to a voter. The comment of each Op names the fields that it uses.
@@ -63,7 +68,14 @@ type Request struct {
 	Batch    BatchID
 	Messages []Message
 	After    uint64
+
+	Limit   int           // of Acquire: how many sessions may hold the lock together with and including this one; 0 means 1
+	OncePer time.Duration // of Acquire: refuse the lock if it was granted to such a request within this time
+	Clocks  []Reading     // of Acquire with OncePer: set by the leader
 }
+
+// Conditional reports whether r is an Acquire with a limit or a period, which release 0.2 does not know.
+func (r *Request) Conditional() bool { return r.Op == Acquire && (r.Limit > 1 || r.OncePer > 0) }
 
 // BatchID orders the batches of one peer.
 type BatchID struct{ Generation, Counter uint64 }
@@ -104,13 +116,17 @@ func (r *Request) Encode() []byte {
 	case Acquire:
 		b = appendBytes(appendBytes(appendUints(b, r.Session), r.Name), r.Value)
 		b = appendDuration(appendBool(b, r.Try), r.Wait)
+		if r.Conditional() {
+			b[0] = byte(acquireIf)
+			b = appendList(appendDuration(appendUints(b, uint64(r.Limit)), r.OncePer), r.Clocks, (*Reading).append)
+		}
 	case Release:
 		b = appendUints(appendBytes(appendUints(b, r.Session), r.Name), r.Token)
 	case Break:
 		b = appendUints(appendBytes(b, r.Name), r.Token)
 	case Append:
 		b = appendList(appendUints(b, r.Batch.Generation, r.Batch.Counter), r.Messages, (*Message).append)
-	case Query:
+	case Query, Grant:
 		b = appendBytes(b, r.Name)
 	case Fetch:
 		b = appendUints(b, r.After)
@@ -123,14 +139,20 @@ func DecodeRequest(data []byte) (Request, error) {
 	const any64 = math.MaxUint64
 	d := &decoder{rest: data}
 	d.require(len(data) <= MaxRequest)
-	r := Request{Op: Op(d.uint(uint64(Fetch)))}
+	r := Request{Op: Op(d.uint(uint64(Clock)))}
 	switch r.Op {
 	case Open:
 		r.Nonce, r.TTL = d.uint(any64), d.duration(MinTTL, MaxTTL)
 	case Close, Expire, Renew:
 		r.Session = d.uint(any64)
-	case Acquire:
+	case Acquire, acquireIf:
 		r.Session, r.Name, r.Value, r.Try, r.Wait = d.uint(any64), d.name(), d.bytes(MaxValue), d.bool(), d.duration(0, MaxWait)
+		if r.Op == acquireIf {
+			r.Op, r.Limit, r.OncePer, r.Clocks = Acquire, int(d.uint(MaxLimit)), d.duration(0, MaxPeriod), list(d, MaxClocks, decodeReading)
+			d.require(r.Conditional() && (r.OncePer == 0 || r.OncePer >= MinPeriod))
+		}
+	case Grant:
+		r.Name = d.name()
 	case Release:
 		r.Session, r.Name, r.Token = d.uint(any64), d.name(), d.uint(any64)
 	case Break:

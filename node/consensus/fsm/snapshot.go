@@ -11,11 +11,26 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 )
 
-const snapshotFormat = 1
+// The formats of snapshots. Release 0.2 reads only the first, and only without periods.
+const (
+	exclusiveFormat = 1 // a lock has one grant
+	sharedFormat    = 2 // each claim has a limit and a grant
+)
+
+// format returns the oldest format that can hold the state.
+func (s *State) format() uint64 {
+	for _, l := range s.locks {
+		if slices.ContainsFunc(l.queue, func(c claim) bool { return c.limit > 1 }) {
+			return sharedFormat
+		}
+	}
+	return exclusiveFormat
+}
 
 // Snapshot encodes the state in less than 2 MiB. Equal states have equal snapshots.
 func (s *State) Snapshot() []byte {
-	b := appendBool(appendUints(nil, snapshotFormat, s.index, s.log.last), s.frozen)
+	format := s.format()
+	b := appendBool(appendUints(nil, format, s.index, s.log.last), s.frozen)
 	b = appendList(b, slices.Sorted(maps.Keys(s.sessions)), func(id *uint64, b []byte) []byte {
 		ses := s.sessions[*id]
 		b = appendUints(append(appendUints(b, *id), ses.peer[:]...), ses.nonce)
@@ -23,25 +38,35 @@ func (s *State) Snapshot() []byte {
 	})
 	b = appendList(b, s.names(), func(name *string, b []byte) []byte {
 		l := s.locks[*name]
-		b = appendTime(appendUints(appendBytes(b, *name), l.token), l.since)
-		return appendList(b, l.queue, func(c *claim, b []byte) []byte { return appendBytes(appendUints(b, c.session, c.index), c.value) })
+		if b = appendBytes(b, *name); format == exclusiveFormat {
+			b = appendTime(appendUints(b, l.queue[0].token), l.queue[0].since)
+		}
+		return appendList(b, l.queue, func(c *claim, b []byte) []byte {
+			if b = appendBytes(appendUints(b, c.session, c.index), c.value); format == sharedFormat {
+				b = appendTime(appendUints(b, uint64(c.limit), c.token), c.since)
+			}
+			return b
+		})
 	})
 	b = appendList(b, slices.SortedFunc(maps.Keys(s.log.writers), gossipstate.ID.Compare), func(peer *gossipstate.ID, b []byte) []byte {
 		w := s.log.writers[*peer]
 		b = appendUints(append(b, peer[:]...), w.batch.Generation, w.batch.Counter, w.index, w.after)
 		return append(append(b, w.added[:]...), w.fenced[:]...)
 	})
-	return appendList(b, s.log.order, func(id *idHash, b []byte) []byte { return appendUints(append(b, id[:]...), s.log.ids[*id]) })
+	b = appendList(b, s.log.order, func(id *idHash, b []byte) []byte { return appendUints(append(b, id[:]...), s.log.ids[*id]) })
+	return s.periods.append(b)
 }
 
 // Restore returns the state that a snapshot encodes, or ErrMalformed. The state does not refer to data.
 func Restore(data []byte) (*State, error) {
 	s, d := New(), &decoder{rest: data}
-	d.require(d.number() == snapshotFormat)
+	format := d.number()
 	s.index, s.log.last, s.frozen = d.number(), d.number(), d.bool()
 	s.restoreSessions(d)
-	s.restoreLocks(d)
+	s.restoreLocks(d, format)
+	d.require(format == s.format() && s.weight() <= MaxLocks)
 	s.log.restore(d)
+	maps.Copy(s.periods, decodePeriods(d))
 	if err := d.end(); err != nil {
 		return nil, err
 	}
@@ -57,15 +82,21 @@ func (s *State) restoreSessions(d *decoder) {
 	}
 }
 
-func (s *State) restoreLocks(d *decoder) {
+func (s *State) restoreLocks(d *decoder, format uint64) {
 	var previous string
 	for range d.count(MaxLocks) {
 		name := d.name()
-		l := &lock{token: d.uint(s.index), since: d.time()}
+		l, c := &lock{}, claim{limit: 1}
+		if format == exclusiveFormat {
+			c.token, c.since = d.uint(s.index), d.time()
+		}
 		for range d.count(MaxClaims - s.claims) {
-			c := claim{d.number(), d.number(), bytes.Clone(d.bytes(MaxValue))}
+			if c.session, c.index, c.value = d.number(), d.number(), bytes.Clone(d.bytes(MaxValue)); format == sharedFormat {
+				c.limit, c.token, c.since = int(d.uint(MaxLimit)), d.uint(s.index), d.time()
+			}
+			d.require(c.limit > 0 && (c.token == 0 || len(l.holders()) == len(l.queue) && l.admits(c.limit)))
 			d.require(s.sessions[c.session] != nil && l.position(c.session) < 0)
-			l.queue = append(l.queue, c)
+			l.queue, c = append(l.queue, c), claim{limit: 1}
 		}
 		d.require(name > previous && len(l.queue) > 0)
 		s.locks[name], previous = l, name

@@ -4,6 +4,7 @@ package fsm
 
 import (
 	"bytes"
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -18,6 +19,7 @@ type State struct {
 	sessions map[uint64]*session
 	locks    map[string]*lock // those with a holder or a waiter
 	claims   int              // in all locks
+	periods  periods
 	log      numbering
 }
 
@@ -29,26 +31,9 @@ type session struct {
 	broken bool
 }
 
-// lock is a queue of claims. The first one holds the lock if token is not 0.
-type lock struct {
-	token uint64
-	since time.Time
-	queue []claim
-}
-
-type claim struct {
-	session uint64
-	index   uint64 // of the entry that made it
-	value   []byte
-}
-
-func (l *lock) position(session uint64) int {
-	return slices.IndexFunc(l.queue, func(c claim) bool { return c.session == session })
-}
-
 // New returns the state before the first entry.
 func New() *State {
-	return &State{sessions: map[uint64]*session{}, locks: map[string]*lock{}, log: newNumbering()}
+	return &State{sessions: map[uint64]*session{}, locks: map[string]*lock{}, periods: periods{}, log: newNumbering()}
 }
 
 // Result is the effect of one entry.
@@ -65,7 +50,7 @@ func (s *State) Apply(index uint64, data []byte) Result {
 	r := Result{Reply: Reply{Index: index}}
 	e, err := decodeEntry(data)
 	if err != nil {
-		r.Reply.Status = s.log.load(data, &r) // the only other valid encoding
+		r.Reply.Status = s.load(data, &r) // the only other valid encoding
 		return r
 	}
 	switch e.Op {
@@ -87,16 +72,18 @@ func (s *State) Apply(index uint64, data []byte) Result {
 		s.log.append(&e, s.Holds, &r)
 	case Resume:
 		s.frozen, r.Locks = false, s.names()
+	case Grant:
+		r.Locks = []string{e.Name}
 	default:
 		r.Reply.Status = Invalid
 	}
 	for _, name := range r.Locks {
-		if l := s.locks[name]; l != nil && l.token == 0 && !s.frozen {
-			l.token, l.since = index, e.time
+		if c := s.locks[name].next(); c != nil && !s.frozen {
+			c.token, c.since = index, e.time
 		}
 	}
 	if e.Op == Acquire {
-		r.Reply.Holders = s.Holders(e.Name)
+		r.Reply.Holders = s.HolderFor(e.Session, e.Name)
 	}
 	return r
 }
@@ -141,10 +128,7 @@ func (s *State) end(session uint64, r *Result) {
 // withdraw removes claim i from a lock.
 func (s *State) withdraw(name string, i int, r *Result) {
 	l := s.locks[name]
-	if l.queue = slices.Delete(l.queue, i, i+1); i == 0 {
-		l.token, l.since = 0, time.Time{}
-	}
-	if len(l.queue) == 0 {
+	if l.queue = slices.Delete(l.queue, i, i+1); len(l.queue) == 0 {
 		delete(s.locks, name)
 	}
 	s.claims--
@@ -155,24 +139,40 @@ func (s *State) acquire(e *entry, r *Result) Status {
 	if status := s.Claim(e.from, e.Session, e.Name); status != Held {
 		return status
 	}
-	l := s.locks[e.Name]
-	switch {
-	case e.Try && (l != nil || s.frozen):
-		return Held
-	case s.claims >= MaxClaims, l == nil && len(s.locks) >= MaxLocks:
-		return TooManyLocks
-	case l == nil:
-		l = &lock{}
-		s.locks[e.Name] = l
+	if e.OncePer > 0 {
+		if status := s.periods.admit(e, &r.Reply); status != OK {
+			return status
+		}
 	}
-	l.queue = append(l.queue, claim{e.Session, s.index, bytes.Clone(e.Value)})
+	old, limit := cmp.Or(s.locks[e.Name], &lock{}), max(e.Limit, 1)
+	l := &lock{append(old.queue, claim{session: e.Session, index: s.index, value: bytes.Clone(e.Value), limit: limit})}
+	waits := s.frozen || len(old.holders()) < len(old.queue) || !old.admits(limit)
+	switch {
+	case waits && (e.Try || e.OncePer > 0):
+		return Held
+	case s.claims >= MaxClaims, s.weight()-old.weight()+l.weight() > MaxLocks:
+		return TooManyLocks
+	case e.OncePer > 0:
+		s.periods[e.Name] = period{e.Name, e.from, e.OncePer, e.Clocks}
+	}
+	s.locks[e.Name] = l
 	s.claims++
-	r.Locks = append(r.Locks, e.Name)
-	if len(l.queue) > 1 || s.frozen {
+	if r.Locks = append(r.Locks, e.Name); waits {
 		return Queued
 	}
 	return OK
 }
+
+func (s *State) weight() (sum int) {
+	for _, l := range s.locks {
+		sum += l.weight()
+	}
+	return sum
+}
+
+// Grantable reports whether the named lock has room for its first waiter. An entry makes at most one grant of a lock, because its index
+// is the token. If it makes room for several, the leader must propose Grant for the others.
+func (s *State) Grantable(name string) bool { return !s.frozen && s.locks[name].next() != nil }
 
 // release ignores a claim made after e.Token, so that a delayed retry cannot release a lock that the session has acquired again.
 func (s *State) release(e *entry, r *Result) Status {
@@ -192,13 +192,15 @@ func (s *State) breakLock(e *entry, r *Result) Status {
 	if !s.Holds(e.Name, e.Token) {
 		return NotHolder
 	}
-	session := s.locks[e.Name].queue[0].session
+	l := s.locks[e.Name]
+	session := l.queue[l.holder(e.Token)].session
 	s.sessions[session].broken, r.Sessions = true, true
 	for _, name := range s.names() {
 		switch i := s.locks[name].position(session); {
-		case i == 0:
+		case i < 0:
+		case s.locks[name].queue[i].token != 0:
 			r.Locks = append(r.Locks, name)
-		case i > 0:
+		default:
 			s.withdraw(name, i, r)
 		}
 	}
@@ -218,8 +220,7 @@ func (s *State) Counts() (sessions, locks int) { return len(s.sessions), len(s.l
 
 // Holds reports whether token holds the named lock.
 func (s *State) Holds(name string, token uint64) bool {
-	l := s.locks[name]
-	return l != nil && token != 0 && l.token == token
+	return s.locks[name].holder(token) >= 0
 }
 
 // TTL returns the TTL of a session that peer may renew, or 0 if there is no such session.
@@ -238,18 +239,27 @@ func (s *State) Claim(peer gossipstate.ID, session uint64, name string) Status {
 		return NoSession
 	case l == nil || l.position(session) < 0:
 		return Held
-	case l.token != 0 && l.queue[0].session == session:
+	case l.queue[l.position(session)].token != 0:
 		return OK
 	}
 	return Queued
 }
 
-// Holders returns the holder of the named lock, if it has one. For the name "" it returns all holders, sorted by name.
+// Holders returns the holders of the named lock, oldest first. For the name "" it returns all holders, sorted by name.
 func (s *State) Holders(name string) []Holder {
 	if name == "" {
 		return s.holders(s.names(), 0)
 	}
 	return s.holders([]string{name}, 0)
+}
+
+// HolderFor returns at most one holder of the named lock: the session if it is one, and otherwise the oldest.
+func (s *State) HolderFor(session uint64, name string) []Holder {
+	all := s.holders([]string{name}, session)
+	if len(all) == 0 {
+		all = s.Holders(name)
+	}
+	return all[:min(len(all), 1)]
 }
 
 // HeldBy returns the locks that a session holds, sorted by name.
@@ -260,11 +270,12 @@ func (s *State) holders(names []string, session uint64) []Holder {
 	var all []Holder
 	for _, name := range names {
 		l := s.locks[name]
-		if l == nil || l.token == 0 || session != 0 && l.queue[0].session != session {
-			continue
+		holders := l.holders()
+		for _, c := range holders {
+			if ses := s.sessions[c.session]; session == 0 || c.session == session {
+				all = append(all, Holder{name, ses.peer, c.value, c.token, c.since, ses.ttl, len(l.queue) - len(holders), ses.broken})
+			}
 		}
-		ses := s.sessions[l.queue[0].session]
-		all = append(all, Holder{name, ses.peer, l.queue[0].value, l.token, l.since, ses.ttl, len(l.queue) - 1, ses.broken})
 	}
 	return all
 }

@@ -33,7 +33,7 @@ export function Locks() {
       note=${group.leader ? `Raft leader ${nameOf(group.leader)}, term ${group.term}` : 'no Raft leader'}>
     <p class="voters"><span class="dim">voters</span>${group.voters.map((v) =>
       html`<${Badge} status=${v.status}>${nameOf(v.id)} ${v.status === 'alive' ? v.role : v.status}<//>`)}</p>
-    <${Table} label="Locks" head=${['Lock', 'Holder', 'Token', 'Waiting']} empty="No lock is held.">${locks.map((lock) => html`<tr key=${lock.name}>
+    <${Table} label="Locks" head=${['Lock', 'Holder', 'Token', 'Waiting']} empty="No lock is held.">${locks.map((lock) => html`<tr key=${lock.name + ':' + lock.token}>
       <th scope="row" class="clip">${lock.name}</th>
       <td class="clip">${lock.holder ? nameOf(lock.holder) : 'free'}</td><td>${lock.token ?? '–'}</td><td>${lock.waiters}</td>
     </tr>`)}<//>
