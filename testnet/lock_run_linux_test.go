@@ -34,6 +34,11 @@ func TestLockRunPassesSignalsAndStopsDaemons(t *testing.T) {
 	require.NoError(t, r.cmd.Process.Signal(syscall.SIGTERM))
 	require.Equal(t, 7, r.exit())
 
+	r = n.lockRun(ctx, "n1", "60s", `sleep 600 & echo $(setsid sh -c 'echo $$; exec sleep 600 >&-' &)`)
+	daemon := int(r.token())
+	require.Zero(t, r.exit())
+	require.NoError(t, syscall.Kill(daemon, syscall.SIGKILL), "a command that exits by itself may leave a daemon")
+
 	r = n.lockRun(ctx, "n1", "60s", script)
 	require.NoError(t, syscall.Kill(int(r.token()), syscall.SIGKILL))
 	require.Equal(t, 128+int(syscall.SIGKILL), r.exit())

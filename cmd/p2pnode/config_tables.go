@@ -64,5 +64,5 @@ func handlerVariables() []string {
 	if os.Getenv("P2PNODE_EVENT") == "" {
 		return nil
 	}
-	return program.Variables()
+	return append(program.Variables(), "P2PNODE_CHANGES")
 }

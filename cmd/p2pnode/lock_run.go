@@ -41,9 +41,11 @@ whether or not it succeeded. The exit code is then 0, or 8 with --try.
 The command gets P2PNODE_LOCK_NAME and the fencing token P2PNODE_LOCK_TOKEN in its environment. It runs in a process group of its
 own, so it cannot read from a terminal. Signals are passed on, and the lock is held until the command exits. A second SIGINT or
 SIGTERM leaves it only --grace. Processes that it leaves behind get SIGTERM, and SIGKILL after --grace, before the release.
+Only a daemon in a session of its own stays, and only if the command exits by itself.
 
-If the lock is broken or cannot be renewed for 0.7 of its TTL, all these get SIGTERM. At 0.9 they get SIGKILL, even if this process
-has been paused or killed. The exit code is then 8, as it is if --try finds the lock held. Otherwise it is that of the command.
+If the lock is broken or cannot be renewed for 0.7 of its TTL, the command and its descendants get SIGTERM. At 0.9 they get
+SIGKILL, even if this process has been paused or killed. The exit code is then 8, as it is if --try finds the lock held.
+Otherwise it is that of the command.
 
 With --json, a line for each wait and for the grant or the skip is written to standard error.`,
 		Example: `  p2pnode lock run backup -- ./backup.sh

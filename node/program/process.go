@@ -28,11 +28,13 @@ type process struct {
 	tree    tree
 	streams streams
 
-	exited     chan struct{} // closed when result is set
-	result     error
-	terminated bool      // SIGTERM has been sent; a second one could interrupt the clean-up
-	killed     time.Time // when SIGKILL was first sent
-	stopped    bool
+	exited        chan struct{} // closed when result is set
+	result        error
+	interrupted   bool      // a signal to stop has been sent
+	sparesDaemons bool      // see Spec.Subreaper
+	terminated    bool      // SIGTERM has been sent; a second one could interrupt the clean-up
+	killed        time.Time // when SIGKILL was first sent
+	stopped       bool
 }
 
 // start starts a program. The goroutine must be locked to its thread.
@@ -83,6 +85,8 @@ func resultOf(status syscall.WaitStatus, err error) error {
 // supervise returns when the program has ended and its output is collected.
 func (p *process) supervise(ctx context.Context) error {
 	err := p.await(ctx)
+	exit, _ := errors.AsType[*ExitError](err)
+	p.sparesDaemons = p.spec.Subreaper && !p.interrupted && (err == nil || exit != nil && exit.Signal == 0)
 	if err == ErrInterrupted || p.spec.Subreaper {
 		p.stop()
 	}
@@ -121,7 +125,12 @@ func (p *process) hasExited() bool {
 	}
 }
 
+func isStop(sig syscall.Signal) bool {
+	return sig == syscall.SIGINT || sig == syscall.SIGTERM || sig == syscall.SIGKILL
+}
+
 func (p *process) signal(sig syscall.Signal) {
+	p.interrupted = p.interrupted || isStop(sig)
 	p.terminated = p.terminated || sig == syscall.SIGTERM
 	if sig == syscall.SIGKILL && p.killed.IsZero() {
 		p.killed = time.Now()

@@ -81,18 +81,19 @@ func hasChildren() bool {
 }
 
 // descendants returns the running processes of the run, and reports whether /proc could be read.
-func (t *tree) descendants() (all []descendant, complete bool) {
+func (t *tree) descendants(withoutDaemons bool) (all []descendant, complete bool) {
 	if t.subreaper && !hasChildren() {
 		return nil, true
 	}
-	if all, complete = t.search(); len(all) == 0 {
-		return t.search() // a process may have forked and exited during the first search
+	if all, complete = t.search(withoutDaemons); len(all) == 0 {
+		return t.search(withoutDaemons) // a process may have forked and exited during the first search
 	}
 	return all, complete
 }
 
-func (t *tree) search() (all []descendant, complete bool) {
+func (t *tree) search(withoutDaemons bool) (all []descendant, complete bool) {
 	processes, complete := listProcesses()
+	session, _ := unix.Getsid(0)
 	var found []procStat
 	children := map[int][]procStat{} // of the others
 	for _, p := range processes {
@@ -105,7 +106,7 @@ func (t *tree) search() (all []descendant, complete bool) {
 	for i := 0; i < len(found); i++ {
 		p := found[i]
 		found = append(found, children[p.pid]...)
-		if t.known[p.identity] = true; !p.zombie {
+		if t.known[p.identity] = true; !p.zombie && (!withoutDaemons || p.session == session) {
 			all = append(all, descendant{p.pid, p.group})
 		}
 	}

@@ -48,7 +48,7 @@ func (p *process) send(sig syscall.Signal) {
 	case syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGALRM: // they would end children that do not expect them
 		_ = p.main.Signal(sig)
 	case syscall.SIGINT, syscall.SIGTERM, syscall.SIGKILL:
-		all, _ := p.tree.descendants() // first, while their parents still run
+		all, _ := p.tree.descendants(p.sparesDaemons) // first, while their parents still run
 		p.sendTo(all, sig)
 		p.sendTo(all, syscall.SIGCONT) // a paused process cannot clean up
 	default:
@@ -71,7 +71,7 @@ func (p *process) sendTo(all []descendant, sig syscall.Signal) {
 }
 
 func (p *process) hasDescendants() bool {
-	all, complete := p.tree.descendants()
+	all, complete := p.tree.descendants(p.sparesDaemons)
 	return len(all) > 0 || !complete && syscall.Kill(-p.main.Pid, 0) == nil
 }
 

@@ -15,7 +15,7 @@ func (tree) start(cmd *exec.Cmd, _ *Spec, _ string) error { return cmd.Start() }
 func (tree) wait(p *os.Process) (syscall.WaitStatus, error) { return waitFor(p) }
 
 func (p *process) send(sig syscall.Signal) {
-	if sig == syscall.SIGINT || sig == syscall.SIGTERM || sig == syscall.SIGKILL {
+	if isStop(sig) {
 		_ = p.main.Kill()
 	}
 }

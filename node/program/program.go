@@ -95,8 +95,9 @@ type Spec struct {
 	// Signals are passed on: SIGINT, SIGTERM and SIGKILL to all descendants, SIGUSR1, SIGUSR2 and SIGALRM to the program alone, and
 	// others to its process group. The channel must not be closed.
 	Signals <-chan syscall.Signal
-	// Subreaper makes Run stop the descendants even after a program that exits by itself. On Linux the calling process adopts orphans
-	// from then on, and Run waits for all its children, so the process must exist only to run this program.
+	// Subreaper makes Run stop the descendants even after a program that exits by itself, except then for daemons in a session of their
+	// own. On Linux the calling process adopts orphans from then on and collects the status of all its children, so it must exist only
+	// to run this program.
 	Subreaper bool
 }
 
