@@ -117,7 +117,7 @@ func TestAWANNodeTellsNoPrivateAddress(t *testing.T) {
 			require.NoError(t, err)
 			addrs := record.(*peer.PeerRecord).Addrs
 			require.Contains(t, addrs, multiaddr.StringCast(own))
-			private := slices.ContainsFunc(addrs, func(addr multiaddr.Multiaddr) bool { return within(prefixes(privatePrefixes[:]), addr) })
+			private := slices.ContainsFunc(addrs, func(addr multiaddr.Multiaddr) bool { return within(prefixes(DefaultConfig(ProfileWAN).Network.NoAnnounce), addr) })
 			require.Equal(t, profile == ProfileLAN, private, addrs)
 		})
 	}

@@ -12,9 +12,6 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
-// maxBroadcastFrom bounds BroadcastConfig.From. With no more authors than an event can have causes, a causal send cannot fail.
-const maxBroadcastFrom = 256
-
 // sendersDir is the directory in the data directory that holds the live.Config.TraceFile of each topic.
 const sendersDir = "event-senders"
 
@@ -50,13 +47,6 @@ func (n *Node) Broadcaster(topic string) (*live.Broadcaster, error) {
 		return nil, err
 	}
 	return s.broadcaster, nil
-}
-
-func (v *validator) broadcast(c *BroadcastConfig) {
-	if c.Retention != 0 {
-		number(v, "broadcast.retention", c.Retention, live.MinRetention, live.MaxRetention)
-	}
-	v.peers("broadcast.from", c.From, maxBroadcastFrom)
 }
 
 // broadcast adds the metrics of all topics' events, summed.

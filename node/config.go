@@ -1,17 +1,16 @@
-// This file holds the configuration types, their defaults, and the settings of quiet mode.
+// This file holds the configuration types, which declare every setting, and the settings of quiet mode.
 
 package node
 
 import (
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/handler"
 )
 
-// A profile is a set of defaults for one kind of environment. See DefaultConfig for the differences.
+// A profile is a set of defaults for one kind of environment. The tags of Config show the differences.
 const (
 	ProfileLocal = "local" // loopback only, for tests and testnets; no traffic leaves the machine
 	ProfileLAN   = "lan"   // the default; discovers peers on the local link by mDNS
@@ -31,18 +30,24 @@ const (
 	GossipPull     = "pull"
 )
 
-// privatePrefixes lists the IP prefixes that are not routed on the Internet. Source: the IANA special-purpose address registries.
-var privatePrefixes = [...]string{
-	"10.0.0.0/8", "100.64.0.0/10", "127.0.0.0/8", "169.254.0.0/16", "172.16.0.0/12", "192.168.0.0/16", "::1/128", "fc00::/7", "fe80::/10",
-}
-
 // Config is the configuration of a node. It mirrors config.toml: each section is a table and each toml tag is a key, which
 // can also be set in the environment as P2PNODE_SECTION_KEY. Start from DefaultConfig: the zero Config is not valid.
+//
+// The other tags of a field declare the setting. DefaultConfig, Validate, the flags, the generated config.toml and the manual are
+// derived from them:
+//
+//	default     the value, with commas between the items of a list; without it, zero or empty
+//	local, wan  the default in that profile, if it differs
+//	range       the inclusive bounds of a number or a duration, or of the length of a list
+//	choices     the allowed values
+//	zero        the zero value is allowed too, and means the value of the tag default
+//	unit        MiB or B/s for a size; peer for a list of peer ids
+//	reload      a running node can apply a change
+//	flag, help  the flag of p2pnode run, and one line for that flag and for config.toml
 type Config struct {
-	// Profile selects the defaults of all other settings: local, lan or wan; default lan. It also has two direct effects: a
-	// local node accepts jobs from any submitter, and local and lan nodes declare a member dead sooner when its machine
-	// refuses connections (see MembershipConfig).
-	Profile string `toml:"profile"`
+	// Profile selects the defaults of all other settings. It also has two direct effects: a local node accepts jobs from any
+	// submitter, and local and lan nodes declare a member dead sooner when its machine refuses connections (see MembershipConfig).
+	Profile string `toml:"profile" choices:"local,lan,wan" default:"lan" flag:"profile" help:"set of defaults for all other settings"`
 
 	Node       NodeConfig       `toml:"node"`
 	Network    NetworkConfig    `toml:"network"`
@@ -71,250 +76,237 @@ type Config struct {
 
 // NodeConfig is the section [node].
 type NodeConfig struct {
-	// Name is the display name that other nodes show for this node. At most 64 bytes of printable text without spaces;
-	// default empty, which means the host name. Names need not be unique; only peer ids are.
-	Name string `toml:"name"`
+	// Name is the display name that other nodes show for this node. At most 64 bytes of printable text without spaces; empty means
+	// the host name. Names need not be unique; only peer ids are.
+	Name string `toml:"name" flag:"name" help:"name shown to other members; empty: the host name"`
 
-	// Tags are labels that are published to all members and can be used to select nodes. Default none. A name is 1 to 32
-	// characters of [a-z0-9_-]; all names and values together take at most 512 bytes (guess: the whole set is sent when one
-	// tag changes). The tags work, relay and trusts are reserved: they follow work.enabled, network.relay_service and
-	// network.authorities. Changes made with p2pnode tags override this setting until p2pnode tags reset.
-	Tags map[string]string `toml:"tags"`
+	// Tags are labels that are published to all members and can be used to select nodes. A name is 1 to 32 characters of [a-z0-9_-];
+	// all names and values together take at most 512 bytes (guess: the whole set is sent when one tag changes). The tags work, relay
+	// and trusts are reserved: they follow work.enabled, network.relay_service and network.authorities. Changes made with p2pnode
+	// tags override this setting until p2pnode tags reset.
+	Tags map[string]string `toml:"tags" reload:"true" flag:"tag" help:"labels advertised to all members, at most 512 bytes in total"`
 
-	// IdentityFile is the path of the Ed25519 key file, relative to the data directory; default identity.key.
-	IdentityFile string `toml:"identity_file"`
+	// IdentityFile is the path of the Ed25519 key file, relative to the data directory.
+	IdentityFile string `toml:"identity_file" default:"identity.key" help:"relative to the data directory"`
 }
 
 // NetworkConfig is the section [network].
 type NetworkConfig struct {
-	// Name identifies the network. It is part of every protocol id, topic and signature, so nodes of different networks
-	// ignore each other. 1 to 32 characters of [a-z0-9-]; default main.
-	Name string `toml:"name"`
+	// Name identifies the network. It is part of every protocol id, topic and signature, so nodes of different networks ignore each
+	// other. 1 to 32 characters of [a-z0-9-].
+	Name string `toml:"name" default:"main" flag:"network" help:"name of the network to join; nodes of other networks are ignored"`
 
-	// Listen lists 1 to 16 multiaddrs to listen on: /ip4 or /ip6 with /tcp/PORT or /udp/PORT/quic-v1. Port 0 picks a free
-	// port. Default: port 4747 on all interfaces over TCP and QUIC; in profile local, free ports on loopback. For
-	// browsers, add addresses with /tcp/PORT/ws, /tcp/PORT/wss, /udp/PORT/quic-v1/webtransport or /udp/PORT/webrtc-direct.
-	// WebSocket needs a TCP port of its own; the UDP transports can share one.
-	Listen []string `toml:"listen"`
+	// Listen lists the multiaddrs to listen on: /ip4 or /ip6 with /tcp/PORT or /udp/PORT/quic-v1. Port 0 picks a free port. For
+	// browsers, add addresses with /tcp/PORT/ws, /tcp/PORT/wss, /udp/PORT/quic-v1/webtransport or /udp/PORT/webrtc-direct. WebSocket
+	// needs a TCP port of its own; the UDP transports can share one.
+	Listen []string `toml:"listen" range:"1 to 16" default:"/ip4/0.0.0.0/tcp/4747,/ip4/0.0.0.0/udp/4747/quic-v1,/ip6/::/tcp/4747,/ip6/::/udp/4747/quic-v1" local:"/ip4/127.0.0.1/tcp/0,/ip4/127.0.0.1/udp/0/quic-v1" flag:"listen" help:"multiaddrs to listen on, also /ws, /wss, /webtransport or /webrtc-direct for browsers"`
 
 	// TLSCert and TLSKey are the PEM files of the certificate chain and private key for /wss addresses, relative to the data
-	// directory. Default none. A renewed certificate is used within a minute.
-	TLSCert string `toml:"tls_cert"`
-	TLSKey  string `toml:"tls_key"`
+	// directory. A renewed certificate is used within a minute.
+	TLSCert string `toml:"tls_cert" help:"PEM certificate chain; required to listen on /wss"`
+	TLSKey  string `toml:"tls_key" help:"PEM private key; required to listen on /wss"`
 
-	// ListenStrict makes it an error if any listen address cannot be bound. If false, such an address is skipped with a
-	// warning, unless no address is left. Default true, because libp2p would skip it silently.
-	ListenStrict bool `toml:"listen_strict"`
+	// ListenStrict makes it an error if any listen address cannot be bound. If false, such an address is skipped with a warning,
+	// unless no address is left.
+	ListenStrict bool `toml:"listen_strict" default:"true" help:"fail if any listen address cannot be bound"`
 
-	// Announce lists multiaddrs, without /p2p/, to advertise instead of the detected ones. Use it when a NAT or container
-	// host forwards a port to this node. The node then considers itself reachable. At most 16; default none.
-	Announce []string `toml:"announce"`
+	// Announce lists multiaddrs, without /p2p/, to advertise instead of the detected ones. Use it when a NAT or container host
+	// forwards a port to this node. The node then considers itself reachable.
+	Announce []string `toml:"announce" range:"0 to 16" flag:"announce" help:"multiaddrs to advertise instead of the detected ones"`
 
-	// AnnounceAdd lists multiaddrs to advertise in addition to the detected ones. If one of them is not private, the node
-	// considers itself reachable. At most 16; default none.
-	AnnounceAdd []string `toml:"announce_add"`
+	// AnnounceAdd lists multiaddrs to advertise in addition to the detected ones. If one of them is not private, the node considers
+	// itself reachable.
+	AnnounceAdd []string `toml:"announce_add" range:"0 to 16" flag:"announce-add" help:"multiaddrs to advertise in addition to the detected ones"`
 
-	// NoAnnounce lists IP prefixes that are never advertised, such as 10.0.0.0/8. At most 64; default none, or in profile
-	// wan the private, loopback and link-local prefixes. Shorten that list for a WAN that uses such addresses.
-	NoAnnounce []string `toml:"no_announce"`
+	// NoAnnounce lists IP prefixes that are never advertised, such as 10.0.0.0/8. Profile wan lists the private, loopback and
+	// link-local prefixes of the IANA special-purpose registries. Shorten that list for a WAN that uses such addresses.
+	NoAnnounce []string `toml:"no_announce" range:"0 to 64" wan:"10.0.0.0/8,100.64.0.0/10,127.0.0.0/8,169.254.0.0/16,172.16.0.0/12,192.168.0.0/16,::1/128,fc00::/7,fe80::/10" flag:"no-announce" help:"IP prefixes that are never advertised, such as 10.0.0.0/8"`
 
-	// Relay controls whether peers can reach this node through circuit relays. auto, the default, uses relays unless the
-	// node is known to be directly reachable; only uses them from the start, for a node that is known to be unreachable; off
-	// neither accepts nor dials relayed connections. Profile local requires off.
-	Relay string `toml:"relay"`
+	// Relay controls whether peers can reach this node through circuit relays. auto uses relays unless the node is known to be
+	// directly reachable; only uses them from the start, for a node that is known to be unreachable; off neither accepts nor dials
+	// relayed connections. Profile local requires off.
+	Relay string `toml:"relay" choices:"auto,only,off" default:"auto" local:"off" flag:"relay" help:"whether peers may reach this node through relays"`
 
-	// RelayService makes this node relay connections between members, with no limit on duration or bytes. Enable it on a
-	// publicly reachable node. Default false. The relay carries all traffic of each relayed connection in both directions,
-	// and grants up to MaxPeers reservations. It also serves AutoNAT v1, which other libp2p programs use to test their
-	// reachability.
-	RelayService bool `toml:"relay_service"`
+	// RelayService makes this node relay connections between members, with no limit on duration or bytes. Enable it on a publicly
+	// reachable node. The relay carries all traffic of each relayed connection in both directions, and grants up to MaxPeers
+	// reservations. It also serves AutoNAT v1, which other libp2p programs use to test their reachability.
+	RelayService bool `toml:"relay_service" flag:"relay-service" help:"act as a relay for other members; the node must be publicly reachable"`
 
-	// HolePunching upgrades relayed connections to direct ones where the NATs allow it. Default true; false in profile
-	// local.
-	HolePunching bool `toml:"hole_punching"`
+	// HolePunching upgrades relayed connections to direct ones where the NATs allow it.
+	HolePunching bool `toml:"hole_punching" default:"true" local:"false" help:"upgrade relayed connections to direct ones"`
 
 	// Bootstrap lists the nodes to join the network through, each as HOST:PORT or a multiaddr. With /p2p/, only that peer is
-	// accepted at the address; without it, every address of the name is tried. They are retried indefinitely.
-	// At most 256; default none, for the first node of a network or one that finds its peers by mDNS.
-	Bootstrap []string `toml:"bootstrap"`
+	// accepted at the address; without it, every address of the name is tried. They are retried indefinitely. Leave it empty on the
+	// first node of a network or one that finds its peers by mDNS.
+	Bootstrap []string `toml:"bootstrap" range:"0 to 256" reload:"true" flag:"bootstrap" help:"nodes to join through: HOST:PORT or multiaddrs"`
 
-	// Authorities lists the peer ids of the nodes whose access lists define who may join. At most 16; default none, which
-	// makes the network open to anyone. All nodes of a network must list the same authorities, except while one is being
-	// replaced by a successor that it has named.
-	Authorities []string `toml:"authorities"`
+	// Authorities lists the peer ids of the nodes whose access lists define who may join. An empty list makes the network open to
+	// anyone. All nodes of a network must list the same authorities, except while one is being replaced by a successor that it has
+	// named.
+	Authorities []string `toml:"authorities" range:"0 to 16" unit:"peer" flag:"authority" help:"peer IDs of the nodes that manage the access list; empty: open network"`
 
-	// Topics lists the state topics to join: 1 to 16 names, each 1 to 32 characters of [a-z0-9-]; default main. The first is
-	// used when a request names no topic. Every node also joins the topic members. A node keeps the whole state of each
-	// topic in memory.
-	Topics []string `toml:"topics"`
+	// Topics lists the state topics to join, each 1 to 32 characters of [a-z0-9-]. The first is used when a request names no topic.
+	// Every node also joins the topic members. A node keeps the whole state of each topic in memory.
+	Topics []string `toml:"topics" range:"1 to 16" default:"main" reload:"true" flag:"topic" help:"state topics to join; the first is the default"`
 
-	// MDNS enables peer discovery on the local link by multicast DNS. Default true in profile lan, otherwise false. Profile
-	// local does not allow it, because no traffic may leave the machine.
-	MDNS bool `toml:"mdns"`
+	// MDNS enables peer discovery on the local link by multicast DNS. Profile local does not allow it, because no traffic may leave
+	// the machine.
+	MDNS bool `toml:"mdns" default:"true" local:"false" wan:"false" help:"discover nodes on the local network"`
 
-	// UPnP asks the gateway to forward the listen ports, by UPnP or NAT-PMP. Default true; false in profile local.
-	UPnP bool `toml:"upnp"`
+	// UPnP asks the gateway to forward the listen ports, by UPnP or NAT-PMP.
+	UPnP bool `toml:"upnp" default:"true" local:"false" help:"request port mappings from the NAT gateway"`
 
-	// Coordinates makes this node compute and publish a network coordinate, from which any member can estimate the round-trip
-	// time between two members that have one (p2pnode rtt). It costs one small probe of a connected peer every 2s, and at most
-	// one update a minute after the first minute. Default false.
-	Coordinates bool `toml:"coordinates"`
+	// Coordinates makes this node compute and publish a network coordinate, from which any member can estimate the round-trip time
+	// between two members that have one (p2pnode rtt). It costs one small probe of a connected peer every 2s, and at most one update
+	// a minute after the first minute.
+	Coordinates bool `toml:"coordinates" flag:"coordinates" help:"measure and publish a network coordinate, for p2pnode rtt"`
 
-	// MaxPeers is the number of connections above which the least useful ones are closed. LowPeers to 10,000; default 64
-	// (guess). Inbound connections are limited to twice this number; one public address may use a third of that limit, and
-	// one subnet (IPv4 /24, IPv6 /48) two thirds. An idle connection costs about 5 B/s (libp2p keep-alives, measured), and
-	// 16 connections cost 2 to 3 MiB of memory (measured on idle hosts with the DHT).
-	MaxPeers int `toml:"max_peers"`
+	// MaxPeers is the number of connections above which the least useful ones are closed. The default is a guess. Inbound
+	// connections are limited to twice this number; one public address may use a third of that limit, and one subnet (IPv4 /24, IPv6
+	// /48) two thirds. An idle connection costs about 5 B/s (libp2p keep-alives, measured), and 16 connections cost 2 to 3 MiB of
+	// memory (measured on idle hosts with the DHT).
+	MaxPeers int `toml:"max_peers" range:"1 to 10000" default:"64" help:"start closing connections above this number"`
 
-	// LowPeers is the number of connections that remain after trimming. 1 to MaxPeers; default 16, twice the degree of the
+	// LowPeers is the number of connections that remain after trimming, at most MaxPeers. The default is twice the degree of the
 	// overlay.
-	LowPeers int `toml:"low_peers"`
+	LowPeers int `toml:"low_peers" range:"1 to 10000" default:"16" help:"stop closing connections at this number"`
 }
 
 // MembershipConfig is the section [membership], which tunes failure detection.
 type MembershipConfig struct {
-	// BeatInterval is the time between heartbeats (beats) to each neighbour. 200ms to 10s; default 700ms, which detects a
-	// failure in about 2 s and costs 0.7 KB/s (measured in simulation). Raising it saves traffic and delays detection
-	// proportionally.
-	BeatInterval time.Duration `toml:"beat_interval"`
+	// BeatInterval is the time between heartbeats (beats) to each neighbour. The default detects a failure in about 2 s and costs
+	// 0.7 KB/s (measured in simulation). Raising it saves traffic and delays detection proportionally.
+	BeatInterval time.Duration `toml:"beat_interval" range:"200ms to 10s" default:"700ms" help:"time between heartbeats"`
 
-	// BeatBudget is the bandwidth for relaying other members' heartbeats, in bytes per second. 32 to 1,048,576; default 256,
-	// a sixth of an idle node's outgoing traffic; Quiet sets it to 32. A member that fails together with all its neighbours
-	// is detected after three relay periods. A period is members x 87 B / BeatBudget, at least 5s, and up to a third longer
-	// in large networks. Raising the budget on all nodes shortens it.
-	BeatBudget int `toml:"beat_budget"`
+	// BeatBudget is the bandwidth for relaying other members' heartbeats, in bytes per second. The default is a sixth of an idle
+	// node's outgoing traffic; Quiet sets it to 32. A member that fails together with all its neighbours is detected after three
+	// relay periods. A period is members x 87 B / BeatBudget, at least 5s, and up to a third longer in large networks. Raising the
+	// budget on all nodes shortens it.
+	BeatBudget int `toml:"beat_budget" range:"32 to 1048576" unit:"B/s" default:"256" help:"bandwidth for relaying other members' heartbeats, the same on all nodes"`
 
 	// Quiet reduces the traffic and wake-ups of an idle node at the cost of slower failure detection, for metered links and
-	// battery-powered machines. Default false. A quiet node sends heartbeats every 3s (or BeatInterval, if longer) to 3 to 6
-	// neighbours instead of 4 to 8, and runs anti-entropy every minute (or Gossip.AntiEntropy, if longer). It slows down the
-	// gossipsub heartbeat, heartbeat relaying and peer exchange, and trims connections above 16 (or MaxPeers, if lower).
-	// Rumors are still forwarded immediately. A crashed process, whose machine refuses connections, is declared dead in 1 to
-	// 5 s instead of 1 s. A silent machine is suspected after 9 s and declared dead after 16 s, instead of 2 and 5 s
-	// (measured in virtual time). Nodes of one network may differ in this setting, because each node signs its own interval
-	// and is monitored accordingly.
-	Quiet bool `toml:"quiet"`
+	// battery-powered machines. A quiet node sends heartbeats every 3s (or BeatInterval, if longer) to 3 to 6 neighbours instead of
+	// 4 to 8, and runs anti-entropy every minute (or Gossip.AntiEntropy, if longer). It slows down the gossipsub heartbeat,
+	// heartbeat relaying and peer exchange, and trims connections above 16 (or MaxPeers, if lower). Rumors are still forwarded
+	// immediately. A crashed process, whose machine refuses connections, is declared dead in 1 to 5 s instead of 1 s. A silent
+	// machine is suspected after 9 s and declared dead after 16 s, instead of 2 and 5 s (measured in virtual time). Nodes of one
+	// network may differ in this setting, because each node signs its own interval and is monitored accordingly.
+	Quiet bool `toml:"quiet" flag:"quiet-node" help:"reduce idle traffic at the cost of slower failure detection"`
 
-	// PhiSuspect is the phi (suspicion level) above which a silent member is accused. 1 to 100; default 8, as in Cassandra,
-	// which with regular heartbeats is exactly three intervals. Each further interval adds 4 to phi, so raising the
-	// threshold by 4 waits one interval longer. Values below 8 speed up detection only for members whose heartbeats have
-	// jitter.
-	PhiSuspect float64 `toml:"phi_suspect"`
+	// PhiSuspect is the phi (suspicion level) above which a silent member is accused. The default is Cassandra's, which with regular
+	// heartbeats is exactly three intervals. Each further interval adds 4 to phi, so raising the threshold by 4 waits one interval
+	// longer. Values below 8 speed up detection only for members whose heartbeats have jitter.
+	PhiSuspect float64 `toml:"phi_suspect" range:"1 to 100" default:"8" help:"phi above which a silent member is suspected"`
 
-	// SuspicionMin is the minimum time an accused member has to refute the accusation before it is declared dead. 2.5s to
-	// 10m; default 2.5s. Profiles local and lan use 200ms instead if the member's port refuses connections from both the
-	// accusers and this node. Raising it tolerates slower members but detects dead ones later.
-	SuspicionMin time.Duration `toml:"suspicion_min"`
+	// SuspicionMin is the minimum time an accused member has to refute the accusation before it is declared dead. Profiles local and
+	// lan use 200ms instead if the member's port refuses connections from both the accusers and this node. Raising it tolerates
+	// slower members but detects dead ones later.
+	SuspicionMin time.Duration `toml:"suspicion_min" range:"2.5s to 10m" default:"2.5s" help:"minimum time for a suspect to refute"`
 
-	// ForgetAfter is how long the state of a dead or departed member is kept. 1m to 720h, which is the length of the
-	// quarantine that follows; default 24h. Except in an open wan network, this node's own downtime does not count, and the state
-	// stays for as long as it has shared keys that no node has adopted: see StateConfig.Keep.
-	ForgetAfter time.Duration `toml:"forget_after"`
+	// ForgetAfter is how long the state of a dead or departed member is kept. The maximum is the length of the quarantine that
+	// follows. Except in an open wan network, this node's own downtime does not count, and the state stays for as long as it has
+	// shared keys that no node has adopted: see StateConfig.Keep.
+	ForgetAfter time.Duration `toml:"forget_after" range:"1m to 720h" default:"24h" help:"time until a dead member's state is dropped"`
 
-	// MaxClockSkew is the wall-clock difference at which the node warns. 1s to 24h; default 60s. Clock skew never loses or
-	// rejects a write. Raising the limit hides warnings about wrong displayed times and keys that expire early or late.
-	MaxClockSkew time.Duration `toml:"max_clock_skew"`
+	// MaxClockSkew is the wall-clock difference at which the node warns. Clock skew never loses or rejects a write. Raising the
+	// limit hides warnings about wrong displayed times and keys that expire early or late.
+	MaxClockSkew time.Duration `toml:"max_clock_skew" range:"1s to 24h" default:"1m" help:"clock difference that triggers a warning"`
 }
 
 // GossipConfig is the section [gossip].
 type GossipConfig struct {
-	// MeshSize is gossipsub's D: the number of peers to which each topic's rumors are pushed. 2 to 12; default 6 (gossipsub
-	// v1.1). Each increment costs one more copy of every rumor; in small networks it adds robustness, not speed.
-	MeshSize int `toml:"mesh_size"`
+	// MeshSize is gossipsub's D: the number of peers to which each topic's rumors are pushed. The default is that of gossipsub v1.1.
+	// Each increment costs one more copy of every rumor; in small networks it adds robustness, not speed.
+	MeshSize int `toml:"mesh_size" range:"2 to 12" default:"6" help:"number of peers that rumors are pushed to"`
 
-	// AntiEntropy is the maximum interval between state comparisons with a peer. 1s to 10m; default 10s (guess: it is a
-	// fallback, because the node syncs immediately with a neighbour whose heartbeat shows different state). While the
-	// heartbeats of enough neighbours show identical state, they count as comparisons, and the node syncs with another peer
-	// only about once a minute.
-	AntiEntropy time.Duration `toml:"anti_entropy"`
+	// AntiEntropy is the maximum interval between state comparisons with a peer. The default is a guess: it is a fallback, because
+	// the node syncs immediately with a neighbour whose heartbeat shows different state. While the heartbeats of enough neighbours
+	// show identical state, they count as comparisons, and the node syncs with another peer only about once a minute.
+	AntiEntropy time.Duration `toml:"anti_entropy" range:"1s to 10m" default:"10s" help:"maximum interval between state comparisons"`
 
-	// Mode selects how changes reach and leave this node: push-pull or pull; default push-pull, which an empty value also
-	// selects. With push-pull, rumors push each change at once, and anti-entropy repairs what they miss. With pull, the node
-	// joins no gossipsub topic and relies on anti-entropy. That saves the duplicates of rumors, but each hop takes about two
-	// heartbeat intervals, also for news of failures. Nodes of one network may differ in this setting.
-	Mode string `toml:"mode"`
+	// Mode selects how changes reach and leave this node. With push-pull, rumors push each change at once, and anti-entropy repairs
+	// what they miss. With pull, the node joins no gossipsub topic and relies on anti-entropy. That saves the duplicates of rumors,
+	// but each hop takes about two heartbeat intervals, also for news of failures. Push alone could not repair a lost message. Nodes
+	// of one network may differ in this setting.
+	Mode string `toml:"mode" choices:"push-pull,pull" default:"push-pull" zero:"default" help:"whether rumors push changes, or anti-entropy alone pulls them"`
 }
 
 // StateConfig is the section [state].
 type StateConfig struct {
-	// TombstoneTTL is how long this node keeps the tombstones of its own deletions. 1m to 8760h; default 168h. A replica
-	// that was offline for longer needs a full snapshot. Each tombstone costs the bytes of its key until it expires.
-	TombstoneTTL time.Duration `toml:"tombstone_ttl"`
+	// TombstoneTTL is how long this node keeps the tombstones of its own deletions. A replica that was offline for longer needs a
+	// full snapshot. Each tombstone costs the bytes of its key until it expires.
+	TombstoneTTL time.Duration `toml:"tombstone_ttl" range:"1m to 8760h" default:"168h" help:"how long deletions are remembered"`
 
-	// MaxMemory is the memory budget for the state of all members, in MiB. 4 to 65,536; default 256, enough for about
-	// 700,000 small keys; 16 in profile wan, enough for about 3,500 nodes with little state. The p2pnode command defaults
-	// to 256 in profile wan too if Network.Authorities is set, and lowers the default to a quarter of a container's memory
-	// limit, but not below 16. When the budget is full, new owners are rejected, and an established owner evicts those that
-	// have been known for less than half as long. In an open network, anyone who can connect can make the node use the
-	// whole budget.
-	MaxMemory int `toml:"max_memory"`
+	// MaxMemory is the memory budget for the state of all members, in MiB. 256 is enough for about 700,000 small keys, and 16 for
+	// about 3,500 nodes with little state. The p2pnode command defaults to 256 in profile wan too if Network.Authorities is set, and
+	// lowers the default to a quarter of a container's memory limit, but not below 16. When the budget is full, new owners are
+	// rejected, and an established owner evicts those that have been known for less than half as long. In an open network, anyone
+	// who can connect can make the node use the whole budget.
+	MaxMemory int `toml:"max_memory" range:"4 to 65536" unit:"MiB" default:"256" wan:"16" help:"memory limit for the state of all members (by default at most a quarter of a container's)"`
 
-	// History is the number of previous values kept in memory for each key, for state history and state revert. 1 to 64;
-	// default 8 (guess). The history of a topic takes at most 4 MiB.
-	History int `toml:"history"`
+	// History is the number of previous values kept in memory for each key, for state history and state revert. The default is a
+	// guess. The history of a topic takes at most 4 MiB.
+	History int `toml:"history" range:"1 to 64" default:"8" help:"number of earlier values kept for each key"`
 
-	// Keep makes this node adopt the shared keys of dead or departed members, so that the keys outlive their writer. It
-	// adopts at most a quarter of its quota per topic, and nothing while more than half of MaxMemory is used. Default
-	// true; false in profile wan, where it would also preserve keys written by unknown nodes indefinitely. The p2pnode
-	// command defaults to true in profile wan if Network.Authorities is set.
-	Keep bool `toml:"keep"`
+	// Keep makes this node adopt the shared keys of dead or departed members, so that the keys outlive their writer. It adopts at
+	// most a quarter of its quota per topic, and nothing while more than half of MaxMemory is used. It is off in profile wan, where
+	// it would also preserve keys written by unknown nodes indefinitely. The p2pnode command defaults to true in profile wan if
+	// Network.Authorities is set.
+	Keep bool `toml:"keep" default:"true" wan:"false" help:"adopt the shared keys of dead or departed members; in profile wan, on by default only with authorities"`
 
-	// KeepAfter is how long a member must have been dead or departed before its keys are adopted. 1s to 360h, or 0 for the
-	// default of 1h (guess: longer than a reboot). It is capped at half of Membership.ForgetAfter.
-	KeepAfter time.Duration `toml:"keep_after"`
+	// KeepAfter is how long a member must have been dead or departed before its keys are adopted. The default is a guess: longer
+	// than a reboot. It is capped at half of Membership.ForgetAfter.
+	KeepAfter time.Duration `toml:"keep_after" range:"1s to 360h" default:"1h" zero:"default" help:"how long a member must be gone first (capped at half of forget_after)"`
 }
 
 // BroadcastConfig is the section [broadcast].
 type BroadcastConfig struct {
-	// Retention is how long this node's events stay available to subscribers that start late or are disconnected. 10s to 24h,
-	// or 0 for the default of 10m (guess: it outlasts a reboot or a short partition). Events are dropped earlier if the node
-	// sends more than 256 KiB of them in that time.
-	Retention time.Duration `toml:"retention"`
+	// Retention is how long this node's events stay available to subscribers that start late or are disconnected. The default is a
+	// guess: it outlasts a reboot or a short partition. Events are dropped earlier if the node sends more than 256 KiB of them in
+	// that time.
+	Retention time.Duration `toml:"retention" range:"10s to 24h" default:"10m" zero:"default" help:"how long this node's events stay available to late subscribers"`
 
-	// From lists the peer ids whose events are delivered on this node, in addition to its own. At most 256; default none, which
-	// delivers the events of all members. Set it in an open network, where anyone can send events.
-	From []string `toml:"from"`
+	// From lists the peer ids whose events are delivered on this node, in addition to its own. An empty list delivers the events of
+	// all members. Set it in an open network, where anyone can send events. The maximum is the number of causes that an event can
+	// have, so a causal send cannot fail.
+	From []string `toml:"from" range:"0 to 256" unit:"peer" help:"peer IDs whose events are delivered, in addition to this node's own; empty for all"`
 }
 
 // ConsensusConfig is the section [consensus], which sets up the voter group behind locks and total-order broadcast.
 type ConsensusConfig struct {
-	// Voters lists the peer ids of the nodes that found the group. At most 7; use 3 or 5. Default none, which turns
-	// consensus off. The list must be the same on those nodes, and founding needs them all. Every other node that uses the
-	// group needs it too, to learn the present voters. Editing it does not change a founded group: use p2pnode consensus add
-	// and remove.
-	Voters []string `toml:"voters"`
+	// Voters lists the peer ids of the nodes that found the group. Use 3 or 5. An empty list turns consensus off. The list must be
+	// the same on those nodes, and founding needs them all. Every other node that uses the group needs it too, to learn the present
+	// voters. Editing it does not change a founded group: use p2pnode consensus add and remove.
+	Voters []string `toml:"voters" range:"0 to 7" unit:"peer" help:"peer IDs of the 3 or 5 nodes that found the group behind locks and total order; the same on all nodes"`
 
-	// Clients lists the peer ids that a voter lets take locks and send total-order events in an open network, in addition to
-	// the voters. At most 256; default none. Any peer may read. In profile local every peer is a client, and with
-	// Network.Authorities every member is.
-	Clients []string `toml:"clients"`
+	// Clients lists the peer ids that a voter lets take locks and send total-order events in an open network, in addition to the
+	// voters. Any peer may read. In profile local every peer is a client, and with Network.Authorities every member is.
+	Clients []string `toml:"clients" range:"0 to 256" unit:"peer" help:"on a voter in an open network: peer IDs that may take locks and send, in addition to the voters"`
 
-	// Topic is the state topic on which the voters publish the leader, the lock holders and the records. It must be the same
-	// on all nodes. Default empty, which means the first of Network.Topics.
-	Topic string `toml:"topic"`
+	// Topic is the state topic on which the voters publish the leader, the lock holders and the records. It must be the same on all
+	// nodes. Empty means the first of Network.Topics.
+	Topic string `toml:"topic" help:"topic on which the voters publish; empty: the first of network.topics"`
 
-	// ElectionTimeout is how long a voter waits for a silent leader before it starts an election; the failure detector can
-	// start one sooner. 200ms to 6s; default 1s, as in etcd, and 3s in profile wan. It should be the same on all nodes and at
-	// least ten round trips between voters. Requests fail after five times as long without a leader.
-	ElectionTimeout time.Duration `toml:"election_timeout"`
+	// ElectionTimeout is how long a voter waits for a silent leader before it starts an election; the failure detector can start one
+	// sooner. The default is etcd's. It should be the same on all nodes and at least ten round trips between voters. Requests fail
+	// after five times as long without a leader.
+	ElectionTimeout time.Duration `toml:"election_timeout" range:"200ms to 6s" default:"1s" wan:"3s" zero:"default" help:"how long voters wait for a silent leader"`
 }
 
 // WorkConfig is the section [work].
 type WorkConfig struct {
-	// Enabled makes this node work on jobs. Default false; true in profile local. Any node can submit jobs regardless of
-	// this setting.
-	Enabled bool `toml:"enabled"`
+	// Enabled makes this node work on jobs. Any node can submit jobs regardless of this setting.
+	Enabled bool `toml:"enabled" local:"true" reload:"true" help:"work on jobs"`
 
-	// Threads is the number of ranges searched in parallel. 0 to 1,024; default 0, which means one less than the number of
-	// cores, but at least one.
-	Threads int `toml:"threads"`
+	// Threads is the number of ranges searched in parallel. 0 means one less than the number of cores, but at least one.
+	Threads int `toml:"threads" range:"0 to 1024" reload:"true" help:"ranges searched in parallel (0: the number of cores minus one)"`
 
-	// Submitters lists the peer ids whose jobs this node works on, in addition to its own. At most 256; default none. In
-	// profile local the node accepts jobs from any submitter.
-	Submitters []string `toml:"submitters"`
+	// Submitters lists the peer ids whose jobs this node works on, in addition to its own. In profile local the node accepts jobs
+	// from any submitter.
+	Submitters []string `toml:"submitters" range:"0 to 256" unit:"peer" reload:"true" help:"peer IDs whose jobs this node works on, in addition to its own"`
 
-	// Programs are the programs that exec jobs may run on this node. At most 64; default none. Only config.toml can set them,
-	// as tables [[work.program]].
-	Programs []ProgramConfig `toml:"program"`
+	// Programs are the programs that exec jobs may run on this node. Only config.toml can set them, as tables [[work.program]].
+	Programs []ProgramConfig `toml:"program" range:"0 to 64" reload:"true"`
 }
 
 // APIConfig is the section [api].
@@ -322,95 +314,36 @@ type APIConfig struct {
 	// Listen is the address of the HTTP API: "unix:" for a socket with mode 0600 at the default path (see Paths),
 	// "unix:PATH" for a socket elsewhere, "tcp://127.0.0.1:PORT" for a loopback port, "https://HOST:PORT" for remote access,
 	// or "off". Default "unix:". A socket path can be at most 107 bytes.
-	Listen string `toml:"listen"`
+	Listen string `toml:"listen" default:"unix:" flag:"api" help:"API listen address: unix:, unix:PATH, tcp://127.0.0.1:PORT, https://HOST:PORT or off"`
 
 	// TokenFile is the path, relative to the data directory, of the file of tokens accepted over TCP. Each line is
 	// NAME:SCOPE:SHA256, where SCOPE is read, write or admin. Default none; required with tcp and https. It is read at
 	// startup.
-	TokenFile string `toml:"token_file"`
+	TokenFile string `toml:"token_file" help:"one NAME:SCOPE:SHA256 per line (scope: read | write | admin); required for tcp and https"`
 
 	// TLSCert and TLSKey are the PEM files of the https certificate chain and its private key, relative to the data
 	// directory. Default none. They are read at startup.
-	TLSCert string `toml:"tls_cert"`
-	TLSKey  string `toml:"tls_key"`
+	TLSCert string `toml:"tls_cert" help:"PEM certificate chain; required for https"`
+	TLSKey  string `toml:"tls_key" help:"PEM private key; required for https"`
 }
 
 // MetricsConfig is the section [metrics].
 type MetricsConfig struct {
-	// Listen is the HOST:PORT on which /metrics, /livez and /readyz are served without authentication, for monitoring and
-	// probes. The listener keeps at most 64 connections and closes the oldest to accept another. Default none: these routes
-	// are served only by the API.
-	Listen string `toml:"listen"`
+	// Listen is the HOST:PORT on which /metrics, /livez and /readyz are served without authentication, for monitoring and probes.
+	// The listener keeps at most 64 connections and closes the oldest to accept another. If it is empty, these routes are served
+	// only by the API.
+	Listen string `toml:"listen" flag:"metrics" help:"HOST:PORT that serves /metrics, /livez and /readyz without a token; empty: disabled"`
 }
 
 // LogConfig is the section [log]. Logs go to stderr.
 type LogConfig struct {
-	// Level is the minimum level that is logged: debug, info, warn or error; default info. libp2p, pubsub and the DHT log only
-	// errors, except at level debug, which includes all their messages. The environment variable GOLOG_LOG_LEVEL overrides that for
-	// single subsystems, as in GOLOG_LOG_LEVEL=dht=debug.
-	Level string `toml:"level"`
+	// Level is the minimum level that is logged. libp2p, pubsub and the DHT log only errors, except at level debug, which includes
+	// all their messages. The environment variable GOLOG_LOG_LEVEL overrides that for single subsystems, as in
+	// GOLOG_LOG_LEVEL=dht=debug.
+	Level string `toml:"level" choices:"debug,info,warn,error" default:"info" reload:"true" flag:"log-level" help:"log level"`
 
-	// Format is text or json; default text. With json, changes of a member's status are logged instead of printed.
-	Format string `toml:"format"`
-}
-
-// DefaultConfig returns the default configuration of a profile. An unknown profile gets the defaults of lan, and Validate
-// reports it.
-func DefaultConfig(profile string) Config {
-	c := Config{
-		Profile: profile,
-		Node:    NodeConfig{Tags: map[string]string{}, IdentityFile: "identity.key"},
-		Network: NetworkConfig{
-			Name: "main",
-			Listen: []string{
-				"/ip4/0.0.0.0/tcp/4747", "/ip4/0.0.0.0/udp/4747/quic-v1",
-				"/ip6/::/tcp/4747", "/ip6/::/udp/4747/quic-v1",
-			},
-			ListenStrict: true,
-			Announce:     []string{},
-			AnnounceAdd:  []string{},
-			NoAnnounce:   []string{},
-			Relay:        RelayAuto,
-			HolePunching: true,
-			Bootstrap:    []string{},
-			Authorities:  []string{},
-			Topics:       []string{"main"},
-			MDNS:         true,
-			UPnP:         true,
-			MaxPeers:     64,
-			LowPeers:     16,
-		},
-		Membership: MembershipConfig{
-			BeatInterval: 700 * time.Millisecond,
-			BeatBudget:   256,
-			PhiSuspect:   8,
-			SuspicionMin: 2500 * time.Millisecond,
-			ForgetAfter:  24 * time.Hour,
-			MaxClockSkew: time.Minute,
-		},
-		Gossip:    GossipConfig{MeshSize: 6, AntiEntropy: 10 * time.Second, Mode: GossipPushPull},
-		State:     StateConfig{TombstoneTTL: 168 * time.Hour, MaxMemory: 256, History: 8, Keep: true, KeepAfter: time.Hour},
-		Broadcast: BroadcastConfig{Retention: 10 * time.Minute, From: []string{}},
-		Consensus: ConsensusConfig{Voters: []string{}, Clients: []string{}, ElectionTimeout: time.Second},
-		Work:      WorkConfig{Submitters: []string{}, Programs: []ProgramConfig{}},
-		API:       APIConfig{Listen: "unix:"},
-		Log:       LogConfig{Level: "info", Format: "text"},
-
-		Handlers: []handler.Config{},
-	}
-	switch profile {
-	case ProfileLocal:
-		c.Network.Listen = []string{"/ip4/127.0.0.1/tcp/0", "/ip4/127.0.0.1/udp/0/quic-v1"}
-		c.Network.MDNS, c.Network.UPnP = false, false
-		c.Network.Relay, c.Network.HolePunching = RelayOff, false
-		c.Work.Enabled = true
-	case ProfileWAN:
-		c.Network.MDNS = false
-		c.Network.NoAnnounce = slices.Clone(privatePrefixes[:])
-		c.State.Keep, c.State.MaxMemory = false, 16
-		c.Consensus.ElectionTimeout = 3 * time.Second
-	}
-	return c
+	// Format is the format of log records. With json, changes of a member's status are logged instead of printed.
+	Format string `toml:"format" choices:"text,json" default:"text" flag:"log-format" help:"log format"`
 }
 
 // IdentityPath returns the path of the identity file.

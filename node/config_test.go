@@ -35,7 +35,7 @@ func TestLocalProfileStaysOnTheMachine(t *testing.T) {
 	c.Network.Listen = append(c.Network.Listen, "/ip4/0.0.0.0/tcp/0")
 	c.Network.MDNS, c.Network.UPnP, c.Network.Relay, c.Network.RelayService, c.Network.HolePunching = true, true, RelayAuto, true, true
 	require.Equal(t, []string{
-		"network.listen", "network.mdns", "network.upnp", "network.relay", "network.relay_service", "network.hole_punching",
+		"network.listen", "network.relay", "network.relay_service", "network.hole_punching", "network.mdns", "network.upnp",
 	}, faultFields(t, c.Validate()))
 }
 

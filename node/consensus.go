@@ -15,12 +15,8 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/p2phost"
 )
 
-const (
-	// maxConsensusClients bounds ConsensusConfig.Clients.
-	maxConsensusClients = 256
-	// voterConnections is the number of inbound connections that a voter accepts beyond the usual limit, for its clients (guess).
-	voterConnections = 256
-)
+// voterConnections is the number of inbound connections that a voter accepts beyond the usual limit, for its clients (guess).
+const voterConnections = 256
 
 // Consensus returns the node's access to the voter group, which provides locks and the total-order log. It is never nil: without
 // consensus.voters, its requests fail with consensus.ErrNotConfigured.
@@ -62,15 +58,10 @@ func (n *Node) consensusResources(self peer.ID) (extra []p2phost.Allowance) {
 }
 
 func (v *validator) consensus(c *ConsensusConfig, topics []string) {
-	v.peers("consensus.voters", c.Voters, consensus.MaxVoters)
 	for i, id := range c.Voters {
 		v.require(!slices.Contains(c.Voters[:i], id), "consensus.voters", strconv.Quote(id), "is listed twice")
 	}
-	v.peers("consensus.clients", c.Clients, maxConsensusClients)
 	v.require(c.Topic == "" || slices.Contains(topics, c.Topic), "consensus.topic", strconv.Quote(c.Topic), "must be one of network.topics")
-	if c.ElectionTimeout != 0 {
-		number(v, "consensus.election_timeout", c.ElectionTimeout, consensus.MinElectionTimeout, consensus.MaxElectionTimeout)
-	}
 }
 
 // consensusChecks returns the health check of the group, or nil if no voters are configured.

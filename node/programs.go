@@ -15,11 +15,8 @@ import (
 	"github.com/p2pnode/p2pnode/nonce/worker"
 )
 
-// Limits of the tables [[work.program]]. Both are guesses.
-const (
-	maxPrograms    = 64
-	programTimeout = 10 * time.Minute
-)
+// programTimeout is the default of ProgramConfig.Timeout (guess).
+const programTimeout = 10 * time.Minute
 
 // ProgramConfig is a program that exec jobs may run on this node: a table [[work.program]] of config.toml.
 type ProgramConfig struct {
@@ -35,7 +32,6 @@ type ProgramConfig struct {
 }
 
 func (v *validator) programs(all []ProgramConfig) {
-	v.count("work.program", len(all), 0, maxPrograms)
 	for i, c := range all {
 		field := fmt.Sprintf("work.program[%d].", i+1)
 		v.require(nonce.CheckProgramName(c.Name) == nil, field+"name", strconv.Quote(c.Name), "must be 1 to 32 characters from a-z, 0-9 and -")

@@ -1,15 +1,14 @@
-// This file holds the validation of a Config.
+// This file holds the validation of a Config beyond its tags: the syntax of values, and rules that relate several settings.
 
 package node
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"net"
 	"net/netip"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -27,13 +26,9 @@ import (
 )
 
 const (
-	maxNodeName   = 64  // bytes
-	maxTags       = 512 // bytes, all names and values together
-	maxTopics     = 16
-	maxListen     = 16
-	maxNoAnnounce = 64
-	maxBootstrap  = 256
-	maxSubmitters = 256
+	maxNodeName = 64  // bytes
+	maxTags     = 512 // bytes, all names and values together
+	maxTopics   = 16
 
 	maxAuthorities = 16
 	maxSocketPath  = 107 // bytes: sun_path of unix(7) without the terminating zero
@@ -70,19 +65,27 @@ func (e *ConfigError) Error() string {
 // or the addresses of this machine.
 func (c *Config) Validate() error {
 	var v validator
-	v.require(slices.Contains([]string{ProfileLocal, ProfileLAN, ProfileWAN}, c.Profile), "profile", strconv.Quote(c.Profile), "must be local, lan or wan")
+	settings := settingsOf("", reflect.ValueOf(c).Elem())
+	for _, s := range settings {
+		v.declared(s)
+	}
 	v.node(&c.Node)
 	v.network(&c.Network, c.Profile)
-	v.tuning(c)
-	v.broadcast(&c.Broadcast)
+	v.require(c.Membership.BeatInterval%time.Millisecond == 0, "membership.beat_interval", c.Membership.BeatInterval.String(),
+		"must be a whole number of milliseconds")
+	v.require(strconv.IntSize == 64 || c.State.MaxMemory <= 1024, "state.max_memory", strconv.Itoa(c.State.MaxMemory),
+		"must be at most 1024 MiB on a 32-bit system")
 	v.consensus(&c.Consensus, c.Network.Topics)
-	v.work(&c.Work)
+	v.programs(c.Work.Programs)
 	v.api(&c.API)
 	v.require(c.Metrics.Listen == "" || namesPort(c.Metrics.Listen) && c.API.Listen != "off", "metrics.listen", strconv.Quote(c.Metrics.Listen),
 		"must be HOST:PORT with a port from 1 to 65535, and requires api.listen not to be off")
-	v.require(slices.Contains([]string{"debug", "info", "warn", "error"}, c.Log.Level), "log.level", strconv.Quote(c.Log.Level), "must be debug, info, warn or error")
-	v.require(slices.Contains([]string{"text", "json"}, c.Log.Format), "log.format", strconv.Quote(c.Log.Format), "must be text or json")
 	v.handlers(c)
+	position := func(f Fault) int {
+		key, _, _ := strings.Cut(f.Field, "[")
+		return slices.IndexFunc(settings, func(s setting) bool { return s.key == key })
+	}
+	slices.SortStableFunc(v.faults, func(a, b Fault) int { return position(a) - position(b) })
 	return v.err()
 }
 
@@ -138,7 +141,6 @@ func (v *validator) network(c *NetworkConfig, profile string) {
 	const nameRange = "must be 1 to 32 characters of a-z, 0-9 and -"
 	v.require(plainName(c.Name, ""), "network.name", strconv.Quote(c.Name), nameRange)
 
-	v.count("network.listen", len(c.Listen), 1, maxListen)
 	for _, s := range c.Listen {
 		if why := listenFault(s, profile); why != "" {
 			v.require(false, "network.listen", strconv.Quote(s), why)
@@ -146,14 +148,11 @@ func (v *validator) network(c *NetworkConfig, profile string) {
 	}
 	v.announce(c)
 	v.browsers(c)
-	v.count("network.bootstrap", len(c.Bootstrap), 0, maxBootstrap)
 	for _, s := range c.Bootstrap {
 		if _, err := bootstrap.ParseSeed(s); err != nil {
 			v.faults = append(v.faults, Fault{Field: "network.bootstrap", Value: strconv.Quote(s), Want: err.Error(), Err: err})
 		}
 	}
-	v.peers("network.authorities", c.Authorities, maxAuthorities)
-	v.count("network.topics", len(c.Topics), 1, maxTopics)
 	for i, topic := range c.Topics {
 		v.require(plainName(topic, ""), "network.topics", strconv.Quote(topic), nameRange)
 		v.require(topic != topicMembers, "network.topics", strconv.Quote(topic), "every node joins this topic automatically: remove it")
@@ -162,13 +161,10 @@ func (v *validator) network(c *NetworkConfig, profile string) {
 	v.require(!c.MDNS || profile != ProfileLocal, "network.mdns", "true", "must be false in profile local: no traffic may leave the machine")
 	v.require(!c.UPnP || profile != ProfileLocal, "network.upnp", "true", "must be false in profile local: no traffic may leave the machine")
 	v.relay(c, profile)
-	number(v, "network.max_peers", c.MaxPeers, 1, 10_000)
-	number(v, "network.low_peers", c.LowPeers, 1, 10_000)
 	v.require(c.LowPeers <= c.MaxPeers || c.MaxPeers < 1, "network.low_peers", strconv.Itoa(c.LowPeers), fmt.Sprintf("must not be above network.max_peers (%d)", c.MaxPeers))
 }
 
 func (v *validator) announce(c *NetworkConfig) {
-	v.count("network.no_announce", len(c.NoAnnounce), 0, maxNoAnnounce)
 	for _, s := range c.NoAnnounce {
 		_, err := netip.ParsePrefix(s)
 		v.require(err == nil, "network.no_announce", strconv.Quote(s), "must be an IP prefix such as 10.0.0.0/8")
@@ -177,7 +173,6 @@ func (v *validator) announce(c *NetworkConfig) {
 		field string
 		addrs []string
 	}{{"network.announce", c.Announce}, {"network.announce_add", c.AnnounceAdd}} {
-		v.count(list.field, len(list.addrs), 0, maxListen)
 		for _, s := range list.addrs {
 			why := announceFault(s)
 			if why == "" && within(prefixes(c.NoAnnounce), multiaddr.StringCast(s)) {
@@ -190,45 +185,14 @@ func (v *validator) announce(c *NetworkConfig) {
 
 func (v *validator) relay(c *NetworkConfig, profile string) {
 	const local = "must be false in profile local: no traffic may leave the machine"
-	v.require(slices.Contains([]string{RelayAuto, RelayOnly, RelayOff}, c.Relay), "network.relay", strconv.Quote(c.Relay), "must be auto, only or off")
 	v.require(c.Relay == RelayOff || profile != ProfileLocal, "network.relay", strconv.Quote(c.Relay), "must be off in profile local: no traffic may leave the machine")
 	v.require(!c.RelayService || profile != ProfileLocal, "network.relay_service", "true", local)
 	v.require(!c.HolePunching || profile != ProfileLocal, "network.hole_punching", "true", local)
 	v.require(!c.RelayService || c.Relay != RelayOnly, "network.relay_service", "true", "must be false when network.relay is only: a relay must be directly reachable")
 }
 
-func (v *validator) tuning(c *Config) {
-	number(v, "membership.beat_interval", c.Membership.BeatInterval, wire.MinBeatInterval, wire.MaxBeatInterval)
-	whole := c.Membership.BeatInterval%time.Millisecond == 0
-	v.require(whole, "membership.beat_interval", c.Membership.BeatInterval.String(), "must be a whole number of milliseconds")
-	number(v, "membership.beat_budget", c.Membership.BeatBudget, 32, 1<<20)
-	number(v, "membership.phi_suspect", c.Membership.PhiSuspect, 1, 100)
-	number(v, "membership.suspicion_min", c.Membership.SuspicionMin, 2500*time.Millisecond, 10*time.Minute)
-	number(v, "membership.forget_after", c.Membership.ForgetAfter, time.Minute, 720*time.Hour)
-	number(v, "membership.max_clock_skew", c.Membership.MaxClockSkew, time.Second, 24*time.Hour)
-	v.require(slices.Contains([]string{"", GossipPushPull, GossipPull}, c.Gossip.Mode), "gossip.mode", strconv.Quote(c.Gossip.Mode),
-		"must be push-pull or pull; push alone could not repair a lost message")
-	number(v, "gossip.mesh_size", c.Gossip.MeshSize, 2, 12)
-	number(v, "gossip.anti_entropy", c.Gossip.AntiEntropy, time.Second, 10*time.Minute)
-	number(v, "state.tombstone_ttl", c.State.TombstoneTTL, time.Minute, 8760*time.Hour)
-	const minMemory, maxMemory = 4, min(65_536, math.MaxInt>>21+1) // 1 GiB on 32-bit systems
-	v.require(minMemory <= c.State.MaxMemory && c.State.MaxMemory <= maxMemory, "state.max_memory", fmt.Sprint(c.State.MaxMemory),
-		fmt.Sprintf("must be from %d to %d MiB", minMemory, maxMemory))
-	number(v, "state.history", c.State.History, 1, 64)
-	if c.State.KeepAfter != 0 {
-		number(v, "state.keep_after", c.State.KeepAfter, time.Second, 360*time.Hour)
-	}
-}
-
-func (v *validator) work(c *WorkConfig) {
-	number(v, "work.threads", c.Threads, 0, 1024)
-	v.peers("work.submitters", c.Submitters, maxSubmitters)
-	v.programs(c.Programs)
-}
-
-// peers checks that ids holds at most the given number of valid node peer ids.
-func (v *validator) peers(field string, ids []string, most int) {
-	v.count(field, len(ids), 0, most)
+// peers checks that ids are the peer ids of nodes.
+func (v *validator) peers(field string, ids []string) {
 	for _, s := range ids {
 		id, err := peer.Decode(s)
 		if err == nil {
@@ -250,15 +214,6 @@ func (v *validator) api(c *APIConfig) {
 	v.require(!tcp || c.TokenFile != "", "api.token_file", `""`, "must name a token file when api.listen is tcp or https")
 	v.require(!encrypted || c.TLSCert != "" && c.TLSKey != "", "api.tls_cert", strconv.Quote(c.TLSCert), "must be set together with api.tls_key when api.listen is https")
 	v.require(!unix || len(path) <= maxSocketPath, "api.listen", strconv.Quote(c.Listen), fmt.Sprintf("a socket path can be at most %d bytes, and this one has %d", maxSocketPath, len(path)))
-}
-
-func (v *validator) count(field string, n, low, high int) {
-	v.require(low <= n && n <= high, field, fmt.Sprintf("%d values", n), fmt.Sprintf("must have %d to %d values", low, high))
-}
-
-func number[T cmp.Ordered](v *validator, field string, n, low, high T) {
-	inside := low <= n && n <= high // false for NaN
-	v.require(inside, field, fmt.Sprint(n), fmt.Sprintf("must be from %v to %v", low, high))
 }
 
 // namesPort reports whether s is HOST:PORT with a fixed, non-zero port.

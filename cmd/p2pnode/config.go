@@ -34,6 +34,7 @@ const (
 type setting struct {
 	key string // section.key, or the key alone outside of sections
 	typ reflect.Type
+	tag reflect.StructTag // its declaration; see node.Config
 }
 
 // env is the environment variable that sets it.
@@ -41,45 +42,64 @@ func (s setting) env() string {
 	return envPrefix + strings.ToUpper(strings.ReplaceAll(s.key, ".", "_"))
 }
 
-// settings are all keys, in the order of node.Config.
-func settings() []setting { return settingsOf("", reflect.TypeFor[node.Config]()) }
+// help describes the setting and its allowed values in one line.
+func (s setting) help() string {
+	if allowed := s.allowed(); allowed != "" && s.typ.Kind() != reflect.Slice {
+		return s.tag.Get("help") + ": " + allowed
+	}
+	return s.tag.Get("help")
+}
+
+// allowed returns the choices or the range of the setting, or "" if it declares neither.
+func (s setting) allowed() string {
+	if s.typ.Kind() == reflect.Slice && s.tag.Get("range") != "" {
+		return s.tag.Get("range") + " values"
+	}
+	return strings.TrimSpace(strings.ReplaceAll(s.tag.Get("choices"), ",", ", ") + s.tag.Get("range") + " " + s.tag.Get("unit"))
+}
+
+// settings returns the keys that a flag or a variable can set, in the order of node.Config.
+func settings() []setting {
+	return slices.DeleteFunc(settingsAndTables(), func(s setting) bool { return isTableList(s.typ) })
+}
+
+// settingsAndTables is like settings, but includes the arrays of tables.
+func settingsAndTables() []setting { return settingsOf("", reflect.TypeFor[node.Config]()) }
 
 func settingsOf(prefix string, t reflect.Type) []setting {
 	var all []setting
 	for i := range t.NumField() {
 		f := t.Field(i)
 		switch key := f.Tag.Get(tomlTag); {
-		case key == "-", isTableList(f.Type):
+		case key == "-":
 		case f.Type.Kind() == reflect.Struct:
 			all = append(all, settingsOf(prefix+key+".", f.Type)...)
 		default:
-			all = append(all, setting{prefix + key, f.Type})
+			all = append(all, setting{prefix + key, f.Type, f.Tag})
 		}
 	}
 	return all
 }
 
-// configFlags are the flags of run that are settings.
-var configFlags = map[string]string{
-	"profile":       "profile",
-	"name":          "node.name",
-	"tag":           "node.tags",
-	"network":       "network.name",
-	"listen":        "network.listen",
-	"announce":      "network.announce",
-	"announce-add":  "network.announce_add",
-	"no-announce":   "network.no_announce",
-	"relay":         "network.relay",
-	"relay-service": "network.relay_service",
-	"coordinates":   "network.coordinates",
-	"bootstrap":     "network.bootstrap",
-	"authority":     "network.authorities",
-	"topic":         "network.topics",
-	"api":           "api.listen",
-	"metrics":       "metrics.listen",
-	"quiet-node":    "membership.quiet",
-	"log-level":     "log.level",
-	"log-format":    "log.format",
+// addConfigFlags adds the flags that are settings. Without a flag the setting comes from elsewhere, so none has a default here.
+func addConfigFlags(f *pflag.FlagSet) {
+	for _, s := range settings() {
+		name, help := s.tag.Get("flag"), s.help()
+		if value := s.tag.Get("default"); value != "" && s.tag.Get(node.ProfileLocal)+s.tag.Get(node.ProfileWAN) == "" {
+			help += " (default " + value + ")"
+		}
+		switch kind := s.typ.Kind(); {
+		case name == "":
+		case kind == reflect.Slice:
+			f.StringArray(name, nil, help+"; repeatable, replaces "+s.key)
+		case kind == reflect.Map:
+			f.Var(tagFlag{}, name, help+"; repeatable, replaces "+s.key)
+		case kind == reflect.Bool:
+			f.Bool(name, false, help)
+		default:
+			f.String(name, "", help)
+		}
+	}
 }
 
 // loadConfig is the configuration of the node that the command line means: a flag counts before the environment, that
@@ -201,18 +221,19 @@ func readConfigFile(file string, paths node.Paths) (name string, text []byte, er
 
 // configFlag gives koanf the value of a flag that is a setting.
 func configFlag(f *pflag.Flag) (string, any) {
-	key := configFlags[f.Name]
-	if key == "" || !f.Changed {
+	all := settings()
+	i := slices.IndexFunc(all, func(s setting) bool { return s.tag.Get("flag") == f.Name })
+	if i < 0 || !f.Changed {
 		return "", nil
 	}
-	texts := []string{f.Value.String()}
+	key, texts := all[i].key, []string{f.Value.String()}
 	switch v := f.Value.(type) {
 	case tagFlag:
 		return key, map[string]string(v)
 	case pflag.SliceValue:
 		texts = v.GetSlice()
 	}
-	value, err := setting{key, valueOf(reflect.ValueOf(node.Config{}), key).Type()}.parse(texts...)
+	value, err := all[i].parse(texts...)
 	if err != nil {
 		return key, texts[0] // decoding it into the setting reports the error
 	}

@@ -13,64 +13,6 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-// settingNotes are the comments in a generated config.toml, by key. The doc comments of node.Config have the details.
-var settingNotes = map[string]string{
-	"profile":                    "local | lan | wan: selects the defaults below",
-	"node.name":                  "name shown to other members; empty: the host name",
-	"node.tags":                  "labels advertised to all members, at most 512 bytes in total",
-	"node.identity_file":         "relative to the data directory",
-	"network.name":               "nodes of other networks are ignored",
-	"network.listen":             "",
-	"network.tls_cert":           "PEM certificate chain; required to listen on /wss",
-	"network.tls_key":            "PEM private key; required to listen on /wss",
-	"network.listen_strict":      "fail if any listen address cannot be bound",
-	"network.announce":           "addresses to advertise instead of the detected ones",
-	"network.announce_add":       "addresses to advertise in addition to the detected ones",
-	"network.no_announce":        "IP prefixes that are never advertised, such as 10.0.0.0/8",
-	"network.relay":              "auto | only | off: whether peers may reach this node through relays",
-	"network.relay_service":      "act as a relay for other members",
-	"network.hole_punching":      "upgrade relayed connections to direct ones",
-	"network.bootstrap":          "nodes to join through: HOST:PORT or multiaddrs",
-	"network.authorities":        "peer IDs of the nodes that manage the access list; empty: open network",
-	"network.topics":             "state topics to join; the first is the default",
-	"network.mdns":               "discover nodes on the local network",
-	"network.upnp":               "request port mappings from the NAT gateway",
-	"network.coordinates":        "measure and publish a network coordinate, for p2pnode rtt",
-	"network.max_peers":          "start closing connections above this number",
-	"network.low_peers":          "stop closing connections at this number",
-	"membership.beat_interval":   "time between heartbeats, 200ms to 10s",
-	"membership.beat_budget":     "bytes per second for relaying other members' heartbeats; use one value on all nodes",
-	"membership.quiet":           "reduce idle traffic at the cost of slower failure detection",
-	"membership.phi_suspect":     "phi above which a silent member is suspected, 1 to 100",
-	"membership.suspicion_min":   "minimum time for a suspect to refute, 2.5s to 10m",
-	"membership.forget_after":    "time until a dead member's state is dropped, 1m to 720h",
-	"membership.max_clock_skew":  "clock difference that triggers a warning, 1s to 24h",
-	"gossip.mesh_size":           "number of peers that rumors are pushed to, 2 to 12",
-	"gossip.anti_entropy":        "maximum interval between state comparisons, 1s to 10m",
-	"gossip.mode":                "push-pull, or pull to send and receive no rumors",
-	"state.tombstone_ttl":        "how long deletions are remembered, 1m to 8760h",
-	"state.max_memory":           "memory limit for the state of all members in MiB, 4 to 65536; by default at most a quarter of a container's",
-	"state.history":              "number of earlier values kept for each key, 1 to 64",
-	"state.keep":                 "adopt the shared keys of dead or departed members; in profile wan, on by default only with authorities",
-	"state.keep_after":           "how long a member must be gone first, 1s to 360h; capped at half of forget_after",
-	"broadcast.retention":        "how long this node's events stay available to late subscribers, 10s to 24h",
-	"broadcast.from":             "peer IDs whose events are delivered, in addition to this node's own; empty for all",
-	"consensus.voters":           "peer IDs of the 3 or 5 nodes that found the group behind locks and total order; the same on all nodes",
-	"consensus.clients":          "on a voter in an open network: peer IDs that may take locks and send, in addition to the voters",
-	"consensus.topic":            "topic on which the voters publish; empty: the first of network.topics",
-	"consensus.election_timeout": "how long voters wait for a silent leader, 200ms to 6s",
-	"work.enabled":               "work on jobs",
-	"work.threads":               "0: the number of cores minus one",
-	"work.submitters":            "peer IDs whose jobs this node works on, in addition to its own",
-	"api.listen":                 "unix: | unix:PATH | tcp://127.0.0.1:PORT | https://HOST:PORT | off",
-	"api.token_file":             "one NAME:SCOPE:SHA256 per line (scope: read | write | admin); required for tcp and https",
-	"api.tls_cert":               "PEM certificate chain; required for https",
-	"api.tls_key":                "PEM private key; required for https",
-	"metrics.listen":             "HOST:PORT that serves /metrics, /livez and /readyz without a token; empty: disabled",
-	"log.level":                  "debug | info | warn | error",
-	"log.format":                 "text | json",
-}
-
 // freshConfig is the config.toml that init writes: the profile, and every key with its default, commented out, so that
 // later defaults are not frozen.
 func freshConfig(profile string) string {
@@ -91,10 +33,7 @@ func freshConfig(profile string) string {
 		if nested {
 			line = "# " + line
 		}
-		if note := settingNotes[s.key]; note != "" {
-			line = fmt.Sprintf("%-36s # %s", line, note)
-		}
-		b.WriteString(line + "\n")
+		fmt.Fprintf(&b, "%-36s # %s\n", line, s.help())
 	}
 	return b.String() + freshPrograms() + freshHandlers()
 }

@@ -73,10 +73,8 @@ func (a *app) showConfig(cfg node.Config, from layers, origin bool) error {
 // origin is where the value of s comes from, and what it hides.
 func (l layers) origin(s setting, lines map[string]int) string {
 	var said []string
-	for name, flag := range configFlags {
-		if flag == s.key && l.flags.Exists(s.key) {
-			said = append(said, "flag --"+name)
-		}
+	if l.flags.Exists(s.key) {
+		said = append(said, "flag --"+s.tag.Get("flag"))
 	}
 	if l.env.Exists(s.key) {
 		said = append(said, "env "+s.env())

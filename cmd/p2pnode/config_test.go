@@ -158,7 +158,7 @@ func TestFreshConfigIsTheDefaults(t *testing.T) {
 		for _, s := range settings() {
 			name := s.key[strings.LastIndexByte(s.key, '.')+1:]
 			require.Contains(t, "\n"+all, "\n"+name+" = ", s.key)
-			require.Contains(t, settingNotes, s.key)
+			require.NotEmpty(t, s.tag.Get("help"), s.key)
 		}
 	}
 }

@@ -1,8 +1,5 @@
 package main
 
-// This file reads the settings from config.toml. It parses each value from its source text, as if it came from a flag: a tag
-// written as 1.10 must not become 1.1.
-
 import (
 	"fmt"
 	"reflect"
@@ -15,6 +12,9 @@ import (
 
 	"github.com/p2pnode/p2pnode/node"
 )
+
+// This file reads the settings from config.toml. It parses each value from its source text, as if it came from a flag: a tag
+// written as 1.10 must not become 1.1.
 
 // tomlNode is a value or a table of a TOML document.
 type tomlNode struct {
@@ -160,7 +160,7 @@ func (r *settingsReader) table(table *tomlNode, t reflect.Type, prefix string) m
 			if _, twice := all[name]; twice {
 				r.fault(prefix+name, l, "appears twice, in different case")
 			}
-			all[name] = r.value(l, setting{prefix + name, f.Type})
+			all[name] = r.value(l, setting{prefix + name, f.Type, f.Tag})
 		}
 	}
 	return all

@@ -1,7 +1,5 @@
 package main
 
-// This file parses the value of a setting. Flags, environment variables and config.toml all use it.
-
 import (
 	"fmt"
 	"reflect"
@@ -11,18 +9,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/input"
 )
 
-// settingParsers holds the parsers of the settings whose type does not tell enough: sizes and choices.
-var settingParsers = map[string]func(string) (any, error){
-	"state.max_memory":       func(text string) (any, error) { return input.Size(text, 1<<20) },
-	"membership.beat_budget": func(text string) (any, error) { return input.Size(strings.TrimSuffix(text, "/s"), 1) },
-	"log.level":              func(text string) (any, error) { return input.Level(text), nil },
-	"log.format":             parseChoice,
-	"profile":                parseChoice,
-	"network.relay":          parseChoice,
-	"gossip.mode":            parseChoice,
-}
-
-func parseChoice(text string) (any, error) { return input.Word(text), nil }
+// This file parses the value of a setting. Flags, environment variables and config.toml all use it.
 
 var durationType = reflect.TypeFor[time.Duration]()
 
@@ -35,9 +22,15 @@ func (s setting) parse(texts ...string) (any, error) {
 		return parseTags(texts), nil
 	}
 	text := texts[0]
-	switch parse := settingParsers[s.key]; {
-	case parse != nil:
-		return parse(text)
+	switch {
+	case s.tag.Get("unit") == "MiB":
+		return input.Size(text, 1<<20)
+	case s.tag.Get("unit") == "B/s":
+		return input.Size(strings.TrimSuffix(text, "/s"), 1)
+	case s.key == "log.level":
+		return input.Level(text), nil
+	case s.tag.Get("choices") != "":
+		return input.Word(text), nil
 	case s.typ == durationType:
 		return parseDuration(text)
 	case s.typ.Kind() == reflect.String:

@@ -1,7 +1,5 @@
 package main
 
-// This file generates docs/configuration.md from node.Config, its doc comments and the flags of run.
-
 import (
 	"go/ast"
 	"reflect"
@@ -15,11 +13,14 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
+// This file generates docs/configuration.md from node.Config, its doc comments and the flags of run.
+
 // configurationIntro uses ' for backticks.
 const configurationIntro = `# Configuration
 
 A node needs no configuration file. 'p2pnode init' writes a 'config.toml' that lists every key, and 'p2pnode config show --origin'
-prints the effective value of each key and its source. Settings are read once, when the node starts.
+prints the effective value of each key and its source. Settings are read when the node starts; 'p2pnode reload' applies those
+that are marked as reloadable.
 
 ## Order of precedence
 
@@ -98,17 +99,13 @@ func configurationPage(t *testing.T, p *page) {
 	}
 	p.table(profiles)
 
-	flags := map[string]string{}
-	for name, key := range configFlags {
-		flags[key] = " · Flag: " + backticks("--"+name)
-	}
 	docs := settingDocs(t)
 	p.block("## Keys")
 	p.block("The key `a.b` is written as `b` in the section `[a]` of `config.toml`.")
 	for _, s := range settings() {
 		require.NotEmpty(t, docs[s.key], "the field of node.Config for %s has no doc comment", s.key)
 		p.block("### " + s.key)
-		p.block("Default: " + defaults[s.key] + " · Environment: " + backticks(s.env()) + flags[s.key])
+		p.block("Default: " + defaults[s.key] + settingFacts(s))
 		p.block(docs[s.key])
 	}
 	p.block("### work.program")
@@ -117,6 +114,24 @@ func configurationPage(t *testing.T, p *page) {
 	p.block("### handler")
 	p.block("Default: none. Each table `[[handler]]` runs a program on events, queries or changes; [Handlers](handlers.md#configuration) lists its\n" +
 		"keys. No flag or environment variable sets them.")
+}
+
+// settingFacts returns what the tags of a setting declare besides its default.
+func settingFacts(s setting) (facts string) {
+	if s.allowed() != "" {
+		facts += " · Allowed: " + s.allowed()
+	}
+	if s.tag.Get("zero") != "" {
+		facts += ", or " + backticks(tomlValue(reflect.Zero(s.typ))) + " for " + s.tag.Get("default")
+	}
+	facts += " · Environment: " + backticks(s.env())
+	if flag := s.tag.Get("flag"); flag != "" {
+		facts += " · Flag: " + backticks("--"+flag)
+	}
+	if s.reloadable() {
+		facts += " · Reloadable"
+	}
+	return facts
 }
 
 // goName matches Field, Type.Field and the same in the brackets of a doc link.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 	"reflect"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -21,8 +20,7 @@ func (a *app) reloadCommand() *cobra.Command {
 		Use:   "reload",
 		Short: "Apply changes of config.toml to a running node",
 		Long: `Make a running node read its configuration file again. These settings take effect at once:
-
-  node.tags  network.bootstrap  network.topics  log.level  and all of [work]
+` + reloadableKeys() + `
 
 The node joins the topics that were added and leaves those that were removed. If 'p2pnode topics leave' would refuse that, nothing
 changes. A list with another first topic needs a restart.
@@ -71,9 +69,17 @@ func (a *app) showReloaded(r api.Reloaded) error {
 	return nil
 }
 
-// reloadable reports whether a running node can apply the setting with this key.
-func reloadable(key string) bool {
-	return key == "node.tags" || key == "network.bootstrap" || key == "network.topics" || key == "log.level" || strings.HasPrefix(key, "work.")
+// reloadable reports whether a running node can apply a change of s.
+func (s setting) reloadable() bool { return s.tag.Get("reload") != "" }
+
+// reloadableKeys lists the reloadable settings for the help text.
+func reloadableKeys() (lines string) {
+	for _, s := range settingsAndTables() {
+		if s.reloadable() {
+			lines += "\n  " + s.key
+		}
+	}
+	return lines
 }
 
 // process is the part of a running node's program that the API can control.
@@ -128,20 +134,17 @@ func (p *process) notReloaded(err error) error {
 // planReload returns running with the reloadable settings of read, and a report of the differences.
 func planReload(running, read node.Config, from layers) (node.Config, api.Reloaded) {
 	r := api.Reloaded{File: from.name, Applied: []string{}, Restart: []string{}, Overridden: []string{}}
-	var keys []string
-	for _, s := range settings() {
-		keys = append(keys, s.key)
-	}
-	for _, key := range slices.Concat(keys, tableLists) {
+	for _, s := range settingsAndTables() {
+		key := s.key
 		old, now := valueOf(reflect.ValueOf(&running).Elem(), key), valueOf(reflect.ValueOf(read), key)
-		if reloadable(key) && from.file.Exists(key) && (from.env.Exists(key) || from.flags.Exists(key)) {
+		if s.reloadable() && from.file.Exists(key) && (from.env.Exists(key) || from.flags.Exists(key)) {
 			r.Overridden = append(r.Overridden, key)
 		}
 		switch {
 		case sameSetting(old, now):
 		case key == "network.topics" && running.Network.Topics[0] != firstOf(read.Network.Topics...):
 			r.Restart = append(r.Restart, key)
-		case reloadable(key):
+		case s.reloadable():
 			old.Set(now)
 			r.Applied = append(r.Applied, key)
 		default:

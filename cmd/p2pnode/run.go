@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/p2pnode/p2pnode/node"
@@ -41,30 +40,6 @@ cause then follows it. 'p2pnode wait ready' blocks until the node has joined.`,
 	c.Flags().BoolVar(&newList, "new-access-list", false, "start with an empty access list if this authority has lost all or part of its own")
 	addConfigFlags(c.Flags())
 	return c
-}
-
-// addConfigFlags adds the flags that are settings; configFlags says which. Without a flag the setting comes from
-// elsewhere, so none has a default here.
-func addConfigFlags(f *pflag.FlagSet) {
-	f.StringArray("bootstrap", nil, "HOST:PORT or multiaddr of a node to join through (repeatable)")
-	f.StringArray("listen", nil, "multiaddr to listen on, also /ws, /wss, /webtransport or /webrtc-direct for browsers (repeatable)")
-	f.StringArray("announce", nil, "multiaddr to advertise instead of the detected addresses (repeatable)")
-	f.StringArray("announce-add", nil, "multiaddr to advertise in addition to the detected addresses (repeatable)")
-	f.StringArray("no-announce", nil, "IP prefix that is never advertised, such as 10.0.0.0/8 (repeatable)")
-	f.StringArray("authority", nil, "peer ID of a node that manages the access list (repeatable; default none: the network is open)")
-	f.StringArray("topic", nil, "state topics, in place of the default main (repeatable); 'p2pnode topics join' adds one")
-	f.String("name", "", "node name shown to other members (default: the host name)")
-	f.Var(tagFlag{}, "tag", "tag to publish to all members (repeatable; replaces node.tags)")
-	f.String("network", "", "name of the network to join (default main)")
-	f.String("profile", "", "set of defaults: lan, wan or local (default lan)")
-	f.String("relay", "", "whether peers may reach this node through relays: auto, only (it is not directly reachable) or off")
-	f.Bool("relay-service", false, "act as a relay for other members; the node must be publicly reachable")
-	f.Bool("coordinates", false, "measure and publish a network coordinate, for 'p2pnode rtt'")
-	f.Bool("quiet-node", false, "minimise idle traffic at the cost of slower failure detection")
-	f.String("api", "", "API listen address: unix:PATH, tcp://127.0.0.1:PORT, https://HOST:PORT or off")
-	f.String("metrics", "", "HOST:PORT that serves /metrics, /livez and /readyz without a token (default: disabled)")
-	f.String("log-level", "", "log level: debug, info, warn or error (default info)")
-	f.String("log-format", "", "log format: text or json (default text)")
 }
 
 // run runs a node and its API until ctx ends, and then until the node has left.
