@@ -74,7 +74,7 @@ type Spec struct {
 
 	Input []byte // standard input, unless Stdin is set
 	Stdin *os.File
-	// Stdout and Stderr, if set, get the output in place of the results of Run.
+	// Stdout and Stderr, if set, get the output in place of the results of Run. Their types must be comparable.
 	Stdout, Stderr io.Writer
 	// MaxOutput is the limit on standard output, in bytes. If it is 0, standard output goes to the log like standard error.
 	MaxOutput int
