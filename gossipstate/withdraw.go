@@ -28,6 +28,13 @@ func (s *State) Beaten(owner ID, keys []string) []string {
 	return slices.Compact(beaten)
 }
 
+// InBatch reports whether the owner of r has another entry of the same version, and so wrote both in one change. r must not be the zero
+// Record.
+func (s *State) InBatch(r Record) bool {
+	c := s.owners[r.Owner]
+	return c != nil && c.tree.entries > 1 && c.tree.top.countBetween(r.Entry.Version-1, r.Entry.Version, 2) == 2
+}
+
 // Latest returns the entry of the last write to a shared key, or the zero Record if no owner has an entry. An adopted copy ranks with
 // the clock and author of its original. The result differs from Get only while a keeper's copy hides a write that the keeper had not
 // seen.

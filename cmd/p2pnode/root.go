@@ -23,7 +23,7 @@ const overview = `p2pnode: set a key or submit work on any node, and it replicat
 Node      run  stop  reload  init  id  tags  status  health  events  handlers  wait
 Network   ui  peers  members  ping  rtt  query  netcheck
 Access    access ls|grant|revoke|forget
-State     state set|get|del|ls|watch|history|revert|info|digest|export|import|verify
+State     state set|get|del|ls|watch|history|revert|info|digest|apply|export|import|verify
 Backup    backup  restore
 Events    broadcast send|watch|consumer
 Rings     ring join|get|status|watch|ready|leave

@@ -18,7 +18,7 @@ func (a *app) stateCommand() *cobra.Command {
 	c := parent("state", "Read and write the replicated state",
 		a.stateSetCommand(), a.stateGetCommand(), a.stateDelCommand(), a.stateLsCommand(), a.stateWatchCommand(), a.stateHistoryCommand(),
 		a.stateRevertCommand(), a.stateInfoCommand(), a.stateDigestCommand(),
-		a.stateExportCommand(), a.stateImportCommand(), a.stateVerifyCommand(), a.stateAllowRollbackCommand())
+		a.stateApplyCommand(), a.stateExportCommand(), a.stateImportCommand(), a.stateVerifyCommand(), a.stateAllowRollbackCommand())
 	a.topicFlag(c.PersistentFlags())
 	c.PersistentPreRunE = a.checkTilde
 	return c
@@ -29,11 +29,14 @@ func (a *app) stateCommand() *cobra.Command {
 func (a *app) checkTilde(c *cobra.Command, args []string) error {
 	takesKey := strings.Contains(c.Use, "KEY") || strings.Contains(c.Use, "PREFIX")
 	home := os.Getenv("HOME")
-	if !takesKey || home == "" || len(args) == 0 || c.ArgsLenAtDash() == 0 {
-		return nil
+	var key string
+	if prefix := c.Flag("prefix"); prefix != nil && prefix.Changed {
+		key = prefix.Value.String()
+	} else if takesKey && len(args) > 0 && c.ArgsLenAtDash() != 0 {
+		key = args[0]
 	}
-	rest, replaced := strings.CutPrefix(args[0], home+"/")
-	if !replaced {
+	rest, replaced := strings.CutPrefix(key, home+"/")
+	if !replaced || home == "" {
 		return nil
 	}
 	meant := shellWord("~/" + rest)

@@ -18,11 +18,14 @@ import (
 )
 
 func (a *app) stateExportCommand() *cobra.Command {
-	var file string
+	var file, format, prefix string
 	c := &cobra.Command{
 		Use:   "export [PREFIX]",
-		Short: "Export the signed state of every owner",
-		Long: `Export the signed state of every owner that the node holds; 'p2pnode backup' covers the whole network. The format is NDJSON: a
+		Short: "Export the signed state, or keys and values as JSON or .env",
+		Long: `With --format, write the shared keys under PREFIX and their values, as they were at one moment. PREFIX is removed from the keys,
+so that 'p2pnode state apply --prefix PREFIX' is the inverse. Only the format consul can hold binary values.
+
+Otherwise, export the signed state of every owner that the node holds; 'p2pnode backup' covers the whole network. It is NDJSON: a
 header, one line for each owner and topic, and a trailer that reveals truncation. 'p2pnode state verify' checks an export offline,
 and 'p2pnode state import' loads it into a node of the same network.
 
@@ -35,12 +38,20 @@ Owners that had been silent for a long time when this node started are omitted u
 With -o, the file is replaced only after the export is complete.`,
 		Args: argsBetween(0, "PREFIX"),
 		RunE: func(c *cobra.Command, args []string) error {
-			var prefix string
+			if err := checkKeyFormat(format); err != nil {
+				return err
+			}
+			if len(args) == 1 && prefix != "" {
+				return usageError("PREFIX and --prefix are mutually exclusive")
+			}
 			if len(args) == 1 {
 				prefix = args[0]
 			}
 			return a.talk(c.Context(), 0, func(ctx context.Context, node *api.Client) error {
 				export := func(out io.Writer) error { return a.export(ctx, node, prefix, out) }
+				if format != "" {
+					export = func(out io.Writer) error { return a.exportKeys(ctx, node, prefix, format, out) }
+				}
 				if file == "" || file == "-" {
 					return export(a.out)
 				}
@@ -49,6 +60,8 @@ With -o, the file is replaced only after the export is complete.`,
 		},
 	}
 	c.Flags().StringVarP(&file, "output", "o", "", "file to write, with mode 0600 (default: standard output)")
+	c.Flags().StringVar(&format, "format", "", "write keys and values as json, env or consul (default: the signed state)")
+	c.Flags().Var((*nonEmpty)(&prefix), "prefix", "the same as PREFIX")
 	return c
 }
 
@@ -60,9 +73,13 @@ func (a *app) export(ctx context.Context, node *api.Client, prefix string, out i
 		return err
 	}
 	if prefix != "" && lines <= headerAndTrailer {
-		a.warn(fmt.Sprintf("the export is empty: no key begins with %q", prefix), "the argument is a key prefix; name the file to write with -o FILE")
+		a.warnOfEmptyExport(prefix)
 	}
 	return nil
+}
+
+func (a *app) warnOfEmptyExport(prefix string) {
+	a.warn(fmt.Sprintf("the export is empty: no key begins with %q", prefix), "the argument is a key prefix; name the file to write with -o FILE")
 }
 
 // lineCounter counts the lines that are written to it.

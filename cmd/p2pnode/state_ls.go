@@ -34,7 +34,7 @@ The table leaves out the keys in which jobs are stored, unless PREFIX begins wit
 				o.Prefix = args[0]
 			}
 			return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
-				entries, err := node.List(ctx, o)
+				entries, err := listEntries(ctx, node, o)
 				if err != nil {
 					return err
 				}
@@ -135,4 +135,12 @@ func (n *names) writer(ctx context.Context, v api.Value) string {
 		return n.of(ctx, v.Owner)
 	}
 	return n.of(ctx, v.Author) + " via " + n.of(ctx, v.Owner)
+}
+
+// listEntries takes a snapshot where the options allow it, so that a write between two pages is not shown in part.
+func listEntries(ctx context.Context, client *api.Client, o api.ListOptions) ([]api.Value, error) {
+	if o == (api.ListOptions{Prefix: o.Prefix}) {
+		return client.Snapshot(ctx, o.Prefix)
+	}
+	return client.List(ctx, o)
 }

@@ -103,9 +103,13 @@ func (t *loop) withdrawBeaten(tt *topicState, result *gossipstate.Result, now ti
 }
 
 // withdrawals returns a withdrawal for each of keys under which another owner's entry beats a live entry of this node.
+// It leaves out those that must wait; see holdback.
 func (tt *topicState) withdrawals(keys []string) []gossipstate.Mutation {
-	var all []gossipstate.Mutation
-	for _, key := range tt.state.Beaten(tt.self, keys) {
+	return withdrawalsOf(tt.holdback.filter(tt.state, tt.self, tt.state.Beaten(tt.self, keys), time.Now()))
+}
+
+func withdrawalsOf(keys []string) (all []gossipstate.Mutation) {
+	for _, key := range keys {
 		all = append(all, gossipstate.Mutation{Key: key, Withdraw: true})
 	}
 	return all

@@ -24,6 +24,7 @@ const maxGather = 10 * time.Millisecond
 type ownWrite struct {
 	ifClock   *gossipstate.Clock
 	mutations []gossipstate.Mutation
+	txn       *transaction // if not nil, it replaces ifClock and mutations
 	peers     int
 
 	done    chan struct{} // closed when written and err are valid
@@ -161,6 +162,9 @@ func (t *loop) commitWaiting(tt *topicState, q *ownWrites) {
 func together(all []*ownWrite) int {
 	keys, bytes := map[string]bool{}, 0
 	for i, w := range all {
+		if w.txn != nil { // its keys are not known yet
+			return max(i, 1)
+		}
 		for _, m := range w.mutations {
 			bytes += len(m.Key) + len(m.Value)
 			if i > 0 && (keys[m.Key] || bytes > groupBytes) {
@@ -181,6 +185,10 @@ func (t *loop) commitGroup(tt *topicState, group []*ownWrite) {
 		for _, w := range group {
 			w.err = err
 		}
+		return
+	}
+	if w := group[0]; w.txn != nil {
+		w.err = w.txn.commit(t, tt, now)
 		return
 	}
 	var mutations []gossipstate.Mutation

@@ -92,6 +92,7 @@ type topicState struct {
 	removalLogs *removalLogs // shared by all topics
 	keeper      *keeper.Keeper
 	copies      copyCheck
+	holdback    holdback
 	nearlyFull  warning         // about this node's quota
 	atRisk      []string        // sorted keys that the latest listing with AtRisk found
 	salvaged    []wire.Entry    // entries read from this node's damaged copy, kept until they are signed again
@@ -105,7 +106,7 @@ func newTopicState(r *Replica, name string, rng *rand.Rand, logs *removalLogs) *
 	stateConfig := gossipstate.DefaultConfig(domain)
 	stateConfig.MaxState = r.cfg.MaxMemory
 	return &topicState{
-		name: name, domain: domain, state: gossipstate.New(stateConfig), items: reconcile.NewItems(rng),
+		name: name, domain: domain, state: gossipstate.New(stateConfig), items: reconcile.NewItems(rng), holdback: newHoldback(&r.cfg),
 		wake: make(chan struct{}, 1), claims: map[gossipstate.ID]claim{}, pacer: policy.NewPacer(r.self),
 		feeds: map[*feed[*Event]]string{},
 		self:  r.self, began: began, seq: began, keeper: newKeeper(r), removalLogs: logs,
@@ -241,6 +242,7 @@ func (t *loop) maintain(now time.Time) {
 	givenUp := uint64(0)
 	for _, tt := range t.topics {
 		t.expire(tt, now)
+		tt.holdback.release(t, tt, now)
 		tt.pacer.Maintain(tt.items.Len(), now)
 		givenUp += tt.state.StagesGivenUp()
 	}

@@ -69,18 +69,30 @@ func (t *Reader) do(ctx context.Context, f func(*loop, *topicState)) error {
 // *gossipstate.ValueTooLargeError, *gossipstate.QuotaError, *ConflictError, gossipstate.ErrClockExhausted, ErrIdentityConflict and ErrStopped.
 // A QuotaError is wrapped in a *LimitedError if the limits of other members are its cause.
 func (t *Topic) Set(ctx context.Context, key string, value []byte, o WriteOptions) (Written, error) {
-	m := gossipstate.Mutation{Key: key, Value: value, ContentType: o.ContentType}
-	switch {
-	case o.TTL != 0 && o.TTL < minTTL:
-		return Written{}, &gossipstate.KeyError{Key: key, Reason: fmt.Sprintf("a time to live of %s is below the minimum of %s", o.TTL, minTTL)}
-	case o.TTL != 0:
-		m.Expires = uint64(time.Now().Add(o.TTL).UnixMilli())
+	if err := checkTTL(key, o.TTL); err != nil {
+		return Written{}, err
 	}
+	m := gossipstate.Mutation{Key: key, Value: value, ContentType: o.ContentType, Expires: expiresAt(time.Now(), o.TTL)}
 	written, err := t.write(ctx, o.IfClock, m)
 	if err != nil {
 		return Written{}, err
 	}
 	return written[0], nil
+}
+
+func checkTTL(key string, ttl time.Duration) error {
+	if ttl != 0 && ttl < minTTL {
+		return &gossipstate.KeyError{Key: key, Reason: fmt.Sprintf("a time to live of %s is below the minimum of %s", ttl, minTTL)}
+	}
+	return nil
+}
+
+// expiresAt returns the value of Mutation.Expires for a time to live, which may be 0.
+func expiresAt(now time.Time, ttl time.Duration) uint64 {
+	if ttl == 0 {
+		return 0
+	}
+	return uint64(now.Add(ttl).UnixMilli())
 }
 
 // Delete removes key. It returns the same errors as Set, and ErrNotFound if no owner has the key.
@@ -107,14 +119,19 @@ func (t *Topic) WriteIf(ctx context.Context, clock gossipstate.Clock, first goss
 	return t.write(ctx, &clock, append([]gossipstate.Mutation{first}, others...)...)
 }
 
-func (t *Topic) write(ctx context.Context, ifClock *gossipstate.Clock, mutations ...gossipstate.Mutation) ([]Written, error) {
+// awaitWritable blocks until the topic accepts a write of the application.
+func (t *Topic) awaitWritable(ctx context.Context) error {
 	if t.name == wire.Members {
-		return nil, ErrReservedKey
+		return ErrReservedKey
 	}
 	if err := cmp.Or(t.r.awaitReady(ctx), t.checkJoined()); err != nil {
-		return nil, err
+		return err
 	}
-	if err := t.r.awaitIntake(ctx); err != nil {
+	return t.r.awaitIntake(ctx)
+}
+
+func (t *Topic) write(ctx context.Context, ifClock *gossipstate.Clock, mutations ...gossipstate.Mutation) ([]Written, error) {
+	if err := t.awaitWritable(ctx); err != nil {
 		return nil, err
 	}
 	for i := range mutations {

@@ -51,6 +51,7 @@ func (s *Server) registerState(api huma.API) {
 	put.RequestBody.Required = false // an empty value is one
 	huma.Register(api, operation(api, http.MethodDelete, "/v1/state/{key...}", "state-delete", "Delete a key, leaving a tombstone"), s.delete)
 	huma.Register(api, operation(api, http.MethodDelete, "/v1/state", "state-delete-prefix", "Delete all keys with a prefix, atomically"), s.deletePrefix)
+	s.registerTxn(api)
 	huma.Register(api, operation(api, http.MethodGet, "/v1/proof/{key...}", "state-prove",
 		"Get a proof, verifiable offline, that the owner signed an entry or its tombstone"), s.prove)
 	huma.Register(api, operation(api, http.MethodGet, "/v1/digest", "digest",

@@ -5,21 +5,12 @@ package api
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net/http"
-	"strings"
 	"time"
 
-	"github.com/libp2p/go-libp2p/core/peer"
-
-	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
-	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node"
 )
-
-// deleteTries bounds the attempts to delete a prefix while its keys keep disappearing by other means. A guess.
-const deleteTries = 8
 
 // DeletedKeys is the result of deleting a prefix.
 type DeletedKeys struct {
@@ -41,66 +32,23 @@ func (s *Server) deletePrefix(ctx context.Context, in *deletePrefixInput) (*outp
 	if err != nil {
 		return nil, err
 	}
-	n, err := s.fullNode()
+	t, r, err := s.transact(ctx, in.Topic, replica.Txn{Prune: in.Prefix, DryRun: in.DryRun})
+	if e, ok := errors.AsType[*Error](err); ok && (e.Code == node.CodeQuotaExceeded || e.Code == node.CodeValueTooLarge) {
+		return nil, problem(node.CodeQuotaExceeded, "too many keys to delete at once: "+e.Detail+"; nothing was deleted",
+			"use a longer prefix, or delete the keys on the nodes that wrote them")
+	}
 	if err != nil {
 		return nil, err
 	}
-	t, err := n.Topic(in.Topic)
-	if err != nil {
-		return nil, s.fail(err, "")
-	}
-	if t.Name() == wire.Members {
-		return nil, s.fail(replica.ErrReservedKey, "")
-	}
-	out := DeletedKeys{DryRun: in.DryRun}
-	var written []replica.Written
-	for range deleteTries {
-		if out.Keys, err = deletable(ctx, t, n.Info().ID, in.Prefix); err != nil || in.DryRun {
-			break
-		}
-		if written, err = deleteAll(ctx, t, out.Keys); !errors.Is(err, replica.ErrNotFound) {
-			break
-		}
-	}
-	switch {
-	case errors.As(err, new(*gossipstate.QuotaError)):
-		return nil, problem(node.CodeQuotaExceeded, fmt.Sprintf("the tombstones of %d keys do not fit in this node's quota; nothing was deleted", len(out.Keys)),
-			"use a longer prefix, or delete the keys on the nodes that wrote them")
-	case errors.Is(err, replica.ErrNotFound):
-		return nil, problem(node.CodeVersionConflict, "the keys under the prefix kept changing; nothing was deleted", "try again")
-	case err != nil:
-		return nil, s.fail(err, "")
-	case in.Wait != "" && len(written) > 0:
-		seen := func(ctx context.Context, n int) (int, int, error) {
-			return t.WaitSeen(ctx, written[0].Value.Version, n)
-		}
+	out := DeletedKeys{Keys: append([]string{}, r.Deleted...), DryRun: in.DryRun}
+	if in.Wait != "" && !in.DryRun && len(r.Deleted) > 0 {
+		seen := func(ctx context.Context, n int) (int, int, error) { return t.WaitSeen(ctx, r.Version, n) }
 		var unseen *Error
 		if out.Wait, unseen = s.awaitMembers(ctx, seen, in.Wait, timeout, "the keys were deleted"); unseen != nil {
 			return nil, unseen
 		}
 	}
 	return &output[DeletedKeys]{out}, nil
-}
-
-// deletable returns the keys under prefix that a user of node self can delete. It leaves out the keys of jobs and layers.
-func deletable(ctx context.Context, t *replica.Topic, self peer.ID, prefix string) ([]string, error) {
-	values, err := t.List(ctx, replica.ListOptions{Prefix: prefix})
-	keys := []string{}
-	for _, v := range values {
-		own := v.Owner == self && strings.HasPrefix(v.Key, gossipstate.OwnedPrefix) && !strings.HasPrefix(v.Key, gossipstate.LayerPrefix)
-		if own || gossipstate.Shared(t.Name(), v.Key) {
-			keys = append(keys, v.Key)
-		}
-	}
-	return keys, err
-}
-
-// deleteAll deletes keys in one atomic write.
-func deleteAll(ctx context.Context, t *replica.Topic, keys []string) ([]replica.Written, error) {
-	if len(keys) > wire.MaxEntries { // it cannot fit, so spare the event loop the attempt
-		return nil, &gossipstate.QuotaError{}
-	}
-	return t.Write(ctx, list(keys, func(key string) gossipstate.Mutation { return gossipstate.Mutation{Key: key, Delete: true} })...)
 }
 
 // DeletePrefixOptions are the options of DeletePrefix. The zero value deletes the keys and does not wait.

@@ -1,0 +1,83 @@
+package api
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+	"github.com/p2pnode/p2pnode/node"
+)
+
+func TestTxnWritesAllOrNothing(t *testing.T) {
+	_, client, _ := realNode(t)
+	ctx := t.Context()
+	for _, key := range []string{"same", "old"} {
+		_, err := client.Set(ctx, key, []byte("1"), WriteOptions{ContentType: "application/json"})
+		require.NoError(t, err)
+	}
+	txn := Txn{
+		If:     []TxnCondition{{"same", 1}, {"binary", 0}},
+		Set:    []TxnSet{{Key: "same", Value: "1"}, NewTxnSet("binary", []byte{0xff}), {Key: "lease", TTL: "1h"}},
+		Delete: []string{"old"},
+	}
+	for bad, code := range map[TxnSet]string{
+		{Key: "~/.p2pnode/x"}:  node.CodeReservedKey,
+		{Key: "old"}:           node.CodeBadKey,
+		{Key: "\xff"}:          node.CodeBadKey,
+		{Key: "k", TTL: "1ms"}: node.CodeValidation,
+		{Key: "k", Value: "?", Encoding: "base64"}:    node.CodeValidation,
+		NewTxnSet("k", make([]byte, wire.MaxValue+1)): node.CodeValueTooLarge,
+	} {
+		_, err := client.Transact(ctx, Txn{Set: append([]TxnSet{bad}, txn.Set...), Delete: txn.Delete}, TxnOptions{})
+		require.Equal(t, code, codeOf(t, err))
+	}
+	r, err := client.Transact(ctx, txn, TxnOptions{Wait: "all"})
+	require.NoError(t, err)
+	require.NotNil(t, r.Wait)
+	require.Equal(t, TxnResult{Created: []string{"binary", "lease"}, Updated: []string{}, Deleted: []string{"old"}, Unchanged: 1, Wait: r.Wait}, r)
+	values, err := client.Snapshot(ctx, "")
+	require.NoError(t, err)
+	require.Equal(t, []byte{0xff}, values[0].Value)
+	require.False(t, values[1].Expires.IsZero())
+
+	_, err = client.Transact(ctx, txn, TxnOptions{})
+	require.Equal(t, node.CodeVersionConflict, codeOf(t, err))
+	require.ErrorContains(t, err, "binary is at version 1")
+}
+
+// beforeLaterPages is a transport that calls hook before each request for a page other than the first.
+type beforeLaterPages struct {
+	http.RoundTripper
+	hook func()
+}
+
+func (b beforeLaterPages) RoundTrip(r *http.Request) (*http.Response, error) {
+	if r.URL.Query().Has("cursor") {
+		b.hook()
+	}
+	return b.RoundTripper.RoundTrip(r)
+}
+
+func TestSnapshotIsWholeWhenABatchArrivesBetweenPages(t *testing.T) {
+	_, client, _ := realNode(t)
+	write := func(value string) {
+		var txn Txn
+		for i := range listPage + 1 {
+			txn.Set = append(txn.Set, TxnSet{Key: fmt.Sprint(i), Value: value})
+		}
+		_, err := client.Transact(t.Context(), txn, TxnOptions{})
+		require.NoError(t, err)
+	}
+	write("old")
+	reader := *client
+	reader.http = &http.Client{Transport: beforeLaterPages{client.http.Transport, func() { write("new") }}}
+	values, err := reader.Snapshot(t.Context(), "")
+	require.NoError(t, err)
+	require.Len(t, values, listPage+1)
+	for _, v := range values {
+		require.Equal(t, "new", string(v.Value))
+	}
+}
