@@ -25,6 +25,9 @@ func TestParseSeed(t *testing.T) {
 		"[2001:db8::7]:1":           "[/ip6/2001:db8::7/udp/1/quic-v1 /ip6/2001:db8::7/tcp/1]",
 		" p2pnode.default.svc:47\n": "[/dns/p2pnode.default.svc/udp/47/quic-v1 /dns/p2pnode.default.svc/tcp/47]",
 		"/dns4/localhost/tcp/4747":  "[/dns4/localhost/tcp/4747]",
+		"boot":                      "[/dns/boot/udp/4747/quic-v1 /dns/boot/tcp/4747]",
+		"::1":                       "[/ip6/::1/udp/4747/quic-v1 /ip6/::1/tcp/4747]",
+		"[::1]":                     "[/ip6/::1/udp/4747/quic-v1 /ip6/::1/tcp/4747]",
 		"/dnsaddr/boot.example":     "[/dnsaddr/boot.example]",
 	} {
 		info, err := ParseSeed(text)
@@ -33,7 +36,7 @@ func TestParseSeed(t *testing.T) {
 		require.Equal(t, want, fmt.Sprint(info.Addrs))
 	}
 	for text, slug := range map[string]string{
-		"": SlugBadMultiaddr, "boot.example": SlugBadMultiaddr, "boot.example:0": SlugBadMultiaddr, ":4747": SlugBadMultiaddr,
+		"": SlugBadMultiaddr, "4747": SlugBadMultiaddr, "10.0.0.256": SlugBadMultiaddr, idA[:20]: SlugBadMultiaddr, "boot.example:0": SlugBadMultiaddr, ":4747": SlugBadMultiaddr,
 		"http://boot.example:80": SlugBadMultiaddr, "a/tcp/1:80": SlugBadMultiaddr, idA: SlugBadMultiaddr,
 		"0.0.0.0:4747": SlugUnusableMultiaddr, "/ip4/127.0.0.1": SlugUnusableMultiaddr, "/ip4/127.0.0.1/tcp/1/ws": SlugUnusableMultiaddr,
 		"/ip4/127.0.0.1/tcp/1/p2p/": SlugMissingPeerID, "/ip4/127.0.0.1/tcp/1/p2p/" + idB + "/p2p-circuit": SlugMissingPeerID,

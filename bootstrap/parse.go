@@ -73,16 +73,16 @@ func ParseAll(addrs []string) ([]peer.AddrInfo, error) { return parseEach(addrs,
 // ParseSeeds is ParseAll for the addresses that ParseSeed accepts. Each one without a peer ID has an entry of its own.
 func ParseSeeds(addrs []string) ([]peer.AddrInfo, error) { return parseEach(addrs, ParseSeed) }
 
-// ParseSeed is like Parse, but also accepts an address without a peer ID: a multiaddr without /p2p/, or HOST:PORT, which stands for both
-// QUIC and TCP at that port. The result then has an empty ID, and suits Config.Addrs and Identify.
+// ParseSeed is like Parse, but also accepts an address without a peer ID: a multiaddr without /p2p/, or HOST[:PORT] as in
+// ExpandHost. The result then has an empty ID, and suits Config.Addrs and Identify.
 func ParseSeed(s string) (peer.AddrInfo, error) {
 	s = strings.TrimSpace(s)
-	if host, port, ok := splitHostPort(s); ok {
-		quic, err := ParseSeed(host + "/udp/" + port + "/quic-v1")
+	if addrs := ExpandHost(s); addrs != nil && !strings.HasSuffix(s, ":0") {
+		quic, err := ParseSeed(addrs[0])
 		if err != nil {
 			return peer.AddrInfo{}, err
 		}
-		tcp, err := ParseSeed(host + "/tcp/" + port)
+		tcp, err := ParseSeed(addrs[1])
 		return peer.AddrInfo{Addrs: append(quic.Addrs, tcp.Addrs...)}, err
 	}
 	if s != "" && s[0] != '/' && len(s) <= maxAddrLen {

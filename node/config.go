@@ -86,7 +86,8 @@ type NodeConfig struct {
 	// tags override this setting until p2pnode tags reset.
 	Tags map[string]string `toml:"tags" reload:"true" flag:"tag" help:"labels advertised to all members, at most 512 bytes in total"`
 
-	// IdentityFile is the path of the Ed25519 key file, relative to the data directory.
+	// IdentityFile is the path of the Ed25519 key file, relative to the data directory. It may also be a PEM file from
+	// "openssl genpkey -algorithm ed25519".
 	IdentityFile string `toml:"identity_file" default:"identity.key" help:"relative to the data directory"`
 }
 
@@ -99,7 +100,7 @@ type NetworkConfig struct {
 	// Listen lists the multiaddrs to listen on: /ip4 or /ip6 with /tcp/PORT or /udp/PORT/quic-v1. Port 0 picks a free port. For
 	// browsers, add addresses with /tcp/PORT/ws, /tcp/PORT/wss, /udp/PORT/quic-v1/webtransport or /udp/PORT/webrtc-direct. WebSocket
 	// needs a TCP port of its own; the UDP transports can share one.
-	Listen []string `toml:"listen" range:"1 to 16" default:"/ip4/0.0.0.0/tcp/4747,/ip4/0.0.0.0/udp/4747/quic-v1,/ip6/::/tcp/4747,/ip6/::/udp/4747/quic-v1" local:"/ip4/127.0.0.1/tcp/0,/ip4/127.0.0.1/udp/0/quic-v1" flag:"listen" help:"multiaddrs to listen on, also /ws, /wss, /webtransport or /webrtc-direct for browsers"`
+	Listen []string `toml:"listen" range:"1 to 16" default:"/ip4/0.0.0.0/tcp/4747,/ip4/0.0.0.0/udp/4747/quic-v1,/ip6/::/tcp/4747,/ip6/::/udp/4747/quic-v1" local:"/ip4/127.0.0.1/tcp/0,/ip4/127.0.0.1/udp/0/quic-v1" flag:"listen" help:"HOST[:PORT] or multiaddrs to listen on, also /ws, /wss, /webtransport or /webrtc-direct for browsers"`
 
 	// TLSCert and TLSKey are the PEM files of the certificate chain and private key for /wss addresses, relative to the data
 	// directory. A renewed certificate is used within a minute.
@@ -112,11 +113,11 @@ type NetworkConfig struct {
 
 	// Announce lists multiaddrs, without /p2p/, to advertise instead of the detected ones. Use it when a NAT or container host
 	// forwards a port to this node. The node then considers itself reachable.
-	Announce []string `toml:"announce" range:"0 to 16" flag:"announce" help:"multiaddrs to advertise instead of the detected ones"`
+	Announce []string `toml:"announce" range:"0 to 16" flag:"announce" help:"HOST[:PORT] or multiaddrs to advertise instead of the detected ones"`
 
 	// AnnounceAdd lists multiaddrs to advertise in addition to the detected ones. If one of them is not private, the node considers
 	// itself reachable.
-	AnnounceAdd []string `toml:"announce_add" range:"0 to 16" flag:"announce-add" help:"multiaddrs to advertise in addition to the detected ones"`
+	AnnounceAdd []string `toml:"announce_add" range:"0 to 16" flag:"announce-add" help:"HOST[:PORT] or multiaddrs to advertise in addition to the detected ones"`
 
 	// NoAnnounce lists IP prefixes that are never advertised, such as 10.0.0.0/8. Profile wan lists the private, loopback and
 	// link-local prefixes of the IANA special-purpose registries. Shorten that list for a WAN that uses such addresses.
@@ -138,7 +139,7 @@ type NetworkConfig struct {
 	// Bootstrap lists the nodes to join the network through, each as HOST:PORT or a multiaddr. With /p2p/, only that peer is
 	// accepted at the address; without it, every address of the name is tried. They are retried indefinitely. Leave it empty on the
 	// first node of a network or one that finds its peers by mDNS.
-	Bootstrap []string `toml:"bootstrap" range:"0 to 256" reload:"true" flag:"bootstrap" help:"nodes to join through: HOST:PORT or multiaddrs"`
+	Bootstrap []string `toml:"bootstrap" range:"0 to 256" reload:"true" flag:"bootstrap" help:"nodes to join through: HOST[:PORT] or multiaddrs"`
 
 	// Authorities lists the peer ids of the nodes whose access lists define who may join. An empty list makes the network open to
 	// anyone. All nodes of a network must list the same authorities, except while one is being replaced by a successor that it has

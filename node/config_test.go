@@ -183,7 +183,7 @@ func TestValidateReportsAllFaultsAtOnce(t *testing.T) {
 // A single bad bootstrap address is told by its own slug; among other faults it is one of the list.
 func TestBadBootstrapKeepsItsSlug(t *testing.T) {
 	c := DefaultConfig(ProfileLAN)
-	c.Network.Bootstrap = []string{"127.0.0.1"}
+	c.Network.Bootstrap = []string{"127.0.0"}
 	err := c.Validate()
 	require.Equal(t, []string{"network.bootstrap"}, faultFields(t, err))
 	var e *Error

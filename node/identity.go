@@ -3,7 +3,11 @@
 package node
 
 import (
+	"bytes"
+	"crypto/ed25519"
 	"crypto/rand"
+	"crypto/x509"
+	"encoding/pem"
 	"errors"
 	"fmt"
 	"io"
@@ -14,6 +18,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/crypto"
 
 	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
+	"github.com/p2pnode/p2pnode/node/input"
 )
 
 // maxIdentity is the maximum size of a key file, in bytes. An Ed25519 key takes 68.
@@ -24,7 +29,8 @@ const maxIdentity = 4096
 // example by a umask, is writable too.
 const mountedKeyMode = 0o440
 
-// LoadIdentity reads an Ed25519 private key in libp2p's protobuf encoding, as written by MakeIdentity. If the file does not
+// LoadIdentity reads an Ed25519 private key in libp2p's protobuf encoding, as written by MakeIdentity, or as PEM from
+// "openssl genpkey -algorithm ed25519". If the file does not
 // exist, the error is fs.ErrNotExist. Any other error is an *Error with the code key-permissions (other users can read the
 // file, unless its mode is 0440), key-unreadable or key-corrupt.
 func LoadIdentity(file string) (crypto.PrivKey, error) {
@@ -52,7 +58,7 @@ func LoadIdentity(file string) (crypto.PrivKey, error) {
 	if err != nil {
 		return nil, identityUnreadable(file, err)
 	}
-	key, err := crypto.UnmarshalPrivateKey(text)
+	key, err := parseIdentity(text)
 	if err == nil && key.Type() != crypto.Ed25519 {
 		err = fmt.Errorf("the key has type %s", key.Type())
 	}
@@ -61,6 +67,27 @@ func LoadIdentity(file string) (crypto.PrivKey, error) {
 			"restore it from a backup, or create a new identity with 'p2pnode init --force'")
 	}
 	return key, nil
+}
+
+func parseIdentity(data []byte) (crypto.PrivKey, error) {
+	text, err := input.ReadAll(bytes.NewReader(data), maxIdentity)
+	if err != nil || !bytes.Contains(text, []byte("-----BEGIN ")) {
+		return crypto.UnmarshalPrivateKey(data)
+	}
+	const want = "use an unencrypted key from 'openssl genpkey -algorithm ed25519'"
+	block, _ := pem.Decode(text)
+	if block == nil {
+		return nil, errors.New("the PEM block is damaged or incomplete")
+	}
+	if block.Type != "PRIVATE KEY" {
+		return nil, fmt.Errorf("the PEM block has type %q; %s", block.Type, want)
+	}
+	parsed, err := x509.ParsePKCS8PrivateKey(block.Bytes)
+	key, ok := parsed.(ed25519.PrivateKey)
+	if err != nil || !ok {
+		return nil, errors.New("the key is damaged or for another algorithm; " + want)
+	}
+	return crypto.UnmarshalEd25519PrivateKey(key)
 }
 
 // identityUnreadable names the file's owner and the current user if they differ, which is the usual cause.

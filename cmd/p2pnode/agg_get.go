@@ -44,7 +44,7 @@ nothing. The built-in gauge "members" is 1 for every member. An estimated gauge 
 			})
 		},
 	}
-	o.Tags = addTagFlag(c, "include only members with this tag")
+	o.Tags = addTagFlag(c, &o.HasTags, "include only members with this tag")
 	c.Flags().Var((*nonEmpty)(&o.By), "by", "group the members by the value of this `TAG`")
 	c.Flags().BoolVar(&o.Samples, "samples", false, "also list each member's value")
 	c.Flags().BoolVar(&o.Estimate, "estimate", false, "show the estimate even if some members report the name as an exact gauge")

@@ -48,6 +48,8 @@ type app struct {
 	topic   string // of state and work commands
 	config  string // of init
 
+	command string // the running command, such as "state-get"
+
 	ownsFiles bool // the command creates or locks a node's files, so it must not default to those of the system service
 
 	reconnect bool // watches outlive a restart of the node
@@ -178,7 +180,7 @@ func ended(ctx context.Context) error {
 	return nil
 }
 
-// writeJSON writes v on one line. For a terminal, it also escapes the unsafe characters that package json leaves as they are.
+// writeJSON writes v on one line, with a schema. For a terminal, it also escapes the unsafe characters that package json leaves as they are.
 func (a *app) writeJSON(v any) error {
 	var b bytes.Buffer
 	enc := json.NewEncoder(&b)
@@ -186,7 +188,7 @@ func (a *app) writeJSON(v any) error {
 	if err := enc.Encode(v); err != nil {
 		return err
 	}
-	text := b.Bytes()
+	text := a.withSchema(b.Bytes(), v)
 	if isTerminal(a.out) {
 		text = escapeJSON(text)
 	}

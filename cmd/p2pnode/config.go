@@ -169,6 +169,9 @@ func (a *app) loadLayers(file string, flags *pflag.FlagSet) (node.Config, layers
 	if !told.Exists("state.max_memory") {
 		cfg.State.MaxMemory = defaultMaxMemory(&cfg)
 	}
+	for _, addrs := range []*[]string{&cfg.Network.Listen, &cfg.Network.Announce, &cfg.Network.AnnounceAdd} {
+		*addrs = expandHosts(*addrs)
+	}
 	cfg.DataDir = paths.Data
 	if cfg.API.Listen == "unix:" {
 		cfg.API.Listen += paths.Socket

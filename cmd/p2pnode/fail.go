@@ -30,7 +30,7 @@ func (a *app) fail(ctx context.Context, cmd *cobra.Command, args []string, err e
 	e := *explain(err, a)
 	e.Hint = a.forSameNode(e.Hint)
 	if a.json || wantsJSON(args) {
-		text, err := json.Marshal(errorLine{errorFields{e.Code, e.Detail, e.Lines, e.Hint, e.Exit}})
+		text, err := json.Marshal(errorLine{errorFields{e.Code, e.Detail, e.Lines, e.Hint, e.Exit}, "p2pnode.error/v1"})
 		if err != nil {
 			panic(fmt.Sprintf("encode error: %v", err))
 		}
@@ -63,7 +63,8 @@ func (e saidError) Error() string { return fmt.Sprintf("exit code %d", e.exit) }
 
 // errorLine is an error as --json writes it.
 type errorLine struct {
-	Error errorFields `json:"error"`
+	Error  errorFields `json:"error"`
+	Schema string      `json:"schema"`
 }
 
 type errorFields struct {

@@ -5,6 +5,7 @@ package main
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -15,7 +16,9 @@ import (
 )
 
 // commandAliases holds other names for the subcommands of any command.
-var commandAliases = map[string][]string{"set": {"put"}, "del": {"rm", "delete"}, "remove": {"rm"}, "ls": {"list"}}
+var commandAliases = map[string][]string{
+	"set": {"put"}, "del": {"rm", "delete"}, "rm": {"del", "delete"}, "remove": {"rm", "del"}, "ls": {"list"}, "show": {"get"},
+}
 
 // choiceFlags are the string flags that take one of a few words.
 var choiceFlags = []string{"algo", "format", "order", "profile", "sort", "status", "stop", "wait"}
@@ -24,8 +27,11 @@ var choiceFlags = []string{"algo", "format", "order", "profile", "sort", "status
 var respellers = map[string]func(string) (string, error){
 	"bool": respell(input.Bool), "duration": respell(input.Duration), "float64": respell(input.Float),
 	"int": respell(input.Int[int]), "int32": respell(input.Int[int32]), "int64": respell(input.Int[int64]),
-	"uint": respell(input.Int[uint]), "uint32": respell(input.Int[uint32]), "uint64": respell(input.Int[uint64]),
+	"uint": respell(input.Int[uint]), "uint16": respell(input.Int[uint]), "uint32": respell(input.Int[uint32]), "uint64": respell(input.Int[uint64]),
 }
+
+// leadingZero matches the numbers that pflag would read as octal.
+var leadingZero = regexp.MustCompile(`^[+-]?0[0-9_]+$`)
 
 func respell[T any](parse func(string) (T, error)) func(string) (string, error) {
 	return func(text string) (string, error) {
@@ -56,7 +62,7 @@ func acceptFlagForms(f *pflag.Flag) {
 	switch respell := respellers[v.Type()]; {
 	case respell != nil:
 		f.Value = typedFlag{v, func(text string) error {
-			if v.Set(text) == nil { // what pflag accepts keeps its meaning, even 010 for 8
+			if !leadingZero.MatchString(text) && v.Set(text) == nil { // what pflag accepts keeps its meaning
 				return nil
 			}
 			text, err := respell(text)

@@ -169,11 +169,11 @@ func TestAMemberThatSignedTwoHistoriesIsMarked(t *testing.T) {
 // The last line of work submit --wait --json is what programs read.
 func TestResultLine(t *testing.T) {
 	var out bytes.Buffer
-	a := &app{out: &out, err: &out, json: true}
+	a := &app{out: &out, err: &out, json: true, command: "work-watch"}
 	j := api.Job{JobSummary: api.JobSummary{ID: "ab12", State: api.JobDone, Done: 3, Total: 1 << 60}}
 	j.Found = []api.Found{{Nonce: 2083236893, Hash: "000000000019d668", Worker: "12D3KooW"}}
 	require.NoError(t, a.finish(j))
-	require.Equal(t, `{"type":"result","job":"ab12","state":"done","found":[{"nonce":"2083236893","hash":"000000000019d668"}],"done":"3","total":"1152921504606846976"}`+"\n", out.String())
+	require.Equal(t, `{"type":"result","job":"ab12","state":"done","found":[{"nonce":"2083236893","hash":"000000000019d668"}],"done":"3","total":"1152921504606846976","schema":"p2pnode.work-watch/v1"}`+"\n", out.String())
 
 	out.Reset()
 	j.State, j.Found = api.JobExhausted, nil

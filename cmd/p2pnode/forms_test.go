@@ -121,7 +121,7 @@ func FuzzReadTOML(f *testing.F) {
 
 func TestFlagsAcceptTypedForms(t *testing.T) {
 	for _, c := range []struct{ flag, text, want string }{
-		{"int", "2^10", "1024"}, {"int", "010", "8"}, {"uint64", "4Gi", "4294967296"}, {"bool", "Yes", "true"}, {"bool", "OFF", "false"},
+		{"int", "2^10", "1024"}, {"int", "010", "10"}, {"uint64", "4Gi", "4294967296"}, {"bool", "Yes", "true"}, {"bool", "OFF", "false"},
 		{"duration", "1d", "24h0m0s"}, {"status", "Alive", "alive"}, {"wait", "1e1", "10"}, {"name", "Alive", "Alive"}, {"list", "a b", "[a,b]"},
 	} {
 		cmd := &cobra.Command{}

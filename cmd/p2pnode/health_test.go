@@ -94,9 +94,9 @@ func TestMembersTableShowsGenerationReachAndWhoseClockIsOff(t *testing.T) {
 		},
 	}, nil, false, now))
 	require.Equal(t, ""+
-		"NAME  ID         STATUS   PHI  HEARD  GEN    REACH   VERSION  CLOCK    STATE    TAGS\n"+
-		"n2    12D3…fmSx  alive    0.3  180ms  3h00m  public  0.4.0    +12ms    same     zone=eu\n"+
-		"n3    12D3…LgRt  suspect  9.1  6.2s   2      -       -        -1m15s!  differs  -\n"+
+		"NAME  ID         STATUS   PHI  HEARD  GEN    REACH   VERSION  CLOCK    STATE    ADDRESS  TAGS\n"+
+		"n2    12D3…fmSx  alive    0.3  180ms  3h00m  public  0.4.0    +12ms    same     -        zone=eu\n"+
+		"n3    12D3…LgRt  suspect  9.1  6.2s   2      -       -        -1m15s!  differs  -        -\n"+
 		"2 members: 1 alive, 1 suspect  (* this node)\n", out.String())
 }
 

@@ -94,7 +94,7 @@ func (a *app) runLocked(ctx context.Context, name string, o consensus.CampaignOp
 	lease, err := a.awaitLock(ctx, client, name, o)
 	if errors.Is(err, consensus.ErrTooSoon) && !o.Try {
 		if a.note("skipped %s: %s", name, plain(err.Error())); a.json {
-			return (&app{out: a.err}).writeJSON(lockEvent{Type: "skipped", Name: name, Error: err.Error()})
+			return (&app{out: a.err, command: a.command}).writeJSON(lockEvent{Type: "skipped", Name: name, Error: err.Error()})
 		}
 		return nil
 	}

@@ -46,7 +46,7 @@ func TestScripts(t *testing.T) {
 			}
 			return !signal.Ignored(syscall.SIGHUP), nil // it is under nohup, for whatever that starts
 		},
-		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){"exits": exits, "capture": capture, "port": port},
+		Cmds: map[string]func(ts *testscript.TestScript, neg bool, args []string){"exits": exits, "capture": capture, "port": port, "schemas": checkSchemas},
 	})
 }
 

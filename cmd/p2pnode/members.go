@@ -35,6 +35,8 @@ Columns:
   CLOCK  the member's clock relative to this node's; ! marks a large difference
   STATE  whether a neighbour's last heartbeat showed the same state as this node's
 
+ADDRESS is the member's main direct address; 'p2pnode members PEER' lists all of them.
+
 With --watch and CMD, run the command whenever a member joins or changes its status or tags, one run at a time. The environment has
 P2PNODE_EVENT=member, P2PNODE_ID, P2PNODE_MEMBER (the name), P2PNODE_STATUS (alive, suspect, dead, left or forgotten) and
 P2PNODE_PREVIOUS (empty for a new member). Standard input has the same and the tags as one line of JSON. --status and --tag select
@@ -171,7 +173,7 @@ func (a *app) showMembers(members []api.Member, rtts map[string]float64, full bo
 		return nil
 	}
 	const rttColumn = 2
-	headings := []string{"NAME", "ID", "STATUS", "PHI", "HEARD", "GEN", "REACH", "VERSION", "CLOCK", "STATE", "TAGS"}
+	headings := []string{"NAME", "ID", "STATUS", "PHI", "HEARD", "GEN", "REACH", "VERSION", "CLOCK", "STATE", "ADDRESS", "TAGS"}
 	if rtts != nil {
 		headings = slices.Insert(headings, rttColumn, "RTT")
 	}
@@ -190,7 +192,7 @@ func (a *app) showMembers(members []api.Member, rtts map[string]float64, full bo
 		}
 		cells := []any{
 			cell(m.Name, 20), a.id(m.ID, full), a.status(status), phi, age(m.LastHeard.Time, now),
-			generation(m, now), firstOf(m.Reachability, none), cell(m.Version, 16), clock(m), agreement(m), tags(m.Tags),
+			generation(m, now), firstOf(m.Reachability, none), cell(m.Version, 16), clock(m), agreement(m), mainAddress(m.Addrs), tags(m.Tags),
 		}
 		if rtt, ok := rtts[m.ID]; ok {
 			cells = slices.Insert(cells, rttColumn, any(short(seconds(rtt))))

@@ -44,7 +44,7 @@ func (a *app) peersConnectCommand() *cobra.Command {
 	return &cobra.Command{
 		Use:   "connect ADDR",
 		Short: "Connect to a peer",
-		Long: `Connect to a peer now, ignoring any dial backoff. ADDR is a multiaddr that ends in /p2p/PEER-ID, or the name or ID of a member,
+		Long: `Connect to a peer now, ignoring any dial backoff. ADDR is HOST[:PORT], a multiaddr, or the name or ID of a member,
 in which case all of its known addresses are tried. If the connection fails, the error gives the reason for each address.`,
 		Args: exactArgs("ADDR"),
 		RunE: func(c *cobra.Command, args []string) error {

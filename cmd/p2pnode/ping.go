@@ -19,7 +19,7 @@ func (a *app) pingCommand() *cobra.Command {
 		Use:   "ping PEER",
 		Short: "Ping a peer and show the path of each reply",
 		Long: `Ping a peer once per second. Each reply shows its path: the relay, or the transport and address of a direct connection. The node
-connects to the peer first if necessary. The exit code is 7 if no reply arrives.`,
+connects to the peer first if necessary. PEER may also be HOST[:PORT]. The exit code is 7 if no reply arrives.`,
 		Args: exactArgs("PEER"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if times < 1 {

@@ -19,6 +19,7 @@ import (
 
 func (a *app) queryCommand() *cobra.Command {
 	var o api.QueryOptions
+	var file string
 	c := &cobra.Command{
 		Use:   "query NAME [PAYLOAD|-]",
 		Short: "Ask the live members and print their answers",
@@ -33,7 +34,10 @@ the answers. The exit code is 5 if some target gave no answer, and 4 if no membe
   p2pnode query restart nginx --peer web1 --timeout 1m`,
 		Args: argsBetween(1, "NAME", "PAYLOAD"),
 		RunE: func(c *cobra.Command, args []string) error {
-			payload, err := a.queryPayload(c.Context(), args[1:])
+			if file != "" && len(args) > 1 {
+				return usageError("PAYLOAD and --file are mutually exclusive")
+			}
+			payload, err := a.readInput(c.Context(), firstOf(args[1:]...), file, "payload", query.MaxPayload, "store the data in a key, and send the key's name")
 			if err != nil {
 				return err
 			}
@@ -53,8 +57,9 @@ the answers. The exit code is 5 if some target gave no answer, and 4 if no membe
 			return a.query(ctx, client, args[0], payload, o)
 		},
 	}
-	o.Tags = addTagFlag(c, "ask only members with this tag")
+	o.Tags = addTagFlag(c, &o.HasTags, "ask only members with this tag")
 	c.Flags().StringArrayVar(&o.Peers, "peer", nil, "ask only the member `PEER`, whatever its status (repeatable)")
+	c.Flags().Var((*nonEmpty)(&file), "file", "read the payload from this file")
 	return c
 }
 
@@ -72,22 +77,6 @@ func splitPeers(ctx context.Context, client *api.Client, values []string) (peers
 	return peers
 }
 
-// queryPayload returns the optional payload argument, or standard input for "-".
-func (a *app) queryPayload(ctx context.Context, args []string) ([]byte, error) {
-	if len(args) == 0 || args[0] != "-" {
-		return []byte(strings.Join(args, "")), nil
-	}
-	payload, _, err := a.readBytes(ctx, "-", query.MaxPayload+1)
-	if err != nil {
-		return nil, err
-	}
-	if len(payload) > query.MaxPayload {
-		return nil, node.NewError(node.CodeValueTooLarge, nil, "the payload is larger than the limit of "+size(query.MaxPayload),
-			"store the data in a key, and send the key's name")
-	}
-	return payload, nil
-}
-
 func (a *app) query(ctx context.Context, c *api.Client, name string, payload []byte, o api.QueryOptions) error {
 	var sum api.QuerySummary
 	for answer, err := range c.Query(ctx, name, payload, o) {
@@ -100,7 +89,7 @@ func (a *app) query(ctx context.Context, c *api.Client, name string, payload []b
 		}
 	}
 	if sum.Targets == 0 {
-		return node.NewError(node.CodeUnknownMember, nil, "no target has the tags "+plain(strings.Join(tagPairs(o.Tags), " ")), a.next("members"))
+		return node.NewError(node.CodeUnknownMember, nil, "no target has the tags "+plain(strings.Join(append(tagPairs(o.Tags), o.HasTags...), " ")), a.next("members"))
 	}
 	if sum.Answered == sum.Targets {
 		a.note("%d of %s answered in %s", sum.Answered, count(sum.Targets, "member"), short(seconds(sum.Seconds)))

@@ -99,6 +99,9 @@ func cliPage(_ *testing.T, p *page) {
 	p.block("# Command reference")
 	p.block(`This page holds the ` + "`--help`" + ` text of every command. Results go to standard output; messages and errors go to standard error.
 See [configuration](configuration.md) for settings and environment variables, and [errors](errors.md) for exit codes.`)
+	p.block("With `--json`, every object has a field `schema` that names its format, such as `p2pnode.members/v1`. `ls` is also `list`, `del` is\n" +
+		"also `rm`, and `show` is also `get`. A node's address can be `HOST[:PORT]`; the default port is 4747. As a filter, `--tag NAME` matches\n" +
+		"any value.")
 	index := [][]string{{"Command", "Purpose"}}
 	for _, c := range commands {
 		name := strings.TrimPrefix(c.CommandPath(), "p2pnode ")

@@ -18,7 +18,7 @@ import (
 
 func (a *app) ringCommand() *cobra.Command {
 	c := parent("ring", "Place keys on nodes with a consistent-hash ring",
-		a.ringJoinCommand(), a.ringGetCommand(), a.ringStatusCommand(), a.ringWatchCommand(), a.ringReadyCommand(), a.ringLeaveCommand())
+		a.ringLsCommand(), a.ringJoinCommand(), a.ringGetCommand(), a.ringStatusCommand(), a.ringWatchCommand(), a.ringReadyCommand(), a.ringLeaveCommand())
 	a.topicFlag(c.PersistentFlags())
 	return c
 }

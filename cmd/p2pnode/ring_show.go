@@ -121,6 +121,15 @@ Nodes that show the same fingerprint place every key identically. With --quiet, 
 	return c
 }
 
+func (a *app) ringLsCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:   "ls",
+		Short: "List the rings",
+		Args:  exactArgs(),
+		RunE:  func(c *cobra.Command, _ []string) error { return a.ask(c.Context(), a.listRings) },
+	}
+}
+
 func (a *app) listRings(ctx context.Context, client *api.Client) error {
 	rings, err := client.Rings(ctx)
 	switch {

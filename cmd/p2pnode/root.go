@@ -26,7 +26,7 @@ Access    access ls|grant|revoke|forget
 State     state set|get|del|ls|watch|history|revert|info|digest|apply|export|import|verify
 Backup    backup  restore
 Events    broadcast send|watch|consumer
-Rings     ring join|get|status|watch|ready|leave
+Rings     ring ls|join|get|status|watch|ready|leave
 Consensus consensus status|add|remove|reset|recover
 Locks     lock run|ls|check|break  leader
 Work      work submit|ls|show|watch|cancel|rm|workers|pause|refuse|resume
@@ -58,6 +58,7 @@ func (a *app) rootCommand() *cobra.Command {
 		Args:          knownSubcommand,
 		RunE: func(*cobra.Command, []string) error {
 			if version {
+				a.command = "version"
 				return a.showVersion()
 			}
 			a.printf("%s", overview)
@@ -78,8 +79,8 @@ func (a *app) rootCommand() *cobra.Command {
 	root.SetFlagErrorFunc(flagError)
 	a.globalFlags(root.PersistentFlags())
 	root.Flags().BoolVarP(&version, "version", "V", false, "show the program version")
-	addGroup(root, groupNode, a.runCommand(), a.stopCommand(), a.reloadCommand(), a.initCommand(), a.idCommand(), a.tagsCommand(), a.topicsCommand(), a.statusCommand(), a.healthCommand(), a.eventsCommand(), a.handlersCommand(), a.waitCommand())
-	addGroup(root, groupNetwork, a.uiCommand(), a.peersCommand(), a.membersCommand(), a.pingCommand(), a.rttCommand(), a.queryCommand(), a.netcheckCommand(), a.accessCommand())
+	addGroup(root, groupNode, a.runCommand(), a.stopCommand(), a.reloadCommand(), a.initCommand(), a.idCommand(), withLs(a.tagsCommand()), a.topicsCommand(), a.statusCommand(), a.healthCommand(), a.eventsCommand(), withLs(a.handlersCommand()), a.waitCommand())
+	addGroup(root, groupNetwork, a.uiCommand(), a.peersCommand(), withLs(a.membersCommand()), a.pingCommand(), a.rttCommand(), a.queryCommand(), a.netcheckCommand(), a.accessCommand())
 	addGroup(root, groupData, a.stateCommand(), a.workCommand(), a.aggCommand())
 	addGroup(root, groupData, a.broadcastCommand())
 	addGroup(root, groupData, a.ringCommand())
@@ -89,7 +90,9 @@ func (a *app) rootCommand() *cobra.Command {
 	addGroup(root, groupHelp, a.configCommand(), a.logCommand(), a.debugCommand(), a.errorsCommand(), a.versionCommand())
 	root.AddCommand(a.manCommand())
 	checkCompletion(root)
+	addSpellings(root)
 	acceptTypedForms(root)
+	a.recordCommand(root)
 	return root
 }
 

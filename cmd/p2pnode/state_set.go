@@ -38,6 +38,9 @@ does not expand the ~. The same ownership applies under work/, where jobs are st
 			if c.Flags().Changed("file") {
 				return exactArgs("KEY")(c, args)
 			}
+			if len(args) != 2 && len(args) > 0 && strings.Contains(args[0], "=") {
+				return node.NewError(node.CodeBadUsage, nil, exactArgs("KEY", "VALUE")(c, args).Error(), assignmentHint)
+			}
 			return exactArgs("KEY", "VALUE")(c, args)
 		},
 		RunE: func(c *cobra.Command, args []string) (err error) {
@@ -60,6 +63,7 @@ does not expand the ~. The same ownership applies under work/, where jobs are st
 				if strings.HasPrefix(w.Key, gossipstate.WorkPrefix) && !a.json {
 					a.warn("keys under work/ are not shared: each node has its own, and jobs are stored there", "use another prefix for a key that all nodes can write")
 				}
+				a.warnIfTakenLiterally(c, args)
 				return a.showWritten(ctx, node, w)
 			})
 		},
@@ -72,6 +76,20 @@ does not expand the ~. The same ownership applies under work/, where jobs are st
 	f.StringVar(&o.Wait, "wait", "", "wait until this many other members have the change: a number, or all")
 	f.StringVar(&o.ContentType, "content-type", "", "media type stored with the value (default: text/plain for text)")
 	return c
+}
+
+const assignmentHint = "write KEY VALUE without =; to set several keys, pass lines of KEY=VALUE to 'p2pnode state apply -'"
+
+// warnIfTakenLiterally points out arguments that have a special meaning in other tools. Arguments after -- are meant literally.
+func (a *app) warnIfTakenLiterally(c *cobra.Command, args []string) {
+	if len(args) != 2 || c.ArgsLenAtDash() >= 0 {
+		return
+	}
+	if file, ok := strings.CutPrefix(args[1], "@"); ok && file != "" {
+		a.warn("the value begins with @ and was taken literally: no file was read", "use --file FILE to read a file, or put -- before the value if it is intended")
+	} else if strings.Contains(args[0], "=") && strings.Contains(args[1], "=") {
+		a.warn(fmt.Sprintf("the arguments were taken literally: one key was set, named %q", args[0]), assignmentHint)
+	}
 }
 
 // checkWait wants a number above zero, or all.

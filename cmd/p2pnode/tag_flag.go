@@ -10,13 +10,20 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// tagFlag is the value of a repeatable flag of the form NAME=VALUE.
+// tagFlag is the value of a repeatable flag of the form NAME[=VALUE]. A name alone has an empty value.
 type tagFlag map[string]string
 
-// addTagFlag adds the repeatable flag --tag NAME=VALUE to c. Parsing the command line fills the returned map.
-func addTagFlag(c *cobra.Command, usage string) map[string]string {
+// addTagFlag adds the repeatable filter --tag NAME[=VALUE] to c. Parsing the command line fills the returned map, and appends the names
+// that may have any value to anyValue.
+func addTagFlag(c *cobra.Command, anyValue *[]string, usage string) map[string]string {
 	f := tagFlag{}
-	c.Flags().Var(f, "tag", usage+" (repeatable)")
+	c.Flags().Var(typedFlag{f, func(text string) error {
+		if name := strings.TrimSpace(text); name != "" && !strings.Contains(name, "=") {
+			*anyValue = append(*anyValue, name)
+			return nil
+		}
+		return f.Set(text)
+	}}, "tag", usage+" (repeatable: all must match)")
 	return f
 }
 
@@ -42,8 +49,8 @@ func splitTags(s string) []string {
 }
 
 func (f tagFlag) add(s string) error {
-	name, value, ok := strings.Cut(s, "=")
-	if !ok || name == "" {
+	name, value, _ := strings.Cut(s, "=")
+	if name == "" {
 		return errors.New("must be NAME=VALUE, for example zone=eu")
 	}
 	if old, seen := f[name]; seen && old != value {
@@ -55,7 +62,7 @@ func (f tagFlag) add(s string) error {
 
 func (f tagFlag) String() string { return strings.Join(tagPairs(f), " ") }
 
-func (tagFlag) Type() string { return "NAME=VALUE" }
+func (tagFlag) Type() string { return "NAME[=VALUE]" }
 
 // tagPairs returns the tags as NAME=VALUE, sorted by name.
 func tagPairs(tags map[string]string) []string {

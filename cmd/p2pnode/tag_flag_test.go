@@ -8,16 +8,18 @@ import (
 )
 
 func TestTagFlag(t *testing.T) {
+	var anyValue []string
 	parse := func(args ...string) (map[string]string, error) {
 		c := &cobra.Command{}
-		tags := addTagFlag(c, "a tag")
+		tags := addTagFlag(c, &anyValue, "a tag")
 		return tags, c.ParseFlags(args)
 	}
-	got, err := parse("--tag", "zone=eu", "--tag=list=a,b=c", "--tag", "empty=", "--tag", "zone=eu")
+	got, err := parse("--tag", "zone=eu", "--tag=list=a,b=c", "--tag", "empty=", "--tag", "zone=eu", "--tag", "gpu")
 	require.NoError(t, err)
 	require.Equal(t, []string{"empty=", "list=a,b=c", "zone=eu"}, tagPairs(got))
+	require.Equal(t, []string{"gpu"}, anyValue)
 
-	for _, bad := range []string{"zone", "=eu", ""} {
+	for _, bad := range []string{"=eu", ""} {
 		_, err = parse("--tag", bad)
 		require.ErrorContains(t, err, "must be NAME=VALUE")
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/spf13/cobra"
@@ -45,6 +46,9 @@ spaces. All names and values together take at most 512 bytes. The tags work, rel
 			for _, arg := range args {
 				if !utf8.ValidString(arg) { // JSON would replace the invalid bytes
 					return usageError("tag %q: must be valid UTF-8", arg)
+				}
+				if len(args) > 1 && !strings.Contains(arg, "=") { // probably "tags set zone eu"
+					return usageError("tag %q: must be NAME=VALUE, or NAME= for an empty value", arg)
 				}
 				if err := set.Set(arg); err != nil {
 					return usageError("tag %q: %v", arg, err)

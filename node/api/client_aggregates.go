@@ -75,6 +75,7 @@ type GaugeOptions struct {
 // AggregateOptions select what is aggregated. The zero value selects all live members.
 type AggregateOptions struct {
 	Tags     map[string]string // only members that have all of these tags
+	HasTags  []string          // likewise, with any value
 	By       string            // also group the members by this tag
 	Estimate bool              // return the estimate even if some members report the name as an exact gauge
 	Samples  bool              // also return each member's value
@@ -84,6 +85,9 @@ func aggregatePath(name string) string { return "/v1/aggregates/" + url.PathEsca
 
 func (c *Client) aggregateParams(o AggregateOptions) url.Values {
 	query := c.params("by", o.By)
+	for _, name := range o.HasTags {
+		query.Add("tag", name)
+	}
 	for _, name := range slices.Sorted(maps.Keys(o.Tags)) {
 		query.Add("tag", name+"="+o.Tags[name])
 	}

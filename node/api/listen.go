@@ -56,6 +56,11 @@ func parseListen(addr string) (endpoint, error) {
 		}
 		return endpoint{network: "unix", address: path}, nil
 	}
+	if host, port, err := net.SplitHostPort(addr); err == nil && host != "" && port != "" && strings.Trim(port, "0123456789") == "" {
+		e := endpoint{network: "tcp", address: addr}
+		e.tls = !e.loopback() // a token never leaves the machine unencrypted
+		return e, nil
+	}
 	scheme, hostport, _ := strings.Cut(addr, "://")
 	if !slices.Contains([]string{"tcp", "http", "https"}, scheme) {
 		return wrong("must start with unix:, tcp:// or https://")

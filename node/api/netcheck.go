@@ -36,11 +36,14 @@ func (s *Server) runNetcheck(ctx context.Context, in *netcheckInput) (*output[no
 	defer cancel()
 	var about peer.ID
 	if in.Peer != "" {
-		var err error
-		if about, err = s.resolvePeer(ctx, in.Peer); err != nil {
+		info, err := s.locatePeer(ctx, in.Peer)
+		if err == nil && len(info.Addrs) > 0 {
+			_, err = s.connected(ctx, info) // the node may not know this peer yet
+		}
+		if err != nil {
 			return nil, err
 		}
-		if about == s.node.Info().ID {
+		if about = info.ID; about == s.node.Info().ID {
 			return nil, itself()
 		}
 	}

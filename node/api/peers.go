@@ -43,7 +43,7 @@ type Pong struct {
 
 // PeerAddress is the address of a peer.
 type PeerAddress struct {
-	Addr string `json:"addr" maxLength:"1024" doc:"multiaddr with /p2p/, or a member's peer ID, name or unique ID suffix to use its advertised addresses"`
+	Addr string `json:"addr" maxLength:"1024" doc:"HOST[:PORT], a multiaddr, or a member's peer ID, name or unique ID suffix to use its advertised addresses"`
 }
 
 func (s *Server) registerPeers(api huma.API) {
@@ -63,13 +63,8 @@ func (s *Server) registerPeers(api huma.API) {
 type connectInput struct{ Body PeerAddress }
 
 func (s *Server) connect(ctx context.Context, in *connectInput) (*output[Peer], error) {
-	info := peer.AddrInfo{}
-	var err error
-	if strings.ContainsAny(in.Body.Addr, "/:") { // a host:port is no name either, and Parse explains that
-		if info, err = bootstrap.Parse(in.Body.Addr); err != nil {
-			return nil, s.fail(err, "")
-		}
-	} else if info.ID, err = s.resolvePeer(ctx, in.Body.Addr); err != nil {
+	info, err := s.locatePeer(ctx, in.Body.Addr)
+	if err != nil {
 		return nil, err
 	}
 	p, err := s.connected(ctx, info)
@@ -124,22 +119,42 @@ func (s *Server) resolvePeer(ctx context.Context, who string) (peer.ID, error) {
 	})
 }
 
+// locatePeer is resolvePeer that also accepts an address. A single word is never dialled, since it is more likely a mistyped name.
+func (s *Server) locatePeer(ctx context.Context, who string) (info peer.AddrInfo, err error) {
+	info.ID, err = s.resolvePeer(ctx, who)
+	isAddress := strings.ContainsAny(who, "/:.") || who == "localhost"
+	if e, ok := errors.AsType[*Error](err); !ok || e.Code == node.CodeAmbiguousPeer || !isAddress {
+		return info, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	if s.full == nil {
+		info, err = bootstrap.Parse(who)
+	} else {
+		info, err = s.full.PeerAt(ctx, who)
+	}
+	if err != nil {
+		return info, s.fail(err, "")
+	}
+	return info, nil
+}
+
 type pingInput struct {
-	ID    string `path:"id" maxLength:"128" doc:"peer ID, node name or unique ID suffix"`
+	ID    string `path:"id" maxLength:"1024" doc:"peer ID, node name, unique ID suffix or HOST[:PORT]"`
 	Count int    `query:"count" minimum:"1" maximum:"100000" default:"3" doc:"number of pings, sent one per second"`
 }
 
 func (s *Server) ping(ctx context.Context, in *pingInput) (func(huma.Context), error) {
-	id, err := s.resolvePeer(ctx, in.ID)
+	info, err := s.locatePeer(ctx, in.ID)
 	if err != nil {
 		return nil, err
 	}
-	p, err := s.connected(ctx, peer.AddrInfo{ID: id})
+	p, err := s.connected(ctx, info)
 	if err != nil {
 		return nil, err
 	}
 	return func(hc huma.Context) {
-		relay(s, hc, func(ctx context.Context) iter.Seq2[Pong, error] { return s.pongs(ctx, id, p.Name, in.Count) },
+		relay(s, hc, func(ctx context.Context) iter.Seq2[Pong, error] { return s.pongs(ctx, info.ID, p.Name, in.Count) },
 			func(out *sender, p Pong) (bool, error) { return false, out.send(EventPong, 0, p) })
 	}, nil
 }

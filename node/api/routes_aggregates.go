@@ -92,7 +92,7 @@ func (s *Server) deleteGauge(ctx context.Context, in *deleteGaugeInput) (*output
 type aggregateInput struct {
 	TopicParam
 	Name     string   `path:"name"`
-	Tag      []string `query:"tag,explode" maxItems:"64" doc:"only members with this tag, as NAME=VALUE; repeat the parameter to require several tags"`
+	Tag      []string `query:"tag,explode" maxItems:"64" doc:"only members with this tag, as NAME or NAME=VALUE; repeat the parameter to require several tags"`
 	By       string   `query:"by" maxLength:"32" doc:"also group the members by the value of this tag"`
 	Estimate bool     `query:"estimate" doc:"return the estimate even if some members report the name as an exact gauge"`
 	Samples  bool     `query:"samples" doc:"also return each member's value"`
@@ -102,8 +102,12 @@ func (in *aggregateInput) filter() (live.Filter, error) {
 	f := live.Filter{Tags: map[string]string{}, By: in.By, Estimate: in.Estimate}
 	for _, tag := range in.Tag {
 		name, value, ok := strings.Cut(tag, "=")
-		if old, seen := f.Tags[name]; !ok || name == "" || seen && old != value {
-			return f, invalid("query.tag", tag, "is not NAME=VALUE, or gives a tag a second value")
+		if !ok && name != "" {
+			f.HasTags = append(f.HasTags, name)
+			continue
+		}
+		if old, seen := f.Tags[name]; name == "" || seen && old != value {
+			return f, invalid("query.tag", tag, "is not NAME[=VALUE], or gives a tag a second value")
 		}
 		f.Tags[name] = value
 	}

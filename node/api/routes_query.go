@@ -73,7 +73,7 @@ func (s *Server) registerQueries(api huma.API) {
 
 type queryInput struct {
 	Name    string   `path:"name" doc:"1 to 64 characters of a-z, 0-9, '.', '_' and '-'"`
-	Tags    []string `query:"tag,explode" maxItems:"64" doc:"ask only members with this tag, as NAME=VALUE; repeat it to require several tags"`
+	Tags    []string `query:"tag,explode" maxItems:"64" doc:"ask only members with this tag, as NAME or NAME=VALUE; repeat it to require several tags"`
 	Peers   []string `query:"peer,explode" maxItems:"256" doc:"ask this member whatever its status, instead of all live ones: a peer ID, node name or unique ID suffix; repeatable"`
 	Timeout string   `query:"timeout" doc:"how long to wait for answers, from 1ms to 5m; default 15s"`
 	RawBody []byte
@@ -84,8 +84,12 @@ func (s *Server) queryOptions(ctx context.Context, in *queryInput) (query.Option
 	o := query.Options{Tags: map[string]string{}}
 	for _, tag := range in.Tags {
 		name, value, ok := strings.Cut(tag, "=")
-		if old, seen := o.Tags[name]; !ok || name == "" || seen && old != value {
-			return o, invalid("query.tag", tag, "must be NAME=VALUE, with one value for each name")
+		if !ok && name != "" {
+			o.HasTags = append(o.HasTags, name)
+			continue
+		}
+		if old, seen := o.Tags[name]; name == "" || seen && old != value {
+			return o, invalid("query.tag", tag, "must be NAME[=VALUE], with one value for each name")
 		}
 		o.Tags[name] = value
 	}
@@ -154,6 +158,7 @@ func queryAnswerOf(a query.Answer) QueryAnswer {
 // QueryOptions select the targets of a query and bound its time. The zero value asks all live members and waits up to 15 s.
 type QueryOptions struct {
 	Tags    map[string]string // only members that have all of these tags
+	HasTags []string          // likewise, with any value
 	Peers   []string          // these members, whatever their status, instead of all live ones
 	Timeout time.Duration     // at most 5 min; targets that have not answered by then get the reason timeout
 }
@@ -163,6 +168,9 @@ type QueryOptions struct {
 func (c *Client) Query(ctx context.Context, name string, payload []byte, o QueryOptions) iter.Seq2[QueryAnswer, error] {
 	values := params("timeout", durationParam(o.Timeout))
 	values["peer"] = o.Peers
+	for _, name := range o.HasTags {
+		values.Add("tag", name)
+	}
 	for _, tag := range slices.Sorted(maps.Keys(o.Tags)) {
 		values.Add("tag", tag+"="+o.Tags[tag])
 	}

@@ -31,6 +31,8 @@ var errGone = errors.New("the member is dead or has left")
 type Options struct {
 	// Tags selects the members that have all of these tags with these values.
 	Tags map[string]string
+	// HasTags selects the members that have all of these tags, with any value.
+	HasTags []string
 	// Peers, unless it is nil, replaces the live members as the candidates. They are asked whatever their status, but a query waits
 	// only 2 s for a member that is dead or has left.
 	Peers []peer.ID
@@ -156,7 +158,7 @@ func (s *Service) targets(ctx context.Context, o Options) ([]replica.Member, err
 				return true
 			}
 		}
-		return false
+		return slices.ContainsFunc(o.HasTags, func(name string) bool { _, ok := m.Tags[name]; return !ok })
 	}), nil
 }
 

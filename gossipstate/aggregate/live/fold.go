@@ -23,6 +23,8 @@ const watchInterval = 500 * time.Millisecond
 type Filter struct {
 	// Tags selects the members that have all of these tags with these values.
 	Tags map[string]string
+	// HasTags selects the members that have all of these tags, with any value.
+	HasTags []string
 	// By also groups the members by the value of this tag.
 	By string
 	// Estimate selects the estimate. Without it, Fold returns the estimate only if no live member reports the name as an exact gauge.
@@ -72,7 +74,7 @@ func (a *Aggregator) Fold(ctx context.Context, name string, f Filter) (Result, e
 	switch {
 	case !f.Estimate && (exact > 0 || estimated == 0):
 		r = exactResult(v.members, name, f, aggregate.Interval(v.reporters()))
-	case len(f.Tags) > 0 || f.By != "":
+	case len(f.Tags)+len(f.HasTags) > 0 || f.By != "":
 		return Result{}, fmt.Errorf("%w: the estimate of %q covers all its reporters and cannot be filtered or grouped by tag", aggregate.ErrInvalid, name)
 	default:
 		r = a.estimatedResult(name, estimated)
@@ -82,6 +84,9 @@ func (a *Aggregator) Fold(ctx context.Context, name string, f Filter) (Result, e
 }
 
 func exactResult(members []aggregate.Member, name string, f Filter, interval time.Duration) Result {
+	for _, tag := range f.HasTags {
+		members = slices.DeleteFunc(slices.Clone(members), func(m aggregate.Member) bool { _, ok := m.Tags[tag]; return !ok })
+	}
 	r := Result{Name: name, Summary: aggregate.Fold(members, name, f.Tags)}
 	if name != aggregate.Members {
 		r.Interval = interval

@@ -1,0 +1,38 @@
+package node
+
+import (
+	"crypto/ed25519"
+	"crypto/x509"
+	"encoding/pem"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestLoadIdentityReadsPEM(t *testing.T) {
+	want := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	der, err := x509.MarshalPKCS8PrivateKey(want)
+	require.NoError(t, err)
+	text := string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
+	load := func(text string) ([]byte, error) {
+		file := filepath.Join(t.TempDir(), "identity.key")
+		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
+		key, err := LoadIdentity(file)
+		if err != nil {
+			return nil, err
+		}
+		return key.Raw()
+	}
+	for _, saved := range []string{text, "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n")} {
+		got, err := load(saved)
+		require.NoError(t, err)
+		require.Equal(t, []byte(want), got)
+	}
+	_, err = load(strings.ReplaceAll(text, "PRIVATE", "ENCRYPTED PRIVATE"))
+	require.ErrorContains(t, err, "use an unencrypted key")
+	_, err = load(text[:60])
+	require.ErrorContains(t, err, "damaged or incomplete")
+}
