@@ -4,6 +4,7 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -16,6 +17,8 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
+	"github.com/p2pnode/p2pnode/node/internal/description"
+	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
 // guardHost wraps h so that it serves only members, if the network has authorities.
@@ -100,7 +103,7 @@ func (n *Node) trust(members []replica.Member) []Trust {
 		if m.Status != "alive" {
 			continue
 		}
-		ends := strings.Split(m.Tags[trustTag], trustSep)
+		ends := strings.Split(m.Tags[description.TrustTag], trustSep)
 		for _, end := range ends[:min(len(ends), maxAuthorities)] {
 			if len(end) == trustSuffixLen {
 				named[end]++
@@ -116,31 +119,50 @@ func (n *Node) trust(members []replica.Member) []Trust {
 }
 
 // accessProblems reports this node's problems with the access list, most severe first.
-func (n *Node) accessProblems(list replica.AccessList) []Problem {
+func (n *Node) accessProblems(list replica.AccessList) []feature.Problem {
 	switch {
 	case len(list.Authorities) == 0 && list.Refused:
-		return []Problem{{
-			Level: "error", Code: CodeNotAdmitted,
-			Detail: fmt.Sprintf("network %q admits only members, and has refused %s", n.cfg.Network.Name, n.info.ID),
-			Hint:   fmt.Sprintf("set network.authorities as on the other nodes, and ask an authority to run p2pnode access grant %s", n.info.ID),
-		}}
+		return []feature.Problem{feature.Fail(CodeNotAdmitted,
+			fmt.Sprintf("network %q admits only members, and has refused %s", n.cfg.Network.Name, n.info.ID),
+			fmt.Sprintf("set network.authorities as on the other nodes, and ask an authority to run p2pnode access grant %s", n.info.ID))}
 	case len(list.Authorities) == 0:
 		return nil
 	case !list.Held:
-		return []Problem{{
-			Level: "warn", Code: CodeNoAccessList, Detail: "no access list has been received from an authority yet, so no peer is known to be a member",
-			Hint: "p2pnode errors " + CodeNoAccessList,
-		}}
+		return []feature.Problem{feature.Warn(CodeNoAccessList, "no access list has been received from an authority yet, so no peer is known to be a member",
+			"p2pnode errors "+CodeNoAccessList)}
 	case list.Role == "":
-		return []Problem{{
-			Level: "error", Code: CodeNotAdmitted,
-			Detail: fmt.Sprintf("network %q admits only members; %s is not one of them", n.cfg.Network.Name, n.info.ID),
-			Hint:   fmt.Sprintf("ask an authority to run p2pnode access grant %s", n.info.ID),
-		}}
+		return []feature.Problem{feature.Fail(CodeNotAdmitted,
+			fmt.Sprintf("network %q admits only members; %s is not one of them", n.cfg.Network.Name, n.info.ID),
+			fmt.Sprintf("ask an authority to run p2pnode access grant %s", n.info.ID))}
 	case list.Forgotten:
-		return []Problem{{
-			Level: "error", Code: CodeForgotten, Detail: "an authority has forgotten this node, so its peers ignore it", Hint: "restart the node",
-		}}
+		return []feature.Problem{feature.Fail(CodeForgotten, "an authority has forgotten this node, so its peers ignore it",
+			"restart the node")}
 	}
 	return nil
 }
+
+// reportAccess adds this node's standing in a network with authorities.
+func (n *Node) reportAccess(ctx context.Context, r *feature.Report) error {
+	list, err := n.replica.Access(ctx)
+	c := feature.Check{Name: "access", Status: CheckOK, Detail: "admitted as " + string(list.Role)}
+	for _, p := range n.accessProblems(list) {
+		r.AddProblems(p)
+		c = p.Check(c.Name)
+	}
+	if n.gate != nil || list.Refused {
+		r.Add(c)
+	}
+	return err
+}
+
+// currentAccessProblems returns the access problems of a running node, and nil for any other.
+func (n *Node) currentAccessProblems(ctx context.Context) []feature.Problem {
+	var r feature.Report
+	if !feature.Closed(n.ready) || n.reportAccess(ctx, &r) != nil {
+		return nil
+	}
+	return r.Problems
+}
+
+// trusted reports whether the members can be presumed honest, which holds everywhere but in an open wan network.
+func (n *Node) trusted() bool { return n.cfg.Profile != ProfileWAN || n.gate != nil }

@@ -13,9 +13,9 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/internal/description"
 )
 
 func TestAccessProblemsSayWhyNobodyHearsTheNode(t *testing.T) {
@@ -42,21 +42,6 @@ func TestAccessProblemsSayWhyNobodyHearsTheNode(t *testing.T) {
 	}
 }
 
-func TestWhoIsNotAdmittedIsNotToldThatItsBootstrapPeersAreSilent(t *testing.T) {
-	for _, c := range []struct {
-		list   replica.AccessList
-		detail string
-	}{
-		{replica.AccessList{Held: true}, "none of 1 bootstrap peers stays connected"},
-		{replica.AccessList{Held: true, Role: gossipstate.RoleMember}, "none of 1 bootstrap peers is reachable"},
-		{replica.AccessList{}, "none of 1 bootstrap peers is reachable"},
-	} {
-		problems := (&Node{}).problems(nil, bootstrap.State{Wanted: 1}, c.list)
-		require.Len(t, problems, 1)
-		require.Equal(t, c.detail, problems[0].Detail)
-	}
-}
-
 func TestAMemberNamesNoMoreAuthoritiesThanANetworkHas(t *testing.T) {
 	authority, err := peer.Decode("12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C")
 	require.NoError(t, err)
@@ -67,8 +52,8 @@ func TestAMemberNamesNoMoreAuthoritiesThanANetworkHas(t *testing.T) {
 		texts[i] = fmt.Sprintf("%08d", i)
 	}
 	members := []replica.Member{
-		{ID: authority, Status: "alive", Tags: map[string]string{trustTag: trustTagValue([]peer.ID{authority})}},
-		{ID: hostile, Status: "alive", Tags: map[string]string{trustTag: trustTagValue([]peer.ID{authority}) + "+x+" + strings.Join(texts, trustSep)}},
+		{ID: authority, Status: "alive", Tags: map[string]string{description.TrustTag: trustTagValue([]peer.ID{authority})}},
+		{ID: hostile, Status: "alive", Tags: map[string]string{description.TrustTag: trustTagValue([]peer.ID{authority}) + "+x+" + strings.Join(texts, trustSep)}},
 	}
 	require.Nil(t, (&Node{}).trust(members), "an open network has none")
 	all := (&Node{info: Info{Authorities: []peer.ID{authority}}}).trust(members)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
+	"github.com/p2pnode/p2pnode/node/internal/description"
 )
 
 // manyAddrs is the number of addresses beyond which container bridges are not advertised. Peer exchange passes on records of up to 1 KiB,
@@ -39,7 +40,7 @@ func (n *Node) advertisedAddrs(found []multiaddr.Multiaddr) []multiaddr.Multiadd
 	}))
 }
 
-// truncateToRecord drops addresses until their signed peer record fits in maxRecord. Public addresses are dropped last.
+// truncateToRecord drops addresses until their signed peer record fits in description.MaxRecord. Public addresses are dropped last.
 func truncateToRecord(addrs []multiaddr.Multiaddr) []multiaddr.Multiaddr {
 	const around, each = 256, 6 // bytes of overhead per record and per address
 	rank := func(addr multiaddr.Multiaddr) int {
@@ -49,7 +50,7 @@ func truncateToRecord(addrs []multiaddr.Multiaddr) []multiaddr.Multiaddr {
 		return 1
 	}
 	slices.SortStableFunc(addrs, func(a, b multiaddr.Multiaddr) int { return rank(a) - rank(b) })
-	room := maxRecord - around
+	room := description.MaxRecord - around
 	for i, addr := range addrs {
 		if room -= len(addr.Bytes()) + each; room < 0 {
 			return addrs[:i]

@@ -29,6 +29,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
+	"github.com/p2pnode/p2pnode/node/internal/description"
 	"github.com/p2pnode/p2pnode/node/internal/nat"
 )
 
@@ -74,8 +75,8 @@ func TestWhatIsAnnouncedFitsIntoARecordThatMembersRead(t *testing.T) {
 	require.NoError(t, err)
 	data, err := signed.Marshal()
 	require.NoError(t, err)
-	require.LessOrEqual(t, len(data), maxRecord)
-	require.Greater(t, len(data), maxRecord*3/4)
+	require.LessOrEqual(t, len(data), description.MaxRecord)
+	require.Greater(t, len(data), description.MaxRecord*3/4)
 }
 
 // lines is a log that calls itself with each line.
@@ -88,7 +89,8 @@ func TestANodeThatCannotTellWhereItIsGoesOn(t *testing.T) {
 	ctx, cancel := context.WithCancel(deadline(t))
 	log := slog.New(slog.NewTextHandler(lines(func(line string) { require.Contains(t, line, "will retry"); cancel() }), nil))
 	n := newNode(localConfig(t, "b"), Options{Logger: log})
-	n.host, n.replica, n.info.Name = running.host, running.replica, strings.Repeat("x", 1000) // too long
+	n.host, n.self.Replica, n.info.Name = running.host, running.replica, strings.Repeat("x", 1000) // too long
+	n.loadDescription(nil)
 	require.NoError(t, n.describe(ctx))
 	require.ErrorIs(t, ctx.Err(), context.Canceled, "it was refused")
 }
@@ -117,7 +119,9 @@ func TestAWANNodeTellsNoPrivateAddress(t *testing.T) {
 			require.NoError(t, err)
 			addrs := record.(*peer.PeerRecord).Addrs
 			require.Contains(t, addrs, multiaddr.StringCast(own))
-			private := slices.ContainsFunc(addrs, func(addr multiaddr.Multiaddr) bool { return within(prefixes(DefaultConfig(ProfileWAN).Network.NoAnnounce), addr) })
+			private := slices.ContainsFunc(addrs, func(addr multiaddr.Multiaddr) bool {
+				return within(prefixes(DefaultConfig(ProfileWAN).Network.NoAnnounce), addr)
+			})
 			require.Equal(t, profile == ProfileLAN, private, addrs)
 		})
 	}
@@ -163,7 +167,8 @@ func TestANewAddressIsAdvertisedWithinFifteenSeconds(t *testing.T) {
 			return addrs.MustParse([]string{"/ip4/" + ip.Load().(string)}), nil
 		})
 		n.listening.Store(new(addrs.MustParse([]string{"/ip4/0.0.0.0/udp/8000/quic-v1"})))
-		n.host, n.replica = join("1.0.0.1", libp2p.AddrsFactory(n.advertisedAddrs))
+		n.loadDescription(nil)
+		n.host, n.self.Replica = join("1.0.0.1", libp2p.AddrsFactory(n.advertisedAddrs))
 		running.Go(func() { _ = n.describe(ctx) })
 		other, observer := join("1.0.0.2")
 		require.NoError(t, other.Connect(ctx, peer.AddrInfo{ID: n.host.ID(), Addrs: n.host.Addrs()}))
@@ -173,9 +178,9 @@ func TestANewAddressIsAdvertisedWithinFifteenSeconds(t *testing.T) {
 		for _, next := range []string{"1.0.0.1", "1.0.0.3", "1.0.0.4"} {
 			ip.Store(next)
 			time.Sleep(15 * time.Second)
-			record, err := members.Get(ctx, addrsKey, n.host.ID())
+			record, err := members.Get(ctx, description.AddrsKey, n.host.ID())
 			require.NoError(t, err)
-			want, got := multiaddr.StringCast("/ip4/"+next+"/udp/8000/quic-v1"), addrsOf(record)
+			want, got := multiaddr.StringCast("/ip4/"+next+"/udp/8000/quic-v1"), description.AddrsOf(record)
 			require.True(t, slices.ContainsFunc(got, want.Equal), "%s is not among %s", want, got)
 		}
 	})

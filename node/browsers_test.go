@@ -110,7 +110,7 @@ func TestBrowserTransportsAcceptClients(t *testing.T) {
 			want := bootstrap.BrowserTransport(multiaddr.StringCast(listen))
 			require.Eventually(t, func() bool {
 				return greeted(t, client, target) && slices.ContainsFunc(n.host.Network().ConnsToPeer(client.ID()), func(c network.Conn) bool {
-					return transport(c.RemoteMultiaddr()) == want
+					return addrs.Transport(c.RemoteMultiaddr()) == want
 				})
 			}, time.Minute, 20*time.Millisecond)
 		})

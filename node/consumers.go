@@ -44,11 +44,12 @@ func (n *Node) Consumers(topic string) (*Consumers, error) {
 	if n.cfg.inMemory() {
 		return nil, needsDataDir(CodeValidation, "stored consumers")
 	}
-	s, err := n.services(topic)
+	s, err := n.topics.Get(topic)
 	if err != nil {
 		return nil, err
 	}
-	return s.consumers, nil
+	files, _ := n.consumers.LoadOrStore(s.Name, &consumerFiles{dir: filepath.Join(n.cfg.DataDir, consumersDir, s.Name), where: "on topic " + s.Name})
+	return &Consumers{s.Broadcaster, files.(*consumerFiles)}, nil
 }
 
 // Create stores a new consumer at the present or, with replay, at the oldest retained event. An existing consumer is returned unchanged.

@@ -3,18 +3,20 @@ package node
 import (
 	"context"
 	"math"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/vivaldi"
+	"github.com/p2pnode/p2pnode/node/internal/coordinates"
 	"github.com/p2pnode/p2pnode/node/query"
 )
 
 func (n *running) publishCoordinateValue(t *testing.T, value []byte) {
 	t.Helper()
-	require.NoError(t, n.updateSelf(deadline(t), func(s *selfState) (func(), error) { s.coordinate = value; return nil, nil }))
+	require.NoError(t, n.self.SetCoordinate(deadline(t), value))
 }
 
 func TestRTTReadsPublishedCoordinatesAndExplainsMissingOnes(t *testing.T) {
@@ -40,22 +42,24 @@ func TestRTTReadsPublishedCoordinatesAndExplainsMissingOnes(t *testing.T) {
 	await(func() bool { got, _ := rtt(); return got == 750*time.Millisecond })
 
 	b.publishCoordinateValue(t, vivaldi.Coordinate{Peers: 1, Height: math.NaN()}.Encode())
-	await(func() bool { return a.coordinates.malformed.Load() > 0 })
+	await(func() bool {
+		return slices.ContainsFunc(a.Metrics(), func(m Metric) bool { return m.Name == "p2pnode_coordinate_malformed_total" && m.Value > 0 })
+	})
 	_, err = rtt()
 	require.EqualError(t, err, `member "b" does not publish a network coordinate`)
-	require.Empty(t, a.coordinatePeers(ctx), "a member without a coordinate is not probed")
+	require.Empty(t, a.coordinates.Peers(ctx), "a member without a coordinate is not probed")
 }
 
 func TestANodeWithdrawsItsCoordinateWhenTheSettingIsTurnedOff(t *testing.T) {
 	cfg := localConfig(t, "a")
 	cfg.Network.Coordinates = true
 	n := start(t, cfg)
-	require.Equal(t, string(vivaldi.Coordinate{}.Encode()), n.published(t)[coordinateKey])
+	require.Equal(t, string(vivaldi.Coordinate{}.Encode()), n.published(t)[coordinates.Key])
 	require.NoError(t, n.stop())
 
 	cfg.Network.Coordinates = false
 	n = start(t, cfg)
-	require.NotContains(t, n.published(t), coordinateKey)
-	_, err := n.answerCoordinate(context.Background(), query.Request{})
+	require.NotContains(t, n.published(t), coordinates.Key)
+	_, err := n.coordinates.Answer(context.Background(), query.Request{})
 	require.ErrorIs(t, err, query.ErrDenied)
 }

@@ -2,7 +2,7 @@
 // the node as a whole: status, health, metrics and connectivity. The protocols themselves are implemented elsewhere.
 //
 //	New:      lock the data directory, load the identity, open the store, create the host and gossipsub
-//	Run:      run the replica (state and liveness), bootstrap, discovery and one worker pool per topic
+//	Run:      run the features: the replica (state and liveness), bootstrap, discovery, the services of each topic and so on
 //	shutdown: release work leases, publish a signed LEAVING status, close everything in reverse order
 //
 // Start does all of this in the background, and is the shortest way to embed a node in a program.

@@ -100,7 +100,7 @@ func TestANodeWhoseBootstrapAddressLeadsToItselfReportsNothing(t *testing.T) {
 			n, err := New(cfg, Options{})
 			require.NoError(t, err)
 			own := map[string]bool{}
-			clone, settled := n.findClone(deadline(t), own)
+			clone, settled := n.identityGuard().FindClone(deadline(t), own)
 			require.Nil(t, clone)
 			require.True(t, settled)
 			require.Len(t, own, 1)

@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"syscall"
+
+	"github.com/p2pnode/p2pnode/node/internal/join"
+	"github.com/p2pnode/p2pnode/node/internal/storage"
 )
 
 // Exit codes of p2pnode. They are stable, so scripts can branch on them.
@@ -173,7 +175,7 @@ var explanations = [...]Explanation{
 	{CodeBadRange, ExitUsage, 400, "a range must be START:END in decimal, with START less than END; END is exclusive"},
 	{CodeBadTarget, ExitUsage, 400, "a target must be 64 hex digits and greater than zero; the default comes from the header's bits field"},
 	{CodeBadUsage, ExitUsage, 0, "the command line is invalid: see 'p2pnode COMMAND --help'"},
-	{CodeBootstrapUnreachable, 0, 0, "no bootstrap peer is reachable; the node keeps running and retries indefinitely: 'p2pnode health' shows the error for each address; " + unreachableHint},
+	{CodeBootstrapUnreachable, 0, 0, "no bootstrap peer is reachable; the node keeps running and retries indefinitely: 'p2pnode health' shows the error for each address; " + join.UnreachableHint},
 	{CodeCannotRetire, ExitConflict, 409, "the node was not retired or revoked, because shared keys, a ring's handoff or the voters' majority would be lost: do what the error says and repeat the command, or accept the loss with --force"},
 	{CodeCannotRollBack, ExitConflict, 0, "release 0.2 would discard keys that this node keeps for a retired or silent member: set them again on a running node, or delete them"},
 	{CodeClockExhausted, ExitConflict, 409, "a writer has set the key's logical clock to its maximum, so the key cannot be overwritten"},
@@ -314,14 +316,7 @@ func NewError(code string, cause error, detail, hint string) *Error {
 
 // StorageError explains why a running node could not write to its data directory dir. The code is disk-full or
 // store-unreadable. The rejected write had no effect.
-func StorageError(dir string, fault error) *Error {
-	if errors.Is(fault, syscall.ENOSPC) {
-		return NewError(CodeDiskFull, fault, fmt.Sprintf("no space left in %s; the node keeps running but rejects writes", dir),
-			"free some space; after a rejected write the node checks the disk again every few seconds")
-	}
-	return NewError(CodeStoreUnreadable, fault, fmt.Sprintf("cannot write to %s: %v; the node keeps running but rejects writes", dir, fault),
-		"check that the disk is healthy and not mounted read-only; if the error persists, restart the node")
-}
+func StorageError(dir string, fault error) *Error { return publicError(storage.WriteError(dir, fault)) }
 
 // Error returns the detail without the hint, which callers print on a separate line.
 func (e *Error) Error() string {

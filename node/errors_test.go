@@ -8,12 +8,17 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
 func TestExplanationsAreSortedAndUnique(t *testing.T) {
@@ -88,4 +93,32 @@ func TestExitCode(t *testing.T) {
 	} {
 		require.Equal(t, c.want, ExitCode(c.err), "%v", c.err)
 	}
+}
+
+// Features write error codes as text, and NewError panics on an unknown one.
+func TestCodesOfFeaturesAreExplained(t *testing.T) {
+	use := regexp.MustCompile(`(?:feature\.(?:NewError|Warn|Fail)\(|\b(?:warn|cause)\(|\bCode: +|\.(?:Code|Cause) == |p2pnode errors )"?([a-z0-9-]+)"`)
+	files, err := filepath.Glob(filepath.Join("internal", "*", "*.go"))
+	require.NoError(t, err)
+	found := 0
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		require.NoError(t, err)
+		for _, match := range use.FindAllStringSubmatch(string(text), -1) {
+			_, known := Explain(match[1])
+			require.True(t, known, "%s: %s", file, match[0])
+			found++
+		}
+	}
+	require.Greater(t, found, 50, "the pattern no longer matches the source")
+}
+
+func TestErrorOfAFeatureBecomesAnError(t *testing.T) {
+	internal := feature.NewError(CodeTopicInUse, fs.ErrExist, "detail", "hint")
+	internal.Lines = []string{"line"}
+	want := &Error{Code: CodeTopicInUse, Detail: "detail", Lines: []string{"line"}, Hint: "hint", Exit: ExitConflict, Err: fs.ErrExist}
+	require.Equal(t, want, public(internal))
+	require.Equal(t, errors.Join(context.Canceled, want), public(errors.Join(context.Canceled, internal)))
+	require.Equal(t, context.Canceled, public(context.Canceled))
+	require.NoError(t, public(nil))
 }

@@ -4,8 +4,11 @@ package node
 
 import (
 	"context"
+	"maps"
+	"slices"
 
 	"github.com/p2pnode/p2pnode/node/handler"
+	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
 const commandHint = "the first item of command must be an executable file in PATH, or its path from the data directory; each argument is a separate item"
@@ -32,26 +35,27 @@ func (n *Node) makeHandlers() (err error) {
 	return nil
 }
 
-// runHandlers runs the handlers until ctx or untilLeave ends. A node that is leaving starts no further programs.
-func (n *Node) runHandlers(ctx, untilLeave context.Context) error {
+// runHandlers runs the handlers until ctx ends or the node begins to leave, after which it starts no further programs.
+func (n *Node) runHandlers(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(untilLeave, cancel)()
-	return ignoreShutdown(n.handlers.Run(ctx))
+	defer n.afterLeave(cancel)()
+	return feature.IgnoreShutdown(n.handlers.Run(ctx))
 }
 
 // Handlers returns the status of each handler, in the order of Config.Handlers.
 func (n *Node) Handlers() []handler.Status { return n.handlers.Statuses() }
 
-func (m *metrics) handlers(all []handler.Status) {
-	for _, s := range all {
-		for _, c := range []labelled{{"succeeded", s.Succeeded}, {"failed", s.Failed}, {"timed_out", s.TimedOut}, {"denied", s.Denied}, {"dropped", s.Dropped}} {
-			*m = append(*m, Metric{
+func (n *Node) handlerMetrics(_ context.Context, m *feature.Metrics) {
+	for _, s := range n.Handlers() {
+		counts := feature.Counts{"succeeded": s.Succeeded, "failed": s.Failed, "timed_out": s.TimedOut, "denied": s.Denied, "dropped": s.Dropped}
+		for _, result := range slices.Sorted(maps.Keys(counts)) {
+			*m = append(*m, feature.Metric{
 				Name: "p2pnode_handler_triggers_total", Help: "Triggers of a handler: runs that succeeded, failed or timed out, and triggers that were denied or dropped.",
-				Kind: Counter, Labels: map[string]string{"handler": s.Name, "result": c.label}, Value: float64(c.n),
+				Kind: feature.Counter, Labels: map[string]string{"handler": s.Name, "result": result}, Value: float64(counts[result]),
 			})
 		}
-		m.counter("p2pnode_handler_gaps_total", "Times that events or changes were lost before they reached a handler.", s.Gaps, "handler", s.Name)
-		m.gauge("p2pnode_handler_waiting", "Queries, member changes or state changes that wait for a handler.", float64(s.Waiting), "handler", s.Name)
+		m.Counter("p2pnode_handler_gaps_total", "Times that events or changes were lost before they reached a handler.", s.Gaps, "handler", s.Name)
+		m.Gauge("p2pnode_handler_waiting", "Queries, member changes or state changes that wait for a handler.", float64(s.Waiting), "handler", s.Name)
 	}
 }

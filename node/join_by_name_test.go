@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/internal/netcheck"
 	"github.com/p2pnode/p2pnode/testnet/porttest"
 )
 
@@ -41,7 +42,7 @@ func TestNodesJoinThroughHostAndPort(t *testing.T) {
 	configured := start(t, cfg)
 	require.NoError(t, configured.Replica().AwaitSync(ctx))
 	require.Eventually(t, func() bool {
-		seeds, _ := configured.identifyBootstrap(ctx)
+		seeds, _ := netcheck.IdentifySeeds(ctx, configured.host, cfg.Network.Bootstrap)
 		return len(seeds) == 1 && seeds[0].ID == first.Info().ID
 	}, time.Minute, 10*time.Millisecond, "netcheck dials the peer behind the address")
 

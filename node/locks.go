@@ -1,4 +1,4 @@
-// This file holds the node's part of locks and the total-order log: stored consumers and metrics.
+// This file holds the stored consumers of the total-order log.
 
 package node
 
@@ -145,19 +145,3 @@ func (c *LogConsumers) end(ctx context.Context, cursors []consensus.Cursor) cons
 
 // Delete removes a consumer.
 func (c *LogConsumers) Delete(name string) error { return c.files.remove(name) }
-
-// locks adds the metrics of locks and the log.
-func (m *metrics) locks(client *consensus.Client) {
-	if client.Status().State == consensus.StateOff {
-		return
-	}
-	u := client.Usage()
-	m.gauge("p2pnode_locks_held", "Locks that are held, as published by the voters.", float64(u.Locks), "", "")
-	m.gauge("p2pnode_locks_sessions", "Open sessions; 0 unless this node is a voter.", float64(u.Sessions), "", "")
-	m.counter("p2pnode_locks_expired_total", "Sessions that this node has expired as the leader.", u.Expired, "", "")
-	m.gauge("p2pnode_log_last_record", "Number of the last record of the total-order log that this node knows of.", float64(u.Last.Seq), "", "")
-	m.counter("p2pnode_log_appended_total", "Records that this node has added to the total-order log.", u.Appended, "", "")
-	m.counter("p2pnode_log_batches_total", "Batches in which this node has sent records.", u.Batches, "", "")
-	m.counter("p2pnode_log_fetches_total", "Requests to voters for records that gossip did not bring.", u.Fetches, "", "")
-	m.counter("p2pnode_log_malformed_total", "Malformed requests, replies and published values of locks and the log.", u.Malformed, "", "")
-}

@@ -13,6 +13,8 @@ import (
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
+	"github.com/p2pnode/p2pnode/node/internal/description"
+	"github.com/p2pnode/p2pnode/node/internal/feature"
 	"github.com/p2pnode/p2pnode/node/internal/nat"
 	"github.com/p2pnode/p2pnode/node/internal/p2phost"
 )
@@ -79,21 +81,14 @@ func (n *Node) newNAT() *nat.Manager {
 // Reachability returns what this node knows about how peers can reach it.
 func (n *Node) Reachability() Reachability {
 	announced, found := n.host.Addrs(), n.nat.Reachability()
-	r := Reachability{
+	return Reachability{
 		Status: found.Status, Announced: announced,
 		Reachable: found.Reachable, Unreachable: found.Unreachable, Untried: found.Untried,
 		TCPMapping: found.TCPMapping, UDPMapping: found.UDPMapping, Router: found.Router, Relays: found.Relays,
+		Seen:        convert(found.Seen, func(s nat.Sighting) Sighting { return Sighting{Addr: s.Addr, By: s.By, At: s.At} }),
+		Mappings:    convert(found.Mappings, func(m nat.Mapping) Mapping { return Mapping(m) }),
+		HolePunches: convert(found.HolePunches, func(p nat.HolePunch) HolePunch { return HolePunch(p) }),
 	}
-	for _, s := range found.Seen {
-		r.Seen = append(r.Seen, Sighting{Addr: s.Addr, By: s.By, At: s.At})
-	}
-	for _, m := range found.Mappings {
-		r.Mappings = append(r.Mappings, Mapping(m))
-	}
-	for _, p := range found.HolePunches {
-		r.HolePunches = append(r.HolePunches, HolePunch(p))
-	}
-	return r
 }
 
 const (
@@ -148,9 +143,7 @@ func (n *Node) isMember(p peer.ID) bool {
 
 // relayMembers returns the live, public members that advertise a relay. It returns nil until the node is ready.
 func (n *Node) relayMembers(ctx context.Context) (relays []peer.AddrInfo) {
-	select {
-	case <-n.ready:
-	default:
+	if !feature.Closed(n.ready) {
 		return nil
 	}
 	members, err := n.replica.Members(ctx)
@@ -162,7 +155,7 @@ func (n *Node) relayMembers(ctx context.Context) (relays []peer.AddrInfo) {
 		return nil
 	}
 	for _, m := range members {
-		if m.Status == "alive" && m.Tags[relayTag] != "" && m.ID != n.info.ID && reach[m.ID].Status == ReachPublic {
+		if m.Status == "alive" && m.Tags[description.RelayTag] != "" && m.ID != n.info.ID && reach[m.ID].Status == ReachPublic {
 			relays = append(relays, peer.AddrInfo{ID: m.ID, Addrs: reach[m.ID].Addrs})
 		}
 	}

@@ -1,24 +1,26 @@
-// This file holds the connectivity report and the tests that fill it in.
+// This file holds the connectivity report, and wires the tests that fill it in.
 
 package node
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
+	"fmt"
+	"io/fs"
+	"os"
 	"slices"
-	"strings"
-	"sync"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/libp2p/go-libp2p/core/peer"
-	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/client"
-	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/pb"
-	"github.com/multiformats/go-multiaddr"
-	manet "github.com/multiformats/go-multiaddr/net"
+	"github.com/libp2p/go-libp2p/core/peerstore"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/dialback"
-	"github.com/p2pnode/p2pnode/node/internal/nat"
+	"github.com/p2pnode/p2pnode/node/internal/feature"
+	"github.com/p2pnode/p2pnode/node/internal/netcheck"
 )
 
 // Values of AddressCheck.Verdict.
@@ -60,7 +62,6 @@ type Netcheck struct {
 
 	Peer *PeerCheck `json:"peer,omitempty"` // the target peer, if one was given
 
-	foreign string // why a peer that answered a test dial is not part of this network
 }
 
 // Dial is the result of a test dial of exactly one address of a peer.
@@ -89,10 +90,6 @@ func dialsOf(results []dialback.Dial) []Dial {
 		dials[i] = Dial{Peer: d.Peer, Addr: d.Addr, Seconds: d.Seconds, SeenAs: d.SeenAs, Why: d.Why}
 	}
 	return dials
-}
-
-func witnessOf(id peer.ID, r dialback.Response) Witness {
-	return Witness{Peer: id.String(), Clock: r.Clock, Status: r.Status, Mapping: r.Mapping, Dials: dialsOf(r.Dials), Why: r.Why}
 }
 
 // Cause is one connectivity problem.
@@ -143,256 +140,104 @@ type PeerCheck struct {
 	Addr      string `json:"addr"`
 }
 
-const (
-	dialbackPeers    = 3
-	maxNetcheckDials = 16 // addresses dialled by one netcheck
-)
-
 // Netcheck tests this node's connectivity. It dials the bootstrap peers, asks up to three peers to dial back, and adds what
 // the node has already observed. If about is not empty, it tests the path to that peer in both directions instead. It takes
 // about 7 s if an address does not respond, and 5 s longer if a peer is rate-limiting dial-back requests.
 func (n *Node) Netcheck(ctx context.Context, about peer.ID) (Netcheck, error) {
-	var connectErr error
-	if about != "" {
-		connectErr = n.Connect(ctx, peer.AddrInfo{ID: about})
+	checker := netcheck.Checker{
+		Host: n.host, Gater: n.gater, NAT: n.nat, Interfaces: n.interfaces, Paths: n.paths, Filter: n.networkFilter, Dialback: n.dialback,
+		Bootstrap: n.bootstrap.Addrs(), Configured: addrs.MustParse(slices.Concat(n.cfg.Network.Announce, n.cfg.Network.AnnounceAdd)),
+		Local: n.cfg.Profile == ProfileLocal, RelayOff: n.cfg.Network.Relay == RelayOff, MaxClockSkew: n.cfg.Membership.MaxClockSkew,
+		Connect: n.Connect, AccessProblems: n.currentAccessProblems,
 	}
-	c := Netcheck{
-		Schema: "p2pnode.netcheck/v1", ID: n.info.ID.String(), ClockLimit: n.cfg.Membership.MaxClockSkew.Seconds(),
-	}
-	asked := n.dialback.Peers(dialbackPeers)
-	if about != "" {
-		asked = []peer.ID{about}
-	}
-	if connectErr != nil {
-		asked = nil
-	}
-	c.Witnesses = make([]Witness, len(asked))
-	var wg sync.WaitGroup
-	for i, id := range asked {
-		wg.Go(func() { c.Witnesses[i] = witnessOf(id, n.dialback.Ask(ctx, id)) })
-	}
-	var dials []dialback.Dial
-	wg.Go(func() { dials = n.testDials(ctx, about) })
-	wg.Go(func() { c.Relays = n.checkRelays(ctx) })
-	wg.Wait()
-	if err := ctx.Err(); err != nil {
+	c, err := checker.Run(ctx, about)
+	if err != nil {
 		return Netcheck{}, err
 	}
-	c.Dials = dialsOf(dials)
-	r := n.Reachability()
-	c.Reach, c.Router = r.Status, n.checkRouter(r)
-	c.Addresses = n.checkAddresses(r, c.Witnesses)
-	if mapping := dialback.ObservedMapping(dials); mapping != "" && c.Router.Before {
-		c.Router.UDPMapping = mapping
-	}
-	c.UDP, c.TCP = transportState(c.Dials, false), transportState(c.Dials, true)
-	for i, d := range c.Dials {
-		if id, err := peer.Decode(d.Peer); err == nil && d.Why == "" && n.networkFilter.Reason(id) != "" {
-			c.foreign = n.networkFilter.Reason(id)
-			c.Dials[i].Why = c.foreign
-		}
-	}
-	c.HolePunch.Tried = len(r.HolePunches)
-	for _, p := range r.HolePunches {
-		if p.Err == "" {
-			c.HolePunch.Worked++
-		}
-	}
-	c.Clock = medianClockOffset(c.Witnesses)
-	if about != "" {
-		c.Peer = n.checkPeer(about)
-	}
-	c.Causes = append(n.accessCauses(ctx), n.mtuCauses(ctx, c.Dials, about == "")...)
-	c.diagnose()
-	return c, nil
+	return Netcheck{
+		Schema: "p2pnode.netcheck/v1", ID: n.info.ID.String(), Status: c.Status, Cause: c.Cause, Verdict: c.Verdict, ToDo: c.ToDo,
+		UDP: c.UDP, TCP: c.TCP, Reach: c.Reach, Clock: c.Clock, ClockLimit: c.ClockLimit,
+		Router: RouterCheck(c.Router), HolePunch: PunchCheck(c.HolePunch), Peer: (*PeerCheck)(c.Peer), Dials: dialsOf(c.Dials),
+		Causes:    convert(c.Causes, func(p feature.Problem) Cause { return Cause{p.Code, p.Detail, p.Hint} }),
+		Addresses: convert(c.Addresses, func(a netcheck.AddressCheck) AddressCheck { return AddressCheck(a) }),
+		Relays:    convert(c.Relays, func(r netcheck.RelayCheck) RelayCheck { return RelayCheck(r) }),
+		Witnesses: convert(c.Witnesses, func(w netcheck.Witness) Witness {
+			return Witness{Peer: w.Peer.String(), Clock: w.Clock, Status: w.Status, Mapping: w.Mapping, Dials: dialsOf(w.Dials), Why: w.Why}
+		}),
+	}, nil
 }
 
-// accessCauses reports whether the access list keeps peers from connecting to this node.
-func (n *Node) accessCauses(ctx context.Context) []Cause {
-	causes := []Cause{}
-	select {
-	case <-n.ready:
-	default:
-		return causes // the replica is not running yet
+const (
+	standaloneDialWait   = 16 * time.Second // for the first result of a bootstrap dial
+	standaloneSettleWait = 6 * time.Second  // for a relay reservation or a confirmed address (guess)
+)
+
+// NetcheckWithout is like Node.Netcheck for a node that is not running. It starts a temporary host with the node's
+// configuration and its key, if one exists. The host connects to the bootstrap peers but does not join the network. about is
+// the target peer with its addresses, or nil. If the node is running, the error is an *Error with the code data-dir-locked,
+// because peers would mistake the temporary host for the node.
+func NetcheckWithout(ctx context.Context, cfg Config, opts Options, about *peer.AddrInfo) (c Netcheck, err error) {
+	if err := cfg.Validate(); err != nil {
+		return Netcheck{}, err
 	}
-	list, err := n.replica.Access(ctx)
+	n := newNode(cfg, opts)
+	defer func() { err = errors.Join(err, n.Close()) }()
+	if _, err := os.Stat(cfg.DataDir); err == nil { // do not create a missing directory
+		if n.release, err = LockDir(cfg.DataDir, LockInfo{PID: os.Getpid(), Started: n.info.Started}); err != nil {
+			return Netcheck{}, err
+		}
+	}
+	key, err := LoadIdentity(cfg.IdentityPath())
+	if errors.Is(err, fs.ErrNotExist) {
+		key, _, err = crypto.GenerateEd25519Key(rand.Reader)
+	}
 	if err != nil {
-		return causes
+		return Netcheck{}, fmt.Errorf("identity: %w", err)
 	}
-	for _, p := range n.accessProblems(list) {
-		causes = append(causes, Cause{Code: p.Code, Detail: p.Detail, Hint: p.Hint})
+	if err := n.makeHost(key); err != nil {
+		return Netcheck{}, public(err)
 	}
-	return causes
+	if err := n.makeBootstrap(); err != nil {
+		return Netcheck{}, err
+	}
+	inner, cancel := context.WithCancel(ctx)
+	g, inner := errgroup.WithContext(inner)
+	defer func() { cancel(); err = errors.Join(err, g.Wait()) }()
+	g.Go(func() error { return n.bootstrap.Run(inner) })
+	if n.nat != nil {
+		g.Go(func() error { return n.nat.Run(inner) })
+	}
+	n.settle(inner)
+	if about == nil {
+		return n.Netcheck(ctx, "")
+	}
+	n.host.Peerstore().AddAddrs(about.ID, about.Addrs, peerstore.TempAddrTTL)
+	return n.Netcheck(ctx, about.ID)
 }
 
-// netcheckTargets returns the peers to test-dial: the peer about if it is given, and otherwise the bootstrap peers and a few
-// connected peers. The latter are included because a bootstrap peer may be configured with a single transport.
-func (n *Node) netcheckTargets(about peer.ID, seeds []peer.AddrInfo) (targets []peer.AddrInfo) {
-	ids := n.dialback.Peers(dialbackPeers)
-	if about != "" {
-		ids = []peer.ID{about}
-	} else {
-		targets = seeds
+// settle waits, for a limited time, until the bootstrap peers have been dialled and the host has a confirmed address or a
+// relay reservation.
+func (n *Node) settle(ctx context.Context) {
+	feature.WaitUntil(ctx, standaloneDialWait, func() bool {
+		b := n.bootstrap.State()
+		return b.Connected > 0 || len(b.Failures) > 0 || b.Wanted == 0
+	})
+	feature.WaitUntil(ctx, netcheck.IdentifyTimeout, n.peersIdentified) // only a peer whose protocols are known is asked to dial back
+	if n.bootstrap.State().Connected == 0 || n.nat == nil {
+		return
 	}
-	for _, id := range ids {
-		conns := n.host.Network().ConnsToPeer(id)
-		switch {
-		case len(conns) == 0:
-			targets = append(targets, n.host.Peerstore().PeerInfo(id))
-		case about != "" || !addrs.IsCircuit(addrs.BestConn(conns).RemoteMultiaddr()): // a direct dial of a relayed peer is expected to fail
-			targets = append(targets, peer.AddrInfo{ID: id, Addrs: n.dialback.AdvertisedBy(id, addrs.BestConn(conns).RemoteMultiaddr())})
-		}
-	}
-	left := maxNetcheckDials
-	seen := map[string]bool{}
-	for i := range targets {
-		t := &targets[i]
-		t.Addrs = slices.DeleteFunc(slices.Clone(t.Addrs), func(addr multiaddr.Multiaddr) bool {
-			key := t.ID.String() + addr.String()
-			if t.ID == n.info.ID || addrs.IsCircuit(addr) || seen[key] || left == 0 {
-				return true
-			}
-			seen[key] = true
-			left--
+	feature.WaitUntil(ctx, standaloneSettleWait, func() bool {
+		r := n.Reachability()
+		return len(r.Relays)+len(r.Reachable) > 0
+	})
+}
+
+// peersIdentified reports whether the protocols of all connected peers are known.
+func (n *Node) peersIdentified() bool {
+	for _, id := range n.host.Network().Peers() {
+		if protocols, err := n.host.Peerstore().GetProtocols(id); err == nil && len(protocols) == 0 {
 			return false
-		})
-	}
-	return targets
-}
-
-// transportState returns the state of TCP, or of QUIC if tcp is false, according to the test dials.
-func transportState(dials []Dial, tcp bool) string {
-	is := func(d Dial, tcp bool) bool { return strings.Contains(d.Addr, "/tcp/") == tcp }
-	if slices.ContainsFunc(dials, func(d Dial) bool { return d.Why == "" && is(d, tcp) }) {
-		return TransportWorks
-	}
-	for _, d := range dials {
-		if is(d, tcp) && slices.ContainsFunc(dials, func(other Dial) bool {
-			return other.Peer == d.Peer && other.Why == "" && is(other, !tcp)
-		}) {
-			return TransportBlocked
 		}
 	}
-	return ""
-}
-
-// checkRelays lists this node's reservations. If it needs one and has none, it requests one from the known relays to find
-// out why.
-func (n *Node) checkRelays(ctx context.Context) []RelayCheck {
-	checks := []RelayCheck{}
-	r := n.Reachability()
-	for id := range r.Relays {
-		checks = append(checks, RelayCheck{Peer: id.String(), Held: true})
-	}
-	if len(checks) > 0 || r.Status != ReachPrivate || n.cfg.Network.Relay == RelayOff {
-		return checks
-	}
-	known := n.nat.RelayCandidates(ctx)
-	for _, info := range known[:min(len(known), nat.RelaysWanted)] {
-		check := RelayCheck{Peer: info.ID.String()}
-		_, err := client.Reserve(ctx, n.host, info)
-		refused := client.ReservationError{}
-		switch {
-		case err == nil:
-			check.Why = "a reservation is available; this node will take it within 30 s"
-		case errors.As(err, &refused) && (refused.Status == pb.Status_RESERVATION_REFUSED || refused.Status == pb.Status_RESOURCE_LIMIT_EXCEEDED):
-			check.Full, check.Why = true, "it has no reservations left"
-		case errors.As(err, &refused) && refused.Status == pb.Status_PERMISSION_DENIED:
-			check.Why = "it denied this node a reservation"
-		default:
-			check.Why = err.Error()
-		}
-		checks = append(checks, check)
-	}
-	return checks
-}
-
-func (n *Node) checkRouter(r Reachability) RouterCheck {
-	c := RouterCheck{UDPMapping: r.UDPMapping, TCPMapping: r.TCPMapping, Forwards: r.Router, SeenAs: []string{}, Forwarded: []string{}}
-	for _, seen := range slices.Backward(r.Seen) {
-		if ip, ok := addrs.IP(seen.Addr); ok && !slices.Contains(c.SeenAs, ip.String()) {
-			c.SeenAs = append(c.SeenAs, ip.String())
-		}
-		c.Before = c.Before || !n.interfaces.Own(seen.Addr, time.Now())
-	}
-	for _, m := range r.Mappings {
-		c.Forwarded = append(c.Forwarded, m.Outside.String())
-	}
-	return c
-}
-
-// checkAddresses reports for each direct address of this node whether peers can reach it. Dial-back results take precedence
-// over earlier AutoNAT results.
-func (n *Node) checkAddresses(r Reachability, witnesses []Witness) []AddressCheck {
-	checks := []AddressCheck{}
-	configured := addrs.MustParse(slices.Concat(n.cfg.Network.Announce, n.cfg.Network.AnnounceAdd))
-	all := multiaddr.Unique(slices.Concat(r.Announced, r.Reachable, r.Unreachable, r.Untried))
-	slices.SortFunc(all, multiaddr.Multiaddr.Compare)
-	for _, addr := range all {
-		if addrs.IsCircuit(addr) || manet.IsIPLoopback(addr) && n.cfg.Profile != ProfileLocal {
-			continue
-		}
-		c := AddressCheck{
-			Addr: addr.String(), Verdict: AddrUntried, Told: slices.ContainsFunc(r.Announced, addr.Equal),
-			Configured: slices.ContainsFunc(configured, addr.Equal),
-		}
-		if slices.ContainsFunc(r.Reachable, addr.Equal) {
-			c.Verdict = AddrReachable
-		} else if slices.ContainsFunc(r.Unreachable, addr.Equal) {
-			c.Verdict, c.Why = AddrUnreachable, "peers could not dial it back"
-		}
-		c.applyDialbacks(witnesses)
-		checks = append(checks, c)
-	}
-	return checks
-}
-
-// applyDialbacks updates the verdict from the dial-back results. One successful dial outweighs any number of failures.
-func (c *AddressCheck) applyDialbacks(witnesses []Witness) {
-	heard := false
-	for _, w := range witnesses {
-		for _, d := range w.Dials {
-			switch {
-			case d.Addr != c.Addr:
-			case d.Why == "":
-				c.Verdict, c.Why = AddrReachable, ""
-				return
-			case !heard:
-				heard = true
-				c.Verdict, c.Why = AddrUnreachable, d.Why
-			}
-		}
-	}
-}
-
-// medianClockOffset returns the median of how far this node's clock is ahead of the dial-back peers' clocks, or nil if there
-// is no sample. With an even number of samples it picks the value closest to 0 between the middle two, because two peers
-// that disagree prove nothing about this node.
-func medianClockOffset(witnesses []Witness) *float64 {
-	var offsets []float64
-	for _, w := range witnesses {
-		if w.Clock != nil {
-			offsets = append(offsets, *w.Clock)
-		}
-	}
-	if len(offsets) == 0 {
-		return nil
-	}
-	slices.Sort(offsets)
-	median := min(max(0, offsets[(len(offsets)-1)/2]), offsets[len(offsets)/2])
-	return &median
-}
-
-func (n *Node) checkPeer(id peer.ID) *PeerCheck {
-	c := &PeerCheck{ID: id.String()}
-	conns := n.host.Network().ConnsToPeer(id)
-	if len(conns) == 0 {
-		return c
-	}
-	addr := addrs.BestConn(conns).RemoteMultiaddr()
-	c.Path, c.Transport, c.Addr = "direct", transport(addr), addr.String()
-	if addrs.IsCircuit(addr) {
-		c.Path = "relay"
-	}
-	return c
+	return true
 }

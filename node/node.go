@@ -18,7 +18,6 @@ import (
 	"syscall"
 	"time"
 
-	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/libp2p/go-libp2p/core/connmgr"
 	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/libp2p/go-libp2p/core/host"
@@ -33,11 +32,17 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/node/consensus"
 	"github.com/p2pnode/p2pnode/node/handler"
+	"github.com/p2pnode/p2pnode/node/internal/coordinates"
+	"github.com/p2pnode/p2pnode/node/internal/description"
 	"github.com/p2pnode/p2pnode/node/internal/dialback"
+	"github.com/p2pnode/p2pnode/node/internal/feature"
+	"github.com/p2pnode/p2pnode/node/internal/join"
+	"github.com/p2pnode/p2pnode/node/internal/members"
 	"github.com/p2pnode/p2pnode/node/internal/nat"
 	"github.com/p2pnode/p2pnode/node/internal/p2phost"
+	"github.com/p2pnode/p2pnode/node/internal/removal"
+	"github.com/p2pnode/p2pnode/node/internal/topics"
 	"github.com/p2pnode/p2pnode/node/query"
-	"github.com/p2pnode/p2pnode/nonce/worker"
 )
 
 // storeFile is the name of the state store in the data directory.
@@ -82,37 +87,33 @@ type Node struct {
 	listening  atomic.Pointer[[]multiaddr.Multiaddr] // the host's listen addresses; nil until it is created
 
 	refused       p2phost.Refusals
-	tracer        *p2phost.MeshTracer
-	ignoredPeers  atomic.Int64 // peers whose gossipsub score is below the graylist threshold
+	pubsub        p2phost.Gossip
 	networkFilter *p2phost.NetworkFilter
 	dialback      *dialback.Service
-	inspector     replica.Inspector
 	replica       *replica.Replica
-	bootstrap     bootstrapList
+	bootstrap     join.Seeds
 	discovery     *discovery.Discovery
 	queries       *query.Service
-	topics        topicSet
+	topics        *topics.Set
+	consumers     sync.Map // the *consumerFiles of each topic
 	logConsumers  *consumerFiles
 	handlers      *handler.Set
-	coordinates   coordinates
+	coordinates   coordinates.Service
 	consensus     *consensus.Client
-	phis          phiHistory
+	monitor       members.Monitor
+	removal       removal.Service
+	self          description.Self
 
-	self       atomic.Pointer[selfState] // what this node has published about itself; see updateSelf
-	describing chan struct{}             // held during updateSelf
-	reloading  sync.Mutex                // held during Reload, JoinTopic and LeaveTopic
+	features   []feature.Feature               // see makeFeatures
+	afterLeave func(func()) (stop func() bool) // context.AfterFunc for the context of Run
+	reloading  sync.Mutex                      // held during Reload, JoinTopic and LeaveTopic
 
 	cachedPeers []discovery.Remembered // from the peer cache of earlier runs
-	changed     chan struct{}          // signals a pending membership change; see membersChanged
 
-	pubsub     *pubsub.PubSub
-	stopPubsub context.CancelFunc
-	ready      chan struct{}
-	shutdown   func() error // ends the Run that Start began, and returns its result; nil without Start
-	closeOnce  sync.Once
-	closeErr   error
-
-	removing sync.Mutex // serializes RemoveMember
+	ready     chan struct{}
+	shutdown  func() error // ends the Run that Start began, and returns its result; nil without Start
+	closeOnce sync.Once
+	closeErr  error
 }
 
 // New locks the data directory, loads or creates the identity, opens the store and starts listening. The node does not join
@@ -130,7 +131,7 @@ func New(cfg Config, opts Options) (n *Node, err error) {
 	n = newNode(cfg, opts)
 	defer func() {
 		if err != nil {
-			err = errors.Join(err, n.Close())
+			err = errors.Join(public(err), n.Close())
 		}
 	}()
 	key, err := n.open(opts.API)
@@ -160,11 +161,9 @@ func (n *Node) open(api string) (key crypto.PrivKey, err error) {
 // newNode returns a Node that holds no resources yet.
 func newNode(cfg Config, opts Options) *Node {
 	n := &Node{
-		cfg: cfg, log: opts.Logger, ready: make(chan struct{}), changed: make(chan struct{}, 1),
+		cfg: cfg, log: opts.Logger, ready: make(chan struct{}),
 		interfaces: nat.NewInterfaces(manet.InterfaceMultiaddrs), newList: opts.NewList, noAnnounce: prefixes(cfg.Network.NoAnnounce),
 	}
-	n.describing = make(chan struct{}, 1)
-	n.self.Store(&selfState{configured: cfg.Node.Tags, works: cfg.Work.Enabled})
 	if n.log == nil {
 		n.log = slog.New(slog.DiscardHandler)
 	}
@@ -233,28 +232,25 @@ func storeError(path string, err error) error {
 
 // makeComponents creates the components that run on the host.
 func (n *Node) makeComponents() error {
-	topics, err := n.loadTopics()
+	joined, err := topics.Load(n.cfg.DataDir, n.cfg.Network.Topics, n.cfg.Consensus.Topic, n.log)
 	if err != nil {
 		return err
 	}
-	if err = n.makePubsub(topics); err != nil {
+	if err = n.pubsub.Start(n.host, n.cfg.Network.Name, joined, meshParams(n.cfg.Gossip.MeshSize, n.cfg.Membership.Quiet)); err != nil {
 		return err
 	}
-	n.cachedPeers = n.readPeers()
+	n.cachedPeers = join.ReadPeers(n.cfg.DataDir, n.log)
 	cfg := replica.DefaultConfig(n.cfg.Network.Name)
-	cfg.Topics = topics
+	cfg.Topics = joined
 	cfg.AntiEntropy, cfg.PullOnly = n.cfg.Gossip.AntiEntropy, n.cfg.Gossip.Mode == GossipPull
 	cfg.TombstoneTTL = n.cfg.State.TombstoneTTL
 	cfg.MaxMemory = n.cfg.State.MaxMemory << 20
 	cfg.LargeState = n.cfg.Profile != ProfileWAN // a Gate selects the large limits too
 	cfg.History = n.cfg.State.History
 	cfg.Keep, cfg.KeepAfter = n.cfg.State.Keep, n.cfg.State.KeepAfter
-	n.self.Store(&selfState{
-		tags: n.loadTags(), configured: n.cfg.Node.Tags, works: n.cfg.Work.Enabled, addrs: n.initialAddrs(), coordinate: n.initialCoordinate(),
-	})
-	cfg.Description = n.description(n.self.Load())
+	cfg.Description = n.loadDescription(description.InitialAddrs(n.host))
 	cfg.Store = n.store
-	cfg.Gater, cfg.Inspector = n.identityGater, &n.inspector
+	cfg.Gater, cfg.Inspector = n.identityGater, &n.pubsub.Inspector
 	cfg.Gate = n.gate
 	if cfg.AwaitList, err = n.awaitsList(); err != nil {
 		return err
@@ -265,31 +261,23 @@ func (n *Node) makeComponents() error {
 	cfg.Liveness.PhiSuspect = n.cfg.Membership.PhiSuspect
 	cfg.Liveness.SuspicionMin = n.cfg.Membership.SuspicionMin
 	cfg.Liveness.ForgetAfter = n.cfg.Membership.ForgetAfter
-	cfg.Liveness.Trusting = n.cfg.Profile != ProfileWAN || n.gate != nil
+	cfg.Liveness.Trusting = n.trusted()
 	if n.cfg.Membership.Quiet {
 		applyQuiet(&cfg)
 	}
 	cfg.FirstSync = n.firstSyncTimeout()
-	if n.replica, err = replica.New(n.host, n.pubsub, cfg); err != nil {
+	if n.replica, err = replica.New(n.host, n.pubsub.PubSub, cfg); err != nil {
 		return err
 	}
-	if err = n.makeTopics(); err != nil {
-		return err
-	}
-	if err = n.makeDiscovery(); err != nil {
-		return err
-	}
-	if err = n.makeBootstrap(); err != nil {
-		return err
-	}
+	n.self.Replica = n.replica
 	n.logConsumers = &consumerFiles{dir: filepath.Join(n.cfg.DataDir, consumersDir, logConsumersDir), where: "of the log", flags: " --order total"}
-	if err = n.makeQueries(); err != nil {
-		return err
+	for _, create := range []func() error{n.makeTopics, n.makeDiscovery, n.makeBootstrap, n.makeConsensus, n.makeQueries, n.makeHandlers} {
+		if err := create(); err != nil {
+			return err
+		}
 	}
-	if err = n.makeConsensus(); err != nil {
-		return err
-	}
-	return n.makeHandlers()
+	n.makeFeatures()
+	return nil
 }
 
 // firstSyncTimeout returns how long the node waits for its first sync. It is 0 if no peer is expected or there is nothing to
@@ -316,7 +304,7 @@ func (n *Node) hasKnownPeers() bool {
 func (n *Node) makeBootstrap() error {
 	d, err := n.newDialer(n.cfg.Network.Bootstrap)
 	if err == nil {
-		n.bootstrap.replace(n.cfg.Network.Bootstrap, d)
+		n.bootstrap.Replace(n.cfg.Network.Bootstrap, d)
 	}
 	return err
 }
@@ -359,90 +347,53 @@ func (n *Node) Run(ctx context.Context) error {
 	inner, cancel := context.WithCancel(context.WithoutCancel(ctx)) // the components must outlive ctx for a graceful leave
 	defer cancel()
 	g, inner := errgroup.WithContext(inner)
-	checked := make(chan struct{})
-	g.Go(func() error { return n.checkForClone(inner, checked) })
-	g.Go(func() error { return n.runReplica(inner, checked) })
-	g.Go(func() error { return n.runTopics(inner) })
-	g.Go(func() error { return n.consensus.Run(inner) })
-	g.Go(func() error { return n.bootstrap.Run(inner) })
-	g.Go(func() error { return n.discovery.Run(inner) })
-	g.Go(func() error { n.queries.Run(inner); return nil })
-	g.Go(func() error { n.runCoordinates(inner); return nil })
-	g.Go(func() error { n.savePeersLoop(inner); return nil })
-	g.Go(func() error { return ignoreShutdown(n.describe(inner)) })
-	g.Go(func() error { return ignoreShutdown(n.followMembers(inner)) })
-	g.Go(func() error { return ignoreShutdown(n.samplePhi(inner)) })
-	g.Go(func() error { return ignoreShutdown(n.followRecords(inner)) })
-	g.Go(func() error { return n.runHandlers(inner, ctx) })
-	g.Go(func() error { return n.networkFilter.Run(inner) })
-	if n.nat != nil {
-		g.Go(func() error { return n.nat.Run(inner) })
-		g.Go(func() error { return n.paths.Run(inner, n.host, n.log) })
-	}
-	g.Go(func() error {
-		select {
-		case <-n.replica.Ready():
-			<-n.handlers.Started() // so that whatever follows Ready triggers them
-			close(n.ready)
-		case <-inner.Done():
+	n.afterLeave = func(f func()) func() bool { return context.AfterFunc(ctx, f) }
+	for _, f := range n.features {
+		if f.Run != nil {
+			g.Go(func() error { return f.Run(inner) })
 		}
-		return nil
-	})
+	}
 	select {
 	case <-ctx.Done():
 		n.leave(inner)
 	case <-inner.Done(): // a component failed
 	}
 	cancel()
-	err := g.Wait()
-	n.writePeers(context.Background()) // discovery's final peer list
-	return errors.Join(err, n.close())
+	return errors.Join(public(g.Wait()), n.close())
 }
 
-// replicaError adds the error code to a start that failed because of a duplicate identity.
-func replicaError(err error) error {
-	if errors.Is(err, replica.ErrIdentityConflict) {
-		return NewError(CodeIdentityConflict, err, "another node is running with this node's key; refusing to start",
-			"stop the other node first; if this data directory is a copy, create a new key here with 'p2pnode init --force'")
+// awaitReady closes n.ready once the replica and the handlers run.
+func (n *Node) awaitReady(ctx context.Context) error {
+	select {
+	case <-n.replica.Ready():
+		<-n.handlers.Started() // so that whatever follows Ready triggers them
+		close(n.ready)
+	case <-ctx.Done():
 	}
-	return err
-}
-
-// ignoreShutdown returns err, or nil if err only means that the node is stopping.
-func ignoreShutdown(err error) error {
-	if errors.Is(err, context.Canceled) || errors.Is(err, replica.ErrStopped) {
-		return nil
-	}
-	return err
+	return nil
 }
 
 // leave leaves the network gracefully. Failures are logged and do not prevent the shutdown.
 func (n *Node) leave(ctx context.Context) {
-	select {
-	case <-n.ready:
-	default:
+	if !feature.Closed(n.ready) {
 		return // the node has not published anything yet
 	}
 	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
 	defer cancel()
-	releasing, stop := context.WithTimeout(ctx, releaseTimeout)
+	releasing, stop := context.WithTimeout(ctx, topics.ReleaseTimeout)
 	defer stop()
-	n.consensus.StepDown(releasing)
-	for _, s := range n.topics.all() {
-		if err := s.pool.Release(releasing); err != nil {
-			n.log.Warn("cannot release leases; other workers will take them over once this node is declared dead", "topic", s.name, "error", err)
+	for _, f := range n.features {
+		if f.Leave != nil {
+			f.Leave(releasing)
 		}
 	}
-	n.flushGauges(releasing)
 	if err := n.replica.Leave(ctx); err != nil {
 		n.log.Warn("could not notify all neighbours that this node is leaving", "error", err)
 	}
 }
 
-const (
-	leaveTimeout   = 6 * time.Second
-	releaseTimeout = leaveTimeout / 2 // leaves time to notify the peers
-)
+// leaveTimeout leaves time to notify the peers after the features have prepared.
+const leaveTimeout = 2 * topics.ReleaseTimeout
 
 // Close releases everything that the node holds. A node from Start first leaves the network gracefully. A node from New needs Close only
 // if Run was not called, because Run closes it. Close is idempotent.
@@ -456,8 +407,8 @@ func (n *Node) Close() error {
 func (n *Node) close() error {
 	n.closeOnce.Do(func() {
 		var errs []error
-		if n.stopPubsub != nil {
-			n.stopPubsub()
+		if n.pubsub.Stop != nil {
+			n.pubsub.Stop()
 		}
 		if n.closeRelay != nil {
 			errs = append(errs, n.closeRelay())
@@ -489,22 +440,3 @@ func (n *Node) Info() Info {
 
 // Replica returns the node's replicated state.
 func (n *Node) Replica() *replica.Replica { return n.replica }
-
-// Topic returns the state topic with the given name, or the first configured topic for "". The error is a
-// *replica.UnknownTopicError.
-func (n *Node) Topic(name string) (*replica.Topic, error) {
-	if _, err := n.services(name); err != nil && name != topicMembers { // the replica has a topic before its first sync
-		return nil, err
-	}
-	return n.replica.Topic(name)
-}
-
-// Work returns the worker pool of a state topic, or of the first configured topic for "". The error is a
-// *replica.UnknownTopicError.
-func (n *Node) Work(topic string) (*worker.Pool, error) {
-	s, err := n.services(topic)
-	if err != nil {
-		return nil, err
-	}
-	return s.pool, nil
-}

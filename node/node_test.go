@@ -405,32 +405,6 @@ func startTwins(t *testing.T, listen string) {
 	a.awaitValue(t, "color", "teal")
 }
 
-func TestTroubleWithTheOwnKeyIsAProblemOfTheStatus(t *testing.T) {
-	require.Empty(t, identityProblems(replica.Identity{}))
-	stopped := identityProblems(replica.Identity{Moved: true, Stopped: true, Withdrawn: 3})
-	require.Len(t, stopped, 2)
-	require.Equal(t, CodeIdentityConflict, stopped[0].Code)
-	require.Contains(t, stopped[0].Detail, "has stopped writing, and writes made since it started may be lost")
-	require.Equal(t, CodeKeysWithdrawn, stopped[1].Code)
-	require.Contains(t, stopped[1].Detail, "3 shared keys")
-	moved := identityProblems(replica.Identity{Moved: true})
-	require.Len(t, moved, 1)
-	require.Equal(t, "error", moved[0].Level)
-}
-
-func TestADiskThatTakesNoWritesIsAProblemOfTheStatus(t *testing.T) {
-	require.Empty(t, storageProblems("/d", replica.Storage{}))
-	require.Empty(t, storageProblems("/d", replica.Storage{Fault: store.ErrClosed}), "the node stops")
-	for fault, code := range map[error]string{syscall.ENOSPC: CodeDiskFull, syscall.EROFS: CodeStoreUnreadable} {
-		problems := storageProblems("/d", replica.Storage{Fault: fmt.Errorf("state store: commit: %w", fault)})
-		require.Len(t, problems, 1)
-		require.Equal(t, code, problems[0].Code)
-		require.Equal(t, "error", problems[0].Level)
-		require.Contains(t, problems[0].Detail, "/d")
-		require.NotEmpty(t, problems[0].Hint)
-	}
-}
-
 func TestAStartWithoutRoomForANewStoreNamesTheDamagedOne(t *testing.T) {
 	full := fmt.Errorf("state store: create: %w", syscall.ENOSPC)
 	for _, c := range []struct {

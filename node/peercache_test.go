@@ -28,7 +28,7 @@ func TestNodesFindEachOtherAgainWithoutTheirBootstrap(t *testing.T) {
 	require.NoError(t, first.stop())
 	require.NoError(t, second.stop())
 
-	peers, err := bootstrap.ReadPeers(filepath.Join(a.DataDir, peersFile), time.Now())
+	peers, err := bootstrap.ReadPeers(filepath.Join(a.DataDir, "peers.json"), time.Now())
 	require.NoError(t, err)
 	require.Len(t, peers, 2)
 	a.Network.Bootstrap, b.Network.Bootstrap = nil, nil // as good as gone
@@ -39,7 +39,7 @@ func TestNodesFindEachOtherAgainWithoutTheirBootstrap(t *testing.T) {
 func TestDamagedRememberedPeersCostNoStart(t *testing.T) {
 	cfg := localConfig(t, "a")
 	require.NoError(t, os.MkdirAll(cfg.DataDir, 0o700))
-	path := filepath.Join(cfg.DataDir, peersFile)
+	path := filepath.Join(cfg.DataDir, "peers.json")
 	require.NoError(t, os.WriteFile(path, []byte("{"), 0o600))
 	n := start(t, cfg)
 	require.FileExists(t, path+".damaged")

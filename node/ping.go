@@ -19,6 +19,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
 // Pong is the result of one ping.
@@ -111,15 +112,5 @@ func (n *Node) Ping(ctx context.Context, id peer.ID) (Pong, error) {
 	}
 	n.host.Peerstore().RecordLatency(id, rtt)
 	addr := s.Conn().RemoteMultiaddr()
-	return Pong{RTT: rtt, Transport: transport(addr), Addr: addr, Relay: relayOf(addr)}, nil
-}
-
-// relayOf returns the relay in a circuit address, or "" for a direct address.
-func relayOf(addr multiaddr.Multiaddr) (relay peer.ID) {
-	if _, err := addr.ValueForProtocol(multiaddr.P_CIRCUIT); err != nil {
-		return ""
-	}
-	through, _ := multiaddr.SplitFunc(addr, func(c multiaddr.Component) bool { return c.Protocol().Code == multiaddr.P_CIRCUIT })
-	_, relay = peer.SplitAddr(through)
-	return relay
+	return Pong{RTT: rtt, Transport: addrs.Transport(addr), Addr: addr, Relay: addrs.RelayOf(addr)}, nil
 }

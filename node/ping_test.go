@@ -9,6 +9,8 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/protocol/ping"
 	"github.com/multiformats/go-multiaddr"
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
 func TestPingTakesTheWayOfTheConnection(t *testing.T) {
@@ -23,7 +25,7 @@ func TestPingTakesTheWayOfTheConnection(t *testing.T) {
 	require.NoError(t, err)
 	require.Positive(t, pong.RTT)
 	require.True(t, pong.Addr.Equal(addr), pong.Addr)
-	require.Equal(t, transport(addr), pong.Transport)
+	require.Equal(t, addrs.Transport(addr), pong.Transport)
 	require.Empty(t, pong.Relay)
 
 	was, err := a.Disconnect(b.Info().ID)
@@ -64,6 +66,6 @@ func TestConnectSaysForEachAddressWhyNot(t *testing.T) {
 
 func TestRelayOfAnAddress(t *testing.T) {
 	const relay = "12D3KooWB1bnYPCdZdifLWX3pVjKkAAjww4J7iZXdDvs4zof979C"
-	require.Equal(t, relay, relayOf(multiaddr.StringCast("/ip4/198.51.100.1/udp/4747/quic-v1/p2p/"+relay+"/p2p-circuit")).String())
-	require.Empty(t, relayOf(multiaddr.StringCast("/ip4/198.51.100.1/udp/4747/quic-v1")))
+	require.Equal(t, relay, addrs.RelayOf(multiaddr.StringCast("/ip4/198.51.100.1/udp/4747/quic-v1/p2p/"+relay+"/p2p-circuit")).String())
+	require.Empty(t, addrs.RelayOf(multiaddr.StringCast("/ip4/198.51.100.1/udp/4747/quic-v1")))
 }

@@ -1,4 +1,4 @@
-// This file holds the programs that a node runs for exec jobs.
+// This file turns the section [work] into the settings of the worker pools.
 
 package node
 
@@ -10,6 +10,10 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/program"
 	"github.com/p2pnode/p2pnode/nonce"
 	"github.com/p2pnode/p2pnode/nonce/worker"
@@ -41,13 +45,6 @@ func (v *validator) programs(all []ProgramConfig) {
 			`must list a program and its arguments, such as ["python3", "render.py"]`)
 		v.require(c.Timeout == 0 || time.Second <= c.Timeout && c.Timeout <= nonce.MaxRunTime, field+"timeout", c.Timeout.String(), "must be from 1s to 24h")
 	}
-}
-
-// workKinds returns the kinds of jobs that a node knows.
-func workKinds() nonce.Kinds {
-	kinds := worker.DefaultKinds()
-	kinds[nonce.ExecKind{}.Name()] = nonce.ExecKind{}
-	return kinds
 }
 
 // findPrograms returns an error unless all programs can be executed from dir.
@@ -95,4 +92,34 @@ func (n *Node) runProgram(ctx context.Context, c ProgramConfig, request []byte) 
 		return nil, fmt.Errorf("the program wrote more than %d KiB to standard output", worker.MaxOutput>>10)
 	}
 	return nil, fmt.Errorf("the program %w", err)
+}
+
+// workSettings returns the part of a pool's configuration that comes from c, and that a reload can change.
+func (n *Node) workSettings(c *WorkConfig) (worker.Config, error) {
+	listed, err := c.submitters()
+	if err != nil {
+		return worker.Config{}, err
+	}
+	trusted := func(id nonce.ID) bool {
+		return n.cfg.Profile == ProfileLocal || listed[id] || n.gate.Submits(gossipstate.ID(id))
+	}
+	programs, err := n.makePrograms(c)
+	return worker.Config{Enabled: c.Enabled, Threads: c.Threads, Trusted: trusted, Programs: programs, Keep: n.cfg.State.Keep}, err
+}
+
+// submitters returns the owners that Submitters lists.
+func (c *WorkConfig) submitters() (map[nonce.ID]bool, error) {
+	listed := map[nonce.ID]bool{}
+	for _, s := range c.Submitters {
+		id, err := peer.Decode(s)
+		if err != nil {
+			return nil, err // unreachable after Validate
+		}
+		owner, err := replica.OwnerOf(id)
+		if err != nil {
+			return nil, NewError(CodeBadPeerID, err, "work.submitters: "+err.Error(), "list the peer ids of p2pnode nodes")
+		}
+		listed[nonce.ID(owner)] = true
+	}
+	return listed, nil
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/node/internal/description"
 )
 
 func TestReloadKeepsChangedTagsAndIsAllOrNothing(t *testing.T) {
@@ -22,7 +24,7 @@ func TestReloadKeepsChangedTagsAndIsAllOrNothing(t *testing.T) {
 		Configured: map[string]string{"role": "web", "zone": "us", "new": "2", "work": "true"},
 	}
 	require.Equal(t, want, n.Tags())
-	require.Contains(t, n.published(t)[tagsKey], `"work":"true"`)
+	require.Contains(t, n.published(t)[description.TagsKey], `"work":"true"`)
 
 	cfg.Node.Tags, cfg.Work.Enabled = map[string]string{"large": strings.Repeat("x", 300)}, false
 	cfg.Network.Bootstrap = start(t, localConfig(t, "b")).Addrs()

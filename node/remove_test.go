@@ -14,6 +14,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/ring"
 	"github.com/p2pnode/p2pnode/node/consensus"
+	"github.com/p2pnode/p2pnode/node/internal/removal"
 	"github.com/p2pnode/p2pnode/node/query"
 )
 
@@ -85,7 +86,9 @@ func TestRetireMovesKeysRingAndVoteOfARunningNode(t *testing.T) {
 	require.Eventually(t, func() bool {
 		return !slices.ContainsFunc(nodes[1:], func(n *running) bool {
 			s := n.Consensus().Status()
-			return s.State != consensus.StateReady || countVoters(s, "").OthersUp < 3
+			return s.State != consensus.StateReady || len(s.Voters) < 3 || slices.ContainsFunc(s.Voters, func(v consensus.Voter) bool {
+				return v.Role == consensus.RoleLearner || v.Problem != "" || v.Liveness != "alive"
+			})
 		})
 	}, time.Minute, 20*time.Millisecond)
 	cache, err := old.Ring(ctx, "", "cache")
@@ -93,7 +96,7 @@ func TestRetireMovesKeysRingAndVoteOfARunningNode(t *testing.T) {
 	require.NoError(t, cache.Join(ctx, ring.DefaultOptions()))
 	old.setEverywhere(t, "app/first")
 
-	denied, err := nodes[2].Queries().Ask(ctx, old.Info().ID, removeQuery, []byte("{}"))
+	denied, err := nodes[2].Queries().Ask(ctx, old.Info().ID, removal.Query, []byte("{}"))
 	require.NoError(t, err)
 	require.Equal(t, query.Denied, denied.Reason)
 	plan, err := authority.RemoveMember(ctx, old.Info().ID, RemoveOptions{Mode: RemoveRetire, DryRun: true})
@@ -159,47 +162,4 @@ func TestRetiredKeysOutliveTheirRevokedKeeper(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []TopicRemoval{{Topic: "main", Removed: 1}}, done.Topics)
 	authority.awaitKeysWithout(t, writer, 0)
-}
-
-func TestRemovalPlan(t *testing.T) {
-	holding := func(counts ...keyCount) (all []*surveyAnswer) {
-		for _, c := range counts {
-			all = append(all, &surveyAnswer{Topics: map[string]keyCount{"main": c}})
-		}
-		return all
-	}
-	voting := func(others, up int) []*surveyAnswer {
-		return append(holding(keyCount{}), &surveyAnswer{Votes: true, Group: &groupCount{Listed: true, Others: others, OthersUp: up}})
-	}
-	retire := RemoveOptions{Mode: RemoveRetire}
-	half, doubts := keyCount{Written: 10, Adopted: 6, Left: 4}, keyCount{Kept: 2, Unverified: 2, UnverifiedSince: 50}
-	for name, c := range map[string]struct {
-		RemoveOptions
-		answers          []*surveyAnswer
-		refusal, warning string
-		removed          int
-	}{
-		"no other holder":             {RemoveOptions: retire, refusal: "topic main"},
-		"no other holder, revoked":    {warning: "topic main"},
-		"too little capacity":         {RemoveOptions: retire, answers: holding(half), refusal: "capacity for 4", removed: 4},
-		"forced":                      {RemoveOptions: RemoveOptions{Mode: RemoveRetire, Force: true}, answers: holding(half), warning: "capacity", removed: 4},
-		"two holders share the keys":  {RemoveOptions: retire, answers: holding(half, half)},
-		"an earlier holder vouches":   {answers: holding(doubts, keyCount{Kept: 2, Adopted: 2, KnownSince: 40})},
-		"a later holder cannot vouch": {answers: holding(doubts, keyCount{Kept: 2, Adopted: 2, KnownSince: 60}), removed: 2},
-		"running job":                 {RemoveOptions: retire, answers: holding(keyCount{Jobs: 1}), warning: "canceled"},
-		"one of five voters":          {RemoveOptions: retire, answers: voting(4, 4)},
-		"one of three voters":         {RemoveOptions: retire, answers: voting(2, 2), warning: "next failure"},
-		"another voter is down":       {RemoveOptions: retire, answers: voting(2, 1), refusal: "no majority"},
-		"revoked voter":               {answers: voting(2, 1), warning: "lose their majority"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			p := removalPlan{RemoveOptions: c.RemoveOptions, others: c.answers, member: replica.Member{Name: "n", Status: "dead", Topics: []string{"main"}}}
-			p.predict()
-			require.Equal(t, c.refusal != "", p.refusal() != nil)
-			require.Contains(t, fmt.Sprint(p.refusal()), c.refusal)
-			require.Equal(t, c.warning != "", len(p.result.Warnings) > 0)
-			require.Contains(t, fmt.Sprint(p.result.Warnings), c.warning)
-			require.Equal(t, c.removed, append(p.result.Topics, TopicRemoval{})[0].Removed)
-		})
-	}
 }

@@ -25,20 +25,10 @@ const (
 	ringQueryTimeout = 5 * time.Second
 )
 
-func (n *Node) makeRings(s *topicServices) (err error) {
-	cfg := live.DefaultConfig()
-	cfg.Topic = s.name
-	s.rings, err = live.New(n.replica, cfg)
-	return err
-}
-
 // Rings returns the rings of a state topic, or of the first configured topic for "". The error is a *replica.UnknownTopicError.
 func (n *Node) Rings(topic string) (*live.Rings, error) {
-	s, err := n.services(topic)
-	if err != nil {
-		return nil, err
-	}
-	return s.rings, nil
+	s, err := n.topics.Get(topic)
+	return s.Rings, err
 }
 
 // Ring returns a handle on one ring of a topic. It waits until the node is ready. Its errors are those of Rings and live.Rings.Ring.
@@ -102,36 +92,4 @@ func (n *Node) answerRing(ctx context.Context, q query.Request) ([]byte, error) 
 		return nil, err
 	}
 	return []byte(r.Table().Fingerprint().String()), nil
-}
-
-// rings adds the sums over all topics. No metric is labelled with a ring's name, because any peer can invent names.
-func (m *metrics) rings(all []*topicServices) {
-	var sum live.Stats
-	known := 0
-	for _, topic := range all {
-		s := topic.rings.Stats()
-		sum.Changes, sum.Malformed = sum.Changes+s.Changes, sum.Malformed+s.Malformed
-		sum.Unconfirmed, sum.Failed = sum.Unconfirmed+s.Unconfirmed, sum.Failed+s.Failed
-		known += len(topic.rings.Names())
-	}
-	m.gauge("p2pnode_rings", "Rings that have members.", float64(known), "", "")
-	joined := ringStates(all)
-	for s := ring.Joining; s <= ring.Drained; s++ {
-		m.gauge("p2pnode_ring_memberships", "Rings that this node is a member of, by its state in them.", float64(joined[s]), "state", s.String())
-	}
-	m.counter("p2pnode_ring_changes_total", "Changes of a ring's fingerprint.", sum.Changes, "", "")
-	m.counter("p2pnode_ring_malformed_total", "Times that an invalid ring entry was read and ignored.", sum.Malformed, "", "")
-	m.counters("p2pnode_ring_handoff_problems_total", "Handoff steps that not all nodes confirmed in time, or that could not be written.", "reason",
-		[]labelled{{"unconfirmed", sum.Unconfirmed}, {"write_failed", sum.Failed}})
-}
-
-// ringStates counts this node's memberships by state.
-func ringStates(all []*topicServices) map[ring.State]int {
-	counts := map[ring.State]int{}
-	for _, topic := range all {
-		for _, state := range topic.rings.Memberships() {
-			counts[state]++
-		}
-	}
-	return counts
 }

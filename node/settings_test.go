@@ -10,6 +10,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast/live"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node/consensus"
+	"github.com/p2pnode/p2pnode/node/internal/topics"
 )
 
 // A misspelt tag would silently drop a default or a check.
@@ -27,7 +28,7 @@ func TestDeclaredRangesMatchTheLimitsOfOtherPackages(t *testing.T) {
 		ranges[s.key] = s.tag.Get("range")
 	}
 	for key, limits := range map[string][2]any{
-		"network.topics":             {1, maxTopics},
+		"network.topics":             {1, topics.Max},
 		"network.authorities":        {0, maxAuthorities},
 		"membership.beat_interval":   {wire.MinBeatInterval, wire.MaxBeatInterval},
 		"broadcast.retention":        {live.MinRetention, live.MaxRetention},

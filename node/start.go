@@ -16,6 +16,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
 const (
@@ -125,7 +126,7 @@ func (n *Node) joinThrough(ctx context.Context, seed peer.AddrInfo) error {
 				return err
 			}
 		}
-		waitUntil(ctx, joinRedial, func() bool {
+		feature.WaitUntil(ctx, joinRedial, func() bool {
 			_, err = n.replica.Story(ctx, seed.ID)
 			return !errors.Is(err, replica.ErrNotFound) || n.networkFilter.Foreign(seed.ID)
 		})

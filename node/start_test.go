@@ -13,6 +13,7 @@ import (
 	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/handler"
+	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
 // background starts a node with Start.
@@ -28,7 +29,7 @@ func background(t *testing.T, cfg Config) *running {
 
 func TestANodeInMemoryWorksAndTouchesNoFile(t *testing.T) {
 	t.Chdir(t.TempDir())
-	require.NoError(t, os.WriteFile(tagsFile, []byte(`{"set":{"stray":"true"}}`), 0o600))
+	require.NoError(t, os.WriteFile("tags.json", []byte(`{"set":{"stray":"true"}}`), 0o600))
 	ctx := deadline(t)
 	a, b := background(t, DefaultConfig(ProfileLocal)), background(t, DefaultConfig(ProfileLocal))
 	require.NotContains(t, a.Tags().Current, "stray")
@@ -48,7 +49,7 @@ func TestANodeInMemoryWorksAndTouchesNoFile(t *testing.T) {
 			break
 		}
 	}
-	require.Equal(t, CheckOK, b.diskCheck(nil).Status)
+	require.Equal(t, CheckOK, statuses(b.Readiness(t.Context()))["storage"])
 	require.Equal(t, CheckOK, b.ownKeyCheck().Status)
 	_, err = b.Status(ctx)
 	require.NoError(t, err)
@@ -58,11 +59,11 @@ func TestANodeInMemoryWorksAndTouchesNoFile(t *testing.T) {
 
 	require.NoError(t, b.Close())
 	require.ErrorIs(t, b.Join(ctx, a.Addrs()...), replica.ErrStopped)
-	waitUntil(ctx, time.Second, func() bool { return len(a.host.Network().Peers()) == 0 }) // or a spends seconds on notifying b
+	feature.WaitUntil(ctx, time.Second, func() bool { return len(a.host.Network().Peers()) == 0 }) // or a spends seconds on notifying b
 	require.NoError(t, a.Close())
 	files, err := filepath.Glob("*")
 	require.NoError(t, err)
-	require.Equal(t, []string{tagsFile}, files)
+	require.Equal(t, []string{"tags.json"}, files)
 }
 
 func TestANodeInMemoryCanKeepItsKey(t *testing.T) {

@@ -142,6 +142,6 @@ func TestSubscribersDoNotDisplaceNodesFromTheMesh(t *testing.T) {
 	second := start(t, cfg)
 	second.writeUntilHeard(t, subs...) // they are connected only to first, which must forward to all of them
 	require.Eventually(t, func() bool {
-		return first.tracer.Peers(mainTopic) == 1 && slices.Contains(first.tracer.Topics(second.Info().ID), mainTopic)
+		return first.pubsub.Tracer.Peers(mainTopic) == 1 && slices.Contains(first.pubsub.Tracer.Topics(second.Info().ID), mainTopic)
 	}, time.Minute, 20*time.Millisecond, "the mesh consists of the other node")
 }

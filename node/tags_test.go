@@ -15,6 +15,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
+	"github.com/p2pnode/p2pnode/node/internal/description"
 )
 
 // taggedConfig returns a configuration with the given tags and no reserved ones.
@@ -41,7 +42,7 @@ func (n *running) published(t *testing.T) map[string]string {
 func TestConcurrentChangesOfTagsKeepTheRestOfTheDescription(t *testing.T) {
 	n := start(t, localConfig(t, "a"))
 	ctx := deadline(t)
-	for n.published(t)[addrsKey] == "" {
+	for n.published(t)[description.AddrsKey] == "" {
 		require.NoError(t, ctx.Err())
 		time.Sleep(10 * time.Millisecond)
 	}
@@ -54,10 +55,10 @@ func TestConcurrentChangesOfTagsKeepTheRestOfTheDescription(t *testing.T) {
 	}
 	wg.Wait()
 	got := n.published(t)
-	require.JSONEq(t, `{"a":"1","b":"1","c":"1","work":"true"}`, got[tagsKey])
+	require.JSONEq(t, `{"a":"1","b":"1","c":"1","work":"true"}`, got[description.TagsKey])
 	require.Equal(t, "a", got["node.name"])
 	require.Equal(t, "p2pnode/test", got["node.agent"])
-	require.NotEmpty(t, got[addrsKey])
+	require.NotEmpty(t, got[description.AddrsKey])
 }
 
 func TestOnlyTheDifferenceFromTheConfiguredTagsSurvivesARestart(t *testing.T) {
@@ -71,11 +72,11 @@ func TestOnlyTheDifferenceFromTheConfiguredTagsSurvivesARestart(t *testing.T) {
 
 	cfg.Node.Tags = map[string]string{"zone": "eu", "rack": "2", "role": "db"}
 	n = start(t, cfg)
-	require.JSONEq(t, `{"zone":"us","drain":"","rack":"2"}`, n.published(t)[tagsKey])
+	require.JSONEq(t, `{"zone":"us","drain":"","rack":"2"}`, n.published(t)[description.TagsKey])
 	tags, err := n.SetTags(deadline(t), TagChange{Reset: true})
 	require.NoError(t, err)
 	require.Equal(t, Tags{Current: cfg.Node.Tags, Configured: cfg.Node.Tags}, tags)
-	require.NoFileExists(t, filepath.Join(cfg.DataDir, tagsFile))
+	require.NoFileExists(t, filepath.Join(cfg.DataDir, "tags.json"))
 }
 
 func TestARejectedChangeOfTagsHasNoEffect(t *testing.T) {
@@ -101,29 +102,30 @@ func TestARejectedChangeOfTagsHasNoEffect(t *testing.T) {
 		_, err = n.SetTags(deadline(t), TagChange{Reset: true})
 		require.NoError(t, err)
 	}
-	require.NoError(t, os.Mkdir(filepath.Join(cfg.DataDir, tagsFile+"~"), 0o700)) // makes the write fail
+	require.NoError(t, os.Mkdir(filepath.Join(cfg.DataDir, "tags.json~"), 0o700)) // makes the write fail
 	_, err := n.SetTags(deadline(t), valid)
 	require.Equal(t, ExitResource, ExitCode(err))
 
 	require.Equal(t, cfg.Node.Tags, n.Tags().Current)
-	require.JSONEq(t, fmt.Sprintf(`{"big":%q}`, cfg.Node.Tags["big"]), n.published(t)[tagsKey])
-	require.NoFileExists(t, filepath.Join(cfg.DataDir, tagsFile))
+	require.JSONEq(t, fmt.Sprintf(`{"big":%q}`, cfg.Node.Tags["big"]), n.published(t)[description.TagsKey])
+	require.NoFileExists(t, filepath.Join(cfg.DataDir, "tags.json"))
 }
 
 // Whatever the file contains, the node starts with valid tags.
 func FuzzStoredTags(f *testing.F) {
 	for _, seed := range []string{
 		`{"set":{"a":"1"},"deleted":["zone"]}`, `{"set":{"a":`, `{"set":{"work":"true"}}`, `null`,
-		`{"set":{"a":"` + strings.Repeat("x", maxTags-1) + `"}}`,
+		`{"set":{"a":"` + strings.Repeat("x", 511) + `"}}`,
 	} {
 		f.Add([]byte(seed))
 	}
 	cfg := localConfig(f, "a")
 	cfg.DataDir, cfg.Node.Tags = f.TempDir(), map[string]string{"zone": "eu"}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		require.NoError(t, os.WriteFile(filepath.Join(cfg.DataDir, tagsFile), text, 0o600))
+		require.NoError(t, os.WriteFile(filepath.Join(cfg.DataDir, "tags.json"), text, 0o600))
 		loaded := cfg
-		loaded.Node.Tags = newNode(cfg, Options{}).loadTags()
+		loaded.Work.Enabled = false // no reserved tag
+		loaded.Node.Tags = newNode(loaded, Options{}).loadDescription(nil).Tags
 		require.NoError(t, loaded.Validate())
 	})
 }

@@ -13,22 +13,23 @@ import (
 	broadcastlive "github.com/p2pnode/p2pnode/gossipstate/broadcast/live"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/ring"
+	"github.com/p2pnode/p2pnode/node/internal/topics"
 )
 
 func TestServicesRunOnAJoinedTopicAndEndOnALeftOne(t *testing.T) {
 	ctx := deadline(t)
 	a, b := start(t, localConfig(t, "a")), start(t, localConfig(t, "b"))
 	require.NoError(t, b.Join(ctx, a.Addrs()...))
-	join := func(n *running) *topicServices {
+	join := func(n *running) *topics.Services {
 		require.NoError(t, n.JoinTopic(ctx, "logs"))
-		s, err := n.services("logs")
+		s, err := n.topics.Get("logs")
 		require.NoError(t, err)
 		return s
 	}
 	ours, theirs := join(a), join(b)
-	first, err := ours.broadcaster.Send(ctx, "deploy", nil, broadcastlive.SendOptions{})
+	first, err := ours.Broadcaster.Send(ctx, "deploy", nil, broadcastlive.SendOptions{})
 	require.NoError(t, err)
-	_, err = ours.aggregator.Set(ctx, "load", 1, aggregatelive.Options{})
+	_, err = ours.Aggregator.Set(ctx, "load", 1, aggregatelive.Options{})
 	require.NoError(t, err)
 	cache, err := a.Ring(ctx, "logs", "cache")
 	require.NoError(t, err)
@@ -38,8 +39,8 @@ func TestServicesRunOnAJoinedTopicAndEndOnALeftOne(t *testing.T) {
 	awaitOthers := func(n int) {
 		t.Helper()
 		require.Eventually(t, func() bool {
-			load, err := theirs.aggregator.Fold(ctx, "load", aggregatelive.Filter{})
-			return err == nil && load.Count == n && len(theirs.rings.Names()) == n && len(theirs.liveWorkers()) == n+1 &&
+			load, err := theirs.Aggregator.Fold(ctx, "load", aggregatelive.Filter{})
+			return err == nil && load.Count == n && len(theirs.Rings.Names()) == n && len(theirs.Workers()) == n+1 &&
 				len(b.pubsub.ListPeers(replica.GossipTopic("test", "logs"))) == n
 		}, time.Minute, 10*time.Millisecond)
 	}
@@ -48,7 +49,7 @@ func TestServicesRunOnAJoinedTopicAndEndOnALeftOne(t *testing.T) {
 	require.ErrorContains(t, a.LeaveTopic(ctx, "logs", replica.LeaveOptions{}), `ring "cache"`)
 	require.NoError(t, a.LeaveTopic(ctx, "logs", replica.LeaveOptions{Force: true}))
 	awaitOthers(0)
-	_, err = ours.broadcaster.Send(ctx, "deploy", nil, broadcastlive.SendOptions{})
+	_, err = ours.Broadcaster.Send(ctx, "deploy", nil, broadcastlive.SendOptions{})
 	require.ErrorIs(t, err, replica.ErrStopped)
 	values := map[string]float64{}
 	for _, m := range a.Metrics() {
@@ -57,10 +58,10 @@ func TestServicesRunOnAJoinedTopicAndEndOnALeftOne(t *testing.T) {
 	}
 	require.Equal(t, 1.0, values["p2pnode_broadcast_sent_total"], "a counter never falls")
 
-	second, err := join(a).broadcaster.Send(ctx, "deploy", nil, broadcastlive.SendOptions{})
+	second, err := join(a).Broadcaster.Send(ctx, "deploy", nil, broadcastlive.SendOptions{})
 	require.NoError(t, err)
 	var received []broadcastlive.ID
-	for d, err := range theirs.broadcaster.Subscribe(ctx, broadcastlive.SubscribeOptions{Replay: true}) {
+	for d, err := range theirs.Broadcaster.Subscribe(ctx, broadcastlive.SubscribeOptions{Replay: true}) {
 		require.NoError(t, err)
 		if received = append(received, d.At); len(received) == 2 {
 			break
@@ -71,7 +72,7 @@ func TestServicesRunOnAJoinedTopicAndEndOnALeftOne(t *testing.T) {
 
 func TestRefusedTopicChangesHaveNoEffect(t *testing.T) {
 	ctx, cfg := deadline(t), localConfig(t, "a")
-	for i := range maxTopics - 1 {
+	for i := range topics.Max - 1 {
 		cfg.Network.Topics = append(cfg.Network.Topics, fmt.Sprint("t", i))
 	}
 	cfg.Consensus.Topic = "t0"
@@ -83,13 +84,13 @@ func TestRefusedTopicChangesHaveNoEffect(t *testing.T) {
 	require.NoError(t, n.stop())
 	require.ErrorIs(t, n.LeaveTopic(ctx, "t1", force), replica.ErrStopped)
 	require.Equal(t, cfg.Network.Topics, n.Topics())
-	require.NoFileExists(t, filepath.Join(cfg.DataDir, topicsFile))
+	require.NoFileExists(t, filepath.Join(cfg.DataDir, "topics.json"))
 }
 
 func TestDamagedTopicsFilePreventsTheStart(t *testing.T) {
 	cfg := localConfig(t, "a")
 	require.NoError(t, os.Mkdir(cfg.DataDir, 0o700))
-	require.NoError(t, os.WriteFile(filepath.Join(cfg.DataDir, topicsFile), []byte(`{"joined":["lo`), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(cfg.DataDir, "topics.json"), []byte(`{"joined":["lo`), 0o600))
 	_, err := New(cfg, Options{})
-	require.ErrorContains(t, err, topicsFile)
+	require.ErrorContains(t, err, "topics.json")
 }

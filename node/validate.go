@@ -5,7 +5,6 @@ package node
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"net"
 	"net/netip"
 	"reflect"
@@ -13,8 +12,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multiaddr"
@@ -23,17 +20,15 @@ import (
 	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
+	"github.com/p2pnode/p2pnode/node/internal/description"
 )
 
 const (
-	maxNodeName = 64  // bytes
-	maxTags     = 512 // bytes, all names and values together
-	maxTopics   = 16
+	maxNodeName = 64 // bytes
 
 	maxAuthorities = 16
 	maxSocketPath  = 107 // bytes: sun_path of unix(7) without the terminating zero
 
-	topicMembers = "members" // every node joins it
 )
 
 // Fault describes one invalid setting.
@@ -111,35 +106,17 @@ func (v *validator) err() error {
 }
 
 func (v *validator) node(c *NodeConfig) {
-	v.require(len(c.Name) <= maxNodeName && printable(c.Name), "node.name", strconv.Quote(c.Name),
+	v.require(len(c.Name) <= maxNodeName && description.Printable(c.Name), "node.name", strconv.Quote(c.Name),
 		fmt.Sprintf("must be at most %d bytes of printable text without spaces", maxNodeName))
-	v.tags(c.Tags)
-	v.require(c.IdentityFile != "", "node.identity_file", `""`, "must be a path")
-}
-
-func (v *validator) tags(tags map[string]string) {
-	size := 0
-	for _, name := range slices.Sorted(maps.Keys(tags)) {
-		value := tags[name]
-		size += len(name) + len(value)
-		shown := strconv.Quote(name + "=" + value)
-		v.tagName(name, shown)
-		v.require(printable(value), "node.tags", shown, "a tag's value must be printable text without spaces")
+	for _, f := range description.TagFaults(c.Tags) {
+		v.require(false, "node.tags", f.Value, f.Want)
 	}
-	v.require(size <= maxTags, "node.tags", fmt.Sprintf("%d bytes", size), fmt.Sprintf("must be at most %d bytes in total", maxTags))
-}
-
-// tagName checks the name of a tag. A fault shows the tag as shown.
-func (v *validator) tagName(name, shown string) {
-	v.require(plainName(name, "_"), "node.tags", shown, "a tag's name must be 1 to 32 characters of a-z, 0-9, - and _")
-	v.require(name != workTag, "node.tags", shown, "the tag work is set by work.enabled")
-	v.require(name != relayTag, "node.tags", shown, "the tag relay is set by network.relay_service")
-	v.require(name != trustTag, "node.tags", shown, "the tag trusts is set by network.authorities")
+	v.require(c.IdentityFile != "", "node.identity_file", `""`, "must be a path")
 }
 
 func (v *validator) network(c *NetworkConfig, profile string) {
 	const nameRange = "must be 1 to 32 characters of a-z, 0-9 and -"
-	v.require(plainName(c.Name, ""), "network.name", strconv.Quote(c.Name), nameRange)
+	v.require(wire.CheckName("", c.Name) == nil, "network.name", strconv.Quote(c.Name), nameRange)
 
 	for _, s := range c.Listen {
 		if why := listenFault(s, profile); why != "" {
@@ -154,8 +131,8 @@ func (v *validator) network(c *NetworkConfig, profile string) {
 		}
 	}
 	for i, topic := range c.Topics {
-		v.require(plainName(topic, ""), "network.topics", strconv.Quote(topic), nameRange)
-		v.require(topic != topicMembers, "network.topics", strconv.Quote(topic), "every node joins this topic automatically: remove it")
+		v.require(wire.CheckName("", topic) == nil, "network.topics", strconv.Quote(topic), nameRange)
+		v.require(topic != wire.Members, "network.topics", strconv.Quote(topic), "every node joins this topic automatically: remove it")
 		v.require(!slices.Contains(c.Topics[:i], topic), "network.topics", strconv.Quote(topic), "is listed twice")
 	}
 	v.require(!c.MDNS || profile != ProfileLocal, "network.mdns", "true", "must be false in profile local: no traffic may leave the machine")
@@ -257,22 +234,4 @@ func announceFault(s string) string {
 		return "can't be dialled: give the address at which peers reach this node"
 	}
 	return ""
-}
-
-// plainName reports whether s is 1 to wire.MaxName bytes of a-z, 0-9, - and the characters in extra.
-func plainName(s, extra string) bool {
-	if s == "" || len(s) > wire.MaxName {
-		return false
-	}
-	for _, r := range s {
-		if (r < 'a' || r > 'z') && (r < '0' || r > '9') && r != '-' && !strings.ContainsRune(extra, r) {
-			return false
-		}
-	}
-	return true
-}
-
-// printable reports whether s is valid UTF-8 without spaces or control characters, so that it fits in a table cell.
-func printable(s string) bool {
-	return utf8.ValidString(s) && !strings.ContainsFunc(s, func(r rune) bool { return unicode.IsSpace(r) || !unicode.IsPrint(r) })
 }

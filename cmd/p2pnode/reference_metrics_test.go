@@ -1,8 +1,5 @@
 package main
 
-// This file generates docs/metrics.md. It reads the metric declarations from the source of package node and its subpackages,
-// because a running node exports many metrics only after their first event.
-
 import (
 	"go/ast"
 	"go/token"
@@ -19,6 +16,9 @@ import (
 
 	"github.com/p2pnode/p2pnode/node"
 )
+
+// This file generates docs/metrics.md. It reads the metric declarations from the source of package node and its subpackages,
+// because a running node exports many metrics only after their first event.
 
 var metricName = regexp.MustCompile(`^(p2pnode|gossipsub)_[a-z0-9_]+$`)
 
@@ -100,13 +100,13 @@ func declaredMetrics(t *testing.T) map[string]metricDoc {
 	return all
 }
 
-// metricOfCall reads gauge and counter(name, help, value, label, labelValue), and counters(name, help, label, values).
+// metricOfCall reads Gauge and Counter(name, help, value, label, labelValue), and Counters(name, help, label, values).
 func metricOfCall(call *ast.CallExpr) metricDoc {
 	method, ok := call.Fun.(*ast.SelectorExpr)
 	if !ok || len(call.Args) < 4 {
 		return metricDoc{}
 	}
-	m := metricDoc{strings.TrimSuffix(method.Sel.Name, "s"), literal(call.Args[1]), map[string][]string{}}
+	m := metricDoc{strings.TrimSuffix(strings.ToLower(method.Sel.Name), "s"), literal(call.Args[1]), map[string][]string{}}
 	if label := literal(call.Args[len(call.Args)-2]); label != "" {
 		m.labels[label] = nil
 		if last := call.Args[len(call.Args)-1]; literal(last) != "" || elements(last) != nil {
@@ -116,7 +116,7 @@ func metricOfCall(call *ast.CallExpr) metricDoc {
 	return m
 }
 
-// metricOfStruct reads a node.Metric, or the options in a call of a Prometheus constructor.
+// metricOfStruct reads a feature.Metric, or the options in a call of a Prometheus constructor.
 func metricOfStruct(fields, parent ast.Node) metricDoc {
 	m := metricDoc{labels: map[string][]string{}}
 	for _, e := range elements(fields) {
@@ -124,7 +124,7 @@ func metricOfStruct(fields, parent ast.Node) metricDoc {
 		case "Help":
 			m.help = literal(field.Value)
 		case "Kind":
-			m.kind = strings.ToLower(types.ExprString(field.Value))
+			m.kind = strings.ToLower(strings.TrimPrefix(types.ExprString(field.Value), "feature."))
 		case "Labels":
 			for _, label := range elements(field.Value) {
 				m.labels[literal(label.(*ast.KeyValueExpr).Key)] = nil

@@ -116,3 +116,27 @@ func BestConn(conns []network.Conn) network.Conn {
 		return cmp.Or(cmp.Compare(detour(a), detour(b)), a.Stat().Opened.Compare(b.Stat().Opened))
 	})
 }
+
+// Transport names the transport of a connection to addr.
+func Transport(addr multiaddr.Multiaddr) string {
+	if name := bootstrap.BrowserTransport(addr); name != "" {
+		return name
+	}
+	if _, err := addr.ValueForProtocol(multiaddr.P_QUIC_V1); err == nil {
+		return "quic-v1"
+	}
+	if _, err := addr.ValueForProtocol(multiaddr.P_UDP); err == nil {
+		return "webrtc-direct" // libp2p gives the remote address of an inbound connection only up to the port
+	}
+	return "tcp"
+}
+
+// RelayOf returns the relay in a circuit address, or "" for a direct address.
+func RelayOf(addr multiaddr.Multiaddr) (relay peer.ID) {
+	if _, err := addr.ValueForProtocol(multiaddr.P_CIRCUIT); err != nil {
+		return ""
+	}
+	through, _ := multiaddr.SplitFunc(addr, func(c multiaddr.Component) bool { return c.Protocol().Code == multiaddr.P_CIRCUIT })
+	_, relay = peer.SplitAddr(through)
+	return relay
+}

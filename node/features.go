@@ -1,0 +1,105 @@
+// This file lists the features of a node, and converts what they report to the exported types.
+
+package node
+
+import (
+	"context"
+	"errors"
+
+	"github.com/p2pnode/p2pnode/node/internal/feature"
+	"github.com/p2pnode/p2pnode/node/internal/identity"
+	"github.com/p2pnode/p2pnode/node/internal/join"
+	"github.com/p2pnode/p2pnode/node/internal/members"
+	"github.com/p2pnode/p2pnode/node/internal/replication"
+	"github.com/p2pnode/p2pnode/node/internal/storage"
+	"github.com/p2pnode/p2pnode/node/internal/voters"
+)
+
+// makeFeatures lists the parts of the node, whose components must exist. Health checks, and the steps of a graceful leave, follow the
+// order of the list.
+func (n *Node) makeFeatures() {
+	n.monitor = members.Monitor{Replica: n.replica, MaxClockSkew: n.cfg.Membership.MaxClockSkew}
+	checkIdentity, replicate := n.identityGuard().Features()
+	n.features = []feature.Feature{
+		checkIdentity,
+		replicate,
+		storage.Feature(n.replica, n.cfg.DataDir, n.damaged),
+		{Report: n.reportAccess},
+		n.bootstrap.FirstSync(n.replica, len(n.cachedPeers)),
+		n.monitor.Feature(),
+		n.bootstrap.Feature(n.replica),
+		replication.KeysAtRisk(n.replica, n.topics),
+		voters.Feature(n.consensus),
+		replication.Feature(n.replica),
+		n.topics.Feature(),
+		join.Discovery(n.discovery, n.cfg.DataDir, n.log),
+		n.nat.Feature(n.info.Started),
+		n.coordinates.Feature(),
+		{Run: n.runHandlers, Metrics: n.handlerMetrics},
+		{Run: func(ctx context.Context) error { n.queries.Run(ctx); return nil }, Metrics: n.queryMetrics},
+		{Run: n.networkFilter.Run, Metrics: n.refused.Metrics},
+		{Metrics: n.pubsub.Metrics},
+		{Run: n.describe},
+		{Run: n.followRecords},
+		{Run: n.awaitReady, Metrics: n.ownMetrics},
+	}
+	if n.nat != nil {
+		n.features = append(n.features, feature.Feature{Run: func(ctx context.Context) error { return n.paths.Run(ctx, n.host, n.log) }})
+	}
+}
+
+func (n *Node) identityGuard() *identity.Guard {
+	return &identity.Guard{Replica: n.replica, Seeds: &n.bootstrap, KeyCheck: n.ownKeyCheck, Log: n.log}
+}
+
+// report collects the problems and health checks of all features. health is whether the caller uses the checks.
+func (n *Node) report(ctx context.Context, health bool) (r feature.Report, err error) {
+	r.Health = health
+	r.Members, err = n.replica.Members(ctx)
+	for _, f := range n.features {
+		if err == nil && f.Report != nil {
+			err = f.Report(ctx, &r)
+		}
+	}
+	return r, err
+}
+
+// public turns the error of a feature into an *Error, also among joined errors. Every exported function that can return one calls it.
+func public(err error) error {
+	e, ok := errors.AsType[*feature.Error](err)
+	if _, converted := err.(*Error); converted || !ok {
+		return err
+	}
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		return errors.Join(convert(joined.Unwrap(), public)...)
+	}
+	return publicError(e)
+}
+
+func publicError(e *feature.Error) *Error {
+	converted := NewError(e.Code, e.Err, e.Detail, e.Hint)
+	converted.Lines = e.Lines
+	return converted
+}
+
+func publicProblems(all []feature.Problem) []Problem {
+	return convert(all, func(p feature.Problem) Problem { return Problem(p) })
+}
+
+func publicChecks(all ...feature.Check) []Check {
+	return convert(all, func(c feature.Check) Check {
+		return Check{c.Name, c.Status, c.Detail, c.Lines, c.Hint, (*Measure)(c.Measure)}
+	})
+}
+
+// convert maps a slice. The result is nil only if all is.
+func convert[From, To any](all []From, one func(From) To) []To {
+	if all == nil {
+		return nil
+	}
+	converted := make([]To, len(all))
+	for i, x := range all {
+		converted[i] = one(x)
+	}
+	return converted
+}

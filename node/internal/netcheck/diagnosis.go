@@ -1,0 +1,208 @@
+// This file holds the rules that turn findings into causes and a verdict.
+
+package netcheck
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/p2pnode/p2pnode/node/internal/dialback"
+	"github.com/p2pnode/p2pnode/node/internal/feature"
+	"github.com/p2pnode/p2pnode/node/internal/join"
+	"github.com/p2pnode/p2pnode/node/internal/nat"
+)
+
+// diagnose derives the remaining causes, the status, the verdict and the suggested fix from the findings in c alone.
+func (c *Report) diagnose() {
+	c.Causes = append([]feature.Problem{}, slices.Concat(c.Causes, c.isolationCauses(), c.relayCauses(), c.announceCauses(), c.udpCauses(), c.inboundCauses(), c.clockCauses())...)
+	c.Status, c.Verdict = c.verdict()
+	if c.Peer != nil {
+		c.Status, c.Verdict = c.peerVerdict()
+	}
+	if len(c.Causes) > 0 {
+		c.Cause, c.ToDo = c.Causes[0].Code, c.Causes[0].Hint
+		if c.Status == feature.CheckOK && !c.natMitigated() {
+			c.Status = feature.CheckWarn
+		}
+	}
+}
+
+// natMitigated reports whether the only problem is a typical home NAT, which a relay and hole punching compensate for.
+func (c *Report) natMitigated() bool {
+	return len(c.Causes) == 1 && c.Cause == "inbound-blocked" && c.relayed() && c.Router.UDPMapping == nat.MappingSame
+}
+
+func cause(code, hint, format string, args ...any) []feature.Problem {
+	return []feature.Problem{{Code: code, Detail: fmt.Sprintf(format, args...), Hint: hint}}
+}
+
+// directTransports reports whether peers can reach an advertised address of this node over TCP and over QUIC.
+func (c *Report) directTransports() (tcp, udp bool) {
+	for _, a := range c.Addresses {
+		if a.Verdict == AddrReachable && a.Told {
+			tcp, udp = tcp || strings.Contains(a.Addr, "/tcp/"), udp || strings.Contains(a.Addr, "/udp/")
+		}
+	}
+	return tcp, udp
+}
+
+func (c *Report) reachable() bool {
+	tcp, udp := c.directTransports()
+	return tcp || udp
+}
+
+func (c *Report) relayed() bool {
+	return slices.ContainsFunc(c.Relays, func(r RelayCheck) bool { return r.Held })
+}
+
+// isolated reports whether all test dials failed and no peer that could dial back is connected.
+func (c *Report) isolated() bool {
+	return !slices.ContainsFunc(c.Dials, func(d dialback.Dial) bool { return d.Why == "" }) && len(c.Witnesses) == 0
+}
+
+func (c *Report) isolationCauses() []feature.Problem {
+	switch {
+	case len(c.Dials) == 0 || !c.isolated():
+		return nil
+	case c.foreign != "":
+		return cause("wrong-network", join.WrongNetworkHint, "%s", c.foreign)
+	case c.Peer != nil:
+		return nil
+	}
+	return cause("bootstrap-unreachable", join.UnreachableHint,
+		"none of the %d bootstrap addresses is reachable", len(c.Dials))
+}
+
+// relayCauses explains why a node that is not directly reachable has no relay.
+func (c *Report) relayCauses() []feature.Problem {
+	switch {
+	case c.Reach != nat.Private || c.reachable() || c.relayed() || c.isolated():
+		return nil
+	case slices.ContainsFunc(c.Relays, func(r RelayCheck) bool { return r.Full }):
+		return cause("relay-full", "run another relay on a publicly reachable machine: p2pnode run --relay-service",
+			"this node needs a relay, but every known relay is out of reservations")
+	case len(c.Relays) == 0:
+		return cause("no-relay", "run a relay on a publicly reachable machine: p2pnode run --relay-service",
+			"this node needs a relay, but knows none")
+	}
+	return nil
+}
+
+func (c *Report) announceCauses() (causes []feature.Problem) {
+	for _, a := range c.Addresses {
+		if !a.Configured || a.Verdict != AddrUnreachable {
+			continue
+		}
+		seen := ""
+		if len(c.Router.SeenAs) > 0 {
+			seen = "; peers observe this node at " + c.Router.SeenAs[0]
+		}
+		causes = append(causes, cause("wrong-announce", "correct network.announce, or forward that port to this machine",
+			"peers cannot connect to the configured address %s: %s%s", a.Addr, a.Why, seen)...)
+	}
+	return causes
+}
+
+func (c *Report) udpCauses() []feature.Problem {
+	if c.UDP != TransportBlocked {
+		return nil
+	}
+	return cause("udp-blocked", "allow outbound UDP in the firewalls of this machine and its network; the node uses TCP until then",
+		"peers that are reachable over TCP are not reachable over UDP")
+}
+
+// inboundCauses explains which kind of NAT or firewall blocks inbound connections.
+func (c *Report) inboundCauses() []feature.Problem {
+	refuses := slices.ContainsFunc(c.Addresses, func(a AddressCheck) bool { return a.Verdict == AddrUnreachable && !a.Configured })
+	switch {
+	case c.reachable() || c.isolated() || !c.Router.Before && !refuses:
+		return nil
+	case c.Reach != nat.Private && slices.ContainsFunc(c.Addresses, func(a AddressCheck) bool { return a.Configured }):
+		return nil // only configured addresses are advertised, and announceCauses covers those
+	case c.Router.UDPMapping == nat.MappingVaries || c.Router.UDPMapping == "" && c.Router.TCPMapping == nat.MappingVaries:
+		return cause("symmetric-nat", "forward this node's port on the NAT, or configure endpoint-independent mapping",
+			"the NAT maps this node to a different port for each destination, so hole punching fails")
+	case c.Router.Before:
+		return cause("inbound-blocked", "forward this node's port on the NAT, or keep relying on relays and hole punching",
+			"the NAT in front of this node drops inbound connections")
+	}
+	return cause("inbound-blocked", "open this node's port in the firewall of this machine, or of its network",
+		"a firewall drops inbound connections: peers observe this node at its own address but cannot dial it")
+}
+
+func (c *Report) clockCauses() []feature.Problem {
+	if c.Clock == nil || math.Abs(*c.Clock) < c.ClockLimit {
+		return nil
+	}
+	ahead := time.Duration(*c.Clock * float64(time.Second))
+	return cause("clock-skew", "enable NTP on the machine whose clock is wrong: timedatectl set-ntp true",
+		"this node's clock is %s %s its peers' clocks", ahead.Abs().Round(time.Second), feature.AheadOrBehind(ahead))
+}
+
+// verdict summarizes this node's reachability from the network as a whole.
+func (c *Report) verdict() (status, text string) {
+	tcp, udp := c.directTransports()
+	switch {
+	case slices.ContainsFunc(c.Causes, func(c feature.Problem) bool { return c.Code == "not-admitted" }):
+		return feature.CheckFail, "not admitted: peers close their connections to this node"
+	case tcp && udp:
+		return feature.CheckOK, "reachable: peers connect to this node directly"
+	case udp:
+		return feature.CheckOK, "reachable over UDP only; nodes on networks that block UDP need a relay"
+	case tcp:
+		return feature.CheckOK, "reachable over TCP only"
+	case c.relayed() && c.HolePunch.Worked > 0:
+		return feature.CheckOK, fmt.Sprintf("reachable through a relay; %d of %d connections became direct", c.HolePunch.Worked, c.HolePunch.Tried)
+	case c.relayed() && c.Router.UDPMapping == nat.MappingSame:
+		return feature.CheckOK, "reachable through a relay; connections become direct if the peer's NAT allows hole punching"
+	case c.relayed():
+		return feature.CheckOK, "reachable through a relay only"
+	case len(c.Dials) > 0 && c.isolated():
+		return feature.CheckFail, "isolated: no peer of this network is reachable"
+	case c.isolated():
+		return feature.CheckOK, "reachability unknown: no peer is connected to test it"
+	case c.Reach == nat.Private || slices.ContainsFunc(c.Addresses, func(a AddressCheck) bool { return a.Verdict == AddrUnreachable }):
+		text = "not reachable: peers cannot connect to this node, and it has no relay reservation"
+		if c.Reach == nat.Public && !slices.ContainsFunc(c.Addresses, func(a AddressCheck) bool { return a.Configured }) {
+			text += " yet; it will detect this and look for a relay within a minute"
+		}
+		return feature.CheckFail, text
+	}
+	text = "outbound connections work; no peer could test inbound connections"
+	for _, w := range c.Witnesses {
+		if w.Why != "" {
+			return feature.CheckOK, text + ": " + w.Why // a retry may succeed soon
+		}
+	}
+	return feature.CheckOK, text
+}
+
+// peerVerdict summarizes the connectivity between this node and the target peer.
+func (c *Report) peerVerdict() (status, text string) {
+	out := slices.ContainsFunc(c.Dials, func(d dialback.Dial) bool { return d.Why == "" })
+	in := slices.ContainsFunc(c.Witnesses, func(w Witness) bool {
+		return slices.ContainsFunc(w.Dials, func(d dialback.Dial) bool { return d.Why == "" })
+	})
+	peerNATVaries := slices.ContainsFunc(c.Witnesses, func(w Witness) bool { return w.Mapping == nat.MappingVaries })
+	untried := slices.IndexFunc(c.Witnesses, func(w Witness) bool { return w.Why != "" })
+	switch {
+	case out && in:
+		return feature.CheckOK, "each side can connect to the other"
+	case out && untried >= 0:
+		return feature.CheckOK, "this node can connect to the peer; the reverse direction was not tested: " + c.Witnesses[untried].Why
+	case out:
+		return feature.CheckOK, "this node can connect to the peer, but the peer cannot connect to this node"
+	case in:
+		return feature.CheckOK, "the peer can connect to this node, but this node cannot connect to the peer"
+	case c.Peer.Path == "direct":
+		return feature.CheckOK, "connected directly by hole punching; neither side accepts inbound connections from the other"
+	case c.Peer.Path == "relay" && (peerNATVaries || c.Router.UDPMapping == nat.MappingVaries):
+		return feature.CheckWarn, "connected through a relay; hole punching is not possible because a NAT uses a different port for each destination"
+	case c.Peer.Path == "relay":
+		return feature.CheckWarn, "connected through a relay: neither side can connect to the other directly"
+	}
+	return feature.CheckFail, "not connected: none of the peer's addresses is reachable"
+}

@@ -1,0 +1,286 @@
+// Package netcheck tests a node's inbound and outbound connectivity, and explains what it finds.
+package netcheck
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/connmgr"
+	"github.com/libp2p/go-libp2p/core/host"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/client"
+	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/pb"
+	"github.com/multiformats/go-multiaddr"
+	manet "github.com/multiformats/go-multiaddr/net"
+
+	"github.com/p2pnode/p2pnode/node/internal/addrs"
+	"github.com/p2pnode/p2pnode/node/internal/dialback"
+	"github.com/p2pnode/p2pnode/node/internal/feature"
+	"github.com/p2pnode/p2pnode/node/internal/nat"
+	"github.com/p2pnode/p2pnode/node/internal/p2phost"
+)
+
+// These types mirror those of Node.Netcheck, which documents them.
+type (
+	Report struct {
+		Status, Cause, Verdict, ToDo string
+		Causes                       []feature.Problem
+		UDP, TCP, Reach              string
+		Router                       RouterCheck
+		Addresses                    []AddressCheck
+		Relays                       []RelayCheck
+		HolePunch                    struct{ Tried, Worked int }
+		Dials                        []dialback.Dial
+		Witnesses                    []Witness
+		Clock                        *float64
+		ClockLimit                   float64
+		Peer                         *PeerCheck
+		foreign                      string // why a peer that answered a test dial is not part of this network
+	}
+	Witness struct {
+		Peer peer.ID
+		dialback.Response
+	}
+	RouterCheck struct {
+		Before                 bool
+		SeenAs                 []string
+		UDPMapping, TCPMapping string
+		Forwards               bool
+		Forwarded              []string
+	}
+	AddressCheck struct {
+		Addr, Verdict    string
+		Told, Configured bool
+		Why              string
+	}
+	RelayCheck struct {
+		Peer       string
+		Held, Full bool
+		Why        string
+	}
+	PeerCheck struct{ ID, Path, Transport, Addr string }
+)
+
+// Values of AddressCheck.Verdict, and of Report.UDP and Report.TCP.
+const (
+	AddrReachable, AddrUnreachable, AddrUntried = "reachable", "unreachable", "not tested"
+	TransportWorks, TransportBlocked            = "works", "blocked"
+)
+
+// Checker holds the parts of a node that the tests use.
+type Checker struct {
+	Host       host.Host
+	Gater      connmgr.ConnectionGater // of the test dials; may be nil
+	NAT        *nat.Manager            // nil if Local
+	Interfaces *nat.Interfaces
+	Paths      *p2phost.Paths
+	Filter     *p2phost.NetworkFilter
+	Dialback   *dialback.Service
+
+	Bootstrap       []string
+	Configured      []multiaddr.Multiaddr // the addresses that the configuration advertises
+	Local, RelayOff bool
+	MaxClockSkew    time.Duration
+
+	Connect        func(context.Context, peer.AddrInfo) error
+	AccessProblems func(context.Context) []feature.Problem
+}
+
+const (
+	dialbackPeers = 3
+	maxDials      = 16 // addresses dialled by one netcheck
+)
+
+// Run tests the path to the peer about or, if that is "", to the network as a whole.
+func (k *Checker) Run(ctx context.Context, about peer.ID) (Report, error) {
+	var connectErr error
+	if about != "" {
+		connectErr = k.Connect(ctx, peer.AddrInfo{ID: about})
+	}
+	c := Report{ClockLimit: k.MaxClockSkew.Seconds()}
+	asked := k.Dialback.Peers(dialbackPeers)
+	if about != "" {
+		asked = []peer.ID{about}
+	}
+	if connectErr != nil {
+		asked = nil
+	}
+	c.Witnesses = make([]Witness, len(asked))
+	var wg sync.WaitGroup
+	for i, id := range asked {
+		wg.Go(func() { c.Witnesses[i] = Witness{id, k.Dialback.Ask(ctx, id)} })
+	}
+	wg.Go(func() { c.Dials = k.testDials(ctx, about) })
+	wg.Go(func() { c.Relays = k.checkRelays(ctx) })
+	wg.Wait()
+	if err := ctx.Err(); err != nil {
+		return Report{}, err
+	}
+	r := k.NAT.Reachability()
+	c.Reach, c.Router = r.Status, k.checkRouter(r)
+	c.Addresses = k.checkAddresses(r, c.Witnesses)
+	if mapping := dialback.ObservedMapping(c.Dials); mapping != "" && c.Router.Before {
+		c.Router.UDPMapping = mapping
+	}
+	c.UDP, c.TCP = transportState(c.Dials, false), transportState(c.Dials, true)
+	for i, d := range c.Dials {
+		if id, err := peer.Decode(d.Peer); err == nil && d.Why == "" && k.Filter.Reason(id) != "" {
+			c.foreign = k.Filter.Reason(id)
+			c.Dials[i].Why = c.foreign
+		}
+	}
+	c.HolePunch.Tried = len(r.HolePunches)
+	for _, p := range r.HolePunches {
+		if p.Err == "" {
+			c.HolePunch.Worked++
+		}
+	}
+	c.Clock = medianClockOffset(c.Witnesses)
+	if about != "" {
+		c.Peer = k.checkPeer(about)
+	}
+	c.Causes = append(k.AccessProblems(ctx), k.mtuCauses(ctx, c.Dials, about == "")...)
+	c.diagnose()
+	return c, nil
+}
+
+// transportState returns the state of TCP, or of QUIC if tcp is false, according to the test dials.
+func transportState(dials []dialback.Dial, tcp bool) string {
+	is := func(d dialback.Dial, tcp bool) bool { return strings.Contains(d.Addr, "/tcp/") == tcp }
+	if slices.ContainsFunc(dials, func(d dialback.Dial) bool { return d.Why == "" && is(d, tcp) }) {
+		return TransportWorks
+	}
+	for _, d := range dials {
+		if is(d, tcp) && slices.ContainsFunc(dials, func(other dialback.Dial) bool {
+			return other.Peer == d.Peer && other.Why == "" && is(other, !tcp)
+		}) {
+			return TransportBlocked
+		}
+	}
+	return ""
+}
+
+// checkRelays lists this node's reservations. If it needs one and has none, it requests one from the known relays to find
+// out why.
+func (k *Checker) checkRelays(ctx context.Context) []RelayCheck {
+	checks := []RelayCheck{}
+	r := k.NAT.Reachability()
+	for id := range r.Relays {
+		checks = append(checks, RelayCheck{Peer: id.String(), Held: true})
+	}
+	if len(checks) > 0 || r.Status != nat.Private || k.RelayOff {
+		return checks
+	}
+	known := k.NAT.RelayCandidates(ctx)
+	for _, info := range known[:min(len(known), nat.RelaysWanted)] {
+		check := RelayCheck{Peer: info.ID.String()}
+		_, err := client.Reserve(ctx, k.Host, info)
+		refused := client.ReservationError{}
+		switch {
+		case err == nil:
+			check.Why = "a reservation is available; this node will take it within 30 s"
+		case errors.As(err, &refused) && (refused.Status == pb.Status_RESERVATION_REFUSED || refused.Status == pb.Status_RESOURCE_LIMIT_EXCEEDED):
+			check.Full, check.Why = true, "it has no reservations left"
+		case errors.As(err, &refused) && refused.Status == pb.Status_PERMISSION_DENIED:
+			check.Why = "it denied this node a reservation"
+		default:
+			check.Why = err.Error()
+		}
+		checks = append(checks, check)
+	}
+	return checks
+}
+
+func (k *Checker) checkRouter(r nat.Reachability) RouterCheck {
+	c := RouterCheck{UDPMapping: r.UDPMapping, TCPMapping: r.TCPMapping, Forwards: r.Router, SeenAs: []string{}, Forwarded: []string{}}
+	for _, seen := range slices.Backward(r.Seen) {
+		if ip, ok := addrs.IP(seen.Addr); ok && !slices.Contains(c.SeenAs, ip.String()) {
+			c.SeenAs = append(c.SeenAs, ip.String())
+		}
+		c.Before = c.Before || !k.Interfaces.Own(seen.Addr, time.Now())
+	}
+	for _, m := range r.Mappings {
+		c.Forwarded = append(c.Forwarded, m.Outside.String())
+	}
+	return c
+}
+
+// checkAddresses reports for each direct address of this node whether peers can reach it. Dial-back results take precedence
+// over earlier AutoNAT results.
+func (k *Checker) checkAddresses(r nat.Reachability, witnesses []Witness) []AddressCheck {
+	checks := []AddressCheck{}
+	announced := k.Host.Addrs()
+	all := multiaddr.Unique(slices.Concat(announced, r.Reachable, r.Unreachable, r.Untried))
+	slices.SortFunc(all, multiaddr.Multiaddr.Compare)
+	for _, addr := range all {
+		if addrs.IsCircuit(addr) || manet.IsIPLoopback(addr) && !k.Local {
+			continue
+		}
+		c := AddressCheck{
+			Addr: addr.String(), Verdict: AddrUntried, Told: slices.ContainsFunc(announced, addr.Equal),
+			Configured: slices.ContainsFunc(k.Configured, addr.Equal),
+		}
+		if slices.ContainsFunc(r.Reachable, addr.Equal) {
+			c.Verdict = AddrReachable
+		} else if slices.ContainsFunc(r.Unreachable, addr.Equal) {
+			c.Verdict, c.Why = AddrUnreachable, "peers could not dial it back"
+		}
+		c.applyDialbacks(witnesses)
+		checks = append(checks, c)
+	}
+	return checks
+}
+
+// applyDialbacks updates the verdict from the dial-back results. One successful dial outweighs any number of failures.
+func (c *AddressCheck) applyDialbacks(witnesses []Witness) {
+	heard := false
+	for _, w := range witnesses {
+		for _, d := range w.Dials {
+			switch {
+			case d.Addr != c.Addr:
+			case d.Why == "":
+				c.Verdict, c.Why = AddrReachable, ""
+				return
+			case !heard:
+				heard = true
+				c.Verdict, c.Why = AddrUnreachable, d.Why
+			}
+		}
+	}
+}
+
+// medianClockOffset returns the median of how far this node's clock is ahead of the dial-back peers' clocks, or nil if there
+// is no sample. With an even number of samples it picks the value closest to 0 between the middle two, because two peers
+// that disagree prove nothing about this node.
+func medianClockOffset(witnesses []Witness) *float64 {
+	var offsets []float64
+	for _, w := range witnesses {
+		if w.Clock != nil {
+			offsets = append(offsets, *w.Clock)
+		}
+	}
+	if len(offsets) == 0 {
+		return nil
+	}
+	slices.Sort(offsets)
+	median := min(max(0, offsets[(len(offsets)-1)/2]), offsets[len(offsets)/2])
+	return &median
+}
+
+func (k *Checker) checkPeer(id peer.ID) *PeerCheck {
+	c := &PeerCheck{ID: id.String()}
+	conns := k.Host.Network().ConnsToPeer(id)
+	if len(conns) == 0 {
+		return c
+	}
+	addr := addrs.BestConn(conns).RemoteMultiaddr()
+	c.Path, c.Transport, c.Addr = "direct", addrs.Transport(addr), addr.String()
+	if addrs.IsCircuit(addr) {
+		c.Path = "relay"
+	}
+	return c
+}

@@ -1,0 +1,212 @@
+// Package removal removes a member on an authority: it surveys the members, has the holders of each topic adopt the keys that are to
+// stay, and changes the access list last. Every step can be repeated.
+package removal
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/consensus"
+	"github.com/p2pnode/p2pnode/node/internal/feature"
+	"github.com/p2pnode/p2pnode/node/internal/topics"
+	"github.com/p2pnode/p2pnode/node/query"
+)
+
+// These types mirror those of Node.RemoveMember, which documents them.
+type (
+	Mode    string
+	Options struct {
+		Mode          Mode
+		DryRun, Force bool
+	}
+	Result struct {
+		Name           string
+		Changed, Voter bool
+		Topics         []Topic
+		Rings          []string
+		Warnings       []feature.Problem
+	}
+	Topic struct {
+		Topic                            string
+		Kept, Removed, Unverified, Owned int
+	}
+)
+
+// The values of Mode.
+const Revoke, KeepKeys, DropKeys, Retire Mode = "", "keep-keys", "drop-keys", "retire"
+
+// Service removes members, and takes part in the removals of other authorities. It is safe for concurrent use.
+type Service struct {
+	Replica   *replica.Replica
+	Topics    *topics.Set
+	Queries   *query.Service
+	Consensus *consensus.Client
+	Keeps     bool // state.keep
+	Log       *slog.Logger
+	removing  sync.Mutex
+}
+
+func (sv *Service) self() peer.ID { return sv.Replica.Host().ID() }
+
+// Time limits of a removal. All are guesses.
+const (
+	surveyTimeout  = 20 * time.Second
+	handoffTimeout = time.Minute
+	voterTimeout   = 30 * time.Second
+	moveTimeout    = 4 * time.Minute           // from the last write of the member until it loses access
+	refuseFor      = moveTimeout + time.Minute // after which the member accepts writes again, should the authority fail
+)
+
+// Remove ends the membership of a peer.
+func (sv *Service) Remove(ctx context.Context, member peer.ID, o Options) (Result, error) {
+	if !slices.Contains([]Mode{Revoke, KeepKeys, DropKeys, Retire}, o.Mode) {
+		return Result{}, fmt.Errorf("unknown mode of removal %q", o.Mode)
+	}
+	owner, err := replica.OwnerOf(member)
+	if err != nil {
+		return Result{}, err
+	}
+	sv.removing.Lock() // otherwise two members could each rely on the other's copy
+	defer sv.removing.Unlock()
+	r := remover{Service: sv, owner: owner, plan: plan{member: replica.Member{ID: member}, Options: o}}
+	if err := r.run(ctx); err != nil {
+		return Result{}, err
+	}
+	return r.result, nil
+}
+
+// remover carries out one removal.
+type remover struct {
+	plan
+	*Service
+	owner gossipstate.ID
+}
+
+func (r *remover) run(ctx context.Context) error {
+	if err := r.checkAccess(ctx); err != nil || !r.result.Changed {
+		return err
+	}
+	if err := r.survey(ctx); err != nil {
+		return err
+	}
+	if r.predict(); r.DryRun || len(r.obstacles) > 0 {
+		return r.refusal()
+	}
+	running := r.Mode == Retire && r.own != nil
+	if running && len(r.result.Rings) > 0 {
+		if err := r.ask(ctx, r.member.ID, request{Step: stepLeaveRings}, handoffTimeout, nil); err != nil {
+			r.object("it has not finished leaving its rings: "+err.Error(), "repeat the command once 'p2pnode ring status' shows that the handoff is over")
+		}
+		if err := r.refusal(); err != nil {
+			return err
+		}
+	}
+	err := r.complete(ctx, running)
+	if err != nil && running { // if this fails too, the refusal ends by itself
+		_ = r.ask(context.WithoutCancel(ctx), r.member.ID, request{Step: stepAcceptWrites}, surveyTimeout, nil)
+	}
+	return err
+}
+
+// checkAccess finds out whether this node may remove the member, and whether there is anything to do.
+func (r *remover) checkAccess(ctx context.Context) error {
+	_, err := r.Replica.EditAccess(ctx, func(list *gossipstate.Access, by gossipstate.ID) ([]gossipstate.Mutation, error) {
+		if r.Mode == Revoke && list.Authority(r.owner) {
+			r.Mode = KeepKeys
+		}
+		r.result.Changed = list.Member(r.owner) || r.Mode == DropKeys
+		_, err := list.Revoke(by, r.owner)
+		return nil, err
+	})
+	return err
+}
+
+// complete moves the keys and the vote, and then ends the membership. running is whether the member takes part.
+func (r *remover) complete(ctx context.Context, running bool) error {
+	ctx, cancel := context.WithTimeout(ctx, moveTimeout)
+	defer cancel()
+	if running {
+		var final surveyAnswer
+		if err := r.ask(ctx, r.member.ID, request{Step: stepRefuseWrites, Own: true, Unverified: true}, surveyTimeout, &final); err != nil {
+			r.object("it has stopped answering: "+err.Error(), "repeat the command")
+		} else {
+			r.own.Topics = final.Topics
+			r.checkHolders()
+		}
+	}
+	if r.result.Voter && len(r.obstacles) == 0 {
+		r.removeVoter(ctx)
+	}
+	if r.Mode != DropKeys && len(r.obstacles) == 0 { // last, because a member that cannot refuse writes may still be making them
+		r.result.Topics = nil
+		for _, topic := range r.topics() {
+			r.adopt(ctx, topic)
+		}
+	}
+	if err := errors.Join(r.refusal(), ctx.Err()); err != nil {
+		return err
+	}
+	_, err := r.Replica.EditAccess(ctx, func(list *gossipstate.Access, by gossipstate.ID) ([]gossipstate.Mutation, error) {
+		if r.keepsOwn() {
+			return list.Retire(by, r.owner, r.member.Name)
+		}
+		return list.Revoke(by, r.owner)
+	})
+	return err
+}
+
+// adopt asks one holder of topic after the other, until no key is left that another could take.
+func (r *remover) adopt(ctx context.Context, topic string) {
+	holders := r.holders(topic)
+	req := r.request(stepAdopt)
+	req.Topic = topic
+	req.Source, req.Generation, req.Version = r.newest(topic)
+	total, answered, remaining := estimate(holders, topic), false, 0
+	var failure error
+	for _, h := range holders {
+		var c keyCount
+		if err := r.ask(ctx, h.from, req, moveTimeout, &c); err != nil {
+			failure = fmt.Errorf("%s: %w", feature.LabelOf(h.from, r.members), err)
+			continue
+		}
+		if !answered {
+			total.Written, total.Kept, total.Owned = c.Written, c.Kept, c.Owned
+		}
+		answered, remaining, total.Forbidden = true, c.Left+c.Unverified, c.Forbidden
+		if h.Topics[topic].Unverified <= total.Unverified { // no holder could verify more
+			total.Unverified = c.Unverified
+		}
+		if remaining <= total.Unverified {
+			break
+		}
+	}
+	if !answered {
+		remaining = total.Adopted + total.Left + total.Unverified
+	}
+	total.Left = max(0, remaining-total.Unverified)
+	if failure != nil && (total.Left > 0 || !answered && r.keepsOwn()) {
+		r.object(fmt.Sprintf("its keys on topic %s were not adopted: %v", topic, failure), "repeat the command")
+	}
+	r.account(topic, total)
+}
+
+// removeVoter has a voter remove the member from the group.
+func (r *remover) removeVoter(ctx context.Context) {
+	err := errors.New("no voter has answered")
+	if voters := r.voters(); len(voters) > 0 {
+		err = r.ask(ctx, voters[0].from, request{Step: stepRemoveVoter}, voterTimeout, nil)
+	}
+	if err != nil {
+		r.result.Voter = false
+		r.object("it was not removed from the voters: "+err.Error(), "see 'p2pnode consensus status', and repeat the command")
+	}
+}

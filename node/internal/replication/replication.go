@@ -1,0 +1,169 @@
+// Package replication reports on the replicated state: keys at risk, split topics, the memory budget, quotas and recovery.
+package replication
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/internal/feature"
+)
+
+// Feature reports what keeps state from being replicated.
+func Feature(rep *replica.Replica) feature.Feature {
+	return feature.Feature{
+		Report: func(ctx context.Context, r *feature.Report) error {
+			splits, splitsErr := rep.Splits(ctx)
+			room, roomErr := rep.Room(ctx)
+			recovery, err := rep.Recovery(ctx)
+			all := slices.Concat(splitProblems(splits, r.Members), memoryProblems(room, r.Members), recoveryProblems(recovery, r.Members))
+			r.AddProblems(all...)
+			r.Add(checksOf(all)...)
+			return cmp.Or(splitsErr, roomErr, err)
+		},
+		Metrics: func(_ context.Context, m *feature.Metrics) { countMetrics(m, rep.Counts()) },
+	}
+}
+
+// checkNames names the checks that appear only while there is a problem, by the code of the problem.
+var checkNames = map[string]string{
+	"state-full": "memory", "state-nearly-full": "memory", "state-refused": "replication", "quota-nearly-full": "quota",
+	"recovery-blocked": "recovery", "topic-split": "topics",
+}
+
+// checksOf returns one check for each problem.
+func checksOf(problems []feature.Problem) (checks []feature.Check) {
+	for _, p := range problems {
+		checks = append(checks, p.Check(checkNames[p.Code]))
+	}
+	return checks
+}
+
+// memoryProblems reports problems with the memory budget, on this node and on other members, and with this node's quotas,
+// most severe first.
+func memoryProblems(room replica.Room, members []replica.Member) []feature.Problem {
+	var all []feature.Problem
+	const raise = "raise state.max_memory (in MiB) and restart the node, or delete keys that are no longer needed"
+	usage := fmt.Sprintf("%s of %s used", feature.FormatBytes(uint64(room.Used)), feature.FormatBytes(uint64(room.Limit)))
+	switch {
+	case len(room.Refused) > 0:
+		p := feature.Warn("state-full", fmt.Sprintf("state.max_memory is full (%s): this node refuses updates of %s", usage,
+			feature.JoinLimited(room.Refused, func(id peer.ID) string { return feature.LabelOf(id, members) })),
+			raise)
+		if room.RefusesEstablished { // otherwise a flood of new identities could fail the health check of every node
+			p.Level = "error"
+		}
+		all = append(all, p)
+	case room.Used > room.Limit: // it does not limit this node's own writes
+		all = append(all, feature.Warn("state-nearly-full", "state.max_memory is exceeded: "+usage, raise))
+	case room.NearlyFull():
+		all = append(all, feature.Warn("state-nearly-full", "state.max_memory is nearly full: "+usage, raise))
+	}
+	if len(room.RefusedBy) > 0 {
+		all = append(all, feature.Warn("state-refused",
+			"this node's writes are refused where state.max_memory is full: "+feature.JoinLimited(room.RefusedBy, func(m replica.FullMember) string {
+				return fmt.Sprintf("%s (%s)", feature.Label(replica.Member{ID: m.ID, Name: m.Name}), feature.FormatBytes(m.Limit))
+			}),
+			"raise state.max_memory on those members, or delete keys that are no longer needed"))
+	}
+	for _, q := range room.Quotas {
+		if q.NearlyFull() {
+			all = append(all, quotaProblem(q, room.Limiting))
+		}
+	}
+	return all
+}
+
+// quotaProblem reports a quota that is nearly full. limiting are the members that lower it.
+func quotaProblem(q replica.Quota, limiting []replica.LimitingMember) feature.Problem {
+	limits := q.Limits()
+	p := feature.Warn("quota-nearly-full", fmt.Sprintf("this node's quota on topic %s is nearly used up: %d of %d entries, %s of %s",
+		q.Topic, q.Entries, limits.Entries, feature.FormatBytes(uint64(q.Bytes)), feature.FormatBytes(uint64(limits.Bytes))),
+		"delete keys that are no longer needed, or write on other nodes or topics")
+	if len(limiting) == 0 {
+		return p
+	}
+	names := feature.JoinLimited(limiting, func(m replica.LimitingMember) string { return feature.Label(replica.Member{ID: m.ID, Name: m.Name}) })
+	p.Hint = "to raise the quota, upgrade these members, or forget them if they are gone: " + names
+	if q.Entries > limits.Entries || q.Bytes > limits.Bytes {
+		p.Detail = fmt.Sprintf("this node's state on topic %s (%d entries, %s) is too large for %s: they do not receive it, and it cannot grow",
+			q.Topic, q.Entries, feature.FormatBytes(uint64(q.Bytes)), names)
+	}
+	return p
+}
+
+// recoveryProblems reports writes of this node that its store has lost and that cannot be recovered from peers.
+func recoveryProblems(r replica.Recovery, members []replica.Member) []feature.Problem {
+	p := feature.Problem{Level: "error", Code: "recovery-blocked"}
+	switch {
+	case r.Blocked != nil:
+		p.Detail = fmt.Sprintf("peers hold writes that this node's store has lost, and it cannot merge them: %v", r.Blocked)
+		p.Hint = "delete keys that this node has written since it started, or free disk space; peers reject its new writes until then"
+	case len(r.Holders) > 0:
+		p.Level = "warn" // a peer's claim, which is not verified
+		p.Detail = "writes that this node's store has lost are held by members that it cannot reach: " +
+			feature.JoinLimited(r.Holders, func(id peer.ID) string { return feature.LabelOf(id, members) })
+		p.Hint = "make sure this node can connect to those members, directly or through a relay; they reject its new writes until then"
+	default:
+		return nil
+	}
+	return []feature.Problem{p}
+}
+
+// splitProblems returns one problem for each topic that this node cannot replicate with all of its live holders.
+func splitProblems(splits []replica.TopicSplit, members []replica.Member) (all []feature.Problem) {
+	for _, s := range splits {
+		p := feature.Warn("topic-split", fmt.Sprintf("topic %s is split: this node has no path to these live holders: %s", s.Topic,
+			feature.JoinLimited(s.Unreachable, func(id peer.ID) string { return feature.LabelOf(id, members) })),
+			"run a node that all of them can reach with --relay-service, or let it hold the topic; see p2pnode netcheck")
+		if s.Established { // otherwise any new identity could fail the health check
+			p.Level = "error"
+		}
+		all = append(all, p)
+	}
+	return all
+}
+
+// replicaMetrics maps each counter of the replica to its metric name, label name and help text.
+var replicaMetrics = map[string][3]string{
+	replica.CountWrites:      {"p2pnode_state_writes_total", "result", "Writes to this node's own state."},
+	replica.CountApplied:     {"p2pnode_state_applied_total", "path", "Remote updates applied, by the path they arrived on."},
+	replica.CountDropped:     {"p2pnode_state_dropped_total", "reason", "Remote updates that were not applied."},
+	replica.CountSync:        {"p2pnode_sync_sessions_total", "result", "Sync sessions."},
+	replica.CountSyncBytes:   {"p2pnode_sync_bytes_total", "direction", "Bytes on sync streams."},
+	replica.CountPull:        {"p2pnode_state_pulls_total", "result", "Pulls of an owner's state after a gap, and polls of a neighbour under load."},
+	replica.CountBeat:        {"p2pnode_beats_total", "result", "Heartbeats received, and heartbeat streams refused."},
+	replica.CountBeatBytes:   {"p2pnode_beat_bytes_total", "direction", "Bytes on heartbeat streams."},
+	replica.CountAccusation:  {"p2pnode_accusations_total", "result", "Accusation lists published, refutations signed, and malformed lists received."},
+	replica.CountProbe:       {"p2pnode_probes_total", "result", "Probes of silent members: direct dials, and indirect probes sent and served."},
+	replica.CountPublish:     {"p2pnode_rumors_published_total", "result", "Rumors published."},
+	replica.CountLagged:      {"p2pnode_events_dropped_total", "stream", "Events that slow watchers missed."},
+	replica.CountTransition:  {"p2pnode_member_transitions_total", "to", "Changes of a member's status."},
+	replica.CountStoreFailed: {"p2pnode_storage_errors_total", "state", "Writes to the state store that failed."},
+
+	replica.CountKeep:         {"p2pnode_state_kept_total", "event", "Entries written to adopt the shared keys of dead or departed members."},
+	replica.CountAccess:       {"p2pnode_access_total", "event", "Access control events: peers admitted and rejected, owners dropped, lists exchanged."},
+	replica.CountEquivocation: {"p2pnode_equivocations_total", "result", "Members proved to have signed two conflicting histories."},
+	replica.CountRecovery:     {"p2pnode_state_recovery_total", "result", "Own keys recovered from peers after the store lost them, and failed merges."},
+	replica.CountForget:       {"p2pnode_members_forgotten_total", "event", "Retention events for members, including this node, that were offline for a long time."},
+}
+
+func countMetrics(m *feature.Metrics, counts []replica.Count) {
+	conflict := 0.0
+	for _, c := range counts {
+		if c.Name == replica.CountIdentity {
+			conflict = 1
+			continue
+		}
+		as := replicaMetrics[c.Name]
+		m.Counter(as[0], as[2], c.N, as[1], c.Label)
+		if c.Name == replica.CountLagged {
+			(*m)[len(*m)-1].Labels["reason"] = "slow_reader"
+		}
+	}
+	m.Gauge("p2pnode_identity_conflict", "1 once another process has been detected using this node's identity.", conflict, "", "")
+}

@@ -1,0 +1,217 @@
+// This file connects the worker pools to the members and to the replicated state.
+
+package topics
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/internal/description"
+	"github.com/p2pnode/p2pnode/node/internal/feature"
+	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/worker"
+)
+
+// SetWork replaces Config.Work, also in the running pools.
+func (ts *Set) SetWork(ctx context.Context, work worker.Config) (err error) {
+	ts.Work = work
+	for _, s := range ts.All() {
+		err = errors.Join(err, s.Pool.Reconfigure(ctx, work))
+	}
+	return err
+}
+
+// workKinds returns the kinds of jobs that a node knows.
+func workKinds() nonce.Kinds {
+	kinds := worker.DefaultKinds()
+	kinds[nonce.ExecKind{}.Name()] = nonce.ExecKind{}
+	return kinds
+}
+
+const (
+	// Rebuilding the worker list visits every member, and an open network may see hundreds of joins per second. After a
+	// rebuild the node therefore waits workersDelayFactor times as long as it took, but at least workersMinDelay. The wait
+	// is capped at workersMaxDelay, because the process may have been suspended during the rebuild.
+	workersMinDelay    = 100 * time.Millisecond
+	workersDelayFactor = 50
+	workersMaxDelay    = 5 * time.Second
+)
+
+// followMembers maintains the list of live workers and notifies the pools when it changes.
+func (ts *Set) followMembers(ctx context.Context) error {
+	settled := time.After(workersMaxDelay) // catches changes made before the watch started
+	stopped := make(chan error, 1)
+	go func() { stopped <- feature.IgnoreShutdown(ts.watchMembers(ctx)) }()
+	for {
+		began := time.Now()
+		ts.refreshWorkers(ctx)
+		select {
+		case err := <-stopped:
+			return err
+		case <-time.After(min(max(workersMinDelay, workersDelayFactor*time.Since(began)), workersMaxDelay)):
+		}
+		select {
+		case err := <-stopped:
+			return err
+		case <-ts.changed:
+		case <-settled:
+		}
+	}
+}
+
+// watchMembers calls MembersChanged for every membership event until ctx is done.
+func (ts *Set) watchMembers(ctx context.Context) error {
+	for _, err := range ts.Replica.WatchMembers(ctx) {
+		if err != nil {
+			return err
+		}
+		ts.MembersChanged()
+	}
+	return ctx.Err()
+}
+
+// MembersChanged schedules a rebuild of the worker list. Pending requests are coalesced.
+func (ts *Set) MembersChanged() {
+	select {
+	case ts.changed <- struct{}{}:
+	default:
+	}
+}
+
+func (ts *Set) refreshWorkers(ctx context.Context) {
+	members, err := ts.Replica.Members(ctx)
+	if err != nil {
+		return
+	}
+	for _, s := range ts.All() {
+		workers := workersOf(slices.DeleteFunc(slices.Clone(members), func(m replica.Member) bool { return !m.MayHold(s.Name) }))
+		if old := s.workers.Swap(&workers); old == nil || !slices.Equal(*old, workers) {
+			s.Pool.WorkersChanged()
+		}
+	}
+}
+
+// workersOf returns the members that work on jobs. A suspected member counts until it is declared dead, because it may still
+// refute the suspicion and its leased range would then be searched twice.
+func workersOf(members []replica.Member) []nonce.Worker {
+	var workers []nonce.Worker
+	for _, m := range members {
+		if m.Status != "alive" && m.Status != "suspect" || !strings.EqualFold(m.Tags[description.WorkTag], "true") {
+			continue
+		}
+		if owner, err := replica.OwnerOf(m.ID); err == nil {
+			workers = append(workers, nonce.Worker{ID: nonce.ID(owner)})
+		}
+	}
+	return workers
+}
+
+func (ts *Set) makePool(s *Services) error {
+	self, err := replica.OwnerOf(ts.Replica.Host().ID())
+	if err != nil {
+		return err
+	}
+	topic, err := ts.Replica.Topic(s.Name)
+	if err != nil {
+		return err
+	}
+	cfg := ts.Work
+	cfg.Self, cfg.Workers, cfg.Kinds, cfg.Logger = nonce.ID(self), s.Workers, workKinds(), ts.Log
+	s.Pool, err = worker.New(cfg, &workState{topic: topic, self: ts.Replica.Host().ID()})
+	return err
+}
+
+// runPool runs a pool once the node is ready. Before that, the node may not have recovered its writes from earlier runs.
+func (ts *Set) runPool(ctx context.Context, pool *worker.Pool) error {
+	select {
+	case <-ts.Replica.Ready():
+	case <-ctx.Done(): // run the pool anyway, so that its callers are unblocked
+	}
+	return pool.Run(ctx)
+}
+
+// Workers returns the live members that work on the topic's jobs.
+func (s *Services) Workers() []nonce.Worker {
+	if workers := s.workers.Load(); workers != nil {
+		return *workers
+	}
+	return nil
+}
+
+// workState adapts a state topic to the interface of the worker pool.
+type workState struct {
+	topic *replica.Topic
+	self  peer.ID
+}
+
+// errMissed means that the watch fell behind, which makes the pool restart it.
+var errMissed = errors.New("changes were missed")
+
+func (s *workState) SetExpendable(ctx context.Context, prefixes []string) error {
+	return s.topic.SetExpendable(ctx, prefixes)
+}
+
+func (s *workState) Put(ctx context.Context, writes ...worker.Write) error {
+	err := s.put(ctx, writes)
+	if errors.Is(err, replica.ErrNotFound) { // another write deleted a key after put had looked it up
+		err = s.put(ctx, writes)
+	}
+	return err
+}
+
+func (s *workState) put(ctx context.Context, writes []worker.Write) error {
+	mutations := make([]gossipstate.Mutation, 0, len(writes))
+	for _, w := range writes {
+		if w.Delete {
+			_, err := s.topic.Get(ctx, w.Key, s.self)
+			if errors.Is(err, replica.ErrNotFound) {
+				continue
+			}
+			if err != nil {
+				return err
+			}
+		}
+		mutations = append(mutations, gossipstate.Mutation{Key: w.Key, Value: w.Value, Delete: w.Delete, ContentType: w.ContentType})
+	}
+	if len(mutations) == 0 {
+		return nil
+	}
+	_, err := s.topic.Write(ctx, mutations...)
+	return err
+}
+
+func (s *workState) Watch(ctx context.Context, prefix string) iter.Seq2[worker.Change, error] {
+	return func(yield func(worker.Change, error) bool) {
+		for e, err := range s.topic.Watch(ctx, prefix) {
+			var c worker.Change
+			switch {
+			case err != nil:
+			case e.Kind == replica.Lagged:
+				err = errMissed
+			case e.Kind == replica.Synced:
+				c.Synced = true
+			case e.Kind == replica.Put || e.Kind == replica.Deleted:
+				c, err = workChange(e.New)
+				c.Retired = c.Deleted && (e.Cause == replica.CauseForgotten || e.Cause == replica.CauseAccess)
+			default:
+				continue
+			}
+			if !yield(c, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+func workChange(v replica.Value) (worker.Change, error) {
+	owner, err := replica.OwnerOf(v.Owner)
+	return worker.Change{Owner: nonce.ID(owner), Key: v.Key, Value: v.Value, Deleted: v.Deleted}, err
+}
