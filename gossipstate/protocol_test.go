@@ -37,8 +37,8 @@ func protocolText(t *testing.T) string {
 // packageDirs are where the packages of the tables of constants are. Their source is read, not imported: most constants are
 // their own business.
 var packageDirs = map[string]string{
-	"broadcast":   "broadcast",
-	"policy":      "internal/policy",
+	"broadcast": "broadcast",
+	"load":      "internal/load", "membership": "internal/membership", "policy": "internal/policy",
 	"gossipstate": ".", "wire": "wire", "liveness": "liveness", "replica": "replica", "reconcile": "reconcile", "nonce": "../nonce",
 	"probe": "replica/internal/probe",
 }

@@ -8,6 +8,7 @@ import (
 	"math"
 	"time"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/load"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -84,49 +85,27 @@ func suspicionTimeout(low time.Duration, count int) time.Duration {
 // Timer lag is a better signal: a node that waits for the CPU receives beats late, and so do all nodes that share the
 // CPU with it. A node therefore gives all members extra time in proportion to its own lag.
 
-const (
-	// lagCap caps the lag of one sample, and lagSpan caps the time that one sample represents, so that a single pause
-	// of the process is not mistaken for CPU starvation.
-	lagCap  = 500 * time.Millisecond
-	lagSpan = time.Second
-	// The lag is a moving average with these time constants. It falls slowly, so that queues have drained before the
-	// allowance ends.
-	lagRise = 8 * time.Second
-	lagFall = 32 * time.Second
-	// lagTolerated is the lag that earns no allowance: that of a busy machine, or what a single pause adds.
-	lagTolerated = lagCap / (lagRise / lagSpan)
-	// lagMultiplier is how many times a beat may have to wait for the CPU behind other work (guess).
-	lagMultiplier = 128
-
-	// MaxGrace is the maximum scheduling-lag allowance (see Grace), so that a node under permanent CPU starvation still
-	// detects failures.
-	MaxGrace = 30 * time.Second
-)
-
-// lag tracks how late this node's timers fire.
-type lag struct {
-	mean time.Duration
-	last time.Time // time of the latest sample
-}
-
-// Woke records a scheduling-lag sample: a timer set for due fired at now. Call it for each Tick that a timer triggers.
-func (t *Table) Woke(due, now time.Time) {
-	off := min(max(now.Sub(due), 0), lagCap) - t.lag.mean
-	span := min(max(now.Sub(t.lag.last), 0), lagSpan)
-	over := lagFall
-	if off > 0 {
-		over = lagRise
-	}
-	t.lag = lag{mean: t.lag.mean + off*span/over, last: now}
-}
+// MaxGrace is the maximum scheduling-lag allowance (see Grace), so that a node under permanent CPU starvation still detects failures.
+const MaxGrace = load.MaxGrace
 
 // SurgeGrace is the allowance that Surge gives at first (guess).
 const SurgeGrace = 8 * time.Second
 
-// Surge reports that the whole network or this process has just become busy. The work that is already queued may delay beats, and
-// sooner than the average lag would show. Surge therefore raises the allowance to at least SurgeGrace. Unless timers do fire late, it is
-// back at 0 within 25 s.
-func (t *Table) Surge() { t.lag.mean = max(t.lag.mean, lagTolerated+SurgeGrace/lagMultiplier) }
+// Woke records a scheduling-lag sample: a timer set for due fired at now. Call it for each Tick that a timer triggers.
+func (t *Table) Woke(due, now time.Time) {
+	t.meter.Woke(due, 0, now)
+	t.woke, t.grace = now, t.meter.Grace()
+}
+
+// Surge reports that this process has just waited long for a CPU, which delays beats sooner than timers show it. It raises the allowance
+// to at least SurgeGrace. Unless timers do fire late, the allowance is back at 0 within 25 s.
+func (t *Table) Surge() {
+	t.meter.Woke(t.woke, load.Starved, t.woke)
+	t.grace = t.meter.Grace()
+}
+
+// SetGrace sets the allowance, limited to 0..MaxGrace. It replaces Woke and Surge for a caller that measures its own scheduling lag.
+func (t *Table) SetGrace(grace time.Duration) { t.grace = min(max(grace, 0), MaxGrace) }
 
 // Grace returns the scheduling-lag allowance: the extra time, from 0 to MaxGrace, that this node gives all members
 // while it is starved of CPU. It is 128 times the amount by which the average timer lag exceeds 62.5 ms, and returns to
@@ -134,9 +113,7 @@ func (t *Table) Surge() { t.lag.mean = max(t.lag.mean, lagTolerated+SurgeGrace/l
 //
 // The allowance delays initial accusations and confirmations. Dead verdicts are delayed by twice as much, because the
 // refutation is delayed too. A refused redial is still reported immediately, and RefusedTimeout is not extended.
-func (t *Table) Grace() time.Duration {
-	return min(max(t.lag.mean-lagTolerated, 0)*lagMultiplier, MaxGrace)
-}
+func (t *Table) Grace() time.Duration { return t.grace }
 
 // Accusations and their refutations travel by different paths. The refutation is usually faster, because it is a beat
 // that every node forwards immediately. After a start or a partition, however, it may be one digest among hundreds in a

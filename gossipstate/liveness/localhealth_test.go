@@ -32,7 +32,7 @@ func TestRepeatedPausesDelayAccusations(t *testing.T) {
 
 // timers fires a timer at every step for d, each late by the given amount. The table's own time does not advance.
 func (w *world) timers(d, step, late time.Duration) {
-	now := cmp.Or(w.table.lag.last, epoch)
+	now := cmp.Or(w.table.woke, epoch)
 	for range d / step {
 		now = now.Add(step)
 		w.table.Woke(now.Add(-late), now)

@@ -12,6 +12,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/load"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -54,7 +55,9 @@ type Table struct {
 	counters    Counters
 	last        time.Time // time of the latest input
 	health      localHealth
-	lag         lag
+	grace       time.Duration
+	meter       load.Meter // fed by Woke and Surge
+	woke        time.Time  // latest call of Woke
 
 	started      time.Time // when the table was created
 	joined       time.Time // when it got its first neighbour, or regained neighbours after a partition; zero before

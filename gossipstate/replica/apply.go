@@ -135,7 +135,7 @@ func (t *loop) apply(tt *topicState, v *wire.Verified, a arrival, now time.Time)
 func (t *loop) applied(tt *topicState, owner gossipstate.ID, result *gossipstate.Result, a arrival, now time.Time) {
 	digest, _, _ := tt.state.Digest(owner)
 	tt.refreshItem(owner)
-	t.observe(tt, &result.Old, &digest, a.heard, now)
+	tt.observe(&result.Old, &digest, a.heard, now)
 	t.pulls.Applied(tt.key(owner), &digest)
 	remote := a.from != ""
 	if remote {
@@ -175,14 +175,13 @@ func (t *loop) membersChanged(d *gossipstate.Digest, a arrival, now time.Time) {
 	if d.Owner != t.r.self && t.live.Status(d.Owner) == 0 {
 		came.Way = a.way(d.Owner)
 	}
-	transitions, err := t.live.Digest(*d, came, now)
+	transitions, err := t.engine.Updated(d, came, now)
 	if err != nil {
 		t.r.counters.one(CountDropped, "member_table_full")
 		return
 	}
 	t.transitions(transitions)
 	t.owners().noteGone(d.Owner, now) // its topics may have changed
-	t.loadAccusations(d.Owner, now)
 	t.noteHolder(d.Owner)
 	t.noteRumorNeed(d.Owner)
 }

@@ -1,22 +1,18 @@
-// This file opens and accepts beat streams, as policy.Neighbours decides, and sends and receives their frames.
+// This file moves the frames of beat streams between the network and the membership engine.
 
 package replica
 
 import (
 	"context"
 	"errors"
-	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multiaddr"
-	"golang.org/x/time/rate"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/membership"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
-	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/probe"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -26,51 +22,62 @@ const (
 	openTimeout = 5 * time.Second // for opening a beat stream or a connection
 )
 
-// beatLink is a running beat stream with a neighbour.
+// beatLink is a running beat stream with a neighbour. It implements membership.Link.
 type beatLink struct {
-	policy.BeatStream
-	stream      network.Stream
-	ourTopics   []string // in the order of this node's fingerprints
-	theirTopics []string // in the order of the neighbour's fingerprints; nil before its hello
-	talk        liveness.Stream
-	due         time.Time // when the next beat that the neighbour has not been sent is due; zero before the first frame
-	answered    bool      // this node's next beat waits for the neighbour's, so that it carries the acknowledgement
-
+	membership.Stream
+	loop    *loop
+	link    *link
+	stream  network.Stream
 	port    multiaddr.Multiaddr // TCP address at which the neighbour has authenticated; nil if none is known
-	learnAt time.Time           // earliest time to look for such an address
-	knocked time.Time           // last TCP probe after a late beat
-	resets  bool                // the connection uses TCP, so the kernel resets it when the process dies and no probe is needed
+	sendNow chan struct{}       // holds a token while a frame should be sent
+}
 
-	sendNow chan struct{} // holds a token while a frame should be sent at once
-	extra   *rate.Limiter // limits the frames that are sent before the next beat is due
+func beatsOf(s *membership.Stream) *beatLink { return s.Link.(*beatLink) }
+
+func (b *beatLink) Fingerprint(topic string) uint64 {
+	return b.loop.links.sketch(b.link, b.loop.topics[topic]).Fingerprint()
+}
+
+func (b *beatLink) Polled(topic string, now time.Time) bool {
+	tt := b.loop.topics[topic]
+	return tt.pacer.Polling(now) && b.link.serves(tt)
+}
+
+func (b *beatLink) Omits(topic string) bool { return b.loop.owners().omits(b.link.owner, topic) }
+
+// wakeSenders makes each stream send a frame at once.
+func wakeSenders(streams []*membership.Stream) {
+	for _, s := range streams {
+		select {
+		case beatsOf(s).sendNow <- struct{}{}:
+		default: // one is about to be sent
+		}
+	}
+}
+
+// close resets the stream in the background, because a peer that reads nothing can block even a reset.
+func (b *beatLink) close() {
+	b.loop.tasks.spawn(func(context.Context) { b.stream.Reset() })
+	if b.link.beats == b {
+		b.link.beats = nil
+		b.loop.r.host.ConnManager().Unprotect(b.link.peer, beatService)
+	}
 }
 
 // runBeats sends and receives beats until the stream fails.
-func (r *Replica) runBeats(ctx context.Context, stream network.Stream) {
+func (r *Replica) runBeats(ctx context.Context, b *beatLink) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	err := r.exchangeBeats(ctx, cancel, stream)
-	stream.Reset()
+	err := r.exchangeBeats(ctx, cancel, b)
+	b.stream.Reset()
 	if r.countFault(err) {
 		r.counters.one(CountBeat, "malformed")
 	}
-	r.do(context.WithoutCancel(ctx), func(t *loop) {
-		if l := t.links.ofBeatStream(stream); l != nil {
-			t.neighbourLost(l)
-		}
-	})
+	r.do(context.WithoutCancel(ctx), func(t *loop) { t.engine.Lost(&b.Stream, time.Now()) })
 }
 
-// ofBeatStream returns the link whose beat stream is stream, or nil if that stream has been dropped or replaced.
-func (ls linkSet) ofBeatStream(stream network.Stream) *link {
-	if l := ls[stream.Conn().RemotePeer()]; l != nil && l.beats != nil && l.beats.stream == stream {
-		return l
-	}
-	return nil
-}
-
-func (r *Replica) exchangeBeats(ctx context.Context, cancel context.CancelFunc, stream network.Stream) error {
-	framer, err := newFramer(stream, beatService, policy.BeatTimeout, func(direction string, n int) {
+func (r *Replica) exchangeBeats(ctx context.Context, cancel context.CancelFunc, b *beatLink) error {
+	framer, err := newFramer(b.stream, beatService, policy.BeatTimeout, func(direction string, n int) {
 		r.counters.add(CountBeatBytes, direction, uint64(n))
 	})
 	if err != nil {
@@ -80,93 +87,56 @@ func (r *Replica) exchangeBeats(ctx context.Context, cancel context.CancelFunc, 
 	sent := make(chan error, 1)
 	go func() {
 		defer cancel()
-		sent <- r.sendBeats(ctx, framer)
+		sent <- r.sendBeats(ctx, b, framer)
 	}()
-	err = r.receiveBeats(ctx, framer)
-	stream.Reset()
+	err = r.receiveBeats(ctx, b, framer)
+	b.stream.Reset()
 	cancel()
 	return errors.Join(err, <-sent)
 }
 
-// sendBeats sends a frame whenever the loop asks for one: with each of this node's beats, and in between for urgent data.
-func (r *Replica) sendBeats(ctx context.Context, f *framer) error {
-	for hello := true; ; hello = false {
-		var frame *wire.BeatFrame
-		var sendNow <-chan struct{}
-		if err := r.doIn(ctx, r.beatFrames, func(t *loop) { frame, sendNow = t.beatFrame(f.stream, hello, time.Now()) }); err != nil {
-			return err
-		}
-		if frame == nil {
+// sendBeats sends a frame whenever the engine asks for one: with each of this node's beats, and in between for urgent data.
+func (r *Replica) sendBeats(ctx context.Context, b *beatLink, f *framer) error {
+	for {
+		select {
+		case <-ctx.Done():
 			return nil
+		case <-b.sendNow:
+		}
+		var frame *wire.BeatFrame
+		if err := r.doIn(ctx, r.beatFrames, func(*loop) { frame = b.frame(time.Now()) }); err != nil || frame == nil {
+			return err
 		}
 		if err := f.write(wire.MarshalBeatFrame(frame)); err != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-sendNow:
-		}
 	}
 }
 
-// beatFrame returns the next frame for stream, and a channel that signals when the one after it is due. The frame is nil if stream is no
-// longer the beat stream of its link.
-func (t *loop) beatFrame(stream network.Stream, hello bool, now time.Time) (*wire.BeatFrame, <-chan struct{}) {
-	l := t.links.ofBeatStream(stream)
-	if l == nil || t.me.Conflict {
-		return nil, nil
+// frame returns the next frame, or nil if the stream must end. It renews the beat chain if that is due.
+func (b *beatLink) frame(now time.Time) *wire.BeatFrame {
+	t := b.loop
+	if !t.storing.IsZero() {
+		return t.engine.BlockedFrame(&b.Stream, &t.me.signed, t.storing, now)
 	}
-	// While the loop waits for the disk it receives nothing. The failure detector's clock stands still, so that it sees a pause
-	// afterwards and does not blame the silence on the neighbours.
-	me, detectorNow := &t.me.signed, t.storing
-	if t.storing.IsZero() {
-		t.renewBeats(now)
-		me, detectorNow = &t.me.Self, now
-	}
-	var greeting *wire.BeatHello
-	if hello {
-		greeting = &wire.BeatHello{Salt: l.salt, Topics: l.beats.ourTopics}
-	}
-	own := liveness.Own{Chain: me.Chain, Beat: me.Beat(now.Add(beatEarly))}
-	_, own.Digest, _ = t.members().state.Digest(t.r.self)
-	fingerprints := make([]uint64, len(l.beats.ourTopics)) // 0 means unknown: the neighbour's hello has not named the topic
-	for i, topic := range l.beats.ourTopics {
-		if slices.Contains(l.beats.theirTopics, topic) && t.r.hasTopic(topic) {
-			fingerprints[i] = t.links.sketch(l, t.topics[topic]).Fingerprint()
+	if t.me.MustRenew(now) {
+		old := t.me
+		t.renewChain(now)
+		if err := t.resign(now); err != nil {
+			t.me.Chain, t.me.T0 = old.Chain, old.T0
+			t.r.log.Warn("cannot renew the beat chain", "error", err)
 		}
 	}
-	f := l.beats.talk.Frame(t.live, l.owner, &own, greeting, fingerprints, detectorNow)
-	l.beats.due = me.T0.Add(time.Duration(own.Beat+1) * me.Interval)
-	return f, l.beats.sendNow
-}
-
-// renewBeats signs a new beat chain before the old one runs out. It also does so after the wall clock was set, because neighbours learn
-// of that only from the chain.
-func (t *loop) renewBeats(now time.Time) {
-	lasts := t.me.Chain.Left(t.me.Beat(now)) > liveness.ReanchorLeft
-	if lasts && !t.me.ClockSet(now) || t.me.Conflict {
-		return
-	}
-	old := t.me
-	t.renewChain(now)
-	if err := t.resign(now); err != nil {
-		t.me.Chain, t.me.T0 = old.Chain, old.T0
-		t.r.log.Warn("cannot renew the beat chain", "error", err)
-	}
+	return t.engine.Frame(&b.Stream, now)
 }
 
 // receiveBeats reads frames until the stream fails or the neighbour violates the protocol.
-func (r *Replica) receiveBeats(ctx context.Context, f *framer) error {
+func (r *Replica) receiveBeats(ctx context.Context, b *beatLink, f *framer) error {
 	domain := wire.Domain{Network: r.cfg.Network, Topic: wire.Members}
-	limiter := rate.NewLimiter(policy.FrameRate, policy.FrameBurst)
 	for {
-		if !limiter.AllowN(time.Now(), 1) {
-			return fmt.Errorf("%w: more than %d frames per second", wire.ErrTooLarge, policy.FrameRate)
-		}
 		var frame wire.BeatFrame
-		err := f.read(func(b []byte) (err error) {
-			frame, err = wire.UnmarshalBeatFrame(b)
+		err := f.read(func(data []byte) (err error) {
+			frame, err = wire.UnmarshalBeatFrame(data)
 			return err
 		})
 		if err != nil {
@@ -177,7 +147,7 @@ func (r *Replica) receiveBeats(ctx context.Context, f *framer) error {
 			return err
 		}
 		var fault error
-		if err := r.do(ctx, func(t *loop) { fault = t.handleBeatFrame(f.stream, &frame, announced, time.Now()) }); err != nil {
+		if err := r.do(ctx, func(*loop) { fault = b.receive(&frame, announced, time.Now()) }); err != nil {
 			return err
 		}
 		if fault != nil {
@@ -202,44 +172,30 @@ func (r *Replica) announcement(domain wire.Domain, signed *wire.SignedDigest) (*
 	return &v, nil
 }
 
-// handleBeatFrame processes one frame from a neighbour.
-func (t *loop) handleBeatFrame(stream network.Stream, f *wire.BeatFrame, announced *wire.Verified, now time.Time) error {
-	p := stream.Conn().RemotePeer()
-	l := t.links.ofBeatStream(stream)
-	if l == nil {
-		return fmt.Errorf("beat stream of %s was replaced", p)
-	}
-	l.beats.Heard = now
-	switch {
-	case f.Hello != nil && l.beats.Greeted:
-		return fmt.Errorf("%w: second hello", wire.ErrMalformed)
-	case f.Hello != nil:
-		l.beats.Greeted, l.beats.theirTopics = true, append([]string{}, f.Hello.Topics...)
-		l.setKey(t.r.self, f.Hello.Salt)
-		t.live.NeighbourUp(l.owner, now)
-	case !l.beats.Greeted:
-		return fmt.Errorf("%w: beats before a hello", wire.ErrMalformed)
-	}
-	if announced != nil {
-		if announced.Update().Digest.Owner != l.owner {
-			return fmt.Errorf("%w: digest of another owner on a beat stream", wire.ErrMalformed)
-		}
-		l.beats.Interval = announced.Update().Digest.BeatInterval
-		l.beats.talk.Announced(announced.Update().Digest.BeatAnchor)
-		// A root mismatch means that entries changed along with the digest. They are then pulled.
-		_, _, _ = t.receive(t.members(), announced, arrival{from: p, path: "beat", heard: true, beat: beatUnder(announced, f.Beats)}, now)
-	}
-	l.beats.talk.Lacking(f.Unknown, t.me.Chain)
-	if theirs := l.beats.talk.Fingerprints(f); theirs != nil { // the frame carries the neighbour's own beat
-		t.compareFingerprints(l, theirs, now)
-		t.answerBeat(l, now)
-	}
-	if err := t.handleBeats(l, f.Beats, now); err != nil {
+// receive processes one frame from the neighbour.
+func (b *beatLink) receive(f *wire.BeatFrame, announced *wire.Verified, now time.Time) error {
+	t, l := b.loop, b.link
+	if err := t.engine.Accept(&b.Stream, f, announced, now); err != nil {
 		return err
 	}
-	t.answerProbes(l, f.Probes, now)
-	t.transitions(t.live.Answers(l.owner, f.Answers, now))
-	return nil
+	if f.Hello != nil {
+		l.setKey(t.r.self, f.Hello.Salt)
+	}
+	if announced != nil {
+		// A root mismatch means that entries changed along with the digest. They are then pulled.
+		_, _, _ = t.receive(t.members(), announced, arrival{from: l.peer, path: "beat", heard: true, beat: beatUnder(announced, f.Beats)}, now)
+	}
+	transitions, unknown, err := t.engine.Receive(&b.Stream, f, now)
+	t.transitions(transitions)
+	for _, beat := range unknown {
+		if owner, ok := t.retention.provenAlive(beat, now); ok {
+			t.wake(owner, 0, now) // the failure detector sees the owner's next beat
+		}
+	}
+	if err != nil {
+		t.r.cfg.Inspector.noteForgery(l.peer)
+	}
+	return err
 }
 
 // beatUnder returns the first of beats that belongs to the announced chain, or nil.
@@ -252,132 +208,49 @@ func beatUnder(announced *wire.Verified, beats []wire.Beat) *wire.Beat {
 	return nil
 }
 
-// compareFingerprints schedules a sync if the fingerprints have differed for longer than a rumor takes to arrive.
-func (t *loop) compareFingerprints(l *link, theirs []uint64, now time.Time) {
-	b := l.beats
-	agrees, same := true, 0
-	polled := true // polls are fetching all that differs
-	for i, name := range b.theirTopics {
-		switch tt := t.topics[name]; {
-		case !t.r.hasTopic(name):
-		case theirs[i] == t.links.sketch(l, tt).Fingerprint():
-			same++
-		case theirs[i] != 0: // 0 means that the sender did not know this node's salt yet
-			agrees, polled = false, polled && tt.pacer.Polling(now) && l.serves(tt)
-		}
-	}
-	for _, name := range t.r.topicNames() {
-		if !slices.Contains(b.theirTopics, name) && t.owners().omits(l.owner, name) {
-			same++ // syncs with partners cover the topic
-		}
-	}
-	l.Compared(agrees, same == len(t.r.topicNames()))
-	if b.talk.Compared(agrees, b.Interval, now) && (!polled || !l.InSession() && t.polls.AllowSync(now)) {
-		l.WantSync(now)
-	}
-}
-
-// handleBeats passes beats to the failure detector. If the neighbour forges its own beat, the stream ends and its score drops. A relayed
-// beat that fails verification is only counted, because the neighbour may hold a different digest of that owner.
-func (t *loop) handleBeats(l *link, beats []wire.Beat, now time.Time) error {
-	own, _, _ := t.members().state.Digest(l.owner)
-	for i := range beats {
-		outcome, transitions, err := t.live.Beat(l.owner, beats[i], now)
-		t.transitions(transitions)
-		if err != nil {
-			t.r.counters.one(CountBeat, "forged")
-			if beats[i].Anchor == own.BeatAnchor.Name() {
-				t.r.cfg.Inspector.noteForgery(l.peer)
-				return fmt.Errorf("%w: %w", wire.ErrMalformed, err)
-			}
-			continue
-		}
-		t.r.counters.one(CountBeat, strings.ReplaceAll(outcome.String(), " ", "_"))
-		if outcome != liveness.UnknownAnchor {
-			continue
-		}
-		if owner, ok := t.retention.provenAlive(beats[i], now); ok {
-			t.wake(owner, 0, now) // the failure detector sees the owner's next beat
-		} else {
-			l.beats.talk.Lacks(beats[i].Anchor)
-		}
-	}
-	return nil
-}
-
-// openBeats opens beat streams while this node has too few neighbours.
-func (t *loop) openBeats(now time.Time) {
-	if !t.beats() {
-		return
-	}
-	for _, chosen := range t.neighbours.Open(t.view(now)) {
-		p := PeerOf(chosen.Owner)
-		t.tasks.spawn(func(ctx context.Context) { t.r.openBeats(ctx, p) })
-	}
-}
-
-// dropExcessNeighbour closes the beat stream of an excess neighbour, if one is due.
-func (t *loop) dropExcessNeighbour(now time.Time) {
-	if l := t.links.of(t.neighbours.Excess(t.view(now))); l != nil {
-		t.endBeats(l, liveness.Released)
-	}
-}
-
-// beats reports whether this node sends beats: it has published itself, is not leaving, and has no duplicate identity.
-func (t *loop) beats() bool {
-	return t.me.Published && t.me.Status != wire.Leaving && !t.me.Conflict
-}
-
 func (r *Replica) openBeats(ctx context.Context, p peer.ID) {
 	open, cancel := context.WithTimeout(network.WithAllowLimitedConn(ctx, beatService), openTimeout)
 	stream, err := r.host.NewStream(open, p, r.beatProtocol())
 	cancel()
-	admitted := false
+	var b *beatLink
 	if stopped := r.do(ctx, func(t *loop) {
-		t.neighbours.Opened()
-		admitted = err == nil && t.admitBeats(stream, true)
-	}); stopped != nil || !admitted {
+		t.engine.Opened()
+		if err == nil {
+			b = t.admitBeats(stream, true)
+		}
+	}); stopped != nil || b == nil {
 		if stream != nil {
 			stream.Reset()
 		}
 		return
 	}
 	defer resetWith(ctx, stream)()
-	r.runBeats(ctx, stream)
+	r.runBeats(ctx, b)
 }
 
 // serveBeats handles an inbound beat stream.
 func (r *Replica) serveBeats(ctx context.Context, stream network.Stream) {
-	admitted := false
-	if err := r.do(ctx, func(t *loop) { admitted = t.admitBeats(stream, false) }); err != nil || !admitted {
+	var b *beatLink
+	if err := r.do(ctx, func(t *loop) { b = t.admitBeats(stream, false) }); err != nil || b == nil {
 		r.counters.one(CountBeat, "refused")
 		stream.Reset()
 		return
 	}
-	r.runBeats(ctx, stream)
+	r.runBeats(ctx, b)
 }
 
-// admitBeats makes stream the beat stream of its link if the policy admits it, and reports whether it did.
-func (t *loop) admitBeats(stream network.Stream, opened bool) bool {
+// admitBeats makes stream the beat stream of its link. It returns nil if the engine does not admit it.
+func (t *loop) admitBeats(stream network.Stream, outbound bool) *beatLink {
 	l := t.link(stream.Conn().RemotePeer())
 	if l == nil || !l.isOwner() {
-		return false
+		return nil
 	}
-	now := time.Now()
-	if !t.neighbours.Admits(t.view(now), l.Peer, opened) {
-		return false
+	b := &beatLink{loop: t, link: l, stream: stream, sendNow: make(chan struct{}, 1)}
+	b.Stream = membership.Stream{Peer: l.Peer, Link: b, Salt: l.salt, Resets: probe.IsTCP(stream.Conn().RemoteMultiaddr())}
+	if !t.engine.Admit(&b.Stream, outbound, time.Now()) {
+		return nil
 	}
-	if l.beats != nil {
-		t.tasks.resetStream(l.beats.stream) // the end of the old stream does not affect the new one
-	}
-	if !t.beats() {
-		return false
-	}
-	l.beats = &beatLink{
-		stream: stream, ourTopics: t.r.topicNames(), learnAt: now.Add(portLearnDelay), resets: probe.IsTCP(stream.Conn().RemoteMultiaddr()),
-		sendNow: make(chan struct{}, 1), extra: rate.NewLimiter(policy.ExtraRate, policy.ExtraBurst),
-	}
-	l.StartBeats(&l.beats.BeatStream, opened, t.me.Interval, now)
+	l.beats = b
 	t.r.host.ConnManager().Protect(l.peer, beatService) // a neighbour that the connection manager trims would look lost
-	return true
+	return b
 }

@@ -56,10 +56,7 @@ func TestTheBackstopRestsWhileBeatsShowThatAllTopicsAgree(t *testing.T) {
 		require.Greater(t, syncs(lonely), 20, "it has fewer neighbours than it wants")
 		require.InDelta(t, 5, syncs(further), 1, "no peer holds its other topic")
 		confirmed.inLoop(t, func(tb *loop) {
-			now := time.Now()
 			assert.True(t, tb.links[lonely.host.ID()].beats.Confirms)
-			tb.compareFingerprints(tb.links[lonely.host.ID()], []uint64{0, 0}, now)
-			assert.False(t, tb.links[lonely.host.ID()].beats.Confirms, "zeros confirm nothing")
 		})
 	})
 }
@@ -147,10 +144,10 @@ func TestAKilledNeighbourWhoseConnectionHasNotNoticedIsFoundOut(t *testing.T) {
 		require.Equal(t, network.Connected, a.host.Network().Connectedness(b.host.ID()))
 		a.inLoop(t, func(tb *loop) {
 			l := tb.links[b.host.ID()]
-			tb.portRefused(l, &beatLink{}, l.beats.Heard)               // of a knock at another stream, since replaced
-			tb.portRefused(l, l.beats, l.beats.Heard.Add(-time.Second)) // a beat has come since
-			require.NotNil(t, l.beats)
-			tb.portRefused(l, l.beats, l.beats.Heard)
+			l.beats.PortKnown = true
+			tb.engine.ProbePort(&l.beats.Stream, time.Now())
+			require.Len(t, tb.engine.Ready(time.Now()).ProbePort, 1)
+			tb.transitions(tb.engine.PortRefused(&l.beats.Stream, time.Now()))
 		})
 		require.Equal(t, "suspect", a.status(t, b))
 		within(t, time.Second, "it is dead", func() bool { return a.status(t, b) == "dead" })

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/membership"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -94,7 +95,6 @@ func TestNobodyCanHaveANodeDialNonMembers(t *testing.T) {
 			require.EqualValues(t, i+1, s.n.count(CountProbe, "no_member"))
 			time.Sleep(200 * time.Millisecond)
 		}
-		s.n.inLoop(t, func(tb *loop) { require.Zero(t, tb.detector.dials.Running()) })
 		require.Zero(t, s.n.count(CountProbe, "reached")+s.n.count(CountProbe, "unreachable"))
 		require.NoError(t, stream.Reset())
 		s.withstood(t)
@@ -127,7 +127,6 @@ func TestANeighbourCannotHaveANodeDialWithoutEnd(t *testing.T) {
 		require.LessOrEqual(t, float64(s.n.count(CountProbe, "reached")), 1+seconds/liveness.ProbeTimeout.Seconds(), "one dial for all who ask")
 		require.Equal(t, "alive", s.n.status(t, s.ally))
 		s.n.inLoop(t, func(tb *loop) {
-			require.LessOrEqual(t, tb.detector.dials.Running(), 1)
 			b := tb.links[s.p.host.ID()].beats
 			require.NotNil(t, b, "it is no fault")
 		})
@@ -170,7 +169,9 @@ func TestUrgentFramesKeepToTheRateOfTheStream(t *testing.T) {
 		})
 		for range 100 {
 			s.n.inLoop(t, func(tb *loop) {
-				tb.detector.answered(tb.links[s.p.host.ID()].beats.talk.Answer(s.ally.self, false), &tb.r.counters)
+				probe := &wire.BeatFrame{Probes: []wire.BeatProbe{{Owner: wire.ID{1}}}}
+				_, _, err := tb.engine.Receive(&tb.links[s.p.host.ID()].beats.Stream, probe, time.Now())
+				require.NoError(t, err)
 			})
 			time.Sleep(50 * time.Millisecond)
 		}
@@ -231,37 +232,19 @@ func TestALateNeighbourIsProbedOnlyWhereItListened(t *testing.T) {
 	r.host.Peerstore().AddAddrs(other.ID(), []multiaddr.Multiaddr{bridge, other.Addrs()[0]}, time.Hour)
 	tb := idleLoop(t, r)
 	l := tb.link(other.ID())
-	begun := time.Now()
-	beats := &beatLink{stream: stuckStream{}, BeatStream: policy.BeatStream{Interval: 700 * time.Millisecond, Heard: begun},
-		learnAt: begun.Add(portLearnDelay)}
-	l.beats = beats
-	late := begun.Add(beats.Interval * 5 / 4)
-	tb.checkPorts(late)
-	require.Zero(t, beats.knocked, "where it listens is not known")
-
-	tb.checkPorts(begun)
-	require.Equal(t, begun.Add(portLearnDelay), beats.learnAt, "not yet")
-	beats.Heard = begun.Add(portLearnDelay)
-	tb.checkPorts(begun.Add(portLearnDelay))
+	tb.me.Publish(time.Second)
+	b := &beatLink{loop: tb, link: l, stream: stuckStream{}}
+	b.Stream, l.beats = membership.Stream{Peer: l.Peer, Link: b}, b
+	require.True(t, tb.engine.Admit(&b.Stream, true, time.Now()))
+	r.startProbes(tb.tasks, tb.owners(), &membership.Ready{FindPort: []*membership.Stream{&b.Stream}})
 	(<-r.commands)(tb)
-	require.Equal(t, other.Addrs()[0], beats.port)
-	beats.Heard = begun.Add(time.Hour)
-	tb.checkPorts(beats.Heard)
-	require.Equal(t, begun.Add(portLearnDelay+portLearnRetry), beats.learnAt, "once is enough")
+	require.Equal(t, other.Addrs()[0], b.port)
 
-	late = beats.Heard.Add(beats.Interval * 5 / 4)
-	tb.checkPorts(late.Add(-time.Millisecond))
-	require.Zero(t, beats.knocked, "it is not late")
 	require.NoError(t, other.Close())
-	tb.checkPorts(late)
-	told := <-r.commands
-	beats.Heard = late
-	told(tb)
-	require.Equal(t, beats, l.beats, "a beat came meanwhile")
-	tb.checkPorts(late.Add(beats.Interval))
-	require.Equal(t, late, beats.knocked, "not at every tick")
-	tb.checkPorts(late.Add(2 * beats.Interval))
+	tb.engine.ProbePort(&b.Stream, time.Now())
+	tb.runEngine(time.Now())
 	(<-r.commands)(tb)
+	tb.runEngine(time.Now())
 	require.Nil(t, l.beats)
 }
 
@@ -283,8 +266,8 @@ func TestAPeerThatReadsNothingDoesNotBlockTheLoop(t *testing.T) {
 	tb := idleLoop(t, r)
 	l := tb.link(newPeerID(t))
 	stream := stuckStream{ended: make(chan struct{})}
-	l.beats = &beatLink{stream: stream}
-	tb.endBeats(l, liveness.ConnectionLost) // must not block
+	l.beats = &beatLink{loop: tb, link: l, stream: stream}
+	l.beats.close() // must not block
 	require.Nil(t, l.beats)
 	close(stream.ended)
 }
@@ -321,8 +304,7 @@ func TestTheAddressesThatAMemberHasSignedAreDialled(t *testing.T) {
 		require.Equal(t, network.NotConnected, a.host.Network().Connectedness(far.host.ID()))
 		reached := a.count(CountProbe, "reached")
 		a.inLoop(t, func(tb *loop) {
-			now := time.Now()
-			require.True(t, tb.dial(dialRequest{purpose: dialBeforeAccusing, owner: far.self, until: now.Add(time.Second)}, now))
+			a.startProbes(tb.tasks, tb.owners(), &membership.Ready{Dial: []membership.Dial{{Owner: far.self}}})
 		})
 		within(t, time.Second, "the dial reaches it", func() bool { return a.count(CountProbe, "reached") == reached+1 })
 

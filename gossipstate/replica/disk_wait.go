@@ -11,7 +11,7 @@ const diskPatience = 30 * time.Second
 // awaitDisk runs write in another goroutine and returns its error. Meanwhile the loop sends this node's beats, so that peers do not
 // take a slow disk for a failure. It runs no other command, so the caller finds the state as it left it.
 func (t *loop) awaitDisk(write func() error) error {
-	if !t.beats() {
+	if !t.me.Beating() {
 		return write()
 	}
 	done := make(chan error, 1)
@@ -27,7 +27,7 @@ func (t *loop) awaitDisk(write func() error) error {
 		case f := <-t.r.beatFrames:
 			f(t)
 		case <-tick.C:
-			t.sendDueBeats(time.Now())
+			wakeSenders(t.engine.DueBeats(time.Now()))
 		}
 	}
 	return <-done

@@ -125,7 +125,7 @@ func TestANodeWithASlowDiskRestsBetweenCommitsWhileItPolls(t *testing.T) {
 		n.inLoop(t, func(tb *loop) {
 			for i := range 3 * policy.DeliveryBudget {
 				writer := gossipstate.Digest{Owner: gossipstate.ID{1, byte(i), byte(i >> 8)}, Generation: 1, Version: 1}
-				tb.observe(tb.topics["main"], &gossipstate.Digest{}, &writer, true, time.Now())
+				tb.topics["main"].observe(&gossipstate.Digest{}, &writer, true, time.Now())
 			}
 		})
 		require.GreaterOrEqual(t, secondWrite(), disk+policy.MaxCommitRest)

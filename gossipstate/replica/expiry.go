@@ -31,7 +31,7 @@ func (t *loop) userTopics() []*topicState {
 func isGone(s liveness.Status) bool { return s == liveness.Dead || s == liveness.Left }
 
 // hideExpired hides from readers the expired entries of owners that cannot remove them. It runs on every tick, so a key disappears at
-// most tickIdle after it expires or its owner is declared gone.
+// most membership.TickIdle after it expires or its owner is declared gone.
 func (t *loop) hideExpired(now time.Time) {
 	for _, tt := range t.userTopics() {
 		if t.r.follows {

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -36,7 +37,9 @@ func TestAFollowerHearsAllAndSaysNothing(t *testing.T) {
 				require.Equal(t, "alive", m.Status)
 			}
 			require.Zero(t, n.digest(t, "members", follower.self))
-			n.inLoop(t, func(tb *loop) { require.Zero(t, tb.neighbours.Opening()) })
+			n.inLoop(t, func(tb *loop) {
+				require.Zero(t, tb.peers.Neighbours(func(p *policy.Peer) bool { return !p.TakesBeats }))
+			})
 		}
 		require.Zero(t, follower.count(CountPublish, "ok"))
 		require.Zero(t, follower.count(CountBeatBytes, "out")+follower.count(CountBeat, "refused"))

@@ -66,8 +66,8 @@ func (t *loop) publishSelf() error {
 	if _, err := t.commit(t.members(), t.owners().withTopicList(description), now); err != nil {
 		return err
 	}
+	t.transitions(t.engine.Start(now))
 	for _, item := range t.members().state.Items() {
-		t.loadAccusations(item.Owner, now)
 		t.noteRumorNeed(item.Owner)
 	}
 	if t.recovery.synced {
@@ -75,7 +75,6 @@ func (t *loop) publishSelf() error {
 	}
 	t.hideExpired(now)
 	t.news.started = true
-	t.openBeats(now)
 	if err := t.renew(now); err != nil {
 		return err
 	}
@@ -221,20 +220,4 @@ func (t *loop) moveAbove(tt *topicState, d *gossipstate.Digest, now time.Time) e
 func (t *loop) resign(now time.Time) error {
 	_, err := t.commitForgetting(t.members(), nil, 0, now)
 	return err
-}
-
-// newestBeat returns the newest known beat of owner, which is sent with its copy on the members topic. It returns nil if there is none,
-// and for any other topic.
-func (me *identity) newestBeat(live *liveness.Table, topic string, owner gossipstate.ID, now time.Time) *wire.Beat {
-	if topic != wire.Members {
-		return nil
-	}
-	b, known := live.NewestBeat(owner)
-	if owner == me.ID && me.Published && me.Beat(now) > 0 {
-		b, known = me.Chain.Beat(me.Beat(now)), true
-	}
-	if !known {
-		return nil
-	}
-	return &b
 }

@@ -30,7 +30,6 @@ type link struct {
 	owner gossipstate.ID // see linkID
 	salt  wire.Salt      // this node's half of the link key, fixed while the peer is connected
 	beats *beatLink      // nil unless a beat stream is running
-	asked *rate.Limiter  // limits the peer's probes that cause a dial
 
 	synced        map[string]time.Time // when each topic was last synced completely
 	digestStreams *rate.Limiter        // limits the streams that this node opens for digest queries
@@ -95,7 +94,7 @@ func (t *loop) link(p peer.ID) *link {
 		if err != nil {
 			return nil
 		}
-		l = &link{Peer: policy.NewPeer(owner), peer: p, owner: owner, asked: rate.NewLimiter(policy.ProbeRate, policy.ProbeBurst)}
+		l = &link{Peer: policy.NewPeer(owner), peer: p, owner: owner}
 		l.digestStreams, l.forwards = rate.NewLimiter(digestStreamRate, digestStreamBurst), rate.NewLimiter(forwardRate, forwardRate)
 		rand.Read(l.salt[:])
 		t.links[p] = l
@@ -180,7 +179,9 @@ func (t *loop) disconnected(p peer.ID) {
 		delete(t.links, p)
 		t.peers.Remove(l.owner)
 		l.dropSketches()
-		t.neighbourLost(l)
+		if l.beats != nil {
+			t.engine.Lost(&l.beats.Stream, time.Now())
+		}
 	}
 }
 

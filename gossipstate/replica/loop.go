@@ -11,6 +11,8 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/load"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/membership"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/recovery"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
@@ -21,24 +23,24 @@ import (
 // loop holds the topics and the components that decide what to do with them. Its methods carry those decisions out, and run only
 // in its goroutine.
 type loop struct {
-	r          *Replica
-	tasks      *tasks
-	rng        *rand.Rand
-	began      time.Time // when the store had been loaded
-	topics     map[string]*topicState
-	live       *liveness.Table
-	links      linkSet
-	peers      policy.Peers // the same links, as package policy sees them
-	pulls      *policy.Pulls
-	polls      pollState
-	syncs      *policy.Syncs
-	neighbours *policy.Neighbours
-	partners   *partners
-	me         identity
-	disk       persister
-	recovery   recoveryState
-	feeds      map[*feed[Transition]]bool // watchers of members
-	news       memberNews
+	r        *Replica
+	tasks    *tasks
+	rng      *rand.Rand
+	began    time.Time // when the store had been loaded
+	topics   map[string]*topicState
+	live     *liveness.Table
+	links    linkSet
+	peers    policy.Peers // the same links, as package policy sees them
+	pulls    *policy.Pulls
+	polls    pollState
+	syncs    *policy.Syncs
+	engine   *membership.Engine
+	partners *partners
+	me       identity
+	disk     persister
+	recovery recoveryState
+	feeds    map[*feed[Transition]]bool // watchers of members
+	news     memberNews
 
 	admission *policy.Admission
 	access    accessControl
@@ -47,13 +49,13 @@ type loop struct {
 	report    memoryReport
 	quotas    quotas
 	limits    networkLimits
-	detector  *detector
 	poll      followerPoll
 	redial    redialer
 	refused   chan struct{} // closed while the network refuses this follower
 
 	storing  time.Time // when awaitDisk began to wait; zero if it does not
 	runQueue runQueueMeter
+	meter    load.Meter
 
 	sessionBytes int // how many bytes a sync session may send on a direct connection
 
@@ -100,14 +102,14 @@ type topicState struct {
 }
 
 // newTopicState returns a topic that holds no copies.
-func newTopicState(r *Replica, name string, rng *rand.Rand, logs *removalLogs) *topicState {
+func newTopicState(r *Replica, name string, rng *rand.Rand, logs *removalLogs, meter *load.Meter) *topicState {
 	began := uint64(time.Now().UnixMicro())
 	domain := r.domain(name)
 	stateConfig := gossipstate.DefaultConfig(domain)
 	stateConfig.MaxState = r.cfg.MaxMemory
 	return &topicState{
 		name: name, domain: domain, state: gossipstate.New(stateConfig), items: reconcile.NewItems(rng), holdback: newHoldback(&r.cfg),
-		wake: make(chan struct{}, 1), claims: map[gossipstate.ID]claim{}, pacer: policy.NewPacer(r.self),
+		wake: make(chan struct{}, 1), claims: map[gossipstate.ID]claim{}, pacer: policy.NewPacer(r.self, meter),
 		feeds: map[*feed[*Event]]string{},
 		self:  r.self, began: began, seq: began, keeper: newKeeper(r), removalLogs: logs,
 		history: gossipstate.NewHistory(name, r.cfg.History, gossipstate.DefaultHistoryBytes), lost: recovery.NewInbox(domain, r.self),
@@ -124,7 +126,7 @@ func newLoop(r *Replica) (*loop, error) {
 		topics: map[string]*topicState{}, links: linkSet{},
 		feeds: map[*feed[Transition]]bool{}, firstSync: make(chan struct{}), refused: make(chan struct{}),
 		me: identity{Self: policy.Self{ID: r.self}}, recovery: newRecoveryState(), removalLogs: newRemovalLogs(r.log),
-		access: newAccessControl(r.self), retention: newRetention(r.cfg.Liveness.ForgetAfter, r.trusted()), detector: newDetector(),
+		access: newAccessControl(r.self), retention: newRetention(r.cfg.Liveness.ForgetAfter, r.trusted()),
 		memory: newMemoryBudget(r.cfg.MaxMemory, r.cfg.Liveness.ForgetAfter), report: newMemoryReport(), quotas: newQuotas(),
 		admission: policy.NewAdmission(), sessionBytes: sessionBytes, partners: newPartners(r),
 	}
@@ -134,13 +136,18 @@ func newLoop(r *Replica) (*loop, error) {
 	t.disk = newPersister(r.cfg.Store, r.self, t.topics, live, &r.counters, t.awaitDisk)
 	t.news.feeds = t.feeds
 	t.polls.needRumors = map[gossipstate.ID]bool{}
-	t.pulls, t.neighbours = policy.NewPulls(t.rng), policy.NewNeighbours(r.self, r.cfg.Neighbours, t.rng)
+	t.pulls, t.polls.Load = policy.NewPulls(t.rng), &t.meter
 	t.syncs = policy.NewSyncs(policy.SyncConfig{
 		Self: r.self, AntiEntropy: r.cfg.AntiEntropy, Neighbours: r.cfg.Neighbours, Follower: r.follows,
 	}, t.rng)
 	for _, name := range r.topicNames() {
-		t.topics[name] = newTopicState(r, name, t.rng, t.removalLogs)
+		t.topics[name] = newTopicState(r, name, t.rng, t.removalLogs, &t.meter)
 	}
+	t.engine = membership.New(membership.Node{
+		Self: &t.me.Self, Table: live, Members: t.members().state, Load: &t.meter, Polls: &t.polls.Polls,
+		View: t.view, Topics: r.topicNames, Connected: func(owner gossipstate.ID) bool { return r.isConnected(PeerOf(owner)) },
+		Neighbours: r.cfg.Neighbours, Follower: r.follows,
+	}, t.rng)
 	if err := t.load(); err != nil {
 		return nil, err
 	}
@@ -197,37 +204,30 @@ func (t *loop) run(ctx context.Context, introduced <-chan error) error {
 			t.duplicateDialled(from)
 		case now := <-tick.C:
 			woke := time.Now() // now is when the timer was due, not the present
-			t.noteLag(next, t.runQueue.sample(t.tasks, woke), woke)
+			t.meter.Woke(next, t.runQueue.sample(t.tasks, woke), woke)
 			t.tick(now)
 			next = time.Time{}
 		}
 		now := time.Now()
-		t.runDetector(now)
+		t.runEngine(now)
 		if at := t.nextTick(now); next.IsZero() || at.Before(next) {
 			next = at
-			tick.Reset(time.Until(at)) // runDetector may have waited for the disk
+			tick.Reset(time.Until(at)) // runEngine may have waited for the disk
 		}
 	}
 }
 
 func (t *loop) tick(now time.Time) {
-	t.sendDueBeats(now)
-	if !t.r.follows { // a follower receives no beats, so it runs no failure detector
-		t.transitions(t.live.Tick(now))
-	}
+	t.transitions(t.engine.Tick(now))
+	t.runEngine(now) // beats must not wait for the work below
 	t.news.releaseOverdue(now)
 	t.hideExpired(now)
 	t.keepKeys(now)
 	t.duePolls(now)
-	if !t.polls.Starved() || len(t.polledTopics(now)) == 0 { // otherwise pulls would fetch what the late polls are fetching
+	if t.meter.Lag(now) < load.Starved || len(t.polledTopics(now)) == 0 { // otherwise pulls would fetch what the late polls are fetching
 		t.duePulls(now)
 	}
 	t.dueSyncs(now)
-	t.openBeats(now)
-	t.dropExcessNeighbour(now)
-	t.checkPorts(now)
-	t.detector.dials.Overdue(now)
-	t.deliverDials()
 	if now.After(t.nextMaintenance) {
 		t.nextMaintenance = now.Add(policy.MaintainEvery)
 		t.maintain(now)
@@ -283,7 +283,7 @@ func (t *loop) maintain(now time.Time) {
 				return held
 			})
 		}
-		t.disk.stampLives(now, t.r.cfg.Liveness.ForgetAfter/stampsPerForget, t.beats())
+		t.disk.stampLives(now, t.r.cfg.Liveness.ForgetAfter/stampsPerForget, t.me.Beating())
 		t.shrink()
 	}
 	for p := range t.links {
@@ -293,10 +293,6 @@ func (t *loop) maintain(now time.Time) {
 		t.maintainConnection(now)
 	}
 	t.partners.maintain(t, false, now)
-	if l := t.links.outdatedBeats(t.r.topicNames(), now); l != nil { // one at a time, so that the others keep monitoring this node
-		t.endBeats(l, liveness.Released)
-		l.BeatsAt = now.Add(tickEvery)
-	}
 	t.r.gate.prune()
 	t.disk.retry(now)
 	t.disk.flush(now)
@@ -306,23 +302,12 @@ func (t *loop) maintain(now time.Time) {
 // idle loop therefore has a single timer, which fires when this node's beat is due. Beats are aligned to the wall clock (see
 // policy.Self.RenewChain), so with good clocks the neighbours' beats arrive at the same moment.
 
-const (
-	// tickEvery is the tick interval while something is pending: a pull, a sync or a suspicion. A gap waits one tick for a late
-	// rumor.
-	tickEvery = 100 * time.Millisecond
-	// tickIdle is the longest time between ticks: two thirds of the pause at which the failure detector assumes that this process
-	// was frozen.
-	tickIdle = 700 * time.Millisecond
-
-	// beatEarly is how early a beat may be sent, if it can share a frame.
-	beatEarly = 25 * time.Millisecond
-	// inStep is how long after this node's beat is due a neighbour's beat may arrive and still be answered by it.
-	inStep = 100 * time.Millisecond
-)
+// tickEvery is the tick interval while something is pending: a pull, a sync or a suspicion. A gap waits one tick for a late rumor.
+const tickEvery = 100 * time.Millisecond
 
 // nextTick returns when the next tick is needed, unless a command changes that.
 func (t *loop) nextTick(now time.Time) time.Time {
-	due := t.nextRound(now)
+	due := t.engine.NextRound(now)
 	by := func(at time.Time) {
 		if soon := now.Add(tickEvery); at.Before(soon) {
 			at = soon
@@ -331,66 +316,17 @@ func (t *loop) nextTick(now time.Time) time.Time {
 			due = at
 		}
 	}
-	if t.pulls.Len() > 0 || t.detector.busy(now) || t.me.keeping() && t.owners().keepersBusy() {
+	if t.pulls.Len() > 0 || t.me.keeping() && t.owners().keepersBusy() {
 		by(now)
 	}
 	if len(t.polledTopics(now)) > 0 {
-		by(t.polls.Next())
+		by(t.polls.Next(now))
 	}
-	if !t.r.follows {
-		by(t.live.Due())
-	}
+	by(t.engine.Due(now))
 	for _, l := range t.links {
 		if !l.SyncAt.IsZero() && l.TakesSyncs && !l.Syncing {
 			by(l.SyncAt)
 		}
-		if b := l.beats; b != nil && b.mayProbePort(now) {
-			by(b.Heard.Add(b.portProbeDelay()))
-		}
 	}
 	return due
-}
-
-// nextRound returns when this node's next beat is due. An interval longer than tickIdle is divided into equal parts.
-func (t *loop) nextRound(now time.Time) time.Time {
-	if t.me.Interval == 0 {
-		return now.Add(tickIdle)
-	}
-	parts := (t.me.Interval + tickIdle - 1) / tickIdle
-	pause := t.me.Interval / parts
-	return now.Add(pause - now.Sub(t.me.T0)%pause)
-}
-
-// sendDueBeats sends the due beat to the neighbours, except those whose own beat it is about to answer.
-func (t *loop) sendDueBeats(now time.Time) {
-	for _, l := range t.links {
-		b := l.beats
-		if b == nil || b.due.IsZero() || now.Before(b.due) || b.answered && now.Sub(b.due) < t.me.Interval/2 {
-			continue
-		}
-		b.answered = false
-		b.wake()
-	}
-}
-
-// answerBeat sends this node's beat as soon as a neighbour's has arrived, if both are due at about the same time. The packet then
-// carries the acknowledgement too, which QUIC and TCP delay by 25 ms or more. Only the larger owner answers, or each would wait
-// for the other.
-func (t *loop) answerBeat(l *link, now time.Time) {
-	b := l.beats
-	if t.r.self.Compare(l.owner) < 0 || b.Interval != t.me.Interval || b.due.IsZero() {
-		return
-	}
-	b.answered = now.Add(beatEarly).Sub(t.me.T0)%t.me.Interval < beatEarly+inStep
-	if b.answered && !now.Add(beatEarly).Before(b.due) {
-		b.wake()
-	}
-}
-
-// wake makes the link send a frame at once.
-func (b *beatLink) wake() {
-	select {
-	case b.sendNow <- struct{}{}:
-	default: // one is about to be sent
-	}
 }

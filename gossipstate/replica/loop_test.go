@@ -6,9 +6,9 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/membership"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 )
@@ -49,7 +49,7 @@ func TestQuietNodesWatchEachOtherByFewAndStillFindTheDead(t *testing.T) {
 		c := newCluster(t)
 		nodes := c.mesh(12, withConfig(quietly))
 		for _, n := range nodes {
-			within(t, 2*policy.BeatRetry+tickIdle, "who was given up finds another", func() bool { return neighboursOf(t, n) >= 3 })
+			within(t, 2*policy.BeatRetry+membership.TickIdle, "who was given up finds another", func() bool { return neighboursOf(t, n) >= 3 })
 			require.LessOrEqual(t, neighboursOf(t, n), 6)
 		}
 		before := nodes[0].count(CountBeat, "fresh")
@@ -131,24 +131,6 @@ func TestAHubKeepsThoseWhoHaveNobodyElse(t *testing.T) {
 	})
 }
 
-func TestWhoHasEndedBeatsIsAskedForThemLast(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		nodes := newCluster(t).mesh(3)
-		nodes[0].inLoop(t, func(tb *loop) {
-			left, other := tb.links[nodes[1].host.ID()], tb.links[nodes[2].host.ID()]
-			tb.neighbourLost(left)
-			tb.endBeats(other, liveness.Released)
-			now := time.Now()
-			left.BeatsAt, other.BeatsAt = now, now
-			for range 20 {
-				assert.Same(t, other, tb.links.of(tb.neighbours.Candidate(tb.view(now))))
-			}
-			other.TakesBeats = false
-			assert.Same(t, left, tb.links.of(tb.neighbours.Candidate(tb.view(now))))
-		})
-	})
-}
-
 func TestAQuietNodeAmongOthersIsJudgedByItsOwnInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -193,7 +175,7 @@ func TestAnIdleTableSleepsBetweenItsBeatsAndWakesForWhatIsDue(t *testing.T) {
 			idle = pause()
 
 			l := tb.randomLink(func(l *link) bool { return l.beats != nil && !l.Syncing })
-			l.SyncAt = now.Add(tickIdle / 2)
+			l.SyncAt = now.Add(membership.TickIdle / 2)
 			bySync = pause()
 			l.SyncAt = now
 			sooner = pause()
@@ -203,8 +185,8 @@ func TestAnIdleTableSleepsBetweenItsBeatsAndWakesForWhatIsDue(t *testing.T) {
 			byPull = pause()
 			tb.pulls.Drop(policy.Key{})
 		})
-		require.Equal(t, tickIdle-into, idle, "nothing is due")
-		require.Equal(t, tickIdle/2, bySync, "a sync")
+		require.Equal(t, membership.TickIdle-into, idle, "nothing is due")
+		require.Equal(t, membership.TickIdle/2, bySync, "a sync")
 		require.Equal(t, tickEvery, sooner, "but not more often than that")
 		require.Equal(t, tickEvery, byPull, "a pull")
 	})

@@ -207,7 +207,7 @@ func (r *Replica) Phis(ctx context.Context) (map[peer.ID]float64, error) {
 // Grace returns the scheduling-lag allowance: the extra time that this node allows before it considers a member silent, because the node
 // itself is starved of CPU. It is normally 0. See liveness.Table.Grace.
 func (r *Replica) Grace(ctx context.Context) (grace time.Duration, err error) {
-	err = r.do(ctx, func(t *loop) { grace = t.live.Grace() })
+	err = r.do(ctx, func(t *loop) { grace = t.meter.Grace() })
 	return grace, err
 }
 
@@ -240,7 +240,7 @@ func (r *Replica) Story(ctx context.Context, member peer.ID) (story []Transition
 func (r *Replica) Neighbours(ctx context.Context) (agree, of int, err error) {
 	err = r.do(ctx, func(t *loop) {
 		for _, l := range t.links {
-			if l.beats != nil && l.beats.theirTopics != nil {
+			if l.beats != nil && l.beats.TheirTopics != nil {
 				of++
 				if l.beats.Agrees {
 					agree++
@@ -308,7 +308,7 @@ func (t *loop) publishLeaving() ([]peer.ID, gossipstate.Version, error) {
 		return nil, 0, nil
 	}
 	t.me.Status = wire.Leaving
-	if _, err := t.commit(t.members(), t.owners().withdrawAccusations(), time.Now()); err != nil {
+	if _, err := t.commit(t.members(), t.engine.WithdrawAccusations(), time.Now()); err != nil {
 		return nil, 0, err
 	}
 	var peers []peer.ID

@@ -116,7 +116,7 @@ func (ps *partners) maintain(t *loop, urgent bool, now time.Time) {
 	for name, links := range ps.Topics() {
 		ps.scheduleSyncs(r, t.links, t.topics[name], links.Connected, now)
 	}
-	if !t.beats() || t.disk.fault != nil {
+	if !t.me.Beating() || t.disk.fault != nil {
 		return
 	}
 	if changes := v.withTopicList(ps.routeChanges(v)); len(changes) > 0 {
@@ -161,7 +161,7 @@ func (ps *partners) scheduleSyncs(r *Replica, links linkSet, tt *topicState, con
 
 // compares reports whether the peer's beats carry a fingerprint of tt.
 func (l *link) compares(tt *topicState) bool {
-	return l.beats != nil && slices.Contains(l.beats.theirTopics, tt.name) && slices.Contains(l.beats.ourTopics, tt.name)
+	return l.beats != nil && slices.Contains(l.beats.TheirTopics, tt.name) && slices.Contains(l.beats.OurTopics, tt.name)
 }
 
 // noteSynced records a complete sync of topics. l may be nil.

@@ -28,21 +28,16 @@ type pollState struct {
 }
 
 // observe passes a change of an owner to the topic's pacer. Members is never paced, because failure detection depends on its speed.
-// When a topic becomes busy, the failure detector is told to expect late beats.
-func (t *loop) observe(tt *topicState, old, d *gossipstate.Digest, pushed bool, now time.Time) {
-	if tt.name == wire.Members {
-		return
-	}
-	tt.pacer.Observe(old, d, pushed, now)
-	if tt.pacer.Surged() && !t.r.follows {
-		t.live.Surge()
+func (tt *topicState) observe(old, d *gossipstate.Digest, pushed bool, now time.Time) {
+	if tt.name != wire.Members {
+		tt.pacer.Observe(old, d, pushed, now)
 	}
 }
 
 // polledTopics returns the topics that this node polls for now. A follower has no neighbours to poll.
 func (t *loop) polledTopics(now time.Time) (polled []*topicState) {
 	for _, name := range t.r.topicNames() {
-		if tt := t.topics[name]; t.beats() && tt.pacer.Polling(now) {
+		if tt := t.topics[name]; t.me.Beating() && tt.pacer.Polling(now) {
 			polled = append(polled, tt)
 		}
 	}
@@ -57,7 +52,7 @@ func (r *Replica) pollProtocol() protocol.ID {
 
 // serves reports whether l can be polled for tt. Polls would soon use up the byte limit of a relayed connection.
 func (l *link) serves(tt *topicState) bool {
-	return l.takesPolls && l.beats != nil && slices.Contains(l.beats.theirTopics, tt.name) && !l.beats.stream.Conn().Stat().Limited
+	return l.takesPolls && l.beats != nil && slices.Contains(l.beats.TheirTopics, tt.name) && !l.beats.stream.Conn().Stat().Limited
 }
 
 // duePolls starts the next poll, if one is due.
@@ -175,7 +170,7 @@ func (r *Replica) checkRumorNeed(ctx context.Context, topics []string) {
 		t.polls.checking = false
 		needed := slices.DeleteFunc(topics, func(topic string) bool { return t.pollsSuffice(t.topics[topic], subscribed[topic]) })
 		value := strings.Join(needed, " ")
-		if !t.beats() || t.disk.fault != nil || value == string(t.members().describedAs(r.self, keyRumors)) {
+		if !t.me.Beating() || t.disk.fault != nil || value == string(t.members().describedAs(r.self, keyRumors)) {
 			return
 		}
 		change := gossipstate.Mutation{Key: keyRumors, Value: []byte(value), Delete: value == ""}
@@ -195,7 +190,7 @@ func (t *loop) pollsSuffice(tt *topicState, subscribed []peer.ID) bool {
 	}
 	served := false
 	for _, l := range t.links {
-		if l.beats != nil && l.beats.Greeted && !(l.takesPolls && slices.Contains(l.beats.theirTopics, tt.name)) {
+		if l.beats != nil && l.beats.Greeted && !(l.takesPolls && slices.Contains(l.beats.TheirTopics, tt.name)) {
 			return false
 		}
 		served = served || l.serves(tt)

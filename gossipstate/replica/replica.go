@@ -208,7 +208,7 @@ func (r *Replica) run(ctx context.Context) error {
 	defer t.partners.release(r)
 	defer func() {
 		t.disk.finishMarks(t.owners())
-		t.disk.close(time.Now(), t.beats(), r.log)
+		t.disk.close(time.Now(), t.me.Beating(), r.log)
 	}()
 	tasks := newTasks(ctx)
 	defer tasks.end()

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/membership"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 )
 
@@ -112,7 +113,7 @@ func TestAPeerThatMissedTheCrashHasAllTopicsOfTheNextLifeAtOnce(t *testing.T) {
 		c.connect(fresh, a)
 		<-fresh.Ready()
 		g := fresh.digest(t, "members", fresh.self).Generation
-		within(t, tickIdle/2, "sooner than fingerprints show it", func() bool { return a.digest(t, "main", fresh.self).Generation == g })
+		within(t, membership.TickIdle/2, "sooner than fingerprints show it", func() bool { return a.digest(t, "main", fresh.self).Generation == g })
 	})
 }
 

@@ -46,7 +46,9 @@ func (r *Replica) validator(tt *topicState) pubsub.ValidatorEx {
 		known := r.established.has(from) && r.established.has(m.GetFrom())
 		if !r.try(r.queue(known), func(t *loop) {
 			now := time.Now()
-			tt.pacer.Waited(now.Sub(arrived), now)
+			if tt.name != wire.Members { // a wave of joins must not slow the other topics down
+				t.meter.RumorWaited(now.Sub(arrived), now)
+			}
 			verdict = t.takeRumor(tt, &v, from)
 		}) {
 			r.counters.one(CountDropped, "queue_full")
@@ -103,7 +105,7 @@ func (t *loop) takeRumor(tt *topicState, v *wire.Verified, from peer.ID) pubsub.
 	}
 	outcome, newer, err := t.receive(tt, v, arrival{from: from, path: "rumor", heard: true}, now)
 	if newer {
-		t.observe(tt, &held, &v.Update().Digest, true, now)
+		tt.observe(&held, &v.Update().Digest, true, now)
 	}
 	if tt.state.Offends(v.Update()) {
 		t.r.counters.one(CountDropped, "not_allowed") // held because it is signed, but hidden and not forwarded
@@ -156,7 +158,7 @@ func (r *Replica) publishOnce(ctx context.Context, tt *topicState, queued time.D
 	var fresh bool
 	if err := r.do(ctx, func(t *loop) {
 		now := time.Now()
-		tt.pacer.Lagged(queued, now)
+		t.meter.Queued(queued, now)
 		u, fresh, wait = t.nextRumor(tt, now)
 	}); err != nil || !fresh {
 		return 0, wait, err

@@ -7,8 +7,6 @@ import (
 	"runtime"
 	"sync/atomic"
 	"time"
-
-	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 )
 
 // runQueueWait returns how long the calling goroutine waits in the Go scheduler's global run queue.
@@ -41,17 +39,4 @@ func (m *runQueueMeter) sample(tasks *tasks, now time.Time) time.Duration {
 		m.running.Store(false)
 	})
 	return wait
-}
-
-// noteLag tells the components that slow down under CPU starvation how late this node runs. The loop's timer was set for due, and queued
-// is the wait in the run queue.
-func (t *loop) noteLag(due time.Time, queued time.Duration, now time.Time) {
-	t.live.Woke(due.Add(-queued), now)
-	if queued >= policy.Starved && !t.r.follows {
-		t.live.Surge() // the mean lag rises too slowly for the first beats that are late
-	}
-	t.polls.Lagged(queued)
-	for _, tt := range t.topics {
-		tt.pacer.Lagged(queued, now)
-	}
 }

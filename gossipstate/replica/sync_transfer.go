@@ -203,7 +203,11 @@ func (s *session) answersTo(t *loop, topic string, wants []wire.Want, once bool)
 		if l := t.links[s.peer]; once && held && l != nil && !l.ShouldSend(topic, &d) {
 			continue
 		}
-		parts, beat := state.Updates(want, s.maxUpdate()), t.me.newestBeat(t.live, topic, want.Owner, time.Now())
+		parts := state.Updates(want, s.maxUpdate())
+		var beat *wire.Beat
+		if topic == wire.Members {
+			beat = t.engine.NewestBeat(want.Owner, time.Now())
+		}
 		if held && len(parts) == 0 && want.Beat > 0 && beat != nil && beat.Index >= want.Beat {
 			parts = []wire.Update{{Signed: signed, Digest: d, Previous: d.Version}}
 		}

@@ -144,7 +144,7 @@ func (c *topicChange) create(t *loop, old *topicState) error {
 
 // reset replaces the state of the topic with an empty one that is not joined.
 func (c *topicChange) reset(t *loop) *topicState {
-	tt := newTopicState(c.r, c.name, t.rng, t.removalLogs)
+	tt := newTopicState(c.r, c.name, t.rng, t.removalLogs, &t.meter)
 	tt.phase = topicLeft
 	t.topics[c.name] = tt
 	return tt
@@ -293,15 +293,4 @@ func (v ownerView) noteGone(member gossipstate.ID, now time.Time) {
 func (v ownerView) goneFrom(member gossipstate.ID, topic string) bool {
 	status := v.live.Status(member)
 	return isGone(status) || (status == liveness.Alive || status == liveness.Suspect) && v.holding(member, topic) == lacks
-}
-
-// outdatedBeats returns one link whose beat stream was opened with other topics, or nil. Only a new stream can name new topics. A late
-// neighbour is not returned, so that it stays monitored.
-func (ls linkSet) outdatedBeats(topics []string, now time.Time) *link {
-	for _, l := range ls {
-		if l.beats != nil && !slices.Equal(l.beats.ourTopics, topics) && !l.beats.Late(now) {
-			return l
-		}
-	}
-	return nil
 }

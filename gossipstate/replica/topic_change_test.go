@@ -66,7 +66,7 @@ func TestJoinTopicFetchesStateAndRenewsBeatStreams(t *testing.T) {
 		require.Equal(t, []string{"k"}, listedKeys(t, b.joinLogs(t), ListOptions{}))
 		time.Sleep(15 * time.Second)
 		var named []string
-		a.inLoop(t, func(l *loop) { named = l.links[b.host.ID()].beats.theirTopics })
+		a.inLoop(t, func(l *loop) { named = l.links[b.host.ID()].beats.TheirTopics })
 		require.Contains(t, named, "logs")
 		require.Zero(t, a.count(CountTransition, "suspect")+b.count(CountTransition, "suspect"))
 	})

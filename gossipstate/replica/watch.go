@@ -230,10 +230,8 @@ func timestamp(ms uint64) time.Time {
 	return time.UnixMilli(int64(ms))
 }
 
-// transitions delivers status changes to the member watchers and the log. The result of every call into the failure detector must be
-// passed here, even if it is empty, so that the loop also checks the detector's other pending output.
+// transitions delivers status changes to the member watchers and the log.
 func (t *loop) transitions(all []liveness.Transition) {
-	t.detector.dirty = true
 	t.partners.stale = t.partners.stale || len(all) > 0
 	for i := range all {
 		t.owners().noteGone(all[i].Owner, all[i].At)

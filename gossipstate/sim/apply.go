@@ -36,6 +36,7 @@ type arrival struct {
 func (p *process) receive(t *topic, v *wire.Verified, a arrival, now time.Time) (
 	outcome gossipstate.Outcome, newer bool, err error,
 ) {
+	p.spend(1, len(v.Update().Entries))
 	owner := v.Update().Digest.Owner
 	if owner == p.node.id && p.me.Published {
 		outcome, err = p.receiveOwn(t, v, a, now)
@@ -125,12 +126,11 @@ func (p *process) tellLiveness(d *wire.Digest, heard, now time.Time) {
 	if p.node.follows {
 		return
 	}
-	transitions, err := p.live.Digest(*d, liveness.Arrival{Heard: heard}, now)
+	transitions, err := p.engine.Updated(d, liveness.Arrival{Heard: heard}, now)
 	if err != nil {
 		p.s.fail("node %d: the member table refused %s: %v", p.node.index, d.Owner, err)
 	}
 	p.transitions(transitions)
-	p.heed(d.Owner, now)
 }
 
 // withdrawBeaten writes tombstones for this node's live entries that a change of another owner has beaten.
@@ -166,10 +166,8 @@ func fold(d *wire.Digest) uint64 {
 	return x
 }
 
-// transitions follows up what the failure detector found. Whatever it is told, what it returns goes here, so that what else it
-// has come up with is looked at.
+// transitions records and checks status changes.
 func (p *process) transitions(all []liveness.Transition) {
-	p.stirred = true
 	for i := range all {
 		p.sawTransition(&all[i])
 	}

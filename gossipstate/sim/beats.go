@@ -1,256 +1,184 @@
-// This file opens and accepts beat streams, as policy.Neighbours decides, and sends and receives their frames.
+// This file drives the membership engine: it carries out its decisions and moves the frames of beat streams.
 
 package sim
 
 import (
 	"time"
 
-	"golang.org/x/time/rate"
-
-	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/membership"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// beatLink is a running beat stream with a neighbour, at one of its sides.
+// beatLink is one side of a running beat stream. It implements membership.Link and receiver.
 type beatLink struct {
-	policy.BeatStream
-	p         *process
-	link      *link
-	stream    *stream
-	helloSent bool
-	talk      liveness.Stream
-	rate      *rate.Limiter // limits the neighbour's frames
-	extra     *rate.Limiter // limits the frames that are sent before the next beat is due
+	membership.Stream
+	p      *process
+	link   *link
+	stream *stream
 }
 
-// openBeats opens beat streams while there are too few.
-func (p *process) openBeats(now time.Time) {
-	if !p.takesPart() {
-		return
-	}
-	for _, peer := range p.neighbours.Open(p.view()) {
-		p.neighbours.Opened() // opening a stream takes no time here
-		l := p.linkTo(peer.Owner)
-		b := p.newBeatLink(l, true)
-		b.stream = l.open(b, (*process).serveBeats)
-		p.sendBeat(l, now)
+func beatsOf(s *membership.Stream) *beatLink { return s.Link.(*beatLink) }
+
+func (b *beatLink) Fingerprint(topic string) uint64 {
+	return b.p.sketch(b.link, topicOf(topic)).Fingerprint()
+}
+
+func (b *beatLink) Polled(topic string, now time.Time) bool {
+	return b.p.topic[topicOf(topic)].pacer.Polling(now)
+}
+
+func (b *beatLink) Omits(string) bool { return false }
+
+// runEngine carries out the engine's pending work.
+func (p *process) runEngine() {
+	for p.engine.Pending() && p.s.violation == nil {
+		ready := p.engine.Ready(p.s.now())
+		p.transitions(ready.Transitions)
+		for _, c := range ready.Counts {
+			p.count(c)
+		}
+		for _, s := range ready.Close {
+			beatsOf(s).close()
+		}
+		for _, owner := range ready.Open {
+			p.engine.Opened() // opening a stream takes no time here
+			if b := p.admitBeats(p.linkTo(owner), true); b != nil {
+				b.stream = b.link.open(b, (*process).serveBeats)
+			}
+		}
+		for _, s := range ready.Send {
+			p.schedule(beatsOf(s).send)
+		}
+		for _, s := range ready.FindPort {
+			s.PortKnown = true
+		}
+		for _, s := range ready.ProbePort {
+			p.probePort(beatsOf(s))
+		}
+		for _, d := range ready.Dial {
+			p.node.Dials++
+			p.reach(p.s.byID[d.Owner], func(answer liveness.Answer) { p.engine.Dialled(d.Owner, answer, p.s.now()) })
+		}
+		if ready.Sign && !p.node.slanders {
+			if ready.Accusations != nil {
+				p.node.Accusations++
+			} else {
+				p.node.Refutations++
+			}
+			p.commitOwn(p.topic[members], ready.Accusations, p.s.now())
+		}
 	}
 }
 
-// dropExcess drops an excess neighbour, if one is due.
-func (p *process) dropExcess() {
-	if peer := p.neighbours.Excess(p.view()); peer != nil {
-		p.endBeats(p.linkTo(peer.Owner), liveness.Released)
+func (p *process) count(c membership.Count) {
+	switch c.Label {
+	case "forged":
+		p.node.BeatsForged++
+	case "asked":
+		p.node.Probes++
+	case "malformed":
+		p.s.fail("node %d holds accusations that do not decode", p.node.index)
 	}
 }
 
-// takesPart reports whether this node beats: it has published, does not leave, and its identity is its own.
-func (p *process) takesPart() bool {
-	return p.me.Published && p.me.Status != wire.Leaving && !p.me.Conflict
+// beatRound ticks the engine whenever this node's beat is due.
+func (p *process) beatRound() {
+	now := p.s.now()
+	p.transitions(p.engine.Tick(now))
+	p.timer(p.engine.NextRound(now).Sub(now), p.beatRound)
 }
 
-func (p *process) newBeatLink(l *link, outbound bool) *beatLink {
-	l.beats = &beatLink{
-		p: p, link: l,
-		rate: rate.NewLimiter(policy.FrameRate, policy.FrameBurst), extra: rate.NewLimiter(policy.ExtraRate, policy.ExtraBurst),
+// admitBeats starts a beat stream on l. It returns nil if the link is gone or the engine does not admit the stream.
+func (p *process) admitBeats(l *link, outbound bool) *beatLink {
+	if !p.has(l) {
+		return nil
 	}
-	l.StartBeats(&l.beats.BeatStream, outbound, p.me.Interval, p.s.now())
-	return l.beats
+	b := &beatLink{p: p, link: l}
+	b.Stream = membership.Stream{Peer: l.Peer, Link: b, Salt: l.salt, Resets: p.s.cfg.Resets}
+	if !p.engine.Admit(&b.Stream, outbound, p.s.now()) {
+		return nil
+	}
+	l.beats = b
+	return b
 }
 
 // serveBeats accepts an inbound beat stream. It returns nil if the stream is refused.
 func (p *process) serveBeats(st *stream) receiver {
-	l := st.linkOf(p)
-	if !p.has(l) || !p.takesPart() || !p.neighbours.Admits(p.view(), l.Peer, false) {
+	b := p.admitBeats(st.linkOf(p), false)
+	if b == nil {
 		return nil
 	}
-	if l.beats != nil {
-		l.beats.stream.reset(l.side)
-	}
-	b := p.newBeatLink(l, false)
 	b.stream = st
-	p.s.after(0, p, func() {
-		if l.beats == b {
-			p.sendBeat(l, p.s.now())
-		}
-	})
 	return b
 }
 
-// scheduleBeats has the next own beat go to every neighbour when it is due.
-func (p *process) scheduleBeats(now time.Time) {
-	next := p.me.T0.Add(time.Duration(p.me.Beat(now)+1) * p.me.Interval).Sub(now)
-	if next <= 0 {
-		next = p.me.Interval // the chain has run out: it may not be renewed
+func (b *beatLink) close() {
+	b.stream.reset(b.link.side)
+	if b.link.beats == b {
+		b.link.beats = nil
+		b.p.unsketch(b.link)
 	}
-	p.s.after(next, p, func() {
-		now := p.s.now()
-		for _, l := range p.links {
-			if l != nil && l.beats != nil {
-				p.sendBeat(l, now)
-			}
-		}
-		p.renewBeats(now)
-		p.scheduleBeats(now)
-	})
 }
 
-// sendBeat sends the next frame to one neighbour.
-func (p *process) sendBeat(l *link, now time.Time) {
-	p.renewBeats(now)
-	b := l.beats
-	var hello *wire.BeatHello
-	if !b.helloSent {
-		hello = &wire.BeatHello{Salt: l.salt, Topics: topicNames[:]}
-		b.helloSent = true
+// send sends the next frame. It renews the beat chain if that is due.
+func (b *beatLink) send() {
+	p, now := b.p, b.p.s.now()
+	if p.me.MustRenew(now) {
+		p.renewChain(now)
+		p.commitOwn(p.topic[members], nil, now)
 	}
-	own := liveness.Own{Chain: p.me.Chain, Beat: p.me.Beat(now)}
-	_, own.Digest, _ = p.topic[members].state.Digest(p.node.id)
-	f := b.talk.Frame(p.live, l.Owner, &own, hello, p.fingerprints(l), now)
+	f := p.engine.Frame(&b.Stream, now)
+	if f == nil {
+		b.ended(false)
+		return
+	}
 	if p.node.replays {
 		f.Beats = p.addOld(f.Beats)
 	}
-	n := b.stream.send(l.side, f, len(wire.MarshalBeatFrame(f)))
 	p.node.Beats++
-	p.node.BeatBytes += uint64(n)
+	p.node.BeatBytes += uint64(b.stream.send(b.link.side, f, len(wire.MarshalBeatFrame(f))))
 }
 
-// fingerprints are those of this node's topics for l.
-func (p *process) fingerprints(l *link) []uint64 {
-	all := make([]uint64, topics) // 0 until their hello: it says nothing
-	if l.beats.Greeted {
-		for i := range all {
-			all[i] = p.sketch(l, i).Fingerprint()
-		}
-	}
-	return all
-}
-
-const (
-	replayed = 8    // old beats in each frame of who replays them
-	maxOld   = 4096 // that it remembers
-)
-
-// addOld puts some of the beats that came beside those that are sent.
-func (p *process) addOld(beats []wire.Beat) []wire.Beat {
-	for range min(replayed, wire.MaxFrameBeats-len(beats)) {
-		if len(p.old) > 0 {
-			beats = append(beats, p.old[p.rng.IntN(len(p.old))])
-		}
-	}
-	return beats
-}
-
-// keep remembers beats to replay.
-func (p *process) keep(beats []wire.Beat) {
-	for _, b := range beats {
-		if len(p.old) < maxOld {
-			p.old = append(p.old, b)
-		} else {
-			p.old[p.rng.IntN(maxOld)] = b
-		}
-	}
-}
-
-// renewBeats signs a new chain before the old one runs out.
-func (p *process) renewBeats(now time.Time) {
-	if p.me.Chain.Left(p.me.Beat(now)) > liveness.ReanchorLeft || p.me.Conflict {
-		return
-	}
-	p.renewChain(now)
-	p.commitOwn(p.topic[members], nil, now)
-}
-
-// receive implements receiver: one frame of a neighbour.
 func (b *beatLink) receive(frame any) {
-	f, p, l := frame.(*wire.BeatFrame), b.p, b.link
-	if l.beats != b {
+	f, p, l, now := frame.(*wire.BeatFrame), b.p, b.link, b.p.s.now()
+	announced := b.announcement(f.Digest)
+	if p.engine.Accept(&b.Stream, f, announced, now) != nil {
+		b.ended(false)
 		return
 	}
-	now := p.s.now()
-	if !b.rate.AllowN(now, 1) {
-		p.neighbourLost(l)
-		return
-	}
-	b.Heard = now
 	if f.Hello != nil {
-		b.begin(f.Hello, now)
+		l.key = reconcile.LinkKey(p.node.id, l.salt, l.Owner, f.Hello.Salt)
 	}
-	if f.Digest != nil && !b.announced(f.Digest, now) {
-		return
+	if announced != nil {
+		// A root mismatch means that entries changed along with the digest. They are then pulled.
+		_, _, _ = p.receive(p.topic[members], announced, arrival{from: l, by: byBeat, heard: true}, now)
 	}
-	b.talk.Lacking(f.Unknown, p.me.Chain)
-	b.compare(b.talk.Fingerprints(f), now)
-	b.takeBeats(f.Beats, now)
-	p.takeProbes(l, f.Probes, now)
-	p.transitions(p.live.Answers(l.Owner, f.Answers, now))
-}
-
-// ended implements receiver.
-func (b *beatLink) ended(bool) {
-	if b.link.beats == b {
-		b.p.neighbourLost(b.link)
+	if p.node.replays {
+		p.keep(f.Beats)
+	}
+	transitions, _, err := p.engine.Receive(&b.Stream, f, now)
+	p.transitions(transitions)
+	if err != nil {
+		b.ended(false)
 	}
 }
 
-// begin takes the neighbour's hello: both salts are known, so fingerprints can be kept.
-func (b *beatLink) begin(hello *wire.BeatHello, now time.Time) {
-	l := b.link
-	b.Greeted = true
-	l.key = reconcile.LinkKey(b.p.node.id, l.salt, l.Owner, hello.Salt)
-	b.p.live.NeighbourUp(l.Owner, now)
-}
+func (b *beatLink) ended(bool) { b.p.engine.Lost(&b.Stream, b.p.s.now()) }
 
-// announced takes the digest that comes before the first beat under its anchor.
-func (b *beatLink) announced(signed *wire.SignedDigest, now time.Time) bool {
-	t := b.p.topic[members]
+// announcement verifies a signed digest and returns it as an update without entries. It returns nil if signed is nil.
+func (b *beatLink) announcement(signed *wire.SignedDigest) (v *wire.Verified) {
+	if signed == nil {
+		return nil
+	}
 	digest, err := wire.UnmarshalDigest(signed.Digest)
 	if err == nil {
-		var v *wire.Verified
-		if v, err = b.p.s.verify(t, &wire.Update{Signed: *signed, Digest: digest, Previous: digest.Version}); err == nil {
-			b.Interval = digest.BeatInterval
-			b.talk.Announced(digest.BeatAnchor)
-			// A root mismatch means that entries changed with the digest: they are pulled.
-			_, _, _ = b.p.receive(t, v, arrival{from: b.link, by: byBeat, heard: true}, now)
-			return true
-		}
+		v, err = b.p.s.verify(b.p.topic[members], &wire.Update{Signed: *signed, Digest: digest, Previous: digest.Version})
 	}
-	b.p.s.fail("node %d announced a digest that does not verify: %v", b.link.peer.index, err)
-	return false
-}
-
-// compare starts a sync when fingerprints have differed for longer than a rumor takes.
-func (b *beatLink) compare(theirs []uint64, now time.Time) {
-	if len(theirs) != topics {
-		return // a frame without a beat
+	if err != nil {
+		b.p.s.fail("node %d announced a digest that does not verify: %v", b.link.peer.index, err)
+		return nil
 	}
-	agrees, confirms, polled := true, true, true
-	for i := range theirs {
-		same := theirs[i] == b.p.sketch(b.link, i).Fingerprint()
-		agrees, confirms = agrees && (same || theirs[i] == 0), confirms && same
-		polled = polled && (same || theirs[i] == 0 || b.p.topic[i].pacer.Polling(now))
-	}
-	b.link.Compared(agrees, confirms)
-	if b.talk.Compared(agrees, b.Interval, now) && (!polled || !b.link.InSession() && b.p.polls.AllowSync(now)) {
-		b.link.WantSync(now)
-	}
-}
-
-// takeBeats gives beats to the failure detector.
-func (b *beatLink) takeBeats(beats []wire.Beat, now time.Time) {
-	if b.p.node.replays {
-		b.p.keep(beats)
-	}
-	for i := range beats {
-		outcome, transitions, err := b.p.live.Beat(b.link.Owner, beats[i], now)
-		b.p.transitions(transitions)
-		if err != nil {
-			b.p.node.BeatsForged++
-		}
-		if outcome == liveness.UnknownAnchor {
-			b.talk.Lacks(beats[i].Anchor)
-		}
-	}
+	return v
 }

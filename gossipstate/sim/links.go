@@ -5,8 +5,6 @@ package sim
 import (
 	"time"
 
-	"golang.org/x/time/rate"
-
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -20,8 +18,6 @@ type linkState struct {
 	sketches [topics]*reconcile.Sketch // created on first use, and kept while a beat stream or a session runs
 	sessions int                       // running sessions
 	beats    *beatLink                 // nil unless a beat stream is running
-	asked    *rate.Limiter             // limits the peer's probes that cause a dial
-	knocked  time.Time                 // last TCP probe after a late beat
 }
 
 // view returns the input of the decisions in package policy.
@@ -43,7 +39,6 @@ func (p *process) connected(e *edge, c *conn, side int) *link {
 	for i := range l.salt {
 		l.salt[i] = byte(p.rng.Uint32())
 	}
-	l.asked = rate.NewLimiter(policy.ProbeRate, policy.ProbeBurst)
 	p.peers.Add(l.Peer)
 	p.syncs.Connected(l.Peer, p.me.Published, p.s.now())
 	p.links[e.at[side]] = l
@@ -54,7 +49,9 @@ func (p *process) disconnected(l *link) {
 	if p.has(l) {
 		p.links[l.conn.edge.at[l.side]] = nil
 		p.peers.Remove(l.Owner)
-		p.neighbourLost(l)
+		if l.beats != nil {
+			l.beats.ended(false)
+		}
 	}
 }
 
@@ -100,4 +97,14 @@ func (p *process) age(owner wire.ID) time.Duration {
 		return p.s.cfg.Liveness.ForgetAfter / 2
 	}
 	return max(0, p.s.now().Sub(heard))
+}
+
+// linkTo is the link to owner, nil when it is not connected.
+func (p *process) linkTo(owner wire.ID) *link {
+	for _, l := range p.links {
+		if l != nil && l.Owner == owner {
+			return l
+		}
+	}
+	return nil
 }

@@ -21,6 +21,7 @@ type sightings struct {
 	reasons  []string // of the first of each, for people
 	dead     []Seen
 	last     map[int]map[liveness.Status]time.Duration // by member: when somebody last found it so
+	excused  map[[2]int]bool                           // observers and members between which there is no path
 	apart    []int                                     // nodes cut off from all others: each side may find the other dead
 }
 
@@ -55,6 +56,7 @@ func (s *sightings) note(seen Seen) {
 	s.last[seen.Member][seen.To] = seen.At
 	by := s.suspects[seen.Member]
 	switch {
+	case s.excused[[2]int{seen.By, seen.Member}]:
 	case slices.Contains(s.apart, seen.By) != slices.Contains(s.apart, seen.Member):
 	case s.ill[seen.Member] || seen.Generation != s.Generation(seen.Member): // of an earlier process
 	case seen.To == liveness.Suspect:

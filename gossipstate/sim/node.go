@@ -11,6 +11,8 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/load"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/membership"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/recovery"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
@@ -32,6 +34,7 @@ type node struct {
 	host     host          // what answers at its address while no process of it runs
 	since    time.Duration // when it was last started or thawed
 	disk     disk
+	costs    CPU
 	said     history // what it signed, by topic
 	lost     bool    // it has lost its store once: what it says may fork
 	slanders bool    // it accuses everybody
@@ -100,21 +103,22 @@ type process struct {
 
 	keeper *keeper.Keeper // of Main; nil before the first tick
 
-	peers      policy.Peers // the connected links, as package policy sees them
-	pulls      *policy.Pulls
-	polls      policy.Polls
-	syncs      *policy.Syncs
-	neighbours *policy.Neighbours
-	admission  *policy.Admission
-	sessions   []*session
+	peers     policy.Peers // the connected links, as package policy sees them
+	pulls     *policy.Pulls
+	polls     policy.Polls
+	syncs     *policy.Syncs
+	engine    *membership.Engine
+	admission *policy.Admission
+	sessions  []*session
 
 	quarantine gossipstate.Quarantine // owners that were forgotten
 
-	dials      *liveness.Dials
-	stirred    bool // the failure detector was told something: see react
-	nextAccuse time.Time
-	slandered  int         // members, so far
-	old        []wire.Beat // beats that came, to replay
+	cpu   runQueue
+	meter load.Meter
+
+	nextSlander time.Time
+	slandered   int         // members, so far
+	old         []wire.Beat // beats that came, to replay
 
 	leaving         *leaving
 	nextMaintenance time.Time
@@ -147,11 +151,11 @@ func (s *Sim) start(n *node) {
 	}
 	p := &process{
 		s: s, node: n, me: policy.Self{ID: n.id}, began: s.clock, rng: rand.New(rand.NewPCG(s.cfg.Seed, uint64(n.index)<<32|n.starts)), live: live,
-		links: make([]*link, len(n.edges)), dials: liveness.NewDials(),
+		links: make([]*link, len(n.edges)),
 	}
 	p.admission = policy.NewAdmission()
 	p.admission.Start(s.now())
-	p.pulls, p.neighbours = policy.NewPulls(p.rng), policy.NewNeighbours(n.id, policy.NeighboursWanted, p.rng)
+	p.pulls, p.polls.Load = policy.NewPulls(p.rng), &p.meter
 	p.syncs = policy.NewSyncs(policy.SyncConfig{
 		Self: n.id, AntiEntropy: s.cfg.AntiEntropy, Neighbours: policy.NeighboursWanted, Follower: n.follows,
 	}, p.rng)
@@ -159,9 +163,16 @@ func (s *Sim) start(n *node) {
 		domain := wire.Domain{Network: Network, Topic: name}
 		p.topic[i] = &topic{
 			index: i, domain: domain, state: gossipstate.New(gossipstate.DefaultConfig(domain)),
-			items: reconcile.NewItems(p.rng), lost: recovery.NewInbox(domain, n.id), pacer: policy.NewPacer(n.id),
+			items: reconcile.NewItems(p.rng), lost: recovery.NewInbox(domain, n.id), pacer: policy.NewPacer(n.id, &p.meter),
 		}
 	}
+	p.engine = membership.New(membership.Node{
+		Self: &p.me, Table: live, Members: p.topic[members].state, Load: &p.meter, Polls: &p.polls,
+		View:       func(time.Time) policy.View { return p.view() },
+		Topics:     func() []string { return topicNames[:] },
+		Connected:  func(owner wire.ID) bool { return p.linkTo(owner) != nil },
+		Neighbours: policy.NeighboursWanted, Follower: n.follows,
+	}, p.rng)
 	n.proc = p
 	p.load()
 	for _, e := range n.edges {
@@ -239,18 +250,15 @@ func (p *process) store(all bool) {
 // tick is what the process looks after all the time.
 func (p *process) tick() {
 	now := p.s.now()
-	p.s.after(p.s.cfg.Tick, p, p.tick)
-	if !p.node.follows {
-		p.transitions(p.live.Tick(now))
+	p.timer(p.s.cfg.Tick, p.tick)
+	p.transitions(p.engine.Tick(now))
+	if p.node.slanders {
+		p.slander(now)
 	}
 	p.keepKeys(now)
 	p.duePolls(now)
 	p.duePulls()
 	p.dueSyncs()
-	p.openBeats(now)
-	p.dropExcess()
-	p.knockLate(now)
-	p.dials.Overdue(now)
 	p.timeouts(now)
 	if now.After(p.nextMaintenance) {
 		p.nextMaintenance = now.Add(policy.MaintainEvery)

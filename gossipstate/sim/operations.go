@@ -109,7 +109,7 @@ func (s *Sim) Leave(node int) {
 		return
 	}
 	p.me.Status = wire.Leaving
-	p.commitOwn(p.topic[members], p.acquitting(), s.now())
+	p.commitOwn(p.topic[members], p.engine.WithdrawAccusations(), s.now())
 	for _, l := range p.links {
 		if l != nil {
 			p.leaving.asked++

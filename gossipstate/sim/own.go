@@ -50,9 +50,8 @@ func (p *process) publishSelf() {
 		}
 	}
 	p.commitOwn(p.topic[members], mutations, now)
-	p.heedAll(now)
-	p.openBeats(now)
-	p.scheduleBeats(now)
+	p.transitions(p.engine.Start(now))
+	p.beatRound()
 	p.renew(now)
 	p.mergeLost(p.topic[mainTopic], now)
 }
@@ -111,6 +110,7 @@ func (p *process) commit(t *topic, mutations []gossipstate.Mutation, now time.Ti
 	if err != nil {
 		return err
 	}
+	p.spend(1, len(mutations))
 	p.checkSigned(t, pending, mutations)
 	p.install(t, pending, now)
 	return nil

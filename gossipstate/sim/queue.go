@@ -6,10 +6,11 @@ import "time"
 
 // event is something that happens at a time of its own.
 type event struct {
-	at  time.Duration // since the start of the run
-	seq uint64        // order among events of one time
-	to  *process      // whose event it is: void once that process is gone. Nil: the network's own
-	do  func()
+	at    time.Duration // since the start of the run
+	seq   uint64        // order among events of one time
+	to    *process      // whose event it is: void once that process is gone. Nil: the network's own
+	do    func()
+	first bool // it does not wait in the run queue of its process
 }
 
 func (e *event) before(other *event) bool {

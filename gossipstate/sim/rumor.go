@@ -37,6 +37,7 @@ func (p *process) publish(t *topic) {
 		t.quiet = p.s.now().Add(t.window.Next(0, 0))
 		return
 	}
+	p.meter.Queued(p.cpu.waited, p.s.now())
 	wait, announce := t.pacer.Release(p.s.cfg.Followers > 0, p.s.now()) // a real node learns of followers from the members topic
 	if wait > 0 {
 		t.quiet = p.s.now().Add(wait)
@@ -130,6 +131,10 @@ func (p *process) rumorCame(from *link, r *rumor, hops int, again bool) {
 		return
 	} else if fresh {
 		p.s.spread.count(hops, p.s.clock-r.at)
+	}
+	p.spend(1, 0) // pubsub verifies its own signature
+	if r.topic != members {
+		p.meter.RumorWaited(p.cpu.waited, p.s.now())
 	}
 	v, err := p.s.verifyRumor(t, r)
 	if err != nil || v.Update().Digest.Owner != r.author.id || v.Update().More {

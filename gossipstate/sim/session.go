@@ -139,7 +139,7 @@ func (p *process) timeouts(now time.Time) {
 	}
 	for _, l := range p.links {
 		if l != nil && l.beats != nil && now.Sub(l.beats.Heard) > policy.BeatTimeout {
-			p.neighbourLost(l)
+			l.beats.ended(false)
 		}
 	}
 }

@@ -158,9 +158,13 @@ func (s *Sim) step() {
 	s.clock = e.at
 	s.events++
 	s.note(uint64(e.at))
-	e.do()
+	if e.to == nil || e.first {
+		e.do()
+	} else {
+		e.to.schedule(e.do)
+	}
 	if e.to.running() {
-		e.to.react()
+		e.to.runEngine()
 	}
 }
 

@@ -79,9 +79,6 @@ func NewNeighbours(self wire.ID, wanted int, rng *rand.Rand) *Neighbours {
 	return &Neighbours{self: self, wanted: wanted, rng: rng}
 }
 
-// Opening returns the number of streams that are being opened.
-func (n *Neighbours) Opening() int { return n.opening }
-
 // Open returns the peers to open a beat stream to now. The caller must call Opened for each when the attempt ends.
 func (n *Neighbours) Open(v View) []*Peer {
 	var peers []*Peer

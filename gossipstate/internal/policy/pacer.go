@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/load"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -38,25 +39,9 @@ const (
 	maxCredit = 8
 )
 
-// A slow or busy machine is saturated below the budget, so the load that it sees may never exceed it. It notices instead that rumors
-// wait for it, and divides its budget by their mean wait in units of strainUnit. All four values are guesses.
-const (
-	strainUnit  = 10 * time.Millisecond
-	maxStrain   = 8
-	strainDecay = 10 * time.Second // time constant; a node that polls gets few rumors to measure
-	strainGain  = 0.125            // weight of one rumor in the mean
-)
-
-// A node that waits long for the CPU receives almost nothing, so it cannot see the load at all. It therefore spaces its own rumors by a
-// multiple of that wait, and counts the wait as strain. The values are guesses.
-const (
-	// Starved is the wait for a CPU from which a node counts as starved. An idle node waits some microseconds.
-	Starved = 125 * time.Millisecond
-
-	lagSpacing    = 16                    // a rumor or a poll waits for a CPU about this often on its way
-	lagStrainUnit = 25 * time.Millisecond // the wait that counts as a strain of 1
-	lagDecay      = time.Second           // time constant
-)
+// lagSpacing is about how often a rumor or a poll waits for a CPU on its way (guess). A node that waits long receives almost nothing, so
+// it cannot see the load at all. It therefore spaces its own rumors by this multiple of the wait.
+const lagSpacing = 16
 
 // These values determine CommitRest. They are guesses, checked with 32 nodes that share two cores.
 const (
@@ -69,13 +54,11 @@ const (
 
 // Thresholds of the load, as multiples of the budget. Nodes start to poll before owners hold rumors back, and stop after they resume.
 const (
-	holdFrom   = 1.25
-	holdUntil  = 1
-	pollFrom   = 1
-	pollUntil  = 0.5
-	surgeFrom  = 0.4 // low, because a node that is flooded sees only part of the load
-	surgeUntil = 0.1
-	maxLoad    = 3 // limits how long the estimate takes to fall after a burst
+	holdFrom  = 1.25
+	holdUntil = 1
+	pollFrom  = 1
+	pollUntil = 0.5
+	maxLoad   = 3 // limits how long the estimate takes to fall after a burst
 )
 
 // writer is what a Pacer knows of an owner that has changed within ActiveFor.
@@ -92,18 +75,15 @@ type writer struct {
 // writers. Above the budget, owners therefore publish only lone changes, and each node fetches the others in batches: see Polls.
 type Pacer struct {
 	self    wire.ID
+	meter   *load.Meter
 	budget  float64 // rumors per second
 	writers map[wire.ID]*writer
 
 	load     float64 // at the time measured; it decays with a time constant of one second
 	measured time.Time
-	strain   float64   // mean wait of rumors, in units of strainUnit
-	lag      float64   // longest recent wait for a CPU, in seconds
 	polledAt time.Time // when a neighbour last polled this node
 	polling  bool
 	holding  bool
-	busy     bool // between surgeFrom and surgeUntil
-	surged   bool // busy has been set since the last call of Surged
 
 	lone      bool      // the unpublished changes of this node began with a lone one
 	heldSince time.Time // when they were first held back; zero if they have not been
@@ -111,8 +91,8 @@ type Pacer struct {
 }
 
 // NewPacer returns the pacer of the node self for a topic without load.
-func NewPacer(self wire.ID) *Pacer {
-	return &Pacer{self: self, budget: DeliveryBudget, writers: map[wire.ID]*writer{}}
+func NewPacer(self wire.ID, meter *load.Meter) *Pacer {
+	return &Pacer{self: self, meter: meter, budget: DeliveryBudget, writers: map[wire.ID]*writer{}}
 }
 
 // Maintain sets the budget for a topic with that many owners, and drops the owners that are no longer active. Call it about once a
@@ -155,15 +135,11 @@ func (p *Pacer) Observe(old, d *wire.Digest, pushed bool, now time.Time) {
 // add brings the load up to date and adds some rumors to it.
 func (p *Pacer) add(rumors float64, now time.Time) {
 	if now.After(p.measured) {
-		passed := now.Sub(p.measured).Seconds()
-		p.load, p.strain, p.measured = p.load*math.Exp(-passed), p.strain*math.Exp(-passed/strainDecay.Seconds()), now
-		p.lag *= math.Exp(-passed / lagDecay.Seconds())
+		p.load, p.measured = p.load*math.Exp(-now.Sub(p.measured).Seconds()), now
 	}
 	p.load = min(p.load+rumors, maxLoad*p.budget)
 	share := p.load / p.budget
-	busy := share > surgeFrom || p.busy && share > surgeUntil+rumors/p.budget
-	p.surged, p.busy = p.surged || busy && !p.busy, busy
-	strained := share * max(1, p.strain)
+	strained := share * p.slowness().Strain(now) // a slow machine is saturated below the budget
 	p.polling = strained > pollFrom || p.polling && strained > pollUntil
 	if now.Sub(p.polledAt) < ActiveFor { // otherwise this node alone is slow, and no other would fetch what it holds back
 		share = strained
@@ -171,30 +147,12 @@ func (p *Pacer) add(rumors float64, now time.Time) {
 	p.holding = share > holdFrom || p.holding && share > holdUntil
 }
 
-// Waited records how long a rumor waited until this node could apply it. It has no effect in a network that is too small to exceed
-// its budget.
-func (p *Pacer) Waited(wait time.Duration, now time.Time) {
-	if p.mayExceedBudget() {
-		p.add(0, now)
-		p.strain += strainGain * (min(float64(wait)/float64(strainUnit), maxStrain) - p.strain)
+// slowness returns the node's meter, or an idle one if the network is too small to exceed its budget.
+func (p *Pacer) slowness() *load.Meter {
+	if DeliveryBudget/p.budget*RumorRate <= p.budget {
+		return &load.Meter{}
 	}
-}
-
-// Lagged records how long this node has just waited for a CPU. Like Waited, it has no effect in a small network.
-func (p *Pacer) Lagged(wait time.Duration, now time.Time) {
-	if wait >= strainUnit && p.mayExceedBudget() {
-		p.add(0, now)
-		p.lag, p.strain = max(p.lag, wait.Seconds()), max(p.strain, min(float64(wait)/float64(lagStrainUnit), maxStrain))
-	}
-}
-
-func (p *Pacer) mayExceedBudget() bool { return DeliveryBudget/p.budget*RumorRate > p.budget }
-
-// Surged reports whether the topic has become busy since the last call, in a network that is large enough to exceed its budget.
-func (p *Pacer) Surged() bool {
-	surged := p.surged
-	p.surged = false
-	return surged && p.mayExceedBudget()
+	return p.meter
 }
 
 // CommitRest returns how long this node's next commit must wait after one that took the given time. It is 0 unless the node polls and
@@ -204,7 +162,7 @@ func (p *Pacer) CommitRest(took time.Duration, now time.Time) time.Duration {
 	if !p.Polling(now) {
 		return 0
 	}
-	return min(restFactor*max(took-quickCommit, p.recentLag()), MaxCommitRest)
+	return min(restFactor*max(took-quickCommit, p.slowness().Lag(now)), MaxCommitRest)
 }
 
 // Polled records that a neighbour has polled this node for the topic.
@@ -259,7 +217,7 @@ func (p *Pacer) Release(needed bool, now time.Time) (wait time.Duration, announc
 	if own := p.writers[p.self]; !p.lone && own != nil {
 		wait = min(holdRecheck, LoneAfter-now.Sub(own.changed))
 		if needed || !p.holding {
-			wait = min(wait, p.spacing()-held)
+			wait = min(wait, p.spacing(now)-held)
 		}
 		if wait > 0 {
 			p.toPolls = p.toPolls || p.holding
@@ -272,18 +230,10 @@ func (p *Pacer) Release(needed bool, now time.Time) (wait time.Duration, announc
 }
 
 // spacing returns for how long changes are held back if they must be published as rumors.
-func (p *Pacer) spacing() time.Duration {
-	if !p.holding && p.recentLag() == 0 {
+func (p *Pacer) spacing(now time.Time) time.Duration {
+	if !p.holding && p.slowness().Lag(now) == 0 {
 		return 0
 	}
 	share := time.Duration(2 * float64(len(p.writers)) / p.budget * float64(time.Second))
-	return min(max(share, lagSpacing*p.recentLag()), PacedMax)
-}
-
-// recentLag returns the longest recent wait for a CPU, or 0 if that is too short to matter.
-func (p *Pacer) recentLag() time.Duration {
-	if p.lag < strainUnit.Seconds() {
-		return 0
-	}
-	return time.Duration(p.lag * float64(time.Second))
+	return min(max(share, lagSpacing*p.slowness().Lag(now)), PacedMax)
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/load"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -17,7 +18,7 @@ type paced struct {
 }
 
 func newPaced(owners int) *paced {
-	p := &paced{Pacer: NewPacer(ownerN(0)), now: time.Unix(1_700_000_000, 0), held: map[int]wire.Digest{}}
+	p := &paced{Pacer: NewPacer(ownerN(0), &load.Meter{}), now: time.Unix(1_700_000_000, 0), held: map[int]wire.Digest{}}
 	p.Maintain(owners, p.now)
 	return p
 }
@@ -121,7 +122,7 @@ func TestANodeForWhichRumorsWaitPollsBelowTheBudget(t *testing.T) {
 	strained := func(owners int, wait time.Duration) *paced {
 		p := newPaced(owners)
 		for range 100 {
-			p.Waited(wait, p.now)
+			p.meter.RumorWaited(wait, p.now)
 			p.run(1, PublishEvery, PublishEvery)
 		}
 		p.Release(false, p.now) // the first change is lone
@@ -159,7 +160,7 @@ func TestARumorThatAPollHasOvertakenIsForwardedOnce(t *testing.T) {
 func TestNeighboursArePolledInTurnAndOneAtATime(t *testing.T) {
 	f := newFixture(5)
 	f.beat(true, f.peer(1), f.peer(2), f.peer(3), f.peer(4))
-	var ps Polls
+	ps := Polls{Load: &load.Meter{}}
 	due := func() *Peer { return ps.Due(f.View, func(p *Peer) bool { return p != f.peer(4) }) }
 	for _, n := range []int{1, 2, 3, 1, 2, 3} {
 		p := due()
@@ -183,26 +184,6 @@ func TestNeighboursArePolledInTurnAndOneAtATime(t *testing.T) {
 	require.Zero(t, ps.Done(failed, false, 0, f.Now.Add(SyncTimeout)), "an unreachable neighbour")
 }
 
-func TestASurgeIsReportedOnceAndAgainAfterAQuietTime(t *testing.T) {
-	for owners, want := range map[int]int{5: 0, 32: 1} {
-		p, now := NewPacer(wire.ID{1}), time.Unix(1000, 0)
-		p.Maintain(owners, now)
-		var version wire.Version
-		for range 2 {
-			surges := 0
-			for i := range 1000 {
-				now, version = now.Add(10*time.Millisecond), version+1
-				p.Observe(&wire.Digest{}, &wire.Digest{Owner: wire.ID{byte(i % owners)}, Generation: 1, Version: version}, true, now)
-				if p.Surged() {
-					surges++
-				}
-			}
-			require.Equal(t, want, surges, "%d owners", owners)
-			now = now.Add(time.Minute)
-		}
-	}
-}
-
 func TestANodeThatWaitsForTheCPUSpacesItsRumorsWithoutSeeingAnyLoad(t *testing.T) {
 	for _, c := range []struct {
 		owners    int
@@ -214,14 +195,14 @@ func TestANodeThatWaitsForTheCPUSpacesItsRumorsWithoutSeeingAnyLoad(t *testing.T
 		{5, time.Minute, 0},
 	} {
 		p := newPaced(c.owners)
-		p.Lagged(c.lag, p.now)
+		p.meter.Queued(c.lag, p.now)
 		p.change(0, 1, true)
 		wait, _ := p.Release(false, p.now)
 		require.Zero(t, wait, "a lone change")
 
 		for held := time.Duration(0); ; held += PublishEvery {
 			p.run(1, PublishEvery, PublishEvery)
-			p.Lagged(c.lag, p.now)
+			p.meter.Queued(c.lag, p.now)
 			if wait, announce := p.Release(false, p.now); wait == 0 {
 				require.InDelta(t, c.want, held, float64(PublishEvery), c)
 				require.False(t, announce, "no poll has delivered the entries")
@@ -237,14 +218,13 @@ func TestANodeThatWaitsForTheCPUSpacesItsRumorsWithoutSeeingAnyLoad(t *testing.T
 }
 
 func TestANodeThatWaitsForTheCPUWaitsLongerForItsPollsAndSyncsLessOften(t *testing.T) {
-	for lag, patience := range map[time.Duration]time.Duration{0: PollPatience, Starved: lagSpacing * Starved, time.Minute: MaxPollPatience} {
+	for lag, patience := range map[time.Duration]time.Duration{0: PollPatience, load.Starved: lagSpacing * load.Starved, time.Minute: MaxPollPatience} {
 		f := newFixture(2)
 		f.beat(true, f.peer(1), f.peer(2))
-		var ps Polls
-		ps.Lagged(lag)
-		require.Equal(t, lag > 0, ps.Starved())
+		ps := Polls{Load: &load.Meter{}}
+		ps.Load.Queued(lag, f.Now)
 		require.NotNil(t, ps.Due(f.View, func(*Peer) bool { return true }))
-		require.Equal(t, f.Now.Add(patience), ps.Next())
+		require.Equal(t, f.Now.Add(patience), ps.Next(f.Now))
 		require.True(t, ps.AllowSync(f.Now))
 		require.False(t, ps.AllowSync(f.Now.Add(4*patience-1)))
 		require.True(t, ps.AllowSync(f.Now.Add(4*patience)))
@@ -258,6 +238,6 @@ func TestCommitsRestOnlyOnASlowNodeThatPolls(t *testing.T) {
 	require.Zero(t, p.CommitRest(quickCommit, p.now))
 	require.Equal(t, restFactor*time.Millisecond, p.CommitRest(quickCommit+time.Millisecond, p.now))
 	require.Equal(t, MaxCommitRest, p.CommitRest(time.Minute, p.now))
-	p.Lagged(20*time.Millisecond, p.now)
+	p.meter.Queued(20*time.Millisecond, p.now)
 	require.InDelta(t, restFactor*20*time.Millisecond, p.CommitRest(0, p.now), float64(time.Microsecond))
 }

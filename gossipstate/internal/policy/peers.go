@@ -37,6 +37,7 @@ type Peer struct {
 
 	Stream       *BeatStream   // nil unless the peer is a neighbour
 	BeatsAt      time.Time     // earliest time to open a beat stream
+	probeLimit   *rate.Limiter // limits its probes that cause a dial
 	beatsBackoff time.Duration // delay after the last attempt to open one
 	lostAt       time.Time     // when its last beat stream ended, unless this node dropped it
 	reserved     time.Time     // a slot is reserved for it until then, because this node dropped its inbound stream
@@ -44,8 +45,11 @@ type Peer struct {
 
 // NewPeer returns the state of a peer that has just connected.
 func NewPeer(owner wire.ID) *Peer {
-	return &Peer{Owner: owner, syncLimit: rate.NewLimiter(SyncRate, SyncBurst)}
+	return &Peer{Owner: owner, syncLimit: rate.NewLimiter(SyncRate, SyncBurst), probeLimit: rate.NewLimiter(ProbeRate, ProbeBurst)}
 }
+
+// AllowProbe reports whether a probe from p may cause a dial now, and counts it if so.
+func (p *Peer) AllowProbe(now time.Time) bool { return p.probeLimit.AllowN(now, 1) }
 
 // Peers is a set of peers, sorted by owner. The zero value is empty.
 type Peers []*Peer

@@ -5,6 +5,7 @@ package policy
 import (
 	"time"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/load"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -28,32 +29,26 @@ const (
 )
 
 // Polls decides when to poll which neighbour. A node asks one neighbour at a time and names the versions that it holds, so each update
-// arrives once. A node that falls behind polls less often and gets larger batches, which cost less for each change. The zero value is
-// ready to use.
+// arrives once. A node that falls behind polls less often and gets larger batches, which cost less for each change. Set Load before use.
 type Polls struct {
+	Load *load.Meter
+
 	latest   *Peer // the neighbour of the newest poll, while that is running
 	next     time.Time
 	answered wire.ID       // the neighbour of the last successful poll
 	took     time.Duration // by that poll
 	nextSync time.Time
-	lag      time.Duration // this node's wait for a CPU
 }
 
-// Lagged records how long this node has just waited for a CPU.
-func (ps *Polls) Lagged(wait time.Duration) { ps.lag = wait }
-
-// Starved reports whether that wait was at least Starved.
-func (ps *Polls) Starved() bool { return ps.lag >= Starved }
-
 // patience returns how long a running poll delays the next one.
-func (ps *Polls) patience() time.Duration {
-	return min(max(PollPatience, lagSpacing*ps.lag), MaxPollPatience)
+func (ps *Polls) patience(now time.Time) time.Duration {
+	return min(max(PollPatience, lagSpacing*ps.Load.Lag(now)), MaxPollPatience)
 }
 
 // Next returns the earliest time of the next poll.
-func (ps *Polls) Next() time.Time {
+func (ps *Polls) Next(now time.Time) time.Time {
 	if ps.latest != nil {
-		return ps.latest.polledAt.Add(ps.patience())
+		return ps.latest.polledAt.Add(ps.patience(now))
 	}
 	return ps.next
 }
@@ -61,7 +56,7 @@ func (ps *Polls) Next() time.Time {
 // Due returns the neighbour to poll now, or nil: of those that satisfy ok, the one that was polled longest ago. The caller must run
 // the poll and report it to Done.
 func (ps *Polls) Due(v View, ok func(*Peer) bool) *Peer {
-	if v.Now.Before(ps.Next()) {
+	if v.Now.Before(ps.Next(v.Now)) {
 		return nil
 	}
 	var due *Peer
@@ -116,6 +111,6 @@ func (ps *Polls) AllowSync(now time.Time) bool {
 	if now.Before(ps.nextSync) {
 		return false
 	}
-	ps.nextSync = now.Add(PolledSyncEvery / PollPatience * ps.patience())
+	ps.nextSync = now.Add(PolledSyncEvery / PollPatience * ps.patience(now))
 	return true
 }

@@ -27,6 +27,15 @@ type Self struct {
 // Writable reports whether the process may sign changes.
 func (s *Self) Writable() bool { return s.Published && !s.Conflict }
 
+// Beating reports whether the process sends beats: it may sign changes and is not leaving.
+func (s *Self) Beating() bool { return s.Writable() && s.Status != wire.Leaving }
+
+// MustRenew reports whether the process must sign a new beat chain: before the old one runs out, and after the wall clock was set,
+// because neighbours learn of that only from the chain.
+func (s *Self) MustRenew(now time.Time) bool {
+	return s.Writable() && (s.Chain.Left(s.Beat(now)) <= liveness.ReanchorLeft || s.ClockSet(now))
+}
+
 // Publish marks the start of the process's writes. The caller then makes the first chain with RenewChain.
 func (s *Self) Publish(interval time.Duration) {
 	s.Interval, s.First, s.Published = interval, s.Generation, true

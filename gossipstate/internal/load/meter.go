@@ -1,0 +1,105 @@
+// Package load turns measured delays into how late this node runs. It is pure.
+//
+// Only waits enter a Meter. A rate of writes is not a delay: a fast machine is idle at a rate that saturates a slow one. All readings
+// are neutral while there is CPU time to spare. They differ in how long they remember:
+//
+//	reading  memory    purpose
+//	Lag      1 s       spacing rumors, commits and polls, which must speed up again as soon as the CPU is free
+//	Strain   10 s      choosing polls over rumors, which removes the very waits that were measured
+//	Grace    a minute  failure detection, which must also wait for the queues of other nodes to drain
+package load
+
+import (
+	"math"
+	"time"
+)
+
+// All values are guesses, checked with 32 to 128 nodes that share two cores.
+const (
+	// Busy is the shortest wait that matters. An idle node waits some microseconds.
+	Busy = 10 * time.Millisecond
+	// Starved is the wait for a CPU from which a node counts as starved.
+	Starved = 125 * time.Millisecond
+	// MaxGrace bounds Grace, so that a node that is always starved still detects failures.
+	MaxGrace = 30 * time.Second
+
+	lagDecay = time.Second // this and the other decay times are time constants
+
+	maxStrain   = 8
+	strainUnit  = 25 * time.Millisecond // the wait for a CPU that counts as a strain of 1
+	strainGain  = 0.125                 // weight of one rumor
+	strainDecay = 10 * time.Second
+
+	// One timer counts as at most timerCap late for at most timerSpan, so that a single pause is not mistaken for starvation.
+	timerCap  = 500 * time.Millisecond
+	timerSpan = time.Second
+	meanRise  = 8 * time.Second
+	meanDecay = 32 * time.Second
+	tolerated = timerCap / (meanRise / timerSpan) // what a single pause adds to the mean
+	graceGain = 128                               // how often a beat may have to wait behind other work
+)
+
+// Meter measures how late one process runs. The zero Meter is that of an idle process. It is not safe for concurrent use.
+type Meter struct {
+	lag    float64 // in seconds, at the time at
+	strain float64 // at the time at
+	at     time.Time
+
+	mean time.Duration // delay of timers, including the wait for a CPU
+	woke time.Time
+}
+
+// Woke records that a timer for due fired at now, when work waited for a CPU for the time queued. Call it at least once a second.
+func (m *Meter) Woke(due time.Time, queued time.Duration, now time.Time) {
+	m.Queued(queued, now)
+	off, over := min(max(now.Sub(due)+queued, 0), timerCap)-m.mean, meanDecay
+	if off > 0 {
+		over = meanRise
+	}
+	m.mean, m.woke = m.mean+off*min(max(now.Sub(m.woke), 0), timerSpan)/over, now
+	if queued >= Starved { // the mean rises too slowly for the first beats that are late
+		m.mean = max(m.mean, Starved)
+	}
+}
+
+// Queued records a wait for a CPU between two timers.
+func (m *Meter) Queued(wait time.Duration, now time.Time) {
+	if wait >= Busy {
+		m.advance(now)
+		m.lag, m.strain = max(m.lag, wait.Seconds()), max(m.strain, min(float64(wait)/float64(strainUnit), maxStrain))
+	}
+}
+
+// RumorWaited records how long a received rumor waited until it could be applied.
+func (m *Meter) RumorWaited(wait time.Duration, now time.Time) {
+	m.advance(now)
+	m.strain += strainGain * (min(float64(wait)/float64(Busy), maxStrain) - m.strain)
+}
+
+func (m *Meter) advance(now time.Time) {
+	if now.After(m.at) {
+		m.lag, m.strain, m.at = m.decayed(m.lag, lagDecay, now), m.decayed(m.strain, strainDecay, now), now
+	}
+}
+
+func (m *Meter) decayed(value float64, decay time.Duration, now time.Time) float64 {
+	if value == 0 {
+		return 0
+	}
+	return value * math.Exp(-max(now.Sub(m.at), 0).Seconds()/decay.Seconds())
+}
+
+// Lag returns the longest recent wait for a CPU, or 0 if that is below Busy.
+func (m *Meter) Lag(now time.Time) time.Duration {
+	if lag := time.Duration(m.decayed(m.lag, lagDecay, now) * float64(time.Second)); lag >= Busy {
+		return lag
+	}
+	return 0
+}
+
+// Strain returns the factor, from 1 to 8, by which recent waits exceed those of a node that keeps up.
+func (m *Meter) Strain(now time.Time) float64 { return max(1, m.decayed(m.strain, strainDecay, now)) }
+
+// Grace returns how late beats may be because this node is starved, from 0 to MaxGrace. It is at least 8 s after a wait of Starved,
+// and returns to 0 within 70 s after the starvation ends.
+func (m *Meter) Grace() time.Duration { return min(max(m.mean-tolerated, 0)*graceGain, MaxGrace) }
