@@ -118,7 +118,7 @@ func (t *Table) suspicionCause(m *member, now time.Time) cause {
 		return none
 	case m.arrivals != nil:
 		if m.status == Alive {
-			silence -= t.jitter(m) + t.healthAllowance(m)
+			silence -= t.jitter(m)
 			phi = m.arrivals.phi(silence)
 		}
 		if phi >= t.cfg.PhiSuspect && silence > MissedBeats*t.interval(m) {
@@ -151,7 +151,6 @@ func (t *Table) nearlyOverdue(m *member, now time.Time) bool {
 		return false
 	}
 	_, silence := t.phi(m, now)
-	silence -= t.healthAllowance(m)
 	return m.arrivals.phi(silence) >= t.cfg.PhiSuspect/2 && silence > (MissedBeats-1)*t.interval(m)
 }
 
@@ -219,8 +218,8 @@ func (t *Table) hasQuorum(m *member, c cause, now time.Time) bool {
 // If m is already suspect because of silence, other nodes add their accusations only once the suspicion has lasted as
 // long as a quorum needs to declare m dead. This avoids a race between the last accusation and its refutation: a node
 // that confirms has found m silent throughout, and has just probed it. It also saves traffic, because most suspicions
-// end sooner and every accusation is sent to all members. Under CPU starvation both kinds of accusation are delayed:
-// see Grace.
+// end sooner and every accusation is sent to all members. A starved node may miss the answer to a redial,
+// so it waits for the beats to be overdue as well.
 func (t *Table) accuseAt(m *member, c cause) time.Time {
 	isRefused := func(c accusationEntry) bool { return c.Refused }
 	switch {
@@ -228,8 +227,8 @@ func (t *Table) accuseAt(m *member, c cause) time.Time {
 		return time.Time{}
 	case m.status == Suspect && m.suspicion != nil:
 		return t.confirmAt(m)
-	case m.status == Alive && t.Grace() > 0:
-		return m.silentSince.Add(MissedBeats*t.interval(m) + t.jitter(m) + t.Grace())
+	case m.status == Alive && c == unanswered && t.grace > 0:
+		return m.silentSince.Add(MissedBeats*t.interval(m) + t.jitter(m))
 	default:
 		return time.Time{}
 	}
@@ -237,7 +236,7 @@ func (t *Table) accuseAt(m *member, c cause) time.Time {
 
 // confirmAt returns the time at which the suspicion of m is due for confirmation.
 func (t *Table) confirmAt(m *member) time.Time {
-	return m.suspected.Add(max(t.cfg.SuspicionMin, (MissedBeats-1)*m.digest.BeatInterval) + m.digest.BeatInterval + t.Grace())
+	return m.suspected.Add(t.verdictTimeout(m, false))
 }
 
 // accuse adds m to this node's accusations. It returns false if the list is full and no entry can be evicted.
@@ -308,10 +307,9 @@ func (t *Table) withdrawAll() {
 
 // isMonitor reports whether this node is a designated monitor of m: one of the MaxQuorum live members with the highest
 // H(member | m | anchor of m). The monitors may be dead themselves, so their number doubles with each background period
-// that passes without a quorum. Grace is not counted in that time, because the monitors are as likely to be waiting it
-// out as this node is.
+// that passes without a quorum.
 func (t *Table) isMonitor(m *member, overdue time.Duration) bool {
-	monitors := MaxQuorum << min(max(overdue-t.Grace(), 0)/t.period, 16)
+	monitors := MaxQuorum << min(max(overdue, 0)/t.period, 16)
 	seed := rankSeed(m)
 	ownRank := rank(t.self, seed)
 	for _, other := range t.order {

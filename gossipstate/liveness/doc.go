@@ -91,127 +91,53 @@
 // suspect and dead like any other indirectly monitored member. A death that was declared before this process started is
 // not judged again: see Table.Deaths and Table.Synced.
 //
+// # The observation clock
+//
+// Silence counts only while this node could have heard. The time of silences, probes and suspicions stands still while
+// the process is paused, and runs slowly while it is starved of CPU: see Table.Grace. It keeps running on a node that
+// hears no neighbour, or the last node of a network would never declare the others dead.
+//
 // # Rules that delay an accusation or a verdict
 //
-// Rules 1 to 14 delay an accusation by this node, and rules 15 to 27 delay a dead verdict. "Period" is the background
-// period, and "catch-up" is the lesser of that and MaxCatchUp (30 s). Rule 21 may be followed by rule 20, so a
-// verdict can be delayed by two catch-up times in a row.
+// Each rule names its test, and the scenarios of BenchmarkScenarios in package sim that get worse without it. "Period"
+// is the background period, and the catch-up time is the lesser of that and MaxCatchUp.
 //
-//	#   trigger                           effect                                      bound
-//	--  --------------------------------  ------------------------------------------  ------------------------
-//	1   A member is silent.               Not accused for MissedBeats expected        3 intervals by default
-//	                                      intervals, nor below PhiSuspect.
-//	    test: TestNeighbours, TestIndirectlyMonitoredMembers
+//  1. The observation clock, described above. (TestANodeThatSleptAccusesNobody; sim: sudden overload, starvation)
+//  2. A silent member is not accused for MissedBeats expected intervals, nor below PhiSuspect. (TestNeighbours)
+//  3. Phi grows more slowly for a neighbour with irregular beats, up to 10 intervals in all. (TestPhi; sim: heavy loss)
+//  4. An indirectly monitored member is left to 3 monitors, whose number doubles each period. (TestRanks; sim: short
+//     pauses)
+//  5. The first accuser waits for a jitter. Its window grows from 200 ms to 2 s with duplicate accusations.
+//     (TestJitterAvoidsADuplicateAccusation)
+//  6. An accuser first dials, and probes through up to MaxVia neighbours, for ProbeTimeout. (TestOwnAccusations; sim:
+//     heavy loss)
+//  7. A probe that no peer answers is extended once. (TestTranscripts; sim: heavy loss)
+//  8. A member that a probe reaches gets MissedBeats more intervals, up to MaxReprieves times in a row.
+//     (TestOwnAccusations; sim: heavy loss)
+//  9. The first accuser confirms, and others accuse, only after the suspicion timeout.
+//     (TestTheFirstAccuserConfirmsLater; sim: short pauses)
+//  10. An accusation that cites a newer beat restarts the suspicion. (TestANewerBeatInAnAccusationRestartsTheSuspicion)
+//  11. Beyond MaxAccusations, a new accusation waits until one is refuted or its member has been dead for a period.
+//     (TestOwnAccusations)
+//  12. The suspicion timeout is SuspicionMin plus one beat interval, and at least 3 intervals. Without the added
+//     interval, a pause of 4 s can end in a false death. (TestVerdicts)
+//  13. RefusedTimeout applies only if this node's own dial is refused too. (TestFastPathNeedsALocalRefusal)
+//  14. A new accuser does not count towards the quorum for Probation. (TestVerdicts)
+//  15. An accuser with 8 premature accusations within Probation is ignored for Probation.
+//     (TestPrematureAccusersAreIgnored; sim: false accusers)
+//  16. Other suspects count in n until their own timeout, which keeps the quorum up.
+//     (TestAQuorumIsTheLiveMembersOrThree)
+//  17. After this node starts or regains two neighbours, indirectly monitored members stay suspect for the catch-up
+//     time. (TestCatchUpAfterStart, TestCatchUpAfterPartition)
+//  18. While syncs deliver many digests, suspects stay suspect for up to the catch-up time.
+//     (TestSyncBacklogDelaysVerdicts)
+//  19. A quorum that forms late restarts the timeout, up to the catch-up time. (TestALateQuorumRestartsTheTimeout)
+//  20. An accuser that was dead does not count towards the quorum for the catch-up time.
+//     (TestAPartitionedAccuserDoesNotCountAtOnce)
+//  21. In this node's first Probation, a verdict waits for an unverified beat that may refute it.
+//     (TestARefutationWaitsUntilItCanBeChecked)
 //
-//	2   A neighbour's beats arrive        Phi grows more slowly.                      10 signed intervals in
-//	    irregularly.                                                                  all, by default
-//	    test: TestASilentMemberIsSuspectThenDead
-//
-//	3   No beat of an indirectly          Its silence is reduced by the time to       0.5 s per member of the
-//	    monitored member's chain is       verify all first beats within one source's  table
-//	    verified yet.                     HashRate.
-//	    test: TestIndirectlyMonitoredMembers
-//
-//	4   This node is not a designated     It leaves the accusation to the 3           log2(members/3) periods,
-//	    monitor of a member.              monitors, whose number doubles each         rounded up
-//	                                      period.
-//	    test: TestRanks, TestAHubThatDiesWithItsLeavesIsFoundDead
-//
-//	5   This node would be the first to   It waits for a jitter, whose window grows   window of 200 ms to 2 s
-//	    accuse a silent neighbour.        with duplicate accusations.
-//	    test: TestJitterAdaptsToPropagationDelay
-//
-//	6   This node is about to accuse.     It first probes through up to MaxVia        ProbeTimeout (700 ms)
-//	                                      neighbours, and dials. It waits while       scaled by rule 17, or
-//	                                      MaxProbes are queued.                       the end of rule 1
-//	    test: TestTranscripts
-//
-//	7   No peer answers a probe of two    The probe is extended.                      ProbeTimeout, once
-//	    or more parts.
-//	    test: TestTranscripts
-//
-//	8   A probe reaches the member.       It gets MissedBeats more intervals.         MaxReprieves (3) times
-//	                                                                                  in a row
-//	    test: TestOwnAccusations
-//
-//	9   The local health score (Ill) is   A neighbour may miss Ill times as many      9 intervals in all
-//	    2 or 3.                           beats.
-//	    test: TestRepeatedPausesDelayAccusations
-//
-//	10  This node's timers fire late.     Accusations and confirmations wait for      MaxGrace (30 s)
-//	                                      Grace, unless a port refused.
-//	    test: TestAStarvedNodeProbesAndAccusesLater, TestAStarvedNodeConfirmsLater
-//
-//	11  This process was paused.          All silences, probes and suspicions are     the length of the pause
-//	                                      shifted, so verdicts are delayed too.
-//	    test: TestANodeThatSleptAccusesNobody, TestAPauseMovesSuspicionsAndProbes
-//
-//	12  A member is suspect because of    The first accuser confirms, and others      max(SuspicionMin, 2 beat
-//	    silence.                          accuse, only once the suspicion has         intervals) + 1 interval
-//	                                      lasted.
-//	    test: TestTheFirstAccuserConfirmsLater, TestInitialAccusationsDoNotKill
-//
-//	13  Another accusation cites a newer  The suspicion restarts. This node's         once per genuine beat
-//	    beat.                             accusation must be confirmed again, or is
-//	                                      withdrawn.
-//	    test: TestANewerBeatInAnAccusationRestartsTheSuspicion, TestAnAccusationThatRefutesTheOwnOneStandsAlone
-//
-//	14  This node's list holds            A new accusation waits for a free entry.    until one is refuted, or
-//	    MaxAccusations (64).                                                          dead for a period
-//	    test: TestOwnAccusations
-//
-//	15  A member becomes suspect.         The timeout is SuspicionMin + 1 beat        3.2 s by default
-//	                                      interval, and at least 3 intervals.
-//	    test: TestVerdicts
-//
-//	16  Fewer than 3 accusers count.      The timeout is multiplied by 1.5 for one    factor 1.5
-//	                                      accuser and 1.2 for two.
-//	    test: TestTimeoutScalesWithAccusersAndHealth
-//
-//	17  The local health score is above   Timeouts are multiplied by 1 + Ill/2.       factor 2.5
-//	    0.
-//	    test: TestTimeoutScalesWithAccusersAndHealth
-//
-//	18  This node's timers fire late.     Twice Grace is added to the timeout,        60 s
-//	                                      except to RefusedTimeout.
-//	    test: TestAStarvedNodeJudgesLater
-//
-//	19  A quorum reports a refused port,  RefusedTimeout does not apply. The dial is  the normal timeout
-//	    but this node's dial is not       made once per Probation, and is
-//	    refused.                          rate-limited.
-//	    test: TestFastPathNeedsALocalRefusal
-//
-//	20  This node starts, gets its first  Indirectly monitored members stay suspect,  catch-up
-//	    neighbour, or regains two         unless the quorum reports a refused port.
-//	    neighbours after a long silence.
-//	    test: TestCatchUpAfterStart, TestCatchUpAfterPartition
-//
-//	21  Syncs deliver many digests.       All suspects stay suspect, unless           catch-up
-//	                                      RefusedTimeout applies.
-//	    test: TestSyncBacklogDelaysVerdicts
-//
-//	22  A quorum forms more than          The timeout restarts, unless the quorum     catch-up, from the start
-//	    SuspicionMin after the timeout.   reports a refused port.                     of the suspicion
-//	    test: TestALateQuorumRestartsTheTimeout
-//
-//	23  An accuser was recently dead.     It does not count towards the quorum,       catch-up
-//	                                      unless it reports a refused port.
-//	    test: TestAPartitionedAccuserDoesNotCountAtOnce
-//
-//	24  An accuser is new.                It raises suspicion, but does not count     Probation (1 min)
-//	                                      towards the quorum.
-//	    test: TestVerdicts
-//
-//	25  The next beats refute 8           Its accusations are ignored.                Probation
-//	    accusations of one accuser
-//	    within Probation.
-//	    test: TestPrematureAccusersAreIgnored
-//
-//	26  A beat that may refute the        The verdict waits, but only in this node's  30 s per beat, Probation
-//	    accusations awaits verification.  first Probation.                            in all
-//	    test: TestARefutationWaitsUntilItCanBeChecked
-//
-//	27  Few members are alive, and        Those suspects still count in n, which      their own timeout
-//	    others are suspect.               keeps the quorum up.
-//	    test: TestAQuorumIsTheLiveMembersOrThree
+// Rules 17 to 21 matter in large networks, where a refutation can wait behind hundreds of digests. Each prevents false
+// deaths that were seen among 1,000 simulated nodes; runs with up to 200 nodes have not needed them. A refused port is
+// exempt from rules 17, 19 and 20, and RefusedTimeout from rule 18.
 package liveness

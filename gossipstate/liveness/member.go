@@ -125,7 +125,7 @@ type member struct {
 	owner       wire.ID
 	status      Status
 	cause       cause       // cause of this node's own suspicion or accusation, if any
-	silentSince time.Time   // time of the newest proof of life or of first sight; shifted by pauses of this process
+	silentSince time.Time   // time of the newest proof of life or of first sight; see postpone
 	suspicion   *suspicion  // nil if it is not accused
 	probe       *probeState // nil if it is not being probed
 	arrivals    *arrivals   // nil if it is not directly monitored
@@ -154,8 +154,8 @@ type member struct {
 	lostAt        uint32    // with redialCause: the newest beat that it can have sent before the connection broke
 	refuses       bool      // its port has refused this node's own dial since the newest proof of life
 	checkAt       time.Time // earliest time to verify a reported refusal: see checkPort
-	suspected     time.Time // start of the suspicion; shifted by pauses of this process
-	noQuorumAt    time.Time // when the suspicion last lacked a quorum; shifted likewise: see lateQuorumDelay
+	suspected     time.Time // start of the suspicion; see postpone
+	noQuorumAt    time.Time // when the suspicion last lacked a quorum: see lateQuorumDelay
 	reprieveUntil time.Time // it answered a dial, and is not accused before this time
 	reprieves     int       // number of such reprieves since the newest proof of life
 	unlisted      bool      // this node would accuse it, but the accusation list is full

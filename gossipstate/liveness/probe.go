@@ -48,13 +48,13 @@ type probeState struct {
 	awaiting []wire.ID // peers that have not answered yet; this node's ID stands for its own dial
 	asked    int
 	refused  bool
-	counted  bool // already counted in the local health score
+	extended bool
 }
 
 func (p *probeState) failed(now time.Time) bool { return len(p.awaiting) == 0 || !now.Before(p.until) }
 
 // Probes returns and clears the queue of probes to send, oldest first and at most MaxProbes. Call it after every Tick,
-// NeighbourDown and Accuses, because unanswered probes worsen the local health score.
+// NeighbourDown and Accuses.
 func (t *Table) Probes() []Probe {
 	all := t.probes
 	t.probes = nil
@@ -69,7 +69,7 @@ func (t *Table) startProbe(m *member, c cause, now time.Time) {
 	p := Probe{
 		Owner: m.owner, Via: t.via(m), Dial: c != refused && c != unanswered,
 		Question: wire.BeatProbe{Owner: m.owner, Anchor: m.digest.BeatAnchor.Name(), Index: m.verifier.index},
-		Deadline: now.Add(t.health.scale(ProbeTimeout)),
+		Deadline: now.Add(ProbeTimeout),
 	}
 	if c == none { // wait for the last beat that m may miss
 		if last := m.silentSince.Add(m.arrivals.silence(t.cfg.PhiSuspect)); last.After(p.Deadline) {
@@ -147,26 +147,19 @@ func (t *Table) Probed(owner, via wire.ID, answer Answer, now time.Time) []Trans
 	if answer == Reached && m.reprieves < MaxReprieves && m.redialCause != refused {
 		m.probe, m.reprieves = nil, m.reprieves+1
 		m.reprieveUntil = now.Add(MissedBeats * t.interval(m))
-		t.health.improve(now)
 		return nil
-	}
-	if len(m.probe.awaiting) == 0 {
-		m.probe.counted = true
-		t.health.improve(now)
 	}
 	return t.maybeAccuse(m, now)
 }
 
 // extendUnanswered extends a probe, once, if no peer has answered it, not even a live neighbour, and reports whether it
-// did so. This worsens the local health score, because this node may be the unreachable one. The extension also helps
-// in networks where all answers are slow.
+// did so. This node may be the unreachable one, or all answers may be slow.
 func (t *Table) extendUnanswered(m *member, now time.Time) bool {
 	p := m.probe
-	if p.counted || p.asked < 2 || len(p.awaiting) < p.asked {
+	if p.extended || p.asked < 2 || len(p.awaiting) < p.asked {
 		return false
 	}
-	t.health.worsen(now)
-	p.counted, p.until = true, now.Add(ProbeTimeout)
+	p.extended, p.until = true, now.Add(ProbeTimeout)
 	return true
 }
 

@@ -201,8 +201,7 @@ func TestASilentMemberIsSuspectThenDead(t *testing.T) {
 		for w.status(a) == "suspect" {
 			w.run(tick)
 		}
-		timeout := max(2500*time.Millisecond+step, 3*step) * 3 / 2 // of two nodes
-		timeout += timeout * time.Duration(w.table.Ill()) / 2
+		timeout := max(2500*time.Millisecond+step, 3*step)
 		require.Equal(t, "dead", w.status(a))
 		require.GreaterOrEqual(t, w.now.Sub(suspectAt), timeout)
 		require.Less(t, w.now.Sub(suspectAt), timeout+tick)

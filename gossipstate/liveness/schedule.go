@@ -94,7 +94,7 @@ func (a timerHeap) dueBelow(list []*member, i int, now time.Time) []*member {
 // MustSign afterwards to collect any resulting work.
 func (t *Table) Tick(now time.Time) []Transition {
 	now = t.observe(now)
-	t.health.tick(now)
+	t.discountStarvation(now)
 	if t.timersStale {
 		t.timersStale = false
 		for _, m := range t.order {

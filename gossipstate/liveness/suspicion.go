@@ -215,9 +215,8 @@ func (t *Table) renewOwn(m *member, before Proof) {
 	}
 	c.Last, c.Preimage, t.listDirty = m.proof(), m.verifier.preimage, true
 	if !c.Refused {
-		// Another node's accusation is already published, so this one can wait. Grace is left out of the deadline,
-		// because the allowance may end sooner or a connection may be refused.
-		c.Early, c.publishBy = true, t.confirmAt(m).Add(-t.Grace())
+		// Another node's accusation is already published, so this one can wait.
+		c.Early, c.publishBy = true, t.confirmAt(m)
 	}
 }
 
@@ -273,7 +272,6 @@ func (t *Table) strike(c *accusationEntry, m *member, now time.Time) {
 	t.counters.AccusationsEarly++
 	by := c.by
 	if by.owner == t.self {
-		t.health.worsen(now)
 		return
 	}
 	if now.Sub(by.strikesSince) > Probation {

@@ -54,7 +54,7 @@ type Table struct {
 	forgetAt    time.Time     // no member can be forgotten before this time
 	counters    Counters
 	last        time.Time // time of the latest input
-	health      localHealth
+	ticked      time.Time // time of the latest Tick
 	grace       time.Duration
 	meter       load.Meter // fed by Woke and Surge
 	woke        time.Time  // latest call of Woke
@@ -143,6 +143,7 @@ func New(cfg Config, self wire.ID, now time.Time) (*Table, error) {
 		sources:      map[wire.ID]source{},
 		suspicions:   map[wire.ID]*suspicion{},
 		period:       cfg.backgroundPeriod(0),
+		ticked:       now,
 		last:         now,
 		started:      now,
 		backlog:      now,

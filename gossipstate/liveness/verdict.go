@@ -69,22 +69,21 @@ func (t *Table) quorum(m *member, now time.Time) int {
 // timedOut reports whether the suspect m would be dead if it had enough accusers.
 func (t *Table) timedOut(m *member, now time.Time) bool {
 	n := t.tally(m, now)
-	return n.counted > 0 && now.Sub(m.suspected) >= t.verdictTimeout(m, n.counted, n.refused == n.counted)
+	return n.counted > 0 && now.Sub(m.suspected) >= t.verdictTimeout(m, n.refused == n.counted)
 }
 
-// verdictTimeout returns how long m stays suspect before it is declared dead: see suspicionTimeout. The base is
-// SuspicionMin if its port refuses connections. Otherwise one beat interval is added, because the silence may have
-// begun an interval before m stopped. The base is at least MissedBeats intervals, and twice Grace is added to the
-// result. If the whole quorum and this node were refused, RefusedTimeout may apply instead: see fastPath.
-func (t *Table) verdictTimeout(m *member, count int, refused bool) time.Duration {
+// verdictTimeout returns how long m stays suspect before it is declared dead. That is SuspicionMin if its port refuses
+// connections. Otherwise one beat interval is added, because the silence may have begun an interval before m stopped. The
+// result is at least MissedBeats intervals, unless RefusedTimeout applies: see fastPath.
+func (t *Table) verdictTimeout(m *member, refused bool) time.Duration {
 	if refused && t.fastPath(m) {
-		return t.health.scale(RefusedTimeout)
+		return RefusedTimeout
 	}
-	low := t.cfg.SuspicionMin
+	timeout := t.cfg.SuspicionMin
 	if !refused {
-		low += m.digest.BeatInterval
+		timeout += m.digest.BeatInterval
 	}
-	return t.health.scale(suspicionTimeout(max(low, MissedBeats*m.digest.BeatInterval), count)) + 2*t.Grace()
+	return max(timeout, MissedBeats*m.digest.BeatInterval)
 }
 
 // judge derives the status of m from the accusations against it.
@@ -110,7 +109,7 @@ func (t *Table) judge(m *member, now time.Time) []Transition {
 	if n.counted < need {
 		m.noQuorumAt = now
 	}
-	timeout := t.verdictTimeout(m, n.counted, refused)
+	timeout := t.verdictTimeout(m, refused)
 	timeout = max(timeout, t.catchUpDelay(m, refused), t.lateQuorumDelay(m, timeout, refused))
 	if m.status == Alive {
 		return t.setStatus(m, Suspect, t.describeSuspicion(m, n, need, timeout, now), now)
@@ -161,41 +160,12 @@ func (t *Table) MustSign(now time.Time) bool {
 	if m == nil || m.status != Alive || now.Before(t.nextSignAt) {
 		return false
 	}
-	if t.tally(m, now).counted > 0 {
-		t.health.worsen(now)
-	} else if !t.anchorOwed {
+	if t.tally(m, now).counted == 0 && !t.anchorOwed {
 		return false
 	}
 	t.nextSignAt, t.anchorOwed = now.Add(t.cfg.SuspicionMin/2), false
 	t.counters.SignedToRefute++
 	return true
-}
-
-// observe records an input at now and returns the time to use for it. If the gap since the previous input shows that
-// this process was paused, it shifts every member's silence and all deadlines by that gap.
-func (t *Table) observe(now time.Time) time.Time {
-	gap := now.Sub(t.last)
-	if gap <= 0 {
-		return t.last
-	}
-	t.last = now
-	if gap <= t.cfg.sleepGap() {
-		return now
-	}
-	t.counters.Slept++
-	t.health.worsen(now)
-	for _, m := range t.order {
-		m.silentSince = m.silentSince.Add(gap)
-		m.suspected, m.noQuorumAt = m.suspected.Add(gap), m.noQuorumAt.Add(gap)
-		m.reprieveUntil = m.reprieveUntil.Add(gap)
-		if m.probe != nil {
-			m.probe.began, m.probe.until = m.probe.began.Add(gap), m.probe.until.Add(gap)
-		}
-		if m.arrivals != nil {
-			m.arrivals.broken = true
-		}
-	}
-	return now
 }
 
 // recount updates the counts after a member changed status. The status 0 means not in the table.
@@ -230,9 +200,6 @@ func (t *Table) phi(m *member, now time.Time) (float64, time.Duration) {
 	silence := now.Sub(m.silentSince)
 	if m.arrivals != nil {
 		return m.arrivals.phi(silence), silence
-	}
-	if m.verifier.index == 0 {
-		silence -= time.Duration(len(t.order)) * time.Second * wire.MaxStrand / 2 / HashRate
 	}
 	mean := t.interval(m)
 	return phi(silence, mean, minSpread(mean)), max(0, silence)

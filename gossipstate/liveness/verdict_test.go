@@ -265,26 +265,6 @@ func TestAQuorumIsTheLiveMembersOrThree(t *testing.T) {
 	require.Equal(t, 2, w.table.quorum(w.table.members[id('a')], w.now.Add(5*time.Second)))
 }
 
-func TestTimeoutScalesWithAccusersAndHealth(t *testing.T) {
-	low := 3200 * time.Millisecond
-	require.Equal(t, 4800*time.Millisecond, suspicionTimeout(low, 0))
-	require.Equal(t, 4800*time.Millisecond, suspicionTimeout(low, 1))
-	require.InDelta(t, 3.79, suspicionTimeout(low, 2).Seconds(), 0.01)
-	require.Equal(t, low, suspicionTimeout(low, 3))
-	require.Equal(t, low, suspicionTimeout(low, 9))
-
-	var h localHealth
-	require.Equal(t, low, h.scale(low))
-	for range 9 {
-		h.worsen(epoch)
-	}
-	require.Equal(t, low*5/2, h.scale(low))
-	h.tick(epoch.Add(healthDecay))
-	require.Equal(t, 2, h.score)
-	h.improve(epoch)
-	require.Equal(t, low*3/2, h.scale(low))
-}
-
 func TestOwnAccusations(t *testing.T) {
 	t.Run("they stay to be published until they are", func(t *testing.T) {
 		w, of := testbed(t, "ab")
@@ -450,7 +430,6 @@ func TestAPauseMovesSuspicionsAndProbes(t *testing.T) {
 	w.now = w.now.Add(10 * time.Second)
 	w.run(300 * time.Millisecond)
 	require.Empty(t, w.changes(), "neither is the probe over nor the suspicion")
-	require.Equal(t, 1, w.table.Ill())
 	w.run(500*time.Millisecond + ProbeTimeout) // nobody answers: it waits once more
 	require.Equal(t, []string{"a alive->suspect"}, w.changes())
 }
@@ -572,7 +551,7 @@ func TestEqualStateGivesEqualVerdicts(t *testing.T) {
 				give(tables[i], what)
 			}
 		}
-		longest := suspicionTimeout(DefaultConfig().SuspicionMin+interval, 1) * 5 / 2
+		longest := max(usualTimeout, BackgroundMin)
 		tick(probation + longest + ProbeTimeout)
 		statuses := func(table *Table) (all []string) {
 			for _, m := range table.Members(now) {
@@ -647,4 +626,17 @@ func TestJitterAdaptsToPropagationDelay(t *testing.T) {
 	}
 	require.Greater(t, w.table.jitterWindow, jitterMax*3/4)
 	require.LessOrEqual(t, w.table.jitterWindow, jitterMax)
+}
+
+func TestJitterAvoidsADuplicateAccusation(t *testing.T) {
+	w, a, b := newWorld(t), newActor('a', 1), newActor('b', 1)
+	w.neighbours(a, b)
+	w.table.jitterWindow = jitterMax
+	w.run(interval, a, b) // the jitter depends on the newest beat
+	w.run(MissedBeats*interval+100*time.Millisecond, b)
+	first := w.accusation(a, false)
+	first.Early = true
+	w.accuses(b, first)
+	w.run(jitterMax, b)
+	require.Equal(t, []wire.ID{b.id()}, w.member(a.id()).Accusers)
 }

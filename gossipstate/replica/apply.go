@@ -183,7 +183,7 @@ func (t *loop) membersChanged(d *gossipstate.Digest, a arrival, now time.Time) {
 	t.transitions(transitions)
 	t.owners().noteGone(d.Owner, now) // its topics may have changed
 	t.noteHolder(d.Owner)
-	t.noteRumorNeed(d.Owner)
+	t.polls.noteRumorNeed(t.owners(), d.Owner)
 }
 
 // onDisk describes the origin of a member that was loaded from the store.

@@ -68,7 +68,7 @@ func (t *loop) publishSelf() error {
 	}
 	t.transitions(t.engine.Start(now))
 	for _, item := range t.members().state.Items() {
-		t.noteRumorNeed(item.Owner)
+		t.polls.noteRumorNeed(t.owners(), item.Owner)
 	}
 	if t.recovery.synced {
 		t.transitions(t.live.Synced(now))

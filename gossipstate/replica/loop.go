@@ -255,7 +255,7 @@ func (t *loop) maintain(now time.Time) {
 	t.r.counters.set(CountDropped, "newcomer_rate", t.r.cfg.Inspector.droppedCount())
 	t.r.counters.set(CountDropped, "unfinished", givenUp)
 	for member := range t.polls.needRumors {
-		t.noteRumorNeed(member) // it may have been forgotten
+		t.polls.noteRumorNeed(t.owners(), member) // it may have been forgotten
 	}
 	t.admission.Maintain(!t.syncs.CaughtUp().IsZero(), now)
 	t.signUnclaimed(now)

@@ -116,17 +116,17 @@ func (r *Replica) awaitIntake(ctx context.Context) error {
 }
 
 // noteRumorNeed reads member's keyRumors after its copy on members has changed.
-func (t *loop) noteRumorNeed(member gossipstate.ID) {
-	if len(t.members().describedAs(member, keyRumors)) > 0 {
-		t.polls.needRumors[member] = true
+func (ps *pollState) noteRumorNeed(v ownerView, member gossipstate.ID) {
+	if len(v.described(member, keyRumors)) > 0 {
+		ps.needRumors[member] = true
 	} else {
-		delete(t.polls.needRumors, member)
+		delete(ps.needRumors, member)
 	}
 }
 
 // needsRumors reports whether member lists tt in its keyRumors.
-func (t *loop) needsRumors(member gossipstate.ID, tt *topicState) bool {
-	for topic := range strings.FieldsSeq(string(t.members().describedAs(member, keyRumors))) {
+func (v ownerView) needsRumors(member gossipstate.ID, tt *topicState) bool {
+	for topic := range strings.FieldsSeq(string(v.described(member, keyRumors))) {
 		if topic == tt.name {
 			return true
 		}
@@ -135,9 +135,9 @@ func (t *loop) needsRumors(member gossipstate.ID, tt *topicState) bool {
 }
 
 // rumorsNeeded reports whether this node or another running member needs the rumors of tt.
-func (t *loop) rumorsNeeded(tt *topicState) bool {
-	for member := range t.polls.needRumors {
-		if !isGone(t.live.Status(member)) && t.needsRumors(member, tt) {
+func (ps *pollState) rumorsNeeded(v ownerView, tt *topicState) bool {
+	for member := range ps.needRumors {
+		if !isGone(v.live.Status(member)) && v.needsRumors(member, tt) {
 			return true
 		}
 	}
@@ -152,7 +152,7 @@ func (t *loop) dueRumorNeed(polled []*topicState, now time.Time) {
 	}
 	var topics []string
 	for _, name := range t.r.topicNames() {
-		if tt := t.topics[name]; slices.Contains(polled, tt) || t.needsRumors(t.r.self, tt) {
+		if tt := t.topics[name]; slices.Contains(polled, tt) || t.owners().needsRumors(t.r.self, tt) {
 			topics = append(topics, name)
 		}
 	}

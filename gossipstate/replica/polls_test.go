@@ -221,7 +221,7 @@ func TestUnderLoadSubscribersFollowAndLoneChangesLeaveAtOnce(t *testing.T) {
 		follower.kill()
 		sub.Cancel()
 		within(t, time.Minute, "no node needs rumors any more", func() (none bool) {
-			writers[0].inLoop(t, func(tb *loop) { none = !tb.rumorsNeeded(tb.topics["main"]) })
+			writers[0].inLoop(t, func(tb *loop) { none = !tb.polls.rumorsNeeded(tb.owners(), tb.topics["main"]) })
 			return none
 		})
 	})

@@ -178,7 +178,7 @@ func (t *loop) nextRumor(tt *topicState, now time.Time) (u wire.Update, ok bool,
 	if !held || d.Version <= tt.published || t.holdsRumors(tt, now) {
 		return u, false, 0
 	}
-	wait, announce := tt.pacer.Release(t.rumorsNeeded(tt), now)
+	wait, announce := tt.pacer.Release(t.polls.rumorsNeeded(t.owners(), tt), now)
 	switch {
 	case wait > 0:
 		tt.wakePublisher()

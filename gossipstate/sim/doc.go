@@ -7,7 +7,7 @@
 //	 │    └── connection ── streams (ordered, with retransmission): syncs and beats
 //	 │                  └─ rumors (independent messages: lost, duplicated, reordered)
 //	 └── node: identity, disk, counters
-//	      └── process, while it runs: gossipstate.State per topic, liveness.Table, links, policy
+//	      └── process, while it runs: gossipstate.State per topic, membership engine, load meter, run queue, links, policy
 //
 // # Invariants
 //
@@ -20,28 +20,36 @@
 // Signatures are really made and verified. With [Config.VerifyOnce], each distinct message is decoded and verified once for all
 // nodes, which changes only the running time.
 //
+// # Membership and load
+//
+// Package replica and this package drive the same membership engine, which makes every decision between a beat frame and a verdict,
+// and feed the same load meter. [Sim.SetCPU] gives a node a cost for each message, signature and entry. Work then waits in a queue,
+// and that wait slows the node's rumors and its failure detector as in a real process. To measure a change to either, run
+//
+//	go test ./gossipstate/sim -run '^$' -bench Scenarios -benchtime 5x -seed 100 -members 32
+//
+// It reports the detection time, false suspicions and false deaths under loss, pauses, partitions, restarts, writes and overload.
+//
 // # What is written twice
 //
-// Package replica blocks on I/O and this package is driven by events. Each therefore has its own code for the frames of sync and beat
-// streams, for what follows an applied update, and for carrying out the failure detector's probes and accusations. A test in package
-// replica runs one scenario on both and compares keys, values and member statuses.
+// Package replica blocks on I/O and this package is driven by events. Each therefore has its own code for the frames of sync streams
+// and for what follows an applied update. A test in package replica runs one scenario on both and compares keys, values and member
+// statuses.
 //
 // # What is not modelled
 //
 // Network and host:
-//   - Bandwidth is unlimited and processing takes no time, so there are no queues, queue priorities or CPU starvation.
+//   - Bandwidth is unlimited. Nodes do not share a CPU, a node's run queue has no limit or priorities, and writers never wait.
 //   - Sizes are those of the wire encoding, without the headers of pubsub, streams and transports.
 //   - There is no discovery, NAT, relay, connection manager or resource manager. The overlay is fixed, and a lost link is redialled.
-//   - Every node can dial every other, and every neighbour's TCP port is known at once. The port of a stopped node refuses connections
-//     unless its machine is gone. A late neighbour's port is probed even with [Config.Resets].
+//   - Every node can dial every other, and every neighbour's TCP port is found. The port of a stopped node refuses connections
+//     unless its machine is gone.
 //   - Every link is in the gossip mesh. There is no IHAVE gossip and no peer scoring.
 //   - Opening a stream takes no time, and a pull from a peer that is not connected fails without a dial.
 //
 // Timing:
-//   - A process ticks every [Config.Tick], whereas a replica sleeps until something is due and reports late timers to its failure
-//     detector.
-//   - Beats are not aligned to the wall clock, sent early, or sent in answer to a neighbour's beat. Setting the clock does not renew
-//     the beat chain.
+//   - A process ticks every [Config.Tick], whereas a replica sleeps until something is due.
+//   - Setting the clock does not renew the beat chain.
 //   - Every node wants the default number of neighbours.
 //
 // Syncs:

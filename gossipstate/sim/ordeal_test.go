@@ -13,7 +13,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 )
 
-var benchSeed = flag.Uint64("seed", 1, "of the networks of BenchmarkLiveness and BenchmarkSilence")
+var benchSeed = flag.Uint64("seed", 1, "of the networks of the benchmarks of the failure detector")
 
 // The failure detector under faults, a virtual minute at a time: -benchtime 60x is an hour, ns/op the time that a minute takes.
 // Nobody who is well may die; the metrics say how many are suspected, and what it costs. Another -seed is another network.
@@ -23,7 +23,7 @@ var benchSeed = flag.Uint64("seed", 1, "of the networks of BenchmarkLiveness and
 //
 // Chains are of one strand unless a case says otherwise, so that an hour of faults has all of them renewed.
 func BenchmarkLiveness(b *testing.B) {
-	for _, size := range []struct{ nodes, members int }{{128, 128}, {200, 200}, {1000, 1000}, {10_000, 100}} {
+	for _, size := range []struct{ nodes, members int }{{32, 32}, {128, 128}, {200, 200}, {1000, 1000}, {10_000, 100}} {
 		n := size.members
 		for _, c := range []struct {
 			name   string

@@ -20,6 +20,7 @@ type scenario struct {
 	step   func(*ordeal) // runs every 10 s
 	steps  int
 	detect time.Duration // limit for the silent host
+	quiet  bool          // no healthy member may even be suspected
 }
 
 func lan(c *Config)   { c.Latency, c.Jitter = time.Millisecond, time.Millisecond }
@@ -31,20 +32,20 @@ func wide(c *Config) {
 }
 
 var scenarios = []scenario{
-	{"idle", lan, func(*ordeal) {}, 1, 6 * time.Second},
-	{"loss", lossy, func(*ordeal) {}, 6, 7 * time.Second},
-	{"heavy loss", func(c *Config) { c.Loss, c.Latency = 0.2, 200*time.Millisecond }, func(*ordeal) {}, 12, 20 * time.Second},
-	{"periodic writes", lan, (*ordeal).writeBurst, 2, 6 * time.Second},
-	{"short pauses", lossy, func(o *ordeal) { o.freeze(3) }, 4, 20 * time.Second},
-	{"long pause", lan, (*ordeal).pauseAll, 1, 20 * time.Second},
-	{"partition", wide, (*ordeal).split, 6, 40 * time.Second},
-	{"partition and new chains", func(c *Config) { wide(c); c.BeatLength = 120 }, (*ordeal).split, 6, 40 * time.Second},
-	{"partition and restarts", wide, (*ordeal).splitAndRestart, 7, 40 * time.Second},
-	{"rolling restart", lossy, (*ordeal).restart, 6, 20 * time.Second},
-	{"join of an old network", func(c *Config) { c.BeatLength = 4096 }, (*ordeal).joinLate, 9, 20 * time.Second},
-	{"false accusers", func(c *Config) { c.Liveness.Trusting, c.Latency = true, 200*time.Millisecond }, (*ordeal).slander, 1, 20 * time.Second},
-	{"sudden overload", lan, (*ordeal).overload, 10, 7 * time.Second},
-	{"starvation", lan, (*ordeal).starve, 14, 7 * time.Second},
+	{"idle", lan, func(*ordeal) {}, 1, 6 * time.Second, true},
+	{"loss", lossy, func(*ordeal) {}, 6, 7 * time.Second, true},
+	{"heavy loss", func(c *Config) { c.Loss, c.Latency = 0.2, 200*time.Millisecond }, func(*ordeal) {}, 12, 20 * time.Second, false},
+	{"periodic writes", lan, (*ordeal).writeBurst, 2, 6 * time.Second, true},
+	{"short pauses", lossy, func(o *ordeal) { o.freeze(3) }, 4, 20 * time.Second, false},
+	{"long pause", lan, (*ordeal).pauseAll, 1, 20 * time.Second, true},
+	{"partition", wide, (*ordeal).split, 6, 40 * time.Second, false},
+	{"partition and new chains", func(c *Config) { wide(c); c.BeatLength = 120 }, (*ordeal).split, 6, 40 * time.Second, false},
+	{"partition and restarts", wide, (*ordeal).splitAndRestart, 7, 40 * time.Second, false},
+	{"rolling restart", lossy, (*ordeal).restart, 6, 20 * time.Second, true},
+	{"join of an old network", func(c *Config) { c.BeatLength, c.Liveness.BeatBudget = 4096, 1024 }, (*ordeal).joinLate, 9, 20 * time.Second, true},
+	{"false accusers", func(c *Config) { c.Liveness.Trusting, c.Latency = true, 200*time.Millisecond }, (*ordeal).slander, 1, 20 * time.Second, false},
+	{"sudden overload", lan, (*ordeal).overload, 10, 7 * time.Second, true},
+	{"starvation", lan, (*ordeal).starve, 14, 7 * time.Second, true},
 }
 
 // outcome is what a scenario has measured.
@@ -86,6 +87,9 @@ func TestScenariosDetectOnlyTheSilentHost(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			got := c.run(t, 1, 12)
 			require.Zero(t, got.deaths)
+			if c.quiet {
+				require.Zero(t, got.suspicions)
+			}
 			require.LessOrEqual(t, got.detected, c.detect)
 		})
 	}

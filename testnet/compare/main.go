@@ -77,7 +77,7 @@ func parseFlags(args []string) (options, error) {
 	f.IntVar(&o.faults, "faults", 5, "crash and silent: number of nodes that fail, one at a time")
 	f.DurationVar(&o.patience, "patience", time.Minute, "crash and silent: time limit for all nodes to detect a failure")
 	f.DurationVar(&o.settle, "settle", 5*time.Second, "pause before each crash, and before each step of the consensus measures")
-	// After a partition, Lifeguard's local health score delays a node's verdicts for a while: 30 s in p2pnode.
+	// After a partition, a node delays its verdicts for a while: up to 30 s in p2pnode.
 	f.DurationVar(&o.recovery, "recovery", 30*time.Second, "pause before each fault other than a crash, and before events and queries")
 	f.DurationVar(&o.freeze, "freeze", 3*time.Second, "freeze: how long nodes are stopped")
 	f.DurationVar(&o.after, "after", 20*time.Second, "freeze: how long false deaths are counted afterwards")

@@ -1,8 +1,6 @@
 package liveness
 
 import (
-	"cmp"
-	"fmt"
 	"testing"
 	"time"
 
@@ -10,141 +8,6 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
-
-func TestRepeatedPausesDelayAccusations(t *testing.T) {
-	for pauses, beats := range []time.Duration{3, 3, 6, 9, 9} { // that a neighbour may miss
-		t.Run(fmt.Sprint(pauses, " pauses"), func(t *testing.T) {
-			w, a := newWorld(t), newActor('a', 1)
-			w.neighbours(a)
-			for range pauses {
-				w.now = w.now.Add(2 * time.Second)
-				w.table.Tick(w.now)
-			}
-			w.changes()
-			w.run((beats - 1) * interval)
-			require.Zero(t, w.table.Counters().Probes, "it does not even ask")
-			require.Empty(t, w.changes())
-			w.run(3 * interval)
-			require.Equal(t, []string{"a alive->suspect"}, w.changes())
-		})
-	}
-}
-
-// timers fires a timer at every step for d, each late by the given amount. The table's own time does not advance.
-func (w *world) timers(d, step, late time.Duration) {
-	now := cmp.Or(w.table.woke, epoch)
-	for range d / step {
-		now = now.Add(step)
-		w.table.Woke(now.Add(-late), now)
-	}
-}
-
-// starve raises the scheduling-lag allowance to its maximum. It stays there, because world.run reports no timers.
-func (w *world) starve() {
-	w.timers(time.Minute, time.Second, time.Second)
-	require.Equal(w.t, MaxGrace, w.table.Grace())
-}
-
-func TestGraceFollowsTheTimers(t *testing.T) {
-	for name, c := range map[string]struct{ step, late, grace time.Duration }{
-		"early":          {time.Second, -time.Second, 0},
-		"a busy machine": {time.Second, 50 * time.Millisecond, 0},
-		"one long pause": {time.Hour, time.Hour, 0},
-		"short of time":  {time.Second, 125 * time.Millisecond, 8 * time.Second},
-		"always stalled": {time.Minute, time.Minute, MaxGrace},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w := newWorld(t)
-			w.timers(time.Hour, c.step, c.late)
-			require.Equal(t, c.grace, w.table.Grace().Round(time.Millisecond))
-		})
-	}
-}
-
-func TestGraceOutlastsItsCauseHoweverOftenTimersGoOff(t *testing.T) {
-	for _, step := range []time.Duration{100 * time.Millisecond, interval} {
-		w := newWorld(t)
-		w.starve()
-		w.timers(30*time.Second, step, 0)
-		require.Greater(t, w.table.Grace(), MaxGrace/2)
-		w.timers(40*time.Second, step, 0)
-		require.Zero(t, w.table.Grace())
-	}
-}
-
-func TestASurgeGivesABriefGrace(t *testing.T) {
-	w := newWorld(t)
-	w.table.Surge()
-	require.Equal(t, SurgeGrace, w.table.Grace())
-	w.timers(25*time.Second, interval, 0)
-	require.Zero(t, w.table.Grace())
-	w.starve()
-	starved := w.table.Grace()
-	w.table.Surge()
-	require.Equal(t, starved, w.table.Grace())
-}
-
-func TestGraceMakesNoMoreAccusers(t *testing.T) {
-	w, of := largeTestbed(t, 17)
-	w.starve()
-	for _, m := range w.table.order {
-		if m.owner != of['m'].id() {
-			require.Equal(t, w.table.isMonitor(m, 0), w.table.isMonitor(m, MaxGrace))
-		}
-	}
-}
-
-func TestAStarvedNodeProbesAndAccusesLater(t *testing.T) {
-	for name, lose := range map[string]func(*world, *actor){
-		"beats stop":             func(*world, *actor) {},
-		"a redial has no answer": func(w *world, a *actor) { w.down(a.id(), ConnectionLost); w.down(a.id(), RedialUnanswered) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			w, a, b := newWorld(t), newActor('a', 1), newActor('b', 1)
-			w.neighbours(a, b)
-			w.starve()
-			lose(w, a)
-			w.run(MaxGrace, b)
-			require.Empty(t, w.changes())
-			require.Zero(t, w.table.Counters().Probes, "probes are work too")
-			w.run(MissedBeats*interval+jitterMin, b)
-			require.Equal(t, []string{"a alive->suspect"}, w.changes())
-		})
-	}
-}
-
-func TestAStarvedNodeConfirmsLater(t *testing.T) {
-	w, of := testbed(t, "ab")
-	w.deaf = false
-	w.neighbours(of['a'], of['b'])
-	w.starve()
-	w.accuses(of['b'], w.accusation(of['a'], false))
-	w.run(MaxGrace, of['b'])
-	require.Len(t, w.member(id('a')).Accusers, 1)
-	w.run(4*time.Second, of['b'])
-	require.Len(t, w.member(id('a')).Accusers, 2)
-}
-
-func TestAStarvedNodeJudgesLater(t *testing.T) {
-	w, of := testbed(t, "abcd")
-	w.neighbours(of['a'], of['b'], of['c'], of['d'])
-	w.starve()
-	w.quorumAgainst(of, false)
-	w.run(2*MaxGrace, of['b'], of['c'], of['d'])
-	require.Equal(t, "suspect", w.status(of['a']))
-	w.run(10*time.Second, of['b'], of['c'], of['d'])
-	require.Equal(t, "dead", w.status(of['a']))
-}
-
-func TestAStarvedNodeBelievesAClosedPortAtOnce(t *testing.T) {
-	w, a := newWorld(t, trusting), newActor('a', 1)
-	w.neighbours(a)
-	w.starve()
-	w.down(a.id(), ConnectionLost)
-	w.down(a.id(), RedialRefused)
-	w.run(RefusedTimeout)
-	require.Equal(t, []string{"a alive->suspect", "a suspect->dead"}, w.changes())
-}
 
 const usualTimeout = 3200 * time.Millisecond // SuspicionMin and an interval
 
@@ -272,9 +135,7 @@ func TestAMissedAnchorIsAnnouncedAgain(t *testing.T) {
 			require.NotEqual(t, "alive", w.status(a))
 			require.False(t, w.table.MustSign(w.now), "it could not hear that either")
 			w.beat(a.id(), a.beat())
-			ill := w.table.Ill()
 			require.Equal(t, c.again, w.table.MustSign(w.now))
-			require.Equal(t, ill, w.table.Ill(), "nobody has accused this node")
 			w.run(silence, a)
 			require.False(t, w.table.MustSign(w.now), "once")
 		})
@@ -397,7 +258,7 @@ func TestCatchUpAfterPartition(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			w, of := largeTestbed(t, 1000)
-			w.deaf = false // otherwise the local health score would extend the timeouts
+			w.deaf = false
 			w.table.NeighbourUp(id('b'), w.now)
 			w.run(MaxCatchUp)
 			c.before(w, newActor('x', 1), newActor('y', 1))

@@ -1,0 +1,99 @@
+// This file holds the observation clock: silence counts only while this node could have heard. The clock stands still while the
+// process is paused, and runs slowly while it is starved of CPU. Lost time is added to the timestamps that timeouts start from, so no
+// other rule needs to know of it.
+//
+// Every accusation creates work for all members. If they share too few cores, that work delays more beats and causes more accusations,
+// in a storm that outlasts its cause (Bronson, Aghayev, Charapko, Zhu 2021: Metastable Failures in Distributed Systems).
+
+package liveness
+
+import (
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/load"
+)
+
+// observe records an input at now and returns the time to use for it. A long gap since the previous input is a pause.
+func (t *Table) observe(now time.Time) time.Time {
+	gap := now.Sub(t.last)
+	if gap <= 0 {
+		return t.last
+	}
+	if t.last = now; gap <= t.cfg.sleepGap() {
+		return now
+	}
+	t.counters.Slept++
+	t.ticked = t.ticked.Add(gap)
+	for _, m := range t.order {
+		t.postpone(m, func(at time.Time, _ time.Duration) time.Time { return at.Add(gap) })
+		if m.arrivals != nil {
+			m.arrivals.broken = true
+		}
+	}
+	return now
+}
+
+// discountStarvation takes back a part of the time since the last Tick, such that MissedBeats intervals take Grace longer to pass.
+func (t *Table) discountStarvation(now time.Time) {
+	passed := now.Sub(t.ticked)
+	if t.ticked = now; t.grace == 0 {
+		return
+	}
+	slowed := func(at time.Time, interval time.Duration) time.Time {
+		span := passed
+		if !at.After(now) {
+			span = min(span, now.Sub(at))
+		}
+		return at.Add(time.Duration(float64(span) * float64(t.grace) / float64(t.grace+MissedBeats*interval)))
+	}
+	for _, m := range t.order {
+		if !t.fastPath(m) { // a refused connection is not silence
+			t.postpone(m, slowed)
+		}
+	}
+}
+
+// postpone moves the timestamps of m. later is given each one, and the interval in which its timeout is measured.
+func (t *Table) postpone(m *member, later func(at time.Time, interval time.Duration) time.Time) {
+	beat := max(m.digest.BeatInterval, t.cfg.BeatInterval) // a member without beats signs no interval
+	m.silentSince = later(m.silentSince, t.interval(m))
+	m.suspected, m.noQuorumAt = later(m.suspected, beat), later(m.noQuorumAt, beat)
+	if !m.reprieveUntil.IsZero() {
+		m.reprieveUntil = later(m.reprieveUntil, t.interval(m))
+	}
+	if m.probe != nil {
+		m.probe.began, m.probe.until = later(m.probe.began, beat), later(m.probe.until, beat)
+	}
+}
+
+// MaxGrace is the maximum scheduling-lag allowance (see Grace), so that a node under permanent CPU starvation still detects failures.
+const MaxGrace = load.MaxGrace
+
+// SurgeGrace is the allowance that Surge gives at first (guess).
+const SurgeGrace = 8 * time.Second
+
+// Woke records a scheduling-lag sample: a timer set for due fired at now. Call it for each Tick that a timer triggers.
+func (t *Table) Woke(due, now time.Time) {
+	t.meter.Woke(due, 0, now)
+	t.woke, t.grace = now, t.meter.Grace()
+}
+
+// Surge reports that this process has just waited long for a CPU, which delays beats sooner than timers show it. It raises the allowance
+// to at least SurgeGrace. Unless timers do fire late, the allowance is back at 0 within 25 s.
+func (t *Table) Surge() {
+	t.meter.Woke(t.woke, load.Starved, t.woke)
+	t.grace = t.meter.Grace()
+}
+
+// SetGrace sets the allowance, limited to 0..MaxGrace. It replaces Woke and Surge for a caller that measures its own scheduling lag.
+func (t *Table) SetGrace(grace time.Duration) { t.grace = min(max(grace, 0), MaxGrace) }
+
+// Grace returns the scheduling-lag allowance: the extra time, from 0 to MaxGrace, that this node gives all members
+// while it is starved of CPU. It is 128 times the amount by which the average timer lag exceeds 62.5 ms, and returns to
+// 0 within 70 s after the starvation ends.
+//
+// An accusation comes that much later, and the suspicion timeout is stretched by the same factor. RefusedTimeout is not extended.
+func (t *Table) Grace() time.Duration { return t.grace }
+
+// Ill returns the local health score of this node, from 0 (healthy) to 3: Grace in thirds of MaxGrace, rounded up.
+func (t *Table) Ill() int { return int((3*t.grace + MaxGrace - 1) / MaxGrace) }
