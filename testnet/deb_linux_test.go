@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strings"
 	"syscall"
@@ -129,7 +130,7 @@ func checkDebContents(t *testing.T, deb string, u unpacked) {
 	require.Equal(t, debVersion, u.run(t, t.TempDir(), "version", "--quiet"))
 	for path, want := range map[string]string{
 		"/DEBIAN/control":   "Version: 1.2.3~rc.1\n", // sorts before 1.2.3
-		"/DEBIAN/conffiles": "/etc/p2pnode/config.toml\n",
+		"/DEBIAN/conffiles": "/etc/p2pnode/config.toml\n/etc/p2pnode/environment\n",
 		"/usr/share/bash-completion/completions/p2pnode":    "complete -o default",
 		"/usr/share/zsh/vendor-completions/_p2pnode":        "#compdef p2pnode",
 		"/usr/share/fish/vendor_completions.d/p2pnode.fish": "complete -c p2pnode",
@@ -138,6 +139,11 @@ func checkDebContents(t *testing.T, deb string, u unpacked) {
 		require.True(t, strings.Contains(read(u.path(path)), want), "%s lacks %q", path, want)
 	}
 	require.FileExists(t, u.path("/usr/share/man/man1/p2pnode-state-set.1.gz"))
+	checkManualLinks(t, u.path("/usr/share/doc/p2pnode"))
+	require.Equal(t, []string{"continue"}, u.unit(t, "OOMPolicy"))
+	secrets, err := os.Stat(u.path("/etc/p2pnode/environment"))
+	require.NoError(t, err)
+	require.EqualValues(t, 0o600, secrets.Mode())
 	for _, script := range []string{"postinst", "prerm", "postrm"} {
 		_, err := runIn(string(u), "sh", "-n", "DEBIAN/"+script)
 		require.NoError(t, err)
@@ -147,6 +153,40 @@ func checkDebContents(t *testing.T, deb string, u unpacked) {
 	defer program.Close()
 	require.Nil(t, program.Section(".symtab"), "the program is not stripped")
 	require.Nil(t, program.Section(".interp"), "the program is not static")
+}
+
+// checkManualLinks requires that dir holds every file that its README links to.
+func checkManualLinks(t *testing.T, dir string) {
+	readme, err := os.ReadFile(filepath.Join(dir, "README.md"))
+	require.NoError(t, err)
+	links := regexp.MustCompile(`\]\(([^:#)]+)[#)]`).FindAllStringSubmatch(string(readme), -1)
+	require.NotEmpty(t, links)
+	for _, link := range links {
+		_, err := os.Stat(filepath.Join(dir, link[1]))
+		assert.NoError(t, err)
+	}
+}
+
+// initService runs init as the administrator, requires that the new files are the service's, and returns the peer ID.
+func initService(t *testing.T, u unpacked, admin string) string {
+	data, owner := u.path("/var/lib/p2pnode"), os.Geteuid()
+	if nobody := 65534; os.Chown(data, nobody, nobody) == nil { // as root
+		owner = nobody
+		require.NoError(t, os.Chmod(filepath.Dir(string(u)), 0o711))
+	}
+	replaced := u.run(t, admin, "init", "--quiet")
+	require.Equal(t, replaced, u.run(t, admin, "init", "--quiet"))
+	id := u.run(t, admin, "init", "--quiet", "--force")
+	require.NotEqual(t, replaced, id)
+	for _, name := range []string{"identity.key", "state.db", "LOCK"} {
+		var file syscall.Stat_t
+		require.NoError(t, syscall.Stat(filepath.Join(data, name), &file))
+		require.EqualValues(t, owner, file.Uid, name)
+	}
+	own, err := os.ReadDir(admin)
+	require.NoError(t, err)
+	require.Empty(t, own, "init has created a second node")
+	return id
 }
 
 // checkDebService runs the commands of the unit as systemd would, but without its user and sandbox.
@@ -168,7 +208,10 @@ func checkDebService(t *testing.T, u unpacked) {
 	require.Contains(t, fails(admin, "status"), "sudo systemctl start p2pnode")
 
 	require.Equal(t, []string{"notify"}, u.unit(t, "Type"))
+	id := initService(t, u, admin)
 	stopService := startNotifying(t, fromUnit("ExecStart"))
+	require.Equal(t, id, u.run(t, admin, "id"))
+	require.Contains(t, u.run(t, admin, "id", "--addrs"), id)
 	u.run(t, admin, "state", "set", "color", "teal")
 	require.Contains(t, u.run(t, admin, "config", "show", "--origin"), u.path("/etc/p2pnode/config.toml"))
 	out, err := fromUnit("ExecReload").CombinedOutput()

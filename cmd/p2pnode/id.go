@@ -33,6 +33,7 @@ With --addrs, show the addresses of a running node that other nodes can pass to 
 					return a.showID(info, addrs)
 				})
 			}
+			a.warnIfNotService()
 			cfg, err := a.loadConfig("", nil)
 			if err != nil {
 				return err

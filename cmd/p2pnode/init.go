@@ -25,20 +25,29 @@ func (a *app) initCommand() *cobra.Command {
 review the configuration before the first start.
 
 An existing identity is never overwritten: --force renames it and the configuration file to backups. If the command fails, it
-restores the previous files.`,
+restores the previous files.
+
+With the deb or the rpm installed, 'sudo p2pnode init' creates the identity of the system service, and keeps its configuration file.`,
 		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			p := firstOf(profile, node.ProfileLAN)
 			if def := node.DefaultConfig(p); def.Validate() != nil {
 				return usageError("--profile %q: must be local, lan or wan", profile)
 			}
-			a.ownsFiles = true
+			config := firstOf(a.config, os.Getenv(envConfig))
+			service, installed := servicePaths()
+			forService := installed && firstOf(config, service.Config) == service.Config
+			a.ownsFiles = !forService
 			paths, err := a.paths()
 			if err != nil {
 				return err
 			}
-			paths.Config = firstOf(a.config, os.Getenv(envConfig), paths.Config)
-			return a.makeHome(paths, p, force)
+			if forService && paths.Data == service.Data {
+				return a.initService(service, profile, force)
+			}
+			a.warnIfNotService()
+			paths.Config = firstOf(config, paths.Config)
+			return a.makeHome(paths, initOptions{profile: p, force: force})
 		},
 	}
 	c.Flags().BoolVar(&force, "force", false, "back up the existing configuration and identity, and create new ones")
@@ -47,7 +56,26 @@ restores the previous files.`,
 	return c
 }
 
-func (a *app) makeHome(paths node.Paths, profile string, force bool) (err error) {
+// initService creates the identity of the system service, as the service's user.
+func (a *app) initService(service node.Paths, profile string, force bool) error {
+	if profile != "" {
+		return usageError("--profile: set the profile of the system service in %s, or create another node with --home", service.Config)
+	}
+	if err := becomeOwner(service.Data); err != nil {
+		return node.NewError(node.CodeStoreUnreadable, err, fmt.Sprintf("cannot act as the owner of %s: %v", service.Data, err),
+			"start the service instead, which creates its identity")
+	}
+	a.home = service.Data
+	return a.makeHome(service, initOptions{force: force, service: true})
+}
+
+type initOptions struct {
+	profile string
+	force   bool
+	service bool // the node is the system service, whose configuration file belongs to the package
+}
+
+func (a *app) makeHome(paths node.Paths, o initOptions) (err error) {
 	// Nobody may use the identity while it moves.
 	release, err := node.LockDir(paths.Data, node.LockInfo{PID: os.Getpid(), Started: time.Now()})
 	if err != nil {
@@ -60,14 +88,16 @@ func (a *app) makeHome(paths node.Paths, profile string, force bool) (err error)
 			a.undo(made, moved)
 		}
 	}()
-	if force {
+	if o.force && !o.service {
 		if moved, err = moveAside(paths.Config, time.Now()); err != nil {
 			return err
 		}
 	}
-	madeConfig, err := writeNew(paths.Config, freshConfig(profile))
-	if err != nil {
-		return err
+	var madeConfig bool
+	if !o.service {
+		if madeConfig, err = writeNew(paths.Config, freshConfig(o.profile)); err != nil {
+			return err
+		}
 	}
 	if madeConfig {
 		made = append(made, paths.Config)
@@ -77,7 +107,7 @@ func (a *app) makeHome(paths node.Paths, profile string, force bool) (err error)
 		return err
 	}
 	file := cfg.IdentityPath()
-	if force {
+	if o.force {
 		more, err := moveAside(file, time.Now())
 		if err != nil {
 			return err
@@ -86,8 +116,8 @@ func (a *app) makeHome(paths node.Paths, profile string, force bool) (err error)
 	}
 	madeKey := true
 	key, err := node.MakeIdentity(file)
-	if errors.Is(err, fs.ErrExist) && madeConfig {
-		madeKey = false // a node has run here without a configuration
+	if errors.Is(err, fs.ErrExist) && (madeConfig || o.service) {
+		madeKey = false // a node has run here before
 		key, err = node.LoadIdentity(file)
 	}
 	if err != nil {
@@ -105,7 +135,11 @@ func (a *app) makeHome(paths node.Paths, profile string, force bool) (err error)
 			return err
 		}
 	}
-	return a.showHome(newHome{
+	next := a.next("run")
+	if o.service {
+		next = "sudo systemctl enable --now p2pnode"
+	}
+	return a.showHome(next, newHome{
 		ID: id.String(), Config: paths.Config, Identity: file,
 		MadeConfig: madeConfig, MadeIdentity: madeKey, Moved: orEmpty(moved),
 	})
@@ -121,7 +155,7 @@ type newHome struct {
 	Moved        []string `json:"moved"` // new names of what was moved aside
 }
 
-func (a *app) showHome(h newHome) error {
+func (a *app) showHome(next string, h newHome) error {
 	switch {
 	case a.json:
 		return a.writeJSON(h)
@@ -135,7 +169,7 @@ func (a *app) showHome(h newHome) error {
 	}
 	a.printf("%s %s\n", did[h.MadeConfig], h.Config)
 	a.printf("%s %s (ed25519, mode 0600)\n", did[h.MadeIdentity], h.Identity)
-	a.printf("peer id %s\nnext: %s\n", h.ID, a.next("run"))
+	a.printf("peer id %s\nnext: %s\n", h.ID, next)
 	return nil
 }
 

@@ -52,6 +52,18 @@ func (a *app) defaultPaths() (node.Paths, error) {
 	return service, dir.Close()
 }
 
+// warnIfNotService warns root if a command that selects no node uses root's own files although the service is installed.
+func (a *app) warnIfNotService() {
+	service, installed := servicePaths()
+	if !installed || os.Geteuid() != 0 || firstOf(a.node, a.home, os.Getenv(envHome)) != "" {
+		return
+	}
+	if own, err := a.defaultPaths(); err == nil && own.Data != service.Data {
+		a.warn("this is root's own node in "+own.Data+", not the system service",
+			"address the service with --home "+shellWord(service.Data)+", or move "+own.Data+" and "+own.Config+" away")
+	}
+}
+
 // serviceHint returns advice for a command that found no node in the data directory, or "" if no service is installed or another node
 // was selected.
 func (a *app) serviceHint(data string) string {

@@ -16,6 +16,7 @@ contents:
   - { src: packaging/p2pnode.service, dst: /usr/lib/systemd/system/p2pnode.service }
   - { dst: /etc/p2pnode, type: dir }
   - { src: packaging/config.toml, dst: /etc/p2pnode/config.toml, type: config|noreplace }
+  - { src: packaging/environment, dst: /etc/p2pnode/environment, type: config|noreplace, file_info: { mode: 0600 } }
   - { src: man/man1/*, dst: /usr/share/man/man1/ }
   - { src: completions/p2pnode.bash, dst: /usr/share/bash-completion/completions/p2pnode }
   - { src: completions/p2pnode.fish, dst: /usr/share/fish/vendor_completions.d/p2pnode.fish }
@@ -23,6 +24,9 @@ contents:
   - { src: completions/p2pnode.zsh, dst: /usr/share/zsh/site-functions/_p2pnode, packager: rpm }
   - { dst: /usr/share/doc/p2pnode, type: dir }
   - { src: README.md, dst: /usr/share/doc/p2pnode/README.md }
+  - { src: docs, dst: /usr/share/doc/p2pnode/docs, type: tree }
+  - { src: gossipstate, dst: /usr/share/doc/p2pnode/gossipstate, type: tree }
+  - { src: LICENSE, dst: /usr/share/doc/p2pnode/LICENSE }
   - { src: LICENSE, dst: /usr/share/doc/p2pnode/copyright }
   - { src: THIRD_PARTY_LICENSES, dst: /usr/share/doc/p2pnode/THIRD_PARTY_LICENSES }
 

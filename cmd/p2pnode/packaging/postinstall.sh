@@ -18,5 +18,8 @@ if [ -d /run/systemd/system ]; then
 fi
 
 case "$1:${2-}" in
-configure: | 1:) echo "Review /etc/p2pnode/config.toml, then start the node: sudo systemctl enable --now p2pnode" ;;
+configure: | 1:)
+	echo "Review /etc/p2pnode/config.toml. To join a private network, put its invite into /etc/p2pnode/environment."
+	echo "Then start the node: sudo systemctl enable --now p2pnode"
+	;;
 esac

@@ -91,7 +91,11 @@ gzip -9n "$common"/man/man1/*
 for shell in bash zsh fish; do
 	"$work/host" completion "$shell" >"$common/completions/p2pnode.$shell"
 done
-install -m 644 README.md LICENSE "$common"
+# The manual keeps its paths, so that the links between its pages work.
+find README.md LICENSE docs gossipstate/PROTOCOL.md gossipstate/js/README.md -type f ! -name '.*' | while read -r file; do
+	mkdir -p "$common/$(dirname "$file")"
+	install -m 644 "$file" "$common/$file"
+done
 
 files=()
 for target in $targets; do
