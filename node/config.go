@@ -314,18 +314,28 @@ type WorkConfig struct {
 type APIConfig struct {
 	// Listen is the address of the HTTP API: "unix:" for a socket with mode 0600 at the default path (see Paths),
 	// "unix:PATH" for a socket elsewhere, "tcp://127.0.0.1:PORT" for a loopback port, "https://HOST:PORT" for remote access,
-	// or "off". Default "unix:". A socket path can be at most 107 bytes.
+	// or "off". Default "unix:". A socket path can be at most 107 bytes. With a TCP address, the default socket is served too.
 	Listen string `toml:"listen" default:"unix:" flag:"api" help:"API listen address: unix:, unix:PATH, tcp://127.0.0.1:PORT, https://HOST:PORT or off"`
 
-	// TokenFile is the path, relative to the data directory, of the file of tokens accepted over TCP. Each line is
-	// NAME:SCOPE:SHA256, where SCOPE is read, write or admin. Default none; required with tcp and https. It is read at
-	// startup.
-	TokenFile string `toml:"token_file" help:"one NAME:SCOPE:SHA256 per line (scope: read | write | admin); required for tcp and https"`
+	// TokenFile is the path, relative to the data directory, of a file of tokens that are accepted besides those of "p2pnode token
+	// create". Each line is NAME:SCOPE:SHA256, where SCOPE is read, write or admin. Changes of the file take effect within 5 s.
+	TokenFile string `toml:"token_file" reload:"true" help:"tokens besides those of 'p2pnode token': one NAME:SCOPE:SHA256 per line"`
 
 	// TLSCert and TLSKey are the PEM files of the https certificate chain and its private key, relative to the data
-	// directory. Default none. They are read at startup.
-	TLSCert string `toml:"tls_cert" help:"PEM certificate chain; required for https"`
-	TLSKey  string `toml:"tls_key" help:"PEM private key; required for https"`
+	// directory. A renewed certificate is used within a minute, or at once after a reload.
+	TLSCert string `toml:"tls_cert" reload:"true" help:"PEM certificate chain; required for https"`
+	TLSKey  string `toml:"tls_key" reload:"true" help:"PEM private key; required for https"`
+
+	// GroupSocket is the absolute path of a second Unix socket, with mode 0660, for applications that run as other users. Its directory
+	// must exist, and the group must be able to enter it. The system service can use /run/p2pnode/app.sock.
+	GroupSocket string `toml:"group_socket" help:"absolute path of a socket that a group may use without admin rights; empty: disabled"`
+
+	// Group is the name or numeric ID of the group that may open GroupSocket. The node's user must be a member. If it is empty, the
+	// node's own group may.
+	Group string `toml:"group" help:"the group that may use group_socket; empty: the node's own"`
+
+	// GroupScope is what requests without a token may do on GroupSocket: "read", "write" or "none".
+	GroupScope string `toml:"group_scope" default:"write" help:"what group_socket allows without a token: read, write or none"`
 }
 
 // MetricsConfig is the section [metrics].

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"strconv"
@@ -188,7 +189,10 @@ func (v *validator) api(c *APIConfig) {
 	_, hostport, _ := strings.Cut(c.Listen, "://")
 	v.require(!tcp || namesPort(strings.TrimSuffix(hostport, "/")), "api.listen", strconv.Quote(c.Listen),
 		"must name a port from 1 to 65535: commands could not find a randomly assigned port")
-	v.require(!tcp || c.TokenFile != "", "api.token_file", `""`, "must name a token file when api.listen is tcp or https")
+	v.require(c.GroupSocket == "" && c.Group == "" || filepath.IsAbs(c.GroupSocket) && len(c.GroupSocket) <= maxSocketPath, "api.group_socket",
+		strconv.Quote(c.GroupSocket), fmt.Sprintf("the group's socket needs an absolute path of at most %d bytes, such as /run/p2pnode/app.sock", maxSocketPath))
+	v.require(c.GroupSocket == "" || c.Listen != "off", "api.group_socket", strconv.Quote(c.GroupSocket), "must be empty when api.listen is off")
+	v.require(slices.Contains([]string{"", "none", "read", "write"}, c.GroupScope), "api.group_scope", strconv.Quote(c.GroupScope), "must be read, write or none")
 	v.require(!encrypted || c.TLSCert != "" && c.TLSKey != "", "api.tls_cert", strconv.Quote(c.TLSCert), "must be set together with api.tls_key when api.listen is https")
 	v.require(!unix || len(path) <= maxSocketPath, "api.listen", strconv.Quote(c.Listen), fmt.Sprintf("a socket path can be at most %d bytes, and this one has %d", maxSocketPath, len(path)))
 }

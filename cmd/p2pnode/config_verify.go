@@ -70,6 +70,7 @@ func checkFiles(cfg *node.Config) error {
 func apiConfig(cfg *node.Config) api.Config {
 	return api.Config{
 		Listen: cfg.API.Listen, TokenFile: cfg.InDataDir(cfg.API.TokenFile), CertFile: cfg.InDataDir(cfg.API.TLSCert),
-		KeyFile: cfg.InDataDir(cfg.API.TLSKey), Probes: cfg.Metrics.Listen,
+		KeyFile: cfg.InDataDir(cfg.API.TLSKey), Probes: cfg.Metrics.Listen, TokenStore: cfg.InDataDir("api-tokens.json"),
+		GroupSocket: cfg.API.GroupSocket, Group: cfg.API.Group, GroupScope: cfg.API.GroupScope,
 	}
 }

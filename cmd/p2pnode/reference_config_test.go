@@ -169,7 +169,7 @@ func settingDocs(t *testing.T) map[string]string {
 			name, leading := strings.Trim(match, "[]"), first
 			first = false
 			if other, ok := keys[name]; ok {
-				return backticks(other)
+				return backticks(firstOf(keys[typ+"."+name], other)) // two sections may have a field of this name
 			}
 			// A one-word name such as UPnP may be an ordinary word, except at the start of the comment.
 			if other, ok := keys[typ+"."+name]; ok && leading {

@@ -23,7 +23,7 @@ func (a *app) reloadCommand() *cobra.Command {
 ` + reloadableKeys() + `
 
 The node joins the topics that were added and leaves those that were removed. If 'p2pnode topics leave' would refuse that, nothing
-changes. A list with another first topic needs a restart.
+changes. A list with another first topic needs a restart. The API's token file and certificate are read again.
 
 Other settings that have changed are listed in a warning, and take effect at the next start. The flags and the environment with
 which the node was started still override the file, and so do changes made with 'p2pnode tags'. Changes made with 'p2pnode log
@@ -84,10 +84,11 @@ func reloadableKeys() (lines string) {
 
 // process is the part of a running node's program that the API can control.
 type process struct {
-	node *node.Node
-	log  *slog.Logger
-	logs *logging
-	load func() (node.Config, layers, error) // reads the configuration as at the start
+	node   *node.Node
+	server *api.Server
+	log    *slog.Logger
+	logs   *logging
+	load   func() (node.Config, layers, error) // reads the configuration as at the start
 
 	reloading sync.Mutex
 	running   atomic.Pointer[node.Config] // the settings in effect
@@ -112,11 +113,15 @@ func (p *process) reload(ctx context.Context) (api.Reloaded, error) {
 		return api.Reloaded{}, p.notReloaded(err)
 	}
 	next, r := planReload(*p.running.Load(), read, from)
+	serving := apiConfig(&next)
+	if err := serving.CheckFiles(); err != nil {
+		return api.Reloaded{}, p.notReloaded(err)
+	}
 	if err := p.node.Reload(ctx, next); err != nil {
 		return api.Reloaded{}, p.notReloaded(err)
 	}
 	p.running.Store(&next)
-	err = p.logs.levels.configure(next.Log.Level)
+	err = errors.Join(p.server.Reload(serving), p.logs.levels.configure(next.Log.Level))
 	p.log.Info("configuration reloaded", "file", r.File, "applied", r.Applied, "needs_restart", r.Restart)
 	return r, err
 }

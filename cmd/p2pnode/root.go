@@ -24,6 +24,7 @@ Node      run  stop  reload  init  id  tags  status  health  events  handlers  w
 Network   ui  peers  members  ping  rtt  query  netcheck
 Access    access ls|grant|revoke|forget
 State     state set|get|del|ls|watch|history|revert|info|digest|apply|export|import|verify
+Tokens    token create|ls|revoke
 Backup    backup  restore
 Events    broadcast send|watch|consumer
 Rings     ring ls|join|get|status|watch|ready|leave
@@ -80,7 +81,7 @@ func (a *app) rootCommand() *cobra.Command {
 	a.globalFlags(root.PersistentFlags())
 	root.Flags().BoolVarP(&version, "version", "V", false, "show the program version")
 	addGroup(root, groupNode, a.runCommand(), a.stopCommand(), a.reloadCommand(), a.initCommand(), a.idCommand(), withLs(a.tagsCommand()), a.topicsCommand(), a.statusCommand(), a.healthCommand(), a.eventsCommand(), withLs(a.handlersCommand()), a.waitCommand())
-	addGroup(root, groupNetwork, a.uiCommand(), a.peersCommand(), withLs(a.membersCommand()), a.pingCommand(), a.rttCommand(), a.queryCommand(), a.netcheckCommand(), a.accessCommand())
+	addGroup(root, groupNetwork, a.uiCommand(), a.peersCommand(), withLs(a.membersCommand()), a.pingCommand(), a.rttCommand(), a.queryCommand(), a.netcheckCommand(), a.accessCommand(), a.apiTokenCommand())
 	addGroup(root, groupData, a.stateCommand(), a.workCommand(), a.aggCommand())
 	addGroup(root, groupData, a.broadcastCommand())
 	addGroup(root, groupData, a.ringCommand())

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 
@@ -54,8 +55,13 @@ func (a *app) run(ctx context.Context, load func() (node.Config, layers, error),
 	if err != nil {
 		return err
 	}
+	local, err := a.localAPI(cfg.API.Listen)
+	if err != nil {
+		return err
+	}
+	a.warnIfNotService()
 	boundMemory(&cfg)
-	n, err := node.New(cfg, node.Options{Logger: log, Version: readVersion().Version, API: cfg.API.Listen, NewList: newList})
+	n, err := node.New(cfg, node.Options{Logger: log, Version: readVersion().Version, API: local, NewList: newList})
 	if err != nil {
 		return err
 	}
@@ -67,11 +73,12 @@ func (a *app) run(ctx context.Context, load func() (node.Config, layers, error),
 		p.running.Store(&cfg)
 		serving := apiConfig(&cfg)
 		serving.Stop, serving.Process, serving.Logger = stop, p.operations(), log
+		serving.Socket = strings.TrimPrefix(local, "unix:")
 		server, err := listenAPI(n, serving)
 		if err != nil {
 			return errors.Join(err, n.Close())
 		}
-		serve = server.Serve
+		p.server, serve = server, server.Serve
 	}
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error {
@@ -92,6 +99,18 @@ func (a *app) run(ctx context.Context, load func() (node.Config, layers, error),
 		return nil
 	})
 	return g.Wait()
+}
+
+// localAPI returns the address for the commands and programs of the node's user: listen, or the default socket if that is TCP.
+func (a *app) localAPI(listen string) (string, error) {
+	if listen == apiOff || strings.HasPrefix(listen, "unix:") {
+		return listen, nil
+	}
+	paths, err := a.paths()
+	if err != nil {
+		return "", err
+	}
+	return "unix:" + paths.Socket, paths.CheckSocket()
 }
 
 // listenAPI opens the API, so that a fault shows before the node takes part in anything.

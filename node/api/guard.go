@@ -23,6 +23,7 @@ const (
 	connKey contextKey = iota
 	uidKey
 	requestIDKey
+	rightsKey
 )
 
 // connContext notes a connection, and which user it belongs to.
@@ -62,13 +63,7 @@ func (s *Server) guard(next http.Handler, refuse func(*http.Request) *Error) htt
 			s.logRequest(r, answer.status, time.Since(start))
 		}()
 		if refusal := refuse(r); refusal != nil {
-			// Else a stranger would hold the connection, with a body that never comes or idle. An error is that of a writer without one.
-			_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(refusedTimeout))
-			w.Header().Set("Connection", "close")
-			if refusal.Status == http.StatusUnauthorized {
-				w.Header().Set("WWW-Authenticate", "Bearer")
-			}
-			writeProblem(answer, r, refusal)
+			reject(answer, r, refusal)
 			return
 		}
 		keepKey(r)
@@ -76,8 +71,18 @@ func (s *Server) guard(next http.Handler, refuse func(*http.Request) *Error) htt
 	})
 }
 
+// reject answers with refusal and closes the connection, which a client without a token could otherwise hold open.
+func reject(w http.ResponseWriter, r *http.Request, refusal *Error) {
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(refusedTimeout)) // fails only without a connection
+	w.Header().Set("Connection", "close")
+	if refusal.Status == http.StatusUnauthorized {
+		w.Header().Set("WWW-Authenticate", "Bearer")
+	}
+	writeProblem(w, r, refusal)
+}
+
 // refuse gives the reason why r is not served: it names a host we are not, so that a page may have been led here by
-// its DNS, it comes from a page that is not ours, or it lacks a token.
+// its DNS, or it comes from a page that is not ours.
 func (s *Server) refuse(r *http.Request) *Error {
 	host := (&url.URL{Host: r.Host}).Hostname()
 	if !s.allowedHost(strings.ToLower(host)) {
@@ -92,15 +97,6 @@ func (s *Server) refuse(r *http.Request) *Error {
 	}
 	if foreign {
 		return problem(node.CodeForeignOrigin, fmt.Sprintf("cross-origin requests from %q are not allowed", clip(origin)), "")
-	}
-	if s.listen.network == "unix" {
-		return nil // its file mode has let in nobody else
-	}
-	if refusal := s.authorize(r); refusal != nil {
-		return refusal
-	}
-	if conn, ok := r.Context().Value(connKey).(net.Conn); ok {
-		s.strangers.release(conn)
 	}
 	return nil
 }

@@ -326,6 +326,7 @@ func TestOpenAPIDescribesEveryPath(t *testing.T) {
 		"/livez": {"get"}, "/readyz": {"get"}, "/v1/health": {"get"}, "/v1/status": {"get"}, "/v1/node": {"get"}, "/v1/version": {"get"},
 		"/v1/peers": {"get", "post"}, "/v1/peers/{id}": {"delete"}, "/v1/peers/{id}/ping": {"post"}, "/v1/netcheck": {"get", "post"}, "/v1/sim": {"get"},
 		"/metrics": {"get"}, "/openapi.json": {"get"},
+		"/v1/tokens": {"get", "post"}, "/v1/tokens/{name}": {"delete"},
 		"/v1/queries/{name}": {"post"}, "/v1/handlers": {"get"},
 		"/v1/topics": {"get"}, "/v1/topics/{topic}": {"delete", "put"},
 		"/v1/node/tags": {"get", "patch"}, "/v1/coordinates": {"get"}, "/v1/rtt": {"get"},

@@ -4,12 +4,15 @@ package api
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"net/http"
 	"sync"
 	"time"
 
 	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/p2pnode/p2pnode/node"
 )
 
 // relay answers with a stream: it gives every item of seq to send, and a ping in every pause, until seq ends, the
@@ -42,6 +45,9 @@ func relayBursts[T any](s *Server, hc huma.Context, burst time.Duration, seq fun
 	defer func() {
 		cancel()
 		background.Wait()
+		if cause := context.Cause(ctx); errors.Is(cause, errRevoked) {
+			s.sendFailure(hc, out, problem(node.CodeNoToken, cause.Error(), "ask the node's operator for a new token"))
+		}
 		_ = st.flush() // an error means that the reader is gone
 	}()
 	// The handler's own goroutine reads seq: with many watchers, passing each event on to another one would delay the last of them.

@@ -23,6 +23,7 @@ func (s *Server) register(api huma.API) {
 	s.registerHealth(api)
 	s.registerNode(api)
 	s.registerProcess(api)
+	s.registerTokens(api)
 	s.registerTags(api)
 	s.registerTopics(api)
 	s.registerCoordinates(api)

@@ -8,7 +8,6 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
-	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -44,16 +43,6 @@ var holds = []struct {
 	{"pause", "Pause this node's work on a job", (*worker.Pool).Pause},
 	{"refuse", "Refuse to work on a job on this node", (*worker.Pool).Refuse},
 	{"resume", "Let this node work on a paused or refused job again", (*worker.Pool).Resume},
-}
-
-// isHold reports whether path is that of one of holds.
-func isHold(path string) bool {
-	for _, h := range holds {
-		if strings.HasPrefix(path, "/v1/jobs/") && strings.HasSuffix(path, "/"+h.verb) {
-			return true
-		}
-	}
-	return false
 }
 
 func (s *Server) registerWorkers(api huma.API) {

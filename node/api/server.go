@@ -20,7 +20,7 @@ import (
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
 	"github.com/p2pnode/p2pnode/node"
-	"github.com/p2pnode/p2pnode/node/input"
+	"github.com/p2pnode/p2pnode/node/internal/p2phost"
 )
 
 const (
@@ -49,10 +49,21 @@ const ofProbes = "metrics.listen" // the node's setting that is Config.Probes
 type Config struct {
 	// Listen is unix:PATH, tcp://HOST:PORT with a loopback HOST, or https://HOST:PORT. Port 0 selects a free port. Required.
 	Listen string
-	// TokenFile is the file of tokens accepted over TCP, with one NAME:SCOPE:SHA256 per line. The scope is read, write or admin.
-	// New reads the file once. Required for tcp and https.
+	// Socket is the path of a Unix socket that is served in addition to a TCP address in Listen. Only the process's user can open it,
+	// and needs no token there. If it cannot be created, the server logs a warning. The default "" disables it.
+	Socket string
+	// GroupSocket is the path of an additional Unix socket that the members of Group can open. Its directory must exist. The default ""
+	// disables it. Group is a name or a numeric ID; the default is the process's group.
+	GroupSocket, Group string
+	// GroupScope is what requests without a token may do on GroupSocket: read, write, or by default none.
+	GroupScope string
+	// TokenStore is the file in which the server keeps the tokens that Client.CreateToken makes. It need not exist.
+	TokenStore string
+	// TokenFile is a file of further tokens, with one NAME:SCOPE:SHA256 per line. The scope is read, write or admin. Changes take effect
+	// within 5 s. A TCP address requires TokenStore or TokenFile.
 	TokenFile string
-	// CertFile and KeyFile are the PEM files of the certificate chain and its private key. New reads them once. Required for https.
+	// CertFile and KeyFile are the PEM files of the certificate chain and its private key. A renewed certificate is used within a
+	// minute. Required for https.
 	CertFile, KeyFile string
 	// Probes is an additional HOST:PORT that serves /metrics, /livez and /readyz without a token. It holds at most 64 connections
 	// and closes the oldest to accept a new one. The default "" disables it.
@@ -79,6 +90,9 @@ func (c *Config) Validate() error {
 	if _, _, err := net.SplitHostPort(c.Probes); c.Probes != "" && err != nil {
 		faults = append(faults, fmt.Errorf("field Probes: %w", &ListenError{Of: ofProbes, Addr: c.Probes, Detail: "is not HOST:PORT", Hint: "write 127.0.0.1:4749"}))
 	}
+	if !slices.Contains([]string{"", "none", "read", "write"}, c.GroupScope) {
+		faults = append(faults, fmt.Errorf("field GroupScope: %q is not none, read or write", c.GroupScope))
+	}
 	if c.Stop == nil {
 		faults = append(faults, errors.New("field Stop is nil"))
 	}
@@ -94,6 +108,9 @@ func (c *Config) CheckFiles() error {
 	if err == nil {
 		err = c.secured(listen)
 	}
+	if err == nil {
+		_, err = c.groupID()
+	}
 	if err != nil {
 		return err
 	}
@@ -108,7 +125,7 @@ func (c *Config) secured(e endpoint) error {
 		return nil
 	case !e.tls && !e.loopback():
 		return missing("other machines could reach it, and the traffic would not be encrypted", "use unix:PATH, tcp://127.0.0.1:PORT, or https:// with a certificate")
-	case c.TokenFile == "":
+	case c.TokenFile == "" && c.TokenStore == "":
 		return missing("a TCP address requires tokens", "set api.token_file to a file of tokens")
 	case e.tls && (c.CertFile == "" || c.KeyFile == ""):
 		return missing("https requires a certificate", "set api.tls_cert and api.tls_key to its PEM files")
@@ -122,9 +139,10 @@ type Server struct {
 	full      *node.Node // behind node; nil if there is none
 	cfg       Config
 	listen    endpoint
-	tokens    []token          // accepted; nil on a unix socket
-	cert      *tls.Certificate // nil without TLS
-	handler   http.Handler
+	tokens    tokenSet
+	cert      atomic.Pointer[p2phost.Certificate] // nil without TLS
+	routes    *http.ServeMux
+	handler   http.Handler // of Config.Listen
 	probes    http.Handler
 	metrics   *metrics
 	strangers newest // over TCP, who brought no token yet
@@ -136,9 +154,13 @@ type Server struct {
 	closing chan struct{}  // closed when the server stops: streams end, waits give up
 	active  sync.WaitGroup // requests under way
 
+	reloading sync.Mutex // serializes the reading of files, and guards tokenFile
+	tokenFile string
+
 	mu       sync.Mutex // guards the listeners
 	listener net.Listener
-	probesOn net.Listener // nil without Config.Probes
+	probesOn net.Listener            // nil without Config.Probes
+	sockets  map[net.Listener]rights // Config.Socket and Config.GroupSocket
 }
 
 // New returns a server for n. It does not listen or start any goroutine; see Listen and Serve.
@@ -174,27 +196,18 @@ func New(n Node, cfg Config) (*Server, error) {
 	open := http.NewServeMux()
 	open.Handle("GET /metrics", s.metrics.handler(cfg.Logger, maxScrapes))
 	open.Handle("/", mux)
-	s.handler, s.probes = s.guard(mux, s.refuse), s.guard(open, refuseAllButProbes)
+	var withoutToken rights
+	if listen.network == "unix" {
+		withoutToken = ownerRights
+	}
+	s.routes = mux
+	s.handler, s.probes = s.handlerFor(withoutToken), s.guard(open, refuseAllButProbes)
 	return s, nil
 }
 
-// readFiles reads the tokens and the certificate, as far as the address needs them.
-func (s *Server) readFiles() (err error) {
-	if s.listen.network == "unix" {
-		return nil
-	}
-	if s.tokens, err = readTokens(s.cfg.TokenFile); err != nil {
-		return node.NewError(node.CodeBadConfig, err, "api.token_file: cannot load tokens: "+err.Error(), "fix the token file")
-	}
-	if !s.listen.tls {
-		return nil
-	}
-	cert, err := input.LoadKeyPair(s.cfg.CertFile, s.cfg.KeyFile)
-	if err != nil {
-		return node.NewError(node.CodeBadConfig, err, "api.tls_cert and api.tls_key: cannot load the certificate: "+err.Error(), "fix the certificate and key files")
-	}
-	s.cert = &cert
-	return nil
+// handlerFor returns the handler of a listener on which requests without a token have the given rights.
+func (s *Server) handlerFor(listener rights) http.Handler {
+	return s.guard(s.authorize(s.routes, listener), s.refuse)
 }
 
 // Listen opens the listeners, so that the caller can detect an unusable address before it starts anything else. Serve calls
@@ -217,7 +230,30 @@ func (s *Server) Listen() error {
 			return errors.Join(err, l.Close())
 		}
 	}
+	if err := s.openSockets(); err != nil {
+		return errors.Join(err, l.Close(), s.closeListeners())
+	}
 	s.listener = l
+	return nil
+}
+
+// openSockets opens the additional Unix sockets.
+func (s *Server) openSockets() error {
+	s.sockets = map[net.Listener]rights{}
+	if path := s.cfg.Socket; path != "" && s.listen.network != "unix" {
+		if l, err := openSocket("unix:"+path, path, restrictSocket); err != nil { // some file systems have no sockets
+			s.cfg.Logger.Warn("the API has no Unix socket, so commands need --api and a token", "error", err)
+		} else {
+			s.sockets[l] = ownerRights
+		}
+	}
+	if s.cfg.GroupSocket != "" {
+		l, err := s.cfg.openGroupSocket()
+		if err != nil {
+			return err
+		}
+		s.sockets[l] = rights{holder: "the group's socket", scope: scopeNamed(s.cfg.GroupScope)}
+	}
 	return nil
 }
 
@@ -239,14 +275,24 @@ func (s *Server) Serve(ctx context.Context) error {
 		return err
 	}
 	requests, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	var following sync.WaitGroup
+	defer following.Wait()
 	defer cancel()
+	if s.usesTokenFile() {
+		following.Go(func() { s.followTokenFile(requests) })
+	}
 	main := s.server(requests, s.handler)
 	if s.listen.network != "unix" {
 		main.ConnState = s.strangers.note
 	}
 	servers := []*http.Server{main}
-	served := make(chan error, 2)
+	served := make(chan error, 2+len(s.sockets))
 	go func() { served <- s.serveAPI(main) }()
+	for l, withoutToken := range s.sockets {
+		server := s.server(requests, s.handlerFor(withoutToken))
+		servers = append(servers, server)
+		go func() { served <- server.Serve(l) }()
+	}
 	if s.probesOn != nil {
 		probes := s.server(requests, s.probes)
 		probes.ReadTimeout = headerTimeout // none of them needs a body
@@ -345,10 +391,10 @@ func hangUp(conn net.Conn) {
 }
 
 func (s *Server) serveAPI(server *http.Server) error {
-	if s.cert == nil {
+	if !s.listen.tls {
 		return server.Serve(s.listener)
 	}
-	server.TLSConfig = &tls.Config{Certificates: []tls.Certificate{*s.cert}}
+	server.TLSConfig = &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return s.cert.Load().Current(), nil }}
 	return server.ServeTLS(s.listener, "", "")
 }
 
@@ -356,7 +402,13 @@ func (s *Server) serveAPI(server *http.Server) error {
 func (s *Server) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var err error
+	return s.closeListeners()
+}
+
+func (s *Server) closeListeners() (err error) {
+	for l := range s.sockets {
+		err = errors.Join(err, l.Close())
+	}
 	for _, l := range []net.Listener{s.listener, s.probesOn} {
 		if l != nil {
 			err = errors.Join(err, l.Close())
@@ -381,7 +433,7 @@ func (s *Server) humaConfig() huma.Config {
 
 // allowedHost reports whether a request may name host, which is in lower case and has neither port nor brackets.
 func (s *Server) allowedHost(host string) bool {
-	if host == "localhost" || slices.Contains(s.cfg.AllowHosts, host) || s.cert != nil && s.cert.Leaf.VerifyHostname(host) == nil {
+	if host == "localhost" || slices.Contains(s.cfg.AllowHosts, host) || s.listen.tls && s.cert.Load().Current().Leaf.VerifyHostname(host) == nil {
 		return true
 	}
 	ip, err := netip.ParseAddr(host)

@@ -117,7 +117,7 @@ func TestATokenAllowsWhatItsScopeSays(t *testing.T) {
 		"POST /v1/import":                   scopeAdmin,
 		"POST /v1/peers":                    scopeAdmin,
 		"DELETE /v1/peers/12D3KooWnobody":   scopeAdmin,
-		"POST /v1/access/../../v1/././stop": scopeWrite, // and then not found
+		"POST /v1/access/../../v1/././stop": scopeAdmin, // and then not found
 	} {
 		method, path, _ := strings.Cut(request, " ")
 		for i, name := range scopes {

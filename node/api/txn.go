@@ -88,6 +88,9 @@ func (s *Server) registerTxn(api huma.API) {
 }
 
 func (s *Server) txn(ctx context.Context, in *txnInput) (*output[TxnResult], error) {
+	if err := checkKeys(ctx, in.Body.keys()); err != nil {
+		return nil, err
+	}
 	timeout, err := parseWaitTimeout(in.WaitTimeout)
 	if err != nil {
 		return nil, err

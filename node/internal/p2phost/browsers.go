@@ -32,7 +32,7 @@ func BrowserTransports(listen []multiaddr.Multiaddr, certificate *Certificate) l
 		var secure []any
 		if certificate != nil {
 			secure = append(secure, websocket.WithTLSConfig(&tls.Config{
-				GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return certificate.at(time.Now()), nil },
+				GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return certificate.Current(), nil },
 			}))
 		}
 		options = append(options, libp2p.Transport(websocket.New, secure...))
@@ -63,6 +63,9 @@ func LoadCertificate(certFile, keyFile string) (*Certificate, error) {
 	}
 	return &Certificate{certFile: certFile, keyFile: keyFile, current: &pair, readAt: time.Now()}, nil
 }
+
+// Current returns the certificate to present.
+func (c *Certificate) Current() *tls.Certificate { return c.at(time.Now()) }
 
 // at returns the certificate to present at time now. It keeps the previous one if the files are invalid, as they are halfway through
 // a renewal.

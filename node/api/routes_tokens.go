@@ -1,0 +1,111 @@
+package api
+
+// This file holds the routes that manage tokens, and their client methods.
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"strings"
+	"time"
+	"unicode"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/p2pnode/p2pnode/node"
+)
+
+const tokensPath = "/v1/tokens"
+
+// TokenSpec names a token of the API and says what it allows.
+type TokenSpec struct {
+	Name   string `json:"name" pattern:"^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$" patternDescription:"1 to 64 letters, digits, '.', '_' and '-', starting with a letter or digit"`
+	Scope  string `json:"scope" enum:"read,write,admin"`
+	Prefix string `json:"prefix,omitempty" minLength:"1" maxLength:"256" doc:"allow only the keys that begin with this text, on every topic, and no other data; not with the scope admin"`
+}
+
+// Token describes a token that the node accepts.
+type Token struct {
+	Name    string `json:"name"`
+	Scope   string `json:"scope" enum:"read,write,admin"`
+	Prefix  string `json:"prefix" doc:"empty if the token is not limited to a key prefix"`
+	Created Time   `json:"created" doc:"null for a token of api.token_file"`
+	Secret  string `json:"token,omitempty" doc:"the bearer token; only in the response that creates it"`
+}
+
+func tokenOf(t token) Token {
+	return Token{Name: t.name, Scope: t.scope.String(), Prefix: t.prefix, Created: stamp(t.created)}
+}
+
+func (s *Server) registerTokens(api huma.API) {
+	huma.Register(api, operation(api, http.MethodGet, tokensPath, "token-list", "List the tokens of this node's API, sorted by name"),
+		func(context.Context, *struct{}) (*output[Page[Token]], error) {
+			return &output[Page[Token]]{Page[Token]{Items: list(s.tokens.all(), tokenOf)}}, nil
+		})
+	huma.Register(api, operation(api, http.MethodPost, tokensPath, "token-create", "Create a token for this node's API"), s.createToken)
+	huma.Register(api, operation(api, http.MethodDelete, tokensPath+"/{name}", "token-revoke", "Revoke a token and end its streams"), s.revokeToken)
+}
+
+type createTokenInput struct{ Body TokenSpec }
+
+func (s *Server) createToken(_ context.Context, in *createTokenInput) (*output[Token], error) {
+	t := token{name: in.Body.Name, scope: scopeNamed(in.Body.Scope), prefix: in.Body.Prefix, created: time.Now().UTC()}
+	switch {
+	case t.prefix != "" && t.scope == scopeAdmin:
+		return nil, problem(node.CodeValidation, "a token with the scope admin cannot be limited to a prefix", "use the scope read or write")
+	case strings.ContainsFunc(t.prefix, unicode.IsControl):
+		return nil, invalid("body.prefix", t.prefix, "contains a control character")
+	}
+	secret, err := s.tokens.create(t)
+	if err != nil {
+		return nil, err
+	}
+	s.cfg.Logger.Info("api token created", "name", t.name, "scope", t.scope.String())
+	out := tokenOf(t)
+	out.Secret = secret
+	return &output[Token]{out}, nil
+}
+
+type revokeTokenInput struct {
+	Name string `path:"name"`
+}
+
+func (s *Server) revokeToken(_ context.Context, in *revokeTokenInput) (*output[Token], error) {
+	t, err := s.tokens.revoke(in.Name)
+	if err != nil {
+		return nil, err
+	}
+	s.cfg.Logger.Info("api token revoked", "name", t.name)
+	return &output[Token]{tokenOf(t)}, nil
+}
+
+// Tokens lists the tokens that the node accepts, sorted by name and without their secrets.
+func (c *Client) Tokens(ctx context.Context) ([]Token, error) {
+	page, err := get[Page[Token]](ctx, c, tokensPath, nil)
+	return page.Items, err
+}
+
+// CreateToken creates a token that is valid on this node only. Pass its Secret, which cannot be read again, to WithToken.
+func (c *Client) CreateToken(ctx context.Context, spec TokenSpec) (Token, error) {
+	body, err := json.Marshal(spec)
+	if err != nil {
+		return Token{}, fmt.Errorf("encode token: %w", err)
+	}
+	req, err := c.request(ctx, http.MethodPost, tokensPath, nil, body)
+	if err != nil {
+		return Token{}, err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	return do[Token](c, req)
+}
+
+// RevokeToken revokes a token that CreateToken made, and returns it. Its open streams end with the code no-token.
+func (c *Client) RevokeToken(ctx context.Context, name string) (Token, error) {
+	req, err := c.request(ctx, http.MethodDelete, tokensPath+"/"+url.PathEscape(name), nil, nil)
+	if err != nil {
+		return Token{}, err
+	}
+	return do[Token](c, req)
+}

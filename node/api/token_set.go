@@ -1,0 +1,193 @@
+package api
+
+// This file holds the tokens that a server accepts, and the file in which it stores those that it created.
+
+import (
+	"context"
+	"crypto/rand"
+	"crypto/sha256"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
+	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/input"
+)
+
+const (
+	// secretPrefix begins every created token, so that people and secret scanners can recognize one.
+	secretPrefix = "p2papi_"
+	// maxCreatedTokens limits the store, which is rewritten for each change. Guess.
+	maxCreatedTokens = 1024
+)
+
+// errRevoked is the cause with which the context of a request ends when its token does.
+var errRevoked = errors.New("the token of this request was revoked or changed")
+
+// token is a token that the API accepts. The server knows only the hash of its secret.
+type token struct {
+	name    string
+	scope   scope
+	prefix  string
+	hash    [sha256.Size]byte
+	created time.Time // zero for a line of Config.TokenFile
+}
+
+// tokenSet holds the accepted tokens and the requests that use them. The zero value is empty. It is safe for concurrent use.
+type tokenSet struct {
+	changing sync.Mutex // serializes changes, including their disk writes; requests do not wait for it
+	store    string     // Config.TokenStore
+	created  []token    // the content of store
+	listed   []token    // the content of Config.TokenFile
+
+	mu       sync.Mutex
+	byHash   map[[sha256.Size]byte]token
+	requests map[*token]context.CancelCauseFunc
+}
+
+// begin returns the rights of a secret, which are zero if it is unknown, and a context that ends when the token is revoked. The caller
+// must call end. The time of the lookup can reveal something about hashes only, which does not help to find a secret.
+func (ts *tokenSet) begin(ctx context.Context, secret string) (_ context.Context, _ rights, end func()) {
+	hash := sha256.Sum256([]byte(secret))
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	t, known := ts.byHash[hash]
+	if !known || secret == "" {
+		return ctx, rights{}, func() {}
+	}
+	if ts.requests == nil {
+		ts.requests = map[*token]context.CancelCauseFunc{}
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	ts.requests[&t] = cancel
+	return ctx, rights{"token " + clip(t.name), t.scope, t.prefix}, func() {
+		cancel(nil)
+		ts.mu.Lock()
+		defer ts.mu.Unlock()
+		delete(ts.requests, &t)
+	}
+}
+
+// publish puts created and listed into effect, and cancels the requests whose token has lost rights. The caller holds changing.
+func (ts *tokenSet) publish() {
+	byHash := map[[sha256.Size]byte]token{}
+	for _, t := range slices.Backward(slices.Concat(ts.created, ts.listed)) { // the first of equal hashes wins
+		byHash[t.hash] = t
+	}
+	ts.mu.Lock()
+	defer ts.mu.Unlock()
+	ts.byHash = byHash
+	for t, cancel := range ts.requests {
+		if byHash[t.hash].scope < t.scope {
+			cancel(errRevoked)
+		}
+	}
+}
+
+// setListed replaces the tokens of Config.TokenFile.
+func (ts *tokenSet) setListed(listed []token) {
+	ts.changing.Lock()
+	defer ts.changing.Unlock()
+	ts.listed = listed
+	ts.publish()
+}
+
+// all returns the tokens, sorted by name.
+func (ts *tokenSet) all() []token {
+	ts.changing.Lock()
+	defer ts.changing.Unlock()
+	all := slices.Concat(ts.created, ts.listed)
+	slices.SortStableFunc(all, func(a, b token) int { return strings.Compare(a.name, b.name) })
+	return all
+}
+
+func indexOfToken(tokens []token, name string) int {
+	return slices.IndexFunc(tokens, func(t token) bool { return t.name == name })
+}
+
+// create stores t with a new secret, and returns the secret.
+func (ts *tokenSet) create(t token) (string, error) {
+	ts.changing.Lock()
+	defer ts.changing.Unlock()
+	switch {
+	case ts.store == "":
+		return "", problem(node.CodeNotFound, "the program that runs this node does not store tokens", "set api.Config.TokenStore")
+	case indexOfToken(ts.created, t.name) >= 0 || indexOfToken(ts.listed, t.name) >= 0:
+		return "", problem(node.CodeValidation, fmt.Sprintf("a token named %s already exists", t.name), "choose another name, or revoke that token first")
+	case len(ts.created) >= maxCreatedTokens:
+		return "", problem(node.CodeQuotaExceeded, fmt.Sprintf("the node already has %d tokens", len(ts.created)), "revoke those that are no longer used")
+	}
+	secret := secretPrefix + rand.Text()
+	t.hash = sha256.Sum256([]byte(secret))
+	return secret, ts.save(append(slices.Clone(ts.created), t))
+}
+
+// revoke removes a created token and returns it.
+func (ts *tokenSet) revoke(name string) (token, error) {
+	ts.changing.Lock()
+	defer ts.changing.Unlock()
+	if i := indexOfToken(ts.created, name); i >= 0 {
+		t := ts.created[i]
+		return t, ts.save(slices.Delete(slices.Clone(ts.created), i, i+1))
+	}
+	if indexOfToken(ts.listed, name) >= 0 {
+		return token{}, problem(node.CodeNotAllowed, fmt.Sprintf("token %s is listed in api.token_file, which the node does not edit", clip(name)),
+			"remove its line, and run 'p2pnode reload'")
+	}
+	return token{}, problem(node.CodeNotFound, fmt.Sprintf("this node has no token named %q", clip(name)), "see 'p2pnode token ls'")
+}
+
+// storedToken is an element of the JSON array in Config.TokenStore.
+type storedToken struct {
+	Name    string    `json:"name"`
+	Scope   string    `json:"scope"`
+	Prefix  string    `json:"prefix,omitempty"`
+	SHA256  string    `json:"sha256"`
+	Created time.Time `json:"created"`
+}
+
+// save replaces the created tokens, first on disk. The caller holds changing.
+func (ts *tokenSet) save(created []token) error {
+	text, err := json.MarshalIndent(list(created, func(t token) storedToken {
+		return storedToken{t.name, t.scope.String(), t.prefix, hex.EncodeToString(t.hash[:]), t.created}
+	}), "", "  ")
+	if err == nil {
+		err = atomicfile.Write(ts.store, append(text, '\n'))
+	}
+	if err != nil {
+		return problem(node.CodeInternal, "the tokens are unchanged, because they cannot be stored: "+err.Error(),
+			"check the free space and the permissions of the data directory, and try again")
+	}
+	ts.created = created
+	ts.publish()
+	return nil
+}
+
+// readTokenStore reads what save has written. A missing file holds no tokens.
+func readTokenStore(path string) ([]token, error) {
+	text, err := input.ReadFile(path, maxTokenFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	var stored []storedToken
+	if err == nil {
+		err = json.Unmarshal(text, &stored)
+	}
+	tokens := list(stored, func(s storedToken) token {
+		t, invalid := parseToken(s.Name + ":" + s.Scope + ":" + s.SHA256)
+		t.prefix, t.created, err = s.Prefix, s.Created, errors.Join(err, invalid)
+		return t
+	})
+	if err != nil {
+		return nil, node.NewError(node.CodeBadConfig, err, fmt.Sprintf("cannot load the API tokens from %s: %v", path, err),
+			"restore the file, or remove it and create the tokens again")
+	}
+	return tokens, nil
+}
