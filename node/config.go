@@ -63,7 +63,7 @@ type Config struct {
 
 	// Handlers run programs on broadcast events, queries, member changes and state changes. At most 32; default none. Only
 	// config.toml can set them, as tables [[handler]].
-	Handlers []handler.Config `toml:"handler"`
+	Handlers []handler.Config `toml:"handler" reload:"true"`
 
 	// DataDir is the path of the data directory, which holds the identity, the state and the lock file. It is set by --home
 	// or P2PNODE_HOME and is not a key of config.toml, because it determines where that file is. New resolves a relative

@@ -28,11 +28,23 @@ func (n *Node) makeHandlers() (err error) {
 	n.handlers, err = handler.New(n.cfg.Handlers, handler.Options{
 		Replica: n.replica, Topics: n.cfg.Network.Topics, Queries: n.queries, Broadcaster: n.Broadcaster,
 		DataDir: n.cfg.DataDir, Trusted: n.cfg.trustsMembers(), Logger: n.log,
+		Tags: func() map[string]string { return n.Tags().Current }, Reloadable: true,
 	})
 	if err != nil {
 		return NewError(CodeBadConfig, err, err.Error(), commandHint)
 	}
 	return nil
+}
+
+// prepareHandlers checks the handlers of a reload, and returns the function that applies them.
+func (n *Node) prepareHandlers(configs []handler.Config, topics []string) (apply func() error, err error) {
+	if n.cfg.inMemory() && len(configs) > 0 {
+		return nil, needsDataDir(CodeBadConfig, "handlers")
+	}
+	if apply, err = n.handlers.PrepareReload(configs, topics); err != nil {
+		return nil, NewError(CodeBadConfig, err, err.Error(), commandHint)
+	}
+	return apply, nil
 }
 
 // runHandlers runs the handlers until ctx ends or the node begins to leave, after which it starts no further programs.
@@ -56,6 +68,7 @@ func (n *Node) handlerMetrics(_ context.Context, m *feature.Metrics) {
 			})
 		}
 		m.Counter("p2pnode_handler_gaps_total", "Times that events or changes were lost before they reached a handler.", s.Gaps, "handler", s.Name)
+		m.Counter("p2pnode_handler_abandoned_total", "Triggers that a handler gave up, usually because their runs kept being interrupted.", s.Abandoned, "handler", s.Name)
 		m.Gauge("p2pnode_handler_waiting", "Queries, member changes or state changes that wait for a handler.", float64(s.Waiting), "handler", s.Name)
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
-// Reload applies Node.Tags, Network.Bootstrap, Network.Topics and Work of cfg, and ignores all other settings. It waits until
+// Reload applies Node.Tags, Network.Bootstrap, Network.Topics, Handlers and Work of cfg, and ignores all other settings. It waits until
 // the node is ready. Changes made with SetTags still override the configured tags. Connections to former bootstrap peers stay open.
 // Cells that the node may no longer work on are released to other workers.
 //
@@ -43,6 +43,10 @@ func (n *Node) Reload(ctx context.Context, cfg Config) (err error) {
 	if len(cfg.Network.Topics) > 0 && cfg.Network.Topics[0] == topics[0] {
 		topics = slices.Clone(cfg.Network.Topics)
 	}
+	applyHandlers, err := n.prepareHandlers(cfg.Handlers, topics)
+	if err != nil {
+		return err
+	}
 	topicChanges := n.topics.Reloaded(topics)
 	if err := n.topics.CheckChanges(ctx, topicChanges, replica.LeaveOptions{}); err != nil {
 		return err
@@ -57,5 +61,5 @@ func (n *Node) Reload(ctx context.Context, cfg Config) (err error) {
 	if !slices.Equal(topics, n.ConfiguredTopics()) {
 		err = errors.Join(err, n.topics.Apply(ctx, topicChanges, topics, replica.LeaveOptions{}))
 	}
-	return err
+	return errors.Join(err, applyHandlers())
 }

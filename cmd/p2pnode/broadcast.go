@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -21,6 +23,7 @@ func (a *app) broadcastCommand() *cobra.Command {
 func (a *app) broadcastSendCommand() *cobra.Command {
 	var o api.BroadcastOptions
 	var file string
+	var tags []string
 	c := &cobra.Command{
 		Use:   "send NAME [PAYLOAD|-]",
 		Short: "Send an event to all members",
@@ -30,6 +33,8 @@ file. NAME is 1 to 64 characters of a-z, 0-9, '.', '_' and '-'.
 The command returns once this node has stored the event, which then spreads in the background and is kept for broadcast.retention.
 Use --wait to wait until other members have it.
 
+With --tag, only the members that have all of the tags run their handlers. Every member still receives the event, and watches show it.
+
 With --order fifo, subscribers get the event after this node's earlier events. With --order causal, they also get it after all
 causal events that this node had received, so that a reply never arrives before its question.
 
@@ -37,6 +42,7 @@ With --order total, the voters give the event the next number of one log, which 
 returns once a majority of them has stored it, and keeps waiting through a change of leader. If it fails, the event may still be
 committed: with --id it can be repeated safely.`,
 		Example: `  p2pnode broadcast send deploy v1.4.2
+  p2pnode broadcast send deploy v1.5.0 --tag role=web --tag canary
   p2pnode broadcast send chat 'me too' --order causal --wait all
   p2pnode broadcast send ledger 'pay 5' --order total --id payment-17`,
 		Args: func(c *cobra.Command, args []string) error {
@@ -49,6 +55,12 @@ committed: with --id it can be repeated safely.`,
 			if err := checkWait(o.Wait); err != nil {
 				return err
 			}
+			for i, tag := range tags {
+				if tags[i] = strings.Join(strings.Fields(tag), " "); tags[i] == "" {
+					return usageError("--tag is empty: give NAME or NAME=VALUE")
+				}
+			}
+			o.Tags = broadcast.Selector(strings.Join(tags, " "))
 			if err := checkOrder(o); err != nil {
 				return err
 			}
@@ -61,6 +73,7 @@ committed: with --id it can be repeated safely.`,
 				if err != nil {
 					return err
 				}
+				a.warnIfNoneSelected(ctx, node, o.Tags)
 				return a.showSent(sent)
 			}
 			if o.Order == api.OrderTotal {
@@ -74,6 +87,7 @@ committed: with --id it can be repeated safely.`,
 	}
 	f := c.Flags()
 	f.Var((*nonEmpty)(&file), "file", "read the payload from this file")
+	f.StringArrayVar(&tags, "tag", nil, "run handlers only on members with this tag, given as `NAME[=VALUE]` (repeatable: all must match)")
 	f.StringVar(&o.Order, "order", "fifo", "delivery order: fifo, causal or total")
 	f.Var((*nonEmpty)(&o.ID), "id", "with --order total: do nothing if an event with this name and ID has been committed")
 	f.Var((*nonEmpty)(&o.Fence), "fence", "with --order total: LOCK:TOKEN; commit the event only if the token holds the lock")
@@ -81,11 +95,24 @@ committed: with --id it can be repeated safely.`,
 	return c
 }
 
+// warnIfNoneSelected points out tags that are probably mistyped.
+func (a *app) warnIfNoneSelected(ctx context.Context, node *api.Client, tags broadcast.Selector) {
+	if tags == "" {
+		return
+	}
+	members, err := node.Members(ctx, api.MemberFilter{})
+	if err == nil && !slices.ContainsFunc(members, func(m api.Member) bool { return tags.Matches(m.Tags) }) {
+		a.warn("no member has the tags "+plain(string(tags))+", so no handler runs", "p2pnode members")
+	}
+}
+
 func checkOrder(o api.BroadcastOptions) error {
 	_, err := broadcast.ParseOrder(o.Order)
 	switch {
 	case o.Order == api.OrderTotal && o.Wait != "":
 		return usageError("--wait cannot be combined with --order total, which waits for a majority of the voters")
+	case o.Order == api.OrderTotal && o.Tags != "":
+		return usageError("--tag cannot be combined with --order total, which runs no handlers")
 	case o.Order == api.OrderTotal:
 	case err != nil:
 		return usageError("--order %q: must be fifo, causal or total", o.Order)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -113,6 +114,9 @@ func describeBroadcast(ctx context.Context, e *api.BroadcastEvent, who *names) s
 	payload := "(binary, " + size(len(e.Payload)) + ")"
 	if e.Text != nil {
 		payload = cell(*e.Text, 200)
+	}
+	if len(e.Tags) > 0 {
+		payload += "  (for " + cell(strings.Join(e.Tags, " "), 64) + ")"
 	}
 	return fmt.Sprintf("%s  %s #%d  %s", plain(e.Name), who.of(ctx, e.Author), e.Seq, payload)
 }

@@ -21,11 +21,11 @@ func (a *app) handlersCommand() *cobra.Command {
 		Use:   "handlers",
 		Short: "List the node's handlers and how often they ran",
 		Long: `List the handlers of the node, with their counters since it started. A handler runs a program on broadcast events, queries,
-member changes or state changes. To add one, put a table like this into config.toml and restart the node:
+member changes or state changes. To add one, put a table like this into config.toml and run 'p2pnode reload':
 
 ` + handlerExample + `
 
-DENIED counts triggers from peers that from does not allow. MISSED counts dropped triggers and gaps.`,
+DENIED counts triggers from peers that from does not allow. MISSED counts gaps, and triggers that were dropped or given up.`,
 		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
@@ -69,12 +69,15 @@ func (a *app) showHandlers(all []api.HandlerStatus, now time.Time) error {
 		if h.Running {
 			last = a.status("running")
 		}
-		t.row(name, cell(h.On, 32), cell(h.Program, 32), from, h.Succeeded, h.Failed, h.TimedOut, h.Denied, h.Dropped+h.Gaps, h.Waiting, last)
+		t.row(name, cell(h.On, 32), cell(h.Program, 32), from, h.Succeeded, h.Failed, h.TimedOut, h.Denied, h.Dropped+h.Gaps+h.Abandoned, h.Waiting, last)
 	}
 	if err := t.write(); err != nil {
 		return err
 	}
 	for _, h := range all {
+		if h.LastAbandoned != "" {
+			a.printf("%s gave up %s\n", plain(h.Name), plain(h.LastAbandoned))
+		}
 		if h.LastError != "" {
 			a.printf("last run of %s: %s\n", plain(h.Name), plain(h.LastError))
 		}

@@ -88,16 +88,19 @@ type ID struct {
 type Message struct {
 	Name    string // see gossipstate.CheckName
 	Order   Order
-	Payload []byte // at most MaxPayload bytes
+	Payload []byte   // at most MaxPayload bytes
+	Tags    Selector // the members that should act on the event; it is delivered to all
 }
 
-// Check returns a *gossipstate.NameError, an *OrderError or a *PayloadError if m cannot be sent.
+// Check returns a *gossipstate.NameError, an *OrderError, a *PayloadError or ErrBadSelector if m cannot be sent.
 func (m *Message) Check() error {
 	switch {
 	case m.Order > Causal:
 		return &OrderError{m.Order.String()}
 	case len(m.Payload) > MaxPayload:
 		return &PayloadError{len(m.Payload)}
+	case !m.Tags.valid():
+		return ErrBadSelector
 	}
 	return gossipstate.CheckName("event", m.Name)
 }

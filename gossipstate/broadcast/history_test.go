@@ -159,7 +159,7 @@ func (h *history) send(n *modelNode) {
 	messages := make([]Message, 1+h.rand.IntN(2))
 	for i := range messages {
 		size := h.rand.IntN(600)
-		messages[i] = Message{"m", Order(min(h.rand.IntN(4), 1)), fmt.Appendf(make([]byte, size), "%d", h.rand.Uint64())}
+		messages[i] = Message{Name: "m", Order: Order(min(h.rand.IntN(4), 1)), Payload: fmt.Appendf(make([]byte, size), "%d", h.rand.Uint64())}
 	}
 	self := author(n.index)
 	c := n.writer.Append(n.copies[n.index].values(), n.generation, messages, n.frontier.Causes(self, n.logs), h.now)

@@ -41,6 +41,12 @@ const (
 	recordTime    protowire.Number = 3
 	recordCauses  protowire.Number = 4
 	recordPayload protowire.Number = 5
+	recordTags    protowire.Number = 8
+
+	// The fields of each type, as sets of bits.
+	segmentVarints = 1<<segmentGeneration | 1<<segmentPrevious | 1<<segmentBase | 1<<segmentAfter
+	recordVarints  = 1<<recordOrder | 1<<recordTime
+	recordBytes    = 1<<recordName | 1<<recordCauses | 1<<recordPayload | 1<<recordTags
 )
 
 var errMalformed = errors.New("malformed")
@@ -117,7 +123,7 @@ func decodeSegment(slot int, data []byte) (*segment, error) {
 		return nil, fmt.Errorf("%w: segment of %d bytes", errMalformed, len(data))
 	}
 	s := &segment{slot: slot, data: data}
-	err := eachField(data, segmentRecord, 1<<segmentRecord, func(f field) error {
+	err := eachField(data, segmentVarints, 1<<segmentRecord, func(f field) error {
 		switch f.number {
 		case segmentGeneration:
 			s.after.Generation = gossipstate.Generation(f.uint)
@@ -155,14 +161,15 @@ func appendRecord(segment []byte, m *Message, at time.Time, causes []ID) []byte 
 	b = appendUint(b, recordTime, uint64(min(max(at.UnixMilli(), 0), maxTime)))
 	b = appendBytes(b, recordCauses, appendIDs(nil, causes))
 	b = appendBytes(b, recordPayload, m.Payload)
+	b = appendBytes(b, recordTags, []byte(m.Tags))
 	return appendBytes(segment, segmentRecord, b)
 }
 
 // decodeRecord returns the event without its ID.
 func decodeRecord(data []byte) (e Event, err error) {
 	var order, at uint64
-	var causes []byte
-	err = eachField(data, recordPayload, 1<<recordName|1<<recordCauses|1<<recordPayload, func(f field) error {
+	var causes, tags []byte
+	err = eachField(data, recordVarints, recordBytes, func(f field) error {
 		switch f.number {
 		case recordName:
 			e.Name = string(f.bytes)
@@ -174,6 +181,8 @@ func decodeRecord(data []byte) (e Event, err error) {
 			causes = f.bytes
 		case recordPayload:
 			e.Payload = f.bytes
+		case recordTags:
+			tags = f.bytes
 		}
 		return nil
 	})
@@ -187,6 +196,7 @@ func decodeRecord(data []byte) (e Event, err error) {
 	if err := e.Check(); err != nil {
 		return Event{}, fmt.Errorf("%w: %w", errMalformed, err)
 	}
+	e.Tags = Selector(tags) // not checked: readers that skip the field must deliver the same events
 	e.Causes, err = decodeIDs(causes)
 	return e, err
 }
@@ -224,9 +234,8 @@ type field struct {
 	end    int // offset of the field's end in the message
 }
 
-// eachField calls visit for the fields numbered up to last, and skips the others. A field is of type bytes if its bit in bytesFields is
-// set, and a varint otherwise.
-func eachField(message []byte, last protowire.Number, bytesFields uint, visit func(field) error) error {
+// eachField calls visit for the fields whose bit is set in varintFields or bytesFields, and skips the others.
+func eachField(message []byte, varintFields, bytesFields uint, visit func(field) error) error {
 	for at := 0; at < len(message); {
 		number, kind, n := protowire.ConsumeField(message[at:])
 		if n < 0 {
@@ -235,7 +244,7 @@ func eachField(message []byte, last protowire.Number, bytesFields uint, visit fu
 		_, _, tag := protowire.ConsumeTag(message[at:])
 		value := message[at+tag : at+n : at+n]
 		at += n
-		if number > last {
+		if (varintFields|bytesFields)>>number&1 == 0 {
 			continue
 		}
 		f := field{number: number, end: at}

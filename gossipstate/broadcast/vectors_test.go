@@ -62,8 +62,8 @@ func valueVectors() []valueVector {
 	message := func(m Message, causes ...ID) Value { return value(0, after(0), appendRecord(nil, &m, epoch, causes)) }
 	return []valueVector{
 		{"head", value(headSlot, after(2)), 0},
-		{"fifo", message(Message{"deploy", FIFO, []byte("v1")}), 1},
-		{"causal", message(Message{"chat", Causal, []byte{0, 255}}, at(b, 1, 7), at(c, 1<<60+1, 1)), 1},
+		{"fifo", message(Message{Name: "deploy", Order: FIFO, Payload: []byte("v1")}), 1},
+		{"causal", message(Message{Name: "chat", Order: Causal, Payload: []byte{0, 255}}, at(b, 1, 7), at(c, 1<<60+1, 1)), 1},
 		{"later-generation", value(255, header{Position{1<<60 + 1, 5}, Position{7, 3}}, record(), record()), 2},
 		{"unknown-fields-any-order", raw("2a07 3001 0a016d 3a00 4801 0801"), 1},
 		{"last-scalar-counts", raw("0801 0802 2a06 0a0178 0a016d"), 1},
@@ -82,6 +82,8 @@ func valueVectors() []valueVector {
 		{"wrong-wire-type", raw("0a0101 2a03 0a016d"), -1},
 		{"no-name", raw("0801 2a00"), -1},
 		{"upper-case-name", message(Message{Name: "M"}), -1},
+		{"tags", message(Message{Name: "m", Tags: "role=web gpu"}), 1},
+		{"tags-as-varint", raw("2a05 0a016d 4001 0801"), -1},
 		{"unknown-order", message(Message{Name: "m", Order: 2}), -1},
 		{"time-after-9999", raw("0801 2a0b 0a016d 18 80b8ff90fdce39"), -1},
 		{"fifo-with-cause", message(Message{Name: "m"}, at(b, 1, 1)), -1},

@@ -95,7 +95,7 @@ func TestTheLargestEventFitsBehindAnOpenSegment(t *testing.T) {
 	slices.SortFunc(causes, byAuthor)
 	s := newSender()
 	s.send(epoch, nil, Message{Name: "m", Payload: make([]byte, segmentFill-30)})
-	c := s.send(epoch, causes, Message{string(slices.Repeat([]byte("n"), 64)), Causal, make([]byte, MaxPayload)})
+	c := s.send(epoch, causes, Message{Name: string(slices.Repeat([]byte("n"), 64)), Order: Causal, Payload: make([]byte, MaxPayload)})
 	seg, err := decodeSegment(0, c.Mutations[0].Value)
 	require.NoError(t, err)
 	require.Equal(t, causes, seg.event(author(0), 1).Causes)

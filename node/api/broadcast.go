@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/broadcast"
 )
 
 // Names of the events of GET /v1/broadcast, in addition to EventGap.
@@ -44,6 +45,7 @@ type BroadcastEvent struct {
 	Text    *string  `json:"text,omitempty" doc:"the payload as text, if it is printable UTF-8"`
 	Causes  []string `json:"causes,omitempty" doc:"the events that this one directly depends on"`
 	Missing []string `json:"missing,omitempty" doc:"the causes that may not have been delivered before this event"`
+	Tags    []string `json:"tags,omitempty" doc:"only members with all of these tags run handlers for the event"`
 }
 
 // BroadcastGap reports events of one author that the subscriber will not get.
@@ -85,12 +87,15 @@ type BroadcastOptions struct {
 	Fence       string        // with OrderTotal: LOCK:TOKEN; the code is not-holder unless the token holds the lock
 	Wait        string        // a number or "all": return once that many other live members have the event; "": do not wait
 	WaitTimeout time.Duration // 0: 10 s; if it expires or the node stops, the code is not-seen, but the event is still delivered
+
+	Tags broadcast.Selector // only these members run handlers for the event; not with OrderTotal
 }
 
 // Broadcast sends an event with a payload of at most 16 KiB. It returns once the event is on the node's disk or, with OrderTotal,
 // on those of a majority of the voters.
 func (c *Client) Broadcast(ctx context.Context, name string, payload []byte, o BroadcastOptions) (BroadcastSent, error) {
 	query := c.params("order", o.Order, "id", o.ID, "fence", o.Fence, "wait", o.Wait, "wait_timeout", durationParam(o.WaitTimeout))
+	query["tag"] = o.Tags.Terms()
 	return callNamed[BroadcastSent](ctx, c, http.MethodPost, "event", "/v1/broadcast/", name, query, payload)
 }
 

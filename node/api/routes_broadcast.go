@@ -10,6 +10,8 @@ import (
 	"fmt"
 	"iter"
 	"net/http"
+	"slices"
+	"strings"
 
 	"github.com/danielgtaylor/huma/v2"
 
@@ -58,6 +60,10 @@ func (s *Server) broadcastError(err error) *Error {
 		return problem(node.CodeEventsRefused, err.Error(), "raise state.max_memory, or delete keys that are no longer needed")
 	case errors.Is(err, live.ErrNotAllowed):
 		return problem(node.CodeNotAllowed, err.Error(), "ask an authority to allow this node to write "+broadcast.Prefix)
+	case errors.Is(err, broadcast.ErrBadSelector):
+		return problem(node.CodeValidation, err.Error(), "give tags such as role=web")
+	case errors.Is(err, live.ErrTagsIgnored):
+		return problem(node.CodeValidation, err.Error(), "upgrade them, forget those that are gone, or use an event name that only the intended members handle")
 	case errors.Is(err, live.ErrUnknownID):
 		return problem(node.CodeValidation, err.Error(), "acknowledge only IDs that this node has delivered")
 	}
@@ -73,10 +79,16 @@ type broadcastInput struct {
 	Wait        string `query:"wait" pattern:"^(all|[1-9][0-9]{0,4})$" patternDescription:"a number of members, or all" doc:"respond once this many other live holders of the topic have the event: a number, or all"`
 	WaitTimeout string `query:"wait_timeout" maxLength:"16" default:"10s" doc:"how long to wait, at most 10m; if it expires or the node stops, the response is 504 not-seen, but the event is still delivered"`
 	RawBody     []byte
+
+	Tags []string `query:"tag,explode" doc:"NAME or NAME=VALUE, repeatable: only members with all of these tags run handlers for the event"`
 }
 
 func (s *Server) sendBroadcast(ctx context.Context, in *broadcastInput) (*output[BroadcastSent], error) {
 	switch {
+	case slices.Contains(in.Tags, ""):
+		return nil, invalid("query.tag", "", "must be NAME or NAME=VALUE")
+	case in.Order == OrderTotal && len(in.Tags) > 0:
+		return nil, invalid("query.order", in.Order, "runs no handlers, so it cannot be combined with tag")
 	case in.Order == OrderTotal:
 		return withConsensus(s, appendRecord)(ctx, in)
 	case in.ID != "" || in.Fence != "":
@@ -94,7 +106,8 @@ func (s *Server) sendBroadcast(ctx context.Context, in *broadcastInput) (*output
 	if err != nil {
 		return nil, err
 	}
-	id, err := b.Send(ctx, in.Name, bytes.Clone(in.RawBody), live.SendOptions{Order: order}) // huma reuses the buffer
+	o := live.SendOptions{Order: order, Tags: broadcast.Selector(strings.Join(in.Tags, " "))}
+	id, err := b.Send(ctx, in.Name, bytes.Clone(in.RawBody), o) // huma reuses the buffer
 	if err != nil {
 		return nil, s.broadcastError(err)
 	}
@@ -200,6 +213,7 @@ func broadcastEventOf(e *live.Event) BroadcastEvent {
 	return BroadcastEvent{
 		ID: e.ID.String(), Author: text(e.ID.Author), Seq: Uint64(e.ID.Seq), Name: e.Name, Order: e.Order.String(), Time: stamp(e.Time),
 		Payload: append([]byte{}, e.Payload...), Text: printed(e.Payload), Causes: texts(e.Causes), Missing: texts(e.Missing),
+		Tags: e.Tags.Terms(),
 	}
 }
 

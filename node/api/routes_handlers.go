@@ -32,6 +32,9 @@ type HandlerStatus struct {
 
 	LastRun   Time   `json:"last_run" doc:"when the latest run ended; null if there was none"`
 	LastError string `json:"last_error,omitempty" doc:"why that run failed, followed by the end of the program's output"`
+
+	Abandoned     Uint64 `json:"abandoned" doc:"triggers that were given up, usually because their runs kept being interrupted"`
+	LastAbandoned string `json:"last_abandoned,omitempty" doc:"the latest of them, and the cause"`
 }
 
 func (s *Server) registerHandlers(api huma.API) {
@@ -50,6 +53,7 @@ func handlerStatusOf(h handler.Status) HandlerStatus {
 		Name: h.Name, On: h.On, Topic: h.Topic, Program: h.Command[0], From: append([]string{}, h.From...), Timeout: h.Timeout.Seconds(),
 		Running: h.Running, Waiting: h.Waiting, Succeeded: Uint64(h.Succeeded), Failed: Uint64(h.Failed), TimedOut: Uint64(h.TimedOut),
 		Denied: Uint64(h.Denied), Dropped: Uint64(h.Dropped), Gaps: Uint64(h.Gaps), LastRun: stamp(h.LastRun), LastError: h.LastError,
+		Abandoned: Uint64(h.Abandoned), LastAbandoned: h.LastAbandoned,
 	}
 }
 

@@ -31,10 +31,15 @@ type cursorFile struct {
 	stored  time.Time      // of the latest attempt; zero before the first
 }
 
-// cursorFile returns the handler's file. A handler whose name, trigger or topic changes is a new one; its command may change freely.
 func (h *handler) cursorFile() *cursorFile {
+	return &cursorFile{path: h.storedIn(cursorDir), log: h.log}
+}
+
+// storedIn returns the path of the handler's file in dir. A handler whose name, trigger or topic changes is a new one; its command may
+// change freely.
+func (h *handler) storedIn(dir string) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", h.cfg.Name, h.cfg.On, h.cfg.Topic))
-	return &cursorFile{path: filepath.Join(h.o.DataDir, cursorDir, fmt.Sprintf("%x", sum[:8])), log: h.log}
+	return filepath.Join(h.o.DataDir, dir, fmt.Sprintf("%x", sum[:8]))
 }
 
 // load returns the stored cursor, or nil if there is none.

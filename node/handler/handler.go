@@ -2,7 +2,8 @@
 //
 // A handler runs its program once per trigger, one at a time and in order. The payload is the program's standard input; no shell is
 // involved. A broadcast handler stores its position after each run, so it runs at least once for every retained event, across crashes
-// and restarts. Other triggers are not stored. A run that fails is logged and counted, and is not repeated.
+// and restarts. A state handler stores a hash of each value, and runs for the keys that differ. A run that fails is logged and
+// counted, and is not repeated; one that could not start is.
 //
 // A node creates its handlers from node.Config.Handlers. docs/handlers.md describes what a program receives.
 package handler
@@ -10,32 +11,35 @@ package handler
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
-	"golang.org/x/sync/errgroup"
 
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast/live"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
-	"github.com/p2pnode/p2pnode/node/program"
 	"github.com/p2pnode/p2pnode/node/query"
 )
 
-// Options are the parts of a node that handlers use. All but Trusted and Logger are required.
+// Options are the parts of a node that handlers use. Those up to DataDir are required.
 type Options struct {
 	Replica     *replica.Replica
 	Topics      []string // the topics that handlers may name; the first is the default
 	Queries     *query.Service
 	Broadcaster func(topic string) (*live.Broadcaster, error)
-	// DataDir is the absolute path of the programs' working directory. Cursors are stored in its subdirectory "handler-cursors".
+	// DataDir is the absolute path of the programs' working directory. Positions are stored in its subdirectories "handler-cursors"
+	// and "handler-journals".
 	DataDir string
 	// Trusted means that every member may trigger a handler whose From is empty.
 	Trusted bool
 	Logger  *slog.Logger // nil disables logging
+	// Tags returns the node's present tags, for events that are aimed at some members. If it is nil, the node has none.
+	Tags func() map[string]string
+	// Reloadable allows Set.PrepareReload.
+	Reloadable bool
 }
 
 // Status is a handler's configuration, and what it has done since the node started.
@@ -50,27 +54,32 @@ type Status struct {
 	Failed    uint64 // runs that could not start, exited with another status, or gave too large an answer
 	TimedOut  uint64 // runs that were stopped at the handler's or the asker's timeout
 	Denied    uint64 // triggers from peers that From does not allow
-	Dropped   uint64 // member and state triggers that were dropped because too many were waiting
+	Dropped   uint64 // member triggers that were dropped because too many were waiting
 	Gaps      uint64 // times that events or changes were lost before they reached the handler
 
 	LastRun   time.Time // when the latest run ended; zero if there was none
 	LastError string    // why that run failed, followed by the end of the program's output; "" if it succeeded
-}
 
-// Set is the handlers of one node. Its methods are safe for concurrent use.
-type Set struct {
-	handlers []*handler
-	started  chan struct{}
+	Abandoned     uint64 // triggers that were given up, usually because their runs kept being interrupted
+	LastAbandoned string // the latest of them, and the cause
 }
 
 // handler is one configured handler.
 type handler struct {
-	cfg     Config // with its defaults filled in
-	o       Options
-	log     *slog.Logger
-	allowed map[peer.ID]bool // nil allows anybody
-	turn    chan struct{}    // held by the query that is running
-	queue   queue            // of member and state triggers
+	cfg      Config // only Name, On and Topic, which never change
+	settings atomic.Pointer[settings]
+	o        Options
+	log      *slog.Logger
+	turn     chan struct{}           // held by the query that is running
+	queue    queue                   // of member triggers
+	backlog  atomic.Pointer[backlog] // of a state handler that is running
+
+	backoff       time.Duration // the latest pause of runWithBackoff
+	interruptions int           // maxInterruptions, except in tests
+
+	started    chan struct{} // closed when the handler has fixed its first starting point
+	cancel     context.CancelFunc
+	unregister func() // of a query handler
 
 	switches     chan topicSwitch // see Set.SetJoined
 	ended        chan struct{}    // closed when switches is no longer read
@@ -80,26 +89,10 @@ type handler struct {
 	status Status
 }
 
-// New checks the handlers and their programs, and registers the responders of the query handlers. Call Run for all other triggers.
-func New(configs []Config, o Options) (*Set, error) {
-	if faults := Check(configs, o.Topics, o.Trusted); len(faults) > 0 {
-		return nil, fmt.Errorf("%s = %s: %s", faults[0].Field, faults[0].Value, faults[0].Want)
-	}
-	s := &Set{started: make(chan struct{})}
-	for i, c := range configs {
-		if err := program.Find(c.Command[0], o.DataDir); err != nil {
-			return nil, fmt.Errorf("handler[%d].command: %w", i+1, err)
-		}
-		s.handlers = append(s.handlers, newHandler(c, o))
-	}
-	for _, h := range s.handlers {
-		if kind, name := h.cfg.trigger(); kind == onQuery {
-			if _, err := o.Queries.Respond(name, h.answer); err != nil {
-				return nil, err
-			}
-		}
-	}
-	return s, nil
+// settings are what a reload replaces.
+type settings struct {
+	Config                   // with its defaults filled in
+	allowed map[peer.ID]bool // nil allows anybody
 }
 
 // newHandler returns the handler of a valid Config.
@@ -111,54 +104,50 @@ func newHandler(c Config, o Options) *handler {
 	h := &handler{o: o, log: cmp.Or(o.Logger, slog.New(slog.DiscardHandler)).With("handler", c.Name), turn: make(chan struct{}, 1)}
 	h.queue.wake = make(chan struct{}, 1)
 	h.switches, h.ended = make(chan topicSwitch), make(chan struct{})
+	h.started, h.interruptions = make(chan struct{}), maxInterruptions
+	var allowed map[peer.ID]bool
 	if slices.Contains(c.From, wildcard) || len(c.From) == 0 && o.Trusted {
 		c.From = []string{wildcard}
 	} else {
-		h.allowed = map[peer.ID]bool{o.Replica.Host().ID(): true}
+		allowed = map[peer.ID]bool{o.Replica.Host().ID(): true}
 		for _, s := range c.From {
 			id, _ := peer.Decode(s) // Check has decoded it
-			h.allowed[id] = true
+			allowed[id] = true
 		}
 	}
-	h.cfg = c
+	h.cfg = Config{Name: c.Name, On: c.On, Topic: c.Topic}
+	h.settings.Store(&settings{c, allowed})
 	return h
 }
 
-// Run runs the handlers until ctx ends or the replica stops. It then stops the programs that are running, waits for them, and returns
-// the error of ctx or replica.ErrStopped. Without handlers it returns nil at once. Call it once.
-func (s *Set) Run(ctx context.Context) error {
-	g, ctx := errgroup.WithContext(ctx)
-	var starting sync.WaitGroup
-	for _, h := range s.handlers {
-		starting.Add(1)
-		started := sync.OnceFunc(starting.Done)
-		g.Go(func() error {
-			defer started()
-			return h.followWhileJoined(ctx, started)
-		})
-		g.Go(func() error { return h.drain(ctx) })
-	}
-	starting.Wait()
-	close(s.started)
-	return g.Wait()
+// same reports whether a reload may turn one handler into the other.
+func (h *handler) same(other *handler) bool {
+	return h.cfg.Name == other.cfg.Name && h.cfg.On == other.cfg.On && h.cfg.Topic == other.cfg.Topic
 }
 
-// Started returns a channel that is closed once every handler has fixed its starting point. What happens after that triggers them.
-func (s *Set) Started() <-chan struct{} { return s.started }
-
-// Statuses returns the status of each handler, in the order of the configuration.
-func (s *Set) Statuses() []Status {
-	var all []Status
-	for _, h := range s.handlers {
-		h.mu.Lock()
-		status := h.status
-		h.mu.Unlock()
-		status.Config = h.cfg
-		status.Command, status.From = slices.Clone(h.cfg.Command), slices.Clone(h.cfg.From)
-		status.Waiting += h.queue.len()
-		all = append(all, status)
+// register makes a query handler answer its query.
+func (h *handler) register() (err error) {
+	if kind, name := h.cfg.trigger(); kind == onQuery {
+		h.unregister, err = h.o.Queries.Respond(name, h.answer)
 	}
-	return all
+	return err
+}
+
+// stop ends a handler that has been started. Queries that have reached it are still answered.
+func (h *handler) stop() {
+	if h.unregister != nil {
+		h.unregister()
+	}
+	h.cancel()
+	<-h.ended
+}
+
+// background runs f in a goroutine. stop ends its context and waits for it.
+func background(ctx context.Context, f func(context.Context)) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() { f(ctx) })
+	return func() { cancel(); running.Wait() }
 }
 
 // update changes the status under its lock.
@@ -168,14 +157,24 @@ func (h *handler) update(f func(*Status)) {
 	f(&h.status)
 }
 
-// admit reports whether p may trigger the handler, and counts a refusal.
+// allows reports whether p may trigger the handler.
+func (h *handler) allows(p peer.ID) bool {
+	allowed := h.settings.Load().allowed
+	return allowed == nil || allowed[p]
+}
+
+// admit is allows, and counts a refusal.
 func (h *handler) admit(p peer.ID) bool {
-	if h.allowed == nil || h.allowed[p] {
-		return true
+	ok := h.allows(p)
+	if !ok {
+		h.deny(p)
 	}
+	return ok
+}
+
+func (h *handler) deny(p peer.ID) {
 	h.update(func(s *Status) { s.Denied++ })
 	h.log.Debug("a peer that is not listed in the handler's from was ignored", "peer", p)
-	return false
 }
 
 // gap counts and logs that triggers were lost.

@@ -32,7 +32,8 @@ type testNode struct {
 	dir  string
 	stop func()
 
-	shutdownWait time.Duration // of the handlers that handle starts; 0 for the default
+	shutdownWait  time.Duration // of the handlers that handle starts; 0 for the default
+	interruptions int           // likewise
 }
 
 // start runs a node that joins through seed, unless that is nil.
@@ -66,6 +67,9 @@ func (n *testNode) handle(handlers ...handler.Config) (*handler.Set, func()) {
 	})
 	require.NoError(n.t, err)
 	s.SetShutdownWait(n.shutdownWait)
+	if n.interruptions > 0 {
+		s.SetMaxInterruptions(n.interruptions)
+	}
 	stop := background(n.t, func(ctx context.Context) { _ = s.Run(ctx) })
 	<-s.Started()
 	return s, stop
@@ -131,6 +135,7 @@ func TestNoEventIsSkippedAcrossRestarts(t *testing.T) {
 		restarts = 20
 	}
 	n, rng, h := start(t, nil), rand.New(rand.NewPCG(1, 2)), script("broadcast:e", record)
+	n.interruptions = restarts + 1
 	n.send("e", "before the handler existed")
 	var want []string
 	send := func() {

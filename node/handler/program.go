@@ -49,7 +49,7 @@ func (h *handler) run(ctx context.Context, t trigger) ([]byte, error) {
 	case nil:
 		h.log.Debug("a handler ran", attrs...)
 	case errInterrupted:
-		h.log.Info("a handler was interrupted by the shutdown", attrs...)
+		h.log.Info("a handler was interrupted by a shutdown or reload", attrs...)
 	default:
 		h.log.Warn("a handler failed", append(attrs, "error", err)...)
 	}
@@ -59,7 +59,8 @@ func (h *handler) run(ctx context.Context, t trigger) ([]byte, error) {
 // execute runs the program. output is the end of what it wrote besides an answer, or the reason why it did not start.
 func (h *handler) execute(ctx context.Context, t trigger) (answer []byte, output string, err error) {
 	kind, _ := h.cfg.trigger()
-	spec := program.Spec{Command: h.cfg.Command, Dir: h.o.DataDir, Env: h.environment(kind, t), Input: t.payload, Timeout: h.cfg.Timeout}
+	current := h.settings.Load()
+	spec := program.Spec{Command: current.Command, Dir: h.o.DataDir, Env: h.environment(kind, t), Input: t.payload, Timeout: current.Timeout}
 	spec.ShutdownWait = h.shutdownWait
 	if kind == onQuery {
 		spec.MaxOutput = query.MaxPayload

@@ -1,17 +1,14 @@
-// This file holds the triggers that wait for a member or state handler.
+// This file holds the triggers that wait for a member handler.
 
 package handler
 
 import (
 	"context"
 	"slices"
-	"strings"
 	"sync"
-
-	"github.com/p2pnode/p2pnode/gossipstate"
 )
 
-// maxWaiting bounds a queue (guess). With the largest values it holds 16 MiB, which it shares with the state until they are overwritten.
+// maxWaiting bounds a queue (guess).
 const maxWaiting = 256
 
 // queue is a bounded FIFO queue with one reader.
@@ -22,15 +19,10 @@ type queue struct {
 	waiting []trigger
 }
 
-// push appends t, and reports whether that dropped the oldest trigger. A change of a key replaces a waiting change of the same key, so a
-// key that changes often crowds out no other.
+// push appends t, and reports whether that dropped the oldest trigger.
 func (q *queue) push(t trigger) (dropped bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if t.change != "" {
-		owned := strings.HasPrefix(t.name, gossipstate.OwnedPrefix) // every owner has its own key of that name
-		q.waiting = slices.DeleteFunc(q.waiting, func(o trigger) bool { return o.name == t.name && (!owned || o.from == t.from) })
-	}
 	if dropped = len(q.waiting) == maxWaiting; dropped {
 		q.waiting = slices.Delete(q.waiting, 0, 1)
 	}

@@ -17,7 +17,7 @@ type topicSwitch struct {
 // SetJoined suspends the state and broadcast handlers of a topic before the replica leaves it, or resumes them after it has joined.
 // When it returns, later changes trigger them only if joined is true. It waits until Run has been called.
 func (s *Set) SetJoined(topic string, joined bool) {
-	for _, h := range s.handlers {
+	for _, h := range s.all() {
 		if h.cfg.Topic != topic {
 			continue
 		}

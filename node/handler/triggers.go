@@ -1,19 +1,14 @@
-// This file turns events, queries, member changes and state changes into runs of a program.
+// This file selects a handler's source of triggers, and turns queries and member changes into runs of a program.
 
 package handler
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
-	"strings"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/broadcast/live"
-	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/query"
 )
 
@@ -34,6 +29,7 @@ func (h *handler) follow(ctx context.Context, started func()) error {
 	case onState:
 		return h.followState(ctx, filter, started)
 	case onMember:
+		defer background(ctx, h.drain)()
 		started() // the watch begins before the replica is ready
 		return h.followMembers(ctx, filter)
 	}
@@ -48,75 +44,6 @@ func (h *handler) awaitReady(ctx context.Context) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-}
-
-// followEvents runs the program for each event after the stored cursor. It needs no queue, because the state retains the backlog.
-func (h *handler) followEvents(ctx context.Context, name string, started func()) error {
-	b, err := h.o.Broadcaster(h.cfg.Topic)
-	if err != nil {
-		return err
-	}
-	if err := h.awaitReady(ctx); err != nil {
-		return err
-	}
-	cursor := h.cursorFile()
-	defer cursor.flush()
-	o := live.SubscribeOptions{Name: strings.TrimPrefix(name, wildcard), Progress: true}
-	if o.After, err = cursor.load(); err != nil {
-		h.gap("cause", "its cursor cannot be read, so it starts again at the oldest retained event", "error", err)
-		o.Replay = true
-	}
-	for d, err := range b.Subscribe(ctx, o) {
-		if err != nil {
-			return err
-		}
-		ran := d.Event != nil && h.admit(d.At.Author)
-		switch {
-		case ran:
-			_, err := h.run(ctx, trigger{name: d.Event.Name, id: d.At.String(), from: d.At.Author, payload: d.Event.Payload})
-			if err == errInterrupted {
-				return ctx.Err() // the cursor stays before this event, so the next start repeats it
-			}
-		case d.Gap != nil && (h.allowed == nil || h.allowed[d.Gap.Author]):
-			h.gap("cause", "events have expired, or their sender has departed or lost them", "author", d.Gap.Author, "first", d.Gap.From, "last", d.Gap.To)
-		}
-		cursor.advance(d, ran)
-		started() // the first delivery carries only the starting point
-	}
-	return nil
-}
-
-// followState queues every change of a key under prefix.
-func (h *handler) followState(ctx context.Context, prefix string, started func()) error {
-	topic, err := h.o.Replica.Topic(h.cfg.Topic)
-	if err != nil {
-		return err
-	}
-	if err := h.awaitReady(ctx); err != nil {
-		return err
-	}
-	snapshot := true
-	for e, err := range topic.Watch(ctx, prefix) {
-		switch {
-		case err != nil:
-			return err
-		case e.Kind == replica.Synced:
-			snapshot = false
-			started()
-		case e.Kind == replica.Lagged:
-			snapshot = true
-			h.gap("cause", "keys changed faster than they could be read", "missed", e.Missed)
-		case snapshot || e.Kind == replica.Lost || strings.HasPrefix(e.New.Key, gossipstate.LayerPrefix):
-		default:
-			// A key that expires or is dropped has no new writer.
-			t := trigger{name: e.New.Key, id: fmt.Sprint(cmp.Or(e.New.Clock, e.Old.Clock)), from: cmp.Or(e.New.Owner, e.Old.Owner), change: "del"}
-			if e.Kind == replica.Put {
-				t.change, t.payload = "put", e.New.Value
-			}
-			h.enqueue(t)
-		}
-	}
-	return nil
 }
 
 // memberChange is the standard input of a member handler.
@@ -155,13 +82,13 @@ func (h *handler) enqueue(t trigger) {
 }
 
 // drain runs the queued triggers until ctx ends.
-func (h *handler) drain(ctx context.Context) error {
+func (h *handler) drain(ctx context.Context) {
 	for ctx.Err() == nil {
-		if t, ok := h.queue.pop(ctx); ok {
-			_, _ = h.run(ctx, t) // run has logged and counted a failure
+		t, waiting := h.queue.pop(ctx)
+		for waiting && ctx.Err() == nil {
+			waiting = mustRepeat(h.runWithBackoff(ctx, t, func() {}))
 		}
 	}
-	return ctx.Err()
 }
 
 // answer is the responder of a query handler. The query service bounds the calls that wait here.

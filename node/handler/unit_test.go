@@ -2,9 +2,11 @@ package handler
 
 import (
 	"fmt"
+	"log/slog"
 	"testing"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/stretchr/testify/require"
 )
 
@@ -39,23 +41,6 @@ func TestCheckNamesTheInvalidKey(t *testing.T) {
 	require.Len(t, Check(on("member:gone"), nil, true), 1)
 }
 
-func TestQueueKeepsTheLatestChangeOfEachKey(t *testing.T) {
-	q := queue{wake: make(chan struct{}, 1)}
-	for _, tr := range []trigger{
-		{name: "a", from: "x", id: "1"}, {name: "~/b", from: "x", id: "2"}, {name: "~/b", from: "y", id: "3"},
-		{name: "a", from: "y", id: "4"}, {name: "~/b", from: "x", id: "5"},
-	} {
-		tr.change = "put"
-		require.False(t, q.push(tr))
-	}
-	var ids []string
-	for q.len() > 0 {
-		tr, _ := q.pop(t.Context())
-		ids = append(ids, tr.id)
-	}
-	require.Equal(t, []string{"3", "4", "5"}, ids)
-}
-
 func TestFullQueueDropsTheOldest(t *testing.T) {
 	q := queue{wake: make(chan struct{}, 1)}
 	for i := range maxWaiting + 2 {
@@ -64,4 +49,55 @@ func TestFullQueueDropsTheOldest(t *testing.T) {
 	require.Equal(t, maxWaiting, q.len())
 	tr, _ := q.pop(t.Context())
 	require.Equal(t, "2", tr.id)
+}
+
+func TestBacklogKeepsTheLatestChangeOfEachKey(t *testing.T) {
+	j := &journal{marks: map[subject]mark{{Key: "a"}: {Value: "0"}, {Key: "failed"}: {Value: "0", Failed: true}, {Key: "held"}: {Value: "0"}}}
+	b := newBacklog(j)
+	add := func(key, value string, outdated bool) {
+		b.add(&change{subject: subject{Key: key}, mark: mark{Value: value, Clock: 1}}, outdated, outdated)
+	}
+	add("held", "", true)
+	add("a", "1", false)
+	running := b.next(t.Context())
+	for _, c := range [][2]string{{"b", "1"}, {"a", "0"}, {"brief", "1"}, {"b", "2"}, {"brief", ""}, {"failed", "0"}} {
+		add(c[0], c[1], false)
+	}
+	b.finish(running)
+	b.release()
+	var got []string
+	for b.len() > 0 {
+		c := b.next(t.Context())
+		got = append(got, c.Key+"="+c.Value)
+		b.finish(c)
+	}
+	require.Equal(t, []string{"a=0", "b=2", "failed=0", "held="}, got)
+}
+
+func TestJournalIsCompactedAndSurvivesACutLine(t *testing.T) {
+	h := &handler{o: Options{DataDir: t.TempDir()}, log: slog.New(slog.DiscardHandler)}
+	j, found := h.loadJournal()
+	require.False(t, found)
+	j.rewrite()
+	for i := range 2 * journalSlack {
+		j.put(subject{Key: "a"}, mark{Value: fmt.Sprint(i)})
+	}
+	j.sync()
+	require.Equal(t, 1, j.lines)
+	j.put(subject{Key: "b"}, mark{Unfinished: 2})
+	_, err := j.file.WriteString(`{"key":"a","val`)
+	require.NoError(t, err)
+	j.close()
+	loaded, _ := h.loadJournal()
+	require.Equal(t, j.marks, loaded.marks)
+}
+
+func TestSlowClockHidesNothingOnceItsMembersStateHasArrived(t *testing.T) {
+	now := time.Now()
+	slow, later := now.Add(-time.Hour), now.Add(time.Second)
+	n := &newcomer{created: now, complete: map[peer.ID]time.Time{"known": now}}
+	require.False(t, n.predates("known", slow, later))
+	require.True(t, n.predates("other", slow, later))
+	n.ended = later
+	require.False(t, n.predates("other", slow, later))
 }

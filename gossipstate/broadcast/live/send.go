@@ -1,9 +1,12 @@
 package live
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -17,11 +20,14 @@ var (
 	ErrStateFull = errors.New("the state takes more than three quarters of its memory, so events are refused")
 	// ErrNotAllowed means that the access list does not allow this node to send events.
 	ErrNotAllowed = errors.New("the access list does not allow this node to send events")
+	// ErrTagsIgnored means that members which SendOptions.Tags does not select run a release that would act on the event anyway.
+	ErrTagsIgnored = errors.New("members without these tags run a release before 0.3, which ignores the tags of an event")
 )
 
 // SendOptions are the options of Send. The zero value sends a FIFO event.
 type SendOptions struct {
 	Order broadcast.Order
+	Tags  broadcast.Selector // see Event.Tags
 }
 
 // Send broadcasts an event. It returns once the event is on this node's disk, and does not wait for peers. Concurrent calls share a
@@ -29,13 +35,16 @@ type SendOptions struct {
 //
 // After an error the event was not sent, unless the error is replica.ErrStopped. The errors are *gossipstate.NameError,
 // *broadcast.PayloadError, *broadcast.OrderError, broadcast.ErrTooManyCauses, ErrStateFull, ErrNotAllowed, those of replica.Topic.Set,
-// and that of ctx.
+// broadcast.ErrBadSelector, ErrTagsIgnored and that of ctx.
 func (b *Broadcaster) Send(ctx context.Context, name string, payload []byte, o SendOptions) (ID, error) {
-	s := &send{message: broadcast.Message{Name: name, Order: o.Order, Payload: payload}, done: make(chan struct{})}
+	s := &send{message: broadcast.Message{Name: name, Order: o.Order, Payload: payload, Tags: o.Tags}, done: make(chan struct{})}
 	if err := s.message.Check(); err != nil {
 		return ID{}, err
 	}
 	if err := b.await(ctx, b.loaded); err != nil {
+		return ID{}, err
+	}
+	if err := b.checkAudience(ctx, o.Tags); err != nil {
 		return ID{}, err
 	}
 	b.queue.add(s)
@@ -47,6 +56,33 @@ func (b *Broadcaster) Send(ctx context.Context, name string, payload []byte, o S
 	}
 	b.awaitOwn(ctx, s.position)
 	return idOf(broadcast.ID{Author: b.self, Position: s.position}), nil
+}
+
+// checkAudience fails if a holder of the topic would act on an event that does not select it. Holders that are down count too, since
+// they catch up on their return.
+func (b *Broadcaster) checkAudience(ctx context.Context, tags broadcast.Selector) error {
+	if tags == "" {
+		return nil
+	}
+	members, err := b.replica.Members(ctx)
+	if err != nil {
+		return err
+	}
+	holders, err := b.replica.Holders(ctx, b.topic.Name())
+	if err != nil {
+		return err
+	}
+	var names []string
+	for _, m := range members {
+		old := m.Topics == nil && !m.Self // the list of topics came with the same release
+		if old && !tags.Matches(m.Tags) && slices.ContainsFunc(holders, func(h replica.Holder) bool { return h.ID == m.ID }) {
+			names = append(names, cmp.Or(m.Name, m.ID.String()))
+		}
+	}
+	if len(names) > 0 {
+		return fmt.Errorf("%w: %.300q", ErrTagsIgnored, strings.Join(names, ", "))
+	}
+	return nil
 }
 
 // WaitSeen blocks until n other live members, or all of them if n is negative, have every event that this node has sent so far. That

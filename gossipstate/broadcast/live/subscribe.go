@@ -27,6 +27,8 @@ type Event struct {
 	// Missing lists the causes that may not have been delivered before this event: they did not arrive within broadcast.CauseTimeout, or
 	// their author has lost them.
 	Missing []ID
+	// Tags selects the members that should act on the event. Subscribers get it on every member.
+	Tags broadcast.Selector
 }
 
 // Gap reports events of one author that the subscriber will not get, usually because they are no longer retained. Their names are not
@@ -170,7 +172,7 @@ func yieldBatch(batch []broadcast.Delivery, base Cursor, o SubscribeOptions, yie
 			out.Gap = &Gap{out.At.Author, d.Gap.From, d.Gap.To}
 		case o.Name == "" || o.Name == e.Name:
 			out.At = idOf(d.At)
-			out.Event = &Event{out.At, e.Name, e.Order, e.Time, slices.Clone(e.Payload), idsOf(e.Causes), idsOf(e.Missing)}
+			out.Event = &Event{out.At, e.Name, e.Order, e.Time, slices.Clone(e.Payload), idsOf(e.Causes), idsOf(e.Missing), e.Tags}
 		case !o.Progress || i < len(batch)-1:
 			continue
 		}

@@ -23,7 +23,9 @@ const MAX_DEPARTED = 1024
 /** @type {import('./protobuf.js').Schema} */
 const SEGMENT = {
   1: ['generation', 'uint64'], 2: ['previous', 'uint64'], 3: ['base', 'uint64'], 4: ['after', 'uint64'],
-  5: ['records', { 1: ['name', 'bytes'], 2: ['order', 'uint64'], 3: ['time', 'uint64'], 4: ['causes', 'bytes'], 5: ['payload', 'bytes'] }, 128],
+  5: ['records', {
+    1: ['name', 'bytes'], 2: ['order', 'uint64'], 3: ['time', 'uint64'], 4: ['causes', 'bytes'], 5: ['payload', 'bytes'], 8: ['tags', 'bytes'],
+  }, 128],
 }
 
 /** @type {Position} */
