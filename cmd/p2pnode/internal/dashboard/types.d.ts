@@ -41,7 +41,7 @@ interface AccessRule { kind: string, peer: string, role: string, prefix: string,
 interface AccessList { open: boolean, held: boolean, role: string, rules: AccessRule[] | null }
 interface View {
   at: number, ready: boolean, status: Status, members: Member[], peers: Peer[], jobs?: Job[], rings?: Ring[], aggregates?: Aggregate[],
-  consensus?: Consensus, locks?: NamedLock[], netcheck?: Netcheck, digest: { keys: number }, topics?: Topic[], access?: AccessList
+  consensus?: Consensus, locks?: NamedLock[], netcheck?: Netcheck, digest: object, topics?: Topic[], access?: AccessList
 }
 
 interface Entry {

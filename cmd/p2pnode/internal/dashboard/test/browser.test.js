@@ -171,6 +171,8 @@ describe('the dashboard', { skip }, () => {
     await shows(other, '#topics tr', /logs\s*not joined.*3\/3 alive/s)
     for (const rule of [/web-0\s*authority/, /config\/\*\s*written only by web-1/, /old-db\s*retired/]) await shows(other, '#access tr', rule)
     await shows(other, '#jobs tr', /4711\s*\{"seed":18446744073709551615\}\s*web-2/)
+    await press(other, 'Show all')
+    await eventually(async () => assert.ok(await other.locator('#members .scroll').evaluate((e) => e.scrollHeight === e.clientHeight)))
     await other.getByLabel('Find members').fill('192.0.2.9')
     await shows(other, '#members tbody tr:only-child', 'web-9')
     await other.setViewportSize({ width: 360, height: 740 })

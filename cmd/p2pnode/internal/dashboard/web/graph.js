@@ -131,7 +131,7 @@ function glyph(row, r, arrival) {
       ${labelled && html`<text class="after" y=${r + 17}>${arrival.text}</text>`}
     </g>`}
     ${phi > 0.15 && html`<circle class="phi" r=${size + 4} pathLength="1" stroke-dasharray="${phi} 1" transform="rotate(-90)" />`}
-    ${labelled && (name.length <= 4 && r > 14 ? html`<text class="name" y="4.5">${name}</text>`
+    ${labelled && (name.length <= 4 && r > 14 ? html`<text class="name" font-size=${Math.min(13.5, 2.2 * r / name.length)} y="4.5">${name}</text>`
       : html`<text class="name outside" y=${-r - 8}>${name.length > 16 ? `${name.slice(0, 15)}…` : name}</text>`)}
     ${status !== 'alive' && html`<g class="flag ${tone}" transform=${labelled ? `translate(${0.8 * r} ${-0.8 * r})` : null}>
       <circle r=${labelled ? 8 : r} /><text y="4">${symbol}</text></g>`}`

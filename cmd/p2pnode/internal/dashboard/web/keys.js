@@ -1,7 +1,7 @@
 // The table of keys, by folder and by page.
 
 import { browse, keysPath } from './browse.js'
-import { age, count } from './format.js'
+import { age } from './format.js'
 import { askToDelete, preview, writable } from './key.js'
 import { writeID } from './spread.js'
 import { agreeing, currentTopic, nameOf, state, update } from './store.js'
@@ -72,7 +72,7 @@ export function KeyList() {
   const empty = !keys ? 'Waiting for the node…' : keys.error?.detail ?? (pages.length > 0 ? 'No more keys.'
     : filter.prefix || filter.owner ? 'No key matches the filter.' : html`No keys yet. Try <code>p2pnode state set color teal</code>.`)
   const head = ['Key', 'Value', 'Owner*', 'Version*', 'Age*', 'Holders', session?.write && html`<th scope="col" class="wide"><span class="hidden">Actions</span></th>`]
-  return html`<${Panel} id="keys" title="State" tools=${tools} note=${view && `${count(view.digest.keys, 'key')} on ${currentTopic()}`}>
+  return html`<${Panel} id="keys" title="State" tools=${tools} note=${view && `topic ${currentTopic()}`}>
     <div class="place"><${Path} /><${Pager} /></div>
     <${Table} key=${keys?.path} label="Keys" head=${head} empty=${empty}>
       ${keys?.items?.map((entry) => html`<${Row} key=${entry.shared ? entry.key : `${entry.key} ${entry.owner}`} entry=${entry} />`) ?? []}<//>

@@ -20,8 +20,10 @@ const ORDERS = {
 
 const DEFAULT_TAG = 'work=true' // every node has it unless its worker is off, so the table leaves it out
 
+const ROWS = 8 // that fit the table without scrolling
+
 const sort = { by: '', sign: 1 }
-let search = ''
+let search = '', expanded = false
 
 /** Members that need attention come first, except in a testnet, where a row must not move while its buttons are in use. */
 const sortedBy = () => sort.by || (state.session?.testnet ? 'Name' : 'Status')
@@ -87,12 +89,13 @@ function ProcessActions({ process: { name, state: now } }) {
 export function Members() {
   const { nodes, view, network, session } = state, order = ORDERS[sortedBy()], actions = network && session?.write
   const rows = nodes.filter(matches).sort((a, b) => sort.sign * (order(a) - order(b) || naturally(a.name, b.name)))
-  const tally = SEVERITY.toReversed().map((status) => [nodes.filter((n) => n.status === status).length, status]).filter(([n]) => n)
+  const tally = SEVERITY.map((status) => [nodes.filter((n) => n.status === status).length, status]).filter(([n]) => n)
   const tagged = nodes.some((n) => tags(n.member, DEFAULT_TAG).length > 0)
   const head = [sortable('Name'), sortable('Status'), actions ? 'Address*' : 'Address', 'Topics*', 'Version*',
     sortable('Phi', 'wide'), sortable('Heard', 'wide'), sortable('RTT', 'wide'), tagged && 'Tags*', actions && html`<th scope="col" class="end"><span class="hidden">Actions</span></th>`]
   const tools = html`<input type="search" aria-label="Find members" placeholder="name, address or tag" value=${search}
-    onInput=${(/** @type {Event} */ e) => { search = field(e).value; update() }} />`
+    onInput=${(/** @type {Event} */ e) => { search = field(e).value; update() }} />
+    ${nodes.length > ROWS && html`<button type="button" aria-pressed=${expanded} onClick=${() => { expanded = !expanded; update() }}>Show all</button>`}`
   return html`<${Panel} id="members" title="Members" tools=${tools} note=${tally.map((part) => part.join(' ')).join(', ')}>
     <${Table} label="Members" head=${head} empty=${nodes.length ? 'No member matches.' : 'Waiting for the node…'}>${rows.map((row) => {
       const { id, name, status, member, peer, process } = row, addrs = addresses(row)

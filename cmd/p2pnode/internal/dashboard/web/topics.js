@@ -16,7 +16,7 @@ function holders(topic) {
 export function Topics() {
   const own = state.view?.status.topics.filter((t) => t.topic !== 'members') ?? []
   const topics = state.view?.topics ?? own // a node of 0.1 lists only its own
-  return html`<${Panel} id="topics" title="Topics" note=${state.view && count(topics.length, 'topic')}>
+  return html`<${Panel} id="topics" title="Topics" note=${state.view && `${count(topics.length, 'topic')}; the totals include p2pnode's internal keys`}>
     <${Table} label="Topics" head=${['Topic', 'Keys', 'Size*', 'Holders']} empty="Waiting for the node…">${topics.map((t) => {
       const held = own.find(({ topic }) => topic === t.topic), shown = t.topic === currentTopic()
       return html`<tr key=${t.topic} aria-current=${shown}>
