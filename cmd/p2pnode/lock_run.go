@@ -132,7 +132,7 @@ type lockEvent struct {
 func (a *app) awaitLock(ctx context.Context, client *api.Client, name string, o consensus.CampaignOptions) (*consensus.Lease, error) {
 	ctx, cancel := a.deadline(ctx, 0)
 	defer cancel()
-	stderr, who := &app{out: a.err}, &names{node: client}
+	stderr, who := &app{out: a.err, command: a.command}, &names{node: client}
 	var last lockEvent
 	var reason string
 	o.Waiting = func(h consensus.Holder, err error) {

@@ -42,7 +42,7 @@ func TestQueryRoute(t *testing.T) {
 	require.Equal(t, node.CodeUnknownMember, codeOf(t, err))
 
 	// The server does not rely on the checks of the client.
-	for path, want := range map[string]string{"Echo": node.CodeValidation, "echo?tag=a": node.CodeValidation, "echo?timeout=0s": node.CodeValidation, "echo": node.CodeValueTooLarge} {
+	for path, want := range map[string]string{"Echo": node.CodeValidation, "echo?tag==a": node.CodeValidation, "echo?timeout=0s": node.CodeValidation, "echo": node.CodeValueTooLarge} {
 		var body []byte
 		if want == node.CodeValueTooLarge {
 			body = make([]byte, query.MaxPayload+1)

@@ -320,7 +320,7 @@ func TestStopIsPassedOn(t *testing.T) {
 }
 
 func TestClientTellsWhatIsWrongWithTheOtherEnd(t *testing.T) {
-	_, err := NewClient("127.0.0.1:4748")
+	_, err := NewClient("127.0.0.1:port")
 	var wrong *ListenError
 	require.ErrorAs(t, err, &wrong)
 
