@@ -4,7 +4,7 @@ import { execFile, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
-import { createServer, request } from 'node:http'
+import { createServer, request as send } from 'node:http'
 import { tmpdir } from 'node:os'
 import { delimiter, join } from 'node:path'
 import { createInterface } from 'node:readline'
@@ -67,7 +67,7 @@ export class Lab {
     const socketPath = join(this.dir, 'default', node, 'api.sock'), queue = keys.values()
     await Promise.all(Array.from({ length: 32 }, async () => {
       for (const key of queue) {
-        const [response] = await once(request({ socketPath, method: 'PUT', path: `/v1/state/${key}?topic=${topic}` }).end(key), 'response')
+        const [response] = await once(send({ socketPath, method: 'PUT', path: `/v1/state/${key}?topic=${topic}` }).end(key), 'response')
         if (response.resume().statusCode !== 200) throw new Error(`cannot set ${key}: status ${response.statusCode}`)
       }
     }))
