@@ -67,17 +67,41 @@ with the key's latest value. Any other watch exits with 3 when the node stops.`,
 // runOnState runs argv for the changes that o selects.
 func (a *app) runOnState(ctx context.Context, o api.WatchOptions, quiet time.Duration, argv []string) error {
 	return a.reconnecting(ctx, func(ctx context.Context, node *api.Client) error {
-		watch := func(ctx context.Context, changed func(api.Event) error) error {
+		watch := func(ctx context.Context, changed func(batchedEvent) error) error {
+			var last batchedEvent
 			return each(node.WatchState(ctx, o), func(e api.Event) error {
 				// A lost value changes nothing, so it must not hide the last change of a burst.
 				if e.Kind == api.EventSynced || e.Kind == api.EventLost && quiet > 0 || e.Kind == api.EventGap && o.SkipUnchanged {
 					return nil
 				}
-				return changed(e)
+				last = last.next(e)
+				return changed(last)
 			})
 		}
-		return debounce(ctx, quiet, watch, func(e api.Event, n int) error { return a.runFor(ctx, argv, e, changesVariable(n)) })
+		var handled int
+		return debounce(ctx, quiet, watch, func(e batchedEvent, n int) error {
+			if quiet > 0 && e.batch == handled { // its events came slowly, but the state had all of them before the last run
+				return nil
+			}
+			handled = e.batch
+			return a.runFor(ctx, argv, e.Event, changesVariable(n))
+		})
 	})
+}
+
+// batchedEvent is an event with a number that it shares with its neighbours from the same atomic write.
+type batchedEvent struct {
+	api.Event
+	batch int // from 1
+}
+
+// next numbers the event that follows b.
+func (b batchedEvent) next(e api.Event) batchedEvent {
+	_, unwritten := endingNotes[e.Cause]
+	if v := e.Value; unwritten || v.OwnerVersion == 0 || v.OwnerVersion != b.Value.OwnerVersion || v.Owner != b.Value.Owner || v.Digest != b.Value.Digest {
+		b.batch++
+	}
+	return batchedEvent{e, b.batch}
 }
 
 // endingNotes describe the causes for which a key goes without a delete.

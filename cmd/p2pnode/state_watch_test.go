@@ -58,3 +58,14 @@ func TestKeyThatNoVariableHoldsDoesNotEndAWatch(t *testing.T) {
 	require.Empty(t, out.String())
 	require.Contains(t, said.String(), `warning: echo was not run for a\x00b: `)
 }
+
+func TestEventsOfOneWriteShareABatch(t *testing.T) {
+	var last batchedEvent
+	batch := func(owner string, version api.Uint64, cause string) int {
+		last = last.next(api.Event{Change: api.Change{Value: api.Value{Owner: owner, OwnerVersion: version}, Cause: cause}})
+		return last.batch
+	}
+	require.Equal(t, []int{1, 1, 2, 3, 4, 5, 6}, []int{
+		batch("a", 1, "write"), batch("a", 1, ""), batch("a", 2, "write"), batch("b", 2, "sync"), batch("b", 2, "expired"), batch("b", 0, ""), batch("b", 0, ""),
+	})
+}
