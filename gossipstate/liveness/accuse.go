@@ -125,6 +125,8 @@ func (t *Table) suspicionCause(m *member, now time.Time) cause {
 			return silent
 		}
 		return none
+	case m.status == Alive && m == t.sweep.target:
+		return swept
 	case m.status == Alive:
 		over := silence - MissedBeats*t.interval(m)
 		if phi >= t.cfg.PhiSuspect && over > 0 && t.isMonitor(m, over) {
@@ -250,6 +252,9 @@ func (t *Table) accuse(m *member, c cause, now time.Time) bool {
 		return false
 	}
 	t.clearUnlisted(m)
+	if c == swept {
+		t.sweep.tries++
+	}
 	m.cause, m.probe, m.separated = c, nil, true
 	early := c != refused && (m.status == Alive || now.Before(t.confirmAt(m)))
 	t.accused, t.listDirty = append(t.accused, m.owner), true

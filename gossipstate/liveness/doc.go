@@ -77,7 +77,8 @@
 // A node accuses a neighbour if its beats stop, or if its connection breaks and the redial fails. It accuses another
 // member if it is one of that member's designated monitors (see isMonitor), and either others accuse the member or no
 // proof of life has arrived for three background periods. It first asks other neighbours and dials the member: see
-// Probe. It does not accuse a member that already has a quorum of accusers.
+// Probe. It does not accuse a member that already has a quorum of accusers. In a large trusted network, a death also
+// makes each node probe its successor in the order of IDs, which finds members that failed with all their neighbours.
 //
 // Silence is measured by phi, relative to an expected interval. A neighbour that sends its beats to this node is
 // monitored directly. Its expected interval is the mean of the recent ones, and never less than the interval that it

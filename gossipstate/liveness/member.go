@@ -117,6 +117,7 @@ const (
 	indirect         // indirectly monitored, and no proof of life was relayed or others accuse it
 	refused          // directly monitored, connection lost, redial refused
 	unanswered       // directly monitored, connection lost, redial unanswered
+	swept            // indirectly monitored, and the target of a sweep
 )
 
 // member is the table's state for one owner: about 500 bytes, plus 200 while it is directly monitored. The fields that
@@ -158,6 +159,7 @@ type member struct {
 	noQuorumAt    time.Time // when the suspicion last lacked a quorum: see lateQuorumDelay
 	reprieveUntil time.Time // it answered a dial, and is not accused before this time
 	reprieves     int       // number of such reprieves since the newest proof of life
+	undialable    bool      // it was alive although the probe of a sweep failed
 	unlisted      bool      // this node would accuse it, but the accusation list is full
 	separated     bool      // it became suspect as a neighbour, or this node accuses it: see checkMissedAnchor
 

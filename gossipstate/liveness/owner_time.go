@@ -14,13 +14,18 @@ type clockReading struct{ wall, at time.Time }
 
 func (r clockReading) project(now time.Time) time.Time { return r.wall.Add(now.Sub(r.at)) }
 
+// beatDue returns when the beat with the given index is due by the clock of m.
+func (m *member) beatDue(index uint32) time.Time {
+	return time.UnixMilli(int64(m.digest.BeatT0)).Add(time.Duration(index) * m.digest.BeatInterval)
+}
+
 // readClock records that m had sent the beat with the given index by the local time at. Delays only lower a reading, so the
 // highest one is kept.
 func (m *member) readClock(index uint32, at time.Time) {
 	if m.digest.BeatT0 == 0 || m.digest.BeatT0 > maxT0 || index > m.verifier.length {
 		return
 	}
-	wall := time.UnixMilli(int64(m.digest.BeatT0)).Add(time.Duration(index) * m.digest.BeatInterval)
+	wall := m.beatDue(index)
 	if m.reading.at.IsZero() || wall.After(m.reading.project(at)) {
 		m.reading = clockReading{wall, at}
 	}

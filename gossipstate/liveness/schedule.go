@@ -95,6 +95,7 @@ func (a timerHeap) dueBelow(list []*member, i int, now time.Time) []*member {
 func (t *Table) Tick(now time.Time) []Transition {
 	now = t.observe(now)
 	t.discountStarvation(now)
+	t.advanceSweep(now)
 	if t.timersStale {
 		t.timersStale = false
 		for _, m := range t.order {
@@ -146,7 +147,7 @@ func (t *Table) stableUntil(m *member) time.Time {
 		return t.last.Add(MissedBeats * wire.MaxBeatInterval)
 	case m.status == Dead:
 		return m.idleUntil
-	case m.status != Alive || m.suspicion != nil || m.probe != nil || m.redialCause != none:
+	case m.status != Alive || m.suspicion != nil || m.probe != nil || m.redialCause != none || m == t.sweep.target:
 		return time.Time{}
 	}
 	intervals := time.Duration(MissedBeats)
@@ -179,6 +180,9 @@ func (t *Table) Due() time.Time {
 		t.timers.put(m, t.stableUntil(m)) // beats have postponed it
 	}
 	at := t.timers[0].next
+	if due := t.sweep.due; !due.IsZero() && due.Before(at) {
+		at = due
+	}
 	if !t.listDirty && !t.publishBy.IsZero() && t.publishBy.Before(at) {
 		return t.publishBy
 	}

@@ -79,6 +79,8 @@ type Table struct {
 	checks       *rate.Limiter          // limits the dials that verify reported refusals: see checkPort
 	nextSignAt   time.Time              // MustSign returns false until this time
 
+	sweep sweep
+
 	urgents    []urgent // at most wire.MaxFrameBeats
 	urgentSeq  uint64
 	urgentSent bool    // every neighbour has been sent all urgent beats
@@ -207,7 +209,7 @@ func (t *Table) digest(d wire.Digest, a Arrival, now time.Time) ([]Transition, e
 	restarted := m.status != 0 && d.Generation > m.digest.Generation
 	if restarted {
 		t.counters.Restarted++
-		m.arrivals, m.separated, m.checkAt = nil, false, time.Time{} // these describe the previous process
+		m.arrivals, m.separated, m.undialable, m.checkAt = nil, false, false, time.Time{} // these describe the previous process
 	}
 	if m.owner == t.self && m.status != 0 && d.BeatAnchor != m.digest.BeatAnchor {
 		t.anchored = now

@@ -213,6 +213,8 @@ func (t *Table) evidence(m *member, now time.Time) string {
 		return "connection refused"
 	case unanswered:
 		return "connection lost, redial unanswered"
+	case swept:
+		return "no answer to a probe after another member died"
 	case indirect:
 		return "no sign of life relayed for " + silence
 	default:
@@ -259,6 +261,9 @@ func (t *Table) setStatus(m *member, to Status, w transitionDetails, now time.Ti
 		t.markSeparated(m)
 	case Dead:
 		t.counters.Died++
+		if !w.inherited {
+			t.scheduleSweep(now)
+		}
 	case Left:
 		t.counters.Departed++
 		m.arrivals, m.probe = nil, nil

@@ -352,3 +352,28 @@ func TestAHubThatDiesWithItsLeavesIsFoundDead(t *testing.T) {
 	}
 	seen.requireNobodyDied()
 }
+
+// The smallest relay budget gives 24 members a background period of 87 s, so silence alone would take over four minutes.
+func TestATrustedNetworkSoonFindsAMemberThatFailsWithAllItsNeighbours(t *testing.T) {
+	seeds(t, 3, func(t *testing.T, seed uint64) {
+		w := healthy(t, 24, func(c *Config) {
+			c.Seed, c.BeatLength, c.Liveness.Trusting, c.Liveness.BeatBudget = seed, 600, true, 32
+		})
+		require.Zero(t, w.Total().Dials, "an idle network makes no probes")
+		failed := []int{0}
+		for _, m := range w.Members(0) {
+			if m.Neighbour {
+				failed = append(failed, m.Node)
+			}
+		}
+		s, at := w.sighted(failed...), w.Now()
+		for _, node := range failed {
+			w.Vanish(node)
+		}
+		s.watch(30 * time.Second)
+		s.requireDead(0, at, 30*time.Second, 30*time.Second)
+		s.requireNobodyDied()
+		require.Zero(t, s.episodes, s.reasons)
+		t.Log("dead everywhere after", s.last[0][liveness.Dead]-at)
+	})
+}
