@@ -41,11 +41,9 @@ groups:
           summary: "{{ $labels.instance }} has declared the average member dead more than three times in 15 minutes."
           description: "Look for packet loss or nodes that keep restarting. 'p2pnode members NAME' shows the cause of each change."
 
-      # A counter appears with its first event, which increase() does not count. The second line of each such rule covers it.
       - alert: P2PNodeStorageErrors
         expr: |
           increase(p2pnode_storage_errors_total[10m]) > 0
-          or p2pnode_storage_errors_total unless p2pnode_storage_errors_total offset 10m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} cannot write to its store."
@@ -54,7 +52,6 @@ groups:
       - alert: P2PNodeStateFull
         expr: |
           increase(p2pnode_state_dropped_total{reason="replica_full"}[10m]) > 0
-          or p2pnode_state_dropped_total{reason="replica_full"} unless p2pnode_state_dropped_total{reason="replica_full"} offset 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} refuses updates for lack of memory, so its reads may be out of date."

@@ -152,7 +152,20 @@ var replicaMetrics = map[string][3]string{
 	replica.CountForget:       {"p2pnode_members_forgotten_total", "event", "Retention events for members, including this node, that were offline for a long time."},
 }
 
+// alertCounts are exported as 0 before their first event, which increase() in the alert rules would otherwise miss.
+var alertCounts = []replica.Count{
+	{Name: replica.CountStoreFailed, Label: "own"},
+	{Name: replica.CountStoreFailed, Label: "others"},
+	{Name: replica.CountDropped, Label: "replica_full"},
+	{Name: replica.CountTransition, Label: "dead"},
+}
+
 func countMetrics(m *feature.Metrics, counts []replica.Count) {
+	for _, zero := range alertCounts {
+		if !slices.ContainsFunc(counts, func(c replica.Count) bool { return c.Name == zero.Name && c.Label == zero.Label }) {
+			counts = append(counts, zero)
+		}
+	}
 	conflict := 0.0
 	for _, c := range counts {
 		if c.Name == replica.CountIdentity {

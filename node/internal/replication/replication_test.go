@@ -100,5 +100,6 @@ func TestEveryDropIsCountedWithAReason(t *testing.T) {
 		"p2pnode_events_dropped_total state slow_reader":          5,
 		"p2pnode_events_dropped_total members slow_reader":        6,
 		"p2pnode_state_dropped_total  queue_full":                 7,
+		"p2pnode_state_dropped_total  replica_full":               0,
 	}, dropped)
 }
