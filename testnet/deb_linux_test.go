@@ -172,7 +172,9 @@ func initService(t *testing.T, u unpacked, admin string) string {
 	data, owner := u.path("/var/lib/p2pnode"), os.Geteuid()
 	if nobody := 65534; os.Chown(data, nobody, nobody) == nil { // as root
 		owner = nobody
-		require.NoError(t, os.Chmod(filepath.Dir(string(u)), 0o711))
+		for _, dir := range []string{"/..", "/", "/var", "/var/lib"} {
+			require.NoError(t, os.Chmod(u.path(dir), 0o755))
+		}
 	}
 	replaced := u.run(t, admin, "init", "--quiet")
 	require.Equal(t, replaced, u.run(t, admin, "init", "--quiet"))
