@@ -33,7 +33,8 @@ import { validName } from './wire.js'
  * @property {string} [network] The name of the network; default "main". A testnet's is "testnet-default".
  * @property {string} [topic] The topic to follow; default "main".
  * @property {(string | Multiaddr)[]} [peers] Addresses of nodes. The client uses one until it fails, and then the next. Default: the
- *   peers that libp2p is connected to, in which case the application must redial.
+ *   peers that libp2p is connected to.
+ * @property {boolean} [discover] Whether to use the addresses that members publish when `peers` fail; default true.
  * @property {string[]} [authorities] The peer IDs of the network's authorities. Required if it has any.
  * @property {PubSub | null} [pubsub] The gossipsub service that delivers changes at once; default `libp2p.services.pubsub`. Without
  *   one, changes arrive with the next sync.
@@ -158,6 +159,7 @@ export class Follower {
     const replicator = new Replicator(libp2p, this.#view, {
       network, topic, interval, peers: peers.map(addressOf),
       onChange: () => this.#refresh(),
+      discover: options.discover ?? true,
       onSync: (error) => {
         this.#synced = !error
         if (error instanceof MemoryFullError) {

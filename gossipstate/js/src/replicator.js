@@ -3,23 +3,32 @@
 import { bytesToHex } from '@noble/hashes/utils.js'
 import { ProtocolError } from './protobuf.js'
 import { sync } from './sync.js'
-import { decodeUpdate, MAX_RUMOR, MEMBERS, newer } from './wire.js'
+import { checkDigest, decodeUpdate, MAX_RUMOR, MEMBERS, newer, verifyUpdate } from './wire.js'
+import { memberAddresses } from './addresses.js'
+import { describe } from './errors.js'
 
 /**
- * @import { Connection, Libp2p } from '@libp2p/interface'
+ * @import { Connection, Libp2p, PeerId } from '@libp2p/interface'
  * @import { Multiaddr } from '@multiformats/multiaddr'
  * @import { Fetched, Topic } from './sync.js'
  * @import { View } from './view.js'
  * @import { Digest } from './wire.js'
  *
+ * @typedef {{ data: Uint8Array, from?: PeerId }} Rumor
+ * @typedef {'accept' | 'ignore' | 'reject'} Verdict
+ *
  * @typedef {object} Settings
  * @property {string} network
  * @property {string} topic
  * @property {Multiaddr[]} peers
+ * @property {boolean} discover
  * @property {number} interval
  * @property {() => void} onChange Called when the states may have changed.
  * @property {(error: Error | undefined) => void} onSync Called after each complete sync, and each failed one.
  */
+
+/** How many rumors may wait for verification. One sync replaces any number of further ones. Guess. */
+const MAX_WAITING = 256
 
 // All times are in ms.
 /** The pause between two syncs. A node accepts five a second from one peer. */
@@ -54,7 +63,16 @@ export class Replicator {
   /** @type {Connection | undefined} */
   #connection
   #failures = 0
-  #turn = 0
+  /** @type {(Multiaddr | PeerId)[]} the current node, and those that this round has not tried yet */
+  #targets = []
+  /** How often all nodes have failed since the last complete sync. */
+  #rounds = 0
+  #lastTarget = ''
+  /** @type {Multiaddr | undefined} the address of the node that last sent its members */
+  #source
+  /** @type {Promise<unknown>} */
+  #lastRumor = Promise.resolve()
+  #waiting = 0
   #due = false
   #wake = () => {}
 
@@ -80,39 +98,60 @@ export class Replicator {
       this.#due = false
       try {
         while (!await this.#sync(signal)) await this.#sleep(MIN_PAUSE / 5, signal)
-        this.#failures = 0
+        this.#failures = this.#rounds = 0
+        this.#targets.length = 1 // the others will be outdated when this node fails
         this.#settings.onSync(undefined)
       } catch (error) {
         if (signal.aborted) break
         this.#failures++
-        this.#turn++
+        if (!(error instanceof MemoryFullError)) this.#targets.shift() // every node has the same state
+        if (this.#failures > 1 && (error instanceof MemoryFullError || this.#targets.length === 0)) this.#rounds++
         this.#settings.onSync(/** @type {Error} */ (error))
       }
-      const rounds = Math.floor(this.#failures / Math.max(1, this.#settings.peers.length))
-      await this.#sleep(Math.min(MAX_BACKOFF, MIN_PAUSE * 2 ** rounds * (1 + Math.random() / 4)), signal)
+      await this.#sleep(Math.min(MAX_BACKOFF, MIN_PAUSE * 2 ** this.#rounds * (1 + Math.random() / 4)), signal)
       if (this.#failures === 0 && !this.#due && !this.#behind()) await this.#sleep(this.#settings.interval - MIN_PAUSE, signal, true)
     }
     this.#libp2p.removeEventListener('connection:close', closed)
   }
 
   /**
-   * Validates and applies a gossipsub message (section 11).
+   * Validates and applies a gossipsub message (section 11). Messages are handled in turn, because one that overtook another during
+   * verification would look like a gap.
    *
-   * @param {{ data: Uint8Array, from?: import('@libp2p/interface').PeerId }} message
-   * @returns {'accept' | 'ignore' | 'reject'}
+   * @param {Rumor} message
+   * @returns {Promise<Verdict>}
    */
-  rumor({ data, from }) {
-    const view = this.#view
-    let update
+  async rumor(message) {
+    if (this.#waiting >= MAX_WAITING) {
+      this.#syncSoon()
+      return 'ignore'
+    }
+    const verdict = this.#lastRumor.then(() => this.#validate(message))
+    this.#lastRumor = verdict.catch(() => {})
+    this.#waiting++
     try {
-      update = decodeUpdate({ ...this.#settings, large: true }, data, MAX_RUMOR)
+      return await verdict
     } catch (error) {
       if (error instanceof ProtocolError) return 'reject'
       throw error
+    } finally {
+      this.#waiting--
     }
-    const { digest } = update, held = view.state.copies.get(digest.owner)?.digest
-    if (update.more || from?.type !== 'Ed25519' || bytesToHex(from.publicKey.raw) !== digest.owner) return 'reject'
-    if (!newer(digest, held) || !view.access.admits(digest)) return 'ignore'
+  }
+
+  /**
+   * @param {Rumor} message
+   * @returns {Promise<Verdict>}
+   */
+  async #validate({ data, from }) {
+    const view = this.#view, domain = { network: this.#settings.network, topic: this.#settings.topic, large: true }
+    const unverified = decodeUpdate(data, MAX_RUMOR), digest = checkDigest(domain, unverified.signed)
+    if (unverified.more || from?.type !== 'Ed25519' || bytesToHex(from.publicKey.raw) !== digest.owner) return 'reject'
+    const wanted = () => newer(digest, view.state.copies.get(digest.owner)?.digest) && view.access.admits(digest)
+    if (!wanted()) return 'ignore'
+    const update = await verifyUpdate(domain, unverified)
+    if (!wanted()) return 'ignore' // a sync has overtaken it
+    const held = view.state.copies.get(digest.owner)?.digest
     // The first state of an owner's generation is taken from a node, which refuses it if the owner has lost writes (section 9).
     const outcome = held?.generation === digest.generation && !view.withdrawsWinner(update) ? view.state.apply(update) : 'gap'
     if (outcome === 'applied') {
@@ -160,15 +199,27 @@ export class Replicator {
   }
 
   /**
+   * Returns the nodes to try. The application's come first, starting after the one that has just failed. They then alternate with
+   * addresses of members, which may all be unreachable from here.
+   */
+  async #nextRound() {
+    const { peers, topic, discover } = this.#settings, libp2p = this.#libp2p, signal = AbortSignal.timeout(DIAL_TIMEOUT)
+    const learned = discover && this.#source ? await memberAddresses(this.#view, topic, this.#source, (address) => libp2p.isDialable(address, { signal })) : []
+    const own = peers.length > 0 ? peers : libp2p.getPeers(), next = own.findIndex((peer) => peer.toString() === this.#lastTarget) + 1
+    return [...own.slice(next), ...own.slice(0, next), ...learned.flatMap((address, i) => own.length > 0 ? [address, own[i % own.length]] : [address])]
+  }
+
+  /**
    * Syncs with the current node, and reports whether the state is complete.
    *
    * @param {AbortSignal} signal
    */
   async #sync(signal) {
-    const { network, peers } = this.#settings
-    const candidates = peers.length > 0 ? peers : this.#libp2p.getPeers()
-    if (candidates.length === 0) throw new Error('libp2p has no connection: pass the addresses of nodes in peers')
-    const target = candidates[this.#turn % candidates.length]
+    const { network } = this.#settings
+    if (this.#targets.length === 0) this.#targets = await this.#nextRound()
+    const [target] = this.#targets
+    if (!target) throw new Error('libp2p has no connection: pass the addresses of nodes in peers')
+    this.#lastTarget = target.toString()
     /** @type {Fetched[]} */
     const results = []
     let complete = false, connection
@@ -178,11 +229,14 @@ export class Replicator {
       complete = await sync(connection, network, this.#topics, results, signal)
     } catch (cause) {
       if (this.#apply(results).has('refused')) throw new MemoryFullError()
-      const { name, message } = /** @type {Error} */ (cause)
-      const why = name === 'UnsupportedProtocolError' ? `it is not a node of the network ${network}`
-        : connection && connection.status !== 'open' ? `it closed the connection (in a network with authorities, ${this.#libp2p.peerId} needs a grant)`
-          : message
+      const name = /** @type {Error | undefined} */ (cause)?.name
+      const hint = ` (in a network with authorities, ${this.#libp2p.peerId} needs a grant)`
+      const why = connection && name === 'UnsupportedProtocolError' ? `it is not a node of the network ${network}`
+        : connection && connection.status !== 'open' ? `it closed the connection${this.#knownOpen.has(connection) ? '' : hint}`
+          : describe(cause)
       throw new Error(`can't sync with ${target}: ${why}`, { cause })
+    } finally {
+      if (results.length > 0) this.#source = connection?.remoteAddr
     }
     const applied = this.#apply(results)
     if (applied.has('refused')) throw new MemoryFullError()
@@ -202,6 +256,8 @@ export class Replicator {
     try {
       signal.throwIfAborted()
       return this.#failures === 0 && this.#connection?.status === 'open' ? this.#connection : await this.#libp2p.dial(target, { signal: dial.signal })
+    } catch (error) {
+      throw dial.signal.aborted ? new Error(`it did not answer within ${DIAL_TIMEOUT / 1000} s: check the address and any firewall`) : error
     } finally {
       clearTimeout(timer)
       signal.removeEventListener('abort', abort)

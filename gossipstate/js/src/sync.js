@@ -98,7 +98,11 @@ class Session {
   }
 
   async receive() {
-    const bytes = (await this.frames.read({ signal: AbortSignal.timeout(IDLE_TIMEOUT) })).subarray()
+    const signal = AbortSignal.timeout(IDLE_TIMEOUT)
+    const bytes = (await this.frames.read({ signal }).catch((cause) => {
+      if (signal.aborted) throw new Error(`it sent nothing for ${IDLE_TIMEOUT / 1000} s`)
+      throw ['UnexpectedEOFError', 'StreamResetError'].includes(cause?.name) ? new Error('it ended the sync early, and may be busy or stopping', { cause }) : cause
+    })).subarray()
     this.received += bytes.length
     return decodeFrame(bytes)
   }
@@ -141,7 +145,7 @@ class Session {
       const frame = await this.receive()
       if (frame.done) return !frame.done.more
       wellFormed(frame.update && text(frame.update.topic) === topic.name, 'expected an update')
-      const part = verifyUpdate({ network, topic: topic.name, large: true }, frame.update.update), { owner } = part.digest
+      const part = await verifyUpdate({ network, topic: topic.name, large: true }, frame.update.update), { owner } = part.digest
       wellFormed(wanted.has(owner), 'an update was not requested')
       const { update, restarted } = stage(topic.staged, part)
       fetched.advanced ||= part.more && !restarted

@@ -165,7 +165,7 @@ export class View {
     if (!this.state.holders.has(key)) this.#expiring.delete(key)
     if (winner?.entry.expires) {
       if (winner.entry.expires < (this.#expiring.get(key) ?? Infinity)) this.#expiring.set(key, winner.entry.expires)
-      if (winner.entry.expires <= now && this.#hasDeparted(winner.owner)) winner = undefined
+      if (winner.entry.expires <= now && this.hasDeparted(winner.owner)) winner = undefined
     }
     const slot = this.slot(key, this.#peerId(changedBy)), old = this.#visible.get(slot)
     if (winner && (old?.owner !== winner.owner || compareBytes(old.entry.hash, winner.entry.hash) !== 0)) {
@@ -199,11 +199,11 @@ export class View {
 
   /**
    * Reports whether an owner has left, or is accused by a confirmed accusation that no newer digest refutes (section 15). Without
-   * beats, this is the client's estimate of "dead". It only decides when expired keys disappear.
+   * beats, this is the client's estimate of "dead". It decides when expired keys disappear, and which nodes are dialled last.
    *
    * @param {string} owner
    */
-  #hasDeparted(owner) {
+  hasDeparted(owner) {
     if (!this.#departed) {
       this.#departed = new Set()
       for (const { digest, entries } of this.members.copies.values()) {

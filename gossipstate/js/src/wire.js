@@ -1,9 +1,9 @@
 // The messages of the protocol and their checks (sections 5 to 8 and 12).
 
-import { ed25519 } from '@noble/curves/ed25519.js'
 import { sha256 } from '@noble/hashes/sha2.js'
 import { bytesToHex, concatBytes, hexToBytes, utf8ToBytes } from '@noble/hashes/utils.js'
 import { atMost, decode, encode, ProtocolError, uint64, viewOf, wellFormed } from './protobuf.js'
+import { verifySignature } from './signature.js'
 
 export const MEMBERS = 'members'
 export const MAX_ENTRIES = 4096
@@ -123,13 +123,13 @@ export const signingBytes = ({ network, topic }, digest) => concatBytes(
   utf8ToBytes('p2pnode/digest/1'), Uint8Array.of(network.length), utf8ToBytes(network), Uint8Array.of(topic.length), utf8ToBytes(topic), digest)
 
 /**
- * Checks the fields and the signature of a decoded SignedDigest.
+ * Checks the fields of a decoded SignedDigest, but not its signature.
  *
  * @param {Domain} domain
  * @param {{ digest: Uint8Array, signature: Uint8Array } | undefined} signed
  * @returns {Digest}
  */
-export function verifyDigest(domain, signed) {
+export function checkDigest(domain, signed) {
   if (signed?.signature.length !== 64) throw new ProtocolError('malformed', 'no signature of 64 bytes')
   const d = decodeDigest(signed.digest)
   wellFormed(d.generation > 0n && d.version > 0n && d.floor <= d.version, 'a number of a digest is out of range')
@@ -143,10 +143,22 @@ export function verifyDigest(domain, signed) {
       d.beatStrands.length === 16 * Math.floor((d.beatLength - 1) / 4096)
     : !(anchored || d.beatT0 || d.beatInterval || d.beatLength || d.beatStrands.length), 'the beat fields do not fit the topic')
   const { owner, generation, version, floor, root, entries, bytes, status } = d
-  if (!ed25519.verify(signed.signature, signingBytes(domain, signed.digest), hexToBytes(owner), { zip215: true })) {
+  return { owner, generation, version, floor, root, entries, bytes, status }
+}
+
+/**
+ * Checks the fields and the signature of a decoded SignedDigest.
+ *
+ * @param {Domain} domain
+ * @param {{ digest: Uint8Array, signature: Uint8Array }} signed
+ * @returns {Promise<Digest>}
+ */
+export async function verifyDigest(domain, signed) {
+  const digest = checkDigest(domain, signed)
+  if (!await verifySignature(signed.signature, signingBytes(domain, signed.digest), hexToBytes(digest.owner))) {
     throw new ProtocolError('bad_signature', `the digest is not signed for topic ${domain.topic} of network ${domain.network}`)
   }
-  return { owner, generation, version, floor, root, entries, bytes, status }
+  return digest
 }
 
 /**
@@ -181,10 +193,10 @@ export function checkEntry(e) {
  *
  * @param {Domain} domain
  * @param {any} u
- * @returns {Update}
+ * @returns {Promise<Update>}
  */
-export function verifyUpdate(domain, u) {
-  const digest = verifyDigest(domain, u.signed)
+export async function verifyUpdate(domain, u) {
+  const digest = await verifyDigest(domain, u.signed)
   wellFormed(u.previous <= digest.version && !(u.more && u.entries.length === 0), 'an update starts after its version, or is an empty part')
   const entries = /** @type {unknown[]} */ (u.entries).map(checkEntry)
   entries.forEach((e, i) => {
@@ -195,10 +207,10 @@ export function verifyUpdate(domain, u) {
   return { digest, previous: u.previous, entries, more: u.more }
 }
 
-/** @type {(domain: Domain, bytes: Uint8Array, maxSize?: number) => Update} */
-export const decodeUpdate = (domain, bytes, maxSize = MAX_FRAME) => {
+/** @type {(bytes: Uint8Array, maxSize?: number) => any} an Update that is not checked yet */
+export const decodeUpdate = (bytes, maxSize = MAX_FRAME) => {
   atMost(bytes.length, maxSize, 'bytes in an update')
-  return verifyUpdate(domain, decode(schemas.update, bytes))
+  return decode(schemas.update, bytes)
 }
 
 /** @type {(frame: object) => Uint8Array} */

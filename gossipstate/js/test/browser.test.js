@@ -41,4 +41,18 @@ test('a page sees a key change', { skip: !executablePath && 'chromium is not on 
       await page.close()
     })
   }
+
+  await t.test('the page reports why its node fails, and moves to another member', async () => {
+    const page = await browser.newPage(), log = []
+    const shows = (value) => eventually(async () => assert.ok(await page.textContent('body') === value, log.join('\n')))
+    page.setDefaultTimeout(DEADLINE)
+    page.on('console', (message) => log.push(message.text()))
+    await page.goto(`http://127.0.0.1:${server.address().port}/?peer=${n1.websocket}`)
+    await n2.set('color', 'before')
+    await shows('before')
+    await cli('testnet', 'kill', 'n1')
+    await n2.set('color', 'after')
+    await shows('after')
+    assert.match(log.join('\n'), /can't sync with \S+: the WebSocket to \S+ failed/)
+  })
 })

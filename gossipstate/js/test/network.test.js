@@ -90,15 +90,17 @@ test('a follower of a testnet', async (t) => {
     await assert.rejects(follow(libp2p, options), /already follows/)
   })
 
-  await t.test('moves on to the next peer, and drops what nodes drop of a dead member', async (sub) => {
-    const roaming = await follow(await startLibp2p(defer, { pubsub: false }), { ...options, peers: [n3.tcp, n1.tcp] })
+  await t.test('moves on to the next peer or to a member, and drops what nodes drop of a dead member', async (sub) => {
+    const roaming = await follow(await startLibp2p(defer, { pubsub: false }), { ...options, peers: [n3.tcp, n1.tcp], discover: false })
+    const learning = await follow(await startLibp2p(defer), { ...options, peers: [n3.tcp] })
     await n3.set('lease?ttl=3s', 'n3')
     await n3.set('last', 'n3')
     await sees('last', 'n3')
     await cli('testnet', 'kill', 'n3')
     await n1.set('later', 'n1')
     await eventually(() => assert.equal(roaming.get('later')?.text(), 'n1'))
-    await roaming.close()
+    await eventually(() => assert.deepEqual([learning.get('later')?.text(), learning.connected], ['n1', true]))
+    await Promise.all([roaming.close(), learning.close()])
     await sees('lease', undefined)
     for (const { name } of [n1, n2]) await eventually(() => cli('--node', name, 'access', 'forget', n3.id))
     const now = performance.now.bind(performance)
@@ -111,7 +113,7 @@ test('a follower holds exactly the state of the nodes after 10,000 keys, 10,000 
   const defer = cleanups(t), { cli, nodes, options } = await startTestnet(defer, 3)
   await each(0, 10_000, (i, agent) => nodes[i % 3].set(`key/${i}`, `value ${i}`.padEnd(32), agent))
   await eventually(async () => assert.equal((await stateOf(nodes[0])).length, 10_000))
-  const libp2p = await startLibp2p(defer), began = performance.now(), state = await follow(libp2p, options)
+  const libp2p = await startLibp2p(defer), began = performance.now(), state = await follow(libp2p, { ...options, discover: false })
   t.diagnostic(`first snapshot of 10,000 keys: ${Math.round(performance.now() - began)} ms`)
   assert.equal(state.list().length, 10_000)
 

@@ -2,10 +2,14 @@
 
 import assert from 'node:assert/strict'
 import { test } from 'node:test'
+import { setImmediate } from 'node:timers/promises'
 import { peerIdFromString } from '@libp2p/peer-id'
 import { lpStream } from '@libp2p/utils'
+import { multiaddr } from '@multiformats/multiaddr'
 import { ed25519 } from '@noble/curves/ed25519.js'
 import { bytesToHex, hexToBytes, utf8ToBytes } from '@noble/hashes/utils.js'
+import { memberAddresses } from '../src/addresses.js'
+import { describe } from '../src/errors.js'
 import { follow, Follower } from '../src/index.js'
 import { encode, uint64 } from '../src/protobuf.js'
 import { Replicator } from '../src/replicator.js'
@@ -52,74 +56,115 @@ class Owner {
 }
 
 const bytesOf = (update) => encode(wire.schemas.update, update)
-const verified = (update, topic = 'main') => wire.decodeUpdate({ ...domain, topic }, bytesOf(update))
+const verified = (update, topic = 'main') => wire.verifyUpdate({ ...domain, topic }, wire.decodeUpdate(bytesOf(update)))
 const texts = (changes) => changes.map((c) => `${c.type} ${c.key} ${c.item.text()}`)
 
-test('a state applies an update completely or not at all', () => {
+test('a state applies an update completely or not at all', async () => {
   const a = new Owner(1), state = new State(1 << 20), keys = () => [...state.copies.get(a.id).entries.keys()].sort()
   const first = a.commit('a', '1'), second = a.commit('b', '2'), third = a.commit('a', null)
-  assert.equal(state.apply(verified(second)), 'gap')
-  assert.equal(state.apply(verified(first)), 'applied')
-  assert.equal(state.apply(verified(first)), 'stale')
-  assert.equal(state.apply(verified(third)), 'gap')
-  assert.equal(state.apply(verified({ ...second, entries: [{ ...second.entries[0], value: utf8ToBytes('3') }] })), 'mismatch')
+  assert.equal(state.apply(await verified(second)), 'gap')
+  assert.equal(state.apply(await verified(first)), 'applied')
+  assert.equal(state.apply(await verified(first)), 'stale')
+  assert.equal(state.apply(await verified(third)), 'gap')
+  assert.equal(state.apply(await verified({ ...second, entries: [{ ...second.entries[0], value: utf8ToBytes('3') }] })), 'mismatch')
   assert.deepEqual(keys(), ['a'])
-  assert.equal(state.apply(verified(a.update(1n))), 'applied')
+  assert.equal(state.apply(await verified(a.update(1n))), 'applied')
   a.floor = 3n
-  assert.equal(state.apply(verified(a.commit('c', '3'))), 'applied')
+  assert.equal(state.apply(await verified(a.commit('c', '3'))), 'applied')
   assert.deepEqual(keys(), ['b', 'c'], 'a higher floor drops the tombstone')
-  assert.equal(new State(100).apply(verified(a.update(0n))), 'refused')
-  assert.equal(state.apply({ ...verified(first), digest: { ...verified(first).digest, owner: '01'.padEnd(64, '0') } }), 'stale', 'a key of small order')
+  assert.equal(new State(100).apply(await verified(a.update(0n))), 'refused')
+  assert.equal(state.apply({ ...await verified(first), digest: { ...(await verified(first)).digest, owner: '01'.padEnd(64, '0') } }), 'stale', 'a key of small order')
 })
 
-test('the highest clock wins, then the larger owner, and a withdrawal changes nothing', () => {
+test('the highest clock wins, then the larger owner, and a withdrawal changes nothing', async () => {
   const [small, large] = [new Owner(1), new Owner(2)].sort((a, b) => wire.compare(a.id, b.id)), view = new View('main', [], 1 << 20)
-  const apply = (update) => {
-    assert.equal(view.state.apply(verified(update)), 'applied')
+  const apply = async (update) => {
+    assert.equal(view.state.apply(await verified(update)), 'applied')
     return texts(view.refresh(0))
   }
-  assert.deepEqual(apply(large.commit('color', 'red')), ['set color red'])
-  assert.deepEqual(apply(small.commit('color', 'green')), [])
+  assert.deepEqual(await apply(large.commit('color', 'red')), ['set color red'])
+  assert.deepEqual(await apply(small.commit('color', 'green')), [])
   const withdrawal = large.commit('color', null)
-  assert.ok(view.withdrawsWinner(verified(withdrawal)))
-  assert.deepEqual(apply(small.commit('color', 'blue', 2n)), ['set color blue'])
-  assert.ok(!view.withdrawsWinner(verified(withdrawal)))
-  assert.deepEqual(apply(withdrawal), [])
-  assert.deepEqual(apply(large.commit('color', null, 3n)), ['delete color blue'])
-  assert.deepEqual([...apply(small.commit('~/x', 's')), ...apply(large.commit('~/x', 'l'))], ['set ~/x s', 'set ~/x l'])
+  assert.ok(view.withdrawsWinner(await verified(withdrawal)))
+  assert.deepEqual(await apply(small.commit('color', 'blue', 2n)), ['set color blue'])
+  assert.ok(!view.withdrawsWinner(await verified(withdrawal)))
+  assert.deepEqual(await apply(withdrawal), [])
+  assert.deepEqual(await apply(large.commit('color', null, 3n)), ['delete color blue'])
+  assert.deepEqual([...await apply(small.commit('~/x', 's')), ...await apply(large.commit('~/x', 'l'))], ['set ~/x s', 'set ~/x l'])
   assert.deepEqual([view.list(''), view.list('~/').map((item) => item.text())], [[], ['s', 'l']])
   assert.equal(view.get('~/x', peerIdOf(small.id)).text(), 's')
 })
 
-test('an expired key disappears only while its owner is accused', () => {
+test('an expired key disappears only while its owner is accused', async () => {
   const a = new Owner(1), member = new Owner(1, 'members'), accuser = new Owner(2, 'members'), view = new View('main', [], 1 << 20)
-  view.members.apply(verified(member.commit('node.name', 'a'), 'members'))
-  view.state.apply(verified(a.commit('lease', 'x', 1n, 1000n)))
+  view.members.apply(await verified(member.commit('node.name', 'a'), 'members'))
+  view.state.apply(await verified(a.commit('lease', 'x', 1n, 1000n)))
   assert.deepEqual(texts(view.refresh(2000)), ['set lease x'])
   const accusation = Uint8Array.of(...hexToBytes(a.id), ...uint64(1), ...uint64(1), ...new Uint8Array(21))
-  view.members.apply(verified(accuser.commit('liveness/suspects', accusation), 'members'))
+  view.members.apply(await verified(accuser.commit('liveness/suspects', accusation), 'members'))
   assert.deepEqual(texts(view.refresh(999)), [])
   assert.deepEqual(texts(view.refresh(1000)), ['delete lease x'])
-  view.members.apply(verified(member.commit('node.name', 'back'), 'members'))
+  view.members.apply(await verified(member.commit('node.name', 'back'), 'members'))
   assert.deepEqual(texts(view.refresh(2000)), ['set lease x'])
 })
 
-test('rumors are validated', () => {
+test('rumors are validated', async () => {
   const a = new Owner(1), view = new View('main', [], 1 << 20), replicator = new Replicator(undefined, view, { ...domain, onChange() {} })
   const rumor = (update, from = a) => replicator.rumor({ data: bytesOf(update), from: peerIdFromString(peerIdOf(from.id)) })
-  view.members.apply(verified(new Owner(1, 'members').commit('node.name', 'a'), 'members'))
-  view.state.apply(verified(a.commit('k', '1')))
+  view.members.apply(await verified(new Owner(1, 'members').commit('node.name', 'a'), 'members'))
+  view.state.apply(await verified(a.commit('k', '1')))
   const second = a.commit('k', '2')
-  assert.equal(rumor(second, new Owner(2)), 'reject')
-  assert.equal(rumor({ ...second, more: true }), 'reject')
-  assert.equal(rumor({ ...second, signed: { ...second.signed, signature: new Uint8Array(64) } }), 'reject')
-  assert.equal(rumor({ ...second, entries: [] }), 'ignore')
-  assert.equal(rumor(second), 'accept')
-  assert.equal(rumor(second), 'ignore')
+  assert.equal(await rumor(second, new Owner(2)), 'reject')
+  assert.equal(await rumor({ ...second, more: true }), 'reject')
+  assert.equal(await rumor({ ...second, signed: { ...second.signed, signature: new Uint8Array(64) } }), 'reject')
+  assert.equal(await rumor({ ...second, entries: [] }), 'ignore')
+  assert.equal(await rumor(second), 'accept')
+  assert.equal(await rumor(second), 'ignore')
   a.commit('k', '3')
   const afterGap = a.commit('k', '4')
-  assert.deepEqual([rumor(afterGap), rumor(afterGap)], ['accept', 'ignore'])
+  assert.deepEqual([await rumor(afterGap), await rumor(afterGap)], ['accept', 'ignore'])
   assert.equal(view.state.copies.get(a.id).digest.version, 2n)
+})
+
+test('a burst of rumors is applied in order, and only new ones are verified', async (t) => {
+  const a = new Owner(1), view = new View('main', [], 1 << 20), replicator = new Replicator(undefined, view, { ...domain, onChange() {} })
+  const from = peerIdFromString(peerIdOf(a.id)), keyType = Object.getPrototypeOf(from.publicKey), { verify } = keyType
+  view.state.apply(await verified(a.commit('k', '1')))
+  const second = a.commit('k', '2'), third = a.commit('k', '3'), platform = t.mock.method(keyType, 'verify')
+  platform.mock.mockImplementationOnce(async function (...args) {
+    await setImmediate() // as Web Crypto does
+    return verify.apply(this, args)
+  })
+  const verdicts = await Promise.all([second, third, second, third].map((update) => replicator.rumor({ data: bytesOf(update), from })))
+  assert.deepEqual(verdicts, ['accept', 'accept', 'ignore', 'ignore'])
+  assert.equal(platform.mock.callCount(), 2)
+})
+
+test('addresses are taken from the valid records of members that hold the topic', async () => {
+  const view = new View('main', [], 1 << 20), local = '/ip4/127.0.0.1/tcp/1', remote = '/ip4/192.0.2.1/tcp/1'
+  const [good, otherTopic, borrower, damaged] = [1, 2, 3, 4].map((seed) => new Owner(seed, 'members'))
+  const write = async (owner, key, value) => view.members.apply(await verified(owner.commit(key, value), 'members'))
+  const record = ({ id }, ...addresses) => encode({ 3: ['record', { 1: ['peer', 'bytes'], 3: ['addresses', { 1: ['bytes', 'bytes'] }, 8] }] }, {
+    record: { peer: peerIdFromString(peerIdOf(id)).toMultihash().bytes, addresses: [{ bytes: Uint8Array.of(0x7f) }, ...addresses.map((a) => multiaddr(a))] },
+  })
+  const found = async (source) => (await memberAddresses(view, 'main', multiaddr(source), async (a) => a.toString().includes('/tcp/')))
+    .map((a) => a.toString().replace(`/p2p/${peerIdOf(good.id)}`, '')).sort()
+  await write(good, 'node.addrs', record(good, local, remote, '/ip4/192.0.2.1/udp/1/quic-v1'))
+  await write(otherTopic, 'node.addrs', record(otherTopic, remote))
+  await write(otherTopic, 'node.topics', 'members other')
+  await write(borrower, 'node.addrs', record(good, remote))
+  await write(damaged, 'node.addrs', record(damaged, remote).subarray(0, 20))
+  assert.deepEqual([await found(local), await found(remote)], [[local, remote], [remote]])
+  await write(good, 'node.addrs', record(good, '/ip4/192.0.2.2/tcp/2'))
+  assert.deepEqual(await found(remote), ['/ip4/192.0.2.2/tcp/2'])
+})
+
+test('failures are described, whatever a transport throws', async (t) => {
+  assert.match(describe({ type: 'error', target: { url: 'ws://node/' } }), /the WebSocket to ws:\/\/node\/ failed/)
+  assert.equal(describe(new AggregateError([new Error('refused'), { code: 'ETIMEDOUT' }], 'all failed')), 'all failed (refused; ETIMEDOUT)')
+  assert.equal(describe(undefined), 'the connection failed')
+  const libp2p = await startLibp2p(cleanups(t))
+  await assert.rejects(follow(libp2p, { peers: ['/ip4/127.0.0.1/udp/1/quic-v1'], timeout: 0 }), /has no transport for this address/)
 })
 
 /** Starts a node that answers every pull with update. */

@@ -45,7 +45,7 @@ const kinds = {
   root: [(bytes) => decode(wire.schemas.update, bytes).entries.map(wire.checkEntry), (entries, want) => {
     assert.deepEqual({ entries: entries.length, bytes: String(entries.reduce((sum, e) => sum + e.size, 0)), root: rootOf(entries) }, want.root)
   }],
-  update: [(bytes, v) => wire.decodeUpdate(v, bytes), (u, { update }) => {
+  update: [(bytes, v) => wire.verifyUpdate(v, wire.decodeUpdate(bytes)), (u, { update }) => {
     sameDigest(u.digest, update.digest)
     assert.deepEqual([String(u.previous), u.more, u.entries.length], [update.previous, update.more ?? false, update.entries?.length ?? 0])
     u.entries.forEach((e, i) => sameEntry(e, update.entries[i]))
@@ -59,12 +59,12 @@ const kinds = {
 }
 
 for (const [kind, [parse, same]] of Object.entries(kinds)) {
-  test(`vectors of kind ${kind}`, () => {
+  test(`vectors of kind ${kind}`, async () => {
     const all = vectors.filter((v) => v.kind === kind)
     assert.ok(all.length > 0)
     for (const v of all) {
-      if (v.error) assert.throws(() => parse(bytesOf(v), v), (error) => error instanceof ProtocolError && error.code === v.error, v.name)
-      else assert.doesNotThrow(() => same(parse(bytesOf(v), v), v.expect, v), v.name)
+      if (v.error) await assert.rejects(async () => parse(bytesOf(v), v), (error) => error instanceof ProtocolError && error.code === v.error, v.name)
+      else await assert.doesNotReject(async () => same(await parse(bytesOf(v), v), v.expect, v), v.name)
     }
   })
 }
@@ -132,7 +132,7 @@ test('access lists', () => {
   }
 })
 
-test('damaged messages are accepted or cause a ProtocolError', () => {
+test('damaged messages are accepted or cause a ProtocolError', async () => {
   let seed = 1
   const random = (n) => (seed = (seed * 48271) % 2147483647) % n
   const samples = [
@@ -144,7 +144,7 @@ test('damaged messages are accepted or cause a ProtocolError', () => {
     const [hex, parse] = samples[random(samples.length)], bytes = hexToBytes(hex)
     for (let n = 1 + random(3); n > 0; n--) bytes[random(bytes.length)] = random(256)
     try {
-      parse(bytes)
+      await parse(bytes)
     } catch (error) {
       assert.ok(error instanceof ProtocolError, `${bytesToHex(bytes)}: ${error.stack}`)
       rejected++
