@@ -44,6 +44,7 @@ type Access struct {
 	forgotten map[ID]Generation
 	retired   map[ID]string
 	writers   *Writers
+	invites   map[ID]Invite
 }
 
 // Access reads the access list from s, which must be the state of Members. roots are the configured authorities. An authority that they
@@ -66,6 +67,7 @@ func (s *State) Access(roots []ID) *Access {
 		}
 	}
 	a.writers = newWriters(rules)
+	a.readInvites()
 	return a
 }
 
@@ -143,6 +145,9 @@ func keyOf(prefix string, owner ID) string { return prefix + hex.EncodeToString(
 // Held reports whether the list of at least one authority is available. Until then, no peer is known to be a member.
 func (a *Access) Held() bool { return a.held > 0 }
 
+// Empty reports whether the list has no entry. Every authority lists at least itself, so none of their lists has arrived then.
+func (a *Access) Empty() bool { return len(a.entries) == 0 }
+
 // Authority reports whether owner is an authority.
 func (a *Access) Authority(owner ID) bool {
 	_, is := a.ranks[owner]
@@ -194,6 +199,7 @@ type Rule struct {
 	Writers    []ID       // for RuleWrite: the only owners that may write those keys, ascending
 	By         ID         // an authority that published the rule; zero for the rule of a configured authority
 	Written    uint64     // Unix ms, as claimed by that authority
+	Ephemeral  bool       // for RuleMember: the member is retired after it has gone
 }
 
 // RuleKind is the type of a Rule.
@@ -221,6 +227,7 @@ func (a *Access) Rules() []Rule {
 		rule := Rule{By: r.Owner, Written: r.Entry.Written}
 		if id, ok := ownerIn(key, memberPrefix); ok {
 			rule.Kind, rule.Owner, rule.Role = RuleTakesPart, id, a.Role(id)
+			_, rule.Ephemeral = a.Ephemeral(id)
 		} else if id, ok := ownerIn(key, forgetPrefix); ok {
 			rule.Kind, rule.Owner, rule.Generation = RuleForget, id, a.forgotten[id]
 		} else if id, ok := ownerIn(key, retiredPrefix); ok {
@@ -228,7 +235,7 @@ func (a *Access) Rules() []Rule {
 		} else if prefix, ok := strings.CutPrefix(key, writePrefix); ok {
 			rule.Kind, rule.Prefix, rule.Writers = RuleWrite, prefix, a.writers.rules[prefix]
 		} else {
-			continue // of a later version
+			continue // an invite, or of a later version
 		}
 		all = append(all, rule)
 	}

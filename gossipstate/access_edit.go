@@ -17,9 +17,9 @@ var ErrOutranked = errors.New("an authority may revoke only authorities of a low
 // has the requested state.
 
 // Grant makes owner a member with the given role, and cancels an earlier Forget of it. Grant never demotes an authority; only Revoke
-// does.
+// does. An ephemeral member becomes a permanent one.
 func (a *Access) Grant(owner ID, role Role) []Mutation {
-	var edit []Mutation
+	edit := a.dropEphemeral(owner)
 	if !a.Authority(owner) && a.Role(owner) != role {
 		edit = append(edit, a.put(keyOf(memberPrefix, owner), []byte(role)))
 	}
@@ -60,7 +60,7 @@ func (a *Access) endMembership(by, owner ID) ([]Mutation, error) {
 	if err := a.mayDemote(by, owner); err != nil {
 		return nil, err
 	}
-	edit := []Mutation{a.drop(keyOf(memberPrefix, owner))}
+	edit := append(a.dropEphemeral(owner), a.drop(keyOf(memberPrefix, owner)))
 	for _, rule := range a.Rules() {
 		if slices.Contains(rule.Writers, owner) {
 			less, err := a.DenyWrite(owner, rule.Prefix)

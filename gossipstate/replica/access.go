@@ -163,7 +163,8 @@ func (t *loop) reloadAccess(now time.Time) {
 		tt.keeper.Reset()
 		tt.notify(tt.state.SetWriters(t.access.list.Writers()), CauseAccess, t.access.list)
 		for _, item := range tt.state.Items() {
-			if item.Owner != t.r.self && t.access.refusal(name, item.Owner, item.Generation) != "" {
+			// Stored state outlasts a start with an authority that is mistyped, or whose list has yet to arrive.
+			if item.Owner != t.r.self && !t.access.list.Empty() && t.access.refusal(name, item.Owner, item.Generation) != "" {
 				t.expel(item.Owner)
 			}
 		}
@@ -261,6 +262,9 @@ type AccessList struct {
 	// Refused means that this node is not admitted. A node that is configured without authorities sets it if it has never synced and a peer
 	// has disconnected it as a non-member.
 	Refused bool
+
+	Invites      []gossipstate.Invite
+	RefusedPeers []RefusedPeer // up to 64 that this node has refused in the last hour, the latest first
 }
 
 // Access returns the access list. In an open network only Refused may be set.
@@ -269,10 +273,12 @@ func (r *Replica) Access(ctx context.Context) (list AccessList, err error) {
 		if a := t.access.list; a != nil {
 			list = AccessList{
 				Authorities: peersOf(r.gate.roots), Held: a.Held(), Role: a.Role(r.self), Rules: a.Rules(),
-				Forgotten: a.Forgotten(r.self, t.me.Generation),
+				Forgotten: a.Forgotten(r.self, t.me.Generation), Invites: a.Invites(), RefusedPeers: r.gate.refusedLately(),
 			}
 		}
-		list.Refused = t.isRefused()
+		if list.Refused = t.isRefused(); list.Refused {
+			list.Role = "" // a revoked node is not sent the list that says so
+		}
 	})
 	return list, err
 }

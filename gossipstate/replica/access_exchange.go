@@ -1,4 +1,4 @@
-// This file holds the access exchange. On each new connection both sides request the authorities' lists, whether or not the other side
+// This file holds the access exchange. On each new connection both sides request the authorities' lists, and answer if the other side
 // is a member. The gate then decides whether the connection stays open.
 
 package replica
@@ -24,8 +24,8 @@ import (
 const (
 	listTimeout = 10 * time.Second // for the whole exchange
 	listAsks    = 4                // requests per connection; a list may name further authorities, whose lists are requested next
-	listGrace   = 2 * time.Second  // for a non-member to request the lists before it is disconnected
-	listRetry   = 5 * time.Second  // before a non-member that has received the lists may connect again, unless they have changed
+	listGrace   = 2 * time.Second  // for a non-member to present an invite, or for its grant to arrive, before it is disconnected
+	listRetry   = 5 * time.Second  // before a non-member that was refused may connect again, unless the lists have changed
 
 	nonMemberRate  = 4 // connections per second on which lists are exchanged with non-members. Guess
 	nonMemberBurst = 32
@@ -82,7 +82,7 @@ func (r *Replica) exchangeLists(ctx context.Context, c network.Conn) {
 	defer cancel()
 	p := c.RemotePeer()
 	known := r.gate.Admits(p)
-	if !known {
+	if !known && (r.gate.holdsList() || c.Stat().Direction == network.DirInbound) { // without a list, members look like non-members
 		if r.gate.denied(p) {
 			r.disconnect(p, "told", c)
 			return
@@ -91,20 +91,23 @@ func (r *Replica) exchangeLists(ctx context.Context, c network.Conn) {
 		if r.do(ctx, func(t *loop) { over = !t.access.nonMembers.Allow(ipOf(c.RemoteMultiaddr())) }) != nil {
 			return
 		}
-		if over {
+		if over && !r.gate.admitOverRate(ctx, c) {
 			r.disconnect(p, "over_rate", c)
 			return
 		}
 	}
 	for range listAsks {
-		if changed, err := r.askList(ctx, c); err != nil || !changed {
+		changed, err := r.askList(ctx, c)
+		if closedAsNonMember(err) {
+			r.noteRefusal(ctx, p)
+		}
+		if err != nil || !changed {
 			break // even after an error, the list that this node holds decides
 		}
 	}
-	grace, cancel := context.WithTimeout(ctx, listGrace)
-	defer cancel()
-	if r.gate.await(grace, p, func() bool { return r.gate.served(c) || c.IsClosed() }) != nil {
-		if r.gate.served(c) {
+	if r.gate.awaitGrant(ctx, c, listGrace) != nil {
+		r.gate.noteRefused(c)
+		if v := r.gate.exchange(c); v.requests > 0 && !v.invited {
 			r.gate.deny(p)
 		}
 		if !c.IsClosed() && (ctx.Err() == nil || errors.Is(ctx.Err(), context.DeadlineExceeded)) {
@@ -187,7 +190,8 @@ func (s *session) askList(ctx context.Context, stream network.Stream) error {
 	return s.receiveUpdates(ctx, wire.Members, expected{update: anyUpdate})
 }
 
-// serveList answers a request for the authorities' lists, whether or not the peer is a member.
+// serveList answers a request for the authorities' lists. They come with the rest of the authorities' state on members, such as tags,
+// so the request of a non-member waits until the peer is admitted or exchangeLists closes the connection.
 func (r *Replica) serveList(ctx context.Context, stream network.Stream) {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
@@ -197,7 +201,7 @@ func (r *Replica) serveList(ctx context.Context, stream network.Stream) {
 		v.requests++
 		refused = v.requests > listAsks
 	})
-	if refused {
+	if refused || r.gate.holdsList() && r.gate.awaitGrant(ctx, stream.Conn(), 2*listGrace) != nil {
 		r.counters.one(CountAccess, "refused")
 		stream.Reset()
 		return
@@ -231,7 +235,9 @@ func (s *session) answerList(ctx context.Context, stream network.Stream) error {
 	var wants []wire.Want
 	if err := s.do(ctx, func(t *loop) {
 		s.budget = t.budgetOf(stream.Conn())
-		wants = t.access.newerThan(t.members().state, f.Wants.Wants)
+		if t.r.gate.Admits(s.peer) {
+			wants = t.access.newerThan(t.members().state, f.Wants.Wants)
+		}
 	}); err != nil {
 		return err
 	}
@@ -241,6 +247,5 @@ func (s *session) answerList(ctx context.Context, stream network.Stream) error {
 	if _, err := s.receive(); err == nil { // wait until the peer has read everything, since the connection may be closed next
 		return fmt.Errorf("%w: unexpected frame", wire.ErrMalformed)
 	}
-	s.r.gate.updateExchange(stream.Conn(), func(v *exchangeState) { v.served = true })
 	return nil
 }

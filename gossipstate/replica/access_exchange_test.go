@@ -18,7 +18,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-func TestANonMemberGetsTheListsOfAuthoritiesAndNothingElse(t *testing.T) {
+func TestNonMemberReceivesNoState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		a, members := c.admitted(1)
@@ -31,6 +31,28 @@ func TestANonMemberGetsTheListsOfAuthoritiesAndNothingElse(t *testing.T) {
 		gossip, err := p.host.NewStream(t.Context(), a.host.ID(), pubsub.GossipSubID_v11)
 		require.NoError(t, err)
 
+		lists := p.stream(a, "access")
+		lists.send(&wire.SyncFrame{Wants: &wire.SyncWants{Topic: "members"}})
+		within(t, 5*time.Second, "its connection ends", func() bool { return p.host.Network().Connectedness(a.host.ID()) == network.NotConnected })
+		for _, s := range []network.Stream{sync, beats, gossip, lists} {
+			n, err := s.Read(make([]byte, 1))
+			require.Error(t, err)
+			require.Zero(t, n, "it has heard nothing")
+		}
+		require.Zero(t, a.digest(t, "members", p.id))
+	})
+}
+
+func TestAccessStreamCarriesOnlyAuthorities(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		a, members := c.admitted(1)
+		p := c.raw()
+		_, err := a.EditAccess(t.Context(), func(list *gossipstate.Access, _ gossipstate.ID) ([]gossipstate.Mutation, error) {
+			return list.Grant(p.id, gossipstate.RoleMember), nil
+		})
+		require.NoError(t, err)
+		c.dial(p.host, a.host)
 		wants := func(f wire.SyncWants) *rawStream {
 			s := p.stream(a, "access")
 			s.send(&wire.SyncFrame{Wants: &f})
@@ -38,19 +60,10 @@ func TestANonMemberGetsTheListsOfAuthoritiesAndNothingElse(t *testing.T) {
 		}
 		wants(wire.SyncWants{Topic: "main"}).isReset(time.Second)
 		wants(wire.SyncWants{Topic: "members", Digests: true}).isReset(time.Second)
-		// It asks for a member, and gets only the authority's state.
 		s := wants(wire.SyncWants{Topic: "members", Wants: []wire.Want{{Owner: members[0].self}}})
-		u := s.receive().Update
-		require.Equal(t, a.self, u.Update.Digest.Owner)
+		require.Equal(t, a.self, s.receive().Update.Update.Digest.Owner)
 		require.True(t, s.receive().Done)
 		require.NoError(t, s.Close())
-		within(t, 5*time.Second, "its connection ends", func() bool { return p.host.Network().Connectedness(a.host.ID()) == network.NotConnected })
-		for _, s := range []network.Stream{sync, beats, gossip} {
-			n, err := s.Read(make([]byte, 1))
-			require.Error(t, err)
-			require.Zero(t, n, "it has heard nothing")
-		}
-		require.Zero(t, a.digest(t, "members", p.id))
 	})
 }
 

@@ -3,15 +3,30 @@
 package replica
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
 	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
 )
 
 // closedAsNonMember reports whether err means that the peer closed the connection because this host is not a member.
 func closedAsNonMember(err error) bool {
 	return errors.Is(err, &network.ConnError{Remote: true, ErrorCode: network.ConnGated})
+}
+
+// noteRefusal handles a peer that has closed the connection instead of sending its list. A node that holds a list believes only a
+// member, and only while no other member serves it: one peer may have other authorities.
+func (r *Replica) noteRefusal(ctx context.Context, by peer.ID) {
+	r.do(ctx, func(t *loop) {
+		if t.access.list.Empty() && t.access.list.Authority(r.self) {
+			return // it is waiting for its own list
+		}
+		if (t.access.list.Empty() || r.gate.Admits(by)) && t.randomLink(func(l *link) bool { return l.admitsUs && l.peer != by }) == nil {
+			t.setRefused(true)
+		}
+	})
 }
 
 // setRefused records whether the network refuses this host, and logs the start of a refusal.

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/host"
@@ -29,19 +30,21 @@ const gateTimeout = 10 * time.Second
 // Replica that has the gate in its Config supplies the access list. Create one with NewGate, and build everything else (pubsub, DHT) on
 // the host that Guard returns. Its methods are safe for concurrent use.
 type Gate struct {
-	roots []gossipstate.ID
+	roots    []gossipstate.ID
+	overRate atomic.Int32 // callers of admitOverRate
 
 	mu          sync.Mutex
 	list        *gossipstate.Access
 	exchanges   map[network.Conn]exchangeState
-	deniedUntil map[peer.ID]time.Time // non-members that have received the current list
+	deniedUntil map[peer.ID]time.Time // non-members that the current list has refused
+	refused     []RefusedPeer         // the latest first
 	changed     chan struct{}         // closed and replaced when the list or an exchange changes
 }
 
 // exchangeState is the progress of the access exchange that the peer on one connection has started.
 type exchangeState struct {
 	requests int  // how often the peer has requested the list
-	served   bool // the peer has received it
+	invited  bool // see Gate.Invited
 }
 
 // NewGate returns the gate of a network with the given configured authorities. There must be at least one, and their keys must be Ed25519.
@@ -101,7 +104,7 @@ func (g *Gate) set(list *gossipstate.Access) {
 	g.broadcast()
 }
 
-// deny records that the non-member p has received the list, so that its connections are closed at once for listRetry. A node that holds
+// deny records that the non-member p was refused, so that its connections are closed at once for listRetry. A node that holds
 // no list denies no peer, because p may be the one that brings it.
 func (g *Gate) deny(p peer.ID) {
 	g.mu.Lock()
@@ -134,11 +137,11 @@ func (g *Gate) updateExchange(c network.Conn, f func(*exchangeState)) {
 	g.broadcast()
 }
 
-// served reports whether the peer on c has received the list.
-func (g *Gate) served(c network.Conn) bool {
+// exchange returns the state of c's exchange.
+func (g *Gate) exchange(c network.Conn) exchangeState {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.exchanges[c].served
+	return g.exchanges[c]
 }
 
 // connClosed drops the state of a closed connection.

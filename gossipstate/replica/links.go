@@ -25,6 +25,8 @@ import (
 
 // link is the loop's state for one connected peer.
 type link struct {
+	admitsUs bool // the latest sync with the peer has succeeded
+
 	*policy.Peer
 	peer  peer.ID
 	owner gossipstate.ID // see linkID
@@ -206,10 +208,13 @@ func (r *Replica) runSync(ctx context.Context, l *link) {
 		default:
 			r.counters.one(CountSync, "equal")
 		}
-		// A node with a gate knows from the access list. One without believes a refusal only until its first sync.
+		// A node with a gate learns of a refusal in the access exchange. One without believes a refusal only until its first sync.
 		if (err == nil || closedAsNonMember(err)) && (r.follows || r.gate == nil) {
 			t.setRefused(err != nil && (r.follows || !t.syncs.Succeeded()))
+		} else if err == nil && t.access.list.Member(r.self) {
+			t.setRefused(false)
 		}
+		l.admitsUs = err == nil
 		if s != nil {
 			l.wasted += s.wasted
 		}

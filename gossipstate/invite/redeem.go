@@ -1,0 +1,150 @@
+package invite
+
+// This file holds the joiner's side of the join stream.
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/host"
+	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/peerstore"
+	"github.com/libp2p/go-libp2p/p2p/net/swarm"
+	"github.com/multiformats/go-multistream"
+
+	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+)
+
+// All are guesses.
+const (
+	roundTimeout = 15 * time.Second
+	stagger      = 300 * time.Millisecond // between the requests of one round
+	retryMin     = 250 * time.Millisecond
+	retryMax     = 4 * time.Second
+	maxUnlisted  = 4 // connected peers that a round asks besides those of the token
+)
+
+var errUnreachable = errors.New("no member that the invite names has answered")
+
+// Redeem makes h, which needs an Ed25519 key, a member of the token's network, and leaves it connected to a member. If h is a member
+// already, Redeem succeeds even with a spent or expired token.
+//
+// While no member or no authority can be reached, Redeem retries until ctx ends, and passes each cause to waiting, which may be nil.
+// Errors: ErrExpired, ErrSpent, ErrRevoked, or that of ctx together with the last cause.
+func (t Token) Redeem(ctx context.Context, h host.Host, waiting func(cause error)) error {
+	self, err := replica.OwnerOf(h.ID())
+	if err != nil {
+		return err
+	}
+	var cause error
+	for delay := retryMin; ctx.Err() == nil; delay = min(2*delay, retryMax) {
+		err := t.round(ctx, h, t.request(self))
+		if final(err) {
+			return err
+		}
+		if cause == nil || ctx.Err() == nil {
+			cause = err
+		}
+		if waiting != nil && ctx.Err() == nil {
+			waiting(cause)
+		}
+		sleep(ctx, delay/2+rand.N(delay))
+	}
+	return errors.Join(cause, ctx.Err())
+}
+
+func final(err error) bool {
+	return err == nil || errors.Is(err, ErrExpired) || errors.Is(err, ErrSpent) || errors.Is(err, ErrRevoked)
+}
+
+// sleep reports whether d has passed before ctx ended.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
+
+// round asks each peer once, until one gives a final answer.
+func (t Token) round(ctx context.Context, h host.Host, r Request) error {
+	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	result := errUnreachable
+	ask := func(p peer.AddrInfo) {
+		answer, err := t.ask(ctx, h, p, r)
+		mu.Lock()
+		defer mu.Unlock()
+		if err == nil && !final(result) {
+			if result = t.explain(answer); final(result) {
+				cancel()
+			}
+		}
+	}
+	var wg sync.WaitGroup
+	for i, p := range t.Peers {
+		wg.Go(func() {
+			switch {
+			case !sleep(ctx, time.Duration(i)*stagger):
+			case p.ID != "":
+				ask(p)
+			default:
+				_ = bootstrap.Identify(ctx, h, p.Addrs, ask) // a failure leaves errUnreachable
+			}
+		})
+	}
+	// A peer that discovery has found can forward the request too. It may be anybody, so its answer is ignored.
+	unlisted := slices.DeleteFunc(h.Network().Peers(), func(id peer.ID) bool {
+		return slices.ContainsFunc(t.Peers, func(p peer.AddrInfo) bool { return p.ID == id })
+	})
+	for _, id := range unlisted[:min(len(unlisted), maxUnlisted)] {
+		wg.Go(func() { _, _ = t.ask(ctx, h, peer.AddrInfo{ID: id}, r) })
+	}
+	wg.Wait()
+	return result
+}
+
+func (t Token) explain(a Answer) error {
+	switch {
+	case a == Admitted:
+		return nil
+	case a == Expired, a == Unknown && time.Now().After(t.Expires): // authorities drop expired invites
+		return fmt.Errorf("%w: it was valid until %s", ErrExpired, t.Expires.UTC().Format(time.RFC3339))
+	case a == Spent:
+		return ErrSpent
+	case a == Revoked:
+		return ErrRevoked
+	case a == Unknown:
+		return errors.New("the members do not know the invite: it has not reached them yet, or was lost with the authority's data")
+	case a == Failed:
+		return errors.New("the authority cannot write the grant: see its log")
+	}
+	return errors.New("the authority that made the invite is away")
+}
+
+// ask uses the host's network directly, because a host behind a gate opens no stream to a peer that it does not know as a member.
+func (t Token) ask(ctx context.Context, h host.Host, p peer.AddrInfo, r Request) (Answer, error) {
+	h.Peerstore().AddAddrs(p.ID, p.Addrs, peerstore.TempAddrTTL)
+	if s, ok := h.Network().(*swarm.Swarm); ok {
+		s.Backoff().Clear(p.ID) // Redeem has its own backoff
+	}
+	stream, err := h.Network().NewStream(network.WithAllowLimitedConn(ctx, "join"), p.ID)
+	if err != nil {
+		return Away, err
+	}
+	defer stream.Close()
+	defer context.AfterFunc(ctx, func() { stream.Reset() })()
+	if err := multistream.SelectProtoOrFail(Protocol(t.Network), stream); err != nil {
+		return Away, err
+	}
+	return r.Send(stream)
+}
