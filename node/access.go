@@ -33,6 +33,7 @@ func (n *Node) guardHost(h host.Host) (host.Host, error) {
 		}
 		n.info.Authorities = append(n.info.Authorities, id)
 	}
+	n.admission.Host = h
 	var err error
 	if n.gate, err = replica.NewGate(n.info.Authorities...); err != nil {
 		return h, NewError(CodeBadPeerID, err, "network.authorities: "+err.Error(), "list the peer ids of p2pnode nodes")
@@ -120,14 +121,16 @@ func (n *Node) trust(members []replica.Member) []Trust {
 
 // accessProblems reports this node's problems with the access list, most severe first.
 func (n *Node) accessProblems(list replica.AccessList) []feature.Problem {
-	switch {
+	switch waiting, waits := n.admission.Waiting(); {
+	case waits:
+		return []feature.Problem{waiting}
 	case len(list.Authorities) == 0 && list.Refused:
 		return []feature.Problem{feature.Fail(CodeNotAdmitted,
 			fmt.Sprintf("network %q admits only members, and has refused %s", n.cfg.Network.Name, n.info.ID),
-			fmt.Sprintf("set network.authorities as on the other nodes, and ask an authority to run p2pnode access grant %s", n.info.ID))}
+			fmt.Sprintf("start it with --invite; or set network.authorities as on the other nodes, and ask an authority to run p2pnode access grant %s", n.info.ID))}
 	case len(list.Authorities) == 0:
 		return nil
-	case !list.Held:
+	case !list.Held && !list.Refused:
 		return []feature.Problem{feature.Warn(CodeNoAccessList, "no access list has been received from an authority yet, so no peer is known to be a member",
 			"p2pnode errors "+CodeNoAccessList)}
 	case list.Role == "":

@@ -144,7 +144,15 @@ type NetworkConfig struct {
 	// Authorities lists the peer ids of the nodes whose access lists define who may join. An empty list makes the network open to
 	// anyone. All nodes of a network must list the same authorities, except while one is being replaced by a successor that it has
 	// named.
-	Authorities []string `toml:"authorities" range:"0 to 16" unit:"peer" flag:"authority" help:"peer IDs of the nodes that manage the access list; empty: open network"`
+	Authorities []string `toml:"authorities" range:"0 to 16" unit:"peer" flag:"authority" help:"peer IDs of the nodes that manage the access list; empty: the remembered ones, or an open network"`
+
+	// Private makes this node the authority of a new private network, unless it has authorities from Authorities, Invite or an earlier run.
+	// A node remembers its authorities and the network's name until p2pnode access leave.
+	Private bool `toml:"private" flag:"private" help:"start a private network with this node as its authority"`
+
+	// Invite is a token from p2pnode access invite, or @FILE for a file that holds one. It supplies the network's name, its authorities
+	// and addresses, and makes this node a member. It may stay set afterwards. P2PNODE_INVITE sets it too.
+	Invite string `toml:"invite" flag:"invite" help:"token with which to join a private network, or @FILE; also P2PNODE_INVITE"`
 
 	// Topics lists the state topics to join, each 1 to 32 characters of [a-z0-9-]. The first is used when a request names no topic.
 	// Every node also joins the topic members. A node keeps the whole state of each topic in memory.

@@ -20,6 +20,9 @@ func (c *Config) CheckFiles() error {
 	if err := c.Validate(); err != nil {
 		return err
 	}
+	if _, err := c.network(""); err != nil {
+		return public(err)
+	}
 	if !c.inMemory() {
 		if _, err := LoadIdentity(c.IdentityPath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err

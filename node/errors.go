@@ -148,6 +148,12 @@ const (
 	CodeNotHolder            = "not-holder"
 	CodeTooManyLocks         = "too-many-locks"
 	CodeTokenScope           = "token-scope"
+
+	CodeBadInvite              = "bad-invite"
+	CodeInviteExpired          = "invite-expired"
+	CodeInviteRevoked          = "invite-revoked"
+	CodeInviteSpent            = "invite-spent"
+	CodeMemberWithoutAuthority = "member-without-authority"
 )
 
 // Explanation describes one error code, as printed by `p2pnode errors SLUG`.
@@ -167,6 +173,7 @@ var explanations = [...]Explanation{
 	{CodeBadConfig, ExitUsage, 0, "a setting is invalid: the error lists every invalid setting with its allowed range"},
 	{CodeBadExport, ExitUsage, 400, "the file is not a state export, or belongs to another network: create one with 'p2pnode state export'"},
 	{CodeBadHeader, ExitUsage, 400, "a block header must be 76 bytes without its nonce or 80 bytes with it, in hex"},
+	{CodeBadInvite, ExitUsage, 0, "the invite's token is mistyped or incomplete, or its file cannot be read: copy the whole line that 'p2pnode access invite' printed"},
 	{CodeBadJob, ExitUsage, 400, "the job definition is invalid, so workers cannot run it"},
 	{CodeBadKey, ExitUsage, 400, "a key must be 1 to 256 bytes of UTF-8"},
 	{CodeBadMultiaddr, ExitUsage, 400, "an address must be a multiaddr such as /ip4/203.0.113.7/udp/4747/quic-v1/p2p/PEER-ID; 'p2pnode id --addrs' prints a node's addresses"},
@@ -193,6 +200,9 @@ var explanations = [...]Explanation{
 	{CodeImportIncomplete, ExitCheck, 0, "the state of some owners in the export was not imported: the output gives the reason for each; the rest was imported"},
 	{CodeInboundBlocked, ExitCheck, 0, "peers cannot connect to this node because a firewall or NAT drops inbound connections: open or forward the port, or rely on relays and hole punching"},
 	{CodeInternal, ExitInternal, 500, "an unexpected error occurred: this is a bug in p2pnode"},
+	{CodeInviteExpired, ExitRefused, 0, "the invite has expired: make a new one with 'p2pnode access invite', if necessary with a longer --expires"},
+	{CodeInviteRevoked, ExitRefused, 0, "the invite was revoked, its authority was replaced, or this node has used it and then lost its membership: make a new one"},
+	{CodeInviteSpent, ExitRefused, 0, "as many peers as the invite allows have joined with it: make a new one with 'p2pnode access invite', if necessary with --uses"},
 	{CodeJobCanceled, ExitCheck, 0, "the job was cancelled before it finished"},
 	{CodeJobFailed, ExitCheck, 0, "part of the job's range was abandoned because too many workers failed while searching it"},
 	{CodeKeyCorrupt, ExitResource, 0, "the identity file does not contain an Ed25519 key: restore it from a backup, or remove it to get a new identity"},
@@ -207,6 +217,7 @@ var explanations = [...]Explanation{
 	{CodeLockHeld, ExitConflict, 409, "another session holds the lock, and the request did not ask to wait"},
 	{CodeMemberAlive, ExitConflict, 409, "a live member cannot be forgotten because it would rejoin immediately: stop it first, or revoke it"},
 	{CodeMemberSuspected, 0, 0, "a member has stopped sending heartbeats; it is declared dead unless it refutes the suspicion"},
+	{CodeMemberWithoutAuthority, 0, 0, "a member of a private network runs without authorities, so it serves all keys to any peer: restart it with --authority, or revoke it"},
 	{CodeMethodNotAllowed, ExitUsage, 405, "the API path exists but does not support that HTTP method"},
 	{CodeMissingPeerID, ExitUsage, 400, "the address has no peer id: append /p2p/PEER-ID"},
 	{CodeNoAccessList, 0, 0, "the node has not received an access list yet and applies no other state until it does; any node of the network can supply the list; an authority that has lost its own list can wait for it, restore it from a backup with 'p2pnode state import', or start a new one with 'p2pnode run --new-access-list'"},

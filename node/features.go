@@ -25,6 +25,7 @@ func (n *Node) makeFeatures() {
 		replicate,
 		storage.Feature(n.replica, n.cfg.DataDir, n.damaged),
 		{Report: n.reportAccess},
+		n.admissionFeature(),
 		n.bootstrap.FirstSync(n.replica, len(n.cachedPeers)),
 		n.monitor.Feature(),
 		n.bootstrap.Feature(n.replica),

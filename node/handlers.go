@@ -15,7 +15,7 @@ const commandHint = "the first item of command must be an executable file in PAT
 
 // trustsMembers reports whether every member may run programs on this node: only admitted peers, or only local ones, can join.
 func (c *Config) trustsMembers() bool {
-	return c.Profile == ProfileLocal || len(c.Network.Authorities) > 0
+	return c.Profile == ProfileLocal || c.IsPrivate()
 }
 
 func (v *validator) handlers(c *Config) {

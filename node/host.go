@@ -34,6 +34,9 @@ func (c *Config) connLimits() (low, high int) {
 
 // makeHost creates the libp2p host. It must listen on every configured address unless listen_strict is false.
 func (n *Node) makeHost(key crypto.PrivKey) error {
+	if err := n.resolveNetwork(key); err != nil {
+		return err
+	}
 	listen, err := p2phost.Listenable(addrs.MustParse(n.cfg.Network.Listen), n.cfg.Network.ListenStrict, n.log)
 	if err != nil {
 		return err

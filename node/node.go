@@ -32,6 +32,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/node/consensus"
 	"github.com/p2pnode/p2pnode/node/handler"
+	"github.com/p2pnode/p2pnode/node/internal/admission"
 	"github.com/p2pnode/p2pnode/node/internal/coordinates"
 	"github.com/p2pnode/p2pnode/node/internal/description"
 	"github.com/p2pnode/p2pnode/node/internal/dialback"
@@ -101,6 +102,7 @@ type Node struct {
 	coordinates   coordinates.Service
 	consensus     *consensus.Client
 	monitor       members.Monitor
+	admission     admission.Service
 	removal       removal.Service
 	self          description.Self
 
@@ -239,7 +241,9 @@ func (n *Node) makeComponents() error {
 	if err = n.pubsub.Start(n.host, n.cfg.Network.Name, joined, meshParams(n.cfg.Gossip.MeshSize, n.cfg.Membership.Quiet)); err != nil {
 		return err
 	}
-	n.cachedPeers = join.ReadPeers(n.cfg.DataDir, n.log)
+	if n.cachedPeers = join.ReadPeers(n.cfg.DataDir, n.log); len(n.cachedPeers) == 0 {
+		n.cachedPeers = n.admission.Peers()
+	}
 	cfg := replica.DefaultConfig(n.cfg.Network.Name)
 	cfg.Topics = joined
 	cfg.AntiEntropy, cfg.PullOnly = n.cfg.Gossip.AntiEntropy, n.cfg.Gossip.Mode == GossipPull

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,14 +14,15 @@ import (
 
 func (a *app) accessCommand() *cobra.Command {
 	return parent("access", "Manage the access list of a network with authorities",
-		a.accessLsCommand(), a.accessGrantCommand(), a.accessRetireCommand(), a.accessRevokeCommand(), a.accessForgetCommand())
+		a.accessLsCommand(), a.accessInviteCommand(), a.accessGrantCommand(), a.accessRetireCommand(), a.accessRevokeCommand(), a.accessForgetCommand(),
+		a.accessLeaveCommand())
 }
 
 func (a *app) accessLsCommand() *cobra.Command {
 	var full bool
 	c := &cobra.Command{
 		Use:   "ls",
-		Short: "List the permitted peers and the write rules",
+		Short: "List the permitted peers, the write rules and the peers that were refused lately",
 		Args:  exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
@@ -67,6 +69,9 @@ func (a *app) showAccess(ctx context.Context, node *api.Client, list api.AccessL
 	for _, r := range list.Rules {
 		switch r.Kind {
 		case "member":
+			if r.Ephemeral {
+				r.Role = "ephemeral"
+			}
 			row(r.Peer, r.Role, r)
 		case "forget":
 			row(r.Peer, "forgotten", r)
@@ -81,23 +86,30 @@ func (a *app) showAccess(ctx context.Context, node *api.Client, list api.AccessL
 			}
 		}
 	}
-	return t.write()
+	if err := t.write(); err != nil {
+		return err
+	}
+	return a.showRefused(list.Refused, now)
 }
 
 func (a *app) accessGrantCommand() *cobra.Command {
 	change := api.AccessChange{Do: "grant"}
 	var prefix string
 	c := &cobra.Command{
-		Use:   "grant PEER",
-		Short: "Grant a peer membership, authority or write access",
+		Use:   "grant PEER...",
+		Short: "Grant peers membership, authority or write access",
 		Long: `Allow a peer to join the network. A peer that has never been a member must be given by its full peer ID, which 'p2pnode id'
 prints on that peer.
 
 With --write, restrict the shared keys under a prefix to the peers that have been granted it, and grant it to PEER, which
-must already be a member. With --authority, the peer's own access list also applies until the peer is revoked.`,
-		Args: exactArgs("PEER"),
+must already be a member. With --authority, the peer's own access list also applies until the peer is revoked.
+
+Several peers are granted in order, and the command stops at the first that fails.`,
+		Args: func(c *cobra.Command, args []string) error {
+			return exactArgs(slices.Repeat([]string{"PEER"}, max(1, len(args)))...)(c, args)
+		},
 		RunE: func(c *cobra.Command, args []string) error {
-			if change.Peer = args[0]; c.Flags().Changed("write") {
+			if c.Flags().Changed("write") {
 				if change.Write = &prefix; change.Authority {
 					return usageError("--authority and --write are mutually exclusive")
 				}
@@ -109,7 +121,12 @@ must already be a member. With --authority, the peer's own access list also appl
 			case change.Write != nil:
 				what = fmt.Sprintf("may write keys with prefix %q", prefix)
 			}
-			return a.changeAccess(c.Context(), change, what)
+			for _, change.Peer = range args {
+				if err := a.changeAccess(c.Context(), change, what); err != nil {
+					return err
+				}
+			}
+			return nil
 		},
 	}
 	c.Flags().BoolVar(&change.Authority, "authority", false, "make the peer an authority, so that its own access list also applies")
@@ -169,6 +186,10 @@ func (a *app) changeAccess(ctx context.Context, change api.AccessChange, what st
 		}
 		if change.Do == "revoke" {
 			a.warnOfLocked(ctx, client)
+		}
+		if done.ListPending {
+			a.warn("the new authority has not copied the access list, so do not restart any node with it as --authority yet",
+				"make sure that it runs, and repeat this command until the warning is gone")
 		}
 		if done.Local && done.Changed {
 			a.warn("the network is open, so other nodes still hold this member's state and will not agree with this node",

@@ -27,6 +27,8 @@ import (
 const (
 	tomlTag   = "toml"
 	envPrefix = "P2PNODE_"
+	envInvite = "P2PNODE_INVITE" // short for P2PNODE_NETWORK_INVITE
+	inviteKey = "network.invite"
 	apiOff    = "off"
 )
 
@@ -163,7 +165,8 @@ func (a *app) loadLayers(file string, flags *pflag.FlagSet) (node.Config, layers
 	if err != nil {
 		return node.Config{}, l, fmt.Errorf("read configuration: %w", err)
 	}
-	if len(cfg.Network.Authorities) > 0 && !told.Exists("state.keep") {
+	cfg.DataDir = paths.Data
+	if cfg.IsPrivate() && !told.Exists("state.keep") {
 		cfg.State.Keep = true // in every profile: only members can write
 	}
 	if !told.Exists("state.max_memory") {
@@ -172,7 +175,6 @@ func (a *app) loadLayers(file string, flags *pflag.FlagSet) (node.Config, layers
 	for _, addrs := range []*[]string{&cfg.Network.Listen, &cfg.Network.Announce, &cfg.Network.AnnounceAdd} {
 		*addrs = expandHosts(*addrs)
 	}
-	cfg.DataDir = paths.Data
 	if cfg.API.Listen == "unix:" {
 		cfg.API.Listen += paths.Socket
 		if err := paths.CheckSocket(); err != nil {
@@ -251,6 +253,9 @@ func (a *app) environment(environ []string) (koanf.Provider, error) {
 	for _, s := range settings() {
 		known[s.env()] = s
 		names = append(names, s.env())
+		if s.key == inviteKey {
+			known[envInvite], names = s, append(names, envInvite)
+		}
 	}
 	others := append(slices.Clone(names), "P2PNODE_TESTNET_DIR", "P2PNODE_EVENT", "P2PNODE_KEY", "P2PNODE_VERSION", "P2PNODE_OWNER",
 		envLockName, envLockToken)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"os"
 	"reflect"
 	"strings"
 
@@ -46,7 +47,7 @@ func (a *app) showConfig(cfg node.Config, from layers, origin bool) error {
 	lines := linesOf(from.text)
 	all := make([]shownSetting, 0, len(lines))
 	for _, s := range settings() {
-		all = append(all, shownSetting{s.key, tomlValue(valueOf(reflect.ValueOf(cfg), s.key)), from.origin(s, lines)})
+		all = append(all, shownSetting{s.key, s.shown(valueOf(reflect.ValueOf(cfg), s.key)), from.origin(s, lines)})
 	}
 	all = append(all, shownTables(cfg, from.name)...)
 	if a.json {
@@ -76,7 +77,9 @@ func (l layers) origin(s setting, lines map[string]int) string {
 	if l.flags.Exists(s.key) {
 		said = append(said, "flag --"+s.tag.Get("flag"))
 	}
-	if l.env.Exists(s.key) {
+	if s.key == inviteKey && os.Getenv(envInvite) != "" {
+		said = append(said, "env "+envInvite)
+	} else if l.env.Exists(s.key) {
 		said = append(said, "env "+s.env())
 	}
 	if l.file.Exists(s.key) {
@@ -102,4 +105,12 @@ func (l layers) defaultOrigin(key string) string {
 		}
 	}
 	return "default"
+}
+
+// shown returns the value v of the setting as TOML, without a secret.
+func (s setting) shown(v reflect.Value) string {
+	if s.key == inviteKey && v.String() != "" && !strings.HasPrefix(v.String(), "@") {
+		return `"(hidden)"`
+	}
+	return tomlValue(v)
 }

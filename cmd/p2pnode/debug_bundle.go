@@ -221,7 +221,7 @@ func publicSettings(cfg node.Config) map[string]string {
 			if s.key == "command" {
 				v = v.Slice(0, min(1, v.Len()))
 			}
-			all[prefix+s.key] = tomlValue(v)
+			all[prefix+s.key] = s.shown(v)
 		}
 	}
 	add("", reflect.ValueOf(cfg), settings())

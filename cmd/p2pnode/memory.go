@@ -37,7 +37,7 @@ func boundMemory(cfg *node.Config) {
 	}
 	if debug.SetMemoryLimit(-1) == math.MaxInt64 {
 		limit := besideState + int64(cfg.State.MaxMemory)<<20
-		if cfg.Profile != node.ProfileWAN || len(cfg.Network.Authorities) > 0 {
+		if cfg.Profile != node.ProfileWAN || cfg.IsPrivate() {
 			limit += int64(cfg.State.MaxMemory) << 20 // one owner may fill the budget, and is held twice during a transfer or an export
 		}
 		if len(cfg.Consensus.Voters) > 0 {

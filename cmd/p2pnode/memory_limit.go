@@ -24,7 +24,7 @@ const (
 // defaultMaxMemory returns state.max_memory, in MiB, for a configuration that does not set it.
 func defaultMaxMemory(cfg *node.Config) int {
 	budget := cfg.State.MaxMemory
-	if len(cfg.Network.Authorities) > 0 { // in every profile: only members can fill it
+	if cfg.IsPrivate() { // in every profile: only members can fill it
 		budget = node.DefaultConfig(node.ProfileLAN).State.MaxMemory
 	}
 	return withinContainer(budget, containerMemory(os.DirFS("/")))

@@ -9,6 +9,7 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"strings"
@@ -64,6 +65,9 @@ func New() Token {
 
 // Key returns the public key, under which the access list holds the invite.
 func (t Token) Key() wire.ID { return wire.ID(t.key.Public().(ed25519.PublicKey)) }
+
+// ID returns the name under which commands list the invite with the given key.
+func ID(key wire.ID) string { return hex.EncodeToString(key[:6]) }
 
 // String describes the token without its secret.
 func (t Token) String() string { return "invite to network " + t.Network }

@@ -25,6 +25,9 @@ type AccessList struct {
 	Held        bool         `json:"held"` // whether an authority's list has been received
 	Role        string       `json:"role"` // this node's role: authority, member, or "" if it is not admitted
 	Rules       []AccessRule `json:"rules"`
+
+	Invites []Invite      `json:"invites,omitempty"`
+	Refused []RefusedPeer `json:"refused,omitempty"` // by this node, the latest first
 }
 
 // AccessRule is one rule of an AccessList.
@@ -38,7 +41,8 @@ type AccessRule struct {
 	By         string   `json:"by"`         // the authority that made the rule; "" if it comes from the configuration
 	Since      Time     `json:"since"`      // when the rule was made, according to that authority
 
-	Name string `json:"name,omitempty"` // for retired rules: the name that the peer had
+	Name      string `json:"name,omitempty"`      // for retired rules: the name that the peer had
+	Ephemeral bool   `json:"ephemeral,omitempty"` // for member rules: the peer is retired after it has gone
 }
 
 // AccessChange is a request to change the access list.
@@ -56,12 +60,14 @@ type AccessChanged struct {
 	Peer    string `json:"peer"`
 }
 
-// AccessOutcome is the full response to an AccessChange. The fields other than AccessChanged are set only by forget and revoke.
+// AccessOutcome is the full response to an AccessChange. Local and the counts of keys are set only by forget and revoke.
 type AccessOutcome struct {
 	AccessChanged
 	Local       bool `json:"local,omitempty" doc:"the network is open, so only this node has forgotten the peer"`
 	KeysRemoved int  `json:"keys_removed,omitempty" doc:"number of shared keys removed with the peer"`
 	KeysKept    int  `json:"keys_kept,omitempty" doc:"number of shared keys that were adopted first"`
+
+	ListPending bool `json:"list_pending,omitempty" doc:"the new authority has not copied the access list yet"`
 }
 
 func (s *Server) registerAccess(api huma.API) {
@@ -76,6 +82,7 @@ func (s *Server) registerAccess(api huma.API) {
 	huma.Register(api, operation(api, http.MethodPost, "/v1/access", "access-change",
 		"Change the access list on an authority; in an open network only forget works, and only on this node"), s.changeAccess)
 	huma.Register(api, operation(api, http.MethodPost, removePath, "access-remove", "Retire or revoke a member, on an authority"), s.removeMember)
+	s.registerInvites(api)
 }
 
 type changeAccessInput struct{ Body AccessChange }
@@ -112,7 +119,34 @@ func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*outp
 	}
 	return &output[AccessOutcome]{AccessOutcome{
 		AccessChanged: AccessChanged{Changed: done.Changed, Peer: text(id)}, Local: done.Local, KeysRemoved: done.Removed, KeysKept: done.Kept,
+		ListPending: c.Do == "grant" && c.Authority && c.Write == nil && !s.awaitListCopy(ctx, id),
 	}}, nil
+}
+
+// listCopyTimeout is how long the appointment of a running authority waits for its copy of the list. Guess.
+const listCopyTimeout = 4 * time.Second
+
+// awaitListCopy reports whether this node holds a new authority's own copy of the access list, which is written in one commit.
+func (s *Server) awaitListCopy(ctx context.Context, authority peer.ID) bool {
+	n, err := s.fullNode()
+	if err != nil {
+		return true // there is no way to tell
+	}
+	members, err := n.Topic(gossipstate.Members)
+	if err != nil {
+		return false
+	}
+	if _, err := n.Replica().Story(ctx, authority); err != nil {
+		return false // it has not joined
+	}
+	ctx, cancel := context.WithTimeout(ctx, listCopyTimeout)
+	defer cancel()
+	for e, err := range members.Watch(ctx, gossipstate.AccessPrefix) {
+		if err != nil || e.Kind == replica.Put && e.New.Owner == authority {
+			return err == nil
+		}
+	}
+	return false
 }
 
 // memberForgetter is a Node that can keep and count the keys of a member that it forgets. The Node that Of returns is one.
@@ -201,7 +235,7 @@ func (s *Server) failAccess(err error, id peer.ID) *Error {
 		return invalid("body.keep_keys", "true", "is not supported by this node")
 	case errors.Is(err, replica.ErrOpenNetwork):
 		return problem(node.CodeOpenNetwork, fmt.Sprintf("network %q is open: any peer may join", s.node.Info().Network),
-			"set network.authorities to use an access list")
+			"start the first node with --private, or set network.authorities to use an access list")
 	case errors.Is(err, replica.ErrNoAuthority):
 		var names []string
 		for _, a := range s.node.Info().Authorities {
@@ -239,20 +273,20 @@ func accessListOf(l replica.AccessList) AccessList {
 	return AccessList{
 		Schema: "p2pnode.access/v1", Open: len(l.Authorities) == 0, Authorities: list(l.Authorities, text), Held: l.Held,
 		Role: string(l.Role), Rules: list(l.Rules, accessRuleOf),
+		Invites: list(l.Invites, inviteOf), Refused: list(l.RefusedPeers, refusedPeerOf),
 	}
 }
 
 func accessRuleOf(r gossipstate.Rule) AccessRule {
 	out := AccessRule{
-		Kind: string(r.Kind), Role: string(r.Role), Generation: Uint64(r.Generation), Prefix: r.Prefix, Name: r.Name,
+		Kind: string(r.Kind), Role: string(r.Role), Generation: Uint64(r.Generation), Prefix: r.Prefix, Name: r.Name, Ephemeral: r.Ephemeral,
 		Writers: list(r.Writers, func(id gossipstate.ID) string { return replica.PeerOf(id).String() }),
 	}
 	if r.Kind != gossipstate.RuleWrite {
 		out.Peer = replica.PeerOf(r.Owner).String()
 	}
 	if r.By != (gossipstate.ID{}) {
-		const year9999 = 253_370_764_800_000 // later ones have no form in JSON
-		out.By, out.Since = replica.PeerOf(r.By).String(), stamp(time.UnixMilli(int64(min(r.Written, year9999))))
+		out.By, out.Since = replica.PeerOf(r.By).String(), claimedTime(r.Written)
 	}
 	return out
 }

@@ -69,7 +69,7 @@ func (v *View) Inherited(r gossipstate.Record) bool {
 }
 
 func (v *View) authorBarred(r gossipstate.Record) bool {
-	if v.Access == nil || !v.Access.Held() {
+	if v.Access == nil || v.Access.Empty() {
 		return false
 	}
 	author := writeOf(r).Author

@@ -6,6 +6,7 @@ import { multiaddr } from '@multiformats/multiaddr'
 import { sha256 } from '@noble/hashes/sha2.js'
 import { bytesToHex, concatBytes, utf8ToBytes } from '@noble/hashes/utils.js'
 import { decodeCursor, encodeCursor, Sequencer } from './broadcast.js'
+import { InviteError, parseInvite } from './invite.js'
 import { uint64 } from './protobuf.js'
 import { MemoryFullError, Replicator } from './replicator.js'
 import { peerIdOf, View } from './view.js'
@@ -36,6 +37,8 @@ import { validName } from './wire.js'
  *   peers that libp2p is connected to.
  * @property {boolean} [discover] Whether to use the addresses that members publish when `peers` fail; default true.
  * @property {string[]} [authorities] The peer IDs of the network's authorities. Required if it has any.
+ * @property {string} [invite] A token from `p2pnode access invite`. It makes the client a member, and sets the defaults of `network`,
+ *   `authorities` and `peers`.
  * @property {PubSub | null} [pubsub] The gossipsub service that delivers changes at once; default `libp2p.services.pubsub`. Without
  *   one, changes arrive with the next sync.
  * @property {number} [interval] The time between syncs, in ms; default 5000 with gossipsub, otherwise 1000.
@@ -136,7 +139,10 @@ export class Follower {
    * @param {Options} [options]
    */
   constructor(libp2p, options = {}) {
-    const { network = 'main', topic = 'main', peers = [], authorities = [], timeout = 10_000, maxMemory = 512 << 20, signal, onError } = options
+    const invite = options.invite === undefined ? undefined : parseInvite(options.invite)
+    if (invite && libp2p.peerId.type !== 'Ed25519') throw new TypeError('an invite needs a libp2p node with an Ed25519 key')
+    const { network = invite?.network ?? 'main', peers = invite?.peers ?? [], authorities = invite?.authorities ?? [] } = options
+    const { topic = 'main', timeout = 10_000, maxMemory = 512 << 20, signal, onError } = options
     const { pubsub = /** @type {PubSub | undefined} */ (libp2p.services.pubsub), interval = pubsub ? 5000 : 1000 } = options
     for (const [option, name] of Object.entries({ network, topic })) {
       if (!validName(name)) throw new TypeError(`${option} ${JSON.stringify(name)} must be 1 to 32 characters of a-z, 0-9 and -`)
@@ -157,7 +163,7 @@ export class Follower {
     let attempts = 0 // every peer is tried at least once
     this.#view = new View(topic, authorities.map(ownerOf), maxMemory)
     const replicator = new Replicator(libp2p, this.#view, {
-      network, topic, interval, peers: peers.map(addressOf),
+      network, topic, interval, invite, peers: peers.map(addressOf),
       onChange: () => this.#refresh(),
       discover: options.discover ?? true,
       onSync: (error) => {
@@ -167,7 +173,7 @@ export class Follower {
           this.#refresh()
         }
         if (error) {
-          if (becomeReady && (this.#full || (++attempts >= peers.length && performance.now() >= giveUp))) stop.abort(error)
+          if (becomeReady && (this.#full || error instanceof InviteError || (++attempts >= peers.length && performance.now() >= giveUp))) stop.abort(error)
           else if (onError) queueMicrotask(() => onError(error)) // so that a throwing callback does not stop the follower
         } else {
           this.#full = undefined

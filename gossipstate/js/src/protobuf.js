@@ -39,7 +39,7 @@ const zeros = { uint64: 0n, uint32: 0, bool: false, fixed64: 0n, fixed32: 0, byt
 /** @type {(bytes: Uint8Array) => DataView} */
 export const viewOf = (bytes) => new DataView(bytes.buffer, bytes.byteOffset, bytes.length)
 
-class Reader {
+export class Reader {
   /** @param {Uint8Array} bytes */
   constructor(bytes) {
     this.bytes = bytes

@@ -1,6 +1,7 @@
 // Keeps a view up to date: it dials nodes, validates rumors, and syncs periodically and after a gap.
 
 import { bytesToHex } from '@noble/hashes/utils.js'
+import { InviteError, redeem } from './invite.js'
 import { ProtocolError } from './protobuf.js'
 import { sync } from './sync.js'
 import { checkDigest, decodeUpdate, MAX_RUMOR, MEMBERS, newer, verifyUpdate } from './wire.js'
@@ -23,6 +24,7 @@ import { describe } from './errors.js'
  * @property {Multiaddr[]} peers
  * @property {boolean} discover
  * @property {number} interval
+ * @property {import('./invite.js').Invite} [invite]
  * @property {() => void} onChange Called when the states may have changed.
  * @property {(error: Error | undefined) => void} onSync Called after each complete sync, and each failed one.
  */
@@ -62,6 +64,8 @@ export class Replicator {
   #knownOpen = new WeakSet()
   /** @type {Connection | undefined} */
   #connection
+  /** @type {Connection | undefined} the latest one on which the invite was accepted */
+  #joined
   #failures = 0
   /** @type {(Multiaddr | PeerId)[]} the current node, and those that this round has not tried yet */
   #targets = []
@@ -94,6 +98,7 @@ export class Replicator {
     const closed = (/** @type {CustomEvent<Connection>} */ event) => event.detail === this.#connection && this.#syncSoon()
     this.#libp2p.addEventListener('connection:close', closed)
     signal.addEventListener('abort', () => this.#wake())
+    if (this.#settings.invite) await this.#skipUndialable(signal)
     while (!signal.aborted) {
       this.#due = false
       try {
@@ -167,6 +172,34 @@ export class Replicator {
     return news && outcome === 'gap' ? 'accept' : 'ignore'
   }
 
+  /**
+   * Drops the addresses of transports that the client lacks, since an invite has all of them.
+   *
+   * @param {AbortSignal} signal
+   */
+  async #skipUndialable(signal) {
+    const { peers } = this.#settings
+    const dialable = await Promise.all(peers.map((peer) => this.#libp2p.isDialable(peer, { signal }).catch(() => false)))
+    if (dialable.includes(true)) this.#settings.peers = peers.filter((_, i) => dialable[i])
+  }
+
+  /**
+   * Presents the invite on each new connection, because an ephemeral member may have been retired since the last one.
+   *
+   * @param {Connection} connection
+   * @param {AbortSignal} signal
+   */
+  async #join(connection, signal) {
+    const { invite } = this.#settings, self = this.#libp2p.peerId.publicKey
+    if (!invite || !self || this.#joined === connection) return
+    try {
+      await redeem(connection, invite, self.raw, signal)
+    } catch (error) {
+      if (/** @type {Error} */ (error).name !== 'UnsupportedProtocolError') throw error // an older node still serves a member
+    }
+    this.#joined = connection
+  }
+
   #syncSoon() {
     this.#due = true
     this.#wake()
@@ -225,9 +258,11 @@ export class Replicator {
     let complete = false, connection
     try {
       connection = this.#connection = await this.#dial(target, signal)
+      await this.#join(connection, signal)
       await this.#checkOpen(connection)
       complete = await sync(connection, network, this.#topics, results, signal)
     } catch (cause) {
+      if (cause instanceof InviteError) throw cause
       if (this.#apply(results).has('refused')) throw new MemoryFullError()
       const name = /** @type {Error | undefined} */ (cause)?.name
       const hint = ` (in a network with authorities, ${this.#libp2p.peerId} needs a grant)`

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// peersFile is the name of the peer cache in the data directory.
-	peersFile = "peers.json"
+	// PeersFile is the name of the peer cache in the data directory.
+	PeersFile = "peers.json"
 
 	// The cache is first written after peersFirst and then every peersEvery, which bounds what a crash loses. A write is
 	// typically at most 40 KB. Guesses.
@@ -28,7 +28,7 @@ func ReadPeers(dir string, log *slog.Logger) []discovery.Remembered {
 	if dir == "" {
 		return nil
 	}
-	peers, err := bootstrap.ReadPeers(filepath.Join(dir, peersFile), time.Now())
+	peers, err := bootstrap.ReadPeers(filepath.Join(dir, PeersFile), time.Now())
 	if err != nil {
 		log.Warn("cannot read the peer cache; starting without it", "error", err)
 	}
@@ -52,7 +52,7 @@ func writePeers(ctx context.Context, d *discovery.Discovery, dir string, log *sl
 	for i, r := range remembered {
 		peers[i] = bootstrap.Peer(r)
 	}
-	if err := bootstrap.WritePeers(filepath.Join(dir, peersFile), peers); err != nil {
+	if err := bootstrap.WritePeers(filepath.Join(dir, PeersFile), peers); err != nil {
 		log.Warn("cannot write the peer cache; will retry", "error", err, "in", peersEvery)
 	}
 }

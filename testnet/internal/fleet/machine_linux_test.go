@@ -43,6 +43,9 @@ type machine struct {
 	original bool
 	retired  bool
 
+	invite    string // stays in its configuration
+	invitedBy *machine
+
 	consumers []*Subscriber    // one for each topic
 	handler   *Subscriber      // nil without handlers
 	offsets   map[string]int64 // how much of each output file is in the history
@@ -144,6 +147,12 @@ func (f *fleet) configure(m *machine) {
 		"consensus":  table{"voters": voters},
 		"work":       table{"enabled": m.worker, "threads": 1, "program": []table{{"name": "cell", "command": shell(jobProgram)}}},
 		"log":        table{"format": "json"},
+	}
+	if network := config["network"].(table); m.invite != "" {
+		network["invite"] = m.invite
+		if m.invitedBy == f.authority {
+			delete(network, "authorities")
+		}
 	}
 	if m.handlers {
 		config["handler"] = []table{

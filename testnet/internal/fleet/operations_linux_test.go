@@ -144,8 +144,13 @@ func (f *fleet) load() {
 func (f *fleet) join(r role) *machine {
 	r.old = false
 	m := f.provision(r)[0]
-	f.logf("  %s: joins", m.name)
-	f.run(f.authority, "access", "grant", m.id)
+	if isCurrent(f.authority) && len(f.machines)%3 != 2 { // two of three
+		f.logf("  %s: joins by invite", m.name)
+		m.invite, m.invitedBy = f.runOnAll([]*machine{f.authority}, "access", "invite", "--quiet")[0], f.authority
+	} else {
+		f.logf("  %s: joins by a grant", m.name)
+		f.run(f.authority, "access", "grant", m.id)
+	}
 	f.launch(m)
 	if m.voter {
 		f.repeat(f.pick(isVoter, func(v *machine) bool { return v != m }), "consensus", "add", m.id)

@@ -1,0 +1,49 @@
+package invite
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/multiformats/go-multiaddr"
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+)
+
+func sampleToken() Token {
+	t, authority := New(), replica.PeerOf(New().Key())
+	t.Network, t.Authorities, t.Expires = "shop", []peer.ID{authority}, time.Unix(1_800_000_000, 0)
+	t.Peers = []peer.AddrInfo{{ID: authority, Addrs: []multiaddr.Multiaddr{multiaddr.StringCast("/ip4/127.0.0.1/tcp/4747")}}}
+	return t
+}
+
+func TestParseAcceptsPastedTokens(t *testing.T) {
+	token := sampleToken()
+	text := token.Encode()
+	for _, pasted := range []string{text, " " + text + "\r\n", `"` + text + `"`, text[:70] + "\n" + text[70:]} {
+		parsed, err := Parse(pasted)
+		require.NoError(t, err)
+		require.Equal(t, token, parsed)
+	}
+	require.Equal(t, "invite to network shop, invite to network shop", fmt.Sprintf("%+v, %#v", token, token))
+}
+
+func TestParseRejectsEveryTypoAndTruncation(t *testing.T) {
+	text := sampleToken().Encode()
+	for i := range len(text) {
+		for _, bad := range []string{text[:i], text[:i] + string(rune(text[i]^1)) + text[i+1:]} {
+			_, err := Parse(bad)
+			require.ErrorIs(t, err, ErrMalformed)
+		}
+	}
+}
+
+func TestRequestIsBoundToJoinerAndNetwork(t *testing.T) {
+	r := sampleToken().request(New().Key())
+	require.True(t, r.Valid("shop"))
+	require.False(t, r.Valid("main"))
+	r.Joiner = New().Key()
+	require.False(t, r.Valid("shop"))
+}

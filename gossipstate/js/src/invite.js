@@ -1,0 +1,105 @@
+// Invites: the token, and the joiner's side of the join stream (section 20).
+
+import { byteStream } from '@libp2p/utils'
+import { multiaddr } from '@multiformats/multiaddr'
+import { ed25519 } from '@noble/curves/ed25519.js'
+import { sha256 } from '@noble/hashes/sha2.js'
+import { bytesToHex, concatBytes, utf8ToBytes } from '@noble/hashes/utils.js'
+import { Reader, viewOf, wellFormed } from './protobuf.js'
+import { peerIdOf } from './view.js'
+import { compareBytes } from './wire.js'
+
+/**
+ * @typedef {object} Invite
+ * @property {Uint8Array} seed
+ * @property {string} network
+ * @property {number} expires Unix time in ms.
+ * @property {string[]} authorities
+ * @property {string[]} peers
+ */
+
+const PREFIX = 'p2pinv1_'
+const SEED = 1, NETWORK = 2, EXPIRES = 3, AUTHORITY = 4, PEER = 5, ADDRESS = 6
+const ADMITTED = 1, UNKNOWN = 2, EXPIRED = 3, SPENT = 4, REVOKED = 5, FAILED = 6
+const TIMEOUT = 15_000
+
+/** A token does not admit the client. Trying again does not help. */
+export class InviteError extends Error {
+  name = 'InviteError'
+
+  /**
+   * @param {'bad-invite' | 'invite-expired' | 'invite-spent' | 'invite-revoked'} code
+   * @param {string} message
+   */
+  constructor(code, message) {
+    super(message)
+    this.code = code
+  }
+}
+
+/**
+ * @param {string} token
+ * @returns {Invite}
+ */
+export function parseInvite(token) {
+  try {
+    const text = token.replace(/[\s"']/g, '')
+    const bytes = Uint8Array.from(atob(text.slice(PREFIX.length).replaceAll('-', '+').replaceAll('_', '/')), (c) => c.charCodeAt(0))
+    const body = bytes.subarray(0, -4)
+    wellFormed(text.startsWith(PREFIX) && compareBytes(sha256(body).subarray(0, 4), bytes.subarray(-4)) === 0, 'checksum')
+    return readFields(body)
+  } catch {
+    throw new InviteError('bad-invite', "the invite is mistyped or incomplete: copy the whole line that 'p2pnode access invite' printed")
+  }
+}
+
+/** @param {Uint8Array} body */
+function readFields(body) {
+  /** @type {Invite} */
+  const invite = { seed: new Uint8Array(), network: '', expires: 0, authorities: [], peers: [] }
+  const idOf = (/** @type {Uint8Array} */ id) => peerIdOf(bytesToHex(id.subarray(-32)))
+  let suffix = ''
+  for (const reader = new Reader(body); reader.at < body.length;) {
+    const field = Number(reader.varint() >> 3n), length = Number(reader.varint()), value = body.subarray(reader.at, reader.at + length)
+    reader.at += length
+    if (field === SEED) invite.seed = value
+    else if (field === NETWORK) invite.network = new TextDecoder().decode(value)
+    else if (field === EXPIRES) invite.expires = 1000 * Number(viewOf(value).getBigUint64(0, true))
+    else if (field === AUTHORITY) invite.authorities.push(idOf(value))
+    else if (field === PEER) suffix = length > 0 ? `/p2p/${idOf(value)}` : ''
+    else if (field === ADDRESS) {
+      try {
+        invite.peers.push(multiaddr(value).toString() + suffix)
+      } catch { /* a transport of a later version */ }
+    }
+  }
+  wellFormed(invite.seed.length === 32 && invite.authorities.length > 0, 'a field is missing')
+  return invite
+}
+
+/**
+ * Asks the node on connection to have this client admitted. Any error but an InviteError is worth a retry.
+ *
+ * @param {import('@libp2p/interface').Connection} connection
+ * @param {Invite} invite
+ * @param {Uint8Array} self The client's Ed25519 public key.
+ * @param {AbortSignal} signal
+ */
+export async function redeem(connection, { seed, network, expires }, self, signal) {
+  const options = { signal: AbortSignal.any([signal, AbortSignal.timeout(TIMEOUT)]), runOnLimitedConnection: true }
+  const signature = ed25519.sign(concatBytes(utf8ToBytes(`p2pnode/invite/1\0${network}\0`), self), seed)
+  const stream = await connection.newStream(`/p2pnode/${network}/join/1.0.0`, options), bytes = byteStream(stream)
+  let answer
+  try {
+    await bytes.write(concatBytes(ed25519.getPublicKey(seed), self, signature), options)
+    answer = (await bytes.read({ bytes: 1, signal: options.signal })).get(0)
+  } finally {
+    stream.abort(new Error('the join request has ended'))
+  }
+  if (answer === EXPIRED || (answer === UNKNOWN && Date.now() > expires)) throw new InviteError('invite-expired', 'the invite has expired')
+  if (answer === SPENT) throw new InviteError('invite-spent', 'the invite has no uses left')
+  if (answer === REVOKED) throw new InviteError('invite-revoked', 'the invite, or the membership that it gave this peer, was revoked')
+  if (answer === UNKNOWN) throw new Error('it does not know the invite')
+  if (answer === FAILED) throw new Error('the authority cannot write the grant: see its log')
+  if (answer !== ADMITTED) throw new Error('the authority that made the invite is away')
+}

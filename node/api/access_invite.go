@@ -1,0 +1,134 @@
+package api
+
+// This file holds the routes and the client methods of invites.
+
+import (
+	"context"
+	"encoding/json"
+	"net/http"
+	"net/url"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/invite"
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node"
+)
+
+const invitesPath = "/v1/access/invites"
+
+// InviteRequest is a request to create an invite.
+type InviteRequest struct {
+	ExpiresSeconds float64  `json:"expires_seconds,omitempty" minimum:"1" maximum:"31536000" doc:"how long it can be used; default one hour"`
+	Uses           int      `json:"uses,omitempty" minimum:"1" doc:"how many peers may join, up to 1,000; default 1"`
+	Ephemeral      bool     `json:"ephemeral,omitempty" doc:"retire each of them after it has gone"`
+	Addrs          []string `json:"addrs,omitempty" doc:"addresses to join through; default: those of this node and two other members"`
+}
+
+// CreatedInvite is a new invite. No node stores its token.
+type CreatedInvite struct {
+	ID      string `json:"id"`
+	Token   string `json:"token"`
+	Expires Time   `json:"expires"`
+}
+
+// RevokedInvite is the result of revoking an invite.
+type RevokedInvite struct {
+	ID      string `json:"id"`
+	Changed bool   `json:"changed"` // false if it was revoked before
+}
+
+// Invite is an invite in an AccessList.
+type Invite struct {
+	ID        string `json:"id"`
+	By        string `json:"by"` // the authority that made it
+	Expires   Time   `json:"expires"`
+	Uses      int    `json:"uses"`
+	Used      int    `json:"used"`
+	Ephemeral bool   `json:"ephemeral"`
+	Status    string `json:"status" enum:"open,expired,spent,revoked"`
+}
+
+// RefusedPeer is a non-member that the node has refused in the last hour.
+type RefusedPeer struct {
+	Peer     string `json:"peer"`
+	Address  string `json:"address"`
+	Last     Time   `json:"last"`
+	Attempts int    `json:"attempts"`
+}
+
+func inviteOf(i gossipstate.Invite) Invite {
+	return Invite{
+		ID: invite.ID(i.Key), By: replica.PeerOf(i.Issuer).String(), Expires: claimedTime(i.Expires), Uses: i.Uses, Used: i.Used,
+		Ephemeral: i.Ephemeral, Status: string(i.Status(uint64(time.Now().UnixMilli()))),
+	}
+}
+
+// claimedTime converts a time in Unix ms that an authority has written.
+func claimedTime(ms uint64) Time {
+	const year9999 = 253_370_764_800_000 // later ones have no form in JSON
+	return stamp(time.UnixMilli(int64(min(ms, year9999))))
+}
+
+func refusedPeerOf(p replica.RefusedPeer) RefusedPeer {
+	return RefusedPeer{Peer: p.ID.String(), Address: p.Addr, Last: stamp(p.Last), Attempts: p.Attempts}
+}
+
+func (s *Server) registerInvites(api huma.API) {
+	huma.Register(api, operation(api, http.MethodPost, invitesPath, "invite-create", "Create an invite, on an authority"), s.createInvite)
+	huma.Register(api, operation(api, http.MethodDelete, invitesPath+"/{id}", "invite-revoke", "Revoke an invite, on an authority"), s.revokeInvite)
+}
+
+type createInviteInput struct{ Body InviteRequest }
+
+func (s *Server) createInvite(ctx context.Context, in *createInviteInput) (*output[CreatedInvite], error) {
+	n, err := s.fullNode()
+	if err != nil {
+		return nil, err
+	}
+	r := &in.Body
+	t, err := n.CreateInvite(ctx, node.InviteOptions{
+		Expires: time.Duration(r.ExpiresSeconds * float64(time.Second)), Uses: r.Uses, Ephemeral: r.Ephemeral, Addrs: r.Addrs,
+	})
+	if err != nil {
+		return nil, s.failAccess(err, "")
+	}
+	return &output[CreatedInvite]{CreatedInvite{ID: invite.ID(t.Key()), Token: t.Encode(), Expires: stamp(t.Expires)}}, nil
+}
+
+type revokeInviteInput struct {
+	ID string `path:"id" doc:"the invite's ID in the access list"`
+}
+
+func (s *Server) revokeInvite(ctx context.Context, in *revokeInviteInput) (*output[RevokedInvite], error) {
+	n, err := s.fullNode()
+	if err != nil {
+		return nil, err
+	}
+	changed, err := n.RevokeInvite(ctx, in.ID)
+	if err != nil {
+		return nil, s.failAccess(err, "")
+	}
+	return &output[RevokedInvite]{RevokedInvite{in.ID, changed}}, nil
+}
+
+// CreateInvite creates an invite. If the node is not an authority, the error is an *Error with the code no-authority.
+func (c *Client) CreateInvite(ctx context.Context, r InviteRequest) (CreatedInvite, error) {
+	body, err := json.Marshal(r)
+	if err != nil {
+		return CreatedInvite{}, err
+	}
+	req, err := c.request(ctx, http.MethodPost, invitesPath, nil, body)
+	if err != nil {
+		return CreatedInvite{}, err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	return do[CreatedInvite](c, req)
+}
+
+// RevokeInvite makes an invite admit no more peers. Its members stay.
+func (c *Client) RevokeInvite(ctx context.Context, id string) (RevokedInvite, error) {
+	return call[RevokedInvite](ctx, c, http.MethodDelete, invitesPath+"/"+url.PathEscape(id), nil)
+}

@@ -1,0 +1,140 @@
+package admission
+
+// This file creates and revokes invites.
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/multiformats/go-multiaddr"
+	manet "github.com/multiformats/go-multiaddr/net"
+
+	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/invite"
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/internal/feature"
+)
+
+const (
+	maxUses     = 1000 // a use takes up to three of the access list's 4,096 entries
+	maxLifetime = 365 * 24 * time.Hour
+	maxPeers    = 16
+	// By default a token names this many members, with this many addresses of each transport. Guesses that keep it short enough to paste.
+	tokenPeers, tokenAddrs = 3, 2
+)
+
+// Options mirrors node.InviteOptions.
+type Options struct {
+	Expires   time.Duration
+	Uses      int
+	Ephemeral bool
+	Addrs     []string
+}
+
+// Create lists a new invite and returns its token. addrs are those that the members advertise.
+func (s *Service) Create(ctx context.Context, o Options, addrs map[peer.ID][]multiaddr.Multiaddr) (invite.Token, error) {
+	o.Expires, o.Uses = cmp.Or(o.Expires, time.Hour), cmp.Or(o.Uses, 1)
+	given, err := bootstrap.ParseSeeds(o.Addrs)
+	switch {
+	case o.Expires < time.Second || o.Expires > maxLifetime:
+		err = fmt.Errorf("an invite must expire after 1s to 365d, not %s", o.Expires)
+	case o.Uses < 1 || o.Uses > maxUses:
+		err = fmt.Errorf("an invite must have 1 to %d uses, not %d", maxUses, o.Uses)
+	case len(o.Addrs) > maxPeers:
+		err = fmt.Errorf("an invite can have at most %d addresses, not %d", maxPeers, len(o.Addrs))
+	}
+	if err != nil {
+		return invite.Token{}, feature.NewError("validation", nil, err.Error(), "")
+	}
+	view, err := s.Replica.Access(ctx)
+	if err != nil {
+		return invite.Token{}, err
+	}
+	t := invite.New()
+	t.Network, t.Authorities, t.Expires, t.Peers = s.Name, view.Authorities, time.Now().Add(o.Expires), given
+	for i := range given {
+		given[i].ID = cmp.Or(given[i].ID, s.Host.ID())
+	}
+	_, err = s.Replica.EditAccess(ctx, func(list *gossipstate.Access, by gossipstate.ID) ([]gossipstate.Mutation, error) {
+		root := list.Authorities()[0]
+		if slices.Contains(t.Authorities, s.Host.ID()) {
+			root = by
+		}
+		return list.PutInvite(gossipstate.Invite{
+			Key: t.Key(), Issuer: by, Root: root, Expires: uint64(t.Expires.UnixMilli()), Uses: o.Uses, Ephemeral: o.Ephemeral,
+		}), nil
+	})
+	if err == nil && len(given) == 0 {
+		t.Peers, err = s.contacts(ctx, addrs)
+	}
+	return t, err
+}
+
+// contacts returns this node and a few permanent members, preferring those with a public address and those known to forward requests.
+func (s *Service) contacts(ctx context.Context, addrs map[peer.ID][]multiaddr.Multiaddr) ([]peer.AddrInfo, error) {
+	members, err := s.Replica.Members(ctx)
+	ephemeral, scores := ephemeralMembers(s.Gate.List()), map[peer.ID]int{}
+	for _, m := range members {
+		if _, temporary := ephemeral[m.ID]; m.Self || m.Status != "alive" || temporary || len(addrs[m.ID]) == 0 {
+			continue
+		}
+		forwards, _ := s.Host.Peerstore().SupportsProtocols(m.ID, invite.Protocol(s.Name)) // none if it was never connected
+		scores[m.ID] = len(forwards) + 2*scope(bestAddrs(addrs[m.ID])[0])
+	}
+	others := slices.SortedFunc(maps.Keys(scores), func(a, b peer.ID) int { return scores[b] - scores[a] })
+	all := []peer.AddrInfo{{ID: s.Host.ID(), Addrs: bestAddrs(s.Host.Addrs())}}
+	for _, id := range others[:min(len(others), tokenPeers-1)] {
+		all = append(all, peer.AddrInfo{ID: id, Addrs: bestAddrs(addrs[id])})
+	}
+	return all, err
+}
+
+// scope ranks an address by how many machines can reach it.
+func scope(addr multiaddr.Multiaddr) int {
+	switch _, notRelayed := addr.ValueForProtocol(multiaddr.P_CIRCUIT); {
+	case manet.IsIPLoopback(addr):
+		return 0
+	case manet.IsPublicAddr(addr) && notRelayed != nil:
+		return 2
+	}
+	return 1
+}
+
+// bestAddrs returns the widest-reaching addresses of each transport, and loopback only for a transport that has no other.
+func bestAddrs(all []multiaddr.Multiaddr) (best []multiaddr.Multiaddr) {
+	taken := map[string]int{}
+	for _, addr := range slices.SortedStableFunc(slices.Values(all), func(a, b multiaddr.Multiaddr) int { return scope(b) - scope(a) }) {
+		transport := ""
+		for _, p := range addr.Protocols() {
+			transport += "/" + p.Name
+		}
+		if taken[transport] == 0 || taken[transport] < tokenAddrs && scope(addr) > 0 {
+			taken[transport]++
+			best = append(best, addr)
+		}
+	}
+	return best
+}
+
+// Revoke makes the invite with the given ID admit no more peers.
+func Revoke(ctx context.Context, r *replica.Replica, id string) (changed bool, err error) {
+	return r.EditAccess(ctx, func(list *gossipstate.Access, _ gossipstate.ID) ([]gossipstate.Mutation, error) {
+		for _, i := range list.Invites() {
+			if invite.ID(i.Key) != id {
+				continue
+			}
+			if i.Revoked {
+				return nil, nil
+			}
+			i.Revoked = true
+			return list.PutInvite(i), nil
+		}
+		return nil, feature.NewError("not-found", nil, "there is no invite with this ID", "p2pnode access invite ls")
+	})
+}

@@ -1,0 +1,172 @@
+package admission
+
+// This file holds Service, and this node's own joining.
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/host"
+	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/discovery"
+	"github.com/p2pnode/p2pnode/gossipstate/invite"
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/internal/description"
+	"github.com/p2pnode/p2pnode/node/internal/feature"
+)
+
+// Service is a node's part in the invites of its network. Set the fields before calling any method.
+type Service struct {
+	Network
+	Host    host.Host     // without the gate
+	Gate    *replica.Gate // nil in an open network
+	Replica *replica.Replica
+	Seeds   []string // network.bootstrap
+	Log     *slog.Logger
+	// Retire retires a member, and reports whether any shared key that it wrote remains.
+	Retire func(context.Context, peer.ID) (keysRemain bool, err error)
+
+	waiting atomic.Pointer[string] // why the invite has not admitted this node yet
+}
+
+// Feature runs the service. A refused invite stops the node.
+func (s *Service) Feature() feature.Feature {
+	if s.Gate == nil {
+		return feature.Feature{}
+	}
+	fresh := s.Joining && s.Token != nil
+	return feature.Feature{Run: s.run, Report: s.report, Ready: func(ctx context.Context, r *feature.Report) error {
+		if !fresh {
+			return nil
+		}
+		synced, err := s.Replica.Synced(ctx)
+		if p, waits := s.Waiting(); waits {
+			r.Add(p.Check("access"))
+		} else if !synced {
+			r.Add(feature.Check{Name: "access", Status: feature.CheckFail, Detail: "joining by invite"})
+		}
+		return err
+	}}
+}
+
+func (s *Service) run(ctx context.Context) error {
+	s.Host.SetStreamHandler(invite.Protocol(s.Name), func(stream network.Stream) { s.serveJoin(ctx, stream) })
+	defer s.Host.RemoveStreamHandler(invite.Protocol(s.Name))
+	s.Replica.Host().SetStreamHandler(s.presenceProtocol(), s.servePresence)
+	defer s.Host.RemoveStreamHandler(s.presenceProtocol())
+	return feature.IgnoreShutdown(feature.RunAll(ctx, s.join, s.maintain))
+}
+
+// Peers returns the members that the invite names, for a node that has no peer cache yet.
+func (n *Network) Peers() (all []discovery.Remembered) {
+	if n.Token != nil {
+		for _, p := range n.Token.Peers {
+			all = append(all, discovery.Remembered{Info: p, Alive: time.Now()})
+		}
+	}
+	return all
+}
+
+// Waiting returns the problem of a node whose invite has not admitted it yet.
+func (s *Service) Waiting() (p feature.Problem, waits bool) {
+	why := s.waiting.Load()
+	if why == nil {
+		return p, false
+	}
+	return feature.Fail("not-admitted", "waiting to join by invite: "+*why,
+		"the node keeps trying; check that the authority runs, or name a reachable member with --bootstrap"), true
+}
+
+// join presents the invite whenever this node is not admitted: at its first start, or after it was retired as an absent ephemeral member.
+func (s *Service) join(ctx context.Context) error {
+	unsynced, cancel := context.WithCancel(ctx) // a sync shows that this node is a member, even if no request was answered
+	defer cancel()
+	err := feature.RunAll(unsynced, s.redeem, func(ctx context.Context) error {
+		if s.Replica.AwaitSync(ctx) != nil {
+			return nil
+		}
+		cancel()
+		s.Joining = false
+		if err := s.Save(); err != nil {
+			s.Log.Warn("cannot record that this node has joined its network", "error", err)
+		}
+		return nil
+	})
+	if err != nil || s.Token == nil || !ephemeralMembers(s.Gate.List())[s.Host.ID()].Ephemeral {
+		return err
+	}
+	for err == nil && sleep(ctx, maintainEvery) {
+		err = s.redeem(ctx)
+	}
+	return err
+}
+
+// sleep reports whether d has passed before ctx ended.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-ctx.Done():
+		return false
+	case <-time.After(d):
+		return true
+	}
+}
+
+func (s *Service) redeem(ctx context.Context) error {
+	if s.Token == nil {
+		return nil
+	}
+	seeds, err := bootstrap.ParseSeeds(s.Seeds)
+	if err != nil {
+		return err
+	}
+	// A node that its stored list admits needs the invite only if the members turn out to refuse it.
+	for {
+		list, err := s.Replica.Access(ctx)
+		if err != nil {
+			return nil // it has synced, or is stopping
+		}
+		if list.Role == "" {
+			break
+		}
+		if !sleep(ctx, time.Second) {
+			return nil
+		}
+	}
+	token := *s.Token
+	token.Peers = slices.Concat(token.Peers, seeds[:min(len(seeds), maxPeers)])
+	defer s.waiting.Store(nil)
+	err = token.Redeem(ctx, s.Host, func(cause error) {
+		why := cause.Error()
+		if old := s.waiting.Swap(&why); old == nil || *old != why {
+			s.Log.Warn("waiting to join by invite", "cause", why)
+		}
+	})
+	for reason, code := range map[error]string{invite.ErrExpired: "invite-expired", invite.ErrSpent: "invite-spent", invite.ErrRevoked: "invite-revoked"} {
+		if errors.Is(err, reason) {
+			return feature.NewError(code, err, err.Error(), "make a new one with 'p2pnode access invite' on the authority")
+		}
+	}
+	return feature.IgnoreShutdown(err)
+}
+
+// report names the running nodes that have no authority, and so serve any peer. Programs on package replica publish no such tag.
+func (s *Service) report(_ context.Context, r *feature.Report) error {
+	open := slices.DeleteFunc(slices.Clone(r.Members), func(m replica.Member) bool {
+		return m.Self || m.Status != "alive" || m.Tags[description.TrustTag] != "" || !strings.HasPrefix(m.Agent, "p2pnode/")
+	})
+	if len(open) > 0 {
+		p := feature.Warn("member-without-authority", "members that name no authority serve all keys to any peer: "+feature.JoinLimited(open, feature.Label),
+			"restart them with --authority "+s.Authorities[0]+", or revoke them")
+		r.AddProblems(p)
+		r.Add(p.Check("privacy"))
+	}
+	return nil
+}

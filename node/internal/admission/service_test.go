@@ -1,0 +1,163 @@
+package admission
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/libp2p/go-libp2p"
+	pubsub "github.com/libp2p/go-libp2p-pubsub"
+	"github.com/libp2p/go-libp2p/core/host"
+	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/x/simlibp2p"
+	"github.com/marcopolo/simnet"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/invite"
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/internal/feature"
+	_ "github.com/p2pnode/p2pnode/testnet/bubble"
+)
+
+// newHosts returns hosts on one simulated subnet.
+func newHosts(t *testing.T, count int) (all []host.Host) {
+	net := &simnet.Simnet{Logger: slog.New(slog.DiscardHandler), LatencyFunc: func(*simnet.Packet) time.Duration { return 5 * time.Millisecond }}
+	net.Start()
+	t.Cleanup(net.Close)
+	link := simnet.LinkSettings{BitsPerSecond: 100 * simlibp2p.OneMbps}
+	for i := range count {
+		h, err := libp2p.New(libp2p.ListenAddrStrings(fmt.Sprintf("/ip4/1.0.0.%d/udp/8000/quic-v1", i+1)),
+			simlibp2p.QUICSimnet(net, simnet.NodeBiDiLinkSettings{Downlink: link, Uplink: link}),
+			libp2p.DisableIdentifyAddressDiscovery(), libp2p.ResourceManager(&network.NullResourceManager{}))
+		require.NoError(t, err)
+		t.Cleanup(func() { h.Close() })
+		all = append(all, h)
+	}
+	return all
+}
+
+// serve runs a member on h until the test ends or stop is called.
+func serve(t *testing.T, h host.Host, authority peer.ID, token *invite.Token) (s *Service, stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	gate, err := replica.NewGate(authority)
+	require.NoError(t, err)
+	ps, err := pubsub.NewGossipSub(ctx, gate.Guard(h))
+	require.NoError(t, err)
+	cfg := replica.DefaultConfig("test")
+	cfg.Gate, cfg.AdvertiseAddrs = gate, true
+	r, err := replica.New(h, ps, cfg)
+	require.NoError(t, err)
+	s = &Service{Host: h, Gate: gate, Replica: r, Log: slog.New(slog.DiscardHandler)}
+	s.Name, s.Token = "test", token
+	s.Retire = func(ctx context.Context, id peer.ID) (bool, error) {
+		_, err := r.EditAccess(ctx, func(list *gossipstate.Access, by gossipstate.ID) ([]gossipstate.Mutation, error) {
+			owner, _ := replica.OwnerOf(id)
+			return list.Retire(by, owner, "")
+		})
+		return false, err
+	}
+	var wg sync.WaitGroup
+	wg.Go(func() { assert.NoError(t, feature.RunAll(ctx, r.Run, s.run)) })
+	stop = func() { cancel(); wg.Wait() }
+	t.Cleanup(stop)
+	<-r.Ready()
+	return s, stop
+}
+
+func create(t *testing.T, authority *Service, o Options, through host.Host) *invite.Token {
+	o.Addrs = []string{fmt.Sprintf("%s/p2p/%s", through.Addrs()[0], through.ID())}
+	token, err := authority.Create(t.Context(), o, nil)
+	require.NoError(t, err)
+	return &token
+}
+
+func redeem(t *testing.T, token *invite.Token, h host.Host) error {
+	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+	defer cancel()
+	return token.Redeem(ctx, h, nil)
+}
+
+func TestRacingJoinersCannotExceedUses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHosts(t, 42) // more than the rate limit of non-members lets in
+		a, _ := serve(t, h[0], h[0].ID(), nil)
+		serve(t, h[1], h[0].ID(), create(t, a, Options{}, h[0]))
+		token, began, results := create(t, a, Options{Uses: 35}, h[1]), time.Now(), make(chan error)
+		for _, joiner := range h[2:] {
+			go func() { results <- redeem(t, token, joiner) }()
+		}
+		counts := map[error]int{}
+		for range h[2:] {
+			counts[<-results]++
+		}
+		require.Equal(t, map[error]int{nil: 35, invite.ErrSpent: 5}, counts)
+		require.Len(t, a.Gate.List().Rules(), 2+35)
+		require.Less(t, time.Since(began), 10*time.Second)
+	})
+}
+
+func TestRefusalsNameTheirCause(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHosts(t, 3)
+		a, stop := serve(t, h[0], h[0].ID(), nil)
+		serve(t, h[1], h[0].ID(), create(t, a, Options{}, h[0]))
+		short, revoked, open := create(t, a, Options{Expires: time.Second}, h[1]), create(t, a, Options{}, h[1]), create(t, a, Options{}, h[1])
+		_, err := Revoke(t.Context(), a.Replica, invite.ID(revoked.Key()))
+		require.NoError(t, err)
+		time.Sleep(2 * time.Second)
+		require.ErrorIs(t, redeem(t, short, h[2]), invite.ErrExpired)
+		require.ErrorIs(t, redeem(t, revoked, h[2]), invite.ErrRevoked)
+
+		edit, _ := gossipstate.New(gossipstate.Config{}).Access(nil).Restore(a.Gate.List())
+		require.Len(t, edit, 2, "a restore brings back the members and no invite")
+		stop()
+		require.ErrorContains(t, redeem(t, open, h[2]), "is away")
+	})
+}
+
+func TestEphemeralMembersAreRetiredAfterTheyGo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHosts(t, 5)
+		leaver, follower, goneFollower := h[2], h[3], h[4]
+		a, _ := serve(t, h[0], h[0].ID(), nil)
+		serve(t, h[1], h[0].ID(), create(t, a, Options{}, h[0]))
+		token := create(t, a, Options{Uses: 3, Ephemeral: true}, h[1])
+		s, stop := serve(t, leaver, h[0].ID(), token)
+		require.NoError(t, redeem(t, token, follower))
+		require.NoError(t, redeem(t, token, goneFollower))
+		time.Sleep(5 * time.Second)
+		require.NoError(t, s.Replica.Leave(t.Context()))
+		stop()
+		require.NoError(t, leaver.Close())
+		require.NoError(t, goneFollower.Network().ClosePeer(h[1].ID()))
+
+		time.Sleep(time.Minute)
+		require.False(t, a.Gate.Admits(leaver.ID()))
+		require.True(t, a.Gate.Admits(goneFollower.ID()))
+		time.Sleep(silentGrace)
+		require.False(t, a.Gate.Admits(goneFollower.ID()))
+		require.True(t, a.Gate.Admits(follower.ID()))
+		require.Len(t, a.Gate.List().Rules(), 3, "members without keys leave no rule")
+		require.NoError(t, redeem(t, token, goneFollower), "it was only absent")
+	})
+}
+
+func TestMemberWithoutAuthorityIsReported(t *testing.T) {
+	var s Service
+	s.Authorities = []string{newPeer().String()}
+	r := feature.Report{Members: []replica.Member{
+		{ID: newPeer(), Name: "guarded", Status: "alive", Agent: "p2pnode/0.2", Tags: map[string]string{"trusts": "12345678"}},
+		{ID: newPeer(), Name: "exposed", Status: "alive", Agent: "p2pnode/0.2"},
+	}}
+	require.NoError(t, s.report(t.Context(), &r))
+	require.Len(t, r.Problems, 1)
+	require.Contains(t, r.Problems[0].Detail, "exposed")
+	require.NotContains(t, r.Problems[0].Detail, "guarded")
+}
