@@ -117,6 +117,7 @@ func TestDeb(t *testing.T) {
 			"--range", "2083000000:2084000000", "--wait", "--json"), `"nonce":"2083236893"`)
 	})
 	t.Run("service", func(t *testing.T) { checkDebService(t, u) })
+	t.Run("production page", func(t *testing.T) { checkProductionPage(t, deb) })
 }
 
 func checkDebContents(t *testing.T, deb string, u unpacked) {
