@@ -97,6 +97,8 @@ type links func(peer.ID) link
 // network, from which neighbours are chosen and which is advertised to others. It has no clock and no lock, and is
 // owned by one goroutine.
 type candidates struct {
+	dialsFirst func(self, other peer.ID) bool
+
 	self    peer.ID
 	limit   int           // maximum number of peers; at least viewSize + sampleCount
 	choices int           // how many neighbours this node chooses itself
@@ -114,7 +116,8 @@ type candidates struct {
 
 func newCandidates(self peer.ID, cfg Config, rng *rand.Rand) *candidates {
 	return &candidates{
-		self: self, limit: cfg.Candidates, choices: (cfg.Target + 1) / 2, stay: cfg.Stay, rng: rng,
+		dialsFirst: dialsFirst,
+		self:       self, limit: cfg.Candidates, choices: (cfg.Target + 1) / 2, stay: cfg.Stay, rng: rng,
 		byPeer: make(map[peer.ID]*candidate), view: newView(rng),
 	}
 }
@@ -135,7 +138,7 @@ func (t *candidates) entry(id peer.ID, now time.Time) *candidate {
 		if len(t.byPeer) >= t.limit {
 			t.evict()
 		}
-		c = &candidate{id: id, due: now.Add(t.yield(id))}
+		c = &candidate{id: id, due: now.Add(t.yield(t.dialsFirst(t.self, id)))}
 		t.byPeer[id], t.order = c, slices.Insert(t.order, t.position(id), c)
 		t.added, t.newest = t.added+1, now
 	}
@@ -237,7 +240,7 @@ func (t *candidates) lost(info peer.AddrInfo, now time.Time) {
 	c := t.byPeer[info.ID]
 	c.lostAt, c.heard, c.failures = now, now, 0
 	c.lostChosen, c.chosen, c.chosenAt = c.lostChosen || c.chosen, false, time.Time{}
-	c.due = now.Add(t.yield(info.ID))
+	c.due = now.Add(t.yield(t.self < info.ID))         // both notice the loss at once, so all releases must agree on this order
 	if c.since.IsZero() || now.Sub(c.since) < steady { // zero: it closed the connection before it was identified
 		c.shortConns++
 		c.due = now.Add(t.retry(c.shortConns))

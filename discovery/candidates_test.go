@@ -18,7 +18,9 @@ var epoch = time.Date(2026, 11, 22, 0, 0, 0, 0, time.UTC)
 func newTable(limit int) *candidates {
 	cfg := DefaultConfig()
 	cfg.Candidates = limit
-	return newCandidates("m", cfg, rand.New(rand.NewPCG(1, 2)))
+	table := newCandidates("m", cfg, rand.New(rand.NewPCG(1, 2)))
+	table.dialsFirst = func(self, other peer.ID) bool { return self < other }
+	return table
 }
 
 func info(id string, ports ...int) peer.AddrInfo {
@@ -51,7 +53,34 @@ func ids(infos []peer.AddrInfo) []string {
 	return out
 }
 
-func TestTheSmallerPeerIDIsFirst(t *testing.T) {
+func TestChoiceOfNeighboursIgnoresTheOrderOfIDs(t *testing.T) {
+	const nodes, dials = 128, 6
+	name := func(i int) string { return fmt.Sprintf("peer-%03d", i) }
+	dialled := map[string]int{}
+	for i := range nodes {
+		table := newCandidates(peer.ID(name(i)), DefaultConfig(), rand.New(rand.NewPCG(uint64(i), 0)))
+		for j := range nodes {
+			if other := info(name(j), 1); j != i {
+				require.NotEqual(t, dialsFirst(table.self, other.ID), dialsFirst(other.ID, table.self))
+				table.offer(other, epoch)
+			}
+		}
+		chosen := ids(table.next(dials, epoch, none, everyone))
+		require.Len(t, chosen, dials)
+		for _, id := range chosen {
+			dialled[id]++
+		}
+	}
+	var byQuarter [4]int
+	for i := range nodes {
+		byQuarter[i*4/nodes] += dialled[name(i)]
+	}
+	for _, count := range byQuarter {
+		require.InEpsilon(t, nodes*dials/4, count, 0.25, "dials by quarter of the IDs: %v", byQuarter)
+	}
+}
+
+func TestOneNodeOfAPairWaitsForTheOthersDial(t *testing.T) {
 	table := newTable(16)
 	table.offer(info("a", 1), epoch) // smaller than m: it dials us, we wait
 	table.offer(info("z", 1), epoch)

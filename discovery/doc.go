@@ -44,7 +44,7 @@
 // # Connections
 //
 // A neighbour is a connected peer that supports any protocol under /p2pnode/<network>/. When two nodes find each other,
-// the one with the smaller peer ID dials immediately. The other dials only if they are still not connected 1 to 2 s
+// a hash of both IDs selects one to dial immediately. The other dials only if they are still not connected 1 to 2 s
 // later, because simultaneous TCP dials both fail. The swarm tries QUIC addresses before TCP addresses.
 //
 // The host must be built with libp2p.UDPBlackHoleSuccessCounter(nil) and libp2p.IPv6BlackHoleSuccessCounter(nil). With

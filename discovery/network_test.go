@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -355,32 +354,32 @@ func TestAddedPeersAreDialledWithoutTheDHT(t *testing.T) {
 	})
 }
 
-func TestTheSmallerPeerIDDialsAtOnceAndTheLargerLater(t *testing.T) {
+func TestOneNodeDialsAtOnceAndTheOtherLater(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		small, large := c.discover(c.host(0), "test"), c.discover(c.host(1), "test")
-		if strings.Compare(string(small.ID()), string(large.ID())) > 0 {
-			small, large = large, small
+		first, second := c.discover(c.host(0), "test"), c.discover(c.host(1), "test")
+		if !dialsFirst(first.ID(), second.ID()) {
+			first, second = second, first
 		}
-		// Both find each other in the same moment: one connection, made by the smaller.
-		small.found.Add(peer.AddrInfo{ID: large.ID(), Addrs: large.Addrs()})
-		large.found.Add(peer.AddrInfo{ID: small.ID(), Addrs: small.Addrs()})
+		// Both find each other in the same moment: one connection, made by the first.
+		first.found.Add(peer.AddrInfo{ID: second.ID(), Addrs: second.Addrs()})
+		second.found.Add(peer.AddrInfo{ID: first.ID(), Addrs: first.Addrs()})
 		time.Sleep(5 * time.Second)
 		synctest.Wait()
-		require.Equal(t, uint64(1), small.found.Counters().DialsOK)
-		require.Zero(t, large.found.Counters().DialsOK)
-		require.Len(t, large.Network().ConnsToPeer(small.ID()), 1)
+		require.Equal(t, uint64(1), first.found.Counters().DialsOK)
+		require.Zero(t, second.found.Counters().DialsOK)
+		require.Len(t, second.Network().ConnsToPeer(first.ID()), 1)
 
-		// The smaller knows nothing: the larger dials after one to two seconds.
+		// The first knows nothing: the second dials after one to two seconds.
 		other := c.discover(c.host(2), "test")
-		d, o := other, small
-		if strings.Compare(string(d.ID()), string(o.ID())) < 0 {
+		d, o := other, first
+		if dialsFirst(d.ID(), o.ID()) {
 			d, o = o, d
 		}
 		d.found.Add(peer.AddrInfo{ID: o.ID(), Addrs: o.Addrs()})
 		time.Sleep(900 * time.Millisecond)
 		synctest.Wait()
 		require.Zero(t, d.degree([]*node{o}))
-		within(t, 1500*time.Millisecond, "the larger dials too", func() bool { return d.degree([]*node{o}) == 1 })
+		within(t, 1500*time.Millisecond, "the second dials too", func() bool { return d.degree([]*node{o}) == 1 })
 	})
 }

@@ -3,6 +3,7 @@
 package discovery
 
 import (
+	"crypto/sha256"
 	"slices"
 	"time"
 
@@ -10,7 +11,7 @@ import (
 )
 
 const (
-	// The node with the larger peer ID waits between yield and twice that for the other node's dial.
+	// Of two nodes that may dial each other, one waits between yield and twice that for the other node's dial.
 	yield = time.Second
 
 	dialRetry    = 5 * time.Second // initial backoff after a failed dial; doubles up to maxDialRetry
@@ -312,9 +313,16 @@ func (t *candidates) wake(now time.Time, links links) (at time.Time, ok bool) {
 	return at, ok
 }
 
-// yield is how long this node lets id dial first: nothing when its own id is the smaller one.
-func (t *candidates) yield(id peer.ID) time.Duration {
-	if t.self < id {
+// dialsFirst reports whether self dials a peer that it has just found without waiting. It holds for exactly one node of each pair, and
+// for each node with about half of its peers. By the order of the IDs, the largest ones would be dialled by all and become hubs.
+func dialsFirst(self, other peer.ID) bool {
+	odd := sha256.Sum256([]byte(min(self, other) + max(self, other)))[0]&1 == 1
+	return odd == (self < other)
+}
+
+// yield returns how long this node waits for a peer's dial: not at all if it is first.
+func (t *candidates) yield(first bool) time.Duration {
+	if first {
 		return 0
 	}
 	return yield + t.random(yield)

@@ -139,13 +139,17 @@ func (n *Node) transports(resources network.ResourceManager) (libp2p.Option, err
 	return n.paths.Transports()
 }
 
-// meshParams returns the gossipsub parameters for a mesh of target size d, which is kept between d-2 and 2d.
+// maxMesh is the default network.max_peers. A mesh grows beyond its target only by peers that need it for their own, and a well-connected
+// node that pruned them would leave them with too few.
+const maxMesh = 64
+
+// meshParams returns the gossipsub parameters for a mesh of target size d, which is kept between d-2 and maxMesh.
 func meshParams(d int, quiet bool) pubsub.GossipSubParams {
 	p := pubsub.DefaultGossipSubParams()
 	if quiet {
 		p.HeartbeatInterval = quietHeartbeat
 	}
-	p.D, p.Dlo, p.Dhi = d, max(1, d-2), 2*d
+	p.D, p.Dlo, p.Dhi = d, max(1, d-2), maxMesh+1
 	p.Dout = max(0, min(d/2-1, p.Dlo-1))
 	p.Dscore = min(p.Dscore, d)
 	return p
