@@ -269,7 +269,7 @@ type AccessList struct {
 
 // Access returns the access list. In an open network only Refused may be set.
 func (r *Replica) Access(ctx context.Context) (list AccessList, err error) {
-	err = r.do(ctx, func(t *loop) {
+	err = r.read(ctx, func(t *loop) {
 		if a := t.access.list; a != nil {
 			list = AccessList{
 				Authorities: peersOf(r.gate.roots), Held: a.Held(), Role: a.Role(r.self), Rules: a.Rules(),

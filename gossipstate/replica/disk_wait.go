@@ -1,6 +1,6 @@
 package replica
 
-// This file keeps a node's beats going while its loop waits for the disk.
+// This file keeps a node's beats and reads going while its loop waits for the disk.
 
 import "time"
 
@@ -9,7 +9,7 @@ import "time"
 const diskPatience = 30 * time.Second
 
 // awaitDisk runs write in another goroutine and returns its error. Meanwhile the loop sends this node's beats, so that peers do not
-// take a slow disk for a failure. It runs no other command, so the caller finds the state as it left it.
+// take a slow disk for a failure, and serves reads. It runs no other command, so the caller finds the state as it left it.
 func (t *loop) awaitDisk(write func() error) error {
 	if !t.me.Beating() {
 		return write()
@@ -24,6 +24,8 @@ func (t *loop) awaitDisk(write func() error) error {
 		select {
 		case err := <-done:
 			return err
+		case f := <-t.r.reads:
+			f(t)
 		case f := <-t.r.beatFrames:
 			f(t)
 		case <-tick.C:

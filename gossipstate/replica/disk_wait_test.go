@@ -57,6 +57,28 @@ func TestASlowDiskMakesNoNodeSuspectAnother(t *testing.T) {
 	})
 }
 
+func TestReadsSeeTheStoredStateDuringAWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newCluster(t).start(withStore(openStore(t, t.TempDir())))
+		n.set(t, "color", "red")
+		n.slowDisk(t, 10*time.Second)
+		topic, written := n.topic(t), make(chan error, 1)
+		go func() {
+			_, err := topic.Write(t.Context(), gossipstate.Mutation{Key: "color", Value: []byte("teal")}, gossipstate.Mutation{Key: "size"})
+			written <- err
+		}()
+		time.Sleep(time.Second)
+		require.Equal(t, "red", n.get(t, "color"))
+		require.Equal(t, []string{"color"}, n.listKeys(t, ListOptions{}))
+		require.Equal(t, "alive", n.status(t, n))
+		require.Empty(t, written)
+
+		require.NoError(t, <-written)
+		require.Equal(t, "teal", n.get(t, "color"))
+		n.slowDisk(t, 0)
+	})
+}
+
 func TestBeatsUseTheOldChainWhileANewOneIsStored(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		_, nodes := settledWithDisk(t)

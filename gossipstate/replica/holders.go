@@ -130,7 +130,7 @@ type Holder struct {
 // Holders returns the members of any status that hold topic, in the order of Members. This node need not be one of them. Errors:
 // ErrStopped and that of ctx.
 func (r *Replica) Holders(ctx context.Context, topic string) (holders []Holder, err error) {
-	err = r.do(ctx, func(t *loop) {
+	err = r.read(ctx, func(t *loop) {
 		v := t.owners()
 		for _, m := range t.live.Members(time.Now()) {
 			if h := v.holding(m.Owner, topic); h != lacks {

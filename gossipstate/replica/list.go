@@ -20,7 +20,7 @@ func (t *Reader) List(ctx context.Context, o ListOptions) ([]Value, error) {
 		return nil, err
 	}
 	var found capture
-	if err := t.do(ctx, func(tb *loop, tt *topicState) { found = tt.capture(tb.selectRecords(tt, &o, id)) }); err != nil {
+	if err := t.read(ctx, func(tb *loop, tt *topicState) { found = tt.capture(tb.selectRecords(tt, &o, id)) }); err != nil {
 		return nil, err
 	}
 	values := slices.Grow([]Value(nil), len(found.records))

@@ -196,6 +196,8 @@ func (t *loop) run(ctx context.Context, introduced <-chan error) error {
 			introduced = nil
 		case f := <-t.r.commands:
 			f(t)
+		case f := <-t.r.reads:
+			f(t)
 		case f := <-others:
 			f(t)
 		case f := <-t.r.beatFrames:

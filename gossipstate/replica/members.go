@@ -169,7 +169,7 @@ func (tt *topicState) tagsOf(owner gossipstate.ID) map[string]string {
 
 // Members returns all members, including this node, sorted by owner ID.
 func (r *Replica) Members(ctx context.Context) (members []Member, err error) {
-	err = r.do(ctx, func(t *loop) {
+	err = r.read(ctx, func(t *loop) {
 		all := t.live.Members(time.Now())
 		members = slices.Grow(members, len(all))
 		for _, m := range all {

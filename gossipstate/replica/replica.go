@@ -51,6 +51,7 @@ type Replica struct {
 	digests *digestRouter
 
 	commands     chan func(*loop) // commands for the loop, run in arrival order
+	reads        chan func(*loop) // see read
 	lowPriority  chan func(*loop) // commands on behalf of new owners, run only while commands is empty
 	beatFrames   chan func(*loop) // commands that build a beat frame, run even while the loop waits for the disk
 	changing     chan struct{}    // held while a topic is joined or left
@@ -103,6 +104,7 @@ func newReplica(h host.Host, ps *pubsub.PubSub, cfg Config) (*Replica, error) {
 		log: log, prober: &probe.Prober{Host: guarded, Gater: cfg.Gater, Timeout: liveness.DialTimeout},
 		refusals:     rate.NewLimiter(rate.Every(refusalLogEvery), refusalLogBurst),
 		commands:     make(chan func(*loop), 256),
+		reads:        make(chan func(*loop), 64),
 		lowPriority:  make(chan func(*loop), 64),
 		beatFrames:   make(chan func(*loop)),
 		changing:     make(chan struct{}, 1),
@@ -265,6 +267,10 @@ func (r *Replica) queue(friends bool) chan func(*loop) {
 
 // do runs f in the loop and waits for it to return. If do returns an error, f has not run and never will.
 func (r *Replica) do(ctx context.Context, f func(*loop)) error { return r.doIn(ctx, r.commands, f) }
+
+// read is like do for a function that changes no state. It also runs while the loop waits for the disk, and then sees the state without
+// the write that is being stored.
+func (r *Replica) read(ctx context.Context, f func(*loop)) error { return r.doIn(ctx, r.reads, f) }
 
 // doIn is like do, but uses the given queue.
 func (r *Replica) doIn(ctx context.Context, queue chan<- func(*loop), f func(*loop)) error {

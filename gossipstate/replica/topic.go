@@ -54,8 +54,17 @@ func (r *Replica) reader(name string) (Reader, error) {
 func (t *Reader) Name() string { return t.name }
 
 func (t *Reader) do(ctx context.Context, f func(*loop, *topicState)) error {
+	return t.doIn(ctx, t.r.commands, f)
+}
+
+// read is like do for a function that changes no state: see Replica.read.
+func (t *Reader) read(ctx context.Context, f func(*loop, *topicState)) error {
+	return t.doIn(ctx, t.r.reads, f)
+}
+
+func (t *Reader) doIn(ctx context.Context, queue chan<- func(*loop), f func(*loop, *topicState)) error {
 	var left error
-	stopped := t.r.do(ctx, func(tb *loop) {
+	stopped := t.r.doIn(ctx, queue, func(tb *loop) {
 		if left = t.checkJoined(); left == nil {
 			f(tb, tb.topics[t.name])
 		}
@@ -203,7 +212,7 @@ func (t *Reader) Get(ctx context.Context, key string, owner peer.ID) (v Value, e
 	if err != nil {
 		return Value{}, err
 	}
-	stopped := t.do(ctx, func(_ *loop, tt *topicState) {
+	stopped := t.read(ctx, func(_ *loop, tt *topicState) {
 		rec := tt.read(key, id)
 		if owner != "" {
 			rec = tt.state.Visible(tt.state.GetOwned(id, key))
@@ -226,7 +235,7 @@ func (r *Replica) ownerOrSelf(owner peer.ID) (gossipstate.ID, error) {
 
 // Digest returns a summary of this replica's state of the topic.
 func (t *Reader) Digest(ctx context.Context) (d Digest, err error) {
-	err = t.do(ctx, func(_ *loop, tt *topicState) {
+	err = t.read(ctx, func(_ *loop, tt *topicState) {
 		totals := tt.state.Totals()
 		d = Digest{
 			Topic: t.name, Fingerprint: tt.state.Fingerprint(), Owners: totals.Owners,
@@ -270,7 +279,7 @@ func (t *Reader) History(ctx context.Context, key string, owner peer.ID) (v Vers
 	if err != nil {
 		return Versions{}, err
 	}
-	stopped := t.do(ctx, func(_ *loop, tt *topicState) {
+	stopped := t.read(ctx, func(_ *loop, tt *topicState) {
 		if v = tt.versions(key, id); len(v.Values) == 0 {
 			err = fmt.Errorf("%w: %q", ErrNotFound, key)
 		}
@@ -334,7 +343,7 @@ func (t *Reader) Prove(ctx context.Context, key string, owner peer.ID) (p gossip
 	if err != nil {
 		return gossipstate.Proof{}, err
 	}
-	stopped := t.do(ctx, func(_ *loop, tt *topicState) {
+	stopped := t.read(ctx, func(_ *loop, tt *topicState) {
 		if owner == "" {
 			if rec := tt.read(key, id); rec.Entry != nil {
 				id = rec.Owner
