@@ -32,6 +32,27 @@ func build(dir, p2pnode string) (binaries, error) {
 	return b, goBuild("../..", b.p2pnode, "./cmd/p2pnode")
 }
 
+// The last release: its name as a contender, and its commit.
+const (
+	released       = "p2pnode-0.2"
+	releasedCommit = "3474b71"
+)
+
+// buildReleasedCrowd builds the present ./crowd with the library of the last release, and returns its path.
+func buildReleasedCrowd(dir string) (string, error) {
+	source, program := filepath.Join(dir, "released"), filepath.Join(dir, "released-crowd")
+	for _, args := range [][]string{{"clone", "--quiet", "--no-checkout", "../..", source}, {"-C", source, "checkout", "--quiet", releasedCommit}} {
+		if said, err := exec.Command("git", args...).CombinedOutput(); err != nil {
+			return "", fmt.Errorf("%s needs a clone with the whole history: %w\n%s", released, err, said)
+		}
+	}
+	crowd := filepath.Join(source, "testnet", "compare", "crowd")
+	if err := errors.Join(os.RemoveAll(crowd), os.CopyFS(crowd, os.DirFS("crowd"))); err != nil {
+		return "", err
+	}
+	return program, goBuild(crowd, program, ".")
+}
+
 func goBuild(dir, output, pkg string) error {
 	cmd := exec.Command("go", "build", "-o", output, pkg)
 	cmd.Dir = dir

@@ -6,42 +6,73 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"math"
+	"os"
 	"os/exec"
+	"slices"
 	"strconv"
 )
 
 // crowdContenders returns the kinds of ./crowd.
 func crowdContenders() (all []*contender) {
-	for _, name := range []string{reference, "gossipsub", "serf", "memberlist"} {
+	for _, name := range []string{reference, released, "gossipsub", "serf", "memberlist"} {
 		all = append(all, &contender{name: name, family: crowds, untracked: name == "gossipsub"})
 	}
 	return all
 }
 
-func crowdMeasures() []measure {
+func crowdMeasures(o options) []measure {
 	const changes = "all nodes change keys of their own with values of 16 B, and three nodes time them"
-	type column = crowdColumn
-	seconds := func(key string) column { return column{key, figure{name: key, unit: "s", digits: 3, ratio: true}} }
-	count := func(key string) column { return column{key, figure{name: key}} }
+	const doubling = changes + "; the rate doubles every 5 s while 99 % arrive within 2 s"
+	throughput := []crowdColumn{
+		{"changes", figure{name: "changes a second", ratio: true}}, {"p99", figure{name: "p99", unit: "s", digits: 2}},
+		{"bytes", figure{name: "bytes per change and node at 100 a second", ratio: true}},
+	}
 	all := []measure{
-		crowdMeasure("throughput", "throughput", 32, changes+"; the rate doubles every 5 s while 99 % arrive within 2 s",
-			column{"changes", figure{name: "changes a second", ratio: true}}, column{"p99", figure{name: "p99", unit: "s", digits: 2}},
-			column{"bytes", figure{name: "bytes per change and node at 100 a second", ratio: true}}),
-		crowdMeasure("burst", "burst", 32, changes+"; 6,400 a second for 5 s, then up to 20 s to catch up",
-			column{"accepted", figure{name: "accepted in", unit: "s", digits: 1}}, count("refused"),
-			column{"missing", figure{name: "percent missing", digits: 1}}, seconds("slowest"), count("suspicions")),
+		crowdMeasure("throughput", 32, doubling, throughput, "-measure", "throughput"),
+		crowdMeasure("subscriber", 32, doubling+"; p2pnode has a plain subscriber", throughput, "-measure", "throughput", "-subscriber"),
+		crowdMeasure("burst", 32, changes+"; 6,400 a second for 5 s, then up to 20 s to catch up", []crowdColumn{
+			{"accepted", figure{name: "accepted in", unit: "s", digits: 1}}, {"refused", figure{name: "refused"}},
+			{"missing", figure{name: "percent missing", digits: 1}}, {"slowest", figure{name: "slowest", unit: "s", digits: 3, ratio: true}},
+			{"suspicions", figure{name: "suspicions"}},
+		}, "-measure", "burst"),
 	}
 	for _, n := range []int{16, 64, 128} {
-		all = append(all, crowdMeasure(fmt.Sprint("spread-", n), "spread", n, "20 single changes, each timed until the last node has it",
-			seconds("median"), seconds("slowest"), count("incomplete")))
+		all = append(all, spreadMeasure(n, o.networks))
 	}
-	form := crowdMeasure("form", "form", 128, "from the first start until all nodes see all alive; each joins through one earlier node",
-		column{"time", figure{name: "time", unit: "s", digits: 1, ratio: true}},
-		column{"sent", figure{name: "sent", unit: "MiB", digits: 1, ratio: true}})
+	form := crowdMeasure("form", 128, "from the first start until all nodes see all alive", []crowdColumn{
+		{"time", figure{name: "time", unit: "s", digits: 1, ratio: true}}, {"sent", figure{name: "sent", unit: "MiB", digits: 1, ratio: true}},
+	}, "-measure", "form")
 	form.tracking = true
 	return append(all, form)
+}
+
+// spreadMeasure forms several networks, because the time depends on the links that each one happens to have.
+func spreadMeasure(nodes, networks int) measure {
+	what := fmt.Sprintf("the median time of 20 single changes until the last node has them, in each of %d networks", networks)
+	run := func(ctx context.Context, s *session, cl *cluster) ([]figure, error) {
+		var medians []float64
+		incomplete := 0.0
+		for range networks {
+			values, err := s.runCrowd(ctx, cl, "-measure", "spread")
+			if err != nil {
+				return nil, err
+			}
+			if _, measured := values["median"]; !measured {
+				return nil, errors.New("no change reached all nodes")
+			}
+			medians, incomplete = append(medians, values["median"]), incomplete+values["incomplete"]
+		}
+		slices.Sort(medians)
+		return []figure{
+			{name: "median network", unit: "s", digits: 3, ratio: true, value: medians[networks/2]},
+			{name: "worst network", unit: "s", digits: 3, ratio: true, value: medians[networks-1]},
+			{name: "incomplete", value: incomplete},
+		}, nil
+	}
+	return measure{name: fmt.Sprint("spread-", nodes), nodes: nodes, family: crowds, what: what, run: run}
 }
 
 // crowdColumn is a figure, and the key of its value in the output of ./crowd.
@@ -50,23 +81,41 @@ type crowdColumn struct {
 	figure
 }
 
-func crowdMeasure(name, kind string, nodes int, what string, columns ...crowdColumn) measure {
-	run := func(ctx context.Context, s *session, cl *cluster) ([]figure, error) {
-		ctx, cancel := context.WithTimeout(ctx, startWait)
-		defer cancel()
-		cmd := exec.CommandContext(ctx, s.crowd, "-kind", cl.c.name, "-measure", kind, "-nodes", strconv.Itoa(len(cl.members)), "-dir", cl.dir)
-		var out bytes.Buffer
-		cmd.Stdout = &out
-		done, err := runLogged(cl, 0, cmd)
-		if err != nil {
+// runCrowd runs ./crowd for the contender of cl, and returns its output.
+func (s *session) runCrowd(ctx context.Context, cl *cluster, args ...string) (values map[string]float64, err error) {
+	program, kind := s.crowd, cl.c.name
+	if kind == released {
+		kind = reference
+		if program, err = s.releasedCrowd(); err != nil {
 			return nil, err
 		}
-		defer done()
-		if cmd.Wait() != nil {
-			return nil, endedError("crowd", cmd, cl.logFile(0))
-		}
-		var values map[string]float64
-		if err := json.Unmarshal(out.Bytes(), &values); err != nil {
+	}
+	dir, err := os.MkdirTemp(cl.dir, "")
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, startWait)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, program, append([]string{"-kind", kind, "-nodes", strconv.Itoa(len(cl.members)), "-dir", dir}, args...)...)
+	var out bytes.Buffer
+	cmd.Stdout = &out
+	done, err := runLogged(cl, 0, cmd)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	if cmd.Wait() != nil {
+		return nil, endedError("crowd", cmd, cl.logFile(0))
+	}
+	err = json.Unmarshal(out.Bytes(), &values)
+	return values, err
+}
+
+// crowdMeasure returns a measure that runs ./crowd once with args.
+func crowdMeasure(name string, nodes int, what string, columns []crowdColumn, args ...string) measure {
+	run := func(ctx context.Context, s *session, cl *cluster) ([]figure, error) {
+		values, err := s.runCrowd(ctx, cl, args...)
+		if err != nil {
 			return nil, err
 		}
 		var figures []figure

@@ -4,6 +4,7 @@
 //	go -C testnet/compare run .                                   # everything: about two hours
 //	go -C testnet/compare run . -measures crash,freeze -nodes 8   # a first look
 //	go -C testnet/compare run . -measures load                    # throughput and capacity: under 15 minutes
+//	go -C testnet/compare run . -measures curve -plot load.svg    # delay and cost by load: 10 minutes
 //
 // The contenders are memberlist and serf with their LAN defaults, memberlist with shorter intervals, and p2pnode. The idle
 // measurement adds bare libp2p hosts with as many connections as p2pnode had. Each node runs in its own network namespace on a
@@ -16,12 +17,15 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"os"
 	"os/signal"
+	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -32,7 +36,7 @@ import (
 const defaultDegree = 8
 
 // loadMeasures are the measures of throughput and capacity.
-const loadMeasures = "throughput,burst,spread-16,spread-64,spread-128,form,put,list,watch"
+const loadMeasures = "throughput,burst,form,put,list,watch"
 
 // options are what the caller chose.
 type options struct {
@@ -41,6 +45,8 @@ type options struct {
 	net                  string // auto, private, public or loopback
 	json                 bool
 	p2pnode              string // program; "": built from this repository
+	plot                 string // file for the curve; "": none
+	networks             int    // of spread
 	keep                 bool
 	seed                 uint64
 
@@ -66,12 +72,15 @@ func parseFlags(args []string) (options, error) {
 	f := flag.NewFlagSet("compare", flag.ContinueOnError)
 	f.StringVar(&o.measures, "measures", "", "comma-separated measurements to run (default all): crash, silent, freeze, loss, overload, idle,\n"+
 		"event, stream, query, leader-crash, leader-silent, commit, lock,\n"+
-		loadMeasures+" (load selects these nine)")
+		loadMeasures+" (load selects these six), subscriber, spread-16, spread-64, spread-128,\n"+
+		"curve-1 to curve-6400 (curve selects all rates, by default for p2pnode, "+released+" and gossipsub)")
 	f.StringVar(&o.contenders, "contenders", "", "comma-separated names of the programs to compare (default all)")
 	f.IntVar(&o.nodes, "nodes", 0, "number of nodes (default 32; 64 for loss; 128 for overload and idle)")
 	f.StringVar(&o.net, "net", "auto", "network: private or public (a virtual LAN), loopback, or auto (private if available)")
 	f.BoolVar(&o.json, "json", false, "write one line of JSON per program and measurement")
 	f.StringVar(&o.p2pnode, "p2pnode", "", "path of the p2pnode binary to measure (default: built from this repository)")
+	f.StringVar(&o.plot, "plot", "", "curve: draw it to this SVG file")
+	f.IntVar(&o.networks, "networks", 8, "spread: number of networks")
 	f.BoolVar(&o.keep, "keep", false, "keep the nodes' logs")
 	f.Uint64Var(&o.seed, "seed", 1, "random seed that selects the nodes that fail")
 	f.IntVar(&o.faults, "faults", 5, "crash and silent: number of nodes that fail, one at a time")
@@ -98,8 +107,8 @@ func parseFlags(args []string) (options, error) {
 		return o, errors.New("-nodes must be 2 or more")
 	case o.events < 1 || o.rate < 1:
 		return o, errors.New("-events and -rate must be 1 or more")
-	case o.faults < 1:
-		return o, errors.New("-faults must be 1 or more")
+	case o.faults < 1 || o.networks < 1:
+		return o, errors.New("-faults and -networks must be 1 or more")
 	case o.net != "auto" && o.net != "private" && o.net != "public" && o.net != "loopback":
 		return o, fmt.Errorf("-net must be auto, private, public or loopback, not %q", o.net)
 	case o.loss < 0 || o.loss > 100:
@@ -142,6 +151,7 @@ func run(ctx context.Context, o options) (err error) {
 		return err
 	}
 	s := &session{options: o, dir: dir, crowd: bin.crowd, progress: os.Stderr, degree: defaultDegree}
+	s.releasedCrowd = sync.OnceValues(func() (string, error) { return buildReleasedCrowd(dir) })
 	if s.makeNet, err = networks(o.net); err != nil {
 		return err
 	}
@@ -149,29 +159,42 @@ func run(ctx context.Context, o options) (err error) {
 	if err != nil {
 		return err
 	}
+	switch o.measures {
+	case "load":
+		o.measures = loadMeasures
+	case "curve":
+		var names []string
+		for _, rate := range curveRates {
+			names = append(names, curveName(rate))
+		}
+		o.measures, o.contenders = strings.Join(names, ","), cmp.Or(o.contenders, reference+","+released+",gossipsub")
+	}
 	chosen, err := named(all, func(c *contender) string { return c.name }, o.contenders)
 	if err != nil {
 		return fmt.Errorf("-contenders: %w", err)
-	}
-	if o.measures == "load" {
-		o.measures = loadMeasures
 	}
 	measured, err := named(measures(o), func(m measure) string { return m.name }, o.measures)
 	if err != nil {
 		return fmt.Errorf("-measures: %w", err)
 	}
 	anyFailed := false
+	var tables []table
 	for _, m := range measured {
 		t, failed, err := s.compare(ctx, m, chosen)
 		if err != nil {
 			return err
 		}
-		anyFailed = anyFailed || failed
+		tables, anyFailed = append(tables, t), anyFailed || failed
 		write := t.writeText
 		if o.json {
 			write = t.writeJSON
 		}
 		if err := write(os.Stdout); err != nil {
+			return err
+		}
+	}
+	if o.plot != "" {
+		if err := drawCurve(o.plot, tables); err != nil {
 			return err
 		}
 	}

@@ -59,6 +59,8 @@ type session struct {
 	crowd    string // path of the program
 	makeNet  func(n int) (network, error)
 	degree   int // connections that p2pnode kept when it was idle; libp2p alone keeps as many
+
+	releasedCrowd func() (path string, err error) // builds it on first use
 }
 
 func (s *session) say(format string, args ...any) { fmt.Fprintf(s.progress, format+"\n", args...) }
@@ -175,7 +177,7 @@ func measures(o options) []measure {
 	return slices.Concat([]measure{
 		crashMeasure(o), silentMeasure(o), freezeMeasure(o), lossMeasure(o), overloadMeasure(o), idleMeasure(o),
 		eventMeasure(), streamMeasure(o), queryMeasure(),
-	}, groupMeasures(o), crowdMeasures(), storeMeasures())
+	}, groupMeasures(o), crowdMeasures(o), curveMeasures(), storeMeasures())
 }
 
 // named are the items that a list with commas names, in the order of all; an unknown name is an error.

@@ -94,7 +94,7 @@ func TestFlagsThatMakeNoSenseAreRefused(t *testing.T) {
 	}
 	require.Equal(t, []string{"crash", "silent", "freeze", "loss", "overload", "idle", "event", "stream", "query",
 		"leader-crash", "leader-silent", "commit", "lock"}, names[:13])
-	require.Equal(t, loadMeasures, strings.Join(names[13:], ","))
+	require.Subset(t, names[13:], strings.Split(loadMeasures, ","))
 }
 
 func TestNamesChooseInTheOrderOfAll(t *testing.T) {

@@ -45,6 +45,7 @@ var kinds = map[string]starter{"p2pnode": startP2pnode, "gossipsub": startGossip
 type crowd struct {
 	members []member
 	formed  figures
+	victim  *victim // nil unless the measure times a detection
 }
 
 // newCrowd starts the nodes in waves that double the network, and returns when all have joined.
@@ -73,8 +74,17 @@ func newCrowd(ctx context.Context, start starter, o options) (*crowd, error) {
 			seeds = append(seeds, m.addr())
 		}
 	}
-	if o.measure != "form" {
-		if err := c.rejoin(); err != nil {
+	if err := c.rejoin(); err != nil {
+		return nil, err
+	}
+	if _, detects := c.members[0].(detector); detects && o.measure == "point" {
+		if c.victim, err = startVictim(o, seeds[len(seeds)/2]); err != nil {
+			return nil, err
+		}
+		o.nodes++
+	}
+	if first, ok := c.members[0].(p2pMember); ok && o.subscriber {
+		if err := first.addSubscriber(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -92,7 +102,7 @@ func newCrowd(ctx context.Context, start starter, o options) (*crowd, error) {
 }
 
 // rejoin has each node of serf or memberlist exchange its members with the first node, twice. Nodes that start together miss some of
-// each other's gossip, and would otherwise wait a minute or more for a periodic exchange.
+// each other's gossip, and would otherwise wait a minute or more for a periodic exchange. It counts towards the time to form.
 func (c *crowd) rejoin() error {
 	for _, m := range slices.Concat(c.members[1:], c.members[1:]) {
 		if m, ok := m.(interface{ memberlist() *memberlist.Memberlist }); ok {

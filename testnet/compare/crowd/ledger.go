@@ -77,6 +77,19 @@ func (l *ledger) times(first int) (times []time.Duration, missing int) {
 	return times, missing
 }
 
+// madeBetween returns the sorted times of the changes that were made in [from, to) and that all observers have.
+func (l *ledger) madeBetween(from, to time.Time) (times []time.Duration) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, c := range l.changes {
+		if c.missing == 0 && !c.made.Before(from) && c.made.Before(to) {
+			times = append(times, c.took)
+		}
+	}
+	slices.Sort(times)
+	return times
+}
+
 // await is like times, but first waits up to limit for the missing changes.
 func (l *ledger) await(first int, limit time.Duration) (times []time.Duration, missing int) {
 	for end := time.Now().Add(limit); ; time.Sleep(4 * poll) {

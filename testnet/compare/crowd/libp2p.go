@@ -5,13 +5,13 @@ package main
 import (
 	"context"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 
 	"github.com/libp2p/go-libp2p"
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/peer"
-	"github.com/libp2p/go-libp2p/p2p/transport/tcp"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
@@ -47,6 +47,17 @@ func (m p2pMember) joined(ctx context.Context, n int) bool {
 		}
 	}
 	return n == 0
+}
+
+func (m p2pMember) dead(ctx context.Context, name string) bool {
+	members, _ := m.Replica().Members(ctx) // after an error, there are none
+	return slices.ContainsFunc(members, func(other replica.Member) bool { return other.Name == name && other.Status == "dead" })
+}
+
+// addSubscriber connects a host to m that only reads rumors with plain gossipsub.
+func (m p2pMember) addSubscriber(ctx context.Context) error {
+	_, err := joinGossipsub(ctx, []string{m.addr()}, replica.GossipTopic(m.Replica().Network(), "main"), pubsub.WithTopicMessageIdFn(replica.MessageID))
+	return err
 }
 
 func (m p2pMember) set(ctx context.Context, key string, value []byte) error {
@@ -98,7 +109,11 @@ type gossipsubMember struct {
 }
 
 func startGossipsub(ctx context.Context, _, _ string, seeds []string) (member, error) {
-	h, err := libp2p.New(libp2p.ListenAddrStrings("/ip4/127.0.0.1/tcp/0"), libp2p.Transport(tcp.NewTCPTransport))
+	return joinGossipsub(ctx, seeds, "compare")
+}
+
+func joinGossipsub(ctx context.Context, seeds []string, topic string, options ...pubsub.TopicOpt) (member, error) {
+	h, err := libp2p.New(libp2p.ListenAddrStrings("/ip4/127.0.0.1/tcp/0"))
 	if err != nil {
 		return nil, err
 	}
@@ -107,7 +122,7 @@ func startGossipsub(ctx context.Context, _, _ string, seeds []string) (member, e
 		return nil, err
 	}
 	m := &gossipsubMember{host: h}
-	if m.topic, err = ps.Join("compare"); err != nil {
+	if m.topic, err = ps.Join(topic, options...); err != nil {
 		return nil, err
 	}
 	messages, err := m.topic.Subscribe(pubsub.WithBufferSize(4096))

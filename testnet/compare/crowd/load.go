@@ -57,13 +57,18 @@ func (l *load) change(ctx context.Context, n int, due time.Time) {
 
 // run makes changes at a steady rate for stepFor, and returns when the writers have accepted all.
 func (l *load) run(ctx context.Context, rate int) {
-	began, first := time.Now(), l.len()
-	for n := range rate * int(stepFor/time.Second) {
+	l.offer(ctx, time.Now(), rate, rate*int(stepFor/time.Second))
+	l.writes.Wait()
+}
+
+// offer starts count changes at a steady rate, the first at the time began.
+func (l *load) offer(ctx context.Context, began time.Time, rate, count int) {
+	first := l.len()
+	for n := range count {
 		due := began.Add(time.Duration(n) * time.Second / time.Duration(rate))
 		time.Sleep(time.Until(due))
 		l.change(ctx, first+n, due)
 	}
-	l.writes.Wait()
 }
 
 // throughput doubles the rate of changes until they no longer arrive on time.

@@ -18,12 +18,15 @@ type figures map[string]float64
 // options are the flags.
 type options struct {
 	kind, measure, dir, profile string
+	join                        string
+	subscriber                  bool
 	nodes, rate                 int
 	settle                      time.Duration
 }
 
 var measures = map[string]func(context.Context, *crowd, options) (figures, error){
 	"throughput": throughput,
+	"point":      point,
 	"burst":      burst,
 	"spread":     spread,
 	"form":       func(_ context.Context, c *crowd, _ options) (figures, error) { return c.formed, nil },
@@ -32,12 +35,14 @@ var measures = map[string]func(context.Context, *crowd, options) (figures, error
 func main() {
 	var o options
 	flag.StringVar(&o.kind, "kind", "p2pnode", "p2pnode, gossipsub, serf or memberlist")
-	flag.StringVar(&o.measure, "measure", "throughput", "throughput, burst, spread or form")
+	flag.StringVar(&o.measure, "measure", "throughput", "throughput, point, burst, spread or form")
 	flag.StringVar(&o.dir, "dir", "", "empty directory for the nodes' data")
 	flag.StringVar(&o.profile, "cpuprofile", "", "write a CPU profile of the measurement to this file")
 	flag.IntVar(&o.nodes, "nodes", 32, "number of nodes")
-	flag.IntVar(&o.rate, "rate", 6400, "burst: changes per second")
+	flag.IntVar(&o.rate, "rate", 6400, "point and burst: changes per second")
 	flag.DurationVar(&o.settle, "settle", 5*time.Second, "pause between forming the network and the first change")
+	flag.BoolVar(&o.subscriber, "subscriber", false, "p2pnode: add a plain gossipsub subscriber")
+	flag.StringVar(&o.join, "join", "", "measure nothing: run one node that joins through this address")
 	flag.Parse()
 	if err := run(context.Background(), o); err != nil {
 		fmt.Fprintln(os.Stderr, "crowd:", err)
@@ -50,6 +55,12 @@ func run(ctx context.Context, o options) error {
 	start, measure := kinds[o.kind], measures[o.measure]
 	if start == nil || measure == nil || o.dir == "" || o.nodes < 2 || o.rate < 1 {
 		return fmt.Errorf("need a known -kind and -measure, a -dir, at least 2 -nodes and a positive -rate; got %+v", o)
+	}
+	if o.join != "" {
+		if _, err := start(ctx, victimName, o.dir, []string{o.join}); err != nil {
+			return err
+		}
+		select {}
 	}
 	var c *crowd
 	form := func() (err error) {

@@ -1,0 +1,76 @@
+package main
+
+// This file measures one point of the load curve.
+
+import (
+	"context"
+	"math"
+	"syscall"
+	"time"
+)
+
+const (
+	jumpFor    = 4 * time.Second // after the jump from no load, which is reported apart from the steady state
+	pointDrain = 5 * time.Second
+	detectWait = 30 * time.Second
+)
+
+// point applies one rate to an idle network. It measures the jump, then the steady state, and then, still under that load, how long all
+// nodes take to declare a silent member dead. A figure is left out if it exceeds the wait for it.
+func point(ctx context.Context, c *crowd, o options) (figures, error) {
+	l := newLoad(ctx, c, min(loadObservers, len(c.members)))
+	began, suspicions := time.Now(), c.suspicions()
+	go l.offer(ctx, began, o.rate, math.MaxInt) // until the process ends
+	steady := began.Add(jumpFor)
+	time.Sleep(time.Until(steady))
+	before, err := readUsage()
+	if err != nil {
+		return nil, err
+	}
+	time.Sleep(stepFor)
+	after, err := readUsage()
+	if err != nil {
+		return nil, err
+	}
+	seconds := after.at.Sub(before.at).Seconds()
+	result := figures{
+		"bytes": (after.bytes - before.bytes) / seconds / float64(o.rate*len(c.members)), "cores": (after.cpu - before.cpu).Seconds() / seconds,
+		"suspicions": c.suspicions() - suspicions,
+	}
+	if c.victim != nil {
+		took, err := c.victim.timeDetection(ctx, c.members)
+		if err != nil {
+			return nil, err
+		}
+		if took < detectWait {
+			result["detection"] = took.Seconds()
+		}
+	}
+	time.Sleep(time.Until(after.at.Add(pointDrain)))
+	quantile := func(name string, from time.Time, span time.Duration, percent int) {
+		times, offered := l.madeBetween(from, from.Add(span)), o.rate*int(span/time.Second)
+		if i := (offered*percent+99)/100 - 1; i < len(times) {
+			result[name] = times[i].Seconds() * 1000
+		}
+	}
+	quantile("jump", began, jumpFor, 99)
+	quantile("median", steady, stepFor, 50)
+	quantile("p99", steady, stepFor, 99)
+	return result, nil
+}
+
+// usage is what this process has used so far.
+type usage struct {
+	at    time.Time
+	cpu   time.Duration
+	bytes float64
+}
+
+func readUsage() (usage, error) {
+	var r syscall.Rusage
+	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &r); err != nil {
+		return usage{}, err
+	}
+	bytes, err := loopbackBytes()
+	return usage{at: time.Now(), cpu: time.Duration(r.Utime.Nano() + r.Stime.Nano()), bytes: bytes}, err
+}
