@@ -63,7 +63,7 @@ type ownerSnapshot struct {
 func newOwnerSnapshot(v ownerView, a *policy.Admission, full bool, now time.Time) *ownerSnapshot {
 	s := &ownerSnapshot{established: map[gossipstate.ID]bool{}, full: full}
 	for _, item := range v.members().Items() {
-		s.established[item.Owner] = a.Established(v.live.Lived(item.Owner), now)
+		s.established[item.Owner] = a.Trusted || a.Established(v.live.Lived(item.Owner), now)
 	}
 	s.established[v.self] = true
 	return s

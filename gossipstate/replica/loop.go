@@ -153,6 +153,7 @@ func newLoop(r *Replica) (*loop, error) {
 	}
 	now := time.Now()
 	t.began = now
+	t.admission.Trusted = r.trusted()
 	t.admission.Start(now)
 	t.retention.start(t.me.lastLife, now)
 	if r.trusted() {
@@ -246,6 +247,7 @@ func (t *loop) maintain(now time.Time) {
 		t.expire(tt, now)
 		tt.holdback.release(t, tt, now)
 		tt.pacer.Maintain(tt.items.Len(), now)
+		t.polls.readCongestion(t.owners(), tt)
 		givenUp += tt.state.StagesGivenUp()
 	}
 	if !t.r.follows { // see maintainFollower

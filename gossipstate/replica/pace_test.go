@@ -45,7 +45,7 @@ func TestABurstOfWritesGoesInFewRumorsThatAllAreTaken(t *testing.T) {
 				}
 				within(t, 5*time.Second, "all have everything", func() bool { return cluster.equal(n, near, far) })
 				require.Equal(t, fmt.Sprintf("%0*d", c.value, c.writes-1), far.get(t, fmt.Sprintf("k/%d", (c.writes-1)%400)))
-				require.LessOrEqual(t, n.count(CountPublish, "ok")-before, uint64(2+policy.RumorRate*time.Since(start).Seconds()))
+				require.LessOrEqual(t, n.count(CountPublish, "ok")-before, uint64(policy.PublishBurst+policy.RumorRate*time.Since(start).Seconds()))
 				for _, other := range []*node{near, far} {
 					require.Zero(t, other.count(CountDropped, "over_rate"))
 				}

@@ -1,9 +1,10 @@
-// This file runs the polls that replace rumors under load, and tells the network when this node still needs rumors.
+// This file runs the polls that replace rumors under load, and tells the network when this node is congested or still needs rumors.
 
 package replica
 
 import (
 	"context"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -16,15 +17,20 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// keyRumors, on members, lists the topics on which a node or one of its peers depends on rumors, separated by spaces.
-const keyRumors = "pacing/rumors"
+// keyRumors, on members, lists the topics on which a node or one of its peers depends on rumors, separated by spaces. It also lists
+// those that the node finds congested, each followed by congestedMark.
+const (
+	keyRumors     = "pacing/rumors"
+	congestedMark = "!"
+)
 
 // pollState is the loop's state for polls.
 type pollState struct {
 	policy.Polls
-	needRumors map[gossipstate.ID]bool // the members that have a keyRumors
-	checking   bool                    // checkRumorNeed is running
-	nextCheck  time.Time
+	needRumors  map[gossipstate.ID]bool // the members that have a keyRumors or run an older release
+	checking    bool                    // checkRumorNeed is running
+	nextCheck   time.Time
+	unannounced int // checks in a row at which no member had announced a congestion of this node
 }
 
 // observe passes a change of an owner to the topic's pacer. Members is never paced, because failure detection depends on its speed.
@@ -67,6 +73,10 @@ func (t *loop) duePolls(now time.Time) {
 		return l != nil && slices.ContainsFunc(polled, l.serves)
 	}))
 	if l == nil {
+		return
+	}
+	if slices.ContainsFunc(polled, func(tt *topicState) bool { return l.serves(tt) && tt.pacer.Syncing(now) }) {
+		t.polls.SyncInstead(l.Peer, now)
 		return
 	}
 	var requests []wire.SyncWants
@@ -117,27 +127,56 @@ func (r *Replica) awaitIntake(ctx context.Context) error {
 
 // noteRumorNeed reads member's keyRumors after its copy on members has changed.
 func (ps *pollState) noteRumorNeed(v ownerView, member gossipstate.ID) {
-	if len(v.described(member, keyRumors)) > 0 {
+	if len(v.described(member, keyRumors)) > 0 || v.isMember(member) && v.topicList(member) == nil {
 		ps.needRumors[member] = true
 	} else {
 		delete(ps.needRumors, member)
 	}
 }
 
-// needsRumors reports whether member lists tt in its keyRumors.
-func (v ownerView) needsRumors(member gossipstate.ID, tt *topicState) bool {
-	for topic := range strings.FieldsSeq(string(v.described(member, keyRumors))) {
-		if topic == tt.name {
-			return true
+// listsForPacing reports whether member has word in its keyRumors.
+func (v ownerView) listsForPacing(member gossipstate.ID, word string) bool {
+	return slices.Contains(strings.Fields(string(v.described(member, keyRumors))), word)
+}
+
+// readCongestion tells the pacer of tt who has announced congestion, and returns that. A member of an older release counts as congested,
+// because it holds its rumors back whenever the load exceeds the budget.
+func (ps *pollState) readCongestion(v ownerView, tt *topicState) (bySelf, byOther bool) {
+	for member := range ps.needRumors {
+		listed := v.listsForPacing(member, tt.name+congestedMark)
+		if member == v.self {
+			bySelf = listed
+		} else if !isGone(v.live.Status(member)) && (listed || v.topicList(member) == nil && v.holding(member, tt.name) != lacks) {
+			byOther = true
 		}
 	}
-	return false
+	tt.pacer.SetAnnounced(bySelf, byOther)
+	return bySelf, byOther
+}
+
+// congestionWords returns the announcements of congestion that this node must publish. One member's is enough, and all tend to become
+// congested together, so a node starts with a low probability, and quadruples it at each check.
+func (ps *pollState) congestionWords(v ownerView, topics []*topicState, now time.Time) (words []string) {
+	waiting := false
+	for _, tt := range topics {
+		switch bySelf, byOther := ps.readCongestion(v, tt); {
+		case !tt.pacer.Congested(now), byOther && !bySelf:
+		case bySelf || rand.N(tt.items.Len()+1) < 4<<(2*ps.unannounced):
+			words = append(words, tt.name+congestedMark)
+		default:
+			waiting = true
+		}
+	}
+	if ps.unannounced++; !waiting {
+		ps.unannounced = 0
+	}
+	return words
 }
 
 // rumorsNeeded reports whether this node or another running member needs the rumors of tt.
 func (ps *pollState) rumorsNeeded(v ownerView, tt *topicState) bool {
 	for member := range ps.needRumors {
-		if !isGone(v.live.Status(member)) && v.needsRumors(member, tt) {
+		if !isGone(v.live.Status(member)) && v.listsForPacing(member, tt.name) {
 			return true
 		}
 	}
@@ -152,7 +191,7 @@ func (t *loop) dueRumorNeed(polled []*topicState, now time.Time) {
 	}
 	var topics []string
 	for _, name := range t.r.topicNames() {
-		if tt := t.topics[name]; slices.Contains(polled, tt) || t.owners().needsRumors(t.r.self, tt) {
+		if tt := t.topics[name]; slices.Contains(polled, tt) || t.owners().listsForPacing(t.r.self, name) {
 			topics = append(topics, name)
 		}
 	}
@@ -169,7 +208,7 @@ func (r *Replica) checkRumorNeed(ctx context.Context, topics []string) {
 	r.do(ctx, func(t *loop) {
 		t.polls.checking = false
 		needed := slices.DeleteFunc(topics, func(topic string) bool { return t.pollsSuffice(t.topics[topic], subscribed[topic]) })
-		value := strings.Join(needed, " ")
+		value := strings.Join(append(needed, t.polls.congestionWords(t.owners(), t.userTopics(), time.Now())...), " ")
 		if !t.me.Beating() || t.disk.fault != nil || value == string(t.members().describedAs(r.self, keyRumors)) {
 			return
 		}

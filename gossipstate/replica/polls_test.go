@@ -42,6 +42,26 @@ func (c *cluster) busy(n int) (nodes []*node) {
 	return nodes
 }
 
+// saturate makes n measure long queues until the returned function is called. Virtual time has none.
+func (n *node) saturate(t *testing.T) (stop func()) {
+	ctx, cancel := context.WithCancel(t.Context())
+	go func() {
+		delay := func(tb *loop) {
+			for range 32 { // to outweigh the real rumors
+				tb.meter.RumorDelayed(time.Second, time.Now())
+			}
+		}
+		for n.do(ctx, delay) == nil {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(20 * time.Millisecond):
+			}
+		}
+	}()
+	return cancel
+}
+
 // delays records when each key was written, and when each node saw it.
 type delays struct {
 	mu      sync.Mutex
@@ -107,7 +127,8 @@ func TestManyWritersArePolledInsteadOfPushed(t *testing.T) {
 		c := newCluster(t)
 		nodes := c.busy(size)
 		d, served := watchAll(t, nodes), c.count(CountSync, "served")
-		d.write(t, nodes, perSecond, 3*time.Second)
+		defer nodes[0].saturate(t)()
+		d.write(t, nodes, perSecond, 4*time.Second)
 		rumors, bytes, applied := c.count(CountPublish, "ok"), c.bytes.Load(), c.count(CountApplied, "sync")
 		stale := c.count(CountDropped, "stale")
 		d.write(t, nodes, perSecond, length)
@@ -193,6 +214,7 @@ func TestUnderLoadSubscribersFollowAndLoneChangesLeaveAtOnce(t *testing.T) {
 		require.NoError(t, err)
 		time.Sleep(10 * time.Second)
 
+		defer idle.saturate(t)()
 		d := watchAll(t, append(nodes, follower))
 		d.write(t, writers, 200, 4*time.Second)
 		require.Positive(t, c.count(CountPull, "polled"))
@@ -232,6 +254,7 @@ func TestWritesWaitWhileTheNodeCannotKeepUpWithItsPolls(t *testing.T) {
 		c := newCluster(t)
 		nodes := c.busy(busyNodes)
 		slow, writers := nodes[0], nodes[1:]
+		defer slow.saturate(t)()
 		d := watchAll(t, nodes)
 		d.write(t, writers, 200, 2*time.Second)
 		slow.set(t, "early", "write")

@@ -103,6 +103,7 @@ func (t *loop) takeRumor(tt *topicState, v *wire.Verified, from peer.ID) pubsub.
 		t.r.counters.one(CountDropped, "over_rate")
 		return pubsub.ValidationIgnore
 	}
+	tt.pacer.Arrived(v.Update(), now)
 	outcome, newer, err := t.receive(tt, v, arrival{from: from, path: "rumor", heard: true}, now)
 	if newer {
 		tt.observe(&held, &v.Update().Digest, true, now)
@@ -117,7 +118,7 @@ func (t *loop) takeRumor(tt *topicState, v *wire.Verified, from peer.ID) pubsub.
 	return pubsub.ValidationIgnore
 }
 
-// publish sends this node's changes on a topic as rumors: the first at once, then one batch in each window, unless the
+// publish sends this node's changes on a topic as rumors: the first ones at once, then one batch in each window, unless the
 // topic's pacer holds them back.
 func (r *Replica) publish(ctx context.Context, tt *topicState) {
 	var batching policy.RumorWindow
@@ -128,14 +129,10 @@ func (r *Replica) publish(ctx context.Context, tt *topicState) {
 			return
 		case <-tt.wake:
 		}
-		start := time.Now()
-		size, wait, err := r.publishOnce(ctx, tt, queued)
+		wait, err := r.publishOnce(ctx, tt, &batching, queued)
 		if err != nil && ctx.Err() == nil {
 			r.counters.one(CountPublish, "failed")
 			r.log.Warn("cannot publish a rumor; anti-entropy will deliver the change", "topic", tt.name, "error", err)
-		}
-		if wait == 0 {
-			wait = batching.Next(size, time.Since(start))
 		}
 		window := time.NewTimer(wait)
 		select {
@@ -150,26 +147,29 @@ func (r *Replica) publish(ctx context.Context, tt *topicState) {
 	}
 }
 
-// publishOnce publishes the changes since the last rumor, if there are any, and returns the size of the message. An announcement
-// counts as the largest rumor, because peers then fetch more than that. If the changes are held back, it returns when to try again.
-// queued is a fresh result of runQueueWait, or 0.
-func (r *Replica) publishOnce(ctx context.Context, tt *topicState, queued time.Duration) (size int, wait time.Duration, err error) {
+// publishOnce publishes the changes since the last rumor, if there are any and the pacer lets them go, and returns how long the next call
+// must wait. queued is a fresh result of runQueueWait, or 0.
+func (r *Replica) publishOnce(ctx context.Context, tt *topicState, batching *policy.RumorWindow, queued time.Duration) (wait time.Duration, err error) {
 	var u wire.Update
-	var fresh bool
+	var fresh, mayBurst bool
+	start := time.Now()
 	if err := r.do(ctx, func(t *loop) {
 		now := time.Now()
 		t.meter.Queued(queued, now)
 		u, fresh, wait = t.nextRumor(tt, now)
-	}); err != nil || !fresh {
-		return 0, wait, err
+		mayBurst = tt.name != wire.Members && tt.pacer.MayBurst(now) // the load of members is not measured
+	}); err != nil || wait > 0 {
+		return wait, err
 	}
-	data := wire.MarshalUpdate(&u)
-	size = policy.RumorLoad(&u, len(data))
-	if err := tt.gossip.Publish(ctx, data); err != nil {
-		return size, 0, err
+	size := 0
+	if fresh {
+		data := wire.MarshalUpdate(&u)
+		size = policy.RumorLoad(&u, len(data))
+		if err = tt.gossip.Publish(ctx, data); err == nil {
+			r.counters.one(CountPublish, "ok")
+		}
 	}
-	r.counters.one(CountPublish, "ok")
-	return size, 0, nil
+	return batching.Wait(size, time.Since(start), mayBurst, time.Now()), err
 }
 
 // nextRumor returns the rumor to publish now, if there is one, and counts it as published. If the pacer holds it back, wait is not 0.
@@ -178,7 +178,12 @@ func (t *loop) nextRumor(tt *topicState, now time.Time) (u wire.Update, ok bool,
 	if !held || d.Version <= tt.published || t.holdsRumors(tt, now) {
 		return u, false, 0
 	}
-	wait, announce := tt.pacer.Release(t.polls.rumorsNeeded(t.owners(), tt), now)
+	needed := t.polls.rumorsNeeded(t.owners(), tt)
+	if tt.pacer.LeaveToSyncs(needed, now) {
+		tt.published = d.Version
+		return u, false, 0
+	}
+	wait, announce := tt.pacer.Release(needed, now)
 	switch {
 	case wait > 0:
 		tt.wakePublisher()

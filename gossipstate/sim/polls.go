@@ -19,11 +19,19 @@ func (t *topic) observe(old, d *wire.Digest, pushed bool, now time.Time) {
 // duePolls starts the next poll, if one is due.
 func (p *process) duePolls(now time.Time) {
 	t := p.topic[mainTopic]
+	if t.pacer.Congested(now) { // a real node announces this on the members topic
+		p.s.congestedUntil = now.Add(policy.MaintainEvery)
+	}
+	t.pacer.SetAnnounced(false, now.Before(p.s.congestedUntil))
 	if !t.pacer.Polling(now) {
 		return
 	}
 	peer := p.polls.Due(p.view(), func(*policy.Peer) bool { return true })
 	if peer == nil {
+		return
+	}
+	if t.pacer.Syncing(now) {
+		p.polls.SyncInstead(peer, now)
 		return
 	}
 	from := p.linkTo(peer.Owner)

@@ -21,7 +21,7 @@ type rumor struct {
 	verified *wire.Verified // nil: not yet, or not to be kept
 }
 
-// wakePublisher has this node's changes of t go out: the first at once, then what has gathered in each window.
+// wakePublisher has this node's changes of t go out: the first ones at once, then what has gathered in each window.
 func (p *process) wakePublisher(t *topic) {
 	if t.waking {
 		return
@@ -33,8 +33,12 @@ func (p *process) wakePublisher(t *topic) {
 func (p *process) publish(t *topic) {
 	t.waking = false
 	d, signed, held := t.state.Digest(p.node.id)
+	if t.pacer.LeaveToSyncs(p.s.cfg.Followers > 0, p.s.now()) {
+		t.published = d.Version
+	}
+	mayBurst := t.index != members && t.pacer.MayBurst(p.s.now())
 	if !held || d.Version <= t.published || p.s.cfg.NoRumors {
-		t.quiet = p.s.now().Add(t.window.Next(0, 0))
+		t.quiet = p.s.now().Add(t.window.Wait(0, 0, mayBurst, p.s.now()))
 		return
 	}
 	p.meter.Queued(p.cpu.waited, p.s.now())
@@ -50,7 +54,7 @@ func (p *process) publish(t *topic) {
 	}
 	t.published = d.Version
 	r := &rumor{number: p.s.rumors, topic: t.index, author: p.node, data: wire.MarshalUpdate(&u), at: p.s.clock}
-	t.quiet = p.s.now().Add(t.window.Next(policy.RumorLoad(&u, len(r.data)), 0))
+	t.quiet = p.s.now().Add(t.window.Wait(policy.RumorLoad(&u, len(r.data)), 0, mayBurst, p.s.now()))
 	p.s.rumors++
 	p.s.spread.Published++
 	if p.s.capture {
@@ -159,6 +163,7 @@ func (p *process) takeRumor(t *topic, v *wire.Verified, from *link) bool {
 		p.node.OverRate++
 		return false
 	}
+	t.pacer.Arrived(v.Update(), now)
 	outcome, newer, err := p.receive(t, v, arrival{from: from, by: byRumor, heard: true}, now)
 	if newer {
 		t.observe(&held, &v.Update().Digest, true, now)

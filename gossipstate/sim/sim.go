@@ -43,6 +43,8 @@ type Sim struct {
 	trace     uint64
 	events    uint64
 	violation *Violation
+
+	congestedUntil time.Time // some node finds the main topic congested
 }
 
 // New builds the network that cfg describes. Its nodes start during the first Run. The error is that of Config.Validate.

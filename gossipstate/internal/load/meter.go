@@ -18,12 +18,19 @@ import (
 const (
 	// Busy is the shortest wait that matters. An idle node waits some microseconds.
 	Busy = 10 * time.Millisecond
+	// SaturatedLag is the wait for a CPU, and SaturatedDelay the mean time that rumors spend in queues, from which polls would deliver
+	// changes about as soon.
+	SaturatedLag   = 40 * time.Millisecond
+	SaturatedDelay = 150 * time.Millisecond
 	// Starved is the wait for a CPU from which a node counts as starved.
 	Starved = 125 * time.Millisecond
 	// MaxGrace bounds Grace, so that a node that is always starved still detects failures.
 	MaxGrace = 30 * time.Second
 
 	lagDecay = time.Second // this and the other decay times are time constants
+
+	maxDelay  = 3 * SaturatedDelay // for one rumor, whose time is only its owner's claim
+	delayGain = 0.0625
 
 	maxStrain   = 8
 	strainUnit  = 25 * time.Millisecond // the wait for a CPU that counts as a strain of 1
@@ -43,6 +50,7 @@ const (
 type Meter struct {
 	lag    float64 // in seconds, at the time at
 	strain float64 // at the time at
+	delay  float64 // in seconds, at the time at
 	at     time.Time
 
 	mean time.Duration // delay of timers, including the wait for a CPU
@@ -76,8 +84,20 @@ func (m *Meter) RumorWaited(wait time.Duration, now time.Time) {
 	m.strain += strainGain * (min(float64(wait)/float64(Busy), maxStrain) - m.strain)
 }
 
+// RumorDelayed records how long a rumor spent in queues on its whole way, including those of links.
+func (m *Meter) RumorDelayed(delay time.Duration, now time.Time) {
+	m.advance(now)
+	m.delay += delayGain * (min(max(delay, 0), maxDelay).Seconds() - m.delay)
+}
+
+// Saturated reports whether this node's CPU, or a node or link that its rumors pass, cannot keep up. It remembers for about a second.
+func (m *Meter) Saturated(now time.Time) bool {
+	return m.Lag(now) >= SaturatedLag || m.decayed(m.delay, lagDecay, now) >= SaturatedDelay.Seconds()
+}
+
 func (m *Meter) advance(now time.Time) {
 	if now.After(m.at) {
+		m.delay = m.decayed(m.delay, lagDecay, now)
 		m.lag, m.strain, m.at = m.decayed(m.lag, lagDecay, now), m.decayed(m.strain, strainDecay, now), now
 	}
 }

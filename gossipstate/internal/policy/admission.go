@@ -20,6 +20,8 @@ const (
 	ArrivalRate = 4
 	// ArrivalBurst is how many are admitted at once, as when many machines are switched on together. Guess.
 	ArrivalBurst = 256
+	// TrustedArrivalRate replaces ArrivalRate in a trusted network, where the burst is wire.MaxOwners. Guess.
+	TrustedArrivalRate = 256
 	// StartupPeriod is the minimum time after a node's start during which all owners are admitted.
 	StartupPeriod = 10 * time.Second
 )
@@ -40,6 +42,8 @@ const (
 
 // Admission decides which owners, rumors and updates a node accepts. It limits the damage of a Sybil flood.
 type Admission struct {
+	Trusted bool // members are trusted not to create owners in order to do harm
+
 	started  time.Time
 	arrivals *rate.Limiter // new owners; nil while all are admitted
 	useless  *rate.Limiter
@@ -63,7 +67,11 @@ func (a *Admission) Start(now time.Time) { a.started = now }
 // limiters. Call it about once a second.
 func (a *Admission) Maintain(caughtUp bool, now time.Time) {
 	if a.arrivals == nil && caughtUp && now.Sub(a.started) > StartupPeriod {
-		a.LimitArrivals(ArrivalRate, ArrivalBurst)
+		if a.Trusted {
+			a.LimitArrivals(TrustedArrivalRate, wire.MaxOwners)
+		} else {
+			a.LimitArrivals(ArrivalRate, ArrivalBurst)
+		}
 	}
 	maps.DeleteFunc(a.rumors, func(_ rumorSource, l *rate.Limiter) bool { return l.TokensAt(now) >= RumorBurst })
 }

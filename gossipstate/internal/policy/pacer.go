@@ -15,14 +15,20 @@ import (
 // The load of a topic is the number of rumors per second that its owners would publish if none held any back. Every node sees the
 // same changes, so all arrive at about the same number, whichever way the changes reach them.
 const (
-	// RumorBudget is the load, in rumors per second, up to which a large network only pushes. Measured: 32 nodes that share two cores
-	// can process about twice as many.
+	// MaxRumorLoad is the load that counts as congestion on any machine. It bounds the rumors that a node sends to about 1 MB/s.
+	MaxRumorLoad = 400
+	// RumorBudget is the load up to which a large network pushes even while it is congested. Measured: 32 nodes that share two cores can
+	// process at least twice as many.
 	RumorBudget = 25
 	// DeliveryBudget raises the budget of a network with fewer than 32 owners to this number divided by the owners. Up to six owners
 	// cannot exceed that.
 	DeliveryBudget = 800
 
-	// LoneAfter is how long an owner must have made no change for its next one to be published at once, whatever the load (guess).
+	// MaxPolled is the most owners that a poll names, at about 50 bytes each. Beyond that, syncs replace polls: they cost more round trips,
+	// but only 18 bytes for each owner that differs. From twice as many, when all nodes are sure to sync, owners publish no rumors at all.
+	MaxPolled = 128
+
+	// LoneAfter is how long an owner must have made no change for its next one to be published at once in spite of polls (guess).
 	LoneAfter = 2 * time.Second
 	// ActiveFor is how long after its last change an owner is included in polls. It allows a change that follows within LoneAfter
 	// 3 s to cross the network.
@@ -67,23 +73,29 @@ type writer struct {
 	version    wire.Version // the newest seen
 	rumored    wire.Version // the newest seen in a rumor or, before the first, the one held when the owner became active
 	changed    time.Time
+
+	timed   bool          // fastest is set
+	fastest time.Duration // the least age of a rumor on arrival, which includes the difference between the two clocks
 }
 
 // Pacer paces the rumors of one topic by the load of the whole network. Make one with NewPacer.
 //
 // A rumor crosses every link of the mesh and costs each node two signature checks, so the cost of pushing grows with the number of
-// writers. Above the budget, owners therefore publish only lone changes, and each node fetches the others in batches: see Polls.
+// writers. Pushing is fastest as long as CPUs and links keep up. Once a node measures that they do not, the topic is congested: above the
+// budget, owners then publish only lone changes, and each node fetches the others in batches. See Polls.
 type Pacer struct {
 	self    wire.ID
 	meter   *load.Meter
 	budget  float64 // rumors per second
 	writers map[wire.ID]*writer
 
-	load     float64 // at the time measured; it decays with a time constant of one second
-	measured time.Time
-	polledAt time.Time // when a neighbour last polled this node
-	polling  bool
-	holding  bool
+	load       float64 // at the time measured; it decays with a time constant of one second
+	demand     float64 // like load, but with a higher cap
+	measured   time.Time
+	congestion congestion
+	polledAt   time.Time // when a neighbour last polled this node
+	polling    bool
+	holding    bool
 
 	lone      bool      // the unpublished changes of this node began with a lone one
 	heldSince time.Time // when they were first held back; zero if they have not been
@@ -100,7 +112,10 @@ func NewPacer(self wire.ID, meter *load.Meter) *Pacer {
 func (p *Pacer) Maintain(owners int, now time.Time) {
 	p.budget = max(RumorBudget, DeliveryBudget/float64(max(1, owners)))
 	had := len(p.writers)
-	maps.DeleteFunc(p.writers, func(_ wire.ID, w *writer) bool { return now.Sub(w.changed) >= ActiveFor })
+	maps.DeleteFunc(p.writers, func(_ wire.ID, w *writer) bool {
+		w.timed = w.timed && !p.polling // the cause may be a clock that was set
+		return now.Sub(w.changed) >= ActiveFor
+	})
 	if len(p.writers) < had/2 {
 		p.writers = maps.Collect(maps.All(p.writers)) // a map keeps its largest size
 	}
@@ -120,7 +135,7 @@ func (p *Pacer) Observe(old, d *wire.Digest, pushed bool, now time.Time) {
 			w.rumored = old.Version
 		}
 		p.writers[d.Owner] = w
-		if pushed { // a sync may deliver changes of any age
+		if pushed || old.Generation == d.Generation && p.Syncing(now) { // otherwise a sync may deliver changes of any age
 			p.add(1, now)
 		}
 	case d.Version > w.version:
@@ -135,16 +150,52 @@ func (p *Pacer) Observe(old, d *wire.Digest, pushed bool, now time.Time) {
 // add brings the load up to date and adds some rumors to it.
 func (p *Pacer) add(rumors float64, now time.Time) {
 	if now.After(p.measured) {
-		p.load, p.measured = p.load*math.Exp(-now.Sub(p.measured).Seconds()), now
+		decay := math.Exp(-now.Sub(p.measured).Seconds())
+		p.load, p.demand, p.measured = p.load*decay, p.demand*decay, now
 	}
-	p.load = min(p.load+rumors, maxLoad*p.budget)
+	p.load, p.demand = min(p.load+rumors, maxLoad*p.budget), min(p.demand+rumors, maxLoad*MaxRumorLoad)
 	share := p.load / p.budget
 	strained := share * p.slowness().Strain(now) // a slow machine is saturated below the budget
-	p.polling = strained > pollFrom || p.polling && strained > pollUntil
+	busy := strained > pollFrom || p.polling && strained > pollUntil
+	p.polling = p.congestion.update(busy, p.demand > MaxRumorLoad || p.slowness().Saturated(now), now)
 	if now.Sub(p.polledAt) < ActiveFor { // otherwise this node alone is slow, and no other would fetch what it holds back
 		share = strained
 	}
-	p.holding = share > holdFrom || p.holding && share > holdUntil
+	p.holding = p.polling && (share > holdFrom || p.holding && share > holdUntil)
+}
+
+// Arrived measures by how much a rumor took longer than the fastest one of its owner. That is the time which it spent in the queues of
+// links and of other nodes.
+func (p *Pacer) Arrived(u *wire.Update, now time.Time) {
+	w := p.writers[u.Digest.Owner]
+	if w == nil || len(u.Entries) == 0 || p.polling { // the owner may have held it back
+		return
+	}
+	var written uint64
+	for i := range u.Entries {
+		written = max(written, u.Entries[i].Written)
+	}
+	age := now.Sub(time.UnixMilli(int64(written)))
+	if !w.timed || age < w.fastest {
+		w.timed, w.fastest = true, age
+	}
+	p.meter.RumorDelayed(age-w.fastest, now)
+}
+
+// Congested reports whether this node itself finds the topic congested. The caller must see to it that all members learn of that.
+func (p *Pacer) Congested(now time.Time) bool {
+	return p.Polling(now) && now.Before(p.congestion.until)
+}
+
+// SetAnnounced records whether this node, and whether another running member, has announced that the topic is congested.
+func (p *Pacer) SetAnnounced(bySelf, byOther bool) {
+	p.congestion.announced, p.congestion.elsewhere = bySelf || byOther, byOther
+}
+
+// MayBurst reports whether there is capacity for this node to publish each change at once, without a batching window.
+func (p *Pacer) MayBurst(now time.Time) bool {
+	p.add(0, now)
+	return !p.polling && p.load <= p.budget && p.meter.Lag(now) == 0
 }
 
 // slowness returns the node's meter, or an idle one if the network is too small to exceed its budget.
@@ -168,7 +219,7 @@ func (p *Pacer) CommitRest(took time.Duration, now time.Time) time.Duration {
 // Polled records that a neighbour has polled this node for the topic.
 func (p *Pacer) Polled(now time.Time) { p.polledAt = now }
 
-// Polling reports whether the load is so high that this node must poll its neighbours for the topic.
+// Polling reports whether the topic is congested, so that this node must poll its neighbours for it.
 func (p *Pacer) Polling(now time.Time) bool {
 	if p.polling {
 		p.add(0, now)
@@ -176,10 +227,21 @@ func (p *Pacer) Polling(now time.Time) bool {
 	return p.polling
 }
 
-// Active returns, sorted, the other owners to poll for: at most one frame of them. Syncs fetch the rest.
+// Syncing reports whether this node must poll by syncs, because too many owners are active to name them.
+func (p *Pacer) Syncing(now time.Time) bool { return len(p.writers) > MaxPolled && p.Polling(now) }
+
+// LeaveToSyncs reports whether this node's changes need no rumor, now or later, because all nodes are Syncing. needed is as for Release.
+func (p *Pacer) LeaveToSyncs(needed bool, now time.Time) bool {
+	if needed || len(p.writers) <= 2*MaxPolled || !p.Polling(now) || !p.holding || !p.congestion.announced {
+		return false
+	}
+	p.lone, p.toPolls, p.heldSince = false, false, time.Time{}
+	return true
+}
+
+// Active returns, sorted, the other owners to poll for. Unless this node is Syncing, there are at most MaxPolled.
 func (p *Pacer) Active() []wire.ID {
-	owners := slices.DeleteFunc(slices.SortedFunc(maps.Keys(p.writers), wire.ID.Compare), func(id wire.ID) bool { return id == p.self })
-	return owners[:min(len(owners), wire.MaxFrameItems)]
+	return slices.DeleteFunc(slices.SortedFunc(maps.Keys(p.writers), wire.ID.Compare), func(id wire.ID) bool { return id == p.self })
 }
 
 // GapDelay returns the delay for the pull of the gap that u revealed. While a member polls, the gap is left to its polls, and
@@ -206,10 +268,11 @@ func (p *Pacer) Overtaken(u *wire.Update, now time.Time) bool {
 // Release decides about this node's unpublished changes. If wait is not 0, the caller must hold them back and ask again after that
 // time. Otherwise it must publish them now, as an announcement if announce is set. needed tells whether some node needs rumors.
 //
-// Above the budget, changes are published when they are lone, when the owner has stopped writing, and, if needed is set, so seldom
+// Under congestion, changes are published when they are lone, when the owner has stopped writing, and, if needed is set, so seldom
 // that all owners together use half of the budget. A node that waits for the CPU holds them back for up to PacedMax at any load.
 func (p *Pacer) Release(needed bool, now time.Time) (wait time.Duration, announce bool) {
 	p.add(0, now)
+	needed = needed || !p.congestion.announced // some nodes may not be polling yet
 	if p.heldSince.IsZero() {
 		p.heldSince = now
 	}
@@ -231,7 +294,7 @@ func (p *Pacer) Release(needed bool, now time.Time) (wait time.Duration, announc
 
 // spacing returns for how long changes are held back if they must be published as rumors.
 func (p *Pacer) spacing(now time.Time) time.Duration {
-	if !p.holding && p.slowness().Lag(now) == 0 {
+	if !p.holding && p.slowness().Lag(now) < load.SaturatedLag {
 		return 0
 	}
 	share := time.Duration(2 * float64(len(p.writers)) / p.budget * float64(time.Second))

@@ -17,9 +17,11 @@ type paced struct {
 	held map[int]wire.Digest
 }
 
+// newPaced returns the pacer of a topic that another member has announced to be congested.
 func newPaced(owners int) *paced {
 	p := &paced{Pacer: NewPacer(ownerN(0), &load.Meter{}), now: time.Unix(1_700_000_000, 0), held: map[int]wire.Digest{}}
 	p.Maintain(owners, p.now)
+	p.SetAnnounced(false, true)
 	return p
 }
 

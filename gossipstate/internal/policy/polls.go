@@ -100,6 +100,12 @@ func (ps *Polls) Done(p *Peer, ok bool, intake time.Duration, now time.Time) (pa
 	return min(pause, ActiveFor)
 }
 
+// SyncInstead turns the poll of p that Due has just returned into a sync, which Syncs.Due starts once no other is running.
+func (ps *Polls) SyncInstead(p *Peer, now time.Time) {
+	ps.Done(p, false, 0, now)
+	p.WantSync(now)
+}
+
 // AnswersPoll reports whether the copy with the digest held is newer than what a poll's want names. An older copy would be sent as
 // a snapshot, and a neighbour's copy is older about as often as it is newer.
 func AnswersPoll(held *wire.Digest, want wire.Want) bool {

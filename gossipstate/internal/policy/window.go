@@ -13,7 +13,11 @@ const (
 	RumorRate  = 20
 	RumorBurst = 100
 
-	// PublishEvery is the shortest batching window. It yields exactly the RumorRate that receivers accept.
+	// PublishBurst is how many rumors may leave without a batching window. The rest of RumorBurst covers rumors that bunch up on their way.
+	PublishBurst = RumorBurst / 2
+	// BurstGap separates those rumors. Receivers verify concurrently, so closer ones would often overtake each other. Guess.
+	BurstGap = time.Millisecond
+	// PublishEvery is the shortest batching window after that. It yields exactly the RumorRate that receivers accept.
 	PublishEvery = time.Second / RumorRate
 	// PublishMax is the longest window, reached under load. It is a guess: a reader notices a delay of a second, and the pull that
 	// follows an announcement is no faster than that.
@@ -27,6 +31,18 @@ const (
 // slow to accept, and halves after any other, so a node under load sends fewer and larger rumors. The zero value is ready to use.
 type RumorWindow struct {
 	length time.Duration
+	paidAt time.Time // when all rumors so far would have left at RumorRate
+}
+
+// Wait is like Next, but returns BurstGap while a burst of small rumors is within PublishBurst. mayBurst is the result of Pacer.MayBurst.
+func (w *RumorWindow) Wait(size int, took time.Duration, mayBurst bool, now time.Time) time.Duration {
+	if size > 0 {
+		w.paidAt = now.Add(max(w.paidAt.Sub(now), 0) + PublishEvery)
+	}
+	if w.Next(size, took) == PublishEvery && mayBurst && w.paidAt.Sub(now) < PublishBurst*PublishEvery {
+		return BurstGap
+	}
+	return w.length
 }
 
 // Next returns how long to batch changes after a rumor of size bytes, which pubsub accepted after took. A size of 0 means that

@@ -1,0 +1,50 @@
+// This file decides for how long a topic counts as congested.
+
+package policy
+
+import "time"
+
+// Polling removes the delays that showed the congestion, so a node can learn that it has ended only by pushing again. It tries that after
+// a pause, which grows while the attempts fail. All values are guesses.
+const (
+	// CongestionMin is the first pause, and the time within which new congestion counts as a failed attempt.
+	CongestionMin = 4 * time.Second
+	// CongestionMax is the longest pause.
+	CongestionMax = 64 * time.Second
+
+	congestionGrowth = 4
+)
+
+// congestion is one node's view of whether rumors overload a topic. The zero value is not congested.
+type congestion struct {
+	announced bool // some member, which may be this node, has told all others
+	elsewhere bool // another member is congested
+
+	until    time.Time // of this node's own congestion
+	pause    time.Duration
+	active   bool
+	activeAt time.Time // when that was last true
+}
+
+// update reports whether the topic is congested. busy is whether it has enough load to be the cause of any delay, and saturated whether
+// this node measures such a delay now.
+func (c *congestion) update(busy, saturated bool, now time.Time) bool {
+	if !busy {
+		c.until, c.pause, c.active = time.Time{}, 0, false
+		return false
+	}
+	active := saturated || c.elsewhere || now.Before(c.until)
+	if active && !c.active {
+		if now.Sub(c.activeAt) > CongestionMin {
+			c.pause = 0
+		}
+		c.pause = min(max(congestionGrowth*c.pause, CongestionMin), CongestionMax)
+	}
+	if saturated {
+		c.until = now.Add(c.pause)
+	}
+	if c.active = active; active {
+		c.activeAt = now
+	}
+	return active
+}
