@@ -57,6 +57,9 @@ type namedReader[T any] struct {
 	lastID string
 }
 
+// Staticcheck does not see that a generic type implements a generic interface, and would report these methods as unused.
+var _, _ = (*namedReader[any]).open, (*namedReader[any]).read
+
 func (r *namedReader[T]) open(ctx context.Context, c *Client) iter.Seq2[rawEvent, error] {
 	return c.streamAfter(ctx, http.MethodGet, r.path, r.query, nil, &r.lastID)
 }
