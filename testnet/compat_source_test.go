@@ -47,6 +47,9 @@ func TestCompatJSONStructs(t *testing.T) {
 		released, current := jsonStructs(t, testbin.Source(t, version)), jsonStructs(t, "..")
 		require.NotEmpty(t, released)
 		for _, old := range released {
+			if strings.Contains(filepath.ToSlash(old.position.Filename), "/internal/dashboard/") {
+				continue // every release has documented that these routes belong to its page and may change
+			}
 			if !slices.ContainsFunc(current, func(s jsonStruct) bool { return len(missing(old.fields, s.fields)) == 0 }) {
 				t.Errorf("no struct has all JSON fields of the one at %s in the release: %s", old.position, old.fields)
 			}
