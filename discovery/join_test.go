@@ -16,7 +16,7 @@ func TestJoinRejectsBadInputAndCloseLeavesTheHostAsItWas(t *testing.T) {
 
 	_, err = Join(h, "My Network")
 	require.ErrorContains(t, err, `Network "My Network" must be`)
-	_, err = Join(h, "test", "127.0.0.1")
+	_, err = Join(h, "test", "127.0.0.256")
 	var malformed *bootstrap.AddrError
 	require.ErrorAs(t, err, &malformed)
 

@@ -118,7 +118,7 @@ func TestJoinNeedsOneGoodSeedAndExplainsBadOnes(t *testing.T) {
 	require.NoError(t, n.Join(ctx))
 	require.NoError(t, n.Join(ctx, n.Addrs()...))
 	var malformed *bootstrap.AddrError
-	require.ErrorAs(t, n.Join(ctx, "127.0.0.1"), &malformed)
+	require.ErrorAs(t, n.Join(ctx, "127.0.0.256"), &malformed)
 	var failed *Error
 	require.ErrorAs(t, n.Join(ctx, impostor), &failed)
 	require.Equal(t, CodePeerUnreachable, failed.Code)
