@@ -4,7 +4,7 @@
 //	go -C testnet/compare run .                                   # everything: about two hours
 //	go -C testnet/compare run . -measures crash,freeze -nodes 8   # a first look
 //	go -C testnet/compare run . -measures load                    # throughput and capacity: under 15 minutes
-//	go -C testnet/compare run . -measures curve -plot load.svg    # delay and cost by load: 10 minutes
+//	go -C testnet/compare run . -measures curve -plot load.svg    # delay and cost by load: under 15 minutes
 //
 // The contenders are memberlist and serf with their LAN defaults, memberlist with shorter intervals, and p2pnode. The idle
 // measurement adds bare libp2p hosts with as many connections as p2pnode had. Each node runs in its own network namespace on a

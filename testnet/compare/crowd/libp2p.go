@@ -54,6 +54,11 @@ func (m p2pMember) dead(ctx context.Context, name string) bool {
 	return slices.ContainsFunc(members, func(other replica.Member) bool { return other.Name == name && other.Status == "dead" })
 }
 
+func (m p2pMember) late(ctx context.Context) bool {
+	grace, _ := m.Replica().Grace(ctx) // after an error, it is 0
+	return grace > 0
+}
+
 // addSubscriber connects a host to m that only reads rumors with plain gossipsub.
 func (m p2pMember) addSubscriber(ctx context.Context) error {
 	_, err := joinGossipsub(ctx, []string{m.addr()}, replica.GossipTopic(m.Replica().Network(), "main"), pubsub.WithTopicMessageIdFn(replica.MessageID))

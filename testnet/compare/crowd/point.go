@@ -18,6 +18,12 @@ const (
 // point applies one rate to an idle network. It measures the jump, then the steady state, and then, still under that load, how long all
 // nodes take to declare a silent member dead. A figure is left out if it exceeds the wait for it.
 func point(ctx context.Context, c *crowd, o options) (figures, error) {
+	formed := time.Now()
+	for _, m := range c.members { // forming may have starved them, which must not count against the rate
+		for d, ok := m.(detector); ok && d.late(ctx) && time.Since(formed) < formWait; {
+			time.Sleep(poll)
+		}
+	}
 	l := newLoad(ctx, c, min(loadObservers, len(c.members)))
 	began, suspicions := time.Now(), c.suspicions()
 	go l.offer(ctx, began, o.rate, math.MaxInt) // until the process ends

@@ -17,6 +17,8 @@ const victimName = "victim"
 type detector interface {
 	// dead reports whether the node has declared the named member dead.
 	dead(ctx context.Context, name string) bool
+	// late reports whether the node still delays its verdicts because it was short of CPU time.
+	late(ctx context.Context) bool
 }
 
 type victim struct{ process *os.Process }
