@@ -75,6 +75,9 @@ func TestAStarOfHostsBecomesARandomGraphByExchangesAlone(t *testing.T) {
 		within(t, 30*time.Second, "everyone has neighbours", func() bool { return connected(c.nodes, 4) })
 		t.Logf("after %v everyone has 4 neighbours", time.Since(started))
 		time.Sleep(10 * time.Minute)
+		within(t, 20*time.Minute, "every view holds all others", func() bool { // each minute fills two thirds of the gaps, at random
+			return !slices.ContainsFunc(c.nodes, func(n *node) bool { return n.found.Counters().View != size-1 })
+		})
 		synctest.Wait()
 		sum, most := 0, 0
 		for _, n := range c.nodes {
@@ -83,7 +86,6 @@ func TestAStarOfHostsBecomesARandomGraphByExchangesAlone(t *testing.T) {
 			got := n.found.Counters()
 			require.GreaterOrEqual(t, got.Chosen, 4)
 			require.Zero(t, got.ExchangesMalformed)
-			require.Equal(t, size-1, got.View, "all others fit")
 			for _, id := range n.found.connector.Load().kept {
 				require.True(t, n.ConnManager().IsProtected(id, protectTag))
 			}

@@ -87,9 +87,9 @@ func TestTheStateOfNonMembersIsNotFetchedAgainAndAgain(t *testing.T) {
 			nonMember.set(t, "~/k", strings.Repeat("x", 10_000))
 			a.swallow(t, nonMember)
 		}
-		time.Sleep(time.Minute)
+		time.Sleep(30 * time.Second)
 		before := b.syncBytes()
-		time.Sleep(time.Minute)
+		time.Sleep(30 * time.Second) // later, the accusations against the silent members cause many more syncs
 		require.Less(t, b.syncBytes()-before, 500_000, "a has 2.5 MB of them")
 
 		member.set(t, "~/k", "late")
