@@ -54,6 +54,8 @@ type holePuncher struct {
 	done chan struct{}
 	wg   sync.WaitGroup // background retries and closes
 
+	failed chan struct{} // holds a token after a failed attempt
+
 	mu       sync.Mutex
 	host     host.Host
 	service  *holepunch.Service // nil until there is a public address
@@ -63,7 +65,7 @@ type holePuncher struct {
 }
 
 func newHolePuncher(log *slog.Logger) *holePuncher {
-	return &holePuncher{log: log, done: make(chan struct{}), retrying: map[peer.ID]bool{}}
+	return &holePuncher{log: log, done: make(chan struct{}), failed: make(chan struct{}, 1), retrying: map[peer.ID]bool{}}
 }
 
 // identifyHost is a host that exposes its identify service.
@@ -273,6 +275,12 @@ func (p *holePuncher) Trace(e *holepunch.Event) {
 	for _, c := range p.host.Network().ConnsToPeer(punch.Peer) {
 		if addrs.IsCircuit(c.RemoteMultiaddr()) {
 			punch.Took = max(punch.Took, punch.At.Sub(c.Stat().Opened))
+		}
+	}
+	if punch.Err != "" {
+		select {
+		case p.failed <- struct{}{}:
+		default:
 		}
 	}
 	p.log.Debug("hole punch", "peer", punch.Peer, "took", punch.Took, "error", punch.Err)

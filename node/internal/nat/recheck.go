@@ -40,7 +40,7 @@ const (
 const maxIdentify = 8 << 10
 
 // recheckLoop rechecks the observed address until ctx is done: periodically, and after each event that a change would cause, which is
-// the loss of a direct connection or the opening of a relayed one.
+// the loss of a direct connection, the opening of a relayed one, or a failed hole punch.
 func (r *Manager) recheckLoop(ctx context.Context) {
 	suspected := make(chan struct{}, 1)
 	suspect := func(is bool) {
@@ -64,6 +64,7 @@ func (r *Manager) recheckLoop(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-suspected:
+		case <-r.punches.failed:
 		case <-time.After(recheckEvery):
 		}
 		if r.isBehindNAT() && limit.Wait(ctx) == nil {
