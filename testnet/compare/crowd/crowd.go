@@ -74,8 +74,10 @@ func newCrowd(ctx context.Context, start starter, o options) (*crowd, error) {
 			seeds = append(seeds, m.addr())
 		}
 	}
-	if err := c.rejoin(); err != nil {
-		return nil, err
+	if o.measure != "form" {
+		if err := c.rejoin(); err != nil {
+			return nil, err
+		}
 	}
 	if _, detects := c.members[0].(detector); detects && o.measure == "point" {
 		if c.victim, err = startVictim(o, seeds[len(seeds)/2]); err != nil {
@@ -102,7 +104,7 @@ func newCrowd(ctx context.Context, start starter, o options) (*crowd, error) {
 }
 
 // rejoin has each node of serf or memberlist exchange its members with the first node, twice. Nodes that start together miss some of
-// each other's gossip, and would otherwise wait a minute or more for a periodic exchange. It counts towards the time to form.
+// each other's gossip, and would otherwise wait a minute or more for a periodic exchange.
 func (c *crowd) rejoin() error {
 	for _, m := range slices.Concat(c.members[1:], c.members[1:]) {
 		if m, ok := m.(interface{ memberlist() *memberlist.Memberlist }); ok {
