@@ -146,7 +146,7 @@ type NetworkConfig struct {
 	// named.
 	Authorities []string `toml:"authorities" range:"0 to 16" unit:"peer" flag:"authority" help:"peer IDs of the nodes that manage the access list; empty: the remembered ones, or an open network"`
 
-	// Private makes this node the authority of a new private network, unless it has authorities from Authorities, Invite or an earlier run.
+	// Private makes this node the authority of a new private network, unless it already has a configured or stored authority, or an invite.
 	// A node remembers its authorities and the network's name until p2pnode access leave.
 	Private bool `toml:"private" flag:"private" help:"start a private network with this node as its authority"`
 
