@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/gossipstate/service"
 	"github.com/p2pnode/p2pnode/node/handler"
 )
 
@@ -56,6 +57,7 @@ type Config struct {
 	State      StateConfig      `toml:"state"`
 	Broadcast  BroadcastConfig  `toml:"broadcast"`
 	Consensus  ConsensusConfig  `toml:"consensus"`
+	Catalog    CatalogConfig    `toml:"catalog"`
 	Work       WorkConfig       `toml:"work"`
 	API        APIConfig        `toml:"api"`
 	Metrics    MetricsConfig    `toml:"metrics"`
@@ -64,6 +66,10 @@ type Config struct {
 	// Handlers run programs on broadcast events, queries, member changes and state changes. At most 32; default none. Only
 	// config.toml can set them, as tables [[handler]].
 	Handlers []handler.Config `toml:"handler" reload:"true"`
+
+	// Services are the instances that this node offers, besides those registered at run time; default none. Only config.toml can set
+	// them, as tables [[service]].
+	Services []service.Definition `toml:"service" reload:"true"`
 
 	// DataDir is the path of the data directory, which holds the identity, the state and the lock file. It is set by --home
 	// or P2PNODE_HOME and is not a key of config.toml, because it determines where that file is. New resolves a relative
@@ -300,6 +306,13 @@ type ConsensusConfig struct {
 	// sooner. The default is etcd's. It should be the same on all nodes and at least ten round trips between voters. Requests fail
 	// after five times as long without a leader.
 	ElectionTimeout time.Duration `toml:"election_timeout" range:"200ms to 6s" default:"1s" wan:"3s" zero:"default" help:"how long voters wait for a silent leader"`
+}
+
+// CatalogConfig is the section [catalog].
+type CatalogConfig struct {
+	// Topic is the state topic on which this node offers and finds services. It must be one of network.topics; empty means the first.
+	// Set it where nodes have different default topics.
+	Topic string `toml:"topic" help:"topic on which services are offered and found; empty: the first of network.topics"`
 }
 
 // WorkConfig is the section [work].

@@ -15,7 +15,7 @@ import (
 )
 
 // CheckFiles validates c and then reads the files that New would read: the identity if it exists, the certificate for /wss and the
-// programs of handlers and jobs. It returns the first error, and changes nothing. It does not check the files of the API.
+// programs of handlers, checks and jobs. It returns the first error, and changes nothing. It does not check the files of the API.
 func (c *Config) CheckFiles() error {
 	if err := c.Validate(); err != nil {
 		return err
@@ -40,6 +40,9 @@ func (c *Config) CheckFiles() error {
 		if err := program.Find(h.Command[0], c.DataDir); err != nil {
 			return NewError(CodeBadConfig, err, fmt.Sprintf("handler[%d].command: %v", i+1, err), commandHint)
 		}
+	}
+	if err := c.findCheckCommands(); err != nil {
+		return err
 	}
 	return c.Work.findPrograms(c.DataDir)
 }

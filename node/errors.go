@@ -77,6 +77,8 @@ const (
 	CodeValueTooLarge        = "value-too-large"
 	CodeQuotaExceeded        = "quota-exceeded"
 	CodeQuotaNearlyFull      = "quota-nearly-full"
+	CodeServiceConfigured    = "service-configured"
+	CodeServiceUnpublished   = "service-unpublished"
 	CodeStateFull            = "state-full"
 	CodeStateNearlyFull      = "state-nearly-full"
 	CodeStateRefused         = "state-refused"
@@ -253,6 +255,8 @@ var explanations = [...]Explanation{
 	{CodeRestoreIncomplete, ExitCheck, 0, "a part of the backup was not restored: fix the cause that the output names, and repeat the restore"},
 	{CodeRingChanged, ExitConflict, 409, "the ring has changed since the reported fingerprint, and this node may need more partitions: copy those of the next change from 'p2pnode ring watch', and report its fingerprint"},
 	{CodeRingLeaving, ExitConflict, 409, "this node cannot join a ring that it is still leaving: wait for the handoff to finish, or end it with 'p2pnode ring leave --force'"},
+	{CodeServiceConfigured, ExitConflict, 409, "the instance is defined by a table [[service]]: change config.toml and run 'p2pnode reload', or register another one with --id"},
+	{CodeServiceUnpublished, 0, 0, "other nodes do not see this node's services as they are: a write rule does not allow it to offer a name, or its disk or quota is full"},
 	{CodeStateFull, 0, 0, "state.max_memory is full, so this node rejects updates from other nodes and its reads may be stale: raise the setting and restart the node, or delete keys; it then catches up automatically"},
 	{CodeStateNearlyFull, 0, 0, "80% of state.max_memory is used; when it is full, this node rejects updates from other nodes: raise the setting and restart the node, or delete keys"},
 	{CodeStateRefused, 0, 0, "this node's writes are stored locally, but some members reject them because their state.max_memory is full: raise the setting on those members, or delete keys"},
@@ -268,7 +272,7 @@ var explanations = [...]Explanation{
 	{CodeTooManyConsumers, ExitResource, 409, "a node stores at most 64 consumers per topic: delete one with 'p2pnode broadcast consumer del'"},
 	{CodeTooManyLocks, ExitResource, 429, "the voters hold at most 256 locks, 2,048 holders and waiters, 512 running periods, and 1,024 sessions, 64 of them per node: release some"},
 	{CodeTooSoon, ExitConflict, 409, "the lock was requested once per period, and has been granted within that period: skip this run"},
-	{CodeTopicInUse, ExitConflict, 409, "the node cannot leave its default topic, consensus.topic, or a topic with a ring whose partitions it must hand off first"},
+	{CodeTopicInUse, ExitConflict, 409, "the node cannot leave its default topic, consensus.topic, catalog.topic, or a topic with a ring whose partitions it must hand off first"},
 	{CodeTopicSplit, 0, 0, "some live members that hold a topic cannot connect to the others, and members without the topic do not pass it on; each side keeps its writes, and they merge once there is a path: run a node that all holders can reach with --relay-service, or let it hold the topic"},
 	{CodeUDPBlocked, ExitCheck, 0, "peers that are reachable over TCP are not reachable over UDP, so a firewall is probably dropping UDP; TCP connections work, but hole punching succeeds less often"},
 	{CodeUnknownConfigKey, ExitUsage, 0, "the configuration contains an unknown key: it is misspelt or in the wrong section"},

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/p2pnode/p2pnode/node/internal/catalog"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 	"github.com/p2pnode/p2pnode/node/internal/identity"
 	"github.com/p2pnode/p2pnode/node/internal/join"
@@ -33,6 +34,7 @@ func (n *Node) makeFeatures() {
 		voters.Feature(n.consensus),
 		replication.Feature(n.replica),
 		n.topics.Feature(),
+		catalog.Feature(n.services),
 		join.Discovery(n.discovery, n.cfg.DataDir, n.log),
 		n.nat.Feature(n.info.Started),
 		n.coordinates.Feature(),

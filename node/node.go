@@ -29,6 +29,7 @@ import (
 	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/discovery"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/gossipstate/service/live"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/node/consensus"
 	"github.com/p2pnode/p2pnode/node/handler"
@@ -99,6 +100,7 @@ type Node struct {
 	consumers     sync.Map // the *consumerFiles of each topic
 	logConsumers  *consumerFiles
 	handlers      *handler.Set
+	services      *live.Services
 	coordinates   coordinates.Service
 	consensus     *consensus.Client
 	monitor       members.Monitor
@@ -234,7 +236,7 @@ func storeError(path string, err error) error {
 
 // makeComponents creates the components that run on the host.
 func (n *Node) makeComponents() error {
-	joined, err := topics.Load(n.cfg.DataDir, n.cfg.Network.Topics, n.cfg.Consensus.Topic, n.log)
+	joined, err := topics.Load(n.cfg.DataDir, n.cfg.Network.Topics, []string{n.cfg.Consensus.Topic, n.cfg.Catalog.Topic}, n.log)
 	if err != nil {
 		return err
 	}
@@ -275,7 +277,7 @@ func (n *Node) makeComponents() error {
 	}
 	n.self.Replica = n.replica
 	n.logConsumers = &consumerFiles{dir: filepath.Join(n.cfg.DataDir, consumersDir, logConsumersDir), where: "of the log", flags: " --order total"}
-	for _, create := range []func() error{n.makeTopics, n.makeDiscovery, n.makeBootstrap, n.makeConsensus, n.makeQueries, n.makeHandlers} {
+	for _, create := range []func() error{n.makeTopics, n.makeDiscovery, n.makeBootstrap, n.makeConsensus, n.makeQueries, n.makeHandlers, n.makeServices} {
 		if err := create(); err != nil {
 			return err
 		}

@@ -12,7 +12,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
-// Reload applies Node.Tags, Network.Bootstrap, Network.Topics, Handlers and Work of cfg, and ignores all other settings. It waits until
+// Reload applies Node.Tags, Network.Bootstrap, Network.Topics, Handlers, Services and Work of cfg, and ignores the rest. It waits until
 // the node is ready. Changes made with SetTags still override the configured tags. Connections to former bootstrap peers stay open.
 // Cells that the node may no longer work on are released to other workers.
 //
@@ -24,7 +24,11 @@ func (n *Node) Reload(ctx context.Context, cfg Config) (err error) {
 	defer func() { err = public(err) }()
 	next := n.cfg
 	next.Node.Tags, next.Network.Bootstrap, next.Work = maps.Clone(cfg.Node.Tags), slices.Clone(cfg.Network.Bootstrap), cfg.Work
+	next.Services = cfg.Services
 	if err := next.Validate(); err != nil {
+		return err
+	}
+	if err := next.findCheckCommands(); err != nil {
 		return err
 	}
 	work, err := n.workSettings(&next.Work)
@@ -61,5 +65,5 @@ func (n *Node) Reload(ctx context.Context, cfg Config) (err error) {
 	if !slices.Equal(topics, n.ConfiguredTopics()) {
 		err = errors.Join(err, n.topics.Apply(ctx, topicChanges, topics, replica.LeaveOptions{}))
 	}
-	return errors.Join(err, applyHandlers())
+	return errors.Join(err, n.services.Configure(context.WithoutCancel(ctx), next.Services), applyHandlers())
 }

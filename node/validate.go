@@ -77,6 +77,7 @@ func (c *Config) Validate() error {
 	v.require(c.Metrics.Listen == "" || namesPort(c.Metrics.Listen) && c.API.Listen != "off", "metrics.listen", strconv.Quote(c.Metrics.Listen),
 		"must be HOST:PORT with a port from 1 to 65535, and requires api.listen not to be off")
 	v.handlers(c)
+	v.services(c)
 	position := func(f Fault) int {
 		key, _, _ := strings.Cut(f.Field, "[")
 		return slices.IndexFunc(settings, func(s setting) bool { return s.key == key })

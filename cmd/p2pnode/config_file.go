@@ -35,7 +35,7 @@ func freshConfig(profile string) string {
 		}
 		fmt.Fprintf(&b, "%-36s # %s\n", line, s.help())
 	}
-	return b.String() + freshPrograms() + freshHandlers()
+	return b.String() + freshPrograms() + freshServices() + freshHandlers()
 }
 
 // valueOf finds the field of a configuration by its key.

@@ -1,6 +1,6 @@
 package main
 
-// This file holds what is special about the tables [[handler]] and [[work.program]]: there can be many, and only the file can set them.
+// This file holds what is special about arrays of tables, such as [[handler]]: there can be many, and only the file can set them.
 
 import (
 	"fmt"
@@ -13,7 +13,7 @@ import (
 )
 
 // tableLists are the keys of the arrays of tables.
-var tableLists = []string{"work.program", "handler"}
+var tableLists = []string{"work.program", "handler", "service"}
 
 // isTableList reports whether a setting of type t is an array of tables.
 func isTableList(t reflect.Type) bool {
@@ -52,6 +52,17 @@ func shownTables(cfg node.Config, file string) (all []shownSetting) {
 func freshPrograms() string {
 	return "\n## Jobs can run only the programs listed here; see 'p2pnode work submit --help'. An example:\n## " +
 		strings.ReplaceAll(programExample, "\n", "\n## ") + "\n"
+}
+
+const serviceExample = `[[service]]
+name = "web"
+port = 8080
+check_http = "http://127.0.0.1:8080/health"`
+
+// freshServices is the part of a fresh config.toml that explains [[service]].
+func freshServices() string {
+	return "\n## Services that this node offers; see 'p2pnode service register --help'. An example:\n## " +
+		strings.ReplaceAll(serviceExample, "\n", "\n## ") + "\n"
 }
 
 // freshHandlers is the end of a fresh config.toml.

@@ -57,13 +57,21 @@ func (r *Replica) HasAuthorities() bool { return r.gate != nil }
 
 // Contributes reports whether the keys of p count for the layer that uses prefix. In an open network everyone's do. With authorities
 // those of every member do, unless there is a write rule for exactly that prefix: then only those of the writers that it names.
-func (r *Replica) Contributes(p peer.ID, prefix string) bool {
+func (r *Replica) Contributes(p peer.ID, prefix string) bool { return r.ContributesUnder(p, prefix) }
+
+// ContributesUnder is like Contributes for the first of the prefixes that has a write rule.
+func (r *Replica) ContributesUnder(p peer.ID, prefixes ...string) bool {
 	if r.gate == nil {
 		return true
 	}
 	owner, err := OwnerOf(p)
 	r.gate.mu.Lock()
 	defer r.gate.mu.Unlock()
-	ruled, writers, _ := r.gate.list.Writers().Rule(prefix)
-	return err == nil && r.gate.list.Member(owner) && (ruled != prefix || slices.Contains(writers, owner))
+	member := err == nil && r.gate.list.Member(owner)
+	for _, prefix := range prefixes {
+		if ruled, writers, _ := r.gate.list.Writers().Rule(prefix); ruled == prefix {
+			return member && slices.Contains(writers, owner)
+		}
+	}
+	return member
 }

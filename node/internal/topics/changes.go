@@ -57,13 +57,13 @@ func (ts *Set) storeTopics(configured, current []string) error {
 
 // Load returns the configured topics with the stored changes. A damaged file is an error, because this node may be the only
 // holder of a topic that it lists.
-func Load(dir string, configured []string, consensusTopic string, log *slog.Logger) ([]string, error) {
+func Load(dir string, configured, required []string, log *slog.Logger) ([]string, error) {
 	var stored Changes
 	found, err := storage.LoadChanges(dir, topicsFile, &stored)
 	if !found {
 		return configured, nil
 	}
-	stored.Left = exceptTopics(stored.Left, configured[0], consensusTopic)
+	stored.Left = exceptTopics(stored.Left, slices.Concat(configured[:1], required)...)
 	topics := stored.applyTo(configured)
 	if err == nil {
 		err = CheckNames(topics)
@@ -131,6 +131,8 @@ func (ts *Set) checkLeave(ctx context.Context, name string, force bool) error {
 			"put another topic first in network.topics, and restart the node")
 	case name == ts.ConsensusTopic:
 		return feature.NewError("topic-in-use", nil, fmt.Sprintf("locks and the log use topic %q", name), "change consensus.topic, and restart the node")
+	case name == ts.CatalogTopic:
+		return feature.NewError("topic-in-use", nil, fmt.Sprintf("services use topic %q", name), "change catalog.topic, and restart the node")
 	case force:
 		return nil
 	}

@@ -48,6 +48,7 @@ type Config struct {
 	Replica        *replica.Replica
 	Dir            string // the data directory, or ""
 	ConsensusTopic string // cannot be left; may be ""
+	CatalogTopic   string // likewise
 	Log            *slog.Logger
 
 	Broadcast broadcastlive.Config // without Topic and TraceFile

@@ -1,0 +1,151 @@
+// This file holds the catalog, an index of all instances and nodes.
+
+package service
+
+import (
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Catalog is one node's view of all services at one moment. It is immutable and safe for concurrent use. Everything that its methods
+// return is shared, and must not be modified.
+type Catalog struct {
+	index    uint64
+	removed  uint64 // the index at which a service last lost its last instance
+	services map[string]*Service
+	owners   map[string]owner // by node ID
+	nodes    []*Node          // sorted by ID
+	named    map[string]*Node // by name and by ID, in lower case
+	self     *Node
+}
+
+type owner struct {
+	node      *Node
+	instances []*Instance
+}
+
+// NewCatalog returns an empty catalog with the given index.
+func NewCatalog(index uint64) *Catalog {
+	return &Catalog{index: index, removed: index, services: map[string]*Service{}, owners: map[string]owner{}}
+}
+
+// Index returns a number that rises with every change. The indexes of different nodes are unrelated.
+func (c *Catalog) Index() uint64 { return c.index }
+
+// Service returns the service called name, in constant time. If no node offers it, the result has no instances.
+func (c *Catalog) Service(name string) *Service {
+	if s := c.services[name]; s != nil {
+		return s
+	}
+	return &Service{Name: name, Index: c.removed}
+}
+
+// Services returns the services that have instances, sorted by name.
+func (c *Catalog) Services() []*Service {
+	return slices.SortedFunc(maps.Values(c.services), func(a, b *Service) int { return strings.Compare(a.Name, b.Name) })
+}
+
+// Nodes returns all members, sorted by ID.
+func (c *Catalog) Nodes() []*Node { return c.nodes }
+
+// Node returns the member with the given ID or name, in any letter case, or nil. Of several with that name it prefers one that is up.
+func (c *Catalog) Node(nameOrID string) *Node { return c.named[strings.ToLower(nameOrID)] }
+
+// Self returns the node whose view this is, or nil if no update has named it.
+func (c *Catalog) Self() *Node { return c.self }
+
+// InstancesOn returns the instances of one node, in the order of its Update.
+func (c *Catalog) InstancesOn(nodeID string) []*Instance { return c.owners[nodeID].instances }
+
+// Update is the whole state of one node. The catalog keeps its pointers, maps and slices.
+type Update struct {
+	ID      string
+	Node    *Node   // with the same ID; nil removes the node and its instances
+	Entries []Entry // with distinct IDs
+}
+
+// With returns the catalog after the updates, which must have distinct IDs. It returns c itself if nothing changes. Services and
+// instances that do not change keep their pointers and indexes.
+func (c *Catalog) With(updates ...Update) *Catalog {
+	next := *c
+	next.index, next.owners = c.index+1, maps.Clone(c.owners)
+	d := difference{added: map[string][]*Instance{}, gone: map[*Instance]bool{}}
+	for _, u := range updates {
+		if next.owners[u.ID] = d.apply(c.owners[u.ID], u, next.index); u.Node == nil {
+			delete(next.owners, u.ID)
+		}
+	}
+	if !d.nodes && len(d.added) == 0 {
+		return c
+	}
+	if d.nodes {
+		next.indexNodes()
+	}
+	next.services = maps.Clone(c.services)
+	for name, added := range d.added {
+		kept := slices.DeleteFunc(slices.Clone(c.Service(name).Instances), func(i *Instance) bool { return d.gone[i] })
+		if len(kept)+len(added) > 0 {
+			next.services[name] = newService(name, append(kept, added...), next.index)
+		} else {
+			delete(next.services, name)
+			next.removed = next.index
+		}
+	}
+	return &next
+}
+
+// difference collects the effects of updates. An instance that changes is both gone and added.
+type difference struct {
+	added map[string][]*Instance // has a key for every service that changes
+	gone  map[*Instance]bool
+	nodes bool // a node changes
+}
+
+// apply returns the owner that follows old.
+func (d *difference) apply(old owner, u Update, index uint64) owner {
+	next := owner{node: old.node}
+	if !old.node.equal(u.Node) {
+		next.node, d.nodes = u.Node, true
+	}
+	if u.Node == nil {
+		u.Entries = nil
+	}
+	unused := make(map[string]*Instance, len(old.instances))
+	for _, i := range old.instances {
+		unused[i.ID] = i
+	}
+	for _, e := range u.Entries {
+		i := unused[e.ID]
+		if i != nil && i.Node == next.node && i.equal(&e) {
+			delete(unused, e.ID)
+		} else {
+			i = newInstance(e, next.node, index)
+			d.added[e.Name] = append(d.added[e.Name], i)
+		}
+		next.instances = append(next.instances, i)
+	}
+	for _, i := range unused {
+		if d.gone[i] = true; d.added[i.Name] == nil {
+			d.added[i.Name] = []*Instance{}
+		}
+	}
+	return next
+}
+
+func (c *Catalog) indexNodes() {
+	c.nodes, c.named, c.self = make([]*Node, 0, len(c.owners)), make(map[string]*Node, 2*len(c.owners)), nil
+	for _, id := range slices.Sorted(maps.Keys(c.owners)) {
+		n := c.owners[id].node
+		if c.nodes = append(c.nodes, n); n.Self {
+			c.self = n
+		}
+		name := strings.ToLower(n.Name)
+		if other := c.named[name]; name != "" && (other == nil || n.Up() && !other.Up()) {
+			c.named[name] = n
+		}
+	}
+	for _, n := range c.nodes { // last, so that no name can hide an ID
+		c.named[strings.ToLower(n.ID)] = n
+	}
+}

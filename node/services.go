@@ -1,0 +1,64 @@
+// This file wires service discovery into the node.
+
+package node
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+
+	"github.com/p2pnode/p2pnode/gossipstate/service"
+	"github.com/p2pnode/p2pnode/gossipstate/service/live"
+	"github.com/p2pnode/p2pnode/node/internal/catalog"
+	"github.com/p2pnode/p2pnode/node/program"
+)
+
+// Services returns the node's service discovery: its own instances, and the catalog of all. Use Reload rather than its method Configure.
+func (n *Node) Services() *live.Services { return n.services }
+
+func (n *Node) makeServices() (err error) {
+	if err := n.cfg.findCheckCommands(); err != nil {
+		return err
+	}
+	first := catalog.FirstSync{Replica: n.replica, Topic: n.cfg.Catalog.Topic, HasSeeds: func() bool { return n.bootstrap.State().Wanted > 0 }}
+	if n.cfg.Network.MDNS && n.firstSyncTimeout() == 0 { // otherwise the replica has waited
+		first.Discovery = linkSync
+	}
+	n.services, err = live.New(n.replica, live.Config{
+		Topic: n.cfg.Catalog.Topic, Configured: n.cfg.Services, RunCommand: catalog.CommandRunner(n.cfg.DataDir, n.log),
+		AwaitSync: first.Await, Logger: n.log,
+	})
+	return err
+}
+
+func (v *validator) services(c *Config) {
+	v.require(c.Catalog.Topic == "" || slices.Contains(c.Network.Topics, c.Catalog.Topic), "catalog.topic", strconv.Quote(c.Catalog.Topic),
+		"must be one of network.topics")
+	v.require(len(c.Services) <= service.MaxInstances, "service", fmt.Sprintf("%d tables", len(c.Services)), live.ErrTooMany.Error())
+	taken := map[string]bool{}
+	for i, d := range c.Services {
+		table, id := fmt.Sprintf("service[%d].", i+1), cmp.Or(d.ID, d.Name)
+		if e, invalid := errors.AsType[*service.FieldError](d.Validate()); invalid {
+			v.require(false, table+e.Field, e.Value, e.Want)
+		}
+		v.require(!taken[id], table+"id", strconv.Quote(id), "an earlier instance has this id, which defaults to the name: set another id")
+		v.require(len(d.CheckCommand) == 0 || program.Valid(d.CheckCommand), table+"check_command", fmt.Sprintf("%q", d.CheckCommand),
+			`must list a program and its arguments, such as ["pg_isready", "-q"]`)
+		taken[id] = id != ""
+	}
+}
+
+// findCheckCommands returns an error unless the commands of all checks can be executed.
+func (c *Config) findCheckCommands() error {
+	for i, d := range c.Services {
+		if len(d.CheckCommand) == 0 {
+			continue
+		}
+		if err := program.Find(d.CheckCommand[0], c.DataDir); err != nil {
+			return NewError(CodeBadConfig, err, fmt.Sprintf("service[%d].check_command: %v", i+1, err), commandHint)
+		}
+	}
+	return nil
+}
