@@ -208,7 +208,9 @@ func parseNode(l *tomlNode, s setting) (any, error) {
 	case l.kind == unstable.Table, l.kind == unstable.Array && kind != reflect.Slice && kind != reflect.Map,
 		l.kind != unstable.String && s.typ == durationType, l.kind == unstable.Bool && kind != reflect.Bool:
 		return nil, wrongKind
-	case strings.HasSuffix(s.key, ".command"): // arguments are never split
+	case strings.HasSuffix(s.key, "].tags"): // those of a service are any text
+		return texts, nil
+	case strings.HasSuffix(s.key, "command"): // arguments are never split
 		if l.scalar() && strings.ContainsFunc(l.text, unicode.IsSpace) {
 			return nil, fmt.Errorf("%w, because no shell splits it into arguments", wrongKind)
 		}

@@ -218,8 +218,11 @@ func publicSettings(cfg node.Config) map[string]string {
 	add := func(prefix string, table reflect.Value, settings []setting) {
 		for _, s := range settings {
 			v := valueOf(table, s.key)
-			if s.key == "command" {
+			switch {
+			case strings.HasSuffix(s.key, "command"):
 				v = v.Slice(0, min(1, v.Len()))
+			case s.key == "check_http", prefix != "" && (s.key == "tags" || s.key == "meta"): // those of a service can hold credentials
+				continue
 			}
 			all[prefix+s.key] = s.shown(v)
 		}

@@ -24,11 +24,11 @@ func (a *app) status(s string) string {
 		return s
 	}
 	switch word, _, _ := strings.Cut(s, " "); word {
-	case "alive", "done", "up", "ok":
+	case "alive", "done", "up", "ok", "healthy":
 		return text.FgGreen.Sprint(s)
-	case "suspect", "running", "silent", "warn":
+	case "suspect", "running", "silent", "warn", "pending", "maintenance":
 		return text.FgYellow.Sprint(s)
-	case "dead", "failed", "killed", "FAIL":
+	case "dead", "failed", "killed", "FAIL", "failing":
 		return text.FgRed.Sprint(s)
 	default:
 		return text.Faint.Sprint(s)

@@ -111,6 +111,9 @@ func configurationPage(t *testing.T, p *page) {
 	p.block("### work.program")
 	p.block("Default: none. Each table `[[work.program]]` allows exec jobs to run one program; [Programs as jobs](work.md#configuration) lists\n" +
 		"its keys. No flag or environment variable sets them.")
+	p.block("### service")
+	p.block("Default: none. Each table `[[service]]` offers one instance of a service; [Services](services.md#registering) lists its keys.\n" +
+		"No flag or environment variable sets them.")
 	p.block("### handler")
 	p.block("Default: none. Each table `[[handler]]` runs a program on events, queries or changes; [Handlers](handlers.md#configuration) lists its\n" +
 		"keys. No flag or environment variable sets them.")

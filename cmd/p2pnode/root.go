@@ -27,6 +27,7 @@ State     state set|get|del|ls|watch|history|revert|info|digest|apply|export|imp
 Tokens    token create|ls|revoke
 Backup    backup  restore
 Events    broadcast send|watch|consumer
+Services  service register|deregister|ls|watch|maintenance
 Rings     ring ls|join|get|status|watch|ready|leave
 Consensus consensus status|add|remove|reset|recover
 Locks     lock run|ls|check|break  leader
@@ -84,7 +85,7 @@ func (a *app) rootCommand() *cobra.Command {
 	addGroup(root, groupNetwork, a.uiCommand(), a.peersCommand(), withLs(a.membersCommand()), a.pingCommand(), a.rttCommand(), a.queryCommand(), a.netcheckCommand(), a.accessCommand(), a.apiTokenCommand())
 	addGroup(root, groupData, a.stateCommand(), a.workCommand(), a.aggCommand())
 	addGroup(root, groupData, a.broadcastCommand())
-	addGroup(root, groupData, a.ringCommand())
+	addGroup(root, groupData, a.serviceCommand(), a.ringCommand())
 	addGroup(root, groupData, a.consensusCommand(), a.lockCommand(), a.leaderCommand())
 	addGroup(root, groupData, a.backupCommand(), a.restoreCommand())
 	addGroup(root, groupTestnet, a.testnetCommand(), a.simCommand())

@@ -339,6 +339,8 @@ func TestOpenAPIDescribesEveryPath(t *testing.T) {
 		"/v1/rings": {"get"}, "/v1/rings/{name}": {"get"}, "/v1/rings/{name}/keys/{key}": {"get"}, "/v1/rings/{name}/self": {"put", "delete"},
 		"/v1/rings/{name}/ready": {"post"}, "/v1/watch/rings/{name}": {"get"},
 		"/v1/aggregates": {"get"}, "/v1/aggregates/{name}": {"get", "put", "delete"}, "/v1/watch/aggregates/{name}": {"get"},
+		"/v1/services": {"get"}, "/v1/services/{name}": {"get"}, "/v1/watch/services": {"get"},
+		"/v1/node/services/{id}": {"put", "delete"}, "/v1/node/services/{id}/maintenance": {"put"}, "/v1/node/maintenance": {"put"},
 		"/v1/sessions": {"post"}, "/v1/sessions/{id}": {"delete"}, "/v1/sessions/{id}/renew": {"post"}, "/v1/watch/locks": {"get"},
 		"/v1/locks": {"get"}, "/v1/locks/{name}": {"get", "put", "delete"}, "/v1/locks/{name}/break": {"post"},
 		"/v1/consensus": {"get"}, "/v1/consensus/voters/{peer}": {"put", "delete"}, "/v1/consensus/reset": {"post"}, "/v1/consensus/recover": {"post"},

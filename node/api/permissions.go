@@ -68,6 +68,7 @@ var permissions = byRoute(map[permission][]string{
 		"GET /v1/jobs", "GET /v1/jobs/{id}", "GET /v1/jobs/{id}/events", "GET /v1/workers",
 		"GET /v1/consensus", "GET /v1/locks", "GET /v1/locks/{name}", "GET /v1/watch/locks",
 		"GET /v1/rings", "GET /v1/rings/{name}", "GET /v1/rings/{name}/keys/{key...}", "GET /v1/watch/rings/{name}",
+		"GET /v1/services", "GET /v1/services/{name}", "GET /v1/watch/services",
 	},
 	{scopeWrite, allKeys}: {
 		"PATCH /v1/node/tags", "POST /v1/netcheck", "POST /v1/peers/{id}/ping", "POST /v1/queries/{name}",
@@ -77,6 +78,7 @@ var permissions = byRoute(map[permission][]string{
 		"POST /v1/sessions", "POST /v1/sessions/{id}/renew", "DELETE /v1/sessions/{id}",
 		"PUT /v1/locks/{name}", "DELETE /v1/locks/{name}",
 		"PUT /v1/rings/{name}/self", "DELETE /v1/rings/{name}/self", "POST /v1/rings/{name}/ready",
+		"PUT /v1/node/services/{id}", "DELETE /v1/node/services/{id}", "PUT /v1/node/services/{id}/maintenance", "PUT /v1/node/maintenance",
 	},
 	{scopeAdmin, allKeys}: {
 		"POST /v1/stop", "POST /v1/reload", "PATCH /v1/node/log-levels", "POST /v1/import", "POST /v1/restore",

@@ -36,6 +36,8 @@ func (s *Server) register(api huma.API) {
 	s.registerAccess(api)
 	s.registerState(api)
 	s.registerAggregates(api)
+	s.registerCatalog(api)
+	s.registerServices(api)
 	s.registerExport(api)
 	s.registerBackup(api)
 	s.registerRings(api)

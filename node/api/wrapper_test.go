@@ -66,6 +66,7 @@ func TestWrappedNodeGetsEveryRoute(t *testing.T) {
 		{"PUT", "/v1/state/x", "value"},
 		{"PUT", "/v1/rings/x/self", "{}"},
 		{"PUT", "/v1/aggregates/x", `{"value":1}`},
+		{"PUT", "/v1/node/services/x", `{"port":1}`},
 		{"POST", "/v1/broadcast/x", "payload"},
 		{"DELETE", "/v1/state?prefix=other/", ""},
 		{"POST", "/v1/import?adopt=true", direct("GET", "/v1/export", "").body},

@@ -48,6 +48,9 @@ func (r *reader) run(ctx context.Context) error {
 	if err := r.s.cfg.AwaitSync(ctx); err != nil {
 		return err
 	}
+	if err := r.s.registry.resume(ctx); err != nil {
+		return err
+	}
 	return runAll(ctx, r.watchKeys, r.watchMembers, r.watchTopics, r.build)
 }
 

@@ -28,6 +28,7 @@ type registry struct {
 
 	// These belong to the goroutine of run.
 	configured map[string]service.Definition // by ID
+	synced     bool                          // see resume
 	own        records
 	checks     map[string]*check // by ID
 	checking   sync.WaitGroup
@@ -79,6 +80,16 @@ func (r *registry) run(ctx context.Context) error {
 	}
 }
 
+// resume lets the registry write without a request. Before the first sync, its records may come from an old disk, and such a write would
+// override the later changes that peers hold.
+func (r *registry) resume(ctx context.Context) error {
+	return r.do(ctx, func(ctx context.Context, r *registry) error {
+		r.synced = true
+		_ = r.reconcile(ctx)
+		return nil
+	})
+}
+
 // watchOwnKeys wakes the registry after each change of this node's keys, which includes their recovery from peers.
 func (r *registry) watchOwnKeys(ctx context.Context) error {
 	for e, err := range r.s.topic.Changes(ctx, service.Prefix) {
@@ -95,9 +106,14 @@ func (r *registry) watchOwnKeys(ctx context.Context) error {
 // reconcile starts and stops checks, and writes the records that are out of date. It records a failure and schedules a retry.
 func (r *registry) reconcile(ctx context.Context) error {
 	g, err := r.s.replica.Generation(ctx)
-	if err = cmp.Or(err, r.read(ctx)); err == nil {
+	if err = cmp.Or(err, r.read(ctx)); err == nil && r.synced {
 		err = r.updateRecords(ctx, g)
 		err = cmp.Or(r.applyConfigured(ctx), err) // a write of its own, so that a full quota does not hold back results
+	}
+	for id := range r.checks {
+		if r.own.byID[id] == nil {
+			r.stopCheck(id)
+		}
 	}
 	if err != nil && r.retry == nil && ctx.Err() == nil {
 		r.s.cfg.Logger.Warn("cannot publish this node's services; will retry", "error", err)
@@ -111,11 +127,6 @@ func (r *registry) reconcile(ctx context.Context) error {
 
 // updateRecords runs the checks of the existing records and writes their results, for generation g.
 func (r *registry) updateRecords(ctx context.Context, g gossipstate.Generation) error {
-	for id := range r.checks {
-		if r.own.byID[id] == nil {
-			r.stopCheck(id)
-		}
-	}
 	var mutations []gossipstate.Mutation
 	for _, held := range r.own.sorted {
 		record := held.Record

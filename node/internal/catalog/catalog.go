@@ -63,6 +63,6 @@ func CommandRunner(dir string, log *slog.Logger) func(context.Context, service.D
 			return nil
 		}
 		log.Debug("the command of a check failed", "instance", d.ID, "error", err, "output", output)
-		return fmt.Errorf("command: %w", err)
+		return fmt.Errorf("the command %w", err)
 	}
 }

@@ -77,6 +77,9 @@ func (f *fleet) exercise(m *machine) {
 		requests.Go(func() { f.changeKey(m, topic) })
 		requests.Go(func() { f.sendEvent(m, topic) })
 	}
+	if !m.old {
+		f.useServices(m)
+	}
 	requests.Wait()
 }
 

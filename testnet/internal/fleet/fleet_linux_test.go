@@ -79,6 +79,7 @@ func seeds(t *testing.T) (seeds []uint64) {
 type fleet struct {
 	t           *testing.T
 	dir         string
+	backend     string // the URL of the server that checks ask
 	journal     *os.File
 	rng         *rand.Rand // for the operator only, so that the timing of the clients does not change its choices
 	authority   *machine
@@ -98,6 +99,7 @@ func newFleet(t *testing.T, seed uint64) *fleet {
 	f := &fleet{t: t, dir: dir, rng: rand.New(rand.NewPCG(seed, 0)), stopClients: func() {}}
 	f.journal, err = os.Create(filepath.Join(dir, "journal.txt"))
 	require.NoError(t, err)
+	f.startBackend()
 	t.Cleanup(f.close)
 	return f
 }
@@ -193,7 +195,7 @@ func (f *fleet) saveEvidence() error {
 	history, err := json.MarshalIndent(f.history, "", " ")
 	errs := []error{err, os.WriteFile(filepath.Join(f.dir, "history.json"), history, 0o600)}
 	for _, m := range f.matching(isRunning) {
-		commands := []string{"status", "health", "members", "peers ls", "consensus status", "access ls", "work ls"}
+		commands := []string{"status", "health", "members", "peers ls", "consensus status", "access ls", "work ls", "service ls"}
 		for _, topic := range m.topics {
 			commands = append(commands, "state ls --tombstones --topic "+topic)
 		}

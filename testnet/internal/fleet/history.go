@@ -22,6 +22,7 @@ type History struct {
 	Log         []string // the payloads of the total-order log, as last read
 	Leases      []Lease
 	Ring        []string // the nodes that have joined the ring
+	Instances   []*Instance
 	Jobs        []*Job
 	JobRuns     []JobRun
 	DeathRuns   []DeathRun

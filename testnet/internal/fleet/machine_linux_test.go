@@ -154,6 +154,9 @@ func (f *fleet) configure(m *machine) {
 			delete(network, "authorities")
 		}
 	}
+	if !m.old {
+		config["service"] = []table{f.configuredService(m)}
+	}
 	if m.handlers {
 		config["handler"] = []table{
 			{"name": "events", "on": "broadcast:*", "command": shell(eventProgram)},

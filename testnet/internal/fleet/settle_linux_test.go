@@ -29,6 +29,7 @@ func (f *fleet) settle() {
 	f.awaitConvergence()
 	f.awaitAll("the keys", func(ctx context.Context, m *machine) error { return f.checkKeys(ctx, m, began) })
 	f.awaitAll("the ring", f.checkRing)
+	f.awaitAll("the services", f.checkCatalog)
 	f.awaitAll("the events", f.checkEvents)
 	f.awaitAll("good health", checkHealth)
 	f.must(errors.Join(f.history.CheckLeases(), f.history.CheckDeaths(), f.history.CheckJobRuns()))

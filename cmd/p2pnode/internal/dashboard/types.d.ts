@@ -29,6 +29,9 @@ interface Job {
   team?: { id: string, state: string, rate: number, leased: string, accepted: string, rejected: string }[]
 }
 interface Ring { name: string, partitions: number, members: { id: string, state: string, health: string, zone: string, partitions: number }[] }
+interface ServiceInstance {
+  name: string, id: string, node: string, address: string, port: number, tags: string[], status: string, output?: string, reason?: string
+}
 interface Aggregate { name: string, count: number, estimated: boolean, sum: number | null, mean: number | null, min: number | null, max: number | null }
 interface Consensus { state: string, term: string, leader: string, voters: { id: string, role: string, status: string }[] }
 interface NamedLock { name: string, held: boolean, holder?: string, token?: string, waiters: number }
@@ -42,6 +45,7 @@ interface AccessList { open: boolean, held: boolean, role: string, rules: Access
 interface View {
   at: number, ready: boolean, status: Status, members: Member[], peers: Peer[], jobs?: Job[], rings?: Ring[], aggregates?: Aggregate[],
   consensus?: Consensus, locks?: NamedLock[], netcheck?: Netcheck, digest: object, topics?: Topic[], access?: AccessList
+  services?: { items: ServiceInstance[], total: number, healthy: number }
 }
 
 interface Entry {

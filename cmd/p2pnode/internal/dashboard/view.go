@@ -12,7 +12,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-const maxRings = 8 // the page shows no more; a guess
+const maxRings, maxInstances = 8, 500 // the page shows no more; guesses
 
 // view is what one node knows. The parts after Peers are empty if the node does not use the feature.
 type view struct {
@@ -22,15 +22,16 @@ type view struct {
 	Members []api.Member `json:"members"`
 	Peers   []api.Peer   `json:"peers"`
 
-	Digest     api.Digest           `json:"digest"` // when it changes, the page reads its keys again
-	Topics     []api.TopicInfo      `json:"topics,omitempty"`
-	Access     *api.AccessList      `json:"access,omitempty"`
-	Jobs       []job                `json:"jobs,omitempty"`
-	Rings      []api.RingStatus     `json:"rings,omitempty"`
-	Aggregates []api.Aggregate      `json:"aggregates,omitempty"`
-	Consensus  *api.ConsensusStatus `json:"consensus,omitempty"`
-	Locks      []api.Lock           `json:"locks,omitempty"`
-	Netcheck   *node.Netcheck       `json:"netcheck,omitempty"`
+	Digest     api.Digest            `json:"digest"` // when it changes, the page reads its keys again
+	Topics     []api.TopicInfo       `json:"topics,omitempty"`
+	Access     *api.AccessList       `json:"access,omitempty"`
+	Jobs       []job                 `json:"jobs,omitempty"`
+	Rings      []api.RingStatus      `json:"rings,omitempty"`
+	Services   *api.ServiceInstances `json:"services,omitempty"`
+	Aggregates []api.Aggregate       `json:"aggregates,omitempty"`
+	Consensus  *api.ConsensusStatus  `json:"consensus,omitempty"`
+	Locks      []api.Lock            `json:"locks,omitempty"`
+	Netcheck   *node.Netcheck        `json:"netcheck,omitempty"`
 }
 
 // pollView sends the event view or unreachable on every poll.
@@ -69,6 +70,9 @@ func readView(ctx context.Context, c *api.Client) (v view, err error) {
 		v.Access = &list
 	}
 	v.Jobs, v.Rings = readJobs(ctx, c), readRings(ctx, c)
+	if v.Ready {
+		v.Services = readServices(ctx, c)
+	}
 	v.Aggregates, _ = c.Aggregates(ctx)
 	v.Aggregates = slices.DeleteFunc(v.Aggregates, func(a api.Aggregate) bool { return a.Name == aggregate.Members }) // built in
 	if group, err := c.Consensus(ctx); err == nil && len(group.Voters) > 0 {
@@ -80,6 +84,16 @@ func readView(ctx context.Context, c *api.Client) (v view, err error) {
 	}
 	v.At = millis(time.Now())
 	return v, ctx.Err()
+}
+
+// readServices returns nil if there are no instances. A node that has not synced delays its answer, which must not fail the poll.
+func readServices(ctx context.Context, c *api.Client) *api.ServiceInstances {
+	ctx, cancel := context.WithTimeout(ctx, pollTimeout/3)
+	defer cancel()
+	if list, _ := c.Services(ctx, api.ServiceFilter{Limit: maxInstances}); list.Total > 0 {
+		return &list
+	}
+	return nil
 }
 
 func readRings(ctx context.Context, c *api.Client) (rings []api.RingStatus) {

@@ -194,6 +194,14 @@ describe('the dashboard', { skip }, () => {
     await shows(page, '#jobs li', /genesis.*found\s*2083236893/s)
   })
 
+  test('shows the instances of services, with tags and reasons as text', async () => {
+    await lab.cli('--node n2 service register web --port 8080 --tag <b>v2</b>')
+    await shows(page, '#services tr', /web\s*n2.*healthy\s*127.0.0.1:8080\s*<b>v2<\/b>/s)
+    await lab.cli('--node n2 service maintenance web on --reason <i>deploy</i>')
+    await shows(page, '#services tr', /maintenance.*<i>deploy<\/i>/s)
+    await shows(page, '#services', '1 instance, 0 healthy')
+  })
+
   test('maps the cells of a running job, and cancels it', async () => {
     await lab.cli(`--node n2 work submit --name endless --payload ${HEADER} --range 0:4294967296 --stop all`)
     await page.locator('#jobs .cells [title*=" by n"]').first().waitFor({ state: 'attached' })

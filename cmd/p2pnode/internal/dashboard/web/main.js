@@ -13,6 +13,7 @@ import { Aggregates, Locks, Rings } from './layers.js'
 import { MemberDetails, Members } from './members.js'
 import { Reachability } from './reachability.js'
 import { select, signIn } from './server.js'
+import { Services } from './services.js'
 import { Simulator } from './simulator.js'
 import { agreeing, currentTopic, state, subscribe, update } from './store.js'
 import { Timeline } from './timeline.js'
@@ -76,6 +77,7 @@ function Page() {
       <${Notices} />
       <${Members} />
       <div class="row"><${Graph} /><${Timeline} /></div>
+      <${Services} />
       <${KeyList} />
       <div class="row"><${Topics} /><${Access} /></div>
       <${Jobs} />

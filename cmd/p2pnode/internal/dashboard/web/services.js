@@ -1,0 +1,28 @@
+// The instances of all services. The panel appears while there are any.
+
+import { count, naturally } from './format.js'
+import { nameOf, state } from './store.js'
+import { Badge, html, Panel, Table } from './widgets.js'
+
+/** @param {ServiceInstance} instance */
+const endpoint = ({ address, port }) => `${address.includes(':') ? `[${address}]` : address || '–'}:${port}`
+
+/** @param {ServiceInstance} instance */
+const detail = ({ status, output, reason }) => status === 'failing' ? output : status === 'maintenance' ? reason : ''
+
+export function Services() {
+  const list = state.view?.services
+  if (!list) return null
+  const rows = list.items.toSorted((a, b) => naturally(a.name, b.name) || naturally(nameOf(a.node), nameOf(b.node)))
+  const cut = rows.length < list.total ? `; the first ${rows.length} are shown` : ''
+  return html`<${Panel} id="services" title="Services" note=${`${count(list.total, 'instance')}, ${list.healthy} healthy${cut}`}>
+    <${Table} label="Services" head=${['Service', 'Node', 'Status', 'Address*', 'Tags*', 'Detail*']}>${rows.map((i) => html`<tr key=${`${i.node} ${i.id}`}>
+      <th scope="row" class="clip">${i.name} ${i.id !== i.name && html`<span class="dim">${i.id}</span>`}</th>
+      <td class="clip">${nameOf(i.node)}</td>
+      <td><${Badge} status=${i.status} /></td>
+      <td class="clip wide" title=${endpoint(i)}>${endpoint(i)}</td>
+      <td class="clip wide" title=${i.tags.join('\n')}>${i.tags.join(', ')}</td>
+      <td class="clip wide" title=${detail(i)}>${detail(i)}</td>
+    </tr>`)}<//>
+  <//>`
+}

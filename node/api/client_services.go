@@ -1,0 +1,128 @@
+package api
+
+// This file holds the types and the client methods of services.
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"iter"
+	"net/http"
+	"net/url"
+	"strconv"
+)
+
+// EventServices is the name of the events of GET /v1/watch/services.
+const EventServices = "services"
+
+// ServiceInstance is one instance of a service. Its texts come from its node, so escape them for a terminal or a page.
+type ServiceInstance struct {
+	Name       string            `json:"name"`
+	ID         string            `json:"id" doc:"unique among the instances of its node"`
+	Node       string            `json:"node" doc:"peer id"`
+	NodeName   string            `json:"node_name"`
+	Address    string            `json:"address" doc:"the registered IP address or host name, or else the node's IP address; empty if none is known"`
+	Port       int               `json:"port"`
+	Tags       []string          `json:"tags"`
+	Meta       map[string]string `json:"meta,omitempty"`
+	Healthy    bool              `json:"healthy"`
+	Status     string            `json:"status" enum:"healthy,pending,failing,maintenance,dead,left" doc:"dead and left describe the node"`
+	Check      string            `json:"check,omitempty" doc:"http, tcp or command"`
+	Output     string            `json:"output,omitempty" doc:"why the check began to fail"`
+	Reason     string            `json:"reason,omitempty" doc:"for the maintenance"`
+	Configured bool              `json:"configured" doc:"it comes from its node's configuration"`
+}
+
+// ServiceInstances is the part of the catalog that a request selects.
+type ServiceInstances struct {
+	Items   []ServiceInstance `json:"items" doc:"sorted by name, node and id"`
+	Total   int               `json:"total" doc:"selected instances, including those beyond the limit"`
+	Healthy int               `json:"healthy" doc:"how many of them are healthy"`
+}
+
+// ServiceRegistration is the body of PUT /v1/node/services/{id}.
+type ServiceRegistration struct {
+	Name      string            `json:"name,omitempty" doc:"default: the id"`
+	Port      int               `json:"port"`
+	Address   string            `json:"address,omitempty" doc:"an IP address or host name; default: the node's address"`
+	Tags      []string          `json:"tags,omitempty"`
+	Meta      map[string]string `json:"meta,omitempty"`
+	CheckHTTP string            `json:"check_http,omitempty" doc:"a URL that must answer with a status from 200 to 299; all members can read it"`
+	CheckTCP  string            `json:"check_tcp,omitempty" doc:"a HOST:PORT that must accept a connection"`
+	Interval  string            `json:"interval,omitempty" doc:"time between two checks; default 10s"`
+	Timeout   string            `json:"timeout,omitempty" doc:"how long one check may take; default 5s"`
+}
+
+// ServiceMaintenance is the position of a maintenance switch.
+type ServiceMaintenance struct {
+	Enabled bool   `json:"enabled"`
+	Reason  string `json:"reason,omitempty" doc:"at most 256 bytes"`
+}
+
+// ServiceFilter selects instances. The zero value selects all.
+type ServiceFilter struct {
+	Name    string
+	Tags    []string // only instances with all of these, in any letter case
+	Healthy bool     // only healthy ones
+	Limit   int      // at most this many; 0 for all
+}
+
+func (f ServiceFilter) params() url.Values {
+	return url.Values{"tag": f.Tags, "healthy": {strconv.FormatBool(f.Healthy)}, "limit": {strconv.Itoa(f.Limit)}}
+}
+
+// Services returns the selected instances. The error is an *Error with the code not-found if no node offers f.Name, and with not-ready
+// if the node has not synced yet.
+func (c *Client) Services(ctx context.Context, f ServiceFilter) (ServiceInstances, error) {
+	path := "/v1/services"
+	if f.Name != "" {
+		path += "/" + url.PathEscape(f.Name)
+	}
+	return get[ServiceInstances](ctx, c, path, f.params())
+}
+
+// WatchServices yields the selected instances, which may be none, and all of them again after each change, at most ten times a second.
+// An error ends the sequence. The end of ctx yields no error.
+func (c *Client) WatchServices(ctx context.Context, f ServiceFilter) iter.Seq2[ServiceInstances, error] {
+	query := f.params()
+	query.Set("name", f.Name)
+	return watchNamed[ServiceInstances](ctx, c, "/v1/watch/services", query, EventServices)
+}
+
+func ownServicePath(id string) string { return "/v1/node/services/" + url.PathEscape(id) }
+
+// RegisterService makes the node offer an instance, or replaces the one with that ID.
+func (c *Client) RegisterService(ctx context.Context, id string, r ServiceRegistration) (ServiceInstance, error) {
+	return putJSON[ServiceInstance](ctx, c, ownServicePath(id), r)
+}
+
+// DeregisterService removes an instance of the node and returns it. If there is none, the error is an *Error with the code not-found.
+func (c *Client) DeregisterService(ctx context.Context, id string) (ServiceInstance, error) {
+	req, err := c.request(ctx, http.MethodDelete, ownServicePath(id), nil, nil)
+	if err != nil {
+		return ServiceInstance{}, err
+	}
+	return do[ServiceInstance](c, req)
+}
+
+// SetMaintenance sets the maintenance switch of one instance of the node, or for the ID "" that of the whole node.
+func (c *Client) SetMaintenance(ctx context.Context, id string, m ServiceMaintenance) (ServiceMaintenance, error) {
+	path := "/v1/node"
+	if id != "" {
+		path = ownServicePath(id)
+	}
+	return putJSON[ServiceMaintenance](ctx, c, path+"/maintenance", m)
+}
+
+func putJSON[T any](ctx context.Context, c *Client, path string, v any) (none T, _ error) {
+	body, err := json.Marshal(v)
+	if err != nil {
+		return none, fmt.Errorf("encode the request: %w", err)
+	}
+	req, err := c.request(ctx, http.MethodPut, path, nil, body)
+	if err != nil {
+		return none, err
+	}
+	req.Header.Set("Content-Type", "application/json")
+	return do[T](c, req)
+}

@@ -1,0 +1,142 @@
+package api
+
+// This file holds the routes that change this node's instances of services.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"github.com/danielgtaylor/huma/v2"
+
+	"github.com/p2pnode/p2pnode/gossipstate/service"
+	"github.com/p2pnode/p2pnode/gossipstate/service/live"
+	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/input"
+)
+
+const maxServiceBody = 64 << 10
+
+func (s *Server) registerServices(api huma.API) {
+	const path = "/v1/node/services/{id}"
+	put := func(path, id, summary string) huma.Operation {
+		op := operation(api, http.MethodPut, path, id, summary)
+		op.MaxBodyBytes = maxServiceBody
+		return op
+	}
+	huma.Register(api, put(path, "service-register", "Offer an instance of a service, or replace it"), s.putInstance)
+	huma.Register(api, operation(api, http.MethodDelete, path, "service-deregister", "Remove an instance of this node"), s.deleteInstance)
+	huma.Register(api, put(path+"/maintenance", "service-maintenance", "Begin or end the maintenance of an instance"), s.setMaintenance)
+	huma.Register(api, put("/v1/node/maintenance", "node-maintenance", "Begin or end the maintenance of all instances of this node"),
+		func(ctx context.Context, in *struct{ Body ServiceMaintenance }) (*output[ServiceMaintenance], error) {
+			return s.setMaintenance(ctx, &maintenanceInput{Body: in.Body})
+		})
+}
+
+type putInstanceInput struct {
+	ID   string `path:"id"`
+	Body ServiceRegistration
+}
+
+func (in *putInstanceInput) definition() (_ service.Definition, err error) {
+	duration := func(field, text string) time.Duration {
+		d, bad := input.Duration(cmp.Or(text, "0s"))
+		if bad != nil {
+			err = invalid("body."+field, text, "is not a duration, such as 10s")
+		}
+		return d
+	}
+	b := in.Body
+	d := service.Definition{
+		Name: cmp.Or(b.Name, in.ID), ID: in.ID, Port: b.Port, Address: b.Address, Tags: b.Tags, Meta: b.Meta,
+		CheckHTTP: b.CheckHTTP, CheckTCP: b.CheckTCP, Interval: duration("interval", b.Interval), Timeout: duration("timeout", b.Timeout),
+	}
+	return d, err
+}
+
+func (s *Server) putInstance(ctx context.Context, in *putInstanceInput) (*output[ServiceInstance], error) {
+	n, err := s.fullNode()
+	if err != nil {
+		return nil, err
+	}
+	d, err := in.definition()
+	if err != nil {
+		return nil, err
+	}
+	err = n.Services().Register(ctx, d)
+	if errors.Is(err, live.ErrNotAllowed) {
+		return nil, problem(node.CodeNotAllowed, err.Error()+" "+d.Name,
+			fmt.Sprintf("ask an authority to run: p2pnode access grant %s --write '%s%s'", n.Info().ID, service.Prefix, d.Name))
+	} else if err != nil {
+		return nil, s.failService(err, in.ID)
+	}
+	return s.ownInstance(ctx, n, in.ID)
+}
+
+func (s *Server) ownInstance(ctx context.Context, n *node.Node, id string) (*output[ServiceInstance], error) {
+	e, err := n.Services().Own(ctx, id)
+	if err != nil {
+		return nil, s.failService(err, id)
+	}
+	self := &service.Node{ID: text(n.Info().ID), Name: n.Info().Name, Status: "alive"}
+	if c, err := n.Services().Catalog(); err == nil {
+		self = cmp.Or(c.Self(), self)
+	}
+	return &output[ServiceInstance]{serviceInstanceOf(&service.Instance{Entry: e, Node: self, IPs: self.Addrs})}, nil
+}
+
+type deleteInstanceInput struct {
+	ID string `path:"id"`
+}
+
+func (s *Server) deleteInstance(ctx context.Context, in *deleteInstanceInput) (*output[ServiceInstance], error) {
+	n, err := s.fullNode()
+	if err != nil {
+		return nil, err
+	}
+	removed, err := s.ownInstance(ctx, n, in.ID)
+	if err != nil {
+		return nil, err
+	}
+	if err := n.Services().Deregister(ctx, in.ID); err != nil {
+		return nil, s.failService(err, in.ID)
+	}
+	return removed, nil
+}
+
+type maintenanceInput struct {
+	ID   string `path:"id"`
+	Body ServiceMaintenance
+}
+
+func (s *Server) setMaintenance(ctx context.Context, in *maintenanceInput) (*output[ServiceMaintenance], error) {
+	n, err := s.fullNode()
+	if err != nil {
+		return nil, err
+	}
+	if err := n.Services().SetMaintenance(ctx, in.ID, in.Body.Enabled, in.Body.Reason); err != nil {
+		return nil, s.failService(err, in.ID)
+	}
+	return &output[ServiceMaintenance]{in.Body}, nil
+}
+
+func (s *Server) failService(err error, id string) *Error {
+	switch {
+	case errors.As(err, new(*service.FieldError)):
+		return problem(node.CodeValidation, err.Error(), "")
+	case errors.Is(err, live.ErrNotSynced):
+		return problem(node.CodeNotReady, err.Error(), "ask another node, or start this node's peers; 'p2pnode health' shows whether they can be reached")
+	case errors.Is(err, live.ErrNotRegistered):
+		return problem(node.CodeNotFound, fmt.Sprintf("this node has no instance %q", clip(id)),
+			"only its own node can change an instance; 'p2pnode service ls' shows the nodes and IDs")
+	case errors.Is(err, live.ErrConfigured):
+		return problem(node.CodeServiceConfigured, fmt.Sprintf("the instance %q is defined in this node's configuration", id),
+			"change its table [[service]] in config.toml, and run 'p2pnode reload'")
+	case errors.Is(err, live.ErrTooMany):
+		return problem(node.CodeQuotaExceeded, err.Error(), "deregister instances that are no longer needed")
+	}
+	return s.fail(err, "")
+}
