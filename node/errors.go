@@ -120,6 +120,13 @@ const (
 	CodeJobCanceled          = "job-canceled"
 	CodeJobFailed            = "job-failed"
 	CodeNothingFound         = "nothing-found"
+	CodeAlreadyMining        = "already-mining"
+	CodeBitcoinAddress       = "bitcoin-address"
+	CodeBitcoinAuth          = "bitcoin-auth"
+	CodeBitcoinRejected      = "bitcoin-rejected"
+	CodeBitcoinSyncing       = "bitcoin-syncing"
+	CodeBitcoinUnreachable   = "bitcoin-unreachable"
+	CodeBitcoinUnsupported   = "bitcoin-unsupported"
 	CodeUnknownHost          = "unknown-host"
 	CodeForeignOrigin        = "foreign-origin"
 	CodeMethodNotAllowed     = "method-not-allowed"
@@ -168,6 +175,7 @@ type Explanation struct {
 
 // explanations holds every error code, sorted by Code. A test checks the order.
 var explanations = [...]Explanation{
+	{CodeAlreadyMining, ExitConflict, 409, "a node serves one 'p2pnode work mine' on each topic: stop the other one, or use another node"},
 	{CodeAmbiguousPeer, ExitUsage, 400, "more than one peer matches that name or id suffix: give more of the id"},
 	{CodeAPINotRunning, ExitUnreachable, 0, "no node is listening on the API socket: start one with 'p2pnode run', or select another with --home, --node or --api"},
 	{CodeBackupIncomplete, ExitCheck, 0, "a topic or the log could not be read for the backup: the output names each missing part and its fix"},
@@ -184,6 +192,12 @@ var explanations = [...]Explanation{
 	{CodeBadRange, ExitUsage, 400, "a range must be START:END in decimal, with START less than END; END is exclusive"},
 	{CodeBadTarget, ExitUsage, 400, "a target must be 64 hex digits and greater than zero; the default comes from the header's bits field"},
 	{CodeBadUsage, ExitUsage, 0, "the command line is invalid: see 'p2pnode COMMAND --help'"},
+	{CodeBitcoinAddress, ExitUsage, 0, "the address for the block reward is mistyped, or belongs to another chain than the Bitcoin node"},
+	{CodeBitcoinAuth, ExitRefused, 0, "the Bitcoin node refused the credentials: the file of --rpc-cookie must hold its current user:password"},
+	{CodeBitcoinRejected, ExitCheck, 0, "the Bitcoin node rejected three blocks in a row, so mining stopped: its log has the reasons"},
+	{CodeBitcoinSyncing, ExitUnreachable, 0, "the Bitcoin node is starting, has no peers or is still downloading blocks: mine once it has caught up"},
+	{CodeBitcoinUnreachable, ExitUnreachable, 0, "no Bitcoin node answers at the URL of --rpc: check the port, and whether the server uses TLS"},
+	{CodeBitcoinUnsupported, ExitCheck, 0, "the Bitcoin node's chain or block template needs something that 'p2pnode work mine' cannot provide"},
 	{CodeBootstrapUnreachable, 0, 0, "no bootstrap peer is reachable; the node keeps running and retries indefinitely: 'p2pnode health' shows the error for each address; " + join.UnreachableHint},
 	{CodeCannotRetire, ExitConflict, 409, "the node was not retired or revoked, because shared keys, a ring's handoff or the voters' majority would be lost: do what the error says and repeat the command, or accept the loss with --force"},
 	{CodeCannotRollBack, ExitConflict, 0, "release 0.2 would discard keys that this node keeps for a retired or silent member: set them again on a running node, or delete them"},

@@ -36,6 +36,7 @@ type Board struct {
 	defines   map[ID]int // jobs that a submitter has defined
 	works     map[ID]int // jobs in which a worker has a record
 	withdrawn []JobID    // jobs kept after their definition went, oldest first
+	replaced  []JobID    // the same for attached jobs
 	epoch     uint64     // of the current snapshot; see BeginSnapshot
 	refused   map[Reason]uint64
 }

@@ -28,6 +28,8 @@ type Lease struct {
 	Lost  RangeSet // unfinished cells that the worker held when an earlier process of it died; at most MaxLease
 	// Load is the time that the worker gives to other jobs, as a multiple of the time that it gives to this one: 0 to MaxLoad.
 	Load int
+	// Rate is the nonces per second that the worker tries in all attached jobs of the submitter. It is 0 in other jobs.
+	Rate uint64
 	// Program is zero except in exec jobs.
 	Program ProgramLease
 }
@@ -71,12 +73,15 @@ type jobJSON struct {
 	Submitted decimal `json:"submitted"`
 	Priority  decimal `json:"priority,omitempty"`
 	Shares    bool    `json:"shares,omitempty"`
+	Attached  bool    `json:"attached,omitempty"`
+	Note      string  `json:"note,omitempty"`
 }
 
 type leaseJSON struct {
 	Cells string  `json:"cells"`
 	Lost  string  `json:"lost,omitempty"`
 	Load  decimal `json:"load,omitempty"`
+	Rate  decimal `json:"speed,omitempty"`
 	programJSON
 }
 
@@ -132,6 +137,8 @@ func EncodeJob(j *Job) []byte {
 		Submitted: decimal(j.Submitted.UnixMilli()),
 		Priority:  decimal(j.Priority),
 		Shares:    j.Shares,
+		Attached:  j.Attached,
+		Note:      j.Note,
 	})
 }
 
@@ -148,7 +155,7 @@ func DecodeJob(value []byte) (Job, error) {
 	if err != nil {
 		return Job{}, refuse(Malformed, "payload is not hex")
 	}
-	j := Job{Kind: v.Kind, Payload: payload, Cell: uint64(v.Cell), Name: v.Name}
+	j := Job{Kind: v.Kind, Payload: payload, Cell: uint64(v.Cell), Name: v.Name, Attached: v.Attached, Note: v.Note}
 	j.Priority, j.Shares = int(min(v.Priority, MaxPriority)), v.Shares
 	if j.Range, err = ParseRange(v.Range); err != nil {
 		return Job{}, refuse(Malformed, "%v", err)
@@ -180,7 +187,7 @@ const maxMillis = 253402300799999
 
 // EncodeLease encodes l, whose sets must be within MaxLease.
 func EncodeLease(l Lease) []byte {
-	return encode(leaseJSON{Cells: l.Cells.String(), Lost: l.Lost.String(), Load: decimal(l.Load), programJSON: l.Program.encode()})
+	return encode(leaseJSON{Cells: l.Cells.String(), Lost: l.Lost.String(), Load: decimal(l.Load), Rate: decimal(l.Rate), programJSON: l.Program.encode()})
 }
 
 // DecodeLease decodes a lease. The Board checks whether its cells belong to the job.
@@ -189,7 +196,7 @@ func DecodeLease(value []byte) (Lease, error) {
 	if err := decode(value, MaxValue, &v); err != nil {
 		return Lease{}, err
 	}
-	l := Lease{Load: int(min(v.Load, MaxLoad))}
+	l := Lease{Load: int(min(v.Load, MaxLoad)), Rate: uint64(v.Rate)}
 	var err error
 	if l.Cells, err = parseLeased(v.Cells); err != nil {
 		return Lease{}, err

@@ -57,6 +57,8 @@ type Job struct {
 	Submitted time.Time // whole milliseconds, as claimed by the submitter
 	Priority  int       // weight in the sharing of workers between running jobs, 1 to MaxPriority; 0 means 1
 	Shares    bool      // cells must be proved with shares; a worker pool sets it on submission if the job is Provable
+	Attached  bool      // the job runs only while a client of its submitter does, and is not listed once withdrawn
+	Note      string    // what that client reports about itself; at most MaxNote bytes
 }
 
 // Weight returns the job's priority, with the default applied.
@@ -74,6 +76,8 @@ func (j *Job) Validate() error {
 		return fmt.Errorf("payload has %d bytes, at most %d", len(j.Payload), MaxPayload)
 	case j.Target == Target{}:
 		return fmt.Errorf("target is zero: no hash can be a hit")
+	case len(j.Note) > MaxNote:
+		return fmt.Errorf("note has %d bytes, at most %d", len(j.Note), MaxNote)
 	case j.Stop > All:
 		return fmt.Errorf("stop %d is neither first nor all", j.Stop)
 	case j.Priority < 0 || j.Priority > MaxPriority:

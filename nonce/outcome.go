@@ -194,6 +194,8 @@ func (b *Board) chooseOutcome(j *job) {
 	}
 	switch {
 	case j.defined:
+	case j.replaced() && j.ended != 0:
+		b.listReplaced(j)
 	case j.outcome.state != 0:
 		alone, _ := b.defineAlone(j.id, &j.outcome) // assembleOutcome has checked it
 		alone.jobs[j.id].outcome = j.outcome

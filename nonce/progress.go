@@ -2,7 +2,6 @@ package nonce
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 	"time"
 )
@@ -100,10 +99,14 @@ func (j *job) proofKind() Proof {
 	return ProofShares
 }
 
-// Jobs returns the jobs that are defined or were recently withdrawn, sorted by submission time and then by ID.
+// Jobs returns the jobs that are defined or, unless attached, were recently withdrawn, sorted by submission time and then by ID.
 func (b *Board) Jobs() []JobID {
-	ids := slices.Collect(maps.Keys(b.jobs))
-	ids = slices.DeleteFunc(ids, func(id JobID) bool { return !b.jobs[id].defined && b.jobs[id].ended == 0 })
+	var ids []JobID
+	for id, j := range b.jobs {
+		if j.defined || j.ended != 0 && !j.replaced() {
+			ids = append(ids, id)
+		}
+	}
 	slices.SortFunc(ids, func(x, y JobID) int {
 		return cmp.Or(b.jobs[x].def.Submitted.Compare(b.jobs[y].def.Submitted), x.Compare(y))
 	})

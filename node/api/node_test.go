@@ -335,6 +335,7 @@ func TestOpenAPIDescribesEveryPath(t *testing.T) {
 		"/v1/state": {"get", "delete"}, "/v1/state/{key}": {"get", "put", "delete"}, "/v1/watch/state": {"get"}, "/v1/digest": {"get"}, "/v1/txn": {"post"},
 		"/v1/broadcast": {"get"}, "/v1/broadcast/{name}": {"post"}, "/v1/consumers": {"get"}, "/v1/consumers/{name}": {"put", "delete"}, "/v1/consumers/{name}/ack": {"post"},
 		"/v1/jobs": {"get", "post"}, "/v1/jobs/{id}": {"get", "delete"}, "/v1/jobs/{id}/cancel": {"post"}, "/v1/jobs/{id}/events": {"get"},
+		"/v1/mining":  {"get", "put"},
 		"/v1/workers": {"get"}, "/v1/jobs/{id}/pause": {"post"}, "/v1/jobs/{id}/refuse": {"post"}, "/v1/jobs/{id}/resume": {"post"},
 		"/v1/rings": {"get"}, "/v1/rings/{name}": {"get"}, "/v1/rings/{name}/keys/{key}": {"get"}, "/v1/rings/{name}/self": {"put", "delete"},
 		"/v1/rings/{name}/ready": {"post"}, "/v1/watch/rings/{name}": {"get"},

@@ -47,6 +47,7 @@ func (s *Server) registerJobs(api huma.API) {
 	registerStream(api, operation(api, http.MethodGet, "/v1/jobs/{id}/events", "job-watch",
 		"Stream a job's progress, at most twice per second, until the job ends"), map[string]any{EventJob: Job{}}, s.watchJob)
 	s.registerWorkers(api)
+	s.registerMining(api)
 }
 
 // work finds the jobs of a topic and its name.
@@ -396,6 +397,10 @@ func (s *Server) failJob(err error, job string) *Error {
 		return problem(node.CodeNotAllowed, fmt.Sprintf("job %s is still running", clip(job)), "cancel it first")
 	case errors.Is(err, worker.ErrTooManyJobs):
 		return problem(node.CodeQuotaExceeded, worker.ErrTooManyJobs.Error(), "p2pnode work ls")
+	case errors.Is(err, worker.ErrAttached):
+		return problem(node.CodeNotAllowed, fmt.Sprintf("job %s belongs to a miner", clip(job)), "stop 'p2pnode work mine' instead")
+	case errors.Is(err, worker.ErrOtherClient):
+		return problem(node.CodeAlreadyMining, "another miner is using this node and topic", "stop it, or use another node; if it has just died, wait 5 s")
 	case errors.Is(err, worker.ErrStopped):
 		return problem(node.CodeStopped, "the node is stopping or not running", "")
 	}

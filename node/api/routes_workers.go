@@ -166,6 +166,8 @@ func waitingOf(p nonce.Progress) *JobWaiting {
 	case nonce.TooFewWorkers:
 		w.Detail = fmt.Sprintf("each cell needs %d workers that have the program %q, and the job has %d", p.Exec.Verify, p.Exec.Name, p.Exec.Ready)
 		w.Hint = addProgram + ", or submit the job again with a lower --verify"
+	case nonce.Detached:
+		w.Detail, w.Hint = "the miner's node is not alive for "+who, "start that node, or check its connections"
 	case nonce.Absent:
 		w.Detail = who + " took no cells and gave no reason; older versions do this when busy, or when work.submitters does not list the submitter"
 		w.Hint = "if no earlier job is running, " + trust

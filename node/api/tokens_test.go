@@ -101,6 +101,8 @@ func TestATokenAllowsWhatItsScopeSays(t *testing.T) {
 		"DELETE /v1/state?prefix=k":         scopeWrite,
 		"POST /v1/jobs":                     scopeWrite,
 		"POST /v1/jobs/x/pause":             scopeAdmin,
+		"GET /v1/mining":                    scopeRead,
+		"PUT /v1/mining":                    scopeWrite,
 		"GET /v1/workers":                   scopeRead,
 		"POST /v1/reload":                   scopeAdmin,
 		"PATCH /v1/node/log-levels":         scopeAdmin,

@@ -58,6 +58,10 @@ type Config struct {
 	// it is nil, the node works only on its own jobs.
 	Trusted func(submitter nonce.ID) bool
 
+	// Alive reports whether another member is running. This node works on attached jobs only while their submitter is. It must not block.
+	// If it is nil, all members count as running.
+	Alive func(member nonce.ID) bool
+
 	// Kinds are the kinds of work that this node supports. Nil means DefaultKinds().
 	Kinds nonce.Kinds
 

@@ -47,6 +47,10 @@ type loop struct {
 
 	untrusted *rate.Limiter // of answers to untrusted submitters
 
+	series     map[nonce.ID]*series // by submitter
+	client     client
+	collectors map[chan struct{}]bool // of AwaitAttached
+
 	staff staff
 	runs  runs
 	outbox
@@ -64,6 +68,9 @@ func newLoop(p *Pool) *loop {
 		offers:   make(chan []string, 1),
 		runs:     newRuns(),
 		outbox:   newOutbox(),
+
+		series:     make(map[nonce.ID]*series),
+		collectors: make(map[chan struct{}]bool),
 
 		untrusted: rate.NewLimiter(rate.Every(untrustedEvery), maxUntrusted),
 	}
@@ -142,6 +149,7 @@ func (l *loop) onFeed(f feed, now time.Time) {
 		l.stale = true
 		if !l.synced {
 			l.synced = true
+			l.client.until = now.Add(attachLease)
 			l.resume(now)
 			for _, c := range l.waiting {
 				c.fn(l)
@@ -196,13 +204,16 @@ func (l *loop) apply(owner nonce.ID, key string, value []byte, now time.Time) {
 		l.stale = true
 		l.news[change.Job] = true
 	}
+	if change.Changed && err == nil {
+		l.followSeries(owner, change, value, now)
+	}
 }
 
 // applyOwn gives the board definitions that this node has just written.
 func (l *loop) applyOwn(writes []Write) {
 	now := time.Now()
 	for _, w := range writes {
-		if k, err := nonce.ParseKey(w.Key); err == nil && w.Delete {
+		if k, err := nonce.ParseKey(w.Key); err == nil && w.Delete && l.board.Problem(k.Job) != nil { // otherwise its echo has come
 			l.canceled[k.Job] = true
 		}
 		l.apply(l.cfg.Self, w.Key, w.Value, now)
@@ -262,9 +273,11 @@ func (l *loop) plan(now time.Time) {
 	}
 	workers := l.cfg.Workers()
 	l.crew = len(workers)
+	l.expireClient(now)
 	running := l.settle(workers, now)
+	l.wakeCollectors(now)
 	l.tickAt = time.Time{}
-	if len(running) > 0 || l.noticesRemoval() {
+	if len(running) > 0 || len(l.series) > 0 || l.noticesRemoval() {
 		l.tickAt = now.Add(tick)
 	}
 	l.wakeForOutcomes()
@@ -293,6 +306,7 @@ func (l *loop) plan(now time.Time) {
 // sample notes how far everything is, for the rates.
 func (l *loop) sample(workers []nonce.Worker, now time.Time) {
 	l.total.sample(now)
+	l.maintainSeries(workers, now)
 	for _, o := range l.own {
 		o.meter.sample(now)
 	}
@@ -320,7 +334,9 @@ func (l *loop) settle(workers []nonce.Worker, now time.Time) (running []nonce.Jo
 		if l.running[id] != nil {
 			delete(l.running, id)
 			l.news[id] = true
-			l.log.Info("job has ended", "job", id, "state", state)
+			if !l.board.Attached(id) {
+				l.log.Info("job has ended", "job", id, "state", state)
+			}
 		}
 		l.keep(id, now)
 	}
@@ -329,7 +345,7 @@ func (l *loop) settle(workers []nonce.Worker, now time.Time) (running []nonce.Jo
 		l.settleOutcome(id, now)
 		_, _, defined := l.board.Job(id)
 		switch {
-		case known[id] && !defined, !known[id] && now.Sub(l.own[id].loaded) >= orphanAfter:
+		case (known[id] || l.board.Attached(id)) && !defined, !known[id] && now.Sub(l.own[id].loaded) >= orphanAfter:
 			l.withdraw(id, now)
 		case known[id] && !slices.Contains(running, id):
 			l.leave(id, now)
@@ -412,6 +428,8 @@ func (l *loop) mayCancel(id nonce.JobID) error {
 		return ErrNotSubmitter
 	case !ok || state.Over() && state != nonce.Failed:
 		return ErrOver
+	case l.board.Attached(id):
+		return ErrAttached
 	}
 	return nil
 }

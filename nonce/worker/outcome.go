@@ -40,6 +40,7 @@ func (l *loop) beforeDeletion(k nonce.Key, c Change, now time.Time) {
 	_, submitter, defined := l.board.Job(k.Job)
 	ofSubmitter := defined && c.Owner == submitter
 	switch {
+	case l.board.Attached(k.Job) && submitter != l.cfg.Self: // its result is of use only to its client
 	case !c.Retired:
 		if ofSubmitter && k.Part == nonce.PartDefinition {
 			l.dropOutcome(k.Job, now)

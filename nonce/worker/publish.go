@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/p2pnode/p2pnode/nonce"
@@ -53,6 +54,8 @@ type outbox struct {
 	released []chan struct{}            // closed when nothing is pending
 	awaited  map[string][]chan struct{} // closed when their key is no longer pending
 
+	quietUntil time.Time // see quietStart
+
 	batches chan []Write // of one, and no more than one is under way: the loop never waits
 	results chan error
 }
@@ -61,6 +64,7 @@ type pending struct {
 	write    Write
 	revision uint64
 	result   bool // write says what was found
+	attached bool // write belongs to an attached job
 }
 
 func newOutbox() outbox {
@@ -104,7 +108,7 @@ func (l *loop) enqueue(k nonce.Key, value []byte, urgent bool, now time.Time) {
 		w.ContentType = nonce.ContentType
 	}
 	l.revision++
-	l.pending[key] = pending{write: w, revision: l.revision, result: k.Part == nonce.PartFound && value != nil}
+	l.pending[key] = pending{write: w, revision: l.revision, result: k.Part == nonce.PartFound && value != nil, attached: l.board.Attached(k.Job)}
 	l.urgent = l.urgent || urgent
 }
 
@@ -133,6 +137,8 @@ func (l *loop) commitAt(now time.Time) (at time.Time, ok bool) {
 		return l.retryAt, true
 	case l.leaving:
 		return now, true
+	case l.quiet(now):
+		return l.quietUntil, true
 	case l.urgent:
 		return l.last.Add(flushPause), true
 	}
@@ -219,6 +225,13 @@ func (l *loop) take(id nonce.JobID, def *nonce.Job, cells []nonce.Cell, now time
 	s := &search{job: id, def: def, problem: l.board.Problem(id), meter: &o.meter, lane: &o.lane}
 	if p := l.board.ShareProblem(id); p != nil {
 		s.problem, s.shareTarget = p, def.ShareTarget()
+	}
+	if series := l.seriesOf(id); series != nil {
+		s.lane, s.series = &series.lane, &series.meter
+		series.meter.sample(now)
+	}
+	if !o.hasLease {
+		s.started = sync.OnceFunc(func() { l.log.Debug("searching a job", "job", id, "name", def.Name) })
 	}
 	o.lease.Load = 0 // see announceLoad
 	o.meter.sample(now)
@@ -382,5 +395,8 @@ func (l *loop) keep(id nonce.JobID, now time.Time) {
 
 func (l *loop) writeLease(id nonce.JobID, o *own, urgent bool, now time.Time) {
 	o.hasLease = true
+	if s := l.seriesOf(id); s != nil {
+		o.lease.Rate = uint64(s.meter.rate(now))
+	}
 	l.write(nonce.Key{Job: id, Part: nonce.PartLease}, nonce.EncodeLease(o.lease), urgent, now)
 }

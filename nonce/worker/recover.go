@@ -33,7 +33,7 @@ func (l *loop) recovered(k nonce.Key, deleted bool, now time.Time) {
 func (l *loop) reload(id nonce.JobID, now time.Time) {
 	o := l.ownOf(id)
 	if s, _ := l.board.Status(id, l.cfg.Self); s.Declined == nonce.Paused || s.Declined == nonce.Refused {
-		o.held = s.Declined
+		*l.held(id) = s.Declined
 	}
 	_, hasLease, segments, found, ended := l.board.Said(id, l.cfg.Self)
 	o.found, o.hasLease, o.ended, o.full = found, hasLease, ended, o.full || len(found) >= nonce.MaxResults

@@ -38,7 +38,7 @@ func (p *Pool) Restore(ctx context.Context, saved []Change, dryRun bool) (Restor
 	var r Restored
 	var writes []Write
 	for _, id := range slices.Backward(board.Jobs()) {
-		if _, submitter, _ := board.Job(id); known[id] || submitter == cfg.Self {
+		if def, submitter, _ := board.Job(id); known[id] || def.Attached || submitter == cfg.Self {
 			continue
 		}
 		pages := board.Outcome(id, true, nil, now)

@@ -39,7 +39,9 @@ type search struct {
 	problem     nonce.Problem
 	shareTarget nonce.Target // zero if the job needs no shares; otherwise problem finds shares as well as results
 	meter       *meter
+	series      *meter // nil unless the job is attached
 	lane        *lane
+	started     func() // called before each slice of the first lease; otherwise nil
 }
 
 // task is one cell being scanned.
@@ -175,6 +177,9 @@ func (s *search) charge(seconds float64) { s.lane.pass += seconds / float64(s.de
 
 // scan scans one slice, and reports the end of the cell if the slice was its last.
 func (s *scanner) scan(ctx context.Context, t *task, r nonce.Range) {
+	if t.started != nil {
+		t.started()
+	}
 	began := time.Now()
 	shares := s.try(ctx, t, r)
 	took := time.Since(began)
@@ -203,6 +208,9 @@ func (s *scanner) try(ctx context.Context, t *task, r nonce.Range) (shares []uin
 		}
 		t.meter.tried.Add(tried)
 		s.total.tried.Add(tried)
+		if t.series != nil {
+			t.series.tried.Add(tried)
+		}
 		if !ok {
 			break
 		}

@@ -58,6 +58,9 @@ func (l *loop) refill(running []nonce.JobID, workers []nonce.Worker, now time.Ti
 }
 
 func (l *loop) pass(id nonce.JobID) float64 {
+	if s := l.seriesOf(id); s != nil {
+		return l.scanner.pass(&s.lane)
+	}
 	if o := l.own[id]; o != nil {
 		return l.scanner.pass(&o.lane)
 	}

@@ -39,11 +39,19 @@ func (p *Pool) hold(ctx context.Context, id nonce.JobID, cause nonce.Cause) erro
 		case state.Over():
 			return ErrOver
 		}
-		l.ownOf(id).held = cause
+		*l.held(id) = cause
 		l.answer(id, now)
 		l.assignAt, l.stale = time.Time{}, true
 		return nil
 	})
+}
+
+// held returns where the operator's decision about a job is kept.
+func (l *loop) held(id nonce.JobID) *nonce.Cause {
+	if s := l.seriesOf(id); s != nil {
+		return &s.held
+	}
+	return &l.ownOf(id).held
 }
 
 // changeStatus runs change on the loop and, unless it fails, waits until this node's status of the job is committed.
@@ -74,12 +82,16 @@ func (p *Pool) changeStatus(ctx context.Context, id nonce.JobID, change func(*lo
 // declines returns why this node does not work on a defined job, or "" if it does.
 func (l *loop) declines(id nonce.JobID) nonce.Cause {
 	_, submitter, _ := l.board.Job(id)
-	o := l.own[id]
+	o, series := l.own[id], l.seriesOf(id)
 	switch {
+	case series != nil && series.held != "":
+		return series.held
 	case o != nil && o.held != "":
 		return o.held
 	case submitter != l.cfg.Self && !l.cfg.Trusted(submitter):
 		return nonce.Untrusted
+	case series != nil && submitter != l.cfg.Self && l.cfg.Alive != nil && !l.cfg.Alive(submitter):
+		return nonce.Detached
 	case l.lacksProgram(id):
 		return nonce.NoProgram
 	case o != nil && o.full:

@@ -66,6 +66,7 @@ type Set struct {
 	Config
 	current    atomic.Pointer[[]*Services] // the default topic is first; the slice is replaced, never modified
 	configured atomic.Pointer[[]string]
+	live       atomic.Pointer[map[nonce.ID]bool] // the members that are alive or suspected
 
 	starts  chan *Services // to runAll
 	ended   chan struct{}  // closed when runAll takes no more

@@ -91,12 +91,25 @@ func (ts *Set) refreshWorkers(ctx context.Context) {
 	if err != nil {
 		return
 	}
+	live := make(map[nonce.ID]bool, len(members))
+	for _, m := range members {
+		if owner, err := replica.OwnerOf(m.ID); err == nil {
+			live[nonce.ID(owner)] = m.Status == "alive" || m.Status == "suspect"
+		}
+	}
+	ts.live.Store(&live)
 	for _, s := range ts.All() {
 		workers := workersOf(slices.DeleteFunc(slices.Clone(members), func(m replica.Member) bool { return !m.MayHold(s.Name) }))
 		if old := s.workers.Swap(&workers); old == nil || !slices.Equal(*old, workers) {
 			s.Pool.WorkersChanged()
 		}
 	}
+}
+
+// alive reports whether a member is alive or suspected.
+func (ts *Set) alive(member nonce.ID) bool {
+	live := ts.live.Load()
+	return live != nil && (*live)[member]
 }
 
 // workersOf returns the members that work on jobs. A suspected member counts until it is declared dead, because it may still
@@ -124,6 +137,7 @@ func (ts *Set) makePool(s *Services) error {
 		return err
 	}
 	cfg := ts.Work
+	cfg.Alive = ts.alive
 	cfg.Self, cfg.Workers, cfg.Kinds, cfg.Logger = nonce.ID(self), s.Workers, workKinds(), ts.Log
 	s.Pool, err = worker.New(cfg, &workState{topic: topic, self: ts.Replica.Host().ID()})
 	return err
