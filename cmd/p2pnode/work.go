@@ -18,6 +18,7 @@ func (a *app) workCommand() *cobra.Command {
 	c := parent("work", "Distribute nonce searches and program runs across the network",
 		a.workSubmitCommand(), a.workLsCommand(), a.workShowCommand(), a.workWatchCommand(), a.workCancelCommand())
 	c.AddCommand(a.workRmCommand(), a.workWorkersCommand(), a.workPauseCommand(), a.workRefuseCommand(), a.workResumeCommand())
+	c.AddCommand(a.workMineCommand())
 	a.topicFlag(c.PersistentFlags())
 	return c
 }

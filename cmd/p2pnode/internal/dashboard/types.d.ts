@@ -28,6 +28,10 @@ interface Job {
   range: { start: string, end: string }, slots?: { state?: string, worker?: string }[]
   team?: { id: string, state: string, rate: number, leased: string, accepted: string, rejected: string }[]
 }
+interface Miner {
+  node: string, state: string, chain: string, height: number, rate: number, workers: number, accepted: number, stale: number, rejected: number
+  jobs?: string[]
+}
 interface Ring { name: string, partitions: number, members: { id: string, state: string, health: string, zone: string, partitions: number }[] }
 interface ServiceInstance {
   name: string, id: string, node: string, address: string, port: number, tags: string[], status: string, output?: string, reason?: string
@@ -44,7 +48,7 @@ interface AccessRule { kind: string, peer: string, role: string, prefix: string,
 interface AccessList { open: boolean, held: boolean, role: string, rules: AccessRule[] | null }
 interface View {
   at: number, ready: boolean, status: Status, members: Member[], peers: Peer[], jobs?: Job[], rings?: Ring[], aggregates?: Aggregate[],
-  consensus?: Consensus, locks?: NamedLock[], netcheck?: Netcheck, digest: object, topics?: Topic[], access?: AccessList
+  consensus?: Consensus, locks?: NamedLock[], netcheck?: Netcheck, digest: object, topics?: Topic[], access?: AccessList, miners?: Miner[]
   services?: { items: ServiceInstance[], total: number, healthy: number }
 }
 

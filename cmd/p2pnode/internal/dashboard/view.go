@@ -26,6 +26,7 @@ type view struct {
 	Topics     []api.TopicInfo       `json:"topics,omitempty"`
 	Access     *api.AccessList       `json:"access,omitempty"`
 	Jobs       []job                 `json:"jobs,omitempty"`
+	Miners     []miner               `json:"miners,omitempty"`
 	Rings      []api.RingStatus      `json:"rings,omitempty"`
 	Services   *api.ServiceInstances `json:"services,omitempty"`
 	Aggregates []api.Aggregate       `json:"aggregates,omitempty"`
@@ -73,6 +74,7 @@ func readView(ctx context.Context, c *api.Client) (v view, err error) {
 	if v.Ready {
 		v.Services = readServices(ctx, c)
 	}
+	v.Miners = readMiners(ctx, c)
 	v.Aggregates, _ = c.Aggregates(ctx)
 	v.Aggregates = slices.DeleteFunc(v.Aggregates, func(a api.Aggregate) bool { return a.Name == aggregate.Members }) // built in
 	if group, err := c.Consensus(ctx); err == nil && len(group.Voters) > 0 {

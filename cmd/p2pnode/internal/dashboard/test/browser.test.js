@@ -1,8 +1,9 @@
 // The dashboard in headless Chromium, against a real testnet and against mocks of a node.
 
 import assert from 'node:assert/strict'
-import { readFile } from 'node:fs/promises'
+import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { json } from 'node:stream/consumers'
 import { after, afterEach, before, describe, test } from 'node:test'
 import { eventually, fleet, HEADER, Lab, network, press, setKey, shows, skip } from './helpers.js'
 
@@ -208,6 +209,23 @@ describe('the dashboard', { skip }, () => {
     await press(page, 'Cancel endless')
     await press(page, 'Cancel job')
     await shows(page, '#jobs li', /endless.*canceled/s)
+  })
+
+  test('shows the rate and the blocks of a miner on another node', async () => {
+    let height = 1 // of a mock Bitcoin node, which rejects two easy blocks and then asks for an impossible one
+    const tip = '0'.repeat(64), cookie = join(lab.dir, 'cookie'), methods = {
+      getblockchaininfo: () => ({ chain: 'regtest' }), getbestblockhash: () => tip, submitblock: () => `bad block ${height++}`,
+      getblocktemplate: () => ({ height, previousblockhash: tip, bits: height < 3 ? '207fffff' : '10010000', coinbasevalue: 1 }),
+    }
+    const { port } = await lab.serve((request, response) =>
+      json(request).then(({ method }) => response.end(JSON.stringify({ result: methods[method]() })), () => response.destroy()))
+    await writeFile(cookie, 'user:password')
+    const miner = lab.spawn(['--node', 'n2', '-q', 'work', 'mine', '--rpc', `127.0.0.1:${port}`, '--rpc-cookie', cookie,
+      '--address', 'mfWxJ45yp2SFn7UciZyNpvDKrzbhyKrY8L'])
+    await shows(page, '#mining tr', /n2.*running\s*regtest\s*3\s*[\d.]+\s*[kKMG]\s*3\s*0\s*0\D*2/s)
+    await shows(page, '#jobs li', 'block-3')
+    await miner.stop()
+    await page.locator('#mining').waitFor({ state: 'detached' })
   })
 
   test('kills and restarts a node', async () => {

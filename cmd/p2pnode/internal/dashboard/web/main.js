@@ -11,6 +11,7 @@ import { KeyDetails } from './key.js'
 import { KeyList } from './keys.js'
 import { Aggregates, Locks, Rings } from './layers.js'
 import { MemberDetails, Members } from './members.js'
+import { Mining } from './mining.js'
 import { Reachability } from './reachability.js'
 import { select, signIn } from './server.js'
 import { Services } from './services.js'
@@ -80,6 +81,7 @@ function Page() {
       <${Services} />
       <${KeyList} />
       <div class="row"><${Topics} /><${Access} /></div>
+      <${Mining} />
       <${Jobs} />
       <div class="row layers"><${Rings} /><${Aggregates} /><${Locks} /></div>
       <div class="row"><${Reachability} /><${Events} /></div>

@@ -44,6 +44,7 @@ function JobRow({ job }) {
   ]
   // Only the submitter can cancel a job. In a testnet the page can reach it.
   const submitter = state.nodes.find((n) => n.id === job.submitter && (n.process || n.member?.self))
+  const mined = state.view?.miners?.some((m) => m.jobs?.includes(job.id)) // it ends with its miner
   const question = {
     title: 'Cancel this job?', subject: name, detail: 'All workers will stop, and the job cannot be resumed.', verb: 'Cancel job',
     action: 'cancel', fields: { job: job.id, node: submitter?.process?.name },
@@ -52,7 +53,7 @@ function JobRow({ job }) {
     <div class="summary">
       <b>${name}</b><${Badge} status=${job.state} /><span class="dim">${job.exec ? `program ${job.exec.program}` : job.kind}, from ${nameOf(job.submitter)}</span>
       <span class="figures">${figures.filter(([, value]) => value).map(([term, value]) => html`<span><span class="dim">${term}</span> ${value}</span>`)}</span>
-      ${running && submitter && state.session?.write &&
+      ${running && submitter && !mined && state.session?.write &&
         html`<button type="button" aria-label="Cancel ${name}" onClick=${() => update({ question })}>Cancel…</button>`}
     </div>
     ${running && html`<${Bar} parts=${[['good', share(job.done)], ['warn', share(job.unconfirmed)]]} />`}

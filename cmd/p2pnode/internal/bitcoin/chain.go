@@ -1,0 +1,80 @@
+package bitcoin
+
+// This file finds the Bitcoin node's chain, and checks addresses against it.
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/btcsuite/btcd/address/v2"
+	"github.com/btcsuite/btcd/chaincfg/v2"
+	"github.com/btcsuite/btcd/txscript/v2"
+
+	"github.com/p2pnode/p2pnode/node"
+)
+
+// chains are the supported chains, with Bitcoin Core's name where it differs from btcd's.
+var chains = []struct {
+	params *chaincfg.Params
+	alias  string
+}{
+	{&chaincfg.MainNetParams, "main"},
+	{&chaincfg.TestNet3Params, "test"},
+	{&chaincfg.TestNet4Params, ""},
+	{&chaincfg.RegressionNetParams, ""},
+	{&chaincfg.SimNetParams, ""},
+}
+
+// Chain returns the parameters of the node's chain.
+func (c *Client) Chain(ctx context.Context) (*chaincfg.Params, error) {
+	var info struct {
+		Chain                string
+		Blocks, Headers      int
+		InitialBlockDownload bool
+	}
+	if err := c.call(ctx, &info, "getblockchaininfo"); err != nil {
+		return nil, err
+	}
+	if info.InitialBlockDownload && info.Blocks < info.Headers { // the flag alone is also set on a new regtest chain
+		return nil, syncing(fmt.Sprintf("it has %d of %d blocks", info.Blocks, info.Headers))
+	}
+	for _, chain := range chains {
+		if info.Chain == chain.params.Name || info.Chain == chain.alias && chain.alias != "" {
+			return chain.params, nil
+		}
+	}
+	return nil, unsupported("the Bitcoin node is on the chain %.40q; only regtest, simnet, testnet3, testnet4 and mainnet can be mined", info.Chain)
+}
+
+// PayoutScript returns the output script that pays an address of the chain. Its errors do not quote an invalid address, which may be a
+// private key.
+func PayoutScript(text string, chain *chaincfg.Params) ([]byte, error) {
+	text = strings.TrimSpace(text)
+	if script := scriptOf(text, chain); script != nil {
+		return script, nil
+	}
+	detail := "--address is not a valid Bitcoin address"
+	var others []string
+	for _, other := range chains {
+		if scriptOf(text, other.params) != nil {
+			others = append(others, other.params.Name)
+		}
+	}
+	if others != nil {
+		detail = fmt.Sprintf("the address %s belongs to %s, but the Bitcoin node is on %s", text, strings.Join(others, " or "), chain.Name)
+	}
+	return nil, node.NewError(node.CodeBitcoinAddress, nil, detail,
+		fmt.Sprintf("copy an address from a wallet for %s, such as one that begins with %s1", chain.Name, chain.Bech32HRPSegwit))
+}
+
+// scriptOf returns nil unless text is an address of the chain.
+func scriptOf(text string, chain *chaincfg.Params) []byte {
+	addr, err := address.DecodeAddress(text, chain)
+	// The library decodes a 20-byte program of witness version 1 as version 0, which would pay another script.
+	if err != nil || !addr.IsForNet(chain) || !strings.EqualFold(addr.String(), text) {
+		return nil
+	}
+	script, _ := txscript.PayToAddrScript(addr)
+	return script
+}

@@ -1,0 +1,112 @@
+package testnet
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"runtime"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/btcsuite/btcd/chaincfg/v2"
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/sha256d"
+)
+
+// upForMining starts workers with one thread each, and a btcd for which they never solve a block.
+func upForMining(b *testing.B, workers int, logLevel string) *btcd {
+	o := real(b)
+	o.Config = fmt.Sprintf("[work]\nthreads = 1\n[log]\nformat = \"json\"\nlevel = %q\n", logLevel)
+	chain := startBtcd(upWith(b, o, workers), &chaincfg.RegressionNetParams)
+	chain.setTarget(impossible)
+	return chain
+}
+
+// BenchmarkMineNewTip measures the time from asking btcd for a competing block until the last worker hashes on top of it.
+func BenchmarkMineNewTip(b *testing.B) {
+	const workers = 16
+	chain := upForMining(b, workers, "debug")
+	chain.mine().await("all workers", func(l minerLine) bool { return l.Workers == workers && l.Rate > 0 })
+	asked := map[string]time.Time{} // by the name of the next job
+	for height := 2; b.Loop(); height++ {
+		asked[fmt.Sprint("block-", height)] = time.Now()
+		chain.call("generate", 1)
+		time.Sleep(1500 * time.Millisecond)
+	}
+	delays := map[string][]time.Duration{}
+	for i := range workers {
+		began := searchesOf(chain.n, fmt.Sprint("n", i+1))
+		for job, at := range asked {
+			require.Contains(b, began, job)
+			delays[job] = append(delays[job], began[job].Sub(at))
+		}
+	}
+	var first, last []time.Duration
+	for _, d := range delays {
+		first, last = append(first, slices.Min(d)), append(last, slices.Max(d))
+	}
+	slices.Sort(first)
+	slices.Sort(last)
+	b.ReportMetric(first[len(first)/2].Seconds()*1e3, "first-median-ms")
+	b.ReportMetric(last[len(last)/2].Seconds()*1e3, "all-median-ms")
+	b.ReportMetric(slices.Max(last).Seconds()*1e3, "all-max-ms")
+}
+
+// searchesOf returns when a node began to search the first job of each name, according to its log.
+func searchesOf(n testNet, name string) map[string]time.Time {
+	var log bytes.Buffer
+	require.NoError(n.t, Logs(n.t.Context(), n.o, name, &log))
+	began := map[string]time.Time{}
+	for line := range bytes.Lines(log.Bytes()) {
+		var record struct {
+			Time      time.Time
+			Msg, Name string
+		}
+		if json.Unmarshal(line, &record) == nil && record.Msg == "searching a job" && began[record.Name].IsZero() {
+			began[record.Name] = record.Time
+		}
+	}
+	return began
+}
+
+// BenchmarkMineRate compares mining with a worker on each core to the bare kernel on each core, before and after. The 10 s over which
+// the miner takes its rate include a new tip and a new extranonce.
+func BenchmarkMineRate(b *testing.B) {
+	cores := runtime.GOMAXPROCS(0)
+	chain := upForMining(b, cores, "info")
+	var mined, bare float64
+	for b.Loop() {
+		bare += kernelRate(cores) / 2
+		m := chain.mine()
+		time.Sleep(6 * time.Second)
+		chain.call("generate", 1)
+		time.Sleep(6 * time.Second)
+		mined += m.interrupt().Rate
+		bare += kernelRate(cores) / 2
+	}
+	b.ReportMetric(mined/float64(b.N)/1e6, "MH/s")
+	b.ReportMetric(mined/bare, "mining/kernel")
+}
+
+func kernelRate(threads int) float64 {
+	const slice = 1 << 16
+	kernel := sha256d.NewKernel(sha256d.Header{}, nonce.Target{31: 1})
+	var tried atomic.Uint64
+	var wg sync.WaitGroup
+	time.Sleep(500 * time.Millisecond) // for the workers to stop
+	began := time.Now()
+	for range threads {
+		wg.Go(func() {
+			for ; time.Since(began) < 2*time.Second; tried.Add(slice) {
+				kernel.Scan(nonce.Range{End: slice})
+			}
+		})
+	}
+	wg.Wait()
+	return float64(tried.Load()) / time.Since(began).Seconds()
+}
