@@ -60,6 +60,8 @@ type Config struct {
 	Catalog    CatalogConfig    `toml:"catalog"`
 	Work       WorkConfig       `toml:"work"`
 	API        APIConfig        `toml:"api"`
+	DNS        DNSConfig        `toml:"dns"`
+	Consul     ConsulConfig     `toml:"consul"`
 	Metrics    MetricsConfig    `toml:"metrics"`
 	Log        LogConfig        `toml:"log"`
 
@@ -357,6 +359,31 @@ type APIConfig struct {
 
 	// GroupScope is what requests without a token may do on GroupSocket: "read", "write" or "none".
 	GroupScope string `toml:"group_scope" default:"write" help:"what group_socket allows without a token: read, write or none"`
+}
+
+// DNSConfig is the section [dns].
+type DNSConfig struct {
+	// Listen is the HOST:PORT on which the node answers DNS queries for services and nodes, over UDP and TCP. Any client that can reach
+	// it may ask, so use a loopback or private address. If it is empty, the node serves no DNS.
+	Listen string `toml:"listen" flag:"dns" help:"HOST:PORT that answers DNS queries for services, such as 127.0.0.1:8600; empty: disabled"`
+
+	// Domain is the suffix of all names, as in web.service.p2p. Queries for other domains are refused.
+	Domain string `toml:"domain" default:"p2p" flag:"dns-domain" help:"domain of the DNS names, such as consul"`
+
+	// TTL is how long resolvers may cache an answer, including a negative one, in whole seconds. Clients may use a failed instance for
+	// that much longer. The default is Consul's.
+	TTL time.Duration `toml:"ttl" range:"0s to 1h" default:"0s" help:"how long resolvers may cache an answer"`
+}
+
+// ConsulConfig is the section [consul].
+type ConsulConfig struct {
+	// Listen is the HOST:PORT on which the API server offers Consul's read API for services. Unless HOST is a loopback address, every
+	// request needs a token with scope read. https://HOST:PORT uses the certificate of the API. If it is empty, that API is not served.
+	Listen string `toml:"listen" flag:"consul" help:"HOST:PORT that serves Consul's read API for services, such as 127.0.0.1:8500; empty: disabled"`
+
+	// Datacenter is the name under which Consul's clients see the network. DNS names may include it, as in web.service.dc1.p2p. The
+	// default is Consul's.
+	Datacenter string `toml:"datacenter" default:"dc1" help:"datacenter name that Consul's clients see"`
 }
 
 // MetricsConfig is the section [metrics].

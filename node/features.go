@@ -42,6 +42,7 @@ func (n *Node) makeFeatures() {
 		{Run: func(ctx context.Context) error { n.queries.Run(ctx); return nil }, Metrics: n.queryMetrics},
 		{Run: n.networkFilter.Run, Metrics: n.refused.Metrics},
 		{Metrics: n.pubsub.Metrics},
+		n.nameserver.Feature(),
 		{Run: n.describe},
 		{Run: n.followRecords},
 		{Run: n.awaitReady, Metrics: n.ownMetrics},

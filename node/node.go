@@ -40,6 +40,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 	"github.com/p2pnode/p2pnode/node/internal/join"
 	"github.com/p2pnode/p2pnode/node/internal/members"
+	"github.com/p2pnode/p2pnode/node/internal/nameserver"
 	"github.com/p2pnode/p2pnode/node/internal/nat"
 	"github.com/p2pnode/p2pnode/node/internal/p2phost"
 	"github.com/p2pnode/p2pnode/node/internal/removal"
@@ -92,6 +93,7 @@ type Node struct {
 	pubsub        p2phost.Gossip
 	networkFilter *p2phost.NetworkFilter
 	dialback      *dialback.Service
+	nameserver    *nameserver.Server // nil without dns.listen
 	replica       *replica.Replica
 	bootstrap     join.Seeds
 	discovery     *discovery.Discovery
@@ -277,7 +279,9 @@ func (n *Node) makeComponents() error {
 	}
 	n.self.Replica = n.replica
 	n.logConsumers = &consumerFiles{dir: filepath.Join(n.cfg.DataDir, consumersDir, logConsumersDir), where: "of the log", flags: " --order total"}
-	for _, create := range []func() error{n.makeTopics, n.makeDiscovery, n.makeBootstrap, n.makeConsensus, n.makeQueries, n.makeHandlers, n.makeServices} {
+	for _, create := range []func() error{
+		n.makeTopics, n.makeDiscovery, n.makeBootstrap, n.makeConsensus, n.makeQueries, n.makeHandlers, n.makeServices, n.makeNameserver,
+	} {
 		if err := create(); err != nil {
 			return err
 		}
@@ -413,6 +417,7 @@ func (n *Node) Close() error {
 func (n *Node) close() error {
 	n.closeOnce.Do(func() {
 		var errs []error
+		n.nameserver.Close()
 		if n.pubsub.Stop != nil {
 			n.pubsub.Stop()
 		}

@@ -74,6 +74,7 @@ func (c *Config) Validate() error {
 	v.consensus(&c.Consensus, c.Network.Topics)
 	v.programs(c.Work.Programs)
 	v.api(&c.API)
+	v.catalogListeners(c)
 	v.require(c.Metrics.Listen == "" || namesPort(c.Metrics.Listen) && c.API.Listen != "off", "metrics.listen", strconv.Quote(c.Metrics.Listen),
 		"must be HOST:PORT with a port from 1 to 65535, and requires api.listen not to be off")
 	v.handlers(c)

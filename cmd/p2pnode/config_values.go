@@ -31,6 +31,8 @@ func (s setting) parse(texts ...string) (any, error) {
 		return input.Level(text), nil
 	case s.tag.Get("choices") != "":
 		return input.Word(text), nil
+	case s.typ == durationType && strings.HasPrefix(s.tag.Get("range"), "0s "):
+		return input.Duration(text)
 	case s.typ == durationType:
 		return parseDuration(text)
 	case s.typ.Kind() == reflect.String:

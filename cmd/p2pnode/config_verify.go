@@ -72,5 +72,6 @@ func apiConfig(cfg *node.Config) api.Config {
 		Listen: cfg.API.Listen, TokenFile: cfg.InDataDir(cfg.API.TokenFile), CertFile: cfg.InDataDir(cfg.API.TLSCert),
 		KeyFile: cfg.InDataDir(cfg.API.TLSKey), Probes: cfg.Metrics.Listen, TokenStore: cfg.InDataDir("api-tokens.json"),
 		GroupSocket: cfg.API.GroupSocket, Group: cfg.API.Group, GroupScope: cfg.API.GroupScope,
+		Consul: cfg.Consul.Listen, ConsulDatacenter: cfg.Consul.Datacenter,
 	}
 }

@@ -23,7 +23,7 @@ import (
 // it is leaving. Finer detail goes to the log.
 func (a *app) reportRun(ctx context.Context, n *node.Node, cfg node.Config, log *slog.Logger, began time.Time) {
 	if !a.quiet {
-		a.showBanner(n.Info(), cfg.API.Listen)
+		a.showBanner(n.Info(), &cfg)
 	}
 	select {
 	case <-ctx.Done():
@@ -63,9 +63,11 @@ type startedLine struct {
 	Home        string   `json:"home"`
 	NewIdentity bool     `json:"new_identity"`
 	API         string   `json:"api"`
+	DNS         string   `json:"dns,omitempty"`
+	Consul      string   `json:"consul,omitempty"`
 }
 
-func (a *app) showBanner(info node.Info, apiAddr string) {
+func (a *app) showBanner(info node.Info, cfg *node.Config) {
 	addrs := make([]string, 0, len(info.Addrs))
 	for _, m := range info.Addrs {
 		addrs = append(addrs, m.String()+"/p2p/"+info.ID.String())
@@ -77,7 +79,8 @@ func (a *app) showBanner(info node.Info, apiAddr string) {
 	if a.json {
 		_ = a.writeJSON(startedLine{ // a reader that went away does not stop a node
 			Type: "started", ID: info.ID.String(), Name: info.Name, Network: info.Network, Profile: info.Profile,
-			Topics: info.Topics, Listen: listen, Addrs: addrs, Home: info.Home, NewIdentity: info.NewKey, API: apiAddr,
+			Topics: info.Topics, Listen: listen, Addrs: addrs, Home: info.Home, NewIdentity: info.NewKey, API: cfg.API.Listen,
+			DNS: cfg.DNS.Listen, Consul: cfg.Consul.Listen,
 		})
 		return
 	}
@@ -99,7 +102,13 @@ func (a *app) showBanner(info node.Info, apiAddr string) {
 		made = " (new identity created)"
 	}
 	line("data", "%s%s", info.Home, made)
-	line("api", "%s", apiAddr)
+	line("api", "%s", cfg.API.Listen)
+	if cfg.DNS.Listen != "" {
+		line("dns", "%s (NAME.service.%s)", cfg.DNS.Listen, cfg.DNS.Domain)
+	}
+	if cfg.Consul.Listen != "" {
+		line("consul", "%s", cfg.Consul.Listen)
+	}
 }
 
 // shareable is the address to give to others: one of the Internet before one of a site, that before loopback; then QUIC before TCP. An

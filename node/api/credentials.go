@@ -39,7 +39,7 @@ func (s *Server) Reload(cfg Config) error {
 	if err != nil {
 		return node.NewError(node.CodeBadConfig, err, "api.token_file: cannot load tokens: "+err.Error(), "fix the token file")
 	}
-	if s.listen.tls {
+	if s.usesTLS() {
 		cert, err := p2phost.LoadCertificate(cfg.CertFile, cfg.KeyFile)
 		if err != nil {
 			return node.NewError(node.CodeBadConfig, err, "api.tls_cert and api.tls_key: cannot load the certificate: "+err.Error(), "fix the certificate and key files")
@@ -52,7 +52,12 @@ func (s *Server) Reload(cfg Config) error {
 }
 
 // usesTokenFile reports whether the server has a listener on which the tokens of Config.TokenFile count.
-func (s *Server) usesTokenFile() bool { return s.listen.network != "unix" || s.cfg.GroupSocket != "" }
+func (s *Server) usesTokenFile() bool {
+	return s.listen.network != "unix" || s.cfg.GroupSocket != "" || s.cfg.consulNeedsToken()
+}
+
+// usesTLS reports whether the server has a listener that needs the certificate.
+func (s *Server) usesTLS() bool { return s.listen.tls || s.cfg.consulEndpoint().tls }
 
 // followTokenFile applies the changes of the token file until ctx ends.
 func (s *Server) followTokenFile(ctx context.Context) {

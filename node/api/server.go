@@ -68,6 +68,9 @@ type Config struct {
 	// Probes is an additional HOST:PORT that serves /metrics, /livez and /readyz without a token. It holds at most 64 connections
 	// and closes the oldest to accept a new one. The default "" disables it.
 	Probes string
+	// Consul is an additional HOST:PORT or https://HOST:PORT that serves Consul's read API for services. Unless HOST is a loopback
+	// address, requests need a token. The default "" disables it. ConsulDatacenter is the name that its clients see; the default is dc1.
+	Consul, ConsulDatacenter string
 	// AllowHosts are host names, without a port, that are accepted in the Host header in addition to localhost, loopback addresses
 	// and the names in the certificate. Each added name is one that a web page could use for DNS rebinding.
 	AllowHosts []string
@@ -92,6 +95,9 @@ func (c *Config) Validate() error {
 	}
 	if !slices.Contains([]string{"", "none", "read", "write"}, c.GroupScope) {
 		faults = append(faults, fmt.Errorf("field GroupScope: %q is not none, read or write", c.GroupScope))
+	}
+	if err := c.checkConsul(); err != nil {
+		faults = append(faults, fmt.Errorf("field Consul: %w", err))
 	}
 	if c.Stop == nil {
 		faults = append(faults, errors.New("field Stop is nil"))
@@ -160,6 +166,7 @@ type Server struct {
 	mu       sync.Mutex // guards the listeners
 	listener net.Listener
 	probesOn net.Listener            // nil without Config.Probes
+	consulOn net.Listener            // nil without Config.Consul
 	sockets  map[net.Listener]rights // Config.Socket and Config.GroupSocket
 }
 
@@ -230,7 +237,7 @@ func (s *Server) Listen() error {
 			return errors.Join(err, l.Close())
 		}
 	}
-	if err := s.openSockets(); err != nil {
+	if err := cmp.Or(s.openSockets(), s.openConsul()); err != nil {
 		return errors.Join(err, l.Close(), s.closeListeners())
 	}
 	s.listener = l
@@ -286,8 +293,8 @@ func (s *Server) Serve(ctx context.Context) error {
 		main.ConnState = s.strangers.note
 	}
 	servers := []*http.Server{main}
-	served := make(chan error, 2+len(s.sockets))
-	go func() { served <- s.serveAPI(main) }()
+	served := make(chan error, 3+len(s.sockets))
+	go func() { served <- s.serveOn(main, s.listener, s.listen.tls) }()
 	for l, withoutToken := range s.sockets {
 		server := s.server(requests, s.handlerFor(withoutToken))
 		servers = append(servers, server)
@@ -301,6 +308,11 @@ func (s *Server) Serve(ctx context.Context) error {
 		probes.ConnState = (&newest{most: maxProbes}).note
 		servers = append(servers, probes)
 		go func() { served <- probes.Serve(s.probesOn) }()
+	}
+	if s.consulOn != nil {
+		server := s.consulServer(requests)
+		servers = append(servers, server)
+		go func() { served <- s.serveOn(server, s.consulOn, s.cfg.consulEndpoint().tls) }()
 	}
 
 	ended := 0
@@ -390,12 +402,12 @@ func hangUp(conn net.Conn) {
 	conn.Close()
 }
 
-func (s *Server) serveAPI(server *http.Server) error {
-	if !s.listen.tls {
-		return server.Serve(s.listener)
+func (s *Server) serveOn(server *http.Server, l net.Listener, encrypted bool) error {
+	if !encrypted {
+		return server.Serve(l)
 	}
 	server.TLSConfig = &tls.Config{GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return s.cert.Load().Current(), nil }}
-	return server.ServeTLS(s.listener, "", "")
+	return server.ServeTLS(l, "", "")
 }
 
 // Close closes the listeners of a server on which Serve was never called. Otherwise Serve closes them.
@@ -409,7 +421,7 @@ func (s *Server) closeListeners() (err error) {
 	for l := range s.sockets {
 		err = errors.Join(err, l.Close())
 	}
-	for _, l := range []net.Listener{s.listener, s.probesOn} {
+	for _, l := range []net.Listener{s.listener, s.probesOn, s.consulOn} {
 		if l != nil {
 			err = errors.Join(err, l.Close())
 		}
@@ -433,7 +445,7 @@ func (s *Server) humaConfig() huma.Config {
 
 // allowedHost reports whether a request may name host, which is in lower case and has neither port nor brackets.
 func (s *Server) allowedHost(host string) bool {
-	if host == "localhost" || slices.Contains(s.cfg.AllowHosts, host) || s.listen.tls && s.cert.Load().Current().Leaf.VerifyHostname(host) == nil {
+	if host == "localhost" || slices.Contains(s.cfg.AllowHosts, host) || s.usesTLS() && s.cert.Load().Current().Leaf.VerifyHostname(host) == nil {
 		return true
 	}
 	ip, err := netip.ParseAddr(host)

@@ -1,0 +1,118 @@
+package api
+
+// This file holds the listener of Consul's read API, and decides who may use it.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/p2pnode/p2pnode/node/internal/consul"
+)
+
+const (
+	ofConsul = "consul.listen" // the node's setting that is Config.Consul
+	// maxConsulConns limits the connections to a Consul listener that needs no token. Prometheus opens one for each service. Guess.
+	maxConsulConns = 4096
+)
+
+// consulEndpoint parses Config.Consul.
+func (c *Config) consulEndpoint() endpoint {
+	address, encrypted := strings.CutPrefix(c.Consul, "https://")
+	return endpoint{network: "tcp", address: strings.TrimPrefix(address, "http://"), tls: encrypted}
+}
+
+// consulNeedsToken reports whether there is a Consul listener that other machines may reach.
+func (c *Config) consulNeedsToken() bool { return c.Consul != "" && !c.consulEndpoint().loopback() }
+
+// checkConsul reports what is missing to serve Config.Consul.
+func (c *Config) checkConsul() error {
+	missing := func(detail, hint string) error {
+		return &ListenError{Of: ofConsul, Addr: c.Consul, Detail: detail, Hint: hint}
+	}
+	e := c.consulEndpoint()
+	switch _, _, err := net.SplitHostPort(e.address); {
+	case c.Consul != "" && err != nil:
+		return missing("is not HOST:PORT or https://HOST:PORT", "write 127.0.0.1:8500")
+	case c.consulNeedsToken() && c.TokenFile == "" && c.TokenStore == "":
+		return missing("an address that other machines can reach requires tokens", "set api.token_file to a file of tokens")
+	case e.tls && (c.CertFile == "" || c.KeyFile == ""):
+		return missing("https requires a certificate", "set api.tls_cert and api.tls_key to its PEM files")
+	}
+	return nil
+}
+
+// openConsul opens the Consul listener, if one is configured.
+func (s *Server) openConsul() (err error) {
+	if s.cfg.Consul == "" {
+		return nil
+	}
+	if _, err := s.fullNode(); err != nil {
+		return err
+	}
+	e := s.cfg.consulEndpoint()
+	s.consulOn, err = e.open(s.cfg.Consul)
+	if failed, ok := errors.AsType[*ListenError](err); ok {
+		failed.Of = ofConsul
+	} else if s.cfg.consulNeedsToken() && !e.tls {
+		s.cfg.Logger.Warn("consul.listen requires tokens, and receives them unencrypted", "hint", "use https://HOST:PORT unless the network is trusted")
+	}
+	return err
+}
+
+// consulServer returns the server for the Consul listener.
+func (s *Server) consulServer(requests context.Context) *http.Server {
+	routes := consul.Handler(s.full.Services(), cmp.Or(s.cfg.ConsulDatacenter, "dc1"))
+	admit, conns := s.admitLocalConsulClient, &newest{most: maxConsulConns}
+	if s.cfg.consulNeedsToken() {
+		admit, conns = s.admitConsulToken, &s.strangers
+	}
+	requests, endWaits := context.WithCancelCause(requests)
+	server := s.server(requests, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		s.active.Add(1)
+		defer s.active.Done()
+		admit(w, r, routes)
+	}))
+	server.ConnState = conns.note
+	server.RegisterOnShutdown(func() { endWaits(errors.New("the node is stopping")) })
+	return server
+}
+
+// admitLocalConsulClient serves all requests except those of web pages. It ignores tokens, which a client may still have from Consul.
+func (s *Server) admitLocalConsulClient(w http.ResponseWriter, r *http.Request, routes http.Handler) {
+	if refusal := s.refuse(r); refusal != nil {
+		rejectConsul(w, refusal.Detail+"; connect directly to localhost or a loopback address")
+		return
+	}
+	routes.ServeHTTP(w, r)
+}
+
+// admitConsulToken serves the requests whose token may read all keys.
+func (s *Server) admitConsulToken(w http.ResponseWriter, r *http.Request, routes http.Handler) {
+	secret := cmp.Or(r.Header.Get("X-Consul-Token"), r.URL.Query().Get("token"))
+	if bearer, ok := bearerToken(r); ok && secret == "" {
+		secret = bearer
+	}
+	ctx, have, end := s.tokens.begin(r.Context(), secret)
+	defer end()
+	switch {
+	case have.scope < scopeRead:
+		rejectConsul(w, "the request has no valid token; run 'p2pnode token create NAME --scope read' on this node, and send the result as X-Consul-Token")
+	case have.prefix != "":
+		rejectConsul(w, have.holder+" is limited to a key prefix; use a token without one")
+	default:
+		s.strangers.release(ctx.Value(connKey).(net.Conn))
+		routes.ServeHTTP(w, r.WithContext(ctx))
+	}
+}
+
+// rejectConsul is reject in Consul's format.
+func rejectConsul(w http.ResponseWriter, reason string) {
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(refusedTimeout)) // fails only without a connection
+	w.Header().Set("Connection", "close")
+	consul.Error(w, http.StatusForbidden, "Permission denied: "+reason)
+}

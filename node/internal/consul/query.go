@@ -1,0 +1,137 @@
+// This file reads the parameters of a request, and rejects those that the response would not honour.
+
+package consul
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate/service"
+)
+
+// How long a query blocks, as in Consul.
+const defaultWait, maxWait = 5 * time.Minute, 10 * time.Minute
+
+// The parameters that only some routes accept.
+const byTag, byNodeMeta, byPassing = "tag", "node-meta", "passing"
+
+// query is a parsed request.
+type query struct {
+	service, node, state string // from the path; "" if the route lacks that part
+
+	tags     []string
+	nodeMeta []string // KEY:VALUE
+	passing  bool
+
+	index  uint64 // 0 does not block
+	wait   time.Duration
+	pretty bool
+}
+
+func parseQuery(r *http.Request, filters []string, datacenter string) (query, error) {
+	q := query{service: strings.ToLower(r.PathValue("service")), node: r.PathValue("node"), state: r.PathValue("state"), wait: defaultWait}
+	if !slices.Contains([]string{"", anyState, passing, warning, critical}, q.state) {
+		return q, fmt.Errorf("the state %.100q is not any, passing, warning or critical", q.state)
+	}
+	params, err := url.ParseQuery(r.URL.RawQuery) // URL.Query would drop a malformed filter
+	if err != nil {
+		return q, fmt.Errorf("the query string is malformed: %w", err)
+	}
+	params["ns"] = append(params["ns"], r.Header.Values("X-Consul-Namespace")...)
+	params["partition"] = append(params["partition"], r.Header.Values("X-Consul-Partition")...)
+	for _, name := range slices.Sorted(maps.Keys(params)) {
+		for _, value := range params[name] {
+			if err := q.set(name, value, filters, datacenter); err != nil {
+				return q, fmt.Errorf("the parameter %.100q %w", name, err)
+			}
+		}
+	}
+	return q, nil
+}
+
+// set applies one parameter. Its error completes a sentence that begins with the parameter's name.
+func (q *query) set(name, value string, filters []string, datacenter string) (err error) {
+	switch name {
+	case "stale", "max_stale", "cached", "token": // every response comes from the local copy, and the caller has checked the token
+	case "consistent":
+		return errors.New("is not supported, because the catalog is eventually consistent; turn off the client's consistent reads")
+	case "pretty":
+		q.pretty = true
+	case "index":
+		if q.index, err = strconv.ParseUint(cmp.Or(value, "0"), 10, 64); err != nil {
+			return errors.New("must be the X-Consul-Index of an earlier response")
+		}
+	case "wait":
+		if q.wait, err = time.ParseDuration(cmp.Or(value, "0")); err != nil || q.wait < 0 {
+			return errors.New("must be a duration such as 30s")
+		}
+		q.wait = min(cmp.Or(q.wait, defaultWait), maxWait)
+	case "dc":
+		if value != "" && !strings.EqualFold(value, datacenter) {
+			return fmt.Errorf("must be %q, the only datacenter; the setting consul.datacenter renames it", datacenter)
+		}
+	case "ns", "partition":
+		if value != "" && value != "default" {
+			return errors.New(`must be "default", because there are no namespaces or partitions`)
+		}
+	default:
+		return q.setFilter(name, value, filters)
+	}
+	return nil
+}
+
+func (q *query) setFilter(name, value string, supported []string) (err error) {
+	switch {
+	case value == "" && (name == "filter" || name == "near" || name == byTag): // some clients send their unset options
+	case !slices.Contains(supported, name):
+		return fmt.Errorf("is not supported; the filters of this route are: %s", cmp.Or(strings.Join(supported, ", "), "none"))
+	case name == byTag:
+		q.tags = append(q.tags, value)
+	case name == byNodeMeta:
+		q.nodeMeta = append(q.nodeMeta, value)
+	case name == byPassing:
+		if q.passing, err = strconv.ParseBool(cmp.Or(value, "true")); err != nil {
+			return errors.New("must be true, false or empty")
+		}
+	}
+	return nil
+}
+
+// indexIn returns the index of the query's result, which changes whenever the result does.
+func (q *query) indexIn(c *service.Catalog) uint64 {
+	if q.service != "" {
+		return c.Service(q.service).Index
+	}
+	return c.Index()
+}
+
+// selectsNode reports whether n, which may be nil, belongs in the result. As in Consul, a dead node is listed and one that left is not.
+func (q *query) selectsNode(n *service.Node) bool {
+	if n == nil || n.Status == "left" {
+		return false
+	}
+	for _, pair := range q.nodeMeta {
+		key, want, _ := strings.Cut(pair, ":")
+		if have, ok := n.Tags[key]; !ok || have != want {
+			return false
+		}
+	}
+	return true
+}
+
+func (q *query) selects(in *service.Instance) bool {
+	for _, want := range q.tags {
+		if !slices.ContainsFunc(in.Tags, func(have string) bool { return strings.EqualFold(have, want) }) {
+			return false
+		}
+	}
+	return q.selectsNode(in.Node) && (!q.passing || in.Healthy() && hasAddress(in))
+}

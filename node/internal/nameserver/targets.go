@@ -1,0 +1,100 @@
+// This file selects the instances of an answer, in a time that does not depend on the size of the service.
+
+package nameserver
+
+import (
+	"math/rand/v2"
+	"net/netip"
+	"slices"
+
+	lru "github.com/hashicorp/golang-lru/v2"
+
+	"github.com/p2pnode/p2pnode/gossipstate/service"
+)
+
+// Both limits are guesses.
+const (
+	cachedTargets = 256 // combinations of a service and a tag
+	maxUncached   = 8   // instances; so few are cheap to read again, and would displace the large services
+)
+
+// targets are the distinct destinations of a service's healthy instances. They are not modified once they are built.
+type targets struct {
+	index      uint64 // of the service
+	ipv4, ipv6 []netip.Addr
+	endpoints  []*service.Instance // one for each host and port
+}
+
+func targetsOf(s *service.Service, tag string) targets {
+	type endpoint struct {
+		ip   netip.Addr
+		host string
+		port int
+	}
+	healthy := s.Healthy(tag)
+	t := targets{index: s.Index, endpoints: make([]*service.Instance, 0, len(healthy))}
+	ips, endpoints := map[netip.Addr]bool{}, map[endpoint]bool{}
+	for _, in := range healthy {
+		e := endpoint{host: in.Address, port: in.Port}
+		if len(in.IPs) > 0 {
+			e.ip, e.host = in.IPs[0], ""
+		}
+		if (e.ip.IsValid() || e.host != "") && !endpoints[e] {
+			endpoints[e] = true
+			t.endpoints = append(t.endpoints, in)
+		}
+		for _, ip := range in.IPs {
+			switch {
+			case ips[ip]:
+			case ip.Is4():
+				t.ipv4 = append(t.ipv4, ip)
+			default:
+				t.ipv6 = append(t.ipv6, ip)
+			}
+			ips[ip] = true
+		}
+	}
+	return t
+}
+
+type selection struct{ service, tag string }
+
+// targetCache keeps the targets of large services until they change. It is safe for concurrent use.
+type targetCache struct {
+	recent *lru.Cache[selection, targets]
+}
+
+func newTargetCache() targetCache {
+	recent, _ := lru.New[selection, targets](cachedTargets) // the size is valid
+	return targetCache{recent}
+}
+
+func (c targetCache) of(s *service.Service, tag string) targets {
+	if len(s.Healthy(tag)) <= maxUncached {
+		return targetsOf(s, tag)
+	}
+	key := selection{s.Name, tag}
+	t, ok := c.recent.Get(key)
+	if !ok || t.index != s.Index {
+		t = targetsOf(s, tag)
+		c.recent.Add(key, t)
+	}
+	return t
+}
+
+// sample returns up to n random elements of all in random order, in O(n) time. It does not modify all.
+func sample[T any](all []T, n int) []T {
+	if len(all) <= 2*n {
+		chosen := slices.Clone(all)
+		rand.Shuffle(len(chosen), func(i, j int) { chosen[i], chosen[j] = chosen[j], chosen[i] })
+		return chosen[:min(n, len(chosen))]
+	}
+	chosen, taken := make([]T, 0, n), make(map[int]bool, n)
+	for len(chosen) < n { // at least every second draw is new, on average
+		if i := rand.IntN(len(all)); !taken[i] {
+			taken[i] = true
+			chosen = append(chosen, all[i])
+		}
+	}
+	return chosen
+}
