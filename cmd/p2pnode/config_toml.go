@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"reflect"
 	"slices"
@@ -69,7 +70,19 @@ func parseTOML(text []byte) *tomlNode {
 	return root
 }
 
-type tomlParser struct{ unstable.Parser }
+type tomlParser struct {
+	unstable.Parser
+	counted  uint32 // bytes of the document
+	newlines int    // among those
+}
+
+// lineAt returns the line of an offset, which must not precede the last one. Parser.Shape counts from the start each time, which takes
+// many seconds for thousands of tables.
+func (p *tomlParser) lineAt(offset uint32) int {
+	p.newlines += bytes.Count(p.Data()[p.counted:offset], []byte("\n"))
+	p.counted = offset
+	return p.newlines + 1
+}
 
 // find follows the dotted key of e from a table, and also returns the line of e.
 func (p *tomlParser) find(l *tomlNode, e *unstable.Node) (found *tomlNode, line int) {
@@ -77,7 +90,7 @@ func (p *tomlParser) find(l *tomlNode, e *unstable.Node) (found *tomlNode, line 
 		if l.kind == unstable.Array && len(l.values) > 0 {
 			l = l.values[len(l.values)-1]
 		}
-		line = p.Shape(key.Node().Raw).Start.Line
+		line = p.lineAt(key.Node().Raw.Offset)
 		l = l.field(string(key.Node().Data), line)
 	}
 	return l, line

@@ -56,7 +56,7 @@ func (ts *Set) storeTopics(configured, current []string) error {
 }
 
 // Load returns the configured topics with the stored changes. A damaged file is an error, because this node may be the only
-// holder of a topic that it lists.
+// holder of a topic that it lists. The default topic and the required ones count as joined even if the node once left them.
 func Load(dir string, configured, required []string, log *slog.Logger) ([]string, error) {
 	var stored Changes
 	found, err := storage.LoadChanges(dir, topicsFile, &stored)
