@@ -21,6 +21,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/testnet/porttest"
 )
 
@@ -248,15 +249,15 @@ func TestCatalogListenersFailUntilFirstSync(t *testing.T) {
 		require.NoError(t, writeFile(paths.Config, []byte(config)))
 	}
 	joiner := r.start(1, r.addrs[0])
-	require.Eventually(t, func() bool {
-		h, _ := joiner.Readyz(t.Context())
-		return len(h.Checks) > 0 && h.Checks[0].Status == node.CheckOK // it has started without its bootstrap peer
-	}, time.Minute, pollReady)
+	r.await(joiner, "running without a catalog", func(h api.Health, _ error) bool {
+		return slices.ContainsFunc(h.Checks, func(c api.Check) bool { return c.Name == "catalog" && c.Status == node.CheckFail })
+	})
 	url := "http://" + consul + "/v1/health/service/web"
 	require.Regexp(t, "^p2pnode: .*sync", bodyOf(url))
 	require.Regexp(t, "(?s)SERVFAIL.*sync", dig(t, dns, "+tcp", "+time=60", "web.service.consul."))
 
-	r.start(0)
+	r.ready(r.start(0), joiner)
+	require.NotContains(t, bodyOf(url), "p2pnode:")
 	require.Eventually(t, func() bool { return strings.Contains(bodyOf(url), "127.0.0.7") }, 2*time.Minute, pollReady)
 	require.Equal(t, "127.0.0.7\n", dig(t, dns, "+tcp", "+time=60", "+short", "Web.Service.Consul."))
 }
