@@ -32,6 +32,11 @@ type Cell struct {
 	Index  uint64
 	Range  Range
 	Losses int // number of workers that died while holding it; in an exec job, the number of failed runs
+
+	// These are set only in exec jobs.
+	Suspect  bool // a worker may have died of the cell
+	Borrowed bool // the cell belongs to another worker, which may lease it at the same moment
+	attempts int  // see Program.Attempts
 }
 
 // Assign returns up to most cells of job id that self should lease next, in scan order. The result is empty if other workers hold all
@@ -108,6 +113,7 @@ type member struct {
 	seed  uint64
 	lease RangeSet
 	brief bool // the lease is new and should end within briefLease
+	runner
 }
 
 // look returns the view of the active worker self, or of an observer if self is zero.

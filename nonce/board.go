@@ -69,6 +69,12 @@ type job struct {
 	hits     int      // verified results, summed over workers
 	end      End      // the submitter's end record, if it is valid; see keep
 	outcome  outcome  // the outcome record that counts; see chooseOutcome
+
+	// Of an exec job:
+	round         uint64   // see Board.Round
+	appended      bool     // a journal has runs that agreed lacks
+	items         []string // see list
+	frozenOutputs []Output // what frozen lacks; see view.withoutResults
 }
 
 // record holds what one worker, or the submitter, has published about one job.
@@ -98,6 +104,12 @@ type record struct {
 
 	pages   map[int]outcomePage
 	outcome outcome // assembled from pages
+
+	journal      journal
+	journalBytes int               // what its runs of this round take of Job.Room
+	failedRuns   uint64            // in this round
+	input        map[int]inputPage // only the submitter's counts
+	newInput     bool              // input has changed since it was last read
 }
 
 type segment struct {
@@ -204,6 +216,16 @@ func (b *Board) stale(j *job, r *record) []Key {
 			keys = append(keys, Key{Job: j.id, Part: PartOutcome, Segment: n})
 		}
 	}
+	for _, n := range slices.Sorted(maps.Keys(r.journal.pages)) {
+		if r.journal.pages[n].epoch != b.epoch {
+			keys = append(keys, Key{Job: j.id, Part: PartJournal, Segment: n})
+		}
+	}
+	for _, n := range slices.Sorted(maps.Keys(r.input)) {
+		if r.input[n].epoch != b.epoch {
+			keys = append(keys, Key{Job: j.id, Part: PartInput, Segment: n})
+		}
+	}
 	return keys
 }
 
@@ -257,11 +279,11 @@ func (b *Board) define(owner ID, id JobID, value []byte, now time.Time) (bool, e
 		}
 		b.count(b.verify(j, w))
 		b.count(b.assembleOutcome(j, w))
-		j.changed, r.changed = true, now
+		j.changed, r.changed, r.newInput = true, now, true
 		b.tidy(j, w)
 	}
 	b.count(b.keep(j))
-	b.chooseOutcome(j)
+	b.chooseOutcome(j, now)
 	return true, nil
 }
 
@@ -272,6 +294,7 @@ func (b *Board) withdraw(owner ID, id JobID, now time.Time) bool {
 		return false
 	}
 	j.frozen, _ = b.Progress(id, nil, now)
+	j.frozenOutputs = j.look(ID{}, nil, now).withoutResults()
 	if j.ended = j.frozen.State; j.ended == Running || j.ended == Failed {
 		j.ended = Canceled
 	}
@@ -283,14 +306,15 @@ func (b *Board) withdraw(owner ID, id JobID, now time.Time) bool {
 		r.done, r.verified, r.nonces, r.standing = RangeSet{}, nil, 0, standing{}
 	}
 	release(b.defines, owner)
-	j.definition = nil
-	b.chooseOutcome(j)
+	j.definition, j.items = nil, nil
+	b.chooseOutcome(j, now)
 	return true
 }
 
 // listWithdrawn keeps a job without a definition for display, and forgets the oldest one beyond the limit.
 func (b *Board) listWithdrawn(id JobID) {
 	b.withdrawn = append(b.withdrawn, id)
+	b.trimWithdrawnLists()
 	if len(b.withdrawn) > maxWithdrawn {
 		old := b.jobs[b.withdrawn[0]]
 		b.withdrawn = slices.Delete(b.withdrawn, 0, 1)
@@ -328,7 +352,11 @@ func (b *Board) say(owner ID, k Key, value []byte, now time.Time) (bool, error) 
 	case PartEnd:
 		err = b.sayEnd(j, owner, value)
 	case PartOutcome:
-		err = b.sayOutcome(j, owner, k.Segment, value)
+		err = b.sayOutcome(j, owner, k.Segment, value, now)
+	case PartJournal:
+		err = b.sayJournal(j, r, k.Segment, value, now)
+	case PartInput:
+		err = b.sayInput(r, k.Segment, value)
 	case PartStatus:
 		err = b.sayStatus(r, value)
 		j.noteRemoval()
@@ -342,7 +370,9 @@ func (b *Board) say(owner ID, k Key, value []byte, now time.Time) (bool, error) 
 
 // tidy drops the record of worker w when it says nothing any more.
 func (b *Board) tidy(j *job, w ID) {
-	if r := j.workers[w]; !r.hasLease && !r.hasFound && !r.hasEnd && !r.hasStatus && r.waiver == nil && len(r.segments)+len(r.pages) == 0 {
+	r := j.workers[w]
+	pages := len(r.segments) + len(r.pages) + len(r.journal.pages) + len(r.input)
+	if !r.hasLease && !r.hasFound && !r.hasEnd && !r.hasStatus && r.waiver == nil && pages == 0 {
 		j.recount(r)
 		delete(j.workers, w)
 		release(b.works, w)
@@ -426,7 +456,7 @@ func (b *Board) sayEnd(j *job, owner ID, value []byte) error {
 func (b *Board) keep(j *job) error {
 	j.end = End{}
 	r := j.workers[j.submitter]
-	if !j.defined || r == nil || !r.hasEnd {
+	if !j.defined || r == nil || !r.hasEnd || j.isList() {
 		return nil
 	}
 	if total := j.def.Range.Len(); r.end.Done > total {
@@ -444,6 +474,10 @@ func (b *Board) keep(j *job) error {
 // tally brings the done cells of each worker and of the job up to date. That takes milliseconds in a large job, so it is deferred until
 // a query needs it, however many keys have changed.
 func (j *job) tally() {
+	if j.program() != nil {
+		j.agree()
+		return
+	}
 	if !j.defined || !j.changed {
 		return
 	}
@@ -458,10 +492,7 @@ func (j *job) tally() {
 			j.reported = j.reported.Union(r.done)
 		}
 	}
-	if j.done = j.counted(); j.program() != nil {
-		j.agree()
-	}
-	j.changed, j.shrunk = false, false
+	j.done, j.changed, j.shrunk = j.counted(), false, false
 }
 
 // recount is tally for one worker.

@@ -72,6 +72,7 @@ type jobJSON struct {
 	Name      string  `json:"name,omitempty"`
 	Submitted decimal `json:"submitted"`
 	Priority  decimal `json:"priority,omitempty"`
+	Room      decimal `json:"room,omitempty"`
 	Shares    bool    `json:"shares,omitempty"`
 	Attached  bool    `json:"attached,omitempty"`
 	Note      string  `json:"note,omitempty"`
@@ -136,6 +137,7 @@ func EncodeJob(j *Job) []byte {
 		Name:      j.Name,
 		Submitted: decimal(j.Submitted.UnixMilli()),
 		Priority:  decimal(j.Priority),
+		Room:      decimal(j.Room),
 		Shares:    j.Shares,
 		Attached:  j.Attached,
 		Note:      j.Note,
@@ -156,6 +158,7 @@ func DecodeJob(value []byte) (Job, error) {
 		return Job{}, refuse(Malformed, "payload is not hex")
 	}
 	j := Job{Kind: v.Kind, Payload: payload, Cell: uint64(v.Cell), Name: v.Name, Attached: v.Attached, Note: v.Note}
+	j.Room = int(min(v.Room, MaxRoom))
 	j.Priority, j.Shares = int(min(v.Priority, MaxPriority)), v.Shares
 	if j.Range, err = ParseRange(v.Range); err != nil {
 		return Job{}, refuse(Malformed, "%v", err)

@@ -20,6 +20,8 @@
 //	work/<job>/waiver     submitter  {"workers":["<64 hex>"]}: workers whose cells count without shares
 //	work/<job>/outcome/<n> any node  {"done":"95","results":"1","failed":"2"}, and the results in the pages n = 1, 2, ..: how the job
 //	                                 ended, if it has no end record or its submitter has gone
+//	work/<job>/journal/<n> worker    {"runs":[{"cell":"7","output":"aGkK"}]}: the outputs and failures of its runs in an exec job
+//	work/<job>/input/<n>  submitter  {"input":"YQpiCg=="}: the items of an exec job with a list
 //
 // If the definition has "shares":true, segments also list the shares of their cells: nonces that meet [Job.ShareTarget]. A cell then
 // counts only with two shares or a second worker, and a worker with too few shares in total is disregarded.

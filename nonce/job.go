@@ -59,6 +59,13 @@ type Job struct {
 	Shares    bool      // cells must be proved with shares; a worker pool sets it on submission if the job is Provable
 	Attached  bool      // the job runs only while a client of its submitter does, and is not listed once withdrawn
 	Note      string    // what that client reports about itself; at most MaxNote bytes
+
+	// Items makes an exec job run its program once for each item, instead of for the cells of Range; see CheckList. The submitter
+	// publishes them beside the definition, which has only their hash.
+	Items []string
+	// Room limits the results and failure reports of an exec job, in bytes up to MaxRoom. A worker pool sets it on submission. It is 0 if
+	// the submitter cannot read journals.
+	Room int
 }
 
 // Weight returns the job's priority, with the default applied.

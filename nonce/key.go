@@ -31,13 +31,17 @@ const (
 	PartWaiver
 	// PartOutcome holds one page of a record of how the job ended, which any node may publish.
 	PartOutcome
+	// PartJournal holds one page of a worker's runs in an exec job.
+	PartJournal
+	// PartInput holds one page of the submitter's list of items.
+	PartInput
 )
 
 // Key is the parsed form of a work key.
 type Key struct {
 	Job     JobID
 	Part    Part
-	Segment int // for PartDone, 0..MaxSegments-1; for PartOutcome, the page; otherwise 0
+	Segment int // for PartDone, 0..MaxSegments-1; for PartOutcome, PartJournal and PartInput, the page; otherwise 0
 }
 
 // String returns the key as it appears in the state.
@@ -58,6 +62,10 @@ func (k Key) String() string {
 		return base + "/waiver"
 	case PartOutcome:
 		return base + "/outcome/" + strconv.Itoa(k.Segment)
+	case PartJournal:
+		return base + "/journal/" + strconv.Itoa(k.Segment)
+	case PartInput:
+		return base + "/input/" + strconv.Itoa(k.Segment)
 	}
 	return base
 }
@@ -95,11 +103,21 @@ func ParseKey(text string) (Key, error) {
 		}
 		k.Part, k.Segment = PartDone, int(n)
 	case strings.HasPrefix(part, "outcome/"):
-		n, err := parseDecimal(part[len("outcome/"):])
-		if err != nil || n >= maxOutcomePages {
-			return Key{}, refuse(Malformed, "key %.80q: page is not 0 to %d", text, maxOutcomePages-1)
-		}
-		k.Part, k.Segment = PartOutcome, int(n)
+		return pageKey(id, PartOutcome, part, maxOutcomePages)
+	case strings.HasPrefix(part, "journal/"):
+		return pageKey(id, PartJournal, part, maxJournalPages)
+	case strings.HasPrefix(part, "input/"):
+		return pageKey(id, PartInput, part, maxInputPages)
 	}
 	return k, nil
+}
+
+// pageKey returns the key that ends in text, which has the form "name/number".
+func pageKey(id JobID, part Part, text string, pages uint64) (Key, error) {
+	_, number, _ := strings.Cut(text, "/")
+	n, err := parseDecimal(number)
+	if err != nil || n >= pages {
+		return Key{}, refuse(Malformed, "key %.80q of job %v: page is not 0 to %d", text, id, pages-1)
+	}
+	return Key{Job: id, Part: part, Segment: int(n)}, nil
 }

@@ -5,6 +5,7 @@ package nonce
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"maps"
 	"slices"
 	"time"
@@ -12,43 +13,59 @@ import (
 
 // outcomePage is one key of an outcome record.
 type outcomePage struct {
-	head  outcomeHead // of page 0
-	found []Result    // of the others
-	bytes int
-	epoch uint64
+	head   outcomeHead // of page 0
+	found  []Result    // each of the others has results, or the runs of one worker, or a part of the list
+	runs   []Run
+	worker ID
+	input  []byte
+	sum    pageSum
+	bytes  int
+	epoch  uint64
 }
 
 // outcome is a complete and valid outcome record. The zero value is no record.
 type outcome struct {
 	outcomeHead
+	id    pageSum // of the head
 	owner ID
-	state State
+	state State // Running if the record is partial
 	found []Result
+	body  []outcomePage // the pages after the head
+
+	// Of an exec job; see readProgramPages.
+	outputs  []Result
+	items    []string
+	failures map[uint64]*cellFailures
+	noRoom   RangeSet
 }
+
+// ends reports whether o is a record of the end of a job.
+func (o *outcome) ends() bool { return o.state != 0 && !o.partial }
 
 // compare orders records by how much they preserve.
 func (o *outcome) compare(other *outcome) int {
-	return cmp.Or(cmp.Compare(len(o.definition), len(other.definition)), cmp.Compare(o.done, other.done), cmp.Compare(o.results, other.results))
+	stage := func(o *outcome) State { return min(o.state, Done) } // Running or not
+	return cmp.Or(cmp.Compare(o.round, other.round), cmp.Compare(len(o.definition), len(other.definition)),
+		cmp.Compare(stage(o), stage(other)), cmp.Compare(o.done, other.done), cmp.Compare(o.results, other.results))
 }
 
 // Outcome returns the values of the pages with which a node can record how job id has ended. standalone includes the definition, so that
 // the record outlives the submitter; that is implied if the submitter has already gone. The result is nil if the job is unknown, running
-// or withdrawn, or if the record would exceed its limits.
+// or withdrawn, or if the record would exceed its limits. A running exec job has a partial record instead, unless standalone is set.
 func (b *Board) Outcome(id JobID, standalone bool, workers []Worker, now time.Time) [][]byte {
 	j := b.jobs[id]
 	switch {
 	case j == nil || !j.defined && (j.outcome.state == 0 || j.hidden):
 		return nil
 	case !j.defined:
-		return encodeOutcome(j.outcome.outcomeHead, j.outcome.found)
+		return b.recordedAlone(j).Outcome(id, true, nil, now)
 	}
 	p, _ := b.Progress(id, workers, now)
-	if p.State == Running {
+	h := outcomeHead{done: p.Done, results: uint64(len(p.Found)), waived: p.Proof == ProofWaived, round: p.Exec.Round, partial: p.State == Running}
+	if h.partial && (standalone || j.program() == nil || p.Done == 0) {
 		return nil
 	}
-	h := outcomeHead{done: p.Done, results: uint64(len(p.Found)), waived: p.Proof == ProofWaived}
 	if p.State == Failed {
-		h.err, h.errBy = p.Exec.Error, p.Exec.ErrorBy
 		for _, r := range p.Failed[:min(len(p.Failed), MaxFailedCells)] {
 			h.failed = h.failed.Union(Single(j.cells.index(r.Start)))
 		}
@@ -56,7 +73,10 @@ func (b *Board) Outcome(id JobID, standalone bool, workers []Worker, now time.Ti
 	if standalone || j.outcome.standalone() {
 		h.submitter, h.definition = j.submitter, j.definition
 	}
-	return encodeOutcome(h, p.Found)
+	if j.program() != nil {
+		return j.look(ID{}, workers, now).programOutcome(h)
+	}
+	return encodeOutcome(h, resultPages(p.Found))
 }
 
 // OutcomeStatus describes one owner's outcome record of a job.
@@ -64,6 +84,7 @@ type OutcomeStatus struct {
 	Pages      int  // the highest page number plus one; 0 if the owner has no record
 	Bytes      int  // of all pages
 	Recorded   bool // the job has a record that counts, of any owner
+	Ended      bool // that record is not partial
 	Counts     bool // it is this owner's, and no End replaces it
 	Superseded bool // this owner's record is complete, but does not count
 	Matched    bool // another owner's record preserves at least as much
@@ -75,7 +96,7 @@ func (b *Board) OutcomeStatus(id JobID, owner ID) (s OutcomeStatus) {
 	if j == nil {
 		return s
 	}
-	s.Recorded = j.outcome.state != 0
+	s.Recorded, s.Ended = j.outcome.state != 0, j.outcome.ends()
 	r := j.workers[owner]
 	if r == nil {
 		return s
@@ -87,48 +108,52 @@ func (b *Board) OutcomeStatus(id JobID, owner ID) (s OutcomeStatus) {
 		return s
 	}
 	s.Counts = j.outcome.owner == owner && !(j.defined && j.closed() && len(j.end.Found) >= len(r.outcome.found))
-	s.Superseded = !s.Counts
+	s.Superseded = !s.Counts && !(owner == j.submitter && j.round > 0) // that record names the round
 	for _, other := range j.workers {
 		s.Matched = s.Matched || other != r && j.accepts(&other.outcome) && other.outcome.compare(&r.outcome) >= 0
 	}
 	return s
 }
 
-func (b *Board) sayOutcome(j *job, owner ID, n int, value []byte) (err error) {
+func (b *Board) sayOutcome(j *job, owner ID, n int, value []byte, now time.Time) (err error) {
 	r := j.workers[owner]
 	delete(r.pages, n)
-	page := outcomePage{bytes: len(value), epoch: b.epoch}
+	var page outcomePage
 	switch {
 	case value == nil:
 	case n == 0:
 		page.head, err = decodeOutcomeHead(value)
 	default:
-		var e End
-		e, err = DecodeEnd(value)
-		page.found = e.Found
+		page, err = decodeOutcomePage(value)
 	}
 	if value != nil && err == nil {
 		if r.pages == nil {
 			r.pages = make(map[int]outcomePage)
 		}
+		page.bytes, page.sum, page.epoch = len(value), sha256.Sum256(value), b.epoch
 		r.pages[n] = page
 	}
 	err = cmp.Or(err, b.assembleOutcome(j, owner))
-	b.chooseOutcome(j)
+	b.chooseOutcome(j, now)
 	return err
 }
 
 // assembleOutcome sets the outcome of owner's record if all its pages have arrived, and they are valid for the job.
+// A record with a sum stays in force until the one that replaces it is complete, so that no cell looks open in between.
 func (b *Board) assembleOutcome(j *job, owner ID) error {
 	r := j.workers[owner]
-	r.outcome = outcome{}
 	first, ok := r.pages[0]
+	body, complete := r.outcomeBody()
+	if !complete || ok && first.head.sum != (pageSum{}) && first.sum == r.outcome.id {
+		return nil
+	}
+	r.outcome = outcome{}
 	if !ok || !j.defined && !first.head.standalone() {
 		return nil
 	}
-	o := outcome{outcomeHead: first.head, owner: owner}
-	for _, n := range slices.Sorted(maps.Keys(r.pages)) {
-		o.found = append(o.found, r.pages[n].found...)
+	o := outcome{outcomeHead: first.head, id: first.sum, owner: owner, body: body}
+	for _, page := range body {
+		o.found = append(o.found, page.found...)
 	}
 	if uint64(len(o.found)) < o.results {
 		return nil
@@ -147,6 +172,35 @@ func (b *Board) assembleOutcome(j *job, owner ID) error {
 	return nil
 }
 
+// outcomeBody returns the pages after the head of r's outcome record. complete is false if they do not have the sum in the head.
+func (r *record) outcomeBody() (body []outcomePage, complete bool) {
+	first, ok := r.pages[0]
+	switch {
+	case !ok:
+		return nil, true
+	case first.head.sum == pageSum{}:
+		for _, n := range slices.Sorted(maps.Keys(r.pages))[1:] {
+			body = append(body, r.pages[n])
+		}
+		return body, true
+	case len(r.pages) <= first.head.pages:
+		return nil, false
+	}
+	h := sha256.New()
+	for n := range first.head.pages {
+		body = append(body, r.pages[n+1])
+		h.Write(body[n].sum[:])
+	}
+	return body, pageSum(h.Sum(nil)) == first.head.sum
+}
+
+// recordedAlone returns a Board with only the standalone record that counts for j, and its definition.
+func (b *Board) recordedAlone(j *job) *Board {
+	alone, _ := b.defineAlone(j.id, &j.outcome) // assembleOutcome has checked it
+	alone.jobs[j.id].outcome, alone.jobs[j.id].items = j.outcome, j.outcome.items
+	return alone
+}
+
 // defineAlone returns a Board with only the definition that o includes.
 func (b *Board) defineAlone(id JobID, o *outcome) (*Board, error) {
 	alone := NewBoard(b.kinds)
@@ -161,9 +215,18 @@ func (j *job) checkOutcome(o *outcome) error {
 			return err
 		}
 	}
+	if j.program() != nil {
+		if err := j.readProgramPages(o); err != nil {
+			return err
+		}
+	}
 	switch total := j.def.Range.Len(); {
 	case o.done > total:
 		return refuse(OutsideJob, "outcome claims %d nonces, the job has %d", o.done, total)
+	case (o.partial || o.round > 0) && j.program() == nil:
+		return refuse(Malformed, "only an exec job has rounds and partial outcomes")
+	case o.partial:
+		o.state = Running
 	case j.def.Stop == First && len(o.found) > 0, j.def.Stop == All && o.done == total:
 		o.state = Done
 	case o.done == total:
@@ -181,11 +244,13 @@ func (j *job) accepts(o *outcome) bool {
 	if !j.defined {
 		return o.standalone()
 	}
-	return o.state != 0 && (!j.shares() || o.owner == j.submitter)
+	return o.state != 0 && (!j.shares() || o.owner == j.submitter) && (!o.partial || o.round == j.round)
 }
 
 // chooseOutcome selects the record that counts. A job without a definition is shown as that record describes it.
-func (b *Board) chooseOutcome(j *job) {
+func (b *Board) chooseOutcome(j *job, now time.Time) {
+	j.chooseRound(now)
+	before := j.outcome.id
 	j.outcome = outcome{}
 	for _, w := range j.ids() {
 		if o := &j.workers[w].outcome; j.accepts(o) && (j.outcome.state == 0 || o.compare(&j.outcome) > 0) {
@@ -194,11 +259,13 @@ func (b *Board) chooseOutcome(j *job) {
 	}
 	switch {
 	case j.defined:
+		j.changed = j.changed || j.outcome.id != before
 	case j.replaced() && j.ended != 0:
 		b.listReplaced(j)
+	case j.outcome.state != 0 && j.outcome.id == before && j.frozen.Keeper == j.outcome.owner:
 	case j.outcome.state != 0:
-		alone, _ := b.defineAlone(j.id, &j.outcome) // assembleOutcome has checked it
-		alone.jobs[j.id].outcome = j.outcome
+		alone := b.recordedAlone(j)
+		j.frozenOutputs = alone.jobs[j.id].look(ID{}, nil, now).withoutResults()
 		j.frozen, _ = alone.Progress(j.id, nil, time.Time{})
 		j.frozen.Keeper, j.ended, j.submitter, j.def = j.outcome.owner, j.outcome.state, j.outcome.submitter, alone.jobs[j.id].def
 		b.withdrawn = slices.DeleteFunc(b.withdrawn, func(id JobID) bool { return id == j.id })

@@ -3,21 +3,27 @@ package nonce
 // This file holds the encoding of outcome records.
 
 import (
+	"crypto/sha256"
 	"encoding/hex"
 	"slices"
 )
 
-// maxOutcomePages bounds the keys of one outcome record. They hold the results of about 64 workers at their limit.
-const maxOutcomePages = 128
+// maxOutcomePages bounds the keys of one outcome record. They hold MaxRoom and MaxList.
+const maxOutcomePages = 2048
 
-// outcomeHead is page 0 of an outcome record. The other pages hold the results, each in the form of an End.
+// outcomeHead is page 0 of an outcome record. The other pages hold results in the form of an End, or runs, or items.
 type outcomeHead struct {
 	done    uint64 // nonces searched
 	results uint64 // in the other pages
 	failed  RangeSet
-	err     string // see ProgramProgress.Error
-	errBy   ID
 	waived  bool
+
+	// These are set in an exec job.
+	cells   RangeSet // that are done; the runs in the other pages stand for those of a list
+	round   uint64
+	partial bool    // the job goes on
+	pages   int     // besides this one
+	sum     pageSum // of those pages, which tells them from the pages of the record that this one replaces
 
 	// These are set if the record replaces the definition of a submitter that has gone.
 	submitter  ID
@@ -28,29 +34,56 @@ type outcomeJSON struct {
 	Done       decimal `json:"done"`
 	Results    decimal `json:"results"`
 	Failed     string  `json:"failed,omitempty"`
-	Error      string  `json:"error,omitempty"`
-	ErrorBy    string  `json:"error_by,omitempty"`
+	Cells      string  `json:"cells,omitempty"`
+	Round      decimal `json:"round,omitempty"`
+	Partial    bool    `json:"partial,omitempty"`
+	Pages      decimal `json:"pages,omitempty"`
+	Sum        string  `json:"sum,omitempty"`
 	Waived     bool    `json:"waived,omitempty"`
 	Submitter  string  `json:"submitter,omitempty"`
 	Definition []byte  `json:"definition,omitempty"`
 }
 
-// encodeOutcome returns the pages of an outcome record, or nil if it exceeds the limits.
-func encodeOutcome(h outcomeHead, found []Result) [][]byte {
-	v := outcomeJSON{Done: decimal(h.done), Results: decimal(h.results), Failed: h.failed.String(), Error: h.err, Waived: h.waived}
-	if h.err != "" {
-		v.ErrorBy = hex.EncodeToString(h.errBy[:])
+type outcomeRunsJSON struct {
+	Worker string    `json:"worker"`
+	Runs   []runJSON `json:"runs"`
+}
+
+type pageSum [sha256.Size]byte
+
+// sumOfPages returns the SHA-256 of the pages' concatenated SHA-256 hashes.
+func sumOfPages(pages [][]byte) pageSum {
+	h := sha256.New()
+	for _, page := range pages {
+		sum := sha256.Sum256(page)
+		h.Write(sum[:])
+	}
+	return pageSum(h.Sum(nil))
+}
+
+// encodeOutcome returns the head and the other pages of an outcome record, or nil if it exceeds the limits.
+func encodeOutcome(h outcomeHead, others [][]byte) [][]byte {
+	v := outcomeJSON{
+		Done: decimal(h.done), Results: decimal(h.results), Failed: h.failed.String(), Waived: h.waived,
+		Cells: h.cells.String(), Round: decimal(h.round), Partial: h.partial, Pages: decimal(h.pages),
+	}
+	if h.sum != (pageSum{}) {
+		v.Sum = hex.EncodeToString(h.sum[:])
 	}
 	if h.standalone() {
 		v.Submitter, v.Definition = hex.EncodeToString(h.submitter[:]), h.definition
 	}
-	pages := [][]byte{encode(v)}
+	pages := append([][]byte{encode(v)}, others...)
+	if len(pages) > maxOutcomePages || slices.ContainsFunc(pages, func(page []byte) bool { return len(page) > MaxValue }) {
+		return nil
+	}
+	return pages
+}
+
+func resultPages(found []Result) (pages [][]byte) {
 	for len(found) > 0 {
 		n := fitInPage(found)
 		pages, found = append(pages, EncodeEnd(End{Found: found[:n]})), found[n:]
-	}
-	if len(pages) > maxOutcomePages || slices.ContainsFunc(pages, func(page []byte) bool { return len(page) > MaxValue }) {
-		return nil
 	}
 	return pages
 }
@@ -70,17 +103,45 @@ func decodeOutcomeHead(value []byte) (h outcomeHead, err error) {
 	if err := decode(value, MaxValue, &v); err != nil {
 		return h, err
 	}
-	h = outcomeHead{done: uint64(v.Done), results: uint64(v.Results), err: v.Error, waived: v.Waived, definition: v.Definition}
+	h = outcomeHead{
+		done: uint64(v.Done), results: uint64(v.Results), waived: v.Waived, definition: v.Definition,
+		round: uint64(v.Round), partial: v.Partial, pages: int(min(v.Pages, maxOutcomePages)),
+	}
+	if h.cells, err = ParseRangeSet(v.Cells, MaxValue/2); err != nil {
+		return h, err
+	}
 	switch h.failed, err = ParseRangeSet(v.Failed, MaxFailedCells); {
 	case err != nil:
 	case h.failed.Len() > MaxFailedCells:
 		err = refuse(TooManyCells, "%d failed cells, at most %d", h.failed.Len(), MaxFailedCells)
-	case h.err != failureText(h.err):
-		err = refuse(Malformed, "error is not printable text of at most %d bytes", MaxFailureText)
-	case h.err != "" && !hexInto(h.errBy[:], v.ErrorBy), h.standalone() && !hexInto(h.submitter[:], v.Submitter):
-		err = refuse(Malformed, "error_by or submitter is not 64 lowercase hex digits")
+	case h.partial && h.standalone():
+		err = refuse(Malformed, "a partial outcome has a definition")
+	case v.Sum != "" && !hexInto(h.sum[:], v.Sum), h.standalone() && !hexInto(h.submitter[:], v.Submitter):
+		err = refuse(Malformed, "sum or submitter is not 64 lowercase hex digits")
 	}
 	return h, err
+}
+
+// decodeOutcomePage decodes a page other than the head.
+func decodeOutcomePage(value []byte) (page outcomePage, err error) {
+	var v struct {
+		outcomeRunsJSON
+		inputJSON
+	}
+	switch err = decode(value, MaxValue, &v); {
+	case err != nil:
+	case len(v.Input) > 0:
+		page.input = v.Input
+	case len(v.Runs) == 0:
+		var e End
+		e, err = DecodeEnd(value)
+		page.found = e.Found
+	case !hexInto(page.worker[:], v.Worker):
+		err = refuse(Malformed, "worker %.80q is not 64 lowercase hex digits", v.Worker)
+	default:
+		page.runs, err = readRuns(v.Runs)
+	}
+	return page, err
 }
 
 func (h *outcomeHead) standalone() bool { return len(h.definition) > 0 }

@@ -28,11 +28,11 @@ func TestOutcomeCountsOnceAllResultsHaveArrived(t *testing.T) {
 
 func TestInvalidOutcomeIsRefused(t *testing.T) {
 	for head, want := range map[string]Reason{
-		`{"done":"101"}`:                      OutsideJob,
-		`{"done":"95"}`:                       Malformed,
-		`{"failed":"20"}`:                     OutsideJob,
-		`{"failed":"0:1000"}`:                 TooManyCells,
-		`{"failed":"2","error":"\u001b[31m"}`: Malformed,
+		`{"done":"101"}`:                 OutsideJob,
+		`{"done":"95"}`:                  Malformed,
+		`{"failed":"20"}`:                OutsideJob,
+		`{"failed":"0:1000"}`:            TooManyCells,
+		`{"failed":"2","sum":"not hex"}`: Malformed,
 		`{"done":"100","definition":"e30=","submitter":"` + strings.Repeat("0", 64) + `"}`: WrongID,
 	} {
 		x := newTable(t)

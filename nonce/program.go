@@ -28,7 +28,21 @@ type Program struct {
 	Name   string // under which workers have configured it: 1..32 bytes of [a-z0-9-]
 	Verify int    // workers that must report the same results for a cell, 1 to MaxVerify
 	Input  string // passed to every run; UTF-8, at most MaxInput bytes
+
+	// Nodes of release 0.2 ignore a job that sets any of the following.
+
+	Attempts int // failed runs after which a cell is given up, 1 to MaxAttempts; 0 means DefaultAttempts
+	// Backoff is the pause after the first failed run of a cell, which doubles after each further one: whole milliseconds up to MaxBackoff.
+	// 0 means DefaultBackoff.
+	Backoff time.Duration
+	List    [sha256.Size]byte // the SHA-256 of Job.Items, each followed by a newline; ExecKind.Complete sets it
 }
+
+// HasList reports whether the program runs for the items of a list, as opposed to the cells of a range.
+func (p Program) HasList() bool { return p.List != [sha256.Size]byte{} }
+
+// Extended reports whether p has a list or a failure policy of its own.
+func (p Program) Extended() bool { return p.Attempts != 0 || p.Backoff != 0 || p.HasList() }
 
 // CheckProgramName returns an error unless name is valid as Program.Name.
 func CheckProgramName(name string) error {
@@ -45,21 +59,41 @@ func (p Program) Validate() error {
 		return fmt.Errorf("verify is %d, want 1 to %d", p.Verify, MaxVerify)
 	case len(p.Input) > MaxInput:
 		return fmt.Errorf("payload has %d bytes, at most %d", len(p.Input), MaxInput)
+	case p.Attempts < 0 || p.Attempts > MaxAttempts:
+		return fmt.Errorf("attempts is %d, want 1 to %d", p.Attempts, MaxAttempts)
+	case p.Backoff < 0 || p.Backoff > MaxBackoff:
+		return fmt.Errorf("backoff is %v, want up to %v", p.Backoff, MaxBackoff)
+	case p.HasList() && strings.ContainsRune(p.Input, 0):
+		return errors.New("the payload of a job with a list contains a zero byte: encode binary data, for example in base64")
 	case !utf8.ValidString(p.Input):
 		return errors.New("payload is not UTF-8 text: encode binary data, for example in base64")
 	}
 	return CheckProgramName(p.Name)
 }
 
-// Payload returns p as the payload of a job: the name, a space, Verify in decimal, a newline and the input.
-func (p Program) Payload() []byte { return fmt.Appendf(nil, "%s %d\n%s", p.Name, p.Verify, p.Input) }
+// Payload returns p as the payload of a job: a line with the name, Verify and the fields of an extended program, and then the input.
+func (p Program) Payload() []byte {
+	head := fmt.Appendf(nil, "%s %d", p.Name, p.Verify)
+	if p.Extended() {
+		head = fmt.Appendf(head, " %d %d", p.Attempts, (p.Backoff + time.Millisecond - 1).Milliseconds())
+	}
+	if p.HasList() {
+		head = fmt.Appendf(head, " %x", p.List)
+	}
+	return fmt.Appendf(head, "\n%s", p.Input)
+}
 
 // ParseProgram parses and validates the result of Program.Payload.
 func ParseProgram(payload []byte) (Program, error) {
 	head, input, _ := strings.Cut(string(payload), "\n")
-	name, count, _ := strings.Cut(head, " ")
-	verify, _ := strconv.Atoi(count) // the comparison below rejects what is not a number
-	p := Program{Name: name, Verify: verify, Input: input}
+	var fields [5]string
+	copy(fields[:], strings.SplitN(head, " ", len(fields)))
+	number := func(i int) int {
+		n, _ := strconv.Atoi(fields[i]) // the comparison below rejects what is not a number or a hash
+		return n
+	}
+	p := Program{Name: fields[0], Verify: number(1), Attempts: number(2), Backoff: time.Duration(number(3)) * time.Millisecond, Input: input}
+	hexInto(p.List[:], fields[4])
 	if !bytes.Equal(p.Payload(), payload) {
 		return Program{}, errors.New("the payload of an exec job must start with a line that holds a program name and a number of workers")
 	}
@@ -76,10 +110,13 @@ func (ExecKind) Name() string { return "exec" }
 // anyHash is the target of every exec job.
 var anyHash = Target(bytes.Repeat([]byte{0xff}, len(Target{})))
 
-// Complete checks the payload and sets the target, which exec jobs do not use.
+// Complete checks the payload and sets the target, which exec jobs do not use. If the job has Items, it also sets Range, Cell and Stop.
 func (k ExecKind) Complete(j *Job) error {
 	if j.Target == (Target{}) {
 		j.Target = anyHash
+	}
+	if err := completeList(j); err != nil {
+		return err
 	}
 	_, err := k.Open(j)
 	return err
@@ -93,6 +130,9 @@ func (ExecKind) Open(j *Job) (Problem, error) {
 	p, err := ParseProgram(j.Payload)
 	if err != nil {
 		return nil, err
+	}
+	if p.HasList() && (j.Range.Start != 0 || j.Range.End > MaxItems || j.Cell != 1 || j.Stop != All) {
+		return nil, errors.New("a job with a list must run to its end, with one cell for each item")
 	}
 	return &execProblem{p}, nil
 }
@@ -144,6 +184,12 @@ type ProgramLease struct {
 	Failures [maxLosses]RangeSet
 	// Error is the cause of the latest failure: at most MaxFailureText bytes of printable text.
 	Error string
+
+	// Journal reports that the worker's journal has its failed runs. Failures and Error then only inform nodes of release 0.2.
+	Journal bool
+	Round   uint64   // of the job, in which the cells were leased
+	Queued  RangeSet // the leased cells that the worker has not started
+	Failing bool     // the worker has stepped back, because its latest runs have all failed
 }
 
 // Fail records a failed run of cell. It reports false, and changes nothing, if that would exceed MaxFailureRuns.
@@ -178,10 +224,15 @@ type programJSON struct {
 	Timeout  decimal  `json:"timeout,omitempty"`
 	Failures []string `json:"failures,omitempty"`
 	Error    string   `json:"error,omitempty"`
+	Journal  bool     `json:"journal,omitempty"`
+	Round    decimal  `json:"round,omitempty"`
+	Queued   string   `json:"queued,omitempty"`
+	Failing  bool     `json:"failing,omitempty"`
 }
 
 func (l ProgramLease) encode() programJSON {
 	v := programJSON{Timeout: decimal(l.Timeout / time.Second), Error: l.Error}
+	v.Journal, v.Round, v.Queued, v.Failing = l.Journal, decimal(l.Round), l.Queued.String(), l.Failing
 	for _, set := range l.Failures {
 		if set.Empty() {
 			break
@@ -201,6 +252,10 @@ func (v programJSON) decode() (l ProgramLease, err error) {
 		return l, refuse(Malformed, "error is not printable text of at most %d bytes", MaxFailureText)
 	}
 	l.Timeout, l.Error = time.Duration(v.Timeout)*time.Second, v.Error
+	l.Journal, l.Round, l.Failing = v.Journal, uint64(v.Round), v.Failing
+	if l.Queued, err = parseLeased(v.Queued); err != nil {
+		return ProgramLease{}, err
+	}
 	for i, text := range v.Failures {
 		if l.Failures[i], err = ParseRangeSet(text, MaxFailureRuns); err != nil {
 			return ProgramLease{}, err

@@ -1,6 +1,6 @@
 package nonce
 
-// This file assigns the cells of an exec job, and decides which of them have failed.
+// This file assigns the cells of an exec job.
 
 import (
 	"cmp"
@@ -9,11 +9,10 @@ import (
 )
 
 const (
-	// MaxFailedCells is the number of failed cells at which an exec job fails as a whole, since its program is probably broken (guess).
-	MaxFailedCells = 256
-
 	// programGrace is the time in which a worker that has the program is expected to join a job, or to lease its next cell (guess).
 	programGrace = 2 * time.Second
+	// maxProgramWindow bounds the open cells that one assignment examines (guess).
+	maxProgramWindow = 2048
 )
 
 // ProgramProgress is the part of Progress that only exec jobs have.
@@ -22,21 +21,37 @@ type ProgramProgress struct {
 	Ready    int    // live workers that have the program and accept the job; 0 once the job has ended
 	Disputed int    // cells for which workers have reported different results
 	Error    string // why a run failed, preferably that of a failed cell; "" if none has
-	ErrorBy  ID     // the worker that reported Error
+	ErrorBy  ID     // the worker that reported Error, if any
+
+	ExitStatus  int    // of the run that Error describes; see Failure
+	Stderr      string // of that run
+	FailedCells uint64 // all of them, of which Progress.Failed lists up to MaxFailedCells
+	Retrying    uint64 // cells that have a failed run and attempts left
+	Round       uint64 // how often the job has been retried
+	Room        int    // see Job.Room
 }
 
 // programView is the part of a view that only exec jobs have.
 type programView struct {
-	losses  counter     // of failed runs, including those of workers that are dead
-	failed  RangeSet    // cells that are given up, unless a run that is under way completes them
-	stalled map[ID]bool // the crew members that are not about to lease a cell
+	now     time.Time
+	losses  counter  // of failed runs, including those of workers that are dead
+	suspect RangeSet // cells that leases show to have been on a worker that may have died
+	failed  RangeSet // cells that are given up, unless a run that is under way completes them
+}
+
+// runner is the part of a member that only exec jobs use.
+type runner struct {
+	queued  RangeSet // leased cells that it has not started
+	ready   bool     // it is about to lease a cell: it is neither busy nor has it been idle for long
+	failing bool     // it has stepped back
+	passive bool     // it has no journal and leaves the open cells alone, perhaps because it counts failures differently
+	risk    int      // 0 if it has finished a cell, 2 if it has only failed, and otherwise 1
 }
 
 // lookAtProgram is look for an exec job. The crew are the live workers whose status says that they take part.
 func (j *job) lookAtProgram(self ID, workers []Worker, now time.Time) view {
-	p := &programView{losses: make(counter, maxLosses), stalled: make(map[ID]bool)}
-	v := view{j: j, program: p}
-	live := make(map[ID]bool, len(workers))
+	v := view{j: j, program: &programView{now: now}}
+	live, fresh := make(map[ID]bool, len(workers)), now.Sub(j.first) <= programGrace
 	for _, w := range workers {
 		if live[w.ID] {
 			continue
@@ -46,35 +61,27 @@ func (j *job) lookAtProgram(self ID, workers []Worker, now time.Time) view {
 		if r == nil {
 			r = &record{}
 		}
-		m.lease = r.lease.Cells.Subtract(j.done)
-		fresh, since := now.Sub(j.first) <= programGrace, now.Sub(r.moved)
-		overdue := !m.lease.Empty() && since > leasePatience*(r.lease.Program.Timeout+Cadence(len(workers)))
-		if j.excluded(w.ID) != "" || w.ID != self && (overdue || !r.hasStatus && !fresh) {
+		lease, since := &r.lease.Program, now.Sub(r.moved)
+		if lease.Round == j.round {
+			m.lease, m.queued, m.failing = r.lease.Cells.Subtract(j.done), lease.Queued, lease.Failing
+		}
+		overdue := !m.lease.Empty() && since > leasePatience*(lease.Timeout+Cadence(len(workers)))
+		joined := r.hasStatus && (r.status.Journal || j.round == 0)
+		if j.excluded(w.ID) != "" || w.ID != self && (overdue || !joined && !fresh) {
 			continue
 		}
-		p.stalled[w.ID] = !m.lease.Empty() || !fresh && since > programGrace
+		m.ready = m.lease.Empty() && (fresh || since <= programGrace)
+		m.passive = w.ID != self && !r.status.Journal && !m.ready && m.lease.Empty()
+		if r.done.Empty() {
+			m.risk = 1 + int(min(r.failedRuns, 1))
+		}
 		v.crew = append(v.crew, m)
 		v.leased = v.leased.Union(m.lease)
 	}
 	slices.SortFunc(v.crew, func(a, b member) int { return a.id.Compare(b.id) })
-	if j.over() != 0 {
-		return v
+	if j.over() == 0 {
+		v.countLosses(live)
 	}
-	for w, r := range j.workers {
-		for _, set := range r.lease.Program.Failures {
-			p.losses.add(set)
-		}
-		if !live[w] {
-			p.losses.add(r.lease.Cells)
-		}
-	}
-	var unresolved []Range
-	for c := range j.agreed.disputed {
-		if !slices.ContainsFunc(v.crew, func(m member) bool { return !j.finished(m.id, c) }) {
-			unresolved = append(unresolved, Range{Start: c, End: c + 1})
-		}
-	}
-	p.failed = p.losses[maxLosses-1].Union(NewRangeSet(unresolved...)).Subtract(j.done)
 	return v
 }
 
@@ -83,120 +90,163 @@ func (j *job) finished(w ID, cell uint64) bool {
 	return j.workers[w] != nil && j.workers[w].done.Contains(cell)
 }
 
-// failures returns how often the run of cell has failed on worker w.
-func (j *job) failures(w ID, cell uint64) int {
-	if r := j.workers[w]; r != nil {
-		return counter(r.lease.Program.Failures[:]).of(cell)
+// handicap ranks m for a cell; lower is better. Workers that have stepped back come last. After a failed run, so do those on which the
+// cell has failed, and then those that have not shown that the program works for them.
+func (v view) handicap(m *member, cell Cell) (n int) {
+	const risks = 3
+	if m.failing {
+		n = risks * (MaxAttempts + maxLosses + 1)
 	}
-	return 0
+	if cell.Losses > 0 {
+		n += risks*v.j.failures(m.id, cell.Index) + m.risk
+	}
+	return n
 }
 
-// failedRuns returns the lowest MaxFailedCells of the failed cells of an exec job.
-func (v view) failedRuns() RangeSet {
-	var cells []Range
-	for c := range v.program.failed.Subtract(v.leased).Values() {
-		if cells = append(cells, Range{Start: c, End: c + 1}); len(cells) == MaxFailedCells {
-			break
+// rivals counts the crew members that come before one worker for a cell.
+type rivals struct {
+	missing int // runs that the cell needs besides those under way
+	better  int // members with a lower handicap
+	before  int // members with the same handicap and a higher rendezvous hash
+	ready   int // those of before that are about to lease a cell
+}
+
+func (v view) rivals(me *member, cell Cell) rivals {
+	c, votes, leased := cell.Index, v.j.agreed.votes(cell.Index), v.leased.Contains(cell.Index)
+	r, mine, score := rivals{missing: v.j.program().Verify - votes}, v.handicap(me, cell), mix(me.seed, c)
+	for i := range v.crew {
+		m := &v.crew[i]
+		switch theirs := v.handicap(m, cell); {
+		case m == me, m.passive, votes > 0 && v.j.finished(m.id, c):
+		case leased && m.lease.Contains(c):
+			r.missing--
+		case theirs < mine:
+			r.better++
+		case theirs == mine && mix(m.seed, c) > score:
+			if r.before++; m.ready {
+				r.ready++
+			}
 		}
 	}
-	return NewRangeSet(cells...)
+	return r
 }
 
-// broken reports whether so many cells of an exec job have failed that the others are not tried.
-func (v view) broken(failed RangeSet) bool { return v.program != nil && failed.Len() >= MaxFailedCells }
-
-// candidates returns the crew members that could still run cell, in the order in which they should, and the number of runs that the cell
-// needs besides those under way. Workers on which the cell has failed come last.
-func (v view) candidates(cell uint64) (ranked []member, missing int) {
-	missing = v.j.program().Verify - v.j.agreed.votes(cell)
-	for _, m := range v.crew {
-		switch {
-		case v.j.finished(m.id, cell):
-		case m.lease.Contains(cell):
-			missing--
-		default:
-			ranked = append(ranked, m)
-		}
-	}
-	slices.SortStableFunc(ranked, func(a, b member) int {
-		return cmp.Or(cmp.Compare(v.j.failures(a.id, cell), v.j.failures(b.id, cell)), cmp.Compare(mix(b.seed, cell), mix(a.seed, cell)))
-	})
-	return ranked, min(max(missing, 0), len(ranked))
-}
-
-// assignRuns is Assign for an exec job. Each of the lowest open cells goes to as many of its candidates as it needs. Self then gets the
-// cells that wait for a stalled worker and for which it is the first candidate that is not stalled, highest first.
+// assignRuns is Assign for an exec job. Each open cell belongs to as many of its best candidates as it needs. Self gets its own cells,
+// lowest first, and then borrows from equally good workers that are not about to lease a cell, highest first. A cell that has failed
+// therefore waits for a better worker, however busy that is. A worker that has stepped back may also borrow cells without a failed run,
+// to find out whether it has recovered, and prefers those.
 func (v view) assignRuns(self ID, most int) []Cell {
-	var own, help []Cell
-	size := windowPerWorker * len(v.crew)
-	stalled := func(m member) bool { return v.program.stalled[m.id] && m.id != self }
-	for c := range NewRangeSet(v.j.cells.run()).Subtract(v.j.done).Subtract(v.program.failed).Subtract(v.leasedBy(self)).Values() {
-		if size--; size < 0 || len(own) >= most {
+	i := slices.IndexFunc(v.crew, func(m member) bool { return m.id == self })
+	if i < 0 || v.j.isList() && v.j.list() == nil {
+		return nil
+	}
+	me, window := &v.crew[i], min(2*MaxLease*len(v.crew), maxProgramWindow)
+	var own []Cell
+	borrowed := make([][]Cell, len(v.crew)) // by the number of rivals, so that borrowers choose different cells
+	for c := range v.openTo(self).Values() {
+		if window == 0 || len(own) >= most && !me.failing {
 			break
 		}
-		ranked, missing := v.candidates(c)
-		chosen, others := ranked[:missing], slices.DeleteFunc(slices.Clone(ranked[missing:]), stalled)
-		cell := Cell{Index: c, Range: v.j.cells.At(c), Losses: v.program.losses.of(c)}
-		replaceable := func(m member) bool { return stalled(m) && v.j.failures(self, c) <= v.j.failures(m.id, c) }
-		switch {
-		case slices.ContainsFunc(chosen, func(m member) bool { return m.id == self }):
-			own = append(own, cell)
-		case len(others) > 0 && others[0].id == self && slices.ContainsFunc(chosen, replaceable):
-			help = append(help, cell)
+		if v.pausing(c) {
+			continue
 		}
+		cell := v.programCell(c)
+		switch r := v.rivals(me, cell); {
+		case r.missing <= 0:
+			continue
+		case r.better+r.before < r.missing:
+			own = append(own, cell)
+		case r.better+r.ready < r.missing, me.failing && cell.Losses == 0 && r.better > 0:
+			cell.Borrowed = true
+			borrowed[r.before] = append(borrowed[r.before], cell)
+		}
+		window--
 	}
-	slices.Reverse(help)
-	own = append(own, help...)
+	for _, cells := range borrowed {
+		slices.Reverse(cells)
+		own = append(own, cells...)
+	}
+	if me.failing {
+		slices.SortStableFunc(own, func(a, b Cell) int { return cmp.Compare(a.Losses, b.Losses) })
+	}
 	return own[:min(len(own), most)]
 }
 
-func (v view) leasedBy(w ID) RangeSet {
+// openTo returns the cells that are neither done nor failed, and that w neither holds nor has reported.
+func (v view) openTo(w ID) RangeSet {
+	open := NewRangeSet(v.j.cells.run()).Subtract(v.j.done).Subtract(v.program.failed)
 	if r := v.j.workers[w]; r != nil {
-		return r.lease.Cells
+		return open.Subtract(r.lease.Cells).Subtract(r.done)
 	}
-	return RangeSet{}
+	return open
 }
 
-// surplusRuns is Surrender for an exec job: self gives up a cell if the workers that precede it can complete the cell without it.
+func (v view) programCell(c uint64) Cell {
+	f := v.j.agreed.failures[c]
+	return Cell{
+		Index: c, Range: v.j.cells.At(c), Losses: v.program.losses.of(c), attempts: len(v.program.losses),
+		Suspect: v.program.suspect.Contains(c) || f != nil && f.latest.Died,
+	}
+}
+
+// surplusRuns is Surrender for an exec job: self gives up a cell if the workers that precede it can complete the cell without it. It also
+// gives up a queued cell that has meanwhile failed elsewhere.
 func (v view) surplusRuns(self ID) (cells []uint64) {
-	me := member{id: self, seed: v.j.seed(self)}
-	for c := range v.leasedBy(self).Values() {
+	lease := v.j.workers[self].lease
+	me := member{id: self, seed: v.j.seed(self), runner: runner{queued: lease.Program.Queued, failing: lease.Program.Failing}}
+	for c := range lease.Cells.Values() {
 		missing := v.j.program().Verify - v.j.agreed.votes(c)
 		for _, m := range v.crew {
-			if m.id != self && m.lease.Contains(c) && !v.j.finished(m.id, c) && m.before(me, c) {
+			if m.id != self && m.lease.Contains(c) && !v.j.finished(m.id, c) && m.keeps(me, c) {
 				missing--
 			}
 		}
-		if missing <= 0 {
+		if missing <= 0 || v.j.done.Contains(c) || me.queued.Contains(c) && (v.pausing(c) || v.program.failed.Contains(c)) {
 			cells = append(cells, c)
 		}
 	}
 	return cells
 }
 
-// LastAttempt reports whether one more failed run would make the cell fail.
-func (c Cell) LastAttempt() bool { return c.Losses >= maxLosses-1 }
+// keeps reports whether m keeps a cell that other has leased too.
+func (m member) keeps(other member, cell uint64) bool {
+	switch {
+	case m.queued.Contains(cell) != other.queued.Contains(cell):
+		return other.queued.Contains(cell)
+	case m.failing != other.failing:
+		return other.failing
+	}
+	return m.before(other, cell)
+}
+
+// Demand returns how many cells of the running exec job id self could still lease, and how many other workers take part in the job and
+// have not stepped back.
+func (b *Board) Demand(id JobID, self ID, workers []Worker, now time.Time) (open uint64, others int) {
+	v := b.jobs[id].look(self, workers, now)
+	for _, m := range v.crew {
+		if m.id != self && !m.failing && !m.passive {
+			others++
+		}
+	}
+	return v.openTo(self).Subtract(v.leased).Len(), others
+}
 
 // describeProgram adds to p what is particular to an exec job.
 func (v view) describeProgram(p *Progress) {
-	j := v.j
-	p.Exec = ProgramProgress{Program: *j.program(), Disputed: len(j.agreed.disputed)}
-	p.Duplicates = j.cells.Numbers(j.agreed.reports[p.Exec.Verify])
-	for _, m := range v.crew {
-		if r := j.workers[m.id]; r != nil && r.hasStatus && p.State == Running {
-			p.Exec.Ready++
-		}
+	j, failed := v.j, v.failed()
+	f, by := v.mainFailure(failed)
+	p.Exec = ProgramProgress{
+		Program: *j.program(), Disputed: len(j.agreed.disputed), Error: f.Cause, ErrorBy: by, ExitStatus: f.ExitStatus, Stderr: f.Stderr,
+		FailedCells: failed.Len(), Round: max(j.round, j.outcome.round), Room: j.def.Room,
 	}
-	if j.over() == Failed {
-		p.Exec.Error, p.Exec.ErrorBy = j.outcome.err, j.outcome.errBy
+	p.Duplicates = j.cells.Numbers(j.agreed.reports[p.Exec.Verify])
+	if p.State != Running {
 		return
 	}
-	failed := v.program.failed
-	for _, w := range j.ids() {
-		l := j.workers[w].lease.Program
-		involved := !failed.Subtract(l.Failures[0]).Equal(failed)
-		if l.Error != "" && (p.Exec.Error == "" || involved) {
-			p.Exec.Error, p.Exec.ErrorBy = l.Error, w
+	p.Exec.Retrying = v.retrying().Len()
+	for _, m := range v.crew {
+		if r := j.workers[m.id]; r != nil && r.hasStatus {
+			p.Exec.Ready++
 		}
 	}
 }

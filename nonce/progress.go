@@ -60,7 +60,7 @@ type Progress struct {
 	Duplicates uint64   // nonces that more than one worker has searched, counted once for each worker after the first
 	Workers    int      // workers that hold cells now
 	Failed     []Range  // cells abandoned after 3 workers died holding them, in order
-	Found      []Result // verified results, sorted by nonce; a nonce found by several workers is credited to the lowest ID
+	Found      []Result // verified results, sorted by nonce; a nonce found by several workers is credited to the lowest ID; none in a list
 	Rate       float64  // nonces per second searched by this node over the last 10 s
 	// NetworkRate is the nonces per second searched by all workers, over the last 10 s or 8 cells, whichever is longer. It is 0 once the
 	// job has ended.
@@ -161,10 +161,12 @@ func (b *Board) Progress(id JobID, workers []Worker, now time.Time) (p Progress,
 			p.Waiting = v.waiting(workers)
 		}
 	}
+	failed := v.failed()
 	if v.program != nil {
 		v.describeProgram(&p)
+		failed = failed.lowest(MaxFailedCells)
 	}
-	for c := range v.failed().Values() {
+	for c := range failed.Values() {
 		p.Failed = append(p.Failed, j.cells.At(c))
 	}
 	return p, true
@@ -175,7 +177,7 @@ func (b *Board) Progress(id JobID, workers []Worker, now time.Time) (p Progress,
 // again if more finished work becomes known.
 func (b *Board) End(id JobID, submitter ID) (e End, ok bool) {
 	j := b.jobs[id]
-	if j == nil || !j.defined || j.submitter != submitter || j.over() == 0 || j.over() == Failed || j.hits > MaxEnd {
+	if j == nil || !j.defined || j.submitter != submitter || j.over() == 0 || j.over() == Failed || j.hits > MaxEnd || j.isList() {
 		return End{}, false
 	}
 	e = End{Done: max(j.cells.Numbers(j.done), j.end.Done, j.outcome.done), Found: j.found()}
@@ -192,13 +194,13 @@ func (b *Board) Rest(id JobID, worker ID) (twice RangeSet, ok bool) {
 	}
 	j.tally()
 	me := j.workers[worker]
+	if j.program() != nil {
+		return RangeSet{}, true // a cell without its results would contradict the other workers
+	}
 	for _, r := range me.verified {
 		if !slices.ContainsFunc(j.end.Found, func(kept Result) bool { return kept.Nonce == r.Nonce }) {
 			return RangeSet{}, false
 		}
-	}
-	if j.program() != nil {
-		return RangeSet{}, true // a cell without its results would contradict the other workers
 	}
 	alone := me.done
 	for _, r := range j.workers {
@@ -243,6 +245,9 @@ func (j *job) over() State {
 	case j.def.Stop == First && j.hits+len(j.end.Found) > 0:
 		return Done
 	case !j.closed() && !j.done.Covers(j.cells.run()):
+		if !j.outcome.ends() {
+			return 0
+		}
 		return j.outcome.state
 	case j.def.Stop == First:
 		return Exhausted
@@ -286,15 +291,21 @@ func (v view) failed() RangeSet {
 // found returns the verified results from workers and from the end and outcome records, sorted by nonce and without duplicates.
 func (j *job) found() []Result {
 	var all []Result
-	if j.program() != nil {
-		all = slices.Clone(j.agreed.results)
-	} else {
+	switch {
+	case j.isList():
+		return nil
+	case j.program() != nil:
+		for _, c := range slices.Sorted(maps.Keys(j.agreed.results)) {
+			all = append(all, j.agreed.results[c]...)
+		}
+	default:
 		for _, r := range j.workers {
 			all = append(all, r.verified...)
 		}
+		slices.SortFunc(all, func(a, b Result) int { return a.Worker.Compare(b.Worker) })
+		all = slices.Concat(j.outcome.found, all)
 	}
-	slices.SortFunc(all, func(a, b Result) int { return a.Worker.Compare(b.Worker) })
-	all = slices.Concat(j.outcome.found, all, j.end.Found)
+	all = append(all, j.end.Found...)
 	slices.SortStableFunc(all, func(a, b Result) int { return cmp.Compare(a.Nonce, b.Nonce) })
 	return slices.CompactFunc(all, func(a, b Result) bool { return a.Nonce == b.Nonce })
 }

@@ -163,6 +163,18 @@ func (s RangeSet) after(x uint64) int {
 	return i
 }
 
+// lowest returns the n lowest numbers of s.
+func (s RangeSet) lowest(n uint64) (low RangeSet) {
+	for _, r := range s.runs {
+		if n == 0 {
+			break
+		}
+		r.End = r.Start + min(r.Len(), n)
+		low.runs, n = append(low.runs, r), n-r.Len()
+	}
+	return low
+}
+
 // Equal reports whether s and other contain the same numbers.
 func (s RangeSet) Equal(other RangeSet) bool { return slices.Equal(s.runs, other.runs) }
 

@@ -26,15 +26,18 @@ const (
 	Disregarded   Cause = "disregarded"     // the worker reported too few shares
 	Unconfirmed   Cause = "unconfirmed"     // only cells without enough shares remain, and no worker can confirm them
 	TooFewWorkers Cause = "too-few-workers" // fewer workers take part in an exec job than must agree on each cell
+	Backoff       Cause = "backoff"         // runs of an exec job have failed, and the next ones wait for a pause to end
 )
 
 // Status is a worker's answer to a job. The zero Status means that the worker takes part and reports shares.
 type Status struct {
 	Declined Cause // why the worker does not take part
+	Journal  bool  // in an exec job: the worker has a journal, and follows the failure policy and the rounds
 }
 
 type statusJSON struct {
 	Declined Cause `json:"declined,omitempty"`
+	Journal  bool  `json:"journal,omitempty"`
 }
 
 // EncodeStatus encodes s.
@@ -84,7 +87,7 @@ func (j *job) excluded(w ID) Cause {
 // Waiting explains why no worker is scanning a running job. The zero Waiting means that the job is not waiting.
 type Waiting struct {
 	Cause   Cause
-	Workers []ID // the live workers to which Cause applies, sorted; none for NoWorkers, Unconfirmed and TooFewWorkers
+	Workers []ID // the live workers to which Cause applies, sorted; none for NoWorkers, Unconfirmed, TooFewWorkers and Backoff
 }
 
 // waiting returns why no worker holds cells of the job. If workers have different causes, it returns the most frequent one, preferring
@@ -103,6 +106,8 @@ func (v view) waiting(workers []Worker) Waiting {
 		return Waiting{Cause: NoWorkers}
 	case v.program != nil && len(v.crew) > 0 && len(v.crew) < j.program().Verify:
 		return Waiting{Cause: TooFewWorkers}
+	case v.backingOff():
+		return Waiting{Cause: Backoff}
 	case !allReported && len(v.crew) > 0, allReported && len(v.repeats()) > 0:
 		return Waiting{} // a worker is about to lease cells
 	case len(byCause) > 0:
@@ -133,6 +138,8 @@ type Contribution struct {
 	Shares      uint64  // valid shares
 	Excluded    Cause   // why it is assigned no cells; "" if it takes part
 	Rate        float64 // nonces per second, averaged like Progress.NetworkRate; a Board leaves it 0
+	Failed      uint64  // failed runs in an exec job
+	Failing     bool    // it has stepped back from a running exec job
 }
 
 // Contributions returns the part of each worker that has published a record for the defined job id, sorted by worker.
@@ -145,13 +152,13 @@ func (b *Board) Contributions(id JobID) []Contribution {
 	var all []Contribution
 	for _, w := range j.ids() {
 		r := j.workers[w]
-		c := Contribution{Worker: w, Shares: r.shares, Excluded: j.excluded(w)}
+		c := Contribution{Worker: w, Shares: r.shares, Excluded: j.excluded(w), Failed: r.failedRuns, Failing: running && r.lease.Program.Failing}
 		if r.disregarded {
 			c.Rejected = r.done.Len()
 		} else if c.Accepted = r.done.intersect(j.done).Len(); running {
 			c.Unconfirmed, c.Leased = r.done.Len()-c.Accepted, r.lease.Cells.Len()
 		}
-		if n := j.agreed.outvoted[w]; n > 0 {
+		if n := j.agreed.timesOutvoted(w); n > 0 {
 			c.Accepted, c.Rejected = c.Accepted-n, n
 		}
 		if c != (Contribution{Worker: w}) {

@@ -43,7 +43,7 @@ type Config struct {
 	Enabled bool
 
 	// Keep lets this node publish the outcome of other nodes' finished jobs when their submitter or workers are retired, for up to 256
-	// jobs and 16 MiB. Leave it off in an open network, where any peer could use up this node's quota.
+	// jobs and 36 MiB. Leave it off in an open network, where any peer could use up this node's quota.
 	Keep bool
 
 	// Threads is the number of goroutines that scan, 0 to 1024. The default, 0, means GOMAXPROCS minus one, but at least 1. More than

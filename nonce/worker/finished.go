@@ -12,10 +12,12 @@ import (
 // only a limited amount of them, and a State may delete them when it needs the space.
 
 const (
-	// finishedBytes bounds the finished jobs that a submitter keeps: half of an owner's quota.
+	// finishedBytes bounds the finished searches that a submitter keeps: half of an owner's quota.
 	finishedBytes = 512 << 10
-	resultBytes   = 170 // of a result in the end of a job; a worker's own record of it is smaller
-	jobBytes      = 768 // of a job's other keys, without the payload. Guess
+	// finishedProgramBytes is the same for exec jobs, whose results are costly to repeat: half of the quota in a trusted network.
+	finishedProgramBytes = 32 << 20
+	resultBytes          = 170 // of a result in the end of a job; a worker's own record of it is smaller
+	jobBytes             = 768 // of a job's other keys, without the payload. Guess
 )
 
 // Reclaimer is a State that can delete keys of this node when a write would otherwise exceed the quota. Implementing it is optional.
@@ -33,14 +35,17 @@ func (l *loop) ownFinished(workers []nonce.Worker, now time.Time) []nonce.JobID 
 	})
 }
 
-// trimFinished withdraws this node's oldest finished jobs beyond finishedBytes, but never the newest. Their workers then delete
+// trimFinished withdraws this node's oldest finished jobs beyond their limit, but never the newest. Their workers then delete
 // their keys too.
 func (l *loop) trimFinished(finished []nonce.JobID, now time.Time) {
-	bytes := 0
+	searches, programs := finishedBytes, finishedProgramBytes
 	for i, id := range slices.Backward(finished) {
 		def, _, _ := l.board.Job(id)
-		bytes += jobBytes + 2*len(def.Payload) + resultBytes*l.board.Results(id) + l.board.ValueBytes(id)
-		if bytes > finishedBytes && i < len(finished)-1 {
+		left, size := &searches, resultBytes*l.board.Results(id)
+		if l.isProgram(id) {
+			left, size = &programs, l.board.StoredBytes(id)
+		}
+		if *left -= jobBytes + 2*len(def.Payload) + size; *left < 0 && i < len(finished)-1 {
 			l.deleteDefinition(id, now)
 		}
 	}
@@ -52,12 +57,17 @@ func (l *loop) offerFinished(finished []nonce.JobID) {
 	var prefixes []string
 	for _, id := range l.jobsTouched() {
 		o := l.own[id]
+		if !o.obsolete.IsZero() {
+			prefixes = append(prefixes, definitionKey(id)+"/journal/")
+		}
 		if !o.told.IsZero() && !o.thin {
 			prefixes = append(prefixes, nonce.Key{Job: id, Part: nonce.PartFound}.String(), definitionKey(id)+"/done/")
 		}
 	}
 	for _, id := range finished {
-		prefixes = append(prefixes, definitionKey(id))
+		if o := l.own[id]; o == nil || o.draft == nil && o.recordDue.IsZero() { // a job must not be deleted to make room for its own record
+			prefixes = append(prefixes, definitionKey(id))
+		}
 	}
 	if slices.Equal(prefixes, l.offered) {
 		return

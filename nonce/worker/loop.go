@@ -35,6 +35,7 @@ type loop struct {
 	canceled map[nonce.JobID]bool // withdrawn by this node, and not yet seen to be in the state
 	watchers map[chan struct{}]nonce.JobID
 	news     map[nonce.JobID]bool // jobs whose watchers are to be told
+	changed  map[nonce.JobID]bool // jobs whose keys have changed since settle last examined them
 
 	stale    bool      // the board or the living changed since the last plan
 	planAt   time.Time // not to plan before
@@ -65,6 +66,7 @@ func newLoop(p *Pool) *loop {
 		canceled: make(map[nonce.JobID]bool),
 		watchers: make(map[chan struct{}]nonce.JobID),
 		news:     make(map[nonce.JobID]bool),
+		changed:  make(map[nonce.JobID]bool),
 		offers:   make(chan []string, 1),
 		runs:     newRuns(),
 		outbox:   newOutbox(),
@@ -102,7 +104,7 @@ func (l *loop) run(ctx context.Context) {
 		}
 		now := time.Now()
 		l.plan(now)
-		l.stopUnleased()
+		l.startRuns(now)
 		l.tell()
 		l.flush(now)
 		timer.Reset(l.idleFor(now))
@@ -122,7 +124,17 @@ func (l *loop) idleFor(now time.Time) time.Duration {
 	if at, ok := l.commitAt(now); ok {
 		next = min(next, at.Sub(now))
 	}
+	if r := l.nextRun(); r != nil {
+		next = min(next, r.startAt.Sub(now))
+	}
 	return max(next, minWait)
+}
+
+// wakeAt makes the loop plan again at the given time, unless it does so earlier or the time is zero.
+func (l *loop) wakeAt(at time.Time) {
+	if !at.IsZero() && (l.tickAt.IsZero() || at.Before(l.tickAt)) {
+		l.tickAt = at
+	}
 }
 
 // takeAll applies f and what has come after it, up to a limit: planning once for many changes is cheaper.
@@ -202,7 +214,7 @@ func (l *loop) apply(owner nonce.ID, key string, value []byte, now time.Time) {
 	}
 	if change.Changed {
 		l.stale = true
-		l.news[change.Job] = true
+		l.news[change.Job], l.changed[change.Job] = true, true
 	}
 	if change.Changed && err == nil {
 		l.followSeries(owner, change, value, now)
@@ -287,6 +299,7 @@ func (l *loop) plan(now time.Time) {
 	}
 	for _, id := range running {
 		l.answer(id, now)
+		l.joinRound(id, now)
 		l.waive(id, workers, now)
 	}
 	skipped := false
@@ -323,8 +336,8 @@ func (l *loop) settle(workers []nonce.Worker, now time.Time) (running []nonce.Jo
 	for _, id := range l.board.Jobs() {
 		known[id] = true
 		state := l.board.State(id, workers, now)
-		l.recordFailure(id, state, now)
 		if !state.Over() {
+			l.recordEnd(id, state, now)
 			running = append(running, id)
 			if l.running[id] == nil {
 				l.running[id] = &run{}
@@ -339,7 +352,9 @@ func (l *loop) settle(workers []nonce.Worker, now time.Time) (running []nonce.Jo
 			}
 		}
 		l.keep(id, now)
+		l.recordEnd(id, state, now)
 	}
+	clear(l.changed)
 	maps.DeleteFunc(l.running, func(id nonce.JobID, _ *run) bool { return !known[id] })
 	for _, id := range l.jobsTouched() {
 		l.settleOutcome(id, now)

@@ -21,7 +21,7 @@ const (
 	draftSpread  = 2 * time.Second        // longest random delay on top of that
 	draftRetry   = time.Minute            // after a draft could not be published
 	maxKeptJobs  = nonce.MaxWorkerJobs / 4
-	maxKeptBytes = 16 << 20 // a quarter of the quota in a trusted network
+	maxKeptBytes = 36 << 20 // the largest list with its outputs, and about half of the quota in a trusted network
 )
 
 // draft is an outcome record of this node that is not committed yet.
@@ -38,13 +38,18 @@ func outcomeKey(id nonce.JobID, page int) nonce.Key {
 // beforeDeletion is called before the board learns that another owner's key k is gone.
 func (l *loop) beforeDeletion(k nonce.Key, c Change, now time.Time) {
 	_, submitter, defined := l.board.Job(k.Job)
-	ofSubmitter := defined && c.Owner == submitter
+	ofSubmitter, status := defined && c.Owner == submitter, l.board.OutcomeStatus(k.Job, c.Owner)
 	switch {
 	case l.board.Attached(k.Job) && submitter != l.cfg.Self: // its result is of use only to its client
 	case !c.Retired:
 		if ofSubmitter && k.Part == nonce.PartDefinition {
 			l.dropOutcome(k.Job, now)
 		}
+		return
+	case l.own[k.Job] != nil && l.own[k.Job].draft != nil && l.own[k.Job].retired == c.Owner:
+		return // the draft was made before the owner's first key went
+	case !ofSubmitter && (l.isProgram(k.Job) || !defined) && status.Ended && !status.Counts:
+		return // another owner's record has all that goes
 	case submitter == l.cfg.Self:
 		l.draftOutcome(k.Job, false, draftDelay, now)
 	case l.cfg.Keep:
@@ -52,36 +57,41 @@ func (l *loop) beforeDeletion(k nonce.Key, c Change, now time.Time) {
 	case defined && !ofSubmitter:
 		l.draftOutcome(k.Job, false, draftRetry, now) // the job must not run again while another node publishes its record
 	}
+	if o := l.own[k.Job]; o != nil {
+		o.retired = c.Owner
+	}
 }
 
-// recordFailure drafts the outcome of a job of this node that has looked failed for failureGrace.
-func (l *loop) recordFailure(id nonce.JobID, state nonce.State, now time.Time) {
+// recordEnd drafts the outcome of a job of this node that has no end record. A failed job must have looked so for failureGrace.
+func (l *loop) recordEnd(id nonce.JobID, state nonce.State, now time.Time) {
 	_, submitter, _ := l.board.Job(id)
 	switch {
-	case state != nonce.Failed || submitter != l.cfg.Self || l.board.OutcomeStatus(id, submitter).Recorded:
+	case submitter != l.cfg.Self || !l.board.NeedsOutcome(id, state):
 		if o := l.own[id]; o != nil {
-			o.failureDue = time.Time{}
+			o.recordDue = time.Time{}
 		}
-	case l.ownOf(id).failureDue.IsZero():
-		l.own[id].failureDue = now.Add(failureGrace)
-	case !now.Before(l.own[id].failureDue):
-		l.own[id].failureDue = now.Add(draftRetry)
+	case l.ownOf(id).recordDue.IsZero() && state == nonce.Failed:
+		l.own[id].recordDue = now.Add(failureGrace)
+	case !now.Before(l.own[id].recordDue):
+		l.own[id].recordDue = now.Add(draftRetry)
 		l.draftOutcome(id, false, 0, now)
 	}
 }
 
-// draftOutcome puts this node's record of a job on the board, if the job has ended.
+// draftOutcome puts this node's record of a job on the board, if the job has ended or has results to preserve.
 func (l *loop) draftOutcome(id nonce.JobID, standalone bool, delay time.Duration, now time.Time) {
-	pages := l.board.Outcome(id, standalone, l.cfg.Workers(), now)
-	if pages == nil {
-		return
+	if pages := l.board.Outcome(id, standalone, l.cfg.Workers(), now); pages != nil {
+		l.draftPages(id, pages, delay, now)
 	}
+}
+
+func (l *loop) draftPages(id nonce.JobID, pages [][]byte, delay time.Duration, now time.Time) {
 	o, before := l.ownOf(id), l.board.OutcomeStatus(id, l.cfg.Self)
 	if o.draft == nil {
 		o.published = before.Pages
 	}
 	o.draft = &draft{pages: pages, due: now.Add(delay)}
-	for len(o.draft.pages) < before.Pages {
+	for len(o.draft.pages) < max(before.Pages, o.published) {
 		o.draft.pages = append(o.draft.pages, nil)
 	}
 	for n, page := range o.draft.pages {
@@ -97,6 +107,8 @@ func (l *loop) settleOutcome(id nonce.JobID, now time.Time) {
 	case status.Superseded, d != nil && o.published == 0 && status.Matched:
 		l.dropOutcome(id, now)
 	case d == nil || d.sent:
+	case !l.mayKeep(id) && !status.Ended:
+		l.dropOutcome(id, now) // the cells of the retired worker run again
 	case !l.mayKeep(id):
 		l.log.Warn("no node has recorded the outcome of a finished job, and this node does not keep it: remove old jobs with 'work rm', "+
 			"or set state.keep", "job", id)
@@ -167,15 +179,16 @@ func (l *loop) publishDrafts(now time.Time) {
 	}
 }
 
-// wakeForOutcomes makes the loop plan again when the next draft or failure is due.
+// wakeForOutcomes makes the loop plan again when the next draft, record or deletion of a journal is due.
 func (l *loop) wakeForOutcomes() {
 	for _, o := range l.own {
-		due := o.failureDue
+		due := o.recordDue
 		if o.draft != nil && !o.draft.sent {
 			due = o.draft.due
 		}
-		if !due.IsZero() && (l.tickAt.IsZero() || due.Before(l.tickAt)) {
-			l.tickAt = due
+		l.wakeAt(due)
+		if !o.obsolete.IsZero() {
+			l.wakeAt(o.obsolete.Add(thinAfter))
 		}
 	}
 }

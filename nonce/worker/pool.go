@@ -179,11 +179,11 @@ func (p *Pool) do(ctx context.Context, early bool, fn func(*loop)) error {
 
 // Submit defines a job and returns its ID once the definition is committed locally. job.Kind, job.Payload and job.Range are required.
 // The kind may derive the target from the payload, and a Cell of 0 selects a size from the range and the number of live workers. An
-// invalid job gives a *JobError.
+// invalid job gives a *JobError. An exec job may have job.Items in place of the range; if they do not fit, the error wraps ErrNoRoom.
 //
 // Submit also withdraws this node's oldest finished jobs: those beyond the newest 32, and more if the node would have over 64 jobs. With
-// 64 unfinished jobs it returns ErrTooManyJobs. Finished jobs are withdrawn earlier if their results exceed 512 KiB in total, or if a
-// Reclaimer needs the space.
+// 64 unfinished jobs it returns ErrTooManyJobs. Finished jobs are withdrawn earlier if their results exceed 512 KiB in total (32 MiB
+// for exec jobs), or if a Reclaimer needs the space.
 func (p *Pool) Submit(ctx context.Context, job nonce.Job) (nonce.JobID, error) {
 	if err := p.complete(&job, time.Now()); err != nil {
 		return nonce.JobID{}, &JobError{Err: err}
@@ -202,9 +202,16 @@ func (p *Pool) Submit(ctx context.Context, job nonce.Job) (nonce.JobID, error) {
 	if full {
 		return nonce.JobID{}, ErrTooManyJobs
 	}
+	input := nonce.EncodeList(job.Items)
+	if err := p.setRoom(ctx, &job, input); err != nil {
+		return nonce.JobID{}, err
+	}
 	value := nonce.EncodeJob(&job)
 	id := nonce.NewJobID(p.cfg.Self, value)
 	writes := []Write{{Key: definitionKey(id), Value: value, ContentType: nonce.ContentType}}
+	for n, page := range input {
+		writes = append(writes, Write{Key: nonce.Key{Job: id, Part: nonce.PartInput, Segment: n}.String(), Value: page, ContentType: nonce.ContentType})
+	}
 	for _, o := range old {
 		writes = append(writes, Write{Key: definitionKey(o), Delete: true})
 	}
@@ -224,7 +231,10 @@ func (p *Pool) complete(job *nonce.Job, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	if err := job.Range.Validate(); err != nil {
+	if _, isExec := kind.(nonce.ExecKind); job.Items != nil && !isExec {
+		return errors.New("only an exec job can have a list")
+	}
+	if err := job.Range.Validate(); err != nil && job.Items == nil {
 		return err
 	}
 	if err := kind.Complete(job); err != nil {
@@ -238,7 +248,7 @@ func (p *Pool) complete(job *nonce.Job, now time.Time) error {
 		}
 		job.Cell = nonce.DefaultCell(job.Range.Len(), workers, problem.Rate()*float64(p.threads.Load()))
 	}
-	if err := nonce.CheckNewCell(job.Range, job.Cell, workers); err != nil {
+	if err := nonce.CheckNewCell(job.Range, job.Cell, workers); err != nil && job.Items == nil {
 		return err
 	}
 	job.Shares = nonce.Provable(kind, job, workers)

@@ -26,8 +26,24 @@ type Program struct {
 	// Run processes one cell. The request is a line of JSON, and the output is a line of JSON for each result, at most MaxOutput bytes
 	// in all. Run is called from up to Config.Threads goroutines, and must return soon after ctx ends: when the time is up, or when this
 	// node no longer holds the cell. The text of an error is published to all nodes. Required.
+	//
+	// In a job with a list, the request has the field "item", and the output is any data of up to nonce.MaxItemOutput bytes.
 	Run func(ctx context.Context, request []byte) (output []byte, err error)
+
+	// ListsOnly makes this node decline the program's jobs that have a range instead of a list.
+	ListsOnly bool
 }
+
+// RunError is an error of Program.Run with details for the submitter. They are published to all nodes.
+type RunError struct {
+	Err        error  // required
+	ExitStatus int    // 0 if there is none
+	Stderr     string // only its last nonce.MaxStderr bytes are kept
+}
+
+func (e *RunError) Error() string { return e.Err.Error() }
+
+func (e *RunError) Unwrap() error { return e.Err }
 
 func (p Program) validate(name string) error {
 	if p.Run == nil || p.Timeout <= 0 || p.Timeout > nonce.MaxRunTime {
@@ -37,17 +53,22 @@ func (p Program) validate(name string) error {
 }
 
 // encodeRequest returns the input of the run of one cell.
-func encodeRequest(id nonce.JobID, p nonce.Program, r nonce.Range) []byte {
+func encodeRequest(id nonce.JobID, p nonce.Program, r nonce.Range, items []string) []byte {
+	var item *string
+	if p.HasList() {
+		item = &items[r.Start]
+	}
 	var b bytes.Buffer
 	e := json.NewEncoder(&b)
 	e.SetEscapeHTML(false)
 	_ = e.Encode(struct { // strings and numbers always encode
-		Job     string `json:"job"`
-		Program string `json:"program"`
-		Start   uint64 `json:"start,string"`
-		End     uint64 `json:"end,string"`
-		Payload string `json:"payload"`
-	}{id.String(), p.Name, r.Start, r.End, p.Input})
+		Job     string  `json:"job"`
+		Program string  `json:"program"`
+		Start   uint64  `json:"start,string"`
+		End     uint64  `json:"end,string"`
+		Payload string  `json:"payload"`
+		Item    *string `json:"item,omitempty"`
+	}{id.String(), p.Name, r.Start, r.End, p.Input, item})
 	return b.Bytes()
 }
 

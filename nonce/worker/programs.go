@@ -1,11 +1,12 @@
 package worker
 
-// This file runs the cells of exec jobs. Unlike the scanner, it leases only the cells that it runs at once, and starts a run only when its
-// lease is committed. If the node dies, its lease therefore names exactly the cells that may have killed it.
+// This file runs the cells of exec jobs. A run starts only when its lease is committed, so the lease of a node that has died names every
+// cell that may have killed it. Short runs are leased ahead and queued, so that threads do not wait for commits.
 
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -13,9 +14,21 @@ import (
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
+// All are guesses.
+const (
+	// leaseAhead is the work that a worker queues for each thread. It commits about twice in that time.
+	leaseAhead = 600 * time.Millisecond
+	// queuePatience is how long a cell may be queued. Later, runs have become slower, and the cell is left to other workers.
+	queuePatience = 2 * time.Second
+	// A borrowed cell starts this long after its lease is committed, so that a worker that has leased it too is noticed first.
+	borrowDelay          = 150 * time.Millisecond
+	borrowDelayPerWorker = 15 * time.Millisecond
+)
+
 // runs is the loop's state for exec jobs.
 type runs struct {
-	active   []*execution    // at most Config.Threads, including those that were told to stop and have not returned yet
+	queued   []*execution    // leased and not started, oldest first
+	active   []*execution    // started: at most Config.Threads, including those that were told to stop and have not returned yet
 	starts   chan *execution // has room for all active runs
 	returned chan *execution
 	clock    float64 // the usage at which the latest run began; see usage
@@ -28,7 +41,7 @@ func newRuns() runs {
 // usage is the time that a job's runs have had on this node. The job with the least goes next, as in start-time fair queueing.
 type usage struct {
 	seconds float64       // divided by the job's priority
-	last    time.Duration // that the latest run took, which is charged in advance for the next
+	typical time.Duration // moving average of the runs, which is charged in advance for the next
 }
 
 // execution is one run of a program.
@@ -40,12 +53,14 @@ type execution struct {
 	revision uint64 // of the lease that first included the cell
 	weight   float64
 	charged  time.Duration
-	started  bool
+	list     bool      // the cell is an item
+	startAt  time.Time // the earliest start, and then the actual one; zero until the lease is committed
 	stopped  bool
 	stop     chan struct{} // closed when stopped is set
 
 	// Set before the run is returned:
 	results []nonce.Result
+	output  string
 	err     error
 	took    time.Duration
 }
@@ -83,10 +98,15 @@ func (r *execution) execute(ctx context.Context) {
 	began := time.Now()
 	output, err := r.program.Run(ctx, r.request)
 	switch r.took = time.Since(began); {
+	case err == nil && r.list && len(output) > nonce.MaxItemOutput:
+		r.err = fmt.Errorf("the program wrote more than %d KiB to standard output", nonce.MaxItemOutput>>10)
+	case err == nil && r.list:
+		r.output = string(output)
 	case err == nil:
 		r.results, r.err = parseOutput(output, r.cell.Range)
 	case ctx.Err() == context.DeadlineExceeded:
-		r.err = fmt.Errorf("the program did not finish within %v: use smaller cells, or raise the worker's timeout", r.program.Timeout)
+		r.err = fmt.Errorf("the program did not finish within %v: give each run less work, or raise the worker's timeout", r.program.Timeout)
+		r.err = &RunError{Err: r.err, Stderr: failureOf(err).Stderr}
 	default:
 		r.err = err
 	}
@@ -100,62 +120,167 @@ func (l *loop) isProgram(id nonce.JobID) bool {
 	return ok
 }
 
-// planRuns leases a cell of an exec job for each free thread.
+// alone reports whether a cell must not run beside others: it may kill the node, and they would fail with it.
+func alone(cell nonce.Cell) bool { return cell.Suspect && cell.LastAttempt() }
+
+// offer is what this node could lease of one job.
+type offer struct {
+	job   nonce.JobID
+	cells []nonce.Cell
+	ahead int // how many runs may wait for a thread
+}
+
+// planRuns leases cells of exec jobs for the free threads and for the queue.
 func (l *loop) planRuns(running []nonce.JobID, workers []nonce.Worker, now time.Time) {
+	for _, r := range l.runs.queued {
+		if !r.startAt.IsZero() && now.Sub(r.startAt) > queuePatience && l.holds(r) {
+			l.drop(r.job, []uint64{r.cell.Index}, now)
+			l.urgent = true
+		}
+	}
 	l.stopUnleased()
-	jobs := slices.DeleteFunc(slices.Clone(running), func(id nonce.JobID) bool { return !l.isProgram(id) || l.own[id] == nil || l.declines(id) != "" })
-	for len(jobs) > 0 && len(l.runs.active) < l.cfg.Threads {
-		id := slices.MinFunc(jobs, func(a, b nonce.JobID) int { return cmp.Compare(l.own[a].usage.seconds, l.own[b].usage.seconds) })
-		cells := l.board.Assign(id, l.cfg.Self, workers, now, 1)
-		if len(cells) == 0 || l.own[id].lease.Cells.Len() == nonce.MaxLease {
-			jobs = slices.DeleteFunc(jobs, func(other nonce.JobID) bool { return other == id })
-			continue
+	var offers []*offer
+	for _, id := range running {
+		if l.isProgram(id) && l.own[id] != nil && l.declines(id) == "" {
+			offers = append(offers, l.offerOf(id, workers, now))
 		}
-		// A cell's last attempt runs alone, so that a cell that kills the node does not make others fail with it.
-		if len(l.runs.active) > 0 && (cells[0].LastAttempt() || l.runs.active[0].cell.LastAttempt()) {
-			return
+	}
+	before := len(l.runs.queued)
+	l.takeOffers(offers, now)
+	revisions := make(map[nonce.JobID]uint64)
+	for _, r := range l.runs.queued[before:] {
+		if revisions[r.job] == 0 {
+			l.writeLease(r.job, l.own[r.job], true, now)
+			revisions[r.job] = l.revision
 		}
-		l.leaseRun(id, cells[0], now)
+		r.revision = revisions[r.job]
 	}
 }
 
+// backlog returns the number of leased runs that have no thread. It is negative if threads are free.
+func (l *loop) backlog() int { return len(l.runs.active) + len(l.runs.queued) - l.cfg.Threads }
+
+func (l *loop) offerOf(id nonce.JobID, workers []nonce.Worker, now time.Time) *offer {
+	o, of := l.own[id], &offer{job: id}
+	p, _ := l.board.Program(id)
+	l.wakeAt(now.Add(max(p.Pause(1)/4, flushPause)))
+	open, others := l.board.Demand(id, l.cfg.Self, workers, now)
+	most := nonce.MaxLease - int(o.lease.Cells.Len())
+	progressing := len(l.runs.active) == 0 || now.Sub(l.runs.active[len(l.runs.active)-1].startAt) < queuePatience
+	switch {
+	case o.health.steppedBack(p, others, now):
+		if most = 1; !o.lease.Cells.Empty() || now.Before(o.health.nextProbe()) {
+			return of
+		}
+	case o.usage.typical > 0 && o.usage.typical < queuePatience/2 && progressing:
+		of.ahead = min(l.cfg.Threads*int(max(leaseAhead/o.usage.typical, 1)), nonce.MaxLease)
+		if others > 0 { // towards the end, the cells go to whichever worker is free
+			of.ahead = min(of.ahead, int(open)/(others+1))
+		}
+	}
+	if l.backlog() > of.ahead/2 {
+		of.ahead = 0 // the queue is refilled in batches
+	}
+	if most = min(most, max(of.ahead-l.backlog(), 1)); most > 0 { // a job that must wait for a thread still claims its turn
+		of.cells = l.board.Assign(id, l.cfg.Self, workers, now, most)
+	}
+	return of
+}
+
+// takeOffers leases cells in the order of the jobs' usage, until the job whose turn it is must wait for a thread.
+func (l *loop) takeOffers(offers []*offer, now time.Time) {
+	for {
+		if offers = slices.DeleteFunc(offers, func(of *offer) bool { return len(of.cells) == 0 }); len(offers) == 0 {
+			return
+		}
+		of := slices.MinFunc(offers, func(a, b *offer) int { return cmp.Compare(l.own[a.job].usage.seconds, l.own[b.job].usage.seconds) })
+		cell, held := of.cells[0], slices.Concat(l.runs.active, l.runs.queued)
+		if l.backlog() >= of.ahead || cell.Suspect && l.backlog() >= 0 || len(held) > 0 && (alone(cell) || alone(held[0].cell)) {
+			return
+		}
+		l.leaseRun(of.job, cell, now)
+		of.cells = of.cells[1:]
+	}
+}
+
+// leaseRun queues a run and adds its cell to the lease, which the caller writes.
 func (l *loop) leaseRun(id nonce.JobID, cell nonce.Cell, now time.Time) {
 	o := l.own[id]
 	o.meter.sample(now)
-	o.lease.Cells = o.lease.Cells.Union(nonce.Single(cell.Index))
 	p, _ := l.board.Program(id)
-	program := l.cfg.Programs[p.Name]
-	o.lease.Program.Timeout = (program.Timeout + time.Second - 1).Truncate(time.Second)
-	l.writeLease(id, o, true, now)
+	program, lease := l.cfg.Programs[p.Name], &o.lease.Program
+	o.lease.Cells = o.lease.Cells.Union(nonce.Single(cell.Index))
+	lease.Timeout, lease.Journal, lease.Round = (program.Timeout + time.Second - 1).Truncate(time.Second), true, o.round
+	if !cell.Suspect && (cell.Borrowed || l.backlog() >= 0) { // a death must count against a suspect cell, however soon it comes
+		lease.Queued = lease.Queued.Union(nonce.Single(cell.Index))
+	}
 	def, _, _ := l.board.Job(id)
 	r := &execution{
-		job: id, cell: cell, program: program, request: encodeRequest(id, p, cell.Range), revision: l.revision,
-		weight: float64(def.Weight()), charged: cmp.Or(o.usage.last, time.Second), stop: make(chan struct{}),
+		job: id, cell: cell, program: program, request: encodeRequest(id, p, cell.Range, l.board.Items(id)), list: p.HasList(),
+		weight: float64(def.Weight()), charged: cmp.Or(o.usage.typical, time.Second), stop: make(chan struct{}),
 	}
 	l.runs.clock = max(l.runs.clock, o.usage.seconds) // a job saves up no time while it has nothing to run
 	o.usage.seconds = l.runs.clock + r.charged.Seconds()/r.weight
-	l.runs.active = append(l.runs.active, r)
+	l.runs.queued = append(l.runs.queued, r)
 }
 
-// startCommitted starts the runs whose leases are in the commit that has just succeeded.
-func (l *loop) startCommitted() {
-	for _, r := range l.runs.active {
-		if !r.started && l.sending[nonce.Key{Job: r.job, Part: nonce.PartLease}.String()] >= r.revision {
-			r.started = true
-			l.runs.starts <- r
+// leasesCommitted allows the runs to start whose leases are in the commit that has just succeeded.
+func (l *loop) leasesCommitted(now time.Time) {
+	for _, r := range l.runs.queued {
+		if r.startAt.IsZero() && l.sending[nonce.Key{Job: r.job, Part: nonce.PartLease}.String()] >= r.revision {
+			if r.startAt = now; r.cell.Borrowed {
+				r.startAt = now.Add(min(borrowDelay+time.Duration(l.crew)*borrowDelayPerWorker, time.Second))
+			}
 		}
 	}
+}
+
+// nextRun returns the queued run that may start first, or nil if no thread is free or no lease is committed.
+func (l *loop) nextRun() (next *execution) {
+	if len(l.runs.active) >= l.cfg.Threads {
+		return nil
+	}
+	for _, r := range l.runs.queued {
+		if !r.startAt.IsZero() && (next == nil || r.startAt.Before(next.startAt)) {
+			next = r
+		}
+	}
+	return next
+}
+
+// startRuns gives the free threads the queued runs that are due. It does not wait for the next plan, which may be deferred.
+func (l *loop) startRuns(now time.Time) {
+	l.stopUnleased()
+	for r := l.nextRun(); r != nil && !now.Before(r.startAt); r = l.nextRun() {
+		l.runs.queued = slices.DeleteFunc(l.runs.queued, func(other *execution) bool { return other == r })
+		o := l.own[r.job]
+		if !l.isProgram(r.job) || l.crew > 1 && slices.Contains(l.board.Surrender(r.job, l.cfg.Self, l.cfg.Workers(), now), r.cell.Index) {
+			l.drop(r.job, []uint64{r.cell.Index}, now)
+			continue
+		}
+		r.startAt, l.runs.active = now, append(l.runs.active, r)
+		l.runs.starts <- r
+		if lease := &o.lease.Program; lease.Queued.Contains(r.cell.Index) {
+			lease.Queued = lease.Queued.Subtract(nonce.Single(r.cell.Index))
+			l.writeLease(r.job, o, lease.Queued.Empty(), now)
+		}
+	}
+}
+
+// holds reports whether this node's lease still has the cell of r.
+func (l *loop) holds(r *execution) bool {
+	return l.own[r.job] != nil && l.own[r.job].lease.Cells.Contains(r.cell.Index)
 }
 
 // stopUnleased stops the runs whose cells this node no longer holds.
 func (l *loop) stopUnleased() {
-	l.runs.active = slices.DeleteFunc(l.runs.active, func(r *execution) bool {
-		if o := l.own[r.job]; !r.stopped && (o == nil || !o.lease.Cells.Contains(r.cell.Index)) {
+	l.runs.queued = slices.DeleteFunc(l.runs.queued, func(r *execution) bool { return !l.holds(r) })
+	for _, r := range l.runs.active {
+		if !r.stopped && !l.holds(r) {
 			r.stopped = true
 			close(r.stop)
 		}
-		return r.stopped && !r.started
-	})
+	}
 }
 
 // onRun records the outcome of a run.
@@ -163,57 +288,47 @@ func (l *loop) onRun(r *execution, now time.Time) {
 	l.runs.active = slices.DeleteFunc(l.runs.active, func(other *execution) bool { return other == r })
 	l.stale = true
 	o := l.own[r.job]
-	if r.stopped || o == nil || !l.isProgram(r.job) {
-		return
-	}
-	o.usage = usage{seconds: o.usage.seconds + (r.took-r.charged).Seconds()/r.weight, last: r.took}
-	l.urgent = true // other workers decide from it whether to run the cell
-	if r.err == nil {
-		r.err = l.keepResults(o, r, now)
-	}
-	if r.err != nil {
-		l.log.Warn("the program of a job failed on a cell", "job", r.job, "range", r.cell.Range, "err", r.err)
-		recorded := o.lease.Program.Fail(r.cell.Index, r.err.Error())
-		if l.drop(r.job, []uint64{r.cell.Index}, now); !recorded {
-			l.stopFull(r.job, o, now)
+	if r.stopped || o == nil || !l.isProgram(r.job) || o.round != l.board.Round(r.job) {
+		if !r.stopped && o != nil {
+			l.drop(r.job, []uint64{r.cell.Index}, now)
 		}
 		return
 	}
-	o.meter.tried.Add(r.cell.Range.Len())
-	l.cells.Add(1)
-	l.finish(r.job, o, r.cell.Index, nil, now)
+	o.usage.seconds += (r.took - r.charged).Seconds() / r.weight
+	o.usage.typical = max((3*cmp.Or(o.usage.typical, r.took)+r.took)/4, time.Millisecond)
+	cells := []uint64{r.cell.Index}
+	if f := l.record(r.job, nonce.Run{Cell: r.cell.Index, Results: r.results, Output: r.output, Failure: failureOf(r.err)}, now); f.Cause != "" {
+		l.log.Warn("the program of a job failed on a cell", "job", r.job, "range", r.cell.Range, "err", f.Cause)
+		if o.health.fail(r.cell, now); o.health.failing() && !o.lease.Program.Failing {
+			l.log.Warn("the program of a job keeps failing, so this node steps back from the job", "job", r.job)
+			cells = slices.AppendSeq(cells, o.lease.Program.Queued.Values())
+		}
+	} else {
+		o.health.succeed()
+		o.meter.tried.Add(r.cell.Range.Len())
+		l.cells.Add(1)
+		l.found.Add(uint64(len(r.results)))
+	}
+	o.lease.Program.Failing = o.health.failing()
+	l.drop(r.job, cells, now)
+	// Other workers decide from the report whether to run the cell. While cells are queued, it goes out with the next lease.
+	l.urgent = l.urgent || o.lease.Program.Queued.Empty()
 }
 
-// keepResults publishes the results of a run. They replace those that an earlier process published without finishing the cell.
-func (l *loop) keepResults(o *own, r *execution, now time.Time) error {
-	found := slices.DeleteFunc(slices.Clone(o.found), func(old nonce.Result) bool { return r.cell.Range.Contains(old.Nonce) })
-	if found = append(found, r.results...); slices.Equal(found, o.found) {
-		return nil
+// failureOf returns the zero Failure if err is nil.
+func failureOf(err error) (f nonce.Failure) {
+	if err != nil {
+		f.Cause = cmp.Or(err.Error(), "the program failed")
 	}
-	value := nonce.EncodeFound(found)
-	if len(found) > nonce.MaxResults || len(value) > nonce.MaxValue {
-		return fmt.Errorf("a worker can publish at most %d results and %d KiB for one job: report less, or split the job",
-			nonce.MaxResults, nonce.MaxValue>>10)
+	if e, ok := errors.AsType[*RunError](err); ok {
+		f.ExitStatus, f.Stderr = e.ExitStatus, e.Stderr
 	}
-	o.found = found
-	l.found.Add(uint64(len(r.results)))
-	l.write(nonce.Key{Job: r.job, Part: nonce.PartFound}, value, true, now)
-	return nil
+	return f
 }
 
-// recoverRuns continues from the lease that an earlier process held in an exec job. The runs that were under way have failed.
-func (l *loop) recoverRuns(id nonce.JobID, lease nonce.Lease, now time.Time) {
-	o := l.own[id]
-	o.lease = nonce.Lease{Program: lease.Program}
-	for c := range lease.Cells.Values() {
-		o.lease.Program.Fail(c, "the worker died while the program was running")
-	}
-	l.writeLease(id, o, true, now)
-}
-
-// lacksProgram reports whether id is an exec job whose program this node does not have.
+// lacksProgram reports whether id is an exec job for which this node has no program.
 func (l *loop) lacksProgram(id nonce.JobID) bool {
 	p, isExec := l.board.Program(id)
-	_, has := l.cfg.Programs[p.Name]
-	return isExec && !has
+	program, has := l.cfg.Programs[p.Name]
+	return isExec && (!has || program.ListsOnly && !p.HasList())
 }

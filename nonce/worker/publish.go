@@ -31,9 +31,15 @@ type own struct {
 	usage    usage // of an exec job
 	lane     lane
 
-	draft      *draft    // nil if there is none
-	published  int       // pages of the outcome record that may be in the state while there is a draft
-	failureDue time.Time // when to record that this node's job has failed; zero if it has not
+	round    uint64 // of the exec job, to which health and the lease belong
+	health   health
+	died     nonce.RangeSet // cells that an earlier process was running, until the journal has their failures
+	obsolete time.Time      // since when the journal of the finished job is not needed; zero if it is
+	retired  nonce.ID       // the owner for whose retirement draft was made
+
+	draft     *draft    // nil if there is none
+	published int       // pages of the outcome record that may be in the state while there is a draft
+	recordDue time.Time // when to record how this node's job has ended; zero if it needs no record
 
 	noticeUntil time.Time // until when the status says that this node has removed its job; zero if it has not
 
@@ -174,7 +180,7 @@ func (l *loop) onPut(err error, now time.Time) {
 	}
 	l.puts.Add(1)
 	l.failures = 0
-	l.startCommitted()
+	l.leasesCommitted(now)
 	for key, revision := range l.sending {
 		if l.pending[key].revision == revision {
 			delete(l.pending, key)
@@ -305,6 +311,7 @@ func (l *loop) drop(id nonce.JobID, cells []uint64, now time.Time) {
 	for _, c := range cells {
 		o.lease.Cells = o.lease.Cells.Subtract(nonce.Single(c))
 		o.lease.Lost = o.lease.Lost.Subtract(nonce.Single(c))
+		o.lease.Program.Queued = o.lease.Program.Queued.Subtract(nonce.Single(c))
 	}
 	l.writeLease(id, o, o.lease.Cells.Empty(), now)
 }
@@ -314,7 +321,7 @@ func (l *loop) leave(id nonce.JobID, now time.Time) {
 	o := l.own[id]
 	l.scanner.drop(func(t *task) bool { return t.job == id })
 	busy := !o.lease.Cells.Empty()
-	o.lease.Cells = nonce.RangeSet{}
+	o.lease.Cells, o.lease.Program.Queued = nonce.RangeSet{}, nonce.RangeSet{}
 	switch {
 	case o.hasLease && o.lease.Lost.Empty() && o.lease.Program.Failures[0].Empty():
 		o.hasLease = false
@@ -328,6 +335,7 @@ func (l *loop) leave(id nonce.JobID, now time.Time) {
 func (l *loop) withdraw(id nonce.JobID, now time.Time) {
 	o := l.own[id]
 	l.takeBack(id, now)
+	l.deleteObsolete(id, now)
 	l.unsay(id, nonce.PartWaiver, now)
 	if o.ended {
 		o.ended = false
@@ -362,7 +370,7 @@ func (l *loop) takeBack(id nonce.JobID, now time.Time) {
 // node's quota.
 func (l *loop) thinOut(id nonce.JobID, now time.Time) {
 	o := l.own[id]
-	if o.thin {
+	if l.thinJournal(id, now); o.thin || !o.told.IsZero() && now.Sub(o.told) < thinAfter {
 		return
 	}
 	twice, ok := l.board.Rest(id, l.cfg.Self)
@@ -385,6 +393,9 @@ func (l *loop) thinOut(id nonce.JobID, now time.Time) {
 
 // keep publishes the end record of a job that this node submitted, so that the job stays finished when its workers are forgotten.
 func (l *loop) keep(id nonce.JobID, now time.Time) {
+	if !l.changed[id] {
+		return
+	}
 	end, ok := l.board.End(id, l.cfg.Self)
 	if !ok {
 		return

@@ -36,7 +36,7 @@ func (l *loop) reload(id nonce.JobID, now time.Time) {
 		*l.held(id) = s.Declined
 	}
 	_, hasLease, segments, found, ended := l.board.Said(id, l.cfg.Self)
-	o.found, o.hasLease, o.ended, o.full = found, hasLease, ended, o.full || len(found) >= nonce.MaxResults
+	o.found, o.hasLease, o.ended, o.full = found, hasLease, ended, o.full || len(found) >= nonce.MaxResults && !l.isProgram(id)
 	o.loaded, o.thin, o.segments = now, false, nil
 	for _, n := range slices.Sorted(maps.Keys(segments)) {
 		for len(o.segments) <= n {

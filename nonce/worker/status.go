@@ -56,18 +56,23 @@ func (l *loop) held(id nonce.JobID) *nonce.Cause {
 
 // changeStatus runs change on the loop and, unless it fails, waits until this node's status of the job is committed.
 func (p *Pool) changeStatus(ctx context.Context, id nonce.JobID, change func(*loop, time.Time) error) error {
+	return p.change(ctx, nonce.Key{Job: id, Part: nonce.PartStatus}, change)
+}
+
+// change runs change on the loop and, unless it fails, waits until this node's key k is committed.
+func (p *Pool) change(ctx context.Context, k nonce.Key, change func(*loop, time.Time) error) error {
 	var refusal error
 	committed := make(chan struct{})
 	err := p.do(ctx, false, func(l *loop) {
 		if refusal = change(l, time.Now()); refusal == nil {
-			l.afterCommit(nonce.Key{Job: id, Part: nonce.PartStatus}, committed)
+			l.afterCommit(k, committed)
 		}
 	})
 	if err != nil {
 		return err
 	}
 	if refusal != nil {
-		return fmt.Errorf("job %v: %w", id, refusal)
+		return fmt.Errorf("job %v: %w", k.Job, refusal)
 	}
 	select {
 	case <-committed:
@@ -108,15 +113,16 @@ func (l *loop) answer(id nonce.JobID, now time.Time) {
 		l.leave(id, now)
 	}
 	old, has := l.board.Status(id, l.cfg.Self)
+	status := nonce.Status{Declined: cause, Journal: cause == "" && l.isProgram(id)}
 	byOperator := o != nil && o.held != ""
 	switch {
 	case !byOperator && (!l.cfg.Enabled || l.leaving), cause == "" && l.board.ShareProblem(id) == nil && !l.isProgram(id):
 		l.unsay(id, nonce.PartStatus, now)
-	case has && old.Declined == cause:
+	case has && old == status:
 	case o == nil && (len(l.own) >= nonce.MaxWorkerJobs/2 || cause == nonce.Untrusted && !l.mayAnswerUntrusted(now)):
 	default:
 		l.ownOf(id)
-		l.write(nonce.Key{Job: id, Part: nonce.PartStatus}, nonce.EncodeStatus(nonce.Status{Declined: cause}), true, now)
+		l.write(nonce.Key{Job: id, Part: nonce.PartStatus}, nonce.EncodeStatus(status), true, now)
 	}
 }
 

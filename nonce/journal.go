@@ -1,0 +1,255 @@
+package nonce
+
+// This file holds journals: the pages to which a worker of an exec job appends its runs. A journal has all failed runs, and the
+// successful ones that the worker does not publish in "found" and "done".
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+// Limits of journals. All are guesses.
+const (
+	MaxRoom   = 16 << 20 // largest Job.Room
+	MaxStderr = 1 << 10  // bytes of Failure.Stderr
+
+	// fullPage is the size from which a worker starts a new page. Every commit repeats the last page, so it is small.
+	fullPage        = 4 << 10
+	maxJournalPages = 8192
+)
+
+// What a run takes of Job.Room besides its texts. These are three quarters of its encoding, like an output in base64.
+const (
+	runOverhead    = 24
+	resultOverhead = 80 // with the worker, which an outcome record adds
+)
+
+// Failure describes a failed run of a program. The zero value means no failure.
+type Failure struct {
+	Cause      string // at most MaxFailureText bytes of printable text
+	ExitStatus int    // as a shell reports it; 0 if the program did not exit by itself, or if its output was invalid
+	Stderr     string // the end of standard error: at most MaxStderr bytes of UTF-8, which may include control characters
+	Died       bool   // the worker died during the run
+	NoRoom     bool   // the results exceeded Job.Room, which ends the job
+}
+
+// WorkerDied returns the Failure of a run whose worker died.
+func WorkerDied() Failure {
+	return Failure{Cause: "the worker died while the program was running", Died: true}
+}
+
+// clipped returns f within its limits.
+func (f Failure) clipped() Failure {
+	f.Cause, f.ExitStatus = failureText(f.Cause), min(max(f.ExitStatus, 0), 1<<31-1)
+	f.Stderr = strings.ToValidUTF8(f.Stderr[max(len(f.Stderr)-MaxStderr, 0):], "")
+	return f
+}
+
+// Run is one entry of a journal.
+type Run struct {
+	Cell    uint64
+	Results []Result // of a cell of a range
+	Output  string   // of an item of a list: at most MaxItemOutput bytes
+	Failure Failure
+}
+
+func (r Run) failed() bool { return r.Failure.Cause != "" }
+
+func (r Run) equal(other Run) bool {
+	return r.Cell == other.Cell && r.Output == other.Output && r.Failure == other.Failure && slices.Equal(r.Results, other.Results)
+}
+
+// size returns what r takes of Job.Room.
+func (r Run) size() int {
+	n := runOverhead + len(r.Output) + len(r.Failure.Cause) + len(r.Failure.Stderr)
+	for _, result := range r.Results {
+		n += resultOverhead + len(result.Value)
+	}
+	return n
+}
+
+type journalJSON struct {
+	Round decimal   `json:"round,omitempty"`
+	Runs  []runJSON `json:"runs"`
+}
+
+type runJSON struct {
+	Cell    decimal      `json:"cell"`
+	Results []resultJSON `json:"results,omitempty"`
+	Output  []byte       `json:"output,omitempty"`
+	Error   string       `json:"error,omitempty"`
+	Exit    decimal      `json:"exit,omitempty"`
+	Stderr  string       `json:"stderr,omitempty"`
+	Died    bool         `json:"died,omitempty"`
+	NoRoom  bool         `json:"no_room,omitempty"`
+}
+
+func writeRun(r Run) runJSON {
+	f := r.Failure
+	v := runJSON{
+		Cell: decimal(r.Cell), Output: []byte(r.Output),
+		Error: f.Cause, Exit: decimal(f.ExitStatus), Stderr: f.Stderr, Died: f.Died, NoRoom: f.NoRoom,
+	}
+	for _, result := range r.Results {
+		v.Results = append(v.Results, writeResult(result))
+	}
+	return v
+}
+
+func readRuns(all []runJSON) (runs []Run, err error) {
+	for _, v := range all {
+		f := Failure{Cause: v.Error, ExitStatus: int(v.Exit), Stderr: v.Stderr, Died: v.Died, NoRoom: v.NoRoom}
+		if f != f.clipped() || len(v.Output) > MaxItemOutput || v.Cell >= MaxCells {
+			return nil, refuse(Malformed, "the run of cell %d exceeds a limit, or its error is not printable", uint64(v.Cell))
+		}
+		r := Run{Cell: uint64(v.Cell), Output: string(v.Output), Failure: f}
+		if len(v.Results) > 0 {
+			if r.Results, err = readResults(v.Results, MaxValue); err != nil {
+				return nil, err
+			}
+		}
+		runs = append(runs, r)
+	}
+	return runs, nil
+}
+
+func encodeJournal(round uint64, runs []Run) []byte {
+	v := journalJSON{Round: decimal(round), Runs: make([]runJSON, len(runs))}
+	for i, r := range runs {
+		v.Runs[i] = writeRun(r)
+	}
+	return encode(v)
+}
+
+// DecodeJournal decodes one page of a journal, and the round to which it belongs. The Board checks whether the runs belong to the job.
+func DecodeJournal(value []byte) (round uint64, runs []Run, err error) {
+	var v journalJSON
+	if err := decode(value, MaxValue, &v); err != nil {
+		return 0, nil, err
+	}
+	runs, err = readRuns(v.Runs)
+	return uint64(v.Round), runs, err
+}
+
+// journal is what a Board holds of one worker's journal.
+type journal struct {
+	pages  map[int]*journalPage
+	unread map[int]bool // the pages with runs that the job's agreement lacks
+	last   int          // the highest page number since the journal was empty
+}
+
+type journalPage struct {
+	round uint64
+	runs  []Run
+	seen  []time.Time // when each run arrived, so that pauses need no common clock
+	read  int         // runs that the job's agreement has
+	bytes int
+	epoch uint64
+}
+
+// sayJournal applies page n of a journal. Unless the page has only grown, the job's agreement must be rebuilt.
+func (b *Board) sayJournal(j *job, r *record, n int, value []byte, now time.Time) (err error) {
+	var round uint64
+	var runs []Run
+	if value != nil {
+		round, runs, err = DecodeJournal(value)
+	}
+	page := r.journal.pages[n]
+	if page != nil && (page.round != round || len(runs) < len(page.runs) || !slices.EqualFunc(page.runs, runs[:len(page.runs)], Run.equal)) {
+		delete(r.journal.pages, n)
+		delete(r.journal.unread, n)
+		page, j.changed = nil, true
+	}
+	if len(r.journal.pages) == 0 {
+		r.journal = journal{pages: make(map[int]*journalPage), unread: make(map[int]bool)}
+	}
+	if len(runs) == 0 {
+		return err
+	}
+	if page == nil {
+		page = &journalPage{round: round}
+		r.journal.pages[n], r.journal.last = page, max(r.journal.last, n)
+	}
+	page.bytes, page.epoch = len(value), b.epoch
+	for _, run := range runs[len(page.runs):] {
+		page.runs, page.seen = append(page.runs, run), append(page.seen, now)
+		r.journal.unread[n], r.moved, j.appended = true, now, true
+	}
+	return nil
+}
+
+// Append returns the page with which worker adds run to its journal of the defined exec job id. The value is nil if the journal is
+// full. A run that does not fit is replaced by a failure that says so; recorded is the run as the page has it.
+func (b *Board) Append(id JobID, worker ID, run Run) (k Key, value []byte, recorded Run) {
+	j := b.jobs[id]
+	j.tally()
+	r := cmp.Or(j.workers[worker], &record{})
+	run = j.fit(r, run)
+	k = Key{Job: id, Part: PartJournal, Segment: r.journal.last}
+	if page := r.journal.pages[k.Segment]; page != nil {
+		if page.round == j.round && page.bytes < fullPage {
+			if value = encodeJournal(j.round, append(slices.Clip(page.runs), run)); len(value) <= MaxValue {
+				return k, value, run
+			}
+		}
+		k.Segment++
+	}
+	if k.Segment == maxJournalPages {
+		return k, nil, run
+	}
+	return k, encodeJournal(j.round, []Run{run}), run
+}
+
+// fit returns run as the worker with record r may publish it.
+func (j *job) fit(r *record, run Run) Run {
+	room := j.def.Room
+	switch {
+	case room == 0 && !run.failed():
+		run = Run{Cell: run.Cell, Failure: Failure{Cause: "a worker can publish at most 512 results and 64 KiB for this job: upgrade its submitter"}}
+	case len(run.Results) > 0 && len(encodeJournal(j.round, []Run{run})) > MaxValue:
+		run = Run{Cell: run.Cell, Failure: Failure{Cause: "a worker can publish at most 64 KiB of results for one cell: use smaller cells"}}
+	}
+	if room == 0 {
+		room = MaxRoom
+	}
+	if run.Failure = run.Failure.clipped(); j.agreed.failureBytes > room/8 {
+		run.Failure.Stderr = "" // failures must leave room for results
+	}
+	if max(j.agreed.resultBytes+j.agreed.failureBytes, r.journalBytes)+run.size() > room {
+		return Run{Cell: run.Cell, Failure: Failure{Cause: "the job has no room for more results: make the program print less, or split the job", NoRoom: true}}
+	}
+	return run
+}
+
+// Round returns how often job id has been retried. Only the runs of its latest round count; an outcome record holds the earlier results.
+func (b *Board) Round(id JobID) uint64 {
+	if j := b.jobs[id]; j != nil {
+		return j.round
+	}
+	return 0
+}
+
+// Obsolete returns the pages of owner's journal and input that job id no longer needs: all if the job is not defined, the whole journal
+// if the submitter's record of the end replaces it, and otherwise the pages of earlier rounds.
+func (b *Board) Obsolete(id JobID, owner ID) (keys []Key) {
+	j := b.jobs[id]
+	if j == nil || j.workers[owner] == nil {
+		return nil
+	}
+	r := j.workers[owner]
+	all := !j.defined || j.closed() || j.outcome.owner == j.submitter && j.outcome.ends() && j.over() == j.outcome.state
+	for _, n := range slices.Sorted(maps.Keys(r.journal.pages)) {
+		if all || r.journal.pages[n].round < j.round {
+			keys = append(keys, Key{Job: id, Part: PartJournal, Segment: n})
+		}
+	}
+	if !j.defined {
+		for _, n := range slices.Sorted(maps.Keys(r.input)) {
+			keys = append(keys, Key{Job: id, Part: PartInput, Segment: n})
+		}
+	}
+	return keys
+}
