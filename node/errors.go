@@ -119,6 +119,7 @@ const (
 	CodeNotAllowed           = "not-allowed"
 	CodeJobCanceled          = "job-canceled"
 	CodeJobFailed            = "job-failed"
+	CodeJobRunning           = "job-running"
 	CodeNothingFound         = "nothing-found"
 	CodeAlreadyMining        = "already-mining"
 	CodeBitcoinAddress       = "bitcoin-address"
@@ -220,7 +221,8 @@ var explanations = [...]Explanation{
 	{CodeInviteRevoked, ExitRefused, 0, "the invite was revoked, its authority was replaced, or this node has used it and then lost its membership: make a new one"},
 	{CodeInviteSpent, ExitRefused, 0, "as many peers as the invite allows have joined with it: make a new one with 'p2pnode access invite', if necessary with --uses"},
 	{CodeJobCanceled, ExitCheck, 0, "the job was cancelled before it finished"},
-	{CodeJobFailed, ExitCheck, 0, "part of the job's range was abandoned because too many workers failed while searching it"},
+	{CodeJobFailed, ExitCheck, 0, "cells of the job were given up, because their program kept failing or workers died on them: see `p2pnode work results` and `p2pnode work retry`"},
+	{CodeJobRunning, ExitCheck, 0, "the job has not ended, so its results are incomplete: wait for it with `p2pnode work watch`"},
 	{CodeKeyCorrupt, ExitResource, 0, "the identity file does not contain an Ed25519 key: restore it from a backup, or remove it to get a new identity"},
 	{CodeKeyExists, ExitConflict, 0, "an identity file already exists and is never overwritten; 'p2pnode init --force' renames it and creates a new one"},
 	{CodeKeyPermissions, ExitResource, 0, "the identity file can be read by other users: run chmod 600 on it; if it may have been copied, create a new key with 'p2pnode init --force'"},

@@ -5,6 +5,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -33,6 +34,14 @@ type ProgramConfig struct {
 
 	// Timeout is how long the run of one cell may take: 1s to 24h, or 0 for 10m.
 	Timeout time.Duration `toml:"timeout"`
+
+	// Input is how the program gets an item of a list. With "argument", the item replaces each argument "{}", or is the last argument.
+	// With "line", it is a line on standard input. With "json" or "", it is a field of the request on standard input; only such a
+	// program also runs jobs with a range.
+	Input string `toml:"input"`
+
+	// PrivateStderr keeps the standard error of failed runs in this node's log. Otherwise all nodes can read its last KiB.
+	PrivateStderr bool `toml:"private_stderr"`
 }
 
 func (v *validator) programs(all []ProgramConfig) {
@@ -44,6 +53,7 @@ func (v *validator) programs(all []ProgramConfig) {
 		v.require(program.Valid(c.Command), field+"command", fmt.Sprintf("%q", c.Command),
 			`must list a program and its arguments, such as ["python3", "render.py"]`)
 		v.require(c.Timeout == 0 || time.Second <= c.Timeout && c.Timeout <= nonce.MaxRunTime, field+"timeout", c.Timeout.String(), "must be from 1s to 24h")
+		v.programInput(field, c)
 	}
 }
 
@@ -66,8 +76,9 @@ func (n *Node) makePrograms(w *WorkConfig) (map[string]worker.Program, error) {
 	for _, c := range w.Programs {
 		c.Timeout = cmp.Or(c.Timeout, programTimeout)
 		programs[c.Name] = worker.Program{
-			Timeout: c.Timeout,
-			Run:     func(ctx context.Context, request []byte) ([]byte, error) { return n.runProgram(ctx, c, request) },
+			Timeout:   c.Timeout,
+			ListsOnly: c.Input == inputArgument || c.Input == inputLine,
+			Run:       func(ctx context.Context, request []byte) ([]byte, error) { return n.runProgram(ctx, c, request) },
 		}
 	}
 	if len(programs) > 0 && !w.Enabled {
@@ -76,22 +87,33 @@ func (n *Node) makePrograms(w *WorkConfig) (map[string]worker.Program, error) {
 	return programs, nil
 }
 
-// runProgram runs a program for one cell. All nodes see the error, so standard error, which may hold secrets, goes only to the log.
+// runProgram runs a program for one cell. All nodes see the error.
 func (n *Node) runProgram(ctx context.Context, c ProgramConfig, request []byte) ([]byte, error) {
-	output, stderr, err := program.Run(ctx, program.Spec{
+	spec := program.Spec{
 		Command: c.Command, Dir: n.cfg.DataDir, Env: append(program.EventEnv("work", c.Name, "", ""), "P2PNODE_HOME="+n.cfg.DataDir),
 		Input: request, Timeout: c.Timeout, MaxOutput: worker.MaxOutput, WholeOutput: true,
-	})
+	}
+	if err := passItem(&spec, c.Input); err != nil {
+		return nil, err
+	}
+	output, stderr, err := program.Run(ctx, spec)
 	if err == nil {
 		return output, nil
 	}
 	if err != program.ErrInterrupted && stderr != "" {
 		n.log.Warn("standard error of a program that failed", "program", c.Name, "output", stderr)
 	}
+	failure := &worker.RunError{Err: fmt.Errorf("the program %w", err)}
 	if err == program.ErrTooLarge {
-		return nil, fmt.Errorf("the program wrote more than %d KiB to standard output", worker.MaxOutput>>10)
+		failure.Err = fmt.Errorf("the program wrote more than %d KiB to standard output", spec.MaxOutput>>10)
 	}
-	return nil, fmt.Errorf("the program %w", err)
+	if exit, ok := errors.AsType[*program.ExitError](err); ok {
+		failure.ExitStatus = exit.Code
+	}
+	if !c.PrivateStderr {
+		failure.Stderr = stderr
+	}
+	return nil, failure
 }
 
 // workSettings returns the part of a pool's configuration that comes from c, and that a reload can change.

@@ -74,15 +74,16 @@ command = [%q, "sh", "-c", 'echo {} >>tried; case {} in *$(cat)) exit 3;; esac']
 func TestExecLimitsFailTheCell(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
-		t.Skip("waits for three timeouts")
+		t.Skip("waits for a timeout")
 	}
 	n := up(t, 1)
-	n.restartWithConfig("n1", cellScript("slow", "1s", "sleep 600")+cellScript("loud", "10m", "yes")+cellScript("crash", "10m", "echo secret >&2; exit 3"))
+	n.restartWithConfig("n1", cellScript("slow", "1s", "sleep 600")+cellScript("loud", "10m", "yes")+cellScript("crash", "10m", "echo secret >&2; exit 3")+
+		"private_stderr = true\n")
 	for program, want := range map[string]string{"slow": "did not finish within 1s", "loud": "more than 64 KiB", "crash": "exit status 3"} {
-		n.cli("n1", "work", "submit", "--name", program, "--program", program, "--range", "0:1")
+		n.cli("n1", "work", "submit", "--name", program, "--program", program, "--range", "0:1", "--attempts", "1")
 		j := n.jobWhere("n1", program, "the job to fail", func(j api.Job) bool { return j.State == api.JobFailed })
 		require.Contains(t, j.Exec.Error, want)
-		require.NotContains(t, j.Exec.Error, "secret")
+		require.NotContains(t, j.Exec.Error+j.Exec.Stderr, "secret")
 	}
 }
 
@@ -146,4 +147,22 @@ func TestCompatReleasedNodeIgnoresExecJobs(t *testing.T) {
 		return keys, strings.Contains(keys, id+"/end")
 	})
 	require.NotContains(t, old.cli("n1", "work", "ls", "--json"), id)
+}
+
+func TestCompatReleasedWorkerRunsRangesButNoLists(t *testing.T) {
+	t.Parallel()
+	released := testbin.Release(t, "0.2")
+	n := upMixed(t, released, currentBinary(t))
+	config := cellScript("p", "10m", `echo "$start" >>ran; echo "{\"nonce\":$start}"`)
+	n.using(released).restartWithConfig("n1", config)
+	n.restartWithConfig("n2", config)
+	list := filepath.Join(t.TempDir(), "list")
+	require.NoError(t, os.WriteFile(list, []byte(strings.Repeat("item\n", 8)), 0o600))
+	require.Len(t, strings.Fields(n.cli("n2", "work", "submit", "--program", "p", "--input", list, "--wait", "--quiet")), 8)
+
+	n.cli("n2", "work", "submit", "--name", "both", "--program", "p", "--range", "100:101", "--verify", "2")
+	n.jobWhere("n2", "both", "both workers to agree", func(j api.Job) bool { return j.State == api.JobDone })
+	ran, err := os.ReadFile(filepath.Join(n.l.home("n1"), "ran"))
+	require.NoError(t, err)
+	require.Equal(t, "100\n", string(ran))
 }

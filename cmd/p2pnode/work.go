@@ -19,6 +19,7 @@ func (a *app) workCommand() *cobra.Command {
 		a.workSubmitCommand(), a.workLsCommand(), a.workShowCommand(), a.workWatchCommand(), a.workCancelCommand())
 	c.AddCommand(a.workRmCommand(), a.workWorkersCommand(), a.workPauseCommand(), a.workRefuseCommand(), a.workResumeCommand())
 	c.AddCommand(a.workMineCommand())
+	c.AddCommand(a.workResultsCommand(), a.workRetryCommand())
 	a.topicFlag(c.PersistentFlags())
 	return c
 }
@@ -41,12 +42,13 @@ type activeWorkers struct {
 
 // resultLine is how a job ended, as --json writes it.
 type resultLine struct {
-	Type  string      `json:"type"` // result
-	Job   string      `json:"job"`
-	State string      `json:"state"`
-	Found []foundLine `json:"found"`
-	Done  api.Uint64  `json:"done"`
-	Total api.Uint64  `json:"total"`
+	Type  string       `json:"type"` // result
+	Job   string       `json:"job"`
+	State string       `json:"state"`
+	Found []foundLine  `json:"found"`
+	Done  api.Uint64   `json:"done"`
+	Total api.Uint64   `json:"total"`
+	Exec  *api.JobExec `json:"exec,omitempty"`
 }
 
 type foundLine struct {
@@ -65,6 +67,10 @@ func (a *app) follow(ctx context.Context, c *api.Client, id string) error {
 			p.clear()
 			return jobTimeout(err)
 		}
+		if e := j.Exec; e != nil && e.Error != "" && !j.Ended() && (job.Exec == nil || job.Exec.Error == "") {
+			p.clear()
+			a.note("a run has failed: %s", runError(e))
+		}
 		if w := j.Waiting; w != nil && w.Cause != cause {
 			cause = w.Cause
 			p.clear()
@@ -81,6 +87,11 @@ func (a *app) follow(ctx context.Context, c *api.Client, id string) error {
 		a.note("the job is still running; to resume watching, run: %s", a.next("work", "watch", id))
 		return jobTimeout(ctx.Err())
 	}
+	if hasList(job) {
+		if err := a.printResults(ctx, c, job, resultOptions{}); err != nil {
+			return err
+		}
+	}
 	return a.finish(job)
 }
 
@@ -95,7 +106,7 @@ func jobTimeout(err error) error {
 // finish shows how a job ended.
 func (a *app) finish(j api.Job) error {
 	if a.json {
-		line := resultLine{Type: "result", Job: j.ID, State: j.State, Found: []foundLine{}, Done: j.Done, Total: j.Total}
+		line := resultLine{Type: "result", Job: j.ID, State: j.State, Found: []foundLine{}, Done: j.Done, Total: j.Total, Exec: j.Exec}
 		for _, f := range j.Found {
 			line.Found = append(line.Found, foundLine{f.Nonce, f.Hash, json.RawMessage(f.Value)})
 		}
@@ -105,11 +116,20 @@ func (a *app) finish(j api.Job) error {
 	} else {
 		a.showEnd(j)
 	}
+	return a.endError(j)
+}
+
+// endError returns the error that stands for how a job ended, or nil if it is done.
+func (a *app) endError(j api.Job) error {
 	switch j.State {
 	case api.JobCanceled:
 		return node.NewError(node.CodeJobCanceled, nil, "job "+j.ID+" was cancelled", "")
 	case api.JobFailed:
-		return node.NewError(node.CodeJobFailed, nil, "job "+j.ID+" failed: "+failureOf(j), "see "+a.next("work", "show", j.ID))
+		hint := "see " + a.next("work", "show", j.ID)
+		if j.Exec != nil {
+			hint += "; once the cause is fixed, run 'work retry' on the submitter"
+		}
+		return node.NewError(node.CodeJobFailed, nil, "job "+j.ID+" failed: "+failureOf(j), hint)
 	case api.JobExhausted:
 		if j.Exec != nil {
 			return node.NewError(node.CodeNothingFound, nil, fmt.Sprintf("the program reported no result from %s to %s", j.Range.Start, j.Range.End), "")
@@ -121,6 +141,10 @@ func (a *app) finish(j api.Job) error {
 
 // showEnd is how a job ended, for people.
 func (a *app) showEnd(j api.Job) {
+	if hasList(j) {
+		a.note("%s %s: completed %s of %s", cell(firstOf(j.Name, j.ID), 40), j.State, group(uint64(j.Done)), count(j.Exec.Items, "item"))
+		return
+	}
 	for _, f := range j.Found {
 		a.printf("%s\n", resultText(f))
 	}

@@ -5,6 +5,8 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/spf13/pflag"
@@ -26,34 +28,63 @@ numbers. The payload is optional text, and --stop defaults to all. A worker runs
 ` + programExample + `
 
 The program reads {"start":"0","end":"100","payload":"..."} from standard input, and prints a line {"nonce":"7","value":...} for
-each result. A cell fails after three failed runs; the other cells still complete.`
+each result.
 
-func addExecFlags(f *pflag.FlagSet, spec *api.JobSpec) {
+With --input, the program runs once for each line of a file instead, and 'work results' prints what it wrote, in input order.
+The line is in $P2PNODE_ITEM. With input = "argument" in the [[work.program]], it also replaces the argument "{}" or is the last
+argument; with input = "line", it is on standard input. It never passes through a shell.
+
+A failed run is repeated after a pause, preferably on another worker. After --attempts failed runs the cell fails; the other cells
+still complete, and 'work retry' repeats the failed ones.`
+
+// execFlags are the flags of an exec job that are no fields of its JobSpec.
+type execFlags struct {
+	input   string
+	backoff duration
+}
+
+func addExecFlags(f *pflag.FlagSet, spec *api.JobSpec, e *execFlags) {
+	f.Var((*nonEmpty)(&e.input), "input", "with --program: run it for each line of this file, or of standard input for -")
+	f.IntVar(&spec.Attempts, "attempts", 0, "with --program: number of failed runs after which a cell fails, up to 100 (default 3)")
+	f.Var(&e.backoff, "backoff", "with --program: pause after a cell's first failed run, which then doubles, up to 1h (default 5s)")
 	f.Var((*nonEmpty)(&spec.Program), "program", "run this program from the workers' [[work.program]] for each cell")
 	f.IntVar(&spec.Verify, "verify", 0, "with --program: number of workers that must report the same results for a cell (default 1)")
 }
 
 // isExec reports whether the flags of work submit ask for an exec job.
 func isExec(f *pflag.FlagSet, spec *api.JobSpec) bool {
-	return spec.Kind == api.KindExec || f.Changed("program") || f.Changed("verify")
+	return spec.Kind == api.KindExec || slices.ContainsFunc([]string{"program", "verify", "input", "attempts", "backoff"}, f.Changed)
 }
 
-// completeExec checks the flags of an exec job, and fills in the kind, the range, the stop condition and the payload.
-func (a *app) completeExec(ctx context.Context, f *pflag.FlagSet, spec *api.JobSpec, span, payload string) (err error) {
+// completeExec checks the flags of an exec job, and fills in the kind, the range or the list, the stop condition and the payload.
+func (a *app) completeExec(ctx context.Context, f *pflag.FlagSet, spec *api.JobSpec, e execFlags, span, payload string) (err error) {
 	switch {
 	case spec.Program == "":
-		return usageError("--program is missing: --verify and the kind exec need the name of a [[work.program]] in the workers' config.toml")
+		return usageError("--program is missing: give the name of a [[work.program]] in the workers' config.toml")
 	case f.Changed("algo") && spec.Kind != api.KindExec, f.Changed("target"):
 		return usageError("--program cannot be combined with --algo or --target")
 	case f.Changed("verify") && (spec.Verify < 1 || spec.Verify > nonce.MaxVerify):
 		return usageError("--verify %d: must be from 1 to %d", spec.Verify, nonce.MaxVerify)
-	case !f.Changed("range"):
-		return usageError("--range is missing: give the numbers for which the program runs, such as 0:1000")
+	case f.Changed("attempts") && (spec.Attempts < 1 || spec.Attempts > nonce.MaxAttempts):
+		return usageError("--attempts %d: must be from 1 to %d", spec.Attempts, nonce.MaxAttempts)
+	case e.backoff.d > nonce.MaxBackoff:
+		return usageError("--backoff %v: must be at most 1h", e.backoff.d)
+	case e.input != "" && (f.Changed("range") || spec.Chunk > 1 || f.Changed("stop") && spec.Stop != "all"):
+		return usageError("--input cannot be combined with --range, --chunk or --stop: the program runs once for each line")
+	case e.input == "-" && (payload == "-" || payload == "@-"):
+		return usageError("--input and --payload cannot both read standard input")
+	case e.input == "" && !f.Changed("range"):
+		return usageError("--range is missing: give the numbers for which the program runs, such as 0:1000, or a list with --input FILE")
 	}
 	if spec.Kind = api.KindExec; !f.Changed("stop") {
 		spec.Stop = "all"
 	}
-	if spec.Range, err = parseRange(span); err != nil {
+	if spec.BackoffSeconds = e.backoff.d.Seconds(); e.input != "" {
+		spec.Input, err = a.readList(ctx, e.input)
+	} else {
+		spec.Range, err = parseRange(span)
+	}
+	if err != nil {
 		return err
 	}
 	text, name, err := a.payloadText(ctx, payload, nonce.MaxInput)
@@ -82,9 +113,39 @@ func showExec(ctx context.Context, e *api.JobExec, who *names, line func(name, f
 	if e.Disputed > 0 {
 		line("disputed", "workers reported different results for %s", count(e.Disputed, "cell"))
 	}
-	if e.Error != "" {
-		line("error", "on %s: %s", who.of(ctx, e.ErrorBy), plain(e.Error))
+	if e.Attempts > 0 { // an older node reports no policy
+		line("attempts", "%d, with a backoff of %v", e.Attempts, seconds(e.BackoffSeconds))
 	}
+	if e.Retries > 0 {
+		line("retried", "%s", count(int(e.Retries), "time"))
+	}
+	if e.Failed+e.Retrying > 0 {
+		line("failures", "%s given up, %s with attempts left", group(uint64(e.Failed)), group(uint64(e.Retrying)))
+	}
+	if e.ErrorBy != "" {
+		line("error", "on %s: %s", who.of(ctx, e.ErrorBy), plain(e.Error))
+	} else if e.Error != "" {
+		line("error", "%s", plain(e.Error))
+	}
+	for _, text := range stderrLines(e.Stderr) {
+		line("stderr", "%s", text)
+	}
+}
+
+// stderrLines returns the lines of a program's standard error, safe for a terminal.
+func stderrLines(stderr string) (lines []string) {
+	for line := range strings.Lines(stderr) {
+		lines = append(lines, plainLines(strings.TrimRight(line, "\r\n")))
+	}
+	return lines
+}
+
+// runError returns the error of a job with the last line of its standard error.
+func runError(e *api.JobExec) string {
+	if lines := stderrLines(e.Stderr); len(lines) > 0 {
+		return plain(e.Error) + ": " + lines[len(lines)-1]
+	}
+	return plain(e.Error)
 }
 
 // failureOf explains why a job has failed.
@@ -92,9 +153,12 @@ func failureOf(j api.Job) string {
 	if j.Exec == nil {
 		return "several workers died while searching the same part of its range"
 	}
-	cause := firstOf(plain(j.Exec.Error), "workers died while the program was running")
+	cause := firstOf(runError(j.Exec), "workers died while the program was running")
 	if j.Exec.Error == "" && j.Exec.Disputed > 0 {
 		cause = "workers reported different results, and no other worker can decide between them"
+	}
+	if hasList(j) {
+		return fmt.Sprintf("%s of %s could not be completed: %s", group(uint64(j.Total-j.Done)), count(j.Exec.Items, "item"), cause)
 	}
 	return fmt.Sprintf("%d of %s cells could not be completed: %s", len(j.Failed), group(uint64(j.Cells)), cause)
 }

@@ -58,7 +58,11 @@ func (a *app) showJob(ctx context.Context, j api.Job, who *names) error {
 	if j.Proof != "" && j.Exec == nil {
 		line("proof", "%s", proofText(j.Proof))
 	}
-	line("range", "%s : %s, in cells of %s", group(uint64(j.Range.Start)), group(uint64(j.Range.End)), group(uint64(j.Chunk)))
+	if hasList(j) {
+		line("input", "%s; see %s", count(j.Exec.Items, "item"), a.next("work", "results", j.ID))
+	} else {
+		line("range", "%s : %s, in cells of %s", group(uint64(j.Range.Start)), group(uint64(j.Range.End)), group(uint64(j.Chunk)))
+	}
 	line("done", "%s of %s, %s", group(uint64(j.Done)), group(uint64(j.Total)), share(uint64(j.Done), uint64(j.Total)))
 	if j.Unconfirmed > 0 {
 		line("reissued", "%s reported without proof; see %s", group(uint64(j.Unconfirmed)), a.next("work", "workers", j.ID))
@@ -74,6 +78,10 @@ func (a *app) showJob(ctx context.Context, j api.Job, who *names) error {
 		line("", "%s", mapLegend)
 	}
 	for _, r := range j.Failed {
+		if hasList(j) {
+			line("given up", "line %s", r.End)
+			continue
+		}
 		line("given up", "%s : %s", group(uint64(r.Start)), group(uint64(r.End)))
 	}
 	for _, f := range j.Found {

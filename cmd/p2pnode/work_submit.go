@@ -22,10 +22,11 @@ func (a *app) workSubmitCommand() *cobra.Command {
 	var span, payload string
 	var chunk count64
 	var wait bool
+	var exec execFlags
 	c := &cobra.Command{
-		Use:   "submit (--payload HEX|@FILE|- | --program NAME) [--range A:B]",
-		Short: "Submit a range of nonces for the network to search",
-		Long: `Submit a range of nonces for the network to search.
+		Use:   "submit (--payload HEX|@FILE|- | --program NAME) [--range A:B | --input FILE]",
+		Short: "Submit a range of nonces to search, or a batch of program runs",
+		Long: `Submit a range of nonces to search, or a batch of program runs.
 
 For sha256d, the payload is a block header in hex: 76 bytes without the nonce, or 80 bytes whose nonce is ignored. It may
 have 0x or quotes, or be bitcoind's JSON-RPC reply to getblockheader.
@@ -38,7 +39,8 @@ it comes from the header. The work of a failed or partitioned node is reassigned
 With --wait, print the result when the job ends. The exit code is 0, or 4 if --stop is first and no nonce meets the target.`,
 		Example: `  p2pnode work submit --payload @header.hex --wait
   p2pnode work submit --payload @header.hex --range 0:1000000000 --stop all --priority 5 --name first-billion
-  p2pnode work submit --program render --range 0:240 --chunk 10 --verify 2`,
+  p2pnode work submit --program render --range 0:240 --chunk 10 --verify 2
+  p2pnode work submit --program sum --input files.txt --attempts 5 --wait >sums.txt`,
 		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) (err error) {
 			if spec.Stop != "first" && spec.Stop != "all" {
@@ -49,7 +51,7 @@ With --wait, print the result when the job ends. The exit code is 0, or 4 if --s
 			}
 			spec.Chunk = api.Uint64(chunk)
 			if isExec(c.Flags(), &spec) {
-				if err := a.completeExec(c.Context(), c.Flags(), &spec, span, payload); err != nil {
+				if err := a.completeExec(c.Context(), c.Flags(), &spec, exec, span, payload); err != nil {
 					return err
 				}
 				return a.submit(c.Context(), spec, wait)
@@ -80,7 +82,7 @@ With --wait, print the result when the job ends. The exit code is 0, or 4 if --s
 	f.StringVar(&spec.Name, "name", "", "human-readable name of the job")
 	f.IntVar(&spec.Priority, "priority", 0, "weight with which running jobs share the workers, 1 to 100 (default 1)")
 	f.BoolVar(&wait, "wait", false, "wait for the result")
-	addExecFlags(f, &spec)
+	addExecFlags(f, &spec, &exec)
 	return c
 }
 
@@ -111,7 +113,10 @@ func (a *app) submit(ctx context.Context, spec api.JobSpec, wait bool) error {
 	case a.quiet:
 		a.printf("%s\n", job.ID)
 	default:
-		a.printf("%s submitted: %s, %s nonces\n", job.ID, job.Kind, group(uint64(job.Total)))
+		a.printf("%s submitted: %s, %s %ss\n", job.ID, job.Kind, group(uint64(job.Total)), unitOf(job))
+		if hasList(job) && job.Exec.Room/job.Exec.Items < nonce.MaxItemOutput {
+			a.note("the outputs may take %s in all, about %s for each item", size(job.Exec.Room), size(job.Exec.Room/job.Exec.Items))
+		}
 		a.note("next: %s", a.next("work", "watch", job.ID))
 	}
 	return nil

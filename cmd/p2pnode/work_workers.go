@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -15,7 +16,8 @@ func (a *app) workWorkersCommand() *cobra.Command {
 		Long: `List the workers with their rates and cells, in one job or summed over all jobs.
 
 Accepted cells count as searched. Unconfirmed cells lack shares and wait for a second worker. Rejected cells were reissued
-because the worker reported too few shares. Workers delete their records of a job a minute or more after it has ended.`,
+because the worker reported too few shares. A failing worker has stepped back, because its runs of a program keep failing.
+Workers delete their records of a job a minute or more after it has ended.`,
 		Example: `  p2pnode work workers
   p2pnode work workers genesis --json`,
 		Args: func(c *cobra.Command, args []string) error {
@@ -52,9 +54,14 @@ func (a *app) showWorkers(ctx context.Context, workers []api.JobWorker, who *nam
 		a.note("no workers: a node works on jobs if work.enabled is set")
 		return nil
 	}
-	t := a.table("WORKER", "STATE", "RATE", "ACCEPTED", "UNCONFIRMED", "REJECTED", "SHARES")
+	columns := []string{"WORKER", "STATE", "RATE", "ACCEPTED", "UNCONFIRMED", "REJECTED", "SHARES"}
+	if slices.ContainsFunc(workers, func(w api.JobWorker) bool { return w.Failed > 0 }) {
+		columns = append(columns, "FAILED")
+	}
+	t := a.table(columns...)
 	for _, w := range workers {
-		t.row(who.of(ctx, w.ID), cell(w.State, 32), rate(w.Rate), w.Accepted, w.Unconfirmed, w.Rejected, w.Shares)
+		row := []any{who.of(ctx, w.ID), cell(w.State, 32), rate(w.Rate), w.Accepted, w.Unconfirmed, w.Rejected, w.Shares, w.Failed}
+		t.row(row[:len(columns)]...)
 	}
 	return t.write()
 }

@@ -2,6 +2,8 @@ package api
 
 import (
 	"cmp"
+	"strings"
+	"time"
 
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/nonce"
@@ -18,13 +20,23 @@ type JobExec struct {
 	Disputed int    `json:"disputed"` // cells for which workers have reported different results
 	Error    string `json:"error"`    // why a run failed, preferably that of a failed cell; "" if none has
 	ErrorBy  string `json:"error_by"` // the worker that reported Error
+
+	ExitStatus     int     `json:"exit_status,omitempty"` // of the run that Error describes; absent if it failed in another way
+	Stderr         string  `json:"stderr,omitempty"`      // up to the last KiB of that run's standard error
+	Items          int     `json:"items,omitempty"`       // in the list; absent if the job has a range
+	Attempts       int     `json:"attempts"`              // failed runs after which a cell is given up
+	BackoffSeconds float64 `json:"backoff_seconds"`       // the pause after a cell's first failed run
+	Failed         int     `json:"failed"`                // cells that were given up
+	Retrying       int     `json:"retrying"`              // cells that have a failed run and attempts left
+	Retries        Uint64  `json:"retries"`               // how often the job has been retried
+	Room           int     `json:"room,omitempty"`        // bytes that the results and failure reports may take
 }
 
 // payloadOf returns the payload of the job that spec defines.
 func payloadOf(spec *JobSpec) ([]byte, error) {
 	if spec.Kind != KindExec {
-		if spec.Program != "" || spec.Verify != 0 {
-			return nil, problem(node.CodeBadJob, "program and verify apply only to the kind exec", "")
+		if spec.Program != "" || spec.Verify != 0 || spec.Input != "" || spec.Attempts != 0 || spec.BackoffSeconds != 0 {
+			return nil, problem(node.CodeBadJob, "input, attempts, backoff_seconds, program and verify apply only to the kind exec", "")
 		}
 		payload, err := nonce.ParsePayload(spec.Payload)
 		if err != nil {
@@ -33,6 +45,7 @@ func payloadOf(spec *JobSpec) ([]byte, error) {
 		return payload, nil
 	}
 	p := nonce.Program{Name: spec.Program, Verify: cmp.Or(spec.Verify, 1), Input: spec.Payload}
+	p.Attempts, p.Backoff = spec.Attempts, time.Duration(spec.BackoffSeconds*float64(time.Second))
 	if err := nonce.CheckProgramName(p.Name); err != nil {
 		return nil, problem(node.CodeBadJob, err.Error(), "give the name of a [[work.program]] in the workers' config.toml; a job cannot carry a command")
 	}
@@ -43,9 +56,23 @@ func payloadOf(spec *JobSpec) ([]byte, error) {
 }
 
 // execOf returns nil for a job of another kind.
-func execOf(p nonce.ProgramProgress) *JobExec {
+func execOf(job nonce.Progress) *JobExec {
+	p := job.Exec
 	if p.Name == "" {
 		return nil
 	}
-	return &JobExec{Program: p.Name, Verify: p.Verify, Ready: p.Ready, Disputed: p.Disputed, Error: p.Error, ErrorBy: ownerText(p.ErrorBy)}
+	e := &JobExec{
+		Program: p.Name, Verify: p.Verify, Ready: p.Ready, Disputed: p.Disputed, Error: p.Error, ErrorBy: ownerText(p.ErrorBy),
+		ExitStatus: p.ExitStatus, Stderr: p.Stderr, Attempts: p.AttemptLimit(), BackoffSeconds: p.Pause(1).Seconds(),
+		Failed: int(p.FailedCells), Retrying: int(p.Retrying), Retries: Uint64(p.Round), Room: p.Room,
+	}
+	if p.HasList() {
+		e.Items = int(job.Cells)
+	}
+	return e
+}
+
+// itemsOf returns the items of a JobSpec.Input, which may come from a file with a byte order mark and CRLF line ends.
+func itemsOf(text string) []string {
+	return nonce.SplitList(strings.ReplaceAll(strings.TrimPrefix(text, "\ufeff"), "\r\n", "\n"))
 }

@@ -2,6 +2,7 @@ package api
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"iter"
@@ -21,9 +22,9 @@ import (
 )
 
 const (
-	jobInterval = 500 * time.Millisecond // between two events of a job's stream, at least
-	minPrefix   = 4                      // digits of a job id's prefix
-	maxJobBody  = 128 << 10              // the longest payload in hex with white space, and the rest
+	jobInterval = 500 * time.Millisecond    // between two events of a job's stream, at least
+	minPrefix   = 4                         // digits of a job id's prefix
+	maxJobBody  = 6*nonce.MaxList + 128<<10 // the longest list with every character escaped, the longest payload, and the rest
 )
 
 // Jobs is the interface through which the API accesses the jobs of one topic. *worker.Pool implements it.
@@ -48,6 +49,7 @@ func (s *Server) registerJobs(api huma.API) {
 		"Stream a job's progress, at most twice per second, until the job ends"), map[string]any{EventJob: Job{}}, s.watchJob)
 	s.registerWorkers(api)
 	s.registerMining(api)
+	s.registerResults(api)
 }
 
 // work finds the jobs of a topic and its name.
@@ -84,6 +86,7 @@ func (s *Server) submitJob(ctx context.Context, in *submitInput) (*submitOutput,
 	if err != nil {
 		return nil, err
 	}
+	in.Body.Input = fmt.Sprintf("%x", sha256.Sum256([]byte(in.Body.Input))) // only the hash is remembered
 	id, err := s.submitted.do(in.IdempotencyKey, submission{topic, in.Body}, func() (nonce.JobID, error) {
 		return work.Submit(ctx, def)
 	})
@@ -106,9 +109,10 @@ func definition(spec *JobSpec) (nonce.Job, error) {
 		Name:  spec.Name,
 
 		Priority: spec.Priority,
+		Items:    itemsOf(spec.Input),
 	}
-	if err := job.Range.Validate(); err != nil {
-		return job, problem(node.CodeBadRange, err.Error(), "the start of a range must be less than its end")
+	if err := job.Range.Validate(); err != nil && job.Items == nil {
+		return job, problem(node.CodeBadRange, err.Error(), "a job needs a range whose start is less than its end or, for the kind exec, an input")
 	}
 	var err error
 	if job.Payload, err = payloadOf(spec); err != nil {
@@ -351,7 +355,7 @@ func jobOf(p nonce.Progress, topic string) Job {
 		Target: p.Target.String(), Stop: p.Stop.String(), Chunk: Uint64(p.Cell), Cells: Uint64(p.Cells),
 		Leased: Uint64(p.Leased), Duplicates: Uint64(p.Duplicates), Workers: p.Workers, Failed: list(p.Failed, rangeOf),
 		Priority: p.Priority, Proof: string(p.Proof), Unconfirmed: Uint64(p.Unconfirmed), Map: p.Map,
-		Found: list(p.Found, foundOf), Exec: execOf(p.Exec),
+		Found: list(p.Found, foundOf), Exec: execOf(p),
 	}
 	if p.Keeper != (nonce.ID{}) {
 		j.Keeper = ownerText(p.Keeper)
@@ -395,6 +399,8 @@ func (s *Server) failJob(err error, job string) *Error {
 			"to keep this node from working on it: p2pnode work refuse "+clip(job))
 	case errors.Is(err, worker.ErrRunning):
 		return problem(node.CodeNotAllowed, fmt.Sprintf("job %s is still running", clip(job)), "cancel it first")
+	case errors.Is(err, worker.ErrNoRoom):
+		return problem(node.CodeQuotaExceeded, err.Error(), "split it into smaller jobs, or delete keys that are no longer needed")
 	case errors.Is(err, worker.ErrTooManyJobs):
 		return problem(node.CodeQuotaExceeded, worker.ErrTooManyJobs.Error(), "p2pnode work ls")
 	case errors.Is(err, worker.ErrAttached):

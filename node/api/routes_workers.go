@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -17,7 +18,7 @@ import (
 
 // JobWaiting explains why no worker is searching a running job.
 type JobWaiting struct {
-	Cause   string   `json:"cause" doc:"such as no-workers, untrusted, paused, refused, full, disregarded, absent, unconfirmed, no-program or too-few-workers"`
+	Cause   string   `json:"cause" doc:"such as no-workers, untrusted, paused, refused, full, disregarded, absent, unconfirmed, no-program, backoff or too-few-workers"`
 	Detail  string   `json:"detail" doc:"the cause, for people"`
 	Hint    string   `json:"hint" doc:"how to get the job going"`
 	Workers []string `json:"workers" doc:"peer IDs of the workers to which the cause applies"`
@@ -26,13 +27,14 @@ type JobWaiting struct {
 // JobWorker is one worker's part in a job, or the sum of its parts in all jobs of a topic.
 type JobWorker struct {
 	ID          string  `json:"id" doc:"peer ID"`
-	State       string  `json:"state" doc:"working, idle, gone, or why it takes no part, such as disregarded, paused, refused, untrusted or full"`
+	State       string  `json:"state" doc:"working, idle, failing, gone, or why it takes no part, such as disregarded, paused, refused, untrusted or full"`
 	Rate        float64 `json:"rate" doc:"nonces/s over the last 10 s or 8 cells, whichever is longer"`
 	Leased      Uint64  `json:"leased" doc:"cells that it holds"`
 	Accepted    Uint64  `json:"accepted" doc:"reported cells that count"`
 	Unconfirmed Uint64  `json:"unconfirmed" doc:"reported cells that lack shares and wait for a second worker"`
 	Rejected    Uint64  `json:"rejected" doc:"reported cells that were reissued because it has too few shares"`
 	Shares      Uint64  `json:"shares" doc:"valid shares"`
+	Failed      Uint64  `json:"failed,omitempty" doc:"failed runs of programs"`
 }
 
 // holds are the operations with which an operator stops and restarts this node's work on one job.
@@ -118,6 +120,9 @@ func sumByWorker(parts []nonce.Contribution, live []nonce.Worker) []JobWorker {
 		for _, c := range byWorker[id] {
 			w.Rate, w.Leased, w.Shares = w.Rate+finite(c.Rate), w.Leased+Uint64(c.Leased), w.Shares+Uint64(c.Shares)
 			w.Accepted, w.Unconfirmed, w.Rejected = w.Accepted+Uint64(c.Accepted), w.Unconfirmed+Uint64(c.Unconfirmed), w.Rejected+Uint64(c.Rejected)
+			if w.Failed += Uint64(c.Failed); c.Failing {
+				w.State = "failing"
+			}
 			if c.Excluded != "" {
 				w.State = string(c.Excluded)
 			}
@@ -143,7 +148,7 @@ func waitingOf(p nonce.Progress) *JobWaiting {
 	}
 	const enable = "start a node with work.enabled = true (P2PNODE_WORK_ENABLED=true)"
 	trust := fmt.Sprintf("add %s to work.submitters on the workers and run 'p2pnode reload' there", ownerText(p.Submitter))
-	addProgram := fmt.Sprintf("add a [[work.program]] with name = %q to a worker's config.toml and restart it", p.Exec.Name)
+	addProgram := fmt.Sprintf("add a [[work.program]] with name = %q to a worker's config.toml and run 'p2pnode reload' there", p.Exec.Name)
 	switch p.Waiting.Cause {
 	case "":
 		return nil
@@ -162,7 +167,11 @@ func waitingOf(p nonce.Progress) *JobWaiting {
 		w.Hint = "add a worker of this version, or keep the submitter running: it then accepts the cells of live workers without proof"
 	case nonce.NoProgram:
 		w.Detail = fmt.Sprintf("the program %q is not configured on %s", p.Exec.Name, who)
-		w.Hint = addProgram
+		if w.Hint = addProgram; !p.Exec.HasList() {
+			w.Hint += "; a program whose input is argument or line runs only jobs with --input"
+		}
+	case nonce.Backoff:
+		w.Detail, w.Hint = "it pauses before the next attempt, because "+cmp.Or(p.Exec.Error, "runs have failed"), "see p2pnode work show "+p.ID.String()
 	case nonce.TooFewWorkers:
 		w.Detail = fmt.Sprintf("each cell needs %d workers that have the program %q, and the job has %d", p.Exec.Verify, p.Exec.Name, p.Exec.Ready)
 		w.Hint = addProgram + ", or submit the job again with a lower --verify"
@@ -171,6 +180,10 @@ func waitingOf(p nonce.Progress) *JobWaiting {
 	case nonce.Absent:
 		w.Detail = who + " took no cells and gave no reason; older versions do this when busy, or when work.submitters does not list the submitter"
 		w.Hint = "if no earlier job is running, " + trust
+		if p.Exec.Extended() || p.Exec.Round > 0 {
+			w.Detail = who + " did not join the job; release 0.2 cannot run a list, a retry, or a job with --attempts or --backoff"
+			w.Hint = "upgrade the workers"
+		}
 	default:
 		w.Detail, w.Hint = who+" declined the job: "+w.Cause, "see the log of a worker"
 	}

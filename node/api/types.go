@@ -365,8 +365,8 @@ type Range struct {
 // JobSpec defines a job.
 type JobSpec struct {
 	Kind    string `json:"kind" maxLength:"32" doc:"sha256d, or exec to run a program for each cell"`
-	Payload string `json:"payload" maxLength:"65536" doc:"for sha256d, a block header in hex, white space allowed: 76 bytes, or 80 whose nonce is ignored; for exec, text that is passed to the program"`
-	Range   Range  `json:"range" doc:"nonces to search"`
+	Payload string `json:"payload" required:"false" maxLength:"65536" doc:"for sha256d, a block header in hex, white space allowed: 76 bytes, or 80 whose nonce is ignored; for exec, text that is passed to the program"`
+	Range   Range  `json:"range" required:"false" doc:"nonces to search; required unless the job has an input"`
 	Target  string `json:"target,omitempty" maxLength:"128" doc:"largest hash that counts as a result, 64 hex digits, most significant first; default: from the header's bits field"`
 	Stop    string `json:"stop,omitempty" enum:"first,all" default:"first" doc:"stop at the first result, or search the whole range"`
 	Chunk   Uint64 `json:"chunk,omitempty" doc:"maximum number of nonces per cell, the unit of work; 0 or absent: chosen by the node"`
@@ -376,6 +376,10 @@ type JobSpec struct {
 
 	Program string `json:"program,omitempty" maxLength:"256" doc:"for exec: the name of a program in the configuration of the workers"`
 	Verify  int    `json:"verify,omitempty" doc:"for exec: the number of workers, up to 7, that must report the same results for a cell; 0 or absent: 1"`
+
+	Input          string  `json:"input,omitempty" doc:"for exec, in place of range: one item on each line, for each of which the program runs; up to 100,000 lines and 8 MiB. stop is then all"`
+	Attempts       int     `json:"attempts,omitempty" minimum:"0" maximum:"100" doc:"for exec: failed runs after which a cell is given up; 0 or absent: 3"`
+	BackoffSeconds float64 `json:"backoff_seconds,omitempty" minimum:"0" maximum:"3600" doc:"for exec: the pause after a cell's first failed run, which then doubles; 0 or absent: 5"`
 }
 
 // States of a job.
@@ -384,7 +388,7 @@ const (
 	JobDone      = "done"      // with stop first, a result was found; with stop all, the whole range was searched
 	JobExhausted = "exhausted" // with stop first, the whole range was searched without a result
 	JobCanceled  = "canceled"  // the submitter cancelled the job
-	JobFailed    = "failed"    // only abandoned cells remain: several workers died while searching each of them
+	JobFailed    = "failed"    // only abandoned cells remain: their program failed, or several workers died on them
 )
 
 // JobSummary is the summary of a job that Status includes.
@@ -417,8 +421,8 @@ type Job struct {
 	Leased     Uint64  `json:"leased"`     // nonces in cells that workers hold now
 	Duplicates Uint64  `json:"duplicates"` // nonces searched by more than one worker, once for each after the first
 	Workers    int     `json:"workers"`    // workers that hold cells now
-	Failed     []Range `json:"failed"`     // abandoned cells
-	Found      []Found `json:"found"`      // results verified by this node, sorted by nonce
+	Failed     []Range `json:"failed"`     // abandoned cells; in an exec job, the first 256
+	Found      []Found `json:"found"`      // results verified by this node, sorted by nonce; for a list, see Client.JobResults
 
 	Priority    int    `json:"priority,omitempty"` // weight with which running jobs share the workers
 	Proof       string `json:"proof,omitempty" doc:"shares: cells need shares or a second worker; waived: the submitter accepted some without; none: the job uses no shares"`

@@ -38,10 +38,15 @@ func MemberEnv(id, name, status, previous string) []string {
 	return append(EventEnv("member", status, id, id), "P2PNODE_MEMBER="+name, "P2PNODE_STATUS="+status, "P2PNODE_PREVIOUS="+previous)
 }
 
+// ItemEnv returns the variables for an item of a job's list: its text, its line number and the job's payload.
+func ItemEnv(item, line, payload string) []string {
+	return []string{"P2PNODE_ITEM=" + item, "P2PNODE_LINE=" + line, "P2PNODE_PAYLOAD=" + payload}
+}
+
 // Variables returns the names of the variables that this package defines, sorted.
 func Variables() []string {
 	names := []string{envRunID}
-	for _, v := range append(StateEnv("", "", "", ""), MemberEnv("", "", "", "")...) {
+	for _, v := range slices.Concat(StateEnv("", "", "", ""), MemberEnv("", "", "", ""), ItemEnv("", "", "")) {
 		name, _, _ := strings.Cut(v, "=")
 		names = append(names, name)
 	}

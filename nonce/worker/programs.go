@@ -172,6 +172,7 @@ func (l *loop) offerOf(id nonce.JobID, workers []nonce.Worker, now time.Time) *o
 		if most = 1; !o.lease.Cells.Empty() || now.Before(o.health.nextProbe()) {
 			return of
 		}
+	case o.health.failing() && !p.HasList(): // a broken program ends such a job early, so few cells need to be tried
 	case o.usage.typical > 0 && o.usage.typical < queuePatience/2 && progressing:
 		of.ahead = min(l.cfg.Threads*int(max(leaseAhead/o.usage.typical, 1)), nonce.MaxLease)
 		if others > 0 { // towards the end, the cells go to whichever worker is free

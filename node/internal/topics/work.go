@@ -3,6 +3,7 @@
 package topics
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -139,7 +140,7 @@ func (ts *Set) makePool(s *Services) error {
 	cfg := ts.Work
 	cfg.Alive = ts.alive
 	cfg.Self, cfg.Workers, cfg.Kinds, cfg.Logger = nonce.ID(self), s.Workers, workKinds(), ts.Log
-	s.Pool, err = worker.New(cfg, &workState{topic: topic, self: ts.Replica.Host().ID()})
+	s.Pool, err = worker.New(cfg, &workState{replica: ts.Replica, name: s.Name, topic: topic, self: ts.Replica.Host().ID()})
 	return err
 }
 
@@ -162,8 +163,10 @@ func (s *Services) Workers() []nonce.Worker {
 
 // workState adapts a state topic to the interface of the worker pool.
 type workState struct {
-	topic *replica.Topic
-	self  peer.ID
+	replica *replica.Replica
+	name    string // of the topic
+	topic   *replica.Topic
+	self    peer.ID
 }
 
 // errMissed means that the watch fell behind, which makes the pool restart it.
@@ -171,6 +174,16 @@ var errMissed = errors.New("changes were missed")
 
 func (s *workState) SetExpendable(ctx context.Context, prefixes []string) error {
 	return s.topic.SetExpendable(ctx, prefixes)
+}
+
+func (s *workState) FreeBytes(ctx context.Context) (int, error) {
+	room, err := s.replica.Room(ctx)
+	for _, q := range room.Quotas {
+		if q.Topic == s.name {
+			return q.Limits().Bytes - q.Bytes, err
+		}
+	}
+	return 0, cmp.Or(err, worker.ErrStopped) // the node has left the topic
 }
 
 func (s *workState) Put(ctx context.Context, writes ...worker.Write) error {

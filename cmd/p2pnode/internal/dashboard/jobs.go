@@ -42,7 +42,9 @@ func readJobs(ctx context.Context, c *api.Client) []job {
 		} else if len(running) < maxJobs {
 			detailed := job{Job: j, Results: results}
 			detailed.Team, _ = c.Workers(ctx, j.ID)
-			if page, err := c.ListFirst(ctx, api.ListOptions{Prefix: nonce.Prefix + j.ID + "/"}, maxRecords); err == nil && page.NextCursor == nil {
+			if e := j.Exec; e != nil && (e.Items > 0 || e.Retries > 0) { // the records are large, or do not show all done cells
+				detailed.Slots = slotsOfMap(j.Map)
+			} else if page, err := c.ListFirst(ctx, api.ListOptions{Prefix: nonce.Prefix + j.ID + "/"}, maxRecords); err == nil && page.NextCursor == nil {
 				detailed.Slots = slotsOf(uint64(j.Cells), page.Items)
 			}
 			running = append(running, detailed)
@@ -74,10 +76,31 @@ func slotsOf(cells uint64, records []api.Value) []slot {
 			if done, err := nonce.DecodeDone(r.Value); err == nil {
 				paint(done.Cells, slot{"reported", r.Owner})
 			}
+		case nonce.PartJournal:
+			_, runs, _ := nonce.DecodeJournal(r.Value)
+			for _, run := range runs {
+				if run.Failure.Cause == "" {
+					paint(nonce.Single(run.Cell), slot{"reported", r.Owner})
+				}
+			}
 		case nonce.PartLease:
 			if lease, err := nonce.DecodeLease(r.Value); err == nil {
 				paint(lease.Cells, slot{"leased", r.Owner})
 			}
+		}
+	}
+	return slots
+}
+
+// slotsOfMap returns the map of a job without its workers.
+func slotsOfMap(parts string) []slot {
+	slots := make([]slot, len(parts))
+	for i, part := range parts {
+		switch part {
+		case nonce.MapLeased:
+			slots[i].State = "leased"
+		case nonce.MapDone, nonce.MapPartly, nonce.MapFound:
+			slots[i].State = "reported"
 		}
 	}
 	return slots

@@ -13,7 +13,7 @@ const MAX_WORKERS = 24
 function CellMap({ job: { slots = [], range, total } }) {
   const start = (/** @type {number} */ i) => BigInt(range.start) + BigInt(total) * BigInt(i) / BigInt(slots.length)
   return html`<div class="cells" role="img" aria-label="Map of the range">${slots.map(({ state: now, worker }, i) =>
-    html`<i class=${now} title="around nonce ${start(i)}: ${worker ? `${now} by ${nameOf(worker)}` : 'open'}" />`)}</div>
+    html`<i class=${now} title="around nonce ${start(i)}: ${worker ? `${now} by ${nameOf(worker)}` : now || 'open'}" />`)}</div>
     <p class="legend">${['reported', 'leased', 'open'].map((now) => html`<span><span class="cells"><i class=${now} /></span>${now}</span>`)}</p>`
 }
 
