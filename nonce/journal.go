@@ -5,6 +5,7 @@ package nonce
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"maps"
 	"slices"
 	"strings"
@@ -147,17 +148,22 @@ type journalPage struct {
 	seen  []time.Time // when each run arrived, so that pauses need no common clock
 	read  int         // runs that the job's agreement has
 	bytes int
+	sum   pageSum
 	epoch uint64
 }
 
 // sayJournal applies page n of a journal. Unless the page has only grown, the job's agreement must be rebuilt.
 func (b *Board) sayJournal(j *job, r *record, n int, value []byte, now time.Time) (err error) {
+	page, sum := r.journal.pages[n], sha256.Sum256(value)
+	if page != nil && page.sum == sum { // as in a new snapshot
+		page.epoch = b.epoch
+		return nil
+	}
 	var round uint64
 	var runs []Run
 	if value != nil {
 		round, runs, err = DecodeJournal(value)
 	}
-	page := r.journal.pages[n]
 	if page != nil && (page.round != round || len(runs) < len(page.runs) || !slices.EqualFunc(page.runs, runs[:len(page.runs)], Run.equal)) {
 		delete(r.journal.pages, n)
 		delete(r.journal.unread, n)
@@ -173,7 +179,7 @@ func (b *Board) sayJournal(j *job, r *record, n int, value []byte, now time.Time
 		page = &journalPage{round: round}
 		r.journal.pages[n], r.journal.last = page, max(r.journal.last, n)
 	}
-	page.bytes, page.epoch = len(value), b.epoch
+	page.bytes, page.sum, page.epoch = len(value), sum, b.epoch
 	for _, run := range runs[len(page.runs):] {
 		page.runs, page.seen = append(page.runs, run), append(page.seen, now)
 		r.journal.unread[n], r.moved, j.appended = true, now, true

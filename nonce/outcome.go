@@ -117,6 +117,12 @@ func (b *Board) OutcomeStatus(id JobID, owner ID) (s OutcomeStatus) {
 
 func (b *Board) sayOutcome(j *job, owner ID, n int, value []byte, now time.Time) (err error) {
 	r := j.workers[owner]
+	sum := sha256.Sum256(value)
+	if page, ok := r.pages[n]; ok && page.sum == sum { // as in a new snapshot
+		page.epoch = b.epoch
+		r.pages[n] = page
+		return nil
+	}
 	delete(r.pages, n)
 	var page outcomePage
 	switch {
@@ -130,7 +136,7 @@ func (b *Board) sayOutcome(j *job, owner ID, n int, value []byte, now time.Time)
 		if r.pages == nil {
 			r.pages = make(map[int]outcomePage)
 		}
-		page.bytes, page.sum, page.epoch = len(value), sha256.Sum256(value), b.epoch
+		page.bytes, page.sum, page.epoch = len(value), sum, b.epoch
 		r.pages[n] = page
 	}
 	err = cmp.Or(err, b.assembleOutcome(j, owner))

@@ -10,7 +10,7 @@ import (
 
 // The failure policy. All are guesses.
 const (
-	DefaultAttempts = maxLosses
+	DefaultAttempts = maxLosses       // as in release 0.2
 	DefaultBackoff  = 5 * time.Second // with DefaultAttempts, a cell survives an outage of 15 s
 	MaxAttempts     = 100
 	MaxBackoff      = time.Hour // of Program.Backoff, and of each pause

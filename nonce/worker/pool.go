@@ -129,7 +129,9 @@ func (p *Pool) watch(ctx context.Context) {
 		p.rewatch.Add(1)
 		select {
 		case <-time.After(backoff(failures)):
-			p.log.Warn("watching the job keys failed; retrying", "err", err)
+			if failures > 0 { // one large commit is enough to make a watch miss changes
+				p.log.Warn("watching the job keys failed; retrying", "err", err)
+			}
 		case <-ctx.Done(): // the state may stop just before the pool does, which is no failure
 			return
 		}

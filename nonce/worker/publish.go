@@ -17,19 +17,20 @@ const (
 
 // own is what this node publishes as a worker about one job.
 type own struct {
-	hasLease bool
-	lease    nonce.Lease
-	segments []nonce.RangeSet // of done cells; only the last one still grows
-	found    []nonce.Result
-	ended    bool        // it says how the job ended, which is this node's own
-	full     bool        // the limit on results or segments is reached, so this node stops working on the job
-	told     time.Time   // when the submitter's end record arrived; zero until then
-	thin     bool        // only duplicate cells are still published; see thinOut
-	held     nonce.Cause // Paused or Refused if the operator said so
-	stuck    time.Time   // since when no worker can confirm cells of this node's own job; see waive
-	meter    meter
-	usage    usage // of an exec job
-	lane     lane
+	hasLease  bool
+	lease     nonce.Lease
+	segments  []nonce.RangeSet // of done cells; only the last one still grows
+	found     []nonce.Result
+	unwritten bool        // found has results that the next commit must add
+	ended     bool        // it says how the job ended, which is this node's own
+	full      bool        // the limit on results or segments is reached, so this node stops working on the job
+	told      time.Time   // when the submitter's end record arrived; zero until then
+	thin      bool        // only duplicate cells are still published; see thinOut
+	held      nonce.Cause // Paused or Refused if the operator said so
+	stuck     time.Time   // since when no worker can confirm cells of this node's own job; see waive
+	meter     meter
+	usage     usage // of an exec job
+	lane      lane
 
 	round    uint64 // of the exec job, to which health and the lease belong
 	health   health
@@ -122,6 +123,9 @@ func (l *loop) enqueue(k nonce.Key, value []byte, urgent bool, now time.Time) {
 func (l *loop) flush(now time.Time) {
 	if at, ok := l.commitAt(now); !ok || at.After(now) {
 		return
+	}
+	for id, o := range l.own {
+		l.writeFound(id, o, now)
 	}
 	keys := l.next()
 	l.sending = make(map[string]uint64, len(keys))
@@ -254,6 +258,7 @@ func (l *loop) take(id nonce.JobID, def *nonce.Job, cells []nonce.Cell, now time
 
 // finish marks a cell done. Only the last cell of a lease is urgent.
 func (l *loop) finish(id nonce.JobID, o *own, cell uint64, shares []uint64, now time.Time) {
+	l.writeFound(id, o, now)
 	n := max(len(o.segments)-1, 0)
 	last := l.board.Segment(l.cfg.Self, nonce.Key{Job: id, Part: nonce.PartDone, Segment: n})
 	alone := nonce.Segment{Cells: nonce.Single(cell), Results: len(o.found), HasShares: l.board.ShareProblem(id) != nil, Shares: shares}
@@ -292,7 +297,19 @@ func (l *loop) hit(id nonce.JobID, o *own, e event, now time.Time) {
 	o.found = append(o.found, e.hit)
 	l.found.Add(1)
 	l.log.Info("found a result", "job", id, "nonce", e.hit.Nonce, "hash", e.hit.Hash)
-	l.write(nonce.Key{Job: id, Part: nonce.PartFound}, nonce.EncodeFound(o.found), true, now)
+	o.unwritten = true
+	// Each write encodes and verifies all results, so those that arrive before the same commit are written together.
+	if key := (nonce.Key{Job: id, Part: nonce.PartFound}).String(); l.pending[key].revision == l.sending[key] {
+		l.writeFound(id, o, now)
+	}
+}
+
+// writeFound writes the results of a search if some are not written yet.
+func (l *loop) writeFound(id nonce.JobID, o *own, now time.Time) {
+	if o.unwritten {
+		o.unwritten = false
+		l.write(nonce.Key{Job: id, Part: nonce.PartFound}, nonce.EncodeFound(o.found), true, now)
+	}
 }
 
 // stopFull ends this node's part in a job for which it can't write anything more. Others do the rest.
@@ -363,7 +380,7 @@ func (l *loop) takeBack(id nonce.JobID, now time.Time) {
 	if len(o.found) > 0 {
 		l.write(nonce.Key{Job: id, Part: nonce.PartFound}, nil, false, now)
 	}
-	o.segments, o.found = nil, nil
+	o.segments, o.found, o.unwritten = nil, nil, false
 }
 
 // thinOut deletes this node's records of a finished job that the submitter's end record repeats. Otherwise finished jobs would fill the

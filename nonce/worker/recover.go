@@ -32,6 +32,7 @@ func (l *loop) recovered(k nonce.Key, deleted bool, now time.Time) {
 // reload takes this node's results, done cells and end of a job from the board.
 func (l *loop) reload(id nonce.JobID, now time.Time) {
 	o := l.ownOf(id)
+	l.writeFound(id, o, now)
 	if s, _ := l.board.Status(id, l.cfg.Self); s.Declined == nonce.Paused || s.Declined == nonce.Refused {
 		*l.held(id) = s.Declined
 	}

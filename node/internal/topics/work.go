@@ -167,6 +167,7 @@ type workState struct {
 	name    string // of the topic
 	topic   *replica.Topic
 	self    peer.ID
+	yielded yieldedKeys
 }
 
 // errMissed means that the watch fell behind, which makes the pool restart it.
@@ -217,6 +218,7 @@ func (s *workState) put(ctx context.Context, writes []worker.Write) error {
 
 func (s *workState) Watch(ctx context.Context, prefix string) iter.Seq2[worker.Change, error] {
 	return func(yield func(worker.Change, error) bool) {
+		s.yielded.watches++
 		for e, err := range s.topic.Watch(ctx, prefix) {
 			var c worker.Change
 			switch {
@@ -224,10 +226,20 @@ func (s *workState) Watch(ctx context.Context, prefix string) iter.Seq2[worker.C
 			case e.Kind == replica.Lagged:
 				err = errMissed
 			case e.Kind == replica.Synced:
+				var members []replica.Member
+				if members, err = s.replica.Members(ctx); err != nil {
+					break
+				}
+				for _, retired := range s.yielded.sweep(members) {
+					if !yield(retired, nil) {
+						return
+					}
+				}
 				c.Synced = true
 			case e.Kind == replica.Put || e.Kind == replica.Deleted:
 				c, err = workChange(e.New)
 				c.Retired = c.Deleted && (e.Cause == replica.CauseForgotten || e.Cause == replica.CauseAccess)
+				s.yielded.note(c)
 			default:
 				continue
 			}
