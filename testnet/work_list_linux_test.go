@@ -73,7 +73,6 @@ func TestListOutputsSurviveTheRetirementOfTheirWorker(t *testing.T) {
 }
 
 func TestLargeListOfTenThousandItemsOnOneWorker(t *testing.T) {
-	large(t)
 	n := up(t, 1)
 	n.restartWithConfig("n1", itemProgram(2, `echo "$1"`))
 	items := numberLines(10_000, 100)

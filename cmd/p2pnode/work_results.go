@@ -16,7 +16,7 @@ import (
 const maxShownFailures = 10
 
 // resultOptions are the flags of work results.
-type resultOptions struct{ failed, tag bool }
+type resultOptions struct{ failed, withItems bool }
 
 // outputLine is one result as --json writes it.
 type outputLine struct {
@@ -37,7 +37,7 @@ and the end of their own standard error. --json prints a line for each item, whe
 
 The exit code is 0 only if the outputs are complete. 'work watch' waits for that.`,
 		Example: `  p2pnode work results sums >sums.txt
-  p2pnode work results sums --tag
+  p2pnode work results sums --with-items
   p2pnode work results sums --failed >again.txt`,
 		Args: exactArgs("JOB"),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -60,7 +60,7 @@ The exit code is 0 only if the outputs are complete. 'work watch' waits for that
 		},
 	}
 	c.Flags().BoolVar(&o.failed, "failed", false, "print the failed items or cells instead, and exit with 0; includes the items that an ended job did not reach")
-	c.Flags().BoolVar(&o.tag, "tag", false, "begin each line of an output with its item and a tab")
+	c.Flags().BoolVar(&o.withItems, "with-items", false, "begin each line of an output with its item and a tab")
 	return c
 }
 
@@ -107,7 +107,7 @@ func (o resultOptions) text(r api.JobResult) string {
 		return fmt.Sprintf("%s:%s\n", r.Range.Start, r.Range.End)
 	case r.Line == 0 && r.State == api.ResultDone:
 		return fmt.Sprintf("%s\t%s\n", r.Range.Start, output)
-	case !o.tag:
+	case !o.withItems:
 		return output
 	}
 	var tagged strings.Builder

@@ -12,6 +12,9 @@ import (
 // KindExec is the kind of the jobs that run a program for each cell.
 const KindExec = "exec"
 
+// maxPayloadText allows for the longest payload in hex with white space.
+const maxPayloadText = 64 << 10
+
 // JobExec is the part of a Job that only the kind exec has.
 type JobExec struct {
 	Program  string `json:"program"`
@@ -34,6 +37,9 @@ type JobExec struct {
 
 // payloadOf returns the payload of the job that spec defines.
 func payloadOf(spec *JobSpec) ([]byte, error) {
+	if len(spec.Payload) > maxPayloadText {
+		return nil, problem(node.CodeValueTooLarge, "the payload is larger than 64 KiB", "store the data elsewhere and pass its location")
+	}
 	if spec.Kind != KindExec {
 		if spec.Program != "" || spec.Verify != 0 || spec.Input != "" || spec.Attempts != 0 || spec.BackoffSeconds != 0 {
 			return nil, problem(node.CodeBadJob, "input, attempts, backoff_seconds, program and verify apply only to the kind exec", "")

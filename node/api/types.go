@@ -365,7 +365,7 @@ type Range struct {
 // JobSpec defines a job.
 type JobSpec struct {
 	Kind    string `json:"kind" maxLength:"32" doc:"sha256d, or exec to run a program for each cell"`
-	Payload string `json:"payload" required:"false" maxLength:"65536" doc:"for sha256d, a block header in hex, white space allowed: 76 bytes, or 80 whose nonce is ignored; for exec, text that is passed to the program"`
+	Payload string `json:"payload" required:"false" doc:"for sha256d, a block header in hex, white space allowed: 76 bytes, or 80 whose nonce is ignored; for exec, text that is passed to the program"`
 	Range   Range  `json:"range" required:"false" doc:"nonces to search; required unless the job has an input"`
 	Target  string `json:"target,omitempty" maxLength:"128" doc:"largest hash that counts as a result, 64 hex digits, most significant first; default: from the header's bits field"`
 	Stop    string `json:"stop,omitempty" enum:"first,all" default:"first" doc:"stop at the first result, or search the whole range"`
