@@ -117,3 +117,11 @@ func FuzzListRecords(f *testing.F) {
 		}
 	})
 }
+
+func TestWorkerWithoutJournalCannotUseUpAllAttempts(t *testing.T) {
+	b, workers := newListBoard(t, Program{Name: "p", Verify: 1}, "a"), []Worker{{id(1)}, {id(2)}}
+	require.NoError(t, b.put(id(1), PartLease, 0, []byte(`{"failures":["0","0","0"]}`)))
+	require.Equal(t, Failed, b.State(b.job, workers, b.now))
+	require.NoError(t, b.put(id(2), PartStatus, 0, EncodeStatus(Status{Journal: true})))
+	require.Equal(t, Running, b.State(b.job, workers, b.now))
+}

@@ -62,7 +62,7 @@ func (b *Board) Outcome(id JobID, standalone bool, workers []Worker, now time.Ti
 	}
 	p, _ := b.Progress(id, workers, now)
 	h := outcomeHead{done: p.Done, results: uint64(len(p.Found)), waived: p.Proof == ProofWaived, round: p.Exec.Round, partial: p.State == Running}
-	if h.partial && (standalone || j.program() == nil || p.Done == 0) {
+	if h.partial && (standalone || j.program() == nil || j.def.Room == 0 || p.Done == 0) { // a submitter of 0.2 needs the cells to run again
 		return nil
 	}
 	if p.State == Failed {

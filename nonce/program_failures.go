@@ -97,20 +97,28 @@ func (j *job) failures(w ID, cell uint64) (n int) {
 	return n
 }
 
-// countLosses fills in the failed runs and the failed cells of a running job.
+// countLosses fills in the failed runs and the failed cells of a running job. Workers without a journal repeat a cell without a pause, so
+// all their failures of a cell count as one, provided that the submitter and another worker follow the policy.
 func (v view) countLosses(live map[ID]bool) {
 	j, p := v.j, v.program
 	p.losses = slices.Clone(j.agreed.losses)
+	unpaused := make(counter, maxLosses)
+	if j.def.Room > 0 && slices.ContainsFunc(v.crew, func(m member) bool { return j.workers[m.id] != nil && j.workers[m.id].status.Journal }) {
+		unpaused = unpaused[:1]
+	}
 	for w, r := range j.workers {
 		for _, set := range j.leaseFailures(r) {
-			p.losses.add(set)
-			p.suspect = p.suspect.Union(set)
+			unpaused.add(set)
 		}
 		if p.suspect = p.suspect.Union(r.lease.Lost); !live[w] && r.lease.Program.Round == j.round {
 			p.losses.add(r.lease.Cells.Subtract(r.lease.Program.Queued))
 			p.suspect = p.suspect.Union(r.lease.Cells)
 		}
 	}
+	for _, set := range unpaused {
+		p.losses.add(set)
+	}
+	p.suspect = p.suspect.Union(unpaused[0])
 	var unresolved []Range
 	for c := range j.agreed.disputed {
 		if !slices.ContainsFunc(v.crew, func(m member) bool { return !j.finished(m.id, c) }) {

@@ -2,6 +2,7 @@ package nonce
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 )

@@ -268,7 +268,7 @@ func (f *fleet) submitJob() {
 	spec := api.JobSpec{Kind: api.KindExec, Program: "cell", Range: api.Range{End: 4}, Chunk: 1, Stop: "all"}
 	want := Outcome{api.JobDone, []uint64{0, 1, 2, 3}}
 	if f.coin() && len(f.matching(isOld)) == 0 { // release 0.2 does not record that a job has failed
-		spec.Payload, want = "fail", Outcome{api.JobFailed, []uint64{1, 2, 3}}
+		spec.Payload, spec.BackoffSeconds, want = "fail", 0.05, Outcome{api.JobFailed, []uint64{1, 2, 3}}
 	}
 	job, err := m.client.SubmitJob(ctx, spec)
 	f.must(err)
