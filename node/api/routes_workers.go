@@ -132,7 +132,7 @@ func sumByWorker(parts []nonce.Contribution, live []nonce.Worker) []JobWorker {
 			w.State = string(nonce.Disregarded)
 		case !isLive[id]:
 			w.State, w.Rate, w.Leased = "gone", 0, 0
-		case w.Leased > 0:
+		case w.Leased > 0 && w.State != "failing":
 			w.State = "working"
 		}
 		return w

@@ -14,12 +14,13 @@ import (
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
-// All are guesses.
+// These were tuned with BenchmarkBatch of package testnet.
 const (
-	// leaseAhead is the work that a worker queues for each thread. It commits about twice in that time.
-	leaseAhead = 600 * time.Millisecond
-	// queuePatience is how long a cell may be queued. Later, runs have become slower, and the cell is left to other workers.
-	queuePatience = 2 * time.Second
+	// leaseAhead is the least work that a worker queues for each thread. It commits about twice in that time; see queueTime.
+	leaseAhead     = 600 * time.Millisecond
+	aheadPerWorker = 150 * time.Millisecond
+	// shortRun is the longest typical run that is leased ahead.
+	shortRun = time.Second
 	// A borrowed cell starts this long after its lease is committed, so that a worker that has leased it too is noticed first.
 	borrowDelay          = 150 * time.Millisecond
 	borrowDelayPerWorker = 15 * time.Millisecond
@@ -130,20 +131,24 @@ type offer struct {
 	ahead int // how many runs may wait for a thread
 }
 
+// queueTime returns the work that this node queues for each thread. Every node processes every commit, so it grows with the workers.
+func (l *loop) queueTime() time.Duration {
+	return max(leaseAhead, time.Duration(l.crew)*aheadPerWorker)
+}
+
 // planRuns leases cells of exec jobs for the free threads and for the queue.
 func (l *loop) planRuns(running []nonce.JobID, workers []nonce.Worker, now time.Time) {
 	for _, r := range l.runs.queued {
-		if !r.startAt.IsZero() && now.Sub(r.startAt) > queuePatience && l.holds(r) {
+		if !r.startAt.IsZero() && now.Sub(r.startAt) > 2*l.queueTime()+shortRun && l.holds(r) { // the runs have become slower
 			l.drop(r.job, []uint64{r.cell.Index}, now)
 			l.urgent = true
 		}
 	}
 	l.stopUnleased()
+	jobs := slices.DeleteFunc(slices.Clone(running), func(id nonce.JobID) bool { return !l.isProgram(id) || l.own[id] == nil || l.declines(id) != "" })
 	var offers []*offer
-	for _, id := range running {
-		if l.isProgram(id) && l.own[id] != nil && l.declines(id) == "" {
-			offers = append(offers, l.offerOf(id, workers, now))
-		}
+	for _, id := range jobs {
+		offers = append(offers, l.offerOf(id, len(jobs) > 1, workers, now))
 	}
 	before := len(l.runs.queued)
 	l.takeOffers(offers, now)
@@ -160,29 +165,30 @@ func (l *loop) planRuns(running []nonce.JobID, workers []nonce.Worker, now time.
 // backlog returns the number of leased runs that have no thread. It is negative if threads are free.
 func (l *loop) backlog() int { return len(l.runs.active) + len(l.runs.queued) - l.cfg.Threads }
 
-func (l *loop) offerOf(id nonce.JobID, workers []nonce.Worker, now time.Time) *offer {
+// offerOf returns the next cells of a job. If other jobs compete with it, it offers one even while that must wait, to claim its turn.
+func (l *loop) offerOf(id nonce.JobID, competes bool, workers []nonce.Worker, now time.Time) *offer {
 	o, of := l.own[id], &offer{job: id}
 	p, _ := l.board.Program(id)
 	l.wakeAt(now.Add(max(p.Pause(1)/4, flushPause)))
 	open, others := l.board.Demand(id, l.cfg.Self, workers, now)
 	most := nonce.MaxLease - int(o.lease.Cells.Len())
-	progressing := len(l.runs.active) == 0 || now.Sub(l.runs.active[len(l.runs.active)-1].startAt) < queuePatience
+	progressing := len(l.runs.active) == 0 || now.Sub(l.runs.active[len(l.runs.active)-1].startAt) < 2*shortRun
 	switch {
 	case o.health.steppedBack(p, others, now):
 		if most = 1; !o.lease.Cells.Empty() || now.Before(o.health.nextProbe()) {
 			return of
 		}
 	case o.health.failing() && !p.HasList(): // a broken program ends such a job early, so few cells need to be tried
-	case o.usage.typical > 0 && o.usage.typical < queuePatience/2 && progressing:
-		of.ahead = min(l.cfg.Threads*int(max(leaseAhead/o.usage.typical, 1)), nonce.MaxLease)
+	case o.usage.typical > 0 && o.usage.typical < shortRun && progressing:
+		of.ahead = min(l.cfg.Threads*int(max(l.queueTime()/o.usage.typical, 1)), nonce.MaxLease)
 		if others > 0 { // towards the end, the cells go to whichever worker is free
-			of.ahead = min(of.ahead, int(open)/(others+1))
+			of.ahead = min(of.ahead, int(open)/(others+1)+l.cfg.Threads*int(leaseAhead/2/o.usage.typical))
 		}
 	}
 	if l.backlog() > of.ahead/2 {
 		of.ahead = 0 // the queue is refilled in batches
 	}
-	if most = min(most, max(of.ahead-l.backlog(), 1)); most > 0 { // a job that must wait for a thread still claims its turn
+	if most = min(most, max(of.ahead-l.backlog(), 1)); most > 0 && (competes || l.backlog() < of.ahead) {
 		of.cells = l.board.Assign(id, l.cfg.Self, workers, now, most)
 	}
 	return of
@@ -263,7 +269,7 @@ func (l *loop) startRuns(now time.Time) {
 		l.runs.starts <- r
 		if lease := &o.lease.Program; lease.Queued.Contains(r.cell.Index) {
 			lease.Queued = lease.Queued.Subtract(nonce.Single(r.cell.Index))
-			l.writeLease(r.job, o, lease.Queued.Empty(), now)
+			l.writeLease(r.job, o, r.cell.Borrowed && r.charged >= shortRun, now)
 		}
 	}
 }
@@ -287,7 +293,9 @@ func (l *loop) stopUnleased() {
 // onRun records the outcome of a run.
 func (l *loop) onRun(r *execution, now time.Time) {
 	l.runs.active = slices.DeleteFunc(l.runs.active, func(other *execution) bool { return other == r })
-	l.stale = true
+	if l.stale = true; l.backlog() <= 0 {
+		l.planAt = now // threads must not idle because the last plan was slow
+	}
 	o := l.own[r.job]
 	if r.stopped || o == nil || !l.isProgram(r.job) || o.round != l.board.Round(r.job) {
 		if !r.stopped && o != nil {
