@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -30,18 +32,22 @@ func mappedKiB(t *testing.T, path string) (kib int) {
 	return kib
 }
 
-func TestWhatWasReadDoesNotStayInMemory(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "state.db")
-	s := openAt(t, path)
-	for n := range 8 {
-		var all []Write
-		for i := range 16 {
-			all = append(all, put("main", owner(byte(16*n+i)), 1, entry("k", strings.Repeat("x", 60_000), 1)))
+func TestCommitReleasesMappedPages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		path := filepath.Join(t.TempDir(), "state.db")
+		s := openAt(t, path)
+		for n := range 8 {
+			var all []Write
+			for i := range 16 {
+				all = append(all, put("main", owner(byte(16*n+i)), 1, entry("k", strings.Repeat("x", 60_000), 1)))
+			}
+			require.NoError(t, s.Commit(all))
 		}
-		require.NoError(t, s.Commit(all))
-	}
-	require.NoError(t, s.Load("main", func(Copy) error { return nil }))
-	require.Greater(t, mappedKiB(t, path), 7_000, "all of it was read")
-	require.NoError(t, s.Commit([]Write{put("main", owner(1), 2, entry("k", "v", 2))}))
-	require.Less(t, mappedKiB(t, path), 1_000)
+		time.Sleep(2 * releaseDelay)
+		require.NoError(t, s.Load("main", func(Copy) error { return nil }))
+		require.Greater(t, mappedKiB(t, path), 7_000, "all of it was read")
+		require.NoError(t, s.Commit([]Write{put("main", owner(1), 2, entry("k", "v", 2))}))
+		time.Sleep(2 * releaseDelay)
+		require.Less(t, mappedKiB(t, path), 1_000)
+	})
 }

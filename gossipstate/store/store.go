@@ -24,6 +24,8 @@ type Store struct {
 	db     *bbolt.DB
 	broken atomic.Pointer[CorruptError] // set once bbolt met a page it can't read: nothing works from then on
 	closed atomic.Bool
+
+	releasing atomic.Bool // a call of releasePages is scheduled
 }
 
 // connect opens the file that prepare left.
@@ -91,9 +93,17 @@ func (s *Store) view(what string, do func(*bbolt.Tx) error) error {
 	return s.guard(what, func() error { return s.db.View(do) })
 }
 
+// releaseDelay lets a series of commits reuse the mapped pages, instead of faulting them in again each time (guess).
+const releaseDelay = 100 * time.Millisecond
+
 func (s *Store) update(what string, do func(*bbolt.Tx) error) error {
 	err := s.guard(what, func() error { return s.db.Update(do) })
-	_ = s.releasePages() // Only saves memory: forgetting many owners reads all their pages, and no write may follow for hours.
+	if !s.releasing.Swap(true) {
+		time.AfterFunc(releaseDelay, func() {
+			s.releasing.Store(false)
+			_ = s.releasePages() // Only saves memory: forgetting many owners reads all their pages, and no write may follow for hours.
+		})
+	}
 	return err
 }
 
