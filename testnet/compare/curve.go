@@ -20,7 +20,7 @@ import (
 )
 
 // curveRates are the changes per second at which the curve is measured.
-var curveRates = []int{1, 25, 100, 400, 1600, 6400}
+var curveRates = []int{1, 25, 50, 100, 400, 1600, 6400}
 
 // curvePanels are the figures of the curve that are drawn.
 var curvePanels = []crowdColumn{
@@ -73,7 +73,7 @@ func curvePanel(panel int, tables []table) (*plot.Plot, error) {
 	p, f := plot.New(), curvePanels[panel]
 	p.Title.Text, p.X.Label.Text = f.name+", "+f.unit, "changes a second"
 	var ticks plot.ConstantTicks
-	for _, rate := range curveRates {
+	for _, rate := range []int{1, 10, 100, 1000, 6400} {
 		ticks = append(ticks, plot.Tick{Value: float64(rate), Label: strconv.Itoa(rate)})
 	}
 	p.X.Scale, p.X.Tick.Marker, p.X.Min, p.X.Max = plot.LogScale{}, ticks, ticks[0].Value, ticks[len(ticks)-1].Value

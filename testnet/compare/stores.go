@@ -39,7 +39,7 @@ type store interface {
 func storeMeasures() []measure {
 	return []measure{
 		{name: "put", family: stores, nodes: 1, run: putRate,
-			what: fmt.Sprintf("%d clients write values of %d B for %v", putClients, payloadBytes, writeFor)},
+			what: fmt.Sprintf("1 client, and then %d, write values of %d B for %v", putClients, payloadBytes, writeFor)},
 		{name: "list", family: stores, nodes: 1, run: timeList, what: fmt.Sprintf("the command that prints %d keys, three times", listKeys)},
 		{name: "watch", family: stores, nodes: 1, run: timeWatchers,
 			what: fmt.Sprintf("%d clients watch one key; %d writes, each timed until it reaches each client", watchers, samples)},
@@ -64,13 +64,16 @@ func putAll(ctx context.Context, st store, clients, keys int, more func(n int) b
 	return int(written.Load()), err
 }
 
-func putRate(ctx context.Context, _ *session, cl *cluster) ([]figure, error) {
-	began := time.Now()
-	n, err := putAll(ctx, cl.members[0].(store), putClients, putKeys, func(int) bool { return time.Since(began) < writeFor })
-	if err != nil {
-		return nil, err
+func putRate(ctx context.Context, _ *session, cl *cluster) (figures []figure, err error) {
+	for _, clients := range []int{1, putClients} {
+		began := time.Now()
+		n, err := putAll(ctx, cl.members[0].(store), clients, putKeys, func(int) bool { return time.Since(began) < writeFor })
+		if err != nil {
+			return nil, err
+		}
+		figures = append(figures, figure{name: fmt.Sprint("writes a second by ", clients), value: float64(n) / time.Since(began).Seconds(), ratio: true})
 	}
-	return []figure{{name: "writes a second", value: float64(n) / time.Since(began).Seconds(), ratio: true}}, nil
+	return figures, nil
 }
 
 func timeList(ctx context.Context, _ *session, cl *cluster) ([]figure, error) {

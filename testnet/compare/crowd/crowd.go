@@ -8,12 +8,10 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/hashicorp/memberlist"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -74,11 +72,6 @@ func newCrowd(ctx context.Context, start starter, o options) (*crowd, error) {
 			seeds = append(seeds, m.addr())
 		}
 	}
-	if o.measure != "form" {
-		if err := c.rejoin(); err != nil {
-			return nil, err
-		}
-	}
 	if _, detects := c.members[0].(detector); detects && o.measure == "point" {
 		if c.victim, err = startVictim(o, seeds[len(seeds)/2]); err != nil {
 			return nil, err
@@ -101,19 +94,6 @@ func newCrowd(ctx context.Context, start starter, o options) (*crowd, error) {
 	after, err := loopbackBytes()
 	c.formed = figures{"time": time.Since(began).Seconds(), "sent": (after - before) / (1 << 20)}
 	return c, err
-}
-
-// rejoin has each node of serf or memberlist exchange its members with the first node, twice. Nodes that start together miss some of
-// each other's gossip, and would otherwise wait a minute or more for a periodic exchange.
-func (c *crowd) rejoin() error {
-	for _, m := range slices.Concat(c.members[1:], c.members[1:]) {
-		if m, ok := m.(interface{ memberlist() *memberlist.Memberlist }); ok {
-			if _, err := m.memberlist().Join([]string{c.members[0].addr()}); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
 }
 
 func (c *crowd) suspicions() (n float64) {

@@ -5,7 +5,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 
@@ -24,6 +23,10 @@ func (l *suspicionLog) Write(line []byte) (int, error) {
 }
 
 func (l *suspicionLog) suspicions() int { return int(l.n.Load()) }
+
+// joining makes the nodes join the first node one after another, so that each starts with the full member list. Nodes that join random
+// members at the same time miss some of each other's gossip, and then wait over a minute for a periodic exchange.
+var joining sync.Mutex
 
 func lanConfig(name string, log *suspicionLog) *memberlist.Config {
 	c := memberlist.DefaultLANConfig()
@@ -50,12 +53,12 @@ func startSerf(_ context.Context, name, _ string, seeds []string) (_ member, err
 	c := serf.DefaultConfig()
 	c.NodeName, c.EventCh, c.LogOutput, c.MemberlistConfig = name, events, &m.suspicionLog, lanConfig(name, &m.suspicionLog)
 	if m.serf, err = serf.Create(c); err == nil && len(seeds) > 0 {
-		_, err = m.serf.Join([]string{seeds[rand.IntN(len(seeds))]}, true)
+		joining.Lock()
+		defer joining.Unlock()
+		_, err = m.serf.Join(seeds[:1], true)
 	}
 	return m, err
 }
-
-func (m *serfMember) memberlist() *memberlist.Memberlist { return m.serf.Memberlist() }
 
 func (m *serfMember) addr() string { return m.serf.Memberlist().LocalNode().Address() }
 func (m *serfMember) joined(_ context.Context, n int) bool {
@@ -82,12 +85,12 @@ func startMemberlist(_ context.Context, name, _ string, seeds []string) (member,
 	m.queue.RetransmitMult, m.queue.NumNodes = c.RetransmitMult, func() int { return m.list.Load().NumMembers() }
 	list, err := memberlist.Create(c)
 	if m.list.Store(list); err == nil && len(seeds) > 0 {
-		_, err = list.Join([]string{seeds[rand.IntN(len(seeds))]})
+		joining.Lock()
+		defer joining.Unlock()
+		_, err = list.Join(seeds[:1])
 	}
 	return m, err
 }
-
-func (m *memberlistMember) memberlist() *memberlist.Memberlist { return m.list.Load() }
 
 func (m *memberlistMember) addr() string { return m.list.Load().LocalNode().Address() }
 func (m *memberlistMember) joined(_ context.Context, n int) bool {
