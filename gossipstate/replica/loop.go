@@ -324,7 +324,13 @@ func (t *loop) nextTick(now time.Time) time.Time {
 		by(now)
 	}
 	if len(t.polledTopics(now)) > 0 {
-		by(t.polls.Next(now))
+		at := t.polls.Next(now)
+		if !at.After(now) { // no neighbour could be polled
+			at = now.Add(policy.PollEveryMin / 2)
+		}
+		if at.Before(due) {
+			due = at
+		}
 	}
 	by(t.engine.Due(now))
 	for _, l := range t.links {

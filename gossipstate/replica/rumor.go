@@ -112,6 +112,9 @@ func (t *loop) takeRumor(tt *topicState, v *wire.Verified, from peer.ID) pubsub.
 		t.r.counters.one(CountDropped, "not_allowed") // held because it is signed, but hidden and not forwarded
 		return pubsub.ValidationIgnore
 	}
+	if !ok && policy.LeaveJoinToSyncs(tt.name, tt.items.Len(), &t.meter, now) {
+		return pubsub.ValidationIgnore
+	}
 	if err == nil && (outcome == gossipstate.Applied || newer) {
 		return pubsub.ValidationAccept
 	}
@@ -192,6 +195,7 @@ func (t *loop) nextRumor(tt *topicState, now time.Time) (u wire.Update, ok bool,
 		u = wire.Update{Signed: signed, Digest: d, Previous: d.Version}
 	default:
 		u, _ = tt.state.Rumor(t.r.self, tt.published)
+		tt.pacer.TrimRepeats(tt.name, &u, tt.published, now)
 	}
 	tt.published = d.Version
 	return u, true, 0

@@ -51,6 +51,7 @@ func (p *process) publish(t *topic) {
 	u := wire.Update{Signed: signed, Digest: d, Previous: d.Version}
 	if !announce {
 		u, _ = t.state.Rumor(p.node.id, t.published)
+		t.pacer.TrimRepeats(topicNames[t.index], &u, t.published, p.s.now())
 	}
 	t.published = d.Version
 	r := &rumor{number: p.s.rumors, topic: t.index, author: p.node, data: wire.MarshalUpdate(&u), at: p.s.clock}
@@ -167,6 +168,9 @@ func (p *process) takeRumor(t *topic, v *wire.Verified, from *link) bool {
 	outcome, newer, err := p.receive(t, v, arrival{from: from, by: byRumor, heard: true}, now)
 	if newer {
 		t.observe(&held, &v.Update().Digest, true, now)
+	}
+	if !ok && policy.LeaveJoinToSyncs(topicNames[t.index], t.items.Len(), &p.meter, now) {
+		return false
 	}
 	return err == nil && (outcome == gossipstate.Applied || newer)
 }

@@ -29,6 +29,11 @@ const (
 
 	lagDecay = time.Second // this and the other decay times are time constants
 
+	// A garbage collection or another program also causes long waits, but not for longer than hiccup. Waits of SaturatedLag belong to
+	// one series if they are at most seriesGap apart, which exceeds the time between two timers.
+	hiccup    = 250 * time.Millisecond
+	seriesGap = 1100 * time.Millisecond
+
 	maxDelay  = 3 * SaturatedDelay // for one rumor, whose time is only its owner's claim
 	delayGain = 0.0625
 
@@ -51,7 +56,10 @@ type Meter struct {
 	lag    float64 // in seconds, at the time at
 	strain float64 // at the time at
 	delay  float64 // in seconds, at the time at
+	queues float64 // like strain, but from delay
 	at     time.Time
+
+	seriesFrom, seriesTo time.Time // the latest series of long waits for a CPU
 
 	mean time.Duration // delay of timers, including the wait for a CPU
 	woke time.Time
@@ -76,6 +84,12 @@ func (m *Meter) Queued(wait time.Duration, now time.Time) {
 		m.advance(now)
 		m.lag, m.strain = max(m.lag, wait.Seconds()), max(m.strain, min(float64(wait)/float64(strainUnit), maxStrain))
 	}
+	if wait >= SaturatedLag {
+		if now.Sub(m.seriesTo) > seriesGap {
+			m.seriesFrom = now.Add(-wait)
+		}
+		m.seriesTo = now
+	}
 }
 
 // RumorWaited records how long a received rumor waited until it could be applied.
@@ -88,16 +102,30 @@ func (m *Meter) RumorWaited(wait time.Duration, now time.Time) {
 func (m *Meter) RumorDelayed(delay time.Duration, now time.Time) {
 	m.advance(now)
 	m.delay += delayGain * (min(max(delay, 0), maxDelay).Seconds() - m.delay)
+	if m.delay >= SaturatedDelay.Seconds() { // a full link delivers only part of the load, however high that is
+		m.queues = maxStrain
+	}
+}
+
+// LinksFull records that requests to several neighbours have waited long. Beats wait in the same queues.
+func (m *Meter) LinksFull(now time.Time) {
+	m.advance(now)
+	m.delay, m.queues, m.mean = maxDelay.Seconds(), maxStrain, max(m.mean, Starved)
+}
+
+// Delay returns the mean time that recent rumors have spent in queues.
+func (m *Meter) Delay(now time.Time) time.Duration {
+	return time.Duration(m.decayed(m.delay, lagDecay, now) * float64(time.Second))
 }
 
 // Saturated reports whether this node's CPU, or a node or link that its rumors pass, cannot keep up. It remembers for about a second.
 func (m *Meter) Saturated(now time.Time) bool {
-	return m.Lag(now) >= SaturatedLag || m.decayed(m.delay, lagDecay, now) >= SaturatedDelay.Seconds()
+	return m.Lag(now) >= SaturatedLag && m.seriesTo.Sub(m.seriesFrom) >= hiccup || m.Delay(now) >= SaturatedDelay
 }
 
 func (m *Meter) advance(now time.Time) {
 	if now.After(m.at) {
-		m.delay = m.decayed(m.delay, lagDecay, now)
+		m.delay, m.queues = m.decayed(m.delay, lagDecay, now), m.decayed(m.queues, strainDecay, now)
 		m.lag, m.strain, m.at = m.decayed(m.lag, lagDecay, now), m.decayed(m.strain, strainDecay, now), now
 	}
 }
@@ -118,7 +146,9 @@ func (m *Meter) Lag(now time.Time) time.Duration {
 }
 
 // Strain returns the factor, from 1 to 8, by which recent waits exceed those of a node that keeps up.
-func (m *Meter) Strain(now time.Time) float64 { return max(1, m.decayed(m.strain, strainDecay, now)) }
+func (m *Meter) Strain(now time.Time) float64 {
+	return max(1, m.decayed(max(m.strain, m.queues), strainDecay, now))
+}
 
 // Grace returns how late beats may be because this node is starved, from 0 to MaxGrace. It is at least 8 s after a wait of Starved,
 // and returns to 0 within 70 s after the starvation ends.

@@ -2,7 +2,12 @@
 
 package policy
 
-import "time"
+import (
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/load"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
 
 // Polling removes the delays that showed the congestion, so a node can learn that it has ended only by pushing again. It tries that after
 // a pause, which grows while the attempts fail. All values are guesses.
@@ -47,4 +52,13 @@ func (c *congestion) update(busy, saturated bool, now time.Time) bool {
 		c.activeAt = now
 	}
 	return active
+}
+
+// pushedJoins is the number of members up to which every join is forwarded, because all of them together cost little (guess).
+const pushedJoins = 32
+
+// LeaveJoinToSyncs reports whether a node that holds that many owners of a topic should not forward the first rumor of another one. When
+// many nodes start together, these rumors are half of all traffic, and the syncs on their new connections carry the same data once.
+func LeaveJoinToSyncs(topic string, owners int, meter *load.Meter, now time.Time) bool {
+	return topic == wire.Members && owners > pushedJoins && meter.Lag(now) >= load.SaturatedLag
 }

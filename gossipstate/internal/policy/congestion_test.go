@@ -48,10 +48,61 @@ func TestPacerFindsQueuesOnLinksWhateverTheClocks(t *testing.T) {
 	require.True(t, p.Congested(p.now))
 }
 
+func TestPacerKeepsPushingAfterSingleLongWaits(t *testing.T) {
+	p := newUncongested(12)
+	for range 5 {
+		p.run(12, everyday, 3*time.Second)
+		p.meter.Queued(3*load.SaturatedLag, p.now)
+		wait, _ := p.Release(false, p.now)
+		require.Zero(t, wait)
+		require.False(t, p.Polling(p.now))
+	}
+}
+
+func TestFullLinkCongestsATopicAlthoughFewRumorsArrive(t *testing.T) {
+	p := newUncongested(32)
+	p.run(10, time.Second, 5*time.Second)
+	for range 16 {
+		p.meter.RumorDelayed(time.Second, p.now)
+		p.meter.RumorWaited(0, p.now)
+	}
+	p.change(1, 1, true)
+	require.True(t, p.Congested(p.now))
+}
+
+func TestPollsAdaptToTheirDuration(t *testing.T) {
+	for took, interval := range map[time.Duration]time.Duration{time.Millisecond: PollEveryMin, 20 * time.Millisecond: PollEvery, 2 * SlowPoll: PollEvery} {
+		f := newFixture(2)
+		f.beat(true, f.peer(1), f.peer(2))
+		ps := Polls{Load: &load.Meter{}}
+		for range 2 {
+			f.advance(time.Second)
+			p := ps.Due(f.View, func(*Peer) bool { return true })
+			f.advance(took)
+			ps.Done(p, true, 0, f.Now)
+		}
+		require.Equal(t, f.Now.Add(interval-took), ps.Next(f.Now))
+		require.Equal(t, took > SlowPoll, ps.Load.Saturated(f.Now), "owners must not push into full links")
+		require.Equal(t, took > SlowPoll, ps.Load.Grace() > 0, "beats are late on full links")
+	}
+}
+
+func TestOnlyABusyNodeOfALargeNetworkLeavesJoinsToSyncs(t *testing.T) {
+	var meter load.Meter
+	now := time.Unix(1_700_000_000, 0)
+	require.False(t, LeaveJoinToSyncs(wire.Members, 100, &meter, now))
+	meter.Queued(load.Starved, now)
+	require.True(t, LeaveJoinToSyncs(wire.Members, 100, &meter, now))
+	require.False(t, LeaveJoinToSyncs(wire.Members, 20, &meter, now))
+	require.False(t, LeaveJoinToSyncs("main", 100, &meter, now))
+}
+
 func TestPacerTriesPushingAgainWithBackoff(t *testing.T) {
 	p := newUncongested(12)
 	p.run(12, everyday, 5*time.Second)
 	congestedFor := func() time.Duration {
+		p.meter.Queued(2*load.SaturatedLag, p.now)
+		p.run(12, everyday, 2*everyday)
 		p.meter.Queued(2*load.SaturatedLag, p.now)
 		began := p.now
 		for p.run(12, everyday, everyday); p.Polling(p.now); p.run(12, everyday, everyday) {

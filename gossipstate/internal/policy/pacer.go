@@ -294,9 +294,9 @@ func (p *Pacer) Release(needed bool, now time.Time) (wait time.Duration, announc
 
 // spacing returns for how long changes are held back if they must be published as rumors.
 func (p *Pacer) spacing(now time.Time) time.Duration {
-	if !p.holding && p.slowness().Lag(now) < load.SaturatedLag {
+	if !p.holding && !p.slowness().Saturated(now) {
 		return 0
 	}
 	share := time.Duration(2 * float64(len(p.writers)) / p.budget * float64(time.Second))
-	return min(max(share, lagSpacing*p.slowness().Lag(now)), PacedMax)
+	return min(max(share, lagSpacing*max(p.slowness().Lag(now), p.slowness().Delay(now))), PacedMax)
 }

@@ -13,6 +13,8 @@ const (
 	// PollEvery is the time between two polls of a node. Measured: with four neighbours, 99% of the changes reach all of 32 nodes in
 	// about a second.
 	PollEvery = 125 * time.Millisecond
+	// PollEveryMin replaces PollEvery while the CPU and the links are so free that polls take a small part of that time.
+	PollEveryMin = 60 * time.Millisecond
 	// PollPeerEvery is the shortest time between two polls of one neighbour. It leaves part of SyncRate for syncs and pulls.
 	PollPeerEvery = 300 * time.Millisecond
 	// PollPatience is how long a running poll delays the next one, which would fetch the same data. A node that waits for the
@@ -71,10 +73,19 @@ func (ps *Polls) Due(v View, ok func(*Peer) bool) *Peer {
 	}
 	due.polling, due.polledAt = true, v.Now
 	ps.latest = due
-	if ps.next = ps.next.Add(PollEvery); ps.next.Before(v.Now) { // a call that is a little late does not shift the schedule
-		ps.next = v.Now.Add(PollEvery)
+	every := ps.interval(v.Now)
+	if ps.next = ps.next.Add(every); ps.next.Before(v.Now) { // a call that is a little late does not shift the schedule
+		ps.next = v.Now.Add(every)
 	}
 	return due
+}
+
+// interval returns the time between two polls. The duration of the last one shows the load on both nodes and on their link.
+func (ps *Polls) interval(now time.Time) time.Duration {
+	if ps.took == 0 {
+		return PollEvery
+	}
+	return min(max(PollEveryMin, lagSpacing*max(ps.took, ps.Load.Lag(now))), PollEvery)
 }
 
 // Done records the end of a poll of p, whose answers took this node the time intake to verify and apply. It returns for how long from
@@ -94,6 +105,7 @@ func (ps *Polls) Done(p *Peer, ok bool, intake time.Duration, now time.Time) (pa
 		took := now.Sub(p.polledAt)
 		if both := min(took, ps.took); p.Owner != ps.answered && both > SlowPoll {
 			pause = max(pause, both)
+			ps.Load.LinksFull(now) // while nodes poll, no rumor shows that
 		}
 		ps.answered, ps.took = p.Owner, took
 	}
@@ -103,6 +115,7 @@ func (ps *Polls) Done(p *Peer, ok bool, intake time.Duration, now time.Time) (pa
 // SyncInstead turns the poll of p that Due has just returned into a sync, which Syncs.Due starts once no other is running.
 func (ps *Polls) SyncInstead(p *Peer, now time.Time) {
 	ps.Done(p, false, 0, now)
+	ps.took = 0
 	p.WantSync(now)
 }
 

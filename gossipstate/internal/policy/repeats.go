@@ -1,0 +1,36 @@
+// This file limits the earlier changes that a rumor repeats.
+
+package policy
+
+import (
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// RepeatFor is how long after a change later rumors still repeat it, in case they overtake its own rumor (guess). Repeating older changes
+// would triple the size of a typical rumor, and a pull repairs the rare loss of one.
+const RepeatFor = 250 * time.Millisecond
+
+// repeatDelays is how many times the mean delay in queues is added to RepeatFor, because queues reorder rumors (guess).
+const repeatDelays = 16
+
+// TrimRepeats removes from the rumor u the versions up to published that are too old to repeat. A rumor on members stays whole, because
+// it may be the first that a receiver sees of its owner.
+func (p *Pacer) TrimRepeats(topic string, u *wire.Update, published wire.Version, now time.Time) {
+	if topic == wire.Members || u.Digest.Floor > published { // receivers behind the floor need a snapshot
+		return
+	}
+	oldest := now.Add(-RepeatFor)
+	if !p.polling { // otherwise polls fill the gaps
+		oldest = oldest.Add(-repeatDelays * p.meter.Delay(now))
+	}
+	for len(u.Entries) > 0 {
+		first := &u.Entries[0]
+		recent := time.UnixMilli(int64(first.Written)).After(oldest)
+		if first.Version > published || first.Version > u.Previous && recent {
+			return
+		}
+		u.Previous, u.Entries = first.Version, u.Entries[1:]
+	}
+}
