@@ -294,9 +294,11 @@ func (p *Pacer) Release(needed bool, now time.Time) (wait time.Duration, announc
 
 // spacing returns for how long changes are held back if they must be published as rumors.
 func (p *Pacer) spacing(now time.Time) time.Duration {
-	if !p.holding && !p.slowness().Saturated(now) {
+	m := p.slowness()
+	overloaded := m.Saturated(now) && (p.polling || m.Lag(now) >= load.SaturatedLag) // late rumors may belong to another topic
+	if !p.holding && !overloaded {
 		return 0
 	}
 	share := time.Duration(2 * float64(len(p.writers)) / p.budget * float64(time.Second))
-	return min(max(share, lagSpacing*max(p.slowness().Lag(now), p.slowness().Delay(now))), PacedMax)
+	return min(max(share, lagSpacing*max(m.Lag(now), m.Delay(now))), PacedMax)
 }

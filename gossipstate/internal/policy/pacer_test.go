@@ -197,6 +197,7 @@ func TestANodeThatWaitsForTheCPUSpacesItsRumorsWithoutSeeingAnyLoad(t *testing.T
 		{5, time.Minute, 0},
 	} {
 		p := newPaced(c.owners)
+		p.meter.Queued(c.lag, p.now.Add(-time.Second))
 		p.meter.Queued(c.lag, p.now)
 		p.change(0, 1, true)
 		wait, _ := p.Release(false, p.now)
