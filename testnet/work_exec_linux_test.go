@@ -105,6 +105,7 @@ func TestExecCancelKillsTheProcessGroup(t *testing.T) {
 	})
 }
 
+// The first cell is never leased ahead, so each death counts. Package worker tests a cell that was.
 func TestExecCellThatKillsItsNodeFails(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {
@@ -112,7 +113,7 @@ func TestExecCellThatKillsItsNodeFails(t *testing.T) {
 	}
 	n := up(t, 1)
 	n.restartWithConfig("n1", oneThread+cellScript("fatal", "1h", `
-if [ "$start" = 2 ]; then echo run >>fatal; exec sleep 3600; fi
+if [ "$start" = 0 ]; then echo run >>fatal; exec sleep 3600; fi
 echo "{\"nonce\":$start}"`))
 	n.cli("n1", "work", "submit", "--name", "fatal", "--program", "fatal", "--range", "0:5")
 	runs := func() int {
@@ -127,7 +128,7 @@ echo "{\"nonce\":$start}"`))
 		require.NoError(t, err)
 	}
 	j := n.jobWhere("n1", "fatal", "the job to fail", func(j api.Job) bool { return j.State == api.JobFailed })
-	require.Equal(t, []api.Range{{Start: 2, End: 3}}, j.Failed)
+	require.Equal(t, []api.Range{{Start: 0, End: 1}}, j.Failed)
 	require.Len(t, j.Found, 4)
 	require.Equal(t, 3, runs())
 }
