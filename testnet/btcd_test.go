@@ -20,6 +20,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/btcsuite/btcd/address/v2"
 	"github.com/btcsuite/btcd/chaincfg/v2"
@@ -51,8 +52,9 @@ type btcd struct {
 	password   string
 	process    *exec.Cmd
 
-	override atomic.Pointer[map[string]any] // fields that the relay replaces in templates
-	refuse   atomic.Bool                    // the relay fails submitblock
+	override  atomic.Pointer[map[string]any] // fields that the relay replaces in templates
+	refuse    atomic.Bool                    // the relay fails submitblock
+	announced sync.Map                       // by height, when the relay first replaced fields of a template
 }
 
 func startBtcd(n testNet, chain *chaincfg.Params) *btcd {
@@ -146,6 +148,7 @@ func (b *btcd) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	status, body, _ := b.post(r.Context(), password, request)
 	var reply struct{ Result map[string]any }
 	if fields := b.override.Load(); fields != nil && json.Unmarshal(body, &reply) == nil && reply.Result["coinbasevalue"] != nil {
+		b.announced.LoadOrStore(int(reply.Result["height"].(float64)), time.Now())
 		maps.Copy(reply.Result, *fields)
 		body, _ = json.Marshal(reply)
 	}

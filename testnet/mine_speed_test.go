@@ -27,34 +27,38 @@ func upForMining(b *testing.B, workers int, logLevel string) *btcd {
 	return chain
 }
 
-// BenchmarkMineNewTip measures the time from asking btcd for a competing block until the last worker hashes on top of it.
+// BenchmarkMineNewTip measures the time until the last worker hashes on top of a competing block: from the request that
+// makes btcd generate the block, and from btcd's reply to the long poll.
 func BenchmarkMineNewTip(b *testing.B) {
 	const workers = 16
 	chain := upForMining(b, workers, "debug")
 	chain.mine().await("all workers", func(l minerLine) bool { return l.Workers == workers && l.Rate > 0 })
-	asked := map[string]time.Time{} // by the name of the next job
+	asked := map[int]time.Time{} // by the next height
 	for height := 2; b.Loop(); height++ {
-		asked[fmt.Sprint("block-", height)] = time.Now()
+		asked[height] = time.Now()
 		chain.call("generate", 1)
 		time.Sleep(1500 * time.Millisecond)
 	}
-	delays := map[string][]time.Duration{}
+	var logs []map[string]time.Time
 	for i := range workers {
-		began := searchesOf(chain.n, fmt.Sprint("n", i+1))
-		for job, at := range asked {
-			require.Contains(b, began, job)
-			delays[job] = append(delays[job], began[job].Sub(at))
+		logs = append(logs, searchesOf(chain.n, fmt.Sprint("n", i+1)))
+	}
+	delays := map[string][]time.Duration{}
+	for height, at := range asked {
+		var began []time.Time
+		for _, log := range logs {
+			began = append(began, log[fmt.Sprint("block-", height)])
 		}
+		require.NotContains(b, began, time.Time{})
+		last := slices.MaxFunc(began, time.Time.Compare)
+		announced, _ := chain.announced.Load(height)
+		delays["request"], delays["reply"] = append(delays["request"], last.Sub(at)), append(delays["reply"], last.Sub(announced.(time.Time)))
 	}
-	var first, last []time.Duration
-	for _, d := range delays {
-		first, last = append(first, slices.Min(d)), append(last, slices.Max(d))
+	for from, d := range delays {
+		slices.Sort(d)
+		b.ReportMetric(d[len(d)/2].Seconds()*1e3, from+"-median-ms")
+		b.ReportMetric(slices.Max(d).Seconds()*1e3, from+"-max-ms")
 	}
-	slices.Sort(first)
-	slices.Sort(last)
-	b.ReportMetric(first[len(first)/2].Seconds()*1e3, "first-median-ms")
-	b.ReportMetric(last[len(last)/2].Seconds()*1e3, "all-median-ms")
-	b.ReportMetric(slices.Max(last).Seconds()*1e3, "all-max-ms")
 }
 
 // searchesOf returns when a node began to search the first job of each name, according to its log.
@@ -63,12 +67,11 @@ func searchesOf(n testNet, name string) map[string]time.Time {
 	require.NoError(n.t, Logs(n.t.Context(), n.o, name, &log))
 	began := map[string]time.Time{}
 	for line := range bytes.Lines(log.Bytes()) {
-		var record struct {
-			Time      time.Time
-			Msg, Name string
-		}
+		var record struct{ TS, Msg, Name string }
 		if json.Unmarshal(line, &record) == nil && record.Msg == "searching a job" && began[record.Name].IsZero() {
-			began[record.Name] = record.Time
+			at, err := time.Parse("2006-01-02T15:04:05.000Z0700", record.TS)
+			require.NoError(n.t, err)
+			began[record.Name] = at
 		}
 	}
 	return began

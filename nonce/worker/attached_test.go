@@ -137,3 +137,24 @@ func TestSeriesGetsTheShareOfOneJob(t *testing.T) {
 		require.InEpsilon(t, 50, ownSeries(t, p).Rate, 0.05)
 	})
 }
+
+func TestFewWorkersPublishTrivialResults(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const jobs = 100
+		peers := newNetwork().startAll(t, 3)
+		a := Attachment{Client: "miner"}
+		for i := range jobs {
+			job := barrenJob(i)
+			for hit := range byte(100) { // at the start of every cell
+				job.Payload = append(job.Payload, hit)
+			}
+			a.Jobs = []nonce.Job{job}
+			require.NoError(t, peers[0].Attach(t.Context(), a))
+			require.NoError(t, peers[0].AwaitAttached(t.Context()))
+			settle(flushPause)
+			a.Collected = [][]byte{job.Payload}
+		}
+		require.Greater(t, peers[1].Counters().Found, uint64(jobs/2))
+		require.Less(t, peers[1].Counters().Puts, uint64(jobs/10))
+	})
+}

@@ -62,6 +62,8 @@ type outbox struct {
 	awaited  map[string][]chan struct{} // closed when their key is no longer pending
 
 	quietUntil time.Time // see quietStart
+	resultAt   time.Time // see staggerResult
+	since      time.Time // when the oldest write of the next commit was made, or earlier
 
 	batches chan []Write // of one, and no more than one is under way: the loop never waits
 	results chan error
@@ -114,6 +116,9 @@ func (l *loop) enqueue(k nonce.Key, value []byte, urgent bool, now time.Time) {
 	if value != nil {
 		w.ContentType = nonce.ContentType
 	}
+	if len(l.pending) == 0 {
+		l.since = now
+	}
 	l.revision++
 	l.pending[key] = pending{write: w, revision: l.revision, result: k.Part == nonce.PartFound && value != nil, attached: l.board.Attached(k.Job)}
 	l.urgent = l.urgent || urgent
@@ -128,6 +133,7 @@ func (l *loop) flush(now time.Time) {
 		l.writeFound(id, o, now)
 	}
 	keys := l.next()
+	l.since = now
 	l.sending = make(map[string]uint64, len(keys))
 	batch := make([]Write, 0, len(keys))
 	for _, key := range keys {
@@ -147,8 +153,8 @@ func (l *loop) commitAt(now time.Time) (at time.Time, ok bool) {
 		return l.retryAt, true
 	case l.leaving:
 		return now, true
-	case l.quiet(now):
-		return l.quietUntil, true
+	case l.quietEnd().After(now):
+		return l.quietEnd(), true
 	case l.urgent:
 		return l.last.Add(flushPause), true
 	}
@@ -296,6 +302,7 @@ func (l *loop) hit(id nonce.JobID, o *own, e event, now time.Time) {
 	e.hit.Worker = l.cfg.Self
 	o.found = append(o.found, e.hit)
 	l.found.Add(1)
+	l.staggerResult(id, o, now)
 	l.log.Info("found a result", "job", id, "nonce", e.hit.Nonce, "hash", e.hit.Hash)
 	o.unwritten = true
 	// Each write encodes and verifies all results, so those that arrive before the same commit are written together.

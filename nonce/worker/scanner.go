@@ -128,6 +128,9 @@ func (s *scanner) work(ctx context.Context) {
 			return
 		}
 		s.scan(ctx, t, r)
+		if t.series != nil {
+			yieldCore() // on a machine without a free core, each step towards the next job would wait for whole time slices
+		}
 		if time.Since(yielded) >= yieldEvery {
 			runtime.Gosched()
 			yielded = time.Now()

@@ -5,6 +5,7 @@ package worker
 import (
 	"context"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -17,6 +18,10 @@ const (
 	// quietStart is how long a worker delays its records of a new attached job, other than a result. The leases of all workers would
 	// otherwise compete with the job on its way to the last of them, and their first cells differ without leases. Guess.
 	quietStart = 250 * time.Millisecond
+
+	// See staggerResult. Guesses.
+	trivialWork      = 1 << 10 // nonces
+	staggerPerWorker = 40 * time.Millisecond
 )
 
 // Series describes the attached jobs of one submitter.
@@ -41,10 +46,8 @@ type series struct {
 	held  nonce.Cause // see own.held
 	rates map[nonce.ID]reportedRate
 
-	note       string
-	active     time.Time // when a job was last seen running
-	quietSince time.Time // when the current run of quiet starts began
-	quietUntil time.Time
+	note   string
+	active time.Time // when a job was last seen running
 }
 
 type reportedRate struct {
@@ -73,7 +76,7 @@ func (l *loop) followSeries(owner nonce.ID, change nonce.Change, value []byte, n
 	case nonce.PartDefinition:
 		s.note, s.active = def.Note, now
 		if submitter == l.cfg.Self || l.cfg.Trusted(submitter) {
-			l.planAt, l.assignAt, l.quietUntil = time.Time{}, time.Time{}, s.startQuietly(now, nonce.Cadence(l.crew))
+			l.planAt, l.assignAt, l.quietUntil = time.Time{}, time.Time{}, now.Add(quietStart)
 		}
 	case nonce.PartLease:
 		if lease, _ := nonce.DecodeLease(value); lease.Rate > 0 {
@@ -84,29 +87,34 @@ func (l *loop) followSeries(owner nonce.ID, change nonce.Change, value []byte, n
 	}
 }
 
-// startQuietly returns until when the records of a new job wait. If jobs follow each other too fast for any to be published, those of
-// one job in each cadence do not wait, so that the worker's rate is known.
-func (s *series) startQuietly(now time.Time, cadence time.Duration) time.Time {
-	if now.After(s.quietUntil) {
-		s.quietSince = now
+// staggerResult delays a result that took almost no work, as on regtest. All workers then have one, and the submitter's own or the first
+// to be published usually ends the job before the others are.
+func (l *loop) staggerResult(id nonce.JobID, o *own, now time.Time) {
+	def, submitter, _ := l.board.Job(id)
+	if l.resultAt = now; !def.Attached || o.meter.tried.Load() > trivialWork {
+		return
 	}
-	if s.quietUntil = now.Add(quietStart); now.Sub(s.quietSince) >= cadence {
-		s.quietUntil = now
+	if l.crew > 1 {
+		l.resultAt = now.Add(rand.N(time.Duration(l.crew) * staggerPerWorker))
 	}
-	return s.quietUntil
+	if has(l.cfg.Workers(), submitter) {
+		l.resultAt = l.resultAt.Add(quietStart)
+	}
 }
 
-// quiet reports whether all pending writes wait for the end of a quiet start.
-func (o *outbox) quiet(now time.Time) bool {
-	if !now.Before(o.quietUntil) {
-		return false
-	}
+// quietEnd returns until when the pending writes wait, if all of them belong to attached jobs. However fast the jobs follow each other,
+// that is at most two cadences, so that this worker's rate is known.
+func (o *outbox) quietEnd() time.Time {
+	end := o.quietUntil
 	for _, p := range o.pending {
-		if !p.attached || p.result {
-			return false
+		if !p.attached {
+			return time.Time{}
+		}
+		if p.result {
+			end = o.resultAt
 		}
 	}
-	return true
+	return o.since.Add(min(end.Sub(o.since), 2*nonce.Cadence(o.crew)))
 }
 
 // maintainSeries samples the rates, and forgets the series that have ended and the workers that have gone.

@@ -221,7 +221,7 @@ describe('the dashboard', { skip }, () => {
       json(request).then(({ method }) => response.end(JSON.stringify({ result: methods[method]() })), () => response.destroy()))
     await writeFile(cookie, 'user:password')
     const miner = lab.spawn(['--node', 'n2', '-q', 'work', 'mine', '--rpc', `127.0.0.1:${port}`, '--rpc-cookie', cookie,
-      '--address', 'mfWxJ45yp2SFn7UciZyNpvDKrzbhyKrY8L'])
+      '--address', 'mfWxJ45yp2SFn7UciZyNpvDKrzbhyfKrY8'])
     await shows(page, '#mining tr', /n2.*running\s*regtest\s*3\s*[\d.]+\s*[kKMG]\s*3\s*0\s*0\D*2/s)
     await shows(page, '#jobs li', 'block-3')
     await miner.stop()
