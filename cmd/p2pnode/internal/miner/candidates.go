@@ -20,7 +20,7 @@ import (
 const (
 	jobSeconds     = 24      // of work in a job
 	reserve        = 0.25    // the next job begins when this much of jobSeconds is left
-	leastPerWorker = 1 << 27 // nonces in a job, while the rate is unknown or low
+	leastPerWorker = 1 << 27 // nonces in a job, while the rate is low
 	allNonces      = 1 << 32
 )
 
@@ -63,6 +63,9 @@ func (m *miner) plan(now time.Time) error {
 		}
 	}
 	wanted := max(jobSeconds*m.view.Rate, leastPerWorker*float64(max(1, m.view.Workers)))
+	if m.view.Rate == 0 {
+		wanted *= reserve // the first job only has to last until the rate is known
+	}
 	for t := m.template; t != nil && jobs < worker.MaxAttached && open < reserve*wanted; jobs++ {
 		block, err := t.Build(m.payout, rand.Uint64())
 		if err != nil {
