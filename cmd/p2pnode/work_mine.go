@@ -20,7 +20,7 @@ func (a *app) workMineCommand() *cobra.Command {
 	var rpc bitcoin.Config
 	var cfg miner.Config
 	c := &cobra.Command{
-		Use:   "mine --rpc URL --rpc-cookie FILE --address ADDR [--blocks N]",
+		Use:   "mine --rpc URL --rpc-cookie PATH --address ADDR [--blocks N]",
 		Short: "Mine blocks for a Bitcoin node with all workers",
 		Long: `Mine blocks for a Bitcoin node with all workers. This is for regtest and small chains: CPUs earn nothing on mainnet.
 
