@@ -36,3 +36,12 @@ func TestCompatReleasesRefuseOnlyAMarkedStore(t *testing.T) {
 	require.NoError(t, err, string(out))
 	runs(testbin.Release(t, "0.2"), 21)
 }
+
+func TestCompatReleaseAcceptsTheConfigOfInit(t *testing.T) {
+	t.Parallel()
+	o, home := real(t), t.TempDir()
+	out, err := command(t.Context(), o.Binary, "--home", home, "init", "--profile", "local").CombinedOutput()
+	require.NoError(t, err, string(out))
+	out, err = command(t.Context(), testbin.Release(t, "0.2"), "--home", home, "config", "show").CombinedOutput()
+	require.NoError(t, err, string(out))
+}

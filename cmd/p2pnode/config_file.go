@@ -13,29 +13,33 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
+// tableSections are the sections that release 0.2 knows. It rejects any other table, even an empty one, so freshConfig writes the
+// remaining settings as dotted keys above the first table. Under a commented header, an activated key would join the wrong table.
+var tableSections = []string{"node", "network", "membership", "gossip", "state", "broadcast", "consensus", "work", "api", "metrics", "log"}
+
 // freshConfig is the config.toml that init writes: the profile, and every key with its default, commented out, so that
 // later defaults are not frozen.
 func freshConfig(profile string) string {
-	var b strings.Builder
-	b.WriteString("# Every key is shown with its default. A key that is commented out takes its default from the profile.\n")
+	var top, tables strings.Builder
+	top.WriteString("# Every key is shown with its default. A key that is commented out takes its default from the profile.\n")
 	values := reflect.ValueOf(node.DefaultConfig(profile))
 	section := ""
 	for _, s := range settings() {
 		in, name, nested := strings.Cut(s.key, ".")
-		if !nested {
-			in, name = "", s.key
-		}
-		if in != section {
+		b := &tables
+		if !slices.Contains(tableSections, in) {
+			b, name = &top, s.key
+		} else if in != section {
 			section = in
-			fmt.Fprintf(&b, "\n[%s]\n", section)
+			fmt.Fprintf(b, "\n[%s]\n", section)
 		}
 		line := name + " = " + tomlValue(valueOf(values, s.key))
 		if nested {
 			line = "# " + line
 		}
-		fmt.Fprintf(&b, "%-36s # %s\n", line, s.help())
+		fmt.Fprintf(b, "%-36s # %s\n", line, s.help())
 	}
-	return b.String() + freshPrograms() + freshServices() + freshHandlers()
+	return top.String() + tables.String() + freshPrograms() + freshServices() + freshHandlers()
 }
 
 // valueOf finds the field of a configuration by its key.

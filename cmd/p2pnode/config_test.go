@@ -157,7 +157,7 @@ func TestFreshConfigIsTheDefaults(t *testing.T) {
 		}
 		for _, s := range settings() {
 			name := s.key[strings.LastIndexByte(s.key, '.')+1:]
-			require.Contains(t, "\n"+all, "\n"+name+" = ", s.key)
+			require.Regexp(t, "(?m)^("+name+"|"+s.key+") = ", all)
 			require.NotEmpty(t, s.tag.Get("help"), s.key)
 		}
 	}
