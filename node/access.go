@@ -66,15 +66,20 @@ func setNew(st *store.Store, id peer.ID) error {
 // awaitsList reports whether a missing access list must be treated as lost: the identity has published before, and
 // Options.NewList is not set.
 func (n *Node) awaitsList() (bool, error) {
+	isNew, err := n.hasNewIdentity()
+	return !isNew && !n.newList, err
+}
+
+// hasNewIdentity reports whether the identity is known to have never published anything.
+func (n *Node) hasNewIdentity() (bool, error) {
 	if n.cfg.inMemory() {
-		return !n.info.NewKey && !n.newList, nil
+		return n.info.NewKey, nil
 	}
 	owner, err := replica.OwnerOf(n.info.ID)
 	if err != nil {
 		return false, err
 	}
-	isNew, err := n.store.IsNew(owner)
-	return !isNew && !n.newList, err
+	return n.store.IsNew(owner)
 }
 
 const (

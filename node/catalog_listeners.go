@@ -46,6 +46,8 @@ func (v *validator) catalogListeners(c *Config) {
 		"must be 1 to 63 letters, digits, - and _, and not service, node, addr or ns")
 }
 
+func (c *Config) servesCatalog() bool { return c.DNS.Listen != "" || c.Consul.Listen != "" }
+
 func (n *Node) makeNameserver() (err error) {
 	if c := n.cfg.DNS; c.Listen != "" {
 		n.nameserver, err = nameserver.Listen(nameserver.Config{

@@ -43,7 +43,7 @@ func (n *Node) makeFeatures() {
 		{Run: n.networkFilter.Run, Metrics: n.refused.Metrics},
 		{Metrics: n.pubsub.Metrics},
 		n.nameserver.Feature(),
-		catalog.Readiness(n.services, n.cfg.DNS.Listen != "" || n.cfg.Consul.Listen != ""),
+		catalog.Readiness(n.services, n.cfg.servesCatalog()),
 		{Run: n.describe},
 		{Run: n.followRecords},
 		{Run: n.awaitReady, Metrics: n.ownMetrics},

@@ -16,6 +16,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/service/live"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/input"
+	"github.com/p2pnode/p2pnode/node/internal/catalog"
 )
 
 const maxServiceBody = 64 << 10
@@ -128,7 +129,7 @@ func (s *Server) failService(err error, id string) *Error {
 	case errors.As(err, new(*service.FieldError)):
 		return problem(node.CodeValidation, err.Error(), "")
 	case errors.Is(err, live.ErrNotSynced):
-		return problem(node.CodeNotReady, err.Error(), "ask another node, or start this node's peers; 'p2pnode health' shows whether they can be reached")
+		return problem(node.CodeNotReady, err.Error(), catalog.NotSyncedHint)
 	case errors.Is(err, live.ErrNotRegistered):
 		return problem(node.CodeNotFound, fmt.Sprintf("this node has no instance %q", clip(id)),
 			"only its own node can change an instance; 'p2pnode service ls' shows the nodes and IDs")

@@ -9,6 +9,10 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
+// NotSyncedHint tells a user what ends live.ErrNotSynced.
+const NotSyncedHint = "a first node on an empty disk waits 10 to 40 s for peers; any other needs a reachable member. " +
+	"If all are gone for good, remove the bootstrap peers and run 'p2pnode access forget' for each member"
+
 // Readiness adds a check that fails while lookups do. It does nothing unless the node has a DNS or Consul listener.
 func Readiness(s *live.Services, hasListener bool) feature.Feature {
 	if !hasListener {
@@ -17,7 +21,7 @@ func Readiness(s *live.Services, hasListener bool) feature.Feature {
 	check := func(_ context.Context, r *feature.Report) error {
 		c := feature.Check{Name: "catalog", Status: feature.CheckOK, Detail: "lookups of services are answered"}
 		if _, err := s.Catalog(); err != nil {
-			c.Status, c.Detail, c.Hint = feature.CheckFail, err.Error(), "check that another member is running and reachable"
+			c.Status, c.Detail, c.Hint = feature.CheckFail, err.Error(), NotSyncedHint
 		}
 		r.Add(c)
 		return nil

@@ -152,6 +152,9 @@ type resources struct {
 }
 
 func (r *resources) OpenConnection(dir network.Direction, usefd bool, endpoint multiaddr.Multiaddr) (network.ConnManagementScope, error) {
+	if dir == network.DirInbound {
+		r.refused.Dialled.Store(true)
+	}
 	c, err := r.ResourceManager.OpenConnection(dir, usefd, endpoint)
 	if err != nil && !errors.Is(err, network.ErrResourceLimitExceeded) {
 		r.refused.Addresses.Add(1)
@@ -163,6 +166,9 @@ func (r *resources) OpenConnection(dir network.Direction, usefd bool, endpoint m
 // concurrent use.
 type Refusals struct {
 	Connections, Addresses, Streams, Peers, Protocols, Services, Memory atomic.Uint64
+
+	// Dialled is set by the first inbound connection, even if it is refused or its handshake fails.
+	Dialled atomic.Bool
 }
 
 func (r *Refusals) BlockConn(network.Direction, bool)      { r.Connections.Add(1) }
