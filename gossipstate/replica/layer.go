@@ -55,6 +55,13 @@ func (r *Replica) Stream(ctx context.Context, member peer.ID, id protocol.ID) (n
 // HasAuthorities reports whether the network admits only members that an authority has granted.
 func (r *Replica) HasAuthorities() bool { return r.gate != nil }
 
+// Admitted reports whether this node takes part in the network: its access list, if any, names it, and its peers do not refuse it. It is
+// cheaper than Access. Errors: ErrStopped and that of ctx.
+func (r *Replica) Admitted(ctx context.Context) (admitted bool, err error) {
+	err = r.read(ctx, func(t *loop) { admitted = !t.isRefused() && (t.access.list == nil || t.access.list.Role(r.self) != "") })
+	return admitted, err
+}
+
 // Contributes reports whether the keys of p count for the layer that uses prefix. In an open network everyone's do. With authorities
 // those of every member do, unless there is a write rule for exactly that prefix: then only those of the writers that it names.
 func (r *Replica) Contributes(p peer.ID, prefix string) bool { return r.ContributesUnder(p, prefix) }

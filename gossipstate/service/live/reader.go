@@ -20,6 +20,9 @@ import (
 // topicsKey is the key on the topic members that lists an owner's topics.
 const topicsKey = "node.topics"
 
+// admissionCheck is how often a node under an authority checks that it is still a member (guess). No watch reports a refusal by peers.
+const admissionCheck = time.Second
+
 // reader collects changes from three watches, and builds one catalog for all that arrived while it built the last.
 type reader struct {
 	s    *Services
@@ -132,9 +135,17 @@ func (r *reader) watchTopics(ctx context.Context) error {
 
 func (r *reader) build(ctx context.Context) error {
 	r.catalog, r.records, r.nodes = service.NewCatalog(uint64(time.Now().UnixMicro())), map[peer.ID]records{}, map[peer.ID]*service.Node{}
+	var recheck <-chan time.Time // nil until the first catalog
 	for {
-		if err := r.s.await(ctx, r.wake); err != nil {
-			return err
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-recheck:
+			if err := r.publish(ctx); err != nil {
+				return err
+			}
+			continue
+		case <-r.wake:
 		}
 		r.mu.Lock()
 		c := r.pending
@@ -146,7 +157,9 @@ func (r *reader) build(ctx context.Context) error {
 		if err := r.apply(ctx, c); err != nil {
 			return err
 		}
-		close(c.applied)
+		if close(c.applied); recheck == nil && r.s.replica.HasAuthorities() {
+			recheck = time.Tick(admissionCheck)
+		}
 	}
 }
 
@@ -174,8 +187,24 @@ func (r *reader) apply(ctx context.Context, c changes) (err error) {
 	for id := range c.owners {
 		updates = append(updates, service.Update{ID: id.String(), Node: r.nodes[id], Entries: entries[id]})
 	}
-	if r.catalog = r.catalog.With(updates...); r.catalog != r.s.current.Load().catalog {
-		r.s.publish(r.catalog, nil)
+	r.catalog = r.catalog.With(updates...)
+	return r.publish(ctx)
+}
+
+// publish shows the catalog to lookups, unless this node is no member: it then receives no changes and detects no failures.
+func (r *reader) publish(ctx context.Context) error {
+	next := snapshot{catalog: r.catalog}
+	if r.s.replica.HasAuthorities() {
+		admitted, err := r.s.replica.Admitted(ctx)
+		if err != nil {
+			return err
+		}
+		if !admitted {
+			next = snapshot{err: errNoMember}
+		}
+	}
+	if next.catalog != r.s.current.Load().catalog {
+		r.s.publish(next.catalog, next.err)
 	}
 	return nil
 }

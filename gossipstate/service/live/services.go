@@ -5,8 +5,10 @@ package live
 import (
 	"context"
 	"errors"
+	"fmt"
 	"iter"
 	"log/slog"
+	"sync"
 	"sync/atomic"
 
 	"golang.org/x/sync/errgroup"
@@ -15,8 +17,11 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/service"
 )
 
-// ErrNotSynced means that the catalog may lack instances, because this node has not received the network's state since it started.
+// ErrNotSynced means that the catalog may lack instances, because this node has not received the network's state since it started,
+// or is no longer admitted to the network.
 var ErrNotSynced = errors.New("the service catalog is not available: this node has not yet synced with a peer")
+
+var errNoMember = fmt.Errorf("%w since it was revoked or retired", ErrNotSynced)
 
 // Config configures Services. The zero value is valid.
 type Config struct {
@@ -42,9 +47,10 @@ type Services struct {
 	registry registry // writes this node's keys
 	reader   reader   // reads all nodes' keys
 
-	current atomic.Pointer[snapshot]
-	synced  chan struct{} // closed with the first catalog
-	stopped chan struct{} // closed when Run returns
+	current     atomic.Pointer[snapshot]
+	synced      chan struct{} // closed with the first catalog
+	closeSynced sync.Once
+	stopped     chan struct{} // closed when Run returns
 }
 
 // snapshot is a result of Services.Catalog.
@@ -93,8 +99,8 @@ func (s *Services) Run(ctx context.Context) error {
 
 func (s *Services) publish(c *service.Catalog, err error) {
 	old := s.current.Swap(&snapshot{c, err, make(chan struct{})})
-	if close(old.replaced); old.catalog == nil && c != nil {
-		close(s.synced)
+	if close(old.replaced); c != nil {
+		s.closeSynced.Do(func() { close(s.synced) })
 	}
 }
 
@@ -122,11 +128,13 @@ func (s *Services) Wait(ctx context.Context, index uint64) (*service.Catalog, er
 // consumer misses only intermediate states. An error ends the sequence: replica.ErrStopped or that of ctx.
 func (s *Services) Watch(ctx context.Context, name string) iter.Seq2[*service.Catalog, error] {
 	return func(yield func(*service.Catalog, error) bool) {
-		err := s.await(ctx, s.synced)
+		var err error
 		for last := service.NewCatalog(0); err == nil; {
-			var c *service.Catalog
-			if c, err = s.Wait(ctx, last.Index()); err != nil {
-				break
+			now := s.current.Load()
+			c := now.catalog
+			if c == nil || c == last {
+				err = s.await(ctx, now.replaced)
+				continue
 			}
 			was, is := last.Service(name), c.Service(name)
 			changed := name == "" || last.Index() == 0 || was != is && len(was.Instances)+len(is.Instances) > 0

@@ -229,3 +229,50 @@ func TestWriteRulesDecideWhoMayOfferAName(t *testing.T) {
 		require.ErrorContains(t, a.Unpublished(), "web2")
 	})
 }
+
+func TestRevokedNodeHasNoCatalogUntilItIsGrantedAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		rootKey, _, _ := crypto.GenerateEd25519Key(rand.Reader)
+		key, _, _ := crypto.GenerateEd25519Key(rand.Reader)
+		root, _ := peer.IDFromPrivateKey(rootKey)
+		id, _ := peer.IDFromPrivateKey(key)
+		member, _ := replica.OwnerOf(id)
+		gated := func(cfg *replica.Config) { cfg.Gate, _ = replica.NewGate(root) }
+		c := layertest.New(t, 0)
+		authority := c.AddWithKey(rootKey, gated)
+		admit := func(admitted bool) {
+			_, err := authority.EditAccess(t.Context(), func(list *gossipstate.Access, by gossipstate.ID) ([]gossipstate.Mutation, error) {
+				if admitted {
+					return list.Grant(member, gossipstate.RoleMember), nil
+				}
+				return list.Revoke(by, member)
+			})
+			require.NoError(t, err)
+		}
+		admit(true)
+		a, b := attach(t, authority, Config{}), attach(t, c.AddWithKey(key, gated), Config{Configured: []service.Definition{web}})
+		awaitStatuses(t, a, "web:healthy")
+		watched := make(chan error, 1)
+		go func() {
+			for catalog, err := range b.Watch(t.Context(), "api") {
+				if err != nil || len(catalog.Service("api").Instances) > 0 {
+					watched <- err
+					return
+				}
+			}
+		}()
+
+		admit(false)
+		awaitStatuses(t, a, "")
+		time.Sleep(time.Minute)
+		// A node's discovery would redial, and so learn of the refusal.
+		_ = c.Nodes[1].Host().Connect(t.Context(), peer.AddrInfo{ID: root, Addrs: authority.Host().Addrs()})
+		awaitStatuses(t, b, errNoMember.Error())
+		require.NoError(t, a.Register(t.Context(), service.Definition{Name: "api", Port: 1}))
+
+		admit(true)
+		c.Heal()
+		awaitStatuses(t, b, "api:healthy web:healthy")
+		require.NoError(t, <-watched, "a watch outlasts the revocation")
+	})
+}

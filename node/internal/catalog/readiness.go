@@ -10,7 +10,7 @@ import (
 )
 
 // NotSyncedHint tells a user what ends live.ErrNotSynced.
-const NotSyncedHint = "a first node on an empty disk waits 10 to 40 s for peers; any other needs a reachable member. " +
+const NotSyncedHint = "a first node on an empty disk waits 10 to 40 s for peers; any other must reach a member that admits it. " +
 	"If all are gone for good, remove the bootstrap peers and run 'p2pnode access forget' for each member"
 
 // Readiness adds a check that fails while lookups do. It does nothing unless the node has a DNS or Consul listener.

@@ -125,8 +125,8 @@ func isRunningPeer(m replica.Member) bool {
 }
 
 func (f FirstSync) awaitsAdmission(ctx context.Context) bool {
-	access, _ := f.Replica.Access(ctx) // AwaitSync reports a stopped replica
-	return access.Refused || f.Replica.HasAuthorities() && access.Role == ""
+	admitted, _ := f.Replica.Admitted(ctx) // AwaitSync reports a stopped replica
+	return !admitted
 }
 
 // hasTopic reports whether a sync has brought the topic: every peer holds it, or this node has the state of other owners.
