@@ -39,8 +39,8 @@ func TestCompatReleasesRefuseOnlyAMarkedStore(t *testing.T) {
 
 func TestCompatReleaseAcceptsTheConfigOfInit(t *testing.T) {
 	t.Parallel()
-	o, home := real(t), t.TempDir()
-	out, err := command(t.Context(), o.Binary, "--home", home, "init", "--profile", "local").CombinedOutput()
+	home := t.TempDir()
+	out, err := command(t.Context(), currentBinary(t), "--home", home, "init", "--profile", "local").CombinedOutput()
 	require.NoError(t, err, string(out))
 	out, err = command(t.Context(), testbin.Release(t, "0.2"), "--home", home, "config", "show").CombinedOutput()
 	require.NoError(t, err, string(out))
