@@ -155,13 +155,13 @@ func (ps *pollState) readCongestion(v ownerView, tt *topicState) (bySelf, byOthe
 }
 
 // congestionWords returns the announcements of congestion that this node must publish. One member's is enough, and all tend to become
-// congested together, so a node starts with a low probability, and quadruples it at each check.
+// congested together, so a node starts with a low probability, and doubles it at each check.
 func (ps *pollState) congestionWords(v ownerView, topics []*topicState, now time.Time) (words []string) {
 	waiting := false
 	for _, tt := range topics {
 		switch bySelf, byOther := ps.readCongestion(v, tt); {
 		case !tt.pacer.Congested(now), byOther && !bySelf:
-		case bySelf || rand.N(tt.items.Len()+1) < 4<<(2*ps.unannounced):
+		case bySelf || rand.N(tt.items.Len()+1) < 2<<ps.unannounced:
 			words = append(words, tt.name+congestedMark)
 		default:
 			waiting = true

@@ -36,6 +36,7 @@ const (
 
 	maxDelay  = 3 * SaturatedDelay // for one rumor, whose time is only its owner's claim
 	delayGain = 0.0625
+	linkDrain = 4 * time.Second // how long links count as full; the next measurement waits in the same queues
 
 	maxStrain   = 8
 	strainUnit  = 25 * time.Millisecond // the wait for a CPU that counts as a strain of 1
@@ -59,6 +60,7 @@ type Meter struct {
 	queues float64 // like strain, but from delay
 	at     time.Time
 
+	fullUntil            time.Time
 	seriesFrom, seriesTo time.Time // the latest series of long waits for a CPU
 
 	mean time.Duration // delay of timers, including the wait for a CPU
@@ -107,18 +109,21 @@ func (m *Meter) RumorDelayed(delay time.Duration, now time.Time) {
 	}
 }
 
-// LinksFull records that requests to several neighbours have waited long. Beats wait in the same queues.
+// LinksFull records that messages from several peers have waited long in the network. Beats wait in the same queues.
 func (m *Meter) LinksFull(now time.Time) {
 	m.advance(now)
-	m.delay, m.queues, m.mean = maxDelay.Seconds(), maxStrain, max(m.mean, Starved)
+	m.fullUntil, m.queues, m.mean = now.Add(linkDrain), maxStrain, max(m.mean, Starved)
 }
 
 // Delay returns the mean time that recent rumors have spent in queues.
 func (m *Meter) Delay(now time.Time) time.Duration {
+	if now.Before(m.fullUntil) {
+		return maxDelay
+	}
 	return time.Duration(m.decayed(m.delay, lagDecay, now) * float64(time.Second))
 }
 
-// Saturated reports whether this node's CPU, or a node or link that its rumors pass, cannot keep up. It remembers for about a second.
+// Saturated reports whether this node's CPU, or a node or link that its rumors pass, cannot keep up.
 func (m *Meter) Saturated(now time.Time) bool {
 	return m.Lag(now) >= SaturatedLag && m.seriesTo.Sub(m.seriesFrom) >= hiccup || m.Delay(now) >= SaturatedDelay
 }

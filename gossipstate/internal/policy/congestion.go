@@ -1,4 +1,4 @@
-// This file decides for how long a topic counts as congested.
+// This file decides for how long a topic counts as congested, and which rumors are then not forwarded.
 
 package policy
 
@@ -18,6 +18,8 @@ const (
 	CongestionMax = 64 * time.Second
 
 	congestionGrowth = 4
+	// fullLinkFactor multiplies the pause if links were full. They seldom get faster, and take seconds to drain after a failed attempt.
+	fullLinkFactor = 16
 )
 
 // congestion is one node's view of whether rumors overload a topic. The zero value is not congested.
@@ -45,7 +47,7 @@ func (c *congestion) update(busy, saturated bool, now time.Time) bool {
 		}
 		c.pause = min(max(congestionGrowth*c.pause, CongestionMin), CongestionMax)
 	}
-	if saturated {
+	if saturated && now.Add(c.pause).After(c.until) {
 		c.until = now.Add(c.pause)
 	}
 	if c.active = active; active {

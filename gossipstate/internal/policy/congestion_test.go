@@ -46,6 +46,11 @@ func TestPacerFindsQueuesOnLinksWhateverTheClocks(t *testing.T) {
 	require.False(t, p.Polling(p.now))
 	receive(2 * load.SaturatedDelay)
 	require.True(t, p.Congested(p.now))
+	require.Positive(t, p.meter.Grace(), "beats are late on full links")
+	p.run(12, everyday, time.Minute)
+	require.True(t, p.Congested(p.now), "pushing into full links is retried seldom")
+	p.run(12, everyday, 10*time.Second)
+	require.False(t, p.Polling(p.now))
 }
 
 func TestPacerKeepsPushingAfterSingleLongWaits(t *testing.T) {
@@ -111,10 +116,40 @@ func TestPacerTriesPushingAgainWithBackoff(t *testing.T) {
 		return p.now.Sub(began).Truncate(time.Second)
 	}
 	for _, want := range []time.Duration{CongestionMin, congestionGrowth * CongestionMin, CongestionMax, CongestionMax} {
-		require.Equal(t, want, congestedFor())
+		require.Equal(t, want+time.Second, congestedFor(), "the meter remembers the wait for a second")
 	}
 	p.run(12, everyday, 2*CongestionMin)
-	require.Equal(t, CongestionMin, congestedFor())
+	require.Equal(t, CongestionMin+time.Second, congestedFor())
+}
+
+func TestPacerDoesNotTryPushingWhilePollsKeepTheCPUBusy(t *testing.T) {
+	p := newUncongested(12)
+	p.run(12, everyday, 5*time.Second)
+	p.meter.Queued(time.Second, p.now)
+	for range 200 {
+		p.meter.Queued(load.SaturatedLag*3/4, p.now)
+		p.run(12, everyday, everyday)
+		require.True(t, p.Polling(p.now))
+	}
+}
+
+func TestOwnersStaggerTheRumorsThatASubscriberNeeds(t *testing.T) {
+	holds := func(self wire.ID) (held [2]time.Duration) {
+		p := newPaced(32)
+		p.run(32, everyday, 5*time.Second)
+		p.Release(false, p.now) // the lone change
+		p.self, p.writers[self] = self, p.writers[p.self]
+		for i := range held {
+			for wait, _ := p.Release(true, p.now); wait > 0; wait, _ = p.Release(true, p.now) {
+				p.run(32, everyday, everyday)
+				held[i] += everyday
+			}
+		}
+		return held
+	}
+	late, early := holds(wire.ID{16: 1}), holds(wire.ID{16: 128})
+	require.InDelta(t, late[0]/2, early[0], float64(everyday))
+	require.Equal(t, late[1], early[1])
 }
 
 func TestAnnouncedCongestionDoesNotSustainItself(t *testing.T) {

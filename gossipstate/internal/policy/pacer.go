@@ -97,6 +97,7 @@ type Pacer struct {
 	polling    bool
 	holding    bool
 
+	staggered bool      // this node has published since it began to space its rumors for others
 	lone      bool      // the unpublished changes of this node began with a lone one
 	heldSince time.Time // when they were first held back; zero if they have not been
 	toPolls   bool      // they were held back because of the load, so polls deliver them
@@ -157,7 +158,8 @@ func (p *Pacer) add(rumors float64, now time.Time) {
 	share := p.load / p.budget
 	strained := share * p.slowness().Strain(now) // a slow machine is saturated below the budget
 	busy := strained > pollFrom || p.polling && strained > pollUntil
-	p.polling = p.congestion.update(busy, p.demand > MaxRumorLoad || p.slowness().Saturated(now), now)
+	stillSlow := now.Before(p.congestion.until) && p.slowness().Lag(now) >= load.SaturatedLag/2 // pushing would cost more than polling does
+	p.polling = p.congestion.update(busy, p.demand > MaxRumorLoad || p.slowness().Saturated(now) || stillSlow, now)
 	if now.Sub(p.polledAt) < ActiveFor { // otherwise this node alone is slow, and no other would fetch what it holds back
 		share = strained
 	}
@@ -180,6 +182,10 @@ func (p *Pacer) Arrived(u *wire.Update, now time.Time) {
 		w.timed, w.fastest = true, age
 	}
 	p.meter.RumorDelayed(age-w.fastest, now)
+	if p.add(0, now); p.polling && p.meter.Delay(now) >= load.SaturatedDelay && p.meter.Lag(now) < load.SaturatedLag/2 {
+		p.meter.LinksFull(now)
+		p.congestion.until = now.Add(fullLinkFactor * p.congestion.pause)
+	}
 }
 
 // Congested reports whether this node itself finds the topic congested. The caller must see to it that all members learn of that.
@@ -272,6 +278,10 @@ func (p *Pacer) Overtaken(u *wire.Update, now time.Time) bool {
 // that all owners together use half of the budget. A node that waits for the CPU holds them back for up to PacedMax at any load.
 func (p *Pacer) Release(needed bool, now time.Time) (wait time.Duration, announce bool) {
 	p.add(0, now)
+	spacing, spaced := p.spacing(now), needed && p.holding
+	if spaced && !p.staggered { // all owners begin together, and would stay in step
+		spacing -= spacing * time.Duration(p.self[len(p.self)/2]) / 256
+	}
 	needed = needed || !p.congestion.announced // some nodes may not be polling yet
 	if p.heldSince.IsZero() {
 		p.heldSince = now
@@ -280,7 +290,7 @@ func (p *Pacer) Release(needed bool, now time.Time) (wait time.Duration, announc
 	if own := p.writers[p.self]; !p.lone && own != nil {
 		wait = min(holdRecheck, LoneAfter-now.Sub(own.changed))
 		if needed || !p.holding {
-			wait = min(wait, p.spacing(now)-held)
+			wait = min(wait, spacing-held)
 		}
 		if wait > 0 {
 			p.toPolls = p.toPolls || p.holding
@@ -288,6 +298,7 @@ func (p *Pacer) Release(needed bool, now time.Time) (wait time.Duration, announc
 		}
 	}
 	announce = !needed && !p.lone && p.toPolls && held >= AnnounceAfter
+	p.staggered = spaced
 	p.lone, p.toPolls, p.heldSince = false, false, time.Time{}
 	return 0, announce
 }
