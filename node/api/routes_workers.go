@@ -156,10 +156,12 @@ func waitingOf(p nonce.Progress) *JobWaiting {
 		w.Detail, w.Hint = "no live member offers to work", enable
 	case nonce.Untrusted:
 		w.Detail, w.Hint = "the submitter is not in work.submitters of "+who, trust
+		w.Hint += "; or, on the network's authority: p2pnode access grant " + ownerText(p.Submitter) + " --write work/"
 	case nonce.Paused, nonce.Refused:
 		w.Detail, w.Hint = "the job is "+w.Cause+" on "+who, "run this on a worker: p2pnode work resume "+p.ID.String()
 	case nonce.Full:
-		w.Detail, w.Hint = who+" reached the limit of results or cells for one job", enable+", or submit smaller jobs"
+		w.Detail = who + " reached the limit of results or cells for one job, or the quota"
+		w.Hint = enable + ", submit smaller or fewer jobs, or delete keys of the workers"
 	case nonce.Disregarded:
 		w.Detail, w.Hint = who+" reported too few shares for the cells claimed", enable+", or submit the job again with another --chunk"
 	case nonce.Unconfirmed:

@@ -99,6 +99,9 @@ func TestAttachedResultStaysUntilCollected(t *testing.T) {
 		peers := n.startAll(t, 2)
 		attachFor(t, peers[0], time.Millisecond, job)
 		require.NoError(t, peers[0].AwaitAttached(t.Context()))
+		for range keepFinished + 1 { // these must not push the result out
+			await(t, peers[0], submit(t, peers[0], job))
+		}
 		settle(time.Hour)
 		peers[0].kill()
 		p := n.start(t, 1)

@@ -25,6 +25,8 @@ const leastItemRoom = 32
 type Limited interface {
 	// FreeBytes returns how much this node may still write, including what a Reclaimer would delete.
 	FreeBytes(ctx context.Context) (int, error)
+	// OverQuota reports whether an error of Put means that the writes exceed the quota.
+	OverQuota(err error) bool
 }
 
 // setRoom sets the room of an exec job whose list has the given pages. It is a third of the quota that they leave: this node may hold the

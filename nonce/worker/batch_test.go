@@ -302,6 +302,8 @@ type limitedNode struct{ *node }
 
 func (limitedNode) FreeBytes(context.Context) (int, error) { return 30_000, nil }
 
+func (limitedNode) OverQuota(error) bool { return false }
+
 func TestListThatDoesNotFitIsRefusedOrEnds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := Config{Self: nonce.ID{1}, Enabled: true, Threads: 1, Kinds: DefaultKinds()}

@@ -27,11 +27,12 @@ type Reclaimer interface {
 	SetExpendable(ctx context.Context, prefixes []string) error
 }
 
-// ownFinished lists the jobs that this node submitted and that are over, oldest first.
+// ownFinished lists the jobs that this node submitted and that are over, oldest first. It omits attached jobs, whose results must stay
+// until their client has them.
 func (l *loop) ownFinished(workers []nonce.Worker, now time.Time) []nonce.JobID {
 	return slices.DeleteFunc(l.board.Jobs(), func(id nonce.JobID) bool {
 		_, submitter, defined := l.board.Job(id)
-		return !defined || submitter != l.cfg.Self || !l.board.State(id, workers, now).Over()
+		return !defined || submitter != l.cfg.Self || l.board.Attached(id) || !l.board.State(id, workers, now).Over()
 	})
 }
 

@@ -293,6 +293,7 @@ func (l *loop) plan(now time.Time) {
 		l.tickAt = now.Add(tick)
 	}
 	l.wakeForOutcomes()
+	l.retryParked(now)
 	if !now.Before(l.sampleAt) {
 		l.sampleAt = now.Add(tick)
 		l.sample(workers, now)
@@ -425,7 +426,7 @@ func (l *loop) finished() (old []nonce.JobID, full bool) {
 			continue
 		}
 		defined++
-		if l.board.State(id, workers, now).Over() {
+		if l.board.State(id, workers, now).Over() && !l.board.Attached(id) {
 			old = append(old, id)
 		}
 	}

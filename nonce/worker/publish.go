@@ -61,6 +61,9 @@ type outbox struct {
 	released []chan struct{}            // closed when nothing is pending
 	awaited  map[string][]chan struct{} // closed when their key is no longer pending
 
+	parked   map[string]pending // see park
+	unparkAt time.Time
+
 	quietUntil time.Time // see quietStart
 	resultAt   time.Time // see staggerResult
 	since      time.Time // when the oldest write of the next commit was made, or earlier
@@ -70,6 +73,7 @@ type outbox struct {
 }
 
 type pending struct {
+	key      nonce.Key
 	write    Write
 	revision uint64
 	result   bool // write says what was found
@@ -79,6 +83,7 @@ type pending struct {
 func newOutbox() outbox {
 	return outbox{
 		pending: make(map[string]pending), awaited: make(map[string][]chan struct{}), batches: make(chan []Write, 1), results: make(chan error),
+		parked: make(map[string]pending),
 	}
 }
 
@@ -120,7 +125,8 @@ func (l *loop) enqueue(k nonce.Key, value []byte, urgent bool, now time.Time) {
 		l.since = now
 	}
 	l.revision++
-	l.pending[key] = pending{write: w, revision: l.revision, result: k.Part == nonce.PartFound && value != nil, attached: l.board.Attached(k.Job)}
+	delete(l.parked, key)
+	l.pending[key] = pending{key: k, write: w, revision: l.revision, result: k.Part == nonce.PartFound && value != nil, attached: l.board.Attached(k.Job)}
 	l.urgent = l.urgent || urgent
 }
 
@@ -179,11 +185,12 @@ func (l *loop) onPut(err error, now time.Time) {
 	l.draftsPut(err, now)
 	if err != nil {
 		l.putFails.Add(1)
-		if l.failures == 0 {
+		if l.failures == 0 && len(l.parked) == 0 {
 			l.log.Warn("writing the job keys failed; scanning continues and the write will be retried", "err", err)
 		}
 		l.retryAt = now.Add(backoff(l.failures))
 		l.failures++
+		l.park(err, now)
 		l.sending = nil
 		l.settleRelease()
 		return
@@ -194,6 +201,7 @@ func (l *loop) onPut(err error, now time.Time) {
 	for key, revision := range l.sending {
 		if l.pending[key].revision == revision {
 			delete(l.pending, key)
+			delete(l.parked, key)
 			for _, done := range l.awaited[key] {
 				close(done)
 			}

@@ -99,7 +99,7 @@ func (l *loop) declines(id nonce.JobID) nonce.Cause {
 		return nonce.Detached
 	case l.lacksProgram(id):
 		return nonce.NoProgram
-	case o != nil && o.full:
+	case o != nil && o.full, l.hasParked(id):
 		return nonce.Full
 	}
 	return ""

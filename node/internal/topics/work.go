@@ -187,6 +187,8 @@ func (s *workState) FreeBytes(ctx context.Context) (int, error) {
 	return 0, cmp.Or(err, worker.ErrStopped) // the node has left the topic
 }
 
+func (s *workState) OverQuota(err error) bool { return errors.As(err, new(*gossipstate.QuotaError)) }
+
 func (s *workState) Put(ctx context.Context, writes ...worker.Write) error {
 	err := s.put(ctx, writes)
 	if errors.Is(err, replica.ErrNotFound) { // another write deleted a key after put had looked it up

@@ -169,3 +169,20 @@ func TestCookieIsReadAsWindowsSavesIt(t *testing.T) {
 	user, password := (&cookie{path: file(t, "\ufeffuser:pass:word\r\n")}).current()
 	require.Equal(t, []string{"user", "pass:word"}, []string{user, password})
 }
+
+// parseURL only reads text, so this test resolves and dials nothing.
+func TestPlainHTTPBeyondLoopbackNeedsTheFlag(t *testing.T) {
+	for text, allowed := range map[string]bool{
+		"127.0.0.1:18443": true, "http://[::1]:18443": true, "http://LocalHost": true, "https://node.invalid": true,
+		"192.0.2.1:18443": false, "HTTP://node.invalid": false, "http://[2001:db8::1]": false,
+		"http://localhost.invalid": false, "http://127.0.0.1.invalid": false,
+	} {
+		if _, err := parseURL(Config{URL: text}); allowed {
+			require.NoError(t, err, text)
+		} else {
+			require.ErrorContains(t, err, "unencrypted", text)
+		}
+		_, err := parseURL(Config{URL: text, Plaintext: true})
+		require.NoError(t, err, text)
+	}
+}
