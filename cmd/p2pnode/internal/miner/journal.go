@@ -8,6 +8,7 @@ import (
 	"encoding/gob"
 	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
@@ -82,6 +83,7 @@ func index(all []*candidate) map[string]bool {
 
 // save makes all the content of the file. It writes only what has changed.
 func (j *journal) save(all []*candidate) error {
+	j.replaceIfDeleted()
 	wanted := index(all)
 	if maps.Equal(wanted, j.saved) {
 		return nil
@@ -105,6 +107,24 @@ func (j *journal) save(all []*candidate) error {
 	}
 	j.saved = wanted
 	return nil
+}
+
+// replaceIfDeleted moves to a new file if the open one is gone, as when the node has got a new data directory. While the directory is
+// missing or the copy fails, the old file serves.
+func (j *journal) replaceIfDeleted() {
+	if _, err := os.Stat(j.path); !errors.Is(err, fs.ErrNotExist) {
+		return
+	}
+	db, err := bbolt.Open(j.path, 0o600, &bbolt.Options{Timeout: time.Second})
+	if err != nil {
+		return
+	}
+	if bbolt.Compact(db, j.db, 0) != nil {
+		_, _ = db.Close(), os.Remove(j.path) // the next save tries again
+		return
+	}
+	j.db.Close()
+	j.db = db
 }
 
 func (j *journal) explain(err error) error {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"runtime"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -41,6 +42,25 @@ func TestJournalKeepsOnlyTheCurrentCandidates(t *testing.T) {
 		require.Equal(t, j.client, again.client)
 		require.NoError(t, again.db.Close())
 	}
+}
+
+func TestJournalReplacesItsDeletedFile(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("an open file cannot be deleted")
+	}
+	path, want := filepath.Join(t.TempDir(), "mining.db"), []*candidate{candidateOf(1), candidateOf(2)}
+	j, _, err := openJournal(path, "regtest")
+	require.NoError(t, err)
+	require.NoError(t, j.save(want[:1]))
+	require.NoError(t, os.Remove(path))
+	require.NoError(t, j.save(want))
+	require.NoError(t, j.db.Close())
+
+	again, all, err := openJournal(path, "regtest")
+	require.NoError(t, err)
+	defer again.db.Close()
+	require.Equal(t, want, all)
+	require.Equal(t, j.client, again.client)
 }
 
 func TestRetiredCandidateStillReceivesItsResult(t *testing.T) {
