@@ -8,6 +8,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -63,6 +64,12 @@ func (a *app) mine(ctx context.Context, c *api.Client, cfg miner.Config) (err er
 		}
 	}
 	out := &miningOutput{progress: progress{app: a}}
+	out.checkAccess = func() {
+		ctx, cancel := context.WithTimeout(ctx, time.Second) // the jobs expire unless the miner soon renews them
+		defer cancel()
+		a.warnIfNotAdmitted(ctx, c)
+	}
+	out.checkAccess()
 	cfg.Node, cfg.OnStatus, cfg.OnBlock = c, out.status, out.block
 	last, err := miner.Run(ctx, cfg)
 	return cmp.Or(err, out.finish(last, cfg.StateFile))

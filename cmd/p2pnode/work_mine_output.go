@@ -17,6 +17,8 @@ type miningOutput struct {
 	progress
 	begun bool
 	cause string // of waiting, as last shown
+
+	checkAccess func() // warns if the network refuses the node
 }
 
 type miningLine struct {
@@ -60,6 +62,7 @@ func (o *miningOutput) announce(s miner.Status) {
 		o.cause = w.Cause
 		o.clear()
 		o.app.warn("mining is waiting: "+plain(w.Detail), plain(w.Hint))
+		o.checkAccess()
 	case w == nil && o.cause != "":
 		o.cause = ""
 		o.clear()

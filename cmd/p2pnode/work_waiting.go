@@ -51,6 +51,7 @@ func waitingDetail(ctx context.Context, w *api.JobWaiting, who *names) string {
 func (a *app) noteWaiting(ctx context.Context, w *api.JobWaiting, who *names) {
 	if w != nil && !a.json {
 		a.warn("the job is waiting: "+waitingDetail(ctx, w, who), plain(w.Hint))
+		a.warnIfNotAdmitted(ctx, who.node)
 	}
 }
 

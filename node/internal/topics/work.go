@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
+	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
@@ -25,9 +26,26 @@ import (
 func (ts *Set) SetWork(ctx context.Context, work worker.Config) (err error) {
 	ts.Work = work
 	for _, s := range ts.All() {
-		err = errors.Join(err, s.Pool.Reconfigure(ctx, work))
+		err = errors.Join(err, s.Pool.Reconfigure(ctx, ts.workConfig()))
 	}
 	return err
+}
+
+// accessRecheck is how often a node checks its own access while jobs of others run, since no membership event reports it (guess).
+const accessRecheck = 2 * time.Second
+
+// workConfig returns Config.Work for a pool. A node that was retired or revoked stops the jobs of others: it no longer learns which cells
+// are done, and would run all of them again.
+func (ts *Set) workConfig() worker.Config {
+	cfg := ts.Work
+	if trusted := cfg.Trusted; trusted != nil {
+		recheck := &rate.Sometimes{Interval: accessRecheck}
+		cfg.Trusted = func(id nonce.ID) bool {
+			recheck.Do(ts.MembersChanged)
+			return !ts.expelled.Load() && trusted(id)
+		}
+	}
+	return cfg
 }
 
 // workKinds returns the kinds of jobs that a node knows.
@@ -99,6 +117,9 @@ func (ts *Set) refreshWorkers(ctx context.Context) {
 		}
 	}
 	ts.live.Store(&live)
+	if list, err := ts.Replica.Access(ctx); err == nil {
+		ts.expelled.Store(list.Held && list.Refused)
+	}
 	for _, s := range ts.All() {
 		workers := workersOf(slices.DeleteFunc(slices.Clone(members), func(m replica.Member) bool { return !m.MayHold(s.Name) }))
 		if old := s.workers.Swap(&workers); old == nil || !slices.Equal(*old, workers) {
@@ -137,7 +158,7 @@ func (ts *Set) makePool(s *Services) error {
 	if err != nil {
 		return err
 	}
-	cfg := ts.Work
+	cfg := ts.workConfig()
 	cfg.Alive = ts.alive
 	cfg.Self, cfg.Workers, cfg.Kinds, cfg.Logger = nonce.ID(self), s.Workers, workKinds(), ts.Log
 	s.Pool, err = worker.New(cfg, &workState{replica: ts.Replica, name: s.Name, topic: topic, self: ts.Replica.Host().ID()})
