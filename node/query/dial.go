@@ -25,6 +25,8 @@ const (
 	// dialTurn is how long one dial may take before the next target has its turn, so that silent members cannot use up the whole
 	// timeout of the others. It is the handshake timeout of libp2p's QUIC.
 	dialTurn = 5 * time.Second
+	// redialDelay lets libp2p discard the results of a failed dial before the next one starts (guess).
+	redialDelay = 10 * time.Millisecond
 	// collectTurn is how long a collect holds a temporary connection before the next target has its turn (guess).
 	collectTurn = time.Second
 )
@@ -66,19 +68,31 @@ func (s *Service) open(ctx context.Context, target peer.ID, id uint64) (_ networ
 // dial connects to target and opens a stream. again reports that the attempt timed out, as it does when packets are lost. Repeating it
 // is safe, because no request was sent.
 func (s *Service) dial(ctx context.Context, target peer.ID) (_ network.Stream, again bool, _ error) {
-	// The backoff of earlier dials would hide a member that has just come back.
-	if sw, ok := s.host.Network().(interface{ Backoff() *swarm.DialBackoff }); ok {
-		sw.Backoff().Clear(target)
-	}
 	began := time.Now()
 	turn, cancel := context.WithTimeout(ctx, dialTurn)
 	defer cancel()
-	stream, err := s.replica.Stream(turn, target, s.protocol)
+	stream, err := s.dialOnce(turn, target)
+	if _, failed := errors.AsType[*swarm.DialError](err); failed && !errors.Is(err, syscall.ECONNREFUSED) {
+		// The error may be that of an earlier dial, which this one joined or which left a backoff as it ended.
+		select {
+		case <-time.After(redialDelay):
+			stream, err = s.dialOnce(turn, target)
+		case <-turn.Done():
+		}
+	}
 	if err == nil || errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, replica.ErrNotAdmitted) {
 		return stream, false, err
 	}
 	// The transports report their timeouts with different errors, so the duration decides.
 	return nil, ctx.Err() != nil || time.Since(began) >= dialTurn/2, err
+}
+
+// dialOnce opens a stream regardless of the backoff of earlier dials, which would hide a member that has just come back.
+func (s *Service) dialOnce(ctx context.Context, target peer.ID) (network.Stream, error) {
+	if sw, ok := s.host.Network().(interface{ Backoff() *swarm.DialBackoff }); ok {
+		sw.Backoff().Clear(target)
+	}
+	return s.replica.Stream(ctx, target, s.protocol)
 }
 
 // hangUp closes the connections that this node has opened to p, unless something else uses them.

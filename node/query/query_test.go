@@ -170,6 +170,26 @@ func TestDialThatTimesOutIsRepeated(t *testing.T) {
 	})
 }
 
+// libp2p lets a dial join one that is in progress, and both fail together.
+func TestDialThatJoinsAFailingDialIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 2, 0, Config{})
+		asker, target := c.nodes[0], c.nodes[1]
+		c.kill(target, true)
+		require.NoError(t, asker.host.Network().ClosePeer(target.id))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		go func() {
+			_ = asker.host.Connect(ctx, peer.AddrInfo{ID: target.id})
+			c.kill(target, false)
+		}()
+		time.Sleep(dialTurn - time.Second)
+		got, err := asker.Ask(ctx, target.id, Ping, nil)
+		require.NoError(t, err)
+		require.Equal(t, "pong", string(got.Payload), got.Detail)
+	})
+}
+
 func TestTargetBoundsWhatAnAskerCanStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 2, 0, Config{})
