@@ -97,6 +97,9 @@ func (c *cluster) admitted(others int) (authority *node, members []*node) {
 		m.reach(authority)
 	}
 	for _, m := range members {
+		m.awaitReady(c.t)
+	}
+	for _, m := range members {
 		within(c.t, 15*time.Second, "members agree", func() bool { return c.equal(authority, m) })
 	}
 	return authority, members
@@ -437,7 +440,6 @@ func TestTheListOfAnAuthorityLongSilentCountsAfterARestart(t *testing.T) {
 	}
 }
 
-// Members restart one by one with another authority in their configuration while all write.
 func TestNewAuthorityCopiesTheListWithItsGrant(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old, members := newCluster(t).admitted(2)
@@ -455,6 +457,21 @@ func TestNewAuthorityCopiesTheListWithItsGrant(t *testing.T) {
 	})
 }
 
+func TestAuthorityGrantedBeforeItsStartCopiesTheListWhenReady(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		old, members := c.admitted(1)
+		next := c.start(underAuthorities(old.key), withFirstSync(time.Minute))
+		old.grantAs(t, next, gossipstate.RoleAuthority)
+		next.reach(old)
+		<-next.Ready()
+		copied := false
+		next.inLoop(t, func(tb *loop) { copied = tb.members().state.Access([]gossipstate.ID{next.self}).Member(members[0].self) })
+		require.True(t, copied, "a restart as the only authority would drop all members")
+	})
+}
+
+// Members restart one by one with another authority in their configuration while all write.
 func TestAnAuthorityIsReplacedUnderLoadAndNoUpdateIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)

@@ -84,6 +84,7 @@ func (t *loop) publishSelf() error {
 	for _, name := range t.r.topicNames() {
 		_ = t.mergeLost(t.topics[name], now) // a failure is logged and retried
 	}
+	t.copyAccessLists(now) // it may have become an authority before it could write
 	return nil
 }
 
