@@ -34,8 +34,8 @@ const (
 	// Silent owners may always take 1/silentFraction of the budget, however little the others take.
 	silentFraction = 16
 	// minSilence is the shortest time without a proof of life after which an owner counts as silent. It is long enough to hear each of
-	// 700 indirectly monitored members once. With more members the time is one background period, up to that of silenceMembers, which
-	// is ten minutes. The cap is needed because a flood lengthens the period too. Guess.
+	// 700 indirectly monitored members once. With more members the time is one background period. A flood lengthens that period too,
+	// so a network that is not trusted waits at most for that of silenceMembers, which is ten minutes. Guess.
 	minSilence     = 5 * time.Minute
 	silenceMembers = 1300
 
@@ -153,13 +153,15 @@ func (m *memoryBudget) reserve(v ownerView, tt *topicState, d *gossipstate.Diges
 // Silent owners are evicted as far as they take more memory than all others, and more than 1/silentFraction of the budget. After an
 // eviction, all silent owners of the same flood are evicted too, because nodes that keep different ones would never converge.
 func (m *memoryBudget) silentOwners(v ownerView, now time.Time) []evictionCandidate {
-	members := v.topics[wire.Members].items.Len()
-	silence := max(minSilence, v.live.Period()*silenceMembers/time.Duration(max(silenceMembers, members)))
+	period := v.live.Period()
+	if members := v.topics[wire.Members].items.Len(); !v.trusted && members > silenceMembers {
+		period = period * silenceMembers / time.Duration(members)
+	}
 	silent := v.evictionCandidates(func(owner gossipstate.ID) bool {
 		lived := v.live.Lived(owner)
 		unheard := now.Sub(v.live.Known(owner).Add(lived))
 		// This node was not listening before its start.
-		return min(unheard, now.Sub(v.started)) > max(silence, lived) && !v.irreplaceable(owner)
+		return min(unheard, now.Sub(v.started)) > max(minSilence, period, lived) && !v.irreplaceable(owner)
 	})
 	taken := totalFootprint(silent)
 	evict := m.free(silent, taken-max(v.footprint()-taken, m.limit/silentFraction), now)

@@ -194,6 +194,32 @@ func TestAFloodOfManyOwnersDoesNotLengthenItsStay(t *testing.T) {
 	})
 }
 
+// In a large network, most members are heard less often than a flood is evicted from an open one.
+func TestTrustedNetworkKeepsMembersForABackgroundPeriod(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newCluster(t).start(withConfig(func(c *Config) { c.MaxMemory, c.Liveness.Trusting = 16<<20, true }))
+		time.Sleep(time.Second)
+		writer := newAuthor(t)
+		writer.set(t, "shared", "v")
+		n.swallow(t, writer)
+		const members = 2000 // each is heard once in 15 minutes
+		var last *author
+		for range members {
+			last = newAuthor(t)
+			last.set(t, "~/k", "v")
+			n.swallow(t, last)
+		}
+		time.Sleep(14 * time.Minute)
+		require.Zero(t, n.count(CountForget, "no_room"))
+
+		time.Sleep(4 * time.Minute)
+		require.EqualValues(t, members, n.count(CountForget, "no_room"))
+		require.Equal(t, "v", n.get(t, "shared"))
+		n.swallow(t, last)
+		require.False(t, n.holds(t, last), "a peer's copy brought an evicted member back")
+	})
+}
+
 func TestWhoWasForgottenByOneSideIsOfferedOnceInARound(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
