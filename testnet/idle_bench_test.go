@@ -26,7 +26,7 @@ const (
 // The other members are signed state without a process, and not missed before the benchmark ends. So what relaying their beats would
 // cost is left out: the budget for that is spent from 15 members on, however many there are.
 func BenchmarkIdle(b *testing.B) {
-	for _, members := range []int{idleNodes, 1000} {
+	for _, members := range []int{idleNodes, 1000, 10_000} {
 		b.Run(fmt.Sprint(members), func(b *testing.B) {
 			n := up(b, idleNodes)
 			if members > idleNodes {

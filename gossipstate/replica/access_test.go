@@ -466,7 +466,9 @@ func TestAuthorityGrantedBeforeItsStartCopiesTheListWhenReady(t *testing.T) {
 		next.reach(old)
 		<-next.Ready()
 		copied := false
-		next.inLoop(t, func(tb *loop) { copied = tb.members().state.Access([]gossipstate.ID{next.self}).Member(members[0].self) })
+		next.inLoop(t, func(tb *loop) {
+			copied = tb.members().state.Access([]gossipstate.ID{next.self}).Member(members[0].self)
+		})
 		require.True(t, copied, "a restart as the only authority would drop all members")
 	})
 }

@@ -135,7 +135,7 @@ func newLoop(r *Replica) (*loop, error) {
 	}
 	t.disk = newPersister(r.cfg.Store, r.self, t.topics, live, &r.counters, t.awaitDisk)
 	t.news.feeds = t.feeds
-	t.polls.needRumors = map[gossipstate.ID]bool{}
+	t.polls.needRumors, t.polls.legacy = map[gossipstate.ID]bool{}, map[gossipstate.ID]bool{}
 	t.pulls, t.polls.Load = policy.NewPulls(t.rng), &t.meter
 	t.syncs = policy.NewSyncs(policy.SyncConfig{
 		Self: r.self, AntiEntropy: r.cfg.AntiEntropy, Neighbours: r.cfg.Neighbours, Follower: r.follows,
@@ -258,9 +258,6 @@ func (t *loop) maintain(now time.Time) {
 	})
 	t.r.counters.set(CountDropped, "newcomer_rate", t.r.cfg.Inspector.droppedCount())
 	t.r.counters.set(CountDropped, "unfinished", givenUp)
-	for member := range t.polls.needRumors {
-		t.polls.noteRumorNeed(t.owners(), member) // it may have been forgotten
-	}
 	t.admission.Maintain(!t.syncs.CaughtUp().IsZero(), now)
 	t.signUnclaimed(now)
 	t.maintainRecovery(now)

@@ -27,7 +27,8 @@ const (
 // pollState is the loop's state for polls.
 type pollState struct {
 	policy.Polls
-	needRumors  map[gossipstate.ID]bool // the members that have a keyRumors or run an older release
+	needRumors  map[gossipstate.ID]bool // the members that have a keyRumors
+	legacy      map[gossipstate.ID]bool // the members that run an older release
 	checking    bool                    // checkRumorNeed is running
 	nextCheck   time.Time
 	unannounced int // checks in a row at which no member had announced a congestion of this node
@@ -125,13 +126,26 @@ func (r *Replica) awaitIntake(ctx context.Context) error {
 	return r.await(ctx, resumed)
 }
 
-// noteRumorNeed reads member's keyRumors after its copy on members has changed.
+// noteRumorNeed reads member's keyRumors after its copy on members has changed or was dropped.
 func (ps *pollState) noteRumorNeed(v ownerView, member gossipstate.ID) {
-	if len(v.described(member, keyRumors)) > 0 || v.isMember(member) && v.topicList(member) == nil {
+	delete(ps.needRumors, member)
+	delete(ps.legacy, member)
+	if len(v.described(member, keyRumors)) > 0 {
 		ps.needRumors[member] = true
-	} else {
-		delete(ps.needRumors, member)
 	}
+	if member != v.self && v.isMember(member) && v.topicList(member) == nil {
+		ps.legacy[member] = true
+	}
+}
+
+// anyRunning reports whether match is true for one of the members that are neither dead nor left.
+func (v ownerView) anyRunning(members map[gossipstate.ID]bool, match func(gossipstate.ID) bool) bool {
+	for member := range members {
+		if !isGone(v.live.Status(member)) && match(member) {
+			return true
+		}
+	}
+	return false
 }
 
 // listsForPacing reports whether member has word in its keyRumors.
@@ -142,14 +156,10 @@ func (v ownerView) listsForPacing(member gossipstate.ID, word string) bool {
 // readCongestion tells the pacer of tt who has announced congestion, and returns that. A member of an older release counts as congested,
 // because it holds its rumors back whenever the load exceeds the budget.
 func (ps *pollState) readCongestion(v ownerView, tt *topicState) (bySelf, byOther bool) {
-	for member := range ps.needRumors {
-		listed := v.listsForPacing(member, tt.name+congestedMark)
-		if member == v.self {
-			bySelf = listed
-		} else if !isGone(v.live.Status(member)) && (listed || v.topicList(member) == nil && v.holding(member, tt.name) != lacks) {
-			byOther = true
-		}
-	}
+	word := tt.name + congestedMark
+	bySelf = ps.needRumors[v.self] && v.listsForPacing(v.self, word)
+	byOther = v.anyRunning(ps.legacy, func(m gossipstate.ID) bool { return v.holding(m, tt.name) != lacks }) ||
+		v.anyRunning(ps.needRumors, func(m gossipstate.ID) bool { return m != v.self && v.listsForPacing(m, word) })
 	tt.pacer.SetAnnounced(bySelf, byOther)
 	return bySelf, byOther
 }
@@ -175,12 +185,7 @@ func (ps *pollState) congestionWords(v ownerView, topics []*topicState, now time
 
 // rumorsNeeded reports whether this node or another running member needs the rumors of tt.
 func (ps *pollState) rumorsNeeded(v ownerView, tt *topicState) bool {
-	for member := range ps.needRumors {
-		if !isGone(v.live.Status(member)) && v.listsForPacing(member, tt.name) {
-			return true
-		}
-	}
-	return false
+	return v.anyRunning(ps.needRumors, func(m gossipstate.ID) bool { return v.listsForPacing(m, tt.name) })
 }
 
 // dueRumorNeed checks once a second whether this node needs the rumors of the polled topics, and still needs those that it lists. A

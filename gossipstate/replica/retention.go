@@ -320,6 +320,7 @@ func (t *loop) dropOwner(owner gossipstate.ID, cause Cause) {
 	for _, tt := range t.topics {
 		t.dropCopy(tt, owner, cause)
 	}
+	t.polls.noteRumorNeed(t.owners(), owner)
 }
 
 // dropCopy removes an owner from one topic.
