@@ -84,6 +84,27 @@ func (st *stage) continues(u *Update) bool {
 	return goesOn(c, u.Previous, &u.Digest) && (len(u.Entries) == 0 || behind(c, &u.Entries[0]))
 }
 
+// repeated returns how many entries at the start of v are already in st, as when two sessions resume the same update. It returns 0 unless
+// v could be resumed after them. st may be nil.
+func (st *stage) repeated(v *wire.Verified) (n int) {
+	if st == nil {
+		return 0
+	}
+	u, c := v.Update(), st.cursor()
+	if !goesOn(c, u.Previous, &u.Digest) {
+		return 0
+	}
+	for ; n < len(u.Entries) && !behind(c, &u.Entries[n]); n++ {
+		i, found := slices.BinarySearchFunc(st.entries, &u.Entries[n], func(staged Entry, e *Entry) int {
+			return cmp.Or(cmp.Compare(staged.Version, e.Version), cmp.Compare(staged.Key, e.Key))
+		})
+		if !found || st.hashes[i] != v.Hashes()[n] || st.mixed && i == 0 { // a peer that starts over replaces the parts of others
+			return 0
+		}
+	}
+	return n
+}
+
 // extends reports whether st contains all of other and more.
 func (st *stage) extends(other *stage) bool {
 	n := len(other.hashes)
@@ -133,9 +154,15 @@ func (s *stages) keys(owner ID) []stageKey {
 	return keys
 }
 
-// of is the stage which u, a last part from a peer, belongs to; nil when it is an update of its own.
-func (s *stages) of(u *Update, from ID) *stage {
-	return s.best(u.Digest.Owner, from, func(st *stage) bool { return st.continues(u) })
+// of returns the stage that v, a part from a peer, continues, and how many of its entries that stage already has. It returns nil if v
+// begins an update.
+func (s *stages) of(v *wire.Verified, from ID) (st *stage, repeated int) {
+	u := v.Update()
+	own := s.open[stageKey{u.Digest.Owner, from}]
+	if n := own.repeated(v); n > 0 {
+		return own, n
+	}
+	return s.best(u.Digest.Owner, from, func(st *stage) bool { return st.continues(u) }), 0
 }
 
 // add takes in one part. With the last one the stage holds the whole update, and is not open any more. A part that continues
@@ -143,12 +170,16 @@ func (s *stages) of(u *Update, from ID) *stage {
 func (s *stages) add(v *wire.Verified, from ID, now time.Time) (st *stage, complete bool) {
 	u := v.Update()
 	key := stageKey{u.Digest.Owner, from}
-	st = s.next(u, key, now)
+	st, repeated := s.of(v, from)
+	if repeated > 0 && repeated == len(u.Entries) && u.More {
+		return st, false
+	}
+	st = s.next(st, u, key, now)
 	st.touched = now
 	st.newest = u.Digest.Version
-	st.entries = append(st.entries, u.Entries...)
-	st.hashes = append(st.hashes, v.Hashes()...)
-	for i := range u.Entries {
+	st.entries = append(st.entries, u.Entries[repeated:]...)
+	st.hashes = append(st.hashes, v.Hashes()[repeated:]...)
+	for i := repeated; i < len(u.Entries); i++ {
 		st.bytes += u.Entries[i].Size() + stageEntry
 	}
 	s.drop(key)
@@ -167,10 +198,9 @@ func (s *stages) add(v *wire.Verified, from ID, now time.Time) (st *stage, compl
 	return st, false
 }
 
-// next is a copy of the stage that u goes on with, for the peer of key.
-func (s *stages) next(u *Update, key stageKey, now time.Time) *stage {
+// next returns a copy of st, the stage that u continues, for the peer of key. If st is nil, it returns a new stage.
+func (s *stages) next(st *stage, u *Update, key stageKey, now time.Time) *stage {
 	own := s.open[key]
-	st := s.of(u, key.from)
 	if st == nil {
 		if own != nil && goesOn(own.cursor(), u.Previous, &u.Digest) {
 			s.keepApart(key.owner, now) // it went back: what another peer sent led it astray

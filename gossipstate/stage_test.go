@@ -92,6 +92,31 @@ func TestACutUpdateGoesOnAtEveryPartFromWhoeverHasIt(t *testing.T) {
 	}
 }
 
+// A sync and a pull with the same peer may resume one update at the same time, and split it differently.
+func TestConcurrentSessionsWithOnePeerCompleteAnUpdate(t *testing.T) {
+	a := newAuthor(1)
+	for i := range 40 {
+		a.write(t, testStart, set(keyName(i), strings.Repeat("x", 500)))
+	}
+	rapid.Check(t, func(t *rapid.T) {
+		r, size := receiverOf(a), rapid.IntRange(1000, 4000)
+		_, err := r.session(t, a.state, rapid.SampledFrom([]ID{bob, carol}).Draw(t, "first peer"), rapid.IntRange(0, 2).Draw(t, "cut"), 2000)
+		require.NoError(t, err)
+		var sessions [2][]Update
+		for i := range sessions {
+			sessions[i] = a.state.Updates(r.want(bob), size.Draw(t, "part size"))
+		}
+		for len(sessions[0]) > 0 && len(sessions[1]) > 0 {
+			i := rapid.IntRange(0, 1).Draw(t, "session")
+			v := overWire(t, sessions[i][0])
+			sessions[i] = sessions[i][1:]
+			_, err := r.Apply(&v, bob, testStart)
+			require.NoError(t, err)
+		}
+		a.requireExact(t, r.State)
+	})
+}
+
 func TestACutUpdateGoesOnBesideWhatTheOwnerChangesMeanwhile(t *testing.T) {
 	a := newAuthor(1)
 	a.write(t, testStart, bigMutations()...)

@@ -130,7 +130,7 @@ func (s *State) apply(held *copyOf, v *wire.Verified, from ID, now time.Time) (R
 	if held == nil && len(s.owners) >= s.cfg.MaxOwners {
 		return Result{}, fmt.Errorf("%w: %d owners", ErrLimit, len(s.owners))
 	}
-	if !u.More && s.stages.of(u, from) == nil {
+	if continued, _ := s.stages.of(v, from); !u.More && continued == nil {
 		return s.commit(held, u, u.Entries, v.Hashes())
 	}
 	whole, complete := s.stages.add(v, from, now)
