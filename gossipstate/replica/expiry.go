@@ -70,51 +70,6 @@ func causeOf(e *gossipstate.Event, cause Cause, access *gossipstate.Access) Caus
 	return CauseWithdrawn
 }
 
-// removal records a value that disappeared without a delete.
-type removal struct {
-	owner, author gossipstate.ID
-	clock         gossipstate.Clock
-	at            time.Time
-	cause         Cause
-}
-
-// removalKey identifies a shared key, or an owned key of one owner.
-type removalKey struct {
-	owner gossipstate.ID // zero for a shared key
-	hash  [32]byte
-}
-
-func (tt *topicState) removalKey(owner gossipstate.ID, key string) removalKey {
-	if gossipstate.Shared(tt.name, key) {
-		owner = gossipstate.ID{}
-	}
-	return removalKey{owner, wire.KeyHash(key)}
-}
-
-// removals holds the most recent removals, of 200 bytes each: at least wire.MaxEntries and at most twice that.
-// The zero value is empty.
-type removals struct{ newer, older map[removalKey]removal }
-
-func (all *removals) add(key removalKey, e removal) {
-	if all.newer == nil || len(all.newer) >= wire.MaxEntries {
-		all.newer, all.older = map[removalKey]removal{}, all.newer
-	}
-	all.newer[key] = e
-}
-
-func (all *removals) get(key removalKey) (removal, bool) {
-	if e, ok := all.newer[key]; ok {
-		return e, true
-	}
-	e, ok := all.older[key]
-	return e, ok
-}
-
-func (all *removals) remove(key removalKey) {
-	delete(all.newer, key)
-	delete(all.older, key)
-}
-
 // removalReasons explains each cause for which a key can disappear without a delete.
 var removalReasons = map[Cause]string{
 	CauseExpired:   "its time to live has passed",
@@ -126,7 +81,7 @@ var removalReasons = map[Cause]string{
 // recordRemoval records and logs e if it removes a value without a delete. It ignores work keys and keys on "members", which routinely
 // disappear with their owners.
 func (tt *topicState) recordRemoval(e *gossipstate.Event, cause Cause, now time.Time) {
-	if e.Kind == gossipstate.EventPut && len(tt.removals.newer)+len(tt.removals.older) > 0 {
+	if e.Kind == gossipstate.EventPut && !tt.removals.empty() {
 		tt.removals.remove(tt.removalKey(e.New.Owner, e.Key))
 	}
 	if e.Kind != gossipstate.EventDelete || tt.name == wire.Members || gossipstate.Internal(e.Key) {
@@ -137,7 +92,7 @@ func (tt *topicState) recordRemoval(e *gossipstate.Event, cause Cause, now time.
 		return
 	}
 	author := e.Old.Author()
-	tt.removals.add(tt.removalKey(e.Old.Owner, e.Key), removal{e.Old.Owner, author, e.Old.Entry.Clock, now, cause})
+	tt.removals.add(tt.removalKey(e.Old.Owner, e.Key), removal{removalSource{e.Old.Owner, author, cause}, e.Old.Entry.Clock, now})
 	log := &tt.removalLogs.routine
 	if gossipstate.Shared(tt.name, e.Key) && (cause == CauseForgotten || cause == CauseAccess) {
 		log = &tt.removalLogs.lost
