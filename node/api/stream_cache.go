@@ -4,13 +4,15 @@ package api
 
 import (
 	"sync"
+	"time"
 )
 
 // Limits of an eventCache. Watchers that keep up are within a few events of each other; one that is further behind encodes its
 // events again. Guesses.
 const (
 	cachedEvents     = 1024
-	cachedEventBytes = 512 << 10 // of the values in the events; their encoding takes two to three times as much
+	cachedEventBytes = 512 << 10        // of the values in the events; their encoding takes two to three times as much
+	cachedEventsFor  = 10 * time.Second // then the cache is emptied, so that an idle node holds none
 )
 
 // eventKey identifies one encoding of one change.
@@ -53,6 +55,7 @@ func (c *eventCache) entry(key eventKey, size int) *cachedEvent {
 	}
 	if c.events == nil {
 		c.events = map[eventKey]*cachedEvent{}
+		time.AfterFunc(cachedEventsFor, c.clear)
 	}
 	e := &cachedEvent{size: size}
 	c.events[key], c.order, c.bytes = e, append(c.order, key), c.bytes+size
@@ -62,4 +65,10 @@ func (c *eventCache) entry(key eventKey, size int) *cachedEvent {
 		c.order = c.order[1:]
 	}
 	return e
+}
+
+func (c *eventCache) clear() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.events, c.order, c.bytes = nil, nil, 0
 }

@@ -3,6 +3,8 @@ package api
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -10,25 +12,36 @@ import (
 )
 
 func TestWatchersShareTheEncodingOfAnEvent(t *testing.T) {
-	var cache eventCache
-	encodings := 0
-	get := func(key eventKey, size int) {
-		b, err := cache.get(key, size, func() ([]byte, error) { encodings++; return fmt.Append(nil, key), nil })
-		require.NoError(t, err)
-		require.Equal(t, fmt.Sprint(key), string(b))
-	}
-	for range 100 {
-		for _, key := range []eventKey{{"a", 1, EventPut, false}, {"a", 1, EventPut, true}, {"b", 1, EventPut, true}, {"a", 2, EventPut, true}} {
-			get(key, 10)
+	synctest.Test(t, func(t *testing.T) {
+		var cache eventCache
+		cached := func() int {
+			cache.mu.Lock()
+			defer cache.mu.Unlock()
+			return len(cache.events)
 		}
-	}
-	require.Equal(t, 4, encodings)
-	for seq := range uint64(2 * cachedEvents) {
-		get(eventKey{"a", seq, EventPut, false}, 1)
-	}
-	require.Len(t, cache.events, cachedEvents)
-	get(eventKey{"c", 1, EventPut, false}, cachedEventBytes)
-	require.Len(t, cache.events, 1)
+		encodings := 0
+		get := func(key eventKey, size int) {
+			b, err := cache.get(key, size, func() ([]byte, error) { encodings++; return fmt.Append(nil, key), nil })
+			require.NoError(t, err)
+			require.Equal(t, fmt.Sprint(key), string(b))
+		}
+		for range 100 {
+			for _, key := range []eventKey{{"a", 1, EventPut, false}, {"a", 1, EventPut, true}, {"b", 1, EventPut, true}, {"a", 2, EventPut, true}} {
+				get(key, 10)
+			}
+		}
+		require.Equal(t, 4, encodings)
+		for seq := range uint64(2 * cachedEvents) {
+			get(eventKey{"a", seq, EventPut, false}, 1)
+		}
+		require.Equal(t, cachedEvents, cached())
+		get(eventKey{"c", 1, EventPut, false}, cachedEventBytes)
+		require.Equal(t, 1, cached())
+
+		time.Sleep(cachedEventsFor)
+		synctest.Wait()
+		require.Zero(t, cached())
+	})
 }
 
 func TestPagesSkipTheKeysOfLayers(t *testing.T) {
