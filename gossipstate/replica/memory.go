@@ -160,6 +160,9 @@ func (m *memoryBudget) silentOwners(v ownerView, now time.Time) []evictionCandid
 	silent := v.evictionCandidates(func(owner gossipstate.ID) bool {
 		lived := v.live.Lived(owner)
 		unheard := now.Sub(v.live.Known(owner).Add(lived))
+		if heard := v.live.Heard(owner); m.flood.covers(heard) { // otherwise each node that passes a flood on would restart its wait
+			unheard = now.Sub(heard)
+		}
 		// This node was not listening before its start.
 		return min(unheard, now.Sub(v.started)) > max(minSilence, period, lived) && !v.irreplaceable(owner)
 	})
@@ -315,8 +318,11 @@ func (f *flood) extend(known, now time.Time, forgetAfter time.Duration) {
 
 // includes reports whether c arrived during the flood, or later from a peer that heard it during the flood.
 func (f *flood) includes(c *evictionCandidate) bool {
-	in := func(at time.Time) bool { return !at.Before(f.from) && !at.After(f.to) }
-	return in(c.known) || c.heard.Before(c.known) && in(c.heard)
+	return f.covers(c.known) || c.heard.Before(c.known) && f.covers(c.heard)
+}
+
+func (f *flood) covers(at time.Time) bool {
+	return !at.IsZero() && !at.Before(f.from) && !at.After(f.to)
 }
 
 // evictionCandidate is an owner other than this node or an authority.

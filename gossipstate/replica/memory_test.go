@@ -99,18 +99,51 @@ func TestAFloodThatSaysItIsOldTakesNobodyWithIt(t *testing.T) {
 		for range 20 { // 2.4 MB, of owners that were last heard yesterday
 			a := newAuthor(t)
 			a.write(t, "main", gossipstate.Mutation{Key: "~/a", Value: make([]byte, 60_000)}, gossipstate.Mutation{Key: "~/b", Value: make([]byte, 60_000)})
-			for _, topic := range []string{"members", "main"} {
-				v, err := wire.Verify(wire.Domain{Network: n.cfg.Network, Topic: topic}, a.update(topic))
-				require.NoError(t, err)
-				n.inLoop(t, func(tb *loop) {
-					_, _, err = tb.receive(tb.topics[topic], &v, arrival{from: n.host.ID(), path: "sync", age: 23 * time.Hour}, time.Now())
-				})
-				require.NoError(t, err)
-			}
+			n.receiveAged(t, a, 23*time.Hour)
 		}
 		time.Sleep(7 * time.Minute)
 		require.NotZero(t, n.count(CountForget, "no_room"))
 		require.True(t, n.holds(t, dead))
+	})
+}
+
+// receiveAged gives the node the state of an owner, from a peer that last heard it at the given age.
+func (n *node) receiveAged(t *testing.T, a *author, age time.Duration) {
+	t.Helper()
+	for _, topic := range []string{"members", "main"} {
+		v, err := wire.Verify(wire.Domain{Network: n.cfg.Network, Topic: topic}, a.update(topic))
+		require.NoError(t, err)
+		n.inLoop(t, func(tb *loop) {
+			_, _, err = tb.receive(tb.topics[topic], &v, arrival{from: n.host.ID(), path: "sync", age: age}, time.Now())
+		})
+		require.NoError(t, err)
+	}
+}
+
+// Nodes admit different parts of a flood, and fetch each other's parts once an eviction has freed memory.
+func TestRestOfAnEvictedFloodGetsNoNewWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newCluster(t).start(withConfig(func(c *Config) { c.MaxMemory = 4 << 20 }))
+		time.Sleep(time.Second)
+		owner := func() *author {
+			a := newAuthor(t)
+			a.set(t, "~/a", strings.Repeat("x", 60_000))
+			return a
+		}
+		for range 10 {
+			n.swallow(t, owner())
+		}
+		late := owner()
+		time.Sleep(7 * time.Minute)
+		require.EqualValues(t, 10, n.count(CountForget, "no_room"))
+
+		recent := owner()
+		n.receiveAged(t, late, 7*time.Minute)
+		n.receiveAged(t, recent, time.Minute)
+		require.True(t, n.holds(t, late))
+		time.Sleep(90 * time.Second)
+		require.False(t, n.holds(t, late))
+		require.True(t, n.holds(t, recent))
 	})
 }
 
