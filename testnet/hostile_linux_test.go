@@ -22,6 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/testnet/lab"
 )
 
 // hostileEnv is for how long TestHostilePeersHarmNobody has a network attacked; without it there is no attack:
@@ -33,15 +34,11 @@ const assaultsEnv = "P2PNODE_TEST_HOSTILE_ASSAULTS"
 
 const (
 	hostileNodes  = 4
+	hostileBudget = 16 << 10 // KiB of state.max_memory in an open wan network
 	hostileGrowth = 64 << 10 // KiB by which a node may grow while it is attacked
 	hostileLooks  = 60       // at the nodes during the attack, at most
-	// hostileBack is how much larger than before a node may be, in percent of some 41 MiB, to count as small again after an attack, and
-	// hostileLeft how much it may be when its time is over. Topics, keys and identities alone leave 7 to 10, all assaults together 22 to
-	// 26 from inside, and 24 to 29 from outside, which is too much.
-	//
-	// Go moves no object, so that a page is free only when nothing is left on it. What is left are 3 MiB: maps and goroutines of
-	// libp2p that were more once, whom the node has forgotten, so that he does not come back, and peers that it may dial. As much again
-	// lies free beside them.
+	// A node has recovered from an attack once it is at most hostileBack percent larger than before, and may be hostileLeft percent larger
+	// when its time is over. What remains is grown maps of libp2p, the quarantine, known peers, and the heap pages that these keep in use.
 	hostileBack, hostileLeft = 10, 30
 	// hostileAfter is how long after an attack, beside its own length, nodes have to become small again: they forget who is silent for
 	// five to ten minutes and for longer than they knew him.
@@ -64,6 +61,7 @@ func TestHostilePeersHarmNobody(t *testing.T) {
 	require.NoError(t, err)
 	t.Run("outside", func(t *testing.T) { fromOutside(t).endure(lasts) })
 	t.Run("inside", func(t *testing.T) { fromInside(t).endure(lasts) })
+	t.Run("trusted", func(t *testing.T) { inTrustedNetwork(t).endure(lasts) })
 }
 
 // besieged is a network, and from where it is attacked.
@@ -71,6 +69,10 @@ type besieged struct {
 	testNet
 	addrs []string                // of its nodes, by TCP and by QUIC
 	sites []func(*exec.Cmd) error // each starts an attacker at its address
+
+	// A trusted network keeps the attackers' shared keys, and their other state for half an hour, so its memory does not return.
+	// TestTrustedNetworkKeepsMembersForABackgroundPeriod in package replica checks in virtual time what it forgets.
+	trusted bool
 }
 
 // fromOutside is nodes on the Internet of a lab, and a site in each of two other networks.
@@ -92,12 +94,33 @@ func fromOutside(t *testing.T) besieged {
 	return b
 }
 
-// fromInside is nodes and attackers on loopback. As in any private network, no limit for an address holds there.
+// fromInside is an open wan network with all nodes but one behind a NAT. The attackers are behind the same NAT, where no limit for an
+// address applies.
 func fromInside(t *testing.T) besieged {
 	t.Helper()
+	hosts := newLab(t, 1)
+	first, err := hosts.AddNAT(lab.Cone, hostileNodes-1)
+	if errors.Is(err, lab.ErrUnavailable) {
+		t.Skip(err)
+	}
+	require.NoError(t, err)
+	n := upLab(t, hosts, func(int) []string { return []string{"--profile", node.ProfileWAN} })
+	p, err := n.l.load()
+	require.NoError(t, err)
+	b := besieged{testNet: n.testNet}
+	b.sites = append(b.sites, func(cmd *exec.Cmd) error { return hosts.Start(first, cmd) })
+	for i := range p.Nodes {
+		b.addrs = append(b.addrs, labAddrs(hosts.OwnAddr(i), p.Nodes[i].ID)...)
+	}
+	return b
+}
+
+// inTrustedNetwork is nodes and attackers on loopback. No limit for an address applies, and thousands of owners may join at once.
+func inTrustedNetwork(t *testing.T) besieged {
+	t.Helper()
 	o := real(t)
-	o.Config = "state.max_memory = 16\n" // as outside: attackers can fill any budget
-	b := besieged{testNet: upWith(t, o, hostileNodes), sites: []func(*exec.Cmd) error{(*exec.Cmd).Start}}
+	o.Config = fmt.Sprintf("state.max_memory = %d\n", hostileBudget>>10) // attackers can fill any budget
+	b := besieged{testNet: upWith(t, o, hostileNodes), sites: []func(*exec.Cmd) error{(*exec.Cmd).Start}, trusted: true}
 	p, err := b.l.load()
 	require.NoError(t, err)
 	for _, pn := range p.Nodes {
@@ -128,7 +151,11 @@ func (n besieged) endure(lasts time.Duration) {
 	health.good()
 	h.hold()
 	n.dropped(drops)
-	memory.limited(lasts)
+	if n.trusted {
+		memory.limited(hostileGrowth+hostileBudget, lasts) // the memory limit of a trusted node has room for the budget twice
+		return
+	}
+	memory.limited(hostileGrowth, lasts)
 	memory.back(own, lasts+hostileAfter)
 }
 
@@ -268,10 +295,11 @@ func (w *memoryWatch) print() {
 
 // limited holds what the nodes have grown by against the limits. While they are attacked they do not shrink: but who cycles names,
 // keys and identities for longer must not take more of it.
-func (w *memoryWatch) limited(lasts time.Duration) {
+func (w *memoryWatch) limited(growth int, lasts time.Duration) {
 	w.n.t.Helper()
 	for name, grown := range w.peak() {
-		assert.LessOrEqual(w.n.t, grown, hostileGrowth, "KiB by which %s grew", name)
+		assert.LessOrEqual(w.n.t, grown, growth, "KiB by which %s grew", name)
+		w.n.t.Logf("%s grew by %d MiB at its peak", name, grown>>10)
 	}
 	if lasts < 5*time.Minute { // a shorter flood has not filled the memory budget, so the nodes still grow
 		return

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/netip"
 	"os/exec"
 	"testing"
 	"time"
@@ -123,9 +124,11 @@ func (n labNet) spawn(p plan, i int) (*child, error) {
 }
 
 // addrs are where others dial node i: by QUIC, and by TCP.
-func (n labNet) addrs(p plan, i int) (addrs []string) {
+func (n labNet) addrs(p plan, i int) []string { return labAddrs(n.lab.Addr(i), p.Nodes[i].ID) }
+
+func labAddrs(ip netip.Addr, id string) (addrs []string) {
 	for _, transport := range []string{"udp/%d/quic-v1", "tcp/%d"} {
-		addrs = append(addrs, fmt.Sprintf("/ip4/%s/"+transport+"/p2p/%s", n.lab.Addr(i), labPort, p.Nodes[i].ID))
+		addrs = append(addrs, fmt.Sprintf("/ip4/%s/"+transport+"/p2p/%s", ip, labPort, id))
 	}
 	return addrs
 }
