@@ -97,9 +97,6 @@ func (c *cluster) admitted(others int) (authority *node, members []*node) {
 		m.reach(authority)
 	}
 	for _, m := range members {
-		m.awaitReady(c.t)
-	}
-	for _, m := range members {
 		within(c.t, 15*time.Second, "members agree", func() bool { return c.equal(authority, m) })
 	}
 	return authority, members

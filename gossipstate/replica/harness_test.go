@@ -317,6 +317,13 @@ func (n *node) digest(t *testing.T, topic string, owner gossipstate.ID) (d gossi
 // equal says whether all nodes hold the same of every topic.
 func (c *cluster) equal(nodes ...*node) bool {
 	c.t.Helper()
+	for _, n := range nodes {
+		select {
+		case <-n.Ready():
+		default:
+			return false // it may equal its peers after its first sync, but is about to publish its own state
+		}
+	}
 	for _, name := range []string{"members", "main"} {
 		var first Digest
 		for i, n := range nodes {

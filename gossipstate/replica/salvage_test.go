@@ -122,7 +122,11 @@ func TestAnOlderCopyThatAPeerGivesBackDoesNotUndoWhatWasWrittenSince(t *testing.
 		})
 		c.partition(nil)
 		c.connect(n, other)
-		within(t, 20*time.Second, "both agree", func() bool { return n.get(t, "spoiled") != "" && c.equal(n, other) })
+		// Readers see the older copy while the salvaged entries are being stored, so equal states would not show the end of the recovery.
+		within(t, 20*time.Second, "the peer has the copy that was signed again", func() bool {
+			return other.digest(t, "main", n.self).Generation == n.digest(t, "members", n.self).Generation
+		})
+		require.NotEmpty(t, other.get(t, "spoiled"))
 		require.Equal(t, "red", other.get(t, "color"))
 		require.Empty(t, other.get(t, "shape"))
 	})
