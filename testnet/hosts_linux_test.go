@@ -30,6 +30,7 @@ func configureHost(t *testing.T, hosts *lab.Lab, host int, script string, comman
 // startWithoutBootstrap starts a node of profile lan on each host.
 func startWithoutBootstrap(t *testing.T, hosts *lab.Lab) testNet {
 	t.Helper()
+	require.NoError(t, hosts.AllowMulticast(0))
 	n := newFaultNet(t, hosts)
 	for i, pn := range n.plan.Nodes {
 		c, err := n.l.spawnBy(func(cmd *exec.Cmd) error { return hosts.Start(i, cmd) }, pn, nil, "--profile", node.ProfileLAN)

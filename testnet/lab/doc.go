@@ -11,6 +11,9 @@
 //
 // The addresses in the upper row are outside the private ranges, so libp2p treats them as public. A NAT's kind determines its behaviour.
 //
+// Hosts are untidy, as real ones are. Each also has an IPv6 address on eth0, two container bridges and a second
+// interface. Switches drop multicast until AllowMulticast is called.
+//
 // The lab is invisible from outside: its namespaces have no names, and it adds no interface or rule to the machine's own namespace. A
 // namespace exists only while a thread of this process, or a process started in it, is alive. The kernel kills the lab's processes when
 // this process dies, so nothing is left behind however it ends.

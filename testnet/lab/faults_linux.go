@@ -90,6 +90,12 @@ func (l *Lab) Partition(sides ...[]int) error {
 // filter replaces the rules of the switch atomically.
 func (s *segment) filter() error {
 	var from, to, between strings.Builder
+	for _, chain := range []*strings.Builder{&from, &to, &between} {
+		chain.WriteString("icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept\n") // IPv6's ARP
+	}
+	if !s.multicast {
+		between.WriteString("ip daddr 224.0.0.0/4 drop\nip6 daddr ff00::/8 drop\n")
+	}
 	for _, h := range s.hosts {
 		if h.silent {
 			fmt.Fprintf(&from, "iifname %s meta protocol != arp drop\n", h.port)

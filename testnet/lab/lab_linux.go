@@ -52,18 +52,21 @@ func (l *Lab) make(n int) (err error) {
 	if err := l.public.makeSwitch(); err != nil {
 		return err
 	}
-	l.hosts, err = l.public.addHosts(n, publicAddr)
-	return err
+	if l.hosts, err = l.public.addHosts(n, publicAddr); err != nil {
+		return err
+	}
+	return makeUntidy(l.hosts...)
 }
 
 // AddHost adds a public host and returns its number. It fails with ErrClosed, if the lab is full, or with an error from the kernel.
 func (l *Lab) AddHost() (i int, err error) {
 	err = l.change(func() error {
 		h, err := l.addPublic()
-		if err == nil {
-			i, l.hosts = len(l.hosts), append(l.hosts, h)
+		if err != nil {
+			return err
 		}
-		return err
+		i, l.hosts = len(l.hosts), append(l.hosts, h)
+		return makeUntidy(h)
 	})
 	return i, err
 }

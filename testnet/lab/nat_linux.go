@@ -94,11 +94,8 @@ func (h *host) route(rules string, n int) ([]*host, error) {
 	}
 	for _, inner := range added {
 		inner.behind = h
-		if err := inner.run("", "ip", "route", "add", "default", "via", gateway.Addr().String()); err != nil {
-			return nil, err
-		}
 	}
-	return added, nil
+	return added, makeUntidy(added...)
 }
 
 // rules are the NAT's, for nft.

@@ -14,6 +14,7 @@ import (
 type segment struct {
 	*namespace // of the switch
 	hosts      []*host
+	multicast  bool // the switch forwards multicast
 }
 
 // host is a host or a NAT as it is now.
@@ -45,7 +46,10 @@ func (s *segment) makeSwitch() error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	return s.run("link add switch type bridge\nlink set switch up\n", "ip", "-batch", "-")
+	if err := s.run("link add switch type bridge\nlink set switch up\n", "ip", "-batch", "-"); err != nil {
+		return err
+	}
+	return s.filter()
 }
 
 // addHosts plugs n new hosts into the switch, each with the address that addrOf gives for its place in the segment, from 0.
@@ -82,6 +86,11 @@ func (s *segment) move(h *host, addr netip.Prefix) error {
 		return err
 	}
 	h.addr = addr
+	if h.inside == nil {
+		if err := h.run(h.routing(), "ip", "-batch", "-"); err != nil {
+			return err
+		}
+	}
 	for _, other := range s.hosts {
 		if err := other.run("", "ip", "neigh", "flush", "dev", "eth0"); err != nil {
 			return err
