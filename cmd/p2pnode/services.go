@@ -65,6 +65,7 @@ A table [[service]] in config.toml takes the same settings, keeps its check priv
 	f.IntVar(&d.Port, "port", 0, "port on which the instance serves")
 	f.Var((*nonEmpty)(&d.ID), "id", "name of the instance among those of this node (default: NAME)")
 	f.Var((*nonEmpty)(&d.Address), "address", "IP address or host name of the instance (default: this node's address)")
+	f.BoolVar(&d.DualStack, "dual-stack", false, "list the instance under this node's IPv4 and IPv6 addresses")
 	f.StringArrayVar(&d.Tags, "tag", nil, "add this `TAG`, which can be any text; repeat the flag for several")
 	f.StringArrayVar(&meta, "meta", nil, "add this `KEY=VALUE`; repeat the flag for several")
 	f.Var((*nonEmpty)(&d.CheckHTTP), "check-http", "`URL` that must answer with a status from 200 to 299")
@@ -81,7 +82,7 @@ func (a *app) registerService(ctx context.Context, d service.Definition) error {
 	}
 	return a.ask(ctx, func(ctx context.Context, node *api.Client) error {
 		i, err := node.RegisterService(ctx, firstOf(d.ID, d.Name), api.ServiceRegistration{
-			Name: d.Name, Port: d.Port, Address: d.Address, Tags: d.Tags, Meta: d.Meta,
+			Name: d.Name, Port: d.Port, Address: d.Address, DualStack: d.DualStack, Tags: d.Tags, Meta: d.Meta,
 			CheckHTTP: d.CheckHTTP, CheckTCP: d.CheckTCP, Interval: d.Interval.String(), Timeout: d.Timeout.String(),
 		})
 		if err != nil {

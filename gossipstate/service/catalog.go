@@ -116,6 +116,7 @@ func (d *difference) apply(old owner, u Update, index uint64) owner {
 		unused[i.ID] = i
 	}
 	for _, e := range u.Entries {
+		e = e.offeredBy(next.node)
 		i := unused[e.ID]
 		if i != nil && i.Node == next.node && i.equal(&e) {
 			delete(unused, e.ID)

@@ -14,7 +14,7 @@ func anyUpdate(t *rapid.T) Update {
 	pick := func(from ...string) string { return rapid.SampledFrom(from).Draw(t, "") }
 	u := Update{ID: pick("n1", "n2", "n3")}
 	if status := pick("alive", "suspect", "dead", "left", ""); status != "" {
-		u.Node = &Node{ID: u.ID, Status: status}
+		u.Node = &Node{ID: u.ID, Status: status, Addrs: bothFamilies}
 		for i := range rapid.IntRange(0, 2).Draw(t, "") {
 			state := pick("ok", "failing", "maintenance")
 			u.Entries = append(u.Entries, Entry{

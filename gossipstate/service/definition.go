@@ -44,6 +44,8 @@ type Definition struct {
 	Port int `toml:"port"`
 	// Address is an IP address or a host name. The default is the node's address.
 	Address string `toml:"address"`
+	// DualStack lists the instance under both the IPv4 and the IPv6 address of its node. It excludes Address.
+	DualStack bool `toml:"dual_stack"`
 	// Tags are up to 64 texts, of 4 KiB in total.
 	Tags []string `toml:"tags"`
 	// Meta holds up to 64 pairs of text, of 4 KiB in total.
@@ -131,6 +133,8 @@ func (d Definition) Validate() error {
 		expect(isPort(d.Port), "port", d.Port, "must be from 1 to 65535"),
 		expect(d.Address == "" || isHost(d.Address), "address", d.Address,
 			"must be an IP address or a host name that clients can connect to, without a port; omit it to use the node's address"),
+		expect(!d.DualStack || d.Address == "", "dual_stack", d.DualStack,
+			"applies only to the node's addresses: remove this or the address"),
 		expect(len(d.Tags) <= maxTags && isText(d.Tags) && !slices.Contains(d.Tags, ""), "tags", strings.Join(d.Tags, ","),
 			"must be at most 64 tags, none of them empty, with 4 KiB of UTF-8 in total"),
 		expect(len(d.Meta) <= maxTags && isText(meta) && !emptyKey, "meta", strings.Join(slices.Sorted(maps.Keys(d.Meta)), ","),

@@ -16,7 +16,7 @@ type Node struct {
 	Name   string // arbitrary text, and not unique
 	Status string // alive, suspect, dead or left
 	Self   bool
-	Addrs  []netip.Addr // best first; may be empty
+	Addrs  []netip.Addr // its address, then at most one of the other family; may be empty
 	Tags   map[string]string
 }
 
@@ -34,25 +34,14 @@ func (n *Node) equal(o *Node) bool {
 type Instance struct {
 	Entry
 	Node *Node
-	// IPs holds Address if that is an IP address, nothing if it is a host name, and otherwise the node's best address of each family.
+	// IPs holds Address if that is an IP address, nothing if it is a host name, and otherwise the node's address.
+	// With DualStack, the node's address of the other family follows.
 	IPs   []netip.Addr
 	Index uint64 // of the catalog in which the entry or the node last changed
 }
 
 func newInstance(e Entry, n *Node, index uint64) *Instance {
-	i := &Instance{Entry: e, Node: n, Index: index}
-	if e.Address != "" {
-		if ip, err := netip.ParseAddr(e.Address); err == nil {
-			i.IPs = []netip.Addr{ip.Unmap()}
-		}
-		return i
-	}
-	for _, ip := range n.Addrs {
-		if !slices.ContainsFunc(i.IPs, func(o netip.Addr) bool { return o.Is4() == ip.Is4() }) {
-			i.IPs = append(i.IPs, ip)
-		}
-	}
-	return i
+	return &Instance{Entry: e, Node: n, IPs: instanceIPs(e, n), Index: index}
 }
 
 // Healthy reports whether clients should use the instance.

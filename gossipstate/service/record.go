@@ -30,6 +30,8 @@ type Entry struct {
 	Tags    []string          `json:"tags,omitempty"`
 	Meta    map[string]string `json:"meta,omitempty"`
 
+	DualStack bool `json:"dual_stack,omitempty"`
+
 	Configured  bool   `json:"configured,omitempty"` // it comes from the owner's configuration
 	Check       string `json:"check,omitempty"`      // http, tcp or command; "" for none
 	Failing     bool   `json:"failing,omitempty"`
@@ -40,7 +42,7 @@ type Entry struct {
 }
 
 func (e *Entry) equal(o *Entry) bool {
-	return e.Name == o.Name && e.ID == o.ID && e.Port == o.Port && e.Address == o.Address &&
+	return e.Name == o.Name && e.ID == o.ID && e.Port == o.Port && e.Address == o.Address && e.DualStack == o.DualStack &&
 		slices.Equal(e.Tags, o.Tags) && maps.Equal(e.Meta, o.Meta) && e.Configured == o.Configured &&
 		e.Check == o.Check && e.Failing == o.Failing && e.Pending == o.Pending && e.Output == o.Output &&
 		e.Maintenance == o.Maintenance && e.Reason == o.Reason
@@ -85,7 +87,9 @@ func Decode(id string, value []byte) (Record, error) {
 
 // Definition returns the published part of the instance's definition. It never has a command.
 func (r Record) Definition() Definition {
-	d := Definition{Name: r.Name, ID: r.ID, Port: r.Port, Address: r.Address, Tags: r.Tags, Meta: r.Meta}
+	d := Definition{
+		Name: r.Name, ID: r.ID, Port: r.Port, Address: r.Address, DualStack: r.DualStack, Tags: r.Tags, Meta: r.Meta,
+	}
 	switch r.Check {
 	case "http":
 		d.CheckHTTP = r.Target
@@ -102,7 +106,7 @@ func (r Record) Definition() Definition {
 // Maintenance continues. So does the check's result if the address and port stay, so that an update does not interrupt a service.
 func (r Record) Redefined(d Definition, configured bool) Record {
 	next := Record{Entry: Entry{
-		Name: d.Name, ID: d.ID, Port: d.Port, Address: d.Address, Tags: d.Tags, Meta: d.Meta,
+		Name: d.Name, ID: d.ID, Port: d.Port, Address: d.Address, DualStack: d.DualStack, Tags: d.Tags, Meta: d.Meta,
 		Configured: configured, Check: cmp.Or(d.checks()...), Maintenance: r.Maintenance, Reason: r.Reason,
 	}}
 	if !configured {

@@ -45,6 +45,7 @@ type ServiceRegistration struct {
 	Name      string            `json:"name,omitempty" doc:"default: the id"`
 	Port      int               `json:"port"`
 	Address   string            `json:"address,omitempty" doc:"an IP address or host name; default: the node's address"`
+	DualStack bool              `json:"dual_stack,omitempty" doc:"list it under the node's IPv4 and IPv6 addresses"`
 	Tags      []string          `json:"tags,omitempty"`
 	Meta      map[string]string `json:"meta,omitempty"`
 	CheckHTTP string            `json:"check_http,omitempty" doc:"a URL that must answer with a status from 200 to 299; all members can read it"`

@@ -52,7 +52,8 @@ func (in *putInstanceInput) definition() (_ service.Definition, err error) {
 	}
 	b := in.Body
 	d := service.Definition{
-		Name: cmp.Or(b.Name, in.ID), ID: in.ID, Port: b.Port, Address: b.Address, Tags: b.Tags, Meta: b.Meta,
+		Name: cmp.Or(b.Name, in.ID), ID: in.ID, Port: b.Port, Address: b.Address, DualStack: b.DualStack,
+		Tags: b.Tags, Meta: b.Meta,
 		CheckHTTP: b.CheckHTTP, CheckTCP: b.CheckTCP, Interval: duration("interval", b.Interval), Timeout: duration("timeout", b.Timeout),
 	}
 	return d, err
@@ -85,8 +86,10 @@ func (s *Server) ownInstance(ctx context.Context, n *node.Node, id string) (*out
 	self := &service.Node{ID: text(n.Info().ID), Name: n.Info().Name, Status: "alive"}
 	if c, err := n.Services().Catalog(); err == nil {
 		self = cmp.Or(c.Self(), self)
+		own := service.NewCatalog(0).With(service.Update{ID: self.ID, Node: self, Entries: []service.Entry{e}})
+		return &output[ServiceInstance]{serviceInstanceOf(own.InstancesOn(self.ID)[0])}, nil
 	}
-	return &output[ServiceInstance]{serviceInstanceOf(&service.Instance{Entry: e, Node: self, IPs: self.Addrs})}, nil
+	return &output[ServiceInstance]{serviceInstanceOf(&service.Instance{Entry: e, Node: self})}, nil
 }
 
 type deleteInstanceInput struct {

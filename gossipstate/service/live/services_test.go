@@ -36,6 +36,9 @@ func attach(t *testing.T, n *layertest.Node, cfg Config) *Services {
 	return s
 }
 
+// advertised gives a node an address, without which its instances are not healthy.
+func advertised(cfg *replica.Config) { cfg.AdvertiseAddrs = true }
+
 func alone(context.Context) error { return nil }
 
 func passes(context.Context, service.Definition) error { return nil }
@@ -65,7 +68,7 @@ func awaitStatuses(t *testing.T, s *Services, want string) {
 
 func TestCheckWritesOnlyWhenItsResultChanges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := layertest.New(t, 2)
+		c := layertest.New(t, 2, advertised)
 		var failing atomic.Bool
 		var runs atomic.Int64
 		a := attach(t, c.Nodes[0], Config{Configured: []service.Definition{db}, RunCommand: func(context.Context, service.Definition) error {
@@ -97,7 +100,7 @@ func TestCheckWritesOnlyWhenItsResultChanges(t *testing.T) {
 
 func TestDeathReachesTheCatalogAtOnceAndARestartNeedsANewCheck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := layertest.New(t, 3)
+		c := layertest.New(t, 3, advertised)
 		cfg := Config{Configured: []service.Definition{db}, RunCommand: passes}
 		require.NoError(t, attach(t, c.Nodes[0], cfg).Register(t.Context(), web))
 		b := attach(t, c.Nodes[1], Config{})
@@ -120,7 +123,7 @@ func TestDeathReachesTheCatalogAtOnceAndARestartNeedsANewCheck(t *testing.T) {
 
 func TestRegistrationsAndMaintenanceSurviveANewDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := layertest.New(t, 2)
+		c := layertest.New(t, 2, advertised)
 		a := attach(t, c.Nodes[0], Config{Configured: []service.Definition{db, {Name: "old", Port: 1}}, RunCommand: passes})
 		b := attach(t, c.Nodes[1], Config{})
 		<-a.Synced()
@@ -136,7 +139,7 @@ func TestRegistrationsAndMaintenanceSurviveANewDisk(t *testing.T) {
 
 func TestFirstCatalogFollowsTheFirstSync(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := layertest.New(t, 1)
+		c := layertest.New(t, 1, advertised)
 		a := attach(t, c.Nodes[0], Config{})
 		require.NoError(t, a.Register(t.Context(), web))
 		time.Sleep(time.Minute)
@@ -158,7 +161,7 @@ func TestFirstCatalogFollowsTheFirstSync(t *testing.T) {
 
 func TestMaintenanceSwitchesAreIndependent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ctx, a := t.Context(), attach(t, layertest.New(t, 1).Nodes[0], Config{AwaitSync: alone})
+		ctx, a := t.Context(), attach(t, layertest.New(t, 1, advertised).Nodes[0], Config{AwaitSync: alone})
 		<-a.Synced()
 		require.NoError(t, a.SetMaintenance(ctx, "", false, ""))
 		require.NoError(t, a.SetMaintenance(ctx, "", true, ""))
@@ -176,7 +179,7 @@ func TestMaintenanceSwitchesAreIndependent(t *testing.T) {
 
 func TestCommandsCredentialsAndMalformedRecordsAreRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a := attach(t, layertest.New(t, 1).Nodes[0], Config{AwaitSync: alone})
+		a := attach(t, layertest.New(t, 1, advertised).Nodes[0], Config{AwaitSync: alone})
 		require.ErrorContains(t, a.Register(t.Context(), db), "only the node's configuration")
 		require.ErrorContains(t, checkPublic(service.Definition{CheckHTTP: "http://user:secret@host.invalid/"}), "credentials")
 		for id, value := range map[string]string{
@@ -192,7 +195,7 @@ func TestCommandsCredentialsAndMalformedRecordsAreRejected(t *testing.T) {
 
 func TestConfigurationBeyondTheQuotaIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n := layertest.New(t, 1, func(cfg *replica.Config) { cfg.LargeState = false }).Nodes[0]
+		n := layertest.New(t, 1, advertised, func(cfg *replica.Config) { cfg.LargeState = false }).Nodes[0]
 		many := slices.Repeat([]service.Definition{{Name: "web", Port: 80, Tags: []string{strings.Repeat("x", 4000)}}}, 300)
 		for i := range many {
 			many[i].ID = fmt.Sprint(i)
@@ -212,7 +215,7 @@ func TestWriteRulesDecideWhoMayOfferAName(t *testing.T) {
 		require.NoError(t, err)
 		id, _ := peer.IDFromPrivateKey(key)
 		self, _ := replica.OwnerOf(id)
-		n := layertest.New(t, 0).AddWithKey(key, func(cfg *replica.Config) { cfg.Gate, _ = replica.NewGate(id) })
+		n := layertest.New(t, 0).AddWithKey(key, advertised, func(cfg *replica.Config) { cfg.Gate, _ = replica.NewGate(id) })
 		a := attach(t, n, Config{AwaitSync: alone, Configured: []service.Definition{{Name: "web2", Port: 1}}})
 		allow := func(writer gossipstate.ID, name, want string) {
 			_, err := n.EditAccess(t.Context(), func(list *gossipstate.Access, _ gossipstate.ID) ([]gossipstate.Mutation, error) {
@@ -239,7 +242,7 @@ func TestRevokedNodeHasNoCatalogUntilItIsGrantedAgain(t *testing.T) {
 		member, _ := replica.OwnerOf(id)
 		gated := func(cfg *replica.Config) { cfg.Gate, _ = replica.NewGate(root) }
 		c := layertest.New(t, 0)
-		authority := c.AddWithKey(rootKey, gated)
+		authority := c.AddWithKey(rootKey, advertised, gated)
 		admit := func(admitted bool) {
 			_, err := authority.EditAccess(t.Context(), func(list *gossipstate.Access, by gossipstate.ID) ([]gossipstate.Mutation, error) {
 				if admitted {
@@ -250,7 +253,7 @@ func TestRevokedNodeHasNoCatalogUntilItIsGrantedAgain(t *testing.T) {
 			require.NoError(t, err)
 		}
 		admit(true)
-		a, b := attach(t, authority, Config{}), attach(t, c.AddWithKey(key, gated), Config{Configured: []service.Definition{web}})
+		a, b := attach(t, authority, Config{}), attach(t, c.AddWithKey(key, advertised, gated), Config{Configured: []service.Definition{web}})
 		awaitStatuses(t, a, "web:healthy")
 		watched := make(chan error, 1)
 		go func() {

@@ -127,8 +127,6 @@ func (v view) checksOf(in *service.Instance) []check {
 	}
 	if in.Failing {
 		c.Status = critical
-	} else if !hasAddress(in) {
-		c.Status, c.Output = critical, "the node advertises no IP address; register the service with --address"
 	}
 	all := []check{c}
 	if in.Maintenance {
@@ -138,8 +136,6 @@ func (v view) checksOf(in *service.Instance) []check {
 	}
 	return all
 }
-
-func hasAddress(in *service.Instance) bool { return in.Address != "" || len(in.IPs) > 0 }
 
 // listOf returns all, which then encodes as [] if it is nil.
 func listOf[T any](all []T) []T {

@@ -133,5 +133,5 @@ func (q *query) selects(in *service.Instance) bool {
 			return false
 		}
 	}
-	return q.selectsNode(in.Node) && (!q.passing || in.Healthy() && hasAddress(in))
+	return q.selectsNode(in.Node) && (!q.passing || in.Healthy())
 }

@@ -28,7 +28,7 @@ func member(name, status, addrs string, entries ...service.Entry) service.Update
 }
 
 func exampleCatalog() *service.Catalog {
-	web := service.Entry{Name: "web", ID: "web", Port: 80}
+	web := service.Entry{Name: "web", ID: "web", Port: 80, DualStack: true}
 	return service.NewCatalog(1).With(
 		member("a", "alive", "10.0.0.1 10.9.9.9 fd00::1", web,
 			service.Entry{Name: "ext", ID: "ext", Port: 1, Address: "db.example"},
