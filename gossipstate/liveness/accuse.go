@@ -312,13 +312,16 @@ func (t *Table) withdrawAll() {
 
 // isMonitor reports whether this node is a designated monitor of m: one of the MaxQuorum live members with the highest
 // H(member | m | anchor of m). The monitors may be dead themselves, so their number doubles with each background period
-// that passes without a quorum.
+// that passes without a quorum. Members on probation do not displace this node, because they cannot form a quorum.
 func (t *Table) isMonitor(m *member, overdue time.Duration) bool {
 	monitors := MaxQuorum << min(max(overdue, 0)/t.period, 16)
 	seed := rankSeed(m)
 	ownRank := rank(t.self, seed)
 	for _, other := range t.order {
-		if other.status == Alive && other != m && other.owner != t.self && rank(other.owner, seed) > ownRank {
+		if other.status != Alive || other == m || other.owner == t.self {
+			continue
+		}
+		if rank(other.owner, seed) > ownRank && t.pastProbation(other, t.last) {
 			if monitors--; monitors == 0 {
 				return false // usually an early exit: on average half of the members rank higher
 			}

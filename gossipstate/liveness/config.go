@@ -106,7 +106,7 @@ const (
 	// TidyAfter is how long a refuted accusation may remain in its accuser's published list. A node that updates its
 	// list often removes it with the next update (guess).
 	TidyAfter = 5 * time.Minute
-	// Probation is how long the accusations of a new member do not count towards a dead verdict, and how long an
+	// Probation is how long the accusations of a new member count only beside that of an older one, and how long an
 	// accuser that was refuted too often is ignored. A Sybil attacker must keep its identities connected for this long
 	// before each attempt to have a member declared dead.
 	Probation = time.Minute

@@ -53,11 +53,11 @@
 //
 //	max(1, min(3, n))   live accusers, n = live members other than the accused
 //
-// A live accuser is alive in this table, is not being ignored, and has been known for Probation or since this node's
-// own first Probation. A suspect whose timeout has expired, and which lacks only a quorum, is not counted in n. Tables
-// with the same state and newest beats therefore agree within one timeout. They may need Probation longer if an accuser
-// is new to one of them, is ignored by it, or was recently dead. A dead member stays dead until a newer proof of life
-// arrives.
+// A live accuser is alive in this table and is not being ignored. One of them must be this node, or have been known for
+// Probation or since this node's own first Probation. A suspect whose timeout has expired, and which lacks only a
+// quorum, is not counted in n. Tables with the same state and newest beats therefore agree within one timeout. They may
+// need Probation longer if all accusers are new to one of them, or one is ignored by it or was recently dead. A dead
+// member stays dead until a newer proof of life arrives.
 //
 // An initial accusation (Accusation.Early) only raises suspicion. It counts towards the quorum when its author confirms
 // it because the suspicion has lasted, and only then do other nodes add theirs. A member that is paused and resumes in
@@ -67,7 +67,7 @@
 // are trusted (Config.Trusting) and this node's own dial is refused too, the timeout is only RefusedTimeout. Without
 // that dial, three malicious accusers could repeatedly have any member declared dead until its next beat.
 //
-// A Sybil attacker can make members suspect. To have one declared dead, it needs a quorum of identities that all nodes
+// A Sybil attacker can make members suspect. To have one declared dead, it needs a quorum with an accuser that all nodes
 // have known for Probation, and the member must stay unheard for the whole timeout. As long as one honest path to the
 // member exists, its next beat refutes each accusation. An accuser that is often refuted is ignored for a time, and its
 // reports of refused connections never shorten a timeout again.
@@ -123,7 +123,7 @@
 //  12. The suspicion timeout is SuspicionMin plus one beat interval, and at least 3 intervals. Without the added
 //     interval, a pause of 4 s can end in a false death. (TestVerdicts)
 //  13. RefusedTimeout applies only if this node's own dial is refused too. (TestFastPathNeedsALocalRefusal)
-//  14. A new accuser does not count towards the quorum for Probation. (TestVerdicts)
+//  14. New accusers alone form no quorum for Probation. (TestVerdicts)
 //  15. An accuser with 8 premature accusations within Probation is ignored for Probation.
 //     (TestPrematureAccusersAreIgnored; sim: false accusers)
 //  16. Other suspects count in n until their own timeout, which keeps the quorum up.

@@ -13,27 +13,34 @@ import (
 // tally counts the accusations against one member.
 type tally struct {
 	current int // current accusations whose accuser is not ignored; any makes the member suspect
-	counted int // of those, confirmed ones by live accusers past probation and not from a partition; these form the quorum
+	counted int // of those, confirmed ones by live accusers and not from a partition; these form the quorum
 	refused int // of counted, reports of a refused connection by accusers that were never ignored: see verdictTimeout
 }
 
+// tally counts the accusations against m. Those of new members count only beside one of a member that is past probation,
+// which may be this node. New identities thus cannot form a quorum, but can complete one.
 func (t *Table) tally(m *member, now time.Time) (n tally) {
 	if m.suspicion == nil {
 		return n
 	}
+	established := false
 	for i := range m.suspicion.entries {
 		c := &m.suspicion.entries[i]
 		if !t.isCurrent(m, c) || now.Before(c.by.ignoredUntil) {
 			continue
 		}
 		n.current++
-		if c.Early || c.by.status != Alive || !t.pastProbation(c.by, now) || t.fromPartition(m, c, now) {
+		if c.Early || c.by.status != Alive || t.fromPartition(m, c, now) {
 			continue
 		}
 		n.counted++
+		established = established || t.pastProbation(c.by, now)
 		if c.Refused && c.by.ignoredUntil.IsZero() {
 			n.refused++
 		}
+	}
+	if !established {
+		return tally{current: n.current}
 	}
 	return n
 }
