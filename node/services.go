@@ -4,19 +4,35 @@ package node
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strconv"
 
 	"github.com/p2pnode/p2pnode/gossipstate/service"
 	"github.com/p2pnode/p2pnode/gossipstate/service/live"
 	"github.com/p2pnode/p2pnode/node/internal/catalog"
+	"github.com/p2pnode/p2pnode/node/internal/feature"
 	"github.com/p2pnode/p2pnode/node/program"
 )
 
 // Services returns the node's service discovery: its own instances, and the catalog of all. Use Reload rather than its method Configure.
 func (n *Node) Services() *live.Services { return n.services }
+
+// AnnounceRestart makes all members keep the status of this node's instances for up to a minute. Call it just before
+// stopping the node. A failure is logged, and the stop is then a plain one.
+func (n *Node) AnnounceRestart(ctx context.Context) {
+	if !feature.Closed(n.ready) {
+		return // the node has not published anything yet
+	}
+	ctx, cancel := context.WithTimeout(ctx, leaveTimeout)
+	defer cancel()
+	if err := n.services.AnnounceRestart(ctx); err != nil {
+		n.log.Warn("cannot announce the restart; this node's instances are unlisted until it is back", "error", err)
+	}
+}
 
 func (n *Node) makeServices() (err error) {
 	if err := n.cfg.findCheckCommands(); err != nil {
@@ -65,6 +81,8 @@ func (v *validator) services(c *Config) {
 		v.require(!taken[id], table+"id", strconv.Quote(id), "an earlier instance has this id, which defaults to the name: set another id")
 		v.require(len(d.CheckCommand) == 0 || program.Valid(d.CheckCommand), table+"check_command", fmt.Sprintf("%q", d.CheckCommand),
 			`must list a program and its arguments, such as ["pg_isready", "-q"]`)
+		v.require(d.CheckCAFile == "" || filepath.IsAbs(d.CheckCAFile), table+"check_ca_file", strconv.Quote(d.CheckCAFile),
+			"must be an absolute path")
 		taken[id] = id != ""
 	}
 }

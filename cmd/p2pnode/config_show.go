@@ -109,6 +109,9 @@ func (l layers) defaultOrigin(key string) string {
 
 // shown returns the value v of the setting as TOML, without a secret.
 func (s setting) shown(v reflect.Value) string {
+	if s.key == "check_headers" && v.Len() > 0 {
+		return `"(hidden)"`
+	}
 	if s.key == inviteKey && v.String() != "" && !strings.HasPrefix(v.String(), "@") {
 		return `"(hidden)"`
 	}

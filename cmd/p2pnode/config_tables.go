@@ -40,7 +40,7 @@ func shownTables(cfg node.Config, file string) (all []shownSetting) {
 		for i, table := range valueOf(reflect.ValueOf(cfg), key).Seq2() {
 			for _, s := range tableSettings(key, "") {
 				if v := valueOf(table, s.key); !v.IsZero() {
-					all = append(all, shownSetting{fmt.Sprintf("%s[%d].%s", key, i.Int()+1, s.key), tomlValue(v), file})
+					all = append(all, shownSetting{fmt.Sprintf("%s[%d].%s", key, i.Int()+1, s.key), s.shown(v), file})
 				}
 			}
 		}

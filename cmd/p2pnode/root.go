@@ -27,7 +27,7 @@ State     state set|get|del|ls|watch|history|revert|info|digest|apply|export|imp
 Tokens    token create|ls|revoke
 Backup    backup  restore
 Events    broadcast send|watch|consumer
-Services  service register|deregister|ls|watch|maintenance
+Services  service register|deregister|renew|ls|watch|maintenance
 Rings     ring ls|join|get|status|watch|ready|leave
 Consensus consensus status|add|remove|reset|recover
 Locks     lock run|ls|check|break  leader

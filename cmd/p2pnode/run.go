@@ -23,7 +23,8 @@ func (a *app) runCommand() *cobra.Command {
 		Use:   "run",
 		Short: "Run a node in the foreground",
 		Long: `Run a node until it receives SIGINT (Ctrl-C), SIGTERM or SIGHUP, or until 'p2pnode stop'. The node then announces that it is
-leaving and exits. A second SIGINT or SIGTERM stops it immediately.
+leaving and exits. A second SIGINT or SIGTERM stops it immediately. For a node without a terminal, SIGHUP acts as
+'p2pnode stop --restarting'.
 
 Flags override environment variables (P2PNODE_SECTION_KEY), which override config.toml, which overrides the profile's defaults.
 A list given by flags replaces the list from any other source. Without --bootstrap, the node starts a new network or, if mDNS
@@ -65,7 +66,7 @@ func (a *app) run(ctx context.Context, load func() (node.Config, layers, error),
 	if err != nil {
 		return err
 	}
-	ctx, stop := context.WithCancel(ctx)
+	ctx, stop := announcingRestart(ctx, n)
 	defer stop()
 	serve := func(context.Context) error { return nil }
 	if cfg.API.Listen != apiOff {

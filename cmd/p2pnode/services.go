@@ -5,6 +5,8 @@ package main
 import (
 	"context"
 	"errors"
+	"net/http"
+	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,7 +18,8 @@ import (
 
 func (a *app) serviceCommand() *cobra.Command {
 	c := parent("service", "Offer services, and find their healthy instances",
-		a.serviceRegisterCommand(), a.serviceDeregisterCommand(), a.serviceLsCommand(), a.serviceWatchCommand(), a.serviceMaintenanceCommand())
+		a.serviceRegisterCommand(), a.serviceDeregisterCommand(), a.serviceRenewCommand(),
+		a.serviceLsCommand(), a.serviceWatchCommand(), a.serviceMaintenanceCommand())
 	c.Aliases = []string{"services"}
 	return c
 }
@@ -33,8 +36,8 @@ func checkServiceNames(what string, names []string) error {
 
 func (a *app) serviceRegisterCommand() *cobra.Command {
 	var d service.Definition
-	var meta []string
-	var interval, timeout duration
+	var meta, headers []string
+	var interval, timeout, ttl duration
 	c := &cobra.Command{
 		Use:   "register NAME --port N",
 		Short: "Offer an instance of a service on this node",
@@ -42,12 +45,14 @@ func (a *app) serviceRegisterCommand() *cobra.Command {
 again replaces the instance, so give each further instance on this node its own --id.
 
 An instance is healthy while its check passes, its node is neither dead nor gone, and it is not in maintenance. This node runs the
-check. All members can read the registration, including the check's URL.
+check, and repeats it within 1s after a first failure. All members can read the registration, except for the check's
+headers, its TLS settings, and the credentials and query of its URL.
 
 A table [[service]] in config.toml takes the same settings, keeps its check private, and can also have a check_command.`,
 		Example: `  p2pnode service register web --port 8080 --check-http http://127.0.0.1:8080/health
   p2pnode service register web --id web-2 --port 8081 --tag canary
-  p2pnode service register db --address 10.0.0.7 --port 5432 --check-tcp 10.0.0.7:5432 --interval 2s`,
+  p2pnode service register db --address 10.0.0.7 --port 5432 --check-tcp 10.0.0.7:5432 --interval 2s
+  p2pnode service register worker --port 9000 --check-ttl 30s`,
 		Args: exactArgs("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if !c.Flags().Changed("port") {
@@ -57,6 +62,12 @@ A table [[service]] in config.toml takes the same settings, keeps its check priv
 			for _, pair := range meta {
 				key, value, _ := strings.Cut(pair, "=")
 				d.Meta[key] = value
+			}
+			if d.CheckTTL = ttl.d; ttl.set && ttl.d == 0 {
+				return usageError("--check-ttl 0s: must be from 100ms to 24h")
+			}
+			if err := setHTTPOptions(&d, headers); err != nil {
+				return err
 			}
 			return a.registerService(c.Context(), d)
 		},
@@ -72,24 +83,86 @@ A table [[service]] in config.toml takes the same settings, keeps its check priv
 	f.Var((*nonEmpty)(&d.CheckTCP), "check-tcp", "`HOST:PORT` that must accept a connection")
 	f.Var(&interval, "interval", "time between two checks (default 10s)")
 	f.Var(&timeout, "check-timeout", "how long one check may take (default 5s)")
+	f.IntVar(&d.Rise, "rise", 0, "passes in a row that end a failure (default 1)")
+	f.IntVar(&d.Fall, "fall", 0, "failures in a row that make the instance fail (default 2)")
+	f.Var(&ttl, "check-ttl", "fail unless 'p2pnode service renew' runs this often")
+	f.StringArrayVar(&headers, "check-header", nil, "send this `NAME:VALUE` with the HTTP check; repeat the flag for several")
+	f.Var((*nonEmpty)(&d.CheckServerName), "check-server-name", "`NAME` that the server's certificate must have")
+	f.Var((*nonEmpty)(&d.CheckCAFile), "check-ca-file", "PEM `FILE` on the node with the authorities to trust")
+	f.BoolVar(&d.CheckSkipVerify, "check-skip-verify", false, "accept any certificate")
 	return c
+}
+
+// setHTTPOptions adds the headers to d, and makes the path of its CA file absolute.
+func setHTTPOptions(d *service.Definition, headers []string) (err error) {
+	d.CheckHeaders = map[string]string{}
+	for _, header := range headers {
+		name, value, found := strings.Cut(header, ":")
+		if !found {
+			return usageError("--check-header must be NAME:VALUE, such as 'Host: shop.example'")
+		}
+		name = http.CanonicalHeaderKey(name)
+		if _, repeated := d.CheckHeaders[name]; repeated {
+			return usageError("--check-header %q is repeated: join its values with commas", name)
+		}
+		d.CheckHeaders[name] = strings.TrimSpace(value)
+	}
+	if d.CheckCAFile != "" {
+		d.CheckCAFile, err = filepath.Abs(d.CheckCAFile)
+	}
+	return err
 }
 
 func (a *app) registerService(ctx context.Context, d service.Definition) error {
 	if e, invalid := errors.AsType[*service.FieldError](d.Validate()); invalid {
-		renamed := map[string]string{"name": "NAME", "tags": "--tag", "timeout": "--check-timeout"}
+		renamed := map[string]string{
+			"name": "NAME", "tags": "--tag", "timeout": "--check-timeout", "check_headers": "--check-header",
+		}
 		return usageError("%s %s: %s", firstOf(renamed[e.Field], "--"+strings.ReplaceAll(e.Field, "_", "-")), e.Value, e.Want)
+	}
+	var ttl string // a node of release 0.3 rejects the field
+	if d.CheckTTL != 0 {
+		ttl = d.CheckTTL.String()
 	}
 	return a.ask(ctx, func(ctx context.Context, node *api.Client) error {
 		i, err := node.RegisterService(ctx, firstOf(d.ID, d.Name), api.ServiceRegistration{
 			Name: d.Name, Port: d.Port, Address: d.Address, DualStack: d.DualStack, Tags: d.Tags, Meta: d.Meta,
 			CheckHTTP: d.CheckHTTP, CheckTCP: d.CheckTCP, Interval: d.Interval.String(), Timeout: d.Timeout.String(),
+			Rise: d.Rise, Fall: d.Fall, CheckTTL: ttl, CheckHeaders: d.CheckHeaders,
+			CheckServerName: d.CheckServerName, CheckCAFile: d.CheckCAFile, CheckSkipVerify: d.CheckSkipVerify,
 		})
 		if err != nil {
 			return err
 		}
 		return a.showServiceResult(i, "registered "+plain(i.ID)+" at "+endpointOf(i)+": "+a.instanceStatus(i))
 	})
+}
+
+func (a *app) serviceRenewCommand() *cobra.Command {
+	var r api.ServiceRenewal
+	c := &cobra.Command{
+		Use:   "renew ID",
+		Short: "Renew the TTL check of an instance",
+		Long: `Report that an instance of this node is healthy, or with --fail that it is not. The instance must have a TTL check,
+which fails when no report arrives in time.`,
+		Example: `  p2pnode service renew worker
+  p2pnode service renew worker --fail 'the queue is unreachable'`,
+		Args: exactArgs("ID"),
+		RunE: func(c *cobra.Command, args []string) error {
+			if err := checkServiceNames("ID", args); err != nil {
+				return err
+			}
+			return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
+				i, err := node.RenewService(ctx, args[0], r)
+				if err != nil {
+					return err
+				}
+				return a.showServiceResult(i, "renewed "+plain(i.ID)+": "+a.instanceStatus(i))
+			})
+		},
+	}
+	c.Flags().Var((*nonEmpty)(&r.Failure), "fail", "report a failure with this `REASON`, which all nodes show")
+	return c
 }
 
 func (a *app) serviceDeregisterCommand() *cobra.Command {

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,26 +15,68 @@ import (
 )
 
 func (a *app) stopCommand() *cobra.Command {
-	return &cobra.Command{
+	var restarting bool
+	c := &cobra.Command{
 		Use:   "stop",
 		Short: "Stop a running node",
 		Long: `Ask the node to leave its network and exit, as SIGTERM does. The command returns once the node has released its ports and its data
 directory, so it can be started again at once. For a node on another machine, it returns once the API has closed.
 
+A plain stop unlists the node's service instances at once. With --restarting they keep their status for up to a minute,
+so that a restart drops no traffic. The command does not start the node again.
+
 The exit code is 3 if no node is running. The default --timeout is 30s.`,
 		Example: `  p2pnode stop
-  p2pnode stop --home b`,
+  p2pnode stop --home b
+  p2pnode stop --restarting && p2pnode run`,
 		Args: exactArgs(),
-		RunE: func(c *cobra.Command, _ []string) error { return a.talk(c.Context(), waitTimeout, a.stop) },
+		RunE: func(c *cobra.Command, _ []string) error {
+			return a.talk(c.Context(), waitTimeout, func(ctx context.Context, node *api.Client) error {
+				return a.stop(ctx, node, restarting)
+			})
+		},
 	}
+	c.Flags().BoolVar(&restarting, "restarting", false, "announce that the node will be back within a minute")
+	return c
 }
 
-func (a *app) stop(ctx context.Context, c *api.Client) error {
+// requestStop falls back to a plain stop for a node that does not know of restarts, so that an upgrade can continue.
+func (a *app) requestStop(ctx context.Context, c *api.Client, restarting bool) error {
+	if restarting {
+		err := c.StopRestarting(ctx)
+		if e, refused := errors.AsType[*api.Error](err); !refused || e.Code != node.CodeValidation {
+			return err
+		}
+		a.warn("the node runs a release before 0.4, which cannot announce a restart",
+			"its service instances are unlisted until it is back")
+	}
+	return c.Stop(ctx)
+}
+
+// announcingRestart returns a context that ends after ctx. If SIGHUP has ended ctx, n first announces a restart, unless
+// the process has a terminal, which sends that signal when it closes. Service managers use SIGHUP for restarts because
+// it also stops earlier releases gracefully.
+func announcingRestart(ctx context.Context, n *node.Node) (context.Context, context.CancelFunc) {
+	if terminal, err := os.Open("/dev/tty"); err == nil {
+		terminal.Close()
+		return context.WithCancel(ctx)
+	}
+	later, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
+	context.AfterFunc(ctx, func() {
+		if e, signalled := errors.AsType[*signalError](context.Cause(ctx)); signalled && e.signal == syscall.SIGHUP {
+			n.AnnounceRestart(later)
+		}
+		cancel(context.Cause(ctx))
+	})
+	return later, func() { cancel(nil) }
+}
+
+func (a *app) stop(ctx context.Context, c *api.Client, restarting bool) error {
 	self, err := c.Node(ctx)
 	if err != nil {
 		return err
 	}
-	if err := c.Stop(ctx); err != nil {
+	if err := a.requestStop(ctx, c, restarting); err != nil {
 		return err
 	}
 	for holdsLock(self) || stillAnswers(ctx, c, self) {

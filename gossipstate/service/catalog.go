@@ -58,11 +58,14 @@ func (c *Catalog) Self() *Node { return c.self }
 // InstancesOn returns the instances of one node, in the order of its Update.
 func (c *Catalog) InstancesOn(nodeID string) []*Instance { return c.owners[nodeID].instances }
 
-// Update is the whole state of one node. The catalog keeps its pointers, maps and slices.
+// Update is the state of one node. The catalog keeps its pointers, maps and slices.
 type Update struct {
 	ID      string
 	Node    *Node   // with the same ID; nil removes the node and its instances
 	Entries []Entry // with distinct IDs
+	// Only, unless it is nil, limits the update to the instances with these distinct IDs: those that Entries lacks are
+	// removed. Node is then ignored. The node's last whole update must have been sorted by ID.
+	Only []string
 }
 
 // With returns the catalog after the updates, which must have distinct IDs. It returns c itself if nothing changes. Services and
@@ -72,7 +75,11 @@ func (c *Catalog) With(updates ...Update) *Catalog {
 	next.index, next.owners = c.index+1, maps.Clone(c.owners)
 	d := difference{added: map[string][]*Instance{}, gone: map[*Instance]bool{}}
 	for _, u := range updates {
-		if next.owners[u.ID] = d.apply(c.owners[u.ID], u, next.index); u.Node == nil {
+		apply := d.apply
+		if u.Only != nil {
+			apply = d.applyPart
+		}
+		if next.owners[u.ID] = apply(c.owners[u.ID], u, next.index); next.owners[u.ID].node == nil {
 			delete(next.owners, u.ID)
 		}
 	}
@@ -132,6 +139,27 @@ func (d *difference) apply(old owner, u Update, index uint64) owner {
 		}
 	}
 	return next
+}
+
+// applyPart is apply for an update with Only.
+func (d *difference) applyPart(old owner, u Update, index uint64) owner {
+	all := slices.Clone(old.instances)
+	find := func(id string) (int, bool) {
+		return slices.BinarySearchFunc(all, id, func(i *Instance, id string) int { return strings.Compare(i.ID, id) })
+	}
+	part := owner{node: old.node}
+	for _, id := range u.Only {
+		if at, found := find(id); found {
+			part.instances = append(part.instances, all[at])
+			all = slices.Delete(all, at, at+1)
+		}
+	}
+	u.Node = old.node
+	for _, i := range d.apply(part, u, index).instances {
+		at, _ := find(i.ID)
+		all = slices.Insert(all, at, i)
+	}
+	return owner{old.node, all}
 }
 
 func (c *Catalog) indexNodes() {

@@ -67,6 +67,21 @@ func TestCatalogMatchesAScanOfAllNodes(t *testing.T) {
 	})
 }
 
+func TestPartialUpdatesEqualAWholeOne(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		first, second := anyUpdate(t), anyUpdate(t)
+		second.ID, second.Node = first.ID, first.Node
+		c := NewCatalog(1).With(first)
+		want := c.With(second)
+		for _, id := range rapid.Permutation([]string{"0", "1"}).Draw(t, "order") {
+			entries := slices.DeleteFunc(slices.Clone(second.Entries), func(e Entry) bool { return e.ID != id })
+			c = c.With(Update{ID: first.ID, Entries: entries, Only: []string{id}})
+		}
+		require.Equal(t, describe(want.InstancesOn(first.ID)), describe(c.InstancesOn(first.ID)))
+		require.Equal(t, describe(want.Service("web").Instances), describe(c.Service("web").Instances))
+	})
+}
+
 func TestNodePrefersAnIDAndThenARunningNode(t *testing.T) {
 	c := NewCatalog(1)
 	for _, n := range []*Node{{ID: "A", Name: "pod", Status: "dead"}, {ID: "B", Name: "Pod", Status: "alive"}, {ID: "C", Name: "a", Status: "alive"}} {

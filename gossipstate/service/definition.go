@@ -27,6 +27,7 @@ const (
 	maxText   = 4 << 10 // bytes of all tags; also of Meta
 	maxTarget = 1 << 10 // bytes
 	maxNote   = 256     // bytes of a check's output or a reason
+	maxCount  = 100     // of Rise and Fall
 
 	defaultInterval = 10 * time.Second
 	defaultTimeout  = 5 * time.Second
@@ -61,13 +62,31 @@ type Definition struct {
 	Interval time.Duration `toml:"interval"`
 	// Timeout is how long one check may take: 100ms to 24h, or 0 for 5s.
 	Timeout time.Duration `toml:"timeout"`
+	// Rise is the number of passes in a row that end a failure: 1 to 100, or 0 for 1.
+	Rise int `toml:"rise"`
+	// Fall is the number of failures in a row that make a passing instance fail: 1 to 100, or 0 for 2. The second check
+	// follows the first failure within 1 s.
+	Fall int `toml:"fall"`
+
+	// CheckTTL is the time within which the application must renew the check: 100ms to 24h.
+	CheckTTL time.Duration `toml:"check_ttl"`
+
+	// CheckHeaders are sent with CheckHTTP, and may include Host: up to 64, of 4 KiB in total.
+	CheckHeaders map[string]string `toml:"check_headers"`
+	// CheckServerName is the name that the server's certificate must have. The default is the host of CheckHTTP.
+	CheckServerName string `toml:"check_server_name"`
+	// CheckCAFile is the absolute path of a PEM file whose certificates replace the system's.
+	CheckCAFile string `toml:"check_ca_file"`
+	// CheckSkipVerify accepts any certificate.
+	CheckSkipVerify bool `toml:"check_skip_verify"`
 }
 
-// WithDefaults returns a deep copy of d in which the defaults are filled in.
+// WithDefaults returns a deep copy of d in which the defaults of ID, Interval and Timeout are filled in.
 func (d Definition) WithDefaults() Definition {
 	d.ID = cmp.Or(d.ID, d.Name)
 	d.Tags, d.Meta, d.CheckCommand = slices.Clone(d.Tags), maps.Clone(d.Meta), slices.Clone(d.CheckCommand)
-	if len(d.checks()) > 0 {
+	d.CheckHeaders = maps.Clone(d.CheckHeaders)
+	if d.probes() {
 		d.Interval, d.Timeout = cmp.Or(d.Interval, defaultInterval), cmp.Or(d.Timeout, defaultTimeout)
 	}
 	return d
@@ -84,8 +103,14 @@ func (d Definition) checks() (kinds []string) {
 	if len(d.CheckCommand) > 0 {
 		kinds = append(kinds, "command")
 	}
+	if d.CheckTTL != 0 {
+		kinds = append(kinds, "ttl")
+	}
 	return kinds
 }
+
+// probes reports whether d has a check that the node runs.
+func (d Definition) probes() bool { return len(d.checks()) > 0 && d.CheckTTL == 0 }
 
 // FieldError reports an invalid field.
 type FieldError struct {
@@ -140,24 +165,9 @@ func (d Definition) Validate() error {
 		expect(len(d.Meta) <= maxTags && isText(meta) && !emptyKey, "meta", strings.Join(slices.Sorted(maps.Keys(d.Meta)), ","),
 			"must be at most 64 pairs, none with an empty key, with 4 KiB of UTF-8 in total"),
 		d.validateCheck(),
+		d.validateTLS(),
+		d.validateHeaders(),
 	)
-}
-
-func (d Definition) validateCheck() error {
-	kinds := d.checks()
-	if len(kinds) > 1 {
-		return expect(false, "check_"+kinds[0], cmp.Or(d.CheckHTTP, d.CheckTCP), "an instance has one check: remove this or the "+kinds[1]+" check")
-	}
-	period := func(field string, p time.Duration) error {
-		return cmp.Or(
-			expect(p == 0 || len(kinds) > 0, field, p, "applies only to a check: add one, or remove this"),
-			expect(p == 0 || minPeriod <= p && p <= maxPeriod, field, p, "must be from 100ms to 24h"))
-	}
-	return cmp.Or(
-		expect(d.CheckHTTP == "" || isURL(d.CheckHTTP), "check_http", d.CheckHTTP,
-			"must be an http or https URL of at most 1 KiB, such as http://127.0.0.1:8080/health"),
-		expect(d.CheckTCP == "" || isHostPort(d.CheckTCP), "check_tcp", d.CheckTCP, "must be HOST:PORT, such as 127.0.0.1:5432 or [::1]:5432"),
-		period("interval", d.Interval), period("timeout", d.Timeout))
 }
 
 func isPort(port int) bool { return 1 <= port && port <= 65535 }

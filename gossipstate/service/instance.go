@@ -18,14 +18,19 @@ type Node struct {
 	Self   bool
 	Addrs  []netip.Addr // its address, then at most one of the other family; may be empty
 	Tags   map[string]string
+
+	Restarting bool // it has left or is dead, but has announced that it will be back shortly
 }
 
-// Up reports whether the node is alive or suspect.
-func (n *Node) Up() bool { return n.Status == "alive" || n.Status == "suspect" }
+// Up reports whether the node is alive, suspect or restarting.
+func (n *Node) Up() bool { return n.Status == "alive" || n.Status == "suspect" || n.Restarting }
 
 func (n *Node) equal(o *Node) bool {
 	if n == nil || o == nil {
 		return n == o
+	}
+	if n.Restarting != o.Restarting {
+		return false
 	}
 	return n.Name == o.Name && n.Status == o.Status && n.Self == o.Self && slices.Equal(n.Addrs, o.Addrs) && maps.Equal(n.Tags, o.Tags)
 }

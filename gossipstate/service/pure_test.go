@@ -15,5 +15,5 @@ func TestPure(t *testing.T) {
 	files, _ := filepath.Glob("*.go")
 	files = slices.DeleteFunc(files, func(name string) bool { return strings.HasSuffix(name, "_test.go") })
 	require.NotEmpty(t, files)
-	puretest.CheckFiles(t, []string{"net/netip", "net/url"}, files...) // these only parse
+	puretest.CheckFiles(t, []string{"net/netip", "net/url", "golang.org/x/net/http/httpguts"}, files...) // these only parse
 }

@@ -33,7 +33,7 @@ type Entry struct {
 	DualStack bool `json:"dual_stack,omitempty"`
 
 	Configured  bool   `json:"configured,omitempty"` // it comes from the owner's configuration
-	Check       string `json:"check,omitempty"`      // http, tcp or command; "" for none
+	Check       string `json:"check,omitempty"`      // http, tcp, command or ttl; "" for none
 	Failing     bool   `json:"failing,omitempty"`
 	Pending     bool   `json:"-"`                // the owner's present process has not finished a check yet; Failing is set too
 	Output      string `json:"output,omitempty"` // why the check began to fail
@@ -58,11 +58,17 @@ type Record struct {
 	Target     string `json:"target,omitempty"`
 	IntervalMS uint32 `json:"interval_ms,omitempty"`
 	TimeoutMS  uint32 `json:"timeout_ms,omitempty"`
+	TTLMS      uint32 `json:"ttl_ms,omitempty"`
+	Rise       int    `json:"rise,omitempty"`
+	Fall       int    `json:"fall,omitempty"`
+	Sealed     []byte `json:"sealed,omitempty"` // the private settings of an HTTP check, which only the owner can decrypt
 }
 
 // Equal reports whether two records have the same content.
 func (r Record) Equal(o Record) bool {
-	return r.equal(&o.Entry) && r.Checked == o.Checked && r.Target == o.Target && r.IntervalMS == o.IntervalMS && r.TimeoutMS == o.TimeoutMS
+	return r.equal(&o.Entry) && r.Checked == o.Checked && r.Target == o.Target &&
+		r.IntervalMS == o.IntervalMS && r.TimeoutMS == o.TimeoutMS && r.TTLMS == o.TTLMS &&
+		r.Rise == o.Rise && r.Fall == o.Fall && slices.Equal(r.Sealed, o.Sealed)
 }
 
 // Encode returns the value for the key Prefix + r.ID.
@@ -95,9 +101,12 @@ func (r Record) Definition() Definition {
 		d.CheckHTTP = r.Target
 	case "tcp":
 		d.CheckTCP = r.Target
+	case "ttl":
+		d.CheckTTL = time.Duration(r.TTLMS) * time.Millisecond
 	default:
 		return d
 	}
+	d.Rise, d.Fall = r.Rise, r.Fall
 	d.Interval, d.Timeout = time.Duration(r.IntervalMS)*time.Millisecond, time.Duration(r.TimeoutMS)*time.Millisecond
 	return d
 }
@@ -110,7 +119,9 @@ func (r Record) Redefined(d Definition, configured bool) Record {
 		Configured: configured, Check: cmp.Or(d.checks()...), Maintenance: r.Maintenance, Reason: r.Reason,
 	}}
 	if !configured {
-		next.Target, next.IntervalMS, next.TimeoutMS = d.CheckHTTP+d.CheckTCP, uint32(d.Interval.Milliseconds()), uint32(d.Timeout.Milliseconds())
+		next.Target, next.Rise, next.Fall = d.CheckHTTP+d.CheckTCP, d.Rise, d.Fall
+		next.TTLMS = uint32(d.CheckTTL.Milliseconds())
+		next.IntervalMS, next.TimeoutMS = uint32(d.Interval.Milliseconds()), uint32(d.Timeout.Milliseconds())
 	}
 	if next.Check != "" && next.Port == r.Port && next.Address == r.Address {
 		next.Checked, next.Failing, next.Output = r.Checked, r.Failing, r.Output

@@ -27,10 +27,11 @@ type ServiceInstance struct {
 	Meta       map[string]string `json:"meta,omitempty"`
 	Healthy    bool              `json:"healthy"`
 	Status     string            `json:"status" enum:"healthy,pending,failing,maintenance,dead,left" doc:"dead and left describe the node"`
-	Check      string            `json:"check,omitempty" doc:"http, tcp or command"`
+	Check      string            `json:"check,omitempty" doc:"http, tcp, command or ttl"`
 	Output     string            `json:"output,omitempty" doc:"why the check began to fail"`
 	Reason     string            `json:"reason,omitempty" doc:"for the maintenance"`
 	Configured bool              `json:"configured" doc:"it comes from its node's configuration"`
+	Restarting bool              `json:"restarting,omitempty" doc:"its node is restarting, so the status is the last known"`
 }
 
 // ServiceInstances is the part of the catalog that a request selects.
@@ -48,10 +49,23 @@ type ServiceRegistration struct {
 	DualStack bool              `json:"dual_stack,omitempty" doc:"list it under the node's IPv4 and IPv6 addresses"`
 	Tags      []string          `json:"tags,omitempty"`
 	Meta      map[string]string `json:"meta,omitempty"`
-	CheckHTTP string            `json:"check_http,omitempty" doc:"a URL that must answer with a status from 200 to 299; all members can read it"`
+	CheckHTTP string            `json:"check_http,omitempty" doc:"a URL that must answer with a status from 200 to 299; its credentials and query are private"`
 	CheckTCP  string            `json:"check_tcp,omitempty" doc:"a HOST:PORT that must accept a connection"`
 	Interval  string            `json:"interval,omitempty" doc:"time between two checks; default 10s"`
 	Timeout   string            `json:"timeout,omitempty" doc:"how long one check may take; default 5s"`
+	Rise      int               `json:"rise,omitempty" doc:"passes in a row that end a failure; default 1"`
+	Fall      int               `json:"fall,omitempty" doc:"failures in a row that make the instance fail; default 2"`
+	CheckTTL  string            `json:"check_ttl,omitempty" doc:"time within which the application must renew the check"`
+
+	CheckHeaders    map[string]string `json:"check_headers,omitempty" doc:"for check_http; they are private"`
+	CheckServerName string            `json:"check_server_name,omitempty" doc:"the name in the server's certificate"`
+	CheckCAFile     string            `json:"check_ca_file,omitempty" doc:"absolute path of a PEM file on the node"`
+	CheckSkipVerify bool              `json:"check_skip_verify,omitempty" doc:"accept any certificate"`
+}
+
+// ServiceRenewal is an application's report to a TTL check. The zero value means healthy.
+type ServiceRenewal struct {
+	Failure string `json:"failure,omitempty" doc:"why the instance is failing; all members see its first 256 bytes"`
 }
 
 // ServiceMaintenance is the position of a maintenance switch.
@@ -95,6 +109,21 @@ func ownServicePath(id string) string { return "/v1/node/services/" + url.PathEs
 // RegisterService makes the node offer an instance, or replaces the one with that ID.
 func (c *Client) RegisterService(ctx context.Context, id string, r ServiceRegistration) (ServiceInstance, error) {
 	return putJSON[ServiceInstance](ctx, c, ownServicePath(id), r)
+}
+
+// RenewService reports to the TTL check of an instance of the node.
+func (c *Client) RenewService(ctx context.Context, id string, r ServiceRenewal) (ServiceInstance, error) {
+	return putJSON[ServiceInstance](ctx, c, ownServicePath(id)+"/check", r)
+}
+
+// StopRestarting is like Stop, but the node's instances keep their status for up to a minute, until it is back.
+func (c *Client) StopRestarting(ctx context.Context) error {
+	req, err := c.request(ctx, http.MethodPost, "/v1/stop", url.Values{"restarting": {"true"}}, nil)
+	if err != nil {
+		return err
+	}
+	_, err = do[json.RawMessage](c, req)
+	return err
 }
 
 // DeregisterService removes an instance of the node and returns it. If there is none, the error is an *Error with the code not-found.

@@ -81,6 +81,7 @@ var permissions = byRoute(map[permission][]string{
 		"PUT /v1/locks/{name}", "DELETE /v1/locks/{name}",
 		"PUT /v1/rings/{name}/self", "DELETE /v1/rings/{name}/self", "POST /v1/rings/{name}/ready",
 		"PUT /v1/node/services/{id}", "DELETE /v1/node/services/{id}", "PUT /v1/node/services/{id}/maintenance", "PUT /v1/node/maintenance",
+		"PUT /v1/node/services/{id}/check",
 	},
 	{scopeAdmin, allKeys}: {
 		"POST /v1/stop", "POST /v1/reload", "PATCH /v1/node/log-levels", "POST /v1/import", "POST /v1/restore",

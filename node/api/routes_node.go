@@ -48,6 +48,10 @@ func (s *Server) register(api huma.API) {
 	s.registerLocks(api)
 }
 
+type stopInput struct {
+	Restarting bool `query:"restarting" doc:"the node's service instances keep their status for up to a minute"`
+}
+
 func (s *Server) registerNode(api huma.API) {
 	huma.Register(api, operation(api, http.MethodGet, "/v1/status", "status", "Get a summary of the node's status"), s.status)
 	huma.Register(api, operation(api, http.MethodGet, "/v1/node", "node", "Get the node's identity and addresses"),
@@ -60,7 +64,10 @@ func (s *Server) registerNode(api huma.API) {
 		})
 	stop := operation(api, http.MethodPost, "/v1/stop", "stop", "Leave the network and exit")
 	stop.DefaultStatus = http.StatusAccepted
-	huma.Register(api, stop, func(context.Context, *struct{}) (*output[Health], error) {
+	huma.Register(api, stop, func(ctx context.Context, in *stopInput) (*output[Health], error) {
+		if in.Restarting && s.full != nil {
+			s.full.AnnounceRestart(ctx)
+		}
 		s.cfg.Logger.Info("stopping: requested through the API")
 		s.cfg.Stop()
 		return &output[Health]{Health{Status: node.CheckOK, Checks: []Check{}}}, nil

@@ -30,6 +30,7 @@ func (s *Server) registerServices(api huma.API) {
 	}
 	huma.Register(api, put(path, "service-register", "Offer an instance of a service, or replace it"), s.putInstance)
 	huma.Register(api, operation(api, http.MethodDelete, path, "service-deregister", "Remove an instance of this node"), s.deleteInstance)
+	huma.Register(api, put(path+"/check", "service-renew", "Renew the TTL check of an instance"), s.renewInstance)
 	huma.Register(api, put(path+"/maintenance", "service-maintenance", "Begin or end the maintenance of an instance"), s.setMaintenance)
 	huma.Register(api, put("/v1/node/maintenance", "node-maintenance", "Begin or end the maintenance of all instances of this node"),
 		func(ctx context.Context, in *struct{ Body ServiceMaintenance }) (*output[ServiceMaintenance], error) {
@@ -55,6 +56,8 @@ func (in *putInstanceInput) definition() (_ service.Definition, err error) {
 		Name: cmp.Or(b.Name, in.ID), ID: in.ID, Port: b.Port, Address: b.Address, DualStack: b.DualStack,
 		Tags: b.Tags, Meta: b.Meta,
 		CheckHTTP: b.CheckHTTP, CheckTCP: b.CheckTCP, Interval: duration("interval", b.Interval), Timeout: duration("timeout", b.Timeout),
+		Rise: b.Rise, Fall: b.Fall, CheckTTL: duration("check_ttl", b.CheckTTL), CheckHeaders: b.CheckHeaders,
+		CheckServerName: b.CheckServerName, CheckCAFile: b.CheckCAFile, CheckSkipVerify: b.CheckSkipVerify,
 	}
 	return d, err
 }
@@ -90,6 +93,26 @@ func (s *Server) ownInstance(ctx context.Context, n *node.Node, id string) (*out
 		return &output[ServiceInstance]{serviceInstanceOf(own.InstancesOn(self.ID)[0])}, nil
 	}
 	return &output[ServiceInstance]{serviceInstanceOf(&service.Instance{Entry: e, Node: self})}, nil
+}
+
+type renewInput struct {
+	ID   string `path:"id"`
+	Body *ServiceRenewal
+}
+
+func (s *Server) renewInstance(ctx context.Context, in *renewInput) (*output[ServiceInstance], error) {
+	n, err := s.fullNode()
+	if err != nil {
+		return nil, err
+	}
+	var failure error
+	if in.Body != nil && in.Body.Failure != "" {
+		failure = errors.New(in.Body.Failure)
+	}
+	if err := n.Services().Renew(ctx, in.ID, failure); err != nil {
+		return nil, s.failService(err, in.ID)
+	}
+	return s.ownInstance(ctx, n, in.ID)
 }
 
 type deleteInstanceInput struct {
@@ -136,6 +159,8 @@ func (s *Server) failService(err error, id string) *Error {
 	case errors.Is(err, live.ErrNotRegistered):
 		return problem(node.CodeNotFound, fmt.Sprintf("this node has no instance %q", clip(id)),
 			"only its own node can change an instance; 'p2pnode service ls' shows the nodes and IDs")
+	case errors.Is(err, live.ErrNoTTL):
+		return problem(node.CodeValidation, err.Error(), "register it with --check-ttl, or set check_ttl in its table")
 	case errors.Is(err, live.ErrConfigured):
 		return problem(node.CodeServiceConfigured, fmt.Sprintf("the instance %q is defined in this node's configuration", id),
 			"change its table [[service]] in config.toml, and run 'p2pnode reload'")

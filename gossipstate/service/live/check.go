@@ -1,56 +1,67 @@
-// This file runs the checks of this node's instances.
+// This file runs the checks of this node's instances, and decides when their status changes.
 
 package live
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
-	"net"
-	"net/http"
-	"net/url"
-	"slices"
+	"reflect"
 	"sync/atomic"
 	"time"
 
-	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/service"
 )
 
-// Limits of an HTTP check. Both are guesses.
+// All are guesses.
 const (
-	maxRedirects = 5
-	maxResponse  = 64 << 10 // bytes that are read of the header, and of the body
+	defaultRise = 1
+	defaultFall = 2
+	secondLook  = time.Second // the longest pause after a first failure
 )
 
 // check is the running check of one instance.
 type check struct {
 	service.Definition
-	stop   context.CancelFunc
-	result atomic.Pointer[error] // of the run at which the check began to pass or fail; nil before the first
-	ran    chan struct{}         // closed with the first result
+	stop     context.CancelFunc
+	result   atomic.Pointer[error] // of the run at which the check began to pass or fail; nil if there is none
+	ran      chan struct{}         // closed after the first probe
+	renewals chan renewal
+	reported bool // result is this check's own; belongs to its goroutine
 }
 
-// serves reports whether c is the check that d asks for.
-func (c *check) serves(d service.Definition) bool {
-	return c.Name == d.Name && c.Port == d.Port && c.Address == d.Address && c.Interval == d.Interval && c.Timeout == d.Timeout &&
-		c.CheckHTTP == d.CheckHTTP && c.CheckTCP == d.CheckTCP && slices.Equal(c.CheckCommand, d.CheckCommand)
+// renewal is an application's report to a TTL check.
+type renewal struct {
+	failure error
+	taken   chan struct{}
 }
 
-// ensureCheck returns the running check of d, which it starts if necessary, or nil if d has none.
-func (r *registry) ensureCheck(ctx context.Context, d service.Definition) *check {
-	if c := r.checks[d.ID]; c != nil && c.serves(d) {
+// ensureCheck returns the running check of d, or nil if d has none. A new check continues from the status of was.
+func (r *registry) ensureCheck(ctx context.Context, d service.Definition, was service.Entry) *check {
+	d.Tags, d.Meta = nil, nil
+	if c := r.checks[d.ID]; c != nil && reflect.DeepEqual(c.Definition, d) {
 		return c
 	}
-	if r.stopCheck(d.ID); d.Interval == 0 {
+	if r.stopCheck(d.ID); d.Interval == 0 && d.CheckTTL == 0 {
 		return nil
 	}
 	ctx, stop := context.WithCancel(ctx)
-	c := &check{Definition: d, stop: stop, ran: make(chan struct{})}
+	c := &check{Definition: d, stop: stop, ran: make(chan struct{}), renewals: make(chan renewal)}
+	if !was.Pending {
+		var failure error
+		if was.Failing {
+			failure = errors.New(was.Output)
+		}
+		c.result.Store(&failure)
+	}
+	run := c.runProbes
+	if d.CheckTTL != 0 {
+		run = c.awaitRenewals
+	}
 	r.checks[d.ID] = c
-	r.checking.Go(func() { c.run(ctx, r.s) })
+	r.checking.Go(func() { run(ctx, r.s) })
 	return c
 }
 
@@ -61,18 +72,30 @@ func (r *registry) stopCheck(id string) {
 	}
 }
 
-// run probes at once and then every Interval. The first pause is shorter by chance, which spreads checks that started together.
-func (c *check) run(ctx context.Context, s *Services) {
-	var reported gossipstate.Generation
-	for pause := c.Interval - rand.N(c.Interval/2); ; pause = c.Interval {
+// runProbes probes at once and then every Interval.
+func (c *check) runProbes(ctx context.Context, s *Services) {
+	var passes, failures int // in a row
+	for first := true; ; first = false {
 		failure := c.probe(ctx, s.cfg.RunCommand)
-		g, err := s.replica.Generation(ctx)
-		if err != nil || ctx.Err() != nil {
+		if ctx.Err() != nil {
 			return
 		}
-		if last := c.result.Load(); last == nil || (*last == nil) != (failure == nil) || g != reported {
-			reported = g
+		if failure == nil {
+			passes, failures = passes+1, 0
+		} else {
+			passes, failures = 0, failures+1
+		}
+		confirmed := passes == cmp.Or(c.Rise, defaultRise) || failures == cmp.Or(c.Fall, defaultFall)
+		if confirmed || c.result.Load() == nil {
 			c.report(s, failure)
+		}
+		pause := c.Interval
+		if first {
+			close(c.ran)
+			pause -= rand.N(pause / 2) // spreads checks that started together
+		}
+		if failures == 1 {
+			pause = min(pause, secondLook)
 		}
 		select {
 		case <-time.After(pause):
@@ -82,74 +105,35 @@ func (c *check) run(ctx context.Context, s *Services) {
 	}
 }
 
-func (c *check) report(s *Services, failure error) {
-	first := c.result.Swap(&failure) == nil
-	if s.registry.wake.raise(); first {
-		close(c.ran)
+func (c *check) awaitRenewals(ctx context.Context, s *Services) {
+	close(c.ran)
+	for expiry := time.NewTimer(c.CheckTTL); ; {
+		select {
+		case r := <-c.renewals:
+			expiry.Reset(c.CheckTTL)
+			c.report(s, r.failure)
+			close(r.taken)
+		case <-expiry.C:
+			c.report(s, fmt.Errorf("not renewed within %s", c.CheckTTL))
+		case <-ctx.Done():
+			return
+		}
 	}
+}
+
+// report publishes a result if it changes the status, or is this check's first.
+func (c *check) report(s *Services, failure error) {
+	last := c.result.Load()
+	if c.reported && (*last == nil) == (failure == nil) {
+		return
+	}
+	c.reported = true
+	c.result.Store(&failure)
+	s.registry.markDirty(c.ID)
+	s.registry.wake.raise()
 	if failure != nil {
 		s.cfg.Logger.Warn("a service's check is failing", "instance", c.ID, "error", failure)
-	} else if !first {
+	} else if last != nil && *last != nil {
 		s.cfg.Logger.Info("a service's check is passing", "instance", c.ID)
 	}
-}
-
-// probe runs the check once. All members see the error, so it quotes neither the URL nor the body of the response.
-func (c *check) probe(ctx context.Context, runCommand func(context.Context, service.Definition) error) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	switch {
-	case c.CheckHTTP != "":
-		err = probeHTTP(ctx, c.CheckHTTP)
-	case c.CheckTCP != "":
-		err = probeTCP(ctx, c.CheckTCP)
-	case runCommand != nil:
-		err = runCommand(ctx, c.Definition)
-	default:
-		err = errors.New("this node cannot run commands")
-	}
-	if err != nil && ctx.Err() != nil {
-		return fmt.Errorf("timed out after %s", c.Timeout)
-	}
-	if e, ok := errors.AsType[*url.Error](err); ok {
-		return e.Err
-	}
-	return err
-}
-
-func probeTCP(ctx context.Context, addr string) error {
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
-	if err == nil {
-		conn.Close()
-	}
-	return err
-}
-
-// probeHTTP uses a new connection and no proxy. It follows redirects only on the same host, since another says nothing about this one.
-func probeHTTP(ctx context.Context, target string) error {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, target, nil)
-	if err != nil {
-		return err
-	}
-	req.Header.Set("User-Agent", "p2pnode-check")
-	client := http.Client{
-		Transport: &http.Transport{DisableKeepAlives: true, MaxResponseHeaderBytes: maxResponse},
-		CheckRedirect: func(next *http.Request, via []*http.Request) error {
-			if len(via) > maxRedirects || next.URL.Hostname() != req.URL.Hostname() {
-				return http.ErrUseLastResponse
-			}
-			return nil
-		},
-	}
-	defer client.CloseIdleConnections() // also ends a dial or handshake, which would outlast ctx
-	resp, err := client.Do(req)
-	if err != nil {
-		return err
-	}
-	defer resp.Body.Close()
-	_, _ = io.CopyN(io.Discard, resp.Body, maxResponse) // spares the server a reset connection
-	if resp.StatusCode/100 != 2 {
-		return fmt.Errorf("HTTP %d %s", resp.StatusCode, http.StatusText(resp.StatusCode))
-	}
-	return nil
 }

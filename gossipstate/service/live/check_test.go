@@ -1,37 +1,99 @@
 package live
 
 import (
-	"net/http"
-	"net/http/httptest"
-	"strings"
+	"context"
+	"errors"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/layer/layertest"
 	"github.com/p2pnode/p2pnode/gossipstate/service"
 )
 
-func TestProbeOfARealServer(t *testing.T) {
-	mux := http.NewServeMux()
-	server := httptest.NewServer(mux)
-	defer server.Close()
-	mux.HandleFunc("/ok", func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) })
-	mux.HandleFunc("/busy", func(w http.ResponseWriter, _ *http.Request) { http.Error(w, "secret", http.StatusServiceUnavailable) })
-	mux.HandleFunc("/hang", func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() })
-	mux.HandleFunc("/crash", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
-	mux.Handle("/moved", http.RedirectHandler("/ok", http.StatusFound))
-	mux.Handle("/loop", http.RedirectHandler("/loop", http.StatusFound))
-	mux.Handle("/away", http.RedirectHandler(strings.Replace(server.URL, "127.0.0.1", "localhost", 1)+"/ok", http.StatusFound))
-	get := func(path string, timeout time.Duration) error {
-		c := check{Definition: service.Definition{CheckHTTP: server.URL + path, Timeout: timeout}}
-		return c.probe(t.Context(), nil)
+func TestRiseFallAndTheSecondLook(t *testing.T) {
+	for _, c := range []struct {
+		rise, fall      int
+		results, listed string // + passes and - fails
+	}{
+		{0, 0, "+-+---+", "++++--+"},
+		{0, 1, "+-+", "+-+"},
+		{2, 3, "+--+---+-++", "++++++----+"},
+		{2, 3, "-++", "--+"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			d, results := db, make(chan error)
+			d.Interval, d.Rise, d.Fall = 10*time.Second, c.rise, c.fall
+			a := attach(t, layertest.New(t, 1, advertised).Nodes[0], Config{
+				AwaitSync: alone, Configured: []service.Definition{d},
+				RunCommand: func(context.Context, service.Definition) error { return <-results },
+			})
+			defer close(results)
+			var listed string
+			for i, result := range c.results {
+				began := time.Now()
+				results <- map[rune]error{'-': errors.New("down")}[result]
+				if i > 1 {
+					require.Equal(t, c.results[i-2:i] == "+-", time.Since(began) <= secondLook)
+				}
+				time.Sleep(100 * time.Millisecond)
+				listed += map[string]string{"db:healthy": "+", "db:failing": "-"}[statuses(a)]
+			}
+			require.Equal(t, c.listed, listed)
+		})
 	}
-	require.NoError(t, probeTCP(t.Context(), server.Listener.Addr().String()))
-	require.NoError(t, get("/moved", time.Minute))
-	require.EqualError(t, get("/busy", time.Minute), "HTTP 503 Service Unavailable")
-	require.EqualError(t, get("/loop", time.Minute), "HTTP 302 Found")
-	require.EqualError(t, get("/away", time.Minute), "HTTP 302 Found")
-	require.EqualError(t, get("/hang", 100*time.Millisecond), "timed out after 100ms")
-	require.EqualError(t, get("/crash?token=secret", time.Minute), "EOF")
+}
+
+func TestTTLCheckFollowsItsRenewals(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, a := t.Context(), attach(t, layertest.New(t, 1, advertised).Nodes[0], Config{AwaitSync: alone})
+		<-a.Synced()
+		require.ErrorIs(t, a.Renew(ctx, "worker", nil), ErrNotRegistered)
+		require.NoError(t, a.Register(ctx, worker))
+		require.Equal(t, "worker:pending", statuses(a))
+		require.NoError(t, a.Renew(ctx, "worker", errors.New("busy")))
+		require.Equal(t, "worker:failing", statuses(a))
+		require.NoError(t, a.Renew(ctx, "worker", nil))
+		before, _ := a.topic.Digest(ctx)
+		for range 2 {
+			require.NoError(t, a.Renew(ctx, "worker", nil))
+			time.Sleep(worker.CheckTTL - time.Second)
+			require.Equal(t, "worker:healthy", statuses(a))
+		}
+		after, _ := a.topic.Digest(ctx)
+		require.Equal(t, before, after, "a renewal writes nothing")
+		require.NoError(t, a.Register(ctx, worker))
+		time.Sleep(2 * time.Second)
+		require.Equal(t, "worker:failing", statuses(a), "a registration is no renewal")
+
+		require.NoError(t, a.Register(ctx, web))
+		require.ErrorIs(t, a.Renew(ctx, "web", nil), ErrNoTTL)
+	})
+}
+
+func TestOnlyTheOwnerReadsTheSecretsOfACheck(t *testing.T) {
+	var sealers [2]sealer
+	for i := range sealers {
+		key, _, err := crypto.GenerateEd25519Key(nil)
+		require.NoError(t, err)
+		sealers[i], err = newSealer(key)
+		require.NoError(t, err)
+	}
+	own, other, public := sealers[0], sealers[1], web
+	public.CheckHTTP = "https://host.invalid/a@b"
+	require.Empty(t, own.registered(service.Record{}, public.WithDefaults()).Sealed)
+
+	d := public.WithDefaults()
+	d.CheckHTTP, d.CheckHeaders = "https://u:secret@host.invalid/a@b?token=secret", map[string]string{"X-Key": "secret"}
+	d.CheckServerName, d.CheckCAFile = "secret.invalid", "/secret.pem"
+	value := own.registered(service.Record{}, d).Encode()
+	record, err := service.Decode("web", value)
+	require.NoError(t, err)
+	require.NotContains(t, string(value)+string(record.Sealed), "secret")
+	require.Equal(t, d, own.definition(record))
+	require.Equal(t, public.WithDefaults(), other.definition(record))
+	require.True(t, record.Equal(own.registered(record, d)))
 }

@@ -5,14 +5,12 @@ package live
 import (
 	"context"
 	"maps"
-	"slices"
 	"sync"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/layer"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/service"
 )
@@ -20,28 +18,29 @@ import (
 // topicsKey is the key on the topic members that lists an owner's topics.
 const topicsKey = "node.topics"
 
-// admissionCheck is how often a node under an authority checks that it is still a member (guess). No watch reports a refusal by peers.
-const admissionCheck = time.Second
+// recheck is how often the reader looks at what no watch reports, such as the end of a restart's time (guess).
+const recheck = time.Second
 
-// reader collects changes from three watches, and builds one catalog for all that arrived while it built the last.
+// reader collects changes from its watches, and builds one catalog for all that arrived while it built the last.
 type reader struct {
 	s    *Services
 	wake signal
 
-	mu                  sync.Mutex
-	pending             changes
-	hasKeys, hasMembers bool // the first snapshot of each is complete
+	mu         sync.Mutex
+	pending    changes
+	hasMembers bool // their first snapshot is complete
 
 	// These belong to the goroutine of build.
+	keys    *replica.Tracker
 	catalog *service.Catalog
-	records map[peer.ID]records
-	nodes   map[peer.ID]*service.Node
+	owners  map[peer.ID]*owner
+	timed   map[peer.ID]bool // owners whose listing depends on the time
 }
 
-// changes is what has happened since the last catalog.
+// changes is what has happened to members since the last catalog.
 type changes struct {
-	owners  map[peer.ID]bool // all that must be read again
-	values  map[peer.ID][]replica.Value
+	owners  map[peer.ID]bool          // those that must be listed again
+	all     bool                      // every owner must
 	nodes   map[peer.ID]*service.Node // nil for a forgotten member
 	applied chan struct{}             // closed when the catalog has these changes
 }
@@ -54,17 +53,20 @@ func (r *reader) run(ctx context.Context) error {
 	if err := r.s.registry.resume(ctx); err != nil {
 		return err
 	}
-	return runAll(ctx, r.watchKeys, r.watchMembers, r.watchTopics, r.build)
+	return runAll(ctx, r.build, r.watchMembers,
+		r.watch(topicsKey, r.topicsChanged),
+		r.watch(announcementKey, func(c *changes, id peer.ID) { c.owners[id] = true }),
+		r.watch(gossipstate.AccessPrefix, func(c *changes, _ peer.ID) { c.all = c.all || r.s.replica.HasAuthorities() }))
 }
 
-// note runs change under the lock. It returns a channel that closes when the change is applied, or nil before the first snapshots.
+// note runs change under the lock. It returns a channel that closes when the change is applied, or nil before the first snapshot.
 func (r *reader) note(change func(*changes)) <-chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.pending.applied == nil {
-		r.pending = changes{map[peer.ID]bool{}, map[peer.ID][]replica.Value{}, map[peer.ID]*service.Node{}, make(chan struct{})}
+		r.pending = changes{owners: map[peer.ID]bool{}, nodes: map[peer.ID]*service.Node{}, applied: make(chan struct{})}
 	}
-	if change(&r.pending); !r.hasKeys || !r.hasMembers {
+	if change(&r.pending); !r.hasMembers {
 		return nil
 	}
 	r.wake.raise()
@@ -73,23 +75,8 @@ func (r *reader) note(change func(*changes)) <-chan struct{} {
 
 // awaitOwn returns once no catalog can lack this node's earlier writes.
 func (r *reader) awaitOwn(ctx context.Context) error {
-	if applied := r.note(func(c *changes) { c.owners[r.s.self()] = true }); applied != nil {
+	if applied := r.note(func(*changes) {}); applied != nil {
 		return r.s.await(ctx, applied)
-	}
-	return nil
-}
-
-func (r *reader) watchKeys(ctx context.Context) error {
-	for batch, err := range layer.Follow(ctx, r.s.replica, r.s.topic, service.Prefix) {
-		if err != nil {
-			return err
-		}
-		r.note(func(c *changes) {
-			r.hasKeys = true
-			for _, o := range batch {
-				c.owners[o.ID], c.values[o.ID] = true, o.Values
-			}
-		})
 	}
 	return nil
 }
@@ -113,82 +100,147 @@ func (r *reader) watchMembers(ctx context.Context) error {
 	return nil
 }
 
-// watchTopics follows the members' lists of topics, because only the instances of the topic's holders count.
-func (r *reader) watchTopics(ctx context.Context) error {
-	members, err := r.s.replica.Topic(gossipstate.Members)
-	if err != nil {
-		return err
+// watch returns a function that notes each change of a member's keys under prefix, on the topic members.
+func (r *reader) watch(prefix string, changed func(*changes, peer.ID)) func(context.Context) error {
+	return func(ctx context.Context) error {
+		for e, err := range r.s.members.Watch(ctx, prefix) {
+			if err != nil {
+				return err
+			}
+			if e.New.Owner != "" {
+				r.note(func(c *changes) { changed(c, e.New.Owner) })
+			}
+		}
+		return nil
 	}
-	for e, err := range members.Watch(ctx, topicsKey) {
-		if err != nil {
-			return err
-		}
-		if e.New.Owner == r.s.self() {
-			r.s.registry.wake.raise() // the return to a topic raises the generation
-		}
-		if e.New.Owner != "" {
-			r.note(func(c *changes) { c.owners[e.New.Owner] = true })
-		}
-	}
-	return nil
 }
 
-func (r *reader) build(ctx context.Context) error {
-	r.catalog, r.records, r.nodes = service.NewCatalog(uint64(time.Now().UnixMicro())), map[peer.ID]records{}, map[peer.ID]*service.Node{}
-	var recheck <-chan time.Time // nil until the first catalog
-	for {
+// topicsChanged notes a member's new list of topics, because only the instances of the topic's holders count.
+func (r *reader) topicsChanged(c *changes, id peer.ID) {
+	if c.owners[id] = true; id == r.s.self() {
+		r.s.registry.wake.raise() // the return to a topic raises the generation
+	}
+}
+
+func (r *reader) build(ctx context.Context) (err error) {
+	if r.keys, err = r.s.topic.Track(ctx, service.Prefix); err != nil {
+		return err
+	}
+	r.catalog = service.NewCatalog(uint64(time.Now().UnixMicro()))
+	r.owners, r.timed = map[peer.ID]*owner{}, map[peer.ID]bool{}
+	for ticks := time.Tick(recheck); ; {
+		tick := ticks
+		if len(r.timed) == 0 && !r.s.replica.HasAuthorities() {
+			tick = nil
+		}
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-recheck:
-			if err := r.publish(ctx); err != nil {
+		case <-tick:
+			r.note(func(c *changes) { maps.Copy(c.owners, r.timed) })
+		case <-r.keys.Changed():
+			r.note(func(*changes) {})
+		case <-r.wake:
+			if err := r.applyPending(ctx); err != nil {
 				return err
 			}
-			continue
-		case <-r.wake:
-		}
-		r.mu.Lock()
-		c := r.pending
-		r.pending = changes{}
-		r.mu.Unlock()
-		if c.applied == nil {
-			continue
-		}
-		if err := r.apply(ctx, c); err != nil {
-			return err
-		}
-		if close(c.applied); recheck == nil && r.s.replica.HasAuthorities() {
-			recheck = time.Tick(admissionCheck)
 		}
 	}
 }
 
-func (r *reader) apply(ctx context.Context, c changes) (err error) {
-	if self := r.s.self(); c.owners[self] { // the watch may be behind this node's last write
-		if c.values[self], err = r.s.ownValues(ctx); err != nil {
-			return err
-		}
+func (r *reader) applyPending(ctx context.Context) error {
+	r.mu.Lock()
+	c := r.pending
+	r.pending = changes{}
+	r.mu.Unlock()
+	if c.applied == nil {
+		return nil
 	}
-	for id, values := range c.values {
-		if r.records[id] = r.records[id].next(values); len(values) == 0 {
-			delete(r.records, id)
-		}
-	}
+	defer close(c.applied)
 	for id, n := range c.nodes {
-		if r.nodes[id] = n; n == nil {
-			delete(r.nodes, id)
-		}
+		r.owner(id).setNode(n)
 	}
-	entries, err := r.entries(ctx, c.owners)
+	updates, err := r.applyKeys(ctx, c)
 	if err != nil {
 		return err
 	}
-	var updates []service.Update
-	for id := range c.owners {
-		updates = append(updates, service.Update{ID: id.String(), Node: r.nodes[id], Entries: entries[id]})
+	if err := r.readMembers(ctx, c.owners); err != nil {
+		return err
 	}
-	r.catalog = r.catalog.With(updates...)
+	now := time.Now()
+	for id := range c.owners {
+		o := r.owner(id)
+		updates = append(updates, r.update(id, o.ids(), now))
+		if delete(r.timed, id); o.needsRecheck(now) {
+			r.timed[id] = true
+		}
+		if o.node == nil && len(o.byID) == 0 && !o.maintenance {
+			delete(r.owners, id)
+		}
+	}
+	if len(updates) > 0 {
+		r.catalog = r.catalog.With(updates...)
+	}
 	return r.publish(ctx)
+}
+
+func (r *reader) owner(id peer.ID) *owner {
+	if r.owners[id] == nil {
+		r.owners[id] = new(owner)
+	}
+	return r.owners[id]
+}
+
+// applyKeys takes in the changed keys. It returns updates for the owners of which only single instances have changed,
+// and adds the other owners to c.
+func (r *reader) applyKeys(ctx context.Context, c changes) (partial []service.Update, err error) {
+	changed, snapshot, err := takeChanges(ctx, r.keys)
+	if err != nil {
+		return nil, err
+	}
+	if snapshot || c.all {
+		for id, o := range r.owners {
+			if o.byID != nil && changed[id] == nil {
+				changed[id] = keyChanges{}
+			}
+		}
+	}
+	for id, keys := range changed {
+		o := r.owner(id)
+		if snapshot || c.all || !o.isPartial(keys) {
+			c.owners[id] = true
+		}
+		if instances := o.apply(keys, snapshot); o.hasRestarted(instances) {
+			c.owners[id] = true
+		} else if !c.owners[id] {
+			u := r.update(id, instances, time.Now())
+			u.Only = instances
+			partial = append(partial, u)
+		}
+	}
+	return partial, nil
+}
+
+// readMembers reads the status and then the announcement of those of the owners that have instances.
+func (r *reader) readMembers(ctx context.Context, owners map[peer.ID]bool) error {
+	offering := map[peer.ID]*owner{}
+	for id := range owners {
+		o := r.owner(id)
+		if o.member, o.announced = (replica.Member{}), (announcement{}); len(o.byID) > 0 {
+			offering[id] = o
+		}
+	}
+	if len(offering) == 0 {
+		return nil
+	}
+	members, err := r.s.replica.Members(ctx)
+	for _, m := range members {
+		if o := offering[m.ID]; o != nil && err == nil {
+			o.member = m
+			o.announced, err = r.s.announcementOf(ctx, m.ID)
+		}
+	}
+	return err
 }
 
 // publish shows the catalog to lookups, unless this node is no member: it then receives no changes and detects no failures.
@@ -207,27 +259,4 @@ func (r *reader) publish(ctx context.Context) error {
 		r.s.publish(next.catalog, next.err)
 	}
 	return nil
-}
-
-// entries returns the entries that count of each of the owners.
-func (r *reader) entries(ctx context.Context, owners map[peer.ID]bool) (map[peer.ID][]service.Entry, error) {
-	if !slices.ContainsFunc(slices.Collect(maps.Keys(owners)), func(id peer.ID) bool { return len(r.records[id].sorted) > 0 }) {
-		return nil, nil
-	}
-	members, err := r.s.replica.Members(ctx)
-	all := map[peer.ID][]service.Entry{}
-	for _, m := range members {
-		if !owners[m.ID] || !m.MayHold(r.s.topic.Name()) {
-			continue
-		}
-		held := r.records[m.ID]
-		entries := make([]service.Entry, 0, len(held.sorted))
-		for _, d := range held.sorted {
-			if r.s.mayOffer(m.ID, d.Name) {
-				entries = append(entries, held.entry(d, m.Generation))
-			}
-		}
-		all[m.ID] = entries
-	}
-	return all, err
 }

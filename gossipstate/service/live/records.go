@@ -5,6 +5,8 @@ package live
 import (
 	"bytes"
 	"context"
+	"maps"
+	"slices"
 	"strings"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -14,9 +16,39 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/service"
 )
 
-// records is the valid content of one owner's keys. It is immutable.
+// keyChanges holds the new values of one owner's keys. A deleted key has the value nil.
+type keyChanges map[string][]byte
+
+// takeChanges returns the changes of each owner. If snapshot is true, all other keys are gone.
+func takeChanges(ctx context.Context, t *replica.Tracker) (all map[peer.ID]keyChanges, snapshot bool, err error) {
+	events, err := t.Take(ctx)
+	if err != nil {
+		return nil, false, err
+	}
+	all = map[peer.ID]keyChanges{}
+	set := func(v replica.Value, value []byte) {
+		if all[v.Owner] == nil {
+			all[v.Owner] = keyChanges{}
+		}
+		all[v.Owner][v.Key] = value
+	}
+	for e := range events {
+		switch {
+		case e.Kind == replica.Lagged:
+			snapshot = true
+		case e.Kind == replica.Deleted:
+			set(e.New, nil)
+		case e.Kind == replica.Put && e.New.Value == nil:
+			set(e.New, []byte{})
+		case e.Kind == replica.Put:
+			set(e.New, e.New.Value)
+		}
+	}
+	return all, snapshot, nil
+}
+
+// records is the valid content of one owner's keys. The zero value is empty.
 type records struct {
-	sorted      []*decoded
 	byID        map[string]*decoded
 	maintenance bool // of the whole node
 	reason      string
@@ -27,32 +59,38 @@ type decoded struct {
 	value []byte
 }
 
-// next returns the records among values, which are sorted by key. It decodes only those that differ from r.
-func (r records) next(values []replica.Value) records {
-	next := records{byID: make(map[string]*decoded, len(r.byID))}
-	for _, v := range values {
-		if v.Key == service.MaintenanceKey && service.CheckReason(string(v.Value)) == nil {
-			next.maintenance, next.reason = true, string(v.Value)
-		}
-		if len(next.sorted) == service.MaxInstances {
+// apply takes in changes, and returns the IDs that they name. It decodes only values that differ.
+func (r *records) apply(changes keyChanges, snapshot bool) (ids []string) {
+	old := r.byID
+	if snapshot || r.byID == nil {
+		*r = records{byID: map[string]*decoded{}}
+	}
+	for key, value := range changes {
+		if key == service.MaintenanceKey {
+			r.reason = string(value)
+			r.maintenance = value != nil && service.CheckReason(r.reason) == nil
 			continue
 		}
-		id := strings.TrimPrefix(v.Key, service.Prefix)
-		d := r.byID[id]
-		if d == nil || !bytes.Equal(d.value, v.Value) {
-			record, err := service.Decode(id, v.Value)
-			if err != nil {
-				continue
-			}
-			d = &decoded{record, v.Value}
+		id := strings.TrimPrefix(key, service.Prefix)
+		ids = append(ids, id)
+		if d := old[id]; d != nil && bytes.Equal(d.value, value) {
+			r.byID[id] = d
+		} else if record, err := service.Decode(id, value); err == nil {
+			r.byID[id] = &decoded{record, value}
+		} else {
+			delete(r.byID, id)
 		}
-		next.sorted, next.byID[id] = append(next.sorted, d), d
 	}
-	return next
+	return ids
+}
+
+// ids returns the IDs of the instances that count, sorted.
+func (r *records) ids() []string {
+	return slices.Sorted(maps.Keys(r.byID))[:min(len(r.byID), service.MaxInstances)]
 }
 
 // get returns the record of an instance, or the zero value.
-func (r records) get(id string) service.Record {
+func (r *records) get(id string) service.Record {
 	if d := r.byID[id]; d != nil {
 		return d.Record
 	}
@@ -60,8 +98,8 @@ func (r records) get(id string) service.Record {
 }
 
 // entry returns one of the records as readers see it while the owner is in generation g.
-func (r records) entry(d *decoded, g gossipstate.Generation) service.Entry {
-	e := d.At(g)
+func (r *records) entry(record service.Record, g gossipstate.Generation) service.Entry {
+	e := record.At(g)
 	if r.maintenance && !e.Maintenance {
 		e.Maintenance, e.Reason = true, r.reason
 	}
@@ -69,10 +107,6 @@ func (r records) entry(d *decoded, g gossipstate.Generation) service.Entry {
 }
 
 func (s *Services) self() peer.ID { return s.replica.Host().ID() }
-
-func (s *Services) ownValues(ctx context.Context) ([]replica.Value, error) {
-	return s.topic.List(ctx, replica.ListOptions{Prefix: service.Prefix, Owner: s.self()})
-}
 
 // mayOffer reports whether the access list lets owner offer a name. A rule for that name overrides the rule for all services.
 func (s *Services) mayOffer(owner peer.ID, name string) bool {

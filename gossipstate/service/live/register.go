@@ -7,11 +7,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/service"
 )
 
@@ -22,6 +23,8 @@ var (
 	ErrConfigured = errors.New("the instance is defined in this node's configuration")
 	// ErrNotAllowed means that other nodes ignore this node's instances of the service.
 	ErrNotAllowed = errors.New("the access list does not allow this node to offer the service")
+	// ErrNoTTL means that the instance has no check that can be renewed.
+	ErrNoTTL = errors.New("the instance has no TTL check")
 	// ErrTooMany means that this node would have more than service.MaxInstances instances.
 	ErrTooMany = fmt.Errorf("a node can offer at most %d instances", service.MaxInstances)
 )
@@ -30,12 +33,13 @@ var (
 const firstCheckWait = time.Second
 
 // Register offers an instance, or replaces the one with the same ID. It lasts until Deregister, also across restarts. Every member can
-// read the definition, including its check. Register returns when the instance is on disk and in this node's catalog, and waits up
-// to 1 s for the first result of its check.
+// read the definition, except for an HTTP check's headers, TLS settings, and the credentials and query of its URL.
+// Register returns when the instance is on disk and in this node's catalog, and waits up to 1 s
+// for the first result of its check.
 //
 // Errors: *service.FieldError, ErrConfigured, ErrNotAllowed, ErrTooMany and those of replica.Topic.Write.
 func (s *Services) Register(ctx context.Context, d service.Definition) error {
-	if err := cmp.Or(d.Validate(), checkPublic(d)); err != nil {
+	if err := cmp.Or(d.Validate(), checkRegistered(d)); err != nil {
 		return err
 	}
 	d = d.WithDefaults()
@@ -47,13 +51,12 @@ func (s *Services) Register(ctx context.Context, d service.Definition) error {
 			return ErrConfigured
 		case !s.mayOffer(s.self(), d.Name):
 			return ErrNotAllowed
-		case old.ID == "" && len(r.own.sorted) >= service.MaxInstances:
+		case old.ID == "" && len(r.own.byID) >= service.MaxInstances:
 			return ErrTooMany
 		}
-		next := old.Redefined(d, false)
-		err := r.write(ctx, r.put(next)...)
+		err := r.write(ctx, r.put(s.sealer.registered(old, d))...)
 		if err == nil {
-			started = r.ensureCheck(ctx, next.Definition())
+			_, started = r.checked(ctx, d.ID)
 		}
 		return err
 	})
@@ -69,16 +72,39 @@ func (s *Services) Register(ctx context.Context, d service.Definition) error {
 	return nil
 }
 
-// checkPublic rejects the checks that only a configured instance may have.
-func checkPublic(d service.Definition) error {
+// checkRegistered rejects a command, and a CA file that is of no use.
+func checkRegistered(d service.Definition) error {
 	if len(d.CheckCommand) > 0 {
 		return &service.FieldError{Field: "check_command", Value: fmt.Sprintf("%q", d.CheckCommand), Want: "only the node's configuration can set it"}
 	}
-	if u, err := url.Parse(d.CheckHTTP); err == nil && u.User != nil {
-		return &service.FieldError{Field: "check_http", Value: strconv.Quote(u.Redacted()),
-			Want: "every member could read these credentials: define the instance in the node's configuration instead"}
+	if _, err := loadCAs(d.CheckCAFile); err != nil {
+		return &service.FieldError{Field: "check_ca_file", Value: strconv.Quote(d.CheckCAFile), Want: err.Error()}
 	}
 	return nil
+}
+
+// Renew reports to the TTL check of an instance, and restarts its time. failure is nil if the instance is healthy; all
+// members see its text. Only a change of the status is written. Errors: ErrNotRegistered, ErrNoTTL, replica.ErrStopped
+// and that of ctx.
+func (s *Services) Renew(ctx context.Context, id string, failure error) error {
+	return s.change(ctx, func(ctx context.Context, r *registry) error {
+		if r.own.byID[id] == nil {
+			return ErrNotRegistered
+		}
+		_, c := r.checked(ctx, id)
+		if c == nil || c.CheckTTL == 0 {
+			return ErrNoTTL
+		}
+		taken := make(chan struct{})
+		select {
+		case c.renewals <- renewal{failure, taken}:
+			<-taken
+		case <-ctx.Done():
+			return replica.ErrStopped
+		}
+		_ = r.reconcile(ctx) // Unpublished reports it
+		return nil
+	})
 }
 
 // Deregister removes a registered instance. Errors: ErrNotRegistered, ErrConfigured and those of replica.Topic.Write.
@@ -130,6 +156,7 @@ func (s *Services) Configure(ctx context.Context, all []service.Definition) erro
 	}
 	return s.change(ctx, func(ctx context.Context, r *registry) error {
 		r.configured = configured
+		r.markAllDirty()
 		_ = r.reconcile(ctx)
 		return nil
 	})
@@ -161,9 +188,8 @@ func (s *Services) Own(ctx context.Context, id string) (e service.Entry, err err
 		if r.own.byID[id] == nil {
 			return ErrNotRegistered
 		}
-		g, err := s.replica.Generation(ctx)
-		e = r.own.entry(r.own.byID[id], g)
-		return err
+		e = r.own.entry(r.announced.amend(r.own.get(id), r.generation, time.Now()), r.generation)
+		return nil
 	})
 	return e, err
 }
@@ -171,16 +197,18 @@ func (s *Services) Own(ctx context.Context, id string) (e service.Entry, err err
 // Unpublished returns the reason why other nodes do not see this node's instances as they are, or nil. It wraps ErrNotAllowed,
 // ErrTooMany or an error of replica.Topic.Write.
 func (s *Services) Unpublished() error {
-	last := s.registry.outcome.Load()
-	if last == nil {
-		return nil
-	}
-	for _, d := range last.own.sorted {
+	s.registry.mu.Lock()
+	defer s.registry.mu.Unlock()
+	var ignored []string
+	for _, d := range s.registry.own.byID {
 		if !s.mayOffer(s.self(), d.Name) {
-			return fmt.Errorf("%w %s", ErrNotAllowed, d.Name)
+			ignored = append(ignored, d.Name)
 		}
 	}
-	return last.err
+	if len(ignored) > 0 {
+		return fmt.Errorf("%w %s", ErrNotAllowed, slices.Min(ignored))
+	}
+	return s.registry.failure
 }
 
 // change runs f in the registry, and waits until the catalog shows its writes.

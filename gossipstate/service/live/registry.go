@@ -5,9 +5,9 @@ package live
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -24,13 +24,20 @@ type registry struct {
 	s        *Services
 	requests chan request
 	wake     signal
-	outcome  atomic.Pointer[outcome]
+
+	mu      sync.Mutex
+	dirty   map[string]bool // IDs whose records may be out of date
+	own     records         // changed only by the goroutine of run, which reads it without the lock
+	failure error           // of the last reconcile
 
 	// These belong to the goroutine of run.
 	configured map[string]service.Definition // by ID
 	synced     bool                          // see resume
-	own        records
-	checks     map[string]*check // by ID
+	keys       *replica.Tracker
+	generation gossipstate.Generation // at the last reconcile
+	inherited  announcement           // by an earlier process
+	announced  announcement           // by this one
+	checks     map[string]*check      // by ID
 	checking   sync.WaitGroup
 	retry      <-chan time.Time // nil unless the last reconcile failed
 }
@@ -38,12 +45,6 @@ type registry struct {
 type request struct {
 	run    func(context.Context, *registry) error
 	result chan error
-}
-
-// outcome is the result of a reconcile.
-type outcome struct {
-	own records
-	err error
 }
 
 // do runs f in the goroutine of run, with the context of run.
@@ -62,8 +63,14 @@ func (r *registry) do(ctx context.Context, f func(context.Context, *registry) er
 	}
 }
 
-func (r *registry) run(ctx context.Context) error {
+func (r *registry) run(ctx context.Context) (err error) {
 	defer r.checking.Wait()
+	if r.keys, err = r.s.topic.Track(ctx, service.Prefix); err != nil {
+		return err
+	}
+	if r.inherited, err = r.s.announcementOf(ctx, r.s.self()); err != nil {
+		return err
+	}
 	r.checks = map[string]*check{}
 	_ = r.reconcile(ctx)
 	for {
@@ -74,6 +81,10 @@ func (r *registry) run(ctx context.Context) error {
 			req.result <- req.run(ctx, r)
 		case <-r.wake:
 			_ = r.reconcile(ctx)
+		case <-r.keys.Changed(): // includes the recovery of this node's keys from peers
+			if r.retry == nil {
+				_ = r.reconcile(ctx)
+			}
 		case <-r.retry:
 			_ = r.reconcile(ctx)
 		}
@@ -85,81 +96,121 @@ func (r *registry) run(ctx context.Context) error {
 func (r *registry) resume(ctx context.Context) error {
 	return r.do(ctx, func(ctx context.Context, r *registry) error {
 		r.synced = true
+		r.markAllDirty()
 		_ = r.reconcile(ctx)
 		return nil
 	})
 }
 
-// watchOwnKeys wakes the registry after each change of this node's keys, which includes their recovery from peers.
-func (r *registry) watchOwnKeys(ctx context.Context) error {
-	for e, err := range r.s.topic.Changes(ctx, service.Prefix) {
-		if err != nil {
-			return err
-		}
-		if e.Kind == replica.Synced || e.New.Owner == r.s.self() {
-			r.wake.raise()
-		}
+func (r *registry) markDirty(ids ...string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.dirty == nil {
+		r.dirty = map[string]bool{}
 	}
-	return nil
+	for _, id := range ids {
+		r.dirty[id] = true
+	}
+}
+
+func (r *registry) markAllDirty() {
+	r.markDirty(slices.Collect(maps.Keys(r.own.byID))...)
+	r.markDirty(slices.Collect(maps.Keys(r.configured))...)
+}
+
+func (r *registry) takeDirty() []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	ids := slices.Collect(maps.Keys(r.dirty))
+	r.dirty = nil
+	return ids
 }
 
 // reconcile starts and stops checks, and writes the records that are out of date. It records a failure and schedules a retry.
 func (r *registry) reconcile(ctx context.Context) error {
 	g, err := r.s.replica.Generation(ctx)
-	if err = cmp.Or(err, r.read(ctx)); err == nil && r.synced {
-		err = r.updateRecords(ctx, g)
-		err = cmp.Or(r.applyConfigured(ctx), err) // a write of its own, so that a full quota does not hold back results
+	if err = cmp.Or(err, r.read(ctx)); err != nil {
+		return err // the node is stopping
 	}
-	for id := range r.checks {
+	if g != r.generation {
+		r.generation = g
+		r.markAllDirty()
+	}
+	ids := r.takeDirty()
+	for _, id := range ids {
 		if r.own.byID[id] == nil {
 			r.stopCheck(id)
 		}
+	}
+	if r.synced {
+		err = r.updateRecords(ctx, ids)
+		err = cmp.Or(r.applyConfigured(ctx, ids), err) // a write of its own, so that a full quota holds back no results
 	}
 	if err != nil && r.retry == nil && ctx.Err() == nil {
 		r.s.cfg.Logger.Warn("cannot publish this node's services; will retry", "error", err)
 	}
 	if r.retry = nil; err != nil {
+		r.markDirty(ids...)
 		r.retry = time.After(writeRetry)
 	}
-	r.outcome.Store(&outcome{r.own, err})
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.failure = err
 	return err
 }
 
-// updateRecords runs the checks of the existing records and writes their results, for generation g.
-func (r *registry) updateRecords(ctx context.Context, g gossipstate.Generation) error {
-	var mutations []gossipstate.Mutation
-	for _, held := range r.own.sorted {
-		record := held.Record
-		d, configured := r.configured[record.ID]
-		if configured {
-			record = record.Redefined(d, true)
-		} else {
-			d = record.Definition()
-		}
-		if c := r.ensureCheck(ctx, d); c != nil {
-			if failure := c.result.Load(); failure != nil {
-				record = record.WithResult(g, *failure)
-			}
-		}
-		mutations = append(mutations, r.put(record)...)
+// checked returns the record that an existing instance should have, and its check, which it starts if necessary.
+func (r *registry) checked(ctx context.Context, id string) (service.Record, *check) {
+	record := r.own.get(id)
+	d, configured := r.configured[id]
+	if configured {
+		record = record.Redefined(d, true)
+	} else {
+		d = r.s.sealer.definition(record)
 	}
-	return r.write(ctx, mutations...)
+	c := r.ensureCheck(ctx, d, r.inherited.amend(record, r.generation, time.Now()).At(r.generation))
+	if c != nil {
+		if failure := c.result.Load(); failure != nil {
+			record = record.WithResult(r.generation, *failure)
+		}
+	}
+	return record, c
+}
+
+// updateRecords runs the checks of existing records and writes their results. It announces the failures that it cannot write.
+func (r *registry) updateRecords(ctx context.Context, ids []string) error {
+	var mutations []gossipstate.Mutation
+	var failing []string
+	for _, id := range ids {
+		held := r.own.byID[id]
+		if held == nil {
+			continue
+		}
+		record, _ := r.checked(ctx, id)
+		mutations = append(mutations, r.put(record)...)
+		if record.Failing && !held.Failing {
+			failing = append(failing, id)
+		}
+	}
+	err := r.write(ctx, mutations...)
+	if err == nil {
+		failing = nil
+	}
+	return cmp.Or(err, r.announceFailing(ctx, failing))
 }
 
 // applyConfigured adds and removes configured instances in one commit, so that a change of an ID leaves no gap.
-func (r *registry) applyConfigured(ctx context.Context) error {
+func (r *registry) applyConfigured(ctx context.Context, ids []string) error {
 	var removed, added []gossipstate.Mutation
-	for _, held := range r.own.sorted {
-		if _, configured := r.configured[held.ID]; held.Configured && !configured {
-			removed = append(removed, gossipstate.Mutation{Key: service.Prefix + held.ID, Delete: true})
-		}
-	}
-	for _, d := range r.configured {
-		if r.own.byID[d.ID] == nil {
+	for _, id := range ids {
+		switch d, configured := r.configured[id]; {
+		case configured && r.own.byID[id] == nil:
 			added = append(added, r.put(service.Record{}.Redefined(d, true))...)
+		case !configured && r.own.get(id).Configured:
+			removed = append(removed, gossipstate.Mutation{Key: service.Prefix + id, Delete: true})
 		}
 	}
-	if len(r.own.sorted)-len(removed)+len(added) > service.MaxInstances {
+	if len(r.own.byID)-len(removed)+len(added) > service.MaxInstances {
 		return ErrTooMany
 	}
 	return r.write(ctx, slices.Concat(removed, added)...)
@@ -184,9 +235,13 @@ func (r *registry) write(ctx context.Context, mutations ...gossipstate.Mutation)
 }
 
 func (r *registry) read(ctx context.Context) error {
-	values, err := r.s.ownValues(ctx)
-	if err == nil {
-		r.own = r.own.next(values)
+	changes, snapshot, err := takeChanges(ctx, r.keys)
+	if snapshot {
+		r.markAllDirty()
 	}
+	r.mu.Lock()
+	ids := r.own.apply(changes[r.s.self()], snapshot)
+	r.mu.Unlock()
+	r.markDirty(ids...)
 	return err
 }

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/service"
 )
@@ -43,6 +44,8 @@ type Services struct {
 	cfg     Config
 	replica *replica.Replica
 	topic   *replica.Topic
+	members *replica.Topic
+	sealer  sealer
 
 	registry registry // writes this node's keys
 	reader   reader   // reads all nodes' keys
@@ -77,6 +80,12 @@ func New(r *replica.Replica, cfg Config) (*Services, error) {
 		cfg.AwaitSync = r.AwaitSync
 	}
 	s := &Services{cfg: cfg, replica: r, topic: topic, synced: make(chan struct{}), stopped: make(chan struct{})}
+	if s.members, err = r.Topic(gossipstate.Members); err != nil {
+		return nil, err
+	}
+	if s.sealer, err = newSealer(r.Host().Peerstore().PrivKey(s.self())); err != nil {
+		return nil, err
+	}
 	s.registry = registry{s: s, configured: configured, requests: make(chan request), wake: newSignal()}
 	s.reader = reader{s: s, wake: newSignal()}
 	s.current.Store(&snapshot{err: ErrNotSynced, replaced: make(chan struct{})})
@@ -89,7 +98,7 @@ func (s *Services) Run(ctx context.Context) error {
 	defer s.publish(nil, replica.ErrStopped)
 	_, err := s.replica.Generation(ctx) // waits until the replica is ready
 	if err == nil {
-		err = runAll(ctx, s.registry.run, s.registry.watchOwnKeys, s.reader.run)
+		err = runAll(ctx, s.registry.run, s.reader.run)
 	}
 	if ctx.Err() != nil || errors.Is(err, replica.ErrStopped) {
 		return nil

@@ -49,6 +49,10 @@ func statuses(s *Services) string {
 	if err != nil {
 		return err.Error()
 	}
+	return describe(c)
+}
+
+func describe(c *service.Catalog) string {
 	var all []string
 	for _, svc := range c.Services() {
 		for _, i := range svc.Instances {
@@ -177,11 +181,10 @@ func TestMaintenanceSwitchesAreIndependent(t *testing.T) {
 	})
 }
 
-func TestCommandsCredentialsAndMalformedRecordsAreRejected(t *testing.T) {
+func TestCommandsAndMalformedRecordsAreRejected(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		a := attach(t, layertest.New(t, 1, advertised).Nodes[0], Config{AwaitSync: alone})
 		require.ErrorContains(t, a.Register(t.Context(), db), "only the node's configuration")
-		require.ErrorContains(t, checkPublic(service.Definition{CheckHTTP: "http://user:secret@host.invalid/"}), "credentials")
 		for id, value := range map[string]string{
 			"a": `{`, "b": `{"name":"<b>","port":1}`, "c/d": `{"name":"c","port":1}`, "good": `{"name":"e","port":1,"later":true}`,
 		} {
@@ -277,5 +280,26 @@ func TestRevokedNodeHasNoCatalogUntilItIsGrantedAgain(t *testing.T) {
 		c.Heal()
 		awaitStatuses(t, b, "api:healthy web:healthy")
 		require.NoError(t, <-watched, "a watch outlasts the revocation")
+	})
+}
+
+func TestBulkChangesAreWhole(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		a := attach(t, layertest.New(t, 1, advertised).Nodes[0], Config{AwaitSync: alone})
+		<-a.Synced()
+		for round, size := range []int{2, 2100, 2100, 1, 1} { // the third overflows the trackers' queues
+			all := slices.Repeat([]service.Definition{web}, size)
+			for i := range all {
+				all[i].ID = fmt.Sprint(round, "-", i)
+			}
+			synctest.Wait()
+			before, _ := a.Catalog()
+			require.NoError(t, a.Configure(t.Context(), all))
+			require.NoError(t, a.Unpublished())
+			after, _ := a.Catalog()
+			require.Equal(t, before.Index()+1, after.Index())
+			require.Equal(t, size, len(after.Service("web").Instances))
+			require.Equal(t, all[0].ID, after.Service("web").Instances[0].ID)
+		}
 	})
 }

@@ -115,7 +115,7 @@ func (q *query) indexIn(c *service.Catalog) uint64 {
 
 // selectsNode reports whether n, which may be nil, belongs in the result. As in Consul, a dead node is listed and one that left is not.
 func (q *query) selectsNode(n *service.Node) bool {
-	if n == nil || n.Status == "left" {
+	if n == nil || (n.Status == "left" && !n.Up()) {
 		return false
 	}
 	for _, pair := range q.nodeMeta {
