@@ -277,6 +277,11 @@ func (n *Node) makeComponents() error {
 		applyQuiet(&cfg)
 	}
 	cfg.FirstSync = n.firstSyncTimeout()
+	expected, err := n.expectation()
+	if err != nil {
+		return err
+	}
+	cfg.ExpectsPeers = expected.ExpectsPeers
 	if n.replica, err = replica.New(n.host, n.pubsub.PubSub, cfg); err != nil {
 		return err
 	}
@@ -304,6 +309,24 @@ func (n *Node) firstSyncTimeout() time.Duration {
 	default:
 		return 0
 	}
+}
+
+// expectation describes the peers that this node waits for before it is current. Call it before the first write.
+func (n *Node) expectation() (*join.Expectation, error) {
+	e := &join.Expectation{
+		HasSeeds: func() bool { return n.bootstrap.State().Wanted > 0 }, Dialled: n.refused.Dialled.Load,
+	}
+	if n.cfg.Network.MDNS {
+		e.Discovery = linkSync
+	}
+	isNew, err := n.hasNewIdentity()
+	switch {
+	case !isNew && !n.cfg.inMemory():
+		e.Redial = join.LostStateWait
+	case n.cfg.servesCatalog(): // a wrong answer could drain a load balancer
+		e.Redial = join.NewNodeWait
+	}
+	return e, err
 }
 
 // hasKnownPeers reports whether this node has a peer to dial. The first node of a network may list itself as a bootstrap

@@ -70,6 +70,10 @@ type Config struct {
 	// FirstSync is how long the node waits at start-up for one sync before it publishes, so that it learns what it published in earlier
 	// runs. Default 5 s. Use 0 for the first node of a network, which has no peer to sync with.
 	FirstSync time.Duration
+	// ExpectsPeers reports whether a node that has met no peer should stay ContactSyncing, for example because it has
+	// bootstrap peers. empty is whether the Store has never had the network's state. The replica calls it often, from
+	// one goroutine, so it must not block. If it is nil, a node that knows no members is current after FirstSync.
+	ExpectsPeers func(empty bool) bool
 	// Description is the metadata that this node advertises, starting with its first publication. Replica.Describe changes it.
 	Description Description
 	// AdvertiseAddrs publishes the host's addresses as Description.Addrs and keeps them up to date, so that other members can list them

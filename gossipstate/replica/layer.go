@@ -58,7 +58,7 @@ func (r *Replica) HasAuthorities() bool { return r.gate != nil }
 // Admitted reports whether this node takes part in the network: its access list, if any, names it, and its peers do not refuse it. It is
 // cheaper than Access. Errors: ErrStopped and that of ctx.
 func (r *Replica) Admitted(ctx context.Context) (admitted bool, err error) {
-	err = r.read(ctx, func(t *loop) { admitted = !t.isRefused() && (t.access.list == nil || t.access.list.Role(r.self) != "") })
+	err = r.read(ctx, func(t *loop) { admitted = t.admitted() })
 	return admitted, err
 }
 

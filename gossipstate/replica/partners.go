@@ -13,8 +13,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/contact"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
-	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -185,19 +185,19 @@ func (l *link) syncedAt(tt *topicState) time.Time {
 	return time.Time{}
 }
 
-// fetching reports whether a topic that has not been synced with any holder is likely to be soon, and brings those syncs forward.
-func (ps *partners) fetching(v ownerView, now time.Time) (fetching bool) {
+// fetching reports whether a topic that is syncing is likely to be synced soon, and brings those syncs forward.
+func (ps *partners) fetching(results map[string]contact.Result, links linkSet, now time.Time) (fetching bool) {
 	for name, topic := range ps.Topics() {
-		synced := false
-		for _, l := range v.links {
-			synced = synced || !l.syncedAt(v.topics[name]).IsZero() && v.live.Status(l.owner) == liveness.Alive && v.holding(l.owner, name) == holds
-		}
-		if synced {
+		if contactStates[results[name].State] != ContactSyncing {
 			continue
 		}
-		fetching = fetching || topic.Searching || len(topic.Connected) > 0
+		fetching = fetching || topic.Searching
 		for _, id := range topic.Connected {
-			if l := v.links[PeerOf(id)]; !l.InSession() && l.SyncBackoff == 0 {
+			if !slices.Contains(results[name].Missing, id) {
+				continue
+			}
+			fetching = true
+			if l := links[PeerOf(id)]; !l.InSession() && l.SyncBackoff == 0 {
 				l.SyncAt = now
 			}
 		}
@@ -213,7 +213,7 @@ func (r *Replica) awaitHolders(ctx context.Context) error {
 		if err := r.do(ctx, func(t *loop) {
 			now := time.Now()
 			t.partners.maintain(t, true, now)
-			if fetching = t.partners.fetching(t.owners(), now); fetching {
+			if fetching = t.partners.fetching(t.contact.results, t.links, now); fetching {
 				t.dueSyncs(now)
 			}
 		}); err != nil || !fetching {

@@ -44,8 +44,9 @@ type Replica struct {
 	log      *slog.Logger
 	refusals *rate.Limiter // limits the log lines about refused peers
 	counters counters
-	joined   atomic.Pointer[topicList] // only the loop replaces it
-	follows  bool                      // true in a Follower, which signs nothing
+	joined   atomic.Pointer[topicList]   // only the loop replaces it
+	contacts atomic.Pointer[contactList] // likewise
+	follows  bool                        // true in a Follower, which signs nothing
 
 	prober  *probe.Prober
 	digests *digestRouter
@@ -115,6 +116,7 @@ func newReplica(h host.Host, ps *pubsub.PubSub, cfg Config) (*Replica, error) {
 		idle:         make(chan struct{}),
 		stopped:      make(chan struct{}),
 	}
+	r.contacts.Store(&contactList{changed: make(chan struct{})})
 	r.digests = newDigestRouter(r)
 	r.joined.Store(newTopicList(cfg.Topics, nil))
 	return r, nil
@@ -211,6 +213,8 @@ func (r *Replica) run(ctx context.Context) error {
 	defer func() {
 		t.disk.finishMarks(t.owners())
 		t.disk.close(time.Now(), t.me.Beating(), r.log)
+		t.contact.decide(t, time.Now())
+		t.contact.save(&t.disk)
 	}()
 	tasks := newTasks(ctx)
 	defer tasks.end()
@@ -373,6 +377,7 @@ func (r *Replica) joinNetwork(ctx context.Context) error {
 	if stopped := r.do(ctx, func(t *loop) {
 		_, _, restarted = t.members().state.Digest(r.self)
 		err = t.publishSelf()
+		t.contact.decide(t, time.Now())
 	}); stopped != nil {
 		return nil // Run is ending
 	}

@@ -34,7 +34,7 @@ func (s *session) syncAll(ctx context.Context) error {
 			return err
 		}
 	}
-	return nil
+	return s.do(ctx, func(t *loop) { t.contact.synced(t, s, time.Now()) })
 }
 
 // agrees reports whether both sides hold the same state of a topic, or the peer has not joined it.

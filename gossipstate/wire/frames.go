@@ -59,6 +59,7 @@ type SyncSummary struct {
 	Topic       string
 	Owners      uint64 // 0..MaxOwners
 	Fingerprint uint64 // keyed by both salts; 0 in the opening hello
+	Contact     uint32 // whether the sender is current on the topic, see PROTOCOL.md; 0 in the opening hello
 }
 
 // SyncAsk requests the next Cells cells of the receiver's item set for one topic. If Cells is 0, it requests all item hashes.
@@ -164,7 +165,9 @@ func syncFrameToPB(f *SyncFrame) *pb.SyncFrame {
 func helloToPB(h *SyncHello) *pb.SyncHello {
 	m := &pb.SyncHello{Salt: h.Salt[:]}
 	for _, t := range h.Topics {
-		m.Topics = append(m.Topics, &pb.SyncSummary{Topic: []byte(t.Topic), Owners: t.Owners, Fingerprint: t.Fingerprint})
+		m.Topics = append(m.Topics, &pb.SyncSummary{
+			Topic: []byte(t.Topic), Owners: t.Owners, Fingerprint: t.Fingerprint, Contact: t.Contact,
+		})
 	}
 	if g := h.Forgotten; g != nil {
 		m.Forgotten = &pb.SyncForgotten{Generation: uint64(g.Generation), Version: uint64(g.Version)}
@@ -298,7 +301,7 @@ func helloFromPB(m *pb.SyncHello) (*SyncHello, error) {
 		if t.Owners > MaxOwners {
 			return nil, fmt.Errorf("%w: %d owners, the limit is %d", ErrTooLarge, t.Owners, MaxOwners)
 		}
-		h.Topics[i] = SyncSummary{Topic: topic, Owners: t.Owners, Fingerprint: t.Fingerprint}
+		h.Topics[i] = SyncSummary{Topic: topic, Owners: t.Owners, Fingerprint: t.Fingerprint, Contact: t.Contact}
 	}
 	if g := m.Forgotten; g != nil {
 		h.Forgotten = &Forgotten{Generation: Generation(g.Generation), Version: Version(g.Version)}

@@ -659,6 +659,7 @@ type SyncSummary struct {
 	Topic         []byte                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
 	Owners        uint64                 `protobuf:"varint,2,opt,name=owners,proto3" json:"owners,omitempty"`
 	Fingerprint   uint64                 `protobuf:"fixed64,3,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"` // only in the response
+	Contact       uint32                 `protobuf:"varint,4,opt,name=contact,proto3" json:"contact,omitempty"`          // only in the response
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -710,6 +711,13 @@ func (x *SyncSummary) GetOwners() uint64 {
 func (x *SyncSummary) GetFingerprint() uint64 {
 	if x != nil {
 		return x.Fingerprint
+	}
+	return 0
+}
+
+func (x *SyncSummary) GetContact() uint32 {
+	if x != nil {
+		return x.Contact
 	}
 	return 0
 }
@@ -1714,11 +1722,12 @@ const file_gossipstate_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x01 \x01(\x06R\n" +
 	"generation\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\x04R\aversion\"]\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\"w\n" +
 	"\vSyncSummary\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\fR\x05topic\x12\x16\n" +
 	"\x06owners\x18\x02 \x01(\x04R\x06owners\x12 \n" +
-	"\vfingerprint\x18\x03 \x01(\x06R\vfingerprint\"5\n" +
+	"\vfingerprint\x18\x03 \x01(\x06R\vfingerprint\x12\x18\n" +
+	"\acontact\x18\x04 \x01(\rR\acontact\"5\n" +
 	"\aSyncAsk\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\fR\x05topic\x12\x14\n" +
 	"\x05cells\x18\x02 \x01(\rR\x05cells\"!\n" +

@@ -583,6 +583,11 @@ func (m *SyncSummary) MarshalToSizedBufferVT(dAtA []byte) (int, error) {
 		i -= len(m.unknownFields)
 		copy(dAtA[i:], m.unknownFields)
 	}
+	if m.Contact != 0 {
+		i = protohelpers.EncodeVarint(dAtA, i, uint64(m.Contact))
+		i--
+		dAtA[i] = 0x20
+	}
 	if m.Fingerprint != 0 {
 		i -= 8
 		binary.LittleEndian.PutUint64(dAtA[i:], uint64(m.Fingerprint))
@@ -1711,6 +1716,9 @@ func (m *SyncSummary) SizeVT() (n int) {
 	}
 	if m.Fingerprint != 0 {
 		n += 9
+	}
+	if m.Contact != 0 {
+		n += 1 + protohelpers.SizeOfVarint(uint64(m.Contact))
 	}
 	n += len(m.unknownFields)
 	return n
@@ -3592,6 +3600,25 @@ func (m *SyncSummary) UnmarshalVTUnsafe(dAtA []byte) error {
 			}
 			m.Fingerprint = uint64(binary.LittleEndian.Uint64(dAtA[iNdEx:]))
 			iNdEx += 8
+		case 4:
+			if wireType != 0 {
+				return fmt.Errorf("proto: wrong wireType = %d for field Contact", wireType)
+			}
+			m.Contact = 0
+			for shift := uint(0); ; shift += 7 {
+				if shift >= 64 {
+					return protohelpers.ErrIntOverflow
+				}
+				if iNdEx >= l {
+					return io.ErrUnexpectedEOF
+				}
+				b := dAtA[iNdEx]
+				iNdEx++
+				m.Contact |= uint32(b&0x7F) << shift
+				if b < 0x80 {
+					break
+				}
+			}
 		default:
 			iNdEx = preIndex
 			skippy, err := protohelpers.Skip(dAtA[iNdEx:])

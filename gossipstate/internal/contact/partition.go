@@ -1,0 +1,77 @@
+package contact
+
+// This file tells a partition from the failure of some members.
+
+import (
+	"slices"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// writeOffAfter is how long a member must be dead, while this node is current, before its silence stops counting.
+// Machines that fail one after another then never add up to a partition. Guess: longer than it takes to suspect the
+// whole other side of one.
+const writeOffAfter = time.Minute
+
+// partition tracks the members whose silence would be a sign of a partition.
+type partition struct {
+	expected map[wire.ID]bool
+	dead     []wire.ID // those of expected that are dead, sorted
+	peer     State     // reported by a peer since the last update; Unknown if there is nothing to learn
+
+	hadNeighbour bool
+}
+
+// update returns the silent members if they make a partition likely, and otherwise nil. own is this node's state on
+// wire.Members so far.
+func (p *partition) update(v *View, own State) (silent []wire.ID) {
+	expected := make(map[wire.ID]bool, len(p.expected))
+	alive, hasNeighbour := 0, false
+	p.dead = nil
+	for _, m := range v.Members {
+		if m.Status == liveness.Alive {
+			alive++
+			hasNeighbour = hasNeighbour || m.Neighbour
+		}
+		if !p.expects(&m, own, v.Now) {
+			continue
+		}
+		expected[m.ID] = true
+		if m.silent() {
+			silent = append(silent, m.ID)
+		}
+		if m.silent() && m.gone() {
+			p.dead = append(p.dead, m.ID)
+		}
+	}
+	slices.SortFunc(p.dead, wire.ID.Compare)
+	p.expected, p.peer = expected, Unknown
+	p.hadNeighbour = p.hadNeighbour || hasNeighbour
+	isolated := p.hadNeighbour && !hasNeighbour // the members that count as alive have only not been suspected yet
+	if isolated || len(silent) > alive {
+		return silent
+	}
+	return nil
+}
+
+// expects reports whether the silence of m counts from now on.
+func (p *partition) expects(m *Member, own State, now time.Time) bool {
+	recent := now.Sub(m.Heard) < writeOffAfter
+	switch {
+	case m.Status == liveness.Left:
+		return false
+	case p.peer == Current && !recent: // the network has carried on without it
+		return false
+	case own == Current && m.Status == liveness.Dead && now.Sub(m.Since) >= writeOffAfter:
+		return false
+	case p.expected[m.ID]:
+		return true
+	case m.Unproven:
+		return false
+	case p.peer == CutOff: // this node has started on the small side of a partition
+		return true
+	}
+	return m.Status == liveness.Alive && recent
+}

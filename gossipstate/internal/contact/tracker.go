@@ -1,0 +1,210 @@
+package contact
+
+// This file holds Tracker, which turns syncs and the statuses of members into the state of each topic.
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// Tracker holds the states of one node. Make one with New.
+type Tracker struct {
+	topics      map[string]*topic
+	partition   partition
+	goneAtStart map[wire.ID]wire.Generation // these have written nothing since, unless their generation has changed
+	hasMetPeer  bool
+}
+
+type topic struct {
+	state  State
+	stored bool             // this process found the topic's state in the store
+	behind bool             // see Memory.Behind
+	synced bool             // the first sync is done, or there was nothing to fetch
+	stale  bool             // the node has been cut off or refused since its last sync
+	near   map[wire.ID]bool // while stale: the holders that were cut off together with this node
+	empty  map[wire.ID]bool // until synced: the holders that turned out to be Empty
+}
+
+// New returns the tracker of a process that has loaded memory and members from its store.
+func New(memory Memory, members []Member) *Tracker {
+	t := &Tracker{topics: map[string]*topic{}, goneAtStart: map[wire.ID]wire.Generation{}}
+	for _, name := range memory.Held {
+		t.topic(name).stored = true
+	}
+	for _, name := range memory.Behind {
+		t.topic(name).behind = true
+	}
+	t.partition.expected = map[wire.ID]bool{}
+	for _, id := range memory.Lost {
+		t.partition.expected[id] = true
+	}
+	for _, m := range members {
+		switch {
+		case m.gone() && !t.partition.expected[m.ID]:
+			t.goneAtStart[m.ID] = m.Generation
+		case !m.Unproven:
+			t.partition.expected[m.ID] = true
+		}
+	}
+	return t
+}
+
+func (t *Tracker) topic(name string) *topic {
+	if t.topics[name] == nil {
+		t.topics[name] = &topic{empty: map[wire.ID]bool{}}
+	}
+	return t.topics[name]
+}
+
+// Synced records that this node has received all that peer has of a topic. theirs is the peer's state when the sync
+// began. For each sync, call it for wire.Members first.
+func (t *Tracker) Synced(name string, peer wire.ID, theirs State) {
+	if !t.hasMetPeer && theirs != Empty { // a node that took itself for a network of one has found another
+		for _, tp := range t.topics {
+			tp.synced = false
+		}
+	}
+	t.hasMetPeer = true
+	tp := t.topic(name)
+	if name == wire.Members && (theirs == Current || !tp.synced) {
+		t.partition.peer = theirs
+	}
+	if theirs != CutOff || !tp.near[peer] {
+		tp.stale = false
+	}
+	switch {
+	case theirs != Empty:
+		tp.synced = true
+	case !tp.synced && len(tp.empty) < liveness.MaxMembers:
+		tp.empty[peer] = true
+	}
+}
+
+// Update decides the state of each of v.Topics, and forgets all other topics.
+func (t *Tracker) Update(v View) map[string]Result {
+	maps.DeleteFunc(t.topics, func(name string, _ *topic) bool { return !slices.Contains(v.Topics, name) })
+	silent := t.partition.update(&v, t.topic(wire.Members).state)
+	results := make(map[string]Result, len(v.Topics))
+	for _, name := range v.Topics {
+		holders := v.holders(name)
+		r := t.decide(&v, name, holders, silent)
+		for _, m := range holders {
+			if m.Heard.After(r.Last) {
+				r.Last = m.Heard
+			}
+		}
+		t.topic(name).state, results[name] = r.State, r
+	}
+	return results
+}
+
+func (t *Tracker) decide(v *View, name string, holders []Member, silent []wire.ID) Result {
+	tp, live := t.topic(name), liveOf(holders)
+	if !v.Admitted {
+		tp.stale, tp.near = true, nil
+		return Result{State: NotAdmitted}
+	}
+	if !tp.synced {
+		awaited := t.awaited(tp, holders)
+		if len(awaited) > 0 || !t.knowsHolders(v, name) {
+			return tp.wait(awaited, live)
+		}
+		tp.synced = true
+	}
+	tp.behind = false
+	clear(tp.empty)
+	switch unreachable := v.Unreachable[name]; {
+	case len(silent) > 0:
+		return tp.cutOff(silent, live)
+	case 2*len(unreachable) > len(live):
+		return tp.cutOff(unreachable, live)
+	case tp.stale && len(live) > 0:
+		if !slices.ContainsFunc(live, func(id wire.ID) bool { return !tp.near[id] }) {
+			tp.near = nil // no holder has returned, so any sync will do
+		}
+		return Result{State: CutOff, Fetch: live}
+	}
+	tp.stale, tp.near = false, nil
+	return Result{State: Current}
+}
+
+// cutOff returns the result for a topic whose changes may not arrive, because of the missing members.
+func (tp *topic) cutOff(missing, live []wire.ID) Result {
+	near := map[wire.ID]bool{}
+	for _, id := range live {
+		near[id] = tp.state != CutOff || tp.near[id]
+	}
+	for _, id := range missing {
+		delete(near, id)
+	}
+	tp.stale, tp.near = true, near
+	return Result{State: CutOff, Missing: missing}
+}
+
+// knowsHolders reports whether the members that this node knows include all holders of a topic.
+func (t *Tracker) knowsHolders(v *View, name string) bool {
+	if name == wire.Members {
+		return t.hasMetPeer || !v.ExpectsPeers
+	}
+	return t.topic(wire.Members).synced
+}
+
+// awaited returns the holders that may have state which this node lacks.
+func (t *Tracker) awaited(tp *topic, holders []Member) []Member {
+	return slices.DeleteFunc(slices.Clone(holders), func(m Member) bool {
+		if tp.empty[m.ID] {
+			return true
+		}
+		stoppedFirst := m.gone() && t.goneAtStart[m.ID] == m.Generation
+		return stoppedFirst && tp.stored && !tp.behind
+	})
+}
+
+// wait returns the result for a topic that is not synced.
+func (tp *topic) wait(awaited []Member, live []wire.ID) Result {
+	r := Result{State: Empty, Fetch: live} // also from an Empty holder, which may have synced since
+	if tp.stored {
+		r.State = Syncing
+	}
+	for _, m := range awaited {
+		r.Missing = append(r.Missing, m.ID)
+		if tp.stored && m.gone() {
+			tp.behind = true
+		}
+	}
+	return r
+}
+
+func liveOf(members []Member) (live []wire.ID) {
+	for _, m := range members {
+		if m.Status == liveness.Alive {
+			live = append(live, m.ID)
+		}
+	}
+	return live
+}
+
+// Report returns the state of a topic as this node reports it to peers. Empty takes precedence over NotAdmitted.
+func (t *Tracker) Report(name string) State {
+	if tp := t.topics[name]; tp != nil && (tp.stored || tp.synced) {
+		return tp.state
+	}
+	return Empty
+}
+
+// Memory returns what to store after an Update.
+func (t *Tracker) Memory() Memory {
+	m := Memory{Lost: t.partition.dead}
+	for _, name := range slices.Sorted(maps.Keys(t.topics)) {
+		if t.Report(name) != Empty {
+			m.Held = append(m.Held, name)
+		}
+		if t.topics[name].behind {
+			m.Behind = append(m.Behind, name)
+		}
+	}
+	return m
+}

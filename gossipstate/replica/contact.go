@@ -1,0 +1,104 @@
+// This file holds Contact, which tells whether this node's copy of a topic can stand for the network's.
+
+package replica
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+)
+
+// ContactState is how this node's copy of a topic relates to the network. Reads and writes work in every state.
+type ContactState string
+
+const (
+	// ContactSyncing means that this process has not yet received the topic from a holder that has its state.
+	ContactSyncing ContactState = "syncing"
+	// ContactCurrent means that the node has synced the topic and receives its changes, or is a network of one.
+	ContactCurrent ContactState = "current"
+	// ContactCutOff means that the node has lost most other members to silence, or has no path to most live holders.
+	// It lasts until the next sync after that.
+	ContactCutOff ContactState = "cut-off"
+	// ContactNotAdmitted means that the node is not a member of a network with authorities.
+	ContactNotAdmitted ContactState = "not-admitted"
+)
+
+// Contact is the state of one topic. It is decided after each sync and about once a second, or every 10 s among 10,000
+// members.
+type Contact struct {
+	Topic   string
+	State   ContactState
+	Empty   bool      // the node has never had the topic's state, not even in an earlier process
+	Last    time.Time // the latest proof of life of another holder; zero if there is none
+	Missing []string  // the names, or else peer IDs, of the members whose absence is the reason for State; read-only
+}
+
+// String describes the state and its reason for humans.
+func (c Contact) String() string {
+	const maxNamed = 5
+	missing := strings.Join(c.Missing[:min(len(c.Missing), maxNamed)], ", ")
+	if more := len(c.Missing) - maxNamed; more > 0 {
+		missing += fmt.Sprintf(" and %d more", more)
+	}
+	switch {
+	case c.State == ContactCurrent:
+		return "topic " + c.Topic + " is current"
+	case c.State == ContactNotAdmitted:
+		return "the network has not admitted this node"
+	case c.State == ContactCutOff && missing == "":
+		return "this node has not synced topic " + c.Topic + " since it was cut off"
+	case c.State == ContactCutOff:
+		return "this node is cut off from " + missing
+	case missing == "":
+		return "this node has not synced with a peer yet"
+	}
+	return "this node has not received topic " + c.Topic + " from its holders yet: " + missing
+}
+
+// contactList is an immutable list of decisions.
+type contactList struct {
+	topics  map[string]Contact
+	changed chan struct{} // closed when a later list has another State for any topic
+}
+
+func (l *contactList) of(topic string) Contact {
+	if c, decided := l.topics[topic]; decided {
+		return c
+	}
+	return Contact{Topic: topic, State: ContactSyncing}
+}
+
+// Contacts returns the state of "members", and then that of each of Topics. It does not block.
+func (r *Replica) Contacts() (all []Contact) {
+	list := r.contacts.Load()
+	for _, name := range r.topicNames() {
+		all = append(all, list.of(name))
+	}
+	return all
+}
+
+// Contact returns the state of the topic. It does not block. A Follower detects no failures, so it is never cut off by
+// silence.
+func (t *Reader) Contact() Contact { return t.r.contacts.Load().of(t.name) }
+
+// AwaitContact blocks until the topic is in one of the given states. It returns the latest state even with an error.
+// Errors: *UnknownTopicError, ErrStopped and that of ctx.
+func (t *Reader) AwaitContact(ctx context.Context, states ...ContactState) (Contact, error) {
+	for {
+		list := t.r.contacts.Load()
+		if c := list.of(t.name); slices.Contains(states, c.State) {
+			return c, t.checkJoined()
+		}
+		select {
+		case <-list.changed:
+		case <-t.handle.left:
+			return t.Contact(), t.checkJoined()
+		case <-t.r.idle:
+			return t.Contact(), ErrStopped
+		case <-ctx.Done():
+			return t.Contact(), ctx.Err()
+		}
+	}
+}
