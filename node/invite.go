@@ -23,10 +23,16 @@ func (c *Config) IsPrivate() bool {
 	return len(c.Network.Authorities) > 0 || c.Network.Private || c.Network.Invite != "" || admission.Remembers(c.DataDir)
 }
 
+// networkData names the files in the data directory that belong to one network. The store is last, so that a start that
+// is interrupted while it sets them aside is repeated.
+var networkData = []string{
+	join.PeersFile, consumersDir, "handler-cursors", "event-senders", "consensus.db", "consensus.pin", storeFile,
+}
+
 // NetworkFiles returns the file in which the node remembers its private network, and those that hold the network's data or give access
 // to it. They need not exist.
 func (c *Config) NetworkFiles() (record string, data []string) {
-	for _, name := range []string{storeFile, join.PeersFile, consumersDir, "consensus.db", "consensus.pin"} {
+	for _, name := range networkData {
 		data = append(data, filepath.Join(c.DataDir, name))
 	}
 	return filepath.Join(c.DataDir, admission.File), append(data, c.IdentityPath())
@@ -55,7 +61,29 @@ func (n *Node) resolveNetwork(key crypto.PrivKey) error {
 			return err
 		}
 	}
+	if err := n.setAsideForeignState(key); err != nil {
+		return err
+	}
 	return a.Save()
+}
+
+// setAsideForeignState gives the node an empty store if it joins by invite with the state of another network.
+func (n *Node) setAsideForeignState(key crypto.PrivKey) error {
+	if foreign, err := n.admission.HasForeignState(n.store); err != nil || !foreign {
+		return err
+	}
+	old := n.store
+	n.store = nil
+	if err := old.Close(); err != nil {
+		return err
+	}
+	dir, err := n.admission.SetAside(networkData)
+	if err != nil {
+		return NewError(CodeStoreUnreadable, err, "cannot set aside the state of another network: "+err.Error(),
+			"check that the data directory is writable and has free space, or choose an empty one with --home")
+	}
+	n.log.Warn("set aside the state of another network; this node joins without its keys", "dir", dir)
+	return n.openStore(key)
 }
 
 func (n *Node) admissionFeature() feature.Feature {

@@ -96,10 +96,11 @@ func (r *Replica) exchangeLists(ctx context.Context, c network.Conn) {
 			return
 		}
 	}
+	versions := r.gate.peerVersions(c)
 	for range listAsks {
 		changed, err := r.askList(ctx, c)
 		if closedAsNonMember(err) {
-			r.noteRefusal(ctx, p)
+			r.noteRefusal(ctx, p, versions.Load())
 		}
 		if err != nil || !changed {
 			break // even after an error, the list that this node holds decides
@@ -244,6 +245,7 @@ func (s *session) answerList(ctx context.Context, stream network.Stream) error {
 	if err := s.sendUpdates(ctx, wire.Members, wants, false); err != nil {
 		return err
 	}
+	s.r.gate.peerVersions(stream.Conn()).Store(&f.Wants.Wants)
 	if _, err := s.receive(); err == nil { // wait until the peer has read everything, since the connection may be closed next
 		return fmt.Errorf("%w: unexpected frame", wire.ErrMalformed)
 	}

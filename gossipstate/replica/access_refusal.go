@@ -3,12 +3,17 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 // closedAsNonMember reports whether err means that the peer closed the connection because this host is not a member.
@@ -16,17 +21,53 @@ func closedAsNonMember(err error) bool {
 	return errors.Is(err, &network.ConnError{Remote: true, ErrorCode: network.ConnGated})
 }
 
-// noteRefusal handles a peer that has closed the connection instead of sending its list. A node that holds a list believes only a
-// member, and only while no other member serves it: one peer may have other authorities.
-func (r *Replica) noteRefusal(ctx context.Context, by peer.ID) {
+// noteRefusal handles a peer that has closed the connection instead of sending its list. versions are those of the
+// authorities that the peer holds, or nil if it did not ask for this node's lists.
+//
+// A member with a newer list is believed unless an authority serves this node, because the members that serve it may
+// have been removed too. Any other member may have other authorities, and is believed only while no member serves it.
+func (r *Replica) noteRefusal(ctx context.Context, by peer.ID, versions *[]wire.Want) {
 	r.do(ctx, func(t *loop) {
-		if t.access.list.Empty() && t.access.list.Authority(r.self) {
-			return // it is waiting for its own list
-		}
-		if (t.access.list.Empty() || r.gate.Admits(by)) && t.randomLink(func(l *link) bool { return l.admitsUs && l.peer != by }) == nil {
+		list := t.access.list
+		serves := func(l *link) bool { return l.admitsUs && l.peer != by }
+		servesAsAuthority := func(l *link) bool { return serves(l) && isAuthority(list, l.peer) }
+		switch {
+		case list.Empty() && list.Authority(r.self): // it is waiting for its own list
+		case !list.Empty() && !r.gate.Admits(by):
+		case t.randomLink(servesAsAuthority) != nil:
+		case holdsNewerList(list, t.members().state, by, versions):
+			t.setRefused(true)
+			t.refusedBy = by
+		case t.randomLink(serves) == nil:
 			t.setRefused(true)
 		}
 	})
+}
+
+func isAuthority(list *gossipstate.Access, p peer.ID) bool {
+	id, err := OwnerOf(p)
+	return err == nil && list.Authority(id)
+}
+
+// holdsNewerList reports whether p, which holds the given versions, is ahead of this node on any authority.
+func holdsNewerList(list *gossipstate.Access, members *gossipstate.State, p peer.ID, versions *[]wire.Want) bool {
+	if versions == nil {
+		return false
+	}
+	if isAuthority(list, p) {
+		return true // it does not name its own version to a non-member
+	}
+	return slices.ContainsFunc(*versions, func(w wire.Want) bool {
+		d, _, _ := members.Digest(w.Owner)
+		order := cmp.Or(cmp.Compare(w.Generation, d.Generation), cmp.Compare(w.Version, d.Version))
+		return list.Authority(w.Owner) && order > 0
+	})
+}
+
+// syncEndsRefusal reports whether a successful sync with p shows that this node is admitted. After a refusal under a
+// newer list, only the refusing member or an authority can show that, until the list of this node changes.
+func syncEndsRefusal(list *gossipstate.Access, refusedBy, p peer.ID) bool {
+	return refusedBy == "" || refusedBy == p || isAuthority(list, p)
 }
 
 // setRefused records whether the network refuses this host, and logs the start of a refusal.
@@ -34,7 +75,7 @@ func (t *loop) setRefused(refused bool) {
 	switch {
 	case refused == t.isRefused():
 	case !refused:
-		t.refused = make(chan struct{})
+		t.refused, t.refusedBy = make(chan struct{}), ""
 	case t.r.follows:
 		close(t.refused)
 		t.r.log.Warn("this follower is not admitted", "error", t.r.notAdmitted())

@@ -18,6 +18,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/protocol"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 // ErrNotAdmitted means that the peer is not a member according to the access list that this node holds.
@@ -45,6 +46,8 @@ type Gate struct {
 type exchangeState struct {
 	requests int  // how often the peer has requested the list
 	invited  bool // see Gate.Invited
+
+	versions *atomic.Pointer[[]wire.Want] // see Gate.peerVersions
 }
 
 // NewGate returns the gate of a network with the given configured authorities. There must be at least one, and their keys must be Ed25519.
@@ -135,6 +138,18 @@ func (g *Gate) updateExchange(c network.Conn, f func(*exchangeState)) {
 	f(&v)
 	g.exchanges[c] = v
 	g.broadcast()
+}
+
+// peerVersions returns where the versions of the authorities that the peer on c holds are recorded, once it has been
+// sent the lists of this node. The record stays readable after c has closed.
+func (g *Gate) peerVersions(c network.Conn) (versions *atomic.Pointer[[]wire.Want]) {
+	g.updateExchange(c, func(v *exchangeState) {
+		if v.versions == nil {
+			v.versions = new(atomic.Pointer[[]wire.Want])
+		}
+		versions = v.versions
+	})
+	return versions
 }
 
 // exchange returns the state of c's exchange.

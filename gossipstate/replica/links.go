@@ -211,7 +211,7 @@ func (r *Replica) runSync(ctx context.Context, l *link) {
 		// A node with a gate learns of a refusal in the access exchange. One without believes a refusal only until its first sync.
 		if (err == nil || closedAsNonMember(err)) && (r.follows || r.gate == nil) {
 			t.setRefused(err != nil && (r.follows || !t.syncs.Succeeded()))
-		} else if err == nil && t.access.list.Member(r.self) {
+		} else if err == nil && t.access.list.Member(r.self) && syncEndsRefusal(t.access.list, t.refusedBy, l.peer) {
 			t.setRefused(false)
 		}
 		l.admitsUs = err == nil

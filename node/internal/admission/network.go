@@ -56,8 +56,9 @@ type Network struct {
 	Record
 	Token *invite.Token // nil without an invite
 
-	dir    string
-	stored Record
+	dir     string
+	stored  Record
+	renewed bool // a node that had joined was started with another invite
 }
 
 // Remembers reports whether dir is the data directory of a node in a private network.
@@ -87,7 +88,7 @@ func Resolve(s Settings, self peer.ID) (n Network, err error) {
 			return n, feature.NewError("bad-config", nil, "the invite is for another network, or other authorities, than this node belongs to",
 				leaveHint+"; if the authority was replaced, name the new one with --authority")
 		}
-		n.Invite = invite.ID(t.Key())
+		n.Invite, n.renewed = invite.ID(t.Key()), true
 	case t == nil && s.Private && len(n.Authorities) == 0:
 		n.Authorities = []string{self.String()}
 	}

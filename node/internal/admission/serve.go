@@ -46,7 +46,10 @@ func (s *Service) serveJoin(ctx context.Context, stream network.Stream) {
 func (s *Service) answer(ctx context.Context, c network.Conn, r invite.Request) invite.Answer {
 	list, joiner := s.Gate.List(), replica.PeerOf(r.Joiner)
 	i, known := list.Invite(r.Key)
+	admitted, _ := s.Replica.Admitted(ctx) // false while the node stops
 	switch {
+	case !admitted: // this node's list is missing or outdated
+		return invite.Away
 	case list.Member(r.Joiner):
 		return invite.Admitted
 	case list.Empty():

@@ -100,13 +100,45 @@ func (s *Service) join(ctx context.Context) error {
 		}
 		return nil
 	})
-	if err != nil || s.Token == nil || !ephemeralMembers(s.Gate.List())[s.Host.ID()].Ephemeral {
+	if err != nil || s.Token == nil {
 		return err
 	}
-	for err == nil && sleep(ctx, maintainEvery) {
-		err = s.redeem(ctx)
+	if !ephemeralMembers(s.Gate.List())[s.Host.ID()].Ephemeral {
+		if !s.renewed {
+			return nil
+		}
+		// The sync may have been with another removed member. A later removal must not be undone by the invite.
+		starting, cancel := context.WithTimeout(ctx, refusalWait)
+		defer cancel()
+		if !s.awaitRefusal(starting) {
+			return nil
+		}
+		return s.redeem(ctx)
 	}
-	return err
+	for {
+		if err := s.redeem(ctx); err != nil || !sleep(ctx, time.Second) {
+			return err
+		}
+	}
+}
+
+// refusalWait is how long a removed node may take after its first sync to meet a member that refuses it. Guess.
+const refusalWait = 30 * time.Second
+
+// awaitRefusal waits until this node is not admitted. It returns false if ctx ends or the node stops first.
+func (s *Service) awaitRefusal(ctx context.Context) bool {
+	for {
+		admitted, err := s.Replica.Admitted(ctx)
+		if err != nil {
+			return false
+		}
+		if !admitted {
+			return true
+		}
+		if !sleep(ctx, time.Second) {
+			return false
+		}
+	}
 }
 
 // sleep reports whether d has passed before ctx ended.
@@ -128,17 +160,8 @@ func (s *Service) redeem(ctx context.Context) error {
 		return err
 	}
 	// A node that its stored list admits needs the invite only if the members turn out to refuse it.
-	for {
-		list, err := s.Replica.Access(ctx)
-		if err != nil {
-			return nil // it has synced, or is stopping
-		}
-		if list.Role == "" {
-			break
-		}
-		if !sleep(ctx, time.Second) {
-			return nil
-		}
+	if !s.awaitRefusal(ctx) {
+		return nil // it has synced, or is stopping
 	}
 	token := *s.Token
 	token.Peers = slices.Concat(token.Peers, seeds[:min(len(seeds), maxPeers)])
