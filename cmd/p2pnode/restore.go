@@ -21,8 +21,11 @@ and run the command on the authority, or on any voter of an open network. The fi
 The whole file is verified first, so a damaged one changes nothing.
 
 This node joins the backup's topics, and takes over their shared keys and finished jobs. The saved rules are added to the access list.
-Values, deletions and rules that may be newer than the backup are kept. The records keep their numbers, so nothing must have been
-sent to the new log yet. Later fencing tokens are larger than the saved ones.
+The records keep their numbers, so nothing must have been sent to the new log yet. Later fencing tokens are larger
+than the saved ones.
+
+Keys, jobs and rules that were changed or removed since the backup are skipped and reported. With --overwrite, keys
+get their saved values all the same, which undoes a mistaken delete or prune. Keys created since stay.
 
 With --topic or --prefix, only those keys are restored. Use them with --no-keys to divide a backup among several nodes.
 
@@ -48,6 +51,7 @@ The exit code is 5 if a part was not restored. Fix the cause and repeat the comm
 	}
 	f := c.Flags()
 	f.BoolVar(&o.DryRun, "dry-run", false, "report what would happen without changing anything")
+	f.BoolVar(&o.Overwrite, "overwrite", false, "also restore the values that were changed or removed since the backup")
 	f.StringVar(&o.Topic, "topic", "", "restore only the keys of this topic")
 	f.StringVar(&o.Prefix, "prefix", "", "restore only the keys with this prefix")
 	f.BoolVar(&o.NoKeys, "no-keys", false, "restore only the access list, the log and the fencing tokens")
@@ -64,8 +68,14 @@ func (a *app) showRestore(name string, r api.RestoreReport) error {
 		if !a.quiet {
 			a.showRestored(r)
 		}
+		skipped := 0
 		for _, t := range r.Topics {
 			a.showConflicts(name, &t.Keys)
+			skipped += t.Keys.Kept
+		}
+		if skipped > 0 {
+			a.warn("skipped "+count(skipped, "key")+" that the network has changed or removed",
+				"to bring back the saved values, add --overwrite, and choose the keys with --topic or --prefix")
 		}
 		for _, m := range r.Backup.Missing {
 			a.warn("not in the backup: "+plain(m.Detail), "")
@@ -90,12 +100,13 @@ func (a *app) showRestored(r api.RestoreReport) {
 		}
 		a.printf("  topic %s: %s", name, count(t.Keys.Written, "key"))
 		a.endCounts([]namedCount{
-			{t.Keys.Unchanged, "already present"}, {t.Keys.Kept, "newer in the network"}, {t.Keys.Deleted, "deleted as in the backup"},
+			{t.Keys.Unchanged, "already present"}, {t.Keys.Kept, "skipped (changed or removed since)"},
+			{t.Keys.Deleted, "deleted as in the backup"},
 			{t.Keys.Gone, "deleted or expired"}, {t.Keys.Skipped, "skipped (~/ of other nodes)"},
 		})
-		if t.Jobs+t.Unfinished > 0 {
+		if t.Jobs+t.Unfinished+t.RemovedJobs > 0 {
 			a.printf("    %s", count(t.Jobs, "finished job"))
-			a.endCounts([]namedCount{{t.Unfinished, "unfinished (submit again)"}})
+			a.endCounts([]namedCount{{t.Unfinished, "unfinished (submit again)"}, {t.RemovedJobs, "skipped (removed since)"}})
 		}
 		for _, prefix := range t.Allowed {
 			a.printf("    this node is now a writer of %q\n", prefix)

@@ -30,9 +30,9 @@ nothing. The keys still belong to their original owners, and are dropped once th
 membership.forget_after.
 
 With --adopt, restore a backup of any age: this node writes the shared keys as its own, and also the keys under ~/ and work/
-that its identity signed. Deleted and expired keys are not restored. If the network holds a value or a deletion that may be
-newer, it is kept and the key is listed. Nothing is written if a line is damaged, a write rule forbids a key, or the keys
-exceed this node's quota. Use --prefix to divide the keys among several nodes.
+that its identity signed. Deleted and expired keys are not restored. Keys that were changed or removed since
+are skipped and listed, unless --overwrite is given. Nothing is written if a line is damaged, a write rule forbids a
+key, or the keys exceed this node's quota. Use --prefix to divide the keys among several nodes.
 
 The exit code is 5 if a line was not imported. With exit code 0 or 5, everything reported as imported is on this node's disk.`,
 		Args: exactArgs("FILE"),
@@ -42,6 +42,9 @@ The exit code is 5 if a line was not imported. With exit code 0 or 5, everything
 			}
 			if o.Prefix != "" && !adopt {
 				return usageError("--prefix needs --adopt: a plain import applies each owner's state as a whole")
+			}
+			if o.Overwrite && !adopt {
+				return usageError("--overwrite needs --adopt: a plain import never replaces newer state")
 			}
 			return a.talk(c.Context(), 0, func(ctx context.Context, node *api.Client) error {
 				in, name, err := a.open(ctx, args[0])
@@ -67,6 +70,7 @@ The exit code is 5 if a line was not imported. With exit code 0 or 5, everything
 	}
 	c.Flags().BoolVar(&adopt, "adopt", false, "write the export's shared keys as this node's own, regardless of their age")
 	c.Flags().StringVar(&o.Prefix, "prefix", "", "with --adopt, import only the keys with this prefix")
+	c.Flags().BoolVar(&o.Overwrite, "overwrite", false, "with --adopt, also write the values changed or removed since")
 	c.Flags().BoolVar(&o.DryRun, "dry-run", false, "report what would happen without changing anything")
 	return c
 }
@@ -114,11 +118,14 @@ func (a *app) showImportLines(name string, r api.ImportReport) {
 
 func (a *app) showConflicts(name string, r *api.AdoptReport) {
 	for _, c := range r.Conflicts {
-		what := "value"
-		if c.Deleted {
-			what = "deletion"
+		what := "kept the value by"
+		switch {
+		case c.Removed:
+			what = "skipped the removed value of"
+		case c.Deleted:
+			what = "kept the deletion by"
 		}
-		fmt.Fprintf(a.err, "%s: %s on %s: kept the %s by %s\n", plain(name), plain(c.Key), plain(c.Topic), what, shortID(c.Owner))
+		fmt.Fprintf(a.err, "%s: %s on %s: %s %s\n", plain(name), plain(c.Key), plain(c.Topic), what, shortID(c.Owner))
 	}
 	if more := r.Kept - len(r.Conflicts); more > 0 {
 		fmt.Fprintf(a.err, "%s: and %s more\n", plain(name), count(more, "key"))

@@ -47,7 +47,7 @@ func (r *Replica) Backup(ctx context.Context, save func(*Snapshot) error) (topic
 		names = append(names, m.Topics...)
 	}
 	slices.Sort(names)
-	merged := newBackup(r, "")
+	merged := r.newBackup(AdoptOptions{})
 	for _, name := range append([]string{wire.Members}, slices.Compact(names)...) {
 		topic := SavedTopic{Name: name}
 		take := func(s *Snapshot) error {
@@ -67,13 +67,7 @@ func (r *Replica) Backup(ctx context.Context, save func(*Snapshot) error) (topic
 		if err = cmp.Or(ctx.Err(), err); err != nil {
 			return nil, err
 		}
-		now := uint64(time.Now().UnixMilli())
-		for key, k := range merged.topics[name] {
-			if gossipstate.Shared(name, key) && readable(k.winner.Entry, now) {
-				topic.Keys++
-			}
-		}
-		delete(merged.topics, name)
+		topic.Keys = merged.Discard(name, uint64(time.Now().UnixMilli()))
 		topics = append(topics, topic)
 	}
 	return topics[1:], nil

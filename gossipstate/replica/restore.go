@@ -5,7 +5,6 @@ package replica
 import (
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -13,6 +12,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -24,7 +24,6 @@ import (
 // Restoration is not safe for concurrent use.
 type Restoration struct {
 	r       *Replica
-	dryRun  bool
 	backup  *backup
 	own     *Snapshot      // of this node on members, if the backup is of the same network
 	foreign bool           // the backup is of another network
@@ -33,16 +32,16 @@ type Restoration struct {
 
 // Restore begins the Restoration of a backup that was made in the named network, by a node configured with the given authorities.
 func (r *Replica) Restore(network string, authorities []peer.ID, o AdoptOptions) (*Restoration, error) {
-	b := newBackup(r, o.Prefix)
-	b.roots, b.lists = nil, gossipstate.New(gossipstate.DefaultConfig(wire.Domain{Network: network, Topic: wire.Members}))
+	var roots []gossipstate.ID
 	for _, p := range authorities {
 		root, err := OwnerOf(p)
 		if err != nil {
 			return nil, err
 		}
-		b.roots = append(b.roots, root)
+		roots = append(roots, root)
 	}
-	return &Restoration{r: r, dryRun: o.DryRun, backup: b, foreign: network != r.cfg.Network, skipped: map[string]int{}}, nil
+	b := backupOf(r.self, network, roots, o)
+	return &Restoration{r: r, backup: b, foreign: network != r.cfg.Network, skipped: map[string]int{}}, nil
 }
 
 // Add reads one snapshot, of any topic. Error: ErrBackupTooLarge.
@@ -51,12 +50,12 @@ func (rs *Restoration) Add(s *Snapshot) error {
 		return err
 	}
 	if s.Digest().Owner != rs.r.self {
-		owned, _ := ownedKeys(s, rs.backup.prefix)
+		owned, _ := ownedKeys(s, rs.backup.Prefix)
 		rs.skipped[s.topic] += owned
 	} else if s.topic == wire.Members && !rs.foreign {
 		rs.own = s
 	}
-	if rs.backup.bytes > rs.r.cfg.MaxMemory {
+	if rs.backup.Bytes > rs.r.cfg.MaxMemory {
 		return ErrBackupTooLarge
 	}
 	return nil
@@ -80,27 +79,26 @@ func (rs *Restoration) Begin(ctx context.Context) error {
 	switch {
 	case held:
 		return rs.r.awaitReady(ctx)
-	case rs.own == nil || rs.dryRun:
+	case rs.own == nil || rs.backup.DryRun:
 		return ErrListLost
 	}
 	_, err := rs.r.Import(false).Add(ctx, rs.own)
 	return err
 }
 
-// Access adds the backup's rules to the access list; see [gossipstate.Access.Restore]. If any is missing, this node must be an
-// authority. Errors: those of EditAccess.
+// Access adds the backup's rules to the access list, except those that the network has changed or removed since. If any
+// is to be added, this node must be an authority. Errors: those of EditAccess.
 func (rs *Restoration) Access(ctx context.Context) (added, kept int, err error) {
 	if rs.r.gate == nil {
 		return 0, 0, ErrOpenNetwork
 	}
-	saved := rs.backup.lists.Access(rs.backup.roots)
 	stopped := rs.r.do(ctx, func(t *loop) {
 		var edit []gossipstate.Mutation
-		switch edit, kept = t.access.list.Restore(saved); {
+		switch edit, kept = rs.backup.Rules(t.members().state, t.access.list, rs.backup.saved); {
 		case len(edit) == 0:
 		case !t.access.list.Authority(rs.r.self):
 			err = ErrNoAuthority
-		case !rs.dryRun:
+		case !rs.backup.DryRun:
 			_, err = t.commit(t.members(), edit, time.Now())
 		}
 		added = len(edit)
@@ -125,22 +123,19 @@ func (rs *Restoration) Keys(ctx context.Context, topic string) (keys RestoredKey
 
 func (rs *Restoration) write(t *loop, topic string, now time.Time) (RestoredKeys, error) {
 	tt := t.topics[topic]
-	if !rs.r.hasTopic(topic) {
-		if !rs.dryRun {
-			return RestoredKeys{}, &UnknownTopicError{topic}
-		}
-		tt = &topicState{name: topic, self: rs.r.self, state: gossipstate.New(gossipstate.DefaultConfig(rs.r.domain(topic)))}
+	if !rs.r.hasTopic(topic) && !rs.backup.DryRun {
+		return RestoredKeys{}, &UnknownTopicError{topic}
 	}
-	out, mutations := rs.plan(t, tt, uint64(now.UnixMilli()))
+	out, mutations := rs.plan(t, rs.backup.target(t, topic, now))
 	if len(mutations) == 0 || !rs.r.hasTopic(topic) {
 		return out, nil
 	}
-	if _, err := t.fitQuota(tt, mutations, now); err != nil || rs.dryRun {
+	if _, err := t.fitQuota(tt, mutations, now); err != nil || rs.backup.DryRun {
 		return out, err
 	}
 	var grants []gossipstate.Mutation
 	for _, m := range mutations {
-		if prefix, forbidden := rs.forbiddenBy(t, topic, m.Key); forbidden && !slices.Contains(out.Allowed, prefix) {
+		if prefix, forbidden := t.access.forbiddenBy(topic, m.Key); forbidden && !slices.Contains(out.Allowed, prefix) {
 			out.Allowed, grants = append(out.Allowed, prefix), append(grants, t.access.list.AllowWrite(rs.r.self, prefix)...)
 		}
 	}
@@ -154,37 +149,37 @@ func (rs *Restoration) write(t *loop, topic string, now time.Time) (RestoredKeys
 	return out, w.err
 }
 
-// plan returns the mutations that restore a topic. now is in unix ms.
-func (rs *Restoration) plan(t *loop, tt *topicState, now uint64) (out RestoredKeys, mutations []gossipstate.Mutation) {
-	out.Skipped = rs.skipped[tt.name]
-	keys := maps.Clone(rs.backup.topics[tt.name])
-	maps.DeleteFunc(keys, func(key string, k *backupKey) bool {
-		if strings.HasPrefix(key, gossipstate.LayerPrefix) {
-			return true
-		}
-		held := tt.signed(key, tt.self)
-		present := sameValue(held.Entry, k.winner.Entry) && t.live.Status(held.Owner) == liveness.Alive
-		if present {
+// plan returns the mutations that restore a topic.
+func (rs *Restoration) plan(t *loop, target lifetime.BackupTarget) (out RestoredKeys, edit []gossipstate.Mutation) {
+	out.Skipped = rs.skipped[target.Topic]
+	for step := range rs.backup.Plan(target) {
+		key := step.Saved.Entry.Key
+		switch _, forbidden := t.access.forbiddenBy(target.Topic, key); {
+		case strings.HasPrefix(key, gossipstate.LayerPrefix):
+		case !step.Writes():
+			out.count(target, step)
+		case step.Outcome == lifetime.BackupCopy && t.live.Status(step.Held.Owner) == liveness.Alive:
 			out.Unchanged++
-		}
-		return present
-	})
-	for _, m := range out.plan(tt, keys, now) {
-		switch _, forbidden := rs.forbiddenBy(t, tt.name, m.Key); {
-		case !forbidden || t.access.list.Authority(rs.r.self):
-			mutations = append(mutations, m)
-		case m.Delete:
-			out.Deleted, out.Forbidden = out.Deleted-1, out.Forbidden+1
+		case forbidden && !t.access.list.Authority(rs.r.self):
+			out.Forbidden++
 		default:
-			out.Written, out.Forbidden = out.Written-1, out.Forbidden+1
+			out.count(target, step)
+			edit = append(edit, step.Mutation)
 		}
 	}
-	return out, mutations
+	return out, edit
+}
+
+// Outdated returns the owners whose saved state on topic the network has never lost. Whatever it lacks of that state
+// was removed on purpose.
+func (rs *Restoration) Outdated(ctx context.Context, topic string) (owners map[gossipstate.ID]bool, err error) {
+	err = rs.r.do(ctx, func(t *loop) { owners = rs.backup.Outdated(rs.backup.target(t, topic, time.Now())) })
+	return owners, err
 }
 
 // forbiddenBy returns the prefix of the write rule that keeps this node from writing key.
-func (rs *Restoration) forbiddenBy(t *loop, topic, key string) (prefix string, forbidden bool) {
-	if e, ok := errors.AsType[*NotAllowedError](t.access.checkWrite(topic, []gossipstate.Mutation{{Key: key}})); ok {
+func (a *accessControl) forbiddenBy(topic, key string) (prefix string, forbidden bool) {
+	if e, ok := errors.AsType[*NotAllowedError](a.checkWrite(topic, []gossipstate.Mutation{{Key: key}})); ok {
 		return e.Prefix, true
 	}
 	return "", false

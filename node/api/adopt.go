@@ -18,7 +18,7 @@ type AdoptReport struct {
 	Deleted   int `json:"deleted"`   // deleted or expired in the export, and deleted now because the network held an older value
 	Gone      int `json:"gone"`      // deleted or expired in the export, and left as they are
 	Skipped   int `json:"skipped"`   // keys under ~/ and work/ of other nodes, which only those nodes can write
-	Kept      int `json:"kept"`      // not written, because the network holds a value or a deletion that may be newer
+	Kept      int `json:"kept"`      // not written, because the key was changed or removed since the export, or may have been
 
 	Conflicts []AdoptConflict `json:"conflicts"` // the first 100 of the keys counted in Kept
 }
@@ -29,6 +29,8 @@ type AdoptConflict struct {
 	Key     string `json:"key"`
 	Owner   string `json:"owner"`   // owner of the entry that was kept
 	Deleted bool   `json:"deleted"` // that entry is a deletion, or has expired
+
+	Removed bool `json:"removed,omitempty" doc:"the saved value was removed without a tombstone; owner is its owner"`
 }
 
 // adopter is a Node that can adopt an export, as the one returned by Of can.
@@ -39,7 +41,7 @@ type adopter interface {
 func (n ofNode) Adopt(o replica.AdoptOptions) *replica.Adoption { return n.Replica().Adopt(o) }
 
 // adopt writes the keys of an export as the node's own, and fills in report.
-func (s *Server) adopt(ctx context.Context, in *ExportReader, prefix string, report *ImportReport) error {
+func (s *Server) adopt(ctx context.Context, in *ExportReader, o replica.AdoptOptions, report *ImportReport) error {
 	n, ok := extension[adopter](s, false)
 	if !ok {
 		return invalid("query.adopt", "true", "is not supported by this node")
@@ -50,11 +52,11 @@ func (s *Server) adopt(ctx context.Context, in *ExportReader, prefix string, rep
 		return problem(node.CodeNotReady, "the node is still starting and cannot write yet",
 			"run 'p2pnode wait ready' first; an authority that has lost its access list needs an import without --adopt first")
 	}
-	prefix, err := adoptedPrefix(in.Head.Prefix, prefix)
+	prefix, err := adoptedPrefix(in.Head.Prefix, o.Prefix)
 	if err != nil {
 		return err
 	}
-	adoption := n.Adopt(replica.AdoptOptions{Prefix: prefix, DryRun: report.DryRun})
+	adoption := n.Adopt(replica.AdoptOptions{Prefix: prefix, DryRun: report.DryRun, Overwrite: o.Overwrite})
 	if err := report.eachLine(in, func(snapshot *replica.Snapshot) error {
 		if err := adoption.Add(snapshot); err != nil {
 			return report.take(in.Line(), snapshot, "", err)
@@ -99,7 +101,7 @@ func adoptReportOf(a replica.Adopted) *AdoptReport {
 	return &AdoptReport{
 		Written: a.Written, Unchanged: a.Unchanged, Deleted: a.Deleted, Gone: a.Gone, Skipped: a.Skipped, Kept: len(a.Conflicts),
 		Conflicts: list(a.Conflicts[:min(len(a.Conflicts), maxImportProblems)], func(c replica.AdoptConflict) AdoptConflict {
-			return AdoptConflict{Topic: c.Topic, Key: c.Key, Owner: text(c.Owner), Deleted: c.Deleted}
+			return AdoptConflict{Topic: c.Topic, Key: c.Key, Owner: text(c.Owner), Deleted: c.Deleted, Removed: c.Removed}
 		}),
 	}
 }
@@ -108,7 +110,7 @@ func (r *ImportReport) setAdopted(a replica.Adopted) {
 	r.Adopted = adoptReportOf(a)
 	if len(a.Conflicts) > 0 {
 		r.warn(fmt.Sprintf("keys not restored, because the network holds a value or a deletion that may be newer: %d", len(a.Conflicts)),
-			"to replace one, use 'p2pnode state set'")
+			"to bring back the saved values, add --overwrite, and choose the keys with --prefix")
 	}
 }
 

@@ -77,7 +77,11 @@ func (c *Client) Import(ctx context.Context, in io.Reader, dryRun bool) (ImportR
 // line is damaged, the report lists it and nothing is written. In addition to the errors of Import, Adopt can return an *Error
 // with the code quota-exceeded or not-allowed, in which case nothing was written.
 func (c *Client) Adopt(ctx context.Context, in io.Reader, o replica.AdoptOptions) (ImportReport, error) {
-	report, err := c.sendExport(ctx, in, params("adopt", "true", "prefix", o.Prefix), o.DryRun)
+	query := params("adopt", "true", "prefix", o.Prefix)
+	if o.Overwrite {
+		query.Set("overwrite", "true")
+	}
+	report, err := c.sendExport(ctx, in, query, o.DryRun)
 	if e, ok := errors.AsType[*Error](err); ok && slices.ContainsFunc(e.Errors, func(f Fault) bool { return f.Location == "query.adopt" }) {
 		e.Hint = "the node is too old to adopt keys: upgrade it"
 	}

@@ -33,6 +33,7 @@ type RestoreOptions struct {
 	Prefix      string `query:"prefix" maxLength:"256" doc:"restore only the keys with this prefix, and neither the access list nor the log"`
 	NoKeys      bool   `query:"no_keys" doc:"restore only the access list, the log and the fencing tokens"`
 	FromNetwork string `query:"from_network" maxLength:"64" doc:"the network of the backup, if it is not that of this node"`
+	Overwrite   bool   `query:"overwrite" doc:"also write the values that were changed or removed since the backup"`
 }
 
 func (o *RestoreOptions) onlyKeys() bool { return o.Topic != "" || o.Prefix != "" }
@@ -62,6 +63,8 @@ type RestoredTopic struct {
 
 	Jobs       int `json:"jobs" doc:"finished jobs of other nodes that this node now keeps"`
 	Unfinished int `json:"unfinished" doc:"running jobs of other nodes, which must be submitted again"`
+
+	RemovedJobs int `json:"removed_jobs,omitempty" doc:"jobs that were skipped, because they were removed since"`
 }
 
 // RestoredAccess counts the rules of a backup's access list.
@@ -113,6 +116,9 @@ func (r *restorer) read(body io.Reader) (err error) {
 	if o.NoKeys && o.onlyKeys() {
 		return invalid("query.no_keys", "true", "cannot be combined with a topic or a prefix")
 	}
+	if o.NoKeys && o.Overwrite {
+		return invalid("query.overwrite", "true", "applies only to keys, so it cannot be combined with no_keys")
+	}
 	if r.node, err = r.server.fullNode(); err != nil {
 		return err
 	}
@@ -124,7 +130,8 @@ func (r *restorer) read(body io.Reader) (err error) {
 		return problem(node.CodeBadBackup, fmt.Sprintf("nothing was restored: the backup is of network %q, not %q", head.Network, want),
 			"to restore it here, add --from-network "+head.Network)
 	}
-	if r.state, err = r.node.Replica().Restore(head.Network, head.Authorities, replica.AdoptOptions{Prefix: o.Prefix, DryRun: o.DryRun}); err != nil {
+	keys := replica.AdoptOptions{Prefix: o.Prefix, DryRun: o.DryRun, Overwrite: o.Overwrite}
+	if r.state, err = r.node.Replica().Restore(head.Network, head.Authorities, keys); err != nil {
 		return r.file.lines.fatal(err)
 	}
 	err = r.file.readAll(func(s *replica.Snapshot) error {
@@ -238,11 +245,20 @@ func (r *restorer) restoreJobs(ctx context.Context, topic *RestoredTopic) error 
 	if err != nil {
 		return err
 	}
-	jobs, err := pool.Restore(ctx, r.jobs[topic.Name], r.options.DryRun)
+	outdated, err := r.state.Outdated(ctx, topic.Name)
 	if err != nil {
 		return err
 	}
-	if topic.Jobs, topic.Unfinished = jobs.Kept, jobs.Unfinished; jobs.NoRoom > 0 {
+	saved := r.jobs[topic.Name]
+	for i := range saved {
+		saved[i].Outdated = outdated[gossipstate.ID(saved[i].Owner)] && !r.options.Overwrite
+	}
+	jobs, err := pool.Restore(ctx, saved, r.options.DryRun)
+	if err != nil {
+		return err
+	}
+	topic.Jobs, topic.Unfinished, topic.RemovedJobs = jobs.Kept, jobs.Unfinished, jobs.Removed
+	if jobs.NoRoom > 0 {
 		return problem(node.CodeQuotaExceeded, fmt.Sprintf("finished jobs for which this node has no room: %d", jobs.NoRoom),
 			"repeat the restore on another node, with --prefix work/")
 	}
@@ -272,5 +288,8 @@ func (s *Server) failRestore(err error) *Error {
 func (c *Client) Restore(ctx context.Context, in io.Reader, o RestoreOptions) (RestoreReport, error) {
 	query := params("topic", o.Topic, "prefix", o.Prefix, "from_network", o.FromNetwork,
 		"dry_run", strconv.FormatBool(o.DryRun), "no_keys", strconv.FormatBool(o.NoKeys))
+	if o.Overwrite { // a node of 0.3 rejects the parameter
+		query.Set("overwrite", "true")
+	}
 	return upload[RestoreReport](ctx, c, restorePath, query, "backup", in)
 }

@@ -109,6 +109,8 @@ type importInput struct {
 	DryRun bool   `query:"dry_run" doc:"report what would happen without changing anything"`
 	Adopt  bool   `query:"adopt" doc:"write the export's shared keys as this node's own, regardless of their age; values that may be newer are kept"`
 	Prefix string `query:"prefix" maxLength:"256" doc:"with adopt: import only the keys with this prefix"`
+
+	Overwrite bool `query:"overwrite" doc:"with adopt: also write the values that were changed or removed since"`
 }
 
 func (s *Server) load(_ context.Context, in *importInput) (*huma.StreamResponse, error) {
@@ -155,6 +157,9 @@ func (h *heldResponse) Write(p []byte) (int, error) { return h.body.Write(p) }
 
 // readImport takes in an export. An error means that nothing was taken in, that it is not on disk, or that the node can't go on.
 func (s *Server) readImport(ctx context.Context, body io.Reader, o *importInput) (*ImportReport, error) {
+	if o.Overwrite && !o.Adopt {
+		return nil, invalid("query.overwrite", "true", "needs adopt: a plain import never replaces newer state")
+	}
 	if o.Prefix != "" && !o.Adopt {
 		return nil, invalid("query.prefix", o.Prefix, "needs adopt: a plain import applies each owner's state as a whole")
 	}
@@ -168,7 +173,7 @@ func (s *Server) readImport(ctx context.Context, body io.Reader, o *importInput)
 	}
 	report := &ImportReport{Schema: "p2pnode.import/v1", DryRun: o.DryRun, Network: in.Head.Network, Problems: []ImportProblem{}}
 	if o.Adopt {
-		return report, s.adopt(ctx, in, o.Prefix, report)
+		return report, s.adopt(ctx, in, replica.AdoptOptions{Prefix: o.Prefix, Overwrite: o.Overwrite}, report)
 	}
 	importer := s.node.Import(o.DryRun)
 	if err := report.takeAll(ctx, in, importer); err != nil {

@@ -3,6 +3,7 @@ package worker
 // This file restores the finished jobs of a backup as outcome records.
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -15,6 +16,7 @@ type Restored struct {
 	Kept       int // finished; this node is now their keeper
 	NoRoom     int // finished, but beyond what one node keeps
 	Unfinished int // they must be submitted again
+	Removed    int // skipped, because their keys are Outdated
 }
 
 // Restore makes this node the keeper of the finished jobs in saved, the work keys of all owners in a backup, beginning with the newest.
@@ -32,13 +34,19 @@ func (p *Pool) Restore(ctx context.Context, saved []Change, dryRun bool) (Restor
 		return Restored{}, err
 	}
 	board, now := nonce.NewBoard(cfg.Kinds), time.Now()
+	outdated := map[nonce.ID]bool{}
 	for _, c := range saved {
+		outdated[c.Owner] = c.Outdated
 		_, _ = board.Apply(c.Owner, c.Key, c.Value, now) // an invalid value did not count in the saved network either
 	}
 	var r Restored
 	var writes []Write
 	for _, id := range slices.Backward(board.Jobs()) {
 		if def, submitter, _ := board.Job(id); known[id] || def.Attached || submitter == cfg.Self {
+			continue
+		}
+		if job, _ := board.Progress(id, nil, now); outdated[cmp.Or(job.Keeper, job.Submitter)] {
+			r.Removed++
 			continue
 		}
 		pages := board.Outcome(id, true, nil, now)

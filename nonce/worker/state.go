@@ -34,4 +34,6 @@ type Change struct {
 	Deleted bool
 	Retired bool // with Deleted: the owner did not delete the key, but was forgotten or lost its membership
 	Synced  bool // marks the end of the snapshot; no other field is set
+
+	Outdated bool // only for Pool.Restore: if the network lacks this saved key, it was removed on purpose
 }

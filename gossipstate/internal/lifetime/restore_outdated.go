@@ -1,0 +1,100 @@
+package lifetime
+
+// This file tells a network that has removed something since a backup from one that has lost it. Tombstones cannot
+// show that, because they are dropped.
+
+import (
+	"slices"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// Outdated returns the owners whose saved copies the network has received and never lost. A key of such a copy that
+// the network lacks now was removed on purpose.
+func (b *Backup) Outdated(t BackupTarget) map[gossipstate.ID]bool {
+	copies, outdated := b.copies[t.Topic], b.inherited(t)
+	topicSurvives := slices.ContainsFunc(copies, func(c wire.Item) bool { return backupContinued(t.State, c) })
+	listSurvives, released := b.listContinued(t.Members, t.Access), t.released(topicSurvives)
+	for _, c := range copies {
+		switch {
+		case backupContinued(t.State, c):
+		case released[c.Owner] >= c.Generation:
+		case listSurvives && t.removed(c):
+		default:
+			continue
+		}
+		outdated[c.Owner] = true
+	}
+	return outdated
+}
+
+// backupContinued reports whether s holds a state of the owner that was built on its saved copy.
+func backupContinued(s *gossipstate.State, saved wire.Item) bool {
+	d, _, held := s.Digest(saved.Owner)
+	return held && gossipstate.Includes(&d, saved.Generation, saved.Version)
+}
+
+// removed reports whether an authority has had the saved copy dropped.
+func (t BackupTarget) removed(saved wire.Item) bool {
+	return !t.Access.Member(saved.Owner) || t.Access.Forgotten(saved.Owner, saved.Generation)
+}
+
+// released returns the latest generation of each owner that a trusted member has forgotten because no key of the
+// topic depended on it. A release on members says nothing about a topic whose holders were all lost.
+func (t BackupTarget) released(topicSurvives bool) map[gossipstate.ID]gossipstate.Generation {
+	if !t.Trusted {
+		return nil
+	}
+	released := map[gossipstate.ID]gossipstate.Generation{}
+	for _, member := range t.Members.Items() {
+		list := t.Members.GetOwned(member.Owner, keeper.ReleasedKey)
+		if !list.Live() {
+			continue
+		}
+		for _, n := range keeper.ParseNotices(list.Entry.Value) {
+			if n.Topic == t.Topic || (n.Topic == wire.Members && topicSurvives) {
+				released[n.Owner] = max(released[n.Owner], n.Generation)
+			}
+		}
+	}
+	return released
+}
+
+// inherited returns the owners whose saved values another node has taken over, as a keeper or in an earlier restore,
+// and that node has dropped tombstones since. Its values alone would not count: a restore may be done in parts.
+func (b *Backup) inherited(t BackupTarget) map[gossipstate.ID]bool {
+	owners := map[gossipstate.ID]bool{}
+	for key, k := range b.keys[t.Topic] {
+		held, saved := t.State.Get(key), k.winner.Entry
+		if !backupSame(held.Entry, saved) || held.Entry.Written != saved.Written {
+			continue
+		}
+		if heir, _, _ := t.State.Digest(held.Owner); held.Owner != k.winner.Owner && heir.Floor > held.Entry.Version {
+			owners[k.winner.Owner] = true
+		}
+	}
+	return owners
+}
+
+// listContinued reports whether list was built on the access list of the backup: a saved authority still continues
+// its copy, or has been removed by a successor.
+func (b *Backup) listContinued(members *gossipstate.State, list *gossipstate.Access) bool {
+	return list != nil && slices.ContainsFunc(b.authorities, func(saved wire.Item) bool {
+		if list.Authority(saved.Owner) {
+			return backupContinued(members, saved)
+		}
+		return list.Removed(saved.Owner)
+	})
+}
+
+// Rules returns the mutations that add the rules of saved to list, and the number of rules that are left out because
+// the network has changed or removed them.
+func (b *Backup) Rules(members *gossipstate.State, list, saved *gossipstate.Access) ([]gossipstate.Mutation, int) {
+	edit, kept := list.Restore(saved)
+	if b.listContinued(members, list) {
+		return nil, kept + len(edit)
+	}
+	return edit, kept
+}
