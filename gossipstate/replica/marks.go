@@ -82,6 +82,9 @@ func (d *persister) storeLocal() {
 		if tt.copies.Changed && d.await(func() error { return tt.copies.save(d.store, tt.name) }) != nil {
 			d.counters.one(CountStoreFailed, "others")
 		}
+		if tt.formerWork.changed && d.await(func() error { return tt.formerWork.save(d.store, tt.name) }) != nil {
+			d.counters.one(CountStoreFailed, "others")
+		}
 	}
 }
 

@@ -156,6 +156,7 @@ func (tt *topicState) notify(events []gossipstate.Event, cause Cause, access *go
 		r := recentEvent{now, e, causeOf(&e, cause, access), cause != CauseWrite}
 		tt.recordRemoval(&e, r.cause, now)
 		tt.recent.add(r)
+		tt.formerWork.note(&e, r.cause)
 		var out *Event // built once, and only if a watcher wants it
 		for f, prefix := range tt.feeds {
 			if !strings.HasPrefix(e.Key, prefix) {

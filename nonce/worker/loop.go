@@ -152,11 +152,11 @@ func (l *loop) takeAll(f feed) {
 }
 
 func (l *loop) onFeed(f feed, now time.Time) {
-	switch {
-	case f.begin:
+	if f.change.Synced {
 		l.board.BeginSnapshot()
-		return
-	case f.change.Synced:
+		for _, c := range f.snapshot {
+			l.onFeed(feed{change: c}, now)
+		}
 		l.board.EndSnapshot(l.cfg.Self, now)
 		l.stale = true
 		if !l.synced {
@@ -292,7 +292,7 @@ func (l *loop) plan(now time.Time) {
 	if len(running) > 0 || len(l.series) > 0 || l.noticesRemoval() {
 		l.tickAt = now.Add(tick)
 	}
-	l.wakeForOutcomes()
+	l.wakeForOutcomes(now)
 	l.retryParked(now)
 	if !now.Before(l.sampleAt) {
 		l.sampleAt = now.Add(tick)

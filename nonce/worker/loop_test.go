@@ -16,7 +16,6 @@ func bench(t *testing.T) *loop {
 	p, err := New(Config{Self: nonce.ID{1}, Enabled: true, Threads: 1, Kinds: nonce.NewKinds(sleepKind{})}, nil)
 	require.NoError(t, err)
 	l := newLoop(p)
-	l.onFeed(feed{begin: true}, time.Now())
 	l.onFeed(feed{change: Change{Synced: true}}, time.Now())
 	return l
 }

@@ -6,6 +6,7 @@ package worker
 // unless another node was first. If several records are published, all but the one that counts are deleted again.
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"time"
 
@@ -27,6 +28,7 @@ const (
 // draft is an outcome record of this node that is not committed yet.
 type draft struct {
 	pages [][]byte
+	check time.Time // when to compare it with the records of others; zero once that has passed
 	due   time.Time
 	sent  bool // the pages are in the outbox
 }
@@ -54,11 +56,14 @@ func (l *loop) beforeDeletion(k nonce.Key, c Change, now time.Time) {
 		l.draftOutcome(k.Job, false, draftDelay, now)
 	case l.cfg.Keep:
 		l.draftOutcome(k.Job, ofSubmitter, draftDelay+rand.N(draftSpread), now)
-	case defined && !ofSubmitter:
-		l.draftOutcome(k.Job, false, draftRetry, now) // the job must not run again while another node publishes its record
+	case defined:
+		l.draftOutcome(k.Job, ofSubmitter, draftRetry, now) // the job must read the same until a keeper has its record
 	}
 	if o := l.own[k.Job]; o != nil {
 		o.retired = c.Owner
+		if ofSubmitter && o.draft != nil && l.board.State(k.Job, nil, now).Over() {
+			o.recordsUntil = now.Add(thinAfter)
+		}
 	}
 }
 
@@ -90,7 +95,7 @@ func (l *loop) draftPages(id nonce.JobID, pages [][]byte, delay time.Duration, n
 	if o.draft == nil {
 		o.published = before.Pages
 	}
-	o.draft = &draft{pages: pages, due: now.Add(delay)}
+	o.draft = &draft{pages: pages, check: now.Add(min(delay, draftDelay)), due: now.Add(delay)}
 	for len(o.draft.pages) < max(before.Pages, o.published) {
 		o.draft.pages = append(o.draft.pages, nil)
 	}
@@ -102,11 +107,17 @@ func (l *loop) draftPages(id nonce.JobID, pages [][]byte, delay time.Duration, n
 // settleOutcome publishes this node's record of a job when it is due, and deletes it when it is no longer needed.
 func (l *loop) settleOutcome(id nonce.JobID, now time.Time) {
 	o, status := l.own[id], l.board.OutcomeStatus(id, l.cfg.Self)
-	switch d := o.draft; {
-	case d != nil && now.Before(d.due):
+	d := o.draft
+	if d != nil {
+		if now.Before(d.check) {
+			return
+		}
+		d.check = time.Time{}
+	}
+	switch {
 	case status.Superseded, d != nil && o.published == 0 && status.Matched:
 		l.dropOutcome(id, now)
-	case d == nil || d.sent:
+	case d == nil, d.sent, now.Before(d.due):
 	case !l.mayKeep(id) && !status.Ended:
 		l.dropOutcome(id, now) // the cells of the retired worker run again
 	case !l.mayKeep(id):
@@ -173,20 +184,23 @@ func (l *loop) draftsPut(err error, now time.Time) {
 func (l *loop) publishDrafts(now time.Time) {
 	for _, id := range l.jobsTouched() {
 		if d := l.own[id].draft; d != nil {
-			d.due = now
+			d.check, d.due = now, now
 			l.settleOutcome(id, now)
 		}
 	}
 }
 
 // wakeForOutcomes makes the loop plan again when the next draft, record or deletion of a journal is due.
-func (l *loop) wakeForOutcomes() {
+func (l *loop) wakeForOutcomes(now time.Time) {
 	for _, o := range l.own {
 		due := o.recordDue
 		if o.draft != nil && !o.draft.sent {
-			due = o.draft.due
+			due = cmp.Or(o.draft.check, o.draft.due)
 		}
 		l.wakeAt(due)
+		if now.Before(o.recordsUntil) {
+			l.wakeAt(o.recordsUntil)
+		}
 		if !o.obsolete.IsZero() {
 			l.wakeAt(o.obsolete.Add(thinAfter))
 		}

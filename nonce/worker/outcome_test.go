@@ -16,8 +16,14 @@ import (
 
 func keeping(c *Config) { c.Keep = true }
 
-// retire stops p and removes its keys, as a revocation does.
+// retire drops p, and waits for its keepers.
 func (n *network) retire(p *peer) {
+	n.drop(p)
+	settle(5 * time.Second)
+}
+
+// drop stops p and removes its keys, as a revocation does.
+func (n *network) drop(p *peer) {
 	p.kill()
 	n.setLive(p.cfg.Self, false)
 	for _, key := range n.keys(p.cfg.Self) {
@@ -29,7 +35,6 @@ func (n *network) retire(p *peer) {
 		n.mu.Unlock()
 		synctest.Wait()
 	}
-	settle(5 * time.Second)
 }
 
 func requireSameOutcome(t *testing.T, want nonce.Progress, p *peer) {
@@ -125,5 +130,25 @@ func TestRetiredSubmitterLeavesOnlyFinishedJobs(t *testing.T) {
 		n.retire(submitter)
 		require.Equal(t, nonce.Canceled, progressOf(t, worker, running).State)
 		requireSameOutcome(t, want, n.start(t, 3, honest))
+	})
+}
+
+func TestFinishedJobReadsTheSameWhileItsSubmitterIsRetired(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork()
+		worker, submitter := n.start(t, 1, withProgram(except(50, prints("broken")))), n.start(t, 2, withProgram(nil))
+		keeper := n.start(t, 3, keeping, withProgram(nil))
+		want := await(t, worker, submit(t, submitter, execJob(1)))
+		settle(time.Second)
+		n.drop(submitter)
+		for range 200 {
+			settle(30 * time.Millisecond)
+			requireSameOutcome(t, want, worker)
+			requireSameOutcome(t, want, keeper)
+			require.NotEmpty(t, n.keys(worker.cfg.Self), "a node that has not seen the retirement needs these records")
+		}
+		require.Equal(t, keeper.cfg.Self, progressOf(t, worker, want.ID).Keeper)
+		settle(thinAfter)
+		require.Empty(t, n.keys(worker.cfg.Self))
 	})
 }

@@ -48,8 +48,8 @@ type call struct {
 
 // feed is what the watching goroutine sends to the loop.
 type feed struct {
-	change Change
-	begin  bool // a new snapshot starts; change is not set
+	change   Change
+	snapshot []Change // what came before change, if that is Synced; no read or plan sees only a part of it
 }
 
 // New returns a pool that uses state. It does nothing until Run is called.
@@ -108,20 +108,24 @@ func (p *Pool) Run(ctx context.Context) error {
 // watch feeds the loop with everybody's keys, from a new snapshot whenever the last stream ended.
 func (p *Pool) watch(ctx context.Context) {
 	for failures := 0; ; failures++ {
-		if !p.feed(ctx, feed{begin: true}) {
-			return
-		}
+		var snapshot []Change
+		synced := false
 		var err error
 		for c, e := range p.state.Watch(ctx, nonce.Prefix) {
 			if err = e; err != nil {
 				break
 			}
 			if c.Synced {
-				failures = 0
+				failures, synced = 0, true
 			}
-			if !p.feed(ctx, feed{change: c}) {
+			if !synced {
+				snapshot = append(snapshot, c)
+				continue
+			}
+			if !p.feed(ctx, feed{change: c, snapshot: snapshot}) {
 				return
 			}
+			snapshot = nil
 		}
 		if ctx.Err() != nil {
 			return

@@ -42,7 +42,8 @@ type own struct {
 	published int       // pages of the outcome record that may be in the state while there is a draft
 	recordDue time.Time // when to record how this node's job has ended; zero if it needs no record
 
-	noticeUntil time.Time // until when the status says that this node has removed its job; zero if it has not
+	recordsUntil time.Time // until when nodes that have not seen the submitter go may need this worker's records
+	noticeUntil  time.Time // until when the status says that this node has removed its job; zero if it has not
 
 	written map[nonce.Key]bool // by this process: their changes in the state are echoes
 	loaded  time.Time          // when a key of an earlier process last arrived; zero: none has
@@ -366,6 +367,10 @@ func (l *loop) leave(id nonce.JobID, now time.Time) {
 // withdraw takes back everything said about a job that has no definition any more.
 func (l *loop) withdraw(id nonce.JobID, now time.Time) {
 	o := l.own[id]
+	if now.Before(o.recordsUntil) && !l.board.Hidden(id) {
+		l.leave(id, now)
+		return
+	}
 	l.takeBack(id, now)
 	l.deleteObsolete(id, now)
 	l.unsay(id, nonce.PartWaiver, now)

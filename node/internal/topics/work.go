@@ -188,7 +188,6 @@ type workState struct {
 	name    string // of the topic
 	topic   *replica.Topic
 	self    peer.ID
-	yielded yieldedKeys
 }
 
 // errMissed means that the watch fell behind, which makes the pool restart it.
@@ -241,7 +240,6 @@ func (s *workState) put(ctx context.Context, writes []worker.Write) error {
 
 func (s *workState) Watch(ctx context.Context, prefix string) iter.Seq2[worker.Change, error] {
 	return func(yield func(worker.Change, error) bool) {
-		s.yielded.watches++
 		for e, err := range s.topic.Watch(ctx, prefix) {
 			var c worker.Change
 			switch {
@@ -249,11 +247,9 @@ func (s *workState) Watch(ctx context.Context, prefix string) iter.Seq2[worker.C
 			case e.Kind == replica.Lagged:
 				err = errMissed
 			case e.Kind == replica.Synced:
-				var members []replica.Member
-				if members, err = s.replica.Members(ctx); err != nil {
-					break
-				}
-				for _, retired := range s.yielded.sweep(members) {
+				var replay []worker.Change
+				replay, err = s.replayRetired(ctx)
+				for _, retired := range replay {
 					if !yield(retired, nil) {
 						return
 					}
@@ -262,7 +258,6 @@ func (s *workState) Watch(ctx context.Context, prefix string) iter.Seq2[worker.C
 			case e.Kind == replica.Put || e.Kind == replica.Deleted:
 				c, err = workChange(e.New)
 				c.Retired = c.Deleted && (e.Cause == replica.CauseForgotten || e.Cause == replica.CauseAccess)
-				s.yielded.note(c)
 			default:
 				continue
 			}
@@ -271,6 +266,25 @@ func (s *workState) Watch(ctx context.Context, prefix string) iter.Seq2[worker.C
 			}
 		}
 	}
+}
+
+// replayRetired returns the keys of recently dropped owners, followed by their deletions, because the pool may have
+// missed both.
+func (s *workState) replayRetired(ctx context.Context) ([]worker.Change, error) {
+	values, err := s.topic.FormerWork(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var puts, deletions []worker.Change
+	for _, v := range values {
+		c, err := workChange(v)
+		if err != nil {
+			return nil, err
+		}
+		puts = append(puts, c)
+		deletions = append(deletions, worker.Change{Owner: c.Owner, Key: c.Key, Deleted: true, Retired: true})
+	}
+	return append(puts, deletions...), nil
 }
 
 func workChange(v replica.Value) (worker.Change, error) {
