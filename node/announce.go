@@ -21,9 +21,9 @@ const manyAddrs = 24
 
 // advertisedAddrs is the host's address factory. It returns network.announce if that is set, and otherwise the detected
 // addresses, corrected by the current interfaces and without unconfirmed observed addresses. It then adds
-// network.announce_add and removes network.no_announce.
+// network.announce_add, removes network.no_announce and adds network.address.
 func (n *Node) advertisedAddrs(found []multiaddr.Multiaddr) []multiaddr.Multiaddr {
-	c := &n.cfg.Network
+	c, detected := &n.cfg.Network, found
 	if len(c.Announce) > 0 {
 		found = addrs.MustParse(c.Announce)
 	} else if listening := n.listening.Load(); listening != nil { // nil while the host is being created
@@ -35,9 +35,10 @@ func (n *Node) advertisedAddrs(found []multiaddr.Multiaddr) []multiaddr.Multiadd
 			found = addrrank.Trim(multiaddr.Unique(found), manyAddrs) // sorted, so that the same ones stay
 		}
 	}
-	return truncateToRecord(slices.DeleteFunc(append(addrs.MustParse(c.AnnounceAdd), found...), func(addr multiaddr.Multiaddr) bool {
+	found = slices.DeleteFunc(append(addrs.MustParse(c.AnnounceAdd), found...), func(addr multiaddr.Multiaddr) bool {
 		return within(n.noAnnounce, addr)
-	}))
+	})
+	return truncateToRecord(n.withConfiguredAddress(found, detected))
 }
 
 // truncateToRecord drops addresses until their signed peer record fits in description.MaxRecord. Public addresses are dropped last.

@@ -119,6 +119,11 @@ type NetworkConfig struct {
 	// unless no address is left.
 	ListenStrict bool `toml:"listen_strict" default:"true" help:"fail if any listen address cannot be bound"`
 
+	// Address selects the address under which this node appears in invites, services, DNS and the member list: an IP
+	// address, the name of an interface, or an IP prefix such as 10.8.0.0/24. It is advertised even if NoAnnounce covers
+	// it. By default the node uses the local address of its connections to members, or else that of the default route.
+	Address string `toml:"address" flag:"node-address" help:"IP address, interface or CIDR under which this node and its services are listed; empty: automatic"`
+
 	// Announce lists multiaddrs, without /p2p/, to advertise instead of the detected ones. Use it when a NAT or container host
 	// forwards a port to this node. The node then considers itself reachable.
 	Announce []string `toml:"announce" range:"0 to 16" flag:"announce" help:"HOST[:PORT] or multiaddrs to advertise instead of the detected ones"`

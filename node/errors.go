@@ -144,6 +144,7 @@ const (
 	CodeOpenNetwork          = "open-network"
 	CodeMemberAlive          = "member-alive"
 	CodePathMTU              = "path-mtu"
+	CodeNoAddress            = "no-address"
 	CodeUDPBlocked           = "udp-blocked"
 	CodeInboundBlocked       = "inbound-blocked"
 	CodeSymmetricNAT         = "symmetric-nat"
@@ -259,6 +260,7 @@ var explanations = [...]Explanation{
 	{CodeNotVerified, ExitCheck, 0, "the proof or a line of the export failed verification, or does not match the requested owner, network or topic"},
 	{CodeNothingFound, ExitNotFound, 0, "the whole range was searched and no nonce meets the target"},
 	{CodeOpenNetwork, ExitRefused, 403, "the network is open and has no access list: set network.authorities to use one"},
+	{CodeNoAddress, ExitCheck, 0, "network.address matches no usable address, so the services of this node are not healthy"},
 	{CodePathMTU, ExitCheck, 0, "the path to a peer silently drops packets that this machine's MTU allows, as a tunnel or an overlay network can; TCP stalls there, and nodes change to QUIC"},
 	{CodePeerIDMismatch, 0, 0, "the peer at that address has a different peer id than expected"},
 	{CodePeerUnreachable, ExitTimeout, 504, "none of the peer's addresses is reachable; the error lists the reason for each"},

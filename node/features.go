@@ -44,7 +44,7 @@ func (n *Node) makeFeatures() {
 		{Metrics: n.pubsub.Metrics},
 		n.nameserver.Feature(),
 		catalog.Readiness(n.services, n.cfg.servesCatalog()),
-		{Run: n.describe},
+		{Run: n.describe, Report: n.reportAddress},
 		{Run: n.followRecords},
 		{Run: n.awaitReady, Metrics: n.ownMetrics},
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multiaddr"
 
+	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/node/internal/admission"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
@@ -115,8 +116,9 @@ func (n *Node) CreateInvite(ctx context.Context, o InviteOptions) (invite.Token,
 	}
 	addrs := map[peer.ID][]multiaddr.Multiaddr{}
 	for id, r := range reach {
-		addrs[id] = r.Addrs
+		addrs[id] = addrrank.ChosenFirst(r.Addrs, r.IPs, len(r.Addrs))
 	}
+	addrs[n.info.ID] = n.ownAddrs()
 	token, err := n.admission.Create(ctx, admission.Options(o), addrs)
 	return token, public(err)
 }

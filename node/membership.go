@@ -4,6 +4,7 @@ package node
 
 import (
 	"context"
+	"net/netip"
 	"strconv"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
+	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/vivaldi"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -34,9 +36,13 @@ func (n *Node) followRecords(ctx context.Context) error {
 		switch {
 		case e.Kind == replica.Put && e.New.Key == description.AddrsKey && e.New.Owner != n.host.ID():
 			if addrs := description.AddrsOf(e.New); len(addrs) > 0 {
-				info := peer.AddrInfo{ID: e.New.Owner, Addrs: addrs}
-				n.discovery.Add(info)
-				n.nat.AddrsChanged(info)
+				n.offerAddrs(ctx, members, e.New.Owner, addrs)
+				n.nat.AddrsChanged(peer.AddrInfo{ID: e.New.Owner, Addrs: addrs})
+			}
+		case e.Kind == replica.Put && e.New.Key == description.IPKey:
+			record, _ := members.Get(ctx, description.AddrsKey, e.New.Owner) // a missing one has no addresses
+			if addrs := description.AddrsOf(record); len(addrs) > discoveryAddrs {
+				n.offerAddrs(ctx, members, e.New.Owner, addrs)
 			}
 		case e.Kind == replica.Put && e.New.Key == coordinates.Key:
 			n.coordinates.Decode(e.New.Value) // only to count it if it is malformed
@@ -46,6 +52,19 @@ func (n *Node) followRecords(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// discoveryAddrs is how many addresses of one offer discovery keeps, for its dials and the peer cache.
+const discoveryAddrs = 8
+
+// offerAddrs passes a member's addresses to discovery. If there are too many, those that the member has chosen stay.
+func (n *Node) offerAddrs(ctx context.Context, members *replica.Topic, id peer.ID, addrs []multiaddr.Multiaddr) {
+	if len(addrs) > discoveryAddrs && n.cfg.Profile != ProfileLocal { // that profile needs the loopback addresses
+		if ip, err := members.Get(ctx, description.IPKey, id); err == nil {
+			addrs = addrrank.ChosenFirst(addrs, addrrank.Chosen(addrs, string(ip.Value)), discoveryAddrs)
+		}
+	}
+	n.discovery.Add(peer.AddrInfo{ID: id, Addrs: addrs})
 }
 
 // Reachability statuses, used in Reach.Status and Reachability.Status.
@@ -59,6 +78,7 @@ type Reach struct {
 	Addrs    []multiaddr.Multiaddr // its advertised addresses, in its own order; nil if there are none
 	Status   string                // ReachPublic or ReachPrivate; "" if it advertises no address
 	Protocol int                   // the highest sync protocol version it supports; 0 if it was never connected
+	IPs      []netip.Addr          // its address, then at most one of the other family; may be empty
 }
 
 // Reach returns the addresses and reachability of each member. Members that advertise no address are omitted.
@@ -71,13 +91,26 @@ func (n *Node) Reach(ctx context.Context) (map[peer.ID]Reach, error) {
 	if err != nil {
 		return nil, err
 	}
+	choices, err := members.List(ctx, replica.ListOptions{Prefix: description.IPKey})
+	if err != nil {
+		return nil, err
+	}
+	published := map[peer.ID]string{}
+	for _, v := range choices {
+		if v.Key == description.IPKey {
+			published[v.Owner] = string(v.Value)
+		}
+	}
 	all := map[peer.ID]Reach{}
 	for _, v := range records {
 		if v.Key != description.AddrsKey {
 			continue
 		}
 		if addrs := description.AddrsOf(v); len(addrs) > 0 {
-			all[v.Owner] = Reach{Addrs: addrs, Status: reachStatus(addrs), Protocol: n.syncVersion(v.Owner)}
+			all[v.Owner] = Reach{
+				Addrs: addrs, Status: reachStatus(addrs), Protocol: n.syncVersion(v.Owner),
+				IPs: addrrank.Chosen(addrs, published[v.Owner]),
+			}
 		}
 	}
 	return all, nil
@@ -170,12 +203,15 @@ func (n *Node) loadDescription(record []byte) replica.Description {
 		reserved[description.TrustTag] = trustTagValue(n.info.Authorities)
 	}
 	n.self.Name, n.self.Agent, n.self.Reserved, n.self.Dir, n.self.Log = n.info.Name, "p2pnode/"+n.info.Version, reserved, n.cfg.DataDir, n.log
+	n.address.Load(n.expectedIPs())
+	n.self.ChooseIP = n.chooseAddress
 	return n.self.Load(n.cfg.Node.Tags, n.cfg.Work.Enabled, record, coordinates.Initial(n.cfg.Network.Coordinates))
 }
 
 // describe publishes and logs this node's addresses until ctx is done.
 func (n *Node) describe(ctx context.Context) error {
 	return n.self.PublishAddrs(ctx, func() {
-		n.log.Info("addresses", "listening", n.info.Listen, "announced", n.host.Addrs(), "confirmed", n.nat.Reachability().Reachable)
+		n.log.Info("addresses", "listening", n.info.Listen, "announced", n.host.Addrs(),
+			"address", n.self.IP(), "confirmed", n.nat.Reachability().Reachable)
 	})
 }

@@ -38,6 +38,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/description"
 	"github.com/p2pnode/p2pnode/node/internal/dialback"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
+	"github.com/p2pnode/p2pnode/node/internal/hostaddr"
 	"github.com/p2pnode/p2pnode/node/internal/join"
 	"github.com/p2pnode/p2pnode/node/internal/members"
 	"github.com/p2pnode/p2pnode/node/internal/nameserver"
@@ -83,6 +84,7 @@ type Node struct {
 
 	newList bool // Options.NewList
 
+	address    hostaddr.Chooser
 	interfaces *nat.Interfaces
 	paths      *p2phost.Paths
 	noAnnounce []netip.Prefix                        // addresses that are never advertised
@@ -174,6 +176,7 @@ func newNode(cfg Config, opts Options) *Node {
 	if n.log == nil {
 		n.log = slog.New(slog.DiscardHandler)
 	}
+	n.address.Setting, n.address.Dir, n.address.Log = hostaddr.Setting(cfg.Network.Address), cfg.DataDir, n.log
 	n.info = Info{
 		Name: cfg.Node.Name, Network: cfg.Network.Name, Profile: cfg.Profile,
 		Version: opts.Version, Home: cfg.DataDir, Started: time.Now(), MaxClockSkew: cfg.Membership.MaxClockSkew,
@@ -471,7 +474,7 @@ func (n *Node) Ready() <-chan struct{} { return n.ready }
 func (n *Node) Info() Info {
 	info := n.info
 	info.node = n
-	info.Addrs, info.Topics = n.host.Addrs(), n.Topics()
+	info.Addrs, info.Topics = n.ownAddrs(), n.Topics()
 	return info
 }
 

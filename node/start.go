@@ -62,7 +62,7 @@ func Start(ctx context.Context, cfg Config, opts Options) (*Node, error) {
 // Addrs returns the addresses, with /p2p/, through which other nodes can Join this one.
 func (n *Node) Addrs() []string {
 	var all []string
-	for _, addr := range n.host.Addrs() {
+	for _, addr := range n.ownAddrs() {
 		all = append(all, addr.String()+"/p2p/"+n.info.ID.String())
 	}
 	return all

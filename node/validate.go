@@ -22,6 +22,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/description"
+	"github.com/p2pnode/p2pnode/node/internal/hostaddr"
 )
 
 const (
@@ -145,6 +146,8 @@ func (v *validator) network(c *NetworkConfig, profile string) {
 }
 
 func (v *validator) announce(c *NetworkConfig) {
+	v.require(hostaddr.Setting(c.Address).Valid(), "network.address", strconv.Quote(c.Address),
+		"must be a unicast IP address without a port, an interface such as eth1, or an IP prefix such as 10.8.0.0/24")
 	for _, s := range c.NoAnnounce {
 		_, err := netip.ParsePrefix(s)
 		v.require(err == nil, "network.no_announce", strconv.Quote(s), "must be an IP prefix such as 10.0.0.0/8")

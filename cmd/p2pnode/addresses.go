@@ -3,13 +3,10 @@ package main
 // This file converts between multiaddrs and HOST[:PORT].
 
 import (
-	"cmp"
 	"net"
-	"slices"
 	"strings"
 
 	"github.com/multiformats/go-multiaddr"
-	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
 )
@@ -36,23 +33,15 @@ func expandHosts(addrs []string) []string {
 	return all
 }
 
-// mainAddress returns as HOST:PORT the direct address that is most likely to be useful from another machine.
+// mainAddress returns as HOST:PORT the first direct address of a member, which is the one that it has chosen.
 func mainAddress(addrs []string) string {
-	var direct []multiaddr.Multiaddr
 	for _, text := range addrs {
-		addr, err := multiaddr.NewMultiaddr(text)
-		if err == nil && (len(addr) == 2 && addr[1].Code() == multiaddr.P_TCP || len(addr) == 3 && addr[2].Code() == multiaddr.P_QUIC_V1) {
-			direct = append(direct, addr)
+		addr, _ := multiaddr.NewMultiaddr(text) // a malformed one is empty
+		tcp := len(addr) == 2 && addr[1].Code() == multiaddr.P_TCP
+		quic := len(addr) == 3 && addr[2].Code() == multiaddr.P_QUIC_V1
+		if tcp || quic {
+			return cell(net.JoinHostPort(addr[0].Value(), addr[1].Value()), 60)
 		}
 	}
-	if len(direct) == 0 {
-		return none
-	}
-	rank := func(addr multiaddr.Multiaddr) int {
-		return slices.Index([]bool{manet.IsPublicAddr(addr), !manet.IsIPLoopback(addr), true}, true)
-	}
-	best := slices.MinFunc(direct, func(a, b multiaddr.Multiaddr) int {
-		return cmp.Or(rank(a)-rank(b), a[0].Code()-b[0].Code(), len(a)-len(b)) // IPv4 and TCP first
-	})
-	return cell(net.JoinHostPort(best[0].Value(), best[1].Value()), 60)
+	return none
 }

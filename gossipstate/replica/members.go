@@ -28,11 +28,13 @@ const (
 	keyAgent = "node.agent" // UTF-8
 	keyTags  = "node.tags"  // JSON object of strings
 	keyAddrs = "node.addrs" // libp2p signed peer record
+	keyIP    = "node.ip"    // the chosen addresses, as text
 	keyCoord = "node.coord" // network coordinate
 
 	maxName  = 64      // bytes
 	maxTags  = 1024    // bytes of JSON
 	maxAddrs = 4 << 10 // bytes; libp2p's own limit for a signed record is larger
+	maxIP    = 64      // bytes
 	maxCoord = 41      // bytes
 )
 
@@ -44,6 +46,10 @@ type Description struct {
 	Addrs []byte // signed peer record, as a marshalled libp2p envelope
 
 	Coordinate []byte // network coordinate, as encoded by package vivaldi
+
+	// IP is the one of the IP addresses in Addrs under which the node and its services are listed. A space and one of the
+	// other IP family may follow. If it is empty, readers guess; "none" means that the node has no usable address.
+	IP string
 }
 
 // values returns the entries that represent d, in a fixed order. An empty value means that the field is not published.
@@ -58,6 +64,7 @@ func (d *Description) values() []gossipstate.Mutation {
 	return []gossipstate.Mutation{
 		{Key: keyName, Value: []byte(d.Name)}, {Key: keyAgent, Value: []byte(d.Agent)},
 		{Key: keyTags, Value: tags}, {Key: keyAddrs, Value: d.Addrs}, {Key: keyCoord, Value: d.Coordinate},
+		{Key: keyIP, Value: []byte(d.IP)},
 	}
 }
 
@@ -70,6 +77,8 @@ func maxFieldSize(key string) int {
 		return maxTags
 	case keyAddrs:
 		return maxAddrs
+	case keyIP:
+		return maxIP
 	case keyCoord:
 		return maxCoord
 	case keyLimits:

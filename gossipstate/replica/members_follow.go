@@ -7,12 +7,14 @@ import (
 	"encoding/json"
 	"iter"
 	"maps"
+	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multiaddr"
 
+	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 )
@@ -26,6 +28,7 @@ type MemberInfo struct {
 	Agent  string
 	Tags   map[string]string     // nil if it has none
 	Addrs  []multiaddr.Multiaddr // from its signed peer record; nil if it publishes none (see Config.AdvertiseAddrs)
+	IPs    []netip.Addr          // its address, then at most one of the other family (see Description.IP)
 }
 
 // MemberEvent is one event of FollowMembers. The receiver owns its maps and slices.
@@ -120,9 +123,9 @@ func takeStale(statuses *feed[Transition], keys *feed[*Event]) (stale []peer.ID,
 
 // memberRecord is a MemberInfo before decoding, which is too slow for the loop. The zero value means no member.
 type memberRecord struct {
-	owner                    gossipstate.ID
-	status                   liveness.Status
-	name, agent, tags, addrs string
+	owner                        gossipstate.ID
+	status                       liveness.Status
+	name, agent, tags, addrs, ip string
 }
 
 // memberRecords returns the records of ids and, if all is set, of every other member.
@@ -144,7 +147,7 @@ func (r *Replica) memberRecords(ctx context.Context, ids []peer.ID, all bool) (m
 			var rec memberRecord
 			if status := t.live.Status(owner); status != 0 {
 				field := func(key string) string { return string(t.members().describedAs(owner, key)) }
-				rec = memberRecord{owner, status, field(keyName), field(keyAgent), field(keyTags), field(keyAddrs)}
+				rec = memberRecord{owner, status, field(keyName), field(keyAgent), field(keyTags), field(keyAddrs), field(keyIP)}
 			}
 			records[PeerOf(owner)] = rec
 		}
@@ -160,6 +163,7 @@ func (r *Replica) memberInfo(rec memberRecord) MemberInfo {
 		ID: PeerOf(rec.owner), Self: rec.owner == r.self, Status: rec.status.String(), Name: rec.name, Agent: rec.agent,
 		Addrs: verifiedAddrs(rec.owner, []byte(rec.addrs)),
 	}
+	info.IPs = addrrank.Chosen(info.Addrs, rec.ip)
 	if json.Unmarshal([]byte(rec.tags), &info.Tags) != nil {
 		info.Tags = nil // malformed tags are the owner's fault
 	}

@@ -25,7 +25,7 @@ func TestTheNamesOfTheProtocolAreThoseOfTheCode(t *testing.T) {
 	shows("`" + string(r.pollProtocol()) + "`")
 	shows("`" + string(r.accessProtocol()) + "`")
 	require.Equal(t, r.syncProtocol(), SyncProtocol(network))
-	for _, key := range []string{keyName, keyAgent, keyTags, keyAddrs, keyCoord} {
+	for _, key := range []string{keyName, keyAgent, keyTags, keyAddrs, keyIP, keyCoord} {
 		shows("| `" + key + "` |")
 	}
 }

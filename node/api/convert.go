@@ -177,7 +177,7 @@ func memberOf(m replica.Member, reach node.Reach, skew time.Duration) Member {
 	if !m.Self {
 		out.LastHeard = stamp(m.Heard)
 	}
-	for _, addr := range addrrank.Best(reach.Addrs, maxAddrs) {
+	for _, addr := range addrrank.ChosenFirst(reach.Addrs, reach.IPs, maxAddrs) {
 		out.Addrs = append(out.Addrs, addr.String())
 	}
 	if reach.Protocol > 0 {

@@ -15,9 +15,11 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
@@ -25,8 +27,10 @@ const (
 	maxUses     = 1000 // a use takes up to three of the access list's 4,096 entries
 	maxLifetime = 365 * 24 * time.Hour
 	maxPeers    = 16
-	// By default a token names this many members, with this many addresses of each transport. Guesses that keep it short enough to paste.
-	tokenPeers, tokenAddrs = 3, 2
+	// By default a token names this many members. It has more addresses of the issuer, which has no evidence for its
+	// choice before the first member joins. Guesses that keep it short enough to paste.
+	tokenPeers               = 3
+	issuerAddrs, memberAddrs = 3, 1
 )
 
 // Options mirrors node.InviteOptions.
@@ -37,7 +41,7 @@ type Options struct {
 	Addrs     []string
 }
 
-// Create lists a new invite and returns its token. addrs are those that the members advertise.
+// Create lists a new invite and returns its token. addrs are those that the members advertise, chosen ones first.
 func (s *Service) Create(ctx context.Context, o Options, addrs map[peer.ID][]multiaddr.Multiaddr) (invite.Token, error) {
 	o.Expires, o.Uses = cmp.Or(o.Expires, time.Hour), cmp.Or(o.Uses, 1)
 	given, err := bootstrap.ParseSeeds(o.Addrs)
@@ -85,41 +89,48 @@ func (s *Service) contacts(ctx context.Context, addrs map[peer.ID][]multiaddr.Mu
 			continue
 		}
 		forwards, _ := s.Host.Peerstore().SupportsProtocols(m.ID, invite.Protocol(s.Name)) // none if it was never connected
-		scores[m.ID] = len(forwards) + 2*scope(bestAddrs(addrs[m.ID])[0])
+		scores[m.ID] = len(forwards)
+		if slices.ContainsFunc(addrs[m.ID], isPublic) {
+			scores[m.ID] += 2
+		}
 	}
 	others := slices.SortedFunc(maps.Keys(scores), func(a, b peer.ID) int { return scores[b] - scores[a] })
-	all := []peer.AddrInfo{{ID: s.Host.ID(), Addrs: bestAddrs(s.Host.Addrs())}}
+	all := []peer.AddrInfo{{ID: s.Host.ID(), Addrs: tokenAddrs(addrs[s.Host.ID()], issuerAddrs)}}
 	for _, id := range others[:min(len(others), tokenPeers-1)] {
-		all = append(all, peer.AddrInfo{ID: id, Addrs: bestAddrs(addrs[id])})
+		all = append(all, peer.AddrInfo{ID: id, Addrs: tokenAddrs(addrs[id], memberAddrs)})
 	}
 	return all, err
 }
 
-// scope ranks an address by how many machines can reach it.
-func scope(addr multiaddr.Multiaddr) int {
-	switch _, notRelayed := addr.ValueForProtocol(multiaddr.P_CIRCUIT); {
-	case manet.IsIPLoopback(addr):
-		return 0
-	case manet.IsPublicAddr(addr) && notRelayed != nil:
-		return 2
-	}
-	return 1
+func isPublic(addr multiaddr.Multiaddr) bool {
+	return manet.IsPublicAddr(addr) && !addrs.IsCircuit(addr)
 }
 
-// bestAddrs returns the widest-reaching addresses of each transport, and loopback only for a transport that has no other.
-func bestAddrs(all []multiaddr.Multiaddr) (best []multiaddr.Multiaddr) {
-	taken := map[string]int{}
-	for _, addr := range slices.SortedStableFunc(slices.Values(all), func(a, b multiaddr.Multiaddr) int { return scope(b) - scope(a) }) {
-		transport := ""
-		for _, p := range addr.Protocols() {
-			transport += "/" + p.Name
+// tokenAddrs returns the first n private and n public addresses of each transport and IP family. Addresses that only the
+// member's own machine reaches are left out, unless their transport has no other.
+func tokenAddrs(all []multiaddr.Multiaddr, n int) (selected []multiaddr.Multiaddr) {
+	type kind struct {
+		transport string
+		family    int
+		public    bool
+	}
+	taken, served := map[kind]int{}, map[string]bool{}
+	for _, addr := range all {
+		if len(addr) == 0 {
+			continue
 		}
-		if taken[transport] == 0 || taken[transport] < tokenAddrs && scope(addr) > 0 {
-			taken[transport]++
-			best = append(best, addr)
+		k := kind{family: addr[0].Code(), public: isPublic(addr)}
+		for _, p := range addr[1:].Protocols() {
+			k.transport += "/" + p.Name
+		}
+		if served[k.transport] && addrrank.MachineLocal(addr) {
+			continue
+		}
+		if taken[k]++; taken[k] <= n {
+			selected, served[k.transport] = append(selected, addr), true
 		}
 	}
-	return best
+	return selected
 }
 
 // Revoke makes the invite with the given ID admit no more peers.

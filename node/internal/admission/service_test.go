@@ -16,6 +16,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/x/simlibp2p"
 	"github.com/marcopolo/simnet"
+	"github.com/multiformats/go-multiaddr"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -73,7 +74,8 @@ func serve(t *testing.T, h host.Host, authority peer.ID, token *invite.Token) (s
 
 func create(t *testing.T, authority *Service, o Options, through host.Host) *invite.Token {
 	o.Addrs = []string{fmt.Sprintf("%s/p2p/%s", through.Addrs()[0], through.ID())}
-	token, err := authority.Create(t.Context(), o, nil)
+	own := map[peer.ID][]multiaddr.Multiaddr{authority.Host.ID(): authority.Host.Addrs()}
+	token, err := authority.Create(t.Context(), o, own)
 	require.NoError(t, err)
 	return &token
 }

@@ -28,6 +28,7 @@ const (
 	TrustTag = "trusts" // the id suffixes of the node's configured authorities
 
 	AddrsKey  = "node.addrs" // the owner's signed peer record
+	IPKey     = "node.ip"    // the address that it has chosen
 	TagsKey   = "node.tags"
 	TopicsKey = "node.topics"
 )
@@ -39,6 +40,7 @@ type Self struct {
 	Dir         string            // the data directory, or ""
 	Log         *slog.Logger
 	Replica     *replica.Replica
+	ChooseIP    func(advertised []multiaddr.Multiaddr) string // returns the value of IPKey
 
 	state    atomic.Pointer[selfState]
 	updating chan struct{} // held during update
@@ -47,12 +49,23 @@ type Self struct {
 // Load returns the first description, which has the configured tags with the changes of earlier runs.
 func (d *Self) Load(tags map[string]string, works bool, addrs, coordinate []byte) replica.Description {
 	d.updating = make(chan struct{}, 1)
-	d.state.Store(&selfState{tags: d.loadTags(tags, works), configured: tags, works: works, addrs: addrs, coordinate: coordinate})
+	d.state.Store(&selfState{
+		tags: d.loadTags(tags, works), configured: tags, works: works, coordinate: coordinate,
+		addrs: addrs, ip: d.ChooseIP(decodeRecord(addrs).Addrs),
+	})
 	return d.description(d.state.Load())
 }
 
 // Works reports whether the node offers to work on jobs.
 func (d *Self) Works() bool { return d.state.Load().works }
+
+// IP returns the value of IPKey, or "" before Load.
+func (d *Self) IP() string {
+	if s := d.state.Load(); s != nil {
+		return s.ip
+	}
+	return ""
+}
 
 // SetCoordinate publishes an encoded coordinate.
 func (d *Self) SetCoordinate(ctx context.Context, at []byte) error {
@@ -65,13 +78,15 @@ type selfState struct {
 	configured map[string]string // NodeConfig.Tags, as last loaded
 	works      bool              // WorkConfig.Enabled, as last loaded
 	addrs      []byte            // the signed peer record
+	ip         string            // the value of IPKey
 	coordinate []byte            // nil unless network.coordinates is set
 }
 
 // description returns the full description of this node in state s.
 func (d *Self) description(s *selfState) replica.Description {
 	return replica.Description{
-		Name: d.Name, Agent: d.Agent, Tags: d.withReservedTags(s.tags, s.works), Addrs: s.addrs, Coordinate: s.coordinate,
+		Name: d.Name, Agent: d.Agent, Tags: d.withReservedTags(s.tags, s.works),
+		Addrs: s.addrs, IP: s.ip, Coordinate: s.coordinate,
 	}
 }
 
@@ -104,6 +119,9 @@ func (d *Self) update(ctx context.Context, change func(*selfState) (undo func(),
 // describeRetry is the delay before retrying a failed publication of this node's addresses (guess).
 const describeRetry = time.Minute
 
+// reviewEvery is how often the choice of address is reviewed. libp2p reviews the host's addresses as often.
+const reviewEvery = 5 * time.Second
+
 // InitialAddrs returns the host's signed peer record, or nil if it has none yet. With the record in its first publication, a
 // starting node costs every member one update instead of two.
 func InitialAddrs(h host.Host) []byte {
@@ -119,13 +137,15 @@ func InitialAddrs(h host.Host) []byte {
 	return addrs
 }
 
-// PublishAddrs publishes this node's addresses, and republishes them whenever they change. It calls published each time.
+// PublishAddrs publishes this node's addresses and its choice among them, and again whenever either changes.
+// It calls published each time.
 func (d *Self) PublishAddrs(ctx context.Context, published func()) error {
 	sub, err := d.Replica.Host().EventBus().Subscribe(new(event.EvtLocalAddressesUpdated))
 	if err != nil {
 		return fmt.Errorf("watching own addresses: %w", err)
 	}
 	defer sub.Close()
+	review := time.Tick(reviewEvery)
 	var addrs []byte
 	var again <-chan time.Time
 	for {
@@ -133,6 +153,10 @@ func (d *Self) PublishAddrs(ctx context.Context, published func()) error {
 		case <-ctx.Done():
 			return nil
 		case <-again:
+		case <-review:
+			if again != nil || d.ChooseIP(decodeRecord(addrs).Addrs) == d.IP() {
+				continue
+			}
 		case e := <-sub.Out(): // the first event carries the current addresses
 			envelope := e.(event.EvtLocalAddressesUpdated).SignedPeerRecord
 			if envelope == nil {
@@ -143,7 +167,7 @@ func (d *Self) PublishAddrs(ctx context.Context, published func()) error {
 			}
 		}
 		again = nil
-		switch err := d.update(ctx, func(s *selfState) (func(), error) { s.addrs = addrs; return nil, nil }); {
+		switch err := d.setAddrs(ctx, addrs); {
 		case err == nil:
 			published()
 		case ctx.Err() != nil || errors.Is(err, replica.ErrStopped):
@@ -155,22 +179,33 @@ func (d *Self) PublishAddrs(ctx context.Context, published func()) error {
 	}
 }
 
+func (d *Self) setAddrs(ctx context.Context, addrs []byte) error {
+	return d.update(ctx, func(s *selfState) (func(), error) {
+		s.addrs, s.ip = addrs, d.ChooseIP(decodeRecord(addrs).Addrs)
+		return nil, nil
+	})
+}
+
 // MaxRecord is the maximum size of a peer record, in bytes. Nodes neither publish nor read larger ones.
 const MaxRecord = 4 << 10
 
 // AddrsOf returns the addresses in a signed peer record, or nil if the record is not that of the value's owner. It does not
 // verify the record's signature, because the owner's signature on the state already covers it.
 func AddrsOf(v replica.Value) []multiaddr.Multiaddr {
-	if len(v.Value) > MaxRecord {
-		return nil
+	if rec := decodeRecord(v.Value); rec.PeerID == v.Owner {
+		return rec.Addrs
 	}
-	envelope, err := record.UnmarshalEnvelope(v.Value)
-	if err != nil {
-		return nil
+	return nil
+}
+
+// decodeRecord returns the zero value if signed is too large or malformed.
+func decodeRecord(signed []byte) (rec peer.PeerRecord) {
+	if len(signed) > MaxRecord {
+		return rec
 	}
-	var rec peer.PeerRecord
-	if err := rec.UnmarshalRecord(envelope.RawPayload); err != nil || rec.PeerID != v.Owner {
-		return nil
+	envelope, err := record.UnmarshalEnvelope(signed)
+	if err != nil || rec.UnmarshalRecord(envelope.RawPayload) != nil {
+		return peer.PeerRecord{}
 	}
-	return rec.Addrs
+	return rec
 }
