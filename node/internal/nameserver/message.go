@@ -4,40 +4,33 @@ package nameserver
 
 import (
 	"context"
+	"math/rand/v2"
 
 	"github.com/miekg/dns"
 
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
-type transport int
-
-const (
-	overUDP transport = iota
-	overTCP
-)
-
 // Sizes in bytes.
 const (
 	headerSize    = 12
-	minRecordSize = 16   // an A record with a compressed name
-	maxUDPSize    = 1232 // IPv6's minimum MTU without the headers, so that no response is fragmented
+	minRecordSize = 16      // an A record with a compressed name
+	maxPointer    = 1 << 14 // names beyond this offset cannot be referred to
 )
 
 // respond returns the response to a packet, in buf if it fits. It returns nil if the packet is not a query.
-func (z *zone) respond(packet, buf []byte, via transport) []byte {
+func (z *zone) respond(packet, buf []byte, from client) []byte {
 	var query, r dns.Msg
 	malformed := query.Unpack(packet) != nil
 	if len(packet) < headerSize || query.Response {
 		return nil
 	}
 	r.SetReply(&query)
-	size, edns := dns.MinMsgSize, query.IsEdns0()
-	if edns != nil {
-		size = min(max(size, int(edns.UDPSize())), maxUDPSize)
-	}
-	if via == overTCP {
-		size = dns.MaxMsgSize
+	edns := query.IsEdns0()
+	size, retries := from.size(edns), from.retriesOverTCP(edns)
+	subset := from.subset(z.seed)
+	if retries || from.tcp {
+		subset = rand.Uint64()
 	}
 	var unavailable error
 	switch {
@@ -48,16 +41,17 @@ func (z *zone) respond(packet, buf []byte, via transport) []byte {
 	case edns != nil && edns.Version() != 0:
 		r.Rcode = dns.RcodeBadVers
 	default:
-		// That many records never fit, so an answer that reaches the limit is marked as truncated.
-		unavailable = z.answer(&r, size/minRecordSize)
+		// That many records never fit, so an answer that reaches the limit is always truncated.
+		unavailable = z.answer(&r, size/minRecordSize, subset)
 	}
 	if edns != nil {
-		opt := r.SetEdns0(maxUDPSize, edns.Do()).IsEdns0()
+		opt := r.SetEdns0(safeUDPSize, edns.Do()).IsEdns0()
 		if unavailable != nil {
 			opt.Option = append(opt.Option, &dns.EDNS0_EDE{InfoCode: dns.ExtendedErrorCodeNotReady, ExtraText: unavailable.Error()})
 		}
 	}
-	truncate(&r, size, via)
+	complete := fit(&r, size)
+	r.Truncated = retries && !complete
 	response, err := r.PackBuffer(buf)
 	if err != nil {
 		r = *new(dns.Msg).SetRcode(&query, dns.RcodeServerFailure)
@@ -76,11 +70,19 @@ func countOPT(m *dns.Msg) (n int) {
 	return n
 }
 
-// truncate drops the records that do not fit. It asks the client to use TCP only if that helps, and not for additional records.
-func truncate(r *dns.Msg, size int, via transport) {
+// fit drops the records beyond size and shuffles the remaining answers. It reports whether all but additional records fit.
+func fit(r *dns.Msg, size int) (complete bool) {
 	required := len(r.Answer) + len(r.Ns)
 	r.Truncate(size)
-	r.Truncated = via == overUDP && len(r.Answer)+len(r.Ns) < required
+	records := r.Answer
+	for len(records) > 0 && records[0].Header().Rrtype == dns.TypeCNAME { // a chain keeps its order
+		records = records[1:]
+	}
+	rand.Shuffle(len(records), func(i, j int) { records[i], records[j] = records[j], records[i] })
+	if size > maxPointer {
+		r.Truncate(size) // the order decides which names can be compressed
+	}
+	return len(r.Answer)+len(r.Ns) == required
 }
 
 func (z *zone) metrics(_ context.Context, m *feature.Metrics) {

@@ -29,7 +29,7 @@ const (
 	maxWorkers    = 4                     // goroutines that answer UDP queries
 	maxConns      = 256                   // TCP connections; one more closes the least recently used
 	tcpTimeout    = 10 * time.Second      // for a client to send a query and read its response
-	receiveBuffer = 1 << 20               // bytes of UDP queries that may wait
+	socketBuffer  = 1 << 20               // bytes of UDP packets that may wait
 	acceptBackoff = 50 * time.Millisecond // after an error such as a lack of file descriptors
 )
 
@@ -62,8 +62,9 @@ func Listen(cfg Config) (*Server, error) {
 		return nil, listenError(cfg.Listen, err)
 	}
 	// The server works without these options, which not every system and address family has.
-	_ = udp.SetReadBuffer(receiveBuffer)
-	if addr.IP.IsUnspecified() { // a response must come from the address that the query was sent to
+	_ = udp.SetReadBuffer(socketBuffer)
+	_ = udp.SetWriteBuffer(socketBuffer) // on macOS it limits the size of a response
+	if addr.IP.IsUnspecified() {         // a response must come from the address that the query was sent to
 		_ = ipv4.NewPacketConn(udp).SetControlMessage(ipv4.FlagDst, true)
 		_ = ipv6.NewPacketConn(udp).SetControlMessage(ipv6.FlagDst, true)
 	}
@@ -116,14 +117,15 @@ func (s *Server) Close() {
 func (s *Server) serveUDP() {
 	in, out := make([]byte, dns.DefaultMsgSize), make([]byte, dns.DefaultMsgSize)
 	for {
-		n, client, err := dns.ReadFromSessionUDP(s.udp, in)
+		n, session, err := dns.ReadFromSessionUDP(s.udp, in)
 		if errors.Is(err, net.ErrClosed) {
 			return
 		} else if err != nil {
 			continue // it concerns one packet
 		}
-		if response := s.zone.respond(in[:n], out, overUDP); response != nil {
-			_, _ = dns.WriteToSessionUDP(s.udp, response, client) // the client retries
+		from := client{ip: session.RemoteAddr().(*net.UDPAddr).AddrPort().Addr().Unmap()}
+		if response := s.zone.respond(in[:n], out, from); response != nil {
+			_, _ = dns.WriteToSessionUDP(s.udp, response, session) // the client retries
 		}
 	}
 }
@@ -160,7 +162,7 @@ func (s *Server) exchange(conn *dns.Conn) bool {
 	if err != nil {
 		return false
 	}
-	response := s.zone.respond(query, nil, overTCP)
+	response := s.zone.respond(query, nil, client{tcp: true})
 	if response == nil {
 		return false
 	}

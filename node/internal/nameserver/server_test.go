@@ -19,6 +19,11 @@ import (
 	"github.com/p2pnode/p2pnode/testnet/porttest"
 )
 
+var (
+	overUDP = client{ip: netip.MustParseAddr("127.0.0.1")}
+	overTCP = client{tcp: true}
+)
+
 func member(name, status, addrs string, entries ...service.Entry) service.Update {
 	n := &service.Node{ID: "ID" + name, Name: name, Status: status, Self: name == "a"}
 	for addr := range strings.FieldsSeq(addrs) {
@@ -115,6 +120,10 @@ func TestNamesResolveToHealthyInstances(t *testing.T) {
 		"A relayed.node.p2p":                "NOERROR",
 		"A _tcp.service.p2p":                "NOERROR",
 		"A service.p2p":                     "NOERROR",
+		"A 1.web.service.p2p":               "NOERROR",
+		"A LAN.node.p2p":                    "NOERROR",
+		"A an.node.p2p":                     "NXDOMAIN",
+		"A 2.1.web.service.p2p":             "NXDOMAIN",
 		"A dc1.p2p":                         "NOERROR",
 		"A p2p":                             "NOERROR",
 		"A down.service.p2p":                "NXDOMAIN",
@@ -182,13 +191,19 @@ func TestUnavailableCatalogIsServerFailure(t *testing.T) {
 	require.Equal(t, "not synced", r.IsEdns0().Option[0].(*dns.EDNS0_EDE).ExtraText)
 }
 
-func TestResponseIsTruncatedOnlyIfTCPHasMoreAnswers(t *testing.T) {
+func TestResponseIsMarkedTruncatedOnlyForClientsThatRetry(t *testing.T) {
 	for _, n := range []int{1, 11, 13, 29, 30, 31, 74, 75, 200, 5000} {
 		z := newZone(configOf(largeCatalog(n, n)))
 		for _, c := range []struct {
-			via        transport
+			via        client
 			edns, size int
-		}{{overUDP, 0, 512}, {overUDP, 100, 512}, {overUDP, 800, 800}, {overUDP, 4096, 1232}, {overTCP, 512, 65535}} {
+			retries    bool
+		}{
+			{overUDP, 0, 512, true}, {overUDP, 1232, 1232, true}, {overUDP, 100, 512, false}, {overUDP, 512, 512, false},
+			{overUDP, 8192, 8192, false}, {overUDP, 65535, maxUDPSize, false}, {overTCP, 512, 65535, false},
+			{client{ip: netip.MustParseAddr("10.0.0.7")}, 8192, 8192, false},
+			{client{ip: netip.MustParseAddr("11.0.0.7")}, 8192, 1232, false},
+		} {
 			for _, qtype := range []uint16{dns.TypeA, dns.TypeSRV} {
 				q := question("S0.service.p2p", qtype)
 				if c.edns > 0 {
@@ -199,11 +214,19 @@ func TestResponseIsTruncatedOnlyIfTCPHasMoreAnswers(t *testing.T) {
 				require.NoError(t, r.Unpack(packet))
 				require.LessOrEqual(t, len(packet), c.size)
 				require.True(t, len(r.Answer) == n || len(packet) > c.size-40, "another record would fit")
-				require.Equal(t, c.via == overUDP && len(r.Answer) < n, r.Truncated)
+				require.Equal(t, c.retries && len(r.Answer) < n, r.Truncated)
 				require.Equal(t, c.edns > 0, r.IsEdns0() != nil)
 				require.Len(t, dns.Dedup(r.Answer, nil), len(r.Answer))
 			}
 		}
+	}
+}
+
+func TestSmallClientKeepsItsSubset(t *testing.T) {
+	z := newZone(configOf(largeCatalog(100, 100)))
+	for _, qtype := range []uint16{dns.TypeA, dns.TypeSRV} {
+		q := question("s0.service.p2p", qtype).SetEdns0(512, false)
+		require.ElementsMatch(t, values(ask(t, z, q).Answer), values(ask(t, z, q).Answer))
 	}
 }
 

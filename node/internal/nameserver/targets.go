@@ -3,9 +3,8 @@
 package nameserver
 
 import (
-	"math/rand/v2"
+	"math/bits"
 	"net/netip"
-	"slices"
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
@@ -82,19 +81,12 @@ func (c targetCache) of(s *service.Service, tag string) targets {
 	return t
 }
 
-// sample returns up to n random elements of all in random order, in O(n) time. It does not modify all.
-func sample[T any](all []T, n int) []T {
-	if len(all) <= 2*n {
-		chosen := slices.Clone(all)
-		rand.Shuffle(len(chosen), func(i, j int) { chosen[i], chosen[j] = chosen[j], chosen[i] })
-		return chosen[:min(n, len(chosen))]
-	}
-	chosen, taken := make([]T, 0, n), make(map[int]bool, n)
-	for len(chosen) < n { // at least every second draw is new, on average
-		if i := rand.IntN(len(all)); !taken[i] {
-			taken[i] = true
-			chosen = append(chosen, all[i])
-		}
-	}
+// window returns up to n consecutive elements of all, which it treats as a ring. start is a fraction of 2^64, so the
+// result changes little when an element comes or goes.
+func window[T any](all []T, start uint64, n int) []T {
+	first, _ := bits.Mul64(start, uint64(len(all)))
+	chosen := make([]T, min(n, len(all)))
+	copied := copy(chosen, all[first:])
+	copy(chosen[copied:], all)
 	return chosen
 }

@@ -4,6 +4,8 @@ package nameserver
 
 import (
 	"encoding/hex"
+	"hash/maphash"
+	"math/rand/v2"
 	"net/netip"
 	"slices"
 	"strings"
@@ -34,6 +36,7 @@ type zone struct {
 	ttl        uint32
 	catalog    func() (*service.Catalog, error)
 	targets    targetCache
+	seed       maphash.Seed
 	responses  [dns.RcodeBadVers + 1]atomic.Uint64 // by response code
 }
 
@@ -41,12 +44,12 @@ func newZone(cfg Config) *zone {
 	domain := dns.CanonicalName(cfg.Domain)
 	return &zone{
 		domain: domain, labels: dns.SplitDomainName(domain), datacenter: strings.ToLower(cfg.Datacenter),
-		ttl: uint32(cfg.TTL / time.Second), catalog: cfg.Catalog, targets: newTargetCache(),
+		ttl: uint32(cfg.TTL / time.Second), catalog: cfg.Catalog, targets: newTargetCache(), seed: maphash.MakeSeed(),
 	}
 }
 
 // answer completes r, which holds the question, with at most limit instances. The error is the cause of a SERVFAIL.
-func (z *zone) answer(r *dns.Msg, limit int) error {
+func (z *zone) answer(r *dns.Msg, limit int, subset uint64) error {
 	q := r.Question[0]
 	labels, inDomain := z.relative(q.Name)
 	if !inDomain || q.Qclass != dns.ClassINET && q.Qclass != dns.ClassANY || q.Qtype == dns.TypeAXFR || q.Qtype == dns.TypeIXFR {
@@ -59,7 +62,7 @@ func (z *zone) answer(r *dns.Msg, limit int) error {
 		return err
 	}
 	r.Authoritative = true
-	l := lookup{zone: z, view: catalog, response: r, name: q.Name, qtype: q.Qtype, limit: limit}
+	l := lookup{zone: z, view: catalog, response: r, name: q.Name, qtype: q.Qtype, limit: limit, subset: subset}
 	l.resolve(labels)
 	return nil
 }
@@ -97,6 +100,7 @@ type lookup struct {
 	name     string // in the client's letter case
 	qtype    uint16
 	limit    int
+	subset   uint64 // see client.subset
 }
 
 // resolve adds the records of the name with the given relative labels, or else the SOA record.
@@ -132,7 +136,8 @@ func (l *lookup) addRecords(labels []string) (exists bool) {
 	case kind == serviceLabel:
 		return len(front) == 1 && strings.HasPrefix(front[0], "_") || l.addService(serviceAndTag(front))
 	case kind == nodeLabel:
-		return l.addNode(l.view.Node(strings.Join(front, ".")))
+		name := strings.Join(front, ".")
+		return l.addNode(l.view.Node(name)) || l.hasNodeBelow(name)
 	case kind == addrLabel && len(front) == 1:
 		raw, err := hex.DecodeString(front[0])
 		if ip, ok := netip.AddrFromSlice(raw); ok && err == nil {
@@ -177,20 +182,32 @@ func (l *lookup) addNode(n *service.Node) (exists bool) {
 	return true
 }
 
+func (l *lookup) hasNodeBelow(name string) bool {
+	return slices.ContainsFunc(l.view.Nodes(), func(n *service.Node) bool {
+		return isBelow(n.Name, name) && n.Status != "left"
+	})
+}
+
+// isBelow reports whether name consists of further labels in front of parent, in any letter case.
+func isBelow(name, parent string) bool {
+	dot := len(name) - len(parent) - 1
+	return dot > 0 && name[dot] == '.' && strings.EqualFold(name[dot+1:], parent)
+}
+
 func (l *lookup) addService(name, tag string) (exists bool) {
 	s := l.view.Service(name)
 	if len(s.Healthy(tag)) == 0 {
-		return false
+		return slices.ContainsFunc(s.Tags, func(t string) bool { return isBelow(t, tag) && len(s.Healthy(t)) > 0 })
 	}
 	switch t := l.targets.of(s, tag); {
 	case l.qtype == dns.TypeSRV:
-		l.addEndpoints(sample(t.endpoints, l.limit))
+		l.addEndpoints(window(t.endpoints, l.subset, l.limit))
 	case len(t.ipv4)+len(t.ipv6) == 0 && len(t.endpoints) > 0:
-		l.addAlias(dns.Fqdn(sample(t.endpoints, 1)[0].Address))
+		l.addAlias(dns.Fqdn(t.endpoints[rand.IntN(len(t.endpoints))].Address))
 	default:
 		for _, family := range [][]netip.Addr{t.ipv4, t.ipv6} {
 			if len(family) > 0 && l.wants(addressType(family[0])) {
-				for _, ip := range sample(family, l.limit) {
+				for _, ip := range window(family, l.subset, l.limit) {
 					l.addAddress(ip)
 				}
 			}
