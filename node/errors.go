@@ -144,6 +144,7 @@ const (
 	CodeOpenNetwork          = "open-network"
 	CodeMemberAlive          = "member-alive"
 	CodePathMTU              = "path-mtu"
+	CodeUnadvertisedAddress  = "unadvertised-address"
 	CodeNoAddress            = "no-address"
 	CodeUDPBlocked           = "udp-blocked"
 	CodeInboundBlocked       = "inbound-blocked"
@@ -240,6 +241,7 @@ var explanations = [...]Explanation{
 	{CodeMethodNotAllowed, ExitUsage, 405, "the API path exists but does not support that HTTP method"},
 	{CodeMissingPeerID, ExitUsage, 400, "the address has no peer id: append /p2p/PEER-ID"},
 	{CodeNoAccessList, 0, 0, "the node has not received an access list yet and applies no other state until it does; any node of the network can supply the list; an authority that has lost its own list can wait for it, restore it from a backup with 'p2pnode state import', or start a new one with 'p2pnode run --new-access-list'"},
+	{CodeNoAddress, ExitCheck, 0, "network.address matches no usable address, so the services of this node are not healthy"},
 	{CodeNoAuthority, ExitRefused, 403, "only an authority can change the access list: run the command on an authority"},
 	{CodeNoCoordinate, ExitNotFound, 404, "a member has no network coordinate: set network.coordinates = true on each node and restart it, then allow 10 s for the first measurement"},
 	{CodeNoQuorum, ExitUnreachable, 503, "the voter group has no leader, because it is not founded yet or a majority of the voters is not connected; a requested change may still take effect: 'p2pnode consensus status' names what is missing"},
@@ -260,7 +262,6 @@ var explanations = [...]Explanation{
 	{CodeNotVerified, ExitCheck, 0, "the proof or a line of the export failed verification, or does not match the requested owner, network or topic"},
 	{CodeNothingFound, ExitNotFound, 0, "the whole range was searched and no nonce meets the target"},
 	{CodeOpenNetwork, ExitRefused, 403, "the network is open and has no access list: set network.authorities to use one"},
-	{CodeNoAddress, ExitCheck, 0, "network.address matches no usable address, so the services of this node are not healthy"},
 	{CodePathMTU, ExitCheck, 0, "the path to a peer silently drops packets that this machine's MTU allows, as a tunnel or an overlay network can; TCP stalls there, and nodes change to QUIC"},
 	{CodePeerIDMismatch, 0, 0, "the peer at that address has a different peer id than expected"},
 	{CodePeerUnreachable, ExitTimeout, 504, "none of the peer's addresses is reachable; the error lists the reason for each"},
@@ -293,6 +294,7 @@ var explanations = [...]Explanation{
 	{CodeTopicInUse, ExitConflict, 409, "the node cannot leave its default topic, consensus.topic, catalog.topic, or a topic with a ring whose partitions it must hand off first"},
 	{CodeTopicSplit, 0, 0, "some live members that hold a topic cannot connect to the others, and members without the topic do not pass it on; each side keeps its writes, and they merge once there is a path: run a node that all holders can reach with --relay-service, or let it hold the topic"},
 	{CodeUDPBlocked, ExitCheck, 0, "peers that are reachable over TCP are not reachable over UDP, so a firewall is probably dropping UDP; TCP connections work, but hole punching succeeds less often"},
+	{CodeUnadvertisedAddress, ExitCheck, 0, "a NAT forwards a public address to this node, as in most clouds; add it to network.announce_add"},
 	{CodeUnknownConfigKey, ExitUsage, 0, "the configuration contains an unknown key: it is misspelt or in the wrong section"},
 	{CodeUnknownHost, ExitUsage, 421, "the request's Host header does not match this server"},
 	{CodeUnknownJob, ExitNotFound, 404, "no job has that id, name or unique prefix: 'p2pnode work ls' lists them"},

@@ -20,6 +20,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/dialback"
+	"github.com/p2pnode/p2pnode/node/internal/hostaddr"
 	"github.com/p2pnode/p2pnode/node/internal/p2phost"
 	"github.com/p2pnode/p2pnode/testnet/faultnet"
 )
@@ -92,6 +93,11 @@ func (n *Node) makeHost(key crypto.PrivKey) error {
 		n.nat = n.newNAT()
 		options = append(options, n.nat.Options()...)
 	}
+	dialbackGater := n.gater // outside profile local, package dialback has a stricter rule of its own
+	if n.cfg.Profile == ProfileWAN {
+		n.privateDials = hostaddr.NewGater(&n.address.Machine, n.noAnnounce)
+		n.gater = n.privateDials
+	}
 	if n.info.ID, err = peer.IDFromPrivateKey(key); err != nil {
 		return fmt.Errorf("peer id: %w", err)
 	}
@@ -124,7 +130,9 @@ func (n *Node) makeHost(key crypto.PrivKey) error {
 		return err
 	}
 	n.networkFilter = p2phost.NewNetworkFilter(n.host, n.cfg.Network.Name, CodeWrongNetwork, n.log)
-	n.dialback = dialback.New(n.host, dialback.Config{Network: n.cfg.Network.Name, Gater: n.gater, Reachability: n.nat.Reachability})
+	n.dialback = dialback.New(n.host, dialback.Config{
+		Network: n.cfg.Network.Name, Gater: dialbackGater, Reachability: n.nat.Reachability,
+	})
 	n.host.SetStreamHandler(dialback.Protocol(n.cfg.Network.Name), n.dialback.Serve)
 	return nil
 }

@@ -146,8 +146,9 @@ type PeerCheck struct {
 func (n *Node) Netcheck(ctx context.Context, about peer.ID) (Netcheck, error) {
 	checker := netcheck.Checker{
 		Host: n.host, Gater: n.gater, NAT: n.nat, Interfaces: n.interfaces, Paths: n.paths, Filter: n.networkFilter, Dialback: n.dialback,
-		Bootstrap: n.bootstrap.Addrs(), Configured: addrs.MustParse(slices.Concat(n.cfg.Network.Announce, n.cfg.Network.AnnounceAdd)),
-		Local: n.cfg.Profile == ProfileLocal, RelayOff: n.cfg.Network.Relay == RelayOff, MaxClockSkew: n.cfg.Membership.MaxClockSkew,
+		Bootstrap:  slices.Concat(n.bootstrap.Addrs(), n.admission.PendingAddrs()),
+		Configured: addrs.MustParse(slices.Concat(n.cfg.Network.Announce, n.cfg.Network.AnnounceAdd)),
+		Local:      n.cfg.Profile == ProfileLocal, RelayOff: n.cfg.Network.Relay == RelayOff, MaxClockSkew: n.cfg.Membership.MaxClockSkew,
 		Connect: n.Connect, AccessProblems: n.currentAccessProblems,
 	}
 	c, err := checker.Run(ctx, about)
@@ -211,6 +212,7 @@ func NetcheckWithout(ctx context.Context, cfg Config, opts Options, about *peer.
 	if about == nil {
 		return n.Netcheck(ctx, "")
 	}
+	n.privateDials.PermitResolved(ctx, about.Addrs...)
 	n.host.Peerstore().AddAddrs(about.ID, about.Addrs, peerstore.TempAddrTTL)
 	return n.Netcheck(ctx, about.ID)
 }

@@ -75,6 +75,7 @@ type Node struct {
 	info          Info
 	host          host.Host
 	gater         connmgr.ConnectionGater // restricts what the profile may dial; nil allows everything
+	privateDials  *hostaddr.Gater         // the gater of profile wan, or nil
 	identityGater *replica.TwinGater      // the host's gater, which wraps gater
 	gate          *replica.Gate           // wraps the host; nil in an open network
 	store         *store.Store
@@ -355,6 +356,10 @@ func (n *Node) newDialer(list []string) (*bootstrap.Dialer, error) {
 	}
 	cfg := bootstrap.DefaultConfig()
 	cfg.Addrs, cfg.Foreign, cfg.Logger = addrs, n.networkFilter.Reason, n.log
+	cfg.Resolver = n.privateDials.Resolver()
+	for _, seed := range addrs {
+		n.privateDials.Permit(seed.Addrs...)
+	}
 	if n.discovery != nil {
 		cfg.Enough = n.discovery.Enough
 	}

@@ -24,6 +24,7 @@ func (n *Node) PeerAt(ctx context.Context, addr string) (peer.AddrInfo, error) {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	n.privateDials.PermitResolved(ctx, seed.Addrs...)
 	var found atomic.Pointer[peer.AddrInfo]
 	err = bootstrap.Identify(ctx, n.host, seed.Addrs, func(info peer.AddrInfo) {
 		if info.ID == n.host.ID() {

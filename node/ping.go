@@ -33,6 +33,7 @@ type Pong struct {
 // Connect connects to a peer, ignoring any dial backoff. If info has no addresses, it uses those that the peer publishes as
 // a member and those in the peerstore. The error is an *Error with CodePeerUnreachable and one line per address.
 func (n *Node) Connect(ctx context.Context, info peer.AddrInfo) error {
+	n.privateDials.PermitResolved(ctx, info.Addrs...)
 	if len(info.Addrs) == 0 {
 		if n.replica != nil {
 			if reach, err := n.Reach(ctx); err == nil { // fails while the node is starting

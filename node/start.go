@@ -99,6 +99,7 @@ func (n *Node) Join(ctx context.Context, seeds ...string) error {
 	var wg sync.WaitGroup
 	for _, info := range infos {
 		wg.Go(func() {
+			n.privateDials.PermitResolved(attempts, info.Addrs...)
 			if info.ID != "" {
 				join(info)
 			} else if err := bootstrap.Identify(attempts, n.host, info.Addrs, join); err != nil {

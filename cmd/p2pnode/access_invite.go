@@ -4,9 +4,13 @@ import (
 	"context"
 	"encoding/hex"
 	"fmt"
+	"io"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
+	manet "github.com/multiformats/go-multiaddr/net"
 	"github.com/spf13/cobra"
 
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
@@ -34,6 +38,7 @@ The token is a secret that allows joining and nothing else. No node stores it, s
 				if err != nil {
 					return err
 				}
+				a.showInviteAddrs(c.ErrOrStderr(), created.Token, len(r.Addrs) == 0)
 				if a.json {
 					return a.writeJSON(created)
 				}
@@ -50,6 +55,27 @@ The token is a secret that allows joining and nothing else. No node stores it, s
 	c.Flags().StringArrayVar(&r.Addrs, "addr", nil, "HOST:PORT of this node, or multiaddr of a member, to use instead of the detected addresses (repeatable)")
 	c.AddCommand(a.inviteLsCommand(), a.inviteRevokeCommand())
 	return c
+}
+
+// showInviteAddrs prints where a token leads. A token without an address gets a warning in every mode of output.
+func (a *app) showInviteAddrs(w io.Writer, text string, detected bool) {
+	token, err := invite.Parse(text)
+	if err != nil {
+		return // a later release has made it
+	}
+	if len(token.Endpoints()) == 0 {
+		fmt.Fprintln(w, "warning: the token has no address, because this node advertises none; "+
+			"repeat with --addr HOST:PORT, or set network.address")
+		return
+	}
+	if a.quiet || a.json {
+		return
+	}
+	fmt.Fprintf(w, "addresses in the token: %s\n", plain(strings.Join(token.Endpoints(), ", ")))
+	public := func(p peer.AddrInfo) bool { return slices.ContainsFunc(p.Addrs, manet.IsPublicAddr) }
+	if detected && !slices.ContainsFunc(token.Peers, public) {
+		fmt.Fprintln(w, "none is public; for a machine outside this network, repeat with --addr HOST:PORT")
+	}
 }
 
 func (a *app) inviteLsCommand() *cobra.Command {

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -30,8 +31,6 @@ const (
 	retryMax     = 4 * time.Second
 	maxUnlisted  = 4 // connected peers that a round asks besides those of the token
 )
-
-var errUnreachable = errors.New("no member that the invite names has answered")
 
 // Redeem makes h, which needs an Ed25519 key, a member of the token's network, and leaves it connected to a member. If h is a member
 // already, Redeem succeeds even with a spent or expired token.
@@ -79,7 +78,7 @@ func (t Token) round(ctx context.Context, h host.Host, r Request) error {
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
 	var mu sync.Mutex
-	result := errUnreachable
+	result := t.unreachable()
 	ask := func(p peer.AddrInfo) {
 		answer, err := t.ask(ctx, h, p, r)
 		mu.Lock()
@@ -98,7 +97,7 @@ func (t Token) round(ctx context.Context, h host.Host, r Request) error {
 			case p.ID != "":
 				ask(p)
 			default:
-				_ = bootstrap.Identify(ctx, h, p.Addrs, ask) // a failure leaves errUnreachable
+				_ = bootstrap.Identify(ctx, h, p.Addrs, ask) // a failure leaves the result as it is
 			}
 		})
 	}
@@ -111,6 +110,14 @@ func (t Token) round(ctx context.Context, h host.Host, r Request) error {
 	}
 	wg.Wait()
 	return result
+}
+
+func (t Token) unreachable() error {
+	tried := t.Endpoints()
+	if len(tried) == 0 {
+		return errors.New("the invite has no address of a member")
+	}
+	return fmt.Errorf("no member that the invite names has answered; tried %s", strings.Join(tried, ", "))
 }
 
 func (t Token) explain(a Answer) error {

@@ -14,6 +14,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/discovery"
@@ -21,6 +22,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/internal/description"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
+	"github.com/p2pnode/p2pnode/node/internal/hostaddr"
 )
 
 // Service is a node's part in the invites of its network. Set the fields before calling any method.
@@ -29,7 +31,8 @@ type Service struct {
 	Host    host.Host     // without the gate
 	Gate    *replica.Gate // nil in an open network
 	Replica *replica.Replica
-	Seeds   []string // network.bootstrap
+	Seeds   []string        // network.bootstrap
+	Dials   *hostaddr.Gater // may be nil
 	Log     *slog.Logger
 	// Retire retires a member, and reports whether any shared key that it wrote remains.
 	Retire func(context.Context, peer.ID) (keysRemain bool, err error)
@@ -83,6 +86,29 @@ func (s *Service) Waiting() (p feature.Problem, waits bool) {
 	}
 	return feature.Fail("not-admitted", "waiting to join by invite: "+*why,
 		"the node keeps trying; check that the authority runs, or name a reachable member with --bootstrap"), true
+}
+
+// PendingAddrs returns the addresses in the invite, with their peer IDs, until it has admitted this node.
+func (s *Service) PendingAddrs() (all []string) {
+	if _, waits := s.Waiting(); !waits {
+		return nil
+	}
+	for _, p := range s.Token.Peers {
+		for _, addr := range p.Addrs {
+			all = append(all, addr.String()+"/p2p/"+p.ID.String())
+		}
+	}
+	return all
+}
+
+// permitDials lets a node of profile wan dial the private addresses in its invite, for members without a public one.
+func (s *Service) permitDials(ctx context.Context) {
+	for _, p := range s.Token.Peers {
+		if public := multiaddr.FilterAddrs(p.Addrs, isPublic); len(public) > 0 {
+			p.Addrs = public // a name counts as public, but may resolve to a private address
+		}
+		s.Dials.PermitResolved(ctx, p.Addrs...)
+	}
 }
 
 // join presents the invite whenever this node is not admitted: at its first start, or after it was retired as an absent ephemeral member.
@@ -166,7 +192,9 @@ func (s *Service) redeem(ctx context.Context) error {
 	token := *s.Token
 	token.Peers = slices.Concat(token.Peers, seeds[:min(len(seeds), maxPeers)])
 	defer s.waiting.Store(nil)
+	s.permitDials(ctx)
 	err = token.Redeem(ctx, s.Host, func(cause error) {
+		s.permitDials(ctx) // a name may have a new address
 		why := cause.Error()
 		if old := s.waiting.Swap(&why); old == nil || *old != why {
 			s.Log.Warn("waiting to join by invite", "cause", why)

@@ -2,8 +2,8 @@
 //
 // AutoNAT v2 tests only the addresses that a host detected itself. This protocol also tests configured addresses, and
 // reports why each dial failed. The responder sends two JSON values: a greeting immediately, and then the results. It
-// dials only addresses that the requester advertises to every peer anyway, so the protocol does not help to reach a
-// third party.
+// dials only addresses that the requester advertises to every peer anyway, or is connected from, so the protocol does
+// not help to reach a third party.
 package dialback
 
 import (
@@ -126,7 +126,8 @@ func (d *Service) Serve(s network.Stream) {
 			gater = safeGater{remote: remote}
 		}
 		d.awaitAddrs(requester)
-		err = answer.Encode(DialEach(ctx, gater, []peer.AddrInfo{{ID: requester, Addrs: d.AdvertisedBy(requester, remote)}}))
+		target := peer.AddrInfo{ID: requester, Addrs: withObserved(d.AdvertisedBy(requester, remote), remote)}
+		err = answer.Encode(DialEach(ctx, gater, []peer.AddrInfo{target}))
 	}
 	if err != nil {
 		_ = s.Reset()
@@ -151,6 +152,18 @@ func (d *Service) AdvertisedBy(id peer.ID, remote multiaddr.Multiaddr) []multiad
 	addrs := slices.DeleteFunc(safe(d.host.Peerstore().Addrs(id), remote), addrs.ForBrowsers)
 	slices.SortFunc(addrs, multiaddr.Multiaddr.Compare)
 	return addrs[:min(len(addrs), maxAddrs)]
+}
+
+// withObserved adds the public address from which a peer is connected, if it advertises none with that IP address. A
+// dial from another port succeeds there only if a NAT forwards it.
+func withObserved(advertised []multiaddr.Multiaddr, remote multiaddr.Multiaddr) []multiaddr.Multiaddr {
+	if len(advertised) == maxAddrs || addrs.IsCircuit(remote) || !manet.IsPublicAddr(remote) {
+		return advertised
+	}
+	if slices.ContainsFunc(advertised, func(a multiaddr.Multiaddr) bool { return a[0].Equal(&remote[0]) }) {
+		return advertised
+	}
+	return append(advertised, remote)
 }
 
 // safe filters a peer's advertised addresses down to public ones and those on the same IP address as remote. Any other

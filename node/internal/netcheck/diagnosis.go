@@ -5,9 +5,12 @@ package netcheck
 import (
 	"fmt"
 	"math"
+	"net"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/node/internal/dialback"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
@@ -54,6 +57,20 @@ func (c *Report) reachable() bool {
 	return tcp || udp
 }
 
+// forwarded returns the HOST:PORT at which a NAT forwards connections to this node, if the node advertises no address
+// that works. Otherwise it returns "".
+func (c *Report) forwarded() string {
+	if !c.Router.Before || c.reachable() {
+		return ""
+	}
+	for _, a := range c.Addresses {
+		if addr, _ := multiaddr.NewMultiaddr(a.Addr); len(addr) > 1 && a.Verdict == AddrReachable {
+			return net.JoinHostPort(addr[0].Value(), addr[1].Value())
+		}
+	}
+	return ""
+}
+
 func (c *Report) relayed() bool {
 	return slices.ContainsFunc(c.Relays, func(r RelayCheck) bool { return r.Held })
 }
@@ -81,6 +98,8 @@ func (c *Report) relayCauses() []feature.Problem {
 	switch {
 	case c.Reach != nat.Private || c.reachable() || c.relayed() || c.isolated():
 		return nil
+	case c.forwarded() != "":
+		return nil // it needs no relay
 	case slices.ContainsFunc(c.Relays, func(r RelayCheck) bool { return r.Full }):
 		return cause("relay-full", "run another relay on a publicly reachable machine: p2pnode run --relay-service",
 			"this node needs a relay, but every known relay is out of reservations")
@@ -122,6 +141,9 @@ func (c *Report) inboundCauses() []feature.Problem {
 		return nil
 	case c.Reach != nat.Private && slices.ContainsFunc(c.Addresses, func(a AddressCheck) bool { return a.Configured }):
 		return nil // only configured addresses are advertised, and announceCauses covers those
+	case c.forwarded() != "":
+		return cause("unadvertised-address", "start this node with --announce-add "+c.forwarded(),
+			"a 1:1 NAT or a forwarded port leads from %s to this node, which does not advertise it", c.forwarded())
 	case c.Router.UDPMapping == nat.MappingVaries || c.Router.UDPMapping == "" && c.Router.TCPMapping == nat.MappingVaries:
 		return cause("symmetric-nat", "forward this node's port on the NAT, or configure endpoint-independent mapping",
 			"the NAT maps this node to a different port for each destination, so hole punching fails")
@@ -147,6 +169,9 @@ func (c *Report) verdict() (status, text string) {
 	tcp, udp := c.directTransports()
 	switch {
 	case slices.ContainsFunc(c.Causes, func(c feature.Problem) bool { return c.Code == "not-admitted" }):
+		if c.isolated() && len(c.Dials) > 0 {
+			return feature.CheckFail, "not admitted: this node has reached no member"
+		}
 		return feature.CheckFail, "not admitted: peers close their connections to this node"
 	case tcp && udp:
 		return feature.CheckOK, "reachable: peers connect to this node directly"
@@ -160,6 +185,8 @@ func (c *Report) verdict() (status, text string) {
 		return feature.CheckOK, "reachable through a relay; connections become direct if the peer's NAT allows hole punching"
 	case c.relayed():
 		return feature.CheckOK, "reachable through a relay only"
+	case c.forwarded() != "":
+		return feature.CheckWarn, "reachable at " + c.forwarded() + ", but only for peers that are given this address"
 	case len(c.Dials) > 0 && c.isolated():
 		return feature.CheckFail, "isolated: no peer of this network is reachable"
 	case c.isolated():

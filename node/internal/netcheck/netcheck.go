@@ -214,7 +214,7 @@ func (k *Checker) checkRouter(r nat.Reachability) RouterCheck {
 func (k *Checker) checkAddresses(r nat.Reachability, witnesses []Witness) []AddressCheck {
 	checks := []AddressCheck{}
 	announced := k.Host.Addrs()
-	all := multiaddr.Unique(slices.Concat(announced, r.Reachable, r.Unreachable, r.Untried))
+	all := multiaddr.Unique(slices.Concat(announced, r.Reachable, r.Unreachable, r.Untried, reachedObserved(r, witnesses)))
 	slices.SortFunc(all, multiaddr.Multiaddr.Compare)
 	for _, addr := range all {
 		if addrs.IsCircuit(addr) || manet.IsIPLoopback(addr) && !k.Local {
@@ -233,6 +233,17 @@ func (k *Checker) checkAddresses(r nat.Reachability, witnesses []Witness) []Addr
 		checks = append(checks, c)
 	}
 	return checks
+}
+
+// reachedObserved returns the observed addresses at which a dial-back has succeeded.
+func reachedObserved(r nat.Reachability, witnesses []Witness) (reached []multiaddr.Multiaddr) {
+	for _, seen := range r.Seen {
+		c := AddressCheck{Addr: seen.Addr.String()}
+		if c.applyDialbacks(witnesses); c.Verdict == AddrReachable {
+			reached = append(reached, seen.Addr)
+		}
+	}
+	return reached
 }
 
 // applyDialbacks updates the verdict from the dial-back results. One successful dial outweighs any number of failures.
