@@ -134,6 +134,7 @@ type NetworkConfig struct {
 
 	// NoAnnounce lists IP prefixes that are never advertised, such as 10.0.0.0/8. Profile wan lists the private, loopback and
 	// link-local prefixes of the IANA special-purpose registries. Shorten that list for a WAN that uses such addresses.
+	// In that profile, the node dials a private address within these prefixes only if it is in its own network.
 	NoAnnounce []string `toml:"no_announce" range:"0 to 64" wan:"10.0.0.0/8,100.64.0.0/10,127.0.0.0/8,169.254.0.0/16,172.16.0.0/12,192.168.0.0/16,::1/128,fc00::/7,fe80::/10" flag:"no-announce" help:"IP prefixes that are never advertised, such as 10.0.0.0/8"`
 
 	// Relay controls whether peers can reach this node through circuit relays. auto uses relays unless the node is known to be
