@@ -86,7 +86,7 @@ type OutcomeStatus struct {
 	Recorded   bool // the job has a record that counts, of any owner
 	Ended      bool // that record is not partial
 	Counts     bool // it is this owner's, and no End replaces it
-	Superseded bool // this owner's record is complete, but does not count
+	Superseded bool // this owner's record is complete, but no longer needed
 	Matched    bool // another owner's record preserves at least as much
 }
 
@@ -107,8 +107,15 @@ func (b *Board) OutcomeStatus(id JobID, owner ID) (s OutcomeStatus) {
 	if r.outcome.state == 0 {
 		return s
 	}
-	s.Counts = j.outcome.owner == owner && !(j.defined && j.closed() && len(j.end.Found) >= len(r.outcome.found))
-	s.Superseded = !s.Counts && !(owner == j.submitter && j.round > 0) // that record names the round
+	replacedByEnd := j.defined && j.closed() && len(j.end.Found) >= len(r.outcome.found)
+	s.Counts = j.outcome.owner == owner && !replacedByEnd
+	switch {
+	case owner == j.submitter && j.round > 0: // the record names the round
+	case owner == j.submitter && r.outcome.ends():
+		s.Superseded = replacedByEnd // a node that has the definition must have the end too
+	default:
+		s.Superseded = !s.Counts
+	}
 	for _, other := range j.workers {
 		s.Matched = s.Matched || other != r && j.accepts(&other.outcome) && other.outcome.compare(&r.outcome) >= 0
 	}

@@ -17,12 +17,13 @@ import (
 const (
 	// failureGrace is how long a job must look failed before its submitter records that. It can look so for a moment while the submitter
 	// learns which workers are alive.
-	failureGrace = 3 * time.Second
-	draftDelay   = 100 * time.Millisecond // least delay of a draft, in which the other keys of a retired owner go
-	draftSpread  = 2 * time.Second        // longest random delay on top of that
-	draftRetry   = time.Minute            // after a draft could not be published
-	maxKeptJobs  = nonce.MaxWorkerJobs / 4
-	maxKeptBytes = 36 << 20 // the largest list with its outputs, and about half of the quota in a trusted network
+	failureGrace  = 3 * time.Second
+	draftDelay    = 100 * time.Millisecond // least delay of a draft, in which the other keys of a retired owner go
+	draftSpread   = 2 * time.Second        // longest random delay on top of that
+	draftRetry    = time.Minute            // after a draft could not be published
+	supersededFor = time.Minute            // a published record stays, so that its deletion does not overtake the better one
+	maxKeptJobs   = nonce.MaxWorkerJobs / 4
+	maxKeptBytes  = 36 << 20 // the largest list with its outputs, and about half of the quota in a trusted network
 )
 
 // draft is an outcome record of this node that is not committed yet.
@@ -108,6 +109,12 @@ func (l *loop) draftPages(id nonce.JobID, pages [][]byte, delay time.Duration, n
 func (l *loop) settleOutcome(id nonce.JobID, now time.Time) {
 	o, status := l.own[id], l.board.OutcomeStatus(id, l.cfg.Self)
 	d := o.draft
+	switch {
+	case !status.Superseded || d != nil:
+		o.dropDue = time.Time{}
+	case o.dropDue.IsZero():
+		o.dropDue = now.Add(supersededFor)
+	}
 	if d != nil {
 		if now.Before(d.check) {
 			return
@@ -115,6 +122,7 @@ func (l *loop) settleOutcome(id nonce.JobID, now time.Time) {
 		d.check = time.Time{}
 	}
 	switch {
+	case now.Before(o.dropDue):
 	case status.Superseded, d != nil && o.published == 0 && status.Matched:
 		l.dropOutcome(id, now)
 	case d == nil, d.sent, now.Before(d.due):
@@ -159,7 +167,7 @@ func (l *loop) dropOutcome(id nonce.JobID, now time.Time) {
 			l.apply(l.cfg.Self, outcomeKey(id, n).String(), nil, now)
 		}
 	}
-	o.draft, o.published = nil, 0
+	o.draft, o.published, o.dropDue = nil, 0, time.Time{}
 }
 
 // draftsPut ends the drafts in the commit that has just returned. If it failed, they leave the outbox for a while: they may exceed the
@@ -201,6 +209,7 @@ func (l *loop) wakeForOutcomes(now time.Time) {
 		if now.Before(o.recordsUntil) {
 			l.wakeAt(o.recordsUntil)
 		}
+		l.wakeAt(o.dropDue)
 		if !o.obsolete.IsZero() {
 			l.wakeAt(o.obsolete.Add(thinAfter))
 		}

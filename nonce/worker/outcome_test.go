@@ -152,3 +152,18 @@ func TestFinishedJobReadsTheSameWhileItsSubmitterIsRetired(t *testing.T) {
 		require.Empty(t, n.keys(worker.cfg.Self))
 	})
 }
+
+// A node that was cut off for long has forgotten the submitter, and has published a record of its own.
+func TestSubmitterKeepsItsRecordBesideAnotherNodes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork()
+		submitter := n.start(t, 1, withProgram(except(50, prints("broken"))))
+		other := n.start(t, 2, keeping, withProgram(nil))
+		id := await(t, submitter, submit(t, submitter, execJob(1))).ID
+		settle(2 * failureGrace)
+		other.calls <- call{fn: func(l *loop) { l.draftOutcome(id, true, 0, time.Now()) }}
+		settle(2 * supersededFor)
+		require.Contains(t, n.keys(other.cfg.Self), outcomeKey(id, 0).String())
+		require.Contains(t, n.keys(submitter.cfg.Self), outcomeKey(id, 0).String())
+	})
+}

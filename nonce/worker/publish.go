@@ -41,6 +41,7 @@ type own struct {
 	draft     *draft    // nil if there is none
 	published int       // pages of the outcome record that may be in the state while there is a draft
 	recordDue time.Time // when to record how this node's job has ended; zero if it needs no record
+	dropDue   time.Time // when its superseded outcome record is deleted
 
 	recordsUntil time.Time // until when nodes that have not seen the submitter go may need this worker's records
 	noticeUntil  time.Time // until when the status says that this node has removed its job; zero if it has not
