@@ -45,6 +45,8 @@ type Access struct {
 	retired   map[ID]string
 	writers   *Writers
 	invites   map[ID]Invite
+
+	keepPrefixes []string // of the entries under keepPrefix, sorted
 }
 
 // Access reads the access list from s, which must be the state of Members. roots are the configured authorities. An authority that they
@@ -67,6 +69,7 @@ func (s *State) Access(roots []ID) *Access {
 		}
 	}
 	a.writers = newWriters(rules)
+	slices.Sort(a.keepPrefixes)
 	a.readInvites()
 	return a
 }
@@ -127,6 +130,9 @@ func (a *Access) read(key string, value []byte, rules map[string][]ID) {
 	}
 	if prefix, ok := strings.CutPrefix(key, writePrefix); ok {
 		rules[prefix] = parseOwners(value)
+	}
+	if prefix, ok := strings.CutPrefix(key, keepPrefix); ok {
+		a.keepPrefixes = append(a.keepPrefixes, prefix)
 	}
 }
 

@@ -23,8 +23,8 @@ func (a *Access) Grant(owner ID, role Role) []Mutation {
 	if !a.Authority(owner) && a.Role(owner) != role {
 		edit = append(edit, a.put(keyOf(memberPrefix, owner), []byte(role)))
 	}
-	if key := keyOf(forgetPrefix, owner); a.entries[key].Live() {
-		edit = append(edit, a.drop(key))
+	for _, prefix := range []string{forgetPrefix, revokedPrefix, droppedPrefix} {
+		edit = append(edit, a.dropLive(keyOf(prefix, owner))...)
 	}
 	return edit
 }
@@ -34,14 +34,14 @@ func (a *Access) Grant(owner ID, role Role) []Mutation {
 // Revoke returns ErrNotFound if owner is neither a member nor retired, or ErrOutranked.
 func (a *Access) Revoke(by, owner ID) ([]Mutation, error) {
 	edit, err := a.endMembership(by, owner)
-	if err == nil && a.Retired(owner) {
-		edit = append(edit, a.drop(keyOf(retiredPrefix, owner)))
+	if err != nil {
+		return nil, err
 	}
-	return edit, err
+	return slices.Concat(edit, a.dropLive(keyOf(retiredPrefix, owner)), a.Distrust(owner)), nil
 }
 
-// Retire is like Revoke, but the adopted copies of owner's writes stay. Keys that no node has adopted are removed all the same. name is
-// recorded for people.
+// Retire is like Revoke, but the adopted copies of owner's writes stay. The holders of each topic adopt the keys that
+// only owner holds. name is recorded for people.
 func (a *Access) Retire(by, owner ID, name string) ([]Mutation, error) {
 	edit, err := a.endMembership(by, owner)
 	if err == nil && !a.Retired(owner) {

@@ -76,7 +76,7 @@ func (a *Access) readInvites() {
 		}
 	}
 	for id, i := range a.invites {
-		i.Used = used[usePrefix(id)]
+		i.Used = used[usePrefix(id)] + a.pastUses(id)
 		a.invites[id] = i
 	}
 }
@@ -144,7 +144,7 @@ func (a *Access) Redeem(i Invite, owner ID, now uint64) ([]Mutation, InviteStatu
 // AllowReturn lets owner, which was retired only for its absence, use an invite again.
 func (a *Access) AllowReturn(invite, owner ID) []Mutation {
 	if key := keyOf(usePrefix(invite), owner); a.entries[key].Live() {
-		return []Mutation{a.put(key, []byte(useMayReturn))}
+		return append(a.foldUses(), a.put(key, []byte(useMayReturn)))
 	}
 	return nil
 }
@@ -159,9 +159,4 @@ func (a *Access) Ephemeral(owner ID) (invite ID, ok bool) {
 }
 
 // dropEphemeral removes the mark of an ephemeral member, if owner has one.
-func (a *Access) dropEphemeral(owner ID) []Mutation {
-	if key := keyOf(ephemeralPrefix, owner); a.entries[key].Live() {
-		return []Mutation{a.drop(key)}
-	}
-	return nil
-}
+func (a *Access) dropEphemeral(owner ID) []Mutation { return a.dropLive(keyOf(ephemeralPrefix, owner)) }

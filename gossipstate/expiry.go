@@ -192,7 +192,7 @@ func (s *State) moveHorizon(events []Event, owner ID, before uint64) []Event {
 	})
 	sortByKey(crossed)
 	for _, r := range crossed {
-		if e := r.Entry; !Shared(s.cfg.Domain.Topic, e.Key) || s.merged.winner(e.Key) == r {
+		if e := r.Entry; !Shared(s.cfg.Domain.Topic, e.Key) || s.Get(e.Key) == r {
 			events = appendChange(events, e.Key, asOf(r, before), asOf(r, horizon))
 		}
 	}

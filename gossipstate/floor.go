@@ -16,8 +16,29 @@ const maxTombstones = wire.MaxEntries / 4
 
 // raiseFloor drops tombstones from the pending state, oldest first, and raises its floor past them.
 func (s *State) raiseFloor(p *Pending, forgetBefore uint64) {
+	switch {
+	case s.merged.guard == nil, forgetBefore == ForgetAll:
+		s.collect(p, forgetBefore, 0)
+	case exceeds(&p.next.tree, p.limit) == nil:
+		if len(p.changed) == 0 {
+			p.next.needed = 0 // count again, as CanForget does
+		}
+		s.collect(p, forgetBefore, 0)
+	default:
+		for rank := 1; rank <= topRank && exceeds(&p.next.tree, p.limit) != nil; rank++ {
+			p.next.needed = 0
+			s.collect(p, forgetBefore, rank)
+		}
+	}
+}
+
+// collect is raiseFloor for the tombstones up to the given Guard.TombstoneRank.
+func (s *State) collect(p *Pending, forgetBefore uint64, rank int) {
 	d := &p.next.digest
-	c := collector{state: s, self: d.Owner, forgetBefore: forgetBefore, quota: p.quota, limit: p.limit, lastKept: p.next.needed}
+	c := collector{
+		state: s, self: d.Owner, forgetBefore: forgetBefore, rank: rank,
+		quota: p.quota, limit: p.limit, lastKept: p.next.needed,
+	}
 	for {
 		oldest := c.next(&p.next.tree)
 		if len(oldest) == 0 {
@@ -51,6 +72,9 @@ func (s *State) CanForget(owner ID, forgetBefore uint64) bool {
 	}
 	limits := s.cfg.Domain.Limits()
 	c := collector{state: s, self: owner, forgetBefore: forgetBefore, quota: limits, limit: limits, lastKept: held.needed}
+	if s.merged.guard != nil {
+		c.lastKept = 0 // ranks fall with time
+	}
 	return len(c.next(&held.tree)) > 0
 }
 
@@ -59,6 +83,7 @@ type collector struct {
 	state        *State
 	self         ID
 	forgetBefore uint64      // unix ms
+	rank         int         // tombstones above this Guard.TombstoneRank are needed
 	kept         int         // tombstones that are needed; counted when the first of them is in the way
 	lastKept     int         // the result of the latest such count, in this change or an earlier one
 	quota, limit wire.Limits // as in Pending
@@ -84,16 +109,24 @@ func (c *collector) next(t *tree) []*Entry {
 
 // crowded reports whether t must drop tombstones whatever their age.
 func (c *collector) crowded(t *tree) bool {
-	spare := t.tombstones - c.kept
+	spare, guarded := t.tombstones-c.kept, c.state.merged.guard != nil
 	switch {
 	case spare <= 0:
 		return false
+	case guarded && c.forgetBefore == ForgetAll:
+		return true
 	case exceeds(t, c.limit) != nil, t.entries > c.quota.Entries && t.entries-spare <= c.quota.Entries:
 		return true
-	case c.kept == 0 && t.tombstones > wire.MaxEntries: // too many to count at every write
+	case c.rank == topRank: // free only a little, but enough that the next changes need not count again
+		return t.entries > c.quota.Entries-c.quota.Entries/16
+	case c.kept == 0 && (guarded || t.tombstones > wire.MaxEntries): // too many to count at every write
 		spare -= c.lastKept
 	}
-	return spare > max(maxTombstones, (t.entries-t.tombstones)/4)
+	allowed := max(maxTombstones, (t.entries-t.tombstones)/4)
+	if guarded { // the needed ones are signed again each time that the floor passes them
+		allowed = min(max(allowed, c.lastKept/4), c.quota.Entries/4)
+	}
+	return spare > allowed
 }
 
 // worthCarrying reports whether the floor must rise although needed tombstones are in its way. Age alone is no reason: signing them
@@ -115,6 +148,9 @@ func (c *collector) worthCarrying(t *tree) bool {
 func (c *collector) needed(e *Entry) bool {
 	s := c.state
 	if s.revokes(c.self, e) {
+		return true
+	}
+	if g := s.merged.guard; g != nil && g.TombstoneRank(e) > c.rank {
 		return true
 	}
 	if c.forgetBefore == ForgetAll {

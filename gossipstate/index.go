@@ -7,6 +7,8 @@ import (
 	"math"
 	"math/bits"
 
+	"github.com/tidwall/btree"
+
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -26,6 +28,9 @@ type merged struct {
 	leaves  int
 
 	contests uint64 // see State.Contests
+
+	guard Guard                     // may be nil
+	pins  btree.Map[string, Record] // see State.Pin
 }
 
 // minShrink is how many buckets are worth giving back: 8 KiB.
@@ -37,11 +42,14 @@ func newMerged() merged {
 }
 
 // beats is Record.beats for leaves; nil is no entry.
-func (l *leaf) beats(other *leaf) bool {
-	if other == nil || l.entry.Clock != other.entry.Clock {
-		return other == nil || l.entry.Clock > other.entry.Clock
+func (l *leaf) beats(other *leaf) bool { return other == nil || l.record().beats(other.record()) }
+
+// better returns the leaf that wins. Either may be nil.
+func better(a, b *leaf) *leaf {
+	if a.beats(b) {
+		return a
 	}
-	return l.owner.Compare(*other.owner) > 0
+	return b
 }
 
 // bucket is the place of the bucket for keys with that prefix. It is wyhash's way to mix two numbers.

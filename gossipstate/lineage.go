@@ -45,6 +45,21 @@ func Includes(d *Digest, generation Generation, version Version) bool {
 	return version <= historyOf(d).upTo(generation)
 }
 
+// VersionAt returns the last version that the state under d includes of the generations up to the given one: 0 if it
+// continues none of them, and the largest possible version if they are too old to be listed in its lineage.
+func VersionAt(d *Digest, generation Generation) (version Version) {
+	l := historyOf(d)
+	if generation <= l.trimmed {
+		return math.MaxUint64
+	}
+	for _, a := range l.ancestors {
+		if a.generation <= generation {
+			version = max(version, a.version)
+		}
+	}
+	return version
+}
+
 // wouldUndo reports whether replacing held by the newer state under d would lose writes. A generation that was trimmed from d's lineage
 // counts as included: the owner may be gone, and could then never confirm it.
 func (s *State) wouldUndo(held *copyOf, d *Digest) bool {

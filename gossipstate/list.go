@@ -76,6 +76,10 @@ func (s *State) List(prefix string) []Record { return slices.Collect(s.Scan(pref
 // Scan yields the entries of List whose key is at least from. It takes logarithmic time to begin, and then time in proportion to the
 // entries that it passes. The State must not be changed during the iteration.
 func (s *State) Scan(prefix, from string) iter.Seq[Record] {
+	return s.merged.withPins(s.scanSigned(prefix, from), prefix, from)
+}
+
+func (s *State) scanSigned(prefix, from string) iter.Seq[Record] {
 	return func(yield func(Record) bool) {
 		var best *leaf // of the current shared key
 		for l := range s.ascend(prefix, from) {

@@ -25,10 +25,16 @@ type Record struct {
 // Live reports whether r is a readable entry, that is, neither absent nor a tombstone.
 func (r Record) Live() bool { return r.Entry != nil && !r.Entry.Tombstone }
 
-// beats is the order of the merged view: the higher clock, then the higher owner.
+// beats is the order of the merged view: the higher clock, then the higher owner. An adopted copy ranks with
+// the clock and author of its original first, so that it never hides a later write.
 func (r Record) beats(other Record) bool {
 	if other.Entry == nil || r.Entry == nil {
 		return r.Entry != nil
+	}
+	if len(r.Entry.Ext)+len(other.Entry.Ext) > 0 {
+		if c := r.write().CompareOrigin(other.write()); c != 0 {
+			return c > 0
+		}
 	}
 	if r.Entry.Clock != other.Entry.Clock {
 		return r.Entry.Clock > other.Entry.Clock
@@ -77,7 +83,7 @@ func (m *merged) change(events []Event, topic string, owner *ID, before, next *l
 		}
 	}
 	now := m.expiry.visible(Record{*owner, next.content()})
-	if before == nil && other == nil && now.Live() { // as most are
+	if before == nil && other == nil && now.Live() && m.pins.Len() == 0 { // as most are
 		return append(events, Event{Kind: EventPut, Key: key, New: now})
 	}
 	mine := m.expiry.visible(Record{*owner, before.content()})
@@ -98,7 +104,8 @@ func (m *merged) change(events []Event, topic string, owner *ID, before, next *l
 	if next == nil && !winner.Live() {
 		winner = Record{} // a tombstone that the entry had beaten is not why the key goes
 	}
-	return appendChange(events, key, old, winner)
+	oldPin, pin := m.hold(key, better(before, other), better(next, other))
+	return appendChange(events, key, cmp.Or(m.expiry.visible(oldPin), old), cmp.Or(m.expiry.visible(pin), winner))
 }
 
 // refresh has the view refer to next, which says the same as before, the leaf that it takes the place of.
@@ -153,7 +160,12 @@ func appendChange(events []Event, key string, old, next Record) []Event {
 
 // Get returns the winning entry of a shared key, which may be a tombstone, or the zero Record if no owner has an entry. Use GetOwned for
 // an owned key.
-func (s *State) Get(key string) Record { return s.merged.winner(key) }
+func (s *State) Get(key string) Record {
+	if pin, pinned := s.merged.pins.Get(key); pinned {
+		return pin
+	}
+	return s.merged.winner(key)
+}
 
 // Writers returns the entries of all owners for a shared key, including tombstones, in no particular order.
 func (s *State) Writers(key string) []Record { return s.merged.writers(key) }

@@ -196,11 +196,7 @@ func (s *State) entryFor(self Self, t tree, m *Mutation, version Version, now ti
 	winner := mine
 	var highest Clock // under the key
 	if Shared(s.cfg.Domain.Topic, m.Key) {
-		// Mutations before this one are in t, not in the merged view.
-		if others := s.merged.winner(m.Key); others.Owner != self.ID && others.beats(mine) {
-			winner = others
-		}
-		highest = s.merged.hiddenClock(m.Key)
+		winner, highest = s.replacedBy(m.Key, mine, version)
 	}
 	if winner.Entry != nil {
 		highest = max(highest, winner.Entry.Clock)
@@ -237,6 +233,26 @@ func (s *State) entryFor(self Self, t tree, m *Mutation, version Version, now ti
 		e.Ext = markWithdrawal(e.Ext, mine.Entry)
 	}
 	return e, nil
+}
+
+// replacedBy returns the entry that a write of a shared key at the given version replaces, and the clock that it must
+// exceed. mine is the writer's entry after the earlier mutations of the same change.
+func (s *State) replacedBy(key string, mine Record, version Version) (winner Record, highest Clock) {
+	winner, highest = mine, s.merged.hiddenClock(key)
+	for l := range s.merged.of(key) {
+		highest = max(highest, l.entry.Clock)
+		if r := l.record(); r.Owner != mine.Owner && r.beats(winner) {
+			winner = r
+		}
+	}
+	changed := mine.Entry != nil && mine.Entry.Version == version
+	if pin, pinned := s.merged.pins.Get(key); pinned && !changed {
+		winner = pin
+	}
+	if !winner.Live() {
+		highest = max(highest, s.droppedClock())
+	}
+	return winner, highest
 }
 
 func checkKey(m *Mutation) error {

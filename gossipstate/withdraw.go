@@ -9,7 +9,7 @@ import (
 
 // Beaten returns those of keys for which owner has a live entry, written by itself, that has lost to a later write by another owner. The
 // owner should withdraw these entries. Three kinds of entry are not listed: one that loses only to a copy of an earlier write, or of one
-// of owner's own writes; a copy that owner keeps for another owner, which the keeper withdraws after a delay; and one that ties with an
+// of owner's own writes; a copy that owner keeps for another owner; and one that ties with an
 // identical entry, as happens after a backup is adopted, because it must outlast that entry's owner.
 func (s *State) Beaten(owner ID, keys []string) []string {
 	var beaten []string
@@ -36,8 +36,8 @@ func (s *State) InBatch(r Record) bool {
 }
 
 // Latest returns the entry of the last write to a shared key, or the zero Record if no owner has an entry. An adopted copy ranks with
-// the clock and author of its original. The result differs from Get only while a keeper's copy hides a write that the keeper had not
-// seen.
+// the clock and author of its original. Unlike Get, it ignores pins, and prefers a value to another holder's
+// withdrawal of it.
 func (s *State) Latest(key string) Record {
 	var latest Record
 	for l := range s.merged.of(key) {

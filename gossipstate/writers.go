@@ -87,7 +87,7 @@ func (s *State) SetWriters(w *Writers) []Event {
 	if old.equal(w) {
 		return nil
 	}
-	var events []Event
+	before := map[string]Record{} // readers must not see the steps in between
 	turned := func(f func(c *copyOf, l *leaf)) {
 		for _, owner := range slices.SortedFunc(maps.Keys(s.owners), ID.Compare) {
 			c := s.owners[owner]
@@ -100,15 +100,22 @@ func (s *State) SetWriters(w *Writers) []Event {
 		}
 	}
 	turned(func(c *copyOf, l *leaf) { // out of where they are by the old rules
-		events = s.merged.change(events, topic, c.owner, l, nil)
+		if _, known := before[l.entry.Key]; !known {
+			before[l.entry.Key] = s.Visible(s.Get(l.entry.Key))
+		}
+		s.merged.change(nil, topic, c.owner, l, nil)
 	})
 	if s.merged.allowed = w; s.merged.hidden == nil {
 		hidden := newMerged()
 		s.merged.hidden = &hidden
 	}
 	turned(func(c *copyOf, l *leaf) {
-		events = s.merged.change(events, topic, c.owner, nil, l)
+		s.merged.change(nil, topic, c.owner, nil, l)
 	})
+	var events []Event
+	for _, key := range slices.Sorted(maps.Keys(before)) {
+		events = appendChange(events, key, before[key], s.Visible(s.Get(key)))
+	}
 	return events
 }
 

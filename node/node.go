@@ -276,7 +276,7 @@ func (n *Node) makeComponents() error {
 	cfg.Liveness.PhiSuspect = n.cfg.Membership.PhiSuspect
 	cfg.Liveness.SuspicionMin = n.cfg.Membership.SuspicionMin
 	cfg.Liveness.ForgetAfter = n.cfg.Membership.ForgetAfter
-	cfg.Liveness.Trusting = n.trusted()
+	cfg.Liveness.Trusting, cfg.TimeLimits = n.trusted(), !n.trusted()
 	if n.cfg.Membership.Quiet {
 		applyQuiet(&cfg)
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -218,7 +219,9 @@ func (c *remoteTopic) pull(ctx context.Context, s *session) error {
 		return err
 	}
 	if err := s.do(ctx, func(t *loop) {
-		items = slices.DeleteFunc(items, func(it wire.Item) bool { return t.access.refusal(c.name, it.Owner, it.Generation) != "" })
+		items = slices.DeleteFunc(items, func(it wire.Item) bool {
+			return lifetime.AccessRefusal(t.access.list, c.name, it.Owner, it.Generation) != ""
+		})
 	}); err != nil {
 		return err
 	}

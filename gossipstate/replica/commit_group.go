@@ -200,7 +200,7 @@ func (t *loop) commitGroup(tt *topicState, group []*ownWrite) {
 		}
 	}
 	if len(fit) > 1 {
-		if pending, err := t.prepare(tt, mutations, t.forgetBefore(now), now); err == nil {
+		if pending, err := t.prepare(tt, mutations, t.life.ForgetBefore(now), now); err == nil {
 			_, err := t.install(tt, pending, arrival{heard: true}, now)
 			for _, w := range fit {
 				w.finish(tt, err)

@@ -51,6 +51,11 @@ type Config struct {
 	// KeepAfter is how long a member must have been dead or left before its keys are adopted. Default 1 h, which 0 also selects; range 1
 	// s to 15 days. The effective value is at most half of Liveness.ForgetAfter.
 	KeepAfter time.Duration
+	// TimeLimits makes the node forget a silent member after Liveness.ForgetAfter even if shared keys depend on it, and
+	// set aside stored state that is half as old. Set it in an open network that untrusted peers can reach, because their
+	// keys would otherwise stay forever. A Gate or Liveness.Trusting overrides it. Default false.
+	TimeLimits bool
+
 	// MaxMemory is the memory budget for the state of all owners on all topics, in bytes, as estimated by gossipstate.Footprint. State
 	// on "members" may exceed it by a sixteenth. When the budget is used up, new owners are rejected, and an established member may
 	// evict members that have been known for less than half as long. A Follower returns ErrMemoryFull instead. Default 256 MiB, as for

@@ -256,3 +256,24 @@ func TestStoreIsMarkedOnlyWhileOwnStateIsLarge(t *testing.T) {
 		require.Empty(t, n.marks())
 	})
 }
+
+func TestDefaultConfigKeepsSharedKeysThroughAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, defaults := newCluster(t), DefaultConfig("test")
+		option := withConfig(func(cfg *Config) {
+			cfg.Liveness.Trusting, cfg.TimeLimits, cfg.TombstoneTTL = defaults.Liveness.Trusting, defaults.TimeLimits, defaults.TombstoneTTL
+		})
+		reader := c.custodian(option).boot()
+		writer := c.custodian(option).boot(reader)
+		writer.set(t, "color", "teal")
+		time.Sleep(3 * time.Second)
+		writer.shutDown()
+		time.Sleep(time.Second)
+		reader.shutDown()
+		time.Sleep(40 * time.Second)
+		require.Equal(t, "teal", reader.boot().get(t, "color"))
+		time.Sleep(2 * time.Minute)
+		require.Equal(t, "teal", writer.boot(reader).get(t, "color"))
+		require.Equal(t, "teal", reader.get(t, "color"))
+	})
+}

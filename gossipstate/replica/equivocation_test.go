@@ -121,7 +121,7 @@ func TestAForkedRumorIsProofThoughItIsStale(t *testing.T) {
 
 func TestAProofGoesWithTheQuarantineOfItsOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
+		c := newOpenCluster(t)
 		st := openStore(t, t.TempDir())
 		n := c.start(withStore(st), briefly())
 		smaller, larger := forks(t)

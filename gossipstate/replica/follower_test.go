@@ -67,7 +67,7 @@ func TestAFollowerCatchesUpWithoutRumorsAndTellsOthers(t *testing.T) {
 func TestAFollowerKeepsAnOwnerAsLongAsItSigns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const forgetAfter = 2 * time.Hour
-		c := newCluster(t)
+		c := newOpenCluster(t)
 		p := c.raw()
 		p.set(t, "gone", "soon")
 		follower := c.start(asFollower(), withConfig(func(cfg *Config) { cfg.Liveness.ForgetAfter = forgetAfter }))

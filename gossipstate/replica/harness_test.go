@@ -29,6 +29,8 @@ import (
 
 // cluster is some replicas on a simulated network in virtual time.
 type cluster struct {
+	timeLimits bool // see Config.TimeLimits
+
 	t       *testing.T
 	net     *simnet.Simnet
 	latency time.Duration                       // of a packet from one node to another; set before the first node starts
@@ -153,7 +155,7 @@ func (c *cluster) newHost(key crypto.PrivKey) (h host.Host, lose func()) {
 func (c *cluster) start(options ...nodeOption) *node {
 	c.t.Helper()
 	setup := nodeSetup{cfg: DefaultConfig("test")}
-	setup.cfg.FirstSync = 500 * time.Millisecond
+	setup.cfg.FirstSync, setup.cfg.TimeLimits = 500*time.Millisecond, c.timeLimits
 	if len(c.nodes) == 0 {
 		setup.cfg.FirstSync = 0
 	}

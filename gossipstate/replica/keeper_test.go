@@ -74,7 +74,7 @@ func TestASharedKeyOutlivesItsWriterAndItsKeeper(t *testing.T) {
 
 func TestAKeyThatNobodyAdoptsIsAtRiskAndGoesWithItsCause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
+		c := newOpenCluster(t)
 		var log bytes.Buffer
 		n := c.start(forgettingSoon(), withoutKeeping(), withConfig(func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) }))
 		writer := c.start()
@@ -124,7 +124,7 @@ func TestAKeyThatNobodyAdoptsIsAtRiskAndGoesWithItsCause(t *testing.T) {
 
 func TestAKeyThatWentWhileTheNodeWasDownHasItsCauseToo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		n, writer, _ := silent(t, newCluster(t), time.Hour)
+		n, writer, _ := silent(t, newOpenCluster(t), time.Hour)
 		history, err := n.topic(t).History(t.Context(), "shape", "")
 		require.NoError(t, err)
 		require.Equal(t, CauseForgotten, history.Cause)

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -17,7 +18,7 @@ import (
 )
 
 // keyLimits is the key on members under which a node advertises the largest state that it accepts of one owner on one topic: entries
-// and bytes, in decimal, separated by a space. A node with the base limits does not write it.
+// and bytes, in decimal, separated by a space. The names of features may follow.
 const keyLimits = "node.limits"
 
 // maxLimits is the longest value of keyLimits, in bytes.
@@ -31,12 +32,23 @@ func (r *Replica) domain(topic string) wire.Domain {
 // limits returns the largest state that this node accepts of one owner on a topic other than members.
 func (r *Replica) limits() wire.Limits { return r.domain("").Limits() }
 
-// encodeLimits returns the value of keyLimits, or nil for the base limits.
-func encodeLimits(l wire.Limits) []byte {
-	if l == wire.BaseLimits() {
+// featureSettles follows the limits of a node that keeps data until its replacement is settled: see package lifetime.
+const featureSettles = "settles"
+
+// encodeLimits returns the value of keyLimits, or nil for the base limits without features.
+func encodeLimits(l wire.Limits, settles bool) []byte {
+	switch {
+	case settles:
+		return fmt.Appendf(nil, "%d %d %s", l.Entries, l.Bytes, featureSettles)
+	case l == wire.BaseLimits():
 		return nil
 	}
 	return fmt.Appendf(nil, "%d %d", l.Entries, l.Bytes)
+}
+
+// hasFeature reports whether a value of keyLimits names a feature. An older release replaces the value when it starts.
+func hasFeature(value []byte, feature string) bool {
+	return slices.Contains(strings.Fields(string(value)), feature)
 }
 
 // parseLimits decodes a value of keyLimits, and ignores any further fields. No member can lower the base limits: they apply if the value
@@ -173,4 +185,17 @@ func (tt *topicState) checkStoredOwn(signed wire.SignedDigest) error {
 			"start it with the profile or the authorities that it had before", wire.ErrTooLarge, d.Entries, d.Bytes, l.Entries, l.Bytes)
 	}
 	return nil
+}
+
+// OlderMembers returns the members, of any status, that run a release before 0.4 or have Config.TimeLimits in effect.
+// Errors: ErrStopped and that of ctx.
+func (r *Replica) OlderMembers(ctx context.Context) (older []peer.ID, err error) {
+	err = r.do(ctx, func(t *loop) {
+		for _, m := range t.members().state.Items() {
+			if !t.owners().lifetimePeer(m.Owner).Settles {
+				older = append(older, PeerOf(m.Owner))
+			}
+		}
+	})
+	return older, err
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
 )
 
 // List returns the entries that o selects, sorted by key and then owner. To read a large topic in pages, set Limit, and then After and
@@ -39,6 +40,9 @@ func (t *loop) selectRecords(tt *topicState, o *ListOptions, owner gossipstate.I
 		if rec.Entry.Key == o.After && (o.AfterOwner == "" || PeerOf(rec.Owner) <= o.AfterOwner) || o.LiveOwners && !isLive(rec.Author()) {
 			continue
 		}
+		if lifetime.IsHandover(rec.Entry.Key) {
+			continue
+		}
 		if rec = tt.state.Visible(rec); o.Tombstones || rec.Live() {
 			if records = append(records, rec); len(records) == o.Limit {
 				break
@@ -65,7 +69,7 @@ func (t *loop) candidates(tt *topicState, o *ListOptions, owner gossipstate.ID) 
 func (t *loop) recordsAtRisk(tt *topicState, o *ListOptions, owner gossipstate.ID) iter.Seq[gossipstate.Record] {
 	return func(yield func(gossipstate.Record) bool) {
 		if o.After == "" || tt.atRisk == nil {
-			tt.atRisk = tt.keeper.AtRisk(t.keeperView(tt, time.Now()))
+			tt.atRisk = t.life.AtRisk(tt.name, time.Now())
 		}
 		first, _ := slices.BinarySearch(tt.atRisk, max(o.Prefix, o.After))
 		for _, key := range tt.atRisk[first:] {

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -72,20 +73,20 @@ func (d *persister) commitMarked(w store.Write) error {
 	return nil
 }
 
-// storeLocal stores the marks and the sets of unverified copies, if they have changed. It must precede the batch with the copies that they
-// describe. The next call retries what has failed.
-func (d *persister) storeLocal() {
+// storeLocal stores the marks and the records of the lifetime engine, if they have changed. It must succeed before the
+// batch with the copies that they describe is stored. The next call retries what has failed.
+func (d *persister) storeLocal() error {
 	if d.marks.changed() && d.await(func() error { return d.marks.save(d.store) }) != nil {
 		d.counters.one(CountStoreFailed, "others")
 	}
 	for _, tt := range d.topics {
-		if tt.copies.Changed && d.await(func() error { return tt.copies.save(d.store, tt.name) }) != nil {
-			d.counters.one(CountStoreFailed, "others")
-		}
 		if tt.formerWork.changed && d.await(func() error { return tt.formerWork.save(d.store, tt.name) }) != nil {
 			d.counters.one(CountStoreFailed, "others")
 		}
 	}
+	return d.life.Save(func(record string, value []byte) error {
+		return d.await(func() error { return d.store.SetLocal(record, value) })
+	})
 }
 
 // finishMarks sets the marks that a stopping node's keepers have not determined yet.
@@ -98,4 +99,9 @@ func (d *persister) finishMarks(v ownerView) {
 			d.marks.set(markInherited+tt.name, tt.inherits(v.access))
 		}
 	}
+}
+
+// inherits reports whether this node keeps values of a retired member.
+func (tt *topicState) inherits(access *gossipstate.Access) bool {
+	return slices.ContainsFunc(tt.state.Contested(tt.self), (&keeper.View{Access: access}).Inherited)
 }

@@ -130,7 +130,7 @@ func (r *Replica) describe(ctx context.Context, d Description, selected func(key
 	}
 	var err error
 	stopped := r.do(ctx, func(t *loop) {
-		mutations := slices.DeleteFunc(t.members().descriptionChanges(&d, r.limits()), func(m gossipstate.Mutation) bool { return !selected(m.Key) })
+		mutations := slices.DeleteFunc(t.members().descriptionChanges(&d, encodeLimits(r.limits(), r.keepsKeys())), func(m gossipstate.Mutation) bool { return !selected(m.Key) })
 		if len(mutations) > 0 {
 			_, err = t.commit(t.members(), t.owners().withTopicList(mutations), time.Now())
 		}
@@ -139,9 +139,9 @@ func (r *Replica) describe(ctx context.Context, d Description, selected func(key
 }
 
 // descriptionChanges returns the mutations that make d this node's description and advertise its limits. tt must be the members topic.
-func (tt *topicState) descriptionChanges(d *Description, limits wire.Limits) []gossipstate.Mutation {
+func (tt *topicState) descriptionChanges(d *Description, limits []byte) []gossipstate.Mutation {
 	var mutations []gossipstate.Mutation
-	for _, m := range append(d.values(), gossipstate.Mutation{Key: keyLimits, Value: encodeLimits(limits)}) {
+	for _, m := range append(d.values(), gossipstate.Mutation{Key: keyLimits, Value: limits}) {
 		rec := tt.state.GetOwned(tt.self, m.Key)
 		switch {
 		case len(m.Value) == 0 && rec.Live():

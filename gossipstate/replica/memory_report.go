@@ -16,6 +16,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 // Room is the memory usage of a replica, and what is refused for lack of memory.
@@ -198,7 +199,9 @@ func (m *memoryReport) warn(log *slog.Logger, v ownerView, limit int, lacking []
 // lackingOwners lists the owners whose newest state this node lacks because it does not fit, the longest-lived first.
 func (t *loop) lackingOwners(now time.Time) (owners []gossipstate.ID) {
 	v := t.owners()
-	t.memory.pruneLacking(v, func(tt *topicState, d *gossipstate.Digest) bool { return t.refusal(tt, d, arrival{}, now) != "" }, now)
+	t.memory.pruneLacking(v, func(tt *topicState, d *gossipstate.Digest) bool {
+		return t.refusal(tt, &wire.Update{Digest: *d}, arrival{}, now) != ""
+	}, now)
 	for _, key := range t.memory.lackingByAge(v) {
 		owners = append(owners, key.owner)
 	}

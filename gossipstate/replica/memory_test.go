@@ -262,7 +262,7 @@ func TestWhoWasForgottenByOneSideIsOfferedOnceInARound(t *testing.T) {
 		dead.set(t, "~/k", "v")
 		a.swallow(t, dead)
 		within(t, 5*time.Second, "b holds it, too", func() bool { return b.holds(t, dead) })
-		b.inLoop(t, func(tb *loop) { tb.forget(dead.id, time.Now()) })
+		b.inLoop(t, func(tb *loop) { forgetNow(tb, dead.id) })
 		time.Sleep(5 * time.Minute)
 		before := a.count(CountSync, "equal")
 		time.Sleep(10 * time.Minute)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -57,7 +58,9 @@ type persister struct {
 	resting time.Time                    // the next batch waits until then, unless it is awaited or has notes
 	awaited []chan<- error               // get the result of the next batch; each is buffered
 
-	marks storeMarks
+	marks      storeMarks
+	life       *lifetime.Engine // has records of its own
+	storedUpTo time.Time        // all that this node had received of others by then is on disk
 
 	fault     error         // of the last write of this node's own state; nil if that is stored
 	faultAt   time.Time     // of the last attempt
@@ -74,16 +77,21 @@ type noteKey diskKey
 
 // diskChange is the difference between the stored copy of one owner and the one in memory.
 type diskChange struct {
-	reset bool
-	keys  map[string]bool
+	reset   bool
+	givesUp bool // it removes entries whose successors may be in the same batch
+	keys    map[string]bool
 }
 
 // diskBatch is written in order: notes first, so that a forgotten owner is in quarantine before its copies are dropped.
 type diskBatch struct {
-	notes   []store.Note
-	deaths  []byte // nil if they have not changed
-	writes  []store.Write
-	awaited []chan<- error
+	notes    []store.Note
+	deaths   []byte // nil if they have not changed
+	writes   []store.Write
+	givingUp []store.Write // one transaction, because each may hold the successors of what another removes
+	drops    []store.Write
+	awaited  []chan<- error
+	taken    time.Time
+	fault    error // of storeLocal; nothing is written then
 }
 
 func newPersister(st *store.Store, self gossipstate.ID, topics map[string]*topicState, live *liveness.Table, c *counters,
@@ -112,7 +120,9 @@ func (d *persister) dirty(topic string, owner gossipstate.ID) *diskChange {
 
 func (c *diskChange) change(result *gossipstate.Result) {
 	c.reset = c.reset || result.Reset
+	c.givesUp = c.givesUp || len(result.Removed) > 0
 	for _, e := range result.Changed {
+		c.givesUp = c.givesUp || (result.Old.Version != 0 && gossipstate.Record{Entry: e}.Withdrawn())
 		c.keys[e.Key] = true
 	}
 	for _, key := range result.Removed {
@@ -180,17 +190,23 @@ func (d *persister) flush(now time.Time) {
 	if d.store == nil {
 		clear(d.changed)
 		clear(d.notes)
+		d.storedUpTo = now
 		return
 	}
-	d.storeLocal()
-	if len(d.changed)+len(d.notes)+len(d.awaited) == 0 && !d.deaths.changed || d.writing {
+	fault := d.storeLocal()
+	if d.writing {
+		return
+	}
+	if len(d.changed)+len(d.notes)+len(d.awaited) == 0 && !d.deaths.changed {
+		d.storedUpTo = now
 		return
 	}
 	if len(d.notes)+len(d.awaited) == 0 && !d.deaths.changed && now.Before(d.resting) {
 		return
 	}
 	batch, changes := d.batch(now), 0
-	for _, w := range batch.writes {
+	batch.fault = fault
+	for _, w := range slices.Concat(batch.writes, batch.givingUp) {
 		if !w.Reset {
 			changes += len(w.Put)
 		}
@@ -201,7 +217,7 @@ func (d *persister) flush(now time.Time) {
 
 // batch takes all notes and all changes of other owners.
 func (d *persister) batch(now time.Time) diskBatch {
-	batch := diskBatch{awaited: d.awaited, notes: slices.Collect(maps.Values(d.notes)), deaths: d.deaths.takeChange(d.live)}
+	batch := diskBatch{taken: now, awaited: d.awaited, notes: slices.Collect(maps.Values(d.notes)), deaths: d.deaths.takeChange(d.live)}
 	changed := d.changed
 	d.awaited, d.notes, d.changed = nil, map[noteKey]store.Note{}, map[diskKey]*diskChange{} // new maps, since maps never shrink
 	for key, c := range changed {
@@ -217,7 +233,14 @@ func (d *persister) batch(now time.Time) diskBatch {
 		if known := d.live.Known(key.owner); !known.IsZero() {
 			w.Known = now.Add(-now.Sub(known)) // by the wall clock as it is set now
 		}
-		batch.writes = append(batch.writes, w)
+		switch {
+		case w.Drop:
+			batch.drops = append(batch.drops, w)
+		case c.givesUp && key.topic != wire.Members:
+			batch.givingUp = append(batch.givingUp, w)
+		default:
+			batch.writes = append(batch.writes, w)
+		}
 	}
 	return batch
 }
@@ -229,6 +252,7 @@ func (d *persister) written(batch diskBatch, err error) {
 		done <- err
 	}
 	if err == nil {
+		d.storedUpTo = batch.taken
 		return
 	}
 	d.deaths.changed = d.deaths.changed || batch.deaths != nil
@@ -237,8 +261,11 @@ func (d *persister) written(batch diskBatch, err error) {
 			d.note(n)
 		}
 	}
-	for _, w := range batch.writes {
+	for _, w := range slices.Concat(batch.writes, batch.givingUp, batch.drops) {
 		d.dirty(w.Topic, w.Owner).all()
+	}
+	for _, w := range batch.givingUp {
+		d.dirty(w.Topic, w.Owner).givesUp = true
 	}
 }
 
@@ -269,14 +296,15 @@ func (d *persister) close(now time.Time, beating bool, log *slog.Logger) {
 		return
 	}
 	d.stampLives(now, time.Minute, beating)
-	d.storeLocal()
+	last := d.batch(now)
+	last.fault = d.storeLocal()
 	var batches []diskBatch
 	select {
 	case batch := <-d.batches: // the writing goroutine never took it
 		batches = append(batches, batch)
 	default:
 	}
-	for _, batch := range append(batches, d.batch(now)) {
+	for _, batch := range append(batches, last) {
 		if err := batch.commit(d.store); err != nil {
 			d.counters.one(CountStoreFailed, "others")
 			log.Warn("some state of other nodes could not be stored; it will be fetched again", "error", err)
@@ -309,6 +337,9 @@ func (tt *topicState) write(owner gossipstate.ID, c *diskChange, heard time.Time
 }
 
 func (b diskBatch) commit(st *store.Store) error {
+	if b.fault != nil {
+		return b.fault
+	}
 	for notes := range slices.Chunk(b.notes, pieceCount) {
 		if err := st.CommitNotes(notes); err != nil {
 			return err
@@ -319,7 +350,19 @@ func (b diskBatch) commit(st *store.Store) error {
 			return err
 		}
 	}
-	for writes := b.writes; len(writes) > 0; {
+	if err := commitInPieces(st, b.writes); err != nil {
+		return err
+	}
+	if len(b.givingUp) > 0 {
+		if err := st.Commit(b.givingUp); err != nil {
+			return err
+		}
+	}
+	return commitInPieces(st, b.drops)
+}
+
+func commitInPieces(st *store.Store, writes []store.Write) error {
+	for len(writes) > 0 {
 		n := pieceOf(writes)
 		if err := st.Commit(writes[:n]); err != nil {
 			return err

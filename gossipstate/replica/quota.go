@@ -148,7 +148,7 @@ func (qs *quotas) fit(tt *topicState, mutations []gossipstate.Mutation, check fu
 // fitQuota adds the deletions of expendable keys that mutations need; see quotas.fit. It commits nothing.
 func (t *loop) fitQuota(tt *topicState, mutations []gossipstate.Mutation, now time.Time) ([]gossipstate.Mutation, error) {
 	return t.quotas.fit(tt, mutations, func(all []gossipstate.Mutation) error {
-		_, err := tt.state.Prepare(t.selfOn(tt.name), all, t.r.sign, now, t.forgetBefore(now))
+		_, err := tt.state.Prepare(t.selfOn(tt.name), all, t.r.sign, now, t.life.ForgetBefore(now))
 		return err
 	})
 }

@@ -18,7 +18,7 @@ import (
 
 // This file is the owner's side of recovery. A node that started on an older, empty or damaged store learns from a peer's want that
 // the peer holds a state which its own does not include. It then sends that peer nothing of its own, fetches the peer's copy, merges
-// it and signs the result. handback.go is the peer's side.
+// it and signs the result. recovery_peer.go is the peer's side.
 
 const (
 	// maxFetches is how many peers are asked for a lost state at one time. As a rule they all hold the same one. Guess.
@@ -168,12 +168,12 @@ func (t *loop) merge(tt *topicState, lost *gossipstate.State, now time.Time) err
 	if err := t.signSalvaged(tt, now); err != nil {
 		return err
 	}
-	pending, recovered, err := tt.state.PrepareMerge(t.selfOn(tt.name), lost, t.r.sign, t.began, now, t.forgetBefore(now))
+	pending, recovered, err := tt.state.PrepareMerge(t.selfOn(tt.name), lost, t.r.sign, t.began, now, t.life.ForgetBefore(now))
 	if err != nil {
 		return err
 	}
 	ours := broadcast.BranchOf(tt.state, t.r.self, now)
-	result, err := t.install(tt, pending, arrival{heard: true, path: string(CauseRecovered)}, now)
+	_, err = t.install(tt, pending, arrival{heard: true, path: string(CauseRecovered)}, now)
 	if err != nil {
 		return err
 	}
@@ -186,8 +186,7 @@ func (t *loop) merge(tt *topicState, lost *gossipstate.State, now time.Time) err
 		}
 	}
 	t.r.logRecovered(tt, recovered)
-	t.withdrawBeaten(tt, &result, now)
-	t.expire(tt, now)
+	_ = t.commitDecided(t.life.Expiry(tt.name, now), now) // the engine repeats it
 	return nil
 }
 

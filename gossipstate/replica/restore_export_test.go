@@ -148,16 +148,16 @@ func TestAnAdoptedKeyLosesToALaterWriteThatArrivesAfterwards(t *testing.T) {
 
 func TestAdoptionRestoresAValueOverTheWithdrawalOfTheOneItReplaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
+		c := newOpenCluster(t)
 		a, b := c.start(), c.start()
 		c.connect(a, b)
 		a.set(t, "color", "teal")
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(a, b) })
 		b.set(t, "color", "red")
 		backup := b.export(t, ExportOptions{}) // before a withdraws its value
-		time.Sleep(time.Second)
+		time.Sleep(2 * time.Minute)
 		b.kill()
-		a.inLoop(t, func(tb *loop) { tb.forget(b.self, time.Now()) })
+		a.inLoop(t, func(tb *loop) { forgetNow(tb, b.self) })
 		require.Empty(t, a.get(t, "color"))
 		require.Equal(t, Adopted{Written: 1}, a.mustAdopt(t, backup))
 		require.Equal(t, "red", a.get(t, "color"))
@@ -220,7 +220,7 @@ func TestAdoptionFollowsTheWriteRulesOfTheBackupAndOfTheNetwork(t *testing.T) {
 
 func TestAPlainImportCountsTheKeysThatWillNotLast(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
+		c := newOpenCluster(t)
 		gone, running := c.start(), c.start()
 		gone.set(t, "color", "teal")
 		gone.set(t, "~/role", "db")
@@ -263,10 +263,10 @@ func TestAnAdoptedKeySurvivesAPlainImportOfTheSameBackup(t *testing.T) {
 					if !adoptFirst {
 						n.mustAdopt(t, backup)
 					}
-					var withdrawals []gossipstate.Mutation
+					var withdrawals []string
 					n.inLoop(t, func(tb *loop) {
-						withdrawals = tb.topics["main"].withdrawals([]string{"color"}) // as at a restart
-						tb.forget(old.self, time.Now())
+						withdrawals = tb.topics["main"].state.Beaten(n.self, []string{"color"}) // as at a restart
+						forgetNow(tb, old.self)
 					})
 					require.Empty(t, withdrawals)
 					require.Equal(t, "teal", n.get(t, "color"))

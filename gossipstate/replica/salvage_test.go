@@ -100,6 +100,7 @@ func TestWhatIsSoundOfADamagedCopyIsBackSoonWhenNoPeerHasTheCopy(t *testing.T) {
 		c.connect(n, other)
 		within(t, 2*time.Minute, "it is back", func() bool { return other.get(t, "color") == "teal" && c.equal(n, other) })
 		require.Equal(t, "flat", n.get(t, "shape"))
+		time.Sleep(2 * time.Minute)
 		own, err := n.topic(t).List(t.Context(), ListOptions{Owner: n.host.ID(), Prefix: "shape", Tombstones: true})
 		require.NoError(t, err)
 		require.True(t, own[0].Deleted, "it is withdrawn")
@@ -160,13 +161,13 @@ func TestAnAuthorityRevokesAgainWhomAnOlderListThatIsGivenBackGrants(t *testing.
 
 func TestANodeThatPeersHaveForgottenRevivesNothingThatIsShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
+		c := newOpenCluster(t)
 		n, st := c.spoiled(func(n *node) {
 			n.set(t, "color", "teal")
 			n.set(t, "~/own", "mine")
 		})
 		n.inLoop(t, func(tb *loop) {
-			tb.me.returned = true // as peers tell it before it publishes itself
+			tellForgotten(tb) // as peers tell it before it publishes itself
 			require.NoError(t, tb.renew(time.Now()))
 			require.Equal(t, 1, tb.me.withdrew)
 		})

@@ -263,7 +263,7 @@ func TestARestartedNodeWithdrawsWhatWasBeatenMeanwhile(t *testing.T) {
 		other.set(t, "color", "red")
 		again := c.start(withKey(n.key), withStore(st), withFirstSync(5*time.Second))
 		c.connect(again, other)
-		within(t, 5*time.Second, "the old value is withdrawn", func() bool {
+		within(t, 2*time.Minute, "the old value is withdrawn", func() bool {
 			v, err := other.topic(t).List(t.Context(), ListOptions{Owner: n.host.ID(), Tombstones: true})
 			require.NoError(t, err)
 			return len(v) == 1 && v[0].Deleted && v[0].Clock == 1

@@ -33,6 +33,9 @@ func (s *session) syncAll(ctx context.Context) error {
 		if err := s.exchange(ctx, name, named); err != nil || s.truncated {
 			return err
 		}
+		if err := s.do(ctx, func(t *loop) { t.topicSynced(name, s.owner()) }); err != nil {
+			return err
+		}
 	}
 	return s.do(ctx, func(t *loop) { t.contact.synced(t, s, time.Now()) })
 }
@@ -51,8 +54,11 @@ func (s *session) agrees(ctx context.Context, topic string) (equal bool, err err
 		for _, theirs := range s.theirs {
 			if theirs.Topic == topic {
 				equal = theirs.Owners == uint64(k.Len()) && theirs.Fingerprint == k.Fingerprint()
-				return
+				break
 			}
+		}
+		if equal {
+			t.topicSynced(topic, s.owner())
 		}
 	})
 	return equal, errors.Join(fault, err)

@@ -15,12 +15,13 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 const (
 	// keptSeenWithin, plus keptSeenPerKey for each key, is how long a node waits for the other holders to receive what it has adopted. A
-	// holder that drops the former owner first lacks the keys in between. Guess.
+	// holder of an older release that drops the former owner first lacks the keys in between. Guess.
 	keptSeenWithin = 2 * time.Second
 	keptSeenPerKey = 500 * time.Microsecond
 
@@ -102,8 +103,9 @@ func (t *Topic) TakeOver(ctx context.Context, member peer.ID, o TakeoverOptions)
 	var res TakeoverResult
 	if err := t.do(ctx, func(tb *loop, tt *topicState) {
 		item, _ := tt.state.Item(owner)
+		_, v := tb.life.Keeper(tt.name, time.Now())
 		res = TakeoverResult{
-			Generation: item.Generation, Version: item.Version, KnownSince: tb.live.Known(owner), UnverifiedSince: tt.copies.Since(owner),
+			Generation: item.Generation, Version: item.Version, KnownSince: tb.live.Known(owner), UnverifiedSince: v.Unverified.Since(owner),
 		}
 	}); err != nil {
 		return res, err
@@ -150,16 +152,16 @@ func (t *Topic) takeOver(ctx context.Context, owner gossipstate.ID, scope keeper
 		var err error
 		stopped := t.do(ctx, func(tb *loop, tt *topicState) {
 			now := time.Now()
-			v := tb.keeperView(tt, now)
+			k, v := tb.life.Keeper(tt.name, now)
 			if takeover == nil {
-				takeover = tt.keeper.Takeover(v, owner, scope)
+				takeover = k.Takeover(v, owner, scope)
 			}
 			var copies []gossipstate.Mutation
 			if copies, done = takeover.Next(v); dryRun || len(copies) == 0 {
 				return
 			}
 			if err = tb.access.checkRetiring(tt.name, copies); err == nil {
-				err = tb.adopt(tt, copies, now)
+				err = tb.commitDecided(lifetime.Commit{Topic: tt.name, Purpose: lifetime.Adopt, Mutations: copies}, now)
 			}
 			own, _ := tt.state.Item(tt.self)
 			written = own.Version

@@ -14,6 +14,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/fifo"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -108,7 +109,9 @@ func (t *Reader) catchUp(ctx context.Context, f *feed[*Event], prefix string, mi
 
 // snapshot returns the live entries under prefix as Put events, followed by Synced. Each event is built only when it is read.
 func (tt *topicState) snapshot(prefix string) iter.Seq[Event] {
-	live := slices.DeleteFunc(tt.state.List(prefix), func(rec gossipstate.Record) bool { return !tt.state.Visible(rec).Live() })
+	live := slices.DeleteFunc(tt.state.List(prefix), func(rec gossipstate.Record) bool {
+		return !tt.state.Visible(rec).Live() || lifetime.IsHandover(rec.Entry.Key)
+	})
 	found, seq, self := tt.capture(live), tt.seq, tt.self
 	return func(yield func(Event) bool) {
 		for _, rec := range found.records {
@@ -152,6 +155,9 @@ func (tt *topicState) notify(events []gossipstate.Event, cause Cause, access *go
 	}
 	now := time.Now()
 	for _, e := range events {
+		if lifetime.IsHandover(e.Key) {
+			continue
+		}
 		tt.seq++
 		r := recentEvent{now, e, causeOf(&e, cause, access), cause != CauseWrite}
 		tt.recordRemoval(&e, r.cause, now)

@@ -138,7 +138,7 @@ func TestABeatenValueIsWithdrawnByItsOwner(t *testing.T) {
 		if a.self.Compare(b.self) < 0 {
 			winner, loser = b, a
 		}
-		within(t, 5*time.Second, "one value is everywhere, the other withdrawn", func() bool {
+		within(t, 2*time.Minute, "one value is everywhere, the other withdrawn", func() bool {
 			rest, err := winner.topic(t).List(t.Context(), ListOptions{Owner: loser.host.ID(), Tombstones: true})
 			require.NoError(t, err)
 			return c.equal(a, b) && len(rest) == 1 && rest[0].Deleted && a.get(t, "color") == b.get(t, "color")

@@ -29,7 +29,7 @@ func (b *beatLink) Polled(topic string, now time.Time) bool {
 	return b.p.topic[topicOf(topic)].pacer.Polling(now)
 }
 
-func (b *beatLink) Omits(string) bool { return false }
+func (b *beatLink) Omits(topic string) bool { return !b.link.peer.holds(topicOf(topic)) }
 
 // runEngine carries out the engine's pending work.
 func (p *process) runEngine() {

@@ -15,9 +15,9 @@ import (
 
 // moment is what a node holds of one owner, as far as the checks know.
 type moment struct {
-	item   *wire.Item // nil: nothing
+	*said  // nil: nothing
 	since  time.Duration
-	stored bool // it came from disk
+	onDisk *said
 }
 
 // heldOf is the moment of n's copy.
@@ -30,7 +30,7 @@ func (t *topic) heldOf(n *node) *moment {
 
 // digest is that of what is held, as far as digests are ordered by it.
 func (m *moment) digest() wire.Digest {
-	if m.item == nil {
+	if m.said == nil {
 		return wire.Digest{}
 	}
 	return wire.Digest{Generation: m.item.Generation, Version: m.item.Version, Root: m.item.Root}
@@ -57,8 +57,9 @@ type history struct {
 
 // said is an owner's state at one digest.
 type said struct {
-	item wire.Item
-	sum  [32]byte // of all entries
+	item    wire.Item
+	sum     [32]byte // of all entries
+	pending *gossipstate.Pending
 }
 
 type wantEntry struct {
@@ -87,16 +88,7 @@ func (h *history) record(t *topic, pending *gossipstate.Pending) {
 	for i := range entries {
 		records = append(records, gossipstate.Record{Owner: d.Owner, Entry: &entries[i]})
 	}
-	h.said[stamp{t.index, d.Generation, d.Version}] = &said{d.Item(), contents(records)}
-}
-
-// itemOf is the item of a copy at d: the one that all share, unless its owner never signed it.
-func (s *Sim) itemOf(t *topic, d *wire.Digest) *wire.Item {
-	item := d.Item()
-	if said := s.byID[d.Owner].said.said[stamp{t.index, d.Generation, d.Version}]; said != nil && said.item == item {
-		return &said.item
-	}
-	return &item
+	h.said[stamp{t.index, d.Generation, d.Version}] = &said{d.Item(), contents(records), pending}
 }
 
 // contents is a sum over entries in any order.
@@ -162,7 +154,7 @@ func (p *process) checkApplied(t *topic, v *wire.Verified, result *gossipstate.R
 		p.s.fail("node %d: an update of node %d, which never lost its store, does not match: %v", p.node.index, n.index, err)
 	}
 	if err != nil || result.Outcome != gossipstate.Applied {
-		if (before.item != nil) != holds || before.compare(&now) != 0 {
+		if (before.said != nil) != holds || before.compare(&now) != 0 {
 			p.s.fail("node %d: an update of node %d changed its copy although the outcome was %s, %v",
 				p.node.index, p.s.byID[owner].index, result.Outcome, err)
 		}
@@ -182,15 +174,16 @@ func (p *process) checkCopy(t *topic, owner wire.ID, result *gossipstate.Result)
 	n := p.s.byID[owner]
 	d, _, _ := t.state.Digest(owner)
 	before := t.heldOf(n)
-	if before.item != nil && before.compare(&d) <= 0 {
+	if before.said != nil && before.compare(&d) <= 0 {
 		p.s.fail("node %d: the copy of node %d went back from generation %d version %d to generation %d version %d",
 			p.node.index, n.index, before.item.Generation, before.item.Version, d.Generation, d.Version)
 	}
 	if before.compare(&result.Old) != 0 {
 		p.s.fail("node %d: the copy of node %d was replaced, but not the one it held", p.node.index, n.index)
 	}
-	*before = moment{item: p.s.itemOf(t, &d), since: p.s.clock}
 	signed := n.said.said[stamp{t.index, d.Generation, d.Version}]
+	t.setHeld(n, signed)
+	before.since = p.s.clock
 	if records := t.state.ListOwned(owner, ""); signed == nil || contents(records) != signed.sum {
 		p.s.fail("node %d: the copy of node %d on %s at generation %d version %d is not what its owner signed",
 			p.node.index, n.index, topicNames[t.index], d.Generation, d.Version)
@@ -251,7 +244,9 @@ func (s *Sim) CheckConverged() error {
 			first = p
 		}
 		for i, t := range p.topic {
-			s.checkEqual(first, p, first.topic[i], t)
+			if n.holds(i) && first.node.holds(i) {
+				s.checkEqual(first, p, first.topic[i], t)
+			}
 		}
 	}
 	if s.violation != nil {

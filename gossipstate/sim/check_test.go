@@ -25,7 +25,7 @@ func TestViolationsAreSeen(t *testing.T) {
 		}, "the copy of node 1 on main at generation"},
 		"a copy that goes back": {func(w *world) {
 			for _, n := range w.nodes[1:] {
-				n.proc.topic[mainTopic].heldOf(w.nodes[0]).item = &wire.Item{Generation: w.Generation(0) + 1}
+				n.proc.topic[mainTopic].heldOf(w.nodes[0]).said = &said{item: wire.Item{Generation: w.Generation(0) + 1}}
 			}
 			w.set(0, "color", "teal")
 		}, "the copy of node 0 went back"},

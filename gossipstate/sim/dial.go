@@ -31,7 +31,7 @@ func (p *process) reach(to *node, tell func(answer liveness.Answer)) {
 		}
 		s.after(sent+there, nil, func() {
 			switch {
-			case told || s.separated(p.node, to) || to.host == hostGone:
+			case told || s.separated(p.node, to) || to.host == hostGone || (to.proc != nil && !to.proc.admits(p.node)):
 			case to.proc != nil:
 				s.after(0, to.proc, func() { after(back, liveness.Reached) }) // once it is not frozen
 			case to.host == hostAnothers:

@@ -112,7 +112,7 @@ func (w *world) converge(rounds int) time.Duration {
 // requireQuiet checks that nodes which agree send each other no state any more.
 func (w *world) requireQuiet() {
 	w.t.Helper()
-	w.run(time.Minute) // what was under way
+	w.run(80 * time.Second) // what was under way, and the withdrawals that wait for a minute
 	before := w.Total()
 	w.run(policy.IdleSyncEvery + 2*w.cfg.AntiEntropy)
 	after := w.Total()

@@ -57,7 +57,7 @@ func (e *edge) redial() { e.dial(e.s.cfg.Redial/2 + e.s.within(e.s.cfg.Redial)) 
 func (e *edge) dialled(dial int, a, b *process) {
 	switch {
 	case e.dials != dial || !a.running() || !b.running():
-	case e.s.separated(e.nodes[0], e.nodes[1]):
+	case e.s.separated(e.nodes[0], e.nodes[1]), !exchangeLists(a, b):
 		e.redial()
 	default:
 		e.drop() // what is left of the one before

@@ -24,6 +24,8 @@ func (p *process) selfOn(t *topic) gossipstate.Self {
 	self := p.me.On(topicNames[t.index], t.index != members)
 	if t.index == members {
 		self.BeatT0 = uint64(p.node.wall(p.me.T0).UnixMilli())
+	} else {
+		self.Quota = p.s.quota
 	}
 	return self
 }
@@ -56,19 +58,15 @@ func (p *process) publishSelf() {
 	p.mergeLost(p.topic[mainTopic], now)
 }
 
-// renew signs what this node holds of its own from an earlier generation as this one's. What others have replaced meanwhile
-// it withdraws.
+// renew signs what this node holds of its own from an earlier generation as this one's.
 func (p *process) renew(now time.Time) {
 	for _, t := range p.topic {
 		held, _, ok := t.state.Digest(p.node.id)
 		if !ok || held.Generation == p.me.Generation {
 			continue
 		}
-		var keys []string
-		for _, rec := range t.state.ListOwned(p.node.id, "") {
-			keys = append(keys, rec.Entry.Key)
-		}
-		p.commitOwn(t, p.withdrawals(t, keys), now)
+		p.life.GiveUp(topicNames[t.index], p.commitDecided)
+		p.commitOwn(t, nil, now)
 	}
 }
 
@@ -102,33 +100,33 @@ var ErrNotRunning = errors.New("sim: the node cannot write now")
 
 // commit changes the node's own namespace on t. Errors are those of gossipstate.State.Prepare, and ErrNotRunning.
 func (p *process) commit(t *topic, mutations []gossipstate.Mutation, now time.Time) error {
+	return p.commitForgetting(t, mutations, p.life.ForgetBefore(now), now)
+}
+
+// commitForgetting is like commit, with the time before which tombstones may be dropped.
+func (p *process) commitForgetting(t *topic, mutations []gossipstate.Mutation, forgetBefore uint64, now time.Time) error {
 	if !p.me.Writable() {
 		return ErrNotRunning
 	}
 	wall := p.node.wall(now)
-	pending, err := t.state.Prepare(p.selfOn(t), mutations, p.node.sign, wall, p.forgetBefore(wall))
+	pending, err := t.state.Prepare(p.selfOn(t), mutations, p.node.sign, wall, forgetBefore)
 	if err != nil {
 		return err
 	}
 	p.spend(1, len(mutations))
 	p.checkSigned(t, pending, mutations)
-	p.install(t, pending, now)
+	p.install(t, pending, false, now)
 	return nil
 }
 
-// forgetBefore is the time, in unix ms, before which the tombstones were written that this node need not keep.
-func (p *process) forgetBefore(wall time.Time) uint64 {
-	return uint64(max(0, wall.Add(-p.s.cfg.TombstoneTTL).UnixMilli()))
-}
-
 // install makes a prepared change of the node's own namespace visible and publishes it.
-func (p *process) install(t *topic, pending *gossipstate.Pending, now time.Time) gossipstate.Result {
+func (p *process) install(t *topic, pending *gossipstate.Pending, recovered bool, now time.Time) {
 	p.node.said.record(t, pending)
-	result := t.state.Install(pending)
+	result := p.life.Install(topicNames[t.index], pending, recovered)
 	p.checkCopy(t, p.node.id, &result)
-	p.applied(t, p.node.id, &result, arrival{own: true, heard: true}, now)
+	t.heldOf(p.node).onDisk = t.heldOf(p.node).said
+	p.applied(t, p.node.id, &result, arrival{heard: true}, now)
 	p.wakePublisher(t)
-	return result
 }
 
 // commitOwn is commit for what cannot be refused.
@@ -175,18 +173,4 @@ func (p *process) moveAbove(d *wire.Digest, now time.Time) bool {
 	p.me.Moved = true
 	p.renewChain(now) // it is bound to the generation
 	return true
-}
-
-// expire writes tombstones for this node's keys whose time is over.
-func (p *process) expire(t *topic, now time.Time) {
-	if !p.me.Writable() {
-		return
-	}
-	var expired []gossipstate.Mutation
-	for _, key := range t.state.Expired(p.node.id, p.node.wall(now)) {
-		expired = append(expired, t.state.GetOwned(p.node.id, key).Withdrawal())
-	}
-	if len(expired) > 0 {
-		p.commitOwn(t, expired, now)
-	}
 }

@@ -19,10 +19,7 @@ func (s *Sim) Backup(node int) Backup {
 	if n.proc == nil {
 		return Backup{n.disk}
 	}
-	n.proc.store(false)
-	b := Backup{n.disk}
-	n.disk.copies, n.disk.quarantine = nil, nil
-	return b
+	return Backup{n.proc.snapshot()}
 }
 
 // Restore kills the node if it is running, and starts it from a backup of its disk.
@@ -47,7 +44,7 @@ func (p *process) handBack(t *topic, owner *node) {
 	s := p.s
 	s.after(5*s.delay(), p, func() {
 		to := owner.proc
-		if to == nil || owner.isFrozen() || s.separated(p.node, owner) {
+		if to == nil || owner.isFrozen() || s.separated(p.node, owner) || !p.admits(owner) {
 			return // the next refusal causes another try
 		}
 		for _, u := range t.state.Updates(wire.Want{Owner: owner.id}, wire.MaxFrame/2) {
@@ -94,13 +91,12 @@ func (p *process) mergeLost(t *topic, now time.Time) {
 		}
 		wall := p.node.wall(now)
 		started := wall.Add(p.began - p.s.clock)
-		pending, _, err := t.state.PrepareMerge(p.selfOn(t), lost, p.node.sign, started, wall, p.forgetBefore(wall))
+		pending, _, err := t.state.PrepareMerge(p.selfOn(t), lost, p.node.sign, started, wall, p.life.ForgetBefore(now))
 		if err != nil {
 			return // over the quota; the next hand-back causes another try
 		}
 		p.node.Merges++
-		result := p.install(t, pending, now)
+		p.install(t, pending, true, now)
 		p.node.said.adopt(t, p.node.id)
-		p.withdrawBeaten(t, &result, now)
 	}
 }

@@ -94,7 +94,7 @@ func join(t tester, nodes, keys, every int) joined {
 		}
 		digest, again := &f.Update.Update.Digest, false
 		held := w.nodes[joiner].proc.topic[mainTopic].heldOf(w.byID[digest.Owner])
-		if held.item != nil && held.item.Version >= digest.Version && held.since < began[st] {
+		if held.said != nil && held.item.Version >= digest.Version && held.since < began[st] {
 			j.twice++
 		}
 		for _, e := range f.Update.Update.Entries {

@@ -192,7 +192,7 @@ func (s *session) hello(h *wire.SyncHello) {
 func (s *session) next() {
 	for s.topic++; s.topic < topics; s.topic++ {
 		t := s.p.topic[s.topic]
-		if s.p.summary(s.link, s.topic, true) == s.theirs[s.topic] {
+		if !s.shares(s.topic) || s.p.summary(s.link, s.topic, true) == s.theirs[s.topic] {
 			continue
 		}
 		if wants := s.begun(t); len(wants) > 0 {
@@ -203,6 +203,10 @@ func (s *session) next() {
 		}
 		return
 	}
+	if s.shares(mainTopic) {
+		s.p.life.Synced(Main, s.link.Owner, s.p.s.now())
+		s.p.runLifetime(s.p.s.now())
+	}
 	if s.tell == 0 {
 		s.finish(true)
 		return
@@ -210,6 +214,8 @@ func (s *session) next() {
 	ask := &wire.SyncWants{Topic: wire.Members, Wants: []wire.Want{{Owner: s.p.node.id}}, Digests: true}
 	s.send(&wire.SyncFrame{Wants: ask})
 }
+
+func (s *session) shares(topic int) bool { return s.p.node.holds(topic) && s.link.peer.holds(topic) }
 
 // begun are the wants for the rest of the updates of which parts have arrived.
 func (s *session) begun(t *topic) []wire.Want {
@@ -298,14 +304,24 @@ func topicOf(name string) int { return slices.Index(topicNames[:], name) }
 func (s *session) sendUpdates(topic int, wants []wire.Want, once bool) {
 	const room = 1 << 10 // for what surrounds an update in its frame
 	for _, want := range wants {
+		if want.Owner == s.p.node.id {
+			if !s.p.me.Published {
+				continue // it is about to sign its state again, without the keys that it must give up
+			}
+			s.p.life.GiveUp(topicNames[topic], s.p.commitDecided)
+		}
 		d, _, held := s.p.topic[topic].state.Digest(want.Owner)
 		if s.poll && !policy.AnswersPoll(&d, want) || once && held && !s.link.ShouldSend(topicNames[topic], &d) {
 			continue
 		}
 		age := s.p.age(want.Owner).Truncate(time.Millisecond)
+		var beat *wire.Beat
+		if topic == members {
+			beat = s.p.engine.NewestBeat(want.Owner, s.p.s.now())
+		}
 		for _, u := range s.p.topic[topic].state.Updates(want, wire.MaxFrame-room) {
 			s.given++
-			s.send(&wire.SyncFrame{Update: &wire.SyncUpdate{Topic: topicNames[topic], Update: u, Age: age}})
+			s.send(&wire.SyncFrame{Update: &wire.SyncUpdate{Topic: topicNames[topic], Update: u, Age: age, Beat: beat}})
 		}
 	}
 	s.send(&wire.SyncFrame{Done: true})
@@ -319,7 +335,7 @@ func (s *session) takeUpdate(u *wire.SyncUpdate) {
 		s.p.s.fail("node %d sent an update that does not verify: %v", s.link.peer.index, err)
 		return
 	}
-	outcome, _, err := s.p.receive(t, v, arrival{from: s.link, by: bySync, age: u.Age}, s.p.s.now())
+	outcome, _, err := s.p.receive(t, v, arrival{from: s.link, by: bySync, age: u.Age, beat: u.Beat}, s.p.s.now())
 	switch {
 	case err != nil:
 	case outcome == gossipstate.Applied:

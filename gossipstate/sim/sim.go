@@ -28,6 +28,10 @@ type Sim struct {
 	byID  map[wire.ID]*node
 	edges []*edge
 
+	authority *node       // nil in an open network
+	quota     wire.Limits // of each owner on Main
+	watcher   watcher     // may be nil
+
 	sides    []int         // partition that each node is in; nil: the network is whole
 	parted   time.Duration // when that last changed
 	cuts     int           // how often it did
@@ -54,6 +58,7 @@ func New(cfg Config) (*Sim, error) {
 	}
 	s := &Sim{
 		cfg: cfg, rng: rand.New(rand.NewPCG(cfg.Seed, 0)), byID: map[wire.ID]*node{}, verified: map[[32]byte]*wire.Verified{},
+		quota: wire.BaseLimits(),
 	}
 	for i := range cfg.Nodes {
 		s.add(i >= s.members())
@@ -167,6 +172,9 @@ func (s *Sim) step() {
 	}
 	if e.to.running() {
 		e.to.runEngine()
+		if s.watcher != nil {
+			s.watcher.stepped(e.to)
+		}
 	}
 }
 

@@ -9,10 +9,6 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// withdrawAfter is how long a keeper holds on to a copy that was overwritten. Its tombstone could otherwise overtake the new value, and
-// readers would see the key deleted in between. Guess: three rounds of anti-entropy.
-const withdrawAfter = 30 * time.Second
-
 // View is what a node knows when it decides. Nothing in it is changed.
 type View struct {
 	State   *gossipstate.State
@@ -46,9 +42,9 @@ type Keeper struct {
 	hurried bool      // another pass must follow at once
 	yielded time.Time // until then another keeper is at work, and this one adopts nothing
 
-	current *pass                // nil between passes
-	last    *pass                // the latest complete one; nil if there is none, or if it is void
-	beaten  map[string]time.Time // own copies that were overwritten, and when that was first seen
+	current *pass // nil between passes
+	last    *pass // the latest complete one; nil if there is none, or if it is void
+
 }
 
 // New returns the keeper of the node self.
@@ -56,7 +52,7 @@ func New(self gossipstate.ID, cfg Config) *Keeper { return &Keeper{self: self, c
 
 // Plan is what a node is to commit, each list as a change of its own, in this order.
 type Plan struct {
-	Withdraw []gossipstate.Mutation // own copies that were overwritten, or whose author was revoked
+	Withdraw []gossipstate.Mutation // own copies whose author was revoked
 	Reassert []gossipstate.Mutation // own entries of the latest write that another entry would hide
 	Adopt    []gossipstate.Mutation // new copies
 }
@@ -100,7 +96,7 @@ func (k *Keeper) Step(v *View) (plan Plan) {
 		k.current, k.hurried = k.newPass(v, gone, in), false
 	}
 	if k.current.advance(v, &plan) {
-		k.current, k.last, k.beaten = nil, k.current, k.current.beaten
+		k.current, k.last = nil, k.current
 	}
 	k.schedule(v.Now)
 	return plan

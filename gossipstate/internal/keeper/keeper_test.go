@@ -58,22 +58,6 @@ func TestAChangeOfHolderShowsReadersNothing(t *testing.T) {
 	})
 }
 
-func TestAnOverwrittenCopyIsWithdrawnAfterADelay(t *testing.T) {
-	bothOrders(t, func(t *testing.T, w *network, writer, keeper, other *node) {
-		writer.set("k", "old")
-		other.hear(writer)
-		keeper.outlive(writer)
-		other.set("k", "new") // without knowing of the copy
-		keeper.hear(other)
-		require.Equal(t, "new", keeper.get("k"))
-		require.Zero(t, keeper.step())
-		w.wait(withdrawAfter)
-		require.Equal(t, 1, keeper.step())
-		require.False(t, keeper.state.GetOwned(keeper.self, "k").Live())
-		require.Equal(t, "new", keeper.get("k"))
-	})
-}
-
 func TestACopyWithARaisedClockUndoesNoConcurrentDelete(t *testing.T) {
 	w := newNetwork(t, 4)
 	deleter, keeper, loser, writer := w.nodes[0], w.nodes[1], w.nodes[2], w.nodes[3]
@@ -119,7 +103,7 @@ func TestMembersTakeTurnsAndOneCopyIsEnough(t *testing.T) {
 		n.hear(writer)
 		n.miss(writer)
 	}
-	rankOf := func(n *node) int { return rank(n.view(), n.self, writer.self, "k") }
+	rankOf := func(n *node) int { return Rank(n.view(), n.self, writer.self, "k") }
 	slices.SortFunc(others, func(a, b *node) int { return rankOf(a) - rankOf(b) })
 	for _, n := range others[:3] {
 		n.cfg.Keep = false

@@ -21,17 +21,22 @@ type standing struct {
 
 func writeOf(r gossipstate.Record) origin.Write { return origin.Of(r.Owner, r.Entry) }
 
-// beats is the order of the merged view. b may be the zero Record.
+// beats is the order of the merged view before release 0.4, which ignores origins. b may be the zero Record.
 func beats(a, b gossipstate.Record) bool {
 	return b.Entry == nil || cmp.Or(cmp.Compare(a.Entry.Clock, b.Entry.Clock), a.Owner.Compare(b.Owner)) > 0
 }
 
 // standingOf examines key. It returns nil if the merged view has no entry under it.
 func (v *View) standingOf(key string) *standing {
-	s := &standing{latest: v.State.Latest(key)}
-	if s.latest.Entry == nil {
-		return nil
+	if latest := v.State.Latest(key); latest.Entry != nil {
+		return v.standingAround(latest)
 	}
+	return nil
+}
+
+// standingAround examines the key of a record that is taken as its latest write.
+func (v *View) standingAround(record gossipstate.Record) *standing {
+	s, key := &standing{latest: record}, record.Entry.Key
 	s.absent = v.absent(s.latest)
 	latest := writeOf(s.latest)
 	for _, r := range v.State.Writers(key) {
@@ -58,14 +63,14 @@ func (v *View) expired(r gossipstate.Record) bool {
 }
 
 // revoked reports whether r is a copy of a write whose author the authorities no longer allow to write the key.
-// The writes of a retired author are exempt.
+// The writes that the list still honors are exempt.
 func (v *View) revoked(r gossipstate.Record) bool {
-	return v.authorBarred(r) && !v.Access.Retired(r.Author())
+	return v.authorBarred(r) && !v.Access.Honors(r.Author(), r.Entry.Key)
 }
 
-// Inherited reports whether r is a value that stays only because its author was retired.
+// Inherited reports whether r is a value that stays although its author may no longer write it.
 func (v *View) Inherited(r gossipstate.Record) bool {
-	return r.Live() && v.authorBarred(r) && v.Access.Retired(r.Author())
+	return r.Live() && v.authorBarred(r) && v.Access.Honors(r.Author(), r.Entry.Key)
 }
 
 func (v *View) authorBarred(r gossipstate.Record) bool {
@@ -100,7 +105,7 @@ func (v *View) worthKeeping(s *standing, tombstoneTTL time.Duration) bool {
 
 // verified reports whether some holder's entry is an original, or a copy that this node has checked.
 func (v *View) verified(s *standing) bool {
-	return slices.ContainsFunc(s.holders, func(r gossipstate.Record) bool { return !v.Unverified.has(r) })
+	return slices.ContainsFunc(s.holders, func(r gossipstate.Record) bool { return !v.Unverified.Has(r) })
 }
 
 // ended is when the key became absent by its latest write, in unix ms, and not after now.
@@ -124,6 +129,7 @@ func (v *View) copyFor(self gossipstate.ID, s *standing) (m gossipstate.Mutation
 	} else {
 		m.Value, m.ContentType, m.Written, m.Expires = e.Value, e.ContentType, e.Written, e.Expires
 	}
+	m.Clock = e.Clock
 	for _, r := range s.holders {
 		m.Clock = max(m.Clock, r.Entry.Clock)
 	}

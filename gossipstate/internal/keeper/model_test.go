@@ -64,7 +64,7 @@ func (m *model) settle(t *rapid.T) {
 				quiet = 0
 			}
 		}
-		m.wait(withdrawAfter)
+		m.wait(30 * time.Second)
 	}
 }
 
@@ -122,7 +122,7 @@ func TestAdoptionNeverChangesWhichWriteWins(t *testing.T) {
 				m.act(n)
 			},
 			"act": func(t *rapid.T) {
-				m.wait(withdrawAfter)
+				m.wait(30 * time.Second)
 				m.act(pick(t, m.running))
 			},
 			"stop": func(t *rapid.T) {

@@ -41,7 +41,6 @@ type pass struct {
 	delays map[turnGroup]time.Duration
 
 	remainders map[gossipstate.ID]*Remainder
-	beaten     map[string]time.Time
 	inherits   bool
 	wrote      bool        // it has returned mutations, which the next pass must check
 	again      time.Time   // when time alone changes the result; zero if it never does
@@ -58,7 +57,7 @@ type turnGroup struct {
 func (k *Keeper) newPass(v *View, gone absentees, in inputs) *pass {
 	p := &pass{
 		k: k, in: in, gone: gone, delays: map[turnGroup]time.Duration{},
-		remainders: map[gossipstate.ID]*Remainder{}, beaten: map[string]time.Time{},
+		remainders: map[gossipstate.ID]*Remainder{},
 	}
 	if len(in.gone) > 0 {
 		p.budget = budgetOf(v, k.self)
@@ -143,11 +142,6 @@ func (p *pass) maintain(v *View, mine gossipstate.Record, s *standing, plan *Pla
 		if m, ok := v.copyFor(mine.Owner, s); ok {
 			p.write(&plan.Reassert, m)
 		}
-	case mine.Live() && writeOf(mine).Copy && v.State.Get(key).Owner != mine.Owner:
-		p.beaten[key] = cmp.Or(p.k.beaten[key], v.Now)
-		if p.reached(v, p.beaten[key].Add(withdrawAfter)) {
-			p.write(&plan.Withdraw, mine.Withdrawal())
-		}
 	}
 }
 
@@ -183,7 +177,7 @@ func (p *pass) adopt(v *View, last gossipstate.ID, s *standing) (m gossipstate.M
 	g := turnGroup{owner: last}
 	g.rule, _, g.ruled = v.writers().Rule(key)
 	if _, known := p.delays[g]; !known {
-		p.delays[g] = k.cfg.delay(rank(v, k.self, last, key))
+		p.delays[g] = k.cfg.delay(Rank(v, k.self, last, key))
 	}
 	if !p.reached(v, later(k.yielded, p.gone[last].from).Add(p.delays[g])) {
 		return m, false

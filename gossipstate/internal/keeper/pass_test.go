@@ -63,7 +63,7 @@ func TestRankCountsOnlyHoldersOfTheTopic(t *testing.T) {
 		for i := range v.Members {
 			v.Members[i].Lacks = v.Members[i].ID != n.self
 		}
-		require.Zero(t, rank(v, n.self, w.nodes[0].self, "k"))
+		require.Zero(t, Rank(v, n.self, w.nodes[0].self, "k"))
 	}
 }
 

@@ -112,8 +112,8 @@ func (k *Keeper) absentees(v *View) absentees {
 	return gone
 }
 
-// rank is the place of self, from 0, among the live holders of the topic that may write key, ordered by SHA-256(gone | member).
-func rank(v *View, self, gone gossipstate.ID, key string) int {
+// Rank is the place of self, from 0, among the live holders of the topic that may write key, ordered by SHA-256(gone | member).
+func Rank(v *View, self, gone gossipstate.ID, key string) int {
 	score := func(member gossipstate.ID) [sha256.Size]byte { return sha256.Sum256(append(gone[:], member[:]...)) }
 	mine, ahead := score(self), 0
 	for i := range v.Members {

@@ -94,7 +94,10 @@ func (t *Takeover) take(v *View, s *standing, copies *[]gossipstate.Mutation) {
 	if own {
 		count(&t.Written)
 	}
-	if own && !t.scope.Own || t.lasts(s, own) || !v.worthKeeping(s, t.k.cfg.TombstoneTTL) {
+	if own && !t.scope.Own && !s.absent {
+		return // its deletions are adopted in any scope
+	}
+	if t.lasts(s, own) || !v.worthKeeping(s, t.k.cfg.TombstoneTTL) {
 		return
 	}
 	if !own {
@@ -128,4 +131,26 @@ func (t *Takeover) lasts(s *standing, own bool) bool {
 		}
 	}
 	return s.secure(absentees{t.owner: {}})
+}
+
+// Copies returns one slice of copies of entries that no owner holds any more, as far as they fit into three quarters
+// of this node's quota.
+func (k *Keeper) Copies(v *View, orphans []gossipstate.Record) (copies []gossipstate.Mutation) {
+	b := budgetOf(v, k.self)
+	for _, r := range v.State.Tombstones(k.self) {
+		if !slices.ContainsFunc(v.State.Writers(r.Entry.Key), gossipstate.Record.Live) {
+			b.entries++ // a commit drops it if necessary
+		}
+	}
+	b.values, b.valueBytes = b.entries, b.bytes
+	var work scan
+	for _, r := range orphans {
+		if m, ok := v.copyFor(k.self, v.standingAround(r)); ok && b.take(&m, true) {
+			work.write(&copies, m)
+		}
+		if work.work >= sliceWork {
+			break
+		}
+	}
+	return copies
 }

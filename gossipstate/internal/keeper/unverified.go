@@ -31,7 +31,8 @@ type unverifiedKeys struct {
 	keys  map[string]bool
 }
 
-func (u *Unverified) has(r gossipstate.Record) bool {
+// Has reports whether r is an unverified copy. u may be nil.
+func (u *Unverified) Has(r gossipstate.Record) bool {
 	return u != nil && u.keepers[r.Owner] != nil && u.keepers[r.Owner].keys[r.Entry.Key]
 }
 
@@ -67,7 +68,7 @@ func (u *Unverified) remove(keeper gossipstate.ID, key string) {
 func (u *Unverified) Check(state *gossipstate.State, owner gossipstate.ID, change *gossipstate.Result, acceptBefore uint64, now time.Time) {
 	replaced := map[string]gossipstate.Record{}
 	for _, e := range change.ReplacedCopies {
-		if r := (gossipstate.Record{Owner: owner, Entry: e}); !u.has(r) {
+		if r := (gossipstate.Record{Owner: owner, Entry: e}); !u.Has(r) {
 			replaced[e.Key] = r
 		}
 	}
@@ -76,7 +77,7 @@ func (u *Unverified) Check(state *gossipstate.State, owner gossipstate.ID, chang
 	}
 	for _, e := range change.Changed {
 		r := gossipstate.Record{Owner: owner, Entry: e}
-		confirms := func(other gossipstate.Record) bool { return other.Owner != owner && !u.has(other) && copies(r, other) }
+		confirms := func(other gossipstate.Record) bool { return other.Owner != owner && !u.Has(other) && copies(r, other) }
 		if r.Author() != owner && e.Written >= acceptBefore && !copies(r, replaced[e.Key]) && !copies(r, u.dropped[e.Key]) &&
 			!slices.ContainsFunc(state.Writers(e.Key), confirms) {
 			u.add(owner, e.Key, now)
@@ -98,16 +99,23 @@ func copies(r, original gossipstate.Record) bool {
 
 // Drop records that owner was dropped from the state, with the given events.
 func (u *Unverified) Drop(owner gossipstate.ID, events []gossipstate.Event, now time.Time) {
-	if u.dropped == nil {
-		u.dropped, u.droppedAt = map[string]gossipstate.Record{}, now
-	}
 	for _, e := range events {
-		if e.Old.Live() && !u.has(e.Old) {
-			u.dropped[e.Key] = e.Old
+		if e.Old.Live() {
+			u.Remember(e.Old, now)
 		}
 	}
 	u.Changed = u.Changed || u.keepers[owner] != nil
 	delete(u.keepers, owner)
+}
+
+// Remember lets an entry that has left the state count as an original for a while.
+func (u *Unverified) Remember(r gossipstate.Record, now time.Time) {
+	if u.dropped == nil {
+		u.dropped, u.droppedAt = map[string]gossipstate.Record{}, now
+	}
+	if !u.Has(r) {
+		u.dropped[r.Entry.Key] = r
+	}
 }
 
 // Expire releases the values of owners that were dropped a while ago.

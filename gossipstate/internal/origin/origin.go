@@ -108,7 +108,7 @@ func (w Write) SameValue(other Write) bool {
 // of writing decides, for an author that lost its store and used a clock twice.
 func (w Write) Compare(other Write) int {
 	return cmp.Or(
-		cmp.Compare(w.Clock, other.Clock), w.Author.Compare(other.Author),
+		w.CompareOrigin(other),
 		cmp.Compare(liveRank(w.entry), liveRank(other.entry)), cmp.Compare(w.entry.Written, other.entry.Written),
 	)
 }
@@ -118,4 +118,9 @@ func liveRank(e *wire.Entry) int {
 		return 0
 	}
 	return 1
+}
+
+// CompareOrigin is like Compare, but all entries of one origin are equal.
+func (w Write) CompareOrigin(other Write) int {
+	return cmp.Or(cmp.Compare(w.Clock, other.Clock), w.Author.Compare(other.Author))
 }

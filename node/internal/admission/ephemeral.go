@@ -125,7 +125,8 @@ func (s *Service) dropOldInvites(ctx context.Context) {
 	}
 }
 
-// retire retires an ephemeral member, unless it has returned. One that leaves no keys leaves no rule either, or they would fill the list.
+// retire retires an ephemeral member, unless it has returned. It leaves no rule, or those would fill the list,
+// except while members of older releases need one to keep its keys.
 func (s *Service) retire(ctx context.Context, id peer.ID) error {
 	members, err := s.Replica.Members(ctx)
 	before := s.Gate.List()
@@ -140,10 +141,19 @@ func (s *Service) retire(ctx context.Context, id peer.ID) error {
 		return err
 	}
 	s.Log.Info("retired an ephemeral member that has gone", "peer", id)
+	older, err := s.Replica.OlderMembers(ctx)
+	if err != nil {
+		return err
+	}
 	holderDown := slices.ContainsFunc(members, func(m replica.Member) bool { return m.Status != "alive" && !ephemeral[m.ID].Ephemeral })
 	_, err = s.Replica.EditAccess(ctx, func(list *gossipstate.Access, by gossipstate.ID) ([]gossipstate.Mutation, error) {
 		edit := list.AllowReturn(key, owner)
-		if keysRemain || holderDown || before.Retired(owner) || list.Member(owner) {
+		switch {
+		case list.Member(owner):
+			return edit, nil
+		case len(older) == 0:
+			return append(edit, list.Unlist(owner)...), nil
+		case keysRemain, holderDown, before.Retired(owner):
 			return edit, nil
 		}
 		drop, err := list.Revoke(by, owner)

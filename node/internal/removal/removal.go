@@ -88,7 +88,8 @@ func (sv *Service) Remove(ctx context.Context, member peer.ID, o Options) (Resul
 type remover struct {
 	plan
 	*Service
-	owner gossipstate.ID
+	owner    gossipstate.ID
+	abandons bool // some keys were not adopted, which Force accepts
 }
 
 func (r *remover) run(ctx context.Context) error {
@@ -155,13 +156,25 @@ func (r *remover) complete(ctx context.Context, running bool) error {
 	if err := errors.Join(r.refusal(), ctx.Err()); err != nil {
 		return err
 	}
-	_, err := r.Replica.EditAccess(ctx, func(list *gossipstate.Access, by gossipstate.ID) ([]gossipstate.Mutation, error) {
-		if r.keepsOwn() {
-			return list.Retire(by, r.owner, r.member.Name)
-		}
-		return list.Revoke(by, r.owner)
-	})
+	_, err := r.Replica.EditAccess(ctx, r.endMembership)
 	return err
+}
+
+// endMembership is the change of the access list. The holders adopt what the survey has missed, unless the operator has
+// accepted its loss.
+func (r *remover) endMembership(list *gossipstate.Access, by gossipstate.ID) (edit []gossipstate.Mutation, err error) {
+	if r.keepsOwn() {
+		edit, err = list.Retire(by, r.owner, r.member.Name)
+	} else {
+		edit, err = list.Revoke(by, r.owner)
+	}
+	if r.Mode == KeepKeys {
+		edit = append(edit, list.Distrust(r.owner)...)
+	}
+	if r.Mode == DropKeys || r.abandons {
+		edit = append(edit, list.DropKeys(r.owner)...)
+	}
+	return edit, err
 }
 
 // adopt asks one holder of topic after the other, until no key is left that another could take.
@@ -196,6 +209,7 @@ func (r *remover) adopt(ctx context.Context, topic string) {
 	if failure != nil && (total.Left > 0 || !answered && r.keepsOwn()) {
 		r.object(fmt.Sprintf("its keys on topic %s were not adopted: %v", topic, failure), "repeat the command")
 	}
+	r.abandons = r.abandons || total.Left > 0
 	r.account(topic, total)
 }
 

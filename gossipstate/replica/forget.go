@@ -1,4 +1,4 @@
-// This file runs each topic's keeper, which adopts the shared keys of members that are dead or have left, and holds ForgetMember.
+// This file holds what an operator can see of, and do about, the shared keys of members that are dead or have left.
 
 package replica
 
@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -13,118 +14,8 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
-	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
-
-func newKeeper(r *Replica) *keeper.Keeper {
-	return keeper.New(r.self, keeper.Config{
-		Keep: r.cfg.Keep, After: r.cfg.KeepAfter, ForgetAfter: r.cfg.Liveness.ForgetAfter, TombstoneTTL: r.cfg.TombstoneTTL,
-		Retain: r.trusted(),
-	})
-}
-
-func (t *loop) keeperView(tt *topicState, now time.Time) *keeper.View {
-	owners, members := t.owners(), keeper.MembersOf(t.live, now)
-	for i := range members {
-		m := &members[i]
-		m.Lacks, m.Legacy = owners.holding(m.ID, tt.name) == lacks, owners.topicList(m.ID) == nil
-	}
-	leaving := t.access.retiring() || tt.phase != topicJoined
-	return &keeper.View{
-		State: tt.state, Members: members, Access: t.access.list, Full: owners.footprint() > t.memory.limit/2 || leaving,
-		Quota: t.quota(tt), Now: now, Wall: now, Started: t.began, Unverified: &tt.copies.Unverified,
-	}
-}
-
-// keeping reports whether this node runs its keepers.
-func (me *identity) keeping() bool { return me.Writable() && me.Status != wire.Leaving }
-
-// keepersBusy reports whether a keeper waits for the next tick.
-func (v ownerView) keepersBusy() bool {
-	for name, tt := range v.topics {
-		if name != wire.Members && tt.phase != topicLeft && tt.keeper.Busy() {
-			return true
-		}
-	}
-	return false
-}
-
-// inherits reports whether this node keeps values of a retired member.
-func (tt *topicState) inherits(access *gossipstate.Access) bool {
-	return slices.ContainsFunc(tt.state.Contested(tt.self), (&keeper.View{Access: access}).Inherited)
-}
-
-// keepKeys commits what the keeper of each topic decides: it adopts the shared keys of gone owners and maintains this node's copies.
-func (t *loop) keepKeys(now time.Time) {
-	if !t.me.keeping() {
-		return
-	}
-	for _, tt := range t.userTopics() {
-		if !tt.keeper.Due(now) {
-			continue
-		}
-		plan := tt.keeper.Step(t.keeperView(tt, now))
-		if inherits, known := tt.keeper.Inherits(); known {
-			t.disk.marks.set(markInherited+tt.name, inherits)
-		}
-		tt.copies.Expire(now)
-		if err := errors.Join(
-			t.commitKept(tt, plan.Withdraw, "withdrawn", now), t.commitKept(tt, plan.Reassert, "reasserted", now), t.adopt(tt, plan.Adopt, now),
-		); err != nil {
-			t.r.log.Warn("cannot keep the shared keys of members that are gone; trying again", "topic", tt.name, "error", err)
-		}
-	}
-}
-
-// adopt commits copies of the entries of gone owners.
-func (t *loop) adopt(tt *topicState, copies []gossipstate.Mutation, now time.Time) error {
-	if err := t.commitKept(tt, copies, "adopted", now); err != nil || len(copies) == 0 {
-		return err
-	}
-	deletions := 0
-	for i := range copies {
-		if copies[i].Delete {
-			deletions++
-		}
-	}
-	t.r.log.Info("adopted shared keys of members that are gone", "topic", tt.name, "keys", len(copies)-deletions, "deletions", deletions)
-	return nil
-}
-
-// commitKept commits mutations, if there are any, and counts them under label.
-func (t *loop) commitKept(tt *topicState, mutations []gossipstate.Mutation, label string, now time.Time) error {
-	if len(mutations) == 0 {
-		return nil
-	}
-	if err := t.signSalvaged(tt, now); err != nil {
-		return err
-	}
-	if _, err := t.commit(tt, mutations, now); err != nil {
-		return err
-	}
-	t.r.counters.add(CountKeep, label, uint64(len(mutations)))
-	return nil
-}
-
-// noticeCopies schedules the keeper immediately if an adopted copy has arrived for a key that this node has written, because the copy
-// may hide a later write.
-func (tt *topicState) noticeCopies(changed []*gossipstate.Entry) {
-	if slices.ContainsFunc(changed, func(e *gossipstate.Entry) bool {
-		return origin.Of(gossipstate.ID{}, e).Copy && tt.state.GetOwned(tt.self, e.Key).Entry != nil
-	}) {
-		tt.keeper.Hurry()
-	}
-}
-
-// noticeKeeper makes this node's keeper wait if another owner has just adopted keys.
-func (tt *topicState) noticeKeeper(owner gossipstate.ID, change *gossipstate.Result, now time.Time) {
-	adopted := func(e *gossipstate.Entry) bool { return origin.Of(owner, e).Author != owner }
-	if len(change.ReplacedCopies) == 0 && slices.ContainsFunc(change.Changed, adopted) {
-		tt.keeper.Yield(owner, now)
-	}
-}
 
 // Unadopted describes the shared keys of one gone member on one topic that no node has adopted.
 type Unadopted struct {
@@ -139,10 +30,9 @@ type Unadopted struct {
 func (r *Replica) Unadopted(ctx context.Context) (all []Unadopted, err error) {
 	err = r.do(ctx, func(t *loop) {
 		for _, tt := range t.userTopics() {
-			for _, item := range tt.state.Items() {
-				if left, _ := tt.keeper.Remainder(tt.state, item.Owner); len(left.Unadopted) > 0 {
-					all = append(all, Unadopted{Topic: tt.name, Member: PeerOf(item.Owner), Keys: len(left.Unadopted), Retained: r.trusted()})
-				}
+			counts := t.life.Unadopted(tt.name)
+			for _, owner := range slices.SortedFunc(maps.Keys(counts), gossipstate.ID.Compare) {
+				all = append(all, Unadopted{Topic: tt.name, Member: PeerOf(owner), Keys: counts[owner], Retained: r.keepsKeys()})
 			}
 		}
 	})
@@ -209,11 +99,8 @@ func (r *Replica) ForgetMember(ctx context.Context, member peer.ID, o ForgetOpti
 	stopped = r.do(ctx, func(t *loop) {
 		if generation, err = t.forgettable(owner); err == nil && result.Local && t.owners().isMember(owner) {
 			now := time.Now()
-			if t.retention.trusted {
-				t.retention.custody.record(t.retention.custody.releases(t.owners(), owner, now))
-				t.forgetSilent(now) // publishes them, before a peer's notice can bring the member back
-			}
-			t.forget(owner, now)
+			t.life.Dismiss(owner, now)
+			t.tickLifetime(now) // publishes the release, before a peer's notice can bring the member back
 			result.Changed = true
 		}
 	})
@@ -231,7 +118,7 @@ func (r *Replica) ForgetMember(ctx context.Context, member peer.ID, o ForgetOpti
 // forgettable returns the newest known generation of owner, or why it cannot be forgotten.
 func (t *loop) forgettable(owner gossipstate.ID) (gossipstate.Generation, error) {
 	d, _, held := t.members().state.Digest(owner)
-	f, quarantined := t.retention.quarantine.Get(owner)
+	f, quarantined := t.life.Quarantine().Get(owner)
 	switch status := t.live.Status(owner); {
 	case owner == t.r.self || held && (status == liveness.Alive || status == liveness.Suspect):
 		return 0, ErrAlive

@@ -1,0 +1,142 @@
+package gossipstate
+
+// This file holds the entries of the access list that say what becomes of keys whose writer loses a right.
+
+import (
+	"cmp"
+	"encoding/binary"
+	"slices"
+	"strings"
+)
+
+const (
+	keepPrefix    = AccessPrefix + "keep/"    // followed by a key prefix; the value is keepValues or dropValues
+	revokedPrefix = AccessPrefix + "revoked/" // followed by an owner that is not trusted
+	droppedPrefix = AccessPrefix + "dropped/" // followed by an owner whose unadopted keys are given up
+	compactKey    = AccessPrefix + "compact"  // former members count as retired unless they are listed as revoked
+
+	keepValues, dropValues = "keep", "drop"
+
+	// maxFormer bounds each kind of entry about former members, so that they cannot fill the list. Guess.
+	maxFormer = 256
+)
+
+// KeepValues says whether the changes of the write rule for prefix keep the values that their writers may no longer
+// write. Commit it together with the change. A permitted writer then adopts those values; otherwise they are hidden.
+func (a *Access) KeepValues(prefix string, keep bool) []Mutation {
+	value := dropValues
+	if keep {
+		value = keepValues
+	}
+	edit := []Mutation{a.put(keepPrefix+prefix, []byte(value))}
+	for _, longer := range a.keepPrefixes {
+		if ruled, _, _ := a.writers.Rule(longer); longer != prefix && strings.HasPrefix(longer, prefix) && ruled != longer {
+			edit = append(edit, a.drop(keepPrefix+longer)) // it belongs to a rule that was removed
+		}
+	}
+	return edit
+}
+
+// Honors reports whether a value that author once wrote under a shared key stays valid: author may still write it, was
+// retired, or lost the right by a change that keeps values.
+func (a *Access) Honors(author ID, key string) bool {
+	switch {
+	case a.Retired(author):
+		return true
+	case !a.Member(author):
+		return a.entries[compactKey].Live() && !a.Distrusted(author)
+	case a.writers.Allow(author, key):
+		return true
+	}
+	for _, prefix := range slices.Backward(a.keepPrefixes) { // the longest match comes first
+		if strings.HasPrefix(key, prefix) {
+			return string(a.entries[keepPrefix+prefix].Entry.Value) == keepValues
+		}
+	}
+	return false
+}
+
+// Distrust is the part of Revoke that can be added to Retire: the copies that owner keeps for others stay only on
+// nodes that have verified them.
+func (a *Access) Distrust(owner ID) []Mutation { return a.putFormer(revokedPrefix, owner) }
+
+// Distrusted reports whether Revoke or Distrust applies to owner.
+func (a *Access) Distrusted(owner ID) bool { return a.entries[keyOf(revokedPrefix, owner)].Live() }
+
+// DropKeys makes all nodes give up the keys that only owner holds, instead of adopting them. Commit it together with
+// Revoke or Retire.
+func (a *Access) DropKeys(owner ID) []Mutation { return a.putFormer(droppedPrefix, owner) }
+
+// KeysDropped reports whether DropKeys applies to owner.
+func (a *Access) KeysDropped(owner ID) bool { return a.entries[keyOf(droppedPrefix, owner)].Live() }
+
+// Unlist removes the rule of a retired owner; its adopted keys stay. Every member must run release 0.4 or later,
+// because an older keeper would withdraw them.
+func (a *Access) Unlist(owner ID) []Mutation {
+	edit := a.dropLive(keyOf(retiredPrefix, owner))
+	if !a.entries[compactKey].Live() {
+		edit = append(edit, a.put(compactKey, nil))
+	}
+	return edit
+}
+
+// dropLive removes those of keys that have a value.
+func (a *Access) dropLive(keys ...string) (edit []Mutation) {
+	for _, key := range keys {
+		if a.entries[key].Live() {
+			edit = append(edit, a.drop(key))
+		}
+	}
+	return edit
+}
+
+// putFormer lists owner under prefix, in place of the oldest entry if there are maxFormer.
+func (a *Access) putFormer(prefix string, owner ID) []Mutation {
+	return append(a.dropLive(a.oldestFormer(prefix, "")...), a.put(keyOf(prefix, owner), nil))
+}
+
+// oldestFormer returns the keys with the given prefix and value that must go before one more is added.
+func (a *Access) oldestFormer(prefix, value string) []string {
+	var keys []string
+	for key, r := range a.entries {
+		if r.Live() && strings.HasPrefix(key, prefix) && string(r.Entry.Value) == value {
+			keys = append(keys, key)
+		}
+	}
+	slices.SortFunc(keys, func(x, y string) int {
+		return cmp.Or(cmp.Compare(a.entries[x].Entry.Written, a.entries[y].Entry.Written), cmp.Compare(x, y))
+	})
+	return keys[:max(0, len(keys)-maxFormer+1)]
+}
+
+// pastUsesKey holds the number of uses of an invite that are no longer listed one by one, in 4 bytes.
+func pastUsesKey(invite ID) string { return keyOf(invitePrefix, invite) + ".past" }
+
+func (a *Access) pastUses(invite ID) int {
+	if r := a.entries[pastUsesKey(invite)]; r.Live() && len(r.Entry.Value) == 4 {
+		return int(binary.BigEndian.Uint32(r.Entry.Value))
+	}
+	return 0
+}
+
+// foldUses replaces the oldest uses by retired ephemeral members with a count. Such a member needs another use to
+// return. An older release would not read the count, so nothing is folded before the first Unlist.
+func (a *Access) foldUses() (edit []Mutation) {
+	if !a.entries[compactKey].Live() {
+		return nil
+	}
+	oldest := a.oldestFormer(invitePrefix, useMayReturn)
+	for _, i := range a.Invites() {
+		folded := 0
+		for _, key := range oldest {
+			if strings.HasPrefix(key, usePrefix(i.Key)) {
+				folded++
+			}
+		}
+		if folded > 0 {
+			count := binary.BigEndian.AppendUint32(nil, uint32(a.pastUses(i.Key)+folded))
+			edit = append(edit, a.put(pastUsesKey(i.Key), count))
+		}
+	}
+	return append(edit, a.dropLive(oldest...)...)
+}

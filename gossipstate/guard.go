@@ -1,0 +1,104 @@
+package gossipstate
+
+// This file lets a Guard keep what the signed copies alone would give up: the entry that readers see, and tombstones.
+
+import (
+	"iter"
+	"strings"
+)
+
+// Guard is asked before a State gives something up. Its methods are called in the middle of a change, and must not use
+// the State. Package replica sets one in a trusted network.
+type Guard interface {
+	// Hold is called when a change would make readers see winner in place of shown under a shared key.
+	// winner may be the zero Record. Hold returns the entry to pin, or the zero Record to show winner.
+	Hold(shown, winner Record) Record
+	// TombstoneRank returns 0 if a tombstone that hides nothing may be dropped. Those of rank 1, and then those of rank
+	// 2, are dropped only for a change that would otherwise exceed the quota. ForgetAll drops only those of rank 0.
+	TombstoneRank(e *Entry) int
+}
+
+// topRank is the highest result of Guard.TombstoneRank.
+const topRank = 2
+
+// SetGuard sets the guard, which may be nil.
+func (s *State) SetGuard(g Guard) { s.merged.guard = g }
+
+// Pin makes Get, List and Scan return r for a shared key, whatever the owners' copies hold. The zero Record removes the
+// pin. Pins are not replicated, and Latest and Writers ignore them. Pin returns the events that readers see.
+func (s *State) Pin(key string, r Record) []Event {
+	before := s.Visible(s.Get(key))
+	s.merged.setPin(key, r)
+	return appendChange(nil, key, before, s.Visible(s.Get(key)))
+}
+
+func (m *merged) setPin(key string, r Record) {
+	if r.Entry == nil {
+		m.pins.Delete(key)
+	} else {
+		m.pins.Set(key, r)
+	}
+}
+
+// hold asks the guard about a change of the winner of key. It returns the pins from before and after the change.
+func (m *merged) hold(key string, old, winner *leaf) (before, after Record) {
+	before, pinned := m.pins.Get(key)
+	switch {
+	case m.guard == nil:
+		return before, before
+	case pinned:
+		after = m.guard.Hold(before, winner.record())
+	case old != nil && old != winner:
+		after = m.guard.Hold(old.record(), winner.record())
+	}
+	m.setPin(key, after)
+	return before, after
+}
+
+// withPins merges the pins under prefix, beginning at the key from, into a scan of the signed entries.
+func (m *merged) withPins(signed iter.Seq[Record], prefix, from string) iter.Seq[Record] {
+	if m.pins.Len() == 0 {
+		return signed
+	}
+	return func(yield func(Record) bool) {
+		pins := m.pins.Iter()
+		more := pins.Seek(max(prefix, from))
+		for r := range signed {
+			pinned := false
+			for ; more && pins.Key() <= r.Entry.Key; more = pins.Next() {
+				pinned = pins.Key() == r.Entry.Key
+				if !yield(pins.Value()) {
+					return
+				}
+			}
+			if !pinned && !yield(r) {
+				return
+			}
+		}
+		for ; more && strings.HasPrefix(pins.Key(), prefix); more = pins.Next() {
+			if !yield(pins.Value()) {
+				return
+			}
+		}
+	}
+}
+
+// droppedClock returns a clock at least as high as those of the tombstones that the owners have dropped. A key that is
+// created again must beat its old tombstone, which a node that was cut off may still hold. Each rise of a clock takes a
+// version of some owner, so the sum of their versions is enough.
+func (s *State) droppedClock() Clock {
+	if s.merged.guard == nil || !s.collected {
+		return 0
+	}
+	return s.versions
+}
+
+// maxCountedVersions keeps owners that sign huge versions from exhausting the clocks of new keys.
+const maxCountedVersions = 1 << 48
+
+// countChange updates the inputs of droppedClock. held may be nil.
+func (s *State) countChange(held, next *copyOf) {
+	added := next.digest.Version - min(next.digest.Version, held.digestOrZero().Version)
+	s.versions = min(s.versions+Clock(min(added, maxCountedVersions)), maxCountedVersions)
+	s.collected = s.collected || next.digest.Floor > 0
+}

@@ -1,0 +1,225 @@
+package lifetime
+
+// This file holds the Engine, its inputs and its decisions.
+
+import (
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// Config holds the settings of an Engine. The durations are those of replica.Config.
+type Config struct {
+	Self     wire.ID
+	Trusted  bool // shared keys are never given up by time alone
+	Follower bool // the node signs nothing
+
+	Keep                                 bool
+	KeepAfter, ForgetAfter, TombstoneTTL time.Duration
+}
+
+// Node is how an Engine reads its node. None of the functions may call the Engine.
+type Node struct {
+	Self  *policy.Self
+	Table *liveness.Table
+	Peer  func(member wire.ID) Peer
+	Lacks func(member wire.ID, topic string) bool // the member is known not to replicate the topic
+	Space func(topic string) Space
+
+	// Stored returns a time up to which all that the node had received is on its disk.
+	Stored func() time.Time
+	// Wall converts a time of Table to the clock with which entries are stamped.
+	Wall func(time.Time) time.Time
+}
+
+// Peer is what a member has published about itself.
+type Peer struct {
+	ListsTopics bool // it runs release 0.3 or later
+	Settles     bool // it follows the rule of this package
+	Behind      bool // it reports that it cannot take or store state
+}
+
+// Space is this node's capacity on one topic.
+type Space struct {
+	Quota       wire.Limits
+	MemoryShort bool // over half of the memory for state is in use
+	Leaving     bool // the node is being retired or is leaving the topic, and adopts nothing
+}
+
+// Engine makes the decisions of one node. It is not safe for concurrent use.
+type Engine struct {
+	// ClockSuspect is set while the wall clock disagrees with those of the other members.
+	ClockSuspect bool
+
+	cfg     Config
+	node    Node
+	topics  map[string]*topic
+	sorted  []*topic // without members
+	members *topic
+	access  *gossipstate.Access // nil in an open network
+	ready   Ready
+
+	now          time.Time // of the latest input
+	started      time.Time
+	lastLife     time.Time // about when this node last ran before that; zero if unknown
+	heardByPeers time.Time // the same according to peers, if the store is older than their copy
+	downtime     keeper.Downtime
+	returned     bool // peers have forgotten this node
+
+	progress     map[wire.ID]progress
+	nextProgress time.Time
+	forgotten    forgotten
+	custody      custody
+}
+
+// topic is what an Engine knows about one topic. In a trusted network it is the gossipstate.Guard of the state.
+type topic struct {
+	*Engine
+	name   string
+	state  *gossipstate.State
+	keeper *keeper.Keeper
+	copies copyCheck
+	ruled  bool // the write rules have been applied once
+
+	horizon   horizon
+	own       ownEntries
+	pins      pins
+	handovers handovers
+}
+
+// New returns an Engine without topics. Join and Load each topic, and then call Start.
+func New(cfg Config, node Node, rng *rand.Rand) *Engine {
+	e := &Engine{cfg: cfg, node: node, topics: map[string]*topic{}, forgotten: newForgotten()}
+	if cfg.Trusted {
+		e.custody.jitter = time.Duration(rng.Int64N(int64(min(maxForgetJitter, cfg.ForgetAfter/64))))
+	}
+	return e
+}
+
+// Join adds a topic whose state is still empty, or replaces the topic of that name.
+func (e *Engine) Join(name string, state *gossipstate.State) {
+	t := &topic{Engine: e, name: name, state: state, pins: pins{off: true}}
+	t.keeper = keeper.New(e.cfg.Self, keeper.Config{
+		Keep: e.cfg.Keep, After: e.cfg.KeepAfter, ForgetAfter: e.cfg.ForgetAfter, TombstoneTTL: e.cfg.TombstoneTTL,
+		Retain: e.cfg.Trusted,
+	})
+	e.topics[name], e.nextProgress = t, time.Time{}
+	e.forgotten.leave(name)
+	if name == wire.Members {
+		e.members = t
+		return
+	}
+	e.sorted = append(slices.DeleteFunc(e.sorted, func(old *topic) bool { return old.name == name }), t)
+	slices.SortFunc(e.sorted, func(a, b *topic) int { return strings.Compare(a.name, b.name) })
+	if e.cfg.Trusted {
+		state.SetGuard(t)
+	}
+}
+
+// Start records that the store has been loaded. lastLife is when the node last ran, or zero. downtime is what Start
+// returned then; the caller stores the new result.
+func (e *Engine) Start(lastLife time.Time, downtime []byte, now time.Time) []byte {
+	e.lastLife, e.started, e.now = lastLife, now, now
+	if lastLife.IsZero() || lastLife.After(now) {
+		e.downtime = e.downtime.With(time.Unix(0, 0), now)
+		return nil
+	}
+	e.downtime = keeper.ParseDowntime(downtime).With(lastLife, now)
+	return e.downtime.Encode()
+}
+
+// Arrival says how an update reached this node.
+type Arrival struct {
+	From          wire.ID       // zero for a change by this node
+	Age           time.Duration // since the owner's last proof of life, as the sender knows it
+	Beat          *wire.Beat    // the owner's newest beat that the sender knows, unverified; may be nil
+	Rumor, Import bool
+}
+
+// Applied reports a change of an owner's copy, including this node's own.
+func (e *Engine) Applied(name string, owner wire.ID, change *gossipstate.Result, a Arrival, now time.Time) {
+	e.now = now
+	t := e.topics[name]
+	if t == e.members {
+		e.liftQuarantine(owner)
+		e.noteMember(owner, change)
+		if owner == e.cfg.Self && a.From != (wire.ID{}) {
+			e.heardByPeers = later(e.heardByPeers, now.Add(-a.Age))
+		}
+		return
+	}
+	t.noteEntries(owner, change)
+	t.noteCopies(owner, change, a)
+	if e.cfg.Trusted {
+		t.noteHandovers(owner, change, a.From)
+		t.stampPins(a.From)
+		if owner == e.cfg.Self {
+			t.noteCollected(change.Removed, a.From == wire.ID{})
+		}
+	}
+}
+
+// Tick reports the time. Call it at least once a second, and before gossipstate.State.Expire.
+func (e *Engine) Tick(now time.Time) {
+	e.now = now
+	e.updateHorizons()
+	e.expireForgotten()
+	for _, t := range e.sorted {
+		t.reviewPins()
+	}
+	switch {
+	case e.cfg.Follower:
+		e.forgetUnheard()
+	case !e.cfg.Trusted:
+		for _, owner := range e.node.Table.ForgetCandidates(now) {
+			e.forget(owner, now, Silent)
+		}
+	}
+}
+
+// Busy reports whether the Engine has work that should not wait for a second.
+func (e *Engine) Busy() bool {
+	return e.keeping() && slices.ContainsFunc(e.sorted, func(t *topic) bool {
+		return t.joined() && (t.keeper.Busy() || t.pins.adopting)
+	})
+}
+
+func (e *Engine) keeping() bool { return e.node.Self.Writable() && e.node.Self.Status != wire.Leaving }
+
+func (t *topic) joined() bool { return !t.node.Lacks(t.cfg.Self, t.name) }
+
+func (e *Engine) wall() uint64 { return uint64(max(0, e.node.Wall(e.now).UnixMilli())) }
+
+func (e *Engine) isAuthority(owner wire.ID) bool { return e.access != nil && e.access.Authority(owner) }
+
+// due reports whether the time *next has come, and if so moves it on by period.
+func (e *Engine) due(next *time.Time, period time.Duration) bool {
+	if e.now.Before(*next) {
+		return false
+	}
+	*next = e.now.Add(period)
+	return true
+}
+
+// put sets a key of a map that may be nil.
+func put[K comparable, V any](m *map[K]V, key K, value V) {
+	if *m == nil {
+		*m = map[K]V{}
+	}
+	(*m)[key] = value
+}
+
+// prune deletes entries from a map, and releases its memory if none remain.
+func prune[K comparable, V any](m *map[K]V, drop func(K, V) bool) {
+	if maps.DeleteFunc(*m, drop); len(*m) == 0 {
+		*m = nil
+	}
+}

@@ -1,0 +1,385 @@
+package lifetime
+
+// This file pins entries that would leave the merged view without a successor. An entry and its successor belong to
+// different owners, so they travel separately, and the access list can overtake both.
+
+import (
+	"bytes"
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+const (
+	// adoptStep spaces the holders' turns to adopt an orphan. Guess: longer than a rumor and a pull take.
+	adoptStep = 2 * time.Second
+	// syncRetry is how often a sync is requested while pins wait for one. Guess.
+	syncRetry = 2 * time.Second
+)
+
+// pinKind says how a pin ends if no successor arrives.
+type pinKind uint8
+
+const (
+	// superseded: its owner gave it up. It ends with a sync, which brings the successor if there is still one.
+	superseded pinKind = iota
+	// orphaned: its copy was dropped. A holder adopts it, unless a handover shows that one has already done so.
+	orphaned
+	// barred: a write rule hides it. A permitted writer adopts it.
+	barred
+)
+
+type pin struct {
+	gossipstate.Record
+	*pinGroup
+}
+
+// pinGroup is what the pins of one change have in common.
+type pinGroup struct {
+	kind   pinKind
+	source keeper.Notice // the dropped copy; At is its owner's last proof of life
+	wait   *syncWait
+}
+
+// syncWait is the wait for a complete sync with the peer that sent a change. This node then has all that the peer had.
+type syncWait struct {
+	peer  wire.ID // zero if any peer will do
+	since time.Time
+	done  bool
+}
+
+type pins struct {
+	byKey   map[string]pin
+	ended   map[string]pin // stay in the store until their successors are there too
+	endedAt time.Time
+	changed bool        // since the last Save
+	waits   []*syncWait // that are not done
+	refused bool        // an update, which may hold a successor, was refused since the last sync
+
+	// These describe the change in progress.
+	fresh bool // it has made a pin
+	off   bool // it pins nothing
+	group *pinGroup
+	keeps func(gossipstate.Record) bool // whether a value is to stay; nil if all are
+
+	adopting            bool
+	nextAdopt, nextSync time.Time
+}
+
+// Hold implements gossipstate.Guard.
+func (t *topic) Hold(shown, winner gossipstate.Record) gossipstate.Record {
+	key := shown.Entry.Key
+	if _, pinned := t.pins.byKey[key]; pinned {
+		if loading := t.access != nil && !t.ruled; loading || !succeeds(winner, shown) {
+			return shown
+		}
+		t.endPin(key)
+		return gossipstate.Record{}
+	}
+	if t.pins.off || succeeds(winner, shown) || createdAgain(winner, shown) {
+		return gossipstate.Record{}
+	}
+	if shown.Live() && !t.stillValid(shown) {
+		if winner.Entry == nil && !t.expired(shown.Entry) {
+			return gossipstate.Record{} // otherwise a revoked member could leave any number of tombstones to adopt
+		}
+		shown = t.tombstoneOf(shown)
+	}
+	if !t.worthPinning(shown, winner) {
+		return gossipstate.Record{}
+	}
+	if t.pins.group == nil {
+		t.pins.group = &pinGroup{kind: superseded}
+	}
+	put(&t.pins.byKey, key, pin{shown, t.pins.group})
+	t.pins.changed, t.pins.fresh = true, true
+	return shown
+}
+
+// succeeds reports whether winner stands for the same write as shown, or for a later one.
+func succeeds(winner, shown gossipstate.Record) bool {
+	if winner.Entry == nil {
+		return false
+	}
+	order := writeOf(winner).CompareOrigin(writeOf(shown))
+	if winner.Live() || !shown.Live() {
+		return order >= 0 || isRestored(winner.Entry, shown.Entry)
+	}
+	return order > 0 && !winner.Withdrawn() // a withdrawal only shows that there is a successor somewhere
+}
+
+// isRestored reports whether a and b are one value, which a restore has signed a second time.
+func isRestored(a, b *wire.Entry) bool {
+	return !a.Tombstone && !b.Tombstone && a.Clock == b.Clock && a.Written == b.Written && bytes.Equal(a.Value, b.Value)
+}
+
+// createdAgain reports whether winner is a newer value than shown although its clock is lower. An older release counts
+// from 1 again once the tombstones of a key are gone.
+func createdAgain(winner, shown gossipstate.Record) bool {
+	return winner.Live() && winner.Owner == shown.Owner && winner.Entry.Version > shown.Entry.Version
+}
+
+// Install installs a change of this node. It pins nothing, unless other nodes have caused it: it merges lost
+// writes that were recovered from a peer, or gives up forgotten keys.
+func (e *Engine) Install(name string, p *gossipstate.Pending, recovered bool) (result gossipstate.Result) {
+	t := e.topics[name]
+	if recovered || t.own.unsynced {
+		return t.state.Install(p)
+	}
+	t.unguarded(func() { result = t.state.Install(p) })
+	return result
+}
+
+// stillValid reports whether a value has neither expired nor been removed by an operator.
+func (t *topic) stillValid(r gossipstate.Record) bool {
+	switch {
+	case t.expired(r.Entry):
+		return false
+	case t.pins.keeps != nil && !t.pins.keeps(r):
+		return false
+	}
+	return t.access == nil || t.access.Honors(r.Author(), r.Entry.Key)
+}
+
+func (t *topic) expired(e *wire.Entry) bool { return e.Expires != 0 && e.Expires <= t.wall() }
+
+// tombstoneOf returns a tombstone that hides what the value r hid.
+func (t *topic) tombstoneOf(r gossipstate.Record) gossipstate.Record {
+	e := r.Entry
+	return gossipstate.Record{Owner: r.Owner, Entry: &wire.Entry{
+		Key: e.Key, Version: e.Version, Clock: e.Clock, Tombstone: true, Written: t.wall(), Ext: e.Ext,
+	}}
+}
+
+// worthPinning reports whether some reader would notice the loss of shown, which has no successor.
+func (t *topic) worthPinning(shown, winner gossipstate.Record) bool {
+	switch {
+	case shown.Live():
+		return true
+	case succeeds(winner, shown):
+		return false
+	case winner.Live():
+		return true
+	case t.pins.keeps == nil || t.cfg.Follower:
+		return false // the owner has dropped a settled tombstone
+	case shown.Entry.Written < t.ForgetBefore(t.now):
+		return false
+	}
+	return t.waitsFor(shown.Entry.Key, t.writtenAt(shown.Entry)) != nobody
+}
+
+// pinning runs a change that is not an update. The entries that it removes are pinned in group, but values for which
+// keeps is false only as tombstones.
+func (t *topic) pinning(group pinGroup, keeps func(gossipstate.Record) bool, change func()) {
+	t.pins.group, t.pins.keeps = &group, keeps
+	change()
+	t.pins.keeps = nil
+	t.stampPins(wire.ID{})
+}
+
+// stampPins completes the pins that the latest change has made.
+func (t *topic) stampPins(sender wire.ID) {
+	if t.pins.fresh {
+		t.pins.group.wait = t.awaitSync(sender)
+	}
+	t.pins.group, t.pins.fresh = nil, false
+}
+
+func (t *topic) awaitSync(peer wire.ID) *syncWait {
+	t.pins.nextSync = time.Time{}
+	for _, w := range t.pins.waits {
+		if w.peer == peer && t.now.Sub(w.since) < time.Second {
+			return w
+		}
+	}
+	w := &syncWait{peer: peer, since: t.now}
+	t.pins.waits = append(t.pins.waits, w)
+	return w
+}
+
+// Synced reports that this node has received all that a peer has of a topic.
+func (e *Engine) Synced(name string, peer wire.ID, now time.Time) {
+	e.now = now
+	t := e.topics[name]
+	complete := !t.pins.refused
+	t.pins.refused = false
+	if len(t.pins.waits) == 0 {
+		return
+	}
+	t.pins.waits = slices.DeleteFunc(t.pins.waits, func(w *syncWait) bool {
+		fromSender := w.peer == peer || w.peer == wire.ID{}
+		w.done = (complete && fromSender) || now.Sub(w.since) > e.settleTime()
+		return w.done
+	})
+	t.reviewPins()
+}
+
+func (t *topic) endPin(key string) {
+	p := t.pins.byKey[key]
+	if p.kind != superseded && p.Live() && t.access != nil {
+		t.copies.Remember(p.Record, t.now)
+	}
+	put(&t.pins.ended, key, p)
+	t.pins.endedAt = t.now
+	if delete(t.pins.byKey, key); len(t.pins.byKey) == 0 {
+		t.pins.byKey = nil
+	}
+}
+
+// reviewPins ends the pins that are no longer needed.
+func (t *topic) reviewPins() {
+	if t.pins.ended != nil && t.pins.endedAt.Before(t.node.Stored()) {
+		t.pins.ended, t.pins.changed = nil, true
+	}
+	if len(t.pins.byKey) == 0 && !t.mustGiveUp() {
+		return
+	}
+	var lost []string
+	for _, key := range slices.Sorted(maps.Keys(t.pins.byKey)) {
+		switch p := t.pins.byKey[key]; {
+		case p.Live() && !t.stillValid(p.Record):
+			t.invalidate(p)
+		case t.replacedElsewhere(p):
+			t.endPin(key)
+			t.emit(t.state.Pin(key, gossipstate.Record{}), Synced)
+		case t.refusedByWriters(p):
+			lost = append(lost, key)
+			t.endPin(key)
+			t.emit(t.state.Pin(key, gossipstate.Record{}), Access)
+		}
+	}
+	t.override(NotPermitted, lost)
+	if t.due(&t.pins.nextSync, syncRetry) {
+		for _, w := range t.pins.waits {
+			if want := (policy.Key{Topic: t.name, Owner: w.peer}); !slices.Contains(t.ready.Sync, want) {
+				t.ready.Sync = append(t.ready.Sync, want)
+			}
+		}
+	}
+}
+
+// invalidate turns a pinned value into a tombstone.
+func (t *topic) invalidate(p pin) {
+	cause := Access
+	if t.expired(p.Entry) {
+		cause = Expired
+	}
+	p.Record = t.tombstoneOf(p.Record)
+	t.pins.byKey[p.Entry.Key], t.pins.changed = p, true
+	t.emit(t.state.Pin(p.Entry.Key, p.Record), cause)
+}
+
+// replacedElsewhere reports whether p has a successor, or had one which would have arrived by now and so was deleted.
+func (t *topic) replacedElsewhere(p pin) bool {
+	switch wait := t.successorWait(p); {
+	case succeeds(t.state.Latest(p.Entry.Key), p.Record):
+		return true
+	case !t.mayWrite(p.Entry.Key) && p.kind == barred && t.now.Sub(p.wait.since) < t.settleTime():
+		return false // the rule may hide its successor too, until a writer has adopted that
+	case wait != nil:
+		return wait.done
+	case t.cfg.Follower: // it cannot adopt, and does not know which holders are running
+		return p.wait.done && t.now.Sub(p.wait.since) > t.settleTime()
+	}
+	return false
+}
+
+// successorWait returns the wait for the successor of p, or nil if there is no sign of one and p must be adopted.
+func (t *topic) successorWait(p pin) (wait *syncWait) {
+	if h := t.handoverOf(p); h != nil {
+		wait = h.wait
+	} else if t.isSuperseded(p) {
+		wait = p.wait
+	}
+	if wait != nil && wait.done && t.hidesOlder(p) {
+		return nil // the successor is lost: its owner would have kept it for as long as that value exists
+	}
+	return wait
+}
+
+// hidesOlder reports whether readers would see an older value without p.
+func (t *topic) hidesOlder(p pin) bool {
+	latest := t.state.Latest(p.Entry.Key)
+	return latest.Live() && latest.Entry.Written < p.Entry.Written
+}
+
+// isSuperseded reports whether some owner has shown that p has a successor.
+func (t *topic) isSuperseded(p pin) bool {
+	latest := t.state.Latest(p.Entry.Key)
+	switch {
+	case p.kind == superseded:
+		return true
+	case latest.Entry != nil && writeOf(latest).CompareOrigin(writeOf(p.Record)) > 0:
+		return true
+	}
+	if _, held := t.state.Item(p.Owner); !held || p.kind != barred || !p.Live() {
+		return false
+	}
+	signed := t.state.GetOwned(p.Owner, p.Entry.Key)
+	return signed.Entry == nil || signed.Withdrawn()
+}
+
+// refusedByWriters reports whether every permitted writer has had its turn to adopt a barred entry.
+func (t *topic) refusedByWriters(p pin) bool {
+	if p.kind != barred || t.mayWrite(p.Entry.Key) {
+		return false
+	}
+	_, writers, _ := t.access.Writers().Rule(p.Entry.Key)
+	holders := slices.DeleteFunc(slices.Clone(writers), func(id wire.ID) bool { return t.node.Lacks(id, t.name) })
+	return len(holders) > 0 && !slices.ContainsFunc(holders, func(id wire.ID) bool {
+		return t.progress[id].upTo.Before(p.wait.since.Add(t.settleTime()))
+	})
+}
+
+func (t *topic) mayWrite(key string) bool {
+	return t.access == nil || t.access.Writers().Allow(t.cfg.Self, key)
+}
+
+// orphans returns, sorted by key, the pins that wait for adoption.
+func (t *topic) orphans() (all []pin) {
+	for _, key := range slices.Sorted(maps.Keys(t.pins.byKey)) {
+		if p := t.pins.byKey[key]; t.successorWait(p) == nil {
+			all = append(all, p)
+		}
+	}
+	return all
+}
+
+// adoptOrphans returns copies of the pins for which it is this node's turn.
+func (t *topic) adoptOrphans() []gossipstate.Mutation {
+	v := t.keeperView()
+	turns := map[*pinGroup]bool{}
+	var records []gossipstate.Record
+	for _, p := range t.orphans() {
+		if !t.mayWrite(p.Entry.Key) {
+			continue
+		}
+		if _, known := turns[p.pinGroup]; !known {
+			turns[p.pinGroup] = t.hasAsked(p.wait) && t.hasTurn(v, p.Owner, p.Entry.Key, p.wait.since)
+		}
+		if turns[p.pinGroup] {
+			records = append(records, p.Record)
+		}
+	}
+	if len(records) == 0 {
+		return nil
+	}
+	return t.keeper.Copies(v, records)
+}
+
+// hasAsked reports whether this node has learned what the other holders have done, or cannot reach any.
+func (t *topic) hasAsked(w *syncWait) bool {
+	return w.done || !t.horizon.others || t.now.Sub(w.since) > t.settleTime()
+}
+
+// hasTurn reports whether the holders that rank before this node have had time to act on owner's key.
+func (t *topic) hasTurn(v *keeper.View, owner wire.ID, key string, since time.Time) bool {
+	steps := math.Log2(float64(keeper.Rank(v, t.cfg.Self, owner, key) + 1))
+	return t.now.Sub(since) >= time.Duration(steps*float64(adoptStep))
+}

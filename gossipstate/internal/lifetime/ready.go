@@ -1,0 +1,159 @@
+package lifetime
+
+// This file holds the decisions that an Engine hands to its driver.
+
+import (
+	"iter"
+	"math/rand/v2"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// Cause is why a copy was dropped, or why readers see a change that no update made.
+type Cause uint8
+
+const (
+	Synced    Cause = iota // a sync has shown what became of a pinned entry
+	Silent                 // the owner was forgotten
+	Evicted                // the owner was forgotten early, for lack of memory
+	Dismissed              // an operator had the owner forgotten, together with its keys
+	Access                 // the access list has changed
+	Expired                // a pinned value has expired
+)
+
+// Ready is what the Engine has done to the states since the last call of Engine.Ready, and what it asks for.
+type Ready struct {
+	Changes    []Change
+	Gone       []Gone
+	Quarantine []QuarantineChange
+	Lapsed     []Dormant    // dormant copies to erase from the store
+	Sync       []policy.Key // topics, and the peers to sync them with; see RequestSync
+	Overrides  []Override
+}
+
+// Change is a change of one topic, for watchers and the store.
+type Change struct {
+	Topic   string
+	Events  []gossipstate.Event
+	Cause   Cause
+	Dropped wire.Digest // of the copy that was dropped; zero if none was
+}
+
+// Gone is an owner whose copies have been dropped, except that on members, which holds its name. The driver removes it
+// from the failure detector, and then calls DropMember.
+type Gone struct {
+	Owner wire.ID
+	Cause Cause
+}
+
+// Override reports keys for which the rule was overridden.
+type Override struct {
+	Topic  string
+	Reason Reason
+	Keys   []string
+}
+
+// Reason is the reason for an Override.
+type Reason string
+
+const (
+	// NoSpace means that tombstones were dropped to fit the quota, although a holder may lack them.
+	NoSpace Reason = "no_space"
+	// NotPermitted means that entries were hidden by a write rule before any permitted writer had them.
+	NotPermitted Reason = "not_permitted"
+)
+
+// Ready returns the pending decisions. more is false if there are none.
+func (e *Engine) Ready() (r Ready, more bool) {
+	r, e.ready = e.ready, Ready{}
+	return r, len(r.Changes)+len(r.Gone)+len(r.Quarantine)+len(r.Lapsed)+len(r.Sync)+len(r.Overrides) > 0
+}
+
+func (t *topic) emit(events []gossipstate.Event, cause Cause) {
+	if len(events) > 0 {
+		t.ready.Changes = append(t.ready.Changes, Change{Topic: t.name, Events: events, Cause: cause})
+	}
+}
+
+func (t *topic) override(reason Reason, keys []string) {
+	if len(keys) > 0 {
+		t.ready.Overrides = append(t.ready.Overrides, Override{t.name, reason, keys})
+	}
+}
+
+// Commit is a change of this node's own namespace: the arguments of gossipstate.State.Prepare.
+type Commit struct {
+	Topic        string
+	Purpose      Purpose
+	Mutations    []gossipstate.Mutation
+	ForgetBefore uint64
+}
+
+// Purpose says what a Commit does, in words that fit after "cannot".
+type Purpose string
+
+const (
+	Adopt    Purpose = "adopt the shared keys of members that are gone"
+	Reassert Purpose = "sign a write again that an adopted copy hides"
+	Withdraw Purpose = "withdraw values that were overwritten or revoked"
+	Expire   Purpose = "expire keys"
+	Collect  Purpose = "drop old tombstones"
+	Announce Purpose = "announce which copies this node keeps"
+	GiveUp   Purpose = "give up the keys that peers have forgotten"
+	HandOver Purpose = "give up the keys that were handed over"
+)
+
+// Commits yields the commits that are due after a Tick. Each builds on the previous one, so the driver makes it before
+// it takes the next. One that fails is yielded again by a later call.
+func (e *Engine) Commits() iter.Seq[Commit] {
+	return func(yield func(Commit) bool) {
+		more := e.node.Self.Writable()
+		commit := func(c Commit) {
+			if more && (len(c.Mutations) > 0 || c.Purpose == Collect) {
+				more = yield(c)
+			}
+		}
+		for _, t := range e.sorted {
+			if more && t.joined() {
+				t.keepKeys(commit)
+				t.maintainOwn(commit)
+			}
+		}
+		if more {
+			e.members.maintainOwn(commit)
+			e.reviewSilent(commit)
+		}
+	}
+}
+
+func (t *topic) commit(purpose Purpose, mutations []gossipstate.Mutation) Commit {
+	return Commit{t.name, purpose, mutations, t.ForgetBefore(t.now)}
+}
+
+// ForgetBefore returns the argument of gossipstate.State.Prepare for a commit at now.
+func (e *Engine) ForgetBefore(now time.Time) uint64 {
+	if e.ClockSuspect {
+		return 0
+	}
+	return uint64(max(0, e.node.Wall(now).Add(-e.cfg.TombstoneTTL).UnixMilli()))
+}
+
+// RequestSync schedules a sync for Ready.Sync: with the named peer if it is connected, and otherwise with a random holder.
+func RequestSync(named wire.ID, peers policy.Peers, holds func(*policy.Peer) bool, rng *rand.Rand, now time.Time) {
+	var holders []*policy.Peer
+	for _, p := range peers {
+		if p.Owner == named {
+			p.WantSync(now)
+			return
+		}
+		if p.TakesSyncs && holds(p) {
+			holders = append(holders, p)
+		}
+	}
+	if len(holders) > 0 {
+		holders[rng.IntN(len(holders))].WantSync(now)
+	}
+}

@@ -1,0 +1,187 @@
+package lifetime
+
+// This file decides which of its own shared keys a node gives up when it returns: those that other nodes may have
+// deleted without keeping a tombstone for it.
+
+import (
+	"math"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// WasLongOffline reports whether, according to its store, this node was offline for so long that peers may have
+// forgotten it.
+func (e *Engine) WasLongOffline(now time.Time) bool {
+	offline := now.Sub(e.lastLife)
+	return offline < 0 || offline >= e.cfg.ForgetAfter/2
+}
+
+// ToldForgotten handles a peer's claim that it has forgotten this node, and returns a label for counting it, or "". The
+// claim counts only before the first publication, and only if the store agrees that this node was offline for long.
+// Otherwise any peer could make it give up its keys.
+func (e *Engine) ToldForgotten(claim *wire.Forgotten, now time.Time) string {
+	switch {
+	case claim == nil, e.node.Self.Published, e.returned:
+		return ""
+	case !e.WasLongOffline(now):
+		return "disbelieved"
+	}
+	e.returned = true
+	return "told"
+}
+
+// Returned reports whether ToldForgotten has accepted a claim.
+func (e *Engine) Returned() bool { return e.returned }
+
+// coveredVersion returns the version up to which the state under d is the same as the copy that n names.
+func coveredVersion(d *wire.Digest, n keeper.Notice) wire.Version {
+	if d.Generation <= n.Generation {
+		return n.Version
+	}
+	return min(n.Version, gossipstate.VersionAt(d, n.Generation))
+}
+
+// ForgottenUpTo returns the version up to which this node must give up the shared keys of its state under d, because
+// peers have forgotten it. In a trusted network only a release shows that: other peers may never have held the topic.
+func (e *Engine) ForgottenUpTo(name string, d *wire.Digest) (version wire.Version) {
+	switch {
+	case name == wire.Members:
+		return 0
+	case !e.cfg.Trusted && e.returned && d.Generation < e.node.Self.First: // keys that this process wrote stay
+		return math.MaxUint64
+	case !e.cfg.Trusted:
+		return 0
+	}
+	for _, n := range e.notices().released[e.cfg.Self] {
+		outage := e.downtime.OutageAt(time.UnixMilli(n.At))
+		if e.returned {
+			outage = max(outage, e.started.Sub(e.lastLife))
+		}
+		outage = min(outage, e.started.Sub(e.heardByPeers))
+		switch {
+		case n.Topic != name, !n.After(e.heardByPeers):
+		case outage < e.cfg.ForgetAfter/2: // it was running behind a partition, whose other side may rely on it
+		case gossipstate.Includes(d, n.Generation, n.Version) && e.topics[name].awaited(outage):
+		default:
+			version = max(version, coveredVersion(d, n.Notice))
+		}
+	}
+	return version
+}
+
+// bindingOf returns the handover that covers most of the state under d, with Version set to how much. It returns the
+// zero value if there is none.
+func (t *topic) bindingOf(d *wire.Digest) (binding handover) {
+	for _, h := range t.handovers.of[d.Owner] {
+		if d.Owner == t.cfg.Self && !noticeOf(t.name, d).Covers(h.Notice) {
+			continue // this node has never signed that state, or has yet to renew a stored one
+		}
+		if h.Version = coveredVersion(d, h.Notice); h.Binding && h.Version > binding.Version && t.mayHaveRetired(d.Owner) {
+			binding = h
+		}
+	}
+	return binding
+}
+
+// mayHaveRetired reports whether the access list supports another member's claim that owner was once retired.
+func (e *Engine) mayHaveRetired(owner wire.ID) bool {
+	if e.access == nil {
+		return false
+	}
+	_, ephemeral := e.access.Ephemeral(owner)
+	return ephemeral || e.access.Retired(owner)
+}
+
+// binds reports whether h applies to key. A member must not remove by a handover what it could not delete.
+func (t *topic) binds(h *handover, key string) bool {
+	if h.Version == 0 || !gossipstate.Shared(t.name, key) {
+		return false
+	}
+	writers := t.access.Writers()
+	return writers.Allow(h.by, key) || !writers.Allow(h.Owner, key) || t.isAuthority(h.by)
+}
+
+// stillClaims reports whether an update would bring back a readmitted owner's state that was handed over.
+func (t *topic) stillClaims(u *wire.Update) bool {
+	h := t.bindingOf(&u.Digest)
+	if _, held := t.state.Item(u.Digest.Owner); held || h.Version == 0 || !t.node.Peer(h.Owner).Settles {
+		return false
+	}
+	claims, namesSelf := u.Digest.Floor <= h.Version, handoverKey(t.cfg.Self) // giving up raises the floor
+	for i := range u.Entries {
+		switch e := &u.Entries[i]; {
+		case e.Version <= h.Version:
+			claims = claims || t.binds(&h, e.Key)
+		case e.Key == namesSelf && h.by == t.cfg.Self:
+			if theirs, _ := parseHandover(e.Value); theirs.Binding {
+				return false // each has handed the other's keys over, and would wait for the other forever
+			}
+		}
+	}
+	return claims
+}
+
+// mustGiveUp reports whether a handover binds this node, and has not been carried out yet.
+func (t *topic) mustGiveUp() bool {
+	own, _, _ := t.state.Digest(t.cfg.Self)
+	return t.bindingOf(&own).Version > t.own.gaveUpTo
+}
+
+// GiveUp calls commit if this node has shared keys on a topic that it must give up. Call it before the node signs a
+// stored state again or sends its state to a peer. The keys leave no tombstones, which could beat newer values.
+func (e *Engine) GiveUp(name string, commit func(Commit)) {
+	t := e.topics[name]
+	own, _, held := t.state.Digest(e.cfg.Self)
+	if !held || !e.node.Self.Writable() {
+		return
+	}
+	if h := t.bindingOf(&own); h.Version > t.own.gaveUpTo && h.wait.done {
+		t.giveUpHandedOver(&h, own.Floor <= h.Version, commit)
+	} else if upTo := e.ForgottenUpTo(name, &own); upTo > t.own.gaveUpTo {
+		forgotten := func(r gossipstate.Record) bool {
+			return r.Entry.Version <= upTo && gossipstate.Shared(name, r.Entry.Key)
+		}
+		t.giveUp(Commit{Purpose: GiveUp}, upTo, forgotten, commit)
+	}
+}
+
+// giveUpHandedOver gives up what h covers. first is whether this node has not done so before.
+func (t *topic) giveUpHandedOver(h *handover, first bool, commit func(Commit)) {
+	c := Commit{Purpose: HandOver}
+	if first { // the floor rises only past a tombstone
+		c.Mutations = []gossipstate.Mutation{{Key: HandoverPrefix, Delete: true, Clock: 1}}
+	}
+	// While this node was no member, all others looked dead to it, and it may have adopted their keys. Those copies go
+	// too, unless it has been a member since, and another retired owner relies on them.
+	dropsCopies := first
+	for r := range t.state.ScanOwned(t.cfg.Self, HandoverPrefix, "") {
+		if other, ok := parseHandover(r.Entry.Value); ok && other.Binding && r.Entry.Version > h.Version {
+			dropsCopies = false
+		}
+	}
+	t.giveUp(c, h.Version, func(r gossipstate.Record) bool {
+		stale := r.Entry.Version <= h.Version || (dropsCopies && r.Author() != t.cfg.Self)
+		return stale && t.binds(h, r.Entry.Key)
+	}, commit)
+}
+
+// giveUp completes c with the removal of the stale entries of this node, and commits it.
+func (t *topic) giveUp(c Commit, upTo wire.Version, stale func(gossipstate.Record) bool, commit func(Commit)) {
+	c.Topic, c.ForgetBefore, t.own.givingUp = t.name, gossipstate.ForgetAll, map[string]bool{}
+	for _, r := range t.state.ListOwned(t.cfg.Self, "") {
+		if e := r.Entry; stale(r) {
+			t.own.givingUp[e.Key] = true
+			c.Mutations = append(c.Mutations, gossipstate.Mutation{Key: e.Key, Withdraw: r.Live(), Delete: true, Clock: e.Clock})
+		}
+	}
+	if len(c.Mutations) == 0 {
+		t.own.gaveUpTo = upTo
+	} else {
+		t.own.unsynced = c.Purpose == GiveUp
+		commit(c)
+	}
+	t.own.givingUp, t.own.unsynced = nil, false
+}

@@ -1,0 +1,182 @@
+package lifetime
+
+// This file decides when a node of a trusted network forgets a silent owner: only after it has itself run for
+// ForgetAfter without hearing it, and never while shared keys depend on the owner's copy. Nodes hold different topics
+// and run at different times, so they publish their findings as notices; otherwise they would never again agree on the
+// set of members.
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+const (
+	// maxForgetJitter spreads the nodes' decisions, so that most follow the first notice instead of writing their own. Guess.
+	maxForgetJitter = 10 * time.Second
+	// recorders is how many members publish a release even if another member already has. Guess.
+	recorders = 2
+	// maxForgets is how many owners one review forgets, so that their notices fit into the list.
+	maxForgets = keeper.MaxNotices / 4
+	// releaseGrace is how long a release stays published after its owner has returned, so that the owner can read it. Guess.
+	releaseGrace = time.Minute
+)
+
+// custody is the state of the reviews of silent owners.
+type custody struct {
+	jitter          time.Duration
+	index           noticeIndex
+	unpublished     []keeper.Notice // releases that this node has yet to publish; at most keeper.MaxNotices
+	next, notBefore time.Time       // of the next review
+	last            review
+}
+
+// record makes the next review, at once, publish releases.
+func (c *custody) record(releases []keeper.Notice) {
+	c.unpublished = append(c.unpublished, releases...)
+	c.unpublished = c.unpublished[max(0, len(c.unpublished)-keeper.MaxNotices):]
+	c.next, c.notBefore = time.Time{}, time.Time{}
+}
+
+// review holds the findings about the silent owners.
+type review struct {
+	needed   []keeper.Notice // for this node to publish
+	retains  bool            // shared keys depend on the copy of a silent owner
+	complete bool            // the keepers have examined all such copies
+}
+
+// Retains reports whether shared keys depend on the copy of a silent owner. known is false until that has been examined.
+func (e *Engine) Retains() (retains, known bool) {
+	return e.custody.last.retains, e.custody.last.retains || e.custody.last.complete
+}
+
+func (e *Engine) reviewEvery() time.Duration { return min(time.Minute, e.cfg.ForgetAfter/16) }
+
+// reviewSilent publishes this node's notices, and then forgets the owners that it has released.
+func (e *Engine) reviewSilent(commit func(Commit)) {
+	c := &e.custody
+	if !e.cfg.Trusted || !e.keeping() || !e.due(&c.notBefore, policy.MaintainEvery) || !e.due(&c.next, e.reviewEvery()) {
+		return
+	}
+	c.last = review{complete: true}
+	released := slices.Concat(keeper.ParseNotices(e.published(e.cfg.Self, keeper.ReleasedKey)), c.unpublished)
+	candidates := e.node.Table.ForgetCandidates(e.now)
+	var forget []wire.ID
+	for _, m := range e.node.Table.Members(e.now) {
+		heard := cmp.Or(m.Heard, m.Since)
+		if m.Owner == e.cfg.Self || e.isAuthority(m.Owner) || !keeper.LongSilent(heard, e.cfg.ForgetAfter, e.now) {
+			continue
+		}
+		c.next = e.now
+		if e.dispensable(m.Owner, heard) && e.timeIsOver(m.Owner, heard, candidates) && len(forget) < maxForgets {
+			forget, released = append(forget, m.Owner), append(released, e.releases(m.Owner)...)
+		}
+	}
+	released = e.pruneReleases(released)
+	changes := append(e.noticeChange(keeper.NeededKey, c.last.needed), e.noticeChange(keeper.ReleasedKey, released)...)
+	commit(e.members.commit(Announce, changes))
+	if e.noticeChange(keeper.ReleasedKey, released) != nil { // the commit has failed
+		c.next = e.now
+		return
+	}
+	c.unpublished = nil
+	for _, owner := range forget {
+		e.forget(owner, e.now, Silent)
+	}
+}
+
+// timeIsOver reports whether an owner has been silent for long enough to be forgotten.
+func (e *Engine) timeIsOver(owner wire.ID, heard time.Time, candidates []wire.ID) bool {
+	member, _ := e.members.heldCopy(owner)
+	switch {
+	case e.now.Sub(heard) <= e.cfg.ForgetAfter:
+		return false
+	case e.isReleased(member, heard):
+		return true
+	case !slices.Contains(candidates, owner):
+		return false
+	case e.returned: // peers were running while this node was down
+		return true
+	}
+	return e.downtime.Uptime(later(heard, e.node.Table.Known(owner)), e.now) > e.cfg.ForgetAfter+e.custody.jitter
+}
+
+// dispensable reports whether no shared key on any topic depends on owner.
+func (e *Engine) dispensable(owner wire.ID, heard time.Time) bool {
+	claims := e.claims(owner, heard)
+	free := !slices.ContainsFunc(claims, func(n signedNotice) bool {
+		ours, held := e.topics[n.Topic].heldCopy(owner)
+		return !held || !ours.Covers(n.Notice) // otherwise this node can judge for itself
+	})
+	for _, t := range e.sorted {
+		if t.reviewCopy(owner, heard, claims) {
+			free = false
+		}
+	}
+	return free
+}
+
+// reviewCopy reports whether shared keys depend on a silent owner's copy. It drops one that another member has released.
+func (t *topic) reviewCopy(owner wire.ID, heard time.Time, claims []signedNotice) bool {
+	ours, held := t.heldCopy(owner)
+	if !held {
+		return false
+	}
+	if silence := t.now.Sub(heard); silence > t.cfg.ForgetAfter && t.isReleased(ours, heard) {
+		if t.awaited(silence) {
+			t.drop(owner, Silent, keepAll)
+		} else {
+			t.drop(owner, Silent, keepUntilSync)
+		}
+		return false
+	}
+	needed, certain := t.needs(owner)
+	if !needed {
+		return false
+	}
+	r := &t.custody.last
+	r.retains, r.complete = r.retains || certain, r.complete && certain
+	if t.mustClaim(ours, certain, claims) {
+		r.needed = append(r.needed, ours)
+	}
+	return true
+}
+
+// mustClaim reports whether this node lists a needed copy. One live member's notice is enough. Of several, the smallest
+// member keeps its own.
+func (e *Engine) mustClaim(ours keeper.Notice, certain bool, claims []signedNotice) bool {
+	published := slices.Contains(e.notices().needed[ours.Owner], signedNotice{ours, e.cfg.Self})
+	for _, n := range claims {
+		if !n.Covers(ours) || e.node.Table.Status(n.by) != liveness.Alive {
+			continue
+		}
+		if !published || n.by.Compare(e.cfg.Self) < 0 {
+			return false
+		}
+	}
+	return certain || published
+}
+
+// forgetUnheard is the review of a follower. There may be no member to ask for beats, so it also waits for digests on
+// members. A running owner signs one before its beat chain ends, and the follower allows for missing one.
+func (e *Engine) forgetUnheard() {
+	if !e.due(&e.custody.notBefore, e.reviewEvery()) {
+		return
+	}
+	for _, item := range e.members.state.Items() {
+		d, _, _ := e.members.state.Digest(item.Owner)
+		chain := d.BeatInterval * time.Duration(d.BeatLength)
+		if d.Status == wire.Leaving {
+			chain = 0
+		}
+		heard := e.node.Table.Heard(d.Owner)
+		if !heard.IsZero() && e.now.Sub(heard) > max(e.cfg.ForgetAfter, 2*chain) && len(e.claims(d.Owner, heard)) == 0 {
+			e.forget(d.Owner, e.now, Silent)
+		}
+	}
+}

@@ -1,0 +1,186 @@
+package lifetime
+
+// This file decides when this node ends its own entries: values that have expired or were overwritten, and tombstones.
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// ownEntries tracks the entries of this node that wait for a change to settle. It is not stored: after a restart, the
+// wait begins again.
+type ownEntries struct {
+	beaten   map[string]beaten    // values that another owner has overwritten or deleted
+	deleted  map[string]time.Time // tombstones under shared keys, and since when
+	created  map[string]time.Time // shared keys of any owner that were created while a holder is away
+	givingUp map[string]bool      // the keys of the commit in progress, if it gives keys up
+	unsynced bool                 // their successors may not have arrived yet
+	gaveUpTo wire.Version         // no shared key up to this version remains
+
+	nextExpiry, nextReview time.Time
+}
+
+type beaten struct {
+	version wire.Version // of this node's entry
+	since   time.Time
+}
+
+// noteEntries updates ownEntries after a change of owner's copy.
+func (t *topic) noteEntries(owner wire.ID, change *gossipstate.Result) {
+	if t.cfg.Follower {
+		return
+	}
+	if !t.horizon.awayHeard.IsZero() {
+		t.noteCreated(change.Events)
+	}
+	for _, e := range change.Changed {
+		if gossipstate.Shared(t.name, e.Key) {
+			t.noteOwn(t.state.GetOwned(t.cfg.Self, e.Key), owner == t.cfg.Self)
+		}
+	}
+
+}
+
+func (t *topic) noteCreated(events []gossipstate.Event) {
+	for _, e := range events {
+		if e.Kind != gossipstate.EventPut || e.Old.Entry != nil || !gossipstate.Shared(t.name, e.Key) {
+			continue
+		}
+		if _, deleted := t.own.deleted[e.Key]; !deleted && len(t.state.Writers(e.Key)) == 1 {
+			put(&t.own.created, e.Key, t.writtenAt(e.New.Entry))
+		}
+	}
+}
+
+// writtenAt returns the time at which e was written by its owner's clock, and at most the present.
+func (t *topic) writtenAt(e *wire.Entry) time.Time {
+	wall := t.wall()
+	return t.now.Add(-time.Duration(wall-min(wall, e.Written)) * time.Millisecond)
+}
+
+// noteOwn examines this node's entry under a shared key, if it has one. changed is whether that entry is new.
+func (t *topic) noteOwn(mine gossipstate.Record, changed bool) {
+	switch {
+	case mine.Live():
+		key := mine.Entry.Key
+		delete(t.own.deleted, key)
+		if t.own.beaten[key].version != mine.Entry.Version && t.isBeaten(mine) {
+			put(&t.own.beaten, key, beaten{mine.Entry.Version, t.now})
+		}
+	case changed && t.cfg.Trusted:
+		put(&t.own.deleted, mine.Entry.Key, t.now)
+	}
+}
+
+// noteCollected reports the tombstones that a commit has dropped before they were settled.
+func (t *topic) noteCollected(keys []string, byCommit bool) {
+	var early []string
+	for _, key := range keys {
+		since, tracked := t.own.deleted[key]
+		if byCommit && tracked && !t.own.givingUp[key] && t.waitsFor(key, since) != nobody {
+			early = append(early, key)
+		}
+		delete(t.own.deleted, key)
+	}
+	t.override(NoSpace, early)
+}
+
+// isBeaten reports whether mine is a value of this node that a later write has replaced.
+func (t *topic) isBeaten(mine gossipstate.Record) bool {
+	switch {
+	case !mine.Live():
+		return false
+	case !writeOf(mine).Copy:
+		return len(t.state.Beaten(t.cfg.Self, []string{mine.Entry.Key})) > 0
+	}
+	latest := t.state.Latest(mine.Entry.Key)
+	return latest.Entry != nil && writeOf(latest).Compare(writeOf(mine)) > 0
+}
+
+func writeOf(r gossipstate.Record) origin.Write { return origin.Of(r.Owner, r.Entry) }
+
+// TombstoneRank implements gossipstate.Guard.
+func (t *topic) TombstoneRank(e *wire.Entry) int {
+	switch {
+	case !gossipstate.Shared(t.name, e.Key), t.own.givingUp[e.Key]:
+		return int(nobody)
+	case t.own.givingUp != nil:
+		return int(absentHolder) // it was not handed over
+	case e.Written < t.ForgetBefore(t.now):
+		delete(t.own.deleted, e.Key) // TombstoneTTL ends the wait
+		return int(nobody)
+	}
+	return int(t.waitsFor(e.Key, cmp.Or(t.own.deleted[e.Key], t.now)))
+}
+
+// Expiry returns the commit that ends this node's expired values on a topic. It has no mutations if there are none.
+func (e *Engine) Expiry(name string, now time.Time) Commit {
+	e.now = now
+	t := e.topics[name]
+	var mutations []gossipstate.Mutation
+	for _, key := range t.state.Expired(e.cfg.Self, e.node.Wall(now)) {
+		// The tombstone keeps the entry's clock, so it does not beat a concurrent write of another owner.
+		mutations = append(mutations, t.state.GetOwned(e.cfg.Self, key).Withdrawal())
+	}
+	return t.commit(Expire, mutations)
+}
+
+// maintainOwn ends the entries of this node whose time has come.
+func (t *topic) maintainOwn(commit func(Commit)) {
+	if !t.due(&t.own.nextExpiry, policy.MaintainEvery) {
+		return
+	}
+	commit(t.Expiry(t.name, t.now))
+	if !t.due(&t.own.nextReview, t.settleTime()/4) {
+		return
+	}
+	commit(t.commit(Withdraw, t.withdrawals()))
+	if t.state.CanForget(t.cfg.Self, t.ForgetBefore(t.now)) {
+		commit(t.commit(Collect, nil))
+	}
+	prune(&t.own.created, func(key string, at time.Time) bool {
+		return t.horizon.awayHeard.IsZero() || !at.After(t.horizon.awayHeard) || t.state.Get(key).Entry == nil
+	})
+}
+
+// withdrawals returns the withdrawals of the overwritten values whose successors are settled.
+func (t *topic) withdrawals() (mutations []gossipstate.Mutation) {
+	prune(&t.own.beaten, func(key string, _ beaten) bool { return !t.isBeaten(t.state.GetOwned(t.cfg.Self, key)) })
+	if len(t.own.beaten) == 0 {
+		return nil
+	}
+	space, stored := t.node.Space(t.name), t.node.Stored()
+	for _, key := range slices.Sorted(maps.Keys(t.own.beaten)) {
+		if since := t.own.beaten[key].since; since.Before(stored) && t.mayWithdraw(key, since, space) {
+			mutations = append(mutations, t.state.GetOwned(t.cfg.Self, key).Withdrawal())
+		}
+	}
+	return mutations
+}
+
+// mayWithdraw reports whether the wait for a stored successor is over. Ending it early loses nothing on nodes of this
+// release, because they pin a value that is withdrawn before its successor arrives.
+func (t *topic) mayWithdraw(key string, since time.Time, space Space) bool {
+	switch {
+	case t.waitsFor(key, since) == nobody:
+		return true
+	case t.now.Sub(since) >= t.cfg.TombstoneTTL:
+		return true
+	case space.MemoryShort, t.nearlyFull(t.cfg.Self, space.Quota):
+		return true
+	}
+	successor := t.state.Latest(key) // a tombstone takes its owner's quota for as long as it hides this value
+	return !successor.Live() && t.nearlyFull(successor.Owner, space.Quota)
+}
+
+func (t *topic) nearlyFull(owner wire.ID, quota wire.Limits) bool {
+	d, _, _ := t.state.Digest(owner)
+	return !wire.Limits{Entries: quota.Entries * 4 / 5, Bytes: quota.Bytes * 4 / 5}.Allow(&d)
+}

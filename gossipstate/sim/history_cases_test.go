@@ -1,0 +1,174 @@
+package sim
+
+// This file holds fixed histories, and shows that the checker finds the faults of release 0.3.
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
+)
+
+// oldRules turns the nodes into those of release 0.3: nothing is pinned, tombstones go after 1,024 others, and an
+// overwritten value is withdrawn at once.
+type oldRules struct{ *checker }
+
+func withOldRules(f *fleet) { f.s.watcher = oldRules{f.checker} }
+
+func (o oldRules) started(p *process) {
+	p.topic[mainTopic].state.SetGuard(nil)
+	o.checker.started(p)
+}
+
+func (oldRules) decided(*process, *lifetime.Ready) {}
+
+func (o oldRules) stepped(p *process) {
+	t := p.topic[mainTopic]
+	for _, key := range t.state.Beaten(p.node.id, historyKeys) {
+		p.commitOwn(t, []gossipstate.Mutation{{Key: key, Withdraw: true}}, o.s.now())
+	}
+	o.checker.stepped(p)
+}
+
+func (f *fleet) delete(n *node, keys ...string) { f.change(n, 0, func() bool { return true }, keys...) }
+
+// knownFaults are histories in which release 0.3 loses a key or brings one back. Node n[1] has written all keys.
+var knownFaults = map[string]func(f *fleet, n []*node){
+	"overwrites during a partition": func(f *fleet, n []*node) {
+		f.set(n[0], "b")
+		f.wait(2 * time.Second)
+		f.s.Partition([]int{2})
+		f.wait(10 * time.Second)
+		f.set(n[0], "a")
+		f.set(n[1], "b")
+		f.wait(time.Second)
+	},
+	"power cut after an overwrite": func(f *fleet, n []*node) {
+		for _, key := range historyKeys[:3] {
+			f.set(n[2], key)
+			f.wait(100 * time.Millisecond)
+			f.powerCut(n[1])
+			f.start(n[1])
+			f.wait(5300 * time.Millisecond)
+		}
+	},
+	"a worker is replaced while the holders reboot": func(f *fleet, n []*node) {
+		for _, other := range n[2:] {
+			f.powerCut(other)
+		}
+		f.replaceMachine(n[1])
+		f.remove(n[1], false)
+	},
+	"a new write rule": func(f *fleet, n []*node) { f.changeRule(n[2]) },
+	"the deleter is revoked": func(f *fleet, n []*node) {
+		f.powerCut(n[1])
+		f.delete(n[2], "a")
+		f.wait(3 * time.Second)
+		f.remove(n[2], true)
+	},
+	"many deletions during a long partition": func(f *fleet, n []*node) {
+		f.s.Partition([]int{2})
+		f.delete(n[1], "a")
+		for range 4 {
+			f.churn(n[1], 400)
+			f.wait(day / 2)
+		}
+	},
+	"a retired writer returns after many deletions": func(f *fleet, n []*node) {
+		f.remove(n[1], false)
+		f.wait(time.Minute)
+		f.delete(n[2], "a", "b")
+		f.churn(n[2], 1100)
+		f.wait(day)
+		f.set(n[2], "b")
+	},
+}
+
+func TestKnownFaultsOccurOnlyUnderTheOldRules(t *testing.T) {
+	for name, history := range knownFaults {
+		run := func(nodes int, prepare func(*fleet)) *Violation {
+			f := newFleet(1, nodes, true)
+			prepare(f)
+			f.form()
+			f.set(f.machines[1], historyKeys...)
+			f.wait(3 * time.Second)
+			history(f, slices.Clone(f.machines))
+			f.settle()
+			return f.s.violation
+		}
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			old := run(3, withOldRules)
+			require.NotNil(t, old)
+			require.Regexp(t, `^\S+: n\d+ (has lost|shows .* again)`, old.What)
+			require.Nil(t, run(3, func(*fleet) {}))
+			if !testing.Short() {
+				require.Nil(t, run(20, func(*fleet) {}))
+			}
+		})
+	}
+}
+
+func TestRandomHistoriesFailUnderTheOldRulesAndReplay(t *testing.T) {
+	failed := 0
+	for seed := uint64(1); seed <= 10; seed++ {
+		if v := runHistory(seed, withOldRules); v != nil {
+			failed++
+			require.Equal(t, v, runHistory(seed, withOldRules))
+		}
+	}
+	require.Greater(t, failed, 5)
+}
+
+func TestOverwrittenValuesAreWithdrawnOnceEveryHolderHasTheNewOnes(t *testing.T) {
+	f := newFleet(1, 4, true)
+	f.form()
+	n := f.machines
+	f.set(n[1], "a")
+	f.set(n[3], "b")
+	f.wait(3 * time.Second)
+	f.remove(n[3], false) // b becomes an adopted copy
+	f.wait(time.Minute)
+	f.powerCut(n[2])
+	values := func() (count int) {
+		for _, r := range slices.Concat(f.s.State(0).Writers("a"), f.s.State(0).Writers("b")) {
+			if r.Live() {
+				count++
+			}
+		}
+		return count
+	}
+	f.set(n[0], "a")
+	f.wait(2 * day)
+	require.True(t, f.s.State(0).GetOwned(n[1].id, "a").Live(), "a holder is away")
+	f.start(n[2])
+	f.wait(10 * time.Second)
+	f.set(n[2], "b")
+	f.wait(day)
+	require.Equal(t, 2, values())
+	require.Nil(t, f.s.violation)
+}
+
+func TestCreatingAndDeletingKeysStaysFlatWhileAMemberIsAway(t *testing.T) {
+	f := newFleet(1, 3, true)
+	f.form()
+	f.set(f.machines[1], "a")
+	f.wait(3 * time.Second)
+	f.s.Partition([]int{2})
+	f.delete(f.machines[1], "a")
+	most := 0
+	for range 200 {
+		f.churn(f.machines[1], 50)
+		f.wait(5 * time.Second)
+		most = max(most, f.s.State(0).Totals().Tombstones)
+	}
+	t.Logf("at most %d tombstones for 10,000 deletions", most)
+	require.Less(t, most, 2500)
+	require.Empty(t, f.forgotten)
+	f.settle()
+	require.Nil(t, f.s.violation)
+}
