@@ -94,7 +94,9 @@ func (s *segment) filter() error {
 		chain.WriteString("icmpv6 type { nd-neighbor-solicit, nd-neighbor-advert } accept\n") // IPv6's ARP
 	}
 	if !s.multicast {
-		between.WriteString("ip daddr 224.0.0.0/4 drop\nip6 daddr ff00::/8 drop\n")
+		// Only on the way to a host: a UPnP search must still cross a delay line to the gateway.
+		fmt.Fprintln(&between, `oifname "p*" ip daddr 224.0.0.0/4 drop`)
+		fmt.Fprintln(&between, `oifname "p*" ip6 daddr ff00::/8 drop`)
 	}
 	for _, h := range s.hosts {
 		if h.silent {
