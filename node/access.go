@@ -163,6 +163,20 @@ func (n *Node) reportAccess(ctx context.Context, r *feature.Report) error {
 	return err
 }
 
+// checkAdmitted fails the readiness of a node that the network does not admit.
+func (n *Node) checkAdmitted(ctx context.Context, r *feature.Report) error {
+	if n.replica.Contacts()[0].State != replica.ContactNotAdmitted {
+		return nil
+	}
+	list, err := n.replica.Access(ctx)
+	c := feature.Check{Name: "access", Status: CheckFail, Detail: "the node has only just been admitted"}
+	for _, p := range n.accessProblems(list) {
+		c.Detail, c.Hint = p.Detail, p.Hint
+	}
+	r.Add(c)
+	return err
+}
+
 // currentAccessProblems returns the access problems of a running node, and nil for any other.
 func (n *Node) currentAccessProblems(ctx context.Context) []feature.Problem {
 	var r feature.Report

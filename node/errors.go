@@ -86,6 +86,9 @@ const (
 	CodeClockExhausted       = "clock-exhausted"
 	CodeRingChanged          = "ring-changed"
 	CodeRingLeaving          = "ring-leaving"
+	CodeCutOff               = "cut-off"
+	CodeSyncing              = "syncing"
+	CodeWriteBeaten          = "write-beaten"
 	CodeNotSeen              = "not-seen"
 	CodeBadProof             = "bad-proof"
 	CodeBadExport            = "bad-export"
@@ -209,6 +212,7 @@ var explanations = [...]Explanation{
 	{CodeConsensusRefused, ExitConflict, 409, "the request to the voter group is impossible or unsafe now: the error says why"},
 	{CodeConsensusReplaced, ExitConflict, 409, "the voters have founded a group that does not continue the one this node knows, so its fencing tokens and record numbers mean nothing there: accept the new group with 'p2pnode consensus reset'"},
 	{CodeConsensusRolledBack, ExitConflict, 409, "the voters have lost log entries that a node had seen, as after a restore of their disks, and would repeat record numbers and fencing tokens: run 'p2pnode consensus recover' on the voter with the highest index"},
+	{CodeCutOff, 0, 0, "this node has lost most other members to silence, or has no path to most holders of a topic: reads may be out of date, and writes merge when the partition ends; retire or forget members that are gone for good"},
 	{CodeDataDirLocked, ExitConflict, 0, "another process is using the data directory: give each node its own --home"},
 	{CodeDiskFull, ExitResource, 503, "the disk that holds the data directory is full; the stored data remains valid"},
 	{CodeEquivocation, 0, 0, "a member has signed two different histories with the same version: two processes share its key, or it is malicious"},
@@ -257,7 +261,7 @@ var explanations = [...]Explanation{
 	{CodeNotConverged, ExitCheck, 0, "members have different state; this normally resolves within seconds of the last write"},
 	{CodeNotFound, ExitNotFound, 404, "that key or name does not exist"},
 	{CodeNotHolder, ExitConflict, 409, "the fencing token does not hold the lock: it was released, has expired, or never held it"},
-	{CodeNotReady, ExitUnreachable, 503, "the node is not ready: it is starting, has not synced with a peer, or cannot write; 'p2pnode health' shows which, and 'p2pnode wait ready' blocks until it is ready"},
+	{CodeNotReady, ExitUnreachable, 503, "the node is not ready: it is starting, has not synced, is not admitted, cannot write, or is cut off and was asked to wait for all holders; 'p2pnode health' shows which, and 'p2pnode wait ready' blocks until it is ready"},
 	{CodeNotSeen, ExitTimeout, 504, "the write is stored on this node, but fewer members than requested acknowledged it in time"},
 	{CodeNotVerified, ExitCheck, 0, "the proof or a line of the export failed verification, or does not match the requested owner, network or topic"},
 	{CodeNothingFound, ExitNotFound, 0, "the whole range was searched and no nonce meets the target"},
@@ -283,6 +287,7 @@ var explanations = [...]Explanation{
 	{CodeStoreCorrupt, ExitResource, 0, "the state file was damaged and has been renamed; the node recovers its state from its peers"},
 	{CodeStoreUnreadable, ExitResource, 503, "the data directory or state file cannot be read or written: the user lacks permission, the disk is failing, or it is mounted read-only"},
 	{CodeSymmetricNAT, ExitCheck, 0, "the NAT maps this node to a different port for each destination, so hole punching fails and connections stay relayed: forward the port, or configure endpoint-independent mapping on the NAT"},
+	{CodeSyncing, 0, 0, "this node has not yet received a topic from a holder that has its state: reads may be out of date, and writes may lose to older ones; start one of the named holders, or retire or forget those that are gone for good"},
 	{CodeTestnetFailed, ExitCheck, 0, "a testnet node did not start or did not converge in time: 'p2pnode testnet logs nX' shows why"},
 	{CodeTestnetRuns, ExitConflict, 0, "a testnet with that name is already running: use another --name, or run 'p2pnode testnet down' first"},
 	{CodeTimeout, ExitTimeout, 504, "the operation did not complete within --timeout"},
@@ -311,6 +316,7 @@ var explanations = [...]Explanation{
 	{CodeVoterPending, 0, 0, "this node is a voter with a new, old or lagging log, and is not ready until it has copied the log from a leader: start the other voters; if a majority of their disks is lost or old, run 'p2pnode consensus recover' on the voter with the highest index; if no log is left, retire or forget the dead voters"},
 	{CodeVotersDiffer, 0, 0, "voters were added or removed since consensus.voters was written: update the list, because in an open wan network a node with an empty data directory finds the group only through a listed node"},
 	{CodeVotersUnknown, ExitUnreachable, 503, "this node holds the state of none of the voters that it knows, because all were replaced or forgotten: list the present voters in consensus.voters"},
+	{CodeWriteBeaten, ExitConflict, 409, "a write with --wait has lost to another node's write of the same key, which had not arrived on this node yet; the other keys of a batch have changed: repeat the write"},
 	{CodeWrongAnnounce, ExitCheck, 0, "peers cannot connect to an address in network.announce or network.announce_add: it is not this node's public address, or the port is not forwarded"},
 	{CodeWrongNetwork, 0, 0, "a peer in network.bootstrap belongs to a different network: correct its address, or network.name"},
 }

@@ -44,8 +44,9 @@ type Measure struct {
 const healthTimeout = 5 * time.Second
 
 // Readiness runs the checks that must pass before the node can serve others: it has published its own state, its store
-// accepts writes, it may sign with its identity, and it has synced with a peer since it started. The sync is not required of
-// the first node of a network, which has no bootstrap peer other than itself. Losing all peers later does not affect
+// accepts writes, it may sign with its identity, it is admitted, it has synced with a peer since it started, and it
+// lacks no topic entirely that other members hold. The sync is not required of
+// the first node of a network, which has no bootstrap peer other than itself. Being cut off later does not affect
 // readiness. A voter must also have caught up with its group, and a node with a DNS or Consul listener must have the service
 // catalog. The node is ready if no Check fails.
 func (n *Node) Readiness(ctx context.Context) []Check {

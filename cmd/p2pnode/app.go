@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -169,7 +171,14 @@ func (a *app) talk(ctx context.Context, limit time.Duration, f func(context.Cont
 	defer c.Close()
 	ctx, cancel := a.deadline(ctx, limit)
 	defer cancel()
-	return f(ctx, c)
+	var once sync.Once
+	return f(ctx, c.WithStaleWarning(func(state string) { once.Do(func() { a.warnStale(state) }) }))
+}
+
+// warnStale warns of a read on a node that is not current.
+func (a *app) warnStale(state string) {
+	state = strings.ReplaceAll(plain(state), "-", " ")
+	a.warn("this node is "+state+", so its view may be incomplete or out of date", "p2pnode health")
 }
 
 // ended is how an endless stream ends: well by Ctrl-C, as a time-out by --timeout.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -24,7 +25,8 @@ voters. Use - to write the backup to standard output, and the report to standard
 The file has mode 0600 and is not encrypted. It is replaced only after the new backup is verified and on disk.
 'p2pnode state verify' checks it offline, and 'p2pnode restore' restores it.
 
-The exit code is 5 if a topic or the log could not be read. Such a backup is still written, but never over an existing one.`,
+The exit code is 5 if a topic or the log could not be read from a node that is current. Such a backup is still written, but never
+over an existing one. Neither is a backup that lacks a topic of the existing one.`,
 		Args: exactArgs("FILE"),
 		RunE: func(c *cobra.Command, args []string) error {
 			return a.talk(c.Context(), 0, func(ctx context.Context, client *api.Client) error { return a.backup(ctx, client, args[0]) })
@@ -42,18 +44,53 @@ func (a *app) backup(ctx context.Context, client *api.Client, file string) (err 
 			if report, err = client.Backup(ctx, out); err != nil {
 				return err
 			}
-			if old, err := os.Stat(file); err == nil && old.Mode().IsRegular() && old.Size() > 0 && len(report.Missing) > 0 {
-				a.warnMissing("not in the backup", report.Missing)
-				return node.NewError(node.CodeBackupIncomplete, nil, "the backup is incomplete, so "+plain(file)+" was not replaced",
-					"to save what is available, name a new file")
-			}
-			return nil
+			return a.checkReplacement(file, report)
 		})
 	}
 	if err != nil {
 		return err
 	}
 	return a.showBackup("saved", report)
+}
+
+// checkReplacement returns an error if the backup that report describes must not replace file.
+func (a *app) checkReplacement(file string, report api.BackupReport) error {
+	if old, err := os.Stat(file); err != nil || !old.Mode().IsRegular() || old.Size() == 0 {
+		return nil
+	}
+	missing := report.Missing
+	if len(missing) == 0 {
+		missing = droppedTopics(file, report)
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	a.warnMissing("not in the backup", missing)
+	return node.NewError(node.CodeBackupIncomplete, nil, "the backup is incomplete, so "+plain(file)+" was not replaced",
+		"to save what is available, name a new file")
+}
+
+// droppedTopics returns a warning for each topic that has keys in file, if that is a backup, and is not in report.
+func droppedTopics(file string, report api.BackupReport) (dropped []api.ImportWarning) {
+	in, err := os.Open(file)
+	if err != nil {
+		return nil
+	}
+	defer in.Close()
+	old, err := api.VerifyBackup(in)
+	if err != nil {
+		return nil
+	}
+	for _, t := range old.Topics {
+		kept := slices.ContainsFunc(report.Topics, func(saved api.BackupTopic) bool { return saved.Name == t.Name })
+		if !kept && t.Keys+t.Owned+t.Work > 0 {
+			dropped = append(dropped, api.ImportWarning{
+				Detail: "topic " + t.Name + ", which the existing file has and no member holds",
+				Hint:   "if the topic was given up on purpose, move or delete the file",
+			})
+		}
+	}
+	return dropped
 }
 
 // verifyBackup checks a backup offline. network is the required one, or "".

@@ -137,7 +137,7 @@ func (a *app) readTxn(ctx context.Context, path string, o kvfile.Options, prune 
 
 func (a *app) showApplied(r api.TxnResult) error {
 	written := api.Written{PeersSent: r.PeersSent, Wait: r.Wait, Warning: r.Warning}
-	a.warnOfWrite(written)
+	a.warnOf(written.Warning)
 	summary := fmt.Sprintf("%d created, %d updated, %d deleted, %d unchanged", len(r.Created), len(r.Updated), len(r.Deleted), r.Unchanged)
 	switch {
 	case a.json:

@@ -49,7 +49,7 @@ covers the keys that this node knows at that moment. It is not an error if there
 			}
 			return a.write(c.Context(), o, func(ctx context.Context, node *api.Client, o api.WriteOptions) error {
 				w, err := node.Delete(ctx, args[0], o)
-				a.warnOfWrite(w)
+				a.warnOf(w.Warning)
 				switch {
 				case err != nil:
 					return err
@@ -72,6 +72,7 @@ covers the keys that this node knows at that moment. It is not an error if there
 func (a *app) deletePrefix(ctx context.Context, prefix string, o api.WriteOptions, dryRun bool) error {
 	return a.write(ctx, o, func(ctx context.Context, node *api.Client, o api.WriteOptions) error {
 		d, err := node.DeletePrefix(ctx, prefix, api.DeletePrefixOptions{DryRun: dryRun, Wait: o.Wait, WaitTimeout: o.WaitTimeout})
+		a.warnOf(d.Warning)
 		switch {
 		case err != nil:
 			return err

@@ -31,6 +31,7 @@ func (a *app) stateDigestCommand() *cobra.Command {
 				if a.json {
 					return a.writeJSON(answers)
 				}
+				a.warnOf(answers.Warning)
 				self, err := node.Node(ctx)
 				if err != nil {
 					return err

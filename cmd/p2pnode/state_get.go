@@ -56,7 +56,6 @@ With --at, print one of the earlier versions that 'p2pnode state history' lists.
 					if owner == "" && !past && strings.HasPrefix(args[0], gossipstate.OwnedPrefix) {
 						missing.Hint = "each node has its own keys under ~/: read another node's with --owner NAME"
 					}
-					a.warnIfNotAdmitted(ctx, client)
 				}
 				if err != nil {
 					return err

@@ -146,7 +146,7 @@ func (a *app) write(ctx context.Context, o api.WriteOptions, f func(context.Cont
 }
 
 func (a *app) showWritten(ctx context.Context, node *api.Client, w api.Written) error {
-	a.warnOfWrite(w)
+	a.warnOf(w.Warning)
 	switch {
 	case a.json:
 		return a.writeJSON(w)
@@ -158,10 +158,10 @@ func (a *app) showWritten(ctx context.Context, node *api.Client, w api.Written) 
 	return nil
 }
 
-// warnOfWrite prints the warning that came with a write, if any.
-func (a *app) warnOfWrite(w api.Written) {
-	if w.Warning != nil {
-		a.warn(plain(w.Warning.Detail), plain(w.Warning.Hint))
+// warnOf prints the warning that came with a response, if any.
+func (a *app) warnOf(p *api.Problem) {
+	if p != nil {
+		a.warn(plain(p.Detail), plain(p.Hint))
 	}
 }
 

@@ -98,6 +98,7 @@ func (a *app) changeTopic(ctx context.Context, name string, change func(context.
 			a.printf("left %s\n", name)
 		} else {
 			a.printf("joined %s, which now has %s\n", name, count(countLiveHolders(topics.Topics[i].Holders), "live holder"))
+			a.warnOf(topics.Topics[i].Warning)
 		}
 		return nil
 	})
@@ -127,6 +128,8 @@ func (a *app) showTopicList(topics api.Topics) error {
 
 func joinedText(t api.TopicInfo) string {
 	switch {
+	case t.Warning != nil:
+		return "yes (" + plain(t.Contact) + ")"
 	case t.Default:
 		return "yes (default)"
 	case t.Joined && t.Configured:

@@ -209,6 +209,10 @@ func (w *convergence) holds(ctx context.Context, c *api.Client) error {
 				fmt.Sprintf("%d of %d members agree on topic %s; not converged: %s", all.Agree, all.Of, plain(topic), strings.Join(dissenters(all), ", ")),
 				hint)}
 		}
+		if p := all.Warning; p != nil {
+			w.blamed = topic
+			return notYet{node.NewError(node.CodeNotConverged, nil, plain(p.Detail), plain(p.Hint))}
+		}
 		if w.blamed == topic {
 			w.blamed = ""
 		}

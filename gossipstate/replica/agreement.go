@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -20,7 +21,7 @@ const askSilence = 6 * time.Second
 // Ask requests the topic's digests from every other live member that holds the topic. It dials those that are not connected, and asks
 // through a peer if that fails. The responses are in the order of Members.
 func (t *Topic) Ask(ctx context.Context) ([]Agreement, error) {
-	holders, err := t.liveHolders(ctx)
+	holders, _, err := t.liveHolders(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -43,9 +44,16 @@ func (t *Topic) Ask(ctx context.Context) ([]Agreement, error) {
 	return slices.DeleteFunc(answers, func(a Agreement) bool { return errors.Is(a.Err, errLacksTopic) }), nil
 }
 
-func (t *Topic) liveHolders(ctx context.Context) (holders []gossipstate.ID, err error) {
-	err = t.do(ctx, func(tb *loop, _ *topicState) { holders = tb.owners().liveHolders(t.name, time.Now()) })
-	return holders, err
+// liveHolders returns the other live holders, and whether this node was current at the same moment.
+func (t *Topic) liveHolders(ctx context.Context) (holders []gossipstate.ID, current bool, err error) {
+	err = t.do(ctx, func(tb *loop, _ *topicState) {
+		now := time.Now()
+		if tb.live.Count(liveness.Suspect) > 0 { // the suspicion may be newer than the latest decision
+			tb.contact.decide(tb, now)
+		}
+		holders, current = tb.owners().liveHolders(t.name, now), t.Contact().State == ContactCurrent
+	})
+	return holders, current, err
 }
 
 func (t *Topic) ask(ctx context.Context, holder gossipstate.ID) Agreement {
@@ -89,6 +97,9 @@ const (
 // WaitSeen blocks until n other live members that hold the topic, or all of them if n < 0, have this node's state at version v or later.
 // It returns the number that have confirmed it and the number of such members. It reaches them as Ask does. If ctx ends first, it returns
 // ctx's error, and both counts are still valid.
+//
+// A member with a Store confirms only what is on its disk. A wait for all also lasts until the topic is ContactCurrent,
+// because the live holders may otherwise not be all. CheckEffect then tells whether the write has won.
 func (t *Topic) WaitSeen(ctx context.Context, v gossipstate.Version, n int) (seen, of int, err error) {
 	w := seenWait{topic: t, version: v, asked: map[gossipstate.ID]context.CancelFunc{}, results: make(chan seenResult)}
 	defer w.asking.Wait()
@@ -96,7 +107,7 @@ func (t *Topic) WaitSeen(ctx context.Context, v gossipstate.Version, n int) (see
 	defer cancel()
 	recheck := time.NewTicker(seenRecheck)
 	defer recheck.Stop()
-	holders, err := t.liveHolders(ctx)
+	holders, current, err := t.liveHolders(ctx)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -118,7 +129,7 @@ func (t *Topic) WaitSeen(ctx context.Context, v gossipstate.Version, n int) (see
 				of++
 			}
 		}
-		if n < 0 && seen == of || n >= 0 && seen >= n {
+		if all := current && seen == of; (n < 0 && all) || (n >= 0 && seen >= n) {
 			break
 		}
 		select {
@@ -127,7 +138,7 @@ func (t *Topic) WaitSeen(ctx context.Context, v gossipstate.Version, n int) (see
 		case r := <-w.results:
 			held[r.holder] = r.held
 		case <-recheck.C:
-			holders, err = t.liveHolders(ctx)
+			holders, current, err = t.liveHolders(ctx)
 			width = min(2*width+1, len(holders))
 			w.ask(ctx, holders, width)
 		}
@@ -174,14 +185,14 @@ func (w *seenWait) ask(ctx context.Context, holders []gossipstate.ID, width int)
 func (w *seenWait) poll(ctx context.Context, holder gossipstate.ID) {
 	r, result := w.topic.r, seenResult{holder, holds}
 	for pause := seenPollMin; ; pause = min(2*pause, seenPollMax) {
-		a := r.digests.ask(ctx, holder, digestQuery{w.topic.name, r.self})
+		a := r.digests.ask(ctx, holder, digestQuery{w.topic.name, r.self, w.version})
 		if errors.Is(a.err, errLacksTopic) {
 			result.held = lacks
 			break
 		}
 		if a.err != nil {
 			pause = max(pause, seenRecheck)
-		} else if r.includesOwn(a.items, w.version) {
+		} else if r.includesOwn(a.items, w.version) && w.topic.awaitRivals(ctx, holder, a.items) {
 			break
 		}
 		if sleepFor(ctx, pause) != nil {
@@ -197,5 +208,7 @@ func (w *seenWait) poll(ctx context.Context, holder gossipstate.ID) {
 // includesOwn reports whether items, the answer to a query for this node, shows this process's state at version v or later. A copy of an
 // earlier generation does not count, whatever its version, because this node may have lost that state.
 func (r *Replica) includesOwn(items []wire.Item, v gossipstate.Version) bool {
-	return len(items) == 1 && items[0].Owner == r.self && items[0].Version >= v && uint64(items[0].Generation) >= r.firstGeneration.Load()
+	return slices.ContainsFunc(items, func(it wire.Item) bool {
+		return it.Owner == r.self && it.Version >= v && uint64(it.Generation) >= r.firstGeneration.Load()
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/contact"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -32,20 +34,17 @@ type SavedTopic struct {
 	Keys    int   // shared keys that have a value
 	Owned   int   // keys under "~/" of all nodes, without the reserved ones
 	Work    int   // keys under "work/" of all nodes
-	Missing error // why the topic could not be read; nil if it was
+	Missing error // why the backup may lack some or all of the topic; nil if it does not
 }
 
 // Backup calls save with the state of every owner, first on "members", and then on each topic that a member is known to hold. It joins
 // no topic: one that this node lacks is read from other members, which takes up to Config.MaxMemory of additional memory. The result is
 // sorted by name. Errors: those of Export and of save.
 func (r *Replica) Backup(ctx context.Context, save func(*Snapshot) error) (topics []SavedTopic, err error) {
-	members, err := r.Members(ctx)
-	if err != nil {
+	_ = r.catchUp(ctx, wire.Members) // if it is not current, neither are the other topics
+	names := r.Topics()
+	if err := r.read(ctx, func(t *loop) { names = slices.AppendSeq(names, maps.Keys(t.owners().listedTopics())) }); err != nil {
 		return nil, err
-	}
-	names := slices.Clone(r.Topics())
-	for _, m := range members {
-		names = append(names, m.Topics...)
 	}
 	slices.Sort(names)
 	merged := r.newBackup(AdoptOptions{})
@@ -57,11 +56,13 @@ func (r *Replica) Backup(ctx context.Context, save func(*Snapshot) error) (topic
 			return errors.Join(merged.add(s), save(s))
 		}
 		if r.hasTopic(name) {
-			r.catchUp(ctx, name)
+			if name != wire.Members {
+				topic.Missing = r.catchUp(ctx, name)
+			}
 			err = r.exportJoined(ctx, name, take)
 		} else {
 			remote := &remoteTopic{r: r, name: name, state: gossipstate.New(gossipstate.DefaultConfig(r.domain(name)))}
-			if topic.Missing = remote.read(ctx); topic.Missing == nil {
+			if topic.Missing = remote.read(ctx); topic.Missing == nil || remote.partial {
 				err = remote.export(take)
 			}
 		}
@@ -89,20 +90,42 @@ func ownedKeys(s *Snapshot, prefix string) (owned, work int) {
 }
 
 // catchUp syncs a topic with the holders whose state differs, so that a backup includes the writes that are still on their way to this
-// node. It gives up after holderTimeout: this node's state is worth saving in any case.
-func (r *Replica) catchUp(ctx context.Context, name string) {
+// node. It gives up after holderTimeout: this node's state is worth saving in any case. It returns an error unless the
+// topic is current.
+func (r *Replica) catchUp(ctx context.Context, name string) error {
 	topic, err := r.Topic(name)
 	if err != nil {
-		return
+		return err
 	}
 	answers, _ := topic.Ask(ctx)
 	ctx, cancel := context.WithTimeout(ctx, holderTimeout)
 	defer cancel()
+	if name == wire.Members { // a node that has just started may still be looking for peers
+		_, _ = topic.AwaitContact(ctx, ContactCurrent, ContactCutOff, ContactNotAdmitted)
+	}
 	for _, a := range answers {
 		if own, err := topic.Digest(ctx); err == nil && a.Err == nil && own.Fingerprint != a.Digest.Fingerprint {
 			_ = r.syncTopic(ctx, a.Peer, name)
 		}
 	}
+	c := topic.Contact()
+	if len(answers) > 0 { // a sync may be about to end
+		c, _ = topic.AwaitContact(ctx, ContactCurrent, ContactCutOff, ContactNotAdmitted)
+	}
+	if c.State != ContactCurrent {
+		return errors.New(c.String())
+	}
+	return nil
+}
+
+// AbandonedTopics returns, sorted, the topics that this node has seen members hold, and that no member holds now.
+// Backup cannot read them. The Store remembers up to 256 names. Errors: ErrStopped and that of ctx.
+func (r *Replica) AbandonedTopics(ctx context.Context) (names []string, err error) {
+	err = r.read(ctx, func(t *loop) {
+		listed := t.owners().listedTopics()
+		names = slices.DeleteFunc(slices.Clone(t.contact.seen), func(name string) bool { return listed[name] })
+	})
+	return names, err
 }
 
 // exportJoined calls take with the snapshots of one topic. They are all of the same moment, since a key may move from one owner to
@@ -146,16 +169,20 @@ type remoteTopic struct {
 	r        *Replica
 	name     string
 	state    *gossipstate.State
-	received int // updates that were applied or staged
+	received int  // updates that were applied or staged
+	partial  bool // a holder that is not current has sent its copy
 }
 
-var errRemoteTooLarge = errors.New("it does not fit into this node's state.max_memory")
+var (
+	errRemoteTooLarge = errors.New("it does not fit into this node's state.max_memory")
+	errRemoteBehind   = errors.New("its running holders are not current")
+)
 
 func (c *remoteTopic) export(take func(*Snapshot) error) error {
 	return takeSnapshots(c.r.domain(c.name), allUpdates(c.state), take)
 }
 
-// read merges the copies of some holders. It fails unless at least one has sent all that it has.
+// read merges the copies of some holders. It fails unless at least one is current and has sent all that it has.
 func (c *remoteTopic) read(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, backupTimeout)
 	defer cancel()
@@ -173,6 +200,8 @@ func (c *remoteTopic) read(ctx context.Context) error {
 			sources++
 		case errors.Is(err, errRemoteTooLarge):
 			return errRemoteTooLarge
+		case errors.Is(err, errRemoteBehind):
+			failure, c.partial = errRemoteBehind, true
 		default:
 			failure = fmt.Errorf("no holder has sent it: %w", err)
 		}
@@ -194,7 +223,7 @@ func (c *remoteTopic) readFrom(ctx context.Context, p peer.ID) error {
 	}
 	for failed := 0; ; {
 		before := c.received
-		_, err := c.r.withPeer(ctx, p, c.pull)
+		_, err := (&session{r: c.r, peer: p, peek: c.name}).open(ctx, c.r.syncProtocol(), nil, c.pull)
 		if err == nil || errors.Is(err, errRemoteTooLarge) {
 			return err
 		}
@@ -214,7 +243,7 @@ func (c *remoteTopic) readFrom(ctx context.Context, p peer.ID) error {
 
 // pull requests the owners in which the peer is ahead. It fails unless they have all arrived.
 func (c *remoteTopic) pull(ctx context.Context, s *session) error {
-	items, err := s.digests(c.name, nil)
+	items, err := s.digests(digestQuery{topic: c.name})
 	if err != nil {
 		return err
 	}
@@ -235,6 +264,9 @@ func (c *remoteTopic) pull(ctx context.Context, s *session) error {
 	}
 	if left := c.wants(items, s.owner()); len(left) > 0 {
 		return fmt.Errorf("the state of %s did not arrive", PeerOf(left[0].Owner))
+	}
+	if state := s.theirContact(c.name); state != contact.Current && state != contact.Unknown {
+		return errRemoteBehind
 	}
 	return nil
 }

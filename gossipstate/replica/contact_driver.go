@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// contactRecord names the contact.Memory among the local records of the store.
+	// contactRecord names the storedContact among the local records of the store.
 	contactRecord = "contact"
 	// contactRest is the pause between two regular decisions, for each member. It keeps their share of the CPU constant.
 	contactRest = time.Millisecond
@@ -27,6 +27,8 @@ const (
 	fetchDialEvery = time.Second
 	// fetchWidth is how many syncs one tick schedules for such a topic. Guess.
 	fetchWidth = 3
+	// maxSeenTopics bounds the names that Replica.AbandonedTopics can return.
+	maxSeenTopics = 256
 )
 
 var contactStates = map[contact.State]ContactState{
@@ -34,19 +36,26 @@ var contactStates = map[contact.State]ContactState{
 	contact.CutOff: ContactCutOff, contact.NotAdmitted: ContactNotAdmitted,
 }
 
+type storedContact struct {
+	contact.Memory
+	Seen []string
+}
+
 // contactDriver is the loop's state for package contact.
 type contactDriver struct {
 	tracker  *contact.Tracker
 	results  map[string]contact.Result
-	admitted bool   // at the latest decision
-	stored   []byte // the contactRecord
+	admitted bool     // at the latest decision
+	stored   []byte   // the contactRecord
+	seen     []string // the topics that members have ever listed, sorted
+	seenSeq  uint64   // of members when seen was updated
 	next     time.Time
 	nextDial time.Time
 }
 
 // start makes the first decision. The store must have been loaded, and no peer heard yet.
 func (d *contactDriver) start(t *loop, now time.Time) {
-	var memory contact.Memory
+	var memory storedContact
 	if st := t.r.cfg.Store; st != nil {
 		d.stored, _ = st.Local(contactRecord) // a damaged record is treated like a missing one
 	}
@@ -56,7 +65,7 @@ func (d *contactDriver) start(t *loop, now time.Time) {
 			memory.Held = append(listed, wire.Members)
 		}
 	}
-	d.tracker = contact.New(memory, d.members(t, now))
+	d.tracker, d.seen = contact.New(memory.Memory, d.members(t, now)), memory.Seen
 	d.decide(t, now)
 	d.save(&t.disk)
 }
@@ -93,6 +102,7 @@ func (d *contactDriver) tick(t *loop, now time.Time) {
 func (d *contactDriver) decide(t *loop, now time.Time) {
 	owners, cfg := t.owners(), &t.r.cfg
 	d.admitted = t.admitted()
+	d.noteTopics(owners)
 	v := contact.View{
 		Now: now, Admitted: d.admitted, Members: d.members(t, now), Topics: t.r.topicNames(),
 		ExpectsPeers: t.r.follows || (cfg.FirstSync > 0 && !t.me.Published),
@@ -155,8 +165,7 @@ func (d *contactDriver) fetch(t *loop, holders []gossipstate.ID, now time.Time) 
 func (d *contactDriver) synced(t *loop, s *session, now time.Time) {
 	for _, name := range t.r.topicNames() {
 		if _, _, both := s.owners(name); both {
-			i := slices.IndexFunc(s.theirs, func(sum wire.SyncSummary) bool { return sum.Topic == name })
-			d.tracker.Synced(name, s.owner(), contact.State(s.theirs[i].Contact))
+			d.tracker.Synced(name, s.owner(), s.theirContact(name))
 		}
 	}
 	waiting := slices.ContainsFunc(t.r.Contacts(), func(c Contact) bool { return c.State != ContactCurrent })
@@ -165,12 +174,35 @@ func (d *contactDriver) synced(t *loop, s *session, now time.Time) {
 	}
 }
 
+// theirContact returns the state of a topic that the peer has reported in its hello.
+func (s *session) theirContact(topic string) contact.State {
+	for _, sum := range s.theirs {
+		if state := contact.State(sum.Contact); sum.Topic == topic && contactStates[state] != "" {
+			return state
+		}
+	}
+	return contact.Unknown
+}
+
+// noteTopics adds the topics that members list to those seen.
+func (d *contactDriver) noteTopics(v ownerView) {
+	if d.seenSeq == v.topics[wire.Members].seq {
+		return
+	}
+	d.seenSeq = v.topics[wire.Members].seq
+	for name := range v.listedTopics() {
+		if i, found := slices.BinarySearch(d.seen, name); !found && len(d.seen) < maxSeenTopics {
+			d.seen = slices.Insert(d.seen, i, name)
+		}
+	}
+}
+
 // save stores the tracker's memory if it has changed. The next call retries a failure.
 func (d *contactDriver) save(disk *persister) {
 	if disk.store == nil {
 		return
 	}
-	record, err := json.Marshal(d.tracker.Memory())
+	record, err := json.Marshal(storedContact{d.tracker.Memory(), d.seen})
 	if err != nil || bytes.Equal(record, d.stored) {
 		return
 	}

@@ -158,7 +158,7 @@ func (d *digestRouter) request(ctx context.Context, via peer.ID, member gossipst
 	}
 	defer s.framer.release()
 	s.framer.queue(member[:])
-	if err := s.send(digestsFrame(q.topic, q.owners())); err != nil {
+	if err := s.send(q.frame()); err != nil {
 		return nil, err
 	}
 	f, err := s.receive()
@@ -245,7 +245,7 @@ func (s *session) receiveForward() (member gossipstate.ID, q digestQuery, err er
 		return member, q, fmt.Errorf("%w: unexpected frame", wire.ErrMalformed)
 	}
 	if q.topic = f.Wants.Topic; len(f.Wants.Wants) == 1 {
-		q.owner = f.Wants.Wants[0].Owner
+		q.owner, q.from = f.Wants.Wants[0].Owner, f.Wants.Wants[0].Version
 	}
 	return member, q, nil
 }

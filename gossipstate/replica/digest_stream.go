@@ -3,8 +3,10 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
@@ -37,13 +39,15 @@ var errLacksTopic = errors.New("the member does not hold the topic")
 type digestQuery struct {
 	topic string
 	owner gossipstate.ID
+	from  gossipstate.Version // if not 0, it also asks for the owners that beat what owner has written from this version on
 }
 
-func (q digestQuery) owners() []gossipstate.ID {
-	if q.owner == (gossipstate.ID{}) {
-		return nil
+func (q digestQuery) frame() *wire.SyncFrame {
+	ask := &wire.SyncWants{Topic: q.topic, Digests: true}
+	if q.owner != (gossipstate.ID{}) {
+		ask.Wants = []wire.Want{{Owner: q.owner, Version: q.from}}
 	}
-	return []gossipstate.ID{q.owner}
+	return &wire.SyncFrame{Wants: ask}
 }
 
 type digestAnswer struct {
@@ -206,13 +210,17 @@ func (d *digestStreams) serve(ctx context.Context, member gossipstate.ID, st *di
 	return err
 }
 
-// digestBatch holds the callers of each query. Equal queries, as from concurrent writers, share one round trip.
-type digestBatch map[digestQuery][]chan digestAnswer
+// digestBatch holds the callers of each query. Those of concurrent writers share one round trip.
+type digestBatch map[digestQuery][]digestRequest
 
 // nextBatch returns the waiting requests, with at most wire.MaxTopics different queries.
 func (d *digestStreams) nextBatch(ctx context.Context, st *digestStream, linger bool) digestBatch {
 	batch := digestBatch{}
-	add := func(r digestRequest) { batch[r.digestQuery] = append(batch[r.digestQuery], r.answer) }
+	add := func(r digestRequest) {
+		shared := r.digestQuery
+		shared.from = min(r.from, 1) // send takes the lowest
+		batch[shared] = append(batch[shared], r)
+	}
 	if linger && d.idle.TryAcquire(1) {
 		select {
 		case r := <-st.requests:
@@ -236,17 +244,18 @@ func (d *digestStreams) nextBatch(ctx context.Context, st *digestStream, linger 
 // send runs the queries and answers every caller. It returns an error if the stream has failed.
 func (b digestBatch) send(ctx context.Context, s *session) (failed error) {
 	for q, callers := range b {
+		q.from = slices.MinFunc(callers, func(a, b digestRequest) int { return cmp.Compare(a.from, b.from) }).from
 		a := digestAnswer{err: failed}
 		if failed == nil {
 			if a.err = s.checkHolds(ctx, q.topic); a.err == nil {
-				a.items, a.err = s.digests(q.topic, q.owners())
+				a.items, a.err = s.digests(q)
 			}
 			if !a.conclusive() {
 				failed = a.err
 			}
 		}
 		for _, c := range callers {
-			c <- a
+			c.answer <- a
 		}
 	}
 	return failed

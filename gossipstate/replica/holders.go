@@ -66,6 +66,17 @@ func (v ownerView) topicsOf(member gossipstate.ID) []string {
 	})
 }
 
+// listedTopics returns the topics in the lists of all members, except members.
+func (v ownerView) listedTopics() map[string]bool {
+	listed := map[string]bool{}
+	for _, member := range v.members().Items() {
+		for _, name := range v.topicsOf(member.Owner) {
+			listed[name] = true
+		}
+	}
+	return listed
+}
+
 // holding reports whether member holds topic, whatever its status.
 func (v ownerView) holding(member gossipstate.ID, topic string) holding {
 	tt := v.topics[topic]

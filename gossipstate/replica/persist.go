@@ -118,6 +118,11 @@ func (d *persister) dirty(topic string, owner gossipstate.ID) *diskChange {
 	return c
 }
 
+// mayLack reports whether the store may lack a change of owner's copy on topic.
+func (d *persister) mayLack(topic string, owner gossipstate.ID) bool {
+	return d.writing || d.changed[diskKey{topic, owner}] != nil
+}
+
 func (c *diskChange) change(result *gossipstate.Result) {
 	c.reset = c.reset || result.Reset
 	c.givesUp = c.givesUp || len(result.Removed) > 0
@@ -402,7 +407,11 @@ func (r *Replica) persist(ctx context.Context, d *persister) {
 				r.log.Warn("cannot store the state of other nodes; retrying", "error", err)
 			}
 			failing = err != nil
-			if r.do(ctx, func(*loop) { d.written(batch, err) }) != nil {
+			if r.do(ctx, func(*loop) {
+				if d.written(batch, err); len(d.awaited) > 0 {
+					d.flush(time.Now())
+				}
+			}) != nil {
 				<-r.idle // the loop has ended, so d is free to use; close retries what failed
 				d.written(batch, err)
 			}

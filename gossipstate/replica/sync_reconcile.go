@@ -336,30 +336,22 @@ func (s *session) receiveItems(f wire.SyncFrame, topic string) (items []wire.Ite
 	}
 }
 
-func digestsFrame(topic string, owners []wire.ID) *wire.SyncFrame {
-	ask := &wire.SyncWants{Topic: topic, Digests: true}
-	for _, owner := range owners {
-		ask.Wants = append(ask.Wants, wire.Want{Owner: owner})
-	}
-	return &wire.SyncFrame{Wants: ask}
-}
-
-// digests requests the items of the given owners, or of all owners if none is given.
-func (s *session) digests(topic string, owners []wire.ID) ([]wire.Item, error) {
-	if err := s.send(digestsFrame(topic, owners)); err != nil {
+// digests sends a digest query, and returns the items of the answer.
+func (s *session) digests(q digestQuery) ([]wire.Item, error) {
+	if err := s.send(q.frame()); err != nil {
 		return nil, err
 	}
 	f, err := s.receive()
 	if err != nil {
 		return nil, err
 	}
-	items, _, err := s.receiveItems(f, topic)
+	items, _, err := s.receiveItems(f, q.topic)
 	return items, err
 }
 
 // hasOwn returns an error unless the peer holds this process's state at version v or later.
 func (s *session) hasOwn(topic string, v gossipstate.Version) error {
-	items, err := s.digests(topic, []wire.ID{s.r.self})
+	items, err := s.digests(digestQuery{topic: topic, owner: s.r.self})
 	if err == nil && !s.r.includesOwn(items, v) {
 		err = fmt.Errorf("peer %s has not received the write", s.peer)
 	}
@@ -368,6 +360,9 @@ func (s *session) hasOwn(topic string, v gossipstate.Version) error {
 
 // answerDigests sends the items of the requested owners in the requested order, or all items if no owner is named.
 func (s *session) answerDigests(ctx context.Context, wants *wire.SyncWants) error {
+	if len(wants.Wants) == 1 && wants.Topic != wire.Members {
+		return s.answerConfirmation(ctx, wants.Topic, wants.Wants[0])
+	}
 	list := wire.SyncItems{Topic: wants.Topic}
 	var phase topicPhase
 	if err := s.do(ctx, func(t *loop) {

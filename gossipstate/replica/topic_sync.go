@@ -68,7 +68,7 @@ func (r *Replica) handOver(ctx context.Context, topic string, copies []wire.Item
 		if err := s.syncHeld(ctx, topic); err != nil {
 			return err
 		}
-		theirs, err := s.digests(topic, nil)
+		theirs, err := s.digests(digestQuery{topic: topic})
 		if err == nil && countNewer(copies, theirs) > 0 {
 			return errHolderBehind
 		}

@@ -316,21 +316,3 @@ func (c *Client) ChangeAccessOutcome(ctx context.Context, change AccessChange) (
 	req.Header.Set("Content-Type", "application/json")
 	return do[AccessOutcome](c, req)
 }
-
-// refusedWarning returns the warning for a write on a node that is not admitted, and otherwise nil.
-func (s *Server) refusedWarning(ctx context.Context) *Problem {
-	list, err := s.node.Access(ctx)
-	unlisted := len(list.Authorities) > 0 && list.Role == "" // it may have reached no peer that could refuse it
-	if admitted := !list.Refused && !unlisted; err != nil || admitted {
-		return nil
-	}
-	info, hint := s.node.Info(), "p2pnode status shows why"
-	if list.Refused {
-		hint = fmt.Sprintf("ask an authority to run p2pnode access grant %s", info.ID)
-	}
-	return &Problem{
-		Level: "warn", Code: node.CodeNotAdmitted,
-		Detail: fmt.Sprintf("network %q has not admitted this node; until it does, no other node receives this write", info.Network),
-		Hint:   hint,
-	}
-}

@@ -135,7 +135,8 @@ func (s *Server) writeBackup(ctx context.Context, n *node.Node, out io.Writer) e
 	for _, t := range topics {
 		if t.Missing != nil {
 			report.lacks(fmt.Sprintf("topic %s: %v", t.Name, t.Missing), "start a node that holds the topic, or make the backup there")
-		} else {
+		}
+		if t.Missing == nil || t.Keys+t.Owned+t.Work > 0 {
 			report.Topics = append(report.Topics, BackupTopic{t.Name, t.Keys, t.Owned, t.Work})
 		}
 	}
@@ -158,9 +159,16 @@ func (r *BackupReport) checkNode(ctx context.Context, n *node.Node) error {
 	}
 	r.Rules = len(access.Rules)
 	for _, c := range n.Health(ctx) {
-		if c.Status == node.CheckFail && slices.Contains([]string{"sync", "access", "memory"}, c.Name) {
+		if c.Status == node.CheckFail && c.Name == "memory" {
 			r.lacks("state that has not reached this node: "+c.Detail, "make the backup on a node that passes 'p2pnode health'")
 		}
+	}
+	abandoned, err := n.Replica().AbandonedTopics(ctx)
+	if err != nil {
+		return err
+	}
+	for _, name := range abandoned {
+		r.Excluded = append(r.Excluded, "topic "+name+", which no member holds any more")
 	}
 	members, err := n.Replica().Members(ctx)
 	if slices.ContainsFunc(members, func(m replica.Member) bool { return m.Topics == nil }) {

@@ -34,7 +34,8 @@ type Client struct {
 	order   string // OrderTotal, or ""
 	token   string
 
-	reconnect *reconnector // nil without WithReconnect
+	reconnect *reconnector       // nil without WithReconnect
+	warnStale func(state string) // nil without WithStaleWarning
 }
 
 // UnreachableError reports that no node responds at Addr.

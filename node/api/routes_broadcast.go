@@ -94,15 +94,15 @@ func (s *Server) sendBroadcast(ctx context.Context, in *broadcastInput) (*output
 	case in.ID != "" || in.Fence != "":
 		return nil, invalid("query.order", in.Order, "must be total if id or fence is given")
 	}
-	timeout, err := parseWaitTimeout(in.WaitTimeout)
-	if err != nil {
-		return nil, err
-	}
 	order, err := broadcast.ParseOrder(in.Order)
 	if err != nil {
 		return nil, invalid("query.order", in.Order, err.Error())
 	}
 	b, _, err := s.events(in.Topic)
+	if err != nil {
+		return nil, err
+	}
+	wait, err := s.beginWait(ctx, in.Topic, in.Wait, in.WaitTimeout, false)
 	if err != nil {
 		return nil, err
 	}
@@ -112,9 +112,9 @@ func (s *Server) sendBroadcast(ctx context.Context, in *broadcastInput) (*output
 		return nil, s.broadcastError(err)
 	}
 	sent := BroadcastSent{ID: id.String(), Seq: Uint64(id.Seq), Name: in.Name, Order: in.Order, Size: len(in.RawBody)}
-	if in.Wait != "" {
+	if wait != nil {
 		var unseen *Error
-		if sent.Wait, unseen = s.awaitMembers(ctx, b.WaitSeen, in.Wait, timeout, fmt.Sprintf("%s was sent as event %d", in.Name, id.Seq)); unseen != nil {
+		if sent.Wait, unseen = wait.awaitHolders(ctx, b.WaitSeen, fmt.Sprintf("%s was sent as event %d", in.Name, id.Seq)); unseen != nil {
 			return nil, unseen
 		}
 	}

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -341,28 +340,32 @@ func (s *Server) write(ctx context.Context, in *WriteParams, o replica.WriteOpti
 	if o.IfClock, err = in.condition(); err != nil {
 		return nil, err
 	}
-	timeout, err := parseWaitTimeout(in.WaitTimeout)
-	if err != nil {
-		return nil, err
-	}
 	t, err := s.topic(in.Topic)
 	if err != nil {
 		return nil, err
 	}
-	s.admission.begin()
-	defer s.admission.end()
+	wait, err := s.beginWait(ctx, in.Topic, in.Wait, in.WaitTimeout, false)
+	if err != nil {
+		return nil, err
+	}
 	w, err := do(t, o)
 	if err != nil {
 		return nil, s.fail(err, in.Key)
 	}
-	out := &writtenOutput{etag(Uint64(w.Value.Clock)), Written{Value: valueOf(w.Value), PeersSent: w.PeersSent}}
-	if w.PeersSent == 0 {
-		out.Body.Warning = s.admission.warning(time.Now(), func() *Problem { return s.refusedWarning(ctx) })
+	v, clock := w.Value, Uint64(w.Value.Clock)
+	out := &writtenOutput{etag(clock), Written{Value: valueOf(v), PeersSent: w.PeersSent, Warning: s.writeWarning(ctx, in.Topic)}}
+	if wait == nil {
+		return out, nil
 	}
-	if in.Wait != "" {
-		if out.Body.Wait, err = s.waitSeen(ctx, t, w.Value, in.Wait, timeout); err != nil {
-			return nil, err
-		}
+	effect := replica.Txn{Set: []replica.TxnSet{{Key: v.Key, Value: v.Value}}}
+	if v.Deleted {
+		effect = replica.Txn{Delete: []string{v.Key}}
+	}
+	var e *Error
+	done := fmt.Sprintf("%s was written as version %d", clip(v.Key), v.Clock)
+	if out.Body.Wait, e = wait.awaitEffect(ctx, t, v.Version, effect, done); e != nil {
+		e.Version, e.Key = &clock, clip(v.Key)
+		return nil, e
 	}
 	return out, nil
 }
@@ -385,60 +388,6 @@ func (in *WriteParams) condition() (*gossipstate.Clock, error) {
 	}
 	c := gossipstate.Clock(clock)
 	return &c, nil
-}
-
-// waitSeen waits until as many live members as want says hold v, and reports how far it came. v is written, whatever ends that.
-func (s *Server) waitSeen(ctx context.Context, t Topic, v replica.Value, want string, timeout time.Duration) (*Wait, error) {
-	seen := func(ctx context.Context, n int) (int, int, error) { return t.WaitSeen(ctx, v.Version, n) }
-	w, e := s.awaitMembers(ctx, seen, want, timeout, fmt.Sprintf("%s was written as version %d", clip(v.Key), v.Clock))
-	if e == nil {
-		return w, nil
-	}
-	clock := Uint64(v.Clock)
-	e.Version, e.Key = &clock, clip(v.Key)
-	return nil, e
-}
-
-func parseWaitTimeout(given string) (time.Duration, error) {
-	timeout, err := input.Duration(given)
-	if err != nil || timeout <= 0 || timeout > maxWait {
-		return 0, invalid("query.wait_timeout", given, "is not a duration up to 10m, such as 30s")
-	}
-	return timeout, nil
-}
-
-// awaitMembers calls wait with the number of members that want names. If too few confirm, the error's detail begins with done.
-func (s *Server) awaitMembers(ctx context.Context, wait func(ctx context.Context, n int) (seen, of int, err error),
-	want string, timeout time.Duration, done string,
-) (*Wait, *Error) {
-	n := -1
-	if want != "all" {
-		n, _ = strconv.Atoi(want) // the pattern admits digits only
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	defer s.cancelAtClose(cancel)()
-	start := time.Now()
-	seen, of, err := wait(ctx, n)
-	took := time.Since(start).Round(time.Millisecond)
-	if err == nil {
-		return &Wait{Seen: seen, Of: of, Seconds: took.Seconds()}, nil
-	}
-	until := "in " + took.String()
-	if !errors.Is(err, context.DeadlineExceeded) {
-		until = "before the node stopped"
-	}
-	hint := "the other members receive it once they are reachable: p2pnode state digest --all"
-	detail := fmt.Sprintf("%s, but only %d of %d members confirmed it %s", done, seen, of, until)
-	if seen == of {
-		hint = "no further members are alive: p2pnode members"
-		if n > of {
-			detail += fmt.Sprintf("; the wait asked for %d, which is more than there are", n)
-		}
-	}
-	e := problem(node.CodeNotSeen, detail, hint)
-	s.nameRefusers(ctx, e)
-	return nil, e
 }
 
 // cancelAtClose calls cancel when the server stops, until the function it returns is called.
@@ -502,5 +451,7 @@ func (s *Server) digest(ctx context.Context, in *digestInput) (*output[Agreement
 	if own, err = t.Digest(ctx); err != nil { // what others are compared with is as new as their answers
 		return nil, s.fail(err, "")
 	}
-	return &output[Agreements]{agreementsOf(own, answers, names)}, nil
+	all := agreementsOf(own, answers, names)
+	all.Warning = contactWarning(s.fullTopic(in.Topic))
+	return &output[Agreements]{all}, nil
 }

@@ -154,7 +154,6 @@ type Server struct {
 	strangers newest // over TCP, who brought no token yet
 	submitted submissions
 	encoded   eventCache
-	admission admission
 	netcheck  atomic.Pointer[node.Netcheck] // the last one; nil: there was none
 
 	closing chan struct{}  // closed when the server stops: streams end, waits give up

@@ -14,9 +14,10 @@ import (
 
 // DeletedKeys is the result of deleting a prefix.
 type DeletedKeys struct {
-	Keys   []string `json:"keys" doc:"the keys that were deleted, sorted"`
-	DryRun bool     `json:"dry_run" doc:"nothing was changed; keys lists what would be deleted"`
-	Wait   *Wait    `json:"wait,omitempty" doc:"set if the request asked to wait and a key was deleted"`
+	Keys    []string `json:"keys" doc:"the keys that were deleted, sorted"`
+	DryRun  bool     `json:"dry_run" doc:"nothing was changed; keys lists what would be deleted"`
+	Wait    *Wait    `json:"wait,omitempty" doc:"set if the request asked to wait and a key was deleted"`
+	Warning *Problem `json:"warning,omitempty" doc:"why the write may not reach other nodes"`
 }
 
 type deletePrefixInput struct {
@@ -28,11 +29,12 @@ type deletePrefixInput struct {
 }
 
 func (s *Server) deletePrefix(ctx context.Context, in *deletePrefixInput) (*output[DeletedKeys], error) {
-	timeout, err := parseWaitTimeout(in.WaitTimeout)
+	wait, err := s.beginWait(ctx, in.Topic, in.Wait, in.WaitTimeout, in.DryRun)
 	if err != nil {
 		return nil, err
 	}
-	t, r, err := s.transact(ctx, in.Topic, replica.Txn{Prune: in.Prefix, DryRun: in.DryRun})
+	txn := replica.Txn{Prune: in.Prefix, DryRun: in.DryRun}
+	t, r, err := s.transact(ctx, in.Topic, txn)
 	if e, ok := errors.AsType[*Error](err); ok && (e.Code == node.CodeQuotaExceeded || e.Code == node.CodeValueTooLarge) {
 		return nil, problem(node.CodeQuotaExceeded, "too many keys to delete at once: "+e.Detail+"; nothing was deleted",
 			"use a longer prefix, or delete the keys on the nodes that wrote them")
@@ -41,10 +43,12 @@ func (s *Server) deletePrefix(ctx context.Context, in *deletePrefixInput) (*outp
 		return nil, err
 	}
 	out := DeletedKeys{Keys: append([]string{}, r.Deleted...), DryRun: in.DryRun}
-	if in.Wait != "" && !in.DryRun && len(r.Deleted) > 0 {
-		seen := func(ctx context.Context, n int) (int, int, error) { return t.WaitSeen(ctx, r.Version, n) }
+	if !in.DryRun {
+		out.Warning = s.writeWarning(ctx, in.Topic)
+	}
+	if wait != nil && len(r.Deleted) > 0 {
 		var unseen *Error
-		if out.Wait, unseen = s.awaitMembers(ctx, seen, in.Wait, timeout, "the keys were deleted"); unseen != nil {
+		if out.Wait, unseen = wait.awaitEffect(ctx, t, r.Version, txn, "the keys were deleted"); unseen != nil {
 			return nil, unseen
 		}
 	}

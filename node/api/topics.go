@@ -26,11 +26,14 @@ type Topics struct {
 
 // TopicInfo describes one topic as a node sees it.
 type TopicInfo struct {
-	Topic      string        `json:"topic"`
-	Joined     bool          `json:"joined" doc:"the node is on the topic"`
-	Default    bool          `json:"default" doc:"requests that name no topic use this one"`
-	Configured bool          `json:"configured" doc:"network.topics lists it"`
-	Holders    []TopicHolder `json:"holders" doc:"the members of any status that are known to hold it, including this node"`
+	Topic       string        `json:"topic"`
+	Joined      bool          `json:"joined" doc:"the node is on the topic"`
+	Default     bool          `json:"default" doc:"requests that name no topic use this one"`
+	Configured  bool          `json:"configured" doc:"network.topics lists it"`
+	Holders     []TopicHolder `json:"holders" doc:"the members of any status that are known to hold it, including this node"`
+	Contact     string        `json:"contact,omitempty" doc:"if joined: syncing, current, cut-off or not-admitted"`
+	LastContact Time          `json:"last_contact,omitzero" doc:"the latest proof of life of another holder"`
+	Warning     *Problem      `json:"warning,omitempty" doc:"why the node is not current"`
 }
 
 // TopicHolder is a member that holds a topic.
@@ -90,10 +93,15 @@ func (s *Server) topicsAfter(ctx context.Context, change func(*node.Node) error)
 	}
 	var out Topics
 	for _, name := range slices.Sorted(maps.Keys(holders)) {
-		out.Topics = append(out.Topics, TopicInfo{
+		info := TopicInfo{
 			Topic: name, Joined: slices.Contains(joined, name), Default: name == joined[0], Configured: slices.Contains(configured, name),
 			Holders: holders[name],
-		})
+		}
+		if t := s.fullTopic(name); t != nil {
+			c := t.Contact()
+			info.Contact, info.LastContact, info.Warning = string(c.State), Time{c.Last}, contactWarning(t)
+		}
+		out.Topics = append(out.Topics, info)
 	}
 	return &output[Topics]{out}, nil
 }

@@ -155,6 +155,7 @@ func (c *Client) send(req *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, c.failed(req, err)
 	}
+	c.noteContact(resp)
 	if resp.StatusCode < http.StatusMultipleChoices {
 		return resp, nil
 	}

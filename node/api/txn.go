@@ -91,17 +91,15 @@ func (s *Server) txn(ctx context.Context, in *txnInput) (*output[TxnResult], err
 	if err := checkKeys(ctx, in.Body.keys()); err != nil {
 		return nil, err
 	}
-	timeout, err := parseWaitTimeout(in.WaitTimeout)
-	if err != nil {
-		return nil, err
-	}
 	txn, err := in.Body.parse()
 	if err != nil {
 		return nil, err
 	}
 	txn.DryRun = in.DryRun
-	s.admission.begin()
-	defer s.admission.end()
+	wait, err := s.beginWait(ctx, in.Topic, in.Wait, in.WaitTimeout, in.DryRun)
+	if err != nil {
+		return nil, err
+	}
 	t, r, err := s.transact(ctx, in.Topic, txn)
 	if err != nil {
 		return nil, err
@@ -110,13 +108,12 @@ func (s *Server) txn(ctx context.Context, in *txnInput) (*output[TxnResult], err
 		Created: append([]string{}, r.Created...), Updated: append([]string{}, r.Updated...), Deleted: append([]string{}, r.Deleted...),
 		Unchanged: r.Unchanged, DryRun: in.DryRun, PeersSent: r.PeersSent,
 	}
-	if r.PeersSent == 0 && !in.DryRun {
-		out.Warning = s.admission.warning(time.Now(), func() *Problem { return s.refusedWarning(ctx) })
+	if !in.DryRun {
+		out.Warning = s.writeWarning(ctx, in.Topic)
 	}
-	if in.Wait != "" && !in.DryRun && r.Version > 0 { // also without a change: this may be the retry of a wait that timed out
-		seen := func(ctx context.Context, n int) (int, int, error) { return t.WaitSeen(ctx, r.Version, n) }
+	if wait != nil && r.Version > 0 { // also without a change: this may be the retry of a wait that timed out
 		var unseen *Error
-		if out.Wait, unseen = s.awaitMembers(ctx, seen, in.Wait, timeout, "the batch was written"); unseen != nil {
+		if out.Wait, unseen = wait.awaitEffect(ctx, t, r.Version, txn, "the batch was written"); unseen != nil {
 			return nil, unseen
 		}
 	}

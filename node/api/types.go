@@ -318,7 +318,7 @@ type Written struct {
 	PeersSent int   `json:"peers_sent"`     // peers that the rumor was sent to; 0 is not an error
 	Wait      *Wait `json:"wait,omitempty"` // set if the request asked to wait
 
-	Warning *Problem `json:"warning,omitempty"` // set if the network has not admitted this node, so that no other node receives the write
+	Warning *Problem `json:"warning,omitempty"` // set if the node is not current on the topic
 }
 
 // Digest summarises a replica's copy of one topic.
@@ -354,6 +354,7 @@ type Agreements struct {
 	Members []Agreement `json:"members,omitzero"` // the other live members, sorted by ID
 	Agree   int         `json:"agree,omitzero"`   // live members with the same digest, including this node
 	Of      int         `json:"of,omitzero"`
+	Warning *Problem    `json:"warning,omitempty"` // set if the node is not current, so that there may be other holders
 }
 
 // Range is a half-open range of nonces.

@@ -5,7 +5,6 @@ package handler
 import (
 	"cmp"
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -67,16 +66,11 @@ func (n *newcomer) awaitCatchUp(ctx context.Context, j *journal) bool {
 }
 
 // noteMembers records that the state of the members that are new to it is complete at the given time. It does nothing while the node
-// may have synced only with members that lack the topic.
+// has not synced the topic.
 func (n *newcomer) noteMembers(ctx context.Context, at time.Time) {
 	members, err := n.replica.Members(ctx)
-	if err != nil {
+	if err != nil || n.topic.Contact().State == replica.ContactSyncing {
 		return
-	}
-	if slices.ContainsFunc(members, func(m replica.Member) bool { return !slices.Contains(m.Topics, n.topic.Name()) }) {
-		if digest, _ := n.topic.Digest(ctx); digest.Owners < 2 {
-			return
-		}
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -45,19 +45,7 @@ func (s *Service) Feature() feature.Feature {
 	if s.Gate == nil {
 		return feature.Feature{}
 	}
-	fresh := s.Joining && s.Token != nil
-	return feature.Feature{Run: s.run, Report: s.report, Ready: func(ctx context.Context, r *feature.Report) error {
-		if !fresh {
-			return nil
-		}
-		synced, err := s.Replica.Synced(ctx)
-		if p, waits := s.Waiting(); waits {
-			r.Add(p.Check("access"))
-		} else if !synced {
-			r.Add(feature.Check{Name: "access", Status: feature.CheckFail, Detail: "joining by invite"})
-		}
-		return err
-	}}
+	return feature.Feature{Run: s.run, Report: s.report}
 }
 
 func (s *Service) run(ctx context.Context) error {

@@ -29,6 +29,7 @@ func (b *Seeds) Feature(rep *replica.Replica) feature.Feature {
 func (b *Seeds) FirstSync(rep *replica.Replica, remembered int) feature.Feature {
 	report := func(ctx context.Context, r *feature.Report) error {
 		synced, err := rep.Synced(ctx)
+		synced = synced && rep.Contacts()[0].State != replica.ContactSyncing
 		r.Add(syncCheck(synced, b.State(), remembered))
 		return err
 	}

@@ -1,0 +1,142 @@
+// This file holds what makes a confirmation count: the holder stores the write and names the owners that beat it, and
+// the writer fetches those and checks the outcome.
+
+package replica
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// answerConfirmation answers a digest query for one owner. It reports the owner's copy only once that is on disk.
+func (s *session) answerConfirmation(ctx context.Context, topic string, want wire.Want) error {
+	list := wire.SyncItems{Topic: topic}
+	var phase topicPhase
+	var unstored bool
+	if err := s.do(ctx, func(t *loop) {
+		tt := t.topics[topic]
+		phase = tt.phase
+		item, held := tt.state.Item(want.Owner)
+		if !held || item.Version < want.Version {
+			return
+		}
+		list.Items, unstored = append(tt.rivals(item, want.Version), item), t.disk.mayLack(topic, want.Owner)
+	}); err != nil {
+		return err
+	}
+	if phase != topicJoined {
+		return errTopicLeft
+	}
+	if unstored && s.r.flushStore(ctx) != nil {
+		list.Items = nil
+	}
+	slices.SortFunc(list.Items, func(a, b wire.Item) int { return a.Owner.Compare(b.Owner) })
+	return s.sendItems(list)
+}
+
+// rivals returns the items of the owners that beat an entry which writer has written at version from or later. It
+// returns none if from is 0.
+func (tt *topicState) rivals(writer wire.Item, from gossipstate.Version) (rivals []wire.Item) {
+	if from == 0 {
+		return nil
+	}
+	listed := map[gossipstate.ID]bool{writer.Owner: true}
+	since := wire.Want{Owner: writer.Owner, Generation: writer.Generation, Version: from - 1}
+	for _, u := range tt.state.Updates(since, wire.MaxFrame) {
+		for i := range u.Entries {
+			if latest := tt.state.Latest(u.Entries[i].Key); latest.Entry != nil && !listed[latest.Owner] {
+				item, _ := tt.state.Item(latest.Owner)
+				listed[latest.Owner], rivals = true, append(rivals, item)
+			}
+		}
+	}
+	return rivals
+}
+
+// awaitRivals reports whether this node has, or receives within about a second, the copies that holder has named in a
+// confirmation.
+func (t *Topic) awaitRivals(ctx context.Context, holder gossipstate.ID, items []wire.Item) bool {
+	if len(items) == 1 { // this node's own
+		return true
+	}
+	for pause := seenPollMin; pause < seenPollMax; pause *= 2 {
+		behind := true
+		err := t.do(ctx, func(tb *loop, tt *topicState) {
+			held := make([]wire.Item, len(items))
+			for i := range items {
+				held[i], _ = tt.state.Item(items[i].Owner)
+			}
+			behind = countNewer(items, held) > 0
+			if l := tb.links[PeerOf(holder)]; behind && l != nil && pause > tickEvery { // a rumor would have arrived
+				l.WantSync(time.Now())
+			}
+		})
+		if !behind || cmp.Or(err, sleepFor(ctx, pause)) != nil {
+			return !behind
+		}
+	}
+	return false
+}
+
+// BeatenError means that a write has no effect on some keys, because other nodes had already written values that win.
+// Repeating the write overwrites those.
+type BeatenError struct {
+	Keys []string // sorted; at least one
+}
+
+func (e *BeatenError) Error() string {
+	if len(e.Keys) == 1 {
+		return fmt.Sprintf("a write of another node, which had not arrived here yet, wins for key %q", e.Keys[0])
+	}
+	return fmt.Sprintf("writes of other nodes, which had not arrived here yet, win for key %q and %d more",
+		e.Keys[0], len(e.Keys)-1)
+}
+
+// CheckEffect returns a *BeatenError if the write that txn describes, which began at the given time, has lost to one
+// that did not follow it. Describe a Set or Delete by a Txn with one key. A confirmed write takes four steps:
+// AwaitContact, the write, WaitSeen and CheckEffect. Other errors: ErrStopped and that of ctx.
+func (t *Topic) CheckEffect(ctx context.Context, txn Txn, began time.Time) error {
+	x, err := newTransaction(txn)
+	if err != nil {
+		return err
+	}
+	var keys []string
+	stopped := t.read(ctx, func(_ *loop, tt *topicState) {
+		_, err = x.deletions(tt)
+		keys = x.result.Deleted // what a second attempt would have to change
+		for _, s := range x.Set {
+			if rec := tt.signed(s.Key, tt.self); !rec.Live() || !bytes.Equal(rec.Entry.Value, s.Value) {
+				keys = append(keys, s.Key)
+			}
+		}
+		now := time.Now()
+		keys = slices.DeleteFunc(keys, func(key string) bool { return !tt.beatenBefore(key, began, now) })
+	})
+	if err = cmp.Or(stopped, err); err != nil || len(keys) == 0 {
+		return err
+	}
+	slices.Sort(keys)
+	return &BeatenError{keys}
+}
+
+// beatenBefore reports whether the last write of key is another node's, and cannot be shown to follow this node's.
+func (tt *topicState) beatenBefore(key string, began, now time.Time) bool {
+	latest := tt.state.Latest(key)
+	if latest.Entry == nil || latest.Author() == tt.self {
+		return false
+	}
+	if own := tt.state.GetOwned(tt.self, key); own.Entry != nil && own.Entry.Clock == latest.Entry.Clock {
+		return true
+	}
+	if latest.Entry.Written > uint64(now.Add(time.Second).UnixMilli()) { // the writer's clock proves nothing
+		return true
+	}
+	return latest.Entry.Written < uint64(began.UnixMilli())
+}

@@ -1,0 +1,87 @@
+package api
+
+// This file tells readers and writers when the node is not current on their topic.
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/internal/replication"
+)
+
+// contactHeader carries the topic's replica.ContactState in the response to a read of keys.
+const contactHeader = "P2pnode-Contact"
+
+var keyReadPaths = []string{"/v1/state", "/v1/proof/", "/v1/watch/state"}
+
+// fullTopic returns a topic of the full node, or nil if there is no such node or topic.
+func (s *Server) fullTopic(name string) *replica.Topic {
+	if s.full == nil {
+		return nil
+	}
+	t, _ := s.full.Replica().Topic(name) // the operation reports an unknown topic
+	return t
+}
+
+// setContactHeader sets contactHeader if r reads keys.
+func (s *Server) setContactHeader(w http.ResponseWriter, r *http.Request) {
+	requested := func(path string) bool { return strings.HasPrefix(r.URL.Path, path) }
+	if r.Method != http.MethodGet || !slices.ContainsFunc(keyReadPaths, requested) {
+		return
+	}
+	if t := s.fullTopic(r.URL.Query().Get("topic")); t != nil {
+		w.Header().Set(contactHeader, string(t.Contact().State))
+	}
+}
+
+// contactWarning returns why the node is not current on t. It returns nil if it is, or if t is nil.
+func contactWarning(t *replica.Topic) *Problem {
+	if t == nil {
+		return nil
+	}
+	c := t.Contact()
+	if c.State == replica.ContactCurrent {
+		return nil
+	}
+	p := replication.ContactProblem(c)
+	return &Problem{Level: p.Level, Code: p.Code, Detail: p.Detail, Hint: p.Hint}
+}
+
+// writeWarning returns the warning for a write to a topic on which the node is not current, and otherwise nil.
+func (s *Server) writeWarning(ctx context.Context, topic string) *Problem {
+	p := contactWarning(s.fullTopic(topic))
+	switch {
+	case p == nil:
+	case p.Code == node.CodeNotAdmitted:
+		info := s.node.Info()
+		p.Detail = fmt.Sprintf("network %q has not admitted this node; until it does, no other node receives this write",
+			info.Network)
+		p.Hint = "p2pnode status shows why" // it may have reached no peer that could refuse it
+		if list, err := s.node.Access(ctx); err == nil && list.Refused {
+			p.Hint = fmt.Sprintf("ask an authority to run p2pnode access grant %s", info.ID)
+		}
+	default:
+		p.Detail += "; the write may lose to one that has not arrived here"
+	}
+	return p
+}
+
+// WithStaleWarning returns a copy of the client that calls warn whenever a node that is not current on the topic
+// answers a read of keys or begins a watch. state is "syncing", "cut-off" or "not-admitted".
+func (c *Client) WithStaleWarning(warn func(state string)) *Client {
+	d := *c
+	d.warnStale = warn
+	return &d
+}
+
+func (c *Client) noteContact(resp *http.Response) {
+	state := resp.Header.Get(contactHeader)
+	if c.warnStale != nil && state != "" && state != string(replica.ContactCurrent) {
+		c.warnStale(state)
+	}
+}

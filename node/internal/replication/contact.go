@@ -1,0 +1,75 @@
+// This file reports the contact state of each topic.
+
+package replication
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/internal/feature"
+)
+
+// Contact reports the topics on which the node is not current.
+func Contact(rep *replica.Replica) feature.Feature {
+	report := func(_ context.Context, r *feature.Report) error {
+		for _, p := range contactProblems(rep.Contacts(), time.Now()) {
+			r.AddProblems(p)
+			r.Add(p.Check("contact"))
+		}
+		return nil
+	}
+	return feature.Feature{
+		Report: report, Ready: report,
+		Metrics: func(_ context.Context, m *feature.Metrics) { contactMetrics(m, rep.Contacts(), time.Now()) },
+	}
+}
+
+// ContactProblem returns the warning for a state other than replica.ContactCurrent. Its code is the state.
+func ContactProblem(c replica.Contact) feature.Problem {
+	hint := "p2pnode health"
+	if len(c.Missing) > 0 {
+		hint = "start or reconnect those members; if they are gone for good, run 'p2pnode access retire' " +
+			"or, in an open network, 'p2pnode access forget' for each"
+	}
+	return feature.Warn(string(c.State), c.String(), hint)
+}
+
+// contactProblems returns one problem for each set of missing members. The checks sync and access cover the states
+// that have other reasons. Only a topic of which the node has nothing is an error.
+func contactProblems(contacts []replica.Contact, now time.Time) (all []feature.Problem) {
+	var reported []string
+	for _, c := range slices.Concat(contacts[1:], contacts[:1]) { // members matters least to a user
+		if len(c.Missing) == 0 || (slices.Equal(c.Missing, reported) && !c.Empty) {
+			continue
+		}
+		p := ContactProblem(c)
+		if c.Empty {
+			p.Level = "error"
+		}
+		if !c.Last.IsZero() {
+			p.Detail += "; last contact with any holder " + feature.FormatDuration(now.Sub(c.Last)) + " ago"
+		}
+		all, reported = append(all, p), c.Missing
+	}
+	return all
+}
+
+func contactMetrics(m *feature.Metrics, contacts []replica.Contact, now time.Time) {
+	for _, c := range contacts {
+		for _, state := range []replica.ContactState{
+			replica.ContactSyncing, replica.ContactCurrent, replica.ContactCutOff, replica.ContactNotAdmitted,
+		} {
+			*m = append(*m, feature.Metric{
+				Name: "p2pnode_topic_contact", Kind: feature.Gauge, Value: feature.Bit(c.State == state),
+				Help:   "1 for the topic's state: syncing, current, cut-off or not-admitted.",
+				Labels: map[string]string{"topic": c.Topic, "state": string(state)},
+			})
+		}
+		if !c.Last.IsZero() {
+			m.Gauge("p2pnode_topic_last_contact_seconds", "Time since the latest proof of life of another holder.",
+				now.Sub(c.Last).Seconds(), "topic", c.Topic)
+		}
+	}
+}
