@@ -73,7 +73,7 @@ does not expand the ~. The same ownership applies under work/, where jobs are st
 	f.Var(&ttl, "ttl", "delete the key after this time, such as 1h")
 	f.Uint64Var(&version, "if-version", 0, "write only if the key is at this version")
 	f.BoolVar(&absent, "if-absent", false, "write only if the key does not exist")
-	f.StringVar(&o.Wait, "wait", "", "wait until this many other members have the change: a number, or all")
+	f.StringVar(&o.Wait, "wait", "", "wait until this many other members have stored the change: a number, or all")
 	f.StringVar(&o.ContentType, "content-type", "", "media type stored with the value (default: text/plain for text)")
 	return c
 }

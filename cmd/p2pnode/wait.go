@@ -28,7 +28,7 @@ func (a *app) waitCommand() *cobra.Command {
 		Long: `Block until a condition is met. The command prints nothing on success.
 
   ready       the node has synced with its network, or is the first node, and its store accepts writes; a voter has caught up
-  converged   the node is ready, and on each of its topics, or on --topic, all live holders have the same state
+  converged   the node is ready, and on each of its topics, or on --topic, it is current and all live holders have the same state
   members=N   this node sees exactly N live members
   members=N+  this node sees at least N live members
 

@@ -53,7 +53,7 @@ func TestBackupReadsUnjoinedTopicFromItsHolder(t *testing.T) {
 		holder.crash()
 		_, topics = n.backUp(t)
 		require.Error(t, topics[0].Missing)
-		require.NoError(t, topics[1].Missing)
+		require.ErrorContains(t, topics[1].Missing, "cut off")
 	})
 }
 

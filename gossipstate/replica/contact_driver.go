@@ -149,7 +149,9 @@ func (d *contactDriver) fetch(t *loop, holders []gossipstate.ID, now time.Time) 
 		case l == nil:
 			distant = append(distant, holders[i])
 		case scheduled < fetchWidth:
-			l.WantSync(now)
+			if l.WantSync(now); l.SyncBackoff == 0 && len(l.synced) > 0 && !l.InSession() {
+				l.SyncAt = now // the peer has had its turn
+			}
 			tried, scheduled = tried || len(l.synced) > 0, scheduled+1
 		}
 	}
