@@ -27,7 +27,10 @@ func (s *State) SetGuard(g Guard) { s.merged.guard = g }
 // Pin makes Get, List and Scan return r for a shared key, whatever the owners' copies hold. The zero Record removes the
 // pin. Pins are not replicated, and Latest and Writers ignore them. Pin returns the events that readers see.
 func (s *State) Pin(key string, r Record) []Event {
-	before := s.Visible(s.Get(key))
+	before, pinned := s.merged.pins.Get(key) // Expire reports nothing about pins
+	if !pinned {
+		before = s.Visible(s.Get(key))
+	}
 	s.merged.setPin(key, r)
 	return appendChange(nil, key, before, s.Visible(s.Get(key)))
 }

@@ -22,18 +22,21 @@ func (r *Replica) Announce(ctx context.Context, name, value string) (err error) 
 	if err := r.awaitReady(ctx); err != nil {
 		return err
 	}
-	mutations := []gossipstate.Mutation{{Key: AnnouncementPrefix + name, Value: []byte(value)}}
-	stopped := r.do(ctx, func(t *loop) {
-		var pending *gossipstate.Pending
-		tt, now := t.members(), time.Now()
-		if pending, err = t.prepare(tt, mutations, 0, now); err != nil {
-			return
-		}
-		_ = t.disk.storeOwn(tt.name, pending, now) // Storage reports it, and the persister retries
-		result := tt.state.Install(pending)
-		t.me.signed = t.me.Self
-		t.applied(tt, r.self, &result, arrival{heard: true}, now)
-		tt.wakePublisher()
-	})
+	stopped := r.do(ctx, func(t *loop) { err = t.announce(AnnouncementPrefix+name, value, time.Now()) })
 	return cmp.Or(stopped, err)
+}
+
+// announce sets a key on members, even if it cannot be stored.
+func (t *loop) announce(key, value string, now time.Time) error {
+	tt := t.members()
+	pending, err := t.prepare(tt, []gossipstate.Mutation{{Key: key, Value: []byte(value)}}, 0, now)
+	if err != nil {
+		return err
+	}
+	_ = t.disk.storeOwn(tt.name, pending, now) // Storage reports it, and the persister retries
+	result := tt.state.Install(pending)
+	t.me.signed = t.me.Self
+	t.applied(tt, t.r.self, &result, arrival{heard: true}, now)
+	tt.wakePublisher()
+	return nil
 }

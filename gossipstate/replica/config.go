@@ -42,7 +42,7 @@ type Config struct {
 	// packets per beat interval on both sides, or 190 bytes per second (measured).
 	Neighbours int
 	// TombstoneTTL is how long this node keeps the tombstones of its own deleted keys, so that replicas that were offline learn of the
-	// deletions. Default 168 h, range 1 min to 365 days. Raising it costs memory for every deleted key.
+	// deletions. Of those that every holder has had, only about the newest 1,024 stay. Default 168 h, range 1 min to 365 days.
 	TombstoneTTL time.Duration
 	// Keep makes this node adopt the shared keys of members that are dead or have left, so that the keys outlive their writer. It adopts
 	// at most a quarter of its quota per topic, and nothing while more than half of MaxMemory is in use. Default true. Turn it off in

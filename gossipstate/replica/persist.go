@@ -4,6 +4,7 @@ package replica
 // copies of other owners are signed and can be fetched again, so a separate goroutine writes them in batches, about once a second.
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -58,9 +59,10 @@ type persister struct {
 	resting time.Time                    // the next batch waits until then, unless it is awaited or has notes
 	awaited []chan<- error               // get the result of the next batch; each is buffered
 
-	marks      storeMarks
-	life       *lifetime.Engine // has records of its own
-	storedUpTo time.Time        // all that this node had received of others by then is on disk
+	marks        storeMarks
+	life         *lifetime.Engine // has records of its own
+	storedUpTo   time.Time        // all that this node had received of others by then is on disk
+	failingSince time.Time        // of the first batch that has failed since; zero if none has
 
 	fault     error         // of the last write of this node's own state; nil if that is stored
 	faultAt   time.Time     // of the last attempt
@@ -257,9 +259,10 @@ func (d *persister) written(batch diskBatch, err error) {
 		done <- err
 	}
 	if err == nil {
-		d.storedUpTo = batch.taken
+		d.storedUpTo, d.failingSince = batch.taken, time.Time{}
 		return
 	}
+	d.failingSince = cmp.Or(d.failingSince, batch.taken)
 	d.deaths.changed = d.deaths.changed || batch.deaths != nil
 	for _, n := range batch.notes {
 		if _, newer := d.notes[noteKey{n.Topic, n.Owner}]; !newer {

@@ -347,6 +347,10 @@ func (t *Reader) Prove(ctx context.Context, key string, owner peer.ID) (p gossip
 		if owner == "" {
 			if rec := tt.read(key, id); rec.Entry != nil {
 				id = rec.Owner
+				if rec.Live() && tt.state.GetOwned(id, key) != rec {
+					err = fmt.Errorf("%w: %q is passing to another owner, and has no proof until then", ErrNotFound, key)
+					return
+				}
 			}
 		}
 		var ok bool

@@ -20,6 +20,7 @@ func (p *process) reloadAccess(now time.Time) {
 	p.access = p.topic[members].state.Access([]wire.ID{p.s.authority.id})
 	p.life.AccessChanged(p.access, now)
 	p.runLifetime(now)
+	p.flush(now)
 	p.s.parted = p.s.clock
 	for _, l := range p.links {
 		if l != nil && !p.admits(l.peer) {

@@ -49,6 +49,7 @@ func (p *process) load() {
 	}
 	p.flush(now)
 	p.reloadAccess(now)
+	p.tickLifetime(now)
 }
 
 func (p *process) loadCopy(c stored, now time.Time) {

@@ -1,5 +1,5 @@
 // Package sim simulates whole networks in virtual time, without libp2p, goroutines or clocks. It runs the production code for state,
-// reconciliation, failure detection and key adoption, and the same scheduling of pulls, syncs, neighbours and rumors as package
+// reconciliation, failure detection and the lifetime of keys, and the same scheduling of pulls, syncs, neighbours and rumors as package
 // replica. The seed determines a run completely: the overlay, the latencies, and every lost, duplicated or interrupted message.
 //
 //	Sim --- queue of events in virtual time, ordered by (time, sequence)
@@ -55,7 +55,7 @@
 // Syncs:
 //   - Sessions have no byte budget, overall timeout or request limit, and updates are sent in owner order instead of by priority.
 //   - A starting node does not avoid requesting the same copy from several peers, and absent members are not requested by name.
-//   - Updates carry no beats, and a hello does not tell a peer that it was forgotten.
+//   - A hello does not tell a peer that it was forgotten.
 //   - A leaving node syncs with all its peers at once.
 //
 // Recovery:
@@ -66,11 +66,12 @@
 //   - The disk never fails and is never damaged, so nothing is salvaged. Writing to it takes no time.
 //
 // Admission and retention:
-//   - There is no memory budget, eviction, access list, or rate limit on new owners or useless updates.
-//   - There are no dormant copies, and beats do not lift a quarantine.
+//   - There is no memory budget, eviction, or rate limit on new owners or useless updates.
+//   - There are no dormant copies.
 //   - Followers keep no member table, do not poll for beats and forget no owner.
 //   - No two processes share an identity at the same time, and there is no evidence of equivocation. Faulty nodes only accuse falsely
 //     or replay rumors and beats.
 //
-// Every node is on the same two topics. There are no watches, history, export or import.
+// There are two topics, and no history, export or import. Only this package's own tests use an access list, watches, and nodes
+// that lack a topic.
 package sim

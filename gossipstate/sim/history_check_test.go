@@ -49,8 +49,9 @@ func (s writeSet) with(w *write, others writeSet) writeSet {
 
 // reading is what one node has shown of one key.
 type reading struct {
-	value *write   // nil if the key is absent
-	past  writeSet // deletes, and values that it has seen deleted or overwritten
+	value  *write   // nil if the key is absent
+	past   writeSet // deletes, and values that it has seen deleted or overwritten
+	asCopy bool     // the value first arrived as an adopted copy
 }
 
 type readings map[string]reading
@@ -62,7 +63,8 @@ type checker struct {
 	memory, disk map[*node]readings
 	dirty        map[*node]bool
 	checked      map[*process]uint64 // the sum of its copies when it was last read in full
-	// forgotten holds the writes whose tombstone, or that of a later write, was lost by an exception.
+	// forgotten holds the writes that an exception lets return: a later tombstone was dropped for lack of space,
+	// or their author was revoked and then admitted again.
 	forgotten writeSet
 	log       []logLine
 }
@@ -171,7 +173,12 @@ func (c *checker) changed(p *process, events []gossipstate.Event) {
 	}
 	c.checked[p] = 0
 	for _, e := range events {
-		if e.Kind != gossipstate.EventLost && c.writes[e.Key] != nil {
+		switch was := c.memory[p.node][e.Key]; {
+		case e.Kind == gossipstate.EventLost, c.writes[e.Key] == nil:
+		case e.Kind == gossipstate.EventDelete && was.asCopy && p.access != nil && p.access.Distrusted(e.Old.Owner):
+			c.note(e.Key, "  n%d cannot verify the copy of a revoked keeper", p.node.index)
+			c.memory[p.node][e.Key], c.dirty[p.node] = reading{past: was.past}, true
+		default:
 			c.shows(p, e.Key, e.New)
 		}
 	}
@@ -229,7 +236,7 @@ func (c *checker) shows(p *process, key string, r gossipstate.Record) {
 		return
 	}
 	c.note(key, "  n%d shows %s", p.node.index, c.describeRecord(r))
-	next := reading{now, was.past}
+	next := reading{now, was.past, r.Live() && r.Author() != r.Owner}
 	switch {
 	case now == nil && c.mayEnd(was.value):
 		next.past = c.pastAfterDelete(was, r)

@@ -81,7 +81,6 @@ func (f *fleet) edit(change func(*gossipstate.Access) []gossipstate.Mutation) bo
 	p := f.s.authority.proc
 	if mutations := change(p.access); len(mutations) > 0 {
 		p.commitOwn(p.topic[members], mutations, f.s.now())
-		p.flush(f.s.now())
 	}
 	f.list = p.access
 	f.exceptUnadoptable(nil)
@@ -107,6 +106,13 @@ func (f *fleet) grant(n *node) {
 			return nil
 		}
 		f.note("", "grant n%d", n.index)
+		for _, writes := range f.writes {
+			for _, w := range writes {
+				if w.node == n && a.Distrusted(n.id) {
+					f.forgotten[w] = true
+				}
+			}
+		}
 		return a.Grant(n.id, gossipstate.RoleMember)
 	})
 }

@@ -81,11 +81,14 @@ func (t *topic) keeperView() *keeper.View {
 
 // keepKeys adopts the shared keys of owners that are gone, and maintains this node's copies.
 func (t *topic) keepKeys(commit func(Commit)) {
-	t.GiveUp(t.name, commit)
-	if !t.keeping() || t.mustGiveUp() {
+	due := t.due(&t.pins.nextAdopt, policy.MaintainEvery/2+t.pins.rest())
+	if due {
+		t.GiveUp(t.name, commit)
+	}
+	if !t.keeping() || t.own.bound {
 		return
 	}
-	if t.pins.adopting || t.due(&t.pins.nextAdopt, policy.MaintainEvery/2) {
+	if due || t.pins.adopting {
 		before := len(t.pins.byKey)
 		if before > 0 && !t.node.Space(t.name).Leaving {
 			commit(t.commit(Adopt, t.adoptOrphans()))
@@ -133,10 +136,13 @@ func (e *Engine) AtRisk(name string, now time.Time) []string {
 	return slices.Compact(keys)
 }
 
+// Orphans counts the entries of a topic that no signed copy holds, and that wait for adoption.
+func (e *Engine) Orphans(name string) int { return len(e.topics[name].orphans()) }
+
 func (t *topic) overdueOrphans() []pin {
 	return slices.DeleteFunc(t.orphans(), func(p pin) bool {
 		matters := p.Live() || t.state.Latest(p.Entry.Key).Live()
-		return !matters || t.now.Sub(p.wait.since) < 2*t.settleTime()
+		return !matters || t.isRecent(p)
 	})
 }
 

@@ -173,7 +173,9 @@ func (e *Engine) Tick(now time.Time) {
 	e.updateHorizons()
 	e.expireForgotten()
 	for _, t := range e.sorted {
-		t.reviewPins()
+		if e.due(&t.pins.nextReview, t.pins.rest()) {
+			t.reviewPins()
+		}
 	}
 	switch {
 	case e.cfg.Follower:

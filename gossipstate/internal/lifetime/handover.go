@@ -30,7 +30,7 @@ type handover struct {
 	Binding bool
 
 	by   wire.ID
-	wait *syncWait
+	wait *syncWait // nil until it has been published
 }
 
 type handovers struct {
@@ -116,15 +116,21 @@ func (t *topic) unindexHandover(publisher wire.ID, key string) (h handover, had 
 	return h, true
 }
 
+// knownHandovers returns the handovers of owner that were published, also by an owner that has been dropped since.
+func (t *topic) knownHandovers(owner wire.ID) []handover {
+	all := t.handovers.of[owner]
+	if h := t.handovers.pending[owner]; h.wait != nil {
+		return append(slices.Clip(all), h)
+	}
+	return all
+}
+
 // handoverOf returns a handover that covers an orphaned pin, or nil.
 func (t *topic) handoverOf(p pin) *handover {
 	if p.kind != orphaned {
 		return nil
 	}
-	all := t.handovers.of[p.Owner]
-	if h, inherited := t.handovers.pending[p.Owner]; inherited && h.wait != nil {
-		all = append(slices.Clip(all), h)
-	}
+	all := t.knownHandovers(p.Owner)
 	for i := range all {
 		switch h := &all[i]; {
 		case !h.Binding && h.At <= p.source.At: // the owner has returned since, and others may have relied on it
@@ -174,7 +180,7 @@ func (t *topic) publishHandovers() []gossipstate.Mutation {
 	}
 	pinned := map[wire.ID]bool{}
 	for _, p := range t.pins.byKey {
-		if t.now.Sub(p.wait.since) < 2*t.settleTime() {
+		if t.isRecent(p) {
 			return nil // it may be the successor of another owner's entry
 		}
 		pinned[p.Owner] = true

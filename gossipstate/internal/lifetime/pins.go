@@ -68,9 +68,12 @@ type pins struct {
 	group *pinGroup
 	keeps func(gossipstate.Record) bool // whether a value is to stay; nil if all are
 
-	adopting            bool
-	nextAdopt, nextSync time.Time
+	adopting                        bool
+	nextReview, nextAdopt, nextSync time.Time
 }
+
+// rest is the pause after a pass over all pins, so that many of them take only a few percent of a core. Guess.
+func (p *pins) rest() time.Duration { return time.Duration(len(p.byKey)) * 50 * time.Microsecond }
 
 // Hold implements gossipstate.Guard.
 func (t *topic) Hold(shown, winner gossipstate.Record) gossipstate.Record {
@@ -220,6 +223,14 @@ func (e *Engine) Synced(name string, peer wire.ID, now time.Time) {
 	t.reviewPins()
 }
 
+// abandon removes a pin that has no successor.
+func (t *topic) abandon(key string, cause Cause) {
+	delete(t.pins.byKey, key)
+	t.pins.changed = true
+	t.emit(t.state.Pin(key, gossipstate.Record{}), cause)
+}
+
+// endPin records that the successor of a pin has arrived.
 func (t *topic) endPin(key string) {
 	p := t.pins.byKey[key]
 	if p.kind != superseded && p.Live() && t.access != nil {
@@ -237,7 +248,7 @@ func (t *topic) reviewPins() {
 	if t.pins.ended != nil && t.pins.endedAt.Before(t.node.Stored()) {
 		t.pins.ended, t.pins.changed = nil, true
 	}
-	if len(t.pins.byKey) == 0 && !t.mustGiveUp() {
+	if len(t.pins.byKey) == 0 && !t.own.bound {
 		return
 	}
 	var lost []string
@@ -245,13 +256,14 @@ func (t *topic) reviewPins() {
 		switch p := t.pins.byKey[key]; {
 		case p.Live() && !t.stillValid(p.Record):
 			t.invalidate(p)
-		case t.replacedElsewhere(p):
+		case succeeds(t.state.Latest(key), p.Record):
 			t.endPin(key)
 			t.emit(t.state.Pin(key, gossipstate.Record{}), Synced)
+		case t.replacedElsewhere(p):
+			t.abandon(key, Synced)
 		case t.refusedByWriters(p):
 			lost = append(lost, key)
-			t.endPin(key)
-			t.emit(t.state.Pin(key, gossipstate.Record{}), Access)
+			t.abandon(key, Access)
 		}
 	}
 	t.override(NotPermitted, lost)
@@ -275,20 +287,19 @@ func (t *topic) invalidate(p pin) {
 	t.emit(t.state.Pin(p.Entry.Key, p.Record), cause)
 }
 
-// replacedElsewhere reports whether p has a successor, or had one which would have arrived by now and so was deleted.
+// replacedElsewhere reports whether p had a successor which would have arrived by now, and so has been deleted since.
 func (t *topic) replacedElsewhere(p pin) bool {
 	switch wait := t.successorWait(p); {
-	case succeeds(t.state.Latest(p.Entry.Key), p.Record):
-		return true
-	case !t.mayWrite(p.Entry.Key) && p.kind == barred && t.now.Sub(p.wait.since) < t.settleTime():
-		return false // the rule may hide its successor too, until a writer has adopted that
+	case p.kind != superseded && t.isRecent(p):
+		return false // its successor may be pinned on the peer, and about to be adopted
 	case wait != nil:
 		return wait.done
-	case t.cfg.Follower: // it cannot adopt, and does not know which holders are running
-		return p.wait.done && t.now.Sub(p.wait.since) > t.settleTime()
 	}
-	return false
+	return t.cfg.Follower && p.wait.done // it cannot adopt, and does not know which holders are running
 }
+
+// isRecent reports whether the holders may still be adopting what was pinned together with p.
+func (t *topic) isRecent(p pin) bool { return t.now.Sub(p.wait.since) < 2*t.settleTime() }
 
 // successorWait returns the wait for the successor of p, or nil if there is no sign of one and p must be adopted.
 func (t *topic) successorWait(p pin) (wait *syncWait) {
@@ -297,16 +308,32 @@ func (t *topic) successorWait(p pin) (wait *syncWait) {
 	} else if t.isSuperseded(p) {
 		wait = p.wait
 	}
-	if wait != nil && wait.done && t.hidesOlder(p) {
-		return nil // the successor is lost: its owner would have kept it for as long as that value exists
+	if wait != nil && wait.done && (t.hidesOlder(p.Record) || t.hasBarredCopy(p)) {
+		return nil // a tombstone would have been kept for as long as that value exists
 	}
 	return wait
 }
 
-// hidesOlder reports whether readers would see an older value without p.
-func (t *topic) hidesOlder(p pin) bool {
-	latest := t.state.Latest(p.Entry.Key)
-	return latest.Live() && latest.Entry.Written < p.Entry.Written
+// hidesOlder reports whether readers would see an older value without r.
+func (t *topic) hidesOlder(r gossipstate.Record) bool {
+	var best gossipstate.Record
+	for _, other := range t.state.Writers(r.Entry.Key) {
+		if other != r && (best.Entry == nil || writeOf(other).Compare(writeOf(best)) > 0) {
+			best = other
+		}
+	}
+	return best.Live() && best.Entry.Written < r.Entry.Written
+}
+
+// hasBarredCopy reports whether the value of p was adopted by an owner that may no longer write it.
+func (t *topic) hasBarredCopy(p pin) bool {
+	if t.access == nil || t.access.Writers() == nil {
+		return false
+	}
+	return slices.ContainsFunc(t.state.Items(), func(item wire.Item) bool {
+		r := t.state.GetOwned(item.Owner, p.Entry.Key)
+		return r.Live() && writeOf(r).SameValue(writeOf(p.Record)) && t.access.Honors(r.Owner, p.Entry.Key)
+	})
 }
 
 // isSuperseded reports whether some owner has shown that p has a successor.

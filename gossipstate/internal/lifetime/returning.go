@@ -5,6 +5,7 @@ package lifetime
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -75,7 +76,12 @@ func (e *Engine) ForgottenUpTo(name string, d *wire.Digest) (version wire.Versio
 // bindingOf returns the handover that covers most of the state under d, with Version set to how much. It returns the
 // zero value if there is none.
 func (t *topic) bindingOf(d *wire.Digest) (binding handover) {
-	for _, h := range t.handovers.of[d.Owner] {
+	all := t.knownHandovers(d.Owner)
+	if own := t.handovers.pending[d.Owner]; own.wait == nil && own.After(t.now.Add(-3*t.settleTime())) {
+		own.by = t.cfg.Self // this node is about to publish it
+		all = append(slices.Clip(all), own)
+	}
+	for _, h := range all {
 		if d.Owner == t.cfg.Self && !noticeOf(t.name, d).Covers(h.Notice) {
 			continue // this node has never signed that state, or has yet to renew a stored one
 		}
@@ -124,12 +130,6 @@ func (t *topic) stillClaims(u *wire.Update) bool {
 	return claims
 }
 
-// mustGiveUp reports whether a handover binds this node, and has not been carried out yet.
-func (t *topic) mustGiveUp() bool {
-	own, _, _ := t.state.Digest(t.cfg.Self)
-	return t.bindingOf(&own).Version > t.own.gaveUpTo
-}
-
 // GiveUp calls commit if this node has shared keys on a topic that it must give up. Call it before the node signs a
 // stored state again or sends its state to a peer. The keys leave no tombstones, which could beat newer values.
 func (e *Engine) GiveUp(name string, commit func(Commit)) {
@@ -138,7 +138,8 @@ func (e *Engine) GiveUp(name string, commit func(Commit)) {
 	if !held || !e.node.Self.Writable() {
 		return
 	}
-	if h := t.bindingOf(&own); h.Version > t.own.gaveUpTo && h.wait.done {
+	h := t.bindingOf(&own)
+	if t.own.bound = h.Version > t.own.gaveUpTo; t.own.bound && h.wait.done {
 		t.giveUpHandedOver(&h, own.Floor <= h.Version, commit)
 	} else if upTo := e.ForgottenUpTo(name, &own); upTo > t.own.gaveUpTo {
 		forgotten := func(r gossipstate.Record) bool {
@@ -155,8 +156,13 @@ func (t *topic) giveUpHandedOver(h *handover, first bool, commit func(Commit)) {
 		c.Mutations = []gossipstate.Mutation{{Key: HandoverPrefix, Delete: true, Clock: 1}}
 	}
 	// While this node was no member, all others looked dead to it, and it may have adopted their keys. Those copies go
-	// too, unless it has been a member since, and another retired owner relies on them.
+	// too, unless another retired owner relies on them.
 	dropsCopies := first
+	for owner, other := range t.handovers.pending {
+		if other.Binding && other.wait == nil && !t.isObsolete(owner, other) {
+			dropsCopies = false
+		}
+	}
 	for r := range t.state.ScanOwned(t.cfg.Self, HandoverPrefix, "") {
 		if other, ok := parseHandover(r.Entry.Value); ok && other.Binding && r.Entry.Version > h.Version {
 			dropsCopies = false
@@ -172,7 +178,7 @@ func (t *topic) giveUpHandedOver(h *handover, first bool, commit func(Commit)) {
 func (t *topic) giveUp(c Commit, upTo wire.Version, stale func(gossipstate.Record) bool, commit func(Commit)) {
 	c.Topic, c.ForgetBefore, t.own.givingUp = t.name, gossipstate.ForgetAll, map[string]bool{}
 	for _, r := range t.state.ListOwned(t.cfg.Self, "") {
-		if e := r.Entry; stale(r) {
+		if e := r.Entry; stale(r) && (r.Live() || !t.cfg.Trusted || !t.hidesOlder(r)) {
 			t.own.givingUp[e.Key] = true
 			c.Mutations = append(c.Mutations, gossipstate.Mutation{Key: e.Key, Withdraw: r.Live(), Delete: true, Clock: e.Clock})
 		}
