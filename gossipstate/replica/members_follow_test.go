@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -83,6 +84,7 @@ func TestFollowMembersReportsAMembersWholeLife(t *testing.T) {
 		require.Equal(t, "alive", v.members[a.host.ID()].Status)
 		want := MemberInfo{
 			ID: b.host.ID(), Status: "alive", Name: "b", Agent: "app/1", Tags: map[string]string{"role": "web"}, Addrs: v.members[b.host.ID()].Addrs,
+			IPs: []netip.Addr{netip.MustParseAddr(b.host.Addrs()[0][0].Value())},
 		}
 		require.Equal(t, want, v.members[b.host.ID()])
 		require.ElementsMatch(t, b.host.Addrs(), want.Addrs)
