@@ -321,6 +321,10 @@ type CatalogConfig struct {
 	// Topic is the state topic on which this node offers and finds services. It must be one of network.topics; empty means the first.
 	// Set it where nodes have different default topics.
 	Topic string `toml:"topic" help:"topic on which services are offered and found; empty: the first of network.topics"`
+
+	// StaleFor is how long a node that is cut off keeps the status of the instances whose nodes have fallen silent. With 0
+	// they count as dead at once. The default is a guess: time for an operator to repair a firewall.
+	StaleFor time.Duration `toml:"stale_for" range:"0s to 720h" default:"1h" help:"how long a node that is cut off keeps listing silent nodes' instances"`
 }
 
 // WorkConfig is the section [work].

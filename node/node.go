@@ -80,7 +80,6 @@ type Node struct {
 	gate          *replica.Gate           // wraps the host; nil in an open network
 	store         *store.Store
 	damaged       *store.CorruptError // set if the store was found damaged at startup
-	storeCreated  bool                // the store was missing or damaged at startup
 	release       func() error        // unlocks the data directory
 
 	newList bool // Options.NewList
@@ -213,11 +212,9 @@ func (n *Node) openStore(key crypto.PrivKey) error {
 	if err != nil {
 		return err
 	}
-	_, missing := os.Stat(path)
 	if n.store, n.damaged, err = store.Open(path, time.Now()); err != nil {
 		return storeError(path, err)
 	}
-	n.storeCreated = missing != nil || n.damaged != nil
 	if n.damaged != nil {
 		n.log.Error("the state store is damaged", "error", n.damaged)
 	}

@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/service"
 	"github.com/p2pnode/p2pnode/gossipstate/service/live"
 	"github.com/p2pnode/p2pnode/node/internal/catalog"
@@ -38,34 +39,19 @@ func (n *Node) makeServices() (err error) {
 	if err := n.cfg.findCheckCommands(); err != nil {
 		return err
 	}
-	first, err := n.firstCatalogSync()
+	topic, err := n.replica.Topic(n.cfg.Catalog.Topic)
 	if err != nil {
+		return err
+	}
+	awaitSync := func(ctx context.Context) error {
+		_, err := topic.AwaitContact(ctx, replica.ContactCurrent, replica.ContactCutOff)
 		return err
 	}
 	n.services, err = live.New(n.replica, live.Config{
 		Topic: n.cfg.Catalog.Topic, Configured: n.cfg.Services, RunCommand: catalog.CommandRunner(n.cfg.DataDir, n.log),
-		AwaitSync: first.Await, Logger: n.log,
+		AwaitSync: awaitSync, StaleFor: n.cfg.Catalog.StaleFor, Logger: n.log,
 	})
 	return err
-}
-
-// firstCatalogSync describes the peers that the catalog waits for. Call it before the node's first write.
-func (n *Node) firstCatalogSync() (catalog.FirstSync, error) {
-	first := catalog.FirstSync{
-		Replica: n.replica, Store: n.store, Logger: n.log, Topic: n.cfg.Catalog.Topic,
-		HasSeeds: func() bool { return n.bootstrap.State().Wanted > 0 }, Dialled: n.refused.Dialled.Load,
-	}
-	if n.cfg.Network.MDNS && n.firstSyncTimeout() == 0 { // otherwise the replica has waited
-		first.Discovery = linkSync
-	}
-	isNew, err := n.hasNewIdentity()
-	switch {
-	case n.storeCreated && !isNew:
-		first.Redial = catalog.LostStateWait
-	case n.cfg.servesCatalog() && (isNew || n.cfg.inMemory()):
-		first.Redial = catalog.NewNodeWait
-	}
-	return first, err
 }
 
 func (v *validator) services(c *Config) {

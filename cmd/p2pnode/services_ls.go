@@ -89,7 +89,9 @@ func (a *app) instanceStatus(i api.ServiceInstance) string {
 	if why := map[string]string{"failing": i.Output, "maintenance": i.Reason}[i.Status]; why != "" {
 		status += " (" + plain(why) + ")"
 	}
-	if i.Restarting {
+	if i.Stale {
+		status += " (stale)"
+	} else if i.Restarting {
 		status += " (node restarting)"
 	}
 	return status

@@ -191,6 +191,7 @@ func (r *Replica) Members(ctx context.Context) (members []Member, err error) {
 				out.Status = liveness.Alive.String()
 			}
 			out.Tags, out.Topics = t.members().tagsOf(m.Owner), t.owners().topicsOf(m.Owner)
+			out.Refuses = (m.Status == liveness.Suspect || m.Status == liveness.Dead) && t.live.Refuses(m.Owner)
 			out.Equivocated = t.flagged(m.Owner)
 			out.Clock, out.ClockKnown = m.Clock, m.ClockKnown
 			if l := t.links[out.ID]; l != nil && l.beats != nil {

@@ -151,6 +151,7 @@ type Member struct {
 	Refuter    peer.ID   // peer that delivered the latest refutation; "" if there was none, or it came as a state update
 	Refuted    time.Time // time of that refutation; zero if there was none
 
+	Refuses     bool // it is suspect or dead, and its port refuses connections, so it is down rather than out of reach
 	Equivocated bool // there is proof that it signed two histories; see Reader.Equivocation
 
 	Clock      time.Duration // how far its wall clock is ahead of this node's; informational only

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Catalog is one node's view of all services at one moment. It is immutable and safe for concurrent use. Everything that its methods
@@ -18,6 +19,7 @@ type Catalog struct {
 	nodes    []*Node          // sorted by ID
 	named    map[string]*Node // by name and by ID, in lower case
 	self     *Node
+	stale    time.Time
 }
 
 type owner struct {
@@ -54,6 +56,9 @@ func (c *Catalog) Node(nameOrID string) *Node { return c.named[strings.ToLower(n
 
 // Self returns the node whose view this is, or nil if no update has named it.
 func (c *Catalog) Self() *Node { return c.self }
+
+// StaleSince returns the earliest StaleSince of a stale node, or the zero time if there is none.
+func (c *Catalog) StaleSince() time.Time { return c.stale }
 
 // InstancesOn returns the instances of one node, in the order of its Update.
 func (c *Catalog) InstancesOn(nodeID string) []*Instance { return c.owners[nodeID].instances }
@@ -164,10 +169,14 @@ func (d *difference) applyPart(old owner, u Update, index uint64) owner {
 
 func (c *Catalog) indexNodes() {
 	c.nodes, c.named, c.self = make([]*Node, 0, len(c.owners)), make(map[string]*Node, 2*len(c.owners)), nil
+	c.stale = time.Time{}
 	for _, id := range slices.Sorted(maps.Keys(c.owners)) {
 		n := c.owners[id].node
 		if c.nodes = append(c.nodes, n); n.Self {
 			c.self = n
+		}
+		if n.Stale() && (c.stale.IsZero() || n.StaleSince.Before(c.stale)) {
+			c.stale = n.StaleSince
 		}
 		name := strings.ToLower(n.Name)
 		if other := c.named[name]; name != "" && (other == nil || n.Up() && !other.Up()) {

@@ -8,6 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"strings"
+	"time"
 )
 
 // Node is a member of the network.
@@ -20,16 +21,23 @@ type Node struct {
 	Tags   map[string]string
 
 	Restarting bool // it has left or is dead, but has announced that it will be back shortly
+	// StaleSince is when the catalog's node was cut off from it. It is zero unless its instances keep their last status.
+	StaleSince time.Time
 }
 
-// Up reports whether the node is alive, suspect or restarting.
-func (n *Node) Up() bool { return n.Status == "alive" || n.Status == "suspect" || n.Restarting }
+// Stale reports whether StaleSince is set.
+func (n *Node) Stale() bool { return !n.StaleSince.IsZero() }
+
+// Up reports whether the node is alive, suspect, restarting or stale.
+func (n *Node) Up() bool {
+	return n.Status == "alive" || n.Status == "suspect" || n.Restarting || n.Stale()
+}
 
 func (n *Node) equal(o *Node) bool {
 	if n == nil || o == nil {
 		return n == o
 	}
-	if n.Restarting != o.Restarting {
+	if n.Restarting != o.Restarting || !n.StaleSince.Equal(o.StaleSince) {
 		return false
 	}
 	return n.Name == o.Name && n.Status == o.Status && n.Self == o.Self && slices.Equal(n.Addrs, o.Addrs) && maps.Equal(n.Tags, o.Tags)

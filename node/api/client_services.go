@@ -32,6 +32,7 @@ type ServiceInstance struct {
 	Reason     string            `json:"reason,omitempty" doc:"for the maintenance"`
 	Configured bool              `json:"configured" doc:"it comes from its node's configuration"`
 	Restarting bool              `json:"restarting,omitempty" doc:"its node is restarting, so the status is the last known"`
+	Stale      bool              `json:"stale,omitempty" doc:"this node is cut off from its node, so the status is the last known"`
 }
 
 // ServiceInstances is the part of the catalog that a request selects.

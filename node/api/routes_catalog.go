@@ -143,6 +143,6 @@ func serviceInstanceOf(i *service.Instance) ServiceInstance {
 		Name: i.Name, ID: i.ID, Node: i.Node.ID, NodeName: i.Node.Name, Address: i.Host(), Port: i.Port,
 		Tags: append([]string{}, i.Tags...), Meta: i.Meta, Healthy: i.Healthy(), Status: i.Status(),
 		Check: i.Check, Output: i.Output, Reason: i.Reason, Configured: i.Configured,
-		Restarting: i.Node.Restarting,
+		Restarting: i.Node.Restarting, Stale: i.Node.Stale(),
 	}
 }

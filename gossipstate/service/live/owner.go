@@ -3,12 +3,14 @@
 package live
 
 import (
+	"cmp"
 	"net/netip"
 	"slices"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/service"
 )
@@ -25,6 +27,9 @@ type owner struct {
 	// These are read only while it has instances.
 	member    replica.Member
 	announced announcement
+
+	lostAt time.Time              // since when an outage hides it; zero if none does
+	lostIn gossipstate.Generation // its generation then, until the outage ends
 }
 
 // isPartial reports whether the changes, which are not applied yet, affect only the instances that they name.
@@ -42,12 +47,16 @@ func (o *owner) hasRestarted(instances []string) bool {
 }
 
 // needsRecheck reports whether the listing may change without an event.
-func (o *owner) needsRecheck(now time.Time) bool {
+func (o *owner) needsRecheck(now time.Time, staleFor time.Duration) bool {
 	if o.node == nil || o.member.ID == "" {
 		return false
 	}
-	// The watch skips a status that lasts only a moment.
-	return o.announced.inRestart(now) || o.member.Status != o.node.Status
+	fleeting := o.member.Status != o.node.Status // the watch skips a status that lasts only a moment
+	return fleeting || o.announced.inRestart(now) || o.isStale(now, staleFor)
+}
+
+func (o *owner) isStale(now time.Time, staleFor time.Duration) bool {
+	return !o.lostAt.IsZero() && now.Sub(o.lostAt) < staleFor
 }
 
 func (o *owner) setNode(n *service.Node) {
@@ -57,7 +66,7 @@ func (o *owner) setNode(n *service.Node) {
 }
 
 // listedNode returns the node as the catalog shows it.
-func (o *owner) listedNode(now time.Time) *service.Node {
+func (o *owner) listedNode(now time.Time, staleFor time.Duration) *service.Node {
 	if o.node == nil || o.member.ID == "" {
 		return o.node
 	}
@@ -67,17 +76,20 @@ func (o *owner) listedNode(now time.Time) *service.Node {
 	if o.announced.inRestart(now) {
 		n.Addrs = o.addrs // a starting node may not have published its own yet
 	}
+	if o.isStale(now, staleFor) {
+		n.StaleSince = o.lostAt
+	}
 	return &n
 }
 
 // update returns the state of the given instances of a member.
 func (r *reader) update(id peer.ID, instances []string, now time.Time) service.Update {
 	o := r.owner(id)
-	u := service.Update{ID: id.String(), Node: o.listedNode(now)}
+	u := service.Update{ID: id.String(), Node: o.listedNode(now, r.s.cfg.StaleFor)}
 	if o.member.ID == "" || !o.member.MayHold(r.s.topic.Name()) {
 		return u
 	}
-	g := o.member.Generation
+	g := cmp.Or(o.lostIn, o.member.Generation) // after an outage, news of a restart arrives before the new results
 	for _, instance := range instances {
 		if d := o.byID[instance]; d != nil && r.s.mayOffer(id, d.Name) {
 			u.Entries = append(u.Entries, o.entry(o.announced.amend(d.Record, g, now), g))

@@ -31,10 +31,12 @@ type reader struct {
 	hasMembers bool // their first snapshot is complete
 
 	// These belong to the goroutine of build.
-	keys    *replica.Tracker
-	catalog *service.Catalog
-	owners  map[peer.ID]*owner
-	timed   map[peer.ID]bool // owners whose listing depends on the time
+	keys       *replica.Tracker
+	catalog    *service.Catalog
+	owners     map[peer.ID]*owner
+	timed      map[peer.ID]bool // owners whose listing depends on the time
+	outage     outage
+	wasCurrent bool // the topic has been current
 }
 
 // changes is what has happened to members since the last catalog.
@@ -53,7 +55,7 @@ func (r *reader) run(ctx context.Context) error {
 	if err := r.s.registry.resume(ctx); err != nil {
 		return err
 	}
-	return runAll(ctx, r.build, r.watchMembers,
+	return runAll(ctx, r.build, r.watchMembers, r.watchContact,
 		r.watch(topicsKey, r.topicsChanged),
 		r.watch(announcementKey, func(c *changes, id peer.ID) { c.owners[id] = true }),
 		r.watch(gossipstate.AccessPrefix, func(c *changes, _ peer.ID) { c.all = c.all || r.s.replica.HasAuthorities() }))
@@ -130,7 +132,7 @@ func (r *reader) build(ctx context.Context) (err error) {
 	r.owners, r.timed = map[peer.ID]*owner{}, map[peer.ID]bool{}
 	for ticks := time.Tick(recheck); ; {
 		tick := ticks
-		if len(r.timed) == 0 && !r.s.replica.HasAuthorities() {
+		if len(r.timed) == 0 && !r.outage.active() {
 			tick = nil
 		}
 		select {
@@ -160,18 +162,27 @@ func (r *reader) applyPending(ctx context.Context) error {
 	for id, n := range c.nodes {
 		r.owner(id).setNode(n)
 	}
-	updates, err := r.applyKeys(ctx, c)
+	now, state := time.Now(), r.s.topic.Contact().State
+	partial, err := r.applyKeys(ctx, c)
 	if err != nil {
 		return err
 	}
-	if err := r.readMembers(ctx, c.owners); err != nil {
+	if err := r.readMembers(ctx, c.owners, state == replica.ContactCutOff); err != nil {
 		return err
 	}
-	now := time.Now()
+	var updates []service.Update
+	for id, instances := range partial {
+		if !c.owners[id] {
+			u := r.update(id, instances, now)
+			u.Only = instances
+			updates = append(updates, u)
+		}
+	}
 	for id := range c.owners {
 		o := r.owner(id)
+		o.noteOutage(r.outage, now)
 		updates = append(updates, r.update(id, o.ids(), now))
-		if delete(r.timed, id); o.needsRecheck(now) {
+		if delete(r.timed, id); o.needsRecheck(now, r.s.cfg.StaleFor) {
 			r.timed[id] = true
 		}
 		if o.node == nil && len(o.byID) == 0 && !o.maintenance {
@@ -181,7 +192,8 @@ func (r *reader) applyPending(ctx context.Context) error {
 	if len(updates) > 0 {
 		r.catalog = r.catalog.With(updates...)
 	}
-	return r.publish(ctx)
+	r.publish(state)
+	return nil
 }
 
 func (r *reader) owner(id peer.ID) *owner {
@@ -191,9 +203,9 @@ func (r *reader) owner(id peer.ID) *owner {
 	return r.owners[id]
 }
 
-// applyKeys takes in the changed keys. It returns updates for the owners of which only single instances have changed,
-// and adds the other owners to c.
-func (r *reader) applyKeys(ctx context.Context, c changes) (partial []service.Update, err error) {
+// applyKeys takes in the changed keys. It returns the IDs of the changed instances, and adds to c the owners of which more
+// has changed.
+func (r *reader) applyKeys(ctx context.Context, c changes) (map[peer.ID][]string, error) {
 	changed, snapshot, err := takeChanges(ctx, r.keys)
 	if err != nil {
 		return nil, err
@@ -205,58 +217,62 @@ func (r *reader) applyKeys(ctx context.Context, c changes) (partial []service.Up
 			}
 		}
 	}
+	partial := map[peer.ID][]string{}
 	for id, keys := range changed {
 		o := r.owner(id)
 		if snapshot || c.all || !o.isPartial(keys) {
 			c.owners[id] = true
 		}
-		if instances := o.apply(keys, snapshot); o.hasRestarted(instances) {
+		if partial[id] = o.apply(keys, snapshot); o.hasRestarted(partial[id]) {
 			c.owners[id] = true
-		} else if !c.owners[id] {
-			u := r.update(id, instances, time.Now())
-			u.Only = instances
-			partial = append(partial, u)
 		}
 	}
 	return partial, nil
 }
 
-// readMembers reads the status and then the announcement of those of the owners that have instances.
-func (r *reader) readMembers(ctx context.Context, owners map[peer.ID]bool) error {
-	offering := map[peer.ID]*owner{}
+// readMembers reads the status and then the announcement of those of the owners that have instances. It also updates
+// r.outage, and adds all that have instances to owners when that begins or ends.
+func (r *reader) readMembers(ctx context.Context, owners map[peer.ID]bool, cutOff bool) error {
+	wasActive := r.outage.active()
+	needed := cutOff || wasActive
 	for id := range owners {
 		o := r.owner(id)
-		if o.member, o.announced = (replica.Member{}), (announcement{}); len(o.byID) > 0 {
-			offering[id] = o
-		}
+		o.member, o.announced = replica.Member{}, announcement{}
+		needed = needed || len(o.byID) > 0
 	}
-	if len(offering) == 0 {
+	if !needed {
 		return nil
 	}
 	members, err := r.s.replica.Members(ctx)
-	for _, m := range members {
-		if o := offering[m.ID]; o != nil && err == nil {
-			o.member = m
-			o.announced, err = r.s.announcementOf(ctx, m.ID)
-		}
+	if err != nil {
+		return err
 	}
-	return err
-}
-
-// publish shows the catalog to lookups, unless this node is no member: it then receives no changes and detects no failures.
-func (r *reader) publish(ctx context.Context) error {
-	next := snapshot{catalog: r.catalog}
-	if r.s.replica.HasAuthorities() {
-		admitted, err := r.s.replica.Admitted(ctx)
-		if err != nil {
+	r.outage = r.outage.next(cutOff, members, time.Now())
+	for _, m := range members {
+		o, outdated := r.owners[m.ID], owners[m.ID] || r.outage.active() != wasActive
+		if !outdated || o == nil || len(o.byID) == 0 {
+			continue
+		}
+		owners[m.ID], o.member = true, m
+		if o.announced, err = r.s.announcementOf(ctx, m.ID); err != nil {
 			return err
 		}
-		if !admitted {
-			next = snapshot{err: errNoMember}
-		}
+	}
+	return nil
+}
+
+// publish shows the catalog to lookups, unless the topic's state says that it may be incomplete.
+func (r *reader) publish(state replica.ContactState) {
+	next := snapshot{catalog: r.catalog}
+	switch {
+	case state == replica.ContactCurrent:
+		r.wasCurrent = true
+	case state == replica.ContactNotAdmitted:
+		next = snapshot{err: errNoMember}
+	case state == replica.ContactSyncing && r.wasCurrent: // a node that was alone has found a network
+		next = snapshot{err: ErrNotSynced}
 	}
 	if next.catalog != r.s.current.Load().catalog {
 		r.s.publish(next.catalog, next.err)
 	}
-	return nil
 }

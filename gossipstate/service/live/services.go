@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -35,6 +36,8 @@ type Config struct {
 	// AwaitSync is called once the replica is ready, and blocks until its state is complete enough to answer lookups. The default is
 	// Replica.AwaitSync, which needs a peer.
 	AwaitSync func(context.Context) error
+	// StaleFor is how long the instances of silent members keep their status while the topic is cut off; 0 for not at all.
+	StaleFor time.Duration
 	// Logger may be nil.
 	Logger *slog.Logger
 }

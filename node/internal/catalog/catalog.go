@@ -1,5 +1,5 @@
-// Package catalog connects service discovery to a node: it decides when the catalog is complete, runs the commands of checks, and
-// reports problems and metrics.
+// Package catalog connects service discovery to a node: it runs the commands of checks, and reports readiness,
+// problems and metrics.
 package catalog
 
 import (
@@ -39,15 +39,18 @@ func report(unpublished error, r *feature.Report) {
 
 func metrics(s *live.Services, m *feature.Metrics) {
 	counts := map[string]float64{}
+	var stale float64
 	c, err := s.Catalog()
 	if err == nil {
 		for _, n := range c.Nodes() {
 			for _, i := range c.InstancesOn(n.ID) {
 				counts[i.Status()]++
+				stale += feature.Bit(i.Healthy() && n.Stale())
 			}
 		}
 	}
 	m.Gauge("p2pnode_service_catalog_synced", "1 once this node answers lookups of services.", feature.Bit(err == nil), "", "")
+	m.Gauge("p2pnode_service_instances_stale", "Healthy instances whose nodes this node is cut off from.", stale, "", "")
 	for _, status := range []string{"dead", "failing", "healthy", "left", "maintenance", "pending"} {
 		m.Gauge("p2pnode_service_instances", "Instances of all services in this node's catalog.", counts[status], "status", status)
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/service"
 	"github.com/p2pnode/p2pnode/gossipstate/service/live"
 	"github.com/p2pnode/p2pnode/node"
-	"github.com/p2pnode/p2pnode/node/internal/catalog"
 	"github.com/p2pnode/p2pnode/testnet/porttest"
 )
 
@@ -112,21 +111,6 @@ func TestWipedFirstNodeAnswersOnlyAfterItsMembersRedial(t *testing.T) {
 			require.Len(t, firstAnswer(t, startNode(t, cfg)), 1)
 		})
 	}
-}
-
-func TestConnectionAttemptExtendsTheWaitForMembers(t *testing.T) {
-	n := startNode(t, firstNode(t))
-	<-n.Replica().Ready()
-	dialled := false
-	first := catalog.FirstSync{
-		Replica: n.Replica(), Redial: time.Millisecond, HasSeeds: func() bool { return false }, Dialled: func() bool { return dialled },
-	}
-	require.NoError(t, first.Await(t.Context()))
-
-	dialled = true
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
-	defer cancel()
-	require.ErrorIs(t, first.Await(ctx), context.DeadlineExceeded)
 }
 
 func TestNewSingleNodeAnswers(t *testing.T) {

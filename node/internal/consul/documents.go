@@ -111,6 +111,10 @@ func (v view) livenessOf(n *service.Node) check {
 	c := check{Node: v.nameOf(n), CheckID: "serfHealth", Name: "Serf Health Status", Status: passing, Output: "the node is up", ServiceTags: []string{}}
 	if !n.Up() {
 		c.Status, c.Output = critical, "the node is "+n.Status
+	} else if n.Stale() {
+		c.Output = "stale: the answering node is cut off from this node"
+	} else if n.Restarting {
+		c.Output = "the node is restarting"
 	}
 	return c
 }

@@ -76,6 +76,9 @@ func (h handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("X-Consul-Index", strconv.FormatUint(q.indexIn(catalog), 10))
 	w.Header().Set("X-Consul-KnownLeader", "true")
 	w.Header().Set("X-Consul-LastContact", "0")
+	if since := catalog.StaleSince(); !since.IsZero() {
+		w.Header().Set("X-Consul-LastContact", strconv.FormatInt(time.Since(since).Milliseconds(), 10))
+	}
 	out := json.NewEncoder(w)
 	if q.pretty {
 		out.SetIndent("", "    ")

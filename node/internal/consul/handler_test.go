@@ -228,3 +228,17 @@ func TestManualListsExactlyTheRoutes(t *testing.T) {
 	}
 	require.Equal(t, served, listed)
 }
+
+func TestStaleAndRestartingInstancesPass(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s, lost, restarting := new(source), member(2, "b", "dead", web("x")), member(3, "c", "left", web("y"))
+		lost.Node.StaleSince, restarting.Node.Restarting = time.Now().Add(-time.Minute), true
+		s.Store(service.NewCatalog(1).With(lost, restarting))
+		const path = "health/service/web?passing"
+		entries := get[[]healthEntry](t, s, path)
+		require.Len(t, entries, 2)
+		require.Equal(t, passing, entries[0].Checks[0].Status)
+		require.Contains(t, entries[0].Checks[0].Output, "stale")
+		require.Equal(t, "60000", s.do("GET", path).Header().Get("X-Consul-LastContact"))
+	})
+}

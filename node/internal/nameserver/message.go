@@ -32,7 +32,7 @@ func (z *zone) respond(packet, buf []byte, from client) []byte {
 	if retries || from.tcp {
 		subset = rand.Uint64()
 	}
-	var unavailable error
+	var remark *dns.EDNS0_EDE
 	switch {
 	case query.Opcode != dns.OpcodeQuery:
 		r.Rcode = dns.RcodeNotImplemented
@@ -42,12 +42,12 @@ func (z *zone) respond(packet, buf []byte, from client) []byte {
 		r.Rcode = dns.RcodeBadVers
 	default:
 		// That many records never fit, so an answer that reaches the limit is always truncated.
-		unavailable = z.answer(&r, size/minRecordSize, subset)
+		remark = z.answer(&r, size/minRecordSize, subset)
 	}
 	if edns != nil {
 		opt := r.SetEdns0(safeUDPSize, edns.Do()).IsEdns0()
-		if unavailable != nil {
-			opt.Option = append(opt.Option, &dns.EDNS0_EDE{InfoCode: dns.ExtendedErrorCodeNotReady, ExtraText: unavailable.Error()})
+		if remark != nil {
+			opt.Option = append(opt.Option, remark)
 		}
 	}
 	complete := fit(&r, size)

@@ -336,3 +336,12 @@ func BenchmarkLookup(b *testing.B) {
 		})
 	}
 }
+
+func TestStaleInstancesResolveWithAnExtendedError(t *testing.T) {
+	lost := member("b", "dead", "10.0.0.2", service.Entry{Name: "web", ID: "web", Port: 80})
+	lost.Node.StaleSince = time.Now()
+	z := newZone(configOf(service.NewCatalog(1).With(lost)))
+	r := ask(t, z, question("web.service.p2p", dns.TypeA).SetEdns0(1232, false))
+	require.Equal(t, []string{"10.0.0.2"}, values(r.Answer))
+	require.Equal(t, []dns.EDNS0{&dns.EDNS0_EDE{InfoCode: dns.ExtendedErrorCodeStaleAnswer}}, r.IsEdns0().Option)
+}

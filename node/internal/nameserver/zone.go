@@ -48,8 +48,8 @@ func newZone(cfg Config) *zone {
 	}
 }
 
-// answer completes r, which holds the question, with at most limit instances. The error is the cause of a SERVFAIL.
-func (z *zone) answer(r *dns.Msg, limit int, subset uint64) error {
+// answer completes r, which holds the question, with at most limit instances. It returns an extended error, or nil.
+func (z *zone) answer(r *dns.Msg, limit int, subset uint64) *dns.EDNS0_EDE {
 	q := r.Question[0]
 	labels, inDomain := z.relative(q.Name)
 	if !inDomain || q.Qclass != dns.ClassINET && q.Qclass != dns.ClassANY || q.Qtype == dns.TypeAXFR || q.Qtype == dns.TypeIXFR {
@@ -59,11 +59,14 @@ func (z *zone) answer(r *dns.Msg, limit int, subset uint64) error {
 	catalog, err := z.catalog()
 	if err != nil {
 		r.Rcode = dns.RcodeServerFailure
-		return err
+		return &dns.EDNS0_EDE{InfoCode: dns.ExtendedErrorCodeNotReady, ExtraText: err.Error()}
 	}
 	r.Authoritative = true
 	l := lookup{zone: z, view: catalog, response: r, name: q.Name, qtype: q.Qtype, limit: limit, subset: subset}
 	l.resolve(labels)
+	if !catalog.StaleSince().IsZero() {
+		return &dns.EDNS0_EDE{InfoCode: dns.ExtendedErrorCodeStaleAnswer} // without a text, which would displace records
+	}
 	return nil
 }
 
