@@ -6,7 +6,7 @@ import { compare, compareBytes } from './wire.js'
 
 /** @typedef {Pick<import('./wire.js').Entry, 'key' | 'value' | 'clock' | 'tombstone'>} Entry */
 
-const AUTHORITY = utf8ToBytes('authority')
+const AUTHORITY = utf8ToBytes('authority'), KEEP = utf8ToBytes('keep')
 
 /** @type {(a: Entry, b: Entry | undefined) => boolean} */
 const outweighs = (a, b) => !b || (compare(a.clock, b.clock) || compare(a.tombstone, b.tombstone) || compareBytes(a.value, b.value)) > 0
@@ -20,6 +20,10 @@ export class Access {
   forgotten = new Map()
   /** @type {Map<string, Set<string>>} the writers of each prefix */
   writers = new Map()
+  /** @type {Map<string, Uint8Array>} whether the changes of each prefix's write rule keep values */
+  #keep
+  /** @type {(name: string) => boolean} whether the list has a live entry of that name */
+  #lists
 
   /**
    * @param {string[]} configured The authorities that the application trusts; none in an open network.
@@ -41,6 +45,8 @@ export class Access {
       }
       next = ownerRules('member').filter(([owner, role]) => compareBytes(role, AUTHORITY) === 0 && !this.authorities.has(owner)).map(([owner]) => owner)
     }
+    this.#keep = new Map(rules('keep'))
+    this.#lists = (name) => list.get(`access/${name}`)?.tombstone === false
     for (const [owner] of ownerRules('member')) this.granted.add(owner)
     for (const [owner, value] of ownerRules('forget')) if (value.length === 8) this.forgotten.set(owner, viewOf(value).getBigUint64(0))
     for (const [prefix, value] of rules('write')) {
@@ -51,15 +57,32 @@ export class Access {
   }
 
   /** @type {(digest: { owner: string, generation: bigint }) => boolean} whether the state under a digest counts */
-  admits = ({ owner, generation }) => this.authorities.size === 0 ||
-    ((this.authorities.has(owner) || this.granted.has(owner)) && generation > (this.forgotten.get(owner) ?? 0n))
+  admits = ({ owner, generation }) => this.isMember(owner) && generation > (this.forgotten.get(owner) ?? -1n)
+
+  /** @type {(owner: string) => boolean} */
+  isMember = (owner) => this.authorities.size === 0 || this.authorities.has(owner) || this.granted.has(owner)
 
   /** @type {(owner: string, key: string) => boolean} whether the rule with the longest prefix lets owner write a shared key */
-  mayWrite = (owner, key) => {
-    for (let length = key.length; length >= 0 && this.writers.size > 0; length--) {
-      const writers = this.writers.get(key.slice(0, length))
-      if (writers) return writers.has(owner)
+  mayWrite = (owner, key) => longestMatch(this.writers, key)?.has(owner) ?? true
+
+  /** @type {(owner: string, key: string) => boolean} whether a value of owner is to stay, if need be as an adopted copy */
+  honors = (owner, key) => {
+    if (this.isMember(owner)) {
+      return this.mayWrite(owner, key) || compareBytes(longestMatch(this.#keep, key) ?? new Uint8Array(), KEEP) === 0
     }
-    return true
+    if (this.#lists(`dropped/${owner}`) || this.#lists(`revoked/${owner}`)) return false
+    return this.#lists(`retired/${owner}`) || this.#lists('compact')
+  }
+}
+
+/**
+ * @template T
+ * @param {Map<string, T>} byPrefix
+ * @param {string} key
+ */
+function longestMatch(byPrefix, key) {
+  for (let length = key.length; length >= 0 && byPrefix.size > 0; length--) {
+    const value = byPrefix.get(key.slice(0, length))
+    if (value) return value
   }
 }

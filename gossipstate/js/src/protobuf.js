@@ -87,9 +87,10 @@ function empty(schema) {
  * @param {Schema} schema
  * @param {Uint8Array} bytes
  * @param {any} message
+ * @param {boolean} lenient Skip a field of the wrong wire type like an unknown one.
  * @returns {any}
  */
-export function decode(schema, bytes, message = empty(schema)) {
+export function decode(schema, bytes, message = empty(schema), lenient = false) {
   const reader = new Reader(bytes)
   const groups = [] // the unknown groups that are open
   while (reader.at < bytes.length) {
@@ -97,14 +98,15 @@ export function decode(schema, bytes, message = empty(schema)) {
     const number = Math.floor(tag / 8), wireType = tag % 8
     wellFormed(number >= 1 && number < 2 ** 29, 'a field number is out of range')
     const field = groups.length === 0 ? schema[number] : undefined
-    if (!field) {
+    const fits = field && wireType === (typeof field[1] === 'string' ? wireTypes[field[1]] : BYTES)
+    if (!field || (lenient && !fits)) {
       if (wireType === GROUP) groups.push(number)
       else if (wireType === GROUP_END) wellFormed(groups.pop() === number, 'a group ends that is not open')
       else reader.value(wireType)
       continue
     }
     const [name, type, maxCount] = field
-    wellFormed(wireType === (typeof type === 'string' ? wireTypes[type] : BYTES), 'a field has the wrong wire type')
+    wellFormed(fits, 'a field has the wrong wire type')
     const value = /** @type {any} */ (reader.value(wireType))
     if (typeof type === 'string') {
       message[name] = type === 'bool' ? value !== 0n : type === 'uint32' ? Number(value & 0xffffffffn) : value

@@ -102,7 +102,11 @@ export class Replicator {
     while (!signal.aborted) {
       this.#due = false
       try {
+        const began = Date.now()
         while (!await this.#sync(signal)) await this.#sleep(MIN_PAUSE / 5, signal)
+        this.#view.synced(began)
+        this.#settings.onChange()
+        this.#due ||= this.#view.needsSync(Date.now())
         this.#failures = this.#rounds = 0
         this.#targets.length = 1 // the others will be outdated when this node fails
         this.#settings.onSync(undefined)
@@ -158,9 +162,10 @@ export class Replicator {
     if (!wanted()) return 'ignore' // a sync has overtaken it
     const held = view.state.copies.get(digest.owner)?.digest
     // The first state of an owner's generation is taken from a node, which refuses it if the owner has lost writes (section 9).
-    const outcome = held?.generation === digest.generation && !view.withdrawsWinner(update) ? view.state.apply(update) : 'gap'
+    const outcome = held?.generation === digest.generation ? view.state.apply(update) : 'gap'
     if (outcome === 'applied') {
       this.#settings.onChange()
+      if (view.needsSync(Date.now())) this.#syncSoon()
       return 'accept'
     }
     const news = view.members.copies.has(digest.owner) && newer(digest, this.#announced.get(digest.owner))

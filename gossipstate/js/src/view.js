@@ -5,16 +5,22 @@ import { peerIdFromPublicKey } from '@libp2p/peer-id'
 import { bytesToHex, hexToBytes } from '@noble/hashes/utils.js'
 import { Access } from './access.js'
 import { EVENTS, Logs } from './broadcast.js'
+import { beats, succeeds, writeOf } from './origin.js'
 import { viewOf } from './protobuf.js'
 import { State } from './state.js'
 import { compare, compareBytes, MEMBERS } from './wire.js'
 
-/** @import { Entry, Update } from './wire.js' */
+/**
+ * @import { Write } from './origin.js'
+ * @import { Entry } from './wire.js'
+ */
 
 /** @type {(owner: string) => string} the peer ID of an owner, as text */
 export const peerIdOf = (owner) => peerIdFromPublicKey(publicKeyFromRaw(hexToBytes(owner))).toString()
 
 const ACCUSATION_SIZE = 69, EARLY = 2
+/** How long the nodes may take to adopt an entry whose owner has lost its rights, in ms. They need a few seconds. */
+const ADOPTION_TIME = 60_000
 const lenientUTF8 = new TextDecoder()
 
 /** A key and its value. */
@@ -51,7 +57,7 @@ export class Item {
 }
 
 /**
- * @typedef {{ item: Item, entry: Entry, owner: string }} Visible
+ * @typedef {Write & { item: Item }} Visible
  * @typedef {{ type: 'set', key: string, item: Item } | { type: 'delete', key: string, item: Item }} Change
  *   For a deletion, item is the last value.
  */
@@ -59,6 +65,11 @@ export class Item {
 export class View {
   /** @type {Map<string, Visible>} by slot */
   #visible = new Map()
+  /** @type {Map<string, Write>} the winning tombstones of shared keys that other owners have written too */
+  #deletions = new Map()
+  /** @type {Map<string, number>} the keys that wait for a replacement, until a sync that begins after the given time */
+  #pinned = new Map()
+  #syncedFrom = -Infinity
   /** @type {Map<string, bigint>} when each key with an expiring winner must be resolved again, at the earliest */
   #expiring = new Map()
   /** @type {Map<string, string>} */
@@ -100,17 +111,12 @@ export class View {
       .sort((a, b) => compareBytes(a.entry.keyBytes, b.entry.keyBytes) || compare(a.owner, b.owner)).map(({ item }) => item)
   }
 
-  /**
-   * Reports whether an update withdraws a value that is still visible. The write that beat it has then not arrived yet, and applying
-   * the update first would show the key as deleted for a moment.
-   *
-   * @param {Update} update
-   */
-  withdrawsWinner({ digest, entries }) {
-    return entries.some((e) => {
-      const visible = e.tombstone ? this.#visible.get(` ${e.key}`) : undefined
-      return visible?.owner === digest.owner && visible.entry.clock === e.clock && !visible.entry.expires
-    })
+  /** @type {(now: number) => boolean} whether a sync would decide what becomes of a pinned key */
+  needsSync = (now) => [...this.#pinned.values()].some((until) => until <= now)
+
+  /** @param {number} began when the sync that has just been applied completely began, as Unix time in ms */
+  synced(began) {
+    this.#syncedFrom = began
   }
 
   /**
@@ -131,6 +137,10 @@ export class View {
       for (const key of keys) this.#resolve(key, owner, now, changes)
       if ([...keys].some((key) => key.startsWith(EVENTS))) this.logs.update(owner, this.#eventsOf(owner), now)
     }
+    if (members.changed.size > 0 || state.changed.size === 0 || this.#syncedFrom > -Infinity) { // not for every rumor
+      for (const key of this.#pinned.keys()) this.#resolve(key, '', now, changes)
+    }
+    this.#syncedFrom = -Infinity
     const due = []
     for (const [key, expires] of this.#expiring) if (expires <= now) due.push(key)
     for (const key of due) {
@@ -154,12 +164,20 @@ export class View {
    */
   #resolve(key, changedBy, now, changes) {
     const owned = this.owned(key)
-    /** @type {{ entry: Entry, owner: string } | undefined} */
+    /** @type {Write | undefined} */
     let winner
     for (const owner of owned ? [changedBy] : (this.state.holders.get(key) ?? [])) {
       const entry = this.#copyOf(owner)?.entries.get(key)
       if (!entry || (!owned && !this.access.mayWrite(owner, key))) continue
-      if (!winner || (compare(entry.clock, winner.entry.clock) || compare(owner, winner.owner)) > 0) winner = { entry, owner }
+      const write = writeOf(entry, owner)
+      if (!winner || beats(write, winner)) winner = write
+    }
+    const slot = this.slot(key, owned ? this.#peerId(changedBy) : ''), old = this.#visible.get(slot)
+    if (!owned) {
+      if (this.#pin(old ?? this.#deletions.get(key), winner, now)) return
+      this.#pinned.delete(key)
+      if (winner?.entry.tombstone && this.state.holders.get(key)?.size !== 1) this.#deletions.set(key, winner)
+      else this.#deletions.delete(key)
     }
     if (winner?.entry.tombstone) winner = undefined
     if (!this.state.holders.has(key)) this.#expiring.delete(key)
@@ -167,7 +185,6 @@ export class View {
       if (winner.entry.expires < (this.#expiring.get(key) ?? Infinity)) this.#expiring.set(key, winner.entry.expires)
       if (winner.entry.expires <= now && this.hasDeparted(winner.owner)) winner = undefined
     }
-    const slot = this.slot(key, this.#peerId(changedBy)), old = this.#visible.get(slot)
     if (winner && (old?.owner !== winner.owner || compareBytes(old.entry.hash, winner.entry.hash) !== 0)) {
       const item = new Item(winner.entry, this.#peerId(winner.owner))
       this.#visible.set(slot, { ...winner, item })
@@ -176,6 +193,26 @@ export class View {
       this.#visible.delete(slot)
       changes.push({ type: 'delete', key, item: old.item })
     }
+  }
+
+  /**
+   * Reports whether readers keep seeing shown, because the entry that replaces it may still be on its way.
+   *
+   * @param {Write | undefined} shown
+   * @param {Write | undefined} winner
+   * @param {number} now
+   */
+  #pin(shown, winner, now) {
+    if (!shown || succeeds(winner, shown)) return false
+    const { access } = this, { owner, author, entry: { key, tombstone, expires } } = shown
+    if (expires && expires <= now) return false
+    if (tombstone && (!winner || winner.entry.tombstone)) return false // it hides nothing
+    if (!tombstone && !(access.honors(owner, key) && access.honors(author, key))) return false
+    const awaitsAdoption = !access.isMember(owner) || !access.mayWrite(owner, key)
+    if (!awaitsAdoption && !this.#copyOf(owner)) return false // the nodes have forgotten its owner
+    const until = Math.min(this.#pinned.get(key) ?? Infinity, awaitsAdoption ? now + ADOPTION_TIME : now)
+    this.#pinned.set(key, until)
+    return this.#syncedFrom <= until
   }
 
   /** @param {string} owner */

@@ -28,6 +28,7 @@ export const MAX_FRAME_ITEMS = 2048
  * @property {Uint8Array} keyBytes
  * @property {Uint8Array} value
  * @property {string} contentType
+ * @property {Uint8Array} [ext]
  * @property {bigint} version
  * @property {bigint} clock
  * @property {boolean} tombstone
@@ -185,6 +186,7 @@ export function checkEntry(e) {
   return {
     key, keyBytes: new Uint8Array(e.key), value: new Uint8Array(e.value), contentType: text(e.contentType), version: e.version, clock: e.clock,
     tombstone: e.tombstone, written: e.written, expires: e.expires, size: e.key.length + e.value.length + meta, keyHash, hash: sha256(leaf),
+    ext: e.ext.length > 0 ? new Uint8Array(e.ext) : undefined,
   }
 }
 

@@ -34,10 +34,10 @@ class Owner {
   }
 
   /** Writes a key, or deletes it if value is null. */
-  commit(key, value, clock = 1n, expires = 0n) {
+  commit(key, value, clock = 1n, expires = 0n, ext = none) {
     this.entries.set(key, {
       key: utf8ToBytes(key), value: typeof value === 'string' ? utf8ToBytes(value) : (value ?? none), tombstone: value === null,
-      version: ++this.version, clock, expires, written: 0n, contentType: none, ext: none,
+      version: ++this.version, clock, expires, written: 0n, contentType: none, ext,
     })
     for (const [k, e] of this.entries) if (e.tombstone && e.version <= this.floor) this.entries.delete(k)
     return this.update(this.version - 1n)
@@ -85,14 +85,70 @@ test('the highest clock wins, then the larger owner, and a withdrawal changes no
   assert.deepEqual(await apply(large.commit('color', 'red')), ['set color red'])
   assert.deepEqual(await apply(small.commit('color', 'green')), [])
   const withdrawal = large.commit('color', null)
-  assert.ok(view.withdrawsWinner(await verified(withdrawal)))
-  assert.deepEqual(await apply(small.commit('color', 'blue', 2n)), ['set color blue'])
-  assert.ok(!view.withdrawsWinner(await verified(withdrawal)))
   assert.deepEqual(await apply(withdrawal), [])
+  assert.deepEqual(await apply(small.commit('color', 'blue', 2n)), ['set color blue'])
   assert.deepEqual(await apply(large.commit('color', null, 3n)), ['delete color blue'])
   assert.deepEqual([...await apply(small.commit('~/x', 's')), ...await apply(large.commit('~/x', 'l'))], ['set ~/x s', 'set ~/x l'])
   assert.deepEqual([view.list(''), view.list('~/').map((item) => item.text())], [[], ['s', 'l']])
   assert.equal(view.get('~/x', peerIdOf(small.id)).text(), 's')
+})
+
+/** Returns a view under an authority, with two members, and functions that change it and return the changes. */
+async function underAuthority() {
+  const [a, b, authority] = [new Owner(1), new Owner(2), new Owner(3, 'members')]
+  const view = new View('main', [authority.id], 1 << 20)
+  const apply = async (update) => {
+    view.state.apply(await verified(update))
+    return texts(view.refresh(0))
+  }
+  const edit = async (rules) => {
+    for (const [key, value] of Object.entries(rules)) authority.commit(`access/${key}`, value)
+    view.members.apply(await verified(authority.update(0n), 'members'))
+    return texts(view.refresh(0))
+  }
+  const sync = (now) => {
+    view.synced(now)
+    return texts(view.refresh(now))
+  }
+  await edit({ [`member/${a.id}`]: 'member', [`member/${b.id}`]: 'member' })
+  return { a, b, view, apply, edit, sync }
+}
+
+const origin = (author, clock) => Uint8Array.of(10, 36, 10, 32, ...hexToBytes(author.id), 16, clock)
+
+test('an adopted copy ranks as its original, unless its origin is invalid', async () => {
+  const { a, b, apply } = await underAuthority()
+  await apply(a.commit('k', 'later', 2n))
+  assert.deepEqual(await apply(b.commit('k', 'copy', 3n, 0n, origin(a, 1))), [])
+  assert.deepEqual(await apply(b.commit('k', 'own', 3n, 0n, origin(a, 1).subarray(0, 9))), ['set k own'])
+})
+
+test('a withdrawn value stays until a later sync, and an expired one does not', async () => {
+  const { a, view, apply, sync } = await underAuthority()
+  await apply(a.commit('k', 'v'))
+  assert.deepEqual([await apply(a.commit('k', null)), view.needsSync(0)], [[], true])
+  assert.deepEqual([sync(0), sync(1), view.needsSync(1)], [[], ['delete k v'], false])
+  await apply(a.commit('lease', 'v', 1n, 5n))
+  view.state.apply(await verified(a.commit('lease', null)))
+  assert.deepEqual(texts(view.refresh(5)), ['delete lease v'])
+})
+
+test('entries wait for their adoption, unless an authority removes them', async () => {
+  const [first, second] = [new Owner(1).id, new Owner(2).id]
+  const gone = { [`member/${first}`]: null }, barred = { 'write/': hexToBytes(second) }
+  for (const [rules, kept] of [
+    [{ ...gone, [`retired/${first}`]: 'a' }, true], [{ ...barred, 'keep/': 'keep' }, true],
+    [gone, false], [{ ...gone, compact: '', [`revoked/${first}`]: '' }, false], [{ ...barred, 'keep/': 'drop' }, false],
+  ]) {
+    const { a, b, apply, edit, sync } = await underAuthority()
+    const writes = [a.commit('adopted', 'v'), a.commit('left', 'v'), b.commit('old', 'v'), a.commit('old', null, 2n)]
+    for (const update of writes) await apply(update)
+    assert.deepEqual([...await edit(rules), ...sync(1000)], kept ? [] : ['delete adopted v', 'delete left v'])
+    if (!kept) continue
+    await apply(b.commit('adopted', 'v', 1n, 0n, origin(a, 1)))
+    await apply(b.commit('old', null, 2n, 0n, origin(a, 2)))
+    assert.deepEqual(sync(61_000), ['delete left v'])
+  }
 })
 
 test('an expired key disappears only while its owner is accused', async () => {

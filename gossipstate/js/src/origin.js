@@ -1,0 +1,69 @@
+// The write that an entry stands for, and the order of the merged view (section 10).
+
+import { bytesToHex } from '@noble/hashes/utils.js'
+import { decode, ProtocolError, Reader } from './protobuf.js'
+import { compare } from './wire.js'
+
+/**
+ * @import { Entry } from './wire.js'
+ * @typedef {{ entry: Entry, owner: string, author: string, clock: bigint }} Write
+ *   For an adopted copy, author and clock are those of the original.
+ */
+
+const ORIGIN_TAG = 10n
+
+/**
+ * Returns the result of read, or undefined for a malformed ext, which leaves its entry valid.
+ *
+ * @template T
+ * @param {() => T} read
+ */
+function leniently(read) {
+  try {
+    return read()
+  } catch (error) {
+    if (!(error instanceof ProtocolError)) throw error
+  }
+}
+
+/**
+ * Decodes the origin with which ext begins, if any. Unlike in a message, a field of the wrong type is skipped.
+ *
+ * @param {Uint8Array} ext
+ */
+function originOf(ext) {
+  const reader = new Reader(ext)
+  if (reader.varint() !== ORIGIN_TAG) return undefined
+  return decode({ 1: ['author', 'bytes'], 2: ['clock', 'uint64'] }, reader.take(Number(reader.varint())), undefined, true)
+}
+
+/** @type {(entry: Entry, owner: string) => Write} */
+export const writeOf = (entry, owner) => {
+  const { ext } = entry, origin = ext && leniently(() => originOf(ext))
+  const valid = origin?.author.length === 32 && origin.clock > 0n && origin.clock <= entry.clock
+  return { entry, owner, author: valid ? bytesToHex(origin.author) : owner, clock: valid ? origin.clock : entry.clock }
+}
+
+/** @type {(a: Write, b: Write) => number} */
+const compareOrigins = (a, b) => compare(a.clock, b.clock) || compare(a.author, b.author)
+
+/** @type {(a: Write, b: Write) => boolean} */
+export const beats = (a, b) =>
+  (compareOrigins(a, b) || compare(a.entry.clock, b.entry.clock) || compare(a.owner, b.owner)) > 0
+
+/** @type {(entry: Entry) => boolean} whether a tombstone is marked as a withdrawal or an expiry */
+const isWithdrawal = ({ ext }) =>
+  ext !== undefined && leniently(() => decode({ 2: ['ended', 'uint64'] }, ext, {}, true).ended) !== undefined
+
+/**
+ * Reports whether winner stands for the same write as shown, or for a later one. A withdrawal only shows that there is
+ * such a write somewhere.
+ *
+ * @param {Write | undefined} winner
+ * @param {Write} shown
+ */
+export function succeeds(winner, shown) {
+  if (!winner) return false
+  const order = compareOrigins(winner, shown)
+  return winner.entry.tombstone ? order > 0 && !isWithdrawal(winner.entry) : order >= 0
+}
