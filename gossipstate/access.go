@@ -52,7 +52,7 @@ type Access struct {
 // Access reads the access list from s, which must be the state of Members. roots are the configured authorities. An authority that they
 // appoint may appoint further ones. An authority that is fewer appointments away from a root outranks those that are further away.
 func (s *State) Access(roots []ID) *Access {
-	a := &Access{ranks: map[ID]int{}, entries: map[string]Record{}, granted: map[ID]bool{}, forgotten: map[ID]Generation{}, retired: map[ID]string{}}
+	a := &Access{ranks: map[ID]int{}, entries: map[string]Record{}}
 	for rank, next := 0, roots; len(next) > 0; rank++ {
 		for _, id := range next {
 			a.ranks[id] = rank
@@ -62,6 +62,13 @@ func (s *State) Access(roots []ID) *Access {
 		}
 		next = a.named()
 	}
+	a.readEntries()
+	return a
+}
+
+// readEntries derives the rules from the winning entries.
+func (a *Access) readEntries() {
+	a.granted, a.forgotten, a.retired = map[ID]bool{}, map[ID]Generation{}, map[ID]string{}
 	rules := map[string][]ID{}
 	for key, r := range a.entries {
 		if r.Live() {
@@ -71,7 +78,6 @@ func (s *State) Access(roots []ID) *Access {
 	a.writers = newWriters(rules)
 	slices.Sort(a.keepPrefixes)
 	a.readInvites()
-	return a
 }
 
 // add merges the list of one authority.

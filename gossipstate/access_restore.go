@@ -24,5 +24,5 @@ func (a *Access) Restore(saved *Access) (edit []Mutation, kept int) {
 
 // Removed reports whether the list still shows that owner was once a member, and is none now.
 func (a *Access) Removed(owner ID) bool {
-	return !a.Member(owner) && (a.Retired(owner) || a.entries[keyOf(memberPrefix, owner)].Entry != nil)
+	return !a.Member(owner) && (a.Retired(owner) || a.Distrusted(owner) || a.entries[keyOf(memberPrefix, owner)].Entry != nil)
 }

@@ -57,6 +57,7 @@ const (
 	CodePeerIDMismatch       = "peer-id-mismatch"
 	CodePeerUnreachable      = "peer-unreachable"
 	CodeMemberSuspected      = "member-suspected"
+	CodeCannotKeepKeys       = "cannot-keep-keys"
 	CodeCannotRetire         = "cannot-retire"
 	CodeCannotRollBack       = "cannot-roll-back"
 	CodeClockSkew            = "clock-skew"
@@ -205,6 +206,7 @@ var explanations = [...]Explanation{
 	{CodeBitcoinUnreachable, ExitUnreachable, 0, "no Bitcoin node answers at the URL of --rpc: check the port, and whether the server uses TLS"},
 	{CodeBitcoinUnsupported, ExitCheck, 0, "the Bitcoin node's chain or block template needs something that 'p2pnode work mine' cannot provide"},
 	{CodeBootstrapUnreachable, 0, 0, "no bootstrap peer is reachable; the node keeps running and retries indefinitely: 'p2pnode health' shows the error for each address; " + join.UnreachableHint},
+	{CodeCannotKeepKeys, ExitConflict, 409, "the write rule was not changed, because no permitted writer can adopt the values that it would hide: do what the error says, or remove them with --drop-keys"},
 	{CodeCannotRetire, ExitConflict, 409, "the node was not retired or revoked, because shared keys, a ring's handoff or the voters' majority would be lost: do what the error says and repeat the command, or accept the loss with --force"},
 	{CodeCannotRollBack, ExitConflict, 0, "release 0.2 would discard keys that this node keeps for a retired or silent member: set them again on a running node, or delete them"},
 	{CodeClockExhausted, ExitConflict, 409, "a writer has set the key's logical clock to its maximum, so the key cannot be overwritten"},

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -102,7 +103,10 @@ func (a *app) accessGrantCommand() *cobra.Command {
 prints on that peer.
 
 With --write, restrict the shared keys under a prefix to the peers that have been granted it, and grant it to PEER, which
-must already be a member. With --authority, the peer's own access list also applies until the peer is revoked.
+must already be a member. PEER adopts the values that other members wrote there, unless --drop-keys is given. If it
+cannot, nothing changes and the error says what to do.
+
+With --authority, the peer's own access list also applies until the peer is revoked.
 
 Several peers are granted in order, and the command stops at the first that fails.`,
 		Args: func(c *cobra.Command, args []string) error {
@@ -113,6 +117,12 @@ Several peers are granted in order, and the command stops at the first that fail
 				if change.Write = &prefix; change.Authority {
 					return usageError("--authority and --write are mutually exclusive")
 				}
+			}
+			if change.Write == nil && (change.DropKeys || change.Force) {
+				return usageError("--drop-keys and --force need --write")
+			}
+			if change.DropKeys && len(args) > 1 {
+				return usageError("--drop-keys takes one PEER: it would remove the values of the others before their grants")
 			}
 			what := "is allowed to join"
 			switch {
@@ -131,6 +141,9 @@ Several peers are granted in order, and the command stops at the first that fail
 	}
 	c.Flags().BoolVar(&change.Authority, "authority", false, "make the peer an authority, so that its own access list also applies")
 	c.Flags().StringVar(&prefix, "write", "", "grant write access to the shared keys with this prefix, and deny it to peers without a grant")
+	c.Flags().BoolVar(&change.DropKeys, "drop-keys", false, "with --write, remove the values that other members wrote")
+	c.Flags().BoolVar(&change.Force, "force", false, "with --write, continue even if values cannot be adopted")
+	c.Flags().BoolVar(&change.DryRun, "dry-run", false, dryRunHelp)
 	return c
 }
 
@@ -151,11 +164,12 @@ them first; if it cannot adopt all of them, the member is not forgotten.`,
 		},
 	}
 	c.Flags().BoolVar(&change.KeepKeys, "keep-keys", false, "adopt the member's shared keys first, so that they are kept")
+	c.Flags().BoolVar(&change.DryRun, "dry-run", false, dryRunHelp)
 	return c
 }
 
-// forgetEffects is what to add to the report of a forget: where it acted, and what became of the member's shared keys.
-func forgetEffects(done api.AccessOutcome) (effects string) {
+// accessEffects is what to add to the report of a change: where it acted, and what became of shared keys.
+func accessEffects(done api.AccessOutcome) (effects string) {
 	keys := func(n int) string {
 		if n == 1 {
 			return "1 shared key"
@@ -171,12 +185,19 @@ func forgetEffects(done api.AccessOutcome) (effects string) {
 	if done.KeysRemoved > 0 {
 		effects += "; " + keys(done.KeysRemoved) + " removed"
 	}
+	if done.KeysRevealed > 0 {
+		effects += "; " + count(done.KeysRevealed, "hidden value") + " visible again"
+	}
 	return effects
 }
 
 // changeAccess has the node change its access list and says what is so now.
 func (a *app) changeAccess(ctx context.Context, change api.AccessChange, what string) error {
-	return a.ask(ctx, func(ctx context.Context, client *api.Client) error {
+	limit := requestTimeout
+	if change.Write != nil {
+		limit = removalTimeout
+	}
+	return a.talk(ctx, limit, func(ctx context.Context, client *api.Client) error {
 		done, err := client.ChangeAccessOutcome(ctx, change)
 		if unknown := answerWithCode(err, node.CodeUnknownMember); unknown != nil && change.Do == "grant" && change.Write == nil {
 			unknown.Hint = "a node that is not a member yet is known only by its full peer ID: run 'p2pnode id' on it"
@@ -184,14 +205,16 @@ func (a *app) changeAccess(ctx context.Context, change api.AccessChange, what st
 		if err != nil {
 			return err
 		}
-		if change.Do == "revoke" {
+		rule := cmp.Or(done.Rule, &api.RuleReport{})
+		a.warnOfRemoval(rule.Warnings, nil)
+		if change.Do == "revoke" && !change.DryRun {
 			a.warnOfLocked(ctx, client)
 		}
 		if done.ListPending {
 			a.warn("the new authority has not copied the access list, so do not restart any node with it as --authority yet",
 				"make sure that it runs, and repeat this command until the warning is gone")
 		}
-		if done.Local && done.Changed {
+		if done.Local && done.Changed && !done.DryRun {
 			a.warn("the network is open, so other nodes still hold this member's state and will not agree with this node",
 				"repeat the command on each node, or wait for membership.forget_after")
 		}
@@ -210,7 +233,14 @@ func (a *app) changeAccess(ctx context.Context, change api.AccessChange, what st
 		if !done.Changed {
 			what += " (no change)"
 		}
-		a.printf("%s %s%s\n", who, what, forgetEffects(done))
+		if done.DryRun {
+			who = "dry run: " + who
+		}
+		a.printf("%s %s%s\n", who, what, accessEffects(done))
+		for _, t := range rule.Topics {
+			a.printf("  topic %s: %d kept, %d removed", plain(t.Topic), t.Kept, t.Removed)
+			a.endCounts([]namedCount{{t.Revealed, "visible again"}})
+		}
 		return nil
 	})
 }

@@ -18,8 +18,10 @@ import (
 // removalTimeout is longer than all steps of a removal may take on the node.
 const removalTimeout = 6 * time.Minute
 
+const dryRunHelp = "show what would happen, and change nothing"
+
 func removalFlags(c *cobra.Command, r *api.Removal) {
-	c.Flags().BoolVar(&r.DryRun, "dry-run", false, "show what would happen, and change nothing")
+	c.Flags().BoolVar(&r.DryRun, "dry-run", false, dryRunHelp)
 	c.Flags().BoolVar(&r.Force, "force", false, "keep what can be kept, and continue even if something is lost")
 }
 
@@ -56,29 +58,31 @@ the peer kept for others, if another node has seen their originals. A new grant 
 write grants. To take a trusted node out of service, use 'p2pnode access retire'.
 
 With --write, revoke only the peer's write access to the shared keys with that prefix. With --write and no PEER, remove the
-restriction, so that every member may write those keys again.`,
+restriction, so that every member may write those keys again. The remaining writers adopt the values of those who lose
+access, unless --drop-keys is given. If they cannot, nothing changes and the error says what to do.`,
 		Args: argsBetween(0, "PEER"),
 		RunE: func(c *cobra.Command, args []string) error {
 			if len(args) > 0 {
 				r.Peer = args[0]
 			}
 			switch write := c.Flags().Changed("write"); {
-			case write && r != api.Removal{Peer: r.Peer}:
-				return usageError("--write cannot be combined with --keep-keys, --drop-keys, --dry-run or --force")
+			case r.KeepKeys && r.DropKeys:
+				return usageError("--keep-keys and --drop-keys are mutually exclusive")
 			case write:
-				change := api.AccessChange{Do: "revoke", Peer: r.Peer, Write: &prefix}
+				change := api.AccessChange{
+					Do: "revoke", Peer: r.Peer, Write: &prefix, DropKeys: r.DropKeys, DryRun: r.DryRun, Force: r.Force,
+				}
 				return a.changeAccess(c.Context(), change, fmt.Sprintf("may not write keys with prefix %q", prefix))
 			case len(args) == 0:
 				return usageError("PEER is missing")
-			case r.KeepKeys && r.DropKeys:
-				return usageError("--keep-keys and --drop-keys are mutually exclusive")
 			}
 			return a.revoke(c.Context(), r, !yes && !r.DryRun && isTerminal(a.in) && isTerminal(a.err))
 		},
 	}
 	c.Flags().StringVar(&prefix, "write", "", "revoke only write access to the shared keys with this prefix")
 	c.Flags().BoolVar(&r.KeepKeys, "keep-keys", false, "have other nodes adopt the shared keys that the peer wrote")
-	c.Flags().BoolVar(&r.DropKeys, "drop-keys", false, "also remove the keys that it keeps for others, and those of an authority or a retired node")
+	c.Flags().BoolVar(&r.DropKeys, "drop-keys", false, "also remove the keys that it keeps for others, and those of an authority or a retired node; "+
+		"with --write, remove the values of all who may no longer write them")
 	c.Flags().BoolVarP(&yes, "yes", "y", false, "do not ask for confirmation")
 	removalFlags(c, &r)
 	return c
@@ -147,7 +151,7 @@ func (a *app) showRemoval(done api.RemovalReport, retired bool) {
 	} else if done.DryRun {
 		verb = "would be"
 	}
-	a.printf("%s %s %s%s\n", shortID(done.Peer), verb, what, forgetEffects(api.AccessOutcome{KeysKept: done.KeysKept, KeysRemoved: done.KeysRemoved}))
+	a.printf("%s %s %s%s\n", shortID(done.Peer), verb, what, accessEffects(api.AccessOutcome{KeysKept: done.KeysKept, KeysRemoved: done.KeysRemoved}))
 	for _, t := range done.Topics {
 		line := fmt.Sprintf("%d kept, %d removed", t.Kept, t.Removed)
 		if t.Unverified > 0 {

@@ -43,6 +43,8 @@ func (r *Replica) Unadopted(ctx context.Context) (all []Unadopted, err error) {
 type ForgetOptions struct {
 	// KeepKeys makes this node first adopt the shared keys that only the member holds, regardless of Config.Keep.
 	KeepKeys bool
+	// DryRun changes nothing, and reports what would happen.
+	DryRun bool
 }
 
 // ForgetResult is the result of ForgetMember. Keys are counted over this node's topics.
@@ -90,7 +92,7 @@ func (r *Replica) ForgetMember(ctx context.Context, member peer.ID, o ForgetOpti
 	}
 	if err == nil && o.KeepKeys {
 		result.Removed = 0
-		result.Kept, err = r.takeOverAll(ctx, owner, false, true)
+		result.Kept, err = r.takeOverAll(ctx, owner, o.DryRun, true)
 	}
 	if err != nil {
 		return ForgetResult{}, err
@@ -98,16 +100,23 @@ func (r *Replica) ForgetMember(ctx context.Context, member peer.ID, o ForgetOpti
 	var generation gossipstate.Generation
 	stopped = r.do(ctx, func(t *loop) {
 		if generation, err = t.forgettable(owner); err == nil && result.Local && t.owners().isMember(owner) {
+			if result.Changed = true; o.DryRun {
+				return
+			}
 			now := time.Now()
 			t.life.Dismiss(owner, now)
 			t.tickLifetime(now) // publishes the release, before a peer's notice can bring the member back
-			result.Changed = true
 		}
 	})
 	if err = errors.Join(stopped, err); err == nil && !result.Local {
-		result.Changed, err = r.EditAccess(ctx, func(a *gossipstate.Access, _ gossipstate.ID) ([]gossipstate.Mutation, error) {
+		edit := AccessEdit(func(a *gossipstate.Access, _ gossipstate.ID) ([]gossipstate.Mutation, error) {
 			return a.Forget(owner, generation), nil
 		})
+		if o.DryRun {
+			_, err = r.EditAccess(ctx, edit.DryRun(&result.Changed))
+		} else {
+			result.Changed, err = r.EditAccess(ctx, edit)
+		}
 	}
 	if err != nil {
 		return ForgetResult{}, err

@@ -52,6 +52,9 @@ type AccessChange struct {
 	Authority bool    `json:"authority,omitempty" doc:"with grant: make the peer an authority, so that its own access list also applies"`
 	Write     *string `json:"write,omitempty" maxLength:"256" doc:"with grant or revoke: change only write access to the shared keys with this prefix"`
 	KeepKeys  bool    `json:"keep_keys,omitempty" doc:"with forget or revoke: first adopt the shared keys that only this peer holds"`
+	DropKeys  bool    `json:"drop_keys,omitempty" doc:"with write or revoke: remove the values of those who lose access"`
+	Force     bool    `json:"force,omitempty" doc:"with write or revoke: continue even if values cannot be adopted"`
+	DryRun    bool    `json:"dry_run,omitempty" doc:"change nothing, and report what would happen"`
 }
 
 // AccessChanged is the result of an AccessChange.
@@ -60,14 +63,18 @@ type AccessChanged struct {
 	Peer    string `json:"peer"`
 }
 
-// AccessOutcome is the full response to an AccessChange. Local and the counts of keys are set only by forget and revoke.
+// AccessOutcome is the full response to an AccessChange.
 type AccessOutcome struct {
 	AccessChanged
 	Local       bool `json:"local,omitempty" doc:"the network is open, so only this node has forgotten the peer"`
-	KeysRemoved int  `json:"keys_removed,omitempty" doc:"number of shared keys removed with the peer"`
-	KeysKept    int  `json:"keys_kept,omitempty" doc:"number of shared keys that were adopted first"`
+	KeysRemoved int  `json:"keys_removed,omitempty" doc:"number of shared keys that are removed"`
+	KeysKept    int  `json:"keys_kept,omitempty" doc:"number of shared keys that are adopted"`
 
 	ListPending bool `json:"list_pending,omitempty" doc:"the new authority has not copied the access list yet"`
+
+	DryRun       bool        `json:"dry_run,omitempty"`
+	KeysRevealed int         `json:"keys_revealed,omitempty" doc:"number of hidden values that readers see again"`
+	Rule         *RuleReport `json:"rule,omitempty" doc:"only for the change of a write rule"`
 }
 
 func (s *Server) registerAccess(api huma.API) {
@@ -90,15 +97,23 @@ type changeAccessInput struct{ Body AccessChange }
 func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*output[AccessOutcome], error) {
 	c := &in.Body
 	if c.Do == "revoke" && c.Write == nil {
-		out, err := s.removeMember(ctx, &removeMemberInput{Removal{Peer: c.Peer, KeepKeys: c.KeepKeys}})
+		out, err := s.removeMember(ctx, &removeMemberInput{Removal{
+			Peer: c.Peer, KeepKeys: c.KeepKeys, DropKeys: c.DropKeys, DryRun: c.DryRun, Force: c.Force,
+		}})
 		if err != nil {
 			return nil, err
 		}
 		done := &out.Body
-		return &output[AccessOutcome]{AccessOutcome{AccessChanged: done.AccessChanged, KeysRemoved: done.KeysRemoved, KeysKept: done.KeysKept}}, nil
+		return &output[AccessOutcome]{AccessOutcome{
+			AccessChanged: done.AccessChanged, KeysRemoved: done.KeysRemoved, KeysKept: done.KeysKept, DryRun: c.DryRun,
+		}}, nil
 	}
 	if c.KeepKeys && c.Do != "forget" {
 		return nil, invalid("body.keep_keys", "true", "is valid only with forget, and with revoke of a membership")
+	}
+	changesRule := c.Write != nil && c.Do != "forget"
+	if (c.DropKeys || c.Force) && !changesRule {
+		return nil, invalid("body.do", c.Do, "takes drop_keys and force only to change a write rule")
 	}
 	var id peer.ID
 	if c.Peer != "" || c.Do != "revoke" || c.Write == nil {
@@ -107,20 +122,34 @@ func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*outp
 			return nil, err
 		}
 	}
-	var done replica.ForgetResult
+	out := AccessOutcome{AccessChanged: AccessChanged{Peer: text(id)}, DryRun: c.DryRun}
 	var err error
-	if c.Do == "forget" {
-		done, err = s.forget(ctx, id, replica.ForgetOptions{KeepKeys: c.KeepKeys})
-	} else {
-		done.Changed, err = s.node.EditAccess(ctx, editOf(c, id))
+	switch {
+	case changesRule:
+		err = s.changeRule(ctx, c, id, &out)
+	case c.Do == "forget":
+		var done replica.ForgetResult
+		done, err = s.forget(ctx, id, replica.ForgetOptions{KeepKeys: c.KeepKeys, DryRun: c.DryRun})
+		out.Changed, out.Local, out.KeysRemoved, out.KeysKept = done.Changed, done.Local, done.Removed, done.Kept
+	default:
+		if err = s.editAccess(ctx, editOf(c, id), &out); err == nil && c.Authority && !c.DryRun {
+			out.ListPending = !s.awaitListCopy(ctx, id)
+		}
 	}
 	if err != nil {
 		return nil, s.failAccess(err, id)
 	}
-	return &output[AccessOutcome]{AccessOutcome{
-		AccessChanged: AccessChanged{Changed: done.Changed, Peer: text(id)}, Local: done.Local, KeysRemoved: done.Removed, KeysKept: done.Kept,
-		ListPending: c.Do == "grant" && c.Authority && c.Write == nil && !s.awaitListCopy(ctx, id),
-	}}, nil
+	return &output[AccessOutcome]{out}, nil
+}
+
+// editAccess applies edit, unless out is of a dry run, and sets out.Changed.
+func (s *Server) editAccess(ctx context.Context, edit replica.AccessEdit, out *AccessOutcome) (err error) {
+	if out.DryRun {
+		_, err = s.node.EditAccess(ctx, edit.DryRun(&out.Changed))
+	} else {
+		out.Changed, err = s.node.EditAccess(ctx, edit)
+	}
+	return err
 }
 
 // listCopyTimeout is how long the appointment of a running authority waits for its copy of the list. Guess.
@@ -158,39 +187,33 @@ func (n ofNode) ForgetMember(ctx context.Context, member peer.ID, o replica.Forg
 	return n.Replica().ForgetMember(ctx, member, o)
 }
 
-// errCannotKeep: the Node is no memberForgetter.
-var errCannotKeep = errors.New("this node cannot adopt keys")
+// The errors of a Node that is no memberForgetter.
+var (
+	errCannotKeep  = errors.New("this node cannot adopt keys")
+	errCannotCount = errors.New("this node cannot count keys")
+)
 
 func (s *Server) forget(ctx context.Context, id peer.ID, o replica.ForgetOptions) (replica.ForgetResult, error) {
-	if n, ok := extension[memberForgetter](s, !o.KeepKeys); ok {
+	if n, ok := extension[memberForgetter](s, o == replica.ForgetOptions{}); ok {
 		return n.ForgetMember(ctx, id, o)
 	}
 	if o.KeepKeys {
 		return replica.ForgetResult{}, errCannotKeep
 	}
+	if o.DryRun {
+		return replica.ForgetResult{}, errCannotCount
+	}
 	changed, err := s.node.Forget(ctx, id)
 	return replica.ForgetResult{Changed: changed}, err
 }
 
-// errNotGranted: a rule that names a peer which takes no part would let nobody write.
-var errNotGranted = errors.New("the peer is not a member of the network")
-
-// editOf is the change of the list that grants or revokes.
+// editOf is the change of the list that grants or revokes a membership.
 func editOf(c *AccessChange, id peer.ID) replica.AccessEdit {
 	return func(list *gossipstate.Access, by gossipstate.ID) ([]gossipstate.Mutation, error) {
-		if id == "" {
-			return list.OpenWrite(*c.Write)
-		}
 		owner, err := replica.OwnerOf(id)
 		switch {
 		case err != nil:
 			return nil, err
-		case c.Write != nil && c.Do == "grant" && !list.Member(owner):
-			return nil, errNotGranted
-		case c.Write != nil && c.Do == "grant":
-			return list.AllowWrite(owner, *c.Write), nil
-		case c.Write != nil:
-			return list.DenyWrite(owner, *c.Write)
 		case c.Do == "revoke":
 			return list.Revoke(by, owner)
 		case c.Authority:
@@ -233,6 +256,8 @@ func (s *Server) failAccess(err error, id peer.ID) *Error {
 			"wait until other nodes have adopted the keys (state.keep_after), or set them again on a node that may write them")
 	case errors.Is(err, errCannotKeep):
 		return invalid("body.keep_keys", "true", "is not supported by this node")
+	case errors.Is(err, errCannotCount):
+		return invalid("body.dry_run", "true", "is not supported by this node")
 	case errors.Is(err, replica.ErrOpenNetwork):
 		return problem(node.CodeOpenNetwork, fmt.Sprintf("network %q is open: any peer may join", s.node.Info().Network),
 			"start the first node with --private, or set network.authorities to use an access list")
@@ -242,7 +267,7 @@ func (s *Server) failAccess(err error, id peer.ID) *Error {
 			names = append(names, a.String())
 		}
 		return problem(node.CodeNoAuthority, "this node is not an authority of the network", "run the command on "+strings.Join(names, " or "))
-	case errors.Is(err, errNotGranted):
+	case errors.Is(err, replica.ErrNotMember):
 		return problem(node.CodeUnknownMember, fmt.Sprintf("%s is not a member of the network, so it cannot be granted write access", id),
 			fmt.Sprintf("grant it membership first: p2pnode access grant %s", id))
 	case errors.Is(err, gossipstate.ErrOutranked):

@@ -87,9 +87,10 @@ func TestChangesOfTheAccessListSayWhatIsToBeWritten(t *testing.T) {
 	require.NoError(t, err)
 	n.granted = []gossipstate.ID{owner}
 	change(AccessChange{Do: "grant", Peer: "n2", Write: &app})
-	require.Len(t, n.written, 3)
+	require.Len(t, n.written, 4)
 	require.Equal(t, []string{"member", "authority"}, []string{string(n.written[0].Value), string(n.written[1].Value)})
 	require.Equal(t, "access/write/app/", n.written[2].Key)
+	require.Equal(t, "keep", string(n.written[3].Value))
 	require.Equal(t, AccessChanged{true, text(testPeer(2))}, change(AccessChange{Do: "forget", Peer: "n2"}))
 	require.Equal(t, []peer.ID{testPeer(2)}, n.forgot)
 }

@@ -12,7 +12,6 @@ import (
 	"strings"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -81,7 +80,7 @@ func (b *Backup) Add(topic string, d gossipstate.Digest, entries []wire.Entry, s
 // Discard frees the keys of a topic, and returns how many shared ones had a value at now, in unix ms.
 func (b *Backup) Discard(topic string, now uint64) (values int) {
 	for key, k := range b.keys[topic] {
-		if gossipstate.Shared(topic, key) && backupReadable(k.winner.Entry, now) {
+		if gossipstate.Shared(topic, key) && Readable(k.winner.Entry, now) {
 			values++
 		}
 	}
@@ -103,9 +102,9 @@ func (b *Backup) put(keys map[string]*backupKey, owner gossipstate.ID, e wire.En
 	r := gossipstate.Record{Owner: owner, Entry: &e}
 	if old := k.winner.Entry; old != nil {
 		if e.Clock >= old.Clock {
-			k.tied = e.Clock == old.Clock && (k.tied || !backupSame(old, &e))
+			k.tied = e.Clock == old.Clock && (k.tied || !sameValue(old, &e))
 		}
-		if backupOrder(r, k.winner) <= 0 {
+		if mergeOrder(r, k.winner) <= 0 {
 			return
 		}
 		b.Bytes -= old.Size()
@@ -114,10 +113,9 @@ func (b *Backup) put(keys map[string]*backupKey, owner gossipstate.ID, e wire.En
 	b.Bytes += e.Size()
 }
 
-// backupOrder is the order of the merged view.
-func backupOrder(a, b gossipstate.Record) int {
-	x, y := origin.Of(a.Owner, a.Entry), origin.Of(b.Owner, b.Entry)
-	return cmp.Or(cmp.Compare(x.Clock, y.Clock), x.Author.Compare(y.Author),
+// mergeOrder is the order of the merged view.
+func mergeOrder(a, b gossipstate.Record) int {
+	return cmp.Or(writeOf(a).CompareOrigin(writeOf(b)),
 		cmp.Compare(a.Entry.Clock, b.Entry.Clock), a.Owner.Compare(b.Owner))
 }
 
@@ -175,14 +173,14 @@ func (b *Backup) decide(t BackupTarget, k *backupKey, outdated bool) BackupStep 
 	}
 	s := BackupStep{Saved: k.winner, Held: held}
 	switch {
-	case !backupReadable(saved, t.Now):
+	case !Readable(saved, t.Now):
 		s.Outcome = BackupGone
-		if backupReadable(held.Entry, t.Now) && k.supersedes(held) {
+		if Readable(held.Entry, t.Now) && k.supersedes(held) {
 			s.Outcome, s.Mutation = BackupDelete, gossipstate.Mutation{Key: saved.Key, Delete: true, Clock: k.clockAbove(held)}
 		}
-	case backupSame(held.Entry, saved) && backupSame(own.Entry, saved):
+	case sameValue(held.Entry, saved) && sameValue(own.Entry, saved):
 		s.Outcome = BackupOwned
-	case backupSame(held.Entry, saved): // with the same clock, the copy cannot beat a newer write that has yet to arrive
+	case sameValue(held.Entry, saved): // with the same clock, the copy cannot beat a newer write that has yet to arrive
 		s.Outcome, s.Mutation = BackupCopy, backupRewrite(held.Entry, held.Entry.Clock)
 	case t.overwrites(saved.Key):
 		s.Outcome, s.Mutation = BackupWrite, backupRewrite(saved, 0)
@@ -231,8 +229,8 @@ func (k *backupKey) clockAbove(held gossipstate.Record) gossipstate.Clock {
 	return clock
 }
 
-// backupReadable reports whether e is a value that has not expired at now, in unix ms.
-func backupReadable(e *wire.Entry, now uint64) bool {
+// Readable reports whether e is a value that has not expired at now, in unix ms.
+func Readable(e *wire.Entry, now uint64) bool {
 	return e != nil && !e.Tombstone && (e.Expires == 0 || e.Expires > now)
 }
 
@@ -243,8 +241,8 @@ func backupRewrite(e *wire.Entry, clock gossipstate.Clock) gossipstate.Mutation 
 	}
 }
 
-// backupSame reports whether a and b are both values that a reader cannot tell apart. Either may be nil.
-func backupSame(a, b *wire.Entry) bool {
+// sameValue reports whether a and b are both values that a reader cannot tell apart. Either may be nil.
+func sameValue(a, b *wire.Entry) bool {
 	return a != nil && b != nil && !a.Tombstone && !b.Tombstone &&
 		bytes.Equal(a.Value, b.Value) && a.ContentType == b.ContentType && a.Expires == b.Expires
 }

@@ -33,7 +33,7 @@ func (b *Backup) Outdated(t BackupTarget) map[gossipstate.ID]bool {
 // backupContinued reports whether s holds a state of the owner that was built on its saved copy.
 func backupContinued(s *gossipstate.State, saved wire.Item) bool {
 	d, _, held := s.Digest(saved.Owner)
-	return held && gossipstate.Includes(&d, saved.Generation, saved.Version)
+	return held && gossipstate.VersionAt(&d, saved.Generation) >= saved.Version
 }
 
 // removed reports whether an authority has had the saved copy dropped.
@@ -68,7 +68,7 @@ func (b *Backup) inherited(t BackupTarget) map[gossipstate.ID]bool {
 	owners := map[gossipstate.ID]bool{}
 	for key, k := range b.keys[t.Topic] {
 		held, saved := t.State.Get(key), k.winner.Entry
-		if !backupSame(held.Entry, saved) || held.Entry.Written != saved.Written {
+		if !sameValue(held.Entry, saved) || held.Entry.Written != saved.Written {
 			continue
 		}
 		if heir, _, _ := t.State.Digest(held.Owner); held.Owner != k.winner.Owner && heir.Floor > held.Entry.Version {

@@ -158,7 +158,7 @@ test('a follower needs a grant in a network with authorities, and obeys its writ
   await eventually(() => assert.rejects(follow(libp2p, { peers, timeout: 0 }), /its network has authorities/))
   const state = await follow(libp2p, { peers, authorities: [id], timeout: DEADLINE, interval: 500 })
   assert.equal(state.get('app/color').text(), 'red')
-  await cli('access', 'grant', self, '--write', 'app/')
+  await cli('access', 'grant', self, '--write', 'app/', '--drop-keys')
   await eventually(async () => assert.deepEqual(pairs(state.list()), await stateOf({ call: (...args) => call(socket, ...args) })))
   await eventually(() => assert.deepEqual(state.list().map((item) => item.key), ['size']))
 })

@@ -50,6 +50,8 @@ type request struct {
 
 	ListVersion gossipstate.Version `json:"list_version,omitzero"` // of the authority's state on members
 
+	Rule *replica.RuleChange `json:"rule,omitzero"` // only for stepRule
+
 	// Only for stepAdopt.
 	Topic      string                 `json:"topic,omitzero"`
 	Source     peer.ID                `json:"source,omitzero"`
@@ -229,6 +231,8 @@ func (sv *Service) step(ctx context.Context, req *request) (any, error) {
 	switch self := req.Member == sv.self(); {
 	case req.Step == stepSurvey:
 		return sv.surveyMember(ctx, req)
+	case req.Step == stepRule && req.Rule != nil:
+		return sv.ruleImpact(ctx, *req.Rule)
 	case req.Step == stepAdopt:
 		return sv.takeOver(ctx, req.Topic, req)
 	case req.Step == stepRemoveVoter:

@@ -1,0 +1,99 @@
+// This file holds the change of a write rule, and the prediction of what it does to a topic's keys.
+
+package replica
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
+)
+
+// ErrNotMember is returned when write access is granted to a peer that is not a member.
+var ErrNotMember = errors.New("the peer is not a member of the network")
+
+// RuleChange is a change of the write rule for a prefix.
+type RuleChange struct {
+	Prefix   string  `json:"prefix"`
+	Writer   peer.ID `json:"writer,omitzero"`    // with Revoke, "" removes the whole rule
+	Revoke   bool    `json:"revoke,omitzero"`    // otherwise Writer is added to the rule
+	DropKeys bool    `json:"drop_keys,omitzero"` // remove the values of members that may no longer write them
+}
+
+// Edit is the AccessEdit that makes the change. Errors: ErrNotMember, and ErrNotFound if there is nothing to revoke.
+func (c RuleChange) Edit(list *gossipstate.Access, _ gossipstate.ID) ([]gossipstate.Mutation, error) {
+	edit, err := c.editRule(list)
+	if len(edit) > 0 && c.narrows(list, list.With(edit)) {
+		edit = append(edit, list.KeepValues(c.Prefix, !c.DropKeys)...)
+	}
+	return edit, err
+}
+
+func (c RuleChange) editRule(list *gossipstate.Access) ([]gossipstate.Mutation, error) {
+	if c.Revoke && c.Writer == "" {
+		return list.OpenWrite(c.Prefix)
+	}
+	switch writer, err := OwnerOf(c.Writer); {
+	case err != nil:
+		return nil, err
+	case c.Revoke:
+		return list.DenyWrite(writer, c.Prefix)
+	case !list.Member(writer):
+		return nil, ErrNotMember
+	default:
+		return list.AllowWrite(writer, c.Prefix), nil
+	}
+}
+
+// narrows reports whether some member may lose the right to write shared keys.
+func (c RuleChange) narrows(before, after *gossipstate.Access) bool {
+	if _, _, ruled := after.Writers().Rule(c.Prefix); !ruled || !gossipstate.Shared("", c.Prefix) {
+		return false
+	}
+	prefix, _, ruled := before.Writers().Rule(c.Prefix)
+	addsWriter := ruled && prefix == c.Prefix && !c.Revoke
+	return !addsWriter
+}
+
+// RuleImpact counts the shared keys of one topic that a RuleChange affects.
+type RuleImpact struct {
+	Kept     int `json:"kept,omitzero"`     // values that stay if a permitted writer adopts them
+	Removed  int `json:"removed,omitzero"`  // values that readers no longer see
+	Revealed int `json:"revealed,omitzero"` // hidden values that readers see again
+	Pending  int `json:"pending,omitzero"`  // entries to adopt: Kept, and the deletions that hide an older value
+	Room     int `json:"room,omitzero"`     // how many of Pending this node may write and has the quota for
+}
+
+// RuleImpact predicts the effect of c. If this node will have to adopt values, it first syncs with the other holders,
+// for up to 5 s. Once c is in force, the result counts what still waits for adoption. Error: ErrOpenNetwork.
+func (t *Topic) RuleImpact(ctx context.Context, c RuleChange) (impact RuleImpact, err error) {
+	if t.r.gate == nil {
+		return impact, ErrOpenNetwork
+	}
+	before := t.r.gate.List()
+	edit, _ := c.Edit(before, t.r.self) // a revocation that is in force fails, and needs no edit
+	after := before.With(edit)
+	if len(edit) > 0 && c.narrows(before, after) && after.Writers().Allow(t.r.self, c.Prefix) {
+		ctx, cancel := context.WithTimeout(ctx, holderTimeout)
+		defer cancel()
+		t.r.catchUp(ctx, t.name)
+	}
+	err = t.do(ctx, func(tb *loop, tt *topicState) {
+		_, v := tb.life.Keeper(tt.name, time.Now())
+		impact = RuleImpact(lifetime.RuleImpact(v, t.r.self, after, c.Prefix))
+	})
+	return impact, err
+}
+
+// DryRun returns an edit that changes nothing, fails like e, and sets *changes to whether e would change the list.
+func (e AccessEdit) DryRun(changes *bool) AccessEdit {
+	return func(list *gossipstate.Access, by gossipstate.ID) ([]gossipstate.Mutation, error) {
+		edit, err := e(list, by)
+		*changes = len(edit) > 0
+		return nil, err
+	}
+}
