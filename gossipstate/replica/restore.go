@@ -93,6 +93,7 @@ func (rs *Restoration) Access(ctx context.Context) (added, kept int, err error) 
 		return 0, 0, ErrOpenNetwork
 	}
 	stopped := rs.r.do(ctx, func(t *loop) {
+		before := t.access.list
 		var edit []gossipstate.Mutation
 		switch edit, kept = rs.backup.Rules(t.members().state, t.access.list, rs.backup.saved); {
 		case len(edit) == 0:
@@ -101,7 +102,7 @@ func (rs *Restoration) Access(ctx context.Context) (added, kept int, err error) 
 		case !rs.backup.DryRun:
 			_, err = t.commit(t.members(), edit, time.Now())
 		}
-		added = len(edit)
+		added = len(before.With(edit).Rules()) - len(before.Rules())
 	})
 	return added, kept, errors.Join(stopped, err)
 }

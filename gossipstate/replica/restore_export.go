@@ -129,7 +129,7 @@ func (a *Adoption) commit(t *loop, now time.Time) (Adopted, error) {
 
 // count adds the decision about one key.
 func (a *Adopted) count(t lifetime.BackupTarget, s lifetime.BackupStep) {
-	conflict := AdoptConflict{Topic: t.Topic, Key: s.Saved.Entry.Key, Deleted: !readable(s.Held.Entry, t.Now)}
+	conflict := AdoptConflict{Topic: t.Topic, Key: s.Saved.Entry.Key, Deleted: !lifetime.Readable(s.Held.Entry, t.Now)}
 	switch s.Outcome {
 	case lifetime.BackupWrite, lifetime.BackupCopy:
 		a.Written++
@@ -146,11 +146,6 @@ func (a *Adopted) count(t lifetime.BackupTarget, s lifetime.BackupStep) {
 		conflict.Owner, conflict.Removed = PeerOf(s.Saved.Owner), true
 		a.Conflicts = append(a.Conflicts, conflict)
 	}
-}
-
-// readable reports whether e is a value that has not expired at now, in unix ms.
-func readable(e *wire.Entry, now uint64) bool {
-	return e != nil && !e.Tombstone && (e.Expires == 0 || e.Expires > now)
 }
 
 // backup collects the snapshots of an export or a backup.

@@ -104,3 +104,21 @@ func TestRestoreSkipsTheKeysOfAMemberThatATrustedNetworkForgot(t *testing.T) {
 		require.Empty(t, n.get(t, "key"))
 	})
 }
+
+func TestRestoreRebuildsALostTopicAfterAForcedRetirement(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		authority, members := newCluster(t).admitted(1)
+		lost := members[0]
+		lost.lose()
+		lost.set(t, "key", "saved")
+		all := lost.export(t, ExportOptions{})
+		lost.kill()
+		retire := func(a *gossipstate.Access, by gossipstate.ID) ([]gossipstate.Mutation, error) {
+			edit, err := a.Retire(by, lost.self, "lost")
+			return append(edit, a.DropKeys(lost.self)...), err
+		}
+		_, err := authority.EditAccess(t.Context(), retire)
+		require.NoError(t, err)
+		require.Equal(t, Adopted{Written: 1}, authority.mustAdopt(t, all))
+	})
+}

@@ -167,3 +167,22 @@ func TestSubmitterKeepsItsRecordBesideAnotherNodes(t *testing.T) {
 		require.Contains(t, n.keys(submitter.cfg.Self), outcomeKey(id, 0).String())
 	})
 }
+
+func TestRestoreSkipsJobsOfAnOutdatedSubmitter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newNetwork()
+		submitter := n.start(t, 1, withProgram(length))
+		await(t, submitter, submit(t, submitter, execJob(1)))
+		settle(time.Second)
+		backup, restorer := n.wipe(submitter), n.start(t, 2, withProgram(nil))
+		for outdated, want := range map[bool]Restored{true: {Removed: 1}, false: {Kept: 1}} {
+			var saved []Change
+			for _, w := range backup {
+				saved = append(saved, Change{Owner: submitter.cfg.Self, Key: w.Key, Value: w.Value, Outdated: outdated})
+			}
+			got, err := restorer.Restore(t.Context(), saved, true)
+			require.NoError(t, err)
+			require.Equal(t, want, got)
+		}
+	})
+}

@@ -21,7 +21,7 @@ func (b *Backup) Outdated(t BackupTarget) map[gossipstate.ID]bool {
 		switch {
 		case backupContinued(t.State, c):
 		case released[c.Owner] >= c.Generation:
-		case listSurvives && t.removed(c):
+		case listSurvives && t.removed(c, topicSurvives):
 		default:
 			continue
 		}
@@ -36,18 +36,28 @@ func backupContinued(s *gossipstate.State, saved wire.Item) bool {
 	return held && gossipstate.VersionAt(&d, saved.Generation) >= saved.Version
 }
 
-// removed reports whether an authority has had the saved copy dropped.
-func (t BackupTarget) removed(saved wire.Item) bool {
-	return !t.Access.Member(saved.Owner) || t.Access.Forgotten(saved.Owner, saved.Generation)
+// removed reports whether an authority has had the saved copy dropped. A retirement that was forced because all holders
+// of the topic were lost does not count: it was meant to keep the keys.
+func (t BackupTarget) removed(saved wire.Item, topicSurvives bool) bool {
+	if t.Access.Member(saved.Owner) {
+		return t.Access.Forgotten(saved.Owner, saved.Generation)
+	}
+	forced := t.Access.Retired(saved.Owner) && t.Access.KeysDropped(saved.Owner)
+	return topicSurvives || !forced
 }
 
-// released returns the latest generation of each owner that a trusted member has forgotten because no key of the
+// released returns the latest generation of each owner that a trusted member has dropped because no key of the
 // topic depended on it. A release on members says nothing about a topic whose holders were all lost.
 func (t BackupTarget) released(topicSurvives bool) map[gossipstate.ID]gossipstate.Generation {
 	if !t.Trusted {
 		return nil
 	}
 	released := map[gossipstate.ID]gossipstate.Generation{}
+	for r := range t.State.Scan(HandoverPrefix, "") {
+		if h, ok := parseHandover(r.Entry.Value); ok {
+			released[h.Owner] = max(released[h.Owner], h.Generation)
+		}
+	}
 	for _, member := range t.Members.Items() {
 		list := t.Members.GetOwned(member.Owner, keeper.ReleasedKey)
 		if !list.Live() {
