@@ -68,23 +68,40 @@ func correctExample() *example {
 
 func (e *example) check() error {
 	return errors.Join(e.CheckKeys(e.keys), e.CheckEvents(&e.consumer), e.CheckLog("a", e.log), e.CheckLeases(), e.CheckRing(e.ring),
-		e.CheckDeaths(), e.CheckJobs(e.jobs), e.CheckJobRuns())
+		e.CheckDeaths(), e.CheckJobs(e.jobs), e.CheckJobRuns(), e.CheckWatches())
 }
 
 func (e *example) deliver(d ...Delivery) { e.consumer.Deliveries = append(e.consumer.Deliveries, d...) }
 
+// watch adds a watch that reports these values of a key.
+func (e *example) watch(key string, values ...string) {
+	w := new(Watch)
+	for _, value := range values {
+		w.Changes = append(w.Changes, KeyChange{Time: second(35), Key: key, Value: value})
+	}
+	e.Watches = append(e.Watches, w)
+}
+
+func (e *example) loseKeyDuringOverwrite() {
+	e.keys.Settled = second(19)
+	delete(e.keys.Values, "changed")
+}
+
 func TestCheckerAcceptsPermittedOutcomes(t *testing.T) {
 	for name, change := range map[string]func(*example){
-		"the example":                 func(*example) {},
-		"failed write takes effect":   func(e *example) { e.keys.Values["changed"] = "v8" },
-		"unreplicated write survives": func(e *example) { e.keys.Values["unreplicated"] = "v7" },
-		"deletion is on its way":      func(e *example) { e.keys.Settled, e.keys.Values["deleted"] = second(29), "v3" },
-		"key expires during the read": func(e *example) { e.keys.End = second(100); delete(e.keys.Values, "leased") },
-		"gap without numbers":         func(e *example) { e.consumer.Deliveries[2] = Delivery{Step: 2, Author: "wiped"} },
-		"repetition after a rewind":   func(e *example) { e.deliver(Delivery{Rewind: true}, e.consumer.Deliveries[0]) },
-		"subscriber starts late":      func(e *example) { e.consumer = Subscriber{Created: 2} },
-		"dead member is forgotten":    func(e *example) { delete(e.ring.Members, "dead") },
-		"release 0.2 drops a job":     func(e *example) { e.jobs.Old = true; delete(e.jobs.Jobs, "j2") },
+		"the example":                   func(*example) {},
+		"failed write takes effect":     func(e *example) { e.keys.Values["changed"] = "v8" },
+		"unreplicated write survives":   func(e *example) { e.keys.Values["unreplicated"] = "v7" },
+		"deletion is on its way":        func(e *example) { e.keys.Settled, e.keys.Values["deleted"] = second(29), "v3" },
+		"key expires during the read":   func(e *example) { e.keys.End = second(100); delete(e.keys.Values, "leased") },
+		"gap without numbers":           func(e *example) { e.consumer.Deliveries[2] = Delivery{Step: 2, Author: "wiped"} },
+		"repetition after a rewind":     func(e *example) { e.deliver(Delivery{Rewind: true}, e.consumer.Deliveries[0]) },
+		"subscriber starts late":        func(e *example) { e.consumer = Subscriber{Created: 2} },
+		"dead member is forgotten":      func(e *example) { delete(e.ring.Members, "dead") },
+		"release 0.2 drops a job":       func(e *example) { e.jobs.Old = true; delete(e.jobs.Jobs, "j2") },
+		"older release withdraws early": func(e *example) { e.MixedUntil = 2; e.loseKeyDuringOverwrite() },
+		"watch skips a value":           func(e *example) { e.watch("changed", "v2", "v8") },
+		"watch reports removals":        func(e *example) { e.watch("deleted", "v3", ""); e.watch("expired", "v4", "") },
 		"member dies a second time": func(e *example) {
 			e.Incidents = append(e.Incidents, Incident{4, "dead", Returned}, Incident{5, "dead", Failed})
 			e.DeathRuns[0].Started, e.DeathRuns[0].Step = 3, 5
@@ -111,6 +128,12 @@ func TestCheckerCatchesPlantedErrors(t *testing.T) {
 		{"expired key returns", "wrong value v4", func(e *example) { e.keys.Values["expired"] = "v4" }},
 		{"key expires early", "lacks key leased", func(e *example) { delete(e.keys.Values, "leased") }},
 		{"key of another topic appears", "wrong value v1", func(e *example) { e.Writes[0].Topic = "other" }},
+		{"key is missing during an overwrite", "lacks key changed", (*example).loseKeyDuringOverwrite},
+		{"batch is torn", "lacks key unreplicated", func(e *example) { e.Writes[5].Batch, e.Writes[6].Batch = 1, 1 }},
+		{"overwrite looks like a deletion", `changed as ""`, func(e *example) { e.watch("changed", "v2", "", "v6") }},
+		{"retirement looks like a deletion", `adopted as ""`, func(e *example) { e.watch("adopted", "v1", "", "v1") }},
+		{"watch goes back", `changed as "v2"`, func(e *example) { e.watch("changed", "v6", "v2") }},
+		{"watch revives a key", `deleted as "v3"`, func(e *example) { e.watch("deleted", "v3", "", "v3") }},
 
 		{"event is lost", "neither a gap nor e1", func(e *example) { e.consumer.Deliveries = e.consumer.Deliveries[1:] }},
 		{"gap is too short", "neither a gap nor e3", func(e *example) { e.consumer.Deliveries[2].To = 4 }},

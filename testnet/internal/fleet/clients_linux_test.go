@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"time"
 
@@ -42,7 +43,7 @@ func (f *fleet) startClients() {
 			// The pauses grow, so that a slow machine does not get more work than a fast one.
 			for began := time.Now(); ctx.Err() == nil; sleep(ctx, clientPause+time.Since(began)/5) {
 				var running []*machine
-				f.locked(func() { running = f.matching(isRunning) })
+				f.locked(func() { running = f.matching(hasClients) })
 				if len(running) > 0 {
 					request(anyOf(running))
 				}
@@ -70,6 +71,9 @@ func sleep(ctx context.Context, d time.Duration) {
 
 // exercise makes each kind of write on each topic of m.
 func (f *fleet) exercise(m *machine) {
+	if m.guest {
+		return
+	}
 	var requests sync.WaitGroup
 	for _, topic := range m.topics {
 		requests.Go(func() { f.createKey(m, topic, 0) })
@@ -77,10 +81,49 @@ func (f *fleet) exercise(m *machine) {
 		requests.Go(func() { f.changeKey(m, topic) })
 		requests.Go(func() { f.sendEvent(m, topic) })
 	}
-	if !m.old {
-		f.useServices(m)
+	if !runs02(m) {
+		requests.Go(func() { f.useServices(m) })
 	}
-	requests.Wait()
+	f.block("writes on "+m.name, requests.Wait)
+}
+
+// exerciseAtStart is exercise for a machine that may not have synced yet. It also overwrites keys without reading them.
+func (f *fleet) exerciseAtStart(m *machine) {
+	if isCurrent(m) && !m.guest {
+		for _, topic := range m.topics {
+			f.requests.Go(func() { f.overwriteUnread(m, topic) })
+		}
+	}
+	f.exercise(m)
+}
+
+// overwriteUnread overwrites a settled key that m may not have. That must take effect if it is confirmed.
+func (f *fleet) overwriteUnread(m *machine, topic string) {
+	var w *Write
+	f.locked(func() {
+		settled := func(last *Write) bool { return last.Time.Before(f.settled) && f.history.binding(last.Request) }
+		if keys := f.changeableKeys(topic, settled); len(keys) > 0 {
+			w = f.newWrite(m, topic, keys[0])
+		}
+	})
+	if w == nil {
+		return
+	}
+	ctx, cancel := f.requestContext()
+	defer cancel()
+	options := api.WriteOptions{Wait: "1", WaitTimeout: waitTimeout}
+	written, err := m.client.WithTopic(topic).Set(ctx, w.Key, []byte(w.Value), options)
+	if err == nil {
+		f.locked(func() { w.Ack = ackOf(written.Wait, nil) })
+	}
+}
+
+// newWrite records a write of a unique value. The caller holds the mutex.
+func (f *fleet) newWrite(m *machine, topic, key string) *Write {
+	w := &Write{Topic: topic, Key: key}
+	w.Request, w.Value = f.newRequest(m, "v")
+	f.history.Writes = append(f.history.Writes, w)
+	return w
 }
 
 // newRequest describes a request to m, and returns a unique value for it. The caller holds the mutex.
@@ -126,7 +169,8 @@ func (f *fleet) createKey(m *machine, topic string, ttl time.Duration) {
 	f.write(m, w, ttl)
 }
 
-// changeKey lists the keys on m and checks them. Then it overwrites, deletes or recreates one whose last write m shows.
+// changeKey lists the keys on m and checks them. Then it overwrites, deletes or recreates one whose last write m
+// shows, or several in a batch.
 func (f *fleet) changeKey(m *machine, topic string) {
 	ctx, cancel := f.requestContext()
 	defer cancel()
@@ -134,7 +178,7 @@ func (f *fleet) changeKey(m *machine, topic string) {
 	var settled time.Time
 	f.locked(func() { before, settled = m.process, m.settled })
 	read, err := readKeys(ctx, m, topic, settled)
-	var w *Write
+	var writes []*Write
 	f.locked(func() {
 		if err != nil || before == nil || m.process != before || !m.settled.Equal(settled) {
 			return
@@ -142,33 +186,70 @@ func (f *fleet) changeKey(m *machine, topic string) {
 		if err := f.history.CheckKeys(read); err != nil {
 			f.badReading = cmp.Or(f.badReading, fmt.Errorf("a client's read at %s was wrong:\n%w", clock(read.End), err))
 		}
-		if keys := f.changeableKeys(read); len(keys) > 0 {
-			w = &Write{Topic: topic, Key: anyOf(keys)}
-			if w.Request, w.Value = f.newRequest(m, "v"); read.Values[w.Key] != "" && rand.IntN(2) == 0 {
-				w.Value = ""
-			}
-			f.history.Writes = append(f.history.Writes, w)
-		}
+		writes = f.planChanges(m, read)
 	})
-	if w != nil {
-		f.write(m, w, 0)
+	switch {
+	case len(writes) == 1:
+		f.write(m, writes[0], 0)
+	case len(writes) > 1:
+		f.writeBatch(m, writes)
 	}
 }
 
-// changeableKeys returns the keys without a TTL whose last write is reflected in read.
-func (f *fleet) changeableKeys(read KeyRead) (keys []string) {
-	last := map[string]*Write{}
-	for _, w := range f.history.Writes {
-		last[w.Key] = w
+// planChanges records the writes of changeKey. The caller holds the mutex.
+func (f *fleet) planChanges(m *machine, read KeyRead) (writes []*Write) {
+	keys := f.changeableKeys(read.Topic, func(last *Write) bool {
+		if last.Value == "" && !last.Time.Before(read.Settled) {
+			return false // an absent key shows a deletion only on a node that must have seen it
+		}
+		return read.Values[last.Key] == last.Value
+	})
+	count, batch := 1, 0
+	if !runs02(m) && rand.IntN(3) == 0 {
+		count, batch = 4, f.serial
 	}
-	for key, w := range last {
-		// An absent key shows a deletion only on a node that must have seen it.
-		seen := read.Values[key] == w.Value && (w.Value != "" || w.Time.Before(read.Settled))
-		if seen && w.Topic == read.Topic && w.Expires.IsZero() && w.Ack != Unknown {
+	for _, key := range keys[:min(count, len(keys))] {
+		w := f.newWrite(m, read.Topic, key)
+		if w.Batch = batch; read.Values[key] != "" && rand.IntN(2) == 0 {
+			w.Value = ""
+		}
+		writes = append(writes, w)
+	}
+	return writes
+}
+
+// changeableKeys returns, in random order, the keys without a TTL whose last write is acknowledged and meets a condition.
+func (f *fleet) changeableKeys(topic string, condition func(last *Write) bool) (keys []string) {
+	for key, writes := range f.history.writesByKey(topic) {
+		last := writes[len(writes)-1]
+		if last.Expires.IsZero() && last.Ack != Unknown && !strings.HasPrefix(key, operatorPrefix) && condition(last) {
 			keys = append(keys, key)
 		}
 	}
+	rand.Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] })
 	return keys
+}
+
+// writeBatch sends recorded writes as one batch, and records its result.
+func (f *fleet) writeBatch(m *machine, writes []*Write) {
+	ctx, cancel := f.requestContext()
+	defer cancel()
+	var txn api.Txn
+	for _, w := range writes {
+		if w.Value == "" {
+			txn.Delete = append(txn.Delete, w.Key)
+		} else {
+			txn.Set = append(txn.Set, api.TxnSet{Key: w.Key, Value: w.Value})
+		}
+	}
+	var options api.TxnOptions
+	options.Wait, options.WaitTimeout = anyWait()
+	result, err := m.client.WithTopic(writes[0].Topic).Transact(ctx, txn, options)
+	f.locked(func() {
+		for _, w := range writes {
+			w.Ack = ackOf(result.Wait, err)
+		}
+	})
 }
 
 func readKeys(ctx context.Context, m *machine, topic string, settled time.Time) (KeyRead, error) {
@@ -267,7 +348,7 @@ func (f *fleet) submitJob() {
 	m := f.pick(isRunning)
 	spec := api.JobSpec{Kind: api.KindExec, Program: "cell", Range: api.Range{End: 4}, Chunk: 1, Stop: "all"}
 	want := Outcome{api.JobDone, []uint64{0, 1, 2, 3}}
-	if f.coin() && len(f.matching(isOld)) == 0 { // release 0.2 does not record that a job has failed
+	if f.coin() && len(f.matching(runs02)) == 0 { // release 0.2 does not record that a job has failed
 		spec.Payload, spec.BackoffSeconds, want = "fail", 0.05, Outcome{api.JobFailed, []uint64{1, 2, 3}}
 	}
 	job, err := m.client.SubmitJob(ctx, spec)

@@ -30,6 +30,7 @@ var (
 	extraFlag    = flag.Int("extra", 0, "number of random operations in addition to one of each kind")
 	limitFlag    = flag.Int("limit", 0, "run only this many of the operations; 0 runs all")
 	opsFlag      = flag.String("ops", "", "comma-separated operations to run instead of those that the seed chooses")
+	faultsFlag   = flag.String("faults", "down,paused,cut-off,out-of-disk", "the faults that overlap the operations")
 	turnoverFlag = flag.Bool("turnover", false, "go on until no original machine remains")
 	keepFlag     = flag.Bool("keep", false, "keep the files of a run that passes")
 	deadlineFlag = flag.Duration("deadline", 2*time.Minute, "how long to wait for each outcome")
@@ -44,6 +45,7 @@ func TestFleet(t *testing.T) {
 	require.GreaterOrEqual(t, *nodesFlag, 6, "-nodes")
 	for _, seed := range seeds(t) {
 		t.Run(fmt.Sprint("seed=", seed), func(t *testing.T) {
+			t.Parallel()
 			f := newFleet(t, seed)
 			plan := f.plan()
 			f.logf("plan: -ops %s", strings.Join(plan, ","))
@@ -85,8 +87,12 @@ type fleet struct {
 	authority   *machine
 	step        int // changes only while the clients are stopped
 	stopClients func()
+	requests    sync.WaitGroup // that the operator has started besides those of the clients
+	faultRNG    *rand.Rand     // separate, because the number of faults depends on timing
+	faults      []string       // the kinds that are left in this round
+	settled     time.Time      // all earlier writes have reached all machines that ran then
 
-	mu         sync.Mutex // guards the fields below, and each machine's process, settled and topics
+	mu         sync.Mutex // guards the fields below, and each machine's process, release, fault, settled and topics
 	machines   []*machine // including retired ones; only the operator changes the list
 	history    History
 	serial     int   // makes values unique
@@ -97,6 +103,7 @@ func newFleet(t *testing.T, seed uint64) *fleet {
 	dir, err := os.MkdirTemp("", fmt.Sprintf("fleet-%d-", seed)) // t.TempDir would remove the evidence
 	require.NoError(t, err)
 	f := &fleet{t: t, dir: dir, rng: rand.New(rand.NewPCG(seed, 0)), stopClients: func() {}}
+	f.faultRNG = rand.New(rand.NewPCG(seed, 1))
 	f.journal, err = os.Create(filepath.Join(dir, "journal.txt"))
 	require.NoError(t, err)
 	f.startBackend()
@@ -106,12 +113,25 @@ func newFleet(t *testing.T, seed uint64) *fleet {
 
 // runStep performs an operation while the clients work, and then checks every node.
 func (f *fleet) runStep(name string, operation func(*fleet)) {
-	f.step++
-	f.logf("step %d: %s", f.step, name)
-	f.startClients()
+	f.beginStep(name)
 	f.submitJob()
 	operation(f)
 	f.settle()
+}
+
+func (f *fleet) beginStep(name string) {
+	f.step++
+	f.logf("step %d: %s", f.step, name)
+	if len(f.matching(isOld)) > 0 {
+		f.history.MixedUntil = f.step
+	}
+	f.startClients()
+}
+
+// nextStep checks every node in the middle of an operation.
+func (f *fleet) nextStep() {
+	f.settle()
+	f.beginStep("continued")
 }
 
 // notef adds a line to the journal.
@@ -159,6 +179,8 @@ func (f *fleet) await(what string, check func(context.Context) error) {
 			return
 		case waited > *deadlineFlag:
 			f.must(fmt.Errorf("waited %s for %s:\n%w", waited, what, err))
+		case waited > repairAfter:
+			f.unblock(what)
 		}
 		previous = err
 	}
@@ -173,6 +195,7 @@ func (f *fleet) locked(do func()) {
 
 func (f *fleet) close() {
 	f.stopClients()
+	f.requests.Wait()
 	keep := f.t.Failed() || *keepFlag
 	if keep {
 		f.t.Logf("the journal, the history and each node's log and state are in %s", f.dir)
@@ -192,9 +215,11 @@ func (f *fleet) close() {
 
 // saveEvidence writes the history, and what each running node says about itself.
 func (f *fleet) saveEvidence() error {
+	f.mu.Lock()
 	history, err := json.MarshalIndent(f.history, "", " ")
+	f.mu.Unlock()
 	errs := []error{err, os.WriteFile(filepath.Join(f.dir, "history.json"), history, 0o600)}
-	for _, m := range f.matching(isRunning) {
+	for _, m := range f.matching(isResponsive) {
 		commands := []string{"status", "health", "members", "peers ls", "consensus status", "access ls", "work ls", "service ls"}
 		for _, topic := range m.topics {
 			commands = append(commands, "state ls --tombstones --topic "+topic)

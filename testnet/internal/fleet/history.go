@@ -16,6 +16,7 @@ import (
 type History struct {
 	Incidents   []Incident
 	Writes      []*Write
+	Watches     []*Watch
 	Events      []*Event
 	Subscribers []*Subscriber
 	Appends     []*Append
@@ -26,6 +27,8 @@ type History struct {
 	Jobs        []*Job
 	JobRuns     []JobRun
 	DeathRuns   []DeathRun
+
+	MixedUntil int // the last step in which a node ran an older release
 }
 
 // Incident is something that happened to a machine. Restarts are not recorded, because they excuse nothing.

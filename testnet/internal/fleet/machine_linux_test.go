@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -25,18 +26,22 @@ import (
 // role is what a machine is used for. Its replacement inherits that.
 type role struct {
 	topics   []string
-	old      bool // it runs release 0.2
+	release  string // the older release that it runs, or "" for this version
 	voter    bool
 	worker   bool
 	inRing   bool
 	handlers bool
 	lagging  bool // its consumers read only at the end of the run
+
+	ephemeral bool // it joins by an ephemeral invite
+	guest     bool // only the operator writes on it
 }
 
 type machine struct {
 	role
 	name, id string
 	home     string // the data directory; the files of the test are beside it, named home.SUFFIX
+	port     int
 	address  string
 	binary   string
 	client   *api.Client
@@ -50,22 +55,49 @@ type machine struct {
 	handler   *Subscriber      // nil without handlers
 	offsets   map[string]int64 // how much of each output file is in the history
 
-	process *process  // nil while it is down
-	settled time.Time // it has had all earlier writes, and cannot have lost them since
+	process     *process     // nil while it is down
+	settled     time.Time    // it has had all earlier writes, and cannot have lost them since
+	settlements []settlement // with its present disk and topics
+	fault       fault
+	stopped     time.Time
 }
 
+// settlement records that a machine had all writes before began when a step's checks ended.
+type settlement struct{ began, ended time.Time }
+
+// storeDelay is four times the longest interval at which a node stores the writes of others.
+const storeDelay = 20 * time.Second
+
+// stored returns the time before which all writes must be on the disk of m.
+func (m *machine) stored() time.Time {
+	for _, s := range slices.Backward(m.settlements) {
+		if time.Since(s.ended) > storeDelay {
+			return s.began
+		}
+	}
+	return time.Time{}
+}
+
+// unsettle records that m may lack any write.
+func (m *machine) unsettle() { m.settled, m.settlements = time.Time{}, nil }
+
 type process struct {
-	cmd    *exec.Cmd
-	step   int // in which it started
-	exited chan struct{}
+	cmd      *exec.Cmd
+	step     int // in which it started
+	exited   chan struct{}
+	watchers map[string]*watcher // by topic
 }
 
 func isRunning(m *machine) bool  { return m.process != nil }
-func isDown(m *machine) bool     { return m.process == nil }
+func isDown(m *machine) bool     { return m.process == nil && !hasFault(m) && !m.ephemeral }
 func isVoter(m *machine) bool    { return m.voter }
-func isOld(m *machine) bool      { return m.old }
-func isCurrent(m *machine) bool  { return !m.old }
+func isOld(m *machine) bool      { return m.release != "" }
+func runs02(m *machine) bool     { return m.release == "0.2" }
+func isCurrent(m *machine) bool  { return m.release == "" }
 func isOriginal(m *machine) bool { return m.original }
+
+func isResponsive(m *machine) bool { return isRunning(m) && m.fault != paused }
+func hasClients(m *machine) bool   { return isResponsive(m) && !m.guest }
 
 func holds(topic string) func(*machine) bool {
 	return func(m *machine) bool { return slices.Contains(m.topics, topic) }
@@ -104,9 +136,10 @@ func (f *fleet) provision(roles ...role) (machines []*machine) {
 func (f *fleet) newMachine(number int, r role) *machine {
 	m := &machine{role: r, name: fmt.Sprintf("n%02d", number), original: f.step == 0, offsets: map[string]int64{}}
 	m.home = filepath.Join(f.dir, m.name)
-	m.address = fmt.Sprint("/ip4/127.0.0.1/tcp/", porttest.Reserve(f.t))
-	if m.binary = testbin.Current(f.t); m.old {
-		m.binary = testbin.Release(f.t, "0.2")
+	m.port = porttest.Reserve(f.t)
+	m.address = fmt.Sprint("/ip4/127.0.0.1/tcp/", m.port)
+	if m.binary = testbin.Current(f.t); isOld(m) {
+		m.binary = testbin.Release(f.t, m.release)
 	}
 	var err error
 	m.client, err = api.NewClient("unix:" + filepath.Join(m.home, "api.sock"))
@@ -136,7 +169,9 @@ func (f *fleet) configure(m *machine) {
 	for _, b := range f.matching(func(b *machine) bool { return b.voter || b == f.authority }) {
 		bootstrap = append(bootstrap, b.address+"/p2p/"+b.id)
 	}
-	shell := func(script string) []string { return []string{"sh", "-c", script, m.home + ".runs"} }
+	shell := func(script string) []string { // the record of runs is not on the machine's disk
+		return []string{"sh", "-c", "ulimit -S -f unlimited; " + script, m.home + ".runs"}
+	}
 	config := table{
 		"profile":    "local",
 		"node":       table{"name": m.name},
@@ -148,13 +183,15 @@ func (f *fleet) configure(m *machine) {
 		"work":       table{"enabled": m.worker, "threads": 1, "program": []table{{"name": "cell", "command": shell(jobProgram)}}},
 		"log":        table{"format": "json"},
 	}
-	if network := config["network"].(table); m.invite != "" {
+	network := config["network"].(table)
+	network["name"] = "testnet-fleet" // only the nodes of a testnet emulate partitions
+	if m.invite != "" {
 		network["invite"] = m.invite
 		if m.invitedBy == f.authority {
 			delete(network, "authorities")
 		}
 	}
-	if !m.old {
+	if !runs02(m) {
 		config["service"] = []table{f.configuredService(m)}
 	}
 	if m.handlers {
@@ -203,13 +240,14 @@ func (f *fleet) run(m *machine, args ...string) {
 // runOnAll is like run, on several machines at once. It returns their outputs.
 func (f *fleet) runOnAll(machines []*machine, args ...string) []string {
 	f.t.Helper()
+	f.endFault(machines...)
 	args = append(args, "--timeout", deadlineFlag.String())
 	outputs, errs := make([]string, len(machines)), make([]error, len(machines))
 	var commands sync.WaitGroup
 	for i, m := range machines {
 		commands.Go(func() { outputs[i], errs[i] = f.try(f.t.Context(), m, args...) })
 	}
-	commands.Wait()
+	f.block(strings.Join(args, " "), commands.Wait)
 	f.must(errors.Join(errs...))
 	return outputs
 }
@@ -217,24 +255,29 @@ func (f *fleet) runOnAll(machines []*machine, args ...string) []string {
 // repeat runs a command until it succeeds. It is for commands that may refuse for a while, such as during an election.
 func (f *fleet) repeat(m *machine, args ...string) {
 	f.t.Helper()
-	f.await("a command to succeed", func(ctx context.Context) error {
-		_, err := f.try(ctx, m, args...)
+	f.endFault(m)
+	what := strings.Join(args, " ")
+	f.await(what, func(ctx context.Context) (err error) {
+		f.block(what, func() { _, err = f.try(ctx, m, args...) })
 		return err
 	})
 }
 
 // launch starts the machines, and returns when their APIs answer.
 func (f *fleet) launch(machines ...*machine) {
+	f.writePartition()
 	for _, m := range machines {
 		f.configure(m)
 		log, err := os.OpenFile(m.home+".log", os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 		f.must(err)
 		p := &process{cmd: m.command(context.Background(), "run"), step: f.step, exited: make(chan struct{})}
-		p.cmd.Stdout, p.cmd.Stderr = log, log
+		p.watchers = map[string]*watcher{}
+		pipe := struct{ io.Writer }{log} // a machine that is out of disk still logs
+		p.cmd.Stdout, p.cmd.Stderr, p.cmd.WaitDelay = pipe, pipe, time.Second
 		f.must(p.cmd.Start())
-		log.Close()
 		go func() {
 			_ = p.cmd.Wait() // the result is in ProcessState
+			log.Close()
 			close(p.exited)
 		}()
 		f.notef("%s starts as process %d", m.name, p.cmd.Process.Pid)
@@ -245,6 +288,9 @@ func (f *fleet) launch(machines ...*machine) {
 			_, err := m.client.Livez(ctx)
 			return err
 		})
+		for _, topic := range m.topics {
+			f.startWatcher(m, topic)
+		}
 	}
 }
 
@@ -257,6 +303,7 @@ func (f *fleet) start(machines ...*machine) {
 
 // stop sends a signal to all of the machines, and waits until they have exited.
 func (f *fleet) stop(signal syscall.Signal, machines ...*machine) {
+	f.endFault(machines...)
 	for _, m := range machines {
 		f.must(m.unexpectedExit())
 		f.notef("%s is %s", m.name, signal)
@@ -272,9 +319,14 @@ func (f *fleet) stop(signal syscall.Signal, machines ...*machine) {
 		if m.handler != nil { // an interrupted run is repeated
 			m.handler.Deliveries = append(m.handler.Deliveries, Delivery{Step: f.step, Rewind: true})
 		}
+		for _, w := range m.process.watchers {
+			w.stop()
+		}
+		m.stopped = time.Now()
 		f.locked(func() {
 			if m.process = nil; signal == syscall.SIGKILL { // other nodes' writes are stored with a delay
-				m.settled = time.Time{}
+				m.settled = m.stored()
+				m.settlements = []settlement{{began: m.settled}}
 			}
 		})
 	}
@@ -311,7 +363,7 @@ func (f *fleet) snapshot(m *machine) {
 // removeDisk moves the data directory of a stopped machine away, and returns its new path.
 func (f *fleet) removeDisk(m *machine) string {
 	f.record(m, DiskLost)
-	f.locked(func() { m.settled = time.Time{} })
+	f.locked(m.unsettle)
 	removed := fmt.Sprint(m.home, ".before-step-", f.step)
 	f.must(os.Rename(m.home, removed))
 	return removed

@@ -28,15 +28,18 @@ var operations = map[string]func(*fleet){
 	"retire":            (*fleet).retireOne,
 	"replace-voter":     func(f *fleet) { f.replaceVoter(f.pick(isVoter)) },
 	"replace-authority": (*fleet).replaceAuthority,
-	"upgrade":           func(f *fleet) { f.upgrade(f.matching(isOld, isRunning)...) },
+	"upgrade":           (*fleet).upgradeAll,
 	"move-topic":        (*fleet).moveTopic,
 	"all-off":           (*fleet).allOff,
 	"forget":            (*fleet).awaitForgetting,
 	"rebuild":           (*fleet).rebuild,
+	"ephemeral":         func(f *fleet) { f.visit() },
+	"readmit":           (*fleet).readmit,
+	"write-rule":        (*fleet).changeWriteRule,
+	"revoke":            (*fleet).revoke,
+	"revoke-keep-keys":  (*fleet).revokeKeepingKeys,
+	"restore-live":      (*fleet).restoreLive,
 }
-
-// slowOperations take long, so they run only with -extra or -ops.
-var slowOperations = []string{"forget", "rebuild"}
 
 // shortPlan holds the operations of a run that names no seed.
 var shortPlan = []string{"restore-snapshot", "new-disk", "replace-voter", "upgrade", "all-off"}
@@ -44,7 +47,7 @@ var shortPlan = []string{"restore-snapshot", "new-disk", "replace-voter", "upgra
 // plan returns the names of the operations to run.
 func (f *fleet) plan() []string {
 	all := slices.Sorted(maps.Keys(operations))
-	plan := slices.DeleteFunc(slices.Clone(all), func(name string) bool { return slices.Contains(slowOperations, name) })
+	plan := slices.Clone(all)
 	if *seedsFlag == "" && *freshFlag == 0 {
 		plan = slices.Clone(shortPlan)
 	}
@@ -75,7 +78,9 @@ func (f *fleet) initialRoles(plan []string) []role {
 	}
 	some(len(roles)/3, func(r *role) { r.topics = append(r.topics, "some") })
 	some(3, func(r *role) { r.topics = append(r.topics, "few") })
-	some(len(roles)/3, func(r *role) { r.old = slices.Contains(plan, "upgrade") })
+	if slices.Contains(plan, "upgrade") {
+		some(len(roles)/3, func(r *role) { r.release = []string{"0.2", "0.3"}[f.rng.IntN(2)] })
+	}
 	some(len(roles)/4, func(r *role) { r.worker = true })
 	some(len(roles)/2, func(r *role) { r.inRing = true })
 	some(len(roles)/4, func(r *role) { r.handlers = true })
@@ -83,13 +88,17 @@ func (f *fleet) initialRoles(plan []string) []role {
 	return roles
 }
 
-// pick returns a random machine that meets the conditions.
+// pick returns a random machine that meets the conditions, if possible one without a fault.
 func (f *fleet) pick(conditions ...func(*machine) bool) *machine {
 	machines := f.matching(conditions...)
-	return machines[f.rng.IntN(len(machines))]
+	i := f.rng.IntN(len(machines))
+	if hasFault(machines[i]) {
+		i = (i + 1) % len(machines)
+	}
+	return machines[i]
 }
 
-func (f *fleet) isOrdinary(m *machine) bool { return !m.voter && m != f.authority }
+func (f *fleet) isOrdinary(m *machine) bool { return !m.voter && !m.ephemeral && m != f.authority }
 
 // victim returns a running machine. Half of the time that is a voter or the authority.
 func (f *fleet) victim() *machine {
@@ -142,18 +151,22 @@ func (f *fleet) load() {
 }
 
 func (f *fleet) join(r role) *machine {
-	r.old = false
+	r.release = ""
+	f.overlap(f.authority)
 	m := f.provision(r)[0]
-	if isCurrent(f.authority) && len(f.machines)%3 != 2 { // two of three
+	invited := !runs02(f.authority) && len(f.machines)%3 != 2 // two of three
+	if invited || r.ephemeral {
 		f.logf("  %s: joins by invite", m.name)
-		m.invite, m.invitedBy = f.runOnAll([]*machine{f.authority}, "access", "invite", "--quiet")[0], f.authority
+		args := []string{"access", "invite", "--quiet", fmt.Sprint("--ephemeral=", r.ephemeral)}
+		m.invite, m.invitedBy = f.runOnAll([]*machine{f.authority}, args...)[0], f.authority
 	} else {
 		f.logf("  %s: joins by a grant", m.name)
 		f.run(f.authority, "access", "grant", m.id)
 	}
 	f.launch(m)
+	f.exerciseAtStart(m)
 	if m.voter {
-		f.repeat(f.pick(isVoter, func(v *machine) bool { return v != m }), "consensus", "add", m.id)
+		f.repeat(f.pick(isVoter, except(m)), "consensus", "add", m.id)
 	}
 	f.awaitReady(m)
 	f.commission(m)
@@ -163,11 +176,12 @@ func (f *fleet) join(r role) *machine {
 
 // cycle stops a machine just after it was written to, calls meanwhile, and writes to it again before it is ready.
 func (f *fleet) cycle(m *machine, meanwhile func()) {
+	f.overlap(m)
 	f.exercise(m)
 	f.stop(f.anySignal(), m)
 	meanwhile()
 	f.launch(m)
-	f.exercise(m)
+	f.exerciseAtStart(m)
 	f.awaitReady(m)
 }
 
@@ -206,6 +220,7 @@ func (f *fleet) restoreSnapshot() {
 func (f *fleet) fail() {
 	m := f.pick(isRunning, f.isOrdinary)
 	f.upgrade(m)
+	f.overlap(f.authority, m)
 	f.exercise(m)
 	f.record(m, Failed)
 	f.stop(f.anySignal(), m)
@@ -216,26 +231,28 @@ func (f *fleet) fail() {
 func (f *fleet) needFailed() {
 	if len(f.matching(isDown)) == 0 {
 		f.fail()
-		f.settle()
-		f.step++
-		f.logf("step %d: continued", f.step)
-		f.startClients()
+		f.nextStep()
 	}
 }
 
 func (f *fleet) repair() {
 	f.needFailed()
 	m := f.pick(isDown)
+	f.overlap()
 	f.record(m, Returned)
-	f.start(m)
-	f.exercise(m)
+	f.launch(m)
+	f.exerciseAtStart(m)
+	f.awaitReady(m)
 }
 
-// awaitForgetting lets membership.forget_after pass for the machines that are down.
+// awaitForgetting lets membership.forget_after pass for a machine that is down.
 func (f *fleet) awaitForgetting() {
 	f.needFailed()
-	f.stopClients()
-	sleep(f.t.Context(), forgetAfter+forgetAfter/10)
+	const margin = forgetAfter / 10
+	due := f.pick(isDown).stopped.Add(forgetAfter)
+	sleep(f.t.Context(), time.Until(due)-margin)
+	f.overlap()
+	sleep(f.t.Context(), time.Until(due)+margin)
 }
 
 func (f *fleet) retireOne() {
@@ -248,6 +265,7 @@ func (f *fleet) retireOne() {
 // replace retires an ordinary machine. One that is down has a replacement already.
 func (f *fleet) replace(m *machine) {
 	if isRunning(m) {
+		f.overlap(f.authority, m)
 		f.join(m.role)
 	}
 	f.retire(m)
@@ -256,7 +274,7 @@ func (f *fleet) replace(m *machine) {
 // retire takes a machine out of service, either while it runs or after it has stopped.
 func (f *fleet) retire(m *machine) {
 	// The command needs this version on the authority, on m, on another voter and on another holder of each topic.
-	other := func(o *machine) bool { return o != m }
+	other := except(m)
 	f.upgrade(f.authority, m)
 	if m.voter {
 		f.upgradeOne(other, isVoter)
@@ -264,6 +282,7 @@ func (f *fleet) retire(m *machine) {
 	for _, topic := range m.topics {
 		f.upgradeOne(other, isRunning, holds(topic))
 	}
+	f.overlap(f.authority, m)
 	if isRunning(m) {
 		f.exercise(m)
 		if f.coin() {
@@ -292,26 +311,44 @@ func (f *fleet) replaceAuthority() {
 	former := f.authority
 	successor := f.join(former.role)
 	f.run(former, "access", "grant", successor.id, "--authority")
-	f.stopClients() // the state does not converge while they write
+	f.quiesce() // the state does not converge while they write
+	f.awaitAll("the members", f.checkMembers)
 	f.run(successor, "wait", "converged")
 	f.startClients()
 	f.authority = successor
 	for _, m := range slices.Backward(f.matching(isRunning)) { // the successor first
+		f.overlap(m)
 		f.stop(syscall.SIGTERM, m)
 		f.start(m)
 	}
 	f.retire(former)
 }
 
-// upgrade moves those of the machines that run release 0.2 to this version, one at a time.
+// upgrade moves those of the machines that run an older release to this version, one at a time.
 func (f *fleet) upgrade(machines ...*machine) {
 	for _, m := range machines {
-		if m.old {
+		if isOld(m) {
 			f.logf("  %s: upgraded", m.name)
 			f.stop(syscall.SIGTERM, m)
-			m.old, m.binary = false, testbin.Current(f.t)
+			m.binary = testbin.Current(f.t)
+			f.locked(func() { m.release = "" })
 			f.start(m)
 		}
+	}
+}
+
+func (f *fleet) upgradeAll() {
+	for _, m := range f.matching(isOld) {
+		f.overlap(m)
+		f.upgrade(m)
+	}
+}
+
+// requireCurrent upgrades the remaining machines in a step of their own.
+func (f *fleet) requireCurrent() {
+	if len(f.matching(isOld)) > 0 {
+		f.upgradeAll()
+		f.nextStep()
 	}
 }
 
@@ -328,11 +365,14 @@ func (f *fleet) moveTopic() {
 	from, to := f.pick(isRunning, holds(topic)), f.pick(isRunning, func(m *machine) bool { return !holds(topic)(m) })
 	f.upgrade(append(f.matching(isRunning, holds(topic)), to)...) // release 0.2 does not notice that a member has left a topic
 	f.logf("  %s joins topic %s, and %s leaves it", to.name, topic, from.name)
+	f.overlap(from, to)
 	f.run(to, "topics", "join", topic)
+	f.startWatcher(to, topic)
 	f.addConsumer(to, topic)
 	f.must(os.RemoveAll(to.home + ".snapshot")) // it lacks that consumer
 	f.exercise(from)
-	f.locked(func() { from.settled, to.settled = time.Time{}, time.Time{} })
+	f.locked(func() { from.unsettle(); to.unsettle() })
+	from.process.watchers[topic].stop()
 	f.repeat(from, "topics", "leave", topic)
 	from.consumers = slices.DeleteFunc(from.consumers, func(s *Subscriber) bool { return s.Topic == topic })
 	f.locked(func() {
@@ -342,10 +382,12 @@ func (f *fleet) moveTopic() {
 	f.exercise(to)
 }
 
-// allOff stops all machines at once, and starts them in a random order.
+// allOff stops all machines at once, except for the one with the fault, and starts them in a random order.
 func (f *fleet) allOff() {
-	machines := f.matching(isRunning)
-	f.exercise(f.victim())
+	m := f.victim()
+	f.overlap(m)
+	machines := f.matching(isWell)
+	f.exercise(m)
 	f.stop(f.anySignal(), machines...)
 	f.rng.Shuffle(len(machines), func(i, j int) { machines[i], machines[j] = machines[j], machines[i] })
 	f.start(machines...)
@@ -354,7 +396,8 @@ func (f *fleet) allOff() {
 // turnover replaces up to four of the original machines.
 func (f *fleet) turnover() {
 	for range min(4, len(f.matching(isOriginal))) {
-		switch m := f.pick(isOriginal); {
+		m := f.pick(isOriginal)
+		switch f.endFault(m); {
 		case m == f.authority:
 			f.replaceAuthority()
 		case m.voter:
@@ -367,7 +410,8 @@ func (f *fleet) turnover() {
 
 // rebuild takes a backup, loses every machine, and restores the backup on new ones, as in docs/recovery.md.
 func (f *fleet) rebuild() {
-	f.upgrade(f.matching(isRunning)...)
+	f.upgradeAll()
+	f.awaitEphemeralRetirements()
 	f.settle()
 	file := filepath.Join(f.dir, fmt.Sprint("backup-", f.step))
 	f.run(f.victim(), "backup", file)
@@ -383,5 +427,6 @@ func (f *fleet) rebuild() {
 	}
 	roles[0].topics = []string{"main", "some", "few"} // a restore joins them
 	f.found(roles)
-	f.run(f.authority, "restore", file)
+	f.overlap(f.authority)
+	f.repeat(f.authority, "restore", file)
 }

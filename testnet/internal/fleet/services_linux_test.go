@@ -73,7 +73,7 @@ func (f *fleet) changeInstance(m *machine, i *Instance, status string, send func
 }
 
 func (f *fleet) checkCatalog(ctx context.Context, m *machine) error {
-	if m.old {
+	if runs02(m) {
 		return nil
 	}
 	list, err := m.client.Services(ctx, api.ServiceFilter{})

@@ -16,10 +16,17 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
+// quiesce repairs the fault, and waits until no request is in progress.
+func (f *fleet) quiesce() {
+	f.endFault(f.machines...)
+	f.stopClients()
+	f.requests.Wait()
+}
+
 // settle stops the clients and checks the fleet. What spreads by gossip gets time to arrive; everything else must be right at once.
 func (f *fleet) settle() {
 	f.notef("settling step %d", f.step)
-	f.stopClients()
+	f.quiesce()
 	f.must(f.badReading)
 	began := time.Now()
 	f.awaitAll("the members", f.checkMembers)
@@ -32,19 +39,22 @@ func (f *fleet) settle() {
 	f.awaitAll("the services", f.checkCatalog)
 	f.awaitAll("the events", f.checkEvents)
 	f.awaitAll("good health", checkHealth)
-	f.must(errors.Join(f.history.CheckLeases(), f.history.CheckDeaths(), f.history.CheckJobRuns()))
+	var watches error
+	f.locked(func() { watches = f.history.CheckWatches() })
+	f.must(errors.Join(watches, f.history.CheckLeases(), f.history.CheckDeaths(), f.history.CheckJobRuns()))
+	f.settled = began
 	for _, m := range f.matching(isRunning) {
-		m.settled = began
+		m.settled, m.settlements = began, append(m.settlements, settlement{began, time.Now()})
 		if _, err := os.Stat(m.home + ".snapshot"); err != nil && f.step > 0 {
 			f.snapshot(m)
 		}
 	}
 }
 
-// awaitAll waits until each running machine has passed a check.
+// awaitAll waits until each running machine without a fault has passed a check.
 func (f *fleet) awaitAll(what string, check func(context.Context, *machine) error) {
 	f.t.Helper()
-	pending := f.matching(isRunning)
+	pending := f.matching(isWell)
 	f.await(what, func(ctx context.Context) error {
 		var errs []error
 		pending = slices.DeleteFunc(pending, func(m *machine) bool {
@@ -152,6 +162,9 @@ func (f *fleet) checkKeys(ctx context.Context, m *machine, settled time.Time) er
 			return err
 		}
 		errs = append(errs, f.history.CheckKeys(read))
+		if w := m.process.watchers[topic]; w != nil {
+			errs = append(errs, f.checkWatcher(w, settled))
+		}
 	}
 	return errors.Join(errs...)
 }
@@ -173,7 +186,7 @@ func (f *fleet) checkJobs(ctx context.Context, m *machine) error {
 	if err != nil {
 		return err
 	}
-	read := JobRead{Step: f.step, Node: m.name, Jobs: map[string]Outcome{}, Old: m.old}
+	read := JobRead{Step: f.step, Node: m.name, Jobs: map[string]Outcome{}, Old: runs02(m)}
 	for _, job := range jobs {
 		outcome := Outcome{State: job.State}
 		for _, found := range job.Found {
@@ -186,7 +199,7 @@ func (f *fleet) checkJobs(ctx context.Context, m *machine) error {
 
 func (f *fleet) checkEvents(ctx context.Context, m *machine) error {
 	f.collectRuns(m)
-	if m.old && slices.ContainsFunc(f.history.Incidents, Incident.down) {
+	if runs02(m) && slices.ContainsFunc(f.history.Incidents, Incident.down) {
 		return nil // release 0.2 reports no gap for a departed author; the check follows the upgrade
 	}
 	var errs []error
@@ -214,6 +227,9 @@ func checkHealth(ctx context.Context, m *machine) error {
 
 // finish lets the lagging consumers catch up, and makes sure that the run has checked something.
 func (f *fleet) finish() {
+	if slices.ContainsFunc(f.matching(), func(m *machine) bool { return m.ephemeral }) {
+		f.runStep("last retirements", (*fleet).awaitEphemeralRetirements)
+	}
 	for _, m := range f.machines {
 		m.lagging = false
 	}
