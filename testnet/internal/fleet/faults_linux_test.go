@@ -110,6 +110,10 @@ func (f *fleet) endFault(machines ...*machine) {
 			f.writePartition()
 		case outOfDisk:
 			f.limitFileSize(m, unix.RLIM_INFINITY)
+			if m.voter { // it has stopped voting until it restarts; see docs/locks.md
+				f.stop(syscall.SIGTERM, m)
+				f.launch(m)
+			}
 		}
 	}
 }
