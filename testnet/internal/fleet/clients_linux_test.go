@@ -218,7 +218,8 @@ func (f *fleet) planChanges(m *machine, read KeyRead) (writes []*Write) {
 	return writes
 }
 
-// changeableKeys returns, in random order, the keys without a TTL whose last write is acknowledged and meets a condition.
+// changeableKeys returns, in random order, the keys without a TTL whose last write is acknowledged and meets a
+// condition.
 func (f *fleet) changeableKeys(topic string, condition func(last *Write) bool) (keys []string) {
 	for key, writes := range f.history.writesByKey(topic) {
 		last := writes[len(writes)-1]

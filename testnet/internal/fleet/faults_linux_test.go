@@ -140,7 +140,8 @@ func (f *fleet) block(what string, wait func()) {
 
 // limitFileSize makes all writes to files fail with the limit 0. Unlike a small file system, that needs no root.
 func (f *fleet) limitFileSize(m *machine, limit uint64) {
-	f.must(unix.Prlimit(m.process.cmd.Process.Pid, unix.RLIMIT_FSIZE, &unix.Rlimit{Cur: limit, Max: unix.RLIM_INFINITY}, nil))
+	soft := unix.Rlimit{Cur: limit, Max: unix.RLIM_INFINITY}
+	f.must(unix.Prlimit(m.process.cmd.Process.Pid, unix.RLIMIT_FSIZE, &soft, nil))
 }
 
 // writePartition tells each machine which others it cannot reach.

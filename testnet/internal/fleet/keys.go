@@ -68,8 +68,8 @@ func (h *History) shownBatches(r KeyRead) map[int]bool {
 	return shown
 }
 
-// CheckKeys reports each key of r that is lost, outdated, back after its deletion or expiry, missing from a batch that r
-// shows, or was never written.
+// CheckKeys reports each key of r that is lost, outdated, back after its deletion or expiry, missing from a batch
+// that r shows, or was never written.
 func (h *History) CheckKeys(r KeyRead) error {
 	writes, batches := h.writesByKey(r.Topic), h.shownBatches(r)
 	for key := range r.Values {

@@ -257,6 +257,7 @@ func (f *fleet) repeat(m *machine, args ...string) {
 	f.t.Helper()
 	f.endFault(m)
 	what := strings.Join(args, " ")
+	args = append(args, "--timeout", deadlineFlag.String()) // a command that times out may still take effect
 	f.await(what, func(ctx context.Context) (err error) {
 		f.block(what, func() { _, err = f.try(ctx, m, args...) })
 		return err

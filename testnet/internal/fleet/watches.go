@@ -38,7 +38,7 @@ func (h *History) CheckWatches() error {
 		for _, c := range w.Changes {
 			next, ok := h.advance(writes[c.Key], reached[c.Key], c)
 			if !ok {
-				errs = append(errs, fmt.Errorf("the watch of topic %s on %s wrongly reported %s as %q at %s (cause %q): %v",
+				errs = append(errs, fmt.Errorf("the watch of %s on %s wrongly reported %s as %q at %s (cause %q): %v",
 					w.Topic, w.Node, c.Key, c.Value, clock(c.Time), c.Cause, writes[c.Key]))
 			}
 			reached[c.Key] = next

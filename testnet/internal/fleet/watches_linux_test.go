@@ -32,13 +32,15 @@ func (f *fleet) startWatcher(m *machine, topic string) {
 	f.locked(begin)
 	go func() {
 		defer close(done)
-		for e, err := range m.client.WithTopic(topic).WatchState(ctx, api.WatchOptions{Prefix: keyPrefix, Initial: true}) {
+		options := api.WatchOptions{Prefix: keyPrefix, Initial: true}
+		for e, err := range m.client.WithTopic(topic).WatchState(ctx, options) {
 			f.locked(func() {
 				switch w.err = err; e.Kind {
 				case api.EventGap:
 					begin()
 				case api.EventPut:
-					w.watch.Changes = append(w.watch.Changes, KeyChange{time.Now(), e.Value.Key, string(e.Value.Value), e.Cause})
+					put := KeyChange{time.Now(), e.Value.Key, string(e.Value.Value), e.Cause}
+					w.watch.Changes = append(w.watch.Changes, put)
 				case api.EventDel:
 					w.watch.Changes = append(w.watch.Changes, KeyChange{time.Now(), e.Value.Key, "", e.Cause})
 				}
