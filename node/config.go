@@ -231,8 +231,8 @@ type MembershipConfig struct {
 	// shared keys that no node has adopted: see StateConfig.Keep.
 	ForgetAfter time.Duration `toml:"forget_after" range:"1m to 720h" default:"24h" help:"time until a dead member's state is dropped"`
 
-	// MaxClockSkew is the wall-clock difference at which the node warns. Clock skew never loses or rejects a write. Raising the
-	// limit hides warnings about wrong displayed times and keys that expire early or late.
+	// MaxClockSkew is the wall-clock difference at which the node warns, and stops deleting keys and invites by its own
+	// clock. Clock skew never rejects a write. Keys can expire early by up to this limit.
 	MaxClockSkew time.Duration `toml:"max_clock_skew" range:"1s to 24h" default:"1m" help:"clock difference that triggers a warning"`
 }
 

@@ -210,7 +210,7 @@ var explanations = [...]Explanation{
 	{CodeCannotRetire, ExitConflict, 409, "the node was not retired or revoked, because shared keys, a ring's handoff or the voters' majority would be lost: do what the error says and repeat the command, or accept the loss with --force"},
 	{CodeCannotRollBack, ExitConflict, 0, "release 0.2 would discard keys that this node keeps for a retired or silent member: set them again on a running node, or delete them"},
 	{CodeClockExhausted, ExitConflict, 409, "a writer has set the key's logical clock to its maximum, so the key cannot be overwritten"},
-	{CodeClockSkew, 0, 0, "wall clocks differ by membership.max_clock_skew or more: no write is lost or rejected, but displayed times and key expiry are off by the error of the writer's clock"},
+	{CodeClockSkew, 0, 0, "wall clocks differ by membership.max_clock_skew or more: no write is lost or rejected, and a node whose clock is off deletes nothing by it, but displayed times are wrong and keys may expire late"},
 	{CodeConsensusRefused, ExitConflict, 409, "the request to the voter group is impossible or unsafe now: the error says why"},
 	{CodeConsensusReplaced, ExitConflict, 409, "the voters have founded a group that does not continue the one this node knows, so its fencing tokens and record numbers mean nothing there: accept the new group with 'p2pnode consensus reset'"},
 	{CodeConsensusRolledBack, ExitConflict, 409, "the voters have lost log entries that a node had seen, as after a restore of their disks, and would repeat record numbers and fencing tokens: run 'p2pnode consensus recover' on the voter with the highest index"},

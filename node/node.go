@@ -258,6 +258,7 @@ func (n *Node) makeComponents() error {
 	cfg.TombstoneTTL = n.cfg.State.TombstoneTTL
 	cfg.MaxMemory = n.cfg.State.MaxMemory << 20
 	cfg.LargeState = n.cfg.Profile != ProfileWAN // a Gate selects the large limits too
+	cfg.MaxClockSkew = n.cfg.Membership.MaxClockSkew
 	cfg.History = n.cfg.State.History
 	cfg.Keep, cfg.KeepAfter = n.cfg.State.Keep, n.cfg.State.KeepAfter
 	cfg.Description = n.loadDescription(description.InitialAddrs(n.host))

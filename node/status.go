@@ -41,7 +41,7 @@ func (n *Node) Status(ctx context.Context) (Status, error) {
 	if err != nil {
 		return Status{}, err
 	}
-	s.ClockOffset, s.Memory, s.Problems = members.ClockOffset(r.Members), Memory{Used: room.Used, Limit: room.Limit}, publicProblems(r.Problems)
+	s.ClockOffset, s.Memory, s.Problems = replica.ClockOffset(r.Members), Memory{Used: room.Used, Limit: room.Limit}, publicProblems(r.Problems)
 	slices.SortStableFunc(s.Problems, func(a, b Problem) int { return strings.Compare(a.Level, b.Level) }) // errors before warnings
 	return s, nil
 }

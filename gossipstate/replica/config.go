@@ -70,6 +70,9 @@ type Config struct {
 	// History is the number of superseded values per key that this node keeps in memory for Topic.History. Default 8, range 1 to 64.
 	// They are limited to 4 MiB per topic.
 	History int
+	// MaxClockSkew is the offset from the neighbours' wall clocks at which this node stops deleting by its own; see
+	// Replica.AgreedTime. Default 1 min, which 0 also selects; range 1 s to 24 h.
+	MaxClockSkew time.Duration
 	// Liveness configures the failure detector; see liveness.Config.
 	Liveness liveness.Config
 	// FirstSync is how long the node waits at start-up for one sync before it publishes, so that it learns what it published in earlier
@@ -138,6 +141,7 @@ func (c *Config) Validate() error {
 		inRange("keep after", cmp.Or(c.KeepAfter, keeper.DefaultAfter), time.Second, 15*24*time.Hour),
 		inRange("max memory", c.MaxMemory, 4<<20, min(64<<30, math.MaxInt/2+1)), // 1 GiB on 32-bit systems
 		inRange("first sync", c.FirstSync, 0, time.Minute),
+		inRange("max clock skew", cmp.Or(c.MaxClockSkew, time.Minute), time.Second, 24*time.Hour),
 		inRange("history", c.History, 1, 64),
 		c.Description.Validate(),
 		c.Liveness.Validate())

@@ -65,13 +65,13 @@ func (d *contactDriver) start(t *loop, now time.Time) {
 			memory.Held = append(listed, wire.Members)
 		}
 	}
-	d.tracker, d.seen = contact.New(memory.Memory, d.members(t, now)), memory.Seen
+	d.tracker, d.seen = contact.New(memory.Memory, d.members(t, t.live.Members(now))), memory.Seen
 	d.decide(t, now)
 	d.save(&t.disk)
 }
 
-func (d *contactDriver) members(t *loop, now time.Time) (members []contact.Member) {
-	for _, m := range t.live.Members(now) {
+func (d *contactDriver) members(t *loop, all []liveness.Member) (members []contact.Member) {
+	for _, m := range all {
 		if m.Owner == t.r.self {
 			continue
 		}
@@ -98,13 +98,13 @@ func (d *contactDriver) tick(t *loop, now time.Time) {
 	}
 }
 
-// decide decides the state of every topic, and publishes it.
+// decide decides the state of every topic, and publishes it. The same view of the members serves to check the clock.
 func (d *contactDriver) decide(t *loop, now time.Time) {
-	owners, cfg := t.owners(), &t.r.cfg
+	owners, cfg, all := t.owners(), &t.r.cfg, t.live.Members(now)
 	d.admitted = t.admitted()
 	d.noteTopics(owners)
 	v := contact.View{
-		Now: now, Admitted: d.admitted, Members: d.members(t, now), Topics: t.r.topicNames(),
+		Now: now, Admitted: d.admitted, Members: d.members(t, all), Topics: t.r.topicNames(),
 		ExpectsPeers: t.r.follows || (cfg.FirstSync > 0 && !t.me.Published),
 		Holds:        func(member wire.ID, topic string) bool { return owners.holding(member, topic) != lacks },
 		Unreachable:  map[string][]wire.ID{},
@@ -119,6 +119,8 @@ func (d *contactDriver) decide(t *loop, now time.Time) {
 	}
 	d.results, d.next = d.tracker.Update(v), now.Add(time.Duration(len(v.Members))*contactRest)
 	d.publish(t.r, t.members())
+	alone := len(v.Members) == 0 && d.results[wire.Members].State == contact.Current
+	t.r.clock.compare(all, alone || t.r.follows)
 }
 
 func (d *contactDriver) publish(r *Replica, members *topicState) {

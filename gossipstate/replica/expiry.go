@@ -6,6 +6,7 @@ package replica
 import (
 	"context"
 	"log/slog"
+	"slices"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -13,6 +14,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/wallclock"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -33,15 +35,16 @@ func isGone(s liveness.Status) bool { return s == liveness.Dead || s == liveness
 // hideExpired hides from readers the expired entries of owners that cannot remove them. It runs on every tick, so a key disappears at
 // most membership.TickIdle after it expires or its owner is declared gone.
 func (t *loop) hideExpired(now time.Time) {
+	clock := t.r.clock.judge()
 	for _, tt := range t.userTopics() {
 		if t.r.follows {
 			tt.state.SetExpiryLag(policy.FollowerLag)
 		} else {
 			for owner := range tt.state.Expiring() {
-				tt.state.SetOwnerTime(owner, t.live.OwnerTime(owner, now))
+				tt.state.SetOwnerTime(owner, t.owners().timeOf(owner, clock, now))
 			}
 		}
-		events := tt.state.Expire(now)
+		events := tt.state.Expire(clock.Agreed)
 		for i := range events {
 			cause := CauseExpired
 			if events[i].Kind == gossipstate.EventPut {
@@ -50,6 +53,18 @@ func (t *loop) hideExpired(now time.Time) {
 			tt.notify(events[i:i+1], cause, t.access.list)
 		}
 	}
+}
+
+// timeOf returns the argument of gossipstate.State.SetOwnerTime.
+func (v ownerView) timeOf(owner gossipstate.ID, clock wallclock.Verdict, now time.Time) time.Time {
+	if owner == v.self && clock.Unchecked {
+		// What expired before the start gets no tombstone yet, so readers do not wait the usual 5 s for one.
+		return slices.MaxFunc([]time.Time{clock.Agreed, clock.Steady.Add(5 * time.Second)}, time.Time.Compare)
+	}
+	if reached := v.live.OwnerTime(owner, now); reached.Before(clock.Agreed) {
+		return reached
+	}
+	return clock.Agreed
 }
 
 // causeOf returns the cause of e. That is cause, the way in which the change arrived, unless the value was replaced by a tombstone with

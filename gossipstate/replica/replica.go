@@ -50,6 +50,7 @@ type Replica struct {
 
 	prober  *probe.Prober
 	digests *digestRouter
+	clock   *guardedClock
 
 	commands     chan func(*loop) // commands for the loop, run in arrival order
 	reads        chan func(*loop) // see read
@@ -117,7 +118,7 @@ func newReplica(h host.Host, ps *pubsub.PubSub, cfg Config) (*Replica, error) {
 		stopped:      make(chan struct{}),
 	}
 	r.contacts.Store(&contactList{changed: make(chan struct{})})
-	r.digests = newDigestRouter(r)
+	r.digests, r.clock = newDigestRouter(r), newGuardedClock(&cfg)
 	r.joined.Store(newTopicList(cfg.Topics, nil))
 	return r, nil
 }

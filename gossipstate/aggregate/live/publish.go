@@ -49,7 +49,8 @@ func (a *Aggregator) Set(ctx context.Context, name string, value float64, o Opti
 			return r, err
 		}
 		if o.TTL != 0 {
-			g.Expires = uint64(time.Now().Add(o.TTL).UnixMilli())
+			now, _ := a.replica.AgreedTime()
+			g.Expires = uint64(now.Add(o.TTL).UnixMilli())
 		}
 		return r.Set(g)
 	}})
@@ -158,10 +159,16 @@ func (a *Aggregator) publish(ctx context.Context, followed <-chan struct{}) erro
 		delay, err := a.apply(ctx, &r, c)
 		if c.done != nil {
 			c.done <- outcome{delay, err}
-		} else if err != nil {
+		} else if err != nil || a.clockIsAhead() { // the deadline of a gauge then comes too early
 			retry = time.Now().Add(retryAfter)
 		}
 	}
+}
+
+func (a *Aggregator) clockIsAhead() bool {
+	own := time.Now()
+	agreed, _ := a.replica.AgreedTime()
+	return agreed.Before(own)
 }
 
 // refresh brings r up to date with the stored entry and the clock.
@@ -170,7 +177,8 @@ func (a *Aggregator) refresh(ctx context.Context, r *aggregate.Reporter) error {
 	if err != nil && !errors.Is(err, replica.ErrNotFound) {
 		return err
 	}
-	a.keep(r, r.Load(stored.Value).Expire(time.Now()))
+	now, _ := a.replica.AgreedTime()
+	a.keep(r, r.Load(stored.Value).Expire(now))
 	return nil
 }
 

@@ -96,9 +96,11 @@ func (t *topic) keepKeys(commit func(Commit)) {
 		t.pins.adopting = len(t.pins.byKey) < before
 		commit(t.commit(Announce, t.publishHandovers()))
 	}
-	if t.keeper.Due(t.now) {
+	if clock := t.clock(); !clock.Unchecked && t.keeper.Due(t.now) {
 		plan := t.keeper.Step(t.keeperView())
-		t.copies.Expire(t.now)
+		if !clock.Skewed {
+			t.copies.Expire(t.now)
+		}
 		commit(t.commit(Withdraw, plan.Withdraw))
 		commit(t.commit(Reassert, plan.Reassert))
 		commit(t.commit(Adopt, plan.Adopt))

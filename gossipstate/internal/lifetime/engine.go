@@ -12,6 +12,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/wallclock"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -38,6 +39,8 @@ type Node struct {
 	Stored func() time.Time
 	// Wall converts a time of Table to the clock with which entries are stamped.
 	Wall func(time.Time) time.Time
+	// Clock reports whether that clock can be trusted. If it is set, Wall returns its Agreed. nil trusts the clock.
+	Clock func() wallclock.Verdict
 }
 
 // Peer is what a member has published about itself.
@@ -56,9 +59,6 @@ type Space struct {
 
 // Engine makes the decisions of one node. It is not safe for concurrent use.
 type Engine struct {
-	// ClockSuspect is set while the wall clock disagrees with those of the other members.
-	ClockSuspect bool
-
 	cfg     Config
 	node    Node
 	topics  map[string]*topic
@@ -178,6 +178,7 @@ func (e *Engine) Tick(now time.Time) {
 		}
 	}
 	switch {
+	case e.clock().Suspect(): // silences that began before this process are measured by the wall clock
 	case e.cfg.Follower:
 		e.forgetUnheard()
 	case !e.cfg.Trusted:
@@ -199,6 +200,13 @@ func (e *Engine) keeping() bool { return e.node.Self.Writable() && e.node.Self.S
 func (t *topic) joined() bool { return !t.node.Lacks(t.cfg.Self, t.name) }
 
 func (e *Engine) wall() uint64 { return uint64(max(0, e.node.Wall(e.now).UnixMilli())) }
+
+func (e *Engine) clock() wallclock.Verdict {
+	if e.node.Clock == nil {
+		return wallclock.Verdict{}
+	}
+	return e.node.Clock()
+}
 
 func (e *Engine) isAuthority(owner wire.ID) bool { return e.access != nil && e.access.Authority(owner) }
 

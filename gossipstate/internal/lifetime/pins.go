@@ -150,7 +150,9 @@ func (t *topic) stillValid(r gossipstate.Record) bool {
 	return t.access == nil || t.access.Honors(r.Author(), r.Entry.Key)
 }
 
-func (t *topic) expired(e *wire.Entry) bool { return e.Expires != 0 && e.Expires <= t.wall() }
+func (t *topic) expired(e *wire.Entry) bool {
+	return e.Expires != 0 && e.Expires <= t.wall() && !t.clock().Unchecked
+}
 
 // tombstoneOf returns a tombstone that hides what the value r hid.
 func (t *topic) tombstoneOf(r gossipstate.Record) gossipstate.Record {

@@ -60,8 +60,14 @@ func (e *Engine) liftQuarantine(owner wire.ID) {
 }
 
 func (e *Engine) expireForgotten() {
-	if e.due(&e.forgotten.nextExpiry, policy.MaintainEvery) {
+	if !e.due(&e.forgotten.nextExpiry, policy.MaintainEvery) {
+		return
+	}
+	clock := e.clock()
+	if !clock.Suspect() {
 		e.quarantineEnded("expired", e.Quarantine().Expire(e.now)...)
+	}
+	if !clock.Skewed { // this cannot wait for a check, because the first sync would wake the owners
 		e.expireDormant()
 	}
 }

@@ -135,7 +135,7 @@ func (t *topic) commit(purpose Purpose, mutations []gossipstate.Mutation) Commit
 
 // ForgetBefore returns the argument of gossipstate.State.Prepare for a commit at now.
 func (e *Engine) ForgetBefore(now time.Time) uint64 {
-	if e.ClockSuspect {
+	if e.clock().Suspect() {
 		return 0
 	}
 	return uint64(max(0, e.node.Wall(now).Add(-e.cfg.TombstoneTTL).UnixMilli()))

@@ -64,9 +64,10 @@ func (e *Engine) updateHorizons() {
 
 func (e *Engine) updateProgress() {
 	next := make(map[wire.ID]progress, len(e.progress))
+	suspect := e.clock().Suspect()
 	// A forgotten member may be running behind a partition, and adopting what this side has deleted.
 	for id, at := range e.forgottenAt() {
-		if e.now.Sub(at) < e.cfg.TombstoneTTL && (e.access == nil || e.access.Member(id)) {
+		if recent := e.now.Sub(at) < e.cfg.TombstoneTTL || suspect; recent && (e.access == nil || e.access.Member(id)) {
 			known := e.progress[id]
 			next[id] = progress{upTo: known.upTo, heard: cmp.Or(known.heard, at), away: true}
 		}

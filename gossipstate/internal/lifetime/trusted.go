@@ -98,7 +98,7 @@ func (e *Engine) timeIsOver(owner wire.ID, heard time.Time, candidates []wire.ID
 		return false
 	case e.isReleased(member, heard):
 		return true
-	case !slices.Contains(candidates, owner):
+	case !slices.Contains(candidates, owner), e.clock().Suspect():
 		return false
 	case e.returned: // peers were running while this node was down
 		return true

@@ -126,11 +126,28 @@ func (e *Engine) Expiry(name string, now time.Time) Commit {
 	e.now = now
 	t := e.topics[name]
 	var mutations []gossipstate.Mutation
-	for _, key := range t.state.Expired(e.cfg.Self, e.node.Wall(now)) {
+	for _, key := range t.expiredOwn() {
 		// The tombstone keeps the entry's clock, so it does not beat a concurrent write of another owner.
 		mutations = append(mutations, t.state.GetOwned(e.cfg.Self, key).Withdrawal())
 	}
 	return t.commit(Expire, mutations)
+}
+
+// expiredOwn returns this node's keys whose time to live has certainly passed.
+func (t *topic) expiredOwn() (keys []string) {
+	clock := t.clock()
+	if !clock.Suspect() {
+		return t.state.Expired(t.cfg.Self, t.node.Wall(t.now))
+	}
+	for _, key := range t.state.Expired(t.cfg.Self, clock.Own) {
+		r := t.state.GetOwned(t.cfg.Self, key)
+		// A wrong clock still measures durations, as long as it is not stepped.
+		timedHere := !writeOf(r).Copy && r.Entry.Written >= uint64(clock.Steady.UnixMilli())
+		if timedHere || t.expired(r.Entry) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
 }
 
 // maintainOwn ends the entries of this node whose time has come.

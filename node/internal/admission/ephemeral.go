@@ -113,8 +113,9 @@ func (s *Service) maintain(ctx context.Context) error {
 }
 
 func (s *Service) dropOldInvites(ctx context.Context) {
+	now, checked := s.Replica.AgreedTime()
 	for _, i := range s.Gate.List().Invites() {
-		if time.Since(time.UnixMilli(int64(i.Expires))) < inviteKept {
+		if !checked || now.Sub(time.UnixMilli(int64(i.Expires))) < inviteKept {
 			return
 		}
 		if _, err := s.Replica.EditAccess(ctx, func(list *gossipstate.Access, _ gossipstate.ID) ([]gossipstate.Mutation, error) {

@@ -50,7 +50,7 @@ func (o *Monitor) metrics(ctx context.Context, m *feature.Metrics) {
 	if err != nil {
 		return
 	}
-	if offset := ClockOffset(members); offset != nil {
+	if offset := replica.ClockOffset(members); offset != nil {
 		m.Gauge("p2pnode_clock_offset_seconds", "How far this node's wall clock is ahead of the median of its neighbours'.", offset.Seconds(), "", "")
 	}
 	for _, member := range members { // only neighbours' clocks are known
@@ -147,7 +147,7 @@ func membershipCheck(m Counts) feature.Check {
 
 func clockCheck(members []replica.Member, limit time.Duration) feature.Check {
 	c := feature.Check{Name: "clock", Status: feature.CheckOK, Detail: "no neighbour's clock to compare with"}
-	own := ClockOffset(members)
+	own := replica.ClockOffset(members)
 	if own == nil {
 		return c
 	}
@@ -166,30 +166,10 @@ func formatOffset(d time.Duration) string {
 	return fmt.Sprintf("%+.1f s", d.Seconds())
 }
 
-// ClockOffset returns how far this node's wall clock is ahead of the median of its neighbours' clocks, corrected for
-// heartbeat latency. It is negative if the clock is behind, and nil if no neighbour's clock is known.
-func ClockOffset(members []replica.Member) *time.Duration {
-	var offsets []time.Duration
-	for _, m := range members {
-		if m.ClockKnown && m.Status == "alive" {
-			offsets = append(offsets, -m.Clock)
-		}
-	}
-	if len(offsets) == 0 {
-		return nil
-	}
-	slices.Sort(offsets)
-	middle := offsets[len(offsets)/2]
-	if len(offsets)%2 == 0 {
-		middle = (middle + offsets[len(offsets)/2-1]) / 2
-	}
-	return &middle
-}
-
 // clockProblems warns if this node's clock is off by limit or more, and otherwise about each member whose clock is. Wall
 // clocks do not order writes, but displayed times and key expiry depend on the writer's clock.
 func clockProblems(members []replica.Member, limit time.Duration) []feature.Problem {
-	own := ClockOffset(members)
+	own := replica.ClockOffset(members)
 	if own == nil {
 		return nil
 	}

@@ -103,12 +103,17 @@ func TestTheOwnClockIsComparedWithTheMedianOfTheOthers(t *testing.T) {
 		"nobody is known": {members: []replica.Member{self, {Name: "n2", Status: "alive"}, dead}},
 		"all agree": {
 			members: []replica.Member{self, known("n2", 20*time.Millisecond), known("n3", -30*time.Millisecond), dead},
-			offset:  new(5 * time.Millisecond),
+			offset:  new(time.Duration(0)),
 		},
 		"one of the others is wrong": {
 			members: []replica.Member{self, known("n2", time.Second), known("n3", -time.Hour), known("n4", 0), known("n5", time.Minute)},
-			offset:  new(-500 * time.Millisecond),
+			offset:  new(time.Duration(0)),
 			details: []string{"the clock of member n3 is 1h0m0s behind this node's", "the clock of member n5 is 1m0s ahead of this node's"},
+		},
+		"one of three is wrong": {
+			members: []replica.Member{self, known("n2", -time.Second), known("n3", -time.Hour)},
+			offset:  new(time.Second),
+			details: []string{"the clock of member n3 is 1h0m0s behind this node's"},
 		},
 		"this node is wrong": {
 			members: []replica.Member{self, known("n2", 61*time.Second), known("n3", 62*time.Second), known("n4", 0)},
@@ -116,7 +121,7 @@ func TestTheOwnClockIsComparedWithTheMedianOfTheOthers(t *testing.T) {
 			details: []string{"this node's clock is 1m1s behind the other members' clocks"},
 		},
 	} {
-		require.Equal(t, c.offset, ClockOffset(c.members), name)
+		require.Equal(t, c.offset, replica.ClockOffset(c.members), name)
 		var details []string
 		for _, p := range clockProblems(c.members, time.Minute) {
 			require.Equal(t, "clock-skew", p.Code)

@@ -67,6 +67,7 @@ func (p *plan) refusal() error {
 // predict fills in the result, as far as the survey shows it.
 func (p *plan) predict() {
 	p.result.Name = p.member.Name
+	p.checkContact()
 	for _, a := range p.answers() {
 		p.result.Rings = append(p.result.Rings, a.Rings...)
 	}
@@ -81,6 +82,24 @@ func (p *plan) predict() {
 	if p.Mode == Retire && p.own == nil && p.member.Status == "alive" {
 		p.warn("keys-at-risk", feature.Label(p.member)+" does not take part in its retirement, so what it writes meanwhile can be lost",
 			"stop a node first if it is unreachable or runs an older release")
+	}
+}
+
+// checkContact discards the counts of empty holders, and warns of topics without a current one. That is no obstacle,
+// because removing a member that is gone is how the others become current again.
+func (p *plan) checkContact() {
+	for _, a := range p.others {
+		maps.DeleteFunc(a.Topics, func(_ string, c keyCount) bool { return c.Empty })
+	}
+	if !p.keepsOwn() || p.own != nil {
+		return
+	}
+	for _, topic := range p.topics() {
+		current := func(a *surveyAnswer) bool { return !a.Topics[topic].Stale }
+		if p.member.MayHold(topic) && !slices.ContainsFunc(p.holders(topic), current) {
+			p.warn("keys-at-risk", fmt.Sprintf("no holder of topic %s is current, so the latest writes of %s may be missing",
+				topic, feature.Label(p.member)), "p2pnode health")
+		}
 	}
 }
 

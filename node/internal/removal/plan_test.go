@@ -29,6 +29,8 @@ func TestRemovalPlan(t *testing.T) {
 	}{
 		"no other holder":             {Options: retire, refusal: "topic main"},
 		"no other holder, revoked":    {warning: "topic main"},
+		"only an empty holder":        {Options: retire, answers: holding(keyCount{Empty: true}), refusal: "topic main"},
+		"no current holder":           {Options: retire, answers: holding(keyCount{Stale: true}), warning: "is current"},
 		"too little capacity":         {Options: retire, answers: holding(half), refusal: "capacity for 4", removed: 4},
 		"forced":                      {Options: Options{Mode: Retire, Force: true}, answers: holding(half), warning: "capacity", removed: 4},
 		"two holders share the keys":  {Options: retire, answers: holding(half, half)},

@@ -93,6 +93,8 @@ type keyCount struct {
 
 	Jobs  int  `json:"jobs,omitzero"`   // running jobs that the member submitted
 	InUse bool `json:"in_use,omitzero"` // only from the member itself: the topic has a shared key of any writer
+	Stale bool `json:"stale,omitzero"`  // the node is not current on the topic
+	Empty bool `json:"empty,omitzero"`  // it has never had the topic's state
 }
 
 // compare orders counts by the state that was counted.
@@ -260,12 +262,14 @@ func (sv *Service) takeOver(ctx context.Context, name string, req *request) (key
 	if err != nil {
 		return keyCount{}, err
 	}
+	contact := topic.Contact()
 	t, err := topic.TakeOver(ctx, req.Member, replica.TakeoverOptions{
 		Own: req.Own, Unverified: req.Unverified, DryRun: req.Step != stepAdopt, Source: req.Source, Generation: req.Generation, Version: req.Version,
 	})
 	c := keyCount{
 		Generation: t.Generation, Version: t.Version, Written: t.Written, Kept: t.Kept, Unverified: t.Unverified, Owned: t.Owned,
 		Adopted: t.Adopted, Left: t.Left, Forbidden: t.Forbidden,
+		Stale: contact.State != replica.ContactCurrent, Empty: contact.Empty,
 		KnownSince: max(0, t.KnownSince.UnixMilli()), UnverifiedSince: max(0, t.UnverifiedSince.UnixMilli()),
 	}
 	if err == nil && req.Step == stepSurvey {
@@ -307,7 +311,12 @@ func (sv *Service) surveyMember(ctx context.Context, req *request) (a surveyAnsw
 		Topics: map[string]keyCount{}, Keeps: sv.Keeps, Group: countVoters(group, req.Member),
 		Leads: group.Role == consensus.RoleLeader, Votes: group.Role == consensus.RoleLeader || group.Role == consensus.RoleFollower,
 	}
+	syncing, cancel := context.WithTimeout(ctx, listWait)
+	defer cancel()
 	for _, topic := range sv.Topics.Names() {
+		if t, err := sv.Replica.Topic(topic); err == nil && t.Contact().Empty { // it may have only just joined
+			_, _ = t.AwaitContact(syncing, replica.ContactCurrent, replica.ContactCutOff)
+		}
 		if a.Topics[topic], err = sv.takeOver(ctx, topic, req); err != nil {
 			return a, err
 		}

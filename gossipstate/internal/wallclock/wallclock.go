@@ -1,0 +1,90 @@
+// Package wallclock decides how far a node may trust its wall clock when it deletes something.
+//
+// The package is pure. The caller passes readings of the wall clock together with those of a monotonic one.
+package wallclock
+
+import "time"
+
+// All are guesses.
+const (
+	// settleAfter is how long after a step the neighbours' offsets may still be those from before it.
+	settleAfter = 15 * time.Second
+	// skewLasts is how long a skew is assumed to last when there is no neighbour to compare with.
+	skewLasts = time.Hour
+)
+
+// Reading is one moment on both clocks.
+type Reading struct {
+	Wall   time.Time     // without a monotonic reading
+	Uptime time.Duration // since the process started
+}
+
+// Verdict says what the wall clock is good for.
+type Verdict struct {
+	Unchecked bool      // it has not been compared since the start, so even Agreed may be wrong
+	Skewed    bool      // it differs from the other members' clocks by the limit or more
+	Own       time.Time // what it shows
+	Agreed    time.Time // a time that both it and the other members' clocks have reached
+	Steady    time.Time // it has run without a step since it showed this time
+}
+
+// Suspect reports whether the clock is wrong or may be.
+func (v Verdict) Suspect() bool { return v.Unchecked || v.Skewed }
+
+// Guard follows one clock. Make one with New.
+type Guard struct {
+	limit, checkWithin time.Duration
+
+	last    Reading
+	steady  time.Time
+	checked bool
+	alone   bool
+
+	offset     time.Duration // ahead of the other members
+	offsetEnds time.Duration // the uptime at which offset is discarded
+	settled    time.Duration // the uptime from which comparisons count
+}
+
+// New returns the guard of a process that starts at the given wall time, and tolerates offsets below limit. It
+// waits up to checkWithin for a first comparison.
+func New(limit, checkWithin time.Duration, start time.Time) *Guard {
+	return &Guard{limit: limit, checkWithin: checkWithin, last: Reading{Wall: start}, steady: start}
+}
+
+// Compared records by how much the clock is ahead of the neighbours' clocks.
+func (g *Guard) Compared(offset time.Duration, now Reading) {
+	g.alone = false
+	if g.advance(now); now.Uptime >= g.settled {
+		g.checked, g.offset, g.offsetEnds = true, offset, now.Uptime+skewLasts
+	}
+}
+
+// Alone records that there is no other member to wait for. Steps are then accepted, but a known skew remains.
+func (g *Guard) Alone() { g.checked, g.alone = true, true }
+
+// advance detects a step, which counts as skew until the neighbours' clocks show otherwise.
+func (g *Guard) advance(now Reading) {
+	step := now.Wall.Sub(g.last.Wall) - (now.Uptime - g.last.Uptime)
+	g.last = now
+	if now.Uptime >= g.offsetEnds {
+		g.offset = 0
+	}
+	if step.Abs() < g.limit {
+		return
+	}
+	g.steady, g.settled = now.Wall, now.Uptime+settleAfter
+	g.offset, g.offsetEnds = g.offset+step, now.Uptime+skewLasts
+	if g.alone {
+		g.offset = 0
+	}
+}
+
+// Judge returns the verdict at now, which must not precede an earlier reading.
+func (g *Guard) Judge(now Reading) Verdict {
+	g.advance(now)
+	v := Verdict{Unchecked: !g.checked && now.Uptime < g.checkWithin, Own: now.Wall, Agreed: now.Wall, Steady: g.steady}
+	if g.offset.Abs() >= g.limit {
+		v.Skewed, v.Agreed = true, now.Wall.Add(-max(0, g.offset))
+	}
+	return v
+}

@@ -1,0 +1,84 @@
+// This file compares this node's wall clock with those of its neighbours, so that a wrong one deletes nothing.
+
+package replica
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/wallclock"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+)
+
+// guardedClock is a wallclock.Guard on the real clocks. It is safe for concurrent use.
+type guardedClock struct {
+	mu    sync.Mutex
+	start time.Time
+	guard *wallclock.Guard
+}
+
+// clockCheckWithin is how long a starting node waits for a neighbour's clock before it relies on its own. Guess.
+const clockCheckWithin = time.Minute
+
+func newGuardedClock(cfg *Config) *guardedClock {
+	now, limit := time.Now(), cmp.Or(cfg.MaxClockSkew, time.Minute)
+	checkWithin := min(clockCheckWithin, cfg.Liveness.ForgetAfter/4) // adoption waits too, and must precede forgetting
+	return &guardedClock{start: now, guard: wallclock.New(limit, checkWithin, now.Round(0))}
+}
+
+func (c *guardedClock) read() wallclock.Reading {
+	now := time.Now()
+	return wallclock.Reading{Wall: now.Round(0), Uptime: now.Sub(c.start)}
+}
+
+func (c *guardedClock) judge() wallclock.Verdict {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.guard.Judge(c.read())
+}
+
+// compare takes in the neighbours' clocks. alone is whether there will be none to compare with.
+func (c *guardedClock) compare(members []liveness.Member, alone bool) {
+	var neighbours []Member
+	for _, m := range members {
+		if m.Neighbour {
+			neighbours = append(neighbours, Member{Status: m.Status.String(), Clock: m.Clock, ClockKnown: m.ClockKnown})
+		}
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if offset := ClockOffset(neighbours); offset != nil {
+		c.guard.Compared(*offset, c.read())
+	} else if alone {
+		c.guard.Alone()
+	}
+}
+
+// AgreedTime returns the time by which to decide that something has expired. That is this node's wall clock or, if it is
+// ahead by Config.MaxClockSkew or more, that of its neighbours. checked is false after the start until the clocks have
+// been compared, for at most a minute; delete nothing meanwhile. AgreedTime does not block.
+func (r *Replica) AgreedTime() (now time.Time, checked bool) {
+	v := r.clock.judge()
+	return v.Agreed, !v.Unchecked
+}
+
+// ClockOffset returns how far this node's wall clock is ahead of the median of the live members' known clocks. It is
+// negative if the clock is behind, and nil if no clock is known.
+func ClockOffset(members []Member) *time.Duration {
+	var offsets []time.Duration
+	for _, m := range members {
+		if m.ClockKnown && m.Status == liveness.Alive.String() {
+			offsets = append(offsets, -m.Clock)
+		}
+	}
+	if len(offsets) == 0 {
+		return nil
+	}
+	if len(offsets)%2 == 0 { // this node breaks the tie, so that one wrong clock among three is outvoted
+		offsets = append(offsets, 0)
+	}
+	slices.Sort(offsets)
+	return &offsets[len(offsets)/2]
+}
