@@ -129,13 +129,29 @@ func TestVerdictFollowsTheBestChain(t *testing.T) {
 	}
 }
 
-func TestChainIsSyncingOnlyIfBlocksAreMissing(t *testing.T) {
-	const info = `{"result":{"chain":"test","initialblockdownload":true,"blocks":5,"headers":%d}}`
-	chain, err := serve(t, map[string]string{"getblockchaininfo": fmt.Sprintf(info, 5)}).Chain(t.Context())
-	require.NoError(t, err)
-	require.Equal(t, "testnet3", chain.Name)
-	_, err = serve(t, map[string]string{"getblockchaininfo": fmt.Sprintf(info, 9)}).Chain(t.Context())
-	require.ErrorContains(t, err, "5 of 9 blocks")
+func TestNoTemplateWhileTheNodeSyncs(t *testing.T) {
+	encode := func(result any) string {
+		reply, err := json.Marshal(map[string]any{"result": result})
+		require.NoError(t, err)
+		return string(reply)
+	}
+	for info, want := range map[chainInfo]string{
+		{Chain: "test", Blocks: 5, Headers: 5}:                                 "",
+		{Chain: "test", Blocks: 5, Headers: 6}:                                 "",
+		{Chain: "regtest", InitialBlockDownload: true}:                         "",
+		{Chain: "regtest", Blocks: 5, Headers: 6, InitialBlockDownload: true}:  "5 of 6 blocks",
+		{Chain: "testnet4", Blocks: 5, Headers: 5, InitialBlockDownload: true}: "initial download, at block 5",
+		{Chain: "main", Blocks: 5, Headers: 90}:                                "5 of 90 blocks",
+	} {
+		c := serve(t, map[string]string{"getblockchaininfo": encode(info), "getblocktemplate": encode(emptyTemplate())})
+		for _, longPollID := range []string{"", "earlier"} {
+			if _, err := c.Template(t.Context(), longPollID); want == "" {
+				require.NoError(t, err, info)
+			} else {
+				require.ErrorContains(t, err, want, info)
+			}
+		}
+	}
 }
 
 func TestPayoutScriptChecksTheChain(t *testing.T) {

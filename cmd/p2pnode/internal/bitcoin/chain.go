@@ -26,22 +26,41 @@ var chains = []struct {
 	{&chaincfg.SimNetParams, ""},
 }
 
-// Chain returns the parameters of the node's chain.
-func (c *Client) Chain(ctx context.Context) (*chaincfg.Params, error) {
-	var info struct {
-		Chain                string
-		Blocks, Headers      int
-		InitialBlockDownload bool
+// maxLag is the number of blocks that a synced node may lack, because headers arrive before their blocks. Guess.
+const maxLag = 3
+
+// chainInfo is the result of getblockchaininfo.
+type chainInfo struct {
+	Chain                string
+	Blocks, Headers      int
+	InitialBlockDownload bool
+}
+
+// checkSynced returns an error while a block on the node's tip would be worthless.
+func (info chainInfo) checkSynced() error {
+	lag := info.Headers - info.Blocks
+	switch {
+	case lag > maxLag, lag > 0 && info.InitialBlockDownload:
+		return syncing(fmt.Sprintf("it has %d of %d blocks", info.Blocks, info.Headers))
+	case info.Chain == chaincfg.RegressionNetParams.Name, info.Chain == chaincfg.SimNetParams.Name:
+		return nil // a new private chain is in its initial download until somebody mines a block
+	case info.InitialBlockDownload: // it may not have received the newer headers yet
+		return node.NewError(node.CodeBitcoinSyncing, nil,
+			fmt.Sprintf("the Bitcoin node is still syncing: it is in its initial download, at block %d", info.Blocks),
+			"wait until it has caught up; on a chain of your own, lower Bitcoin Core's minimumchainwork and raise its maxtipage")
 	}
+	return nil
+}
+
+// Chain returns the parameters of the node's chain. It fails while the node is syncing.
+func (c *Client) Chain(ctx context.Context) (*chaincfg.Params, error) {
+	var info chainInfo
 	if err := c.call(ctx, &info, "getblockchaininfo"); err != nil {
 		return nil, err
 	}
-	if info.InitialBlockDownload && info.Blocks < info.Headers { // the flag alone is also set on a new regtest chain
-		return nil, syncing(fmt.Sprintf("it has %d of %d blocks", info.Blocks, info.Headers))
-	}
 	for _, chain := range chains {
 		if info.Chain == chain.params.Name || info.Chain == chain.alias && chain.alias != "" {
-			return chain.params, nil
+			return chain.params, info.checkSynced()
 		}
 	}
 	return nil, unsupported("the Bitcoin node is on the chain %.40q; only regtest, simnet, testnet3, testnet4 and mainnet can be mined", info.Chain)

@@ -66,6 +66,7 @@ type transactionReply struct {
 }
 
 // Template returns the current template. With the LongPollID of an earlier one, it first waits until that is outdated.
+// It fails while the node is syncing.
 func (c *Client) Template(ctx context.Context, longPollID string) (*Template, error) {
 	request, call := map[string]any{"rules": rules, "capabilities": []string{"coinbasevalue", "longpoll", "workid"}}, c.call
 	if longPollID != "" {
@@ -73,6 +74,9 @@ func (c *Client) Template(ctx context.Context, longPollID string) (*Template, er
 	}
 	var reply templateReply
 	if err := call(ctx, &reply, "getblocktemplate", request); err != nil {
+		return nil, err
+	}
+	if _, err := c.Chain(ctx); err != nil { // on test chains, Bitcoin Core serves templates while it syncs
 		return nil, err
 	}
 	t, err := parseTemplate(reply, time.Now())
