@@ -25,7 +25,7 @@ var applyLimits = fmt.Sprintf("%s keys and %s", group(replica.MaxTxnKeys), size(
 func (a *app) stateApplyCommand() *cobra.Command {
 	var o api.WriteOptions
 	var prefix, format string
-	var prune, dryRun bool
+	var prune, dryRun, relative bool
 	c := &cobra.Command{
 		Use:   "apply FILE|-",
 		Short: "Set the keys of a JSON or .env file in one atomic write",
@@ -35,7 +35,7 @@ have their value are not rewritten. If a line is bad, the error names it and not
 The format is detected from the content:
   json    an object; {"db": {"port": 5432}} sets db/port, an array is stored as JSON, and null deletes the key
   env     lines of NAME=VALUE, with optional export, quotes and # comments; $ is never expanded
-  consul  the output of 'consul kv export'
+  consul  the output of 'consul kv export'; if its keys already begin with --prefix, that is not added again
 
 The file is compared with this node's copy only; use 'p2pnode lock run' if several nodes may apply files at the same time. One
 write can have up to ` + applyLimits + `, within the node's quota. 'p2pnode state export --format' is the inverse.`,
@@ -50,7 +50,8 @@ write can have up to ` + applyLimits + `, within the node's quota. 'p2pnode stat
 			if prune && prefix == "" {
 				return usageError("--prune needs --prefix, which limits the keys that it deletes")
 			}
-			txn, err := a.readTxn(c.Context(), args[0], kvfile.Options{Format: format, Prefix: withSeparator(prefix), MaxKeys: replica.MaxTxnKeys}, prune)
+			reading := kvfile.Options{Format: format, Prefix: withSeparator(prefix), Relative: relative, MaxKeys: replica.MaxTxnKeys}
+			txn, err := a.readTxn(c.Context(), args[0], reading, prune)
 			if err != nil {
 				return err
 			}
@@ -66,6 +67,7 @@ write can have up to ` + applyLimits + `, within the node's quota. 'p2pnode stat
 	f := c.Flags()
 	f.Var((*nonEmpty)(&prefix), "prefix", "put this before every key; a / is added unless it ends in one of / . : _ -")
 	f.BoolVar(&prune, "prune", false, "also delete the keys under the prefix that are not in the file, whichever node wrote them")
+	f.BoolVar(&relative, "relative", false, "put --prefix before the keys of a Consul export even if they begin with it")
 	f.BoolVar(&dryRun, "dry-run", false, "list the changes, but write nothing")
 	f.StringVar(&format, "format", "", "format of the file: json, env or consul (default: detected)")
 	f.StringVar(&o.Wait, "wait", "", "wait until this many other members have the change: a number, or all")
@@ -181,7 +183,7 @@ func (a *app) exportKeys(ctx context.Context, client *api.Client, prefix, format
 	expiring := 0
 	for _, v := range values {
 		if v.Owner == self || gossipstate.Shared(a.topic, v.Key) {
-			entries = append(entries, kvfile.Entry{Key: strings.TrimPrefix(v.Key, prefix), Value: v.Value})
+			entries = append(entries, kvfile.Entry{Key: strings.TrimPrefix(v.Key, prefix), Value: v.Value, Relative: prefix != ""})
 			if !v.Expires.IsZero() {
 				expiring++
 			}

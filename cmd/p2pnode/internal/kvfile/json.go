@@ -1,6 +1,6 @@
 package kvfile
 
-// This file holds the two formats that are JSON: an object, and Consul's array.
+// This file reads JSON, and holds the format that is a JSON object.
 
 import (
 	"bytes"
@@ -32,7 +32,7 @@ func parseJSON(text []byte, c *collector) error {
 	case first != '[':
 		return lineError(line, "expected a JSON array, as 'consul kv export' writes it")
 	}
-	return r.elements(r.consulEntry)
+	return r.consulExport()
 }
 
 // standardize returns a copy of text with spaces in the place of comments and trailing commas.
@@ -146,29 +146,6 @@ func (r *jsonReader) value(key string) error {
 	return r.to.add(Entry{Key: key, Value: compact.Bytes(), Null: first == 'n', Line: line})
 }
 
-func (r *jsonReader) consulEntry() error {
-	_, line := r.peek()
-	var e struct {
-		Key   string
-		Flags *uint64 // Consul always writes it; in a list from elsewhere, the values may only look like base64
-		Value json.RawMessage
-	}
-	if err := r.Decode(&e); err != nil || e.Value == nil || e.Flags == nil {
-		return lineError(line, `expected {"key": TEXT, "flags": NUMBER, "value": BASE64}, as 'consul kv export' writes it`)
-	}
-	var value []byte
-	if err := json.Unmarshal(e.Value, &value); err != nil {
-		return lineError(line, "the value of %q is not base64", e.Key)
-	}
-	if strings.HasSuffix(e.Key, "/") && len(value) == 0 {
-		return nil // a folder of Consul's web interface
-	}
-	if *e.Flags != 0 {
-		r.to.warn(line, "the flags of %q are not stored", e.Key)
-	}
-	return r.to.add(Entry{Key: e.Key, Value: value, Line: line})
-}
-
 // marshalObject writes a flat object, because a nested one cannot hold both a and a/b.
 func marshalObject(entries []Entry) ([]byte, error) {
 	object := make(map[string]string, len(entries))
@@ -176,19 +153,6 @@ func marshalObject(entries []Entry) ([]byte, error) {
 		object[e.Key] = string(e.Value)
 	}
 	return marshalIndented(object)
-}
-
-func marshalConsul(entries []Entry) ([]byte, error) {
-	type element struct {
-		Key   string `json:"key"`
-		Flags uint64 `json:"flags"`
-		Value []byte `json:"value"`
-	}
-	array := make([]element, len(entries))
-	for i, e := range entries {
-		array[i] = element{Key: e.Key, Value: append([]byte{}, e.Value...)}
-	}
-	return marshalIndented(array)
 }
 
 func marshalIndented(v any) ([]byte, error) {

@@ -27,20 +27,25 @@ type Entry struct {
 	Value []byte
 	Null  bool // the file gives JSON's null instead of a value
 	Line  int  // counted from 1
+
+	// Relative says that a prefix was removed from Key. Only the format Consul records it, whose keys are otherwise whole.
+	Relative bool
 }
 
 // File is the content of a file.
 type File struct {
 	Format   string
 	Entries  []Entry // in the order of the file, with distinct keys
-	Warnings []error // each names a line that was not taken in full
+	Warnings []error // each names a line that may not be read as it was meant
 }
 
 // Options are the options of Parse.
 type Options struct {
 	Format  string // "" detects it from the content
-	Prefix  string // is put before every key
+	Prefix  string // is put before every key, unless all keys of a Consul export begin with it
 	MaxKeys int
+
+	Relative bool // Prefix is put before the keys of a Consul export in any case
 }
 
 // Parse reads text, which must have LF line ends and no byte order mark, as package input returns it. Every error but ErrTooManyKeys
@@ -119,8 +124,11 @@ type collector struct {
 const maxWarnings = 10
 
 func (c *collector) warn(line int, format string, args ...any) {
-	if len(c.file.Warnings) < maxWarnings {
+	switch n := len(c.file.Warnings); {
+	case n < maxWarnings:
 		c.file.Warnings = append(c.file.Warnings, lineError(line, format, args...))
+	case n == maxWarnings:
+		c.file.Warnings = append(c.file.Warnings, lineError(line, "further warnings, from this line on, are not shown"))
 	}
 }
 

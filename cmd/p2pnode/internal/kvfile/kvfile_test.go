@@ -91,3 +91,26 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestConsulExportGetsItsPrefixOnce(t *testing.T) {
+	keysOf := func(o Options, entries ...Entry) string {
+		text, err := Marshal(entries, Consul)
+		require.NoError(t, err)
+		o.Prefix, o.MaxKeys = "shop/", 2
+		file, err := Parse(text, o)
+		if err != nil {
+			return err.Error()
+		}
+		var keys []string
+		for _, e := range file.Entries {
+			keys = append(keys, e.Key)
+		}
+		return strings.Join(keys, " ")
+	}
+	inside, outside := Entry{Key: "shop/a"}, Entry{Key: "shopping"}
+	require.Equal(t, "shop/a", keysOf(Options{}, inside))
+	require.Equal(t, "shop/shopping", keysOf(Options{}, outside))
+	require.Contains(t, keysOf(Options{}, inside, outside), `line 7: "shopping" is outside "shop/"`)
+	require.Equal(t, "shop/shop/a shop/shopping", keysOf(Options{Relative: true}, inside, outside))
+	require.Equal(t, "shop/shop/a", keysOf(Options{}, Entry{Key: "shop/a", Relative: true}))
+}
