@@ -40,8 +40,12 @@ type ProgramConfig struct {
 	// program also runs jobs with a range.
 	Input string `toml:"input"`
 
-	// PrivateStderr keeps the standard error of failed runs in this node's log. Otherwise all nodes can read its last KiB.
+	// PrivateStderr keeps what failed runs print in this node's log. Otherwise all nodes can read the last KiB of their standard error,
+	// and the standard output of failed items.
 	PrivateStderr bool `toml:"private_stderr"`
+
+	// ResultCodes are the exit statuses besides 0 with which a run has a result, such as 1 for grep and diff.
+	ResultCodes []int `toml:"result_codes"`
 }
 
 func (v *validator) programs(all []ProgramConfig) {
@@ -54,6 +58,9 @@ func (v *validator) programs(all []ProgramConfig) {
 			`must list a program and its arguments, such as ["python3", "render.py"]`)
 		v.require(c.Timeout == 0 || time.Second <= c.Timeout && c.Timeout <= nonce.MaxRunTime, field+"timeout", c.Timeout.String(), "must be from 1s to 24h")
 		v.programInput(field, c)
+		for _, code := range c.ResultCodes {
+			v.require(0 <= code && code <= 255, field+"result_codes", strconv.Itoa(code), "must be exit statuses from 0 to 255")
+		}
 	}
 }
 
@@ -92,6 +99,7 @@ func (n *Node) runProgram(ctx context.Context, c ProgramConfig, request []byte) 
 	spec := program.Spec{
 		Command: c.Command, Dir: n.cfg.DataDir, Env: append(program.EventEnv("work", c.Name, "", ""), "P2PNODE_HOME="+n.cfg.DataDir),
 		Input: request, Timeout: c.Timeout, MaxOutput: worker.MaxOutput, WholeOutput: true,
+		FailedOutput: true, SuccessCodes: c.ResultCodes,
 	}
 	if err := passItem(&spec, c.Input); err != nil {
 		return nil, err
@@ -111,7 +119,10 @@ func (n *Node) runProgram(ctx context.Context, c ProgramConfig, request []byte) 
 		failure.ExitStatus = exit.Code
 	}
 	if !c.PrivateStderr {
-		failure.Stderr = stderr
+		failure.Stderr, failure.Stdout = stderr, string(output)
+	} else if err != program.ErrInterrupted && len(output) > 0 {
+		end := output[max(len(output)-nonce.MaxStderr, 0):]
+		n.log.Warn("standard output of a program that failed", "program", c.Name, "output", string(end))
 	}
 	return nil, failure
 }

@@ -17,6 +17,9 @@ const (
 	MaxRoom   = 16 << 20 // largest Job.Room
 	MaxStderr = 1 << 10  // bytes of Failure.Stderr
 
+	// MaxFailedOutput is the size of Failure.Stdout that a worker publishes. It leaves room in a page for the other texts.
+	MaxFailedOutput = 40 << 10
+
 	// fullPage is the size from which a worker starts a new page. Every commit repeats the last page, so it is small.
 	fullPage        = 4 << 10
 	maxJournalPages = 8192
@@ -33,6 +36,8 @@ type Failure struct {
 	Cause      string // at most MaxFailureText bytes of printable text
 	ExitStatus int    // as a shell reports it; 0 if the program did not exit by itself, or if its output was invalid
 	Stderr     string // the end of standard error: at most MaxStderr bytes of UTF-8, which may include control characters
+	Stdout     string // what the program printed for an item of a list; any data
+	StdoutCut  bool   // Stdout is only the beginning of that
 	Died       bool   // the worker died during the run
 	NoRoom     bool   // the results exceeded Job.Room, which ends the job
 }
@@ -46,6 +51,16 @@ func WorkerDied() Failure {
 func (f Failure) clipped() Failure {
 	f.Cause, f.ExitStatus = failureText(f.Cause), min(max(f.ExitStatus, 0), 1<<31-1)
 	f.Stderr = strings.ToValidUTF8(f.Stderr[max(len(f.Stderr)-MaxStderr, 0):], "")
+	return f
+}
+
+// Brief returns f with at most the first KiB of its standard output.
+func (f Failure) Brief() Failure { return f.withStdoutUpTo(MaxStderr) }
+
+func (f Failure) withStdoutUpTo(limit int) Failure {
+	if len(f.Stdout) > limit {
+		f.Stdout, f.StdoutCut = f.Stdout[:limit], true
+	}
 	return f
 }
 
@@ -65,7 +80,7 @@ func (r Run) equal(other Run) bool {
 
 // size returns what r takes of Job.Room.
 func (r Run) size() int {
-	n := runOverhead + len(r.Output) + len(r.Failure.Cause) + len(r.Failure.Stderr)
+	n := runOverhead + len(r.Output) + len(r.Failure.Cause) + len(r.Failure.Stderr) + len(r.Failure.Stdout)
 	for _, result := range r.Results {
 		n += resultOverhead + len(result.Value)
 	}
@@ -84,6 +99,7 @@ type runJSON struct {
 	Error   string       `json:"error,omitempty"`
 	Exit    decimal      `json:"exit,omitempty"`
 	Stderr  string       `json:"stderr,omitempty"`
+	Cut     bool         `json:"cut,omitempty"`
 	Died    bool         `json:"died,omitempty"`
 	NoRoom  bool         `json:"no_room,omitempty"`
 }
@@ -91,7 +107,7 @@ type runJSON struct {
 func writeRun(r Run) runJSON {
 	f := r.Failure
 	v := runJSON{
-		Cell: decimal(r.Cell), Output: []byte(r.Output),
+		Cell: decimal(r.Cell), Output: []byte(cmp.Or(r.Output, f.Stdout)), Cut: f.StdoutCut,
 		Error: f.Cause, Exit: decimal(f.ExitStatus), Stderr: f.Stderr, Died: f.Died, NoRoom: f.NoRoom,
 	}
 	for _, result := range r.Results {
@@ -107,6 +123,9 @@ func readRuns(all []runJSON) (runs []Run, err error) {
 			return nil, refuse(Malformed, "the run of cell %d exceeds a limit, or its error is not printable", uint64(v.Cell))
 		}
 		r := Run{Cell: uint64(v.Cell), Output: string(v.Output), Failure: f}
+		if r.failed() {
+			r.Output, r.Failure.Stdout, r.Failure.StdoutCut = "", r.Output, v.Cut
+		}
 		if len(v.Results) > 0 {
 			if r.Results, err = readResults(v.Results, MaxValue); err != nil {
 				return nil, err
@@ -221,10 +240,19 @@ func (j *job) fit(r *record, run Run) Run {
 	if room == 0 {
 		room = MaxRoom
 	}
-	if run.Failure = run.Failure.clipped(); j.agreed.failureBytes > room/8 {
-		run.Failure.Stderr = "" // failures must leave room for results
+	run.Failure = run.Failure.clipped().withStdoutUpTo(MaxFailedOutput)
+	switch taken := j.agreed.failureBytes; { // failures must leave room for results, and long outputs for other failures
+	case taken > room/8:
+		run.Failure = run.Failure.withStdoutUpTo(0)
+		run.Failure.Stderr = ""
+	case taken+run.size() > room/10:
+		run.Failure = run.Failure.Brief()
 	}
-	if max(j.agreed.resultBytes+j.agreed.failureBytes, r.journalBytes)+run.size() > room {
+	free := room - max(j.agreed.resultBytes+j.agreed.failureBytes, r.journalBytes)
+	if run.size() > free {
+		run.Failure = run.Failure.withStdoutUpTo(0)
+	}
+	if run.size() > free {
 		return Run{Cell: run.Cell, Failure: Failure{Cause: "the job has no room for more results: make the program print less, or split the job", NoRoom: true}}
 	}
 	return run

@@ -44,6 +44,40 @@ func TestListVectors(t *testing.T) {
 	}
 }
 
+func TestFailedOutputVector(t *testing.T) {
+	const vector = `{"runs":[{"cell":"0","output":"aGk=","error":"failed","cut":true}]}`
+	want := []Run{{Failure: Failure{Cause: "failed", Stdout: "hi", StdoutCut: true}}}
+	require.Equal(t, vector, string(encodeJournal(0, want)))
+	_, runs, err := DecodeJournal([]byte(vector))
+	require.NoError(t, err)
+	require.Equal(t, want, runs)
+	protocol, err := os.ReadFile("../gossipstate/PROTOCOL.md")
+	require.NoError(t, err)
+	require.True(t, strings.Contains(string(protocol), vector))
+}
+
+func TestLongFailedOutputsLeaveRoomForLaterFailures(t *testing.T) {
+	const items = 100
+	b := newListBoard(t, Program{Name: "p", Verify: 1, Attempts: 1}, make([]string, items)...)
+	worst := Failure{ // control characters have the longest encoding
+		Cause: strings.Repeat("<", MaxFailureText), Stderr: strings.Repeat("\x01", MaxStderr), Stdout: strings.Repeat("x", MaxItemOutput),
+	}
+	for cell := range uint64(items) {
+		k, page, _ := b.Append(b.job, id(1), Run{Cell: cell, Failure: worst})
+		require.NoError(t, b.put(id(1), PartJournal, k.Segment, page))
+	}
+	for n, page := range b.Outcome(b.job, false, nil, b.now) {
+		require.NoError(t, b.put(id(9), PartOutcome, n, page))
+	}
+	for _, k := range b.Obsolete(b.job, id(1)) {
+		require.NoError(t, b.put(id(1), PartJournal, k.Segment, nil))
+	}
+	outputs, _ := b.Outputs(b.job, 0, items, nil, b.now)
+	require.Equal(t, worst.withStdoutUpTo(MaxFailedOutput), outputs[0].Failure)
+	require.Equal(t, worst.Brief(), outputs[items-1].Failure)
+	require.Empty(t, outputs[0].Value)
+}
+
 func TestCheckListNamesTheFault(t *testing.T) {
 	for want, text := range map[string]string{
 		"is empty":               "",

@@ -73,6 +73,8 @@ func tomlValue(v reflect.Value) string {
 			quoted[i] = strconv.Quote(s)
 		}
 		return "[" + strings.Join(quoted, ", ") + "]"
+	case []int:
+		return strings.ReplaceAll(fmt.Sprint(x), " ", ", ")
 	case map[string]string:
 		var pairs []string
 		for _, name := range slices.Sorted(maps.Keys(x)) {

@@ -17,6 +17,9 @@ var durationType = reflect.TypeFor[time.Duration]()
 func (s setting) parse(texts ...string) (any, error) {
 	switch s.typ.Kind() {
 	case reflect.Slice:
+		if s.typ.Elem().Kind() == reflect.Int {
+			return parseNumbers(texts)
+		}
 		return input.List(texts...), nil
 	case reflect.Map:
 		return parseTags(texts), nil
@@ -47,6 +50,17 @@ func (s setting) parse(texts ...string) (any, error) {
 	panic(fmt.Sprintf("no text form for a setting of type %v", s.typ))
 }
 
+func parseNumbers(texts []string) (numbers []int, err error) {
+	for _, text := range input.List(texts...) {
+		n, err := input.Int[int](text)
+		if err != nil {
+			return nil, err
+		}
+		numbers = append(numbers, n)
+	}
+	return numbers, nil
+}
+
 // parseTags reads lists of NAME=VALUE. The result is not a map[string]any, which koanf would merge with the tags of the file.
 func parseTags(texts []string) map[string]string {
 	tags := map[string]string{}
@@ -75,6 +89,8 @@ func kindOf(t reflect.Type) string {
 		return "a whole number"
 	case t.Kind() == reflect.Float64:
 		return "a number"
+	case t == reflect.TypeFor[[]int]():
+		return "a list of whole numbers, such as [1, 2]"
 	case t.Kind() == reflect.Slice:
 		return `a list of strings, such as ["a", "b"]`
 	default:

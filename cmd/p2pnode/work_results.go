@@ -32,8 +32,9 @@ func (a *app) workResultsCommand() *cobra.Command {
 		Use:   "results JOB",
 		Short: "Print the outputs of a job in the order of its input",
 		Long: `Print the outputs of a job in the order of its input. For a list, these are the bytes that the program printed for each item.
-For a range, each result is a line with its nonce, a tab and its value. Failures go to standard error, with their exit status
-and the end of their own standard error. --json prints a line for each item, whether it is done, failed or pending.
+For a range, each result is a line with its nonce, a tab and its value. Failures go to standard error, with their exit status,
+the end of their own standard error, and what a failed item printed. --json prints a line for each item, whether it is done,
+failed or pending.
 
 The exit code is 0 only if the outputs are complete. 'work watch' waits for that.`,
 		Example: `  p2pnode work results sums >sums.txt
@@ -127,6 +128,14 @@ func (a *app) noteFailure(ctx context.Context, r api.JobResult, who *names) {
 	}
 	a.note("%s: %s", what, plain(r.Error))
 	for _, line := range stderrLines(r.Stderr) {
+		a.note("    %s", line)
+	}
+	if r.StdoutCut {
+		a.note("  standard output, without its end:")
+	} else if r.Stdout != "" {
+		a.note("  standard output:")
+	}
+	for _, line := range stderrLines(r.Stdout) {
 		a.note("    %s", line)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"unicode/utf8"
 
 	"github.com/danielgtaylor/huma/v2"
@@ -42,6 +43,8 @@ type JobResult struct {
 	Error      string `json:"error,omitempty" doc:"why the latest run failed; absent once the item is done"`
 	ExitStatus int    `json:"exit_status,omitempty" doc:"of that run, as a shell reports it; absent if the run failed in another way"`
 	Stderr     string `json:"stderr,omitempty" doc:"up to the last KiB of that run's standard error"`
+	Stdout     string `json:"stdout,omitempty" doc:"what that run printed for an item; bytes that are not UTF-8 are replaced"`
+	StdoutCut  bool   `json:"stdout_cut,omitempty" doc:"stdout is only the beginning of what it printed"`
 }
 
 func (s *Server) registerResults(api huma.API) {
@@ -85,7 +88,7 @@ func (s *Server) jobResults(ctx context.Context, in *resultsInput) (*output[Page
 			workers[o.Worker] = ownerText(o.Worker)
 		}
 		page.Items = append(page.Items, jobResultOf(o, workers[o.Worker], job.Exec.HasList()))
-		size += len(o.Item) + len(o.Value) + len(o.Failure.Stderr)
+		size += len(o.Item) + len(o.Value) + len(o.Failure.Stderr) + len(o.Failure.Stdout)
 	}
 	return &output[Page[JobResult]]{page}, nil
 }
@@ -94,6 +97,7 @@ func jobResultOf(o nonce.Output, by string, isItem bool) JobResult {
 	r := JobResult{
 		Range: rangeOf(o.Range), Item: o.Item, State: o.State.String(), Output: o.Value, Worker: by,
 		Error: o.Failure.Cause, ExitStatus: o.Failure.ExitStatus, Stderr: o.Failure.Stderr,
+		Stdout: strings.ToValidUTF8(o.Failure.Stdout, "\uFFFD"), StdoutCut: o.Failure.StdoutCut,
 	}
 	if isItem {
 		r.Line = int(o.Range.End)

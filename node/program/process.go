@@ -86,6 +86,9 @@ func resultOf(status syscall.WaitStatus, err error) error {
 func (p *process) supervise(ctx context.Context) error {
 	err := p.await(ctx)
 	exit, _ := errors.AsType[*ExitError](err)
+	if exit != nil && exit.Signal == 0 && slices.Contains(p.spec.SuccessCodes, exit.Code) {
+		err = nil
+	}
 	p.sparesDaemons = p.spec.Subreaper && !p.interrupted && (err == nil || exit != nil && exit.Signal == 0)
 	if err == ErrInterrupted || p.spec.Subreaper {
 		p.stop()

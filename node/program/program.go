@@ -81,6 +81,10 @@ type Spec struct {
 	// WholeOutput makes the run fail with ErrLeftOpen, and stops the descendants, if one of them keeps standard output open for Grace
 	// after the program has exited. Otherwise late output is discarded.
 	WholeOutput bool
+	// FailedOutput makes Run return the standard output of a run that fails too, as far as MaxOutput allows.
+	FailedOutput bool
+	// SuccessCodes are the exit statuses besides 0 with which a run succeeds.
+	SuccessCodes []int
 	// Outlive lets the program survive the death of the caller. Otherwise Linux kills it then, but not its descendants.
 	Outlive bool
 	// Foreground keeps the program in the caller's process group, so that it can use the terminal.
@@ -140,9 +144,12 @@ func Run(ctx context.Context, s Spec) (output []byte, log string, err error) {
 		return stdout.written, log, nil
 	case ctx.Err() != nil:
 		p.stop()
-		return nil, log, stopReason(ctx)
+		err = stopReason(ctx)
 	}
-	return nil, log, err
+	if s.FailedOutput {
+		output = stdout.written
+	}
+	return output, log, err
 }
 
 // stopReason returns the error of a run whose context has ended.

@@ -118,7 +118,7 @@ type limitWriter struct {
 
 func (w *limitWriter) Write(p []byte) (int, error) {
 	if len(w.written)+len(p) > w.limit {
-		w.exceeded = true
+		w.written, w.exceeded = append(w.written, p[:w.limit-len(w.written)]...), true
 		w.abort(ErrTooLarge)
 		return 0, ErrTooLarge
 	}

@@ -39,6 +39,7 @@ type RunError struct {
 	Err        error  // required
 	ExitStatus int    // 0 if there is none
 	Stderr     string // only its last nonce.MaxStderr bytes are kept
+	Stdout     string // kept only for an item of a list, and up to nonce.MaxFailedOutput bytes
 }
 
 func (e *RunError) Error() string { return e.Err.Error() }

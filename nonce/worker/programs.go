@@ -107,7 +107,7 @@ func (r *execution) execute(ctx context.Context) {
 		r.results, r.err = parseOutput(output, r.cell.Range)
 	case ctx.Err() == context.DeadlineExceeded:
 		r.err = fmt.Errorf("the program did not finish within %v: give each run less work, or raise the worker's timeout", r.program.Timeout)
-		r.err = &RunError{Err: r.err, Stderr: failureOf(err).Stderr}
+		r.err = &RunError{Err: r.err, Stderr: failureOf(err).Stderr, Stdout: failureOf(err).Stdout}
 	default:
 		r.err = err
 	}
@@ -306,7 +306,7 @@ func (l *loop) onRun(r *execution, now time.Time) {
 	o.usage.seconds += (r.took - r.charged).Seconds() / r.weight
 	o.usage.typical = max((3*cmp.Or(o.usage.typical, r.took)+r.took)/4, time.Millisecond)
 	cells := []uint64{r.cell.Index}
-	if f := l.record(r.job, nonce.Run{Cell: r.cell.Index, Results: r.results, Output: r.output, Failure: failureOf(r.err)}, now); f.Cause != "" {
+	if f := l.record(r.job, nonce.Run{Cell: r.cell.Index, Results: r.results, Output: r.output, Failure: r.failure()}, now); f.Cause != "" {
 		l.log.Warn("the program of a job failed on a cell", "job", r.job, "range", r.cell.Range, "err", f.Cause)
 		if o.health.fail(r.cell, now); o.health.failing() && !o.lease.Program.Failing {
 			l.log.Warn("the program of a job keeps failing, so this node steps back from the job", "job", r.job)
@@ -324,13 +324,25 @@ func (l *loop) onRun(r *execution, now time.Time) {
 	l.urgent = l.urgent || o.lease.Program.Queued.Empty()
 }
 
+// failure returns what is published of the run's error. An attempt that is not the last leaves the room to that one.
+func (r *execution) failure() nonce.Failure {
+	f := failureOf(r.err)
+	switch {
+	case !r.list:
+		f.Stdout = ""
+	case !r.cell.LastAttempt():
+		f = f.Brief()
+	}
+	return f
+}
+
 // failureOf returns the zero Failure if err is nil.
 func failureOf(err error) (f nonce.Failure) {
 	if err != nil {
 		f.Cause = cmp.Or(err.Error(), "the program failed")
 	}
 	if e, ok := errors.AsType[*RunError](err); ok {
-		f.ExitStatus, f.Stderr = e.ExitStatus, e.Stderr
+		f.ExitStatus, f.Stderr, f.Stdout = e.ExitStatus, e.Stderr, e.Stdout
 	}
 	return f
 }
