@@ -34,8 +34,8 @@ type Client struct {
 	order   string // OrderTotal, or ""
 	token   string
 
-	reconnect *reconnector       // nil without WithReconnect
-	warnStale func(state string) // nil without WithStaleWarning
+	reconnect *reconnector        // nil without WithReconnect
+	warnStale *func(state string) // nil without WithStaleWarning; a pointer keeps Client comparable
 }
 
 // UnreachableError reports that no node responds at Addr.

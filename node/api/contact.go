@@ -75,13 +75,16 @@ func (s *Server) writeWarning(ctx context.Context, topic string) *Problem {
 // answers a read of keys or begins a watch. state is "syncing", "cut-off" or "not-admitted".
 func (c *Client) WithStaleWarning(warn func(state string)) *Client {
 	d := *c
-	d.warnStale = warn
+	d.warnStale = nil
+	if warn != nil {
+		d.warnStale = &warn
+	}
 	return &d
 }
 
 func (c *Client) noteContact(resp *http.Response) {
 	state := resp.Header.Get(contactHeader)
 	if c.warnStale != nil && state != "" && state != string(replica.ContactCurrent) {
-		c.warnStale(state)
+		(*c.warnStale)(state)
 	}
 }
