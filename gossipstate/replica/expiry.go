@@ -70,7 +70,7 @@ func (v ownerView) timeOf(owner gossipstate.ID, clock wallclock.Verdict, now tim
 // causeOf returns the cause of e. That is cause, the way in which the change arrived, unless the value was replaced by a tombstone with
 // the same origin as the value. access is nil in an open network.
 func causeOf(e *gossipstate.Event, cause Cause, access *gossipstate.Access) Cause {
-	if e.Kind != gossipstate.EventDelete || e.New.Entry == nil || cause == CauseAccess {
+	if e.Kind != gossipstate.EventDelete || e.New.Entry == nil || cause == CauseAccess || cause == CauseForgotten {
 		return cause
 	}
 	ended := origin.Of(e.Old.Owner, e.Old.Entry)
