@@ -82,7 +82,7 @@ func TestANodeRenewsItsBeatChainAndStaysAliveThoughItsDiskTakesNoWrites(t *testi
 		within(t, 5*time.Second, "all agree", func() bool { return c.equal(c.nodes...) })
 		require.NoError(t, st.Close())
 		time.Sleep(2 * time.Minute) // the tombstone need not be kept any more, but cannot be dropped
-		require.EqualValues(t, 3, a.digest(t, "members", a.self).Entries, "the tombstone, the limits and the topic list")
+		a.inLoop(t, func(tb *loop) { require.Len(t, tb.members().state.Tombstones(a.self), 1) })
 		a.renewIn(t, 20)
 		within(t, 5*time.Second, "all know the short chain", func() bool { return c.equal(c.nodes...) })
 		short := a.digest(t, "members", a.self)
