@@ -172,3 +172,43 @@ func TestCreatingAndDeletingKeysStaysFlatWhileAMemberIsAway(t *testing.T) {
 	f.settle()
 	require.Nil(t, f.s.violation)
 }
+
+func TestAWriteRuleForOtherKeysDoesNotReviveAValueWhoseSuccessorHasExpired(t *testing.T) {
+	f := newFleet(1, 4, true)
+	f.form()
+	n := f.machines
+	f.changeRule(n[1])
+	f.set(n[1], "a")
+	f.wait(3 * time.Second)
+	f.powerCut(n[3])
+	f.change(n[2], 5*time.Second, func() bool { return false }, "a")
+	f.wait(20 * time.Second)
+	f.settle()
+	require.Nil(t, f.s.violation)
+	require.False(t, f.s.State(3).Get("a").Live())
+}
+
+func TestAReadmittedNodeGivesUpItsCopiesAlthoughItHasInheritedAHandover(t *testing.T) {
+	for seed := uint64(1); seed <= 4; seed++ { // the seed decides which holder publishes the handover
+		f := newFleet(seed, 4, true)
+		f.form()
+		n := f.machines
+		f.set(n[2], "b")
+		f.set(n[3], "c")
+		f.wait(3 * time.Second)
+		f.remove(n[2], false)
+		f.wait(day / 2)
+		f.grant(n[2])
+		f.wait(day / 2)
+		f.set(n[1], "a")
+		f.wait(3 * time.Second)
+		f.s.Partition([]int{3})
+		f.remove(n[3], false)
+		f.delete(n[1], "a")
+		f.wait(day)
+		f.churn(n[1], 1100)
+		f.wait(day)
+		f.settle()
+		require.Nil(t, f.s.violation)
+	}
+}

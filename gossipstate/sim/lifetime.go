@@ -57,6 +57,9 @@ func (p *process) tickLifetime(now time.Time) {
 
 // commitDecided makes a commit of the engine. Only the quota may prevent that.
 func (p *process) commitDecided(c lifetime.Commit) {
+	if p.s.watcher != nil {
+		p.s.watcher.commits(p, &c)
+	}
 	err := p.commitForgetting(p.topic[topicOf(c.Topic)], c.Mutations, c.ForgetBefore, p.s.now())
 	if err != nil && !errors.As(err, new(*gossipstate.QuotaError)) {
 		p.s.fail("node %d cannot %s: %v", p.node.index, c.Purpose, err)
@@ -93,6 +96,7 @@ type watcher interface {
 	started(*process)
 	changed(*process, []gossipstate.Event) // on Main
 	decided(*process, *lifetime.Ready)
+	commits(*process, *lifetime.Commit)
 	flushed(*process)
 	stepped(*process) // after each event of the process
 }

@@ -334,7 +334,10 @@ func (t *topic) hasBarredCopy(p pin) bool {
 	}
 	return slices.ContainsFunc(t.state.Items(), func(item wire.Item) bool {
 		r := t.state.GetOwned(item.Owner, p.Entry.Key)
-		return r.Live() && writeOf(r).SameValue(writeOf(p.Record)) && t.access.Honors(r.Owner, p.Entry.Key)
+		if !r.Live() || t.access.Writers().Allow(r.Owner, p.Entry.Key) {
+			return false
+		}
+		return writeOf(r).SameValue(writeOf(p.Record)) && t.access.Honors(r.Owner, p.Entry.Key)
 	})
 }
 

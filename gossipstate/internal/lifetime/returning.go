@@ -122,12 +122,18 @@ func (t *topic) stillClaims(u *wire.Update) bool {
 		case e.Version <= h.Version:
 			claims = claims || t.binds(&h, e.Key)
 		case e.Key == namesSelf && h.by == t.cfg.Self:
-			if theirs, _ := parseHandover(e.Value); theirs.Binding {
+			if theirs, _ := parseHandover(e.Value); t.hasYetToGiveUp(&theirs) {
 				return false // each has handed the other's keys over, and would wait for the other forever
 			}
 		}
 	}
 	return claims
+}
+
+// hasYetToGiveUp reports whether h, a handover of this node's own keys, binds a state that it still has.
+func (t *topic) hasYetToGiveUp(h *handover) bool {
+	own, _, held := t.state.Digest(t.cfg.Self)
+	return h.Binding && held && own.Floor <= coveredVersion(&own, h.Notice)
 }
 
 // GiveUp calls commit if this node has shared keys on a topic that it must give up. Call it before the node signs a
@@ -157,21 +163,32 @@ func (t *topic) giveUpHandedOver(h *handover, first bool, commit func(Commit)) {
 	}
 	// While this node was no member, all others looked dead to it, and it may have adopted their keys. Those copies go
 	// too, unless another retired owner relies on them.
-	dropsCopies := first
-	for owner, other := range t.handovers.pending {
-		if other.Binding && other.wait == nil && !t.isObsolete(owner, other) {
-			dropsCopies = false
-		}
-	}
-	for r := range t.state.ScanOwned(t.cfg.Self, HandoverPrefix, "") {
-		if other, ok := parseHandover(r.Entry.Value); ok && other.Binding && r.Entry.Version > h.Version {
-			dropsCopies = false
-		}
-	}
+	dropsCopies := first && !t.vouchesAlone(h.Version)
 	t.giveUp(c, h.Version, func(r gossipstate.Record) bool {
 		stale := r.Entry.Version <= h.Version || (dropsCopies && r.Author() != t.cfg.Self)
 		return stale && t.binds(h, r.Entry.Key)
 	}, commit)
+}
+
+// vouchesAlone reports whether this node has, after the given version, handed over the keys of a retired owner that no
+// other holder has handed over.
+func (t *topic) vouchesAlone(since wire.Version) bool {
+	for owner, h := range t.handovers.pending {
+		if h.Binding && h.wait == nil && !t.isObsolete(owner, h) {
+			return true
+		}
+	}
+	for r := range t.state.ScanOwned(t.cfg.Self, HandoverPrefix, "") {
+		h, ok := parseHandover(r.Entry.Value)
+		if !ok || !h.Binding || r.Entry.Version <= since {
+			continue
+		}
+		seconded := func(other handover) bool { return other.by != t.cfg.Self && other.implies(&h) }
+		if !slices.ContainsFunc(t.handovers.of[h.Owner], seconded) {
+			return true
+		}
+	}
+	return false
 }
 
 // giveUp completes c with the removal of the stale entries of this node, and commits it.
