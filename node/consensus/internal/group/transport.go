@@ -220,7 +220,7 @@ func (g *Group) serveRaft(ctx context.Context, stream network.Stream) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	helper.Go(func() { v.keepAlive(ctx, from, stream) })
-	v.consume(from, h.Store, bufio.NewReaderSize(stream, 32<<10))
+	v.consume(from, h.Store, stream)
 }
 
 // trusts reports whether p is a configured or a known voter.
@@ -254,18 +254,22 @@ func (v *voter) keepAlive(ctx context.Context, from peer.ID, stream network.Stre
 }
 
 // consume passes the messages of a stream to the voter's goroutine, and then the end of the stream.
-func (v *voter) consume(from peer.ID, store uint64, r io.Reader) {
+func (v *voter) consume(from peer.ID, store uint64, stream io.Reader) {
+	deliver := func(m *raftpb.Message) bool {
+		select {
+		case v.inbox <- inbound{from, m}:
+			return true
+		case <-v.done:
+			return false
+		}
+	}
+	r := newMessageReader(stream, store, v.id.Store, keepAliveTicks*v.tick(), func(m *raftpb.Message) { deliver(m) })
 	for {
-		m, err := readMessage(r, store, v.id.Store)
+		m, err := r.next()
 		if errors.Is(err, errMalformed) {
 			v.counters.malformed.Add(1)
 		}
-		select {
-		case v.inbox <- inbound{from, m}:
-		case <-v.done:
-			return
-		}
-		if err != nil {
+		if !deliver(m) || err != nil {
 			return
 		}
 	}

@@ -18,12 +18,8 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 )
 
-// Flow control of replication. All are guesses.
-const (
-	maxInflightMessages = 256
-	maxInflightBytes    = 8 << 20
-	maxInbox            = 256 // messages that are stepped before the next write to the store
-)
+// maxInbox is the number of messages that are stepped before the next write to the store (guess).
+const maxInbox = 256
 
 // voterStatus is the part of a voter's state that other goroutines read. It is immutable.
 type voterStatus struct {
@@ -122,7 +118,8 @@ func (v *voter) load() error {
 	v.hard = stored.hard
 	v.raft, err = raft.NewRawNode(&raft.Config{
 		ID: v.id.Store, Storage: v.memory, Applied: v.live.applied, ElectionTick: electionTicks, HeartbeatTick: 1,
-		MaxSizePerMsg: MaxMessage, MaxInflightMsgs: maxInflightMessages, MaxInflightBytes: maxInflightBytes,
+		MaxSizePerMsg: maxAppendBytes, MaxCommittedSizePerReady: MaxMessage,
+		MaxInflightMsgs: maxInflightMessages, MaxInflightBytes: maxInflightBytes,
 		PreVote: true, CheckQuorum: true, ReadOnlyOption: raft.ReadOnlySafe, DisableProposalForwarding: true, StepDownOnRemoval: true,
 		Logger: quietLogger{&raft.DefaultLogger{Logger: log.New(io.Discard, "", 0)}},
 	})
@@ -292,6 +289,7 @@ func (v *voter) process(rd raft.Ready) error {
 	if rd.HardState != nil {
 		v.hard = rd.HardState
 	}
+	v.trimProbes(rd.Messages)
 	// A leader may replicate entries while it writes them itself (Ongaro's thesis, 10.2.1). Every other message waits for the write.
 	var later []*raftpb.Message
 	for _, m := range rd.Messages {

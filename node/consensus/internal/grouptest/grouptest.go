@@ -3,6 +3,7 @@
 package grouptest
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -60,6 +61,8 @@ type Node[T Runner] struct {
 	Name   string    // n1, n2, ...
 	Voters []peer.ID // its configured list, read at each start
 	Dir    string
+
+	BitsPerSecond int // of its link in each direction, read at each start; 0 means 1 Gbit/s
 
 	c   *Cluster[T]
 	key crypto.PrivKey
@@ -172,7 +175,7 @@ func (n *Node[T]) Start() {
 	p.ip = fmt.Sprintf("1.0.%d.%d", len(c.hosts)/250, len(c.hosts)%250+1)
 	c.hosts[p.ip] = n
 	c.mu.Unlock()
-	link := simnet.LinkSettings{BitsPerSecond: 1000 * simlibp2p.OneMbps}
+	link := simnet.LinkSettings{BitsPerSecond: cmp.Or(n.BitsPerSecond, 1000*simlibp2p.OneMbps)}
 	var err error
 	p.host, err = libp2p.New(
 		libp2p.Identity(n.key), libp2p.ListenAddrStrings("/ip4/"+p.ip+"/udp/8000/quic-v1"),
