@@ -1,12 +1,12 @@
 package store
 
 import (
+	"encoding/binary"
 	"fmt"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -48,16 +48,31 @@ func makeSample(t testing.TB) sample {
 	image, err := os.ReadFile(path)
 	require.NoError(t, err)
 
-	h, ok := parseHeader(image)
-	require.True(t, ok)
+	h := headerOf(image)
 	flags := map[uint16]int{}
-	for at := 2 * h.pageSize; at < int(h.pages)*h.pageSize; at += h.pageSize {
-		flags[order.Uint16(image[at+8:])]++
+	for at := 2 * h.pageSize; at < h.pages*h.pageSize; at += h.pageSize {
+		flags[binary.NativeEndian.Uint16(image[at+8:])]++
 	}
-	require.Positive(t, flags[branchFlag])
-	require.Positive(t, flags[leafFlag])
-	require.Positive(t, flags[freelistFlag])
+	for name, flag := range map[string]uint16{"branch": 0x01, "leaf": 0x02, "freelist": 0x10} {
+		require.Positive(t, flags[flag], name)
+	}
 	return sample{image, before, after, g}
+}
+
+// pageHeader is the size of the header of a bbolt page.
+const pageHeader = 16
+
+type header struct{ pageSize, root, pages int }
+
+// headerOf reads the newer header page of an intact bbolt file.
+func headerOf(image []byte) header {
+	order := binary.NativeEndian
+	pageSize := int(order.Uint32(image[pageHeader+8:]))
+	m := image[pageHeader:]
+	if other := m[pageSize:]; order.Uint64(other[48:]) > order.Uint64(m[48:]) {
+		m = other
+	}
+	return header{pageSize, int(order.Uint64(m[16:])), int(order.Uint64(m[40:]))}
 }
 
 func loadTopics(t testing.TB, s *Store) []Copy {
@@ -174,8 +189,8 @@ func digestsOf(copies []Copy, id wire.ID) (all []wire.SignedDigest) {
 
 func TestATruncatedFileIsMovedAside(t *testing.T) {
 	s := makeSample(t)
-	h, _ := parseHeader(s.image)
-	used := int(h.pages) * h.pageSize
+	h := headerOf(s.image)
+	used := h.pages * h.pageSize
 	rng := rand.New(rand.NewPCG(1, 2))
 	cuts := []int{0, 1, 15, 16, 79, 80, used - 1, used, used + 1, len(s.image) - 1}
 	for at := h.pageSize; at < used; at += h.pageSize {
@@ -198,8 +213,8 @@ func sampleAt(s sample, cut, used int) sample {
 
 func TestFlippedBitsAreNoticed(t *testing.T) {
 	s := makeSample(t)
-	h, _ := parseHeader(s.image)
-	used := int(h.pages) * h.pageSize
+	h := headerOf(s.image)
+	used := h.pages * h.pageSize
 	seed := uint64(time.Now().UnixNano())
 	t.Logf("seed %d", seed)
 	rng := rand.New(rand.NewPCG(seed, 0))
@@ -226,7 +241,7 @@ func TestFlippedBitsAreNoticed(t *testing.T) {
 
 func TestPagesOfRubbishAreNoticed(t *testing.T) {
 	s := makeSample(t)
-	h, _ := parseHeader(s.image)
+	h := headerOf(s.image)
 	rng := rand.New(rand.NewPCG(3, 4))
 	fill := map[string]func(b []byte){
 		"zeros":   func(b []byte) { clear(b) },
@@ -234,10 +249,10 @@ func TestPagesOfRubbishAreNoticed(t *testing.T) {
 		"noise":   func(b []byte) { fillNoise(rng, b) },
 		"sector":  func(b []byte) { clear(b[:512]) },
 		"tail":    func(b []byte) { fillNoise(rng, b[len(b)/2:]) },
-		"another": func(b []byte) { copy(b, s.image[int(h.root)*h.pageSize:][:h.pageSize]) },
+		"another": func(b []byte) { copy(b, s.image[h.root*h.pageSize:][:h.pageSize]) },
 	}
 	var o outcome
-	for page := range int(h.pages) {
+	for page := range h.pages {
 		for name, fill := range fill {
 			image := append([]byte(nil), s.image...)
 			fill(image[page*h.pageSize : (page+1)*h.pageSize])
@@ -263,7 +278,7 @@ func TestALostHeaderPageLosesNoGeneration(t *testing.T) {
 		require.NoError(t, s.Close())
 		image, err := os.ReadFile(path)
 		require.NoError(t, err)
-		h, _ := parseHeader(image)
+		h := headerOf(image)
 		image[page*h.pageSize+pageHeader+20]++
 		require.NoError(t, os.WriteFile(path, image, 0o600))
 
@@ -344,86 +359,4 @@ func TestAFileCutUnderARunningStoreIsAnErrorNotACrash(t *testing.T) {
 	require.ErrorAs(t, err, &corrupt)
 	require.NoError(t, s.Close())
 	requireQuarantine(t, path)
-}
-
-// The check is stricter than bbolt's own, so it must know all that bbolt writes.
-func TestTheCheckPassesWhateverBboltWrites(t *testing.T) {
-	dir, err := os.MkdirTemp(memoryDir(), "store")
-	require.NoError(t, err)
-	t.Cleanup(func() { os.RemoveAll(dir) })
-	path := filepath.Join(dir, "state.db")
-	s := openAt(t, path)
-	f, err := os.Open(path)
-	require.NoError(t, err)
-	defer f.Close()
-	seed := uint64(time.Now().UnixNano())
-	t.Logf("seed %d", seed)
-	rng := rand.New(rand.NewPCG(seed, 0))
-	for v := range wire.Version(250) {
-		var batch []Write
-		for range 1 + rng.IntN(8) {
-			id := owner(byte(rng.IntN(60)))
-			w := put(sampleTopics[rng.IntN(3)], id, v+1)
-			switch w.Reset = rng.IntN(10) == 0; {
-			case rng.IntN(8) == 0:
-				w = Write{Topic: w.Topic, Owner: id, Drop: true}
-			default:
-				for range rng.IntN(40) {
-					key := fmt.Sprintf("%0*d", 1+rng.IntN(60), rng.IntN(300))
-					w.Put = append(w.Put, entry(key, strings.Repeat("v", rng.IntN(1<<rng.IntN(14))), v+1))
-					w.Delete = append(w.Delete, fmt.Sprintf("%0*d", 1+rng.IntN(60), rng.IntN(300)))
-				}
-			}
-			batch = append(batch, w)
-		}
-		require.NoError(t, s.Commit(batch))
-		info, err := f.Stat()
-		require.NoError(t, err)
-		var seen layout
-		lost, err := check(f, info.Size(), seen.visit)
-		require.NoError(t, err, "seed %d, commit %d", seed, v)
-		require.NoError(t, lost)
-		require.NoError(t, seen.err(path))
-	}
-}
-
-// failing is a disk that can't read one page.
-type failing struct {
-	image []byte
-	at    int64
-}
-
-func (f failing) ReadAt(b []byte, at int64) (int, error) {
-	if at <= f.at && f.at < at+int64(len(b)) {
-		return 0, syscall.EIO
-	}
-	return copy(b, f.image[at:]), nil
-}
-
-func TestADiskThatCannotBeReadIsNoDamagedFile(t *testing.T) {
-	s := makeSample(t)
-	h, _ := parseHeader(s.image)
-	var seen layout
-	free := 0 // pages which the check has no need to read
-	for page := range int64(h.pages) {
-		_, err := check(failing{s.image, page*int64(h.pageSize) + 20}, int64(len(s.image)), seen.visit)
-		if err == nil {
-			free++
-			continue
-		}
-		require.ErrorIs(t, err, syscall.EIO, "page %d", page)
-		require.NotErrorIs(t, err, errDamaged, "page %d", page)
-	}
-	require.Less(t, free, int(h.pages)/2)
-}
-
-func TestAFullDiskIsSeenThroughWhatBboltHides(t *testing.T) {
-	hidden := fmt.Errorf("file resize error: %s", syscall.ENOSPC)
-	require.NotErrorIs(t, hidden, syscall.ENOSPC)
-	require.ErrorIs(t, explain("commit", hidden), syscall.ENOSPC)
-}
-
-func TestAQuotaThatIsUsedUpIsAFullDisk(t *testing.T) {
-	require.ErrorIs(t, explain("commit", syscall.EDQUOT), syscall.ENOSPC)
-	require.ErrorIs(t, explain("commit", fmt.Errorf("file resize error: %s", syscall.EDQUOT)), syscall.ENOSPC)
 }

@@ -4,10 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
-	"syscall"
 
-	berrors "go.etcd.io/bbolt/errors"
-
+	"github.com/p2pnode/p2pnode/gossipstate/store/boltfile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -78,33 +76,25 @@ var (
 	errNoDigest = errors.New("missing, although the owner has entries")
 )
 
-// errDamaged marks what is wrong with the file itself, as opposed to reading it.
-var errDamaged = errors.New("damaged")
-
 // damage is a reason to move the file aside.
 type damage string
 
 func (d damage) Error() string        { return string(d) }
-func (d damage) Is(target error) bool { return target == errDamaged }
+func (d damage) Is(target error) bool { return target == boltfile.ErrDamaged }
 
 func damagef(format string, args ...any) error { return damage(fmt.Sprintf(format, args...)) }
 
-// explain turns bbolt's errors into this package's and says what was being done.
-func explain(what string, err error) error {
+// explain turns the errors of the file into this package's, and says what was being done.
+func (s *Store) explain(what string, err error) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, berrors.ErrDatabaseNotOpen):
+	case errors.Is(err, boltfile.ErrClosed):
 		return ErrClosed
-	case errors.Is(err, berrors.ErrTimeout):
-		return ErrInUse
-	case !errors.Is(err, syscall.ENOSPC) && full(err.Error()):
-		err = fmt.Errorf("%w (%w)", err, syscall.ENOSPC)
+	case errors.Is(err, boltfile.ErrInUse):
+		return fmt.Errorf("%w: %s", ErrInUse, s.path)
+	case errors.Is(err, boltfile.ErrDamaged):
+		return &CorruptError{Path: s.path, Err: fmt.Errorf("%s: %w", what, err)}
 	}
 	return fmt.Errorf("state store: %s: %w", what, err)
-}
-
-// full looks for a full disk, or a quota that is used up, in the text: bbolt formats some causes by %s, which hides them.
-func full(text string) bool {
-	return strings.Contains(text, syscall.ENOSPC.Error()) || strings.Contains(text, syscall.EDQUOT.Error())
 }

@@ -39,33 +39,6 @@ func FuzzOpen(f *testing.F) {
 	})
 }
 
-// FuzzCheck patches a sound file in memory and makes its headers valid again, so that the walk follows whatever they say: it
-// must end without a panic, and name what is wrong as damage.
-func FuzzCheck(f *testing.F) {
-	s := makeSample(f)
-	h, _ := parseHeader(s.image)
-	used := int(h.pages) * h.pageSize
-	f.Add(uint32(pageHeader+16), []byte{5})                                   // root
-	f.Add(uint32(pageHeader+40), []byte{0xff, 0xff, 0xff, 0xff, 0xff, 0xff})  // pages
-	f.Add(uint32(int(h.freelist)*h.pageSize+10), []byte{0xff, 0xff, 0xff, 1}) // its length
-	f.Add(uint32(int(h.root)*h.pageSize+12), []byte{0xff, 0xff, 0xff, 0xff})  // overflow
-	f.Fuzz(func(t *testing.T, at uint32, patch []byte) {
-		image := bytes.Clone(s.image)
-		copy(image[int(at)%used:], patch)
-		for page := range 2 {
-			meta := image[page*h.pageSize+pageHeader:]
-			order.PutUint64(meta[metaSummed:], headerSum(meta))
-		}
-		_, err := check(bytes.NewReader(image), int64(len(image)), func(_, key, _ []byte) error {
-			require.NotEmpty(t, key)
-			return nil
-		})
-		if err != nil {
-			require.ErrorIs(t, err, errDamaged)
-		}
-	})
-}
-
 // FuzzRecord gives the decoders any bytes under a valid checksum.
 func FuzzRecord(f *testing.F) {
 	e := entry("a", "1", 1)

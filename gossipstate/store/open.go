@@ -2,7 +2,7 @@ package store
 
 import (
 	"bytes"
-	"context"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -11,19 +11,14 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/gofrs/flock"
 	"go.etcd.io/bbolt"
 
 	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
+	"github.com/p2pnode/p2pnode/gossipstate/store/boltfile"
 )
 
 const (
 	fileMode = 0o600
-
-	// lockWait is how long Open waits for another process to let go of the file: a predecessor that is just stopping.
-	// A guess.
-	lockWait  = time.Second
-	lockRetry = 20 * time.Millisecond
 
 	// maxQuarantines bounds the search for a free name for files damaged within one second.
 	maxQuarantines = 100
@@ -40,7 +35,7 @@ const (
 // Possible errors are ErrInUse, after a wait of a few seconds, *FormatError, and file system errors. The file is then unchanged, unless
 // the error also wraps a *CorruptError. That error describes what was done with the file, which a later Open will not report again.
 func Open(path string, now time.Time) (s *Store, damaged *CorruptError, err error) {
-	return open(path, now, options{lockWait: lockWait})
+	return open(path, now, options{})
 }
 
 // options are what tests change.
@@ -50,14 +45,8 @@ type options struct {
 }
 
 func open(path string, now time.Time, o options) (*Store, *CorruptError, error) {
-	damaged, err := prepare(path, now, o)
-	if err == nil && damaged != nil && damaged.Quarantine != "" {
-		_, err = prepare(path, now, o) // path is free
-	}
-	var s *Store
-	if err == nil {
-		s, err = connect(path, o)
-	}
+	s := &Store{path: path}
+	damaged, err := s.openFile(now, o)
 	if err != nil && damaged != nil {
 		err = fmt.Errorf("%w; then: %w", damaged, err)
 	}
@@ -67,116 +56,44 @@ func open(path string, now time.Time, o options) (*Store, *CorruptError, error) 
 	return s, damaged, nil
 }
 
-// prepare leaves an intact file at path, or none if it renamed a damaged one. It holds the lock that bbolt also uses. bbolt takes the
-// lock again afterwards, and any process that gets it in between leaves the file intact.
-func prepare(path string, now time.Time, o options) (*CorruptError, error) {
-	lock, err := lockFile(path, o.lockWait)
-	if err != nil {
-		return nil, err
-	}
-	defer lock.Close()
-	empty, lost, err := checkPath(path)
-	switch {
-	case errors.Is(err, errDamaged):
-		to, moveErr := moveAside(path, now)
-		if moveErr != nil {
-			return nil, fmt.Errorf("%w; it can't be moved aside: %w", &CorruptError{Path: path, Err: err}, moveErr)
-		}
-		return &CorruptError{Path: path, Quarantine: to, Pruned: pruneQuarantines(path, to), Err: err}, nil
-	case err != nil:
-		return nil, err
-	case empty:
-		return nil, explain("create", create(path, o))
-	case lost != nil:
-		return &CorruptError{Path: path, Err: lost}, nil
-	}
-	return nil, nil
-}
-
-// create puts a new store in the place of the empty file at path, whole or not at all.
-func create(path string, o options) (err error) {
-	temp := path + ".new"
-	defer func() {
-		if err != nil {
-			os.Remove(temp)
-		}
-	}()
-	if err := os.Remove(temp); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return err
-	}
-	db, err := bbolt.Open(temp, fileMode, &bbolt.Options{NoSync: o.noSync})
-	if err != nil {
-		return err
-	}
-	err = db.Update(func(tx *bbolt.Tx) error {
-		meta, err := tx.CreateBucket(metaBucket)
-		if err != nil {
-			return err
-		}
-		return meta.Put(formatKey, seal(metaBucket, formatKey, binary.BigEndian.AppendUint32(nil, formatVersion)))
-	})
-	if err := errors.Join(err, db.Close()); err != nil {
-		return err
-	}
-	if err := os.Rename(temp, path); err != nil {
-		return err
-	}
-	return atomicfile.SyncDir(filepath.Dir(path))
-}
-
-// lockFile locks the file that is at path once it has the lock, making an empty one when there is none.
-func lockFile(path string, wait time.Duration) (*flock.Flock, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), wait)
-	defer cancel()
-	for {
-		if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
-			return nil, fmt.Errorf("state store %s is not a regular file", path)
-		}
-		lock := flock.New(path, flock.SetPermissions(fileMode))
-		if _, err := lock.TryLockContext(ctx, lockRetry); err != nil {
-			lock.Close()
-			if errors.Is(err, context.DeadlineExceeded) {
-				return nil, fmt.Errorf("%w: %s", ErrInUse, path)
-			}
-			return nil, explain("lock", err)
-		}
-		held, err1 := lock.Stat()
-		there, err2 := os.Stat(path)
-		if err1 == nil && err2 == nil && os.SameFile(held, there) {
-			return lock, nil
-		}
-		lock.Close() // it was moved aside while we waited
-	}
-}
-
-// checkPath checks the pages and the layout of the file at path. An empty file is what lockFile made.
-func checkPath(path string) (empty bool, lost, err error) {
-	f, err := os.Open(path)
-	if err != nil {
-		return false, nil, explain("open", err)
-	}
-	defer f.Close()
-	info, err := f.Stat()
-	if err != nil {
-		return false, nil, explain("open", err)
-	}
-	if info.Size() == 0 {
-		return true, nil, nil
-	}
+// openFile opens the bbolt file, or a new one if that is damaged.
+func (s *Store) openFile(now time.Time, o options) (damaged *CorruptError, err error) {
 	var seen layout
-	if lost, err = check(f, info.Size(), seen.visit); err == nil {
-		err = seen.err(path)
+	var refusal error // is returned as it is
+	s.db, err = boltfile.Open(s.path, boltfile.Options{
+		LockWait: o.lockWait,
+		NoSync:   o.noSync,
+		Init:     initialize,
+		Visit:    seen.visit,
+		Accept:   func() error { return seen.err(s.path) },
+		SetAside: func(cause error) error {
+			to, err := moveAside(s.path, now)
+			if err != nil {
+				refusal = fmt.Errorf("%w; it can't be moved aside: %w", &CorruptError{Path: s.path, Err: cause}, err)
+				return refusal
+			}
+			damaged = &CorruptError{Path: s.path, Quarantine: to, Pruned: pruneQuarantines(s.path, to), Err: cause}
+			return nil
+		},
+	})
+	if format, ok := errors.AsType[*FormatError](err); ok {
+		return nil, format
 	}
-	var format *FormatError
-	switch {
-	case errors.Is(err, errDamaged), errors.As(err, &format):
-		return false, nil, err
-	case err != nil:
-		return false, nil, explain("check", err)
-	case info.Mode().Perm() != fileMode:
-		err = explain("restrict", f.Chmod(fileMode))
+	if err != nil {
+		return damaged, cmp.Or(refusal, s.explain("open", err))
 	}
-	return false, lost, err
+	if lost := s.db.LostHeader(); lost != nil {
+		damaged = &CorruptError{Path: s.path, Err: lost}
+	}
+	return damaged, nil
+}
+
+func initialize(tx *bbolt.Tx) error {
+	meta, err := tx.CreateBucket(metaBucket)
+	if err != nil {
+		return err
+	}
+	return meta.Put(formatKey, seal(metaBucket, formatKey, binary.BigEndian.AppendUint32(nil, formatVersion)))
 }
 
 // layout is what a walk over a file saw of this package's own layout.

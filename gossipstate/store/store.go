@@ -3,108 +3,32 @@ package store
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"fmt"
-	"os"
-	"runtime/debug"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"go.etcd.io/bbolt"
 
+	"github.com/p2pnode/p2pnode/gossipstate/store/boltfile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 // Store is an open store. Its methods are safe for concurrent use: writes are serialized, and reads do not block. No other program may
 // modify the file while it is open.
 type Store struct {
-	path   string
-	file   *os.File // db's own
-	db     *bbolt.DB
-	broken atomic.Pointer[CorruptError] // set once bbolt met a page it can't read: nothing works from then on
-	closed atomic.Bool
-
-	releasing atomic.Bool // a call of releasePages is scheduled
-}
-
-// connect opens the file that prepare left.
-func connect(path string, o options) (*Store, error) {
-	s := &Store{path: path}
-	err := s.guard("open", func() (err error) {
-		s.db, err = bbolt.Open(path, fileMode, &bbolt.Options{
-			Timeout:      o.lockWait,
-			FreelistType: bbolt.FreelistMapType,
-			NoStatistics: true,
-			NoSync:       o.noSync,
-			OpenFile: func(name string, flag int, mode os.FileMode) (f *os.File, err error) {
-				s.file, err = os.OpenFile(name, flag, mode)
-				return s.file, err
-			},
-		})
-		return err
-	})
-	if err == nil {
-		return s, nil
-	}
-	if s.broken.Load() != nil && s.file != nil {
-		err = errors.Join(err, s.abandon()) // bbolt panicked and closed nothing
-	}
-	if errors.Is(err, ErrInUse) {
-		err = fmt.Errorf("%w: %s", ErrInUse, path)
-	}
-	return nil, err
+	path string
+	db   *boltfile.File
 }
 
 // Close waits for running calls to return and closes the file. Later calls return ErrClosed, except that a second Close returns nil.
-func (s *Store) Close() error {
-	if s.closed.Swap(true) {
-		return nil
-	}
-	if s.broken.Load() != nil {
-		return explain("close", s.abandon())
-	}
-	return explain("close", s.db.Close())
-}
-
-// abandon lets go of the file without bbolt, whose own locks may be held by the call that broke. Its mapping stays.
-func (s *Store) abandon() error { return errors.Join(unlock(s.file), s.file.Close()) }
-
-// guard runs do, which uses bbolt. On a page that changed under it since Open looked, bbolt panics or touches memory beyond
-// the file: both become a CorruptError, which every later call returns too.
-func (s *Store) guard(what string, do func() error) (err error) {
-	if s.closed.Load() {
-		return ErrClosed
-	}
-	if broken := s.broken.Load(); broken != nil {
-		return broken
-	}
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer func() {
-		if r := recover(); r != nil {
-			s.broken.CompareAndSwap(nil, &CorruptError{Path: s.path, Err: fmt.Errorf("%s: %v", what, r)})
-			err = s.broken.Load()
-		}
-	}()
-	return explain(what, do())
-}
+func (s *Store) Close() error { return s.explain("close", s.db.Close()) }
 
 func (s *Store) view(what string, do func(*bbolt.Tx) error) error {
-	return s.guard(what, func() error { return s.db.View(do) })
+	return s.explain(what, s.db.View(do))
 }
 
-// releaseDelay lets a series of commits reuse the mapped pages, instead of faulting them in again each time (guess).
-const releaseDelay = 100 * time.Millisecond
-
 func (s *Store) update(what string, do func(*bbolt.Tx) error) error {
-	err := s.guard(what, func() error { return s.db.Update(do) })
-	if !s.releasing.Swap(true) {
-		time.AfterFunc(releaseDelay, func() {
-			s.releasing.Store(false)
-			_ = s.releasePages() // Only saves memory: forgetting many owners reads all their pages, and no write may follow for hours.
-		})
-	}
-	return err
+	return s.explain(what, s.db.Update(do))
 }
 
 // NextGeneration returns a generation for this process that is larger than any that this store has issued. It is max(last + 1, now in

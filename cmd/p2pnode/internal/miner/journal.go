@@ -8,23 +8,21 @@ import (
 	"encoding/gob"
 	"errors"
 	"fmt"
-	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
-	"time"
 
 	"go.etcd.io/bbolt"
-	bolterrors "go.etcd.io/bbolt/errors"
 
 	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/bitcoin"
+	"github.com/p2pnode/p2pnode/gossipstate/store/boltfile"
 	"github.com/p2pnode/p2pnode/node"
 )
 
 // journal is a locked bbolt file. It has the miner's name and, for each chain, a bucket of candidates by header.
 type journal struct {
 	path   string
-	db     *bbolt.DB
+	db     *boltfile.File
 	bucket []byte
 	client string          // the same in every run, so that the node lets a restarted miner take over at once
 	saved  map[string]bool // the headers in the file, and whether each is solved
@@ -36,7 +34,7 @@ func openJournal(path, chain string) (j *journal, all []*candidate, err error) {
 	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return nil, nil, j.explain(err)
 	}
-	if j.db, err = bbolt.Open(path, 0o600, &bbolt.Options{Timeout: time.Second}); err != nil {
+	if j.db, err = boltfile.Open(path, boltfile.Options{}); err != nil {
 		return nil, nil, j.explain(err)
 	}
 	if err := j.db.Update(func(tx *bbolt.Tx) (err error) { all, err = j.load(tx); return err }); err != nil {
@@ -65,7 +63,7 @@ func (j *journal) load(tx *bbolt.Tx) (all []*candidate, err error) {
 	err = bucket.ForEach(func(header, value []byte) error {
 		c := new(candidate)
 		if gob.NewDecoder(bytes.NewReader(value)).Decode(c) != nil || len(c.Block.Data) < bitcoin.HeaderSize || c.header() != string(header) {
-			return errors.New("a saved block is damaged")
+			return fmt.Errorf("%w: a saved block is invalid", boltfile.ErrDamaged)
 		}
 		all = append(all, c)
 		return nil
@@ -83,7 +81,7 @@ func index(all []*candidate) map[string]bool {
 
 // save makes all the content of the file. It writes only what has changed.
 func (j *journal) save(all []*candidate) error {
-	j.replaceIfDeleted()
+	_ = j.db.Recreate() // the node may have got a new data directory; the old file serves until this succeeds
 	wanted := index(all)
 	if maps.Equal(wanted, j.saved) {
 		return nil
@@ -109,27 +107,13 @@ func (j *journal) save(all []*candidate) error {
 	return nil
 }
 
-// replaceIfDeleted moves to a new file if the open one is gone, as when the node has got a new data directory. While the directory is
-// missing or the copy fails, the old file serves.
-func (j *journal) replaceIfDeleted() {
-	if _, err := os.Stat(j.path); !errors.Is(err, fs.ErrNotExist) {
-		return
-	}
-	db, err := bbolt.Open(j.path, 0o600, &bbolt.Options{Timeout: time.Second})
-	if err != nil {
-		return
-	}
-	if bbolt.Compact(db, j.db, 0) != nil {
-		_, _ = db.Close(), os.Remove(j.path) // the next save tries again
-		return
-	}
-	j.db.Close()
-	j.db = db
-}
-
 func (j *journal) explain(err error) error {
-	if errors.Is(err, bolterrors.ErrTimeout) {
+	if errors.Is(err, boltfile.ErrInUse) {
 		return node.NewError(node.CodeAlreadyMining, err, "another miner is using "+j.path, "stop it, or use another node")
+	}
+	if errors.Is(err, boltfile.ErrDamaged) {
+		return node.NewError(node.CodeStoreUnreadable, err, fmt.Sprintf("cannot read the miner's blocks in %s: %v", j.path, err),
+			"the file is damaged: delete it, which loses only the blocks that were not submitted yet, or name another with --state-file")
 	}
 	return node.NewError(node.CodeStoreUnreadable, err, fmt.Sprintf("cannot keep the miner's blocks in %s: %v", j.path, err),
 		"name another file with --state-file")

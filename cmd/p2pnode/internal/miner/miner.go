@@ -101,7 +101,7 @@ func Run(ctx context.Context, cfg Config) (Status, error) {
 	if m.journal, m.candidates, err = openJournal(cfg.StateFile, chain.Name); err != nil {
 		return Status{}, err
 	}
-	defer func() { m.journal.db.Close() }() // the journal may replace its file
+	defer m.journal.db.Close()
 	view, err := m.look(ctx, false)
 	if err != nil {
 		return Status{}, err

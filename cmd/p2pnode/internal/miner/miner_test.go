@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/bitcoin"
+	"github.com/p2pnode/p2pnode/gossipstate/store/boltfile"
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
@@ -21,7 +22,9 @@ func TestJournalKeepsOnlyTheCurrentCandidates(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "mining.db")
 	j, _, err := openJournal(path, "regtest")
 	require.NoError(t, err)
-	j.db.NoSync = true
+	require.NoError(t, j.db.Close())
+	j.db, err = boltfile.Open(path, boltfile.Options{NoSync: true})
+	require.NoError(t, err)
 	var last *candidate
 	for i := range 1000 {
 		last = candidateOf(byte(i))
@@ -42,6 +45,19 @@ func TestJournalKeepsOnlyTheCurrentCandidates(t *testing.T) {
 		require.Equal(t, j.client, again.client)
 		require.NoError(t, again.db.Close())
 	}
+}
+
+func TestJournalNamesItsDamagedFile(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "mining.db")
+	j, _, err := openJournal(path, "regtest")
+	require.NoError(t, err)
+	require.NoError(t, j.save([]*candidate{candidateOf(1)}))
+	require.NoError(t, j.db.Close())
+	require.NoError(t, os.Truncate(path, 16<<10))
+
+	_, _, err = openJournal(path, "regtest")
+	require.ErrorIs(t, err, boltfile.ErrDamaged)
+	require.ErrorContains(t, err, path)
 }
 
 func TestJournalReplacesItsDeletedFile(t *testing.T) {

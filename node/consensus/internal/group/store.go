@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"path/filepath"
-	"runtime/debug"
 	"slices"
 	"time"
 
@@ -20,7 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
+	"github.com/p2pnode/p2pnode/gossipstate/store/boltfile"
 )
 
 // storeFile is the name of a voter's store.
@@ -39,25 +38,20 @@ const (
 	keySnapshot  = "snapshot"
 )
 
-var (
-	errDamaged = errors.New("the file is damaged")
-	castagnoli = crc32.MakeTable(crc32.Castagnoli)
-)
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 func seal(b []byte) []byte { return binary.BigEndian.AppendUint32(b, crc32.Checksum(b, castagnoli)) }
 
 func unseal(b []byte) ([]byte, error) {
 	n := len(b) - crc32.Size
 	if n < 0 || crc32.Checksum(b[:n], castagnoli) != binary.BigEndian.Uint32(b[n:]) {
-		return nil, errDamaged
+		return nil, boltfile.ErrDamaged
 	}
 	return b[:n], nil
 }
 
-// contain calls f, and returns a panic or a fault in mapped memory as an error. bbolt panics on a damaged file, and Raft on a violated
-// invariant; neither may stop the node.
+// contain calls f, and returns a panic as an error. Raft panics on a violated invariant, which must not stop the node.
 func contain(f func() error) (err error) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("panic: %v", p)
@@ -68,7 +62,7 @@ func contain(f func() error) (err error) {
 
 // store is an open consensus.db. It is used by the voter while that runs, and otherwise by the supervisor.
 type store struct {
-	db     *bbolt.DB
+	db     *boltfile.File
 	around func() error // Config.AroundWrite
 }
 
@@ -102,18 +96,11 @@ func newIdentity() identity {
 // openStore opens the store of owner in dir, or creates a free one.
 func openStore(dir string, owner gossipstate.ID, around func() error) (s *store, id identity, err error) {
 	s = &store{around: around}
-	err = contain(func() (err error) {
-		options := &bbolt.Options{Timeout: time.Second, FreelistType: bbolt.FreelistMapType}
-		if s.db, err = bbolt.Open(filepath.Join(dir, storeFile), 0o600, options); err != nil {
-			return err
-		}
-		return s.db.Update(func(tx *bbolt.Tx) (err error) {
+	if s.db, err = boltfile.Open(filepath.Join(dir, storeFile), boltfile.Options{}); err == nil {
+		err = s.db.Update(func(tx *bbolt.Tx) (err error) {
 			id, err = identify(tx, owner)
 			return err
 		})
-	})
-	if err == nil {
-		err = atomicfile.SyncDir(dir)
 	}
 	if err != nil {
 		s.close()
@@ -145,7 +132,7 @@ func identify(tx *bbolt.Tx, owner gossipstate.ID) (id identity, err error) {
 
 func (s *store) close() {
 	if s.db != nil {
-		_ = contain(s.db.Close) // every write was synced
+		_ = s.db.Close() // every write was synced
 	}
 }
 
@@ -223,7 +210,7 @@ func deleteEntries(log *bbolt.Bucket, first, last uint64) error {
 }
 
 func (s *store) read() (c contents, err error) {
-	if err = contain(func() error { return s.db.View(c.load) }); err != nil {
+	if err = s.db.View(c.load); err != nil {
 		return contents{}, fmt.Errorf("reading %s: %w", storeFile, err)
 	}
 	return c, nil
@@ -245,7 +232,7 @@ func (c *contents) load(tx *bbolt.Tx) error {
 	return tx.Bucket([]byte(bucketLog)).ForEach(func(_, b []byte) error {
 		e := &raftpb.Entry{}
 		if err := get(b, e); err != nil || e.GetIndex() != c.lastIndex()+1 {
-			return errDamaged
+			return boltfile.ErrDamaged
 		}
 		c.entries = append(c.entries, e)
 		return nil

@@ -10,6 +10,7 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/store/boltfile"
 )
 
 func TestTheStoreTruncatesCompactsAndDetectsDamage(t *testing.T) {
@@ -50,5 +51,10 @@ func TestTheStoreTruncatesCompactsAndDetectsDamage(t *testing.T) {
 	require.NoError(t, err)
 	defer s.close()
 	_, err = s.read()
-	require.ErrorIs(t, err, errDamaged)
+	require.ErrorIs(t, err, boltfile.ErrDamaged)
+	s.close()
+
+	require.NoError(t, os.Truncate(path, 16<<10))
+	_, _, err = openStore(dir, owner, nil)
+	require.ErrorIs(t, err, boltfile.ErrDamaged)
 }

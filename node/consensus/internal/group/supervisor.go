@@ -134,6 +134,8 @@ func (s *supervisor) openStore() {
 	var err error
 	if s.store, s.id, err = openStore(s.cfg.Dir, ownerOf(s.self), s.cfg.AroundWrite); err != nil {
 		s.fail(err)
+	} else if lost := s.store.db.LostHeader(); lost != nil {
+		s.log.Warn(storeFile+" is damaged, and is used like a restored disk", "error", lost)
 	}
 }
 

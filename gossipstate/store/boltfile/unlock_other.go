@@ -1,6 +1,6 @@
 //go:build !unix || aix || android || solaris
 
-package store
+package boltfile
 
 import "os"
 

@@ -1,16 +1,15 @@
-package store
+package boltfile
 
 import (
 	"bytes"
 	"fmt"
 	"os"
-	"path/filepath"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"go.etcd.io/bbolt"
 )
 
 // mappedKiB is how much of a file this process has in memory.
@@ -32,22 +31,21 @@ func mappedKiB(t *testing.T, path string) (kib int) {
 	return kib
 }
 
-func TestCommitReleasesMappedPages(t *testing.T) {
+func TestMappedPagesAreReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		path := filepath.Join(t.TempDir(), "state.db")
-		s := openAt(t, path)
-		for n := range 8 {
-			var all []Write
-			for i := range 16 {
-				all = append(all, put("main", owner(byte(16*n+i)), 1, entry("k", strings.Repeat("x", 60_000), 1)))
-			}
-			require.NoError(t, s.Commit(all))
+		f := newFile(t)
+		fill(t, f, 0, 128, 60_000)
+		time.Sleep(2 * releaseDelay)
+		for _, transaction := range []func(func(*bbolt.Tx) error) error{f.View, f.Update} {
+			require.NoError(t, transaction(func(tx *bbolt.Tx) error {
+				return tx.Bucket(bucket).ForEach(func(_, v []byte) error {
+					require.NotContains(t, string(v), "y")
+					return nil
+				})
+			}))
+			require.Greater(t, mappedKiB(t, f.path), 7_000, "all of it was read")
+			time.Sleep(2 * releaseDelay)
+			require.Less(t, mappedKiB(t, f.path), 1_000)
 		}
-		time.Sleep(2 * releaseDelay)
-		require.NoError(t, s.Load("main", func(Copy) error { return nil }))
-		require.Greater(t, mappedKiB(t, path), 7_000, "all of it was read")
-		require.NoError(t, s.Commit([]Write{put("main", owner(1), 2, entry("k", "v", 2))}))
-		time.Sleep(2 * releaseDelay)
-		require.Less(t, mappedKiB(t, path), 1_000)
 	})
 }

@@ -1,4 +1,4 @@
-package store
+package boltfile
 
 import (
 	"bytes"
@@ -82,8 +82,11 @@ type checker struct {
 type visitor func(bucket, key, value []byte) error
 
 // check reads a bbolt file of size bytes. lost is set if one header page is damaged: the state under the other is intact, but may be one
-// commit old. Errors match errDamaged unless reading the file failed.
+// commit old. Errors match ErrDamaged unless reading the file failed.
 func check(file io.ReaderAt, size int64, visit visitor) (lost, err error) {
+	if visit == nil {
+		visit = func(_, _, _ []byte) error { return nil }
+	}
 	c := &checker{file: file, size: size, visit: visit}
 	if lost, err = c.readHeaders(); err != nil {
 		return nil, err
@@ -130,11 +133,11 @@ func (c *checker) readHeaders() (lost, err error) {
 	}
 	switch {
 	case !ok0 && !ok1:
-		return nil, damage("no valid header: not a state store, or its first pages are damaged")
+		return nil, damage("no valid header: not a database, or its first pages are damaged")
 	case !ok0:
-		c.header, lost = second, damage("header page 0 is invalid; the last commit may be missing")
+		c.header, lost = second, damage("header page 0 is invalid; the last commits may be missing")
 	case !ok1:
-		c.header, lost = first, damage("header page 1 is invalid; the last commit may be missing")
+		c.header, lost = first, damage("header page 1 is invalid; the last commits may be missing")
 	case second.txid > first.txid:
 		c.header = second
 	default:
@@ -153,7 +156,7 @@ func (c *checker) readHeader(at int64) (header, bool, error) {
 }
 
 func ignoreDamage(err error) error {
-	if errors.Is(err, errDamaged) {
+	if errors.Is(err, ErrDamaged) {
 		return nil
 	}
 	return err

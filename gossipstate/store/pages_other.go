@@ -1,5 +1,0 @@
-//go:build !linux
-
-package store
-
-func (s *Store) releasePages() error { return nil }
