@@ -165,6 +165,9 @@ func (a *app) loadLayers(file string, flags *pflag.FlagSet) (node.Config, layers
 	if err != nil {
 		return node.Config{}, l, fmt.Errorf("read configuration: %w", err)
 	}
+	if slices.ContainsFunc(cfg.Network.Bootstrap, isInvite) { // it could pass for a host name, and be logged and looked up
+		return node.Config{}, l, node.NewError(node.CodeBadConfig, nil, "network.bootstrap: an invite is not an address", inviteHint)
+	}
 	cfg.DataDir = paths.Data
 	if cfg.IsPrivate() && !told.Exists("state.keep") {
 		cfg.State.Keep = true // in every profile: only members can write

@@ -29,6 +29,7 @@ func (a *app) fail(ctx context.Context, cmd *cobra.Command, args []string, err e
 	}
 	e := *explain(err, a)
 	e.Hint = a.forSameNode(e.Hint)
+	hideSecrets(&e)
 	if a.json || wantsJSON(args) {
 		text, err := json.Marshal(errorLine{errorFields{e.Code, e.Detail, e.Lines, e.Hint, e.Exit}, "p2pnode.error/v1"})
 		if err != nil {

@@ -134,6 +134,9 @@ func knownSubcommand(c *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
+	if args[0] == "join" && !c.HasParent() && slices.ContainsFunc(args, isInvite) {
+		return node.NewError(node.CodeBadUsage, nil, `unknown command "join"`, inviteHint)
+	}
 	return usageError("unknown command %q%s", strings.TrimPrefix(c.CommandPath()+" ", "p2pnode ")+args[0], commandAdvice(c, args[0]))
 }
 
