@@ -48,8 +48,15 @@ type backupEnd struct {
 // checksum hashes the content of the lines of a backup.
 type checksum struct{ hash.Hash }
 
+// maxLineValues bounds the lines that are decoded without a schema, which takes far more memory than their text. A guess: a
+// report has about ten values for each topic.
+const maxLineValues = 100_000
+
 // line adds a JSON object in a canonical form: with sorted fields and without white space. Fields of later releases are covered too.
 func (c checksum) line(text []byte) error {
+	if bytes.Count(text, []byte(","))+bytes.Count(text, []byte("["))+bytes.Count(text, []byte("{")) > maxLineValues {
+		return fmt.Errorf("has more than %d values", maxLineValues)
+	}
 	var content any
 	if err := json.Unmarshal(text, &content); err != nil {
 		return broken(err)

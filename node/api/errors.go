@@ -22,7 +22,7 @@ type Error struct {
 	Version   *Uint64  `json:"version,omitempty"` // the key's version, for version-conflict and not-seen
 	Instance  string   `json:"instance,omitempty"`
 	RequestID string   `json:"request_id,omitempty"`
-	Errors    []Fault  `json:"errors,omitempty"` // the invalid fields, for validation
+	Errors    []Fault  `json:"errors,omitempty"` // the first 20 invalid fields, for validation
 }
 
 // Fault describes one invalid field of a request.
@@ -81,16 +81,23 @@ func title(code string) string {
 	return strings.ToUpper(words[:1]) + words[1:]
 }
 
-// maxEcho is how many bytes of what a client sent are sent back to it.
-const maxEcho = 64
+// Limits of an Error. All are guesses.
+const (
+	maxEcho    = 64      // bytes of what a client sent that are sent back to it
+	maxFaults  = 20      // elements of Errors
+	maxMessage = 4 << 10 // bytes of Detail and of Hint
+	maxFault   = 256     // bytes of the location and of the message of a Fault
+)
 
 // clip cuts s to maxEcho bytes, at the edge of a rune.
-func clip(s string) string {
-	if len(s) <= maxEcho {
+func clip(s string) string { return clipTo(s, maxEcho) }
+
+func clipTo(s string, limit int) string {
+	if len(s) <= limit {
 		return s
 	}
 	const mark = "…"
-	cut := maxEcho - len(mark)
+	cut := limit - len(mark)
 	for cut > 0 && !utf8.RuneStart(s[cut]) {
 		cut--
 	}

@@ -141,15 +141,15 @@ func fromHuma(m *huma.ErrorModel, op *huma.Operation) *Error {
 	case http.StatusRequestEntityTooLarge:
 		// huma counts the byte that shows that there are too many.
 		e = valueTooLarge(fmt.Sprintf("the body is larger than %d bytes", op.MaxBodyBytes-1))
-	case http.StatusUnprocessableEntity, http.StatusBadRequest:
+	case http.StatusUnprocessableEntity, http.StatusBadRequest, http.StatusUnsupportedMediaType:
 		e.Detail = "the request is not valid"
 		if len(m.Errors) == 0 {
 			e.Detail = m.Detail
 		}
 	}
 	e.Status = m.Status
-	for _, d := range m.Errors {
-		f := Fault{Location: d.Location, Message: d.Message}
+	for _, d := range m.Errors[:min(len(m.Errors), maxFaults)] {
+		f := Fault{Location: clipTo(d.Location, maxFault), Message: clipTo(d.Message, maxFault)}
 		if d.Value != nil {
 			f.Value = clip(fmt.Sprint(d.Value))
 		}

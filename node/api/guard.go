@@ -157,8 +157,9 @@ func writeProblem(w http.ResponseWriter, r *http.Request, e *Error) {
 	}
 }
 
-// complete fills in what an Error says about its request.
+// complete fills in what an Error says about its request, and bounds the texts that may quote it.
 func complete(e *Error, r *http.Request) {
+	e.Detail, e.Hint = clipTo(e.Detail, maxMessage), clipTo(e.Hint, maxMessage)
 	e.Instance = clip(r.URL.Path)
 	e.RequestID = requestID(r.Context())
 }

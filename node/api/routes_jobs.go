@@ -102,6 +102,10 @@ func (s *Server) submitJob(ctx context.Context, in *submitInput) (*submitOutput,
 
 // definition reads a JobSpec. What only the job's kind knows is checked when it is submitted.
 func definition(spec *JobSpec) (nonce.Job, error) {
+	if lines := strings.Count(spec.Input, "\n"); lines > nonce.MaxItems { // before a string is allocated for each
+		return nonce.Job{}, problem(node.CodeBadJob,
+			fmt.Sprintf("the list has %d items, at most %d: split it into several jobs", lines, nonce.MaxItems), "")
+	}
 	job := nonce.Job{
 		Kind:  spec.Kind,
 		Range: nonce.Range{Start: uint64(spec.Range.Start), End: uint64(spec.Range.End)},

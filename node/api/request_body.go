@@ -1,0 +1,215 @@
+package api
+
+// This file validates the JSON bodies of requests while they are read. It replaces the validation of huma, which first
+// builds the whole document in memory and then collects every fault.
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
+	"github.com/danielgtaylor/huma/v2/validation"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node"
+)
+
+// maxElements limits the elements of all arrays and maps of one body together. A transaction has the most.
+const maxElements = replica.MaxTxnKeys
+
+var (
+	errTooManyElements = fmt.Errorf("the body has more than %d keys or elements", maxElements)
+	errInvalidBody     = errors.New("the body has faults") // ends a check early
+)
+
+// checkBodies makes the operations that are registered later validate their JSON bodies with a bodyCheck.
+func checkBodies(api huma.API) {
+	doc := api.OpenAPI()
+	doc.OnAddOperation = append(doc.OnAddOperation, func(_ *huma.OpenAPI, op *huma.Operation) {
+		if op.RequestBody == nil || op.RequestBody.Content["application/json"] == nil {
+			return
+		}
+		op.SkipValidateBody = true
+		op.Middlewares = append(op.Middlewares, func(hc huma.Context, next func(huma.Context)) {
+			r, w := humago.Unwrap(hc)
+			if refusal := checkBody(api, op, r); refusal != nil {
+				writeProblem(w, r, refusal)
+				return
+			}
+			next(hc)
+		})
+	})
+}
+
+// checkBody reads the body of r. If it is valid or empty, it can afterwards be read again.
+func checkBody(api huma.API, op *huma.Operation, r *http.Request) *Error {
+	var body bytes.Buffer
+	limited := &io.LimitedReader{R: r.Body, N: op.MaxBodyBytes}
+	c := bodyCheck{
+		in:      json.NewDecoder(io.TeeReader(limited, &body)),
+		schemas: api.OpenAPI().Components.Schemas,
+		path:    huma.NewPathBuffer([]byte("body"), len("body")),
+	}
+	err := c.document(op.RequestBody.Content["application/json"].Schema)
+	_, _ = io.Copy(io.Discard, limited) // many clients read the response only after they have sent everything
+	mediaErr := api.Unmarshal(cmp.Or(r.Header.Get("Content-Type"), "application/json"), []byte("0"), new(int))
+
+	refuse := func(status int, faults ...error) *Error {
+		return fromHuma(huma.NewError(status, "", faults...).(*huma.ErrorModel), op)
+	}
+	switch {
+	case limited.N == 0:
+		return refuse(http.StatusRequestEntityTooLarge)
+	case body.Len() == 0: // huma knows whether the operation needs a body
+	case mediaErr != nil:
+		return refuse(http.StatusUnsupportedMediaType, &huma.ErrorDetail{Location: "body", Message: mediaErr.Error()})
+	case len(c.result.Errors) > 0:
+		return refuse(http.StatusUnprocessableEntity, c.result.Errors...)
+	case errors.Is(err, errTooManyElements):
+		return problem(node.CodeValueTooLarge, err.Error(), "nothing was written; split it into several requests")
+	case err != nil:
+		return refuse(http.StatusBadRequest, &huma.ErrorDetail{Location: "body", Message: broken(err).Error()})
+	}
+	r.Body = io.NopCloser(&body)
+	return nil
+}
+
+// bodyCheck validates one JSON document token by token.
+type bodyCheck struct {
+	in       *json.Decoder
+	schemas  huma.Registry
+	path     *huma.PathBuffer
+	result   huma.ValidateResult
+	elements int
+}
+
+func (c *bodyCheck) document(schema *huma.Schema) error {
+	if err := c.value(schema, false); err != nil {
+		return err
+	}
+	if _, err := c.in.Token(); !errors.Is(err, io.EOF) {
+		return errors.New("more text follows the first value")
+	}
+	return nil
+}
+
+// value checks the next value. An optional one may be null.
+func (c *bodyCheck) value(schema *huma.Schema, optional bool) error {
+	if len(c.result.Errors) >= maxFaults {
+		return errInvalidBody
+	}
+	for schema.Ref != "" {
+		schema = c.schemas.SchemaFromRef(schema.Ref)
+	}
+	token, err := c.in.Token()
+	_, composite := token.(json.Delim)
+	switch {
+	case err != nil:
+		return err
+	case token == json.Delim('[') && schema.Type == huma.TypeArray:
+		return c.array(schema)
+	case token == json.Delim('{') && schema.Type == huma.TypeObject:
+		return c.object(schema)
+	case composite:
+		return c.stop("expected " + schema.Type)
+	case token != nil || !optional:
+		huma.Validate(c.schemas, schema, c.path, huma.ModeWriteToServer, token, &c.result)
+	}
+	return nil
+}
+
+// stop records a fault after which the rest is not worth reading.
+func (c *bodyCheck) stop(message string) error {
+	c.result.Add(c.path, nil, message)
+	return errInvalidBody
+}
+
+// element checks the next element of an array or a map.
+func (c *bodyCheck) element(schema *huma.Schema) error {
+	if c.elements++; c.elements > maxElements {
+		return errTooManyElements
+	}
+	return c.value(schema, false)
+}
+
+func (c *bodyCheck) array(schema *huma.Schema) error {
+	n := 0
+	for ; c.in.More(); n++ {
+		if schema.MaxItems != nil && n == *schema.MaxItems {
+			return c.stop(fmt.Sprintf(validation.MsgExpectedMaxItems, n))
+		}
+		c.path.PushIndex(n)
+		if err := c.element(schema.Items); err != nil {
+			return err
+		}
+		c.path.Pop()
+	}
+	if _, err := c.in.Token(); err != nil {
+		return err
+	}
+	if schema.MinItems != nil && n < *schema.MinItems {
+		c.result.Add(c.path, nil, fmt.Sprintf(validation.MsgExpectedMinItems, *schema.MinItems))
+	}
+	return nil
+}
+
+func (c *bodyCheck) object(schema *huma.Schema) error {
+	missing := slices.Clone(schema.Required)
+	for n := 0; c.in.More(); n++ {
+		if schema.MaxProperties != nil && n == *schema.MaxProperties {
+			return c.stop(fmt.Sprintf(validation.MsgExpectedMaxProperties, n))
+		}
+		token, err := c.in.Token()
+		if err != nil {
+			return err
+		}
+		name := propertyName(schema, token.(string)) // a decoder takes only strings as names
+		missing = slices.DeleteFunc(missing, func(required string) bool { return required == name })
+		parent := c.path.String()
+		c.path.Push(clip(name))
+		if err := c.member(schema, name); err != nil {
+			return err
+		}
+		c.path.Reset() // Pop would stop at a dot within the name
+		c.path.Push(parent)
+	}
+	if _, err := c.in.Token(); err != nil {
+		return err
+	}
+	for _, name := range missing {
+		c.result.Add(c.path, nil, fmt.Sprintf(validation.MsgExpectedRequiredProperty, name))
+	}
+	return nil
+}
+
+// member checks the value of one member of an object.
+func (c *bodyCheck) member(object *huma.Schema, name string) error {
+	if property := object.Properties[name]; property != nil {
+		return c.value(property, !slices.Contains(object.Required, name))
+	}
+	if ofMap, ok := object.AdditionalProperties.(*huma.Schema); ok {
+		return c.element(ofMap)
+	}
+	return c.stop(validation.MsgUnexpectedProperty)
+}
+
+// propertyName returns the property that package json would decode the member into, which ignores letter case.
+func propertyName(schema *huma.Schema, member string) string {
+	if schema.Properties[member] != nil {
+		return member
+	}
+	for name := range schema.Properties {
+		if strings.EqualFold(name, member) {
+			return name
+		}
+	}
+	return member
+}
