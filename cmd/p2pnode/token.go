@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -53,19 +54,33 @@ survive restarts. To let a machine join the network, use 'p2pnode access invite'
 
 func (a *app) tokenCreateCommand() *cobra.Command {
 	var scope, prefix string
+	var limits api.TokenLimits
+	var expires time.Duration
 	c := &cobra.Command{
 		Use:   "create NAME",
 		Short: "Create a token and print it",
 		Long: `Create a token and print it on standard output. The node stores only its hash, so it cannot be shown again. Applications send it
 to the TCP address in api.listen, or to api.group_socket.
 
-With --prefix, the token can use only the keys that begin with that text, on every topic. It has no access to signed exports,
-backups, members, events, locks or jobs.`,
+With --prefix, --service or --lock, the token can use only what these flags name, and can be given several of them. It has no
+access to other keys, services and locks, or to signed exports, backups, members, events or jobs.
+
+With --expires, the token stops working after that time, and its open streams end. It stays listed until it is revoked or its
+name is used again.`,
+		Example: `  p2pnode token create cron --scope write --lock nightly --expires 90d
+  p2pnode token create shop --scope write --prefix shop/ --service shop`,
 		Args: exactArgs("NAME"),
 		RunE: func(c *cobra.Command, args []string) error {
 			spec := api.TokenSpec{Name: args[0], Scope: input.Word(scope), Prefix: prefix}
 			if !slices.Contains([]string{"read", "write", "admin"}, spec.Scope) {
 				return usageError("--scope %q: must be read, write or admin", scope)
+			}
+			if c.Flags().Changed("expires") && (expires < time.Second || expires > 3650*24*time.Hour) {
+				return usageError("--expires must be between 1s and 3650d; omit it for a token that does not expire")
+			}
+			spec.ExpiresSeconds = expires.Seconds()
+			if c.Flags().Changed("service") || c.Flags().Changed("lock") { // an empty value must not lift the limits
+				spec.Limits = &limits
 			}
 			if strings.HasSuffix(prefix, "*") {
 				a.warn("the * in --prefix is not a wildcard: it matches only itself", "")
@@ -86,6 +101,9 @@ backups, members, events, locks or jobs.`,
 	}
 	c.Flags().StringVar(&scope, "scope", "read", "what the token allows: read, write or admin")
 	c.Flags().Var((*nonEmpty)(&prefix), "prefix", "allow only the keys that begin with this text, such as shop/")
+	c.Flags().StringSliceVar(&limits.Services, "service", nil, "allow only the service `NAME` (comma-separated or repeated)")
+	c.Flags().StringSliceVar(&limits.Locks, "lock", nil, "allow only the lock `NAME` (comma-separated or repeated)")
+	c.Flags().DurationVar(&expires, "expires", 0, "how long the token is valid, such as 90d (default: until it is revoked)")
 	return c
 }
 
@@ -102,13 +120,26 @@ func (a *app) listTokens(ctx context.Context, node *api.Client) error {
 		}
 		return nil
 	}
-	t := a.table("NAME", "SCOPE", "PREFIX", "CREATED")
+	t := a.table("NAME", "SCOPE", "PREFIX", "SERVICES", "LOCKS", "EXPIRES", "CREATED")
 	for _, token := range tokens {
 		created := "in api.token_file"
 		if !token.Created.IsZero() {
 			created = token.Created.Local().Format(time.DateTime)
 		}
-		t.row(plain(token.Name), plain(token.Scope), firstOf(plain(token.Prefix), "-"), created)
+		limits := cmp.Or(token.Limits, &api.TokenLimits{})
+		listed := func(names ...string) string { return firstOf(plain(strings.Join(names, ",")), "-") }
+		t.row(plain(token.Name), plain(token.Scope), listed(token.Prefix), listed(limits.Services...), listed(limits.Locks...),
+			tokenExpiry(token), created)
 	}
 	return t.write()
+}
+
+func tokenExpiry(token api.Token) string {
+	switch {
+	case token.Expired:
+		return "expired"
+	case token.Expires.IsZero():
+		return "never"
+	}
+	return "in " + span(time.Until(token.Expires.Time))
 }

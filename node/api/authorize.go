@@ -28,6 +28,10 @@ func (s *Server) authorize(mux *http.ServeMux, listener rights) http.Handler {
 			ctx, have, end = s.tokens.begin(ctx, secret)
 			defer end()
 		}
+		if have.expired {
+			reject(w, r, problem(node.CodeNoToken, have.holder+" has expired", "create it again with 'p2pnode token create'"))
+			return
+		}
 		if have.scope == 0 {
 			reject(w, r, noToken(secret))
 			return

@@ -102,8 +102,8 @@ func (s *Server) admitConsulToken(w http.ResponseWriter, r *http.Request, routes
 	switch {
 	case have.scope < scopeRead:
 		rejectConsul(w, "the request has no valid token; run 'p2pnode token create NAME --scope read' on this node, and send the result as X-Consul-Token")
-	case have.prefix != "":
-		rejectConsul(w, have.holder+" is limited to a key prefix; use a token without one")
+	case have.limited():
+		rejectConsul(w, have.holder+" is limited to a key prefix, services or locks; use a token without limits")
 	default:
 		s.strangers.release(ctx.Value(connKey).(net.Conn))
 		routes.ServeHTTP(w, r.WithContext(ctx))

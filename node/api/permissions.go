@@ -31,15 +31,17 @@ func (s scope) String() string { return scopes[s-1] }
 // scopeNamed returns the scope with the name, or 0.
 func scopeNamed(name string) scope { return scope(slices.Index(scopes[:], name) + 1) }
 
-// keySource is the part of a request that is compared with a token's prefix.
+// keySource is the part of a request that is compared with a token's limits.
 type keySource int
 
 const (
-	allKeys     keySource = iota // none: the route is closed to tokens with a prefix
+	allKeys     keySource = iota // none: the route is closed to tokens with limits
 	noKeys                       // none: the route reveals and changes no data
 	keyInPath                    // the path's {key...}
 	keysInQuery                  // the parameter prefix
 	keysInBody                   // the handler calls checkKeys
+	ofServices                   // the handler calls checkService, or omits what the token may not use
+	ofLocks                      // likewise with checkLock
 )
 
 // permission is what a route requires.
@@ -56,6 +58,16 @@ var permissions = byRoute(map[permission][]string{
 	{scopeWrite, keyInPath}:   {"PUT /v1/state/{key...}", "DELETE /v1/state/{key...}"},
 	{scopeWrite, keysInQuery}: {"DELETE /v1/state"},
 	{scopeWrite, keysInBody}:  {"POST /v1/txn"},
+	{scopeRead, ofServices}:   {"GET /v1/services", "GET /v1/services/{name}", "GET /v1/watch/services"},
+	{scopeRead, ofLocks}:      {"GET /v1/locks", "GET /v1/locks/{name}", "GET /v1/watch/locks"},
+	{scopeWrite, ofServices}: {
+		"PUT /v1/node/services/{id}", "DELETE /v1/node/services/{id}",
+		"PUT /v1/node/services/{id}/maintenance", "PUT /v1/node/services/{id}/check",
+	},
+	{scopeWrite, ofLocks}: {
+		"POST /v1/sessions", "POST /v1/sessions/{id}/renew", "DELETE /v1/sessions/{id}",
+		"PUT /v1/locks/{name}", "DELETE /v1/locks/{name}",
+	},
 	{scopeRead, allKeys}: {
 		"GET /v1/export", // its prefix selects owners, whose signed state includes all their keys
 		"GET /v1/backup", "GET /v1/digest", "GET /v1/topics", "GET /v1/access", "GET /v1/sim",
@@ -67,21 +79,17 @@ var permissions = byRoute(map[permission][]string{
 		"GET /v1/broadcast", "GET /v1/consumers",
 		"GET /v1/mining",
 		"GET /v1/jobs", "GET /v1/jobs/{id}", "GET /v1/jobs/{id}/events", "GET /v1/jobs/{id}/results", "GET /v1/workers",
-		"GET /v1/consensus", "GET /v1/locks", "GET /v1/locks/{name}", "GET /v1/watch/locks",
+		"GET /v1/consensus",
 		"GET /v1/rings", "GET /v1/rings/{name}", "GET /v1/rings/{name}/keys/{key...}", "GET /v1/watch/rings/{name}",
-		"GET /v1/services", "GET /v1/services/{name}", "GET /v1/watch/services",
 	},
 	{scopeWrite, allKeys}: {
 		"PATCH /v1/node/tags", "POST /v1/netcheck", "POST /v1/peers/{id}/ping", "POST /v1/queries/{name}",
 		"PUT /v1/aggregates/{name}", "DELETE /v1/aggregates/{name}",
 		"POST /v1/broadcast/{name}", "PUT /v1/consumers/{name}", "DELETE /v1/consumers/{name}", "POST /v1/consumers/{name}/ack",
 		"POST /v1/jobs", "POST /v1/jobs/{id}/cancel", "POST /v1/jobs/{id}/retry", "DELETE /v1/jobs/{id}",
-		"POST /v1/sessions", "POST /v1/sessions/{id}/renew", "DELETE /v1/sessions/{id}",
 		"PUT /v1/mining",
-		"PUT /v1/locks/{name}", "DELETE /v1/locks/{name}",
 		"PUT /v1/rings/{name}/self", "DELETE /v1/rings/{name}/self", "POST /v1/rings/{name}/ready",
-		"PUT /v1/node/services/{id}", "DELETE /v1/node/services/{id}", "PUT /v1/node/services/{id}/maintenance", "PUT /v1/node/maintenance",
-		"PUT /v1/node/services/{id}/check",
+		"PUT /v1/node/maintenance",
 	},
 	{scopeAdmin, allKeys}: {
 		"POST /v1/stop", "POST /v1/reload", "PATCH /v1/node/log-levels", "POST /v1/import", "POST /v1/restore",
@@ -106,9 +114,14 @@ func byRoute(groups map[permission][]string) map[string]permission {
 
 // rights are what the sender of a request may do.
 type rights struct {
-	holder string // for errors, such as "token ci"
-	scope  scope
-	prefix string // "" for no limit
+	holder  string // for errors, such as "token ci"
+	scope   scope
+	expired bool // the scope is 0 because the token has expired
+
+	// If prefix or only is set, the rights cover nothing else.
+	prefix     string
+	only       *TokenLimits
+	sessionKey string // see showSession
 }
 
 // check returns the reason why r, which matches the route pattern, is not allowed.
@@ -121,38 +134,55 @@ func (have rights) check(pattern string, r *http.Request) *Error {
 		return problem(node.CodeTokenScope, fmt.Sprintf("%s has scope %s, but this request needs %s", have.holder, have.scope, need.scope),
 			fmt.Sprintf("use a token from 'p2pnode token create NAME --scope %s'", need.scope))
 	}
-	if have.prefix == "" {
+	if !have.limited() {
 		return nil
 	}
 	switch need.keys {
-	case noKeys, keysInBody:
+	case noKeys:
 		return nil
+	case keysInBody:
+		if have.prefix != "" {
+			return nil
+		}
+	case ofServices:
+		if len(have.limits().Services) > 0 {
+			return nil
+		}
+	case ofLocks:
+		if len(have.limits().Locks) > 0 {
+			return nil
+		}
 	case keyInPath:
 		_, route, _ := strings.Cut(strings.TrimSuffix(pattern, "{key...}"), " ")
 		return have.checkKey(strings.TrimPrefix(r.URL.Path, route))
 	case keysInQuery:
 		return have.checkKey(queryparam.Get(r.URL.RawQuery, "prefix")) // the handlers' parser, which differs from net/url
 	}
-	return problem(node.CodeTokenScope, fmt.Sprintf("%s is limited to the keys under %q, but %s covers more", have.holder, have.prefix, pattern),
-		"use a token without a prefix")
+	return have.outside(pattern)
 }
 
 // checkKey returns an error unless key, which may itself be a prefix, begins with the prefix of the rights.
 func (have rights) checkKey(key string) *Error {
-	if strings.HasPrefix(key, have.prefix) {
+	if !have.limited() {
+		return nil
+	}
+	if have.prefix != "" && strings.HasPrefix(key, have.prefix) {
 		return nil
 	}
 	asked := "all keys"
 	if key != "" {
 		asked = fmt.Sprintf("%q", clip(key))
 	}
-	return problem(node.CodeTokenScope, fmt.Sprintf("%s is limited to the keys under %q, but this request is for %s", have.holder, have.prefix, asked),
-		fmt.Sprintf("give a key or a prefix that begins with %q, or use another token", have.prefix))
+	refusal := have.outside(asked)
+	if have.prefix != "" {
+		refusal.Hint = fmt.Sprintf("give a key or a prefix that begins with %q, or use another token", have.prefix)
+	}
+	return refusal
 }
 
 // checkKeys returns an error unless the request of ctx may use all the keys.
 func checkKeys(ctx context.Context, keys []string) error {
-	have := ctx.Value(rightsKey).(rights)
+	have := rightsOf(ctx)
 	for _, key := range keys {
 		if refusal := have.checkKey(key); refusal != nil {
 			return refusal

@@ -45,7 +45,7 @@ func relayBursts[T any](s *Server, hc huma.Context, burst time.Duration, seq fun
 	defer func() {
 		cancel()
 		background.Wait()
-		if cause := context.Cause(ctx); errors.Is(cause, errRevoked) {
+		if cause := context.Cause(ctx); errors.Is(cause, errRevoked) || errors.Is(cause, errExpired) {
 			s.sendFailure(hc, out, problem(node.CodeNoToken, cause.Error(), "ask the node's operator for a new token"))
 		}
 		_ = st.flush() // an error means that the reader is gone

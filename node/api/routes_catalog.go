@@ -55,6 +55,9 @@ type watchServicesInput struct {
 
 // catalog validates the name of a request, which may be empty, and returns the present catalog.
 func (s *Server) catalog(ctx context.Context, name string) (*live.Services, *service.Catalog, error) {
+	if err := checkService(ctx, name); err != nil && name != "" {
+		return nil, nil, err
+	}
 	n, err := s.fullNode()
 	if err != nil {
 		return nil, nil, err
@@ -82,7 +85,7 @@ func (s *Server) listService(ctx context.Context, in *serviceInput) (*output[Ser
 	if in.Name != "" && len(c.Service(in.Name).Instances) == 0 {
 		return nil, problem(node.CodeNotFound, fmt.Sprintf("no node offers the service %q", in.Name), "p2pnode service ls")
 	}
-	return &output[ServiceInstances]{in.selectFrom(c, in.Name)}, nil
+	return &output[ServiceInstances]{in.selectFrom(c, in.Name, rightsOf(ctx))}, nil
 }
 
 func (s *Server) watchServices(ctx context.Context, in *watchServicesInput) (func(huma.Context), error) {
@@ -96,7 +99,7 @@ func (s *Server) watchServices(ctx context.Context, in *watchServicesInput) (fun
 	return func(hc huma.Context) {
 		var last *ServiceInstances
 		relay(s, hc, catalogs, func(out *sender, c *service.Catalog) (bool, error) {
-			next := in.selectFrom(c, in.Name)
+			next := in.selectFrom(c, in.Name, rightsOf(ctx))
 			if reflect.DeepEqual(&next, last) {
 				return false, nil
 			}
@@ -106,14 +109,17 @@ func (s *Server) watchServices(ctx context.Context, in *watchServicesInput) (fun
 	}, nil
 }
 
-// selectFrom returns the selected instances of one service, or of all for the name "".
-func (p *ServiceParams) selectFrom(c *service.Catalog, name string) ServiceInstances {
+// selectFrom returns the selected instances of one service, or for the name "" of all that the rights cover.
+func (p *ServiceParams) selectFrom(c *service.Catalog, name string, have rights) ServiceInstances {
 	services := []*service.Service{c.Service(name)}
 	if name == "" {
 		services = c.Services()
 	}
 	out := ServiceInstances{Items: []ServiceInstance{}}
 	for _, s := range services {
+		if !have.mayUseService(s.Name) {
+			continue
+		}
 		for _, i := range s.Instances {
 			if !p.selects(i) {
 				continue

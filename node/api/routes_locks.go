@@ -86,8 +86,13 @@ func lockOf(h consensus.Holder) Lock {
 	return l
 }
 
-func sessionOf(s consensus.Session) Session {
-	return Session{Uint64(s.ID), s.TTL.Seconds(), list(s.Locks, lockOf)}
+func sessionOf(ctx context.Context, s consensus.Session) Session {
+	return Session{Uint64(rightsOf(ctx).showSession(s.ID)), s.TTL.Seconds(), visibleLocks(ctx, s.Locks)}
+}
+
+// visibleLocks converts the holders of the locks that the request of ctx may use.
+func visibleLocks(ctx context.Context, holders []consensus.Holder) []Lock {
+	return slices.DeleteFunc(list(holders, lockOf), func(l Lock) bool { return !rightsOf(ctx).mayUseLock(l.Name) })
 }
 
 // optionalDuration parses a query parameter. "" is 0.
@@ -109,7 +114,7 @@ func openSession(ctx context.Context, c *consensus.Client, in *openSessionInput)
 		return Session{}, err
 	}
 	session, err := c.OpenSession(ctx, ttl)
-	return sessionOf(session), err
+	return sessionOf(ctx, session), err
 }
 
 type sessionInput struct {
@@ -117,12 +122,13 @@ type sessionInput struct {
 }
 
 func renewSession(ctx context.Context, c *consensus.Client, in *sessionInput) (Session, error) {
-	session, err := c.RenewSession(ctx, in.ID)
-	return sessionOf(session), err
+	session, err := c.RenewSession(ctx, rightsOf(ctx).realSession(in.ID))
+	return sessionOf(ctx, session), err
 }
 
 func closeSession(ctx context.Context, c *consensus.Client, in *sessionInput) (Session, error) {
-	return sessionOf(consensus.Session{ID: in.ID}), c.CloseSession(ctx, in.ID)
+	id := rightsOf(ctx).realSession(in.ID)
+	return sessionOf(ctx, consensus.Session{ID: id}), c.CloseSession(ctx, id)
 }
 
 type listLocksInput struct {
@@ -131,7 +137,7 @@ type listLocksInput struct {
 
 func listLocks(ctx context.Context, c *consensus.Client, in *listLocksInput) (Page[Lock], error) {
 	holders, err := c.Locks(ctx, consensus.LocksOptions{Consistent: in.Consistent})
-	return Page[Lock]{Items: list(holders, lockOf)}, err
+	return Page[Lock]{Items: visibleLocks(ctx, holders)}, err
 }
 
 type getLockInput struct {
@@ -140,6 +146,9 @@ type getLockInput struct {
 }
 
 func getLock(ctx context.Context, c *consensus.Client, in *getLockInput) (Lock, error) {
+	if err := checkLock(ctx, in.Name); err != nil {
+		return Lock{}, err
+	}
 	return findHolder(ctx, c, consensus.LocksOptions{Name: in.Name, Consistent: in.Consistent}, 0)
 }
 
@@ -164,6 +173,9 @@ type acquireInput struct {
 }
 
 func acquireLock(ctx context.Context, c *consensus.Client, in *acquireInput) (Claim, error) {
+	if err := checkLock(ctx, in.Name); err != nil {
+		return Claim{}, err
+	}
 	wait, err := optionalDuration("wait", in.Wait)
 	if err != nil {
 		return Claim{}, err
@@ -172,7 +184,8 @@ func acquireLock(ctx context.Context, c *consensus.Client, in *acquireInput) (Cl
 	if err != nil {
 		return Claim{}, err
 	}
-	claim, err := c.Acquire(ctx, in.Session, in.Name, consensus.AcquireOptions{Value: in.RawBody, Try: in.Try, Wait: wait, Limit: in.Limit, OncePer: oncePer})
+	claim, err := c.Acquire(ctx, rightsOf(ctx).realSession(in.Session), in.Name,
+		consensus.AcquireOptions{Value: in.RawBody, Try: in.Try, Wait: wait, Limit: in.Limit, OncePer: oncePer})
 	if h := claim.Holder; errors.Is(err, consensus.ErrLockHeld) && h.Token != 0 {
 		err = fmt.Errorf("%w: %s is held by %s with token %d", err, h.Name, h.Peer, h.Token)
 	}
@@ -185,7 +198,10 @@ type releaseInput struct {
 }
 
 func releaseLock(ctx context.Context, c *consensus.Client, in *releaseInput) (Lock, error) {
-	if err := c.Release(ctx, in.Session, in.Name); err != nil {
+	if err := checkLock(ctx, in.Name); err != nil {
+		return Lock{}, err
+	}
+	if err := c.Release(ctx, rightsOf(ctx).realSession(in.Session), in.Name); err != nil {
 		return Lock{}, err
 	}
 	return getLock(ctx, c, &getLockInput{in.Name, true})
@@ -207,7 +223,13 @@ type watchLocksInput struct {
 	Name string `query:"name" doc:"only this lock, which is also sent while it is free"`
 }
 
-func (s *Server) watchLocks(_ context.Context, in *watchLocksInput) (func(huma.Context), error) {
+func (s *Server) watchLocks(ctx context.Context, in *watchLocksInput) (func(huma.Context), error) {
+	if have := rightsOf(ctx); in.Name == "" && have.limited() {
+		return nil, have.outside("all locks")
+	}
+	if err := checkLock(ctx, in.Name); err != nil {
+		return nil, err
+	}
 	if err := gossipstate.CheckName("lock", in.Name); in.Name != "" && err != nil {
 		return nil, invalidName(err)
 	}

@@ -71,6 +71,9 @@ func (s *Server) putInstance(ctx context.Context, in *putInstanceInput) (*output
 	if err != nil {
 		return nil, err
 	}
+	if err := cmp.Or(checkService(ctx, d.Name), s.checkInstance(ctx, n, in.ID)); err != nil {
+		return nil, err
+	}
 	err = n.Services().Register(ctx, d)
 	if errors.Is(err, live.ErrNotAllowed) {
 		return nil, problem(node.CodeNotAllowed, err.Error()+" "+d.Name,
@@ -79,6 +82,21 @@ func (s *Server) putInstance(ctx context.Context, in *putInstanceInput) (*output
 		return nil, s.failService(err, in.ID)
 	}
 	return s.ownInstance(ctx, n, in.ID)
+}
+
+// checkInstance returns an error if this node has an instance with the ID, of a service that the request of ctx may not use.
+func (s *Server) checkInstance(ctx context.Context, n *node.Node, id string) error {
+	if !rightsOf(ctx).limited() {
+		return nil
+	}
+	switch e, err := n.Services().Own(ctx, id); {
+	case errors.Is(err, live.ErrNotRegistered):
+		return nil
+	case err != nil:
+		return s.failService(err, id)
+	default:
+		return checkService(ctx, e.Name)
+	}
 }
 
 func (s *Server) ownInstance(ctx context.Context, n *node.Node, id string) (*output[ServiceInstance], error) {
@@ -105,6 +123,9 @@ func (s *Server) renewInstance(ctx context.Context, in *renewInput) (*output[Ser
 	if err != nil {
 		return nil, err
 	}
+	if err := s.checkInstance(ctx, n, in.ID); err != nil {
+		return nil, err
+	}
 	var failure error
 	if in.Body != nil && in.Body.Failure != "" {
 		failure = errors.New(in.Body.Failure)
@@ -122,6 +143,9 @@ type deleteInstanceInput struct {
 func (s *Server) deleteInstance(ctx context.Context, in *deleteInstanceInput) (*output[ServiceInstance], error) {
 	n, err := s.fullNode()
 	if err != nil {
+		return nil, err
+	}
+	if err := s.checkInstance(ctx, n, in.ID); err != nil {
 		return nil, err
 	}
 	removed, err := s.ownInstance(ctx, n, in.ID)
@@ -142,6 +166,9 @@ type maintenanceInput struct {
 func (s *Server) setMaintenance(ctx context.Context, in *maintenanceInput) (*output[ServiceMaintenance], error) {
 	n, err := s.fullNode()
 	if err != nil {
+		return nil, err
+	}
+	if err := s.checkInstance(ctx, n, in.ID); err != nil {
 		return nil, err
 	}
 	if err := n.Services().SetMaintenance(ctx, in.ID, in.Body.Enabled, in.Body.Reason); err != nil {

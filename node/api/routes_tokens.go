@@ -24,6 +24,9 @@ type TokenSpec struct {
 	Name   string `json:"name" pattern:"^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$" patternDescription:"1 to 64 letters, digits, '.', '_' and '-', starting with a letter or digit"`
 	Scope  string `json:"scope" enum:"read,write,admin"`
 	Prefix string `json:"prefix,omitempty" minLength:"1" maxLength:"256" doc:"allow only the keys that begin with this text, on every topic, and no other data; not with the scope admin"`
+
+	Limits         *TokenLimits `json:"limits,omitempty" doc:"allow only these services and locks, and the keys under prefix; not with the scope admin"`
+	ExpiresSeconds float64      `json:"expires_seconds,omitempty" minimum:"1" maximum:"315360000" doc:"how long the token is valid; default: until it is revoked"`
 }
 
 // Token describes a token that the node accepts.
@@ -33,10 +36,17 @@ type Token struct {
 	Prefix  string `json:"prefix" doc:"empty if the token is not limited to a key prefix"`
 	Created Time   `json:"created" doc:"null for a token of api.token_file"`
 	Secret  string `json:"token,omitempty" doc:"the bearer token; only in the response that creates it"`
+
+	Limits  *TokenLimits `json:"limits,omitempty" doc:"absent if the token names no services or locks"`
+	Expires Time         `json:"expires" doc:"null if it never does"`
+	Expired bool         `json:"expired" doc:"by the node's clock"`
 }
 
 func tokenOf(t token) Token {
-	return Token{Name: t.name, Scope: t.scope.String(), Prefix: t.prefix, Created: stamp(t.created)}
+	return Token{
+		Name: t.name, Scope: t.scope.String(), Prefix: t.prefix, Created: stamp(t.created),
+		Limits: t.only, Expires: stamp(t.expires), Expired: t.expired(),
+	}
 }
 
 func (s *Server) registerTokens(api huma.API) {
@@ -52,9 +62,19 @@ type createTokenInput struct{ Body TokenSpec }
 
 func (s *Server) createToken(_ context.Context, in *createTokenInput) (*output[Token], error) {
 	t := token{name: in.Body.Name, scope: scopeNamed(in.Body.Scope), prefix: in.Body.Prefix, created: time.Now().UTC()}
+	if seconds := in.Body.ExpiresSeconds; seconds > 0 {
+		t.expires = t.created.Add(time.Duration(seconds * float64(time.Second)))
+	}
+	if t.only = in.Body.Limits; t.only != nil {
+		if refusal := t.only.validate(); refusal != nil {
+			return nil, refusal
+		}
+	}
+	limited := t.prefix != "" || t.only != nil
 	switch {
-	case t.prefix != "" && t.scope == scopeAdmin:
-		return nil, problem(node.CodeValidation, "a token with the scope admin cannot be limited to a prefix", "use the scope read or write")
+	case limited && t.scope == scopeAdmin:
+		return nil, problem(node.CodeValidation, "a token with the scope admin cannot be limited to a prefix, services or locks",
+			"use the scope read or write")
 	case strings.ContainsFunc(t.prefix, unicode.IsControl):
 		return nil, invalid("body.prefix", t.prefix, "contains a control character")
 	}

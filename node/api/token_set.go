@@ -3,6 +3,7 @@ package api
 // This file holds the tokens that a server accepts, and the file in which it stores those that it created.
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
@@ -28,8 +29,11 @@ const (
 	maxCreatedTokens = 1024
 )
 
-// errRevoked is the cause with which the context of a request ends when its token does.
-var errRevoked = errors.New("the token of this request was revoked or changed")
+// The causes with which the context of a request ends when its token does.
+var (
+	errRevoked = errors.New("the token of this request was revoked or changed")
+	errExpired = errors.New("the token of this request has expired")
+)
 
 // token is a token that the API accepts. The server knows only the hash of its secret.
 type token struct {
@@ -38,7 +42,13 @@ type token struct {
 	prefix  string
 	hash    [sha256.Size]byte
 	created time.Time // zero for a line of Config.TokenFile
+
+	expires    time.Time // zero for never
+	only       *TokenLimits
+	sessionKey string // set together with only
 }
+
+func (t token) expired() bool { return !t.expires.IsZero() && !time.Now().Before(t.expires) }
 
 // tokenSet holds the accepted tokens and the requests that use them. The zero value is empty. It is safe for concurrent use.
 type tokenSet struct {
@@ -52,7 +62,7 @@ type tokenSet struct {
 	requests map[*token]context.CancelCauseFunc
 }
 
-// begin returns the rights of a secret, which are zero if it is unknown, and a context that ends when the token is revoked. The caller
+// begin returns the rights of a secret, which are zero if it is unknown, and a context that ends with the token. The caller
 // must call end. The time of the lookup can reveal something about hashes only, which does not help to find a secret.
 func (ts *tokenSet) begin(ctx context.Context, secret string) (_ context.Context, _ rights, end func()) {
 	hash := sha256.Sum256([]byte(secret))
@@ -62,12 +72,21 @@ func (ts *tokenSet) begin(ctx context.Context, secret string) (_ context.Context
 	if !known || secret == "" {
 		return ctx, rights{}, func() {}
 	}
+	holder := "token " + clip(t.name)
+	if t.expired() {
+		return ctx, rights{holder: holder, expired: true}, func() {}
+	}
 	if ts.requests == nil {
 		ts.requests = map[*token]context.CancelCauseFunc{}
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	ts.requests[&t] = cancel
-	return ctx, rights{"token " + clip(t.name), t.scope, t.prefix}, func() {
+	stopTimer := func() bool { return false }
+	if !t.expires.IsZero() {
+		stopTimer = time.AfterFunc(time.Until(t.expires), func() { cancel(errExpired) }).Stop
+	}
+	return ctx, rights{holder: holder, scope: t.scope, prefix: t.prefix, only: t.only, sessionKey: t.sessionKey}, func() {
+		stopTimer()
 		cancel(nil)
 		ts.mu.Lock()
 		defer ts.mu.Unlock()
@@ -112,21 +131,29 @@ func indexOfToken(tokens []token, name string) int {
 	return slices.IndexFunc(tokens, func(t token) bool { return t.name == name })
 }
 
-// create stores t with a new secret, and returns the secret.
+// create stores t with a new secret, and returns the secret. It replaces an expired token of that name or, if the store is full, all
+// expired ones.
 func (ts *tokenSet) create(t token) (string, error) {
 	ts.changing.Lock()
 	defer ts.changing.Unlock()
+	full := len(ts.created) >= maxCreatedTokens
+	kept := slices.DeleteFunc(slices.Clone(ts.created), func(old token) bool {
+		return old.expired() && (full || old.name == t.name)
+	})
 	switch {
 	case ts.store == "":
 		return "", problem(node.CodeNotFound, "the program that runs this node does not store tokens", "set api.Config.TokenStore")
-	case indexOfToken(ts.created, t.name) >= 0 || indexOfToken(ts.listed, t.name) >= 0:
+	case indexOfToken(kept, t.name) >= 0 || indexOfToken(ts.listed, t.name) >= 0:
 		return "", problem(node.CodeValidation, fmt.Sprintf("a token named %s already exists", t.name), "choose another name, or revoke that token first")
-	case len(ts.created) >= maxCreatedTokens:
+	case len(kept) >= maxCreatedTokens:
 		return "", problem(node.CodeQuotaExceeded, fmt.Sprintf("the node already has %d tokens", len(ts.created)), "revoke those that are no longer used")
 	}
 	secret := secretPrefix + rand.Text()
 	t.hash = sha256.Sum256([]byte(secret))
-	return secret, ts.save(append(slices.Clone(ts.created), t))
+	if t.only != nil {
+		t.sessionKey = rand.Text()
+	}
+	return secret, ts.save(append(kept, t))
 }
 
 // revoke removes a created token and returns it.
@@ -151,13 +178,29 @@ type storedToken struct {
 	Prefix  string    `json:"prefix,omitempty"`
 	SHA256  string    `json:"sha256"`
 	Created time.Time `json:"created"`
+
+	// Release 0.3 ignores the following fields. So that it does not accept the token without its restrictions, the hash is then in
+	// Restricted, and SHA256 is all zeros.
+	Restricted string       `json:"restricted_sha256,omitempty"`
+	Expires    time.Time    `json:"expires,omitzero"`
+	Limits     *TokenLimits `json:"limits,omitempty"`
+	SessionKey string       `json:"session_key,omitempty"`
+}
+
+func (t token) stored() storedToken {
+	s := storedToken{
+		Name: t.name, Scope: t.scope.String(), Prefix: t.prefix, SHA256: hex.EncodeToString(t.hash[:]), Created: t.created,
+		Expires: t.expires, Limits: t.only, SessionKey: t.sessionKey,
+	}
+	if t.only != nil || !t.expires.IsZero() {
+		s.Restricted, s.SHA256 = s.SHA256, strings.Repeat("0", len(s.SHA256))
+	}
+	return s
 }
 
 // save replaces the created tokens, first on disk. The caller holds changing.
 func (ts *tokenSet) save(created []token) error {
-	text, err := json.MarshalIndent(list(created, func(t token) storedToken {
-		return storedToken{t.name, t.scope.String(), t.prefix, hex.EncodeToString(t.hash[:]), t.created}
-	}), "", "  ")
+	text, err := json.MarshalIndent(list(created, token.stored), "", "  ")
 	if err == nil {
 		err = atomicfile.Write(ts.store, append(text, '\n'))
 	}
@@ -181,8 +224,9 @@ func readTokenStore(path string) ([]token, error) {
 		err = json.Unmarshal(text, &stored)
 	}
 	tokens := list(stored, func(s storedToken) token {
-		t, invalid := parseToken(s.Name + ":" + s.Scope + ":" + s.SHA256)
+		t, invalid := parseToken(s.Name + ":" + s.Scope + ":" + cmp.Or(s.Restricted, s.SHA256))
 		t.prefix, t.created, err = s.Prefix, s.Created, errors.Join(err, invalid)
+		t.expires, t.only, t.sessionKey = s.Expires, s.Limits, s.SessionKey
 		return t
 	})
 	if err != nil {
