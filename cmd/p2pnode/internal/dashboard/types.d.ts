@@ -18,13 +18,14 @@ interface Status {
   state: { topic: string }
   topics: { topic: string, keys: number, bytes: number }[]
   addrs: string[] | null
-  counters: { name: string, value: number }[]
+  counters: { name: string, labels?: Record<string, string>, value: number }[]
   problems: (Failure & { level: string, code: string })[] | null
 }
 interface Job {
   id: string, name: string, kind: string, state: string, submitter: string, done: string, total: string, leased: string, duplicates: string,
   unconfirmed?: string, network_rate: number | null, eta_seconds: number | null, waiting?: Failure
-  results: number, found: { nonce: string, value?: string, worker: string }[] | null, exec?: { program: string, error: string, error_by: string }
+  results: number, found: { nonce: string, value?: string, worker: string }[] | null
+  exec?: { program: string, error: string, error_by: string, items?: number, failed: number }
   range: { start: string, end: string }, slots?: { state?: string, worker?: string }[]
   team?: { id: string, state: string, rate: number, leased: string, accepted: string, rejected: string }[]
 }

@@ -201,6 +201,24 @@ describe('the dashboard', { skip }, () => {
     await lab.cli('--node n2 service maintenance web on --reason <i>deploy</i>')
     await shows(page, '#services tr', /maintenance.*<i>deploy<\/i>/s)
     await shows(page, '#services', '1 instance, 0 healthy')
+    await shows(page, 'header.top .badge.bad', '1 service down')
+    await shows(page, '#services-down', 'web')
+    assert.equal(await page.locator('header.top .badge.good', { hasText: 'ready' }).count(), 0)
+    await lab.cli('--node n2 service maintenance web off')
+    await page.locator('#services-down').waitFor({ state: 'detached' })
+  })
+
+  test('tells namesakes apart, and counts the items of a list', async () => {
+    const responses = network(['db', 'web', 'web']), exec = { program: 'resize', items: 43, failed: 2 }
+    responses['/v1/jobs'] = { items: [{ id: '1', kind: 'exec', exec, state: 'failed', done: '41', total: '43', submitter: 'peer-2' }] }
+    const mock = await lab.dashboard('--api', await lab.mockNode('namesakes', responses)), other = await lab.open(mock)
+    for (const name of ['web (peer-1)', 'web (peer-2)']) {
+      for (const place of ['#members th', '#graph .node']) await shows(other, place, name)
+    }
+    await shows(other, '#jobs li', /from web \(peer-2\)\s*done 41 of 43 items\s*failed 2/)
+    assert.doesNotMatch(await other.innerText('#jobs'), /found/)
+    await other.close()
+    await mock.stop()
   })
 
   test('maps the cells of a running job, and cancels it', async () => {

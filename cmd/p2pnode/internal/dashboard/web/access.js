@@ -10,7 +10,7 @@ const ORDER = ['authority', 'write', 'member', 'retired', 'forget']
 const kindOf = (rule) => rule.kind === 'member' ? rule.role : rule.kind
 
 /** @param {AccessRule} rule */
-const subjectOf = (rule) => rule.kind === 'write' ? `${rule.prefix}*` : rule.name || state.names.get(rule.peer) || shortID(rule.peer)
+const subjectOf = (rule) => rule.kind === 'write' ? `${rule.prefix}*` : state.names.get(rule.peer) || rule.name || shortID(rule.peer)
 
 /** @param {AccessRule} rule */
 function effectOf(rule) {

@@ -14,7 +14,7 @@ import { MemberDetails, Members } from './members.js'
 import { Mining } from './mining.js'
 import { Reachability } from './reachability.js'
 import { select, signIn } from './server.js'
-import { Services } from './services.js'
+import { Services, servicesDown } from './services.js'
 import { Simulator } from './simulator.js'
 import { agreeing, currentTopic, state, subscribe, update } from './store.js'
 import { Timeline } from './timeline.js'
@@ -26,6 +26,19 @@ import { Jobs } from './work.js'
 const REDRAW = 50 // shortest time between two redraws, in milliseconds
 
 const simulating = () => location.hash === '#simulator'
+
+/** The state in one place. It is green only if the node is ready, has no problem and knows of no service that is down. */
+function Verdict() {
+  const { view, unreachable } = state
+  if (unreachable) return html`<${Badge} status="unreachable" />`
+  if (!view) return null
+  const down = servicesDown(), problems = view.status.problems ?? []
+  const level = problems.some((p) => p.level === 'error') ? 'error' : 'warn'
+  if (view.ready && down.length + problems.length === 0) return html`<${Badge} status="ready" />`
+  return html`${!view.ready && html`<${Badge} status="not ready" />`}
+    ${down.length > 0 && html`<span title=${down.join(', ')}><${Badge} status="down">${count(down.length, 'service')} down<//></span>`}
+    ${problems.length > 0 && html`<${Badge} status=${level}>${count(problems.length, 'problem')}<//>`}`
+}
 
 function Header() {
   const { view, network, query, unreachable } = state, status = view?.status, { most, of } = agreeing()
@@ -45,7 +58,7 @@ function Header() {
           options=${topics.map((t) => [t, t])} onPick=${(/** @type {string} */ topic) => select({ topic })} /></label>`}
       ${status && html`<code class="dim wide" title=${status.node.id}>${shortID(status.node.id)}</code>`}
       ${status?.addrs?.length ? html`<span class="wide"><${Copy} text=${status.addrs[0]}>Copy address<//></span>` : null}
-      ${(view || unreachable) && html`<${Badge} status=${unreachable ? 'unreachable' : view?.ready ? 'ready' : 'not ready'} />`}
+      <${Verdict} />
       ${of > 0 && (network || !unreachable) && html`<span id="agreement"><${Badge} status=${most === of ? 'ok' : 'warn'}>${most}/${of} agree<//></span>`}
       ${status && html`<span class="dim wide" title=${status.node.version}>
         ${status.node.version.split('-')[0]} · up ${duration(1000 * Math.ceil(status.node.uptime_seconds))}</span>`}
@@ -61,6 +74,8 @@ function Notices() {
     ${unreachable && html`<p class="notice bad" id="stale" role="status">
       <b>Cannot reach ${query.node || view?.status.node.name || 'the node'}: ${unreachable.detail}.</b>
       ${view && ` Its data is ${age(view.at, Date.now())} old.`} ${hint}</p>`}
+    ${!unreachable && servicesDown().length > 0 && html`<p class="notice bad" id="services-down" role="status">
+      <b>No healthy instance:</b> ${servicesDown().join(', ')}</p>`}
     ${problems.length > 0 && html`<details class="notice ${problems.some((p) => p.level === 'error') ? 'bad' : 'warn'}" id="problems" open>
       <summary><b>${count(problems.length, 'problem')}</b><span>: ${problems.map((p) => p.detail).join(' · ')}</span></summary>
       <ul>${problems.map((p) => html`<li><${Badge} status=${p.level}>${p.code}<//> ${p.detail}${p.hint && html`<br /><b>What to do:</b> ${p.hint}`}</li>`)}</ul>

@@ -10,6 +10,10 @@ const endpoint = ({ address, port }) => `${address.includes(':') ? `[${address}]
 /** @param {ServiceInstance} instance */
 const detail = ({ status, output, reason }) => status === 'failing' ? output : status === 'maintenance' ? reason : ''
 
+/** Returns the names of the services without a healthy instance. The list of instances may be cut, so they come from a metric. */
+export const servicesDown = () => (state.view?.status.counters ?? [])
+  .filter((c) => c.name === 'p2pnode_service_down').map((c) => c.labels?.service ?? '')
+
 export function Services() {
   const list = state.view?.services
   if (!list) return null

@@ -101,6 +101,23 @@ function log(kind, text, { at = Date.now(), member, mark } = {}) {
   if (mark) state.marks = [...state.marks.slice(1 - MAX_EVENTS), { at, label: mark }]
 }
 
+const SHORT_NAME = 7 // after a longer name, the graph and the tables would cut off the mark
+
+/**
+ * Adds the end of the peer ID to each name that several nodes have.
+ * @param {NodeRow[]} rows
+ */
+function distinguishNamesakes(rows) {
+  /** @type {Map<string, number>} */
+  const holders = new Map()
+  for (const { name } of rows) holders.set(name, (holders.get(name) ?? 0) + 1)
+  for (const row of rows) {
+    if (holders.get(row.name) === 1) continue
+    const mark = `(${row.id.slice(-6)})`
+    row.name = row.name.length <= SHORT_NAME ? `${row.name} ${mark}` : `${mark} ${row.name}`
+  }
+}
+
 function mergeNodes() {
   const peers = new Map(state.view?.peers.map((peer) => [peer.id, peer]))
   /** @type {Map<string, NodeRow>} */
@@ -113,6 +130,7 @@ function mergeNodes() {
     const seen = state.unreachable ? 'unknown' : row?.status ?? 'unknown'
     rows.set(process.id, { ...row, id: process.id, name: process.name, status: stopped ? process.state : seen, process })
   }
+  distinguishNamesakes([...rows.values()])
   state.nodes = [...rows.values()].sort((a, b) => naturally(a.name, b.name))
   state.names = new Map(state.nodes.map((row) => [row.id, row.name]))
 }
@@ -187,7 +205,7 @@ export const handlers = {
 
   /** @param {Transition} t */
   member(t) {
-    const name = t.name || nameOf(t.id), kind = t.from ? t.to : 'joined'
+    const name = state.names.get(t.id) ?? (t.name || nameOf(t.id)), kind = t.from ? t.to : 'joined'
     const marked = !state.network && ['joined', 'dead', 'left'].includes(kind) // a testnet marks the faults instead
     log(kind, t.accusers?.length ? `${name}, accused by ${t.accusers.map(nameOf).join(', ')}` : t.reason ? `${name}: ${t.reason}` : name, { at: Date.parse(t.at), member: t.id, mark: marked ? `${name} ${kind}` : '' })
   },

@@ -34,13 +34,15 @@ function JobRow({ job }) {
   const share = (/** @type {string | undefined} */ nonces) => Number(nonces ?? 0) / Number(job.total)
   const running = job.state === 'running', team = job.team ?? [], name = job.name || job.id.slice(0, 8)
   const fastest = Math.max(1, ...team.map((w) => w.rate)), rejected = team.reduce((sum, w) => sum + Number(w.rejected), 0)
+  const items = job.exec?.items ?? 0 // the outputs of a list are not among job.found
   const figures = [
-    ['searched', percent(share(job.done))],
-    ['rate', running && job.network_rate && `${amount(job.network_rate)} nonces/s`],
+    items ? ['done', `${Number(job.done).toLocaleString('en')} of ${count(items, 'item')}`] : ['searched', percent(share(job.done))],
+    ['failed', items && job.exec?.failed],
+    ['rate', running && job.network_rate && `${amount(job.network_rate)} ${items ? 'items' : 'nonces'}/s`],
     ['time left', running && job.eta_seconds !== null && duration(1000 * job.eta_seconds)],
     ['repeated', Number(job.duplicates) > 0 && percent(share(job.duplicates))],
     ['rejected cells', rejected],
-    ['found', job.exec ? count(job.results, 'result') : job.found?.slice(0, 3).map((f) => f.nonce).join(', ')],
+    ['found', items ? '' : job.exec ? count(job.results, 'result') : job.found?.slice(0, 3).map((f) => f.nonce).join(', ')],
   ]
   // Only the submitter can cancel a job. In a testnet the page can reach it.
   const submitter = state.nodes.find((n) => n.id === job.submitter && (n.process || n.member?.self))
@@ -59,6 +61,7 @@ function JobRow({ job }) {
     ${running && html`<${Bar} parts=${[['good', share(job.done)], ['warn', share(job.unconfirmed)]]} />`}
     ${job.slots && html`<${CellMap} job=${job} />`}
     ${job.exec && html`<${Results} job=${job} />`}
+    ${items > 0 && html`<p class="dim"><code>p2pnode work results ${job.id.slice(0, 8)}</code> prints the outputs.</p>`}
     ${job.exec?.error && html`<p><${Badge} status="error">failed on ${nameOf(job.exec.error_by)}<//> <code>${job.exec.error}</code></p>`}
     ${job.waiting && html`<p><${Badge} status="warn">waiting<//> ${job.waiting.detail} · <span class="dim">${job.waiting.hint}</span></p>`}
     ${team.length > 0 && html`<ul class="team">${team.slice(0, MAX_WORKERS).map((w) => html`<li key=${w.id}>
