@@ -69,16 +69,23 @@ func (n *Node) Readiness(ctx context.Context) []Check {
 
 // Health runs all checks that an operator may need to act on, including the readiness checks.
 func (n *Node) Health(ctx context.Context) []Check {
+	checks, _ := n.diagnose(ctx)
+	return checks
+}
+
+// diagnose returns the health checks, and the problems of a node that has started.
+func (n *Node) diagnose(ctx context.Context) ([]Check, []feature.Problem) {
 	ctx, cancel := context.WithTimeout(ctx, healthTimeout)
 	defer cancel()
 	if started := n.startedCheck(); started.Status != CheckOK {
-		return publicChecks(started, n.ownKeyCheck(), storage.DiskCheck(n.cfg.DataDir, nil), join.BootstrapCheck(n.bootstrap.State(), time.Now()))
+		seeds := join.BootstrapCheck(n.bootstrap.State(), time.Now())
+		return publicChecks(started, n.ownKeyCheck(), storage.DiskCheck(n.cfg.DataDir, nil), seeds), nil
 	}
 	r, err := n.report(ctx, true)
 	if err != nil {
-		return []Check{stoppedCheck(err)}
+		return []Check{stoppedCheck(err)}, nil
 	}
-	return publicChecks(r.Checks...)
+	return publicChecks(r.Checks...), r.Problems
 }
 
 // stoppedCheck is the only result when the replica does not respond.

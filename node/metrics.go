@@ -5,6 +5,8 @@ package node
 import (
 	"context"
 	"encoding/binary"
+	"maps"
+	"slices"
 	"time"
 
 	"github.com/p2pnode/p2pnode/node/internal/feature"
@@ -15,6 +17,31 @@ const metricsTimeout = time.Second
 
 // Metrics returns all metrics of this node. Those of the replicated state are omitted while the replica is not responding.
 func (n *Node) Metrics() []Metric {
+	all := n.featureMetrics()
+	checks, problems := n.diagnose(context.Background())
+	healthMetrics(&all, checks, problems)
+	return publicMetrics(all)
+}
+
+// healthMetrics adds one series for each name of a check, and one for each code of a problem.
+func healthMetrics(m *feature.Metrics, checks []Check, problems []feature.Problem) {
+	worst, counts := map[string]int{}, map[string]int{}
+	for _, c := range checks {
+		worst[c.Name] = max(worst[c.Name], slices.Index([]string{CheckOK, CheckWarn, CheckFail}, c.Status))
+	}
+	for _, name := range slices.Sorted(maps.Keys(worst)) {
+		m.Gauge("p2pnode_health_check", "The result of a health check: 0 ok, 1 warn, 2 fail. Some checks exist only during a fault.",
+			float64(worst[name]), "check", name)
+	}
+	for _, p := range problems {
+		counts[p.Code]++
+	}
+	for _, code := range slices.Sorted(maps.Keys(counts)) {
+		m.Gauge("p2pnode_problems", "Problems that the node's status reports now.", float64(counts[code]), "code", code)
+	}
+}
+
+func (n *Node) featureMetrics() feature.Metrics {
 	ctx, cancel := context.WithTimeout(context.Background(), metricsTimeout)
 	defer cancel()
 	var all feature.Metrics
@@ -23,6 +50,10 @@ func (n *Node) Metrics() []Metric {
 			f.Metrics(ctx, &all)
 		}
 	}
+	return all
+}
+
+func publicMetrics(all feature.Metrics) []Metric {
 	return convert(all, func(m feature.Metric) Metric { return Metric{m.Name, m.Help, MetricKind(m.Kind), m.Labels, m.Value} })
 }
 

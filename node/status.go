@@ -22,7 +22,7 @@ import (
 
 // Status returns a summary of the node's current state.
 func (n *Node) Status(ctx context.Context) (Status, error) {
-	s := Status{Info: n.Info(), Uptime: time.Since(n.info.Started), Peers: len(n.host.Network().Peers()), Counters: n.Metrics()}
+	s := Status{Info: n.Info(), Uptime: time.Since(n.info.Started), Peers: len(n.host.Network().Peers()), Counters: publicMetrics(n.featureMetrics())}
 	b := n.bootstrap.State()
 	s.Bootstrap = Bootstrap{Wanted: b.Wanted, Connected: b.Connected, Failures: b.Failures}
 	s.Joined = s.Peers > 0 || b.Wanted == 0

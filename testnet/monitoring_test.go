@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"maps"
+	"os/exec"
 	"regexp"
 	"slices"
 	"strconv"
@@ -33,6 +34,18 @@ func alertRules(t *testing.T) map[string]string {
 	}
 	require.NotEmpty(t, rules)
 	return rules
+}
+
+func TestMonitoringAlertsFire(t *testing.T) {
+	t.Parallel()
+	for alert := range alertRules(t) {
+		assert.Contains(t, readDoc(t, "monitoring/alerts_test.yml"), "- alertname: "+alert+"\n")
+	}
+	if _, err := exec.LookPath("promtool"); err != nil {
+		t.Skip(err)
+	}
+	out, err := exec.CommandContext(t.Context(), "promtool", "test", "rules", "../docs/monitoring/alerts_test.yml").CombinedOutput()
+	require.NoError(t, err, "%s", out)
 }
 
 // monitoringQueries returns the PromQL of all alerts, panels and dashboard variables.

@@ -1,5 +1,6 @@
 # Prometheus alert rules for p2pnode. They assume one scrape job per network, whose name begins with "p2pnode", and a scrape interval of
 # at most 30 s. The thresholds and durations are guesses: adjust them to your network.
+# After a change, run: promtool test rules alerts_test.yml
 groups:
   - name: p2pnode
     rules:
@@ -87,3 +88,51 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} knows no leader of the voter group, so it cannot take locks or append to the log."
           description: "Bring back a majority of the voters."
+
+      - alert: P2PNodeUnhealthy
+        expr: p2pnode_health_check == 2
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The health check {{ $labels.check }} fails on {{ $labels.instance }}."
+          description: "'p2pnode health' on the node names the cause and the fix."
+
+      - alert: P2PNodeHealthWarning
+        expr: p2pnode_health_check == 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The health check {{ $labels.check }} warns on {{ $labels.instance }}."
+          description: "'p2pnode health' on the node names the cause and the fix."
+
+      - alert: P2PNodeQuotaNearlyFull
+        expr: p2pnode_quota_used_ratio >= 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its quota on topic {{ $labels.topic }}."
+          description: "Delete keys, or write on other nodes or topics."
+
+      - alert: P2PNodeMemoryNearlyFull
+        expr: p2pnode_state_memory_bytes / p2pnode_state_memory_limit_bytes >= 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of state.max_memory."
+          description: "Delete keys, or raise state.max_memory and restart the node."
+
+      - alert: P2PNodeAccessListNearlyFull
+        expr: p2pnode_access_list_used_ratio >= 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The access list of {{ $labels.instance }} is {{ $value | humanizePercentage }} full."
+          description: "Revoke old invites and retired members, and invite short-lived machines with --ephemeral."
+
+      - alert: P2PNodeServiceDown
+        expr: max by (job, service) (p2pnode_service_down) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The service {{ $labels.service }} has no healthy instance in {{ $labels.job }}."
+          description: "'p2pnode service ls' shows the status of each instance."

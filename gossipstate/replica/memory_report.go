@@ -32,6 +32,8 @@ type Room struct {
 	RefusedBy []FullMember
 
 	Quotas []Quota // one for each configured topic, in the configured order
+	// Members is the quota on the topic members. An authority keeps its access list there.
+	Members Quota
 	// Limiting are the members whose limits are below this node's, and so lower its quotas. They are sorted by owner.
 	Limiting []LimitingMember
 }
@@ -55,7 +57,7 @@ func (r *Replica) Room(ctx context.Context) (room Room, err error) {
 		room = Room{
 			Used: v.footprint(), Limit: t.memory.limit, Refused: peersOf(lacking),
 			RefusesEstablished: slices.ContainsFunc(lacking, t.established), RefusedBy: t.report.refusingMembers(v),
-			Limiting: t.limitingMembers(),
+			Limiting: t.limitingMembers(), Members: t.quotas.usage(t.members(), t.quota(t.members())),
 		}
 		for _, name := range r.Topics() {
 			room.Quotas = append(room.Quotas, t.quotas.usage(t.topics[name], t.quota(t.topics[name])))

@@ -42,6 +42,7 @@ func metrics(s *live.Services, m *feature.Metrics) {
 	var stale float64
 	c, err := s.Catalog()
 	if err == nil {
+		downMetrics(c, m)
 		for _, n := range c.Nodes() {
 			for _, i := range c.InstancesOn(n.ID) {
 				counts[i.Status()]++
@@ -53,6 +54,19 @@ func metrics(s *live.Services, m *feature.Metrics) {
 	m.Gauge("p2pnode_service_instances_stale", "Healthy instances whose nodes this node is cut off from.", stale, "", "")
 	for _, status := range []string{"dead", "failing", "healthy", "left", "maintenance", "pending"} {
 		m.Gauge("p2pnode_service_instances", "Instances of all services in this node's catalog.", counts[status], "status", status)
+	}
+}
+
+// maxDownSeries bounds the label values, which other nodes choose. Guess.
+const maxDownSeries = 100
+
+func downMetrics(c *service.Catalog, m *feature.Metrics) {
+	series := 0
+	for _, s := range c.Services() {
+		if len(s.Healthy("")) == 0 && series < maxDownSeries {
+			m.Gauge("p2pnode_service_down", "1 for each of up to 100 services that have instances, but no healthy one.", 1, "service", s.Name)
+			series++
+		}
 	}
 }
 

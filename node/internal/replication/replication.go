@@ -9,6 +9,7 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
+	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
@@ -25,8 +26,40 @@ func Feature(rep *replica.Replica) feature.Feature {
 			r.Add(checksOf(all)...)
 			return cmp.Or(splitsErr, roomErr, err)
 		},
-		Metrics: func(_ context.Context, m *feature.Metrics) { countMetrics(m, rep.Counts()) },
+		Metrics: func(ctx context.Context, m *feature.Metrics) {
+			countMetrics(m, rep.Counts())
+			if feature.Closed(rep.Ready()) {
+				roomMetrics(ctx, m, rep)
+			}
+		},
 	}
+}
+
+// roomMetrics adds how full the memory budget, the quotas and the access list are.
+func roomMetrics(ctx context.Context, m *feature.Metrics, rep *replica.Replica) {
+	room, err := rep.Room(ctx)
+	if err != nil {
+		return
+	}
+	m.Gauge("p2pnode_state_memory_bytes", "Memory that the state of all owners takes.", float64(room.Used), "", "")
+	m.Gauge("p2pnode_state_memory_limit_bytes", "The memory budget, state.max_memory.", float64(room.Limit), "", "")
+	for _, q := range room.Quotas {
+		m.Gauge("p2pnode_quota_used_ratio", "The used share of this node's entries or bytes on a topic, whichever is larger.",
+			usedShare(q), "topic", q.Topic)
+	}
+	list, err := rep.Access(ctx)
+	if err != nil || !list.Held {
+		return
+	}
+	m.Gauge("p2pnode_access_list_rules", "Rules and invites in the access list.", float64(len(list.Rules)+len(list.Invites)), "", "")
+	if list.Role == gossipstate.RoleAuthority {
+		m.Gauge("p2pnode_access_list_used_ratio", "On an authority, the used share of the space for its access list.",
+			usedShare(room.Members), "", "")
+	}
+}
+
+func usedShare(q replica.Quota) float64 {
+	return max(float64(q.Entries)/float64(q.Limits().Entries), float64(q.Bytes)/float64(q.Limits().Bytes))
 }
 
 // checkNames names the checks that appear only while there is a problem, by the code of the problem.
