@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -34,12 +35,17 @@ func TestComposeExampleIsReachedFromOutside(t *testing.T) {
 	}
 	machine := e.lab.Addr(0).String()
 	e.env = append(e.env, "PUBLIC_IP="+machine)
-	e.run("podman-compose", "-p", "example", "-f", filepath.Join(examples, "compose.yaml"), "up", "-d", "--no-build")
-	e.run("podman", "exec", "example_gate_1", "/p2pnode", "--timeout", "1m", "wait", "ready") // so it has made its key
-	id := strings.TrimSpace(e.run("podman", "exec", "example_gate_1", "/p2pnode", "id"))
+	up := func(service string) {
+		e.run("podman-compose", "-p", "example", "-f", filepath.Join(examples, "compose.yaml"), "up", "-d", "--no-build", service)
+	}
+	up("gate")
+	e.p2pnode("example_gate_1", "wait ready")
+	e.env = append(e.env, "INVITE="+e.p2pnode("example_gate_1", documentedInvite(t, "gate")))
+	up("node")
+	invite := e.p2pnode("example_gate_1", "access invite --addr "+machine+":4747")
 
 	home := t.TempDir()
-	outside := command(t.Context(), e.program, "--home", home, "run", "--name", "outside", "--bootstrap", "/ip4/"+machine+"/tcp/4747/p2p/"+id)
+	outside := command(t.Context(), e.program, "--home", home, "run", "--name", "outside", "--invite", invite)
 	require.NoError(t, e.lab.Start(1, outside))
 	t.Cleanup(func() { _ = outside.Wait() })
 	on := func(args ...string) string {
@@ -53,23 +59,33 @@ func TestComposeExampleIsReachedFromOutside(t *testing.T) {
 	on("state", "set", "color", "teal", "--wait", "all")
 	require.Equal(t, "teal", strings.TrimSpace(e.run("podman", "exec", "example_node_1", "/p2pnode", "state", "get", "color")))
 	require.Contains(t, on("members", "gate"), machine, "others are told the address of the machine")
+	require.Contains(t, e.p2pnode("example_node_1", "health"), "admitted as member")
 }
 
-func TestKubernetesExampleFormsANetworkInAnyOrder(t *testing.T) {
+// documentedInvite returns the arguments with which the README of the examples makes an invite in a container.
+func documentedInvite(t *testing.T, container string) string {
+	found := regexp.MustCompile(container + `(?: --)? /p2pnode (access invite [^|)]*)`).FindStringSubmatch(readDoc(t, "containers/README.md"))
+	require.NotNil(t, found)
+	return found[1]
+}
+
+func TestKubernetesExampleFormsAPrivateNetwork(t *testing.T) {
 	t.Parallel()
 	e := newEngine(t, 1)
-	set := readStatefulSet(t)
-	e.run("podman", "network", "create", set.Spec.ServiceName)
-	for i := set.Spec.Replicas - 1; i >= 0; i-- {
-		e.runPod(set, i)
-		if i == set.Spec.Replicas-1 { // by default, Kubernetes starts the next pod only when this one is ready
-			e.run("podman", "exec", fmt.Sprint(set.Metadata.Name, "-", i), "/p2pnode", "--timeout", "1m", "wait", "ready")
-		}
+	authority, members := readStatefulSets(t)
+	e.run("podman", "network", "create", authority.Spec.ServiceName)
+	first := e.runPod(authority, 0, nil)
+	e.p2pnode(first, "wait ready")
+	secrets := map[secretKey]string{{"p2pnode-invite", "token"}: e.p2pnode(first, documentedInvite(t, first)) + "\n"}
+	pods := map[string]*statefulSet{first: authority}
+	for i := range members.Spec.Replicas {
+		pod := e.runPod(members, i, secrets)
+		e.p2pnode(pod, "wait ready") // by default, Kubernetes starts the next pod only then
+		pods[pod] = members
 	}
-	for i := range set.Spec.Replicas {
-		pod := fmt.Sprint(set.Metadata.Name, "-", i)
-		e.run("podman", "exec", pod, "/p2pnode", "--timeout", "1m", "wait", fmt.Sprint("members=", set.Spec.Replicas))
-		e.run("podman", "exec", pod, "/p2pnode", "--timeout", "1m", "wait", "ready")
+	for pod, set := range pods {
+		e.p2pnode(pod, fmt.Sprint("wait members=", len(pods)))
+		require.Contains(t, e.p2pnode(pod, "health"), "admitted as")
 		for _, p := range []httpProbe{set.container().LivenessProbe, set.container().ReadinessProbe} {
 			require.Equal(t, http.StatusOK, e.get(pod, p), "%s of %s", p.HTTPGet.Path, pod)
 		}
@@ -153,6 +169,12 @@ func (e *engine) run(program string, args ...string) string {
 	return out
 }
 
+// p2pnode runs a command, given as one string of words, in a container of the image.
+func (e *engine) p2pnode(container, words string) string {
+	e.t.Helper()
+	return strings.TrimSpace(e.run("podman", append([]string{"exec", container, "/p2pnode", "--timeout", "1m"}, strings.Fields(words)...)...))
+}
+
 func (e *engine) try(program string, args ...string) (string, error) {
 	cmd := exec.Command(program, args...)
 	cmd.Env = e.env
@@ -201,7 +223,7 @@ type statefulSet struct {
 
 type container struct {
 	Name, Image     string
-	Env             []struct{ Name, Value string }
+	Env             []variable
 	LivenessProbe   httpProbe `yaml:"livenessProbe"`
 	ReadinessProbe  httpProbe `yaml:"readinessProbe"`
 	SecurityContext struct {
@@ -216,6 +238,15 @@ type container struct {
 	} `yaml:"volumeMounts"`
 }
 
+type variable struct {
+	Name, Value string
+	ValueFrom   struct {
+		SecretKeyRef secretKey `yaml:"secretKeyRef"`
+	} `yaml:"valueFrom"`
+}
+
+type secretKey struct{ Name, Key string }
+
 type httpProbe struct {
 	HTTPGet struct {
 		Path string
@@ -225,8 +256,8 @@ type httpProbe struct {
 
 func (s *statefulSet) container() *container { return &s.Spec.Template.Spec.Containers[0] }
 
-// readStatefulSet reads the second document of the example; the first is the service that gives its pods their names.
-func readStatefulSet(t *testing.T) *statefulSet {
+// readStatefulSets reads the example, whose first document is the service that gives the pods their names.
+func readStatefulSets(t *testing.T) (authority, members *statefulSet) {
 	t.Helper()
 	f, err := os.Open(filepath.Join(examples, "kubernetes.yaml"))
 	require.NoError(t, err)
@@ -239,22 +270,26 @@ func readStatefulSet(t *testing.T) *statefulSet {
 	}
 	require.NoError(t, d.Decode(&service))
 	d.KnownFields(true)
-	var s statefulSet
-	require.NoError(t, d.Decode(&s))
-	require.Equal(t, []string{"Service", "apps/v1 StatefulSet"}, []string{service.Kind, s.APIVersion + " " + s.Kind})
-	require.Equal(t, service.Metadata.Name, s.Spec.ServiceName)
-	require.Equal(t, service.Spec.Selector, s.Spec.Template.Metadata.Labels)
-	require.Equal(t, s.Spec.Selector.MatchLabels, s.Spec.Template.Metadata.Labels)
-	require.Len(t, s.Spec.Template.Spec.Containers, 1)
-	return &s
+	next := func() *statefulSet {
+		var s statefulSet
+		require.NoError(t, d.Decode(&s))
+		require.Equal(t, []string{"Service", "apps/v1 StatefulSet"}, []string{service.Kind, s.APIVersion + " " + s.Kind})
+		require.Equal(t, service.Metadata.Name, s.Spec.ServiceName)
+		require.Subset(t, s.Spec.Template.Metadata.Labels, service.Spec.Selector)
+		require.Equal(t, s.Spec.Selector.MatchLabels, s.Spec.Template.Metadata.Labels)
+		require.Len(t, s.Spec.Template.Spec.Containers, 1)
+		return &s
+	}
+	return next(), next()
 }
 
-// runPod does what a cluster does for one pod of the set: its name, its volumes, its environment.
-func (e *engine) runPod(s *statefulSet, ordinal int) {
+// runPod does what a cluster does for one pod of the set: its name, its volumes, its environment. It returns the name.
+func (e *engine) runPod(s *statefulSet, ordinal int, secrets map[secretKey]string) string {
 	e.t.Helper()
 	c, pod := s.container(), fmt.Sprint(s.Metadata.Name, "-", ordinal)
 	args := []string{"run", "--detach", "--name", pod, "--hostname", pod, "--network", s.Spec.ServiceName,
-		"--network-alias", s.Spec.ServiceName, fmt.Sprint("--read-only=", c.SecurityContext.ReadOnlyRootFilesystem), "--read-only-tmpfs=false"}
+		"--network-alias", s.Spec.ServiceName, "--network-alias", pod + "." + s.Spec.ServiceName,
+		fmt.Sprint("--read-only=", c.SecurityContext.ReadOnlyRootFilesystem), "--read-only-tmpfs=false"}
 	if !c.SecurityContext.AllowPrivilegeEscalation {
 		args = append(args, "--security-opt", "no-new-privileges")
 	}
@@ -284,9 +319,14 @@ func (e *engine) runPod(s *statefulSet, ordinal int) {
 		args = append(args, "--volume", sources[m.Name]+":"+m.MountPath+":"+mode)
 	}
 	for _, v := range c.Env {
+		if ref := v.ValueFrom.SecretKeyRef; ref.Name != "" {
+			require.Contains(e.t, secrets, ref)
+			v.Value = secrets[ref]
+		}
 		args = append(args, "--env", v.Name+"="+v.Value)
 	}
 	e.run("podman", append(args, c.Image)...)
+	return pod
 }
 
 // get asks a pod what its probe asks, from the machine that it is on.

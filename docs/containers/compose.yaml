@@ -1,6 +1,5 @@
-# One node with a published port, and any number of others that find it by mDNS on the container network:
-#
-#	PUBLIC_IP=203.0.113.7 docker compose up --scale node=3
+# A private network: gate is its authority and has a published port, and any number of other nodes join it by invite. README.md has
+# the commands.
 #
 # A node cannot detect the address of the host that forwards its port. Without PUBLIC_IP it would advertise only the container's address.
 services:
@@ -9,6 +8,9 @@ services:
     build: .
     environment:
       P2PNODE_NODE_NAME: gate
+      P2PNODE_NETWORK_PRIVATE: "true"
+      P2PNODE_NETWORK_MDNS: "false"
+      P2PNODE_NETWORK_UPNP: "false"
       P2PNODE_NETWORK_ANNOUNCE_ADD: /ip4/${PUBLIC_IP:?address of this machine}/tcp/4747,/ip4/${PUBLIC_IP}/udp/4747/quic-v1
     ports:
       - 4747:4747/tcp
@@ -17,5 +19,9 @@ services:
       - gate:/data
   node:
     image: p2pnode
+    environment:
+      P2PNODE_INVITE: ${INVITE:-missing} # without an invite the node exits, instead of starting an open network
+      P2PNODE_NETWORK_MDNS: "false"
+      P2PNODE_NETWORK_UPNP: "false"
 volumes:
   gate:
