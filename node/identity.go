@@ -52,7 +52,7 @@ func LoadIdentity(file string) (crypto.PrivKey, error) {
 	_, _, hasMode := fileOwner(info)
 	if mode := info.Mode().Perm(); hasMode && mode&0o077 != 0 && mode != mountedKeyMode {
 		return nil, NewError(CodeKeyPermissions, nil, fmt.Sprintf("%s can be read by other users (mode %04o)", file, mode),
-			fmt.Sprintf("chmod 600 %s; if it may have been copied, create a new key with 'p2pnode init --force'", file))
+			fmt.Sprintf("chmod 600 %s; if it may have been copied, create a new key with 'p2pnode init --new-identity'", file))
 	}
 	text, err := io.ReadAll(io.LimitReader(f, maxIdentity))
 	if err != nil {
@@ -64,7 +64,7 @@ func LoadIdentity(file string) (crypto.PrivKey, error) {
 	}
 	if err != nil {
 		return nil, NewError(CodeKeyCorrupt, err, fmt.Sprintf("%s does not contain an Ed25519 key (%d bytes): %v", file, len(text), err),
-			"restore it from a backup, or create a new identity with 'p2pnode init --force'")
+			"restore it from a backup, or create a new identity with 'p2pnode init --new-identity'")
 	}
 	return key, nil
 }
@@ -114,7 +114,7 @@ func MakeIdentity(file string) (crypto.PrivKey, error) {
 	}
 	switch err := atomicfile.Create(file, text); {
 	case errors.Is(err, fs.ErrExist):
-		return nil, NewError(CodeKeyExists, err, file+" already exists and will not be overwritten", "'p2pnode init --force' renames it and creates a new identity")
+		return nil, NewError(CodeKeyExists, err, file+" already exists and will not be overwritten", "'p2pnode init --new-identity' renames it and creates a new identity")
 	case err != nil:
 		return nil, identityUnwritable(file, err)
 	}

@@ -16,7 +16,7 @@ import (
 )
 
 func (a *app) initCommand() *cobra.Command {
-	var force bool
+	var force, newIdentity bool
 	var profile string
 	c := &cobra.Command{
 		Use:   "init",
@@ -24,8 +24,8 @@ func (a *app) initCommand() *cobra.Command {
 		Long: `Create a configuration file and an identity key. This step is optional, because 'p2pnode run' creates what it needs. Use it to
 review the configuration before the first start.
 
-An existing identity is never overwritten: --force renames it and the configuration file to backups. If the command fails, it
-restores the previous files.
+An existing identity is never overwritten: --new-identity renames it to a backup, and --force also the configuration file. Use
+--new-identity on a copy of a machine. If the command fails, it restores the previous files.
 
 With the deb or the rpm installed, 'sudo p2pnode init' creates the identity of the system service, and keeps its configuration file.`,
 		Args: exactArgs(),
@@ -33,6 +33,9 @@ With the deb or the rpm installed, 'sudo p2pnode init' creates the identity of t
 			p := firstOf(profile, node.ProfileLAN)
 			if def := node.DefaultConfig(p); def.Validate() != nil {
 				return usageError("--profile %q: must be local, lan or wan", profile)
+			}
+			if newIdentity && (force || profile != "") {
+				return usageError("--new-identity keeps the configuration, so it cannot be combined with --force or --profile")
 			}
 			config := firstOf(a.config, os.Getenv(envConfig))
 			service, installed := servicePaths()
@@ -43,21 +46,22 @@ With the deb or the rpm installed, 'sudo p2pnode init' creates the identity of t
 				return err
 			}
 			if forService && paths.Data == service.Data {
-				return a.initService(service, profile, force)
+				return a.initService(service, profile, force || newIdentity)
 			}
 			a.warnIfNotService()
 			paths.Config = firstOf(config, paths.Config)
-			return a.makeHome(paths, initOptions{profile: p, force: force})
+			return a.makeHome(paths, initOptions{profile: p, newConfig: force, newIdentity: force || newIdentity})
 		},
 	}
 	c.Flags().BoolVar(&force, "force", false, "back up the existing configuration and identity, and create new ones")
+	c.Flags().BoolVar(&newIdentity, "new-identity", false, "back up the existing identity and create a new one, but keep the configuration")
 	c.Flags().StringVar(&profile, "profile", "", "set of defaults: lan, wan or local (default lan)")
 	c.Flags().Var((*nonEmpty)(&a.config), "config", "file to write the configuration to")
 	return c
 }
 
 // initService creates the identity of the system service, as the service's user.
-func (a *app) initService(service node.Paths, profile string, force bool) error {
+func (a *app) initService(service node.Paths, profile string, newIdentity bool) error {
 	if profile != "" {
 		return usageError("--profile: set the profile of the system service in %s, or create another node with --home", service.Config)
 	}
@@ -66,13 +70,13 @@ func (a *app) initService(service node.Paths, profile string, force bool) error 
 			"start the service instead, which creates its identity")
 	}
 	a.home = service.Data
-	return a.makeHome(service, initOptions{force: force, service: true})
+	return a.makeHome(service, initOptions{newIdentity: newIdentity, service: true})
 }
 
 type initOptions struct {
-	profile string
-	force   bool
-	service bool // the node is the system service, whose configuration file belongs to the package
+	profile                string
+	newConfig, newIdentity bool // move the existing file aside
+	service                bool // the node is the system service, whose configuration file belongs to the package
 }
 
 func (a *app) makeHome(paths node.Paths, o initOptions) (err error) {
@@ -88,7 +92,7 @@ func (a *app) makeHome(paths node.Paths, o initOptions) (err error) {
 			a.undo(made, moved)
 		}
 	}()
-	if o.force && !o.service {
+	if o.newConfig {
 		if moved, err = moveAside(paths.Config, time.Now()); err != nil {
 			return err
 		}
@@ -107,7 +111,7 @@ func (a *app) makeHome(paths node.Paths, o initOptions) (err error) {
 		return err
 	}
 	file := cfg.IdentityPath()
-	if o.force {
+	if o.newIdentity {
 		more, err := moveAside(file, time.Now())
 		if err != nil {
 			return err

@@ -77,7 +77,7 @@ func (s *Server) classify(err error, key string) *Error {
 		return problem(node.CodeReservedKey, replica.ErrReservedKey.Error(), "choose another topic")
 	case errors.Is(err, replica.ErrIdentityConflict):
 		return problem(node.CodeIdentityConflict, replica.ErrIdentityConflict.Error(),
-			"stop the other node, or give this one a new identity with 'p2pnode init --force'")
+			"stop the other node, or give this one a new identity with 'p2pnode init --new-identity'")
 	case errors.Is(err, gossipstate.ErrClockExhausted):
 		return problem(node.CodeClockExhausted, err.Error(), "use another key")
 	case errors.Is(err, replica.ErrStopped), errors.Is(err, context.Canceled):

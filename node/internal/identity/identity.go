@@ -62,15 +62,15 @@ func identityProblems(i replica.Identity) []feature.Problem {
 	case i.Stopped:
 		all = append(all, feature.Fail("identity-conflict",
 			"another node is running with this node's key; this node has stopped writing, and writes made since it started may be lost",
-			"stop one of the two nodes and give it a new key with 'p2pnode init --force'"))
+			"stop one of the two nodes and give it a new key with 'p2pnode init --new-identity'"))
 	case i.Moved:
 		all = append(all, feature.Fail("identity-conflict",
 			"newer state was signed with this node's key, by another process or before this node lost its store",
-			"if the key was copied, stop the other node and give it a new key with 'p2pnode init --force'"))
+			"if the key was copied, stop the other node and give it a new key with 'p2pnode init --new-identity'"))
 	case i.CopiedAt != nil:
 		all = append(all, feature.Warn("identity-conflict",
 			fmt.Sprintf("a node with a copy of this node's key was started at %s, and has stopped writing", i.CopiedAt),
-			"create a new key on that machine with 'p2pnode init --force'; if it is not yours, create a new key here"))
+			"create a new key on that machine with 'p2pnode init --new-identity'; if it is not yours, create a new key here"))
 	}
 	if i.Withdrawn > 0 {
 		all = append(all, feature.Warn("keys-withdrawn", fmt.Sprintf("peers had dropped this node's state; it withdrew %d shared keys", i.Withdrawn),
@@ -103,7 +103,7 @@ func (g *Guard) checkForClone(ctx context.Context, checked chan<- struct{}) erro
 	if clone != nil {
 		return feature.NewError("identity-conflict", replica.ErrIdentityConflict,
 			fmt.Sprintf("the bootstrap node at %s has this node's identity key; refusing to start", clone),
-			"this data directory is a copy of that node's: create a new key here with 'p2pnode init --force'")
+			"this data directory is a copy of that node's: create a new key here with 'p2pnode init --new-identity'")
 	}
 	close(checked)
 	for pause := cloneCheckMin; !settled; pause = min(2*pause, cloneCheckMax) {
@@ -157,7 +157,7 @@ func (g *Guard) runReplica(ctx context.Context, checked <-chan struct{}) error {
 func replicaError(err error) error {
 	if errors.Is(err, replica.ErrIdentityConflict) {
 		return feature.NewError("identity-conflict", err, "another node is running with this node's key; refusing to start",
-			"stop the other node first; if this data directory is a copy, create a new key here with 'p2pnode init --force'")
+			"stop the other node first; if this data directory is a copy, create a new key here with 'p2pnode init --new-identity'")
 	}
 	return err
 }
