@@ -1,60 +1,96 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/api"
 )
 
 func (a *app) configCommand() *cobra.Command {
 	var file string
-	var origin bool
+	var origin, offline bool
 	show := &cobra.Command{
 		Use:   "show",
 		Short: "Show the effective settings",
-		Long: `Show the settings that 'p2pnode run' would use with the same flags. With --origin, also show the source of each value and the
+		Long: `Show the settings of the running node, including those from its flags and its environment. With --origin, also show the source of each value and the
 sources that it overrides. Flags override environment variables, which override config.toml, which overrides the profile.
 
-The command does not ask a running node, so it does not know that node's flags. With --node, it includes those that the testnet passes.`,
+If no node is running, or with --offline, --config or a flag of 'p2pnode run', show the settings that 'p2pnode run' would use here
+with the same flags. With --node, they include those that the testnet passes.`,
 		Args: exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
+			if !offline && !hasConfigFlags(c.Flags()) {
+				if shown, running := a.runningSettings(c.Context()); running {
+					return a.showConfig(shown, true, origin)
+				}
+			}
 			cfg, from, err := a.loadLayers(file, c.Flags())
 			if err != nil {
 				return err
 			}
-			return a.showConfig(cfg, from, origin)
+			return a.showConfig(api.Settings{Items: shownSettings(cfg, from, from)}, false, origin)
 		},
 	}
 	show.Flags().BoolVar(&origin, "origin", false, "show the source of each value")
+	show.Flags().BoolVar(&offline, "offline", false, "do not ask the running node")
 	show.Flags().Var((*nonEmpty)(&file), "config", "configuration file (default: config.toml in the default location, if it exists)")
 	addConfigFlags(show.Flags())
 	return parent("config", "Show or check the configuration", show, a.configCheckCommand())
 }
 
-// shownSetting is a setting as --json writes it.
-type shownSetting struct {
-	Key    string `json:"key"`
-	Value  string `json:"value"` // as in config.toml
-	Origin string `json:"origin"`
+// runningSettings returns the settings of the running node. It reports false if there is none that answers.
+func (a *app) runningSettings(ctx context.Context) (s api.Settings, running bool) {
+	err := a.ask(ctx, func(ctx context.Context, client *api.Client) (err error) {
+		s, err = client.Settings(ctx)
+		return err
+	})
+	if err == nil {
+		return s, true
+	}
+	if e := explain(err, a); e.Code != node.CodeAPINotRunning || a.namedAPI() != "" {
+		a.warn("these settings lack the running node's flags and environment: "+e.Detail, "")
+	}
+	return s, false
 }
 
-func (a *app) showConfig(cfg node.Config, from layers, origin bool) error {
-	lines := linesOf(from.text)
-	all := make([]shownSetting, 0, len(lines))
+// hasConfigFlags reports whether the command line gives a setting or a file.
+func hasConfigFlags(flags *pflag.FlagSet) bool {
+	return flags.Changed("config") || slices.ContainsFunc(settings(), func(s setting) bool { return flags.Changed(s.tag.Get("flag")) })
+}
+
+// shownSettings lists cfg. Its reloadable settings come from loaded, and the others from started.
+func shownSettings(cfg node.Config, started, loaded layers) (all []api.Setting) {
+	startedLines, loadedLines := linesOf(started.text), linesOf(loaded.text)
 	for _, s := range settings() {
-		all = append(all, shownSetting{s.key, s.shown(valueOf(reflect.ValueOf(cfg), s.key)), from.origin(s, lines)})
+		origin := started.origin(s, startedLines)
+		if s.reloadable() {
+			origin = loaded.origin(s, loadedLines)
+		}
+		all = append(all, api.Setting{Key: s.key, Value: s.shown(valueOf(reflect.ValueOf(cfg), s.key)), Origin: origin})
 	}
-	all = append(all, shownTables(cfg, from.name)...)
+	return append(all, shownTables(cfg, loaded.name)...)
+}
+
+func (a *app) showConfig(shown api.Settings, running, origin bool) error {
+	all := shown.Items
+	if len(shown.Pending) > 0 {
+		a.warn("the running node has not applied the file's changes of "+plain(strings.Join(shown.Pending, ", ")), a.next("reload"))
+	}
 	if a.json {
 		return a.writeJSON(struct {
-			Schema   string         `json:"schema"`
-			Settings []shownSetting `json:"settings"`
-		}{"p2pnode.config/v1", all})
+			Schema   string        `json:"schema"`
+			Settings []api.Setting `json:"settings"`
+			Running  bool          `json:"running"` // the settings are those of a running node
+		}{"p2pnode.config/v1", all, running})
 	}
 	headings := []string{"KEY", "VALUE", "ORIGIN"}
 	if !origin {
@@ -63,9 +99,9 @@ func (a *app) showConfig(cfg node.Config, from layers, origin bool) error {
 	t := a.table(headings...)
 	for _, s := range all {
 		if origin {
-			t.row(s.Key, cell(s.Value, 48), plain(s.Origin))
+			t.row(plain(s.Key), cell(s.Value, 48), plain(s.Origin))
 		} else {
-			t.row(s.Key, plain(s.Value))
+			t.row(plain(s.Key), plain(s.Value))
 		}
 	}
 	return t.write()

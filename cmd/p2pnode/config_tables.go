@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/node/program"
 )
 
@@ -35,12 +36,13 @@ func fileSettings() []setting {
 }
 
 // shownTables returns the keys that the tables set, for config show.
-func shownTables(cfg node.Config, file string) (all []shownSetting) {
+func shownTables(cfg node.Config, file string) (all []api.Setting) {
 	for _, key := range tableLists {
 		for i, table := range valueOf(reflect.ValueOf(cfg), key).Seq2() {
 			for _, s := range tableSettings(key, "") {
 				if v := valueOf(table, s.key); !v.IsZero() {
-					all = append(all, shownSetting{fmt.Sprintf("%s[%d].%s", key, i.Int()+1, s.key), s.shown(v), file})
+					name := fmt.Sprintf("%s[%d].%s", key, i.Int()+1, s.key)
+					all = append(all, api.Setting{Key: name, Value: s.shown(v), Origin: file})
 				}
 			}
 		}

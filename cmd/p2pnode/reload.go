@@ -90,7 +90,9 @@ type process struct {
 	logs   *logging
 	load   func() (node.Config, layers, error) // reads the configuration as at the start
 
-	reloading sync.Mutex
+	reloading sync.Mutex                  // guards loaded
+	started   layers                      // the sources of the settings that a reload does not change
+	loaded    layers                      // those of the others
 	running   atomic.Pointer[node.Config] // the settings in effect
 }
 
@@ -98,6 +100,7 @@ type process struct {
 func (p *process) operations() api.Process {
 	return api.Process{
 		Reload:    p.reload,
+		Settings:  p.settings,
 		LogLevels: p.logs.levels.change,
 		Describe: func() (map[string]string, []api.LogRecord) {
 			return publicSettings(*p.running.Load()), p.logs.recent.all()
@@ -121,9 +124,22 @@ func (p *process) reload(ctx context.Context) (api.Reloaded, error) {
 		return api.Reloaded{}, p.notReloaded(err)
 	}
 	p.running.Store(&next)
+	p.loaded = from
 	err = errors.Join(p.server.Reload(serving), p.logs.levels.configure(next.Log.Level))
 	p.log.Info("configuration reloaded", "file", r.File, "applied", r.Applied, "needs_restart", r.Restart)
 	return r, err
+}
+
+func (p *process) settings() api.Settings {
+	p.reloading.Lock()
+	defer p.reloading.Unlock()
+	running := *p.running.Load()
+	s := api.Settings{Items: shownSettings(running, p.started, p.loaded), Pending: []string{}}
+	if read, from, err := p.load(); err == nil { // 'config check' explains an invalid file
+		_, r := planReload(running, read, from)
+		s.Pending = append(r.Applied, r.Restart...)
+	}
+	return s
 }
 
 // notReloaded logs a failed reload and gives an invalid configuration a code that the API can send. The error is not logged, since

@@ -19,6 +19,7 @@ const (
 	reloadPath    = "/v1/reload"
 	logLevelsPath = "/v1/node/log-levels"
 	debugPath     = "/v1/debug"
+	settingsPath  = "/v1/config"
 )
 
 // Process holds the operations that only the program around a node can carry out, because it owns the configuration file and the
@@ -30,6 +31,21 @@ type Process struct {
 	LogLevels func(LogLevelChange) (LogLevels, error)
 	// Describe returns the settings in effect and the recent log. Neither may contain secrets or users' data.
 	Describe func() (settings map[string]string, log []LogRecord)
+	// Settings returns the settings in effect, for an administrator.
+	Settings func() Settings
+}
+
+// Settings are the settings with which a node runs.
+type Settings struct {
+	Items   []Setting `json:"items"`
+	Pending []string  `json:"pending" doc:"the settings that have changed in the file, and wait for a reload or a restart"`
+}
+
+// Setting is one key of config.toml.
+type Setting struct {
+	Key    string `json:"key"`
+	Value  string `json:"value" doc:"as TOML; invites and the headers of checks are hidden"`
+	Origin string `json:"origin" doc:"the flag, variable, line or profile that sets it"`
 }
 
 // Reloaded is the result of a reload. Its lists hold keys of config.toml.
@@ -78,6 +94,7 @@ func (s *Server) registerProcess(api huma.API) {
 		})
 	huma.Register(api, operation(api, http.MethodPatch, logLevelsPath, "log-levels-change", "Change the log levels until the next reload or start"), s.logLevels)
 	huma.Register(api, operation(api, http.MethodGet, debugPath, "debug", "Get the settings, the recent log and profiles of the process"), s.diagnostics)
+	huma.Register(api, operation(api, http.MethodGet, settingsPath, "config", "Get the settings in effect, and their origins"), s.settings)
 }
 
 func notOffered() *Error {
@@ -93,6 +110,13 @@ func (s *Server) reload(ctx context.Context, _ *struct{}) (*output[Reloaded], er
 		return nil, s.fail(err, "")
 	}
 	return &output[Reloaded]{r}, nil
+}
+
+func (s *Server) settings(context.Context, *struct{}) (*output[Settings], error) {
+	if s.cfg.Process.Settings == nil {
+		return nil, notOffered()
+	}
+	return &output[Settings]{s.cfg.Process.Settings()}, nil
 }
 
 type logLevelsInput struct{ Body LogLevelChange }
@@ -133,6 +157,11 @@ func (c *Client) Reload(ctx context.Context) (Reloaded, error) {
 		return Reloaded{}, err
 	}
 	return do[Reloaded](c, req)
+}
+
+// Settings returns the settings with which the node runs.
+func (c *Client) Settings(ctx context.Context) (Settings, error) {
+	return get[Settings](ctx, c, settingsPath, nil)
 }
 
 // LogLevels returns the node's log levels.
