@@ -98,7 +98,10 @@ func (n *Node) startedCheck() feature.Check {
 		return feature.Check{Name: "started", Status: CheckOK, Detail: "for " + feature.FormatDuration(time.Since(n.info.Started))}
 	}
 	c := feature.Check{Name: "started", Status: CheckFail, Detail: "the node is starting"}
-	if b := n.bootstrap.State(); b.Wanted+len(n.cachedPeers) > 0 {
+	if feature.Closed(n.replica.AwaitingList()) {
+		c.Detail = "this authority has lost its access list, and waits for a member's copy"
+		c.Hint = "name a member in network.bootstrap; if none is left, run 'p2pnode restore FILE', or start it with --new-access-list"
+	} else if b := n.bootstrap.State(); b.Wanted+len(n.cachedPeers) > 0 {
 		c.Detail = fmt.Sprintf("the node is starting: waiting up to %s for the first sync; %s", firstSync, join.SyncSources(b, len(n.cachedPeers)))
 	}
 	return c

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"syscall"
 	"testing"
 
@@ -18,7 +19,7 @@ import (
 // command must succeed at its first attempt, and print what its comment promises.
 func checkProductionPage(t *testing.T, deb string) {
 	workstation, machines := t.TempDir(), t.TempDir()
-	for _, name := range []string{"a", "b", "c", "d"} {
+	for _, name := range strings.Fields("a b c d e f x y z") {
 		dir := filepath.Join(machines, name)
 		require.NoError(t, os.Mkdir(dir, 0o700))
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "ports"), fmt.Appendln(nil, porttest.Reserve(t), porttest.Reserve(t)), 0o600))
@@ -38,9 +39,9 @@ func checkProductionPage(t *testing.T, deb string) {
 	require.NoError(t, err)
 	script := regexp.MustCompile(`# prints: (.*)`).ReplaceAllString(code["sh"], `| prints '$1'`)
 
-	ctx, cancel := context.WithTimeout(t.Context(), 5*soon)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*soon)
 	defer cancel()
-	cmd := command(ctx, "bash", "-euv", "-o", "pipefail", "-c", script+"for host in a b d; do ssh $host stop_service; done")
+	cmd := command(ctx, "bash", "-euv", "-o", "pipefail", "-c", script+"for host in x y z; do ssh $host stop_service; done")
 	cmd.Dir, cmd.Env = workstation, []string{"PATH=" + os.Getenv("PATH"), "MACHINES=" + machines, "BASH_ENV=" + standIns}
 	cmd.Stdout, cmd.Stderr, cmd.SysProcAttr = t.Output(), t.Output(), &syscall.SysProcAttr{Setpgid: true}
 	require.NoError(t, cmd.Start())

@@ -55,6 +55,7 @@ The exit code is 5 if a part was not restored. Fix the cause and repeat the comm
 	f.StringVar(&o.Topic, "topic", "", "restore only the keys of this topic")
 	f.StringVar(&o.Prefix, "prefix", "", "restore only the keys with this prefix")
 	f.BoolVar(&o.NoKeys, "no-keys", false, "restore only the access list, the log and the fencing tokens")
+	f.BoolVar(&o.AccessOnly, "access-only", false, "restore only the access list, on a new authority of running members")
 	f.StringVar(&o.FromNetwork, "from-network", "", "the network of the backup, if it is not that of this node")
 	return c
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"os"
 	"os/signal"
 	"strings"
 	"syscall"
@@ -46,7 +45,7 @@ cause then follows it. 'p2pnode wait ready' blocks until the node has joined.`,
 
 // run runs a node and its API until ctx ends, and then until the node has left.
 func (a *app) run(ctx context.Context, load func() (node.Config, layers, error), newList bool) error {
-	cfg, _, err := load()
+	cfg, from, err := load()
 	if err != nil {
 		return err
 	}
@@ -61,6 +60,7 @@ func (a *app) run(ctx context.Context, load func() (node.Config, layers, error),
 		return err
 	}
 	a.warnIfNotService()
+	manager := findServiceManager(log)
 	boundMemory(&cfg)
 	n, err := node.New(cfg, node.Options{Logger: log, Version: readVersion().Version, API: local, NewList: newList})
 	if err != nil {
@@ -70,7 +70,7 @@ func (a *app) run(ctx context.Context, load func() (node.Config, layers, error),
 	defer stop()
 	serve := func(context.Context) error { return nil }
 	if cfg.API.Listen != apiOff {
-		p := &process{node: n, log: log, logs: logs, load: load}
+		p := &process{node: n, log: log, logs: logs, load: load, started: from, loaded: from}
 		p.running.Store(&cfg)
 		serving := apiConfig(&cfg)
 		serving.Stop, serving.Process, serving.Logger = stop, p.operations(), log
@@ -92,7 +92,7 @@ func (a *app) run(ctx context.Context, load func() (node.Config, layers, error),
 		return nil
 	})
 	g.Go(func() error {
-		notifyService(ctx, os.Getenv("NOTIFY_SOCKET"), n.Ready(), log)
+		manager.follow(ctx, n)
 		return nil
 	})
 	g.Go(func() error {

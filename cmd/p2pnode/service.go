@@ -3,13 +3,9 @@ package main
 // This file holds what the program knows about the system service that the deb and rpm packages install.
 
 import (
-	"context"
-	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
-	"time"
 
 	"github.com/p2pnode/p2pnode/node"
 )
@@ -20,9 +16,6 @@ const (
 	serviceConfig  = "etc/p2pnode/config.toml"
 	serviceData    = "var/lib/p2pnode"
 )
-
-// notifyTimeout bounds the wait for a service manager whose queue is full (guess).
-const notifyTimeout = 5 * time.Second
 
 // servicePaths returns the paths of the service, and reports whether this program was installed together with one. A program built from
 // source therefore never addresses the service by accident.
@@ -80,30 +73,4 @@ func (a *app) serviceHint(data string) string {
 func exists(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil
-}
-
-// notifyService tells the service manager when the node is ready and when it begins to stop, by the protocol of sd_notify(3). It returns
-// when ctx ends, or at once if socket, the value of NOTIFY_SOCKET, is empty.
-func notifyService(ctx context.Context, socket string, ready <-chan struct{}, log *slog.Logger) {
-	if socket == "" {
-		return
-	}
-	send := func(state string) {
-		conn, err := net.Dial("unixgram", socket) // a leading @ means an abstract socket, as it does for systemd
-		if err == nil {
-			defer conn.Close()
-			_ = conn.SetWriteDeadline(time.Now().Add(notifyTimeout))
-			_, err = conn.Write([]byte(state))
-		}
-		if err != nil {
-			log.Warn("cannot notify the service manager through NOTIFY_SOCKET", "state", state, "error", err)
-		}
-	}
-	select {
-	case <-ready:
-		send("READY=1")
-		<-ctx.Done()
-	case <-ctx.Done():
-	}
-	send("STOPPING=1")
 }

@@ -34,12 +34,13 @@ type RestoreOptions struct {
 	NoKeys      bool   `query:"no_keys" doc:"restore only the access list, the log and the fencing tokens"`
 	FromNetwork string `query:"from_network" maxLength:"64" doc:"the network of the backup, if it is not that of this node"`
 	Overwrite   bool   `query:"overwrite" doc:"also write the values that were changed or removed since the backup"`
+	AccessOnly  bool   `query:"access_only" doc:"restore only the access list, for a new authority of running members"`
 }
 
 func (o *RestoreOptions) onlyKeys() bool { return o.Topic != "" || o.Prefix != "" }
 
 func (o *RestoreOptions) selects(topic string) bool {
-	return !o.NoKeys && (o.Topic == "" || o.Topic == topic)
+	return !o.NoKeys && !o.AccessOnly && (o.Topic == "" || o.Topic == topic)
 }
 
 // RestoreReport lists what a restore has done, and what is still missing.
@@ -119,6 +120,9 @@ func (r *restorer) read(body io.Reader) (err error) {
 	if o.NoKeys && o.Overwrite {
 		return invalid("query.overwrite", "true", "applies only to keys, so it cannot be combined with no_keys")
 	}
+	if o.AccessOnly && (o.onlyKeys() || o.Overwrite) {
+		return invalid("query.access_only", "true", "cannot be combined with a topic, a prefix or overwrite")
+	}
 	if r.node, err = r.server.fullNode(); err != nil {
 		return err
 	}
@@ -168,7 +172,7 @@ func (r *restorer) apply(ctx context.Context) error {
 		return err
 	}
 	// The log comes first: the access list may admit peers that send records, or have a rule that excludes this node from the log.
-	if !r.options.onlyKeys() && r.file.report.Log != nil {
+	if !r.options.onlyKeys() && !r.options.AccessOnly && r.file.report.Log != nil {
 		r.restoreLog(ctx)
 	}
 	if !r.options.onlyKeys() && len(r.file.head.Authorities) > 0 {
@@ -290,6 +294,9 @@ func (c *Client) Restore(ctx context.Context, in io.Reader, o RestoreOptions) (R
 		"dry_run", strconv.FormatBool(o.DryRun), "no_keys", strconv.FormatBool(o.NoKeys))
 	if o.Overwrite { // a node of 0.3 rejects the parameter
 		query.Set("overwrite", "true")
+	}
+	if o.AccessOnly { // likewise
+		query.Set("access_only", "true")
 	}
 	return upload[RestoreReport](ctx, c, restorePath, query, "backup", in)
 }

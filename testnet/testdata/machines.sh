@@ -58,5 +58,9 @@ start_service() {
 
 stop_service() { kill "$(<pid)" && flock var/lib/p2pnode/LOCK true; }
 
+poweroff() { kill -KILL "$(<pid)" && flock var/lib/p2pnode/LOCK true; }
+
+chown() { :; } # the nodes run as the test's user
+
 # prints requires that its input is the text $1.
 prints() { diff <(echo "$1") -; }
