@@ -16,6 +16,10 @@ import (
 // reopenDelay lets the end of a stream reach the neighbour before its replacement does.
 const reopenDelay = 100 * time.Millisecond
 
+// bridgeAfter is the number of background periods after which a member's beats are taken not to be relayed. Each beat
+// reaches 94 % of the nodes, and suspicion begins after about twelve periods.
+const bridgeAfter = 6
+
 // Link is the driver's side of a Stream. Its methods are called only for topics that the node holds.
 type Link interface {
 	// Fingerprint returns this node's fingerprint of topic under the key of the link.
@@ -71,6 +75,7 @@ func (e *Engine) maintainStreams(now time.Time) {
 		return
 	}
 	e.nextReopen = now.Add(policy.MaintainEvery)
+	e.bridge(v)
 	for _, s := range e.streams {
 		if !slices.Equal(s.OurTopics, e.node.Topics()) && !s.Late(now) { // a late neighbour must stay monitored
 			e.end(s, liveness.Released, now)
@@ -85,6 +90,20 @@ func (e *Engine) open(v policy.View) {
 		for _, p := range e.neighbours.Open(v) {
 			e.ready.Open = append(e.ready.Open, p.Owner)
 		}
+	}
+}
+
+// bridge opens a stream to a connected member whose beats no neighbour relays. After a partition, the nodes of each side
+// can have enough neighbours among themselves, and then no beat would cross.
+func (e *Engine) bridge(v policy.View) {
+	if !e.me.Beating() {
+		return
+	}
+	unheard := func(owner wire.ID) bool {
+		return e.table.Status(owner) == liveness.Alive && v.Now.Sub(e.table.Heard(owner)) > bridgeAfter*e.table.Period()
+	}
+	if p := e.neighbours.Bridge(v, unheard); p != nil {
+		e.ready.Open = append(e.ready.Open, p.Owner)
 	}
 }
 

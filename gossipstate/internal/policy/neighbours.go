@@ -90,19 +90,42 @@ func (n *Neighbours) Open(v View) []*Peer {
 		if have == 0 {
 			p.beatsBackoff = 0
 		}
-		p.beatsBackoff = min(max(2*p.beatsBackoff, BeatRetry), BeatRetryMax)
-		p.BeatsAt = v.Now.Add(p.beatsBackoff + time.Duration(n.rng.Int64N(int64(p.beatsBackoff))))
+		n.backOff(p, v.Now)
 		peers = append(peers, p)
 	}
 	return peers
 }
 
-// Opened records that an attempt from Open has ended, successfully or not.
+// Bridge returns one of the unheard peers, to open a beat stream to although this node has enough neighbours, or nil.
+// The caller must call Opened when the attempt ends.
+func (n *Neighbours) Bridge(v View, unheard func(wire.ID) bool) *Peer {
+	if n.opening > 0 {
+		return nil
+	}
+	p := v.Peers.Random(n.rng, func(p *Peer) bool { return p.mayOpenBeats(v.Now) && unheard(p.Owner) })
+	if p != nil {
+		n.opening++
+		n.backOff(p, v.Now)
+	}
+	return p
+}
+
+func (p *Peer) mayOpenBeats(now time.Time) bool {
+	return p.TakesBeats && p.Stream == nil && !now.Before(p.BeatsAt)
+}
+
+// backOff delays the next attempt to open a beat stream to p.
+func (n *Neighbours) backOff(p *Peer, now time.Time) {
+	p.beatsBackoff = min(max(2*p.beatsBackoff, BeatRetry), BeatRetryMax)
+	p.BeatsAt = now.Add(p.beatsBackoff + time.Duration(n.rng.Int64N(int64(p.beatsBackoff))))
+}
+
+// Opened records that an attempt from Open or Bridge has ended, successfully or not.
 func (n *Neighbours) Opened() { n.opening-- }
 
 // Candidate returns a random peer that may be asked for a beat stream now, or nil. Peers that just ended one come last.
 func (n *Neighbours) Candidate(v View) *Peer {
-	eligible := func(p *Peer) bool { return p.TakesBeats && p.Stream == nil && !v.Now.Before(p.BeatsAt) }
+	eligible := func(p *Peer) bool { return p.mayOpenBeats(v.Now) }
 	if p := v.Peers.Random(n.rng, func(p *Peer) bool { return eligible(p) && v.Now.Sub(p.lostAt) >= liveness.GuestReturn }); p != nil {
 		return p
 	}
