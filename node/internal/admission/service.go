@@ -181,6 +181,7 @@ func (s *Service) redeem(ctx context.Context) error {
 	token.Peers = slices.Concat(token.Peers, seeds[:min(len(seeds), maxPeers)])
 	defer s.waiting.Store(nil)
 	s.permitDials(ctx)
+	s.waiting.Store(new("trying " + strings.Join(token.Endpoints(), ", ")))
 	err = token.Redeem(ctx, s.Host, func(cause error) {
 		s.permitDials(ctx) // a name may have a new address
 		why := cause.Error()

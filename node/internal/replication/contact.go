@@ -11,7 +11,8 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
-// Contact reports the topics on which the node is not current.
+// Contact reports the topics on which the node is not current. They do not fail readiness, which must not depend on
+// other machines: a new node could then not be deployed while a holder reboots or is out of reach.
 func Contact(rep *replica.Replica) feature.Feature {
 	report := func(_ context.Context, r *feature.Report) error {
 		for _, p := range contactProblems(rep.Contacts(), time.Now()) {
@@ -21,7 +22,7 @@ func Contact(rep *replica.Replica) feature.Feature {
 		return nil
 	}
 	return feature.Feature{
-		Report: report, Ready: report,
+		Report:  report,
 		Metrics: func(_ context.Context, m *feature.Metrics) { contactMetrics(m, rep.Contacts(), time.Now()) },
 	}
 }
