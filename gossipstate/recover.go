@@ -43,6 +43,7 @@ func (s *State) PrepareMerge(self Self, lost *State, sign wire.Signer, started, 
 		p.limit = s.cfg.Domain.Limits() // the quota was higher when these writes were accepted
 	}
 	m := newThreeWay(p.held, theirs, started, now)
+	m.replaced = func(e *Entry) bool { return s.replacedSince(Record{self.ID, e}) }
 	var recovered Recovered
 	for _, key := range m.differences() {
 		ours := p.held.get(key)
@@ -82,6 +83,8 @@ type threeWay struct {
 	// ourDrops is the version up to which an entry that we lack was deleted here, and its tombstone dropped since.
 	ourDrops     Version
 	started, now uint64 // unix ms
+	// replaced reports whether another owner has overwritten or deleted an entry.
+	replaced func(*Entry) bool
 }
 
 func newThreeWay(ours, theirs *copyOf, started, now time.Time) *threeWay {
@@ -131,9 +134,9 @@ func (m *threeWay) entry(key string) Entry {
 	case ours.Version <= m.base:
 		return *theirs
 	case m.oursIsLater(ours, theirs):
-		return overriding(ours, theirs)
+		return m.overriding(ours, theirs)
 	default:
-		return overriding(theirs, ours)
+		return m.overriding(theirs, ours)
 	}
 }
 
@@ -169,11 +172,23 @@ func (m *threeWay) oursIsLater(ours, theirs *Entry) bool {
 	return cmp.Or(cmp.Compare(ourTime, theirTime), cmp.Compare(ours.Clock, theirs.Clock)) >= 0
 }
 
+// replacedSince reports whether an entry of another owner beats the value r, and was written after it.
+func (s *State) replacedSince(r Record) bool {
+	return r.Live() && slices.ContainsFunc(s.Writers(r.Entry.Key), func(other Record) bool {
+		written, _ := writeTime(other.Entry)
+		return other.Owner != r.Owner && other.beats(r) && written > r.Entry.Written
+	})
+}
+
 // overriding is winner with a clock that beats, in the merged view, every entry of other owners that loser had beaten.
-func overriding(winner, loser *Entry) Entry {
+// A value that has been replaced would return with such a clock, so the higher of the two clocks decides instead.
+func (m *threeWay) overriding(winner, loser *Entry) Entry {
 	e := *winner
 	switch {
 	case e.Clock > loser.Clock:
+	case m.replaced(winner) && loser.Clock > e.Clock:
+		return *loser
+	case m.replaced(winner):
 	case sameWrite(winner, loser) || isWithdrawal(winner) || loser.Clock == math.MaxUint64:
 		e.Clock = loser.Clock
 	default:

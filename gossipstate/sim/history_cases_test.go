@@ -143,7 +143,7 @@ func TestOverwrittenValuesAreWithdrawnOnceEveryHolderHasTheNewOnes(t *testing.T)
 		return count
 	}
 	f.set(n[0], "a")
-	f.wait(2 * day)
+	f.wait(day * 2 / 3)
 	require.True(t, f.s.State(0).GetOwned(n[1].id, "a").Live(), "a holder is away")
 	f.start(n[2])
 	f.wait(10 * time.Second)
@@ -209,6 +209,63 @@ func TestAReadmittedNodeGivesUpItsCopiesAlthoughItHasInheritedAHandover(t *testi
 		f.churn(n[1], 1100)
 		f.wait(day)
 		f.settle()
+		require.Nil(t, f.s.violation)
+	}
+}
+
+func TestAForgottenWriterDoesNotBringBackAValueThatItHasSeenDeleted(t *testing.T) {
+	for name, leave := range map[string]func(*fleet, *node){
+		"power cut": (*fleet).powerCut,
+		"partition": func(f *fleet, n *node) { f.s.Partition([]int{n.index}) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFleet(1, 4, false)
+			f.form()
+			n := f.machines
+			f.set(n[1], "a")
+			f.wait(3 * time.Second)
+			f.powerCut(n[3]) // it delays the withdrawal
+			f.delete(n[2], "a")
+			f.wait(day / 2)
+			leave(f, n[1])
+			f.start(n[3])
+			f.wait(2 * day)
+			f.churn(n[2], 1100)
+			f.wait(day)
+			f.settle()
+			require.Nil(t, f.s.violation)
+		})
+	}
+}
+
+func TestRecoveryOfLostWritesDoesNotUndoADelete(t *testing.T) {
+	f := newFleet(1, 3, false)
+	f.form()
+	n := f.machines
+	f.powerCut(n[2])
+	f.set(n[1], "a")
+	f.wait(3 * time.Second)
+	f.powerCut(n[0]) // the only other node with that write
+	f.replaceDisk(n[1], diskSnapshot{})
+	f.start(n[2])
+	f.wait(20 * time.Second)
+	f.set(n[1], "a")
+	f.wait(3 * time.Second)
+	f.delete(n[2], "a")
+	f.wait(3 * time.Second)
+	f.settle()
+	require.Nil(t, f.s.violation)
+	require.False(t, f.s.State(0).Get("a").Live())
+}
+
+func TestBeatsCrossAHealedPartitionWhoseSidesHaveEnoughNeighbours(t *testing.T) {
+	for seed := uint64(1); seed <= 3; seed++ {
+		f := newFleet(seed, 10, false)
+		f.form()
+		f.s.Partition([]int{0, 1, 2, 3, 4})
+		f.wait(2 * day)
+		f.heal(nil)
+		f.wait(2 * day)
 		require.Nil(t, f.s.violation)
 	}
 }

@@ -83,17 +83,24 @@ func newChecker(s *Sim) *checker {
 
 // note adds a line to the history. A failure prints the lines about its key, and those without a key.
 func (c *checker) note(key, format string, args ...any) {
+	if c.s.violation != nil {
+		return
+	}
 	c.log = append(c.log, logLine{key, fmt.Sprintf("%9.3f  ", c.s.clock.Seconds()) + fmt.Sprintf(format, args...)})
 }
 
-func (c *checker) fail(key, format string, args ...any) {
-	var lines []string
+// history returns the last lines about key.
+func (c *checker) history(key string) (lines []string) {
 	for _, l := range c.log {
 		if l.key == "" || l.key == key {
 			lines = append(lines, l.text)
 		}
 	}
-	lines = lines[max(0, len(lines)-*historyLines):]
+	return lines[max(0, len(lines)-*historyLines):]
+}
+
+func (c *checker) fail(key, format string, args ...any) {
+	lines := c.history(key)
 	for _, n := range c.s.nodes {
 		if n.proc != nil && n.holds(mainTopic) {
 			lines = append(lines, fmt.Sprintf("n%d holds%s", n.index, c.describe(n.proc.topic[mainTopic].state, key)))

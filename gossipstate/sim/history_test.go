@@ -374,6 +374,9 @@ func runHistory(seed uint64, prepare func(*fleet)) *Violation {
 		}
 		f.settle()
 	}
+	if v := f.s.violation; v != nil && !strings.Contains(v.What, "\n") {
+		v.What += "\n" + strings.Join(f.history(""), "\n")
+	}
 	return f.s.violation
 }
 

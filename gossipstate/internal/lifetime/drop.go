@@ -19,7 +19,7 @@ func (e *Engine) Refusal(name string, u *wire.Update, a Arrival, now time.Time) 
 		return why
 	}
 	t, why := e.topics[name], "handed_over"
-	if !t.stillClaims(u) {
+	if !t.stillClaims(u) && !t.predatesRetirement(d) {
 		why = e.refusalOfForgotten(t, d, a)
 	}
 	t.pins.refused = t.pins.refused || why != ""
@@ -159,7 +159,9 @@ func (t *topic) drop(owner wire.ID, cause Cause, f fate) {
 			t.queueHandover(h)
 		}
 	}
-	if shared && t.cfg.Trusted && f != discardAll {
+	// A retired owner that has dropped tombstones may have shared keys in an older copy, on a disk that is restored.
+	mayReturnStale := f == keepRetired && result.Old.Floor > 0
+	if (shared || mayReturnStale) && t.cfg.Trusted && f != discardAll {
 		source.At = t.now.UnixMilli()
 		t.queueHandover(handover{Notice: source, Binding: f == keepRetired})
 	}

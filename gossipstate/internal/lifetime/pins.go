@@ -5,6 +5,7 @@ package lifetime
 
 import (
 	"bytes"
+	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -19,6 +20,9 @@ import (
 const (
 	// adoptStep spaces the holders' turns to adopt an orphan. Guess: longer than a rumor and a pull take.
 	adoptStep = 2 * time.Second
+	// adoptionLag is how long a pin outlasts the sync that brought no successor. The peer may have pinned the successor,
+	// and adopts it only after a sync of its own. Guess.
+	adoptionLag = 2 * adoptStep
 	// syncRetry is how often a sync is requested while pins wait for one. Guess.
 	syncRetry = 2 * time.Second
 )
@@ -49,9 +53,10 @@ type pinGroup struct {
 
 // syncWait is the wait for a complete sync with the peer that sent a change. This node then has all that the peer had.
 type syncWait struct {
-	peer  wire.ID // zero if any peer will do
-	since time.Time
-	done  bool
+	peer   wire.ID // zero if any peer will do
+	since  time.Time
+	done   bool
+	doneAt time.Time
 }
 
 type pins struct {
@@ -61,6 +66,8 @@ type pins struct {
 	changed bool        // since the last Save
 	waits   []*syncWait // that are not done
 	refused bool        // an update, which may hold a successor, was refused since the last sync
+
+	firstSync time.Time // of this process; zero before it
 
 	// These describe the change in progress.
 	fresh bool // it has made a pin
@@ -79,13 +86,13 @@ func (p *pins) rest() time.Duration { return time.Duration(len(p.byKey)) * 50 * 
 func (t *topic) Hold(shown, winner gossipstate.Record) gossipstate.Record {
 	key := shown.Entry.Key
 	if _, pinned := t.pins.byKey[key]; pinned {
-		if loading := t.access != nil && !t.ruled; loading || !succeeds(winner, shown) {
+		if loading := t.access != nil && !t.ruled; loading || !t.replaces(winner, shown) {
 			return shown
 		}
 		t.endPin(key)
 		return gossipstate.Record{}
 	}
-	if t.pins.off || succeeds(winner, shown) || createdAgain(winner, shown) {
+	if t.pins.off || t.replaces(winner, shown) || createdAgain(winner, shown) {
 		return gossipstate.Record{}
 	}
 	if shown.Live() && !t.stillValid(shown) {
@@ -115,6 +122,19 @@ func succeeds(winner, shown gossipstate.Record) bool {
 		return order >= 0 || isRestored(winner.Entry, shown.Entry)
 	}
 	return order > 0 && !winner.Withdrawn() // a withdrawal only shows that there is a successor somewhere
+}
+
+// replaces reports whether winner succeeds shown for good. A write that this node made on a new or restored disk gets a
+// higher clock when the node recovers its lost state, which follows the first sync.
+func (t *topic) replaces(winner, shown gossipstate.Record) bool {
+	if !succeeds(winner, shown) {
+		return false
+	}
+	ownValue := shown.Live() && shown.Owner == t.cfg.Self && !writeOf(shown).Copy
+	if !ownValue || shown.Entry.Written <= winner.Entry.Written {
+		return true
+	}
+	return !t.pins.firstSync.IsZero() && t.now.Sub(t.pins.firstSync) >= adoptionLag
 }
 
 // isRestored reports whether a and b are one value, which a restore has signed a second time.
@@ -213,13 +233,14 @@ func (e *Engine) Synced(name string, peer wire.ID, now time.Time) {
 	e.now = now
 	t := e.topics[name]
 	complete := !t.pins.refused
-	t.pins.refused = false
+	t.pins.refused, t.pins.firstSync = false, cmp.Or(t.pins.firstSync, now)
 	if len(t.pins.waits) == 0 {
 		return
 	}
 	t.pins.waits = slices.DeleteFunc(t.pins.waits, func(w *syncWait) bool {
 		fromSender := w.peer == peer || w.peer == wire.ID{}
 		w.done = (complete && fromSender) || now.Sub(w.since) > e.settleTime()
+		w.doneAt = now
 		return w.done
 	})
 	t.reviewPins()
@@ -258,9 +279,11 @@ func (t *topic) reviewPins() {
 		switch p := t.pins.byKey[key]; {
 		case p.Live() && !t.stillValid(p.Record):
 			t.invalidate(p)
-		case succeeds(t.state.Latest(key), p.Record):
+		case t.replaces(t.signedWinner(key), p.Record):
 			t.endPin(key)
 			t.emit(t.state.Pin(key, gossipstate.Record{}), Synced)
+		case succeeds(t.state.Latest(key), p.Record):
+			// Its holder is about to sign it again: after a recovery, or because another holder's withdrawal hides it.
 		case t.replacedElsewhere(p):
 			t.abandon(key, Synced)
 		case t.refusedByWriters(p):
@@ -276,6 +299,15 @@ func (t *topic) reviewPins() {
 			}
 		}
 	}
+}
+
+// signedWinner returns the entry that readers would see without a pin.
+func (t *topic) signedWinner(key string) gossipstate.Record {
+	writers := t.state.Writers(key)
+	if len(writers) == 0 {
+		return gossipstate.Record{}
+	}
+	return slices.MaxFunc(writers, mergeOrder)
 }
 
 // invalidate turns a pinned value into a tombstone.
@@ -295,7 +327,7 @@ func (t *topic) replacedElsewhere(p pin) bool {
 	case p.kind != superseded && t.isRecent(p):
 		return false // its successor may be pinned on the peer, and about to be adopted
 	case wait != nil:
-		return wait.done
+		return wait.done && t.now.Sub(wait.doneAt) >= adoptionLag
 	}
 	return t.cfg.Follower && p.wait.done // it cannot adopt, and does not know which holders are running
 }

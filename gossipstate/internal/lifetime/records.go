@@ -51,15 +51,29 @@ func (e *Engine) Load(name string, read func(record string) ([]byte, error), now
 			t.indexHandover(item.Owner, r.Entry, wire.ID{})
 		}
 	}
-	for _, r := range slices.Concat(t.state.Contested(e.cfg.Self), t.state.Tombstones(e.cfg.Self)) {
-		if gossipstate.Shared(name, r.Entry.Key) {
-			t.noteOwn(r, true)
-		}
-	}
 	t.pins.off = false
 	unverified, errUnverified := read(unverifiedRecord + name)
 	pinned, errPinned := read(pinsRecord + name)
-	return errors.Join(errUnverified, errPinned, t.copies.Decode(unverified), t.decodePins(pinned))
+	err := errors.Join(errUnverified, errPinned, t.copies.Decode(unverified), t.decodePins(pinned))
+	t.loadOwn()
+	return err
+}
+
+// loadOwn finds the stored entries of this node that wait for a change to settle.
+func (t *topic) loadOwn() {
+	own := slices.Concat(t.state.Contested(t.cfg.Self), t.state.Tombstones(t.cfg.Self))
+	for key := range t.pins.byKey {
+		own = append(own, t.state.GetOwned(t.cfg.Self, key))
+	}
+	for _, r := range own {
+		if r.Entry != nil && gossipstate.Shared(t.name, r.Entry.Key) {
+			t.noteOwn(r, true)
+		}
+	}
+	for key, b := range t.own.beaten {
+		b.loaded = true
+		t.own.beaten[key] = b
+	}
 }
 
 // Save writes the records that have changed; an empty value deletes one. They must be on disk before the copies are.

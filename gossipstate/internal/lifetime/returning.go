@@ -130,6 +130,13 @@ func (t *topic) stillClaims(u *wire.Update) bool {
 	return claims
 }
 
+// predatesRetirement reports whether d is older than the copy that this node dropped when its owner was retired, and
+// has not been able to hand over.
+func (t *topic) predatesRetirement(d *wire.Digest) bool {
+	dropped := t.handovers.pending[d.Owner]
+	return dropped.Binding && dropped.wait == nil && !noticeOf(t.name, d).Covers(dropped.Notice)
+}
+
 // hasYetToGiveUp reports whether h, a handover of this node's own keys, binds a state that it still has.
 func (t *topic) hasYetToGiveUp(h *handover) bool {
 	own, _, held := t.state.Digest(t.cfg.Self)
@@ -152,6 +159,11 @@ func (e *Engine) GiveUp(name string, commit func(Commit)) {
 			return r.Entry.Version <= upTo && gossipstate.Shared(name, r.Entry.Key)
 		}
 		t.giveUp(Commit{Purpose: GiveUp}, upTo, forgotten, commit)
+	}
+	if own.Generation < e.node.Self.First && e.cfg.Trusted { // peers may have dropped the tombstones of these values
+		if overdue := t.withdrawals(); len(overdue) > 0 {
+			commit(t.commit(Withdraw, overdue))
+		}
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -31,6 +32,7 @@ type ownEntries struct {
 type beaten struct {
 	version wire.Version // of this node's entry
 	since   time.Time
+	loaded  bool // its successor came from the store
 }
 
 // noteEntries updates ownEntries after a change of owner's copy.
@@ -73,7 +75,7 @@ func (t *topic) noteOwn(mine gossipstate.Record, changed bool) {
 		key := mine.Entry.Key
 		delete(t.own.deleted, key)
 		if t.own.beaten[key].version != mine.Entry.Version && t.isBeaten(mine) {
-			put(&t.own.beaten, key, beaten{mine.Entry.Version, t.now})
+			put(&t.own.beaten, key, beaten{version: mine.Entry.Version, since: t.now})
 		}
 	case changed && t.cfg.Trusted:
 		put(&t.own.deleted, mine.Entry.Key, t.now)
@@ -98,11 +100,19 @@ func (t *topic) isBeaten(mine gossipstate.Record) bool {
 	switch {
 	case !mine.Live():
 		return false
+	case t.pinDeletes(mine):
+		return true
 	case !writeOf(mine).Copy:
 		return len(t.state.Beaten(t.cfg.Self, []string{mine.Entry.Key})) > 0
 	}
 	latest := t.state.Latest(mine.Entry.Key)
 	return latest.Entry != nil && writeOf(latest).Compare(writeOf(mine)) > 0
+}
+
+// pinDeletes reports whether a tombstone that its owner has dropped still hides r.
+func (t *topic) pinDeletes(r gossipstate.Record) bool {
+	p, pinned := t.pins.byKey[r.Entry.Key]
+	return pinned && !p.Live() && writeOf(p.Record).CompareOrigin(writeOf(r)) > 0
 }
 
 func writeOf(r gossipstate.Record) origin.Write { return origin.Of(r.Owner, r.Entry) }
@@ -176,7 +186,8 @@ func (t *topic) withdrawals() (mutations []gossipstate.Mutation) {
 	}
 	space, stored := t.node.Space(t.name), t.node.Stored()
 	for _, key := range slices.Sorted(maps.Keys(t.own.beaten)) {
-		if since := t.own.beaten[key].since; since.Before(stored) && t.mayWithdraw(key, since, space) {
+		b := t.own.beaten[key]
+		if onDisk := b.loaded || b.since.Before(stored); onDisk && t.mayWithdraw(key, b.since, space) {
 			mutations = append(mutations, t.state.GetOwned(t.cfg.Self, key).Withdrawal())
 		}
 	}
@@ -186,15 +197,16 @@ func (t *topic) withdrawals() (mutations []gossipstate.Mutation) {
 // mayWithdraw reports whether the wait for a stored successor is over. Ending it early loses nothing on nodes of this
 // release, because they pin a value that is withdrawn before its successor arrives.
 func (t *topic) mayWithdraw(key string, since time.Time, space Space) bool {
+	successor := t.state.Get(key)
 	switch {
 	case t.waitsFor(key, since) == nobody:
 		return true
-	case t.now.Sub(since) >= t.cfg.TombstoneTTL:
-		return true
+	case keeper.LongSilent(t.writtenAt(successor.Entry), t.cfg.ForgetAfter, t.now):
+		return true // holders that forget this node no longer keep a tombstone for the sake of its value
 	case space.MemoryShort, t.nearlyFull(t.cfg.Self, space.Quota):
 		return true
 	}
-	successor := t.state.Latest(key) // a tombstone takes its owner's quota for as long as it hides this value
+	// A tombstone takes its owner's quota for as long as it hides this value.
 	return !successor.Live() && t.nearlyFull(successor.Owner, space.Quota)
 }
 

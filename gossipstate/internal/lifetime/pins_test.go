@@ -1,0 +1,46 @@
+package lifetime
+
+import (
+	"crypto/ed25519"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+)
+
+// receive applies a change of another owner on main, as if that owner had sent it.
+func (a *authority) receive(from signer, mutations ...gossipstate.Mutation) {
+	sign := func(message []byte) []byte { return ed25519.Sign(from.key, message) }
+	self := gossipstate.Self{ID: from.id, Generation: 1, Lineage: true}
+	pending, err := a.topics["main"].state.Prepare(self, mutations, sign, a.clock, 0)
+	require.NoError(a.t, err)
+	result := a.Install("main", pending, true)
+	a.Applied("main", from.id, &result, Arrival{From: from.id}, a.clock)
+}
+
+func TestAValueStaysWhileOnlyOneOfItsHoldersHasWithdrawnIt(t *testing.T) {
+	author, keeper := newSigner(1), newSigner(2)
+	for name, withdraws := range map[string]signer{"author": author, "keeper": keeper} {
+		t.Run(name, func(t *testing.T) {
+			a := newAuthority(t)
+			a.edit(a.access.Grant(author.id, gossipstate.RoleMember))
+			a.edit(a.access.Grant(keeper.id, gossipstate.RoleMember))
+			state := a.topics["main"].state
+			a.receive(author, gossipstate.Mutation{Key: "k", Value: []byte("old")})
+			original := state.Get("k")
+			a.receive(keeper, gossipstate.Mutation{
+				Key: "k", Value: []byte("old"), Clock: original.Entry.Clock, Written: original.Entry.Written,
+				Ext: writeOf(original).Ext(),
+			})
+
+			a.receive(withdraws, state.GetOwned(withdraws.id, "k").Withdrawal())
+			a.Synced("main", withdraws.id, a.clock)
+			a.run(10)
+			require.Equal(t, "old", string(state.Get("k").Entry.Value))
+
+			a.receive(withdraws, gossipstate.Mutation{Key: "k", Value: []byte("new")})
+			require.Equal(t, "new", string(state.Get("k").Entry.Value))
+		})
+	}
+}
