@@ -304,6 +304,7 @@ func topicOf(name string) int { return slices.Index(topicNames[:], name) }
 func (s *session) sendUpdates(topic int, wants []wire.Want, once bool) {
 	const room = 1 << 10 // for what surrounds an update in its frame
 	for _, want := range wants {
+		s.p.life.Wanted(topicNames[topic], want, s.p.s.now())
 		if want.Owner == s.p.node.id {
 			if !s.p.me.Published {
 				continue // it is about to sign its state again, without the keys that it must give up

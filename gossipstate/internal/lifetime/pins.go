@@ -68,6 +68,7 @@ type pins struct {
 	refused bool        // an update, which may hold a successor, was refused since the last sync
 
 	firstSync time.Time // of this process; zero before it
+	diverged  time.Time // when a peer last showed writes that their owner has lost, and that this node lacks
 
 	// These describe the change in progress.
 	fresh bool // it has made a pin
@@ -246,6 +247,15 @@ func (e *Engine) Synced(name string, peer wire.ID, now time.Time) {
 	t.reviewPins()
 }
 
+// Wanted reports a peer's request for an owner's state. It shows which version the peer holds.
+func (e *Engine) Wanted(name string, want wire.Want, now time.Time) {
+	t := e.topics[name]
+	ours, _, _ := t.state.Digest(want.Owner)
+	if want.Generation < ours.Generation && !gossipstate.Includes(&ours, want.Generation, want.Version) {
+		t.pins.diverged = now
+	}
+}
+
 // abandon removes a pin that has no successor.
 func (t *topic) abandon(key string, cause Cause) {
 	delete(t.pins.byKey, key)
@@ -326,6 +336,8 @@ func (t *topic) replacedElsewhere(p pin) bool {
 	switch wait := t.successorWait(p); {
 	case p.kind != superseded && t.isRecent(p):
 		return false // its successor may be pinned on the peer, and about to be adopted
+	case t.now.Sub(t.pins.diverged) < 2*t.settleTime():
+		return false // its successor may be among those writes, which arrive once their owner has recovered them
 	case wait != nil:
 		return wait.done && t.now.Sub(wait.doneAt) >= adoptionLag
 	}
