@@ -12,6 +12,14 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/nameserver"
 )
 
+// PrefixList is key prefixes with commas between them, and a list in config.toml. Unlike a slice, it keeps its section comparable.
+type PrefixList string
+
+// Items returns the prefixes.
+func (l PrefixList) Items() []string {
+	return strings.FieldsFunc(string(l), func(r rune) bool { return r == ',' })
+}
+
 // maxDomain leaves room in a DNS name for a tag and a service name of 63 bytes each.
 const maxDomain = 100
 
@@ -40,6 +48,9 @@ func (v *validator) catalogListeners(c *Config) {
 		v.require(c.API.Listen != "off", "consul.listen", strconv.Quote(listen), "must be empty when api.listen is off")
 		v.require(!encrypted || c.API.TLSCert != "" && c.API.TLSKey != "", "consul.listen", strconv.Quote(listen),
 			"https requires api.tls_cert and api.tls_key")
+	}
+	for _, prefix := range c.Consul.KV.Items() {
+		v.require(!strings.Contains(prefix, "*"), "consul.kv", strconv.Quote(prefix), `must be a prefix such as "app/", or "/" for all keys`)
 	}
 	dc := c.Consul.Datacenter
 	v.require(c.Consul == ConsulConfig{} || isLabel(dc) && !nameserver.Reserved(dc), "consul.datacenter", strconv.Quote(dc),

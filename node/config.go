@@ -387,13 +387,25 @@ type DNSConfig struct {
 
 // ConsulConfig is the section [consul].
 type ConsulConfig struct {
-	// Listen is the HOST:PORT on which the API server offers Consul's read API for services. Unless HOST is a loopback address, every
+	// Listen is the HOST:PORT on which the API server offers Consul's API. Unless HOST is a loopback address, every
 	// request needs a token with scope read. https://HOST:PORT uses the certificate of the API. If it is empty, that API is not served.
-	Listen string `toml:"listen" flag:"consul" help:"HOST:PORT that serves Consul's read API for services, such as 127.0.0.1:8500; empty: disabled"`
+	Listen string `toml:"listen" flag:"consul" help:"HOST:PORT that serves Consul's API, such as 127.0.0.1:8500; empty: disabled"`
 
 	// Datacenter is the name under which Consul's clients see the network. DNS names may include it, as in web.service.dc1.p2p. The
 	// default is Consul's.
 	Datacenter string `toml:"datacenter" default:"dc1" help:"datacenter name that Consul's clients see"`
+
+	// KV are the prefixes of the keys that Consul's clients can read, on the default topic; "/" is all shared keys. On a loopback
+	// address, every program on the machine can read them.
+	KV PrefixList `toml:"kv" help:"prefixes of the keys that Consul's clients can read, such as app/"`
+
+	// Register lets Consul's clients register, change and remove this node's instances. On a loopback address, every program on the
+	// machine can; otherwise it takes a token with scope write.
+	Register bool `toml:"register" help:"let Consul's clients register services"`
+
+	// IgnoreConsistent answers a read with the parameter consistent from this node's copy, which may lack the latest changes, instead of
+	// refusing it. Traefik's KV provider needs this.
+	IgnoreConsistent bool `toml:"ignore_consistent" help:"answer consistent reads from this node's copy instead of refusing them"`
 }
 
 // MetricsConfig is the section [metrics].

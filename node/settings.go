@@ -59,7 +59,7 @@ func parseTag(t reflect.Type, text string) reflect.Value {
 	case t.Kind() == reflect.Slice:
 		return reflect.ValueOf(strings.Split(text, ","))
 	case t.Kind() == reflect.String:
-		return reflect.ValueOf(text)
+		return reflect.ValueOf(text).Convert(t)
 	case text == "":
 	case t == reflect.TypeFor[time.Duration]():
 		*v.Interface().(*time.Duration), err = time.ParseDuration(text)

@@ -170,7 +170,7 @@ func consulTemplateClient(t *testing.T, _, consul string) func() []string {
 }
 
 // portServer starts a web server that responds with its port, and returns that port.
-func portServer(t *testing.T) string {
+func portServer(t testing.TB) string {
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprint(w, r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr).Port)
 	}))
@@ -242,7 +242,7 @@ func TestCatalogListenersFailUntilFirstSync(t *testing.T) {
 	r := newReplicas(t, 2)
 	for i, config := range []string{
 		`service = [{name = "web", port = 80, address = "127.0.0.7"}]`,
-		fmt.Sprintf("dns = {listen = %q, domain = 'consul'}\nconsul.listen = %q", dns, consul),
+		fmt.Sprintf("dns = {listen = %q, domain = 'consul'}\nconsul = {listen = %q, kv = ['/']}", dns, consul),
 	} {
 		paths, err := node.HomePaths(r.l.home(r.p.Nodes[i].Name))
 		require.NoError(t, err)
@@ -254,6 +254,7 @@ func TestCatalogListenersFailUntilFirstSync(t *testing.T) {
 	})
 	url := "http://" + consul + "/v1/health/service/web"
 	require.Regexp(t, "^p2pnode: .*sync", bodyOf(url))
+	require.Regexp(t, "^p2pnode: the keys are not available", bodyOf("http://"+consul+"/v1/kv/a"))
 	require.Regexp(t, "(?s)SERVFAIL.*sync", dig(t, dns, "+tcp", "+time=60", "web.service.consul."))
 
 	r.ready(r.start(0), joiner)

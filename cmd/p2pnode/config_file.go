@@ -73,6 +73,8 @@ func tomlValue(v reflect.Value) string {
 			quoted[i] = strconv.Quote(s)
 		}
 		return "[" + strings.Join(quoted, ", ") + "]"
+	case node.PrefixList:
+		return tomlValue(reflect.ValueOf(x.Items()))
 	case []int:
 		return strings.ReplaceAll(fmt.Sprint(x), " ", ", ")
 	case map[string]string:

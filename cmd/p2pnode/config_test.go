@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -160,6 +161,17 @@ func TestFreshConfigIsTheDefaults(t *testing.T) {
 			require.Regexp(t, "(?m)^("+name+"|"+s.key+") = ", all)
 			require.NotEmpty(t, s.tag.Get("help"), s.key)
 		}
+	}
+}
+
+func TestConsulPrefixesAreAList(t *testing.T) {
+	cfg, _, err := load(t, `consul.kv = ["app/", "web/"]`, nil)
+	require.NoError(t, err)
+	require.Equal(t, []string{"app/", "web/"}, cfg.Consul.KV.Items())
+	require.Equal(t, `["app/", "web/"]`, tomlValue(reflect.ValueOf(cfg.Consul.KV)))
+	for list, want := range map[string]string{`["my app/"]`: "a space or a comma", `[""]`: "empty prefix", `["app/*"]`: "must be a prefix"} {
+		_, _, err := load(t, "consul.kv = "+list, nil)
+		require.ErrorContains(t, err, want)
 	}
 }
 

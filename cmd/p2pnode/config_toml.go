@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/pelletier/go-toml/v2/unstable"
 
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/input"
 )
 
 // This file reads the settings from config.toml. It parses each value from its source text, as if it came from a flag: a tag
@@ -218,9 +220,11 @@ func parseNode(l *tomlNode, s setting) (any, error) {
 	switch kind := s.typ.Kind(); {
 	case l.kind == unstable.Table && kind == reflect.Map:
 		return pairs, nil
-	case l.kind == unstable.Table, l.kind == unstable.Array && kind != reflect.Slice && kind != reflect.Map,
+	case l.kind == unstable.Table, l.kind == unstable.Array && !isList(s.typ) && kind != reflect.Map,
 		l.kind != unstable.String && s.typ == durationType, l.kind == unstable.Bool && kind != reflect.Bool:
 		return nil, wrongKind
+	case s.typ == prefixListType && l.kind == unstable.Array && len(input.List(texts...)) > len(texts):
+		return nil, errors.New("cannot have a space or a comma in a prefix") // the parts would match more keys
 	case strings.HasSuffix(s.key, "].tags"): // those of a service are any text
 		return texts, nil
 	case strings.HasSuffix(s.key, "command"): // arguments are never split

@@ -1,20 +1,29 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/input"
 )
 
 // This file parses the value of a setting. Flags, environment variables and config.toml all use it.
 
-var durationType = reflect.TypeFor[time.Duration]()
+var durationType, prefixListType = reflect.TypeFor[time.Duration](), reflect.TypeFor[node.PrefixList]()
+
+// isList reports whether config.toml writes a value of type t as a list.
+func isList(t reflect.Type) bool { return t.Kind() == reflect.Slice || t == prefixListType }
 
 // parse returns the value of s for one text, or for the items of a list or a table. Validate checks its range later.
 func (s setting) parse(texts ...string) (any, error) {
+	if s.typ == prefixListType {
+		return parsePrefixes(texts)
+	}
 	switch s.typ.Kind() {
 	case reflect.Slice:
 		if s.typ.Elem().Kind() == reflect.Int {
@@ -50,6 +59,13 @@ func (s setting) parse(texts ...string) (any, error) {
 	panic(fmt.Sprintf("no text form for a setting of type %v", s.typ))
 }
 
+func parsePrefixes(texts []string) (string, error) {
+	if slices.Contains(texts, "") {
+		return "", errors.New(`must not have an empty prefix: write "/" for all keys, or [] for none`)
+	}
+	return strings.Join(input.List(texts...), ","), nil
+}
+
 func parseNumbers(texts []string) (numbers []int, err error) {
 	for _, text := range input.List(texts...) {
 		n, err := input.Int[int](text)
@@ -81,7 +97,7 @@ func kindOf(t reflect.Type) string {
 	switch {
 	case t == durationType:
 		return `a quoted duration with a unit, such as "5s" or "5m"`
-	case t.Kind() == reflect.String:
+	case t.Kind() == reflect.String && !isList(t):
 		return "a string, in quotes"
 	case t.Kind() == reflect.Bool:
 		return "true or false"
@@ -91,7 +107,7 @@ func kindOf(t reflect.Type) string {
 		return "a number"
 	case t == reflect.TypeFor[[]int]():
 		return "a list of whole numbers, such as [1, 2]"
-	case t.Kind() == reflect.Slice:
+	case isList(t):
 		return `a list of strings, such as ["a", "b"]`
 	default:
 		return `a table of strings, such as { a = "b" }`

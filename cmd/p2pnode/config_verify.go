@@ -72,6 +72,7 @@ func apiConfig(cfg *node.Config) api.Config {
 		Listen: cfg.API.Listen, TokenFile: cfg.InDataDir(cfg.API.TokenFile), CertFile: cfg.InDataDir(cfg.API.TLSCert),
 		KeyFile: cfg.InDataDir(cfg.API.TLSKey), Probes: cfg.Metrics.Listen, TokenStore: cfg.InDataDir("api-tokens.json"),
 		GroupSocket: cfg.API.GroupSocket, Group: cfg.API.Group, GroupScope: cfg.API.GroupScope,
-		Consul: cfg.Consul.Listen, ConsulDatacenter: cfg.Consul.Datacenter,
+		Consul: cfg.Consul.Listen, ConsulDatacenter: cfg.Consul.Datacenter, ConsulKV: cfg.Consul.KV.Items(),
+		ConsulRegister: cfg.Consul.Register, ConsulIgnoreConsistent: cfg.Consul.IgnoreConsistent,
 	}
 }

@@ -1,11 +1,12 @@
 package api
 
-// This file holds the listener of Consul's read API, and decides who may use it.
+// This file holds the listener of Consul's API, and decides who may use it.
 
 import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
 	"strings"
@@ -64,9 +65,19 @@ func (s *Server) openConsul() (err error) {
 	return err
 }
 
+func (s *Server) consulRoutes() *consul.Handler {
+	cfg := consul.Config{
+		Source: s.full.Services(), Datacenter: cmp.Or(s.cfg.ConsulDatacenter, "dc1"), Coordinates: s.full.Coordinates,
+		Topic: s.fullTopic(""), KeyPrefixes: s.cfg.ConsulKV, IgnoreConsistent: s.cfg.ConsulIgnoreConsistent, Permit: permitConsul,
+	}
+	if s.cfg.ConsulRegister {
+		cfg.Registry = s.full.Services()
+	}
+	return consul.New(cfg)
+}
+
 // consulServer returns the server for the Consul listener.
-func (s *Server) consulServer(requests context.Context) *http.Server {
-	routes := consul.Handler(s.full.Services(), cmp.Or(s.cfg.ConsulDatacenter, "dc1"))
+func (s *Server) consulServer(requests context.Context, routes http.Handler) *http.Server {
 	admit, conns := s.admitLocalConsulClient, &newest{most: maxConsulConns}
 	if s.cfg.consulNeedsToken() {
 		admit, conns = s.admitConsulToken, &s.strangers
@@ -88,10 +99,10 @@ func (s *Server) admitLocalConsulClient(w http.ResponseWriter, r *http.Request, 
 		rejectConsul(w, refusal.Detail+"; connect directly to localhost or a loopback address")
 		return
 	}
-	routes.ServeHTTP(w, r)
+	routes.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), rightsKey, rights{scope: scopeWrite})))
 }
 
-// admitConsulToken serves the requests whose token may read all keys.
+// admitConsulToken serves the requests that have a valid token.
 func (s *Server) admitConsulToken(w http.ResponseWriter, r *http.Request, routes http.Handler) {
 	secret := cmp.Or(r.Header.Get("X-Consul-Token"), r.URL.Query().Get("token"))
 	if bearer, ok := bearerToken(r); ok && secret == "" {
@@ -99,15 +110,32 @@ func (s *Server) admitConsulToken(w http.ResponseWriter, r *http.Request, routes
 	}
 	ctx, have, end := s.tokens.begin(r.Context(), secret)
 	defer end()
-	switch {
-	case have.scope < scopeRead:
+	if have.scope < scopeRead {
 		rejectConsul(w, "the request has no valid token; run 'p2pnode token create NAME --scope read' on this node, and send the result as X-Consul-Token")
-	case have.limited():
-		rejectConsul(w, have.holder+" is limited to a key prefix, services or locks; use a token without limits")
-	default:
-		s.strangers.release(ctx.Value(connKey).(net.Conn))
-		routes.ServeHTTP(w, r.WithContext(ctx))
+		return
 	}
+	s.strangers.release(ctx.Value(connKey).(net.Conn))
+	routes.ServeHTTP(w, r.WithContext(context.WithValue(ctx, rightsKey, have)))
+}
+
+// permitConsul applies the scope and the limits of a token as the node's own routes do.
+func permitConsul(r *http.Request, need consul.Need) error {
+	have := rightsOf(r.Context())
+	var refusal *Error
+	switch {
+	case need.Write && have.scope < scopeWrite:
+		refusal = have.check("PUT /v1/node/services/{id}", r)
+	case need.Of == consul.Service && !have.mayUseService(need.Name):
+		refusal = have.outside(fmt.Sprintf("the service %q", clip(need.Name)))
+	case need.Of == consul.Keys:
+		refusal = have.checkKey(need.Name)
+	case need.Of == consul.Everything && have.limited():
+		refusal = have.outside("all services")
+	}
+	if refusal == nil {
+		return nil
+	}
+	return errors.New(refusal.Detail + "; " + refusal.Hint)
 }
 
 // rejectConsul is reject in Consul's format.

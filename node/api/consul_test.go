@@ -34,6 +34,7 @@ func serveConsul(t *testing.T, listen string) consulListener {
 	dir := t.TempDir()
 	cfg, trust := config(t, "unix:"+filepath.Join(dir, "s")), &tls.Config{ServerName: "node.example"}
 	cfg.Consul, cfg.TokenFile, cfg.TokenStore = listen, tokenFile(t), filepath.Join(dir, "tokens")
+	cfg.ConsulKV, cfg.ConsulRegister = []string{"app/", "web/", "~/"}, true
 	cfg.CertFile, cfg.KeyFile, trust.RootCAs = certificate(t, trust.ServerName)
 	s, err := New(Of(n), cfg)
 	require.NoError(t, err)
@@ -78,7 +79,7 @@ func TestConsulBeyondLoopbackNeedsToken(t *testing.T) {
 		require.Regexp(t, "^403 .*token create", c.get("", "X-Consul-Token", "wrong"))
 		limited, err := c.tokens.create(token{name: "app", scope: scopeWrite, prefix: "app/"})
 		require.NoError(t, err)
-		require.Regexp(t, "^403 .*prefix", c.get("", "X-Consul-Token", limited))
+		require.Regexp(t, "^403 .*limited", c.get("", "X-Consul-Token", limited))
 		require.Equal(t, "200 []\n", c.get("", "X-Consul-Token", "read-secret"))
 		require.Equal(t, "200 []\n", c.get("", "Authorization", "Bearer admin-secret"))
 		require.Equal(t, "200 []\n", c.get("?token=read-secret", "Host", "consul.example"))

@@ -68,9 +68,13 @@ type Config struct {
 	// Probes is an additional HOST:PORT that serves /metrics, /livez and /readyz without a token. It holds at most 64 connections
 	// and closes the oldest to accept a new one. The default "" disables it.
 	Probes string
-	// Consul is an additional HOST:PORT or https://HOST:PORT that serves Consul's read API for services. Unless HOST is a loopback
+	// Consul is an additional HOST:PORT or https://HOST:PORT that serves Consul's API. Unless HOST is a loopback
 	// address, requests need a token. The default "" disables it. ConsulDatacenter is the name that its clients see; the default is dc1.
 	Consul, ConsulDatacenter string
+	// ConsulKV are the prefixes of the default topic's keys that its clients can read; "/" is all. The default is none.
+	ConsulKV []string
+	// ConsulRegister lets its clients register services. ConsulIgnoreConsistent answers their consistent reads from the local copy.
+	ConsulRegister, ConsulIgnoreConsistent bool
 	// AllowHosts are host names, without a port, that are accepted in the Host header in addition to localhost, loopback addresses
 	// and the names in the certificate. Each added name is one that a web page could use for DNS rebinding.
 	AllowHosts []string
@@ -309,7 +313,9 @@ func (s *Server) Serve(ctx context.Context) error {
 		go func() { served <- probes.Serve(s.probesOn) }()
 	}
 	if s.consulOn != nil {
-		server := s.consulServer(requests)
+		routes := s.consulRoutes()
+		following.Go(func() { routes.Run(requests) })
+		server := s.consulServer(requests, routes)
 		servers = append(servers, server)
 		go func() { served <- s.serveOn(server, s.consulOn, s.cfg.consulEndpoint().tls) }()
 	}

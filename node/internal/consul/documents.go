@@ -12,6 +12,9 @@ import (
 // The states of a check. No check is ever in state warning.
 const anyState, passing, warning, critical = "any", "passing", "warning", "critical"
 
+// livenessID is the ID of the check that says whether a node is up.
+const livenessID = "serfHealth"
+
 // indexes are both the index of an instance's last change. They are 0 for a node.
 type indexes struct{ CreateIndex, ModifyIndex uint64 }
 
@@ -42,6 +45,7 @@ type check struct {
 	Node, CheckID, Name, Status, Notes, Output, Type string
 	ServiceID, ServiceName                           string
 	ServiceTags                                      []string
+	Definition                                       struct{}
 	indexes
 }
 
@@ -90,7 +94,7 @@ func (v view) nodeOf(n *service.Node) node {
 
 func instanceOf(in *service.Instance) instance {
 	return instance{
-		ID: in.ID, Service: in.Name, Address: in.Address, Port: in.Port, Tags: listOf(in.Tags), Meta: mapOf(in.Meta),
+		ID: idOf(&in.Entry), Service: in.Name, Address: in.Address, Port: in.Port, Tags: listOf(in.Tags), Meta: metaOf(&in.Entry),
 		Weights: weights{1, 1}, indexes: indexes{in.Index, in.Index},
 	}
 }
@@ -108,7 +112,7 @@ func (v view) catalogEntryOf(in *service.Instance) catalogEntry {
 }
 
 func (v view) livenessOf(n *service.Node) check {
-	c := check{Node: v.nameOf(n), CheckID: "serfHealth", Name: "Serf Health Status", Status: passing, Output: "the node is up", ServiceTags: []string{}}
+	c := check{Node: v.nameOf(n), CheckID: livenessID, Name: "Serf Health Status", Status: passing, Output: "the node is up", ServiceTags: []string{}}
 	if !n.Up() {
 		c.Status, c.Output = critical, "the node is "+n.Status
 	} else if n.Stale() {
@@ -123,8 +127,8 @@ func (v view) livenessOf(n *service.Node) check {
 // list of checks, and would otherwise miss a new or changed instance.
 func (v view) checksOf(in *service.Instance) []check {
 	c := check{
-		Node: v.nameOf(in.Node), CheckID: "service:" + in.ID, Name: "Service '" + in.Name + "' check", Status: passing, Output: in.Output,
-		Type: in.Check, ServiceID: in.ID, ServiceName: in.Name, ServiceTags: listOf(in.Tags), indexes: indexes{in.Index, in.Index},
+		Node: v.nameOf(in.Node), CheckID: checkIDOf(&in.Entry), Name: "Service '" + in.Name + "' check", Status: passing, Output: in.Output,
+		Type: in.Check, ServiceID: idOf(&in.Entry), ServiceName: in.Name, ServiceTags: listOf(in.Tags), indexes: indexes{in.Index, in.Index},
 	}
 	if c.Type == "command" {
 		c.Type = "script"
@@ -134,7 +138,7 @@ func (v view) checksOf(in *service.Instance) []check {
 	}
 	all := []check{c}
 	if in.Maintenance {
-		c.CheckID, c.Name, c.Type = "_service_maintenance:"+in.ID, "Service Maintenance Mode", "maintenance"
+		c.CheckID, c.Name, c.Type = "_service_maintenance:"+c.ServiceID, "Service Maintenance Mode", "maintenance"
 		c.Status, c.Notes, c.Output = critical, in.Reason, ""
 		all = append(all, c)
 	}

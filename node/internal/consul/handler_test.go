@@ -15,9 +15,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/service"
+	"github.com/p2pnode/p2pnode/gossipstate/vivaldi"
 )
 
 // source is a Source whose catalog the test sets. It is not synced while that is nil.
@@ -43,9 +45,21 @@ func (s *source) Wait(ctx context.Context, index uint64) (*service.Catalog, erro
 
 func (s *source) apply(updates ...service.Update) { s.Store(s.Load().With(updates...)) }
 
+// config puts node 1 at position 10 on a line, node 2 at 40 and node 3 at 20.
+func (s *source) config() Config {
+	coordinates := map[peer.ID]vivaldi.Coordinate{}
+	for i, x := range []float64{10, 40, 20} {
+		coordinates[peer.ID(rune(i+1))] = vivaldi.Coordinate{Position: [vivaldi.Dimensions]float64{x}, Peers: 1}
+	}
+	return Config{
+		Source: s, Datacenter: "dc1", Permit: func(*http.Request, Need) error { return nil },
+		Coordinates: func(context.Context) (map[peer.ID]vivaldi.Coordinate, error) { return coordinates, nil },
+	}
+}
+
 func (s *source) do(method, path string) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
-	Handler(s, "dc1").ServeHTTP(w, httptest.NewRequest(method, "/v1/"+path, nil))
+	New(s.config()).ServeHTTP(w, httptest.NewRequest(method, "/v1/"+path, nil))
 	return w
 }
 
@@ -117,6 +131,40 @@ func TestChecksShowWhyAnInstanceIsUnhealthy(t *testing.T) {
 	}
 }
 
+func TestNearSortsByDistance(t *testing.T) {
+	s := new(source)
+	s.Store(service.NewCatalog(1))
+	for i, name := range []string{"m", "c", "b", "a"} { // the last has no coordinate
+		u := member(byte(i+1), name, "alive", web("web"))
+		u.ID = peer.ID(rune(i + 1)).String()
+		u.Node.ID = u.ID
+		s.apply(u)
+	}
+	for near, want := range map[string]string{"_agent": "m b c a", "c": "c b m a", "a": "a"} {
+		var ofInstances, ofNodes []string
+		for _, e := range get[[]healthEntry](t, s, "health/service/web?near="+near) {
+			ofInstances = append(ofInstances, e.Node.Node)
+		}
+		for _, n := range get[[]node](t, s, "catalog/nodes?near="+near) {
+			ofNodes = append(ofNodes, n.Node)
+		}
+		for _, got := range [][]string{ofInstances, ofNodes} {
+			require.Len(t, got, 4)
+			require.Regexp(t, "^"+want, strings.Join(got, " "))
+		}
+	}
+	require.Len(t, get[[]node](t, s, "catalog/nodes?near=unknown"), 4)
+	require.Len(t, get[[]any](t, s, "coordinate/nodes"), 3)
+}
+
+func TestMembersHaveSerfsStatuses(t *testing.T) {
+	statuses := map[string]int{}
+	for _, m := range get[[]serfMember](t, example(), "agent/members?segment=_all") {
+		statuses[m.Name] = m.Status
+	}
+	require.Equal(t, map[string]int{"a": 1, "b": 1, "c": 4, "d": 3, "e": 1}, statuses)
+}
+
 func TestResponsesHaveConsulsFormat(t *testing.T) {
 	s := example()
 	const a = `"ID": "id1", "Node": "a", "Address": "10.0.0.1", "Datacenter": "dc1",
@@ -159,7 +207,7 @@ func TestNodeNamesAreUniqueAndPlain(t *testing.T) {
 func TestUnsupportedRequestsNameTheCause(t *testing.T) {
 	for request, want := range map[string]string{
 		"GET health/service/web?filter=Service.Port==1": `400 .*"filter" is not supported.*tag, node-meta, passing`,
-		"GET health/service/web?near=_agent":            `400 .*"near" is not supported`,
+		"GET catalog/services?near=_agent":              `400 .*"near" is not supported`,
 		"GET health/service/web?consistent":             `400 .*eventually consistent`,
 		"GET health/service/web?tag=a;b":                `400 .*malformed`,
 		"GET health/service/web?passing=maybe":          `400 .*"passing" must be`,
@@ -170,9 +218,17 @@ func TestUnsupportedRequestsNameTheCause(t *testing.T) {
 		"GET catalog/services?index=-1":                 `400 .*"index" must be`,
 		"GET catalog/services?wait=5":                   `400 .*"wait" must be`,
 		"GET health/state/broken":                       `400 .*"broken" is not any`,
-		"GET kv/a":                                      `501 .*"/v1/kv/a" is not supported`,
-		"PUT agent/service/register":                    `405 .*read-only`,
-		"DELETE catalog/services":                       `405 .*read-only`,
+		"GET kv/a":                                      `403 .*consul.kv`,
+		"GET kv/":                                       `400 .*key is missing`,
+		"GET kv/a?cas=1":                                `400 .*"cas" is not supported`,
+		"PUT kv/a?cas=1":                                `501 .*state apply.*lock run`,
+		"DELETE kv/a":                                   `501 .*state apply`,
+		"PUT txn":                                       `501 .*state apply`,
+		"PUT session/create":                            `501 .*lock run`,
+		"GET session/list":                              `501 .*lock run`,
+		"PUT agent/service/register":                    `403 .*consul.register`,
+		"GET agent/service/deregister/pg/p1":            `501 .*PUT /v1/agent/service/register`,
+		"DELETE catalog/services":                       `501 .*DELETE "/v1/catalog/services" is not supported`,
 	} {
 		method, path, _ := strings.Cut(request, " ")
 		w := example().do(method, path)
@@ -181,7 +237,7 @@ func TestUnsupportedRequestsNameTheCause(t *testing.T) {
 }
 
 func TestEveryRouteFailsUntilSynced(t *testing.T) {
-	fill := strings.NewReplacer("/v1/", "", "{service}", "web", "{node}", "a", "{state}", "any")
+	fill := strings.NewReplacer("/v1/", "", "{service}", "web", "{node}", "a", "{state}", "any", "{id...}", "one")
 	for _, r := range routes {
 		w := new(source).do("GET", fill.Replace(r.path))
 		require.Equal(t, "503 p2pnode: not synced\n", fmt.Sprint(w.Code, " ", w.Body), r.path)
@@ -225,6 +281,10 @@ func TestManualListsExactlyTheRoutes(t *testing.T) {
 	}
 	for _, r := range routes {
 		served = append(served, r.path+" "+strings.Join(r.filters, ","))
+	}
+	served = append(served, kvPath+"{key...} "+strings.Join(kvParams, ","))
+	for _, r := range writeRoutes {
+		served = append(served, r.path+" "+strings.Join(r.params, ","))
 	}
 	require.Equal(t, served, listed)
 }

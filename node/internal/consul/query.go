@@ -4,9 +4,11 @@ package consul
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"net/http"
 	"net/url"
 	"slices"
@@ -21,40 +23,54 @@ import (
 const defaultWait, maxWait = 5 * time.Minute, 10 * time.Minute
 
 // The parameters that only some routes accept.
-const byTag, byNodeMeta, byPassing = "tag", "node-meta", "passing"
+const byTag, byNodeMeta, byPassing, byNear = "tag", "node-meta", "passing", "near"
 
 // query is a parsed request.
 type query struct {
-	service, node, state string // from the path; "" if the route lacks that part
+	service, node, state, id string // from the path; "" if the route lacks that part
 
 	tags     []string
 	nodeMeta []string // KEY:VALUE
 	passing  bool
+	near     string     // a node, or _agent for this one
+	own      url.Values // the route's other parameters
 
 	index  uint64 // 0 does not block
 	wait   time.Duration
 	pretty bool
 }
 
-func parseQuery(r *http.Request, filters []string, datacenter string) (query, error) {
-	q := query{service: strings.ToLower(r.PathValue("service")), node: r.PathValue("node"), state: r.PathValue("state"), wait: defaultWait}
+// parseQuery reads a request for a route that has the given parameters, besides those of all routes.
+func (h *Handler) parseQuery(r *http.Request, supported []string) (query, error) {
+	q := query{
+		service: strings.ToLower(r.PathValue("service")), node: r.PathValue("node"), state: r.PathValue("state"), id: r.PathValue("id"),
+		own: url.Values{}, wait: defaultWait,
+	}
 	if !slices.Contains([]string{"", anyState, passing, warning, critical}, q.state) {
-		return q, fmt.Errorf("the state %.100q is not any, passing, warning or critical", q.state)
+		return q, refuse(http.StatusBadRequest, "the state %.100q is not any, passing, warning or critical", q.state)
 	}
 	params, err := url.ParseQuery(r.URL.RawQuery) // URL.Query would drop a malformed filter
 	if err != nil {
-		return q, fmt.Errorf("the query string is malformed: %w", err)
+		return q, refuse(http.StatusBadRequest, "the query string is malformed: %v", err)
+	}
+	if h.cfg.IgnoreConsistent {
+		delete(params, "consistent")
 	}
 	params["ns"] = append(params["ns"], r.Header.Values("X-Consul-Namespace")...)
 	params["partition"] = append(params["partition"], r.Header.Values("X-Consul-Partition")...)
 	for _, name := range slices.Sorted(maps.Keys(params)) {
 		for _, value := range params[name] {
-			if err := q.set(name, value, filters, datacenter); err != nil {
-				return q, fmt.Errorf("the parameter %.100q %w", name, err)
+			if err := q.set(name, value, supported, h.cfg.Datacenter); err != nil {
+				return q, refuse(http.StatusBadRequest, "the parameter %.100q %v", name, err)
 			}
 		}
 	}
 	return q, nil
+}
+
+// withWait returns a context that ends when the query may block no longer.
+func (q *query) withWait(ctx context.Context) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, q.wait+rand.N(q.wait/16+1)) // clients allow for this much jitter
 }
 
 // set applies one parameter. Its error completes a sentence that begins with the parameter's name.
@@ -62,7 +78,8 @@ func (q *query) set(name, value string, filters []string, datacenter string) (er
 	switch name {
 	case "stale", "max_stale", "cached", "token": // every response comes from the local copy, and the caller has checked the token
 	case "consistent":
-		return errors.New("is not supported, because the catalog is eventually consistent; turn off the client's consistent reads")
+		return errors.New("is not supported, because all data is eventually consistent; " +
+			"turn off the client's consistent reads, or accept that with consul.ignore_consistent = true")
 	case "pretty":
 		q.pretty = true
 	case "index":
@@ -90,9 +107,9 @@ func (q *query) set(name, value string, filters []string, datacenter string) (er
 
 func (q *query) setFilter(name, value string, supported []string) (err error) {
 	switch {
-	case value == "" && (name == "filter" || name == "near" || name == byTag): // some clients send their unset options
+	case value == "" && (name == "filter" || name == byNear || name == byTag): // some clients send their unset options
 	case !slices.Contains(supported, name):
-		return fmt.Errorf("is not supported; the filters of this route are: %s", cmp.Or(strings.Join(supported, ", "), "none"))
+		return fmt.Errorf("is not supported; the parameters of this route are: %s", cmp.Or(strings.Join(supported, ", "), "none"))
 	case name == byTag:
 		q.tags = append(q.tags, value)
 	case name == byNodeMeta:
@@ -101,6 +118,10 @@ func (q *query) setFilter(name, value string, supported []string) (err error) {
 		if q.passing, err = strconv.ParseBool(cmp.Or(value, "true")); err != nil {
 			return errors.New("must be true, false or empty")
 		}
+	case name == byNear:
+		q.near = value
+	default:
+		q.own.Add(name, value)
 	}
 	return nil
 }

@@ -1,0 +1,220 @@
+// This file holds the routes that change this node's instances.
+
+package consul
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/gossipstate/service"
+	"github.com/p2pnode/p2pnode/gossipstate/service/live"
+)
+
+// maxBody is several times the largest valid registration.
+const maxBody = 64 << 10
+
+// Registry changes this node's instances, as *live.Services does.
+type Registry interface {
+	Register(context.Context, service.Definition) error
+	Deregister(ctx context.Context, id string) error
+	Renew(ctx context.Context, id string, failure error) error
+	SetMaintenance(ctx context.Context, id string, on bool, reason string) error
+	Own(ctx context.Context, id string) (service.Entry, error)
+}
+
+type writeRoute struct {
+	path   string
+	change func(*Handler, *http.Request, query) error
+	params []string
+}
+
+// writeRoutes are also listed in docs/consul.md, which a test compares with them.
+var writeRoutes = []writeRoute{
+	{"/v1/agent/service/register", (*Handler).register, []string{"replace-existing-checks"}},
+	{"/v1/agent/service/deregister/{id...}", (*Handler).deregister, nil},
+	{"/v1/agent/service/maintenance/{id...}", (*Handler).serviceMaintenance, []string{"enable", "reason"}},
+	{"/v1/agent/maintenance", (*Handler).nodeMaintenance, []string{"enable", "reason"}},
+	{"/v1/agent/check/pass/{id...}", reportState(passing), []string{"note"}},
+	{"/v1/agent/check/warn/{id...}", reportState(warning), []string{"note"}},
+	{"/v1/agent/check/fail/{id...}", reportState(critical), []string{"note"}},
+	{"/v1/agent/check/update/{id...}", (*Handler).updateCheck, nil},
+}
+
+func (h *Handler) write(w http.ResponseWriter, r *http.Request, route writeRoute) error {
+	switch {
+	case h.cfg.Registry == nil:
+		return refuse(http.StatusForbidden, "Permission denied: registration is off; set consul.register = true, or use 'p2pnode service'")
+	case r.Header.Get("Origin") != "", r.Header.Get("Sec-Fetch-Site") != "":
+		return refuse(http.StatusForbidden, "Permission denied: web pages may not change services")
+	}
+	if err := h.permit(r, Need{Write: true, Of: Nothing}); err != nil {
+		return err
+	}
+	q, err := h.parseQuery(r, route.params)
+	if err != nil {
+		return err
+	}
+	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(transferTimeout)) // fails only without a connection
+	r.Body = http.MaxBytesReader(w, r.Body, maxBody)
+	switch err := route.change(h, r, q); {
+	case errors.As(err, new(*service.FieldError)):
+		return refuse(http.StatusBadRequest, "%v", err)
+	case errors.Is(err, live.ErrConfigured), errors.Is(err, live.ErrNotAllowed):
+		return refuse(http.StatusForbidden, "Permission denied: %v", err)
+	case errors.Is(err, replica.ErrStopped):
+		return unavailable(err)
+	default:
+		return err
+	}
+}
+
+func decodeBody(r *http.Request, into any) error {
+	if err := json.NewDecoder(r.Body).Decode(into); err != nil {
+		return refuse(http.StatusBadRequest, "the body must be a JSON object of at most %d KiB: %v", maxBody>>10, err)
+	}
+	return nil
+}
+
+// permitInstance returns an error unless the instance exists, and the sender of r may change it.
+func (h *Handler) permitInstance(r *http.Request, id string) error {
+	e, err := h.cfg.Registry.Own(r.Context(), id)
+	if err != nil {
+		return err
+	}
+	return h.permit(r, Need{Write: true, Of: Service, Name: e.Name})
+}
+
+func (h *Handler) register(r *http.Request, _ query) error {
+	var body object
+	if err := decodeBody(r, &body); err != nil {
+		return err
+	}
+	reg, err := parseRegistration(body)
+	if err != nil {
+		return refuse(http.StatusBadRequest, "%v", err)
+	}
+	if err := h.permit(r, Need{Write: true, Of: Service, Name: reg.Name}); err != nil {
+		return err
+	}
+	if err := h.permitInstance(r, reg.ID); err != nil && !errors.Is(err, live.ErrNotRegistered) { // the one that it replaces
+		return err
+	}
+	if id := reg.Meta[metaCheckID]; id != "" {
+		if other, err := h.instanceWithCheck(r.Context(), id); err == nil && other != reg.ID {
+			return refuse(http.StatusBadRequest, "another instance has the check ID %q", id)
+		}
+	}
+	h.critical.reset(reg.ID)
+	if err := h.cfg.Registry.Register(r.Context(), reg.Definition); err != nil || !reg.passing {
+		return err
+	}
+	return h.cfg.Registry.Renew(r.Context(), reg.ID, nil)
+}
+
+// deregister succeeds for an unknown instance, as in Consul.
+func (h *Handler) deregister(r *http.Request, q query) error {
+	err := h.permitInstance(r, nativeID(q.id))
+	if err == nil {
+		err = h.cfg.Registry.Deregister(r.Context(), nativeID(q.id))
+	}
+	if errors.Is(err, live.ErrNotRegistered) {
+		return nil
+	}
+	return err
+}
+
+func (h *Handler) serviceMaintenance(r *http.Request, q query) error {
+	if err := h.permitInstance(r, nativeID(q.id)); errors.Is(err, live.ErrNotRegistered) {
+		return refuse(http.StatusNotFound, "this node has no instance %.100q", q.id)
+	} else if err != nil {
+		return err
+	}
+	return h.setMaintenance(r, q, nativeID(q.id))
+}
+
+func (h *Handler) nodeMaintenance(r *http.Request, q query) error {
+	if err := h.permit(r, Need{Write: true, Of: Everything}); err != nil {
+		return err
+	}
+	return h.setMaintenance(r, q, "")
+}
+
+func (h *Handler) setMaintenance(r *http.Request, q query, id string) error {
+	on, err := strconv.ParseBool(q.own.Get("enable"))
+	if err != nil {
+		return refuse(http.StatusBadRequest, `the parameter "enable" must be true or false`)
+	}
+	return h.cfg.Registry.SetMaintenance(r.Context(), id, on, q.own.Get("reason"))
+}
+
+func reportState(state string) func(*Handler, *http.Request, query) error {
+	return func(h *Handler, r *http.Request, q query) error { return h.report(r, q.id, state, q.own.Get("note")) }
+}
+
+func (h *Handler) updateCheck(r *http.Request, q query) error {
+	var body struct{ Status, Output string }
+	if err := decodeBody(r, &body); err != nil {
+		return err
+	}
+	return h.report(r, q.id, body.Status, body.Output)
+}
+
+// report renews a TTL check. An unknown check has status 500, as in Consul, on which clients register again.
+func (h *Handler) report(r *http.Request, checkID, state, output string) error {
+	var failure error
+	switch state {
+	case passing:
+	case warning, critical:
+		failure = errors.New(cmp.Or(output, "the application reports the state "+state))
+	default:
+		return refuse(http.StatusBadRequest, "the status %.100q is not passing, warning or critical", state)
+	}
+	id, err := h.instanceWithCheck(r.Context(), checkID)
+	if err == nil {
+		err = h.permitInstance(r, id)
+	}
+	if err == nil {
+		err = h.cfg.Registry.Renew(r.Context(), id, failure)
+	}
+	if errors.Is(err, live.ErrNotRegistered) || errors.Is(err, live.ErrNoTTL) {
+		return refuse(http.StatusInternalServerError, "CheckID %.300q does not have associated TTL: %v", checkID, err)
+	}
+	if err == nil && state != critical {
+		h.critical.reset(id)
+	}
+	return err
+}
+
+// instanceWithCheck returns the native ID of this node's instance that has a check. A default ID needs no catalog.
+func (h *Handler) instanceWithCheck(ctx context.Context, checkID string) (string, error) {
+	if id, isDefault := strings.CutPrefix(checkID, defaultCheckPrefix); isDefault {
+		if e, err := h.cfg.Registry.Own(ctx, nativeID(id)); err == nil && checkIDOf(&e) == checkID {
+			return e.ID, nil
+		}
+	}
+	own, err := h.ownInstances()
+	if err != nil {
+		return "", unavailable(err)
+	}
+	for _, in := range own {
+		if checkIDOf(&in.Entry) == checkID {
+			return in.ID, nil
+		}
+	}
+	return "", live.ErrNotRegistered
+}
+
+func (h *Handler) ownInstances() ([]*service.Instance, error) {
+	catalog, err := h.cfg.Source.Catalog()
+	if err != nil || catalog.Self() == nil {
+		return nil, err
+	}
+	return catalog.InstancesOn(catalog.Self().ID), nil
+}
