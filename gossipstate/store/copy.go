@@ -2,11 +2,9 @@ package store
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/ed25519"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"go.etcd.io/bbolt"
@@ -80,76 +78,56 @@ func (s *Store) Commit(batch []Write) error {
 	if len(batch) == 0 {
 		return nil
 	}
-	return s.update("commit", func(tx *bbolt.Tx) error {
-		for i := range batch {
-			if err := batch[i].apply(tx); err != nil {
-				return err
-			}
-		}
-		return endNew(tx.Bucket(metaBucket), batch)
-	})
+	c := make(change, 0, encodedSize(batch))
+	for i := range batch {
+		batch[i].encode(&c)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	endsNew := slices.ContainsFunc(batch, func(w Write) bool { return w.Owner == s.newOwner })
+	if endsNew {
+		c.delete(metaBucket, newKey)
+	}
+	err := s.writeLocked(c)
+	if err == nil && endsNew {
+		s.newOwner = wire.ID{}
+	}
+	return s.explain("commit", err)
 }
 
-func (w *Write) apply(tx *bbolt.Tx) error {
-	name := topicBucket(w.Topic)
-	if w.Drop && tx.Bucket(name) == nil {
-		return nil
-	}
-	b, err := tx.CreateBucketIfNotExists(name)
-	if err != nil {
-		return err
-	}
-	if w.Drop || w.Reset {
-		if err := forget(b, w.Owner); err != nil {
-			return err
+// encodedSize estimates the size of batch as a change, so that a large one is allocated once.
+func encodedSize(batch []Write) (n int) {
+	for i := range batch {
+		w := &batch[i]
+		perRecord := len(w.Topic) + len(w.Owner) + 32
+		n += 3*perRecord + len(w.Signed.Digest) + len(w.Signed.Signature)
+		for j := range w.Put {
+			n += perRecord + len(w.Put[j].Key) + w.Put[j].Size()
 		}
+		for _, key := range w.Delete {
+			n += perRecord + len(key)
+		}
+	}
+	return n
+}
+
+func (w *Write) encode(c *change) {
+	bucket := topicBucket(w.Topic)
+	if w.Drop || w.Reset {
+		c.deletePrefix(bucket, w.Owner[:])
 	}
 	if w.Drop {
-		return nil
+		return
 	}
 	for _, key := range w.Delete {
-		if err := b.Delete(recordKey(w.Owner, key)); err != nil {
-			return err
-		}
+		c.delete(bucket, recordKey(w.Owner, key))
 	}
-	for _, e := range byKey(w.Put) {
-		k := recordKey(w.Owner, e.Key)
-		if err := b.Put(k, seal(name, k, wire.AppendEntry(nil, e))); err != nil {
-			return err
-		}
+	payload := make([]byte, 0, 512)
+	for i := range w.Put {
+		payload = wire.AppendEntry(payload[:0], &w.Put[i])
+		c.put(bucket, recordKey(w.Owner, w.Put[i].Key), payload)
 	}
-	k := recordKey(w.Owner, "")
-	return b.Put(k, seal(name, k, appendCopyHead(nil, w.Signed, w.LastLife, w.Known)))
-}
-
-// byKey orders entries by key, and keeps the order of those with the same key. bbolt splits a page only at the commit, so keys in any
-// other order take quadratic time to insert.
-func byKey(entries []wire.Entry) []*wire.Entry {
-	order := make([]int, len(entries))
-	for i := range order {
-		order[i] = i
-	}
-	slices.SortFunc(order, func(a, b int) int { return cmp.Or(strings.Compare(entries[a].Key, entries[b].Key), a-b) })
-	sorted := make([]*wire.Entry, len(entries))
-	for i, at := range order {
-		sorted[i] = &entries[at]
-	}
-	return sorted
-}
-
-// forget deletes all records of owner. The keys are collected first: bbolt's cursor skips some when it deletes.
-func forget(b *bbolt.Bucket, owner wire.ID) error {
-	var keys [][]byte
-	c := b.Cursor()
-	for k, _ := c.Seek(owner[:]); bytes.HasPrefix(k, owner[:]); k, _ = c.Next() {
-		keys = append(keys, bytes.Clone(k))
-	}
-	for _, k := range keys {
-		if err := b.Delete(k); err != nil {
-			return err
-		}
-	}
-	return nil
+	c.put(bucket, recordKey(w.Owner, ""), appendCopyHead(payload[:0], w.Signed, w.LastLife, w.Known))
 }
 
 // Load calls each with the copy of every owner on topic, including damaged copies, in owner order. If each returns an error, Load stops

@@ -19,6 +19,8 @@ func TestAFullDisk(t *testing.T) {
 	if dir := os.Getenv(fullDiskEnv); dir != "" {
 		require.NoError(t, syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=1m"))
 		onAFullDisk(t, dir)
+		require.NoError(t, syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=24m"))
+		shrinkOnAFullDisk(t, dir)
 		return
 	}
 	cmd := exec.Command(os.Args[0], "-test.run=^TestAFullDisk$", "-test.v")
@@ -86,6 +88,34 @@ func onAFullDisk(t *testing.T, dir string) {
 	require.ErrorIs(t, err, syscall.ENOSPC)
 	require.ErrorAs(t, err, &damaged, "the next start finds an empty file and nothing wrong with it")
 	require.FileExists(t, damaged.Quarantine)
+}
+
+// shrinkOnAFullDisk deletes most of a store while the disk has no room for a copy of the rest.
+func shrinkOnAFullDisk(t *testing.T, dir string) {
+	path, ballast := filepath.Join(dir, "state.db"), filepath.Join(dir, "ballast")
+	size := func() int64 {
+		info, err := os.Stat(path)
+		require.NoError(t, err)
+		return info.Size()
+	}
+	s := openAt(t, path)
+	var drops []Write
+	for n := range byte(150) {
+		require.NoError(t, s.Commit([]Write{put("main", owner(n), 1, entry("a", strings.Repeat("v", 60_000), 1))}))
+		drops = append(drops, Write{Topic: "main", Owner: owner(n), Drop: true})
+	}
+	kept := load(t, s, "main")[:20]
+	fill(t, ballast)
+	info, err := os.Stat(ballast)
+	require.NoError(t, err)
+	require.NoError(t, os.Truncate(ballast, info.Size()-500<<10))
+	require.NoError(t, s.Commit(drops[20:]))
+	require.NoError(t, s.Close())
+	require.Greater(t, size(), int64(9_000_000))
+
+	require.NoError(t, os.Remove(ballast))
+	require.Equal(t, kept, load(t, openAt(t, path), "main"))
+	require.LessOrEqual(t, size(), int64(2<<20))
 }
 
 // fill takes all space that is left.

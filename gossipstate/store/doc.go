@@ -1,7 +1,9 @@
 // Package store persists the replicated state: every owner's signed digest and entries on every topic, notes on which owners were
-// forgotten or have equivocated ([Note]), and this node's generation. It uses one bbolt file, which one process at a time may open.
+// forgotten or have equivocated ([Note]), and this node's generation. It uses a bbolt file, which one process at a time may
+// open, and a redo log beside it.
 //
-//	meta                 "format"      u32  1, or 2 while the store has marks ([Store.SetMarks])
+//	meta                 "format"      u32  1; 2 while the store has marks ([Store.SetMarks]); 3 while it has a log
+//	                     "log"         ID of the latest log, 16 bytes | u64 number of its last applied record
 //	                     "marks"       the marks, one per line
 //	                     "local/<name>"  see [Store.SetLocal]
 //	                     "generation"  u64  the last one issued
@@ -16,18 +18,26 @@
 // Integers are big-endian. Each key has its own record, so changing a key rewrites only that record and its owner's digest. Every record
 // ends in a CRC-32C over its bucket, key and contents, because bbolt checksums only its two header pages.
 //
+// # The redo log
+//
+// A bbolt transaction syncs twice, and rewrites whole pages with whatever else they hold. A commit therefore only adds a record to the
+// file <path>.log and syncs that. A checkpoint applies the records in one transaction when the log has reached 1 MiB, before a read, and
+// for a commit that is large or that the log fails to take. [Store.Close] applies and removes the log; after a crash, [Open] does.
+//
 // # Guarantees
 //
 // A [Store.Commit] that returned nil survives a crash of the process and, if the disk honours fsync, of the machine. Any other commit is
-// applied completely or not at all. Damage is always detected and reported. [Open] checks every page of the file before bbolt maps it,
+// applied completely or not at all. Damage is detected and reported. [Open] checks every page of the file before bbolt maps it,
 // because bbolt trusts the pages and a bad one causes a fault that no caller can catch. It renames a damaged file, and keeps the newest
-// three such files. A record with a bad checksum is listed in [Copy.Damaged]. A generation is never issued twice, even if one of the
-// header pages is lost.
+// three such files. A record with a bad checksum is listed in [Copy.Damaged]. A log that is missing, truncated, damaged or that of
+// another store is reported, and only the records before the defect are applied. A generation is never issued twice, even if the log or
+// one of the header pages is lost.
 //
 // # Limitations
 //
-// The caller must verify the signature, root and entries of a copy before trusting it. The store cannot detect that the file was
-// replaced by an older one. Checksums detect accidents, not an attacker who can write to the file.
+// The caller must verify the signature, root and entries of a copy before trusting it. The store cannot detect that its files were
+// replaced by older ones. Damage to the last record of a log looks like a commit that a crash interrupted. Checksums detect accidents,
+// not an attacker who can write to the file.
 //
 // # Operation
 //

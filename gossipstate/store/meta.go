@@ -4,7 +4,6 @@ package store
 
 import (
 	"bytes"
-	"encoding/binary"
 	"fmt"
 	"slices"
 	"strings"
@@ -29,16 +28,7 @@ func (s *Store) SetMarks(marks []string) error {
 	if slices.ContainsFunc(marks, func(m string) bool { return m == "" || strings.Contains(m, "\n") }) {
 		return fmt.Errorf("state store: %w: a mark must be one line of text", wire.ErrMalformed)
 	}
-	format := uint32(formatVersion)
-	if len(marks) > 0 {
-		format = formatMarked
-	}
-	return s.update("set marks", func(tx *bbolt.Tx) error {
-		if err := putMeta(tx, []byte(marksKey), []byte(strings.Join(marks, "\n"))); err != nil {
-			return err
-		}
-		return putMeta(tx, formatKey, binary.BigEndian.AppendUint32(nil, format))
-	})
+	return s.setMeta("set marks", marksKey, []byte(strings.Join(marks, "\n")))
 }
 
 // Marks returns what SetMarks stored.
@@ -52,17 +42,23 @@ func (s *Store) Marks() ([]string, error) {
 
 // SetLocal stores a record that is not replicated. An empty value deletes it. Older releases ignore such records, and leave them as they are.
 func (s *Store) SetLocal(name string, value []byte) error {
-	return s.update("set "+name, func(tx *bbolt.Tx) error { return putMeta(tx, []byte(localPrefix+name), value) })
+	if len(localPrefix+name) > bbolt.MaxKeySize {
+		return fmt.Errorf("state store: %w: a name of %d bytes", wire.ErrTooLarge, len(name))
+	}
+	return s.setMeta("set "+name, localPrefix+name, value)
 }
 
 // Local returns what SetLocal stored under name, or nil.
 func (s *Store) Local(name string) ([]byte, error) { return s.meta(localPrefix + name) }
 
-func putMeta(tx *bbolt.Tx, key, value []byte) error {
+func (s *Store) setMeta(what, key string, value []byte) error {
+	var c change
 	if len(value) == 0 {
-		return tx.Bucket(metaBucket).Delete(key)
+		c.delete(metaBucket, []byte(key))
+	} else {
+		c.put(metaBucket, []byte(key), slices.Clip(value))
 	}
-	return tx.Bucket(metaBucket).Put(key, seal(metaBucket, key, slices.Clip(value)))
+	return s.write(what, c)
 }
 
 func (s *Store) meta(key string) (value []byte, err error) {

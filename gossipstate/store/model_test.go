@@ -103,6 +103,13 @@ func TestTheStoreHoldsWhatAMapHolds(t *testing.T) {
 		s := reopen()
 		defer func() { s.Close() }()
 		want, last := model{}, wire.Generation(0)
+		read := func(t *rapid.T) {
+			for _, topic := range []string{"a", "main", "x-1"} {
+				var got []Copy
+				require.NoError(t, s.Load(topic, func(c Copy) error { got = append(got, c); return nil }))
+				require.Equal(t, want.copies(topic), got)
+			}
+		}
 		t.Repeat(map[string]func(*rapid.T){
 			"commit": func(t *rapid.T) {
 				batch := rapid.SliceOfN(rapid.Custom(drawWrite), 1, 4).Draw(t, "batch")
@@ -124,19 +131,18 @@ func TestTheStoreHoldsWhatAMapHolds(t *testing.T) {
 				require.NoError(t, s.Close())
 				s = reopen()
 			},
-			"": func(t *rapid.T) {
-				for _, topic := range []string{"a", "main", "x-1"} {
-					var got []Copy
-					require.NoError(t, s.Load(topic, func(c Copy) error { got = append(got, c); return nil }))
-					require.Equal(t, want.copies(topic), got)
-				}
+			"crash": func(t *rapid.T) {
+				require.NoError(t, s.release())
+				s = reopen()
 			},
+			"read": read, // not after every step, since a read empties the log
 		})
+		read(t)
 	})
 }
 
 // removeRecord deletes a record behind the store's back.
 func removeRecord(t *testing.T, s *Store, topic string, key []byte) {
 	t.Helper()
-	require.NoError(t, s.db.Update(func(tx *bbolt.Tx) error { return tx.Bucket(topicBucket(topic)).Delete(key) }))
+	require.NoError(t, s.update("test", func(tx *bbolt.Tx) error { return tx.Bucket(topicBucket(topic)).Delete(key) }))
 }

@@ -112,29 +112,15 @@ func (s *Store) CommitNotes(batch []Note) error {
 	if len(batch) == 0 {
 		return nil
 	}
-	return s.update("commit notes", func(tx *bbolt.Tx) error {
-		for i := range batch {
-			if err := batch[i].apply(tx); err != nil {
-				return err
-			}
+	var c change
+	for _, n := range batch {
+		if n.Drop {
+			c.delete(n.bucket(), n.Owner[:])
+		} else {
+			c.put(n.bucket(), n.Owner[:], n.payload())
 		}
-		return nil
-	})
-}
-
-func (n *Note) apply(tx *bbolt.Tx) error {
-	name := n.bucket()
-	if n.Drop {
-		if b := tx.Bucket(name); b != nil {
-			return b.Delete(n.Owner[:])
-		}
-		return nil
 	}
-	b, err := tx.CreateBucketIfNotExists(name)
-	if err != nil {
-		return err
-	}
-	return b.Put(n.Owner[:], seal(name, n.Owner[:], n.payload()))
+	return s.write("commit notes", c)
 }
 
 // Notes returns the proofs on topic, or the quarantine notes if topic is "", in owner order. The proofs are not verified. Records with a

@@ -82,7 +82,7 @@ func TestADamagedNoteIsNamedAndLeftOutAndCostsNoOther(t *testing.T) {
 		forgottenNote(owner(1), 1), forgottenNote(owner(2), 2), proofNote("main", owner(1), 1), proofNote("main", owner(2), 2),
 	}))
 	damage := func(bucket []byte, change func(b *bbolt.Bucket)) {
-		require.NoError(t, s.db.Update(func(tx *bbolt.Tx) error {
+		require.NoError(t, s.update("test", func(tx *bbolt.Tx) error {
 			change(tx.Bucket(bucket))
 			return nil
 		}))

@@ -29,8 +29,8 @@ const (
 //
 // A damaged file does not prevent a start. Open renames it to <path>.corrupt-<UTC time>, never overwriting an earlier one, and returns a
 // new store together with a non-nil damaged. It keeps the newest three renamed files, and lists those that it deleted in damaged. If
-// only one of the two header pages is lost, the file stays in place but may lack its last commit; damaged is then set with an empty
-// Quarantine. For an intact file, damaged is nil.
+// only one of the two header pages is lost, or the redo log <path>.log is missing, damaged or that of another store, the file stays in
+// place but may lack its last commits; damaged is then set with an empty Quarantine. For an intact store, damaged is nil.
 //
 // Possible errors are ErrInUse, after a wait of a few seconds, *FormatError, and file system errors. The file is then unchanged, unless
 // the error also wraps a *CorruptError. That error describes what was done with the file, which a later Open will not report again.
@@ -45,8 +45,22 @@ type options struct {
 }
 
 func open(path string, now time.Time, o options) (*Store, *CorruptError, error) {
-	s := &Store{path: path}
-	damaged, err := s.openFile(now, o)
+	s := &Store{path: path, options: o}
+	var seen layout
+	damaged, err := s.openFile(&seen, now)
+	if err == nil {
+		var defect error
+		defect, err = s.recoverLog(seen.format == formatLogged, now)
+		if existed := seen.format != 0; existed && damaged == nil && defect != nil {
+			damaged = &CorruptError{Path: path, Err: defect}
+		}
+		if err == nil {
+			err = s.loadNewOwner()
+		}
+		if err != nil {
+			err = errors.Join(s.explain("open", err), s.release())
+		}
+	}
 	if err != nil && damaged != nil {
 		err = fmt.Errorf("%w; then: %w", damaged, err)
 	}
@@ -56,13 +70,12 @@ func open(path string, now time.Time, o options) (*Store, *CorruptError, error) 
 	return s, damaged, nil
 }
 
-// openFile opens the bbolt file, or a new one if that is damaged.
-func (s *Store) openFile(now time.Time, o options) (damaged *CorruptError, err error) {
-	var seen layout
+// openFile opens the bbolt file, or a new one if that is damaged. seen stays zero for a new file.
+func (s *Store) openFile(seen *layout, now time.Time) (damaged *CorruptError, err error) {
 	var refusal error // is returned as it is
-	s.db, err = boltfile.Open(s.path, boltfile.Options{
-		LockWait: o.lockWait,
-		NoSync:   o.noSync,
+	db, err := boltfile.Open(s.path, boltfile.Options{
+		LockWait: s.options.lockWait,
+		NoSync:   s.options.noSync,
 		Init:     initialize,
 		Visit:    seen.visit,
 		Accept:   func() error { return seen.err(s.path) },
@@ -72,6 +85,7 @@ func (s *Store) openFile(now time.Time, o options) (damaged *CorruptError, err e
 				refusal = fmt.Errorf("%w; it can't be moved aside: %w", &CorruptError{Path: s.path, Err: cause}, err)
 				return refusal
 			}
+			*seen = layout{}
 			damaged = &CorruptError{Path: s.path, Quarantine: to, Pruned: pruneQuarantines(s.path, to), Err: cause}
 			return nil
 		},
@@ -82,18 +96,24 @@ func (s *Store) openFile(now time.Time, o options) (damaged *CorruptError, err e
 	if err != nil {
 		return damaged, cmp.Or(refusal, s.explain("open", err))
 	}
-	if lost := s.db.LostHeader(); lost != nil {
+	s.db = db
+	if lost := db.LostHeader(); lost != nil {
 		damaged = &CorruptError{Path: s.path, Err: lost}
 	}
 	return damaged, nil
 }
 
 func initialize(tx *bbolt.Tx) error {
-	meta, err := tx.CreateBucket(metaBucket)
-	if err != nil {
+	if _, err := tx.CreateBucket(metaBucket); err != nil {
 		return err
 	}
-	return meta.Put(formatKey, seal(metaBucket, formatKey, binary.BigEndian.AppendUint32(nil, formatVersion)))
+	return putFormat(tx, false)
+}
+
+func (s *Store) loadNewOwner() error {
+	b, err := s.meta(string(newKey))
+	copy(s.newOwner[:], b)
+	return err
 }
 
 // layout is what a walk over a file saw of this package's own layout.
@@ -122,12 +142,12 @@ func (l *layout) visit(bucket, key, value []byte) error {
 
 func (l *layout) err(path string) error {
 	switch {
-	case l.format == formatVersion, l.format == formatMarked:
+	case l.format == formatVersion, l.format == formatMarked, l.format == formatLogged:
 		return nil
 	case l.format == 0:
 		return damage("no data format: not a state store")
 	}
-	return &FormatError{Path: path, Have: l.format, Want: formatMarked}
+	return &FormatError{Path: path, Have: l.format, Want: formatLogged}
 }
 
 // moveAside renames path to a name that nothing has and returns it.

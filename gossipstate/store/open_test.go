@@ -85,7 +85,7 @@ func TestWhatIsNoFileIsAnError(t *testing.T) {
 func TestAnotherDataFormatIsLeftAlone(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "state.db")
 	require.NoError(t, openAt(t, path).Close())
-	editMeta(t, path, formatKey, seal(metaBucket, formatKey, binary.BigEndian.AppendUint32(nil, formatMarked+1)))
+	editMeta(t, path, formatKey, seal(metaBucket, formatKey, binary.BigEndian.AppendUint32(nil, formatLogged+1)))
 	require.NoError(t, os.Chmod(path, 0o640))
 	before, err := os.ReadFile(path)
 	require.NoError(t, err)
@@ -93,7 +93,7 @@ func TestAnotherDataFormatIsLeftAlone(t *testing.T) {
 	_, damaged, err := open(path, start, testOptions)
 	var format *FormatError
 	require.ErrorAs(t, err, &format)
-	require.Equal(t, FormatError{Path: path, Have: formatMarked + 1, Want: formatMarked}, *format)
+	require.Equal(t, FormatError{Path: path, Have: formatLogged + 1, Want: formatLogged}, *format)
 	require.ErrorContains(t, err, "newer version")
 	require.Nil(t, damaged)
 

@@ -15,6 +15,8 @@ const (
 	formatVersion = 1
 	// formatMarked has the same layout. It is the format while the store has marks: releases before 0.3 refuse it.
 	formatMarked = 2
+	// formatLogged is the format while the file is incomplete without its redo log: releases before 0.4 refuse it.
+	formatLogged = 3
 
 	sealSize    = 4
 	topicPrefix = "topic/"
@@ -24,6 +26,7 @@ var (
 	metaBucket    = []byte("meta")
 	formatKey     = []byte("format")
 	generationKey = []byte("generation")
+	logKey        = []byte("log")
 	newKey        = []byte("new")
 
 	castagnoli = crc32.MakeTable(crc32.Castagnoli)

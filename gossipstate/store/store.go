@@ -4,31 +4,53 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"slices"
+	"os"
+	"sync"
 	"time"
 
 	"go.etcd.io/bbolt"
 
-	"github.com/p2pnode/p2pnode/gossipstate/store/boltfile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Store is an open store. Its methods are safe for concurrent use: writes are serialized, and reads do not block. No other program may
-// modify the file while it is open.
+// Store is an open store. Its methods are safe for concurrent use: writes are serialized, and a read waits for the write in progress.
+// No other program may modify its files while it is open.
 type Store struct {
-	path string
-	db   *boltfile.File
+	path    string
+	options options
+	db      database
+
+	mu       sync.Mutex // held during a write
+	log      *redoLog   // nil while the bbolt file is complete by itself
+	newOwner wire.ID    // see SetNew; zero if there is none
 }
 
-// Close waits for running calls to return and closes the file. Later calls return ErrClosed, except that a second Close returns nil.
-func (s *Store) Close() error { return s.explain("close", s.db.Close()) }
-
-func (s *Store) view(what string, do func(*bbolt.Tx) error) error {
-	return s.explain(what, s.db.View(do))
+// database is a *boltfile.File. Tests make it fail.
+type database interface {
+	View(func(*bbolt.Tx) error) error
+	Update(func(*bbolt.Tx) error) error
+	Err() error
+	Close() error
 }
 
-func (s *Store) update(what string, do func(*bbolt.Tx) error) error {
-	return s.explain(what, s.db.Update(do))
+// Close waits for running calls to return, applies and removes the redo log, and closes the file. If the log cannot be applied, as on a
+// full disk, it stays for the next Open; that is not an error. Later calls return ErrClosed, except that a second Close returns nil.
+func (s *Store) Close() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.log != nil {
+		_ = s.endLog(os.Remove)
+	}
+	return s.explain("close", s.release())
+}
+
+// release closes the files as they are.
+func (s *Store) release() error {
+	if s.log != nil {
+		s.log.close()
+		s.log = nil
+	}
+	return s.db.Close()
 }
 
 // NextGeneration returns a generation for this process that is larger than any that this store has issued. It is max(last + 1, now in
@@ -101,29 +123,17 @@ func putGeneration(meta *bbolt.Bucket, g uint64) error {
 // clears the mark in the same transaction.
 func (s *Store) SetNew(owner wire.ID) error {
 	return s.update("set new", func(tx *bbolt.Tx) error {
-		return tx.Bucket(metaBucket).Put(newKey, seal(metaBucket, newKey, owner[:]))
+		if err := tx.Bucket(metaBucket).Put(newKey, seal(metaBucket, newKey, owner[:])); err != nil {
+			return err
+		}
+		s.newOwner = owner
+		return nil
 	})
 }
 
 // IsNew reports whether owner is still marked by SetNew. If it is not, and the store has no copy of its state, that state was lost, as
 // when this store replaced another.
 func (s *Store) IsNew(owner wire.ID) (is bool, err error) {
-	err = s.view("is new", func(tx *bbolt.Tx) error {
-		is = isNew(tx.Bucket(metaBucket), owner)
-		return nil
-	})
-	return is, err
-}
-
-func isNew(meta *bbolt.Bucket, owner wire.ID) bool {
-	b, err := unseal(metaBucket, newKey, meta.Get(newKey))
-	return err == nil && bytes.Equal(b, owner[:])
-}
-
-// endNew follows the writes of batch.
-func endNew(meta *bbolt.Bucket, batch []Write) error {
-	if meta.Get(newKey) == nil || !slices.ContainsFunc(batch, func(w Write) bool { return isNew(meta, w.Owner) }) {
-		return nil
-	}
-	return meta.Delete(newKey)
+	b, err := s.meta(string(newKey))
+	return bytes.Equal(b, owner[:]), err
 }
