@@ -37,6 +37,23 @@ func TestCompatReleasesRefuseOnlyAMarkedStore(t *testing.T) {
 	runs(testbin.Release(t, "0.2"), 21)
 }
 
+func TestCompatReleasesRefuseAStoreWithAnUnappliedLog(t *testing.T) {
+	t.Parallel()
+	n := up(t, 1)
+	n.set("n1", "app/color", "teal")
+	n.kill("n1")
+	for _, version := range []string{"0.1", "0.2", "0.3"} {
+		out, err := command(n.within(soon), testbin.Release(t, version), "run", "--home", n.l.home("n1"), "--profile", "local").CombinedOutput()
+		require.Error(t, err, version)
+		require.Contains(t, string(out), "data format 3, written by a newer version", version)
+	}
+	for _, binary := range []string{currentBinary(t), testbin.Release(t, "0.3")} {
+		_, err := Restart(t.Context(), n.using(binary).o, "n1")
+		require.NoError(t, err)
+		require.Equal(t, map[string]string{"app/color": "teal"}, n.appValues("n1"))
+	}
+}
+
 func TestCompatReleaseAcceptsTheConfigOfInit(t *testing.T) {
 	t.Parallel()
 	home := t.TempDir()

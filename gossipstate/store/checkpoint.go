@@ -32,10 +32,11 @@ func (s *Store) logPath() string { return s.path + logSuffix }
 func (s *Store) write(what string, c change) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.explain(what, s.writeLocked(c))
+	return s.explain(what, s.writeLocked(c, 0))
 }
 
-func (s *Store) writeLocked(c change) error {
+// writeLocked makes c durable. freed is how many bytes it deletes from the bbolt file, which can shrink only after a checkpoint.
+func (s *Store) writeLocked(c change, freed int) error {
 	if err := s.db.Err(); err != nil {
 		return err
 	}
@@ -47,7 +48,8 @@ func (s *Store) writeLocked(c change) error {
 	if s.log == nil {
 		s.log, _ = createLog(s.logPath(), s.options) // without room for a log, bbolt may still have free pages
 	}
-	if s.log != nil && s.log.add(c) {
+	if s.log != nil && s.log.freed+freed < logSize && s.log.add(c) {
+		s.log.freed += freed
 		return nil
 	}
 	return s.checkpoint(c.apply)

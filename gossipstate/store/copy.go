@@ -88,11 +88,50 @@ func (s *Store) Commit(batch []Write) error {
 	if endsNew {
 		c.delete(metaBucket, newKey)
 	}
-	err := s.writeLocked(c)
+	err := s.writeLocked(c, s.freedBy(batch))
 	if err == nil && endsNew {
 		s.newOwner = wire.ID{}
 	}
 	return s.explain("commit", err)
+}
+
+// freedBy returns how many bytes the deletions of batch remove from the bbolt file.
+func (s *Store) freedBy(batch []Write) (n int) {
+	if !slices.ContainsFunc(batch, Write.deletes) {
+		return 0
+	}
+	_ = s.db.View(func(tx *bbolt.Tx) error { // the write reports the error
+		for i := range batch {
+			if b := tx.Bucket(topicBucket(batch[i].Topic)); b != nil {
+				n += batch[i].freedIn(b)
+			}
+		}
+		return nil
+	})
+	return n
+}
+
+func (w Write) deletes() bool {
+	return w.Drop || w.Reset || len(w.Delete) > 0 || slices.ContainsFunc(w.Put, func(e wire.Entry) bool { return e.Tombstone })
+}
+
+func (w *Write) freedIn(b *bbolt.Bucket) (n int) {
+	if w.Drop || w.Reset {
+		c := b.Cursor()
+		for k, v := c.Seek(w.Owner[:]); bytes.HasPrefix(k, w.Owner[:]); k, v = c.Next() {
+			n += len(v)
+		}
+		return n
+	}
+	for _, key := range w.Delete {
+		n += len(b.Get(recordKey(w.Owner, key)))
+	}
+	for i := range w.Put {
+		if w.Put[i].Tombstone {
+			n += len(b.Get(recordKey(w.Owner, w.Put[i].Key)))
+		}
+	}
+	return n
 }
 
 // encodedSize estimates the size of batch as a change, so that a large one is allocated once.

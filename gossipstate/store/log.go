@@ -48,6 +48,7 @@ type redoLog struct {
 	id      logID
 	last    uint64 // the last number given to a record, even if writing it failed
 	pending change // what the records since the last checkpoint hold
+	freed   int    // about how many bytes they delete from the bbolt file
 
 	file   logFile // nil if an earlier process wrote the log
 	size   int64   // of the file
@@ -136,7 +137,7 @@ func (l *redoLog) write(b []byte) bool {
 
 // restart follows a checkpoint.
 func (l *redoLog) restart() {
-	if l.pending = nil; l.file != nil {
+	if l.pending, l.freed = nil, 0; l.file != nil {
 		l.offset = logBlock
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -182,7 +183,14 @@ func TestARecordTornAtAnyOffsetLosesNoEarlierOne(t *testing.T) {
 	require.Equal(t, at+numberedSize, int(s.log.offset))
 	after.requireIntact(t, 12)
 	for cut := at; cut <= at+numberedSize; cut++ {
-		disk{before.db, slices.Concat(after.log[:cut], before.log[cut:])}.requireIntact(t, 11, 12)
+		torn := slices.Concat(after.log[:cut], before.log[cut:])
+		l := &redoLog{id: s.log.id, last: s.log.last - 4}
+		require.NoError(t, l.replay(torn), "at %d", cut)
+		require.GreaterOrEqual(t, l.last, s.log.last-1, "at %d", cut)
+		require.True(t, bytes.HasPrefix(s.log.pending, l.pending), "at %d", cut)
+		if cut%64 == 0 {
+			disk{before.db, torn}.requireIntact(t, 11, 12)
+		}
 	}
 	// A disk may write the sectors in any order.
 	disk{before.db, slices.Concat(before.log[:at+logBlock], after.log[at+logBlock:])}.requireIntact(t, 11)
@@ -293,6 +301,19 @@ func TestAFullLogStartsAgain(t *testing.T) {
 	require.NoError(t, s.release())
 	require.Len(t, diskOf(t, s).log, logSize)
 	require.Len(t, load(t, openAt(t, s.path), "main")[0].Entries, commits)
+}
+
+func TestDeletionsInTheLogShrinkTheFile(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("an open file cannot be replaced")
+	}
+	s := newStore(t)
+	for _, value := range []string{strings.Repeat("v", 60_000), ""} {
+		for n := range 200 {
+			require.NoError(t, s.Commit([]Write{put("main", owner(1), 1, entry(fmt.Sprint("key-", n), value, 1))}))
+		}
+	}
+	require.LessOrEqual(t, len(diskOf(t, s).db), 4<<20)
 }
 
 func TestAFailedSyncOfTheLogIsMadeUpForByACheckpoint(t *testing.T) {

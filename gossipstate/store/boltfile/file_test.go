@@ -100,6 +100,17 @@ func TestAMostlyEmptyFileShrinksWhileItIsRead(t *testing.T) {
 	requireCount(t, openAt(t, f.path), 11)
 }
 
+func TestAFileShrinksWhenItsValuesHaveBecomeSmall(t *testing.T) {
+	needsShrinking(t)
+	f := newFile(t)
+	fill(t, f, 0, 6000, 1500)
+	for i := 0; i < 6000; i += 100 {
+		fill(t, f, i, i+100, 10)
+	}
+	require.LessOrEqual(t, sizeOf(t, f.path), int64(4<<20))
+	requireCount(t, f, 6000)
+}
+
 func TestAFailedOrInterruptedShrinkLosesNothing(t *testing.T) {
 	needsShrinking(t)
 	f := newFile(t)

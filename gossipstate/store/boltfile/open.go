@@ -67,6 +67,7 @@ func Open(path string, o Options) (*File, error) {
 		return nil, translate(err)
 	}
 	f.shrink()
+	f.releaseSoon()
 	return f, nil
 }
 
@@ -183,8 +184,9 @@ func (f *File) connect() error {
 
 // handle is a bbolt database and its file.
 type handle struct {
-	db   *bbolt.DB
-	file *os.File
+	db       *bbolt.DB
+	file     *os.File
+	measured *activity // at the last measurement of its use
 }
 
 func (h *handle) open(path string, o Options) (err error) {

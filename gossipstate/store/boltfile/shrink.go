@@ -1,7 +1,7 @@
 package boltfile
 
-// bbolt never returns free pages to the file system, and writes the list of all of them at every commit. This file replaces a mostly
-// empty database with a copy.
+// bbolt never returns free pages to the file system, writes the list of all of them at every commit, and does not merge pages whose values
+// have become small. This file replaces a mostly empty database with a copy.
 
 import (
 	"errors"
@@ -16,10 +16,13 @@ import (
 )
 
 const (
-	// A file shrinks when its free pages exceed minFree, and freeRatio times those in use. Replacing all records at once frees as many
-	// pages as are in use, and must not cause a copy each time.
-	minFree   = 2 << 20
-	freeRatio = 2
+	// A file shrinks when its unused bytes exceed minUnused, and unusedRatio times those in use. Ordinary use stays below that: bbolt fills
+	// pages by half, and replacing all records at once doubles their number.
+	minUnused   = 2 << 20
+	unusedRatio = 3
+
+	// measureShare is the part of a file that is written or freed before its use is measured again, which reads every page.
+	measureShare = 16
 
 	spareSpace  = 1 << 20   // on the disk, that a copy must leave to other writers (guess)
 	copyBytes   = 1 << 20   // in one transaction of a copy
@@ -28,21 +31,37 @@ const (
 
 // shrink rewrites the file if it is mostly empty and the disk has room for the copy. A failure only costs space.
 func (f *File) shrink() {
-	var size, free int64
-	err := f.view(func(tx *bbolt.Tx) error {
-		stats := f.db.Stats()
-		size, free = tx.Size(), int64(stats.FreePageN+stats.PendingPageN)*int64(f.db.Info().PageSize)
+	var unused, used int64 // stay zero unless they are measured
+	_ = f.view(func(tx *bbolt.Tx) error {
+		if tx.Size() > minUnused && f.changedSinceMeasure(tx) {
+			stats := tx.Cursor().Bucket().Stats() // of the root bucket and all in it
+			used = int64(stats.LeafInuse + stats.BranchInuse)
+			unused = tx.Size() - used
+		}
 		return nil
 	})
-	used := size - free
 	switch {
-	case err != nil, free < max(minFree, freeRatio*used):
+	case unused < max(minUnused, unusedRatio*used):
 	case time.Now().Before(f.shrinkAfter):
 	case !isAt(f.file, f.path):
-	case !canCopy(f.file, used+used/4+spareSpace): // the copy has free pages too
+	case !canCopy(f.file, 2*used+spareSpace): // records may fill only half of their pages
 	case f.guard(f.rewrite) != nil:
 		f.shrinkAfter = time.Now().Add(shrinkRetry)
 	}
+}
+
+// activity is what a database has done since it was opened, in bytes.
+type activity struct{ written, free int64 }
+
+// changedSinceMeasure reports whether a measurement is due, and if so assumes that it is made.
+func (h *handle) changedSinceMeasure(tx *bbolt.Tx) bool {
+	stats := h.db.Stats()
+	now := activity{stats.TxStats.GetPageAlloc(), int64(stats.FreePageN+stats.PendingPageN) * int64(h.db.Info().PageSize)}
+	if was := h.measured; was != nil && now.written-was.written+max(now.free-was.free, 0) < tx.Size()/measureShare {
+		return false
+	}
+	h.measured = &now
+	return true
 }
 
 // Recreate writes the contents to a new file if the open one has been deleted. After an error the deleted file still serves.
