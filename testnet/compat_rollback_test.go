@@ -43,7 +43,8 @@ func TestCompatReleasesRefuseAStoreWithAnUnappliedLog(t *testing.T) {
 	n.set("n1", "app/color", "teal")
 	n.kill("n1")
 	for _, version := range []string{"0.1", "0.2", "0.3"} {
-		out, err := command(n.within(soon), testbin.Release(t, version), "run", "--home", n.l.home("n1"), "--profile", "local").CombinedOutput()
+		release := testbin.Release(t, version) // building it must not use up the deadline
+		out, err := command(n.within(soon), release, "run", "--home", n.l.home("n1"), "--profile", "local").CombinedOutput()
 		require.Error(t, err, version)
 		require.Contains(t, string(out), "data format 3, written by a newer version", version)
 	}
