@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -29,6 +30,7 @@ const examples = "../docs/containers"
 // A node on another machine joins through the port that the machine of the containers forwards.
 func TestComposeExampleIsReachedFromOutside(t *testing.T) {
 	t.Parallel()
+	reserveContainerDNS(t)
 	e := newEngine(t, 2)
 	if _, err := exec.LookPath("podman-compose"); err != nil {
 		t.Skip(err)
@@ -71,6 +73,7 @@ func documentedInvite(t *testing.T, container string) string {
 
 func TestKubernetesExampleFormsAPrivateNetwork(t *testing.T) {
 	t.Parallel()
+	reserveContainerDNS(t)
 	e := newEngine(t, 1)
 	authority, members := readStatefulSets(t)
 	e.run("podman", "network", "create", authority.Spec.ServiceName)
@@ -90,6 +93,15 @@ func TestKubernetesExampleFormsAPrivateNetwork(t *testing.T) {
 			require.Equal(t, http.StatusOK, e.get(pod, p), "%s of %s", p.HTTPGet.Path, pod)
 		}
 	}
+}
+
+var containerDNS sync.Mutex
+
+// reserveContainerDNS waits until no other test resolves the names of containers. Podman runs one DNS server for the whole machine,
+// in the network namespace of the first engine that needs it.
+func reserveContainerDNS(t *testing.T) {
+	containerDNS.Lock()
+	t.Cleanup(containerDNS.Unlock)
 }
 
 // engine is podman on the first host of a lab, with images, containers and networks of its own.
