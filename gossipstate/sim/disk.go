@@ -39,6 +39,9 @@ func (p *process) load() {
 	for _, c := range d.copies {
 		p.loadCopy(c, now)
 	}
+	for _, t := range p.topic { // a copy of itself that the node took from a peer may not have reached the disk
+		p.node.said.adopt(t, p.node.id)
+	}
 	if err := p.life.Load(Main, func(record string) ([]byte, error) { return d.records[record], nil }, now); err != nil {
 		p.s.fail("node %d cannot load its records: %v", p.node.index, err)
 	}

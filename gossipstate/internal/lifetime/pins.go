@@ -150,10 +150,10 @@ func createdAgain(winner, shown gossipstate.Record) bool {
 }
 
 // Install installs a change of this node. It pins nothing, unless other nodes have caused it: it merges lost
-// writes that were recovered from a peer, or gives up forgotten keys.
+// writes that were recovered from a peer, or gives up keys whose successors may not have arrived yet.
 func (e *Engine) Install(name string, p *gossipstate.Pending, recovered bool) (result gossipstate.Result) {
 	t := e.topics[name]
-	if recovered || t.own.unsynced {
+	if recovered || t.own.givingUp != nil {
 		return t.state.Install(p)
 	}
 	t.unguarded(func() { result = t.state.Install(p) })

@@ -215,8 +215,7 @@ func (t *topic) giveUp(c Commit, upTo wire.Version, stale func(gossipstate.Recor
 	if len(c.Mutations) == 0 {
 		t.own.gaveUpTo = upTo
 	} else {
-		t.own.unsynced = c.Purpose == GiveUp
 		commit(c)
 	}
-	t.own.givingUp, t.own.unsynced = nil, false
+	t.own.givingUp = nil
 }

@@ -22,7 +22,6 @@ type ownEntries struct {
 	deleted  map[string]time.Time // tombstones under shared keys, and since when
 	created  map[string]time.Time // shared keys of any owner that were created while a holder is away
 	givingUp map[string]bool      // the keys of the commit in progress, if it gives keys up
-	unsynced bool                 // their successors may not have arrived yet
 	bound    bool                 // a handover binds this node, and has not been carried out yet
 	gaveUpTo wire.Version         // no shared key up to this version remains
 
