@@ -289,7 +289,7 @@ func (t *topic) reviewPins() {
 		switch p := t.pins.byKey[key]; {
 		case p.Live() && !t.stillValid(p.Record):
 			t.invalidate(p)
-		case t.replaces(t.signedWinner(key), p.Record):
+		case t.hasSuccessor(p):
 			t.endPin(key)
 			t.emit(t.state.Pin(key, gossipstate.Record{}), Synced)
 		case succeeds(t.state.Latest(key), p.Record):
@@ -311,13 +311,18 @@ func (t *topic) reviewPins() {
 	}
 }
 
-// signedWinner returns the entry that readers would see without a pin.
-func (t *topic) signedWinner(key string) gossipstate.Record {
-	writers := t.state.Writers(key)
+// hasSuccessor reports whether readers would see a successor of p without it.
+func (t *topic) hasSuccessor(p pin) bool {
+	writers := t.state.Writers(p.Entry.Key)
 	if len(writers) == 0 {
-		return gossipstate.Record{}
+		return false
 	}
-	return slices.MaxFunc(writers, mergeOrder)
+	winner := slices.MaxFunc(writers, mergeOrder)
+	if winner.Live() {
+		return t.replaces(winner, p.Record)
+	}
+	// A withdrawal may hide the delete that has ended p.
+	return slices.ContainsFunc(writers, func(r gossipstate.Record) bool { return !r.Live() && t.replaces(r, p.Record) })
 }
 
 // invalidate turns a pinned value into a tombstone.
@@ -349,7 +354,7 @@ func (t *topic) isRecent(p pin) bool { return t.now.Sub(p.wait.since) < 2*t.sett
 
 // successorWait returns the wait for the successor of p, or nil if there is no sign of one and p must be adopted.
 func (t *topic) successorWait(p pin) (wait *syncWait) {
-	if h := t.handoverOf(p); h != nil {
+	if h := t.handoverOf(p); h != nil && !t.unverifiedElsewhere(p) {
 		wait = h.wait
 	} else if t.isSuperseded(p) {
 		wait = p.wait
@@ -358,6 +363,16 @@ func (t *topic) successorWait(p pin) (wait *syncWait) {
 		return nil // a tombstone would have been kept for as long as that value exists
 	}
 	return wait
+}
+
+// unverifiedElsewhere reports whether p is a revoked keeper's copy that this node has verified, but that another holder
+// has replaced with a tombstone because it could not.
+func (t *topic) unverifiedElsewhere(p pin) bool {
+	if t.access == nil || !t.access.Distrusted(p.Owner) || !p.Live() {
+		return false
+	}
+	latest := t.state.Latest(p.Entry.Key)
+	return latest.Entry != nil && !latest.Withdrawn() && writeOf(latest).SameOrigin(writeOf(p.Record))
 }
 
 // hidesOlder reports whether readers would see an older value without r.
