@@ -45,6 +45,8 @@ type Access struct {
 	retired   map[ID]string
 	writers   *Writers
 	invites   map[ID]Invite
+	names     map[string]nameEntry // those in force, by key
+	nameOf    map[ID]nameEntry     // the same, by holder
 
 	keepPrefixes []string // of the entries under keepPrefix, sorted
 }
@@ -78,6 +80,7 @@ func (a *Access) readEntries() {
 	a.writers = newWriters(rules)
 	slices.Sort(a.keepPrefixes)
 	a.readInvites()
+	a.readNames()
 }
 
 // add merges the list of one authority.
@@ -206,7 +209,7 @@ type Rule struct {
 	Owner      ID         // the owner that the rule applies to; zero for RuleWrite
 	Role       Role       // for RuleMember
 	Generation Generation // for RuleForget: the last forgotten generation
-	Name       string     // for RuleRetired: the name that the owner had
+	Name       string     // for RuleMember: the name that belongs to the owner; for RuleRetired: the name that it had
 	Prefix     string     // for RuleWrite: the prefix of the shared keys
 	Writers    []ID       // for RuleWrite: the only owners that may write those keys, ascending
 	By         ID         // an authority that published the rule; zero for the rule of a configured authority
@@ -238,7 +241,7 @@ func (a *Access) Rules() []Rule {
 		}
 		rule := Rule{By: r.Owner, Written: r.Entry.Written}
 		if id, ok := ownerIn(key, memberPrefix); ok {
-			rule.Kind, rule.Owner, rule.Role = RuleTakesPart, id, a.Role(id)
+			rule.Kind, rule.Owner, rule.Role, rule.Name = RuleTakesPart, id, a.Role(id), a.nameOf[id].name
 			_, rule.Ephemeral = a.Ephemeral(id)
 		} else if id, ok := ownerIn(key, forgetPrefix); ok {
 			rule.Kind, rule.Owner, rule.Generation = RuleForget, id, a.forgotten[id]
@@ -247,7 +250,7 @@ func (a *Access) Rules() []Rule {
 		} else if prefix, ok := strings.CutPrefix(key, writePrefix); ok {
 			rule.Kind, rule.Prefix, rule.Writers = RuleWrite, prefix, a.writers.rules[prefix]
 		} else {
-			continue // an invite, or of a later version
+			continue // an invite or a name, or of a later version
 		}
 		all = append(all, rule)
 	}

@@ -61,6 +61,7 @@ func (a *Access) endMembership(by, owner ID) ([]Mutation, error) {
 		return nil, err
 	}
 	edit := append(a.dropEphemeral(owner), a.drop(keyOf(memberPrefix, owner)))
+	edit = append(edit, a.freeName(owner)...)
 	for _, rule := range a.Rules() {
 		if slices.Contains(rule.Writers, owner) {
 			less, err := a.DenyWrite(owner, rule.Prefix)

@@ -30,6 +30,8 @@ type Invite struct {
 	Used      int  // ignored by PutInvite
 	Ephemeral bool // its members are retired after they have gone
 	Revoked   bool // also true if Issuer or Root is no longer an authority
+
+	Name string // that its member gets, or ""; at most 64 bytes
 }
 
 // InviteStatus says whether an invite can be used.
@@ -72,6 +74,7 @@ func (a *Access) readInvites() {
 			a.invites[id] = Invite{
 				Key: id, Issuer: ID(v), Root: ID(v[32:]), Expires: binary.BigEndian.Uint64(v[64:]), Uses: int(binary.BigEndian.Uint32(v[72:])),
 				Ephemeral: v[76]&inviteEphemeral != 0, Revoked: v[76]&inviteRevoked != 0 || !a.Authority(ID(v)) || !a.Authority(ID(v[32:])),
+				Name: inviteName(v[inviteLen:]),
 			}
 		}
 	}
@@ -79,6 +82,14 @@ func (a *Access) readInvites() {
 		i.Used = used[usePrefix(id)] + a.pastUses(id)
 		a.invites[id] = i
 	}
+}
+
+// inviteName decodes the end of an invite's value: a length and a name.
+func inviteName(rest []byte) string {
+	if len(rest) == 0 || int(rest[0]) >= len(rest) {
+		return ""
+	}
+	return string(rest[1:][:rest[0]])
 }
 
 // Invite returns the invite with the given key.
@@ -94,7 +105,7 @@ func (a *Access) Invites() []Invite {
 	})
 }
 
-// PutInvite adds or replaces an invite.
+// PutInvite adds or replaces an invite, and reserves its name if that is free.
 func (a *Access) PutInvite(i Invite) []Mutation {
 	var flags byte
 	if i.Ephemeral {
@@ -104,7 +115,15 @@ func (a *Access) PutInvite(i Invite) []Mutation {
 		flags |= inviteRevoked
 	}
 	value := binary.BigEndian.AppendUint64(slices.Concat(i.Issuer[:], i.Root[:]), i.Expires)
-	return []Mutation{a.put(keyOf(invitePrefix, i.Key), append(binary.BigEndian.AppendUint32(value, uint32(i.Uses)), flags))}
+	value = append(binary.BigEndian.AppendUint32(value, uint32(i.Uses)), flags)
+	if validName(i.Name) {
+		value = append(append(value, byte(len(i.Name))), i.Name...)
+	}
+	edit := []Mutation{a.put(keyOf(invitePrefix, i.Key), value)}
+	if i.Revoked {
+		return append(edit, a.freeName(i.Key)...)
+	}
+	return append(edit, a.giveName(i, nameReserved, i.Key)...)
 }
 
 // DropInvite removes an invite and the record of its uses. Its members stay.
@@ -138,7 +157,7 @@ func (a *Access) Redeem(i Invite, owner ID, now uint64) ([]Mutation, InviteStatu
 		mark := keyOf(ephemeralPrefix, owner)
 		edit = append(slices.DeleteFunc(edit, func(m Mutation) bool { return m.Key == mark }), a.put(mark, i.Key[:]))
 	}
-	return edit, InviteOpen
+	return append(edit, a.giveName(i, nameFixed, owner)...), InviteOpen
 }
 
 // AllowReturn lets owner, which was retired only for its absence, use an invite again.

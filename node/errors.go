@@ -47,6 +47,8 @@ const (
 	CodeKeyExists            = "key-exists"
 	CodeStoreCorrupt         = "store-corrupt"
 	CodeStoreUnreadable      = "store-unreadable"
+	CodeDuplicateName        = "duplicate-name"
+	CodeNameTaken            = "name-taken"
 	CodeDiskFull             = "disk-full"
 	CodeIdentityConflict     = "identity-conflict"
 	CodeEquivocation         = "equivocation"
@@ -217,6 +219,7 @@ var explanations = [...]Explanation{
 	{CodeCutOff, 0, 0, "this node has lost most other members to silence, or has no path to most holders of a topic: reads may be out of date, and writes merge when the partition ends; retire or forget members that are gone for good"},
 	{CodeDataDirLocked, ExitConflict, 0, "another process is using the data directory: give each node its own --home"},
 	{CodeDiskFull, ExitResource, 503, "the disk that holds the data directory is full; the stored data remains valid"},
+	{CodeDuplicateName, 0, 0, "several members use one name; under an authority it refers only to the first, until that is retired: restart the others with another --name"},
 	{CodeEquivocation, 0, 0, "a member has signed two different histories with the same version: two processes share its key, or it is malicious"},
 	{CodeEventsRefused, ExitResource, 507, "this node sends no events while more than three quarters of state.max_memory are used, so that events cannot crowd out keys: raise the setting, or delete keys"},
 	{CodeForeignOrigin, ExitRefused, 403, "the request comes from a web page with a different origin"},
@@ -246,6 +249,7 @@ var explanations = [...]Explanation{
 	{CodeMemberWithoutAuthority, 0, 0, "a member of a private network runs without authorities, so it serves all keys to any peer: restart it with --authority, or revoke it"},
 	{CodeMethodNotAllowed, ExitUsage, 405, "the API path exists but does not support that HTTP method"},
 	{CodeMissingPeerID, ExitUsage, 400, "the address has no peer id: append /p2p/PEER-ID"},
+	{CodeNameTaken, ExitConflict, 409, "the name belongs to a member or is reserved by an invite: retire that member, revoke that invite, or choose another name"},
 	{CodeNoAccessList, 0, 0, "the node has not received an access list yet and applies no other state until it does; any node of the network can supply the list; an authority that has lost its own list can wait for it, restore it from a backup with 'p2pnode state import', or start a new one with 'p2pnode run --new-access-list'"},
 	{CodeNoAddress, ExitCheck, 0, "network.address matches no usable address, so the services of this node are not healthy"},
 	{CodeNoAuthority, ExitRefused, 403, "only an authority can change the access list: run the command on an authority"},

@@ -19,7 +19,7 @@ import (
 // makeFeatures lists the parts of the node, whose components must exist. Health checks, and the steps of a graceful leave, follow the
 // order of the list.
 func (n *Node) makeFeatures() {
-	n.monitor = members.Monitor{Replica: n.replica, MaxClockSkew: n.cfg.Membership.MaxClockSkew}
+	n.monitor = members.Monitor{Replica: n.replica, Gate: n.gate, MaxClockSkew: n.cfg.Membership.MaxClockSkew}
 	checkIdentity, replicate := n.identityGuard().Features()
 	n.features = []feature.Feature{
 		checkIdentity,

@@ -54,6 +54,12 @@ func (n *Node) resolveNetwork(key crypto.PrivKey) error {
 	c, a := &n.cfg.Network, &n.admission
 	a.Network, err = n.cfg.network(self)
 	c.Name, c.Authorities, n.info.Network = a.Name, a.Authorities, a.Name
+	if a.NodeName != "" {
+		if configured := n.cfg.Node.Name; configured != "" && configured != a.NodeName {
+			n.log.Warn("node.name is ignored, because this node's invite has fixed its name", "configured", configured, "name", a.NodeName)
+		}
+		n.info.Name = a.NodeName
+	}
 	if err != nil || n.store == nil {
 		return err
 	}
@@ -106,10 +112,12 @@ type InviteOptions struct {
 	// Addrs are up to 16 addresses to join through, each a HOST:PORT or a multiaddr. One without a peer ID must lead to this node. By
 	// default the token has the addresses of this node and of two other members.
 	Addrs []string
+	// Name is the name that the member gets, whatever it is configured with. It must be free, and Uses must be at most 1.
+	Name string
 }
 
 // CreateInvite returns a token with which nodes and followers can join. This node must be an authority, and must run when they do.
-// Errors: an *Error with CodeValidation, and those of replica.Replica.EditAccess.
+// Errors: an *Error with CodeValidation or CodeNameTaken, and those of replica.Replica.EditAccess.
 func (n *Node) CreateInvite(ctx context.Context, o InviteOptions) (invite.Token, error) {
 	reach, err := n.Reach(ctx)
 	if err != nil {

@@ -168,6 +168,14 @@ them first; if it cannot adopt all of them, the member is not forgotten.`,
 	return c
 }
 
+// nameAndID describes a member in a message. name may be empty.
+func nameAndID(name, id string) string {
+	if name == "" {
+		return shortID(id)
+	}
+	return fmt.Sprintf("%s (%s)", plain(name), shortID(id))
+}
+
 // accessEffects is what to add to the report of a change: where it acted, and what became of shared keys.
 func accessEffects(done api.AccessOutcome) (effects string) {
 	keys := func(n int) string {
@@ -226,7 +234,7 @@ func (a *app) changeAccess(ctx context.Context, change api.AccessChange, what st
 		}
 		who := "every member"
 		if done.Peer != "" {
-			who = shortID(done.Peer)
+			who = nameAndID(done.Name, done.Peer)
 		} else {
 			what = fmt.Sprintf("may write keys with prefix %q", *change.Write)
 		}

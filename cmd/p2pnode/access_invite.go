@@ -26,6 +26,7 @@ func (a *app) accessInviteCommand() *cobra.Command {
 		Long: `Create an invite on an authority, and print its token on standard output. Pass it to 'p2pnode run --invite' on the new machine.
 The token is a secret that allows joining and nothing else. No node stores it, so it cannot be shown again.`,
 		Example: `  p2pnode access invite
+  p2pnode access invite --name db
   p2pnode access invite --uses 50 --expires 7d --ephemeral >invite.txt`,
 		Args: knownSubcommand,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -52,6 +53,7 @@ The token is a secret that allows joining and nothing else. No node stores it, s
 	c.Flags().DurationVar(&expires, "expires", time.Hour, "how long the token can be used, up to 365d")
 	c.Flags().IntVar(&r.Uses, "uses", 1, "how many peers may join with it, up to 1000")
 	c.Flags().BoolVar(&r.Ephemeral, "ephemeral", false, "retire each of those members after it has gone")
+	c.Flags().Var((*nonEmpty)(&r.Name), "name", "give the member this name, whatever it calls itself; no other member can take it meanwhile")
 	c.Flags().StringArrayVar(&r.Addrs, "addr", nil, "HOST:PORT of this node, or multiaddr of a member, to use instead of the detected addresses (repeatable)")
 	c.AddCommand(a.inviteLsCommand(), a.inviteRevokeCommand())
 	return c
@@ -105,7 +107,7 @@ func (a *app) inviteLsCommand() *cobra.Command {
 
 func (a *app) showInvites(ctx context.Context, node *api.Client, invites []api.Invite, now time.Time) error {
 	called := names{node: node}
-	t := a.table("INVITE", "STATUS", "USED", "EXPIRES", "MEMBERS", "BY")
+	t := a.table("INVITE", "STATUS", "USED", "EXPIRES", "MEMBERS", "BY", "NAME")
 	for _, i := range invites {
 		expires, kind := none, "permanent"
 		if i.Expires.After(now) {
@@ -114,7 +116,7 @@ func (a *app) showInvites(ctx context.Context, node *api.Client, invites []api.I
 		if i.Ephemeral {
 			kind = "ephemeral"
 		}
-		t.row(i.ID, i.Status, fmt.Sprintf("%d of %d", i.Used, i.Uses), expires, kind, called.of(ctx, i.By))
+		t.row(i.ID, i.Status, fmt.Sprintf("%d of %d", i.Used, i.Uses), expires, kind, called.of(ctx, i.By), cell(firstOf(i.Name, none), 64))
 	}
 	return t.write()
 }

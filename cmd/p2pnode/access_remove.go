@@ -102,7 +102,7 @@ func (a *app) revoke(ctx context.Context, r api.Removal, interactive bool) error
 	}
 	if err == nil && (plan.KeysRemoved > 0 || len(plan.Warnings) > 0) {
 		a.warnOfRemoval(plan.Warnings, nil)
-		err = a.confirm(fmt.Sprintf("revoke %s and remove %s?", plain(r.Peer), count(plan.KeysRemoved, "shared key")))
+		err = a.confirm(fmt.Sprintf("revoke %s and remove %s?", nameAndID(plan.Name, plan.Peer), count(plan.KeysRemoved, "shared key")))
 		r.Peer = plan.Peer
 	}
 	if err == nil {
@@ -151,7 +151,7 @@ func (a *app) showRemoval(done api.RemovalReport, retired bool) {
 	} else if done.DryRun {
 		verb = "would be"
 	}
-	a.printf("%s %s %s%s\n", shortID(done.Peer), verb, what, accessEffects(api.AccessOutcome{KeysKept: done.KeysKept, KeysRemoved: done.KeysRemoved}))
+	a.printf("%s %s %s%s\n", nameAndID(done.Name, done.Peer), verb, what, accessEffects(api.AccessOutcome{KeysKept: done.KeysKept, KeysRemoved: done.KeysRemoved}))
 	for _, t := range done.Topics {
 		line := fmt.Sprintf("%d kept, %d removed", t.Kept, t.Removed)
 		if t.Unverified > 0 {

@@ -267,7 +267,11 @@ func (a *app) showMember(m api.MemberStory, now time.Time) error {
 		return nil
 	}
 	line := func(name, format string, args ...any) { a.printf("%-10s  %s\n", name, fmt.Sprintf(format, args...)) }
-	line("name", "%s", cell(m.Name, 64))
+	if m.NameTaken {
+		line("name", "%s (belongs to another member)", cell(m.Name, 64))
+	} else {
+		line("name", "%s", cell(m.Name, 64))
+	}
 	line("id", "%s", plain(m.ID))
 	if m.Self {
 		line("status", "%s (this node)", a.status(m.Status))

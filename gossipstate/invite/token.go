@@ -44,6 +44,7 @@ const (
 	fieldAuthority
 	fieldPeer
 	fieldAddr
+	fieldName
 )
 
 // Token is an invite as its holder has it. Printing one does not reveal its secret; only Encode does.
@@ -52,6 +53,7 @@ type Token struct {
 	Authorities []peer.ID
 	Peers       []peer.AddrInfo // members to ask; one without an ID is identified first
 	Expires     time.Time       // in whole seconds; the authority's record decides
+	Name        string          // that the joiner gets, or ""; the authority's record decides
 
 	key ed25519.PrivateKey
 }
@@ -92,6 +94,9 @@ func (t Token) Encode() string {
 		for _, addr := range p.Addrs {
 			add(fieldAddr, addr.Bytes())
 		}
+	}
+	if t.Name != "" {
+		add(fieldName, []byte(t.Name))
 	}
 	return prefix + base64.RawURLEncoding.EncodeToString(append(b, checksum(b)...))
 }
@@ -141,6 +146,8 @@ func (t *Token) setField(field protowire.Number, value []byte) (err error) {
 		t.key = ed25519.NewKeyFromSeed(value)
 	case fieldNetwork:
 		t.Network = string(value)
+	case fieldName:
+		t.Name = string(value)
 	case fieldExpires:
 		seconds, n := protowire.ConsumeFixed64(value)
 		t.Expires, err = time.Unix(int64(seconds), 0), protowire.ParseError(n)

@@ -161,8 +161,21 @@ func (tt *topicState) describedAs(owner gossipstate.ID, key string) []byte {
 	return nil
 }
 
+// nameOf returns the name that owner's invite gave it, or else the one that it publishes. tt must be the members topic.
 func (tt *topicState) nameOf(owner gossipstate.ID) string {
+	if tt.access != nil && tt.access.FixedName(owner) != "" {
+		return tt.access.FixedName(owner)
+	}
 	return string(tt.describedAs(owner, keyName))
+}
+
+// nameTaken reports whether the access list gives name to another than owner. tt must be the members topic.
+func (tt *topicState) nameTaken(owner gossipstate.ID, name string) bool {
+	if tt.access == nil {
+		return false
+	}
+	holder, held := tt.access.NameHolder(name)
+	return held && holder != owner
 }
 
 // tagsOf returns the tags of owner. Malformed tags are the owner's fault and are shown as no tags.
@@ -192,7 +205,7 @@ func (r *Replica) Members(ctx context.Context) (members []Member, err error) {
 			}
 			out.Tags, out.Topics = t.members().tagsOf(m.Owner), t.owners().topicsOf(m.Owner)
 			out.Refuses = (m.Status == liveness.Suspect || m.Status == liveness.Dead) && t.live.Refuses(m.Owner)
-			out.Equivocated = t.flagged(m.Owner)
+			out.Equivocated, out.NameTaken = t.flagged(m.Owner), t.members().nameTaken(m.Owner, out.Name)
 			out.Clock, out.ClockKnown = m.Clock, m.ClockKnown && m.Neighbour // either clock may have been set since
 			if l := t.links[out.ID]; l != nil && l.beats != nil {
 				out.Neighbour, out.Agrees = true, l.beats.Agrees

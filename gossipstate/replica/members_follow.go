@@ -29,6 +29,8 @@ type MemberInfo struct {
 	Tags   map[string]string     // nil if it has none
 	Addrs  []multiaddr.Multiaddr // from its signed peer record; nil if it publishes none (see Config.AdvertiseAddrs)
 	IPs    []netip.Addr          // its address, then at most one of the other family (see Description.IP)
+
+	NameTaken bool // see Member.NameTaken
 }
 
 // MemberEvent is one event of FollowMembers. The receiver owns its maps and slices.
@@ -60,18 +62,25 @@ func (r *Replica) followMembers(ctx context.Context, yield func(MemberEvent) boo
 	if err := r.awaitReady(ctx); err != nil {
 		return err
 	}
-	statuses, keys := newFeed[Transition](), newFeed[*Event]()
-	if err := r.do(ctx, func(t *loop) { t.feeds[statuses], t.members().feeds[keys] = true, descriptionPrefix }); err != nil {
+	statuses, keys, access := newFeed[Transition](), newFeed[*Event](), newFeed[*Event]()
+	if err := r.do(ctx, func(t *loop) {
+		t.feeds[statuses], t.members().feeds[keys] = true, descriptionPrefix
+		if r.gate != nil {
+			t.members().feeds[access] = gossipstate.AccessPrefix
+		}
+	}); err != nil {
 		return err
 	}
 	defer r.do(context.WithoutCancel(ctx), func(t *loop) {
 		delete(t.feeds, statuses)
 		delete(t.members().feeds, keys)
+		delete(t.members().feeds, access)
 	})
 	reported := map[peer.ID]memberRecord{}
 	for first := true; ; first = false {
 		stale, missed := takeStale(statuses, keys)
-		all := first || missed
+		rules, missedRules := access.take() // they may change whom a name belongs to
+		all := first || missed || len(rules) > 0 || missedRules > 0
 		if all {
 			stale = slices.Collect(maps.Keys(reported))
 		}
@@ -99,6 +108,7 @@ func (r *Replica) followMembers(ctx context.Context, yield func(MemberEvent) boo
 		select {
 		case <-statuses.wake:
 		case <-keys.wake:
+		case <-access.wake:
 		case <-ctx.Done():
 			return ctx.Err()
 		case <-r.idle:
@@ -126,6 +136,7 @@ type memberRecord struct {
 	owner                        gossipstate.ID
 	status                       liveness.Status
 	name, agent, tags, addrs, ip string
+	nameTaken                    bool
 }
 
 // memberRecords returns the records of ids and, if all is set, of every other member.
@@ -147,7 +158,10 @@ func (r *Replica) memberRecords(ctx context.Context, ids []peer.ID, all bool) (m
 			var rec memberRecord
 			if status := t.live.Status(owner); status != 0 {
 				field := func(key string) string { return string(t.members().describedAs(owner, key)) }
-				rec = memberRecord{owner, status, field(keyName), field(keyAgent), field(keyTags), field(keyAddrs), field(keyIP)}
+				name := t.members().nameOf(owner)
+				rec = memberRecord{
+					owner, status, name, field(keyAgent), field(keyTags), field(keyAddrs), field(keyIP), t.members().nameTaken(owner, name),
+				}
 			}
 			records[PeerOf(owner)] = rec
 		}
@@ -161,7 +175,7 @@ func (r *Replica) memberInfo(rec memberRecord) MemberInfo {
 	}
 	info := MemberInfo{
 		ID: PeerOf(rec.owner), Self: rec.owner == r.self, Status: rec.status.String(), Name: rec.name, Agent: rec.agent,
-		Addrs: verifiedAddrs(rec.owner, []byte(rec.addrs)),
+		Addrs: verifiedAddrs(rec.owner, []byte(rec.addrs)), NameTaken: rec.nameTaken,
 	}
 	info.IPs = addrrank.Chosen(info.Addrs, rec.ip)
 	if json.Unmarshal([]byte(rec.tags), &info.Tags) != nil {

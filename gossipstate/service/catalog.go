@@ -178,6 +178,9 @@ func (c *Catalog) indexNodes() {
 		if n.Stale() && (c.stale.IsZero() || n.StaleSince.Before(c.stale)) {
 			c.stale = n.StaleSince
 		}
+		if n.NameTaken {
+			continue
+		}
 		name := strings.ToLower(n.Name)
 		if other := c.named[name]; name != "" && (other == nil || n.Up() && !other.Up()) {
 			c.named[name] = n

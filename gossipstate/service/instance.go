@@ -20,6 +20,7 @@ type Node struct {
 	Addrs  []netip.Addr // its address, then at most one of the other family; may be empty
 	Tags   map[string]string
 
+	NameTaken  bool // its name belongs to another member, so Catalog.Node finds it only by its ID
 	Restarting bool // it has left or is dead, but has announced that it will be back shortly
 	// StaleSince is when the catalog's node was cut off from it. It is zero unless its instances keep their last status.
 	StaleSince time.Time
@@ -37,7 +38,7 @@ func (n *Node) equal(o *Node) bool {
 	if n == nil || o == nil {
 		return n == o
 	}
-	if n.Restarting != o.Restarting || !n.StaleSince.Equal(o.StaleSince) {
+	if n.Restarting != o.Restarting || n.NameTaken != o.NameTaken || !n.StaleSince.Equal(o.StaleSince) {
 		return false
 	}
 	return n.Name == o.Name && n.Status == o.Status && n.Self == o.Self && slices.Equal(n.Addrs, o.Addrs) && maps.Equal(n.Tags, o.Tags)

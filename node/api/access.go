@@ -41,7 +41,7 @@ type AccessRule struct {
 	By         string   `json:"by"`         // the authority that made the rule; "" if it comes from the configuration
 	Since      Time     `json:"since"`      // when the rule was made, according to that authority
 
-	Name      string `json:"name,omitempty"`      // for retired rules: the name that the peer had
+	Name      string `json:"name,omitempty"`      // for member rules: the name that belongs to the peer; for retired rules: the one that it had
 	Ephemeral bool   `json:"ephemeral,omitempty"` // for member rules: the peer is retired after it has gone
 }
 
@@ -66,6 +66,8 @@ type AccessChanged struct {
 // AccessOutcome is the full response to an AccessChange.
 type AccessOutcome struct {
 	AccessChanged
+	Name string `json:"name,omitempty" doc:"of the peer, if it is known"`
+
 	Local       bool `json:"local,omitempty" doc:"the network is open, so only this node has forgotten the peer"`
 	KeysRemoved int  `json:"keys_removed,omitempty" doc:"number of shared keys that are removed"`
 	KeysKept    int  `json:"keys_kept,omitempty" doc:"number of shared keys that are adopted"`
@@ -105,7 +107,7 @@ func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*outp
 		}
 		done := &out.Body
 		return &output[AccessOutcome]{AccessOutcome{
-			AccessChanged: done.AccessChanged, KeysRemoved: done.KeysRemoved, KeysKept: done.KeysKept, DryRun: c.DryRun,
+			AccessChanged: done.AccessChanged, Name: done.Name, KeysRemoved: done.KeysRemoved, KeysKept: done.KeysKept, DryRun: c.DryRun,
 		}}, nil
 	}
 	if c.KeepKeys && c.Do != "forget" {
@@ -122,7 +124,7 @@ func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*outp
 			return nil, err
 		}
 	}
-	out := AccessOutcome{AccessChanged: AccessChanged{Peer: text(id)}, DryRun: c.DryRun}
+	out := AccessOutcome{AccessChanged: AccessChanged{Peer: text(id)}, Name: s.memberName(ctx, id), DryRun: c.DryRun}
 	var err error
 	switch {
 	case changesRule:
@@ -137,7 +139,7 @@ func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*outp
 		}
 	}
 	if err != nil {
-		return nil, s.failAccess(err, id)
+		return nil, s.failAccess(ctx, err, id)
 	}
 	return &output[AccessOutcome]{out}, nil
 }
@@ -224,9 +226,12 @@ func editOf(c *AccessChange, id peer.ID) replica.AccessEdit {
 	}
 }
 
-// resolveListed is like resolve, but also finds a peer of the access list by the end of its ID. With byOldName it finds a retired
-// one by its name; a grant must not, because the name may be meant for its replacement.
+// resolveListed is like resolve, but refuses a name that several members have, and also finds a peer of the access list by its name or
+// the end of its ID. With byOldName it finds a retired one by its name; a grant must not, because the name may be meant for its replacement.
 func (s *Server) resolveListed(ctx context.Context, who string, byOldName bool) (peer.ID, error) {
+	if err := s.checkUnambiguous(ctx, who); err != nil {
+		return "", err
+	}
 	list, err := s.node.Access(ctx)
 	if err != nil {
 		return "", s.fail(err, "")
@@ -236,9 +241,13 @@ func (s *Server) resolveListed(ctx context.Context, who string, byOldName bool) 
 		if r.Kind != gossipstate.RuleWrite {
 			listed = append(listed, replica.PeerOf(r.Owner))
 		}
-		if r.Name != "" && r.Name == who {
-			retired = append(retired, replica.PeerOf(r.Owner))
+		if r.Name == "" || r.Name != who {
+			continue
 		}
+		if r.Kind == gossipstate.RuleTakesPart {
+			return replica.PeerOf(r.Owner), nil
+		}
+		retired = append(retired, replica.PeerOf(r.Owner))
 	}
 	id, err := s.resolveAmong(ctx, who, func() ([]peer.ID, error) { return listed, nil })
 	if e, ok := errors.AsType[*Error](err); ok && e.Code == node.CodeUnknownMember && len(retired) == 1 && byOldName {
@@ -248,7 +257,7 @@ func (s *Server) resolveListed(ctx context.Context, who string, byOldName bool) 
 }
 
 // failAccess makes an answer of why the list was not changed.
-func (s *Server) failAccess(err error, id peer.ID) *Error {
+func (s *Server) failAccess(ctx context.Context, err error, id peer.ID) *Error {
 	var unkept *replica.CannotKeepError
 	switch {
 	case errors.As(err, &unkept):
@@ -268,13 +277,13 @@ func (s *Server) failAccess(err error, id peer.ID) *Error {
 		}
 		return problem(node.CodeNoAuthority, "this node is not an authority of the network", "run the command on "+strings.Join(names, " or "))
 	case errors.Is(err, replica.ErrNotMember):
-		return problem(node.CodeUnknownMember, fmt.Sprintf("%s is not a member of the network, so it cannot be granted write access", id),
+		return problem(node.CodeUnknownMember, fmt.Sprintf("%s is not a member of the network, so it cannot be granted write access", s.nameAndID(ctx, id)),
 			fmt.Sprintf("grant it membership first: p2pnode access grant %s", id))
 	case errors.Is(err, gossipstate.ErrOutranked):
-		return problem(node.CodeNotAllowed, fmt.Sprintf("%s is an authority whose access this node may not change", id),
+		return problem(node.CodeNotAllowed, fmt.Sprintf("%s is an authority whose access this node may not change", s.nameAndID(ctx, id)),
 			"run the command on the authority that appointed it; if it is listed in network.authorities, change that setting")
 	case errors.Is(err, replica.ErrAlive):
-		return problem(node.CodeMemberAlive, fmt.Sprintf("%s is alive", id), "stop it first, or revoke it with 'p2pnode access revoke'")
+		return problem(node.CodeMemberAlive, s.nameAndID(ctx, id)+" is alive", "stop it first, or revoke it with 'p2pnode access revoke'")
 	case errors.Is(err, replica.ErrNotFound):
 		return problem(node.CodeNotFound, "the access list has no matching rule", "p2pnode access ls")
 	}

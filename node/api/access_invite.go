@@ -25,6 +25,7 @@ type InviteRequest struct {
 	Uses           int      `json:"uses,omitempty" minimum:"1" doc:"how many peers may join, up to 1,000; default 1"`
 	Ephemeral      bool     `json:"ephemeral,omitempty" doc:"retire each of them after it has gone"`
 	Addrs          []string `json:"addrs,omitempty" doc:"addresses to join through; default: those of this node and two other members"`
+	Name           string   `json:"name,omitempty" maxLength:"64" doc:"the name that the member gets; it must be free, and uses must be 1"`
 }
 
 // CreatedInvite is a new invite. No node stores its token.
@@ -49,6 +50,7 @@ type Invite struct {
 	Used      int    `json:"used"`
 	Ephemeral bool   `json:"ephemeral"`
 	Status    string `json:"status" enum:"open,expired,spent,revoked"`
+	Name      string `json:"name,omitempty"` // that its member gets
 }
 
 // RefusedPeer is a non-member that the node has refused in the last hour.
@@ -62,7 +64,7 @@ type RefusedPeer struct {
 func inviteOf(i gossipstate.Invite) Invite {
 	return Invite{
 		ID: invite.ID(i.Key), By: replica.PeerOf(i.Issuer).String(), Expires: claimedTime(i.Expires), Uses: i.Uses, Used: i.Used,
-		Ephemeral: i.Ephemeral, Status: string(i.Status(uint64(time.Now().UnixMilli()))),
+		Ephemeral: i.Ephemeral, Status: string(i.Status(uint64(time.Now().UnixMilli()))), Name: i.Name,
 	}
 }
 
@@ -91,9 +93,10 @@ func (s *Server) createInvite(ctx context.Context, in *createInviteInput) (*outp
 	r := &in.Body
 	t, err := n.CreateInvite(ctx, node.InviteOptions{
 		Expires: time.Duration(r.ExpiresSeconds * float64(time.Second)), Uses: r.Uses, Ephemeral: r.Ephemeral, Addrs: r.Addrs,
+		Name: r.Name,
 	})
 	if err != nil {
-		return nil, s.failAccess(err, "")
+		return nil, s.failAccess(ctx, err, "")
 	}
 	return &output[CreatedInvite]{CreatedInvite{ID: invite.ID(t.Key()), Token: t.Encode(), Expires: stamp(t.Expires)}}, nil
 }
@@ -109,7 +112,7 @@ func (s *Server) revokeInvite(ctx context.Context, in *revokeInviteInput) (*outp
 	}
 	changed, err := n.RevokeInvite(ctx, in.ID)
 	if err != nil {
-		return nil, s.failAccess(err, "")
+		return nil, s.failAccess(ctx, err, "")
 	}
 	return &output[RevokedInvite]{RevokedInvite{in.ID, changed}}, nil
 }

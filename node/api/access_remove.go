@@ -3,6 +3,7 @@ package api
 // This file holds the route that retires or revokes a member, and its client.
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -83,6 +84,7 @@ func (s *Server) removeMember(ctx context.Context, in *removeMemberInput) (*outp
 	if err != nil {
 		return nil, err
 	}
+	name := s.memberName(ctx, id)
 	var done node.Removal
 	if n, ok := extension[memberRemover](s, o == node.RemoveOptions{}); ok {
 		done, err = n.RemoveMember(ctx, id, o)
@@ -92,14 +94,14 @@ func (s *Server) removeMember(ctx context.Context, in *removeMemberInput) (*outp
 		return nil, invalid("body", "", "has options that this node does not support")
 	}
 	if err != nil {
-		e := s.failAccess(err, id)
+		e := s.failAccess(ctx, err, id)
 		if in.Body.Retire && errors.Is(err, replica.ErrOpenNetwork) {
 			e.Hint = "there is no access to lose: stop the node, and the others adopt its keys; 'p2pnode access forget NODE --keep-keys' does so at once"
 		}
 		return nil, e
 	}
 	report := RemovalReport{
-		AccessChanged: AccessChanged{Changed: done.Changed, Peer: text(id)}, Name: done.Name, DryRun: o.DryRun, Voter: done.Voter,
+		AccessChanged: AccessChanged{Changed: done.Changed, Peer: text(id)}, Name: cmp.Or(done.Name, name), DryRun: o.DryRun, Voter: done.Voter,
 		Rings:    append([]string{}, done.Rings...),
 		Topics:   list(done.Topics, func(t node.TopicRemoval) TopicRemoval { return TopicRemoval(t) }),
 		Warnings: list(done.Warnings, func(p node.Problem) Problem { return Problem(p) }),

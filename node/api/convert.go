@@ -172,7 +172,7 @@ func memberOf(m replica.Member, reach node.Reach, skew time.Duration) Member {
 		Generation: Uint64(m.Generation), StateVersion: Uint64(m.Version), Agent: m.Agent,
 		Neighbour: m.Neighbour, Agrees: m.Agrees, Equivocated: m.Equivocated, Tags: map[string]string{},
 		Since: stamp(m.Since), SuspectedBy: list(m.Accusers, text), Refuter: text(m.Refuter), RefutedAt: stamp(m.Refuted),
-		Began: began(uint64(m.Generation)), Reachability: reach.Status, Addrs: []string{},
+		Began: began(uint64(m.Generation)), Reachability: reach.Status, Addrs: []string{}, NameTaken: m.NameTaken,
 	}
 	if !m.Self {
 		out.LastHeard = stamp(m.Heard)

@@ -59,6 +59,9 @@ func (s *Server) registerConsensus(api huma.API) {
 		huma.Register(api, operation(api, method, consensusPath+"/voters/{peer}", id, summary),
 			func(ctx context.Context, in *voterInput) (*output[ConsensusStatus], error) {
 				return s.operateGroup(func(c *consensus.Client) error {
+					if err := s.checkUnambiguous(ctx, in.Peer); err != nil {
+						return err
+					}
 					p, err := s.resolveAmong(ctx, in.Peer, func() (ids []peer.ID, _ error) {
 						return list(c.Status().Voters, func(v consensus.Voter) peer.ID { return v.ID }), nil
 					})

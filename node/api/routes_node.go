@@ -13,6 +13,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
 // output is an answer with a JSON body.
@@ -180,7 +181,13 @@ func (s *Server) resolve(ctx context.Context, who string) (peer.ID, error) {
 		return "", s.fail(err, "")
 	}
 	matches := choose(members, func(m replica.Member) bool { return m.Name == who })
-	if live := choose(matches, func(m replica.Member) bool { return m.Status == "alive" || m.Status == "suspect" }); len(live) > 0 {
+	if holders := choose(matches, func(m replica.Member) bool { return !m.NameTaken }); len(holders) > 0 {
+		matches = holders
+	} else if len(matches) > 0 {
+		return "", problem(node.CodeAmbiguousPeer, fmt.Sprintf("the name %q does not belong to the member that uses it: %s",
+			clip(who), feature.JoinLimited(matches, idAndStatus)), "give the member's ID")
+	}
+	if live := choose(matches, feature.Running); len(live) > 0 {
 		matches = live
 	}
 	if len(matches) == 0 && len(who) >= minSuffix {
@@ -192,9 +199,16 @@ func (s *Server) resolve(ctx context.Context, who string) (peer.ID, error) {
 	case 0:
 		return "", unknownMember(who)
 	}
-	return "", problem(node.CodeAmbiguousPeer, fmt.Sprintf("%d members have the name or ID suffix %q", len(matches), clip(who)),
-		"use a longer ID suffix: p2pnode members --full")
+	return "", ambiguousPeer(who, matches)
 }
+
+func ambiguousPeer(who string, matches []replica.Member) *Error {
+	return problem(node.CodeAmbiguousPeer,
+		fmt.Sprintf("%d members have the name or ID suffix %q: %s", len(matches), clip(who), feature.JoinLimited(matches, idAndStatus)),
+		"give the ID of the one that you mean, or a unique end of it")
+}
+
+func idAndStatus(m replica.Member) string { return fmt.Sprintf("%s (%s)", m.ID, m.Status) }
 
 // resolveAmong is resolve that also finds a peer which is no member, by the end of its id, if it is the only one of others.
 func (s *Server) resolveAmong(ctx context.Context, who string, others func() ([]peer.ID, error)) (peer.ID, error) {

@@ -249,6 +249,8 @@ type Member struct {
 	Protocol     *int     `json:"protocol"`     // newest sync protocol version that it supports; null if never connected
 	ClockSkewed  bool     `json:"clock_skewed"` // ClockOffset has reached membership.max_clock_skew
 	StateLag     *int     `json:"state_lag"`    // 0 if its state equals this node's; null if it differs or is unknown
+
+	NameTaken bool `json:"name_taken,omitempty"` // its name belongs to another member, and does not refer to this one
 }
 
 // MemberStory is a member with its status history since this node started: the first change and the last 15, oldest first.

@@ -8,5 +8,7 @@ import (
 )
 
 func nodeOf(m replica.MemberInfo) *service.Node {
-	return &service.Node{ID: m.ID.String(), Name: m.Name, Status: m.Status, Self: m.Self, Addrs: m.IPs, Tags: m.Tags}
+	return &service.Node{
+		ID: m.ID.String(), Name: m.Name, NameTaken: m.NameTaken, Status: m.Status, Self: m.Self, Addrs: m.IPs, Tags: m.Tags,
+	}
 }

@@ -39,6 +39,7 @@ type Options struct {
 	Uses      int
 	Ephemeral bool
 	Addrs     []string
+	Name      string
 }
 
 // Create lists a new invite and returns its token. addrs are those that the members advertise, chosen ones first.
@@ -53,25 +54,35 @@ func (s *Service) Create(ctx context.Context, o Options, addrs map[peer.ID][]mul
 	case len(o.Addrs) > maxPeers:
 		err = fmt.Errorf("an invite can have at most %d addresses, not %d", maxPeers, len(o.Addrs))
 	}
-	if err != nil {
+	if err = cmp.Or(err, o.checkName()); err != nil {
 		return invite.Token{}, feature.NewError("validation", nil, err.Error(), "")
 	}
 	view, err := s.Replica.Access(ctx)
 	if err != nil {
 		return invite.Token{}, err
 	}
+	if o.Name != "" {
+		if err := s.assignNames(ctx); err != nil { // a member may have only just taken the name, or given it up
+			return invite.Token{}, err
+		}
+	}
 	t := invite.New()
+	t.Name = o.Name
 	t.Network, t.Authorities, t.Expires, t.Peers = s.Name, view.Authorities, time.Now().Add(o.Expires), given
 	for i := range given {
 		given[i].ID = cmp.Or(given[i].ID, s.Host.ID())
 	}
 	_, err = s.Replica.EditAccess(ctx, func(list *gossipstate.Access, by gossipstate.ID) ([]gossipstate.Mutation, error) {
+		if err := checkNameFree(list, o.Name); err != nil {
+			return nil, err
+		}
 		root := list.Authorities()[0]
 		if slices.Contains(t.Authorities, s.Host.ID()) {
 			root = by
 		}
 		return list.PutInvite(gossipstate.Invite{
 			Key: t.Key(), Issuer: by, Root: root, Expires: uint64(t.Expires.UnixMilli()), Uses: o.Uses, Ephemeral: o.Ephemeral,
+			Name: o.Name,
 		}), nil
 	})
 	if err == nil && len(given) == 0 {

@@ -40,6 +40,7 @@ type Record struct {
 	Authorities []string `json:"authorities"`       // none in an open network
 	Invite      string   `json:"invite,omitempty"`  // the ID of the latest invite that the node was started with
 	Joining     bool     `json:"joining,omitempty"` // no invite has admitted it yet, so another may replace the record
+	NodeName    string   `json:"name,omitempty"`    // the name that the invite gives this node
 }
 
 // Settings are the parts of the configuration that choose the network.
@@ -82,13 +83,13 @@ func Resolve(s Settings, self peer.ID) (n Network, err error) {
 	}
 	switch t := n.Token; {
 	case t != nil && !joined:
-		n.Record = Record{Name: t.Network, Authorities: texts(t.Authorities), Invite: invite.ID(t.Key()), Joining: true}
+		n.Record = Record{Name: t.Network, Authorities: texts(t.Authorities), Invite: invite.ID(t.Key()), Joining: true, NodeName: t.Name}
 	case t != nil && n.Invite != invite.ID(t.Key()):
 		if t.Network != n.Name || !overlap(texts(t.Authorities), slices.Concat(n.Authorities, s.Authorities)) {
 			return n, feature.NewError("bad-config", nil, "the invite is for another network, or other authorities, than this node belongs to",
 				leaveHint+"; if the authority was replaced, name the new one with --authority")
 		}
-		n.Invite, n.renewed = invite.ID(t.Key()), true
+		n.Invite, n.NodeName, n.renewed = invite.ID(t.Key()), cmp.Or(t.Name, n.NodeName), true
 	case t == nil && s.Private && len(n.Authorities) == 0:
 		n.Authorities = []string{self.String()}
 	}

@@ -53,7 +53,7 @@ func (s *Service) run(ctx context.Context) error {
 	defer s.Host.RemoveStreamHandler(invite.Protocol(s.Name))
 	s.Replica.Host().SetStreamHandler(s.presenceProtocol(), s.servePresence)
 	defer s.Host.RemoveStreamHandler(s.presenceProtocol())
-	return feature.IgnoreShutdown(feature.RunAll(ctx, s.join, s.maintain))
+	return feature.IgnoreShutdown(feature.RunAll(ctx, s.join, s.maintain, s.maintainNames))
 }
 
 // Peers returns the members that the invite names, for a node that has no peer cache yet.

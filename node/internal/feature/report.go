@@ -62,17 +62,28 @@ type Measure struct {
 	Value, Warn, Fail int
 }
 
-// Label returns a member's name, or its abbreviated id if it has none.
+// Label returns a member's name, or its abbreviated id if it has none. It returns both if the name belongs to another member.
 func Label(m replica.Member) string {
-	if m.Name != "" {
-		return m.Name
+	switch {
+	case m.Name == "":
+		return ShortID(m.ID)
+	case m.NameTaken:
+		return fmt.Sprintf("%s (%s)", m.Name, ShortID(m.ID))
 	}
-	id := m.ID.String()
+	return m.Name
+}
+
+// ShortID abbreviates a peer ID as the commands do.
+func ShortID(p peer.ID) string {
+	id := p.String()
 	if len(id) <= 12 {
 		return id
 	}
 	return id[:4] + "…" + id[len(id)-4:]
 }
+
+// Running reports whether a member is alive or suspected.
+func Running(m replica.Member) bool { return m.Status == "alive" || m.Status == "suspect" }
 
 // LabelOf returns the label of an owner, which need not be in members.
 func LabelOf(id peer.ID, members []replica.Member) string {

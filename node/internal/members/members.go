@@ -18,6 +18,7 @@ import (
 // Monitor watches the members of a replica.
 type Monitor struct {
 	Replica      *replica.Replica
+	Gate         *replica.Gate // nil in an open network
 	MaxClockSkew time.Duration // at which it warns
 	phis         phiHistory
 }
@@ -39,6 +40,7 @@ func (o *Monitor) report(_ context.Context, r *feature.Report) error {
 		}
 	}
 	r.AddProblems(clockProblems(r.Members, o.MaxClockSkew)...)
+	o.reportNames(r)
 	return nil
 }
 

@@ -90,7 +90,7 @@ func (c *ruleChanger) predict(ctx context.Context, force bool, result *RuleResul
 	}
 	c.asked = []peer.ID{c.self()}
 	for _, m := range c.members {
-		if isRunning(m) || m.ID == c.change.Writer { // the writer may have just started
+		if feature.Running(m) || m.ID == c.change.Writer { // the writer may have just started
 			c.asked = append(c.asked, m.ID)
 		}
 	}
@@ -115,8 +115,6 @@ func (c *ruleChanger) predict(ctx context.Context, force bool, result *RuleResul
 	}
 	return refusal
 }
-
-func isRunning(m replica.Member) bool { return m.Status == "alive" || m.Status == "suspect" }
 
 // surveyUntilCaughtUp asks a second time if the permitted holders seem to lack keys. While keys are being written, it
 // is enough that they can then take as many as there were at first.
@@ -178,7 +176,7 @@ func (c *ruleChanger) unsurveyed() (silent, down []feature.Problem) {
 	for _, m := range c.members {
 		for _, topic := range m.Topics {
 			if _, answered := c.topics[topic]; !answered && topic != wire.Members {
-				running[topic] = running[topic] || isRunning(m)
+				running[topic] = running[topic] || feature.Running(m)
 			}
 		}
 	}
