@@ -31,6 +31,9 @@ const (
 	RoleMember Role = "member"
 	// RoleAuthority may take part, and its own access list is merged into the network's.
 	RoleAuthority Role = "authority"
+	// RoleReadOnly may read everything and describe itself on Members. The other members ignore its keys on all other
+	// topics, its accusations and its confirmations, and refuse its queries and its requests to the voters.
+	RoleReadOnly Role = "read-only"
 )
 
 // Access is the access list of a network: the merged view of its authorities' keys under AccessPrefix. For each key, the entry with the
@@ -40,7 +43,7 @@ type Access struct {
 	ranks     map[ID]int        // authorities: 0 if configured, otherwise one more than the rank of the appointing authority
 	held      int               // authorities whose copy is held
 	entries   map[string]Record // the winning entry of each key, including tombstones
-	granted   map[ID]bool
+	granted   map[ID]Role       // RoleMember or RoleReadOnly
 	forgotten map[ID]Generation
 	retired   map[ID]string
 	writers   *Writers
@@ -70,14 +73,20 @@ func (s *State) Access(roots []ID) *Access {
 
 // readEntries derives the rules from the winning entries.
 func (a *Access) readEntries() {
-	a.granted, a.forgotten, a.retired = map[ID]bool{}, map[ID]Generation{}, map[ID]string{}
+	a.granted, a.forgotten, a.retired = map[ID]Role{}, map[ID]Generation{}, map[ID]string{}
 	rules := map[string][]ID{}
 	for key, r := range a.entries {
 		if r.Live() {
 			a.read(key, r.Entry.Value, rules)
 		}
 	}
-	a.writers = newWriters(rules)
+	readOnly := map[ID]bool{}
+	for id := range a.granted {
+		if a.Role(id) == RoleReadOnly {
+			readOnly[id] = true
+		}
+	}
+	a.writers = newWriters(rules, readOnly)
 	slices.Sort(a.keepPrefixes)
 	a.readInvites()
 	a.readNames()
@@ -129,7 +138,9 @@ func (a *Access) named() []ID {
 // read applies one live entry. A malformed entry grants nothing.
 func (a *Access) read(key string, value []byte, rules map[string][]ID) {
 	if id, ok := ownerIn(key, memberPrefix); ok {
-		a.granted[id] = true
+		if a.granted[id] = RoleMember; Role(value) == RoleReadOnly {
+			a.granted[id] = RoleReadOnly
+		}
 	}
 	if id, ok := ownerIn(key, forgetPrefix); ok && len(value) == 8 {
 		a.forgotten[id] = Generation(binary.BigEndian.Uint64(value))
@@ -174,15 +185,14 @@ func (a *Access) Member(owner ID) bool { return a.Role(owner) != "" }
 
 // Role returns the role of owner, or "" if it is not a member.
 func (a *Access) Role(owner ID) Role {
-	switch {
-	case a.Authority(owner):
+	if a.Authority(owner) {
 		return RoleAuthority
-	case a.granted[owner]:
-		return RoleMember
-	default:
-		return ""
 	}
+	return a.granted[owner]
 }
+
+// ReadOnly reports whether owner has RoleReadOnly. a may be nil, as in an open network.
+func (a *Access) ReadOnly(owner ID) bool { return a != nil && a.writers.ReadOnly(owner) }
 
 // Forgotten reports whether the state that owner signed in generation g has been forgotten.
 func (a *Access) Forgotten(owner ID, g Generation) bool { return g <= a.forgotten[owner] }

@@ -17,6 +17,7 @@ const (
 	inviteLen       = 32 + 32 + 8 + 4 + 1
 	inviteEphemeral = 1
 	inviteRevoked   = 2
+	inviteReadOnly  = 4
 	useMayReturn    = "may-return"
 )
 
@@ -31,7 +32,8 @@ type Invite struct {
 	Ephemeral bool // its members are retired after they have gone
 	Revoked   bool // also true if Issuer or Root is no longer an authority
 
-	Name string // that its member gets, or ""; at most 64 bytes
+	Name     string // that its member gets, or ""; at most 64 bytes
+	ReadOnly bool   // its members get RoleReadOnly
 }
 
 // InviteStatus says whether an invite can be used.
@@ -58,6 +60,14 @@ func (i Invite) Status(now uint64) InviteStatus {
 	return InviteOpen
 }
 
+// Role returns the role that the invite's members get.
+func (i Invite) Role() Role {
+	if i.ReadOnly {
+		return RoleReadOnly
+	}
+	return RoleMember
+}
+
 func usePrefix(invite ID) string { return keyOf(invitePrefix, invite) + "/" }
 
 // readInvites decodes the invites and counts their uses.
@@ -74,7 +84,7 @@ func (a *Access) readInvites() {
 			a.invites[id] = Invite{
 				Key: id, Issuer: ID(v), Root: ID(v[32:]), Expires: binary.BigEndian.Uint64(v[64:]), Uses: int(binary.BigEndian.Uint32(v[72:])),
 				Ephemeral: v[76]&inviteEphemeral != 0, Revoked: v[76]&inviteRevoked != 0 || !a.Authority(ID(v)) || !a.Authority(ID(v[32:])),
-				Name: inviteName(v[inviteLen:]),
+				Name: inviteName(v[inviteLen:]), ReadOnly: v[76]&inviteReadOnly != 0,
 			}
 		}
 	}
@@ -114,6 +124,9 @@ func (a *Access) PutInvite(i Invite) []Mutation {
 	if i.Revoked {
 		flags |= inviteRevoked
 	}
+	if i.ReadOnly {
+		flags |= inviteReadOnly
+	}
 	value := binary.BigEndian.AppendUint64(slices.Concat(i.Issuer[:], i.Root[:]), i.Expires)
 	value = append(binary.BigEndian.AppendUint32(value, uint32(i.Uses)), flags)
 	if validName(i.Name) {
@@ -152,7 +165,7 @@ func (a *Access) Redeem(i Invite, owner ID, now uint64) ([]Mutation, InviteStatu
 	if status := i.Status(now); status != InviteOpen {
 		return nil, status
 	}
-	edit := append(a.Grant(owner, RoleMember), a.put(key, []byte("used")))
+	edit := append(a.Grant(owner, i.Role()), a.put(key, []byte("used")))
 	if i.Ephemeral {
 		mark := keyOf(ephemeralPrefix, owner)
 		edit = append(slices.DeleteFunc(edit, func(m Mutation) bool { return m.Key == mark }), a.put(mark, i.Key[:]))
@@ -171,7 +184,7 @@ func (a *Access) AllowReturn(invite, owner ID) []Mutation {
 // Ephemeral reports whether owner is a member by an ephemeral invite, and returns the key of that invite.
 func (a *Access) Ephemeral(owner ID) (invite ID, ok bool) {
 	r := a.entries[keyOf(ephemeralPrefix, owner)]
-	if !r.Live() || len(r.Entry.Value) != len(invite) || a.Role(owner) != RoleMember {
+	if !r.Live() || len(r.Entry.Value) != len(invite) || !a.Member(owner) || a.Authority(owner) {
 		return ID{}, false
 	}
 	return ID(r.Entry.Value), true

@@ -190,6 +190,9 @@ func (s *State) moveHorizon(events []Event, owner ID, before uint64) []Event {
 			crossed = append(crossed, Record{owner, e})
 		}
 	})
+	if s.merged.allowed.hidesOwned(s.cfg.Domain.Topic, owner) { // and so all its keys
+		return events
+	}
 	sortByKey(crossed)
 	for _, r := range crossed {
 		if e := r.Entry; !Shared(s.cfg.Domain.Topic, e.Key) || s.Get(e.Key) == r {

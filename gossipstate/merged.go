@@ -75,6 +75,9 @@ func (m *merged) change(events []Event, topic string, owner *ID, before, next *l
 		m.hidden.swap(before, next)
 		return events // the entry is hidden from readers
 	}
+	if !shared && m.allowed.hidesOwned(topic, *owner) {
+		return events
+	}
 	var other *leaf
 	if shared {
 		other = m.swap(before, next)

@@ -1,31 +1,33 @@
 package gossipstate
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 )
 
 // Writers holds the rules for which owners may write which shared keys. The rule with the longest matching prefix applies; if none
-// matches, any owner may write. A nil *Writers has no rules. It is immutable and safe for concurrent use.
+// matches, any owner may write. A read-only member may write no key. A nil *Writers has no rules. It is immutable and safe for concurrent use.
 type Writers struct {
-	rules   map[string][]ID // by prefix; owners rising
-	lengths []int           // of the prefixes, longest first
+	rules    map[string][]ID // by prefix; owners rising
+	lengths  []int           // of the prefixes, longest first
+	readOnly map[ID]bool
 }
 
-func newWriters(rules map[string][]ID) *Writers {
-	if len(rules) == 0 {
+func newWriters(rules map[string][]ID, readOnly map[ID]bool) *Writers {
+	if len(rules)+len(readOnly) == 0 {
 		return nil
 	}
 	lengths := map[int]bool{}
 	for prefix := range rules {
 		lengths[len(prefix)] = true
 	}
-	w := &Writers{rules: rules, lengths: slices.Sorted(maps.Keys(lengths))}
+	w := &Writers{rules: rules, lengths: slices.Sorted(maps.Keys(lengths)), readOnly: readOnly}
 	slices.Reverse(w.lengths)
 	return w
 }
 
-// Rule returns the prefix of the rule for key and its writers, in ascending order. ruled is false if any owner may write key.
+// Rule returns the prefix of the rule for key and its writers, in ascending order. ruled is false if no rule applies to key.
 func (w *Writers) Rule(key string) (prefix string, writers []ID, ruled bool) {
 	if w == nil {
 		return "", nil, false
@@ -43,6 +45,26 @@ func (w *Writers) Rule(key string) (prefix string, writers []ID, ruled bool) {
 
 // Allow reports whether owner may write key, which must be a shared key.
 func (w *Writers) Allow(owner ID, key string) bool {
+	return !w.ReadOnly(owner) && w.ruleAllows(owner, key)
+}
+
+// ReadOnly reports whether owner has RoleReadOnly.
+func (w *Writers) ReadOnly(owner ID) bool { return w != nil && w.readOnly[owner] }
+
+// ReadOnlyMembers returns the owners that have RoleReadOnly, sorted.
+func (w *Writers) ReadOnlyMembers() []ID {
+	if w == nil {
+		return nil
+	}
+	return slices.SortedFunc(maps.Keys(w.readOnly), ID.Compare)
+}
+
+// hidesOwned reports whether readers of topic do not see the owned keys of owner.
+func (w *Writers) hidesOwned(topic string, owner ID) bool {
+	return w.ReadOnly(owner) && topic != Members
+}
+
+func (w *Writers) ruleAllows(owner ID, key string) bool {
 	_, writers, ruled := w.Rule(key)
 	if !ruled {
 		return true
@@ -51,11 +73,10 @@ func (w *Writers) Allow(owner ID, key string) bool {
 	return allowed
 }
 
-func (w *Writers) equal(other *Writers) bool {
-	if w == nil || other == nil {
-		return w == other
-	}
-	return maps.EqualFunc(w.rules, other.rules, slices.Equal)
+// sameRules reports whether w and other differ at most in their read-only members.
+func (w *Writers) sameRules(other *Writers) bool {
+	var none Writers
+	return maps.EqualFunc(cmp.Or(w, &none).rules, cmp.Or(other, &none).rules, slices.Equal)
 }
 
 // parseOwners reads owners of 32 bytes each. They must rise; else there are none.
@@ -81,15 +102,17 @@ func appendOwners(b []byte, owners []ID) []byte {
 	return b
 }
 
-// SetWriters limits the merged view to the entries that w allows their owners to write. It returns the events that readers see.
+// SetWriters limits the merged view to the entries that w allows their owners to write. The owned keys of read-only members
+// are left out of List, Scan and events too. It returns the events that readers see.
 func (s *State) SetWriters(w *Writers) []Event {
 	old, topic := s.merged.allowed, s.cfg.Domain.Topic
-	if old.equal(w) {
-		return nil
+	owners := slices.SortedFunc(maps.Keys(s.owners), ID.Compare)
+	if old.sameRules(w) {
+		owners = slices.DeleteFunc(owners, func(id ID) bool { return old.ReadOnly(id) == w.ReadOnly(id) })
 	}
 	before := map[string]Record{} // readers must not see the steps in between
 	turned := func(f func(c *copyOf, l *leaf)) {
-		for _, owner := range slices.SortedFunc(maps.Keys(s.owners), ID.Compare) {
+		for _, owner := range owners {
 			c := s.owners[owner]
 			c.tree.each(func(e *Entry) bool {
 				if Shared(topic, e.Key) && old.Allow(owner, e.Key) != w.Allow(owner, e.Key) {
@@ -105,7 +128,7 @@ func (s *State) SetWriters(w *Writers) []Event {
 		}
 		s.merged.change(nil, topic, c.owner, l, nil)
 	})
-	if s.merged.allowed = w; s.merged.hidden == nil {
+	if s.merged.allowed = w; w != nil && s.merged.hidden == nil {
 		hidden := newMerged()
 		s.merged.hidden = &hidden
 	}
@@ -115,6 +138,25 @@ func (s *State) SetWriters(w *Writers) []Event {
 	var events []Event
 	for _, key := range slices.Sorted(maps.Keys(before)) {
 		events = appendChange(events, key, before[key], s.Visible(s.Get(key)))
+	}
+	for _, owner := range owners {
+		if hidden := w.hidesOwned(topic, owner); hidden != old.hidesOwned(topic, owner) {
+			events = s.appendOwned(events, owner, hidden)
+		}
+	}
+	return events
+}
+
+// appendOwned appends the events by which readers lose the owned keys of owner if hidden is set, and otherwise get them.
+func (s *State) appendOwned(events []Event, owner ID, hidden bool) []Event {
+	for _, r := range s.ListOwned(owner, "") {
+		switch key := r.Entry.Key; {
+		case Shared(s.cfg.Domain.Topic, key):
+		case hidden:
+			events = appendChange(events, key, s.Visible(r), Record{})
+		default:
+			events = appendChange(events, key, Record{}, s.Visible(r))
+		}
 	}
 	return events
 }

@@ -47,6 +47,7 @@ func (n *Node) makeFeatures() {
 		catalog.Readiness(n.services, n.cfg.servesCatalog()),
 		{Run: n.describe, Report: n.reportAddress},
 		{Run: n.followRecords},
+		{Run: n.followRoles},
 		{Run: n.awaitReady, Metrics: n.ownMetrics},
 	}
 	if n.nat != nil {

@@ -114,10 +114,12 @@ type InviteOptions struct {
 	Addrs []string
 	// Name is the name that the member gets, whatever it is configured with. It must be free, and Uses must be at most 1.
 	Name string
+	// ReadOnly gives the members gossipstate.RoleReadOnly.
+	ReadOnly bool
 }
 
 // CreateInvite returns a token with which nodes and followers can join. This node must be an authority, and must run when they do.
-// Errors: an *Error with CodeValidation or CodeNameTaken, and those of replica.Replica.EditAccess.
+// Errors: an *Error with CodeValidation, CodeNameTaken or CodeReadOnlyNotEnforced, and those of replica.Replica.EditAccess.
 func (n *Node) CreateInvite(ctx context.Context, o InviteOptions) (invite.Token, error) {
 	reach, err := n.Reach(ctx)
 	if err != nil {

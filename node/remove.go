@@ -55,7 +55,11 @@ type TopicRemoval struct {
 // or a retirement would harm a ring or the voters, the error has the code CodeCannotRetire and the peer stays a member. Other errors are
 // those of replica.Replica.EditAccess and gossipstate.Access.Revoke.
 func (n *Node) RemoveMember(ctx context.Context, member peer.ID, o RemoveOptions) (Removal, error) {
-	r, err := n.removal.Remove(ctx, member, removal.Options{Mode: removal.Mode(o.Mode), DryRun: o.DryRun, Force: o.Force})
+	return n.remove(ctx, member, removal.Options{Mode: removal.Mode(o.Mode), DryRun: o.DryRun, Force: o.Force})
+}
+
+func (n *Node) remove(ctx context.Context, member peer.ID, o removal.Options) (Removal, error) {
+	r, err := n.removal.Remove(ctx, member, o)
 	return Removal{
 		Name: r.Name, Changed: r.Changed, Rings: r.Rings, Voter: r.Voter, Warnings: publicProblems(r.Warnings),
 		Topics: convert(r.Topics, func(t removal.Topic) TopicRemoval { return TopicRemoval(t) }),

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 )
@@ -71,7 +72,7 @@ func (a *app) showAccess(ctx context.Context, node *api.Client, list api.AccessL
 		switch r.Kind {
 		case "member":
 			if r.Ephemeral {
-				r.Role = "ephemeral"
+				r.Role = withReadOnly("ephemeral", r.Role == string(gossipstate.RoleReadOnly))
 			}
 			row(r.Peer, r.Role, r)
 		case "forget":
@@ -93,6 +94,14 @@ func (a *app) showAccess(ctx context.Context, node *api.Client, list api.AccessL
 	return a.showRefused(list.Refused, now)
 }
 
+// withReadOnly completes the description of a membership for a table.
+func withReadOnly(kind string, readOnly bool) string {
+	if readOnly {
+		return kind + ", read-only"
+	}
+	return kind
+}
+
 func (a *app) accessGrantCommand() *cobra.Command {
 	change := api.AccessChange{Do: "grant"}
 	var prefix string
@@ -106,6 +115,9 @@ With --write, restrict the shared keys under a prefix to the peers that have bee
 must already be a member. PEER adopts the values that other members wrote there, unless --drop-keys is given. If it
 cannot, nothing changes and the error says what to do.
 
+With --read-only, the other nodes ignore or refuse everything that the peer writes or asks of them. A peer that is already a
+member first hands over its shared keys, as with 'p2pnode access retire'. A grant without the flag makes it an ordinary member.
+
 With --authority, the peer's own access list also applies until the peer is revoked.
 
 Several peers are granted in order, and the command stops at the first that fails.`,
@@ -118,7 +130,11 @@ Several peers are granted in order, and the command stops at the first that fail
 					return usageError("--authority and --write are mutually exclusive")
 				}
 			}
-			if change.Write == nil && (change.DropKeys || change.Force) {
+			switch {
+			case change.ReadOnly && (change.Authority || change.Write != nil || change.DropKeys):
+				return usageError("--read-only cannot be combined with --authority, --write or --drop-keys")
+			case change.ReadOnly:
+			case change.Write == nil && (change.DropKeys || change.Force):
 				return usageError("--drop-keys and --force need --write")
 			}
 			if change.DropKeys && len(args) > 1 {
@@ -126,6 +142,8 @@ Several peers are granted in order, and the command stops at the first that fail
 			}
 			what := "is allowed to join"
 			switch {
+			case change.ReadOnly:
+				what = "is a read-only member"
 			case change.Authority:
 				what = "is an authority"
 			case change.Write != nil:
@@ -140,9 +158,10 @@ Several peers are granted in order, and the command stops at the first that fail
 		},
 	}
 	c.Flags().BoolVar(&change.Authority, "authority", false, "make the peer an authority, so that its own access list also applies")
+	c.Flags().BoolVar(&change.ReadOnly, "read-only", false, "let the peer read everything and change nothing")
 	c.Flags().StringVar(&prefix, "write", "", "grant write access to the shared keys with this prefix, and deny it to peers without a grant")
 	c.Flags().BoolVar(&change.DropKeys, "drop-keys", false, "with --write, remove the values that other members wrote")
-	c.Flags().BoolVar(&change.Force, "force", false, "with --write, continue even if values cannot be adopted")
+	c.Flags().BoolVar(&change.Force, "force", false, "with --write or --read-only, continue even if values cannot be adopted")
 	c.Flags().BoolVar(&change.DryRun, "dry-run", false, dryRunHelp)
 	return c
 }
@@ -202,7 +221,7 @@ func accessEffects(done api.AccessOutcome) (effects string) {
 // changeAccess has the node change its access list and says what is so now.
 func (a *app) changeAccess(ctx context.Context, change api.AccessChange, what string) error {
 	limit := requestTimeout
-	if change.Write != nil {
+	if change.Write != nil || change.ReadOnly {
 		limit = removalTimeout
 	}
 	return a.talk(ctx, limit, func(ctx context.Context, client *api.Client) error {

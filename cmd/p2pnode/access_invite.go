@@ -24,9 +24,14 @@ func (a *app) accessInviteCommand() *cobra.Command {
 		Use:   "invite",
 		Short: "Print a token with which a machine can join",
 		Long: `Create an invite on an authority, and print its token on standard output. Pass it to 'p2pnode run --invite' on the new machine.
-The token is a secret that allows joining and nothing else. No node stores it, so it cannot be shown again.`,
+The token is a secret that allows joining and nothing else. No node stores it, so it cannot be shown again.
+
+An ordinary member can read all state. Unless a write rule forbids it, it can also overwrite or delete any shared key, offer any
+service, send events and queries, report the results of jobs, join rings, take locks and accuse other members of having failed.
+It cannot change the access list. For a proxy, a laptop or a browser, use --read-only: such a member can only read.`,
 		Example: `  p2pnode access invite
   p2pnode access invite --name db
+  p2pnode access invite --read-only
   p2pnode access invite --uses 50 --expires 7d --ephemeral >invite.txt`,
 		Args: knownSubcommand,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -54,6 +59,7 @@ The token is a secret that allows joining and nothing else. No node stores it, s
 	c.Flags().IntVar(&r.Uses, "uses", 1, "how many peers may join with it, up to 1000")
 	c.Flags().BoolVar(&r.Ephemeral, "ephemeral", false, "retire each of those members after it has gone")
 	c.Flags().Var((*nonEmpty)(&r.Name), "name", "give the member this name, whatever it calls itself; no other member can take it meanwhile")
+	c.Flags().BoolVar(&r.ReadOnly, "read-only", false, "let those members read everything and change nothing")
 	c.Flags().StringArrayVar(&r.Addrs, "addr", nil, "HOST:PORT of this node, or multiaddr of a member, to use instead of the detected addresses (repeatable)")
 	c.AddCommand(a.inviteLsCommand(), a.inviteRevokeCommand())
 	return c
@@ -116,7 +122,8 @@ func (a *app) showInvites(ctx context.Context, node *api.Client, invites []api.I
 		if i.Ephemeral {
 			kind = "ephemeral"
 		}
-		t.row(i.ID, i.Status, fmt.Sprintf("%d of %d", i.Used, i.Uses), expires, kind, called.of(ctx, i.By), cell(firstOf(i.Name, none), 64))
+		t.row(i.ID, i.Status, fmt.Sprintf("%d of %d", i.Used, i.Uses), expires, withReadOnly(kind, i.ReadOnly),
+			called.of(ctx, i.By), cell(firstOf(i.Name, none), 64))
 	}
 	return t.write()
 }

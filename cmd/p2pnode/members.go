@@ -273,6 +273,9 @@ func (a *app) showMember(m api.MemberStory, now time.Time) error {
 		line("name", "%s", cell(m.Name, 64))
 	}
 	line("id", "%s", plain(m.ID))
+	if m.ReadOnly {
+		line("access", "read-only")
+	}
 	if m.Self {
 		line("status", "%s (this node)", a.status(m.Status))
 	} else {

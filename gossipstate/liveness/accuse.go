@@ -127,6 +127,8 @@ func (t *Table) suspicionCause(m *member, now time.Time) cause {
 		return none
 	case m.status == Alive && m == t.sweep.target:
 		return swept
+	case m.status == Alive && t.isReported(m) && t.isMonitor(m, 0):
+		return indirect
 	case m.status == Alive:
 		over := silence - MissedBeats*t.interval(m)
 		if phi >= t.cfg.PhiSuspect && over > 0 && t.isMonitor(m, over) {
@@ -318,7 +320,7 @@ func (t *Table) isMonitor(m *member, overdue time.Duration) bool {
 	seed := rankSeed(m)
 	ownRank := rank(t.self, seed)
 	for _, other := range t.order {
-		if other.status != Alive || other == m || other.owner == t.self {
+		if other.status != Alive || other == m || other.owner == t.self || t.readOnly[other.owner] {
 			continue
 		}
 		if rank(other.owner, seed) > ownRank && t.pastProbation(other, t.last) {

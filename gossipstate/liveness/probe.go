@@ -144,6 +144,10 @@ func (t *Table) Probed(owner, via wire.ID, answer Answer, now time.Time) []Trans
 	}
 	m.probe.awaiting = slices.Delete(m.probe.awaiting, i, i+1)
 	m.probe.refused = m.probe.refused || portRefused
+	if answer == Reached && m.arrivals == nil && t.isReported(m) { // a false report must not use up the reprieves
+		m.probe, m.report = nil, nil
+		return nil
+	}
 	if answer == Reached && m == t.sweep.target { // a reprieve would hide a later failure for three periods
 		m.probe, t.sweep.target = nil, nil
 		return nil

@@ -149,6 +149,8 @@ func (t *Table) stableUntil(m *member) time.Time {
 		return m.idleUntil
 	case m.status != Alive || m.suspicion != nil || m.probe != nil || m.redialCause != none || m == t.sweep.target:
 		return time.Time{}
+	case t.isReported(m):
+		return time.Time{}
 	}
 	intervals := time.Duration(MissedBeats)
 	if m.arrivals != nil {

@@ -45,6 +45,10 @@ func (t *Table) Accuses(accuser wire.ID, list []Accusation, now time.Time) []Tra
 		t.counters.AccusersUnknown++
 		return nil
 	}
+	if t.readOnly[accuser] {
+		t.noteReports(by, list, now)
+		return nil
+	}
 	var touched []wire.ID
 	for i := range by.accuses { // remove the withdrawn accusations
 		owner := by.accuses[i].Owner

@@ -79,7 +79,8 @@ type Table struct {
 	checks       *rate.Limiter          // limits the dials that verify reported refusals: see checkPort
 	nextSignAt   time.Time              // MustSign returns false until this time
 
-	sweep sweep
+	sweep    sweep
+	readOnly map[wire.ID]bool // see SetReadOnly
 
 	urgents    []urgent // at most wire.MaxFrameBeats
 	urgentSeq  uint64

@@ -56,9 +56,9 @@ func (t *Table) pastProbation(m *member, now time.Time) bool {
 //
 // A suspect counts as live until its own suspicion timeout has expired. If it never counted, one malicious node could
 // shrink the quorum to one by accusing everyone. If it always counted, two dead members would each wait for the other's
-// accusation. Members that this node would accuse if its list were not full do not count.
+// accusation. Members that this node would accuse if its list were not full do not count, nor do read-only ones.
 func (t *Table) quorum(m *member, now time.Time) int {
-	n := t.counts[Alive] - t.unlisted
+	n := t.counts[Alive] - t.unlisted - t.countReadOnly(m)
 	if m.status == Alive && !m.unlisted {
 		n--
 	}
@@ -66,6 +66,9 @@ func (t *Table) quorum(m *member, now time.Time) int {
 		return MaxQuorum
 	}
 	for _, other := range t.order {
+		if t.readOnly[other.owner] {
+			continue
+		}
 		if other.status == Suspect && other != m && !t.timedOut(other, now) {
 			n++
 		}

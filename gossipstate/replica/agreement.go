@@ -21,7 +21,7 @@ const askSilence = 6 * time.Second
 // Ask requests the topic's digests from every other live member that holds the topic. It dials those that are not connected, and asks
 // through a peer if that fails. The responses are in the order of Members.
 func (t *Topic) Ask(ctx context.Context) ([]Agreement, error) {
-	holders, _, err := t.liveHolders(ctx)
+	holders, _, err := t.liveHolders(ctx, ownerView.liveHolders)
 	if err != nil {
 		return nil, err
 	}
@@ -44,14 +44,15 @@ func (t *Topic) Ask(ctx context.Context) ([]Agreement, error) {
 	return slices.DeleteFunc(answers, func(a Agreement) bool { return errors.Is(a.Err, errLacksTopic) }), nil
 }
 
-// liveHolders returns the other live holders, and whether this node was current at the same moment.
-func (t *Topic) liveHolders(ctx context.Context) (holders []gossipstate.ID, current bool, err error) {
+// liveHolders returns the other live holders that list selects, and whether this node was current at the same moment.
+func (t *Topic) liveHolders(ctx context.Context, list func(ownerView, string, time.Time) []gossipstate.ID,
+) (holders []gossipstate.ID, current bool, err error) {
 	err = t.do(ctx, func(tb *loop, _ *topicState) {
 		now := time.Now()
 		if tb.live.Count(liveness.Suspect) > 0 { // the suspicion may be newer than the latest decision
 			tb.contact.decide(tb, now)
 		}
-		holders, current = tb.owners().liveHolders(t.name, now), t.Contact().State == ContactCurrent
+		holders, current = list(tb.owners(), t.name, now), t.Contact().State == ContactCurrent
 	})
 	return holders, current, err
 }
@@ -98,8 +99,8 @@ const (
 // It returns the number that have confirmed it and the number of such members. It reaches them as Ask does. If ctx ends first, it returns
 // ctx's error, and both counts are still valid.
 //
-// A member with a Store confirms only what is on its disk. A wait for all also lasts until the topic is ContactCurrent,
-// because the live holders may otherwise not be all. CheckEffect then tells whether the write has won.
+// Read-only members are not counted. A member with a Store confirms only what is on its disk. A wait for all also lasts
+// until the topic is ContactCurrent, because the live holders may otherwise not be all. CheckEffect then tells whether the write has won.
 func (t *Topic) WaitSeen(ctx context.Context, v gossipstate.Version, n int) (seen, of int, err error) {
 	w := seenWait{topic: t, version: v, asked: map[gossipstate.ID]context.CancelFunc{}, results: make(chan seenResult)}
 	defer w.asking.Wait()
@@ -107,7 +108,7 @@ func (t *Topic) WaitSeen(ctx context.Context, v gossipstate.Version, n int) (see
 	defer cancel()
 	recheck := time.NewTicker(seenRecheck)
 	defer recheck.Stop()
-	holders, current, err := t.liveHolders(ctx)
+	holders, current, err := t.liveHolders(ctx, ownerView.confirmers)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -138,7 +139,7 @@ func (t *Topic) WaitSeen(ctx context.Context, v gossipstate.Version, n int) (see
 		case r := <-w.results:
 			held[r.holder] = r.held
 		case <-recheck.C:
-			holders, current, err = t.liveHolders(ctx)
+			holders, current, err = t.liveHolders(ctx, ownerView.confirmers)
 			width = min(2*width+1, len(holders))
 			w.ask(ctx, holders, width)
 		}

@@ -60,7 +60,7 @@ func (d *digestRouter) ask(ctx context.Context, member gossipstate.ID, q digestQ
 	d.mu.Lock()
 	via := d.via[member]
 	d.mu.Unlock()
-	if via != "" && !d.r.isConnected(PeerOf(member)) {
+	if via != "" && !d.r.ReadOnly(via) && !d.r.isConnected(PeerOf(member)) {
 		if a := d.askVia(ctx, via, member, q); a.conclusive() {
 			return a
 		}
@@ -95,7 +95,7 @@ func (d *digestRouter) askPeers(ctx context.Context, member gossipstate.ID, q di
 	var peers []peer.ID
 	if err := d.r.do(ctx, func(t *loop) {
 		for _, l := range t.links {
-			if l.owner != member && t.live.Status(l.owner) == liveness.Alive {
+			if l.owner != member && t.live.Status(l.owner) == liveness.Alive && !t.access.list.ReadOnly(l.owner) {
 				peers = append(peers, l.peer)
 			}
 		}

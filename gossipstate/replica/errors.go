@@ -35,14 +35,19 @@ func (e *ConflictError) Error() string {
 	return fmt.Sprintf("%q is at version %d, you asked for %d", e.Key, e.Have, e.Want)
 }
 
-// NotAllowedError is returned when the access list does not allow this node to write a shared key.
+// NotAllowedError is returned when the access list does not allow this node to write a key.
 type NotAllowedError struct {
 	Key     string
 	Prefix  string    // prefix of the write rule
 	Writers []peer.ID // peers that the rule allows; may be empty
+
+	ReadOnly bool // this node is a read-only member, so no rule is the cause
 }
 
 func (e *NotAllowedError) Error() string {
+	if e.ReadOnly {
+		return fmt.Sprintf("this node may not write %.80q: it is a read-only member", e.Key)
+	}
 	return fmt.Sprintf("this node may not write %.80q: the access list allows only %d other nodes to write under %.80q", e.Key, len(e.Writers), e.Prefix)
 }
 

@@ -114,9 +114,9 @@ func (w *formerWork) save(st *store.Store, topic string) error {
 // last 30 s in which this node could write, also before a restart. They are in the order in which they were removed.
 // Only Owner, Key and Value are set.
 func (t *Topic) FormerWork(ctx context.Context) (values []Value, err error) {
-	err = t.read(ctx, func(_ *loop, tt *topicState) {
+	err = t.read(ctx, func(tb *loop, tt *topicState) {
 		for _, k := range tt.formerWork.keys {
-			if _, returned := tt.state.Item(k.Owner); !returned {
+			if _, returned := tt.state.Item(k.Owner); !returned || tb.access.list.ReadOnly(k.Owner) {
 				values = append(values, Value{Owner: PeerOf(k.Owner), Key: k.Key, Value: k.Value})
 			}
 		}

@@ -122,6 +122,11 @@ func (v ownerView) liveHolders(topic string, now time.Time) (holders []gossipsta
 	return holders
 }
 
+// confirmers returns the live holders that can be relied on to keep a topic's state: those that are not read-only.
+func (v ownerView) confirmers(topic string, now time.Time) []gossipstate.ID {
+	return slices.DeleteFunc(v.liveHolders(topic, now), v.access.ReadOnly)
+}
+
 // MayHold reports whether m holds topic, or publishes no list that rules it out.
 func (m *Member) MayHold(topic string) bool {
 	return m.Topics == nil || topic == wire.Members || slices.Contains(m.Topics, topic)

@@ -62,8 +62,18 @@ func (r *Replica) Admitted(ctx context.Context) (admitted bool, err error) {
 	return admitted, err
 }
 
+// ReadOnly reports whether the access list gives p the role gossipstate.RoleReadOnly.
+func (r *Replica) ReadOnly(p peer.ID) bool {
+	if r.gate == nil {
+		return false
+	}
+	owner, err := OwnerOf(p)
+	return err == nil && r.gate.List().ReadOnly(owner)
+}
+
 // Contributes reports whether the keys of p count for the layer that uses prefix. In an open network everyone's do. With authorities
 // those of every member do, unless there is a write rule for exactly that prefix: then only those of the writers that it names.
+// Those of a read-only member never count.
 func (r *Replica) Contributes(p peer.ID, prefix string) bool { return r.ContributesUnder(p, prefix) }
 
 // ContributesUnder is like Contributes for the first of the prefixes that has a write rule.
@@ -74,7 +84,7 @@ func (r *Replica) ContributesUnder(p peer.ID, prefixes ...string) bool {
 	owner, err := OwnerOf(p)
 	r.gate.mu.Lock()
 	defer r.gate.mu.Unlock()
-	member := err == nil && r.gate.list.Member(owner)
+	member := err == nil && r.gate.list.Member(owner) && !r.gate.list.ReadOnly(owner)
 	for _, prefix := range prefixes {
 		if ruled, writers, _ := r.gate.list.Writers().Rule(prefix); ruled == prefix {
 			return member && slices.Contains(writers, owner)

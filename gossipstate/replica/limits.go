@@ -96,6 +96,9 @@ func (n *networkLimits) refresh(v ownerView, own wire.Limits) {
 		return
 	}
 	for _, item := range tt.state.Items() {
+		if v.access.ReadOnly(item.Owner) {
+			continue
+		}
 		if l := v.limitsOf(item.Owner); item.Owner != v.self && (l.Entries < own.Entries || l.Bytes < own.Bytes) {
 			n.smallest = wire.Limits{Entries: min(n.smallest.Entries, l.Entries), Bytes: min(n.smallest.Bytes, l.Bytes)}
 			n.limiting = append(n.limiting, item.Owner)

@@ -206,6 +206,7 @@ func (r *Replica) Members(ctx context.Context) (members []Member, err error) {
 			out.Tags, out.Topics = t.members().tagsOf(m.Owner), t.owners().topicsOf(m.Owner)
 			out.Refuses = (m.Status == liveness.Suspect || m.Status == liveness.Dead) && t.live.Refuses(m.Owner)
 			out.Equivocated, out.NameTaken = t.flagged(m.Owner), t.members().nameTaken(m.Owner, out.Name)
+			out.ReadOnly = t.access.list.ReadOnly(m.Owner)
 			out.Clock, out.ClockKnown = m.Clock, m.ClockKnown && m.Neighbour // either clock may have been set since
 			if l := t.links[out.ID]; l != nil && l.beats != nil {
 				out.Neighbour, out.Agrees = true, l.beats.Agrees

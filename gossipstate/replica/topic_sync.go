@@ -165,7 +165,7 @@ func (r *Replica) holdersByPreference(ctx context.Context, topic string) (holder
 	err = r.do(ctx, func(t *loop) {
 		v, now := t.owners(), time.Now()
 		costs := map[gossipstate.ID][]uint64{}
-		holders = v.liveHolders(topic, now)
+		holders = v.confirmers(topic, now)
 		for _, h := range holders {
 			var assumed, distant uint64
 			if v.holding(h, topic) != holds {

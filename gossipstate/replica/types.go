@@ -154,6 +154,7 @@ type Member struct {
 	Refuses     bool // it is suspect or dead, and its port refuses connections, so it is down rather than out of reach
 	Equivocated bool // there is proof that it signed two histories; see Reader.Equivocation
 	NameTaken   bool // the access list gives its name to another member or to an invite, so the name does not refer to it
+	ReadOnly    bool // see gossipstate.RoleReadOnly
 
 	Clock      time.Duration // how far its wall clock is ahead of this node's; informational only
 	ClockKnown bool          // Clock is valid: this node has received a beat directly from it

@@ -16,6 +16,9 @@ import (
 // ErrNotMember is returned when write access is granted to a peer that is not a member.
 var ErrNotMember = errors.New("the peer is not a member of the network")
 
+// ErrReadOnly is returned when write access is granted to a read-only member.
+var ErrReadOnly = errors.New("the member is read-only")
+
 // RuleChange is a change of the write rule for a prefix.
 type RuleChange struct {
 	Prefix   string  `json:"prefix"`
@@ -24,7 +27,7 @@ type RuleChange struct {
 	DropKeys bool    `json:"drop_keys,omitzero"` // remove the values of members that may no longer write them
 }
 
-// Edit is the AccessEdit that makes the change. Errors: ErrNotMember, and ErrNotFound if there is nothing to revoke.
+// Edit is the AccessEdit that makes the change. Errors: ErrNotMember, ErrReadOnly, and ErrNotFound if there is nothing to revoke.
 func (c RuleChange) Edit(list *gossipstate.Access, _ gossipstate.ID) ([]gossipstate.Mutation, error) {
 	edit, err := c.editRule(list)
 	if len(edit) > 0 && c.narrows(list, list.With(edit)) {
@@ -44,6 +47,8 @@ func (c RuleChange) editRule(list *gossipstate.Access) ([]gossipstate.Mutation, 
 		return list.DenyWrite(writer, c.Prefix)
 	case !list.Member(writer):
 		return nil, ErrNotMember
+	case list.ReadOnly(writer):
+		return nil, ErrReadOnly
 	default:
 		return list.AllowWrite(writer, c.Prefix), nil
 	}

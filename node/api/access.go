@@ -23,7 +23,7 @@ type AccessList struct {
 	Open        bool         `json:"open"`   // any peer may join; the remaining fields are empty
 	Authorities []string     `json:"authorities"`
 	Held        bool         `json:"held"` // whether an authority's list has been received
-	Role        string       `json:"role"` // this node's role: authority, member, or "" if it is not admitted
+	Role        string       `json:"role"` // this node's role: authority, member, read-only, or "" if it is not admitted
 	Rules       []AccessRule `json:"rules"`
 
 	Invites []Invite      `json:"invites,omitempty"`
@@ -34,7 +34,7 @@ type AccessList struct {
 type AccessRule struct {
 	Kind       string   `json:"kind"`       // member, write, forget or retired
 	Peer       string   `json:"peer"`       // for all but write rules
-	Role       string   `json:"role"`       // for member rules: member or authority
+	Role       string   `json:"role"`       // for member rules: member, authority or read-only
 	Generation Uint64   `json:"generation"` // for forget rules: the peer's state up to this generation is forgotten
 	Prefix     string   `json:"prefix"`     // for write rules: the prefix of the restricted shared keys
 	Writers    []string `json:"writers"`    // for write rules: the only peers that may write those keys
@@ -53,8 +53,9 @@ type AccessChange struct {
 	Write     *string `json:"write,omitempty" maxLength:"256" doc:"with grant or revoke: change only write access to the shared keys with this prefix"`
 	KeepKeys  bool    `json:"keep_keys,omitempty" doc:"with forget or revoke: first adopt the shared keys that only this peer holds"`
 	DropKeys  bool    `json:"drop_keys,omitempty" doc:"with write or revoke: remove the values of those who lose access"`
-	Force     bool    `json:"force,omitempty" doc:"with write or revoke: continue even if values cannot be adopted"`
+	Force     bool    `json:"force,omitempty" doc:"with write, revoke or read_only: continue even if values cannot be adopted"`
 	DryRun    bool    `json:"dry_run,omitempty" doc:"change nothing, and report what would happen"`
+	ReadOnly  bool    `json:"read_only,omitempty" doc:"with grant: let the peer only read; a member first hands over its shared keys"`
 }
 
 // AccessChanged is the result of an AccessChange.
@@ -76,7 +77,7 @@ type AccessOutcome struct {
 
 	DryRun       bool        `json:"dry_run,omitempty"`
 	KeysRevealed int         `json:"keys_revealed,omitempty" doc:"number of hidden values that readers see again"`
-	Rule         *RuleReport `json:"rule,omitempty" doc:"only for the change of a write rule"`
+	Rule         *RuleReport `json:"rule,omitempty" doc:"only for the change of a write rule, and for read_only"`
 }
 
 func (s *Server) registerAccess(api huma.API) {
@@ -98,6 +99,9 @@ type changeAccessInput struct{ Body AccessChange }
 
 func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*output[AccessOutcome], error) {
 	c := &in.Body
+	if err := c.checkReadOnly(); err != nil {
+		return nil, err
+	}
 	if c.Do == "revoke" && c.Write == nil {
 		out, err := s.removeMember(ctx, &removeMemberInput{Removal{
 			Peer: c.Peer, KeepKeys: c.KeepKeys, DropKeys: c.DropKeys, DryRun: c.DryRun, Force: c.Force,
@@ -114,7 +118,7 @@ func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*outp
 		return nil, invalid("body.keep_keys", "true", "is valid only with forget, and with revoke of a membership")
 	}
 	changesRule := c.Write != nil && c.Do != "forget"
-	if (c.DropKeys || c.Force) && !changesRule {
+	if (c.DropKeys || c.Force) && !changesRule && !c.ReadOnly {
 		return nil, invalid("body.do", c.Do, "takes drop_keys and force only to change a write rule")
 	}
 	var id peer.ID
@@ -127,6 +131,8 @@ func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*outp
 	out := AccessOutcome{AccessChanged: AccessChanged{Peer: text(id)}, Name: s.memberName(ctx, id), DryRun: c.DryRun}
 	var err error
 	switch {
+	case c.ReadOnly:
+		err = s.grantReadOnly(ctx, c, id, &out)
 	case changesRule:
 		err = s.changeRule(ctx, c, id, &out)
 	case c.Do == "forget":
@@ -279,6 +285,9 @@ func (s *Server) failAccess(ctx context.Context, err error, id peer.ID) *Error {
 	case errors.Is(err, replica.ErrNotMember):
 		return problem(node.CodeUnknownMember, fmt.Sprintf("%s is not a member of the network, so it cannot be granted write access", s.nameAndID(ctx, id)),
 			fmt.Sprintf("grant it membership first: p2pnode access grant %s", id))
+	case errors.Is(err, replica.ErrReadOnly):
+		return problem(node.CodeNotAllowed, s.nameAndID(ctx, id)+" is a read-only member, so it cannot be granted write access",
+			fmt.Sprintf("make it an ordinary member first: p2pnode access grant %s", id))
 	case errors.Is(err, gossipstate.ErrOutranked):
 		return problem(node.CodeNotAllowed, fmt.Sprintf("%s is an authority whose access this node may not change", s.nameAndID(ctx, id)),
 			"run the command on the authority that appointed it; if it is listed in network.authorities, change that setting")
@@ -292,6 +301,10 @@ func (s *Server) failAccess(ctx context.Context, err error, id peer.ID) *Error {
 
 // notAllowed says who alone may write a key.
 func (s *Server) notAllowed(e *replica.NotAllowedError) *Error {
+	if e.ReadOnly {
+		return problem(node.CodeNotAllowed, "this node is a read-only member",
+			fmt.Sprintf("use another node, or run on an authority: p2pnode access grant %s", s.node.Info().ID))
+	}
 	who := "no peer"
 	if len(e.Writers) > 0 {
 		who = "only " + e.Writers[0].String()

@@ -26,6 +26,7 @@ type InviteRequest struct {
 	Ephemeral      bool     `json:"ephemeral,omitempty" doc:"retire each of them after it has gone"`
 	Addrs          []string `json:"addrs,omitempty" doc:"addresses to join through; default: those of this node and two other members"`
 	Name           string   `json:"name,omitempty" maxLength:"64" doc:"the name that the member gets; it must be free, and uses must be 1"`
+	ReadOnly       bool     `json:"read_only,omitempty" doc:"its members may only read"`
 }
 
 // CreatedInvite is a new invite. No node stores its token.
@@ -51,6 +52,7 @@ type Invite struct {
 	Ephemeral bool   `json:"ephemeral"`
 	Status    string `json:"status" enum:"open,expired,spent,revoked"`
 	Name      string `json:"name,omitempty"` // that its member gets
+	ReadOnly  bool   `json:"read_only,omitempty"`
 }
 
 // RefusedPeer is a non-member that the node has refused in the last hour.
@@ -65,6 +67,7 @@ func inviteOf(i gossipstate.Invite) Invite {
 	return Invite{
 		ID: invite.ID(i.Key), By: replica.PeerOf(i.Issuer).String(), Expires: claimedTime(i.Expires), Uses: i.Uses, Used: i.Used,
 		Ephemeral: i.Ephemeral, Status: string(i.Status(uint64(time.Now().UnixMilli()))), Name: i.Name,
+		ReadOnly: i.ReadOnly,
 	}
 }
 
@@ -93,7 +96,7 @@ func (s *Server) createInvite(ctx context.Context, in *createInviteInput) (*outp
 	r := &in.Body
 	t, err := n.CreateInvite(ctx, node.InviteOptions{
 		Expires: time.Duration(r.ExpiresSeconds * float64(time.Second)), Uses: r.Uses, Ephemeral: r.Ephemeral, Addrs: r.Addrs,
-		Name: r.Name,
+		Name: r.Name, ReadOnly: r.ReadOnly,
 	})
 	if err != nil {
 		return nil, s.failAccess(ctx, err, "")

@@ -173,6 +173,7 @@ func memberOf(m replica.Member, reach node.Reach, skew time.Duration) Member {
 		Neighbour: m.Neighbour, Agrees: m.Agrees, Equivocated: m.Equivocated, Tags: map[string]string{},
 		Since: stamp(m.Since), SuspectedBy: list(m.Accusers, text), Refuter: text(m.Refuter), RefutedAt: stamp(m.Refuted),
 		Began: began(uint64(m.Generation)), Reachability: reach.Status, Addrs: []string{}, NameTaken: m.NameTaken,
+		ReadOnly: m.ReadOnly,
 	}
 	if !m.Self {
 		out.LastHeard = stamp(m.Heard)

@@ -251,6 +251,7 @@ type Member struct {
 	StateLag     *int     `json:"state_lag"`    // 0 if its state equals this node's; null if it differs or is unknown
 
 	NameTaken bool `json:"name_taken,omitempty"` // its name belongs to another member, and does not refer to this one
+	ReadOnly  bool `json:"read_only,omitempty"`
 }
 
 // MemberStory is a member with its status history since this node started: the first change and the last 15, oldest first.

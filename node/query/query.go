@@ -89,8 +89,8 @@ type Request struct {
 // Responder answers a query with at most MaxPayload bytes. It is called concurrently and must return when ctx ends, which happens at the
 // asker's timeout. The text of an error is sent to the asker.
 //
-// With authorities only members can ask. In an open network anybody can, so a responder that does something costly or sensitive should
-// check Request.From and return ErrDenied.
+// With authorities only members that are not read-only can ask. In an open network anybody can, so a responder that does something
+// costly or sensitive should check Request.From and return ErrDenied.
 type Responder func(ctx context.Context, r Request) ([]byte, error)
 
 // Config configures a Service. The zero Config is valid.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
@@ -105,6 +106,8 @@ func (s *Service) start(key callKey, req request) (*call, response) {
 	switch {
 	case s.stopped:
 		return nil, refusal(Busy, "the member is shutting down")
+	case s.deniesReadOnly(key.from, req.name):
+		return nil, refusal(Denied, "the asker is a read-only member")
 	case f == nil:
 		return nil, refusal(NoResponder, "the member has no handler for this query")
 	case !s.withinRate(key.from):
@@ -123,6 +126,12 @@ func (s *Service) start(key callKey, req request) (*call, response) {
 		s.forget(key, c)
 	})
 	return c, response{}
+}
+
+// deniesReadOnly reports whether the asker is another, read-only member. Those may use only the queries that features of the
+// node need, which check their askers themselves.
+func (s *Service) deniesReadOnly(asker peer.ID, name string) bool {
+	return asker != s.host.ID() && !strings.HasPrefix(name, BuiltinPrefix) && s.replica.ReadOnly(asker)
 }
 
 // forget releases a call whose responder has returned.

@@ -46,6 +46,7 @@ func AccessRefusal(list *gossipstate.Access, topic string, owner wire.ID, g wire
 func (e *Engine) AccessChanged(list *gossipstate.Access, now time.Time) {
 	old := e.access
 	e.access, e.now = list, now
+	e.formerAccess, e.custody.index.current = old, false
 	for _, t := range e.sorted {
 		if !t.ruled { // what the rules hide in the store was not readable before
 			t.unguarded(func() { t.emit(t.state.SetWriters(list.Writers()), Access) })

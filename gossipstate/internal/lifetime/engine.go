@@ -59,13 +59,14 @@ type Space struct {
 
 // Engine makes the decisions of one node. It is not safe for concurrent use.
 type Engine struct {
-	cfg     Config
-	node    Node
-	topics  map[string]*topic
-	sorted  []*topic // without members
-	members *topic
-	access  *gossipstate.Access // nil in an open network
-	ready   Ready
+	cfg          Config
+	node         Node
+	topics       map[string]*topic
+	sorted       []*topic // without members
+	members      *topic
+	access       *gossipstate.Access // nil in an open network
+	formerAccess *gossipstate.Access // the list before the latest change; may be nil
+	ready        Ready
 
 	now          time.Time // of the latest input
 	started      time.Time

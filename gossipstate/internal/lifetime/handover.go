@@ -76,7 +76,7 @@ func (t *topic) noteHandovers(publisher wire.ID, change *gossipstate.Result, sen
 }
 
 func (t *topic) indexHandover(publisher wire.ID, e *wire.Entry, sender wire.ID) {
-	if !strings.HasPrefix(e.Key, HandoverPrefix) {
+	if !strings.HasPrefix(e.Key, HandoverPrefix) || t.access.ReadOnly(publisher) {
 		return
 	}
 	h, ok := parseHandover(e.Value)

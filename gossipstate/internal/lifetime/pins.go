@@ -421,8 +421,13 @@ func (t *topic) refusedByWriters(p pin) bool {
 	if p.kind != barred || t.mayWrite(p.Entry.Key) {
 		return false
 	}
-	_, writers, _ := t.access.Writers().Rule(p.Entry.Key)
-	holders := slices.DeleteFunc(slices.Clone(writers), func(id wire.ID) bool { return t.node.Lacks(id, t.name) })
+	_, writers, ruled := t.access.Writers().Rule(p.Entry.Key)
+	if !ruled { // this node is read-only
+		writers = slices.Collect(maps.Keys(t.progress))
+	}
+	holders := slices.DeleteFunc(slices.Clone(writers), func(id wire.ID) bool {
+		return t.node.Lacks(id, t.name) || t.access.ReadOnly(id)
+	})
 	return len(holders) > 0 && !slices.ContainsFunc(holders, func(id wire.ID) bool {
 		return t.progress[id].upTo.Before(p.wait.since.Add(t.settleTime()))
 	})

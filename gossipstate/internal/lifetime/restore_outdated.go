@@ -60,7 +60,7 @@ func (t BackupTarget) released(topicSurvives bool) map[gossipstate.ID]gossipstat
 	}
 	for _, member := range t.Members.Items() {
 		list := t.Members.GetOwned(member.Owner, keeper.ReleasedKey)
-		if !list.Live() {
+		if !list.Live() || t.Access.ReadOnly(member.Owner) {
 			continue
 		}
 		for _, n := range keeper.ParseNotices(list.Entry.Value) {

@@ -106,6 +106,12 @@ func (e *Engine) Updated(d *wire.Digest, a liveness.Arrival, now time.Time) ([]l
 	return append(all, e.loadAccusations(d.Owner, now)...), nil
 }
 
+// SetReadOnly names the members whose accusations do not count.
+func (e *Engine) SetReadOnly(owners []wire.ID, now time.Time) []liveness.Transition {
+	e.dirty = true
+	return e.table.SetReadOnly(owners, now)
+}
+
 func (e *Engine) loadAccusations(owner wire.ID, now time.Time) []liveness.Transition {
 	var list []liveness.Accusation
 	if rec := e.node.Members.GetOwned(owner, liveness.SuspectsKey); rec.Live() {

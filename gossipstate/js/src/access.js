@@ -6,7 +6,7 @@ import { compare, compareBytes } from './wire.js'
 
 /** @typedef {Pick<import('./wire.js').Entry, 'key' | 'value' | 'clock' | 'tombstone'>} Entry */
 
-const AUTHORITY = utf8ToBytes('authority'), KEEP = utf8ToBytes('keep')
+const AUTHORITY = utf8ToBytes('authority'), READ_ONLY = utf8ToBytes('read-only'), KEEP = utf8ToBytes('keep')
 
 /** @type {(a: Entry, b: Entry | undefined) => boolean} */
 const outweighs = (a, b) => !b || (compare(a.clock, b.clock) || compare(a.tombstone, b.tombstone) || compareBytes(a.value, b.value)) > 0
@@ -16,6 +16,8 @@ export class Access {
   authorities = new Set()
   /** @type {Set<string>} */
   granted = new Set()
+  /** @type {Set<string>} the members whose keys and accusations do not count */
+  readOnly = new Set()
   /** @type {Map<string, bigint>} the last forgotten generation of each owner */
   forgotten = new Map()
   /** @type {Map<string, Set<string>>} the writers of each prefix */
@@ -47,7 +49,10 @@ export class Access {
     }
     this.#keep = new Map(rules('keep'))
     this.#lists = (name) => list.get(`access/${name}`)?.tombstone === false
-    for (const [owner] of ownerRules('member')) this.granted.add(owner)
+    for (const [owner, role] of ownerRules('member')) {
+      this.granted.add(owner)
+      if (compareBytes(role, READ_ONLY) === 0 && !this.authorities.has(owner)) this.readOnly.add(owner)
+    }
     for (const [owner, value] of ownerRules('forget')) if (value.length === 8) this.forgotten.set(owner, viewOf(value).getBigUint64(0))
     for (const [prefix, value] of rules('write')) {
       const owners = bytesToHex(value).match(/.{64}/g) ?? []
@@ -63,12 +68,15 @@ export class Access {
   isMember = (owner) => this.authorities.size === 0 || this.authorities.has(owner) || this.granted.has(owner)
 
   /** @type {(owner: string, key: string) => boolean} whether the rule with the longest prefix lets owner write a shared key */
-  mayWrite = (owner, key) => longestMatch(this.writers, key)?.has(owner) ?? true
+  #ruleAllows = (owner, key) => longestMatch(this.writers, key)?.has(owner) ?? true
+
+  /** @type {(owner: string, key: string) => boolean} */
+  mayWrite = (owner, key) => !this.readOnly.has(owner) && this.#ruleAllows(owner, key)
 
   /** @type {(owner: string, key: string) => boolean} whether a value of owner is to stay, if need be as an adopted copy */
   honors = (owner, key) => {
     if (this.isMember(owner)) {
-      return this.mayWrite(owner, key) || compareBytes(longestMatch(this.#keep, key) ?? new Uint8Array(), KEEP) === 0
+      return this.#ruleAllows(owner, key) || compareBytes(longestMatch(this.#keep, key) ?? new Uint8Array(), KEEP) === 0
     }
     if (this.#lists(`dropped/${owner}`) || this.#lists(`revoked/${owner}`)) return false
     return this.#lists(`retired/${owner}`) || this.#lists('compact')

@@ -168,7 +168,7 @@ export class View {
     let winner
     for (const owner of owned ? [changedBy] : (this.state.holders.get(key) ?? [])) {
       const entry = this.#copyOf(owner)?.entries.get(key)
-      if (!entry || (!owned && !this.access.mayWrite(owner, key))) continue
+      if (!entry || !this.#counts(owner, key)) continue
       const write = writeOf(entry, owner)
       if (!winner || beats(write, winner)) winner = write
     }
@@ -215,6 +215,17 @@ export class View {
     return this.#syncedFrom <= until
   }
 
+  /**
+   * Reports whether the access list lets readers see an entry of owner.
+   *
+   * @param {string} owner
+   * @param {string} key
+   */
+  #counts(owner, key) {
+    if (this.state === this.members) return true
+    return this.owned(key) ? !this.access.readOnly.has(owner) : this.access.mayWrite(owner, key)
+  }
+
   /** @param {string} owner */
   #copyOf(owner) {
     const copy = this.state.copies.get(owner)
@@ -223,6 +234,7 @@ export class View {
 
   /** @param {string} owner */
   #eventsOf(owner) {
+    if (this.access.readOnly.has(owner)) return []
     const entries = this.access.writers.get(EVENTS)?.has(owner) === false ? undefined : this.#copyOf(owner)?.entries
     return [...(entries?.values() ?? [])].filter((e) => !e.tombstone && e.key.startsWith(EVENTS))
   }
@@ -245,6 +257,7 @@ export class View {
       this.#departed = new Set()
       for (const { digest, entries } of this.members.copies.values()) {
         if (digest.status === 1) this.#departed.add(digest.owner)
+        if (this.access.readOnly.has(digest.owner)) continue
         const list = entries.get('liveness/suspects')?.value ?? new Uint8Array()
         if (list.length % ACCUSATION_SIZE !== 0 || list.length > 64 * ACCUSATION_SIZE) continue
         for (let at = 0, view = viewOf(list); at < list.length; at += ACCUSATION_SIZE) {

@@ -51,7 +51,7 @@ func (a absences) update(self peer.ID, list *gossipstate.Access, members []repli
 	acts := true
 	for _, m := range members {
 		status[m.ID] = m.Status
-		if _, is := ephemeral[m.ID]; !is {
+		if _, is := ephemeral[m.ID]; !is && !m.ReadOnly {
 			permanent[m.Status]++
 		}
 	}

@@ -40,6 +40,7 @@ type Options struct {
 	Ephemeral bool
 	Addrs     []string
 	Name      string
+	ReadOnly  bool
 }
 
 // Create lists a new invite and returns its token. addrs are those that the members advertise, chosen ones first.
@@ -60,6 +61,11 @@ func (s *Service) Create(ctx context.Context, o Options, addrs map[peer.ID][]mul
 	view, err := s.Replica.Access(ctx)
 	if err != nil {
 		return invite.Token{}, err
+	}
+	if o.ReadOnly {
+		if err := s.CheckReadOnly(ctx, ""); err != nil {
+			return invite.Token{}, err
+		}
 	}
 	if o.Name != "" {
 		if err := s.assignNames(ctx); err != nil { // a member may have only just taken the name, or given it up
@@ -82,7 +88,7 @@ func (s *Service) Create(ctx context.Context, o Options, addrs map[peer.ID][]mul
 		}
 		return list.PutInvite(gossipstate.Invite{
 			Key: t.Key(), Issuer: by, Root: root, Expires: uint64(t.Expires.UnixMilli()), Uses: o.Uses, Ephemeral: o.Ephemeral,
-			Name: o.Name,
+			Name: o.Name, ReadOnly: o.ReadOnly,
 		}), nil
 	})
 	if err == nil && len(given) == 0 {

@@ -198,7 +198,7 @@ func (s *Service) redeem(ctx context.Context) error {
 }
 
 // report names the running nodes that have no authority, and so serve any peer. Programs on package replica publish no such tag.
-func (s *Service) report(_ context.Context, r *feature.Report) error {
+func (s *Service) report(ctx context.Context, r *feature.Report) error {
 	open := slices.DeleteFunc(slices.Clone(r.Members), func(m replica.Member) bool {
 		return m.Self || m.Status != "alive" || m.Tags[description.TrustTag] != "" || !strings.HasPrefix(m.Agent, "p2pnode/")
 	})
@@ -208,5 +208,5 @@ func (s *Service) report(_ context.Context, r *feature.Report) error {
 		r.AddProblems(p)
 		r.Add(p.Check("privacy"))
 	}
-	return nil
+	return s.reportReadOnly(ctx, r)
 }

@@ -57,7 +57,11 @@ func (p *plan) refusal() error {
 		return nil
 	}
 	first := p.obstacles[0]
-	err := feature.NewError("cannot-retire", nil, feature.Label(p.member)+" stays a member: "+first.Detail, first.Hint+"; --force accepts the loss")
+	stays := " stays a member: "
+	if p.ReadOnly {
+		stays = " stays an ordinary member: "
+	}
+	err := feature.NewError("cannot-retire", nil, feature.Label(p.member)+stays+first.Detail, first.Hint+"; --force accepts the loss")
 	for _, o := range p.obstacles[1:] {
 		err.Lines = append(err.Lines, "also, "+o.Detail)
 	}
@@ -216,6 +220,9 @@ func (p *plan) account(topic string, c keyCount) {
 
 // checkHolders looks for topics of the member for which no other node has answered.
 func (p *plan) checkHolders() {
+	if p.member.ReadOnly { // no key depends on it
+		return
+	}
 	theirs, covered := p.member.Topics, p.topics()
 	if p.own != nil {
 		theirs = slices.DeleteFunc(slices.Sorted(maps.Keys(p.own.Topics)), func(topic string) bool { return !p.own.Topics[topic].InUse })

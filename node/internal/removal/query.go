@@ -22,6 +22,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/ring/live"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node/consensus"
+	"github.com/p2pnode/p2pnode/node/internal/feature"
 	"github.com/p2pnode/p2pnode/node/query"
 	"github.com/p2pnode/p2pnode/nonce"
 )
@@ -146,7 +147,7 @@ func (r *remover) ask(ctx context.Context, target peer.ID, req request, timeout 
 	return json.Unmarshal(answers[0].Payload, result)
 }
 
-// survey asks all running members. The member itself is asked only if it is being retired, and so is trusted.
+// survey asks all running members that can adopt. The member itself is asked only if it is being retired, and so is trusted.
 func (r *remover) survey(ctx context.Context) (err error) {
 	if r.members, err = r.Replica.Members(ctx); err != nil {
 		return err
@@ -156,7 +157,7 @@ func (r *remover) survey(ctx context.Context) (err error) {
 		if m.ID == r.member.ID {
 			r.member = m
 		}
-		if (m.Status == "alive" || m.Status == "suspect") && m.ID != r.member.ID {
+		if feature.Running(m) && !m.ReadOnly && m.ID != r.member.ID {
 			targets = append(targets, m.ID)
 		}
 	}

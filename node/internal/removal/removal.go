@@ -27,6 +27,7 @@ type (
 	Options struct {
 		Mode          Mode
 		DryRun, Force bool
+		ReadOnly      bool // with Retire: the peer ends as a read-only member
 	}
 	Result struct {
 		Name           string
@@ -88,13 +89,17 @@ func (sv *Service) Remove(ctx context.Context, member peer.ID, o Options) (Resul
 type remover struct {
 	plan
 	*Service
-	owner    gossipstate.ID
-	abandons bool // some keys were not adopted, which Force accepts
+	owner     gossipstate.ID
+	wasMember bool
+	abandons  bool // some keys were not adopted, which Force accepts
 }
 
 func (r *remover) run(ctx context.Context) error {
 	if err := r.checkAccess(ctx); err != nil || !r.result.Changed {
 		return err
+	}
+	if r.ReadOnly && !r.wasMember { // it has nothing to hand over
+		return r.changeList(ctx)
 	}
 	if err := r.survey(ctx); err != nil {
 		return err
@@ -121,6 +126,10 @@ func (r *remover) run(ctx context.Context) error {
 // checkAccess finds out whether this node may remove the member, and whether there is anything to do.
 func (r *remover) checkAccess(ctx context.Context) error {
 	_, err := r.Replica.EditAccess(ctx, func(list *gossipstate.Access, by gossipstate.ID) ([]gossipstate.Mutation, error) {
+		if r.wasMember = list.Member(r.owner); r.ReadOnly {
+			r.result.Changed = !list.ReadOnly(r.owner)
+			return nil, checkNoAuthority(list, r.owner)
+		}
 		if r.Mode == Revoke && list.Authority(r.owner) {
 			r.Mode = KeepKeys
 		}
@@ -129,6 +138,13 @@ func (r *remover) checkAccess(ctx context.Context) error {
 		return nil, err
 	})
 	return err
+}
+
+func checkNoAuthority(list *gossipstate.Access, owner gossipstate.ID) error {
+	if list.Authority(owner) {
+		return feature.NewError("not-allowed", nil, "an authority cannot be read-only", "retire it first, on another authority")
+	}
+	return nil
 }
 
 // complete moves the keys and the vote, and then ends the membership. running is whether the member takes part.
@@ -156,7 +172,20 @@ func (r *remover) complete(ctx context.Context, running bool) error {
 	if err := errors.Join(r.refusal(), ctx.Err()); err != nil {
 		return err
 	}
-	_, err := r.Replica.EditAccess(ctx, r.endMembership)
+	return r.changeList(ctx)
+}
+
+// changeList makes the last step, unless this is a dry run.
+func (r *remover) changeList(ctx context.Context) (err error) {
+	switch {
+	case r.DryRun:
+	case r.ReadOnly:
+		_, err = r.Replica.EditAccess(ctx, func(list *gossipstate.Access, _ gossipstate.ID) ([]gossipstate.Mutation, error) {
+			return list.Grant(r.owner, gossipstate.RoleReadOnly), checkNoAuthority(list, r.owner)
+		})
+	default:
+		_, err = r.Replica.EditAccess(ctx, r.endMembership)
+	}
 	return err
 }
 

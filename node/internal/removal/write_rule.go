@@ -90,6 +90,9 @@ func (c *ruleChanger) predict(ctx context.Context, force bool, result *RuleResul
 	}
 	c.asked = []peer.ID{c.self()}
 	for _, m := range c.members {
+		if m.ReadOnly {
+			continue
+		}
 		if feature.Running(m) || m.ID == c.change.Writer { // the writer may have just started
 			c.asked = append(c.asked, m.ID)
 		}

@@ -35,7 +35,7 @@ func (ts *Set) SetWork(ctx context.Context, work worker.Config) (err error) {
 const accessRecheck = 2 * time.Second
 
 // workConfig returns Config.Work for a pool. A node that was retired or revoked stops the jobs of others: it no longer learns which cells
-// are done, and would run all of them again.
+// are done, and would run all of them again. So does a read-only member, whose results would be ignored.
 func (ts *Set) workConfig() worker.Config {
 	cfg := ts.Work
 	if trusted := cfg.Trusted; trusted != nil {
@@ -118,10 +118,10 @@ func (ts *Set) refreshWorkers(ctx context.Context) {
 	}
 	ts.live.Store(&live)
 	if list, err := ts.Replica.Access(ctx); err == nil {
-		ts.expelled.Store(list.Held && list.Refused)
+		ts.expelled.Store(list.Role == gossipstate.RoleReadOnly || (list.Held && list.Refused))
 	}
 	for _, s := range ts.All() {
-		workers := workersOf(slices.DeleteFunc(slices.Clone(members), func(m replica.Member) bool { return !m.MayHold(s.Name) }))
+		workers := workersOf(slices.DeleteFunc(slices.Clone(members), func(m replica.Member) bool { return m.ReadOnly || !m.MayHold(s.Name) }))
 		if old := s.workers.Swap(&workers); old == nil || !slices.Equal(*old, workers) {
 			s.Pool.WorkersChanged()
 		}

@@ -43,6 +43,8 @@ func (g *Group) changeVoter(ctx context.Context, kind byte, p peer.ID) error {
 		return ErrNotConfigured
 	case err != nil:
 		return refuse("%s cannot be a voter: %v", p, err)
+	case kind == kindAdd && g.replica.ReadOnly(p):
+		return refuse("%s cannot be a voter: it is a read-only member", g.named(p))
 	case v == nil || !v.status().roster.votes(g.self):
 		return refuse("this node is not a voter: run the command on one")
 	}

@@ -113,6 +113,9 @@ func (s *streamSet) release(key peer.ID) {
 
 // isClient reports whether p may change the state.
 func (g *Group) isClient(p peer.ID) bool {
+	if g.replica.ReadOnly(p) {
+		return false
+	}
 	if p == g.self || g.trusts(p) {
 		return true
 	}
