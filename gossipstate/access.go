@@ -260,7 +260,7 @@ func (a *Access) Rules() []Rule {
 		} else if prefix, ok := strings.CutPrefix(key, writePrefix); ok {
 			rule.Kind, rule.Prefix, rule.Writers = RuleWrite, prefix, a.writers.rules[prefix]
 		} else {
-			continue // an invite or a name, or of a later version
+			continue // an invite, a name or the log, or of a later version
 		}
 		all = append(all, rule)
 	}

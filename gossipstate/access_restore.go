@@ -31,7 +31,9 @@ func (a *Access) Restore(saved *Access) (edit []Mutation, kept int) {
 }
 
 // isNote reports whether key is an entry that grants nothing. Those are restored only together with a rule.
-func isNote(key string) bool { return strings.HasPrefix(key, namePrefix) }
+func isNote(key string) bool {
+	return strings.HasPrefix(key, namePrefix) || strings.HasPrefix(key, logPrefix)
+}
 
 // Removed reports whether the list still shows that owner was once a member, and is none now.
 func (a *Access) Removed(owner ID) bool {

@@ -17,7 +17,7 @@ import (
 func (a *app) accessCommand() *cobra.Command {
 	return parent("access", "Manage the access list of a network with authorities",
 		a.accessLsCommand(), a.accessInviteCommand(), a.accessGrantCommand(), a.accessRetireCommand(), a.accessRevokeCommand(), a.accessForgetCommand(),
-		a.accessLeaveCommand())
+		a.accessLogCommand(), a.accessLeaveCommand())
 }
 
 func (a *app) accessLsCommand() *cobra.Command {

@@ -5,6 +5,8 @@ import (
 	"log/slog"
 	"sync"
 	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
 const (
@@ -60,6 +62,9 @@ type limitHandler struct {
 }
 
 func (h limitHandler) Handle(ctx context.Context, r slog.Record) error {
+	if r.Message == replica.AccessLogMessage { // an audit needs every line, and only an authority's decisions cause one
+		return h.Handler.Handle(ctx, r)
+	}
 	ok, leftOut := h.limiter.allow(r.Message, r.Time)
 	if !ok {
 		return nil

@@ -5,6 +5,7 @@ package replica
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -93,16 +94,17 @@ func (rs *Restoration) Access(ctx context.Context) (added, kept int, err error) 
 		return 0, 0, ErrOpenNetwork
 	}
 	stopped := rs.r.do(ctx, func(t *loop) {
-		before := t.access.list
+		list := t.access.list
 		var edit []gossipstate.Mutation
-		switch edit, kept = rs.backup.Rules(t.members().state, t.access.list, rs.backup.saved); {
-		case len(edit) == 0:
-		case !t.access.list.Authority(rs.r.self):
+		edit, kept = rs.backup.Rules(t.members().state, list, rs.backup.saved)
+		added = len(list.With(edit).Rules()) - len(list.Rules())
+		switch authority := list.Authority(rs.r.self); {
+		case !authority && len(edit) > 0:
 			err = ErrNoAuthority
-		case !rs.backup.DryRun:
-			_, err = t.commit(t.members(), edit, time.Now())
+		case authority && !rs.backup.DryRun:
+			event := gossipstate.AccessEvent{Action: "restore", Detail: fmt.Sprintf("rules added: %d", added)}
+			err = t.commitAccess(edit, []gossipstate.AccessEvent{event}, actorOf(ctx))
 		}
-		added = len(before.With(edit).Rules()) - len(before.Rules())
 	})
 	return added, kept, errors.Join(stopped, err)
 }
@@ -118,11 +120,11 @@ type RestoredKeys struct {
 // Keys writes the backup's keys on one topic as this node's own, in one commit. Except in a dry run, this node must have joined the
 // topic. Errors: *UnknownTopicError and those of Topic.Write.
 func (rs *Restoration) Keys(ctx context.Context, topic string) (keys RestoredKeys, err error) {
-	stopped := rs.r.do(ctx, func(t *loop) { keys, err = rs.write(t, topic, time.Now()) })
+	stopped := rs.r.do(ctx, func(t *loop) { keys, err = rs.write(t, topic, actorOf(ctx), time.Now()) })
 	return keys, errors.Join(stopped, rs.r.explainQuota(ctx, err))
 }
 
-func (rs *Restoration) write(t *loop, topic string, now time.Time) (RestoredKeys, error) {
+func (rs *Restoration) write(t *loop, topic, actor string, now time.Time) (RestoredKeys, error) {
 	tt := t.topics[topic]
 	if !rs.r.hasTopic(topic) && !rs.backup.DryRun {
 		return RestoredKeys{}, &UnknownTopicError{topic}
@@ -141,7 +143,7 @@ func (rs *Restoration) write(t *loop, topic string, now time.Time) (RestoredKeys
 		}
 	}
 	if slices.Sort(out.Allowed); len(grants) > 0 {
-		if _, err := t.commit(t.members(), grants, now); err != nil {
+		if err := t.commitAccess(grants, t.access.list.Events(grants), actor); err != nil {
 			return out, err
 		}
 	}

@@ -92,6 +92,7 @@ func (s *Server) registerAccess(api huma.API) {
 	huma.Register(api, operation(api, http.MethodPost, "/v1/access", "access-change",
 		"Change the access list on an authority; in an open network only forget works, and only on this node"), s.changeAccess)
 	huma.Register(api, operation(api, http.MethodPost, removePath, "access-remove", "Retire or revoke a member, on an authority"), s.removeMember)
+	huma.Register(api, operation(api, http.MethodGet, accessLogPath, "access-log", "List the recent changes of the access list"), s.accessLog)
 	s.registerInvites(api)
 }
 

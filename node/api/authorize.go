@@ -47,7 +47,7 @@ func (s *Server) authorize(mux *http.ServeMux, listener rights) http.Handler {
 				}
 			}
 		}
-		allowed := r.WithContext(context.WithValue(ctx, rightsKey, have))
+		allowed := r.WithContext(context.WithValue(withActor(ctx, r, have), rightsKey, have))
 		defer func() { r.Pattern = allowed.Pattern }() // for the metrics
 		s.setContactHeader(w, r)
 		mux.ServeHTTP(w, allowed)

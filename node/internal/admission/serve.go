@@ -78,7 +78,8 @@ func (s *Service) answer(ctx context.Context, c network.Conn, r invite.Request) 
 // grant checks the invite, counts the use and admits the joiner in one commit.
 func (s *Service) grant(ctx context.Context, r invite.Request) invite.Answer {
 	answer := invite.Unknown
-	changed, err := s.Replica.EditAccess(ctx, func(list *gossipstate.Access, _ gossipstate.ID) ([]gossipstate.Mutation, error) {
+	ctx = replica.WithActor(ctx, "invite "+invite.ID(r.Key))
+	_, err := s.Replica.EditAccess(ctx, func(list *gossipstate.Access, _ gossipstate.ID) ([]gossipstate.Mutation, error) {
 		i, known := list.Invite(r.Key)
 		if !known {
 			return nil, nil
@@ -93,8 +94,6 @@ func (s *Service) grant(ctx context.Context, r invite.Request) invite.Answer {
 	case err != nil:
 		s.Log.Warn("cannot admit an invited peer", "peer", replica.PeerOf(r.Joiner), "error", err)
 		return invite.Failed
-	case changed:
-		s.Log.Info("admitted a peer by invite", "peer", replica.PeerOf(r.Joiner), "invite", invite.ID(r.Key))
 	}
 	return answer
 }
