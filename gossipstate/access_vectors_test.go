@@ -26,6 +26,7 @@ func TestAccessVectors(t *testing.T) {
 		}
 		Expect struct {
 			Authorities, Members []string
+			ReadOnly             []string `json:"read_only"`
 			Forgotten            map[string]string
 			Writers              map[string][]string
 		}
@@ -59,11 +60,12 @@ func TestAccessVectors(t *testing.T) {
 			require.Equal(t, v.Expect.Authorities, names(a.Authorities()))
 			members := []ID{}
 			for _, r := range a.Rules() {
-				if r.Kind == RuleTakesPart && r.Role == RoleMember {
+				if r.Kind == RuleTakesPart && r.Role != RoleAuthority {
 					members = append(members, r.Owner)
 				}
 			}
 			require.Equal(t, v.Expect.Members, names(members))
+			require.ElementsMatch(t, v.Expect.ReadOnly, names(a.Writers().ReadOnlyMembers()))
 			require.Len(t, a.forgotten, len(v.Expect.Forgotten))
 			for id, g := range v.Expect.Forgotten {
 				require.Equal(t, g, strconv.FormatUint(uint64(a.forgotten[owner(id)]), 10))

@@ -34,7 +34,7 @@ func TestTheOrderedIndexFollowsEveryChange(t *testing.T) {
 			case 1:
 				reader.Shrink()
 			case 2:
-				reader.SetWriters(newWriters(map[string][]ID{"a": {a.self.ID}}))
+				reader.SetWriters(newWriters(map[string][]ID{"a": {a.self.ID}}, nil))
 			case 3, 4:
 				_, _ = a.tryForgetting(testStart, ForgetAll, Mutation{Key: keys.Draw(t, "key"), Delete: true}) // the key may be absent
 			default:

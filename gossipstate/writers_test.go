@@ -13,7 +13,7 @@ import (
 
 func TestTheLongestPrefixSaysWhoWrites(t *testing.T) {
 	a, b := ID{1}, ID{2}
-	w := newWriters(map[string][]ID{"app/": {a}, "app/x/": {a, b}, "frozen/": nil})
+	w := newWriters(map[string][]ID{"app/": {a}, "app/x/": {a, b}, "frozen/": nil}, nil)
 	for key, want := range map[string][2]bool{
 		"app/color": {true, false}, "app/x/color": {true, true}, "frozen/x": {false, false},
 		"ap": {true, true}, "other": {true, true},
@@ -36,7 +36,7 @@ func drawWriters(t *rapid.T, authors []*author) *Writers {
 		}
 		slices.SortFunc(rules[prefix], ID.Compare)
 	}
-	return newWriters(rules)
+	return newWriters(rules, nil)
 }
 
 // Whatever was written under whatever rules, the view is the one of the entries whose owners may write them.
@@ -129,7 +129,7 @@ func TestADeletedKeyStaysDeletedWhenTheRulesEnd(t *testing.T) {
 	a, b := newAuthor(1), newAuthor(2)
 	b.state = a.state
 	b.write(t, testStart, set("k", "b"))
-	a.state.SetWriters(newWriters(map[string][]ID{"": {a.self.ID}}))
+	a.state.SetWriters(newWriters(map[string][]ID{"": {a.self.ID}}, nil))
 	a.write(t, testStart, set("k", "a"))
 	a.write(t, testStart, del("k"))
 	_, err := a.tryForgetting(testStart.Add(time.Hour), uint64(testStart.Add(time.Minute).UnixMilli()))
@@ -141,7 +141,7 @@ func TestADeletedKeyStaysDeletedWhenTheRulesEnd(t *testing.T) {
 func TestWhoMayNotWriteAKeyCannotUseUpItsClock(t *testing.T) {
 	a, b := newAuthor(1), newAuthor(2)
 	b.state = a.state
-	a.state.SetWriters(newWriters(map[string][]ID{"": {b.self.ID}}))
+	a.state.SetWriters(newWriters(map[string][]ID{"": {b.self.ID}}, nil))
 	a.write(t, testStart, Mutation{Key: "k", Clock: math.MaxUint64})
 	b.write(t, testStart, set("k", "b"))
 	require.EqualValues(t, 1, a.state.Get("k").Entry.Clock)
@@ -161,7 +161,7 @@ func TestOffendingIsSettingWhatOneMayNotWrite(t *testing.T) {
 		return u
 	}
 	require.False(t, s.Offends(update("app/x")))
-	s.SetWriters(newWriters(map[string][]ID{"": {{9}}}))
+	s.SetWriters(newWriters(map[string][]ID{"": {{9}}}, nil))
 	require.True(t, s.Offends(update("app/x")))
 	require.False(t, s.Offends(update("~/x", "work/x", "!app/x")))
 }

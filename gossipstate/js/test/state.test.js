@@ -151,6 +151,14 @@ test('entries wait for their adoption, unless an authority removes them', async 
   }
 })
 
+test('the keys of a read-only member are ignored', async () => {
+  const { a, b, apply, edit } = await underAuthority()
+  await apply(a.commit('k', 'v'))
+  await apply(b.commit('~/own', 'v'))
+  assert.deepEqual(await edit({ [`member/${b.id}`]: 'read-only' }), ['delete ~/own v'])
+  assert.deepEqual([await apply(b.commit('k', 'other', 2n)), await apply(b.commit('work/x', 'v'))], [[], []])
+})
+
 test('an expired key disappears only while its owner is accused', async () => {
   const a = new Owner(1), member = new Owner(1, 'members'), accuser = new Owner(2, 'members'), view = new View('main', [], 1 << 20)
   view.members.apply(await verified(member.commit('node.name', 'a'), 'members'))

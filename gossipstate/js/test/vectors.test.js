@@ -125,6 +125,7 @@ test('access lists', () => {
     assert.deepEqual(access.authorities, new Set(expect.authorities), name)
     assert.deepEqual([...access.granted].filter((owner) => !access.authorities.has(owner)).sort(), expect.members, name)
     assert.deepEqual(Object.fromEntries([...access.forgotten].map(([owner, generation]) => [owner, `${generation}`])), expect.forgotten ?? {}, name)
+    assert.deepEqual([...access.readOnly], expect.read_only ?? [], name)
     const everyone = ['1', '2', '3', '4'].map((digit) => digit.repeat(64))
     for (const [key, writers] of Object.entries(expect.writers ?? {})) {
       assert.deepEqual(everyone.filter((owner) => access.mayWrite(owner, key)), writers ?? everyone, `${name}: ${key}`)
