@@ -257,6 +257,9 @@ func (a *app) changeAccess(ctx context.Context, change api.AccessChange, what st
 		} else {
 			what = fmt.Sprintf("may write keys with prefix %q", *change.Write)
 		}
+		if done.WasReadOnly {
+			what += " and no longer read-only"
+		}
 		if !done.Changed {
 			what += " (no change)"
 		}

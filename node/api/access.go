@@ -74,6 +74,7 @@ type AccessOutcome struct {
 	KeysKept    int  `json:"keys_kept,omitempty" doc:"number of shared keys that are adopted"`
 
 	ListPending bool `json:"list_pending,omitempty" doc:"the new authority has not copied the access list yet"`
+	WasReadOnly bool `json:"was_read_only,omitempty" doc:"the grant has ended the peer's role read-only"`
 
 	DryRun       bool        `json:"dry_run,omitempty"`
 	KeysRevealed int         `json:"keys_revealed,omitempty" doc:"number of hidden values that readers see again"`
@@ -141,6 +142,7 @@ func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*outp
 		done, err = s.forget(ctx, id, replica.ForgetOptions{KeepKeys: c.KeepKeys, DryRun: c.DryRun})
 		out.Changed, out.Local, out.KeysRemoved, out.KeysKept = done.Changed, done.Local, done.Removed, done.Kept
 	default:
+		out.WasReadOnly = s.isReadOnly(id)
 		if err = s.editAccess(ctx, editOf(c, id), &out); err == nil && c.Authority && !c.DryRun {
 			out.ListPending = !s.awaitListCopy(ctx, id)
 		}
@@ -303,8 +305,7 @@ func (s *Server) failAccess(ctx context.Context, err error, id peer.ID) *Error {
 // notAllowed says who alone may write a key.
 func (s *Server) notAllowed(e *replica.NotAllowedError) *Error {
 	if e.ReadOnly {
-		return problem(node.CodeNotAllowed, "this node is a read-only member",
-			fmt.Sprintf("use another node, or run on an authority: p2pnode access grant %s", s.node.Info().ID))
+		return problem(node.CodeNotAllowed, e.Error(), "") // explainReadOnly adds the hint
 	}
 	who := "no peer"
 	if len(e.Writers) > 0 {

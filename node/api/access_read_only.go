@@ -37,3 +37,15 @@ func (s *Server) grantReadOnly(ctx context.Context, c *AccessChange, id peer.ID,
 	}
 	return err
 }
+
+func (s *Server) isReadOnly(id peer.ID) bool { return s.full != nil && s.full.Replica().ReadOnly(id) }
+
+// explainReadOnly replaces the hint of a refused change on a read-only member, which no write rule can help.
+func (s *Server) explainReadOnly(e *Error) {
+	if e.Code != node.CodeNotAllowed && e.Code != node.CodeNotAClient {
+		return
+	}
+	if self := s.node.Info().ID; s.isReadOnly(self) {
+		e.Hint = "this node is a read-only member: use another node, or run on an authority: p2pnode access grant " + self.String()
+	}
+}

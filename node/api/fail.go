@@ -130,6 +130,7 @@ func (s *Server) transformError(hc huma.Context, _ string, body any) (any, error
 	default:
 		return body, nil
 	}
+	s.explainReadOnly(&e)
 	complete(&e, r)
 	return &e, nil
 }

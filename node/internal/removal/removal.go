@@ -89,16 +89,16 @@ func (sv *Service) Remove(ctx context.Context, member peer.ID, o Options) (Resul
 type remover struct {
 	plan
 	*Service
-	owner     gossipstate.ID
-	wasMember bool
-	abandons  bool // some keys were not adopted, which Force accepts
+	owner    gossipstate.ID
+	mayWrite bool // with ReadOnly: it is an ordinary member so far
+	abandons bool // some keys were not adopted, which Force accepts
 }
 
 func (r *remover) run(ctx context.Context) error {
 	if err := r.checkAccess(ctx); err != nil || !r.result.Changed {
 		return err
 	}
-	if r.ReadOnly && !r.wasMember { // it has nothing to hand over
+	if r.ReadOnly && !r.mayWrite { // it has nothing to hand over
 		return r.changeList(ctx)
 	}
 	if err := r.survey(ctx); err != nil {
@@ -126,8 +126,9 @@ func (r *remover) run(ctx context.Context) error {
 // checkAccess finds out whether this node may remove the member, and whether there is anything to do.
 func (r *remover) checkAccess(ctx context.Context) error {
 	_, err := r.Replica.EditAccess(ctx, func(list *gossipstate.Access, by gossipstate.ID) ([]gossipstate.Mutation, error) {
-		if r.wasMember = list.Member(r.owner); r.ReadOnly {
-			r.result.Changed = !list.ReadOnly(r.owner)
+		if r.ReadOnly {
+			r.mayWrite = list.Role(r.owner) == gossipstate.RoleMember
+			r.result.Changed = len(list.Grant(r.owner, gossipstate.RoleReadOnly)) > 0
 			return nil, checkNoAuthority(list, r.owner)
 		}
 		if r.Mode == Revoke && list.Authority(r.owner) {
