@@ -21,8 +21,9 @@ import (
 func TestOthersRefuseAReadOnlyMemberThatTriesAnyway(t *testing.T) {
 	t.Parallel()
 	nodes := underFirst(t, 3, func(i int, cfg *Config, ids []string) {
-		if cfg.Consensus.Voters = ids[:1]; i == 2 {
-			cfg.Network.Authorities, cfg.Work.Enabled = []string{ids[0], ids[2]}, true
+		cfg.Consensus.Voters, cfg.Work.Enabled = ids[:1], i == 2
+		if i == 2 {
+			cfg.Network.Authorities = []string{ids[0], ids[2]}
 		}
 	})
 	authority, other, rogue, ctx := nodes[0], nodes[1], nodes[2], deadline(t)

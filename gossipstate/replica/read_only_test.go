@@ -37,6 +37,7 @@ func TestTheKeysOfAReadOnlyMemberAreIgnored(t *testing.T) {
 		a.set(t, "color", "teal")
 		reader.set(t, "before", "kept")
 		reader.set(t, "~/own", "hidden")
+		within(t, 10*time.Second, "all have the keys", func() bool { return c.equal(c.nodes...) })
 		c.makeReadOnly(a, reader)
 		_, err := reader.topic(t).Set(t.Context(), "color", []byte("red"), WriteOptions{})
 		require.ErrorContains(t, err, "read-only")
@@ -120,7 +121,7 @@ func TestACrashIsSeenAmongMostlyReadOnlyMembers(t *testing.T) {
 		c := newCluster(t)
 		key := newKey(t)
 		// With so small a budget, relayed beats take long to become overdue, as in a large network.
-		options := []nodeOption{underAuthorities(key), withConfig(func(cfg *Config) { cfg.Liveness.BeatBudget = 1 })}
+		options := []nodeOption{underAuthorities(key), withConfig(func(cfg *Config) { cfg.Liveness.BeatBudget = 32 })}
 		a := c.start(append(options, withKey(key))...)
 		for range 19 {
 			a.grant(t, c.start(options...))

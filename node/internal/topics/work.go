@@ -214,7 +214,15 @@ func (s *workState) Put(ctx context.Context, writes ...worker.Write) error {
 	if errors.Is(err, replica.ErrNotFound) { // another write deleted a key after put had looked it up
 		err = s.put(ctx, writes)
 	}
+	if refused, is := errors.AsType[*replica.NotAllowedError](err); is && refused.ReadOnly && !slices.ContainsFunc(writes, definesJob) {
+		return nil // no node would read this report, so the pool need not repeat it
+	}
 	return err
+}
+
+func definesJob(w worker.Write) bool {
+	k, err := nonce.ParseKey(w.Key)
+	return err == nil && k.Part == nonce.PartDefinition
 }
 
 func (s *workState) put(ctx context.Context, writes []worker.Write) error {
