@@ -3,6 +3,7 @@
 package sim
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -18,6 +19,7 @@ func (p *process) reloadAccess(now time.Time) {
 		return
 	}
 	p.access = p.topic[members].state.Access([]wire.ID{p.s.authority.id})
+	p.refused = false
 	p.life.AccessChanged(p.access, now)
 	p.runLifetime(now)
 	p.flush(now)
@@ -49,11 +51,13 @@ func exchangeLists(a, b *process) bool {
 
 // offerList gives a member this node's copy of the authority, if that is newer than the member's.
 func (p *process) offerList(to *process) {
-	if !p.admits(to.node) {
-		return
-	}
 	t, authority := to.topic[members], p.s.authority.id
 	held, _ := t.state.Item(authority)
+	if !p.admits(to.node) {
+		ours, _ := p.topic[members].state.Item(authority)
+		to.refused = to.refused || cmp.Or(cmp.Compare(ours.Generation, held.Generation), cmp.Compare(ours.Version, held.Version)) > 0
+		return
+	}
 	want := wire.Want{Owner: authority, Generation: held.Generation, Version: held.Version}
 	for _, u := range p.topic[members].state.Updates(want, wire.MaxFrame/2) {
 		v, err := p.s.verify(t, &u)

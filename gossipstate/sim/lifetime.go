@@ -23,7 +23,7 @@ func (p *process) newLifetime() *lifetime.Engine {
 		Self: &p.me, Table: p.live, Wall: p.node.wall,
 		Peer:   func(wire.ID) lifetime.Peer { return lifetime.Peer{ListsTopics: true, Settles: true} },
 		Lacks:  func(member wire.ID, topic string) bool { return !s.byID[member].holds(topicOf(topic)) },
-		Space:  func(string) lifetime.Space { return lifetime.Space{Quota: s.quota} },
+		Space:  func(string) lifetime.Space { return lifetime.Space{Quota: s.quota, Leaving: p.refused} },
 		Stored: func() time.Time { return p.flushed },
 	}, rand.New(rand.NewPCG(s.cfg.Seed+p.node.starts, uint64(p.node.index))))
 }

@@ -54,7 +54,7 @@ type Peer struct {
 type Space struct {
 	Quota       wire.Limits
 	MemoryShort bool // over half of the memory for state is in use
-	Leaving     bool // the node is being retired or is leaving the topic, and adopts nothing
+	Leaving     bool // the node is being retired, is not admitted or is leaving the topic, and adopts nothing
 }
 
 // Engine makes the decisions of one node. It is not safe for concurrent use.

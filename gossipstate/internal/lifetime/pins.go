@@ -354,7 +354,7 @@ func (t *topic) isRecent(p pin) bool { return t.now.Sub(p.wait.since) < 2*t.sett
 
 // successorWait returns the wait for the successor of p, or nil if there is no sign of one and p must be adopted.
 func (t *topic) successorWait(p pin) (wait *syncWait) {
-	if h := t.handoverOf(p); h != nil && !t.unverifiedElsewhere(p) {
+	if h := t.handoverOf(p); h != nil && !t.unverifiedElsewhere(p, h) {
 		wait = h.wait
 	} else if t.isSuperseded(p) {
 		wait = p.wait
@@ -365,11 +365,14 @@ func (t *topic) successorWait(p pin) (wait *syncWait) {
 	return wait
 }
 
-// unverifiedElsewhere reports whether p is a revoked keeper's copy that this node has verified, but that another holder
-// has replaced with a tombstone because it could not.
-func (t *topic) unverifiedElsewhere(p pin) bool {
+// unverifiedElsewhere reports whether p is a revoked keeper's copy that this node has verified, and that the publisher
+// of h may have dropped because it could not.
+func (t *topic) unverifiedElsewhere(p pin, h *handover) bool {
 	if t.access == nil || !t.access.Distrusted(p.Owner) || !p.Live() {
 		return false
+	}
+	if h.After(p.wait.since.Add(-t.settleTime())) {
+		return true // too recent for a successor to have come and gone
 	}
 	latest := t.state.Latest(p.Entry.Key)
 	return latest.Entry != nil && !latest.Withdrawn() && writeOf(latest).SameOrigin(writeOf(p.Record))
