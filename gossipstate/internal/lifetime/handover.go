@@ -166,7 +166,15 @@ func (t *topic) isObsolete(owner wire.ID, h handover) bool {
 	if _, held := t.state.Item(owner); held && h.wait == nil {
 		return true // the owner has returned, and its keys were not adopted
 	}
-	return slices.ContainsFunc(t.handovers.of[owner], func(other handover) bool { return other.implies(&h) })
+	return slices.ContainsFunc(t.handovers.of[owner], func(other handover) bool {
+		return other.implies(&h) && !t.isPublisherSilent(&other)
+	})
+}
+
+// isPublisherSilent reports whether the publisher of h has been silent for long. If it has lost writes before, some
+// nodes hold a copy of it that lacks h.
+func (t *topic) isPublisherSilent(h *handover) bool {
+	return h.by != t.cfg.Self && keeper.LongSilent(t.node.Table.Heard(h.by), t.cfg.ForgetAfter, t.now)
 }
 
 // publishHandovers returns the mutations for the pending handovers whose keys all have successors on this node's disk.

@@ -251,7 +251,10 @@ func (e *Engine) Synced(name string, peer wire.ID, now time.Time) {
 func (e *Engine) Wanted(name string, want wire.Want, now time.Time) {
 	t := e.topics[name]
 	ours, _, _ := t.state.Digest(want.Owner)
-	if want.Generation < ours.Generation && !gossipstate.Includes(&ours, want.Generation, want.Version) {
+	if want.Generation >= ours.Generation || gossipstate.Includes(&ours, want.Generation, want.Version) {
+		return
+	}
+	if !keeper.LongSilent(e.node.Table.Heard(want.Owner), e.cfg.ForgetAfter, now) { // only the owner can recover them
 		t.pins.diverged = now
 	}
 }

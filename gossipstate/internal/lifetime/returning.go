@@ -127,6 +127,9 @@ func (t *topic) stillClaims(u *wire.Update) bool {
 			}
 		}
 	}
+	if claims && t.isPublisherSilent(&h) {
+		t.queueHandover(h) // the owner gives up its keys only when it sees a handover
+	}
 	return claims
 }
 
