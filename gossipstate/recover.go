@@ -43,7 +43,7 @@ func (s *State) PrepareMerge(self Self, lost *State, sign wire.Signer, started, 
 		p.limit = s.cfg.Domain.Limits() // the quota was higher when these writes were accepted
 	}
 	m := newThreeWay(p.held, theirs, started, now)
-	m.replaced = func(e *Entry) bool { return s.replacedSince(Record{self.ID, e}) }
+	m.replaced = func(winner, loser *Entry) bool { return s.isReplaced(Record{self.ID, winner}, Record{self.ID, loser}) }
 	var recovered Recovered
 	for _, key := range m.differences() {
 		ours := p.held.get(key)
@@ -83,8 +83,8 @@ type threeWay struct {
 	// ourDrops is the version up to which an entry that we lack was deleted here, and its tombstone dropped since.
 	ourDrops     Version
 	started, now uint64 // unix ms
-	// replaced reports whether another owner has overwritten or deleted an entry.
-	replaced func(*Entry) bool
+	// replaced is State.isReplaced.
+	replaced func(winner, loser *Entry) bool
 }
 
 func newThreeWay(ours, theirs *copyOf, started, now time.Time) *threeWay {
@@ -172,11 +172,17 @@ func (m *threeWay) oursIsLater(ours, theirs *Entry) bool {
 	return cmp.Or(cmp.Compare(ourTime, theirTime), cmp.Compare(ours.Clock, theirs.Clock)) >= 0
 }
 
-// replacedSince reports whether an entry of another owner beats the value r, and was written after it.
-func (s *State) replacedSince(r Record) bool {
-	return r.Live() && slices.ContainsFunc(s.Writers(r.Entry.Key), func(other Record) bool {
-		written, _ := writeTime(other.Entry)
-		return other.Owner != r.Owner && other.beats(r) && written > r.Entry.Written
+// isReplaced reports whether another owner's write beats the value winner, and would do so if no state had been lost:
+// it was written later, or it beats loser too.
+func (s *State) isReplaced(winner, loser Record) bool {
+	return winner.Live() && slices.ContainsFunc(s.Writers(winner.Entry.Key), func(other Record) bool {
+		if other.Owner == winner.Owner || !other.beats(winner) {
+			return false
+		}
+		if written, _ := writeTime(other.Entry); written > winner.Entry.Written {
+			return true
+		}
+		return other.Author() != winner.Owner && other.beats(loser)
 	})
 }
 
@@ -186,9 +192,9 @@ func (m *threeWay) overriding(winner, loser *Entry) Entry {
 	e := *winner
 	switch {
 	case e.Clock > loser.Clock:
-	case m.replaced(winner) && loser.Clock > e.Clock:
+	case m.replaced(winner, loser) && loser.Clock > e.Clock:
 		return *loser
-	case m.replaced(winner):
+	case m.replaced(winner, loser):
 	case sameWrite(winner, loser) || isWithdrawal(winner) || loser.Clock == math.MaxUint64:
 		e.Clock = loser.Clock
 	default:
