@@ -112,7 +112,8 @@ func (t *Topic) CheckEffect(ctx context.Context, txn Txn, began time.Time) error
 		_, err = x.deletions(tt)
 		keys = x.result.Deleted // what a second attempt would have to change
 		for _, s := range x.Set {
-			if rec := tt.signed(s.Key, tt.self); !rec.Live() || !bytes.Equal(rec.Entry.Value, s.Value) {
+			// Readers may still be shown a pin of this write, so ask which one is the latest.
+			if rec := tt.state.Latest(s.Key); !rec.Live() || !bytes.Equal(rec.Entry.Value, s.Value) {
 				keys = append(keys, s.Key)
 			}
 		}

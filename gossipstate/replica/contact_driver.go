@@ -168,7 +168,7 @@ func (d *contactDriver) fetch(t *loop, holders []gossipstate.ID, now time.Time) 
 // sessions.
 func (d *contactDriver) synced(t *loop, s *session, now time.Time) {
 	for _, name := range t.r.topicNames() {
-		if _, _, both := s.owners(name); both {
+		if _, _, both := s.owners(name); both && !s.mayHaveWithheld(t.owners(), name) {
 			d.tracker.Synced(name, s.owner(), s.theirContact(name))
 		}
 	}
@@ -176,6 +176,16 @@ func (d *contactDriver) synced(t *loop, s *session, now time.Time) {
 	if waiting || t.syncs.CaughtUp().IsZero() {
 		d.decide(t, now)
 	}
+}
+
+// mayHaveWithheld reports whether the peer is still starting, and this node lacks its keys on a topic. A node sends
+// its own keys only once it has signed them again.
+func (s *session) mayHaveWithheld(v ownerView, topic string) bool {
+	if topic == wire.Members || s.theirContact(topic) != contact.Syncing {
+		return false
+	}
+	_, held := v.topics[topic].state.Item(s.owner())
+	return !held && v.live.Status(s.owner()) != liveness.Alive
 }
 
 // theirContact returns the state of a topic that the peer has reported in its hello.
