@@ -97,7 +97,7 @@ func (t *topic) Hold(shown, winner gossipstate.Record) gossipstate.Record {
 		return gossipstate.Record{}
 	}
 	if shown.Live() && !t.stillValid(shown) {
-		if winner.Entry == nil && !t.expired(shown.Entry) {
+		if winner.Entry == nil && !t.expired(shown.Entry) && !t.absenteeMayHavePredecessor(shown) {
 			return gossipstate.Record{} // otherwise a revoked member could leave any number of tombstones to adopt
 		}
 		shown = t.tombstoneOf(shown)
@@ -111,6 +111,19 @@ func (t *topic) Hold(shown, winner gossipstate.Record) gossipstate.Record {
 	put(&t.pins.byKey, key, pin{shown, t.pins.group})
 	t.pins.changed, t.pins.fresh = true, true
 	return shown
+}
+
+// absenteeMayHavePredecessor reports whether a holder that is away may still have a value that r has replaced.
+func (t *topic) absenteeMayHavePredecessor(r gossipstate.Record) bool {
+	if r.Entry.Clock == 1 || t.horizon.awayHeard.IsZero() {
+		return false
+	}
+	for id, p := range t.progress {
+		if p.away && id != r.Owner && !t.node.Lacks(id, t.name) {
+			return true
+		}
+	}
+	return false
 }
 
 // succeeds reports whether winner stands for the same write as shown, or for a later one.
