@@ -197,8 +197,14 @@ func (s *Service) redeem(ctx context.Context) error {
 	return feature.IgnoreShutdown(err)
 }
 
-// report names the running nodes that have no authority, and so serve any peer. Programs on package replica publish no such tag.
 func (s *Service) report(ctx context.Context, r *feature.Report) error {
+	s.reportUnguarded(r)
+	return s.reportReadOnly(ctx, r)
+}
+
+// reportUnguarded names the running nodes that have no authority, and so serve any peer. Programs on package replica
+// publish no such tag.
+func (s *Service) reportUnguarded(r *feature.Report) {
 	open := slices.DeleteFunc(slices.Clone(r.Members), func(m replica.Member) bool {
 		return m.Self || m.Status != "alive" || m.Tags[description.TrustTag] != "" || !strings.HasPrefix(m.Agent, "p2pnode/")
 	})
@@ -208,5 +214,4 @@ func (s *Service) report(ctx context.Context, r *feature.Report) error {
 		r.AddProblems(p)
 		r.Add(p.Check("privacy"))
 	}
-	return s.reportReadOnly(ctx, r)
 }
