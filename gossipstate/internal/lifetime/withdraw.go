@@ -200,6 +200,8 @@ func (t *topic) mayWithdraw(key string, since time.Time, space Space) bool {
 	switch {
 	case t.waitsFor(key, since) == nobody:
 		return true
+	case t.now.Sub(since) >= t.cfg.TombstoneTTL:
+		return true
 	case keeper.LongSilent(t.writtenAt(successor.Entry), t.cfg.ForgetAfter, t.now):
 		return true // holders that forget this node no longer keep a tombstone for the sake of its value
 	case space.MemoryShort, t.nearlyFull(t.cfg.Self, space.Quota):
