@@ -128,7 +128,7 @@ func TestManyWritersArePolledInsteadOfPushed(t *testing.T) {
 		nodes := c.busy(size)
 		d, served := watchAll(t, nodes), c.count(CountSync, "served")
 		defer nodes[0].saturate(t)()
-		d.write(t, nodes, perSecond, 4*time.Second)
+		d.write(t, nodes, perSecond, 6*time.Second) // announcing congestion takes up to four checks, a second apart
 		rumors, bytes, applied := c.count(CountPublish, "ok"), c.bytes.Load(), c.count(CountApplied, "sync")
 		stale := c.count(CountDropped, "stale")
 		d.write(t, nodes, perSecond, length)
@@ -216,7 +216,7 @@ func TestUnderLoadSubscribersFollowAndLoneChangesLeaveAtOnce(t *testing.T) {
 
 		defer idle.saturate(t)()
 		d := watchAll(t, append(nodes, follower))
-		d.write(t, writers, 200, 4*time.Second)
+		d.write(t, writers, 200, 6*time.Second) // announcing congestion takes up to four checks, a second apart
 		require.Positive(t, c.count(CountPull, "polled"))
 		rumors := c.count(CountPublish, "ok")
 		d.write(t, writers, 200, 2*time.Second)
