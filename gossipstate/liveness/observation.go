@@ -81,7 +81,7 @@ func (t *Table) Woke(due, now time.Time) {
 // Surge reports that this process has just waited long for a CPU, which delays beats sooner than timers show it. It raises the allowance
 // to at least SurgeGrace. Unless timers do fire late, the allowance is back at 0 within 25 s.
 func (t *Table) Surge() {
-	t.meter.Woke(t.woke, load.Starved, t.woke)
+	t.meter.Starve()
 	t.grace = t.meter.Grace()
 }
 

@@ -50,6 +50,11 @@ const (
 	meanDecay = 32 * time.Second
 	tolerated = timerCap / (meanRise / timerSpan) // what a single pause adds to the mean
 	graceGain = 128                               // how often a beat may have to wait behind other work
+
+	// The mean rises too slowly for the first beats that are late, so a wait of Starved or more gives a grace of its own. A burst of
+	// writes causes such waits too, which is why that grace is in proportion to the wait and ends soon.
+	surgeGain = 16
+	surgeFor  = 4 * time.Second
 )
 
 // Meter measures how late one process runs. The zero Meter is that of an idle process. It is not safe for concurrent use.
@@ -65,6 +70,9 @@ type Meter struct {
 
 	mean time.Duration // delay of timers, including the wait for a CPU
 	woke time.Time
+
+	surge   time.Duration // the grace for the longest recent wait; it falls to 0 within surgeFor
+	surgeAt time.Time
 }
 
 // Woke records that a timer for due fired at now, when work waited for a CPU for the time queued. Call it at least once a second.
@@ -75,10 +83,19 @@ func (m *Meter) Woke(due time.Time, queued time.Duration, now time.Time) {
 		over = meanRise
 	}
 	m.mean, m.woke = m.mean+off*min(max(now.Sub(m.woke), 0), timerSpan)/over, now
-	if queued >= Starved { // the mean rises too slowly for the first beats that are late
-		m.mean = max(m.mean, Starved)
+	if surge := surgeGain * min(queued, timerCap); queued >= Starved && surge >= m.surgeLeft() {
+		m.surge, m.surgeAt = surge, now
 	}
 }
+
+// surgeLeft returns what remained of the surge when the last timer fired.
+func (m *Meter) surgeLeft() time.Duration {
+	passed := min(m.woke.Sub(m.surgeAt), surgeFor)
+	return time.Duration(float64(m.surge) * (1 - passed.Seconds()/surgeFor.Seconds()))
+}
+
+// Starve records that timers have been late by Starved for a long time.
+func (m *Meter) Starve() { m.mean = max(m.mean, Starved) }
 
 // Queued records a wait for a CPU between two timers.
 func (m *Meter) Queued(wait time.Duration, now time.Time) {
@@ -112,7 +129,8 @@ func (m *Meter) RumorDelayed(delay time.Duration, now time.Time) {
 // LinksFull records that messages from several peers have waited long in the network. Beats wait in the same queues.
 func (m *Meter) LinksFull(now time.Time) {
 	m.advance(now)
-	m.fullUntil, m.queues, m.mean = now.Add(linkDrain), maxStrain, max(m.mean, Starved)
+	m.fullUntil, m.queues = now.Add(linkDrain), maxStrain
+	m.Starve()
 }
 
 // Delay returns the mean time that recent rumors have spent in queues.
@@ -155,6 +173,9 @@ func (m *Meter) Strain(now time.Time) float64 {
 	return max(1, m.decayed(max(m.strain, m.queues), strainDecay, now))
 }
 
-// Grace returns how late beats may be because this node is starved, from 0 to MaxGrace. It is at least 8 s after a wait of Starved,
-// and returns to 0 within 70 s after the starvation ends.
-func (m *Meter) Grace() time.Duration { return min(max(m.mean-tolerated, 0)*graceGain, MaxGrace) }
+// Grace returns how late beats may be because this node is starved, from 0 to MaxGrace. One wait of Starved gives 2 s, which are gone
+// after 4 s. Lasting waits of that length give 8 s, and Grace returns to 0 within 70 s after they end.
+func (m *Meter) Grace() time.Duration {
+	lasting := max(m.mean-tolerated, 0) * graceGain
+	return min(max(lasting, m.surgeLeft()), MaxGrace)
+}

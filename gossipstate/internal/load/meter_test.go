@@ -31,13 +31,13 @@ func TestStarvationShowsAtOnceAndFades(t *testing.T) {
 	m.Woke(start, Starved, start)
 	require.Equal(t, Starved, m.Lag(start))
 	require.Equal(t, 5.0, m.Strain(start))
-	require.Equal(t, 8*time.Second, m.Grace())
+	require.Equal(t, 2*time.Second, m.Grace())
 	for passed := time.Second; passed <= 30*time.Second; passed += time.Second {
 		now := start.Add(passed)
 		m.Woke(now, 0, now)
 		require.Equal(t, passed < 3*time.Second, m.Lag(now) > 0, passed)
 		require.Equal(t, passed < 17*time.Second, m.Strain(now) > 1, passed)
-		require.Equal(t, passed < 22*time.Second, m.Grace() > 0, passed)
+		require.Equal(t, passed < 4*time.Second, m.Grace() > 0, passed)
 	}
 }
 
@@ -45,4 +45,25 @@ func TestOnePauseIsNotStarvation(t *testing.T) {
 	var m Meter
 	m.Woke(start, 0, start.Add(time.Hour))
 	require.Zero(t, m.Grace())
+}
+
+func TestGraceGrowsWithTheWaitAndWithItsDuration(t *testing.T) {
+	var sudden Meter
+	sudden.Woke(start, time.Second, start)
+	require.Equal(t, 8*time.Second, sudden.Grace())
+
+	var periodic, lasting Meter
+	for passed := time.Duration(0); passed < 2*time.Minute; passed += 100 * time.Millisecond {
+		now := start.Add(passed)
+		lasting.Woke(now, Starved, now)
+		if passed%(10*time.Second) < 500*time.Millisecond {
+			periodic.Woke(now, 2*Starved, now)
+		} else {
+			periodic.Woke(now, 0, now)
+		}
+		if passed%(10*time.Second) >= 5*time.Second {
+			require.Zero(t, periodic.Grace(), "between two bursts, at %v", passed)
+		}
+	}
+	require.Equal(t, 8*time.Second, lasting.Grace().Round(time.Millisecond))
 }
