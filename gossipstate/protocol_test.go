@@ -40,7 +40,7 @@ var packageDirs = map[string]string{
 	"broadcast": "broadcast",
 	"load":      "internal/load", "membership": "internal/membership", "policy": "internal/policy",
 	"gossipstate": ".", "wire": "wire", "liveness": "liveness", "replica": "replica", "reconcile": "reconcile", "nonce": "../nonce",
-	"probe": "replica/internal/probe", "lifetime": "internal/lifetime",
+	"probe": "replica/internal/probe", "lifetime": "internal/lifetime", "tree": "internal/tree",
 }
 
 // limitRow is a row of a table of constants: `package.Name` | value |

@@ -146,7 +146,11 @@ func (t *loop) commitWaiting(tt *topicState, q *ownWrites) {
 		}
 		if all = all[len(group):]; len(all) == 0 { // before the group's writers return, or passTurn would count them twice
 			took := time.Since(began)
-			q.passTurn(len(group), took, tt.pacer.CommitRest(took, time.Now()))
+			rest := tt.pacer.CommitRest(took, time.Now())
+			if rest > 0 {
+				t.r.counters.one(CountWrites, "delayed")
+			}
+			q.passTurn(len(group), took, rest)
 		}
 		for _, w := range group {
 			close(w.done)

@@ -19,16 +19,18 @@ type Count struct {
 // Counter names. The comments list each counter's labels.
 const (
 	CountWrites      = "writes"       // local writes: applied, refused; delayed by back pressure
-	CountApplied     = "applied"      // remote updates applied, by source: rumor, sync, beat, import
+	CountApplied     = "applied"      // remote updates applied, by source: rumor (or push), sync, beat, import
 	CountDropped     = "dropped"      // remote updates not applied: stale, gap, malformed, too_large, bad_signature, ...
 	CountSync        = "sync"         // sync sessions: equal, repaired, failed, faulty, refused, served
 	CountSyncBytes   = "sync_bytes"   // bytes on sync streams: in, out
-	CountPull        = "pull"         // pulls after a gap: ok, failed; not started: refused, flagged; polls: polled, poll_failed
+	CountPull        = "pull"         // pulls after a gap: ok, failed; not started: refused, flagged
 	CountBeat        = "beat"         // beats received: fresh, stale, unknown_anchor, over_budget, forged; streams: refused, malformed
 	CountBeatBytes   = "beat_bytes"   // bytes on beat streams: in, out
 	CountAccusation  = "accusation"   // local: lists published, refuting digests, failed writes; remote: malformed, early, ...
 	CountProbe       = "probe"        // probes: dials (reached, port_refused, ...); neighbours asked; refused: over_rate, ...
 	CountPublish     = "publish"      // rumors published: ok, failed
+	CountPush        = "push"         // push frames: sent; updates: duplicate; streams: failed, refused
+	CountPushBytes   = "push_bytes"   // bytes on push streams: in, out
 	CountLagged      = "lagged"       // events not delivered to slow watchers: state, members
 	CountTransition  = "transition"   // status changes, by new status: alive, suspect, dead, left, forgotten
 	CountStoreFailed = "store_failed" // failed disk writes, by whose state: own, others

@@ -131,7 +131,7 @@ func TestWritersThatEachWaitForTheirWriteShareCommits(t *testing.T) {
 	})
 }
 
-func TestANodeWithASlowDiskRestsBetweenCommitsWhileItPolls(t *testing.T) {
+func TestANodeWithASlowDiskRestsBetweenCommitsUnderOverload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const disk = 50 * time.Millisecond
 		n := newCluster(t).start(withStore(openStore(t, t.TempDir())))

@@ -37,8 +37,7 @@ type link struct {
 	digestStreams *rate.Limiter        // limits the streams that this node opens for digest queries
 	forwards      *rate.Limiter        // limits the digest queries that this node forwards for the peer
 
-	takesPolls bool        // it supports the poll protocol
-	pollStream *pollStream // nil unless this node has one open
+	push pushLink
 
 	key      reconcile.Key                     // zero until the peer's salt is known
 	sketches map[*topicState]*reconcile.Sketch // created on first use
@@ -167,8 +166,8 @@ func (t *loop) connected(p peer.ID) {
 	}
 	beats, err := t.r.host.Peerstore().SupportsProtocols(p, t.r.beatProtocol())
 	l.TakesBeats = err == nil && len(beats) > 0 && l.isOwner()
-	polls, err := t.r.host.Peerstore().SupportsProtocols(p, t.r.pollProtocol())
-	l.takesPolls = err == nil && len(polls) > 0
+	pushes, err := t.r.host.Peerstore().SupportsProtocols(p, t.r.pushProtocol())
+	l.push.supported = err == nil && len(pushes) > 0 && l.isOwner()
 	t.syncs.Connected(l.Peer, t.me.Published, time.Now())
 }
 
@@ -181,6 +180,7 @@ func (t *loop) disconnected(p peer.ID) {
 		delete(t.links, p)
 		t.peers.Remove(l.owner)
 		l.dropSketches()
+		t.pushesLost(l, time.Now())
 		if l.beats != nil {
 			t.engine.Lost(&l.beats.Stream, time.Now())
 		}

@@ -23,6 +23,7 @@ func TestTheNamesOfTheProtocolAreThoseOfTheCode(t *testing.T) {
 	shows("`" + string(r.beatProtocol()) + "`")
 	shows("`" + string(r.syncProtocol()) + "`")
 	shows("`" + string(r.pollProtocol()) + "`")
+	shows("`" + string(r.pushProtocol()) + "`")
 	shows("`" + string(r.accessProtocol()) + "`")
 	require.Equal(t, r.syncProtocol(), SyncProtocol(network))
 	for _, key := range []string{keyName, keyAgent, keyTags, keyAddrs, keyIP, keyCoord} {

@@ -61,8 +61,8 @@ type Replica struct {
 	ready        chan struct{} // closed once this node has published its own state
 	awaitingList chan struct{} // closed if this node must first wait for its access list; see awaitList
 
-	writesResume    atomic.Pointer[time.Time] // the end of the latest back pressure; see awaitIntake
-	firstGeneration atomic.Uint64             // generation of this node's first publication, or of its latest return to a topic; 0 until then
+	pushedCopies    pushedCopies
+	firstGeneration atomic.Uint64 // generation of this node's first publication, or of its latest return to a topic; 0 until then
 	rollback        rollbackCheck
 
 	started  atomic.Bool // set by Run, or by a Close that precedes Run
@@ -240,6 +240,10 @@ func (r *Replica) run(ctx context.Context) error {
 		defer r.host.RemoveStreamHandler(r.forwardProtocol())
 		r.host.SetStreamHandler(r.beatProtocol(), tasks.handler(r.serveBeats))
 		defer r.host.RemoveStreamHandler(r.beatProtocol())
+	}
+	if r.pushes() {
+		r.host.SetStreamHandler(r.pushProtocol(), tasks.handler(r.servePushes))
+		defer r.host.RemoveStreamHandler(r.pushProtocol())
 	}
 	if !r.follows && r.cfg.Store != nil {
 		r.host.SetStreamHandler(r.handoverProtocol(), tasks.handler(r.serveSync))

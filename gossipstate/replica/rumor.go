@@ -37,20 +37,13 @@ func (r *Replica) validator(tt *topicState) pubsub.ValidatorEx {
 		if from == r.host.ID() {
 			return pubsub.ValidationAccept // applied before it was published
 		}
-		arrived := time.Now()
 		v, err := r.checkRumor(tt.domain, m)
 		if err != nil {
 			return pubsub.ValidationReject
 		}
 		verdict := pubsub.ValidationIgnore
 		known := r.established.has(from) && r.established.has(m.GetFrom())
-		if !r.try(r.queue(known), func(t *loop) {
-			now := time.Now()
-			if tt.name != wire.Members { // a wave of joins must not slow the other topics down
-				t.meter.RumorWaited(now.Sub(arrived), now)
-			}
-			verdict = t.takeRumor(tt, &v, from)
-		}) {
+		if !r.try(r.queue(known), func(t *loop) { verdict = t.takeRumor(tt, &v, from) }) {
 			r.counters.one(CountDropped, "queue_full")
 		}
 		return verdict
@@ -94,7 +87,11 @@ func (t *loop) takeRumor(tt *topicState, v *wire.Verified, from peer.ID) pubsub.
 	held, _, ok := tt.state.Digest(owner)
 	if ok && v.Update().Digest.Compare(&held) <= 0 && !gossipstate.Contradict(&v.Update().Digest, &held) {
 		t.r.counters.one(CountDropped, "stale") // before the rate limit, since any peer can replay a rumor
-		if tt.pacer.Overtaken(v.Update(), now) && t.admission.AllowRumor(tt.name, owner, now) && !tt.state.Offends(v.Update()) {
+		if !tt.pacer.FirstRumor(&v.Update().Digest) {
+			return pubsub.ValidationIgnore
+		}
+		tt.pacer.Arrived(v.Update(), now)
+		if t.admission.AllowRumor(tt.name, owner, now) && !tt.state.Offends(v.Update()) {
 			return pubsub.ValidationAccept
 		}
 		return pubsub.ValidationIgnore
@@ -108,6 +105,7 @@ func (t *loop) takeRumor(tt *topicState, v *wire.Verified, from peer.ID) pubsub.
 	if newer {
 		tt.observe(&held, &v.Update().Digest, true, now)
 	}
+	tt.pacer.FirstRumor(&v.Update().Digest)
 	if tt.state.Offends(v.Update()) {
 		t.r.counters.one(CountDropped, "not_allowed") // held because it is signed, but hidden and not forwarded
 		return pubsub.ValidationIgnore
@@ -121,8 +119,14 @@ func (t *loop) takeRumor(tt *topicState, v *wire.Verified, from peer.ID) pubsub.
 	return pubsub.ValidationIgnore
 }
 
-// publish sends this node's changes on a topic as rumors: the first ones at once, then one batch in each window, unless the
-// topic's pacer holds them back.
+// observe passes a change of an owner to the topic's pacer. Members is never paced, because failure detection depends on its speed.
+func (tt *topicState) observe(old, d *gossipstate.Digest, fresh bool, now time.Time) {
+	if tt.name != wire.Members {
+		tt.pacer.Observe(old, d, fresh, now)
+	}
+}
+
+// publish sends this node's changes on a topic as rumors or pushes: the first ones at once, then one batch in each window.
 func (r *Replica) publish(ctx context.Context, tt *topicState) {
 	var batching policy.RumorWindow
 	var queued time.Duration
@@ -150,22 +154,26 @@ func (r *Replica) publish(ctx context.Context, tt *topicState) {
 	}
 }
 
-// publishOnce publishes the changes since the last rumor, if there are any and the pacer lets them go, and returns how long the next call
-// must wait. queued is a fresh result of runQueueWait, or 0.
+// publishOnce sends the changes that the pacer lets go, and returns how long the next call must wait. queued is a fresh result of
+// runQueueWait, or 0.
 func (r *Replica) publishOnce(ctx context.Context, tt *topicState, batching *policy.RumorWindow, queued time.Duration) (wait time.Duration, err error) {
 	var u wire.Update
-	var fresh, mayBurst bool
+	var plan policy.Plan
+	var mayBurst bool
 	start := time.Now()
 	if err := r.do(ctx, func(t *loop) {
 		now := time.Now()
 		t.meter.Queued(queued, now)
-		u, fresh, wait = t.nextRumor(tt, now)
+		u, plan = t.planChanges(tt, now)
 		mayBurst = tt.name != wire.Members && tt.pacer.MayBurst(now) // the load of members is not measured
-	}); err != nil || wait > 0 {
-		return wait, err
+	}); err != nil {
+		return 0, err
 	}
 	size := 0
-	if fresh {
+	if plan.Push {
+		size = 1 // links adapt to the size themselves
+	}
+	if plan.Rumor {
 		data := wire.MarshalUpdate(&u)
 		size = policy.RumorLoad(&u, len(data))
 		if err = tt.gossip.Publish(ctx, data); err == nil {
@@ -175,30 +183,24 @@ func (r *Replica) publishOnce(ctx context.Context, tt *topicState, batching *pol
 	return batching.Wait(size, time.Since(start), mayBurst, time.Now()), err
 }
 
-// nextRumor returns the rumor to publish now, if there is one, and counts it as published. If the pacer holds it back, wait is not 0.
-func (t *loop) nextRumor(tt *topicState, now time.Time) (u wire.Update, ok bool, wait time.Duration) {
-	d, signed, held := tt.state.Digest(t.r.self)
+// planChanges pushes this node's unpublished changes if the pacer says so. If plan.Rumor is set, the caller must publish u.
+func (t *loop) planChanges(tt *topicState, now time.Time) (u wire.Update, plan policy.Plan) {
+	d, _, held := tt.state.Digest(t.r.self)
 	if !held || d.Version <= tt.published || t.holdsRumors(tt, now) {
-		return u, false, 0
+		return u, plan
 	}
-	needed := t.polls.rumorsNeeded(t.owners(), tt)
-	if tt.pacer.LeaveToSyncs(needed, now) {
-		tt.published = d.Version
-		return u, false, 0
+	canPush := tt.pacer.Busy(now) && tt.tree.HasLinks(now)
+	plan = tt.pacer.Plan(tt.published, d.Version, canPush, t.need.on(t.owners(), tt.name), now)
+	if plan.Push {
+		tt.tree.Offer(&d, plan.PushAfter, now)
+		t.dueRumorNeed(now)
 	}
-	wait, announce := tt.pacer.Release(needed, now)
-	switch {
-	case wait > 0:
-		tt.wakePublisher()
-		return u, false, wait
-	case announce:
-		u = wire.Update{Signed: signed, Digest: d, Previous: d.Version}
-	default:
+	if plan.Rumor {
 		u, _ = tt.state.Rumor(t.r.self, tt.published)
 		tt.pacer.TrimRepeats(tt.name, &u, tt.published, now)
 	}
-	tt.published = d.Version
-	return u, true, 0
+	tt.published = plan.Published
+	return u, plan
 }
 
 // join subscribes to the gossipsub topics and starts their goroutines, unless the node only pulls.

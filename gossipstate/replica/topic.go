@@ -133,10 +133,7 @@ func (t *Topic) awaitWritable(ctx context.Context) error {
 	if t.name == wire.Members {
 		return ErrReservedKey
 	}
-	if err := cmp.Or(t.r.awaitReady(ctx), t.checkJoined()); err != nil {
-		return err
-	}
-	return t.r.awaitIntake(ctx)
+	return cmp.Or(t.r.awaitReady(ctx), t.checkJoined())
 }
 
 func (t *Topic) write(ctx context.Context, ifClock *gossipstate.Clock, mutations ...gossipstate.Mutation) ([]Written, error) {

@@ -25,8 +25,8 @@ func (b *beatLink) Fingerprint(topic string) uint64 {
 	return b.p.sketch(b.link, topicOf(topic)).Fingerprint()
 }
 
-func (b *beatLink) Polled(topic string, now time.Time) bool {
-	return b.p.topic[topicOf(topic)].pacer.Polling(now)
+func (b *beatLink) Pushing(topic string, now time.Time) bool {
+	return topic == Main && b.p.tree.Active(now)
 }
 
 func (b *beatLink) Omits(topic string) bool { return !b.link.peer.holds(topicOf(topic)) }

@@ -69,7 +69,7 @@ func BenchmarkHeal(b *testing.B) {
 				w.Heal()
 				total += w.converge(2)
 				after := w.Total()
-				bytes += after.SyncBytes + after.RumorBytes - before.SyncBytes - before.RumorBytes
+				bytes += (after.Bytes() - after.BeatBytes) - (before.Bytes() - before.BeatBytes)
 				heals++
 				w.run(10 * time.Second)
 			}

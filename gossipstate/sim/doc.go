@@ -1,10 +1,10 @@
 // Package sim simulates whole networks in virtual time, without libp2p, goroutines or clocks. It runs the production code for state,
-// reconciliation, failure detection and the lifetime of keys, and the same scheduling of pulls, syncs, neighbours and rumors as package
-// replica. The seed determines a run completely: the overlay, the latencies, and every lost, duplicated or interrupted message.
+// reconciliation, failure detection and the lifetime of keys, and the same scheduling of pulls, syncs, neighbours, rumors and pushes as
+// package replica. The seed determines a run completely: the overlay, the latencies, and every lost, duplicated or interrupted message.
 //
 //	Sim --- queue of events in virtual time, ordered by (time, sequence)
 //	 ├── overlay: a random D-regular graph; each edge has its own latency
-//	 │    └── connection ── streams (ordered, with retransmission): syncs and beats
+//	 │    └── connection ── streams (ordered, with retransmission): syncs, beats and pushes
 //	 │                  └─ rumors (independent messages: lost, duplicated, reordered)
 //	 └── node: identity, disk, counters
 //	      └── process, while it runs: gossipstate.State per topic, membership engine, load meter, run queue, links, policy

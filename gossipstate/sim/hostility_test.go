@@ -51,7 +51,9 @@ func TestWrongClocksDecideNothing(t *testing.T) {
 
 // Somebody keeps what went over pubsub and says it all again, faster.
 func TestAReplayChangesNothingAndIsNotPassedOn(t *testing.T) {
-	w := newWorld(t, small(1, 20))
+	cfg := small(1, 21)
+	cfg.Followers = 1 // it needs a rumor of every change
+	w := newWorld(t, cfg)
 	w.Capture()
 	w.start()
 	w.load(2000)

@@ -18,6 +18,7 @@ type linkState struct {
 	sketches [topics]*reconcile.Sketch // created on first use, and kept while a beat stream or a session runs
 	sessions int                       // running sessions
 	beats    *beatLink                 // nil unless a beat stream is running
+	pushes   *stream                   // this node's push stream; nil unless it is open
 }
 
 // view returns the input of the decisions in package policy.
@@ -49,6 +50,7 @@ func (p *process) disconnected(l *link) {
 	if p.has(l) {
 		p.links[l.conn.edge.at[l.side]] = nil
 		p.peers.Remove(l.Owner)
+		p.tree.Lost(l.Owner, p.s.now())
 		if l.beats != nil {
 			l.beats.ended(false)
 		}

@@ -14,6 +14,7 @@ import (
 // Counters count what one node has done since the start of the run, across restarts. Byte counts are of bytes sent, in the wire encoding.
 type Counters struct {
 	Rumors, RumorBytes    uint64
+	Pushes, PushBytes     uint64 // frames
 	Syncs                 uint64 // sessions started, including pulls and departures
 	SyncFrames, SyncBytes uint64
 	Beats, BeatBytes      uint64 // frames
@@ -28,7 +29,7 @@ type Counters struct {
 	SyncsRefused                           uint64 // inbound sessions refused
 	Pulls                                  uint64
 
-	Applied                       [paths]uint64 // by rumor, sync, beat
+	Applied                       [paths]uint64 // by rumor or push, sync, beat
 	Stale, Gaps, Mismatches, Full uint64
 	OwnerUnknown, OverRate        uint64
 	OwnNewer                      uint64 // digests of its own identity that this process did not sign
@@ -38,7 +39,7 @@ type Counters struct {
 }
 
 // Bytes returns the total number of bytes sent.
-func (c *Counters) Bytes() uint64 { return c.RumorBytes + c.SyncBytes + c.BeatBytes }
+func (c *Counters) Bytes() uint64 { return c.RumorBytes + c.PushBytes + c.SyncBytes + c.BeatBytes }
 
 // Counters returns the counters of one node.
 func (s *Sim) Counters(node int) Counters { return s.nodes[node].Counters }
@@ -49,6 +50,7 @@ func (s *Sim) Total() Counters {
 	for _, n := range s.nodes {
 		c := &n.Counters
 		t.Rumors, t.RumorBytes = t.Rumors+c.Rumors, t.RumorBytes+c.RumorBytes
+		t.Pushes, t.PushBytes = t.Pushes+c.Pushes, t.PushBytes+c.PushBytes
 		t.Syncs, t.SyncFrames, t.SyncBytes = t.Syncs+c.Syncs, t.SyncFrames+c.SyncFrames, t.SyncBytes+c.SyncBytes
 		t.Beats, t.BeatBytes, t.BeatsForged = t.Beats+c.Beats, t.BeatBytes+c.BeatBytes, t.BeatsForged+c.BeatsForged
 		t.Accusations, t.Refutations = t.Accusations+c.Accusations, t.Refutations+c.Refutations

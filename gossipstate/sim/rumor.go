@@ -30,30 +30,36 @@ func (p *process) wakePublisher(t *topic) {
 	p.s.after(max(0, t.quiet.Sub(p.s.now())), p, func() { p.publish(t) })
 }
 
+// observe passes a change of an owner to the topic's pacer. Members is never paced.
+func (t *topic) observe(old, d *wire.Digest, fresh bool, now time.Time) {
+	if t.index != members {
+		t.pacer.Observe(old, d, fresh, now)
+	}
+}
+
 func (p *process) publish(t *topic) {
 	t.waking = false
-	d, signed, held := t.state.Digest(p.node.id)
-	if t.pacer.LeaveToSyncs(p.s.cfg.Followers > 0, p.s.now()) {
-		t.published = d.Version
+	now, published := p.s.now(), t.published
+	d, _, held := t.state.Digest(p.node.id)
+	var plan policy.Plan
+	if held && d.Version > published && !p.s.cfg.NoRumors {
+		p.meter.Queued(p.cpu.waited, now)
+		canPush := t.pacer.Busy(now) && p.tree.HasLinks(now)
+		plan = t.pacer.Plan(published, d.Version, canPush, p.s.cfg.Followers > 0, now) // a real node learns of followers from members
+		t.published = plan.Published
 	}
-	mayBurst := t.index != members && t.pacer.MayBurst(p.s.now())
-	if !held || d.Version <= t.published || p.s.cfg.NoRumors {
-		t.quiet = p.s.now().Add(t.window.Wait(0, 0, mayBurst, p.s.now()))
+	mayBurst := t.index != members && t.pacer.MayBurst(now)
+	size := 0
+	if plan.Push {
+		p.tree.Offer(&d, plan.PushAfter, now)
+		size = 1 // links adapt to the size themselves
+	}
+	if !plan.Rumor {
+		t.quiet = now.Add(t.window.Wait(size, 0, mayBurst, now))
 		return
 	}
-	p.meter.Queued(p.cpu.waited, p.s.now())
-	wait, announce := t.pacer.Release(p.s.cfg.Followers > 0, p.s.now()) // a real node learns of followers from the members topic
-	if wait > 0 {
-		t.quiet = p.s.now().Add(wait)
-		p.wakePublisher(t)
-		return
-	}
-	u := wire.Update{Signed: signed, Digest: d, Previous: d.Version}
-	if !announce {
-		u, _ = t.state.Rumor(p.node.id, t.published)
-		t.pacer.TrimRepeats(topicNames[t.index], &u, t.published, p.s.now())
-	}
-	t.published = d.Version
+	u, _ := t.state.Rumor(p.node.id, published)
+	t.pacer.TrimRepeats(topicNames[t.index], &u, published, now)
 	r := &rumor{number: p.s.rumors, topic: t.index, author: p.node, data: wire.MarshalUpdate(&u), at: p.s.clock}
 	t.quiet = p.s.now().Add(t.window.Wait(policy.RumorLoad(&u, len(r.data)), 0, mayBurst, p.s.now()))
 	p.s.rumors++
@@ -138,9 +144,6 @@ func (p *process) rumorCame(from *link, r *rumor, hops int, again bool) {
 		p.s.spread.count(hops, p.s.clock-r.at)
 	}
 	p.spend(1, 0) // pubsub verifies its own signature
-	if r.topic != members {
-		p.meter.RumorWaited(p.cpu.waited, p.s.now())
-	}
 	v, err := p.s.verifyRumor(t, r)
 	if err != nil || v.Update().Digest.Owner != r.author.id || v.Update().More {
 		p.s.fail("node %d published a rumor that does not verify: %v", r.author.index, err)
@@ -158,7 +161,11 @@ func (p *process) takeRumor(t *topic, v *wire.Verified, from *link) bool {
 	held, _, ok := t.state.Digest(owner)
 	if ok && v.Update().Digest.Compare(&held) <= 0 {
 		p.node.Stale++
-		return t.pacer.Overtaken(v.Update(), now) && p.admission.AllowRumor(topicNames[t.index], owner, now)
+		if !t.pacer.FirstRumor(&v.Update().Digest) {
+			return false
+		}
+		t.pacer.Arrived(v.Update(), now)
+		return p.admission.AllowRumor(topicNames[t.index], owner, now)
 	}
 	if !p.admission.AllowRumor(topicNames[t.index], owner, now) {
 		p.node.OverRate++
@@ -169,6 +176,7 @@ func (p *process) takeRumor(t *topic, v *wire.Verified, from *link) bool {
 	if newer {
 		t.observe(&held, &v.Update().Digest, true, now)
 	}
+	t.pacer.FirstRumor(&v.Update().Digest)
 	if !ok && policy.LeaveJoinToSyncs(topicNames[t.index], t.items.Len(), &p.meter, now) {
 		return false
 	}

@@ -36,7 +36,6 @@ type session struct {
 	repaired int                     // updates applied here
 	staged   int                     // parts of updates that were new here
 	given    int                     // frames of updates sent
-	poll     bool                    // it is a poll
 	heard    time.Time               // when its last frame came
 
 	// Of the initiator.
@@ -61,7 +60,7 @@ func (p *process) startSession(l *link, s *session) {
 	if s.pull == nil {
 		s.topic = -1
 	}
-	s.stream = l.open(s, func(other *process, st *stream) receiver { return other.serveSync(st, s.poll) })
+	s.stream = l.open(s, (*process).serveSync)
 	p.sessions = append(p.sessions, s)
 	l.sessions++
 	p.node.Syncs++
@@ -78,14 +77,14 @@ func (s *session) greet(keyed bool) {
 }
 
 // serveSync is the responder of a new stream, if it is admitted.
-func (p *process) serveSync(st *stream, poll bool) receiver {
+func (p *process) serveSync(st *stream) receiver {
 	l := st.linkOf(p)
-	if !p.has(l) || !p.syncs.Serve(p.view(), l.Peer, poll) {
+	if !p.has(l) || !p.syncs.Serve(p.view(), l.Peer, false) {
 		p.node.SyncsRefused++
 		return nil
 	}
 	l.sessions++
-	s := &session{p: p, link: l, stream: st, poll: poll, heard: p.s.now()}
+	s := &session{p: p, link: l, stream: st, heard: p.s.now()}
 	p.sessions = append(p.sessions, s)
 	return s
 }
@@ -119,7 +118,7 @@ func (s *session) over(ok bool) {
 	s.link.sessions--
 	s.p.unsketch(s.link)
 	if s.done == nil {
-		if s.p.syncs.ServeDone(s.link.Peer, s.poll) {
+		if s.p.syncs.ServeDone(s.link.Peer, false) {
 			s.p.dueSyncs()
 		}
 		return
@@ -312,7 +311,7 @@ func (s *session) sendUpdates(topic int, wants []wire.Want, once bool) {
 			s.p.life.GiveUp(topicNames[topic], s.p.commitDecided)
 		}
 		d, _, held := s.p.topic[topic].state.Digest(want.Owner)
-		if s.poll && !policy.AnswersPoll(&d, want) || once && held && !s.link.ShouldSend(topicNames[topic], &d) {
+		if once && held && !s.link.ShouldSend(topicNames[topic], &d) {
 			continue
 		}
 		age := s.p.age(want.Owner).Truncate(time.Millisecond)

@@ -47,8 +47,6 @@ type Sim struct {
 	trace     uint64
 	events    uint64
 	violation *Violation
-
-	congestedUntil time.Time // some node finds the main topic congested
 }
 
 // New builds the network that cfg describes. Its nodes start during the first Run. The error is that of Config.Validate.
@@ -172,6 +170,7 @@ func (s *Sim) step() {
 	}
 	if e.to.running() {
 		e.to.runEngine()
+		e.to.flushPushes()
 		if s.watcher != nil {
 			s.watcher.stepped(e.to)
 		}

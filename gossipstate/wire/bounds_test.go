@@ -29,6 +29,7 @@ var decoders = map[string]func([]byte) error{
 	"entry":      func(b []byte) error { _, err := wire.UnmarshalEntry(b); return err },
 	"update":     func(b []byte) error { _, err := wire.UnmarshalUpdate(b); return err },
 	"sync_frame": func(b []byte) error { _, err := wire.UnmarshalSyncFrame(b); return err },
+	"push_frame": func(b []byte) error { _, err := wire.UnmarshalPushFrame(b); return err },
 	"beat_frame": func(b []byte) error { _, err := wire.UnmarshalBeatFrame(b); return err },
 }
 

@@ -21,6 +21,7 @@ type expect struct {
 	Update       *updateJSON    `json:"update,omitempty"`
 	SyncFrame    *syncFrameJSON `json:"sync_frame,omitempty"`
 	BeatFrame    *beatFrameJSON `json:"beat_frame,omitempty"`
+	PushFrame    *pushFrameJSON `json:"push_frame,omitempty"`
 	Beat         *beatJSON      `json:"beat,omitempty"`
 }
 

@@ -118,6 +118,7 @@ var checkers = map[string]func(v *vector, b []byte) (*expect, []byte, error){
 	"update":        checkUpdateVector,
 	"sync_frame":    checkSyncFrameVector,
 	"beat_frame":    checkBeatFrameVector,
+	"push_frame":    checkPushFrameVector,
 	"beat":          checkBeatVector,
 }
 

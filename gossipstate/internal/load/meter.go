@@ -4,8 +4,7 @@
 // are neutral while there is CPU time to spare. They differ in how long they remember:
 //
 //	reading  memory    purpose
-//	Lag      1 s       spacing rumors, commits and polls, which must speed up again as soon as the CPU is free
-//	Strain   10 s      choosing polls over rumors, which removes the very waits that were measured
+//	Lag      1 s       spacing rumors and commits, which must speed up again as soon as the CPU is free
 //	Grace    a minute  failure detection, which must also wait for the queues of other nodes to drain
 package load
 
@@ -18,8 +17,8 @@ import (
 const (
 	// Busy is the shortest wait that matters. An idle node waits some microseconds.
 	Busy = 10 * time.Millisecond
-	// SaturatedLag is the wait for a CPU, and SaturatedDelay the mean time that rumors spend in queues, from which polls would deliver
-	// changes about as soon.
+	// SaturatedLag is the wait for a CPU, and SaturatedDelay the mean time that rumors spend in queues, from which a node limits its
+	// own rumors.
 	SaturatedLag   = 40 * time.Millisecond
 	SaturatedDelay = 150 * time.Millisecond
 	// Starved is the wait for a CPU from which a node counts as starved.
@@ -38,11 +37,6 @@ const (
 	delayGain = 0.0625
 	linkDrain = 4 * time.Second // how long links count as full; the next measurement waits in the same queues
 
-	maxStrain   = 8
-	strainUnit  = 25 * time.Millisecond // the wait for a CPU that counts as a strain of 1
-	strainGain  = 0.125                 // weight of one rumor
-	strainDecay = 10 * time.Second
-
 	// One timer counts as at most timerCap late for at most timerSpan, so that a single pause is not mistaken for starvation.
 	timerCap  = 500 * time.Millisecond
 	timerSpan = time.Second
@@ -59,11 +53,9 @@ const (
 
 // Meter measures how late one process runs. The zero Meter is that of an idle process. It is not safe for concurrent use.
 type Meter struct {
-	lag    float64 // in seconds, at the time at
-	strain float64 // at the time at
-	delay  float64 // in seconds, at the time at
-	queues float64 // like strain, but from delay
-	at     time.Time
+	lag   float64 // in seconds, at the time at
+	delay float64 // in seconds, at the time at
+	at    time.Time
 
 	fullUntil            time.Time
 	seriesFrom, seriesTo time.Time // the latest series of long waits for a CPU
@@ -101,7 +93,7 @@ func (m *Meter) Starve() { m.mean = max(m.mean, Starved) }
 func (m *Meter) Queued(wait time.Duration, now time.Time) {
 	if wait >= Busy {
 		m.advance(now)
-		m.lag, m.strain = max(m.lag, wait.Seconds()), max(m.strain, min(float64(wait)/float64(strainUnit), maxStrain))
+		m.lag = max(m.lag, wait.Seconds())
 	}
 	if wait >= SaturatedLag {
 		if now.Sub(m.seriesTo) > seriesGap {
@@ -111,25 +103,15 @@ func (m *Meter) Queued(wait time.Duration, now time.Time) {
 	}
 }
 
-// RumorWaited records how long a received rumor waited until it could be applied.
-func (m *Meter) RumorWaited(wait time.Duration, now time.Time) {
-	m.advance(now)
-	m.strain += strainGain * (min(float64(wait)/float64(Busy), maxStrain) - m.strain)
-}
-
 // RumorDelayed records how long a rumor spent in queues on its whole way, including those of links.
 func (m *Meter) RumorDelayed(delay time.Duration, now time.Time) {
 	m.advance(now)
 	m.delay += delayGain * (min(max(delay, 0), maxDelay).Seconds() - m.delay)
-	if m.delay >= SaturatedDelay.Seconds() { // a full link delivers only part of the load, however high that is
-		m.queues = maxStrain
-	}
 }
 
 // LinksFull records that messages from several peers have waited long in the network. Beats wait in the same queues.
 func (m *Meter) LinksFull(now time.Time) {
-	m.advance(now)
-	m.fullUntil, m.queues = now.Add(linkDrain), maxStrain
+	m.fullUntil = now.Add(linkDrain)
 	m.Starve()
 }
 
@@ -138,7 +120,7 @@ func (m *Meter) Delay(now time.Time) time.Duration {
 	if now.Before(m.fullUntil) {
 		return maxDelay
 	}
-	return time.Duration(m.decayed(m.delay, lagDecay, now) * float64(time.Second))
+	return time.Duration(m.decayed(m.delay, now) * float64(time.Second))
 }
 
 // Saturated reports whether this node's CPU, or a node or link that its rumors pass, cannot keep up.
@@ -148,29 +130,23 @@ func (m *Meter) Saturated(now time.Time) bool {
 
 func (m *Meter) advance(now time.Time) {
 	if now.After(m.at) {
-		m.delay, m.queues = m.decayed(m.delay, lagDecay, now), m.decayed(m.queues, strainDecay, now)
-		m.lag, m.strain, m.at = m.decayed(m.lag, lagDecay, now), m.decayed(m.strain, strainDecay, now), now
+		m.delay, m.lag, m.at = m.decayed(m.delay, now), m.decayed(m.lag, now), now
 	}
 }
 
-func (m *Meter) decayed(value float64, decay time.Duration, now time.Time) float64 {
+func (m *Meter) decayed(value float64, now time.Time) float64 {
 	if value == 0 {
 		return 0
 	}
-	return value * math.Exp(-max(now.Sub(m.at), 0).Seconds()/decay.Seconds())
+	return value * math.Exp(-max(now.Sub(m.at), 0).Seconds()/lagDecay.Seconds())
 }
 
 // Lag returns the longest recent wait for a CPU, or 0 if that is below Busy.
 func (m *Meter) Lag(now time.Time) time.Duration {
-	if lag := time.Duration(m.decayed(m.lag, lagDecay, now) * float64(time.Second)); lag >= Busy {
+	if lag := time.Duration(m.decayed(m.lag, now) * float64(time.Second)); lag >= Busy {
 		return lag
 	}
 	return 0
-}
-
-// Strain returns the factor, from 1 to 8, by which recent waits exceed those of a node that keeps up.
-func (m *Meter) Strain(now time.Time) float64 {
-	return max(1, m.decayed(max(m.strain, m.queues), strainDecay, now))
 }
 
 // Grace returns how late beats may be because this node is starved, from 0 to MaxGrace. One wait of Starved gives 2 s, which are gone

@@ -18,11 +18,9 @@ func TestShortWaitsLeaveTheMeterIdleAtAnyRate(t *testing.T) {
 	now := start
 	for range 10_000 {
 		now = now.Add(time.Millisecond)
-		m.RumorWaited(Busy/2, now)
 		m.Woke(now, Busy/2, now)
 	}
 	require.Zero(t, m.Lag(now))
-	require.Equal(t, 1.0, m.Strain(now))
 	require.Zero(t, m.Grace())
 }
 
@@ -30,13 +28,11 @@ func TestStarvationShowsAtOnceAndFades(t *testing.T) {
 	var m Meter
 	m.Woke(start, Starved, start)
 	require.Equal(t, Starved, m.Lag(start))
-	require.Equal(t, 5.0, m.Strain(start))
 	require.Equal(t, 2*time.Second, m.Grace())
 	for passed := time.Second; passed <= 30*time.Second; passed += time.Second {
 		now := start.Add(passed)
 		m.Woke(now, 0, now)
 		require.Equal(t, passed < 3*time.Second, m.Lag(now) > 0, passed)
-		require.Equal(t, passed < 17*time.Second, m.Strain(now) > 1, passed)
 		require.Equal(t, passed < 4*time.Second, m.Grace() > 0, passed)
 	}
 }

@@ -27,7 +27,6 @@ type Node struct {
 	Table   *liveness.Table
 	Members *gossipstate.State // the topic "members"
 	Load    *load.Meter
-	Polls   *policy.Polls
 
 	View      func(now time.Time) policy.View
 	Topics    func() []string // the topics that the node holds; the engine retains the slice
@@ -66,6 +65,8 @@ const (
 
 // Engine is the membership state machine of one process. Make one with New. It is not safe for concurrent use.
 type Engine struct {
+	nextBusySync time.Time // see policy.BusySyncEvery
+
 	node       Node
 	table      *liveness.Table
 	me         *policy.Self

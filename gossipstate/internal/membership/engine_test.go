@@ -30,9 +30,9 @@ type driver struct {
 	peers policy.Peers
 }
 
-func (*driver) Fingerprint(string) uint64     { return fingerprint }
-func (*driver) Polled(string, time.Time) bool { return false }
-func (*driver) Omits(string) bool             { return false }
+func (*driver) Fingerprint(string) uint64      { return fingerprint }
+func (*driver) Pushing(string, time.Time) bool { return false }
+func (*driver) Omits(string) bool              { return false }
 
 func newDriver(t *testing.T) *driver {
 	d := &driver{t: t, now: time.Unix(1_700_000_000, 0)}

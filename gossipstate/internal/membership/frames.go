@@ -166,7 +166,7 @@ func (e *Engine) Receive(s *Stream, f *wire.BeatFrame, now time.Time) (all []liv
 // compare schedules a sync if the fingerprints have differed for longer than a rumor takes to arrive.
 func (e *Engine) compare(s *Stream, theirs []uint64, now time.Time) {
 	agrees, confirms := true, true
-	polled := true // polls are fetching all that differs
+	pushing := true // on all topics that differ
 	for _, topic := range e.node.Topics() {
 		switch i := slices.Index(s.TheirTopics, topic); {
 		case i < 0:
@@ -175,11 +175,16 @@ func (e *Engine) compare(s *Stream, theirs []uint64, now time.Time) {
 		case theirs[i] == 0: // the sender did not know this node's salt yet
 			confirms = false
 		default:
-			agrees, confirms, polled = false, false, polled && s.Link.Polled(topic, now)
+			agrees, confirms, pushing = false, false, pushing && s.Link.Pushing(topic, now)
 		}
 	}
 	s.Peer.Compared(agrees, confirms)
-	if s.talk.Compared(agrees, s.Interval, now) && (!polled || !s.Peer.InSession() && e.node.Polls.AllowSync(now)) {
+	switch {
+	case !s.talk.Compared(agrees, s.Interval, now):
+	case !pushing:
+		s.Peer.WantSync(now)
+	case !s.Peer.InSession() && !now.Before(e.nextBusySync):
+		e.nextBusySync = now.Add(policy.BusySyncEvery + e.node.Load.Grace())
 		s.Peer.WantSync(now)
 	}
 }

@@ -24,8 +24,8 @@ const bridgeAfter = 6
 type Link interface {
 	// Fingerprint returns this node's fingerprint of topic under the key of the link.
 	Fingerprint(topic string) uint64
-	// Polled reports whether this node polls the neighbour for topic.
-	Polled(topic string, now time.Time) bool
+	// Pushing reports whether changes of topic are being pushed, so that its fingerprints are expected to differ.
+	Pushing(topic string, now time.Time) bool
 	// Omits reports whether the neighbour is known not to hold topic.
 	Omits(topic string) bool
 }

@@ -64,3 +64,15 @@ func TestAnOwnerIsEstablishedAfterHalfOfTheUptimeOrAnHour(t *testing.T) {
 	require.False(t, a.Established(time.Minute, start.Add(3*time.Minute)))
 	require.True(t, a.Established(EstablishedAfter, start.Add(100*EstablishedAfter)))
 }
+
+func TestTrustedNetworkAdmitsTenThousandOwnersAtOnce(t *testing.T) {
+	for trusted, want := range map[bool]int{true: 10_000, false: ArrivalBurst} {
+		a, now, admitted := NewAdmission(), time.Unix(1_700_000_000, 0), 0
+		a.Trusted = trusted
+		a.Maintain(true, now)
+		for admitted < 10_000 && a.AllowNewOwner(now) {
+			admitted++
+		}
+		require.Equal(t, want, admitted)
+	}
+}

@@ -10,237 +10,169 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// paced is the pacer of owner 0, and the digests that it has seen.
+// paced is the pacer of owner 0, with a clock and the versions of all owners.
 type paced struct {
 	*Pacer
-	now  time.Time
-	held map[int]wire.Digest
+	now       time.Time
+	versions  map[int]wire.Version
+	published wire.Version
 }
 
-// newPaced returns the pacer of a topic that another member has announced to be congested.
 func newPaced(owners int) *paced {
-	p := &paced{Pacer: NewPacer(ownerN(0), &load.Meter{}), now: time.Unix(1_700_000_000, 0), held: map[int]wire.Digest{}}
+	p := &paced{Pacer: NewPacer(wire.ID{0}, &load.Meter{}), now: time.Unix(1_700_000_000, 0), versions: map[int]wire.Version{}}
 	p.Maintain(owners, p.now)
-	p.SetAnnounced(false, true)
 	return p
 }
 
-// change advances owner n by some versions.
-func (p *paced) change(n int, versions wire.Version, pushed bool) wire.Digest {
-	old := p.held[n]
-	d := wire.Digest{Owner: ownerN(n), Generation: 1, Version: old.Version + versions}
-	p.held[n] = d
-	p.Observe(&old, &d, pushed, p.now)
-	return d
+func (p *paced) digest(owner int) *wire.Digest {
+	return &wire.Digest{Owner: wire.ID{byte(owner)}, Generation: 1, Version: p.versions[owner]}
 }
 
-// run has the owners 0 to writers-1 push a change at each interval.
-func (p *paced) run(writers int, every, length time.Duration) {
-	for range length / every {
-		p.now = p.now.Add(every)
-		for n := range writers {
-			p.change(n, 1, true)
-		}
+func (p *paced) change(owner int) {
+	old := p.digest(owner)
+	p.versions[owner]++
+	p.Observe(old, p.digest(owner), true, p.now)
+}
+
+// others lets owners 1 to n change in turn, perSecond times a second in total.
+func (p *paced) others(n, perSecond int, length time.Duration) {
+	for i := range int(length.Seconds() * float64(perSecond)) {
+		p.now = p.now.Add(time.Second / time.Duration(perSecond))
+		p.change(1 + i%n)
 	}
 }
 
-// heldFor keeps 32 owners writing and returns for how long this node's changes are held back, up to limit.
-func (p *paced) heldFor(needed bool, limit time.Duration) (held time.Duration, announce bool) {
-	for ; held < limit; held += PublishEvery {
-		if wait, announce := p.Release(needed, p.now); wait == 0 {
-			return held, announce
-		}
-		p.run(32, PublishEvery, PublishEvery)
-	}
-	return held, false
+func (p *paced) plan(canPush, needed bool) Plan {
+	plan := p.Plan(p.published, p.versions[0], canPush, needed, p.now)
+	p.published = plan.Published
+	return plan
 }
 
-func TestOnlyManyWritersExceedTheBudget(t *testing.T) {
-	for _, c := range []struct {
-		owners, writers int
-		every           time.Duration
-		polls           bool
+// starve reports lasting waits for the CPU.
+func (p *paced) starve() {
+	p.meter.Queued(load.Starved, p.now.Add(-time.Second))
+	p.meter.Queued(load.Starved, p.now)
+}
+
+func TestOnlyChangesOfABusyTopicArePushed(t *testing.T) {
+	for name, c := range map[string]struct {
+		perSecond                    int
+		canPush, needed, push, rumor bool
 	}{
-		{1000, 1, time.Millisecond, false},
-		{5, 5, time.Millisecond, false},
-		{32, 32, 2 * time.Second, true}, // all at the same moment
-		{32, 8, time.Second / 2, false},
-		{32, 32, time.Second / 2, true},
-		{8, 8, PublishEvery, true},
+		"quiet":             {perSecond: 2, canPush: true, rumor: true},
+		"busy":              {perSecond: 25, canPush: true, push: true},
+		"with a subscriber": {perSecond: 100, canPush: true, needed: true, push: true, rumor: true},
+		"an open network":   {perSecond: 100, rumor: true},
 	} {
-		p := newPaced(c.owners)
-		p.run(c.writers, c.every, 10*time.Second)
-		require.Equal(t, c.polls, p.Polling(p.now), c)
-		require.False(t, p.Polling(p.now.Add(2*time.Second)), c)
-	}
-}
-
-func TestBatchesCountAsTheRumorsTheyReplaceButOldChangesDoNot(t *testing.T) {
-	p := newPaced(1000)
-	for n := range 1000 {
-		p.change(n+1, 100, false)
-	}
-	require.False(t, p.Polling(p.now), "a first sync")
-	p.now = p.now.Add(time.Second)
-	for n := range 4 {
-		p.change(n+1, 20, false)
-	}
-	require.True(t, p.Polling(p.now))
-	require.Len(t, p.Active(), 1000)
-	p.Maintain(1000, p.now.Add(ActiveFor-time.Second))
-	require.Equal(t, []wire.ID{ownerN(1), ownerN(2), ownerN(3), ownerN(4)}, p.Active())
-}
-
-func TestChangesAreHeldBackOnlyUnderLoad(t *testing.T) {
-	p := newPaced(32)
-	p.run(32, PublishEvery, time.Second)
-	held, announce := p.heldFor(false, time.Minute)
-	require.Zero(t, held, "the first change is lone")
-	require.False(t, announce)
-
-	held, announce = p.heldFor(true, time.Minute)
-	require.InDelta(t, 2*32.0/RumorBudget, held.Seconds(), PublishEvery.Seconds(), "needed rumors use half of the budget")
-	require.False(t, announce)
-
-	held, _ = p.heldFor(false, time.Minute)
-	require.Equal(t, time.Minute, held)
-	for range LoneAfter / PublishEvery { // this node stops writing, the others go on
-		p.now = p.now.Add(PublishEvery)
-		for n := range 31 {
-			p.change(n+1, 1, false)
+		p := newPaced(32)
+		for range 3 {
+			p.others(31, c.perSecond, 2*time.Second)
+			p.change(0)
+			plan := p.plan(c.canPush, c.needed)
+			require.Equal(t, c.push, plan.Push, name)
+			require.Equal(t, c.rumor, plan.Rumor, name)
+			require.Equal(t, p.versions[0]-1, plan.PushAfter, name)
 		}
 	}
-	wait, announce := p.Release(false, p.now)
-	require.Zero(t, wait)
-	require.True(t, announce, "polls have delivered the entries")
-
-	p.change(0, 1, true)
-	wait, announce = p.Release(false, p.now)
-	require.Zero(t, wait, "a lone change")
-	require.False(t, announce)
 }
 
-func TestANodeForWhichRumorsWaitPollsBelowTheBudget(t *testing.T) {
-	strained := func(owners int, wait time.Duration) *paced {
-		p := newPaced(owners)
-		for range 100 {
-			p.meter.RumorWaited(wait, p.now)
-			p.run(1, PublishEvery, PublishEvery)
-		}
-		p.Release(false, p.now) // the first change is lone
+func TestAPushedChangeGetsItsRumorIfThatIsNeededSoon(t *testing.T) {
+	pushed := func() *paced {
+		p := newPaced(32)
+		p.others(31, 25, time.Second)
+		p.change(0)
+		require.False(t, p.plan(true, false).Rumor)
 		return p
 	}
-	for _, p := range []*paced{strained(32, time.Millisecond), strained(5, time.Second)} {
-		require.False(t, p.Polling(p.now))
-	}
-	p := strained(32, time.Second)
-	require.True(t, p.Polling(p.now))
-	wait, _ := p.Release(false, p.now)
-	require.Zero(t, wait, "no neighbour polls")
-	p.Polled(p.now)
-	wait, _ = p.Release(false, p.now)
-	require.Positive(t, wait)
+	p := pushed()
+	p.now = p.now.Add(BacklogFor - time.Millisecond)
+	require.False(t, p.Due(p.now))
+	require.Equal(t, Plan{PushAfter: 1, Rumor: true, Published: 1}, p.plan(true, true))
 
-	p.run(1, PublishEvery, time.Minute)
-	wait, _ = p.Release(false, p.now)
-	require.Zero(t, wait, "it has recovered")
+	p = pushed()
+	p.now = p.Next()
+	require.True(t, p.Due(p.now))
+	require.Equal(t, Plan{PushAfter: 1, Published: 1}, p.plan(true, false))
 }
 
-func TestARumorThatAPollHasOvertakenIsForwardedOnce(t *testing.T) {
-	p := newPaced(32)
-	rumor := func(d wire.Digest) *wire.Update { return &wire.Update{Digest: d, Entries: make([]wire.Entry, 1)} }
-	p.change(1, 1, true)
-	require.False(t, p.Overtaken(rumor(p.change(1, 1, false)), p.now), "without load")
-	p.run(32, PublishEvery, time.Second)
-	require.False(t, p.Overtaken(rumor(p.held[1]), p.now), "a replay")
-	polled := p.change(1, 1, false)
-	require.False(t, p.Overtaken(&wire.Update{Digest: polled}, p.now), "an announcement")
-	require.True(t, p.Overtaken(rumor(polled), p.now))
-	require.False(t, p.Overtaken(rumor(polled), p.now))
-}
-
-func TestNeighboursArePolledInTurnAndOneAtATime(t *testing.T) {
-	f := newFixture(5)
-	f.beat(true, f.peer(1), f.peer(2), f.peer(3), f.peer(4))
-	ps := Polls{Load: &load.Meter{}}
-	due := func() *Peer { return ps.Due(f.View, func(p *Peer) bool { return p != f.peer(4) }) }
-	for _, n := range []int{1, 2, 3, 1, 2, 3} {
-		p := due()
-		require.Same(t, f.peer(n), p)
-		require.Zero(t, ps.Done(p, true, PollEvery, f.Now))
-		require.Nil(t, due())
-		f.advance(PollEvery)
-	}
-	stalled := due()
-	f.advance(PollPatience - 1)
-	require.Nil(t, due())
-	f.advance(1)
-	require.Same(t, f.peer(2), due())
-	require.Equal(t, 2*PollEvery, ps.Done(f.peer(2), true, 2*PollEvery, f.Now))
-	f.advance(PollEvery)
-	require.Same(t, f.peer(3), due(), "the stalled poll delays no further one")
-	require.Zero(t, ps.Done(stalled, true, 0, f.Now), "one slow neighbour")
-	f.advance(PollPatience)
-	require.Equal(t, PollPatience, ps.Done(f.peer(3), true, 0, f.Now), "two slow neighbours")
-	failed := due()
-	require.Zero(t, ps.Done(failed, false, 0, f.Now.Add(SyncTimeout)), "an unreachable neighbour")
-}
-
-func TestANodeThatWaitsForTheCPUSpacesItsRumorsWithoutSeeingAnyLoad(t *testing.T) {
-	for _, c := range []struct {
-		owners    int
-		lag, want time.Duration
+func TestOnlyANodeThatCannotKeepUpLimitsItsRumors(t *testing.T) {
+	for name, c := range map[string]struct {
+		owners, perSecond int
+		starved, limited  bool
 	}{
-		{32, time.Millisecond, 0},
-		{32, 50 * time.Millisecond, lagSpacing * 50 * time.Millisecond},
-		{32, time.Minute, PacedMax},
-		{5, time.Minute, 0},
+		"a fast machine":   {owners: 32, perSecond: 300},
+		"a slow machine":   {owners: 32, perSecond: 100, starved: true, limited: true},
+		"too many for any": {owners: 32, perSecond: 600, limited: true},
+		"a small network":  {owners: 6, perSecond: 100, starved: true},
 	} {
 		p := newPaced(c.owners)
-		p.meter.Queued(c.lag, p.now.Add(-time.Second))
-		p.meter.Queued(c.lag, p.now)
-		p.change(0, 1, true)
-		wait, _ := p.Release(false, p.now)
-		require.Zero(t, wait, "a lone change")
-
-		for held := time.Duration(0); ; held += PublishEvery {
-			p.run(1, PublishEvery, PublishEvery)
-			p.meter.Queued(c.lag, p.now)
-			if wait, announce := p.Release(false, p.now); wait == 0 {
-				require.InDelta(t, c.want, held, float64(PublishEvery), c)
-				require.False(t, announce, "no poll has delivered the entries")
-				break
-			}
-			require.Less(t, held, time.Minute, c)
+		p.others(c.owners-1, c.perSecond, 3*time.Second)
+		if c.starved {
+			p.starve()
 		}
+		p.change(0)
+		require.True(t, p.plan(false, false).Rumor, "%s: a lone change leaves at once", name)
+		p.change(0)
+		require.Equal(t, c.limited, !p.plan(false, false).Rumor, name)
+		require.LessOrEqual(t, p.Next().Sub(p.now), PacedMax, name)
 
-		p.run(1, PublishEvery, 10*time.Second)
-		wait, _ = p.Release(false, p.now)
-		require.Zero(t, wait, "it has recovered")
+		p.others(c.owners-1, 100, LimitFor+5*time.Second)
+		require.Zero(t, p.spacing(p.now), name)
 	}
 }
 
-func TestANodeThatWaitsForTheCPUWaitsLongerForItsPollsAndSyncsLessOften(t *testing.T) {
-	for lag, patience := range map[time.Duration]time.Duration{0: PollPatience, load.Starved: lagSpacing * load.Starved, time.Minute: MaxPollPatience} {
-		f := newFixture(2)
-		f.beat(true, f.peer(1), f.peer(2))
-		ps := Polls{Load: &load.Meter{}}
-		ps.Load.Queued(lag, f.Now)
-		require.NotNil(t, ps.Due(f.View, func(*Peer) bool { return true }))
-		require.Equal(t, f.Now.Add(patience), ps.Next(f.Now))
-		require.True(t, ps.AllowSync(f.Now))
-		require.False(t, ps.AllowSync(f.Now.Add(4*patience-1)))
-		require.True(t, ps.AllowSync(f.Now.Add(4*patience)))
-	}
-}
-
-func TestCommitsRestOnlyOnASlowNodeThatPolls(t *testing.T) {
+func TestPacerFindsQueuesOnLinksWhateverTheClocks(t *testing.T) {
 	p := newPaced(32)
-	require.Zero(t, p.CommitRest(time.Second, p.now), "no load")
-	p.run(32, PublishEvery, time.Second)
-	require.Zero(t, p.CommitRest(quickCommit, p.now))
-	require.Equal(t, restFactor*time.Millisecond, p.CommitRest(quickCommit+time.Millisecond, p.now))
-	require.Equal(t, MaxCommitRest, p.CommitRest(time.Minute, p.now))
-	p.meter.Queued(20*time.Millisecond, p.now)
-	require.InDelta(t, restFactor*20*time.Millisecond, p.CommitRest(0, p.now), float64(time.Microsecond))
+	receive := func(queued time.Duration) {
+		for i := range 100 {
+			owner := 1 + i%31
+			p.now = p.now.Add(10 * time.Millisecond)
+			p.change(owner)
+			written := p.now.Add(time.Duration(owner-15)*time.Hour - queued)
+			p.Arrived(&wire.Update{Digest: *p.digest(owner), Entries: []wire.Entry{{Written: uint64(written.UnixMilli())}}}, p.now)
+		}
+	}
+	receive(0)
+	receive(load.SaturatedDelay / 2)
+	require.Zero(t, p.spacing(p.now))
+	receive(2 * load.SaturatedDelay)
+	require.Positive(t, p.spacing(p.now))
+	require.Positive(t, p.meter.Grace(), "beats are late on full links")
+}
+
+func TestARumorThatAPushHasOvertakenIsForwardedOnce(t *testing.T) {
+	p := newPaced(32)
+	p.change(1)
+	first := p.digest(1)
+	p.change(1)
+	require.True(t, p.FirstRumor(first))
+	require.False(t, p.FirstRumor(first))
+	require.True(t, p.FirstRumor(p.digest(1)))
+	p.change(1)
+	p.Maintain(32, p.now.Add(ActiveFor))
+	require.False(t, p.FirstRumor(p.digest(1)), "a replay")
+}
+
+func TestCommitsRestOnlyOnASlowNodeAmongManyWriters(t *testing.T) {
+	p := newPaced(32)
+	for range 5000 {
+		p.now = p.now.Add(time.Millisecond)
+		p.change(0)
+	}
+	p.starve()
+	require.Zero(t, p.CommitRest(time.Millisecond, p.now), "a sequential writer")
+	p.others(31, 100, 5*time.Second)
+	require.Zero(t, p.CommitRest(time.Millisecond, p.now))
+	p.starve()
+	require.Equal(t, MaxCommitRest, p.CommitRest(time.Millisecond, p.now))
+}
+
+func TestOnlyABusyNodeOfALargeNetworkLeavesJoinsToSyncs(t *testing.T) {
+	var meter load.Meter
+	now := time.Unix(1_700_000_000, 0)
+	require.False(t, LeaveJoinToSyncs(wire.Members, 100, &meter, now))
+	meter.Queued(load.Starved, now)
+	require.True(t, LeaveJoinToSyncs(wire.Members, 100, &meter, now))
+	require.False(t, LeaveJoinToSyncs(wire.Members, 20, &meter, now))
+	require.False(t, LeaveJoinToSyncs("main", 100, &meter, now))
 }

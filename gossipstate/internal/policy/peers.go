@@ -32,9 +32,6 @@ type Peer struct {
 	Sent        map[Key]wire.Digest // what the running syncs have sent; see ShouldSend
 	syncLimit   *rate.Limiter       // limits the sessions that the peer starts
 
-	polling  bool      // a poll of it is running
-	polledAt time.Time // when the last one started
-
 	Stream       *BeatStream   // nil unless the peer is a neighbour
 	BeatsAt      time.Time     // earliest time to open a beat stream
 	probeLimit   *rate.Limiter // limits its probes that cause a dial
@@ -104,6 +101,23 @@ func (ps Peers) Neighbours(ok func(*Peer) bool) (n int) {
 		}
 	}
 	return n
+}
+
+// ForPushes returns the owners of the peers that satisfy ok: the neighbours, and then the others. Both begin after self, so that nodes
+// prefer different peers.
+func (ps Peers) ForPushes(self wire.ID, ok func(*Peer) bool) []wire.ID {
+	var neighbours, others []wire.ID
+	first, _ := ps.search(self)
+	for _, p := range slices.Concat(ps[first:], ps[:first]) {
+		switch {
+		case !ok(p):
+		case p.Stream != nil:
+			neighbours = append(neighbours, p.Owner)
+		default:
+			others = append(others, p.Owner)
+		}
+	}
+	return append(neighbours, others...)
 }
 
 // View is what a decision needs to know about the node. Components do not keep it.

@@ -22,7 +22,7 @@ func (p *Pacer) TrimRepeats(topic string, u *wire.Update, published wire.Version
 		return
 	}
 	oldest := now.Add(-RepeatFor)
-	if !p.polling { // otherwise polls fill the gaps
+	if !p.limited(now) { // otherwise rumors are too far apart to overtake each other
 		oldest = oldest.Add(-repeatDelays * p.meter.Delay(now))
 	}
 	for len(u.Entries) > 0 {

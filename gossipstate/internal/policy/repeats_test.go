@@ -22,7 +22,7 @@ func TestRumorRepeatsOnlyRecentVersions(t *testing.T) {
 		"receivers need a snapshot":  {topic: "main", published: 3, floor: 4, entries: 5},
 		"members":                    {topic: wire.Members, published: 3, entries: 5},
 	} {
-		p := newUncongested(12)
+		p := newPaced(12)
 		p.meter.RumorDelayed(c.queued, p.now)
 		entry := func(v wire.Version, age time.Duration) wire.Entry {
 			return wire.Entry{Version: v, Written: uint64(p.now.Add(-age).UnixMilli())}

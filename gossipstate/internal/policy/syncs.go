@@ -35,6 +35,9 @@ const (
 	// IdleSyncEvery is the approximate time between periodic syncs while beats show no difference (guess). A sync between equal
 	// replicas costs 1 KB, including stream setup and packet headers (measured).
 	IdleSyncEvery = time.Minute
+	// BusySyncEvery is the shortest time between two syncs that are caused by topics with active push trees, whose fingerprints differ
+	// all the time (guess).
+	BusySyncEvery = 4 * time.Second
 )
 
 // SessionResult describes a finished sync or pull.
@@ -209,6 +212,12 @@ func (s *Syncs) ServeDone(p *Peer, poll bool) (recheck bool) {
 	*p.served(poll)--
 	p.sessionEnded()
 	return !s.succeeded
+}
+
+// AnswersPoll reports whether the copy with the digest held is newer than what a poll's want names. An older copy would be sent as
+// a snapshot, and a neighbour's copy is older about as often as it is newer.
+func AnswersPoll(held *wire.Digest, want wire.Want) bool {
+	return held.Generation > want.Generation || held.Generation == want.Generation && held.Version > want.Version
 }
 
 // served returns the counter of p's poll streams or of its other inbound sessions.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/time/rate"
 )
 
 func TestTheWindowWidensUnderLoadAndShrinksAgain(t *testing.T) {
@@ -31,4 +32,19 @@ func TestTheWindowWidensUnderLoadAndShrinksAgain(t *testing.T) {
 		p.Next(1, 0)
 	}
 	require.Equal(t, PublishEvery, p.length)
+}
+
+func TestBurstsLeaveAtOnceAndWithinTheReceiversLimit(t *testing.T) {
+	var w RumorWindow
+	now, receiver := time.Unix(1_700_000_000, 0), rate.NewLimiter(RumorRate, RumorBurst)
+	for sent := 1; sent < 1000; sent++ {
+		require.True(t, receiver.AllowN(now, 1))
+		wait := w.Wait(100, 0, true, now)
+		require.True(t, sent >= PublishBurst || wait == BurstGap, "rumor %d", sent)
+		now = now.Add(wait)
+	}
+	now = now.Add(time.Second)
+	require.Equal(t, BurstGap, w.Wait(100, 0, true, now))
+	require.Equal(t, PublishEvery, w.Wait(100, 0, false, now))
+	require.Equal(t, 2*PublishEvery, w.Wait(LargeRumor, 0, true, now))
 }

@@ -70,7 +70,7 @@ for (const [kind, [parse, same]] of Object.entries(kinds)) {
 }
 
 test('every kind of vector is covered', () => {
-  assert.deepEqual(new Set(vectors.map((v) => v.kind).filter((kind) => !kind.startsWith('beat'))), new Set(Object.keys(kinds)))
+  assert.deepEqual(new Set(vectors.map((v) => v.kind).filter((kind) => !/^(beat|push)/.test(kind))), new Set(Object.keys(kinds)))
 })
 
 test('the examples of the specification', () => {

@@ -1,0 +1,235 @@
+// This file holds what is unsent on each link, decides when a link may send, and builds its frames.
+
+package tree
+
+import (
+	"slices"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// A link sends at once unless an acknowledgement is overdue. The time by which round trips exceed the least one is spent in the queues
+// of the network and of both nodes. The link rests in proportion to it, so that more changes share a frame and a signature.
+const (
+	// askEvery is how many frames share one acknowledgement while the link does not rest.
+	askEvery = 8
+	// askBytes is the size of updates from which every frame asks for one.
+	askBytes = 2 << 10
+	// slack is the queueing delay that causes no rest.
+	slack = 3 * time.Millisecond
+	// restFactor multiplies the queueing delay. Measured with 32 nodes that share two cores.
+	restFactor = 2
+	// MaxRest is the longest rest between two frames with updates.
+	MaxRest = 500 * time.Millisecond
+	// firstRoundTrip is assumed until one has been measured.
+	firstRoundTrip = 100 * time.Millisecond
+	// askTimeout is the time after which an acknowledgement counts as lost.
+	askTimeout = 2 * time.Second
+	// fullAfter is the queueing delay that shows a full network if two links have it in a row (guess).
+	fullAfter = 500 * time.Millisecond
+	// writeRetry is how soon a link whose stream took no frame is tried again.
+	writeRetry = 20 * time.Millisecond
+	// frameBytes is the size of updates from which a frame takes no more. One more update and all lists still fit into wire.MaxFrame.
+	frameBytes = 64 << 10
+)
+
+// link is the state for one peer.
+type link struct {
+	peer  wire.ID
+	heard time.Time
+
+	unsent         []unsent // oldest first, at most one for each route
+	haves          []wire.PushVersion
+	grafts, prunes []wire.ShortID // an owner is in at most one of them
+	owed           uint64         // the acknowledgement to send, or 0
+
+	asked    uint64    // the number of the latest request for an acknowledgement
+	askedAt  time.Time // zero once it has arrived
+	unasked  int       // frames since then
+	sentAt   time.Time // of the latest updates
+	measured bool
+	least    time.Duration // round trip
+	queueing time.Duration // mean excess over least
+}
+
+type unsent struct {
+	route *route
+	after wire.Version
+}
+
+// mark records that the peer lacks the changes of r after a version.
+func (l *link) mark(r *route, after wire.Version) {
+	if i := slices.IndexFunc(l.unsent, func(u unsent) bool { return u.route == r }); i >= 0 {
+		l.unsent[i].after = min(l.unsent[i].after, after)
+	} else {
+		l.unsent = append(l.unsent, unsent{r, after})
+	}
+}
+
+func (l *link) cancel(r *route) {
+	l.unsent = slices.DeleteFunc(l.unsent, func(u unsent) bool { return u.route == r })
+}
+
+func (l *link) graft(owner wire.ShortID) {
+	l.grafts, l.prunes = with(l.grafts, owner), without(l.prunes, owner)
+}
+func (l *link) prune(owner wire.ShortID) {
+	l.prunes, l.grafts = with(l.prunes, owner), without(l.grafts, owner)
+}
+
+// with adds owner to a list, unless that has it or fills a frame.
+func with(owners []wire.ShortID, owner wire.ShortID) []wire.ShortID {
+	if len(owners) == wire.MaxFrameItems || slices.Contains(owners, owner) {
+		return owners
+	}
+	return append(owners, owner)
+}
+
+func (t *Tree) acknowledged(l *link, number uint64, now time.Time) {
+	if number != l.asked || l.askedAt.IsZero() {
+		return
+	}
+	took := now.Sub(l.askedAt)
+	if !l.measured || took < l.least {
+		l.measured, l.least = true, took
+	}
+	queued := took - l.least
+	l.least += min(queued, MaxRest) / 256 // the path may have become longer
+	l.queueing += (min(queued, MaxRest) - l.queueing) / 4
+	l.askedAt = time.Time{}
+	if queued < fullAfter {
+		t.lastLate = nil
+		return
+	}
+	if t.lastLate != nil && t.lastLate != l {
+		t.node.Load.LinksFull(now)
+	}
+	t.lastLate = l
+}
+
+func (l *link) overdue(now time.Time) bool {
+	expected := firstRoundTrip
+	if l.measured {
+		expected = l.least + slack
+	}
+	waited := now.Sub(l.askedAt)
+	return waited > expected && waited < askTimeout
+}
+
+func (l *link) rest() time.Duration { return min(restFactor*max(l.queueing-slack, 0), MaxRest) }
+
+// updatesAt returns when l may send updates, unless an acknowledgement arrives first.
+func (l *link) updatesAt(now time.Time) time.Time {
+	if l.overdue(now) {
+		return l.askedAt.Add(askTimeout)
+	}
+	return l.sentAt.Add(l.rest())
+}
+
+// Frame is a frame for the driver to send.
+type Frame struct {
+	To wire.ID
+	wire.PushFrame
+}
+
+// Next returns when Frames must be called again, or the zero time if only another call can cause work.
+func (t *Tree) Next() time.Time { return t.next }
+
+// Frames returns the frames to send now, at most one for each peer. It is cheap if nothing is due.
+func (t *Tree) Frames(now time.Time) (frames []Frame) {
+	if !t.pending && (t.next.IsZero() || now.Before(t.next)) {
+		return nil
+	}
+	t.updateLinks(now)
+	t.graftOverdue(now)
+	t.announce(now)
+	t.pending, t.next = false, time.Time{}
+	for _, l := range t.links {
+		updates := len(l.unsent) > 0 && !now.Before(l.updatesAt(now))
+		if updates || l.owed != 0 || len(l.haves)+len(l.grafts)+len(l.prunes) > 0 {
+			if !t.node.Writable(l.peer) {
+				t.wakeAt(now.Add(writeRetry))
+				continue
+			}
+			frames = append(frames, t.frame(l, updates, now))
+		}
+		if len(l.unsent) > 0 {
+			t.wakeAt(l.updatesAt(now))
+		}
+	}
+	if len(t.recent) > 0 {
+		t.wakeAt(t.announceAt)
+	}
+	for _, m := range t.missing {
+		t.wakeAt(m.due)
+	}
+	return frames
+}
+
+func (t *Tree) wakeAt(at time.Time) {
+	if t.next.IsZero() || at.Before(t.next) {
+		t.next = at
+	}
+}
+
+func (t *Tree) frame(l *link, updates bool, now time.Time) Frame {
+	f := Frame{l.peer, wire.PushFrame{Topic: t.node.Topic, Haves: l.haves, Prunes: l.prunes, Ack: l.owed}}
+	for _, owner := range l.grafts {
+		graft := wire.PushVersion{Owner: owner}
+		if r := t.routes[owner]; r != nil {
+			graft.Version = t.node.Held(r.owner)
+		}
+		f.Grafts = append(f.Grafts, graft)
+	}
+	l.haves, l.grafts, l.prunes, l.owed = nil, nil, nil, 0
+	if !updates {
+		return f
+	}
+	size := t.addUpdates(l, &f.PushFrame)
+	l.sentAt = now
+	l.unasked++
+	wanted := !l.measured || l.unasked >= askEvery || l.rest() > 0 || size > askBytes
+	if awaited := now.Sub(l.askedAt) < askTimeout; wanted && !awaited {
+		l.asked++
+		f.Ask, l.askedAt, l.unasked = l.asked, now, 0
+	}
+	return f
+}
+
+// addUpdates moves as many unsent changes into f as fit, and returns the size of their entries.
+func (t *Tree) addUpdates(l *link, f *wire.PushFrame) (size int) {
+	entries := 0
+	for len(l.unsent) > 0 && len(f.Updates) < wire.MaxFrameUpdates && size < frameBytes {
+		if u, ok := t.node.Update(l.unsent[0].route.owner, l.unsent[0].after, l.peer); ok {
+			if entries += len(u.Entries); entries > wire.MaxEntries {
+				break
+			}
+			for i := range u.Entries {
+				size += wire.EncodedSize(&u.Entries[i])
+			}
+			f.Updates = append(f.Updates, u)
+		}
+		l.unsent = l.unsent[1:]
+	}
+	return size
+}
+
+// Delta returns the changes of owner after a version as one update, or false if there are none. Changes that exceed wire.MaxRumor are
+// replaced by an announcement, which makes the receiver pull them.
+func Delta(state *gossipstate.State, owner wire.ID, after wire.Version) (wire.Update, bool) {
+	d, signed, held := state.Digest(owner)
+	if !held || d.Version <= after {
+		return wire.Update{}, false
+	}
+	announcement := wire.Update{Signed: signed, Digest: d, Previous: d.Version}
+	if snapshot := after == 0 || after < d.Floor; snapshot && d.Bytes > wire.MaxRumor {
+		return announcement, true
+	}
+	parts := state.Updates(wire.Want{Owner: owner, Generation: d.Generation, Version: after}, wire.MaxRumor)
+	if len(parts) > 1 {
+		return announcement, true
+	}
+	return parts[0], true
+}

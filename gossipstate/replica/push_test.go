@@ -1,0 +1,258 @@
+package replica
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"slices"
+	"strconv"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	pubsub "github.com/libp2p/go-libp2p-pubsub"
+	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// busyNodes is the size of the networks in this file.
+const busyNodes = 10
+
+// busy starts a network for a test under load, in which each node dials up to six earlier ones.
+func (c *cluster) busy(n int, options ...nodeOption) (nodes []*node) {
+	if testing.Short() {
+		c.t.Skip("takes seconds; the simulator covers pushes too")
+	}
+	for i := range n {
+		nodes = append(nodes, c.start(options...))
+		for _, earlier := range sample(nodes[:i], 6) {
+			c.connect(nodes[i], earlier)
+		}
+	}
+	within(c.t, time.Minute, "all agree", func() bool {
+		time.Sleep(time.Second)
+		return c.equal(nodes...)
+	})
+	time.Sleep(5 * time.Second)
+	return nodes
+}
+
+// warm makes the topic busy until every owner has its tree.
+func (c *cluster) warm(nodes []*node, perSecond int) {
+	(&delays{written: map[string]time.Time{}, prefix: "warm"}).write(c.t, nodes, perSecond, 2*time.Second)
+}
+
+// delays records when each key was written, and when each node saw it.
+type delays struct {
+	prefix  string // of the keys
+	mu      sync.Mutex
+	written map[string]time.Time
+	seen    map[string][]time.Time
+}
+
+// watchAll records the keys that arrive at nodes until the test ends.
+func watchAll(t *testing.T, nodes []*node) *delays {
+	d := &delays{prefix: "key", written: map[string]time.Time{}, seen: map[string][]time.Time{}}
+	for _, n := range nodes {
+		events := n.topic(t).Watch(t.Context(), "")
+		go func() {
+			for e, err := range events {
+				if err == nil && e.Kind == Put {
+					d.mu.Lock()
+					d.seen[e.New.Key] = append(d.seen[e.New.Key], time.Now())
+					d.mu.Unlock()
+				}
+			}
+		}()
+	}
+	return d
+}
+
+// write has the nodes write perSecond new keys a second in total, in random order, for the given time.
+func (d *delays) write(t *testing.T, nodes []*node, perSecond int, length time.Duration) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	for range int(length.Seconds() * float64(perSecond)) {
+		key := fmt.Sprintf("%s/%07d", d.prefix, len(d.written))
+		d.written[key] = time.Now()
+		nodes[rng.IntN(len(nodes))].set(t, key, "a value of 20 bytes.")
+		time.Sleep(time.Second / time.Duration(perSecond))
+	}
+}
+
+// p99 waits until n nodes have seen every key, and returns the 99th percentile of the time from a write to the last of them.
+func (d *delays) p99(t *testing.T, n int) time.Duration {
+	var all []time.Duration
+	within(t, time.Minute, "every write is delivered", func() bool {
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		all = nil
+		for key, at := range d.written {
+			if len(d.seen[key]) < n {
+				return false
+			}
+			all = append(all, d.seen[key][n-1].Sub(at))
+		}
+		return true
+	})
+	slices.Sort(all)
+	return all[len(all)*99/100]
+}
+
+// With P2PNODE_TEST_WRITERS=N, it logs the figures of N nodes.
+func TestChangesOfABusyTopicArriveOnce(t *testing.T) {
+	size, perSecond, length := busyNodes, 100, 3*time.Second
+	if n, err := strconv.Atoi(os.Getenv("P2PNODE_TEST_WRITERS")); err == nil {
+		size = n
+	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		nodes := c.busy(size)
+		c.warm(nodes, perSecond)
+		d := watchAll(t, nodes)
+		rumors, bytes := c.count(CountPublish, "ok"), c.bytes.Load()
+		duplicates := func() uint64 { return c.count(CountPush, "duplicate") + c.count(CountDropped, "stale") }
+		before := duplicates()
+		d.write(t, nodes, perSecond, length)
+		deliveries := uint64(len(d.written) * size)
+		perChange, p99 := (c.bytes.Load()-bytes)/deliveries, d.p99(t, size)
+		t.Logf("%d deliveries: %d duplicates, %d bytes each, p99 %v", deliveries, duplicates()-before, perChange, p99)
+		require.Equal(t, rumors, c.count(CountPublish, "ok"))
+		require.Less(t, duplicates()-before, deliveries/20)
+		require.Less(t, perChange, uint64(600))
+		require.Less(t, p99, 10*c.latency)
+		require.Zero(t, c.count(CountTransition, "suspect"))
+
+		time.Sleep(pushIdle + 10*time.Second)
+		for _, n := range nodes {
+			n.inLoop(t, func(tb *loop) {
+				for _, l := range tb.links {
+					require.Nil(t, l.push.out, "idle streams are closed")
+					require.Zero(t, l.push.inbound)
+				}
+			})
+		}
+		frames := c.count(CountPush, "sent")
+		nodes[0].set(t, "lone", "change")
+		within(t, 4*c.latency, "a lone change arrives", func() bool { return nodes[1].get(t, "lone") == "change" })
+		require.Equal(t, frames, c.count(CountPush, "sent"), "as a rumor")
+		require.Zero(t, c.count(CountPush, "failed"))
+	})
+}
+
+// In a ring, every node is an inner node of most trees.
+func TestPushesGoAroundAFrozenNode(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		nodes := []*node{c.start(), c.start(), c.start(), c.start(), c.start(), c.start()}
+		c.line(append(nodes, nodes[0])...)
+		within(t, time.Minute, "all agree", func() bool { return c.equal(nodes...) })
+		time.Sleep(5 * time.Second)
+		c.warm(nodes, 50)
+		frozen, others := nodes[0], nodes[1:]
+		d := watchAll(t, others)
+		c.freeze(frozen, 3*time.Second)
+		d.write(t, others, 50, 2*time.Second)
+		p99 := d.p99(t, len(others))
+		t.Log("p99", p99)
+		require.Less(t, p99, 600*time.Millisecond)
+		within(t, 10*time.Second, "the frozen node catches up", func() bool { return c.equal(nodes...) })
+	})
+}
+
+func TestASubscriberGetsEveryChangeFromTheMomentItSubscribes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		nodes := c.busy(busyNodes)
+		app := c.app()
+		c.dial(app.host, nodes[0].host)
+		c.warm(nodes, 50)
+		topic, err := app.pubsub.Join(GossipTopic("test", "main"), pubsub.WithTopicMessageIdFn(MessageID))
+		require.NoError(t, err)
+		sub, err := topic.Subscribe(pubsub.WithBufferSize(4096))
+		require.NoError(t, err)
+		time.Sleep(2 * c.latency) // until the node has the subscription
+		d := watchAll(t, nodes)
+		d.write(t, nodes, 50, 3*time.Second)
+		require.Less(t, d.p99(t, len(nodes)), 10*c.latency)
+
+		ctx, cancel := context.WithTimeout(t.Context(), policy.PacedMax)
+		defer cancel()
+		for m, err := sub.Next(ctx); err == nil; m, err = sub.Next(ctx) {
+			u, err := wire.UnmarshalUpdate(m.Data)
+			require.NoError(t, err)
+			for _, e := range u.Entries {
+				delete(d.written, e.Key)
+			}
+		}
+		require.Empty(t, d.written)
+
+		sub.Cancel()
+		within(t, time.Minute, "no node needs rumors any more", func() (none bool) {
+			nodes[1].inLoop(t, func(tb *loop) { none = !tb.need.on(tb.owners(), "main") })
+			return none
+		})
+	})
+}
+
+func TestAnOpenNetworkUsesOnlyRumors(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		c.timeLimits = true
+		nodes := c.mesh(3)
+		d := watchAll(t, nodes)
+		d.write(t, nodes, 30, time.Second)
+		require.Less(t, d.p99(t, len(nodes)), 10*c.latency)
+		require.Zero(t, c.count(CountPush, "sent"))
+	})
+}
+
+func TestABadPushEndsItsStreamAndChangesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		nodes := c.mesh(2)
+		sender, receiver := nodes[0], nodes[1]
+		sender.set(t, "key", "value")
+		var forged wire.Update
+		sender.inLoop(t, func(tb *loop) { forged, _ = tb.topics["main"].state.Rumor(sender.self, 0) })
+		forged.Digest.Version++
+		forged.Signed.Digest = wire.MarshalDigest(&forged.Digest)
+		for label, frame := range map[string][]byte{
+			"bad_signature": wire.MarshalPushFrame(&wire.PushFrame{Topic: "main", Updates: []wire.Update{forged}}),
+			"too_large":     wire.MarshalPushFrame(&wire.PushFrame{Topic: "main", Prunes: make([]wire.ShortID, wire.MaxFrameItems+1)}),
+			"malformed":     {0xff},
+		} {
+			stream, err := sender.host.NewStream(t.Context(), receiver.host.ID(), sender.pushProtocol())
+			require.NoError(t, err)
+			require.NoError(t, (&framer{stream: stream, timeout: time.Second, count: func(string, int) {}}).write(frame))
+			_, err = stream.Read(make([]byte, 1))
+			require.ErrorIs(t, err, network.ErrReset, label)
+			require.EqualValues(t, 1, receiver.count(CountDropped, label), label)
+		}
+		require.Equal(t, sender.digest(t, "main", sender.self), receiver.digest(t, "main", sender.self))
+	})
+}
+
+func TestPollsOfOlderReleasesAreAnswered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		poller, writer := c.start(withConfig(func(cfg *Config) { cfg.PullOnly = true })), c.start()
+		c.connect(poller, writer)
+		within(t, time.Minute, "both agree", func() bool { return c.equal(poller, writer) })
+		s := &session{r: poller.Replica, peer: writer.host.ID()}
+		_, err := s.open(t.Context(), poller.pollProtocol(), nil, func(ctx context.Context, s *session) error {
+			for _, value := range []string{"first", "second"} {
+				writer.set(t, "key", value)
+				held := poller.digest(t, "main", writer.self)
+				require.NoError(t, s.pull(ctx, "main", []wire.Want{{Owner: writer.self, Generation: held.Generation, Version: held.Version}}))
+				require.Equal(t, value, poller.get(t, "key"))
+			}
+			return nil
+		})
+		require.NoError(t, err)
+	})
+}

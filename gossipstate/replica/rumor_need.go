@@ -1,0 +1,106 @@
+// This file tells the network on which busy topics this node or one of its peers needs rumors, because pushes do not reach it.
+
+package replica
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+)
+
+// keyRumors, on members, lists the topics on which a node or one of its peers depends on rumors, separated by spaces.
+const keyRumors = "pacing/rumors"
+
+// rumorNeed is the loop's state for keyRumors.
+type rumorNeed struct {
+	members   map[gossipstate.ID]bool // those that have a keyRumors
+	checking  bool                    // checkRumorNeed is running
+	nextCheck time.Time
+}
+
+// note reads member's keyRumors after its copy on members has changed or was dropped.
+func (n *rumorNeed) note(v ownerView, member gossipstate.ID) {
+	topics := v.needsRumors(member)
+	if len(topics) == 0 {
+		delete(n.members, member)
+		return
+	}
+	n.members[member] = true
+	for _, name := range topics {
+		if tt := v.topics[name]; tt != nil && !tt.pacer.Next().IsZero() {
+			tt.wakePublisher()
+		}
+	}
+}
+
+// needsRumors returns the words of member's keyRumors.
+func (v ownerView) needsRumors(member gossipstate.ID) []string {
+	return strings.Fields(string(v.described(member, keyRumors)))
+}
+
+// on reports whether this node or another running member needs the rumors of topic.
+func (n *rumorNeed) on(v ownerView, topic string) bool {
+	for member := range n.members {
+		if !isGone(v.live.Status(member)) && slices.Contains(v.needsRumors(member), topic) {
+			return true
+		}
+	}
+	return false
+}
+
+// dueRumorNeed checks once a second whether this node needs the rumors of the topics on which owners may withhold them, and still
+// needs those that it lists. A node of a quiet network therefore never writes keyRumors.
+func (t *loop) dueRumorNeed(now time.Time) {
+	if t.need.checking || now.Before(t.need.nextCheck) || !t.me.Beating() {
+		return
+	}
+	var topics []string
+	for _, name := range t.r.topicNames() {
+		tt := t.topics[name]
+		withheld := tt.pacer.OverBudget(now) || t.r.pushes() && (tt.tree.Active(now) || tt.pacer.Busy(now))
+		if withheld || slices.Contains(t.owners().needsRumors(t.r.self), name) {
+			topics = append(topics, name)
+		}
+	}
+	if len(topics) > 0 || t.need.members[t.r.self] {
+		t.need.checking, t.need.nextCheck = true, now.Add(policy.MaintainEvery)
+		t.tasks.spawn(func(ctx context.Context) { t.r.checkRumorNeed(ctx, topics) })
+	}
+}
+
+// checkRumorNeed brings keyRumors up to date. It runs outside the loop, because it waits for pubsub.
+func (r *Replica) checkRumorNeed(ctx context.Context, topics []string) {
+	subscribed := map[string][]peer.ID{}
+	for _, topic := range topics {
+		subscribed[topic] = r.topicPeers(topic)
+	}
+	r.do(ctx, func(t *loop) {
+		t.need.checking = false
+		needed := slices.DeleteFunc(topics, func(topic string) bool { return t.pushesSuffice(subscribed[topic]) })
+		value := strings.Join(needed, " ")
+		if !t.me.Beating() || t.disk.fault != nil || value == string(t.members().describedAs(r.self, keyRumors)) {
+			return
+		}
+		change := gossipstate.Mutation{Key: keyRumors, Value: []byte(value), Delete: value == ""}
+		if _, err := t.commit(t.members(), []gossipstate.Mutation{change}, time.Now()); err != nil {
+			r.log.Warn("cannot announce that this node needs rumors", "error", err)
+		}
+	})
+}
+
+// pushesSuffice reports whether pushes reach this node and its gossipsub peers on a topic. They do not reach subscribers, followers,
+// older nodes and peers behind a relay, and may not reach a node for which no peer has space as a neighbour.
+func (t *loop) pushesSuffice(subscribed []peer.ID) bool {
+	for _, p := range subscribed {
+		if l := t.links[p]; l == nil || !t.exchangesPushes(l) {
+			return false
+		}
+	}
+	return len(subscribed) == 0 || t.peers.Neighbours(nil) > 0
+}

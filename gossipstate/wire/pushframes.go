@@ -1,0 +1,175 @@
+// This file holds the frames of the push stream.
+
+package wire
+
+import (
+	"encoding/binary"
+	"fmt"
+
+	"google.golang.org/protobuf/encoding/protowire"
+)
+
+// MaxFrameUpdates limits the updates in one push frame. Together they have at most MaxEntries entries.
+const MaxFrameUpdates = 64
+
+// ShortID names an owner in a push frame: the first 8 bytes of its ID, big-endian.
+type ShortID uint64
+
+// Short returns the short form of id.
+func (id ID) Short() ShortID { return ShortID(binary.BigEndian.Uint64(id[:])) }
+
+// PushVersion is a version of one owner.
+type PushVersion struct {
+	Owner   ShortID
+	Version Version
+}
+
+// PushFrame is one message on a push stream. Haves, Grafts and Prunes each have at most MaxFrameItems elements.
+type PushFrame struct {
+	Topic   string
+	Updates []Update
+	Haves   []PushVersion // versions that the sender has pushed to other peers
+	Grafts  []PushVersion // owners to push to the sender, which holds these versions
+	Prunes  []ShortID     // owners not to push to the sender any more
+	Ask     uint64        // if not 0, requests a frame with this number as its Ack
+	Ack     uint64
+}
+
+// Field numbers of a push frame.
+const (
+	pushTopic protowire.Number = iota + 1
+	pushUpdates
+	pushHaves
+	pushGrafts
+	pushPrunes
+	pushAsk
+	pushAck
+)
+
+const shortIDBytes = 8
+
+// MarshalPushFrame encodes f.
+func MarshalPushFrame(f *PushFrame) []byte {
+	var b []byte
+	appendBytes := func(field protowire.Number, value []byte) {
+		if len(value) > 0 {
+			b = protowire.AppendBytes(protowire.AppendTag(b, field, protowire.BytesType), value)
+		}
+	}
+	appendNumber := func(field protowire.Number, value uint64) {
+		if value > 0 {
+			b = protowire.AppendVarint(protowire.AppendTag(b, field, protowire.VarintType), value)
+		}
+	}
+	appendBytes(pushTopic, []byte(f.Topic))
+	for i := range f.Updates {
+		appendBytes(pushUpdates, MarshalUpdate(&f.Updates[i]))
+	}
+	appendBytes(pushHaves, packVersions(f.Haves))
+	appendBytes(pushGrafts, packVersions(f.Grafts))
+	var prunes []byte
+	for _, owner := range f.Prunes {
+		prunes = binary.BigEndian.AppendUint64(prunes, uint64(owner))
+	}
+	appendBytes(pushPrunes, prunes)
+	appendNumber(pushAsk, f.Ask)
+	appendNumber(pushAck, f.Ack)
+	return b
+}
+
+func packVersions(versions []PushVersion) (b []byte) {
+	for _, v := range versions {
+		b = protowire.AppendVarint(binary.BigEndian.AppendUint64(b, uint64(v.Owner)), uint64(v.Version))
+	}
+	return b
+}
+
+// UnmarshalPushFrame decodes one frame. Its updates are unverified. Errors wrap ErrMalformed or ErrTooLarge.
+func UnmarshalPushFrame(b []byte) (PushFrame, error) {
+	if len(b) > MaxFrame {
+		return PushFrame{}, fmt.Errorf("%w: frame of %d bytes, the limit is %d", ErrTooLarge, len(b), MaxFrame)
+	}
+	if err := limitList(b, MaxFrameUpdates, pushUpdates); err != nil { // it also checks that b is well-formed
+		return PushFrame{}, err
+	}
+	if err := limitList(b, MaxEntries, pushUpdates, updateEntries); err != nil {
+		return PushFrame{}, err
+	}
+	var f PushFrame
+	var lists [pushPrunes + 1][]byte // as in protobuf, the last occurrence of a field counts
+	for len(b) > 0 {
+		field, kind, n := protowire.ConsumeTag(b)
+		value := b[n : n+protowire.ConsumeFieldValue(field, kind, b[n:])]
+		b = b[n+len(value):]
+		switch {
+		case field > pushAck:
+		case field == pushAsk && kind == protowire.VarintType:
+			f.Ask, _ = protowire.ConsumeVarint(value)
+		case field == pushAck && kind == protowire.VarintType:
+			f.Ack, _ = protowire.ConsumeVarint(value)
+		case field > pushPrunes, kind != protowire.BytesType:
+			return PushFrame{}, fmt.Errorf("%w: field %d of a push frame has wire type %d", ErrMalformed, field, kind)
+		case field == pushUpdates:
+			encoded, _ := protowire.ConsumeBytes(value)
+			if err := f.takeUpdate(encoded); err != nil {
+				return PushFrame{}, err
+			}
+		default:
+			lists[field], _ = protowire.ConsumeBytes(value)
+		}
+	}
+	var err error
+	if f.Topic, err = topicFromPB(lists[pushTopic]); err != nil {
+		return PushFrame{}, err
+	}
+	if f.Haves, err = unpackVersions(lists[pushHaves]); err != nil {
+		return PushFrame{}, err
+	}
+	if f.Grafts, err = unpackVersions(lists[pushGrafts]); err != nil {
+		return PushFrame{}, err
+	}
+	if f.Prunes, err = unpackOwners(lists[pushPrunes]); err != nil {
+		return PushFrame{}, err
+	}
+	return f, nil
+}
+
+func (f *PushFrame) takeUpdate(encoded []byte) error {
+	u, err := UnmarshalUpdate(encoded)
+	if err != nil {
+		return err
+	}
+	if u.More {
+		return fmt.Errorf("%w: part of an update in a push frame", ErrMalformed)
+	}
+	f.Updates = append(f.Updates, u)
+	return nil
+}
+
+func unpackVersions(b []byte) (versions []PushVersion, err error) {
+	for len(b) > 0 {
+		if len(versions) == MaxFrameItems {
+			return nil, fmt.Errorf("%w: more than %d versions in a list", ErrTooLarge, MaxFrameItems)
+		}
+		version, n := protowire.ConsumeVarint(b[min(shortIDBytes, len(b)):])
+		if n < 0 {
+			return nil, fmt.Errorf("%w: list of versions: %w", ErrMalformed, protowire.ParseError(n))
+		}
+		versions = append(versions, PushVersion{ShortID(binary.BigEndian.Uint64(b)), Version(version)})
+		b = b[shortIDBytes+n:]
+	}
+	return versions, nil
+}
+
+func unpackOwners(b []byte) (owners []ShortID, err error) {
+	if len(b) > MaxFrameItems*shortIDBytes {
+		return nil, fmt.Errorf("%w: more than %d owners in a list", ErrTooLarge, MaxFrameItems)
+	}
+	if err := checkRow(b, shortIDBytes, 0); err != nil {
+		return nil, err
+	}
+	for ; len(b) > 0; b = b[shortIDBytes:] {
+		owners = append(owners, ShortID(binary.BigEndian.Uint64(b)))
+	}
+	return owners, nil
+}
