@@ -12,18 +12,20 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-const overview = `p2pnode: set a key or submit work on any node, and it replicates to every node of the network.
+const overview = `p2pnode: set a key or submit work on any node, and every node gets it.
 
-  p2pnode testnet up -n 5                        start five nodes on this machine
+  p2pnode testnet up -n 5                   start five nodes on this machine
   p2pnode --node n1 state set hello world
   p2pnode --node n5 state get hello
-  p2pnode ui                                     watch them in the browser
-  p2pnode run --bootstrap ADDR                   run a node and join a network
+  p2pnode ui                                watch them in the browser
+  p2pnode run --bootstrap ADDR              run a node and join a network
 
-Node      run  stop  reload  init  id  tags  status  health  events  handlers  wait
+Node      run  stop  reload  init  id  tags  topics  handlers
+Status    status  health  events  wait
 Network   ui  peers  members  ping  rtt  query  netcheck
-Access    access ls|grant|revoke|forget
-State     state set|get|del|ls|watch|history|revert|info|digest|apply|export|import|verify
+Access    access invite|ls|grant|retire|revoke|forget|log
+State     state set|get|del|ls|watch|history|revert|info|digest
+Files     state apply|export|import|verify
 Tokens    token create|ls|revoke
 Backup    backup  restore
 Events    broadcast send|watch|consumer
@@ -31,12 +33,14 @@ Services  service register|deregister|renew|ls|watch|maintenance
 Rings     ring ls|join|get|status|watch|ready|leave
 Consensus consensus status|add|remove|reset|recover
 Locks     lock run|ls|check|break  leader
-Work      work submit|ls|show|watch|cancel|rm|workers|pause|refuse|resume
+Work      work submit|ls|show|watch|results|retry|cancel|rm|mine
+Workers   work workers|pause|refuse|resume
 Gauges    agg set|get|ls|del
 Testnet   testnet up|down|status|add|logs|exec
 Faults    testnet kill|restart|pause|resume|partition|delay|loss|heal
 Simulator sim run|sweep
-Help      config show|check  log level  debug bundle  errors  version  completion
+Settings  config show|check  log level
+Help      debug bundle  errors  version  completion
 
 Run 'p2pnode COMMAND --help' for details.
 `
@@ -78,6 +82,7 @@ func (a *app) rootCommand() *cobra.Command {
 	root.SetCompletionCommandGroupID(groupHelp)
 	root.SetOut(a.out)
 	root.SetErr(a.err)
+	root.SetHelpFunc(a.printHelp)
 	root.SetFlagErrorFunc(flagError)
 	a.globalFlags(root.PersistentFlags())
 	root.Flags().BoolVarP(&version, "version", "V", false, "show the program version")
