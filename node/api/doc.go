@@ -1,4 +1,24 @@
-// Package api implements the HTTP API of a node and a Go client for it.
+// Package api is the Go client for a running p2pnode, and the server of its HTTP API.
+//
+// # The client
+//
+// [NewClient] takes the address that 'p2pnode run' prints, by default that of a Unix socket:
+//
+//	client, err := api.NewClient("unix:/run/user/1000/p2pnode/api.sock")
+//	...
+//	_, err = client.Set(ctx, "color", []byte("teal"), api.WriteOptions{})
+//	color, err := client.Get(ctx, "color", "")
+//
+// A [Client] has methods for keys, members, services, events, locks and jobs. Its watches, such as [Client.WatchState], are
+// iterators. [Client.WithReconnect] carries them across a restart of the node, [Client.WithToken] adds the token that a TCP address
+// requires, and [Client.WithTopic] selects a topic. A refused request returns an [*Error], whose code does not change between releases.
+//
+// # The server
+//
+// A program that embeds a node serves its API with [New] and [Of]. A [Server] accepts any implementation of the interfaces [Node],
+// [Topic] and [Jobs], and a wrapper around the result of Of also gets every route.
+//
+// # The protocol
 //
 // The API is JSON over HTTP. It listens on a unix socket, whose mode 0600 is the only authentication, or on TCP, where it
 // requires a bearer token and, except on loopback, TLS. It serves its own description at /openapi.json, and follows these
@@ -14,6 +34,4 @@
 //   - The body of PUT /v1/state/{key} is the raw value, and its Content-Type is stored with it. Options go in the query (ttl,
 //     wait, wait_timeout, topic) and in If-Match and If-None-Match. The key is the rest of the path. If URL normalisation would
 //     change a key (it has empty, "." or ".." segments), send its slashes as %2F.
-//
-// Server serves the API for any implementation of the interfaces Node, Topic and Jobs. Client calls it.
 package api
