@@ -19,7 +19,7 @@ import (
 
 const (
 	// newOwnerRumors is how many messages per second are accepted that new owners wrote or forwarded. Each needs two signature checks,
-	// about 0.15 ms together, so they use at most a sixteenth of one core. Guess.
+	// about 0.15 ms together, so they use at most a sixteenth of one core and do not delay the rumors of established owners. Guess.
 	newOwnerRumors = 400
 	newOwnerBurst  = 2 * newOwnerRumors
 	peerFraction   = 8 // one peer may use an eighth of that

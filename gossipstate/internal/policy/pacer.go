@@ -150,7 +150,7 @@ func (p *Pacer) limited(now time.Time) bool {
 }
 
 // Arrived measures by how much a rumor took longer than the fastest one of its owner. That is the time which it spent in the queues of
-// links and of other nodes.
+// links and of other nodes. The offset between the two clocks cancels out, so they need not be synchronized.
 func (p *Pacer) Arrived(u *wire.Update, now time.Time) {
 	w := p.writers[u.Digest.Owner]
 	if w == nil || len(u.Entries) == 0 || p.limited(now) { // the owner may have held it back
