@@ -2,8 +2,6 @@ package docs_test
 
 import (
 	"context"
-	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -46,22 +44,6 @@ func joinNetwork(ctx context.Context, h host.Host, ps *pubsub.PubSub, seeds ...s
 	return r.Run(ctx)
 }
 
-func printMembers(ctx context.Context, r *replica.Replica) error {
-	for e, err := range r.FollowMembers(ctx) {
-		switch {
-		case err != nil:
-			return err
-		case e.Kind == replica.Put:
-			fmt.Println(e.New.Name, e.New.Status, e.New.Addrs, e.New.Tags)
-		case e.Kind == replica.Deleted:
-			fmt.Println(e.Old.Name, "forgotten")
-		}
-	}
-	return nil
-}
-
-var _ = printMembers // ExampleReplica_FollowMembers runs the same loop
-
 // startSeed starts a node of the network, and returns it with a context for the test.
 func startSeed(t *testing.T, network string) (context.Context, *node.Node) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
@@ -74,12 +56,7 @@ func startSeed(t *testing.T, network string) (context.Context, *node.Node) {
 	return ctx, seed
 }
 
-func TestTheREADMEsNodeJoinsAndWrites(t *testing.T) {
-	_, snippet, found := strings.Cut(read(t, readme), "```go\nfunc runNode(")
-	require.True(t, found)
-	snippet, _, _ = strings.Cut(snippet, "```")
-	require.Contains(t, read(t, "embedding_node_test.go"), snippet)
-
+func TestTheNodeSnippetJoinsAndWrites(t *testing.T) {
 	ctx, seed := startSeed(t, "main")
 	topic, err := seed.Topic("main")
 	require.NoError(t, err)

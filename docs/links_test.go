@@ -39,16 +39,14 @@ func TestRelativeLinksResolve(t *testing.T) {
 	}
 }
 
-func TestREADMEListsEveryPage(t *testing.T) {
-	_, table, found := strings.Cut(read(t, readme), "\n## Documentation\n")
-	require.True(t, found, "the README has no section Documentation")
-	table, _, _ = strings.Cut(table, "\n## ")
+func TestIndexListsEveryPage(t *testing.T) {
+	listed := append(links(read(t, "README.md")), "README.md")
 	for _, page := range pages(t) {
-		assert.Contains(t, links(table), filepath.ToSlash(filepath.Join("docs", page)))
+		assert.Contains(t, listed, filepath.ToSlash(page))
 	}
 }
 
-// pages returns the paths of all pages but the README, relative to this directory.
+// pages returns the paths of all pages but the repository's README, relative to this directory.
 func pages(t *testing.T) []string {
 	t.Helper()
 	paths := []string{"../gossipstate/PROTOCOL.md"}

@@ -20,7 +20,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// This file holds the snippets of subscribing.md. subscribing_workloads_test.go runs them.
+// This file holds the snippets of subscribing.md and internals/readers.md. subscribing_workloads_test.go runs them.
 
 func follow(ctx context.Context, h host.Host, ps *pubsub.PubSub, network string, node peer.AddrInfo, out io.Writer) error {
 	follower, err := replica.Subscribe(h, ps, replica.DefaultConfig(network))

@@ -29,7 +29,8 @@ import (
 )
 
 func TestSubscriberSnippetsAreTheTestedCode(t *testing.T) {
-	snippets := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(read(t, "subscribing.md"), -1)
+	pages := read(t, "subscribing.md") + read(t, "internals/readers.md")
+	snippets := regexp.MustCompile("(?s)```go\n((?:func|//) .*?)```").FindAllStringSubmatch(pages, -1)
 	require.Len(t, snippets, 3)
 	for _, s := range snippets {
 		require.Contains(t, read(t, "subscribing_test.go"), s[1])

@@ -57,7 +57,7 @@ func TestTheLimitsOfTheProtocolAreThoseOfTheCode(t *testing.T) {
 		code[name] = readConstants(t, dir)
 	}
 	listed := map[string]bool{}
-	notes, err := os.ReadFile("../docs/implementation.md")
+	notes, err := os.ReadFile("../docs/internals/failure-detection.md")
 	require.NoError(t, err)
 	for _, row := range limitRow.FindAllStringSubmatch(protocolText(t)+string(notes), -1) {
 		pkg, name := row[1], row[2]
@@ -76,7 +76,7 @@ func TestTheLimitsOfTheProtocolAreThoseOfTheCode(t *testing.T) {
 	for _, pkg := range []string{"wire", "liveness", "nonce"} {
 		for name := range code[pkg] {
 			if limit.MatchString(name) {
-				require.True(t, listed[pkg+"."+name], "%s.%s is a limit that neither PROTOCOL.md nor docs/implementation.md lists", pkg, name)
+				require.True(t, listed[pkg+"."+name], "%s.%s is a limit that neither PROTOCOL.md nor failure-detection.md lists", pkg, name)
 			}
 		}
 	}

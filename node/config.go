@@ -256,8 +256,9 @@ type GossipConfig struct {
 
 // StateConfig is the section [state].
 type StateConfig struct {
-	// TombstoneTTL is how long this node keeps the tombstones of its own deletions. A replica that was offline for longer needs a
-	// full snapshot. Each tombstone costs the bytes of its key until it expires.
+	// TombstoneTTL is the longest time for which this node keeps a tombstone of its own that hides no value. The oldest go earlier
+	// once it has more than 1,024 on a topic, or than a quarter of its keys if that is more. In a trusted network only those go early
+	// that all holders have received, unless a write needs their space. A replica that has missed a dropped one needs a full snapshot.
 	TombstoneTTL time.Duration `toml:"tombstone_ttl" range:"1m to 8760h" default:"168h" help:"how long deletions are remembered"`
 
 	// MaxMemory is the memory budget for the state of all members, in MiB. 256 is enough for about 700,000 small keys, and 16 for

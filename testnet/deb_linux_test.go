@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"debug/elf"
 	"fmt"
+	"io/fs"
 	"net"
 	"os"
 	"os/exec"
@@ -156,16 +157,21 @@ func checkDebContents(t *testing.T, deb string, u unpacked) {
 	require.Nil(t, program.Section(".interp"), "the program is not static")
 }
 
-// checkManualLinks requires that dir holds every file that its README links to.
+// checkManualLinks requires that dir holds no Go test, and every document that one of its pages links to.
 func checkManualLinks(t *testing.T, dir string) {
-	readme, err := os.ReadFile(filepath.Join(dir, "README.md"))
-	require.NoError(t, err)
-	links := regexp.MustCompile(`\]\(([^:#)]+)[#)]`).FindAllStringSubmatch(string(readme), -1)
-	require.NotEmpty(t, links)
-	for _, link := range links {
-		_, err := os.Stat(filepath.Join(dir, link[1]))
-		assert.NoError(t, err)
-	}
+	require.FileExists(t, filepath.Join(dir, "README.md"))
+	document := regexp.MustCompile(`\]\(([^:#)]+\.(?:md|png|svg|ya?ml|json|proto))[#)]`)
+	require.NoError(t, filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
+		assert.False(t, strings.HasSuffix(path, "_test.go"), "the package has %s", path)
+		if err != nil || filepath.Ext(path) != ".md" {
+			return err
+		}
+		page, err := os.ReadFile(path)
+		for _, link := range document.FindAllStringSubmatch(string(page), -1) {
+			assert.FileExists(t, filepath.Join(filepath.Dir(path), link[1]), "a link of %s", path)
+		}
+		return err
+	}))
 }
 
 // initService runs init as the administrator, requires that the new files are the service's, and returns the peer ID.

@@ -92,7 +92,7 @@ func promNames(query string) (metrics, labels []string) {
 func TestMonitoringUsesDeclaredMetrics(t *testing.T) {
 	t.Parallel()
 	declared := map[string]string{} // the labels of each metric
-	for _, row := range regexp.MustCompile("(?m)^\\| `(\\w+)` \\| \\w+ \\|([^|]*)").FindAllStringSubmatch(readDoc(t, "metrics.md"), -1) {
+	for _, row := range regexp.MustCompile("(?m)^\\| `(\\w+)` \\| \\w+ \\|([^|]*)").FindAllStringSubmatch(readDoc(t, "reference/metrics.md"), -1) {
 		declared[row[1]] = row[2]
 	}
 	for _, query := range monitoringQueries(t) {
@@ -109,7 +109,7 @@ func TestMonitoringUsesDeclaredMetrics(t *testing.T) {
 		}
 	}
 	for alert := range alertRules(t) {
-		assert.Contains(t, readDoc(t, "health.md"), "| `"+alert+"` |")
+		assert.Contains(t, readDoc(t, "monitoring.md"), "| `"+alert+"` |")
 	}
 }
 

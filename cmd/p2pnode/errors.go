@@ -10,7 +10,7 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-// exitCodes lists the exit codes for the help text and for docs/errors.md.
+// exitCodes lists the exit codes for the help text and for docs/reference/errors.md.
 var exitCodes = []struct {
 	code    int
 	meaning string

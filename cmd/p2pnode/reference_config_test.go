@@ -2,6 +2,7 @@ package main
 
 import (
 	"go/ast"
+	"path"
 	"reflect"
 	"regexp"
 	"slices"
@@ -10,10 +11,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/gossipstate/service"
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/handler"
 )
 
-// This file generates docs/configuration.md from node.Config, its doc comments and the flags of run.
+// This file generates docs/reference/configuration.md from node.Config, its doc comments and the flags of run.
 
 // configurationIntro uses ' for backticks.
 const configurationIntro = `# Configuration
@@ -39,7 +42,7 @@ around any form that TOML itself does not have, as in 'forget_after = "7d"'.
 
 | Type | Forms | Notes |
 |---|---|---|
-| number | '1000', '1_000', '1e9', '0xffff', '2^32', '2^32-1', '10k', '4Gi' | 'k', 'M', 'G' and 'T' are powers of 1000; 'Ki' to 'Ti' of 1024. '1,000' is ambiguous and refused, as is '1.000' for a whole number. Most flags read a leading '0' as octal. |
+| number | '1000', '1_000', '1e9', '0xffff', '2^32', '2^32-1', '10k', '4Gi' | 'k', 'M', 'G' and 'T' are powers of 1000; 'Ki' to 'Ti' of 1024. '1,000' is ambiguous and refused, as is '1.000' for a whole number. A leading '0' does not mean octal. |
 | size | '64MiB', '1.5GB', '512k' | Rounded to the unit of the setting, which is also the unit of a plain number. |
 | duration | '500ms', '1h30m', '7d', '2w', '90 minutes' | The unit is required. A day is 24 hours. The API accepts the same forms. |
 | boolean | 'true', 'yes', 'on', '1'; 'false', 'no', 'off', '0' | Any case. A flag needs '=', as in '--coordinates=no'. |
@@ -67,14 +70,14 @@ order mark, with any line ends and blank lines, and gzipped. Values and payloads
 | data directory | '$XDG_DATA_HOME/p2pnode', or '~/.local/share/p2pnode' | 'DIR' |
 | API socket | '$XDG_RUNTIME_DIR/p2pnode/api.sock', or 'api.sock' in the data directory | 'DIR/api.sock' |
 
-These environment variables have no key in 'config.toml':
+[The data directory](../internals/storage.md#files) lists the files that a node keeps. These environment variables have no key in 'config.toml':
 
 | Variable | Flag | Meaning |
 |---|---|---|
 | '` + envHome + `' | '--home' | directory for all files of the node |
 | '` + envConfig + `' | '--config' | configuration file |
 | '` + envAPI + `' | '--api' | API address that client commands connect to; ignored with '--home' or '--node' |
-| '` + envTokenFile + `' | | file with the [API token](api.md) that client commands send |
+| '` + envTokenFile + `' | | file with the [API token](../tokens.md) that client commands send |
 | 'P2PNODE_TESTNET_DIR' | | directory for the files of testnets |
 
 ## Profiles
@@ -108,15 +111,36 @@ func configurationPage(t *testing.T, p *page) {
 		p.block("Default: " + defaults[s.key] + settingFacts(s))
 		p.block(docs[s.key])
 	}
+	p.block("## Tables")
+	p.block("These tables may be repeated in `config.toml`. No flag or environment variable sets them, and `p2pnode reload` applies them.")
 	p.block("### work.program")
-	p.block("Default: none. Each table `[[work.program]]` allows exec jobs to run one program; [Programs as jobs](work.md#configuration) lists\n" +
-		"its keys. No flag or environment variable sets them.")
+	p.block("Each table `[[work.program]]` allows [jobs](../programs.md) to run one program. A node can have 64.")
+	p.table(tableKeys(t, "node", reflect.TypeFor[node.ProgramConfig]()))
 	p.block("### service")
-	p.block("Default: none. Each table `[[service]]` offers one instance of a service; [Services](services.md#registering) lists its keys.\n" +
-		"No flag or environment variable sets them.")
+	p.block("Each table `[[service]]` offers one instance of a [service](../services.md).")
+	p.table(tableKeys(t, "gossipstate/service", reflect.TypeFor[service.Definition]()))
 	p.block("### handler")
-	p.block("Default: none. Each table `[[handler]]` runs a program on events, queries or changes; [Handlers](handlers.md#configuration) lists its\n" +
-		"keys. No flag or environment variable sets them.")
+	p.block("Each table `[[handler]]` is a [handler](../handlers.md), which runs a program on events, queries or changes. A node can have 32.")
+	p.table(tableKeys(t, "node/handler", reflect.TypeFor[handler.Config]()))
+}
+
+// tableKeys returns a row for each field of typ, which is declared in dir, with its key and its doc comment.
+func tableKeys(t *testing.T, dir string, typ reflect.Type) [][]string {
+	comments := fieldComments(t, dir)
+	rows := [][]string{{"Key", "Meaning"}}
+	for f := range typ.Fields() {
+		comment := comments[typ.Name()+"."+f.Name]
+		require.NotEmpty(t, comment, "%s.%s has no doc comment", typ, f.Name)
+		text := goName.ReplaceAllStringFunc(comment, func(name string) string {
+			if other, ok := typ.FieldByName(name); ok {
+				return backticks(other.Tag.Get(tomlTag))
+			}
+			return name
+		})
+		text = strings.ReplaceAll(strings.Join(strings.Fields(text), " "), "*", `\*`)
+		rows = append(rows, []string{backticks(f.Tag.Get(tomlTag)), text})
+	}
+	return rows
 }
 
 // settingFacts returns what the tags of a setting declare besides its default.
@@ -142,7 +166,7 @@ var goName = regexp.MustCompile(`\[[A-Z]\w*(\.[A-Z]\w*)?\]|\b[A-Z]\w*(\.[A-Z]\w*
 
 // settingDocs returns the doc comment of each setting by key, with the names of Go fields replaced by their keys.
 func settingDocs(t *testing.T) map[string]string {
-	comments := fieldComments(t)
+	comments := fieldComments(t, "node")
 	keys := map[string]string{}   // by Go name: Type, Field, Type.Field or Section.Field
 	fields := map[string]string{} // Type.Field by key
 	var walk func(typ reflect.Type, section, prefix string)
@@ -184,15 +208,15 @@ func settingDocs(t *testing.T) map[string]string {
 	return docs
 }
 
-// fieldComments returns the doc comments of the struct fields of package node by Type.Field. A field without a comment shares that
-// of the field before it if that comment names it.
-func fieldComments(t *testing.T) map[string]string {
+// fieldComments returns the doc comments of the struct fields of the package in dir by Type.Field. A field without a comment shares
+// that of the field before it if that comment names it.
+func fieldComments(t *testing.T, dir string) map[string]string {
 	comments := map[string]string{}
-	for _, file := range nodeSources(t) {
+	for _, file := range sourcesBelow(t, dir) {
 		ast.Inspect(file, func(n ast.Node) bool {
 			spec, ok := n.(*ast.TypeSpec)
 			if !ok {
-				return file.Name.Name == "node"
+				return file.Name.Name == path.Base(dir)
 			}
 			if s, ok := spec.Type.(*ast.StructType); ok {
 				var last string

@@ -17,7 +17,7 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 )
 
-// This file generates docs/metrics.md. It reads the metric declarations from the source of package node and its subpackages,
+// This file generates docs/reference/metrics.md. It reads the metric declarations from the source of package node and its subpackages,
 // because a running node exports many metrics only after their first event.
 
 var metricName = regexp.MustCompile(`^(p2pnode|gossipsub)_[a-z0-9_]+$`)
@@ -30,7 +30,7 @@ type metricDoc struct {
 
 func metricsPage(t *testing.T, p *page) {
 	p.block("# Metrics")
-	p.block("A node serves these metrics in the Prometheus text format at `/metrics`, on its [API](api.md) and, without a token, at the address\n" +
+	p.block("A node serves these metrics in the Prometheus text format at `/metrics`, on its [API](../api.md) and, without a token, at the address\n" +
 		"of `metrics.listen`. Many series appear only after their first event, so treat a missing counter as zero. The gauges of members and\n" +
 		"topics appear once the node is running. Label values are listed where the declaration of the metric fixes them.")
 	p.block("`/metrics` also includes what the Go runtime and the libraries register, such as `go_*`, `process_*` and `libp2p_*`. Those are not listed here.")
@@ -73,7 +73,7 @@ func TestReferenceMetricsMatchANode(t *testing.T) {
 // that it does not understand, so no metric is left out silently.
 func declaredMetrics(t *testing.T) map[string]metricDoc {
 	all := map[string]metricDoc{}
-	for _, file := range nodeSources(t) {
+	for _, file := range sourcesBelow(t, "node") {
 		ast.PreorderStack(file, nil, func(n ast.Node, stack []ast.Node) bool {
 			name := literal(n)
 			if !metricName.MatchString(name) {

@@ -1,6 +1,6 @@
 package main
 
-// This file generates the reference pages in docs/ from the code, and checks that they are current.
+// This file generates the reference pages in docs/reference from the code, and checks that they are current.
 
 import (
 	"flag"
@@ -23,7 +23,7 @@ import (
 
 const regenerate = "go test ./cmd/p2pnode -run TestReferencePages -update"
 
-var update = flag.Bool("update", false, "rewrite the generated pages in docs/")
+var update = flag.Bool("update", false, "rewrite the generated pages in docs/reference")
 
 func TestReferencePages(t *testing.T) {
 	for name, write := range map[string]func(*testing.T, *page){
@@ -33,14 +33,14 @@ func TestReferencePages(t *testing.T) {
 			var p page
 			p.block("<!-- Generated from the code. Do not edit; run: " + regenerate + " -->")
 			write(t, &p)
-			want, path := strings.TrimSpace(p.String())+"\n", filepath.Join("..", "..", "docs", name)
+			want, path := strings.TrimSpace(p.String())+"\n", filepath.Join("..", "..", "docs", "reference", name)
 			if *update {
 				require.NoError(t, os.WriteFile(path, []byte(want), 0o644))
 			}
 			have, err := os.ReadFile(path)
 			require.NoError(t, err, "run: %s", regenerate)
 			if string(have) != want {
-				t.Errorf("docs/%s is stale; run: %s", name, regenerate)
+				t.Errorf("docs/reference/%s is stale; run: %s", name, regenerate)
 			}
 		})
 	}
@@ -71,10 +71,10 @@ func (p *page) table(rows [][]string) {
 
 func backticks(s string) string { return "`" + s + "`" }
 
-// nodeSources parses the non-test Go files of package node and the packages below it.
-func nodeSources(t *testing.T) (files []*ast.File) {
+// sourcesBelow parses the non-test Go files in and below a directory of the module.
+func sourcesBelow(t *testing.T, dir string) (files []*ast.File) {
 	fset := token.NewFileSet()
-	err := filepath.WalkDir(filepath.Join("..", "..", "node"), func(path string, _ fs.DirEntry, err error) error {
+	err := filepath.WalkDir(filepath.Join("..", "..", dir), func(path string, _ fs.DirEntry, err error) error {
 		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 			return err
 		}
@@ -132,7 +132,7 @@ See [configuration](configuration.md) for settings and environment variables, an
 
 // appendCommands appends c and its subcommands, except cobra's own per-shell completion commands.
 func appendCommands(all []*cobra.Command, c *cobra.Command) []*cobra.Command {
-	if !c.IsAvailableCommand() || c.Parent().Name() == "completion" {
+	if !c.IsAvailableCommand() || strings.HasPrefix(c.CommandPath(), "p2pnode completion ") {
 		return all
 	}
 	all = append(all, c)
@@ -145,7 +145,7 @@ func appendCommands(all []*cobra.Command, c *cobra.Command) []*cobra.Command {
 func errorsPage(t *testing.T, p *page) {
 	p.block("# Errors and exit codes")
 	p.block("Every error has a code, or slug, whose meaning never changes. Scripts should test the exit code or the slug, not the message.\n" +
-		"Commands print the slug with `--verbose` or `--json`, and the [API](api.md) returns it in the field `code`.\n" +
+		"Commands print the slug with `--verbose` or `--json`, and the [API](../api.md) returns it in the field `code`.\n" +
 		"`p2pnode errors SLUG` prints the explanation below.")
 	p.block("## Exit codes")
 	exits, listed := [][]string{{"Exit code", "Meaning"}}, map[int]bool{}

@@ -16,7 +16,8 @@ func (a *app) stateDelCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "del KEY|--prefix PREFIX",
 		Short: "Delete a key, or all keys with a prefix",
-		Long: `Delete a key. A tombstone replaces it for state.tombstone_ttl, so that the deletion also reaches nodes that are offline.
+		Long: `Delete a key. A tombstone replaces it, so that the deletion also reaches nodes that are offline. Once the tombstone hides no
+value, it stays for at most state.tombstone_ttl, and goes earlier when more than 1,024 newer ones exist.
 
 With --prefix, delete all shared keys, and this node's own ~/ keys, that begin with PREFIX. This is one atomic write, and it
 covers the keys that this node knows at that moment. It is not an error if there are none.`,

@@ -17,7 +17,7 @@ import (
 )
 
 // An app that has a pubsub of its own reads the rumors of a topic without a replica: it sees what changes while it listens. This
-// example only verifies one message. docs/subscribing.md has a reader that also merges the writes of several nodes and detects gaps.
+// example only verifies one message. docs/internals/readers.md has a reader that also merges several nodes' writes and detects gaps.
 func Example_subscriber() {
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()

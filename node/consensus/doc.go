@@ -5,5 +5,5 @@
 // of the voters is connected. It does not tolerate a voter that lies, or a disk that loses synced writes. The replicated state never
 // depends on it.
 //
-// docs/locks.md describes how to operate a group, and sections 30 and 31 of gossipstate/PROTOCOL.md specify it.
+// docs/voters.md describes how to operate a group, and sections 30 and 31 of gossipstate/PROTOCOL.md specify it.
 package consensus

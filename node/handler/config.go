@@ -62,10 +62,10 @@ type Config struct {
 	Command []string `toml:"command"`
 
 	// From lists up to 256 peer ids that may trigger the handler besides this node, or "*" for anybody. If it is empty, all members
-	// may in a trusted network, and only this node in any other.
+	// may in a network with authorities or in profile local, and only this node in any other.
 	From []string `toml:"from"`
 
-	// Timeout is how long one run may take: 100ms to 24h, or 0 for DefaultTimeout.
+	// Timeout is how long one run may take: 100ms to 24h, or 0 for 30s.
 	Timeout time.Duration `toml:"timeout"`
 
 	// Topic is the state topic of a broadcast or state handler; the default is the node's first topic.

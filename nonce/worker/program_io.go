@@ -18,7 +18,7 @@ import (
 // MaxOutput is the limit on the output of one run of a Program, in bytes.
 const MaxOutput = nonce.MaxValue
 
-// Program is a program that this node runs for exec jobs. docs/work.md describes its request and its output.
+// Program is a program that this node runs for exec jobs. docs/programs.md describes its request and its output.
 type Program struct {
 	// Timeout is how long one run may take, up to nonce.MaxRunTime. Required.
 	Timeout time.Duration

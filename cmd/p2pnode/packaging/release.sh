@@ -92,7 +92,8 @@ for shell in bash zsh fish; do
 	"$work/host" completion "$shell" >"$common/completions/p2pnode.$shell"
 done
 # The manual keeps its paths, so that the links between its pages work.
-find README.md LICENSE docs gossipstate/PROTOCOL.md gossipstate/js/README.md -type f ! -name '.*' | while read -r file; do
+manual=(README.md LICENSE docs gossipstate/PROTOCOL.md gossipstate/js/README.md gossipstate/wire/pb/gossipstate.proto)
+find "${manual[@]}" -type f ! -name '.*' ! -name '*_test.go' | while read -r file; do
 	mkdir -p "$common/$(dirname "$file")"
 	install -m 644 "$file" "$common/$file"
 done

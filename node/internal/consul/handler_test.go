@@ -271,7 +271,7 @@ func TestQueryBlocksUntilItsResultChanges(t *testing.T) {
 }
 
 func TestManualListsExactlyTheRoutes(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/consul.md")
+	page, err := os.ReadFile("../../../docs/internals/consul.md")
 	require.NoError(t, err)
 	var listed, served []string
 	for line := range strings.Lines(strings.NewReplacer("`", "", " ", "").Replace(string(page))) {

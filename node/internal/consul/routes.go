@@ -19,7 +19,7 @@ type route struct {
 	filters []string
 }
 
-// routes are also listed in docs/consul.md, which a test compares with them.
+// routes are also listed in docs/internals/consul.md, which a test compares with them.
 var routes = []route{
 	{"/v1/health/service/{service}", view.healthService, []string{byTag, byNodeMeta, byPassing, byNear}},
 	{"/v1/health/checks/{service}", view.healthChecks, []string{byNodeMeta, byNear}},

@@ -35,7 +35,7 @@ type writeRoute struct {
 	params []string
 }
 
-// writeRoutes are also listed in docs/consul.md, which a test compares with them.
+// writeRoutes are also listed in docs/internals/consul.md, which a test compares with them.
 var writeRoutes = []writeRoute{
 	{"/v1/agent/service/register", (*Handler).register, []string{"replace-existing-checks"}},
 	{"/v1/agent/service/deregister/{id...}", (*Handler).deregister, nil},

@@ -18,7 +18,7 @@ type Metric struct {
 	Value      float64
 }
 
-// Metrics collects samples. Names and help texts must be literals in the calls, because docs/metrics.md is generated from the source.
+// Metrics collects samples. Names and help texts must be literals in the calls, because docs/reference/metrics.md is generated from the source.
 type Metrics []Metric
 
 // Counts holds the values of a counter by label value.

@@ -110,7 +110,7 @@ func (f *fleet) endFault(machines ...*machine) {
 			f.writePartition()
 		case outOfDisk:
 			f.limitFileSize(m, unix.RLIM_INFINITY)
-			if m.voter { // it has stopped voting until it restarts; see docs/locks.md
+			if m.voter { // it has stopped voting until it restarts; see docs/voters.md
 				f.stop(syscall.SIGTERM, m)
 				f.launch(m)
 			}

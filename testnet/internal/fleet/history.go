@@ -1,7 +1,7 @@
 // Package fleet checks the history of a network whose machines are restarted, restored, replaced and retired. The rule is that what
 // was acknowledged stays until somebody asks for its removal, and that where this is impossible, the reader gets a notice.
 //
-// The package is pure. Its tests hold the driver, which produces histories with real processes; see docs/testing.md.
+// The package is pure. Its tests hold the driver, which produces histories with real processes; see docs/internals/testing.md.
 //
 // A history is divided into steps. In each step clients use the network while an operator changes it. Then the clients pause until
 // every running node is up to date, and the step is settled. Nodes are identified by their names.

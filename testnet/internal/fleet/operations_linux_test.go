@@ -306,7 +306,7 @@ func (f *fleet) replaceVoter(m *machine) {
 	}
 }
 
-// replaceAuthority follows docs/access.md.
+// replaceAuthority follows docs/retiring.md.
 func (f *fleet) replaceAuthority() {
 	former := f.authority
 	successor := f.join(former.role)
