@@ -24,14 +24,16 @@ const httpIntro = "# HTTP routes\n\n" +
 	"This page lists every route, with the [token scope](../tokens.md) that it needs and its inputs. A node serves the same, with the\n" +
 	"responses, as OpenAPI 3.1 at `/openapi.json`. [The HTTP API](../api.md) explains the conventions and has examples.\n"
 
-// referenceOperation and referenceSchema are the parts of the OpenAPI document that the page shows.
+// referenceOperation and the types below are the parts of the OpenAPI document that the page shows.
 type referenceOperation struct {
 	Summary, Description string
-	Parameters           []struct{ Name, In, Description string }
+	Parameters           []referenceParameter
 	RequestBody          struct {
 		Content map[string]struct{ Schema referenceSchema }
 	}
 }
+
+type referenceParameter struct{ Name, In, Description string }
 
 type referenceSchema struct {
 	Ref         string `json:"$ref"`
@@ -70,6 +72,9 @@ func TestReferencePages(t *testing.T) {
 func writeOperation(page *strings.Builder, route string, op referenceOperation, body referenceSchema) {
 	need := permissions[strings.ReplaceAll(route, "{key}", "{key...}")]
 	fmt.Fprintf(page, "\n## %s\n\n%s Scope: `%s`.\n", route, strings.TrimSpace(op.Summary+". "+op.Description), need.scope)
+	op.Parameters = slices.DeleteFunc(op.Parameters, func(p referenceParameter) bool {
+		return p.In == "path" && p.Description == "" // the heading shows it
+	})
 	if len(op.Parameters)+len(body.Properties) == 0 {
 		return
 	}
