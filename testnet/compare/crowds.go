@@ -13,6 +13,7 @@ import (
 	"os/exec"
 	"slices"
 	"strconv"
+	"strings"
 )
 
 // crowdContenders returns the kinds of ./crowd.
@@ -38,6 +39,10 @@ func crowdMeasures(o options) []measure {
 			{"missing", figure{name: "percent missing", digits: 1}}, {"slowest", figure{name: "slowest", unit: "s", digits: 3, ratio: true}},
 			{"suspicions", figure{name: "suspicions"}},
 		}, "-measure", "burst"),
+		crowdMeasure("sequential", 32, "one node writes one value after the other for 5 s, and three nodes time them", []crowdColumn{
+			throughput[0], {"median", figure{name: "median", unit: "s", digits: 3}}, {"p99", figure{name: "p99", unit: "s", digits: 3}},
+			{"missing", figure{name: "missing"}},
+		}, "-measure", "sequential"),
 	}
 	for _, n := range []int{16, 64, 128} {
 		all = append(all, spreadMeasure(n, o.networks))
@@ -67,8 +72,8 @@ func spreadMeasure(nodes, networks int) measure {
 		}
 		slices.Sort(medians)
 		return []figure{
-			{name: "median network", unit: "s", digits: 3, ratio: true, value: medians[networks/2]},
-			{name: "worst network", unit: "s", digits: 3, ratio: true, value: medians[networks-1]},
+			{name: "median network", unit: "s", digits: 4, ratio: true, value: medians[networks/2]},
+			{name: "worst network", unit: "s", digits: 4, ratio: true, value: medians[networks-1]},
 			{name: "incomplete", value: incomplete},
 		}, nil
 	}
@@ -96,7 +101,8 @@ func (s *session) runCrowd(ctx context.Context, cl *cluster, args ...string) (va
 	}
 	ctx, cancel := context.WithTimeout(ctx, startWait)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, program, append([]string{"-kind", kind, "-nodes", strconv.Itoa(len(cl.members)), "-dir", dir}, args...)...)
+	common := []string{"-kind", kind, "-nodes", strconv.Itoa(len(cl.members)), "-dir", dir}
+	cmd := exec.CommandContext(ctx, program, slices.Concat(common, args, strings.Fields(s.crowdFlags))...)
 	var out bytes.Buffer
 	cmd.Stdout = &out
 	done, err := runLogged(cl, 0, cmd)

@@ -24,7 +24,7 @@ var curveRates = []int{1, 25, 50, 100, 400, 1600, 6400}
 
 // curvePanels are the figures of the curve that are drawn.
 var curvePanels = []crowdColumn{
-	{"median", figure{name: "median delay", unit: "ms"}},
+	{"median", figure{name: "median delay", unit: "ms", digits: 1}},
 	{"p99", figure{name: "p99 delay", unit: "ms"}},
 	{"jump", figure{name: "p99 after the jump", unit: "ms"}},
 	{"bytes", figure{name: "sent per change and node", unit: "B"}},
@@ -37,7 +37,8 @@ func curveName(rate int) string { return fmt.Sprint("curve-", rate) }
 func curveMeasures() (all []measure) {
 	for _, rate := range curveRates {
 		what := fmt.Sprintf("a jump from no load to %d changes a second; after 9 s, one more member goes silent", rate)
-		columns := append(slices.Clone(curvePanels), crowdColumn{"suspicions", figure{name: "false suspicions"}})
+		columns := append(slices.Clone(curvePanels), crowdColumn{"suspicions", figure{name: "false suspicions"}},
+			crowdColumn{"frozen", figure{name: "p99 after the freeze", unit: "ms"}})
 		all = append(all, crowdMeasure(curveName(rate), 32, what, columns, "-measure", "point", "-rate", strconv.Itoa(rate)))
 	}
 	return all

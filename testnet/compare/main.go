@@ -46,6 +46,7 @@ type options struct {
 	json                 bool
 	p2pnode              string // program; "": built from this repository
 	plot                 string // file for the curve; "": none
+	crowdFlags           string // further flags of ./crowd, separated by spaces
 	networks             int    // of spread
 	keep                 bool
 	seed                 uint64
@@ -72,7 +73,7 @@ func parseFlags(args []string) (options, error) {
 	f := flag.NewFlagSet("compare", flag.ContinueOnError)
 	f.StringVar(&o.measures, "measures", "", "comma-separated measurements to run (default all): crash, silent, freeze, loss, overload, idle,\n"+
 		"event, stream, query, leader-crash, leader-silent, commit, lock,\n"+
-		loadMeasures+" (load selects these six), subscriber, spread-16, spread-64, spread-128,\n"+
+		loadMeasures+" (load selects these six), subscriber, sequential, spread-16, spread-64, spread-128,\n"+
 		"curve-1 to curve-6400 (curve selects all rates, by default for p2pnode, "+released+" and gossipsub)")
 	f.StringVar(&o.contenders, "contenders", "", "comma-separated names of the programs to compare (default all)")
 	f.IntVar(&o.nodes, "nodes", 0, "number of nodes (default 32; 64 for loss; 128 for overload and idle)")
@@ -80,6 +81,8 @@ func parseFlags(args []string) (options, error) {
 	f.BoolVar(&o.json, "json", false, "write one line of JSON per program and measurement")
 	f.StringVar(&o.p2pnode, "p2pnode", "", "path of the p2pnode binary to measure (default: built from this repository)")
 	f.StringVar(&o.plot, "plot", "", "curve: draw it to this SVG file")
+	f.StringVar(&o.crowdFlags, "crowd", "", "load measures: a condition, as flags of ./crowd: -subscriber, -open, -frozen, or\n"+
+		"-link followed by regions, loss or 20mbit")
 	f.IntVar(&o.networks, "networks", 8, "spread: number of networks")
 	f.BoolVar(&o.keep, "keep", false, "keep the nodes' logs")
 	f.Uint64Var(&o.seed, "seed", 1, "random seed that selects the nodes that fail")

@@ -4,10 +4,8 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
@@ -35,7 +33,7 @@ type member interface {
 }
 
 // starter starts a node. seeds are the addresses of the nodes before it that have started, and are empty for the first.
-type starter func(ctx context.Context, name, dir string, seeds []string) (member, error)
+type starter func(ctx context.Context, o options, name string, seeds []string) (member, error)
 
 var kinds = map[string]starter{"p2pnode": startP2pnode, "gossipsub": startGossipsub, "serf": startSerf, "memberlist": startMemberlist}
 
@@ -43,7 +41,7 @@ var kinds = map[string]starter{"p2pnode": startP2pnode, "gossipsub": startGossip
 type crowd struct {
 	members []member
 	formed  figures
-	victim  *victim // nil unless the measure times a detection
+	victim  *victim // nil unless the measure freezes a member
 }
 
 // newCrowd starts the nodes in waves that double the network, and returns when all have joined.
@@ -60,8 +58,7 @@ func newCrowd(ctx context.Context, start starter, o options) (*crowd, error) {
 		end := min(max(1, 2*len(seeds)), o.nodes)
 		for i := len(seeds); i < end; i++ {
 			wave.Go(func() (err error) {
-				name := "n" + strconv.Itoa(i+1)
-				c.members[i], err = start(ctx, name, filepath.Join(o.dir, name), seeds)
+				c.members[i], err = start(ctx, o, "n"+strconv.Itoa(i+1), seeds)
 				return err
 			})
 		}
@@ -72,7 +69,7 @@ func newCrowd(ctx context.Context, start starter, o options) (*crowd, error) {
 			seeds = append(seeds, m.addr())
 		}
 	}
-	if _, detects := c.members[0].(detector); detects && o.measure == "point" {
+	if _, detects := c.members[0].(detector); o.frozen || (detects && o.measure == "point") {
 		if c.victim, err = startVictim(o, seeds[len(seeds)/2]); err != nil {
 			return nil, err
 		}
@@ -103,17 +100,20 @@ func (c *crowd) suspicions() (n float64) {
 	return n
 }
 
-// loopbackBytes returns the bytes that have crossed the loopback interface of this network namespace, with all headers.
-func loopbackBytes() (float64, error) {
+// loopbackBytes returns the bytes that the nodes have sent in this network namespace, with all headers.
+func loopbackBytes() (sum float64, err error) {
 	table, err := os.ReadFile("/proc/self/net/dev")
 	if err != nil {
 		return 0, err
 	}
 	for line := range strings.Lines(string(table)) {
-		if counters, found := strings.CutPrefix(strings.TrimSpace(line), "lo:"); found {
-			received, _, _ := strings.Cut(strings.TrimSpace(counters), " ")
-			return strconv.ParseFloat(received, 64)
+		if device, counters, _ := strings.Cut(strings.TrimSpace(line), ":"); device == "lo" || device == "regions" {
+			received, err := strconv.ParseFloat(strings.Fields(counters)[0], 64)
+			if err != nil {
+				return 0, err
+			}
+			sum += received
 		}
 	}
-	return 0, errors.New("/proc/self/net/dev does not list lo")
+	return sum, nil
 }

@@ -41,7 +41,7 @@ type serfMember struct {
 	serf *serf.Serf
 }
 
-func startSerf(_ context.Context, name, _ string, seeds []string) (_ member, err error) {
+func startSerf(_ context.Context, _ options, name string, seeds []string) (_ member, err error) {
 	m, events := &serfMember{}, make(chan serf.Event, 64)
 	go func() {
 		for e := range events {
@@ -78,7 +78,7 @@ type memberlistMember struct {
 	seen  sync.Map
 }
 
-func startMemberlist(_ context.Context, name, _ string, seeds []string) (member, error) {
+func startMemberlist(_ context.Context, _ options, name string, seeds []string) (member, error) {
 	m := &memberlistMember{}
 	c := lanConfig(name, &m.suspicionLog)
 	c.Delegate = m

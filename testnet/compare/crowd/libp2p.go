@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"math/rand/v2"
+	"path/filepath"
 	"slices"
 	"sync/atomic"
 
@@ -23,9 +24,12 @@ type p2pMember struct {
 	topic *replica.Topic
 }
 
-func startP2pnode(ctx context.Context, name, dir string, seeds []string) (member, error) {
+func startP2pnode(ctx context.Context, o options, name string, seeds []string) (member, error) {
 	cfg := node.DefaultConfig("local")
-	cfg.DataDir, cfg.Node.Name = dir, name
+	cfg.DataDir, cfg.Node.Name = filepath.Join(o.dir, name), name
+	if o.open {
+		cfg.Profile = node.ProfileWAN // the other settings keep the node on loopback
+	}
 	if len(seeds) > 0 {
 		cfg.Network.Bootstrap = []string{seeds[rand.IntN(len(seeds))]}
 	}
@@ -113,7 +117,7 @@ type gossipsubMember struct {
 	topic *pubsub.Topic
 }
 
-func startGossipsub(ctx context.Context, _, _ string, seeds []string) (member, error) {
+func startGossipsub(ctx context.Context, _ options, _ string, seeds []string) (member, error) {
 	return joinGossipsub(ctx, seeds, "compare")
 }
 

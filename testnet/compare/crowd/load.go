@@ -118,7 +118,12 @@ func burst(ctx context.Context, c *crowd, o options) (figures, error) {
 }
 
 // spread times single changes in an idle network until the last node has them.
-func spread(ctx context.Context, c *crowd, _ options) (figures, error) {
+func spread(ctx context.Context, c *crowd, o options) (figures, error) {
+	if o.frozen {
+		if err := c.victim.freeze(); err != nil {
+			return nil, err
+		}
+	}
 	l := newLoad(ctx, c, len(c.members))
 	for _, n := range rand.New(rand.NewPCG(1, 1)).Perm(len(l.writing))[:spreadSamples] {
 		first := l.len()
@@ -131,6 +136,21 @@ func spread(ctx context.Context, c *crowd, _ options) (figures, error) {
 	result := figures{"incomplete": float64(missing)}
 	if len(times) > 0 {
 		result["median"], result["slowest"] = times[(len(times)-1)/2].Seconds(), times[len(times)-1].Seconds()
+	}
+	return result, nil
+}
+
+// sequential has one node make each change as soon as it has accepted the previous one.
+func sequential(ctx context.Context, c *crowd, _ options) (figures, error) {
+	l := newLoad(ctx, c, min(loadObservers, len(c.members)))
+	for n, began := 0, time.Now(); time.Since(began) < stepFor; n++ {
+		l.change(ctx, n*len(c.members), time.Now())
+		l.writes.Wait()
+	}
+	times, missing := l.await(0, burstDrain)
+	result := figures{"changes": float64(l.len()) / stepFor.Seconds(), "missing": float64(missing)}
+	if missing == 0 {
+		result["median"], result["p99"] = times[len(times)/2].Seconds(), times[len(times)*99/100].Seconds()
 	}
 	return result, nil
 }

@@ -18,8 +18,8 @@ type figures map[string]float64
 // options are the flags.
 type options struct {
 	kind, measure, dir, profile string
-	join                        string
-	subscriber                  bool
+	join, link                  string
+	subscriber, frozen, open    bool
 	nodes, rate                 int
 	settle                      time.Duration
 }
@@ -29,19 +29,23 @@ var measures = map[string]func(context.Context, *crowd, options) (figures, error
 	"point":      point,
 	"burst":      burst,
 	"spread":     spread,
+	"sequential": sequential,
 	"form":       func(_ context.Context, c *crowd, _ options) (figures, error) { return c.formed, nil },
 }
 
 func main() {
 	var o options
 	flag.StringVar(&o.kind, "kind", "p2pnode", "p2pnode, gossipsub, serf or memberlist")
-	flag.StringVar(&o.measure, "measure", "throughput", "throughput, point, burst, spread or form")
+	flag.StringVar(&o.measure, "measure", "throughput", "throughput, point, burst, spread, sequential or form")
 	flag.StringVar(&o.dir, "dir", "", "empty directory for the nodes' data")
 	flag.StringVar(&o.profile, "cpuprofile", "", "write a CPU profile of the measurement to this file")
 	flag.IntVar(&o.nodes, "nodes", 32, "number of nodes")
 	flag.IntVar(&o.rate, "rate", 6400, "point and burst: changes per second")
 	flag.DurationVar(&o.settle, "settle", 5*time.Second, "pause between forming the network and the first change")
 	flag.BoolVar(&o.subscriber, "subscriber", false, "p2pnode: add a plain gossipsub subscriber")
+	flag.BoolVar(&o.frozen, "frozen", false, "spread: freeze one more member first")
+	flag.BoolVar(&o.open, "open", false, "p2pnode: run an open network, as with profile wan; needs root")
+	flag.StringVar(&o.link, "link", "", "impair the network once it has formed, which needs root: regions, loss or 20mbit")
 	flag.StringVar(&o.join, "join", "", "measure nothing: run one node that joins through this address")
 	flag.Parse()
 	if err := run(context.Background(), o); err != nil {
@@ -57,15 +61,25 @@ func run(ctx context.Context, o options) error {
 		return fmt.Errorf("need a known -kind and -measure, a -dir, at least 2 -nodes and a positive -rate; got %+v", o)
 	}
 	if o.join != "" {
-		if _, err := start(ctx, victimName, o.dir, []string{o.join}); err != nil {
+		if _, err := start(ctx, o, victimName, []string{o.join}); err != nil {
 			return err
 		}
 		select {}
 	}
+	if o.link != "" && links[o.link] == "" {
+		return fmt.Errorf("-link must be regions, loss or 20mbit, not %q", o.link)
+	}
+	if o.link != "" || o.open {
+		if err := isolate(); err != nil {
+			return err
+		}
+	}
 	var c *crowd
 	form := func() (err error) {
-		c, err = newCrowd(ctx, start, o)
-		return err
+		if c, err = newCrowd(ctx, start, o); err != nil || o.link == "" {
+			return err
+		}
+		return impair(o.link)
 	}
 	if o.measure != "form" {
 		if err := form(); err != nil {

@@ -11,6 +11,7 @@ import (
 
 const (
 	jumpFor    = 4 * time.Second // after the jump from no load, which is reported apart from the steady state
+	frozenFor  = 2 * time.Second // after a member has frozen, and before any node can declare it dead
 	pointDrain = 5 * time.Second
 	detectWait = 30 * time.Second
 )
@@ -52,7 +53,7 @@ func point(ctx context.Context, c *crowd, o options) (figures, error) {
 			result["detection"] = took.Seconds()
 		}
 	}
-	time.Sleep(time.Until(after.at.Add(pointDrain)))
+	time.Sleep(time.Until(after.at.Add(frozenFor + pointDrain)))
 	quantile := func(name string, from time.Time, span time.Duration, percent int) {
 		times, offered := l.madeBetween(from, from.Add(span)), o.rate*int(span/time.Second)
 		if i := (offered*percent+99)/100 - 1; i < len(times) {
@@ -62,6 +63,9 @@ func point(ctx context.Context, c *crowd, o options) (figures, error) {
 	quantile("jump", began, jumpFor, 99)
 	quantile("median", steady, stepFor, 50)
 	quantile("p99", steady, stepFor, 99)
+	if c.victim != nil {
+		quantile("frozen", steady.Add(stepFor), frozenFor, 99)
+	}
 	return result, nil
 }
 

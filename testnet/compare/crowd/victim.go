@@ -6,7 +6,7 @@ import (
 	"context"
 	"os"
 	"os/exec"
-	"path/filepath"
+	"strconv"
 	"syscall"
 	"time"
 )
@@ -25,16 +25,18 @@ type victim struct{ process *os.Process }
 
 // startVictim runs this program again, as one more member. It ends with this process.
 func startVictim(o options, seed string) (*victim, error) {
-	cmd := exec.Command("/proc/self/exe", "-kind", o.kind, "-dir", filepath.Join(o.dir, victimName), "-join", seed)
+	cmd := exec.Command("/proc/self/exe", "-kind", o.kind, "-dir", o.dir, "-join", seed, "-open="+strconv.FormatBool(o.open))
 	cmd.Stderr, cmd.SysProcAttr = os.Stderr, &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	err := cmd.Start()
 	return &victim{cmd.Process}, err
 }
 
+func (v *victim) freeze() error { return v.process.Signal(syscall.SIGSTOP) }
+
 // timeDetection silences v and returns when all members have declared it dead, or after detectWait.
 func (v *victim) timeDetection(ctx context.Context, members []member) (time.Duration, error) {
 	began := time.Now()
-	if err := v.process.Signal(syscall.SIGSTOP); err != nil {
+	if err := v.freeze(); err != nil {
 		return 0, err
 	}
 	for _, m := range members {
