@@ -150,7 +150,7 @@ func TestANodeWithASlowDiskRestsBetweenCommitsUnderOverload(t *testing.T) {
 				tb.topics["main"].observe(&gossipstate.Digest{}, &writer, true, time.Now())
 			}
 		})
-		require.GreaterOrEqual(t, secondWrite(), disk+policy.MaxCommitRest)
+		require.GreaterOrEqual(t, secondWrite(), disk+policy.MaxCommitRest/2)
 		time.Sleep(time.Minute)
 		require.Equal(t, disk, secondWrite())
 	})

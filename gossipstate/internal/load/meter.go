@@ -128,6 +128,9 @@ func (m *Meter) Saturated(now time.Time) bool {
 	return m.Lag(now) >= SaturatedLag && m.seriesTo.Sub(m.seriesFrom) >= hiccup || m.Delay(now) >= SaturatedDelay
 }
 
+// ShortOfCPU reports whether this node's own waits for a CPU may explain a late message, which then says nothing about the links.
+func (m *Meter) ShortOfCPU(now time.Time) bool { return m.Lag(now) >= SaturatedLag/2 }
+
 func (m *Meter) advance(now time.Time) {
 	if now.After(m.at) {
 		m.delay, m.lag, m.at = m.decayed(m.delay, now), m.decayed(m.lag, now), now

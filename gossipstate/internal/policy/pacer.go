@@ -33,7 +33,7 @@ const (
 	BacklogFor = 3 * time.Second
 	// ActiveFor is how long after its last change an owner counts as a writer. It exceeds the delay of any rumor.
 	ActiveFor = 10 * time.Second
-	// MaxCommitRest is the longest that a node delays a commit in order to group more writes.
+	// MaxCommitRest is the longest mean time for which a node delays a commit in order to group more writes.
 	MaxCommitRest = 250 * time.Millisecond
 
 	// maxCredit is the most rumors that one update stands for. It keeps a single owner's batches within RumorBudget.
@@ -79,13 +79,17 @@ type Pacer struct {
 	backlog   wire.Version // needs no rumor from BacklogFor after backlogAt
 	backlogAt time.Time
 	rumoredAt time.Time
-	jitter    byte
 	next      time.Time
+
+	jitter, restJitter byte // see vary
 }
 
 // NewPacer returns the pacer of the node self for a topic without load.
 func NewPacer(self wire.ID, meter *load.Meter) *Pacer {
-	return &Pacer{self: self, meter: meter, budget: DeliveryBudget, writers: map[wire.ID]*writer{}, jitter: self[len(self)/2]}
+	jitter := self[len(self)/2]
+	return &Pacer{
+		self: self, meter: meter, budget: DeliveryBudget, writers: map[wire.ID]*writer{}, jitter: jitter, restJitter: jitter,
+	}
 }
 
 // Maintain sets the budget for a topic with that many owners, and drops the owners that are no longer active. Call it about once a
@@ -165,7 +169,7 @@ func (p *Pacer) Arrived(u *wire.Update, now time.Time) {
 		w.timed, w.fastest = true, age
 	}
 	p.meter.RumorDelayed(age-w.fastest, now)
-	if p.limited(now) && p.meter.Delay(now) >= load.SaturatedDelay && p.meter.Lag(now) < load.SaturatedLag/2 {
+	if p.limited(now) && p.meter.Delay(now) >= load.SaturatedDelay && !p.meter.ShortOfCPU(now) {
 		p.meter.LinksFull(now)
 	}
 }
@@ -194,7 +198,8 @@ func (p *Pacer) CommitRest(took time.Duration, now time.Time) time.Duration {
 	if !overloaded || !p.OverBudget(now) {
 		return 0
 	}
-	return min(restFactor*max(took-quickCommit, p.meter.Lag(now)), MaxCommitRest)
+	p.restJitter += jitterStep
+	return vary(min(restFactor*max(took-quickCommit, p.meter.Lag(now)), MaxCommitRest), p.restJitter)
 }
 
 // Plan says how this node's unpublished changes leave it now.
@@ -226,7 +231,7 @@ func (p *Pacer) Plan(published, version wire.Version, canPush, needed bool, now 
 		return plan
 	}
 	p.rumoredAt, p.next = now, time.Time{}
-	p.jitter += 97 // any odd step visits all values
+	p.jitter += jitterStep
 	plan.Rumor, plan.Published = true, version
 	return plan
 }
@@ -243,14 +248,22 @@ func (p *Pacer) Due(now time.Time) bool {
 	return true
 }
 
-// spacing returns the least time between two rumors of this node. It varies, or the owners would stay in step.
+// spacing returns the least time between two rumors of this node.
 func (p *Pacer) spacing(now time.Time) time.Duration {
 	if !p.limited(now) {
 		return 0
 	}
 	share := time.Duration(2 * float64(len(p.writers)) / p.budget * float64(time.Second))
 	mean := max(share, lagSpacing*max(p.meter.Lag(now), p.meter.Delay(now))) // a slow node sees only part of the load
-	return min(mean/2+mean*time.Duration(p.jitter)/256, PacedMax)
+	return min(vary(mean, p.jitter), PacedMax)
+}
+
+// jitterStep advances a jitter. Any odd step visits all values.
+const jitterStep = 97
+
+// vary returns 0.5 to 1.5 times mean. Owners that all wait equally long stay in step, and their changes arrive in bursts.
+func vary(mean time.Duration, jitter byte) time.Duration {
+	return mean/2 + mean*time.Duration(jitter)/256
 }
 
 // LeaveJoinToSyncs reports whether a node that holds that many owners of a topic should not forward the first rumor of another one. When

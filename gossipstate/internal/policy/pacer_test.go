@@ -164,7 +164,14 @@ func TestCommitsRestOnlyOnASlowNodeAmongManyWriters(t *testing.T) {
 	p.others(31, 100, 5*time.Second)
 	require.Zero(t, p.CommitRest(time.Millisecond, p.now))
 	p.starve()
-	require.Equal(t, MaxCommitRest, p.CommitRest(time.Millisecond, p.now))
+	var rests []time.Duration
+	var sum time.Duration
+	for range 256 {
+		rest := p.CommitRest(time.Millisecond, p.now)
+		require.NotContains(t, rests, rest, "equal rests would keep the owners in step")
+		rests, sum = append(rests, rest), sum+rest
+	}
+	require.InEpsilon(t, MaxCommitRest, sum/256, 0.01)
 }
 
 func TestOnlyABusyNodeOfALargeNetworkLeavesJoinsToSyncs(t *testing.T) {

@@ -99,7 +99,7 @@ func (t *Tree) acknowledged(l *link, number uint64, now time.Time) {
 	l.least += min(queued, MaxRest) / 256 // the path may have become longer
 	l.queueing += (min(queued, MaxRest) - l.queueing) / 4
 	l.askedAt = time.Time{}
-	if queued < fullAfter {
+	if queued < fullAfter || t.node.Load.ShortOfCPU(now) {
 		t.lastLate = nil
 		return
 	}
@@ -224,7 +224,8 @@ func Delta(state *gossipstate.State, owner wire.ID, after wire.Version) (wire.Up
 		return wire.Update{}, false
 	}
 	announcement := wire.Update{Signed: signed, Digest: d, Previous: d.Version}
-	if snapshot := after == 0 || after < d.Floor; snapshot && d.Bytes > wire.MaxRumor {
+	farBehind := after == 0 || after < d.Floor || d.Version-after > wire.MaxEntries
+	if farBehind && d.Bytes > wire.MaxRumor { // collecting the entries would take long
 		return announcement, true
 	}
 	parts := state.Updates(wire.Want{Owner: owner, Generation: d.Generation, Version: after}, wire.MaxRumor)

@@ -229,3 +229,21 @@ func TestAnnouncementsOfUnknownOwnersAreBounded(t *testing.T) {
 	require.Len(t, m.links[0].grafts, wire.MaxFrameItems)
 	require.Empty(t, m.routes)
 }
+
+func TestLateAcknowledgementsShowFullLinksUnlessTheNodeIsShortOfCPU(t *testing.T) {
+	for _, lag := range []time.Duration{0, load.SaturatedLag} {
+		n := newNetwork(3)
+		n.connect(0, 1)
+		n.connect(0, 2)
+		for range askEvery {
+			n.write(0, 10*time.Millisecond)
+		}
+		n.write(0, 0)
+		m, late := n.members[0], n.now.Add(2*fullAfter)
+		m.node.Load.Queued(lag, late)
+		for _, l := range m.links {
+			m.Receive(l.peer, &wire.PushFrame{Ack: l.asked}, late)
+		}
+		require.Equal(t, lag == 0, m.node.Load.Grace() > 0, "lag %v", lag)
+	}
+}
