@@ -51,7 +51,19 @@ func (r *Replica) pushes() bool { return r.keepsKeys() && !r.follows && !r.cfg.P
 
 // exchangesPushes reports whether both ends of l push. Pushes would soon use up the byte limit of a relayed connection.
 func (t *loop) exchangesPushes(l *link) bool {
-	return l.push.supported && t.r.pushes() && t.r.host.Network().Connectedness(l.peer) == network.Connected
+	return l.push.supported && t.r.pushes() && t.isDirect(l)
+}
+
+// isDirect reports whether l has a connection that no relay limits.
+func (t *loop) isDirect(l *link) bool {
+	return t.r.host.Network().Connectedness(l.peer) == network.Connected
+}
+
+// syncedFromNonPusher reports whether a change came in a sync with its owner, which cannot push it to this node. That owner may be
+// behind a relay or in pull mode, so this node takes its place as the root of its tree.
+func (t *loop) syncedFromNonPusher(owner gossipstate.ID, a arrival) bool {
+	l := t.links[a.from]
+	return a.cause() == CauseSync && l != nil && l.owner == owner && !t.exchangesPushes(l)
 }
 
 func (t *loop) newTree(tt *topicState) *tree.Tree {

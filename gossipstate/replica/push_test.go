@@ -3,10 +3,12 @@ package replica
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"os"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -14,6 +16,9 @@ import (
 
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/client"
+	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/relay"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
@@ -171,31 +176,105 @@ func TestASubscriberGetsEveryChangeFromTheMomentItSubscribes(t *testing.T) {
 		app := c.app()
 		c.dial(app.host, nodes[0].host)
 		c.warm(nodes, 50)
-		topic, err := app.pubsub.Join(GossipTopic("test", "main"), pubsub.WithTopicMessageIdFn(MessageID))
-		require.NoError(t, err)
-		sub, err := topic.Subscribe(pubsub.WithBufferSize(4096))
-		require.NoError(t, err)
+		sub := app.subscribePlainly(t)
 		time.Sleep(2 * c.latency) // until the node has the subscription
 		d := watchAll(t, nodes)
 		d.write(t, nodes, 50, 3*time.Second)
 		require.Less(t, d.p99(t, len(nodes)), 10*c.latency)
 
-		ctx, cancel := context.WithTimeout(t.Context(), policy.PacedMax)
-		defer cancel()
-		for m, err := sub.Next(ctx); err == nil; m, err = sub.Next(ctx) {
-			u, err := wire.UnmarshalUpdate(m.Data)
-			require.NoError(t, err)
-			for _, e := range u.Entries {
-				delete(d.written, e.Key)
-			}
-		}
-		require.Empty(t, d.written)
+		require.Subset(t, keysOfRumors(t, sub), slices.Collect(maps.Keys(d.written)))
 
 		sub.Cancel()
 		within(t, time.Minute, "no node needs rumors any more", func() (none bool) {
 			nodes[1].inLoop(t, func(tb *loop) { none = !tb.need.on(tb.owners(), "main") })
 			return none
 		})
+	})
+}
+
+// The writer's changes of the last 3 s exceed a rumor several times.
+func TestANewSubscriberGetsTheChangesOfAFastWriter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		nodes, app := c.mesh(3), c.app()
+		c.dial(app.host, nodes[0].host)
+		write := func(prefix string, count int) (keys []string) {
+			for i := range count {
+				keys = append(keys, fmt.Sprint(prefix, i))
+				nodes[1].set(t, keys[i], strings.Repeat("x", 1000))
+				time.Sleep(10 * time.Millisecond)
+			}
+			return keys
+		}
+		write("before/", 290)
+		require.NotZero(t, c.count(CountPush, "sent"))
+		sub := app.subscribePlainly(t)
+		time.Sleep(2 * c.latency) // until the node has the subscription
+		written := write("after/", 200)
+		require.Subset(t, keysOfRumors(t, sub), written)
+	})
+}
+
+// subscribePlainly subscribes to the rumors of main with gossipsub alone.
+func (n *node) subscribePlainly(t *testing.T) *pubsub.Subscription {
+	topic, err := n.pubsub.Join(GossipTopic("test", "main"), pubsub.WithTopicMessageIdFn(MessageID))
+	require.NoError(t, err)
+	sub, err := topic.Subscribe(pubsub.WithBufferSize(4096))
+	require.NoError(t, err)
+	return sub
+}
+
+// keysOfRumors returns the keys in the rumors that sub has received or receives soon.
+func keysOfRumors(t *testing.T, sub *pubsub.Subscription) (keys []string) {
+	ctx, cancel := context.WithTimeout(t.Context(), policy.PacedMax)
+	defer cancel()
+	for m, err := sub.Next(ctx); err == nil; m, err = sub.Next(ctx) {
+		u, err := wire.UnmarshalUpdate(m.Data)
+		require.NoError(t, err)
+		for _, e := range u.Entries {
+			keys = append(keys, e.Key)
+		}
+	}
+	return keys
+}
+
+func TestPushesConnectHoldersPastMembersWithoutTheTopic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		hub := c.start(holderOf("lobby"))
+		holders := c.spokes(hub, 6, dialable())
+		c.warm(holders, 50)
+		d, rumors := watchAll(t, holders), c.count(CountPublish, "ok")
+		d.write(t, holders, 50, 2*time.Second)
+		require.Less(t, d.p99(t, len(holders)), 10*c.latency)
+		require.Equal(t, rumors, c.count(CountPublish, "ok"))
+		require.Zero(t, hub.count(CountPushBytes, "in"))
+	})
+}
+
+func TestANodeBehindALimitedRelayKeepsUpWithABusyTopicBySyncs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		nodes, far, via := c.mesh(3), c.start(), c.app().host
+		service, err := relay.New(via)
+		require.NoError(t, err)
+		defer service.Close()
+		c.dial(nodes[0].host, via)
+		c.dial(far.host, via)
+		_, err = client.Reserve(t.Context(), nodes[0].host, peer.AddrInfo{ID: via.ID()})
+		require.NoError(t, err)
+		circuit, err := peer.AddrInfoFromString(fmt.Sprintf("%s/p2p/%s/p2p-circuit/p2p/%s", via.Addrs()[0], via.ID(), nodes[0].host.ID()))
+		require.NoError(t, err)
+		require.NoError(t, far.host.Connect(t.Context(), *circuit))
+		all := append(nodes, far)
+		within(t, time.Minute, "all agree", func() bool { return c.equal(all...) })
+
+		d := watchAll(t, all)
+		d.write(t, all, 20, 10*time.Second)
+		require.Less(t, d.p99(t, len(all)), policy.BusySyncEvery*3/4)
+		require.Equal(t, network.Limited, far.host.Network().Connectedness(nodes[0].host.ID()))
+		require.NotZero(t, c.count(CountPush, "sent"))
+		require.Zero(t, far.count(CountPushBytes, "in")+far.count(CountPushBytes, "out"))
 	})
 }
 

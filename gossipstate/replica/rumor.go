@@ -196,11 +196,23 @@ func (t *loop) planChanges(tt *topicState, now time.Time) (u wire.Update, plan p
 		t.dueRumorNeed(now)
 	}
 	if plan.Rumor {
-		u, _ = tt.state.Rumor(t.r.self, tt.published)
-		tt.pacer.TrimRepeats(tt.name, &u, tt.published, now)
+		u = tt.ownRumor(plan.PushAfter, now)
 	}
 	tt.published = plan.Published
 	return u, plan
+}
+
+// ownRumor returns the rumor of this node's unpublished changes, of which those up to the version pushed have been pushed. If they
+// do not fit, it leaves out the oldest pushed ones: a new subscriber needs the latest, and gets nothing from an announcement.
+func (tt *topicState) ownRumor(pushed gossipstate.Version, now time.Time) wire.Update {
+	from := tt.published
+	u, _ := tt.state.Rumor(tt.self, from)
+	for len(u.Entries) == 0 && from < pushed {
+		from += (pushed - from + 3) / 4
+		u, _ = tt.state.Rumor(tt.self, from)
+	}
+	tt.pacer.TrimRepeats(tt.name, &u, from, now)
+	return u
 }
 
 // join subscribes to the gossipsub topics and starts their goroutines, unless the node only pulls.

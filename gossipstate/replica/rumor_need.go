@@ -11,11 +11,13 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 )
 
 // keyRumors, on members, lists the topics on which a node or one of its peers depends on rumors, separated by spaces.
 const keyRumors = "pacing/rumors"
+
+// checkNeedEvery bounds how long a new subscriber goes unnoticed. An owner's changes of that time must fit into one rumor.
+const checkNeedEvery = 200 * time.Millisecond
 
 // rumorNeed is the loop's state for keyRumors.
 type rumorNeed struct {
@@ -54,7 +56,7 @@ func (n *rumorNeed) on(v ownerView, topic string) bool {
 	return false
 }
 
-// dueRumorNeed checks once a second whether this node needs the rumors of the topics on which owners may withhold them, and still
+// dueRumorNeed checks whether this node needs the rumors of the topics on which owners may withhold them, and still
 // needs those that it lists. A node of a quiet network therefore never writes keyRumors.
 func (t *loop) dueRumorNeed(now time.Time) {
 	if t.need.checking || now.Before(t.need.nextCheck) || !t.me.Beating() {
@@ -69,7 +71,7 @@ func (t *loop) dueRumorNeed(now time.Time) {
 		}
 	}
 	if len(topics) > 0 || t.need.members[t.r.self] {
-		t.need.checking, t.need.nextCheck = true, now.Add(policy.MaintainEvery)
+		t.need.checking, t.need.nextCheck = true, now.Add(checkNeedEvery)
 		t.tasks.spawn(func(ctx context.Context) { t.r.checkRumorNeed(ctx, topics) })
 	}
 }

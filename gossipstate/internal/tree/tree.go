@@ -95,7 +95,7 @@ func (t *Tree) HasLinks(now time.Time) bool {
 	return len(t.links) > 0
 }
 
-// Offer pushes this node's own changes after a version, up to the digest d.
+// Offer pushes an owner's changes after a version, up to the digest d, with this node as the root.
 func (t *Tree) Offer(d *wire.Digest, after wire.Version, now time.Time) {
 	t.updateLinks(now)
 	if r := t.route(d, now); r != nil {
