@@ -5,6 +5,7 @@ package gossipstate
 import (
 	"iter"
 	"strings"
+	"time"
 )
 
 // Guard is asked before a State gives something up. Its methods are called in the middle of a change, and must not use
@@ -16,6 +17,8 @@ type Guard interface {
 	// TombstoneRank returns 0 if a tombstone that hides nothing may be dropped. Those of rank 1, and then those of rank
 	// 2, are dropped only for a change that would otherwise exceed the quota. ForgetAll drops only those of rank 0.
 	TombstoneRank(e *Entry) int
+	// HasDropped reports whether owners with shared keys have been dropped, whose entries other nodes may still hold.
+	HasDropped() bool
 }
 
 // topRank is the highest result of Guard.TombstoneRank.
@@ -86,22 +89,12 @@ func (m *merged) withPins(signed iter.Seq[Record], prefix, from string) iter.Seq
 	}
 }
 
-// droppedClock returns a clock at least as high as those of the tombstones that the owners have dropped. A key that is
-// created again must beat its old tombstone, which a node that was cut off may still hold. Each rise of a clock takes a
-// version of some owner, so the sum of their versions is enough.
-func (s *State) droppedClock() Clock {
-	if s.merged.guard == nil || !s.collected {
-		return 0
+// droppedClock returns a clock above those of the entries that have been dropped. A key that is created again must beat
+// its old tombstone or revoked value, which a node that was cut off may still hold. No record of them is left, so this
+// uses the time. Nodes that create a key in the same second still get the same clock, and report the conflict.
+func (s *State) droppedClock(now time.Time) Clock {
+	if g := s.merged.guard; g != nil && (s.collected || g.HasDropped()) {
+		return Clock(max(0, now.Truncate(time.Second).UnixMilli()))
 	}
-	return s.versions
-}
-
-// maxCountedVersions keeps owners that sign huge versions from exhausting the clocks of new keys.
-const maxCountedVersions = 1 << 48
-
-// countChange updates the inputs of droppedClock. held may be nil.
-func (s *State) countChange(held, next *copyOf) {
-	added := next.digest.Version - min(next.digest.Version, held.digestOrZero().Version)
-	s.versions = min(s.versions+Clock(min(added, maxCountedVersions)), maxCountedVersions)
-	s.collected = s.collected || next.digest.Floor > 0
+	return 0
 }

@@ -197,6 +197,9 @@ func (s *State) entryFor(self Self, t tree, m *Mutation, version Version, now ti
 	var highest Clock // under the key
 	if Shared(s.cfg.Domain.Topic, m.Key) {
 		winner, highest = s.replacedBy(m.Key, mine, version)
+		if !winner.Live() {
+			highest = max(highest, s.droppedClock(now))
+		}
 	}
 	if winner.Entry != nil {
 		highest = max(highest, winner.Entry.Clock)
@@ -248,9 +251,6 @@ func (s *State) replacedBy(key string, mine Record, version Version) (winner Rec
 	changed := mine.Entry != nil && mine.Entry.Version == version
 	if pin, pinned := s.merged.pins.Get(key); pinned && !changed {
 		winner = pin
-	}
-	if !winner.Live() {
-		highest = max(highest, s.droppedClock())
 	}
 	return winner, highest
 }

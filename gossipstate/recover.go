@@ -173,13 +173,14 @@ func (m *threeWay) oursIsLater(ours, theirs *Entry) bool {
 }
 
 // isReplaced reports whether another owner's write beats the value winner, and would do so if no state had been lost:
-// it was written later, or it beats loser too.
+// it was written later, or it beats loser too. A delete always counts, because readers may have seen it.
 func (s *State) isReplaced(winner, loser Record) bool {
 	return winner.Live() && slices.ContainsFunc(s.Writers(winner.Entry.Key), func(other Record) bool {
 		if other.Owner == winner.Owner || !other.beats(winner) {
 			return false
 		}
-		if written, _ := writeTime(other.Entry); written > winner.Entry.Written {
+		written, withdrawal := writeTime(other.Entry)
+		if deleted := !other.Live() && !withdrawal; deleted || written > winner.Entry.Written {
 			return true
 		}
 		return other.Author() != winner.Owner && other.beats(loser)
@@ -189,8 +190,10 @@ func (s *State) isReplaced(winner, loser Record) bool {
 // overriding is winner with a clock that beats, in the merged view, every entry of other owners that loser had beaten.
 // A value that has been replaced would return with such a clock, so the higher of the two clocks decides instead.
 func (m *threeWay) overriding(winner, loser *Entry) Entry {
-	e := *winner
-	switch {
+	e, owner := *winner, m.theirs.digest.Owner
+	switch w := (Record{owner, winner}).write(); {
+	case w.Copy && w.CompareOrigin(Record{owner, loser}.write()) < 0: // it ranks by its origin, whatever its clock
+		return *loser
 	case e.Clock > loser.Clock:
 	case m.replaced(winner, loser) && loser.Clock > e.Clock:
 		return *loser

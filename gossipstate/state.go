@@ -33,11 +33,10 @@ func DefaultConfig(domain wire.Domain) Config {
 type State struct {
 	cfg         Config
 	owners      map[ID]*copyOf
-	entries     int   // of all owners, tombstones included
-	bytes       int   // sum of their Entry.Size
-	strandBytes int   // in Digest.BeatStrands of all owners
-	versions    Clock // sum over all owners that were ever held; see droppedClock
-	collected   bool  // a tombstone has been dropped
+	entries     int  // of all owners, tombstones included
+	bytes       int  // sum of their Entry.Size
+	strandBytes int  // in Digest.BeatStrands of all owners
+	collected   bool // a tombstone has been dropped
 	merged      merged
 	order       ordered
 	stages      stages
@@ -236,7 +235,7 @@ func (s *State) replace(held, next *copyOf, swaps []swap, r *Result) {
 	s.entries += next.tree.entries
 	s.bytes += next.tree.bytes
 	s.strandBytes += len(next.digest.BeatStrands)
-	s.countChange(held, next)
+	s.collected = s.collected || next.digest.Floor > 0
 	s.stages.dropOwner(*owner)
 	r.Changed = slices.Grow(r.Changed, len(swaps))
 	r.Events = slices.Grow(r.Events, len(swaps)+len(r.Removed))
@@ -300,7 +299,6 @@ func (s *State) Drop(owner ID) Result {
 		return Result{Outcome: Stale}
 	}
 	delete(s.owners, owner)
-	s.collected = s.collected || held.tree.tombstones > 0
 	s.discount(held)
 	r := Result{Outcome: Applied, Old: held.digest, Reset: true}
 	held.tree.each(func(e *Entry) bool {

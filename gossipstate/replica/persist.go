@@ -155,7 +155,13 @@ func (d *persister) storeOwn(topic string, p *gossipstate.Pending, now time.Time
 // commitOwn stores w, which must hold everything that differs in this node's own copy. A failed write may have reached the disk all
 // the same, so the next one replaces the whole copy.
 func (d *persister) commitOwn(w store.Write, now time.Time) error {
-	d.fault, d.faultAt = d.await(func() error { return d.commitMarked(w) }), now
+	d.fault, d.faultAt = nil, now
+	if d.life.MustSave() {
+		d.fault = d.storeLocal()
+	}
+	if d.fault == nil {
+		d.fault = d.await(func() error { return d.commitMarked(w) })
+	}
 	if d.fault != nil {
 		d.counters.one(CountStoreFailed, "own")
 		d.dirty(w.Topic, w.Owner).all()

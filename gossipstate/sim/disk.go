@@ -81,8 +81,8 @@ func (t *topic) setHeld(n *node, state *said) {
 	t.unflushed = append(t.unflushed, n)
 }
 
-// flush stores all that the process holds.
-func (p *process) flush(now time.Time) {
+// saveRecords stores the records of the lifetime engine.
+func (p *process) saveRecords() {
 	d := &p.node.disk
 	_ = p.life.Save(func(record string, value []byte) error { // this disk never fails
 		records := map[string][]byte{} // a backup may share the old map
@@ -90,6 +90,12 @@ func (p *process) flush(now time.Time) {
 		records[record], d.records = value, records
 		return nil
 	})
+}
+
+// flush stores all that the process holds.
+func (p *process) flush(now time.Time) {
+	d := &p.node.disk
+	p.saveRecords()
 	if len(p.topic[members].unflushed) > 0 {
 		d.quarantine = p.life.Quarantine().All()
 	}

@@ -121,6 +121,12 @@ func (p *process) commitForgetting(t *topic, mutations []gossipstate.Mutation, f
 
 // install makes a prepared change of the node's own namespace visible and publishes it.
 func (p *process) install(t *topic, pending *gossipstate.Pending, recovered bool, now time.Time) {
+	if recovered {
+		p.life.Recovering(topicNames[t.index], pending, now)
+	}
+	if p.life.MustSave() {
+		p.saveRecords()
+	}
 	p.node.said.record(t, pending)
 	result := p.life.Install(topicNames[t.index], pending, recovered)
 	p.checkCopy(t, p.node.id, &result)

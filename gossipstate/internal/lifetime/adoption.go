@@ -73,9 +73,12 @@ func (t *topic) keeperView() *keeper.View {
 		m := &members[i]
 		m.Lacks, m.Legacy = t.node.Lacks(m.ID, t.name), !t.node.Peer(m.ID).ListsTopics
 	}
+	if space.Leaving {
+		t.leaving = t.now
+	}
 	return &keeper.View{
 		State: t.state, Members: members, Access: t.access, Full: space.MemoryShort || space.Leaving, Quota: space.Quota,
-		Now: t.now, Wall: t.node.Wall(t.now), Started: t.started, Unverified: &t.copies.Unverified,
+		Now: t.now, Wall: t.node.Wall(t.now), Started: later(t.started, t.leaving), Unverified: &t.copies.Unverified,
 	}
 }
 
@@ -103,7 +106,21 @@ func (t *topic) keepKeys(commit func(Commit)) {
 		}
 		commit(t.commit(Withdraw, plan.Withdraw))
 		commit(t.commit(Reassert, plan.Reassert))
+		if len(plan.Adopt) > 0 {
+			t.noteAdoption(false)
+		}
 		commit(t.commit(Adopt, plan.Adopt))
+	}
+}
+
+// noteAdoption precedes an adoption. synced is false if this node may be cut off, and so may have been retired.
+func (t *topic) noteAdoption(synced bool) {
+	if t.access == nil || synced == (t.own.inTouchFrom != 0) {
+		return
+	}
+	t.own.inTouchFrom, t.pins.changed = 0, true
+	if own, _, _ := t.state.Digest(t.cfg.Self); synced {
+		t.own.inTouchFrom = own.Version + 1
 	}
 }
 

@@ -19,7 +19,9 @@ func (e *Engine) Refusal(name string, u *wire.Update, a Arrival, now time.Time) 
 		return why
 	}
 	t, why := e.topics[name], "handed_over"
-	if !t.stillClaims(u) && !t.predatesRetirement(d) {
+	if t.stillClaims(u) {
+		t.pins.withheld = now
+	} else if !t.predatesHandover(d) {
 		why = e.refusalOfForgotten(t, d, a)
 	}
 	t.pins.refused = t.pins.refused || why != ""
@@ -45,7 +47,7 @@ func AccessRefusal(list *gossipstate.Access, topic string, owner wire.ID, g wire
 // AccessChanged applies an access list: it drops the owners that the list excludes, and sets the write rules.
 func (e *Engine) AccessChanged(list *gossipstate.Access, now time.Time) {
 	old := e.access
-	e.access, e.now = list, now
+	e.access, e.accessAt, e.now = list, now, now
 	e.formerAccess, e.custody.index.current = old, false
 	for _, t := range e.sorted {
 		if !t.ruled { // what the rules hide in the store was not readable before
@@ -62,6 +64,7 @@ func (e *Engine) AccessChanged(list *gossipstate.Access, now time.Time) {
 	}
 	for _, t := range e.sorted {
 		t.keeper.Reset()
+		t.bindRetired()
 		honored := func(r gossipstate.Record) bool { return list.Honors(r.Owner, r.Entry.Key) }
 		t.pinning(pinGroup{kind: barred}, honored, func() { t.emit(t.state.SetWriters(list.Writers()), Access) })
 		t.reviewPins()
@@ -164,7 +167,7 @@ func (t *topic) drop(owner wire.ID, cause Cause, f fate) {
 	mayReturnStale := f == keepRetired && result.Old.Floor > 0
 	if (shared || mayReturnStale) && t.cfg.Trusted && f != discardAll {
 		source.At = t.now.UnixMilli()
-		t.queueHandover(handover{Notice: source, Binding: f == keepRetired})
+		t.queueHandover(handover{Notice: source, Binding: f == keepRetired, Lineage: result.Old.Lineage})
 	}
 }
 

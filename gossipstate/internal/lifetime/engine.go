@@ -66,7 +66,9 @@ type Engine struct {
 	members      *topic
 	access       *gossipstate.Access // nil in an open network
 	formerAccess *gossipstate.Access // the list before the latest change; may be nil
+	accessAt     time.Time           // when that was
 	ready        Ready
+	mustSave     bool
 
 	now          time.Time // of the latest input
 	started      time.Time
@@ -89,6 +91,8 @@ type topic struct {
 	keeper *keeper.Keeper
 	copies copyCheck
 	ruled  bool // the write rules have been applied once
+
+	leaving time.Time // when this node last was no holder; the others only looked absent until then
 
 	horizon   horizon
 	own       ownEntries
@@ -164,6 +168,9 @@ func (e *Engine) Applied(name string, owner wire.ID, change *gossipstate.Result,
 		t.stampPins(a.From)
 		if owner == e.cfg.Self {
 			t.noteCollected(change.Removed, a.From == wire.ID{})
+		}
+		if owner == e.cfg.Self && a.From != (wire.ID{}) {
+			t.protectFetched(change)
 		}
 	}
 }

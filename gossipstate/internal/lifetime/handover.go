@@ -28,9 +28,11 @@ type handover struct {
 	keeper.Notice
 	// Binding is set if the owner was retired. No node keeps tombstones for it, so it must give the keys up if it returns.
 	Binding bool
+	Lineage wire.Lineage // of the copy
 
-	by   wire.ID
-	wait *syncWait // nil until it has been published
+	by     wire.ID
+	wait   *syncWait // nil until it has been published
+	forked bool      // the owner's present state lacks some of the copy; set by bindingOf
 }
 
 type handovers struct {
@@ -45,13 +47,13 @@ func IsHandover(key string) bool { return strings.HasPrefix(key, HandoverPrefix)
 
 func handoverKey(owner wire.ID) string { return HandoverPrefix + hex.EncodeToString(owner[:]) }
 
-// encode returns a byte of flags, followed by the notice.
+// encode returns a byte of flags, the notice and the lineage.
 func (h *handover) encode() []byte {
 	flags := []byte{0}
 	if h.Binding {
 		flags[0] = 1
 	}
-	return append(flags, keeper.EncodeNotices([]keeper.Notice{h.Notice})...)
+	return slices.Concat(flags, keeper.EncodeNotices([]keeper.Notice{h.Notice}), []byte(h.Lineage))
 }
 
 func parseHandover(value []byte) (h handover, ok bool) {
@@ -59,8 +61,22 @@ func parseHandover(value []byte) (h handover, ok bool) {
 	if len(notices) == 0 {
 		return h, false
 	}
-	return handover{Notice: notices[0], Binding: value[0]&1 != 0}, true
+	lineage := value[1+len(keeper.EncodeNotices(notices[:1])):]
+	if len(lineage) > wire.MaxDigest {
+		return h, false
+	}
+	return handover{Notice: notices[0], Binding: value[0]&1 != 0, Lineage: wire.Lineage(lineage)}, true
 }
+
+// includes reports whether the dropped copy had the writes that its owner had made up to a generation and version. A
+// later generation lacks some if the owner was started from an older disk.
+func (h *handover) includes(generation wire.Generation, version wire.Version) bool {
+	dropped := wire.Digest{Generation: h.Generation, Version: h.Version, Lineage: h.Lineage}
+	return generation <= h.Generation && version <= gossipstate.VersionAt(&dropped, generation)
+}
+
+// HasDropped implements gossipstate.Guard.
+func (t *topic) HasDropped() bool { return len(t.handovers.of)+len(t.handovers.pending) > 0 }
 
 // noteHandovers updates the index after a change of publisher's copy.
 func (t *topic) noteHandovers(publisher wire.ID, change *gossipstate.Result, sender wire.ID) {
@@ -132,11 +148,12 @@ func (t *topic) handoverOf(p pin) *handover {
 	}
 	all := t.knownHandovers(p.Owner)
 	for i := range all {
-		switch h := &all[i]; {
-		case !h.Binding && h.At <= p.source.At: // the owner has returned since, and others may have relied on it
-		case h.Covers(p.source):
-			return h
-		case h.Binding && h.Generation == p.source.Generation && p.Entry.Version <= h.Version:
+		h := &all[i]
+		returned := h.At <= p.source.At || !h.Covers(p.source)
+		if returned && !h.Binding {
+			continue // others may have relied on the owner since
+		}
+		if h.includes(p.source.Generation, p.Entry.Version) {
 			return h
 		}
 	}
@@ -145,7 +162,7 @@ func (t *topic) handoverOf(p pin) *handover {
 
 // implies reports whether h says all that other does.
 func (h *handover) implies(other *handover) bool {
-	return h.Covers(other.Notice) && (h.Binding || !other.Binding)
+	return h.includes(other.Generation, other.Version) && (h.Binding || !other.Binding)
 }
 
 // queueHandover has this node publish h when its turn comes.
@@ -159,6 +176,29 @@ func (t *topic) queueHandover(h handover) {
 	}
 	put(&x.pending, h.Owner, h)
 	t.pins.changed = true
+}
+
+// bindRetired makes the handovers of the owners binding that were retired after they had been forgotten.
+func (t *topic) bindRetired() {
+	if t.access.Empty() {
+		return
+	}
+	bind := func(h handover) {
+		if h.Binding || fateUnder(t.access, h.Owner) != keepRetired {
+			return
+		}
+		if h.Binding = true; !t.isObsolete(h.Owner, h) {
+			t.queueHandover(h)
+		}
+	}
+	for _, h := range t.handovers.pending {
+		bind(h)
+	}
+	for _, all := range t.handovers.of {
+		for _, h := range all {
+			bind(h)
+		}
+	}
 }
 
 // isObsolete reports whether a pending handover need not be published.

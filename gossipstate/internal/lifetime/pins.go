@@ -5,7 +5,6 @@ package lifetime
 
 import (
 	"bytes"
-	"cmp"
 	"maps"
 	"math"
 	"slices"
@@ -67,8 +66,9 @@ type pins struct {
 	waits   []*syncWait // that are not done
 	refused bool        // an update, which may hold a successor, was refused since the last sync
 
-	firstSync time.Time // of this process; zero before it
-	diverged  time.Time // when a peer last showed writes that their owner has lost, and that this node lacks
+	// withheld is when a peer last showed writes that this node cannot take before their owner has acted: it must
+	// recover them, or give up what was handed over.
+	withheld time.Time
 
 	// These describe the change in progress.
 	fresh bool // it has made a pin
@@ -87,13 +87,13 @@ func (p *pins) rest() time.Duration { return time.Duration(len(p.byKey)) * 50 * 
 func (t *topic) Hold(shown, winner gossipstate.Record) gossipstate.Record {
 	key := shown.Entry.Key
 	if _, pinned := t.pins.byKey[key]; pinned {
-		if loading := t.access != nil && !t.ruled; loading || !t.replaces(winner, shown) {
+		if loading := t.access != nil && !t.ruled; loading || !succeeds(winner, shown) {
 			return shown
 		}
 		t.endPin(key)
 		return gossipstate.Record{}
 	}
-	if t.pins.off || t.replaces(winner, shown) || createdAgain(winner, shown) {
+	if t.pins.off || succeeds(winner, shown) || createdAgain(winner, shown) {
 		return gossipstate.Record{}
 	}
 	if shown.Live() && !t.stillValid(shown) {
@@ -136,19 +136,6 @@ func succeeds(winner, shown gossipstate.Record) bool {
 		return order >= 0 || isRestored(winner.Entry, shown.Entry)
 	}
 	return order > 0 && !winner.Withdrawn() // a withdrawal only shows that there is a successor somewhere
-}
-
-// replaces reports whether winner succeeds shown for good. A write that this node made on a new or restored disk gets a
-// higher clock when the node recovers its lost state, which follows the first sync.
-func (t *topic) replaces(winner, shown gossipstate.Record) bool {
-	if !succeeds(winner, shown) {
-		return false
-	}
-	ownValue := shown.Live() && shown.Owner == t.cfg.Self && !writeOf(shown).Copy
-	if !ownValue || shown.Entry.Written <= winner.Entry.Written {
-		return true
-	}
-	return !t.pins.firstSync.IsZero() && t.now.Sub(t.pins.firstSync) >= adoptionLag
 }
 
 // isRestored reports whether a and b are one value, which a restore has signed a second time.
@@ -207,6 +194,8 @@ func (t *topic) worthPinning(shown, winner gossipstate.Record) bool {
 		return true
 	case t.pins.keeps == nil || t.cfg.Follower:
 		return false // the owner has dropped a settled tombstone
+	case winner.Withdrawn():
+		return true // another holder may still have the value that it has ended
 	case shown.Entry.Written < t.ForgetBefore(t.now):
 		return false
 	}
@@ -247,7 +236,7 @@ func (e *Engine) Synced(name string, peer wire.ID, now time.Time) {
 	e.now = now
 	t := e.topics[name]
 	complete := !t.pins.refused
-	t.pins.refused, t.pins.firstSync = false, cmp.Or(t.pins.firstSync, now)
+	t.pins.refused = false
 	if len(t.pins.waits) == 0 {
 		return
 	}
@@ -268,7 +257,7 @@ func (e *Engine) Wanted(name string, want wire.Want, now time.Time) {
 		return
 	}
 	if !keeper.LongSilent(e.node.Table.Heard(want.Owner), e.cfg.ForgetAfter, now) { // only the owner can recover them
-		t.pins.diverged = now
+		t.pins.withheld = now
 	}
 }
 
@@ -335,10 +324,10 @@ func (t *topic) hasSuccessor(p pin) bool {
 	}
 	winner := slices.MaxFunc(writers, mergeOrder)
 	if winner.Live() {
-		return t.replaces(winner, p.Record)
+		return succeeds(winner, p.Record)
 	}
 	// A withdrawal may hide the delete that has ended p.
-	return slices.ContainsFunc(writers, func(r gossipstate.Record) bool { return !r.Live() && t.replaces(r, p.Record) })
+	return slices.ContainsFunc(writers, func(r gossipstate.Record) bool { return !r.Live() && succeeds(r, p.Record) })
 }
 
 // invalidate turns a pinned value into a tombstone.
@@ -357,8 +346,8 @@ func (t *topic) replacedElsewhere(p pin) bool {
 	switch wait := t.successorWait(p); {
 	case p.kind != superseded && t.isRecent(p):
 		return false // its successor may be pinned on the peer, and about to be adopted
-	case t.now.Sub(t.pins.diverged) < 2*t.settleTime():
-		return false // its successor may be among those writes, which arrive once their owner has recovered them
+	case t.now.Sub(t.pins.withheld) < 2*t.settleTime():
+		return false // its successor may be among those writes
 	case wait != nil:
 		return wait.done && t.now.Sub(wait.doneAt) >= adoptionLag
 	}
@@ -428,8 +417,13 @@ func (t *topic) isSuperseded(p pin) bool {
 	case latest.Entry != nil && writeOf(latest).CompareOrigin(writeOf(p.Record)) > 0:
 		return true
 	}
-	if _, held := t.state.Item(p.Owner); !held || p.kind != barred || !p.Live() {
+	d, _, held := t.state.Digest(p.Owner)
+	if !held || !p.Live() {
 		return false
+	}
+	if source := &p.source; p.kind == orphaned { // it may be from before the fork of a dead branch
+		forked := d.Generation > source.Generation && !gossipstate.Includes(&d, source.Generation, source.Version)
+		return forked && p.Entry.Version <= gossipstate.VersionAt(&d, source.Generation)
 	}
 	signed := t.state.GetOwned(p.Owner, p.Entry.Key)
 	return signed.Entry == nil || signed.Withdrawn()
@@ -447,8 +441,9 @@ func (t *topic) refusedByWriters(p pin) bool {
 	holders := slices.DeleteFunc(slices.Clone(writers), func(id wire.ID) bool {
 		return t.node.Lacks(id, t.name) || t.access.ReadOnly(id)
 	})
+	turnEnds := later(p.wait.since, t.accessAt).Add(t.settleTime()) // a writer may have only just been permitted
 	return len(holders) > 0 && !slices.ContainsFunc(holders, func(id wire.ID) bool {
-		return t.progress[id].upTo.Before(p.wait.since.Add(t.settleTime()))
+		return t.progress[id].upTo.Before(turnEnds)
 	})
 }
 
@@ -471,6 +466,7 @@ func (t *topic) adoptOrphans() []gossipstate.Mutation {
 	v := t.keeperView()
 	turns := map[*pinGroup]bool{}
 	var records []gossipstate.Record
+	synced := true
 	for _, p := range t.orphans() {
 		if !t.mayWrite(p.Entry.Key) {
 			continue
@@ -479,12 +475,13 @@ func (t *topic) adoptOrphans() []gossipstate.Mutation {
 			turns[p.pinGroup] = t.hasAsked(p.wait) && t.hasTurn(v, p.Owner, p.Entry.Key, p.wait.since)
 		}
 		if turns[p.pinGroup] {
-			records = append(records, p.Record)
+			records, synced = append(records, p.Record), synced && p.wait.done
 		}
 	}
 	if len(records) == 0 {
 		return nil
 	}
+	t.noteAdoption(synced)
 	return t.keeper.Copies(v, records)
 }
 

@@ -22,8 +22,9 @@ const (
 
 // storedPins is the stored form of a topic's pins and pending handovers.
 type storedPins struct {
-	Groups    []storedGroup    `json:"groups"`
-	Handovers []storedHandover `json:"handovers"`
+	Groups      []storedGroup    `json:"groups"`
+	Handovers   []storedHandover `json:"handovers"`
+	InTouchFrom wire.Version     `json:"in_touch_from"`
 }
 
 type storedGroup struct {
@@ -95,7 +96,47 @@ func (e *Engine) Save(write func(record string, value []byte) error) error {
 			save(unverifiedRecord+t.name, &t.copies.Changed, t.copies.Encode),
 			save(pinsRecord+t.name, &t.pins.changed, t.encodePins))
 	}
+	e.mustSave = e.mustSave && err != nil
 	return err
+}
+
+// MustSave reports whether Save has to succeed before the next change of this node is stored.
+func (e *Engine) MustSave() bool { return e.mustSave }
+
+// Recovering reports a change that merges lost writes of this node, before it is stored.
+func (e *Engine) Recovering(name string, p *gossipstate.Pending, now time.Time) {
+	e.now = now
+	for _, entry := range p.Changed() {
+		if entry.Tombstone {
+			e.topics[name].protect(entry.Key)
+		}
+	}
+}
+
+// protectFetched follows a change in which this node has taken its own copy from a peer. Its next commit stores that.
+func (t *topic) protectFetched(change *gossipstate.Result) {
+	for _, entry := range change.Changed {
+		if entry.Tombstone {
+			t.protect(entry.Key)
+		}
+	}
+	for _, key := range change.Removed {
+		t.protect(key)
+	}
+}
+
+// protect stores the value that readers see under key, because other nodes have caused the end of this node's entry.
+// That change is stored at once, and the successor or the pin only with the next batch.
+func (t *topic) protect(key string) {
+	shown := t.state.Get(key)
+	if !t.cfg.Trusted || !shown.Live() {
+		return
+	}
+	if _, pinned := t.pins.byKey[key]; !pinned {
+		put(&t.pins.ended, key, pin{shown, &pinGroup{kind: superseded, wait: &syncWait{}}})
+		t.pins.endedAt = t.now
+	}
+	t.pins.changed, t.mustSave = true, true
 }
 
 // Erase makes the next Save delete the records of a topic that Join has just emptied.
@@ -107,10 +148,10 @@ func (t *topic) encodePins() ([]byte, error) {
 	all := map[string]pin{}
 	maps.Copy(all, t.pins.ended)
 	maps.Copy(all, t.pins.byKey)
-	if len(all)+len(t.handovers.pending) == 0 {
+	if len(all)+len(t.handovers.pending) == 0 && t.own.inTouchFrom == 0 {
 		return nil, nil
 	}
-	var stored storedPins
+	stored := storedPins{InTouchFrom: t.own.inTouchFrom}
 	index := map[*pinGroup]int{}
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		p := all[key]
@@ -137,6 +178,7 @@ func (t *topic) decodePins(b []byte) error {
 	if err := json.Unmarshal(b, &stored); err != nil {
 		return err
 	}
+	t.own.inTouchFrom = stored.InTouchFrom
 	for _, g := range stored.Groups {
 		group := &pinGroup{kind: g.Kind, wait: t.awaitSync(g.Sender)}
 		if source := keeper.ParseNotices(g.Source); len(source) == 1 {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -85,6 +86,7 @@ func (t *topic) bindingOf(d *wire.Digest) (binding handover) {
 		if d.Owner == t.cfg.Self && !noticeOf(t.name, d).Covers(h.Notice) {
 			continue // this node has never signed that state, or has yet to renew a stored one
 		}
+		h.forked = coveredVersion(d, h.Notice) < h.Version
 		if h.Version = coveredVersion(d, h.Notice); h.Binding && h.Version > binding.Version && t.mayHaveRetired(d.Owner) {
 			binding = h
 		}
@@ -133,11 +135,19 @@ func (t *topic) stillClaims(u *wire.Update) bool {
 	return claims
 }
 
-// predatesRetirement reports whether d is older than the copy that this node dropped when its owner was retired, and
-// has not been able to hand over.
-func (t *topic) predatesRetirement(d *wire.Digest) bool {
-	dropped := t.handovers.pending[d.Owner]
-	return dropped.Binding && dropped.wait == nil && !noticeOf(t.name, d).Covers(dropped.Notice)
+// predatesHandover reports whether d is older than a copy that has been dropped. Any member can claim that, so it does
+// not count once the owner has been back for long enough to spread its present state.
+func (t *topic) predatesHandover(d *wire.Digest) bool {
+	if _, held := t.state.Item(d.Owner); held {
+		return false
+	}
+	if t.node.Table.Status(d.Owner) == liveness.Alive && t.now.Sub(t.node.Table.Known(d.Owner)) > 2*t.settleTime() {
+		return false
+	}
+	newer := func(h handover) bool {
+		return h.includes(d.Generation, d.Version) && !noticeOf(t.name, d).Covers(h.Notice)
+	}
+	return newer(t.handovers.pending[d.Owner]) || slices.ContainsFunc(t.handovers.of[d.Owner], newer)
 }
 
 // hasYetToGiveUp reports whether h, a handover of this node's own keys, binds a state that it still has.
@@ -177,11 +187,19 @@ func (t *topic) giveUpHandedOver(h *handover, first bool, commit func(Commit)) {
 		c.Mutations = []gossipstate.Mutation{{Key: HandoverPrefix, Delete: true, Clock: 1}}
 	}
 	// While this node was no member, all others looked dead to it, and it may have adopted their keys. Those copies go
-	// too, unless another retired owner relies on them.
+	// too, unless another retired owner or the other holders rely on them.
 	dropsCopies := first && !t.vouchesAlone(h.Version)
 	t.giveUp(c, h.Version, func(r gossipstate.Record) bool {
-		stale := r.Entry.Version <= h.Version || (dropsCopies && r.Author() != t.cfg.Self)
-		return stale && t.binds(h, r.Entry.Key)
+		switch {
+		case !t.binds(h, r.Entry.Key):
+			return false
+		case r.Entry.Version <= h.Version:
+			return true
+		case r.Author() != t.cfg.Self:
+			inTouch := t.own.inTouchFrom != 0 && r.Entry.Version >= t.own.inTouchFrom
+			return dropsCopies && !inTouch
+		}
+		return first && h.forked && int64(r.Entry.Written) < h.At // recovery gives old writes new versions
 	}, commit)
 }
 
@@ -212,6 +230,7 @@ func (t *topic) giveUp(c Commit, upTo wire.Version, stale func(gossipstate.Recor
 	for _, r := range t.state.ListOwned(t.cfg.Self, "") {
 		if e := r.Entry; stale(r) && (r.Live() || !t.cfg.Trusted || !t.hidesOlder(r)) {
 			t.own.givingUp[e.Key] = true
+			t.protect(e.Key)
 			c.Mutations = append(c.Mutations, gossipstate.Mutation{Key: e.Key, Withdraw: r.Live(), Delete: true, Clock: e.Clock})
 		}
 	}

@@ -24,9 +24,13 @@ type progress struct {
 	generation wire.Generation
 	steady     time.Time // since when its process has been alive and not behind
 	upTo       time.Time // it has all that this node had then
+	newAfter   time.Time // it joined after this, and so has no older value that it could lose
 	heard      time.Time
 	away       bool
 }
+
+// settled returns the time up to which changes need not wait for the member.
+func (p progress) settled() time.Time { return later(p.upTo, p.newAfter) }
 
 // horizon summarizes the progress of the holders of a topic.
 type horizon struct {
@@ -51,11 +55,11 @@ func (e *Engine) updateHorizons() {
 			if e.node.Lacks(id, t.name) {
 				continue
 			}
-			h.all, h.others = earlier(h.all, p.upTo), true
+			h.all, h.others = earlier(h.all, p.settled()), true
 			if p.away {
 				h.awayHeard = later(h.awayHeard, p.heard)
 			} else {
-				h.present = earlier(h.present, p.upTo)
+				h.present = earlier(h.present, p.settled())
 			}
 		}
 		t.horizon = h
@@ -69,7 +73,7 @@ func (e *Engine) updateProgress() {
 	for id, at := range e.forgottenAt() {
 		if recent := e.now.Sub(at) < e.cfg.TombstoneTTL || suspect; recent && (e.access == nil || e.access.Member(id)) {
 			known := e.progress[id]
-			next[id] = progress{upTo: known.upTo, heard: cmp.Or(known.heard, at), away: true}
+			next[id] = progress{upTo: known.upTo, newAfter: known.newAfter, heard: cmp.Or(known.heard, at), away: true}
 		}
 	}
 	for _, m := range e.node.Table.Members(e.now) {
@@ -83,7 +87,7 @@ func (e *Engine) progressOf(m *liveness.Member) progress {
 	settle := e.settleTime()
 	p, known := e.progress[m.Owner]
 	if joined := e.node.Table.Known(m.Owner); !known && joined.After(e.started.Add(settle)) {
-		p.upTo = joined.Add(-settle) // a new member has no older value that it could lose
+		p.newAfter = joined.Add(-settle)
 	}
 	if m.Status != liveness.Alive || m.Generation != p.generation || e.node.Peer(m.Owner).Behind {
 		p.steady = e.now
@@ -92,7 +96,7 @@ func (e *Engine) progressOf(m *liveness.Member) progress {
 	if upTo := m.Heard.Add(-settle); upTo.After(p.steady) {
 		p.upTo = upTo
 	}
-	p.away = m.Status != liveness.Alive || e.now.Sub(p.upTo) > 3*settle
+	p.away = m.Status != liveness.Alive || e.now.Sub(p.settled()) > 3*settle
 	return p
 }
 

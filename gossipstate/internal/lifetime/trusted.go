@@ -135,6 +135,10 @@ func (t *topic) reviewCopy(owner wire.ID, heard time.Time, claims []signedNotice
 		}
 		return false
 	}
+	if t.isDeadBranch(ours, heard, claims) {
+		t.drop(owner, Silent, keepAll) // the holders adopt what the newer copy lacks
+		return false
+	}
 	needed, certain := t.needs(owner)
 	if !needed {
 		return false
@@ -145,6 +149,15 @@ func (t *topic) reviewCopy(owner wire.ID, heard time.Time, claims []signedNotice
 		r.needed = append(r.needed, ours)
 	}
 	return true
+}
+
+// isDeadBranch reports whether another member keeps a later generation of a silent owner, which syncs have not brought
+// because it lacks writes of this node's copy. Only the owner could merge the two.
+func (t *topic) isDeadBranch(ours keeper.Notice, heard time.Time, claims []signedNotice) bool {
+	if t.now.Sub(heard) <= t.cfg.ForgetAfter || t.now.Sub(t.started) < t.settleTime() {
+		return false
+	}
+	return slices.ContainsFunc(claims, func(n signedNotice) bool { return n.Topic == t.name && n.Generation > ours.Generation })
 }
 
 // mustClaim reports whether this node lists a needed copy. One live member's notice is enough. Of several, the smallest

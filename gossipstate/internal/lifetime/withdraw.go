@@ -15,8 +15,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// ownEntries tracks the entries of this node that wait for a change to settle. It is not stored: after a restart, the
-// wait begins again.
+// ownEntries tracks the entries of this node that wait for a change to settle. After a restart, the wait begins again.
 type ownEntries struct {
 	beaten   map[string]beaten    // values that another owner has overwritten or deleted
 	deleted  map[string]time.Time // tombstones under shared keys, and since when
@@ -24,6 +23,10 @@ type ownEntries struct {
 	givingUp map[string]bool      // the keys of the commit in progress, if it gives keys up
 	bound    bool                 // a handover binds this node, and has not been carried out yet
 	gaveUpTo wire.Version         // no shared key up to this version remains
+
+	// inTouchFrom is the version from which this node has only adopted what a sync had shown to be orphaned, or 0.
+	// It is stored with the pins.
+	inTouchFrom wire.Version
 
 	nextExpiry, nextReview time.Time
 }
