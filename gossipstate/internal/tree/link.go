@@ -160,7 +160,7 @@ func (t *Tree) Frames(now time.Time) (frames []Frame) {
 		}
 	}
 	if len(t.recent) > 0 {
-		t.wakeAt(t.announceAt)
+		t.wakeAt(t.announceAt.Add(announceSlack))
 	}
 	for _, m := range t.missing {
 		t.wakeAt(m.due)

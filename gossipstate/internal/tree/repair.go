@@ -11,8 +11,10 @@ import (
 )
 
 const (
-	// AnnounceEvery is the time between two announcements of a node. Each goes to one link, in turn.
+	// AnnounceEvery is the least time between two announcements of a node. Each goes to one link, in turn.
 	AnnounceEvery = 80 * time.Millisecond
+	// announceSlack is how long an announcement waits for a frame or a change to wake the node. Waking costs more than sending.
+	announceSlack = AnnounceEvery * 3 / 4
 	// announcements is how many announcements list a version. A node misses all that its peers send with a probability of about e^-3.
 	announcements = 3
 	// GraftAfter is how long an idle node waits for its parent to deliver an announced version (guess).
@@ -45,7 +47,7 @@ type missing struct {
 
 func (t *Tree) willAnnounce(r *route, now time.Time) {
 	if len(t.recent) == 0 {
-		t.announceAt = now.Add(AnnounceEvery / 2)
+		t.announceAt = now.Add(AnnounceEvery - announceSlack)
 	}
 	if i := slices.IndexFunc(t.recent, func(c recent) bool { return c.route == r }); i >= 0 {
 		t.recent[i].left = announcements
