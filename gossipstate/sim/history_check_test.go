@@ -186,10 +186,18 @@ func (c *checker) changed(p *process, events []gossipstate.Event) {
 		case e.Kind == gossipstate.EventDelete && was.asCopy && p.access != nil && p.access.Distrusted(e.Old.Owner):
 			c.note(e.Key, "  n%d cannot verify the copy of a revoked keeper", p.node.index)
 			c.memory[p.node][e.Key], c.dirty[p.node] = reading{past: was.past}, true
+		case e.Kind == gossipstate.EventDelete && isRevoked(p.access, e.Old.Author()):
+			// The list that admits the author again may not have reached this node.
+			c.note(e.Key, "  n%d drops the value of a revoked author", p.node.index)
+			c.memory[p.node][e.Key], c.dirty[p.node] = reading{past: was.past}, true
 		default:
 			c.shows(p, e.Key, e.New)
 		}
 	}
+}
+
+func isRevoked(list *gossipstate.Access, owner wire.ID) bool {
+	return list != nil && list.Distrusted(owner) && !list.Member(owner)
 }
 
 // stepped checks that gets and lists agree with the events.

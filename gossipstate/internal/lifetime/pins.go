@@ -271,7 +271,7 @@ func (t *topic) abandon(key string, cause Cause) {
 // endPin records that the successor of a pin has arrived.
 func (t *topic) endPin(key string) {
 	p := t.pins.byKey[key]
-	if p.kind != superseded && p.Live() && t.access != nil {
+	if p.Live() && t.access != nil {
 		t.copies.Remember(p.Record, t.now)
 	}
 	put(&t.pins.ended, key, p)
@@ -349,9 +349,23 @@ func (t *topic) replacedElsewhere(p pin) bool {
 	case t.now.Sub(t.pins.withheld) < 2*t.settleTime():
 		return false // its successor may be among those writes
 	case wait != nil:
-		return wait.done && t.now.Sub(wait.doneAt) >= adoptionLag
+		return wait.done && t.hasHadTimeToAdopt(wait, p)
 	}
 	return t.cfg.Follower && p.wait.done // it cannot adopt, and does not know which holders are running
+}
+
+// hasHadTimeToAdopt reports whether the peer of a sync, which may have pinned the successor of p, has stayed within
+// reach for adoptionLag. A peer that has gone since is waited for as long as a withdrawal shows a successor.
+func (t *topic) hasHadTimeToAdopt(w *syncWait, p pin) bool {
+	_, awaited := t.progress[w.peer]
+	at := w.doneAt.Add(adoptionLag)
+	switch {
+	case t.now.Before(at):
+		return false
+	case !awaited, t.node.Table.Heard(w.peer).After(at):
+		return true
+	}
+	return !t.state.Latest(p.Entry.Key).Withdrawn() || t.now.Sub(at) > t.cfg.TombstoneTTL
 }
 
 // isRecent reports whether the holders may still be adopting what was pinned together with p.

@@ -186,29 +186,48 @@ func (t *topic) giveUpHandedOver(h *handover, first bool, commit func(Commit)) {
 	if first { // the floor rises only past a tombstone
 		c.Mutations = []gossipstate.Mutation{{Key: HandoverPrefix, Delete: true, Clock: 1}}
 	}
-	// While this node was no member, all others looked dead to it, and it may have adopted their keys. Those copies go
-	// too, unless another retired owner or the other holders rely on them.
-	dropsCopies := first && !t.vouchesAlone(h.Version)
-	t.giveUp(c, h.Version, func(r gossipstate.Record) bool {
-		switch {
-		case !t.binds(h, r.Entry.Key):
-			return false
-		case r.Entry.Version <= h.Version:
-			return true
-		case r.Author() != t.cfg.Self:
-			inTouch := t.own.inTouchFrom != 0 && r.Entry.Version >= t.own.inTouchFrom
-			return dropsCopies && !inTouch
+	vouched := t.vouchesAloneFor(h.Version)
+	stale := func(r gossipstate.Record) bool { return t.isHandedOver(r, h, first, len(vouched) > 0) }
+	if !slices.Contains(vouched, h.by) {
+		t.giveUp(c, h.Version, stale, commit)
+		return
+	}
+	// Each has handed the other's keys over, and relied on its own copies of them. Those are signed again instead.
+	for _, r := range t.state.ListOwned(t.cfg.Self, "") {
+		if e := r.Entry; r.Live() && stale(r) {
+			c.Mutations = append(c.Mutations, gossipstate.Mutation{
+				Key: e.Key, Value: e.Value, ContentType: e.ContentType, Written: e.Written, Expires: e.Expires,
+				Ext: e.Ext, Clock: e.Clock,
+			})
 		}
-		return first && h.forked && int64(r.Entry.Written) < h.At // recovery gives old writes new versions
-	}, commit)
+	}
+	t.giveUp(c, h.Version, func(r gossipstate.Record) bool { return !r.Live() && stale(r) }, commit)
 }
 
-// vouchesAlone reports whether this node has, after the given version, handed over the keys of a retired owner that no
-// other holder has handed over.
-func (t *topic) vouchesAlone(since wire.Version) bool {
+// isHandedOver reports whether h makes this node give up its entry r. vouches is whether another retired owner relies
+// on the copies that it has adopted since.
+func (t *topic) isHandedOver(r gossipstate.Record, h *handover, first, vouches bool) bool {
+	switch {
+	case !t.binds(h, r.Entry.Key):
+		return false
+	case r.Entry.Version <= h.Version:
+		return true
+	case !first:
+		return false
+	case r.Author() == t.cfg.Self:
+		return h.forked && int64(r.Entry.Written) < h.At // recovery gives old writes new versions
+	}
+	// While this node was no member, all others looked dead to it, and it may have adopted their keys.
+	inTouch := t.own.inTouchFrom != 0 && r.Entry.Version >= t.own.inTouchFrom
+	return !vouches && !inTouch
+}
+
+// vouchesAloneFor returns, in no particular order, the retired owners whose keys this node has handed over after the
+// given version, and no other holder has.
+func (t *topic) vouchesAloneFor(since wire.Version) (owners []wire.ID) {
 	for owner, h := range t.handovers.pending {
 		if h.Binding && h.wait == nil && !t.isObsolete(owner, h) {
-			return true
+			owners = append(owners, owner)
 		}
 	}
 	for r := range t.state.ScanOwned(t.cfg.Self, HandoverPrefix, "") {
@@ -218,10 +237,10 @@ func (t *topic) vouchesAlone(since wire.Version) bool {
 		}
 		seconded := func(other handover) bool { return other.by != t.cfg.Self && other.implies(&h) }
 		if !slices.ContainsFunc(t.handovers.of[h.Owner], seconded) {
-			return true
+			owners = append(owners, h.Owner)
 		}
 	}
-	return false
+	return owners
 }
 
 // giveUp completes c with the removal of the stale entries of this node, and commits it.
