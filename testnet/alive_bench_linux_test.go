@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// How soon 32 processes agree about one of them. docs/figures.md says how to run these benchmarks and what they showed.
+// How soon 32 processes agree about one of them. docs/figures.md says how to run these benchmarks.
 
 const aliveNodes = 32
 

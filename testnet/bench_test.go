@@ -19,7 +19,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/api"
 )
 
-// These benchmarks are of whole processes. docs/figures.md says how to run them and what they showed.
+// These benchmarks are of whole processes. docs/figures.md says how to run them.
 
 // BenchmarkUp is the time from `testnet up` until all nodes hold the same state.
 func BenchmarkUp(b *testing.B) {

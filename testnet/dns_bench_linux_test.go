@@ -1,6 +1,6 @@
 package testnet
 
-// These benchmarks compare the DNS listener with Consul's, if consul is on the PATH. docs/figures.md has the results.
+// These benchmarks compare the DNS listener with Consul's, if consul is on the PATH.
 
 import (
 	"fmt"

@@ -41,6 +41,9 @@ const (
 // buildReleasedCrowd builds the present ./crowd with the library of the last release, and returns its path.
 func buildReleasedCrowd(dir string) (string, error) {
 	source, program := filepath.Join(dir, "released"), filepath.Join(dir, "released-crowd")
+	if err := os.RemoveAll(source); err != nil {
+		return "", err
+	}
 	for _, args := range [][]string{{"clone", "--quiet", "--no-checkout", "../..", source}, {"-C", source, "checkout", "--quiet", releasedCommit}} {
 		if said, err := exec.Command("git", args...).CombinedOutput(); err != nil {
 			return "", fmt.Errorf("%s needs a clone with the whole history: %w\n%s", released, err, said)

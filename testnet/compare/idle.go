@@ -80,13 +80,17 @@ func idle(ctx context.Context, s *session, cl *cluster) ([]figure, error) {
 	if err := cl.whole(ctx); err != nil {
 		return nil, fmt.Errorf("after the measure: %w", err)
 	}
-	var peers []float64
+	var peers, private []float64
 	for _, m := range cl.members {
 		n, err := m.peers(ctx)
 		if err != nil {
 			return nil, err
 		}
-		peers = append(peers, n)
+		bytes, err := privateBytes(m.process().Pid)
+		if err != nil {
+			return nil, err
+		}
+		peers, private = append(peers, n), append(private, float64(bytes)/(1<<20))
 	}
 	if cl.c.name == reference {
 		s.degree = int(math.Round(mean(peers)))
@@ -97,6 +101,7 @@ func idle(ctx context.Context, s *session, cl *cluster) ([]figure, error) {
 		{name: "packets", value: mean(used.packets), unit: "/s", digits: 1},
 		{name: "cpu", value: mean(used.cpu), unit: "% of a core", digits: 3, ratio: true},
 		{name: "rss", value: mean(used.rss), unit: "MiB", ratio: true},
+		{name: "private", value: mean(private), unit: "MiB", digits: 1, ratio: true},
 		{name: "connections", value: mean(peers), digits: 1},
 		{name: "deaths", value: float64(judge(cl.log.since(began, event.Dead), nil).healthyPairs)},
 	}, nil

@@ -45,6 +45,7 @@ type options struct {
 	net                  string // auto, private, public or loopback
 	json                 bool
 	p2pnode              string // program; "": built from this repository
+	programs             string // directory; "": a temporary one
 	plot                 string // file for the curve; "": none
 	crowdFlags           string // further flags of ./crowd, separated by spaces
 	networks             int    // of spread
@@ -80,6 +81,7 @@ func parseFlags(args []string) (options, error) {
 	f.StringVar(&o.net, "net", "auto", "network: private or public (a virtual LAN), loopback, or auto (private if available)")
 	f.BoolVar(&o.json, "json", false, "write one line of JSON per program and measurement")
 	f.StringVar(&o.p2pnode, "p2pnode", "", "path of the p2pnode binary to measure (default: built from this repository)")
+	f.StringVar(&o.programs, "programs", "", "absolute path of a directory that keeps the built programs for the next run")
 	f.StringVar(&o.plot, "plot", "", "curve: draw it to this SVG file")
 	f.StringVar(&o.crowdFlags, "crowd", "", "load measures: a condition, as flags of ./crowd: -subscriber, -open, -frozen, or\n"+
 		"-link followed by regions, loss or 20mbit")
@@ -149,12 +151,12 @@ func run(ctx context.Context, o options) (err error) {
 	} else {
 		defer os.RemoveAll(dir)
 	}
-	bin, err := build(dir, o.p2pnode)
+	bin, err := build(cmp.Or(o.programs, dir), o.p2pnode)
 	if err != nil {
 		return err
 	}
 	s := &session{options: o, dir: dir, crowd: bin.crowd, progress: os.Stderr, degree: defaultDegree}
-	s.releasedCrowd = sync.OnceValues(func() (string, error) { return buildReleasedCrowd(dir) })
+	s.releasedCrowd = sync.OnceValues(func() (string, error) { return buildReleasedCrowd(bin.dir) })
 	if s.makeNet, err = networks(o.net); err != nil {
 		return err
 	}

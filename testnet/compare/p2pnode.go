@@ -188,7 +188,11 @@ func (p *p2pNode) watch(cl *cluster, name func(id string) string) {
 // quietSetting is the environment variable of the setting quiet, read from the configuration that the binary explains by
 // `init`; "" when it has no such setting.
 func quietSetting(bin binaries) (string, error) {
-	home := filepath.Join(bin.dir, "init")
+	home, err := os.MkdirTemp("", "init")
+	if err != nil {
+		return "", err
+	}
+	defer os.RemoveAll(home)
 	cmd := exec.Command(bin.p2pnode, "init", "--home", home)
 	cmd.Env = append(cleanEnvironment(), "HOME="+home)
 	if said, err := cmd.CombinedOutput(); err != nil {

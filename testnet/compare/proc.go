@@ -26,6 +26,17 @@ func processUsage(pid int) (usage, error) {
 	return parseStat(string(b), int64(os.Getpagesize()))
 }
 
+// privateBytes returns the resident memory of a process, without the pages of files that all processes of one program share.
+func privateBytes(pid int) (int64, error) {
+	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
+	if err != nil {
+		return 0, err
+	}
+	var size, resident, shared int64
+	_, err = fmt.Sscan(string(b), &size, &resident, &shared)
+	return (resident - shared) * int64(os.Getpagesize()), err
+}
+
 // parseStat reads a line of /proc/PID/stat. The name of the program, in parentheses, may hold anything, so fields count from
 // its end, where the third one stands.
 func parseStat(stat string, pageSize int64) (usage, error) {

@@ -1,0 +1,72 @@
+#!/usr/bin/env bash
+# Measures the figures of docs/figures.md, in steps of at most 15 minutes. Run it on an otherwise idle Linux machine, as root, in a
+# clone with the whole history. It needs Go, iproute2 and nftables, and etcd and etcdctl for the step writes.
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+all=(detection loss overload curve conditions lone rates idle writes)
+programs=${PROGRAMS:-$HOME/.cache/p2pnode-figures} # kept for the next step
+release=c51c75c # 0.3, as in compare/build.go
+both=p2pnode,p2pnode-0.3
+three=$both,gossipsub
+status=0
+
+# compare continues after a failed measurement, which its table reports.
+compare() { (cd testnet/compare && "$programs/compare" -programs "$programs" "$@") || status=1; }
+
+step_detection() { compare -contenders p2pnode,memberlist -measures crash,silent,freeze -faults 3 -freeze 4s; }
+step_loss() { compare -contenders p2pnode,memberlist -measures loss; }
+step_overload() { compare -contenders p2pnode,memberlist -measures overload; }
+step_curve() { compare -contenders "$three" -measures curve -plot "$PWD/docs/load.svg"; }
+step_writes() { compare -measures put; }
+
+step_conditions() {
+	local flags
+	for flags in -subscriber -open; do
+		compare -contenders "$both" -measures curve-100 -crowd "$flags"
+	done
+	for flags in '-link regions' '-link loss' '-link 20mbit'; do
+		compare -contenders "$three" -measures curve-100 -crowd "$flags"
+	done
+}
+
+step_lone() {
+	local flags
+	for flags in '' -frozen '-link regions'; do
+		compare -contenders "$three" -measures spread-16 -nodes 32 -networks 3 -crowd "$flags"
+	done
+}
+
+step_rates() {
+	compare -contenders "$three" -measures throughput,sequential
+	compare -contenders "$both" -measures burst
+	compare -contenders "$both,serf" -measures form
+}
+
+step_idle() {
+	local flags=(-measures idle -nodes 32 -idle-settle 80s -idle 45s)
+	rm -rf "$programs/release" && mkdir "$programs/release"
+	git archive "$release" | tar -x -C "$programs/release"
+	go -C "$programs/release" build -o "$programs/p2pnode-0.3" ./cmd/p2pnode
+	compare "${flags[@]}" -contenders p2pnode,memberlist
+	echo "The next p2pnode is release 0.3."
+	compare "${flags[@]}" -contenders p2pnode -p2pnode "$programs/p2pnode-0.3"
+}
+
+[ $# -gt 0 ] || set -- "${all[@]}"
+for name; do
+	if ! declare -F "step_$name" >/dev/null; then
+		echo "usage: testnet/figures.sh [STEP]...; the steps are ${all[*]}" >&2
+		exit 2
+	fi
+done
+
+export CGO_ENABLED=0
+go -C testnet/compare build -o "$programs/compare" .
+for name; do
+	began=$SECONDS
+	echo "== $name"
+	"step_$name"
+	echo "== $name: $((SECONDS - began)) s"
+done
+[ "$status" = 0 ]
