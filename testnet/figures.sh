@@ -48,9 +48,10 @@ step_idle() {
 	rm -rf "$programs/release" && mkdir "$programs/release"
 	git archive "$release" | tar -x -C "$programs/release"
 	go -C "$programs/release" build -o "$programs/p2pnode-0.3" ./cmd/p2pnode
+	# Both releases run at the same time, because the CPU time of an idle node varies with the state of the machine.
+	compare "${flags[@]}" -contenders p2pnode -p2pnode "$programs/p2pnode-0.3" | sed 's/^p2pnode /p2pnode-0.3 /' &
 	compare "${flags[@]}" -contenders p2pnode,memberlist
-	echo "The next p2pnode is release 0.3."
-	compare "${flags[@]}" -contenders p2pnode -p2pnode "$programs/p2pnode-0.3"
+	wait
 }
 
 [ $# -gt 0 ] || set -- "${all[@]}"
