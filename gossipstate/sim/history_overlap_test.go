@@ -27,6 +27,21 @@ var overlappingFaults = map[string]func(f *fleet, n []*node){
 			f.wait(spread)
 		}
 	},
+	"a power cut after a readmitted node has given up its tombstone": func(f *fleet, n []*node) {
+		f.set(n[2], "a")
+		f.wait(spread)
+		f.delete(n[1], "a")
+		f.wait(spread)
+		f.powerCut(n[1])
+		f.remove(n[1], false)
+		f.wait(day)
+		f.grant(n[1])
+		for after := 100 * time.Millisecond; after < 2*time.Second; after += 100 * time.Millisecond {
+			f.start(n[1])
+			f.wait(after)
+			f.powerCut(n[1])
+		}
+	},
 	"a revoked value is adopted behind a partition, and the key is written again": func(f *fleet, n []*node) {
 		for i, key := range []string{"a", "b", "c"} {
 			f.set(n[1+i], key)

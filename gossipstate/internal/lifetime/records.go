@@ -125,11 +125,11 @@ func (t *topic) protectFetched(change *gossipstate.Result) {
 	}
 }
 
-// protect stores the value that readers see under key, because other nodes have caused the end of this node's entry.
+// protect stores the entry that readers see under key, because other nodes have caused the end of this node's entry.
 // That change is stored at once, and the successor or the pin only with the next batch.
 func (t *topic) protect(key string) {
 	shown := t.state.Get(key)
-	if !t.cfg.Trusted || !shown.Live() {
+	if !t.cfg.Trusted || shown.Entry == nil {
 		return
 	}
 	if _, pinned := t.pins.byKey[key]; !pinned {

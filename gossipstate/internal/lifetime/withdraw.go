@@ -19,6 +19,7 @@ import (
 type ownEntries struct {
 	beaten   map[string]beaten    // values that another owner has overwritten or deleted
 	deleted  map[string]time.Time // tombstones under shared keys, and since when
+	unneeded map[string]time.Time // those under which another owner's entry has changed, until that is on disk
 	created  map[string]time.Time // shared keys of any owner that were created while a holder is away
 	givingUp map[string]bool      // the keys of the commit in progress, if it gives keys up
 	bound    bool                 // a handover binds this node, and has not been carried out yet
@@ -50,7 +51,6 @@ func (t *topic) noteEntries(owner wire.ID, change *gossipstate.Result) {
 			t.noteOwn(t.state.GetOwned(t.cfg.Self, e.Key), owner == t.cfg.Self)
 		}
 	}
-
 }
 
 func (t *topic) noteCreated(events []gossipstate.Event) {
@@ -81,6 +81,8 @@ func (t *topic) noteOwn(mine gossipstate.Record, changed bool) {
 		}
 	case changed && t.cfg.Trusted:
 		put(&t.own.deleted, mine.Entry.Key, t.now)
+	case mine.Entry != nil && t.cfg.Trusted:
+		put(&t.own.unneeded, mine.Entry.Key, t.now)
 	}
 }
 
@@ -126,6 +128,8 @@ func (t *topic) TombstoneRank(e *wire.Entry) int {
 		return int(nobody)
 	case t.own.givingUp != nil:
 		return int(absentHolder) // it was not handed over
+	case !t.own.unneeded[e.Key].IsZero():
+		return int(presentHolder) // this node's disk may still have the value
 	case e.Written < t.ForgetBefore(t.now):
 		delete(t.own.deleted, e.Key) // TombstoneTTL ends the wait
 		return int(nobody)
@@ -168,6 +172,8 @@ func (t *topic) maintainOwn(commit func(Commit)) {
 		return
 	}
 	commit(t.Expiry(t.name, t.now))
+	stored := t.node.Stored()
+	prune(&t.own.unneeded, func(_ string, at time.Time) bool { return at.Before(stored) })
 	if !t.due(&t.own.nextReview, t.settleTime()/4) {
 		return
 	}
