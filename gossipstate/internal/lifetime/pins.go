@@ -66,8 +66,8 @@ type pins struct {
 	waits   []*syncWait // that are not done
 	refused bool        // an update, which may hold a successor, was refused since the last sync
 
-	// withheld is when a peer last showed writes that this node cannot take before their owner has acted: it must
-	// recover them, or give up what was handed over.
+	// withheld is when there was last a sign of writes that no sync can bring before another node has acted: it must
+	// recover them, adopt them, or give up what was handed over.
 	withheld time.Time
 
 	// These describe the change in progress.

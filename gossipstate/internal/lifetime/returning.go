@@ -171,7 +171,12 @@ func (e *Engine) GiveUp(name string, commit func(Commit)) {
 		forgotten := func(r gossipstate.Record) bool {
 			return r.Entry.Version <= upTo && gossipstate.Shared(name, r.Entry.Key)
 		}
-		t.giveUp(Commit{Purpose: GiveUp}, upTo, forgotten, commit)
+		t.giveUp(Commit{Purpose: GiveUp}, upTo, forgotten, func(c Commit) {
+			if t.awaited(t.started.Sub(t.lastLife)) { // few can have been deleted; their keeper may have just been dropped
+				t.pins.withheld = t.now
+			}
+			commit(c)
+		})
 	}
 	if own.Generation < e.node.Self.First && e.cfg.Trusted { // peers may have dropped the tombstones of these values
 		if overdue := t.withdrawals(); len(overdue) > 0 {
