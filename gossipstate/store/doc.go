@@ -21,9 +21,9 @@
 // # The redo log
 //
 // A bbolt transaction syncs twice, and rewrites whole pages with whatever else they hold. A commit therefore only adds a record to the
-// file <path>.log and syncs that. A checkpoint applies the records in one transaction when the log has reached 1 MiB, or deletes as much,
-// before a read, and for a commit that is large or that the log fails to take. [Store.Close] applies and removes the log; after a crash,
-// [Open] does. A file that is mostly empty after a checkpoint is replaced by a compact copy.
+// file <path>.log and syncs that. A checkpoint applies the records in one transaction when the log has reached 1 MiB or 1,024 changed
+// records, or deletes 1 MiB, before a read, and for a commit that is large or that the log fails to take. [Store.Close] applies and
+// removes the log; after a crash, [Open] does. A file that is mostly empty after a checkpoint is replaced by a compact copy.
 //
 // # Guarantees
 //

@@ -28,9 +28,13 @@ const (
 	logBlock     = 512
 	recordHeader = 16
 
-	logSize   = 1 << 20     // about 2,000 small commits share a checkpoint
+	logSize   = 1 << 20
 	logGrowth = 64 << 10    // the file is filled with zeros ahead of the records, so that their syncs write no metadata
 	maxLogged = logSize / 4 // a larger change is not worth writing twice (guess)
+
+	// maxOperations bounds the memory of a checkpoint. Each operation may change another page, and bbolt holds all of those until the
+	// commit. About 500 small commits share a checkpoint.
+	maxOperations = 1024
 )
 
 // logID is random. The bbolt file names the ID of its log.
@@ -49,6 +53,7 @@ type redoLog struct {
 	last    uint64 // the last number given to a record, even if writing it failed
 	pending change // what the records since the last checkpoint hold
 	freed   int    // about how many bytes they delete from the bbolt file
+	count   int    // of their operations
 
 	file   logFile // nil if an earlier process wrote the log
 	size   int64   // of the file
@@ -117,6 +122,10 @@ func (l *redoLog) add(c change) bool {
 	if l.offset == 0 || len(c) > maxLogged || needed > logSize {
 		return false
 	}
+	operations, err := c.operations()
+	if err != nil || l.count+len(operations) > maxOperations {
+		return false
+	}
 	if needed > l.size && l.grow(roundUp(needed, logGrowth)) != nil {
 		return false
 	}
@@ -127,6 +136,7 @@ func (l *redoLog) add(c change) bool {
 		return false
 	}
 	l.offset, l.pending = end, append(l.pending, c...)
+	l.count += len(operations)
 	return true
 }
 
@@ -137,7 +147,7 @@ func (l *redoLog) write(b []byte) bool {
 
 // restart follows a checkpoint.
 func (l *redoLog) restart() {
-	if l.pending, l.freed = nil, 0; l.file != nil {
+	if l.pending, l.freed, l.count = nil, 0, 0; l.file != nil {
 		l.offset = logBlock
 	}
 }

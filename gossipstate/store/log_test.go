@@ -295,12 +295,36 @@ func TestACrashAtAnyStepOfACheckpointLosesNothing(t *testing.T) {
 func TestAFullLogStartsAgain(t *testing.T) {
 	s := loggedStore(t)
 	_, db := instrument(s)
-	const commits = 11 + logSize/numberedSize
-	commitRange(t, s, 12, commits)
+	const size = 4 << 10
+	const commits = 11 + logSize/size
+	for n := 12; n <= commits; n++ {
+		v := wire.Version(n)
+		require.NoError(t, s.Commit([]Write{put("main", owner(0), v, entry(fmt.Sprint("large-", n), strings.Repeat("v", size), v))}))
+	}
 	require.Equal(t, 1, db.updates)
 	require.NoError(t, s.release())
 	require.Len(t, diskOf(t, s).log, logSize)
 	require.Len(t, load(t, openAt(t, s.path), "main")[0].Entries, commits)
+}
+
+// The records are so small that the log has space for all of them.
+func TestACheckpointAppliesABoundedNumberOfOperations(t *testing.T) {
+	s := loggedStore(t)
+	_, db := instrument(s)
+	db.before = func() {
+		pending, err := s.log.pending.operations()
+		require.NoError(t, err)
+		require.LessOrEqual(t, len(pending), maxOperations)
+	}
+	for n := range 50 {
+		var writes []Write
+		for i := range 50 {
+			writes = append(writes, put("other", owner(byte(i)), 1, entry(fmt.Sprint(n), "v", 1)))
+		}
+		require.NoError(t, s.Commit(writes))
+	}
+	require.Equal(t, 4, db.updates)
+	require.Len(t, load(t, s, "other")[0].Entries, 50)
 }
 
 func TestDeletionsInTheLogShrinkTheFile(t *testing.T) {
