@@ -38,7 +38,9 @@ func curveMeasures() (all []measure) {
 	for _, rate := range curveRates {
 		what := fmt.Sprintf("a jump from no load to %d changes a second; after 9 s, one more member goes silent", rate)
 		columns := append(slices.Clone(curvePanels), crowdColumn{"suspicions", figure{name: "false suspicions"}},
-			crowdColumn{"frozen", figure{name: "p99 after the freeze", unit: "ms"}})
+			crowdColumn{"frozen", figure{name: "p99 after the freeze", unit: "ms"}},
+			crowdColumn{"subscriber-median", figure{name: "subscriber's median", unit: "ms"}},
+			crowdColumn{"subscriber-p99", figure{name: "subscriber's p99", unit: "ms"}})
 		all = append(all, crowdMeasure(curveName(rate), 32, what, columns, "-measure", "point", "-rate", strconv.Itoa(rate)))
 	}
 	return all

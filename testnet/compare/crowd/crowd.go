@@ -42,6 +42,8 @@ type crowd struct {
 	members []member
 	formed  figures
 	victim  *victim // nil unless the measure freezes a member
+
+	subscriber member // nil unless there is a plain one
 }
 
 // newCrowd starts the nodes in waves that double the network, and returns when all have joined.
@@ -76,7 +78,7 @@ func newCrowd(ctx context.Context, start starter, o options) (*crowd, error) {
 		o.nodes++
 	}
 	if first, ok := c.members[0].(p2pMember); ok && o.subscriber {
-		if err := first.addSubscriber(ctx); err != nil {
+		if c.subscriber, err = first.addSubscriber(ctx); err != nil {
 			return nil, err
 		}
 	}

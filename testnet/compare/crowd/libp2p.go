@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
+	"strings"
 	"sync/atomic"
 
 	"github.com/libp2p/go-libp2p"
@@ -15,6 +16,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node"
 )
 
@@ -64,9 +66,20 @@ func (m p2pMember) late(ctx context.Context) bool {
 }
 
 // addSubscriber connects a host to m that only reads rumors with plain gossipsub.
-func (m p2pMember) addSubscriber(ctx context.Context) error {
-	_, err := joinGossipsub(ctx, []string{m.addr()}, replica.GossipTopic(m.Replica().Network(), "main"), pubsub.WithTopicMessageIdFn(replica.MessageID))
-	return err
+func (m p2pMember) addSubscriber(ctx context.Context) (member, error) {
+	topic := replica.GossipTopic(m.Replica().Network(), "main")
+	return joinGossipsub(ctx, []string{m.addr()}, topic, valuesOfRumor, pubsub.WithTopicMessageIdFn(replica.MessageID))
+}
+
+// valuesOfRumor returns the values that the load has written.
+func valuesOfRumor(data []byte) (values [][]byte) {
+	u, _ := wire.UnmarshalUpdate(data) // after an error, there are no entries
+	for _, e := range u.Entries {
+		if strings.HasPrefix(e.Key, "k") {
+			values = append(values, e.Value)
+		}
+	}
+	return values
 }
 
 func (m p2pMember) set(ctx context.Context, key string, value []byte) error {
@@ -118,10 +131,11 @@ type gossipsubMember struct {
 }
 
 func startGossipsub(ctx context.Context, _ options, _ string, seeds []string) (member, error) {
-	return joinGossipsub(ctx, seeds, "compare")
+	return joinGossipsub(ctx, seeds, "compare", func(message []byte) [][]byte { return [][]byte{message} })
 }
 
-func joinGossipsub(ctx context.Context, seeds []string, topic string, options ...pubsub.TopicOpt) (member, error) {
+// joinGossipsub starts a host that subscribes to topic. split returns the changes in a message, each of which ends with its value.
+func joinGossipsub(ctx context.Context, seeds []string, topic string, split func([]byte) [][]byte, options ...pubsub.TopicOpt) (member, error) {
 	h, err := libp2p.New(libp2p.ListenAddrStrings("/ip4/127.0.0.1/tcp/0"))
 	if err != nil {
 		return nil, err
@@ -140,7 +154,9 @@ func joinGossipsub(ctx context.Context, seeds []string, topic string, options ..
 	}
 	go func() {
 		for message, err := messages.Next(ctx); err == nil; message, err = messages.Next(ctx) {
-			m.deliver(message.Data)
+			for _, change := range split(message.Data) {
+				m.deliver(change)
+			}
 		}
 	}()
 	for _, i := range rand.Perm(len(seeds))[:min(gossipsubDials, len(seeds))] {

@@ -28,6 +28,9 @@ const (
 // load changes keys on all nodes in turn.
 type load struct {
 	*ledger
+	subscribed *ledger    // the same changes, with the plain subscriber as the only observer
+	adding     sync.Mutex // keeps the numbers of both ledgers equal
+
 	members []member
 	writing []sync.Mutex // by key: a change waits for the one before it
 	writes  sync.WaitGroup
@@ -39,7 +42,19 @@ func newLoad(ctx context.Context, c *crowd, observers int) *load {
 	for i, m := range c.members[len(c.members)-observers:] {
 		m.observe(ctx, func(value []byte) { l.arrived(i, value, time.Now()) })
 	}
+	l.subscribed = newLedger(1)
+	if c.subscriber != nil {
+		c.subscriber.observe(ctx, func(value []byte) { l.subscribed.arrived(0, value, time.Now()) })
+	}
 	return l
+}
+
+// record adds a change of key to both ledgers, and returns its value.
+func (l *load) record(key string, due time.Time) []byte {
+	l.adding.Lock()
+	defer l.adding.Unlock()
+	l.subscribed.add(key, due)
+	return l.add(key, due)
 }
 
 // change starts a change of key number n, which only one node writes. Its time counts from due, so a writer that is held back is late.
@@ -49,7 +64,7 @@ func (l *load) change(ctx context.Context, n int, due time.Time) {
 		l.writing[n].Lock()
 		defer l.writing[n].Unlock()
 		key := fmt.Sprintf("k%d", n)
-		if err := l.members[n%len(l.members)].set(ctx, key, l.add(key, due)); err != nil {
+		if err := l.members[n%len(l.members)].set(ctx, key, l.record(key, due)); err != nil {
 			l.refused.Add(1)
 		}
 	})

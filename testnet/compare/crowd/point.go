@@ -54,17 +54,19 @@ func point(ctx context.Context, c *crowd, o options) (figures, error) {
 		}
 	}
 	time.Sleep(time.Until(after.at.Add(frozenFor + pointDrain)))
-	quantile := func(name string, from time.Time, span time.Duration, percent int) {
-		times, offered := l.madeBetween(from, from.Add(span)), o.rate*int(span/time.Second)
+	quantile := func(name string, of *ledger, from time.Time, span time.Duration, percent int) {
+		times, offered := of.madeBetween(from, from.Add(span)), o.rate*int(span/time.Second)
 		if i := (offered*percent+99)/100 - 1; i < len(times) {
 			result[name] = times[i].Seconds() * 1000
 		}
 	}
-	quantile("jump", began, jumpFor, 99)
-	quantile("median", steady, stepFor, 50)
-	quantile("p99", steady, stepFor, 99)
+	quantile("jump", l.ledger, began, jumpFor, 99)
+	quantile("median", l.ledger, steady, stepFor, 50)
+	quantile("p99", l.ledger, steady, stepFor, 99)
+	quantile("subscriber-median", l.subscribed, steady, stepFor, 50)
+	quantile("subscriber-p99", l.subscribed, steady, stepFor, 99)
 	if c.victim != nil {
-		quantile("frozen", steady.Add(stepFor), frozenFor, 99)
+		quantile("frozen", l.ledger, steady.Add(stepFor), frozenFor, 99)
 	}
 	return result, nil
 }
