@@ -192,27 +192,41 @@ func TestASubscriberGetsEveryChangeFromTheMomentItSubscribes(t *testing.T) {
 	})
 }
 
-// The writer's changes of the last 3 s exceed a rumor several times.
+// The writer's changes exceed a rumor before it can know of the subscriber.
 func TestANewSubscriberGetsTheChangesOfAFastWriter(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t)
-		nodes, app := c.mesh(3), c.app()
-		c.dial(app.host, nodes[0].host)
-		write := func(prefix string, count int) (keys []string) {
-			for i := range count {
-				keys = append(keys, fmt.Sprint(prefix, i))
-				nodes[1].set(t, keys[i], strings.Repeat("x", 1000))
-				time.Sleep(10 * time.Millisecond)
-			}
-			return keys
-		}
-		write("before/", 290)
-		require.NotZero(t, c.count(CountPush, "sent"))
-		sub := app.subscribePlainly(t)
-		time.Sleep(2 * c.latency) // until the node has the subscription
-		written := write("after/", 200)
-		require.Subset(t, keysOfRumors(t, sub), written)
-	})
+	for name, w := range map[string]struct {
+		nodes, before, after int
+		every                time.Duration
+	}{
+		"steady":                {nodes: 3, before: 290, after: 200, every: 10 * time.Millisecond},
+		"at the rate of rumors": {nodes: 3, before: 500, after: 400, every: 4 * time.Millisecond},
+		"a short burst":         {nodes: 3, after: 150},
+		"in a large network":    {nodes: 20, before: 300, after: 200, every: 4 * time.Millisecond},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t)
+				nodes, app := c.busy(w.nodes), c.app()
+				c.dial(app.host, nodes[0].host)
+				write := func(prefix string, count int) (keys []string) {
+					for i := range count {
+						keys = append(keys, fmt.Sprint(prefix, i))
+						nodes[1].set(t, keys[i], strings.Repeat("x", 1000))
+						time.Sleep(max(w.every, 200*time.Microsecond))
+					}
+					return keys
+				}
+				c.warm(nodes, 25)
+				write("before/", w.before)
+				require.NotZero(t, c.count(CountPush, "sent"))
+				sub := app.subscribePlainly(t)
+				time.Sleep(2 * c.latency) // until the node has the subscription
+				written := write("after/", w.after)
+				require.Subset(t, keysOfRumors(t, sub), written)
+				require.True(t, c.equal(nodes...))
+			})
+		})
+	}
 }
 
 // subscribePlainly subscribes to the rumors of main with gossipsub alone.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/tree"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -157,61 +158,76 @@ func (r *Replica) publish(ctx context.Context, tt *topicState) {
 // publishOnce sends the changes that the pacer lets go, and returns how long the next call must wait. queued is a fresh result of
 // runQueueWait, or 0.
 func (r *Replica) publishOnce(ctx context.Context, tt *topicState, batching *policy.RumorWindow, queued time.Duration) (wait time.Duration, err error) {
-	var u wire.Update
-	var plan policy.Plan
+	var out outgoing
 	var mayBurst bool
 	start := time.Now()
 	if err := r.do(ctx, func(t *loop) {
 		now := time.Now()
 		t.meter.Queued(queued, now)
-		u, plan = t.planChanges(tt, now)
+		out = t.planChanges(tt, now)
 		mayBurst = tt.name != wire.Members && tt.pacer.MayBurst(now) // the load of members is not measured
 	}); err != nil {
 		return 0, err
 	}
 	size := 0
-	if plan.Push {
+	if out.Push {
 		size = 1 // links adapt to the size themselves
 	}
-	if plan.Rumor {
-		data := wire.MarshalUpdate(&u)
-		size = policy.RumorLoad(&u, len(data))
+	if out.Rumor {
+		data := wire.MarshalUpdate(&out.rumor)
+		size = policy.RumorLoad(&out.rumor, len(data))
 		if err = tt.gossip.Publish(ctx, data); err == nil {
 			r.counters.one(CountPublish, "ok")
 		}
 	}
+	if out.catchesUp { // a longer window would add to the backlog, and without one its rumors could overtake each other
+		size, mayBurst = 1, false
+	}
 	return batching.Wait(size, time.Since(start), mayBurst, time.Now()), err
 }
 
-// planChanges pushes this node's unpublished changes if the pacer says so. If plan.Rumor is set, the caller must publish u.
-func (t *loop) planChanges(tt *topicState, now time.Time) (u wire.Update, plan policy.Plan) {
-	d, _, held := tt.state.Digest(t.r.self)
-	if !held || d.Version <= tt.published || t.holdsRumors(tt, now) {
-		return u, plan
-	}
-	canPush := tt.pacer.Busy(now) && tt.tree.HasLinks(now)
-	plan = tt.pacer.Plan(tt.published, d.Version, canPush, t.need.on(t.owners(), tt.name), now)
-	if plan.Push {
-		tt.tree.Offer(&d, plan.PushAfter, now)
-		t.dueRumorNeed(now)
-	}
-	if plan.Rumor {
-		u = tt.ownRumor(plan.PushAfter, now)
-	}
-	tt.published = plan.Published
-	return u, plan
+// outgoing is the result of planChanges.
+type outgoing struct {
+	policy.Plan
+	rumor     wire.Update // to publish if Plan.Rumor is set
+	catchesUp bool        // it has changes that were pushed earlier
 }
 
-// ownRumor returns the rumor of this node's unpublished changes, of which those up to the version pushed have been pushed. If they
-// do not fit, it leaves out the oldest pushed ones: a new subscriber needs the latest, and gets nothing from an announcement.
-func (tt *topicState) ownRumor(pushed gossipstate.Version, now time.Time) wire.Update {
-	from := tt.published
-	u, _ := tt.state.Rumor(tt.self, from)
-	for len(u.Entries) == 0 && from < pushed {
-		from += (pushed - from + 3) / 4
-		u, _ = tt.state.Rumor(tt.self, from)
+// planChanges pushes this node's unpublished changes if the pacer says so, and returns the rumor that is due.
+func (t *loop) planChanges(tt *topicState, now time.Time) (out outgoing) {
+	d, _, held := tt.state.Digest(t.r.self)
+	if !held || d.Version <= tt.published || t.holdsRumors(tt, now) {
+		return out
 	}
-	tt.pacer.TrimRepeats(tt.name, &u, from, now)
+	canPush := tt.pacer.Busy(now) && tt.tree.HasLinks(now)
+	out.Plan = tt.pacer.Plan(tt.published, d.Version, canPush, t.need.on(t.owners(), tt.name), now)
+	if out.Push {
+		tt.tree.Offer(&d, out.PushAfter, now)
+		pushed, _ := tree.Delta(tt.state, tt.self, out.PushAfter)
+		tt.backlog.Add(pushed)
+		t.dueRumorNeed(now)
+	}
+	if out.Rumor {
+		out.rumor, out.catchesUp = tt.ownRumor(now), out.PushAfter > tt.published
+		if out.Published = out.rumor.Digest.Version; out.Published < d.Version {
+			tt.pacer.Continue(now)
+		}
+	}
+	tt.published = out.Published
+	tt.backlog.Drop(tt.published)
+	return out
+}
+
+// ownRumor returns the rumor of this node's unpublished changes. If they do not fit, it has the oldest of those that were pushed,
+// because a subscriber gets nothing from an announcement.
+func (tt *topicState) ownRumor(now time.Time) wire.Update {
+	u, _ := tt.state.Rumor(tt.self, tt.published)
+	if len(u.Entries) == 0 {
+		if oldest, ok := tt.backlog.Oldest(u.Digest.Generation); ok {
+			return oldest
+		}
+	}
+	tt.pacer.TrimRepeats(tt.name, &u, tt.published, now)
 	return u
 }
 

@@ -16,7 +16,7 @@ import (
 // keyRumors, on members, lists the topics on which a node or one of its peers depends on rumors, separated by spaces.
 const keyRumors = "pacing/rumors"
 
-// checkNeedEvery bounds how long a new subscriber goes unnoticed. An owner's changes of that time must fit into one rumor.
+// checkNeedEvery bounds how long a new subscriber goes unnoticed. It must be well below policy.BacklogFor.
 const checkNeedEvery = 200 * time.Millisecond
 
 // rumorNeed is the loop's state for keyRumors.

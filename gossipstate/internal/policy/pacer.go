@@ -18,7 +18,7 @@ const (
 	QuietLoad = 4
 	// MaxRumorLoad is the load from which rumors are limited on any machine. It bounds those that a node sends to about 1 MB/s.
 	MaxRumorLoad = 400
-	// RumorBudget is twice the number of rumors per second that the owners of a large network publish together while they are limited.
+	// RumorBudget is the number of rumors per second that the owners of a large network publish together while they are limited.
 	// Measured: 32 nodes that share two cores can process at least twice as many.
 	RumorBudget = 25
 	// DeliveryBudget raises the budget of a network with fewer than 32 owners to this number divided by the owners. Up to six owners
@@ -227,7 +227,7 @@ func (p *Pacer) Plan(published, version wire.Version, canPush, needed bool, now 
 		p.next = p.backlogAt.Add(BacklogFor)
 		return plan
 	}
-	if p.next = p.rumoredAt.Add(p.spacing(now)); now.Before(p.next) {
+	if p.next = p.rumoredAt.Add(p.spacing(canPush, now)); now.Before(p.next) {
 		return plan
 	}
 	p.rumoredAt, p.next = now, time.Time{}
@@ -235,6 +235,9 @@ func (p *Pacer) Plan(published, version wire.Version, canPush, needed bool, now 
 	plan.Rumor, plan.Published = true, version
 	return plan
 }
+
+// Continue records that the planned rumor could not hold all changes. The next one is then due without a limit.
+func (p *Pacer) Continue(now time.Time) { p.rumoredAt, p.next = time.Time{}, now }
 
 // Next returns when Plan must be called again, or the zero time.
 func (p *Pacer) Next() time.Time { return p.next }
@@ -249,11 +252,14 @@ func (p *Pacer) Due(now time.Time) bool {
 }
 
 // spacing returns the least time between two rumors of this node.
-func (p *Pacer) spacing(now time.Time) time.Duration {
+func (p *Pacer) spacing(pushes bool, now time.Time) time.Duration {
 	if !p.limited(now) {
 		return 0
 	}
-	share := time.Duration(2 * float64(len(p.writers)) / p.budget * float64(time.Second))
+	share := time.Duration(float64(len(p.writers)) / p.budget * float64(time.Second))
+	if pushes {
+		share *= 2 // they need the CPU too
+	}
 	mean := max(share, lagSpacing*max(p.meter.Lag(now), p.meter.Delay(now))) // a slow node sees only part of the load
 	return min(vary(mean, p.jitter), PacedMax)
 }

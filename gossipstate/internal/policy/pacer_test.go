@@ -117,7 +117,7 @@ func TestOnlyANodeThatCannotKeepUpLimitsItsRumors(t *testing.T) {
 		require.LessOrEqual(t, p.Next().Sub(p.now), PacedMax, name)
 
 		p.others(c.owners-1, 100, LimitFor+5*time.Second)
-		require.Zero(t, p.spacing(p.now), name)
+		require.Zero(t, p.spacing(false, p.now), name)
 	}
 }
 
@@ -134,9 +134,9 @@ func TestPacerFindsQueuesOnLinksWhateverTheClocks(t *testing.T) {
 	}
 	receive(0)
 	receive(load.SaturatedDelay / 2)
-	require.Zero(t, p.spacing(p.now))
+	require.Zero(t, p.spacing(false, p.now))
 	receive(2 * load.SaturatedDelay)
-	require.Positive(t, p.spacing(p.now))
+	require.Positive(t, p.spacing(false, p.now))
 	require.Positive(t, p.meter.Grace(), "beats are late on full links")
 }
 
