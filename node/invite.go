@@ -27,7 +27,8 @@ func (c *Config) IsPrivate() bool {
 // networkData names the files in the data directory that belong to one network. The store is last, so that a start that
 // is interrupted while it sets them aside is repeated.
 var networkData = []string{
-	join.PeersFile, consumersDir, "handler-cursors", "event-senders", "consensus.db", "consensus.pin", storeFile + ".log", storeFile,
+	join.PeersFile, consumersDir, "handler-cursors", "handler-journals", "event-senders", "consensus.db", "consensus.pin",
+	storeFile + ".log", storeFile,
 }
 
 // NetworkFiles returns the file in which the node remembers its private network, and those that hold the network's data or give access
