@@ -46,8 +46,9 @@ const (
 //	reload      a running node can apply a change
 //	flag, help  the flag of p2pnode run, and one line for that flag and for config.toml
 type Config struct {
-	// Profile selects the defaults of all other settings. It also has two direct effects: a local node accepts jobs from any
-	// submitter, and local and lan nodes declare a member dead sooner when its machine refuses connections (see MembershipConfig).
+	// Profile selects the defaults of all other settings. It also decides whom the node trusts. A local node accepts jobs, handler
+	// triggers and requests to its voter from any member. A wan node without authorities has lower limits for state, drops the data of
+	// absent members after time limits, and takes longer to declare a crashed member dead (see MembershipConfig).
 	Profile string `toml:"profile" choices:"local,lan,wan" default:"lan" flag:"profile" help:"set of defaults for all other settings"`
 
 	Node       NodeConfig       `toml:"node"`
@@ -221,8 +222,8 @@ type MembershipConfig struct {
 	// longer. Values below 8 speed up detection only for members whose heartbeats have jitter.
 	PhiSuspect float64 `toml:"phi_suspect" range:"1 to 100" default:"8" help:"phi above which a silent member is suspected"`
 
-	// SuspicionMin is the minimum time an accused member has to refute the accusation before it is declared dead. Profiles local and
-	// lan use 200ms instead if the member's port refuses connections from both the accusers and this node. Raising it tolerates
+	// SuspicionMin is the minimum time an accused member has to refute the accusation before it is declared dead. A trusted
+	// network uses 200ms instead if the member's port refuses connections from both the accusers and this node. Raising it tolerates
 	// slower members but detects dead ones later.
 	SuspicionMin time.Duration `toml:"suspicion_min" range:"2.5s to 10m" default:"2.5s" help:"minimum time for a suspect to refute"`
 

@@ -65,7 +65,7 @@ func xdgDir(variable, below string) (string, error) {
 	}
 	home, err := os.UserHomeDir()
 	if err != nil {
-		return "cannot find the home directory: neither HOME nor ", NewError(CodeBadConfig, err, "no home directory is known: neither HOME nor "+variable+" is set", "give a directory with --home")
+		return "", NewError(CodeBadConfig, err, "no home directory is known: neither HOME nor "+variable+" is set", "give a directory with --home")
 	}
 	return filepath.Join(home, below), nil
 }

@@ -27,7 +27,7 @@ standard input.
 
 A plain import verifies each line and applies it like an update from a peer: newer state is kept, and a second import changes
 nothing. The keys still belong to their original owners, and are dropped once those have been silent for
-membership.forget_after.
+membership.forget_after. A trusted network keeps their shared keys.
 
 With --adopt, restore a backup of any age: this node writes the shared keys as its own, and also the keys under ~/ and work/
 that its identity signed. Deleted and expired keys are not restored. Keys that were changed or removed since
