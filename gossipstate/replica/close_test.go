@@ -129,6 +129,22 @@ func TestCloseIsNotHeldUpByAPeerThatStopsReading(t *testing.T) {
 	})
 }
 
+// The loop serves queued reads once more while it stores its last changes.
+func TestACallThatCloseHasEndedNeverRuns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := newCluster(t).start()
+		queue, result := make(chan func(*loop), 1), make(chan error, 1)
+		ran := false
+		go func() { result <- n.doIn(t.Context(), queue, func(*loop) { ran = true }) }()
+		command := <-queue
+		synctest.Wait()
+		require.NoError(t, n.Close())
+		require.ErrorIs(t, <-result, ErrStopped)
+		command(nil)
+		require.False(t, ran)
+	})
+}
+
 func TestCallsBeforeRunEndWithTheirContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)

@@ -287,8 +287,8 @@ func (r *Replica) doIn(ctx context.Context, queue chan<- func(*loop), f func(*lo
 	done := make(chan struct{})
 	command := func(t *loop) {
 		if !claimed.Swap(true) {
+			defer close(done)
 			f(t)
-			close(done)
 		}
 	}
 	select {
@@ -302,22 +302,16 @@ func (r *Replica) doIn(ctx context.Context, queue chan<- func(*loop), f func(*lo
 	case <-done:
 		return nil
 	case <-r.idle:
+		if !claimed.Swap(true) { // the queue of reads is still served during the last write to the disk
+			return ErrStopped
+		}
 	case <-ctx.Done():
 		if !claimed.Swap(true) {
 			return ctx.Err()
 		}
 	}
-	// f may be running. It writes to variables that the caller reads, so wait until it has finished or can no longer start.
-	select {
-	case <-done:
-	case <-r.idle:
-	}
-	select {
-	case <-done:
-		return nil
-	default:
-		return ErrStopped
-	}
+	<-done // f has started, and writes to variables that the caller reads
+	return nil
 }
 
 // cancelWhenIdle calls cancel if the loop stops before ctx ends. This ensures that no operation started by a caller remains on the host
