@@ -135,6 +135,9 @@ func (f *fleet) checkConsensus() {
 				break
 			}
 		}
+		if ctx.Err() != nil {
+			return fmt.Errorf("%s has delivered only %d of %d records: %w", m.name, len(log), last, ctx.Err())
+		}
 		f.must(f.history.CheckLog(m.name, log))
 		f.history.Log = log
 		return nil
