@@ -210,7 +210,8 @@ func (l *Lease) keep(ctx context.Context, timing fsm.Lease) error {
 		untilTry := max(timing.RenewAt()-age, timing.TTL/20-now.Sub(lastTry).Abs())
 		if untilTry <= 0 {
 			lastTry = now
-			l.calls.Go(func() { l.renew(ctx, now, timing.StopAt(), results) })
+			timeout := timing.StopAt() // this loop may change timing before the call starts
+			l.calls.Go(func() { l.renew(ctx, now, timeout, results) })
 			continue
 		}
 		select {
