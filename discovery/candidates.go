@@ -108,10 +108,8 @@ type candidates struct {
 	order   []*candidate // the values of byPeer, sorted by peer id
 	view    *view
 
-	evicted uint64 // candidates evicted to make space for others
-
-	added  int       // candidates added since the last compaction
-	newest time.Time // when the last of them was added
+	evicted   uint64    // candidates evicted to make space for others
+	compacted time.Time // see compact
 }
 
 func newCandidates(self peer.ID, cfg Config, rng *rand.Rand) *candidates {
@@ -140,7 +138,6 @@ func (t *candidates) entry(id peer.ID, now time.Time) *candidate {
 		}
 		c = &candidate{id: id, due: now.Add(t.yield(t.dialsFirst(t.self, id)))}
 		t.byPeer[id], t.order = c, slices.Insert(t.order, t.position(id), c)
-		t.added, t.newest = t.added+1, now
 	}
 	c.mentioned = now
 	return c

@@ -460,8 +460,8 @@ func TestRememberedFailuresAreBounded(t *testing.T) {
 	}
 }
 
-func TestCandidatesAreMovedOnceAfterAFloodAndStayWhatTheyWere(t *testing.T) {
-	table, untouched := newTable(compactThreshold), newTable(compactThreshold)
+func TestCompactionMovesCandidatesWithoutChangingThem(t *testing.T) {
+	table, untouched := newTable(2*compactThreshold), newTable(2*compactThreshold)
 	for i := range compactThreshold {
 		table.offer(info(fmt.Sprint(i), 1, 2), epoch)
 		untouched.offer(info(fmt.Sprint(i), 1, 2), epoch)
@@ -471,8 +471,11 @@ func TestCandidatesAreMovedOnceAfterAFloodAndStayWhatTheyWere(t *testing.T) {
 		table.compact(epoch.Add(after))
 		return before != &table.byPeer["0"].unsigned[0][0]
 	}
-	require.False(t, moves(compactDelay-1), "the flood may go on")
-	require.True(t, moves(compactDelay))
-	require.False(t, moves(2*compactDelay), "none is new")
+	require.True(t, moves(compactEvery))
+	require.False(t, moves(2*compactEvery-time.Second))
+	table.offer(info("new", 1), epoch.Add(2*compactEvery))
+	untouched.offer(info("new", 1), epoch.Add(2*compactEvery))
+	require.True(t, moves(2*compactEvery), "also while candidates arrive")
+	require.Same(t, table.byPeer["0"], table.order[table.position("0")])
 	require.Equal(t, untouched.byPeer, table.byPeer)
 }

@@ -11,25 +11,25 @@ import (
 	ma "github.com/multiformats/go-multiaddr"
 )
 
-// The table is compacted when compactThreshold candidates are new and none has been added for compactDelay. By then a
-// flood is over and its garbage has been collected.
+// A table of at least compactThreshold candidates is compacted every compactEvery. It cannot wait until no candidate is new, because
+// nodes pass those of a flood on to each other for an hour.
 const (
 	compactThreshold = 64
-	compactDelay     = 5 * time.Minute
+	compactEvery     = 5 * time.Minute
 )
 
-// compact copies the data of all candidates after a flood, so that it is contiguous in memory. Go does not move
-// objects: 40 KB of addresses that arrived one by one pinned 1.3 MB of otherwise empty pages (measured).
+// compact copies all candidates, so that they are contiguous in memory after a flood. Go does not move objects: 40 KB of addresses that
+// arrived one by one pinned 1.3 MB of otherwise empty pages (measured). No caller may hold a candidate across this call.
 func (t *candidates) compact(now time.Time) {
-	if t.added < compactThreshold || now.Sub(t.newest) < compactDelay {
+	if len(t.order) < compactThreshold || now.Sub(t.compacted) < compactEvery {
 		return
 	}
-	all := t.byPeer
-	t.added, t.byPeer = 0, make(map[peer.ID]*candidate, len(all))
-	for _, c := range all {
+	t.compacted, t.byPeer = now, make(map[peer.ID]*candidate, len(t.order))
+	for i, old := range t.order {
+		c := *old
 		c.id, c.group, c.record = peer.ID(strings.Clone(string(c.id))), strings.Clone(c.group), bytes.Clone(c.record)
 		c.worked, c.signed, c.unsigned = cloneAddrs(c.worked), cloneAddrs(c.signed), cloneAddrs(c.unsigned)
-		t.byPeer[c.id] = c
+		t.order[i], t.byPeer[c.id] = &c, &c
 	}
 }
 
