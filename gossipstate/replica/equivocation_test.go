@@ -101,6 +101,23 @@ func TestAnEquivocationIsProvedShownAndSettledByTheLargerRoot(t *testing.T) {
 	})
 }
 
+func TestCompactionMovesProofsWithoutChangingThem(t *testing.T) {
+	var tt topicState
+	proof := gossipstate.Equivocation{
+		Loser:  wire.SignedDigest{Digest: []byte("a"), Signature: []byte("b")},
+		Winner: wire.SignedDigest{Digest: []byte("c"), Signature: []byte("d")},
+	}
+	owners := []gossipstate.ID{{2}, {1}, {3}}
+	for _, owner := range owners {
+		tt.evidence.Add(owner, proof)
+	}
+	tt.compactEvidence()
+	require.Equal(t, owners, tt.evidence.Owners())
+	moved, _ := tt.evidence.Get(owners[0])
+	require.Equal(t, proof, moved)
+	require.NotSame(t, &proof.Winner.Signature[0], &moved.Winner.Signature[0])
+}
+
 func TestAForkedRumorIsProofThoughItIsStale(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
