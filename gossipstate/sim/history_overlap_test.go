@@ -146,6 +146,17 @@ var overlappingFaults = map[string]func(f *fleet, n []*node){
 	},
 }
 
+// These generated histories need too many steps at exact times to be written out. A change to fleet.step gives them other contents.
+func TestHistoriesWithRareOverlaps(t *testing.T) {
+	for name, seed := range map[string]uint64{
+		"a value is only pinned when its owner returns on an older disk":         65000075,
+		"a readmitted node has none of the keys that were handed over":           65000685,
+		"the peer that may have pinned a successor is lost right after the sync": 65000995,
+	} {
+		require.Nil(t, runHistory(seed, func(*fleet) {}), name)
+	}
+}
+
 func TestOverlappingFaultsKeepTheGuarantees(t *testing.T) {
 	sizes := []int{5, 5, 5, 5, 5, 5, 20} // each with another seed
 	if testing.Short() {

@@ -46,7 +46,7 @@ type pin struct {
 // pinGroup is what the pins of one change have in common.
 type pinGroup struct {
 	kind   pinKind
-	source keeper.Notice // the dropped copy; At is its owner's last proof of life
+	source keeper.Notice // the copy that had them, if known; if it was dropped, At is its owner's last proof of life
 	wait   *syncWait
 }
 
@@ -355,7 +355,8 @@ func (t *topic) replacedElsewhere(p pin) bool {
 }
 
 // hasHadTimeToAdopt reports whether the peer of a sync, which may have pinned the successor of p, has stayed within
-// reach for adoptionLag. A peer that has gone since is waited for as long as a withdrawal shows a successor.
+// reach for adoptionLag. If a withdrawal shows a successor, a peer that has gone since is waited for until it may be
+// forgotten. Other holders do not show p, so the wait cannot last for as long as the withdrawal.
 func (t *topic) hasHadTimeToAdopt(w *syncWait, p pin) bool {
 	_, awaited := t.progress[w.peer]
 	at := w.doneAt.Add(adoptionLag)
@@ -365,7 +366,7 @@ func (t *topic) hasHadTimeToAdopt(w *syncWait, p pin) bool {
 	case !awaited, t.node.Table.Heard(w.peer).After(at):
 		return true
 	}
-	return !t.state.Latest(p.Entry.Key).Withdrawn() || t.now.Sub(at) > t.cfg.TombstoneTTL
+	return !t.state.Latest(p.Entry.Key).Withdrawn() || t.now.Sub(at) > t.cfg.ForgetAfter
 }
 
 // isRecent reports whether the holders may still be adopting what was pinned together with p.
@@ -426,13 +427,13 @@ func (t *topic) hasBarredCopy(p pin) bool {
 func (t *topic) isSuperseded(p pin) bool {
 	latest := t.state.Latest(p.Entry.Key)
 	switch {
-	case p.kind == superseded:
+	case p.kind == superseded && !t.copyLacks(p):
 		return true
 	case latest.Entry != nil && writeOf(latest).CompareOrigin(writeOf(p.Record)) > 0:
 		return true
 	}
 	d, _, held := t.state.Digest(p.Owner)
-	if !held || !p.Live() {
+	if !held || !p.Live() || p.kind == superseded {
 		return false
 	}
 	if source := &p.source; p.kind == orphaned { // it may be from before the fork of a dead branch
@@ -441,6 +442,21 @@ func (t *topic) isSuperseded(p pin) bool {
 	}
 	signed := t.state.GetOwned(p.Owner, p.Entry.Key)
 	return signed.Entry == nil || signed.Withdrawn()
+}
+
+// copyLacks reports whether this node's copy of the owner of p is from before that write, or from a restored disk that
+// never had it. Its absence from that copy then shows no successor.
+func (t *topic) copyLacks(p pin) bool {
+	d, _, held := t.state.Digest(p.Owner)
+	switch {
+	case !held, p.source.Owner != p.Owner:
+		return false
+	case p.source.At != 0:
+		return false // the copy was dropped, and an operator has decided about its keys
+	case d.Generation > p.source.Generation:
+		return p.Entry.Version > gossipstate.VersionAt(&d, p.source.Generation)
+	}
+	return p.Entry.Version > d.Version
 }
 
 // refusedByWriters reports whether every permitted writer has had its turn to adopt a barred entry.

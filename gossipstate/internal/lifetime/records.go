@@ -133,7 +133,8 @@ func (t *topic) protect(key string) {
 		return
 	}
 	if _, pinned := t.pins.byKey[key]; !pinned {
-		put(&t.pins.ended, key, pin{shown, &pinGroup{kind: superseded, wait: &syncWait{}}})
+		source, _ := t.heldCopy(shown.Owner)
+		put(&t.pins.ended, key, pin{shown, &pinGroup{kind: superseded, source: source, wait: &syncWait{}}})
 		t.pins.endedAt = t.now
 	}
 	t.pins.changed, t.mustSave = true, true

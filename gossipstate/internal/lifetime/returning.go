@@ -165,8 +165,9 @@ func (e *Engine) GiveUp(name string, commit func(Commit)) {
 		return
 	}
 	h := t.bindingOf(&own)
-	if t.own.bound = h.Version > t.own.gaveUpTo; t.own.bound && h.wait.done {
-		t.giveUpHandedOver(&h, own.Floor <= h.Version, commit)
+	first := h.Version > 0 && own.Floor <= h.Version // peers refuse this state, even if it has no such key any more
+	if t.own.bound = first || h.Version > t.own.gaveUpTo; t.own.bound && h.wait.done {
+		t.giveUpHandedOver(&h, first, commit)
 	} else if upTo := e.ForgottenUpTo(name, &own); upTo > t.own.gaveUpTo {
 		forgotten := func(r gossipstate.Record) bool {
 			return r.Entry.Version <= upTo && gossipstate.Shared(name, r.Entry.Key)
