@@ -152,6 +152,7 @@ func TestHistoriesWithRareOverlaps(t *testing.T) {
 		"a value is only pinned when its owner returns on an older disk":         65000075,
 		"a readmitted node has none of the keys that were handed over":           65000685,
 		"the peer that may have pinned a successor is lost right after the sync": 65000995,
+		"a node is readmitted while its latest keys cannot be adopted":           66000682,
 	} {
 		require.Nil(t, runHistory(seed, func(*fleet) {}), name)
 	}

@@ -231,7 +231,10 @@ func (t *topic) publishHandovers() []gossipstate.Mutation {
 		if t.isRecent(p) {
 			return nil // it may be the successor of another owner's entry
 		}
-		pinned[p.Owner] = true
+		// A handover that was published before does not wait for a later copy. Its owner is refused until it sees it.
+		if h := x.pending[p.Owner]; h.wait == nil || h.includes(p.source.Generation, p.Entry.Version) {
+			pinned[p.Owner] = true
+		}
 	}
 	owners := slices.SortedFunc(maps.Keys(x.pending), wire.ID.Compare)
 	v := t.keeperView()
