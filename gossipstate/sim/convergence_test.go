@@ -315,6 +315,7 @@ func TestAnyRunConvergesWithoutLosingOrRevivingAnything(t *testing.T) {
 		cfg.Duplicate = rapid.SampledFrom([]float64{0, 0.3}).Draw(t, "duplicate")
 		cfg.Jitter = rapid.SampledFrom([]time.Duration{10, 500}).Draw(t, "jitter") * time.Millisecond
 		cfg.FirstSync = 15 * time.Second // four round trips take 5 s at the worst
+		cfg.BeatLength = 4096            // a new chain is a change of state, which must not fall into the quiet period
 		cfg.Resets = rapid.Bool().Draw(t, "resets")
 		p := &play{world: newWorld(t, cfg), nodes: cfg.Nodes}
 		p.run(2 * time.Second)
