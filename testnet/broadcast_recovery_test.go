@@ -4,6 +4,7 @@ import (
 	"os"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -31,6 +32,7 @@ func TestCompatEventOfAWipedSenderArrivesOrLeavesAGap(t *testing.T) {
 			n.terminate("n2")
 			n.kill("n1")
 			require.NoError(t, os.Remove(n.storeOf("n1")))
+			time.Sleep(time.Second) // without a store, only the clock's seconds order the two generations, and so their events
 			_, err = Restart(t.Context(), n.using(tc.sender).o, "n1")
 			require.NoError(t, err)
 			n.cli("n1", "broadcast", "send", "deploy", "second")
