@@ -231,7 +231,8 @@ func (t *topic) publishHandovers() []gossipstate.Mutation {
 		if t.isRecent(p) {
 			return nil // it may be the successor of another owner's entry
 		}
-		// A handover that was published before does not wait for a later copy. Its owner is refused until it sees it.
+		// A handover that has been published before waits only for the pins that it covers. Other pins may never be
+		// adopted, and holders refuse a readmitted owner until that owner has seen the handover.
 		if h := x.pending[p.Owner]; h.wait == nil || h.includes(p.source.Generation, p.Entry.Version) {
 			pinned[p.Owner] = true
 		}

@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// maxBacklog bounds a Backlog, in encoded bytes. It holds BacklogFor of the most that rumors carry without a longer batching window.
+	// maxBacklog bounds a Backlog, in encoded bytes. That is enough for BacklogFor at 320 KiB/s, the rate of LargeRumor.
 	maxBacklog = 1 << 20
 	// digestSize is more than an encoded update takes beside its entries and its lineage.
 	digestSize = 512

@@ -258,7 +258,7 @@ func (p *Pacer) spacing(pushes bool, now time.Time) time.Duration {
 	}
 	share := time.Duration(float64(len(p.writers)) / p.budget * float64(time.Second))
 	if pushes {
-		share *= 2 // they need the CPU too
+		share *= 2 // leave CPU time for the pushes
 	}
 	mean := max(share, lagSpacing*max(p.meter.Lag(now), p.meter.Delay(now))) // a slow node sees only part of the load
 	return min(vary(mean, p.jitter), PacedMax)
