@@ -153,6 +153,7 @@ func TestHistoriesWithRareOverlaps(t *testing.T) {
 		"a readmitted node has none of the keys that were handed over":           65000685,
 		"the peer that may have pinned a successor is lost right after the sync": 65000995,
 		"a node is readmitted while its latest keys cannot be adopted":           66000682,
+		"a value has long been hidden by a rule when its owner gives it up":      67000745,
 	} {
 		require.Nil(t, runHistory(seed, func(*fleet) {}), name)
 	}

@@ -48,6 +48,8 @@ type pinGroup struct {
 	kind   pinKind
 	source keeper.Notice // the copy that had them, if known; if it was dropped, At is its owner's last proof of life
 	wait   *syncWait
+	// renewed is set if wait began with the first sign of a successor, and not with the change.
+	renewed bool
 }
 
 // syncWait is the wait for a complete sync with the peer that sent a change. This node then has all that the peer had.
@@ -290,6 +292,7 @@ func (t *topic) reviewPins() {
 		return
 	}
 	var lost []string
+	renewed := map[*pinGroup]*pinGroup{}
 	for _, key := range slices.Sorted(maps.Keys(t.pins.byKey)) {
 		switch p := t.pins.byKey[key]; {
 		case p.Live() && !t.stillValid(p.Record):
@@ -299,6 +302,8 @@ func (t *topic) reviewPins() {
 			t.emit(t.state.Pin(key, gossipstate.Record{}), Synced)
 		case succeeds(t.state.Latest(key), p.Record):
 			// Its holder is about to sign it again: after a recovery, or because another holder's withdrawal hides it.
+		case p.kind != superseded && !p.renewed && t.isSuperseded(p):
+			t.renewWait(p, renewed)
 		case t.replacedElsewhere(p):
 			t.abandon(key, Synced)
 		case t.refusedByWriters(p):
@@ -339,6 +344,15 @@ func (t *topic) invalidate(p pin) {
 	p.Record = t.tombstoneOf(p.Record)
 	t.pins.byKey[p.Entry.Key], t.pins.changed = p, true
 	t.emit(t.state.Pin(p.Entry.Key, p.Record), cause)
+}
+
+// renewWait makes p wait for another sync, because one from before the first sign of its successor proves nothing.
+// The pins of one group move to one new group, which is kept in renewed.
+func (t *topic) renewWait(p pin, renewed map[*pinGroup]*pinGroup) {
+	if renewed[p.pinGroup] == nil {
+		renewed[p.pinGroup] = &pinGroup{kind: p.kind, source: p.source, wait: t.awaitSync(wire.ID{}), renewed: true}
+	}
+	t.pins.byKey[p.Entry.Key] = pin{p.Record, renewed[p.pinGroup]}
 }
 
 // replacedElsewhere reports whether p had a successor which would have arrived by now, and so has been deleted since.
