@@ -84,7 +84,7 @@ func (g *Gossip) Start(on host.Host, network string, joined []string, mesh pubsu
 		}),
 	)
 	var err error
-	if g.PubSub, err = pubsub.NewGossipSubWithRouter(ctx, h, router, append(logging, options...)...); err != nil {
+	if g.PubSub, err = pubsub.NewGossipSubWithRouter(pubsubContext{ctx}, h, router, append(logging, options...)...); err != nil {
 		return fmt.Errorf("gossipsub: %w", err)
 	}
 	return nil
