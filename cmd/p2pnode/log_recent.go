@@ -3,7 +3,9 @@ package main
 // This file keeps the node's recent log messages for debug bundles.
 
 import (
+	"bytes"
 	"context"
+	"encoding/json"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -28,23 +30,36 @@ var publicFields = []string{
 
 // recentLog holds the latest messages. The zero value is ready to use and safe for concurrent use.
 type recentLog struct {
-	mu      sync.Mutex
-	records []api.LogRecord
+	mu sync.Mutex
+	// lines has one JSON object on each line. As separate objects, the messages from a flood would keep many otherwise empty pages of
+	// memory in use.
+	lines bytes.Buffer
+	count int
 }
 
 func (l *recentLog) add(r api.LogRecord) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if len(l.records) == recentRecords {
-		l.records = l.records[1:]
+	if json.NewEncoder(&l.lines).Encode(r) != nil {
+		return
 	}
-	l.records = append(l.records, r)
+	if l.count++; l.count > recentRecords {
+		l.lines.Next(bytes.IndexByte(l.lines.Bytes(), '\n') + 1)
+		l.count--
+	}
 }
 
 func (l *recentLog) all() []api.LogRecord {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return orEmpty(slices.Clone(l.records))
+	records := make([]api.LogRecord, 0, l.count)
+	for line := range bytes.Lines(l.lines.Bytes()) {
+		var r api.LogRecord
+		if json.Unmarshal(line, &r) == nil {
+			records = append(records, r)
+		}
+	}
+	return records
 }
 
 // recording is a handler that also keeps the node's own messages of level info and above. Debug messages name keys and the

@@ -321,7 +321,7 @@ func (t *Table) Forget(owner wire.ID, now time.Time) []Transition {
 
 // Shrink releases the memory of forgotten members. It takes time proportional to the number of remaining members.
 func (t *Table) Shrink() {
-	t.order = slices.Clone(t.order)
+	t.order, t.pending = slices.Clone(t.order), slices.Clone(t.pending)
 	t.members, t.names = maps.Collect(maps.All(t.members)), maps.Collect(maps.All(t.names))
 }
 

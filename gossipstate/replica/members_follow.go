@@ -77,6 +77,7 @@ func (r *Replica) followMembers(ctx context.Context, yield func(MemberEvent) boo
 		delete(t.members().feeds, access)
 	})
 	reported := map[peer.ID]memberRecord{}
+	largest := 0 // of reported, since it was made
 	for first := true; ; first = false {
 		stale, missed := takeStale(statuses, keys)
 		rules, missedRules := access.take() // they may change whom a name belongs to
@@ -101,6 +102,9 @@ func (r *Replica) followMembers(ctx context.Context, yield func(MemberEvent) boo
 			if !yield(MemberEvent{Kind: kind, Old: r.memberInfo(old), New: r.memberInfo(now)}) {
 				return nil
 			}
+		}
+		if largest = max(largest, len(reported)); len(reported) < largest/4 { // Go maps do not shrink by themselves
+			reported, largest = maps.Collect(maps.All(reported)), 0
 		}
 		if first && !yield(MemberEvent{Kind: Synced}) {
 			return nil

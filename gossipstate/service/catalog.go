@@ -92,6 +92,7 @@ func (c *Catalog) With(updates ...Update) *Catalog {
 		return c
 	}
 	if d.nodes {
+		next.owners = maps.Collect(maps.All(next.owners)) // a clone keeps the capacity of nodes that have gone
 		next.indexNodes()
 	}
 	next.services = maps.Clone(c.services)
