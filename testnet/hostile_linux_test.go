@@ -323,6 +323,8 @@ func (w *memoryWatch) back(before map[string]int, most time.Duration) {
 	w.n.t.Helper()
 	ended := time.Now()
 	for {
+		// A node returns its garbage to the system once a minute. Sizes are comparable only at the same point of that cycle.
+		<-time.After(time.Minute - time.Since(w.began)%time.Minute)
 		w.look("after")
 		var left []float64 // percent
 		for _, name := range w.names {
@@ -330,11 +332,10 @@ func (w *memoryWatch) back(before map[string]int, most time.Duration) {
 		}
 		took := time.Since(ended).Round(time.Second)
 		fmt.Fprintf(&w.table, "%19s%.1f %%\n", "", left)
-		if slices.Max(left) <= hostileBack || took > most {
+		if slices.Max(left) <= hostileBack || took+time.Minute > most {
 			w.n.t.Logf("%.1f %% larger than before after %v", left, took)
 			assert.LessOrEqual(w.n.t, slices.Max(left), float64(hostileLeft), "percent by which a node is larger than before")
 			return
 		}
-		<-time.After(30 * time.Second)
 	}
 }
