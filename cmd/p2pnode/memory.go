@@ -5,7 +5,6 @@ import (
 	"math"
 	"os"
 	"runtime/debug"
-	"runtime/metrics"
 	"time"
 
 	"github.com/p2pnode/p2pnode/node"
@@ -24,10 +23,9 @@ const (
 	// two minutes takes 41 MiB instead of 44, and answers no later.
 	growth = 50
 
-	// slack is how much memory the collector may keep for later, in bytes: an idle process needs less. It is looked at once in
-	// slackEvery, since giving memory back takes a collection.
-	slack      = 1 << 19
-	slackEvery = time.Minute
+	// returnEvery is how often unused memory is returned to the system. That takes a collection, which an idle node needs about as
+	// often anyway.
+	returnEvery = time.Minute
 )
 
 // boundMemory has the collector keep the process near what its state may take. GOMEMLIMIT and GOGC, when they are set, count instead.
@@ -47,19 +45,16 @@ func boundMemory(cfg *node.Config) {
 	}
 }
 
-// returnMemory gives memory that is free back to the system until ctx ends: by itself Go keeps as much as is in use, and more after a
+// returnMemory returns garbage and free pages to the system until ctx ends. By itself Go keeps as much as is in use, and more after a
 // flood.
 func returnMemory(ctx context.Context) {
-	every := time.NewTicker(slackEvery)
+	every := time.NewTicker(returnEvery)
 	defer every.Stop()
-	free := []metrics.Sample{{Name: "/memory/classes/heap/free:bytes"}}
 	for {
 		select {
 		case <-ctx.Done():
 			return
 		case <-every.C:
-		}
-		if metrics.Read(free); free[0].Value.Uint64() > slack {
 			debug.FreeOSMemory()
 		}
 	}
