@@ -35,11 +35,12 @@ const assaultsEnv = "P2PNODE_TEST_HOSTILE_ASSAULTS"
 const (
 	hostileNodes  = 4
 	hostileBudget = 16 << 10 // KiB of state.max_memory in an open wan network
-	hostileGrowth = 64 << 10 // KiB by which a node may grow while it is attacked
+	hostileGrowth = 62 << 10 // KiB by which a node's private memory may grow while it is attacked
 	hostileLooks  = 60       // at the nodes during the attack, at most
-	// A node has recovered from an attack once it is at most hostileBack percent larger than before, and may be hostileLeft percent larger
-	// when its time is over. What remains is grown maps of libp2p, the quarantine, known peers, and the heap pages that these keep in use.
-	hostileBack, hostileLeft = 10, 30
+	// A node has recovered from an attack once it has at most hostileBack KiB more private memory than before, and may have hostileLeft
+	// more when its time is over: a tenth and three tenths of an idle node's 55 MiB. What remains is grown maps of libp2p, the quarantine,
+	// known peers, and the heap pages that these keep in use.
+	hostileBack, hostileLeft = 5 << 10, 16 << 10
 	// hostileAfter is how long after an attack, beside its own length, nodes have to become small again: they forget who is silent for
 	// five to ten minutes and for longer than they knew him.
 	hostileAfter = 10 * time.Minute
@@ -260,13 +261,14 @@ type memoryWatch struct {
 	began time.Time
 	looks []map[string]int // KiB by name, the first before the attack
 	own   map[string]int   // KiB of the last look, by name, that came from no file
+	files map[string][]int // KiB of each look, by name, that came from files
 	peak  func() map[string]int
 	table strings.Builder
 }
 
 func (n testNet) watchMemory() *memoryWatch {
 	n.t.Helper()
-	w := &memoryWatch{n: n, names: n.names(), began: time.Now()}
+	w := &memoryWatch{n: n, names: n.names(), began: time.Now(), files: map[string][]int{}}
 	w.look("before")
 	w.peak = n.growth()
 	return w
@@ -282,6 +284,7 @@ func (w *memoryWatch) look(when string) {
 		p, err := readPID(w.n.l.pid(name))
 		require.NoError(w.n.t, err)
 		now[name], w.own[name] = residentKiB(w.n.t, p.pid), statusKiB(w.n.t, p.pid, "RssAnon:")
+		w.files[name] = append(w.files[name], now[name]-w.own[name])
 		fmt.Fprintf(&w.table, "%7.1f", float64(now[name])/1024)
 	}
 	w.table.WriteByte('\n')
@@ -298,6 +301,7 @@ func (w *memoryWatch) print() {
 func (w *memoryWatch) limited(growth int, lasts time.Duration) {
 	w.n.t.Helper()
 	for name, grown := range w.peak() {
+		grown -= slices.Max(w.files[name]) - w.files[name][0] // the kernel reads and drops those pages when it likes
 		assert.LessOrEqual(w.n.t, grown, growth, "KiB by which %s grew", name)
 		w.n.t.Logf("%s grew by %d MiB at its peak", name, grown>>10)
 	}
@@ -326,15 +330,15 @@ func (w *memoryWatch) back(before map[string]int, most time.Duration) {
 		// A node returns its garbage to the system once a minute. Sizes are comparable only at the same point of that cycle.
 		<-time.After(time.Minute - time.Since(w.began)%time.Minute)
 		w.look("after")
-		var left []float64 // percent
+		var left []int // KiB
 		for _, name := range w.names {
-			left = append(left, 100*float64(w.own[name]-before[name])/float64(w.looks[0][name]))
+			left = append(left, w.own[name]-before[name])
 		}
 		took := time.Since(ended).Round(time.Second)
-		fmt.Fprintf(&w.table, "%19s%.1f %%\n", "", left)
+		fmt.Fprintf(&w.table, "%19s%d KiB\n", "", left)
 		if slices.Max(left) <= hostileBack || took+time.Minute > most {
-			w.n.t.Logf("%.1f %% larger than before after %v", left, took)
-			assert.LessOrEqual(w.n.t, slices.Max(left), float64(hostileLeft), "percent by which a node is larger than before")
+			w.n.t.Logf("%d KiB larger than before after %v", left, took)
+			assert.LessOrEqual(w.n.t, slices.Max(left), hostileLeft, "KiB by which a node is larger than before")
 			return
 		}
 	}
