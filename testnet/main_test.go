@@ -49,6 +49,9 @@ func TestMain(m *testing.M) {
 	if name := os.Getenv(helperEnv); name != "" {
 		os.Exit(helpers[name](os.Args[1:]))
 	}
+	if signal.Ignored(syscall.SIGHUP) { // under nohup; nodes would inherit an ignored signal, but not a handled one
+		signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP)
+	}
 	os.Exit(testbin.Main(m))
 }
 
