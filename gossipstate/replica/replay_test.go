@@ -50,6 +50,7 @@ func TestReplayedUpdatesChangeNothing(t *testing.T) {
 				v.take(t, e)
 			}
 		}()
+		time.Sleep(2 * time.Minute)             // owners withdraw their overwritten values, in rumors that are not replays
 		time.Sleep(time.Minute + 3*time.Second) // pubsub looks once a minute what to forget
 		digest, stale, sent := a.digest(t, "main", owner.id), a.count(CountDropped, "stale"), b.count(CountDropped, "stale")
 
@@ -104,6 +105,7 @@ func TestAReplayedCaptureChangesNothing(t *testing.T) {
 				require.NoError(t, err)
 			}
 		}
+		time.Sleep(2 * time.Minute)             // owners withdraw their overwritten values, in rumors that are not replays
 		time.Sleep(time.Minute + 3*time.Second) // pubsub looks once a minute what to forget
 		require.True(t, c.equal(c.nodes...))
 
