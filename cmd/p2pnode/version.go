@@ -8,7 +8,7 @@ import (
 )
 
 // release is the version of this tree. packaging/release.sh reads it here, and overrides it through the linker.
-var release = "0.4.0"
+var release = "0.5.0"
 
 // The protocol and the data format of this program.
 const (
