@@ -17,7 +17,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
-	"github.com/libp2p/go-libp2p/core/peerstore"
 	"github.com/libp2p/go-libp2p/core/protocol"
 	routing "github.com/libp2p/go-libp2p/p2p/discovery/routing"
 	ma "github.com/multiformats/go-multiaddr"
@@ -39,6 +38,7 @@ const (
 type kademlia struct {
 	dht        *dht.IpfsDHT
 	host       host.Host
+	records    *records
 	rendezvous string
 	key        multihash.Multihash // of rendezvous
 	protocol   protocol.ID
@@ -47,21 +47,18 @@ type kademlia struct {
 // dhtHost wraps the host for the DHT, which would otherwise protect 16 of its peers from being trimmed.
 type dhtHost struct {
 	host.Host
-	dht atomic.Pointer[dht.IpfsDHT] // nil until it is made
+	dht          atomic.Pointer[dht.IpfsDHT] // nil until it is made
+	records      *records
+	loopbackOnly bool
 }
 
 func (*dhtHost) ConnManager() connmgr.ConnManager { return connmgr.NullConnMgr{} }
 
 func (g *dhtHost) Network() network.Network { return dhtNetwork{g.Host.Network(), g} }
 
-func (g *dhtHost) Peerstore() peerstore.Peerstore { return dhtPeerstore{g.Host.Peerstore()} }
-
-// dhtPeerstore limits the addresses that the DHT advertises for a peer. A peer that claims hundreds of addresses would
-// make every response that lists it too long, and the requester would drop this node because of it.
-type dhtPeerstore struct{ peerstore.Peerstore }
-
-func (s dhtPeerstore) PeerInfo(p peer.ID) peer.AddrInfo {
-	return peer.AddrInfo{ID: p, Addrs: fitting(s.Addrs(p))}
+// SetStreamHandler replaces the DHT's handler. The DHT still decides when this node is a server.
+func (g *dhtHost) SetStreamHandler(id protocol.ID, _ network.StreamHandler) {
+	g.Host.SetStreamHandler(id, g.serve)
 }
 
 type dhtNetwork struct {
@@ -80,8 +77,8 @@ func (n dhtNetwork) Peers() []peer.ID {
 	return n.Network.Peers()
 }
 
-// newKademlia starts a DHT over h. ctx must live until close.
-func newKademlia(ctx context.Context, h host.Host, cfg Config) (*kademlia, error) {
+// newKademlia starts a DHT over h.
+func newKademlia(h host.Host, cfg Config) (*kademlia, error) {
 	name := Rendezvous(cfg.Network)
 	key, err := multihash.Sum([]byte(name), multihash.SHA2_256, -1)
 	if err != nil {
@@ -100,19 +97,18 @@ func newKademlia(ctx context.Context, h host.Host, cfg Config) (*kademlia, error
 		// Only one rendezvous is looked up here, and those lookups add the peers that they need to the table and remove
 		// dead ones.
 		dht.DisableAutoRefresh(),
-		dht.ProviderStore(newRecords(h.ID(), key)),
 		dht.DisableValues(),
 	}
 	if cfg.Profile == Local {
 		opts = append(opts, dht.AddressFilter(loopback))
 	}
-	g := &dhtHost{Host: h}
-	d, err := dht.New(ctx, g, opts...)
+	g := &dhtHost{Host: h, records: newRecords(h.ID(), key), loopbackOnly: cfg.Profile == Local}
+	d, err := dht.New(g, opts...)
 	if err != nil {
 		return nil, fmt.Errorf("discovery: start the DHT: %w", err)
 	}
 	g.dht.Store(d)
-	return &kademlia{dht: d, host: h, rendezvous: name, key: key, protocol: DHTProtocol(cfg.Network)}, nil
+	return &kademlia{dht: d, host: h, records: g.records, rendezvous: name, key: key, protocol: DHTProtocol(cfg.Network)}, nil
 }
 
 // size is how many peers the routing table has.
@@ -148,6 +144,9 @@ func (k *kademlia) advertise(ctx context.Context) error {
 
 // find calls found for every peer that a lookup of the rendezvous returns.
 func (k *kademlia) find(ctx context.Context, found func(peer.AddrInfo)) error {
+	for _, info := range k.records.sample(k.key) {
+		found(info)
+	}
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	peers, err := routing.NewRoutingDiscovery(k.dht).FindPeers(ctx, k.rendezvous, discovery.Limit(0))

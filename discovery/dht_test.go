@@ -19,7 +19,7 @@ func TestAdvertiseFailsIfEveryPutFails(t *testing.T) {
 		start := func(h host.Host) *kademlia {
 			cfg := DefaultConfig()
 			cfg.Network = "test"
-			k, err := newKademlia(t.Context(), h, cfg)
+			k, err := newKademlia(h, cfg)
 			require.NoError(t, err)
 			t.Cleanup(func() { require.NoError(t, k.close()) })
 			return k

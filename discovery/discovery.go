@@ -60,7 +60,7 @@ func (d *Discovery) Run(ctx context.Context) error { return d.run(ctx, func() {}
 func (d *Discovery) run(ctx context.Context, started func()) error {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	k, err := newKademlia(ctx, frameHost{d.host, &d.count.droppedFrame}, d.cfg)
+	k, err := newKademlia(frameHost{d.host, &d.count.droppedFrame}, d.cfg)
 	if err != nil {
 		return err
 	}

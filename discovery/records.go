@@ -2,7 +2,6 @@ package discovery
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"math/rand/v2"
 	"sync"
@@ -41,8 +40,8 @@ func newRecords(self peer.ID, key []byte) *records {
 	return &records{key: key, self: self, byPeer: make(map[peer.ID]record)}
 }
 
-// AddProvider stores or renews the record of p; the DHT has checked that p itself sent it.
-func (r *records) AddProvider(_ context.Context, key []byte, p peer.AddrInfo) error {
+// add stores or renews the record that p has sent about itself.
+func (r *records) add(key []byte, p peer.AddrInfo) error {
 	if !bytes.Equal(key, r.key) {
 		return errForeignKey
 	}
@@ -76,10 +75,10 @@ func (r *records) evict(now time.Time) {
 	}
 }
 
-// GetProviders returns a random sample of the records.
-func (r *records) GetProviders(_ context.Context, key []byte) ([]peer.AddrInfo, error) {
+// sample returns a random sample of the records.
+func (r *records) sample(key []byte) []peer.AddrInfo {
 	if !bytes.Equal(key, r.key) {
-		return nil, nil
+		return nil
 	}
 	now := time.Now()
 	r.mu.Lock()
@@ -99,8 +98,5 @@ func (r *records) GetProviders(_ context.Context, key []byte) ([]peer.AddrInfo, 
 			sample[i] = info
 		}
 	}
-	return sample, nil
+	return sample
 }
-
-// Close does nothing: there is nothing to release.
-func (r *records) Close() error { return nil }

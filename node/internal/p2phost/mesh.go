@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"time"
 
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -116,3 +117,5 @@ func (t *MeshTracer) ValidateMessage(*pubsub.Message)          {}
 func (t *MeshTracer) ThrottlePeer(peer.ID)                     {}
 func (t *MeshTracer) RecvRPC(*pubsub.RPC)                      {}
 func (t *MeshTracer) SendRPC(*pubsub.RPC, peer.ID)             {}
+
+func (t *MeshTracer) SendRPCCompleted(*pubsub.RPC, peer.ID, time.Duration) {}
