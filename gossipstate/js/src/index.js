@@ -6,6 +6,8 @@ import { multiaddr } from '@multiformats/multiaddr'
 import { sha256 } from '@noble/hashes/sha2.js'
 import { bytesToHex, concatBytes, utf8ToBytes } from '@noble/hashes/utils.js'
 import { decodeCursor, encodeCursor, Sequencer } from './broadcast.js'
+import { Contact } from './contact.js'
+import { WrongNetworkError } from './identify.js'
 import { InviteError, parseInvite } from './invite.js'
 import { uint64 } from './protobuf.js'
 import { MemoryFullError, Replicator } from './replicator.js'
@@ -19,6 +21,7 @@ import { validName } from './wire.js'
 
 /** @typedef {import('./view.js').Item} Item */
 /** @typedef {import('./view.js').Change} Change */
+/** @typedef {import('./contact.js').ContactState} ContactState */
 
 /**
  * The part of `@libp2p/gossipsub` that the client uses.
@@ -33,8 +36,8 @@ import { validName } from './wire.js'
  * @typedef {object} Options
  * @property {string} [network] The name of the network; default "main". A testnet's is "testnet-default".
  * @property {string} [topic] The topic to follow; default "main".
- * @property {(string | Multiaddr)[]} [peers] Addresses of nodes. The client uses one until it fails, and then the next. Default: the
- *   peers that libp2p is connected to.
+ * @property {(string | Multiaddr)[]} [peers] Addresses of nodes. The client uses one until it fails or is not current,
+ *   and then the next. Default: the peers that libp2p is connected to.
  * @property {boolean} [discover] Whether to use the addresses that members publish when `peers` fail; default true.
  * @property {string[]} [authorities] The peer IDs of the network's authorities. Required if it has any.
  * @property {string} [invite] A token from `p2pnode access invite`. It makes the client a member, and sets the defaults of `network`,
@@ -43,9 +46,10 @@ import { validName } from './wire.js'
  *   one, changes arrive with the next sync.
  * @property {number} [interval] The time between syncs, in ms; default 5000 with gossipsub, otherwise 1000.
  * @property {number} [timeout] How long `follow` retries the first sync, in ms; default 10000. Infinity never gives up.
- * @property {number} [maxMemory] The estimated memory that the topic's state may take, in bytes; default 512 MiB.
+ * @property {number} [maxMemory] The estimated memory that the topic's state may take, in bytes; default 1 GiB.
  * @property {AbortSignal} [signal] Closes the follower.
  * @property {(error: Error) => void} [onError] Called for each failed sync. The client retries by itself.
+ * @property {(contact: ContactState) => void} [onContact] Called for each change of the follower's `contact`.
  */
 
 /** @typedef {{ author: string, generation: bigint, seq: number }} EventID author is a peer ID. */
@@ -75,6 +79,9 @@ import { validName } from './wire.js'
 
 /** How often the follower looks for expired keys and for events whose causes are overdue, in ms. */
 const TICK = 1000
+
+/** Holds all that fits into a node's default budget of 256 MiB. A node counts 300 bytes an entry, the client 1,024. */
+const DEFAULT_MAX_MEMORY = 1 << 30
 
 /**
  * Follows a topic on the application's libp2p node. It resolves once the follower holds the state of a node, and rejects if it cannot
@@ -121,9 +128,33 @@ function addressOf(address) {
   }
 }
 
+/**
+ * Returns a function that is called with each failure before the first sync, and reports whether to give up.
+ *
+ * @param {number} peers How many addresses are configured. Each is tried at least once.
+ * @param {number} timeout in ms
+ * @returns {(error: Error) => boolean}
+ */
+function firstSyncLimit(peers, timeout) {
+  const deadline = performance.now() + timeout
+  const ofOtherNetworks = new Set()
+  let attempts = 0
+  return (error) => {
+    attempts++
+    if (error instanceof MemoryFullError || error instanceof InviteError) return true
+    if (timeout === Infinity) return false
+    if (error instanceof WrongNetworkError) {
+      ofOtherNetworks.add(error.peer)
+      if (ofOtherNetworks.size === peers) return true
+    }
+    return attempts >= peers && performance.now() >= deadline
+  }
+}
+
 /** A verified, read-only copy of one topic. It keeps itself up to date until it is closed or its libp2p node stops. */
 export class Follower {
   #view
+  #contact
   #stop = new AbortController()
   #stopped
   #synced = false
@@ -142,7 +173,7 @@ export class Follower {
     const invite = options.invite === undefined ? undefined : parseInvite(options.invite)
     if (invite && libp2p.peerId.type !== 'Ed25519') throw new TypeError('an invite needs a libp2p node with an Ed25519 key')
     const { network = invite?.network ?? 'main', peers = invite?.peers ?? [], authorities = invite?.authorities ?? [] } = options
-    const { topic = 'main', timeout = 10_000, maxMemory = 512 << 20, signal, onError } = options
+    const { topic = 'main', timeout = 10_000, maxMemory = DEFAULT_MAX_MEMORY, signal, onError, onContact } = options
     const { pubsub = /** @type {PubSub | undefined} */ (libp2p.services.pubsub), interval = pubsub ? 5000 : 1000 } = options
     for (const [option, name] of Object.entries({ network, topic })) {
       if (!validName(name)) throw new TypeError(`${option} ${JSON.stringify(name)} must be 1 to 32 characters of a-z, 0-9 and -`)
@@ -157,13 +188,14 @@ export class Follower {
     signal?.throwIfAborted()
 
     const stop = this.#stop, close = () => stop.abort(signal?.reason ?? new Error('the follower was closed before its first sync'))
-    const giveUp = performance.now() + timeout
     /** @type {(() => void) | undefined} */
     let becomeReady
-    let attempts = 0 // every peer is tried at least once
+    const givesUp = firstSyncLimit(peers.length, timeout)
+    this.#contact = new Contact((state) => queueMicrotask(() => onContact?.(state)))
     this.#view = new View(topic, authorities.map(ownerOf), maxMemory)
     const replicator = new Replicator(libp2p, this.#view, {
       network, topic, interval, invite, peers: peers.map(addressOf),
+      contact: this.#contact,
       onChange: () => this.#refresh(),
       discover: options.discover ?? true,
       onSync: (error) => {
@@ -173,7 +205,7 @@ export class Follower {
           this.#refresh()
         }
         if (error) {
-          if (becomeReady && (this.#full || error instanceof InviteError || (++attempts >= peers.length && performance.now() >= giveUp))) stop.abort(error)
+          if (becomeReady && givesUp(error)) stop.abort(error)
           else if (onError) queueMicrotask(() => onError(error)) // so that a throwing callback does not stop the follower
         } else {
           this.#full = undefined
@@ -194,6 +226,7 @@ export class Follower {
     libp2p.addEventListener('stop', close)
     stop.signal.addEventListener('abort', () => {
       clearInterval(ticker)
+      this.#contact.lost()
       signal?.removeEventListener('abort', close)
       libp2p.removeEventListener('stop', close)
       pubsub?.topicValidators.delete(gossipTopic)
@@ -203,7 +236,16 @@ export class Follower {
     this.#stopped = replicator.run(stop.signal)
   }
 
-  /** Whether the latest sync succeeded. While it is false, reads return the last known state. */
+  /**
+   * How the copy relates to the network. Unless it is 'current', reads return the last known state.
+   *
+   * @returns {ContactState}
+   */
+  get contact() {
+    return this.#contact.state
+  }
+
+  /** Whether the latest sync succeeded, even with a node that is cut off. See also `contact`. */
   get connected() {
     return this.#synced && !this.#stop.signal.aborted
   }

@@ -6,7 +6,9 @@ import { ProtocolError } from './protobuf.js'
 import { sync } from './sync.js'
 import { checkDigest, decodeUpdate, MAX_RUMOR, MEMBERS, newer, verifyUpdate } from './wire.js'
 import { memberAddresses } from './addresses.js'
+import { NotAdmittedError } from './contact.js'
 import { describe } from './errors.js'
+import { networksOf, protocolsOf, WrongNetworkError } from './identify.js'
 
 /**
  * @import { Connection, Libp2p, PeerId } from '@libp2p/interface'
@@ -26,6 +28,7 @@ import { describe } from './errors.js'
  * @property {number} interval
  * @property {import('./invite.js').Invite} [invite]
  * @property {() => void} onChange Called when the states may have changed.
+ * @property {import('./contact.js').Contact} contact Receives the outcome of each sync.
  * @property {(error: Error | undefined) => void} onSync Called after each complete sync, and each failed one.
  */
 
@@ -62,18 +65,23 @@ export class Replicator {
   #repairUntil = 0
   /** @type {WeakSet<Connection>} */
   #knownOpen = new WeakSet()
+  /** @type {WeakSet<Connection>} those on which a node has answered a sync */
+  #answered = new WeakSet()
   /** @type {Connection | undefined} */
   #connection
   /** @type {Connection | undefined} the latest one on which the invite was accepted */
   #joined
+  /** How many syncs in a row have failed, or were with a node that is not current. */
   #failures = 0
-  /** @type {(Multiaddr | PeerId)[]} the current node, and those that this round has not tried yet */
+  /** @type {(Multiaddr | PeerId)[]} the present node, and those that this round has not tried yet */
   #targets = []
-  /** How often all nodes have failed since the last complete sync. */
+  /** How often all nodes have failed since the client was last current. */
   #rounds = 0
   #lastTarget = ''
   /** @type {Multiaddr | undefined} the address of the node that last sent its members */
   #source
+  /** @type {Multiaddr | undefined} the address at which the first node was dialled, which may have a DNS name */
+  #firstAddress
   /** @type {Promise<unknown>} */
   #lastRumor = Promise.resolve()
   #waiting = 0
@@ -95,32 +103,53 @@ export class Replicator {
 
   /** @param {AbortSignal} signal */
   async run(signal) {
-    const closed = (/** @type {CustomEvent<Connection>} */ event) => event.detail === this.#connection && this.#syncSoon()
+    const closed = (/** @type {CustomEvent<Connection>} */ event) => {
+      if (event.detail !== this.#connection) return
+      this.#settings.contact.lost()
+      this.#syncSoon()
+    }
     this.#libp2p.addEventListener('connection:close', closed)
     signal.addEventListener('abort', () => this.#wake())
     if (this.#settings.invite) await this.#skipUndialable(signal)
     while (!signal.aborted) {
       this.#due = false
       try {
-        const began = Date.now()
-        while (!await this.#sync(signal)) await this.#sleep(MIN_PAUSE / 5, signal)
-        this.#view.synced(began)
-        this.#settings.onChange()
-        this.#due ||= this.#view.needsSync(Date.now())
-        this.#failures = this.#rounds = 0
-        this.#targets.length = 1 // the others will be outdated when this node fails
+        const current = await this.#syncCompletely(signal)
+        signal.throwIfAborted()
+        if (current) this.#stay()
+        else this.#moveOn()
+        this.#settings.contact.synced(current && this.#connection?.status === 'open')
         this.#settings.onSync(undefined)
       } catch (error) {
         if (signal.aborted) break
-        this.#failures++
-        if (!(error instanceof MemoryFullError)) this.#targets.shift() // every node has the same state
-        if (this.#failures > 1 && (error instanceof MemoryFullError || this.#targets.length === 0)) this.#rounds++
+        if (error instanceof MemoryFullError) this.#backOff() // every node has the same state
+        else this.#moveOn()
+        this.#settings.contact.failed(error)
         this.#settings.onSync(/** @type {Error} */ (error))
       }
       await this.#sleep(Math.min(MAX_BACKOFF, MIN_PAUSE * 2 ** this.#rounds * (1 + Math.random() / 4)), signal)
       if (this.#failures === 0 && !this.#due && !this.#behind()) await this.#sleep(this.#settings.interval - MIN_PAUSE, signal, true)
     }
     this.#libp2p.removeEventListener('connection:close', closed)
+  }
+
+  /** Keeps the present node, and ends the backoff. */
+  #stay() {
+    this.#failures = this.#rounds = 0
+    this.#targets.length = 1 // the others will be outdated when this node fails
+  }
+
+  /** Selects the next node. The connection to the present one stays open, because the application may use it. */
+  #moveOn() {
+    this.#targets.shift()
+    if (this.#targets.length === 0) this.#backOff()
+    else this.#failures++
+  }
+
+  /** Counts a failure after which no other node is left to try. All but the first lengthen the pause. */
+  #backOff() {
+    if (this.#failures > 0) this.#rounds++
+    this.#failures++
   }
 
   /**
@@ -241,14 +270,39 @@ export class Replicator {
    * addresses of members, which may all be unreachable from here.
    */
   async #nextRound() {
-    const { peers, topic, discover } = this.#settings, libp2p = this.#libp2p, signal = AbortSignal.timeout(DIAL_TIMEOUT)
+    const { topic, discover } = this.#settings, libp2p = this.#libp2p, signal = AbortSignal.timeout(DIAL_TIMEOUT)
     const learned = discover && this.#source ? await memberAddresses(this.#view, topic, this.#source, (address) => libp2p.isDialable(address, { signal })) : []
-    const own = peers.length > 0 ? peers : libp2p.getPeers(), next = own.findIndex((peer) => peer.toString() === this.#lastTarget) + 1
+    const own = this.#applicationPeers(), next = own.findIndex((peer) => peer.toString() === this.#lastTarget) + 1
     return [...own.slice(next), ...own.slice(0, next), ...learned.flatMap((address, i) => own.length > 0 ? [address, own[i % own.length]] : [address])]
   }
 
+  /** Returns the configured addresses, or else libp2p's peers and the address of the first node among them. */
+  #applicationPeers() {
+    if (this.#settings.peers.length > 0) return this.#settings.peers
+    const connected = this.#libp2p.getPeers()
+    return this.#firstAddress ? [this.#firstAddress, ...connected] : connected
+  }
+
   /**
-   * Syncs with the current node, and reports whether the state is complete.
+   * Fetches all that the present node has, and reports whether that node is current on the topic.
+   *
+   * @param {AbortSignal} signal
+   */
+  async #syncCompletely(signal) {
+    const began = Date.now()
+    let result = await this.#sync(signal)
+    while (!result.complete) {
+      await this.#sleep(MIN_PAUSE / 5, signal)
+      result = await this.#sync(signal)
+    }
+    this.#view.synced(began)
+    this.#settings.onChange()
+    this.#due ||= this.#view.needsSync(Date.now())
+    return result.current
+  }
+
+  /**
+   * Runs one sync stream with the present node. It reports whether the state is complete, and the node current.
    *
    * @param {AbortSignal} signal
    */
@@ -269,20 +323,59 @@ export class Replicator {
     } catch (cause) {
       if (cause instanceof InviteError) throw cause
       if (this.#apply(results).has('refused')) throw new MemoryFullError()
-      const name = /** @type {Error | undefined} */ (cause)?.name
-      const hint = ` (in a network with authorities, ${this.#libp2p.peerId} needs a grant)`
-      const why = connection && name === 'UnsupportedProtocolError' ? `it is not a node of the network ${network}`
-        : connection && connection.status !== 'open' ? `it closed the connection${this.#knownOpen.has(connection) ? '' : hint}`
-          : describe(cause)
-      throw new Error(`can't sync with ${target}: ${why}`, { cause })
+      if (connection && results.length === 0) await this.#checkRefusal(connection, cause, signal)
+      throw new Error(`can't sync with ${target}: ${this.#reason(connection, cause)}`, { cause })
     } finally {
-      if (results.length > 0) this.#source = connection?.remoteAddr
+      if (connection && results.length > 0) this.#noteAnswer(connection)
     }
     const applied = this.#apply(results)
     if (applied.has('refused')) throw new MemoryFullError()
     if (applied.has('invalid')) throw new Error(`can't sync with ${target}: a snapshot does not match its signed Merkle root`)
     if (!complete && applied.size === 0 && !results.some((r) => r.advanced)) throw new Error(`can't sync with ${target}: it ends the stream without sending anything new`)
-    return complete && !applied.has('retry')
+    const current = results.some((r) => r.topic.name === this.#settings.topic && r.current)
+    return { complete: complete && !applied.has('retry'), current }
+  }
+
+  /** @param {Connection} connection */
+  #noteAnswer(connection) {
+    this.#answered.add(connection)
+    this.#source = connection.remoteAddr
+    if (connection.direction === 'outbound') this.#firstAddress ??= connection.remoteAddr
+  }
+
+  /**
+   * Throws if a sync got no answer because the peer is of another network, or does not admit the client.
+   *
+   * @param {Connection} connection
+   * @param {unknown} cause
+   * @param {AbortSignal} signal
+   */
+  async #checkRefusal(connection, cause, signal) {
+    if (this.#answered.has(connection)) return
+    const { network } = this.#settings
+    const protocols = await protocolsOf(this.#libp2p, connection, signal)
+    const theirs = networksOf(protocols)
+    if (theirs.length > 0 && !theirs.includes(network)) throw new WrongNetworkError(this.#lastTarget, network, theirs)
+
+    // A node refuses a non-member by closing the connection (section 20).
+    if (connection.status === 'open') return
+    if (this.#view.access.authorities.size > 0 || protocols.includes(`/p2pnode/${network}/access/1.0.0`)) {
+      throw new NotAdmittedError(`can't sync with ${this.#lastTarget}: ${this.#reason(connection, cause)}`, { cause })
+    }
+  }
+
+  /**
+   * Describes why a sync has failed.
+   *
+   * @param {Connection | undefined} connection undefined if the dial has failed
+   * @param {any} cause
+   */
+  #reason(connection, cause) {
+    if (!connection) return describe(cause)
+    if (cause?.name === 'UnsupportedProtocolError') return `it is not a node of the network ${this.#settings.network}`
+    if (connection.status === 'open') return describe(cause)
+    if (this.#knownOpen.has(connection)) return 'it closed the connection'
+    return `it closed the connection (in a network with authorities, ${this.#libp2p.peerId} needs a grant)`
   }
 
   /**
@@ -331,7 +424,7 @@ export class Replicator {
   #apply(results) {
     /** @type {Set<'applied' | 'refused' | 'retry' | 'invalid'>} */
     const outcomes = new Set()
-    results.forEach(({ owners, updates }, i) => {
+    results.forEach(({ owners, updates, current }, i) => {
       const { state, reset, omitted } = this.#topics[i]
       for (const update of updates) {
         const { owner } = update.digest, outcome = state.apply(update)
@@ -348,6 +441,7 @@ export class Replicator {
         const since = omitted.get(owner) ?? performance.now()
         omitted.delete(owner)
         if (owners.has(owner)) continue
+        if (!current) continue // the node may never have received this owner
         if (performance.now() - since < FORGET_AFTER) omitted.set(owner, since)
         else state.drop(owner)
       }

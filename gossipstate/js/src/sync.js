@@ -3,6 +3,7 @@
 
 import { lpStream } from '@libp2p/utils'
 import { bytesToHex, hexToBytes, randomBytes, utf8ToBytes } from '@noble/hashes/utils.js'
+import { reportsCurrent } from './contact.js'
 import { atMost, wellFormed } from './protobuf.js'
 import {
   compareBytes, decodeFrame, encodeFrame, fingerprint, MAX_FRAME, MAX_FRAME_ITEMS, MAX_LARGE_BYTES, MAX_LARGE_ENTRIES, MAX_OWNERS, newer, text,
@@ -25,6 +26,7 @@ import {
  * @typedef {object} Fetched
  * @property {Topic} topic
  * @property {Set<string>} owners The owners that the node holds.
+ * @property {boolean} current Whether the node is current on the topic, by its own report.
  * @property {Update[]} updates Complete, verified updates.
  * @property {boolean} advanced Whether an incomplete update has begun or grown.
  */
@@ -187,7 +189,8 @@ export async function sync(connection, network, topics, results, signal) {
       const equal = Number(theirs.owners) === held.length &&
         (theirs.fingerprint === fingerprint(held, salt, hello.salt) || theirs.fingerprint === fingerprint(held, hello.salt, salt))
       const digests = equal ? held : await session.digests(topic.name)
-      const fetched = { topic, owners: new Set(digests.map((d) => d.owner)), updates: [], advanced: false }
+      const owners = new Set(digests.map((d) => d.owner))
+      const fetched = { topic, owners, current: reportsCurrent(theirs.contact), updates: [], advanced: false }
       results.push(fetched)
       const behind = digests.filter((d) => newer(d, topic.state.copies.get(d.owner)?.digest))
       for (const owner of topic.staged.keys()) if (!behind.some((d) => d.owner === owner)) topic.staged.delete(owner)

@@ -85,7 +85,7 @@ test('a follower of a testnet', async (t) => {
   })
 
   await t.test('explains a wrong network or topic', async () => {
-    await eventually(() => assert.rejects(follow(libp2p, { ...options, network: 'main', timeout: 0 }), /is not a node of the network main/))
+    await assert.rejects(follow(libp2p, { ...options, network: 'main' }), /network main, but of testnet-default/)
     await eventually(() => assert.rejects(follow(libp2p, { ...options, topic: 'nope', timeout: 0 }), /does not replicate the topic nope/))
     await assert.rejects(follow(libp2p, options), /already follows/)
   })
@@ -163,11 +163,12 @@ test('a follower needs a grant in a network with authorities, and obeys its writ
   await eventually(() => assert.deepEqual(state.list().map((item) => item.key), ['size']))
 })
 
-test('an owner with more state than one stream carries', async (t) => {
+test('an owner with over 5,000 keys, and more state than one stream carries', async (t) => {
   const defer = cleanups(t), { nodes: [n1], options } = await startTestnet(defer, 1)
   await each(0, 300, (i, agent) => n1.set(`large/${i}`, 'x'.repeat(60_000), agent))
+  await each(0, 5_000, (i, agent) => n1.set(`small/${i}`, 'x', agent))
   const state = await follow(await startLibp2p(defer), options)
-  assert.equal(state.list().length, 300)
+  assert.equal(state.list().length, 5_300)
   await n1.set('more', 'y')
   await eventually(() => assert.equal(state.get('more')?.text(), 'y'))
   await state.close()
