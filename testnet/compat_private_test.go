@@ -26,9 +26,9 @@ var privateFiles = []string{
 	"shop.token", "invite.txt", "backup.ndjson",
 }
 
-func copyPrivateFiles(t *testing.T, from, to string) {
+func copyFiles(t *testing.T, from, to string, names []string) {
 	require.NoError(t, os.MkdirAll(to, 0o755))
-	for _, name := range privateFiles {
+	for _, name := range names {
 		data, err := os.ReadFile(filepath.Join(from, name))
 		require.NoError(t, err)
 		require.NoError(t, writeFile(filepath.Join(to, name), data))
@@ -84,7 +84,7 @@ func TestMakeFixturesOfPrivateNetwork(t *testing.T) {
 	m.await("a solved block", func(l minerLine) bool { return l.Pending == 1 })
 	m.kill()
 	n.terminate("n1")
-	copyPrivateFiles(t, n.l.home("n1"), privateFixtures)
+	copyFiles(t, n.l.home("n1"), privateFixtures, privateFiles)
 }
 
 // requirePrivateData checks what both the data directory and the backup contain.
@@ -103,7 +103,7 @@ func TestCompatFixturePrivateNodeStarts(t *testing.T) {
 	t.Parallel()
 	n, p := planNet(t, 1)
 	home := n.l.home("n1")
-	copyPrivateFiles(t, privateFixtures, home)
+	copyFiles(t, privateFixtures, home, privateFiles)
 	n.startWithFlags(p.Nodes[0])
 	n.requirePrivateData()
 	n.poll(n.within(soon), "the registered instance", func() (any, bool) {

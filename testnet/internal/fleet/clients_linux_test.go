@@ -89,7 +89,7 @@ func (f *fleet) exercise(m *machine) {
 
 // exerciseAtStart is exercise for a machine that may not have synced yet. It also overwrites keys without reading them.
 func (f *fleet) exerciseAtStart(m *machine) {
-	if isCurrent(m) && !m.guest {
+	if !before04(m) && !m.guest {
 		for _, topic := range m.topics {
 			f.requests.Go(func() { f.overwriteUnread(m, topic) })
 		}

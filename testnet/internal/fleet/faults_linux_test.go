@@ -61,7 +61,7 @@ func (f *fleet) overlap(involved ...*machine) {
 	}
 	others := f.matching(isRunning, except(involved...))
 	m, kind := others[f.faultRNG.IntN(len(others))], f.nextFault()
-	if kind == outOfDisk && isOld(m) { // older releases confirm writes that they cannot store
+	if kind == outOfDisk && before04(m) { // those releases confirm writes that they cannot store
 		kind = paused
 	}
 	f.logf("  meanwhile %s is %s", m.name, kind)

@@ -122,7 +122,7 @@ func (f *fleet) runStep(name string, operation func(*fleet)) {
 func (f *fleet) beginStep(name string) {
 	f.step++
 	f.logf("step %d: %s", f.step, name)
-	if len(f.matching(isOld)) > 0 {
+	if len(f.matching(before04)) > 0 {
 		f.history.MixedUntil = f.step
 	}
 	f.startClients()

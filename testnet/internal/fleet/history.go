@@ -28,7 +28,7 @@ type History struct {
 	JobRuns     []JobRun
 	DeathRuns   []DeathRun
 
-	MixedUntil int // the last step in which a node ran an older release
+	MixedUntil int // the last step in which a node ran a release before 0.4
 }
 
 // Incident is something that happened to a machine. Restarts are not recorded, because they excuse nothing.

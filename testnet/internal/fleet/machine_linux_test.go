@@ -93,6 +93,7 @@ func isDown(m *machine) bool     { return m.process == nil && !hasFault(m) && !m
 func isVoter(m *machine) bool    { return m.voter }
 func isOld(m *machine) bool      { return m.release != "" }
 func runs02(m *machine) bool     { return m.release == "0.2" }
+func before04(m *machine) bool   { return runs02(m) || m.release == "0.3" }
 func isCurrent(m *machine) bool  { return m.release == "" }
 func isOriginal(m *machine) bool { return m.original }
 

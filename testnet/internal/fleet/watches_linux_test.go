@@ -18,7 +18,7 @@ type watcher struct {
 }
 
 func (f *fleet) startWatcher(m *machine, topic string) {
-	if isOld(m) {
+	if before04(m) {
 		return
 	}
 	ctx, cancel := context.WithCancel(f.t.Context())

@@ -17,13 +17,14 @@ import (
 )
 
 // Releases names the released versions, oldest first.
-var Releases = []string{"0.1", "0.2", "0.3"}
+var Releases = []string{"0.1", "0.2", "0.3", "0.4"}
 
 // Commits holds the commit of each release.
 var Commits = map[string]string{
 	"0.1": "2aeff519628fb4254cedaae4ae0c50b8c535d97c",
 	"0.2": "3474b71312e346456fe6f5260524102e0cc130ec",
 	"0.3": "c51c75cc769f2e3a9f7c96bdf0d783723c481fc4",
+	"0.4": "1e2383e415fb8aa7ccd5145c96397d3cb7afdb59",
 }
 
 const (
