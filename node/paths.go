@@ -3,21 +3,10 @@
 package node
 
 import (
-	"crypto/sha256"
-	"encoding/hex"
-	"errors"
-	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
+	"github.com/p2pnode/p2pnode/internal/locate"
 )
 
-// Names of files in the data directory.
-const (
-	configFile = "config.toml"
-	socketFile = "api.sock"
-	lockFile   = "LOCK"
-)
+const lockFile = locate.LockFile
 
 // Paths holds the absolute paths of a node's files.
 type Paths struct {
@@ -28,93 +17,20 @@ type Paths struct {
 
 // HomePaths returns paths that are all in the directory home, as for --home and P2PNODE_HOME.
 func HomePaths(home string) (Paths, error) {
-	dir, err := filepath.Abs(home)
-	if err != nil {
-		return Paths{}, fmt.Errorf("home directory %q: %w", home, err)
-	}
-	return Paths{Config: filepath.Join(dir, configFile), Data: dir, Socket: dataSocket(dir)}, nil
+	p, err := locate.HomePaths(home)
+	return Paths(p), err
 }
 
 // UserPaths returns the default paths according to the XDG base directory specification: the configuration under
 // XDG_CONFIG_HOME, the data under XDG_DATA_HOME, and the socket under XDG_RUNTIME_DIR or else in the data directory.
 func UserPaths() (Paths, error) {
-	config, err := xdgDir("XDG_CONFIG_HOME", ".config")
-	if err != nil {
-		return Paths{}, err
-	}
-	data, err := xdgDir("XDG_DATA_HOME", filepath.Join(".local", "share"))
-	if err != nil {
-		return Paths{}, err
-	}
-	p := Paths{
-		Config: filepath.Join(config, "p2pnode", configFile),
-		Data:   filepath.Join(data, "p2pnode"),
-	}
-	p.Socket = dataSocket(p.Data)
-	if s, ok := runtimeSocket(socketFile); ok {
-		p.Socket = s
-	}
-	return p, nil
-}
-
-// xdgDir returns the directory in the environment variable, or the default below the home directory. The specification
-// requires ignoring a relative path.
-func xdgDir(variable, below string) (string, error) {
-	if dir := os.Getenv(variable); filepath.IsAbs(dir) {
-		return dir, nil
-	}
-	home, err := os.UserHomeDir()
-	if err != nil {
-		return "", NewError(CodeBadConfig, err, "no home directory is known: neither HOME nor "+variable+" is set", "give a directory with --home")
-	}
-	return filepath.Join(home, below), nil
-}
-
-// dataSocket returns the socket path for a data directory. If a socket in the directory would exceed the path length limit,
-// the name is derived from a hash of the directory, so that clients can still find it.
-func dataSocket(dir string) string {
-	if socket := filepath.Join(dir, socketFile); len(socket) <= maxSocketPath {
-		return socket
-	}
-	sum := sha256.Sum256([]byte(dir))
-	name := hex.EncodeToString(sum[:8]) + ".sock"
-	if socket, ok := runtimeSocket(name); ok {
-		return socket
-	}
-	return filepath.Join(sharedSocketDir(), name)
-}
-
-// sharedSocketDir returns the per-user fallback directory for sockets. Its path is short, but any user could create it
-// first.
-func sharedSocketDir() string {
-	return filepath.Join(os.TempDir(), fmt.Sprintf("p2pnode-%d", os.Getuid()))
+	p, err := locate.UserPaths()
+	return Paths(p), locate.Convert(err, NewError)
 }
 
 // CheckSocket verifies that no other user can replace p.Socket. Both servers and clients should call it. It checks only a
 // socket under the system's temporary directory, whose parent it creates if needed; other sockets are in the user's own
 // directories.
 func (p Paths) CheckSocket() error {
-	dir := sharedSocketDir()
-	if filepath.Dir(p.Socket) != dir {
-		return nil
-	}
-	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
-		return NewError(CodeStoreUnreadable, err, fmt.Sprintf("cannot create the directory for the API socket: %v", err), "choose a shorter --home, or --api unix:PATH")
-	}
-	info, err := os.Lstat(dir)
-	if err != nil {
-		return NewError(CodeStoreUnreadable, err, fmt.Sprintf("cannot use the directory for the API socket: %v", err), "choose a shorter --home, or --api unix:PATH")
-	}
-	uid, _, ok := fileOwner(info)
-	if !info.IsDir() || ok && (info.Mode().Perm()&0o077 != 0 || uid != os.Getuid()) {
-		return NewError(CodeStoreUnreadable, nil, dir+" is not private to this user, so it is not safe for the API socket", "choose a shorter --home, or --api unix:PATH")
-	}
-	return nil
-}
-
-// runtimeSocket returns a socket path in XDG_RUNTIME_DIR, and reports whether that is set and the path is short enough.
-func runtimeSocket(name string) (string, bool) {
-	run := os.Getenv("XDG_RUNTIME_DIR")
-	socket := filepath.Join(run, "p2pnode", name)
-	return socket, filepath.IsAbs(run) && len(socket) <= maxSocketPath
+	return locate.Convert(locate.Paths(p).CheckSocket(), NewError)
 }

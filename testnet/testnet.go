@@ -16,6 +16,7 @@
 package testnet
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,12 +28,13 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/p2pnode/p2pnode/internal/locate"
 	"github.com/p2pnode/p2pnode/node"
 )
 
 // Defaults and limits.
 const (
-	DefaultName     = "default"
+	DefaultName     = locate.DefaultTestnet // "default"
 	DefaultDeadline = 30 * time.Second
 	MaxNodes        = 200 // guess: 100 processes take some 4 GB
 )
@@ -292,12 +294,11 @@ func RunFlags(o Options, ref string) ([]string, error) {
 
 // resolve returns the testnet of the node that ref names, and the node's index in its plan.
 func (o Options) resolve(ref string) (layout, plan, int, error) {
-	if name, n, ok := strings.Cut(ref, "/"); ok {
-		if name == "" {
-			return layout{}, plan{}, 0, node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("%q is not the name of a testnet node", ref), "write nX or NAME/nX")
-		}
-		o.Name, ref = name, n
+	name, ref, err := locate.SplitNode(ref)
+	if err != nil {
+		return layout{}, plan{}, 0, locate.Convert(err, node.NewError)
 	}
+	o.Name = cmp.Or(name, o.Name)
 	l, err := o.layout()
 	if err != nil {
 		return layout{}, plan{}, 0, err
