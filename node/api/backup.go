@@ -20,6 +20,7 @@ import (
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/consensus"
 	"github.com/p2pnode/p2pnode/node/consensus/fsm"
+	"github.com/p2pnode/p2pnode/node/internal/apiclient"
 )
 
 const (
@@ -221,7 +222,7 @@ func (c *Client) Backup(ctx context.Context, out io.Writer) (BackupReport, error
 	case sink.err != nil:
 		return BackupReport{}, fmt.Errorf("writing the backup: %w", sink.err)
 	case errors.Is(err, errBackupTruncated):
-		return report, c.failed(req, errStreamEnded)
+		return report, c.failed(req, apiclient.ErrStreamEnded)
 	case err != nil:
 		return report, c.failed(req, err)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast"
+	"github.com/p2pnode/p2pnode/node/internal/apiclient"
 )
 
 // Names of the events of GET /v1/broadcast, in addition to EventGap.
@@ -114,20 +115,22 @@ func (c *Client) WatchBroadcast(ctx context.Context, o SubscribeOptions) iter.Se
 	if o.Replay {
 		query.Set("replay", "true")
 	}
-	return watchStream(ctx, c, func() streamReader[Delivery] { return &deliveryReader{query: maps.Clone(query)} })
+	return watchStream(ctx, c, func() streamReader[Delivery] {
+		return &deliveryReader{apiclient.BroadcastWatch{Query: maps.Clone(query)}}
+	})
 }
 
 func decodeDelivery(raw rawEvent) (Delivery, error) {
-	switch raw.name {
+	switch raw.Name {
 	case EventBroadcast:
 		e, err := decodeEvent[BroadcastEvent](raw)
-		return Delivery{Type: raw.name, ID: e.ID, Event: &e}, err
+		return Delivery{Type: raw.Name, ID: e.ID, Event: &e}, err
 	case EventGap:
 		g, err := decodeEvent[BroadcastGap](raw)
-		return Delivery{Type: raw.name, ID: g.ID, Gap: &g}, err
+		return Delivery{Type: raw.Name, ID: g.ID, Gap: &g}, err
 	}
 	m, err := decodeEvent[BroadcastMark](raw)
-	return Delivery{Type: raw.name, ID: m.ID}, err
+	return Delivery{Type: raw.Name, ID: m.ID}, err
 }
 
 const consumerPath = "/v1/consumers/"

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"net"
 	"net/http"
 	"net/url"
 	"slices"
@@ -18,6 +17,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/p2pnode/p2pnode/node/internal/apiclient"
 )
 
 // Client is a client for the API of one node. It is safe for concurrent use.
@@ -26,16 +27,10 @@ import (
 // error if the context ends first. An argument that identifies a peer is a full peer ID, a node name, or a unique ID suffix of
 // at least 4 characters. An argument that identifies a job is its ID, its name, or a unique ID prefix of at least 4 digits.
 type Client struct {
-	addr    string
-	base    string // scheme and host of every URL
-	exposed bool   // what is sent leaves the machine, and not in TLS
-	http    *http.Client
-	topic   string
-	order   string // OrderTotal, or ""
-	token   string
-
-	reconnect *reconnector        // nil without WithReconnect
-	warnStale *func(state string) // nil without WithStaleWarning; a pointer keeps Client comparable
+	conn      apiclient.Conn
+	topic     string
+	order     string                 // OrderTotal, or ""
+	reconnect *apiclient.Reconnector // nil without WithReconnect
 }
 
 // UnreachableError reports that no node responds at Addr.
@@ -60,29 +55,15 @@ func (e *UnreachableError) Stale() bool {
 // NewClient returns a client for the node at addr: unix:PATH, tcp://HOST:PORT or https://HOST:PORT. For https, the certificate
 // must chain to one of the system's root CAs. NewClient does not connect.
 func NewClient(addr string) (*Client, error) {
-	l, err := parseListen(addr)
+	conn, err := apiclient.New(addr)
 	if err != nil {
-		return nil, err
+		return nil, clientError(err)
 	}
-	transport := &http.Transport{
-		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			var d net.Dialer
-			conn, err := d.DialContext(ctx, l.network, l.address)
-			if err != nil && ctx.Err() == nil {
-				return nil, &UnreachableError{Addr: addr, Err: err}
-			}
-			return conn, err
-		},
-		DisableCompression:    true, // the other end is this machine
-		IdleConnTimeout:       30 * time.Second,
-		MaxIdleConnsPerHost:   256, // so that concurrent writers keep their connections
-		ResponseHeaderTimeout: 0,   // wait=all takes as long as the caller's context allows
-	}
-	return &Client{addr: addr, base: l.url(), exposed: !l.tls && !l.loopback(), http: &http.Client{Transport: transport}}, nil
+	return &Client{conn: *conn}, nil
 }
 
 // Addr returns the address that was passed to NewClient.
-func (c *Client) Addr() string { return c.addr }
+func (c *Client) Addr() string { return c.conn.Addr }
 
 // WithTopic returns a copy of the client whose state and job methods use the given topic. "" selects the node's first topic.
 func (c *Client) WithTopic(topic string) *Client {
@@ -95,12 +76,12 @@ func (c *Client) WithTopic(topic string) *Client {
 // another machine only over https; otherwise every call returns a *ListenError.
 func (c *Client) WithToken(token string) *Client {
 	d := *c
-	d.token = token
+	d.conn.Token = token
 	return &d
 }
 
 // Close closes idle connections. It does not interrupt calls in progress.
-func (c *Client) Close() { c.http.CloseIdleConnections() }
+func (c *Client) Close() { c.conn.HTTP.CloseIdleConnections() }
 
 // Livez runs the liveness probe, which succeeds if the process serves requests.
 func (c *Client) Livez(ctx context.Context) (Health, error) {
@@ -110,22 +91,9 @@ func (c *Client) Livez(ctx context.Context) (Health, error) {
 // Readyz runs the readiness probe. If the node is not ready, the Health gives the reasons and the error is an *Error with the
 // code not-ready.
 func (c *Client) Readyz(ctx context.Context) (Health, error) {
-	req, err := c.request(ctx, http.MethodGet, "/readyz", nil, nil)
-	if err != nil {
-		return Health{}, err
-	}
-	resp, err := c.http.Do(req)
-	if err != nil {
-		return Health{}, c.failed(req, err)
-	}
-	defer resp.Body.Close()
-	body, err := c.readAll(req, resp)
-	if err != nil {
-		return Health{}, err
-	}
 	var h Health
-	if err := json.Unmarshal(body, &h); err != nil || h.Checks == nil {
-		return Health{}, answerError(resp, body) // not a Health: what went wrong instead
+	if err := c.conn.Readyz(ctx, &h); err != nil {
+		return Health{}, clientError(err)
 	}
 	return h, h.notReady()
 }
@@ -235,13 +203,7 @@ func (c *Client) write(ctx context.Context, method, key string, value []byte, o 
 	if o.ContentType != "" {
 		req.Header.Set("Content-Type", o.ContentType)
 	}
-	switch {
-	case o.IfVersion == nil:
-	case *o.IfVersion == 0:
-		req.Header.Set("If-None-Match", "*")
-	default:
-		req.Header.Set("If-Match", etag(Uint64(*o.IfVersion)))
-	}
+	apiclient.SetCondition(req, o.IfVersion)
 	return do[Written](c, req)
 }
 

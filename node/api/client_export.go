@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/internal/apiclient"
 )
 
 // Export writes an export to out. It contains the state of every owner that has a key under prefix, or of all owners if prefix
@@ -35,7 +36,7 @@ func (c *Client) Export(ctx context.Context, prefix string, out io.Writer) error
 		return c.failed(req, err)
 	}
 	if !sink.ended() {
-		return c.failed(req, errStreamEnded)
+		return c.failed(req, apiclient.ErrStreamEnded)
 	}
 	return nil
 }

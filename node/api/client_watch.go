@@ -11,6 +11,7 @@ import (
 	"slices"
 
 	"github.com/p2pnode/p2pnode/gossipstate/ring"
+	"github.com/p2pnode/p2pnode/node/internal/apiclient"
 )
 
 // A streamReader turns the events of one watch into its items. It lasts for all connections of that watch.
@@ -26,21 +27,7 @@ func watchStream[T any](ctx context.Context, c *Client, newReader func() streamR
 	return func(yield func(T, error) bool) {
 		reader := newReader()
 		err := c.Retry(ctx, func(ctx context.Context, c *Client) error {
-			for e, err := range reader.open(ctx, c) {
-				if err != nil {
-					return err
-				}
-				items, err := reader.read(e)
-				if err != nil {
-					return err
-				}
-				for _, item := range items {
-					if !yield(item, nil) {
-						return nil
-					}
-				}
-			}
-			return nil
+			return clientError(apiclient.Relay(reader.open(ctx, c), reader.read, yield))
 		})
 		if err != nil && ctx.Err() == nil {
 			var none T
@@ -73,7 +60,7 @@ func watchNamed[T any](ctx context.Context, c *Client, path string, query url.Va
 
 // decodeNamed returns the data of e, or nothing if e has another name.
 func decodeNamed[T any](e rawEvent, name string) ([]T, error) {
-	if e.name != name {
+	if e.Name != name {
 		return nil, nil
 	}
 	v, err := decodeEvent[T](e)
@@ -93,36 +80,20 @@ func (r *transitionReader) open(ctx context.Context, c *Client) iter.Seq2[rawEve
 }
 
 func (r *transitionReader) read(e rawEvent) ([]Transition, error) {
-	if e.name == EventGap {
+	if e.Name == EventGap {
 		return []Transition{{}}, nil
 	}
 	return decodeNamed[Transition](e, EventMember)
 }
 
 // deliveryReader reads broadcast events.
-type deliveryReader struct {
-	query      url.Values
-	lastID     string
-	subscribed bool
-	unplaced   bool // this connection cannot continue the last, because release 0.2 sends no IDs
-}
+type deliveryReader struct{ apiclient.BroadcastWatch }
 
 func (r *deliveryReader) open(ctx context.Context, c *Client) iter.Seq2[rawEvent, error] {
-	if r.unplaced = r.subscribed && r.lastID == "" && !r.query.Has("consumer"); r.unplaced {
-		r.query.Del("after")
-		r.query.Del("replay")
-	}
-	return c.streamAfter(ctx, http.MethodGet, "/v1/broadcast", r.query, nil, &r.lastID)
+	return r.Open(ctx, &c.conn)
 }
 
 func (r *deliveryReader) read(e rawEvent) ([]Delivery, error) {
-	if e.name == EventSubscribed && r.subscribed {
-		if r.unplaced {
-			return []Delivery{{Type: EventGap, Gap: &BroadcastGap{}}}, nil
-		}
-		return nil, nil
-	}
-	r.subscribed = true
 	d, err := decodeDelivery(e)
 	return []Delivery{d}, err
 }
@@ -140,7 +111,7 @@ func (r *memberReader) open(ctx context.Context, c *Client) iter.Seq2[rawEvent, 
 }
 
 func (r *memberReader) read(e rawEvent) ([]MemberChange, error) {
-	if e.name == EventSynced {
+	if e.Name == EventSynced {
 		return r.endList(), nil
 	}
 	m, err := decodeEvent[MemberState](e)
@@ -148,7 +119,7 @@ func (r *memberReader) read(e rawEvent) ([]MemberChange, error) {
 		return nil, err
 	}
 	old := r.known[m.ID]
-	if r.known[m.ID] = m; e.name == EventDel {
+	if r.known[m.ID] = m; e.Name == EventDel {
 		delete(r.known, m.ID)
 	}
 	if r.listed != nil {
@@ -156,7 +127,7 @@ func (r *memberReader) read(e rawEvent) ([]MemberChange, error) {
 			return nil, nil
 		}
 	}
-	return []MemberChange{{e.name, m}}, nil
+	return []MemberChange{{e.Name, m}}, nil
 }
 
 // endList returns a deletion for each known member that the list lacks, and EventSynced after the first list.
@@ -185,7 +156,7 @@ type lockReader struct {
 func (r *lockReader) open(ctx context.Context, c *Client) iter.Seq2[rawEvent, error] {
 	return func(yield func(rawEvent, error) bool) {
 		if r.name == "" && len(r.known) > 0 { // the stream begins with only the locks that are held
-			if err := r.findFreed(ctx, c); !yield(rawEvent{name: EventGap}, err) {
+			if err := r.findFreed(ctx, c); !yield(rawEvent{Name: EventGap}, err) {
 				return
 			}
 		}
@@ -209,7 +180,7 @@ func (r *lockReader) findFreed(ctx context.Context, c *Client) error {
 }
 
 func (r *lockReader) read(e rawEvent) ([]Lock, error) {
-	if e.name == EventGap {
+	if e.Name == EventGap {
 		return r.freed, nil
 	}
 	l, err := decodeEvent[Lock](e)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -16,69 +15,11 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/ring"
 )
 
-func TestStateReaderReportsEachChangeOnce(t *testing.T) {
-	since := uint64(5)
-	// A step is "connect", "gap", "synced", "del KEY" or "put KEY VALUE [OWNER]".
-	for name, c := range map[string]struct {
-		options     WatchOptions
-		steps, want string
-	}{
-		"the first snapshot is not reported": {
-			WatchOptions{}, "connect, put a 1, synced, put b 1", "put b"},
-		"a restart reports only the differences": {
-			WatchOptions{}, "connect, put a 1, put b 1, put c 1, synced, connect, gap, put a 1, put b 2, put d 1, synced", "put b, put d, del c"},
-		"a resumed stream has no snapshot": {
-			WatchOptions{}, "connect, put a 1, synced, connect, synced, put b 1", "put b"},
-		"an interrupted first snapshot stays unreported": {
-			WatchOptions{}, "connect, put a 1, connect, put b 1, synced, put c 1", "put c"},
-		"an interrupted initial snapshot continues": {
-			WatchOptions{Initial: true}, "connect, put a 1, connect, put a 1, put b 1, synced", "put a, put b"},
-		"an overflow is followed by all keys, also across a restart": {
-			WatchOptions{}, "connect, put a 1, put b 1, synced, gap, put a 1, connect, put a 1, put b 1, synced", "gap, put a, put b"},
-		"without a snapshot, a restart is a gap": {
-			WatchOptions{Since: &since}, "connect, synced, put a 1, connect, gap, put a 1, put b 1, synced", "put a, gap, put a, put b"},
-		"an overflow does not hide a deletion": {
-			WatchOptions{}, "connect, put a 1, put b 1, synced, gap, put b 1, synced", "gap, put b, del a"},
-		"with SkipUnchanged, an overflow reports only the differences": {
-			WatchOptions{SkipUnchanged: true}, "connect, put a 1, put b 1, synced, lost a, gap, put a 1, put b 2, synced", "put b"},
-		"an exact watch ignores longer keys": {
-			WatchOptions{Prefix: "a", Exact: true}, "connect, put ab 1, synced, put ac 1, put a 1, connect, gap, synced", "put a, del a"},
-		"a deletion is not repeated": {
-			WatchOptions{}, "connect, put a 1, synced, del a, connect, gap, synced", "del a"},
-		"owned keys are told apart by owner, and shared ones are not": {
-			WatchOptions{}, "connect, put ~/a 1 x, put ~/a 1 y, put b 1 x, synced, connect, gap, put ~/a 1 x, put b 1 y, synced", "del ~/a"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			f := newStateReader("", c.options, true)
-			var got []string
-			var inSnapshot bool
-			for i, step := range strings.Split(c.steps, ", ") {
-				words := append(strings.Fields(step), "", "", "")
-				if words[0] == "connect" {
-					f.open(t.Context(), &Client{})
-					inSnapshot = f.since == nil
-					continue
-				}
-				e := Event{Kind: words[0], Change: Change{Value: Value{Key: words[1], Value: []byte(words[2]), Owner: words[3]}}}
-				if inSnapshot = e.Kind == EventGap || inSnapshot && e.Kind != EventSynced; !inSnapshot {
-					e.ID = Uint64(i)
-				}
-				for _, change := range f.take(e) {
-					if change.Kind != EventSynced {
-						got = append(got, strings.TrimSpace(change.Kind+" "+change.Value.Key))
-					}
-				}
-			}
-			require.Equal(t, c.want, strings.Join(got, ", "))
-		})
-	}
-}
-
 // feed gives a reader one event, and returns its items.
 func feed[T any](t *testing.T, r streamReader[T], name string, data any) []T {
 	encoded, err := json.Marshal(data)
 	require.NoError(t, err)
-	items, err := r.read(rawEvent{name: name, data: encoded})
+	items, err := r.read(rawEvent{Name: name, Data: encoded})
 	require.NoError(t, err)
 	return items
 }
@@ -148,7 +89,7 @@ func TestStreamsResumeAfterLastEventID(t *testing.T) {
 	connect := func(path string, n int) (got string) {
 		for e, err := range c.streamAfter(ctx, http.MethodGet, path, nil, nil, &id) {
 			require.NoError(t, err)
-			got += fmt.Sprintf("%s %s;", e.name, e.data)
+			got += fmt.Sprintf("%s %s;", e.Name, e.Data)
 			if n--; n == 0 {
 				break
 			}

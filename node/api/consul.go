@@ -24,11 +24,11 @@ const (
 // consulEndpoint parses Config.Consul.
 func (c *Config) consulEndpoint() endpoint {
 	address, encrypted := strings.CutPrefix(c.Consul, "https://")
-	return endpoint{network: "tcp", address: strings.TrimPrefix(address, "http://"), tls: encrypted}
+	return endpoint{Network: "tcp", Address: strings.TrimPrefix(address, "http://"), TLS: encrypted}
 }
 
 // consulNeedsToken reports whether there is a Consul listener that other machines may reach.
-func (c *Config) consulNeedsToken() bool { return c.Consul != "" && !c.consulEndpoint().loopback() }
+func (c *Config) consulNeedsToken() bool { return c.Consul != "" && !c.consulEndpoint().Loopback() }
 
 // checkConsul reports what is missing to serve Config.Consul.
 func (c *Config) checkConsul() error {
@@ -36,12 +36,12 @@ func (c *Config) checkConsul() error {
 		return &ListenError{Of: ofConsul, Addr: c.Consul, Detail: detail, Hint: hint}
 	}
 	e := c.consulEndpoint()
-	switch _, _, err := net.SplitHostPort(e.address); {
+	switch _, _, err := net.SplitHostPort(e.Address); {
 	case c.Consul != "" && err != nil:
 		return missing("is not HOST:PORT or https://HOST:PORT", "write 127.0.0.1:8500")
 	case c.consulNeedsToken() && c.TokenFile == "" && c.TokenStore == "":
 		return missing("an address that other machines can reach requires tokens", "set api.token_file to a file of tokens")
-	case e.tls && (c.CertFile == "" || c.KeyFile == ""):
+	case e.TLS && (c.CertFile == "" || c.KeyFile == ""):
 		return missing("https requires a certificate", "set api.tls_cert and api.tls_key to its PEM files")
 	}
 	return nil
@@ -56,10 +56,10 @@ func (s *Server) openConsul() (err error) {
 		return err
 	}
 	e := s.cfg.consulEndpoint()
-	s.consulOn, err = e.open(s.cfg.Consul)
+	s.consulOn, err = listenOn(e, s.cfg.Consul)
 	if failed, ok := errors.AsType[*ListenError](err); ok {
 		failed.Of = ofConsul
-	} else if s.cfg.consulNeedsToken() && !e.tls {
+	} else if s.cfg.consulNeedsToken() && !e.TLS {
 		s.cfg.Logger.Warn("consul.listen requires tokens, and receives them unencrypted", "hint", "use https://HOST:PORT unless the network is trusted")
 	}
 	return err

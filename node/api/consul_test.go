@@ -45,9 +45,9 @@ func serveConsul(t *testing.T, listen string) consulListener {
 	t.Cleanup(func() { require.NoError(t, <-done) })
 
 	e := cfg.consulEndpoint()
-	e.address = fmt.Sprint("127.0.0.1:", s.consulOn.Addr().(*net.TCPAddr).Port)
+	e.Address = fmt.Sprint("127.0.0.1:", s.consulOn.Addr().(*net.TCPAddr).Port)
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: trust, DisableKeepAlives: true}}
-	return consulListener{s, stop, client, e.url() + "/v1/health/service/web"}
+	return consulListener{s, stop, client, e.URL() + "/v1/health/service/web"}
 }
 
 // get returns the status and the body of a request with one header, or the error's text.

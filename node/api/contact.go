@@ -11,11 +11,12 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/internal/apiclient"
 	"github.com/p2pnode/p2pnode/node/internal/replication"
 )
 
 // contactHeader carries the topic's replica.ContactState in the response to a read of keys.
-const contactHeader = "P2pnode-Contact"
+const contactHeader = apiclient.ContactHeader
 
 var keyReadPaths = []string{"/v1/state", "/v1/proof/", "/v1/watch/state"}
 
@@ -75,16 +76,12 @@ func (s *Server) writeWarning(ctx context.Context, topic string) *Problem {
 // answers a read of keys or begins a watch. state is "syncing", "cut-off" or "not-admitted".
 func (c *Client) WithStaleWarning(warn func(state string)) *Client {
 	d := *c
-	d.warnStale = nil
+	d.conn.OnStale = nil
 	if warn != nil {
-		d.warnStale = &warn
+		d.conn.OnStale = new(func(state string) error {
+			warn(state)
+			return nil
+		})
 	}
 	return &d
-}
-
-func (c *Client) noteContact(resp *http.Response) {
-	state := resp.Header.Get(contactHeader)
-	if c.warnStale != nil && state != "" && state != string(replica.ContactCurrent) {
-		(*c.warnStale)(state)
-	}
 }

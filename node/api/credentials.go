@@ -53,11 +53,11 @@ func (s *Server) Reload(cfg Config) error {
 
 // usesTokenFile reports whether the server has a listener on which the tokens of Config.TokenFile count.
 func (s *Server) usesTokenFile() bool {
-	return s.listen.network != "unix" || s.cfg.GroupSocket != "" || s.cfg.consulNeedsToken()
+	return s.listen.Network != "unix" || s.cfg.GroupSocket != "" || s.cfg.consulNeedsToken()
 }
 
 // usesTLS reports whether the server has a listener that needs the certificate.
-func (s *Server) usesTLS() bool { return s.listen.tls || s.cfg.consulEndpoint().tls }
+func (s *Server) usesTLS() bool { return s.listen.TLS || s.cfg.consulEndpoint().TLS }
 
 // followTokenFile applies the changes of the token file until ctx ends.
 func (s *Server) followTokenFile(ctx context.Context) {

@@ -1,4 +1,5 @@
-// Package api is the Go client for a running p2pnode, and the server of its HTTP API.
+// Package api is the Go client for a running p2pnode, and the server of its HTTP API. It links the whole node:
+// a program that needs only keys, members, services and events should use package node/client.
 //
 // # The client
 //

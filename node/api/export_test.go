@@ -20,6 +20,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/internal/apiclient"
 )
 
 // snapshotOf is the state of an owner whose key comes from seed.
@@ -143,7 +144,7 @@ func TestExportThatIsCutIsNoExport(t *testing.T) {
 	s.node.exports.err = replica.ErrStopped
 	var out bytes.Buffer
 	err := s.client.Export(t.Context(), "", &out)
-	require.ErrorIs(t, err, errStreamEnded)
+	require.ErrorIs(t, err, apiclient.ErrStreamEnded)
 	_, bad, err := readExport(&out)
 	require.NoError(t, err)
 	require.Equal(t, []string{"line 4: the end of the file is missing: export again, or use the lines that are present"}, bad)

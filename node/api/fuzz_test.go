@@ -8,6 +8,8 @@ import (
 	"testing/iotest"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/node/internal/apiclient"
 )
 
 // A cursor that is taken names the same place when it is given out again.
@@ -29,10 +31,10 @@ func FuzzParseCursor(f *testing.F) {
 func FuzzReadEvents(f *testing.F) {
 	f.Add("id: 7\nevent: " + EventPut + "\ndata: {\"key\":\ndata: \"color\"}\n\n: comment\n\nevent: " + EventGap + "\ndata: {}\n\n")
 	read := func(r io.Reader) (all []rawEvent) {
-		for raw, err := range readEvents(r) {
+		for raw, err := range apiclient.ReadEvents(r) {
 			if err == nil {
 				_, _ = stateEvent(raw) // an error is as good
-				raw.data = bytes.Clone(raw.data)
+				raw.Data = bytes.Clone(raw.Data)
 				all = append(all, raw)
 			}
 		}

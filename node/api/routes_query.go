@@ -183,9 +183,9 @@ func (c *Client) Query(ctx context.Context, name string, payload []byte, o Query
 			var a QueryAnswer
 			switch {
 			case err != nil:
-			case e.name == EventQueryDone:
+			case e.Name == EventQueryDone:
 				return
-			case e.name == EventAnswer:
+			case e.Name == EventAnswer:
 				a, err = decodeEvent[QueryAnswer](e)
 			default:
 				continue

@@ -131,13 +131,13 @@ func (c *Config) CheckFiles() error {
 func (c *Config) secured(e endpoint) error {
 	missing := func(detail, hint string) error { return &ListenError{Addr: c.Listen, Detail: detail, Hint: hint} }
 	switch {
-	case e.network == "unix":
+	case e.Network == "unix":
 		return nil
-	case !e.tls && !e.loopback():
+	case !e.TLS && !e.Loopback():
 		return missing("other machines could reach it, and the traffic would not be encrypted", "use unix:PATH, tcp://127.0.0.1:PORT, or https:// with a certificate")
 	case c.TokenFile == "" && c.TokenStore == "":
 		return missing("a TCP address requires tokens", "set api.token_file to a file of tokens")
-	case e.tls && (c.CertFile == "" || c.KeyFile == ""):
+	case e.TLS && (c.CertFile == "" || c.KeyFile == ""):
 		return missing("https requires a certificate", "set api.tls_cert and api.tls_key to its PEM files")
 	}
 	return nil
@@ -207,7 +207,7 @@ func New(n Node, cfg Config) (*Server, error) {
 	open.Handle("GET /metrics", s.metrics.handler(cfg.Logger, maxScrapes))
 	open.Handle("/", mux)
 	var withoutToken rights
-	if listen.network == "unix" {
+	if listen.Network == "unix" {
 		withoutToken = ownerRights
 	}
 	s.routes = mux
@@ -228,12 +228,12 @@ func (s *Server) Listen() error {
 	if s.listener != nil {
 		return nil
 	}
-	l, err := s.listen.open(s.cfg.Listen)
+	l, err := listenOn(s.listen, s.cfg.Listen)
 	if err != nil {
 		return err
 	}
 	if s.cfg.Probes != "" {
-		if s.probesOn, err = (endpoint{network: "tcp", address: s.cfg.Probes}).open(s.cfg.Probes); err != nil {
+		if s.probesOn, err = listenOn(endpoint{Network: "tcp", Address: s.cfg.Probes}, s.cfg.Probes); err != nil {
 			if e := (*ListenError)(nil); errors.As(err, &e) {
 				e.Of = ofProbes
 			}
@@ -250,7 +250,7 @@ func (s *Server) Listen() error {
 // openSockets opens the additional Unix sockets.
 func (s *Server) openSockets() error {
 	s.sockets = map[net.Listener]rights{}
-	if path := s.cfg.Socket; path != "" && s.listen.network != "unix" {
+	if path := s.cfg.Socket; path != "" && s.listen.Network != "unix" {
 		if l, err := openSocket("unix:"+path, path, restrictSocket); err != nil { // some file systems have no sockets
 			s.cfg.Logger.Warn("the API has no Unix socket, so commands need --api and a token", "error", err)
 		} else {
@@ -272,10 +272,10 @@ func (s *Server) openSockets() error {
 func (s *Server) Addr() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.listener == nil || s.listen.network == "unix" {
+	if s.listener == nil || s.listen.Network == "unix" {
 		return s.cfg.Listen
 	}
-	return (endpoint{network: "tcp", address: s.listener.Addr().String(), tls: s.listen.tls}).url()
+	return (endpoint{Network: "tcp", Address: s.listener.Addr().String(), TLS: s.listen.TLS}).URL()
 }
 
 // Serve handles requests until ctx ends. It then ends the streams, gives requests in progress up to 2 s to finish, closes the
@@ -292,12 +292,12 @@ func (s *Server) Serve(ctx context.Context) error {
 		following.Go(func() { s.followTokenFile(requests) })
 	}
 	main := s.server(requests, s.handler)
-	if s.listen.network != "unix" {
+	if s.listen.Network != "unix" {
 		main.ConnState = s.strangers.note
 	}
 	servers := []*http.Server{main}
 	served := make(chan error, 3+len(s.sockets))
-	go func() { served <- s.serveOn(main, s.listener, s.listen.tls) }()
+	go func() { served <- s.serveOn(main, s.listener, s.listen.TLS) }()
 	for l, withoutToken := range s.sockets {
 		server := s.server(requests, s.handlerFor(withoutToken))
 		servers = append(servers, server)
@@ -317,7 +317,7 @@ func (s *Server) Serve(ctx context.Context) error {
 		following.Go(func() { routes.Run(requests) })
 		server := s.consulServer(requests, routes)
 		servers = append(servers, server)
-		go func() { served <- s.serveOn(server, s.consulOn, s.cfg.consulEndpoint().tls) }()
+		go func() { served <- s.serveOn(server, s.consulOn, s.cfg.consulEndpoint().TLS) }()
 	}
 
 	ended := 0

@@ -17,7 +17,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/internal/locate"
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/internal/apiclient"
 )
 
 func TestConfigFaultsAreAllNamed(t *testing.T) {
@@ -36,7 +38,7 @@ func TestConfigFaultsAreAllNamed(t *testing.T) {
 		"tcp://[::]:4748":        "not be encrypted",
 		"tcp://example.org:4748": "not be encrypted",
 		"https://0.0.0.0:4748":   "requires a certificate",
-		"unix:/" + strings.Repeat("d", maxSocketPath): "107-byte limit",
+		"unix:/" + strings.Repeat("d", locate.MaxSocketPath): "107-byte limit",
 	} {
 		cfg := config(t, addr)
 		_, err := New(newFakeNode(), cfg)
@@ -72,8 +74,8 @@ func TestSocketIsItsOwnersAlone(t *testing.T) {
 
 func TestSocketWithALongPath(t *testing.T) {
 	dir := t.TempDir()
-	path := filepath.Join(dir, strings.Repeat("s", maxSocketPath-len(dir)-1))
-	require.Len(t, path, maxSocketPath)
+	path := filepath.Join(dir, strings.Repeat("s", locate.MaxSocketPath-len(dir)-1))
+	require.Len(t, path, locate.MaxSocketPath)
 	server, err := New(newFakeNode(), config(t, "unix:"+path))
 	require.NoError(t, err)
 	require.NoError(t, server.Listen())
@@ -286,7 +288,7 @@ func TestServerStopsWithStreamsAndWaitsOpen(t *testing.T) {
 	require.NoError(t, <-s.done)
 	s.done <- nil
 	_, err, _ := events.next()
-	require.ErrorIs(t, err, errStreamEnded, "it was not cut off")
+	require.ErrorIs(t, err, apiclient.ErrStreamEnded, "it was not cut off")
 	err = <-waited
 	require.Equal(t, node.CodeNotSeen, codeOf(t, err), "the write stands")
 	require.ErrorContains(t, err, "k was written as version 1, but only 1 of 3 members confirmed it before the node stopped")

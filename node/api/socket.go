@@ -14,12 +14,12 @@ import (
 // probeTimeout bounds the question whether a socket's owner still lives. A dead one refuses at once.
 const probeTimeout = time.Second
 
-// open listens on e. addr is how e was written, for errors.
-func (e endpoint) open(addr string) (net.Listener, error) {
-	if e.network == "unix" {
-		return openSocket(addr, e.address, restrictSocket)
+// listenOn listens on e. addr is how e was written, for errors.
+func listenOn(e endpoint, addr string) (net.Listener, error) {
+	if e.Network == "unix" {
+		return openSocket(addr, e.Address, restrictSocket)
 	}
-	l, err := net.Listen("tcp", e.address)
+	l, err := net.Listen("tcp", e.Address)
 	if err != nil {
 		return nil, &ListenError{
 			Addr: addr, Detail: cause(err), InUse: errors.Is(err, syscall.EADDRINUSE), Err: err,

@@ -193,14 +193,14 @@ func TestOtherMachinesAreServedOverTLS(t *testing.T) {
 	require.NoError(t, err)
 	defer client.Close()
 	client = client.WithToken("write-secret")
-	client.http.Transport.(*http.Transport).TLSClientConfig = &tls.Config{RootCAs: known, ServerName: "node.example"}
+	client.conn.HTTP.Transport.(*http.Transport).TLSClientConfig = &tls.Config{RootCAs: known, ServerName: "node.example"}
 	_, err = client.Set(t.Context(), "k", []byte("v"), WriteOptions{})
 	require.NoError(t, err)
-	client.base = "https://node.example:" + port
+	client.conn.Base = "https://node.example:" + port
 	v, err := client.Get(t.Context(), "k", "")
 	require.NoError(t, err, "the certificate's name is the node's")
 	require.Equal(t, "v", string(v.Value))
-	client.base = "https://other.example:" + port
+	client.conn.Base = "https://other.example:" + port
 	_, err = client.Get(t.Context(), "k", "")
 	require.Equal(t, node.CodeUnknownHost, codeOf(t, err))
 

@@ -73,7 +73,7 @@ func TestSnapshotIsWholeWhenABatchArrivesBetweenPages(t *testing.T) {
 	}
 	write("old")
 	reader := *client
-	reader.http = &http.Client{Transport: beforeLaterPages{client.http.Transport, func() { write("new") }}}
+	reader.conn.HTTP = &http.Client{Transport: beforeLaterPages{client.conn.HTTP.Transport, func() { write("new") }}}
 	values, err := reader.Snapshot(t.Context(), "")
 	require.NoError(t, err)
 	require.Len(t, values, listPage+1)

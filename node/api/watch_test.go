@@ -21,6 +21,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/internal/apiclient"
 	"github.com/p2pnode/p2pnode/nonce"
 )
 
@@ -196,7 +197,7 @@ func (s *served) lines(path string, header ...string) *wireLines {
 	for i := 0; i < len(header); i += 2 {
 		req.Header.Set(header[i], header[i+1])
 	}
-	resp, err := s.client.http.Do(req)
+	resp, err := s.client.conn.HTTP.Do(req)
 	require.NoError(s.t, err)
 	require.Equal(s.t, http.StatusOK, resp.StatusCode)
 	s.t.Cleanup(func() { resp.Body.Close() })
@@ -400,9 +401,9 @@ func TestProgressComesTwiceASecondAtMostAndEndsWithTheJob(t *testing.T) {
 		}
 		var last Job
 		seen := 0
-		for e, err := range readEvents(strings.NewReader(rec.text())) {
+		for e, err := range apiclient.ReadEvents(strings.NewReader(rec.text())) {
 			require.NoError(t, err)
-			require.NoError(t, json.Unmarshal(e.data, &last))
+			require.NoError(t, json.Unmarshal(e.Data, &last))
 			seen++
 			if seen > 3 && !last.Ended() {
 				require.InDelta(t, 500, *last.NetworkRate, 0)
@@ -459,9 +460,9 @@ func TestAtMostPassesAnErrorAfterTheNewestItem(t *testing.T) {
 func TestReadEventsFollowsTheStandard(t *testing.T) {
 	text := ": comment\n\nevent: a\ndata: 1\ndata:2\nid: 7\n\ndata: x\n\nid: 8\n\nevent:b\nretry: 5\nfoo: bar\ndata:  y\n\ndata: cut off"
 	var got []string
-	for e, err := range readEvents(strings.NewReader(text)) {
+	for e, err := range apiclient.ReadEvents(strings.NewReader(text)) {
 		require.NoError(t, err)
-		got = append(got, fmt.Sprintf("%s/%d/%s", e.name, e.id, e.data))
+		got = append(got, fmt.Sprintf("%s/%d/%s", e.Name, e.ID, e.Data))
 	}
 	require.Equal(t, []string{"a/7/1\n2", "/0/x", "b/0/ y"}, got)
 }
