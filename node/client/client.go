@@ -1,0 +1,93 @@
+// Package client talks to a running p2pnode. Start with [NewClient], which finds the local node as the p2pnode command
+// does, and with the example below. The package depends only on the standard library. It covers keys, members, services
+// and events; package node/api has a client for the whole HTTP API, but links the whole node.
+//
+// # Watches
+//
+// A watch is an iterator. It ends silently when its context ends or the loop stops, and otherwise with one error. While
+// the node restarts, it waits, and then yields what has changed. It fails at once if the node is unreachable at the
+// start, since that usually means a wrong address. Other calls are not repeated.
+//
+// # Stale data
+//
+// A node answers from its own copy, even while it is cut off from the others. [Config.RequireCurrent] makes such reads
+// fail, and [Client.WatchContact] tells a program with watches when its view may be out of date.
+package client
+
+import (
+	"os"
+	"strings"
+	"sync/atomic"
+
+	"github.com/p2pnode/p2pnode/internal/locate"
+	"github.com/p2pnode/p2pnode/node/internal/apiclient"
+)
+
+// Config selects a node and a topic. The zero value selects the node that P2PNODE_API or P2PNODE_HOME names, or else
+// the one that 'p2pnode run' starts for this user. Of API, Node and Home, the first that is set applies.
+type Config struct {
+	API  string // as --api: unix:PATH, tcp://HOST:PORT or https://HOST:PORT
+	Node string // as --node: a testnet's node, nX or TESTNET/nX
+	Home string // as --home: the directory of the node's files
+
+	Token string // "": the token in the file that P2PNODE_TOKEN_FILE names, if any
+	Topic string // of keys and events; "": the node's first topic
+
+	// RequireCurrent makes Get and List fail with the code syncing, cut-off or not-admitted unless the node is current.
+	// It has no effect on a node that is older than 0.4.
+	RequireCurrent bool
+}
+
+// Client is a client of one node. It is safe for concurrent use. Its methods return an [*Error], or the context's error.
+type Client struct {
+	cfg  Config
+	conn atomic.Pointer[apiclient.Conn]
+}
+
+// NewClient finds the address and the token of the node that cfg selects. It does not connect. The client looks for
+// both again after each failure to reach the node.
+func NewClient(cfg Config) (*Client, error) {
+	c := &Client{cfg: cfg}
+	if _, err := c.locate(); err != nil {
+		return nil, publicError(err)
+	}
+	return c, nil
+}
+
+// Close closes idle connections. It does not interrupt calls or watches.
+func (c *Client) Close() { c.conn.Load().HTTP.CloseIdleConnections() }
+
+// locate finds the node, and directs later calls to it.
+func (c *Client) locate() (*apiclient.Conn, error) {
+	addr, err := locate.Selector{
+		API: c.cfg.API, Node: c.cfg.Node, Home: c.cfg.Home,
+		TestnetHome: locate.TestnetHome, Default: locate.UserPaths,
+	}.Addr()
+	if err != nil {
+		return nil, err
+	}
+	conn, err := apiclient.New(addr)
+	if err != nil {
+		return nil, err
+	}
+	if conn.Token, err = c.token(); err != nil {
+		return nil, err
+	}
+	if old := c.conn.Swap(conn); old != nil {
+		old.HTTP.CloseIdleConnections()
+	}
+	return conn, nil
+}
+
+func (c *Client) token() (string, error) {
+	path := os.Getenv(locate.EnvTokenFile)
+	if c.cfg.Token != "" || path == "" {
+		return c.cfg.Token, nil
+	}
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return "", newError(apiclient.CodeBadUsage, err, locate.EnvTokenFile+": "+err.Error(),
+			"create the file with 'p2pnode token create NAME >FILE'")
+	}
+	return locate.ParseToken(path, strings.TrimPrefix(string(text), "\ufeff"))
+}
