@@ -19,7 +19,8 @@ var _ = []any{replicate}
 
 func TestEmbeddingSnippetsAreCompiled(t *testing.T) {
 	squeeze := func(s string) string { return strings.Join(strings.Fields(s), " ") }
-	source := squeeze(read(t, "embedding_test.go") + read(t, "embedding_node_test.go"))
+	source := squeeze(read(t, "embedding_test.go") + read(t, "embedding_node_test.go") +
+		read(t, "embedding_client_test.go"))
 	snippets := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(read(t, "embedding.md"), -1)
 	require.NotEmpty(t, snippets)
 	for _, s := range snippets {

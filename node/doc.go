@@ -1,5 +1,8 @@
-// Package node assembles a complete p2pnode node. It creates the libp2p host, runs the other packages on it, and reports on
-// the node as a whole: status, health, metrics and connectivity. The protocols themselves are implemented elsewhere.
+// Package node runs a complete p2pnode node inside a program. Begin with [Start] and [DefaultConfig], as the example
+// does. To talk to a node in another process, use package node/client.
+//
+// The package creates the libp2p host, runs the other packages on it, and reports on the node as a whole: status,
+// health, metrics and connectivity. The protocols themselves are implemented elsewhere.
 //
 //	New:      lock the data directory, load the identity, open the store, create the host and gossipsub
 //	Run:      run the features: the replica (state and liveness), bootstrap, discovery, the services of each topic and so on

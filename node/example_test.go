@@ -10,7 +10,7 @@ import (
 )
 
 // Two nodes run in memory. The second joins the first, and then has its state.
-func ExampleStart() {
+func Example() {
 	ctx := context.Background()
 	first, err := node.Start(ctx, node.DefaultConfig(node.ProfileLocal), node.Options{})
 	if err != nil {

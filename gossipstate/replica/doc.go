@@ -1,7 +1,11 @@
-// Package replica replicates the state of a network's topics over a libp2p host and pubsub that the application owns. It publishes and
-// validates rumors, repairs missed updates over sync streams (anti-entropy), and exchanges heartbeats (beats) with its neighbours. New
-// creates a node that writes and is a member of the network; Subscribe creates a read-only follower. Close leaves the host and pubsub
-// running.
+// Package replica replicates the state of a network's topics over a libp2p host and pubsub that the application owns.
+// Start with [New] to read and write as a member of the network, as the first example does, or with [Subscribe] and its
+// example to only read. Close leaves the host and pubsub running.
+//
+// # How it works
+//
+// A replica publishes and validates rumors, repairs missed updates over sync streams (anti-entropy), and exchanges
+// heartbeats (beats) with its neighbours.
 //
 //	gossipsub topic  /p2pnode/<network>/state/<topic>/1   rumors: the latest change, pushed to all peers
 //	sync stream      /p2pnode/<network>/sync/1.0.0        anti-entropy: differences, in both directions

@@ -1,3 +1,3 @@
-// Package bubble makes tests that use testing/synctest bubbles safe under the race detector. A package with such tests imports it from a
-// test file for its side effect.
+// Package bubble only supports tests. It makes tests that use testing/synctest bubbles safe under the race detector. A
+// package with such tests imports it from a test file for its side effect.
 package bubble

@@ -1,5 +1,5 @@
-// Command compare benchmarks p2pnode against other membership programs. All of them run on one machine, with one process per
-// node, and are timed by the same clock.
+// Command compare only supports benchmarks. It benchmarks p2pnode against other membership programs. All of them run on
+// one machine, with one process per node, and are timed by the same clock.
 //
 //	go -C testnet/compare run .                                   # everything: about two hours
 //	go -C testnet/compare run . -measures crash,freeze -nodes 8   # a first look

@@ -1,5 +1,6 @@
-// Command hostile is a peer that means harm. It attacks the nodes of a p2pnode network in all the ways that it knows, each under
-// identities without end, and says at the end what it did and what was refused to it. It is for networks of one's own.
+// Command hostile only supports tests. It is a peer that means harm. It attacks the nodes of a p2pnode network in all
+// the ways that it knows, each under identities without end, and says at the end what it did and what was refused to
+// it. It is for networks of one's own.
 //
 //	hostile -network NAME -for 10m MULTIADDR...
 //

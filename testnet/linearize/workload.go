@@ -1,5 +1,6 @@
-// Package linearize runs concurrent clients against the total-order log and one lock, records their history, and checks it with
-// porcupine. The tests in virtual time and on real processes share it, and inject the faults themselves.
+// Package linearize only supports tests. It runs concurrent clients against the total-order log and one lock, records
+// their history, and checks it with porcupine. The tests in virtual time and on real processes share it, and inject the
+// faults themselves.
 package linearize
 
 import (

@@ -1,5 +1,5 @@
-// Package puretest checks that a package is pure: deterministic and free of I/O. It inspects the package's source, so each violation is
-// reported with its file and line.
+// Package puretest only supports tests. It checks that a package is pure: deterministic and free of I/O. It inspects
+// the package's source, so each violation is reported with its file and line.
 package puretest
 
 import (

@@ -1,4 +1,4 @@
-// Command typecheck checks that this module would compile for other platforms:
+// Command typecheck only supports tests. It checks that this module would compile for other platforms:
 //
 //	go run ./testnet/typecheck [GOOS/GOARCH...]
 //

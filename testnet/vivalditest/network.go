@@ -1,4 +1,4 @@
-// Package vivalditest generates synthetic networks for testing network coordinates.
+// Package vivalditest only supports tests. It generates synthetic networks for testing network coordinates.
 package vivalditest
 
 import (

@@ -1,5 +1,6 @@
-// Command agent is one node of a contender that is a library: it joins a cluster, writes what it sees of the others to
-// standard output as package event says, and ends when standard input does, so that none outlives its runner.
+// Command agent only supports benchmarks. It is one node of a contender that is a library: it joins a cluster, writes
+// what it sees of the others to standard output as package event says, and ends when standard input does, so that none
+// outlives its runner.
 package main
 
 import (

@@ -1,6 +1,7 @@
-// Command bare is a libp2p host with p2pnode's transports and nothing on it but what libp2p itself starts: what its
-// connections cost when nobody uses them. It prints its address, then dials each multiaddr that standard input names, writes
-// every connection to standard output as package event says, and ends when standard input does.
+// Command bare only supports benchmarks. It is a libp2p host with p2pnode's transports and nothing on it but what
+// libp2p itself starts: what its connections cost when nobody uses them. It prints its address, then dials each
+// multiaddr that standard input names, writes every connection to standard output as package event says, and ends when
+// standard input does.
 package main
 
 import (

@@ -1,4 +1,5 @@
-// Package coordinates compares the accuracy of p2pnode's network coordinates with that of serf's coordinate package.
+// Package coordinates only supports benchmarks. It compares the accuracy of p2pnode's network coordinates with that of
+// serf's coordinate package.
 package coordinates
 
 import (

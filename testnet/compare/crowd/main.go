@@ -1,5 +1,6 @@
-// Command crowd runs a whole network of one contender in one process, on loopback, and writes what it measures to standard output as a
-// JSON object of numbers. With one process, a small machine can run many busy nodes and time them by one clock.
+// Command crowd only supports benchmarks. It runs a whole network of one contender in one process, on loopback, and
+// writes what it measures to standard output as a JSON object of numbers. With one process, a small machine can run
+// many busy nodes and time them by one clock.
 package main
 
 import (

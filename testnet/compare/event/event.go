@@ -1,5 +1,5 @@
-// Package event is how an agent of the comparison tells its runner what it sees: one line of JSON an event on standard
-// output,
+// Package event only supports benchmarks. It is how an agent of the comparison tells its runner what it sees: one line
+// of JSON an event on standard output,
 //
 //	{"see":"alive","node":"n3"}
 //	{"see":"dead","node":"n3"}

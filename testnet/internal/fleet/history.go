@@ -1,5 +1,6 @@
-// Package fleet checks the history of a network whose machines are restarted, restored, replaced and retired. The rule is that what
-// was acknowledged stays until somebody asks for its removal, and that where this is impossible, the reader gets a notice.
+// Package fleet only supports tests. It checks the history of a network whose machines are restarted, restored,
+// replaced and retired. The rule is that what was acknowledged stays until somebody asks for its removal, and that
+// where this is impossible, the reader gets a notice.
 //
 // The package is pure. Its tests hold the driver, which produces histories with real processes; see docs/internals/testing.md.
 //

@@ -1,5 +1,6 @@
-// Command natlab creates a virtual network of hosts and NATs on this machine and executes commands from standard input, one per line. At
-// the end of the input it removes the network. It requires root, ip and nft.
+// Command natlab only supports tests. It creates a virtual network of hosts and NATs on this machine and executes
+// commands from standard input, one per line. At the end of the input it removes the network. It requires root, ip and
+// nft.
 //
 //	go run ./testnet/lab/natlab public:2 cone symmetric
 //
