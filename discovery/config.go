@@ -37,14 +37,18 @@ type Config struct {
 	// sent only if that yields too few neighbours. The default is false.
 	Introduced bool
 
+	// OwnsHost means that the host serves only this network, so discovery may close connections that it does not need.
+	// The default is false, which leaves that to the application's connection manager.
+	OwnsHost bool
+
 	// Low is the low watermark for neighbours. Below it the node dials candidates and runs lookups in quick succession.
 	// If it has chosen fewer than half of Low neighbours itself, it also looks for more, with exponential backoff. The
 	// default is 4 and the range is 1 to Target.
 	Low int
 
 	// Target is the average number of neighbours: a node chooses half of them, and is chosen by about as many. Above
-	// Target, unused connections are closed. The default is 8 and the range is 1 to 64. With a larger value rumors take
-	// fewer hops and every node maintains more links. In a network of n nodes a node has at most n-1 neighbours.
+	// Target, unused connections are closed if OwnsHost is set. The default is 8 and the range is 1 to 64. With a larger
+	// value rumors take fewer hops and every node maintains more links.
 	Target int
 
 	// Most is the high watermark for connected peers. Above it, the host disconnects inbound peers that have already

@@ -197,7 +197,8 @@ func (c *connector) protect() {
 
 // dropIdle closes unused connections while there are more neighbours than the target, and dials better replacements.
 func (c *connector) dropIdle(ctx context.Context) {
-	used := func(id peer.ID) bool { return c.host.ConnManager().IsProtected(id, "") }
+	// An application may use any connection, even one that discovery has opened.
+	used := func(id peer.ID) bool { return !c.cfg.OwnsHost || c.host.ConnManager().IsProtected(id, "") }
 	drop, instead := c.table.droppable(int(c.count.neighbours.Load())-c.cfg.Target, time.Now(), c.link, used)
 	c.dial(ctx, instead)
 	for _, id := range drop {

@@ -7,8 +7,11 @@ import (
 	"time"
 
 	"github.com/libp2p/go-libp2p"
+	dht "github.com/libp2p/go-libp2p-kad-dht"
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/p2p/discovery/routing"
+	"github.com/libp2p/go-libp2p/p2p/discovery/util"
 	ma "github.com/multiformats/go-multiaddr"
 	"github.com/stretchr/testify/require"
 )
@@ -42,5 +45,42 @@ func TestAdvertiseFailsIfEveryPutFails(t *testing.T) {
 		var found []peer.ID
 		require.NoError(t, server.find(t.Context(), func(info peer.AddrInfo) { found = append(found, info.ID) }))
 		require.Contains(t, found, client.host.ID())
+	})
+}
+
+// A stock DHT is what older releases and applications run.
+func TestStockDHTIsServedOnlyTheRendezvous(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, cfg := newCluster(t), DefaultConfig()
+		cfg.Network = "test"
+		server, err := newKademlia(c.host(0), cfg)
+		require.NoError(t, err)
+		defer server.close()
+		client := func(index int) *dht.IpfsDHT {
+			d, err := dht.New(c.host(index), dht.ProtocolPrefix("/p2pnode/test"), dht.Mode(dht.ModeClient), dht.DisableAutoRefresh())
+			require.NoError(t, err)
+			t.Cleanup(func() { d.Close() })
+			require.NoError(t, d.Host().Connect(t.Context(), *host.InfoFromHost(server.host)))
+			within(t, time.Minute, "a routing table", func() bool { return d.RoutingTable().Size() == 1 })
+			return d
+		}
+		provider, seeker := client(1), client(2)
+		find := func(name string) []peer.AddrInfo {
+			found, err := util.FindPeers(t.Context(), routing.NewRoutingDiscovery(seeker), name)
+			require.NoError(t, err)
+			return found
+		}
+		for _, name := range []string{"another key", server.rendezvous} {
+			_, err = routing.NewRoutingDiscovery(provider).Advertise(t.Context(), name)
+			require.NoError(t, err)
+		}
+		within(t, time.Minute, "the record arrives", func() bool { return len(find(server.rendezvous)) == 1 })
+		require.Equal(t, *host.InfoFromHost(provider.Host()), find(server.rendezvous)[0])
+		require.Empty(t, find("another key"))
+
+		require.NoError(t, seeker.Ping(t.Context(), server.host.ID()))
+		found, err := seeker.FindPeer(t.Context(), provider.PeerID())
+		require.NoError(t, err)
+		require.Equal(t, provider.Host().Addrs(), found.Addrs)
 	})
 }

@@ -73,15 +73,14 @@ func TestTheLargestAnswerFitsWhateverPeersSayOfThemselves(t *testing.T) {
 		for k := range said {
 			said[k] = ma.StringCast(fmt.Sprintf("/dns4/%d.%s/tcp/1", k, strings.Repeat("x", 2*i)))
 		}
-		require.NoError(t, r.AddProvider(t.Context(), r.key, peer.AddrInfo{ID: id, Addrs: said}))
+		require.NoError(t, r.add(r.key, peer.AddrInfo{ID: id, Addrs: said}))
 		g.Host.Peerstore().AddAddrs(id, said, peerstore.ConnectedAddrTTL)
 		peers = append(peers, id)
 	}
-	providers, err := r.GetProviders(t.Context(), r.key)
-	require.NoError(t, err)
+	providers := r.sample(r.key)
 	answer := pb.NewMessage(pb.Message_GET_PROVIDERS, make([]byte, 80), 0)
 	answer.ProviderPeers = pb.PeerInfosToPBPeers(g.Network(), providers)
-	answer.CloserPeers = pb.PeerInfosToPBPeers(g.Network(), peerstore.AddrInfos(g.Peerstore(), peers[:bucketSize]))
+	answer.CloserPeers = g.withAddrs(peers[:bucketSize])
 	require.LessOrEqual(t, proto.Size(answer), maxFrame)
 	require.Greater(t, proto.Size(answer), maxFrame/2)
 }

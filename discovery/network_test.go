@@ -91,6 +91,7 @@ func newPeer(t *testing.T) (crypto.PrivKey, peer.ID) {
 func (c *cluster) discover(h host.Host, network string) *node {
 	c.t.Helper()
 	cfg := DefaultConfig()
+	cfg.OwnsHost = true
 	cfg.Network = network
 	d, err := New(h, cfg)
 	require.NoError(c.t, err)
