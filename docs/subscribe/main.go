@@ -50,7 +50,11 @@ func subscribe(ctx context.Context, network, addr string) error {
 	if err := host.Connect(ctx, *node); err != nil {
 		return err
 	}
+	if err := follower.AwaitSync(ctx); err != nil {
+		return err
+	}
 	topic, _ := follower.Topic("main")
+	go reportContact(ctx, topic)
 	for event, err := range topic.Watch(ctx, "") {
 		switch {
 		case err != nil:
@@ -62,4 +66,20 @@ func subscribe(ctx context.Context, network, addr string) error {
 		}
 	}
 	return nil
+}
+
+// reportContact warns when the keys may be out of date, and says when they are current again.
+func reportContact(ctx context.Context, topic *replica.Reader) {
+	warned := false
+	for contact, err := range topic.WatchContact(ctx) {
+		switch {
+		case err != nil:
+			return
+		case contact.State != replica.ContactCurrent:
+			log.Printf("warning: the keys may be out of date: %s", contact)
+			warned = true
+		case warned:
+			log.Print(contact)
+		}
+	}
 }

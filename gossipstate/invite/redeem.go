@@ -17,6 +17,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/peerstore"
 	"github.com/libp2p/go-libp2p/p2p/net/swarm"
+	"github.com/multiformats/go-multiaddr"
+	madns "github.com/multiformats/go-multiaddr-dns"
 	"github.com/multiformats/go-multistream"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
@@ -79,7 +81,9 @@ func (t Token) round(ctx context.Context, h host.Host, r Request) error {
 	defer cancel()
 	var mu sync.Mutex
 	result := t.unreachable()
-	ask := func(p peer.AddrInfo) {
+	ask := func(p peer.AddrInfo, listed []multiaddr.Multiaddr) {
+		// Identify keeps addresses with this lifetime, so a follower can still learn the name and redial it.
+		h.Peerstore().AddAddrs(p.ID, multiaddr.FilterAddrs(listed, madns.Matches), peerstore.AddressTTL)
 		answer, err := t.ask(ctx, h, p, r)
 		mu.Lock()
 		defer mu.Unlock()
@@ -95,9 +99,9 @@ func (t Token) round(ctx context.Context, h host.Host, r Request) error {
 			switch {
 			case !sleep(ctx, time.Duration(i)*stagger):
 			case p.ID != "":
-				ask(p)
-			default:
-				_ = bootstrap.Identify(ctx, h, p.Addrs, ask) // a failure leaves the result as it is
+				ask(p, p.Addrs)
+			default: // a failure leaves the result as it is
+				_ = bootstrap.Identify(ctx, h, p.Addrs, func(found peer.AddrInfo) { ask(found, p.Addrs) })
 			}
 		})
 	}

@@ -1,5 +1,5 @@
 // This file holds the access exchange. On each new connection both sides request the authorities' lists, and answer if the other side
-// is a member. The gate then decides whether the connection stays open.
+// is a member. The gate then decides whether the peer is served.
 
 package replica
 
@@ -23,7 +23,7 @@ import (
 
 const (
 	listTimeout = 10 * time.Second // for the whole exchange
-	listAsks    = 4                // requests per connection; a list may name further authorities, whose lists are requested next
+	listAsks    = 4                // requests per connection and listTimeout; a list may name further authorities, whose lists are requested next
 	listGrace   = 2 * time.Second  // for a non-member to present an invite, or for its grant to arrive, before it is disconnected
 	listRetry   = 5 * time.Second  // before a non-member that was refused may connect again, unless the lists have changed
 
@@ -66,7 +66,9 @@ func (r *Replica) accessProtocol() protocol.ID {
 // event bus, which misses a peer that reconnects before its disconnection was noticed.
 func (r *Replica) startAccessExchange(tasks *tasks) (stop func()) {
 	start := func(_ network.Network, c network.Conn) {
-		tasks.spawn(func(ctx context.Context) { r.exchangeLists(ctx, c) })
+		if r.cfg.OwnsHost { // otherwise see exchangeAsGuest
+			tasks.spawn(func(ctx context.Context) { r.exchangeLists(ctx, c) })
+		}
 	}
 	connections := &network.NotifyBundle{ConnectedF: start, DisconnectedF: func(_ network.Network, c network.Conn) { r.gate.connClosed(c) }}
 	r.bare.Network().Notify(connections)
@@ -76,8 +78,9 @@ func (r *Replica) startAccessExchange(tasks *tasks) (stop func()) {
 	return func() { r.bare.Network().StopNotify(connections) }
 }
 
-// exchangeLists exchanges lists on the new connection c, and then closes c if the peer is not a member.
-func (r *Replica) exchangeLists(ctx context.Context, c network.Conn) {
+// exchangeLists exchanges lists on c, and then disconnects the peer if it is not a member. It reports whether the peer is a
+// member and has not refused this node.
+func (r *Replica) exchangeLists(ctx context.Context, c network.Conn) bool {
 	ctx, cancel := context.WithTimeout(ctx, listTimeout)
 	defer cancel()
 	p := c.RemotePeer()
@@ -85,21 +88,21 @@ func (r *Replica) exchangeLists(ctx context.Context, c network.Conn) {
 	if !known && (r.gate.holdsList() || c.Stat().Direction == network.DirInbound) { // without a list, members look like non-members
 		if r.gate.denied(p) {
 			r.disconnect(p, "told", c)
-			return
+			return false
 		}
 		over := false
 		if r.do(ctx, func(t *loop) { over = !t.access.nonMembers.Allow(ipOf(c.RemoteMultiaddr())) }) != nil {
-			return
+			return false
 		}
 		if over && !r.gate.admitOverRate(ctx, c) {
 			r.disconnect(p, "over_rate", c)
-			return
+			return false
 		}
 	}
-	versions := r.gate.peerVersions(c)
+	versions, refused := r.gate.peerVersions(c), false
 	for range listAsks {
 		changed, err := r.askList(ctx, c)
-		if closedAsNonMember(err) {
+		if refused = closedAsNonMember(err); refused {
 			r.noteRefusal(ctx, p, versions.Load())
 		}
 		if err != nil || !changed {
@@ -114,15 +117,17 @@ func (r *Replica) exchangeLists(ctx context.Context, c network.Conn) {
 		if !c.IsClosed() && (ctx.Err() == nil || errors.Is(ctx.Err(), context.DeadlineExceeded)) {
 			r.disconnect(p, "not_member", c)
 		}
-		return
+		return false
 	}
 	if !known {
 		r.counters.one(CountAccess, "admitted")
 		r.do(ctx, func(t *loop) { t.connected(p) })
 	}
+	return !refused
 }
 
 // disconnect closes connections of the non-member p with an error code that tells it why, and counts and logs the reason.
+// On an application's host it ends only the guarded streams.
 func (r *Replica) disconnect(p peer.ID, why string, conns ...network.Conn) {
 	r.counters.one(CountAccess, why)
 	code := network.ConnGated
@@ -138,7 +143,11 @@ func (r *Replica) disconnect(p peer.ID, why string, conns ...network.Conn) {
 		r.log.Debug("connection closed", "peer", p, "reason", why)
 	}
 	for _, c := range conns {
-		_ = c.CloseWithError(code) // the connection is closed even if the transport reports an error
+		if r.cfg.OwnsHost {
+			_ = c.CloseWithError(code) // the connection is closed even if the transport reports an error
+		} else {
+			r.gate.resetStreams(c)
+		}
 	}
 }
 
@@ -199,12 +208,15 @@ func (r *Replica) serveList(ctx context.Context, stream network.Stream) {
 	defer resetWith(ctx, stream)()
 	refused := false
 	r.gate.updateExchange(stream.Conn(), func(v *exchangeState) {
+		if time.Since(v.since) > listTimeout {
+			v.requests, v.since = 0, time.Now()
+		}
 		v.requests++
 		refused = v.requests > listAsks
 	})
 	if refused || r.gate.holdsList() && r.gate.awaitGrant(ctx, stream.Conn(), 2*listGrace) != nil {
 		r.counters.one(CountAccess, "refused")
-		stream.Reset()
+		r.gate.refuse(stream)
 		return
 	}
 	s := &session{r: r, peer: stream.Conn().RemotePeer(), lists: true}

@@ -16,9 +16,10 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// closedAsNonMember reports whether err means that the peer closed the connection because this host is not a member.
+// closedAsNonMember reports whether err means that the peer closed the connection or stream because this host is not a member.
 func closedAsNonMember(err error) bool {
-	return errors.Is(err, &network.ConnError{Remote: true, ErrorCode: network.ConnGated})
+	return errors.Is(err, &network.ConnError{Remote: true, ErrorCode: network.ConnGated}) ||
+		errors.Is(err, &network.StreamError{Remote: true, ErrorCode: network.StreamGated})
 }
 
 // noteRefusal handles a peer that has closed the connection instead of sending its list. versions are those of the

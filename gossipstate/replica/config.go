@@ -63,9 +63,9 @@ type Config struct {
 	// hold about 3,500 nodes with little state, or 15 at their quota.
 	MaxMemory int
 	// LargeState raises the limits of each owner on each topic from wire.MaxEntries and wire.MaxBytes to wire.MaxLargeEntries and
-	// wire.MaxLargeBytes. The node advertises this, and writes beyond the lower limits only while all members do.
-	// Default false, because a single peer could then fill the memory of an open network. A replica with a Gate and a Follower
-	// always have the large limits.
+	// wire.MaxLargeBytes. The node advertises this, and writes beyond the lower limits only while all running members do.
+	// Default true, as for a node. Turn it off in an open network that untrusted peers can reach, where a single peer could
+	// otherwise fill the memory. A replica with a Gate and a Follower always have the large limits.
 	LargeState bool
 	// History is the number of superseded values per key that this node keeps in memory for Topic.History. Default 8, range 1 to 64.
 	// They are limited to 4 MiB per topic.
@@ -89,9 +89,13 @@ type Config struct {
 	AdvertiseAddrs bool
 	// Store persists the state on disk. If it is nil, the state is kept in memory only and the node starts empty every time.
 	Store *store.Store
-	// Gate enables access control: only peers to which an authority has granted membership take part. Pubsub and all other services on
-	// the host must be created on the host that Gate.Guard returns. The default, nil, means an open network.
+	// Gate enables access control: only peers to which an authority has granted membership take part. Create pubsub on the host
+	// that Gate.Guard returns; otherwise PullOnly is set, so that no rumor reaches a non-member. The default, nil, means an open
+	// network.
 	Gate *Gate
+	// OwnsHost means that the host and pubsub serve only this network. The replica then disconnects non-members, and closes
+	// connections that it has no room for. With the default, false, it never closes a connection.
+	OwnsHost bool
 	// AwaitList applies to a configured authority that has published before. If its own access list is missing from the store or
 	// damaged, it publishes nothing until a peer or an Import has restored the list. With the default, false, the authority starts with
 	// its stored list if only other records are damaged, and otherwise with an empty list.
@@ -110,7 +114,7 @@ type Config struct {
 func DefaultConfig(network string) Config {
 	return Config{
 		Network: network, Topics: []string{"main"}, AntiEntropy: 10 * time.Second, TombstoneTTL: 168 * time.Hour,
-		Keep: true, KeepAfter: keeper.DefaultAfter, MaxMemory: 256 << 20,
+		Keep: true, KeepAfter: keeper.DefaultAfter, MaxMemory: 256 << 20, LargeState: true,
 		Neighbours: policy.NeighboursWanted, History: gossipstate.DefaultHistoryPerKey, Liveness: liveness.DefaultConfig(), FirstSync: 5 * time.Second,
 	}
 }

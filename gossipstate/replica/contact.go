@@ -4,7 +4,9 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -19,7 +21,7 @@ const (
 	// ContactCurrent means that the node has synced the topic and receives its changes, or is a network of one.
 	ContactCurrent ContactState = "current"
 	// ContactCutOff means that the node has lost most other members to silence, or has no path to most live holders.
-	// It lasts until the next sync after that.
+	// It lasts until the next sync after that. A Follower is cut off while it is connected to no member that is current.
 	ContactCutOff ContactState = "cut-off"
 	// ContactNotAdmitted means that the node is not a member of a network with authorities.
 	ContactNotAdmitted ContactState = "not-admitted"
@@ -33,6 +35,8 @@ type Contact struct {
 	Empty   bool      // the node has never had the topic's state, not even in an earlier process
 	Last    time.Time // the latest proof of life of another holder; zero if there is none
 	Missing []string  // the names, or else peer IDs, of the members whose absence is the reason for State; read-only
+	// Err is why a Follower cannot become current by itself: ErrNotAdmitted, ErrWrongNetwork or ErrMemoryFull, wrapped.
+	Err error `json:"-"`
 }
 
 // String describes the state and its reason for humans.
@@ -43,6 +47,8 @@ func (c Contact) String() string {
 		missing += fmt.Sprintf(" and %d more", more)
 	}
 	switch {
+	case c.Err != nil:
+		return c.Err.Error()
 	case c.State == ContactCurrent:
 		return "topic " + c.Topic + " is current"
 	case c.State == ContactNotAdmitted:
@@ -57,10 +63,15 @@ func (c Contact) String() string {
 	return "this node has not received topic " + c.Topic + " from its holders yet: " + missing
 }
 
+// same reports whether c and d have the same State and Err.
+func (c Contact) same(d Contact) bool {
+	return c.State == d.State && errors.Is(errors.Unwrap(c.Err), errors.Unwrap(d.Err))
+}
+
 // contactList is an immutable list of decisions.
 type contactList struct {
 	topics  map[string]Contact
-	changed chan struct{} // closed when a later list has another State for any topic
+	changed chan struct{} // closed when a later list differs for any topic: see Contact.same
 }
 
 func (l *contactList) of(topic string) Contact {
@@ -79,26 +90,45 @@ func (r *Replica) Contacts() (all []Contact) {
 	return all
 }
 
-// Contact returns the state of the topic. It does not block. A Follower detects no failures, so it is never cut off by
-// silence.
+// Contact returns the state of the topic. It does not block. A Follower checks its member every
+// Config.AntiEntropy, and waits 10 s for an answer.
 func (t *Reader) Contact() Contact { return t.r.contacts.Load().of(t.name) }
+
+// WatchContact yields the state of the topic, and again whenever its State or Err has changed. A slow caller gets only the
+// latest state. The sequence ends with the latest state and an error: *UnknownTopicError, ErrStopped or that of ctx.
+func (t *Reader) WatchContact(ctx context.Context) iter.Seq2[Contact, error] {
+	return func(yield func(Contact, error) bool) {
+		var last Contact
+		err := t.checkJoined()
+		for err == nil {
+			list := t.r.contacts.Load()
+			if c := list.of(t.name); !c.same(last) {
+				if last = c; !yield(c, nil) {
+					return
+				}
+			}
+			select {
+			case <-list.changed:
+				err = t.checkJoined()
+			case <-t.handle.left:
+				err = t.checkJoined()
+			case <-t.r.idle:
+				err = ErrStopped
+			case <-ctx.Done():
+				err = ctx.Err()
+			}
+		}
+		yield(t.Contact(), err)
+	}
+}
 
 // AwaitContact blocks until the topic is in one of the given states. It returns the latest state even with an error.
 // Errors: *UnknownTopicError, ErrStopped and that of ctx.
-func (t *Reader) AwaitContact(ctx context.Context, states ...ContactState) (Contact, error) {
-	for {
-		list := t.r.contacts.Load()
-		if c := list.of(t.name); slices.Contains(states, c.State) {
-			return c, t.checkJoined()
-		}
-		select {
-		case <-list.changed:
-		case <-t.handle.left:
-			return t.Contact(), t.checkJoined()
-		case <-t.r.idle:
-			return t.Contact(), ErrStopped
-		case <-ctx.Done():
-			return t.Contact(), ctx.Err()
+func (t *Reader) AwaitContact(ctx context.Context, states ...ContactState) (c Contact, err error) {
+	for c, err = range t.WatchContact(ctx) {
+		if slices.Contains(states, c.State) {
+			break
 		}
 	}
+	return c, err
 }

@@ -104,7 +104,7 @@ func (d *contactDriver) decide(t *loop, now time.Time) {
 	d.admitted = t.admitted()
 	d.noteTopics(owners)
 	v := contact.View{
-		Now: now, Admitted: d.admitted, Members: d.members(t, all), Topics: t.r.topicNames(),
+		Now: now, Admitted: d.admitted, Follower: t.r.follows, Members: d.members(t, all), Topics: t.r.topicNames(),
 		ExpectsPeers: t.r.follows || (cfg.FirstSync > 0 && !t.me.Published),
 		Holds:        func(member wire.ID, topic string) bool { return owners.holding(member, topic) != lacks },
 		Unreachable:  map[string][]wire.ID{},
@@ -118,16 +118,23 @@ func (d *contactDriver) decide(t *loop, now time.Time) {
 		})
 	}
 	d.results, d.next = d.tracker.Update(v), now.Add(time.Duration(len(v.Members))*contactRest)
-	d.publish(t.r, t.members())
+	var fault error
+	if t.r.follows {
+		fault = t.followerFault(now)
+	}
+	d.publish(t.r, t.members(), fault)
 	alone := len(v.Members) == 0 && d.results[wire.Members].State == contact.Current
 	t.r.clock.compare(all, alone || t.r.follows)
 }
 
-func (d *contactDriver) publish(r *Replica, members *topicState) {
+func (d *contactDriver) publish(r *Replica, members *topicState, fault error) {
 	old := r.contacts.Load()
 	list := &contactList{topics: map[string]Contact{}, changed: old.changed}
 	for name, result := range d.results {
-		c := Contact{Topic: name, State: contactStates[result.State], Last: result.Last}
+		c := Contact{Topic: name, State: contactStates[result.State], Last: result.Last, Err: fault}
+		if fault != nil && c.State == ContactCurrent {
+			c.State = ContactSyncing
+		}
 		c.Empty = d.tracker.Report(name) == contact.Empty
 		for _, id := range result.Missing {
 			c.Missing = append(c.Missing, cmp.Or(members.nameOf(id), PeerOf(id).String()))
@@ -135,7 +142,7 @@ func (d *contactDriver) publish(r *Replica, members *topicState) {
 		slices.Sort(c.Missing)
 		list.topics[name] = c
 	}
-	if !maps.EqualFunc(old.topics, list.topics, func(a, b Contact) bool { return a.State == b.State }) {
+	if !maps.EqualFunc(old.topics, list.topics, Contact.same) {
 		list.changed = make(chan struct{})
 		defer close(old.changed)
 	}
@@ -165,8 +172,14 @@ func (d *contactDriver) fetch(t *loop, holders []gossipstate.ID, now time.Time) 
 }
 
 // synced records a complete sync that this node has started. In an inbound one it may have left some copies to other
-// sessions.
+// sessions. Only a member is a witness: a follower repeats what it has been told, possibly by this node.
 func (d *contactDriver) synced(t *loop, s *session, now time.Time) {
+	if !t.r.speaks(s.peer, t.r.beatProtocol()) {
+		return
+	}
+	if t.r.follows {
+		t.setRefused(false)
+	}
 	for _, name := range t.r.topicNames() {
 		if _, _, both := s.owners(name); both && !s.mayHaveWithheld(t.owners(), name) {
 			d.tracker.Synced(name, s.owner(), s.theirContact(name))
@@ -175,6 +188,13 @@ func (d *contactDriver) synced(t *loop, s *session, now time.Time) {
 	waiting := slices.ContainsFunc(t.r.Contacts(), func(c Contact) bool { return c.State != ContactCurrent })
 	if waiting || t.syncs.CaughtUp().IsZero() {
 		d.decide(t, now)
+	}
+}
+
+// lost records that l no longer delivers changes. l may be nil.
+func (d *contactDriver) lost(l *link) {
+	if l != nil {
+		d.tracker.Lost(l.owner)
 	}
 }
 

@@ -61,10 +61,11 @@ func (r *Replica) connect(ctx context.Context, member gossipstate.ID) error {
 	return r.host.Connect(ctx, peer.AddrInfo{ID: p})
 }
 
-// hasExcessPeers reports whether the host has more peers than its connection manager wants to keep.
+// hasExcessPeers reports whether the host has more peers than its connection manager wants to keep. It is false on an
+// application's host, where the application may use any connection.
 func (r *Replica) hasExcessPeers() bool {
 	m, ok := r.host.ConnManager().(*connmgr.BasicConnMgr)
-	return ok && len(r.host.Network().Peers()) > m.GetInfo().HighWater
+	return ok && r.cfg.OwnsHost && len(r.host.Network().Peers()) > m.GetInfo().HighWater
 }
 
 // hangUp closes the connections that this node has opened to p, unless a component has protected them.

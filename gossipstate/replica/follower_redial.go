@@ -1,4 +1,4 @@
-// This file keeps a follower connected to a node, and tells it when the network's authorities refuse it.
+// This file keeps a follower connected to a member that is current.
 
 package replica
 
@@ -7,10 +7,15 @@ import (
 	"slices"
 	"time"
 
+	lru "github.com/hashicorp/golang-lru/v2"
+	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/p2p/net/swarm"
+	"github.com/multiformats/go-multiaddr"
+	madns "github.com/multiformats/go-multiaddr-dns"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/contact"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -18,29 +23,65 @@ import (
 const (
 	redialMin   = time.Second // first delay between attempts; it doubles up to redialMax
 	redialMax   = 30 * time.Second
-	redialKnown = 8 // nodes whose addresses are remembered
-	redialExtra = 2 // other nodes that an attempt dials besides the latest one, which may be full or gone
+	redialKnown = 8   // nodes whose addresses are remembered
+	redialExtra = 2   // members that an attempt dials besides known nodes, which may be full, gone or cut off
+	maxNamed    = 256 // dialled peers whose DNS names are kept until it is known whether they are nodes
+	maxNames    = 8   // addresses with a DNS name, for each peer
 )
 
-// redialer decides when a follower that is connected to no node dials.
+// dialledNames records the DNS names under which the host has dialled peers. Identify replaces them in the peerstore
+// with the addresses that the peer has at that moment.
+type dialledNames struct {
+	network.NotifyBundle
+	byPeer *lru.Cache[peer.ID, []multiaddr.Multiaddr]
+}
+
+// watchDials starts to record the names. Pass the result to StopNotify to end that.
+func watchDials(h host.Host) *dialledNames {
+	d := &dialledNames{}
+	d.byPeer, _ = lru.New[peer.ID, []multiaddr.Multiaddr](maxNamed) // fails only for a size below 1
+	d.ConnectedF = func(_ network.Network, c network.Conn) {
+		names := namesAmong(h.Peerstore().Addrs(c.RemotePeer()))
+		if c.Stat().Direction == network.DirOutbound && len(names) > 0 {
+			d.byPeer.Add(c.RemotePeer(), names)
+		}
+	}
+	h.Network().Notify(d)
+	return d
+}
+
+func namesAmong(addrs []multiaddr.Multiaddr) []multiaddr.Multiaddr {
+	names := multiaddr.FilterAddrs(addrs, madns.Matches)
+	return names[:min(len(names), maxNames)]
+}
+
+// redialer decides when a follower that is not current dials, and whom.
 type redialer struct {
-	known   []peer.AddrInfo // nodes to which the host has been connected, the latest one last
+	known   []peer.AddrInfo // nodes to which the host has been connected, in the order in which it met them
 	next    time.Time       // earliest time of the next attempt
 	backoff time.Duration
 }
 
+// remember records the present addresses of a node, and keeps its names. The first node is never dropped, because the
+// application has chosen it.
 func (d *redialer) remember(node peer.AddrInfo) {
-	d.known = append(slices.DeleteFunc(d.known, func(k peer.AddrInfo) bool { return k.ID == node.ID }), node)
-	d.known = d.known[max(0, len(d.known)-redialKnown):]
+	if i := slices.IndexFunc(d.known, func(k peer.AddrInfo) bool { return k.ID == node.ID }); i >= 0 {
+		d.known[i].Addrs = multiaddr.Unique(append(node.Addrs, namesAmong(d.known[i].Addrs)...))
+		return
+	}
+	if len(d.known) == redialKnown {
+		d.known = slices.Delete(d.known, 1, 2)
+	}
+	d.known = append(d.known, node)
 }
 
-// due reports whether to dial now. The backoff starts over only after a connection has lasted, so that a node which accepts the follower
-// and drops it at once is not dialled in a loop.
-func (d *redialer) due(connected bool, now time.Time) bool {
-	if connected && now.Sub(d.next) > redialMax {
+// due reports whether to dial now. The backoff starts over only after the follower has been served for some time, so
+// that a node which accepts it and drops it at once is not dialled in a loop.
+func (d *redialer) due(served bool, now time.Time) bool {
+	if served && now.Sub(d.next) > redialMax {
 		d.backoff = 0
 	}
-	if connected || len(d.known) == 0 || now.Before(d.next) {
+	if served || len(d.known) == 0 || now.Before(d.next) {
 		return false
 	}
 	d.backoff = min(max(2*d.backoff, redialMin), redialMax)
@@ -48,13 +89,11 @@ func (d *redialer) due(connected bool, now time.Time) bool {
 	return true
 }
 
-// rememberNode records the addresses of p if it is a node of the network. The peerstore would drop them soon after a disconnection.
+// rememberNode records the addresses of the node p. The peerstore would drop them soon after a disconnection.
 func (t *loop) rememberNode(p peer.ID) {
 	h := t.r.host
-	if beats, err := h.Peerstore().SupportsProtocols(p, t.r.beatProtocol()); err != nil || len(beats) == 0 {
-		return
-	}
-	node := h.Peerstore().PeerInfo(p)
+	names, _ := t.r.dialled.byPeer.Get(p)
+	node := peer.AddrInfo{ID: p, Addrs: slices.Concat(names, h.Peerstore().Addrs(p))}
 	for _, c := range h.Network().ConnsToPeer(p) {
 		if c.Stat().Direction == network.DirOutbound {
 			node.Addrs = append(node.Addrs, c.RemoteMultiaddr()) // the node may not advertise the address that reaches it
@@ -63,66 +102,65 @@ func (t *loop) rememberNode(p peer.ID) {
 	t.redial.remember(node)
 }
 
-// redialNodes dials the latest node and a few random others, if the follower has lost all nodes.
-func (t *loop) redialNodes(now time.Time) {
-	if !t.redial.due(t.randomLink(func(l *link) bool { return l.TakesBeats }) != nil, now) {
-		return
-	}
-	last := len(t.redial.known) - 1
-	targets := append(slices.Clone(sample(t.redial.known[:last], redialExtra)), t.redial.known[last])
-	for _, member := range sample(t.members().state.Items(), redialExtra+1-len(targets)) {
-		if d, _, _ := t.members().state.Digest(member.Owner); d.Status != wire.Leaving && member.Owner != t.r.self {
-			targets = append(targets, peer.AddrInfo{ID: t.dialTarget(member.Owner)})
-		}
-	}
-	for _, target := range targets {
-		t.tasks.spawn(func(ctx context.Context) {
-			ctx, cancel := context.WithTimeout(ctx, openTimeout)
-			defer cancel()
-			if s, ok := t.r.bare.Network().(interface{ Backoff() *swarm.DialBackoff }); ok {
-				s.Backoff().Clear(target.ID) // the redialer has its own backoff
-			}
-			if err := t.r.bare.Connect(ctx, target); err != nil {
-				t.r.log.Debug("cannot reconnect", "peer", target.ID, "error", err)
-			}
-		})
-	}
-}
-
-// AwaitSync blocks until the follower has received everything that one peer holds, and each topic that this peer lacks from a member
-// that has it, if one can be reached. Unlike Ready, it does not give up after
-// Config.FirstSync. In a network with authorities, it returns ErrNotAdmitted for as long as the host is refused; the follower keeps
-// redialling, and so joins when it has been granted membership. It returns ErrMemoryFull for as long as any state does not fit into
-// Config.MaxMemory. Other errors: ErrStopped, or that of ctx.
-func (f *Follower) AwaitSync(ctx context.Context) error {
-	var synced, refused, exceeded chan struct{}
-	if err := f.r.do(ctx, func(t *loop) { synced, refused, exceeded = t.firstSync, t.refused, t.memory.exceeded }); err != nil {
-		return err
-	}
-	select {
-	case <-refused:
-	case <-exceeded:
-	case <-synced:
-		if err := f.r.awaitHolders(ctx); err != nil {
-			return err
-		}
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-f.r.idle:
-		return ErrStopped
-	}
-	select {
-	case <-refused:
-		return f.r.notAdmitted()
-	default:
-		return f.r.checkExceeded(exceeded)
-	}
-}
-
-// maintainConnection is a follower's part of the maintenance that runs every second.
+// maintainConnection is a follower's part of the maintenance that runs every second. It syncs regularly with the source
+// of each topic, to learn whether that is still current. For a topic without a source it tries all connected holders,
+// and then dials others.
 func (t *loop) maintainConnection(now time.Time) {
 	if list := t.access.list; list != nil && list.Held() && !list.Member(t.r.self) {
 		t.setRefused(true)
 	}
-	t.redialNodes(now)
+	var unserved []string
+	for _, name := range t.r.topicNames() {
+		result := t.contact.results[name]
+		source := t.links[PeerOf(result.Source)]
+		if source != nil && now.Sub(source.synced[name]) >= t.r.cfg.AntiEntropy && !source.Syncing {
+			source.SyncAt = now
+		}
+		if result.State != contact.Current && !t.links.syncWithHolders(t.owners(), name, now) {
+			unserved = append(unserved, name)
+		}
+	}
+	if t.redial.due(len(unserved) == 0, now) {
+		for _, target := range t.redialTargets(sample(unserved, 1)[0]) {
+			t.tasks.spawn(func(ctx context.Context) { t.r.redial(ctx, target) })
+		}
+	}
+}
+
+// syncWithHolders schedules a sync with each connected holder of topic, and reports whether one of them is yet untried.
+func (ls linkSet) syncWithHolders(v ownerView, topic string, now time.Time) (untried bool) {
+	for _, l := range ls {
+		if l.TakesBeats && l.TakesSyncs && v.holding(l.owner, topic) != lacks {
+			l.WantSync(now)
+			untried = untried || !l.tried
+		}
+	}
+	return untried
+}
+
+// redialTargets returns the first node, one other known node, and a few holders of topic that are not connected.
+func (t *loop) redialTargets(topic string) []peer.AddrInfo {
+	known := slices.Clone(t.redial.known)
+	targets := slices.Concat(known[:1], sample(known[1:], 1))
+	holders := slices.DeleteFunc(slices.Clone(t.members().state.Items()), func(m wire.Item) bool {
+		if d, _, _ := t.members().state.Digest(m.Owner); d.Status == wire.Leaving || m.Owner == t.r.self {
+			return true
+		}
+		return t.r.isConnected(PeerOf(m.Owner)) || t.owners().holding(m.Owner, topic) == lacks
+	})
+	for _, member := range sample(holders, redialExtra) {
+		targets = append(targets, peer.AddrInfo{ID: t.dialTarget(member.Owner)})
+	}
+	return targets
+}
+
+func (r *Replica) redial(ctx context.Context, target peer.AddrInfo) {
+	ctx, cancel := context.WithTimeout(ctx, openTimeout)
+	defer cancel()
+	if s, ok := r.bare.Network().(interface{ Backoff() *swarm.DialBackoff }); ok {
+		s.Backoff().Clear(target.ID) // the redialer has its own backoff
+	}
+	if err := r.bare.Connect(ctx, target); err != nil {
+		r.log.Debug("cannot reconnect", "peer", target.ID, "error", err)
+	}
 }

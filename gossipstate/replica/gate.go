@@ -12,27 +12,33 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
-	"github.com/libp2p/go-libp2p/core/protocol"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/topicgate"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 // ErrNotAdmitted means that the peer is not a member according to the access list that this node holds.
 var ErrNotAdmitted = errors.New("the authorities of the network have not admitted this peer")
 
-// gateTimeout is how long a stream waits for its peer to be admitted. Guess: an exchange of lists takes two round trips.
-const gateTimeout = 10 * time.Second
+// gateTimeout is how long a stream waits for its peer to be admitted. Guess: an exchange of lists takes two round trips. It is
+// below policy.SyncTimeout, so that a non-member learns why its sync fails.
+const gateTimeout = 8 * time.Second
 
 // Gate keeps non-members of a network with authorities from using the protocols of a host. It admits only the authorities until a
-// Replica that has the gate in its Config supplies the access list. Create one with NewGate, and build everything else (pubsub, DHT) on
-// the host that Guard returns. Its methods are safe for concurrent use.
+// Replica that has the gate in its Config supplies the access list. Create one with NewGate, and create pubsub and the
+// network's discovery on the host that Guard returns. Its methods are safe for concurrent use.
 type Gate struct {
 	roots    []gossipstate.ID
 	overRate atomic.Int32 // callers of admitOverRate
+
+	topics    *topicgate.Gate
+	networks  sync.Map    // the names of the networks whose topics are gated
+	protocols sync.Map    // the protocol.ID of each guarded stream so far
+	hasPubsub atomic.Bool // a pubsub has been created on a guarded host
+	ownsHost  atomic.Bool // see Config.OwnsHost
 
 	mu          sync.Mutex
 	list        *gossipstate.Access
@@ -44,8 +50,9 @@ type Gate struct {
 
 // exchangeState is the progress of the access exchange that the peer on one connection has started.
 type exchangeState struct {
-	requests int  // how often the peer has requested the list
-	invited  bool // see Gate.Invited
+	requests int       // how often the peer has requested the list
+	since    time.Time // when that count began
+	invited  bool      // see Gate.Invited
 
 	versions *atomic.Pointer[[]wire.Want] // see Gate.peerVersions
 }
@@ -63,6 +70,7 @@ func NewGate(authorities ...peer.ID) (*Gate, error) {
 		}
 		g.roots = append(g.roots, id)
 	}
+	g.topics = topicgate.New(namePrefix, g.allowsTopic)
 	g.list = gossipstate.New(gossipstate.Config{}).Access(g.roots)
 	return g, nil
 }
@@ -105,6 +113,7 @@ func (g *Gate) set(list *gossipstate.Access) {
 	g.list = list
 	clear(g.deniedUntil)
 	g.broadcast()
+	g.topics.Refresh()
 }
 
 // deny records that the non-member p was refused, so that its connections are closed at once for listRetry. A node that holds
@@ -195,77 +204,5 @@ func (g *Gate) await(ctx context.Context, p peer.ID, giveUp func() bool) error {
 		case <-ctx.Done():
 			return fmt.Errorf("%w: %s: %w", ErrNotAdmitted, p, ctx.Err())
 		}
-	}
-}
-
-// Guard wraps h for all protocols but the access exchange. Streams from and to a peer wait until it is admitted, and fail if it is not.
-// A nil Gate returns h itself.
-func (g *Gate) Guard(h host.Host) host.Host {
-	if _, guarded := h.(*guardedHost); g == nil || guarded {
-		return h
-	}
-	return &guardedHost{h, g}
-}
-
-type guardedHost struct {
-	host.Host
-	gate *Gate
-}
-
-// bare returns the host that Guard wrapped to make h, or h itself if it is not guarded.
-func bare(h host.Host) host.Host {
-	if guarded, is := h.(*guardedHost); is {
-		return guarded.Host
-	}
-	return h
-}
-
-// awaitAdmission waits for p to be admitted, for as long as it is connected and at most gateTimeout.
-func (h *guardedHost) awaitAdmission(ctx context.Context, p peer.ID) error {
-	if h.gate.Admits(p) {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, gateTimeout)
-	defer cancel()
-	return h.gate.await(ctx, p, func() bool { return h.Network().Connectedness(p) == network.NotConnected })
-}
-
-func (h *guardedHost) Connect(ctx context.Context, info peer.AddrInfo) error {
-	if err := h.Host.Connect(ctx, info); err != nil {
-		return err
-	}
-	return h.awaitAdmission(ctx, info.ID)
-}
-
-func (h *guardedHost) NewStream(ctx context.Context, p peer.ID, protocols ...protocol.ID) (network.Stream, error) {
-	if !h.gate.Admits(p) {
-		if noDial, _ := network.GetNoDial(ctx); !noDial {
-			if err := h.Host.Connect(ctx, peer.AddrInfo{ID: p}); err != nil {
-				return nil, err
-			}
-		}
-		if err := h.awaitAdmission(ctx, p); err != nil {
-			return nil, err
-		}
-	}
-	return h.Host.NewStream(ctx, p, protocols...)
-}
-
-func (h *guardedHost) SetStreamHandler(id protocol.ID, handler network.StreamHandler) {
-	h.Host.SetStreamHandler(id, h.guardHandler(handler))
-}
-
-func (h *guardedHost) SetStreamHandlerMatch(id protocol.ID, match func(protocol.ID) bool, handler network.StreamHandler) {
-	h.Host.SetStreamHandlerMatch(id, match, h.guardHandler(handler))
-}
-
-// guardHandler wraps handler so that it serves members only.
-func (h *guardedHost) guardHandler(handler network.StreamHandler) network.StreamHandler {
-	return func(s network.Stream) {
-		if h.awaitAdmission(context.Background(), s.Conn().RemotePeer()) != nil {
-			s.Reset()
-			return
-		}
-		handler(s)
 	}
 }

@@ -33,11 +33,11 @@ type cluster struct {
 
 	t       *testing.T
 	net     *simnet.Simnet
-	latency time.Duration                       // of a packet from one node to another; set before the first node starts
-	split   atomic.Pointer[func(ip net.IP) int] // packets pass only within one part
-	cut     sync.Map                            // IP addresses whose packets are lost both ways
-	frozen  sync.Map                            // IP address -> until when nothing from or to it gets on
-	bytes   atomic.Uint64                       // of all packets, with their IP and UDP headers
+	latency time.Duration                           // of a packet from one node to another; set before the first node starts
+	blocked atomic.Pointer[func(from, to int) bool] // whether packets between the hosts with these indexes are lost
+	cut     sync.Map                                // IP addresses whose packets are lost both ways
+	frozen  sync.Map                                // IP address -> until when nothing from or to it gets on
+	bytes   atomic.Uint64                           // of all packets, with their IP and UDP headers
 	hosts   int
 	nodes   []*node
 }
@@ -61,6 +61,7 @@ type nodeSetup struct {
 	key     crypto.PrivKey
 	cfg     Config
 	options []pubsub.Option
+	host    []libp2p.Option
 	on      *node
 	follows bool
 }
@@ -102,8 +103,8 @@ func newCluster(t *testing.T) *cluster {
 	c.net.LatencyFunc = func(p *simnet.Packet) time.Duration {
 		from, to := p.From.(*net.UDPAddr).IP, p.To.(*net.UDPAddr).IP
 		c.bytes.Add(uint64(reflect.ValueOf(p).Elem().FieldByName("buf").Len()) + 28) // a Packet does not export its size
-		part := c.split.Load()
-		if c.isCut(from) || c.isCut(to) || part != nil && (*part)(from) != (*part)(to) {
+		blocked := c.blocked.Load()
+		if c.isCut(from) || c.isCut(to) || blocked != nil && (*blocked)(indexAt(from), indexAt(to)) {
 			return 1000 * time.Hour // as good as dropped
 		}
 		return c.latency + max(c.thaw(from), c.thaw(to))
@@ -135,12 +136,13 @@ func (c *cluster) freeze(n *node, d time.Duration) {
 }
 
 // newHost makes a host at the next address of the network; lose cuts it off.
-func (c *cluster) newHost(key crypto.PrivKey) (h host.Host, lose func()) {
+func (c *cluster) newHost(key crypto.PrivKey, options ...libp2p.Option) (h host.Host, lose func()) {
 	c.t.Helper()
 	ip := fmt.Sprintf("1.0.%d.%d", c.hosts/250, c.hosts%250+1)
 	c.hosts++
 	link := simnet.LinkSettings{BitsPerSecond: 100 * simlibp2p.OneMbps}
 	h, err := libp2p.New(
+		libp2p.ChainOptions(options...),
 		libp2p.Identity(key),
 		libp2p.ListenAddrStrings("/ip4/"+ip+"/udp/8000/quic-v1"),
 		simlibp2p.QUICSimnet(c.net, simnet.NodeBiDiLinkSettings{Downlink: link, Uplink: link}),
@@ -156,6 +158,7 @@ func (c *cluster) start(options ...nodeOption) *node {
 	c.t.Helper()
 	setup := nodeSetup{cfg: DefaultConfig("test")}
 	setup.cfg.FirstSync, setup.cfg.TimeLimits = 500*time.Millisecond, c.timeLimits
+	setup.cfg.OwnsHost, setup.cfg.LargeState = true, false // most tests reach the base limits
 	if len(c.nodes) == 0 {
 		setup.cfg.FirstSync = 0
 	}
@@ -171,7 +174,7 @@ func (c *cluster) start(options ...nodeOption) *node {
 		if n.key = setup.key; n.key == nil {
 			n.key = newKey(c.t)
 		}
-		n.host, n.lose = c.newHost(n.key)
+		n.host, n.lose = c.newHost(n.key, setup.host...)
 		n.host = setup.cfg.Gate.Guard(n.host)
 		var err error
 		n.pubsub, err = pubsub.NewGossipSub(ctx, n.host, setup.options...)
@@ -240,14 +243,16 @@ func (c *cluster) dial(a, b host.Host) {
 // partition lets packets pass only between nodes of one part; nil heals.
 func (c *cluster) partition(part func(index int) int) {
 	if part == nil {
-		c.split.Store(nil)
+		c.blocked.Store(nil)
 		return
 	}
-	f := func(ip net.IP) int {
-		ip = ip.To4()
-		return part(int(ip[2])*250 + int(ip[3]) - 1)
-	}
-	c.split.Store(&f)
+	c.blocked.Store(new(func(from, to int) bool { return part(from) != part(to) }))
+}
+
+// indexAt returns the index of the host at ip.
+func indexAt(ip net.IP) int {
+	ip = ip.To4()
+	return int(ip[2])*250 + int(ip[3]) - 1
 }
 
 func (n *node) topic(t *testing.T) *Topic {

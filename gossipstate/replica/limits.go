@@ -74,12 +74,12 @@ func (v ownerView) limitsOf(member gossipstate.ID) wire.Limits {
 	return parseLimits(v.described(member, keyLimits))
 }
 
-// networkLimits caches the smallest limits among the members. Members that are dead or have left count until they are forgotten,
-// because they may be restarting.
+// networkLimits caches the smallest limits among the members that are neither dead nor have left.
 type networkLimits struct {
 	// The state of the members topic for which the other fields hold. A member without keys causes no event, so both are needed.
 	seq     uint64
 	members int
+	stale   bool // the status of a member has changed since
 
 	smallest wire.Limits
 	limiting []gossipstate.ID // the members whose limits are below this node's, sorted
@@ -88,7 +88,7 @@ type networkLimits struct {
 // refresh brings n up to date. own are this node's limits.
 func (n *networkLimits) refresh(v ownerView, own wire.Limits) {
 	tt := v.topics[wire.Members]
-	if n.seq == tt.seq && n.members == tt.items.Len() {
+	if !n.stale && n.seq == tt.seq && n.members == tt.items.Len() {
 		return
 	}
 	*n = networkLimits{seq: tt.seq, members: tt.items.Len(), smallest: own}
@@ -96,7 +96,7 @@ func (n *networkLimits) refresh(v ownerView, own wire.Limits) {
 		return
 	}
 	for _, item := range tt.state.Items() {
-		if v.access.ReadOnly(item.Owner) {
+		if v.access.ReadOnly(item.Owner) || isGone(v.live.Status(item.Owner)) {
 			continue
 		}
 		if l := v.limitsOf(item.Owner); item.Owner != v.self && (l.Entries < own.Entries || l.Bytes < own.Bytes) {

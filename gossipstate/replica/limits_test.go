@@ -127,3 +127,24 @@ func FuzzParseLimits(f *testing.F) {
 		require.Equal(t, l, parseLimits(encodeLimits(l, false)))
 	})
 }
+
+func TestMemberThatIsGoneLowersNoQuota(t *testing.T) {
+	for _, status := range []string{"left", "dead"} {
+		t.Run(status, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t)
+				writer, other, small := c.start(withLargeState()), c.start(withLargeState()), c.start()
+				c.line(writer, other, small, writer)
+				c.agree(writer, other, small)
+				require.Len(t, writer.room(t).Limiting, 1)
+				if status == "left" {
+					require.NoError(t, small.Leave(t.Context()))
+				}
+				small.crash()
+				within(t, time.Minute, "the member is gone", func() bool { return writer.status(t, small) == status })
+				writer.mustWrite(t, numberedKeys(wire.MaxEntries+1, 1)...)
+				c.agree(writer, other)
+			})
+		})
+	}
+}

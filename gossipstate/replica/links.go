@@ -14,6 +14,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/event"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/protocol"
 	"github.com/libp2p/go-libp2p/p2p/host/eventbus"
 	"golang.org/x/time/rate"
 
@@ -26,6 +27,7 @@ import (
 // link is the loop's state for one connected peer.
 type link struct {
 	admitsUs bool // the latest sync with the peer has succeeded
+	tried    bool // a sync with the peer has failed or was complete
 
 	*policy.Peer
 	peer  peer.ID
@@ -148,13 +150,19 @@ func (r *Replica) followHost(ctx context.Context, sub event.Subscription) {
 // connected creates the link to a peer that supports the sync protocol and schedules a sync. A peer that has stopped supporting the
 // protocol is no longer used.
 func (t *loop) connected(p peer.ID) {
-	if t.r.follows {
+	isNode := t.r.speaks(p, t.r.beatProtocol())
+	switch {
+	case t.r.follows && isNode:
 		t.rememberNode(p)
+	case t.r.follows:
+		t.contact.lost(t.links[p])
+		t.foreign.note(t.r.host, p, t.r.cfg.Network, time.Now())
 	}
-	if t.r.host.Network().Connectedness(p) == network.NotConnected || !t.r.gate.Admits(p) {
+	t.exchangeAsGuest(p, false)
+	if !t.r.isConnected(p) || !t.r.gate.Admits(p) {
 		return
 	}
-	if syncs, err := t.r.host.Peerstore().SupportsProtocols(p, t.r.syncProtocol()); err != nil || len(syncs) == 0 {
+	if !t.r.speaks(p, t.r.syncProtocol()) {
 		if l := t.links[p]; l != nil {
 			l.TakesSyncs = false
 		}
@@ -164,20 +172,25 @@ func (t *loop) connected(p peer.ID) {
 	if l == nil {
 		return
 	}
-	beats, err := t.r.host.Peerstore().SupportsProtocols(p, t.r.beatProtocol())
-	l.TakesBeats = err == nil && len(beats) > 0 && l.isOwner()
-	pushes, err := t.r.host.Peerstore().SupportsProtocols(p, t.r.pushProtocol())
-	l.push.supported = err == nil && len(pushes) > 0 && l.isOwner()
+	l.TakesBeats = isNode && l.isOwner()
+	l.push.supported = t.r.speaks(p, t.r.pushProtocol()) && l.isOwner()
 	t.syncs.Connected(l.Peer, t.me.Published, time.Now())
 }
 
-// disconnected removes the link of p, unless p is connected.
+// speaks reports whether p has announced a protocol.
+func (r *Replica) speaks(p peer.ID, id protocol.ID) bool {
+	supported, err := r.host.Peerstore().FirstSupportedProtocol(p, id)
+	return err == nil && supported != ""
+}
+
+// disconnected removes the link of p, unless p is connected and admitted.
 func (t *loop) disconnected(p peer.ID) {
-	if t.r.host.Network().Connectedness(p) != network.NotConnected {
+	if t.r.isConnected(p) && t.r.gate.Admits(p) {
 		return
 	}
 	if l := t.links[p]; l != nil {
 		delete(t.links, p)
+		t.contact.lost(l)
 		t.peers.Remove(l.owner)
 		l.dropSketches()
 		t.pushesLost(l, time.Now())
@@ -215,6 +228,13 @@ func (r *Replica) runSync(ctx context.Context, l *link) {
 			t.setRefused(false)
 		}
 		l.admitsUs = err == nil
+		l.tried = l.tried || err != nil || !result.Truncated
+		if err != nil {
+			t.contact.lost(l)
+		}
+		if closedAsNonMember(err) {
+			t.exchangeAsGuest(l.peer, true)
+		}
 		if s != nil {
 			l.wasted += s.wasted
 		}

@@ -212,7 +212,7 @@ func TestJoinedReplicasOutliveTheirSeedAndAnOutage(t *testing.T) {
 		c.partition(func(index int) int { return index })
 		time.Sleep(2 * time.Minute)
 		rest[0].set(t, "color", "teal")
-		c.split.Store(nil)
+		c.partition(nil)
 		within(t, 5*time.Minute, "they redial each other", func() bool {
 			return allAlive() && rest[1].get(t, "color") == "teal" && rest[2].get(t, "color") == "teal"
 		})

@@ -47,6 +47,7 @@ type Replica struct {
 	joined   atomic.Pointer[topicList]   // only the loop replaces it
 	contacts atomic.Pointer[contactList] // likewise
 	follows  bool                        // true in a Follower, which signs nothing
+	dialled  *dialledNames               // nil unless follows is set
 
 	prober  *probe.Prober
 	digests *digestRouter
@@ -100,7 +101,11 @@ func newReplica(h host.Host, ps *pubsub.PubSub, cfg Config) (*Replica, error) {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	guarded := cfg.Gate.Guard(h)
+	if cfg.Gate != nil && !cfg.Gate.attach(cfg.Network, cfg.OwnsHost) && !cfg.PullOnly {
+		cfg.PullOnly = true // rumors would reach the application's other peers
+		log.Warn("pubsub was not created on the host that Gate.Guard returns, so changes spread only by syncs, which is slower")
+	}
+	guarded := cfg.Gate.Guard(bare(h))
 	r := &Replica{
 		cfg: cfg, host: guarded, bare: bare(h), gate: cfg.Gate, pubsub: ps, self: self,
 		log: log, prober: &probe.Prober{Host: guarded, Gater: cfg.Gater, Timeout: liveness.DialTimeout},
@@ -231,8 +236,6 @@ func (r *Replica) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	r.host.SetStreamHandler(r.syncProtocol(), tasks.handler(r.serveSync))
-	defer r.host.RemoveStreamHandler(r.syncProtocol())
 	if !r.follows {
 		r.host.SetStreamHandler(r.pollProtocol(), tasks.handler(r.serveSync))
 		defer r.host.RemoveStreamHandler(r.pollProtocol())
@@ -241,6 +244,9 @@ func (r *Replica) run(ctx context.Context) error {
 		r.host.SetStreamHandler(r.beatProtocol(), tasks.handler(r.serveBeats))
 		defer r.host.RemoveStreamHandler(r.beatProtocol())
 	}
+	// A peer that saw this protocol before that of beats would take a member for a follower.
+	r.host.SetStreamHandler(r.syncProtocol(), tasks.handler(r.serveSync))
+	defer r.host.RemoveStreamHandler(r.syncProtocol())
 	if r.pushes() {
 		r.host.SetStreamHandler(r.pushProtocol(), tasks.handler(r.servePushes))
 		defer r.host.RemoveStreamHandler(r.pushProtocol())
@@ -342,9 +348,14 @@ func (r *Replica) try(queue chan<- func(*loop), f func(*loop)) bool {
 
 func (r *Replica) syncProtocol() protocol.ID { return SyncProtocol(r.cfg.Network) }
 
-func (r *Replica) beatProtocol() protocol.ID {
-	return protocol.ID("/p2pnode/" + r.cfg.Network + "/beat/1.0.0")
+func (r *Replica) beatProtocol() protocol.ID { return beatProtocol(r.cfg.Network) }
+
+func beatProtocol(network string) protocol.ID {
+	return protocol.ID(namePrefix + network + "/beat/1.0.0")
 }
+
+// namePrefix, followed by the name of the network, begins all protocol IDs and gossipsub topics.
+const namePrefix = "/p2pnode/"
 
 // GossipTopic returns the name of the gossipsub topic that carries the rumors of a state topic.
 func GossipTopic(network, topic string) string {

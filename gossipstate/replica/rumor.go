@@ -38,6 +38,9 @@ func (r *Replica) validator(tt *topicState) pubsub.ValidatorEx {
 		if from == r.host.ID() {
 			return pubsub.ValidationAccept // applied before it was published
 		}
+		if !r.gate.Admits(from) {
+			return pubsub.ValidationIgnore
+		}
 		v, err := r.checkRumor(tt.domain, m)
 		if err != nil {
 			return pubsub.ValidationReject

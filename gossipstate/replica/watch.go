@@ -239,8 +239,8 @@ func timestamp(ms uint64) time.Time {
 
 // transitions delivers status changes to the member watchers and the log.
 func (t *loop) transitions(all []liveness.Transition) {
-	t.partners.stale = t.partners.stale || len(all) > 0
 	for i := range all {
+		t.partners.stale, t.limits.stale = true, true
 		t.owners().noteGone(all[i].Owner, all[i].At)
 		out := t.members().transition(&all[i])
 		t.r.counters.one(CountTransition, out.To)

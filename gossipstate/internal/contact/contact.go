@@ -50,6 +50,7 @@ func (m *Member) silent() bool {
 type View struct {
 	Now          time.Time
 	Admitted     bool
+	Follower     bool
 	ExpectsPeers bool     // the node has reason to think that there are members other than those that it knows
 	Members      []Member // without this node
 	Topics       []string // wire.Members is first
@@ -74,6 +75,7 @@ type Result struct {
 	Last    time.Time // the latest proof of life of another holder; zero if there is none
 	Missing []wire.ID // the holders whose absence is the reason for State
 	Fetch   []wire.ID // the live holders with which a sync may improve State
+	Source  wire.ID   // the member through which a follower is current
 }
 
 // Memory is what a node stores for its next process. All lists are sorted.

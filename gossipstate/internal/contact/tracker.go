@@ -26,6 +26,9 @@ type topic struct {
 	stale  bool             // the node has been cut off or refused since its last sync
 	near   map[wire.ID]bool // while stale: the holders that were cut off together with this node
 	empty  map[wire.ID]bool // until synced: the holders that turned out to be Empty
+
+	source    wire.ID // of a follower: its latest source, or zero
+	hasSource bool    // source still is one
 }
 
 // New returns the tracker of a process that has loaded memory and members from its store.
@@ -69,6 +72,7 @@ func (t *Tracker) Synced(name string, peer wire.ID, theirs State) {
 	}
 	t.hasMetPeer = true
 	tp := t.topic(name)
+	tp.noteSource(peer, theirs)
 	if name == wire.Members && (theirs == Current || !tp.synced) {
 		t.partition.peer = theirs
 	}
@@ -104,7 +108,7 @@ func (t *Tracker) Update(v View) map[string]Result {
 func (t *Tracker) decide(v *View, name string, holders []Member, silent []wire.ID) Result {
 	tp, live := t.topic(name), liveOf(holders)
 	if !v.Admitted {
-		tp.stale, tp.near = true, nil
+		tp.stale, tp.near, tp.hasSource = true, nil, false
 		return Result{State: NotAdmitted}
 	}
 	if !tp.synced {
@@ -117,6 +121,8 @@ func (t *Tracker) decide(v *View, name string, holders []Member, silent []wire.I
 	tp.behind = false
 	clear(tp.empty)
 	switch unreachable := v.Unreachable[name]; {
+	case v.Follower:
+		return t.follow(tp, live)
 	case len(silent) > 0:
 		return tp.cutOff(silent, live)
 	case 2*len(unreachable) > len(live):

@@ -1,0 +1,41 @@
+package contact
+
+// This file decides the state of a follower. A follower detects no failures, so it is only as current as its source: a
+// connected member that was current at its latest sync.
+
+import "github.com/p2pnode/p2pnode/gossipstate/wire"
+
+// noteSource records the state that member has reported in a complete sync.
+func (tp *topic) noteSource(member wire.ID, theirs State) {
+	switch {
+	case theirs == Current || theirs == Unknown: // older releases report no state
+		tp.source, tp.hasSource = member, true
+	case member == tp.source:
+		tp.hasSource = false
+	case tp.source == wire.ID{} && theirs == CutOff:
+		tp.source = member
+	}
+}
+
+// Lost records that the connection to peer has ended, or that a sync with it has failed.
+func (t *Tracker) Lost(peer wire.ID) {
+	for _, tp := range t.topics {
+		if tp.source == peer {
+			tp.hasSource = false
+		}
+	}
+}
+
+// follow returns the result for a topic that a follower has synced. live are its holders.
+func (t *Tracker) follow(tp *topic, live []wire.ID) Result {
+	if len(live) == 0 { // the topic can change only after the members have
+		tp = t.topic(wire.Members)
+	}
+	switch {
+	case tp.hasSource:
+		return Result{State: Current, Source: tp.source}
+	case tp.source == wire.ID{}:
+		return Result{State: Syncing}
+	}
+	return Result{State: CutOff}
+}

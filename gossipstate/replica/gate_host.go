@@ -1,0 +1,159 @@
+// This file holds the host that Gate.Guard returns.
+
+package replica
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/libp2p/go-libp2p/core/host"
+	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/protocol"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/topicgate"
+)
+
+// Guard wraps h so that the protocols that use the result serve only members: streams from and to a peer wait until it
+// is admitted, and fail if it is not. Protocols that use h itself are not affected.
+//
+// A pubsub on the result is gated by topic instead: non-members neither see nor reach the network's topics, and all
+// other topics work as they do without a gate. For several networks, wrap the host in the guard of each. A nil Gate
+// returns h itself.
+func (g *Gate) Guard(h host.Host) host.Host {
+	if g == nil {
+		return h
+	}
+	if guarded, ok := h.(*guardedHost); ok && guarded.gate == g {
+		return h
+	}
+	return &guardedHost{h, g}
+}
+
+// attach gates the topics of a network. It reports whether the gate can keep them from non-members.
+func (g *Gate) attach(network string, ownsHost bool) bool {
+	g.networks.Store(network, true)
+	g.ownsHost.Store(ownsHost)
+	return ownsHost || g.hasPubsub.Load()
+}
+
+// allowsTopic reports whether p may use a gossipsub topic that begins with namePrefix.
+func (g *Gate) allowsTopic(p peer.ID, topic string) bool {
+	network, _, _ := strings.Cut(strings.TrimPrefix(topic, namePrefix), "/")
+	_, gated := g.networks.Load(network)
+	return !gated || g.Admits(p)
+}
+
+// gatesByTopic reports whether id is the protocol of a pubsub that the application uses too.
+func (g *Gate) gatesByTopic(id protocol.ID) bool { return !g.ownsHost.Load() && topicgate.IsPubsub(id) }
+
+// refuse resets s. If its peer is known not to be a member, the error code says so.
+func (g *Gate) refuse(s network.Stream) {
+	if g.holdsList() && !g.Admits(s.Conn().RemotePeer()) {
+		_ = s.ResetWithError(network.StreamGated)
+	} else {
+		_ = s.Reset()
+	}
+}
+
+// resetStreams ends the guarded streams of c.
+func (g *Gate) resetStreams(c network.Conn) {
+	for _, s := range c.GetStreams() {
+		if _, guarded := g.protocols.Load(s.Protocol()); guarded {
+			g.refuse(s)
+		}
+	}
+}
+
+type guardedHost struct {
+	host.Host
+	gate *Gate
+}
+
+// bare returns the host that Guard wrapped to make h, or h itself if it is not guarded.
+func bare(h host.Host) host.Host {
+	if guarded, is := h.(*guardedHost); is {
+		return bare(guarded.Host)
+	}
+	return h
+}
+
+// awaitAdmission waits for p to be admitted, for as long as it is connected and at most gateTimeout.
+func (h *guardedHost) awaitAdmission(ctx context.Context, p peer.ID) error {
+	if h.gate.Admits(p) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, gateTimeout)
+	defer cancel()
+	return h.gate.await(ctx, p, func() bool { return h.Network().Connectedness(p) == network.NotConnected })
+}
+
+func (h *guardedHost) Connect(ctx context.Context, info peer.AddrInfo) error {
+	if err := h.Host.Connect(ctx, info); err != nil {
+		return err
+	}
+	return h.awaitAdmission(ctx, info.ID)
+}
+
+func (h *guardedHost) NewStream(ctx context.Context, p peer.ID, protocols ...protocol.ID) (network.Stream, error) {
+	if slices.ContainsFunc(protocols, h.gate.gatesByTopic) {
+		s, err := h.Host.NewStream(ctx, p, protocols...)
+		if err != nil {
+			return nil, err
+		}
+		return h.gate.topics.Outbound(s), nil
+	}
+	if !h.gate.Admits(p) {
+		if noDial, _ := network.GetNoDial(ctx); !noDial {
+			if err := h.Host.Connect(ctx, peer.AddrInfo{ID: p}); err != nil {
+				return nil, err
+			}
+		}
+		if err := h.awaitAdmission(ctx, p); err != nil {
+			return nil, err
+		}
+	}
+	s, err := h.Host.NewStream(ctx, p, protocols...)
+	if err != nil {
+		return nil, err
+	}
+	h.gate.protocols.LoadOrStore(s.Protocol(), true)
+	if !h.gate.Admits(p) { // it was revoked meanwhile, and resetStreams may have missed s
+		h.gate.refuse(s)
+		return nil, fmt.Errorf("%w: %s", ErrNotAdmitted, p)
+	}
+	return s, nil
+}
+
+func (h *guardedHost) SetStreamHandler(id protocol.ID, handler network.StreamHandler) {
+	h.Host.SetStreamHandler(id, h.guardHandler(id, handler))
+}
+
+func (h *guardedHost) SetStreamHandlerMatch(id protocol.ID, match func(protocol.ID) bool, handler network.StreamHandler) {
+	h.Host.SetStreamHandlerMatch(id, match, h.guardHandler(id, handler))
+}
+
+// guardHandler wraps the handler of a protocol so that it serves members only.
+func (h *guardedHost) guardHandler(id protocol.ID, handler network.StreamHandler) network.StreamHandler {
+	g := h.gate
+	if topicgate.IsPubsub(id) {
+		g.hasPubsub.Store(true)
+	}
+	return func(s network.Stream) {
+		if g.gatesByTopic(id) {
+			g.topics.Inbound(handler)(s)
+			return
+		}
+		p := s.Conn().RemotePeer()
+		if h.awaitAdmission(context.Background(), p) == nil {
+			g.protocols.LoadOrStore(s.Protocol(), true)
+		}
+		if g.Admits(p) {
+			handler(s)
+		} else {
+			g.refuse(s)
+		}
+	}
+}

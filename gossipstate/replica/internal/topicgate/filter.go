@@ -1,0 +1,110 @@
+// This file removes topics from the RPCs of one stream.
+
+package topicgate
+
+import (
+	"bytes"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	pubsub "github.com/libp2p/go-libp2p-pubsub"
+	pb "github.com/libp2p/go-libp2p-pubsub/pb"
+	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+)
+
+// Bounds on the subscriptions that one stream remembers. Guess: the topics of several networks.
+const (
+	maxRemembered = 512
+	maxTopicBytes = 128
+)
+
+// filter forwards the RPCs of one stream.
+type filter struct {
+	gate   *Gate
+	stream network.Stream
+	peer   peer.ID
+	stale  atomic.Bool // a refresh is waiting for mu
+
+	mu        sync.Mutex // held while an RPC is written, which keeps announcements in order
+	write     func([]byte) (int, error)
+	announced map[string]bool // the sender's subscriptions to gated topics, and whether the receiver knows of each
+}
+
+func (f *filter) hides(topic string) bool {
+	return strings.HasPrefix(topic, f.gate.prefix) && !f.gate.allowed(f.peer, topic)
+}
+
+// forward writes an encoded RPC without its hidden topics.
+func (f *filter) forward(encoded []byte) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !bytes.Contains(encoded, []byte(f.gate.prefix)) { // the application's own traffic is not even decoded
+		_, err := f.write(protowire.AppendBytes(nil, encoded))
+		return err
+	}
+	if err := pb.ValidateRawRPCControlMessageSize(encoded, pubsub.DefaultMaxControlMessageSize); err != nil {
+		return err
+	}
+	var rpc pb.RPC
+	if err := proto.Unmarshal(encoded, &rpc); err != nil {
+		return err
+	}
+	rpc.Subscriptions = slices.DeleteFunc(rpc.Subscriptions, f.withhold)
+	rpc.Publish = slices.DeleteFunc(rpc.Publish, func(m *pb.Message) bool { return f.hides(m.GetTopic()) })
+	if c := rpc.Control; c != nil {
+		c.Ihave, c.Graft, c.Prune = visible(f, c.Ihave), visible(f, c.Graft), visible(f, c.Prune)
+	}
+	return f.send(&rpc)
+}
+
+func visible[T interface{ GetTopicID() string }](f *filter, messages []T) []T {
+	return slices.DeleteFunc(messages, func(m T) bool { return f.hides(m.GetTopicID()) })
+}
+
+// withhold records a change of subscription, and reports whether the receiver must not get it.
+func (f *filter) withhold(sub *pb.RPC_SubOpts) bool {
+	topic := sub.GetTopicid()
+	hidden := f.hides(topic)
+	announced, known := f.announced[topic]
+	switch {
+	case !strings.HasPrefix(topic, f.gate.prefix) || len(topic) > maxTopicBytes:
+	case !sub.GetSubscribe():
+		delete(f.announced, topic)
+		return hidden && !announced
+	case known || len(f.announced) < maxRemembered:
+		f.announced[topic] = announced || !hidden
+	}
+	return hidden
+}
+
+// refresh brings the receiver's view of the sender's subscriptions up to date.
+func (f *filter) refresh() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.stale.Store(false)
+	var rpc pb.RPC
+	for topic, announced := range f.announced {
+		if allowed := !f.hides(topic); allowed != announced {
+			f.announced[topic] = allowed
+			rpc.Subscriptions = append(rpc.Subscriptions, &pb.RPC_SubOpts{Topicid: &topic, Subscribe: &allowed})
+		}
+	}
+	if f.send(&rpc) != nil {
+		_ = f.stream.Reset() // pubsub then opens another
+	}
+}
+
+// send writes rpc unless it is empty.
+func (f *filter) send(rpc *pb.RPC) error {
+	encoded, err := proto.Marshal(rpc)
+	if err != nil || len(encoded) == 0 {
+		return err
+	}
+	_, err = f.write(protowire.AppendBytes(nil, encoded))
+	return err
+}

@@ -1,0 +1,163 @@
+// Package topicgate hides some pubsub topics from some peers, and leaves all other topics alone. It works on the
+// streams of a pubsub, because the application chooses that pubsub's options, and because pubsub's own peer filter does
+// not cover subscriptions, flood publishing or floodsub peers.
+//
+// A peer announces a subscription only once. A stream therefore remembers those that it has withheld, and announces
+// them when the peer is allowed.
+package topicgate
+
+import (
+	"bufio"
+	"encoding/binary"
+	"io"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	pubsub "github.com/libp2p/go-libp2p-pubsub"
+	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/protocol"
+	"google.golang.org/protobuf/encoding/protowire"
+)
+
+// writeTimeout is the deadline of one RPC, as in pubsub.
+const writeTimeout = 30 * time.Second
+
+// IsPubsub reports whether id is a protocol of gossipsub, floodsub or randomsub.
+func IsPubsub(id protocol.ID) bool {
+	return strings.HasPrefix(string(id), "/meshsub/") || id == pubsub.FloodSubID || id == pubsub.RandomSubID
+}
+
+// Gate filters the streams of a pubsub. It is safe for concurrent use.
+type Gate struct {
+	prefix  string
+	allowed func(p peer.ID, topic string) bool
+
+	mu      sync.Mutex
+	filters map[*filter]bool // of the open streams
+}
+
+// New returns a gate for the topics that begin with prefix. allowed reports whether a peer may use such a topic.
+func New(prefix string, allowed func(p peer.ID, topic string) bool) *Gate {
+	return &Gate{prefix: prefix, allowed: allowed, filters: map[*filter]bool{}}
+}
+
+// Refresh announces and cancels subscriptions after the result of allowed has changed. It does not block.
+func (g *Gate) Refresh() {
+	g.mu.Lock()
+	filters := slices.Collect(maps.Keys(g.filters))
+	g.mu.Unlock()
+	for _, f := range filters {
+		if !f.stale.Swap(true) {
+			go f.refresh()
+		}
+	}
+}
+
+func (g *Gate) open(s network.Stream, write func([]byte) (int, error)) *filter {
+	f := &filter{gate: g, stream: s, peer: s.Conn().RemotePeer(), write: write, announced: map[string]bool{}}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.filters[f] = true
+	return f
+}
+
+func (g *Gate) close(f *filter) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	delete(g.filters, f)
+}
+
+// Outbound wraps a stream that pubsub writes. The peer receives nothing of a topic that it may not use.
+func (g *Gate) Outbound(s network.Stream) network.Stream {
+	return &outbound{Stream: s, filter: g.open(s, func(b []byte) (int, error) {
+		_ = s.SetWriteDeadline(time.Now().Add(writeTimeout)) // a broken stream fails the write too
+		return s.Write(b)
+	})}
+}
+
+type outbound struct {
+	network.Stream
+	filter  *filter
+	partial []byte // the beginning of the next RPC
+}
+
+func (s *outbound) Write(b []byte) (int, error) {
+	rest := b
+	if len(s.partial) > 0 {
+		rest = append(s.partial, b...)
+	}
+	for {
+		rpc, n := protowire.ConsumeBytes(rest)
+		if n < 0 {
+			s.partial = append([]byte(nil), rest...)
+			return len(b), nil
+		}
+		if err := s.filter.forward(rpc); err != nil {
+			return 0, err
+		}
+		rest = rest[n:]
+	}
+}
+
+func (s *outbound) Close() error {
+	s.filter.gate.close(s.filter)
+	return s.Stream.Close()
+}
+
+func (s *outbound) Reset() error {
+	s.filter.gate.close(s.filter)
+	return s.Stream.Reset()
+}
+
+// Inbound wraps the stream handler of pubsub, so that a peer takes no place in the mesh of a topic that it may not use.
+// RPCs above pubsub's default size limit pass unfiltered, so a topic's validator must still check the sender.
+func (g *Gate) Inbound(handler network.StreamHandler) network.StreamHandler {
+	return func(s network.Stream) {
+		r, w := io.Pipe()
+		defer r.Close()
+		f := g.open(s, w.Write)
+		defer g.close(f)
+		go func() {
+			var err error
+			for in := bufio.NewReader(s); err == nil; {
+				err = f.receive(in, w)
+			}
+			w.CloseWithError(err)
+		}()
+		handler(&inbound{s, r})
+	}
+}
+
+type inbound struct {
+	network.Stream
+	filtered io.Reader
+}
+
+func (s *inbound) Read(b []byte) (int, error) { return s.filtered.Read(b) }
+
+// receive reads one RPC and forwards it. Only pubsub knows the application's size limit, so a large RPC is copied to
+// unfiltered without being held in memory.
+func (f *filter) receive(in *bufio.Reader, unfiltered io.Writer) error {
+	size, err := binary.ReadUvarint(in)
+	if err != nil {
+		return err
+	}
+	if size <= pubsub.DefaultMaxMessageSize {
+		rpc := make([]byte, size)
+		if _, err := io.ReadFull(in, rpc); err != nil {
+			return err
+		}
+		return f.forward(rpc)
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if _, err := unfiltered.Write(binary.AppendUvarint(nil, size)); err != nil {
+		return err
+	}
+	_, err = io.CopyN(unfiltered, in, int64(size))
+	return err
+}
