@@ -81,6 +81,10 @@ type Config struct {
 	// If it is empty, as in DefaultConfig, the node runs in memory. It then starts without state, and with a new identity
 	// unless Node.IdentityFile is an absolute path. Handlers, consensus and stored consumers are not available.
 	DataDir string `toml:"-"`
+
+	// Explicit lists settings, by keys such as "state.keep", that Effective must not adjust although they have the values
+	// of DefaultConfig.
+	Explicit []string `toml:"-"`
 }
 
 // NodeConfig is the section [node].
@@ -263,8 +267,8 @@ type StateConfig struct {
 	TombstoneTTL time.Duration `toml:"tombstone_ttl" range:"1m to 8760h" default:"168h" help:"how long deletions are remembered"`
 
 	// MaxMemory is the memory budget for the state of all members, in MiB. 256 is enough for about 700,000 small keys, and 16 for
-	// about 3,500 nodes with little state. The p2pnode command defaults to 256 in profile wan too if Network.Authorities is set, and
-	// lowers the default to a quarter of a container's memory limit, but not below 16. When the budget is full, new owners are
+	// about 3,500 nodes with little state. In a private network the default is 256 in profile wan too. The default is
+	// lowered to a quarter of a container's memory limit, but not below 16. When the budget is full, new owners are
 	// rejected, and an established owner evicts those that have been known for less than half as long. In an open network, anyone
 	// who can connect can make the node use the whole budget.
 	MaxMemory int `toml:"max_memory" range:"4 to 65536" unit:"MiB" default:"256" wan:"16" help:"memory limit for the state of all members (by default at most a quarter of a container's)"`
@@ -275,8 +279,8 @@ type StateConfig struct {
 
 	// Keep makes this node adopt the shared keys of dead or departed members, so that the keys outlive their writer. It adopts at
 	// most a quarter of its quota per topic, and nothing while more than half of MaxMemory is used. It is off in profile wan, where
-	// it would also preserve keys written by unknown nodes indefinitely. The p2pnode command defaults to true in profile wan if
-	// Network.Authorities is set.
+	// it would also preserve keys written by unknown nodes indefinitely. In a private network the default is true in
+	// profile wan too.
 	Keep bool `toml:"keep" default:"true" wan:"false" help:"adopt the shared keys of dead or departed members; in profile wan, on by default only with authorities"`
 
 	// KeepAfter is how long a member must have been dead or departed before its keys are adopted. The default is a guess: longer

@@ -129,6 +129,7 @@ type Node struct {
 // the network until Run is called; call Close instead to discard it. Errors that a user can fix are *Error or *ConfigError.
 // Without Config.DataDir the node runs in memory.
 func New(cfg Config, opts Options) (n *Node, err error) {
+	cfg = cfg.Effective()
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
@@ -246,6 +247,7 @@ func (n *Node) makeComponents() error {
 	if err != nil {
 		return err
 	}
+	n.pubsub.Gate = n.gate
 	if err = n.pubsub.Start(n.host, n.cfg.Network.Name, joined, meshParams(n.cfg.Gossip.MeshSize, n.cfg.Membership.Quiet)); err != nil {
 		return err
 	}
@@ -253,7 +255,7 @@ func (n *Node) makeComponents() error {
 		n.cachedPeers = n.admission.Peers()
 	}
 	cfg := replica.DefaultConfig(n.cfg.Network.Name)
-	cfg.Topics = joined
+	cfg.Topics, cfg.OwnsHost = joined, true
 	cfg.AntiEntropy, cfg.PullOnly = n.cfg.Gossip.AntiEntropy, n.cfg.Gossip.Mode == GossipPull
 	cfg.TombstoneTTL = n.cfg.State.TombstoneTTL
 	cfg.MaxMemory = n.cfg.State.MaxMemory << 20
@@ -368,6 +370,7 @@ func (n *Node) makeDiscovery() error {
 	cfg := discovery.DefaultConfig()
 	cfg.Network, cfg.Profile, cfg.MDNS = n.cfg.Network.Name, discovery.Profile(n.cfg.Profile), n.cfg.Network.MDNS
 	cfg.Logger, cfg.Introduced = n.log, n.hasKnownPeers()
+	cfg.OwnsHost = true
 	_, cfg.Most = n.cfg.connLimits()
 	if n.cfg.Network.RelayService {
 		cfg.Stay = relayStay

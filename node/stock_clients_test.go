@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"encoding/binary"
 	"fmt"
 	"io"
@@ -11,10 +12,12 @@ import (
 	"github.com/libp2p/go-libp2p"
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	pubsubpb "github.com/libp2p/go-libp2p-pubsub/pb"
+	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
+	"github.com/libp2p/go-libp2p/p2p/net/swarm"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/protobuf/proto"
 
@@ -144,4 +147,71 @@ func TestSubscribersDoNotDisplaceNodesFromTheMesh(t *testing.T) {
 	require.Eventually(t, func() bool {
 		return first.pubsub.Tracer.Peers(mainTopic) == 1 && slices.Contains(first.pubsub.Tracer.Topics(second.Info().ID), mainTopic)
 	}, time.Minute, 20*time.Millisecond, "the mesh consists of the other node")
+}
+
+// The earlier hosts stay connected, as a killed process seems to be until its connection times out. Pubsub reopens a
+// stream at most four times in ten minutes, so there are more restarts than that.
+func TestRestartedSubscriberReceivesRumors(t *testing.T) {
+	first := start(t, localConfig(t, "first"))
+	cfg := localConfig(t, "second")
+	cfg.Network.Bootstrap = []string{first.address()}
+	second := start(t, cfg)
+	key, _, err := crypto.GenerateEd25519Key(nil)
+	require.NoError(t, err)
+	disconnectPrevious := func() {}
+	for range 6 {
+		h, err := libp2p.New(libp2p.NoListenAddrs, libp2p.Identity(key))
+		require.NoError(t, err)
+		t.Cleanup(func() { h.Close() })
+		ctx, kill := context.WithCancel(t.Context())
+		ps, err := pubsub.NewGossipSub(ctx, unclosingHost{h})
+		require.NoError(t, err)
+		sub := subscribe(t, ps, mainTopic)
+		first.accept(t, h)
+		first.writeUntilHeard(t, sub)
+
+		disconnectPrevious()
+		require.Eventually(t, func() bool { return len(first.host.Network().ConnsToPeer(h.ID())) == 1 }, time.Minute, time.Millisecond)
+		second.writeUntilHeard(t, sub)
+		require.Contains(t, first.pubsub.ListPeers(mainTopic), h.ID())
+		kill()
+		disconnectPrevious = func() { h.Close() }
+	}
+}
+
+// unclosingHost leaves its inbound streams open when their handler ends them.
+type unclosingHost struct{ host.Host }
+
+type unclosingStream struct{ network.Stream }
+
+func (unclosingStream) Reset() error { return nil }
+
+func (h unclosingHost) SetStreamHandler(id protocol.ID, handler network.StreamHandler) {
+	h.Host.SetStreamHandler(id, func(s network.Stream) { handler(unclosingStream{s}) })
+}
+
+// A monitor or an AutoNAT dial-back completes the handshake and hangs up, often before the node has accepted it.
+func TestProbesThatHangUpUseNoConnectionSlots(t *testing.T) {
+	cfg := localConfig(t, "node")
+	cfg.Network.Listen = []string{"/ip4/127.0.0.1/tcp/0"}
+	n := start(t, cfg)
+	addr, completed := n.Info().Listen[0], 0
+	for range 10 {
+		tcp := stockHost(t).Network().(*swarm.Swarm).TransportForDialing(addr)
+		for range 20 {
+			if conn, err := tcp.Dial(deadline(t), addr, n.Info().ID); err == nil { // a burst may exceed a peer's limit
+				conn.Close()
+				completed++
+			}
+		}
+	}
+	require.NotZero(t, completed)
+	require.Eventually(t, func() bool {
+		held := -1
+		_ = n.host.Network().ResourceManager().ViewSystem(func(s network.ResourceScope) error {
+			held = s.Stat().NumConnsInbound
+			return nil
+		})
+		return held == 0
+	}, time.Minute, 20*time.Millisecond)
 }

@@ -61,6 +61,7 @@ func (e *ConfigError) Error() string {
 // Validate reports all invalid settings at once, as an *Error that wraps a *ConfigError. It checks only c itself, not files
 // or the addresses of this machine.
 func (c *Config) Validate() error {
+	c = new(c.withMultiaddrs())
 	var v validator
 	settings := settingsOf("", reflect.ValueOf(c).Elem())
 	for _, s := range settings {

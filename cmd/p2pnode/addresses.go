@@ -1,37 +1,12 @@
 package main
 
-// This file converts between multiaddrs and HOST[:PORT].
+// This file converts multiaddrs to HOST[:PORT].
 
 import (
 	"net"
-	"strings"
 
 	"github.com/multiformats/go-multiaddr"
-
-	"github.com/p2pnode/p2pnode/bootstrap"
 )
-
-// expandHosts replaces each HOST[:PORT] in addrs with its multiaddrs. :PORT stands for all interfaces. Anything else is left for
-// Config.Validate.
-func expandHosts(addrs []string) []string {
-	all := addrs[:0:0]
-	for _, addr := range addrs {
-		expanded := bootstrap.ExpandHost(addr)
-		if expanded == nil && strings.HasPrefix(addr, ":") {
-			expanded = append(bootstrap.ExpandHost("0.0.0.0"+addr), bootstrap.ExpandHost("[::]"+addr)...)
-		}
-		if expanded == nil {
-			expanded = []string{addr}
-		}
-		for _, e := range expanded {
-			if e != addr { // a name cannot be listened on
-				e = strings.Replace(e, "/dns/localhost/", "/ip4/127.0.0.1/", 1)
-			}
-			all = append(all, e)
-		}
-	}
-	return all
-}
 
 // mainAddress returns as HOST:PORT the first direct address of a member, which is the one that it has chosen.
 func mainAddress(addrs []string) string {

@@ -169,15 +169,8 @@ func (a *app) loadLayers(file string, flags *pflag.FlagSet) (node.Config, layers
 		return node.Config{}, l, node.NewError(node.CodeBadConfig, nil, "network.bootstrap: an invite is not an address", inviteHint)
 	}
 	cfg.DataDir = paths.Data
-	if cfg.IsPrivate() && !told.Exists("state.keep") {
-		cfg.State.Keep = true // in every profile: only members can write
-	}
-	if !told.Exists("state.max_memory") {
-		cfg.State.MaxMemory = defaultMaxMemory(&cfg)
-	}
-	for _, addrs := range []*[]string{&cfg.Network.Listen, &cfg.Network.Announce, &cfg.Network.AnnounceAdd} {
-		*addrs = expandHosts(*addrs)
-	}
+	cfg.Explicit = append(cfg.Explicit, told.Keys()...)
+	cfg = cfg.Effective()
 	if cfg.API.Listen == "unix:" {
 		cfg.API.Listen += paths.Socket
 		if err := paths.CheckSocket(); err != nil {

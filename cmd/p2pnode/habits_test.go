@@ -105,9 +105,5 @@ func checkSchemas(ts *testscript.TestScript, _ bool, args []string) {
 }
 
 func TestAddressForms(t *testing.T) {
-	assert.Equal(t, []string{
-		"/ip4/0.0.0.0/udp/7/quic-v1", "/ip4/0.0.0.0/tcp/7", "/ip6/::/udp/7/quic-v1", "/ip6/::/tcp/7",
-		"/ip4/127.0.0.1/udp/4747/quic-v1", "/ip4/127.0.0.1/tcp/4747", "/ip4/10.0.0.1/tcp/1/ws",
-	}, expandHosts([]string{":7", "localhost", "/ip4/10.0.0.1/tcp/1/ws"}))
 	assert.Equal(t, "10.0.0.1:2", mainAddress([]string{"/ip4/10.0.0.9/tcp/1/p2p-circuit", "/ip4/10.0.0.1/tcp/2", "/ip4/11.0.0.1/tcp/1"}))
 }

@@ -140,3 +140,25 @@ func RelayOf(addr multiaddr.Multiaddr) (relay peer.ID) {
 	_, relay = peer.SplitAddr(through)
 	return relay
 }
+
+// ExpandHosts replaces each HOST[:PORT] in addrs with its multiaddrs. :PORT stands for all interfaces. Anything else is left for
+// Config.Validate.
+func ExpandHosts(addrs []string) []string {
+	all := addrs[:0:0]
+	for _, addr := range addrs {
+		expanded := bootstrap.ExpandHost(addr)
+		if expanded == nil && strings.HasPrefix(addr, ":") {
+			expanded = append(bootstrap.ExpandHost("0.0.0.0"+addr), bootstrap.ExpandHost("[::]"+addr)...)
+		}
+		if expanded == nil {
+			expanded = []string{addr}
+		}
+		for _, e := range expanded {
+			if e != addr { // a name cannot be listened on
+				e = strings.Replace(e, "/dns/localhost/", "/ip4/127.0.0.1/", 1)
+			}
+			all = append(all, e)
+		}
+	}
+	return all
+}

@@ -9,6 +9,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -38,6 +39,7 @@ const (
 // Gossip is gossipsub as a replica needs it.
 type Gossip struct {
 	*pubsub.PubSub
+	Gate      *replica.Gate // of the host; set it before Start
 	Tracer    *MeshTracer
 	Inspector replica.Inspector
 	Stop      context.CancelFunc // nil before Start
@@ -56,7 +58,13 @@ func (g *Gossip) Start(on host.Host, network string, joined []string, mesh pubsu
 	for _, topic := range joined {
 		topics = append(topics, replica.GossipTopic(g.network, topic))
 	}
-	h := PubsubHost{Host: g.host}
+	var starting sync.WaitGroup
+	starting.Add(1)
+	defer starting.Done()
+	h := PubsubHost{Host: &movingHost{Host: g.host, gate: g.Gate, topics: func() []string {
+		starting.Wait()
+		return g.GetTopics()
+	}}}
 	router := pubsub.DefaultGossipSubRouter(h)
 	subscribers := NewSubscribers(h, router, g.Tracer, g.network, g.isGossipTopic)
 	connected := func(p peer.ID) bool { return len(g.host.Network().ConnsToPeer(p)) > 0 }

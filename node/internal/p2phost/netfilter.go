@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"path"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -48,7 +49,7 @@ func (s *NetworkFilter) Run(ctx context.Context) error {
 			return nil
 		case e := <-sub.Out():
 			identified := e.(event.EvtPeerIdentificationCompleted)
-			if network, foreign := s.otherNetwork(identified.Protocols); foreign {
+			if network, foreign := s.otherNetwork(identified.Protocols); foreign && !onlyFollows(identified.Protocols) {
 				s.drop(identified.Peer, network)
 			}
 		}
@@ -72,6 +73,18 @@ func (s *NetworkFilter) otherNetwork(protocols []protocol.ID) (network string, f
 		return "", false // another libp2p application, or a node that has not registered its protocols yet
 	}
 	return slices.Min(others), true
+}
+
+// onlyFollows reports whether the protocols are those of a follower. It stays connected, so that it can identify this node
+// and report the mistake, and because its application may read this network too.
+func onlyFollows(protocols []protocol.ID) bool {
+	for _, id := range protocols {
+		service := path.Base(path.Dir(string(id)))
+		if strings.HasPrefix(string(id), addrs.ProtocolPrefix) && service != "sync" && service != "access" {
+			return false
+		}
+	}
+	return true
 }
 
 // Foreign reports whether p has been identified as a node of another network.

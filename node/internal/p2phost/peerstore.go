@@ -31,7 +31,7 @@ const (
 	maxAddrs     = 16 << 10 // in total; also the limit on signed records
 )
 
-// boundedPeerstore wraps libp2p's in-memory peerstore to bound it and to work around a leak. Up to at least go-libp2p v0.51,
+// boundedPeerstore wraps libp2p's in-memory peerstore to bound it and to work around a leak. Up to at least go-libp2p v0.54,
 // the addresses of a disconnected peer never expire, because pstoremem's peerAddrs.Update skips addresses that had the
 // connected TTL.
 //

@@ -1,6 +1,5 @@
-package main
-
-// This file derives the default of state.max_memory from the memory limit of the container.
+// Package container derives the default of state.max_memory from the memory limit of the process's container.
+package container
 
 import (
 	"io/fs"
@@ -9,8 +8,6 @@ import (
 	"path"
 	"strconv"
 	"strings"
-
-	"github.com/p2pnode/p2pnode/node"
 )
 
 const (
@@ -21,14 +18,8 @@ const (
 	leastDefaultMemory = 16
 )
 
-// defaultMaxMemory returns state.max_memory, in MiB, for a configuration that does not set it.
-func defaultMaxMemory(cfg *node.Config) int {
-	budget := cfg.State.MaxMemory
-	if cfg.IsPrivate() { // in every profile: only members can fill it
-		budget = node.DefaultConfig(node.ProfileLAN).State.MaxMemory
-	}
-	return withinContainer(budget, containerMemory(os.DirFS("/")))
-}
+// Budget lowers a memory budget, in MiB, to what suits the container. Without a limit it returns budget.
+func Budget(budget int) int { return withinContainer(budget, containerMemory(os.DirFS("/"))) }
 
 // withinContainer lowers a budget in MiB to what suits a container of limit bytes.
 func withinContainer(budget int, limit int64) int {

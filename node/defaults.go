@@ -1,0 +1,38 @@
+// This file holds the defaults that depend on other settings or on the machine.
+
+package node
+
+import (
+	"slices"
+
+	"github.com/p2pnode/p2pnode/node/internal/addrs"
+	"github.com/p2pnode/p2pnode/node/internal/container"
+)
+
+// Effective returns the configuration with which New runs a node. It replaces each HOST[:PORT] among the addresses to
+// listen on and to announce with multiaddrs. It also adjusts State.Keep and State.MaxMemory, as their documentation
+// says, if they have the values of DefaultConfig and are not listed in Explicit.
+func (c *Config) Effective() Config {
+	e := c.withMultiaddrs()
+	initial := DefaultConfig(c.Profile).State
+	suited := initial
+	if c.IsPrivate() { // only members can write, whatever the profile
+		suited = DefaultConfig(ProfileLAN).State
+	}
+	if c.State.Keep == initial.Keep && !slices.Contains(c.Explicit, "state.keep") {
+		e.State.Keep = suited.Keep
+	}
+	if c.State.MaxMemory == initial.MaxMemory && !slices.Contains(c.Explicit, "state.max_memory") {
+		e.State.MaxMemory = container.Budget(suited.MaxMemory)
+	}
+	return e
+}
+
+// withMultiaddrs returns a copy of c in which the node's own addresses are multiaddrs.
+func (c *Config) withMultiaddrs() Config {
+	e := *c
+	for _, list := range []*[]string{&e.Network.Listen, &e.Network.Announce, &e.Network.AnnounceAdd} {
+		*list = addrs.ExpandHosts(*list)
+	}
+	return e
+}
