@@ -36,7 +36,7 @@ func joinNetwork(ctx context.Context, h host.Host, ps *pubsub.PubSub, seeds ...s
 	if err != nil {
 		return err
 	}
-	overlay, err := discovery.Join(h, cfg.Network, seeds...)
+	overlay, err := discovery.Join(r.Host(), cfg.Network, seeds...)
 	if err != nil {
 		return err
 	}
