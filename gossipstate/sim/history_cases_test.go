@@ -20,21 +20,18 @@ type oldRules struct{ *checker }
 func withOldRules(f *fleet) { f.s.watcher = oldRules{f.checker} }
 
 func (o oldRules) started(p *process) {
-	p.topic[mainTopic].state.SetGuard(nil)
+	mainStateOf(p).SetGuard(nil)
 	o.checker.started(p)
 }
 
 func (oldRules) decided(*process, *lifetime.Ready) {}
 
 func (o oldRules) stepped(p *process) {
-	t := p.topic[mainTopic]
-	for _, key := range t.state.Beaten(p.node.id, historyKeys) {
-		p.commitOwn(t, []gossipstate.Mutation{{Key: key, Withdraw: true}}, o.s.now())
+	for _, key := range mainStateOf(p).Beaten(p.node.id, historyKeys) {
+		mustCommit(p, mainTopic, gossipstate.Mutation{Key: key, Withdraw: true})
 	}
 	o.checker.stepped(p)
 }
-
-func (f *fleet) delete(n *node, keys ...string) { f.change(n, 0, func() bool { return true }, keys...) }
 
 // knownFaults are histories in which release 0.3 loses a key or brings one back. Node n[1] has written all keys.
 var knownFaults = map[string]func(f *fleet, n []*node){
@@ -61,14 +58,14 @@ var knownFaults = map[string]func(f *fleet, n []*node){
 			f.powerCut(other)
 		}
 		f.replaceMachine(n[1])
-		f.remove(n[1], false)
+		f.retire(n[1])
 	},
-	"a new write rule": func(f *fleet, n []*node) { f.changeRule(n[2]) },
+	"a new write rule": func(f *fleet, n []*node) { f.toggleWriter(n[2]) },
 	"the deleter is revoked": func(f *fleet, n []*node) {
 		f.powerCut(n[1])
 		f.delete(n[2], "a")
 		f.wait(3 * time.Second)
-		f.remove(n[2], true)
+		f.revoke(n[2])
 	},
 	"many deletions during a long partition": func(f *fleet, n []*node) {
 		f.s.Partition([]int{2})
@@ -79,7 +76,7 @@ var knownFaults = map[string]func(f *fleet, n []*node){
 		}
 	},
 	"a retired writer returns after many deletions": func(f *fleet, n []*node) {
-		f.remove(n[1], false)
+		f.retire(n[1])
 		f.wait(time.Minute)
 		f.delete(n[2], "a", "b")
 		f.churn(n[2], 1100)
@@ -116,9 +113,9 @@ func TestKnownFaultsOccurOnlyUnderTheOldRules(t *testing.T) {
 func TestRandomHistoriesFailUnderTheOldRulesAndReplay(t *testing.T) {
 	failed := 0
 	for seed := uint64(1); seed <= 10; seed++ {
-		if v := runHistory(seed, withOldRules); v != nil {
+		if result := runSeed(seed, withOldRules); result.violation != nil {
 			failed++
-			require.Equal(t, v, runHistory(seed, withOldRules))
+			require.Equal(t, result, replayHistory(mustParseHistory(t, result.history.String()), withOldRules))
 		}
 	}
 	require.Greater(t, failed, 5)
@@ -131,7 +128,7 @@ func TestOverwrittenValuesAreWithdrawnOnceEveryHolderHasTheNewOnes(t *testing.T)
 	f.set(n[1], "a")
 	f.set(n[3], "b")
 	f.wait(3 * time.Second)
-	f.remove(n[3], false) // b becomes an adopted copy
+	f.retire(n[3]) // b becomes an adopted copy
 	f.wait(time.Minute)
 	f.powerCut(n[2])
 	values := func() (count int) {
@@ -177,11 +174,11 @@ func TestAWriteRuleForOtherKeysDoesNotReviveAValueWhoseSuccessorHasExpired(t *te
 	f := newFleet(1, 4, true)
 	f.form()
 	n := f.machines
-	f.changeRule(n[1])
+	f.toggleWriter(n[1])
 	f.set(n[1], "a")
 	f.wait(3 * time.Second)
 	f.powerCut(n[3])
-	f.change(n[2], 5*time.Second, func() bool { return false }, "a")
+	f.change(n[2], 5*time.Second, keyChange{key: "a"})
 	f.wait(20 * time.Second)
 	f.settle()
 	require.Nil(t, f.s.violation)
@@ -196,14 +193,14 @@ func TestAReadmittedNodeGivesUpItsCopiesAlthoughItHasInheritedAHandover(t *testi
 		f.set(n[2], "b")
 		f.set(n[3], "c")
 		f.wait(3 * time.Second)
-		f.remove(n[2], false)
+		f.retire(n[2])
 		f.wait(day / 2)
 		f.grant(n[2])
 		f.wait(day / 2)
 		f.set(n[1], "a")
 		f.wait(3 * time.Second)
 		f.s.Partition([]int{3})
-		f.remove(n[3], false)
+		f.retire(n[3])
 		f.delete(n[1], "a")
 		f.wait(day)
 		f.churn(n[1], 1100)
@@ -215,7 +212,7 @@ func TestAReadmittedNodeGivesUpItsCopiesAlthoughItHasInheritedAHandover(t *testi
 
 func TestAForgottenWriterDoesNotBringBackAValueThatItHasSeenDeleted(t *testing.T) {
 	for name, leave := range map[string]func(*fleet, *node){
-		"power cut": (*fleet).powerCut,
+		"power cut": func(f *fleet, n *node) { f.powerCut(n) },
 		"partition": func(f *fleet, n *node) { f.s.Partition([]int{n.index}) },
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -264,7 +261,7 @@ func TestBeatsCrossAHealedPartitionWhoseSidesHaveEnoughNeighbours(t *testing.T) 
 		f.form()
 		f.s.Partition([]int{0, 1, 2, 3, 4})
 		f.wait(2 * day)
-		f.heal(nil)
+		f.heal()
 		f.wait(2 * day)
 		require.Nil(t, f.s.violation)
 	}

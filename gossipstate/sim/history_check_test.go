@@ -17,6 +17,19 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
+// violationKind is what stays the same while a failing history is shrunk.
+type violationKind string
+
+const (
+	valueLost       violationKind = "lost"
+	valueRevived    violationKind = "revived"
+	readersDisagree violationKind = "readers-disagree"
+	falseNoSpace    violationKind = "false-no-space"
+	settledLost     violationKind = "lost-after-settling"
+	settledRevived  violationKind = "revived-after-settling"
+	settledDisagree violationKind = "disagree-after-settling"
+)
+
 // write is one change of one key by a client.
 type write struct {
 	key, value  string // value is "" for a delete, and otherwise unique
@@ -68,29 +81,34 @@ type checker struct {
 	// or their author was revoked and then admitted again.
 	forgotten writeSet
 	log       []logLine
+
+	smallQuota bool
+	failedKind violationKind // "" unless the checker found the first violation
+	failedKey  string
 }
 
 type logLine struct{ key, text string }
 
-func newChecker(s *Sim) *checker {
+func newChecker(s *Sim, smallQuota bool) *checker {
 	c := &checker{
-		s: s, writes: map[string][]*write{}, byValue: map[string]*write{}, memory: map[*node]readings{}, disk: map[*node]readings{},
+		s: s, smallQuota: smallQuota, writes: map[string][]*write{}, byValue: map[string]*write{},
+		memory: map[*node]readings{}, disk: map[*node]readings{},
 		dirty: map[*node]bool{}, checked: map[*process]uint64{}, forgotten: writeSet{},
 	}
 	s.watcher = c
 	return c
 }
 
-// note adds a line to the history. A failure prints the lines about its key, and those without a key.
+// note adds a line to the log. A failure prints the lines about its key, and those without a key.
 func (c *checker) note(key, format string, args ...any) {
 	if c.s.violation != nil {
 		return
 	}
-	c.log = append(c.log, logLine{key, fmt.Sprintf("%9.3f  ", c.s.clock.Seconds()) + fmt.Sprintf(format, args...)})
+	c.log = append(c.log, logLine{key, fmt.Sprintf("%9.3f  ", c.s.Now().Seconds()) + fmt.Sprintf(format, args...)})
 }
 
-// history returns the last lines about key.
-func (c *checker) history(key string) (lines []string) {
+// logOf returns the last lines about key.
+func (c *checker) logOf(key string) (lines []string) {
 	for _, l := range c.log {
 		if l.key == "" || l.key == key {
 			lines = append(lines, l.text)
@@ -99,11 +117,15 @@ func (c *checker) history(key string) (lines []string) {
 	return lines[max(0, len(lines)-*historyLines):]
 }
 
-func (c *checker) fail(key, format string, args ...any) {
-	lines := c.history(key)
+func (c *checker) fail(kind violationKind, key, format string, args ...any) {
+	if c.s.violation != nil {
+		return
+	}
+	c.failedKind, c.failedKey = kind, key
+	lines := c.logOf(key)
 	for _, n := range c.s.nodes {
-		if n.proc != nil && n.holds(mainTopic) {
-			lines = append(lines, fmt.Sprintf("n%d holds%s", n.index, c.describe(n.proc.topic[mainTopic].state, key)))
+		if n.proc != nil && holdsMain(n) {
+			lines = append(lines, fmt.Sprintf("n%d holds%s", n.index, c.describe(mainStateOf(n.proc), key)))
 		}
 	}
 	c.s.fail("%s: %s\n%s", key, fmt.Sprintf(format, args...), strings.Join(lines, "\n"))
@@ -131,38 +153,45 @@ func (c *checker) describeRecord(r gossipstate.Record) string {
 
 // write makes a client's write on p, and returns nil if the node refuses it.
 func (c *checker) write(p *process, mutations ...gossipstate.Mutation) (made []*write) {
-	t, now := p.topic[mainTopic], c.s.now()
-	pending, err := t.state.Prepare(p.selfOn(t), mutations, p.node.sign, now, p.life.ForgetBefore(now))
+	err := commitObserved(p, mutations, func(entries []wire.Entry) {
+		for _, m := range mutations {
+			made = append(made, c.record(p.node, m, entries))
+		}
+	})
 	if err != nil {
 		return nil
 	}
-	for _, m := range mutations {
-		seen := c.memory[p.node][m.Key]
-		w := &write{key: m.Key, value: string(m.Value), node: p.node, at: c.s.clock, replaces: seen.past.with(seen.value, nil)}
-		if i := slices.IndexFunc(pending.Changed(), func(e wire.Entry) bool { return e.Key == m.Key }); i >= 0 {
-			w.clock = pending.Changed()[i].Clock
-		}
-		if m.Expires != 0 {
-			w.expires = time.UnixMilli(int64(m.Expires)).Sub(epoch)
-		}
-		c.writes[m.Key], c.byValue[w.value], made = append(c.writes[m.Key], w), w, append(made, w)
-		c.note(m.Key, "write %s, expiry %.0f", w, w.expires.Seconds())
-	}
-	p.checkSigned(t, pending, mutations)
-	p.install(t, pending, false, now)
-	c.disk[p.node] = maps.Clone(c.disk[p.node])
+	c.disk[p.node] = maps.Clone(c.disk[p.node]) // a node stores its own writes at once
 	for _, w := range made {
 		c.disk[p.node][w.key] = c.memory[p.node][w.key]
 	}
 	return made
 }
 
+// record adds the write m, which n has signed as one of entries.
+func (c *checker) record(n *node, m gossipstate.Mutation, entries []wire.Entry) *write {
+	seen := c.memory[n][m.Key]
+	w := &write{key: m.Key, value: string(m.Value), node: n, at: c.s.Now(), replaces: seen.past.with(seen.value, nil)}
+	if i := slices.IndexFunc(entries, func(e wire.Entry) bool { return e.Key == m.Key }); i >= 0 {
+		w.clock = entries[i].Clock
+	}
+	if m.Expires != 0 {
+		w.expires = time.UnixMilli(int64(m.Expires)).Sub(epoch)
+	}
+	c.writes[m.Key] = append(c.writes[m.Key], w)
+	c.byValue[w.value] = w
+	c.note(m.Key, "write %s, expiry %.0f", w, w.expires.Seconds())
+	return w
+}
+
+func (c *checker) hasKey(n *node, key string) bool { return c.memory[n][key].value != nil }
+
 func (c *checker) started(p *process) {
 	c.memory[p.node] = readings{}
 	maps.Copy(c.memory[p.node], c.disk[p.node])
 	c.checked[p], c.dirty[p.node] = 0, true
 	for _, key := range slices.Sorted(maps.Keys(c.writes)) {
-		state := p.topic[mainTopic].state
+		state := mainStateOf(p)
 		c.shows(p, key, state.Visible(state.Get(key)))
 	}
 	c.flushed(p)
@@ -180,13 +209,14 @@ func (c *checker) changed(p *process, events []gossipstate.Event) {
 		return
 	}
 	c.checked[p] = 0
+	list := accessListOf(p)
 	for _, e := range events {
 		switch was := c.memory[p.node][e.Key]; {
 		case e.Kind == gossipstate.EventLost, c.writes[e.Key] == nil:
-		case e.Kind == gossipstate.EventDelete && was.asCopy && p.access != nil && p.access.Distrusted(e.Old.Owner):
+		case e.Kind == gossipstate.EventDelete && was.asCopy && list != nil && list.Distrusted(e.Old.Owner):
 			c.note(e.Key, "  n%d cannot verify the copy of a revoked keeper", p.node.index)
 			c.memory[p.node][e.Key], c.dirty[p.node] = reading{past: was.past}, true
-		case e.Kind == gossipstate.EventDelete && isRevoked(p.access, e.Old.Author()):
+		case e.Kind == gossipstate.EventDelete && isRevoked(list, e.Old.Author()):
 			// The list that admits the author again may not have reached this node.
 			c.note(e.Key, "  n%d drops the value of a revoked author", p.node.index)
 			c.memory[p.node][e.Key], c.dirty[p.node] = reading{past: was.past}, true
@@ -202,19 +232,20 @@ func isRevoked(list *gossipstate.Access, owner wire.ID) bool {
 
 // stepped checks that gets and lists agree with the events.
 func (c *checker) stepped(p *process) {
-	t := p.topic[mainTopic]
-	if c.checked[p] == t.sum+1 {
+	state := mainStateOf(p)
+	if c.checked[p] == checksumOf(p)+1 {
 		return
 	}
-	c.checked[p] = t.sum + 1
+	c.checked[p] = checksumOf(p) + 1
 	listed := map[string]gossipstate.Record{}
-	for r := range t.state.Scan("", "") {
+	for r := range state.Scan("", "") {
 		listed[r.Entry.Key] = r
 	}
 	for _, key := range slices.Sorted(maps.Keys(c.writes)) {
-		r := t.state.Get(key)
-		if watched := c.memory[p.node][key].value; c.valueOf(t.state.Visible(r)) != watched || listed[key] != r {
-			c.fail(key, "on n%d a watch shows %s, a get %s, and a list %s", p.node.index, watched, c.describeRecord(r), c.describeRecord(listed[key]))
+		r := state.Get(key)
+		if watched := c.memory[p.node][key].value; c.valueOf(state.Visible(r)) != watched || listed[key] != r {
+			c.fail(readersDisagree, key, "on n%d a watch shows %s, a get %s, and a list %s",
+				p.node.index, watched, c.describeRecord(r), c.describeRecord(listed[key]))
 		}
 	}
 }
@@ -231,8 +262,8 @@ func (c *checker) decided(p *process, ready *lifetime.Ready) {
 		c.note("", "  n%d drops n%d", p.node.index, c.s.byID[gone.Owner].index)
 	}
 	for _, o := range ready.Overrides {
-		if o.Reason == lifetime.NoSpace && c.s.quota == wire.BaseLimits() {
-			c.fail(o.Keys[0], "n%d reports a lack of space", p.node.index)
+		if o.Reason == lifetime.NoSpace && !c.smallQuota {
+			c.fail(falseNoSpace, o.Keys[0], "n%d reports a lack of space", p.node.index)
 		}
 		for _, key := range o.Keys {
 			c.note(key, "  n%d reports %s", p.node.index, o.Reason)
@@ -270,9 +301,9 @@ func (c *checker) shows(p *process, key string, r gossipstate.Record) {
 	case now == nil && c.mayEnd(was.value):
 		next.past = c.pastAfterDelete(was, r)
 	case now == nil:
-		c.fail(key, "n%d has lost %s", p.node.index, was.value)
+		c.fail(valueLost, key, "n%d has lost %s", p.node.index, was.value)
 	case was.past[now] && !c.mayReturn(now, was):
-		c.fail(key, "n%d shows %s again", p.node.index, now)
+		c.fail(valueRevived, key, "n%d shows %s again", p.node.index, now)
 	default:
 		next.past = was.past.with(nil, now.replaces)
 		delete(next.past, now)
@@ -291,7 +322,7 @@ func (c *checker) pastAfterDelete(was reading, r gossipstate.Record) writeSet {
 	return past
 }
 
-func (c *checker) hasExpired(w *write) bool { return w.expires != 0 && w.expires <= c.s.clock }
+func (c *checker) hasExpired(w *write) bool { return w.expires != 0 && w.expires <= c.s.Now() }
 
 // mayBeat reports whether w is v, replaces it, or is concurrent and can win.
 func (c *checker) mayBeat(w, v *write) bool {
@@ -300,7 +331,7 @@ func (c *checker) mayBeat(w, v *write) bool {
 		return true
 	case v.replaces[w]:
 		return c.forgotten[w]
-	case w.node.lost: // recovery raises the clocks of its writes
+	case hasLostADisk(w.node): // recovery raises the clocks of its writes
 		return true
 	}
 	return w.clock >= v.clock
@@ -367,20 +398,21 @@ func (c *checker) isStored(w *write, nodes []*node) bool {
 // checkSettled checks the holders after all faults have ended: they agree on a write that no other has replaced.
 func (c *checker) checkSettled(holders []*node) {
 	for _, key := range slices.Sorted(maps.Keys(c.writes)) {
-		atRisk := slices.ContainsFunc(holders, func(n *node) bool { return slices.Contains(n.proc.life.AtRisk(Main, c.s.now()), key) })
+		atRisk := slices.ContainsFunc(holders, func(n *node) bool { return slices.Contains(keysAtRiskOn(n.proc), key) })
 		final := c.memory[holders[0]][key].value
 		for _, n := range holders {
 			if other := c.memory[n][key].value; other != final && !atRisk {
-				c.fail(key, "in the end n%d shows %s, and n%d %s", holders[0].index, final, n.index, other)
+				c.fail(settledDisagree, key, "in the end n%d shows %s, and n%d %s",
+					holders[0].index, final, n.index, other)
 			}
 		}
 		for _, w := range c.writes[key] {
 			switch {
 			case w.exception != "", atRisk:
 			case final == nil && !c.mayEnd(w):
-				c.fail(key, "in the end %s is lost", w)
+				c.fail(settledLost, key, "in the end %s is lost", w)
 			case w.replaces[final] && !c.forgotten[final]:
-				c.fail(key, "in the end %s is back, which %s had replaced", final, w)
+				c.fail(settledRevived, key, "in the end %s is back, which %s had replaced", final, w)
 			}
 		}
 	}

@@ -10,8 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const spread = 3 * time.Second // enough for a write to reach every disk
-
 var overlappingFaults = map[string]func(f *fleet, n []*node){
 	"power cuts while a restored node recovers its withdrawal": func(f *fleet, n []*node) {
 		f.set(n[1], "a")
@@ -33,7 +31,7 @@ var overlappingFaults = map[string]func(f *fleet, n []*node){
 		f.delete(n[1], "a")
 		f.wait(spread)
 		f.powerCut(n[1])
-		f.remove(n[1], false)
+		f.retire(n[1])
 		f.wait(day)
 		f.grant(n[1])
 		for after := 100 * time.Millisecond; after < 2*time.Second; after += 100 * time.Millisecond {
@@ -49,7 +47,7 @@ var overlappingFaults = map[string]func(f *fleet, n []*node){
 		f.wait(spread)
 		f.s.Partition([]int{4})
 		for _, writer := range n[1:4] {
-			f.remove(writer, true)
+			f.revoke(writer)
 		}
 		f.wait(day / 2)
 		f.set(n[0], "a", "b", "c")
@@ -63,13 +61,13 @@ var overlappingFaults = map[string]func(f *fleet, n []*node){
 		f.wait(spread)
 		f.powerCut(n[2])
 		f.replaceDisk(n[1], f.snapshots[n[1]])
-		f.heal(nil)
+		f.heal()
 		f.wait(20 * time.Second)
 		f.replaceMachine(n[1])
 		f.wait(2 * day)
 	},
 	"a lost owner has two branches, and nobody may adopt the later one": func(f *fleet, n []*node) {
-		f.changeRule(n[1])
+		f.toggleWriter(n[1])
 		f.wait(spread)
 		f.set(n[1], "app/a")
 		f.wait(spread)
@@ -79,7 +77,7 @@ var overlappingFaults = map[string]func(f *fleet, n []*node){
 		f.wait(spread)
 		f.powerCut(n[2])
 		f.replaceDisk(n[1], f.snapshots[n[1]])
-		f.heal(nil)
+		f.heal()
 		f.wait(20 * time.Second)
 		f.set(n[1], "a", "b", "c")
 		f.wait(spread)
@@ -91,41 +89,41 @@ var overlappingFaults = map[string]func(f *fleet, n []*node){
 		f.powerCut(n[1])
 		f.delete(n[2], "a")
 		f.wait(day + day/4)
-		f.remove(n[1], false)
+		f.retire(n[1])
 		f.churn(n[2], 1100)
 		f.wait(day)
 	},
 	"a readmitted node has an old copy of a retired writer": func(f *fleet, n []*node) {
 		f.set(n[1], "a")
 		f.wait(spread)
-		f.remove(n[2], true)
+		f.revoke(n[2])
 		f.wait(spread)
 		f.delete(n[1], "a")
 		f.churn(n[1], 1100)
 		f.wait(day)
-		f.remove(n[1], false)
+		f.retire(n[1])
 		f.wait(day / 2)
 	},
 	"a rule gets a new writer as its only one is retired": func(f *fleet, n []*node) {
 		f.set(n[1], "app/a")
 		f.wait(spread)
 		f.powerCut(n[2])
-		f.changeRule(n[2])
+		f.toggleWriter(n[2])
 		f.wait(day)
-		f.changeRule(n[3])
-		f.remove(n[2], false)
+		f.toggleWriter(n[3])
+		f.retire(n[2])
 	},
 	"a readmitted node adopts keys before it sees its own handover": func(f *fleet, n []*node) {
 		f.set(n[1], "b")
 		f.wait(spread)
 		f.s.Partition([]int{0, 1})
-		f.remove(n[1], false)
+		f.retire(n[1])
 		f.grant(n[1])
 		f.wait(time.Second)
-		f.heal(nil)
+		f.heal()
 		f.set(n[2], "a")
 		f.wait(2 * spread)
-		f.remove(n[2], false)
+		f.retire(n[2])
 		f.wait(day)
 	},
 	"a delete beats a write on a new disk before its owner recovers": func(f *fleet, n []*node) {
@@ -144,19 +142,6 @@ var overlappingFaults = map[string]func(f *fleet, n []*node){
 		f.start(n[2])
 		f.wait(20 * time.Second)
 	},
-}
-
-// These generated histories need too many steps at exact times to be written out. A change to fleet.step gives them other contents.
-func TestHistoriesWithRareOverlaps(t *testing.T) {
-	for name, seed := range map[string]uint64{
-		"a value is only pinned when its owner returns on an older disk":         65000075,
-		"a readmitted node has none of the keys that were handed over":           65000685,
-		"the peer that may have pinned a successor is lost right after the sync": 65000995,
-		"a node is readmitted while its latest keys cannot be adopted":           66000682,
-		"a value has long been hidden by a rule when its owner gives it up":      67000745,
-	} {
-		require.Nil(t, runHistory(seed, func(*fleet) {}), name)
-	}
 }
 
 func TestOverlappingFaultsKeepTheGuarantees(t *testing.T) {

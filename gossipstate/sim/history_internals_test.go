@@ -1,0 +1,78 @@
+package sim
+
+// This file holds all that histories know about the inside of a simulated process.
+
+import (
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+func newHistorySim(setup historySetup) *Sim {
+	cfg := DefaultConfig(setup.seed, setup.nodes)
+	cfg.Degree = 64
+	cfg.Tick = 250 * time.Millisecond
+	cfg.BeatLength = 256
+	cfg.KeepAfter = historyKeepAfter
+	cfg.TombstoneTTL = historyTombstoneTTL
+	cfg.Liveness.ForgetAfter = day
+	cfg.Liveness.BeatInterval = 2 * time.Second
+	cfg.Liveness.Trusting = true
+	s, err := New(cfg)
+	if err != nil {
+		panic(err)
+	}
+	if setup.authority {
+		s.authority = s.nodes[0]
+	}
+	for _, n := range setup.withoutTopic {
+		s.nodes[n].lacksMain = true
+	}
+	if setup.quota != 0 {
+		s.quota.Entries = setup.quota
+	}
+	return s
+}
+
+func isPartitioned(s *Sim) bool { return s.sides != nil }
+
+func canReach(s *Sim, from, to *node) bool { return to.proc != nil && !s.separated(from, to) }
+
+func holdsMain(n *node) bool { return n.holds(mainTopic) }
+
+func hasLostADisk(n *node) bool { return n.lost }
+
+func writable(n *node) bool {
+	return n.proc != nil && n.proc.me.Writable() && n.proc.leaving == nil && !n.isFrozen()
+}
+
+func mainStateOf(p *process) *gossipstate.State { return p.topic[mainTopic].state }
+
+func membersStateOf(p *process) *gossipstate.State { return p.topic[members].state }
+
+// checksumOf changes whenever one of p's copies on Main does.
+func checksumOf(p *process) uint64 { return p.topic[mainTopic].sum }
+
+// accessListOf returns nil in an open network.
+func accessListOf(p *process) *gossipstate.Access { return p.access }
+
+func keysAtRiskOn(p *process) []string { return p.life.AtRisk(Main, p.s.now()) }
+
+// mustCommit makes a change that the node may not refuse.
+func mustCommit(p *process, topic int, mutations ...gossipstate.Mutation) {
+	p.commitOwn(p.topic[topic], mutations, p.s.now())
+}
+
+// commitObserved makes a client's write on Main. It passes the new entries to observe before any reader sees them.
+func commitObserved(p *process, mutations []gossipstate.Mutation, observe func([]wire.Entry)) error {
+	t, now := p.topic[mainTopic], p.s.now()
+	pending, err := t.state.Prepare(p.selfOn(t), mutations, p.node.sign, now, p.life.ForgetBefore(now))
+	if err != nil {
+		return err
+	}
+	observe(pending.Changed())
+	p.checkSigned(t, pending, mutations)
+	p.install(t, pending, false, now)
+	return nil
+}
