@@ -19,6 +19,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
 	"github.com/p2pnode/p2pnode/node/input"
+	"github.com/p2pnode/p2pnode/node/internal/locate"
 )
 
 // maxIdentity is the maximum size of a key file, in bytes. An Ed25519 key takes 68.
@@ -49,7 +50,7 @@ func LoadIdentity(file string) (crypto.PrivKey, error) {
 	if !info.Mode().IsRegular() {
 		return nil, NewError(CodeKeyCorrupt, nil, fmt.Sprintf("%s is not a regular file", file), "")
 	}
-	_, _, hasMode := fileOwner(info)
+	_, _, hasMode := locate.FileOwner(info)
 	if mode := info.Mode().Perm(); hasMode && mode&0o077 != 0 && mode != mountedKeyMode {
 		return nil, NewError(CodeKeyPermissions, nil, fmt.Sprintf("%s can be read by other users (mode %04o)", file, mode),
 			fmt.Sprintf("chmod 600 %s; if it may have been copied, create a new key with 'p2pnode init --new-identity'", file))
@@ -94,7 +95,7 @@ func parseIdentity(data []byte) (crypto.PrivKey, error) {
 func identityUnreadable(file string, cause error) error {
 	detail := fmt.Sprintf("%s: %v", file, cause)
 	if info, err := os.Stat(file); err == nil {
-		if uid, _, ok := fileOwner(info); ok && uid != os.Getuid() {
+		if uid, _, ok := locate.FileOwner(info); ok && uid != os.Getuid() {
 			detail = fmt.Sprintf("%s belongs to uid %d, but this process runs as uid %d: %v", file, uid, os.Getuid(), cause)
 		}
 	}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/node/internal/locate"
 )
 
 func TestIdentityIsMadeOnceAndPrivate(t *testing.T) {
@@ -150,7 +152,7 @@ func TestLongHomeGetsAShortSocket(t *testing.T) {
 	t.Setenv("XDG_RUNTIME_DIR", "")
 	a, err := HomePaths(long)
 	require.NoError(t, err)
-	require.LessOrEqual(t, len(a.Socket), maxSocketPath)
+	require.LessOrEqual(t, len(a.Socket), locate.MaxSocketPath)
 	b, err := HomePaths(long + "y")
 	require.NoError(t, err)
 	require.NotEqual(t, a.Socket, b.Socket, "two homes do not share a socket")

@@ -3,7 +3,7 @@
 package node
 
 import (
-	"github.com/p2pnode/p2pnode/internal/locate"
+	"github.com/p2pnode/p2pnode/node/internal/locate"
 )
 
 const lockFile = locate.LockFile

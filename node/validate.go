@@ -23,14 +23,13 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/description"
 	"github.com/p2pnode/p2pnode/node/internal/hostaddr"
+	"github.com/p2pnode/p2pnode/node/internal/locate"
 )
 
 const (
 	maxNodeName = 64 // bytes
 
 	maxAuthorities = 16
-	maxSocketPath  = 107 // bytes: sun_path of unix(7) without the terminating zero
-
 )
 
 // Fault describes one invalid setting.
@@ -195,12 +194,16 @@ func (v *validator) api(c *APIConfig) {
 	_, hostport, _ := strings.Cut(c.Listen, "://")
 	v.require(!tcp || namesPort(strings.TrimSuffix(hostport, "/")), "api.listen", strconv.Quote(c.Listen),
 		"must name a port from 1 to 65535: commands could not find a randomly assigned port")
-	v.require(c.GroupSocket == "" && c.Group == "" || filepath.IsAbs(c.GroupSocket) && len(c.GroupSocket) <= maxSocketPath, "api.group_socket",
-		strconv.Quote(c.GroupSocket), fmt.Sprintf("the group's socket needs an absolute path of at most %d bytes, such as /run/p2pnode/app.sock", maxSocketPath))
+	noGroup := c.GroupSocket == "" && c.Group == ""
+	validSocket := filepath.IsAbs(c.GroupSocket) && len(c.GroupSocket) <= locate.MaxSocketPath
+	v.require(noGroup || validSocket, "api.group_socket", strconv.Quote(c.GroupSocket),
+		fmt.Sprintf("the group's socket needs an absolute path of at most %d bytes, such as /run/p2pnode/app.sock",
+			locate.MaxSocketPath))
 	v.require(c.GroupSocket == "" || c.Listen != "off", "api.group_socket", strconv.Quote(c.GroupSocket), "must be empty when api.listen is off")
 	v.require(slices.Contains([]string{"", "none", "read", "write"}, c.GroupScope), "api.group_scope", strconv.Quote(c.GroupScope), "must be read, write or none")
 	v.require(!encrypted || c.TLSCert != "" && c.TLSKey != "", "api.tls_cert", strconv.Quote(c.TLSCert), "must be set together with api.tls_key when api.listen is https")
-	v.require(!unix || len(path) <= maxSocketPath, "api.listen", strconv.Quote(c.Listen), fmt.Sprintf("a socket path can be at most %d bytes, and this one has %d", maxSocketPath, len(path)))
+	v.require(!unix || len(path) <= locate.MaxSocketPath, "api.listen", strconv.Quote(c.Listen),
+		fmt.Sprintf("a socket path can be at most %d bytes, and this one has %d", locate.MaxSocketPath, len(path)))
 }
 
 // namesPort reports whether s is HOST:PORT with a fixed, non-zero port.

@@ -1,7 +1,6 @@
 package testnet
 
 import (
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -10,7 +9,6 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/p2pnode/p2pnode/internal/locate"
 	"github.com/p2pnode/p2pnode/node"
 )
 
@@ -24,16 +22,37 @@ type layout struct {
 	browsers bool // new nodes get a WebSocket port
 }
 
-var nodeName = regexp.MustCompile(`^n[0-9]+$`)
+var (
+	validName = regexp.MustCompile(`^[a-z0-9-]{1,24}$`)
+	nodeName  = regexp.MustCompile(`^n[0-9]+$`)
+)
 
 // layout resolves o's defaults.
 func (o Options) layout() (layout, error) {
-	l := layout{name: cmp.Or(o.Name, DefaultName), binary: o.Binary, browsers: o.Browsers}
-	var err error
-	if l.dir, err = locate.TestnetDir(o.Dir, l.name); err != nil {
-		return layout{}, locate.Convert(err, node.NewError)
+	l := layout{name: o.Name, root: o.Dir, binary: o.Binary, browsers: o.Browsers}
+	if l.name == "" {
+		l.name = DefaultName
 	}
-	l.root = filepath.Dir(l.dir)
+	if !validName.MatchString(l.name) {
+		return layout{}, node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("%q is not a valid testnet name", l.name),
+			"use 1 to 24 characters of a-z, 0-9 and -")
+	}
+	var err error
+	if l.root == "" {
+		l.root = os.Getenv("P2PNODE_TESTNET_DIR")
+	}
+	if l.root == "" {
+		home, err := os.UserHomeDir()
+		if err != nil {
+			return layout{}, node.NewError(node.CodeBadUsage, err, "no home directory to keep a testnet in",
+				"set P2PNODE_TESTNET_DIR")
+		}
+		l.root = filepath.Join(home, ".p2pnode-testnet")
+	}
+	if l.root, err = filepath.Abs(l.root); err != nil {
+		return layout{}, err
+	}
+	l.dir = filepath.Join(l.root, l.name)
 	if l.binary == "" {
 		if l.binary, err = os.Executable(); err != nil {
 			return layout{}, err

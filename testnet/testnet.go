@@ -16,7 +16,6 @@
 package testnet
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -28,13 +27,12 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/p2pnode/p2pnode/internal/locate"
 	"github.com/p2pnode/p2pnode/node"
 )
 
 // Defaults and limits.
 const (
-	DefaultName     = locate.DefaultTestnet // "default"
+	DefaultName     = "default"
 	DefaultDeadline = 30 * time.Second
 	MaxNodes        = 200 // guess: 100 processes take some 4 GB
 )
@@ -294,11 +292,12 @@ func RunFlags(o Options, ref string) ([]string, error) {
 
 // resolve returns the testnet of the node that ref names, and the node's index in its plan.
 func (o Options) resolve(ref string) (layout, plan, int, error) {
-	name, ref, err := locate.SplitNode(ref)
-	if err != nil {
-		return layout{}, plan{}, 0, locate.Convert(err, node.NewError)
+	if name, n, ok := strings.Cut(ref, "/"); ok {
+		if name == "" {
+			return layout{}, plan{}, 0, node.NewError(node.CodeBadUsage, nil, fmt.Sprintf("%q is not the name of a testnet node", ref), "write nX or NAME/nX")
+		}
+		o.Name, ref = name, n
 	}
-	o.Name = cmp.Or(name, o.Name)
 	l, err := o.layout()
 	if err != nil {
 		return layout{}, plan{}, 0, err

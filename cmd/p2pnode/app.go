@@ -16,7 +16,6 @@ import (
 	"github.com/mattn/go-isatty"
 	"github.com/spf13/pflag"
 
-	"github.com/p2pnode/p2pnode/internal/locate"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/testnet"
@@ -24,10 +23,10 @@ import (
 
 // Environment variables that are no settings of config.toml.
 const (
-	envHome      = locate.EnvHome
+	envHome      = "P2PNODE_HOME"
 	envConfig    = "P2PNODE_CONFIG"
-	envAPI       = locate.EnvAPI
-	envTokenFile = locate.EnvTokenFile
+	envAPI       = "P2PNODE_API"
+	envTokenFile = "P2PNODE_TOKEN_FILE"
 	envLockName  = "P2PNODE_LOCK_NAME" // this one and the next are set by lock run for its command
 	envLockToken = "P2PNODE_LOCK_TOKEN"
 )
@@ -69,34 +68,50 @@ func (a *app) globalFlags(f *pflag.FlagSet) {
 	f.Var(&a.timeout, "timeout", "time limit, such as 5s or 5m (default 10s; 30s for wait; none for watching or for waiting for a job)")
 }
 
-// selector returns the flags that select a node.
-func (a *app) selector() locate.Selector {
-	return locate.Selector{
-		API: a.api, Node: a.node, Home: a.home,
-		TestnetHome: func(ref string) (string, error) {
-			home, _, err := testnet.Locate(testnet.Options{}, ref)
-			return home, err
-		},
-		Default: func() (locate.Paths, error) {
-			p, err := a.defaultPaths()
-			return locate.Paths(p), err
-		},
-	}
-}
-
 // paths returns the paths of the node that the flags and the environment select.
 func (a *app) paths() (node.Paths, error) {
-	p, err := a.selector().Paths()
-	return node.Paths(p), err
+	if a.node != "" {
+		home, _, err := testnet.Locate(testnet.Options{}, a.node)
+		if err != nil {
+			return node.Paths{}, err
+		}
+		return node.HomePaths(home)
+	}
+	if home := firstOf(a.home, os.Getenv(envHome)); home != "" {
+		return node.HomePaths(home)
+	}
+	return a.defaultPaths()
 }
 
 // namedAPI returns the address that --api or P2PNODE_API names, or "" if the node is selected by its home.
-func (a *app) namedAPI() string { return a.selector().NamedAPI() }
+func (a *app) namedAPI() string {
+	if a.api == "" && a.node == "" && a.home == "" {
+		return os.Getenv(envAPI)
+	}
+	return a.api
+}
 
-// apiAddr returns the API address of the selected node.
+// apiAddr returns the API address of the selected node. Package node/client must select the same one.
 func (a *app) apiAddr() (string, error) {
-	addr, err := a.selector().Addr()
-	return addr, locate.Convert(err, node.NewError)
+	if named := a.namedAPI(); named != "" {
+		return named, nil
+	}
+	if a.node != "" {
+		_, addr, err := testnet.Locate(testnet.Options{}, a.node)
+		return addr, err
+	}
+	p, err := a.paths()
+	if err != nil {
+		return "", err
+	}
+	// A node writes where its API is into its lock file, since its configuration may put it anywhere.
+	if info, err := node.ReadLock(p.Data); err == nil && info.API != "" {
+		if info.API == apiOff {
+			return "", node.NewError(node.CodeAPINotRunning, nil, "the node in "+p.Data+" was started without an API (api.listen = \"off\")", "")
+		}
+		return info.API, nil
+	}
+	return "unix:" + p.Socket, p.CheckSocket()
 }
 
 // next is a command line for the same node: what follows p2pnode, with the flags that say which node and topic as they were given.

@@ -5,11 +5,14 @@ package main
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
+	"slices"
+	"strings"
+	"unicode"
 
-	"github.com/p2pnode/p2pnode/internal/locate"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/input"
 )
@@ -69,6 +72,17 @@ func readToken(path string) (string, error) {
 	if err != nil {
 		return "", node.NewError(node.CodeBadUsage, err, envTokenFile+": "+err.Error(), "")
 	}
-	token, err := locate.ParseToken(plain(path), string(text))
-	return token, locate.Convert(err, node.NewError)
+	token := strings.TrimSpace(string(text))
+	lines := slices.DeleteFunc(strings.Split(token, "\n"), func(line string) bool { return strings.TrimSpace(line) == "" })
+	var problem string
+	switch {
+	case len(lines) > 1:
+		problem = fmt.Sprintf("has %d lines of text", len(lines))
+	case strings.ContainsFunc(token, func(r rune) bool { return r <= unicode.MaxASCII && r != '\t' && unicode.IsControl(r) }):
+		problem = "contains a control character"
+	default:
+		return token, nil
+	}
+	return "", node.NewError(node.CodeBadUsage, nil, envTokenFile+": "+plain(path)+" "+problem,
+		"the file must hold only the token, as text on one line; the node's api.token_file is a different file")
 }

@@ -17,9 +17,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/p2pnode/p2pnode/internal/locate"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/internal/apiclient"
+	"github.com/p2pnode/p2pnode/node/internal/locate"
 )
 
 func TestConfigFaultsAreAllNamed(t *testing.T) {

@@ -18,10 +18,13 @@ import (
 	"os"
 	"strings"
 	"sync/atomic"
+	"unicode"
 
-	"github.com/p2pnode/p2pnode/internal/locate"
 	"github.com/p2pnode/p2pnode/node/internal/apiclient"
+	"github.com/p2pnode/p2pnode/node/internal/locate"
 )
+
+const envTokenFile = "P2PNODE_TOKEN_FILE"
 
 // Config selects a node and a topic. The zero value selects the node that P2PNODE_API or P2PNODE_HOME names, or else
 // the one that 'p2pnode run' starts for this user. Of API, Node and Home, the first that is set applies.
@@ -59,10 +62,7 @@ func (c *Client) Close() { c.conn.Load().HTTP.CloseIdleConnections() }
 
 // locate finds the node, and directs later calls to it.
 func (c *Client) locate() (*apiclient.Conn, error) {
-	addr, err := locate.Selector{
-		API: c.cfg.API, Node: c.cfg.Node, Home: c.cfg.Home,
-		TestnetHome: locate.TestnetHome, Default: locate.UserPaths,
-	}.Addr()
+	addr, err := locate.Addr(c.cfg.API, c.cfg.Node, c.cfg.Home)
 	if err != nil {
 		return nil, err
 	}
@@ -80,14 +80,19 @@ func (c *Client) locate() (*apiclient.Conn, error) {
 }
 
 func (c *Client) token() (string, error) {
-	path := os.Getenv(locate.EnvTokenFile)
+	path := os.Getenv(envTokenFile)
 	if c.cfg.Token != "" || path == "" {
 		return c.cfg.Token, nil
 	}
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return "", newError(apiclient.CodeBadUsage, err, locate.EnvTokenFile+": "+err.Error(),
+		return "", newError(apiclient.CodeBadUsage, err, envTokenFile+": "+err.Error(),
 			"create the file with 'p2pnode token create NAME >FILE'")
 	}
-	return locate.ParseToken(path, strings.TrimPrefix(string(text), "\ufeff"))
+	token := strings.TrimSpace(strings.TrimPrefix(string(text), "\ufeff"))
+	if strings.ContainsFunc(token, unicode.IsControl) {
+		return "", newError(apiclient.CodeBadUsage, nil, envTokenFile+": "+path+" is not one line of text",
+			"the file must hold only the token; the node's api.token_file is a different file")
+	}
+	return token, nil
 }

@@ -46,6 +46,7 @@ func TestNewClientFindsTheNodeAsTheCommandDoes(t *testing.T) {
 		{cfg: Config{Node: "../n1"}, code: node.CodeBadUsage},
 		{cfg: Config{API: "api.sock"}, code: node.CodeBadUsage},
 		{envToken: dir + "/missing", code: node.CodeBadUsage},
+		{envToken: "client_test.go", code: node.CodeBadUsage}, // more than one line
 	} {
 		t.Setenv("P2PNODE_API", c.envAPI)
 		t.Setenv("P2PNODE_HOME", c.envHome)

@@ -16,7 +16,7 @@ func TestDependsOnlyOnTheStandardLibrary(t *testing.T) {
 	out, err := exec.Command("go", "list", "-deps", "-f", "{{if not .Standard}}{{.ImportPath}}{{end}}").Output()
 	require.NoError(t, err)
 	packages := strings.Fields(strings.ReplaceAll(string(out), "github.com/p2pnode/p2pnode/", ""))
-	require.ElementsMatch(t, []string{"internal/locate", "node/internal/apiclient", "node/client"}, packages)
+	require.ElementsMatch(t, []string{"node/internal/locate", "node/internal/apiclient", "node/client"}, packages)
 }
 
 func TestJSONTypesAgreeWithPackageAPI(t *testing.T) {

@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 
-	"github.com/p2pnode/p2pnode/internal/locate"
 	"github.com/p2pnode/p2pnode/node/internal/apiclient"
+	"github.com/p2pnode/p2pnode/node/internal/locate"
 )
 
 // Error is a refused or failed request.

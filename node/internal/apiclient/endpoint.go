@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/p2pnode/p2pnode/internal/locate"
+	"github.com/p2pnode/p2pnode/node/internal/locate"
 )
 
 // Endpoint is a parsed API address.

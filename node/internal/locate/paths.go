@@ -113,6 +113,12 @@ func (p Paths) CheckSocket() error {
 	return nil
 }
 
+// private reports whether this user owns a file and no other user may access it, as far as its mode shows.
+func private(info fs.FileInfo) bool {
+	uid, _, hasMode := FileOwner(info)
+	return !hasMode || (uid == os.Getuid() && info.Mode().Perm()&0o077 == 0)
+}
+
 // runtimeSocket returns a socket path in XDG_RUNTIME_DIR, and reports whether that is set and the path is short enough.
 func runtimeSocket(name string) (string, bool) {
 	run := os.Getenv("XDG_RUNTIME_DIR")
