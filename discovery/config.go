@@ -53,7 +53,7 @@ type Config struct {
 
 	// Most is the high watermark for connected peers. Above it, the host disconnects inbound peers that have already
 	// asked it for other peers, unless they are in use. New nodes can thus still find the network through a full node.
-	// The default is 0, which means no limit.
+	// The default is 0, which means no limit. It applies only if OwnsHost is set.
 	Most int
 
 	// Stay is how long such a peer may nevertheless stay connected, to finish any other requests. The default is 1 s

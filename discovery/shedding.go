@@ -19,9 +19,9 @@ const relayTags = "relay-"
 // stayAgain divides Config.Stay for a peer that was shed before, leaving it enough time for one more request (guess).
 const stayAgain = 4
 
-// excess is how many connected peers this host has above Config.Most.
+// excess is how many connected peers this host has above Config.Most. An application's host has no limit.
 func (c *connector) excess() int {
-	if c.cfg.Most == 0 {
+	if c.cfg.Most == 0 || !c.cfg.OwnsHost {
 		return 0
 	}
 	return max(0, len(c.host.Network().Peers())-c.cfg.Most)

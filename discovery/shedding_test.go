@@ -31,7 +31,7 @@ func TestNewcomersWhoKnowAFullHostAloneFindTheOthers(t *testing.T) {
 		const most, newcomers = 4, 20
 		c := newCluster(t)
 		cfg := DefaultConfig()
-		cfg.Network, cfg.Most = "test", most
+		cfg.Network, cfg.Most, cfg.OwnsHost = "test", most, true
 		filter, err := conngater.NewBasicConnectionGater(nil)
 		require.NoError(t, err)
 		d := &door{BasicConnectionGater: filter, most: 2 * most}
