@@ -5,11 +5,9 @@ package sim
 
 import (
 	"cmp"
-	"encoding/hex"
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -37,9 +35,13 @@ type write struct {
 	clock       wire.Clock
 	at, expires time.Duration
 	replaces    writeSet // the writes that its node had seen
-	// exception names the exception of docs/guarantees.md by which the write may be lost.
-	exception string
+	round       int      // how often the network had settled before
+
+	mayBeLost   bool      // an exception of docs/guarantees.md covers its loss
+	firstExcuse exception // for the statistics
 }
+
+func (w *write) isDelete() bool { return w.value == "" }
 
 func (w *write) String() string {
 	if w == nil {
@@ -66,6 +68,8 @@ type reading struct {
 	value  *write   // nil if the key is absent
 	past   writeSet // deletes, and values that it has seen deleted or overwritten
 	asCopy bool     // the value first arrived as an adopted copy
+	// received holds the writes whose entries the node has held, including those that lost to a concurrent write.
+	received writeSet
 }
 
 type readings map[string]reading
@@ -82,12 +86,11 @@ type checker struct {
 	forgotten writeSet
 	log       []logLine
 
+	round      int // how often the network has settled
 	smallQuota bool
 	failedKind violationKind // "" unless the checker found the first violation
 	failedKey  string
 }
-
-type logLine struct{ key, text string }
 
 func newChecker(s *Sim, smallQuota bool) *checker {
 	c := &checker{
@@ -97,58 +100,6 @@ func newChecker(s *Sim, smallQuota bool) *checker {
 	}
 	s.watcher = c
 	return c
-}
-
-// note adds a line to the log. A failure prints the lines about its key, and those without a key.
-func (c *checker) note(key, format string, args ...any) {
-	if c.s.violation != nil {
-		return
-	}
-	c.log = append(c.log, logLine{key, fmt.Sprintf("%9.3f  ", c.s.Now().Seconds()) + fmt.Sprintf(format, args...)})
-}
-
-// logOf returns the last lines about key.
-func (c *checker) logOf(key string) (lines []string) {
-	for _, l := range c.log {
-		if l.key == "" || l.key == key {
-			lines = append(lines, l.text)
-		}
-	}
-	return lines[max(0, len(lines)-*historyLines):]
-}
-
-func (c *checker) fail(kind violationKind, key, format string, args ...any) {
-	if c.s.violation != nil {
-		return
-	}
-	c.failedKind, c.failedKey = kind, key
-	lines := c.logOf(key)
-	for _, n := range c.s.nodes {
-		if n.proc != nil && holdsMain(n) {
-			lines = append(lines, fmt.Sprintf("n%d holds%s", n.index, c.describe(mainStateOf(n.proc), key)))
-		}
-	}
-	c.s.fail("%s: %s\n%s", key, fmt.Sprintf(format, args...), strings.Join(lines, "\n"))
-}
-
-func (c *checker) describe(state *gossipstate.State, key string) (text string) {
-	for _, n := range c.s.nodes {
-		if r := state.GetOwned(n.id, key); r.Entry != nil {
-			text += " " + c.describeRecord(r)
-		}
-	}
-	return text + "; shows " + c.describeRecord(state.Get(key))
-}
-
-func (c *checker) describeRecord(r gossipstate.Record) string {
-	if r.Entry == nil {
-		return "nothing"
-	}
-	value := cmp.Or(string(r.Entry.Value), "tombstone")
-	if r.Withdrawn() {
-		value = "withdrawal"
-	}
-	return fmt.Sprintf("n%d:%s@%d/n%d", c.s.byID[r.Owner].index, value, r.Entry.Clock, c.s.byID[r.Author()].index)
 }
 
 // write makes a client's write on p, and returns nil if the node refuses it.
@@ -163,6 +114,7 @@ func (c *checker) write(p *process, mutations ...gossipstate.Mutation) (made []*
 	}
 	c.disk[p.node] = maps.Clone(c.disk[p.node]) // a node stores its own writes at once
 	for _, w := range made {
+		c.noteReceived(p, w.key)
 		c.disk[p.node][w.key] = c.memory[p.node][w.key]
 	}
 	return made
@@ -178,6 +130,7 @@ func (c *checker) record(n *node, m gossipstate.Mutation, entries []wire.Entry) 
 	if m.Expires != 0 {
 		w.expires = time.UnixMilli(int64(m.Expires)).Sub(epoch)
 	}
+	w.round = c.round
 	c.writes[m.Key] = append(c.writes[m.Key], w)
 	c.byValue[w.value] = w
 	c.note(m.Key, "write %s, expiry %.0f", w, w.expires.Seconds())
@@ -215,15 +168,54 @@ func (c *checker) changed(p *process, events []gossipstate.Event) {
 		case e.Kind == gossipstate.EventLost, c.writes[e.Key] == nil:
 		case e.Kind == gossipstate.EventDelete && was.asCopy && list != nil && list.Distrusted(e.Old.Owner):
 			c.note(e.Key, "  n%d cannot verify the copy of a revoked keeper", p.node.index)
-			c.memory[p.node][e.Key], c.dirty[p.node] = reading{past: was.past}, true
+			c.dropRevoked(p.node, e.Key)
 		case e.Kind == gossipstate.EventDelete && isRevoked(list, e.Old.Author()):
 			// The list that admits the author again may not have reached this node.
 			c.note(e.Key, "  n%d drops the value of a revoked author", p.node.index)
-			c.memory[p.node][e.Key], c.dirty[p.node] = reading{past: was.past}, true
+			c.dropRevoked(p.node, e.Key)
 		default:
 			c.shows(p, e.Key, e.New)
 		}
 	}
+}
+
+// dropRevoked records that a revocation has taken the value of key from n.
+func (c *checker) dropRevoked(n *node, key string) {
+	was := c.memory[n][key]
+	received := maps.Clone(was.received)
+	delete(received, was.value)
+	c.remember(n, key, reading{past: was.past, received: received})
+}
+
+func (c *checker) remember(n *node, key string, r reading) {
+	c.memory[n][key] = r
+	c.dirty[n] = true
+}
+
+// noteReceived records the writes of key that p holds, whether or not it shows them.
+func (c *checker) noteReceived(p *process, key string) {
+	for _, r := range mainStateOf(p).Writers(key) {
+		seen := c.memory[p.node][key]
+		w := cmp.Or(c.valueOf(r), c.deleteOf(r))
+		if w != nil && !seen.received[w] {
+			seen.received = seen.received.with(w, w.replaces)
+			c.remember(p.node, key, seen)
+		}
+	}
+}
+
+// deleteOf returns the delete that r stands for, or nil.
+func (c *checker) deleteOf(r gossipstate.Record) *write {
+	if r.Entry == nil || r.Live() {
+		return nil
+	}
+	for _, w := range slices.Backward(c.writes[r.Entry.Key]) {
+		sameTime := uint64(epoch.Add(w.at).UnixMilli()) == r.Entry.Written
+		if w.isDelete() && w.node.id == r.Author() && sameTime {
+			return w
+		}
+	}
+	return nil
 }
 
 func isRevoked(list *gossipstate.Access, owner wire.ID) bool {
@@ -242,6 +234,7 @@ func (c *checker) stepped(p *process) {
 		listed[r.Entry.Key] = r
 	}
 	for _, key := range slices.Sorted(maps.Keys(c.writes)) {
+		c.noteReceived(p, key)
 		r := state.Get(key)
 		if watched := c.memory[p.node][key].value; c.valueOf(state.Visible(r)) != watched || listed[key] != r {
 			c.fail(readersDisagree, key, "on n%d a watch shows %s, a get %s, and a list %s",
@@ -267,23 +260,8 @@ func (c *checker) decided(p *process, ready *lifetime.Ready) {
 		}
 		for _, key := range o.Keys {
 			c.note(key, "  n%d reports %s", p.node.index, o.Reason)
-			for _, w := range c.writes[key] {
-				if o.Reason == lifetime.NoSpace {
-					c.forgotten[w] = true
-				}
-			}
-		}
-	}
-}
-
-func (c *checker) commits(p *process, commit *lifetime.Commit) {
-	for _, m := range commit.Mutations {
-		if c.writes[m.Key] != nil {
-			c.note(m.Key, "  n%d commits %q at clock %d, to %s", p.node.index, m.Value, m.Clock, commit.Purpose)
-		}
-		for _, n := range c.s.nodes {
-			if m.Key == lifetime.HandoverPrefix+hex.EncodeToString(n.id[:]) && !m.Delete {
-				c.note("", "  n%d publishes a handover of n%d, flags %d", p.node.index, n.index, m.Value[0])
+			if o.Reason == lifetime.NoSpace {
+				c.excuseDroppedTombstone(p.node, key)
 			}
 		}
 	}
@@ -296,7 +274,7 @@ func (c *checker) shows(p *process, key string, r gossipstate.Record) {
 		return
 	}
 	c.note(key, "  n%d shows %s", p.node.index, c.describeRecord(r))
-	next := reading{now, was.past, r.Live() && r.Author() != r.Owner}
+	next := reading{value: now, past: was.past, asCopy: r.Live() && r.Author() != r.Owner, received: was.received}
 	switch {
 	case now == nil && c.mayEnd(was.value):
 		next.past = c.pastAfterDelete(was, r)
@@ -308,16 +286,14 @@ func (c *checker) shows(p *process, key string, r gossipstate.Record) {
 		next.past = was.past.with(nil, now.replaces)
 		delete(next.past, now)
 	}
-	c.memory[p.node][key], c.dirty[p.node] = next, true
+	c.remember(p.node, key, next)
 }
 
 // pastAfterDelete adds to a node's past the value that has gone, and the delete that r stands for.
 func (c *checker) pastAfterDelete(was reading, r gossipstate.Record) writeSet {
 	past := was.past.with(was.value, nil)
-	for _, w := range c.writes[was.value.key] {
-		if r.Entry != nil && w.value == "" && w.node.id == r.Author() && uint64(epoch.Add(w.at).UnixMilli()) == r.Entry.Written {
-			past = past.with(w, w.replaces)
-		}
+	if w := c.deleteOf(r); w != nil {
+		return past.with(w, w.replaces)
 	}
 	return past
 }
@@ -337,9 +313,13 @@ func (c *checker) mayBeat(w, v *write) bool {
 	return w.clock >= v.clock
 }
 
+// lossAffects reports whether w may be lost, and that can explain what happens to v. It explains nothing about a
+// write that was made after the network had settled again.
+func lossAffects(w, v *write) bool { return w.mayBeLost && w.round >= v.round }
+
 // mayEnd reports whether a key with the value v may become absent.
 func (c *checker) mayEnd(v *write) bool {
-	if v.value == "" || c.hasExpired(v) || v.exception != "" {
+	if v.isDelete() || c.hasExpired(v) || v.mayBeLost {
 		return true
 	}
 	seen := writeSet{v: true}
@@ -348,7 +328,7 @@ func (c *checker) mayEnd(v *write) bool {
 			if seen[w] || !c.mayBeat(w, queue[0]) {
 				continue
 			}
-			if w.value == "" || c.hasExpired(w) || w.exception != "" {
+			if w.isDelete() || c.hasExpired(w) || lossAffects(w, v) {
 				return true
 			}
 			seen[w], queue = true, append(queue, w)
@@ -362,11 +342,11 @@ func (c *checker) mayReturn(v *write, was reading) bool {
 	if c.forgotten[v] {
 		return true
 	}
-	excepted := v.exception != "" || c.hasExpired(v) // readers hide an expired value only while its owner is gone
+	excepted := v.mayBeLost || c.hasExpired(v) // readers hide an expired value only while its owner is gone
 	for _, w := range c.writes[v.key] {
 		seen := w == was.value || was.past[w]
 		switch {
-		case w.exception != "" && c.mayBeat(w, v):
+		case lossAffects(w, v) && c.mayBeat(w, v):
 			excepted = true
 		case seen && w.replaces[v]:
 			return false
@@ -375,45 +355,24 @@ func (c *checker) mayReturn(v *write, was reading) bool {
 	return excepted
 }
 
-// except marks the writes for which match is true.
-func (c *checker) except(exception string, match func(*write) bool) {
-	for _, key := range slices.Sorted(maps.Keys(c.writes)) {
-		for _, w := range c.writes[key] {
-			if w.exception == "" && match(w) {
-				w.exception = exception
-				c.note(key, "  %s: %s", exception, w)
-			}
+// checkSettled checks a key after all faults have ended: the holders agree on a write that no other has replaced.
+func (c *checker) checkSettled(key string, holders []*node) {
+	final := c.memory[holders[0]][key].value
+	for _, n := range holders {
+		if other := c.memory[n][key].value; other != final {
+			c.fail(settledDisagree, key, "in the end n%d shows %s, and n%d %s", holders[0].index, final, n.index, other)
 		}
 	}
-}
-
-// isStored reports whether one of nodes has w on its disk, or a write that replaces it and is no exception.
-func (c *checker) isStored(w *write, nodes []*node) bool {
-	return slices.ContainsFunc(nodes, func(n *node) bool {
-		r := c.disk[n][w.key]
-		return r.value == w || r.past[w]
-	})
-}
-
-// checkSettled checks the holders after all faults have ended: they agree on a write that no other has replaced.
-func (c *checker) checkSettled(holders []*node) {
-	for _, key := range slices.Sorted(maps.Keys(c.writes)) {
-		atRisk := slices.ContainsFunc(holders, func(n *node) bool { return slices.Contains(keysAtRiskOn(n.proc), key) })
-		final := c.memory[holders[0]][key].value
-		for _, n := range holders {
-			if other := c.memory[n][key].value; other != final && !atRisk {
-				c.fail(settledDisagree, key, "in the end n%d shows %s, and n%d %s",
-					holders[0].index, final, n.index, other)
-			}
+	for _, w := range c.writes[key] {
+		switch {
+		case w.mayBeLost:
+		case final == nil && !c.mayEnd(w):
+			c.fail(settledLost, key, "in the end %s is lost", w)
+		case w.replaces[final] && !c.forgotten[final]:
+			c.fail(settledRevived, key, "in the end %s is back, which %s had replaced", final, w)
 		}
-		for _, w := range c.writes[key] {
-			switch {
-			case w.exception != "", atRisk:
-			case final == nil && !c.mayEnd(w):
-				c.fail(settledLost, key, "in the end %s is lost", w)
-			case w.replaces[final] && !c.forgotten[final]:
-				c.fail(settledRevived, key, "in the end %s is back, which %s had replaced", final, w)
-			}
-		}
+	}
+	if final != nil {
+		final.mayBeLost = false // it has survived, and every holder has it
 	}
 }

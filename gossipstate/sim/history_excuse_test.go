@@ -1,17 +1,73 @@
 package sim
 
-// This file decides which writes the exceptions of docs/guarantees.md cover.
+// This file decides which writes the exceptions of docs/guarantees.md cover, and counts them.
 
 import (
+	"fmt"
+	"maps"
 	"slices"
 	"strings"
 )
 
-// excuseLostDisk records that the network no longer has the disk of n.
-func (f *fleet) excuseLostDisk(n *node) {
-	others := f.holders(n)
-	f.except("only copy lost", func(w *write) bool { return !f.isStored(w, others) })
-	f.excuseUnadoptable(others)
+// exception names a row of the table of exceptions.
+type exception string
+
+const (
+	// These let a write be lost.
+	onlyCopyLost      exception = "only copy lost"
+	authorRevoked     exception = "revoked"
+	noAccess          exception = "no access"
+	noPermittedWriter exception = "no permitted writer"
+	// These let a write return.
+	noSpace          exception = "no space"
+	authorReadmitted exception = "revoked and readmitted"
+)
+
+// allWrites returns the writes by key, and then by age.
+func (c *checker) allWrites() (all []*write) {
+	for _, key := range slices.Sorted(maps.Keys(c.writes)) {
+		all = append(all, c.writes[key]...)
+	}
+	return all
+}
+
+func (c *checker) allowLoss(w *write, reason exception) {
+	if !w.mayBeLost {
+		w.mayBeLost = true
+		c.noteExcuse(w, reason)
+	}
+}
+
+func (c *checker) allowReturn(w *write, reason exception) {
+	if !c.forgotten[w] {
+		c.forgotten[w] = true
+		c.noteExcuse(w, reason)
+	}
+}
+
+func (c *checker) noteExcuse(w *write, reason exception) {
+	c.note(w.key, "  %s: %s", reason, w)
+	if w.firstExcuse == "" {
+		w.firstExcuse = reason
+	}
+}
+
+// isStored reports whether w, or a write that replaces it, has reached the disk of one of nodes.
+func (c *checker) isStored(w *write, nodes []*node) bool {
+	return slices.ContainsFunc(nodes, func(n *node) bool {
+		r := c.disk[n][w.key]
+		return r.value == w || r.past[w] || r.received[w]
+	})
+}
+
+// excuseLostDisk excuses the writes that none of the remaining holders has, after a disk has left the network.
+func (f *fleet) excuseLostDisk(remaining []*node) {
+	for _, w := range f.allWrites() {
+		if !f.isStored(w, remaining) {
+			f.allowLoss(w, onlyCopyLost)
+		}
+	}
+	f.excuseUnadoptable(remaining)
 }
 
 // excuseUnadoptable excuses the writes under a rule that none of its writers has. The commands refuse such a change.
@@ -19,31 +75,94 @@ func (f *fleet) excuseUnadoptable(holders []*node) {
 	if f.list == nil || f.list.Writers() == nil {
 		return
 	}
-	writers := slices.DeleteFunc(holders, func(n *node) bool { return !permitsWrite(f.list, n, ruledPrefix) })
-	f.except("no permitted writer", func(w *write) bool {
-		return strings.HasPrefix(w.key, ruledPrefix) && !f.isStored(w, writers)
-	})
+	for _, w := range f.allWrites() {
+		if strings.HasPrefix(w.key, ruledPrefix) && !f.isStored(w, f.writersOf(w.key, holders)) {
+			f.allowLoss(w, noPermittedWriter)
+		}
+	}
+}
+
+func (f *fleet) writersOf(key string, among []*node) []*node {
+	return slices.DeleteFunc(slices.Clone(among), func(n *node) bool { return !permitsWrite(f.list, n, key) })
+}
+
+// isStranded reports whether the holders may disagree on key, because a write stays only on the nodes that had it.
+func (f *fleet) isStranded(key string) bool {
+	holders := f.holders()
+	if !strings.HasPrefix(key, ruledPrefix) {
+		return false
+	}
+	if !slices.ContainsFunc(holders, func(n *node) bool { return slices.Contains(keysAtRiskOn(n.proc), key) }) {
+		return false
+	}
+	if len(f.writersOf(key, holders)) == 0 {
+		return true
+	}
+	// This is wider than the guarantees, which grant it only for the exception "No permitted writer".
+	return slices.ContainsFunc(f.writes[key], func(w *write) bool { return w.mayBeLost && f.isStored(w, holders) })
 }
 
 func (f *fleet) excuseWithoutAccess(made []*write) {
 	for _, w := range made {
 		if !f.isMember(w.node) || !permitsWrite(f.list, w.node, w.key) {
-			f.except("no access", func(other *write) bool { return other == w })
+			f.allowLoss(w, noAccess)
 		}
 	}
 }
 
-func (f *fleet) excuseRevoked(n *node) {
-	f.except("revoked", func(w *write) bool { return w.node == n && w.value != "" })
+func (c *checker) valuesBy(n *node) []*write {
+	return slices.DeleteFunc(c.allWrites(), func(w *write) bool { return w.node != n || w.isDelete() })
 }
 
-// excuseReadmitted lets the writes of a revoked node return.
-func (f *fleet) excuseReadmitted(n *node) {
-	for _, writes := range f.writes {
-		for _, w := range writes {
-			if w.node == n {
-				f.forgotten[w] = true
-			}
+func (c *checker) excuseRevoked(n *node) {
+	for _, w := range c.valuesBy(n) {
+		c.allowLoss(w, authorRevoked)
+	}
+}
+
+func (c *checker) excuseReadmitted(n *node) {
+	for _, w := range c.valuesBy(n) {
+		c.allowReturn(w, authorReadmitted)
+	}
+}
+
+// excuseDroppedTombstone lets the writes return that a tombstone of n may have hidden.
+func (c *checker) excuseDroppedTombstone(n *node, key string) {
+	for _, w := range c.writes[key] {
+		if w != c.memory[n][key].value {
+			c.allowReturn(w, noSpace)
 		}
 	}
+}
+
+// excuseCounts counts writes by the first exception that covered them, and the others under "".
+type excuseCounts map[exception]int
+
+func (c *checker) countExcuses() excuseCounts {
+	counts := excuseCounts{}
+	for _, w := range c.allWrites() {
+		counts[w.firstExcuse]++
+	}
+	return counts
+}
+
+func (e excuseCounts) add(other excuseCounts) {
+	for reason, count := range other {
+		e[reason] += count
+	}
+}
+
+func (e excuseCounts) String() string {
+	total := 0
+	for _, count := range e {
+		total += count
+	}
+	percent := func(count int) float64 { return 100 * float64(count) / float64(max(total, 1)) }
+	text := fmt.Sprintf("the checker excused %.1f %% of %d writes", percent(total-e[""]), total)
+	for _, reason := range slices.Sorted(maps.Keys(e)) {
+		if reason != "" {
+			text += fmt.Sprintf("\n%5.1f %%  %s", percent(e[reason]), reason)
+		}
+	}
+	return text
 }

@@ -4,6 +4,7 @@ package sim
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -80,9 +81,15 @@ func (f *fleet) settle() {
 		f.grant(n)
 	}
 	f.wait(day + day/4)
-	if f.s.violation == nil {
-		f.checkSettled(f.holders())
+	if f.s.violation != nil {
+		return
 	}
+	for _, key := range slices.Sorted(maps.Keys(f.writes)) {
+		if !f.isStranded(key) {
+			f.checkSettled(key, f.holders())
+		}
+	}
+	f.round++
 }
 
 func (f *fleet) isMember(n *node) bool { return f.list == nil || f.list.Member(n.id) }
@@ -225,8 +232,8 @@ func (f *fleet) replaceDisk(n *node, from diskSnapshot) bool {
 	}
 	f.s.Kill(n.index)
 	f.note("", "n%d gets its disk of %.3f", n.index, from.at.Seconds())
-	f.excuseLostDisk(n)
 	f.disk[n] = from.readings
+	f.excuseLostDisk(f.holders())
 	if from.at != 0 {
 		f.absences.inTouch[n] = from.inTouch
 		f.absences.alone[n] = 0
@@ -240,7 +247,7 @@ func (f *fleet) replaceMachine(n *node) bool {
 	if n == f.s.authority || !holdsMain(n) {
 		return false
 	}
-	f.excuseLostDisk(n)
+	f.excuseLostDisk(f.holders(n))
 	index := f.s.Replace(n.index)
 	next := f.s.nodes[index]
 	f.note("", "n%d replaces n%d", next.index, n.index)
@@ -289,7 +296,7 @@ func (f *fleet) retire(n *node) bool {
 		return false
 	}
 	f.note("", "retire n%d", n.index)
-	f.excuseLostDisk(n)
+	f.excuseLostDisk(f.holders(n))
 	edit, _ := f.editableList().Retire(f.s.authority.id, n.id, "")
 	f.editList(edit)
 	return true
@@ -300,7 +307,7 @@ func (f *fleet) revoke(n *node) bool {
 		return false
 	}
 	f.note("", "revoke n%d", n.index)
-	f.excuseLostDisk(n)
+	f.excuseLostDisk(f.holders(n))
 	f.excuseRevoked(n)
 	edit, _ := f.editableList().Revoke(f.s.authority.id, n.id)
 	f.editList(edit)

@@ -21,6 +21,7 @@ type historyResult struct {
 	key       string     // that the violation concerns, if any
 	caveats   []string   // see absences
 	trace     uint64
+	excuses   excuseCounts
 }
 
 // replayHistory runs h. prepare may be nil.
@@ -77,7 +78,7 @@ func (r *historyRun) apply(o operation) bool {
 func (r *historyRun) result() historyResult {
 	result := historyResult{
 		history: r.applied, violation: r.s.violation, key: r.failedKey,
-		caveats: slices.Sorted(maps.Keys(r.absences.caveats)), trace: r.s.Trace(),
+		caveats: slices.Sorted(maps.Keys(r.absences.caveats)), trace: r.s.Trace(), excuses: r.countExcuses(),
 	}
 	result.history.fails = r.failedKind
 	if v := result.violation; v != nil && r.failedKind == "" {

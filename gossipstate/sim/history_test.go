@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 
@@ -35,10 +36,16 @@ func TestHistories(t *testing.T) {
 		count = 10
 	}
 	var failures atomic.Int64
+	var mu sync.Mutex // guards excuses
+	excuses := excuseCounts{}
+	t.Cleanup(func() { fmt.Println(excuses) })
 	for seed := *historyFirst; seed < *historyFirst+uint64(count); seed++ {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			result := runSeed(seed, nil)
+			mu.Lock()
+			excuses.add(result.excuses)
+			mu.Unlock()
 			if result.violation == nil {
 				return
 			}
