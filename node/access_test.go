@@ -16,6 +16,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/internal/description"
+	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
 func TestAccessProblemsSayWhyNobodyHearsTheNode(t *testing.T) {
@@ -65,7 +66,7 @@ func TestAMemberNamesNoMoreAuthoritiesThanANetworkHas(t *testing.T) {
 func TestAnAuthorityThatHasSaidSomethingBeforeDoesNotBeginWithAnEmptyList(t *testing.T) {
 	cfg := localConfig(t, "the-authority-of-this-network")
 	cfg.Network.MDNS = false
-	key, err := MakeIdentity(cfg.IdentityPath())
+	key, err := makeIdentity(cfg.IdentityPath(), testseed.Reader(t))
 	require.NoError(t, err)
 	id, err := peer.IDFromPrivateKey(key)
 	require.NoError(t, err)
@@ -130,7 +131,7 @@ func (h heard) WithGroup(string) slog.Handler      { return h }
 func TestAnIdentityIsNewOnlyInTheStoreThatWasMadeWithIt(t *testing.T) {
 	cfg := localConfig(t, "a")
 	awaits := func() bool {
-		n, err := New(cfg, Options{})
+		n, err := New(cfg, Options{keySource: testseed.Reader(t)})
 		require.NoError(t, err)
 		defer n.Close()
 		awaits, err := n.awaitsList()
@@ -140,7 +141,7 @@ func TestAnIdentityIsNewOnlyInTheStoreThatWasMadeWithIt(t *testing.T) {
 	require.False(t, awaits(), "all is new")
 	require.False(t, awaits(), "the first start came to nothing")
 	require.NoError(t, os.Remove(cfg.IdentityPath()))
-	_, err := MakeIdentity(cfg.IdentityPath())
+	_, err := makeIdentity(cfg.IdentityPath(), testseed.Reader(t))
 	require.NoError(t, err)
 	require.True(t, awaits())
 }

@@ -15,7 +15,6 @@ import (
 
 	"github.com/libp2p/go-libp2p"
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
-	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/libp2p/go-libp2p/core/event"
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
@@ -31,6 +30,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/description"
 	"github.com/p2pnode/p2pnode/node/internal/nat"
+	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
 func TestWhatIsAnnounced(t *testing.T) {
@@ -67,8 +67,7 @@ func TestWhatIsAnnouncedFitsIntoARecordThatMembersRead(t *testing.T) {
 	n := &Node{cfg: DefaultConfig(ProfileLAN)}
 	told := n.advertisedAddrs(addrs.MustParse(append(found, relayed)))
 	require.Equal(t, relayed, told[0].String(), "the one that all can use stays")
-	key, _, err := crypto.GenerateEd25519Key(nil)
-	require.NoError(t, err)
+	key := testseed.Key(t)
 	id, err := peer.IDFromPrivateKey(key)
 	require.NoError(t, err)
 	signed, err := record.Seal(peer.PeerRecordFromAddrInfo(peer.AddrInfo{ID: id, Addrs: told}), key)
@@ -106,7 +105,7 @@ func TestAWANNodeTellsNoPrivateAddress(t *testing.T) {
 			cfg.Network.NoAnnounce = DefaultConfig(profile).Network.NoAnnounce
 			cfg.Network.AnnounceAdd = []string{own}
 			n := start(t, cfg)
-			other, err := libp2p.New(libp2p.NoListenAddrs)
+			other, err := libp2p.New(libp2p.Identity(testseed.Key(t)), libp2p.NoListenAddrs)
 			require.NoError(t, err)
 			t.Cleanup(func() { other.Close() })
 			identified, err := other.EventBus().Subscribe(new(event.EvtPeerIdentificationCompleted))
@@ -146,7 +145,8 @@ func TestANewAddressIsAdvertisedWithinFifteenSeconds(t *testing.T) {
 		}()
 		join := func(ip string, options ...libp2p.Option) (host.Host, *replica.Replica) {
 			link := simnet.LinkSettings{BitsPerSecond: 100 * simlibp2p.OneMbps}
-			h, err := libp2p.New(append(options, libp2p.ListenAddrStrings("/ip4/"+ip+"/udp/8000/quic-v1"),
+			h, err := libp2p.New(append(options, libp2p.Identity(testseed.Key(t)),
+				libp2p.ListenAddrStrings("/ip4/"+ip+"/udp/8000/quic-v1"),
 				simlibp2p.QUICSimnet(sim, simnet.NodeBiDiLinkSettings{Downlink: link, Uplink: link}),
 				libp2p.DisableIdentifyAddressDiscovery(), libp2p.ResourceManager(&network.NullResourceManager{}))...)
 			require.NoError(t, err)

@@ -26,6 +26,7 @@ import (
 	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/dialback"
+	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
 var browserAddrs = map[string]string{
@@ -52,7 +53,8 @@ func startForBrowsers(t *testing.T, cfg Config, listen string) (*running, peer.A
 
 	roots := x509.NewCertPool()
 	roots.AddCert(server.Certificate())
-	client, err := libp2p.New(libp2p.NoListenAddrs, libp2p.DisableMetrics(), libp2p.Transport(webtransport.New), libp2p.Transport(webrtc.New),
+	client, err := libp2p.New(libp2p.Identity(testseed.Key(t)),
+		libp2p.NoListenAddrs, libp2p.DisableMetrics(), libp2p.Transport(webtransport.New), libp2p.Transport(webrtc.New),
 		libp2p.Transport(websocket.New, websocket.WithTLSClientConfig(&tls.Config{RootCAs: roots})))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = client.Close() })

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
 // cloneOf is the configuration of a node that has the key of another, and that node's address as its bootstrap peer.
@@ -92,12 +93,12 @@ func TestANodeWhoseBootstrapAddressLeadsToItselfReportsNothing(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := localConfig(t, "head")
-			key, err := MakeIdentity(cfg.IdentityPath())
+			key, err := makeIdentity(cfg.IdentityPath(), testseed.Reader(t))
 			require.NoError(t, err)
 			id, err := peer.IDFromPrivateKey(key)
 			require.NoError(t, err)
 			cfg.Network.Listen, cfg.Network.Bootstrap = []string{listen}, []string{address + "/p2p/" + id.String()}
-			n, err := New(cfg, Options{})
+			n, err := New(cfg, Options{keySource: testseed.Reader(t)})
 			require.NoError(t, err)
 			own := map[string]bool{}
 			clone, settled := n.identityGuard().FindClone(deadline(t), own)

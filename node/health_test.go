@@ -7,6 +7,8 @@ import (
 
 	"github.com/multiformats/go-multiaddr"
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
 func statuses(checks []Check) map[string]string {
@@ -58,7 +60,7 @@ func TestTheIdentityIsCheckedAsTheNextStartWillReadIt(t *testing.T) {
 	require.NoError(t, os.Remove(file))
 	require.Equal(t, CheckFail, identity().Status)
 	require.Contains(t, identity().Detail, "is missing")
-	_, err := MakeIdentity(file)
+	_, err := makeIdentity(file, testseed.Reader(t))
 	require.NoError(t, err)
 	require.Equal(t, CheckFail, identity().Status)
 	require.Contains(t, identity().Detail, "different key")

@@ -104,8 +104,10 @@ func identityUnreadable(file string, cause error) error {
 
 // MakeIdentity generates an Ed25519 key and writes it durably to file with mode 0600, creating the directory with mode 0700
 // if needed. It never overwrites: if the file exists, it returns an *Error with the code key-exists that wraps fs.ErrExist.
-func MakeIdentity(file string) (crypto.PrivKey, error) {
-	key, _, err := crypto.GenerateEd25519Key(rand.Reader)
+func MakeIdentity(file string) (crypto.PrivKey, error) { return makeIdentity(file, rand.Reader) }
+
+func makeIdentity(file string, source io.Reader) (crypto.PrivKey, error) {
+	key, _, err := crypto.GenerateEd25519Key(source)
 	if err != nil {
 		return nil, fmt.Errorf("make identity: %w", err)
 	}

@@ -13,9 +13,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node/internal/locate"
+	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
 func TestIdentityIsMadeOnceAndPrivate(t *testing.T) {
+	testseed.SetGlobal(t)
 	file := filepath.Join(t.TempDir(), "new", "identity.key")
 	_, err := LoadIdentity(file)
 	require.ErrorIs(t, err, fs.ErrNotExist)
@@ -46,6 +48,7 @@ func TestIdentityIsMadeOnceAndPrivate(t *testing.T) {
 }
 
 func TestLoadIdentityRefuses(t *testing.T) {
+	testseed.SetGlobal(t)
 	secp, _, err := crypto.GenerateSecp256k1Key(rand.Reader)
 	require.NoError(t, err)
 	other, err := crypto.MarshalPrivateKey(secp)
@@ -80,6 +83,7 @@ func TestLoadIdentityRefuses(t *testing.T) {
 }
 
 func TestLoadIdentityAcceptsAKeyMountedWithFSGroup(t *testing.T) {
+	testseed.SetGlobal(t)
 	file := filepath.Join(t.TempDir(), "identity.key")
 	made, err := MakeIdentity(file)
 	require.NoError(t, err)

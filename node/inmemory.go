@@ -3,7 +3,6 @@
 package node
 
 import (
-	"crypto/rand"
 	"path/filepath"
 
 	"github.com/libp2p/go-libp2p/core/crypto"
@@ -31,6 +30,6 @@ func (n *Node) openInMemory() (crypto.PrivKey, error) {
 		return n.identity()
 	}
 	n.info.NewKey = true
-	key, _, err := crypto.GenerateEd25519Key(rand.Reader)
+	key, _, err := crypto.GenerateEd25519Key(n.keySource)
 	return key, err
 }

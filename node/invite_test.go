@@ -9,6 +9,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
 // privateNetwork starts an authority that holds the key color, and returns it with a token.
@@ -24,10 +25,9 @@ func privateNetwork(t *testing.T) (*running, string) {
 }
 
 func TestFollowerJoinsByInvite(t *testing.T) {
-	t.Parallel()
 	_, text := privateNetwork(t)
 	ctx := deadline(t)
-	h, err := libp2p.New(libp2p.NoListenAddrs)
+	h, err := libp2p.New(libp2p.Identity(testseed.Key(t)), libp2p.NoListenAddrs)
 	require.NoError(t, err)
 	defer h.Close()
 	token, err := invite.Parse(text)
@@ -51,7 +51,6 @@ func TestFollowerJoinsByInvite(t *testing.T) {
 }
 
 func TestStartWithWrongAuthorityKeepsStoredState(t *testing.T) {
-	t.Parallel()
 	a, token := privateNetwork(t)
 	cfg := localConfig(t, "member")
 	cfg.Network.Invite = token

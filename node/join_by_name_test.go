@@ -12,6 +12,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/internal/netcheck"
 	"github.com/p2pnode/p2pnode/testnet/porttest"
+	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
 // startOnOnePort starts a node that listens on the same port with TCP and QUIC and is its own bootstrap peer. It returns its HOST:PORT.
@@ -21,7 +22,7 @@ func startOnOnePort(t *testing.T, cfg Config) (*Node, string) {
 	addr := fmt.Sprint("127.0.0.1:", port)
 	cfg.Network.Listen = []string{fmt.Sprintf("/ip4/127.0.0.1/tcp/%d", port), fmt.Sprintf("/ip4/127.0.0.1/udp/%d/quic-v1", port)}
 	cfg.Network.Bootstrap = []string{addr}
-	n, err := Start(t.Context(), cfg, Options{})
+	n, err := Start(t.Context(), cfg, Options{keySource: testseed.Reader(t)})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, n.Close()) })
 	return n, addr

@@ -8,10 +8,11 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node/internal/description"
+	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
 func TestTheFirstPublicationHoldsTheAddresses(t *testing.T) {
-	n, err := New(localConfig(t, "a"), Options{})
+	n, err := New(localConfig(t, "a"), Options{keySource: testseed.Reader(t)})
 	require.NoError(t, err)
 	defer func() { require.NoError(t, n.Close()) }()
 	stopped := make(chan error, 1)

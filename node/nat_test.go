@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
 // relayed is a node on loopback that nobody is told how to reach directly.
@@ -58,7 +59,8 @@ func relaying(t *testing.T) Config {
 
 // strangersRelay is a libp2p host that relays for anybody, with libp2p's limits, and its address.
 func strangersRelay(t *testing.T) (host.Host, string) {
-	h, err := libp2p.New(libp2p.ListenAddrStrings("/ip4/127.0.0.1/udp/0/quic-v1"), libp2p.EnableRelayService(), libp2p.ForceReachabilityPublic())
+	h, err := libp2p.New(libp2p.Identity(testseed.Key(t)),
+		libp2p.ListenAddrStrings("/ip4/127.0.0.1/udp/0/quic-v1"), libp2p.EnableRelayService(), libp2p.ForceReachabilityPublic())
 	require.NoError(t, err)
 	t.Cleanup(func() { h.Close() })
 	return h, fmt.Sprintf("%s/p2p/%s", h.Addrs()[0], h.ID())

@@ -3,9 +3,12 @@
 package node
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"net/netip"
@@ -65,6 +68,8 @@ type Options struct {
 	Version string       // the program version, published to peers
 	NewList bool         // an authority that has lost its access list starts with an empty one, unless the list is recovered intact
 	API     string       // the address of the API, written to the lock file
+
+	keySource io.Reader // of a new identity; tests set it, and nil means crypto/rand
 }
 
 // Node is a p2pnode node. Create it with Start, or with New and then Run. Its other methods are safe for concurrent use from
@@ -82,7 +87,8 @@ type Node struct {
 	damaged       *store.CorruptError // set if the store was found damaged at startup
 	release       func() error        // unlocks the data directory
 
-	newList bool // Options.NewList
+	newList   bool      // Options.NewList
+	keySource io.Reader // of a new identity
 
 	address    hostaddr.Chooser
 	interfaces *nat.Interfaces
@@ -171,7 +177,7 @@ func (n *Node) open(api string) (key crypto.PrivKey, err error) {
 // newNode returns a Node that holds no resources yet.
 func newNode(cfg Config, opts Options) *Node {
 	n := &Node{
-		cfg: cfg, log: opts.Logger, ready: make(chan struct{}),
+		cfg: cfg, log: opts.Logger, ready: make(chan struct{}), keySource: cmp.Or(opts.keySource, rand.Reader),
 		interfaces: nat.NewInterfaces(manet.InterfaceMultiaddrs), newList: opts.NewList, noAnnounce: prefixes(cfg.Network.NoAnnounce),
 	}
 	if n.log == nil {
@@ -202,7 +208,7 @@ func (n *Node) identity() (crypto.PrivKey, error) {
 	key, err := LoadIdentity(file)
 	if errors.Is(err, fs.ErrNotExist) {
 		n.info.NewKey = true
-		key, err = MakeIdentity(file)
+		key, err = makeIdentity(file, n.keySource)
 	}
 	return key, err
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -20,11 +21,13 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/nonce/worker"
+	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
-// localConfig is a node of profile local with its data in a directory of the test.
+// localConfig is a node of profile local with its data in a directory of the test. It also seeds crypto/rand.
 func localConfig(t testing.TB, name string) Config {
 	t.Helper()
+	testseed.SetGlobal(t)
 	cfg := DefaultConfig(ProfileLocal)
 	cfg.DataDir = filepath.Join(t.TempDir(), name)
 	cfg.Node.Name = name
@@ -41,7 +44,7 @@ type running struct {
 
 func start(t testing.TB, cfg Config) *running {
 	t.Helper()
-	n, err := New(cfg, Options{Version: "test"})
+	n, err := New(cfg, Options{Version: "test", keySource: testseed.Reader(t)})
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
@@ -131,6 +134,20 @@ func TestNodesFormANetworkAndAnOrderlyEndIsLeft(t *testing.T) {
 	require.EventuallyWithT(t, func(c *assert.CollectT) { require.NoError(c, goleak.Find(before)) }, time.Minute, time.Millisecond)
 }
 
+func TestANewIdentityComesFromTheKeySource(t *testing.T) {
+	identity := func(dir string, seed byte) peer.ID {
+		cfg := localConfig(t, "a")
+		cfg.DataDir = dir
+		n, err := Start(deadline(t), cfg, Options{keySource: rand.NewChaCha8([32]byte{seed})})
+		require.NoError(t, err)
+		defer n.Close()
+		return n.Info().ID
+	}
+	stored := identity(t.TempDir(), 1)
+	require.Equal(t, stored, identity("", 1))
+	require.NotEqual(t, stored, identity("", 2))
+}
+
 func TestARestartedNodeKeepsItsIdentityAndItsState(t *testing.T) {
 	cfg := localConfig(t, "a")
 	first := start(t, cfg)
@@ -150,12 +167,12 @@ func TestARestartedNodeKeepsItsIdentityAndItsState(t *testing.T) {
 // that lost its list is not ready until somebody gives it back.
 func TestANodeDoesNotWorkBeforeItIsReady(t *testing.T) {
 	cfg := localConfig(t, "a")
-	key, err := MakeIdentity(cfg.IdentityPath())
+	key, err := makeIdentity(cfg.IdentityPath(), testseed.Reader(t))
 	require.NoError(t, err)
 	id, err := peer.IDFromPrivateKey(key)
 	require.NoError(t, err)
 	cfg.Network.Authorities = []string{id.String()}
-	n, err := New(cfg, Options{})
+	n, err := New(cfg, Options{keySource: testseed.Reader(t)})
 	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
@@ -315,7 +332,7 @@ func TestANodeOfAnotherNetworkIsDroppedWithAReason(t *testing.T) {
 	a := start(t, localConfig(t, "a"))
 	cfg := localConfig(t, "b")
 	cfg.Network.Name = "other"
-	app, err := libp2p.New(libp2p.ListenAddrStrings("/ip4/127.0.0.1/tcp/0"))
+	app, err := libp2p.New(libp2p.Identity(testseed.Key(t)), libp2p.ListenAddrStrings("/ip4/127.0.0.1/tcp/0"))
 	require.NoError(t, err)
 	defer app.Close()
 	notOurs := fmt.Sprintf("%s/p2p/%s", app.Addrs()[0], app.ID())
@@ -371,7 +388,6 @@ func TestASecondNodeWithTheSameKeyDoesNotStart(t *testing.T) {
 
 // startTwins starts a node that listens there, and then a copy of it. Both must say so.
 func startTwins(t *testing.T, listen string) {
-	t.Parallel()
 	a := start(t, localConfig(t, "a"))
 	cfg := localConfig(t, "b")
 	cfg.Network.Listen = []string{listen}

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
+	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
 func TestPingTakesTheWayOfTheConnection(t *testing.T) {
@@ -35,7 +36,7 @@ func TestPingTakesTheWayOfTheConnection(t *testing.T) {
 
 func TestConnectDoesNotTrustAConnectionToWhoIsSilent(t *testing.T) {
 	a := start(t, localConfig(t, "a"))
-	killed, err := libp2p.New(libp2p.ListenAddrStrings("/ip4/127.0.0.1/tcp/0"))
+	killed, err := libp2p.New(libp2p.Identity(testseed.Key(t)), libp2p.ListenAddrStrings("/ip4/127.0.0.1/tcp/0"))
 	require.NoError(t, err)
 	defer killed.Close()
 	killed.SetStreamHandler(ping.ID, func(network.Stream) {})

@@ -16,6 +16,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/consensus"
 	"github.com/p2pnode/p2pnode/node/internal/removal"
 	"github.com/p2pnode/p2pnode/node/query"
+	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
 // underFirst starts nodes whose authority is the first of them. configure gets the IDs of all.
@@ -25,7 +26,7 @@ func underFirst(t *testing.T, count int, configure func(i int, cfg *Config, ids 
 	var ids []string
 	for i := range count {
 		cfg := localConfig(t, fmt.Sprint("n", i))
-		n, err := New(cfg, Options{})
+		n, err := New(cfg, Options{keySource: testseed.Reader(t)})
 		require.NoError(t, err)
 		configs, ids = append(configs, cfg), append(ids, n.Info().ID.String())
 		require.NoError(t, n.Close())

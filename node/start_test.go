@@ -14,6 +14,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/handler"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
+	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
 // background starts a node with Start.
@@ -21,7 +22,7 @@ func background(t *testing.T, cfg Config) *running {
 	t.Helper()
 	ctx, cancel := context.WithCancel(deadline(t))
 	defer cancel() // it bounds only the start
-	n, err := Start(ctx, cfg, Options{})
+	n, err := Start(ctx, cfg, Options{keySource: testseed.Reader(t)})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, n.Close()) })
 	return &running{n, n.Close}

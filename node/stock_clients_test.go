@@ -12,7 +12,6 @@ import (
 	"github.com/libp2p/go-libp2p"
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	pubsubpb "github.com/libp2p/go-libp2p-pubsub/pb"
-	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -22,6 +21,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
 var mainTopic = replica.GossipTopic("test", "main")
@@ -29,7 +29,7 @@ var mainTopic = replica.GossipTopic("test", "main")
 // stockHost returns a libp2p host with the default settings that does not listen.
 func stockHost(t *testing.T) host.Host {
 	t.Helper()
-	h, err := libp2p.New(libp2p.NoListenAddrs)
+	h, err := libp2p.New(libp2p.Identity(testseed.Key(t)), libp2p.NoListenAddrs)
 	require.NoError(t, err)
 	t.Cleanup(func() { h.Close() })
 	return h
@@ -156,8 +156,7 @@ func TestRestartedSubscriberReceivesRumors(t *testing.T) {
 	cfg := localConfig(t, "second")
 	cfg.Network.Bootstrap = []string{first.address()}
 	second := start(t, cfg)
-	key, _, err := crypto.GenerateEd25519Key(nil)
-	require.NoError(t, err)
+	key := testseed.Key(t)
 	disconnectPrevious := func() {}
 	for range 6 {
 		h, err := libp2p.New(libp2p.NoListenAddrs, libp2p.Identity(key))
