@@ -76,7 +76,7 @@ func TestValidateNamesEachFault(t *testing.T) {
 		{"a network name in capitals", func(c *Config) { c.Network.Name = "Lab" }, "network.name"},
 		{"nothing to listen on", func(c *Config) { c.Network.Listen = nil }, "network.listen"},
 		{"17 addresses to listen on", func(c *Config) { c.Network.Listen = many(17, "/ip4/0.0.0.0/tcp/%d") }, "network.listen"},
-		{"listen on host:port", func(c *Config) { c.Network.Listen = []string{"0.0.0.0:4747"} }, "network.listen"},
+		{"listen on a port out of range", func(c *Config) { c.Network.Listen = []string{"0.0.0.0:74747"} }, "network.listen"},
 		{"listen on old QUIC", func(c *Config) { c.Network.Listen = []string{"/ip4/0.0.0.0/udp/4747/quic"} }, "network.listen"},
 		{"listen without a transport", func(c *Config) { c.Network.Listen = []string{"/ip4/0.0.0.0"} }, "network.listen"},
 		{"listen on a name", func(c *Config) { c.Network.Listen = []string{"/dns4/example.org/tcp/4747"} }, "network.listen"},
