@@ -169,7 +169,11 @@ func (a *app) loadLayers(file string, flags *pflag.FlagSet) (node.Config, layers
 		return node.Config{}, l, node.NewError(node.CodeBadConfig, nil, "network.bootstrap: an invite is not an address", inviteHint)
 	}
 	cfg.DataDir = paths.Data
-	cfg.Explicit = append(cfg.Explicit, told.Keys()...)
+	for _, s := range settings() {
+		if told.Exists(s.key) {
+			cfg.Explicit = append(cfg.Explicit, s.key)
+		}
+	}
 	cfg = cfg.Effective()
 	if cfg.API.Listen == "unix:" {
 		cfg.API.Listen += paths.Socket

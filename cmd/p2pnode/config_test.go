@@ -149,11 +149,15 @@ func TestFreshConfigIsTheDefaults(t *testing.T) {
 	for _, profile := range []string{node.ProfileLocal, node.ProfileLAN, node.ProfileWAN} {
 		text := freshConfig(profile)
 		all := strings.ReplaceAll(text[strings.IndexByte(text, '\n')+1:], "\n# ", "\n")
-		for _, file := range []string{text, all} {
+		var keys []string
+		for _, s := range settings() {
+			keys = append(keys, s.key)
+		}
+		for file, explicit := range map[string][]string{text: {"profile"}, all: keys} {
 			cfg, _, err := load(t, file, nil)
 			require.NoError(t, err, file)
 			want := node.DefaultConfig(profile)
-			want.DataDir, want.API.Listen = cfg.DataDir, cfg.API.Listen
+			want.DataDir, want.API.Listen, want.Explicit = cfg.DataDir, cfg.API.Listen, explicit
 			require.Equal(t, want, cfg)
 		}
 		for _, s := range settings() {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"os/exec"
 	"os/signal"
 	"path/filepath"
@@ -19,6 +20,9 @@ import (
 )
 
 func TestMain(m *testing.M) {
+	// .ci/test passes these on for other packages, and the command would warn that it does not know them.
+	os.Unsetenv("P2PNODE_TEST_RELEASES")
+	os.Unsetenv("P2PNODE_TEST_SEED")
 	testscript.Main(m, map[string]func(){"p2pnode": main})
 }
 
