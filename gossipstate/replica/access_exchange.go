@@ -18,7 +18,7 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 	"github.com/multiformats/go-multistream"
 
-	"github.com/p2pnode/p2pnode/gossipstate/wire"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 )
 
 const (
@@ -91,7 +91,7 @@ func (r *Replica) exchangeLists(ctx context.Context, c network.Conn) bool {
 			return false
 		}
 		over := false
-		if r.do(ctx, func(t *loop) { over = !t.access.nonMembers.Allow(ipOf(c.RemoteMultiaddr())) }) != nil {
+		if r.do(ctx, func(t *loop) { over = !t.nonMembers.Allow(ipOf(c.RemoteMultiaddr())) }) != nil {
 			return false
 		}
 		if over && !r.gate.admitOverRate(ctx, c) {
@@ -103,7 +103,8 @@ func (r *Replica) exchangeLists(ctx context.Context, c network.Conn) bool {
 	for range listAsks {
 		changed, err := r.askList(ctx, c)
 		if refused = closedAsNonMember(err); refused {
-			r.noteRefusal(ctx, p, versions.Load())
+			by, _ := linkID(p)
+			r.do(ctx, func(t *loop) { t.RefusedBy(by, versions.Load()) })
 		}
 		if err != nil || !changed {
 			break // even after an error, the list that this node holds decides
@@ -158,13 +159,16 @@ func (r *Replica) askList(ctx context.Context, c network.Conn) (changed bool, er
 		return false, err
 	}
 	defer resetWith(ctx, stream)()
-	s := &session{r: r, peer: c.RemotePeer(), lists: true}
-	if err := s.askList(ctx, stream); err != nil {
+	if err := r.withSession(ctx, stream, nil, func(ctx context.Context, s *session.Session) error {
+		err := s.AskLists(ctx)
+		changed = s.Result(err == nil).Repaired > 0
+		return err
+	}); err != nil {
 		stream.Reset()
 		r.countFault(err)
 		return false, err
 	}
-	return s.repaired > 0, stream.Close()
+	return changed, stream.Close()
 }
 
 // openList opens an access stream on c itself. Host.NewStream might pick another connection to the peer, which may be closing.
@@ -183,21 +187,6 @@ func (r *Replica) openList(ctx context.Context, c network.Conn) (network.Stream,
 		return nil, err
 	}
 	return stream, nil
-}
-
-func (s *session) askList(ctx context.Context, stream network.Stream) error {
-	if err := s.attach(stream); err != nil {
-		return err
-	}
-	defer s.framer.release()
-	ask := wire.SyncWants{Topic: wire.Members}
-	if err := s.do(ctx, func(t *loop) { ask.Wants = t.access.wants(t.members().state, t.r.gate.Admits(s.peer)) }); err != nil {
-		return err
-	}
-	if err := s.send(&wire.SyncFrame{Wants: &ask}); err != nil {
-		return err
-	}
-	return s.receiveUpdates(ctx, wire.Members, expected{update: anyUpdate})
 }
 
 // serveList answers a request for the authorities' lists. They come with the rest of the authorities' state on members, such as tags,
@@ -219,8 +208,17 @@ func (r *Replica) serveList(ctx context.Context, stream network.Stream) {
 		r.gate.refuse(stream)
 		return
 	}
-	s := &session{r: r, peer: stream.Conn().RemotePeer(), lists: true}
-	if err := s.answerList(ctx, stream); err != nil {
+	if err := r.withSession(ctx, stream, nil, func(ctx context.Context, s *session.Session) error {
+		theirs, err := s.AnswerLists(ctx)
+		if err != nil {
+			return err
+		}
+		r.gate.peerVersions(stream.Conn()).Store(&theirs)
+		if _, err := s.Receive(); err == nil { // wait until the peer has read everything, since the connection may be closed next
+			return session.ErrUnexpectedFrame
+		}
+		return nil
+	}); err != nil {
 		r.countFault(err)
 		r.counters.one(CountAccess, "failed")
 		stream.Reset()
@@ -230,36 +228,17 @@ func (r *Replica) serveList(ctx context.Context, stream network.Stream) {
 	stream.Close()
 }
 
-func (s *session) answerList(ctx context.Context, stream network.Stream) error {
-	if err := s.attach(stream); err != nil {
-		return err
+// closedAsNonMember reports whether err means that the peer closed the connection or stream because this host is not a member.
+func closedAsNonMember(err error) bool {
+	return errors.Is(err, &network.ConnError{Remote: true, ErrorCode: network.ConnGated}) ||
+		errors.Is(err, &network.StreamError{Remote: true, ErrorCode: network.StreamGated})
+}
+
+// notAdmitted returns the error of a host that the network refuses.
+func (r *Replica) notAdmitted() error {
+	if _, err := OwnerOf(r.host.ID()); err != nil {
+		return fmt.Errorf("%w: network %q admits only members, and a member needs an Ed25519 key, which %s does not have",
+			ErrNotAdmitted, r.cfg.Network, r.host.ID())
 	}
-	defer s.framer.release()
-	f, err := s.receive()
-	if err != nil {
-		return err
-	}
-	if f.Wants == nil || f.Wants.Topic != wire.Members || f.Wants.Digests {
-		return fmt.Errorf("%w: unexpected frame", wire.ErrMalformed)
-	}
-	if err := checkWants(f.Wants.Wants); err != nil {
-		return err
-	}
-	var wants []wire.Want
-	if err := s.do(ctx, func(t *loop) {
-		s.budget = t.budgetOf(stream.Conn())
-		if t.r.gate.Admits(s.peer) {
-			wants = t.access.newerThan(t.members().state, f.Wants.Wants)
-		}
-	}); err != nil {
-		return err
-	}
-	if err := s.sendUpdates(ctx, wire.Members, wants, false); err != nil {
-		return err
-	}
-	s.r.gate.peerVersions(stream.Conn()).Store(&f.Wants.Wants)
-	if _, err := s.receive(); err == nil { // wait until the peer has read everything, since the connection may be closed next
-		return fmt.Errorf("%w: unexpected frame", wire.ErrMalformed)
-	}
-	return nil
+	return fmt.Errorf("%w: network %q admits only members; ask an authority to run p2pnode access grant %s", ErrNotAdmitted, r.cfg.Network, r.host.ID())
 }

@@ -73,7 +73,7 @@ func TestNonMembersAreLetInAtALimitedRate(t *testing.T) {
 		a, _ := c.admitted(0)
 		a.inLoop(t, func(tb *loop) { // use up the limit from many subnets
 			for i := range nonMemberBurst - 1 {
-				require.True(t, tb.access.nonMembers.Allow(netip.AddrFrom4([4]byte{99, byte(i), 0, 1})))
+				require.True(t, tb.nonMembers.Allow(netip.AddrFrom4([4]byte{99, byte(i), 0, 1})))
 			}
 		})
 		c.dial(c.raw().host, a.host)

@@ -22,14 +22,14 @@ func (t *loop) exchangeAsGuest(p peer.ID, again bool) {
 		return
 	}
 	for _, c := range r.bare.Network().ConnsToPeer(p) {
-		running, known := t.access.exchanging[c]
+		running, known := t.exchanging[c]
 		if running || (known && !again) {
 			continue
 		}
-		t.access.exchanging[c] = true
+		t.exchanging[c] = true
 		t.tasks.spawn(func(ctx context.Context) {
 			r.exchangeUntilAdmitted(ctx, c)
-			r.do(ctx, func(t *loop) { t.access.exchanging[c] = false })
+			r.do(ctx, func(t *loop) { t.exchanging[c] = false })
 		})
 	}
 }

@@ -231,7 +231,7 @@ func TestOnlyListedWritersSetASharedKey(t *testing.T) {
 		require.Equal(t, []peer.ID{b.host.ID()}, refused.Writers)
 		// A write that breaks the rule wins on no node and is not forwarded.
 		other.inLoop(t, func(tb *loop) {
-			_, err := tb.commit(tb.topics["main"], []gossipstate.Mutation{{Key: "app/color", Value: []byte("black"), Clock: 99}}, time.Now())
+			_, err := tb.commit(tb.Topic("main"), []gossipstate.Mutation{{Key: "app/color", Value: []byte("black"), Clock: 99}}, time.Now())
 			require.NoError(t, err)
 		})
 		within(t, 5*time.Second, "its rumor is refused", func() bool {
@@ -249,7 +249,7 @@ func TestOnlyListedWritersSetASharedKey(t *testing.T) {
 		within(t, 5*time.Second, "what the other one wrote before counts again", func() bool {
 			for _, n := range c.nodes {
 				allowed := false
-				n.inLoop(t, func(tb *loop) { allowed = tb.access.list.Writers().Allow(other.self, "app/color") })
+				n.inLoop(t, func(tb *loop) { allowed = tb.Access().Writers().Allow(other.self, "app/color") })
 				if !allowed {
 					return false
 				}
@@ -445,7 +445,7 @@ func TestNewAuthorityCopiesTheListWithItsGrant(t *testing.T) {
 		copied := false
 		within(t, 10*time.Second, "the grant arrives", func() (granted bool) {
 			next.inLoop(t, func(tb *loop) {
-				granted = tb.access.list.Authority(next.self)
+				granted = tb.Access().Authority(next.self)
 				copied = tb.members().state.Access([]gossipstate.ID{next.self}).Member(members[1].self)
 			})
 			return granted

@@ -8,6 +8,8 @@ import (
 
 	"github.com/libp2p/go-libp2p/core/event"
 	"github.com/libp2p/go-libp2p/core/record"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 )
 
 // advertiseRetry is the delay before a failed publication of the host's addresses is retried (guess).
@@ -40,7 +42,7 @@ func (r *Replica) advertiseAddrs(ctx context.Context) {
 		}
 		addrs, err := signed.Marshal()
 		if err == nil {
-			err = r.describe(ctx, Description{Addrs: addrs}, func(key string) bool { return key == keyAddrs })
+			err = r.describe(ctx, Description{Addrs: addrs}, func(key string) bool { return key == holder.KeyAddrs })
 		}
 		if err != nil && ctx.Err() == nil {
 			r.log.Warn("cannot publish this node's addresses; will retry", "error", err, "in", advertiseRetry)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -21,7 +22,7 @@ const askSilence = 6 * time.Second
 // Ask requests the topic's digests from every other live member that holds the topic. It dials those that are not connected, and asks
 // through a peer if that fails. The responses are in the order of Members.
 func (t *Topic) Ask(ctx context.Context) ([]Agreement, error) {
-	holders, _, err := t.liveHolders(ctx, ownerView.liveHolders)
+	holders, _, err := t.liveHolders(ctx, (*holder.Holder).LiveHolders)
 	if err != nil {
 		return nil, err
 	}
@@ -31,9 +32,9 @@ func (t *Topic) Ask(ctx context.Context) ([]Agreement, error) {
 	defer silence.Stop()
 	answers := make([]Agreement, len(holders))
 	var asking sync.WaitGroup
-	for i, holder := range holders {
+	for i, member := range holders {
 		asking.Go(func() {
-			if answers[i] = t.ask(ctx, holder); answers[i].Err == nil {
+			if answers[i] = t.ask(ctx, member); answers[i].Err == nil {
 				silence.Reset(askSilence)
 			} else if errors.Is(answers[i].Err, context.Canceled) && ctx.Err() != nil {
 				answers[i].Err = context.Cause(ctx)
@@ -45,21 +46,21 @@ func (t *Topic) Ask(ctx context.Context) ([]Agreement, error) {
 }
 
 // liveHolders returns the other live holders that list selects, and whether this node was current at the same moment.
-func (t *Topic) liveHolders(ctx context.Context, list func(ownerView, string, time.Time) []gossipstate.ID,
+func (t *Topic) liveHolders(ctx context.Context, list func(*holder.Holder, string, time.Time) []gossipstate.ID,
 ) (holders []gossipstate.ID, current bool, err error) {
 	err = t.do(ctx, func(tb *loop, _ *topicState) {
 		now := time.Now()
-		if tb.live.Count(liveness.Suspect) > 0 { // the suspicion may be newer than the latest decision
-			tb.contact.decide(tb, now)
+		if tb.Live.Count(liveness.Suspect) > 0 { // the suspicion may be newer than the latest decision
+			tb.DecideContact(now)
 		}
-		holders, current = list(tb.owners(), t.name, now), t.Contact().State == ContactCurrent
+		holders, current = list(tb.Holder, t.name, now), t.Contact().State == ContactCurrent
 	})
 	return holders, current, err
 }
 
-func (t *Topic) ask(ctx context.Context, holder gossipstate.ID) Agreement {
-	answer := t.r.digests.ask(ctx, holder, digestQuery{topic: t.name})
-	a := Agreement{Peer: PeerOf(holder), Err: answer.err}
+func (t *Topic) ask(ctx context.Context, member gossipstate.ID) Agreement {
+	answer := t.r.digests.ask(ctx, member, digestQuery{topic: t.name})
+	a := Agreement{Peer: PeerOf(member), Err: answer.err}
 	if a.Err == nil {
 		a.Digest = Digest{Topic: t.name, Fingerprint: gossipstate.Fingerprint(answer.items), Owners: len(answer.items)}
 		a.Err = t.do(ctx, func(_ *loop, tt *topicState) { a.Behind = tt.behind(answer.items) })
@@ -68,7 +69,7 @@ func (t *Topic) ask(ctx context.Context, holder gossipstate.ID) Agreement {
 }
 
 // behind counts the owners for which items is older than this replica's state.
-func (tt *topicState) behind(items []wire.Item) int { return countNewer(tt.state.Items(), items) }
+func (tt *topicState) behind(items []wire.Item) int { return countNewer(tt.State.Items(), items) }
 
 // countNewer counts the owners for which held is newer than items.
 func countNewer(held, items []wire.Item) int {
@@ -108,7 +109,7 @@ func (t *Topic) WaitSeen(ctx context.Context, v gossipstate.Version, n int) (see
 	defer cancel()
 	recheck := time.NewTicker(seenRecheck)
 	defer recheck.Stop()
-	holders, current, err := t.liveHolders(ctx, ownerView.confirmers)
+	holders, current, err := t.liveHolders(ctx, (*holder.Holder).Confirmers)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -120,13 +121,13 @@ func (t *Topic) WaitSeen(ctx context.Context, v gossipstate.Version, n int) (see
 	if n != 0 {
 		w.ask(ctx, holders, width)
 	}
-	for held := map[gossipstate.ID]holding{}; err == nil; {
+	for held := map[gossipstate.ID]holder.Holding{}; err == nil; {
 		seen, of = 0, 0
 		for _, id := range holders { // a member that confirmed earlier may have died since
-			if held[id] == holds {
+			if held[id] == holder.Holds {
 				seen++
 			}
-			if held[id] != lacks {
+			if held[id] != holder.Lacks {
 				of++
 			}
 		}
@@ -137,9 +138,9 @@ func (t *Topic) WaitSeen(ctx context.Context, v gossipstate.Version, n int) (see
 		case <-ctx.Done():
 			err = ctx.Err()
 		case r := <-w.results:
-			held[r.holder] = r.held
+			held[r.member] = r.held
 		case <-recheck.C:
-			holders, current, err = t.liveHolders(ctx, ownerView.confirmers)
+			holders, current, err = t.liveHolders(ctx, (*holder.Holder).Confirmers)
 			width = min(2*width+1, len(holders))
 			w.ask(ctx, holders, width)
 		}
@@ -158,8 +159,8 @@ type seenWait struct {
 
 // seenResult reports that a member holds the write, or lacks the whole topic.
 type seenResult struct {
-	holder gossipstate.ID
-	held   holding
+	member gossipstate.ID
+	held   holder.Holding
 }
 
 // ask queries all connected holders, and others until width are being asked. It stops asking members that are no longer in holders,
@@ -182,18 +183,18 @@ func (w *seenWait) ask(ctx context.Context, holders []gossipstate.ID, width int)
 	}
 }
 
-// poll queries holder until there is a result or ctx ends.
-func (w *seenWait) poll(ctx context.Context, holder gossipstate.ID) {
-	r, result := w.topic.r, seenResult{holder, holds}
+// poll queries member until there is a result or ctx ends.
+func (w *seenWait) poll(ctx context.Context, member gossipstate.ID) {
+	r, result := w.topic.r, seenResult{member, holder.Holds}
 	for pause := seenPollMin; ; pause = min(2*pause, seenPollMax) {
-		a := r.digests.ask(ctx, holder, digestQuery{w.topic.name, r.self, w.version})
+		a := r.digests.ask(ctx, member, digestQuery{w.topic.name, r.self, w.version})
 		if errors.Is(a.err, errLacksTopic) {
-			result.held = lacks
+			result.held = holder.Lacks
 			break
 		}
 		if a.err != nil {
 			pause = max(pause, seenRecheck)
-		} else if r.includesOwn(a.items, w.version) && w.topic.awaitRivals(ctx, holder, a.items) {
+		} else if r.includesOwn(a.items, w.version) && w.topic.awaitRivals(ctx, member, a.items) {
 			break
 		}
 		if sleepFor(ctx, pause) != nil {

@@ -17,6 +17,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/contact"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -43,7 +44,7 @@ type SavedTopic struct {
 func (r *Replica) Backup(ctx context.Context, save func(*Snapshot) error) (topics []SavedTopic, err error) {
 	_ = r.catchUp(ctx, wire.Members) // if it is not current, neither are the other topics
 	names := r.Topics()
-	if err := r.read(ctx, func(t *loop) { names = slices.AppendSeq(names, maps.Keys(t.owners().listedTopics())) }); err != nil {
+	if err := r.read(ctx, func(t *loop) { names = slices.AppendSeq(names, maps.Keys(t.ListedTopics())) }); err != nil {
 		return nil, err
 	}
 	slices.Sort(names)
@@ -121,10 +122,7 @@ func (r *Replica) catchUp(ctx context.Context, name string) error {
 // AbandonedTopics returns, sorted, the topics that this node has seen members hold, and that no member holds now.
 // Backup cannot read them. The Store remembers up to 256 names. Errors: ErrStopped and that of ctx.
 func (r *Replica) AbandonedTopics(ctx context.Context) (names []string, err error) {
-	err = r.read(ctx, func(t *loop) {
-		listed := t.owners().listedTopics()
-		names = slices.DeleteFunc(slices.Clone(t.contact.seen), func(name string) bool { return listed[name] })
-	})
+	err = r.read(ctx, func(t *loop) { names = t.AbandonedTopics() })
 	return names, err
 }
 
@@ -133,7 +131,7 @@ func (r *Replica) AbandonedTopics(ctx context.Context) (names []string, err erro
 func (r *Replica) exportJoined(ctx context.Context, topic string, take func(*Snapshot) error) error {
 	var owners [][]wire.Update
 	joined := false
-	if err := r.do(ctx, func(t *loop) { owners, joined = allUpdates(t.topics[topic].state), r.hasTopic(topic) }); err != nil {
+	if err := r.do(ctx, func(t *loop) { owners, joined = allUpdates(t.topics[topic].State), r.hasTopic(topic) }); err != nil {
 		return err
 	}
 	if !joined {
@@ -223,7 +221,9 @@ func (c *remoteTopic) readFrom(ctx context.Context, p peer.ID) error {
 	}
 	for failed := 0; ; {
 		before := c.received
-		_, err := (&session{r: c.r, peer: p, peek: c.name}).open(ctx, c.r.syncProtocol(), nil, c.pull)
+		_, err := c.r.openSession(ctx, syncRequest{peer: p, peek: c.name}, func(ctx context.Context, s *session.Session) error {
+			return c.pull(ctx, s, owner)
+		})
 		if err == nil || errors.Is(err, errRemoteTooLarge) {
 			return err
 		}
@@ -242,30 +242,27 @@ func (c *remoteTopic) readFrom(ctx context.Context, p peer.ID) error {
 }
 
 // pull requests the owners in which the peer is ahead. It fails unless they have all arrived.
-func (c *remoteTopic) pull(ctx context.Context, s *session) error {
-	items, err := s.digests(digestQuery{topic: c.name})
+func (c *remoteTopic) pull(ctx context.Context, s *session.Session, from wire.ID) error {
+	items, err := s.Digests(digestQuery{topic: c.name}.frame())
 	if err != nil {
 		return err
 	}
-	if err := s.do(ctx, func(t *loop) {
+	if err := c.r.do(ctx, func(t *loop) {
 		items = slices.DeleteFunc(items, func(it wire.Item) bool {
-			return lifetime.AccessRefusal(t.access.list, c.name, it.Owner, it.Generation) != ""
+			return lifetime.AccessRefusal(t.Access(), c.name, it.Owner, it.Generation) != ""
 		})
 	}); err != nil {
 		return err
 	}
-	for wants := range slices.Chunk(c.wants(items, s.owner()), wire.MaxFrameItems) {
-		if err := s.sendWants(c.name, wants); err != nil {
-			return err
-		}
-		if err := c.receive(s, answers(wants)); err != nil {
+	for wants := range slices.Chunk(c.wants(items, from), wire.MaxFrameItems) {
+		if err := s.Fetch(c.name, wants, func(v *wire.Verified) error { return c.apply(v, from) }); err != nil {
 			return err
 		}
 	}
-	if left := c.wants(items, s.owner()); len(left) > 0 {
+	if left := c.wants(items, from); len(left) > 0 {
 		return fmt.Errorf("the state of %s did not arrive", PeerOf(left[0].Owner))
 	}
-	if state := s.theirContact(c.name); state != contact.Current && state != contact.Unknown {
+	if state := s.TheirContact(c.name); state != contact.Current && state != contact.Unknown {
 		return errRemoteBehind
 	}
 	return nil
@@ -282,29 +279,17 @@ func (c *remoteTopic) wants(items []wire.Item, from wire.ID) (wants []wire.Want)
 	return wants
 }
 
-// receive applies updates until the peer sends Done.
-func (c *remoteTopic) receive(s *session, e expected) error {
-	for {
-		f, err := s.receive()
-		if err != nil || f.Done {
-			return err
-		}
-		if f.Update == nil || !e.update(f.Update.Update.Digest.Owner) {
-			return fmt.Errorf("%w: unexpected frame", wire.ErrMalformed)
-		}
-		v, err := wire.Verify(c.r.domain(c.name), f.Update.Update)
-		if err != nil {
-			return err
-		}
-		result, err := c.state.Apply(&v, s.owner(), time.Now())
-		if err != nil {
-			return err
-		}
-		if result.Outcome == gossipstate.Applied || result.Outcome == gossipstate.Staged {
-			c.received++
-		}
-		if c.state.Footprint() > c.r.cfg.MaxMemory {
-			return errRemoteTooLarge
-		}
+// apply adds an update from a peer to the copy.
+func (c *remoteTopic) apply(v *wire.Verified, from wire.ID) error {
+	result, err := c.state.Apply(v, from, time.Now())
+	if err != nil {
+		return err
 	}
+	if result.Outcome == gossipstate.Applied || result.Outcome == gossipstate.Staged {
+		c.received++
+	}
+	if c.state.Footprint() > c.r.cfg.MaxMemory {
+		return errRemoteTooLarge
+	}
+	return nil
 }

@@ -4,7 +4,6 @@ package replica
 
 import (
 	"cmp"
-	"slices"
 	"sync"
 	"time"
 
@@ -41,19 +40,9 @@ func (c *guardedClock) judge() wallclock.Verdict {
 
 // compare takes in the neighbours' clocks. alone is whether there will be none to compare with.
 func (c *guardedClock) compare(members []liveness.Member, alone bool) {
-	var neighbours []Member
-	for _, m := range members {
-		if m.Neighbour {
-			neighbours = append(neighbours, Member{Status: m.Status.String(), Clock: m.Clock, ClockKnown: m.ClockKnown})
-		}
-	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if offset := ClockOffset(neighbours); offset != nil {
-		c.guard.Compared(*offset, c.read())
-	} else if alone {
-		c.guard.Alone()
-	}
+	c.guard.CompareWith(members, alone, c.read())
 }
 
 // AgreedTime returns the time by which to decide that something has expired. That is this node's wall clock or, if it is
@@ -76,9 +65,5 @@ func ClockOffset(members []Member) *time.Duration {
 	if len(offsets) == 0 {
 		return nil
 	}
-	if len(offsets)%2 == 0 { // this node breaks the tie, so that one wrong clock among three is outvoted
-		offsets = append(offsets, 0)
-	}
-	slices.Sort(offsets)
-	return &offsets[len(offsets)/2]
+	return new(wallclock.Median(offsets))
 }

@@ -146,7 +146,7 @@ func (t *loop) commitWaiting(tt *topicState, q *ownWrites) {
 		}
 		if all = all[len(group):]; len(all) == 0 { // before the group's writers return, or passTurn would count them twice
 			took := time.Since(began)
-			rest := tt.pacer.CommitRest(took, time.Now())
+			rest := tt.Pacer.CommitRest(took, time.Now())
 			if rest > 0 {
 				t.r.counters.one(CountWrites, "delayed")
 			}
@@ -185,7 +185,7 @@ func together(all []*ownWrite) int {
 // commitGroup commits writes of different keys. The failure of one does not affect the others.
 func (t *loop) commitGroup(tt *topicState, group []*ownWrite) {
 	now := time.Now()
-	if err := t.signSalvaged(tt, now); err != nil {
+	if err := t.SignSalvaged(tt.Topic, now); err != nil {
 		for _, w := range group {
 			w.err = err
 		}
@@ -198,14 +198,13 @@ func (t *loop) commitGroup(tt *topicState, group []*ownWrite) {
 	var mutations []gossipstate.Mutation
 	var fit []*ownWrite
 	for _, w := range group {
-		if w.err = cmp.Or(tt.checkJoined(), t.access.checkWrite(tt.name, w.mutations), tt.checkClock(w.ifClock, w.mutations)); w.err == nil {
+		if w.err = cmp.Or(tt.checkJoined(), t.checkWrite(tt.Name, w.mutations), tt.checkClock(w.ifClock, w.mutations)); w.err == nil {
 			fit = append(fit, w)
 			mutations = append(mutations, w.mutations...)
 		}
 	}
 	if len(fit) > 1 {
-		if pending, err := t.prepare(tt, mutations, t.life.ForgetBefore(now), now); err == nil {
-			_, err := t.install(tt, pending, arrival{heard: true}, now)
+		if valid, err := t.WriteTogether(tt.Topic, mutations, now); valid {
 			for _, w := range fit {
 				w.finish(tt, err)
 			}
@@ -213,12 +212,7 @@ func (t *loop) commitGroup(tt *topicState, group []*ownWrite) {
 		}
 	}
 	for _, w := range fit { // commit them one by one, so that each gets its own error
-		mutations := w.mutations
-		if t.quotas.mayEvict(tt, mutations, t.quota(tt)) {
-			mutations, _ = t.fitQuota(tt, mutations, now) // the commit reports the error
-		}
-		_, err := t.commit(tt, mutations, now)
-		w.finish(tt, err)
+		w.finish(tt, t.Write(tt.Topic, w.mutations, now))
 	}
 }
 
@@ -228,6 +222,6 @@ func (w *ownWrite) finish(tt *topicState, err error) {
 		return
 	}
 	for _, m := range w.mutations {
-		w.written = append(w.written, Written{Value: tt.value(tt.state.GetOwned(tt.self, m.Key)), PeersSent: w.peers})
+		w.written = append(w.written, Written{Value: tt.value(tt.State.GetOwned(tt.Self, m.Key)), PeersSent: w.peers})
 	}
 }

@@ -158,3 +158,11 @@ func inRange[T cmp.Ordered](what string, v, least, most T) error {
 	}
 	return nil
 }
+
+// trusted reports whether this node is a member of a network whose peers are trusted not to fill its memory on purpose.
+func (r *Replica) trusted() bool { return !r.follows && (r.cfg.Liveness.Trusting || r.gate != nil) }
+
+// keepsKeys reports whether time alone never removes a shared key from this replica.
+func (r *Replica) keepsKeys() bool {
+	return !r.cfg.TimeLimits || r.cfg.Liveness.Trusting || r.gate != nil
+}

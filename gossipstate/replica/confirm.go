@@ -1,5 +1,4 @@
-// This file holds what makes a confirmation count: the holder stores the write and names the owners that beat it, and
-// the writer fetches those and checks the outcome.
+// This file holds what makes a confirmation count: the writer fetches the owners that beat its write, and checks the outcome.
 
 package replica
 
@@ -15,51 +14,6 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// answerConfirmation answers a digest query for one owner. It reports the owner's copy only once that is on disk.
-func (s *session) answerConfirmation(ctx context.Context, topic string, want wire.Want) error {
-	list := wire.SyncItems{Topic: topic}
-	var phase topicPhase
-	var unstored bool
-	if err := s.do(ctx, func(t *loop) {
-		tt := t.topics[topic]
-		phase = tt.phase
-		item, held := tt.state.Item(want.Owner)
-		if !held || item.Version < want.Version {
-			return
-		}
-		list.Items, unstored = append(tt.rivals(item, want.Version), item), t.disk.mayLack(topic, want.Owner)
-	}); err != nil {
-		return err
-	}
-	if phase != topicJoined {
-		return errTopicLeft
-	}
-	if unstored && s.r.flushStore(ctx) != nil {
-		list.Items = nil
-	}
-	slices.SortFunc(list.Items, func(a, b wire.Item) int { return a.Owner.Compare(b.Owner) })
-	return s.sendItems(list)
-}
-
-// rivals returns the items of the owners that beat an entry which writer has written at version from or later. It
-// returns none if from is 0.
-func (tt *topicState) rivals(writer wire.Item, from gossipstate.Version) (rivals []wire.Item) {
-	if from == 0 {
-		return nil
-	}
-	listed := map[gossipstate.ID]bool{writer.Owner: true}
-	since := wire.Want{Owner: writer.Owner, Generation: writer.Generation, Version: from - 1}
-	for _, u := range tt.state.Updates(since, wire.MaxFrame) {
-		for i := range u.Entries {
-			if latest := tt.state.Latest(u.Entries[i].Key); latest.Entry != nil && !listed[latest.Owner] {
-				item, _ := tt.state.Item(latest.Owner)
-				listed[latest.Owner], rivals = true, append(rivals, item)
-			}
-		}
-	}
-	return rivals
-}
-
 // awaitRivals reports whether this node has, or receives within about a second, the copies that holder has named in a
 // confirmation.
 func (t *Topic) awaitRivals(ctx context.Context, holder gossipstate.ID, items []wire.Item) bool {
@@ -71,7 +25,7 @@ func (t *Topic) awaitRivals(ctx context.Context, holder gossipstate.ID, items []
 		err := t.do(ctx, func(tb *loop, tt *topicState) {
 			held := make([]wire.Item, len(items))
 			for i := range items {
-				held[i], _ = tt.state.Item(items[i].Owner)
+				held[i], _ = tt.State.Item(items[i].Owner)
 			}
 			behind = countNewer(items, held) > 0
 			if l := tb.links[PeerOf(holder)]; behind && l != nil && pause > tickEvery { // a rumor would have arrived
@@ -113,7 +67,7 @@ func (t *Topic) CheckEffect(ctx context.Context, txn Txn, began time.Time) error
 		keys = x.result.Deleted // what a second attempt would have to change
 		for _, s := range x.Set {
 			// Readers may still be shown a pin of this write, so ask which one is the latest.
-			if rec := tt.state.Latest(s.Key); !rec.Live() || !bytes.Equal(rec.Entry.Value, s.Value) {
+			if rec := tt.State.Latest(s.Key); !rec.Live() || !bytes.Equal(rec.Entry.Value, s.Value) {
 				keys = append(keys, s.Key)
 			}
 		}
@@ -129,11 +83,11 @@ func (t *Topic) CheckEffect(ctx context.Context, txn Txn, began time.Time) error
 
 // beatenBefore reports whether the last write of key is another node's, and cannot be shown to follow this node's.
 func (tt *topicState) beatenBefore(key string, began, now time.Time) bool {
-	latest := tt.state.Latest(key)
-	if latest.Entry == nil || latest.Author() == tt.self {
+	latest := tt.State.Latest(key)
+	if latest.Entry == nil || latest.Author() == tt.Self {
 		return false
 	}
-	if own := tt.state.GetOwned(tt.self, key); own.Entry != nil && own.Entry.Clock == latest.Entry.Clock {
+	if own := tt.State.GetOwned(tt.Self, key); own.Entry != nil && own.Entry.Clock == latest.Entry.Clock {
 		return true
 	}
 	if latest.Entry.Written > uint64(now.Add(time.Second).UnixMilli()) { // the writer's clock proves nothing

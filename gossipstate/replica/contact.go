@@ -3,13 +3,18 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/contact"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 )
 
 // ContactState is how this node's copy of a topic relates to the network. Reads and writes work in every state.
@@ -131,4 +136,31 @@ func (t *Reader) AwaitContact(ctx context.Context, states ...ContactState) (c Co
 		}
 	}
 	return c, err
+}
+
+var contactStates = map[contact.State]ContactState{
+	contact.Current: ContactCurrent, contact.Syncing: ContactSyncing, contact.Empty: ContactSyncing,
+	contact.CutOff: ContactCutOff, contact.NotAdmitted: ContactNotAdmitted,
+}
+
+// publishContacts makes the holder's latest decisions visible to other goroutines. fault is that of a follower, or nil.
+func (r *Replica) publishContacts(h *holder.Holder, fault error) {
+	old := r.contacts.Load()
+	list := &contactList{topics: map[string]Contact{}, changed: old.changed}
+	for name, result := range h.Contacts() {
+		c := Contact{Topic: name, State: contactStates[result.State], Empty: h.Empty(name), Last: result.Last, Err: fault}
+		if fault != nil && c.State == ContactCurrent {
+			c.State = ContactSyncing
+		}
+		for _, id := range result.Missing {
+			c.Missing = append(c.Missing, cmp.Or(h.NameOf(id), PeerOf(id).String()))
+		}
+		slices.Sort(c.Missing)
+		list.topics[name] = c
+	}
+	if !maps.EqualFunc(old.topics, list.topics, Contact.same) {
+		list.changed = make(chan struct{})
+		defer close(old.changed)
+	}
+	r.contacts.Store(list)
 }

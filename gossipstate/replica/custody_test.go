@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -208,7 +209,7 @@ func TestTakeOverLeavesOutForgedCopiesAfterARestart(t *testing.T) {
 		keeper.inLoop(t, func(l *loop) {
 			tt := l.topics["main"]
 			ext, genuine := origin.Of(writer.self, &wire.Entry{Clock: 1}).Ext(), tt.state.Get("genuine").Entry
-			_, err := l.commit(tt, []gossipstate.Mutation{
+			_, err := l.commit(tt.Topic, []gossipstate.Mutation{
 				{Key: "altered", Value: []byte("forged"), Ext: ext, Clock: 1, Written: tt.state.Get("altered").Entry.Written},
 				{Key: "invented", Value: []byte("forged"), Ext: ext, Written: 1},
 				{Key: "genuine", Value: genuine.Value, Ext: ext, Clock: 2, Written: genuine.Written},

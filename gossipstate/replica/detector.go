@@ -4,22 +4,21 @@ package replica
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/multiformats/go-multiaddr"
 
-	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/membership"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 )
 
 // runEngine carries out the engine's pending work.
 func (t *loop) runEngine(now time.Time) {
-	for t.engine.Pending() {
-		ready := t.engine.Ready(now)
-		t.transitions(ready.Transitions)
+	for t.Engine.Pending() {
+		ready := t.Engine.Ready(now)
+		t.Transitions(ready.Transitions)
 		for _, c := range ready.Counts {
 			t.r.counters.one(c.Name, c.Label)
 		}
@@ -30,17 +29,17 @@ func (t *loop) runEngine(now time.Time) {
 			t.tasks.spawn(func(ctx context.Context) { t.r.openBeats(ctx, PeerOf(owner)) })
 		}
 		wakeSenders(ready.Send)
-		t.r.startProbes(t.tasks, t.owners(), &ready)
+		t.r.startProbes(t.tasks, t.Holder, &ready)
 		if ready.Sign {
-			t.publishAccusations(ready.Accusations, now)
+			t.PublishAccusations(ready.Accusations, now)
 		}
 	}
 }
 
 // startProbes starts the dials of ready. Each reports its result to the engine.
-func (r *Replica) startProbes(tasks *tasks, v ownerView, ready *membership.Ready) {
+func (r *Replica) startProbes(tasks *tasks, h *holder.Holder, ready *membership.Ready) {
 	for _, s := range ready.FindPort {
-		b, signed := beatsOf(s), v.signedAddrs(s.Peer.Owner)
+		b, signed := beatsOf(s), signedAddrs(h, s.Peer.Owner)
 		tasks.spawn(func(ctx context.Context) {
 			if port := r.prober.ListenAddr(ctx, b.link.peer, r.prober.Dialable(b.link.peer, signed)); port != nil {
 				r.do(ctx, func(*loop) { b.port, b.PortKnown = port, true })
@@ -51,40 +50,20 @@ func (r *Replica) startProbes(tasks *tasks, v ownerView, ready *membership.Ready
 		port := beatsOf(s).port
 		tasks.spawn(func(ctx context.Context) {
 			if r.prober.Refuses(ctx, port) {
-				r.do(ctx, func(t *loop) { t.transitions(t.engine.PortRefused(s, time.Now())) })
+				r.do(ctx, func(t *loop) { t.Transitions(t.Engine.PortRefused(s, time.Now())) })
 			}
 		})
 	}
 	for _, d := range ready.Dial {
-		p, signed := PeerOf(d.Owner), v.signedAddrs(d.Owner)
+		p, signed := PeerOf(d.Owner), signedAddrs(h, d.Owner)
 		var port multiaddr.Multiaddr
 		if d.Stream != nil {
 			port = beatsOf(d.Stream).port
 		}
 		tasks.spawn(func(ctx context.Context) {
 			answer := r.prober.Reach(ctx, p, r.prober.Dialable(p, signed), port)
-			r.do(ctx, func(t *loop) { t.engine.Dialled(d.Owner, answer, time.Now()) })
+			r.do(ctx, func(t *loop) { t.Engine.Dialled(d.Owner, answer, time.Now()) })
 		})
-	}
-}
-
-// publishAccusations signs a digest on members. Without changes, it refutes the accusations against this node.
-func (t *loop) publishAccusations(changes []gossipstate.Mutation, now time.Time) {
-	var err error
-	label := "published"
-	if changes != nil {
-		_, err = t.commit(t.members(), changes, now)
-	} else {
-		label, err = "refuted", t.resign(now)
-	}
-	if err == nil {
-		t.r.counters.one(CountAccusation, label)
-		return
-	}
-	t.engine.SignFailed(now)
-	if !errors.Is(err, ErrIdentityConflict) {
-		t.r.counters.one(CountAccusation, "failed")
-		t.r.log.Warn("cannot publish this node's accusations", "error", err)
 	}
 }
 
@@ -94,7 +73,7 @@ func (t *loop) publishAccusations(changes []gossipstate.Mutation, now time.Time)
 func (r *Replica) Probe(ctx context.Context, member peer.ID) error {
 	return r.do(ctx, func(t *loop) {
 		if l := t.links[member]; l != nil && l.beats != nil {
-			t.engine.ProbePort(&l.beats.Stream, time.Now())
+			t.Engine.ProbePort(&l.beats.Stream, time.Now())
 		}
 	})
 }

@@ -236,7 +236,7 @@ func TestALateNeighbourIsProbedOnlyWhereItListened(t *testing.T) {
 	b := &beatLink{loop: tb, link: l, stream: stuckStream{}}
 	b.Stream, l.beats = membership.Stream{Peer: l.Peer, Link: b}, b
 	require.True(t, tb.engine.Admit(&b.Stream, true, time.Now()))
-	r.startProbes(tb.tasks, tb.owners(), &membership.Ready{FindPort: []*membership.Stream{&b.Stream}})
+	r.startProbes(tb.tasks, tb.Holder, &membership.Ready{FindPort: []*membership.Stream{&b.Stream}})
 	(<-r.commands)(tb)
 	require.Equal(t, other.Addrs()[0], b.port)
 
@@ -295,16 +295,16 @@ func TestTheAddressesThatAMemberHasSignedAreDialled(t *testing.T) {
 		require.NoError(t, b.Describe(t.Context(), Description{Addrs: signed}), "it says where another is")
 		within(t, 5*time.Second, "all agree", func() bool { return c.equal(c.nodes...) })
 		a.inLoop(t, func(tb *loop) {
-			require.Equal(t, far.host.Addrs(), tb.owners().signedAddrs(far.self))
-			require.Nil(t, tb.owners().signedAddrs(b.self), "that is not its to say")
-			require.Nil(t, tb.owners().signedAddrs(a.self))
-			require.Equal(t, "far", tb.members().nameOf(far.self))
+			require.Equal(t, far.host.Addrs(), signedAddrs(tb.Holder, far.self))
+			require.Nil(t, signedAddrs(tb.Holder, b.self), "that is not its to say")
+			require.Nil(t, signedAddrs(tb.Holder, a.self))
+			require.Equal(t, "far", tb.nameOf(far.self))
 		})
 		a.host.Peerstore().ClearAddrs(far.host.ID())
 		require.Equal(t, network.NotConnected, a.host.Network().Connectedness(far.host.ID()))
 		reached := a.count(CountProbe, "reached")
 		a.inLoop(t, func(tb *loop) {
-			a.startProbes(tb.tasks, tb.owners(), &membership.Ready{Dial: []membership.Dial{{Owner: far.self}}})
+			a.startProbes(tb.tasks, tb.Holder, &membership.Ready{Dial: []membership.Dial{{Owner: far.self}}})
 		})
 		within(t, time.Second, "the dial reaches it", func() bool { return a.count(CountProbe, "reached") == reached+1 })
 
@@ -315,8 +315,8 @@ func TestTheAddressesThatAMemberHasSignedAreDialled(t *testing.T) {
 		})
 		within(t, 5*time.Second, "all agree", func() bool { return c.equal(c.nodes...) })
 		a.inLoop(t, func(tb *loop) {
-			require.Nil(t, tb.owners().signedAddrs(far.self), "nobody has to read so much")
-			require.Empty(t, tb.members().nameOf(far.self))
+			require.Nil(t, signedAddrs(tb.Holder, far.self), "nobody has to read so much")
+			require.Empty(t, tb.nameOf(far.self))
 		})
 	})
 }

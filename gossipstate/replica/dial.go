@@ -9,11 +9,13 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/peerstore"
+	"github.com/libp2p/go-libp2p/core/record"
 	"github.com/libp2p/go-libp2p/p2p/net/connmgr"
 	"github.com/libp2p/go-libp2p/p2p/net/swarm"
 	"github.com/multiformats/go-multiaddr"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/probe"
@@ -25,8 +27,8 @@ const maxRelaysDialled = 2
 // dialTarget returns the peer ID of owner, after adding its signed addresses to the peerstore. A relay that is not connected is used
 // only if it is a live member, and only at the addresses that it has signed itself.
 func (t *loop) dialTarget(owner gossipstate.ID) peer.ID {
-	p, v, book := PeerOf(owner), t.owners(), t.r.host.Peerstore()
-	signed := v.signedAddrs(owner)
+	p, v, book := PeerOf(owner), t.Holder, t.r.host.Peerstore()
+	signed := signedAddrs(v, owner)
 	book.AddAddrs(p, t.r.prober.Dialable(p, signed), peerstore.TempAddrTTL)
 	var relays []peer.ID
 	for _, addr := range signed {
@@ -34,9 +36,9 @@ func (t *loop) dialTarget(owner gossipstate.ID) peer.ID {
 		if !relayed || len(relays) == maxRelaysDialled || slices.Contains(relays, relay) || t.r.isConnected(relay) {
 			continue
 		}
-		if id, err := OwnerOf(relay); err == nil && id != v.self && v.live.Status(id) == liveness.Alive {
+		if id, err := OwnerOf(relay); err == nil && id != v.Self && v.Live.Status(id) == liveness.Alive {
 			relays = append(relays, relay)
-			book.AddAddrs(relay, t.r.prober.Dialable(relay, v.signedAddrs(id)), peerstore.TempAddrTTL)
+			book.AddAddrs(relay, t.r.prober.Dialable(relay, signedAddrs(v, id)), peerstore.TempAddrTTL)
 			book.AddAddr(p, multiaddr.StringCast("/p2p/"+relay.String()+"/p2p-circuit"), peerstore.TempAddrTTL)
 		}
 	}
@@ -75,4 +77,24 @@ func (r *Replica) hangUp(p peer.ID) {
 			_ = c.Close()
 		}
 	}
+}
+
+// signedAddrs returns the addresses in owner's signed peer record, or nil if it has published no valid one.
+func signedAddrs(h *holder.Holder, owner gossipstate.ID) []multiaddr.Multiaddr {
+	return verifiedAddrs(owner, h.Described(owner, holder.KeyAddrs))
+}
+
+// verifiedAddrs returns the addresses in envelope, or nil if it is not a valid peer record of owner.
+func verifiedAddrs(owner gossipstate.ID, envelope []byte) []multiaddr.Multiaddr {
+	if len(envelope) == 0 {
+		return nil
+	}
+	_, untyped, err := record.ConsumeEnvelope(envelope, peer.PeerRecordEnvelopeDomain)
+	if err != nil {
+		return nil
+	}
+	if rec, ok := untyped.(*peer.PeerRecord); ok && rec.PeerID == PeerOf(owner) {
+		return rec.Addrs
+	}
+	return nil
 }

@@ -19,6 +19,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -95,7 +96,7 @@ func (d *digestRouter) askPeers(ctx context.Context, member gossipstate.ID, q di
 	var peers []peer.ID
 	if err := d.r.do(ctx, func(t *loop) {
 		for _, l := range t.links {
-			if l.owner != member && t.live.Status(l.owner) == liveness.Alive && !t.access.list.ReadOnly(l.owner) {
+			if l.Owner != member && t.Live.Status(l.Owner) == liveness.Alive && !t.Access().ReadOnly(l.Owner) {
 				peers = append(peers, l.peer)
 			}
 		}
@@ -152,24 +153,24 @@ func (d *digestRouter) request(ctx context.Context, via peer.ID, member gossipst
 	}
 	defer resetWith(ctx, stream)()
 	defer stream.Close()
-	s := &session{r: d.r, peer: via}
-	if err := s.attach(stream); err != nil {
+	s, err := session.Attach(stream, syncPeer{d.r, via})
+	if err != nil {
 		return nil, err
 	}
-	defer s.framer.release()
-	s.framer.queue(member[:])
-	if err := s.send(q.frame()); err != nil {
+	defer s.Framer.Release()
+	s.Framer.Queue(member[:])
+	if err := s.Send(q.frame()); err != nil {
 		return nil, err
 	}
-	f, err := s.receive()
+	f, err := s.Receive()
 	if err != nil {
 		return nil, err
 	}
 	if f.Done {
 		return nil, errLacksTopic
 	}
-	items, _, err := s.receiveItems(f, q.topic)
-	return items, err
+	list, err := s.ReceiveItems(f, q.topic)
+	return list.Items, err
 }
 
 // serve handles an inbound forward stream.
@@ -187,12 +188,12 @@ func (d *digestRouter) serve(ctx context.Context, stream network.Stream) {
 
 // forward passes a member's query on to a connected member, and sends the answer back.
 func (d *digestRouter) forward(ctx context.Context, stream network.Stream) error {
-	s := &session{r: d.r, peer: stream.Conn().RemotePeer()}
+	from := syncPeer{d.r, stream.Conn().RemotePeer()}
 	var allowed bool
 	var delay time.Duration
-	if err := s.do(ctx, func(t *loop) {
-		l := t.links[s.peer]
-		if allowed = l != nil && t.owners().isMember(l.owner) && l.forwards.Tokens() > -forwardRate; allowed {
+	if err := from.do(ctx, func(t *loop) {
+		l := t.links[from.peer]
+		if allowed = l != nil && t.IsMember(l.Owner) && l.forwards.Tokens() > -forwardRate; allowed {
 			delay = l.forwards.Reserve().Delay()
 		}
 	}); err != nil || !allowed {
@@ -205,30 +206,31 @@ func (d *digestRouter) forward(ctx context.Context, stream network.Stream) error
 		return err
 	}
 	defer d.serving.Release(1)
-	if err := s.attach(stream); err != nil {
-		return err
-	}
-	defer s.framer.release()
-	member, q, err := s.receiveForward()
+	s, err := session.Attach(stream, from)
 	if err != nil {
 		return err
 	}
-	if err := s.do(ctx, func(t *loop) { allowed = t.owners().isMember(member) }); err != nil || !allowed || !d.r.isConnected(PeerOf(member)) {
+	defer s.Framer.Release()
+	member, q, err := receiveForward(s)
+	if err != nil {
+		return err
+	}
+	if err := from.do(ctx, func(t *loop) { allowed = t.IsMember(member) }); err != nil || !allowed || !d.r.isConnected(PeerOf(member)) {
 		return errRefused
 	}
 	switch a := d.direct.ask(ctx, member, q); {
 	case errors.Is(a.err, errLacksTopic):
-		return s.send(&wire.SyncFrame{Done: true})
+		return s.Send(&wire.SyncFrame{Done: true})
 	case a.err != nil:
 		return errRefused
 	default:
-		return s.sendItems(wire.SyncItems{Topic: q.topic, Items: a.items})
+		return s.SendItems(wire.SyncItems{Topic: q.topic, Items: a.items})
 	}
 }
 
 // receiveForward reads the request of a forward stream.
-func (s *session) receiveForward() (member gossipstate.ID, q digestQuery, err error) {
-	if err := s.framer.read(func(b []byte) error {
+func receiveForward(s *session.Session) (member gossipstate.ID, q digestQuery, err error) {
+	if err := s.Framer.Read(func(b []byte) error {
 		if len(b) != len(member) {
 			return fmt.Errorf("%w: member of %d bytes", wire.ErrMalformed, len(b))
 		}
@@ -237,7 +239,7 @@ func (s *session) receiveForward() (member gossipstate.ID, q digestQuery, err er
 	}); err != nil {
 		return member, q, err
 	}
-	f, err := s.receive()
+	f, err := s.Receive()
 	if err != nil {
 		return member, q, err
 	}

@@ -13,7 +13,9 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -90,11 +92,11 @@ func newDigestStreams(r *Replica) *digestStreams {
 // ask sends q to member, which it dials if necessary.
 func (d *digestStreams) ask(ctx context.Context, member gossipstate.ID, q digestQuery) digestAnswer {
 	var tasks *tasks
-	var held holding
-	if err := d.r.do(ctx, func(t *loop) { tasks, held = t.tasks, t.owners().holding(member, q.topic) }); err != nil {
+	var held holder.Holding
+	if err := d.r.do(ctx, func(t *loop) { tasks, held = t.tasks, t.Holding(member, q.topic) }); err != nil {
 		return digestAnswer{err: err}
 	}
-	if held == lacks {
+	if held == holder.Lacks {
 		return digestAnswer{err: errLacksTopic}
 	}
 	request := digestRequest{q, make(chan digestAnswer, 1)}
@@ -191,14 +193,14 @@ func (d *digestStreams) serve(ctx context.Context, member gossipstate.ID, st *di
 		id = r.syncProtocol()
 	}
 	var failed error
-	_, err := (&session{r: r, peer: p}).open(ctx, id, nil, func(ctx context.Context, s *session) error {
-		for opened, sent := time.Now(), 0; sent+wire.MaxTopics < maxRequests && time.Since(opened) < digestStreamAge; {
+	_, err := r.openSession(ctx, syncRequest{peer: p, protocol: id}, func(ctx context.Context, s *session.Session) error {
+		for opened, sent := time.Now(), 0; sent+wire.MaxTopics < session.MaxRequests && time.Since(opened) < digestStreamAge; {
 			batch := d.nextBatch(ctx, st, linger)
 			if len(batch) == 0 {
 				break
 			}
 			sent += len(batch)
-			if failed = batch.send(ctx, s); failed != nil {
+			if failed = batch.send(ctx, r, member, s); failed != nil {
 				break
 			}
 		}
@@ -242,13 +244,13 @@ func (d *digestStreams) nextBatch(ctx context.Context, st *digestStream, linger 
 }
 
 // send runs the queries and answers every caller. It returns an error if the stream has failed.
-func (b digestBatch) send(ctx context.Context, s *session) (failed error) {
+func (b digestBatch) send(ctx context.Context, r *Replica, member gossipstate.ID, s *session.Session) (failed error) {
 	for q, callers := range b {
 		q.from = slices.MinFunc(callers, func(a, b digestRequest) int { return cmp.Compare(a.from, b.from) }).from
 		a := digestAnswer{err: failed}
 		if failed == nil {
-			if a.err = s.checkHolds(ctx, q.topic); a.err == nil {
-				a.items, a.err = s.digests(q)
+			if a.err = r.checkHolds(ctx, member, q.topic); a.err == nil {
+				a.items, a.err = s.Digests(q.frame())
 			}
 			if !a.conclusive() {
 				failed = a.err
@@ -263,15 +265,15 @@ func (b digestBatch) send(ctx context.Context, s *session) (failed error) {
 
 // checkHolds returns errLacksTopic if the peer does not hold topic, and would therefore reset the stream in response to a query. If the
 // peer publishes no list, a sync shows its topics.
-func (s *session) checkHolds(ctx context.Context, topic string) error {
-	var held holding
-	read := func(t *loop) { held = t.owners().holding(s.owner(), topic) }
-	err := s.r.do(ctx, read)
-	if err == nil && held == mayHold && s.r.hasTopic(topic) {
-		_, _ = s.r.syncWith(ctx, s.peer) // only its hello matters
-		err = s.r.do(ctx, read)
+func (r *Replica) checkHolds(ctx context.Context, member gossipstate.ID, topic string) error {
+	var held holder.Holding
+	read := func(t *loop) { held = t.Holding(member, topic) }
+	err := r.do(ctx, read)
+	if err == nil && held == holder.MayHold && r.hasTopic(topic) {
+		_, _ = r.syncWith(ctx, PeerOf(member)) // only its hello matters
+		err = r.do(ctx, read)
 	}
-	if held == lacks {
+	if held == holder.Lacks {
 		return errLacksTopic
 	}
 	return err

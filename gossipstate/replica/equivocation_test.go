@@ -33,7 +33,7 @@ func (n *node) take(t *testing.T, topic string, u wire.Update) (outcome gossipst
 	v, err := wire.Verify(wire.Domain{Network: n.cfg.Network, Topic: topic}, u)
 	require.NoError(t, err)
 	n.inLoop(t, func(tb *loop) {
-		outcome, _, err = tb.receive(tb.topics[topic], &v, arrival{from: n.host.ID(), path: "sync"}, time.Now())
+		outcome, _, err = tb.receive(tb.Topic(topic), &v, arrival{from: n.host.ID(), path: "sync"}, time.Now())
 	})
 	return outcome, err
 }

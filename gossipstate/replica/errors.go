@@ -9,6 +9,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 )
 
 // Sentinel errors. Errors of package gossipstate are returned unchanged.
@@ -18,11 +19,11 @@ var (
 	// ErrReservedKey is returned for a write to the topic "members", which only the replica itself writes.
 	ErrReservedKey = errors.New("topic \"members\" is reserved: write to another topic")
 	// ErrStopped means that the replica is not running.
-	ErrStopped = errors.New("replica is not running")
+	ErrStopped = holder.ErrStopped
 	// ErrNotStored means that the Store could not write the state. The file system's error, such as syscall.ENOSPC, is wrapped too.
-	ErrNotStored = errors.New("state is not on disk")
+	ErrNotStored = holder.ErrNotStored
 	// ErrIdentityConflict means that another process signs with this node's key. This node no longer writes.
-	ErrIdentityConflict = errors.New("another process uses this identity: this node has stopped writing")
+	ErrIdentityConflict = holder.ErrIdentityConflict
 )
 
 // ConflictError is returned by a conditional write when the key's clock differs from the expected one.

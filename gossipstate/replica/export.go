@@ -152,33 +152,39 @@ func (r *Replica) Export(ctx context.Context, o ExportOptions) iter.Seq2[*Snapsh
 	}
 }
 
+// copyKey identifies one owner's copy on one topic.
+type copyKey struct {
+	topic string
+	owner gossipstate.ID
+}
+
 // exportKeys lists the topics and owners that o selects, in the order of Export.
-func (r *Replica) exportKeys(ctx context.Context, o ExportOptions) (list []diskKey, err error) {
+func (r *Replica) exportKeys(ctx context.Context, o ExportOptions) (list []copyKey, err error) {
 	if o.Topic != "" && !r.hasTopic(o.Topic) {
 		return nil, &UnknownTopicError{o.Topic}
 	}
 	err = r.do(ctx, func(t *loop) {
 		needed := map[gossipstate.ID]bool{}
-		var others []diskKey
+		var others []copyKey
 		for _, name := range r.topicNames()[1:] {
 			if o.Topic != "" && o.Topic != name {
 				continue
 			}
-			state := t.topics[name].state
+			state := t.topics[name].State
 			for _, item := range state.Items() {
 				if o.Prefix == "" || hasKeys(state, item.Owner, o.Prefix) {
-					others = append(others, diskKey{name, item.Owner})
+					others = append(others, copyKey{name, item.Owner})
 					needed[item.Owner] = true
 				}
 			}
 		}
 		all := o.Prefix == "" && (o.Topic == "" || o.Topic == wire.Members)
-		var members []diskKey
-		for _, item := range t.members().state.Items() {
-			key := diskKey{wire.Members, item.Owner}
+		var members []copyKey
+		for _, item := range t.Members().State.Items() {
+			key := copyKey{wire.Members, item.Owner}
 			switch {
 			case !all && !needed[item.Owner]:
-			case t.owners().isAuthority(item.Owner):
+			case t.IsAuthority(item.Owner):
 				list = append(list, key)
 			default:
 				members = append(members, key)
@@ -198,13 +204,13 @@ func hasKeys(state *gossipstate.State, owner gossipstate.ID, prefix string) bool
 }
 
 // snapshot returns the snapshot for key, or nil if the owner has been dropped since it was listed.
-func (r *Replica) snapshot(ctx context.Context, key diskKey) (s *Snapshot, err error) {
+func (r *Replica) snapshot(ctx context.Context, key copyKey) (s *Snapshot, err error) {
 	const overhead = 1 << 10
 	var updates []gossipstate.Update
 	var age time.Duration
 	if err := r.do(ctx, func(t *loop) {
-		updates = t.topics[key.topic].state.Updates(wire.Want{Owner: key.owner}, wire.MaxFrame-overhead)
-		age = t.age(key.owner)
+		updates = t.topics[key.topic].State.Updates(wire.Want{Owner: key.owner}, wire.MaxFrame-overhead)
+		age = t.Age(key.owner)
 	}); err != nil || len(updates) == 0 {
 		return nil, err
 	}

@@ -15,27 +15,18 @@ func (r *Replica) memoryFull() error {
 	return fmt.Errorf("%w of %d MiB: raise Config.MaxMemory to the nodes' state.max_memory", ErrMemoryFull, r.cfg.MaxMemory>>20)
 }
 
-// reportToReaders makes this the budget of a follower. It then neither evicts owners nor stops requesting new ones, so that all state
-// that does not fit is recorded as lacking.
-func (m *memoryBudget) reportToReaders() { m.exceeded = make(chan struct{}) }
-
-func (m *memoryBudget) ofFollower() bool { return m.exceeded != nil }
-
-// updateExceeded closes or replaces m.exceeded after a change of the lacking copies.
-func (m *memoryBudget) updateExceeded() {
-	select {
-	case <-m.exceeded:
-		if len(m.lacking) == 0 {
-			m.exceeded = make(chan struct{})
-		}
+// updateExceeded closes or replaces t.exceeded.
+func (t *loop) updateExceeded() {
+	switch closed := t.r.checkExceeded(t.exceeded) != nil; {
+	case closed == t.MemoryExceeded():
+	case closed:
+		t.exceeded = make(chan struct{})
 	default:
-		if m.ofFollower() && len(m.lacking) > 0 {
-			close(m.exceeded)
-		}
+		close(t.exceeded)
 	}
 }
 
-// checkExceeded returns ErrMemoryFull if exceeded, a value of memoryBudget.exceeded, is closed.
+// checkExceeded returns ErrMemoryFull if exceeded, a value of loop.exceeded, is closed.
 func (r *Replica) checkExceeded(exceeded <-chan struct{}) error {
 	select {
 	case <-exceeded:

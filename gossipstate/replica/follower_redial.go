@@ -15,7 +15,7 @@ import (
 	"github.com/multiformats/go-multiaddr"
 	madns "github.com/multiformats/go-multiaddr-dns"
 
-	"github.com/p2pnode/p2pnode/gossipstate/internal/contact"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -102,53 +102,26 @@ func (t *loop) rememberNode(p peer.ID) {
 	t.redial.remember(node)
 }
 
-// maintainConnection is a follower's part of the maintenance that runs every second. It syncs regularly with the source
-// of each topic, to learn whether that is still current. For a topic without a source it tries all connected holders,
-// and then dials others.
+// maintainConnection dials other members while the connected ones cannot make a topic current.
 func (t *loop) maintainConnection(now time.Time) {
-	if list := t.access.list; list != nil && list.Held() && !list.Member(t.r.self) {
-		t.setRefused(true)
-	}
-	var unserved []string
-	for _, name := range t.r.topicNames() {
-		result := t.contact.results[name]
-		source := t.links[PeerOf(result.Source)]
-		if source != nil && now.Sub(source.synced[name]) >= t.r.cfg.AntiEntropy && !source.Syncing {
-			source.SyncAt = now
-		}
-		if result.State != contact.Current && !t.links.syncWithHolders(t.owners(), name, now) {
-			unserved = append(unserved, name)
-		}
-	}
-	if t.redial.due(len(unserved) == 0, now) {
-		for _, target := range t.redialTargets(sample(unserved, 1)[0]) {
+	if unserved := t.CheckSources(now); t.redial.due(len(unserved) == 0, now) {
+		for _, target := range t.redialTargets(unserved[t.rng.IntN(len(unserved))]) {
 			t.tasks.spawn(func(ctx context.Context) { t.r.redial(ctx, target) })
 		}
 	}
 }
 
-// syncWithHolders schedules a sync with each connected holder of topic, and reports whether one of them is yet untried.
-func (ls linkSet) syncWithHolders(v ownerView, topic string, now time.Time) (untried bool) {
-	for _, l := range ls {
-		if l.TakesBeats && l.TakesSyncs && v.holding(l.owner, topic) != lacks {
-			l.WantSync(now)
-			untried = untried || !l.tried
-		}
-	}
-	return untried
-}
-
 // redialTargets returns the first node, one other known node, and a few holders of topic that are not connected.
 func (t *loop) redialTargets(topic string) []peer.AddrInfo {
 	known := slices.Clone(t.redial.known)
-	targets := slices.Concat(known[:1], sample(known[1:], 1))
-	holders := slices.DeleteFunc(slices.Clone(t.members().state.Items()), func(m wire.Item) bool {
-		if d, _, _ := t.members().state.Digest(m.Owner); d.Status == wire.Leaving || m.Owner == t.r.self {
+	targets := slices.Concat(known[:1], holder.Sample(t.rng, known[1:], 1))
+	holders := slices.DeleteFunc(slices.Clone(t.Members().State.Items()), func(m wire.Item) bool {
+		if d, _, _ := t.Members().State.Digest(m.Owner); d.Status == wire.Leaving || m.Owner == t.r.self {
 			return true
 		}
-		return t.r.isConnected(PeerOf(m.Owner)) || t.owners().holding(m.Owner, topic) == lacks
+		return t.r.isConnected(PeerOf(m.Owner)) || t.Holding(m.Owner, topic) == holder.Lacks
 	})
-	for _, member := range sample(holders, redialExtra) {
+	for _, member := range holder.Sample(t.rng, holders, redialExtra) {
 		targets = append(targets, peer.AddrInfo{ID: t.dialTarget(member.Owner)})
 	}
 	return targets

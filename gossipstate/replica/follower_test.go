@@ -75,7 +75,7 @@ func TestAFollowerKeepsAnOwnerAsLongAsItSigns(t *testing.T) {
 			for _, topic := range []string{"members", "main"} {
 				v, err := wire.Verify(tb.topics[topic].domain, p.update(topic))
 				require.NoError(t, err)
-				_, _, err = tb.receive(tb.topics[topic], &v, arrival{from: "test", path: "sync"}, time.Now())
+				_, _, err = tb.receive(tb.Topic(topic), &v, arrival{from: "test", path: "sync"}, time.Now())
 				require.NoError(t, err)
 			}
 		})

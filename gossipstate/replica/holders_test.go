@@ -201,7 +201,7 @@ func TestTopicListOlderThanTheAgentIsIgnored(t *testing.T) {
 		var err error
 		n.inLoop(t, func(tb *loop) {
 			_, err = tb.commit(tb.members(), []gossipstate.Mutation{{Key: keyAgent, Value: []byte("p2pnode/old")}}, time.Now())
-			list = tb.owners().topicList(n.self)
+			list = tb.topicList(n.self)
 		})
 		require.NoError(t, err)
 		require.Nil(t, list)

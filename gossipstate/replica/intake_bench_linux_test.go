@@ -51,7 +51,7 @@ func BenchmarkIntake(b *testing.B) {
 		require.NoError(b, err)
 		var outcome gossipstate.Outcome
 		require.NoError(b, r.do(b.Context(), func(t *loop) {
-			outcome, _, _ = t.receive(t.topics[m.topic], &v, arrival{from: PeerOf(u.Digest.Owner), path: "sync", heard: true}, time.Now())
+			outcome, _, _ = t.receive(t.Topic(m.topic), &v, arrival{from: PeerOf(u.Digest.Owner), path: "sync", heard: true}, time.Now())
 		}))
 		require.True(b, outcome == gossipstate.Applied)
 	}

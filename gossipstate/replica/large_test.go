@@ -86,7 +86,7 @@ func TestACutTransferResumes(t *testing.T) {
 				for _, topic := range []string{"members", "main"} {
 					v, err := wire.Verify(tb.topics[topic].domain, a.update(topic))
 					require.NoError(t, err)
-					_, _, err = tb.receive(tb.topics[topic], &v, arrival{from: "test"}, time.Now())
+					_, _, err = tb.receive(tb.Topic(topic), &v, arrival{from: "test"}, time.Now())
 					require.NoError(t, err)
 				}
 			})

@@ -3,9 +3,11 @@ package replica
 // This file holds what layers on top of the state need from a replica: broadcasts, rings, aggregates and queries.
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
@@ -29,7 +31,7 @@ func (r *Replica) Generation(ctx context.Context) (g gossipstate.Generation, err
 	if err := r.awaitReady(ctx); err != nil {
 		return 0, err
 	}
-	err = r.do(ctx, func(t *loop) { g = t.me.Generation })
+	err = r.do(ctx, func(t *loop) { g = t.Me.Generation })
 	return g, err
 }
 
@@ -58,7 +60,7 @@ func (r *Replica) HasAuthorities() bool { return r.gate != nil }
 // Admitted reports whether this node takes part in the network: its access list, if any, names it, and its peers do not refuse it. It is
 // cheaper than Access. Errors: ErrStopped and that of ctx.
 func (r *Replica) Admitted(ctx context.Context) (admitted bool, err error) {
-	err = r.read(ctx, func(t *loop) { admitted = t.admitted() })
+	err = r.read(ctx, func(t *loop) { admitted = t.Admitted() })
 	return admitted, err
 }
 
@@ -91,4 +93,34 @@ func (r *Replica) ContributesUnder(p peer.ID, prefixes ...string) bool {
 		}
 	}
 	return member
+}
+
+// FormerWork returns the keys under gossipstate.WorkPrefix of the owners that were retired, revoked or forgotten in the
+// last 30 s in which this node could write, also before a restart. They are in the order in which they were removed.
+// Only Owner, Key and Value are set.
+func (t *Topic) FormerWork(ctx context.Context) (values []Value, err error) {
+	err = t.read(ctx, func(tb *loop, tt *topicState) {
+		for _, k := range tt.FormerWork() {
+			if _, returned := tt.State.Item(k.Owner); !returned || tb.Access().ReadOnly(k.Owner) {
+				values = append(values, Value{Owner: PeerOf(k.Owner), Key: k.Key, Value: k.Value})
+			}
+		}
+	})
+	return values, err
+}
+
+// AnnouncementPrefix, followed by a name, is the key of an announcement on the topic members.
+const AnnouncementPrefix = "announce/"
+
+// Announce publishes a small value about this process on the topic members. Every member receives it before it learns
+// of a later Leave. The value is published even if it cannot be stored, so it may or may not outlast the process, and
+// should name the generation that it describes.
+//
+// Errors: *gossipstate.KeyError, *gossipstate.QuotaError, ErrIdentityConflict, ErrStopped and that of ctx.
+func (r *Replica) Announce(ctx context.Context, name, value string) (err error) {
+	if err := r.awaitReady(ctx); err != nil {
+		return err
+	}
+	stopped := r.do(ctx, func(t *loop) { err = t.Announce(AnnouncementPrefix+name, value, time.Now()) })
+	return cmp.Or(stopped, err)
 }

@@ -1,4 +1,4 @@
-// This file tracks the connected peers and their sketches, and runs the syncs that policy.Syncs schedules.
+// This file tracks the connected peers.
 
 package replica
 
@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/rand"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"time"
 
@@ -19,38 +18,32 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
-	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// link is the loop's state for one connected peer.
+// link adds to a link of the holder the streams of one connected peer.
 type link struct {
-	admitsUs bool // the latest sync with the peer has succeeded
-	tried    bool // a sync with the peer has failed or was complete
+	*holder.Link // its Owner is the peer's linkID
+	peer         peer.ID
+	beats        *beatLink // nil unless a beat stream is running
+	push         pushLink
 
-	*policy.Peer
-	peer  peer.ID
-	owner gossipstate.ID // see linkID
-	salt  wire.Salt      // this node's half of the link key, fixed while the peer is connected
-	beats *beatLink      // nil unless a beat stream is running
+	digestStreams *rate.Limiter // limits the streams that this node opens for digest queries
+	forwards      *rate.Limiter // limits the digest queries that this node forwards for the peer
+}
 
-	synced        map[string]time.Time // when each topic was last synced completely
-	digestStreams *rate.Limiter        // limits the streams that this node opens for digest queries
-	forwards      *rate.Limiter        // limits the digest queries that this node forwards for the peer
-
-	push pushLink
-
-	key      reconcile.Key                     // zero until the peer's salt is known
-	sketches map[*topicState]*reconcile.Sketch // created on first use
-
-	// wasted counts the bytes of non-members' state that this node's syncs received from the peer, minus the bytes spent since then
-	// on requesting owners by name.
-	wasted int
+// peerOf is the inverse of linkID for a connected peer or an owner. It returns "" for the zero ID.
+func (t *loop) peerOf(id gossipstate.ID) peer.ID {
+	if l := t.links.of(t.Peers.Get(id)); l != nil {
+		return l.peer
+	}
+	return peerOrNone(id)
 }
 
 // isOwner reports whether the peer has an Ed25519 key, without which it cannot be a member.
-func (l *link) isOwner() bool { return l.peer == PeerOf(l.owner) }
+func (l *link) isOwner() bool { return l.peer == PeerOf(l.Owner) }
 
 // linkSet holds the links by peer ID.
 type linkSet map[peer.ID]*link
@@ -64,7 +57,7 @@ func (ls linkSet) of(p *policy.Peer) *link {
 		return l
 	}
 	for _, l := range ls { // the peer has no Ed25519 key
-		if l.owner == p.Owner {
+		if l.Owner == p.Owner {
 			return l
 		}
 	}
@@ -84,11 +77,6 @@ func linkID(p peer.ID) (gossipstate.ID, error) {
 	return sha256.Sum256([]byte(p)), nil
 }
 
-// view returns the input of the decisions in package policy.
-func (t *loop) view(now time.Time) policy.View {
-	return policy.View{Now: now, Peers: t.peers, Lived: t.live.Lived, Established: t.established}
-}
-
 // link returns the link of p and creates it if necessary. It returns nil for a peer whose key is not valid.
 func (t *loop) link(p peer.ID) *link {
 	l := t.links[p]
@@ -97,18 +85,18 @@ func (t *loop) link(p peer.ID) *link {
 		if err != nil {
 			return nil
 		}
-		l = &link{Peer: policy.NewPeer(owner), peer: p, owner: owner}
+		var salt wire.Salt
+		rand.Read(salt[:])
+		l = &link{Link: t.AddLink(owner, salt), peer: p}
 		l.digestStreams, l.forwards = rate.NewLimiter(digestStreamRate, digestStreamBurst), rate.NewLimiter(forwardRate, forwardRate)
-		rand.Read(l.salt[:])
 		t.links[p] = l
-		t.peers.Add(l.Peer)
 	}
 	return l
 }
 
 // randomLink returns a random link that takes syncs and satisfies ok, or nil.
 func (t *loop) randomLink(ok func(*link) bool) *link {
-	return t.links.of(t.peers.Random(t.rng, func(p *policy.Peer) bool { return ok(t.links.of(p)) }))
+	return t.links.of(t.Peers.Random(t.rng, func(p *policy.Peer) bool { return ok(t.links.of(p)) }))
 }
 
 // subscribeHost subscribes to the host events that create and remove links.
@@ -155,7 +143,9 @@ func (t *loop) connected(p peer.ID) {
 	case t.r.follows && isNode:
 		t.rememberNode(p)
 	case t.r.follows:
-		t.contact.lost(t.links[p])
+		if l := t.links[p]; l != nil {
+			t.LoseSource(l.Owner)
+		}
 		t.foreign.note(t.r.host, p, t.r.cfg.Network, time.Now())
 	}
 	t.exchangeAsGuest(p, false)
@@ -174,7 +164,7 @@ func (t *loop) connected(p peer.ID) {
 	}
 	l.TakesBeats = isNode && l.isOwner()
 	l.push.supported = t.r.speaks(p, t.r.pushProtocol()) && l.isOwner()
-	t.syncs.Connected(l.Peer, t.me.Published, time.Now())
+	t.Syncs.Connected(l.Peer, t.Me.Published, time.Now())
 }
 
 // speaks reports whether p has announced a protocol.
@@ -190,158 +180,10 @@ func (t *loop) disconnected(p peer.ID) {
 	}
 	if l := t.links[p]; l != nil {
 		delete(t.links, p)
-		t.contact.lost(l)
-		t.peers.Remove(l.owner)
-		l.dropSketches()
+		t.RemoveLink(l.Link)
 		t.pushesLost(l, time.Now())
 		if l.beats != nil {
-			t.engine.Lost(&l.beats.Stream, time.Now())
+			t.Engine.Lost(&l.beats.Stream, time.Now())
 		}
 	}
-}
-
-// dueSyncs starts the next sync, if one is due.
-func (t *loop) dueSyncs(now time.Time) {
-	if l := t.links.of(t.syncs.Due(t.view(now))); l != nil {
-		t.tasks.spawn(func(ctx context.Context) { t.r.runSync(ctx, l) })
-	}
-}
-
-// runSync runs one sync with l and reports its result to the loop.
-func (r *Replica) runSync(ctx context.Context, l *link) {
-	s, err := r.syncWith(ctx, l.peer)
-	result := s.result(err)
-	r.do(ctx, func(t *loop) {
-		switch {
-		case err != nil:
-			r.counters.one(CountSync, syncFailure(err))
-			r.log.Debug("sync failed", "peer", l.peer.ShortString(), "error", err)
-		case result.Repaired > 0:
-			r.counters.one(CountSync, "repaired")
-		default:
-			r.counters.one(CountSync, "equal")
-		}
-		// A node with a gate learns of a refusal in the access exchange. One without believes a refusal only until its first sync.
-		if (err == nil || closedAsNonMember(err)) && (r.follows || r.gate == nil) {
-			t.setRefused(err != nil && (r.follows || !t.syncs.Succeeded()))
-		} else if err == nil && t.access.list.Member(r.self) && syncEndsRefusal(t.access.list, t.refusedBy, l.peer) {
-			t.setRefused(false)
-		}
-		l.admitsUs = err == nil
-		l.tried = l.tried || err != nil || !result.Truncated
-		if err != nil {
-			t.contact.lost(l)
-		}
-		if closedAsNonMember(err) {
-			t.exchangeAsGuest(l.peer, true)
-		}
-		if s != nil {
-			l.wasted += s.wasted
-		}
-		now := time.Now()
-		if result.OK && !result.Truncated {
-			l.noteSynced(s.ours, now)
-			t.syncedFully(now)
-			if t.syncs.CaughtUp().IsZero() {
-				close(t.firstSync)
-			}
-		}
-		if t.syncs.Done(t.view(now), l.Peer, result) {
-			t.tasks.spawn(func(ctx context.Context) { r.runSync(ctx, l) })
-		}
-		t.dueSyncs(now)
-	})
-}
-
-// age returns the time since owner's last proof of life, which is 0 for this node.
-func (t *loop) age(owner gossipstate.ID) time.Duration {
-	if owner == t.r.self {
-		return 0
-	}
-	heard := t.live.Heard(owner)
-	if heard.IsZero() {
-		return t.assumedAge()
-	}
-	return max(0, time.Since(heard))
-}
-
-// assumedAge is the age used for an owner whose last proof of life is unknown. Such an owner is not forgotten at once, but sooner
-// than one that was just heard from.
-func (t *loop) assumedAge() time.Duration { return t.r.cfg.Liveness.ForgetAfter / 2 }
-
-const (
-	// sketchCells is how many 16-byte cells of a small topic are kept up to date for each link (guess). They decode about 300
-	// differences. Larger topics get more, up to reconcile.MaxPrefix.
-	sketchCells = 512
-	// maxSketched is how many links may have sketches. Beyond that, an idle link loses them, and its next session rebuilds them in
-	// time proportional to the number of owners. The value is a guess: it exceeds the number of neighbours, and each link costs
-	// 0.3 MiB with 16,384 owners.
-	maxSketched = 64
-)
-
-// errRekeyed reports that the link key changed during a session, which therefore cannot find any more differences.
-var errRekeyed = errors.New("the link key changed during the session")
-
-// refreshItem updates the item of owner, which must be held, in the reconciled set. That updates the fingerprints and sketches of
-// all links.
-func (tt *topicState) refreshItem(owner gossipstate.ID) {
-	item, _ := tt.state.Item(owner)
-	tt.items.Put(item)
-}
-
-// setKey derives the link key from both salts. The key does not change while both sides stay connected.
-func (l *link) setKey(self gossipstate.ID, theirs wire.Salt) {
-	if key := reconcile.LinkKey(self, l.salt, l.owner, theirs); l.key != key {
-		l.dropSketches()
-		l.key = key
-	}
-}
-
-// sketch returns the sketch of a topic for l and creates it if necessary. l must have a key.
-func (ls linkSet) sketch(l *link, tt *topicState) *reconcile.Sketch {
-	if k := l.sketches[tt]; k != nil {
-		return k
-	}
-	if l.sketches == nil {
-		ls.evictSketches()
-		l.sketches = map[*topicState]*reconcile.Sketch{}
-	}
-	k := tt.items.Link(l.key, max(sketchCells, 2*tt.items.Len()))
-	l.sketches[tt] = k
-	return k
-}
-
-// evictSketches drops the sketches of one idle link if maxSketched links have some.
-func (ls linkSet) evictSketches() {
-	sketched := 0
-	var idle *link
-	for _, l := range ls {
-		if l.sketches == nil {
-			continue
-		}
-		sketched++
-		if l.beats == nil && !l.InSession() && (idle == nil || l.owner.Compare(idle.owner) < 0) {
-			idle = l
-		}
-	}
-	if sketched >= maxSketched && idle != nil {
-		idle.dropSketches()
-	}
-}
-
-// dropSketches stops updating the sketches of l and frees them.
-func (l *link) dropSketches() {
-	for tt, k := range l.sketches {
-		tt.items.Unlink(k)
-	}
-	l.sketches = nil
-}
-
-// sketch returns the sketch of a topic for the session's link. It may only be used within the current command of the loop.
-func (s *session) sketch(t *loop, topic string) (*reconcile.Sketch, error) {
-	l := t.links[s.peer]
-	if l == nil || l.key != s.key {
-		return nil, errRekeyed
-	}
-	return t.links.sketch(l, t.topics[topic]), nil
 }

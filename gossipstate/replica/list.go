@@ -34,7 +34,7 @@ func (t *Reader) List(ctx context.Context, o ListOptions) ([]Value, error) {
 // selectRecords returns the records that o selects, as readers see them. owner is that of o.Owner.
 func (t *loop) selectRecords(tt *topicState, o *ListOptions, owner gossipstate.ID) (records []gossipstate.Record) {
 	isLive := func(owner gossipstate.ID) bool {
-		return owner == tt.self || t.live.Status(owner) != 0 && !t.owners().goneFrom(owner, tt.name)
+		return owner == tt.Self || t.Live.Status(owner) != 0 && !t.GoneFrom(owner, tt.Name)
 	}
 	for rec := range t.candidates(tt, o, owner) {
 		if rec.Entry.Key == o.After && (o.AfterOwner == "" || PeerOf(rec.Owner) <= o.AfterOwner) || o.LiveOwners && !isLive(rec.Author()) {
@@ -43,7 +43,7 @@ func (t *loop) selectRecords(tt *topicState, o *ListOptions, owner gossipstate.I
 		if lifetime.IsHandover(rec.Entry.Key) {
 			continue
 		}
-		if rec = tt.state.Visible(rec); o.Tombstones || rec.Live() {
+		if rec = tt.State.Visible(rec); o.Tombstones || rec.Live() {
 			if records = append(records, rec); len(records) == o.Limit {
 				break
 			}
@@ -58,9 +58,9 @@ func (t *loop) candidates(tt *topicState, o *ListOptions, owner gossipstate.ID) 
 	case o.AtRisk:
 		return t.recordsAtRisk(tt, o, owner)
 	case o.Owner != "":
-		return tt.state.ScanOwned(owner, o.Prefix, o.After)
+		return tt.State.ScanOwned(owner, o.Prefix, o.After)
 	default:
-		return tt.state.Scan(o.Prefix, o.After)
+		return tt.State.Scan(o.Prefix, o.After)
 	}
 }
 
@@ -69,16 +69,16 @@ func (t *loop) candidates(tt *topicState, o *ListOptions, owner gossipstate.ID) 
 func (t *loop) recordsAtRisk(tt *topicState, o *ListOptions, owner gossipstate.ID) iter.Seq[gossipstate.Record] {
 	return func(yield func(gossipstate.Record) bool) {
 		if o.After == "" || tt.atRisk == nil {
-			tt.atRisk = t.life.AtRisk(tt.name, time.Now())
+			tt.atRisk = t.Life.AtRisk(tt.Name, time.Now())
 		}
 		first, _ := slices.BinarySearch(tt.atRisk, max(o.Prefix, o.After))
 		for _, key := range tt.atRisk[first:] {
 			if !strings.HasPrefix(key, o.Prefix) {
 				return
 			}
-			rec := tt.state.Get(key)
+			rec := tt.State.Get(key)
 			if o.Owner != "" {
-				rec = tt.state.GetOwned(owner, key)
+				rec = tt.State.GetOwned(owner, key)
 			}
 			if rec.Entry != nil && !yield(rec) {
 				return

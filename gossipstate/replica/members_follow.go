@@ -16,7 +16,9 @@ import (
 
 	"github.com/p2pnode/p2pnode/bootstrap/addrrank"
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 // MemberInfo is a member's status and what it publishes about itself. The zero value means no member.
@@ -64,17 +66,17 @@ func (r *Replica) followMembers(ctx context.Context, yield func(MemberEvent) boo
 	}
 	statuses, keys, access := newFeed[Transition](), newFeed[*Event](), newFeed[*Event]()
 	if err := r.do(ctx, func(t *loop) {
-		t.feeds[statuses], t.members().feeds[keys] = true, descriptionPrefix
+		t.feeds[statuses], t.topics[wire.Members].feeds[keys] = true, holder.DescriptionPrefix
 		if r.gate != nil {
-			t.members().feeds[access] = gossipstate.AccessPrefix
+			t.topics[wire.Members].feeds[access] = gossipstate.AccessPrefix
 		}
 	}); err != nil {
 		return err
 	}
 	defer r.do(context.WithoutCancel(ctx), func(t *loop) {
 		delete(t.feeds, statuses)
-		delete(t.members().feeds, keys)
-		delete(t.members().feeds, access)
+		delete(t.topics[wire.Members].feeds, keys)
+		delete(t.topics[wire.Members].feeds, access)
 	})
 	reported := map[peer.ID]memberRecord{}
 	largest := 0 // of reported, since it was made
@@ -154,17 +156,17 @@ func (r *Replica) memberRecords(ctx context.Context, ids []peer.ID, all bool) (m
 	records := map[peer.ID]memberRecord{}
 	err := r.do(ctx, func(t *loop) {
 		if all {
-			for _, m := range t.live.Members(time.Now()) {
+			for _, m := range t.Live.Members(time.Now()) {
 				owners = append(owners, m.Owner)
 			}
 		}
 		for _, owner := range owners {
 			var rec memberRecord
-			if status := t.live.Status(owner); status != 0 {
-				field := func(key string) string { return string(t.members().describedAs(owner, key)) }
-				name := t.members().nameOf(owner)
+			if status := t.Live.Status(owner); status != 0 {
+				field := func(key string) string { return string(t.Described(owner, key)) }
+				name := t.NameOf(owner)
 				rec = memberRecord{
-					owner, status, name, field(keyAgent), field(keyTags), field(keyAddrs), field(keyIP), t.members().nameTaken(owner, name),
+					owner, status, name, field(holder.KeyAgent), field(holder.KeyTags), field(holder.KeyAddrs), field(holder.KeyIP), t.NameTaken(owner, name),
 				}
 			}
 			records[PeerOf(owner)] = rec

@@ -17,6 +17,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/discovery"
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 // memberView applies the events of FollowMembers to a map, and checks that each continues the previous one.
@@ -120,7 +121,7 @@ func TestASlowReaderOfMembersGetsTheCurrentState(t *testing.T) {
 				for f := range l.feeds {
 					f.put(Transition{ID: a.host.ID()}, 0)
 				}
-				for f := range l.members().feeds {
+				for f := range l.topics[wire.Members].feeds {
 					f.put(&Event{}, 0)
 				}
 			}
@@ -144,7 +145,7 @@ func TestFollowMembersEndsAndUnregisters(t *testing.T) {
 			break
 		}
 		var feeds int
-		n.inLoop(t, func(l *loop) { feeds = len(l.feeds) + len(l.members().feeds) })
+		n.inLoop(t, func(l *loop) { feeds = len(l.feeds) + len(l.topics[wire.Members].feeds) })
 		require.Zero(t, feeds)
 
 		ended := make(chan error)

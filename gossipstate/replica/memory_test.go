@@ -29,7 +29,7 @@ func (n *node) swallow(t *testing.T, a *author) {
 		_, err := n.take(t, topic, a.update(topic))
 		require.NoError(t, err)
 	}
-	n.inLoop(t, func(tb *loop) { require.LessOrEqual(t, tb.owners().footprint(), n.cfg.MaxMemory) })
+	n.inLoop(t, func(tb *loop) { require.LessOrEqual(t, tb.footprint(), n.cfg.MaxMemory) })
 }
 
 func (n *node) holds(t *testing.T, a *author) (held bool) {
@@ -79,7 +79,7 @@ func TestAFloodOfOwnersTakesNoRoomFromThoseBeforeItAndIsSoonForgotten(t *testing
 
 		time.Sleep(7 * time.Minute) // the flood has no beats
 		n.inLoop(t, func(tb *loop) {
-			require.Empty(t, tb.owners().evictionCandidates(func(owner gossipstate.ID) bool { return owner != old.self }), "who came with them goes with them")
+			require.Empty(t, tb.evictionCandidates(func(owner gossipstate.ID) bool { return owner != old.self }), "who came with them goes with them")
 		})
 	})
 }
@@ -114,7 +114,7 @@ func (n *node) receiveAged(t *testing.T, a *author, age time.Duration) {
 		v, err := wire.Verify(wire.Domain{Network: n.cfg.Network, Topic: topic}, a.update(topic))
 		require.NoError(t, err)
 		n.inLoop(t, func(tb *loop) {
-			_, _, err = tb.receive(tb.topics[topic], &v, arrival{from: n.host.ID(), path: "sync", age: age}, time.Now())
+			_, _, err = tb.receive(tb.Topic(topic), &v, arrival{from: n.host.ID(), path: "sync", age: age}, time.Now())
 		})
 		require.NoError(t, err)
 	}
@@ -222,7 +222,7 @@ func TestAFloodOfManyOwnersDoesNotLengthenItsStay(t *testing.T) {
 		}
 		time.Sleep(12 * time.Minute)
 		n.inLoop(t, func(tb *loop) {
-			require.Zero(t, len(tb.owners().evictionCandidates(func(gossipstate.ID) bool { return true })))
+			require.Zero(t, len(tb.evictionCandidates(func(gossipstate.ID) bool { return true })))
 		})
 	})
 }
@@ -291,7 +291,7 @@ func TestWhatFindsNoRoomIsNotSentAgainAndAgain(t *testing.T) {
 			author.set(t, "~/k", strings.Repeat("x", 4000))
 			n.swallow(t, author)
 		}
-		a.inLoop(t, func(tb *loop) { require.True(t, tb.memory.nearlyFull(tb.owners())) })
+		a.inLoop(t, func(tb *loop) { require.True(t, tb.memory.nearlyFull(tb.Holder)) })
 		a.set(t, "color", "red")
 		within(t, 5*time.Second, "b has the change", func() bool { return b.get(t, "color") == "red" })
 
@@ -314,7 +314,7 @@ func TestAMemberThatSaysMoreOfItselfStaysAliveWhereThereIsNoRoom(t *testing.T) {
 		c.connect(full, other)
 		other.large(t, "k", 1)
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(full, other) })
-		full.inLoop(t, func(tb *loop) { tb.memory.limit = tb.owners().footprint() })
+		full.inLoop(t, func(tb *loop) { tb.memory.limit = tb.footprint() })
 		require.NoError(t, other.Describe(t.Context(), Description{Name: "hal", Agent: "x"}))
 		other.renewIn(t, 5)
 		time.Sleep(time.Minute)
@@ -336,7 +336,7 @@ func TestNoMemberTakesAllTheRoomForWhatMembersSayOfThemselves(t *testing.T) {
 		greedy := newAuthor(t)
 		greedy.set(t, "~/k", "v")
 		full.swallow(t, greedy)
-		full.inLoop(t, func(tb *loop) { tb.memory.limit = tb.owners().footprint() })
+		full.inLoop(t, func(tb *loop) { tb.memory.limit = tb.footprint() })
 		for _, size := range []int{10_000, 20_000} { // there is space for both
 			greedy.write(t, "members", gossipstate.Mutation{Key: "x", Value: make([]byte, size)})
 			_, err := full.take(t, "members", greedy.update("members"))

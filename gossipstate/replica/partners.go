@@ -14,6 +14,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/contact"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -28,68 +29,66 @@ const (
 // partners is the loop's state for the topics that only some members hold.
 type partners struct {
 	*policy.Partners
-	tag    string // protects their connections
-	hellos helloTopics
-	seq    uint64            // of the members topic when the holders were last read
-	stale  bool              // something else that decides who the holders are has changed since
-	pushed map[string]uint64 // the seq of each topic when syncs were last scheduled
+	tag        string            // protects their connections
+	membership uint64            // its version when the holders were last read
+	pushed     map[string]uint64 // the seq of each topic when syncs were last scheduled
 }
 
 func newPartners(r *Replica) *partners {
 	return &partners{
-		Partners: policy.NewPartners(r.self), tag: "p2pnode.partner/" + r.cfg.Network, hellos: helloTopics{}, pushed: map[string]uint64{},
+		Partners: policy.NewPartners(r.self), tag: "p2pnode.partner/" + r.cfg.Network, pushed: map[string]uint64{},
 	}
 }
 
 // readHolders passes the holders of topics to the policy, if they may have changed.
-func (ps *partners) readHolders(v ownerView, topics []string, now time.Time) {
+func (ps *partners) readHolders(h *holder.Holder, topics []string, now time.Time) {
 	for name := range ps.Topics() {
 		if !slices.Contains(topics, name) {
 			ps.SetHolders(name, nil, 0, nil)
 			delete(ps.pushed, name)
 		}
 	}
-	seq := v.topics[wire.Members].seq
-	if expired := ps.hellos.expire(v); !expired && !ps.stale && seq == ps.seq {
+	version := h.MembershipVersion()
+	if version == ps.membership {
 		return
 	}
-	ps.seq, ps.stale = seq, false
-	alive := v.liveHolders(wire.Members, now)
+	ps.membership = version
+	alive := h.LiveHolders(wire.Members, now)
 	for _, topic := range topics {
-		holders := slices.DeleteFunc(slices.Clone(alive), func(id gossipstate.ID) bool { return v.holding(id, topic) == lacks })
+		holders := slices.DeleteFunc(slices.Clone(alive), func(id gossipstate.ID) bool { return h.Holding(id, topic) == holder.Lacks })
 		var others []policy.Holder
 		if len(holders) < len(alive) {
 			for _, id := range holders {
-				others = append(others, v.holder(id, topic))
+				others = append(others, asPartner(h, id, topic))
 			}
 		}
-		ps.SetHolders(topic, others, len(alive)-len(holders), v.holder(v.self, topic).Route)
+		ps.SetHolders(topic, others, len(alive)-len(holders), asPartner(h, h.Self, topic).Route)
 	}
 }
 
-func (v ownerView) holder(id gossipstate.ID, topic string) policy.Holder {
-	item, _ := v.members().Item(id)
-	h := policy.Holder{
-		ID: id, Legacy: v.topicList(id) == nil, Assumed: v.holding(id, topic) == mayHold, Addrs: uint64(item.Generation),
-		Route: policy.DecodeRoute(v.described(id, routePrefix+topic)),
+func asPartner(h *holder.Holder, id gossipstate.ID, topic string) policy.Holder {
+	item, _ := h.Members().State.Item(id)
+	p := policy.Holder{
+		ID: id, Legacy: h.TopicList(id) == nil, Assumed: h.Holding(id, topic) == holder.MayHold, Addrs: uint64(item.Generation),
+		Route: policy.DecodeRoute(h.Described(id, routePrefix+topic)),
 	}
-	if addrs := v.members().GetOwned(id, keyAddrs); addrs.Live() {
-		h.Addrs += uint64(addrs.Entry.Version)
+	if addrs := h.Members().State.GetOwned(id, holder.KeyAddrs); addrs.Live() {
+		p.Addrs += uint64(addrs.Entry.Version)
 	}
-	return h
+	return p
 }
 
 // routeChanges returns the mutations that bring this node's published routes up to date.
-func (ps *partners) routeChanges(v ownerView) (changes []gossipstate.Mutation) {
+func (ps *partners) routeChanges(h *holder.Holder) (changes []gossipstate.Mutation) {
 	routes := map[string][]byte{}
-	for _, rec := range v.members().ListOwned(v.self, routePrefix) {
+	for _, rec := range h.Members().State.ListOwned(h.Self, routePrefix) {
 		routes[rec.Entry.Key] = nil
 	}
 	for name, links := range ps.Topics() {
 		routes[routePrefix+name] = links.Route.Encode()
 	}
 	for _, key := range slices.Sorted(maps.Keys(routes)) {
-		if value := routes[key]; !bytes.Equal(value, v.described(v.self, key)) {
+		if value := routes[key]; !bytes.Equal(value, h.Described(h.Self, key)) {
 			changes = append(changes, gossipstate.Mutation{Key: key, Value: value, Delete: value == nil})
 		}
 	}
@@ -98,9 +97,9 @@ func (ps *partners) routeChanges(v ownerView) (changes []gossipstate.Mutation) {
 
 // maintain dials the missing partners, schedules syncs with the others, and publishes this node's routes and topics.
 func (ps *partners) maintain(t *loop, urgent bool, now time.Time) {
-	r, v := t.r, t.owners()
+	r, v := t.r, t.Holder
 	ps.readHolders(v, r.Topics(), now)
-	plan := ps.Plan(t.view(now), urgent)
+	plan := ps.Plan(t.View(now), urgent)
 	for _, id := range plan.Keep {
 		r.host.ConnManager().Protect(PeerOf(id), ps.tag)
 	}
@@ -116,11 +115,11 @@ func (ps *partners) maintain(t *loop, urgent bool, now time.Time) {
 	for name, links := range ps.Topics() {
 		ps.scheduleSyncs(r, t.links, t.topics[name], links.Connected, now)
 	}
-	if !t.me.Beating() || t.disk.fault != nil {
+	if !t.Me.Beating() || t.Disk.Fault() != nil {
 		return
 	}
-	if changes := v.withTopicList(ps.routeChanges(v)); len(changes) > 0 {
-		if _, err := t.commit(t.members(), changes, now); err != nil {
+	if changes := v.WithTopicList(ps.routeChanges(v)); len(changes) > 0 {
+		if _, err := t.Commit(t.Members(), changes, now); err != nil {
 			r.log.Debug("cannot publish this node's topics and routes; will retry", "error", err)
 		}
 	}
@@ -142,14 +141,14 @@ func (ps *partners) scheduleSyncs(r *Replica, links linkSet, tt *topicState, con
 			interval = max(interval, policy.IdleSyncEvery/2)
 		}
 	}
-	changed := ps.pushed[tt.name] != tt.seq
-	ps.pushed[tt.name] = tt.seq
+	changed := ps.pushed[tt.Name] != tt.seq
+	ps.pushed[tt.Name] = tt.seq
 	for _, id := range connected {
 		l := links[PeerOf(id)]
 		if l.compares(tt) || !l.SyncAt.IsZero() {
 			continue
 		}
-		due := l.syncedAt(tt).Add(interval * time.Duration(len(connected)))
+		due := l.SyncedAt(tt.Topic).Add(interval * time.Duration(len(connected)))
 		if r.self.Compare(id) > 0 {
 			due = due.Add(policy.YieldSync)
 		}
@@ -161,28 +160,7 @@ func (ps *partners) scheduleSyncs(r *Replica, links linkSet, tt *topicState, con
 
 // compares reports whether the peer's beats carry a fingerprint of tt.
 func (l *link) compares(tt *topicState) bool {
-	return l.beats != nil && slices.Contains(l.beats.TheirTopics, tt.name) && slices.Contains(l.beats.OurTopics, tt.name)
-}
-
-// noteSynced records a complete sync of topics. l may be nil.
-func (l *link) noteSynced(topics []wire.SyncSummary, now time.Time) {
-	if l == nil {
-		return
-	}
-	if l.synced == nil {
-		l.synced = map[string]time.Time{}
-	}
-	for _, sum := range topics {
-		l.synced[sum.Topic] = now
-	}
-}
-
-// syncedAt returns when tt was last synced with the peer, or the zero time if it has not been since this node joined it.
-func (l *link) syncedAt(tt *topicState) time.Time {
-	if at := l.synced[tt.name]; at.UnixMicro() >= int64(tt.began) {
-		return at
-	}
-	return time.Time{}
+	return l.beats != nil && slices.Contains(l.beats.TheirTopics, tt.Name) && slices.Contains(l.beats.OurTopics, tt.Name)
 }
 
 // fetching reports whether a topic that is syncing is likely to be synced soon, and brings those syncs forward.
@@ -213,7 +191,7 @@ func (r *Replica) awaitHolders(ctx context.Context) error {
 		if err := r.do(ctx, func(t *loop) {
 			now := time.Now()
 			t.partners.maintain(t, true, now)
-			if fetching = t.partners.fetching(t.contact.results, t.links, now); fetching {
+			if fetching = t.partners.fetching(t.Contacts(), t.links, now); fetching {
 				t.dueSyncs(now)
 			}
 		}); err != nil || !fetching {
@@ -237,7 +215,7 @@ func (r *Replica) Splits(ctx context.Context) (splits []TopicSplit, err error) {
 	err = r.do(ctx, func(t *loop) {
 		for name, links := range t.partners.Topics() {
 			if ids := links.Unreachable; len(ids) > 0 {
-				splits = append(splits, TopicSplit{Topic: name, Unreachable: peersOf(ids), Established: slices.ContainsFunc(ids, t.established)})
+				splits = append(splits, TopicSplit{Topic: name, Unreachable: peersOf(ids), Established: slices.ContainsFunc(ids, t.Established)})
 			}
 		}
 	})

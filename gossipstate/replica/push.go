@@ -13,8 +13,10 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/tree"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -61,22 +63,22 @@ func (t *loop) isDirect(l *link) bool {
 
 // syncedFromNonPusher reports whether a change came in a sync with its owner, which cannot push it to this node. That owner may be
 // behind a relay or in pull mode, so this node takes its place as the root of its tree.
-func (t *loop) syncedFromNonPusher(owner gossipstate.ID, a arrival) bool {
-	l := t.links[a.from]
-	return a.cause() == CauseSync && l != nil && l.owner == owner && !t.exchangesPushes(l)
+func (t *loop) syncedFromNonPusher(owner gossipstate.ID, a holder.Arrival) bool {
+	l := t.links[PeerOf(owner)]
+	return a.Cause == holder.CauseSync && l != nil && a.From == owner && !t.exchangesPushes(l)
 }
 
 func (t *loop) newTree(tt *topicState) *tree.Tree {
 	return tree.New(tree.Node{
-		Topic: tt.name, Load: &t.meter,
-		Peers: func() []wire.ID { return t.pushPeers(tt.name) },
+		Topic: tt.Name, Load: &t.Meter,
+		Peers: func() []wire.ID { return t.pushPeers(tt.Name) },
 		Held: func(owner wire.ID) wire.Version {
-			item, _ := tt.state.Item(owner)
+			item, _ := tt.State.Item(owner)
 			return item.Version
 		},
 		Update: func(owner wire.ID, after wire.Version, to wire.ID) (wire.Update, bool) {
-			u, ok := tree.Delta(tt.state, owner, after)
-			return u, ok && !t.exceedsPeer(&u.Digest, PeerOf(to))
+			u, ok := tree.Delta(tt.State, owner, after)
+			return u, ok && !t.ExceedsPeer(&u.Digest, to)
 		},
 		Writable: func(to wire.ID) bool {
 			l := t.links[PeerOf(to)]
@@ -87,13 +89,13 @@ func (t *loop) newTree(tt *topicState) *tree.Tree {
 
 // pushPeers returns the members with which this node exchanges pushes on topic.
 func (t *loop) pushPeers(topic string) []wire.ID {
-	v, now := t.owners(), time.Now()
-	return t.peers.ForPushes(t.r.self, func(p *policy.Peer) bool {
+	v, now := t.Holder, time.Now()
+	return t.Peers.ForPushes(t.r.self, func(p *policy.Peer) bool {
 		l := t.links.of(p)
 		if l == nil || now.Before(l.push.retryAt) || !t.exchangesPushes(l) {
 			return false
 		}
-		return v.isMember(l.owner) && v.holding(l.owner, topic) == holds
+		return v.IsMember(l.Owner) && v.Holding(l.Owner, topic) == holder.Holds
 	})
 }
 
@@ -120,7 +122,7 @@ func (t *loop) flushPushes(now time.Time) (next time.Time) {
 // pushesLost removes l from all trees, until they next look for peers.
 func (t *loop) pushesLost(l *link, now time.Time) {
 	for _, tt := range t.topics {
-		tt.tree.Lost(l.owner, now)
+		tt.tree.Lost(l.Owner, now)
 	}
 }
 
@@ -149,7 +151,7 @@ func (r *Replica) writePushes(ctx context.Context, p peer.ID, out chan *wire.Pus
 		return err
 	}
 	defer resetWith(ctx, stream)()
-	f := &framer{stream: stream, timeout: pushIdle, count: r.countPushBytes}
+	f := session.NewWriter(stream, pushIdle, r.countPushBytes)
 	idle := time.NewTimer(pushIdle)
 	defer idle.Stop()
 	for {
@@ -162,7 +164,7 @@ func (r *Replica) writePushes(ctx context.Context, p peer.ID, out chan *wire.Pus
 		case frame := <-out:
 			idle.Reset(pushIdle)
 			r.counters.one(CountPush, "sent")
-			if err := f.write(wire.MarshalPushFrame(frame)); err != nil {
+			if err := f.Write(wire.MarshalPushFrame(frame)); err != nil {
 				stream.Reset()
 				return err
 			}
@@ -183,11 +185,11 @@ func (r *Replica) servePushes(ctx context.Context, stream network.Stream) {
 		return
 	}
 	defer r.do(ctx, func(*loop) { from.push.inbound-- })
-	f, err := newFramer(stream, pushService, 2*pushIdle, r.countPushBytes)
+	f, err := session.NewFramer(stream, pushService, 2*pushIdle, r.countPushBytes)
 	if err != nil {
 		return
 	}
-	defer f.release()
+	defer f.Release()
 	for err == nil {
 		err = r.receivePush(ctx, from, f)
 	}
@@ -197,7 +199,7 @@ func (r *Replica) servePushes(ctx context.Context, stream network.Stream) {
 // admitPushes returns the link of p if p may open another push stream, and otherwise nil.
 func (t *loop) admitPushes(p peer.ID) *link {
 	l := t.links[p]
-	if l == nil || !t.owners().isMember(l.owner) || l.push.inbound >= maxPushStreams {
+	if l == nil || !t.IsMember(l.Owner) || l.push.inbound >= maxPushStreams {
 		return nil
 	}
 	if l.push.limit == nil {
@@ -208,9 +210,9 @@ func (t *loop) admitPushes(p peer.ID) *link {
 }
 
 // receivePush reads and verifies one frame, and has the loop process it.
-func (r *Replica) receivePush(ctx context.Context, from *link, f *framer) error {
+func (r *Replica) receivePush(ctx context.Context, from *link, f *session.Framer) error {
 	var frame wire.PushFrame
-	err := f.read(func(data []byte) (err error) {
+	err := f.Read(func(data []byte) (err error) {
 		frame, err = wire.UnmarshalPushFrame(data)
 		return err
 	})
@@ -242,18 +244,18 @@ func (r *Replica) receivePush(ctx context.Context, from *link, f *framer) error 
 // takePush applies the verified updates of a frame, and passes the frame to the topic's tree.
 func (t *loop) takePush(from *link, f *wire.PushFrame, verified []wire.Verified, now time.Time) {
 	tt := t.topics[f.Topic]
-	if tt == nil || tt.name == wire.Members || tt.phase == topicLeft { // the peer may not know yet that the topic was left
+	if tt == nil || tt.Name == wire.Members || tt.Phase == holder.TopicLeft { // the peer may not know yet that the topic was left
 		return
 	}
 	for i := range verified {
 		// receive counts every failure, and starts the pull that repairs it.
-		_, _, _ = t.receive(tt, &verified[i], arrival{from: from.peer, path: "rumor", heard: true, pushed: true}, now)
+		_, _, _ = t.Receive(tt.Topic, &verified[i], holder.Arrival{From: from.Owner, Cause: holder.CauseRumor, Heard: true, Pushed: true}, now)
 		owner := verified[i].Update().Digest.Owner
-		if item, held := tt.state.Item(owner); held {
-			t.r.pushedCopies.items.Store(tt.key(owner), item)
+		if item, held := tt.State.Item(owner); held {
+			t.r.pushedCopies.items.Store(tt.Key(owner), item)
 		}
 	}
-	tt.tree.Receive(from.owner, f, now)
+	tt.tree.Receive(from.Owner, f, now)
 	t.dueRumorNeed(now)
 }
 

@@ -22,6 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -186,7 +187,7 @@ func TestASubscriberGetsEveryChangeFromTheMomentItSubscribes(t *testing.T) {
 
 		sub.Cancel()
 		within(t, time.Minute, "no node needs rumors any more", func() (none bool) {
-			nodes[1].inLoop(t, func(tb *loop) { none = !tb.need.on(tb.owners(), "main") })
+			nodes[1].inLoop(t, func(tb *loop) { none = !tb.need.on(tb.Holder, "main") })
 			return none
 		})
 	})
@@ -337,7 +338,7 @@ func TestPollsOfOlderReleasesAreAnswered(t *testing.T) {
 		c.connect(poller, writer)
 		within(t, time.Minute, "both agree", func() bool { return c.equal(poller, writer) })
 		s := &session{r: poller.Replica, peer: writer.host.ID()}
-		_, err := s.open(t.Context(), poller.pollProtocol(), nil, func(ctx context.Context, s *session) error {
+		_, err := s.open(t.Context(), poller.pollProtocol(), nil, func(ctx context.Context, s *session.Session) error {
 			for _, value := range []string{"first", "second"} {
 				writer.set(t, "key", value)
 				held := poller.digest(t, "main", writer.self)

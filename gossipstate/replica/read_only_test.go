@@ -24,7 +24,7 @@ func (c *cluster) makeReadOnly(authority *node, members ...*node) {
 // commitUnchecked commits as a node that ignores the access list.
 func (n *node) commitUnchecked(t *testing.T, topic string, mutations ...gossipstate.Mutation) {
 	n.inLoop(t, func(tb *loop) {
-		_, err := tb.commit(tb.topics[topic], mutations, time.Now())
+		_, err := tb.commit(tb.Topic(topic), mutations, time.Now())
 		require.NoError(t, err)
 	})
 }

@@ -192,7 +192,7 @@ func TestALaterPeerWithANewerCopyHandsItBackToo(t *testing.T) {
 				require.Equal(t, map[string]string{"limit": "100", "both": "alone"}, early.values(t))
 				require.Equal(t, []string{"both=alone"}, seen())
 				time.Sleep(5 * time.Second)
-				late.inLoop(t, func(tb *loop) { require.Empty(t, tb.members().describedAs(late.self, keyHolds)) })
+				late.inLoop(t, func(tb *loop) { require.Empty(t, tb.described(late.self, keyHolds)) })
 				recovery, err := m.Recovery(t.Context())
 				require.NoError(t, err)
 				require.Zero(t, recovery)

@@ -26,7 +26,7 @@ type removalSource struct {
 type removalKey [16]byte
 
 func (tt *topicState) removalKey(owner gossipstate.ID, key string) removalKey {
-	if gossipstate.Shared(tt.name, key) {
+	if gossipstate.Shared(tt.Name, key) {
 		owner = gossipstate.ID{}
 	}
 	hash := wire.KeyHash(string(owner[:]) + key)

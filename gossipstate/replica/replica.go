@@ -64,7 +64,7 @@ type Replica struct {
 
 	pushedCopies    pushedCopies
 	firstGeneration atomic.Uint64 // generation of this node's first publication, or of its latest return to a topic; 0 until then
-	rollback        rollbackCheck
+	rolledBack      atomic.Bool
 
 	started  atomic.Bool // set by Run, or by a Close that precedes Run
 	stopOnce sync.Once
@@ -166,7 +166,7 @@ func (r *Replica) await(ctx context.Context, done <-chan struct{}) error {
 // Synced reports whether this process has completed a sync in which it received everything that the peer had. It blocks until Run has
 // been called.
 func (r *Replica) Synced(ctx context.Context) (synced bool, err error) {
-	err = r.do(ctx, func(t *loop) { synced = !t.syncs.CaughtUp().IsZero() })
+	err = r.do(ctx, func(t *loop) { synced = !t.Syncs.CaughtUp().IsZero() })
 	return synced, err
 }
 
@@ -216,12 +216,7 @@ func (r *Replica) run(ctx context.Context) error {
 	}
 	defer t.leaveTopics()
 	defer t.partners.release(r)
-	defer func() {
-		t.disk.finishMarks(t.owners())
-		t.disk.close(time.Now(), t.me.Beating(), r.log)
-		t.contact.decide(t, time.Now())
-		t.contact.save(&t.disk)
-	}()
+	defer t.closeStore()
 	tasks := newTasks(ctx)
 	defer tasks.end()
 	defer close(r.idle) // runs first, so that tasks blocked on the loop can end
@@ -262,7 +257,7 @@ func (r *Replica) run(ctx context.Context) error {
 	}
 	tasks.spawn(func(ctx context.Context) { r.followHost(ctx, events) })
 	if r.cfg.Store != nil {
-		tasks.spawn(func(ctx context.Context) { r.persist(ctx, &t.disk) })
+		tasks.spawn(func(ctx context.Context) { r.writeBatches(ctx, t.Disk, t.batches) })
 	}
 	if r.cfg.AdvertiseAddrs && !r.follows {
 		tasks.spawn(r.advertiseAddrs)
@@ -385,9 +380,8 @@ func (r *Replica) joinNetwork(ctx context.Context) error {
 	var restarted bool
 	var err error
 	if stopped := r.do(ctx, func(t *loop) {
-		_, _, restarted = t.members().state.Digest(r.self)
+		_, _, restarted = t.Members().State.Digest(r.self)
 		err = t.publishSelf()
-		t.contact.decide(t, time.Now())
 	}); stopped != nil {
 		return nil // Run is ending
 	}

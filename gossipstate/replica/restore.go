@@ -74,7 +74,7 @@ func (rs *Restoration) Begin(ctx context.Context) error {
 	case <-ctx.Done():
 	}
 	held := false
-	if err := rs.r.do(ctx, func(t *loop) { held = t.owners().isMember(rs.r.self) }); err != nil {
+	if err := rs.r.do(ctx, func(t *loop) { held = t.IsMember(rs.r.self) }); err != nil {
 		return err
 	}
 	switch {
@@ -94,9 +94,9 @@ func (rs *Restoration) Access(ctx context.Context) (added, kept int, err error) 
 		return 0, 0, ErrOpenNetwork
 	}
 	stopped := rs.r.do(ctx, func(t *loop) {
-		list := t.access.list
+		list := t.Access()
 		var edit []gossipstate.Mutation
-		edit, kept = rs.backup.Rules(t.members().state, list, rs.backup.saved)
+		edit, kept = rs.backup.Rules(t.Members().State, list, rs.backup.saved)
 		added = len(list.With(edit).Rules()) - len(list.Rules())
 		switch authority := list.Authority(rs.r.self); {
 		case !authority && len(edit) > 0:
@@ -133,17 +133,17 @@ func (rs *Restoration) write(t *loop, topic, actor string, now time.Time) (Resto
 	if len(mutations) == 0 || !rs.r.hasTopic(topic) {
 		return out, nil
 	}
-	if _, err := t.fitQuota(tt, mutations, now); err != nil || rs.backup.DryRun {
+	if _, err := t.FitQuota(tt.Topic, mutations, now); err != nil || rs.backup.DryRun {
 		return out, err
 	}
 	var grants []gossipstate.Mutation
 	for _, m := range mutations {
-		if prefix, forbidden := t.access.forbiddenBy(topic, m.Key); forbidden && !slices.Contains(out.Allowed, prefix) {
-			out.Allowed, grants = append(out.Allowed, prefix), append(grants, t.access.list.AllowWrite(rs.r.self, prefix)...)
+		if prefix, forbidden := t.forbiddenBy(topic, m.Key); forbidden && !slices.Contains(out.Allowed, prefix) {
+			out.Allowed, grants = append(out.Allowed, prefix), append(grants, t.Access().AllowWrite(rs.r.self, prefix)...)
 		}
 	}
 	if slices.Sort(out.Allowed); len(grants) > 0 {
-		if err := t.commitAccess(grants, t.access.list.Events(grants), actor); err != nil {
+		if err := t.commitAccess(grants, t.Access().Events(grants), actor); err != nil {
 			return out, err
 		}
 	}
@@ -157,13 +157,13 @@ func (rs *Restoration) plan(t *loop, target lifetime.BackupTarget) (out Restored
 	out.Skipped = rs.skipped[target.Topic]
 	for step := range rs.backup.Plan(target) {
 		key := step.Saved.Entry.Key
-		switch _, forbidden := t.access.forbiddenBy(target.Topic, key); {
+		switch _, forbidden := t.forbiddenBy(target.Topic, key); {
 		case strings.HasPrefix(key, gossipstate.LayerPrefix):
 		case !step.Writes():
 			out.count(target, step)
-		case step.Outcome == lifetime.BackupCopy && t.live.Status(step.Held.Owner) == liveness.Alive:
+		case step.Outcome == lifetime.BackupCopy && t.Live.Status(step.Held.Owner) == liveness.Alive:
 			out.Unchanged++
-		case forbidden && !t.access.list.Authority(rs.r.self):
+		case forbidden && !t.Access().Authority(rs.r.self):
 			out.Forbidden++
 		default:
 			out.count(target, step)
@@ -178,12 +178,4 @@ func (rs *Restoration) plan(t *loop, target lifetime.BackupTarget) (out Restored
 func (rs *Restoration) Outdated(ctx context.Context, topic string) (owners map[gossipstate.ID]bool, err error) {
 	err = rs.r.do(ctx, func(t *loop) { owners = rs.backup.Outdated(rs.backup.target(t, topic, time.Now())) })
 	return owners, err
-}
-
-// forbiddenBy returns the prefix of the write rule that keeps this node from writing key.
-func (a *accessControl) forbiddenBy(topic, key string) (prefix string, forbidden bool) {
-	if e, ok := errors.AsType[*NotAllowedError](a.checkWrite(topic, []gossipstate.Mutation{{Key: key}})); ok {
-		return e.Prefix, true
-	}
-	return "", false
 }

@@ -108,9 +108,9 @@ func (a *Adoption) commit(t *loop, now time.Time) (Adopted, error) {
 		if len(mutations) == 0 {
 			continue
 		}
-		err := t.access.checkWrite(tt.name, mutations)
+		err := t.checkWrite(tt.Name, mutations)
 		if err == nil {
-			_, err = t.fitQuota(tt, mutations, now)
+			_, err = t.FitQuota(tt.Topic, mutations, now)
 		}
 		if err != nil {
 			return Adopted{}, fmt.Errorf("topic %s: %w", name, err)
@@ -200,10 +200,10 @@ func (b *backup) add(s *Snapshot) error {
 func (b *backup) target(t *loop, topic string, now time.Time) lifetime.BackupTarget {
 	state := gossipstate.New(gossipstate.DefaultConfig(t.r.domain(topic)))
 	if t.r.hasTopic(topic) {
-		state = t.topics[topic].state
+		state = t.topics[topic].State
 	}
 	return lifetime.BackupTarget{
-		Topic: topic, State: state, Members: t.members().state, Access: t.access.list, Trusted: t.r.trusted(),
+		Topic: topic, State: state, Members: t.Members().State, Access: t.Access(), Trusted: t.r.trusted(),
 		Now: uint64(now.UnixMilli()), Overwrite: b.Overwrite,
 	}
 }

@@ -17,7 +17,7 @@ func (n *node) deleteWithoutTrace(t *testing.T, key string) {
 	n.inLoop(t, func(tb *loop) {
 		for _, tt := range tb.topics {
 			tt.state.SetGuard(nil)
-			_, err := tb.commitForgetting(tt, []gossipstate.Mutation{{Key: "~/other"}}, gossipstate.ForgetAll, time.Now())
+			_, err := tb.commitForgetting(tt.Topic, []gossipstate.Mutation{{Key: "~/other"}}, gossipstate.ForgetAll, time.Now())
 			require.NoError(t, err)
 			require.Empty(t, tt.state.Tombstones(n.self))
 		}

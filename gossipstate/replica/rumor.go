@@ -13,7 +13,6 @@ import (
 	pubsubpb "github.com/libp2p/go-libp2p-pubsub/pb"
 	"github.com/libp2p/go-libp2p/core/peer"
 
-	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/tree"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -41,16 +40,20 @@ func (r *Replica) validator(tt *topicState) pubsub.ValidatorEx {
 		if !r.gate.Admits(from) {
 			return pubsub.ValidationIgnore
 		}
-		v, err := r.checkRumor(tt.domain, m)
+		v, err := r.checkRumor(tt.Domain, m)
 		if err != nil {
 			return pubsub.ValidationReject
 		}
-		verdict := pubsub.ValidationIgnore
+		sender, _ := linkID(from) // zero for a peer that cannot serve a pull
+		forward := false
 		known := r.established.has(from) && r.established.has(m.GetFrom())
-		if !r.try(r.queue(known), func(t *loop) { verdict = t.takeRumor(tt, &v, from) }) {
+		if !r.try(r.queue(known), func(t *loop) { forward = t.ReceiveRumor(tt.Topic, &v, sender, time.Now()) }) {
 			r.counters.one(CountDropped, "queue_full")
 		}
-		return verdict
+		if forward {
+			return pubsub.ValidationAccept
+		}
+		return pubsub.ValidationIgnore
 	}
 }
 
@@ -84,52 +87,6 @@ func (r *Replica) checkRumor(domain wire.Domain, m *pubsub.Message) (wire.Verifi
 	return v, nil
 }
 
-// takeRumor applies a rumor and returns the verdict for gossipsub.
-func (t *loop) takeRumor(tt *topicState, v *wire.Verified, from peer.ID) pubsub.ValidationResult {
-	now := time.Now()
-	owner := v.Update().Digest.Owner
-	held, _, ok := tt.state.Digest(owner)
-	if ok && v.Update().Digest.Compare(&held) <= 0 && !gossipstate.Contradict(&v.Update().Digest, &held) {
-		t.r.counters.one(CountDropped, "stale") // before the rate limit, since any peer can replay a rumor
-		if !tt.pacer.FirstRumor(&v.Update().Digest) {
-			return pubsub.ValidationIgnore
-		}
-		tt.pacer.Arrived(v.Update(), now)
-		if t.admission.AllowRumor(tt.name, owner, now) && !tt.state.Offends(v.Update()) {
-			return pubsub.ValidationAccept
-		}
-		return pubsub.ValidationIgnore
-	}
-	if !t.admission.AllowRumor(tt.name, owner, now) {
-		t.r.counters.one(CountDropped, "over_rate")
-		return pubsub.ValidationIgnore
-	}
-	tt.pacer.Arrived(v.Update(), now)
-	outcome, newer, err := t.receive(tt, v, arrival{from: from, path: "rumor", heard: true}, now)
-	if newer {
-		tt.observe(&held, &v.Update().Digest, true, now)
-	}
-	tt.pacer.FirstRumor(&v.Update().Digest)
-	if tt.state.Offends(v.Update()) {
-		t.r.counters.one(CountDropped, "not_allowed") // held because it is signed, but hidden and not forwarded
-		return pubsub.ValidationIgnore
-	}
-	if !ok && policy.LeaveJoinToSyncs(tt.name, tt.items.Len(), &t.meter, now) {
-		return pubsub.ValidationIgnore
-	}
-	if err == nil && (outcome == gossipstate.Applied || newer) {
-		return pubsub.ValidationAccept
-	}
-	return pubsub.ValidationIgnore
-}
-
-// observe passes a change of an owner to the topic's pacer. Members is never paced, because failure detection depends on its speed.
-func (tt *topicState) observe(old, d *gossipstate.Digest, fresh bool, now time.Time) {
-	if tt.name != wire.Members {
-		tt.pacer.Observe(old, d, fresh, now)
-	}
-}
-
 // publish sends this node's changes on a topic as rumors or pushes: the first ones at once, then one batch in each window.
 func (r *Replica) publish(ctx context.Context, tt *topicState) {
 	var batching policy.RumorWindow
@@ -143,7 +100,7 @@ func (r *Replica) publish(ctx context.Context, tt *topicState) {
 		wait, err := r.publishOnce(ctx, tt, &batching, queued)
 		if err != nil && ctx.Err() == nil {
 			r.counters.one(CountPublish, "failed")
-			r.log.Warn("cannot publish a rumor; anti-entropy will deliver the change", "topic", tt.name, "error", err)
+			r.log.Warn("cannot publish a rumor; anti-entropy will deliver the change", "topic", tt.Name, "error", err)
 		}
 		window := time.NewTimer(wait)
 		select {
@@ -152,7 +109,7 @@ func (r *Replica) publish(ctx context.Context, tt *topicState) {
 			return
 		case <-window.C:
 		}
-		if queued = 0; len(tt.wake) > 0 && tt.name != wire.Members {
+		if queued = 0; len(tt.wake) > 0 && tt.Name != wire.Members {
 			queued = runQueueWait() // the loop's sample may be older than the load
 		}
 	}
@@ -166,9 +123,9 @@ func (r *Replica) publishOnce(ctx context.Context, tt *topicState, batching *pol
 	start := time.Now()
 	if err := r.do(ctx, func(t *loop) {
 		now := time.Now()
-		t.meter.Queued(queued, now)
+		t.Meter.Queued(queued, now)
 		out = t.planChanges(tt, now)
-		mayBurst = tt.name != wire.Members && tt.pacer.MayBurst(now) // the load of members is not measured
+		mayBurst = tt.Name != wire.Members && tt.Pacer.MayBurst(now) // the load of members is not measured
 	}); err != nil {
 		return 0, err
 	}
@@ -198,39 +155,39 @@ type outgoing struct {
 
 // planChanges pushes this node's unpublished changes if the pacer says so, and returns the rumor that is due.
 func (t *loop) planChanges(tt *topicState, now time.Time) (out outgoing) {
-	d, _, held := tt.state.Digest(t.r.self)
-	if !held || d.Version <= tt.published || t.holdsRumors(tt, now) {
+	d, _, held := tt.State.Digest(t.r.self)
+	if !held || d.Version <= tt.Published || t.HoldsRumors(tt.Topic, now) {
 		return out
 	}
-	canPush := tt.pacer.Busy(now) && tt.tree.HasLinks(now)
-	out.Plan = tt.pacer.Plan(tt.published, d.Version, canPush, t.need.on(t.owners(), tt.name), now)
+	canPush := tt.Pacer.Busy(now) && tt.tree.HasLinks(now)
+	out.Plan = tt.Pacer.Plan(tt.Published, d.Version, canPush, t.need.on(t.Holder, tt.Name), now)
 	if out.Push {
 		tt.tree.Offer(&d, out.PushAfter, now)
-		pushed, _ := tree.Delta(tt.state, tt.self, out.PushAfter)
+		pushed, _ := tree.Delta(tt.State, tt.Self, out.PushAfter)
 		tt.backlog.Add(pushed)
 		t.dueRumorNeed(now)
 	}
 	if out.Rumor {
-		out.rumor, out.catchesUp = tt.ownRumor(now), out.PushAfter > tt.published
+		out.rumor, out.catchesUp = tt.ownRumor(now), out.PushAfter > tt.Published
 		if out.Published = out.rumor.Digest.Version; out.Published < d.Version {
-			tt.pacer.Continue(now)
+			tt.Pacer.Continue(now)
 		}
 	}
-	tt.published = out.Published
-	tt.backlog.Drop(tt.published)
+	tt.Published = out.Published
+	tt.backlog.Drop(tt.Published)
 	return out
 }
 
 // ownRumor returns the rumor of this node's unpublished changes. If they do not fit, it has the oldest of those that were pushed,
 // because a subscriber gets nothing from an announcement.
 func (tt *topicState) ownRumor(now time.Time) wire.Update {
-	u, _ := tt.state.Rumor(tt.self, tt.published)
+	u, _ := tt.State.Rumor(tt.Self, tt.Published)
 	if len(u.Entries) == 0 {
 		if oldest, ok := tt.backlog.Oldest(u.Digest.Generation); ok {
 			return oldest
 		}
 	}
-	tt.pacer.TrimRepeats(tt.name, &u, tt.published, now)
+	tt.Pacer.TrimRepeats(tt.Name, &u, tt.Published, now)
 	return u
 }
 
@@ -248,7 +205,7 @@ func (t *loop) join() error {
 }
 
 func (tt *topicState) join(r *Replica, tasks *tasks) error {
-	gossip := GossipTopic(r.cfg.Network, tt.name)
+	gossip := GossipTopic(r.cfg.Network, tt.Name)
 	if err := r.pubsub.RegisterTopicValidator(gossip, r.validator(tt)); err != nil {
 		return err
 	}
@@ -306,10 +263,17 @@ func (tt *topicState) unsubscribe(r *Replica) {
 	}
 	if tt.gossip != nil {
 		if err := tt.gossip.Close(); err != nil && !errors.Is(err, context.Canceled) { // the application ended pubsub first
-			r.log.Warn("cannot leave a topic", "topic", tt.name, "error", err)
+			r.log.Warn("cannot leave a topic", "topic", tt.Name, "error", err)
 		}
 	}
 	if tt.validated {
-		_ = r.pubsub.UnregisterTopicValidator(GossipTopic(r.cfg.Network, tt.name)) // it fails when pubsub has ended
+		_ = r.pubsub.UnregisterTopicValidator(GossipTopic(r.cfg.Network, tt.Name)) // it fails when pubsub has ended
+	}
+}
+
+func (tt *topicState) wakePublisher() {
+	select {
+	case tt.wake <- struct{}{}:
+	default:
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 )
 
 // keyRumors, on members, lists the topics on which a node or one of its peers depends on rumors, separated by spaces.
@@ -26,30 +27,30 @@ type rumorNeed struct {
 	nextCheck time.Time
 }
 
-// note reads member's keyRumors after its copy on members has changed or was dropped.
-func (n *rumorNeed) note(v ownerView, member gossipstate.ID) {
-	topics := v.needsRumors(member)
+// noteRumorNeed reads member's keyRumors after its copy on members has changed.
+func (t *loop) noteRumorNeed(member gossipstate.ID) {
+	n, topics := &t.need, needsRumors(t.Holder, member)
 	if len(topics) == 0 {
 		delete(n.members, member)
 		return
 	}
 	n.members[member] = true
 	for _, name := range topics {
-		if tt := v.topics[name]; tt != nil && !tt.pacer.Next().IsZero() {
+		if tt := t.topics[name]; tt != nil && !tt.Pacer.Next().IsZero() {
 			tt.wakePublisher()
 		}
 	}
 }
 
 // needsRumors returns the words of member's keyRumors.
-func (v ownerView) needsRumors(member gossipstate.ID) []string {
-	return strings.Fields(string(v.described(member, keyRumors)))
+func needsRumors(h *holder.Holder, member gossipstate.ID) []string {
+	return strings.Fields(string(h.Described(member, keyRumors)))
 }
 
 // on reports whether this node or another running member needs the rumors of topic.
-func (n *rumorNeed) on(v ownerView, topic string) bool {
+func (n *rumorNeed) on(h *holder.Holder, topic string) bool {
 	for member := range n.members {
-		if !isGone(v.live.Status(member)) && slices.Contains(v.needsRumors(member), topic) {
+		if !holder.IsGone(h.Live.Status(member)) && slices.Contains(needsRumors(h, member), topic) {
 			return true
 		}
 	}
@@ -59,14 +60,14 @@ func (n *rumorNeed) on(v ownerView, topic string) bool {
 // dueRumorNeed checks whether this node needs the rumors of the topics on which owners may withhold them, and still
 // needs those that it lists. A node of a quiet network therefore never writes keyRumors.
 func (t *loop) dueRumorNeed(now time.Time) {
-	if t.need.checking || now.Before(t.need.nextCheck) || !t.me.Beating() {
+	if t.need.checking || now.Before(t.need.nextCheck) || !t.Me.Beating() {
 		return
 	}
 	var topics []string
 	for _, name := range t.r.topicNames() {
 		tt := t.topics[name]
-		withheld := tt.pacer.OverBudget(now) || t.r.pushes() && (tt.tree.Active(now) || tt.pacer.Busy(now))
-		if withheld || slices.Contains(t.owners().needsRumors(t.r.self), name) {
+		withheld := tt.Pacer.OverBudget(now) || t.r.pushes() && (tt.tree.Active(now) || tt.Pacer.Busy(now))
+		if withheld || slices.Contains(needsRumors(t.Holder, t.r.self), name) {
 			topics = append(topics, name)
 		}
 	}
@@ -86,11 +87,11 @@ func (r *Replica) checkRumorNeed(ctx context.Context, topics []string) {
 		t.need.checking = false
 		needed := slices.DeleteFunc(topics, func(topic string) bool { return t.pushesSuffice(subscribed[topic]) })
 		value := strings.Join(needed, " ")
-		if !t.me.Beating() || t.disk.fault != nil || value == string(t.members().describedAs(r.self, keyRumors)) {
+		if !t.Me.Beating() || t.Disk.Fault() != nil || value == string(t.Described(r.self, keyRumors)) {
 			return
 		}
 		change := gossipstate.Mutation{Key: keyRumors, Value: []byte(value), Delete: value == ""}
-		if _, err := t.commit(t.members(), []gossipstate.Mutation{change}, time.Now()); err != nil {
+		if _, err := t.Commit(t.Members(), []gossipstate.Mutation{change}, time.Now()); err != nil {
 			r.log.Warn("cannot announce that this node needs rumors", "error", err)
 		}
 	})
@@ -104,5 +105,5 @@ func (t *loop) pushesSuffice(subscribed []peer.ID) bool {
 			return false
 		}
 	}
-	return len(subscribed) == 0 || t.peers.Neighbours(nil) > 0
+	return len(subscribed) == 0 || t.Peers.Neighbours(nil) > 0
 }

@@ -203,7 +203,7 @@ func TestTryingTheDiskAgainDropsAFirstWriteThatWasRefusedAndIsThere(t *testing.T
 			refused, err := tt.state.Prepare(tb.selfOn("main"), []gossipstate.Mutation{{Key: "color"}}, tb.r.sign, now, 0)
 			require.NoError(t, err)
 			require.NoError(t, tb.disk.storeOwn(tt.name, refused, now))
-			tb.disk.dirty("main", n.self).all() // as after an error of the last sync
+			tb.disk.Rewrite("main", n.self) // as after an error of the last sync
 			tb.disk.fault, tb.disk.faultAt = syscall.EIO, now.Add(-retryAfter)
 		})
 		within(t, 5*time.Second, "it is tried", func() bool { return n.fault(t) == nil })

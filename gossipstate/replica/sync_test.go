@@ -16,6 +16,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -28,7 +29,7 @@ func (a *author) plant(t require.TestingT, nodes ...*node) {
 				for _, u := range a.updates(topic, 0) {
 					v, err := wire.Verify(tb.topics[topic].domain, u)
 					if err == nil {
-						_, _, err = tb.receive(tb.topics[topic], &v, arrival{from: PeerOf(a.id), path: "test"}, time.Now())
+						_, _, err = tb.receive(tb.Topic(topic), &v, arrival{from: PeerOf(a.id), path: "test"}, time.Now())
 					}
 					if err != nil {
 						fault = err
@@ -41,7 +42,7 @@ func (a *author) plant(t require.TestingT, nodes ...*node) {
 }
 
 // syncNow runs one session with another node.
-func (n *node) syncNow(t require.TestingT, with *node) *session {
+func (n *node) syncNow(t require.TestingT, with *node) *session.Session {
 	s, err := n.syncWith(n.t.Context(), with.host.ID())
 	require.NoError(t, err)
 	return s

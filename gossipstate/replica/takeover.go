@@ -6,14 +6,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/broadcast"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -30,26 +28,12 @@ const (
 )
 
 // ErrRetiring is returned for a write that would be lost because this node is being retired.
-var ErrRetiring = errors.New("this node is being retired and accepts no more writes")
+var ErrRetiring = holder.ErrRetiring
 
 // RefuseWrites makes writes of shared keys and events fail with ErrRetiring for d, or until this node loses access. The node also stops
 // adopting. A d of 0 ends that.
 func (r *Replica) RefuseWrites(ctx context.Context, d time.Duration) error {
-	return r.do(ctx, func(t *loop) { t.access.retiringUntil = time.Now().Add(d) })
-}
-
-func (a *accessControl) retiring() bool {
-	return !a.retiringUntil.IsZero() && time.Now().Before(a.retiringUntil)
-}
-
-// checkRetiring returns ErrRetiring if RefuseWrites applies to mutations.
-func (a *accessControl) checkRetiring(topic string, mutations []gossipstate.Mutation) error {
-	if a.retiring() && slices.ContainsFunc(mutations, func(m gossipstate.Mutation) bool {
-		return gossipstate.Shared(topic, m.Key) || strings.HasPrefix(m.Key, broadcast.Prefix)
-	}) {
-		return ErrRetiring
-	}
-	return nil
+	return r.do(ctx, func(t *loop) { t.RefuseWrites(time.Now().Add(d)) })
 }
 
 // TakeoverOptions are the options of TakeOver. The zero value adopts only the keys that the member keeps for others, and only those
@@ -102,10 +86,10 @@ func (t *Topic) TakeOver(ctx context.Context, member peer.ID, o TakeoverOptions)
 	}
 	var res TakeoverResult
 	if err := t.do(ctx, func(tb *loop, tt *topicState) {
-		item, _ := tt.state.Item(owner)
-		_, v := tb.life.Keeper(tt.name, time.Now())
+		item, _ := tt.State.Item(owner)
+		_, v := tb.Life.Keeper(tt.Name, time.Now())
 		res = TakeoverResult{
-			Generation: item.Generation, Version: item.Version, KnownSince: tb.live.Known(owner), UnverifiedSince: v.Unverified.Since(owner),
+			Generation: item.Generation, Version: item.Version, KnownSince: tb.Live.Known(owner), UnverifiedSince: v.Unverified.Since(owner),
 		}
 	}); err != nil {
 		return res, err
@@ -127,7 +111,7 @@ func (t *Topic) fetch(ctx context.Context, source peer.ID, want keeper.Notice) e
 	for attempt := 0; ; attempt++ {
 		held := want
 		if stopped := t.do(context.WithoutCancel(ctx), func(tb *loop, tt *topicState) {
-			item, _ := tt.state.Item(want.Owner)
+			item, _ := tt.State.Item(want.Owner)
 			held.Generation, held.Version = item.Generation, item.Version
 			tb.dialTarget(from)
 		}); stopped != nil || attempt > 0 && held.Covers(want) {
@@ -138,9 +122,7 @@ func (t *Topic) fetch(ctx context.Context, source peer.ID, want keeper.Notice) e
 			return fmt.Errorf("cannot fetch the member's newest state on topic %s: %w", t.name, errors.Join(err, ctx.Err()))
 		case <-time.After(time.Duration(min(attempt, 1)) * time.Second):
 		}
-		_, err = t.r.withPeer(ctx, source, func(ctx context.Context, s *session) error {
-			return s.pull(ctx, t.name, []wire.Want{{Owner: held.Owner, Generation: held.Generation, Version: held.Version}})
-		})
+		_, err = t.r.pull(ctx, source, t.name, wire.Want{Owner: held.Owner, Generation: held.Generation, Version: held.Version})
 	}
 }
 
@@ -152,7 +134,7 @@ func (t *Topic) takeOver(ctx context.Context, owner gossipstate.ID, scope keeper
 		var err error
 		stopped := t.do(ctx, func(tb *loop, tt *topicState) {
 			now := time.Now()
-			k, v := tb.life.Keeper(tt.name, now)
+			k, v := tb.Life.Keeper(tt.Name, now)
 			if takeover == nil {
 				takeover = k.Takeover(v, owner, scope)
 			}
@@ -160,10 +142,10 @@ func (t *Topic) takeOver(ctx context.Context, owner gossipstate.ID, scope keeper
 			if copies, done = takeover.Next(v); dryRun || len(copies) == 0 {
 				return
 			}
-			if err = tb.access.checkRetiring(tt.name, copies); err == nil {
-				err = tb.commitDecided(lifetime.Commit{Topic: tt.name, Purpose: lifetime.Adopt, Mutations: copies}, now)
+			if err = tb.CheckRetiring(tt.Name, copies); err == nil {
+				err = tb.CommitDecided(lifetime.Commit{Topic: tt.Name, Purpose: lifetime.Adopt, Mutations: copies}, now)
 			}
-			own, _ := tt.state.Item(tt.self)
+			own, _ := tt.State.Item(tt.Self)
 			written = own.Version
 		})
 		if err := errors.Join(stopped, err); err != nil {

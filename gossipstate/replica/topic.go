@@ -174,8 +174,8 @@ func (tt *topicState) checkClock(want *gossipstate.Clock, mutations []gossipstat
 	if want == nil && !m.Delete {
 		return nil
 	}
-	signed := tt.signed(m.Key, tt.self)
-	rec := tt.state.Visible(signed)
+	signed := tt.Signed(m.Key, tt.Self)
+	rec := tt.State.Visible(signed)
 	var have gossipstate.Clock
 	if rec.Live() {
 		have = rec.Entry.Clock
@@ -189,19 +189,6 @@ func (tt *topicState) checkClock(want *gossipstate.Clock, mutations []gossipstat
 	return nil
 }
 
-// read returns the record that readers see for key: from the merged view for a shared key, otherwise from owner's state.
-func (tt *topicState) read(key string, owner gossipstate.ID) gossipstate.Record {
-	return tt.state.Visible(tt.signed(key, owner))
-}
-
-// signed is like read, but ignores expiry.
-func (tt *topicState) signed(key string, owner gossipstate.ID) gossipstate.Record {
-	if gossipstate.Shared(tt.name, key) {
-		return tt.state.Get(key)
-	}
-	return tt.state.GetOwned(owner, key)
-}
-
 // Get returns owner's value for key. If owner is "", it returns the value in the merged view for a shared key, and this node's own value
 // for an owned key. It returns ErrNotFound if the key is absent, deleted or expired.
 func (t *Reader) Get(ctx context.Context, key string, owner peer.ID) (v Value, err error) {
@@ -210,9 +197,9 @@ func (t *Reader) Get(ctx context.Context, key string, owner peer.ID) (v Value, e
 		return Value{}, err
 	}
 	stopped := t.read(ctx, func(_ *loop, tt *topicState) {
-		rec := tt.read(key, id)
+		rec := tt.Read(key, id)
 		if owner != "" {
-			rec = tt.state.Visible(tt.state.GetOwned(id, key))
+			rec = tt.State.Visible(tt.State.GetOwned(id, key))
 		}
 		if !rec.Live() {
 			err = fmt.Errorf("%w: %q", ErrNotFound, key)
@@ -233,9 +220,9 @@ func (r *Replica) ownerOrSelf(owner peer.ID) (gossipstate.ID, error) {
 // Digest returns a summary of this replica's state of the topic.
 func (t *Reader) Digest(ctx context.Context) (d Digest, err error) {
 	err = t.read(ctx, func(_ *loop, tt *topicState) {
-		totals := tt.state.Totals()
+		totals := tt.State.Totals()
 		d = Digest{
-			Topic: t.name, Fingerprint: tt.state.Fingerprint(), Owners: totals.Owners,
+			Topic: t.name, Fingerprint: tt.State.Fingerprint(), Owners: totals.Owners,
 			Keys: totals.Keys, Tombstones: totals.Tombstones, Bytes: totals.Bytes,
 		}
 	})
@@ -285,8 +272,8 @@ func (t *Reader) History(ctx context.Context, key string, owner peer.ID) (v Vers
 }
 
 func (tt *topicState) versions(key string, owner gossipstate.ID) (v Versions) {
-	records, cut := tt.state.Versions(tt.history, owner, key)
-	now := tt.read(key, owner)
+	records, cut := tt.State.Versions(tt.history, owner, key)
+	now := tt.Read(key, owner)
 	v.Cut = cut
 	v.Current = now.Entry != nil && records[0].Owner == now.Owner && records[0].Entry.Version == now.Entry.Version
 	switch end, ended := tt.removals.get(tt.removalKey(owner, key)); {
@@ -298,7 +285,7 @@ func (tt *topicState) versions(key string, owner gossipstate.ID) (v Versions) {
 			records = slices.DeleteFunc(records, func(r gossipstate.Record) bool { return !r.Live() })
 			v.Values, v.Current = []Value{end.value(key)}, true
 		}
-	case tt.signed(key, owner).Live():
+	case tt.Signed(key, owner).Live():
 		v.Cause = CauseExpired
 	case now.Withdrawn():
 		v.Cause = CauseWithdrawn
@@ -342,18 +329,36 @@ func (t *Reader) Prove(ctx context.Context, key string, owner peer.ID) (p gossip
 	}
 	stopped := t.read(ctx, func(_ *loop, tt *topicState) {
 		if owner == "" {
-			if rec := tt.read(key, id); rec.Entry != nil {
+			if rec := tt.Read(key, id); rec.Entry != nil {
 				id = rec.Owner
-				if rec.Live() && tt.state.GetOwned(id, key) != rec {
+				if rec.Live() && tt.State.GetOwned(id, key) != rec {
 					err = fmt.Errorf("%w: %q is passing to another owner, and has no proof until then", ErrNotFound, key)
 					return
 				}
 			}
 		}
 		var ok bool
-		if p, ok = tt.state.Prove(id, key); !ok {
+		if p, ok = tt.State.Prove(id, key); !ok {
 			err = fmt.Errorf("%w: %q", ErrNotFound, key)
 		}
 	})
 	return p, errors.Join(stopped, err)
+}
+
+// Equivocation returns the proof that owner signed two histories on the topic. Anyone who knows the network and the topic can
+// verify it. The error is ErrNotFound if this replica has none.
+func (t *Reader) Equivocation(ctx context.Context, owner peer.ID) (e gossipstate.Equivocation, err error) {
+	id, err := OwnerOf(owner)
+	if err != nil {
+		return e, err
+	}
+	found := false
+	stopped := t.do(ctx, func(_ *loop, tt *topicState) { e, found = tt.Evidence.Get(id) })
+	switch {
+	case stopped != nil:
+		return e, stopped
+	case !found:
+		return e, ErrNotFound
+	}
+	return e, nil
 }

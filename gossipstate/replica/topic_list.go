@@ -5,6 +5,7 @@ package replica
 import (
 	"slices"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -61,8 +62,8 @@ func (t *Reader) checkJoined() error {
 
 // checkJoined returns an *UnknownTopicError if the replica is leaving the topic or has left it.
 func (tt *topicState) checkJoined() error {
-	if tt.phase != topicJoined {
-		return &UnknownTopicError{tt.name}
+	if tt.Phase != holder.TopicJoined {
+		return &UnknownTopicError{tt.Name}
 	}
 	return nil
 }

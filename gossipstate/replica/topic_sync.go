@@ -17,6 +17,8 @@ import (
 	"github.com/libp2p/go-libp2p/core/protocol"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -30,7 +32,6 @@ const (
 var (
 	errNoHolder     = errors.New("no other live member holds the topic")
 	errHolderBehind = errors.New("the sync is incomplete")
-	errTopicLeft    = errors.New("this node is leaving the topic or has left it")
 )
 
 // LastHolderError is returned when LeaveTopic did nothing because no other holder has confirmed that it has the topic's state.
@@ -58,17 +59,19 @@ func (r *Replica) syncWithHolder(ctx context.Context, topic string) error {
 
 // syncTopic completes a sync of members and topic with p.
 func (r *Replica) syncTopic(ctx context.Context, p peer.ID, topic string) error {
-	_, err := r.openSession(ctx, p, []string{wire.Members, topic}, func(ctx context.Context, s *session) error { return s.syncHeld(ctx, topic) })
+	_, err := r.openSession(ctx, syncRequest{peer: p, topics: []string{wire.Members, topic}}, func(ctx context.Context, s *session.Session) error {
+		return syncHeld(ctx, s, topic)
+	})
 	return err
 }
 
 // handOver makes sure that another holder of topic has the given copies or newer ones. stored reports whether it has them on disk.
 func (r *Replica) handOver(ctx context.Context, topic string, copies []wire.Item) (stored bool, err error) {
-	confirm := func(ctx context.Context, s *session) error {
-		if err := s.syncHeld(ctx, topic); err != nil {
+	confirm := func(ctx context.Context, s *session.Session) error {
+		if err := syncHeld(ctx, s, topic); err != nil {
 			return err
 		}
-		theirs, err := s.digests(digestQuery{topic: topic})
+		theirs, err := s.Digests(digestQuery{topic: topic}.frame())
 		if err == nil && countNewer(copies, theirs) > 0 {
 			return errHolderBehind
 		}
@@ -77,11 +80,11 @@ func (r *Replica) handOver(ctx context.Context, topic string, copies []wire.Item
 	var onDisk atomic.Bool
 	err = r.withAnyHolder(ctx, topic, func(ctx context.Context, p peer.ID) error {
 		topics := []string{wire.Members, topic}
-		s, err := (&session{r: r, peer: p}).open(ctx, r.handoverProtocol(), topics, confirm)
+		s, err := r.openSession(ctx, syncRequest{peer: p, protocol: r.handoverProtocol(), topics: topics}, confirm)
 		if err == nil {
 			onDisk.Store(true)
 		} else if s == nil { // p has no store, or runs an earlier release
-			_, err = r.openSession(ctx, p, topics, confirm)
+			_, err = r.openSession(ctx, syncRequest{peer: p, topics: topics}, confirm)
 		}
 		if errors.Is(err, network.ErrReset) {
 			return fmt.Errorf("%s ended the sync; it may be leaving the topic too, or unable to store it", p)
@@ -98,11 +101,11 @@ func (r *Replica) handOver(ctx context.Context, topic string, copies []wire.Item
 }
 
 // syncHeld is syncAll, but fails unless the peer holds topic and the session transfers everything.
-func (s *session) syncHeld(ctx context.Context, topic string) error {
-	if _, _, both := s.owners(topic); !both {
+func syncHeld(ctx context.Context, s *session.Session, topic string) error {
+	if _, _, both := s.Owners(topic); !both {
 		return errNoHolder
 	}
-	if err := s.syncAll(ctx); err != nil || !s.truncated {
+	if err := s.SyncAll(ctx); err != nil || !s.Truncated {
 		return err
 	}
 	return errHolderBehind
@@ -163,16 +166,16 @@ func (r *Replica) tryHolder(ctx context.Context, holder gossipstate.ID, try func
 // Those that have just changed their topics come later, because they may not have the state yet. Otherwise connected ones are first.
 func (r *Replica) holdersByPreference(ctx context.Context, topic string) (holders []gossipstate.ID, err error) {
 	err = r.do(ctx, func(t *loop) {
-		v, now := t.owners(), time.Now()
+		v, now := t.Holder, time.Now()
 		costs := map[gossipstate.ID][]uint64{}
-		holders = v.confirmers(topic, now)
+		holders = v.Confirmers(topic, now)
 		for _, h := range holders {
 			var assumed, distant uint64
-			if v.holding(h, topic) != holds {
+			if v.Holding(h, topic) != holder.Holds {
 				assumed = 1
 			}
 			changed := uint64(now.Add(-2 * holderTimeout).UnixMilli())
-			if list := v.members().GetOwned(h, keyTopics); list.Live() {
+			if list := v.Members().State.GetOwned(h, holder.KeyTopics); list.Live() {
 				changed = max(changed, list.Entry.Written)
 			}
 			if r.host.Network().Connectedness(PeerOf(h)) != network.Connected {

@@ -121,28 +121,28 @@ func (x *transaction) commit(t *loop, tt *topicState, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	mutations = append(mutations, x.sets(t.owners(), tt, now)...)
-	if err := t.access.checkWrite(tt.name, mutations); err != nil {
+	mutations = append(mutations, x.sets(t, tt, now)...)
+	if err := t.checkWrite(tt.Name, mutations); err != nil {
 		return err
 	}
-	if x.DryRun || t.quotas.mayEvict(tt, mutations, t.quota(tt)) {
-		mutations, err = t.fitQuota(tt, mutations, now)
+	if x.DryRun || t.MayEvict(tt.Topic, mutations) {
+		mutations, err = t.FitQuota(tt.Topic, mutations, now)
 	}
 	if err == nil && !x.DryRun && len(mutations) > 0 {
-		_, err = t.commit(tt, mutations, now)
+		_, err = t.Commit(tt.Topic, mutations, now)
 	}
-	own, _, _ := tt.state.Digest(tt.self)
+	own, _, _ := tt.State.Digest(tt.Self)
 	x.result.Version = own.Version
 	return err
 }
 
 // sets returns the mutations for Set, and records them in the result.
-func (x *transaction) sets(owners ownerView, tt *topicState, now time.Time) (mutations []gossipstate.Mutation) {
+func (x *transaction) sets(t *loop, tt *topicState, now time.Time) (mutations []gossipstate.Mutation) {
 	for _, s := range x.Set {
-		switch old := tt.read(s.Key, tt.self); {
+		switch old := tt.Read(s.Key, tt.Self); {
 		case !old.Live():
 			x.result.Created = append(x.result.Created, s.Key)
-		case s.matches(old.Entry) && (owners.trusted || !owners.goneFrom(old.Owner, tt.name)):
+		case s.matches(old.Entry) && (t.r.trusted() || !t.GoneFrom(old.Owner, tt.Name)):
 			x.result.Unchanged++
 			continue
 		default:
@@ -161,9 +161,9 @@ func (s *TxnSet) matches(e *gossipstate.Entry) bool {
 
 // deletions returns the mutations for Delete and Prune, and records them in the result.
 func (x *transaction) deletions(tt *topicState) (mutations []gossipstate.Mutation, err error) {
-	keys := slices.DeleteFunc(slices.Clone(x.Delete), func(key string) bool { return !tt.read(key, tt.self).Live() })
+	keys := slices.DeleteFunc(slices.Clone(x.Delete), func(key string) bool { return !tt.Read(key, tt.Self).Live() })
 	if x.Prune != "" {
-		for rec := range tt.state.Scan(x.Prune, "") {
+		for rec := range tt.State.Scan(x.Prune, "") {
 			if x.named[rec.Entry.Key] || !tt.prunable(rec) {
 				continue
 			}
@@ -182,6 +182,6 @@ func (x *transaction) deletions(tt *topicState) (mutations []gossipstate.Mutatio
 // prunable reports whether rec is a value that this node can delete and that belongs to no job or layer.
 func (tt *topicState) prunable(rec gossipstate.Record) bool {
 	key := rec.Entry.Key
-	own := rec.Owner == tt.self && strings.HasPrefix(key, gossipstate.OwnedPrefix) && !strings.HasPrefix(key, gossipstate.LayerPrefix)
-	return (own || gossipstate.Shared(tt.name, key)) && tt.state.Visible(rec).Live()
+	own := rec.Owner == tt.Self && strings.HasPrefix(key, gossipstate.OwnedPrefix) && !strings.HasPrefix(key, gossipstate.LayerPrefix)
+	return (own || gossipstate.Shared(tt.Name, key)) && tt.State.Visible(rec).Live()
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/fifo"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -48,7 +49,7 @@ func (t *Reader) watch(ctx context.Context, prefix string, begin func(*topicStat
 		f := newFeed[*Event]()
 		var events iter.Seq[Event]
 		var exceeded <-chan struct{}
-		err := t.do(ctx, func(l *loop, tt *topicState) { tt.feeds[f], events, exceeded = prefix, begin(tt), l.memory.exceeded })
+		err := t.do(ctx, func(l *loop, tt *topicState) { tt.feeds[f], events, exceeded = prefix, begin(tt), l.exceeded })
 		if err == nil {
 			defer t.do(context.WithoutCancel(ctx), func(_ *loop, tt *topicState) { delete(tt.feeds, f) })
 			err = t.r.checkExceeded(exceeded)
@@ -109,10 +110,10 @@ func (t *Reader) catchUp(ctx context.Context, f *feed[*Event], prefix string, mi
 
 // snapshot returns the live entries under prefix as Put events, followed by Synced. Each event is built only when it is read.
 func (tt *topicState) snapshot(prefix string) iter.Seq[Event] {
-	live := slices.DeleteFunc(tt.state.List(prefix), func(rec gossipstate.Record) bool {
-		return !tt.state.Visible(rec).Live() || lifetime.IsHandover(rec.Entry.Key)
+	live := slices.DeleteFunc(tt.State.List(prefix), func(rec gossipstate.Record) bool {
+		return !tt.State.Visible(rec).Live() || lifetime.IsHandover(rec.Entry.Key)
 	})
-	found, seq, self := tt.capture(live), tt.seq, tt.self
+	found, seq, self := tt.capture(live), tt.seq, tt.Self
 	return func(yield func(Event) bool) {
 		for _, rec := range found.records {
 			if !yield(Event{Seq: seq, Kind: Put, New: found.value(rec), Remote: rec.Owner != self}) {
@@ -159,10 +160,9 @@ func (tt *topicState) notify(events []gossipstate.Event, cause Cause, access *go
 			continue
 		}
 		tt.seq++
-		r := recentEvent{now, e, causeOf(&e, cause, access), cause != CauseWrite}
+		r := recentEvent{now, e, Cause(holder.CauseOf(&e, holder.Cause(cause), access)), cause != CauseWrite}
 		tt.recordRemoval(&e, r.cause, now)
 		tt.recent.add(r)
-		tt.formerWork.note(&e, r.cause)
 		var out *Event // built once, and only if a watcher wants it
 		for f, prefix := range tt.feeds {
 			if !strings.HasPrefix(e.Key, prefix) {
@@ -208,7 +208,7 @@ type ownerFields struct {
 }
 
 func (tt *topicState) ownerFields(owner gossipstate.ID) ownerFields {
-	d, _, _ := tt.state.Digest(owner)
+	d, _, _ := tt.State.Digest(owner)
 	return ownerFields{PeerOf(owner), d.Root}
 }
 
@@ -237,27 +237,13 @@ func timestamp(ms uint64) time.Time {
 	return time.UnixMilli(int64(ms))
 }
 
-// transitions delivers status changes to the member watchers and the log.
-func (t *loop) transitions(all []liveness.Transition) {
-	for i := range all {
-		t.partners.stale, t.limits.stale = true, true
-		t.owners().noteGone(all[i].Owner, all[i].At)
-		out := t.members().transition(&all[i])
-		t.r.counters.one(CountTransition, out.To)
-		t.r.log.Debug("member "+out.To, "peer", out.ID, "name", out.Name, "from", out.From, "phi", out.Phi, "accusers", out.Accusers,
-			"timeout", out.Timeout, "refuter", out.Refuter, "reason", out.Reason)
-		t.disk.deaths.note(&all[i])
-		t.news.publish(out, len(t.links) > 0 && !t.r.follows)
-	}
-}
-
 // accuserBytes is the memory used by one accuser in a Transition: a peer ID and its string header.
 const accuserBytes = 64
 
-// transition converts tr to its public form. tt must be the members topic.
-func (tt *topicState) transition(tr *liveness.Transition) Transition {
+// transitionOf converts tr to its public form.
+func transitionOf(h *holder.Holder, tr *liveness.Transition) Transition {
 	return Transition{
-		ID: PeerOf(tr.Owner), Name: tt.nameOf(tr.Owner), From: tr.From.String(), To: tr.To.String(), Phi: tr.Phi,
+		ID: PeerOf(tr.Owner), Name: h.NameOf(tr.Owner), From: tr.From.String(), To: tr.To.String(), Phi: tr.Phi,
 		Accusers: peersOf(tr.Accusers), Timeout: tr.Timeout, Refuter: peerOrNone(tr.Refuter), Reason: tr.Reason, At: tr.At,
 		Initial: tr.Inherited,
 	}

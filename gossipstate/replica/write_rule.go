@@ -88,7 +88,7 @@ func (t *Topic) RuleImpact(ctx context.Context, c RuleChange) (impact RuleImpact
 		t.r.catchUp(ctx, t.name)
 	}
 	err = t.do(ctx, func(tb *loop, tt *topicState) {
-		_, v := tb.life.Keeper(tt.name, time.Now())
+		_, v := tb.Life.Keeper(tt.Name, time.Now())
 		impact = RuleImpact(lifetime.RuleImpact(v, t.r.self, after, c.Prefix))
 	})
 	return impact, err

@@ -3,7 +3,12 @@
 // The package is pure. The caller passes readings of the wall clock together with those of a monotonic one.
 package wallclock
 
-import "time"
+import (
+	"slices"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+)
 
 // All are guesses.
 const (
@@ -87,4 +92,29 @@ func (g *Guard) Judge(now Reading) Verdict {
 		v.Skewed, v.Agreed = true, now.Wall.Add(-max(0, g.offset))
 	}
 	return v
+}
+
+// CompareWith takes in the clocks of the live neighbours among members. alone is whether there will be none.
+func (g *Guard) CompareWith(members []liveness.Member, alone bool, now Reading) {
+	var offsets []time.Duration
+	for i := range members {
+		if m := &members[i]; m.Neighbour && m.ClockKnown && m.Status == liveness.Alive {
+			offsets = append(offsets, -m.Clock)
+		}
+	}
+	if len(offsets) > 0 {
+		g.Compared(Median(offsets), now)
+	} else if alone {
+		g.Alone()
+	}
+}
+
+// Median returns the median of this node's offsets from other clocks, which it sorts. This node breaks a tie, so that one
+// wrong clock among three is outvoted.
+func Median(offsets []time.Duration) time.Duration {
+	if len(offsets)%2 == 0 {
+		offsets = append(offsets, 0)
+	}
+	slices.Sort(offsets)
+	return offsets[len(offsets)/2]
 }

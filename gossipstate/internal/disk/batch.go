@@ -1,0 +1,192 @@
+// This file writes the copies of other owners.
+
+package disk
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate/store"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// Batch is written in order: notes first, so that a forgotten owner is in quarantine before its copies are dropped.
+type Batch struct {
+	notes    []store.Note
+	deaths   []byte // nil if they have not changed
+	writes   []store.Write
+	givingUp []store.Write // one transaction, because each may hold the successors of what another removes
+	drops    []store.Write
+	awaited  []func(error)
+	taken    time.Time
+	fault    error // of storeLocal; nothing is written then
+}
+
+// Flush hands the changed copies of other owners to Node.Write. It does nothing while a batch is in progress: if that one
+// fails, later changes must not be stored before it.
+func (d *Disk) Flush(now time.Time) {
+	if d.store == nil {
+		clear(d.changed)
+		clear(d.notes)
+		d.storedUpTo, d.deaths.changed = now, false
+		return
+	}
+	fault := d.storeLocal()
+	if d.writing {
+		return
+	}
+	if len(d.changed)+len(d.notes)+len(d.awaited) == 0 && !d.deaths.changed {
+		d.storedUpTo = now
+		return
+	}
+	if len(d.notes)+len(d.awaited) == 0 && !d.deaths.changed && now.Before(d.resting) {
+		return
+	}
+	batch, changes := d.batch(now), 0
+	batch.fault = fault
+	for _, w := range slices.Concat(batch.writes, batch.givingUp) {
+		if !w.Reset {
+			changes += len(w.Put)
+		}
+	}
+	d.writing, d.resting = true, now.Add(min(time.Duration(changes)*restPerEntry, restLimit))
+	d.node.Write(batch)
+}
+
+// batch takes all notes and all changes of other owners.
+func (d *Disk) batch(now time.Time) Batch {
+	batch := Batch{taken: now, awaited: d.awaited, deaths: d.deaths.takeChange(d.node.Table)}
+	for _, key := range slices.SortedFunc(maps.Keys(d.notes), copyKey.compare) {
+		batch.notes = append(batch.notes, d.notes[key])
+	}
+	changed := d.changed
+	d.awaited, d.notes, d.changed = nil, map[copyKey]store.Note{}, map[copyKey]*change{} // new maps, since maps never shrink
+	for _, key := range slices.SortedFunc(maps.Keys(changed), copyKey.compare) {
+		c := changed[key]
+		if key.owner == d.node.Self {
+			d.changed[key] = c
+			continue
+		}
+		heard := d.node.Table.Heard(key.owner)
+		if key.topic == wire.Members {
+			d.stamps[key.owner] = heard
+		}
+		w := d.write(key.topic, key.owner, c, heard)
+		if known := d.node.Table.Known(key.owner); !known.IsZero() {
+			w.Known = now.Add(-now.Sub(known)) // by the wall clock as it is set now
+		}
+		switch {
+		case w.Drop:
+			batch.drops = append(batch.drops, w)
+		case c.givesUp && key.topic != wire.Members:
+			batch.givingUp = append(batch.givingUp, w)
+		default:
+			batch.writes = append(batch.writes, w)
+		}
+	}
+	return batch
+}
+
+// Written records the result of a batch. What failed is marked as changed again.
+func (d *Disk) Written(batch Batch, err error) {
+	d.writing = false
+	for _, done := range batch.awaited {
+		done(err)
+	}
+	if err == nil {
+		d.storedUpTo, d.failingSince = batch.taken, time.Time{}
+		return
+	}
+	d.node.Failed("others")
+	d.failingSince = cmp.Or(d.failingSince, batch.taken)
+	d.deaths.changed = d.deaths.changed || batch.deaths != nil
+	for _, n := range batch.notes {
+		if _, newer := d.notes[copyKey{n.Topic, n.Owner}]; !newer {
+			d.Note(n)
+		}
+	}
+	for _, w := range slices.Concat(batch.writes, batch.givingUp, batch.drops) {
+		d.Rewrite(w.Topic, w.Owner)
+	}
+	for _, w := range batch.givingUp {
+		d.dirty(w.Topic, w.Owner).givesUp = true
+	}
+}
+
+// Commit writes b in several transactions. It may run on any goroutine.
+func (b Batch) Commit(st Store) error {
+	if b.fault != nil {
+		return b.fault
+	}
+	for notes := range slices.Chunk(b.notes, pieceCount) {
+		if err := st.CommitNotes(notes); err != nil {
+			return err
+		}
+	}
+	if b.deaths != nil {
+		if err := st.SetLocal(deathsRecord, b.deaths); err != nil {
+			return err
+		}
+	}
+	if err := commitInPieces(st, b.writes); err != nil {
+		return err
+	}
+	if len(b.givingUp) > 0 {
+		if err := st.Commit(b.givingUp); err != nil {
+			return err
+		}
+	}
+	return commitInPieces(st, b.drops)
+}
+
+func commitInPieces(st Store, writes []store.Write) error {
+	for len(writes) > 0 {
+		n := pieceOf(writes)
+		if err := st.Commit(writes[:n]); err != nil {
+			return err
+		}
+		writes = writes[n:]
+	}
+	return nil
+}
+
+// pieceOf returns how many of writes are committed together: at least one.
+func pieceOf(writes []store.Write) int {
+	bytes := 0
+	for i := range writes {
+		if i == pieceCount || bytes >= pieceBytes {
+			return i
+		}
+		for j := range writes[i].Put {
+			bytes += writes[i].Put[j].Size()
+		}
+	}
+	return len(writes)
+}
+
+// FlushNow is like Flush, but does not rest after the previous batch.
+func (d *Disk) FlushNow(now time.Time) {
+	d.resting = now
+	d.Flush(now)
+}
+
+// Await passes the result of the next batch to done. The driver must call Flush whenever Awaited reports true.
+func (d *Disk) Await(done func(error)) { d.awaited = append(d.awaited, done) }
+
+// Awaited reports whether a caller of Await waits for a batch that has not begun.
+func (d *Disk) Awaited() bool { return len(d.awaited) > 0 }
+
+// Close stores what is left. No batch may be in progress.
+func (d *Disk) Close(now time.Time, beating bool) error {
+	if d.store == nil {
+		return nil
+	}
+	d.StampLives(now, time.Minute, beating)
+	last := d.batch(now)
+	last.fault = d.storeLocal()
+	err := last.Commit(d.store)
+	d.Written(last, err)
+	return err
+}

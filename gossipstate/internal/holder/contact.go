@@ -1,0 +1,257 @@
+// This file runs package contact: it supplies the inputs, stores the decisions, and schedules the syncs that they ask for.
+
+package holder
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/contact"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+const (
+	// contactRecord names the storedContact among the local records of the store.
+	contactRecord = "contact"
+	// contactRest is the pause between two regular decisions, for each member. It keeps their share of the CPU constant.
+	contactRest = time.Millisecond
+	// fetchDialEvery is the pause between two dials of holders of a topic that is not current. Guess.
+	fetchDialEvery = time.Second
+	// fetchWidth is how many syncs one tick schedules for such a topic. Guess.
+	fetchWidth = 3
+	// maxSeenTopics bounds the names that AbandonedTopics can return.
+	maxSeenTopics = 256
+)
+
+type storedContact struct {
+	contact.Memory
+	Seen []string
+}
+
+type contactState struct {
+	tracker  *contact.Tracker
+	results  map[string]contact.Result
+	admitted bool     // at the latest decision
+	stored   []byte   // the contactRecord
+	seen     []string // the topics that members have ever listed, sorted
+	seenAt   uint64   // the MembershipVersion when seen was updated
+	next     time.Time
+	nextDial time.Time
+}
+
+// Contacts returns the latest decision on each topic. The caller must not modify it.
+func (h *Holder) Contacts() map[string]contact.Result { return h.contact.results }
+
+// Empty reports whether the node has never had the state of a topic.
+func (h *Holder) Empty(topic string) bool { return h.contact.tracker.Report(topic) == contact.Empty }
+
+// hasContact reports whether any topic is in one of the given states.
+func (h *Holder) hasContact(states ...contact.State) bool {
+	return slices.ContainsFunc(h.names, func(name string) bool { return slices.Contains(states, h.contact.results[name].State) })
+}
+
+// startContact makes the first decision. The store must have been loaded, and no peer heard yet.
+func (h *Holder) startContact(now time.Time) {
+	c := &h.contact
+	var memory storedContact
+	c.stored, _ = h.Disk.Record(contactRecord)                          // a damaged record is treated like a missing one
+	if json.Unmarshal(c.stored, &memory) != nil && h.IsMember(h.Self) { // as an older release left it
+		memory.Held = h.names
+		if listed := h.TopicsOf(h.Self); listed != nil {
+			memory.Held = append(listed, wire.Members)
+		}
+	}
+	c.tracker, c.seen = contact.New(memory.Memory, h.contactMembers(h.Live.Members(now))), memory.Seen
+	h.DecideContact(now)
+	h.saveContact()
+}
+
+func (h *Holder) contactMembers(all []liveness.Member) []contact.Member {
+	members := make([]contact.Member, 0, len(all))
+	for _, m := range all {
+		if m.Owner == h.Self {
+			continue
+		}
+		member := contact.Member{
+			ID: m.Owner, Generation: m.Generation, Status: m.Status, Since: m.Since, Heard: m.Heard,
+			Refuses:  m.Status != liveness.Alive && h.Live.Refuses(m.Owner),
+			Unproven: !h.cfg.Trusted && !h.Established(m.Owner),
+		}
+		if p := h.Peers.Get(m.Owner); p != nil {
+			member.Neighbour = p.Stream != nil && p.Stream.Greeted
+		}
+		members = append(members, member)
+	}
+	return members
+}
+
+// noteTopics adds the topics that members list to those seen.
+func (h *Holder) noteTopics() {
+	c := &h.contact
+	if c.seenAt == h.membership {
+		return
+	}
+	c.seenAt = h.membership
+	for name := range h.ListedTopics() {
+		if i, found := slices.BinarySearch(c.seen, name); !found && len(c.seen) < maxSeenTopics {
+			c.seen = slices.Insert(c.seen, i, name)
+		}
+	}
+}
+
+// AbandonedTopics returns, sorted, the topics that members have listed, and that no member lists now.
+func (h *Holder) AbandonedTopics() []string {
+	listed := h.ListedTopics()
+	return slices.DeleteFunc(slices.Clone(h.contact.seen), func(name string) bool { return listed[name] })
+}
+
+// tickContact makes the regular decision, if it is due.
+func (h *Holder) tickContact(now time.Time) {
+	if !now.Before(h.contact.next) {
+		h.DecideContact(now)
+	}
+	for _, name := range h.names {
+		h.fetchFrom(h.contact.results[name].Fetch, now)
+	}
+}
+
+// CheckAdmitted decides at once if the network has begun or ceased to admit this node. Call it after each input.
+func (h *Holder) CheckAdmitted(now time.Time) {
+	if h.contact.admitted != h.Admitted() {
+		h.DecideContact(now)
+	}
+}
+
+// DecideContact decides the state of every topic.
+func (h *Holder) DecideContact(now time.Time) {
+	c, all := &h.contact, h.Live.Members(now)
+	c.admitted = h.Admitted()
+	h.noteTopics()
+	starting := h.cfg.FirstSync > 0 && !h.Me.Published
+	v := contact.View{
+		Now: now, Admitted: c.admitted, Follower: h.cfg.Follower, Members: h.contactMembers(all), Topics: h.names,
+		ExpectsPeers: h.env.ExpectsPeers(h.Empty(wire.Members)) || h.cfg.Follower || starting,
+		Holds:        func(member wire.ID, topic string) bool { return h.Holding(member, topic) != Lacks },
+		Unreachable:  map[string][]wire.ID{},
+	}
+	for _, name := range h.names {
+		for _, id := range h.env.Unreachable(name) {
+			if h.cfg.Trusted || h.Established(id) {
+				v.Unreachable[name] = append(v.Unreachable[name], id)
+			}
+		}
+	}
+	c.results, c.next = c.tracker.Update(v), now.Add(time.Duration(len(v.Members))*contactRest)
+	alone := len(v.Members) == 0 && c.results[wire.Members].State == contact.Current
+	h.driver.ContactDecided(all, alone || h.cfg.Follower, now)
+}
+
+// fetchFrom schedules a sync with some of holders that are connected. If those have been tried, it also dials another.
+func (h *Holder) fetchFrom(holders []gossipstate.ID, now time.Time) {
+	var distant []gossipstate.ID
+	tried, scheduled := false, 0
+	for _, i := range h.rng.Perm(len(holders)) {
+		switch l := h.links[holders[i]]; {
+		case l == nil:
+			distant = append(distant, holders[i])
+		case scheduled < fetchWidth:
+			if l.WantSync(now); l.SyncBackoff == 0 && len(l.synced) > 0 && !l.InSession() {
+				l.SyncAt = now // the peer has had its turn
+			}
+			tried, scheduled = tried || len(l.synced) > 0, scheduled+1
+		}
+	}
+	if !tried || len(distant) == 0 || now.Before(h.contact.nextDial) {
+		return
+	}
+	h.contact.nextDial = now.Add(fetchDialEvery)
+	h.driver.Dial(distant[0]) // a later tick tries another
+}
+
+// Witnessed records a complete sync that this node has started with a member. In an inbound one it may have left some
+// copies to other sessions. A follower is no witness: it repeats what it has been told, possibly by this node.
+func (s *Sync) Witnessed() {
+	h := s.h
+	if h.cfg.Follower {
+		h.setRefused(false)
+	}
+	for _, name := range h.names {
+		if _, _, both := s.Owners(name); both && !s.mayHaveWithheld(name) {
+			h.contact.tracker.Synced(name, s.peer, s.TheirContact(name))
+		}
+	}
+	if h.hasContact(contact.Syncing, contact.Empty, contact.CutOff, contact.NotAdmitted) || h.Syncs.CaughtUp().IsZero() {
+		h.DecideContact(h.env.Now())
+	}
+}
+
+// mayHaveWithheld reports whether the peer is still starting, and this node lacks its keys on a topic. A node sends
+// its own keys only once it has signed them again.
+func (s *Sync) mayHaveWithheld(topic string) bool {
+	if topic == wire.Members || s.TheirContact(topic) != contact.Syncing {
+		return false
+	}
+	_, held := s.h.topics[topic].State.Item(s.peer)
+	return !held && s.h.Live.Status(s.peer) != liveness.Alive
+}
+
+// TheirContact returns the state of a topic that the peer has reported in its hello.
+func (s *Sync) TheirContact(topic string) contact.State {
+	for _, sum := range s.theirs {
+		if state := contact.State(sum.Contact); sum.Topic == topic && state <= contact.NotAdmitted {
+			return state
+		}
+	}
+	return contact.Unknown
+}
+
+// LoseSource records that peer no longer delivers changes to a follower.
+func (h *Holder) LoseSource(peer wire.ID) { h.contact.tracker.Lost(peer) }
+
+// CheckSources schedules a follower's regular syncs with the source of each topic, which show whether that is still
+// current. For a topic without a source it tries all connected holders. It returns the topics for which those have failed.
+func (h *Holder) CheckSources(now time.Time) (unserved []string) {
+	for _, name := range h.names {
+		result := h.contact.results[name]
+		source := h.links[result.Source]
+		if source != nil && now.Sub(source.synced[name]) >= h.cfg.AntiEntropy && !source.Syncing {
+			source.SyncAt = now
+		}
+		if result.State != contact.Current && !h.syncWithHolders(name, now) {
+			unserved = append(unserved, name)
+		}
+	}
+	return unserved
+}
+
+// syncWithHolders schedules a sync with each connected holder of topic, and reports whether one of them is yet untried.
+func (h *Holder) syncWithHolders(topic string, now time.Time) (untried bool) {
+	for _, l := range h.links {
+		if l.TakesBeats && l.TakesSyncs && h.Holding(l.Owner, topic) != Lacks {
+			l.WantSync(now)
+			untried = untried || !l.tried
+		}
+	}
+	return untried
+}
+
+// saveContact stores the tracker's memory if it has changed. The next call retries a failure.
+func (h *Holder) saveContact() {
+	c := &h.contact
+	if h.cfg.Store == nil {
+		return
+	}
+	record, err := json.Marshal(storedContact{c.tracker.Memory(), c.seen})
+	if err != nil || bytes.Equal(record, c.stored) {
+		return
+	}
+	if h.Disk.SetRecord(contactRecord, record) != nil {
+		h.count(countStoreFailed, "others")
+		return
+	}
+	c.stored = record
+}

@@ -1,0 +1,259 @@
+// Package holder holds all replicated state of one node, and makes every decision about it: which updates to accept, what
+// to sign, what to store and what to drop. Packages replica and sim are its two drivers. They supply the network, the
+// store and the timers, so the simulator's histories test the code that is shipped.
+//
+//	update.go     the path of an update, from a peer or from this node, to the watchers
+//	sync.go       what each side says in a sync
+//	load.go       the start from a store; identity.go: the first publication
+//	recovery.go   taking back this node's lost writes
+//	access.go, memory.go, quota.go, limits.go   what may be held
+//	lifetime.go   what may go
+//
+// The package is pure: it has no goroutines, and gets the time, randomness and I/O from its driver.
+package holder
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/disk"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/load"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/membership"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// Config holds the settings of a Holder. Those without a comment are as in replica.Config.
+type Config struct {
+	Self        wire.ID
+	Network     string
+	Topics      []string
+	Authorities []wire.ID  // nil in an open network
+	Store       disk.Store // may be nil
+	Tracer      Tracer     // may be nil
+
+	Follower  bool        // the node signs nothing
+	Trusted   bool        // it is a member, and its peers are trusted not to fill its memory on purpose
+	KeepsKeys bool        // time alone never removes a shared key
+	Large     bool        // see wire.Domain
+	Quota     wire.Limits // if not zero, it replaces the quota on all topics but members
+
+	AntiEntropy, FirstSync, TombstoneTTL, KeepAfter time.Duration
+	Neighbours, MaxMemory                           int
+	Keep                                            bool
+	Liveness                                        liveness.Config
+
+	// SketchCells returns how many cells each link keeps up to date for a topic with the given number of owners.
+	SketchCells func(owners int) int
+}
+
+// Holder is the state of one process. It is not safe for concurrent use.
+type Holder struct {
+	cfg    Config
+	Self   gossipstate.ID
+	env    Env
+	driver Driver
+	rng    *rand.Rand
+	began  time.Time // when the store had been loaded
+
+	topics map[string]*Topic
+	all    []*Topic // the same in a fixed order, including those that were left; members is first
+	names  []string // of the topics that the node is on; members is first
+
+	Me        identity
+	Disk      *disk.Disk
+	recovery  recoveryState
+	rollback  rollbackCheck
+	Life      *lifetime.Engine
+	access    accessControl
+	Admission *policy.Admission
+	memory    memoryBudget
+	report    memoryReport
+	quotas    quotas
+	limits    networkLimits
+
+	links   map[gossipstate.ID]*Link
+	Peers   policy.Peers // the same links, as package policy sees them
+	hellos  helloTopics
+	pulls   *policy.Pulls
+	Syncs   *policy.Syncs
+	contact contactState
+	poll    followerPoll
+
+	Live   *liveness.Table
+	Engine *membership.Engine
+	Meter  load.Meter
+
+	membership  uint64 // see MembershipVersion
+	nextCleanup time.Time
+}
+
+// New returns a Holder whose topics are empty. Call Start next. The only error is an invalid Config.Liveness.
+func New(cfg Config, env Env, driver Driver, rng *rand.Rand) (*Holder, error) {
+	live, err := liveness.New(cfg.Liveness, cfg.Self, env.Now())
+	if err != nil {
+		return nil, err
+	}
+	h := &Holder{
+		cfg: cfg, Self: cfg.Self, env: env, driver: driver, rng: rng, Live: live, membership: 1,
+		topics: map[string]*Topic{}, names: slices.Concat([]string{wire.Members}, cfg.Topics),
+		Me: identity{Self: policy.Self{ID: cfg.Self}}, recovery: newRecoveryState(), access: accessControl{self: cfg.Self},
+		Admission: policy.NewAdmission(), memory: newMemoryBudget(&cfg), report: newMemoryReport(), quotas: newQuotas(),
+		links: map[gossipstate.ID]*Link{}, hellos: helloTopics{}, pulls: policy.NewPulls(rng),
+	}
+	h.Life = h.newLifetime()
+	h.Syncs = policy.NewSyncs(policy.SyncConfig{
+		Self: cfg.Self, AntiEntropy: cfg.AntiEntropy, Neighbours: cfg.Neighbours, Follower: cfg.Follower,
+	}, rng)
+	for _, name := range h.names {
+		h.resetTopic(name).Phase = TopicJoined
+	}
+	h.Engine = membership.New(membership.Node{
+		Self: &h.Me.Self, Table: live, Members: h.Members().State, Load: &h.Meter,
+		View: h.View, Topics: func() []string { return h.names }, Connected: env.Connected,
+		Neighbours: cfg.Neighbours, Follower: cfg.Follower,
+	}, rng)
+	return h, nil
+}
+
+// Start takes this process's generation and loads the store.
+func (h *Holder) Start() (err error) {
+	h.Disk, err = disk.Open(h.cfg.Store, disk.Node{
+		Self: h.Self, Table: h.Live, Now: h.env.Now, Intact: h.intactTopics,
+		State:       func(topic string) *gossipstate.State { return h.topics[topic].State },
+		SaveRecords: h.saveRecords, MustSave: h.Life.MustSave, Await: h.driver.AwaitDisk, Write: h.driver.WriteBatch,
+		Failed: func(whose string) { h.count(countStoreFailed, whose) },
+	})
+	if err != nil {
+		return err
+	}
+	if err := h.load(); err != nil {
+		return err
+	}
+	for _, tt := range h.all {
+		if err := h.LoadRecords(tt); err != nil {
+			return err
+		}
+	}
+	now := h.env.Now()
+	h.began = now
+	h.Admission.Trusted = h.cfg.Trusted
+	h.Admission.Start(now)
+	h.startLifetime(now)
+	h.reloadAccess(now)
+	h.TickLifetime(now)
+	h.startContact(now)
+	return nil
+}
+
+// Close stores what is left. No batch may be in progress.
+func (h *Holder) Close(now time.Time) {
+	for _, tt := range h.all { // the keepers may not have determined these marks yet
+		if _, held := tt.State.Item(h.Self); held && h.access.list != nil {
+			inherited := (&keeper.View{Access: h.access.list}).Inherited
+			h.Disk.MarkInherited(tt.Name, slices.ContainsFunc(tt.State.Contested(h.Self), inherited))
+		}
+	}
+	if err := h.Disk.Close(now, h.Me.Beating()); err != nil {
+		h.driver.Log(Warn, "some state of other nodes could not be stored; it will be fetched again", "error", err)
+	}
+	h.DecideContact(h.env.Now())
+	h.saveContact()
+}
+
+// saveRecords stores the records that have changed. Only those of the lifetime engine must succeed.
+func (h *Holder) saveRecords() error {
+	for _, tt := range h.all {
+		if tt.formerWork.changed && tt.formerWork.save(h.Disk, tt.Name) != nil {
+			h.count(countStoreFailed, "others")
+		}
+	}
+	return h.Life.Save(h.Disk.SetRecord)
+}
+
+// Tick makes the decisions that are due. Call it at the time that NextTick returns.
+func (h *Holder) Tick(now time.Time) {
+	h.tickContact(now)
+	h.TickLifetime(now)
+	for _, tt := range h.all {
+		if tt.Pacer.Due(now) {
+			h.driver.Publish(tt)
+		}
+	}
+}
+
+// NextTick returns when the next tick is needed, unless an input changes that. While something is pending, such as a
+// pull, a sync or a suspicion, that is after the given interval.
+func (h *Holder) NextTick(now time.Time, interval time.Duration) time.Time {
+	due := h.Engine.NextRound(now)
+	by := func(at time.Time) {
+		if soon := now.Add(interval); at.Before(soon) {
+			at = soon
+		}
+		if at.Before(due) {
+			due = at
+		}
+	}
+	if h.pulls.Len() > 0 || h.Life.Busy() {
+		by(now)
+	}
+	for _, tt := range h.all {
+		if at := tt.Pacer.Next(); !at.IsZero() {
+			by(at)
+		}
+	}
+	by(h.Engine.Due(now))
+	for _, p := range h.Peers {
+		if !p.SyncAt.IsZero() && p.TakesSyncs && !p.Syncing {
+			by(p.SyncAt)
+		}
+	}
+	return due
+}
+
+// Maintain does the work that can wait: recovery, reports and writing to the store. Call it every policy.MaintainEvery. It
+// reports whether it has also cleaned up, which it does about once a minute.
+func (h *Holder) Maintain(now time.Time) (cleaned bool) {
+	for _, tt := range h.all {
+		tt.Pacer.Maintain(tt.items.Len(), now)
+		tt.formerWork.expire(h.Me.Writable(), now)
+	}
+	h.Admission.Maintain(!h.Syncs.CaughtUp().IsZero(), now)
+	h.signUnclaimed(now)
+	h.announceBehind(now)
+	h.maintainRecovery(now)
+	h.CopyAccessLists(now)
+	h.expireEvidence()
+	h.checkMemory(now)
+	if list := h.access.list; h.cfg.Follower && list != nil && list.Held() && !list.Member(h.Self) {
+		h.setRefused(true)
+	}
+	if cleaned = now.After(h.nextCleanup); cleaned {
+		h.cleanUp(now)
+	}
+	h.Disk.Retry(now)
+	h.saveContact()
+	h.Disk.Flush(now)
+	return cleaned
+}
+
+// cleanupEvery is the longest interval at which stored proofs of life are refreshed.
+const cleanupEvery = time.Minute
+
+func (h *Holder) cleanUp(now time.Time) {
+	stampAge := h.cfg.Liveness.ForgetAfter / disk.StampsPerForget
+	h.nextCleanup = now.Add(min(cleanupEvery, stampAge))
+	if !h.cfg.Follower {
+		h.evict(h.memory.silentOwners(h, now))
+	}
+	for _, tt := range h.all {
+		tt.State.ExpireStaged(now)
+	}
+	h.Disk.StampLives(now, stampAge, h.Me.Beating())
+	h.shrink()
+}

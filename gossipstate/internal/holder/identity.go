@@ -1,0 +1,219 @@
+// This file publishes this node at its start, and handles digests of its own identity that come from peers.
+
+package holder
+
+import (
+	"fmt"
+	"math"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/store"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// identity is what this node signs about itself, and what it has learned about its earlier processes.
+type identity struct {
+	policy.Self
+	Signed policy.Self // as of the newest digest on members; Self is ahead of it while a new beat chain is being stored
+
+	// These are set before the first publication.
+	lastLife time.Time      // about when this node last ran, according to its store; zero if unknown
+	Life     liveness.Proof // the highest proof of life of this identity that peers have shown
+	Withdrew int            // shared keys that it withdrew because peers had forgotten it
+}
+
+// renewChain makes a new beat chain.
+func (h *Holder) renewChain(now time.Time) {
+	seed, length := h.env.NewChain()
+	h.Me.RenewChain(seed, length, now, h.env.Wall(now))
+}
+
+// selfOn returns the fields that this node signs in a digest on topic.
+func (h *Holder) selfOn(topic string) gossipstate.Self {
+	self := h.Me.On(topic, h.keepsLineage(topic))
+	if topic == wire.Members {
+		self.BeatT0 = uint64(h.env.Wall(h.Me.T0).UnixMilli())
+	}
+	self.Quota = h.Quota(h.topics[topic])
+	return self
+}
+
+// PublishSelf signs this node's first digest of this generation, with the fields of its description. After that the node can
+// write. Call PublishTopics next.
+func (h *Holder) PublishSelf(description []gossipstate.Mutation, now time.Time) error {
+	if err := h.raiseGeneration(heldGeneration(h.topics)); err != nil {
+		return fmt.Errorf("%w: %w", ErrIdentityConflict, err)
+	}
+	h.Me.Publish(h.cfg.Liveness.BeatInterval)
+	h.renewChain(now)
+	for _, tt := range h.all {
+		if held, _, ok := tt.State.Digest(h.Self); ok {
+			tt.Published = held.Version // peers have this version, so a restart sends only a digest
+		}
+	}
+	if err := h.SignSalvaged(h.Members(), now); err != nil {
+		return err
+	}
+	description = h.DescriptionChanges(description)
+	if _, err := h.Commit(h.Members(), h.WithTopicList(description), now); err != nil {
+		return err
+	}
+	h.Transitions(h.Engine.Start(now))
+	if h.recovery.synced {
+		h.Transitions(h.Live.Synced(now))
+	}
+	h.hideExpired(now)
+	return nil
+}
+
+// PublishTopics signs the states of earlier processes again, and merges what this node had lost.
+func (h *Holder) PublishTopics(now time.Time) error {
+	if err := h.renew(now); err != nil {
+		return err
+	}
+	for _, name := range h.names {
+		_ = h.mergeLost(h.topics[name], now) // a failure is logged and retried
+	}
+	h.CopyAccessLists(now) // it may have become an authority before it could write
+	h.DecideContact(h.env.Now())
+	return nil
+}
+
+// renew signs this node's states from earlier generations again, so that all topics show the same generation.
+func (h *Holder) renew(now time.Time) error {
+	for _, name := range h.names {
+		tt := h.topics[name]
+		held, _, ok := tt.State.Digest(h.Self)
+		if ok || h.Life.Returned() { // otherwise a peer may still give the copy back
+			if err := h.SignSalvaged(tt, now); err != nil {
+				return err
+			}
+		}
+		if !ok || held.Generation == h.Me.Generation {
+			continue
+		}
+		if err := h.giveUp(tt, now); err != nil {
+			return err
+		}
+		if own, _ := tt.State.Item(h.Self); own.Generation != h.Me.Generation {
+			if _, err := h.Commit(tt, nil, now); err != nil {
+				return err
+			}
+		}
+		_ = h.CommitDecided(h.Life.Expiry(name, now), now) // at once: peers have hidden these keys while this node was gone
+	}
+	return nil
+}
+
+// raiseGeneration makes sure that this process's generation is higher than above, and stored.
+func (h *Holder) raiseGeneration(above gossipstate.Generation) error {
+	switch {
+	case above == math.MaxUint64:
+		return store.ErrGenerationExhausted
+	case above < h.Me.Generation:
+		return nil
+	case h.cfg.Store == nil:
+		h.Me.Generation = above + 1
+		return nil
+	}
+	g, err := h.cfg.Store.NextGenerationAbove(above)
+	if err != nil {
+		return fmt.Errorf("taking a generation above %d: %w", above, err)
+	}
+	h.Me.Generation = g
+	return nil
+}
+
+// heldGeneration returns the highest generation among this node's own copies, including those from peers. A node that lost its
+// store must exceed it.
+func heldGeneration(topics map[string]*Topic) gossipstate.Generation {
+	var largest gossipstate.Generation
+	for _, tt := range topics {
+		if d, _, ok := tt.State.Digest(tt.Self); ok {
+			largest = max(largest, d.Generation)
+		}
+		largest = max(largest, tt.lost.Generation())
+	}
+	return largest
+}
+
+// receiveOwn handles an update that carries this node's own signature, after the node has published itself.
+//
+//   - A state that its own includes is an echo, unless it is a second history under the same version.
+//   - One of its generation or a later one was signed by another process with this key, or by this node before it lost its store
+//     and its clock went back. The node moves above it, once.
+//   - A state that it lacks becomes its own on a topic where it has nothing, and is merged on any other.
+func (h *Holder) receiveOwn(tt *Topic, v *wire.Verified, a Arrival, now time.Time) (gossipstate.Outcome, error) {
+	d := &v.Update().Digest
+	held, signed, ok := tt.State.Digest(h.Self)
+	forked := ok && gossipstate.Contradict(d, &held)
+	if ok && d.Compare(&held) <= 0 && !forked && !tt.Lacks(d.Generation, d.Version) || h.Me.Conflict {
+		h.count(countDropped, "stale")
+		return gossipstate.Stale, nil
+	}
+	if forked {
+		proof := gossipstate.NewEquivocation(signed, v.Update().Signed, held.Root, d.Root)
+		h.noteEquivocation(tt, h.Self, &proof)
+	}
+	if d.Generation >= h.Me.Generation {
+		if err := h.moveAbove(tt, d, now); err != nil {
+			return gossipstate.Stale, err
+		}
+	}
+	outcome := gossipstate.Stale
+	if !ok {
+		var err error
+		if outcome, _, err = h.apply(tt, v, a, now); err != nil {
+			return outcome, err
+		}
+	}
+	if err := h.renew(now); err != nil || !tt.Lacks(d.Generation, d.Version) || outcome == gossipstate.Staged {
+		return outcome, err
+	}
+	return h.collectLost(tt, v, a, now)
+}
+
+// moveAbove takes a generation above that of d, or stops all writes if policy.Self.MayMoveAbove forbids that.
+func (h *Holder) moveAbove(tt *Topic, d *gossipstate.Digest, now time.Time) error {
+	h.count(countDropped, "own_newer")
+	if !h.Me.MayMoveAbove(d.Generation) || h.raiseGeneration(d.Generation) != nil {
+		h.Me.Conflict = true
+		h.count(countIdentity, "stopped")
+		h.driver.Log(Error, "another process uses this identity: this node has stopped writing", "topic", tt.Name, "generation", d.Generation)
+		return ErrIdentityConflict
+	}
+	h.Me.Moved = true
+	h.count(countIdentity, "moved")
+	h.driver.Log(Error, "another process has signed with this identity, or this node lost its store and its clock went back: taking a higher generation",
+		"topic", tt.Name, "generation", d.Generation)
+	h.renewChain(now) // the chain is bound to the generation
+	return nil
+}
+
+// resign signs this node's state on members again, to publish a new beat chain or to refute accusations. It drops no old
+// tombstones, because that would fail on a full disk.
+func (h *Holder) resign(now time.Time) error {
+	_, err := h.commitForgetting(h.Members(), nil, 0, now)
+	return err
+}
+
+// noteLife records the highest proof of life of this identity that peers show before the first publication.
+func (me *identity) noteLife(d *gossipstate.Digest, b *wire.Beat) {
+	life := liveness.Proof{Generation: d.Generation, Version: d.Version}
+	if b != nil && liveness.Proves(d, *b) {
+		life.Index = b.Index
+	}
+	if life.Compare(me.Life) > 0 {
+		me.Life = life
+	}
+}
+
+// PublishLeaving signs the last digest of this process.
+func (h *Holder) PublishLeaving(now time.Time) error {
+	h.Me.Status = wire.Leaving
+	_, err := h.Commit(h.Members(), h.Engine.WithdrawAccusations(), now)
+	return err
+}

@@ -1,0 +1,142 @@
+// This file reads what members publish about themselves.
+
+package holder
+
+import (
+	"bytes"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// Keys on "members" under which every node describes itself, and their size limits.
+const (
+	DescriptionPrefix = "node."
+
+	KeyName  = "node.name"  // UTF-8
+	KeyAgent = "node.agent" // UTF-8
+	KeyTags  = "node.tags"  // JSON object of strings
+	KeyAddrs = "node.addrs" // libp2p signed peer record
+	KeyIP    = "node.ip"    // the chosen addresses, as text
+	KeyCoord = "node.coord" // network coordinate
+
+	maxName  = 64      // bytes
+	maxTags  = 1024    // bytes of JSON
+	maxAddrs = 4 << 10 // bytes; libp2p's own limit for a signed record is larger
+	maxIP    = 64      // bytes
+	maxCoord = 41      // bytes
+)
+
+// MaxFieldSize returns the size limit, in bytes, of the description field with the given key.
+func MaxFieldSize(key string) int {
+	switch key {
+	case KeyName, KeyAgent:
+		return maxName
+	case KeyTags:
+		return maxTags
+	case KeyAddrs:
+		return maxAddrs
+	case KeyIP:
+		return maxIP
+	case KeyCoord:
+		return maxCoord
+	case keyLimits:
+		return maxLimits
+	default:
+		return wire.MaxValue
+	}
+}
+
+// Described returns owner's value of key on the members topic, or nil if there is none or it exceeds the key's size limit.
+func (h *Holder) Described(owner gossipstate.ID, key string) []byte {
+	if rec := h.Members().State.GetOwned(owner, key); rec.Live() && len(rec.Entry.Value) <= MaxFieldSize(key) {
+		return rec.Entry.Value
+	}
+	return nil
+}
+
+// DescriptionChanges returns the mutations that publish the given fields and this node's limits. An empty value removes a field.
+func (h *Holder) DescriptionChanges(fields []gossipstate.Mutation) []gossipstate.Mutation {
+	var mutations []gossipstate.Mutation
+	limits := gossipstate.Mutation{Key: keyLimits, Value: encodeLimits(h.acceptedLimits(), h.cfg.KeepsKeys)}
+	for _, m := range append(fields, limits) {
+		rec := h.Members().State.GetOwned(h.Self, m.Key)
+		switch {
+		case len(m.Value) == 0 && rec.Live():
+			mutations = append(mutations, gossipstate.Mutation{Key: m.Key, Delete: true})
+		case len(m.Value) > 0 && (!rec.Live() || !bytes.Equal(rec.Entry.Value, m.Value)):
+			mutations = append(mutations, m)
+		}
+	}
+	return mutations
+}
+
+// NameOf returns the name that owner's invite gave it, or else the one that it publishes.
+func (h *Holder) NameOf(owner gossipstate.ID) string {
+	if list := h.access.list; list != nil && list.FixedName(owner) != "" {
+		return list.FixedName(owner)
+	}
+	return string(h.Described(owner, KeyName))
+}
+
+// NameTaken reports whether the access list gives name to another than owner.
+func (h *Holder) NameTaken(owner gossipstate.ID, name string) bool {
+	if h.access.list == nil {
+		return false
+	}
+	holder, held := h.access.list.NameHolder(name)
+	return held && holder != owner
+}
+
+// MembershipVersion returns a number that changes whenever the members, their statuses or their topics may have.
+func (h *Holder) MembershipVersion() uint64 {
+	if h.hellos.expire(h) {
+		h.membership++
+	}
+	return h.membership
+}
+
+// IsMember reports whether this node holds a copy of owner on the members topic.
+func (h *Holder) IsMember(owner gossipstate.ID) bool {
+	_, _, held := h.Members().State.Digest(owner)
+	return held
+}
+
+// IsAuthority reports whether owner is currently an authority of the network. An authority is never forgotten, however long it is
+// silent, because its access list stays in force.
+func (h *Holder) IsAuthority(owner gossipstate.ID) bool {
+	return h.access.list != nil && h.access.list.Authority(owner)
+}
+
+// isNewOwner reports whether owner is subject to the rate limit on new owners.
+func (h *Holder) isNewOwner(owner gossipstate.ID) bool {
+	return owner != h.Self && !h.IsAuthority(owner) && !h.IsMember(owner)
+}
+
+// Established reports whether owner has priority over new owners; see policy.Admission.Established. This node itself always has.
+func (h *Holder) Established(owner gossipstate.ID) bool {
+	return owner == h.Self || h.Admission.Established(h.Live.Lived(owner), h.env.Now())
+}
+
+// share returns how much of total may be in use when more is requested on behalf of owner.
+func (h *Holder) share(owner gossipstate.ID, total int) int {
+	return policy.Share(h.Established(owner), total)
+}
+
+// noteGone records on each topic whether member can still remove its own entries there.
+func (h *Holder) noteGone(member gossipstate.ID, now time.Time) {
+	for _, tt := range h.all {
+		if tt.Name != wire.Members && tt.Phase != TopicLeft {
+			tt.State.SetGone(member, h.GoneFrom(member, tt.Name), h.env.Wall(now))
+		}
+	}
+}
+
+// GoneFrom reports whether member is dead, has left the network, or runs without the topic.
+func (h *Holder) GoneFrom(member gossipstate.ID, topic string) bool {
+	status := h.Live.Status(member)
+	return IsGone(status) || (status == liveness.Alive || status == liveness.Suspect) && h.Holding(member, topic) == Lacks
+}

@@ -1,0 +1,428 @@
+// This file holds the memory budget, which decides which owners to evict and which updates to reject.
+//
+// Anyone can create any number of owners. The state of all owners therefore shares Config.MaxMemory, and owners that have been seen
+// alive for longer are preferred. A flood of new owners can fill the free memory, but cannot displace those that were there before it.
+
+package holder
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+const (
+	// An eviction frees 1/evictionFraction of the budget more than it must, so that evictions are rare.
+	evictionFraction = 16
+	// evictionBackoff is the time between a search for owners to evict that found too few and the next search.
+	evictionBackoff = time.Second
+	// The updates of existing members on the members topic may exceed the budget by 1/reserveFraction of it. A node that rejected them
+	// would no longer see that those members are alive. Guess.
+	reserveFraction = 16
+	// maxReserveUse is the largest footprint with which a member may use that reserve. It is more than a node publishes with the longest
+	// description and a full list of accusations.
+	maxReserveUse = 16 << 10
+	// Silent owners may always take 1/silentFraction of the budget, however little the others take.
+	silentFraction = 16
+	// minSilence is the shortest time without a proof of life after which an owner counts as silent. It is long enough to hear each of
+	// 700 indirectly monitored members once. With more members the time is one background period. A flood lengthens that period too,
+	// so a network that is not trusted waits at most for that of silenceMembers, which is ten minutes. Guess.
+	minSilence     = 5 * time.Minute
+	silenceMembers = 1300
+
+	// maxRejected is how many rejected copies are remembered. Peers send any others again.
+	maxRejected = 1024
+	// rejectedFor is how long a rejected copy is not requested again, unless it changes or fits in the meantime. Guess.
+	rejectedFor = 5 * time.Minute
+	// lackingFor is how long a copy is reported as lacking after its last rejection.
+	lackingFor = 3 * rejectedFor
+	// changedRetry is the delay before a rejected copy is requested again because its owner has changed it. It may be smaller now. Guess.
+	changedRetry = 5 * time.Second
+)
+
+// memoryBudget keeps the state of other owners within Config.MaxMemory.
+type memoryBudget struct {
+	limit       int           // Config.MaxMemory
+	forgetAfter time.Duration // Liveness.ForgetAfter
+	// A follower neither evicts owners nor stops requesting new ones, so that all state that does not fit is recorded as lacking.
+	follower bool
+
+	// Until backoffUntil, no eviction is tried for an owner that has lived for backoffLived or less.
+	backoffLived time.Duration
+	backoffUntil time.Time
+
+	flood    flood
+	rejected rejectedCopies             // copies that syncs do not request for now
+	lacking  map[policy.Key]lackingCopy // copies that this node reports as lacking; at most maxRejected
+	exceeded bool                       // lacking was not empty when it last grew or was pruned
+
+	forgotten uint64 // number of forgotten owners at the last call of shouldShrink
+	shrunk    uint64 // the same number when it last returned true
+}
+
+// lackingCopy is a copy that this node lacks because its memory budget is full.
+type lackingCopy struct {
+	digest gossipstate.Digest // the newest one that was rejected
+	from   gossipstate.ID
+	at     time.Time
+}
+
+func newMemoryBudget(cfg *Config) memoryBudget {
+	return memoryBudget{
+		limit: cfg.MaxMemory, forgetAfter: cfg.Liveness.ForgetAfter, follower: cfg.Follower,
+		rejected: rejectedCopies{}, lacking: map[policy.Key]lackingCopy{},
+	}
+}
+
+// MemoryExceeded reports whether this node lacks copies because they do not fit.
+func (h *Holder) MemoryExceeded() bool { return h.memory.exceeded }
+
+// Fits reports whether the update with digest d can be applied without any eviction.
+func (h *Holder) Fits(tt *Topic, d *gossipstate.Digest) bool {
+	return h.Footprint()+tt.State.Growth(d) <= h.memory.limit
+}
+
+// nearlyFull reports whether there is hardly any space for new owners.
+func (m *memoryBudget) nearlyFull(h *Holder) bool {
+	return h.Footprint() > m.limit-m.limit/evictionFraction
+}
+
+func (m *memoryBudget) occupancy(h *Holder, tt *Topic) policy.Occupancy {
+	nearlyFull := m.nearlyFull(h) && (!m.follower || len(m.lacking) > 0)
+	return policy.Occupancy{
+		Topic: tt.Name, Absent: h.topics[wire.Members].items.Len() - tt.items.Len(),
+		NearlyFull: nearlyFull, RejectedFull: len(m.rejected) >= maxRejected,
+	}
+}
+
+// absentMembers returns up to capacity members of which the topic holds no state, for a sync to request from l by name. byName is
+// false if the sync should request them by hash instead.
+func (m *memoryBudget) absentMembers(h *Holder, tt *Topic, l *Link, capacity int) (owners []gossipstate.ID, byName bool) {
+	if l == nil {
+		return nil, false
+	}
+	cost, byName := m.occupancy(h, tt).AskByName(l.wasted)
+	if !byName {
+		return nil, false
+	}
+	l.wasted = max(0, l.wasted-cost)
+	for _, item := range h.Members().State.Items() {
+		if _, _, held := tt.State.Digest(item.Owner); !held && !m.rejected.has(tt.Name, item.Owner) {
+			owners = append(owners, item.Owner)
+		}
+	}
+	return Sample(h.rng, owners, min(capacity, wire.MaxFrameItems/2)), true
+}
+
+// reserve reports whether another owner's update with digest d may be applied, and returns the owners to evict first. Only owners that
+// have been seen alive for less than half as long as d's owner are evicted, so among equals the one that came first stays.
+func (m *memoryBudget) reserve(h *Holder, tt *Topic, d *gossipstate.Digest, now time.Time) (evict []evictionCandidate, ok bool) {
+	growth := tt.State.Growth(d)
+	over := h.Footprint() + growth - m.limit
+	if over > 0 && tt.Name == wire.Members && h.IsMember(d.Owner) && gossipstate.Footprint(d) <= maxReserveUse {
+		// Neither this node's own writes, which are never rejected, nor a lowered budget may use up the reserve.
+		over = min(over-h.footprintOf(h.Self), tt.State.Footprint()+growth) - m.limit/reserveFraction
+	}
+	if growth <= 0 || over <= 0 || h.IsAuthority(d.Owner) {
+		return nil, true
+	}
+	lived := h.Live.Lived(d.Owner)
+	if m.follower || lived == 0 || lived <= m.backoffLived && now.Before(m.backoffUntil) {
+		return nil, false
+	}
+	younger := h.evictionCandidates(func(owner gossipstate.ID) bool {
+		return h.Live.Lived(owner) < lived/2 && (h.Live.Status(owner) == liveness.Alive || !h.Life.Irreplaceable(owner))
+	})
+	if totalFootprint(younger) < over {
+		m.backoffLived, m.backoffUntil = lived, now.Add(evictionBackoff)
+		return nil, false
+	}
+	return m.free(younger, over+m.limit/evictionFraction, now), true
+}
+
+// silentOwners returns the silent owners to evict. An owner is silent if it has not been heard for longer than it was seen alive.
+// Without this, a flood of owners would stay for Liveness.ForgetAfter after it has ended.
+//
+// Silent owners are evicted as far as they take more memory than all others, and more than 1/silentFraction of the budget. After an
+// eviction, all silent owners of the same flood are evicted too, because nodes that keep different ones would never converge.
+func (m *memoryBudget) silentOwners(h *Holder, now time.Time) []evictionCandidate {
+	period := h.Live.Period()
+	if members := h.topics[wire.Members].items.Len(); !h.cfg.Trusted && members > silenceMembers {
+		period = period * silenceMembers / time.Duration(members)
+	}
+	silent := h.evictionCandidates(func(owner gossipstate.ID) bool {
+		lived := h.Live.Lived(owner)
+		unheard := now.Sub(h.Live.Known(owner).Add(lived))
+		if heard := h.Live.Heard(owner); m.flood.covers(heard) { // otherwise each node that passes a flood on would restart its wait
+			unheard = now.Sub(heard)
+		}
+		// This node was not listening before its start.
+		return min(unheard, now.Sub(h.began)) > max(minSilence, period, lived) && !h.Life.Irreplaceable(owner)
+	})
+	taken := totalFootprint(silent)
+	evict := m.free(silent, taken-max(h.Footprint()-taken, m.limit/silentFraction), now)
+	for _, c := range silent[len(evict):] {
+		if m.flood.includes(&c) {
+			evict = append(evict, c)
+		}
+	}
+	return evict
+}
+
+// free returns the shortest prefix of candidates whose eviction frees the given number of bytes, and records it as part of a flood.
+func (m *memoryBudget) free(candidates []evictionCandidate, bytes int, now time.Time) []evictionCandidate {
+	n := 0
+	for ; n < len(candidates) && bytes > 0; n++ {
+		bytes -= candidates[n].footprint
+		m.flood.extend(candidates[n].known, now, m.forgetAfter)
+	}
+	return candidates[:n:n]
+}
+
+// shouldShrink takes the number of owners forgotten so far. It reports whether to release their memory, which is done once that number
+// has stopped growing.
+func (m *memoryBudget) shouldShrink(forgotten uint64) bool {
+	before := m.forgotten
+	m.forgotten = forgotten
+	if forgotten == m.shrunk || forgotten != before {
+		return false
+	}
+	m.shrunk = forgotten
+	return true
+}
+
+// reject records that the update with digest d did not fit. It adds no lacking copy if there are already maxLacking.
+func (m *memoryBudget) reject(topic string, d *gossipstate.Digest, from gossipstate.ID, maxLacking int, now time.Time) {
+	m.rejected.add(topic, d, now)
+	key := policy.Key{Topic: topic, Owner: d.Owner}
+	old, known := m.lacking[key]
+	if known && d.Compare(&old.digest) < 0 || !known && len(m.lacking) >= maxLacking {
+		return
+	}
+	m.lacking[key] = lackingCopy{digest: *d, from: from, at: now}
+	m.exceeded = len(m.lacking) > 0
+}
+
+// pruneLacking removes the lacking copies that have arrived or expired, and those that are now unwanted for another reason.
+func (m *memoryBudget) pruneLacking(h *Holder, unwanted func(*Topic, *gossipstate.Digest) bool, now time.Time) {
+	maps.DeleteFunc(m.lacking, func(key policy.Key, c lackingCopy) bool {
+		tt := h.topics[key.Topic]
+		if tt.covers(&c.digest) {
+			delete(m.rejected, key)
+			return true
+		}
+		return now.Sub(c.at) > lackingFor || unwanted(tt, &c.digest)
+	})
+	m.exceeded = len(m.lacking) > 0
+}
+
+// copyRequest is a copy to pull, and the peer that offered it.
+type copyRequest struct {
+	policy.Key
+	from gossipstate.ID
+}
+
+// takeFitting removes and returns as many lacking copies as fit now, those of the longest-lived owners first.
+func (m *memoryBudget) takeFitting(h *Holder) (requests []copyRequest) {
+	free := m.limit - h.Footprint()
+	for _, key := range m.lackingByAge(h) {
+		c := m.lacking[key]
+		if growth := max(0, h.topics[key.Topic].State.Growth(&c.digest)); growth <= free {
+			free -= growth
+			delete(m.lacking, key)
+			delete(m.rejected, key)
+			requests = append(requests, copyRequest{key, c.from})
+		}
+	}
+	return requests
+}
+
+// retryChanged lets a sync request rejected copies again if the peer offers a newer version than the one that was rejected. Rumors
+// announce the size of each new version, but a node can miss them.
+func (m *memoryBudget) retryChanged(topic string, offered []wire.Item, now time.Time) {
+	for _, item := range offered {
+		key := policy.Key{Topic: topic, Owner: item.Owner}
+		c, lacking := m.lacking[key]
+		newer := cmp.Or(cmp.Compare(item.Generation, c.digest.Generation), cmp.Compare(item.Version, c.digest.Version)) > 0
+		if lacking && newer && now.Sub(c.at) >= changedRetry {
+			delete(m.rejected, key)
+		}
+	}
+}
+
+// lackingByAge lists the lacking copies, those of the longest-lived owners first.
+func (m *memoryBudget) lackingByAge(h *Holder) []policy.Key {
+	return slices.SortedFunc(maps.Keys(m.lacking), func(a, b policy.Key) int {
+		return cmp.Or(cmp.Compare(h.Live.Lived(b.Owner), h.Live.Lived(a.Owner)), a.Owner.Compare(b.Owner), cmp.Compare(a.Topic, b.Topic))
+	})
+}
+
+// rejectedCopies are copies that did not fit and are not requested for a while. Otherwise every peer would send them in every sync.
+type rejectedCopies map[policy.Key]rejectedCopy
+
+type rejectedCopy struct {
+	item  wire.Item
+	until time.Time
+}
+
+func (r rejectedCopies) add(topic string, d *gossipstate.Digest, now time.Time) {
+	if len(r) < maxRejected {
+		r[policy.Key{Topic: topic, Owner: d.Owner}] = rejectedCopy{d.Item(), now.Add(rejectedFor)}
+	}
+}
+
+func (r rejectedCopies) has(topic string, owner gossipstate.ID) bool {
+	_, ok := r[policy.Key{Topic: topic, Owner: owner}]
+	return ok
+}
+
+// filterWants removes the wants for rejected copies. It modifies wants.
+func (r rejectedCopies) filterWants(topic string, wants []wire.Want) []wire.Want {
+	return slices.DeleteFunc(wants, func(w wire.Want) bool { return r.has(topic, w.Owner) })
+}
+
+// filterHashes removes the hashes of rejected copies, as k computes them. It modifies hashes.
+func (r rejectedCopies) filterHashes(topic string, k *reconcile.Sketch, hashes []uint64) []uint64 {
+	rejected := map[uint64]bool{}
+	for key, c := range r {
+		if key.Topic == topic {
+			rejected[k.Hash(&c.item)] = true
+		}
+	}
+	return slices.DeleteFunc(hashes, func(hash uint64) bool { return rejected[hash] })
+}
+
+func (r rejectedCopies) expire(now time.Time) {
+	maps.DeleteFunc(r, func(_ policy.Key, c rejectedCopy) bool { return now.After(c.until) })
+}
+
+// flood is the period from the arrival of the first evicted owner to the latest eviction.
+type flood struct{ from, to time.Time }
+
+// extend records the eviction of an owner that was first seen at known. The time at which it was last heard is not used, because peers
+// can lie about it. The period starts a little earlier, since other owners of the flood may have come first.
+func (f *flood) extend(known, now time.Time, forgetAfter time.Duration) {
+	from := known.Add(-minSilence)
+	if from.Before(f.from) || now.Sub(f.to) > forgetAfter { // the owners of an earlier flood have been forgotten by now
+		f.from = from
+	}
+	f.to = now
+}
+
+// includes reports whether c arrived during the flood, or later from a peer that heard it during the flood.
+func (f *flood) includes(c *evictionCandidate) bool {
+	return f.covers(c.known) || c.heard.Before(c.known) && f.covers(c.heard)
+}
+
+func (f *flood) covers(at time.Time) bool {
+	return !at.IsZero() && !at.Before(f.from) && !at.After(f.to)
+}
+
+// evictionCandidate is an owner other than this node or an authority.
+type evictionCandidate struct {
+	owner     gossipstate.ID
+	known     time.Time     // when this node first saw it
+	heard     time.Time     // its newest known proof of life
+	lived     time.Duration // the time between the two
+	footprint int           // of its state on all topics
+}
+
+// evictionCandidates returns the candidates for which match is true, the shortest-lived first.
+func (h *Holder) evictionCandidates(match func(gossipstate.ID) bool) []evictionCandidate {
+	var all []evictionCandidate
+	for _, item := range h.Members().State.Items() {
+		if item.Owner == h.Self || h.IsAuthority(item.Owner) || !match(item.Owner) {
+			continue
+		}
+		all = append(all, evictionCandidate{
+			owner: item.Owner, known: h.Live.Known(item.Owner), heard: h.Live.Heard(item.Owner), lived: h.Live.Lived(item.Owner),
+			footprint: h.footprintOf(item.Owner),
+		})
+	}
+	slices.SortStableFunc(all, func(a, b evictionCandidate) int { return cmp.Compare(a.lived, b.lived) })
+	return all
+}
+
+func totalFootprint(candidates []evictionCandidate) (bytes int) {
+	for i := range candidates {
+		bytes += candidates[i].footprint
+	}
+	return bytes
+}
+
+// covers reports whether the copy of d's owner is at least as new as d.
+func (tt *Topic) covers(d *gossipstate.Digest) bool {
+	held, _, ok := tt.State.Digest(d.Owner)
+	return ok && held.Compare(d) >= 0
+}
+
+// reserveMemory reports whether another owner's update with digest d may be applied. It evicts owners to make space, or records the
+// rejection.
+func (h *Holder) reserveMemory(tt *Topic, d *gossipstate.Digest, a Arrival, now time.Time) bool {
+	if evict, ok := h.memory.reserve(h, tt, d, now); ok {
+		h.evict(evict)
+		return true
+	}
+	h.count(countDropped, "replica_full")
+	if a.Cause != CauseImport && !tt.covers(d) { // an import reports the rejection to its caller
+		h.memory.reject(tt.Name, d, a.From, h.share(d.Owner, maxRejected), now)
+	}
+	return false
+}
+
+// evict forgets owners early.
+func (h *Holder) evict(owners []evictionCandidate) {
+	now := h.env.Now()
+	for _, c := range owners {
+		h.Life.Evict(c.owner, now)
+		h.runLifetime(now)
+		h.count(countForget, "no_room")
+	}
+}
+
+// shrink releases the memory of forgotten owners. Go maps do not shrink by themselves.
+func (h *Holder) shrink() {
+	if !h.memory.shouldShrink(h.Live.Counters().Forgotten) {
+		return
+	}
+	h.Live.Shrink()
+	h.Admission.Shrink()
+	h.Disk.Shrink()
+	for _, tt := range h.all {
+		tt.State.Shrink()
+		tt.items.Shrink()
+		tt.compactEvidence()
+	}
+}
+
+// Footprint estimates how much memory the state of all topics takes, in bytes.
+func (h *Holder) Footprint() int {
+	sum := 0
+	for _, tt := range h.all {
+		sum += tt.State.Footprint()
+	}
+	return sum
+}
+
+// footprintOf returns one owner's part of the footprint.
+func (h *Holder) footprintOf(owner gossipstate.ID) int {
+	sum := 0
+	for _, tt := range h.all {
+		if d, _, held := tt.State.Digest(owner); held {
+			sum += gossipstate.Footprint(&d)
+		}
+	}
+	return sum
+}
+
+// Capacity returns how many new owners the topic would admit now.
+func (h *Holder) Capacity(tt *Topic, now time.Time) int {
+	return h.Admission.Capacity(h.memory.occupancy(h, tt), now)
+}

@@ -1,0 +1,134 @@
+// This file holds the peer's side of recovery; recovery.go holds the owner's. A replica that holds writes which their owner has lost
+// refuses the owner's newer digests and pulls from the owner itself. The request names the version that the replica holds, so the owner
+// fetches that version and merges it.
+
+package holder
+
+import (
+	"bytes"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// handBack schedules a pull from the owner of d, which was refused because it lacks writes that this replica holds.
+func (h *Holder) handBack(tt *Topic, d *gossipstate.Digest, now time.Time) {
+	h.count(countDropped, "diverged")
+	if h.requestPull(tt, d.Owner, d.Owner, now) && h.pulls.Diverged(tt.Key(d.Owner), d, now) {
+		h.driver.Log(Debug, "a member has lost writes that this node holds; handing them back", "peer", h.env.Name(d.Owner), "topic", tt.Name)
+	}
+}
+
+// withoutRefused removes from a difference the owners of which the peer holds a refused digest.
+func withoutRefused(refused []wire.Item, k *reconcile.Sketch, onlyOurs []wire.Item, onlyTheirs []uint64) ([]wire.Item, []uint64) {
+	for i := range refused {
+		if at := slices.Index(onlyTheirs, k.Hash(&refused[i])); at >= 0 {
+			onlyTheirs = slices.Delete(onlyTheirs, at, at+1)
+			onlyOurs = slices.DeleteFunc(onlyOurs, func(it wire.Item) bool { return it.Owner == refused[i].Owner })
+		}
+	}
+	return onlyOurs, onlyTheirs
+}
+
+// wantsWithoutRefused removes the wants that the peer, which holds offered, would answer with a refused digest.
+func wantsWithoutRefused(refused []wire.Item, wants []wire.Want, offered []wire.Item) []wire.Want {
+	for _, it := range refused {
+		if slices.Contains(offered, it) {
+			wants = slices.DeleteFunc(wants, func(w wire.Want) bool { return w.Owner == it.Owner })
+		}
+	}
+	return wants
+}
+
+// A replica that holds an owner's lost writes may be unable to dial that owner, or may reach another process with the same key. It
+// then names the owner in a key on members, and the owner dials it instead.
+
+const (
+	// keyHolds lists the owners, 32 bytes each, whose lost writes a member holds and could not hand back.
+	keyHolds = "recovery/holds"
+	// maxHolds is how many owners that key names, and how many holders an owner keeps track of. Guess.
+	maxHolds = 16
+	// holdsAfter is how many pulls from the owner must have begun before it is named. The first one only makes the owner fetch.
+	holdsAfter = 3
+)
+
+// lostHolder is a member that claims to hold writes which this node has lost.
+type lostHolder struct {
+	due     time.Time // of the next attempt to sync with it
+	backoff time.Duration
+}
+
+// announceHolds keeps this node's keyHolds up to date. Normally the node holds no lost writes, and nothing is written.
+func (h *Holder) announceHolds(now time.Time) {
+	if !h.Me.Writable() || h.Disk.Fault() != nil {
+		return
+	}
+	owners := h.pulls.Unreturned(holdsAfter)
+	var value []byte
+	for _, owner := range owners[:min(len(owners), maxHolds)] {
+		value = append(value, owner[:]...)
+	}
+	if bytes.Equal(value, h.Described(h.Self, keyHolds)) {
+		return
+	}
+	if _, err := h.Commit(h.Members(), []gossipstate.Mutation{{Key: keyHolds, Value: value, Delete: value == nil}}, now); err != nil {
+		h.driver.Log(Warn, "cannot announce whose lost writes this node holds", "error", err)
+	}
+}
+
+// noteHolder reads member's keyHolds after its copy on members has changed.
+func (h *Holder) noteHolder(member gossipstate.ID) {
+	holders := h.recovery.holders
+	switch {
+	case !h.holdsOurs(member):
+		delete(holders, member)
+	case holders[member] == nil && len(holders) < h.share(member, maxHolds):
+		holders[member] = &lostHolder{}
+	}
+}
+
+// holdsOurs reports whether member names this node in its keyHolds.
+func (h *Holder) holdsOurs(member gossipstate.ID) bool {
+	for owner := range slices.Chunk(h.Described(member, keyHolds), len(member)) {
+		if bytes.Equal(owner, h.Self[:]) {
+			return true
+		}
+	}
+	return false
+}
+
+// visitHolders connects to the holders that are due. The sync with each shows what this node has lost.
+func (h *Holder) visitHolders(now time.Time) {
+	for _, member := range slices.SortedFunc(maps.Keys(h.recovery.holders), wire.ID.Compare) {
+		visit := h.recovery.holders[member]
+		h.noteHolder(member) // it may have been forgotten
+		if !h.Me.Writable() || now.Before(visit.due) || h.Live.Status(member) != liveness.Alive {
+			continue
+		}
+		visit.backoff = min(max(2*visit.backoff, policy.PullBackoffMin), policy.PullBackoffMax)
+		visit.due = now.Add(visit.backoff)
+		if l := h.links[member]; l != nil {
+			l.WantSync(now)
+		} else {
+			h.driver.Dial(member)
+		}
+	}
+}
+
+// UnreachedHolders returns, sorted, the live members that still hold this node's lost writes after several attempts to fetch them.
+func (h *Holder) UnreachedHolders() []gossipstate.ID {
+	var peers []gossipstate.ID
+	for member, visit := range h.recovery.holders {
+		if visit.backoff > 2*policy.PullBackoffMin && h.Live.Status(member) == liveness.Alive {
+			peers = append(peers, member)
+		}
+	}
+	slices.SortFunc(peers, wire.ID.Compare)
+	return peers
+}

@@ -1,0 +1,122 @@
+// This file runs the writes to the store that the holder asks for.
+
+package replica
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/disk"
+)
+
+// Storage describes the state of this node's store.
+type Storage struct {
+	// Fault is why the last change of this node's own state could not be stored. It wraps the error of the file system, such as
+	// syscall.ENOSPC, which also stands for an exhausted disk quota. It is nil after a successful write, and without a Store. The
+	// node tests the disk again every few seconds.
+	Fault error
+}
+
+// Storage returns the state of this node's store.
+func (r *Replica) Storage(ctx context.Context) (s Storage, err error) {
+	err = r.do(ctx, func(t *loop) { s.Fault = t.Disk.Fault() })
+	return s, err
+}
+
+// diskPatience is how long a node keeps sending beats while it waits for one write. A node whose disk hangs can do nothing else, so
+// after that its peers should declare it dead. Guess: a busy disk stalls for seconds.
+const diskPatience = 30 * time.Second
+
+// awaitDisk runs write in another goroutine and returns its error. Meanwhile the loop sends this node's beats, so that peers do not
+// take a slow disk for a failure, and serves reads. It runs no other command, so the caller finds the state as it left it.
+func (t *loop) awaitDisk(write func() error) error {
+	if !t.Me.Beating() {
+		return write()
+	}
+	done := make(chan error, 1)
+	go func() { done <- write() }()
+	t.storing = time.Now()
+	defer func() { t.storing = time.Time{} }()
+	tick := time.NewTicker(tickEvery)
+	defer tick.Stop()
+	for time.Since(t.storing) < diskPatience {
+		select {
+		case err := <-done:
+			return err
+		case f := <-t.r.reads:
+			f(t)
+		case f := <-t.r.beatFrames:
+			f(t)
+		case <-tick.C:
+			wakeSenders(t.Engine.DueBeats(time.Now()))
+		}
+	}
+	return <-done
+}
+
+// flushStore blocks until all copies that the replica holds now are in its store, if it has one.
+func (r *Replica) flushStore(ctx context.Context) error {
+	if r.cfg.Store == nil {
+		return nil
+	}
+	written := make(chan error, 1)
+	if err := r.do(ctx, func(t *loop) {
+		if t.Me.Published { // before that, peers give its own copies back
+			if err := t.Disk.StoreChangedOwn(time.Now()); err != nil {
+				written <- err
+				return
+			}
+		}
+		t.Disk.Await(func(err error) { written <- err })
+		t.Disk.Flush(time.Now())
+	}); err != nil {
+		return err
+	}
+	select {
+	case err := <-written:
+		if err != nil {
+			return fmt.Errorf("%w: %w", ErrNotStored, err)
+		}
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-r.idle:
+		return ErrStopped
+	}
+}
+
+// writeBatches is the goroutine that stores the copies of other owners until Run ends.
+func (r *Replica) writeBatches(ctx context.Context, d *disk.Disk, batches <-chan disk.Batch) {
+	failing := false // only the first failure of a series is logged
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case batch := <-batches:
+			err := batch.Commit(r.cfg.Store)
+			if err != nil && !failing {
+				r.log.Warn("cannot store the state of other nodes; retrying", "error", err)
+			}
+			failing = err != nil
+			if r.do(ctx, func(*loop) {
+				if d.Written(batch, err); d.Awaited() {
+					d.Flush(time.Now())
+				}
+			}) != nil {
+				<-r.idle // the loop has ended, so d is free to use; closeStore retries what failed
+				d.Written(batch, err)
+			}
+		}
+	}
+}
+
+// closeStore stores what is left. All other goroutines of the replica must have ended.
+func (t *loop) closeStore() {
+	select {
+	case batch := <-t.batches: // the writing goroutine never took it
+		t.Disk.Written(batch, batch.Commit(t.r.cfg.Store))
+	default:
+	}
+	t.Close(time.Now())
+}

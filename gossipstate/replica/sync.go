@@ -1,0 +1,258 @@
+// This file opens and accepts sync streams, and runs the syncs and pulls that the holder schedules.
+
+package replica
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/protocol"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+const (
+	syncService    = session.Service
+	sessionTimeout = 2 * time.Minute // for a whole session; the next one transfers the rest
+)
+
+// syncPeer is a replica as the session with one peer sees it. It implements session.Node.
+type syncPeer struct {
+	r    *Replica
+	peer peer.ID
+}
+
+// do runs f in the loop, with the priority that the peer is entitled to.
+func (p syncPeer) do(ctx context.Context, f func(*loop)) error {
+	return p.r.doIn(ctx, p.r.queue(p.PeerIsEstablished()), f)
+}
+
+func (p syncPeer) Do(ctx context.Context, f func()) error { return p.do(ctx, func(*loop) { f() }) }
+func (p syncPeer) Store(ctx context.Context) error        { return p.r.flushStore(ctx) }
+func (p syncPeer) Topics() []string                       { return p.r.topicNames() }
+func (p syncPeer) HasLeft(topic string) bool              { return p.r.hasLeft(topic) }
+func (p syncPeer) Domain(topic string) wire.Domain        { return p.r.domain(topic) }
+func (p syncPeer) PeerIsMember() bool                     { return p.r.speaks(p.peer, p.r.beatProtocol()) }
+func (p syncPeer) PeerIsEstablished() bool                { return p.r.established.has(p.peer) }
+
+func (p syncPeer) CountBytes(direction string, n int) {
+	p.r.counters.add(CountSyncBytes, direction, uint64(n))
+}
+
+// withSession runs f with the session on a stream. If the session has hellos, begin first runs in the loop with the peer's
+// link; otherwise it is nil.
+func (r *Replica) withSession(ctx context.Context, stream network.Stream, begin func(*loop, *link, *session.Session), f sessionFunc) error {
+	p := syncPeer{r, stream.Conn().RemotePeer()}
+	id, err := linkID(p.peer)
+	if err != nil {
+		return err
+	}
+	s, err := session.Attach(stream, p)
+	if err != nil {
+		return err
+	}
+	defer s.Framer.Release()
+	if err := p.do(ctx, func(t *loop) {
+		s.Budget = min(s.Budget, t.sessionBytes)
+		if begin == nil {
+			s.Sync = t.NewSync(id)
+			return
+		}
+		l := t.link(p.peer)
+		s.Sync = t.NewSync(id)
+		begin(t, l, s)
+	}); err != nil {
+		return err
+	}
+	return f(ctx, s)
+}
+
+type sessionFunc func(context.Context, *session.Session) error
+
+// syncRequest describes a session that this node opens.
+type syncRequest struct {
+	peer     peer.ID
+	protocol protocol.ID // "" selects that of syncs
+	topics   []string    // those that can be reconciled; requests that name their owners need none
+	peek     string      // a topic that the hello names although this node lacks it, to learn the peer's contact state
+}
+
+// openSession opens a stream, exchanges hellos and runs f. It returns the session's state even after an error, to show
+// its progress, unless the stream could not be opened.
+func (r *Replica) openSession(ctx context.Context, req syncRequest, f sessionFunc) (state *holder.Sync, err error) {
+	ctx, cancel := context.WithTimeout(ctx, sessionTimeout)
+	defer cancel()
+	go r.cancelWhenIdle(ctx, cancel)
+	open, cancelOpen := context.WithTimeout(network.WithAllowLimitedConn(ctx, syncService), policy.SyncTimeout)
+	defer cancelOpen()
+	stream, err := r.host.NewStream(open, req.peer, cmp.Or(req.protocol, r.syncProtocol()))
+	if err != nil {
+		return nil, fmt.Errorf("opening a sync stream to %s: %w", req.peer, err)
+	}
+	defer resetWith(ctx, stream)()
+	var hello *wire.SyncHello
+	begin := func(_ *loop, _ *link, s *session.Session) { state, hello = s.Sync, s.Hello(req.topics) }
+	if err := r.withSession(ctx, stream, begin, func(ctx context.Context, s *session.Session) error {
+		if req.peek != "" {
+			hello.Topics = append(hello.Topics, wire.SyncSummary{Topic: req.peek})
+		}
+		if err := s.Greet(ctx, hello); err != nil {
+			return err
+		}
+		return f(ctx, s)
+	}); err != nil {
+		stream.Reset()
+		r.countFault(err)
+		return state, fmt.Errorf("syncing with %s: %w", req.peer, err)
+	}
+	return state, stream.Close()
+}
+
+// syncWith reconciles every common topic with p.
+func (r *Replica) syncWith(ctx context.Context, p peer.ID) (*holder.Sync, error) {
+	return r.openSession(ctx, syncRequest{peer: p, topics: r.topicNames()}, func(ctx context.Context, s *session.Session) error {
+		return s.SyncAll(ctx)
+	})
+}
+
+// pull requests the owners in wants from p, and applies the answers.
+func (r *Replica) pull(ctx context.Context, p peer.ID, topic string, wants ...wire.Want) (policy.SessionResult, error) {
+	state, err := r.openSession(ctx, syncRequest{peer: p}, func(ctx context.Context, s *session.Session) error {
+		return s.Pull(ctx, topic, wants)
+	})
+	return state.Result(err == nil), err
+}
+
+// dueSyncs starts the next sync, if one is due.
+func (t *loop) dueSyncs(now time.Time) {
+	if l := t.links.of(t.Syncs.Due(t.View(now))); l != nil {
+		t.tasks.spawn(func(ctx context.Context) { t.r.runSync(ctx, l) })
+	}
+}
+
+// runSync runs one sync with l and reports its result to the loop.
+func (r *Replica) runSync(ctx context.Context, l *link) {
+	state, err := r.syncWith(ctx, l.peer)
+	r.do(ctx, func(t *loop) {
+		switch {
+		case err != nil:
+			r.counters.one(CountSync, syncFailure(err))
+			r.log.Debug("sync failed", "peer", l.peer.ShortString(), "error", err)
+		case state.Result(true).Repaired > 0:
+			r.counters.one(CountSync, "repaired")
+		default:
+			r.counters.one(CountSync, "equal")
+		}
+		if closedAsNonMember(err) {
+			t.exchangeAsGuest(l.peer, true)
+		}
+		now, first := time.Now(), t.Syncs.CaughtUp().IsZero()
+		if t.SyncEnded(l.Link, state, err == nil, closedAsNonMember(err), now) {
+			t.tasks.spawn(func(ctx context.Context) { r.runSync(ctx, l) })
+		}
+		if first && !t.Syncs.CaughtUp().IsZero() {
+			close(t.firstSync)
+		}
+		t.dueSyncs(now)
+	})
+}
+
+// duePulls starts the pulls that are due, each in its own goroutine.
+func (t *loop) duePulls(now time.Time) {
+	for _, p := range t.PullsDue(now) {
+		from := t.peerOf(p.From) // if it is empty, the attempt fails without a dial
+		if p.HandBack {
+			t.dialTarget(p.From)
+		}
+		t.tasks.spawn(func(ctx context.Context) {
+			result, _ := t.r.pull(ctx, from, p.Topic, p.Want)
+			t.r.do(ctx, func(t *loop) { t.PullEnded(p, result, time.Now()) })
+		})
+	}
+}
+
+func (r *Replica) respond(ctx context.Context, stream network.Stream) error {
+	var served *link
+	begin := func(t *loop, l *link, s *session.Session) {
+		s.Poll, s.Handover = stream.Protocol() == r.pollProtocol(), stream.Protocol() == r.handoverProtocol()
+		if t.Syncs.Serve(t.View(time.Now()), l.Peer, s.Poll) {
+			served = l
+		}
+	}
+	return r.withSession(ctx, stream, begin, func(ctx context.Context, s *session.Session) error {
+		if served == nil {
+			return errRefused
+		}
+		defer r.do(context.WithoutCancel(ctx), func(t *loop) {
+			if t.Syncs.ServeDone(served.Peer, s.Poll) {
+				t.dueSyncs(time.Now())
+			}
+		})
+		return s.Respond(ctx)
+	})
+}
+
+// serveSync handles an inbound sync stream.
+func (r *Replica) serveSync(ctx context.Context, stream network.Stream) {
+	ctx, cancel := context.WithTimeout(ctx, sessionTimeout)
+	defer cancel()
+	defer resetWith(ctx, stream)()
+	if err := r.respond(ctx, stream); err != nil {
+		r.countFault(err)
+		r.counters.one(CountSync, syncFailure(err))
+		stream.Reset()
+		return
+	}
+	r.counters.one(CountSync, "served")
+	stream.Close()
+}
+
+var errRefused = errors.New("too many syncs")
+
+func syncFailure(err error) string {
+	switch {
+	case errors.Is(err, errRefused):
+		return "refused"
+	case reason(err) != "":
+		return "faulty"
+	default:
+		return "failed"
+	}
+}
+
+// pollProtocol returns the protocol ID of polls: sync streams that stay open for further requests. Older releases poll under load, and
+// confirmations use it too.
+func (r *Replica) pollProtocol() protocol.ID {
+	return protocol.ID("/p2pnode/" + r.cfg.Network + "/poll/1.0.0")
+}
+
+// countFault counts a peer's protocol violation by its reason. It returns false if err is not one.
+func (r *Replica) countFault(err error) bool {
+	label := reason(err)
+	if label != "" {
+		r.counters.one(CountDropped, label)
+	}
+	return label != ""
+}
+
+// reason returns the counter label for an error of package wire, and "" for any other error.
+func reason(err error) string {
+	switch {
+	case errors.Is(err, wire.ErrTooLarge):
+		return "too_large"
+	case errors.Is(err, wire.ErrBadSignature):
+		return "bad_signature"
+	case errors.Is(err, wire.ErrMalformed):
+		return "malformed"
+	default:
+		return ""
+	}
+}
