@@ -231,7 +231,7 @@ func TestOnlyListedWritersSetASharedKey(t *testing.T) {
 		require.Equal(t, []peer.ID{b.host.ID()}, refused.Writers)
 		// A write that breaks the rule wins on no node and is not forwarded.
 		other.inLoop(t, func(tb *loop) {
-			_, err := tb.commit(tb.Topic("main"), []gossipstate.Mutation{{Key: "app/color", Value: []byte("black"), Clock: 99}}, time.Now())
+			_, err := tb.Commit(tb.Topic("main"), []gossipstate.Mutation{{Key: "app/color", Value: []byte("black"), Clock: 99}}, time.Now())
 			require.NoError(t, err)
 		})
 		within(t, 5*time.Second, "its rumor is refused", func() bool {
@@ -446,7 +446,7 @@ func TestNewAuthorityCopiesTheListWithItsGrant(t *testing.T) {
 		within(t, 10*time.Second, "the grant arrives", func() (granted bool) {
 			next.inLoop(t, func(tb *loop) {
 				granted = tb.Access().Authority(next.self)
-				copied = tb.members().state.Access([]gossipstate.ID{next.self}).Member(members[1].self)
+				copied = tb.Members().State.Access([]gossipstate.ID{next.self}).Member(members[1].self)
 			})
 			return granted
 		})
@@ -464,7 +464,7 @@ func TestAuthorityGrantedBeforeItsStartCopiesTheListWhenReady(t *testing.T) {
 		<-next.Ready()
 		copied := false
 		next.inLoop(t, func(tb *loop) {
-			copied = tb.members().state.Access([]gossipstate.ID{next.self}).Member(members[0].self)
+			copied = tb.Members().State.Access([]gossipstate.ID{next.self}).Member(members[0].self)
 		})
 		require.True(t, copied, "a restart as the only authority would drop all members")
 	})
@@ -481,7 +481,7 @@ func TestAnAuthorityIsReplacedUnderLoadAndNoUpdateIsLost(t *testing.T) {
 		}
 		old.grantAs(t, next, gossipstate.RoleAuthority)
 		within(t, 5*time.Second, "its own list says all", func() (all bool) {
-			next.inLoop(t, func(tb *loop) { all = tb.members().state.Access([]gossipstate.ID{next.self}).Member(members[3].self) })
+			next.inLoop(t, func(tb *loop) { all = tb.Members().State.Access([]gossipstate.ID{next.self}).Member(members[3].self) })
 			return all
 		})
 		written := 0

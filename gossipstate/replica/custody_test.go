@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
+	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -77,7 +77,7 @@ func TestCustodyKeepsUnadoptedKeysOnAllNodes(t *testing.T) {
 		require.Equal(t, []Unadopted{{Topic: "main", Member: writer.host.ID(), Keys: 1, Retained: true}}, unadopted)
 
 		holder.shutDown()
-		require.Equal(t, []string{markRetained}, holder.marks())
+		require.Equal(t, []string{"this node holds shared keys of a silent member that no node has adopted"}, holder.marks())
 		time.Sleep(pastForgetting)
 		require.Empty(t, outsider.status(t, writer.node), "no holder is left to need it")
 		require.Equal(t, "v", holder.boot(outsider).get(t, "k"))
@@ -208,9 +208,9 @@ func TestTakeOverLeavesOutForgedCopiesAfterARestart(t *testing.T) {
 		keeper.set(t, "own", "v")
 		keeper.inLoop(t, func(l *loop) {
 			tt := l.topics["main"]
-			ext, genuine := origin.Of(writer.self, &wire.Entry{Clock: 1}).Ext(), tt.state.Get("genuine").Entry
-			_, err := l.commit(tt.Topic, []gossipstate.Mutation{
-				{Key: "altered", Value: []byte("forged"), Ext: ext, Clock: 1, Written: tt.state.Get("altered").Entry.Written},
+			ext, genuine := origin.Of(writer.self, &wire.Entry{Clock: 1}).Ext(), tt.State.Get("genuine").Entry
+			_, err := l.Commit(tt.Topic, []gossipstate.Mutation{
+				{Key: "altered", Value: []byte("forged"), Ext: ext, Clock: 1, Written: tt.State.Get("altered").Entry.Written},
 				{Key: "invented", Value: []byte("forged"), Ext: ext, Written: 1},
 				{Key: "genuine", Value: genuine.Value, Ext: ext, Clock: 2, Written: genuine.Written},
 			}, time.Now())
@@ -248,7 +248,7 @@ func TestStoreIsMarkedOnlyWhileOwnStateIsLarge(t *testing.T) {
 			require.Empty(t, n.marks())
 			n.set(t, string(rune('a'+key)), value)
 		}
-		require.Equal(t, []string{markLarge + "main"}, n.marks())
+		require.Equal(t, []string{store.MarkOnlyFirstRelease + "this node owns more than 4,096 entries or 1 MiB on topic main"}, n.marks())
 		n.kill()
 		require.NoError(t, n.cfg.Store.SetMarks(nil)) // as release 0.2 leaves it
 		require.NotEmpty(t, n.boot().marks())

@@ -11,19 +11,6 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 )
 
-// slowDisk makes each write of n's own state take d.
-func (n *node) slowDisk(t *testing.T, d time.Duration) {
-	t.Helper()
-	n.inLoop(t, func(tb *loop) {
-		tb.disk.await = func(write func() error) error {
-			return tb.awaitDisk(func() error {
-				time.Sleep(d)
-				return write()
-			})
-		}
-	})
-}
-
 // settledWithDisk returns four connected nodes, of which the first has a store.
 func settledWithDisk(t *testing.T) (*cluster, []*node) {
 	t.Helper()
@@ -49,7 +36,7 @@ func TestASlowDiskMakesNoNodeSuspectAnother(t *testing.T) {
 		require.GreaterOrEqual(t, time.Since(began), 15*time.Second, "not acknowledged before it is stored")
 		slow.slowDisk(t, 0)
 		within(t, 10*time.Second, "all have the key", func() bool { return c.equal(nodes...) })
-		slow.inLoop(t, func(tb *loop) { require.NotZero(t, tb.live.Counters().Slept, "it knows that it could not listen") })
+		slow.inLoop(t, func(tb *loop) { require.NotZero(t, tb.Live.Counters().Slept, "it knows that it could not listen") })
 		time.Sleep(20 * time.Second)
 		for _, n := range nodes {
 			require.Zero(t, n.count(CountTransition, "suspect")+n.count(CountTransition, "dead"))
@@ -85,8 +72,9 @@ func TestBeatsUseTheOldChainWhileANewOneIsStored(t *testing.T) {
 		slow := nodes[0]
 		slow.slowDisk(t, 15*time.Second)
 		slow.inLoop(t, func(tb *loop) {
-			tb.renewChain(time.Now())
-			require.NoError(t, tb.resign(time.Now()))
+			old := tb.Me.Chain.Anchor()
+			tb.RenewBeats(time.Now())
+			require.NotEqual(t, old, tb.Me.Signed.Chain.Anchor())
 		})
 		slow.slowDisk(t, 0)
 		time.Sleep(20 * time.Second)
@@ -147,7 +135,7 @@ func TestANodeWithASlowDiskRestsBetweenCommitsUnderOverload(t *testing.T) {
 		n.inLoop(t, func(tb *loop) {
 			for i := range 3 * policy.DeliveryBudget {
 				writer := gossipstate.Digest{Owner: gossipstate.ID{1, byte(i), byte(i >> 8)}, Generation: 1, Version: 1}
-				tb.topics["main"].observe(&gossipstate.Digest{}, &writer, true, time.Now())
+				tb.topics["main"].Pacer.Observe(&gossipstate.Digest{}, &writer, true, time.Now())
 			}
 		})
 		require.GreaterOrEqual(t, secondWrite(), disk+policy.MaxCommitRest/2)

@@ -27,14 +27,11 @@ func (r *Replica) holderConfig() holder.Config {
 	const sketchCells = 512
 	c := &r.cfg
 	cfg := holder.Config{
-		Self: r.self, Network: c.Network, Topics: c.Topics,
+		Self: r.self, Network: c.Network, Topics: c.Topics, Store: r.store,
 		Follower: r.follows, Trusted: r.trusted(), KeepsKeys: r.keepsKeys(), Large: r.domain("").Large,
 		AntiEntropy: c.AntiEntropy, FirstSync: c.FirstSync, TombstoneTTL: c.TombstoneTTL, Keep: c.Keep, KeepAfter: c.KeepAfter,
 		Neighbours: c.Neighbours, MaxMemory: c.MaxMemory, Liveness: c.Liveness,
 		SketchCells: func(owners int) int { return max(sketchCells, 2*owners) },
-	}
-	if c.Store != nil {
-		cfg.Store = c.Store
 	}
 	if r.gate != nil {
 		cfg.Authorities = r.gate.roots

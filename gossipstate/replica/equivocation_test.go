@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -33,7 +34,7 @@ func (n *node) take(t *testing.T, topic string, u wire.Update) (outcome gossipst
 	v, err := wire.Verify(wire.Domain{Network: n.cfg.Network, Topic: topic}, u)
 	require.NoError(t, err)
 	n.inLoop(t, func(tb *loop) {
-		outcome, _, err = tb.receive(tb.Topic(topic), &v, arrival{from: n.host.ID(), path: "sync"}, time.Now())
+		outcome, _, err = tb.Receive(tb.Topic(topic), &v, holder.Arrival{From: n.self, Cause: holder.CauseSync}, time.Now())
 	})
 	return outcome, err
 }
@@ -101,23 +102,6 @@ func TestAnEquivocationIsProvedShownAndSettledByTheLargerRoot(t *testing.T) {
 	})
 }
 
-func TestCompactionMovesProofsWithoutChangingThem(t *testing.T) {
-	var tt topicState
-	proof := gossipstate.Equivocation{
-		Loser:  wire.SignedDigest{Digest: []byte("a"), Signature: []byte("b")},
-		Winner: wire.SignedDigest{Digest: []byte("c"), Signature: []byte("d")},
-	}
-	owners := []gossipstate.ID{{2}, {1}, {3}}
-	for _, owner := range owners {
-		tt.evidence.Add(owner, proof)
-	}
-	tt.compactEvidence()
-	require.Equal(t, owners, tt.evidence.Owners())
-	moved, _ := tt.evidence.Get(owners[0])
-	require.Equal(t, proof, moved)
-	require.NotSame(t, &proof.Winner.Signature[0], &moved.Winner.Signature[0])
-}
-
 func TestAForkedRumorIsProofThoughItIsStale(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
@@ -129,7 +113,7 @@ func TestAForkedRumorIsProofThoughItIsStale(t *testing.T) {
 		}
 		v, err := wire.Verify(wire.Domain{Network: "test", Topic: "main"}, smaller.update("main"))
 		require.NoError(t, err)
-		n.inLoop(t, func(tb *loop) { tb.takeRumor(tb.topics["main"], &v, n.host.ID()) })
+		n.inLoop(t, func(tb *loop) { tb.ReceiveRumor(tb.Topic("main"), &v, n.self, time.Now()) })
 		require.True(t, n.equivocated(t, larger.id))
 		want, _, _ := larger.states["main"].Digest(larger.id)
 		require.Equal(t, want, n.digest(t, "main", larger.id))

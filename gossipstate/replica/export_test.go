@@ -107,13 +107,16 @@ func TestWhatWasImportedIsOnDiskOnceThatIsSaid(t *testing.T) {
 			}))
 			return owners
 		}
+		again.faults.batchDelay.Store(int64(3 * time.Second))
+		again.inLoop(t, func(tb *loop) { // a batch that has nothing of the import is in progress
+			tb.Disk.Rewrite("main", gossipstate.ID{1})
+			tb.Disk.FlushNow(time.Now())
+		})
 		im := again.Import(false)
 		for _, s := range backup {
 			_, err := im.Add(t.Context(), s)
 			require.NoError(t, err)
 		}
-		again.inLoop(t, func(tb *loop) { tb.disk.writing = true }) // a batch is on its way that has nothing of it
-		time.AfterFunc(3*time.Second, func() { again.inLoop(t, func(tb *loop) { tb.disk.written(diskBatch{}, nil) }) })
 		require.NoError(t, im.Flush(t.Context()))
 		require.ElementsMatch(t, []gossipstate.ID{a.self, n.self}, stored())
 		require.NoError(t, im.Flush(t.Context()), "there is nothing left to write")
@@ -286,7 +289,7 @@ func TestOpenSnapshotTakesOnlyWholeSnapshots(t *testing.T) {
 		var delta []gossipstate.Update
 		a.inLoop(t, func(tb *loop) {
 			d := whole.Digest()
-			delta = tb.topics["main"].state.Updates(wire.Want{Owner: a.self, Generation: d.Generation, Version: d.Version - 1}, wire.MaxFrame)
+			delta = tb.topics["main"].State.Updates(wire.Want{Owner: a.self, Generation: d.Generation, Version: d.Version - 1}, wire.MaxFrame)
 		})
 		for what, updates := range map[string][][]byte{
 			"nothing": nil, "the first part alone": parts[:1], "the last part alone": parts[1:],

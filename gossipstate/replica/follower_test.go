@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -38,7 +39,7 @@ func TestAFollowerHearsAllAndSaysNothing(t *testing.T) {
 			}
 			require.Zero(t, n.digest(t, "members", follower.self))
 			n.inLoop(t, func(tb *loop) {
-				require.Zero(t, tb.peers.Neighbours(func(p *policy.Peer) bool { return !p.TakesBeats }))
+				require.Zero(t, tb.Peers.Neighbours(func(p *policy.Peer) bool { return !p.TakesBeats }))
 			})
 		}
 		require.Zero(t, follower.count(CountPublish, "ok"))
@@ -73,9 +74,9 @@ func TestAFollowerKeepsAnOwnerAsLongAsItSigns(t *testing.T) {
 		follower := c.start(asFollower(), withConfig(func(cfg *Config) { cfg.Liveness.ForgetAfter = forgetAfter }))
 		follower.inLoop(t, func(tb *loop) {
 			for _, topic := range []string{"members", "main"} {
-				v, err := wire.Verify(tb.topics[topic].domain, p.update(topic))
+				v, err := wire.Verify(tb.topics[topic].Domain, p.update(topic))
 				require.NoError(t, err)
-				_, _, err = tb.receive(tb.Topic(topic), &v, arrival{from: "test", path: "sync"}, time.Now())
+				_, _, err = tb.Receive(tb.Topic(topic), &v, holder.Arrival{From: gossipstate.ID{1}, Cause: holder.CauseSync}, time.Now())
 				require.NoError(t, err)
 			}
 		})
@@ -83,9 +84,9 @@ func TestAFollowerKeepsAnOwnerAsLongAsItSigns(t *testing.T) {
 		require.Equal(t, "soon", follower.get(t, "gone"))
 		p.write(t, "members")
 		follower.inLoop(t, func(tb *loop) {
-			v, err := wire.Verify(tb.members().domain, p.update("members"))
+			v, err := wire.Verify(tb.Members().Domain, p.update("members"))
 			require.NoError(t, err)
-			_, _, err = tb.receive(tb.members(), &v, arrival{from: "test", path: "sync"}, time.Now())
+			_, _, err = tb.Receive(tb.Members(), &v, holder.Arrival{From: gossipstate.ID{1}, Cause: holder.CauseSync}, time.Now())
 			require.NoError(t, err)
 		})
 		time.Sleep(forgetAfter - 2*time.Minute)
@@ -117,17 +118,17 @@ func TestAFollowerKnowsWhenAQuietMemberWasLastAlive(t *testing.T) {
 		near, far, follower := c.start(slowly), c.start(slowly), c.start(asFollower())
 		c.line(follower, near, far)
 		heard := func() (at time.Time) {
-			follower.inLoop(t, func(tb *loop) { at = tb.live.Heard(far.self) })
+			follower.inLoop(t, func(tb *loop) { at = tb.Live.Heard(far.self) })
 			return at
 		}
-		time.Sleep(beatPollEvery / 2)
+		time.Sleep(holder.BeatPollEvery / 2)
 		dropped := follower.count(CountDropped, "stale")
-		time.Sleep(2 * beatPollEvery)
+		time.Sleep(2 * holder.BeatPollEvery)
 		require.Equal(t, dropped, follower.count(CountDropped, "stale"), "an answer is no drop")
-		require.Less(t, time.Since(heard()), beatPollEvery, "though it has signed nothing")
+		require.Less(t, time.Since(heard()), holder.BeatPollEvery, "though it has signed nothing")
 		far.kill()
 		died := time.Now()
-		time.Sleep(2 * beatPollEvery)
+		time.Sleep(2 * holder.BeatPollEvery)
 		require.WithinDuration(t, died, heard(), 10*time.Second, "its last beat counts from when it was, not from when it was told")
 	})
 }
@@ -241,9 +242,9 @@ func TestWhatALaterVersionAddsPassesThroughUnchanged(t *testing.T) {
 			t.Helper()
 			within(t, 15*time.Second, how, func() bool { return n.digest(t, "main", p.id).Version == 1 })
 			n.inLoop(t, func(tb *loop) {
-				_, have, _ := tb.topics["main"].state.Digest(p.id)
+				_, have, _ := tb.topics["main"].State.Digest(p.id)
 				require.Equal(t, signed, have, how)
-				require.Equal(t, e.Ext, tb.topics["main"].state.GetOwned(p.id, e.Key).Entry.Ext, how)
+				require.Equal(t, e.Ext, tb.topics["main"].State.GetOwned(p.id, e.Key).Entry.Ext, how)
 			})
 			proof, err := n.topic(t).Prove(t.Context(), e.Key, p.host.ID())
 			require.NoError(t, err)

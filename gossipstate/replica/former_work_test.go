@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 )
 
 func TestFormerWorkOutlastsARestartAndThenExpires(t *testing.T) {
@@ -26,7 +28,7 @@ func TestFormerWorkOutlastsARestartAndThenExpires(t *testing.T) {
 			values, err := n.topic(t).FormerWork(t.Context())
 			require.NoError(t, err)
 			require.Equal(t, want, values)
-			time.Sleep(2 * formerWorkFor)
+			time.Sleep(2 * holder.FormerWorkFor)
 		}
 	})
 }

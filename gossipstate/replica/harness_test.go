@@ -49,6 +49,7 @@ type node struct {
 	host   host.Host
 	key    crypto.PrivKey
 	pubsub *pubsub.PubSub
+	faults *faultyStore // nil without a store
 	index  int
 	done   chan error
 	stop   context.CancelFunc
@@ -190,6 +191,10 @@ func (c *cluster) start(options ...nodeOption) *node {
 		n.Replica, err = New(n.host, n.pubsub, setup.cfg)
 		require.NoError(c.t, err)
 	}
+	if n.store != nil {
+		n.faults = &faultyStore{Store: n.store, self: n.self}
+		n.store = n.faults
+	}
 	go func() { n.done <- n.Run(ctx) }()
 	c.t.Cleanup(n.kill)
 	c.nodes = append(c.nodes, n)
@@ -317,7 +322,7 @@ func (n *node) count(name, label string) uint64 {
 // digest is what the node holds of an owner on a topic; the zero Digest when it holds nothing.
 func (n *node) digest(t *testing.T, topic string, owner gossipstate.ID) (d gossipstate.Digest) {
 	t.Helper()
-	n.inLoop(t, func(tb *loop) { d, _, _ = tb.topics[topic].state.Digest(owner) })
+	n.inLoop(t, func(tb *loop) { d, _, _ = tb.topics[topic].State.Digest(owner) })
 	return d
 }
 

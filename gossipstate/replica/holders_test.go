@@ -11,6 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -182,7 +184,7 @@ func TestRepeatedQueriesStayWithinTheSyncRate(t *testing.T) {
 		a := c.start()
 		b := c.spokes(a, 1)[0]
 		began := time.Now()
-		for range 3 * maxRequests {
+		for range 3 * session.MaxRequests {
 			answers, err := a.topic(t).Ask(t.Context())
 			require.NoError(t, err)
 			require.NoError(t, answers[0].Err)
@@ -200,8 +202,8 @@ func TestTopicListOlderThanTheAgentIsIgnored(t *testing.T) {
 		var list []byte
 		var err error
 		n.inLoop(t, func(tb *loop) {
-			_, err = tb.commit(tb.members(), []gossipstate.Mutation{{Key: keyAgent, Value: []byte("p2pnode/old")}}, time.Now())
-			list = tb.topicList(n.self)
+			_, err = tb.Commit(tb.Members(), []gossipstate.Mutation{{Key: holder.KeyAgent, Value: []byte("p2pnode/old")}}, time.Now())
+			list = tb.TopicList(n.self)
 		})
 		require.NoError(t, err)
 		require.Nil(t, list)
@@ -216,10 +218,13 @@ func TestSyncCostIgnoresTopicsThatThePeerLacks(t *testing.T) {
 			topics = append(topics, fmt.Sprint("topic-", i))
 		}
 		few, many := c.spokes(hub, 1)[0], c.spokes(hub, 1, holderOf(topics...))[0]
+		for _, n := range c.nodes {
+			n.opensNoSyncs(t)
+		}
 		sent := func(n *node) int {
-			s, err := n.syncWith(t.Context(), hub.host.ID())
-			require.NoError(t, err)
-			return s.framer.sent
+			before := n.count(CountSyncBytes, "out")
+			n.syncNow(t, hub)
+			return int(n.count(CountSyncBytes, "out") - before)
 		}
 		require.Equal(t, sent(few), sent(many))
 	})

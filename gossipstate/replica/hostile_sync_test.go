@@ -17,6 +17,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -57,7 +58,7 @@ func (s *siege) held(t *testing.T, topic string, owner gossipstate.ID) gossipsta
 	}
 	d.Version, d.Root, d.Bytes = 0, gossipstate.Root{}, 0
 	s.n.inLoop(t, func(tb *loop) {
-		if tb.members().state.GetOwned(owner, liveness.SuspectsKey).Entry != nil {
+		if tb.Members().State.GetOwned(owner, liveness.SuspectsKey).Entry != nil {
 			d.Entries--
 		}
 	})
@@ -82,7 +83,7 @@ func (s *siege) withstood(t *testing.T) {
 	require.Equal(t, "alive", s.ally.status(t, s.n))
 	require.NoError(t, s.p.host.Close())
 	within(t, 5*time.Second, "nothing is left of the peer", func() (clean bool) {
-		s.n.inLoop(t, func(tb *loop) { clean = tb.links[s.p.host.ID()] == nil && tb.syncs.Served() == 0 && len(tb.links) == 1 })
+		s.n.inLoop(t, func(tb *loop) { clean = tb.links[s.p.host.ID()] == nil && tb.Syncs.Served() == 0 && len(tb.links) == 1 })
 		return clean
 	})
 }
@@ -165,7 +166,7 @@ func TestWhatBreaksTheRulesOfSyncEndsTheStreamAndIsCounted(t *testing.T) {
 		}},
 		"lists of hashes without end": {"too_large", func(p *rawPeer, n *node) *rawStream {
 			s := p.greeted(n)
-			for range maxRequests + 1 {
+			for range session.MaxRequests + 1 {
 				s.send(&wire.SyncFrame{Ask: &wire.SyncAsk{Topic: "main"}})
 			}
 			return s
@@ -234,7 +235,7 @@ func TestWhatBreaksTheRulesOfSyncEndsTheStreamAndIsCounted(t *testing.T) {
 		}},
 		"requests without end": {"too_large", func(p *rawPeer, n *node) *rawStream {
 			s := p.greeted(n)
-			for range maxRequests + 1 {
+			for range session.MaxRequests + 1 {
 				s.send(&wire.SyncFrame{Wants: &wire.SyncWants{Topic: "main"}})
 			}
 			return s
@@ -388,8 +389,8 @@ func TestHalfOpenStreamsLeaveRoomForOthers(t *testing.T) {
 		}
 		time.Sleep(20 * time.Second)
 		s.n.inLoop(t, func(tb *loop) {
-			require.LessOrEqual(t, tb.syncs.Served(), policy.MaxServedPeer+1)
-			require.Equal(t, 2, tb.peers.Neighbours(nil))
+			require.LessOrEqual(t, tb.Syncs.Served(), policy.MaxServedPeer+1)
+			require.Equal(t, 2, tb.Peers.Neighbours(nil))
 		})
 		require.NotZero(t, s.n.count(CountSync, "refused"))
 		joiner := s.start(withoutRumors())
@@ -437,8 +438,8 @@ func TestTheStateOfOnePeerIsBounded(t *testing.T) {
 		s.p.push(s.n, "members", updates...).send(&wire.SyncFrame{Done: true})
 		within(t, 10*time.Second, "all have come", func() bool { return s.n.count(CountDropped, "gap") >= announced })
 		s.n.inLoop(t, func(tb *loop) {
-			require.LessOrEqual(t, tb.pulls.Len(), policy.MaxPulls)
-			require.LessOrEqual(t, tb.pulls.Running(), policy.MaxSyncsStarted)
+			require.LessOrEqual(t, tb.Pulls().Len(), policy.MaxPulls)
+			require.LessOrEqual(t, tb.Pulls().Running(), policy.MaxSyncsStarted)
 		})
 		require.NotZero(t, s.n.count(CountPull, "refused"))
 		s.withstood(t)

@@ -11,6 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -28,7 +30,7 @@ func BenchmarkIntake(b *testing.B) {
 	for i := range writers {
 		public, private, err := ed25519.GenerateKey(nil)
 		require.NoError(b, err)
-		me := identity{}
+		me := policy.Self{}
 		me.ID, me.Generation = gossipstate.ID(public), 1
 		me.Publish(10 * time.Second)
 		me.RenewChain([16]byte{}, 4096, time.Now(), time.Now())
@@ -51,7 +53,7 @@ func BenchmarkIntake(b *testing.B) {
 		require.NoError(b, err)
 		var outcome gossipstate.Outcome
 		require.NoError(b, r.do(b.Context(), func(t *loop) {
-			outcome, _, _ = t.receive(t.Topic(m.topic), &v, arrival{from: PeerOf(u.Digest.Owner), path: "sync", heard: true}, time.Now())
+			outcome, _, _ = t.Receive(t.Topic(m.topic), &v, holder.Arrival{From: u.Digest.Owner, Cause: holder.CauseSync, Heard: true}, time.Now())
 		}))
 		require.True(b, outcome == gossipstate.Applied)
 	}
@@ -80,9 +82,9 @@ func BenchmarkIntake(b *testing.B) {
 			take(m)
 			if n%(perSecond/batch) == 0 {
 				now = now.Add(time.Second)
-				require.NoError(b, r.do(b.Context(), func(t *loop) { t.nextMaintenance = now.Add(time.Hour); t.disk.flush(now) }))
+				require.NoError(b, r.do(b.Context(), func(t *loop) { t.nextMaintenance = now.Add(time.Hour); t.Disk.Flush(now) }))
 				for writing := true; writing; time.Sleep(5 * time.Millisecond) {
-					require.NoError(b, r.do(b.Context(), func(t *loop) { writing = t.disk.writing }))
+					require.NoError(b, r.do(b.Context(), func(t *loop) { writing = t.Disk.MayLack("main", wire.ID{}) }))
 				}
 			}
 		}

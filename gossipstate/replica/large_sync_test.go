@@ -172,7 +172,7 @@ func TestALargeOwnerResumesFromAnotherPeerAlthoughItMovedOn(t *testing.T) {
 			first.serveTo(n)
 			c.dial(first.host, n.host)
 			within(t, 5*time.Second, "some parts are there", func() (begun bool) {
-				n.inLoop(t, func(tb *loop) { begun = tb.topics["main"].state.Staged(a.id, first.id) != nil })
+				n.inLoop(t, func(tb *loop) { begun = tb.topics["main"].State.Staged(a.id, first.id) != nil })
 				return begun && first.sent() > (cut-1)*3*wire.MaxValue
 			})
 			time.Sleep(80 * time.Millisecond) // what was sent arrives

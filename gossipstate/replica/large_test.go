@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -68,7 +69,7 @@ func TestALargeTopicReachesAJoiner(t *testing.T) {
 		joiner := c.start(withoutRumors(), roomy)
 		c.connect(joiner, full)
 		within(t, time.Minute, "both hold the same", func() bool { return c.equal(joiner, full) })
-		joiner.inLoop(t, func(tb *loop) { require.Equal(t, owners, tb.topics["main"].state.Totals().Owners) })
+		joiner.inLoop(t, func(tb *loop) { require.Equal(t, owners, tb.topics["main"].State.Totals().Owners) })
 		require.Less(t, joiner.count(CountSyncBytes, "in"), uint64(owners*wire.MaxBytes*11/10))
 	})
 }
@@ -84,16 +85,16 @@ func TestACutTransferResumes(t *testing.T) {
 			a.write(t, "main", gossipstate.Mutation{Key: "~/a", Value: make([]byte, perOwner/2)}, gossipstate.Mutation{Key: "~/b", Value: make([]byte, perOwner/2)})
 			source.inLoop(t, func(tb *loop) {
 				for _, topic := range []string{"members", "main"} {
-					v, err := wire.Verify(tb.topics[topic].domain, a.update(topic))
+					v, err := wire.Verify(tb.topics[topic].Domain, a.update(topic))
 					require.NoError(t, err)
-					_, _, err = tb.receive(tb.Topic(topic), &v, arrival{from: "test"}, time.Now())
+					_, _, err = tb.Receive(tb.Topic(topic), &v, holder.Arrival{From: gossipstate.ID{1}}, time.Now())
 					require.NoError(t, err)
 				}
 			})
 		}
 		joiner := c.start(withoutRumors(), withFirstSync(0))
 		have := func() (n int) {
-			joiner.inLoop(t, func(tb *loop) { n = tb.topics["main"].state.Totals().Owners })
+			joiner.inLoop(t, func(tb *loop) { n = tb.topics["main"].State.Totals().Owners })
 			return n
 		}
 		cuts := 0

@@ -34,7 +34,7 @@ func removalsOf(t *testing.T, r *Reader) func() []string {
 
 // holdsValue reports whether n's own namespace has a value under key.
 func (n *node) holdsValue(t *testing.T, key string) (live bool) {
-	n.inLoop(t, func(tb *loop) { live = tb.topics["main"].state.GetOwned(n.self, key).Live() })
+	n.inLoop(t, func(tb *loop) { live = tb.topics["main"].State.GetOwned(n.self, key).Live() })
 	return live
 }
 

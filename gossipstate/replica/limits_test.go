@@ -117,17 +117,6 @@ func TestANodeDoesNotStartOnOwnStateBeyondItsLimits(t *testing.T) {
 	})
 }
 
-func FuzzParseLimits(f *testing.F) {
-	for _, seed := range []string{"", "262144 67108864", "1 1", "9999999999 9999999999 more", "-1 x"} {
-		f.Add([]byte(seed))
-	}
-	f.Fuzz(func(t *testing.T, value []byte) {
-		l := parseLimits(value)
-		require.True(t, l.Entries >= wire.MaxEntries && l.Entries <= wire.MaxLargeEntries && l.Bytes >= wire.MaxBytes && l.Bytes <= wire.MaxLargeBytes)
-		require.Equal(t, l, parseLimits(encodeLimits(l, false)))
-	})
-}
-
 func TestMemberThatIsGoneLowersNoQuota(t *testing.T) {
 	for _, status := range []string{"left", "dead"} {
 		t.Run(status, func(t *testing.T) {

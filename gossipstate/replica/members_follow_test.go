@@ -17,6 +17,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/discovery"
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -167,7 +168,7 @@ func TestChangingTagsKeepsTheRestOfTheDescription(t *testing.T) {
 		require.Equal(t, want, published())
 
 		var tooLong *gossipstate.KeyError
-		require.ErrorAs(t, n.SetTags(t.Context(), map[string]string{"zone": strings.Repeat("x", maxTags)}), &tooLong)
+		require.ErrorAs(t, n.SetTags(t.Context(), map[string]string{"zone": strings.Repeat("x", holder.MaxFieldSize(holder.KeyTags))}), &tooLong)
 		require.Equal(t, want, published())
 
 		want.Tags = nil

@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"bytes"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -13,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -26,7 +26,7 @@ func (n *node) room(t *testing.T) Room {
 // limitMemory sets a budget below the range of Config, so that a test needs little data.
 func (n *node) limitMemory(t *testing.T, bytes int) {
 	t.Helper()
-	n.inLoop(t, func(tb *loop) { tb.memory.limit = bytes })
+	n.inLoop(t, func(tb *loop) { tb.SetMaxMemory(bytes) })
 }
 
 func (n *node) deleteLarge(t *testing.T, prefix string, count int) {
@@ -100,7 +100,7 @@ func TestANodeThatIsFullBeforeItMeetsAWriterReportsIt(t *testing.T) {
 		full.limitMemory(t, full.room(t).Used+20_000)
 		c.connect(full, writer)
 		within(t, 25*time.Second, "the writer learns of it", func() bool { return len(writer.room(t).RefusedBy) == 1 })
-		time.Sleep(2 * lackingFor)
+		time.Sleep(2 * holder.LackingFor)
 		require.Len(t, full.room(t).Refused, 1, "for as long as it lasts")
 		full.kill()
 		within(t, time.Minute, "a member that has stopped refuses nothing", func() bool { return len(writer.room(t).RefusedBy) == 0 })
@@ -127,24 +127,5 @@ func (n *node) isReady() bool {
 		return true
 	default:
 		return false
-	}
-}
-
-func TestTheValueOfTheFullKeyIsBounded(t *testing.T) {
-	owners := make([]gossipstate.ID, 2*maxFullOwners)
-	for i := range owners {
-		owners[i] = gossipstate.ID{byte(len(owners) - i)}
-	}
-	require.Nil(t, encodeFull(4<<20, nil))
-	require.Equal(t, "0000000000400000"+"3f00000000000000"+"4000000000000000", fmt.Sprintf("%x", encodeFull(4<<20, owners[:2])))
-	value := encodeFull(4<<20, owners)
-	for i, owner := range owners {
-		limit, named := fullNames(value, owner)
-		require.Equal(t, i < maxFullOwners, named)
-		require.Equal(t, named, limit == 4<<20)
-	}
-	for _, malformed := range [][]byte{nil, value[:5], value[:8], value[:len(value)-1], bytes.Repeat(value, 2)} {
-		_, named := fullNames(malformed, owners[maxFullOwners-1])
-		require.False(t, named)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/liveness"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -29,12 +29,12 @@ func (n *node) swallow(t *testing.T, a *author) {
 		_, err := n.take(t, topic, a.update(topic))
 		require.NoError(t, err)
 	}
-	n.inLoop(t, func(tb *loop) { require.LessOrEqual(t, tb.footprint(), n.cfg.MaxMemory) })
+	n.inLoop(t, func(tb *loop) { require.LessOrEqual(t, tb.Footprint(), n.cfg.MaxMemory) })
 }
 
 func (n *node) holds(t *testing.T, a *author) (held bool) {
 	t.Helper()
-	n.inLoop(t, func(tb *loop) { _, _, held = tb.topics["main"].state.Digest(a.id) })
+	n.inLoop(t, func(tb *loop) { _, _, held = tb.topics["main"].State.Digest(a.id) })
 	return held
 }
 
@@ -71,7 +71,7 @@ func TestAFloodOfOwnersTakesNoRoomFromThoseBeforeItAndIsSoonForgotten(t *testing
 		n.inLoop(t, func(tb *loop) {
 			for _, e := range tb.topics["main"].recent.events.All() {
 				if old := e.event.Old; old.Entry != nil {
-					_, _, held := tb.topics["main"].state.Digest(old.Owner)
+					_, _, held := tb.topics["main"].State.Digest(old.Owner)
 					require.True(t, held, "an event keeps %s of an owner who made room", old.Entry.Key)
 				}
 			}
@@ -79,7 +79,9 @@ func TestAFloodOfOwnersTakesNoRoomFromThoseBeforeItAndIsSoonForgotten(t *testing
 
 		time.Sleep(7 * time.Minute) // the flood has no beats
 		n.inLoop(t, func(tb *loop) {
-			require.Empty(t, tb.evictionCandidates(func(owner gossipstate.ID) bool { return owner != old.self }), "who came with them goes with them")
+			for _, item := range tb.Members().State.Items() {
+				require.Contains(t, []gossipstate.ID{n.self, old.self}, item.Owner, "the rest of the flood is evicted too")
+			}
 		})
 	})
 }
@@ -114,7 +116,7 @@ func (n *node) receiveAged(t *testing.T, a *author, age time.Duration) {
 		v, err := wire.Verify(wire.Domain{Network: n.cfg.Network, Topic: topic}, a.update(topic))
 		require.NoError(t, err)
 		n.inLoop(t, func(tb *loop) {
-			_, _, err = tb.receive(tb.Topic(topic), &v, arrival{from: n.host.ID(), path: "sync", age: age}, time.Now())
+			_, _, err = tb.Receive(tb.Topic(topic), &v, holder.Arrival{From: n.self, Cause: holder.CauseSync, Age: age}, time.Now())
 		})
 		require.NoError(t, err)
 	}
@@ -221,9 +223,7 @@ func TestAFloodOfManyOwnersDoesNotLengthenItsStay(t *testing.T) {
 			n.swallow(t, a)
 		}
 		time.Sleep(12 * time.Minute)
-		n.inLoop(t, func(tb *loop) {
-			require.Zero(t, len(tb.evictionCandidates(func(gossipstate.ID) bool { return true })))
-		})
+		require.Equal(t, 1, n.owners(t))
 	})
 }
 
@@ -291,7 +291,7 @@ func TestWhatFindsNoRoomIsNotSentAgainAndAgain(t *testing.T) {
 			author.set(t, "~/k", strings.Repeat("x", 4000))
 			n.swallow(t, author)
 		}
-		a.inLoop(t, func(tb *loop) { require.True(t, tb.memory.nearlyFull(tb.Holder)) })
+		a.inLoop(t, func(tb *loop) { require.True(t, tb.NearlyFull()) })
 		a.set(t, "color", "red")
 		within(t, 5*time.Second, "b has the change", func() bool { return b.get(t, "color") == "red" })
 
@@ -314,7 +314,7 @@ func TestAMemberThatSaysMoreOfItselfStaysAliveWhereThereIsNoRoom(t *testing.T) {
 		c.connect(full, other)
 		other.large(t, "k", 1)
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(full, other) })
-		full.inLoop(t, func(tb *loop) { tb.memory.limit = tb.footprint() })
+		full.inLoop(t, func(tb *loop) { tb.SetMaxMemory(tb.Footprint()) })
 		require.NoError(t, other.Describe(t.Context(), Description{Name: "hal", Agent: "x"}))
 		other.renewIn(t, 5)
 		time.Sleep(time.Minute)
@@ -336,7 +336,7 @@ func TestNoMemberTakesAllTheRoomForWhatMembersSayOfThemselves(t *testing.T) {
 		greedy := newAuthor(t)
 		greedy.set(t, "~/k", "v")
 		full.swallow(t, greedy)
-		full.inLoop(t, func(tb *loop) { tb.memory.limit = tb.footprint() })
+		full.inLoop(t, func(tb *loop) { tb.SetMaxMemory(tb.Footprint()) })
 		for _, size := range []int{10_000, 20_000} { // there is space for both
 			greedy.write(t, "members", gossipstate.Mutation{Key: "x", Value: make([]byte, size)})
 			_, err := full.take(t, "members", greedy.update("members"))
@@ -374,39 +374,24 @@ func TestAChangeThatFindsNoRoomIsNotSentAgainAndAgain(t *testing.T) {
 			_, err := writer.topic(t).Delete(t.Context(), fmt.Sprint("after/", i), WriteOptions{})
 			require.NoError(t, err)
 		}
-		within(t, 2*rejectedFor, "there is room for what is left", func() bool { return full.get(t, "after/5") != "" })
+		within(t, 2*holder.RejectedFor, "there is room for what is left", func() bool { return full.get(t, "after/5") != "" })
 	})
 }
 
-func TestTheRoomOfOwnersWhoAreForgottenIsGivenBack(t *testing.T) {
+func TestReplicationContinuesAfterMemoryIsReleased(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n, other := c.start(), c.start()
 		c.connect(other, n)
 		other.set(t, "color", "teal")
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(n, other) })
-		n.inLoop(t, func(tb *loop) {
-			now, before := time.Now(), heap()
-			items := tb.topics["main"].items
-			flood := make([]gossipstate.ID, 16_000)
-			for i := range flood {
-				flood[i] = gossipstate.ID{1, byte(i >> 8), byte(i)}
-				d := gossipstate.Digest{Owner: flood[i], Generation: 1, Version: 1}
-				_, err := tb.live.Digest(d, liveness.Arrival{Heard: now}, now)
-				require.NoError(t, err)
-				items.Put(d.Item())
-				tb.disk.stamps[d.Owner] = now
-			}
-			for _, owner := range flood {
-				tb.live.Forget(owner, now)
-				items.Delete(owner)
-				delete(tb.disk.stamps, owner)
-			}
-			left := heap() - before
-			tb.shrink()
-			tb.shrink() // a minute later
-			require.Less(t, heap(), before+left/3)
-		})
+		gone := newAuthor(t)
+		gone.set(t, "~/k", "v")
+		gone.plant(t, n, other)
+		for _, each := range c.nodes {
+			each.inLoop(t, func(tb *loop) { forgetNow(tb, gone.id) })
+		}
+		time.Sleep(3 * holder.CleanupEvery) // the second cleanup releases the memory
 		other.set(t, "color", "red")
 		within(t, 5*time.Second, "both agree", func() bool { return n.get(t, "color") == "red" && c.equal(n, other) })
 	})

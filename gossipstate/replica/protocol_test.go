@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 )
 
 // PROTOCOL.md names what other implementations must make alike: names, the peer id of an owner, the id of a message.
@@ -26,7 +27,7 @@ func TestTheNamesOfTheProtocolAreThoseOfTheCode(t *testing.T) {
 	shows("`" + string(r.pushProtocol()) + "`")
 	shows("`" + string(r.accessProtocol()) + "`")
 	require.Equal(t, r.syncProtocol(), SyncProtocol(network))
-	for _, key := range []string{keyName, keyAgent, keyTags, keyAddrs, keyIP, keyCoord} {
+	for _, key := range []string{holder.KeyName, holder.KeyAgent, holder.KeyTags, holder.KeyAddrs, holder.KeyIP, holder.KeyCoord} {
 		shows("| `" + key + "` |")
 	}
 }

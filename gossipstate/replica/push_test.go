@@ -21,6 +21,7 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/relay"
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -34,9 +35,10 @@ func (c *cluster) busy(n int, options ...nodeOption) (nodes []*node) {
 	if testing.Short() {
 		c.t.Skip("takes seconds; the simulator covers pushes too")
 	}
+	rng := rand.New(rand.NewPCG(1, 2))
 	for i := range n {
 		nodes = append(nodes, c.start(options...))
-		for _, earlier := range sample(nodes[:i], 6) {
+		for _, earlier := range holder.Sample(rng, nodes[:i], 6) {
 			c.connect(nodes[i], earlier)
 		}
 	}
@@ -312,7 +314,7 @@ func TestABadPushEndsItsStreamAndChangesNothing(t *testing.T) {
 		sender, receiver := nodes[0], nodes[1]
 		sender.set(t, "key", "value")
 		var forged wire.Update
-		sender.inLoop(t, func(tb *loop) { forged, _ = tb.topics["main"].state.Rumor(sender.self, 0) })
+		sender.inLoop(t, func(tb *loop) { forged, _ = tb.topics["main"].State.Rumor(sender.self, 0) })
 		forged.Digest.Version++
 		forged.Signed.Digest = wire.MarshalDigest(&forged.Digest)
 		for label, frame := range map[string][]byte{
@@ -322,7 +324,7 @@ func TestABadPushEndsItsStreamAndChangesNothing(t *testing.T) {
 		} {
 			stream, err := sender.host.NewStream(t.Context(), receiver.host.ID(), sender.pushProtocol())
 			require.NoError(t, err)
-			require.NoError(t, (&framer{stream: stream, timeout: time.Second, count: func(string, int) {}}).write(frame))
+			require.NoError(t, session.NewWriter(stream, time.Second, func(string, int) {}).Write(frame))
 			_, err = stream.Read(make([]byte, 1))
 			require.ErrorIs(t, err, network.ErrReset, label)
 			require.EqualValues(t, 1, receiver.count(CountDropped, label), label)
@@ -337,12 +339,12 @@ func TestPollsOfOlderReleasesAreAnswered(t *testing.T) {
 		poller, writer := c.start(withConfig(func(cfg *Config) { cfg.PullOnly = true })), c.start()
 		c.connect(poller, writer)
 		within(t, time.Minute, "both agree", func() bool { return c.equal(poller, writer) })
-		s := &session{r: poller.Replica, peer: writer.host.ID()}
-		_, err := s.open(t.Context(), poller.pollProtocol(), nil, func(ctx context.Context, s *session.Session) error {
+		poll := syncRequest{peer: writer.host.ID(), protocol: poller.pollProtocol()}
+		_, err := poller.openSession(t.Context(), poll, func(ctx context.Context, s *session.Session) error {
 			for _, value := range []string{"first", "second"} {
 				writer.set(t, "key", value)
 				held := poller.digest(t, "main", writer.self)
-				require.NoError(t, s.pull(ctx, "main", []wire.Want{{Owner: writer.self, Generation: held.Generation, Version: held.Version}}))
+				require.NoError(t, s.Pull(ctx, "main", []wire.Want{{Owner: writer.self, Generation: held.Generation, Version: held.Version}}))
 				require.Equal(t, value, poller.get(t, "key"))
 			}
 			return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 )
 
 func TestNearingTheQuotaIsReportedUntilKeysAreDeleted(t *testing.T) {
@@ -20,7 +21,7 @@ func TestNearingTheQuotaIsReportedUntilKeysAreDeleted(t *testing.T) {
 		require.False(t, n.room(t).Quotas[0].NearlyFull())
 		n.large(t, "k", 14)
 		require.True(t, n.room(t).Quotas[0].NearlyFull(), "by bytes")
-		time.Sleep(2 * quotasEvery)
+		time.Sleep(2 * holder.QuotasEvery)
 		n.deleteLarge(t, "k", 14)
 		require.Equal(t, Quota{Topic: "main"}, n.room(t).Quotas[0])
 		var small []gossipstate.Mutation

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -192,7 +193,7 @@ func TestALaterPeerWithANewerCopyHandsItBackToo(t *testing.T) {
 				require.Equal(t, map[string]string{"limit": "100", "both": "alone"}, early.values(t))
 				require.Equal(t, []string{"both=alone"}, seen())
 				time.Sleep(5 * time.Second)
-				late.inLoop(t, func(tb *loop) { require.Empty(t, tb.described(late.self, keyHolds)) })
+				late.inLoop(t, func(tb *loop) { require.Empty(t, tb.Described(late.self, holder.KeyHolds)) })
 				recovery, err := m.Recovery(t.Context())
 				require.NoError(t, err)
 				require.Zero(t, recovery)
@@ -226,8 +227,8 @@ func TestAHolderThatCannotReachTheOwnerKeepsItsCopyAndIsReported(t *testing.T) {
 func TestAnOwnerSendsNothingToAPeerThatHoldsWhatItLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
-		m, old, holder := c.lostWrites()
-		lost := holder.digest(t, "main", m.self)
+		m, old, other := c.lostWrites()
+		lost := other.digest(t, "main", m.self)
 		m.bootFrom(old)
 		raw, asked := c.raw(), make(chan wire.Want, 100)
 		raw.serve(m.node, func(s *rawStream) {
@@ -244,10 +245,10 @@ func TestAnOwnerSendsNothingToAPeerThatHoldsWhatItLost(t *testing.T) {
 		require.Equal(t, wire.Want{Owner: m.self}, <-asked)
 
 		// The peer completes a sync, but answers no fetch, like one that is over its rate limit.
-		require.NoError(t, m.do(t.Context(), func(l *loop) { l.syncedFully(time.Now()) }))
+		m.inLoop(t, func(tb *loop) { answerHello(t, tb, raw.id).Served() })
 		published := m.count(CountPublish, "ok")
 		m.set(t, "both", "alone")
-		time.Sleep(fetchHold - 2*time.Second)
+		time.Sleep(holder.FetchHold - 2*time.Second)
 		require.Equal(t, published, m.count(CountPublish, "ok"), "no rumor goes out while the lost state is missing")
 		require.NotEmpty(t, asked, "the fetch is repeated")
 		time.Sleep(4 * time.Second)
@@ -264,10 +265,10 @@ func TestRumorsWaitForAConnectionAndBrieflyForTheFirstSync(t *testing.T) {
 		raw := c.raw()
 		raw.serve(m.node, func(*rawStream) {})
 		m.set(t, "color", "red")
-		time.Sleep(2*rumorHold + time.Second/2)
+		time.Sleep(2*holder.RumorHold + time.Second/2)
 		require.Equal(t, published, m.count(CountPublish, "ok"), "no rumor goes out without a connection")
 		c.dial(raw.host, m.host)
-		time.Sleep(rumorHold - time.Second)
+		time.Sleep(holder.RumorHold - time.Second)
 		require.Equal(t, published, m.count(CountPublish, "ok"), "no rumor goes out before a sync")
 		time.Sleep(4 * time.Second)
 		require.Greater(t, m.count(CountPublish, "ok"), published, "a peer that never syncs does not hold rumors back for long")

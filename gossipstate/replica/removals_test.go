@@ -8,12 +8,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 func TestRemovalsKeepTheNewestWithTheirSources(t *testing.T) {
 	const total = 2*wire.MaxEntries + 10
-	tt := &topicState{name: "main"}
+	tt := &topicState{Topic: &holder.Topic{Name: "main"}}
 	nth := func(i int) (removalKey, removal) {
 		source := removalSource{owner: gossipstate.ID{byte(i / 3)}, cause: CauseForgotten}
 		return tt.removalKey(source.owner, "~/"+strconv.Itoa(i)), removal{source, gossipstate.Clock(i), time.Unix(int64(i), 0)}

@@ -23,6 +23,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/disk"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/probe"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -39,6 +40,7 @@ type Replica struct {
 	bare     host.Host // host without the gate, used only for the access exchange, which serves any peer
 	gate     *Gate     // nil in an open network
 	pubsub   *pubsub.PubSub
+	store    disk.Store // cfg.Store as the holder uses it, or nil; tests wrap it
 	self     gossipstate.ID
 	sign     wire.Signer
 	log      *slog.Logger
@@ -121,6 +123,9 @@ func newReplica(h host.Host, ps *pubsub.PubSub, cfg Config) (*Replica, error) {
 		stop:         make(chan struct{}),
 		idle:         make(chan struct{}),
 		stopped:      make(chan struct{}),
+	}
+	if cfg.Store != nil {
+		r.store = cfg.Store
 	}
 	r.contacts.Store(&contactList{changed: make(chan struct{})})
 	r.digests, r.clock = newDigestRouter(r), newGuardedClock(&cfg)

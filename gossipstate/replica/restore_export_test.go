@@ -265,7 +265,7 @@ func TestAnAdoptedKeySurvivesAPlainImportOfTheSameBackup(t *testing.T) {
 					}
 					var withdrawals []string
 					n.inLoop(t, func(tb *loop) {
-						withdrawals = tb.topics["main"].state.Beaten(n.self, []string{"color"}) // as at a restart
+						withdrawals = tb.topics["main"].State.Beaten(n.self, []string{"color"}) // as at a restart
 						forgetNow(tb, old.self)
 					})
 					require.Empty(t, withdrawals)

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
 )
 
 // deleteWithoutTrace deletes a key of n, and drops all its tombstones.
@@ -16,10 +17,12 @@ func (n *node) deleteWithoutTrace(t *testing.T, key string) {
 	n.mustWrite(t, gossipstate.Mutation{Key: key, Delete: true})
 	n.inLoop(t, func(tb *loop) {
 		for _, tt := range tb.topics {
-			tt.state.SetGuard(nil)
-			_, err := tb.commitForgetting(tt.Topic, []gossipstate.Mutation{{Key: "~/other"}}, gossipstate.ForgetAll, time.Now())
+			tt.State.SetGuard(nil)
+			err := tb.CommitDecided(lifetime.Commit{
+				Topic: tt.Name, Mutations: []gossipstate.Mutation{{Key: "~/other"}}, ForgetBefore: gossipstate.ForgetAll,
+			}, time.Now())
 			require.NoError(t, err)
-			require.Empty(t, tt.state.Tombstones(n.self))
+			require.Empty(t, tt.State.Tombstones(n.self))
 		}
 	})
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -113,10 +114,10 @@ func TestEventsAreRememberedForMinutes(t *testing.T) {
 		time.Sleep(recentFor - time.Second)
 		n.set(t, "color", "red")
 		require.Equal(t, []string{"synced", "put color=teal", "put color=red"}, told(take(t, n.topic(t).Resume(t.Context(), "", last), 3)))
-		time.Sleep(stampEvery + 2*time.Second)
+		time.Sleep(holder.CleanupEvery + 2*time.Second)
 		require.Equal(t, []string{"synced", "put color=red"}, told(take(t, n.topic(t).Resume(t.Context(), "", last+1), 2)))
 		require.Equal(t, []string{"lagged 2", "put color=red", "synced"}, told(take(t, n.topic(t).Resume(t.Context(), "", last), 3)))
-		time.Sleep(recentFor + stampEvery)
+		time.Sleep(recentFor + holder.CleanupEvery)
 		n.inLoop(t, func(tb *loop) { require.Zero(t, tb.topics["main"].recent.bytes) })
 	})
 }

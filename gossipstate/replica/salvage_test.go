@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/disk"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 )
 
@@ -168,8 +169,8 @@ func TestANodeThatPeersHaveForgottenRevivesNothingThatIsShared(t *testing.T) {
 		})
 		n.inLoop(t, func(tb *loop) {
 			tellForgotten(tb) // as peers tell it before it publishes itself
-			require.NoError(t, tb.renew(time.Now()))
-			require.Equal(t, 1, tb.me.withdrew)
+			require.NoError(t, tb.PublishTopics(time.Now()))
+			require.Equal(t, 1, tb.Me.Withdrew)
 		})
 		n.kill()
 		again := c.start(withKey(n.key), withStore(st), withFirstSync(0))
@@ -183,7 +184,7 @@ func TestTryingTheDiskAgainLeavesWhatIsSoundOfADamagedCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		n, st := c.spoiled(func(n *node) { n.set(t, "color", "teal") })
-		n.inLoop(t, func(tb *loop) { tb.disk.fault, tb.disk.faultAt = syscall.ENOSPC, time.Now().Add(-retryAfter) })
+		n.inLoop(t, func(tb *loop) { n.failWrite(tb, syscall.ENOSPC, time.Now().Add(-disk.RetryAfter)) })
 		within(t, 5*time.Second, "it is tried", func() bool { return n.fault(t) == nil })
 		n.kill()
 		again := c.start(withKey(n.key), withStore(st), withFirstSync(0))
@@ -200,11 +201,11 @@ func TestTryingTheDiskAgainDropsAFirstWriteThatWasRefusedAndIsThere(t *testing.T
 		n.awaitReady(t)
 		n.inLoop(t, func(tb *loop) {
 			tt, now := tb.topics["main"], time.Now()
-			refused, err := tt.state.Prepare(tb.selfOn("main"), []gossipstate.Mutation{{Key: "color"}}, tb.r.sign, now, 0)
+			refused, err := tt.State.Prepare(tb.Me.On("main", true), []gossipstate.Mutation{{Key: "color"}}, tb.r.sign, now, 0)
 			require.NoError(t, err)
-			require.NoError(t, tb.disk.storeOwn(tt.name, refused, now))
-			tb.disk.Rewrite("main", n.self) // as after an error of the last sync
-			tb.disk.fault, tb.disk.faultAt = syscall.EIO, now.Add(-retryAfter)
+			require.NoError(t, tb.Disk.StoreOwn(tt.Name, refused, now))
+			tb.Disk.Rewrite("main", n.self) // as after an error of the last sync
+			n.failWrite(tb, syscall.EIO, now.Add(-disk.RetryAfter))
 		})
 		within(t, 5*time.Second, "it is tried", func() bool { return n.fault(t) == nil })
 		n.kill()

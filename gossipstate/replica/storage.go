@@ -94,7 +94,7 @@ func (r *Replica) writeBatches(ctx context.Context, d *disk.Disk, batches <-chan
 		case <-ctx.Done():
 			return
 		case batch := <-batches:
-			err := batch.Commit(r.cfg.Store)
+			err := batch.Commit(r.store)
 			if err != nil && !failing {
 				r.log.Warn("cannot store the state of other nodes; retrying", "error", err)
 			}
@@ -115,7 +115,7 @@ func (r *Replica) writeBatches(ctx context.Context, d *disk.Disk, batches <-chan
 func (t *loop) closeStore() {
 	select {
 	case batch := <-t.batches: // the writing goroutine never took it
-		t.Disk.Written(batch, batch.Commit(t.r.cfg.Store))
+		t.Disk.Written(batch, batch.Commit(t.r.store))
 	default:
 	}
 	t.Close(time.Now())

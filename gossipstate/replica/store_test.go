@@ -13,6 +13,7 @@ import (
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/stretchr/testify/require"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -82,8 +83,8 @@ func TestARestartPublishesADigestAndNotTheNamespace(t *testing.T) {
 	})
 }
 
-func (n *node) me(t *testing.T) (me identity) {
-	n.inLoop(t, func(tb *loop) { me = tb.me })
+func (n *node) me(t *testing.T) (me policy.Self) {
+	n.inLoop(t, func(tb *loop) { me = tb.Me.Self })
 	return me
 }
 
@@ -245,7 +246,7 @@ func TestAWriteThatCannotBeStoredHasNoEffect(t *testing.T) {
 		require.Equal(t, before, n.digest(t, "main", n.self))
 		require.EqualValues(t, 1, n.count(CountStoreFailed, "own"))
 		n.inLoop(t, func(tb *loop) {
-			require.True(t, tb.disk.changed[diskKey{"main", n.self}].reset, "part of it may be on disk: the next write brings all")
+			require.True(t, tb.Disk.MayLack("main", n.self), "part of it may be on disk: the next write brings all")
 		})
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
@@ -27,9 +28,9 @@ func (a *author) plant(t require.TestingT, nodes ...*node) {
 		require.NoError(t, n.do(n.t.Context(), func(tb *loop) {
 			for _, topic := range []string{"members", "main"} {
 				for _, u := range a.updates(topic, 0) {
-					v, err := wire.Verify(tb.topics[topic].domain, u)
+					v, err := wire.Verify(tb.topics[topic].Domain, u)
 					if err == nil {
-						_, _, err = tb.receive(tb.Topic(topic), &v, arrival{from: PeerOf(a.id), path: "test"}, time.Now())
+						_, _, err = tb.Receive(tb.Topic(topic), &v, holder.Arrival{From: a.id, Cause: "test"}, time.Now())
 					}
 					if err != nil {
 						fault = err
@@ -42,8 +43,17 @@ func (a *author) plant(t require.TestingT, nodes ...*node) {
 }
 
 // syncNow runs one session with another node.
-func (n *node) syncNow(t require.TestingT, with *node) *session.Session {
+func (n *node) syncNow(t require.TestingT, with *node) policy.SessionResult {
 	s, err := n.syncWith(n.t.Context(), with.host.ID())
+	require.NoError(t, err)
+	return s.Result(true)
+}
+
+// answerHello acts as if a peer had begun a sync of members.
+func answerHello(t *testing.T, tb *loop, from gossipstate.ID) *holder.Sync {
+	tb.link(PeerOf(from))
+	s := tb.NewSync(from)
+	_, err := s.AnswerHello(&wire.SyncHello{Topics: []wire.SyncSummary{{Topic: wire.Members}}})
 	require.NoError(t, err)
 	return s
 }
@@ -53,7 +63,7 @@ func (n *node) opensNoSyncs(t *testing.T) {
 	t.Helper()
 	n.inLoop(t, func(tb *loop) {
 		for range policy.MaxSyncsStarted {
-			tb.syncs.Start(policy.NewPeer(n.self), time.Now())
+			tb.Syncs.Start(policy.NewPeer(n.self), time.Now())
 		}
 	})
 }
@@ -75,7 +85,7 @@ func TestASyncOfEqualReplicasTakesOneTripAndAFewBytes(t *testing.T) {
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(a, b) })
 		before, start := a.syncBytes(), time.Now()
 		s := a.syncNow(t, b)
-		require.Zero(t, s.repaired+s.sent)
+		require.Zero(t, s.Repaired+s.Sent)
 		require.Less(t, a.syncBytes()-before, 2*100, "two topics")
 		require.Less(t, time.Since(start), 6*c.latency, "a stream and a trip")
 	})
@@ -100,7 +110,7 @@ func TestASyncCostsTheDifference(t *testing.T) {
 		before := a.syncBytes()
 		s := a.syncNow(t, b)
 		c.equalSoon(a, b)
-		require.Equal(t, 5, s.repaired)
+		require.Equal(t, 5, s.Repaired)
 		require.Less(t, a.syncBytes()-before, 10*350+1000, "an update, an item or a hash, and some cells for each of 10")
 	})
 }
@@ -336,7 +346,7 @@ func TestListsOfHashesInPlaceOfCellsAreBounded(t *testing.T) {
 		for range 300 {
 			newAuthor(t).plant(t, s.n)
 		}
-		for range maxRequests {
+		for range session.MaxRequests {
 			stream.send(ask)
 			require.NotNil(t, stream.receive().Hashes)
 		}
@@ -361,7 +371,7 @@ func TestTheStalestComeFirst(t *testing.T) {
 		}
 		wants[2].Staged = &wire.Cursor{}
 		want := []wire.Want{wants[2], wants[1], wants[0], wants[3]}
-		n.inLoop(t, func(tb *loop) { tb.topics["main"].prioritize(wants, tb.established) })
+		n.inLoop(t, func(tb *loop) { tb.NewSync(wire.ID{}).Prioritize("main", wants) })
 		require.True(t, slices.Equal(want, wants))
 	})
 }

@@ -129,7 +129,7 @@ func TestLargeBatchIsAtomicForALateJoinerThatRestartsMidSync(t *testing.T) {
 		writer.restart()
 		c.connect(late.node, writer.node)
 		within(t, time.Minute, "a part has arrived", func() (staged bool) {
-			late.inLoop(t, func(l *loop) { staged = len(l.topics["main"].state.StagedOwners()) > 0 })
+			late.inLoop(t, func(l *loop) { staged = len(l.topics["main"].State.StagedOwners()) > 0 })
 			return staged
 		})
 		late.lose()

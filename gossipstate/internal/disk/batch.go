@@ -51,7 +51,7 @@ func (d *Disk) Flush(now time.Time) {
 			changes += len(w.Put)
 		}
 	}
-	d.writing, d.resting = true, now.Add(min(time.Duration(changes)*restPerEntry, restLimit))
+	d.writing, d.resting = true, now.Add(min(time.Duration(changes)*restPerEntry, RestLimit))
 	d.node.Write(batch)
 }
 

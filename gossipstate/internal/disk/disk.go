@@ -18,20 +18,20 @@ import (
 )
 
 const (
-	// A batch is committed in pieces, because a write of the loop must wait for the transaction in progress, and with it all
+	// A batch is committed in pieces, because a write of this node must wait for the transaction in progress, and with it all
 	// rumors and syncs.
 	pieceCount = 64        // owners in a piece; most have a few small keys
 	pieceBytes = 256 << 10 // of entries, after which a piece ends: a few milliseconds of work
 
-	// After a batch of changed entries, the next one waits 10 ms for each of them, and at most restLimit. Under heavy load a key
+	// After a batch of changed entries, the next one waits 10 ms for each of them, and at most RestLimit. Under heavy load a key
 	// is then stored once for many of its changes. A crash loses only copies that peers send again.
 	restPerEntry = 10 * time.Millisecond
-	restLimit    = 5 * time.Second
+	RestLimit    = 5 * time.Second
 
-	// retryAfter is how long a node reports a failed write of its own before it tests the disk again. It may get no other write in
-	// that time. The test rewrites whole copies while the loop waits, so a slow one is followed by a pause of retryShare times its
+	// RetryAfter is how long a node reports a failed write of its own before it tests the disk again. It may get no other write in
+	// that time. The test rewrites whole copies while the node waits, so a slow one is followed by a pause of retryShare times its
 	// duration, up to retryLimit. Guesses.
-	retryAfter = 2 * time.Second
+	RetryAfter = 2 * time.Second
 	retryShare = 10
 	retryLimit = time.Minute
 
@@ -231,9 +231,9 @@ func (d *Disk) commitOwn(w store.Write, now time.Time) error {
 	return nil
 }
 
-// Retry stores this node's own copies again, retryAfter after a write of one failed. It always writes the copy on members.
+// Retry stores this node's own copies again, RetryAfter after a write of one failed. It always writes the copy on members.
 func (d *Disk) Retry(now time.Time) {
-	if d.fault == nil || now.Sub(d.faultAt) < min(max(retryAfter, retryShare*d.retryTook), retryLimit) {
+	if d.fault == nil || now.Sub(d.faultAt) < min(max(RetryAfter, retryShare*d.retryTook), retryLimit) {
 		return
 	}
 	d.Rewrite(wire.Members, d.node.Self)

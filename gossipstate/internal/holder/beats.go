@@ -107,9 +107,9 @@ func (h *Holder) Age(owner gossipstate.ID) time.Duration {
 // than one that was just heard from.
 func (h *Holder) AssumedAge() time.Duration { return h.cfg.Liveness.ForgetAfter / 2 }
 
-// beatPollEvery is how often a follower asks which members are still alive. The answer takes 600 bytes per member. Guess: it is short
+// BeatPollEvery is how often a follower asks which members are still alive. The answer takes 600 bytes per member. Guess: it is short
 // compared with ForgetAfter, and less than policy.EstablishedAfter.
-const beatPollEvery = 30 * time.Minute
+const BeatPollEvery = 30 * time.Minute
 
 // followerPoll decides when a follower asks for beats, and of which members. No peer relays beats to a follower, and a member that
 // writes nothing signs no digest for many hours.
@@ -123,9 +123,9 @@ func (f *followerPoll) start(live *liveness.Table, now time.Time) (wants []wire.
 	if now.Before(f.next) {
 		return nil
 	}
-	f.next, f.awaited = now.Add(beatPollEvery), map[gossipstate.ID]bool{}
+	f.next, f.awaited = now.Add(BeatPollEvery), map[gossipstate.ID]bool{}
 	for _, m := range live.Members(now) {
-		if m.Status != liveness.Left && now.Sub(m.Heard) > beatPollEvery/2 {
+		if m.Status != liveness.Left && now.Sub(m.Heard) > BeatPollEvery/2 {
 			wants = append(wants, wire.Want{Owner: m.Owner, Generation: m.Generation, Version: m.Version, Beat: m.BeatIndex + 1})
 			f.awaited[m.Owner] = true
 		}

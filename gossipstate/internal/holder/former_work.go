@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// formerWorkFor is how long the node must have been able to write before the keys go. A pool needs about 2 s.
-	formerWorkFor = 30 * time.Second
+	// FormerWorkFor is how long the node must have been able to write before the keys go. A pool needs about 2 s.
+	FormerWorkFor = 30 * time.Second
 	// maxOpenFormerWork bounds the keys in an open network, in bytes: the quotas of four owners. Guess.
 	maxOpenFormerWork = 4 << 20
 	// formerKeyBytes estimates the memory of one key, besides its name and value.
@@ -84,7 +84,7 @@ func (w *formerWork) expire(writable bool, now time.Time) {
 		case !writable:
 			k.until = time.Time{}
 		case k.until.IsZero():
-			k.until = now.Add(formerWorkFor)
+			k.until = now.Add(FormerWorkFor)
 		case now.After(k.until):
 			w.free, w.changed = w.free+k.size(), true
 			continue

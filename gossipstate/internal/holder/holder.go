@@ -242,12 +242,12 @@ func (h *Holder) Maintain(now time.Time) (cleaned bool) {
 	return cleaned
 }
 
-// cleanupEvery is the longest interval at which stored proofs of life are refreshed.
-const cleanupEvery = time.Minute
+// CleanupEvery is the longest interval at which stored proofs of life are refreshed.
+const CleanupEvery = time.Minute
 
 func (h *Holder) cleanUp(now time.Time) {
 	stampAge := h.cfg.Liveness.ForgetAfter / disk.StampsPerForget
-	h.nextCleanup = now.Add(min(cleanupEvery, stampAge))
+	h.nextCleanup = now.Add(min(CleanupEvery, stampAge))
 	if !h.cfg.Follower {
 		h.evict(h.memory.silentOwners(h, now))
 	}

@@ -144,6 +144,9 @@ type Pull struct {
 	Want wire.Want
 }
 
+// Pulls returns the pending pulls.
+func (h *Holder) Pulls() *policy.Pulls { return h.pulls }
+
 // PullsDue returns the pulls to start now.
 func (h *Holder) PullsDue(now time.Time) (due []Pull) {
 	v := h.View(now)

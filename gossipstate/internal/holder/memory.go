@@ -39,10 +39,10 @@ const (
 
 	// maxRejected is how many rejected copies are remembered. Peers send any others again.
 	maxRejected = 1024
-	// rejectedFor is how long a rejected copy is not requested again, unless it changes or fits in the meantime. Guess.
-	rejectedFor = 5 * time.Minute
-	// lackingFor is how long a copy is reported as lacking after its last rejection.
-	lackingFor = 3 * rejectedFor
+	// RejectedFor is how long a rejected copy is not requested again, unless it changes or fits in the meantime. Guess.
+	RejectedFor = 5 * time.Minute
+	// LackingFor is how long a copy is reported as lacking after its last rejection.
+	LackingFor = 3 * RejectedFor
 	// changedRetry is the delay before a rejected copy is requested again because its owner has changed it. It may be smaller now. Guess.
 	changedRetry = 5 * time.Second
 )
@@ -84,18 +84,21 @@ func newMemoryBudget(cfg *Config) memoryBudget {
 // MemoryExceeded reports whether this node lacks copies because they do not fit.
 func (h *Holder) MemoryExceeded() bool { return h.memory.exceeded }
 
+// SetMaxMemory replaces the budget, so that a test can fill it with little data.
+func (h *Holder) SetMaxMemory(bytes int) { h.memory.limit = bytes }
+
 // Fits reports whether the update with digest d can be applied without any eviction.
 func (h *Holder) Fits(tt *Topic, d *gossipstate.Digest) bool {
 	return h.Footprint()+tt.State.Growth(d) <= h.memory.limit
 }
 
-// nearlyFull reports whether there is hardly any space for new owners.
-func (m *memoryBudget) nearlyFull(h *Holder) bool {
-	return h.Footprint() > m.limit-m.limit/evictionFraction
+// NearlyFull reports whether there is hardly any space for new owners.
+func (h *Holder) NearlyFull() bool {
+	return h.Footprint() > h.memory.limit-h.memory.limit/evictionFraction
 }
 
 func (m *memoryBudget) occupancy(h *Holder, tt *Topic) policy.Occupancy {
-	nearlyFull := m.nearlyFull(h) && (!m.follower || len(m.lacking) > 0)
+	nearlyFull := h.NearlyFull() && (!m.follower || len(m.lacking) > 0)
 	return policy.Occupancy{
 		Topic: tt.Name, Absent: h.topics[wire.Members].items.Len() - tt.items.Len(),
 		NearlyFull: nearlyFull, RejectedFull: len(m.rejected) >= maxRejected,
@@ -218,7 +221,7 @@ func (m *memoryBudget) pruneLacking(h *Holder, unwanted func(*Topic, *gossipstat
 			delete(m.rejected, key)
 			return true
 		}
-		return now.Sub(c.at) > lackingFor || unwanted(tt, &c.digest)
+		return now.Sub(c.at) > LackingFor || unwanted(tt, &c.digest)
 	})
 	m.exceeded = len(m.lacking) > 0
 }
@@ -274,7 +277,7 @@ type rejectedCopy struct {
 
 func (r rejectedCopies) add(topic string, d *gossipstate.Digest, now time.Time) {
 	if len(r) < maxRejected {
-		r[policy.Key{Topic: topic, Owner: d.Owner}] = rejectedCopy{d.Item(), now.Add(rejectedFor)}
+		r[policy.Key{Topic: topic, Owner: d.Owner}] = rejectedCopy{d.Item(), now.Add(RejectedFor)}
 	}
 }
 

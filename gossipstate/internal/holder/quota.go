@@ -50,15 +50,15 @@ func (h *Holder) Usage(tt *Topic) wire.Limits {
 	return q
 }
 
-// quotasEvery is the time between two checks of the quotas for the log.
-const quotasEvery = 5 * time.Second
+// QuotasEvery is the time between two checks of the quotas for the log.
+const QuotasEvery = 5 * time.Second
 
 // warnOfQuotas logs the quotas that have become nearly full.
 func (h *Holder) warnOfQuotas(now time.Time) {
 	if now.Before(h.quotas.nextCheck) {
 		return
 	}
-	h.quotas.nextCheck = now.Add(quotasEvery)
+	h.quotas.nextCheck = now.Add(QuotasEvery)
 	for _, tt := range h.UserTopics() {
 		d, _, _ := tt.State.Digest(tt.Self)
 		used, quota := wire.Limits{Entries: int(d.Entries), Bytes: int(d.Bytes)}, h.Quota(tt) // an upper bound

@@ -26,10 +26,10 @@ import (
 const (
 	// maxFetches is how many peers are asked for a lost state at one time. As a rule they all hold the same one. Guess.
 	maxFetches = 4
-	// rumorHold is how long rumors wait at most for the first sync after a peer has connected. Guess.
-	rumorHold = 5 * time.Second
-	// fetchHold replaces rumorHold while a connected peer is known to hold a lost state that has not arrived. Guess.
-	fetchHold = 30 * time.Second
+	// RumorHold is how long rumors wait at most for the first sync after a peer has connected. Guess.
+	RumorHold = 5 * time.Second
+	// FetchHold replaces RumorHold while a connected peer is known to hold a lost state that has not arrived. Guess.
+	FetchHold = 30 * time.Second
 	// mergeRetry is the pause after a merge that failed, for lack of quota or disk space. Guess.
 	mergeRetry = 5 * time.Second
 	// loggedKeys is how many keys a log line about a recovery names.
@@ -254,9 +254,9 @@ func (h *Holder) HoldsRumors(tt *Topic, now time.Time) bool {
 	if r.holdSince.IsZero() {
 		r.holdSince = now
 	}
-	hold := rumorHold
+	hold := RumorHold
 	if len(r.missing) > 0 {
-		hold = fetchHold
+		hold = FetchHold
 	}
 	r.checked = now.Sub(r.holdSince) >= hold
 	return !r.checked
@@ -271,7 +271,7 @@ func (h *Holder) syncedFully(now time.Time) {
 	h.releaseRumors(now)
 }
 
-// releaseRumors publishes what holdsRumors has kept back, if it need not wait any more.
+// releaseRumors publishes what HoldsRumors has kept back, if it need not wait any more.
 func (h *Holder) releaseRumors(now time.Time) {
 	for _, tt := range h.all {
 		if own, _, _ := tt.State.Digest(h.Self); h.Me.Published && own.Version > tt.Published && !h.HoldsRumors(tt, now) {

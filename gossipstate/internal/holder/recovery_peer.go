@@ -50,8 +50,8 @@ func wantsWithoutRefused(refused []wire.Item, wants []wire.Want, offered []wire.
 // then names the owner in a key on members, and the owner dials it instead.
 
 const (
-	// keyHolds lists the owners, 32 bytes each, whose lost writes a member holds and could not hand back.
-	keyHolds = "recovery/holds"
+	// KeyHolds lists the owners, 32 bytes each, whose lost writes a member holds and could not hand back.
+	KeyHolds = "recovery/holds"
 	// maxHolds is how many owners that key names, and how many holders an owner keeps track of. Guess.
 	maxHolds = 16
 	// holdsAfter is how many pulls from the owner must have begun before it is named. The first one only makes the owner fetch.
@@ -64,7 +64,7 @@ type lostHolder struct {
 	backoff time.Duration
 }
 
-// announceHolds keeps this node's keyHolds up to date. Normally the node holds no lost writes, and nothing is written.
+// announceHolds keeps this node's KeyHolds up to date. Normally the node holds no lost writes, and nothing is written.
 func (h *Holder) announceHolds(now time.Time) {
 	if !h.Me.Writable() || h.Disk.Fault() != nil {
 		return
@@ -74,15 +74,15 @@ func (h *Holder) announceHolds(now time.Time) {
 	for _, owner := range owners[:min(len(owners), maxHolds)] {
 		value = append(value, owner[:]...)
 	}
-	if bytes.Equal(value, h.Described(h.Self, keyHolds)) {
+	if bytes.Equal(value, h.Described(h.Self, KeyHolds)) {
 		return
 	}
-	if _, err := h.Commit(h.Members(), []gossipstate.Mutation{{Key: keyHolds, Value: value, Delete: value == nil}}, now); err != nil {
+	if _, err := h.Commit(h.Members(), []gossipstate.Mutation{{Key: KeyHolds, Value: value, Delete: value == nil}}, now); err != nil {
 		h.driver.Log(Warn, "cannot announce whose lost writes this node holds", "error", err)
 	}
 }
 
-// noteHolder reads member's keyHolds after its copy on members has changed.
+// noteHolder reads member's KeyHolds after its copy on members has changed.
 func (h *Holder) noteHolder(member gossipstate.ID) {
 	holders := h.recovery.holders
 	switch {
@@ -93,9 +93,9 @@ func (h *Holder) noteHolder(member gossipstate.ID) {
 	}
 }
 
-// holdsOurs reports whether member names this node in its keyHolds.
+// holdsOurs reports whether member names this node in its KeyHolds.
 func (h *Holder) holdsOurs(member gossipstate.ID) bool {
-	for owner := range slices.Chunk(h.Described(member, keyHolds), len(member)) {
+	for owner := range slices.Chunk(h.Described(member, KeyHolds), len(member)) {
 		if bytes.Equal(owner, h.Self[:]) {
 			return true
 		}

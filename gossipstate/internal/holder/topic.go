@@ -63,7 +63,7 @@ func (tt *Topic) Read(key string, owner gossipstate.ID) gossipstate.Record {
 	return tt.State.Visible(tt.Signed(key, owner))
 }
 
-// Signed is like read, but ignores expiry.
+// Signed is like Read, but ignores expiry.
 func (tt *Topic) Signed(key string, owner gossipstate.ID) gossipstate.Record {
 	if gossipstate.Shared(tt.Name, key) {
 		return tt.State.Get(key)

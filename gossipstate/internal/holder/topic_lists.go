@@ -17,7 +17,7 @@ import (
 const (
 	// KeyTopics, on members, lists the topics that a node holds, including members: sorted, and separated by spaces.
 	KeyTopics = "node.topics"
-	// maxTopicList is the longest value of keyTopics, in bytes: a name has up to 32.
+	// maxTopicList is the longest value of KeyTopics, in bytes: a name has up to 32.
 	maxTopicList = wire.MaxTopics * 33
 )
 
@@ -30,7 +30,7 @@ const (
 	Lacks
 )
 
-// TopicList returns the value of member's keyTopics, or nil if it has none. A list that is older than the member's agent does not
+// TopicList returns the value of member's KeyTopics, or nil if it has none. A list that is older than the member's agent does not
 // count: the member was rolled back to a release that does not maintain it.
 func (h *Holder) TopicList(member gossipstate.ID) []byte {
 	list, agent := h.Members().State.GetOwned(member, KeyTopics), h.Members().State.GetOwned(member, KeyAgent)

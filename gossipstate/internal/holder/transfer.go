@@ -77,7 +77,7 @@ const (
 	// BatchUpdates is how many updates of one session are verified as a batch. In a batch of 64 a signature costs half as much as alone
 	// (BenchmarkVerifyBatch in package wire), and larger batches gain little.
 	BatchUpdates = 64
-	// BatchBytes limits the size of a batch's entries, because the loop applies a batch in one command.
+	// BatchBytes limits the size of a batch's entries, because a batch is applied without interruption.
 	BatchBytes = 128 << 10
 )
 
@@ -89,7 +89,7 @@ func SizeOf(entries []wire.Entry) (bytes int) {
 	return bytes
 }
 
-// Answers returns about one batch of updates for the first wants, and the remaining wants. Batching avoids a round trip to a busy loop
+// Answers returns about one batch of updates for the first wants, and the remaining wants. Batching avoids a round trip to a busy Holder
 // for each owner. No update exceeds maxBytes, unless one entry does. If once is set, it skips the copies that a concurrent sync
 // with the peer has sent.
 func (s *Sync) Answers(topic string, wants []wire.Want, maxBytes int, once bool) (updates []wire.SyncUpdate, left []wire.Want) {

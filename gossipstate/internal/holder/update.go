@@ -206,7 +206,7 @@ func (h *Holder) Commit(tt *Topic, mutations []gossipstate.Mutation, now time.Ti
 	return h.commitForgetting(tt, mutations, h.Life.ForgetBefore(now), now)
 }
 
-// commitForgetting is like commit, with the time before which tombstones may be dropped: see gossipstate.State.Prepare.
+// commitForgetting is like Commit, with the time before which tombstones may be dropped: see gossipstate.State.Prepare.
 func (h *Holder) commitForgetting(tt *Topic, mutations []gossipstate.Mutation, forgetBefore uint64, now time.Time) (gossipstate.Result, error) {
 	pending, err := h.prepare(tt, mutations, forgetBefore, now)
 	if err != nil {
