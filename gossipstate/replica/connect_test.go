@@ -4,7 +4,6 @@ import (
 	"context"
 	"flag"
 	"fmt"
-	"math/rand/v2"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -18,9 +17,9 @@ var runs = flag.Int("runs", 100, "seeded runs of each test with a random schedul
 
 // Published right after start, with nobody on the topic yet and nobody in the mesh: the value arrives all the same.
 func TestAValueSetInTheTickOfConnectingArrives(t *testing.T) {
-	for seed := range *runs {
+	rng := newRand(t) // outside the loop, so that the runs differ
+	for run := range *runs {
 		synctest.Test(t, func(t *testing.T) {
-			rng := rand.New(rand.NewPCG(uint64(seed), 1))
 			c := newCluster(t)
 			a, b := c.start(), c.start()
 			if rng.IntN(2) == 0 { // else both have just been started
@@ -52,7 +51,7 @@ func TestAValueSetInTheTickOfConnectingArrives(t *testing.T) {
 				both.Go(set)
 				both.Wait()
 			}
-			within(t, 3*time.Second, fmt.Sprintf("seed %d: b has the value", seed), func() bool { return b.get(t, "color") == "teal" })
+			within(t, 3*time.Second, fmt.Sprintf("run %d: b has the value", run), func() bool { return b.get(t, "color") == "teal" })
 		})
 	}
 }

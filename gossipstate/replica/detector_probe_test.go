@@ -22,6 +22,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
+	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
 // beatFrames reads the frames of a beat stream until one matches, and returns it. It fails after a second.
@@ -187,7 +188,8 @@ func TestUrgentFramesKeepToTheRateOfTheStream(t *testing.T) {
 // realReplica returns a replica on a host that listens on a loopback TCP port.
 func realReplica(t *testing.T, change func(*Config)) (*Replica, host.Host) {
 	t.Helper()
-	h, err := libp2p.New(libp2p.ListenAddrStrings("/ip4/127.0.0.1/tcp/0"))
+	testseed.SetGlobal(t)
+	h, err := libp2p.New(libp2p.Identity(newKey(t)), libp2p.ListenAddrStrings("/ip4/127.0.0.1/tcp/0"))
 	require.NoError(t, err)
 	t.Cleanup(func() { h.Close() })
 	cfg := DefaultConfig("test")

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -26,7 +25,7 @@ func TestAFollowerHoldsTheNodesStateAfterMixedWritesAndARestart(t *testing.T) {
 		writes = 500
 	}
 	synctest.Test(t, func(t *testing.T) {
-		c, rng := newCluster(t), rand.New(rand.NewPCG(1, 2))
+		c, rng := newCluster(t), newRand(t)
 		nodes, follower := []*node{c.start(), c.start(), c.start()}, c.start(asFollower())
 		c.line(follower, nodes[0], nodes[1], nodes[2])
 		for i := range writes {

@@ -2,9 +2,11 @@ package replica
 
 import (
 	"context"
-	"crypto/rand"
+	"flag"
 	"fmt"
+	"io"
 	"log/slog"
+	"math/rand/v2"
 	"net"
 	"path/filepath"
 	"reflect"
@@ -25,6 +27,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
+	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
 // cluster is some replicas on a simulated network in virtual time.
@@ -100,6 +103,7 @@ func forgetfulPubsub() nodeOption {
 }
 
 func newCluster(t *testing.T) *cluster {
+	testseed.SetGlobal(t) // replicas take their generators, salts and beat chains from crypto/rand
 	c := &cluster{t: t, latency: 10 * time.Millisecond, net: &simnet.Simnet{Logger: slog.New(slog.DiscardHandler)}}
 	c.net.LatencyFunc = func(p *simnet.Packet) time.Duration {
 		from, to := p.From.(*net.UDPAddr).IP, p.To.(*net.UDPAddr).IP
@@ -219,9 +223,26 @@ func (n *node) crash() {
 
 func newKey(t *testing.T) crypto.PrivKey {
 	t.Helper()
-	key, _, err := crypto.GenerateEd25519Key(rand.Reader)
+	return testseed.Key(t)
+}
+
+// newRand returns the test's next random generator.
+func newRand(t *testing.T) *rand.Rand {
+	t.Helper()
+	var seed [32]byte
+	_, err := io.ReadFull(testseed.Reader(t), seed[:])
 	require.NoError(t, err)
-	return key
+	return rand.New(rand.NewChaCha8(seed))
+}
+
+// seedRapid derives the cases of rapid.Check from the test's seed, unless -rapid.seed is given.
+func seedRapid(t *testing.T) {
+	t.Helper()
+	setting, seed := flag.Lookup("rapid.seed").Value, newRand(t).Uint64()
+	if setting.String() == "0" {
+		require.NoError(t, setting.Set(fmt.Sprint(seed)))
+		t.Cleanup(func() { require.NoError(t, setting.Set("0")) })
+	}
 }
 
 // openStore opens a store that is closed when the test ends, after the nodes that were started later.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"os"
 	"slices"
 	"strconv"
@@ -35,7 +34,7 @@ func (c *cluster) busy(n int, options ...nodeOption) (nodes []*node) {
 	if testing.Short() {
 		c.t.Skip("takes seconds; the simulator covers pushes too")
 	}
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := newRand(c.t)
 	for i := range n {
 		nodes = append(nodes, c.start(options...))
 		for _, earlier := range holder.Sample(rng, nodes[:i], 6) {
@@ -83,7 +82,7 @@ func watchAll(t *testing.T, nodes []*node) *delays {
 
 // write has the nodes write perSecond new keys a second in total, in random order, for the given time.
 func (d *delays) write(t *testing.T, nodes []*node, perSecond int, length time.Duration) {
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := newRand(t)
 	for range int(length.Seconds() * float64(perSecond)) {
 		key := fmt.Sprintf("%s/%07d", d.prefix, len(d.written))
 		d.written[key] = time.Now()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"maps"
-	"math/rand/v2"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -146,9 +145,9 @@ func TestWhatIsRememberedForReadersIsBounded(t *testing.T) {
 
 // Property: readers that break off and come back at random moments see what a reader sees that stays.
 func TestReadersThatComeAndGoMissNothing(t *testing.T) {
-	for seed := range max(1, *runs/20) {
+	rng := newRand(t) // outside the loop, so that the runs differ
+	for run := range max(1, *runs/20) {
 		synctest.Test(t, func(t *testing.T) {
-			rng := rand.New(rand.NewPCG(uint64(seed), 3))
 			c := newCluster(t)
 			c.start()
 			c.start()
@@ -195,7 +194,7 @@ func TestReadersThatComeAndGoMissNothing(t *testing.T) {
 				}
 			}
 			synctest.Wait()
-			require.True(t, maps.Equal(stays.live, comes.live), "seed %d: %v, %v", seed, stays.live, comes.live)
+			require.True(t, maps.Equal(stays.live, comes.live), "run %d: %v, %v", run, stays.live, comes.live)
 			require.True(t, maps.Equal(stays.live, comes.list(t, n.topic(t), "k/")))
 			require.Equal(t, stays.events, comes.events, "each once")
 			require.Zero(t, comes.lagged)

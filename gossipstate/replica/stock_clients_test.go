@@ -18,11 +18,13 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/record"
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/testnet/testseed"
 )
 
 func TestAFollowerMayHaveAnyTypeOfKey(t *testing.T) {
 	for name, keyType := range map[string]int{"RSA": crypto.RSA, "secp256k1": crypto.Secp256k1, "ECDSA": crypto.ECDSA} {
-		key, _, err := crypto.GenerateKeyPair(keyType, 2048)
+		key, _, err := crypto.GenerateKeyPairWithReader(keyType, 2048, testseed.Reader(t))
 		require.NoError(t, err)
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {

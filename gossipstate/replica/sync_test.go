@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -128,6 +127,7 @@ func TestRandomReplicasConvergeInOneSession(t *testing.T) {
 			n.opensNoSyncs(t)
 		}
 		var authors []*author
+		seedRapid(t)
 		rapid.Check(outsideTime{t}, func(rt *rapid.T) {
 			for range rapid.IntRange(0, 20).Draw(rt, "owners") {
 				a := newAuthor(t)
@@ -238,7 +238,7 @@ func (p *rawPeer) differing(n *node, answer func(s *rawStream, f wire.SyncFrame)
 }
 
 func TestAHostileResponderComesToNothing(t *testing.T) {
-	rng := rand.New(rand.NewPCG(1, 2))
+	rng := newRand(t)
 	random := func(n int) []byte {
 		b := make([]byte, n)
 		for i := range b {

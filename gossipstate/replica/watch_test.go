@@ -78,9 +78,9 @@ func (v *view) list(t *testing.T, topic *Topic, prefix string) map[string]string
 
 // Property: whatever is written anywhere, in whatever order it arrives, the events of Watch make up what List shows.
 func TestReplayedEventsEqualList(t *testing.T) {
-	for seed := range max(1, *runs/20) {
+	rng := newRand(t) // outside the loop, so that the runs differ
+	for run := range max(1, *runs/20) {
 		synctest.Test(t, func(t *testing.T) {
-			rng := rand.New(rand.NewPCG(uint64(seed), 2))
 			c := newCluster(t)
 			for range 3 {
 				c.start()
@@ -112,7 +112,7 @@ func TestReplayedEventsEqualList(t *testing.T) {
 						v := views[fmt.Sprint(i, prefix)]
 						require.Equal(t, 1, v.synced)
 						live := v.list(t, n.topic(t), prefix)
-						require.True(t, maps.Equal(live, v.live), "seed %d, node %d, %q: list %v, replayed %v", seed, i, prefix, live, v.live)
+						require.True(t, maps.Equal(live, v.live), "run %d, node %d, %q: list %v, replayed %v", run, i, prefix, live, v.live)
 					}
 				}
 			}
@@ -131,7 +131,7 @@ func TestReplayedEventsEqualList(t *testing.T) {
 				}
 			}
 			c.partition(nil)
-			within(t, time.Minute, fmt.Sprintf("seed %d: all hold the same", seed), func() bool { return c.equal(c.nodes...) })
+			within(t, time.Minute, fmt.Sprintf("run %d: all hold the same", run), func() bool { return c.equal(c.nodes...) })
 			compare()
 			cancel()
 			synctest.Wait()
