@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/stretchr/testify/require"
 
@@ -78,7 +79,8 @@ func TestPartnersThatAreNotNeighboursSyncWithoutRumors(t *testing.T) {
 		for range 2 {
 			n := c.start(dialable(), pullOnly)
 			<-n.Ready()
-			n.host.RemoveStreamHandler(n.beatProtocol())
+			// Without any handler, the node would be taken for a follower.
+			n.host.SetStreamHandler(n.beatProtocol(), func(s network.Stream) { s.Reset() })
 			c.connect(n, hub)
 			pair = append(pair, n)
 		}
