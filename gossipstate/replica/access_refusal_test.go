@@ -26,7 +26,7 @@ func TestNewerListOutweighsRemovedMembersThatAdmitEachOther(t *testing.T) {
 				time.Sleep(time.Minute)
 				a.revoke(t, x)
 				a.revoke(t, y)
-				time.Sleep(time.Second)
+				c.settle()
 				require.False(t, x.reportsRefusal(t))
 
 				by := a

@@ -45,7 +45,7 @@ func TestBackupReadsUnjoinedTopicFromItsHolder(t *testing.T) {
 			require.NoError(t, err)
 		}
 		holder.inLoop(t, func(tb *loop) { tb.sessionBytes = 100_000 }) // the transfer takes several sessions
-		time.Sleep(5 * time.Second)
+		c.settle()
 		_, topics := n.backUp(t)
 		require.Equal(t, []SavedTopic{{Name: "extra", Keys: 12}, {Name: "main"}}, topics)
 		require.Equal(t, []string{"main"}, n.Topics())

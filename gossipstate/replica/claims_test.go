@@ -27,7 +27,7 @@ func TestANodeThatStartsGetsEverythingOnce(t *testing.T) {
 				c.connect(joiner, n)
 			}
 			within(t, time.Minute, "it came", func() bool { return joiner.get(t, "k/14") != "" })
-			time.Sleep(5 * time.Second)
+			c.settle()
 			require.Less(t, joiner.count(CountSyncBytes, "in"), uint64(bytes*5/4))
 		}
 	})

@@ -122,7 +122,7 @@ func TestCloseIsNotHeldUpByAPeerThatStopsReading(t *testing.T) {
 			s := slow.greeted(n)
 			s.send(wantEverything(n)) // and reads nothing of it
 		}
-		time.Sleep(time.Second)
+		c.settle()
 		start := time.Now()
 		require.NoError(t, n.Close())
 		require.Less(t, time.Since(start), time.Second)

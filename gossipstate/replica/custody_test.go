@@ -224,7 +224,7 @@ func TestTakeOverLeavesOutForgedCopiesAfterARestart(t *testing.T) {
 		require.Equal(t, []int{1, 3, 2, 1}, []int{result.Written, result.Kept, result.Unverified, result.Adopted})
 		time.Sleep(pastForgetting) // automatic adoption leaves them out too
 		authority.revoke(t, keeper.node)
-		time.Sleep(time.Second)
+		c.settle()
 		require.Equal(t, []string{"genuine"}, authority.listKeys(t, ListOptions{}))
 	})
 }

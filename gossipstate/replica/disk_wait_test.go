@@ -54,7 +54,7 @@ func TestReadsSeeTheStoredStateDuringAWrite(t *testing.T) {
 			_, err := topic.Write(t.Context(), gossipstate.Mutation{Key: "color", Value: []byte("teal")}, gossipstate.Mutation{Key: "size"})
 			written <- err
 		}()
-		time.Sleep(time.Second)
+		synctest.Wait() // until the write waits for the disk
 		require.Equal(t, "red", n.get(t, "color"))
 		require.Equal(t, []string{"color"}, n.listKeys(t, ListOptions{}))
 		require.Equal(t, "alive", n.status(t, n))

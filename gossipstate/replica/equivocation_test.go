@@ -145,8 +145,7 @@ func TestAProofGoesWithTheQuarantineOfItsOwner(t *testing.T) {
 		n.kill()
 		time.Sleep(30 * 24 * time.Hour)
 		c.start(withKey(n.key), withStore(st), withFirstSync(0), briefly())
-		time.Sleep(5 * time.Second)
-		require.Zero(t, stored())
+		within(t, 5*time.Second, "the proof is dropped", func() bool { return stored() == 0 })
 	})
 }
 

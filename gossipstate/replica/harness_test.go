@@ -41,8 +41,10 @@ type cluster struct {
 	cut     sync.Map                                // IP addresses whose packets are lost both ways
 	frozen  sync.Map                                // IP address -> until when nothing from or to it gets on
 	bytes   atomic.Uint64                           // of all packets, with their IP and UDP headers
-	hosts   int
-	nodes   []*node
+
+	lastPacket atomic.Int64 // when the newest packet that is not lost was sent, in Unix nanoseconds
+	hosts      int
+	nodes      []*node
 }
 
 // node is a replica on a host of its own.
@@ -112,6 +114,7 @@ func newCluster(t *testing.T) *cluster {
 		if c.isCut(from) || c.isCut(to) || blocked != nil && (*blocked)(indexAt(from), indexAt(to)) {
 			return 1000 * time.Hour // as good as dropped
 		}
+		c.lastPacket.Store(time.Now().UnixNano())
 		return c.latency + max(c.thaw(from), c.thaw(to))
 	}
 	c.net.Start()

@@ -84,7 +84,8 @@ func TestPartnersThatAreNotNeighboursSyncWithoutRumors(t *testing.T) {
 			c.connect(n, hub)
 			pair = append(pair, n)
 		}
-		time.Sleep(15 * time.Second)
+		within(t, 15*time.Second, "the partners connect", func() bool { return pair[0].isConnected(pair[1].host.ID()) })
+		c.settle()
 		require.False(t, pair[0].member(t, pair[1]).Neighbour)
 		pair[0].set(t, "color", "red")
 		within(t, 3*time.Second, "the write arrives", func() bool { return pair[1].get(t, "color") == "red" })

@@ -103,7 +103,7 @@ func TestForgedBeatsCostTheirSenderScoreForAWhile(t *testing.T) {
 		forger.join(n)
 		for _, score := range []float64{-1, -4, -9} {
 			forger.hello(n).beat(&wire.BeatFrame{Beats: []wire.Beat{{Anchor: forger.chain.Anchor().Name(), Index: 1}}})
-			time.Sleep(time.Second)
+			c.settle()
 			require.Equal(t, score, inspector.Score(forger.host.ID()))
 		}
 		require.Zero(t, inspector.Score(n.host.ID()))

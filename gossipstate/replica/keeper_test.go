@@ -153,16 +153,18 @@ func TestAnAdoptedKeyStillExpires(t *testing.T) {
 
 func TestForgettingCountsOrKeepsSharedKeysAndRevokingRemovesTheCopies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		authority, members := newCluster(t).admitted(3)
+		c := newCluster(t)
+		authority, members := c.admitted(3)
 		reader, kept, dropped := members[0], members[1], members[2]
 		kept.set(t, "kept", "v")
 		kept.set(t, "~/own", "v")
 		dropped.set(t, "dropped", "v")
+		c.settle()
 		for _, n := range members[1:] {
 			require.NoError(t, n.Leave(t.Context()))
 			n.kill()
 		}
-		time.Sleep(5 * time.Second)
+		c.settle()
 		keep := ForgetOptions{KeepKeys: true}
 		_, err := reader.ForgetMember(t.Context(), kept.host.ID(), keep)
 		require.ErrorIs(t, err, ErrNoAuthority)
@@ -175,12 +177,12 @@ func TestForgettingCountsOrKeepsSharedKeysAndRevokingRemovesTheCopies(t *testing
 		result, err = authority.ForgetMember(t.Context(), dropped.host.ID(), ForgetOptions{})
 		require.NoError(t, err)
 		require.Equal(t, ForgetResult{Changed: true, Removed: 1}, result)
-		time.Sleep(5 * time.Second)
+		c.settle()
 		require.Equal(t, []string{"kept"}, reader.listKeys(t, ListOptions{}))
 		require.Len(t, changes(), 2)
 
 		authority.revoke(t, kept)
-		time.Sleep(5 * time.Second)
+		c.settle()
 		require.Empty(t, reader.listKeys(t, ListOptions{}))
 		require.Len(t, changes(), 3)
 		require.Equal(t, CauseAccess, changes()[2].Cause)

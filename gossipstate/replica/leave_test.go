@@ -126,9 +126,22 @@ func TestLeavingTakesFiveSecondsAtMost(t *testing.T) {
 			hung.hang(n.Replica)
 			c.dial(n.host, hung.host)
 		}
-		time.Sleep(time.Second)
+		within(t, time.Second, "all peers are identified", func() bool { return n.syncPeers(t) == 4 })
 		start := time.Now()
 		require.ErrorContains(t, n.Leave(t.Context()), "0 of 3 peers")
 		require.LessOrEqual(t, time.Since(start), policy.LeaveTimeout)
 	})
+}
+
+// syncPeers returns how many connected peers are known to take syncs.
+func (n *node) syncPeers(t *testing.T) (count int) {
+	t.Helper()
+	n.inLoop(t, func(tb *loop) {
+		for _, p := range tb.Peers {
+			if p.TakesSyncs {
+				count++
+			}
+		}
+	})
+	return count
 }

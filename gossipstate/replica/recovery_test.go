@@ -192,7 +192,7 @@ func TestALaterPeerWithANewerCopyHandsItBackToo(t *testing.T) {
 				within(t, 30*time.Second, "all agree", func() bool { return c.equal(m.node, early, late) })
 				require.Equal(t, map[string]string{"limit": "100", "both": "alone"}, early.values(t))
 				require.Equal(t, []string{"both=alone"}, seen())
-				time.Sleep(5 * time.Second)
+				c.settle()
 				late.inLoop(t, func(tb *loop) { require.Empty(t, tb.Described(late.self, holder.KeyHolds)) })
 				recovery, err := m.Recovery(t.Context())
 				require.NoError(t, err)

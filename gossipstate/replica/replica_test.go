@@ -63,7 +63,7 @@ func TestAKilledNodeIsDeadAndALeavingOneHasLeft(t *testing.T) {
 		within(t, 5*time.Second, "all alive", func() bool {
 			return a.status(t, b) == "alive" && a.status(t, d) == "alive" && b.status(t, d) == "alive"
 		})
-		time.Sleep(2 * time.Second) // beats have come
+		c.settle()
 		require.NoError(t, d.Leave(context.Background()))
 		d.kill()
 		within(t, time.Second, "d has left", func() bool { return a.status(t, d) == "left" && b.status(t, d) == "left" })

@@ -29,7 +29,8 @@ func (n *node) deleteWithoutTrace(t *testing.T, key string) {
 
 func TestRestoreRevivesNothingWithoutTombstonesUnlessItOverwrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		authority, members := newCluster(t).admitted(2)
+		c := newCluster(t)
+		authority, members := c.admitted(2)
 		members[1].set(t, "of-revoked", "saved")
 		authority.set(t, "deleted", "saved")
 		authority.set(t, "changed", "saved")
@@ -58,7 +59,7 @@ func TestRestoreRevivesNothingWithoutTombstonesUnlessItOverwrites(t *testing.T) 
 		adopted, err := members[0].adoptAll(t, all, AdoptOptions{Overwrite: true})
 		require.NoError(t, err)
 		require.Equal(t, Adopted{Written: 3}, adopted)
-		time.Sleep(5 * time.Second)
+		c.settle()
 		for _, key := range []string{"changed", "deleted", "of-revoked"} {
 			require.Equal(t, "saved", authority.get(t, key), key)
 		}

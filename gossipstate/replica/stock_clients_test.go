@@ -73,7 +73,7 @@ func TestTheInspectorDoesNotCountTheTopicsOfAnApp(t *testing.T) {
 			require.NoError(t, err)
 			_, err = topic.Subscribe()
 			require.NoError(t, err)
-			time.Sleep(time.Millisecond)
+			c.settle()
 		}
 		time.Sleep(5 * time.Second)
 		for _, name := range topics {

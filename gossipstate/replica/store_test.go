@@ -188,7 +188,7 @@ func TestANodeThatPublishedBeforeItGotItsStateBackTakesItThen(t *testing.T) {
 				time.Sleep(time.Second)
 				again := c.start(withKey(n.key), withStore(openStore(t, t.TempDir())), withFirstSync(0))
 				<-again.Ready()
-				time.Sleep(time.Second)
+				c.settle()
 				require.Empty(t, again.get(t, "mine"))
 				c.connect(again, other)
 				within(t, 5*time.Second, "it has its state back", func() bool {

@@ -19,7 +19,7 @@ func storedPair(t *testing.T) (c *cluster, a, b *node) {
 	c = newCluster(t)
 	a, b = c.start(withStore(openStore(t, t.TempDir()))), c.start(withStore(openStore(t, t.TempDir())))
 	c.connect(a, b)
-	time.Sleep(3 * time.Second)
+	c.settle()
 	return c, a, b
 }
 
@@ -60,9 +60,9 @@ func (n *node) storedLogs(t *testing.T) (keys []string) {
 
 func TestJoinTopicFetchesStateAndRenewsBeatStreams(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, b := storedPair(t)
+		c, a, b := storedPair(t)
 		a.joinLogs(t, "k")
-		time.Sleep(time.Second)
+		c.settle()
 		require.Equal(t, []string{"k"}, listedKeys(t, b.joinLogs(t), ListOptions{}))
 		time.Sleep(15 * time.Second)
 		var named []string
@@ -74,10 +74,10 @@ func TestJoinTopicFetchesStateAndRenewsBeatStreams(t *testing.T) {
 
 func TestLeaveTopicStoresEveryAcknowledgedWriteOnAnotherHolder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, b := storedPair(t)
+		c, a, b := storedPair(t)
 		logs := a.joinLogs(t)
 		b.joinLogs(t)
-		time.Sleep(time.Second)
+		c.settle()
 		var acknowledged []string
 		var writeErr, watchErr error
 		var users sync.WaitGroup
@@ -113,7 +113,7 @@ func TestRejoinNeitherEquivocatesNorRestoresDeletedKeys(t *testing.T) {
 				c, a, b := storedPair(t)
 				a.joinLogs(t, "deleted", "kept")
 				theirs := b.joinLogs(t)
-				time.Sleep(time.Second)
+				c.settle()
 				require.NoError(t, a.LeaveTopic(t.Context(), "logs", LeaveOptions{}))
 				_, err := theirs.Delete(t.Context(), "deleted", WriteOptions{})
 				require.NoError(t, err)
@@ -136,12 +136,12 @@ func TestRejoinNeitherEquivocatesNorRestoresDeletedKeys(t *testing.T) {
 
 func TestRejoinDoesNotLookLikeARestoredDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, b := storedPair(t)
+		c, a, b := storedPair(t)
 		a.joinLogs(t, "stored")
 		require.NoError(t, a.LeaveTopic(t.Context(), "logs", LeaveOptions{Force: true}))
 		a.joinLogs(t, "later")
 		b.joinLogs(t)
-		time.Sleep(time.Second)
+		c.settle()
 		require.NoError(t, a.LeaveTopic(t.Context(), "logs", LeaveOptions{}))
 		require.Equal(t, []string{"later", "stored"}, listedKeys(t, a.joinLogs(t), ListOptions{}))
 		require.False(t, a.RolledBack())
@@ -151,7 +151,7 @@ func TestRejoinDoesNotLookLikeARestoredDisk(t *testing.T) {
 
 func TestLastHolderLeavesOnlyWithForceAndKeepsItsStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, b := storedPair(t)
+		c, a, b := storedPair(t)
 		a.joinLogs(t, "a")
 		require.Equal(t, &LastHolderError{Topic: "logs"}, a.LeaveTopic(t.Context(), "logs", LeaveOptions{}))
 		b.joinLogs(t, "b")
@@ -161,17 +161,17 @@ func TestLastHolderLeavesOnlyWithForceAndKeepsItsStore(t *testing.T) {
 		a.joinLogs(t, "c")
 		require.NoError(t, a.LeaveTopic(t.Context(), "logs", LeaveOptions{Force: true}))
 		require.Equal(t, []string{"main"}, a.Topics())
-		time.Sleep(5 * time.Second)
+		c.settle()
 		require.Equal(t, []string{"a", "b", "c"}, listedKeys(t, a.joinLogs(t), ListOptions{}))
 	})
 }
 
 func TestLastTwoHoldersCannotLeaveAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, b := storedPair(t)
+		c, a, b := storedPair(t)
 		a.joinLogs(t, "k")
 		b.joinLogs(t)
-		time.Sleep(time.Second)
+		c.settle()
 		results := make(chan error)
 		for _, n := range []*node{a, b} {
 			go func() { results <- n.LeaveTopic(t.Context(), "logs", LeaveOptions{}) }()
@@ -188,7 +188,7 @@ func TestLeaveTopicKeepsTheStoreIfTheOtherHolderHasNone(t *testing.T) {
 		c.connect(a, b)
 		a.joinLogs(t, "k")
 		b.joinLogs(t)
-		time.Sleep(3 * time.Second)
+		c.settle()
 		require.NoError(t, a.LeaveTopic(t.Context(), "logs", LeaveOptions{}))
 		require.Equal(t, []string{"k"}, a.storedLogs(t))
 	})
@@ -196,11 +196,11 @@ func TestLeaveTopicKeepsTheStoreIfTheOtherHolderHasNone(t *testing.T) {
 
 func TestKeysExpireAfterTheirWriterLeftTheTopic(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		_, a, b := storedPair(t)
+		c, a, b := storedPair(t)
 		_, err := a.joinLogs(t, "lasting").Set(t.Context(), "brief", nil, WriteOptions{TTL: 5 * time.Second})
 		require.NoError(t, err)
 		logs := b.joinLogs(t)
-		time.Sleep(time.Second)
+		c.settle()
 		require.NoError(t, a.LeaveTopic(t.Context(), "logs", LeaveOptions{}))
 		require.Equal(t, []string{"brief", "lasting"}, listedKeys(t, logs, ListOptions{}))
 		time.Sleep(6 * time.Second)
