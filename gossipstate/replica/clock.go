@@ -18,12 +18,9 @@ type guardedClock struct {
 	guard *wallclock.Guard
 }
 
-// clockCheckWithin is how long a starting node waits for a neighbour's clock before it relies on its own. Guess.
-const clockCheckWithin = time.Minute
-
 func newGuardedClock(cfg *Config) *guardedClock {
-	now, limit := time.Now(), cmp.Or(cfg.MaxClockSkew, time.Minute)
-	checkWithin := min(clockCheckWithin, cfg.Liveness.ForgetAfter/4) // adoption waits too, and must precede forgetting
+	now, limit := time.Now(), cmp.Or(cfg.MaxClockSkew, wallclock.DefaultLimit)
+	checkWithin := wallclock.CheckWithin(cfg.Liveness.ForgetAfter)
 	return &guardedClock{start: now, guard: wallclock.New(limit, checkWithin, now.Round(0))}
 }
 

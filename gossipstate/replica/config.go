@@ -14,6 +14,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/connmgr"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
@@ -114,7 +115,7 @@ type Config struct {
 func DefaultConfig(network string) Config {
 	return Config{
 		Network: network, Topics: []string{"main"}, AntiEntropy: 10 * time.Second, TombstoneTTL: 168 * time.Hour,
-		Keep: true, KeepAfter: keeper.DefaultAfter, MaxMemory: 256 << 20, LargeState: true,
+		Keep: true, KeepAfter: keeper.DefaultAfter, MaxMemory: holder.DefaultMemory, LargeState: true,
 		Neighbours: policy.NeighboursWanted, History: gossipstate.DefaultHistoryPerKey, Liveness: liveness.DefaultConfig(), FirstSync: 5 * time.Second,
 	}
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/membership"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
-	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -22,20 +21,20 @@ type beatLink struct {
 func beatsOf(s *membership.Stream) *beatLink { return s.Link.(*beatLink) }
 
 func (b *beatLink) Fingerprint(topic string) uint64 {
-	return b.p.sketch(b.link, topicOf(topic)).Fingerprint()
+	return b.p.Sketch(b.link.Link, b.p.Topic(topic)).Fingerprint()
 }
 
 func (b *beatLink) Pushing(topic string, now time.Time) bool {
 	return topic == Main && b.p.tree.Active(now)
 }
 
-func (b *beatLink) Omits(topic string) bool { return !b.link.peer.holds(topicOf(topic)) }
+func (b *beatLink) Omits(topic string) bool { return b.p.Omits(b.link.Owner, topic) }
 
 // runEngine carries out the engine's pending work.
 func (p *process) runEngine() {
-	for p.engine.Pending() && p.s.violation == nil {
-		ready := p.engine.Ready(p.s.now())
-		p.transitions(ready.Transitions)
+	for p.Engine.Pending() && p.s.violation == nil {
+		ready := p.Engine.Ready(p.s.now())
+		p.Transitions(ready.Transitions)
 		for _, c := range ready.Counts {
 			p.count(c)
 		}
@@ -43,7 +42,7 @@ func (p *process) runEngine() {
 			beatsOf(s).close()
 		}
 		for _, owner := range ready.Open {
-			p.engine.Opened() // opening a stream takes no time here
+			p.Engine.Opened() // opening a stream takes no time here
 			if b := p.admitBeats(p.linkTo(owner), true); b != nil {
 				b.stream = b.link.open(b, (*process).serveBeats)
 			}
@@ -59,15 +58,10 @@ func (p *process) runEngine() {
 		}
 		for _, d := range ready.Dial {
 			p.node.Dials++
-			p.reach(p.s.byID[d.Owner], func(answer liveness.Answer) { p.engine.Dialled(d.Owner, answer, p.s.now()) })
+			p.reach(p.s.byID[d.Owner], func(answer liveness.Answer) { p.Engine.Dialled(d.Owner, answer, p.s.now()) })
 		}
 		if ready.Sign && !p.node.slanders {
-			if ready.Accusations != nil {
-				p.node.Accusations++
-			} else {
-				p.node.Refutations++
-			}
-			p.commitOwn(p.topic[members], ready.Accusations, p.s.now())
+			p.PublishAccusations(ready.Accusations, p.s.now())
 		}
 	}
 }
@@ -83,21 +77,14 @@ func (p *process) count(c membership.Count) {
 	}
 }
 
-// beatRound ticks the engine whenever this node's beat is due.
-func (p *process) beatRound() {
-	now := p.s.now()
-	p.transitions(p.engine.Tick(now))
-	p.timer(p.engine.NextRound(now).Sub(now), p.beatRound)
-}
-
 // admitBeats starts a beat stream on l. It returns nil if the link is gone or the engine does not admit the stream.
 func (p *process) admitBeats(l *link, outbound bool) *beatLink {
 	if !p.has(l) {
 		return nil
 	}
 	b := &beatLink{p: p, link: l}
-	b.Stream = membership.Stream{Peer: l.Peer, Link: b, Salt: l.salt, Resets: p.s.cfg.Resets}
-	if !p.engine.Admit(&b.Stream, outbound, p.s.now()) {
+	b.Stream = membership.Stream{Peer: l.Peer, Link: b, Salt: l.Salt, Resets: p.s.cfg.Resets}
+	if !p.Engine.Admit(&b.Stream, outbound, p.s.now()) {
 		return nil
 	}
 	l.beats = b
@@ -118,18 +105,14 @@ func (b *beatLink) close() {
 	b.stream.reset(b.link.side)
 	if b.link.beats == b {
 		b.link.beats = nil
-		b.p.unsketch(b.link)
+		b.link.dropIdleSketches()
 	}
 }
 
-// send sends the next frame. It renews the beat chain if that is due.
+// send sends the next frame.
 func (b *beatLink) send() {
 	p, now := b.p, b.p.s.now()
-	if p.me.MustRenew(now) {
-		p.renewChain(now)
-		p.commitOwn(p.topic[members], nil, now)
-	}
-	f := p.engine.Frame(&b.Stream, now)
+	f := p.BeatFrame(&b.Stream, now)
 	if f == nil {
 		b.ended(false)
 		return
@@ -144,28 +127,22 @@ func (b *beatLink) send() {
 func (b *beatLink) receive(frame any) {
 	f, p, l, now := frame.(*wire.BeatFrame), b.p, b.link, b.p.s.now()
 	announced := b.announcement(f.Digest)
-	if p.engine.Accept(&b.Stream, f, announced, now) != nil {
+	if p.Engine.Accept(&b.Stream, f, announced, now) != nil {
 		b.ended(false)
 		return
 	}
-	if f.Hello != nil {
-		l.key = reconcile.LinkKey(p.node.id, l.salt, l.Owner, f.Hello.Salt)
-	}
 	if announced != nil {
-		// A root mismatch means that entries changed along with the digest. They are then pulled.
-		_, _, _ = p.receive(p.topic[members], announced, arrival{from: l, by: byBeat, heard: true}, now)
+		p.spend(1, 0)
 	}
 	if p.node.replays {
 		p.keep(f.Beats)
 	}
-	transitions, _, err := p.engine.Receive(&b.Stream, f, now)
-	p.transitions(transitions)
-	if err != nil {
+	if p.ReceiveBeats(l.Link, &b.Stream, f, announced, now) != nil {
 		b.ended(false)
 	}
 }
 
-func (b *beatLink) ended(bool) { b.p.engine.Lost(&b.Stream, b.p.s.now()) }
+func (b *beatLink) ended(bool) { b.p.Engine.Lost(&b.Stream, b.p.s.now()) }
 
 // announcement verifies a signed digest and returns it as an update without entries. It returns nil if signed is nil.
 func (b *beatLink) announcement(signed *wire.SignedDigest) (v *wire.Verified) {

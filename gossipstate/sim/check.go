@@ -5,19 +5,22 @@ package sim
 import (
 	"bytes"
 	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"slices"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
+	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 // moment is what a node holds of one owner, as far as the checks know.
 type moment struct {
-	*said  // nil: nothing
-	since  time.Duration
-	onDisk *said
+	*said // nil: nothing
+	since time.Duration
 }
 
 // heldOf is the moment of n's copy.
@@ -26,6 +29,27 @@ func (t *topic) heldOf(n *node) *moment {
 		t.held = append(t.held, make([]moment, missing)...)
 	}
 	return &t.held[n.index]
+}
+
+// setHeld records the state of n's copy, which is nil if it was dropped.
+func (t *topic) setHeld(n *node, state *said) {
+	m := t.heldOf(n)
+	if m.said != nil {
+		t.sum -= fold(&m.item)
+	}
+	if m.said = state; state != nil {
+		t.sum += fold(&state.item)
+	}
+}
+
+// fold makes a number of what is held of one owner. Nobody here forges, so it need not be a hash.
+func fold(it *wire.Item) uint64 {
+	x := binary.BigEndian.Uint64(it.Owner[:8])
+	for _, y := range [...]uint64{uint64(it.Generation), uint64(it.Version), binary.BigEndian.Uint64(it.Root[:8])} {
+		x = (x ^ y) * 0x9e3779b97f4a7c15
+		x ^= x >> 29
+	}
+	return x
 }
 
 // digest is that of what is held, as far as digests are ordered by it.
@@ -73,7 +97,7 @@ func newHistory() history {
 	return h
 }
 
-// forget is for a node that lost its store: what it wrote before need not come back.
+// forget empties the model at a start. The copies that the node then loads or gets back fill it again.
 func (h *history) forget() {
 	for i := range h.model {
 		h.model[i] = map[string]wantEntry{}
@@ -149,8 +173,8 @@ func (p *process) checkApplied(t *topic, v *wire.Verified, result *gossipstate.R
 	u := v.Update()
 	owner := u.Digest.Owner
 	before := t.heldOf(p.s.byID[owner])
-	now, _, holds := t.state.Digest(owner)
-	if n := p.s.byID[owner]; err != nil && !n.lost {
+	now, _, holds := t.State.Digest(owner)
+	if n := p.s.byID[owner]; err != nil && !n.lost && !errors.Is(err, gossipstate.ErrLimit) {
 		p.s.fail("node %d: an update of node %d, which never lost its store, does not match: %v", p.node.index, n.index, err)
 	}
 	if err != nil || result.Outcome != gossipstate.Applied {
@@ -163,37 +187,61 @@ func (p *process) checkApplied(t *topic, v *wire.Verified, result *gossipstate.R
 	if now != u.Digest {
 		p.s.fail("node %d applied one digest of node %d and holds another", p.node.index, p.s.byID[owner].index)
 	}
-	p.checkCopy(t, owner, result)
+	p.checkCopy(t, owner, &result.Old)
 	if owner == p.node.id {
 		p.node.said.adopt(t, owner)
 	}
 }
 
 // checkCopy checks the copy of owner after a change: newer than before, and exactly one that its owner signed.
-func (p *process) checkCopy(t *topic, owner wire.ID, result *gossipstate.Result) {
+func (p *process) checkCopy(t *topic, owner wire.ID, old *wire.Digest) {
 	n := p.s.byID[owner]
-	d, _, _ := t.state.Digest(owner)
+	d, _, _ := t.State.Digest(owner)
 	before := t.heldOf(n)
 	if before.said != nil && before.compare(&d) <= 0 {
 		p.s.fail("node %d: the copy of node %d went back from generation %d version %d to generation %d version %d",
 			p.node.index, n.index, before.item.Generation, before.item.Version, d.Generation, d.Version)
 	}
-	if before.compare(&result.Old) != 0 {
+	if before.compare(old) != 0 {
 		p.s.fail("node %d: the copy of node %d was replaced, but not the one it held", p.node.index, n.index)
 	}
 	signed := n.said.said[stamp{t.index, d.Generation, d.Version}]
 	t.setHeld(n, signed)
 	before.since = p.s.clock
-	if records := t.state.ListOwned(owner, ""); signed == nil || contents(records) != signed.sum {
+	if records := t.State.ListOwned(owner, ""); signed == nil || contents(records) != signed.sum {
 		p.s.fail("node %d: the copy of node %d on %s at generation %d version %d is not what its owner signed",
 			p.node.index, n.index, topicNames[t.index], d.Generation, d.Version)
 	}
 }
 
+// checkStored checks that w turns the stored state old, which may be nil, into one that its owner has signed, and returns that.
+func (p *process) checkStored(old *said, w *store.Write) *said {
+	versions := map[string]wire.Version{}
+	if old != nil && !w.Reset {
+		for _, e := range old.pending.Entries() {
+			versions[e.Key] = e.Version
+		}
+	}
+	for _, key := range w.Delete {
+		delete(versions, key)
+	}
+	for _, e := range w.Put {
+		versions[e.Key] = e.Version
+	}
+	owner := p.s.byID[w.Owner]
+	d, _ := wire.UnmarshalDigest(w.Signed.Digest) // the holder has verified it
+	signed := owner.said.said[stamp{topicOf(w.Topic), d.Generation, d.Version}]
+	differs := func(e wire.Entry) bool { return versions[e.Key] != e.Version }
+	if entries := signed.pending.Entries(); len(entries) != len(versions) || slices.ContainsFunc(entries, differs) {
+		p.s.fail("node %d stores a copy of node %d on %s that is not what its owner signed", p.node.index, owner.index, w.Topic)
+	}
+	return signed
+}
+
 // adopt makes the copy that a node took of itself, from disk or from peers, what it has written: it may be an old one.
 func (h *history) adopt(t *topic, owner wire.ID) {
 	model := map[string]wantEntry{}
-	for _, rec := range t.state.ListOwned(owner, "") {
+	for _, rec := range t.State.ListOwned(owner, "") {
 		model[rec.Entry.Key] = wantEntry{value: rec.Entry.Value, deleted: rec.Entry.Tombstone}
 	}
 	h.model[t.index] = model
@@ -203,8 +251,10 @@ func (h *history) adopt(t *topic, owner wire.ID) {
 func (p *process) sawTransition(tr *liveness.Transition) {
 	s, m := p.s, p.s.byID[tr.Owner]
 	s.note(uint64(m.index)<<8 | uint64(tr.To))
-	p.noteGone(tr)
-	proof, _ := p.live.Proof(tr.Owner)
+	if p.node.follows {
+		return // it hears no beats
+	}
+	proof, _ := p.Live.Proof(tr.Owner)
 	if len(s.seen) < maxSeen {
 		s.seen = append(s.seen, Seen{
 			At: s.clock, By: p.node.index, Member: m.index, From: tr.From, To: tr.To, Generation: proof.Generation,
@@ -217,7 +267,7 @@ func (p *process) sawTransition(tr *liveness.Transition) {
 
 // surelyAlive reports whether m has been running and connected to by for so long that by must know.
 func (s *Sim) surelyAlive(by, m *node) bool {
-	if s.cfg.Loss > 0 || s.cfg.Break > 0 || m.proc == nil || !m.proc.me.Published || m.proc.leaving != nil || m.isFrozen() {
+	if s.cfg.Loss > 0 || s.cfg.Break > 0 || m.proc == nil || !m.proc.Me.Published || m.proc.leaving != nil || m.isFrozen() {
 		return false
 	}
 	settled := s.clock - s.proofTime()
@@ -257,23 +307,23 @@ func (s *Sim) CheckConverged() error {
 
 func (s *Sim) checkEqual(a, b *process, x, y *topic) {
 	name := topicNames[x.index]
-	items := x.state.Items()
-	if x.state.Fingerprint() != y.state.Fingerprint() {
+	items := x.State.Items()
+	if x.State.Fingerprint() != y.State.Fingerprint() {
 		s.fail("nodes %d and %d hold different copies on %s", a.node.index, b.node.index, name)
 	}
-	if d := reconcile.Compare(items, y.state.Items()); len(d.Ask)+len(d.Send) > 0 {
+	if d := reconcile.Compare(items, y.State.Items()); len(d.Ask)+len(d.Send) > 0 {
 		s.fail("nodes %d and %d are equal on %s and would exchange something", a.node.index, b.node.index, name)
 	}
 	for _, it := range items {
 		want := wire.Want{Owner: it.Owner, Generation: it.Generation, Version: it.Version}
-		if len(y.state.Updates(want, wire.MaxFrame)) > 0 {
+		if len(y.State.Updates(want, wire.MaxFrame)) > 0 {
 			s.fail("node %d would send node %d what it has on %s", b.node.index, a.node.index, name)
 		}
 	}
-	if x.state.Totals() != y.state.Totals() {
+	if x.State.Totals() != y.State.Totals() {
 		s.fail("nodes %d and %d hold the same digests and count differently on %s", a.node.index, b.node.index, name)
 	}
-	if y.sum != sumOf(y.state) || y.items.Len() != len(items) {
+	if y.sum != sumOf(y.State) {
 		s.fail("node %d lost count of what it holds on %s", b.node.index, name)
 	}
 }
@@ -281,8 +331,7 @@ func (s *Sim) checkEqual(a, b *process, x, y *topic) {
 func sumOf(state *gossipstate.State) uint64 {
 	var sum uint64
 	for _, it := range state.Items() {
-		d, _, _ := state.Digest(it.Owner)
-		sum += fold(&d)
+		sum += fold(&it)
 	}
 	return sum
 }

@@ -32,9 +32,10 @@ func TestViolationsAreSeen(t *testing.T) {
 		"a key that was not written": {func(w *world) {
 			p := w.nodes[2].proc
 			t := p.topic[mainTopic]
-			pending, err := t.state.Prepare(p.selfOn(t), []gossipstate.Mutation{{Key: "x"}}, p.node.sign, w.now(), 0)
+			pending, err := t.State.Prepare(p.Me.On(Main, true), []gossipstate.Mutation{{Key: "x"}}, driver{p}.Sign, w.now(), 0)
 			require.NoError(w.t, err)
-			t.state.Install(pending)
+			t.State.Install(pending)
+			p.Disk.Rewrite(Main, p.Self)
 			*t.heldOf(p.node) = moment{}
 			_ = w.Set(2, "y", "")
 		}, `node 2 signs "x"`},
@@ -47,17 +48,17 @@ func TestViolationsAreSeen(t *testing.T) {
 			w.nodes[3].proc.sawTransition(&liveness.Transition{Owner: w.nodes[1].id, To: liveness.Dead, Reason: "a bug"})
 		}, "node 3 calls node 1 dead (a bug), which runs and is connected"},
 		"equal nodes that differ": {func(w *world) {
-			w.nodes[3].proc.topic[members].state.Drop(w.nodes[1].id)
+			w.nodes[3].proc.topic[members].State.Drop(w.nodes[1].id)
 			require.ErrorContains(w.t, w.CheckConverged(), "hold different copies on members")
 		}, "hold different copies on members"},
 		"an update changed nothing": {func(w *world) {
 			t := w.nodes[0].proc.topic[members]
-			_, signed, _ := t.state.Digest(w.nodes[1].id)
+			_, signed, _ := t.State.Digest(w.nodes[1].id)
 			d, err := wire.UnmarshalDigest(signed.Digest)
 			require.NoError(w.t, err)
 			v, err := w.verify(t, &wire.Update{Signed: signed, Digest: d, Previous: d.Version})
 			require.NoError(w.t, err)
-			t.state.Drop(w.nodes[1].id)
+			t.State.Drop(w.nodes[1].id)
 			w.nodes[0].proc.checkApplied(t, v, &gossipstate.Result{Outcome: gossipstate.Stale}, nil)
 		}, "changed its copy although the outcome was stale"},
 	} {

@@ -288,12 +288,12 @@ func (p *play) known(node int) bool {
 		if n.index == node {
 			continue
 		}
-		if n.proc == nil || !n.proc.me.Published || n.proc.leaving != nil || n.isFrozen() {
+		if n.proc == nil || !n.proc.Me.Published || n.proc.leaving != nil || n.isFrozen() {
 			return false
 		}
 		for i, t := range n.proc.topic {
-			own, _ := p.Sim.nodes[node].proc.topic[i].state.Item(p.Sim.nodes[node].id)
-			if item, _ := t.state.Item(p.Sim.nodes[node].id); item != own {
+			own, _ := p.Sim.nodes[node].proc.topic[i].State.Item(p.Sim.nodes[node].id)
+			if item, _ := t.State.Item(p.Sim.nodes[node].id); item != own {
 				return false
 			}
 		}
@@ -354,6 +354,6 @@ func TestNothingThatANodeSaysIsRefused(t *testing.T) {
 		require.Zero(t, c.Suspected+c.BeatsForged+c.BeatsOverBudget+c.DigestsFull+c.DigestsClockwork)
 		require.Positive(t, c.BeatsFresh)
 	}
-	require.LessOrEqual(t, w.nodes[0].proc.me.Chain.Length(), uint32(80))
+	require.LessOrEqual(t, w.nodes[0].proc.Me.Chain.Length(), uint32(80))
 	require.Greater(t, w.Members(1)[0].Version, wire.Version(2), "node 0 has renewed its chain")
 }

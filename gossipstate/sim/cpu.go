@@ -51,17 +51,12 @@ func (p *process) runNext() {
 	}
 }
 
-// timer runs do in d, after telling the meter how late the process runs.
-func (p *process) timer(d time.Duration, do func()) {
-	due := p.s.clock + d
-	p.runAt(due, func() {
-		var queued time.Duration
-		if len(p.cpu.waiting) > 0 {
-			queued = p.s.clock - p.cpu.waiting[0].at
-		}
-		p.meter.Woke(epoch.Add(due), queued, p.s.now())
-		do()
-	})
+// queued returns how long the oldest waiting work has waited.
+func (p *process) queued() time.Duration {
+	if len(p.cpu.waiting) == 0 {
+		return 0
+	}
+	return p.s.clock - p.cpu.waiting[0].at
 }
 
 // runAt runs do at the given time, ahead of any waiting work.

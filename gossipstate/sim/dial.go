@@ -61,7 +61,7 @@ func (p *process) probePort(b *beatLink) {
 	there, back, came := s.trip(false)
 	s.after(there, nil, func() {
 		if came && !s.separated(p.node, peer) && peer.proc == nil && peer.host == hostUp {
-			s.after(back, p, func() { p.transitions(p.engine.PortRefused(&b.Stream, s.now())) })
+			s.after(back, p, func() { p.Transitions(p.Engine.PortRefused(&b.Stream, s.now())) })
 		}
 	})
 }

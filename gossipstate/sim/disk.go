@@ -1,129 +1,162 @@
-// This file models a node's disk. Its own changes are stored at once, and those of other owners once a second.
-
 package sim
 
 import (
-	"cmp"
+	"errors"
 	"maps"
+	"slices"
 	"time"
 
-	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// disk is what a node finds again when it starts.
-type disk struct {
-	generation wire.Generation // the largest taken
-	copies     []stored        // nil while a process runs; see moment.onDisk
-	quarantine []gossipstate.Forgotten
-	records    map[string][]byte // of the lifetime engine
-	downtime   []byte
-	lastLife   time.Time
+// This file models a node's store, with its faults and backups.
+
+// batchDelay is how long a batch of other owners' copies waits for the disk. Other writes take no time, and can overtake it.
+const batchDelay = 20 * time.Millisecond
+
+// volume is what a node finds again when it starts. The values in its maps are never modified.
+type volume struct {
+	generation wire.Generation  // the largest taken
+	copies     [topics][]stored // by node
+	notes      []store.Note
+	records    map[string][]byte
+	marks      []string
 }
 
-// stored is the copy of one owner on one topic.
+// stored is the copy of one owner on one topic. Commit checks that it equals a signed state, so all disks can share that.
 type stored struct {
-	topic int
-	heard time.Time
-	state *said
+	state           *said // nil: none
+	lastLife, known int64 // Unix milliseconds
 }
 
-// load takes this process's generation and fills the topics with what is on disk.
-func (p *process) load() {
-	d, now := &p.node.disk, p.s.now()
-	d.generation = max(d.generation+1, wire.Generation(uint64(p.node.wall(now).Unix())<<16|uint64(p.rng.Uint32N(1<<16))))
-	p.me.Generation = d.generation
-	for _, f := range d.quarantine {
-		p.life.Quarantine().Add(f)
+func (v volume) clone() volume {
+	for i := range v.copies {
+		v.copies[i] = slices.Clone(v.copies[i])
 	}
-	for _, c := range d.copies {
-		p.loadCopy(c, now)
-	}
-	for _, t := range p.topic { // a copy of itself that the node took from a peer may not have reached the disk
-		p.node.said.adopt(t, p.node.id)
-	}
-	if err := p.life.Load(Main, func(record string) ([]byte, error) { return d.records[record], nil }, now); err != nil {
-		p.s.fail("node %d cannot load its records: %v", p.node.index, err)
-	}
-	d.downtime = p.life.Start(d.lastLife, d.downtime, now)
-	d.copies = nil
-	if p.s.watcher != nil {
-		defer p.s.watcher.started(p)
-	}
-	p.flush(now)
-	p.reloadAccess(now)
-	p.tickLifetime(now)
+	v.notes, v.records = slices.Clone(v.notes), maps.Clone(v.records)
+	return v
 }
 
-func (p *process) loadCopy(c stored, now time.Time) {
-	t, signed := p.topic[c.topic], c.state.pending
-	v, err := p.s.verifyStored(t, &wire.Update{Signed: signed.Signed(), Digest: signed.Digest(), Entries: signed.Entries()})
-	if err != nil {
-		p.s.fail("node %d: its own disk does not verify: %v", p.node.index, err)
-		return
-	}
-	d := &v.Update().Digest
-	result, err := t.state.Apply(v, p.node.id, now)
-	p.checkApplied(t, v, &result, err)
-	if err != nil || result.Outcome != gossipstate.Applied {
-		p.s.fail("node %d: a stored copy of %s was not taken: %s, %v", p.node.index, d.Owner, result.Outcome, err)
-		return
-	}
-	t.list(&wire.Digest{}, d)
-	if c.topic == members {
-		p.tellLiveness(d, c.heard, now)
+// Backup is a copy of a node's disk. The zero Backup is an empty disk.
+type Backup struct{ disk volume }
+
+// Backup copies the node's disk as it is now, like a snapshot of its volume.
+func (s *Sim) Backup(node int) Backup { return Backup{s.nodes[node].disk.clone()} }
+
+// Restore kills the node if it is running, and starts it from a backup of its disk.
+func (s *Sim) Restore(node int, b Backup) {
+	s.Kill(node)
+	n := s.nodes[node]
+	n.disk, n.lost = b.disk.clone(), true
+	s.Restart(node, false)
+}
+
+// writeBatch commits the batch that waits for the disk, if there is one.
+func (p *process) writeBatch() {
+	if b := p.batch; b != nil {
+		p.batch = nil
+		p.Disk.Written(*b, b.Commit(diskStore{p}))
+		p.reportFlushed()
 	}
 }
 
-// setHeld records the state of n's copy, which is nil if it was dropped.
-func (t *topic) setHeld(n *node, state *said) {
-	t.heldOf(n).said = state
-	t.unflushed = append(t.unflushed, n)
-}
-
-// saveRecords stores the records of the lifetime engine.
-func (p *process) saveRecords() {
-	d := &p.node.disk
-	_ = p.life.Save(func(record string, value []byte) error { // this disk never fails
-		records := map[string][]byte{} // a backup may share the old map
-		maps.Copy(records, d.records)
-		records[record], d.records = value, records
-		return nil
-	})
-}
-
-// flush stores all that the process holds.
-func (p *process) flush(now time.Time) {
-	d := &p.node.disk
-	p.saveRecords()
-	if len(p.topic[members].unflushed) > 0 {
-		d.quarantine = p.life.Quarantine().All()
-	}
-	for _, t := range p.topic {
-		for _, n := range t.unflushed {
-			t.heldOf(n).onDisk = t.heldOf(n).said
-		}
-		t.unflushed = nil
-	}
-	if p.flushed = now; p.me.Published {
-		d.lastLife = now
-	}
-	if p.s.watcher != nil {
+func (p *process) reportFlushed() {
+	if p.s.watcher != nil && !p.Disk.Pending() && !p.diskFails() {
 		p.s.watcher.flushed(p)
 	}
 }
 
-// snapshot returns the disk as a power cut would leave it.
-func (p *process) snapshot() disk {
-	d := p.node.disk
-	for i, t := range p.topic {
-		for _, held := range t.held {
-			if held.onDisk == nil {
-				continue
-			}
-			heard := cmp.Or(p.live.Heard(held.onDisk.item.Owner), p.s.now().Add(-p.s.cfg.Liveness.ForgetAfter/2))
-			d.copies = append(d.copies, stored{topic: i, heard: heard, state: held.onDisk})
+func (p *process) diskFails() bool { return p.node.diskFull || p.powerless }
+
+// diskStore implements disk.Store on the volume of a process.
+type diskStore struct{ p *process }
+
+var errDiskFails = errors.New("sim: the disk is full or has lost power")
+
+// transact makes one atomic change.
+func (d diskStore) transact(change func(*volume)) error {
+	p := d.p
+	if p.diskFails() {
+		return errDiskFails
+	}
+	change(&p.node.disk)
+	if p.cutAfter--; p.cutAfter == 0 {
+		p.powerless = true
+	}
+	return nil
+}
+
+func (d diskStore) Load(topic string, each func(store.Copy) error) error {
+	for _, c := range d.p.node.disk.copies[topicOf(topic)] {
+		if c.state == nil {
+			continue
+		}
+		if err := each(store.Copy{
+			Owner: c.state.item.Owner, Signed: c.state.pending.Signed(), Entries: slices.Clone(c.state.pending.Entries()),
+			LastLife: time.UnixMilli(c.lastLife), Known: time.UnixMilli(c.known),
+		}); err != nil {
+			return err
 		}
 	}
-	return d
+	return nil
+}
+
+func (d diskStore) Commit(writes []store.Write) error {
+	return d.transact(func(v *volume) {
+		for i := range writes {
+			w := &writes[i]
+			topic, owner := topicOf(w.Topic), d.p.s.byID[w.Owner].index
+			if missing := owner + 1 - len(v.copies[topic]); missing > 0 {
+				v.copies[topic] = append(v.copies[topic], make([]stored, missing)...)
+			}
+			c := &v.copies[topic][owner]
+			if w.Drop {
+				*c = stored{}
+			} else {
+				*c = stored{d.p.checkStored(c.state, w), w.LastLife.UnixMilli(), w.Known.UnixMilli()}
+			}
+		}
+	})
+}
+
+func (d diskStore) Notes(topic string) ([]store.Note, []*store.RecordError, error) {
+	return slices.DeleteFunc(slices.Clone(d.p.node.disk.notes), func(n store.Note) bool { return n.Topic != topic }), nil, nil
+}
+
+func (d diskStore) CommitNotes(notes []store.Note) error {
+	return d.transact(func(v *volume) {
+		for _, n := range notes {
+			v.notes = slices.DeleteFunc(v.notes, func(old store.Note) bool { return old.Owner == n.Owner && old.Topic == n.Topic })
+			if !n.Drop {
+				v.notes = append(v.notes, n)
+			}
+		}
+	})
+}
+
+func (d diskStore) Local(name string) ([]byte, error) { return d.p.node.disk.records[name], nil }
+
+func (d diskStore) SetLocal(name string, value []byte) error {
+	return d.transact(func(v *volume) {
+		if v.records == nil {
+			v.records = map[string][]byte{}
+		}
+		v.records[name] = slices.Clone(value)
+	})
+}
+
+func (d diskStore) Marks() ([]string, error) { return slices.Clone(d.p.node.disk.marks), nil }
+
+func (d diskStore) SetMarks(marks []string) error {
+	return d.transact(func(v *volume) { v.marks = slices.Clone(marks) })
+}
+
+func (d diskStore) NextGeneration(now time.Time, low uint16) (wire.Generation, error) {
+	return d.NextGenerationAbove(wire.Generation(uint64(now.Unix())<<16|uint64(low)) - 1)
+}
+
+func (d diskStore) NextGenerationAbove(above wire.Generation) (wire.Generation, error) {
+	err := d.transact(func(v *volume) { v.generation = max(v.generation, above) + 1 })
+	return d.p.node.disk.generation, err
 }

@@ -15,12 +15,12 @@ const slanderEvery = time.Second
 
 // slander publishes accusations of all honest members in turn. Each cites the newest known proof of life and reports a refused port.
 func (p *process) slander(now time.Time) {
-	if !p.me.Beating() || now.Before(p.nextSlander) {
+	if !p.Me.Beating() || now.Before(p.nextSlander) {
 		return
 	}
 	p.nextSlander = now.Add(slanderEvery)
 	var list []liveness.Accusation
-	all := p.live.Members(now)
+	all := p.Live.Members(now)
 	for range min(len(all), liveness.MaxAccusations) {
 		m := &all[p.slandered%len(all)]
 		p.slandered++
@@ -30,13 +30,12 @@ func (p *process) slander(now time.Time) {
 		a := liveness.Accusation{
 			Owner: m.Owner, Last: liveness.Proof{Generation: m.Generation, Version: m.Version, Index: m.BeatIndex}, Refused: true,
 		}
-		if b, known := p.live.NewestBeat(m.Owner); known {
+		if b, known := p.Live.NewestBeat(m.Owner); known {
 			a.Preimage = b.Preimage
 		}
 		list = append(list, a)
 	}
-	p.node.Accusations++
-	p.commitOwn(p.topic[members], membership.SetAccusations(list), now)
+	p.PublishAccusations(membership.SetAccusations(list), now)
 }
 
 const (

@@ -65,9 +65,9 @@ func (w *world) requireNobodyReappears(first map[[2]int]bool) {
 func (w *world) digestBytes(node int) int {
 	size := 0
 	for _, topic := range w.nodes[node].proc.topic {
-		items := topic.state.Items()
+		items := topic.State.Items()
 		for _, item := range items {
-			_, signed, _ := topic.state.Digest(item.Owner)
+			_, signed, _ := topic.State.Digest(item.Owner)
 			size += len(signed.Digest) + len(signed.Signature)
 		}
 		size += len(wire.MarshalSyncFrame(&wire.SyncFrame{Items: &wire.SyncItems{Topic: topicNames[topic.index], Items: items}}))

@@ -85,6 +85,7 @@ type checker struct {
 	// or their author was revoked and then admitted again.
 	forgotten writeSet
 	log       []logLine
+	observe   func([]wire.Entry) // gets the entries of the client's write that is in progress
 
 	round      int // how often the network has settled
 	smallQuota bool
@@ -104,11 +105,13 @@ func newChecker(s *Sim, smallQuota bool) *checker {
 
 // write makes a client's write on p, and returns nil if the node refuses it.
 func (c *checker) write(p *process, mutations ...gossipstate.Mutation) (made []*write) {
-	err := commitObserved(p, mutations, func(entries []wire.Entry) {
+	c.observe = func(entries []wire.Entry) {
 		for _, m := range mutations {
 			made = append(made, c.record(p.node, m, entries))
 		}
-	})
+	}
+	err := c.s.Write(p.node.index, mutations...)
+	c.observe = nil
 	if err != nil {
 		return nil
 	}
@@ -118,6 +121,12 @@ func (c *checker) write(p *process, mutations ...gossipstate.Mutation) (made []*
 		c.disk[p.node][w.key] = c.memory[p.node][w.key]
 	}
 	return made
+}
+
+func (c *checker) signed(_ *process, pending *gossipstate.Pending) {
+	if c.observe != nil {
+		c.observe(pending.Changed())
+	}
 }
 
 // record adds the write m, which n has signed as one of entries.

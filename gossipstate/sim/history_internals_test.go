@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 func newHistorySim(setup historySetup) *Sim {
@@ -44,35 +43,24 @@ func holdsMain(n *node) bool { return n.holds(mainTopic) }
 func hasLostADisk(n *node) bool { return n.lost }
 
 func writable(n *node) bool {
-	return n.proc != nil && n.proc.me.Writable() && n.proc.leaving == nil && !n.isFrozen()
+	return n.proc != nil && n.proc.Me.Writable() && n.proc.leaving == nil && !n.isFrozen()
 }
 
-func mainStateOf(p *process) *gossipstate.State { return p.topic[mainTopic].state }
+func mainStateOf(p *process) *gossipstate.State { return p.topic[mainTopic].State }
 
-func membersStateOf(p *process) *gossipstate.State { return p.topic[members].state }
+func membersStateOf(p *process) *gossipstate.State { return p.topic[members].State }
 
 // checksumOf changes whenever one of p's copies on Main does.
 func checksumOf(p *process) uint64 { return p.topic[mainTopic].sum }
 
 // accessListOf returns nil in an open network.
-func accessListOf(p *process) *gossipstate.Access { return p.access }
+func accessListOf(p *process) *gossipstate.Access { return p.Access() }
 
-func keysAtRiskOn(p *process) []string { return p.life.AtRisk(Main, p.s.now()) }
+func keysAtRiskOn(p *process) []string { return p.Life.AtRisk(Main, p.s.now()) }
 
 // mustCommit makes a change that the node may not refuse.
 func mustCommit(p *process, topic int, mutations ...gossipstate.Mutation) {
-	p.commitOwn(p.topic[topic], mutations, p.s.now())
-}
-
-// commitObserved makes a client's write on Main. It passes the new entries to observe before any reader sees them.
-func commitObserved(p *process, mutations []gossipstate.Mutation, observe func([]wire.Entry)) error {
-	t, now := p.topic[mainTopic], p.s.now()
-	pending, err := t.state.Prepare(p.selfOn(t), mutations, p.node.sign, now, p.life.ForgetBefore(now))
-	if err != nil {
-		return err
+	if _, err := p.Commit(p.topic[topic].Topic, mutations, p.s.now()); err != nil {
+		p.s.fail("node %d refuses a change on %s: %v", p.node.index, topicNames[topic], err)
 	}
-	observe(pending.Changed())
-	p.checkSigned(t, pending, mutations)
-	p.install(t, pending, false, now)
-	return nil
 }

@@ -195,7 +195,7 @@ func TestANodeThatLostItsStoreMeetsWhatItSaidBefore(t *testing.T) {
 		w.Heal()
 		w.run(time.Second)
 		w.converge(2)
-		require.False(t, w.nodes[4].proc.me.Conflict, w.seed())
+		require.False(t, w.nodes[4].proc.Me.Conflict, w.seed())
 		w.requireQuiet()
 	})
 }

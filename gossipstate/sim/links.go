@@ -1,55 +1,43 @@
-// This file tracks a process's connected peers and runs the syncs that policy.Syncs schedules.
+// This file tracks a process's connected peers and runs the syncs and pulls that the holder schedules.
 
 package sim
 
 import (
 	"time"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
-	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 // linkState is the protocol state of a link.
 type linkState struct {
-	*policy.Peer
-	salt     wire.Salt                 // this node's half of the link key
-	key      reconcile.Key             // zero until the peer's salt is known
-	sketches [topics]*reconcile.Sketch // created on first use, and kept while a beat stream or a session runs
-	sessions int                       // running sessions
-	beats    *beatLink                 // nil unless a beat stream is running
-	pushes   *stream                   // this node's push stream; nil unless it is open
-}
-
-// view returns the input of the decisions in package policy.
-func (p *process) view() policy.View {
-	return policy.View{Now: p.s.now(), Peers: p.peers, Lived: p.live.Lived, Established: p.established}
-}
-
-// established reports whether owner has priority over new owners.
-func (p *process) established(owner wire.ID) bool {
-	return owner == p.node.id || p.admission.Established(p.live.Lived(owner), p.s.now())
+	*holder.Link
+	sessions int       // running sessions
+	beats    *beatLink // nil unless a beat stream is running
+	pushes   *stream   // this node's push stream; nil unless it is open
 }
 
 // connected makes the link of a new connection and has it synced.
 func (p *process) connected(e *edge, c *conn, side int) *link {
 	peer := e.nodes[1-side]
 	l := &link{conn: c, side: side, peer: peer}
-	l.Peer = policy.NewPeer(peer.id)
-	l.TakesBeats = !peer.follows
-	for i := range l.salt {
-		l.salt[i] = byte(p.rng.Uint32())
+	var salt wire.Salt
+	for i := range salt {
+		salt[i] = byte(p.rng.Uint32())
 	}
-	p.peers.Add(l.Peer)
-	p.syncs.Connected(l.Peer, p.me.Published, p.s.now())
+	l.Link = p.AddLink(peer.id, salt)
+	l.TakesBeats = !peer.follows
+	p.Syncs.Connected(l.Peer, p.Me.Published, p.s.now())
 	p.links[e.at[side]] = l
+	p.setTimer()
 	return l
 }
 
 func (p *process) disconnected(l *link) {
 	if p.has(l) {
 		p.links[l.conn.edge.at[l.side]] = nil
-		p.peers.Remove(l.Owner)
+		p.RemoveLink(l.Link)
 		p.tree.Lost(l.Owner, p.s.now())
 		if l.beats != nil {
 			l.beats.ended(false)
@@ -62,43 +50,62 @@ func (p *process) has(l *link) bool { return l != nil && p.links[l.conn.edge.at[
 
 // dueSyncs starts the next sync, if one is due.
 func (p *process) dueSyncs() {
-	if peer := p.syncs.Due(p.view()); peer != nil {
+	if peer := p.Syncs.Due(p.View(p.s.now())); peer != nil {
 		p.runSync(p.linkTo(peer.Owner))
 	}
 }
 
 // runSync runs one sync with l. The first one that succeeds lets the node publish itself.
 func (p *process) runSync(l *link) {
-	p.startSession(l, &session{done: func(result policy.SessionResult) {
+	all := p.node.topics()
+	p.openSession(l, all, func(s *session) { s.syncTopics(all, s.succeed) }, func(s *holder.Sync, ok bool) {
 		switch {
-		case !result.OK:
+		case !ok:
 			p.node.SyncsFailed++
-		case result.Repaired > 0:
+		case s.Result(ok).Repaired > 0:
 			p.node.SyncsRepaired++
 		default:
 			p.node.SyncsEqual++
 		}
-		first := result.OK && !p.syncs.Succeeded()
-		if p.syncs.Done(p.view(), l.Peer, result) {
+		if p.SyncEnded(l.Link, s, ok, false, p.s.now()) {
 			p.runSync(l)
 		}
-		if first {
-			p.publishSelf()
+		if ok && !p.Me.Published {
+			p.s.after(0, p, p.publishSelf)
 		}
-		p.dueSyncs()
-	}})
+		p.s.after(0, p, p.dueSyncs)
+	})
 }
 
-// age is how long ago owner proved that it lives; 0 for this node.
-func (p *process) age(owner wire.ID) time.Duration {
-	if owner == p.node.id {
-		return 0
+// duePulls starts the pulls that are due. Only a hand-back dials its peer.
+func (p *process) duePulls(now time.Time) {
+	for _, due := range p.PullsDue(now) {
+		p.node.Pulls++
+		var handshake time.Duration
+		if due.HandBack && p.linkTo(due.From) == nil {
+			handshake = p.s.dial(p.node, p.s.byID[due.From])
+		}
+		p.s.after(handshake, p, func() {
+			p.pull(due.From, due.Topic, []wire.Want{due.Want}, func(result policy.SessionResult) { p.PullEnded(due, result, p.s.now()) })
+		})
 	}
-	heard := p.live.Heard(owner)
-	if heard.IsZero() {
-		return p.s.cfg.Liveness.ForgetAfter / 2
+}
+
+// pull requests wants from a peer, and fails at once if that is not connected or lacks the topic.
+func (p *process) pull(from wire.ID, topic string, wants []wire.Want, done func(policy.SessionResult)) {
+	l := p.linkTo(from)
+	if l == nil || !l.peer.holds(topicOf(topic)) {
+		done(policy.SessionResult{})
+		return
 	}
-	return max(0, p.s.now().Sub(heard))
+	p.openSession(l, nil, func(s *session) { s.pull(topic, wants, s.succeed) }, func(s *holder.Sync, ok bool) { done(s.Result(ok)) })
+}
+
+// dropIdleSketches frees sketches that a replica would keep. Among thousands of nodes they would take most of the memory.
+func (l *link) dropIdleSketches() {
+	if l.beats == nil && l.sessions == 0 {
+		l.DropSketches()
+	}
 }
 
 // linkTo is the link to owner, nil when it is not connected.

@@ -78,7 +78,7 @@ func (s *sightings) note(seen Seen) {
 // reasonOf is what the one who saw a transition has noted of it.
 func (s *sightings) reasonOf(seen Seen) string {
 	if p := s.nodes[seen.By].proc; p != nil {
-		for _, tr := range p.live.Story(s.nodes[seen.Member].id) {
+		for _, tr := range p.Live.Story(s.nodes[seen.Member].id) {
 			if tr.To != seen.To || tr.At.Sub(epoch) != seen.At {
 				continue
 			}
@@ -137,7 +137,7 @@ func healthy(t tester, n int, change func(*Config)) *world {
 		}
 		return true
 	}, "all know all")
-	w.run(2*time.Second + min(w.nodes[0].proc.live.Period(), liveness.MaxCatchUp))
+	w.run(2*time.Second + min(w.nodes[0].proc.Live.Period(), liveness.MaxCatchUp))
 	return w
 }
 

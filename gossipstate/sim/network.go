@@ -15,13 +15,19 @@ type edge struct {
 	latency time.Duration
 	conn    *conn // the newest; nil before the first
 	dials   int   // counts them: only the newest goes on
+
+	transient bool // it is not part of the overlay, so nobody restores it
 }
 
 func (s *Sim) link(a, b *node) {
 	e := &edge{s: s, nodes: [2]*node{a, b}, at: [2]int{len(a.edges), len(b.edges)}}
 	e.latency = s.cfg.Latency/2 + s.within(s.cfg.Latency)
-	a.edges = append(a.edges, e)
-	b.edges = append(b.edges, e)
+	for _, n := range e.nodes {
+		n.edges = append(n.edges, e)
+		if n.proc != nil {
+			n.proc.links = append(n.proc.links, nil)
+		}
+	}
 	s.edges = append(s.edges, e)
 }
 
@@ -52,7 +58,23 @@ func (e *edge) dial(d time.Duration) {
 	})
 }
 
-func (e *edge) redial() { e.dial(e.s.cfg.Redial/2 + e.s.within(e.s.cfg.Redial)) }
+func (e *edge) redial() {
+	if !e.transient {
+		e.dial(e.s.cfg.Redial/2 + e.s.within(e.s.cfg.Redial))
+	}
+}
+
+// dial starts to connect two nodes that need not be linked in the overlay, and returns how long that can take.
+func (s *Sim) dial(from, to *node) time.Duration {
+	i := slices.IndexFunc(from.edges, func(e *edge) bool { return e.nodes[1-e.side(from)] == to })
+	if i < 0 {
+		i = len(from.edges)
+		s.link(from, to)
+		from.edges[i].transient = true
+	}
+	from.edges[i].dial(0)
+	return 2*(from.edges[i].latency+s.cfg.Jitter) + time.Millisecond
+}
 
 func (e *edge) dialled(dial int, a, b *process) {
 	switch {

@@ -38,6 +38,49 @@ type Counters struct {
 	Forgotten                     uint64 // updates refused because their owner was forgotten
 }
 
+// The indexes of Counters.Applied.
+const (
+	byRumor = iota
+	bySync
+	byBeat
+	paths
+)
+
+// counterOf returns the counter that corresponds to one of a replica, or nil.
+func (c *Counters) counterOf(name, label string) *uint64 {
+	switch name + "/" + label {
+	case "applied/rumor":
+		return &c.Applied[byRumor]
+	case "applied/sync":
+		return &c.Applied[bySync]
+	case "applied/beat":
+		return &c.Applied[byBeat]
+	case "accusation/published":
+		return &c.Accusations
+	case "accusation/refuted":
+		return &c.Refutations
+	case "dropped/stale":
+		return &c.Stale
+	case "dropped/gap":
+		return &c.Gaps
+	case "dropped/mixed_parts", "dropped/root_mismatch":
+		return &c.Mismatches
+	case "dropped/replica_full":
+		return &c.Full
+	case "dropped/owner_unknown":
+		return &c.OwnerUnknown
+	case "dropped/over_rate":
+		return &c.OverRate
+	case "dropped/own_newer":
+		return &c.OwnNewer
+	case "dropped/diverged":
+		return &c.Diverged
+	case "dropped/quarantined", "dropped/forgotten":
+		return &c.Forgotten
+	}
+	return nil
+}
+
 // Bytes returns the total number of bytes sent.
 func (c *Counters) Bytes() uint64 { return c.RumorBytes + c.PushBytes + c.SyncBytes + c.BeatBytes }
 
@@ -115,7 +158,7 @@ func (s *Sim) Up(node int) bool { return s.nodes[node].proc != nil }
 // Published reports whether the node is running and has published itself.
 func (s *Sim) Published(node int) bool {
 	p := s.nodes[node].proc
-	return p != nil && p.me.Published
+	return p != nil && p.Me.Published
 }
 
 // Generation returns the generation of the node's newest process, or 0 before its first start.
@@ -134,7 +177,7 @@ func (s *Sim) Members(node int) []View {
 		return nil
 	}
 	var views []View
-	for _, m := range p.live.Members(s.now()) {
+	for _, m := range p.Live.Members(s.now()) {
 		views = append(views, View{s.byID[m.Owner].index, m})
 	}
 	slices.SortFunc(views, func(a, b View) int { return a.Node - b.Node })
@@ -144,7 +187,7 @@ func (s *Sim) Members(node int) []View {
 // Count returns how many members have the given status in the node's table, including itself. It returns 0 if the node is down.
 func (s *Sim) Count(node int, status liveness.Status) int {
 	if p := s.nodes[node].proc; p != nil {
-		return p.live.Count(status)
+		return p.Live.Count(status)
 	}
 	return 0
 }
@@ -152,7 +195,7 @@ func (s *Sim) Count(node int, status liveness.Status) int {
 // Liveness returns the counters of a node's failure detector, which are zero if the node is down.
 func (s *Sim) Liveness(node int) liveness.Counters {
 	if p := s.nodes[node].proc; p != nil {
-		return p.live.Counters()
+		return p.Live.Counters()
 	}
 	return liveness.Counters{}
 }
@@ -164,7 +207,7 @@ func (s *Sim) Get(node int, key string, owner int) (value string, ok bool) {
 	if p == nil {
 		return "", false
 	}
-	state := p.topic[mainTopic].state
+	state := p.topic[mainTopic].State
 	rec := state.Get(key)
 	if !gossipstate.Shared(Main, key) {
 		rec = state.GetOwned(s.nodes[owner].id, key)
@@ -178,7 +221,7 @@ func (s *Sim) Get(node int, key string, owner int) (value string, ok bool) {
 // State returns the node's replica of Main, or nil if the node is down. The caller must not modify it.
 func (s *Sim) State(node int) *gossipstate.State {
 	if p := s.nodes[node].proc; p != nil {
-		return p.topic[mainTopic].state
+		return p.topic[mainTopic].State
 	}
 	return nil
 }
@@ -188,7 +231,7 @@ func (s *Sim) Fingerprints() map[int][2][32]byte {
 	all := map[int][2][32]byte{}
 	for _, n := range s.nodes {
 		if n.proc != nil {
-			all[n.index] = [2][32]byte{n.proc.topic[members].state.Fingerprint(), n.proc.topic[mainTopic].state.Fingerprint()}
+			all[n.index] = [2][32]byte{n.proc.topic[members].State.Fingerprint(), n.proc.topic[mainTopic].State.Fingerprint()}
 		}
 	}
 	return all
@@ -202,7 +245,7 @@ func (s *Sim) Converged() bool {
 		p := n.proc
 		switch {
 		case p == nil:
-		case !p.me.Published && !n.follows:
+		case !p.Me.Published && !n.follows:
 			return false
 		case first == nil:
 			first = p

@@ -3,12 +3,18 @@
 package sim
 
 import (
+	"errors"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
+
+// ErrNotRunning means that the node is down, has not published itself yet, is leaving, or has stopped writing because another
+// process uses its identity.
+var ErrNotRunning = errors.New("sim: the node cannot write now")
 
 // Set writes key in the node's own namespace on Main. It returns ErrNotRunning or an error of gossipstate.State.Prepare.
 func (s *Sim) Set(node int, key, value string) error {
@@ -24,13 +30,16 @@ func (s *Sim) Delete(node int, key string) error {
 // Write applies mutations on Main as one change of the node's own namespace.
 func (s *Sim) Write(node int, mutations ...gossipstate.Mutation) error {
 	p := s.nodes[node].proc
-	if p == nil || p.leaving != nil || s.nodes[node].isFrozen() {
+	if p == nil || !p.Me.Writable() || p.leaving != nil || s.nodes[node].isFrozen() {
 		return ErrNotRunning
 	}
-	return p.commit(p.topic[mainTopic], mutations, s.now())
+	if err := p.CheckWrite(Main, mutations); err != nil {
+		return err
+	}
+	return p.Write(p.Topic(Main), mutations, s.now())
 }
 
-// Kill ends the node's process immediately. Its disk keeps its own writes, and the state of others up to a second earlier. Kill does
+// Kill ends the node's process immediately. Its disk keeps its own writes, and the state of others up to a few seconds earlier. Kill does
 // nothing if the node is down.
 func (s *Sim) Kill(node int) {
 	if p := s.nodes[node].proc; p != nil {
@@ -55,8 +64,7 @@ func (s *Sim) Restart(node int, lostStore bool) {
 	s.Kill(node)
 	n := s.nodes[node]
 	if lostStore {
-		n.disk = disk{}
-		n.said.forget()
+		n.disk = volume{}
 		n.lost = true
 	}
 	n.frozen, n.host = 0, hostUp
@@ -68,7 +76,7 @@ func (s *Sim) Restart(node int, lostStore bool) {
 func (s *Sim) Replace(node int) int {
 	s.Kill(node)
 	old := s.nodes[node]
-	old.disk, old.host = disk{}, hostAnothers // nobody reads the disk again
+	old.disk, old.host = volume{}, hostAnothers // nobody reads the disk again
 	n := s.add(old.follows)
 	n.edges, old.edges = old.edges, nil
 	for _, e := range n.edges {
@@ -89,7 +97,12 @@ func (s *Sim) Freeze(node int, d time.Duration) {
 }
 
 // SetClock sets the offset of the node's wall clock from the true time. A negative offset makes the clock run behind.
-func (s *Sim) SetClock(node int, ahead time.Duration) { s.nodes[node].ahead = ahead }
+func (s *Sim) SetClock(node int, ahead time.Duration) {
+	s.nodes[node].ahead = ahead
+	if p := s.nodes[node].proc; p != nil && p.Me.Beating() {
+		s.after(0, p, func() { p.RenewBeats(s.now()) }) // the new chain shows the clock to the peers
+	}
+}
 
 // leaving is a process that is about to stop.
 type leaving struct {
@@ -104,28 +117,37 @@ func (s *Sim) Leave(node int) {
 		return
 	}
 	p.leaving = &leaving{}
-	if !p.me.Published { // nor a follower: nobody knows of it
+	if !p.Me.Published { // nor a follower: nobody knows of it
 		p.stop(true)
 		return
 	}
-	p.me.Status = wire.Leaving
-	p.commitOwn(p.topic[members], p.engine.WithdrawAccusations(), s.now())
+	_ = p.PublishLeaving(s.now()) // if its disk fails, the peers see it die instead
 	for _, l := range p.links {
 		if l != nil {
 			p.leaving.asked++
 		}
 	}
 	s.after(policy.LeaveTimeout, p, func() { p.stop(true) })
-	last, _, _ := p.topic[members].state.Digest(p.node.id)
+	last, _, _ := p.topic[members].State.Digest(p.node.id)
 	for _, l := range p.links {
 		if l != nil {
-			p.startSession(l, &session{tell: last.Version, done: func(r policy.SessionResult) { p.told(r.OK) }})
+			p.tellLeaving(l, last.Version)
 		}
 	}
 	p.leftAlone()
 }
 
-func (p *process) told(ok bool) {
+// tellLeaving syncs with a peer, and asks whether that holds this node's last version on members.
+func (p *process) tellLeaving(l *link, last wire.Version) {
+	p.openSession(l, p.node.topics(), func(s *session) {
+		s.syncTopics(p.node.topics(), func() {
+			s.expect = func(f *wire.SyncFrame) { s.finish(len(f.Items.Items) == 1 && f.Items.Items[0].Version >= last) }
+			s.send(&wire.SyncFrame{Wants: &wire.SyncWants{Topic: wire.Members, Wants: []wire.Want{{Owner: p.Self}}, Digests: true}})
+		})
+	}, p.told)
+}
+
+func (p *process) told(_ *holder.Sync, ok bool) {
 	p.leaving.ended++
 	if ok {
 		p.leaving.told++

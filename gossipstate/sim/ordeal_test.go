@@ -135,8 +135,7 @@ func (o *ordeal) renew() {
 	life := time.Duration(o.cfg.BeatLength) * o.cfg.Liveness.BeatInterval
 	for due := int(time.Duration(o.steps*o.members()) * 10 * time.Second / life); o.renewals < due; o.renewals++ {
 		p := o.nodes[o.renewals%o.members()].proc
-		p.renewChain(o.now())
-		p.commitOwn(p.topic[members], nil, o.now())
+		p.RenewBeats(o.now())
 	}
 }
 
@@ -188,7 +187,7 @@ func (o *ordeal) missTheHealing() {
 func (o *ordeal) checkTogether() {
 	fit := func(node int) bool { return o.Up(node) && !slices.Contains(o.anew, node) }
 	notDead := func(member, to int) {
-		if o.nodes[to].proc.live.Status(o.nodes[member].id) == liveness.Dead {
+		if o.nodes[to].proc.Live.Status(o.nodes[member].id) == liveness.Dead {
 			o.t.Errorf("%d is dead to %d, ten seconds after the cut was healed; %s", member, to, o.seed())
 		}
 	}

@@ -5,17 +5,18 @@ package sim
 import (
 	"time"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/tree"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 func (p *process) newTree() *tree.Tree {
-	state := p.topic[mainTopic].state
+	state := p.topic[mainTopic].State
 	return tree.New(tree.Node{
-		Topic: Main, Load: &p.meter,
+		Topic: Main, Load: &p.Meter,
 		Peers: func() []wire.ID {
-			return p.peers.ForPushes(p.node.id, func(peer *policy.Peer) bool {
+			return p.Peers.ForPushes(p.node.id, func(peer *policy.Peer) bool {
 				n := p.s.byID[peer.Owner]
 				return !n.follows && n.holds(mainTopic)
 			})
@@ -77,7 +78,7 @@ func (r pushReceiver) receive(frame any) {
 	t := p.topic[mainTopic]
 	for i := range f.Updates {
 		d := &f.Updates[i].Digest
-		if held, _, ok := t.state.Digest(d.Owner); ok && d.Compare(&held) <= 0 {
+		if held, _, ok := t.State.Digest(d.Owner); ok && d.Compare(&held) <= 0 {
 			p.node.Stale++
 			continue
 		}
@@ -86,7 +87,8 @@ func (r pushReceiver) receive(frame any) {
 			p.s.fail("node %d pushed an update that does not verify: %v", r.link.peer.index, err)
 			return
 		}
-		_, _, _ = p.receive(t, v, arrival{from: r.link, by: byRumor, heard: true, pushed: true}, now)
+		p.spend(1, len(v.Update().Entries))
+		_, _, _ = p.Receive(t.Topic, v, holder.Arrival{From: r.link.Owner, Cause: holder.CauseRumor, Heard: true, Pushed: true}, now)
 	}
 	p.tree.Receive(r.link.Owner, f, now)
 }

@@ -24,7 +24,7 @@ func (w *world) writeInTurn(nodes []int, perSecond int, length time.Duration) (d
 		w.run(min(time.Millisecond, time.Second/time.Duration(perSecond)))
 		open = slices.DeleteFunc(open, func(c write) bool {
 			for _, i := range nodes {
-				if item, _ := w.nodes[i].proc.topic[mainTopic].state.Item(c.owner.id); item.Version < c.held {
+				if item, _ := w.nodes[i].proc.topic[mainTopic].State.Item(c.owner.id); item.Version < c.held {
 					return false
 				}
 			}
@@ -35,7 +35,7 @@ func (w *world) writeInTurn(nodes []int, perSecond int, length time.Duration) (d
 	for i := range int(length.Seconds()) * perSecond {
 		n := w.nodes[nodes[i*7%len(nodes)]]
 		w.set(n.index, fmt.Sprint("key/", w.writes), "a value of 20 bytes.")
-		item, _ := n.proc.topic[mainTopic].state.Item(n.id)
+		item, _ := n.proc.topic[mainTopic].State.Item(n.id)
 		open = append(open, write{n, item.Version, w.Now()})
 		for w.Now() < began+time.Duration(i+1)*time.Second/time.Duration(perSecond) {
 			step()

@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"time"
 
-	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -30,25 +29,18 @@ func (p *process) wakePublisher(t *topic) {
 	p.s.after(max(0, t.quiet.Sub(p.s.now())), p, func() { p.publish(t) })
 }
 
-// observe passes a change of an owner to the topic's pacer. Members is never paced.
-func (t *topic) observe(old, d *wire.Digest, fresh bool, now time.Time) {
-	if t.index != members {
-		t.pacer.Observe(old, d, fresh, now)
-	}
-}
-
 func (p *process) publish(t *topic) {
 	t.waking = false
-	now, published := p.s.now(), t.published
-	d, _, held := t.state.Digest(p.node.id)
+	now, published := p.s.now(), t.Published
+	d, _, held := t.State.Digest(p.node.id)
 	var plan policy.Plan
-	if held && d.Version > published && !p.s.cfg.NoRumors {
-		p.meter.Queued(p.cpu.waited, now)
-		canPush := t.pacer.Busy(now) && p.tree.HasLinks(now)
-		plan = t.pacer.Plan(published, d.Version, canPush, p.s.cfg.Followers > 0, now) // a real node learns of followers from members
-		t.published = plan.Published
+	if held && d.Version > published && !p.s.cfg.NoRumors && !p.HoldsRumors(t.Topic, now) {
+		p.Meter.Queued(p.cpu.waited, now)
+		canPush := t.Pacer.Busy(now) && p.tree.HasLinks(now)
+		plan = t.Pacer.Plan(published, d.Version, canPush, p.s.cfg.Followers > 0, now) // a real node learns of followers from members
+		t.Published = plan.Published
 	}
-	mayBurst := t.index != members && t.pacer.MayBurst(now)
+	mayBurst := t.index != members && t.Pacer.MayBurst(now)
 	size := 0
 	if plan.Push {
 		p.tree.Offer(&d, plan.PushAfter, now)
@@ -58,8 +50,8 @@ func (p *process) publish(t *topic) {
 		t.quiet = now.Add(t.window.Wait(size, 0, mayBurst, now))
 		return
 	}
-	u, _ := t.state.Rumor(p.node.id, published)
-	t.pacer.TrimRepeats(topicNames[t.index], &u, published, now)
+	u, _ := t.State.Rumor(p.node.id, published)
+	t.Pacer.TrimRepeats(topicNames[t.index], &u, published, now)
 	r := &rumor{number: p.s.rumors, topic: t.index, author: p.node, data: wire.MarshalUpdate(&u), at: p.s.clock}
 	t.quiet = p.s.now().Add(t.window.Wait(policy.RumorLoad(&u, len(r.data)), 0, mayBurst, p.s.now()))
 	p.s.rumors++
@@ -149,38 +141,12 @@ func (p *process) rumorCame(from *link, r *rumor, hops int, again bool) {
 		p.s.fail("node %d published a rumor that does not verify: %v", r.author.index, err)
 		return
 	}
-	if p.takeRumor(t, v, from) {
+	if held, _, _ := t.State.Digest(r.author.id); v.Update().Digest.Compare(&held) > 0 {
+		p.spend(1, len(v.Update().Entries))
+	}
+	if p.ReceiveRumor(t.Topic, v, from.Owner, p.s.now()) {
 		p.forward(r, from, hops)
 	}
-}
-
-// takeRumor applies a rumor and reports whether it is passed on.
-func (p *process) takeRumor(t *topic, v *wire.Verified, from *link) bool {
-	now := p.s.now()
-	owner := v.Update().Digest.Owner
-	held, _, ok := t.state.Digest(owner)
-	if ok && v.Update().Digest.Compare(&held) <= 0 {
-		p.node.Stale++
-		if !t.pacer.FirstRumor(&v.Update().Digest) {
-			return false
-		}
-		t.pacer.Arrived(v.Update(), now)
-		return p.admission.AllowRumor(topicNames[t.index], owner, now)
-	}
-	if !p.admission.AllowRumor(topicNames[t.index], owner, now) {
-		p.node.OverRate++
-		return false
-	}
-	t.pacer.Arrived(v.Update(), now)
-	outcome, newer, err := p.receive(t, v, arrival{from: from, by: byRumor, heard: true}, now)
-	if newer {
-		t.observe(&held, &v.Update().Digest, true, now)
-	}
-	t.pacer.FirstRumor(&v.Update().Digest)
-	if !ok && policy.LeaveJoinToSyncs(topicNames[t.index], t.items.Len(), &p.meter, now) {
-		return false
-	}
-	return err == nil && (outcome == gossipstate.Applied || newer)
 }
 
 // verifyRumor decodes and verifies r, once for all nodes if Config.VerifyOnce says so.
@@ -202,26 +168,14 @@ const maxVerified = 1 << 16
 // topic already, byte for byte, is not verified again.
 func (s *Sim) verify(t *topic, u *wire.Update) (*wire.Verified, error) {
 	data := wire.MarshalUpdate(u)
-	return s.once(t, data, func() (*wire.Verified, error) { return verifyBytes(t, data) })
-}
-
-// verifyStored is verify for what did not come in a frame and may be larger than one.
-func (s *Sim) verifyStored(t *topic, u *wire.Update) (*wire.Verified, error) {
-	return s.once(t, wire.MarshalUpdate(u), func() (*wire.Verified, error) {
-		v, err := wire.Verify(t.domain, *u)
-		return &v, err
-	})
-}
-
-func (s *Sim) once(t *topic, data []byte, verify func() (*wire.Verified, error)) (*wire.Verified, error) {
 	if !s.cfg.VerifyOnce {
-		return verify()
+		return verifyBytes(t, data)
 	}
 	key := sha256.Sum256(append(data[:len(data):len(data)], byte(t.index)))
 	if v := s.verified[key]; v != nil {
 		return v, nil
 	}
-	v, err := verify()
+	v, err := verifyBytes(t, data)
 	if err != nil {
 		return nil, err
 	}
@@ -237,6 +191,6 @@ func verifyBytes(t *topic, data []byte) (*wire.Verified, error) {
 	if err != nil {
 		return nil, err
 	}
-	v, err := wire.Verify(t.domain, u)
+	v, err := wire.Verify(t.Domain, u)
 	return &v, err
 }

@@ -71,7 +71,7 @@ func (c scenario) run(t tester, seed uint64, members int) outcome {
 	o.Vanish(victim)
 	took, _, err := o.RunUntil(time.Minute, func() bool {
 		for _, n := range o.nodes {
-			if n.proc != nil && n.proc.live.Status(o.nodes[victim].id) != liveness.Dead {
+			if n.proc != nil && n.proc.Live.Status(o.nodes[victim].id) != liveness.Dead {
 				return false
 			}
 		}
@@ -203,7 +203,7 @@ func (o *ordeal) joinLate() {
 	switch o.steps {
 	case 0:
 		for _, n := range o.nodes {
-			n.proc.me.T0 = n.proc.me.T0.Add(-3500 * n.proc.me.Interval)
+			n.proc.Me.T0 = n.proc.Me.T0.Add(-3500 * n.proc.Me.Interval)
 		}
 	case 3:
 		for node := range 3 {

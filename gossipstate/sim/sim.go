@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -30,6 +31,7 @@ type Sim struct {
 
 	authority *node       // nil in an open network
 	quota     wire.Limits // of each owner on Main
+	maxMemory int         // of each node
 	watcher   watcher     // may be nil
 
 	sides    []int         // partition that each node is in; nil: the network is whole
@@ -56,7 +58,7 @@ func New(cfg Config) (*Sim, error) {
 	}
 	s := &Sim{
 		cfg: cfg, rng: rand.New(rand.NewPCG(cfg.Seed, 0)), byID: map[wire.ID]*node{}, verified: map[[32]byte]*wire.Verified{},
-		quota: wire.BaseLimits(),
+		quota: wire.BaseLimits(), maxMemory: holder.DefaultMemory,
 	}
 	for i := range cfg.Nodes {
 		s.add(i >= s.members())
@@ -169,11 +171,7 @@ func (s *Sim) step() {
 		e.to.schedule(e.do)
 	}
 	if e.to.running() {
-		e.to.runEngine()
-		e.to.flushPushes()
-		if s.watcher != nil {
-			s.watcher.stepped(e.to)
-		}
+		e.to.afterEvent()
 	}
 }
 

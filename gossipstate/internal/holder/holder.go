@@ -28,6 +28,9 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
+// DefaultMemory is the default of Config.MaxMemory.
+const DefaultMemory = 256 << 20
+
 // Config holds the settings of a Holder. Those without a comment are as in replica.Config.
 type Config struct {
 	Self        wire.ID

@@ -42,7 +42,7 @@ func (h *Holder) RemoveLink(l *Link) {
 	delete(h.links, l.Owner)
 	h.Peers.Remove(l.Owner)
 	h.LoseSource(l.Owner)
-	l.dropSketches()
+	l.DropSketches()
 }
 
 // View returns the input of the decisions in package policy.
@@ -183,7 +183,7 @@ const maxSketched = 64
 // setKey derives the link key from both salts. The key does not change while both sides stay connected.
 func (l *Link) setKey(self gossipstate.ID, theirs wire.Salt) {
 	if key := reconcile.LinkKey(self, l.Salt, l.Owner, theirs); l.key != key {
-		l.dropSketches()
+		l.DropSketches()
 		l.key = key
 	}
 }
@@ -216,12 +216,12 @@ func (h *Holder) evictSketches() {
 		}
 	}
 	if sketched >= maxSketched && idle != nil {
-		idle.dropSketches()
+		idle.DropSketches()
 	}
 }
 
-// dropSketches stops updating the sketches of l and frees them.
-func (l *Link) dropSketches() {
+// DropSketches stops updating the sketches of l and frees them.
+func (l *Link) DropSketches() {
 	for tt, k := range l.sketches {
 		tt.items.Unlink(k)
 	}

@@ -50,6 +50,13 @@ type Guard struct {
 	settled    time.Duration // the uptime from which comparisons count
 }
 
+// DefaultLimit is the offset from which a clock counts as skewed, unless the node sets another.
+const DefaultLimit = time.Minute
+
+// CheckWithin returns how long a starting node waits for a neighbour's clock before it relies on its own (guess). Adoption
+// waits too, and must precede forgetting.
+func CheckWithin(forgetAfter time.Duration) time.Duration { return min(time.Minute, forgetAfter/4) }
+
 // New returns the guard of a process that starts at the given wall time, and tolerates offsets below limit. It
 // waits up to checkWithin for a first comparison.
 func New(limit, checkWithin time.Duration, start time.Time) *Guard {
