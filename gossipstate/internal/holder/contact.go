@@ -189,6 +189,16 @@ func (s *Sync) Witnessed() {
 	}
 }
 
+// reportedContact returns the state of a topic for a hello. A node that still withholds its own keys is not current for others.
+func (h *Holder) reportedContact(topic string) contact.State {
+	state := h.contact.tracker.Report(topic)
+	starting := !h.Me.Published && !h.cfg.Follower
+	if starting && topic != wire.Members && state != contact.Empty {
+		return contact.Syncing
+	}
+	return state
+}
+
 // mayHaveWithheld reports whether the peer is still starting, and this node lacks its keys on a topic. A node sends
 // its own keys only once it has signed them again.
 func (s *Sync) mayHaveWithheld(topic string) bool {
@@ -196,7 +206,7 @@ func (s *Sync) mayHaveWithheld(topic string) bool {
 		return false
 	}
 	_, held := s.h.topics[topic].State.Item(s.peer)
-	return !held && s.h.Live.Status(s.peer) != liveness.Alive
+	return !held && !s.wasAlive
 }
 
 // TheirContact returns the state of a topic that the peer has reported in its hello.

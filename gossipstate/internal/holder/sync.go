@@ -22,6 +22,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -45,6 +46,8 @@ type Sync struct {
 	theirs []wire.SyncSummary         // from the peer's hello
 	views  map[string]*reconcile.View // by topic; only the responder has them
 
+	wasAlive bool // the peer, when the initiator sent its hello
+
 	repaired int // updates applied here
 	staged   int // new parts of multi-part updates received here
 	wasted   int // bytes received about owners that are not members here
@@ -66,6 +69,7 @@ func (s *Sync) Hello(topics []string) *wire.SyncHello {
 	if s.h.Me.Published { // until then, the peer's list may be an old one from the store
 		topics = slices.DeleteFunc(slices.Clone(topics), func(name string) bool { return s.h.Omits(s.peer, name) })
 	}
+	s.wasAlive = s.h.Live.Status(s.peer) == liveness.Alive
 	s.asked, s.ours = topics, s.h.summaries(nil, topics)
 	return &wire.SyncHello{Salt: s.link.Salt, Topics: slices.Clip(s.ours)}
 }
@@ -128,7 +132,7 @@ func (h *Holder) summaries(l *Link, topics []string) []wire.SyncSummary {
 		sum := wire.SyncSummary{Topic: name, Owners: uint64(tt.items.Len())}
 		if l != nil {
 			sum.Fingerprint = h.Sketch(l, tt).Fingerprint()
-			sum.Contact = uint32(h.contact.tracker.Report(name))
+			sum.Contact = uint32(h.reportedContact(name))
 		}
 		all = append(all, sum)
 	}
