@@ -200,6 +200,7 @@ func (h *Holder) runLifetime(now time.Time) {
 			tt := h.topics[c.Topic]
 			if owner := c.Dropped.Owner; c.Dropped.Version != 0 {
 				tt.items.Delete(owner)
+				h.pulls.Drop(tt.Key(owner)) // a pending hand-back would keep the owner's other branch out of syncs
 				h.Disk.Rewrite(c.Topic, owner)
 				clear(h.memory.rejected) // they may fit now
 			}
