@@ -32,7 +32,9 @@ func TestCompatEventOfAWipedSenderArrivesOrLeavesAGap(t *testing.T) {
 			n.terminate("n2")
 			n.kill("n1")
 			require.NoError(t, os.Remove(n.storeOf("n1")))
-			time.Sleep(time.Second) // without a store, only the clock's seconds order the two generations, and so their events
+			if tc.sender == released {
+				time.Sleep(time.Second) // without a store, that release orders two generations only by the clock's seconds
+			}
 			_, err = Restart(t.Context(), n.using(tc.sender).o, "n1")
 			require.NoError(t, err)
 			n.cli("n1", "broadcast", "send", "deploy", "second")

@@ -253,3 +253,14 @@ func TestAnIdleNetworkSuspectsNobody(t *testing.T) {
 	require.True(t, w.everywhere(func(int) liveness.Status { return liveness.Alive }))
 	require.NoError(t, w.CheckConverged())
 }
+
+func TestANodeThatIsWipedRightAfterItsStartTakesAHigherGeneration(t *testing.T) {
+	w := newWorld(t, small(1, 1))
+	w.start()
+	for range 50 {
+		before := w.Generation(0)
+		w.run(2 * time.Millisecond)
+		w.Restart(0, true)
+		require.Greater(t, w.Generation(0), before)
+	}
+}

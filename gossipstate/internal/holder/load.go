@@ -5,6 +5,7 @@ package holder
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -18,7 +19,7 @@ import (
 // load takes this process's generation and loads all stored copies. Copies that fail verification are logged and skipped.
 func (h *Holder) load() error {
 	wall := h.env.Wall(h.env.Now())
-	low := uint16(h.rng.Uint32N(1 << 16))
+	low := lowGenerationBits(wall, h.rng)
 	if h.cfg.Store == nil {
 		h.Me.Generation = gossipstate.Generation(uint64(wall.Unix())<<16 | uint64(low))
 		return nil
@@ -38,6 +39,13 @@ func (h *Holder) load() error {
 		}
 	}
 	return nil
+}
+
+// lowGenerationBits returns what follows the seconds in a new generation. Ten bits hold the fraction of the second, which
+// orders two starts even if the store was lost between them. The other six are random, for clocks that stand still.
+func lowGenerationBits(wall time.Time, rng *rand.Rand) uint16 {
+	fraction := int64(wall.Nanosecond()) << 10 / int64(time.Second)
+	return uint16(fraction<<6 | rng.Int64N(1<<6))
 }
 
 // LoadRecords loads the records of a topic whose copies have been restored.

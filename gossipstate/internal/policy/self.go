@@ -80,7 +80,7 @@ func (s *Self) On(topic string, lineage bool) gossipstate.Self {
 // a higher generation. If not, it must stop writing.
 //
 // It may do so once, which covers a lost store and a clock that went back. A second such digest means that another process does the
-// same. Of two such processes the younger stops: a generation holds 16 random bits, so one that is exactly one above First was taken
+// same. Of two such processes the younger stops: a generation counts 65,536 per second, so one that is exactly one above First was taken
 // in answer to it, by a process that was there before.
 func (s *Self) MayMoveAbove(generation gossipstate.Generation) bool {
 	return !s.Moved && generation != s.First+1
