@@ -24,8 +24,8 @@ type driver struct{ p *process }
 // watcher sees what the readers and the operator of each node would see. The checker of histories is one.
 type watcher interface {
 	started(*process)
-	signed(*process, *gossipstate.Pending) // a stored change of its own on Main, before its events
-	changed(*process, []gossipstate.Event) // on Main
+	signed(*process, *gossipstate.Pending)               // a stored change of its own on Main, before its events
+	changed(*process, []gossipstate.Event, holder.Cause) // on Main
 	decided(*process, *lifetime.Ready)
 	commits(*process, *lifetime.Commit)
 	flushed(*process) // all that it holds is on disk
@@ -122,9 +122,9 @@ func (d driver) Applied(tt *holder.Topic, old, current *wire.Digest, a holder.Ar
 	}
 }
 
-func (d driver) Notify(tt *holder.Topic, events []gossipstate.Event, _ holder.Cause) {
+func (d driver) Notify(tt *holder.Topic, events []gossipstate.Event, cause holder.Cause) {
 	if w := d.p.s.watcher; w != nil && tt.Name == Main && len(events) > 0 {
-		w.changed(d.p, events)
+		w.changed(d.p, events, cause)
 	}
 }
 

@@ -1,6 +1,6 @@
 package sim
 
-// This file notices when a history comes near the exception "Away too long" of docs/guarantees.md.
+// This file decides when a history meets the exception "Away too long" of docs/guarantees.md.
 
 import (
 	"slices"
@@ -12,11 +12,11 @@ const (
 	caveatRestoredAlone = "a restored node ran alone for keep_after, and the quota may have dropped tombstones"
 )
 
-// absences excuses nothing. The checker assumes that no node is away too long, and removing a start or a heal from a
-// history can break that assumption. So a run reports caveats, and the shrinker never adds one.
+// absences tracks the nodes that may be older than a dropped tombstone. The exception covers only those that then run
+// alone. A run that comes near it reports caveats, and the shrinker never adds one, so that it keeps to the same fault.
 type absences struct {
 	inTouch map[*node]time.Duration // when the node's disk last belonged to a running member of a whole network
-	alone   map[*node]time.Duration // how long a restored node has run without meeting another holder
+	alone   map[*node]time.Duration // how long a restored or stale node has run without meeting another holder
 	caveats map[string]bool
 }
 
@@ -36,26 +36,32 @@ func (f *fleet) trackAbsences(d time.Duration) {
 		if inTouch {
 			awayUntil -= d
 		}
-		if awayUntil-a.inTouch[n] > historyTombstoneTTL {
+		stale := awayUntil-a.inTouch[n] > historyTombstoneTTL
+		if stale {
 			a.caveats[caveatLongAbsence] = true
 		}
 		if inTouch && d >= spread {
 			a.inTouch[n] = f.s.Now()
 		}
-		if _, restored := a.alone[n]; restored && n.proc != nil {
-			f.trackRestored(n, d)
+		if _, restored := a.alone[n]; (restored || stale) && n.proc != nil {
+			f.trackAlone(n, stale, d)
 		}
 	}
 }
 
-func (f *fleet) trackRestored(n *node, d time.Duration) {
+func (f *fleet) trackAlone(n *node, stale bool, d time.Duration) {
 	a := &f.absences
-	if !f.reachesHolder(n) {
+	if !f.reachesHolder(n) || (stale && isPartitioned(f.s)) {
 		a.alone[n] += d
 	} else if d >= spread {
 		delete(a.alone, n)
 	}
-	if f.smallQuota && a.alone[n] >= historyKeepAfter {
+	switch {
+	case a.alone[n] < historyKeepAfter:
+	case stale:
+		f.excuseStale(n)
+	case f.smallQuota:
+		f.excuseStale(n)
 		a.caveats[caveatRestoredAlone] = true
 	}
 }

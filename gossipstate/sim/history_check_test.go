@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -34,6 +35,7 @@ type write struct {
 	node        *node
 	clock       wire.Clock
 	at, expires time.Duration
+	written     uint64   // by the clock of its node
 	replaces    writeSet // the writes that its node had seen
 	round       int      // how often the network had settled before
 
@@ -87,8 +89,9 @@ type checker struct {
 	log       []logLine
 	observe   func([]wire.Entry) // gets the entries of the client's write that is in progress
 
-	round      int // how often the network has settled
-	smallQuota bool
+	round      int           // how often the network has settled
+	latestWall time.Duration // see latestWallTime; as of the last change of a clock
+	smallQuota bool          // or a small memory budget
 	failedKind violationKind // "" unless the checker found the first violation
 	failedKey  string
 }
@@ -134,7 +137,7 @@ func (c *checker) record(n *node, m gossipstate.Mutation, entries []wire.Entry) 
 	seen := c.memory[n][m.Key]
 	w := &write{key: m.Key, value: string(m.Value), node: n, at: c.s.Now(), replaces: seen.past.with(seen.value, nil)}
 	if i := slices.IndexFunc(entries, func(e wire.Entry) bool { return e.Key == m.Key }); i >= 0 {
-		w.clock = entries[i].Clock
+		w.clock, w.written = entries[i].Clock, entries[i].Written
 	}
 	if m.Expires != 0 {
 		w.expires = time.UnixMilli(int64(m.Expires)).Sub(epoch)
@@ -166,7 +169,7 @@ func (c *checker) flushed(p *process) {
 }
 
 // changed checks each event that a watcher gets.
-func (c *checker) changed(p *process, events []gossipstate.Event) {
+func (c *checker) changed(p *process, events []gossipstate.Event, cause holder.Cause) {
 	if _, loaded := c.checked[p]; !loaded {
 		return
 	}
@@ -175,6 +178,8 @@ func (c *checker) changed(p *process, events []gossipstate.Event) {
 	for _, e := range events {
 		switch was := c.memory[p.node][e.Key]; {
 		case e.Kind == gossipstate.EventLost, c.writes[e.Key] == nil:
+		case cause == holder.CauseEvicted && c.smallQuota:
+			c.excuseEvicted(p.node, e)
 		case e.Kind == gossipstate.EventDelete && was.asCopy && list != nil && list.Distrusted(e.Old.Owner):
 			c.note(e.Key, "  n%d cannot verify the copy of a revoked keeper", p.node.index)
 			c.dropRevoked(p.node, e.Key)
@@ -219,7 +224,7 @@ func (c *checker) deleteOf(r gossipstate.Record) *write {
 		return nil
 	}
 	for _, w := range slices.Backward(c.writes[r.Entry.Key]) {
-		sameTime := uint64(epoch.Add(w.at).UnixMilli()) == r.Entry.Written
+		sameTime := w.written == r.Entry.Written
 		if w.isDelete() && w.node.id == r.Author() && sameTime {
 			return w
 		}
@@ -307,7 +312,16 @@ func (c *checker) pastAfterDelete(was reading, r gossipstate.Record) writeSet {
 	return past
 }
 
-func (c *checker) hasExpired(w *write) bool { return w.expires != 0 && w.expires <= c.s.Now() }
+func (c *checker) hasExpired(w *write) bool { return w.expires != 0 && w.expires <= c.latestWallTime() }
+
+// latestWallTime returns the latest time that any clock has shown.
+func (c *checker) latestWallTime() time.Duration {
+	latest := c.latestWall
+	for _, n := range c.s.nodes {
+		latest = max(latest, c.s.Now()+n.ahead)
+	}
+	return latest
+}
 
 // mayBeat reports whether w is v, replaces it, or is concurrent and can win.
 func (c *checker) mayBeat(w, v *write) bool {

@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
 )
 
 // exception names a row of the table of exceptions.
@@ -20,6 +22,7 @@ const (
 	noPermittedWriter exception = "no permitted writer"
 	// These let a write return.
 	noSpace          exception = "no space"
+	awayTooLong      exception = "away too long"
 	authorReadmitted exception = "revoked and readmitted"
 )
 
@@ -98,8 +101,10 @@ func (f *fleet) isStranded(key string) bool {
 	if len(f.writersOf(key, holders)) == 0 {
 		return true
 	}
-	// This is wider than the guarantees, which grant it only for the exception "No permitted writer".
-	return slices.ContainsFunc(f.writes[key], func(w *write) bool { return w.mayBeLost && f.isStored(w, holders) })
+	return slices.ContainsFunc(f.writes[key], func(w *write) bool {
+		// A revoked or expired value is no reason to disagree: all holders must treat it alike.
+		return w.mayBeLost && w.firstExcuse != authorRevoked && !f.hasExpired(w) && f.isStored(w, holders)
+	})
 }
 
 func (f *fleet) excuseWithoutAccess(made []*write) {
@@ -131,6 +136,23 @@ func (c *checker) excuseDroppedTombstone(n *node, key string) {
 	for _, w := range c.writes[key] {
 		if w != c.memory[n][key].value {
 			c.allowReturn(w, noSpace)
+		}
+	}
+}
+
+// excuseEvicted lets n alone go back to what it shows without a member that no longer fits its memory.
+func (c *checker) excuseEvicted(n *node, e gossipstate.Event) {
+	if w := c.memory[n][e.Key].value; w != nil {
+		c.noteExcuse(w, noSpace)
+	}
+	c.remember(n, e.Key, reading{value: c.valueOf(e.New)})
+}
+
+// excuseStale lets the values return that n shows, because it may have missed tombstones that no longer exist.
+func (c *checker) excuseStale(n *node) {
+	for _, w := range c.allWrites() {
+		if c.memory[n][w.key].value == w {
+			c.allowReturn(w, awayTooLong)
 		}
 	}
 }

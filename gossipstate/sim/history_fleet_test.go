@@ -30,6 +30,8 @@ type fleet struct {
 	values    int                 // how many have been written
 	snapshots map[*node]diskSnapshot
 	absences  absences
+	loaded    bool // whether bulk keys were ever written
+	repairs   int  // how often all machines were repaired
 }
 
 // diskSnapshot is a copy of a disk. The zero value is a new disk.
@@ -46,7 +48,7 @@ func newFleet(seed uint64, nodes int, authority bool) *fleet {
 func fleetOf(setup historySetup) *fleet {
 	s := newHistorySim(setup)
 	return &fleet{
-		checker: newChecker(s, setup.quota != 0), machines: slices.Clone(s.nodes),
+		checker: newChecker(s, setup.quota != 0 || setup.memory != 0), machines: slices.Clone(s.nodes),
 		snapshots: map[*node]diskSnapshot{}, absences: newAbsences(),
 	}
 }
@@ -72,6 +74,7 @@ func (f *fleet) form() {
 // settle ends all faults, and checks the result.
 func (f *fleet) settle() {
 	f.heal()
+	f.repairMachines()
 	f.wait(policy.LeaveTimeout)
 	for _, n := range f.machines {
 		f.start(n)
@@ -80,14 +83,19 @@ func (f *fleet) settle() {
 	for _, n := range f.machines {
 		f.grant(n)
 	}
+	f.unloadAll()
 	f.wait(day + day/4)
 	if f.s.violation != nil {
 		return
 	}
+	f.checkBudgets()
 	for _, key := range slices.Sorted(maps.Keys(f.writes)) {
 		if !f.isStranded(key) {
-			f.checkSettled(key, f.holders())
+			f.checkSettled(key, f.readers())
 		}
+	}
+	for _, n := range f.holders() {
+		f.checkWriteSpreads(n)
 	}
 	f.round++
 }
@@ -96,9 +104,12 @@ func (f *fleet) isMember(n *node) bool { return f.list == nil || f.list.Member(n
 
 // holders returns the members that hold Main, without the given nodes.
 func (f *fleet) holders(without ...*node) []*node {
-	return slices.DeleteFunc(slices.Clone(f.machines), func(n *node) bool {
-		return !holdsMain(n) || !f.isMember(n) || slices.Contains(without, n)
-	})
+	return slices.DeleteFunc(f.readers(), func(n *node) bool { return n.follows || slices.Contains(without, n) })
+}
+
+// readers returns the holders and the followers.
+func (f *fleet) readers() []*node {
+	return slices.DeleteFunc(slices.Clone(f.machines), func(n *node) bool { return !holdsMain(n) || !f.isMember(n) })
 }
 
 func acceptsKeys(n *node) bool { return writable(n) && holdsMain(n) }
@@ -118,7 +129,7 @@ func (f *fleet) change(n *node, ttl time.Duration, changes ...keyChange) bool {
 	var mutations []gossipstate.Mutation
 	for _, c := range changes {
 		if !c.delete {
-			mutations = append(mutations, f.newValue(c.key, ttl))
+			mutations = append(mutations, f.newValue(n, c.key, ttl))
 		} else if f.hasKey(n, c.key) {
 			mutations = append(mutations, gossipstate.Mutation{Key: c.key, Delete: true})
 		}
@@ -131,11 +142,11 @@ func (f *fleet) change(n *node, ttl time.Duration, changes ...keyChange) bool {
 }
 
 // newValue returns a mutation that gives key a value that no other write has.
-func (f *fleet) newValue(key string, ttl time.Duration) gossipstate.Mutation {
+func (f *fleet) newValue(n *node, key string, ttl time.Duration) gossipstate.Mutation {
 	f.values++
 	m := gossipstate.Mutation{Key: key, Value: fmt.Appendf(nil, "v%d", f.values)}
 	if ttl > 0 {
-		m.Expires = uint64(f.s.now().Add(ttl).UnixMilli())
+		m.Expires = uint64(n.wall(f.s.now()).Add(ttl).UnixMilli())
 	}
 	return m
 }
@@ -166,7 +177,7 @@ func (f *fleet) churn(n *node, count int) bool {
 	if f.s.Write(n.index, sets...) != nil {
 		return true // the quota may refuse new keys
 	}
-	if f.s.Write(n.index, deletes...) != nil {
+	if f.s.Write(n.index, deletes...) != nil && !n.proc.diskFails() {
 		f.s.fail("n%d cannot delete its own keys", n.index)
 	}
 	return true
@@ -259,7 +270,7 @@ func (f *fleet) replaceMachine(n *node) bool {
 
 // editableList returns the access list, or nil if no authority can change it now.
 func (f *fleet) editableList() *gossipstate.Access {
-	if f.s.authority == nil || !writable(f.s.authority) {
+	if f.s.authority == nil || !writable(f.s.authority) || diskMayFail(f.s.authority.proc) {
 		return nil
 	}
 	return accessListOf(f.s.authority.proc)

@@ -25,6 +25,8 @@ type historySetup struct {
 	authority    bool  // whether n0 is an authority
 	withoutTopic []int // the nodes that do not hold Main
 	quota        int   // entries of each owner; 0 is the default quota
+	memory       int   // the budget of each node in KiB; 0 is the default
+	followers    int   // how many of the last nodes only read
 }
 
 // operation is one line of a history. The form of a word tells which field it belongs to.
@@ -88,6 +90,12 @@ func (h keyHistory) String() string {
 	if h.quota != 0 {
 		fmt.Fprintln(&b, "quota:", h.quota)
 	}
+	if h.memory != 0 {
+		fmt.Fprintln(&b, "memory:", h.memory)
+	}
+	if h.followers != 0 {
+		fmt.Fprintln(&b, "followers:", h.followers)
+	}
 	fmt.Fprintln(&b)
 	for _, o := range h.operations {
 		fmt.Fprintln(&b, o)
@@ -133,6 +141,10 @@ func (h *keyHistory) parseSetting(name, value string) (err error) {
 		h.authority, err = strconv.ParseBool(value)
 	case "quota":
 		h.quota, err = strconv.Atoi(value)
+	case "memory":
+		h.memory, err = strconv.Atoi(value)
+	case "followers":
+		h.followers, err = strconv.Atoi(value)
 	case "without-topic":
 		for _, word := range strings.Fields(value) {
 			n, ok := parseNode(word)
@@ -149,10 +161,12 @@ func (h *keyHistory) parseSetting(name, value string) (err error) {
 
 func (s historySetup) validate() error {
 	switch {
-	case s.nodes-len(s.withoutTopic) < 2:
+	case s.nodes-s.followers-len(s.withoutTopic) < 2:
 		return errors.New("at least two nodes must hold the topic")
 	case slices.ContainsFunc(s.withoutTopic, func(n int) bool { return n >= s.nodes }):
 		return errors.New("without-topic names a node that does not exist")
+	case s.memory < 0 || s.followers < 0:
+		return errors.New("memory and followers must not be negative")
 	case s.quota < 0:
 		return errors.New("the quota is negative")
 	}

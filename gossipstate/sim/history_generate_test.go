@@ -4,6 +4,7 @@ package sim
 
 import (
 	"math/rand/v2"
+	"slices"
 	"time"
 )
 
@@ -18,15 +19,54 @@ var historyKeys = []string{"a", "b", "c", "d", "e", "f", "app/a", "app/b", "app/
 // It changes that state only through historyRun.do, so a replay is exact.
 type generator struct {
 	*historyRun
-	rng *rand.Rand
+	rng      *rand.Rand
+	families family
 }
+
+// family is a set of kinds of faults. Each history has only some, because too many at once leave no node working.
+type family uint
+
+const (
+	pauses family = 1 << iota
+	packetLoss
+	clockSkew
+	fullDisks
+	tornBatches
+	crashLoops
+	withFollower
+	longAbsence // one round lasts longer than tombstone_ttl
+	heavyLoad   // and a memory budget of smallMemory
+)
+
+// smallMemory holds about 3,600 entries: fewer than one quota, but more than the 1,024 tombstones that each of three owners keeps.
+const smallMemory = 1152 // KiB
+
+func familiesOf(seed uint64) (set family) {
+	rng := rand.New(rand.NewPCG(seed, 2))
+	for f := pauses; f <= heavyLoad; f <<= 1 {
+		oneIn := 4
+		if f == longAbsence || f == heavyLoad {
+			oneIn = 12 // they take long
+		}
+		if rng.IntN(oneIn) == 0 {
+			set |= f
+		}
+	}
+	return set
+}
+
+func (set family) has(f family) bool { return set&f == f }
 
 // runSeed generates and runs the history of a seed. prepare may be nil.
 func runSeed(seed uint64, prepare func(*fleet)) historyResult {
 	rng := rand.New(rand.NewPCG(seed, 0))
-	g := generator{startRun(drawSetup(seed, rng), prepare), rand.New(rand.NewPCG(seed, 1))}
-	for range historyRounds {
-		for range operationsPerRound {
+	families := familiesOf(seed)
+	g := generator{startRun(drawSetup(seed, families, rng), prepare), rand.New(rand.NewPCG(seed, 1)), families}
+	for round := range historyRounds {
+		for i := range operationsPerRound {
+			if families.has(longAbsence) && round == 1 && i == operationsPerRound/2 {
+				g.do(operation{name: "wait", duration: historyTombstoneTTL + day})
+			}
 			g.do(g.drawOperation())
 			g.do(operation{name: "wait", duration: drawWait(rng)})
 		}
@@ -35,7 +75,7 @@ func runSeed(seed uint64, prepare func(*fleet)) historyResult {
 	return g.result()
 }
 
-func drawSetup(seed uint64, rng *rand.Rand) historySetup {
+func drawSetup(seed uint64, families family, rng *rand.Rand) historySetup {
 	setup := historySetup{seed: seed, nodes: 3 + rng.IntN(4), authority: rng.IntN(4) > 0}
 	if seed%50 == 0 {
 		setup.nodes = 20
@@ -47,6 +87,12 @@ func drawSetup(seed uint64, rng *rand.Rand) historySetup {
 	}
 	if rng.IntN(3) == 0 {
 		setup.quota = 32 << rng.IntN(2)
+	}
+	if families.has(heavyLoad) {
+		setup = historySetup{seed: seed, nodes: 3, authority: setup.authority, memory: smallMemory}
+	}
+	if families.has(withFollower) {
+		setup.nodes, setup.followers = setup.nodes+1, 1
 	}
 	return setup
 }
@@ -73,12 +119,13 @@ func (g *generator) drawOperation() operation {
 }
 
 func (g *generator) drawKind() operationKind {
+	kinds := slices.DeleteFunc(slices.Clone(operationKinds), func(k operationKind) bool { return !g.families.has(k.family) })
 	total := 0
-	for _, kind := range operationKinds {
+	for _, kind := range kinds {
 		total += kind.weight
 	}
 	pick := g.rng.IntN(total)
-	for _, kind := range operationKinds {
+	for _, kind := range kinds {
 		if pick < kind.weight {
 			return kind
 		}

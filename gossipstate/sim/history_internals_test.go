@@ -10,6 +10,7 @@ import (
 
 func newHistorySim(setup historySetup) *Sim {
 	cfg := DefaultConfig(setup.seed, setup.nodes)
+	cfg.Followers = setup.followers
 	cfg.Degree = 64
 	cfg.Tick = 250 * time.Millisecond
 	cfg.BeatLength = 256
@@ -31,6 +32,9 @@ func newHistorySim(setup historySetup) *Sim {
 	if setup.quota != 0 {
 		s.quota.Entries = setup.quota
 	}
+	if setup.memory != 0 {
+		s.maxMemory = setup.memory << 10
+	}
 	return s
 }
 
@@ -41,6 +45,8 @@ func canReach(s *Sim, from, to *node) bool { return to.proc != nil && !s.separat
 func holdsMain(n *node) bool { return n.holds(mainTopic) }
 
 func hasLostADisk(n *node) bool { return n.lost }
+
+func diskMayFail(p *process) bool { return p.diskFails() || p.cutAfter > 0 }
 
 func writable(n *node) bool {
 	return n.proc != nil && n.proc.Me.Writable() && n.proc.leaving == nil && !n.isFrozen()

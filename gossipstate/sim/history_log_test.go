@@ -43,7 +43,7 @@ func (c *checker) fail(kind violationKind, key, format string, args ...any) {
 			lines = append(lines, fmt.Sprintf("n%d holds%s", n.index, c.describe(mainStateOf(n.proc), key)))
 		}
 	}
-	c.s.fail("%s: %s\n%s", key, fmt.Sprintf(format, args...), strings.Join(lines, "\n"))
+	c.s.fail("%s: %s\n%s", cmp.Or(key, "progress"), fmt.Sprintf(format, args...), strings.Join(lines, "\n"))
 }
 
 func (c *checker) describe(state *gossipstate.State, key string) (text string) {

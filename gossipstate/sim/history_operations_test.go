@@ -2,12 +2,16 @@ package sim
 
 // This file lists the operations of a history. The parser, the generator and the runner all work from this list.
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 type operationKind struct {
 	name   string
 	usage  string // the forms of the arguments; see matchesUsage
 	weight int    // how often the generator picks it, relative to the others
+	family family // the generator uses it only in histories that have this; 0 means in all
 	// anyNode allows the first node to be one whose machine has been replaced.
 	anyNode bool
 	// draw chooses the arguments. o already names n, a random machine. It may be nil.
@@ -56,6 +60,58 @@ var operationKinds = []operationKind{
 	nodeOperation("revoke", 1, (*fleet).revoke),
 	nodeOperation("grant", 8, (*fleet).grant),
 	nodeOperation("toggle-writer", 3, (*fleet).toggleWriter),
+	{
+		name: "pause", usage: "NODE DURATION", weight: 4, family: pauses,
+		draw:  func(g *generator, _ *node, o *operation) { o.duration = time.Second << g.rng.IntN(9) },
+		apply: func(f *fleet, n *node, o operation) bool { return f.pause(n, o.duration) },
+	},
+	{
+		name: "loss", usage: "[COUNT]", weight: 3, family: packetLoss,
+		draw:  func(g *generator, _ *node, o *operation) { o.nodes, o.count = nil, 10*g.rng.IntN(4) },
+		apply: func(f *fleet, _ *node, o operation) bool { return f.setLoss(o.count) },
+	},
+	{
+		name: "clock-ahead", usage: "NODE DURATION", weight: 1, family: clockSkew,
+		draw:  func(g *generator, _ *node, o *operation) { o.duration = time.Second << g.rng.IntN(12) },
+		apply: func(f *fleet, n *node, o operation) bool { return f.setClock(n, o.duration) },
+	},
+	{
+		name: "clock-behind", usage: "NODE DURATION", weight: 1, family: clockSkew,
+		draw:  func(g *generator, _ *node, o *operation) { o.duration = time.Second << g.rng.IntN(12) },
+		apply: func(f *fleet, n *node, o operation) bool { return f.setClock(n, -o.duration) },
+	},
+	{
+		name: "fill-disk", usage: "NODE", weight: 3, family: fullDisks,
+		apply: func(f *fleet, n *node, _ operation) bool { return f.setDiskFull(n, true) },
+	},
+	{
+		name: "free-disk", usage: "NODE", weight: 8, family: fullDisks,
+		apply: func(f *fleet, n *node, _ operation) bool { return f.setDiskFull(n, false) },
+	},
+	{
+		name: "power-cut-after", usage: "NODE COUNT", weight: 6, family: tornBatches,
+		draw:  func(g *generator, _ *node, o *operation) { o.count = 1 + g.rng.IntN(4) },
+		apply: func(f *fleet, n *node, o operation) bool { return f.cutPowerAfter(n, o.count) },
+	},
+	{
+		name: "crash-loop", usage: "NODE DURATION", weight: 2, family: crashLoops,
+		draw:  func(g *generator, _ *node, o *operation) { o.duration = repeatEvery << g.rng.IntN(6) },
+		apply: func(f *fleet, n *node, o operation) bool { return f.crashLoop(n, o.duration) },
+	},
+	{
+		name: "load", usage: "NODE COUNT", weight: 3, family: heavyLoad,
+		draw:  func(g *generator, _ *node, o *operation) { o.count = 600 * (1 + g.rng.IntN(3)) },
+		apply: func(f *fleet, n *node, o operation) bool { return f.load(n, o.count, 0) },
+	},
+	{
+		name: "unload", usage: "NODE", weight: 6, family: heavyLoad,
+		apply: func(f *fleet, n *node, _ operation) bool { return f.unload(n) },
+	},
+	{
+		name: "sessions", usage: "NODE COUNT DURATION", weight: 2, family: heavyLoad,
+		draw:  func(g *generator, _ *node, o *operation) { o.count, o.duration = 100+g.rng.IntN(60), day },
+		apply: func(f *fleet, n *node, o operation) bool { return f.writeSessions(n, o.count, o.duration) },
+	},
 	{
 		name: "wait", usage: "DURATION",
 		apply: func(f *fleet, _ *node, o operation) bool {

@@ -92,6 +92,8 @@ func (s *shrinker) removeKeys() {
 func (s *shrinker) simplifySetup() {
 	for _, simplify := range []func(*keyHistory){
 		func(h *keyHistory) { h.quota = 0 },
+		func(h *keyHistory) { h.memory = 0 },
+		func(h *keyHistory) { h.followers = 0 },
 		func(h *keyHistory) { h.authority = false },
 		func(h *keyHistory) { h.withoutTopic = nil },
 	} {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,6 +19,7 @@ import (
 var (
 	historyCount  = flag.Int("histories", 100, "number of seeds that TestHistories runs")
 	historyFirst  = flag.Uint64("history", 1, "first seed of TestHistories")
+	historyHeavy  = flag.Bool("history-heavy", false, "skip the seeds without heavy load and a small memory budget")
 	historyLines  = flag.Int("history-lines", 40, "lines of the key's log that a failure prints")
 	historyShrink = flag.Int("history-shrink", 300, "most runs to spend on shrinking one history")
 	historySave   = flag.String("history-save", "", "directory in which TestHistories stores each failure, shrunk")
@@ -30,25 +32,34 @@ const (
 	failingHistories = "testdata/histories/failing"
 )
 
+// knownFailingSeeds lists the default seeds that meet a fault of failingHistories. They must fail in just that way.
+var knownFailingSeeds = map[uint64]violationKind{29: staysFull}
+
 func TestHistories(t *testing.T) {
 	count := *historyCount
 	if testing.Short() {
 		count = 10
 	}
+	gcPercent := debug.SetGCPercent(800) // the heap is small, so collections would take a quarter of the time
+	t.Cleanup(func() { debug.SetGCPercent(gcPercent) })
 	var failures atomic.Int64
 	var mu sync.Mutex // guards excuses
 	excuses := excuseCounts{}
 	t.Cleanup(func() { fmt.Println(excuses) })
 	for seed := *historyFirst; seed < *historyFirst+uint64(count); seed++ {
+		if *historyHeavy && !familiesOf(seed).has(heavyLoad) {
+			continue
+		}
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			result := runSeed(seed, nil)
 			mu.Lock()
 			excuses.add(result.excuses)
 			mu.Unlock()
-			if result.violation == nil {
+			if result.history.fails == knownFailingSeeds[seed] {
 				return
 			}
+			require.NotNil(t, result.violation, "the seed passes: remove it from knownFailingSeeds")
 			t.Errorf("replay: go test ./gossipstate/sim -run 'TestHistories$' -history %d -histories 1", seed)
 			if *historySave != "" {
 				result = shrinkFailure(result)

@@ -59,6 +59,7 @@ func (s *sightings) note(seen Seen) {
 	case s.excused[[2]int{seen.By, seen.Member}]:
 	case slices.Contains(s.apart, seen.By) != slices.Contains(s.apart, seen.Member):
 	case s.ill[seen.Member] || seen.Generation != s.Generation(seen.Member): // of an earlier process
+	case seen.From == 0 && seen.At == s.nodes[seen.By].since: // a stored verdict, which was judged when it was made
 	case seen.To == liveness.Suspect:
 		if s.views++; len(by) == 0 {
 			s.episodes++

@@ -225,6 +225,6 @@ func (s *Sim) SetLoss(loss float64) error {
 	if err := cfg.Validate(); err != nil {
 		return err
 	}
-	s.cfg = cfg
+	s.cfg, s.parted = cfg, s.clock // verdicts from the time of the loss may still arrive
 	return nil
 }

@@ -60,7 +60,8 @@ type View struct {
 	Unreachable map[string][]wire.ID
 }
 
-func (v *View) holders(topic string) (holders []Member) {
+func (v *View) holders(topic string) []Member {
+	holders := make([]Member, 0, len(v.Members))
 	for _, m := range v.Members {
 		if v.Holds(m.ID, topic) {
 			holders = append(holders, m)
