@@ -59,7 +59,8 @@ type Config struct {
 	TombstoneTTL time.Duration
 	Keep         bool
 	KeepAfter    time.Duration
-	// Tick is how often a node checks for due verdicts, syncs and pulls. Default 100 ms, as in package replica. Range 10 ms to 250 ms,
+	// Tick is how often a node checks for due verdicts, syncs and pulls while any is pending. Default 100 ms, as in package replica.
+	// Range 10 ms to 250 ms,
 	// the most that package liveness allows. A longer tick makes large networks cheaper to simulate and delays every verdict by as much.
 	Tick time.Duration
 	// BeatLength is the length of a beat chain. The default, wire.MaxStrand, is quick to compute and is renewed within an hour; a real

@@ -42,6 +42,9 @@ func (p *process) holderConfig() holder.Config {
 		Neighbours: policy.NeighboursWanted, MaxMemory: p.s.maxMemory, Liveness: c.Liveness,
 		SketchCells: func(int) int { return reconcile.MinPrefix }, // more would only save CPU time, and cost memory
 	}
+	if n.isFounder() {
+		cfg.FirstSync = 0 // it does not wait to be told that its empty state is current
+	}
 	if !n.lacksMain {
 		cfg.Topics = []string{Main}
 	}
@@ -58,7 +61,7 @@ func (d driver) Sign(message []byte) []byte   { return ed25519.Sign(d.p.node.key
 func (d driver) Name(peer wire.ID) string     { return d.p.s.byID[peer].name() }
 func (d driver) Connected(peer wire.ID) bool  { return d.p.linkTo(peer) != nil }
 func (d driver) HasPeers() bool               { return len(d.p.Peers) > 0 }
-func (d driver) ExpectsPeers(empty bool) bool { return empty && d.p.node.index > 0 } // node 0 has no bootstrap address
+func (d driver) ExpectsPeers(empty bool) bool { return empty && !d.p.node.isFounder() }
 func (driver) Unreachable(string) []wire.ID   { return nil }
 
 func (d driver) readClock() wallclock.Reading {

@@ -36,6 +36,7 @@ const (
 	withFollower
 	longAbsence // one round lasts longer than tombstone_ttl
 	heavyLoad   // and a memory budget of smallMemory
+	overload    // of that budget, by live keys
 )
 
 // smallMemory holds about 3,600 entries: fewer than one quota, but more than the 1,024 tombstones that each of three owners keeps.
@@ -52,6 +53,13 @@ func familiesOf(seed uint64) (set family) {
 			set |= f
 		}
 	}
+	switch {
+	case !set.has(heavyLoad):
+	case rng.IntN(2) == 0:
+		set |= crashLoops
+	default:
+		set |= overload
+	}
 	return set
 }
 
@@ -67,7 +75,11 @@ func runSeed(seed uint64, prepare func(*fleet)) historyResult {
 			if families.has(longAbsence) && round == 1 && i == operationsPerRound/2 {
 				g.do(operation{name: "wait", duration: historyTombstoneTTL + day})
 			}
-			g.do(g.drawOperation())
+			o := g.drawOperation()
+			g.do(o)
+			if o.name == "sessions" && !families.has(overload) {
+				g.do(operation{name: "wait", duration: o.duration}) // under the faults that have begun
+			}
 			g.do(operation{name: "wait", duration: drawWait(rng)})
 		}
 		g.do(operation{name: "settle"})

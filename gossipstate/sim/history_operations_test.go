@@ -94,17 +94,17 @@ var operationKinds = []operationKind{
 		apply: func(f *fleet, n *node, o operation) bool { return f.cutPowerAfter(n, o.count) },
 	},
 	{
-		name: "crash-loop", usage: "NODE DURATION", weight: 2, family: crashLoops,
-		draw:  func(g *generator, _ *node, o *operation) { o.duration = repeatEvery << g.rng.IntN(6) },
+		name: "crash-loop", usage: "NODE DURATION", weight: 4, family: crashLoops,
+		draw:  func(g *generator, _ *node, o *operation) { o.duration = day / 4 << g.rng.IntN(4) },
 		apply: func(f *fleet, n *node, o operation) bool { return f.crashLoop(n, o.duration) },
 	},
 	{
-		name: "load", usage: "NODE COUNT", weight: 3, family: heavyLoad,
-		draw:  func(g *generator, _ *node, o *operation) { o.count = 600 * (1 + g.rng.IntN(3)) },
+		name: "load", usage: "NODE COUNT", weight: 6, family: overload,
+		draw:  func(g *generator, _ *node, o *operation) { o.count = 600 << g.rng.IntN(3) },
 		apply: func(f *fleet, n *node, o operation) bool { return f.load(n, o.count, 0) },
 	},
 	{
-		name: "unload", usage: "NODE", weight: 6, family: heavyLoad,
+		name: "unload", usage: "NODE", weight: 6, family: overload,
 		apply: func(f *fleet, n *node, _ operation) bool { return f.unload(n) },
 	},
 	{

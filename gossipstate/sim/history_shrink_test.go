@@ -19,6 +19,7 @@ func shrinkHistory(failure historyResult, runs int, run func(keyHistory) history
 	s := shrinker{best: failure, run: run, runsLeft: runs, tried: map[string]bool{failure.history.String(): true}}
 	for s.runsLeft > 0 {
 		before := s.best.history.String()
+		s.removeKinds()
 		s.removeKeys()
 		s.removeOperations(func(o operation) bool { return !takesTime(o) }) // the others keep their times
 		s.try(s.best.history.withMergedWaits())
@@ -74,6 +75,15 @@ func (s *shrinker) removeOperations(match func(operation) bool) {
 				start += size
 			}
 		}
+	}
+}
+
+// removeKinds tries to do without each kind of operation, which shortens a history in few runs.
+func (s *shrinker) removeKinds() {
+	for _, kind := range operationKinds {
+		h := s.best.history.clone()
+		h.operations = slices.DeleteFunc(h.operations, func(o operation) bool { return o.name == kind.name })
+		s.try(h)
 	}
 }
 

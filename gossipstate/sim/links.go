@@ -27,7 +27,7 @@ func (p *process) connected(e *edge, c *conn, side int) *link {
 		salt[i] = byte(p.rng.Uint32())
 	}
 	l.Link = p.AddLink(peer.id, salt)
-	l.TakesBeats = !peer.follows
+	l.TakesBeats = !peer.follows && l.inOverlay()
 	p.Syncs.Connected(l.Peer, p.Me.Published, p.s.now())
 	p.links[e.at[side]] = l
 	p.setTimer()

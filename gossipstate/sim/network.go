@@ -16,7 +16,7 @@ type edge struct {
 	conn    *conn // the newest; nil before the first
 	dials   int   // counts them: only the newest goes on
 
-	transient bool // it is not part of the overlay, so nobody restores it
+	transient bool // it is not part of the overlay, so it carries only syncs, and nobody restores it
 }
 
 func (s *Sim) link(a, b *node) {
@@ -198,7 +198,8 @@ func (s *Sim) path(a, b *node) bool {
 		}
 		for _, e := range next[0].edges {
 			other := e.nodes[1-e.side(next[0])]
-			if !reached[other] && !other.follows && e.stands() && other.proc != nil && !other.isFrozen() && !s.separated(next[0], other) {
+			if !reached[other] && !other.follows && !e.transient && e.stands() &&
+				other.proc != nil && !other.isFrozen() && !s.separated(next[0], other) {
 				reached[other] = true
 				next = append(next, other)
 			}
@@ -214,6 +215,8 @@ type link struct {
 	peer *node
 	linkState
 }
+
+func (l *link) inOverlay() bool { return !l.conn.edge.transient }
 
 // other is the end of l that is not ours.
 func (l *link) other() int { return 1 - l.side }

@@ -17,8 +17,7 @@ func (p *process) newTree() *tree.Tree {
 		Topic: Main, Load: &p.Meter,
 		Peers: func() []wire.ID {
 			return p.Peers.ForPushes(p.node.id, func(peer *policy.Peer) bool {
-				n := p.s.byID[peer.Owner]
-				return !n.follows && n.holds(mainTopic)
+				return peer.TakesBeats && p.s.byID[peer.Owner].holds(mainTopic)
 			})
 		},
 		Held: func(owner wire.ID) wire.Version {

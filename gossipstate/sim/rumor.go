@@ -69,7 +69,7 @@ func (p *process) publish(t *topic) {
 // forward sends r over every link but the one it came by. hops is how far it has come.
 func (p *process) forward(r *rumor, from *link, hops int) {
 	for _, l := range p.links {
-		if l != nil && l != from && l.peer != r.author && l.peer.holds(r.topic) {
+		if l != nil && l.inOverlay() && l != from && l.peer != r.author && l.peer.holds(r.topic) {
 			l.sendRumor(r, hops+1)
 		}
 	}

@@ -138,7 +138,7 @@ func (s *session) syncTopics(topics []string, then func()) {
 		return
 	}
 	if len(topics) == 0 {
-		if !s.link.peer.follows {
+		if !s.link.peer.follows || s.p.node.follows { // see "Syncs" in the package documentation
 			s.Witnessed()
 		}
 		then()

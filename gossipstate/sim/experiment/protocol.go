@@ -7,13 +7,15 @@ import (
 	"slices"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/network"
+
 	"github.com/p2pnode/p2pnode/gossipstate/sim"
 )
 
 const (
 	// memberBudget bounds members x nodes, which determines the time and memory of a run: every node holds every member's state.
 	// The nodes beyond it are followers.
-	memberBudget = 20_000
+	memberBudget = 10_000
 
 	protocolStep  = 10 * time.Millisecond // resolution of the measurement
 	protocolLimit = 30 * time.Second      // ends a run that has not reached all nodes; three anti-entropy intervals
@@ -24,7 +26,7 @@ const (
 )
 
 // members returns how many nodes of the model P2PNode are members.
-func (c *Config) members() int { return min(c.Nodes, memberBudget/c.Nodes) }
+func (c *Config) members() int { return min(c.Nodes, max(2, memberBudget/c.Nodes)) }
 
 // protocolRun is one run of the model P2PNode.
 type protocolRun struct {
