@@ -81,6 +81,9 @@ func (s *shrinker) removeOperations(match func(operation) bool) {
 // removeKinds tries to do without each kind of operation, which shortens a history in few runs.
 func (s *shrinker) removeKinds() {
 	for _, kind := range operationKinds {
+		if kind.name == "replace" {
+			continue // later operations name the new nodes
+		}
 		h := s.best.history.clone()
 		h.operations = slices.DeleteFunc(h.operations, func(o operation) bool { return o.name == kind.name })
 		s.try(h)

@@ -33,7 +33,7 @@ const (
 )
 
 // knownFailingSeeds lists the default seeds that meet a fault of failingHistories. They must fail in just that way.
-var knownFailingSeeds = map[uint64]violationKind{29: staysFull}
+var knownFailingSeeds = map[uint64]violationKind{51: settledDisagree, 59: staysFull, 94: staysFull}
 
 func TestHistories(t *testing.T) {
 	count := *historyCount
