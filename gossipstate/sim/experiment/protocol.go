@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/libp2p/go-libp2p/core/network"
-
 	"github.com/p2pnode/p2pnode/gossipstate/sim"
 )
 
