@@ -5,6 +5,7 @@ package liveness
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
 	"strings"
@@ -365,27 +366,37 @@ func (t *Table) forgettableAt(m *member) time.Time {
 // Members returns a snapshot of all members, sorted by owner. It includes this node once its digest has been passed to
 // Digest.
 func (t *Table) Members(now time.Time) []Member {
-	all := make([]Member, len(t.order))
+	all := slices.AppendSeq(make([]Member, 0, len(t.order)), t.All())
 	for i, m := range t.order {
-		phi, _ := t.phi(m, now)
-		all[i] = Member{
-			Owner:      m.owner,
-			Status:     m.status,
-			Phi:        phi,
-			Heard:      m.heard,
-			Generation: m.digest.Generation,
-			Version:    m.digest.Version,
-			BeatIndex:  m.verifier.index,
-			Neighbour:  t.sources[m.owner].neighbour,
-			Since:      m.since,
-			Clock:      m.clock.offset,
-			ClockKnown: m.clock.known,
-			Accusers:   t.accusers(m, now),
-			Refuter:    m.refuter,
-			Refuted:    m.refuted,
-		}
+		all[i].Phi, _ = t.phi(m, now)
+		all[i].Accusers = t.accusers(m, now)
 	}
 	return all
+}
+
+// All yields what Members returns, without Phi and Accusers, and allocates nothing. The table must not change meanwhile.
+func (t *Table) All() iter.Seq[Member] {
+	return func(yield func(Member) bool) {
+		for _, m := range t.order {
+			member := Member{
+				Owner:      m.owner,
+				Status:     m.status,
+				Heard:      m.heard,
+				Generation: m.digest.Generation,
+				Version:    m.digest.Version,
+				BeatIndex:  m.verifier.index,
+				Neighbour:  t.sources[m.owner].neighbour,
+				Since:      m.since,
+				Clock:      m.clock.offset,
+				ClockKnown: m.clock.known,
+				Refuter:    m.refuter,
+				Refuted:    m.refuted,
+			}
+			if !yield(member) {
+				return
+			}
+		}
+	}
 }
 
 // Phis returns phi for the members for which it is meaningful: neighbours, and suspect or dead members. While no member

@@ -163,13 +163,13 @@ func (d driver) RefusalBegan() {
 	}
 }
 
-func (d driver) ContactDecided(members []liveness.Member, alone bool, now time.Time) {
+func (d driver) ContactDecided(neighbours []liveness.Member, alone bool, now time.Time) {
 	var fault error
 	if d.t.r.follows {
 		fault = d.t.followerFault(now)
 	}
 	d.t.r.publishContacts(d.t.Holder, fault)
-	d.t.r.clock.compare(members, alone)
+	d.t.r.clock.compare(neighbours, alone)
 }
 
 func (d driver) FetchOwn(tt *holder.Topic, from wire.ID, want wire.Want) {

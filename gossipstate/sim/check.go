@@ -4,7 +4,7 @@ package sim
 
 import (
 	"bytes"
-	"crypto/sha256"
+	"crypto/subtle"
 	"encoding/binary"
 	"errors"
 	"slices"
@@ -75,8 +75,9 @@ type stamp struct {
 
 // history is what one owner ever signed.
 type history struct {
-	said  map[stamp]*said              // at each digest
-	model [topics]map[string]wantEntry // the owner's namespace, from its operations alone
+	said   map[stamp]*said              // at each digest
+	model  [topics]map[string]wantEntry // the owner's namespace, from its operations alone
+	listed []listing                    // see entriesOf
 }
 
 // said is an owner's state at one digest.
@@ -84,6 +85,30 @@ type said struct {
 	item    wire.Item
 	sum     [32]byte // of all entries
 	pending *gossipstate.Pending
+}
+
+type listing struct {
+	pending *gossipstate.Pending
+	entries []wire.Entry
+}
+
+// maxListed covers an owner's states that are still on their way to the disks.
+const maxListed = 8
+
+// entriesOf returns pending.Entries, which the caller must not modify. It caches the latest results, since every holder
+// checks the same states.
+func (h *history) entriesOf(pending *gossipstate.Pending) []wire.Entry {
+	for _, l := range h.listed {
+		if l.pending == pending {
+			return l.entries
+		}
+	}
+	if len(h.listed) == maxListed {
+		h.listed = slices.Delete(h.listed, 0, 1)
+	}
+	entries := pending.Entries()
+	h.listed = append(h.listed, listing{pending, entries})
+	return entries
 }
 
 type wantEntry struct {
@@ -108,7 +133,7 @@ func (h *history) forget() {
 func (h *history) record(t *topic, pending *gossipstate.Pending) {
 	d := pending.Digest()
 	records := make([]gossipstate.Record, 0, d.Entries)
-	entries := pending.Entries()
+	entries := h.entriesOf(pending)
 	for i := range entries {
 		records = append(records, gossipstate.Record{Owner: d.Owner, Entry: &entries[i]})
 	}
@@ -116,15 +141,12 @@ func (h *history) record(t *topic, pending *gossipstate.Pending) {
 }
 
 // contents is a sum over entries in any order.
-func contents(records []gossipstate.Record) [32]byte {
-	var sum [32]byte
+func contents(records []gossipstate.Record) (sum [32]byte) {
 	var buf []byte
 	for _, rec := range records {
 		buf = wire.AppendEntry(buf[:0], rec.Entry)
-		h := sha256.Sum256(buf)
-		for i := range sum {
-			sum[i] ^= h[i]
-		}
+		hash := wire.Sum(buf)
+		subtle.XORBytes(sum[:], sum[:], hash[:])
 	}
 	return sum
 }
@@ -143,7 +165,7 @@ func (p *process) checkSigned(t *topic, pending *gossipstate.Pending, mutations 
 		}
 	}
 	d := pending.Digest()
-	entries := pending.Entries()
+	entries := p.node.said.entriesOf(pending)
 	for i := range entries {
 		e := &entries[i]
 		want, known := model[e.Key]
@@ -216,9 +238,15 @@ func (p *process) checkCopy(t *topic, owner wire.ID, old *wire.Digest) {
 
 // checkStored checks that w turns the stored state old, which may be nil, into one that its owner has signed, and returns that.
 func (p *process) checkStored(old *said, w *store.Write) *said {
-	versions := map[string]wire.Version{}
+	owner := p.s.byID[w.Owner]
+	d, _ := wire.UnmarshalDigest(w.Signed.Digest) // the holder has verified it
+	signed := owner.said.said[stamp{topicOf(w.Topic), d.Generation, d.Version}]
+	if old != nil && signed == old && !w.Reset && len(w.Delete)+len(w.Put) == 0 {
+		return signed // only the proof of life has changed
+	}
+	versions := make(map[string]wire.Version, d.Entries)
 	if old != nil && !w.Reset {
-		for _, e := range old.pending.Entries() {
+		for _, e := range owner.said.entriesOf(old.pending) {
 			versions[e.Key] = e.Version
 		}
 	}
@@ -228,11 +256,8 @@ func (p *process) checkStored(old *said, w *store.Write) *said {
 	for _, e := range w.Put {
 		versions[e.Key] = e.Version
 	}
-	owner := p.s.byID[w.Owner]
-	d, _ := wire.UnmarshalDigest(w.Signed.Digest) // the holder has verified it
-	signed := owner.said.said[stamp{topicOf(w.Topic), d.Generation, d.Version}]
 	differs := func(e wire.Entry) bool { return versions[e.Key] != e.Version }
-	if entries := signed.pending.Entries(); len(entries) != len(versions) || slices.ContainsFunc(entries, differs) {
+	if entries := owner.said.entriesOf(signed.pending); len(entries) != len(versions) || slices.ContainsFunc(entries, differs) {
 		p.s.fail("node %d stores a copy of node %d on %s that is not what its owner signed", p.node.index, owner.index, w.Topic)
 	}
 	return signed

@@ -152,11 +152,11 @@ func (d driver) AccessChanged(*gossipstate.Access) {
 	}
 }
 
-func (d driver) ContactDecided(all []liveness.Member, alone bool, _ time.Time) {
-	for i := range all {
-		all[i].Clock -= d.p.node.ahead // the failure detector here runs on the true time
+func (d driver) ContactDecided(neighbours []liveness.Member, alone bool, _ time.Time) {
+	for i := range neighbours {
+		neighbours[i].Clock -= d.p.node.ahead // the failure detector here runs on the true time
 	}
-	d.p.clock.CompareWith(all, alone, d.readClock())
+	d.p.clock.CompareWith(neighbours, alone, d.readClock())
 }
 
 func (d driver) FetchOwn(tt *holder.Topic, from wire.ID, want wire.Want) {

@@ -245,7 +245,9 @@ func (c *checker) stepped(p *process) {
 	c.checked[p] = checksumOf(p) + 1
 	listed := map[string]gossipstate.Record{}
 	for r := range state.Scan("", "") {
-		listed[r.Entry.Key] = r
+		if c.writes[r.Entry.Key] != nil {
+			listed[r.Entry.Key] = r
+		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(c.writes)) {
 		c.noteReceived(p, key)

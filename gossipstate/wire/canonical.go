@@ -15,7 +15,7 @@ const (
 )
 
 // KeyHash returns the position of a key in the Merkle tree: the SHA-256 hash of its bytes.
-func KeyHash(key string) [32]byte { return sha256.Sum256([]byte(key)) }
+func KeyHash(key string) [32]byte { return Sum([]byte(key)) }
 
 // AppendCanonical appends the canonical form of e, as shown in the package comment. That form does not include the key.
 func AppendCanonical(b []byte, e *Entry) []byte {

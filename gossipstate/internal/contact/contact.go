@@ -8,6 +8,7 @@
 package contact
 
 import (
+	"slices"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
@@ -60,16 +61,6 @@ type View struct {
 	Unreachable map[string][]wire.ID
 }
 
-func (v *View) holders(topic string) []Member {
-	holders := make([]Member, 0, len(v.Members))
-	for _, m := range v.Members {
-		if v.Holds(m.ID, topic) {
-			holders = append(holders, m)
-		}
-	}
-	return holders
-}
-
 // Result is the decision on one topic.
 type Result struct {
 	State   State
@@ -84,4 +75,9 @@ type Memory struct {
 	Held   []string  // the topics whose state the store has had
 	Behind []string  // those of Held that were waiting for a holder that is gone
 	Lost   []wire.ID // the dead members that still count towards a partition
+}
+
+// Equal reports whether m and other hold the same lists.
+func (m Memory) Equal(other Memory) bool {
+	return slices.Equal(m.Held, other.Held) && slices.Equal(m.Behind, other.Behind) && slices.Equal(m.Lost, other.Lost)
 }

@@ -27,7 +27,7 @@ func (t *Tracker) Lost(peer wire.ID) {
 }
 
 // follow returns the result for a topic that a follower has synced. live are its holders.
-func (t *Tracker) follow(tp *topic, live []wire.ID) Result {
+func (t *Tracker) follow(tp *topic, live []*Member) Result {
 	if len(live) == 0 { // the topic can change only after the members have
 		tp = t.topic(wire.Members)
 	}

@@ -27,18 +27,20 @@ type partition struct {
 // update returns the silent members if they make a partition likely, and otherwise nil. own is this node's state on
 // wire.Members so far.
 func (p *partition) update(v *View, own State) (silent []wire.ID) {
-	expected := make(map[wire.ID]bool, len(p.expected))
-	alive, hasNeighbour := 0, false
+	alive, expected, hasNeighbour := 0, 0, false
 	p.dead = nil
-	for _, m := range v.Members {
+	for i := range v.Members {
+		m := &v.Members[i]
 		if m.Status == liveness.Alive {
 			alive++
 			hasNeighbour = hasNeighbour || m.Neighbour
 		}
-		if !p.expects(&m, own, v.Now) {
+		if !p.expects(m, own, v.Now) {
+			delete(p.expected, m.ID)
 			continue
 		}
-		expected[m.ID] = true
+		p.expected[m.ID] = true
+		expected++
 		if m.silent() {
 			silent = append(silent, m.ID)
 		}
@@ -47,7 +49,10 @@ func (p *partition) update(v *View, own State) (silent []wire.ID) {
 		}
 	}
 	slices.SortFunc(p.dead, wire.ID.Compare)
-	p.expected, p.peer = expected, Unknown
+	if len(p.expected) > expected {
+		p.keepOnly(v.Members)
+	}
+	p.peer = Unknown
 	p.hadNeighbour = p.hadNeighbour || hasNeighbour
 	isolated := p.hadNeighbour && !hasNeighbour // the members that count as alive have only not been suspected yet
 	if isolated || len(silent) > alive {
@@ -56,13 +61,24 @@ func (p *partition) update(v *View, own State) (silent []wire.ID) {
 	return nil
 }
 
+// keepOnly stops expecting the nodes that are no longer members.
+func (p *partition) keepOnly(members []Member) {
+	kept := map[wire.ID]bool{}
+	for _, m := range members {
+		if p.expected[m.ID] {
+			kept[m.ID] = true
+		}
+	}
+	p.expected = kept
+}
+
 // expects reports whether the silence of m counts from now on.
 func (p *partition) expects(m *Member, own State, now time.Time) bool {
-	recent := now.Sub(m.Heard) < writeOffAfter
+	recent := func() bool { return now.Sub(m.Heard) < writeOffAfter }
 	switch {
 	case m.Status == liveness.Left:
 		return false
-	case p.peer == Current && !recent: // the network has carried on without it
+	case p.peer == Current && !recent(): // the network has carried on without it
 		return false
 	case own == Current && m.Status == liveness.Dead && now.Sub(m.Since) >= writeOffAfter:
 		return false
@@ -73,5 +89,5 @@ func (p *partition) expects(m *Member, own State, now time.Time) bool {
 	case p.peer == CutOff: // this node has started on the small side of a partition
 		return true
 	}
-	return m.Status == liveness.Alive && recent
+	return m.Status == liveness.Alive && recent()
 }

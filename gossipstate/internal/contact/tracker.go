@@ -5,6 +5,7 @@ package contact
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -16,6 +17,9 @@ type Tracker struct {
 	partition   partition
 	goneAtStart map[wire.ID]wire.Generation // these have written nothing since, unless their generation has changed
 	hasMetPeer  bool
+	results     map[string]Result
+
+	holders, live []*Member // buffers of Update, which runs on every tick
 }
 
 type topic struct {
@@ -33,7 +37,7 @@ type topic struct {
 
 // New returns the tracker of a process that has loaded memory and members from its store.
 func New(memory Memory, members []Member) *Tracker {
-	t := &Tracker{topics: map[string]*topic{}, goneAtStart: map[wire.ID]wire.Generation{}}
+	t := &Tracker{topics: map[string]*topic{}, results: map[string]Result{}, goneAtStart: map[wire.ID]wire.Generation{}}
 	for _, name := range memory.Held {
 		t.topic(name).stored = true
 	}
@@ -87,32 +91,49 @@ func (t *Tracker) Synced(name string, peer wire.ID, theirs State) {
 	}
 }
 
-// Update decides the state of each of v.Topics, and forgets all other topics.
+// Update decides the state of each of v.Topics, and forgets all other topics. The next call overwrites the map.
 func (t *Tracker) Update(v View) map[string]Result {
-	maps.DeleteFunc(t.topics, func(name string, _ *topic) bool { return !slices.Contains(v.Topics, name) })
 	silent := t.partition.update(&v, t.topic(wire.Members).state)
-	results := make(map[string]Result, len(v.Topics))
 	for _, name := range v.Topics {
-		holders := v.holders(name)
-		r := t.decide(&v, name, holders, silent)
-		for _, m := range holders {
-			if m.Heard.After(r.Last) {
-				r.Last = m.Heard
-			}
-		}
-		t.topic(name).state, results[name] = r.State, r
+		last := t.findHolders(&v, name)
+		r := t.decide(&v, name, silent)
+		r.Last = last
+		t.topic(name).state, t.results[name] = r.State, r
 	}
-	return results
+	if len(t.topics) > len(v.Topics) {
+		maps.DeleteFunc(t.topics, func(name string, _ *topic) bool { return !slices.Contains(v.Topics, name) })
+		maps.DeleteFunc(t.results, func(name string, _ Result) bool { return t.topics[name] == nil })
+	}
+	return t.results
 }
 
-func (t *Tracker) decide(v *View, name string, holders []Member, silent []wire.ID) Result {
-	tp, live := t.topic(name), liveOf(holders)
+// findHolders sets t.holders and t.live for a topic, and returns the latest proof of life of any holder.
+func (t *Tracker) findHolders(v *View, name string) (last time.Time) {
+	t.holders, t.live = t.holders[:0], t.live[:0]
+	for i := range v.Members {
+		m := &v.Members[i]
+		if !v.Holds(m.ID, name) {
+			continue
+		}
+		t.holders = append(t.holders, m)
+		if m.Status == liveness.Alive {
+			t.live = append(t.live, m)
+		}
+		if m.Heard.After(last) {
+			last = m.Heard
+		}
+	}
+	return last
+}
+
+func (t *Tracker) decide(v *View, name string, silent []wire.ID) Result {
+	tp, live := t.topic(name), t.live
 	if !v.Admitted {
 		tp.stale, tp.near, tp.hasSource = true, nil, false
 		return Result{State: NotAdmitted}
 	}
 	if !tp.synced {
-		awaited := t.awaited(tp, holders)
+		awaited := t.awaited(tp)
 		if len(awaited) > 0 || !t.knowsHolders(v, name) {
 			return tp.wait(awaited, live)
 		}
@@ -128,20 +149,20 @@ func (t *Tracker) decide(v *View, name string, holders []Member, silent []wire.I
 	case 2*len(unreachable) > len(live):
 		return tp.cutOff(unreachable, live)
 	case tp.stale && len(live) > 0:
-		if !slices.ContainsFunc(live, func(id wire.ID) bool { return !tp.near[id] }) {
+		if !slices.ContainsFunc(live, func(m *Member) bool { return !tp.near[m.ID] }) {
 			tp.near = nil // no holder has returned, so any sync will do
 		}
-		return Result{State: CutOff, Fetch: live}
+		return Result{State: CutOff, Fetch: idsOf(live)}
 	}
 	tp.stale, tp.near = false, nil
 	return Result{State: Current}
 }
 
 // cutOff returns the result for a topic whose changes may not arrive, because of the missing members.
-func (tp *topic) cutOff(missing, live []wire.ID) Result {
+func (tp *topic) cutOff(missing []wire.ID, live []*Member) Result {
 	near := map[wire.ID]bool{}
-	for _, id := range live {
-		near[id] = tp.state != CutOff || tp.near[id]
+	for _, m := range live {
+		near[m.ID] = tp.state != CutOff || tp.near[m.ID]
 	}
 	for _, id := range missing {
 		delete(near, id)
@@ -159,8 +180,8 @@ func (t *Tracker) knowsHolders(v *View, name string) bool {
 }
 
 // awaited returns the holders that may have state which this node lacks.
-func (t *Tracker) awaited(tp *topic, holders []Member) []Member {
-	return slices.DeleteFunc(slices.Clone(holders), func(m Member) bool {
+func (t *Tracker) awaited(tp *topic) []*Member {
+	return slices.DeleteFunc(slices.Clone(t.holders), func(m *Member) bool {
 		if tp.empty[m.ID] {
 			return true
 		}
@@ -170,8 +191,8 @@ func (t *Tracker) awaited(tp *topic, holders []Member) []Member {
 }
 
 // wait returns the result for a topic that is not synced.
-func (tp *topic) wait(awaited []Member, live []wire.ID) Result {
-	r := Result{State: Empty, Fetch: live} // also from an Empty holder, which may have synced since
+func (tp *topic) wait(awaited, live []*Member) Result {
+	r := Result{State: Empty, Fetch: idsOf(live)} // also from an Empty holder, which may have synced since
 	if tp.stored {
 		r.State = Syncing
 	}
@@ -184,13 +205,11 @@ func (tp *topic) wait(awaited []Member, live []wire.ID) Result {
 	return r
 }
 
-func liveOf(members []Member) (live []wire.ID) {
+func idsOf(members []*Member) (ids []wire.ID) {
 	for _, m := range members {
-		if m.Status == liveness.Alive {
-			live = append(live, m.ID)
-		}
+		ids = append(ids, m.ID)
 	}
-	return live
+	return ids
 }
 
 // Report returns the state of a topic as this node reports it to peers. Empty takes precedence over NotAdmitted.
@@ -204,13 +223,15 @@ func (t *Tracker) Report(name string) State {
 // Memory returns what to store after an Update.
 func (t *Tracker) Memory() Memory {
 	m := Memory{Lost: t.partition.dead}
-	for _, name := range slices.Sorted(maps.Keys(t.topics)) {
+	for name, tp := range t.topics {
 		if t.Report(name) != Empty {
 			m.Held = append(m.Held, name)
 		}
-		if t.topics[name].behind {
+		if tp.behind {
 			m.Behind = append(m.Behind, name)
 		}
 	}
+	slices.Sort(m.Held)
+	slices.Sort(m.Behind)
 	return m
 }

@@ -3,7 +3,6 @@
 package holder
 
 import (
-	"bytes"
 	"encoding/json"
 	"slices"
 	"time"
@@ -33,17 +32,21 @@ type storedContact struct {
 }
 
 type contactState struct {
-	tracker  *contact.Tracker
-	results  map[string]contact.Result
-	admitted bool     // at the latest decision
-	stored   []byte   // the contactRecord
-	seen     []string // the topics that members have ever listed, sorted
-	seenAt   uint64   // the MembershipVersion when seen was updated
-	next     time.Time
-	nextDial time.Time
+	tracker   *contact.Tracker
+	results   map[string]contact.Result
+	admitted  bool          // at the latest decision
+	stored    storedContact // the contactRecord
+	hasRecord bool          // the store has it
+	seen      []string      // the topics that members have ever listed, sorted
+	seenAt    uint64        // the MembershipVersion when seen was updated
+	next      time.Time
+	nextDial  time.Time
+
+	members    []contact.Member // see readMembers
+	neighbours []liveness.Member
 }
 
-// Contacts returns the latest decision on each topic. The caller must not modify it.
+// Contacts returns the latest decision on each topic. The caller must neither modify nor keep the map.
 func (h *Holder) Contacts() map[string]contact.Result { return h.contact.results }
 
 // Empty reports whether the node has never had the state of a topic.
@@ -57,22 +60,27 @@ func (h *Holder) hasContact(states ...contact.State) bool {
 // startContact makes the first decision. The store must have been loaded, and no peer heard yet.
 func (h *Holder) startContact(now time.Time) {
 	c := &h.contact
-	var memory storedContact
-	c.stored, _ = h.Disk.Record(contactRecord)                          // a damaged record is treated like a missing one
-	if json.Unmarshal(c.stored, &memory) != nil && h.IsMember(h.Self) { // as an older release left it
+	record, _ := h.Disk.Record(contactRecord) // a damaged record is treated like a missing one
+	err := json.Unmarshal(record, &c.stored)
+	memory := c.stored.Memory
+	if err != nil && h.IsMember(h.Self) { // as an older release left it
 		memory.Held = h.names
 		if listed := h.TopicsOf(h.Self); listed != nil {
 			memory.Held = append(listed, wire.Members)
 		}
 	}
-	c.tracker, c.seen = contact.New(memory.Memory, h.contactMembers(h.Live.Members(now))), memory.Seen
+	h.readMembers()
+	c.tracker, c.seen = contact.New(memory, c.members), slices.Clone(c.stored.Seen)
+	c.hasRecord = err == nil
 	h.DecideContact(now)
 	h.saveContact()
 }
 
-func (h *Holder) contactMembers(all []liveness.Member) []contact.Member {
-	members := make([]contact.Member, 0, len(all))
-	for _, m := range all {
+// readMembers fills the lists of the other members and of the neighbours. It reuses them, since it runs on every tick.
+func (h *Holder) readMembers() {
+	c := &h.contact
+	c.members, c.neighbours = c.members[:0], c.neighbours[:0]
+	for m := range h.Live.All() {
 		if m.Owner == h.Self {
 			continue
 		}
@@ -81,12 +89,14 @@ func (h *Holder) contactMembers(all []liveness.Member) []contact.Member {
 			Refuses:  m.Status != liveness.Alive && h.Live.Refuses(m.Owner),
 			Unproven: !h.cfg.Trusted && !h.Established(m.Owner),
 		}
-		if p := h.Peers.Get(m.Owner); p != nil {
-			member.Neighbour = p.Stream != nil && p.Stream.Greeted
+		if l := h.links[m.Owner]; l != nil {
+			member.Neighbour = l.Stream != nil && l.Stream.Greeted
 		}
-		members = append(members, member)
+		if m.Neighbour {
+			c.neighbours = append(c.neighbours, m)
+		}
+		c.members = append(c.members, member)
 	}
-	return members
 }
 
 // noteTopics adds the topics that members list to those seen.
@@ -128,12 +138,13 @@ func (h *Holder) CheckAdmitted(now time.Time) {
 
 // DecideContact decides the state of every topic.
 func (h *Holder) DecideContact(now time.Time) {
-	c, all := &h.contact, h.Live.Members(now)
+	c := &h.contact
+	h.readMembers()
 	c.admitted = h.Admitted()
 	h.noteTopics()
 	starting := h.cfg.FirstSync > 0 && !h.Me.Published
 	v := contact.View{
-		Now: now, Admitted: c.admitted, Follower: h.cfg.Follower, Members: h.contactMembers(all), Topics: h.names,
+		Now: now, Admitted: c.admitted, Follower: h.cfg.Follower, Members: c.members, Topics: h.names,
 		ExpectsPeers: h.env.ExpectsPeers(h.Empty(wire.Members)) || h.cfg.Follower || starting,
 		Holds:        func(member wire.ID, topic string) bool { return h.Holding(member, topic) != Lacks },
 		Unreachable:  map[string][]wire.ID{},
@@ -147,7 +158,7 @@ func (h *Holder) DecideContact(now time.Time) {
 	}
 	c.results, c.next = c.tracker.Update(v), now.Add(time.Duration(len(v.Members))*contactRest)
 	alone := len(v.Members) == 0 && c.results[wire.Members].State == contact.Current
-	h.driver.ContactDecided(all, alone || h.cfg.Follower, now)
+	h.driver.ContactDecided(c.neighbours, alone || h.cfg.Follower, now)
 }
 
 // fetchFrom schedules a sync with some of holders that are connected. If those have been tried, it also dials another.
@@ -255,13 +266,14 @@ func (h *Holder) saveContact() {
 	if h.cfg.Store == nil {
 		return
 	}
-	record, err := json.Marshal(storedContact{c.tracker.Memory(), c.seen})
-	if err != nil || bytes.Equal(record, c.stored) {
+	memory := c.tracker.Memory()
+	if c.hasRecord && memory.Equal(c.stored.Memory) && slices.Equal(c.seen, c.stored.Seen) {
 		return
 	}
-	if h.Disk.SetRecord(contactRecord, record) != nil {
+	next := storedContact{memory, slices.Clone(c.seen)}
+	if record, err := json.Marshal(next); err != nil || h.Disk.SetRecord(contactRecord, record) != nil {
 		h.count(countStoreFailed, "others")
 		return
 	}
-	c.stored = record
+	c.stored, c.hasRecord = next, true
 }

@@ -57,9 +57,9 @@ type Driver interface {
 	AccessChanged(old *gossipstate.Access)
 	// RefusalBegan reports that the network has stopped admitting this node.
 	RefusalBegan()
-	// ContactDecided reports a new decision, and the members on which it rests. alone is whether there will be no clock to
+	// ContactDecided reports a new decision, and the neighbours at that time. alone is whether there will be no clock to
 	// compare this node's with.
-	ContactDecided(members []liveness.Member, alone bool, now time.Time)
+	ContactDecided(neighbours []liveness.Member, alone bool, now time.Time)
 
 	// Publish has this node's unpublished changes on a topic sent.
 	Publish(tt *Topic)

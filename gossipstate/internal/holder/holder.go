@@ -93,6 +93,7 @@ type Holder struct {
 	Meter  load.Meter
 
 	membership  uint64 // see MembershipVersion
+	topicLists  map[gossipstate.ID]*cachedList
 	nextCleanup time.Time
 }
 
@@ -108,6 +109,7 @@ func New(cfg Config, env Env, driver Driver, rng *rand.Rand) (*Holder, error) {
 		Me: identity{Self: policy.Self{ID: cfg.Self}}, recovery: newRecoveryState(), access: accessControl{self: cfg.Self},
 		Admission: policy.NewAdmission(), memory: newMemoryBudget(&cfg), report: newMemoryReport(), quotas: newQuotas(),
 		links: map[gossipstate.ID]*Link{}, hellos: helloTopics{}, pulls: policy.NewPulls(rng),
+		topicLists: map[gossipstate.ID]*cachedList{},
 	}
 	h.Life = h.newLifetime()
 	h.Syncs = policy.NewSyncs(policy.SyncConfig{
@@ -258,5 +260,6 @@ func (h *Holder) cleanUp(now time.Time) {
 		tt.State.ExpireStaged(now)
 	}
 	h.Disk.StampLives(now, stampAge, h.Me.Beating())
+	h.topicLists = map[gossipstate.ID]*cachedList{} // releases those of former members
 	h.shrink()
 }

@@ -4,8 +4,8 @@
 package holder
 
 import (
+	"bytes"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -36,7 +36,12 @@ func encodeLimits(l wire.Limits, settles bool) []byte {
 
 // hasFeature reports whether a value of keyLimits names a feature. An older release replaces the value when it starts.
 func hasFeature(value []byte, feature string) bool {
-	return slices.Contains(strings.Fields(string(value)), feature)
+	for field := range bytes.FieldsSeq(value) {
+		if string(field) == feature {
+			return true
+		}
+	}
+	return false
 }
 
 // parseLimits decodes a value of keyLimits, and ignores any further fields. No member can lower the base limits: they apply if the value

@@ -33,6 +33,25 @@ const (
 // TopicList returns the value of member's KeyTopics, or nil if it has none. A list that is older than the member's agent does not
 // count: the member was rolled back to a release that does not maintain it.
 func (h *Holder) TopicList(member gossipstate.ID) []byte {
+	item, held := h.Members().State.Item(member)
+	if !held {
+		return nil
+	}
+	cached := h.topicLists[member]
+	if cached == nil || cached.root != item.Root {
+		cached = &cachedList{item.Root, h.readTopicList(member)}
+		h.topicLists[member] = cached
+	}
+	return cached.list
+}
+
+// cachedList is a result of TopicList. It is valid while the member's copy has the same root.
+type cachedList struct {
+	root [32]byte
+	list []byte
+}
+
+func (h *Holder) readTopicList(member gossipstate.ID) []byte {
 	list, agent := h.Members().State.GetOwned(member, KeyTopics), h.Members().State.GetOwned(member, KeyAgent)
 	if !list.Live() || len(list.Entry.Value) == 0 || len(list.Entry.Value) > maxTopicList ||
 		agent.Live() && agent.Entry.Version > list.Entry.Version {
@@ -76,11 +95,13 @@ func (h *Holder) ListedTopics() map[string]bool {
 
 // Holding reports whether member holds topic, whatever its status.
 func (h *Holder) Holding(member gossipstate.ID, topic string) Holding {
-	tt := h.topics[topic]
-	switch {
-	case topic == wire.Members || member == h.Self && tt != nil && tt.Phase != TopicLeft:
+	if topic == wire.Members {
 		return Holds
-	case member == h.Self:
+	}
+	if member == h.Self {
+		if tt := h.topics[topic]; tt != nil && tt.Phase != TopicLeft {
+			return Holds
+		}
 		return Lacks
 	}
 	if list := h.TopicList(member); list != nil {
@@ -95,7 +116,7 @@ func (h *Holder) Holding(member gossipstate.ID, topic string) Holding {
 		return record.topics[topic]
 	}
 	current, _ := h.Members().State.Item(member)
-	if tt != nil {
+	if tt := h.topics[topic]; tt != nil {
 		// A node signs its state on each of its topics again at every start.
 		if item, held := tt.State.Item(member); held && item.Generation >= current.Generation {
 			return Holds

@@ -158,8 +158,11 @@ func (n *Neighbours) hasSlot(v View, p *Peer) bool {
 // neighbours count towards the excess: otherwise new owners could displace all others. A late neighbour is never dropped, so that
 // it stays monitored.
 func (n *Neighbours) Excess(v View) *Peer {
-	reliable := v.Peers.Neighbours(func(p *Peer) bool { return v.Established(p.Owner) && !p.Stream.Late(v.Now) })
-	if !n.surplus.Due(reliable-n.wanted, v.Now, n.rng) {
+	count := v.Peers.Neighbours(nil)
+	if count > n.wanted {
+		count = v.Peers.Neighbours(func(p *Peer) bool { return v.Established(p.Owner) && !p.Stream.Late(v.Now) })
+	}
+	if !n.surplus.Due(count-n.wanted, v.Now, n.rng) {
 		return nil
 	}
 	p := v.Peers.Random(n.rng, func(p *Peer) bool { return n.droppable(v, p) })
