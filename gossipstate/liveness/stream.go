@@ -45,7 +45,8 @@ func (s *Stream) Frame(t *Table, neighbour wire.ID, own *Own, hello *wire.BeatHe
 	f := &wire.BeatFrame{Hello: hello, Unknown: s.unknown, Probes: s.probes, Answers: s.answers}
 	s.unknown, s.probes, s.answers = nil, nil, nil
 	if anchor := own.Chain.Anchor(); s.sent != anchor {
-		f.Digest, s.sent, s.sentBeat = &own.Digest, anchor, 0
+		digest := own.Digest // a copy, so that own can stay on the stack
+		f.Digest, s.sent, s.sentBeat = &digest, anchor, 0
 	}
 	beats := own.Beat > s.sentBeat
 	if beats {

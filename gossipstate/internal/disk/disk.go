@@ -266,7 +266,7 @@ func (d *Disk) StampLives(now time.Time, age time.Duration, beating bool) {
 	if beating && now.Sub(d.stamps[d.node.Self]) > age {
 		_ = d.commitOwn(d.write(wire.Members, d.node.Self, d.dirty(wire.Members, d.node.Self), now), now) // Fault reports it
 	}
-	for _, m := range d.node.Table.Members(now) {
+	for m := range d.node.Table.All() {
 		if _, _, held := members.Digest(m.Owner); held && m.Owner != d.node.Self && m.Heard.Sub(d.stamps[m.Owner]) > age {
 			d.dirty(wire.Members, m.Owner)
 		}

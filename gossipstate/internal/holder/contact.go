@@ -18,6 +18,8 @@ const (
 	contactRecord = "contact"
 	// contactRest is the pause between two regular decisions, for each member. It keeps their share of the CPU constant.
 	contactRest = time.Millisecond
+	// maxSteady bounds the pause that contactIsSteady adds. Guess.
+	maxSteady = 2 * time.Second
 	// fetchDialEvery is the pause between two dials of holders of a topic that is not current. Guess.
 	fetchDialEvery = time.Second
 	// fetchWidth is how many syncs one tick schedules for such a topic. Guess.
@@ -32,15 +34,16 @@ type storedContact struct {
 }
 
 type contactState struct {
-	tracker   *contact.Tracker
-	results   map[string]contact.Result
-	admitted  bool          // at the latest decision
-	stored    storedContact // the contactRecord
-	hasRecord bool          // the store has it
-	seen      []string      // the topics that members have ever listed, sorted
-	seenAt    uint64        // the MembershipVersion when seen was updated
-	next      time.Time
-	nextDial  time.Time
+	tracker     *contact.Tracker
+	results     map[string]contact.Result
+	admitted    bool          // at the latest decision
+	stored      storedContact // the contactRecord
+	hasRecord   bool          // the store has it
+	seen        []string      // the topics that members have ever listed, sorted
+	seenAt      uint64        // the MembershipVersion when seen was updated
+	next        time.Time
+	steadyUntil time.Time // see contactIsSteady
+	nextDial    time.Time
 
 	members    []contact.Member // see readMembers
 	neighbours []liveness.Member
@@ -55,6 +58,10 @@ func (h *Holder) Empty(topic string) bool { return h.contact.tracker.Report(topi
 // hasContact reports whether any topic is in one of the given states.
 func (h *Holder) hasContact(states ...contact.State) bool {
 	return slices.ContainsFunc(h.names, func(name string) bool { return slices.Contains(states, h.contact.results[name].State) })
+}
+
+func (h *Holder) allCurrent() bool {
+	return !slices.ContainsFunc(h.names, func(name string) bool { return h.contact.results[name].State != contact.Current })
 }
 
 // startContact makes the first decision. The store must have been loaded, and no peer heard yet.
@@ -121,12 +128,22 @@ func (h *Holder) AbandonedTopics() []string {
 
 // tickContact makes the regular decision, if it is due.
 func (h *Holder) tickContact(now time.Time) {
-	if !now.Before(h.contact.next) {
+	if !now.Before(h.contact.next) && !h.contactIsSteady(now) {
 		h.DecideContact(now)
 	}
 	for _, name := range h.names {
 		h.fetchFrom(h.contact.results[name].Fetch, now)
 	}
+}
+
+// contactIsSteady reports whether the regular decision can wait for the neighbours' next beats: the node is current,
+// and the members are as they were. With the default beat interval, this skips only the extra ticks of a busy node.
+func (h *Holder) contactIsSteady(now time.Time) bool {
+	c := &h.contact
+	if c.seenAt != h.membership || !now.Before(c.steadyUntil) {
+		return false
+	}
+	return h.Peers.Neighbours(nil) == len(c.neighbours)
 }
 
 // CheckAdmitted decides at once if the network has begun or ceased to admit this node. Call it after each input.
@@ -159,6 +176,10 @@ func (h *Holder) DecideContact(now time.Time) {
 	c.results, c.next = c.tracker.Update(v), now.Add(time.Duration(len(v.Members))*contactRest)
 	alone := len(v.Members) == 0 && c.results[wire.Members].State == contact.Current
 	h.driver.ContactDecided(c.neighbours, alone || h.cfg.Follower, now)
+	c.steadyUntil = now
+	if len(c.neighbours) > 0 && h.allCurrent() && !h.env.Clock().Suspect() {
+		c.steadyUntil = now.Add(min(h.cfg.Liveness.BeatInterval*3/4, maxSteady))
+	}
 }
 
 // fetchFrom schedules a sync with some of holders that are connected. If those have been tried, it also dials another.
@@ -195,7 +216,7 @@ func (s *Sync) Witnessed() {
 			h.contact.tracker.Synced(name, s.peer, s.TheirContact(name))
 		}
 	}
-	if h.hasContact(contact.Syncing, contact.Empty, contact.CutOff, contact.NotAdmitted) || h.Syncs.CaughtUp().IsZero() {
+	if !h.allCurrent() || h.Syncs.CaughtUp().IsZero() {
 		h.DecideContact(h.env.Now())
 	}
 }

@@ -82,6 +82,7 @@ type Holder struct {
 
 	links   map[gossipstate.ID]*Link
 	Peers   policy.Peers // the same links, as package policy sees them
+	view    policy.View  // only its functions, which would otherwise be allocated for each View
 	hellos  helloTopics
 	pulls   *policy.Pulls
 	Syncs   *policy.Syncs
@@ -111,6 +112,7 @@ func New(cfg Config, env Env, driver Driver, rng *rand.Rand) (*Holder, error) {
 		links: map[gossipstate.ID]*Link{}, hellos: helloTopics{}, pulls: policy.NewPulls(rng),
 		topicLists: map[gossipstate.ID]*cachedList{},
 	}
+	h.view = policy.View{Lived: live.Lived, Established: h.Established}
 	h.Life = h.newLifetime()
 	h.Syncs = policy.NewSyncs(policy.SyncConfig{
 		Self: cfg.Self, AntiEntropy: cfg.AntiEntropy, Neighbours: cfg.Neighbours, Follower: cfg.Follower,

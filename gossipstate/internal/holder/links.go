@@ -47,7 +47,9 @@ func (h *Holder) RemoveLink(l *Link) {
 
 // View returns the input of the decisions in package policy.
 func (h *Holder) View(now time.Time) policy.View {
-	return policy.View{Now: now, Peers: h.Peers, Lived: h.Live.Lived, Established: h.Established}
+	v := h.view
+	v.Now, v.Peers = now, h.Peers
+	return v
 }
 
 // randomLink returns a random link that takes syncs and satisfies ok, or nil.
