@@ -292,7 +292,7 @@ var explanations = [...]Explanation{
 	{CodeStateNearlyFull, 0, 0, "80% of state.max_memory is used; when it is full, this node rejects updates from other nodes: raise the setting and restart the node, or delete keys"},
 	{CodeStateRefused, 0, 0, "this node's writes are stored locally, but some members reject them because their state.max_memory is full: raise the setting on those members, or delete keys"},
 	{CodeStopped, ExitUnreachable, 503, "the node is stopping"},
-	{CodeStoreCorrupt, ExitResource, 0, "the state file was damaged and has been renamed, or it lacks its last changes because state.db.log was missing, damaged or that of another file; the node recovers its state from its peers"},
+	{CodeStoreCorrupt, ExitResource, 0, "the state file was missing, or was damaged and has been renamed, or it lacks its last changes because state.db.redo was missing, damaged or that of another file; the node recovers its state from its peers"},
 	{CodeStoreUnreadable, ExitResource, 503, "the data directory or state file cannot be read or written: the user lacks permission, the disk is failing, or it is mounted read-only"},
 	{CodeSymmetricNAT, ExitCheck, 0, "the NAT maps this node to a different port for each destination, so hole punching fails and connections stay relayed: forward the port, or configure endpoint-independent mapping on the NAT"},
 	{CodeSyncing, 0, 0, "this node has not yet received a topic from a holder that has its state: reads may be out of date, and writes may lose to older ones; start one of the named holders, or retire or forget those that are gone for good"},

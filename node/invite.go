@@ -28,7 +28,7 @@ func (c *Config) IsPrivate() bool {
 // is interrupted while it sets them aside is repeated.
 var networkData = []string{
 	join.PeersFile, consumersDir, "handler-cursors", "handler-journals", "event-senders", "consensus.db", "consensus.pin",
-	storeFile + ".log", storeFile,
+	storeFile + ".redo", storeFile + ".log", storeFile,
 }
 
 // NetworkFiles returns the file in which the node remembers its private network, and those that hold the network's data or give access

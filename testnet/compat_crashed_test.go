@@ -160,6 +160,7 @@ func TestCompatFixtureOfCrashKeepsKeysAndAccessLog(t *testing.T) {
 	t.Parallel()
 	n := upAfterCrash(t)
 	require.Equal(t, crashValues, n.appValues("n1"))
+	require.NoFileExists(t, n.storeOf("n1")+".log")
 	n.kill("n1")
 	n.startWithFlags(n.nodes[0])
 	require.Equal(t, crashValues, n.appValues("n1"), "after a second crash")

@@ -42,13 +42,13 @@ func TestCompatReleasesRefuseAStoreWithAnUnappliedLog(t *testing.T) {
 	n := up(t, 1)
 	n.set("n1", "app/color", "teal")
 	n.kill("n1")
-	for _, version := range []string{"0.1", "0.2", "0.3"} {
+	for _, version := range []string{"0.1", "0.2", "0.3", "0.4"} {
 		release := testbin.Release(t, version) // building it must not use up the deadline
 		out, err := command(n.within(soon), release, "run", "--home", n.l.home("n1"), "--profile", "local").CombinedOutput()
 		require.Error(t, err, version)
-		require.Contains(t, string(out), "data format 3, written by a newer version", version)
+		require.Contains(t, string(out), "data format 4, written by a newer version", version)
 	}
-	for _, binary := range []string{currentBinary(t), testbin.Release(t, "0.3")} {
+	for _, binary := range []string{currentBinary(t), testbin.Release(t, "0.4"), testbin.Release(t, "0.3")} {
 		_, err := Restart(t.Context(), n.using(binary).o, "n1")
 		require.NoError(t, err)
 		require.Equal(t, map[string]string{"app/color": "teal"}, n.appValues("n1"))

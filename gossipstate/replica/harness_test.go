@@ -64,12 +64,13 @@ type node struct {
 type nodeOption func(*nodeSetup)
 
 type nodeSetup struct {
-	key     crypto.PrivKey
-	cfg     Config
-	options []pubsub.Option
-	host    []libp2p.Option
-	on      *node
-	follows bool
+	ownFault *error // of its store, from the start
+	key      crypto.PrivKey
+	cfg      Config
+	options  []pubsub.Option
+	host     []libp2p.Option
+	on       *node
+	follows  bool
 }
 
 func withKey(key crypto.PrivKey) nodeOption { return func(s *nodeSetup) { s.key = key } }
@@ -200,6 +201,7 @@ func (c *cluster) start(options ...nodeOption) *node {
 	}
 	if n.store != nil {
 		n.faults = &faultyStore{Store: n.store, self: n.self}
+		n.faults.ownFault.Store(setup.ownFault)
 		n.store = n.faults
 	}
 	go func() { n.done <- n.Run(ctx) }()

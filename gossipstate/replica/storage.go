@@ -86,13 +86,28 @@ func (r *Replica) flushStore(ctx context.Context) error {
 	}
 }
 
+// logCheckEvery is how soon an idle node notices that its redo log is gone. Guess.
+const logCheckEvery = 3 * time.Second
+
+// repairLog replaces a lost redo log. If that fails, so does the next write, which reports it.
+func (r *Replica) repairLog() {
+	if repaired, _ := r.cfg.Store.RepairLog(); repaired {
+		r.log.Warn("another program deleted or changed the store's redo log; its contents were stored again: " +
+			"exclude the data directory from clean-up jobs")
+	}
+}
+
 // writeBatches is the goroutine that stores the copies of other owners until Run ends.
 func (r *Replica) writeBatches(ctx context.Context, d *disk.Disk, batches <-chan disk.Batch) {
 	failing := false // only the first failure of a series is logged
+	check := time.NewTicker(logCheckEvery)
+	defer check.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return
+		case <-check.C:
+			r.repairLog()
 		case batch := <-batches:
 			err := batch.Commit(r.store)
 			if err != nil && !failing {

@@ -1,7 +1,7 @@
 package store
 
-// This file joins the redo log to the bbolt file. A change goes to the log if it can. Every bbolt transaction is a checkpoint: it first
-// applies what the log holds, and stores the number of the last record.
+// This file joins the redo log to the bbolt file. A change goes to the log if it can. Otherwise it is part of a checkpoint, a
+// bbolt transaction that first applies what the log holds, and stores the number of the last record.
 
 import (
 	"encoding/binary"
@@ -40,10 +40,8 @@ func (s *Store) writeLocked(c change, freed int) error {
 	if err := s.db.Err(); err != nil {
 		return err
 	}
-	if s.log != nil && s.log.file == nil {
-		if err := s.endLog(os.Remove); err != nil {
-			return err
-		}
+	if err := s.endUnusableLog(); err != nil {
+		return err
 	}
 	if s.log == nil {
 		s.log, _ = createLog(s.logPath(), s.options) // without room for a log, bbolt may still have free pages
@@ -53,6 +51,32 @@ func (s *Store) writeLocked(c change, freed int) error {
 		return nil
 	}
 	return s.checkpoint(c.apply)
+}
+
+// endUnusableLog ends a log that is lost, or that an earlier process wrote. Its changes are in memory.
+func (s *Store) endUnusableLog() error {
+	switch {
+	case s.log == nil:
+		return nil
+	case s.log.file == nil:
+		return s.endLog()
+	case s.log.lost():
+		err := s.endLog()
+		s.repaired = s.repaired || err == nil
+		return err
+	}
+	return nil
+}
+
+// RepairLog stores the latest commits again if another program has deleted, replaced or truncated the redo log. Every
+// write does so too; call RepairLog regularly to protect an idle store. It reports whether there was such a repair since
+// the previous call.
+func (s *Store) RepairLog() (repaired bool, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	err = s.endUnusableLog()
+	repaired, s.repaired = s.repaired, false
+	return repaired, s.explain("repair the redo log", err)
 }
 
 // update runs do in a checkpoint.
@@ -74,6 +98,9 @@ func (s *Store) checkpoint(do func(*bbolt.Tx) error) error {
 		}
 		if err := do(tx); err != nil {
 			return err
+		}
+		if l != nil && l.file == nil {
+			return nil // the format already tells which log an earlier process has left
 		}
 		return putFormat(tx, l != nil)
 	})
@@ -138,7 +165,7 @@ func (s *Store) view(what string, do func(*bbolt.Tx) error) error {
 }
 
 // endLog makes the bbolt file complete by itself, and then disposes of the log. With two transactions, both header pages have the data.
-func (s *Store) endLog(dispose func(path string) error) error {
+func (s *Store) endLog() error {
 	if err := s.checkpoint(nothing); err != nil {
 		return err
 	}
@@ -146,18 +173,35 @@ func (s *Store) endLog(dispose func(path string) error) error {
 	if err := s.db.Update(func(tx *bbolt.Tx) error { return putFormat(tx, false) }); err != nil {
 		return err
 	}
-	s.log.close()
+	l := s.log
 	s.log = nil
-	if err := dispose(s.logPath()); !errors.Is(err, fs.ErrNotExist) {
+	l.close()
+	if err := l.dispose(); !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return nil
 }
 
-// recoverLog applies the log that an earlier process has left. expected is whether the bbolt file's format calls for one. defect says why
-// commits may be missing; a log that could not be applied completely is renamed.
-func (s *Store) recoverLog(expected bool, now time.Time) (defect, err error) {
-	image, err := readLog(s.logPath())
+// findLog returns the path of the log that belongs to a bbolt file of the given format, and whether there must be one.
+func (s *Store) findLog(format uint32) (path string, expected bool) {
+	old := s.path + oldLogSuffix
+	switch format {
+	case formatLogged:
+		return s.logPath(), true
+	case formatOldLog:
+		return old, true
+	}
+	if _, err := os.Stat(old); err == nil {
+		return old, false
+	}
+	return s.logPath(), false
+}
+
+// recoverLog applies the log that an earlier process has left. format is that of the bbolt file, or 0 if it is new. defect
+// says why commits may be missing; a log that could not be applied completely is renamed.
+func (s *Store) recoverLog(format uint32, now time.Time) (defect, err error) {
+	path, expected := s.findLog(format)
+	image, err := readLog(path)
 	missing := errors.Is(err, fs.ErrNotExist)
 	switch {
 	case missing && !expected:
@@ -165,31 +209,27 @@ func (s *Store) recoverLog(expected bool, now time.Time) (defect, err error) {
 	case err != nil && !missing:
 		return nil, err
 	}
-	l := &redoLog{}
+	l := &redoLog{path: path}
 	if err := s.db.View(func(tx *bbolt.Tx) error { l.id, l.last = readLogMark(tx); return nil }); err != nil {
 		return nil, err
 	}
 	switch {
 	case missing:
 		defect = damage("is missing")
+	case format == 0:
+		defect = damage("was found without the store, which starts empty")
 	case l.id.isIn(image):
 		defect = l.replay(image)
 	case expected || hasRecords(image): // otherwise a crash has interrupted its creation
 		defect = damage("is damaged, or belongs to another state of the store")
 	}
-	s.log = l
-	if defect == nil {
-		_ = s.endLog(os.Remove) // on a full disk the store can still be read, and the next write tries again
-		return nil, nil
+	if defect != nil {
+		l.damagedAt = now
+		defect = fmt.Errorf("its redo log %s %w; commits may be missing", path, defect)
 	}
-	defect = fmt.Errorf("its redo log %s %w; the last commits may be missing", s.logPath(), defect)
-	return defect, s.endLog(func(path string) error {
-		to, err := moveAside(path, now)
-		if err == nil {
-			pruneQuarantines(path, to)
-		}
-		return err
-	})
+	s.log = l
+	_ = s.endLog() // on a full disk the store can still be read, and the next write tries again
+	return defect, nil
 }
 
 func readLog(path string) ([]byte, error) {

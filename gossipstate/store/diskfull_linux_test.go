@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"go.etcd.io/bbolt"
 
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -21,6 +22,10 @@ func TestAFullDisk(t *testing.T) {
 		onAFullDisk(t, dir)
 		require.NoError(t, syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=24m"))
 		shrinkOnAFullDisk(t, dir)
+		for format, suffix := range map[byte]string{formatLogged: logSuffix, formatOldLog: oldLogSuffix} {
+			require.NoError(t, syscall.Mount("tmpfs", dir, "tmpfs", 0, "size=2m"))
+			crashOnAFullDisk(t, dir, format, suffix)
+		}
 		return
 	}
 	cmd := exec.Command(os.Args[0], "-test.run=^TestAFullDisk$", "-test.v")
@@ -88,6 +93,35 @@ func onAFullDisk(t *testing.T, dir string) {
 	require.ErrorIs(t, err, syscall.ENOSPC)
 	require.ErrorAs(t, err, &damaged, "the next start finds an empty file and nothing wrong with it")
 	require.FileExists(t, damaged.Quarantine)
+}
+
+// crashOnAFullDisk restarts a store whose log, of this release or of 0.4, cannot be applied.
+func crashOnAFullDisk(t *testing.T, dir string, format byte, suffix string) {
+	path, ballast := filepath.Join(dir, "state.db"), filepath.Join(dir, "ballast")
+	s := openAt(t, path)
+	last, err := s.NextGeneration(start, 0)
+	require.NoError(t, err)
+	commitRange(t, s, 1, 200)
+	require.NoError(t, s.db.Update(func(tx *bbolt.Tx) error {
+		return tx.Bucket(metaBucket).Put(formatKey, seal(metaBucket, formatKey, []byte{0, 0, 0, format}))
+	}))
+	require.NoError(t, os.Rename(s.logPath(), path+suffix))
+	fill(t, ballast)
+	for range 5 {
+		require.NoError(t, s.release())
+		s = openAt(t, path)
+		generation, err := s.NextGeneration(start, 0)
+		require.NoError(t, err)
+		require.Greater(t, generation, last)
+		last = generation
+		require.ErrorIs(t, s.Commit(numbered(201)), syscall.ENOSPC)
+		require.Equal(t, 200, commitsIn(t, s))
+		require.EqualValues(t, format, formatOf(t, diskOf(t, s)))
+	}
+	require.NoError(t, os.Remove(ballast))
+	commitRange(t, s, 201, 203)
+	diskOf(t, s).requireIntact(t, 203)
+	require.NoFileExists(t, path+oldLogSuffix)
 }
 
 // shrinkOnAFullDisk deletes most of a store while the disk has no room for a copy of the rest.

@@ -2,7 +2,7 @@
 // forgotten or have equivocated ([Note]), and this node's generation. It uses a bbolt file, which one process at a time may
 // open, and a redo log beside it.
 //
-//	meta                 "format"      u32  1; 2 while the store has marks ([Store.SetMarks]); 3 while it has a log
+//	meta                 "format"      u32  1; 2 while the store has marks ([Store.SetMarks]); 4 while it has a log (3 in release 0.4)
 //	                     "log"         ID of the latest log, 16 bytes | u64 number of its last applied record
 //	                     "marks"       the marks, one per line
 //	                     "local/<name>"  see [Store.SetLocal]
@@ -21,9 +21,12 @@
 // # The redo log
 //
 // A bbolt transaction syncs twice, and rewrites whole pages with whatever else they hold. A commit therefore only adds a record to the
-// file <path>.log and syncs that. A checkpoint applies the records in one transaction when the log has reached 1 MiB or 1,024 changed
+// file <path>.redo and syncs that. A checkpoint applies the records in one transaction when the log has reached 1 MiB or 1,024 changed
 // records, or deletes 1 MiB, before a read, and for a commit that is large or that the log fails to take. [Store.Close] applies and
 // removes the log; after a crash, [Open] does. A file that is mostly empty after a checkpoint is replaced by a compact copy.
+//
+// Open also applies <path>.log, which release 0.4 leaves after a crash. A log that is deleted or truncated while the store is
+// open is replaced: see [Store.RepairLog].
 //
 // # Guarantees
 //

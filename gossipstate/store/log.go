@@ -17,12 +17,14 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/store/atomicfile"
 )
 
 const (
-	logSuffix = ".log"
+	logSuffix    = ".redo"
+	oldLogSuffix = ".log" // of release 0.4; clean-up jobs took it for a text log
 
 	// logBlock is a sector. No two records share one, so a torn write cannot damage an earlier record.
 	logBlock     = 512
@@ -45,6 +47,8 @@ type logFile interface {
 	io.WriterAt
 	io.Closer
 	Sync() error
+	// InPlace reports whether the file still has its name, its first record and at least the given size.
+	InPlace(id logID, size int64) bool
 }
 
 // redoLog is the log of an open store.
@@ -55,6 +59,9 @@ type redoLog struct {
 	freed   int    // about how many bytes they delete from the bbolt file
 	count   int    // of their operations
 
+	path      string
+	damagedAt time.Time // when Open found a defect in it; zero if there is none
+
 	file   logFile // nil if an earlier process wrote the log
 	size   int64   // of the file
 	offset int64   // of the next record; 0 if none may be written before a checkpoint
@@ -62,11 +69,11 @@ type redoLog struct {
 
 // createLog replaces the file at path with an empty log, which takes records after a checkpoint.
 func createLog(path string, o options) (*redoLog, error) {
-	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, fileMode)
+	file, err := os.OpenFile(path, os.O_RDWR|os.O_CREATE|os.O_TRUNC, fileMode)
 	if err != nil {
 		return nil, err
 	}
-	l := &redoLog{file: dataFile{file, o.noSync}}
+	l := &redoLog{path: path, file: dataFile{file, o.noSync}}
 	_, _ = rand.Read(l.id[:]) // never fails
 	if _, err = file.Write(l.id.record(0, nil)); err == nil {
 		l.size = logBlock
@@ -93,6 +100,20 @@ func (f dataFile) Sync() error {
 	}
 	return syncData(f.File)
 }
+
+func (f dataFile) InPlace(id logID, size int64) bool {
+	first := make([]byte, logBlock)
+	_, errRead := f.ReadAt(first, 0)
+	open, errOpen := f.Stat()
+	named, errNamed := os.Stat(f.Name())
+	if errors.Join(errRead, errOpen, errNamed) != nil {
+		return false
+	}
+	return os.SameFile(open, named) && open.Size() >= size && id.isIn(first)
+}
+
+// lost reports whether another program has deleted, renamed, replaced or truncated the log of this process.
+func (l *redoLog) lost() bool { return l.file != nil && !l.file.InPlace(l.id, l.size) }
 
 // grow extends the file with zeros. It writes single pages, or Linux would cache larger units and write them back whole.
 func (l *redoLog) grow(size int64) error {
@@ -142,7 +163,7 @@ func (l *redoLog) add(c change) bool {
 
 func (l *redoLog) write(b []byte) bool {
 	_, err := l.file.WriteAt(b, l.offset)
-	return err == nil && l.file.Sync() == nil
+	return err == nil && l.file.Sync() == nil && !l.lost()
 }
 
 // restart follows a checkpoint.
@@ -156,6 +177,18 @@ func (l *redoLog) close() {
 	if l.file != nil {
 		_ = l.file.Close() // every record was synced
 	}
+}
+
+// dispose removes the file, or renames it if it is damaged.
+func (l *redoLog) dispose() error {
+	if l.damagedAt.IsZero() {
+		return os.Remove(l.path)
+	}
+	to, err := moveAside(l.path, l.damagedAt)
+	if err == nil {
+		pruneQuarantines(l.path, to)
+	}
+	return err
 }
 
 func (id logID) record(number uint64, c change) []byte {

@@ -2,12 +2,14 @@ package store
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -253,8 +255,63 @@ func TestANewFileTakesNothingFromAnOldLog(t *testing.T) {
 	s := loggedStore(t)
 	require.NoError(t, s.release())
 	require.NoError(t, os.Remove(s.path))
-	require.Zero(t, commitsIn(t, openAt(t, s.path)))
+	s, damaged, err := open(s.path, start, testOptions)
+	require.NoError(t, err)
+	defer s.Close()
+	require.ErrorContains(t, damaged, "found without the store")
+	require.Zero(t, commitsIn(t, s))
 	require.Len(t, quarantines(s.logPath()), 1)
+}
+
+// disturbedLog calls disturb before each write.
+type disturbedLog struct {
+	logFile
+	disturb func()
+}
+
+func (f disturbedLog) WriteAt(b []byte, at int64) (int, error) {
+	f.disturb()
+	return f.logFile.WriteAt(b, at)
+}
+
+func TestALostLogIsReplaced(t *testing.T) {
+	if runtime.GOOS == "windows" {
+		t.Skip("an open file cannot be deleted")
+	}
+	for name, lose := range map[string]func(path string) error{
+		"deleted":     os.Remove,
+		"emptied":     func(path string) error { return os.Truncate(path, 0) },
+		"shortened":   func(path string) error { return os.Truncate(path, 2*logBlock) },
+		"overwritten": func(path string) error { return os.WriteFile(path, make([]byte, logSize), 0o600) },
+		"rotated": func(path string) error {
+			return errors.Join(os.Rename(path, path+".1"), os.WriteFile(path, make([]byte, logSize), 0o600))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := loggedStore(t)
+			disturb := func() { require.NoError(t, lose(s.logPath())) }
+			repaired := func() bool {
+				repaired, err := s.RepairLog()
+				require.NoError(t, err)
+				return repaired
+			}
+			disturb()
+			commitRange(t, s, 12, 14)
+			diskOf(t, s).requireIntact(t, 14)
+			require.True(t, repaired())
+			require.False(t, repaired())
+
+			disturb()
+			require.True(t, repaired(), "while the store is idle")
+			diskOf(t, s).requireIntact(t, 14)
+
+			commitRange(t, s, 15, 16)
+			s.log.file = disturbedLog{s.log.file, sync.OnceFunc(disturb)}
+			commitRange(t, s, 17, 17)
+			commits, _ := diskOf(t, s).open(t)
+			require.Equal(t, 17, commits, "during a write")
+		})
+	}
 }
 
 func TestACrashAtAnyStepOfACheckpointLosesNothing(t *testing.T) {

@@ -29,8 +29,9 @@ const (
 //
 // A damaged file does not prevent a start. Open renames it to <path>.corrupt-<UTC time>, never overwriting an earlier one, and returns a
 // new store together with a non-nil damaged. It keeps the newest three renamed files, and lists those that it deleted in damaged. If
-// only one of the two header pages is lost, or the redo log <path>.log is missing, damaged or that of another store, the file stays in
-// place but may lack its last commits; damaged is then set with an empty Quarantine. For an intact store, damaged is nil.
+// only one of the two header pages is lost, or the redo log <path>.redo is missing, damaged or that of another store, the file stays in
+// place but may lack its last commits; damaged is then set with an empty Quarantine. The same holds for a log that is found
+// without its store. For an intact store, damaged is nil.
 //
 // Possible errors are ErrInUse, after a wait of a few seconds, *FormatError, and file system errors. The file is then unchanged, unless
 // the error also wraps a *CorruptError. That error describes what was done with the file, which a later Open will not report again.
@@ -50,8 +51,8 @@ func open(path string, now time.Time, o options) (*Store, *CorruptError, error) 
 	damaged, err := s.openFile(&seen, now)
 	if err == nil {
 		var defect error
-		defect, err = s.recoverLog(seen.format == formatLogged, now)
-		if existed := seen.format != 0; existed && damaged == nil && defect != nil {
+		defect, err = s.recoverLog(seen.format, now)
+		if damaged == nil && defect != nil {
 			damaged = &CorruptError{Path: path, Err: defect}
 		}
 		if err == nil {
@@ -142,7 +143,7 @@ func (l *layout) visit(bucket, key, value []byte) error {
 
 func (l *layout) err(path string) error {
 	switch {
-	case l.format == formatVersion, l.format == formatMarked, l.format == formatLogged:
+	case l.format == formatVersion, l.format == formatMarked, l.format == formatOldLog, l.format == formatLogged:
 		return nil
 	case l.format == 0:
 		return damage("no data format: not a state store")

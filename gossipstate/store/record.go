@@ -15,8 +15,10 @@ const (
 	formatVersion = 1
 	// formatMarked has the same layout. It is the format while the store has marks: releases before 0.3 refuse it.
 	formatMarked = 2
-	// formatLogged is the format while the file is incomplete without its redo log: releases before 0.4 refuse it.
-	formatLogged = 3
+	// formatOldLog is the format while the file is incomplete without a redo log of release 0.4, which has another name.
+	formatOldLog = 3
+	// formatLogged is the format while the file is incomplete without its redo log: releases before 0.5 refuse it.
+	formatLogged = 4
 
 	sealSize    = 4
 	topicPrefix = "topic/"

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
-	"os"
 	"sync"
 	"time"
 
@@ -22,6 +21,7 @@ type Store struct {
 
 	mu       sync.Mutex // held during a write
 	log      *redoLog   // nil while the bbolt file is complete by itself
+	repaired bool       // see RepairLog
 	newOwner wire.ID    // see SetNew; zero if there is none
 }
 
@@ -39,7 +39,7 @@ func (s *Store) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.log != nil {
-		_ = s.endLog(os.Remove)
+		_ = s.endLog()
 	}
 	return s.explain("close", s.release())
 }
@@ -70,10 +70,11 @@ func (s *Store) NextGenerationAbove(above wire.Generation) (wire.Generation, err
 	return s.raise(uint64(above), 0)
 }
 
-// raise gives out max(last + 1, above + 1, clock).
+// raise gives out max(last + 1, above + 1, clock). The generation is never in the log, so raise makes no checkpoint: on a
+// full disk, the free pages of the bbolt file suffice for one record, but not for the log's changes.
 func (s *Store) raise(above, clock uint64) (wire.Generation, error) {
 	var next uint64
-	err := s.update("next generation", func(tx *bbolt.Tx) error {
+	err := s.db.Update(func(tx *bbolt.Tx) error {
 		meta := tx.Bucket(metaBucket)
 		last, err := lastGeneration(meta)
 		if err != nil {
@@ -86,10 +87,10 @@ func (s *Store) raise(above, clock uint64) (wire.Generation, error) {
 		return putGeneration(meta, next)
 	})
 	if err != nil {
-		return 0, err
+		return 0, s.explain("next generation", err)
 	}
 	// A second commit fills the other header page as well: a store that loses either of them still has the generation.
-	err = s.update("next generation", func(tx *bbolt.Tx) error {
+	err = s.db.Update(func(tx *bbolt.Tx) error {
 		meta := tx.Bucket(metaBucket)
 		last, err := lastGeneration(meta)
 		if err != nil {
@@ -98,7 +99,7 @@ func (s *Store) raise(above, clock uint64) (wire.Generation, error) {
 		return putGeneration(meta, last)
 	})
 	if err != nil {
-		return 0, err
+		return 0, s.explain("next generation", err)
 	}
 	return wire.Generation(next), nil
 }

@@ -243,7 +243,7 @@ func (h *Holder) Maintain(now time.Time) (cleaned bool) {
 	if cleaned = now.After(h.nextCleanup); cleaned {
 		h.cleanUp(now)
 	}
-	h.Disk.Retry(now)
+	h.retryDisk(now)
 	h.saveContact()
 	h.Disk.Flush(now)
 	return cleaned

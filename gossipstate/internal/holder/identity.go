@@ -3,8 +3,10 @@
 package holder
 
 import (
+	"errors"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -57,8 +59,12 @@ func (h *Holder) PublishSelf(description []gossipstate.Mutation, now time.Time) 
 	if err := h.SignSalvaged(h.Members(), now); err != nil {
 		return err
 	}
-	description = h.DescriptionChanges(description)
-	if _, err := h.Commit(h.Members(), h.WithTopicList(description), now); err != nil {
+	description = h.WithTopicList(h.DescriptionChanges(description))
+	_, err := h.Commit(h.Members(), description, now)
+	if errors.Is(err, ErrNotStored) { // a node with a full disk can still serve reads
+		err = h.announce(description, now)
+	}
+	if err != nil {
 		return err
 	}
 	h.Transitions(h.Engine.Start(now))
@@ -82,29 +88,48 @@ func (h *Holder) PublishTopics(now time.Time) error {
 	return nil
 }
 
-// renew signs this node's states from earlier generations again, so that all topics show the same generation.
+// renew signs this node's states from earlier generations again, so that all topics show the same generation. What
+// the disk does not take is left to retryDisk.
 func (h *Holder) renew(now time.Time) error {
 	for _, name := range h.names {
 		tt := h.topics[name]
-		held, _, ok := tt.State.Digest(h.Self)
-		if ok || h.Life.Returned() { // otherwise a peer may still give the copy back
-			if err := h.SignSalvaged(tt, now); err != nil {
-				return err
-			}
-		}
-		if !ok || held.Generation == h.Me.Generation {
-			continue
-		}
-		if err := h.giveUp(tt, now); err != nil {
+		tt.unrenewed = nil
+		if err := h.renewTopic(tt, now); errors.Is(err, ErrNotStored) {
+			tt.unrenewed = err
+		} else if err != nil {
 			return err
 		}
-		if own, _ := tt.State.Item(h.Self); own.Generation != h.Me.Generation {
-			if _, err := h.Commit(tt, nil, now); err != nil {
-				return err
-			}
-		}
-		_ = h.CommitDecided(h.Life.Expiry(name, now), now) // at once: peers have hidden these keys while this node was gone
 	}
+	return nil
+}
+
+// retryDisk tests a disk that has failed, and completes renew once it works.
+func (h *Holder) retryDisk(now time.Time) {
+	h.Disk.Retry(now)
+	if h.Disk.Fault() == nil && slices.ContainsFunc(h.all, func(tt *Topic) bool { return tt.unrenewed != nil }) {
+		_ = h.renew(now) // any other error also fails the next write
+	}
+}
+
+func (h *Holder) renewTopic(tt *Topic, now time.Time) error {
+	held, _, ok := tt.State.Digest(h.Self)
+	if ok || h.Life.Returned() { // otherwise a peer may still give the copy back
+		if err := h.SignSalvaged(tt, now); err != nil {
+			return err
+		}
+	}
+	if !ok || held.Generation == h.Me.Generation {
+		return nil
+	}
+	if err := h.giveUp(tt, now); err != nil {
+		return err
+	}
+	if own, _ := tt.State.Item(h.Self); own.Generation != h.Me.Generation {
+		if _, err := h.Commit(tt, nil, now); err != nil {
+			return err
+		}
+	}
+	_ = h.CommitDecided(h.Life.Expiry(tt.Name, now), now) // at once: peers have hidden these keys while this node was gone
 	return nil
 }
 

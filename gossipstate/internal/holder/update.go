@@ -229,6 +229,9 @@ func (h *Holder) prepare(tt *Topic, mutations []gossipstate.Mutation, forgetBefo
 	if tt.Phase == TopicLeft {
 		return nil, ErrTopicLeft
 	}
+	if tt.unrenewed != nil {
+		return nil, tt.unrenewed
+	}
 	pending, err := tt.State.Prepare(h.selfOn(tt.Name), mutations, h.env.Sign, h.env.Wall(now), forgetBefore)
 	if err == nil && h.cfg.Tracer != nil {
 		h.cfg.Tracer.Prepared(tt, pending, mutations)
@@ -257,8 +260,12 @@ func (h *Holder) install(tt *Topic, pending *gossipstate.Pending, a Arrival, now
 
 // Announce sets a key on members, even if it cannot be stored.
 func (h *Holder) Announce(key, value string, now time.Time) error {
+	return h.announce([]gossipstate.Mutation{{Key: key, Value: []byte(value)}}, now)
+}
+
+func (h *Holder) announce(mutations []gossipstate.Mutation, now time.Time) error {
 	tt := h.Members()
-	pending, err := h.prepare(tt, []gossipstate.Mutation{{Key: key, Value: []byte(value)}}, 0, now)
+	pending, err := h.prepare(tt, mutations, 0, now)
 	if err != nil {
 		return err
 	}
