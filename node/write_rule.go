@@ -5,6 +5,8 @@ package node
 import (
 	"context"
 
+	"github.com/libp2p/go-libp2p/core/peer"
+
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/internal/removal"
 )
@@ -34,7 +36,16 @@ type RuleTopic struct {
 // This node must be an authority. If they cannot be adopted, nothing changes and the error has the code
 // CodeCannotKeepKeys. Other errors are those of replica.Replica.EditAccess and replica.RuleChange.Edit.
 func (n *Node) ChangeWriteRule(ctx context.Context, change replica.RuleChange, o RuleOptions) (RuleResult, error) {
-	r, err := n.removal.ChangeRule(ctx, change, removal.RuleOptions(o))
+	return publicRuleResult(n.removal.ChangeRule(ctx, change, removal.RuleOptions(o)))
+}
+
+// GrantImpact asks the holders of all topics for replica.Topic.GrantImpact. It changes nothing. This node must be an
+// authority.
+func (n *Node) GrantImpact(ctx context.Context, member peer.ID) (RuleResult, error) {
+	return publicRuleResult(n.removal.GrantImpact(ctx, member))
+}
+
+func publicRuleResult(r removal.RuleResult, err error) (RuleResult, error) {
 	return RuleResult{
 		Changed: r.Changed, Warnings: publicProblems(r.Warnings),
 		Topics: convert(r.Topics, func(t removal.RuleTopic) RuleTopic { return RuleTopic(t) }),

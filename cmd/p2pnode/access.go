@@ -221,7 +221,7 @@ func accessEffects(done api.AccessOutcome) (effects string) {
 // changeAccess has the node change its access list and says what is so now.
 func (a *app) changeAccess(ctx context.Context, change api.AccessChange, what string) error {
 	limit := requestTimeout
-	if change.Write != nil || change.ReadOnly {
+	if change.Write != nil || change.Do == "grant" {
 		limit = removalTimeout
 	}
 	return a.talk(ctx, limit, func(ctx context.Context, client *api.Client) error {

@@ -182,7 +182,11 @@ func (b *bundle) addNode(ctx context.Context, c *api.Client) {
 		})
 	}
 	d, err := c.Diagnostics(ctx)
-	b.add("settings.json", d.Settings, err)
+	if err == nil && len(d.Settings) == 0 {
+		b.add("settings.json", nil, errors.New("the settings need a token with the scope admin"))
+	} else {
+		b.add("settings.json", d.Settings, err)
+	}
 	b.add("log.json", d.Log, err)
 	b.add("goroutines.txt", []byte(d.Goroutines), err)
 	b.add("heap.pprof", d.Heap, err)

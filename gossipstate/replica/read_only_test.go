@@ -55,6 +55,9 @@ func TestTheKeysOfAReadOnlyMemberAreIgnored(t *testing.T) {
 		time.Sleep(5 * time.Minute)
 		require.True(t, c.equal(c.nodes...))
 		require.Equal(t, []string{"before", "color"}, keys(other))
+		impact, err := other.topic(t).GrantImpact(t.Context(), reader.host.ID())
+		require.NoError(t, err)
+		require.Equal(t, RuleImpact{Revealed: 3, Removed: 1}, impact)
 
 		_, err = a.EditAccess(t.Context(), func(list *gossipstate.Access, by gossipstate.ID) ([]gossipstate.Mutation, error) {
 			return list.Retire(by, reader.self, "")

@@ -50,6 +50,9 @@ func (rs *Restoration) Add(s *Snapshot) error {
 	if err := rs.backup.add(s); err != nil {
 		return err
 	}
+	if rs.Ignores(s) {
+		return nil
+	}
 	if s.Digest().Owner != rs.r.self {
 		owned, _ := ownedKeys(s, rs.backup.Prefix)
 		rs.skipped[s.topic] += owned
@@ -60,6 +63,12 @@ func (rs *Restoration) Add(s *Snapshot) error {
 		return ErrBackupTooLarge
 	}
 	return nil
+}
+
+// Ignores reports whether the saved network ignored the keys of s, because its owner was a read-only member. The snapshots
+// on "members" must have been added.
+func (rs *Restoration) Ignores(s *Snapshot) bool {
+	return s.topic != wire.Members && rs.backup.saved.ReadOnly(s.Digest().Owner)
 }
 
 // ErrListLost means that this node is an authority that waits for its lost access list, and that a Restoration did not supply it.

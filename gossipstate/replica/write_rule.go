@@ -94,6 +94,19 @@ func (t *Topic) RuleImpact(ctx context.Context, c RuleChange) (impact RuleImpact
 	return impact, err
 }
 
+// GrantImpact predicts the effect of making a read-only member an ordinary one: its ignored values are Revealed, including
+// its owned keys, and those that it has deleted are Removed. The result is zero for any other peer.
+func (t *Topic) GrantImpact(ctx context.Context, member peer.ID) (impact RuleImpact, err error) {
+	owner, err := OwnerOf(member)
+	if err != nil {
+		return impact, err
+	}
+	err = t.do(ctx, func(tb *loop, tt *topicState) {
+		impact = RuleImpact(lifetime.GrantImpact(tt.State, tb.Access(), owner, uint64(time.Now().UnixMilli())))
+	})
+	return impact, err
+}
+
 // DryRun returns an edit that changes nothing, fails like e, and sets *changes to whether e would change the list.
 func (e AccessEdit) DryRun(changes *bool) AccessEdit {
 	return func(list *gossipstate.Access, by gossipstate.ID) ([]gossipstate.Mutation, error) {

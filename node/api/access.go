@@ -78,7 +78,7 @@ type AccessOutcome struct {
 
 	DryRun       bool        `json:"dry_run,omitempty"`
 	KeysRevealed int         `json:"keys_revealed,omitempty" doc:"number of hidden values that readers see again"`
-	Rule         *RuleReport `json:"rule,omitempty" doc:"only for the change of a write rule, and for read_only"`
+	Rule         *RuleReport `json:"rule,omitempty" doc:"only for the change of a write rule, and for a grant that begins or ends the role read-only"`
 }
 
 func (s *Server) registerAccess(api huma.API) {
@@ -142,15 +142,28 @@ func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*outp
 		done, err = s.forget(ctx, id, replica.ForgetOptions{KeepKeys: c.KeepKeys, DryRun: c.DryRun})
 		out.Changed, out.Local, out.KeysRemoved, out.KeysKept = done.Changed, done.Local, done.Removed, done.Kept
 	default:
-		out.WasReadOnly = s.isReadOnly(id)
-		if err = s.editAccess(ctx, editOf(c, id), &out); err == nil && c.Authority && !c.DryRun {
-			out.ListPending = !s.awaitListCopy(ctx, id)
-		}
+		err = s.grant(ctx, c, id, &out)
 	}
 	if err != nil {
 		return nil, s.failAccess(ctx, err, id)
 	}
 	return &output[AccessOutcome]{out}, nil
+}
+
+// grant makes id an ordinary member or an authority.
+func (s *Server) grant(ctx context.Context, c *AccessChange, id peer.ID, out *AccessOutcome) error {
+	if out.WasReadOnly = s.isReadOnly(id); out.WasReadOnly {
+		impact, err := s.full.GrantImpact(ctx, id)
+		if err != nil {
+			return err
+		}
+		out.addCounts(impact)
+	}
+	err := s.editAccess(ctx, editOf(c, id), out)
+	if err == nil && c.Authority && !c.DryRun {
+		out.ListPending = !s.awaitListCopy(ctx, id)
+	}
+	return err
 }
 
 // editAccess applies edit, unless out is of a dry run, and sets out.Changed.

@@ -39,7 +39,13 @@ func (s *Server) changeRule(ctx context.Context, c *AccessChange, writer peer.ID
 		return s.editAccess(ctx, change.Edit, out)
 	}
 	done, err := n.ChangeWriteRule(ctx, change, node.RuleOptions{DryRun: c.DryRun, Force: c.Force})
-	out.Changed, out.Rule = done.Changed, &RuleReport{
+	out.Changed = done.Changed
+	out.addCounts(done)
+	return err
+}
+
+func (out *AccessOutcome) addCounts(done node.RuleResult) {
+	out.Rule = &RuleReport{
 		Topics:   list(done.Topics, func(t node.RuleTopic) RuleTopic { return RuleTopic(t) }),
 		Warnings: list(done.Warnings, func(p node.Problem) Problem { return Problem(p) }),
 	}
@@ -48,5 +54,4 @@ func (s *Server) changeRule(ctx context.Context, c *AccessChange, writer peer.ID
 		out.KeysRemoved += t.Removed
 		out.KeysRevealed += t.Revealed
 	}
-	return err
 }

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/danielgtaylor/huma/v2/queryparam"
 
@@ -116,7 +117,8 @@ func byRoute(groups map[permission][]string) map[string]permission {
 type rights struct {
 	holder  string // for errors, such as "token ci"
 	scope   scope
-	expired bool // the scope is 0 because the token has expired
+	expires time.Time // zero for never
+	expired bool      // the scope is 0 because the token has expired
 
 	// If prefix or only is set, the rights cover nothing else.
 	prefix     string

@@ -80,7 +80,7 @@ type LogRecord struct {
 
 // Diagnostics describes the process of a node. It holds no secrets and no users' data.
 type Diagnostics struct {
-	Settings   map[string]string `json:"settings" doc:"the settings in effect, as TOML values; commands are shown without their arguments"`
+	Settings   map[string]string `json:"settings" doc:"the settings in effect, as TOML values; commands are shown without their arguments; empty without the scope admin"`
 	Log        []LogRecord       `json:"log" doc:"the node's recent messages of level info and above, oldest first, without the fields that may hold users' data"`
 	Goroutines string            `json:"goroutines" doc:"the goroutine profile, as text"`
 	Heap       []byte            `json:"heap" doc:"the heap profile, for go tool pprof; it holds sizes and call stacks, but no contents"`
@@ -133,7 +133,7 @@ func (s *Server) logLevels(_ context.Context, in *logLevelsInput) (*output[LogLe
 }
 
 // diagnostics does not call the node, so that it also works while the node is stuck.
-func (s *Server) diagnostics(context.Context, *struct{}) (*output[Diagnostics], error) {
+func (s *Server) diagnostics(ctx context.Context, _ *struct{}) (*output[Diagnostics], error) {
 	if s.cfg.Process.Describe == nil {
 		return nil, notOffered()
 	}
@@ -146,6 +146,9 @@ func (s *Server) diagnostics(context.Context, *struct{}) (*output[Diagnostics], 
 	}
 	d := Diagnostics{Goroutines: goroutines.String(), Heap: heap.Bytes()}
 	d.Settings, d.Log = s.cfg.Process.Describe()
+	if rightsOf(ctx).scope < scopeAdmin {
+		d.Settings = map[string]string{}
+	}
 	return &output[Diagnostics]{d}, nil
 }
 

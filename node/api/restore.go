@@ -151,6 +151,9 @@ func (r *restorer) read(body io.Reader) (err error) {
 }
 
 func (r *restorer) addJobs(s *replica.Snapshot) error {
+	if r.state.Ignores(s) {
+		return nil
+	}
 	owner := nonce.ID(s.Digest().Owner)
 	for _, e := range s.Entries() {
 		if !e.Tombstone && strings.HasPrefix(e.Key, nonce.Prefix) && strings.HasPrefix(e.Key, r.options.Prefix) {

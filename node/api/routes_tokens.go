@@ -60,7 +60,7 @@ func (s *Server) registerTokens(api huma.API) {
 
 type createTokenInput struct{ Body TokenSpec }
 
-func (s *Server) createToken(_ context.Context, in *createTokenInput) (*output[Token], error) {
+func (s *Server) createToken(ctx context.Context, in *createTokenInput) (*output[Token], error) {
 	t := token{name: in.Body.Name, scope: scopeNamed(in.Body.Scope), prefix: in.Body.Prefix, created: time.Now().UTC()}
 	if seconds := in.Body.ExpiresSeconds; seconds > 0 {
 		t.expires = t.created.Add(time.Duration(seconds * float64(time.Second)))
@@ -71,7 +71,12 @@ func (s *Server) createToken(_ context.Context, in *createTokenInput) (*output[T
 		}
 	}
 	limited := t.prefix != "" || t.only != nil
-	switch {
+	switch creator := rightsOf(ctx); {
+	case t.outlives(creator):
+		return nil, problem(node.CodeTokenScope,
+			fmt.Sprintf("%s expires at %s, and cannot create a token that is valid for longer",
+				creator.holder, creator.expires.Format(time.RFC3339)),
+			"give a shorter time with --expires, or use the node's own socket")
 	case limited && t.scope == scopeAdmin:
 		return nil, problem(node.CodeValidation, "a token with the scope admin cannot be limited to a prefix, services or locks",
 			"use the scope read or write")

@@ -187,3 +187,27 @@ func TestOlderReleasesCannotUseRestrictedTokens(t *testing.T) {
 		require.Equal(t, usable, stored[0].SHA256 == fmt.Sprintf("%x", sha256.Sum256([]byte(secret))), restriction)
 	}
 }
+
+func TestTokenCreatesNoneThatOutlivesIt(t *testing.T) {
+	s, err := New(newFakeNode(), tokenConfig(t))
+	require.NoError(t, err)
+	secret := createOn(t, s, `{"name":"temp","scope":"admin","expires_seconds":86400}`)
+	create := func(expiry string) answer {
+		return callWithToken(t.Context(), s.handler, secret, "POST "+tokensPath, `{"name":"app","scope":"read"`+expiry+`}`)
+	}
+	require.Equal(t, node.CodeTokenScope, create("").code())
+	require.Equal(t, node.CodeTokenScope, create(`,"expires_seconds":90000`).code())
+	require.Equal(t, http.StatusOK, create(`,"expires_seconds":60`).status)
+}
+
+func TestDiagnosticsShowSettingsOnlyToAnAdmin(t *testing.T) {
+	cfg := tokenConfig(t)
+	cfg.Process.Describe = func() (map[string]string, []LogRecord) { return map[string]string{"node.name": "a"}, []LogRecord{} }
+	s, err := New(newFakeNode(), cfg)
+	require.NoError(t, err)
+	for scope, settings := range map[string]int{"read": 0, "write": 0, "admin": 1} {
+		secret := createOn(t, s, fmt.Sprintf(`{"name":"as-%s","scope":%[1]q}`, scope))
+		a := callWithToken(t.Context(), s.handler, secret, "GET "+debugPath, "")
+		require.Len(t, object(t, a.body)["settings"], settings, scope)
+	}
+}

@@ -50,6 +50,14 @@ type token struct {
 
 func (t token) expired() bool { return !t.expires.IsZero() && !time.Now().Before(t.expires) }
 
+// outlives reports whether t is still valid when its creator has expired.
+func (t token) outlives(creator rights) bool {
+	if creator.expires.IsZero() {
+		return false
+	}
+	return t.expires.IsZero() || t.expires.After(creator.expires)
+}
+
 // tokenSet holds the accepted tokens and the requests that use them. The zero value is empty. It is safe for concurrent use.
 type tokenSet struct {
 	changing sync.Mutex // serializes changes, including their disk writes; requests do not wait for it
@@ -85,7 +93,8 @@ func (ts *tokenSet) begin(ctx context.Context, secret string) (_ context.Context
 	if !t.expires.IsZero() {
 		stopTimer = time.AfterFunc(time.Until(t.expires), func() { cancel(errExpired) }).Stop
 	}
-	return ctx, rights{holder: holder, scope: t.scope, prefix: t.prefix, only: t.only, sessionKey: t.sessionKey}, func() {
+	have := rights{holder: holder, scope: t.scope, expires: t.expires, prefix: t.prefix, only: t.only, sessionKey: t.sessionKey}
+	return ctx, have, func() {
 		stopTimer()
 		cancel(nil)
 		ts.mu.Lock()

@@ -1,6 +1,6 @@
 package lifetime
 
-// This file predicts what a change of a write rule does to the shared keys of a topic.
+// This file predicts what a change of a write rule or of a role does to the keys of a topic.
 
 import (
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -46,6 +46,32 @@ func RuleImpact(v *keeper.View, self wire.ID, after *gossipstate.Access, prefix 
 	}
 	if impact.Pending = len(pending); after.Writers().Allow(self, prefix) {
 		impact.Room = keeper.Fitting(v, self, pending)
+	}
+	return impact
+}
+
+// GrantImpact counts what readers of s gain and lose at now, in unix ms, when the read-only member becomes an ordinary one.
+func GrantImpact(s *gossipstate.State, list *gossipstate.Access, member wire.ID, now uint64) (impact Impact) {
+	if !list.ReadOnly(member) {
+		return impact
+	}
+	after := list.With(list.Grant(member, gossipstate.RoleMember)).Writers()
+	for _, r := range s.ListOwned(member, "") {
+		var shown gossipstate.Record
+		if key := r.Entry.Key; gossipstate.Shared("", key) {
+			if !after.Allow(member, key) {
+				continue
+			}
+			shown = s.Get(key)
+		}
+		switch {
+		case r.Withdrawn(), sameValue(shown.Entry, r.Entry):
+		case shown.Entry != nil && mergeOrder(r, shown) < 0:
+		case Readable(r.Entry, now):
+			impact.Revealed++
+		case Readable(shown.Entry, now):
+			impact.Removed++
+		}
 	}
 	return impact
 }

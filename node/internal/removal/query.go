@@ -51,7 +51,7 @@ type request struct {
 
 	ListVersion gossipstate.Version `json:"list_version,omitzero"` // of the authority's state on members
 
-	Rule *replica.RuleChange `json:"rule,omitzero"` // only for stepRule
+	Rule *replica.RuleChange `json:"rule,omitzero"` // only for stepRule and stepGrant
 
 	// Only for stepAdopt.
 	Topic      string                 `json:"topic,omitzero"`
@@ -234,8 +234,8 @@ func (sv *Service) step(ctx context.Context, req *request) (any, error) {
 	switch self := req.Member == sv.self(); {
 	case req.Step == stepSurvey:
 		return sv.surveyMember(ctx, req)
-	case req.Step == stepRule && req.Rule != nil:
-		return sv.ruleImpact(ctx, *req.Rule)
+	case (req.Step == stepRule || req.Step == stepGrant) && req.Rule != nil:
+		return sv.ruleImpact(ctx, req)
 	case req.Step == stepAdopt:
 		return sv.takeOver(ctx, req.Topic, req)
 	case req.Step == stepRemoveVoter:

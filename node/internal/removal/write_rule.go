@@ -22,7 +22,8 @@ import (
 )
 
 const (
-	stepRule = "write-rule"
+	stepRule  = "write-rule"
+	stepGrant = "grant" // counts the ignored keys of the read-only member Rule.Writer
 
 	ruleSurveyTimeout = 10 * time.Second // covers listWait and the sync of a permitted holder
 	adoptionTimeout   = 30 * time.Second // without progress; guess
@@ -45,6 +46,7 @@ type (
 // ruleChanger carries out one change.
 type ruleChanger struct {
 	*Service
+	step    string
 	change  replica.RuleChange
 	members []replica.Member
 	asked   []peer.ID                     // the running members, and later those that have answered
@@ -60,7 +62,7 @@ func (sv *Service) ChangeRule(ctx context.Context, change replica.RuleChange, o 
 	if err != nil || !result.Changed {
 		return result, err
 	}
-	c := ruleChanger{Service: sv, change: change}
+	c := ruleChanger{Service: sv, step: stepRule, change: change}
 	if gossipstate.Shared("", change.Prefix) {
 		if err := c.predict(ctx, o.Force, &result); err != nil {
 			return RuleResult{}, err
@@ -83,8 +85,19 @@ func (sv *Service) ChangeRule(ctx context.Context, change replica.RuleChange, o 
 	return result, err
 }
 
-// predict fills in result, and returns the reason not to make the change, if any.
-func (c *ruleChanger) predict(ctx context.Context, force bool, result *RuleResult) (err error) {
+// GrantImpact counts the keys that change when a read-only member becomes an ordinary one.
+func (sv *Service) GrantImpact(ctx context.Context, member peer.ID) (result RuleResult, err error) {
+	c := ruleChanger{Service: sv, step: stepGrant, change: replica.RuleChange{Writer: member}}
+	err = c.count(ctx, &result)
+	for _, warning := range slices.Concat(c.unsurveyed()) {
+		warning.Hint = "counting needs a running holder of release 0.5 or later that is not read-only"
+		result.Warnings = append(result.Warnings, warning)
+	}
+	return result, err
+}
+
+// count fills in result.Topics.
+func (c *ruleChanger) count(ctx context.Context, result *RuleResult) (err error) {
 	if c.members, err = c.Replica.Members(ctx); err != nil {
 		return err
 	}
@@ -104,6 +117,14 @@ func (c *ruleChanger) predict(ctx context.Context, force bool, result *RuleResul
 		if t := c.topics[topic]; t.Kept+t.Removed+t.Revealed > 0 {
 			result.Topics = append(result.Topics, RuleTopic{topic, t.Kept, t.Removed, t.Revealed})
 		}
+	}
+	return nil
+}
+
+// predict fills in result, and returns the reason not to make the change, if any.
+func (c *ruleChanger) predict(ctx context.Context, force bool, result *RuleResult) error {
+	if err := c.count(ctx, result); err != nil {
+		return err
 	}
 	silent, down := c.unsurveyed()
 	obstacles := append(c.unadoptable(), silent...)
@@ -139,7 +160,7 @@ func (c *ruleChanger) surveyUntilCaughtUp(ctx context.Context) error {
 // survey asks for the impact on all topics.
 func (c *ruleChanger) survey(ctx context.Context) error {
 	asker := remover{Service: c.Service, plan: plan{member: replica.Member{ID: c.self()}, members: c.members}}
-	answers, err := asker.askAll(ctx, c.asked, request{Step: stepRule, Rule: &c.change}, ruleSurveyTimeout)
+	answers, err := asker.askAll(ctx, c.asked, request{Step: c.step, Rule: &c.change}, ruleSurveyTimeout)
 	c.asked, c.topics = []peer.ID{c.self()}, map[string]replica.RuleImpact{}
 	for _, a := range answers {
 		var topics map[string]replica.RuleImpact
@@ -224,16 +245,20 @@ func (c *ruleChanger) awaitAdoption(ctx context.Context) (err error) {
 	return nil
 }
 
-// ruleImpact answers stepRule. The topics sync at the same time.
-func (sv *Service) ruleImpact(ctx context.Context, change replica.RuleChange) (map[string]replica.RuleImpact, error) {
+// ruleImpact answers stepRule and stepGrant. The topics sync at the same time.
+func (sv *Service) ruleImpact(ctx context.Context, req *request) (map[string]replica.RuleImpact, error) {
 	names := sv.Topics.Names()
 	impacts, errs := make([]replica.RuleImpact, len(names)), make([]error, len(names))
 	var wg sync.WaitGroup
 	for i, name := range names {
 		wg.Go(func() {
 			var topic *replica.Topic
-			if topic, errs[i] = sv.Replica.Topic(name); errs[i] == nil {
-				impacts[i], errs[i] = topic.RuleImpact(ctx, change)
+			switch topic, errs[i] = sv.Replica.Topic(name); {
+			case errs[i] != nil:
+			case req.Step == stepGrant:
+				impacts[i], errs[i] = topic.GrantImpact(ctx, req.Rule.Writer)
+			default:
+				impacts[i], errs[i] = topic.RuleImpact(ctx, *req.Rule)
 			}
 		})
 	}
