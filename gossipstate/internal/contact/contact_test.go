@@ -111,9 +111,24 @@ func TestCutOffLastsUntilASyncAfterThePartition(t *testing.T) {
 	require.Equal(t, CutOff, n.sync(1, Syncing))
 	n.Tracker = New(Memory{}, nil)
 	require.Equal(t, CutOff, n.sync(1, CutOff), "a new node on this side")
+	n.after(time.Second)
 	require.Equal(t, CutOff, n.set(liveness.Alive, 0, 2, 3))
 	require.Equal(t, CutOff, n.sync(1, CutOff))
 	require.Equal(t, Current, n.sync(2, CutOff))
+}
+
+func TestFirstSyncWithACutOffPeerNeedsFurtherEvidence(t *testing.T) {
+	n := newNode(4)
+	require.Equal(t, CutOff, n.sync(1, CutOff), "the others have only not been suspected yet")
+	require.Equal(t, Current, n.sync(2, Current))
+
+	n = newNode(4)
+	n.sync(1, CutOff)
+	require.Equal(t, CutOff, n.sync(2, CutOff))
+	n.after(time.Second) // their beats arrive
+	require.Equal(t, Current, n.sync(2, CutOff))
+
+	require.Equal(t, Current, newNode(2).sync(1, CutOff), "the two are a majority")
 }
 
 func TestLossesThatAreNoPartition(t *testing.T) {

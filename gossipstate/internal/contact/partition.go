@@ -22,6 +22,49 @@ type partition struct {
 	peer     State     // reported by a peer since the last update; Unknown if there is nothing to learn
 
 	hadNeighbour bool
+	inherited    *inheritance // nil unless this node shares the state of a peer that is cut off
+}
+
+// inheritance follows a first sync with a peer that is cut off. The members that this node has learned of count as alive
+// only because it has not suspected them yet. If it reported Current, that peer would take the partition for over.
+type inheritance struct {
+	from  wire.ID
+	since time.Time // zero before the first update
+}
+
+// unheard returns the members that may be running, and have not been heard since the sync. It returns nil once at least as
+// many have been heard.
+func (in *inheritance) unheard(v *View) (ids []wire.ID) {
+	if in.since.IsZero() {
+		in.since = v.Now
+	}
+	heard := 0
+	for _, m := range v.Members {
+		switch {
+		case m.Status == liveness.Left, m.Refuses:
+		case m.ID == in.from, m.Heard.After(in.since):
+			heard++
+		default:
+			ids = append(ids, m.ID)
+		}
+	}
+	if heard >= len(ids) {
+		return nil
+	}
+	return ids
+}
+
+// synced records the state that peer has reported on wire.Members. first is whether this node had not synced before.
+func (p *partition) synced(peer wire.ID, theirs State, first bool) {
+	if theirs == Current || first {
+		p.peer = theirs
+	}
+	switch {
+	case theirs == Current:
+		p.inherited = nil
+	case theirs == CutOff && first:
+		p.inherited = &inheritance{from: peer}
+	}
 }
 
 // update returns the silent members if they make a partition likely, and otherwise nil. own is this node's state on
@@ -54,6 +97,12 @@ func (p *partition) update(v *View, own State) (silent []wire.ID) {
 	}
 	p.peer = Unknown
 	p.hadNeighbour = p.hadNeighbour || hasNeighbour
+	if p.inherited != nil {
+		if unheard := p.inherited.unheard(v); unheard != nil {
+			return unheard
+		}
+		p.inherited = nil
+	}
 	isolated := p.hadNeighbour && !hasNeighbour // the members that count as alive have only not been suspected yet
 	if isolated || len(silent) > alive {
 		return silent

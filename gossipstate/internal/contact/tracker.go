@@ -77,8 +77,8 @@ func (t *Tracker) Synced(name string, peer wire.ID, theirs State) {
 	t.hasMetPeer = true
 	tp := t.topic(name)
 	tp.noteSource(peer, theirs)
-	if name == wire.Members && (theirs == Current || !tp.synced) {
-		t.partition.peer = theirs
+	if name == wire.Members {
+		t.partition.synced(peer, theirs, !tp.synced)
 	}
 	if theirs != CutOff || !tp.near[peer] {
 		tp.stale = false
