@@ -212,10 +212,11 @@ func (s *Sync) Witnessed() {
 		h.setRefused(false)
 	}
 	for _, name := range h.names {
-		if _, _, both := s.Owners(name); both && !s.mayHaveWithheld(name) {
+		if _, _, both := s.Owners(name); both && !s.mayHaveWithheld(name) && !s.awaitsOwn(name) {
 			h.contact.tracker.Synced(name, s.peer, s.TheirContact(name))
 		}
 	}
+	s.link.started = h.Live.Heard(s.peer).After(s.link.since)
 	if !h.allCurrent() || h.Syncs.CaughtUp().IsZero() {
 		h.DecideContact(h.env.Now())
 	}
@@ -231,14 +232,27 @@ func (h *Holder) reportedContact(topic string) contact.State {
 	return state
 }
 
-// mayHaveWithheld reports whether the peer is still starting, and this node lacks its keys on a topic. A node sends
-// its own keys only once it has signed them again.
+// mayHaveWithheld reports whether the peer may be starting, and have keys on a topic that this node lacks. A node sends
+// its own keys only once it has signed them again. A stored copy of the peer proves nothing, since it may be older.
 func (s *Sync) mayHaveWithheld(topic string) bool {
-	if topic == wire.Members || s.TheirContact(topic) != contact.Syncing {
+	switch {
+	case topic == wire.Members || s.TheirContact(topic) != contact.Syncing:
+		return false
+	case s.wasAlive && s.link.started:
 		return false
 	}
-	_, held := s.h.topics[topic].State.Item(s.peer)
-	return !held && !s.wasAlive
+	k, err := s.sketch(topic)
+	equal := func(sum wire.SyncSummary) bool { return sum.Topic == topic && sum.Fingerprint == k.Fingerprint() }
+	return err != nil || !slices.ContainsFunc(s.theirs, equal)
+}
+
+// awaitsOwn reports whether writes that this node had lost are still being fetched from the peer, or wait to be merged.
+func (s *Sync) awaitsOwn(topic string) bool {
+	if topic == wire.Members {
+		return false
+	}
+	unmerged := !s.h.Me.Published && s.h.topics[topic].lost.Generation() != 0
+	return unmerged || s.h.recovery.fetches[fetchKey{topic, s.peer}]
 }
 
 // TheirContact returns the state of a topic that the peer has reported in its hello.

@@ -23,6 +23,8 @@ type Link struct {
 	synced   map[string]time.Time         // when each topic was last synced completely
 	admitsUs bool                         // the latest sync with the peer has succeeded
 	tried    bool                         // a sync with the peer has failed or was complete
+	since    time.Time                    // when the peer connected
+	started  bool                         // at the end of the latest complete sync, the peer had given a proof of life since then
 
 	// wasted counts the bytes of non-members' state that this node's syncs received from the peer, minus the bytes spent since then
 	// on requesting owners by name.
@@ -31,7 +33,7 @@ type Link struct {
 
 // AddLink adds a peer that has connected. salt must be secret and random.
 func (h *Holder) AddLink(peer wire.ID, salt wire.Salt) *Link {
-	l := &Link{Peer: policy.NewPeer(peer), Salt: salt}
+	l := &Link{Peer: policy.NewPeer(peer), Salt: salt, since: h.env.Now()}
 	h.links[peer] = l
 	h.Peers.Add(l.Peer)
 	return l
