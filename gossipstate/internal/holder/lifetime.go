@@ -202,7 +202,6 @@ func (h *Holder) runLifetime(now time.Time) {
 				tt.items.Delete(owner)
 				h.pulls.Drop(tt.Key(owner)) // a pending hand-back would keep the owner's other branch out of syncs
 				h.Disk.Rewrite(c.Topic, owner)
-				clear(h.memory.rejected) // they may fit now
 			}
 			h.notify(tt, c.Events, lifetimeCauses[c.Cause])
 		}

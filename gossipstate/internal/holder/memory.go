@@ -39,11 +39,14 @@ const (
 
 	// maxRejected is how many rejected copies are remembered. Peers send any others again.
 	maxRejected = 1024
-	// RejectedFor is how long a rejected copy is not requested again, unless it changes or fits in the meantime. Guess.
+	// RejectedFor is how long a rejected copy is not requested again, unless it changes or fits in the meantime. The time
+	// starts again if peers still offer the same copy. Guess.
 	RejectedFor = 5 * time.Minute
-	// LackingFor is how long a copy is reported as lacking after its last rejection.
+	// LackingFor is how long a copy is reported as lacking after its last rejection, unless it is a member's and
+	// still does not fit.
 	LackingFor = 3 * RejectedFor
-	// changedRetry is the delay before a rejected copy is requested again because its owner has changed it. It may be smaller now. Guess.
+	// changedRetry is the delay before a rejected copy is requested again because its owner has changed it. It may be smaller now.
+	// The delay doubles each time, up to RejectedFor. Guess.
 	changedRetry = 5 * time.Second
 )
 
@@ -51,8 +54,7 @@ const (
 type memoryBudget struct {
 	limit       int           // Config.MaxMemory
 	forgetAfter time.Duration // Liveness.ForgetAfter
-	// A follower neither evicts owners nor stops requesting new ones, so that all state that does not fit is recorded as lacking.
-	follower bool
+	follower    bool          // it evicts no owners
 
 	// Until backoffUntil, no eviction is tried for an owner that has lived for backoffLived or less.
 	backoffLived time.Duration
@@ -69,9 +71,11 @@ type memoryBudget struct {
 
 // lackingCopy is a copy that this node lacks because its memory budget is full.
 type lackingCopy struct {
-	digest gossipstate.Digest // the newest one that was rejected
-	from   gossipstate.ID
-	at     time.Time
+	digest  gossipstate.Digest // the newest one that was rejected
+	from    gossipstate.ID
+	at      time.Time
+	retry   time.Duration // see changedRetry
+	evicted bool          // it was held, and made space for another
 }
 
 func newMemoryBudget(cfg *Config) memoryBudget {
@@ -89,7 +93,17 @@ func (h *Holder) SetMaxMemory(bytes int) { h.memory.limit = bytes }
 
 // Fits reports whether the update with digest d can be applied without any eviction.
 func (h *Holder) Fits(tt *Topic, d *gossipstate.Digest) bool {
-	return h.Footprint()+tt.State.Growth(d) <= h.memory.limit
+	return h.Footprint()+tt.State.Growth(d) <= h.memory.limit && !h.memory.excludes(tt, d)
+}
+
+// excludes reports whether the copy with digest d is rejected whoever owns it, and whatever is evicted. The parts of a copy
+// that exceeds the whole budget cannot be staged, so its transfer would never end.
+func (m *memoryBudget) excludes(tt *Topic, d *gossipstate.Digest) bool {
+	if tt.Name != wire.Members {
+		return gossipstate.Footprint(d) > m.limit
+	}
+	_, held := tt.State.Item(d.Owner)
+	return !held && tt.items.Len() >= wire.MaxOwners
 }
 
 // NearlyFull reports whether there is hardly any space for new owners.
@@ -98,10 +112,13 @@ func (h *Holder) NearlyFull() bool {
 }
 
 func (m *memoryBudget) occupancy(h *Holder, tt *Topic) policy.Occupancy {
-	nearlyFull := h.NearlyFull() && (!m.follower || len(m.lacking) > 0)
+	rejects, nearlyFull := m.rejected.hasTopic(tt.Name), h.NearlyFull()
+	if m.follower || tt.Name == wire.Members {
+		nearlyFull = nearlyFull && rejects // new owners are requested until one is recorded as lacking
+	}
 	return policy.Occupancy{
 		Topic: tt.Name, Absent: h.topics[wire.Members].items.Len() - tt.items.Len(),
-		NearlyFull: nearlyFull, RejectedFull: len(m.rejected) >= maxRejected,
+		NearlyFull: nearlyFull, Rejects: rejects, RejectedFull: len(m.rejected) >= maxRejected,
 	}
 }
 
@@ -127,6 +144,9 @@ func (m *memoryBudget) absentMembers(h *Holder, tt *Topic, l *Link, capacity int
 // reserve reports whether another owner's update with digest d may be applied, and returns the owners to evict first. Only owners that
 // have been seen alive for less than half as long as d's owner are evicted, so among equals the one that came first stays.
 func (m *memoryBudget) reserve(h *Holder, tt *Topic, d *gossipstate.Digest, now time.Time) (evict []evictionCandidate, ok bool) {
+	if m.excludes(tt, d) && !tt.covers(d) {
+		return nil, false
+	}
 	growth := tt.State.Growth(d)
 	over := h.Footprint() + growth - m.limit
 	if over > 0 && tt.Name == wire.Members && h.IsMember(d.Owner) && gossipstate.Footprint(d) <= maxReserveUse {
@@ -201,27 +221,37 @@ func (m *memoryBudget) shouldShrink(forgotten uint64) bool {
 	return true
 }
 
-// reject records that the update with digest d did not fit. It adds no lacking copy if there are already maxLacking.
-func (m *memoryBudget) reject(topic string, d *gossipstate.Digest, from gossipstate.ID, maxLacking int, now time.Time) {
-	m.rejected.add(topic, d, now)
-	key := policy.Key{Topic: topic, Owner: d.Owner}
+// reject records that the copy c does not fit. It is not added to the lacking ones if its owner's share of those is used up.
+func (m *memoryBudget) reject(h *Holder, tt *Topic, c lackingCopy) {
+	key := tt.Key(c.digest.Owner)
+	h.pulls.Drop(key)
+	m.rejected.add(tt.Name, &c.digest, c.at)
 	old, known := m.lacking[key]
-	if known && d.Compare(&old.digest) < 0 || !known && len(m.lacking) >= maxLacking {
+	if known && c.digest.Compare(&old.digest) < 0 {
 		return
 	}
-	m.lacking[key] = lackingCopy{digest: *d, from: from, at: now}
-	m.exceeded = len(m.lacking) > 0
+	if known || len(m.lacking) < h.share(key.Owner, maxRejected) {
+		c.retry = max(old.retry, changedRetry)
+		m.lacking[key], m.exceeded = c, true
+	}
 }
 
 // pruneLacking removes the lacking copies that have arrived or expired, and those that are now unwanted for another reason.
 func (m *memoryBudget) pruneLacking(h *Holder, unwanted func(*Topic, *gossipstate.Digest) bool, now time.Time) {
 	maps.DeleteFunc(m.lacking, func(key policy.Key, c lackingCopy) bool {
 		tt := h.topics[key.Topic]
-		if tt.covers(&c.digest) {
+		switch {
+		case tt.covers(&c.digest):
 			delete(m.rejected, key)
 			return true
+		case c.evicted && now.Sub(c.at) < RejectedFor: // its owner is in quarantine only until its next proof of life
+			return false
+		case unwanted(tt, &c.digest):
+			return true
+		case h.IsMember(key.Owner) && !h.Fits(tt, &c.digest):
+			return false
 		}
-		return now.Sub(c.at) > LackingFor || unwanted(tt, &c.digest)
+		return now.Sub(c.at) > LackingFor
 	})
 	m.exceeded = len(m.lacking) > 0
 }
@@ -232,19 +262,34 @@ type copyRequest struct {
 	from gossipstate.ID
 }
 
-// takeFitting removes and returns as many lacking copies as fit now, those of the longest-lived owners first.
+// takeFitting ends the rejection of as many lacking copies as fit now, those of the longest-lived owners first, and returns
+// them. They are lacking until they have arrived.
 func (m *memoryBudget) takeFitting(h *Holder) (requests []copyRequest) {
 	free := m.limit - h.Footprint()
 	for _, key := range m.lackingByAge(h) {
-		c := m.lacking[key]
-		if growth := max(0, h.topics[key.Topic].State.Growth(&c.digest)); growth <= free {
+		c, tt := m.lacking[key], h.topics[key.Topic]
+		if !m.rejected.has(key.Topic, key.Owner) || m.excludes(tt, &c.digest) {
+			continue
+		}
+		if growth := max(0, tt.State.Growth(&c.digest)); growth <= free {
 			free -= growth
-			delete(m.lacking, key)
 			delete(m.rejected, key)
 			requests = append(requests, copyRequest{key, c.from})
 		}
 	}
 	return requests
+}
+
+// expireRejected lets syncs request the copies whose rejection has run out. For one that peers still offer unchanged, it
+// first decides again by the digest, which saves the transfer.
+func (h *Holder) expireRejected(now time.Time) {
+	m := &h.memory
+	for _, key := range m.lackingByAge(h) {
+		if r, c := m.rejected[key], m.lacking[key]; r.offered && now.After(r.until) {
+			h.reserveMemory(h.topics[key.Topic], &c.digest, Arrival{From: c.from}, now)
+		}
+	}
+	maps.DeleteFunc(m.rejected, func(_ policy.Key, c rejectedCopy) bool { return now.After(c.until) })
 }
 
 // retryChanged lets a sync request rejected copies again if the peer offers a newer version than the one that was rejected. Rumors
@@ -254,7 +299,9 @@ func (m *memoryBudget) retryChanged(topic string, offered []wire.Item, now time.
 		key := policy.Key{Topic: topic, Owner: item.Owner}
 		c, lacking := m.lacking[key]
 		newer := cmp.Or(cmp.Compare(item.Generation, c.digest.Generation), cmp.Compare(item.Version, c.digest.Version)) > 0
-		if lacking && newer && now.Sub(c.at) >= changedRetry {
+		if lacking && newer && now.Sub(c.at) >= c.retry {
+			c.retry = min(2*c.retry, RejectedFor)
+			m.lacking[key] = c
 			delete(m.rejected, key)
 		}
 	}
@@ -271,13 +318,14 @@ func (m *memoryBudget) lackingByAge(h *Holder) []policy.Key {
 type rejectedCopies map[policy.Key]rejectedCopy
 
 type rejectedCopy struct {
-	item  wire.Item
-	until time.Time
+	item    wire.Item
+	until   time.Time
+	offered bool // a peer has offered item since the rejection
 }
 
 func (r rejectedCopies) add(topic string, d *gossipstate.Digest, now time.Time) {
-	if len(r) < maxRejected {
-		r[policy.Key{Topic: topic, Owner: d.Owner}] = rejectedCopy{d.Item(), now.Add(RejectedFor)}
+	if len(r) < maxRejected || r.has(topic, d.Owner) {
+		r[policy.Key{Topic: topic, Owner: d.Owner}] = rejectedCopy{item: d.Item(), until: now.Add(RejectedFor)}
 	}
 }
 
@@ -286,24 +334,36 @@ func (r rejectedCopies) has(topic string, owner gossipstate.ID) bool {
 	return ok
 }
 
+func (r rejectedCopies) hasTopic(topic string) bool {
+	for key := range r {
+		if key.Topic == topic {
+			return true
+		}
+	}
+	return false
+}
+
 // filterWants removes the wants for rejected copies. It modifies wants.
 func (r rejectedCopies) filterWants(topic string, wants []wire.Want) []wire.Want {
 	return slices.DeleteFunc(wants, func(w wire.Want) bool { return r.has(topic, w.Owner) })
 }
 
-// filterHashes removes the hashes of rejected copies, as k computes them. It modifies hashes.
+// filterHashes removes the hashes of rejected copies, as k computes them, and marks those as offered. It modifies hashes.
 func (r rejectedCopies) filterHashes(topic string, k *reconcile.Sketch, hashes []uint64) []uint64 {
-	rejected := map[uint64]bool{}
+	keys := map[uint64]policy.Key{}
 	for key, c := range r {
 		if key.Topic == topic {
-			rejected[k.Hash(&c.item)] = true
+			keys[k.Hash(&c.item)] = key
 		}
 	}
-	return slices.DeleteFunc(hashes, func(hash uint64) bool { return rejected[hash] })
-}
-
-func (r rejectedCopies) expire(now time.Time) {
-	maps.DeleteFunc(r, func(_ policy.Key, c rejectedCopy) bool { return now.After(c.until) })
+	return slices.DeleteFunc(hashes, func(hash uint64) bool {
+		c, rejected := r[keys[hash]]
+		if rejected {
+			c.offered = true
+			r[keys[hash]] = c
+		}
+		return rejected
+	})
 }
 
 // flood is the period from the arrival of the first evicted owner to the latest eviction.
@@ -370,14 +430,27 @@ func (tt *Topic) covers(d *gossipstate.Digest) bool {
 // rejection.
 func (h *Holder) reserveMemory(tt *Topic, d *gossipstate.Digest, a Arrival, now time.Time) bool {
 	if evict, ok := h.memory.reserve(h, tt, d, now); ok {
+		for _, c := range evict {
+			h.rejectEvicted(c.owner, now)
+		}
 		h.evict(evict)
 		return true
 	}
 	h.count(countDropped, "replica_full")
 	if a.Cause != CauseImport && !tt.covers(d) { // an import reports the rejection to its caller
-		h.memory.reject(tt.Name, d, a.From, h.share(d.Owner, maxRejected), now)
+		h.memory.reject(h, tt, lackingCopy{digest: *d, from: a.From, at: now})
 	}
 	return false
+}
+
+// rejectEvicted records the copies of an owner that is about to be evicted as lacking, unless it is gone.
+func (h *Holder) rejectEvicted(owner gossipstate.ID, now time.Time) {
+	for _, tt := range h.UserTopics() {
+		if d, _, held := tt.State.Digest(owner); held && !IsGone(h.Live.Status(owner)) {
+			h.count(countDropped, "replica_full")
+			h.memory.reject(h, tt, lackingCopy{digest: d, from: owner, at: now, evicted: true})
+		}
+	}
 }
 
 // evict forgets owners early.

@@ -172,8 +172,8 @@ func (h *Holder) LackingOwners(now time.Time) (owners []gossipstate.ID) {
 
 // checkMemory reports what is refused for lack of memory, here and at other members, and pulls the copies that fit again.
 func (h *Holder) checkMemory(now time.Time) {
-	h.memory.rejected.expire(now)
 	lacking := h.LackingOwners(now)
+	h.expireRejected(now)
 	if h.Me.Writable() {
 		if change := h.report.update(h, h.memory.limit, lacking, now); change != nil {
 			if _, err := h.Commit(h.Members(), change, now); err != nil {

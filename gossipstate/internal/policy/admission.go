@@ -121,6 +121,7 @@ type Occupancy struct {
 	Topic        string
 	Absent       int  // members of which the topic holds no state
 	NearlyFull   bool // the memory budget has hardly any space for new owners
+	Rejects      bool // a copy on the topic is recorded as rejected for lack of memory
 	RejectedFull bool // no more copies can be recorded as rejected for lack of memory
 }
 
@@ -142,10 +143,11 @@ func (a *Admission) Capacity(o Occupancy, now time.Time) int {
 // in bytes. wasted is how much state of non-members the peer has sent.
 //
 // Hashes are cheaper, but do not identify the owner. Two nodes that a flood has left with different members would exchange the state of
-// non-members in every sync, so names may cost as much as was wasted. A node whose memory is nearly full always asks by name.
+// non-members in every sync, so names may cost as much as was wasted. A node whose memory is nearly full always asks by name. So does
+// one that rejects a copy, which gets an unknown hash with each change.
 func (o Occupancy) AskByName(wasted int) (cost int, byName bool) {
 	cost = wantBytes * max(1, o.Absent)
-	return cost, o.Topic != wire.Members && (wasted >= cost || o.NearlyFull)
+	return cost, o.Topic != wire.Members && (wasted >= cost || o.NearlyFull || o.Rejects)
 }
 
 // WithinCapacity removes the wants whose answers would not be admitted: those for new owners beyond capacity and, on topics other than

@@ -39,6 +39,8 @@ const MAX_WAITING = 256
 /** The pause between two syncs. A node accepts five a second from one peer. */
 const MIN_PAUSE = 250
 const MAX_BACKOFF = 5_000
+/** Replaces MAX_BACKOFF while the state exceeds maxMemory, because each attempt downloads it again. */
+const MAX_FULL_BACKOFF = 300_000
 const DIAL_TIMEOUT = 10_000
 /** How long the client keeps asking for a change that a rumor announced. A node forwards such a rumor before it has the change. */
 const REPAIR_TIME = 5_000
@@ -113,6 +115,7 @@ export class Replicator {
     if (this.#settings.invite) await this.#skipUndialable(signal)
     while (!signal.aborted) {
       this.#due = false
+      let maxBackoff = MAX_BACKOFF
       try {
         const current = await this.#syncCompletely(signal)
         signal.throwIfAborted()
@@ -122,12 +125,16 @@ export class Replicator {
         this.#settings.onSync(undefined)
       } catch (error) {
         if (signal.aborted) break
-        if (error instanceof MemoryFullError) this.#backOff() // every node has the same state
-        else this.#moveOn()
+        if (error instanceof MemoryFullError) {
+          maxBackoff = MAX_FULL_BACKOFF
+          this.#backOff() // every node has the same state
+        } else {
+          this.#moveOn()
+        }
         this.#settings.contact.failed(error)
         this.#settings.onSync(/** @type {Error} */ (error))
       }
-      await this.#sleep(Math.min(MAX_BACKOFF, MIN_PAUSE * 2 ** this.#rounds * (1 + Math.random() / 4)), signal)
+      await this.#sleep(Math.min(maxBackoff, MIN_PAUSE * 2 ** this.#rounds * (1 + Math.random() / 4)), signal)
       if (this.#failures === 0 && !this.#due && !this.#behind()) await this.#sleep(this.#settings.interval - MIN_PAUSE, signal, true)
     }
     this.#libp2p.removeEventListener('connection:close', closed)
