@@ -45,8 +45,10 @@ func TestConfirmationByAllFailsIfTheWriterIsCutOffMeanwhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
 		writer := c.start(trustingMembers())
-		c.spokes(writer, 2)
-		writer.lose()
+		others, follower := c.spokes(writer, 2), c.start(asFollower())
+		c.connect(follower, writer)
+		follower.awaitState(t, time.Minute, ContactCurrent)
+		c.isolate(others)
 		writer.unconfirmedWrite(t, -1)
 	})
 }

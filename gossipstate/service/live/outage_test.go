@@ -43,8 +43,8 @@ func TestCutOffNodesKeepTheLastStatuses(t *testing.T) {
 				time.Sleep(5 * time.Second)
 
 				want, seen := statuses(all[0]), history(t, all[0])
-				c.Partition(c.Nodes[:size.cut]...)
-				time.Sleep(50 * time.Second)
+				c.Partition(append([]*layertest.Node{c.Follow(c.Nodes[0])}, c.Nodes[:size.cut]...)...)
+				time.Sleep(90 * time.Second)
 				require.True(t, isStale(t, all[0]))
 				if size.all > 3 {
 					require.Equal(t, size.cut+1, dead(all[size.cut]), "the majority keeps nothing")

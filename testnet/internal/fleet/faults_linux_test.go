@@ -68,6 +68,9 @@ func (f *fleet) overlap(involved ...*machine) {
 	if kind == down {
 		f.stop([]syscall.Signal{syscall.SIGTERM, syscall.SIGKILL}[f.faultRNG.IntN(2)], m)
 	}
+	if kind == cutOff && isCurrent(m) { // older releases take a follower for a witness
+		f.attachFollower(m)
+	}
 	f.locked(func() { m.fault = kind })
 	switch kind {
 	case down:
@@ -107,6 +110,7 @@ func (f *fleet) endFault(machines ...*machine) {
 		case paused:
 			f.must(m.process.cmd.Process.Signal(syscall.SIGCONT))
 		case cutOff:
+			f.stopFollower()
 			f.writePartition()
 		case outOfDisk:
 			f.limitFileSize(m, unix.RLIM_INFINITY)

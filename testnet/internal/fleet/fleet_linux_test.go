@@ -18,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/libp2p/go-libp2p/core/crypto"
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
@@ -92,6 +93,9 @@ type fleet struct {
 	faults      []string       // the kinds that are left in this round
 	settled     time.Time      // all earlier writes have reached all machines that ran then
 
+	followerKey  crypto.PrivKey
+	stopFollower func()
+
 	mu         sync.Mutex // guards the fields below, and each machine's process, release, fault, settled and topics
 	machines   []*machine // including retired ones; only the operator changes the list
 	history    History
@@ -102,7 +106,7 @@ type fleet struct {
 func newFleet(t *testing.T, seed uint64) *fleet {
 	dir, err := os.MkdirTemp("", fmt.Sprintf("fleet-%d-", seed)) // t.TempDir would remove the evidence
 	require.NoError(t, err)
-	f := &fleet{t: t, dir: dir, rng: rand.New(rand.NewPCG(seed, 0)), stopClients: func() {}}
+	f := &fleet{t: t, dir: dir, rng: rand.New(rand.NewPCG(seed, 0)), stopClients: func() {}, stopFollower: func() {}}
 	f.faultRNG = rand.New(rand.NewPCG(seed, 1))
 	f.journal, err = os.Create(filepath.Join(dir, "journal.txt"))
 	require.NoError(t, err)
@@ -194,6 +198,7 @@ func (f *fleet) locked(do func()) {
 }
 
 func (f *fleet) close() {
+	f.stopFollower()
 	f.stopClients()
 	f.requests.Wait()
 	keep := f.t.Failed() || *keepFlag

@@ -185,7 +185,7 @@ func (f *fleet) configure(m *machine) {
 		"log":        table{"format": "json"},
 	}
 	network := config["network"].(table)
-	network["name"] = "testnet-fleet" // only the nodes of a testnet emulate partitions
+	network["name"] = networkName
 	if m.invite != "" {
 		network["invite"] = m.invite
 		if m.invitedBy == f.authority {
@@ -205,6 +205,8 @@ func (f *fleet) configure(m *machine) {
 	f.must(err)
 	f.must(os.WriteFile(filepath.Join(m.home, "config.toml"), text, 0o600))
 }
+
+const networkName = "testnet-fleet" // only the nodes of a testnet emulate partitions
 
 // forgetAfter is the shortest membership.forget_after that a node accepts.
 const forgetAfter = time.Minute

@@ -124,6 +124,7 @@ func (f *fleet) found(roles []role) {
 	for _, m := range machines[1:] {
 		f.run(f.authority, "access", "grant", m.id)
 	}
+	f.grantFollower()
 	f.start(machines[1:]...)
 	f.awaitReady(f.authority)
 	f.awaitVoters()

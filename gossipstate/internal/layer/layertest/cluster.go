@@ -18,6 +18,7 @@ import (
 	"github.com/libp2p/go-libp2p"
 	pubsub "github.com/libp2p/go-libp2p-pubsub"
 	"github.com/libp2p/go-libp2p/core/crypto"
+	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/peerstore"
@@ -100,7 +101,25 @@ func (c *Cluster) AddWithKey(key crypto.PrivKey, configure ...func(*replica.Conf
 	return n
 }
 
-func (n *Node) start() {
+// Follow starts a follower that is connected to n. The result is only good as an argument of Partition.
+func (c *Cluster) Follow(n *Node) *Node {
+	key, _, err := crypto.GenerateEd25519Key(rand.Reader)
+	require.NoError(c.t, err)
+	beside, ctx := &Node{Key: key, c: c}, c.t.Context()
+	h := beside.newHost()
+	c.t.Cleanup(func() { h.Close() })
+	ps, err := pubsub.NewGossipSub(ctx, h)
+	require.NoError(c.t, err)
+	follower, err := replica.Subscribe(h, ps, replica.DefaultConfig("test"))
+	require.NoError(c.t, err)
+	go follower.Run(ctx)
+	require.NoError(c.t, h.Connect(ctx, peer.AddrInfo{ID: n.ID, Addrs: n.Host().Addrs()}))
+	require.NoError(c.t, follower.AwaitSync(ctx))
+	return beside
+}
+
+// newHost returns a host at a new address.
+func (n *Node) newHost() host.Host {
 	c, t := n.c, n.c.t
 	n.ip = fmt.Sprintf("1.0.%d.%d", c.hosts/250, c.hosts%250+1)
 	c.hosts++
@@ -111,6 +130,12 @@ func (n *Node) start() {
 		libp2p.DisableIdentifyAddressDiscovery(), libp2p.ResourceManager(&network.NullResourceManager{}),
 	)
 	require.NoError(t, err)
+	return h
+}
+
+func (n *Node) start() {
+	t, h := n.c.t, n.newHost()
+	var err error
 	cfg := replica.DefaultConfig("test")
 	cfg.FirstSync = 0
 	cfg.Store, _, err = store.Open(filepath.Join(n.dir, "state.db"), time.Now())
