@@ -30,8 +30,9 @@ runs only for put and del, and only if the value differs.
 With --debounce, the command runs once after a burst or a batch. It receives the last change, and their number in P2PNODE_CHANGES.
 If the changes never pause, it runs after 5s, or after ten times the duration if that is longer.
 
-A watch with CMD or --reconnect survives a restart of the node. It then reports each key that was set or deleted in the meantime,
-with the key's latest value. Any other watch exits with 3 when the node stops.`,
+A watch with CMD or --reconnect survives a restart of the node. Once the node is current again, it reports each key that was set
+or deleted in the meantime, with the key's latest value. With CMD, --initial also waits until the node has been current.
+Any other watch exits with 3 when the node stops.`,
 		Example: `  p2pnode state watch app/ --initial
   p2pnode state watch app/config --exact --initial --skip-unchanged -- sh -c 'if [ $P2PNODE_EVENT = put ]; then cat >app.conf; else rm -f app.conf; fi && systemctl reload app'
   p2pnode state watch nginx/ --skip-unchanged --debounce 200ms -- ./render-and-reload.sh`,
@@ -45,6 +46,7 @@ with the key's latest value. Any other watch exits with 3 when the node stops.`,
 			case o.Exact && o.Prefix == "":
 				return usageError("--exact needs a key")
 			case argv != nil:
+				o.AwaitCurrent = o.Initial // the command may have had newer values before this machine crashed
 				return a.runOnState(c.Context(), o, quiet.d, argv)
 			case quiet.set:
 				return usageError("--debounce needs CMD")

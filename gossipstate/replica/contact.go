@@ -42,6 +42,9 @@ type Contact struct {
 	Missing []string  // the names, or else peer IDs, of the members whose absence is the reason for State; read-only
 	// Err is why a Follower cannot become current by itself: ErrNotAdmitted, ErrWrongNetwork or ErrMemoryFull, wrapped.
 	Err error `json:"-"`
+	// WasCurrent reports whether the topic has been current in this process. Until then the node may show older values
+	// than its previous process did, since a crash loses the changes that it had received last.
+	WasCurrent bool `json:"-"`
 }
 
 // String describes the state and its reason for humans.
@@ -152,6 +155,7 @@ func (r *Replica) publishContacts(h *holder.Holder, fault error) {
 		if fault != nil && c.State == ContactCurrent {
 			c.State = ContactSyncing
 		}
+		c.WasCurrent = c.State == ContactCurrent || (old.of(name).WasCurrent && !c.Empty)
 		for _, id := range result.Missing {
 			c.Missing = append(c.Missing, cmp.Or(h.NameOf(id), PeerOf(id).String()))
 		}

@@ -1,8 +1,11 @@
 package replica
 
 import (
+	"context"
 	"fmt"
+	"iter"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,10 +15,20 @@ import (
 
 func trustingMembers() nodeOption { return withConfig(func(c *Config) { c.Liveness.Trusting = true }) }
 
+func expectingPeers() nodeOption {
+	return withConfig(func(c *Config) { c.ExpectsPeers = func(bool) bool { return true } })
+}
+
 func allInState(t *testing.T, state ContactState, nodes ...*node) func() bool {
 	return func() bool {
 		return !slices.ContainsFunc(nodes, func(n *node) bool { return n.topic(t).Contact().State != state })
 	}
+}
+
+// isolate separates side from all other nodes, including those that start later.
+func (c *cluster) isolate(side []*node) {
+	inSide := func(index int) bool { return slices.ContainsFunc(side, func(n *node) bool { return n.index == index }) }
+	c.blocked.Store(new(func(from, to int) bool { return inSide(from) != inSide(to) }))
 }
 
 func TestContactOfNewHoldersWhileTheEarlierOneIsDown(t *testing.T) {
@@ -43,7 +56,7 @@ func TestContactOfHoldersThatStartATopicTogether(t *testing.T) {
 		c := newCluster(t)
 		hub := c.start(holderOf("lobby"))
 		for range 8 {
-			<-c.start(dialable(), withConfig(func(c *Config) { c.ExpectsPeers = func(bool) bool { return true } })).Ready()
+			<-c.start(dialable(), expectingPeers()).Ready()
 		}
 		require.Condition(t, allInState(t, ContactSyncing, c.nodes[1:]...))
 		for _, n := range c.nodes[1:] {
@@ -72,7 +85,10 @@ func TestContactDuringAPartition(t *testing.T) {
 				require.Condition(t, allInState(t, ContactCurrent, c.nodes...))
 
 				few, most, began := c.nodes[:size.few], c.nodes[size.few:], time.Now()
-				c.partition(func(i int) int { return min(i/size.few, 1) })
+				members, follower := c.nodes, c.start(asFollower())
+				c.connect(follower, few[0])
+				follower.awaitState(t, time.Minute, ContactCurrent)
+				c.isolate(most)
 				within(t, time.Minute, "the small side is cut off", allInState(t, ContactCutOff, few...))
 				t.Log("cut off after", time.Since(began))
 				most[0].set(t, "color", "red")
@@ -82,9 +98,88 @@ func TestContactDuringAPartition(t *testing.T) {
 
 				c.partition(nil)
 				require.NoError(t, few[0].connect(t.Context(), most[0].self))
-				within(t, 30*time.Second, "all are current", allInState(t, ContactCurrent, c.nodes...))
+				within(t, 30*time.Second, "all are current", allInState(t, ContactCurrent, members...))
 				require.Equal(t, "red", few[size.few-1].get(t, "color"))
 			})
 		})
 	}
+}
+
+func TestNodeThatStartsBesideACutOffNodeIsNoWitness(t *testing.T) {
+	for _, trusted := range []bool{true, false} {
+		t.Run(fmt.Sprint("trusted=", trusted), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c, trust := newCluster(t), withConfig(func(c *Config) { c.Liveness.Trusting = trusted })
+				nodes := c.ring(5, trust)
+				time.Sleep(time.Minute) // establishes the members
+				c.isolate(nodes[1:])
+				nodes[0].awaitState(t, time.Minute, ContactCutOff)
+
+				joiner := c.start(trust, expectingPeers())
+				c.connect(joiner, nodes[0])
+				ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+				defer cancel()
+				_, err := nodes[0].topic(t).AwaitContact(ctx, ContactCurrent)
+				require.ErrorIs(t, err, context.DeadlineExceeded)
+				require.False(t, joiner.topic(t).Contact().WasCurrent)
+
+				c.partition(nil)
+				require.NoError(t, nodes[0].connect(t.Context(), nodes[1].self))
+				within(t, time.Minute, "all are current", allInState(t, ContactCurrent, c.nodes...))
+			})
+		})
+	}
+}
+
+// firstSnapshot returns the keys that a watch yields before Synced, or its error.
+func firstSnapshot(watch iter.Seq2[Event, error]) (keys []string, seq uint64, err error) {
+	for e, err := range watch {
+		if err != nil || e.Kind == Synced {
+			return keys, e.Seq, err
+		}
+		if e.Kind == Put {
+			keys = append(keys, e.New.Key)
+		}
+	}
+	panic("a watch ends with an error")
+}
+
+func TestResumeOnANewDiskWaitsForAllKeys(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		nodes := slices.SortedFunc(slices.Values(c.ring(3, trustingMembers())), func(a, b *node) int {
+			return a.self.Compare(b.self) // the smaller owner syncs first
+		})
+		for i := range 200 { // enough that their recovery outlasts the sync
+			nodes[0].set(t, fmt.Sprint("own/", i), strings.Repeat("x", 2000))
+		}
+		nodes[1].set(t, "a", "1")
+nodes[1].set(t, "b", "1")
+		c.agree(nodes...)
+		want, since, err := firstSnapshot(nodes[0].topic(t).Watch(t.Context(), ""))
+		require.NoError(t, err)
+		nodes[0].kill()
+		time.Sleep(2 * time.Second)
+
+		n := c.start(trustingMembers(), expectingPeers(), withKey(nodes[0].key))
+		<-n.Ready()
+		n.set(t, "b", "written before the sync")
+		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
+		defer cancel()
+		_, recent, err := firstSnapshot(n.topic(t).Watch(ctx, ""))
+		require.NoError(t, err)
+		_, _, err = firstSnapshot(n.topic(t).Resume(ctx, "", recent))
+		require.NoError(t, err, "a reader of this process has seen nothing newer")
+
+		time.AfterFunc(time.Minute, func() { n.reach(nodes[1]) })
+		got, _, err := firstSnapshot(n.topic(t).Resume(ctx, "", since))
+		require.NoError(t, err)
+		require.Equal(t, want, got)
+
+		n.lose()
+		n.awaitState(t, time.Minute, ContactCutOff)
+		got, _, err = firstSnapshot(n.topic(t).Resume(ctx, "", since))
+		require.NoError(t, err, "the node has been current")
+		require.Equal(t, want, got)
+	})
 }

@@ -4,6 +4,7 @@ package replica
 
 import (
 	"context"
+	"errors"
 	"iter"
 	"slices"
 	"strings"
@@ -39,8 +40,34 @@ func (t *Reader) Changes(ctx context.Context, prefix string) iter.Seq2[Event, er
 // Resume is like Watch for a reader that has seen all events up to sequence number since. It yields Synced with that number, and then
 // the later changes. The replica buffers the newest 4,096 events of this process, for up to five minutes and up to 1 MiB. If a needed
 // event is no longer buffered, Resume yields Lagged and continues as Watch does.
+//
+// If since is not a number of this process, Resume first waits until the topic has been current: see Contact.WasCurrent.
 func (t *Reader) Resume(ctx context.Context, prefix string, since uint64) iter.Seq2[Event, error] {
-	return t.watch(ctx, prefix, func(tt *topicState) iter.Seq[Event] { return tt.resumed(prefix, since) })
+	return func(yield func(Event, error) bool) {
+		if err := t.awaitResumable(ctx, since); err != nil {
+			yield(Event{}, err)
+			return
+		}
+		t.watch(ctx, prefix, func(tt *topicState) iter.Seq[Event] { return tt.resumed(prefix, since) })(yield)
+	}
+}
+
+// awaitResumable blocks while the state may be older than what a reader has seen up to sequence number since.
+func (t *Reader) awaitResumable(ctx context.Context, since uint64) error {
+	var sameProcess bool
+	err := t.do(ctx, func(_ *loop, tt *topicState) { sameProcess = tt.began <= since && since <= tt.seq })
+	if err != nil || sameProcess {
+		return err
+	}
+	for c, err := range t.WatchContact(ctx) {
+		switch {
+		case err != nil, c.WasCurrent:
+			return err
+		case errors.Is(c.Err, ErrMemoryFull):
+			return c.Err
+		}
+	}
+	return nil
 }
 
 // watch yields the events that begin returns, and then all later changes. begin runs in the loop, and its result outside of it.

@@ -103,15 +103,19 @@ type memberReader struct {
 	known  map[string]MemberState // by ID
 	listed map[string]bool        // the members of the list that is arriving; nil after it
 	synced bool
+	lastID string
 }
 
 func (r *memberReader) open(ctx context.Context, c *Client) iter.Seq2[rawEvent, error] {
 	r.listed = map[string]bool{}
-	return c.stream(ctx, followMembersPath, nil)
+	return c.streamAfter(ctx, http.MethodGet, followMembersPath, nil, nil, &r.lastID)
 }
 
 func (r *memberReader) read(e rawEvent) ([]MemberChange, error) {
-	if e.Name == EventSynced {
+	switch e.Name {
+	case EventGap: // the list follows
+		return nil, nil
+	case EventSynced:
 		return r.endList(), nil
 	}
 	m, err := decodeEvent[MemberState](e)
@@ -195,17 +199,18 @@ func (r *lockReader) read(e rawEvent) ([]Lock, error) {
 
 // ringReader reads the changes of a ring. Each connection begins with all partitions, which it compares with those that it knows.
 type ringReader struct {
-	path  string
-	query url.Values
-	held  map[ring.Partition]bool
-	first bool // the next change is the first of its connection
+	path   string
+	query  url.Values
+	held   map[ring.Partition]bool
+	lastID string
+	first  bool // the next change is the first of its connection
 }
 
 func (r *ringReader) open(ctx context.Context, c *Client) iter.Seq2[rawEvent, error] {
 	if r.first = true; r.held == nil {
 		r.held = map[ring.Partition]bool{}
 	}
-	return c.stream(ctx, r.path, r.query)
+	return c.streamAfter(ctx, http.MethodGet, r.path, r.query, nil, &r.lastID)
 }
 
 func (r *ringReader) read(e rawEvent) ([]RingChange, error) {

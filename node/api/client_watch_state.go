@@ -19,6 +19,9 @@ type WatchOptions struct {
 	// SkipUnchanged leaves out events after which the value is the same: renewals of a TTL, repeated writes and EventLost. Unless Since
 	// is set, a watch that falls behind then gets only the keys that differ, instead of EventGap and all keys.
 	SkipUnchanged bool
+	// AwaitCurrent delays the first event until the node has been current on the topic since it started. Set it if the caller
+	// keeps values from an earlier watch: after a crash, the node may have older ones. Nodes up to release 0.4 do not wait.
+	AwaitCurrent bool
 }
 
 // WatchState yields the changes of the topic in order, until ctx ends or the caller stops. An error ends the sequence. The end
@@ -26,9 +29,10 @@ type WatchOptions struct {
 // follows it. The loop body may call any method of the client.
 //
 // After WithReconnect, a restart of the node yields one event without an ID for each key that was set or deleted meanwhile. For
-// that, and for SkipUnchanged, the watch reads all its keys at the start and keeps a hash of each.
+// that, and for SkipUnchanged, the watch reads all its keys at the start and keeps a hash of each. These events wait until
+// the node is current, so they never bring back what it had stored before a crash.
 func (c *Client) WatchState(ctx context.Context, o WatchOptions) iter.Seq2[Event, error] {
-	return watchStream(ctx, c, func() streamReader[Event] { return newStateReader(c.topic, o, c.reconnect != nil || o.SkipUnchanged) })
+	return watchStream(ctx, c, func() streamReader[Event] { return newStateReader(c.topic, o, c.reconnect != nil) })
 }
 
 // stateReader reads the changes of keys.

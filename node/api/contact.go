@@ -5,9 +5,12 @@ package api
 import (
 	"context"
 	"fmt"
+	"iter"
 	"net/http"
 	"slices"
 	"strings"
+
+	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node"
@@ -84,4 +87,17 @@ func (c *Client) WithStaleWarning(warn func(state string)) *Client {
 		})
 	}
 	return &d
+}
+
+// resumeWithState returns seq. If the request resumes a stream, seq first waits while the node has nothing of topic t,
+// as on a new disk: the reader would take all that it knows for removed. t may be nil.
+func resumeWithState[T any](
+	hc huma.Context, t *replica.Topic, seq func(context.Context) iter.Seq2[T, error],
+) func(context.Context) iter.Seq2[T, error] {
+	return func(ctx context.Context) iter.Seq2[T, error] {
+		if t != nil && hc.Header(lastEventID) != "" && t.Contact().Empty {
+			_, _ = t.AwaitContact(ctx, replica.ContactCurrent, replica.ContactCutOff) // seq fails for the same reason
+		}
+		return seq(ctx)
+	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 const followMembersPath = "/v1/watch/members"
@@ -41,7 +42,8 @@ func (s *Server) followMembers(context.Context, *struct{}) (func(huma.Context), 
 		return nil, err
 	}
 	return func(hc huma.Context) {
-		relayChanges(s, hc, n.Replica().FollowMembers, func(out *sender, e replica.MemberEvent) (bool, error) {
+		follow := resumeWithState(hc, s.fullTopic(wire.Members), n.Replica().FollowMembers)
+		relayChanges(s, hc, follow, func(out *sender, e replica.MemberEvent) (bool, error) {
 			switch e.Kind {
 			case replica.Synced:
 				return false, out.sendNext(EventSynced, Synced{})

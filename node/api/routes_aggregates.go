@@ -169,7 +169,7 @@ func (s *Server) watchAggregate(ctx context.Context, in *aggregateInput) (func(h
 		}
 	}
 	return func(hc huma.Context) {
-		relay(s, hc, results, func(out *sender, r live.Result) (bool, error) {
+		relay(s, hc, resumeWithState(hc, s.fullTopic(in.Topic), results), func(out *sender, r live.Result) (bool, error) {
 			return false, out.sendLatest(EventAggregate, aggregateOf(r, in.Samples))
 		})
 	}, nil

@@ -258,7 +258,7 @@ func (s *Server) watchRing(ctx context.Context, in *ringWatchInput) (func(huma.C
 	}
 	watch := func(ctx context.Context) iter.Seq2[live.Change, error] { return r.Watch(ctx, in.Replicas) }
 	return func(hc huma.Context) {
-		relayChanges(s, hc, watch, func(out *sender, c live.Change) (bool, error) {
+		relayChanges(s, hc, resumeWithState(hc, s.fullTopic(in.Topic), watch), func(out *sender, c live.Change) (bool, error) {
 			return false, out.sendNext(EventRing, RingChange{
 				Fingerprint: c.Fingerprint.String(), Member: c.Member,
 				Gained: append([]ring.Partition{}, c.Gained...), Lost: append([]ring.Partition{}, c.Lost...), // [] rather than null

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"math"
 	"net/http"
 	"slices"
 	"strconv"
@@ -31,7 +32,7 @@ type watchInput struct {
 	TopicParam
 	Prefix      string `query:"prefix" maxLength:"256"`
 	Initial     bool   `query:"initial" doc:"first send the existing entries as put events, followed by synced; ignored with since"`
-	Since       string `query:"since" pattern:"^[0-9]{1,20}$" patternDescription:"decimal digits" doc:"resume after this event ID, or after Last-Event-ID if that is larger: send synced and the later events or, if the node no longer has all of them, send gap and continue as with initial"`
+	Since       string `query:"since" pattern:"^[0-9]{1,20}$" patternDescription:"decimal digits" doc:"resume after this event ID, or after Last-Event-ID if that is larger: send synced and the later events or, if the node no longer has all of them, send gap and continue as with initial. An ID that this process has not issued first waits until the topic has been current"`
 	LastEventID string `header:"Last-Event-ID" pattern:"^[0-9]{1,20}$" patternDescription:"decimal digits" hidden:"true"` // see resumeParam
 
 	Exact         bool `query:"exact" doc:"prefix is a whole key: leave out longer ones"`
@@ -111,7 +112,9 @@ func (w *stateWriter) write(out *sender, e replica.Event) (done bool, err error)
 		return false, nil
 	}
 	if e.Kind == replica.Lagged {
-		w.server.metrics.gaps.Inc()
+		if w.last != math.MaxUint64 { // with that ID, a client asks for a current snapshot
+			w.server.metrics.gaps.Inc()
+		}
 		w.behind, w.snapshot, w.live = true, true, false
 		return false, nil
 	}

@@ -91,6 +91,7 @@ type Change struct {
 
 // Watch yields Put for each key that begins with prefix, then Synced, and then every change. A loop that falls too far
 // behind gets all keys again, the deletions that it has missed, and another Synced. The watch keeps a hash of each key.
+// After a restart of the node, it continues only once the node is current.
 func (c *Client) Watch(ctx context.Context, prefix string) iter.Seq2[Change, error] {
 	return func(yield func(Change, error) bool) { follow(ctx, c, yield, c.keyStream(ctx, prefix, yield)) }
 }
@@ -99,7 +100,8 @@ func (c *Client) Watch(ctx context.Context, prefix string) iter.Seq2[Change, err
 func (c *Client) keyStream(
 	ctx context.Context, prefix string, yield func(Change, error) bool,
 ) func(*apiclient.Conn) error {
-	watch := apiclient.NewStateWatch(c.cfg.Topic, apiclient.StateOptions{Prefix: prefix, Initial: true}, true)
+	options := apiclient.StateOptions{Prefix: prefix, Initial: true, AwaitCurrent: c.cfg.RequireCurrent}
+	watch := apiclient.NewStateWatch(c.cfg.Topic, options, true)
 	read := func(e apiclient.Event) (changes []Change, err error) {
 		v := Change{Kind: Kind(e.Name)}
 		if err := json.Unmarshal(e.Data, &v); err != nil {

@@ -31,8 +31,9 @@ func (c *Client) Members(ctx context.Context) ([]Member, error) {
 // WatchMembers yields all members, sorted by ID, at the start and after each change. Do not modify their tags.
 func (c *Client) WatchMembers(ctx context.Context) iter.Seq2[[]Member, error] {
 	return func(yield func([]Member, error) bool) {
+		var lastID string // it tells a restarted node that the caller has had a list
 		follow(ctx, c, yield, func(conn *apiclient.Conn) error {
-			events := conn.Stream(ctx, http.MethodGet, "/v1/watch/members", nil, nil, new(string))
+			events := conn.Stream(ctx, http.MethodGet, "/v1/watch/members", nil, nil, &lastID)
 			return apiclient.Relay(events, memberReader(), yield)
 		})
 	}

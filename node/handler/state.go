@@ -42,7 +42,7 @@ func (h *handler) followState(ctx context.Context, prefix string, started func()
 	defer j.close()
 	f := &stateFollower{
 		h: h, topic: topic, prefix: prefix, journal: j, backlog: newBacklog(j), history: h.newcomer(ctx, topic, j, !found),
-		baseline: !found, snapshot: map[subject]bool{},
+		baseline: !found,
 	}
 	if found {
 		j.rewrite()
@@ -55,6 +55,12 @@ func (h *handler) followState(ctx context.Context, prefix string, started func()
 			f.backlog.release()
 		}
 	})()
+	if found && !topic.Contact().WasCurrent {
+		if err := f.followOwnWrites(ctx, started); err != nil {
+			return err
+		}
+	}
+	f.snapshot = map[subject]bool{}
 	for e, err := range topic.Watch(ctx, prefix) {
 		switch {
 		case err != nil:
@@ -66,11 +72,34 @@ func (h *handler) followState(ctx context.Context, prefix string, started func()
 			started()
 		case e.Kind == replica.Lagged:
 			f.snapshot = map[subject]bool{}
-		case e.Kind != replica.Lost && !strings.HasPrefix(e.New.Key, gossipstate.LayerPrefix):
+		case isKeyChange(e):
 			f.observe(e)
 		}
 	}
 	return nil
+}
+
+// followOwnWrites handles only the writes on this node, until the topic is current. Any other value may
+// be older than that in the journal. The snapshot that follows has all that is skipped here.
+func (f *stateFollower) followOwnWrites(ctx context.Context, started func()) error {
+	defer background(ctx, func(ctx context.Context) {
+		for e := range f.topic.Changes(ctx, f.prefix) {
+			started()
+			if e.Cause == replica.CauseWrite && isKeyChange(e) {
+				f.observe(e)
+			}
+		}
+	})()
+	for c, err := range f.topic.WatchContact(ctx) {
+		if err != nil || c.WasCurrent {
+			return err
+		}
+	}
+	return nil
+}
+
+func isKeyChange(e replica.Event) bool {
+	return e.Kind != replica.Lost && !strings.HasPrefix(e.New.Key, gossipstate.LayerPrefix)
 }
 
 func (f *stateFollower) subjectOf(v replica.Value) subject {

@@ -11,6 +11,9 @@ import (
 	"strings"
 )
 
+// foreignID is an event ID that no process issues. A node answers it with a gap and a snapshot, once it has been current.
+const foreignID = "18446744073709551615"
+
 // StateOptions is api.WatchOptions, which documents the fields.
 type StateOptions struct {
 	Prefix        string
@@ -18,6 +21,7 @@ type StateOptions struct {
 	Since         *uint64
 	Exact         bool
 	SkipUnchanged bool
+	AwaitCurrent  bool
 }
 
 // Entry is what a StateWatch needs of an event's data.
@@ -54,8 +58,9 @@ type entryMark struct {
 	owner   string
 }
 
-// NewStateWatch returns a watch of a topic. Reconnecting and SkipUnchanged need compares.
+// NewStateWatch returns a watch of a topic. Reconnecting needs compares.
 func NewStateWatch(topic string, o StateOptions, compares bool) *StateWatch {
+	compares = compares || o.SkipUnchanged || o.AwaitCurrent
 	w := &StateWatch{topic: topic, options: o, compares: compares, since: o.Since, unsynced: true}
 	if o.Since == nil {
 		w.known, w.mute = map[entryID]entryMark{}, !o.Initial
@@ -70,6 +75,9 @@ func (w *StateWatch) Open(ctx context.Context, c *Conn) iter.Seq2[Event, error] 
 	switch {
 	case w.since != nil:
 		query.Set("since", strconv.FormatUint(*w.since, 10))
+	case w.options.AwaitCurrent, len(w.known) > 0: // in the latter case, a snapshot was interrupted
+		query.Set("since", foreignID)
+		w.snapshot = map[entryID]bool{}
 	case w.compares || w.options.Initial:
 		query.Set("initial", "true")
 		w.snapshot = map[entryID]bool{}

@@ -86,7 +86,7 @@ func (k *keys) catchUp(ctx context.Context) error {
 
 // checkSynced returns an error while this node may lack keys. A client would take those for deleted.
 func (k *keys) checkSynced(ctx context.Context) error {
-	if c := k.topic.Contact(); c.State == replica.ContactSyncing || c.State == replica.ContactNotAdmitted {
+	if c := k.topic.Contact(); !c.WasCurrent || c.State == replica.ContactSyncing || c.State == replica.ContactNotAdmitted {
 		return errors.New("the keys are not available: " + c.String())
 	}
 	select {
