@@ -217,7 +217,7 @@ var explanations = [...]Explanation{
 	{CodeConsensusRefused, ExitConflict, 409, "the request to the voter group is impossible or unsafe now: the error says why"},
 	{CodeConsensusReplaced, ExitConflict, 409, "the voters have founded a group that does not continue the one this node knows, so its fencing tokens and record numbers mean nothing there: accept the new group with 'p2pnode consensus reset'"},
 	{CodeConsensusRolledBack, ExitConflict, 409, "the voters have lost log entries that a node had seen, as after a restore of their disks, and would repeat record numbers and fencing tokens: run 'p2pnode consensus recover' on the voter with the highest index"},
-	{CodeCutOff, 0, 0, "this node has lost most other members to silence, or has no path to most holders of a topic: reads may be out of date, and writes merge when the partition ends; retire or forget members that are gone for good"},
+	{CodeCutOff, 0, 0, "this node has lost most other members to silence, or has no path to most holders of a topic: reads may be out of date, and writes merge when the partition ends; retire or forget members that are gone for good; a node is also cut off while it lacks keys that exceed its state.max_memory or the limits of its profile"},
 	{CodeDataDirLocked, ExitConflict, 0, "another process is using the data directory: give each node its own --home"},
 	{CodeDiskFull, ExitResource, 503, "the disk that holds the data directory is full; the stored data remains valid"},
 	{CodeDuplicateName, 0, 0, "several members use one name; under an authority it refers only to the first, until that is retired: restart the others with another --name"},

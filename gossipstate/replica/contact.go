@@ -27,6 +27,7 @@ const (
 	ContactCurrent ContactState = "current"
 	// ContactCutOff means that the node has lost most other members to silence, or has no path to most live holders.
 	// It lasts until the next sync after that. A Follower is cut off while it is connected to no member that is current.
+	// A Replica is also cut off while it lacks state that exceeds its memory budget or its limits: see Contact.Err.
 	ContactCutOff ContactState = "cut-off"
 	// ContactNotAdmitted means that the node is not a member of a network with authorities.
 	ContactNotAdmitted ContactState = "not-admitted"
@@ -41,6 +42,7 @@ type Contact struct {
 	Last    time.Time // the latest proof of life of another holder; zero if there is none
 	Missing []string  // the names, or else peer IDs, of the members whose absence is the reason for State; read-only
 	// Err is why a Follower cannot become current by itself: ErrNotAdmitted, ErrWrongNetwork or ErrMemoryFull, wrapped.
+	// For a Replica, it is set if state that it cannot hold is the only reason for ContactCutOff.
 	Err error `json:"-"`
 	// WasCurrent reports whether the topic has been current in this process. Until then the node may show older values
 	// than its previous process did, since a crash loses the changes that it had received last.
@@ -146,12 +148,29 @@ var contactStates = map[contact.State]ContactState{
 	contact.CutOff: ContactCutOff, contact.NotAdmitted: ContactNotAdmitted,
 }
 
+var errIncomplete = errors.New("this node lacks state")
+
+// incompleteError explains a decision with contact.Result.Incomplete.
+func (r *Replica) incompleteError(h *holder.Holder, topic string) error {
+	switch {
+	case r.follows:
+		return r.memoryFull()
+	case h.ExceedsLimits(topic):
+		return fmt.Errorf("%w of topic %s, because a member owns more than its limits allow: "+
+			"delete keys, or give it the profile or the Config.LargeState of that member", errIncomplete, topic)
+	}
+	return fmt.Errorf("%w of topic %s, because its state.max_memory is full", errIncomplete, topic)
+}
+
 // publishContacts makes the holder's latest decisions visible to other goroutines. fault is that of a follower, or nil.
 func (r *Replica) publishContacts(h *holder.Holder, fault error) {
 	old := r.contacts.Load()
 	list := &contactList{topics: map[string]Contact{}, changed: old.changed}
 	for name, result := range h.Contacts() {
 		c := Contact{Topic: name, State: contactStates[result.State], Empty: h.Empty(name), Last: result.Last, Err: fault}
+		if result.Incomplete && fault == nil {
+			c.Err = r.incompleteError(h, name)
+		}
 		if fault != nil && c.State == ContactCurrent {
 			c.State = ContactSyncing
 		}

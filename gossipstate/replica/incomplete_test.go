@@ -41,3 +41,48 @@ func TestARejectedCopyIsNotFetchedAgain(t *testing.T) {
 		})
 	}
 }
+
+func (n *node) isCurrent(t *testing.T) bool { return n.topic(t).Contact().State == ContactCurrent }
+
+func TestAFullReplicaIsNeitherCurrentNorASource(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		writer, full := c.start(), c.start()
+		c.connect(full, writer)
+		time.Sleep(time.Minute)
+		full.limitMemory(t, 100_000)
+		writer.large(t, "doc/", 3)
+		within(t, time.Minute, "it rejects the copy", func() bool { return len(full.room(t).Refused) == 1 })
+		require.Equal(t, ContactCutOff, full.topic(t).Contact().State)
+		_, topics := full.backUp(t)
+		require.ErrorContains(t, topics[0].Missing, "state.max_memory is full")
+
+		require.NoError(t, writer.Leave(t.Context()))
+		writer.kill()
+		joiner, follower := c.start(), c.start(asFollower())
+		c.connect(joiner, full)
+		c.connect(follower, full)
+		for range 20 { // longer than holder.LackingFor
+			time.Sleep(time.Minute)
+			require.False(t, full.isCurrent(t))
+			require.False(t, joiner.isCurrent(t))
+			require.False(t, follower.isCurrent(t))
+		}
+	})
+}
+
+func TestAReplicaIsNotCurrentWhileACopyExceedsItsLimits(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		writer := c.start(withLargeState())
+		writer.large(t, "doc/", 20)
+		small := c.start()
+		c.connect(small, writer)
+		within(t, time.Minute, "it learns why", func() bool { return small.topic(t).Contact().Err != nil })
+		_, topics := small.backUp(t)
+		require.ErrorContains(t, topics[0].Missing, "more than its limits allow")
+		writer.deleteLarge(t, "doc/", 19)
+		within(t, time.Minute, "it is current", func() bool { return small.isCurrent(t) })
+		require.NotEmpty(t, small.get(t, "doc/19"))
+	})
+}

@@ -16,7 +16,8 @@
 // namespace must match the operations that produced it. Every copy on a disk must be one that its owner signed.
 // After every status change, no running and connected node may be reported
 // dead; this check is skipped while [Config.Loss] or [Config.Break] is set. [Sim.CheckConverged] checks whole states: equal replicas
-// must have equal counts and nothing to send to each other.
+// must have equal counts and nothing to send to each other. After every event, a node that lacks an update which it has
+// rejected must not be current.
 //
 // Signatures are really made and verified. With [Config.VerifyOnce], each distinct message is decoded and verified once for all
 // nodes, which changes only the running time.

@@ -27,6 +27,8 @@ type process struct {
 	topic [topics]*topic
 	cpu   runQueue
 
+	rejections []rejection
+
 	links     []*link // by the node's edges; nil: not connected
 	sessions  []*session
 	tree      *tree.Tree // of the main topic
@@ -144,6 +146,7 @@ func (p *process) afterEvent() {
 		return
 	}
 	p.CheckAdmitted(p.s.now())
+	p.checkComplete()
 	p.runEngine()
 	p.flushPushes()
 	p.setTimer()

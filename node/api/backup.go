@@ -135,7 +135,7 @@ func (s *Server) writeBackup(ctx context.Context, n *node.Node, out io.Writer) e
 	}
 	for _, t := range topics {
 		if t.Missing != nil {
-			report.lacks(fmt.Sprintf("topic %s: %v", t.Name, t.Missing), "start a node that holds the topic, or make the backup there")
+			report.lacks(fmt.Sprintf("topic %s: %v", t.Name, t.Missing), "start a node that holds the topic, or make the backup on one that is current")
 		}
 		if t.Missing == nil || t.Keys+t.Owned+t.Work > 0 {
 			report.Topics = append(report.Topics, BackupTopic{t.Name, t.Keys, t.Owned, t.Work})

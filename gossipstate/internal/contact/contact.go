@@ -1,8 +1,8 @@
 // Package contact decides, for each topic of a node, whether the node's copy can stand for the network's.
 //
 // A topic is synced once the node has fetched it from a holder that has the topic's state, or has met every holder that
-// could have it. A synced topic is current unless the node has lost most of the other members to silence, or has no
-// path to most of the topic's live holders.
+// could have it. A synced topic is current unless the node has lost most of the other members to silence, has no
+// path to most of the topic's live holders, or lacks state that it has refused.
 //
 // The package is pure: it has no goroutines, clock or I/O.
 package contact
@@ -26,6 +26,7 @@ const (
 	Empty                    // like Syncing, but it has never had the topic's state
 	CutOff                   // it has synced, but may be missing changes
 	NotAdmitted              // the network refuses it
+	Withholding              // only in a hello: it is current, but has copies that exceed the initiator's limits
 )
 
 // Member is another member, as this node sees it.
@@ -59,6 +60,8 @@ type View struct {
 	Holds func(member wire.ID, topic string) bool
 	// Unreachable lists, by topic, the live holders to which no chain of holders leads.
 	Unreachable map[string][]wire.ID
+	// Incomplete lists the topics on which the node lacks state that it cannot hold.
+	Incomplete []string
 }
 
 // Result is the decision on one topic.
@@ -68,12 +71,14 @@ type Result struct {
 	Missing []wire.ID // the holders whose absence is the reason for State
 	Fetch   []wire.ID // the live holders with which a sync may improve State
 	Source  wire.ID   // the member through which a follower is current
+
+	Incomplete bool // View.Incomplete is the only reason why State is not Current
 }
 
 // Memory is what a node stores for its next process. All lists are sorted.
 type Memory struct {
 	Held   []string  // the topics whose state the store has had
-	Behind []string  // those of Held that were waiting for a holder that is gone
+	Behind []string  // those of Held that were waiting for a holder that is gone, or were incomplete
 	Lost   []wire.ID // the dead members that still count towards a partition
 }
 

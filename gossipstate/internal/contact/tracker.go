@@ -27,9 +27,9 @@ type topic struct {
 	stored bool             // this process found the topic's state in the store
 	behind bool             // see Memory.Behind
 	synced bool             // the first sync is done, or there was nothing to fetch
-	stale  bool             // the node has been cut off or refused since its last sync
+	stale  bool             // the node has been cut off, refused or incomplete since its last sync
 	near   map[wire.ID]bool // while stale: the holders that were cut off together with this node
-	empty  map[wire.ID]bool // until synced: the holders that turned out to be Empty
+	empty  map[wire.ID]bool // until synced, and while stale: the holders that have reported Empty
 
 	source    wire.ID // of a follower: its latest source, or zero
 	hasSource bool    // source still is one
@@ -80,14 +80,15 @@ func (t *Tracker) Synced(name string, peer wire.ID, theirs State) {
 	if name == wire.Members {
 		t.partition.synced(peer, theirs, !tp.synced)
 	}
+	if theirs == Empty { // it vouches only for its own keys
+		if len(tp.empty) < liveness.MaxMembers {
+			tp.empty[peer] = true
+		}
+		return
+	}
+	tp.synced = true
 	if theirs != CutOff || !tp.near[peer] {
 		tp.stale = false
-	}
-	switch {
-	case theirs != Empty:
-		tp.synced = true
-	case !tp.synced && len(tp.empty) < liveness.MaxMembers:
-		tp.empty[peer] = true
 	}
 }
 
@@ -130,7 +131,14 @@ func (t *Tracker) decide(v *View, name string, silent []wire.ID) Result {
 	tp, live := t.topic(name), t.live
 	if !v.Admitted {
 		tp.stale, tp.near, tp.hasSource = true, nil, false
+		if tp.synced {
+			clear(tp.empty)
+		}
 		return Result{State: NotAdmitted}
+	}
+	incomplete := slices.Contains(v.Incomplete, name)
+	if incomplete && len(tp.empty) > 0 {
+		tp.synced = true // a better source would not help, and every holder may be as full
 	}
 	if !tp.synced {
 		awaited := t.awaited(tp)
@@ -139,17 +147,26 @@ func (t *Tracker) decide(v *View, name string, silent []wire.ID) Result {
 		}
 		tp.synced = true
 	}
-	tp.behind = false
-	clear(tp.empty)
+	tp.behind = incomplete
+	if !tp.stale || incomplete {
+		clear(tp.empty)
+	}
 	switch unreachable := v.Unreachable[name]; {
 	case v.Follower:
-		return t.follow(tp, live)
+		r := t.follow(tp, live)
+		if incomplete && r.State == Current {
+			r.State, r.Incomplete = Syncing, true
+		}
+		return r
 	case len(silent) > 0:
 		return tp.cutOff(silent, live)
 	case 2*len(unreachable) > len(live):
 		return tp.cutOff(unreachable, live)
-	case tp.stale && len(live) > 0:
-		if !slices.ContainsFunc(live, func(m *Member) bool { return !tp.near[m.ID] }) {
+	case incomplete:
+		tp.stale, tp.near = true, nil // the node remembers only a part of what it refuses, so it needs a sync afterwards
+		return Result{State: CutOff, Incomplete: true}
+	case tp.stale && slices.ContainsFunc(live, func(m *Member) bool { return !tp.empty[m.ID] }):
+		if !slices.ContainsFunc(live, func(m *Member) bool { return !tp.near[m.ID] && !tp.empty[m.ID] }) {
 			tp.near = nil // no holder has returned, so any sync will do
 		}
 		return Result{State: CutOff, Fetch: idsOf(live)}
@@ -168,6 +185,7 @@ func (tp *topic) cutOff(missing []wire.ID, live []*Member) Result {
 		delete(near, id)
 	}
 	tp.stale, tp.near = true, near
+	clear(tp.empty)
 	return Result{State: CutOff, Missing: missing}
 }
 

@@ -37,6 +37,8 @@ type contactState struct {
 	tracker     *contact.Tracker
 	results     map[string]contact.Result
 	admitted    bool          // at the latest decision
+	incomplete  []string      // likewise
+	outdated    bool          // another topic has become incomplete since then
 	stored      storedContact // the contactRecord
 	hasRecord   bool          // the store has it
 	seen        []string      // the topics that members have ever listed, sorted
@@ -146,9 +148,10 @@ func (h *Holder) contactIsSteady(now time.Time) bool {
 	return h.Peers.Neighbours(nil) == len(c.neighbours)
 }
 
-// CheckAdmitted decides at once if the network has begun or ceased to admit this node. Call it after each input.
+// CheckAdmitted decides at once if the network has begun or ceased to admit this node, or if the node has begun to
+// refuse state. Call it after each input.
 func (h *Holder) CheckAdmitted(now time.Time) {
-	if h.contact.admitted != h.Admitted() {
+	if h.contact.admitted != h.Admitted() || h.contact.outdated {
 		h.DecideContact(now)
 	}
 }
@@ -157,18 +160,19 @@ func (h *Holder) CheckAdmitted(now time.Time) {
 func (h *Holder) DecideContact(now time.Time) {
 	c := &h.contact
 	h.readMembers()
-	c.admitted = h.Admitted()
+	c.admitted, c.incomplete, c.outdated = h.Admitted(), h.incompleteTopics(), false
 	h.noteTopics()
 	starting := h.cfg.FirstSync > 0 && !h.Me.Published
 	v := contact.View{
 		Now: now, Admitted: c.admitted, Follower: h.cfg.Follower, Members: c.members, Topics: h.names,
+		Incomplete:   c.incomplete,
 		ExpectsPeers: h.env.ExpectsPeers(h.Empty(wire.Members)) || h.cfg.Follower || starting,
 		Holds:        func(member wire.ID, topic string) bool { return h.Holding(member, topic) != Lacks },
 		Unreachable:  map[string][]wire.ID{},
 	}
 	for _, name := range h.names {
 		for _, id := range h.env.Unreachable(name) {
-			if h.cfg.Trusted || h.Established(id) {
+			if h.proven(id) {
 				v.Unreachable[name] = append(v.Unreachable[name], id)
 			}
 		}
@@ -213,6 +217,7 @@ func (s *Sync) Witnessed() {
 	}
 	for _, name := range h.names {
 		if _, _, both := s.Owners(name); both && !s.mayHaveWithheld(name) && !s.awaitsOwn(name) {
+			s.noteWithheld(name)
 			h.contact.tracker.Synced(name, s.peer, s.TheirContact(name))
 		}
 	}
@@ -223,11 +228,18 @@ func (s *Sync) Witnessed() {
 }
 
 // reportedContact returns the state of a topic for a hello. A node that still withholds its own keys is not current for others.
-func (h *Holder) reportedContact(topic string) contact.State {
+func (h *Holder) reportedContact(topic string, peer wire.ID) contact.State {
 	state := h.contact.tracker.Report(topic)
 	starting := !h.Me.Published && !h.cfg.Follower
-	if starting && topic != wire.Members && state != contact.Empty {
+	switch {
+	case state == contact.Empty:
+	case slices.Contains(h.contact.incomplete, topic):
+		return h.reportIncomplete(topic)
+	case topic == wire.Members:
+	case starting, h.topics[topic].unrenewed != nil:
 		return contact.Syncing
+	case state == contact.Current && h.withholdsFrom(peer, topic):
+		return contact.Withholding
 	}
 	return state
 }
@@ -258,7 +270,7 @@ func (s *Sync) awaitsOwn(topic string) bool {
 // TheirContact returns the state of a topic that the peer has reported in its hello.
 func (s *Sync) TheirContact(topic string) contact.State {
 	for _, sum := range s.theirs {
-		if state := contact.State(sum.Contact); sum.Topic == topic && state <= contact.NotAdmitted {
+		if state := contact.State(sum.Contact); sum.Topic == topic && state <= contact.Withholding {
 			return state
 		}
 	}
@@ -277,7 +289,7 @@ func (h *Holder) CheckSources(now time.Time) (unserved []string) {
 		if source != nil && now.Sub(source.synced[name]) >= h.cfg.AntiEntropy && !source.Syncing {
 			source.SyncAt = now
 		}
-		if result.State != contact.Current && !h.syncWithHolders(name, now) {
+		if result.State != contact.Current && !result.Incomplete && !h.syncWithHolders(name, now) {
 			unserved = append(unserved, name)
 		}
 	}

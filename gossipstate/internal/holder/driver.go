@@ -74,6 +74,8 @@ type Driver interface {
 
 // Tracer lets the simulator check single steps.
 type Tracer interface {
+	// Rejected follows the rejection of an update for lack of memory.
+	Rejected(tt *Topic, d *gossipstate.Digest)
 	// Prepared precedes the installation of a change of this node's own namespace, unless that cannot be stored.
 	// mutations is nil for a merge of lost writes.
 	Prepared(tt *Topic, p *gossipstate.Pending, mutations []gossipstate.Mutation)

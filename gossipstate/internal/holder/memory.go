@@ -76,6 +76,7 @@ type lackingCopy struct {
 	at      time.Time
 	retry   time.Duration // see changedRetry
 	evicted bool          // it was held, and made space for another
+	proven  bool          // see Holder.proven; it stays set if the owner stops
 }
 
 func newMemoryBudget(cfg *Config) memoryBudget {
@@ -225,6 +226,7 @@ func (m *memoryBudget) shouldShrink(forgotten uint64) bool {
 func (m *memoryBudget) reject(h *Holder, tt *Topic, c lackingCopy) {
 	key := tt.Key(c.digest.Owner)
 	h.pulls.Drop(key)
+	h.noteIncomplete(tt.Name)
 	m.rejected.add(tt.Name, &c.digest, c.at)
 	old, known := m.lacking[key]
 	if known && c.digest.Compare(&old.digest) < 0 {
@@ -232,6 +234,7 @@ func (m *memoryBudget) reject(h *Holder, tt *Topic, c lackingCopy) {
 	}
 	if known || len(m.lacking) < h.share(key.Owner, maxRejected) {
 		c.retry = max(old.retry, changedRetry)
+		c.proven = old.proven || h.proven(key.Owner)
 		m.lacking[key], m.exceeded = c, true
 	}
 }
@@ -437,6 +440,9 @@ func (h *Holder) reserveMemory(tt *Topic, d *gossipstate.Digest, a Arrival, now 
 		return true
 	}
 	h.count(countDropped, "replica_full")
+	if h.cfg.Tracer != nil {
+		h.cfg.Tracer.Rejected(tt, d)
+	}
 	if a.Cause != CauseImport && !tt.covers(d) { // an import reports the rejection to its caller
 		h.memory.reject(h, tt, lackingCopy{digest: *d, from: a.From, at: now})
 	}

@@ -132,7 +132,7 @@ func (h *Holder) summaries(l *Link, topics []string) []wire.SyncSummary {
 		sum := wire.SyncSummary{Topic: name, Owners: uint64(tt.items.Len())}
 		if l != nil {
 			sum.Fingerprint = h.Sketch(l, tt).Fingerprint()
-			sum.Contact = uint32(h.reportedContact(name))
+			sum.Contact = uint32(h.reportedContact(name, l.Owner))
 		}
 		all = append(all, sum)
 	}

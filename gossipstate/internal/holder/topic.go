@@ -35,6 +35,7 @@ type Topic struct {
 	salvaged   []wire.Entry             // entries read from this node's damaged copy, kept until they are signed again
 	lost       *recovery.Inbox          // states of this node that peers have handed back
 	formerWork formerWork
+	withheldBy wire.ID // the member that has reported contact.Withholding, or zero
 	// unrenewed is why this node's state of an earlier generation could not be signed again. Until it is, nothing else may
 	// be signed, because that would also publish the keys that the node must give up.
 	unrenewed error

@@ -6,7 +6,6 @@ package live
 import (
 	"cmp"
 	"context"
-	"slices"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -101,11 +100,8 @@ func (u outage) next(cutOff bool, members []replica.Member, now time.Time) outag
 
 // watchContact wakes the reader whenever the topic's state changes.
 func (r *reader) watchContact(ctx context.Context) (err error) {
-	for last := (replica.Contact{}); err == nil; r.note(func(*changes) {}) {
-		others := slices.DeleteFunc([]replica.ContactState{
-			replica.ContactSyncing, replica.ContactCurrent, replica.ContactCutOff, replica.ContactNotAdmitted,
-		}, func(s replica.ContactState) bool { return s == last.State })
-		last, err = r.s.topic.AwaitContact(ctx, others...)
+	for _, err = range r.s.topic.WatchContact(ctx) {
+		r.note(func(*changes) {})
 	}
 	return err
 }

@@ -162,12 +162,13 @@ func (r *reader) applyPending(ctx context.Context) error {
 	for id, n := range c.nodes {
 		r.owner(id).setNode(n)
 	}
-	now, state := time.Now(), r.s.topic.Contact().State
+	now, contact := time.Now(), r.s.topic.Contact()
 	partial, err := r.applyKeys(ctx, c)
 	if err != nil {
 		return err
 	}
-	if err := r.readMembers(ctx, c.owners, state == replica.ContactCutOff); err != nil {
+	partitioned := contact.State == replica.ContactCutOff && contact.Err == nil // a full node still detects failures
+	if err := r.readMembers(ctx, c.owners, partitioned); err != nil {
 		return err
 	}
 	var updates []service.Update
@@ -192,7 +193,7 @@ func (r *reader) applyPending(ctx context.Context) error {
 	if len(updates) > 0 {
 		r.catalog = r.catalog.With(updates...)
 	}
-	r.publish(state)
+	r.publish(contact.State)
 	return nil
 }
 

@@ -37,11 +37,14 @@ func ContactProblem(c replica.Contact) feature.Problem {
 	return feature.Warn(string(c.State), c.String(), hint)
 }
 
-// contactProblems returns one problem for each set of missing members. The checks sync and access cover the states
-// that have other reasons. Only a topic of which the node has nothing is an error.
+// contactProblems returns one problem for each set of missing members, or one for refused state. The checks sync and access
+// cover the states that have other reasons. Only a topic of which the node has nothing is an error.
 func contactProblems(contacts []replica.Contact, now time.Time) (all []feature.Problem) {
 	var reported []string
 	for _, c := range slices.Concat(contacts[1:], contacts[:1]) { // members matters least to a user
+		if c.Err != nil && len(all) == 0 {
+			all = append(all, feature.Warn(string(c.State), c.String(), "p2pnode errors cut-off"))
+		}
 		if len(c.Missing) == 0 || (slices.Equal(c.Missing, reported) && !c.Empty) {
 			continue
 		}

@@ -1,0 +1,52 @@
+// This file checks that a node which lacks an update that it has rejected is not current.
+
+package sim
+
+import (
+	"slices"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/contact"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// rejection is an update that a process has rejected. The list of them is independent of the holder's own.
+type rejection struct {
+	topic  string
+	digest wire.Digest
+}
+
+func (d driver) Rejected(tt *holder.Topic, digest *wire.Digest) {
+	if r := (rejection{tt.Name, *digest}); !slices.Contains(d.p.rejections, r) {
+		d.p.rejections = append(d.p.rejections, r)
+	}
+}
+
+// covers reports whether p has the rejected update, or a later one.
+func (p *process) covers(r rejection) bool {
+	tt := p.Topic(r.topic)
+	if tt == nil {
+		return false
+	}
+	held, _, ok := tt.State.Digest(r.digest.Owner)
+	return ok && held.Compare(&r.digest) >= 0
+}
+
+// checkComplete fails the run if p is current without a rejected update that a running node has. An update no longer counts
+// once its owner has been removed.
+func (p *process) checkComplete() {
+	p.rejections = slices.DeleteFunc(p.rejections, func(r rejection) bool {
+		owner := p.s.byID[r.digest.Owner]
+		forgotten := r.topic != wire.Members && !p.IsMember(owner.id)
+		return p.covers(r) || forgotten || !p.admits(owner)
+	})
+	for _, r := range p.rejections {
+		if p.Contacts()[r.topic].State != contact.Current {
+			continue
+		}
+		if slices.ContainsFunc(p.s.nodes, func(n *node) bool { return n.proc != nil && n.proc.covers(r) }) {
+			p.s.fail("node %d is current on %s without version %d of node %d, which it has rejected",
+				p.node.index, r.topic, r.digest.Version, p.s.byID[r.digest.Owner].index)
+		}
+	}
+}
