@@ -154,7 +154,7 @@ func TestResumeOnANewDiskWaitsForAllKeys(t *testing.T) {
 			nodes[0].set(t, fmt.Sprint("own/", i), strings.Repeat("x", 2000))
 		}
 		nodes[1].set(t, "a", "1")
-nodes[1].set(t, "b", "1")
+		nodes[1].set(t, "b", "1")
 		c.agree(nodes...)
 		want, since, err := firstSnapshot(nodes[0].topic(t).Watch(t.Context(), ""))
 		require.NoError(t, err)
