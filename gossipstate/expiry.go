@@ -137,10 +137,9 @@ func (s *State) Expire(now time.Time) (events []Event) {
 		before[owner] = x.horizon(owner)
 	}
 	x.advance(now)
-	maps.DeleteFunc(x.next, func(owner ID, _ uint64) bool { return s.owners[owner] == nil })
 	var moved []ID
 	for owner, at := range x.next {
-		if horizon := x.horizon(owner); at <= horizon || horizon < before[owner] {
+		if horizon := x.horizon(owner); at <= horizon || horizon < before[owner] || s.owners[owner] == nil {
 			moved = append(moved, owner)
 		}
 	}
@@ -180,7 +179,7 @@ func (s *State) moveHorizon(events []Event, owner ID, before uint64) []Event {
 	horizon := x.horizon(owner)
 	delete(x.next, owner)
 	var crossed []Record
-	s.owners[owner].tree.top.eachExpiring(func(e *Entry) {
+	s.eachExpiring(owner, func(e *Entry) {
 		if e.Expires > horizon {
 			x.track(owner, e)
 		} else if _, known := x.next[owner]; !known {
@@ -200,4 +199,17 @@ func (s *State) moveHorizon(events []Event, owner ID, before uint64) []Event {
 		}
 	}
 	return events
+}
+
+// eachExpiring calls f for the values of owner that have an expiry, including those that are only pinned.
+func (s *State) eachExpiring(owner ID, f func(*Entry)) {
+	if held := s.owners[owner]; held != nil {
+		held.tree.top.eachExpiring(f)
+	}
+	s.merged.pins.Scan(func(key string, r Record) bool {
+		if r.Owner == owner && r.Live() && r.Entry.Expires != 0 && s.GetOwned(owner, key) != r {
+			f(r.Entry)
+		}
+		return true
+	})
 }

@@ -37,7 +37,7 @@ func (s *State) collect(p *Pending, forgetBefore uint64, rank int) {
 	d := &p.next.digest
 	c := collector{
 		state: s, self: d.Owner, forgetBefore: forgetBefore, rank: rank,
-		quota: p.quota, limit: p.limit, lastKept: p.next.needed,
+		quota: p.quota, limit: p.limit, lastKept: p.next.needed, signing: d.Version,
 	}
 	for {
 		oldest := c.next(&p.next.tree)
@@ -71,7 +71,10 @@ func (s *State) CanForget(owner ID, forgetBefore uint64) bool {
 		return false
 	}
 	limits := s.cfg.Domain.Limits()
-	c := collector{state: s, self: owner, forgetBefore: forgetBefore, quota: limits, limit: limits, lastKept: held.needed}
+	c := collector{
+		state: s, self: owner, forgetBefore: forgetBefore,
+		quota: limits, limit: limits, lastKept: held.needed, signing: held.digest.Version + 1,
+	}
 	if s.merged.guard != nil {
 		c.lastKept = 0 // ranks fall with time
 	}
@@ -87,6 +90,8 @@ type collector struct {
 	kept         int         // tombstones that are needed; counted when the first of them is in the way
 	lastKept     int         // the result of the latest such count, in this change or an earlier one
 	quota, limit wire.Limits // as in Pending
+	signing      Version     // of the change
+	oldest       *Entry      // a tombstone of the version that the floor would pass next
 }
 
 // next returns the tombstones of the oldest version, sorted by key, if the floor is to pass them.
@@ -95,6 +100,10 @@ func (c *collector) next(t *tree) []*Entry {
 	if !some {
 		return nil
 	}
+	t.top.anyTombstoneTo(version, func(e *Entry) bool {
+		c.oldest = e
+		return true
+	})
 	young := func(e *Entry) bool { return e.Written >= c.forgetBefore && c.forgetBefore != ForgetAll }
 	if !c.crowded(t) && t.top.anyTombstoneTo(version, young) {
 		return nil
@@ -126,6 +135,12 @@ func (c *collector) crowded(t *tree) bool {
 	if guarded { // the needed ones are signed again each time that the floor passes them
 		allowed = min(max(allowed, c.lastKept/4), c.quota.Entries/4)
 	}
+	if limiter, ok := c.state.merged.guard.(tombstoneLimiter); ok {
+		if c.oldest.Version >= c.signing {
+			return false // peers get the deletes of this change
+		}
+		allowed = limiter.TombstoneLimit(c.oldest, allowed)
+	}
 	return spare > allowed
 }
 
@@ -156,10 +171,7 @@ func (c *collector) needed(e *Entry) bool {
 	if c.forgetBefore == ForgetAll {
 		return false
 	}
-	others := s.merged.writers(e.Key)
-	if s.merged.hidden != nil {
-		others = append(others, s.merged.hidden.writers(e.Key)...)
-	}
+	others := append(s.Writers(e.Key), s.Hidden(e.Key)...)
 	return slices.ContainsFunc(others, func(r Record) bool {
 		return r.Owner != c.self && r.Live() && (Record{c.self, e}).beats(r)
 	})

@@ -5,10 +5,12 @@ package gossipstate
 import (
 	"iter"
 	"strings"
-	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// Guard is asked before a State gives something up. Its methods are called in the middle of a change, and must not use
+// Guard is asked before a State gives something up. Its methods are called in the middle of a change, and must not change
 // the State. Package replica sets one in a trusted network.
 type Guard interface {
 	// Hold is called when a change would make readers see winner in place of shown under a shared key.
@@ -17,11 +19,17 @@ type Guard interface {
 	// TombstoneRank returns 0 if a tombstone that hides nothing may be dropped. Those of rank 1, and then those of rank
 	// 2, are dropped only for a change that would otherwise exceed the quota. ForgetAll drops only those of rank 0.
 	TombstoneRank(e *Entry) int
-	// HasDropped reports whether owners with shared keys have been dropped, whose entries other nodes may still hold.
+	// HasDropped is no longer called.
 	HasDropped() bool
 }
 
-// topRank is the highest result of Guard.TombstoneRank.
+// tombstoneLimiter is a Guard that decides how many tombstones which hide nothing an owner keeps.
+type tombstoneLimiter interface {
+	// TombstoneLimit returns that number, given the oldest tombstone and the number that applies without a Guard.
+	TombstoneLimit(oldest *Entry, usual int) int
+}
+
+// topRank is the highest Guard.TombstoneRank at which a tombstone can be dropped.
 const topRank = 2
 
 // SetGuard sets the guard, which may be nil.
@@ -30,10 +38,7 @@ func (s *State) SetGuard(g Guard) { s.merged.guard = g }
 // Pin makes Get, List and Scan return r for a shared key, whatever the owners' copies hold. The zero Record removes the
 // pin. Pins are not replicated, and Latest and Writers ignore them. Pin returns the events that readers see.
 func (s *State) Pin(key string, r Record) []Event {
-	before, pinned := s.merged.pins.Get(key) // Expire reports nothing about pins
-	if !pinned {
-		before = s.Visible(s.Get(key))
-	}
+	before := s.Visible(s.Get(key))
 	s.merged.setPin(key, r)
 	return appendChange(nil, key, before, s.Visible(s.Get(key)))
 }
@@ -43,6 +48,7 @@ func (m *merged) setPin(key string, r Record) {
 		m.pins.Delete(key)
 	} else {
 		m.pins.Set(key, r)
+		m.expiry.track(r.Owner, r.Entry)
 	}
 }
 
@@ -89,12 +95,23 @@ func (m *merged) withPins(signed iter.Seq[Record], prefix, from string) iter.Seq
 	}
 }
 
-// droppedClock returns a clock above those of the entries that have been dropped. A key that is created again must beat
-// its old tombstone or revoked value, which a node that was cut off may still hold. No record of them is left, so this
-// uses the time. Nodes that create a key in the same second still get the same clock, and report the conflict.
-func (s *State) droppedClock(now time.Time) Clock {
-	if g := s.merged.guard; g != nil && (s.collected || g.HasDropped()) {
-		return Clock(max(0, now.Truncate(time.Second).UnixMilli()))
+// keepTimeOrder makes the new write e count as newer than the entry that it replaces, and a new key as newer than the
+// entries that have been dropped, even if this node's clock is behind.
+func (s *State) keepTimeOrder(e *Entry, replaced Record) {
+	if s.merged.guard == nil {
+		return
 	}
-	return 0
+	var earliest uint64
+	if replaced.Entry != nil {
+		earliest = replaced.write().Time()
+	}
+	if !replaced.Live() {
+		earliest = max(earliest, s.merged.newestDropped+1)
+	}
+	if e.Written >= earliest {
+		return
+	}
+	if ext := origin.MarkTime(e.Ext, earliest); len(ext)+len(e.ContentType) <= wire.MaxMeta {
+		e.Ext = ext
+	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -26,11 +27,7 @@ const (
 	ancestorsFor = QuarantineFor
 )
 
-// ancestor is the last version of one generation that a state includes.
-type ancestor struct {
-	generation Generation
-	version    Version
-}
+type ancestor = origin.Ancestor
 
 // lineage is a decoded wire.Lineage.
 type lineage struct {
@@ -53,8 +50,8 @@ func VersionAt(d *Digest, generation Generation) (version Version) {
 		return math.MaxUint64
 	}
 	for _, a := range l.ancestors {
-		if a.generation <= generation {
-			version = max(version, a.version)
+		if a.Generation <= generation {
+			version = max(version, a.Version)
 		}
 	}
 	return version
@@ -68,8 +65,7 @@ func (s *State) wouldUndo(held *copyOf, d *Digest) bool {
 		return false
 	}
 	l := historyOf(d)
-	last := l.upTo(old.Generation)
-	if old.Version <= last || last == 0 && old.Generation <= l.trimmed {
+	if old.Version <= l.upTo(old.Generation) || old.Generation <= l.trimmed {
 		return false
 	}
 	recoverable := s.cfg.Domain.Topic != Members
@@ -94,7 +90,7 @@ func historyOf(d *Digest) *lineage {
 	if !ok {
 		l = &lineage{settled: d.Generation - 1, trimmed: d.Generation - 1}
 	}
-	l.add(ancestor{d.Generation, d.Version})
+	l.add(ancestor{Generation: d.Generation, Version: d.Version})
 	return l
 }
 
@@ -124,7 +120,7 @@ func (l *lineage) upTo(generation Generation) Version {
 		return math.MaxUint64
 	}
 	if i, listed := l.find(generation); listed {
-		return l.ancestors[i].version
+		return l.ancestors[i].Version
 	}
 	return 0
 }
@@ -132,18 +128,18 @@ func (l *lineage) upTo(generation Generation) Version {
 // shared is the version of the newest state that both l and other include; 0 when they have none in common.
 func (l *lineage) shared(other *lineage) (version Version) {
 	for _, a := range slices.Concat(l.ancestors, other.ancestors) {
-		version = max(version, min(a.version, l.upTo(a.generation), other.upTo(a.generation)))
+		version = max(version, min(a.Version, l.upTo(a.Generation), other.upTo(a.Generation)))
 	}
 	return version
 }
 
 func (l *lineage) find(generation Generation) (int, bool) {
-	return slices.BinarySearchFunc(l.ancestors, generation, func(a ancestor, g Generation) int { return cmp.Compare(a.generation, g) })
+	return slices.BinarySearchFunc(l.ancestors, generation, func(a ancestor, g Generation) int { return cmp.Compare(a.Generation, g) })
 }
 
 func (l *lineage) add(a ancestor) {
-	if i, listed := l.find(a.generation); listed {
-		l.ancestors[i].version = max(l.ancestors[i].version, a.version)
+	if i, listed := l.find(a.Generation); listed {
+		l.ancestors[i].Version = max(l.ancestors[i].Version, a.Version)
 	} else {
 		l.ancestors = slices.Insert(l.ancestors, i, a)
 	}
@@ -154,7 +150,7 @@ func (l *lineage) add(a ancestor) {
 func (l *lineage) settle(current Generation) {
 	const span = Generation(ancestorsFor/time.Second) << 16
 	for i := 1; i < len(l.ancestors); i++ {
-		if next := l.ancestors[i].generation; next < current && current-next > span {
+		if next := l.ancestors[i].Generation; next < current && current-next > span {
 			l.settled = max(l.settled, next-1)
 		}
 	}
@@ -162,15 +158,15 @@ func (l *lineage) settle(current Generation) {
 
 // encodeFor encodes l for a digest of generation current. While it is too long it leaves out the oldest ancestor other than keep.
 func (l *lineage) encodeFor(current, keep Generation) wire.Lineage {
-	l.ancestors = slices.DeleteFunc(l.ancestors, func(a ancestor) bool { return a.generation <= l.settled || a.generation >= current })
+	l.ancestors = slices.DeleteFunc(l.ancestors, func(a ancestor) bool { return a.Generation <= l.settled || a.Generation >= current })
 	l.trimmed = max(l.trimmed, l.settled)
 	for {
 		encoded := l.encode()
 		if len(l.ancestors) <= maxAncestors && len(encoded) <= maxLineage {
 			return encoded
 		}
-		i := slices.IndexFunc(l.ancestors, func(a ancestor) bool { return a.generation != keep })
-		l.trimmed = max(l.trimmed, l.ancestors[i].generation)
+		i := slices.IndexFunc(l.ancestors, func(a ancestor) bool { return a.Generation != keep })
+		l.trimmed = max(l.trimmed, l.ancestors[i].Generation)
 		l.ancestors = slices.Delete(l.ancestors, i, i+1)
 	}
 }
@@ -181,35 +177,15 @@ func (l *lineage) encode() wire.Lineage {
 	b = binary.AppendUvarint(b, uint64(l.trimmed-l.settled))
 	before := l.settled
 	for _, a := range l.ancestors {
-		b = binary.AppendUvarint(b, uint64(a.generation-before))
-		b = binary.AppendUvarint(b, uint64(a.version))
-		before = a.generation
+		b = binary.AppendUvarint(b, uint64(a.Generation-before))
+		b = binary.AppendUvarint(b, uint64(a.Version))
+		before = a.Generation
 	}
 	return wire.Lineage(b)
 }
 
 // parseLineage decodes a lineage; ok is false for an empty or malformed one.
 func parseLineage(encoded wire.Lineage) (l *lineage, ok bool) {
-	var numbers []uint64
-	for b := []byte(encoded); len(b) > 0; {
-		n, size := binary.Uvarint(b)
-		if size <= 0 {
-			return nil, false
-		}
-		numbers, b = append(numbers, n), b[size:]
-	}
-	if len(numbers) == 0 || len(numbers)%2 != 0 || numbers[0]+numbers[1] < numbers[0] {
-		return nil, false
-	}
-	l = &lineage{settled: Generation(numbers[0]), trimmed: Generation(numbers[0] + numbers[1])}
-	before := l.settled
-	for pair := range slices.Chunk(numbers[2:], 2) {
-		generation := before + Generation(pair[0])
-		if generation <= before {
-			return nil, false
-		}
-		l.ancestors = append(l.ancestors, ancestor{generation, Version(pair[1])})
-		before = generation
-	}
-	return l, true
+	settled, trimmed, ancestors, ok := origin.ParseLineage(encoded)
+	return &lineage{settled, trimmed, ancestors}, ok
 }

@@ -71,6 +71,9 @@ func (m *merged) change(events []Event, topic string, owner *ID, before, next *l
 	m.expiry.track(*owner, next.content())
 	key := like.entry.Key
 	shared := Shared(topic, key)
+	if shared && next == nil {
+		m.newestDropped = max(m.newestDropped, before.record().write().Time())
+	}
 	if shared && !m.allowed.Allow(*owner, key) {
 		m.hidden.swap(before, next)
 		return events // the entry is hidden from readers

@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -197,9 +198,6 @@ func (s *State) entryFor(self Self, t tree, m *Mutation, version Version, now ti
 	var highest Clock // under the key
 	if Shared(s.cfg.Domain.Topic, m.Key) {
 		winner, highest = s.replacedBy(m.Key, mine, version)
-		if !winner.Live() {
-			highest = max(highest, s.droppedClock(now))
-		}
 	}
 	if winner.Entry != nil {
 		highest = max(highest, winner.Entry.Clock)
@@ -233,7 +231,10 @@ func (s *State) entryFor(self Self, t tree, m *Mutation, version Version, now ti
 		e.Tombstone, e.Value, e.ContentType, e.Expires = true, nil, "", 0
 	}
 	if m.Withdraw && self.Lineage && mine.Live() {
-		e.Ext = markWithdrawal(e.Ext, mine.Entry)
+		e.Ext = origin.MarkWithdrawal(e.Ext, mine.Entry)
+	}
+	if m.Clock == 0 && !m.Withdraw && Shared(s.cfg.Domain.Topic, m.Key) {
+		s.keepTimeOrder(&e, winner)
 	}
 	return e, nil
 }

@@ -8,8 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"google.golang.org/protobuf/encoding/protowire"
-
+	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -43,6 +42,7 @@ func (s *State) PrepareMerge(self Self, lost *State, sign wire.Signer, started, 
 		p.limit = s.cfg.Domain.Limits() // the quota was higher when these writes were accepted
 	}
 	m := newThreeWay(p.held, theirs, started, now)
+	m.guarded = s.merged.guard != nil
 	m.replaced = func(winner, loser *Entry) bool { return s.isReplaced(Record{self.ID, winner}, Record{self.ID, loser}) }
 	var recovered Recovered
 	for _, key := range m.differences() {
@@ -83,6 +83,7 @@ type threeWay struct {
 	// ourDrops is the version up to which an entry that we lack was deleted here, and its tombstone dropped since.
 	ourDrops     Version
 	started, now uint64 // unix ms
+	guarded      bool   // the State has a Guard
 	// replaced is State.isReplaced.
 	replaced func(winner, loser *Entry) bool
 }
@@ -95,7 +96,7 @@ func newThreeWay(ours, theirs *copyOf, started, now time.Time) *threeWay {
 		started: uint64(started.UnixMilli()), now: uint64(now.UnixMilli()),
 	}
 	m.ourDrops = min(m.base, held.Floor)
-	if theirs.digest.Generation <= history.trimmed && history.upTo(theirs.digest.Generation) == 0 {
+	if theirs.digest.Generation <= history.trimmed {
 		m.ourDrops = held.Floor // it may be an ancestor that was trimmed from our lineage
 	}
 	return m
@@ -150,17 +151,21 @@ func (m *threeWay) ownEntry(key string) Entry {
 
 // withdrawn is the tombstone for e, which one side has deleted so long ago that it dropped the tombstone.
 func (m *threeWay) withdrawn(e *Entry) Entry {
-	if e.Tombstone {
+	ext := origin.MarkWithdrawal(nil, e)
+	switch {
+	case m.guarded: // the key may have been created again, with a lower clock
+		ext = origin.Of(m.theirs.digest.Owner, e).MarkEnded(nil, origin.Freed)
+	case e.Tombstone:
 		return *e
 	}
-	return Entry{Key: e.Key, Clock: e.Clock, Tombstone: true, Written: m.now, Ext: markWithdrawal(nil, e)}
+	return Entry{Key: e.Key, Clock: e.Clock, Tombstone: true, Written: m.now, Ext: ext}
 }
 
 // oursIsLater orders two entries that were both written after the states parted. Their clocks were counted apart, so the wall clock
 // of the owner decides. A withdrawal is no write: it ranks right after the value that it ended, and never ends one of a higher clock.
 func (m *threeWay) oursIsLater(ours, theirs *Entry) bool {
-	ourTime, weWithdrew := writeTime(ours)
-	theirTime, theyWithdrew := writeTime(theirs)
+	ourTime, weWithdrew := origin.Written(ours)
+	theirTime, theyWithdrew := origin.Written(theirs)
 	switch {
 	case weWithdrew && !theyWithdrew:
 		return ours.Clock >= theirs.Clock && ourTime >= theirTime
@@ -179,7 +184,7 @@ func (s *State) isReplaced(winner, loser Record) bool {
 		if other.Owner == winner.Owner || !other.beats(winner) {
 			return false
 		}
-		written, withdrawal := writeTime(other.Entry)
+		written, withdrawal := origin.Written(other.Entry)
 		if deleted := !other.Live() && !withdrawal; deleted || written > winner.Entry.Written {
 			return true
 		}
@@ -212,37 +217,7 @@ func sameWrite(a, b *Entry) bool {
 		a.ContentType == b.ContentType && a.Expires == b.Expires
 }
 
-// extWithdrawn is the field of Entry.Ext that marks a tombstone as a withdrawal or an expiry rather than a user's deletion. It holds
-// Entry.Written of the value that the tombstone ended.
-const extWithdrawn protowire.Number = 2
-
-// markWithdrawal returns ext for the tombstone that withdraws ended.
-func markWithdrawal(ext []byte, ended *Entry) []byte {
-	marked := protowire.AppendVarint(protowire.AppendTag(slices.Clip(ext), extWithdrawn, protowire.VarintType), ended.Written)
-	if len(marked) > wire.MaxMeta {
-		return ext
-	}
-	return marked
-}
-
 func isWithdrawal(e *Entry) bool {
-	_, withdrawal := writeTime(e)
+	_, withdrawal := origin.Written(e)
 	return withdrawal
-}
-
-// writeTime is when e was written, in unix ms; for a withdrawal, when the value was written that it ended.
-func writeTime(e *Entry) (written uint64, withdrawal bool) {
-	for ext := e.Ext; e.Tombstone && len(ext) > 0; {
-		field, kind, n := protowire.ConsumeField(ext)
-		if n < 0 {
-			break
-		}
-		if field == extWithdrawn && kind == protowire.VarintType {
-			_, _, tag := protowire.ConsumeTag(ext)
-			written, _ = protowire.ConsumeVarint(ext[tag:])
-			return written, true
-		}
-		ext = ext[n:]
-	}
-	return e.Written, false
 }

@@ -33,10 +33,9 @@ func DefaultConfig(domain wire.Domain) Config {
 type State struct {
 	cfg         Config
 	owners      map[ID]*copyOf
-	entries     int  // of all owners, tombstones included
-	bytes       int  // sum of their Entry.Size
-	strandBytes int  // in Digest.BeatStrands of all owners
-	collected   bool // a tombstone has been dropped
+	entries     int // of all owners, tombstones included
+	bytes       int // sum of their Entry.Size
+	strandBytes int // in Digest.BeatStrands of all owners
 	merged      merged
 	order       ordered
 	stages      stages
@@ -235,7 +234,6 @@ func (s *State) replace(held, next *copyOf, swaps []swap, r *Result) {
 	s.entries += next.tree.entries
 	s.bytes += next.tree.bytes
 	s.strandBytes += len(next.digest.BeatStrands)
-	s.collected = s.collected || next.digest.Floor > 0
 	s.stages.dropOwner(*owner)
 	r.Changed = slices.Grow(r.Changed, len(swaps))
 	r.Events = slices.Grow(r.Events, len(swaps)+len(r.Removed))

@@ -161,6 +161,14 @@ func (s *State) appendOwned(events []Event, owner ID, hidden bool) []Event {
 	return events
 }
 
+// Hidden is like Writers, for the entries of owners that may not write the key.
+func (s *State) Hidden(key string) []Record {
+	if s.merged.hidden == nil {
+		return nil
+	}
+	return s.merged.hidden.writers(key)
+}
+
 // Offends reports whether u sets a shared key that its owner may not write.
 func (s *State) Offends(u *Update) bool {
 	return s.merged.allowed != nil && slices.ContainsFunc(u.Entries, func(e Entry) bool {

@@ -262,15 +262,15 @@ type GossipConfig struct {
 // StateConfig is the section [state].
 type StateConfig struct {
 	// TombstoneTTL is the longest time for which this node keeps a tombstone of its own that hides no value. The oldest go earlier
-	// once it has more than 1,024 on a topic, or than a quarter of its keys if that is more. In a trusted network only those go early
-	// that all holders have received, unless a write needs their space. A replica that has missed a dropped one needs a full snapshot.
+	// once it has more than 1,024 on a topic, or than a quarter of its keys if that is more. A trusted network keeps more for a holder
+	// that is away, within a quarter of the smallest memory budget. A replica that has missed a dropped one needs a full snapshot.
 	TombstoneTTL time.Duration `toml:"tombstone_ttl" range:"1m to 8760h" default:"168h" help:"how long deletions are remembered"`
 
 	// MaxMemory is the memory budget for the state of all members, in MiB. 256 is enough for about 700,000 small keys, and 16 for
 	// about 3,500 nodes with little state. In a private network the default is 256 in profile wan too. The default is
 	// lowered to a quarter of a container's memory limit, but not below 16. When the budget is full, new owners are
-	// rejected, and an established owner evicts those that have been known for less than half as long. In an open network, anyone
-	// who can connect can make the node use the whole budget.
+	// rejected, and an established owner evicts those that have been known for less than half as long, unless they have shared keys
+	// in a trusted network. In an open network, anyone who can connect can make the node use the whole budget.
 	MaxMemory int `toml:"max_memory" range:"4 to 65536" unit:"MiB" default:"256" wan:"16" help:"memory limit for the state of all members (by default at most a quarter of a container's)"`
 
 	// History is the number of previous values kept in memory for each key, for state history and state revert. The default is a

@@ -54,6 +54,7 @@ const (
 	CodeIdentityConflict     = "identity-conflict"
 	CodeEquivocation         = "equivocation"
 	CodeKeysAtRisk           = "keys-at-risk"
+	CodeMemberBehind         = "member-behind"
 	CodeKeysWithdrawn        = "keys-withdrawn"
 	CodeBootstrapUnreachable = "bootstrap-unreachable"
 	CodeWrongNetwork         = "wrong-network"
@@ -239,6 +240,7 @@ var explanations = [...]Explanation{
 	{CodeKeyExists, ExitConflict, 0, "an identity file already exists and is never overwritten; 'p2pnode init --new-identity' renames it and creates a new one"},
 	{CodeKeyPermissions, ExitResource, 0, "the identity file can be read by other users: run chmod 600 on it; if it may have been copied, create a new key with 'p2pnode init --new-identity'"},
 	{CodeKeyUnreadable, ExitResource, 0, "the current user cannot read or write the identity file"},
+	{CodeMemberBehind, 0, 0, "a member has been down, restarting or unable to store changes for so long that deletes which it may lack have been forgotten; it fetches the state afresh when it recovers, and no key is at risk: repair the member, or retire it"},
 	{CodeKeysAtRisk, 0, 0, "the writer of some shared keys is dead or has left and no node has adopted them; a trusted network keeps the writer's signed copy, but an open wan network drops it after membership.forget_after: set them again, or run a node with state.keep that may write them, is below its limit of adopted keys, and uses less than half of state.max_memory"},
 	{CodeKeysWithdrawn, 0, 0, "this node was offline for so long that its peers dropped its state; it withdrew its shared keys because they may have been deleted in the meantime: set the ones you still need again"},
 	{CodeLastHolder, ExitConflict, 409, "no other holder has confirmed that it has the topic's state: join the topic on another node first, or leave with --force"},

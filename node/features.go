@@ -32,6 +32,7 @@ func (n *Node) makeFeatures() {
 		n.monitor.Feature(),
 		n.bootstrap.Feature(n.replica),
 		replication.KeysAtRisk(n.replica, n.topics),
+		replication.MembersBehind(n.replica),
 		voters.Feature(n.consensus),
 		replication.Feature(n.replica),
 		n.topics.Feature(),

@@ -187,8 +187,8 @@ func TestCompatFixtureOfCrashReadmitsRetiredMember(t *testing.T) {
 	retired := n.idOf("n2")
 	n.cli("n1", "access", "grant", retired)
 	n.join(n.nodes[1])
-	n.poll(n.within(soon), "n2 to give up the keys that n1 has adopted", func() (any, bool) {
-		own, err := n.client("n2").List(n.within(soon), api.ListOptions{Owner: retired, Prefix: "app/"})
+	n.poll(n.within(soon), "n2 to give up the key that was deleted after its retirement", func() (any, bool) {
+		own, err := n.client("n2").List(n.within(soon), api.ListOptions{Owner: retired, Prefix: "app/deleted"})
 		require.NoError(t, err)
 		return own, len(own) == 0
 	})

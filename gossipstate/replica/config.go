@@ -43,7 +43,8 @@ type Config struct {
 	// packets per beat interval on both sides, or 190 bytes per second (measured).
 	Neighbours int
 	// TombstoneTTL is how long this node keeps the tombstones of its own deleted keys, so that replicas that were offline learn of the
-	// deletions. Of those that every holder has had, only about the newest 1,024 stay. Default 168 h, range 1 min to 365 days.
+	// deletions. Of those that every holder has had, only about the newest 1,024 stay, and all together take at most a quarter
+	// of the smallest MaxMemory. Default 168 h, range 1 min to 365 days.
 	TombstoneTTL time.Duration
 	// Keep makes this node adopt the shared keys of members that are dead or have left, so that the keys outlive their writer. It adopts
 	// at most a quarter of its quota per topic, and nothing while more than half of MaxMemory is in use. Default true. Turn it off in
@@ -59,7 +60,8 @@ type Config struct {
 
 	// MaxMemory is the memory budget for the state of all owners on all topics, in bytes, as estimated by gossipstate.Footprint. State
 	// on "members" may exceed it by a sixteenth. When the budget is used up, new owners are rejected, and an established member may
-	// evict members that have been known for less than half as long. A Follower returns ErrMemoryFull instead. Default 256 MiB, as for
+	// evict members that have been known for less than half as long, unless shared keys depend on them and TimeLimits is off.
+	// A Follower returns ErrMemoryFull instead. Default 256 MiB, as for
 	// a node; range 4 MiB to 64 GiB. In an open network, any peer that can connect can fill the whole budget, so lower it there: 16 MiB
 	// hold about 3,500 nodes with little state, or 15 at their quota.
 	MaxMemory int

@@ -35,7 +35,7 @@ const (
 	CountTransition  = "transition"   // status changes, by new status: alive, suspect, dead, left, forgotten
 	CountStoreFailed = "store_failed" // failed disk writes, by whose state: own, others
 
-	CountKeep         = "keep"              // entries written as a keeper: adopted, reasserted, withdrawn; given up early: no_space, not_permitted
+	CountKeep         = "keep"              // entries written as a keeper: adopted, reasserted, withdrawn; given up early: not_permitted
 	CountAccess       = "access"            // peers: admitted, revoked, not_member, told, over_rate; owners: dropped; lists: served, ...
 	CountEquivocation = "equivocation"      // owners that signed two histories: proved; evicted (the proof was dropped)
 	CountForget       = "forget"            // owners: forgotten, evicted, expired, returned, dormant, woken; this node: told, ...

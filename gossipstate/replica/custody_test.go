@@ -208,7 +208,7 @@ func TestTakeOverLeavesOutForgedCopiesAfterARestart(t *testing.T) {
 		keeper.set(t, "own", "v")
 		keeper.inLoop(t, func(l *loop) {
 			tt := l.topics["main"]
-			ext, genuine := origin.Of(writer.self, &wire.Entry{Clock: 1}).Ext(), tt.State.Get("genuine").Entry
+			ext, genuine := origin.Of(writer.self, &wire.Entry{Clock: 1}).Ext(origin.Source{}), tt.State.Get("genuine").Entry
 			_, err := l.Commit(tt.Topic, []gossipstate.Mutation{
 				{Key: "altered", Value: []byte("forged"), Ext: ext, Clock: 1, Written: tt.State.Get("altered").Entry.Written},
 				{Key: "invented", Value: []byte("forged"), Ext: ext, Written: 1},

@@ -180,7 +180,9 @@ func TestUrgentFramesKeepToTheRateOfTheStream(t *testing.T) {
 		require.NoError(t, stream.Reset())
 		<-done
 		require.InDelta(t, 5/0.7, own, 2)
-		require.InDelta(t, policy.ExtraBurst+5*policy.ExtraRate, frames-own, 3)
+		const allowed = policy.ExtraBurst + 5*policy.ExtraRate
+		require.LessOrEqual(t, frames-own, int(allowed)+3)
+		require.GreaterOrEqual(t, frames, int(allowed), "an urgent frame also carries a beat that is due")
 		require.Zero(t, s.n.count(CountProbe, "unanswered"))
 	})
 }

@@ -108,7 +108,6 @@ func (d driver) Notify(topic *holder.Topic, events []gossipstate.Event, cause ho
 }
 
 var overrideMessages = map[lifetime.Reason]string{
-	lifetime.NoSpace:      "the quota is full, so deletions were forgotten before every holder had them; these keys can come back",
 	lifetime.NotPermitted: "a write rule hides writes that no permitted writer had received",
 }
 

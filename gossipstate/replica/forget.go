@@ -39,6 +39,17 @@ func (r *Replica) Unadopted(ctx context.Context) (all []Unadopted, err error) {
 	return all, err
 }
 
+// MembersBehind returns the members that have been away or unwell since before a delete whose tombstone has been dropped.
+// They fetch the state afresh when they recover. Errors: ErrStopped and that of ctx.
+func (r *Replica) MembersBehind(ctx context.Context) (members []peer.ID, err error) {
+	err = r.do(ctx, func(t *loop) {
+		for _, id := range t.Life.Behind() {
+			members = append(members, PeerOf(id))
+		}
+	})
+	return members, err
+}
+
 // ForgetOptions are the options of ForgetMember. The zero value drops the member's keys together with the member.
 type ForgetOptions struct {
 	// KeepKeys makes this node first adopt the shared keys that only the member holds, regardless of Config.Keep.

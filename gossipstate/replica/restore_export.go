@@ -203,6 +203,7 @@ func (b *backup) target(t *loop, topic string, now time.Time) lifetime.BackupTar
 		state = t.topics[topic].State
 	}
 	return lifetime.BackupTarget{
+		Life:  t.Life,
 		Topic: topic, State: state, Members: t.Members().State, Access: t.Access(), Trusted: t.r.trusted(),
 		Now: uint64(now.UnixMilli()), Overwrite: b.Overwrite,
 	}

@@ -196,7 +196,7 @@ func (p *process) checkApplied(t *topic, v *wire.Verified, result *gossipstate.R
 	owner := u.Digest.Owner
 	before := t.heldOf(p.s.byID[owner])
 	now, _, holds := t.State.Digest(owner)
-	if n := p.s.byID[owner]; err != nil && !n.lost && !errors.Is(err, gossipstate.ErrLimit) {
+	if n := p.s.byID[owner]; err != nil && !n.mayHaveLost(t.index) && !errors.Is(err, gossipstate.ErrLimit) {
 		p.s.fail("node %d: an update of node %d, which never lost its store, does not match: %v", p.node.index, n.index, err)
 	}
 	if err != nil || result.Outcome != gossipstate.Applied {
@@ -214,6 +214,9 @@ func (p *process) checkApplied(t *topic, v *wire.Verified, result *gossipstate.R
 		p.node.said.adopt(t, owner)
 	}
 }
+
+// mayHaveLost reports whether n may have lost a state that it had signed. On members it signs even if its disk is full.
+func (n *node) mayHaveLost(topic int) bool { return n.lost || (topic == members && n.signedUnstored) }
 
 // checkCopy checks the copy of owner after a change: newer than before, and exactly one that its owner signed.
 func (p *process) checkCopy(t *topic, owner wire.ID, old *wire.Digest) {

@@ -33,12 +33,12 @@ func (p *process) covers(r rejection) bool {
 }
 
 // checkComplete fails the run if p is current without a rejected update that a running node has. An update no longer counts
-// once its owner has been removed.
+// once its owner has been removed, or the holders have dropped it and adopted its values.
 func (p *process) checkComplete() {
 	p.rejections = slices.DeleteFunc(p.rejections, func(r rejection) bool {
 		owner := p.s.byID[r.digest.Owner]
 		forgotten := r.topic != wire.Members && !p.IsMember(owner.id)
-		return p.covers(r) || forgotten || !p.admits(owner)
+		return p.covers(r) || p.Life.HasMark(r.topic, &r.digest) || forgotten || !p.admits(owner)
 	})
 	for _, r := range p.rejections {
 		if p.Contacts()[r.topic].State != contact.Current {

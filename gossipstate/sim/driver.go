@@ -88,6 +88,9 @@ func (d driver) WriteBatch(b disk.Batch) {
 }
 
 func (d driver) Prepared(tt *holder.Topic, pending *gossipstate.Pending, mutations []gossipstate.Mutation) {
+	if d.p.diskFails() {
+		d.p.node.signedUnstored = true
+	}
 	t := d.topic(tt)
 	t.pending, t.mutations = pending, mutations
 	d.p.spend(1, len(mutations))

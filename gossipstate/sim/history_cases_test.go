@@ -67,14 +67,6 @@ var knownFaults = map[string]func(f *fleet, n []*node){
 		f.wait(3 * time.Second)
 		f.revoke(n[2])
 	},
-	"many deletions during a long partition": func(f *fleet, n []*node) {
-		f.s.Partition([]int{2})
-		f.delete(n[1], "a")
-		for range 4 {
-			f.churn(n[1], 400)
-			f.wait(day / 2)
-		}
-	},
 	"a retired writer returns after many deletions": func(f *fleet, n []*node) {
 		f.retire(n[1])
 		f.wait(time.Minute)
@@ -151,23 +143,76 @@ func TestOverwrittenValuesAreWithdrawnOnceEveryHolderHasTheNewOnes(t *testing.T)
 }
 
 func TestCreatingAndDeletingKeysStaysFlatWhileAMemberIsAway(t *testing.T) {
-	f := newFleet(1, 3, true)
+	f := fleetOf(historySetup{seed: 1, nodes: 3, authority: true, memory: smallMemory})
 	f.form()
-	f.set(f.machines[1], "a")
-	f.wait(3 * time.Second)
+	n := f.machines
+	f.set(n[1], "a")
+	f.wait(spread)
 	f.s.Partition([]int{2})
-	f.delete(f.machines[1], "a")
-	most := 0
-	for range 200 {
-		f.churn(f.machines[1], 50)
-		f.wait(5 * time.Second)
-		most = max(most, f.s.State(0).Totals().Tombstones)
+	f.delete(n[1], "a")
+	f.set(n[2], "b")
+	empty, named := n[0].proc.Footprint(), false
+	for end := f.s.Now() + historyTombstoneTTL + day; f.s.Now() < end; f.wait(time.Second) {
+		f.churn(n[1], 100)
+		require.Less(t, n[0].proc.Footprint()-empty, smallMemory<<10/4)
+		named = named || slices.Contains(n[0].proc.Life.Behind(), n[2].id)
+		require.NotContains(t, n[0].proc.Life.Behind(), n[1].id)
 	}
-	t.Logf("at most %d tombstones for 10,000 deletions", most)
-	require.Less(t, most, 2500)
-	require.Empty(t, f.forgotten)
+	require.True(t, named)
 	f.settle()
 	require.Nil(t, f.s.violation)
+	require.Empty(t, n[0].proc.Life.Behind())
+}
+
+func TestDeletingTheKeysOfAnUnwellWriterFreesTheirMemory(t *testing.T) {
+	for name, fault := range map[string]func(*fleet, *node){
+		"down":      func(f *fleet, n *node) { f.powerCut(n) },
+		"full disk": func(f *fleet, n *node) { f.setDiskFull(n, true) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := fleetOf(historySetup{seed: 1, nodes: 3, authority: true, memory: smallMemory})
+			f.form()
+			n := f.machines
+			f.set(n[2], "a")
+			f.load(n[2], 3000, 0)
+			f.wait(spread)
+			fault(f, n[2])
+			var deletes []gossipstate.Mutation
+			for r := range f.s.State(1).Scan(bulkPrefix, "") {
+				deletes = append(deletes, gossipstate.Mutation{Key: r.Entry.Key, Delete: true})
+			}
+			require.NoError(t, f.s.Write(1, deletes...))
+			f.wait(day / 2)
+			for _, healthy := range n[:2] {
+				require.Less(t, healthy.proc.Footprint(), smallMemory<<10/4)
+				require.Equal(t, 1, liveKeysOn(healthy.proc))
+			}
+			f.loaded = false // the keys must stay deleted without help
+			f.settle()
+			require.Nil(t, f.s.violation)
+			require.False(t, f.s.State(2).Get(deletes[0].Key).Live())
+		})
+	}
+}
+
+func TestADefaultThatWasWrittenOutOfTouchLosesToLaterUpdates(t *testing.T) {
+	f := newFleet(1, 4, true)
+	f.form()
+	n := f.machines
+	f.set(n[3], "b")
+	f.churn(n[1], 1100)
+	f.wait(day / 2)
+	f.retire(n[3])
+	f.wait(day / 2)
+	f.partition([]int{2})
+	f.set(n[0], "a")
+	f.wait(spread)
+	f.set(n[2], "a")
+	f.set(n[0], "a")
+	f.settle()
+	require.Nil(t, f.s.violation)
+	require.Equal(t, n[0].id, f.s.State(2).Get("a").Author())
+	require.EqualValues(t, 2, f.s.State(2).Get("a").Entry.Clock)
 }
 
 func TestAWriteRuleForOtherKeysDoesNotReviveAValueWhoseSuccessorHasExpired(t *testing.T) {
@@ -185,8 +230,8 @@ func TestAWriteRuleForOtherKeysDoesNotReviveAValueWhoseSuccessorHasExpired(t *te
 	require.False(t, f.s.State(3).Get("a").Live())
 }
 
-func TestAReadmittedNodeGivesUpItsCopiesAlthoughItHasInheritedAHandover(t *testing.T) {
-	for seed := uint64(1); seed <= 4; seed++ { // the seed decides which holder publishes the handover
+func TestAReadmittedNodeGivesUpTheDeletedValuesThatItHasAdopted(t *testing.T) {
+	for seed := uint64(1); seed <= 4; seed++ { // the seed decides which holder adopts
 		f := newFleet(seed, 4, true)
 		f.form()
 		n := f.machines

@@ -23,7 +23,6 @@ const (
 	valueLost       violationKind = "lost"
 	valueRevived    violationKind = "revived"
 	readersDisagree violationKind = "readers-disagree"
-	falseNoSpace    violationKind = "false-no-space"
 	settledLost     violationKind = "lost-after-settling"
 	settledRevived  violationKind = "revived-after-settling"
 	settledDisagree violationKind = "disagree-after-settling"
@@ -83,22 +82,20 @@ type checker struct {
 	memory, disk map[*node]readings
 	dirty        map[*node]bool
 	checked      map[*process]uint64 // the sum of its copies when it was last read in full
-	// forgotten holds the writes that an exception lets return: a later tombstone was dropped for lack of space,
-	// or their author was revoked and then admitted again.
+	// forgotten holds the writes that an exception lets return: their author was revoked and then admitted again.
 	forgotten writeSet
 	log       []logLine
 	observe   func([]wire.Entry) // gets the entries of the client's write that is in progress
 
 	round      int           // how often the network has settled
 	latestWall time.Duration // see latestWallTime; as of the last change of a clock
-	smallQuota bool          // or a small memory budget
 	failedKind violationKind // "" unless the checker found the first violation
 	failedKey  string
 }
 
-func newChecker(s *Sim, smallQuota bool) *checker {
+func newChecker(s *Sim) *checker {
 	c := &checker{
-		s: s, smallQuota: smallQuota, writes: map[string][]*write{}, byValue: map[string]*write{},
+		s: s, writes: map[string][]*write{}, byValue: map[string]*write{},
 		memory: map[*node]readings{}, disk: map[*node]readings{},
 		dirty: map[*node]bool{}, checked: map[*process]uint64{}, forgotten: writeSet{},
 	}
@@ -178,8 +175,6 @@ func (c *checker) changed(p *process, events []gossipstate.Event, cause holder.C
 	for _, e := range events {
 		switch was := c.memory[p.node][e.Key]; {
 		case e.Kind == gossipstate.EventLost, c.writes[e.Key] == nil:
-		case cause == holder.CauseEvicted && c.smallQuota:
-			c.excuseEvicted(p.node, e)
 		case e.Kind == gossipstate.EventDelete && was.asCopy && list != nil && list.Distrusted(e.Old.Owner):
 			c.note(e.Key, "  n%d cannot verify the copy of a revoked keeper", p.node.index)
 			c.dropRevoked(p.node, e.Key)
@@ -271,14 +266,8 @@ func (c *checker) decided(p *process, ready *lifetime.Ready) {
 		c.note("", "  n%d drops n%d", p.node.index, c.s.byID[gone.Owner].index)
 	}
 	for _, o := range ready.Overrides {
-		if o.Reason == lifetime.NoSpace && !c.smallQuota {
-			c.fail(falseNoSpace, o.Keys[0], "n%d reports a lack of space", p.node.index)
-		}
 		for _, key := range o.Keys {
 			c.note(key, "  n%d reports %s", p.node.index, o.Reason)
-			if o.Reason == lifetime.NoSpace {
-				c.excuseDroppedTombstone(p.node, key)
-			}
 		}
 	}
 }
@@ -294,6 +283,8 @@ func (c *checker) shows(p *process, key string, r gossipstate.Record) {
 	switch {
 	case now == nil && c.mayEnd(was.value):
 		next.past = c.pastAfterDelete(was, r)
+	case p.node.follows && (now == nil || was.past[now]) && c.excuseOnlyHolderAway(p, was, now):
+		next = reading{value: now}
 	case now == nil:
 		c.fail(valueLost, key, "n%d has lost %s", p.node.index, was.value)
 	case was.past[now] && !c.mayReturn(now, was):
@@ -377,7 +368,7 @@ func (c *checker) mayReturn(v *write, was reading) bool {
 			return false
 		}
 	}
-	return excepted
+	return excepted || c.excuseForgottenDelete(v, was)
 }
 
 // checkSettled checks a key after all faults have ended: the holders agree on a write that no other has replaced.

@@ -42,6 +42,6 @@ func TestHistoryExcusesEndWhenTheNetworkSettles(t *testing.T) {
 
 func TestHistoryExcusesArePrintedAsShares(t *testing.T) {
 	counts := excuseCounts{"": 5, noAccess: 1}
-	counts.add(excuseCounts{noAccess: 1, noSpace: 1})
-	require.Equal(t, "the checker excused 37.5 % of 8 writes\n 25.0 %  no access\n 12.5 %  no space", counts.String())
+	counts.add(excuseCounts{noAccess: 1, authorRevoked: 1})
+	require.Equal(t, "the checker excused 37.5 % of 8 writes\n 25.0 %  no access\n 12.5 %  revoked", counts.String())
 }

@@ -7,8 +7,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-
-	"github.com/p2pnode/p2pnode/gossipstate"
 )
 
 // exception names a row of the table of exceptions.
@@ -20,9 +18,10 @@ const (
 	authorRevoked     exception = "revoked"
 	noAccess          exception = "no access"
 	noPermittedWriter exception = "no permitted writer"
+	// This lets a follower go back.
+	onlyHolderAway exception = "only holder away"
 	// These let a write return.
-	noSpace          exception = "no space"
-	awayTooLong      exception = "away too long"
+	deleteForgotten  exception = "delete forgotten"
 	authorReadmitted exception = "revoked and readmitted"
 )
 
@@ -95,7 +94,7 @@ func (f *fleet) isStranded(key string) bool {
 	if !strings.HasPrefix(key, ruledPrefix) {
 		return false
 	}
-	if !slices.ContainsFunc(holders, func(n *node) bool { return slices.Contains(keysAtRiskOn(n.proc), key) }) {
+	if !slices.ContainsFunc(f.readers(), func(n *node) bool { return slices.Contains(keysAtRiskOn(n.proc), key) }) {
 		return false
 	}
 	if len(f.writersOf(key, holders)) == 0 {
@@ -103,7 +102,7 @@ func (f *fleet) isStranded(key string) bool {
 	}
 	return slices.ContainsFunc(f.writes[key], func(w *write) bool {
 		// A revoked or expired value is no reason to disagree: all holders must treat it alike.
-		return w.mayBeLost && w.firstExcuse != authorRevoked && !f.hasExpired(w) && f.isStored(w, holders)
+		return w.mayBeLost && w.firstExcuse != authorRevoked && !f.hasExpired(w) && f.isStored(w, f.readers())
 	})
 }
 
@@ -131,30 +130,38 @@ func (c *checker) excuseReadmitted(n *node) {
 	}
 }
 
-// excuseDroppedTombstone lets the writes return that a tombstone of n may have hidden.
-func (c *checker) excuseDroppedTombstone(n *node, key string) {
-	for _, w := range c.writes[key] {
-		if w != c.memory[n][key].value {
-			c.allowReturn(w, noSpace)
-		}
+// excuseOnlyHolderAway reports whether a follower may go back from was to now, which may be nil. It cannot pass a write on,
+// so it gives one up that no holder has which it has heard within forget_after.
+func (c *checker) excuseOnlyHolderAway(p *process, was reading, now *write) bool {
+	heard := slices.DeleteFunc(slices.Clone(c.s.nodes), func(n *node) bool { return n.follows || silenceOf(p, n) > day })
+	undone := slices.DeleteFunc(c.allWrites(), func(w *write) bool {
+		return w != was.value && !(was.past[w] && w.replaces[now])
+	})
+	if len(undone) == 0 || slices.ContainsFunc(undone, func(w *write) bool { return c.isStored(w, heard) }) {
+		return false
 	}
+	for _, w := range undone {
+		c.noteExcuse(w, onlyHolderAway)
+	}
+	return true
 }
 
-// excuseEvicted lets n alone go back to what it shows without a member that no longer fits its memory.
-func (c *checker) excuseEvicted(n *node, e gossipstate.Event) {
-	if w := c.memory[n][e.Key].value; w != nil {
-		c.noteExcuse(w, noSpace)
-	}
-	c.remember(n, e.Key, reading{value: c.valueOf(e.New)})
-}
-
-// excuseStale lets the values return that n shows, because it may have missed tombstones that no longer exist.
-func (c *checker) excuseStale(n *node) {
-	for _, w := range c.allWrites() {
-		if c.memory[n][w.key].value == w {
-			c.allowReturn(w, awayTooLong)
+// excuseForgottenDelete reports whether v has lost only to older writes, whose tombstones may have been dropped.
+func (c *checker) excuseForgottenDelete(v *write, was reading) bool {
+	lost := false
+	for _, w := range c.writes[v.key] {
+		switch older := w.at < v.at || w.written < v.written; {
+		case w == v, !c.mayBeat(w, v):
+		case older:
+			lost = lost || isShortOfSpace(c.s) || c.s.Now()-w.at > historyTombstoneTTL
+		case was.past[w], w == was.value:
+			return false
 		}
 	}
+	if lost {
+		c.noteExcuse(v, deleteForgotten)
+	}
+	return lost
 }
 
 // excuseCounts counts writes by the first exception that covered them, and the others under "".

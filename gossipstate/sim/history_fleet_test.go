@@ -29,16 +29,15 @@ type fleet struct {
 	list      *gossipstate.Access // the authority's; nil in an open network
 	values    int                 // how many have been written
 	snapshots map[*node]diskSnapshot
-	absences  absences
 	loaded    bool // whether bulk keys were ever written
 	repairs   int  // how often all machines were repaired
 }
 
 // diskSnapshot is a copy of a disk. The zero value is a new disk.
 type diskSnapshot struct {
-	backup      Backup
-	readings    readings
-	at, inTouch time.Duration
+	backup   Backup
+	readings readings
+	at       time.Duration
 }
 
 func newFleet(seed uint64, nodes int, authority bool) *fleet {
@@ -48,15 +47,13 @@ func newFleet(seed uint64, nodes int, authority bool) *fleet {
 func fleetOf(setup historySetup) *fleet {
 	s := newHistorySim(setup)
 	return &fleet{
-		checker: newChecker(s, setup.quota != 0 || setup.memory != 0), machines: slices.Clone(s.nodes),
-		snapshots: map[*node]diskSnapshot{}, absences: newAbsences(),
+		checker: newChecker(s), machines: slices.Clone(s.nodes),
+		snapshots: map[*node]diskSnapshot{},
 	}
 }
 
 func (f *fleet) wait(d time.Duration) {
-	start := f.s.Now()
 	_ = f.s.RunFor(d) // the caller reads s.violation
-	f.trackAbsences(f.s.Now() - start)
 }
 
 // form starts the network.
@@ -231,7 +228,7 @@ func (f *fleet) heal() bool {
 
 func (f *fleet) snapshot(n *node) bool {
 	f.snapshots[n] = diskSnapshot{
-		backup: f.s.Backup(n.index), readings: f.disk[n], at: f.s.Now(), inTouch: f.absences.inTouch[n],
+		backup: f.s.Backup(n.index), readings: f.disk[n], at: f.s.Now(),
 	}
 	return true
 }
@@ -245,10 +242,6 @@ func (f *fleet) replaceDisk(n *node, from diskSnapshot) bool {
 	f.note("", "n%d gets its disk of %.3f", n.index, from.at.Seconds())
 	f.disk[n] = from.readings
 	f.excuseLostDisk(f.holders())
-	if from.at != 0 {
-		f.absences.inTouch[n] = from.inTouch
-		f.absences.alone[n] = 0
-	}
 	f.s.Restore(n.index, from.backup)
 	return true
 }
@@ -263,7 +256,6 @@ func (f *fleet) replaceMachine(n *node) bool {
 	next := f.s.nodes[index]
 	f.note("", "n%d replaces n%d", next.index, n.index)
 	f.machines[slices.Index(f.machines, n)] = next
-	f.absences.inTouch[next] = f.s.Now()
 	f.grant(next)
 	return true
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 func newHistorySim(setup historySetup) *Sim {
@@ -69,4 +70,10 @@ func mustCommit(p *process, topic int, mutations ...gossipstate.Mutation) {
 	if _, err := p.Commit(p.topic[topic].Topic, mutations, p.s.now()); err != nil {
 		p.s.fail("node %d refuses a change on %s: %v", p.node.index, topicNames[topic], err)
 	}
+}
+
+func silenceOf(p *process, n *node) time.Duration { return p.s.now().Sub(p.Live.Heard(n.id)) }
+
+func isShortOfSpace(s *Sim) bool {
+	return s.quota != wire.BaseLimits() || s.maxMemory <= smallMemory<<10
 }

@@ -4,7 +4,6 @@ package sim
 
 import (
 	"cmp"
-	"encoding/hex"
 	"fmt"
 	"strings"
 
@@ -70,11 +69,6 @@ func (c *checker) commits(p *process, commit *lifetime.Commit) {
 	for _, m := range commit.Mutations {
 		if c.writes[m.Key] != nil {
 			c.note(m.Key, "  n%d commits %q at clock %d, to %s", p.node.index, m.Value, m.Clock, commit.Purpose)
-		}
-		for _, n := range c.s.nodes {
-			if m.Key == lifetime.HandoverPrefix+hex.EncodeToString(n.id[:]) && !m.Delete {
-				c.note("", "  n%d publishes a handover of n%d, flags %d", p.node.index, n.index, m.Value[0])
-			}
 		}
 	}
 }

@@ -113,7 +113,7 @@ var overlappingFaults = map[string]func(f *fleet, n []*node){
 		f.toggleWriter(n[3])
 		f.retire(n[2])
 	},
-	"a readmitted node adopts keys before it sees its own handover": func(f *fleet, n []*node) {
+	"a readmitted node adopts keys at once": func(f *fleet, n []*node) {
 		f.set(n[1], "b")
 		f.wait(spread)
 		f.s.Partition([]int{0, 1})

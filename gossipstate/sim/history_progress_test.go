@@ -4,6 +4,7 @@ package sim
 
 const (
 	staysFull     violationKind = "full-after-settling"
+	staysStale    violationKind = "stale-after-settling"
 	refusesWrites violationKind = "refuses-writes-after-settling"
 	stuckWrite    violationKind = "write-stuck-after-settling"
 )
@@ -14,6 +15,9 @@ func (f *fleet) checkBudgets() {
 		if n.proc == nil {
 			f.fail(refusesWrites, "", "n%d does not start", n.index)
 			return
+		}
+		if n.proc.Life.Stale(Main) {
+			f.fail(staysStale, "", "n%d is still stale", n.index)
 		}
 		lacking := n.proc.LackingOwners(f.s.now())
 		if used := n.proc.Footprint(); used > f.s.maxMemory || len(lacking) > 0 {

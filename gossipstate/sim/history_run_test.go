@@ -4,7 +4,6 @@ package sim
 
 import (
 	"fmt"
-	"maps"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -19,7 +18,6 @@ type historyResult struct {
 	history   keyHistory // the operations that applied, up to the violation, and its kind
 	violation *Violation // nil if the history passed
 	key       string     // that the violation concerns, if any
-	caveats   []string   // see absences
 	trace     uint64
 	excuses   excuseCounts
 }
@@ -78,7 +76,7 @@ func (r *historyRun) apply(o operation) bool {
 func (r *historyRun) result() historyResult {
 	result := historyResult{
 		history: r.applied, violation: r.s.violation, key: r.failedKey,
-		caveats: slices.Sorted(maps.Keys(r.absences.caveats)), trace: r.s.Trace(), excuses: r.countExcuses(),
+		trace: r.s.Trace(), excuses: r.countExcuses(),
 	}
 	result.history.fails = r.failedKind
 	if v := result.violation; v != nil && r.failedKind == "" {
@@ -97,9 +95,5 @@ func kindOfInvariant(what string) violationKind {
 
 // report describes a failure.
 func (r historyResult) report() string {
-	text := fmt.Sprintln(r.violation)
-	for _, caveat := range r.caveats {
-		text += fmt.Sprintf("The exception \"Away too long\" may apply: %s.\n", caveat)
-	}
-	return text + "\n" + r.history.String()
+	return fmt.Sprintln(r.violation) + "\n" + r.history.String()
 }

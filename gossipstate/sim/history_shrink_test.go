@@ -49,11 +49,6 @@ func (s *shrinker) try(h keyHistory) bool {
 	if result.history.fails != s.best.history.fails {
 		return false
 	}
-	for _, caveat := range result.caveats {
-		if !slices.Contains(s.best.caveats, caveat) {
-			return false
-		}
-	}
 	s.best = result
 	return true
 }

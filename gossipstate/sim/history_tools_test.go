@@ -73,19 +73,6 @@ func TestHistorySkipsOperationsThatDoNotApply(t *testing.T) {
 	require.Len(t, got.history.operations, 3)
 }
 
-func TestHistoryReportsLongAbsences(t *testing.T) {
-	for lines, want := range map[string][]string{
-		"wait 22m; stop n1; wait 20m; settle":                       nil,
-		"stop n1; wait 22m":                                         {caveatLongAbsence},
-		"partition n1; wait 11m; partition n1 n2; wait 11m":         {caveatLongAbsence},
-		"snapshot n1; wait 22m; restore n1; wait 5s":                {caveatLongAbsence},
-		"quota: 32; snapshot n1; restore n1; wait 1m":               nil,
-		"quota: 32; snapshot n1; partition n1; restore n1; wait 1m": {caveatRestoredAlone},
-	} {
-		require.Equal(t, want, replayPlain(shortHistory(t, "nodes: 3;"+lines)).caveats, lines)
-	}
-}
-
 // failsIfMatches stands in for the simulator. A history whose text does not match pattern fails in another way.
 func failsIfMatches(pattern string) func(keyHistory) historyResult {
 	re := regexp.MustCompile("(?s)" + pattern)
@@ -116,18 +103,6 @@ func TestHistoryShrinkingIsBounded(t *testing.T) {
 	require.Equal(t, 5, runs)
 }
 
-func TestHistoryShrinkingAddsNoCaveat(t *testing.T) {
-	run := func(h keyHistory) historyResult {
-		result := failsIfMatches("stop")(h)
-		if !strings.Contains(h.String(), "start") {
-			result.caveats = []string{caveatLongAbsence}
-		}
-		return result
-	}
-	got := shrinkHistory(run(shortHistory(t, "nodes: 2; stop n1; heal; start n1")), 100, run)
-	require.Equal(t, shortHistory(t, "fails: lost; nodes: 2; stop n1; start n1"), got.history)
-}
-
 func TestHistoryOfARealFaultShrinks(t *testing.T) {
 	run := func(h keyHistory) historyResult { return replayHistory(h, withOldRules) }
 	failure := run(shortHistory(t, `seed: 1; nodes: 4; authority: true; write n1 +a +app/a; churn n3 5; wait 9s
@@ -136,10 +111,4 @@ func TestHistoryOfARealFaultShrinks(t *testing.T) {
 	shrunk := shrinkHistory(failure, 100, run)
 	require.Equal(t, shrunk, run(shrunk.history))
 	require.Len(t, slices.DeleteFunc(shrunk.history.operations, takesTime), 2, "the write and the rule")
-}
-
-func TestHistoryIsReseededUntilItFailsAsRecorded(t *testing.T) {
-	h, run := shortHistory(t, "fails: lost; seed: 99; nodes: 2"), failsIfMatches("seed: 7\n")
-	require.EqualValues(t, 7, reproduceFailure(h, 7, run).history.seed)
-	require.EqualValues(t, 99, reproduceFailure(h, 6, run).history.seed)
 }

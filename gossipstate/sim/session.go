@@ -145,19 +145,35 @@ func (s *session) syncTopics(topics []string, then func()) {
 		return
 	}
 	topic := topics[0]
+	finish := func() { s.review(topic, func() { s.syncTopics(topics[1:], then) }) }
 	if equal, err := s.Agrees(topic); s.failed(err) || equal {
-		s.syncTopics(topics[1:], then)
+		finish()
 		return
 	}
 	wants, named := s.NamedWants(topic)
 	s.pull(topic, wants, func() {
 		if c, err := s.Compare(topic, named); !s.failed(err) {
-			s.exchange(c, func() {
-				s.TopicDone(topic)
-				s.syncTopics(topics[1:], then)
-			})
+			s.exchange(c, finish)
 		}
 	})
+}
+
+// review runs a review if the topic needs one, and then calls then.
+func (s *session) review(topic string, then func()) {
+	request := s.TopicDone(topic)
+	if request == nil {
+		then()
+		return
+	}
+	s.expect = func(f *wire.SyncFrame) {
+		if more, err := s.TakeReport(topic, f); !s.failed(err) && !more {
+			s.pull(topic, s.ReviewWants(topic), func() {
+				s.EndReview(topic)
+				then()
+			})
+		}
+	}
+	s.send(request...)
 }
 
 // pull requests wants, applies the answers, and then calls then.
@@ -253,6 +269,10 @@ func (s *session) answer(f *wire.SyncFrame) {
 		}
 	case f.Items != nil:
 		s.answerItems(nil, *f.Items)
+	case f.Review != nil:
+		if more, err := s.TakeReport(f.Review.Topic, f); !s.failed(err) && !more {
+			s.send(s.AnswerReview(f.Review.Topic)...)
+		}
 	case f.Wants.Digests:
 		if items, _, err := s.AnswerDigests(f.Wants); !s.failed(err) {
 			s.send(holder.ItemFrames(wire.SyncItems{Topic: f.Wants.Topic, Items: items})...)

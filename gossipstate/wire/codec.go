@@ -151,6 +151,7 @@ const (
 	frameAsk       protowire.Number = 6 // pb.SyncFrame.ask
 	frameCells     protowire.Number = 7 // pb.SyncFrame.cells
 	frameHashes    protowire.Number = 8 // pb.SyncFrame.hashes
+	frameReview    protowire.Number = 9 // pb.SyncFrame.review
 	insideList     protowire.Number = 2 // the second field of each of these, and of pb.BeatHello
 	helloForgotten protowire.Number = 3 // pb.SyncHello.forgotten
 	wantStaged     protowire.Number = 4 // pb.SyncWant.staged

@@ -37,6 +37,7 @@ type SyncFrame struct {
 	Ask    *SyncAsk
 	Cells  *SyncCells
 	Hashes *SyncHashes
+	Review *SyncReview
 	Done   bool
 	More   bool // with Done: the response is incomplete, and the rest needs a new session
 }
@@ -60,6 +61,7 @@ type SyncSummary struct {
 	Owners      uint64 // 0..MaxOwners
 	Fingerprint uint64 // keyed by both salts; 0 in the opening hello
 	Contact     uint32 // whether the sender is current on the topic, see PROTOCOL.md; 0 in the opening hello
+	Marks       uint64 // a checksum of the marks in the sender's report; 0 if it has none, and in the opening hello
 }
 
 // SyncAsk requests the next Cells cells of the receiver's item set for one topic. If Cells is 0, it requests all item hashes.
@@ -76,6 +78,13 @@ type SyncCells struct {
 // SyncHashes is the response to a request for hashes; see reconcile.EncodeHashes.
 type SyncHashes struct {
 	Hashes []byte // a multiple of HashBytes
+}
+
+// SyncReview is one part of a report on a topic: see PROTOCOL.md, section 12. If More is set, another part follows.
+type SyncReview struct {
+	Topic string
+	Part  []byte // not empty
+	More  bool
 }
 
 // SyncItems lists the sender's items for one topic, sorted by owner. If More is set, another such frame follows.
@@ -157,6 +166,8 @@ func syncFrameToPB(f *SyncFrame) *pb.SyncFrame {
 		return &pb.SyncFrame{Cells: &pb.SyncCells{Cells: f.Cells.Cells}}
 	case f.Hashes != nil:
 		return &pb.SyncFrame{Hashes: &pb.SyncHashes{Hashes: f.Hashes.Hashes}}
+	case f.Review != nil:
+		return &pb.SyncFrame{Review: &pb.SyncReview{Topic: []byte(f.Review.Topic), Part: f.Review.Part, More: f.Review.More}}
 	default:
 		return &pb.SyncFrame{Done: &pb.SyncDone{More: f.More}}
 	}
@@ -166,7 +177,7 @@ func helloToPB(h *SyncHello) *pb.SyncHello {
 	m := &pb.SyncHello{Salt: h.Salt[:]}
 	for _, t := range h.Topics {
 		m.Topics = append(m.Topics, &pb.SyncSummary{
-			Topic: []byte(t.Topic), Owners: t.Owners, Fingerprint: t.Fingerprint, Contact: t.Contact,
+			Topic: []byte(t.Topic), Owners: t.Owners, Fingerprint: t.Fingerprint, Contact: t.Contact, Marks: t.Marks,
 		})
 	}
 	if g := h.Forgotten; g != nil {
@@ -210,7 +221,7 @@ func UnmarshalSyncFrame(b []byte) (SyncFrame, error) {
 		return SyncFrame{}, fmt.Errorf("%w: sync frame: %w", ErrMalformed, err)
 	}
 	if n := countSet(m.Hello != nil, m.Items != nil, m.Wants != nil, m.Update != nil,
-		m.Ask != nil, m.Cells != nil, m.Hashes != nil, m.Done != nil); n != 1 {
+		m.Ask != nil, m.Cells != nil, m.Hashes != nil, m.Review != nil, m.Done != nil); n != 1 {
 		return SyncFrame{}, fmt.Errorf("%w: sync frame with %d bodies", ErrMalformed, n)
 	}
 	var f SyncFrame
@@ -233,6 +244,11 @@ func UnmarshalSyncFrame(b []byte) (SyncFrame, error) {
 	case m.Hashes != nil:
 		f.Hashes = &SyncHashes{Hashes: own(m.Hashes.Hashes)}
 		err = checkRow(f.Hashes.Hashes, HashBytes, 0)
+	case m.Review != nil:
+		f.Review = &SyncReview{Part: own(m.Review.Part), More: m.Review.More}
+		if f.Review.Topic, err = topicFromPB(m.Review.Topic); err == nil {
+			err = checkRow(f.Review.Part, 1, 1)
+		}
 	default:
 		f.Done, f.More = true, m.Done.More
 	}
@@ -256,6 +272,7 @@ var syncLists = []struct {
 	{MaxFrame, []protowire.Number{frameAsk}},
 	{MaxFrame, []protowire.Number{frameCells}},
 	{MaxFrame, []protowire.Number{frameHashes}},
+	{MaxFrame, []protowire.Number{frameReview}},
 }
 
 func limitSyncFrame(b []byte) error {
@@ -301,7 +318,7 @@ func helloFromPB(m *pb.SyncHello) (*SyncHello, error) {
 		if t.Owners > MaxOwners {
 			return nil, fmt.Errorf("%w: %d owners, the limit is %d", ErrTooLarge, t.Owners, MaxOwners)
 		}
-		h.Topics[i] = SyncSummary{Topic: topic, Owners: t.Owners, Fingerprint: t.Fingerprint, Contact: t.Contact}
+		h.Topics[i] = SyncSummary{Topic: topic, Owners: t.Owners, Fingerprint: t.Fingerprint, Contact: t.Contact, Marks: t.Marks}
 	}
 	if g := m.Forgotten; g != nil {
 		h.Forgotten = &Forgotten{Generation: Generation(g.Generation), Version: Version(g.Version)}

@@ -92,6 +92,7 @@ type syncFrameJSON struct {
 	Ask    *askJSON        `json:"ask,omitempty"`
 	Cells  *rowJSON        `json:"cells,omitempty"`
 	Hashes *rowJSON        `json:"hashes,omitempty"`
+	Review *rowJSON        `json:"review,omitempty"`
 	Done   bool            `json:"done,omitempty"`
 	More   bool            `json:"more,omitempty"`
 }
@@ -276,6 +277,9 @@ func syncFrameOf(f *wire.SyncFrame) *syncFrameJSON {
 	}
 	if f.Cells != nil {
 		j.Cells = &rowJSON{hexOf(f.Cells.Cells)}
+	}
+	if f.Review != nil {
+		j.Review, j.More = &rowJSON{hexOf(f.Review.Part)}, f.Review.More
 	}
 	if f.Hashes != nil {
 		j.Hashes = &rowJSON{hexOf(f.Hashes.Hashes)}

@@ -62,6 +62,8 @@ type View struct {
 	Unreachable map[string][]wire.ID
 	// Incomplete lists the topics on which the node lacks state that it cannot hold.
 	Incomplete []string
+	// Unreviewed lists the topics on which it has missed tombstones, and shows values that may have been deleted.
+	Unreviewed []string
 }
 
 // Result is the decision on one topic.

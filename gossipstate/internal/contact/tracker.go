@@ -98,6 +98,9 @@ func (t *Tracker) Update(v View) map[string]Result {
 	for _, name := range v.Topics {
 		last := t.findHolders(&v, name)
 		r := t.decide(&v, name, silent)
+		if r.State == Current && slices.Contains(v.Unreviewed, name) {
+			r.State = Syncing
+		}
 		r.Last = last
 		t.topic(name).state, t.results[name] = r.State, r
 	}

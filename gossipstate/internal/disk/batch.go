@@ -18,6 +18,7 @@ type Batch struct {
 	deaths   []byte // nil if they have not changed
 	writes   []store.Write
 	givingUp []store.Write // one transaction, because each may hold the successors of what another removes
+	records  map[string][]byte
 	drops    []store.Write
 	awaited  []func(error)
 	taken    time.Time
@@ -37,7 +38,7 @@ func (d *Disk) Flush(now time.Time) {
 	if d.writing {
 		return
 	}
-	if len(d.changed)+len(d.notes)+len(d.awaited) == 0 && !d.deaths.changed {
+	if len(d.changed)+len(d.notes)+len(d.records)+len(d.awaited) == 0 && !d.deaths.changed {
 		d.storedUpTo = now
 		return
 	}
@@ -61,6 +62,7 @@ func (d *Disk) batch(now time.Time) Batch {
 	for _, key := range slices.SortedFunc(maps.Keys(d.notes), copyKey.compare) {
 		batch.notes = append(batch.notes, d.notes[key])
 	}
+	batch.records, d.records = d.records, map[string][]byte{}
 	changed := d.changed
 	d.awaited, d.notes, d.changed = nil, map[copyKey]store.Note{}, map[copyKey]*change{} // new maps, since maps never shrink
 	for _, key := range slices.SortedFunc(maps.Keys(changed), copyKey.compare) {
@@ -102,6 +104,8 @@ func (d *Disk) Written(batch Batch, err error) {
 	d.node.Failed("others")
 	d.failingSince = cmp.Or(d.failingSince, batch.taken)
 	d.deaths.changed = d.deaths.changed || batch.deaths != nil
+	maps.Copy(batch.records, d.records)
+	d.records = batch.records
 	for _, n := range batch.notes {
 		if _, newer := d.notes[copyKey{n.Topic, n.Owner}]; !newer {
 			d.Note(n)
@@ -135,6 +139,11 @@ func (b Batch) Commit(st Store) error {
 	}
 	if len(b.givingUp) > 0 {
 		if err := st.Commit(b.givingUp); err != nil {
+			return err
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(b.records)) {
+		if err := st.SetLocal(name, b.records[name]); err != nil {
 			return err
 		}
 	}
@@ -184,8 +193,9 @@ func (d *Disk) Close(now time.Time, beating bool) error {
 		return nil
 	}
 	d.StampLives(now, time.Minute, beating)
+	fault := d.storeLocal()
 	last := d.batch(now)
-	last.fault = d.storeLocal()
+	last.fault = fault
 	err := last.Commit(d.store)
 	d.Written(last, err)
 	return err

@@ -80,6 +80,7 @@ type Disk struct {
 	changed map[copyKey]*change
 	notes   map[copyKey]store.Note       // not stored yet; those of the quarantine have no topic
 	stamps  map[gossipstate.ID]time.Time // each owner's last proof of life, as stored with its copy on members
+	records map[string][]byte            // see SetRecordAfterCopies
 	deaths  deaths
 	marks   marks
 
@@ -106,7 +107,7 @@ func (k copyKey) compare(other copyKey) int {
 // Open returns the Disk of st, which may be nil.
 func Open(st Store, node Node) (*Disk, error) {
 	d := &Disk{
-		store: st, node: node,
+		store: st, node: node, records: map[string][]byte{},
 		changed: map[copyKey]*change{}, notes: map[copyKey]store.Note{}, stamps: map[gossipstate.ID]time.Time{},
 	}
 	if st == nil {
@@ -126,7 +127,7 @@ func (d *Disk) FailingSince() time.Time { return d.failingSince }
 
 // Pending reports whether anything waits to be stored.
 func (d *Disk) Pending() bool {
-	return d.writing || len(d.changed)+len(d.notes) > 0 || d.deaths.changed
+	return d.writing || len(d.changed)+len(d.notes)+len(d.records) > 0 || d.deaths.changed
 }
 
 // Record reads a record that is not replicated. It returns nil if there is none, or no store.
@@ -144,6 +145,9 @@ func (d *Disk) SetRecord(name string, value []byte) error {
 	}
 	return d.node.Await(func() error { return d.store.SetLocal(name, value) })
 }
+
+// SetRecordAfterCopies has the next batch store a record: after the copies that have changed, and before it drops any.
+func (d *Disk) SetRecordAfterCopies(name string, value []byte) { d.records[name] = value }
 
 // Loaded records the last proof of life with which owner is stored.
 func (d *Disk) Loaded(owner gossipstate.ID, lastLife time.Time) { d.stamps[owner] = lastLife }

@@ -171,6 +171,9 @@ func (h *Holder) DecideContact(now time.Time) {
 		Unreachable:  map[string][]wire.ID{},
 	}
 	for _, name := range h.names {
+		if h.Life.Stale(name) {
+			v.Unreviewed = append(v.Unreviewed, name)
+		}
 		for _, id := range h.env.Unreachable(name) {
 			if h.proven(id) {
 				v.Unreachable[name] = append(v.Unreachable[name], id)

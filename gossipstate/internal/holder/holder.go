@@ -180,7 +180,7 @@ func (h *Holder) saveRecords() error {
 			h.count(countStoreFailed, "others")
 		}
 	}
-	return h.Life.Save(h.Disk.SetRecord)
+	return h.Life.Save(h.Disk.SetRecord, h.Disk.SetRecordAfterCopies)
 }
 
 // Tick makes the decisions that are due. Call it at the time that NextTick returns.

@@ -218,6 +218,23 @@ func (h *Holder) moveAbove(tt *Topic, d *gossipstate.Digest, now time.Time) erro
 	return nil
 }
 
+// maxClaimedLead bounds how far an unsigned claim can raise the generation: by 136 years of the clock.
+const maxClaimedLead = 1 << 48
+
+// exceedForgotten moves above the generation at which a peer has forgotten this node. A node that has lost its store, and
+// whose clock is behind, would otherwise stay in that peer's quarantine.
+func (h *Holder) exceedForgotten(g gossipstate.Generation, now time.Time) {
+	switch {
+	case g <= h.Me.Generation, g-h.Me.Generation > maxClaimedLead:
+	case !h.Me.Published:
+		_ = h.raiseGeneration(g) // the next hello repeats the claim
+	case h.Me.MayMoveAbove(g) && h.raiseGeneration(g) == nil:
+		h.Me.Moved = true
+		h.renewChain(now)
+		_ = h.renew(now) // an error also fails the next write
+	}
+}
+
 // resign signs this node's state on members again, to publish a new beat chain or to refute accusations. It drops no old
 // tombstones, because that would fail on a full disk.
 func (h *Holder) resign(now time.Time) error {

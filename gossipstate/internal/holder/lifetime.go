@@ -39,10 +39,11 @@ func (h *Holder) newLifetime() *lifetime.Engine {
 		Space: func(topic string) lifetime.Space {
 			tt := h.topics[topic]
 			return lifetime.Space{
-				Quota: h.Quota(tt), MemoryShort: h.Footprint() > h.memory.limit/2,
+				Quota: h.Quota(tt), Budget: h.memory.limit, MemoryShort: h.Footprint() > h.memory.limit/2,
 				Leaving: h.retiring() || tt.Phase != TopicJoined || !h.Admitted(),
 			}
 		},
+		Spare:  h.spareMemory,
 		Stored: func() time.Time { return h.Disk.StoredUpTo() },
 		Wall:   func(time.Time) time.Time { return h.env.Clock().Agreed },
 		Clock:  h.env.Clock,
@@ -65,16 +66,19 @@ func (h *Holder) LifetimePeer(member wire.ID) lifetime.Peer {
 	lists := h.TopicList(member) != nil
 	process, _ := h.Members().State.Item(member)
 	behind := h.Members().State.GetOwned(member, keyBehind)
+	limits := h.Described(member, keyLimits)
+	reviews := lists && hasFeature(limits, featureReviews)
+	unstored := behind.Live() && string(behind.Entry.Value) == fmt.Sprint(uint64(process.Generation))
 	return lifetime.Peer{
-		ListsTopics: lists, Settles: lists && hasFeature(h.Described(member, keyLimits), featureSettles),
-		Behind: len(h.Described(member, keyFull)) > 0 ||
-			(behind.Live() && string(behind.Entry.Value) == fmt.Sprint(uint64(process.Generation))),
+		ListsTopics: lists, Reviews: reviews, Settles: reviews || (lists && hasFeature(limits, featureSettles)),
+		Behind: unstored || len(h.Described(member, keyFull)) > 0, Unstored: unstored,
 	}
 }
 
 func (a Arrival) forLifetime() lifetime.Arrival {
 	return lifetime.Arrival{
 		From: a.From, Age: a.Age, Beat: a.beat, Rumor: a.Cause == CauseRumor, Import: a.Cause == CauseImport,
+		Recovered: a.Cause == CauseRecovered,
 	}
 }
 
@@ -84,9 +88,10 @@ func (h *Holder) announceBehind(now time.Time) {
 		return
 	}
 	unstored := !h.Disk.FailingSince().IsZero() && now.Sub(h.Disk.FailingSince()) > behindAfter
-	unsynced := now.Sub(h.began) > behindAfter && h.hasContact(contact.Syncing, contact.Empty)
+	unsynced := now.Sub(h.began) > behindAfter && h.hasContact(contact.Syncing, contact.Empty) && !slices.ContainsFunc(h.names, h.Life.Stale)
+	unadopted := h.Disk.Fault() != nil && slices.ContainsFunc(h.names, func(name string) bool { return h.Life.Orphans(name) > 0 })
 	var value, published string
-	if unstored || unsynced {
+	if unstored || unadopted || unsynced {
 		value = fmt.Sprint(uint64(h.Me.Generation))
 	}
 	if r := h.Members().State.GetOwned(h.Self, keyBehind); r.Live() {
@@ -114,13 +119,6 @@ func (h *Holder) TickLifetime(now time.Time) {
 			h.Disk.MarkInherited(name, inherits)
 		}
 	}
-}
-
-// topicSynced follows a sync in which this node has received all that peer has of a topic.
-func (h *Holder) topicSynced(topic string, peer wire.ID) {
-	now := h.env.Now()
-	h.Life.Synced(topic, peer, now)
-	h.runLifetime(now)
 }
 
 // CommitDecided makes, counts and logs a commit of the engine.
@@ -166,8 +164,9 @@ func (h *Holder) CommitDecided(c lifetime.Commit, now time.Time) error {
 		h.driver.Count(countForget, "withdrawn", uint64(withdrawals))
 		h.driver.Log(Warn, "peers had forgotten this node, so it has withdrawn its shared keys: they may have been deleted meanwhile",
 			"topic", c.Topic, "keys", withdrawals)
-	case c.Purpose == lifetime.HandOver && withdrawals > 0:
-		h.driver.Log(Info, "gave up the shared keys that were handed over when this node was retired", "topic", c.Topic, "keys", withdrawals)
+	case c.Purpose == lifetime.Retract:
+		h.driver.Count(countForget, "withdrawn", uint64(deletions))
+		h.driver.Log(Info, "withdrew shared keys that were deleted while this node was away", "topic", c.Topic, "keys", deletions)
 	}
 	return nil
 }
@@ -185,8 +184,8 @@ var lifetimeCauses = map[lifetime.Cause]Cause{
 
 // runLifetime carries out the engine's pending decisions.
 func (h *Holder) runLifetime(now time.Time) {
-	for ready, more := h.Life.Ready(); more; ready, more = h.Life.Ready() {
-		h.driver.Decided(&ready, now)
+	for ready := h.Life.Ready(); ready != nil; ready = h.Life.Ready() {
+		h.driver.Decided(ready, now)
 		for _, c := range ready.Quarantine {
 			h.Disk.Note(quarantineNote(c))
 			if c.Ended != "" {

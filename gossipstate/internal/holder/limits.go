@@ -20,14 +20,19 @@ const keyLimits = "node.limits"
 // maxLimits is the longest value of keyLimits, in bytes.
 const maxLimits = 64
 
-// featureSettles follows the limits of a node that keeps data until its replacement is settled: see package lifetime.
-const featureSettles = "settles"
+// The features of a node of a trusted network. One that has featureReviews does not name featureSettles, because release 0.4
+// would then expect it to act on handovers.
+const (
+	featureSettles = "settles" // release 0.4
+	featureReviews = "reviews" // see package lifetime
+	featureMemory  = "memory=" // followed by the memory budget in KiB
+)
 
 // encodeLimits returns the value of keyLimits, or nil for the base limits without features.
-func encodeLimits(l wire.Limits, settles bool) []byte {
+func encodeLimits(l wire.Limits, trusted bool, memory int) []byte {
 	switch {
-	case settles:
-		return fmt.Appendf(nil, "%d %d %s", l.Entries, l.Bytes, featureSettles)
+	case trusted:
+		return fmt.Appendf(nil, "%d %d %s %s%d", l.Entries, l.Bytes, featureReviews, featureMemory, memory>>10)
 	case l == wire.BaseLimits():
 		return nil
 	}

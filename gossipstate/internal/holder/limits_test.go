@@ -15,6 +15,6 @@ func FuzzParseLimits(f *testing.F) {
 	f.Fuzz(func(t *testing.T, value []byte) {
 		l := parseLimits(value)
 		require.True(t, l.Entries >= wire.MaxEntries && l.Entries <= wire.MaxLargeEntries && l.Bytes >= wire.MaxBytes && l.Bytes <= wire.MaxLargeBytes)
-		require.Equal(t, l, parseLimits(encodeLimits(l, false)))
+		require.Equal(t, l, parseLimits(encodeLimits(l, false, 0)))
 	})
 }

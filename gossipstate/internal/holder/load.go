@@ -110,6 +110,7 @@ func (h *Holder) Restore(tt *Topic, c *store.Copy) error {
 			"topic", tt.Name, "owner", c.Owner, "error", err)
 		h.count(countDropped, "stored_damaged")
 		h.Disk.Rewrite(tt.Name, c.Owner) // later changes do not build on the stored copy
+		h.Life.Damaged(tt.Name)
 		if c.Owner == h.Self {
 			tt.salvaged = salvage(tt.Domain, c)
 		}
@@ -139,11 +140,16 @@ func (h *Holder) takeStored(tt *Topic, c *store.Copy, now time.Time) error {
 	if digest.Owner != c.Owner {
 		return fmt.Errorf("%w: copy of %s", wire.ErrMalformed, digest.Owner)
 	}
+	quarantined := tt.Name == wire.Members && h.Life.Quarantine().Refuses(&digest)
 	if c.Owner == h.Self {
 		if c.LastLife.After(h.Me.lastLife) {
 			h.Me.lastLife = c.LastLife
 		}
-	} else if tt.Name == wire.Members && h.Life.Quarantine().Refuses(&digest) {
+	} else if quarantined && h.cfg.KeepsKeys {
+		// A crash has interrupted the batch that forgets the owner, and that has the successors of its keys.
+		h.Life.Quarantine().Lift(c.Owner)
+		h.Disk.Note(store.Note{Owner: c.Owner, Drop: true})
+	} else if quarantined {
 		return errors.New("its owner is in quarantine")
 	} else if h.Life.SetAside(lifetime.Dormant{Topic: tt.Name, Copy: v, Known: c.Known}, c.LastLife, now) {
 		h.count(countForget, "dormant")

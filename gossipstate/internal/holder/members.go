@@ -61,7 +61,7 @@ func (h *Holder) Described(owner gossipstate.ID, key string) []byte {
 // DescriptionChanges returns the mutations that publish the given fields and this node's limits. An empty value removes a field.
 func (h *Holder) DescriptionChanges(fields []gossipstate.Mutation) []gossipstate.Mutation {
 	var mutations []gossipstate.Mutation
-	limits := gossipstate.Mutation{Key: keyLimits, Value: encodeLimits(h.acceptedLimits(), h.cfg.KeepsKeys)}
+	limits := gossipstate.Mutation{Key: keyLimits, Value: encodeLimits(h.acceptedLimits(), h.cfg.KeepsKeys, h.cfg.MaxMemory)}
 	for _, m := range append(fields, limits) {
 		rec := h.Members().State.GetOwned(h.Self, m.Key)
 		switch {

@@ -13,7 +13,6 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
-	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -162,7 +161,7 @@ func (m *memoryBudget) reserve(h *Holder, tt *Topic, d *gossipstate.Digest, now 
 		return nil, false
 	}
 	younger := h.evictionCandidates(func(owner gossipstate.ID) bool {
-		return h.Live.Lived(owner) < lived/2 && (h.Live.Status(owner) == liveness.Alive || !h.Life.Irreplaceable(owner))
+		return h.Live.Lived(owner) < lived/2 && !h.Life.Irreplaceable(owner)
 	})
 	if totalFootprint(younger) < over {
 		m.backoffLived, m.backoffUntil = lived, now.Add(evictionBackoff)

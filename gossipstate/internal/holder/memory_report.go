@@ -12,6 +12,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -162,7 +163,8 @@ func (m *memoryReport) warn(h *Holder, limit int, lacking []gossipstate.ID, now 
 // LackingOwners lists the owners whose newest state this node lacks because it does not fit, the longest-lived first.
 func (h *Holder) LackingOwners(now time.Time) (owners []gossipstate.ID) {
 	h.memory.pruneLacking(h, func(tt *Topic, d *gossipstate.Digest) bool {
-		return h.Refusal(tt, &wire.Update{Digest: *d}, Arrival{}, now) != ""
+		why := h.Refusal(tt, &wire.Update{Digest: *d}, Arrival{}, now)
+		return (why != "" && why != lifetime.Obsolete) || h.Life.HasMark(tt.Name, d)
 	}, now)
 	for _, key := range h.memory.lackingByAge(h) {
 		owners = append(owners, key.Owner)

@@ -10,7 +10,11 @@
 //	  TakeCells, TakeHashes      <--
 //	  Next                       -->   AnswerItems, Answers
 //	  Take                       <--
-//	  Answers, TopicDone         -->   Take
+//	  Answers                    -->   Take
+//	and then, if it needs a review:
+//	  TopicDone                  -->   TakeReport, AnswerReview
+//	  TakeReport, ReviewWants    <--
+//	  EndReview                                          after a pull of those wants
 //	Witnessed                          Served
 
 package holder
@@ -21,6 +25,7 @@ import (
 	"slices"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
@@ -45,6 +50,9 @@ type Sync struct {
 	ours   []wire.SyncSummary         // from this node's hello
 	theirs []wire.SyncSummary         // from the peer's hello
 	views  map[string]*reconcile.View // by topic; only the responder has them
+
+	parts  []byte           // of the report that is arriving
+	report *lifetime.Report // the latest complete one
 
 	wasAlive bool // the peer, when the initiator sent its hello
 
@@ -101,6 +109,9 @@ func (s *Sync) TakeHello(theirs *wire.SyncHello) {
 	if label := s.h.Life.ToldForgotten(theirs.Forgotten, s.h.env.Now()); label != "" {
 		s.h.count(countForget, label)
 	}
+	if theirs.Forgotten != nil && s.h.cfg.Trusted {
+		s.h.exceedForgotten(theirs.Forgotten.Generation, s.h.env.Now())
+	}
 }
 
 // takeSalt derives the link key. It returns false if the peer has disconnected since the session began.
@@ -131,6 +142,7 @@ func (h *Holder) summaries(l *Link, topics []string) []wire.SyncSummary {
 		}
 		sum := wire.SyncSummary{Topic: name, Owners: uint64(tt.items.Len())}
 		if l != nil {
+			sum.Marks = h.Life.MarksSum(name)
 			sum.Fingerprint = h.Sketch(l, tt).Fingerprint()
 			sum.Contact = uint32(h.reportedContact(name, l.Owner))
 		}
@@ -171,16 +183,14 @@ func (s *Sync) Agrees(topic string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	theirs := s.theirs[slices.IndexFunc(s.theirs, func(sum wire.SyncSummary) bool { return sum.Topic == topic })]
-	if theirs.Owners != uint64(k.Len()) || theirs.Fingerprint != k.Fingerprint() {
-		return false, nil
-	}
-	s.TopicDone(topic)
-	return true, nil
+	theirs := s.theirSummary(topic)
+	return theirs.Owners == uint64(k.Len()) && theirs.Fingerprint == k.Fingerprint(), nil
 }
 
-// TopicDone records that the initiator has received all that the peer has of a topic.
-func (s *Sync) TopicDone(topic string) { s.h.topicSynced(topic, s.peer) }
+// theirSummary returns the summary of a topic that the peer's hello names.
+func (s *Sync) theirSummary(topic string) wire.SyncSummary {
+	return s.theirs[slices.IndexFunc(s.theirs, func(sum wire.SyncSummary) bool { return sum.Topic == topic })]
+}
 
 // Served records the regular end of an inbound session.
 func (s *Sync) Served() {
@@ -216,7 +226,7 @@ func (s *Sync) Compare(topic string, named bool) (*Comparison, error) {
 	h, tt := s.h, s.h.topics[topic]
 	ours, theirs, _ := s.Owners(topic)
 	c := &Comparison{
-		s: s, tt: tt, capacity: h.Capacity(tt, h.env.Now()), refused: h.pulls.Refused(topic, s.peer),
+		s: s, tt: tt, capacity: h.Capacity(tt, h.env.Now()), refused: s.refused(topic),
 		decoder: reconcile.NewDecoder(ours, theirs), view: k.View(ours, theirs),
 	}
 	// Sending all items makes the peer return everything that this node lacks, which is acceptable only if the peer holds few owners.
@@ -338,7 +348,7 @@ func (s *Sync) AnswerItems(list *wire.SyncItems) (diff reconcile.Difference, err
 	} else {
 		diff = reconcile.Compare(tt.State.Items(), list.Items)
 	}
-	diff.Ask = wantsWithoutRefused(h.pulls.Refused(tt.Name, s.peer), diff.Ask, list.Items)
+	diff.Ask = wantsWithoutRefused(s.refused(tt.Name), diff.Ask, list.Items)
 	h.memory.retryChanged(tt.Name, list.Items, now)
 	diff.Ask = h.memory.rejected.filterWants(tt.Name, diff.Ask)
 	diff.Ask = policy.WithinCapacity(tt.Name, diff.Ask, h.Capacity(tt, now), h.Members().State)

@@ -98,7 +98,6 @@ func (s *Sync) Answers(topic string, wants []wire.Want, maxBytes int, once bool)
 	for len(wants) > 0 && len(updates) < BatchUpdates && bytes < BatchBytes {
 		want := wants[0]
 		wants = wants[1:]
-		h.Life.Wanted(topic, want, h.env.Now())
 		if h.withholds(h.topics[topic], want, s.peer) {
 			continue
 		}

@@ -73,6 +73,7 @@ func (h *Holder) Receive(tt *Topic, v *wire.Verified, a Arrival, now time.Time) 
 	owner := digest.Owner
 	if owner == h.Self {
 		h.rollback.received(tt.Name, digest, h.Me.First)
+		h.Life.Arriving(tt.Name, v.Update(), a.forLifetime(), now)
 		if h.Me.Published {
 			outcome, err = h.receiveOwn(tt, v, a, now)
 			return outcome, false, err
@@ -100,8 +101,11 @@ func (h *Holder) Receive(tt *Topic, v *wire.Verified, a Arrival, now time.Time) 
 	if tt.Name == wire.Members {
 		h.wake(owner, a.Age, now)
 	}
-	if owner != h.Self && !h.reserveMemory(tt, digest, a, now) {
-		return gossipstate.Stale, false, nil
+	if owner != h.Self {
+		if !h.reserveMemory(tt, digest, a, now) {
+			return gossipstate.Stale, false, nil
+		}
+		h.Life.Arriving(tt.Name, v.Update(), a.forLifetime(), now)
 	}
 	return h.apply(tt, v, a, now)
 }

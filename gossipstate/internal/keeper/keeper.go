@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -21,6 +22,11 @@ type View struct {
 
 	Started    time.Time   // when this process began to observe Members
 	Unverified *Unverified // nil if copies are not checked
+	// Lacks reports whether a member does not replicate the topic, and Legacy whether it runs a release that withdraws its
+	// copies of a retired author's writes. Both may be nil.
+	Lacks, Legacy func(member gossipstate.ID) bool
+	// Source returns what a copy of r names as its source. It is nil in a network that is not trusted.
+	Source func(r gossipstate.Record) origin.Source
 }
 
 func (v *View) wall() uint64 { return uint64(max(0, v.Wall.UnixMilli())) }

@@ -26,9 +26,9 @@ func beats(a, b gossipstate.Record) bool {
 	return b.Entry == nil || cmp.Or(cmp.Compare(a.Entry.Clock, b.Entry.Clock), a.Owner.Compare(b.Owner)) > 0
 }
 
-// standingOf examines key. It returns nil if the merged view has no entry under it.
+// standingOf examines key. It returns nil if the merged view has no write under it.
 func (v *View) standingOf(key string) *standing {
-	if latest := v.State.Latest(key); latest.Entry != nil {
+	if latest := v.State.Latest(key); latest.Entry != nil && writeOf(latest).Ending() != origin.Freed {
 		return v.standingAround(latest)
 	}
 	return nil
@@ -123,7 +123,13 @@ func (v *View) ended(s *standing) uint64 {
 // not enough. ok is false if the entry has no room for the origin, or the clock cannot be raised.
 func (v *View) copyFor(self gossipstate.ID, s *standing) (m gossipstate.Mutation, ok bool) {
 	e := s.latest.Entry
-	m = gossipstate.Mutation{Key: e.Key, Ext: writeOf(s.latest).Ext()}
+	m = gossipstate.Mutation{Key: e.Key, Ext: writeOf(s.latest).Ext(origin.Source{})}
+	if v.Source != nil {
+		m.Ext = writeOf(s.latest).Ext(v.Source(s.latest))
+		if s.absent && s.latest.Live() {
+			m.Ext = writeOf(s.latest).MarkEnded(m.Ext, origin.Lapsed)
+		}
+	}
 	if s.absent {
 		m.Delete, m.Written = true, v.ended(s)
 	} else {
@@ -143,4 +149,13 @@ func (v *View) copyFor(self gossipstate.ID, s *standing) (m gossipstate.Mutation
 		}
 	}
 	return m, len(m.ContentType)+len(m.Ext) <= wire.MaxMeta
+}
+
+// End returns the mutation with which the owner of the value r removes it. Only a trusted network marks the reason.
+func End(r gossipstate.Record, reason origin.Ending, trusted bool) gossipstate.Mutation {
+	m := r.Withdrawal()
+	if trusted {
+		m.Ext = writeOf(r).MarkEnded(m.Ext, reason)
+	}
+	return m
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -134,7 +135,7 @@ func (p *pass) maintain(v *View, mine gossipstate.Record, s *standing, plan *Pla
 	switch key := mine.Entry.Key; {
 	case !v.mayWrite(mine.Owner, key):
 	case mine.Live() && v.revoked(mine):
-		p.write(&plan.Withdraw, mine.Withdrawal())
+		p.write(&plan.Withdraw, End(mine, origin.Lapsed, p.k.cfg.Retain))
 	case s.heldBy(mine.Owner):
 		if s.secure(p.gone) {
 			return

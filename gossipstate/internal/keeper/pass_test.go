@@ -60,9 +60,7 @@ func TestRankCountsOnlyHoldersOfTheTopic(t *testing.T) {
 	w := newNetwork(t, 8)
 	for _, n := range w.nodes[1:] {
 		v := n.view()
-		for i := range v.Members {
-			v.Members[i].Lacks = v.Members[i].ID != n.self
-		}
+		v.Lacks = func(id gossipstate.ID) bool { return id != n.self }
 		require.Zero(t, Rank(v, n.self, w.nodes[0].self, "k"))
 	}
 }
@@ -95,7 +93,7 @@ func TestTakeoverOutlastsTheWithdrawalOfALegacyKeeper(t *testing.T) {
 	successor.hear(legacy)
 	v, scope := successor.view(), Scope{Own: true, Revoking: true}
 	require.Equal(t, Count{Written: 1}, successor.takeOver(v, writer, scope))
-	v.Members[2].Legacy = true
+	v.Legacy = func(id gossipstate.ID) bool { return id == v.Members[2].ID }
 	require.Equal(t, Count{Written: 1, Values: 1, Copied: 1}, successor.takeOver(v, writer, scope))
 	require.Equal(t, Count{Written: 1}, successor.takeOver(v, writer, scope))
 

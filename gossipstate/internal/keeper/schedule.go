@@ -52,15 +52,12 @@ type Member struct {
 	Since  time.Time // when it came into that status here
 	Heard  time.Time // its newest proof of life; zero: not known
 	Known  time.Time // when it was first seen
-
-	Lacks  bool // it does not replicate the topic
-	Legacy bool // it runs a release that withdraws its copies of a retired author's writes
 }
 
 // MembersOf returns the members of a failure detector, in order of owner.
-func MembersOf(live *liveness.Table, now time.Time) []Member {
-	var all []Member
-	for _, m := range live.Members(now) {
+func MembersOf(live *liveness.Table) []Member {
+	all := make([]Member, 0, 8)
+	for m := range live.All() {
 		all = append(all, Member{ID: m.Owner, Status: m.Status, Since: m.Since, Heard: m.Heard, Known: live.Known(m.Owner)})
 	}
 	return all
@@ -117,7 +114,7 @@ func Rank(v *View, self, gone gossipstate.ID, key string) int {
 	score := func(member gossipstate.ID) [sha256.Size]byte { return sha256.Sum256(append(gone[:], member[:]...)) }
 	mine, ahead := score(self), 0
 	for i := range v.Members {
-		if m := &v.Members[i]; m.Status == liveness.Alive && !m.Lacks && v.mayWrite(m.ID, key) {
+		if m := &v.Members[i]; m.Status == liveness.Alive && (v.Lacks == nil || !v.Lacks(m.ID)) && v.mayWrite(m.ID, key) {
 			if theirs := score(m.ID); bytes.Compare(theirs[:], mine[:]) < 0 {
 				ahead++
 			}

@@ -51,7 +51,7 @@ func (k *Keeper) Takeover(v *View, owner gossipstate.ID, scope Scope) *Takeover 
 	t.owners = []gossipstate.ID{owner}
 	for _, m := range v.Members {
 		if scope.Revoking && m.ID != owner {
-			t.owners, t.legacy[m.ID] = append(t.owners, m.ID), m.Legacy
+			t.owners, t.legacy[m.ID] = append(t.owners, m.ID), v.Legacy != nil && v.Legacy(m.ID)
 		}
 	}
 	return t

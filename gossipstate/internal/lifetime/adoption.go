@@ -68,27 +68,31 @@ func (e *Engine) Keeper(name string, now time.Time) (*keeper.Keeper, *keeper.Vie
 }
 
 func (t *topic) keeperView() *keeper.View {
-	members, space := keeper.MembersOf(t.node.Table, t.now), t.node.Space(t.name)
-	for i := range members {
-		m := &members[i]
-		m.Lacks, m.Legacy = t.node.Lacks(m.ID, t.name), !t.node.Peer(m.ID).ListsTopics
-	}
+	members, space := keeper.MembersOf(t.node.Table), t.node.Space(t.name)
 	if space.Leaving {
 		t.leaving = t.now
 	}
-	return &keeper.View{
+	v := &keeper.View{
 		State: t.state, Members: members, Access: t.access, Full: space.MemoryShort || space.Leaving, Quota: space.Quota,
 		Now: t.now, Wall: t.node.Wall(t.now), Started: later(t.started, t.leaving), Unverified: &t.copies.Unverified,
+		Lacks:  func(id wire.ID) bool { return t.node.Lacks(id, t.name) },
+		Legacy: func(id wire.ID) bool { return !t.node.Peer(id).ListsTopics },
 	}
+	if t.cfg.Trusted {
+		v.Source = t.sourceFor
+	}
+	return v
 }
 
 // keepKeys adopts the shared keys of owners that are gone, and maintains this node's copies.
 func (t *topic) keepKeys(commit func(Commit)) {
 	due := t.due(&t.pins.nextAdopt, policy.MaintainEvery/2+t.pins.rest())
 	if due {
+		t.withdrawObsolete(commit)
+		commit(t.commit(Reassert, t.overrule()))
 		t.GiveUp(t.name, commit)
 	}
-	if !t.keeping() || t.own.bound {
+	if !t.keeping() {
 		return
 	}
 	if due || t.pins.adopting {
@@ -97,31 +101,70 @@ func (t *topic) keepKeys(commit func(Commit)) {
 			commit(t.commit(Adopt, t.adoptOrphans()))
 		}
 		t.pins.adopting = len(t.pins.byKey) < before
-		commit(t.commit(Announce, t.publishHandovers()))
 	}
-	if clock := t.clock(); !clock.Unchecked && t.keeper.Due(t.now) {
+	if !t.keeper.Due(t.now) {
+		return
+	}
+	if clock := t.clock(); !clock.Unchecked {
 		plan := t.keeper.Step(t.keeperView())
 		if !clock.Skewed {
 			t.copies.Expire(t.now)
 		}
 		commit(t.commit(Withdraw, plan.Withdraw))
 		commit(t.commit(Reassert, plan.Reassert))
-		if len(plan.Adopt) > 0 {
-			t.noteAdoption(false)
-		}
 		commit(t.commit(Adopt, plan.Adopt))
 	}
 }
 
-// noteAdoption precedes an adoption. synced is false if this node may be cut off, and so may have been retired.
-func (t *topic) noteAdoption(synced bool) {
-	if t.access == nil || synced == (t.own.inTouchFrom != 0) {
-		return
+func (e *Engine) ruleFor(key string) (prefix string, writers []wire.ID, ruled bool) {
+	if e.access == nil {
+		return "", nil, false
 	}
-	t.own.inTouchFrom, t.pins.changed = 0, true
-	if own, _, _ := t.state.Digest(t.cfg.Self); synced {
-		t.own.inTouchFrom = own.Version + 1
+	return e.access.Writers().Rule(key)
+}
+
+func (e *Engine) permits(owner wire.ID, key string) bool {
+	return e.access == nil || e.access.Writers().Allow(owner, key)
+}
+
+func (e *Engine) mayWrite(key string) bool { return !e.cfg.Follower && e.permits(e.cfg.Self, key) }
+
+// orphans returns, sorted by key, the pins that wait for adoption.
+func (t *topic) orphans() []pin {
+	return slices.DeleteFunc(t.sortedPins(), func(p pin) bool { return p.kind == replaced })
+}
+
+// adoptOrphans returns copies of the pins for which it is this node's turn. The waits only save work: peers refuse an
+// obsolete copy, and several copies do no harm.
+func (t *topic) adoptOrphans() []gossipstate.Mutation {
+	type group struct {
+		owner wire.ID
+		rule  string
 	}
+	v, delays := t.keeperView(), map[group]time.Duration{}
+	var records []gossipstate.Record
+	for _, p := range t.orphans() {
+		key, age := p.Entry.Key, t.now.Sub(p.since)
+		awaitsReview := t.horizon.others && t.reviews.latest.Before(p.since) && age <= t.settleTime()
+		if awaitsReview || !t.mayWrite(key) {
+			continue
+		}
+		g := group{owner: p.Owner}
+		g.rule, _, _ = t.ruleFor(key)
+		if _, known := delays[g]; !known {
+			steps := math.Log2(float64(keeper.Rank(v, t.cfg.Self, p.Owner, key) + 1))
+			delays[g] = time.Duration(steps * float64(adoptStep))
+		}
+		if age >= delays[g] {
+			records = append(records, p.Record)
+		}
+	}
+	if t.pins.noRoom = false; len(records) == 0 {
+		return nil
+	}
+	copies := t.keeper.Copies(v, records)
+	t.pins.noRoom = len(copies) == 0
+	return copies
 }
 
 // Inherits reports whether this node keeps values on a topic that releases before 0.3 would withdraw. known is false
@@ -158,10 +201,15 @@ func (e *Engine) AtRisk(name string, now time.Time) []string {
 // Orphans counts the entries of a topic that no signed copy holds, and that wait for adoption.
 func (e *Engine) Orphans(name string) int { return len(e.topics[name].orphans()) }
 
+// matters reports whether p is a value, or hides one now or under other write rules.
+func (t *topic) matters(p pin) bool {
+	key := p.Entry.Key
+	return p.Live() || t.state.Latest(key).Live() || slices.ContainsFunc(t.state.Hidden(key), gossipstate.Record.Live)
+}
+
 func (t *topic) overdueOrphans() []pin {
 	return slices.DeleteFunc(t.orphans(), func(p pin) bool {
-		matters := p.Live() || t.state.Latest(p.Entry.Key).Live()
-		return !matters || t.isRecent(p)
+		return !t.matters(p) || t.now.Sub(p.since) < 2*t.settleTime()
 	})
 }
 

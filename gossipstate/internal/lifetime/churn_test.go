@@ -1,6 +1,7 @@
 package lifetime
 
 import (
+	"cmp"
 	"crypto/ed25519"
 	"fmt"
 	"math"
@@ -43,9 +44,10 @@ func newAuthority(t *testing.T) *authority {
 	now := func() time.Time { return a.clock }
 	a.Engine = New(Config{Self: a.id, Trusted: true, Keep: true, ForgetAfter: 24 * time.Hour, TombstoneTTL: 168 * time.Hour}, Node{
 		Self: &policy.Self{ID: a.id, Published: true}, Table: table, Stored: now,
-		Peer:  func(wire.ID) Peer { return Peer{ListsTopics: true, Settles: true} },
+		Peer:  func(wire.ID) Peer { return Peer{ListsTopics: true, Settles: true, Reviews: true} },
+		Spare: func(string) int { return 1 << 20 },
 		Lacks: func(wire.ID, string) bool { return false },
-		Space: func(string) Space { return Space{Quota: domain.Limits()} },
+		Space: func(string) Space { return Space{Quota: domain.Limits(), Budget: 1 << 20} },
 		Wall:  func(at time.Time) time.Time { return at },
 	}, rand.New(rand.NewPCG(1, 1)))
 	a.Join(wire.Members, gossipstate.New(gossipstate.DefaultConfig(wire.Domain{Network: "test", Topic: wire.Members})))
@@ -77,7 +79,7 @@ func (a *authority) run(seconds int) {
 		for c := range a.Commits() {
 			a.write(a.signer, c.Topic, c.ForgetBefore, c.Mutations...)
 		}
-		ready, _ := a.Ready()
+		ready := cmp.Or(a.Ready(), &Ready{})
 		for _, c := range ready.Changes {
 			require.Empty(a.t, c.Events)
 		}
@@ -114,19 +116,8 @@ func TestJoinsWorkAfterThousandsOfEphemeralWriters(t *testing.T) {
 	main := a.topics["main"]
 	require.Len(t, a.access.Rules(), 1)
 	require.Less(t, a.members.state.Totals().Keys, 300)
-	require.Equal(t, members+min(members, maxHandovers), main.state.Totals().Keys)
+	require.Equal(t, members, main.state.Totals().Keys)
+	require.Equal(t, members, main.receipts.count)
 	require.Len(t, main.state.ListOwned(a.id, "result/"), members)
 	require.Empty(t, main.pins.byKey)
-}
-
-func TestAMemberCannotRemoveKeysByAFalseHandover(t *testing.T) {
-	a, member := newAuthority(t), newSigner(1)
-	a.edit(a.access.Grant(member.id, gossipstate.RoleMember))
-	a.write(a.signer, "main", 0, gossipstate.Mutation{Key: "setting"})
-	own, _ := a.topics["main"].heldCopy(a.id)
-	claim := handover{Notice: own, Binding: true}
-	a.write(member, "main", 0, gossipstate.Mutation{Key: handoverKey(a.id), Value: claim.encode()})
-	a.Synced("main", member.id, a.clock)
-	a.run(5)
-	require.True(t, a.topics["main"].state.Get("setting").Live())
 }

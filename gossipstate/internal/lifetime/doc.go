@@ -1,16 +1,15 @@
-// Package lifetime decides when a node may give data up. It has one rule: give up nothing until what replaces it is
-// settled. docs/guarantees.md states what follows for users, and sections 9 and 10 of PROTOCOL.md for other
-// implementations.
+// Package lifetime decides when a node may give data up. docs/guarantees.md states what follows for users, sections 9
+// and 10 of PROTOCOL.md specify it, and the test in the directory model checks the rules in every order.
 //
-//   - An owner withdraws an overwritten value, or drops a tombstone, once every holder has had the change (settled.go,
-//     withdraw.go).
-//   - An entry that would leave the merged view without a successor is pinned, until the successor arrives or this node
-//     has adopted the entry (pins.go).
-//   - A silent owner is forgotten once no shared key depends on it (trusted.go).
-//   - A holder records that the keys of a dropped copy have other owners. Only then do other holders, and the owner if
-//     it returns, give them up (handover.go, returning.go).
+//  1. A write that a node shows yields only to a later write. Otherwise it is pinned, and adopted if it has lost its
+//     owner (pins.go).
+//  2. A tombstone that hides nothing may go at any time, whoever is away (withdraw.go).
+//  3. A node remembers which writes it has received (received.go). One that it no longer shows is obsolete: the node
+//     refuses a copy that has it, and tells that copy's owner (obsolete.go).
+//  4. A node that has missed a tombstone is stale. It takes the view of a peer that has not (review.go).
 //
-// An open network cannot afford to wait, because anyone can create owners. It has time limits instead (open.go).
+// A silent owner is forgotten once no shared key depends on it (trusted.go). An open network cannot afford to wait,
+// because anyone can create owners. It has time limits instead (open.go).
 //
-// The package is pure. Packages replica and sim each have one file that feeds an Engine and carries out its decisions.
+// The package is pure. Package holder feeds an Engine and carries out its decisions.
 package lifetime

@@ -11,21 +11,24 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
+// Obsolete is the reason to refuse a copy until its obsolete writes are withdrawn, or its other writes adopted.
+const Obsolete = "obsolete"
+
 // Refusal returns the reason to ignore another owner's update, or "" if there is none. u may lack its entries.
 func (e *Engine) Refusal(name string, u *wire.Update, a Arrival, now time.Time) string {
 	e.now = now
 	d := &u.Digest
-	if why := AccessRefusal(e.access, name, d.Owner, d.Generation); why != "" || e.isAuthority(d.Owner) {
-		return why
-	}
-	t, why := e.topics[name], "handed_over"
-	if t.stillClaims(u) {
-		t.pins.withheld = now
-	} else if !t.predatesHandover(d) {
+	t, why := e.topics[name], AccessRefusal(e.access, name, d.Owner, d.Generation)
+	if why == "" && !e.isAuthority(d.Owner) {
 		why = e.refusalOfForgotten(t, d, a)
 	}
-	t.pins.refused = t.pins.refused || why != ""
-	return why
+	switch _, isMember := e.members.state.Item(d.Owner); {
+	case why != "", !isMember:
+		return why
+	case t.refusesObsolete(u, a.From):
+		return Obsolete
+	}
+	return ""
 }
 
 // AccessRefusal returns the reason why list, which may be nil, forbids holding the state that another owner signed in
@@ -64,10 +67,17 @@ func (e *Engine) AccessChanged(list *gossipstate.Access, now time.Time) {
 	}
 	for _, t := range e.sorted {
 		t.keeper.Reset()
-		t.bindRetired()
+		for owner := range t.receipts.marks {
+			if t.isRevoked(owner) {
+				t.receipts.forget(owner)
+			}
+		}
 		honored := func(r gossipstate.Record) bool { return list.Honors(r.Owner, r.Entry.Key) }
-		t.pinning(pinGroup{kind: barred}, honored, func() { t.emit(t.state.SetWriters(list.Writers()), Access) })
-		t.reviewPins()
+		t.pins.ruling = true
+		t.pinning(honored, func() { t.emit(t.state.SetWriters(list.Writers()), Access) })
+		t.pins.ruling = false
+		t.stampPins(orphaned, &wire.Digest{})
+		t.checkPins()
 	}
 }
 
@@ -92,10 +102,9 @@ type fate uint8
 
 const (
 	keepAll      fate = iota // they are adopted
-	keepRetired              // the same, and the owner gives them up if it returns
 	keepVerified             // the same, except copies that this node has not verified
 	keepDeletions
-	keepUntilSync // another node has decided about them
+	keepUntilReview // another node has decided about them
 	discardAll
 )
 
@@ -105,11 +114,11 @@ func fateUnder(list *gossipstate.Access, owner wire.ID) fate {
 	case list.Member(owner): // an authority has forgotten it
 		return keepDeletions
 	case list.KeysDropped(owner) && retired:
-		return keepUntilSync
+		return keepUntilReview
 	case list.KeysDropped(owner):
 		return keepDeletions
 	case retired:
-		return keepRetired
+		return keepAll
 	}
 	return keepVerified
 }
@@ -134,12 +143,10 @@ func (e *Engine) DropMember(g Gone) {
 
 // drop removes owner's copy from the topic.
 func (t *topic) drop(owner wire.ID, cause Cause, f fate) {
-	source, held := t.heldCopy(owner)
-	shared := t.state.HasShared(owner)
-	source.At = t.node.Table.Heard(owner).UnixMilli()
-	group := pinGroup{kind: orphaned, source: source}
-	if f == keepUntilSync {
-		group.kind = superseded
+	_, held := t.state.Item(owner)
+	var entries []gossipstate.Record
+	if t.cfg.Trusted {
+		entries = t.sharedEntries(owner)
 	}
 	keeps := func(r gossipstate.Record) bool {
 		return f != keepDeletions && (f != keepVerified || !t.copies.Has(r))
@@ -148,7 +155,7 @@ func (t *topic) drop(owner wire.ID, cause Cause, f fate) {
 	if change := func() { result = t.state.Drop(owner) }; f == discardAll {
 		t.unguarded(change)
 	} else {
-		t.pinning(group, keeps, change)
+		t.pinning(keeps, change)
 	}
 	if !held {
 		return
@@ -158,17 +165,16 @@ func (t *topic) drop(owner wire.ID, cause Cause, f fate) {
 	if t.access != nil && t != t.members {
 		t.copies.Drop(owner, result.Events, t.now)
 	}
-	for _, key := range result.Removed {
-		if h, had := t.unindexHandover(owner, key); had && f != discardAll {
-			t.queueHandover(h)
-		}
+	if !t.cfg.Trusted || t == t.members {
+		return
 	}
-	// A retired owner that has dropped tombstones may have shared keys in an older copy, on a disk that is restored.
-	mayReturnStale := f == keepRetired && result.Old.Floor > 0
-	if (shared || mayReturnStale) && t.cfg.Trusted && f != discardAll {
-		source.At = t.now.UnixMilli()
-		t.queueHandover(handover{Notice: source, Binding: f == keepRetired, Lineage: result.Old.Lineage})
+	kind := orphaned
+	if f == keepUntilReview {
+		kind = replaced
 	}
+	t.stampPins(kind, &result.Old)
+	t.noteEntries(owner, &result)
+	t.noteDropped(&result.Old, entries, f == keepAll || (f == keepVerified && !t.isRevoked(owner)))
 }
 
 // unguarded runs a change that pins nothing.

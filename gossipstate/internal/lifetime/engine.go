@@ -34,6 +34,8 @@ type Node struct {
 	Peer  func(member wire.ID) Peer
 	Lacks func(member wire.ID, topic string) bool // the member is known not to replicate the topic
 	Space func(topic string) Space
+	// Spare returns how much memory this node's tombstones and overwritten values may take on a topic, in bytes.
+	Spare func(topic string) int
 
 	// Stored returns a time up to which all that the node had received is on its disk.
 	Stored func() time.Time
@@ -46,13 +48,16 @@ type Node struct {
 // Peer is what a member has published about itself.
 type Peer struct {
 	ListsTopics bool // it runs release 0.3 or later
-	Settles     bool // it follows the rule of this package
+	Settles     bool // it runs release 0.4 or later in a trusted network
+	Reviews     bool // the same for 0.5
 	Behind      bool // it reports that it cannot take or store state
+	Unstored    bool // the same, but not for lack of memory
 }
 
 // Space is this node's capacity on one topic.
 type Space struct {
 	Quota       wire.Limits
+	Budget      int  // bytes of memory for all state
 	MemoryShort bool // over half of the memory for state is in use
 	Leaving     bool // the node is being retired, is not admitted or is leaving the topic, and adopts nothing
 }
@@ -94,10 +99,16 @@ type topic struct {
 
 	leaving time.Time // when this node last was no holder; the others only looked absent until then
 
-	horizon   horizon
-	own       ownEntries
-	pins      pins
-	handovers handovers
+	horizon  horizon
+	own      ownEntries
+	pins     pins
+	receipts receipts
+	reviews  reviews
+	supplies map[wire.ID]supply // by owner
+	refused  map[wire.ID]*refusedCopy
+	objected map[wire.ID][]gossipstate.Record // held entries to which peers have objected, by owner
+
+	newestDropped time.Time // when the newest tombstone was written that its owner has dropped
 }
 
 // New returns an Engine without topics. Join and Load each topic, and then call Start.
@@ -147,6 +158,7 @@ type Arrival struct {
 	Age           time.Duration // since the owner's last proof of life, as the sender knows it
 	Beat          *wire.Beat    // the owner's newest beat that the sender knows, unverified; may be nil
 	Rumor, Import bool
+	Recovered     bool // a change by this node that merges its lost writes
 }
 
 // Applied reports a change of an owner's copy, including this node's own.
@@ -163,15 +175,21 @@ func (e *Engine) Applied(name string, owner wire.ID, change *gossipstate.Result,
 	}
 	t.noteEntries(owner, change)
 	t.noteCopies(owner, change, a)
-	if e.cfg.Trusted {
-		t.noteHandovers(owner, change, a.From)
-		t.stampPins(a.From)
-		if owner == e.cfg.Self {
-			t.noteCollected(change.Removed, a.From == wire.ID{})
-		}
-		if owner == e.cfg.Self && a.From != (wire.ID{}) {
-			t.protectFetched(change)
-		}
+	if !e.cfg.Trusted {
+		return
+	}
+	pinnedValue := t.stampPins(replaced, &change.Old)
+	t.noteReceived(owner, change)
+	if owner == e.cfg.Self && a.From == (wire.ID{}) && !a.Recovered {
+		return
+	}
+	t.noteGaps(owner, change)
+	if pinnedValue {
+		held, _ := t.state.Item(owner)
+		t.openGap(owner, held.Version)
+	}
+	if owner == e.cfg.Self && !a.Recovered {
+		t.protectFetched(change)
 	}
 }
 
@@ -182,8 +200,10 @@ func (e *Engine) Tick(now time.Time) {
 	e.expireForgotten()
 	for _, t := range e.sorted {
 		if e.due(&t.pins.nextReview, t.pins.rest()) {
-			t.reviewPins()
+			t.checkPins()
 		}
+		t.reviewObjections()
+		t.requestReview()
 	}
 	switch {
 	case e.clock().Suspect(): // silences that began before this process are measured by the wall clock

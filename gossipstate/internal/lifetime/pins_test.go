@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
 )
 
 // receive applies a change of another owner on main, as if that owner had sent it.
@@ -31,11 +32,11 @@ func TestAValueStaysWhileOnlyOneOfItsHoldersHasWithdrawnIt(t *testing.T) {
 			original := state.Get("k")
 			a.receive(keeper, gossipstate.Mutation{
 				Key: "k", Value: []byte("old"), Clock: original.Entry.Clock, Written: original.Entry.Written,
-				Ext: writeOf(original).Ext(),
+				Ext: writeOf(original).Ext(origin.Source{}),
 			})
 
 			a.receive(withdraws, state.GetOwned(withdraws.id, "k").Withdrawal())
-			a.Synced("main", withdraws.id, a.clock)
+			a.Synced("main", withdraws.id, 0, a.clock)
 			a.run(10)
 			require.Equal(t, "old", string(state.Get("k").Entry.Value))
 

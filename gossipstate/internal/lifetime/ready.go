@@ -16,7 +16,7 @@ import (
 type Cause uint8
 
 const (
-	Synced    Cause = iota // a sync has shown what became of a pinned entry
+	Synced    Cause = iota // a review has shown what became of a pinned entry
 	Silent                 // the owner was forgotten
 	Evicted                // the owner was forgotten early, for lack of memory
 	Dismissed              // an operator had the owner forgotten, together with its keys
@@ -60,16 +60,18 @@ type Override struct {
 type Reason string
 
 const (
-	// NoSpace means that tombstones were dropped to fit the quota, although a holder may lack them.
-	NoSpace Reason = "no_space"
 	// NotPermitted means that entries were hidden by a write rule before any permitted writer had them.
 	NotPermitted Reason = "not_permitted"
 )
 
-// Ready returns the pending decisions. more is false if there are none.
-func (e *Engine) Ready() (r Ready, more bool) {
-	r, e.ready = e.ready, Ready{}
-	return r, len(r.Changes)+len(r.Gone)+len(r.Quarantine)+len(r.Lapsed)+len(r.Sync)+len(r.Overrides) > 0
+// Ready returns the pending decisions, or nil if there are none.
+func (e *Engine) Ready() *Ready {
+	if r := &e.ready; len(r.Changes)+len(r.Gone)+len(r.Quarantine)+len(r.Lapsed)+len(r.Sync)+len(r.Overrides) == 0 {
+		return nil
+	}
+	taken := e.ready
+	e.ready = Ready{}
+	return &taken
 }
 
 func (t *topic) emit(events []gossipstate.Event, cause Cause) {
@@ -103,7 +105,7 @@ const (
 	Collect  Purpose = "drop old tombstones"
 	Announce Purpose = "announce which copies this node keeps"
 	GiveUp   Purpose = "give up the keys that peers have forgotten"
-	HandOver Purpose = "give up the keys that were handed over"
+	Retract  Purpose = "withdraw keys that were deleted while this node was away"
 )
 
 // Commits yields the commits that are due after a Tick. Each builds on the previous one, so the driver makes it before
@@ -130,6 +132,9 @@ func (e *Engine) Commits() iter.Seq[Commit] {
 }
 
 func (t *topic) commit(purpose Purpose, mutations []gossipstate.Mutation) Commit {
+	if len(mutations) == 0 && purpose != Collect {
+		return Commit{}
+	}
 	return Commit{t.name, purpose, mutations, t.ForgetBefore(t.now)}
 }
 

@@ -3,6 +3,7 @@ package lifetime
 // This file holds what an Engine stores for each topic, apart from the copies.
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"maps"
@@ -10,7 +11,7 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -18,25 +19,43 @@ import (
 const (
 	unverifiedRecord = "unverified/"
 	pinsRecord       = "pins/"
+	receiptsRecord   = "received/"
 )
 
-// storedPins is the stored form of a topic's pins and pending handovers.
+// storedPins is the stored form of a topic's pins and gaps. Release 0.4 has no sources and gaps, and calls the entries
+// that a write rule hides kind 2.
 type storedPins struct {
-	Groups      []storedGroup    `json:"groups"`
-	Handovers   []storedHandover `json:"handovers"`
-	InTouchFrom wire.Version     `json:"in_touch_from"`
-}
+	Groups []storedGroup `json:"groups"`
+	Gaps   []byte        `json:"gaps"` // rows, as in a report
 
-type storedGroup struct {
-	Kind    pinKind  `json:"kind"`
-	Source  []byte   `json:"source"` // a notice
-	Sender  [32]byte `json:"sender"`
-	Entries [][]byte `json:"entries"` // each an owner, followed by the entry in its wire encoding
+	// Only release 0.4 writes these. The handovers that it had yet to publish become marks.
+	Handovers   []storedHandover `json:"handovers,omitzero"`
+	InTouchFrom wire.Version     `json:"in_touch_from,omitzero"`
 }
 
 type storedHandover struct {
 	Value     []byte `json:"value"`
 	Inherited bool   `json:"inherited"`
+}
+
+type storedGroup struct {
+	Kind    pinKind  `json:"kind"`
+	Entries [][]byte `json:"entries"` // each an owner, followed by the entry in its wire encoding
+	Sources []byte   `json:"sources"` // a row for each entry
+
+	// Only release 0.4 writes these. A review settles its pins without them.
+	Source []byte   `json:"source,omitzero"`
+	Sender [32]byte `json:"sender,omitzero"`
+}
+
+type storedSource struct {
+	origin.Source
+	Unnamed bool
+}
+
+type storedExtra struct {
+	Write  writeID
+	Source origin.Source
 }
 
 // Load reads the records of a topic, after its stored copies have been applied. read returns nil for a missing record.
@@ -48,21 +67,22 @@ func (e *Engine) Load(name string, read func(record string) ([]byte, error), now
 	}
 	for _, item := range t.state.Items() {
 		t.copies.resumed = t.copies.resumed || item.Owner != e.cfg.Self
-		for r := range t.state.ScanOwned(item.Owner, HandoverPrefix, "") {
-			t.indexHandover(item.Owner, r.Entry, wire.ID{})
-		}
 	}
 	t.pins.off = false
 	unverified, errUnverified := read(unverifiedRecord + name)
 	pinned, errPinned := read(pinsRecord + name)
-	err := errors.Join(errUnverified, errPinned, t.copies.Decode(unverified), t.decodePins(pinned))
+	received, errReceived := read(receiptsRecord + name)
+	if damaged := t.receipts.changed; !damaged {
+		t.decodeReceipts(received)
+	}
+	err := errors.Join(errUnverified, errPinned, errReceived, t.copies.Decode(unverified), t.decodePins(pinned))
 	t.loadOwn()
 	return err
 }
 
 // loadOwn finds the stored entries of this node that wait for a change to settle.
 func (t *topic) loadOwn() {
-	own := slices.Concat(t.state.Contested(t.cfg.Self), t.state.Tombstones(t.cfg.Self))
+	own := t.state.Contested(t.cfg.Self)
 	for key := range t.pins.byKey {
 		own = append(own, t.state.GetOwned(t.cfg.Self, key))
 	}
@@ -77,8 +97,9 @@ func (t *topic) loadOwn() {
 	}
 }
 
-// Save writes the records that have changed; an empty value deletes one. They must be on disk before the copies are.
-func (e *Engine) Save(write func(record string, value []byte) error) error {
+// Save writes the records that have changed; an empty value deletes one. Those for write must be on disk before the
+// copies are, and those for writeAfter only afterwards.
+func (e *Engine) Save(write func(record string, value []byte) error, writeAfter func(record string, value []byte)) error {
 	save := func(record string, changed *bool, encode func() ([]byte, error)) error {
 		if !*changed {
 			return nil
@@ -95,6 +116,10 @@ func (e *Engine) Save(write func(record string, value []byte) error) error {
 		err = errors.Join(err,
 			save(unverifiedRecord+t.name, &t.copies.Changed, t.copies.Encode),
 			save(pinsRecord+t.name, &t.pins.changed, t.encodePins))
+		if t.receipts.changed {
+			writeAfter(receiptsRecord+t.name, t.encodeReceipts())
+			t.receipts.changed = false
+		}
 	}
 	e.mustSave = e.mustSave && err != nil
 	return err
@@ -129,12 +154,12 @@ func (t *topic) protectFetched(change *gossipstate.Result) {
 // That change is stored at once, and the successor or the pin only with the next batch.
 func (t *topic) protect(key string) {
 	shown := t.state.Get(key)
-	if !t.cfg.Trusted || shown.Entry == nil {
+	if !t.cfg.Trusted || shown.Entry == nil || writeOf(shown).Ending() == origin.Freed {
 		return
 	}
 	if _, pinned := t.pins.byKey[key]; !pinned {
-		source, _ := t.heldCopy(shown.Owner)
-		put(&t.pins.ended, key, pin{shown, &pinGroup{kind: superseded, source: source, wait: &syncWait{}}})
+		d, _, _ := t.state.Digest(shown.Owner)
+		put(&t.pins.ended, key, t.newPin(shown, orphaned, &d))
 		t.pins.endedAt = t.now
 	}
 	t.pins.changed, t.mustSave = true, true
@@ -142,31 +167,30 @@ func (t *topic) protect(key string) {
 
 // Erase makes the next Save delete the records of a topic that Join has just emptied.
 func (e *Engine) Erase(name string) {
-	e.topics[name].copies.Changed, e.topics[name].pins.changed = true, true
+	t := e.topics[name]
+	t.copies.Changed, t.pins.changed, t.receipts.changed = true, true, true
 }
 
 func (t *topic) encodePins() ([]byte, error) {
-	all := map[string]pin{}
+	all, gaps := map[string]pin{}, map[wire.ID]wire.Version{}
 	maps.Copy(all, t.pins.ended)
 	maps.Copy(all, t.pins.byKey)
-	if len(all)+len(t.handovers.pending) == 0 && t.own.inTouchFrom == 0 {
+	maps.Copy(gaps, t.reviews.closed)
+	maps.Copy(gaps, t.reviews.gaps)
+	if len(all)+len(gaps) == 0 {
 		return nil, nil
 	}
-	stored := storedPins{InTouchFrom: t.own.inTouchFrom}
-	index := map[*pinGroup]int{}
-	for _, key := range slices.Sorted(maps.Keys(all)) {
-		p := all[key]
-		if _, known := index[p.pinGroup]; !known {
-			index[p.pinGroup] = len(stored.Groups)
-			source := keeper.EncodeNotices([]keeper.Notice{p.source})
-			stored.Groups = append(stored.Groups, storedGroup{Kind: p.kind, Source: source, Sender: p.wait.peer})
+	stored := storedPins{Gaps: appendRows(nil, positionsOf(gaps))}
+	for _, kind := range []pinKind{replaced, orphaned} {
+		var entries [][]byte
+		var sources []storedSource
+		for _, key := range slices.Sorted(maps.Keys(all)) {
+			if p := all[key]; p.kind == kind {
+				entries = append(entries, wire.AppendEntry(p.Owner[:], p.Entry))
+				sources = append(sources, storedSource{p.source, p.unnamed})
+			}
 		}
-		g := &stored.Groups[index[p.pinGroup]]
-		g.Entries = append(g.Entries, wire.AppendEntry(p.Owner[:], p.Entry))
-	}
-	for _, owner := range slices.SortedFunc(maps.Keys(t.handovers.pending), wire.ID.Compare) {
-		h := t.handovers.pending[owner]
-		stored.Handovers = append(stored.Handovers, storedHandover{h.encode(), h.wait != nil})
+		stored.Groups = append(stored.Groups, storedGroup{Kind: kind, Entries: entries, Sources: appendRows(nil, sources)})
 	}
 	return json.Marshal(stored)
 }
@@ -179,30 +203,64 @@ func (t *topic) decodePins(b []byte) error {
 	if err := json.Unmarshal(b, &stored); err != nil {
 		return err
 	}
-	t.own.inTouchFrom = stored.InTouchFrom
-	for _, g := range stored.Groups {
-		group := &pinGroup{kind: g.Kind, wait: t.awaitSync(g.Sender)}
-		if source := keeper.ParseNotices(g.Source); len(source) == 1 {
-			group.source = source[0]
+	for _, handover := range stored.Handovers {
+		for _, m := range handoverMarks([][]byte{handover.Value}) {
+			t.receipts.add(m)
 		}
-		for _, encoded := range g.Entries {
-			var owner wire.ID
-			entry, err := wire.UnmarshalEntry(encoded[copy(owner[:], encoded):])
+	}
+	var gaps []position
+	_ = takeRows(&stored.Gaps, &gaps, 2*wire.MaxOwners) // a record of release 0.4 has none
+	for _, gap := range gaps {
+		t.openGap(gap.Owner, gap.Version)
+	}
+	for _, g := range stored.Groups {
+		var sources []storedSource
+		_ = takeRows(&g.Sources, &sources, uint32(len(g.Entries)))
+		for i, encoded := range g.Entries {
+			p := pin{kind: min(g.Kind, orphaned), since: t.now}
+			entry, err := wire.UnmarshalEntry(encoded[copy(p.Owner[:], encoded):])
 			if err != nil {
 				return err
 			}
-			p := pin{gossipstate.Record{Owner: owner, Entry: &entry}, group}
+			if p.Entry = &entry; i < len(sources) {
+				p.source, p.unnamed = sources[i].Source, sources[i].Unnamed
+			}
 			put(&t.pins.byKey, entry.Key, p)
 			t.state.Pin(entry.Key, p.Record)
 		}
 	}
-	for _, s := range stored.Handovers {
-		if h, ok := parseHandover(s.Value); ok {
-			if s.Inherited {
-				h.wait = t.awaitSync(wire.ID{})
-			}
-			t.queueHandover(h)
-		}
-	}
+	t.hurryReview()
 	return nil
+}
+
+func (t *topic) encodeReceipts() []byte {
+	r := &t.receipts
+	if len(t.state.Items())+r.count == 0 {
+		return nil
+	}
+	var extra []storedExtra
+	for _, id := range slices.SortedFunc(maps.Keys(r.extra), writeID.compare) {
+		extra = append(extra, storedExtra{id, r.extra[id]})
+	}
+	return appendRows(appendRows(appendRows(nil, r.all()), r.undecided), extra)
+}
+
+// decodeReceipts ignores a damaged record, because peers have the marks too. A store of release 0.4 has handovers instead.
+func (t *topic) decodeReceipts(b []byte) {
+	r := &t.receipts
+	var marks []mark
+	var extra []storedExtra
+	if len(b) == 0 {
+		marks = handoverMarks(valuesOf(t.state.ScanOwned(t.cfg.Self, handoverPrefix, "")))
+	} else if cmp.Or(takeRows(&b, &marks, maxMarks), takeRows(&b, &r.undecided, maxExceptions), takeRows(&b, &extra, maxExceptions)) != nil {
+		return
+	}
+	for _, m := range marks {
+		r.add(m)
+	}
+	for _, x := range extra {
+		put(&r.extra, x.Write, x.Source)
+	}
+	r.trim()
+	r.changed = false
 }

@@ -124,6 +124,7 @@ func mergeOrder(a, b gossipstate.Record) int {
 type BackupTarget struct {
 	Topic          string
 	State, Members *gossipstate.State
+	Life           *Engine
 	Access         *gossipstate.Access // nil without authorities
 	Trusted        bool
 	Now            uint64 // unix ms

@@ -53,10 +53,8 @@ func (t BackupTarget) released(topicSurvives bool) map[gossipstate.ID]gossipstat
 		return nil
 	}
 	released := map[gossipstate.ID]gossipstate.Generation{}
-	for r := range t.State.Scan(HandoverPrefix, "") {
-		if h, ok := parseHandover(r.Entry.Value); ok {
-			released[h.Owner] = max(released[h.Owner], h.Generation)
-		}
+	for _, m := range append(t.Life.topics[t.Topic].receipts.all(), handoverMarks(valuesOf(t.State.Scan(handoverPrefix, "")))...) {
+		released[m.Owner] = max(released[m.Owner], m.Generation)
 	}
 	for _, member := range t.Members.Items() {
 		list := t.Members.GetOwned(member.Owner, keeper.ReleasedKey)

@@ -1,10 +1,11 @@
 package lifetime
 
 // This file decides when a change is settled: it is on this node's disk, and every holder of the topic has since been
-// alive and able to store it for settleTime.
+// alive and able to store it for settleTime. That is a guess. It saves reviews, and bounds the wait for nodes that may never act.
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -34,10 +35,8 @@ func (p progress) settled() time.Time { return later(p.upTo, p.newAfter) }
 
 // horizon summarizes the progress of the holders of a topic.
 type horizon struct {
-	all       time.Time // changes from before this are settled
-	present   time.Time // the same, without the holders that are away
-	awayHeard time.Time // the latest proof of life of a holder that is away; zero if none is
-	others    bool      // the topic has another holder
+	settled time.Time // changes from before this are settled
+	others  bool      // the topic has another holder
 }
 
 // updateHorizons examines the members, a few times per settleTime.
@@ -50,16 +49,10 @@ func (e *Engine) updateHorizons() {
 	}
 	own := earlier(e.now.Add(-e.settleTime()), e.node.Stored())
 	for _, t := range e.sorted {
-		h := horizon{all: own, present: own}
+		h := horizon{settled: own}
 		for id, p := range e.progress {
-			if e.node.Lacks(id, t.name) {
-				continue
-			}
-			h.all, h.others = earlier(h.all, p.settled()), true
-			if p.away {
-				h.awayHeard = later(h.awayHeard, p.heard)
-			} else {
-				h.present = earlier(h.present, p.settled())
+			if !e.node.Lacks(id, t.name) {
+				h.settled, h.others = earlier(h.settled, p.settled()), true
 			}
 		}
 		t.horizon = h
@@ -76,7 +69,7 @@ func (e *Engine) updateProgress() {
 			next[id] = progress{upTo: known.upTo, newAfter: known.newAfter, heard: cmp.Or(known.heard, at), away: true}
 		}
 	}
-	for _, m := range e.node.Table.Members(e.now) {
+	for m := range e.node.Table.All() {
 		next[m.Owner] = e.progressOf(&m)
 	}
 	delete(next, e.cfg.Self)
@@ -100,37 +93,89 @@ func (e *Engine) progressOf(m *liveness.Member) progress {
 	return p
 }
 
-// waitingFor is whom a change still has to reach. The values are those of gossipstate.Guard.TombstoneRank.
-type waitingFor int
+// inTouchUpTo is the least progress of a member that has been in touch all along.
+func (e *Engine) inTouchUpTo() time.Time { return e.now.Add(-2 * e.settleTime()) }
 
-const (
-	nobody waitingFor = iota
-	presentHolder
-	absentHolder
-)
-
-// waitsFor reports whom a change of key, which this node has had since the given time, still has to reach.
-func (t *topic) waitsFor(key string, since time.Time) waitingFor {
-	h := &t.horizon
-	switch {
-	case since.Before(h.all):
-		return nobody
-	case !h.awayHeard.IsZero() && !t.own.created[key].After(h.awayHeard):
-		return absentHolder
-	case since.Before(h.present):
-		return nobody // those that are away have never had the key
-	}
-	return presentHolder
+// lagging returns, sorted, the members that have less.
+func (e *Engine) lagging() []wire.ID {
+	all := slices.DeleteFunc(slices.SortedFunc(maps.Keys(e.progress), wire.ID.Compare), func(id wire.ID) bool {
+		return !e.progress[id].upTo.Before(e.inTouchUpTo())
+	})
+	return all[:min(len(all), wire.MaxOwners)]
 }
 
-// awaited reports whether the holders have kept their tombstones for this node throughout an absence of that length.
-func (t *topic) awaited(absence time.Duration) bool {
-	if absence >= t.cfg.TombstoneTTL {
-		return false
+// followProgress lets a follower, which hears no beats, take the members' progress from a report.
+func (e *Engine) followProgress(lagging []wire.ID) {
+	if !e.cfg.Follower {
+		return
 	}
-	return !slices.ContainsFunc(t.members.state.Items(), func(m wire.Item) bool {
-		return m.Owner != t.cfg.Self && !t.node.Lacks(m.Owner, t.name) && !t.node.Peer(m.Owner).Settles
+	next := map[wire.ID]progress{}
+	for _, m := range e.members.state.Items() {
+		next[m.Owner] = progress{upTo: e.inTouchUpTo()}
+	}
+	for _, id := range lagging {
+		next[id] = e.progress[id]
+	}
+	e.progress = next
+}
+
+// isAwaited reports whether some holder may still lack a tombstone.
+func (t *topic) isAwaited(e *wire.Entry) bool {
+	return !t.isSettled(t.writtenAt(e)) && e.Written >= t.ForgetBefore(t.now)
+}
+
+func (t *topic) isSettled(changed time.Time) bool { return changed.Before(t.horizon.settled) }
+
+// activeHolders returns the other holders that have been heard within ForgetAfter.
+func (t *topic) activeHolders() (holders []wire.ID) {
+	for m := range t.node.Table.All() {
+		silence := t.downtime.Uptime(cmp.Or(m.Heard, m.Since), t.now)
+		if m.Owner != t.cfg.Self && !t.node.Lacks(m.Owner, t.name) && silence <= t.cfg.ForgetAfter {
+			holders = append(holders, m.Owner)
+		}
+	}
+	return holders
+}
+
+// haveHadTurn reports whether each of holders has reported since the given time, or has been in touch for settleTime.
+func (t *topic) haveHadTurn(holders []wire.ID, since time.Time) bool {
+	return !slices.ContainsFunc(holders, func(id wire.ID) bool {
+		return t.reviews.reported[id].Before(since) && t.progress[id].upTo.Before(since)
 	})
+}
+
+// writersHadTurn returns a function that reports whether the holders which may write a key have had time to act on it.
+// It caches its results, and so serves only one decision.
+func (t *topic) writersHadTurn() func(key string, since time.Time) bool {
+	inTouchUntil := map[string]time.Time{}
+	return func(key string, since time.Time) bool {
+		prefix, writers, ruled := t.ruleFor(key)
+		if _, known := inTouchUntil[prefix]; !known {
+			if !ruled {
+				writers = t.activeHolders()
+			}
+			inTouchUntil[prefix] = t.progressOfAll(writers)
+		}
+		return inTouchUntil[prefix].After(later(since, t.accessAt))
+	}
+}
+
+// progressOfAll returns the time up to which all writers have caught up, or zero if none of them holds the topic.
+func (t *topic) progressOfAll(writers []wire.ID) time.Time {
+	var times []time.Time
+	for _, id := range writers {
+		switch {
+		case t.node.Lacks(id, t.name), t.access.ReadOnly(id):
+		case id == t.cfg.Self:
+			times = append(times, t.now)
+		default:
+			times = append(times, t.progress[id].upTo)
+		}
+	}
+	if len(times) == 0 {
+		return time.Time{}
+	}
+	return slices.MinFunc(times, time.Time.Compare)
 }
 
 func earlier(a, b time.Time) time.Time {

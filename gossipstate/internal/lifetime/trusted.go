@@ -67,7 +67,7 @@ func (e *Engine) reviewSilent(commit func(Commit)) {
 	released := slices.Concat(keeper.ParseNotices(e.published(e.cfg.Self, keeper.ReleasedKey)), c.unpublished)
 	candidates := e.node.Table.ForgetCandidates(e.now)
 	var forget []wire.ID
-	for _, m := range e.node.Table.Members(e.now) {
+	for m := range e.node.Table.All() {
 		heard := cmp.Or(m.Heard, m.Since)
 		if m.Owner == e.cfg.Self || e.isAuthority(m.Owner) || !keeper.LongSilent(heard, e.cfg.ForgetAfter, e.now) {
 			continue
@@ -128,10 +128,10 @@ func (t *topic) reviewCopy(owner wire.ID, heard time.Time, claims []signedNotice
 		return false
 	}
 	if silence := t.now.Sub(heard); silence > t.cfg.ForgetAfter && t.isReleased(ours, heard) {
-		if t.awaited(silence) {
+		if t.isGuarded(silence) {
 			t.drop(owner, Silent, keepAll)
 		} else {
-			t.drop(owner, Silent, keepUntilSync)
+			t.drop(owner, Silent, keepUntilReview)
 		}
 		return false
 	}

@@ -3,8 +3,8 @@ package lifetime
 // This file decides when this node ends its own entries: values that have expired or were overwritten, and tombstones.
 
 import (
-	"cmp"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -15,21 +15,29 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
+const (
+	// maxTombstones is the most tombstones that an owner keeps for holders that are away. Guess.
+	maxTombstones = 65536
+	// minTombstones is how many it keeps however short memory is, so that its peers can still use deltas. Guess.
+	minTombstones = 64
+	// reviewOwnEvery is the longest pause between two searches for entries that may go. Guess.
+	reviewOwnEvery = 5 * time.Second
+	// TombstoneBytes is the memory that a tombstone is assumed to take, with a key of up to 200 bytes.
+	TombstoneBytes = 512
+)
+
 // ownEntries tracks the entries of this node that wait for a change to settle. After a restart, the wait begins again.
 type ownEntries struct {
 	beaten   map[string]beaten    // values that another owner has overwritten or deleted
-	deleted  map[string]time.Time // tombstones under shared keys, and since when
-	unneeded map[string]time.Time // those under which another owner's entry has changed, until that is on disk
-	created  map[string]time.Time // shared keys of any owner that were created while a holder is away
-	givingUp map[string]bool      // the keys of the commit in progress, if it gives keys up
-	bound    bool                 // a handover binds this node, and has not been carried out yet
+	unneeded map[string]time.Time // tombstones under which another owner's entry has changed, until that is on disk
 	gaveUpTo wire.Version         // no shared key up to this version remains
 
-	// inTouchFrom is the version from which this node has only adopted what a sync had shown to be orphaned, or 0.
-	// It is stored with the pins.
-	inTouchFrom wire.Version
+	// These describe the commit in progress.
+	yielding bool            // it removes entries whose successors may not have arrived
+	givingUp map[string]bool // the keys that it removes without a tombstone
 
-	nextExpiry, nextReview time.Time
+	spare                             int // see Node.Spare
+	nextExpiry, nextReview, nextSpare time.Time
 }
 
 type beaten struct {
@@ -43,23 +51,14 @@ func (t *topic) noteEntries(owner wire.ID, change *gossipstate.Result) {
 	if t.cfg.Follower {
 		return
 	}
-	if !t.horizon.awayHeard.IsZero() {
-		t.noteCreated(change.Events)
+	for _, key := range change.Removed {
+		if owner != t.cfg.Self && gossipstate.Shared(t.name, key) {
+			t.noteOwn(t.state.GetOwned(t.cfg.Self, key), false)
+		}
 	}
 	for _, e := range change.Changed {
 		if gossipstate.Shared(t.name, e.Key) {
 			t.noteOwn(t.state.GetOwned(t.cfg.Self, e.Key), owner == t.cfg.Self)
-		}
-	}
-}
-
-func (t *topic) noteCreated(events []gossipstate.Event) {
-	for _, e := range events {
-		if e.Kind != gossipstate.EventPut || e.Old.Entry != nil || !gossipstate.Shared(t.name, e.Key) {
-			continue
-		}
-		if _, deleted := t.own.deleted[e.Key]; !deleted && len(t.state.Writers(e.Key)) == 1 {
-			put(&t.own.created, e.Key, t.writtenAt(e.New.Entry))
 		}
 	}
 }
@@ -75,28 +74,12 @@ func (t *topic) noteOwn(mine gossipstate.Record, changed bool) {
 	switch {
 	case mine.Live():
 		key := mine.Entry.Key
-		delete(t.own.deleted, key)
 		if t.own.beaten[key].version != mine.Entry.Version && t.isBeaten(mine) {
 			put(&t.own.beaten, key, beaten{version: mine.Entry.Version, since: t.now})
 		}
-	case changed && t.cfg.Trusted:
-		put(&t.own.deleted, mine.Entry.Key, t.now)
-	case mine.Entry != nil && t.cfg.Trusted:
+	case mine.Entry != nil && !changed && t.cfg.Trusted:
 		put(&t.own.unneeded, mine.Entry.Key, t.now)
 	}
-}
-
-// noteCollected reports the tombstones that a commit has dropped before they were settled.
-func (t *topic) noteCollected(keys []string, byCommit bool) {
-	var early []string
-	for _, key := range keys {
-		since, tracked := t.own.deleted[key]
-		if byCommit && tracked && !t.own.givingUp[key] && t.waitsFor(key, since) != nobody {
-			early = append(early, key)
-		}
-		delete(t.own.deleted, key)
-	}
-	t.override(NoSpace, early)
 }
 
 // isBeaten reports whether mine is a value of this node that a later write has replaced.
@@ -125,16 +108,32 @@ func writeOf(r gossipstate.Record) origin.Write { return origin.Of(r.Owner, r.En
 func (t *topic) TombstoneRank(e *wire.Entry) int {
 	switch {
 	case !gossipstate.Shared(t.name, e.Key), t.own.givingUp[e.Key]:
-		return int(nobody)
+		return 0
 	case t.own.givingUp != nil:
-		return int(absentHolder) // it was not handed over
+		return math.MaxInt // peers had not received it when they forgot this node
 	case !t.own.unneeded[e.Key].IsZero():
-		return int(presentHolder) // this node's disk may still have the value
-	case e.Written < t.ForgetBefore(t.now):
-		delete(t.own.deleted, e.Key) // TombstoneTTL ends the wait
-		return int(nobody)
+		return math.MaxInt // this node's disk may still have the value
 	}
-	return int(t.waitsFor(e.Key, cmp.Or(t.own.deleted[e.Key], t.now)))
+	return 0
+}
+
+// HasDropped implements gossipstate.Guard.
+func (t *topic) HasDropped() bool { return t.receipts.count > 0 }
+
+// TombstoneLimit returns how many tombstones that hide nothing this node keeps. They spare a holder that is behind a
+// snapshot and a review, so it keeps more than usual while one may lack the oldest.
+func (t *topic) TombstoneLimit(oldest *wire.Entry, usual int) int {
+	if gossipstate.Shared(t.name, oldest.Key) && !t.isSettled(t.writtenAt(oldest)) {
+		usual = maxTombstones
+	}
+	return max(minTombstones, min(usual, t.spare()/TombstoneBytes))
+}
+
+func (t *topic) spare() int {
+	if t.due(&t.own.nextSpare, policy.MaintainEvery) {
+		t.own.spare = t.node.Spare(t.name)
+	}
+	return t.own.spare
 }
 
 // Expiry returns the commit that ends this node's expired values on a topic. It has no mutations if there are none.
@@ -144,10 +143,12 @@ func (e *Engine) Expiry(name string, now time.Time) Commit {
 	var mutations []gossipstate.Mutation
 	for _, key := range t.expiredOwn() {
 		// The tombstone keeps the entry's clock, so it does not beat a concurrent write of another owner.
-		mutations = append(mutations, t.state.GetOwned(e.cfg.Self, key).Withdrawal())
+		mutations = append(mutations, keeper.End(t.state.GetOwned(e.cfg.Self, key), origin.Lapsed, t.marksEnd(key)))
 	}
 	return t.commit(Expire, mutations)
 }
+
+func (t *topic) marksEnd(key string) bool { return t.cfg.Trusted && gossipstate.Shared(t.name, key) }
 
 // expiredOwn returns this node's keys whose time to live has certainly passed.
 func (t *topic) expiredOwn() (keys []string) {
@@ -174,16 +175,14 @@ func (t *topic) maintainOwn(commit func(Commit)) {
 	commit(t.Expiry(t.name, t.now))
 	stored := t.node.Stored()
 	prune(&t.own.unneeded, func(_ string, at time.Time) bool { return at.Before(stored) })
-	if !t.due(&t.own.nextReview, t.settleTime()/4) {
+	if !t.due(&t.own.nextReview, min(reviewOwnEvery, t.settleTime()/4)) {
 		return
 	}
 	commit(t.commit(Withdraw, t.withdrawals()))
+	t.shedCopies()
 	if t.state.CanForget(t.cfg.Self, t.ForgetBefore(t.now)) {
 		commit(t.commit(Collect, nil))
 	}
-	prune(&t.own.created, func(key string, at time.Time) bool {
-		return t.horizon.awayHeard.IsZero() || !at.After(t.horizon.awayHeard) || t.state.Get(key).Entry == nil
-	})
 }
 
 // withdrawals returns the withdrawals of the overwritten values whose successors are settled.
@@ -193,10 +192,15 @@ func (t *topic) withdrawals() (mutations []gossipstate.Mutation) {
 		return nil
 	}
 	space, stored := t.node.Space(t.name), t.node.Stored()
+	taken := 0
+	for key := range t.own.beaten {
+		taken += TombstoneBytes + len(t.state.GetOwned(t.cfg.Self, key).Entry.Value)
+	}
+	space.MemoryShort = space.MemoryShort || taken > t.spare()
 	for _, key := range slices.Sorted(maps.Keys(t.own.beaten)) {
 		b := t.own.beaten[key]
 		if onDisk := b.loaded || b.since.Before(stored); onDisk && t.mayWithdraw(key, b.since, space) {
-			mutations = append(mutations, t.state.GetOwned(t.cfg.Self, key).Withdrawal())
+			mutations = append(mutations, keeper.End(t.state.GetOwned(t.cfg.Self, key), origin.Freed, t.marksEnd(key)))
 		}
 	}
 	return mutations
@@ -207,7 +211,7 @@ func (t *topic) withdrawals() (mutations []gossipstate.Mutation) {
 func (t *topic) mayWithdraw(key string, since time.Time, space Space) bool {
 	successor := t.state.Get(key)
 	switch {
-	case t.waitsFor(key, since) == nobody:
+	case t.isSettled(since):
 		return true
 	case t.now.Sub(since) >= t.cfg.TombstoneTTL:
 		return true

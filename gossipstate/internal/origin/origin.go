@@ -13,10 +13,14 @@ import (
 
 // Field numbers of the protobuf messages Ext and Origin.
 const (
-	extOrigin protowire.Number = 1
+	extOrigin    protowire.Number = 1
+	extWithdrawn protowire.Number = 2
+	extEnding    protowire.Number = 3
+	extTime      protowire.Number = 4
 
 	originAuthor protowire.Number = 1
 	originClock  protowire.Number = 2
+	originSource protowire.Number = 3
 )
 
 // Write is an entry together with the write that it stands for. For a copy, Author and Clock are the holder's claim: the author's
@@ -26,8 +30,9 @@ type Write struct {
 	Clock  wire.Clock // that the author gave it; at most that of the entry
 	Copy   bool       // the entry names its origin
 
-	entry *wire.Entry
-	rest  []byte // the ext of the original
+	entry  *wire.Entry
+	rest   []byte // the ext of the original
+	source []byte
 }
 
 // Of returns the write that the entry e of owner stands for. An ext that does not begin with a valid origin names none.
@@ -44,20 +49,20 @@ func Of(owner wire.ID, e *wire.Entry) Write {
 	if m < 0 {
 		return own
 	}
-	author, clock, ok := parse(message)
-	if !ok || clock > e.Clock {
+	copied := Write{Copy: true, entry: e, rest: e.Ext[n+m:]}
+	if !copied.parse(message) || copied.Clock > e.Clock {
 		return own
 	}
-	return Write{Author: author, Clock: clock, Copy: true, entry: e, rest: e.Ext[n+m:]}
+	return copied
 }
 
 // parse decodes an Origin message. It skips unknown fields.
-func parse(b []byte) (author wire.ID, clock wire.Clock, ok bool) {
+func (w *Write) parse(b []byte) (ok bool) {
 	var name []byte
 	for len(b) > 0 {
 		number, kind, n := protowire.ConsumeTag(b)
 		if n < 0 {
-			return wire.ID{}, 0, false
+			return false
 		}
 		b = b[n:]
 		switch {
@@ -66,28 +71,34 @@ func parse(b []byte) (author wire.ID, clock wire.Clock, ok bool) {
 		case number == originClock && kind == protowire.VarintType:
 			var v uint64
 			v, n = protowire.ConsumeVarint(b)
-			clock = wire.Clock(v)
+			w.Clock = wire.Clock(v)
+		case number == originSource && kind == protowire.BytesType:
+			w.source, n = protowire.ConsumeBytes(b)
 		default:
 			n = protowire.ConsumeFieldValue(number, kind, b)
 		}
 		if n < 0 {
-			return wire.ID{}, 0, false
+			return false
 		}
 		b = b[n:]
 	}
-	if len(name) != len(author) || clock == 0 {
-		return wire.ID{}, 0, false
+	if len(name) != len(w.Author) || w.Clock == 0 {
+		return false
 	}
-	return wire.ID(name), clock, true
+	w.Author = wire.ID(name)
+	return true
 }
 
-// Ext returns the ext of a copy of w: the origin, followed by the ext of the original.
-func (w Write) Ext() []byte {
-	if w.Copy {
+// Ext returns the ext of a copy of w: the origin, followed by the ext of the original. source may be zero.
+func (w Write) Ext(source Source) []byte {
+	if w.Copy && (source.Version == 0 || w.source != nil) {
 		return w.entry.Ext // with any fields that this version does not know
 	}
 	message := protowire.AppendBytes(protowire.AppendTag(nil, originAuthor, protowire.BytesType), w.Author[:])
 	message = protowire.AppendVarint(protowire.AppendTag(message, originClock, protowire.VarintType), uint64(w.Clock))
+	if source.Version != 0 {
+		message = protowire.AppendBytes(protowire.AppendTag(message, originSource, protowire.BytesType), source.encode(w.Author))
+	}
 	return append(protowire.AppendBytes(protowire.AppendTag(nil, extOrigin, protowire.BytesType), message), w.rest...)
 }
 
@@ -120,7 +131,13 @@ func liveRank(e *wire.Entry) int {
 	return 1
 }
 
-// CompareOrigin is like Compare, but all entries of one origin are equal.
+// CompareOrigin is like Compare, but all entries of one origin are equal, except that Freed ones rank below every write.
 func (w Write) CompareOrigin(other Write) int {
-	return cmp.Or(cmp.Compare(w.Clock, other.Clock), w.Author.Compare(other.Author))
+	switch freed := w.Ending() == Freed; {
+	case freed == (other.Ending() == Freed):
+		return cmp.Or(cmp.Compare(w.Clock, other.Clock), w.Author.Compare(other.Author))
+	case freed:
+		return -1
+	}
+	return 1
 }

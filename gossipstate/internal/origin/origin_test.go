@@ -26,7 +26,7 @@ func unhex(t testing.TB, s string) []byte {
 }
 
 func TestTheVectorOfTheProtocol(t *testing.T) {
-	require.Equal(t, unhex(t, vector), Of(wire.ID(unhex(t, alice)), &wire.Entry{Clock: 3}).Ext())
+	require.Equal(t, unhex(t, vector), Of(wire.ID(unhex(t, alice)), &wire.Entry{Clock: 3}).Ext(Source{}))
 	protocol, err := os.ReadFile("../../PROTOCOL.md")
 	require.NoError(t, err)
 	require.True(t, strings.Contains(string(protocol), vector), "PROTOCOL.md shows the vector")
@@ -67,7 +67,7 @@ func FuzzACopyStandsForItsOriginal(f *testing.F) {
 	f.Fuzz(func(t *testing.T, ext []byte, clock uint32) {
 		e := wire.Entry{Clock: wire.Clock(clock) + 1, Ext: ext}
 		original := Of(holder, &e)
-		copied := Of(wire.ID{2}, &wire.Entry{Clock: e.Clock + 1, Ext: original.Ext()})
+		copied := Of(wire.ID{2}, &wire.Entry{Clock: e.Clock + 1, Ext: original.Ext(Source{})})
 		require.True(t, copied.Copy)
 		require.True(t, copied.SameValue(original))
 		require.Zero(t, copied.Compare(original))

@@ -6,11 +6,12 @@ import { compare } from './wire.js'
 
 /**
  * @import { Entry } from './wire.js'
- * @typedef {{ entry: Entry, owner: string, author: string, clock: bigint }} Write
- *   For an adopted copy, author and clock are those of the original.
+ * @typedef {{ entry: Entry, owner: string, author: string, clock: bigint, ending?: bigint }} Write
+ *   For an adopted copy, author and clock are those of the original. ending is the reason that a tombstone gives.
  */
 
 const ORIGIN_TAG = 10n
+const FREED = 1n, LAPSED = 2n
 
 /**
  * Returns the result of read, or undefined for a malformed ext, which leaves its entry valid.
@@ -41,11 +42,13 @@ function originOf(ext) {
 export const writeOf = (entry, owner) => {
   const { ext } = entry, origin = ext && leniently(() => originOf(ext))
   const valid = origin?.author.length === 32 && origin.clock > 0n && origin.clock <= entry.clock
-  return { entry, owner, author: valid ? bytesToHex(origin.author) : owner, clock: valid ? origin.clock : entry.clock }
+  const ending = entry.tombstone && ext ? leniently(() => decode({ 3: ['ending', 'uint64'] }, ext, {}, true).ending) : undefined
+  return { entry, owner, ending, author: valid ? bytesToHex(origin.author) : owner, clock: valid ? origin.clock : entry.clock }
 }
 
 /** @type {(a: Write, b: Write) => number} */
-const compareOrigins = (a, b) => compare(a.clock, b.clock) || compare(a.author, b.author)
+const compareOrigins = (a, b) =>
+  compare(a.ending !== FREED, b.ending !== FREED) || compare(a.clock, b.clock) || compare(a.author, b.author)
 
 /** @type {(a: Write, b: Write) => boolean} */
 export const beats = (a, b) =>
@@ -65,5 +68,6 @@ const isWithdrawal = ({ ext }) =>
 export function succeeds(winner, shown) {
   if (!winner) return false
   const order = compareOrigins(winner, shown)
+  if (winner.ending === LAPSED) return order > 0 || (order === 0 && shown.entry.expires !== 0n)
   return winner.entry.tombstone ? order > 0 && !isWithdrawal(winner.entry) : order >= 0
 }

@@ -302,9 +302,9 @@ export class Replicator {
       await this.#sleep(MIN_PAUSE / 5, signal)
       result = await this.#sync(signal)
     }
-    this.#view.synced(began)
+    if (result.current) this.#view.synced(began, result.report)
     this.#settings.onChange()
-    this.#due ||= this.#view.needsSync(Date.now())
+    this.#due ||= result.current && !result.report && this.#view.needsSync(Date.now())
     return result.current
   }
 
@@ -326,7 +326,8 @@ export class Replicator {
       connection = this.#connection = await this.#dial(target, signal)
       await this.#join(connection, signal)
       await this.#checkOpen(connection)
-      complete = await sync(connection, network, this.#topics, results, signal)
+      const reviewed = this.#view.needsReview(connection.remotePeer.publicKey?.raw) ? this.#settings.topic : undefined
+      complete = await sync(connection, network, this.#topics, results, signal, reviewed)
     } catch (cause) {
       if (cause instanceof InviteError) throw cause
       if (this.#apply(results).has('refused')) throw new MemoryFullError()
@@ -340,7 +341,7 @@ export class Replicator {
     if (applied.has('invalid')) throw new Error(`can't sync with ${target}: a snapshot does not match its signed Merkle root`)
     if (!complete && applied.size === 0 && !results.some((r) => r.advanced)) throw new Error(`can't sync with ${target}: it ends the stream without sending anything new`)
     const current = results.some((r) => r.topic.name === this.#settings.topic && r.current)
-    return { complete: complete && !applied.has('retry'), current }
+    return { complete: complete && !applied.has('retry'), current, report: results.at(-1)?.report }
   }
 
   /** @param {Connection} connection */
@@ -431,7 +432,7 @@ export class Replicator {
   #apply(results) {
     /** @type {Set<'applied' | 'refused' | 'retry' | 'invalid'>} */
     const outcomes = new Set()
-    results.forEach(({ owners, updates, current }, i) => {
+    results.forEach(({ owners, updates, current, report }, i) => {
       const { state, reset, omitted } = this.#topics[i]
       for (const update of updates) {
         const { owner } = update.digest, outcome = state.apply(update)
@@ -449,7 +450,8 @@ export class Replicator {
         omitted.delete(owner)
         if (owners.has(owner)) continue
         if (!current) continue // the node may never have received this owner
-        if (performance.now() - since < FORGET_AFTER) omitted.set(owner, since)
+        const isNeeded = !report?.whole || report.orphans.size > 0
+        if (isNeeded && performance.now() - since < FORGET_AFTER) omitted.set(owner, since)
         else state.drop(owner)
       }
     })

@@ -2,9 +2,10 @@
 // offers its own copies, so a node has nothing to ask in return.
 
 import { lpStream } from '@libp2p/utils'
-import { bytesToHex, hexToBytes, randomBytes, utf8ToBytes } from '@noble/hashes/utils.js'
+import { bytesToHex, concatBytes, hexToBytes, randomBytes, utf8ToBytes } from '@noble/hashes/utils.js'
 import { reportsCurrent } from './contact.js'
 import { atMost, wellFormed } from './protobuf.js'
+import { decodeReport, MAX_REPORT, REQUEST } from './review.js'
 import {
   compareBytes, decodeFrame, encodeFrame, fingerprint, MAX_FRAME, MAX_FRAME_ITEMS, MAX_LARGE_BYTES, MAX_LARGE_ENTRIES, MAX_OWNERS, newer, text,
   verifyUpdate,
@@ -12,6 +13,7 @@ import {
 
 /**
  * @import { Connection, Stream } from '@libp2p/interface'
+ * @import { Report } from './review.js'
  * @import { State } from './state.js'
  * @import { Summary, Update } from './wire.js'
  *
@@ -29,6 +31,7 @@ import {
  * @property {boolean} current Whether the node is current on the topic, by its own report.
  * @property {Update[]} updates Complete, verified updates.
  * @property {boolean} advanced Whether an incomplete update has begun or grown.
+ * @property {Report} [report] The node's report, from before the updates.
  */
 
 /** How long a node may stay silent, in ms. */
@@ -110,6 +113,19 @@ class Session {
   }
 
   /** @param {string} topic */
+  async review(topic) {
+    await this.send({ review: { topic: utf8ToBytes(topic), part: REQUEST } })
+    const parts = []
+    for (let more = true; more;) {
+      const { review } = await this.receive()
+      wellFormed(review, 'expected a report')
+      atMost(parts.push(review.part), 2 * MAX_REPORT / MAX_FRAME, 'parts of a report')
+      more = review.more
+    }
+    return decodeReport(concatBytes(...parts))
+  }
+
+  /** @param {string} topic */
   async digests(topic) {
     await this.send({ wants: { topic: utf8ToBytes(topic), digests: true } })
     /** @type {Summary[]} */
@@ -168,8 +184,9 @@ class Session {
  * @param {Topic[]} topics
  * @param {Fetched[]} results
  * @param {AbortSignal} signal
+ * @param {string} [reviewed] The topic on which to request a report.
  */
-export async function sync(connection, network, topics, results, signal) {
+export async function sync(connection, network, topics, results, signal, reviewed) {
   const stream = await connection.newStream(`/p2pnode/${network}/sync/1.0.0`, { signal: AbortSignal.timeout(IDLE_TIMEOUT), runOnLimitedConnection: true })
   const abort = () => stream.abort(new Error('the sync was stopped or took too long'))
   const timer = setTimeout(abort, STREAM_TIMEOUT)
@@ -188,9 +205,10 @@ export async function sync(connection, network, topics, results, signal) {
       const held = topic.state.summaries()
       const equal = Number(theirs.owners) === held.length &&
         (theirs.fingerprint === fingerprint(held, salt, hello.salt) || theirs.fingerprint === fingerprint(held, hello.salt, salt))
-      const digests = equal ? held : await session.digests(topic.name)
+      const report = topic.name === reviewed ? await session.review(topic.name) : undefined
+      const digests = equal && !report ? held : await session.digests(topic.name)
       const owners = new Set(digests.map((d) => d.owner))
-      const fetched = { topic, owners, current: reportsCurrent(theirs.contact), updates: [], advanced: false }
+      const fetched = { topic, owners, current: reportsCurrent(theirs.contact), updates: [], advanced: false, report }
       results.push(fetched)
       const behind = digests.filter((d) => newer(d, topic.state.copies.get(d.owner)?.digest))
       for (const owner of topic.staged.keys()) if (!behind.some((d) => d.owner === owner)) topic.staged.delete(owner)

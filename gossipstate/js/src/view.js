@@ -12,6 +12,7 @@ import { compare, compareBytes, MEMBERS } from './wire.js'
 
 /**
  * @import { Write } from './origin.js'
+ * @import { Report } from './review.js'
  * @import { Entry } from './wire.js'
  */
 
@@ -19,7 +20,7 @@ import { compare, compareBytes, MEMBERS } from './wire.js'
 export const peerIdOf = (owner) => peerIdFromPublicKey(publicKeyFromRaw(hexToBytes(owner))).toString()
 
 const ACCUSATION_SIZE = 69, EARLY = 2
-/** How long the nodes may take to adopt an entry whose owner has lost its rights, in ms. They need a few seconds. */
+/** How long nodes before 0.5, which give no reports, may take to adopt an entry whose owner has lost its rights, in ms. */
 const ADOPTION_TIME = 60_000
 const lenientUTF8 = new TextDecoder()
 
@@ -67,9 +68,11 @@ export class View {
   #visible = new Map()
   /** @type {Map<string, Write>} the winning tombstones of shared keys that other owners have written too */
   #deletions = new Map()
-  /** @type {Map<string, number>} the keys that wait for a replacement, until a sync that begins after the given time */
+  /** @type {Map<string, { since: number, until: number }>} the keys that wait for a successor; until is for older nodes */
   #pinned = new Map()
   #syncedFrom = -Infinity
+  /** @type {Report | undefined} of that sync */
+  #report
   /** @type {Map<string, bigint>} when each key with an expiring winner must be resolved again, at the earliest */
   #expiring = new Map()
   /** @type {Map<string, string>} */
@@ -112,11 +115,27 @@ export class View {
   }
 
   /** @type {(now: number) => boolean} whether a sync would decide what becomes of a pinned key */
-  needsSync = (now) => [...this.#pinned.values()].some((until) => until <= now)
+  needsSync = (now) => [...this.#pinned.values()].some(({ until }) => until <= now)
 
-  /** @param {number} began when the sync that has just been applied completely began, as Unix time in ms */
-  synced(began) {
+  /**
+   * Reports whether a sync with a node should request its report.
+   *
+   * @param {Uint8Array | undefined} publicKey of the node
+   */
+  needsReview(publicKey) {
+    const limits = publicKey && this.members.copies.get(bytesToHex(publicKey))?.entries.get('node.limits')
+    return this.#pinned.size > 0 && lenientUTF8.decode(limits?.value).split(' ').includes('reviews')
+  }
+
+  /**
+   * Records that a complete sync with a current node has just been applied.
+   *
+   * @param {number} began Unix time in ms
+   * @param {Report} [report]
+   */
+  synced(began, report) {
     this.#syncedFrom = began
+    this.#report = report
   }
 
   /**
@@ -210,9 +229,12 @@ export class View {
     if (!tombstone && !(access.honors(owner, key) && access.honors(author, key))) return false
     const awaitsAdoption = !access.isMember(owner) || !access.mayWrite(owner, key)
     if (!awaitsAdoption && !this.#copyOf(owner)) return false // the nodes have forgotten its owner
-    const until = Math.min(this.#pinned.get(key) ?? Infinity, awaitsAdoption ? now + ADOPTION_TIME : now)
-    this.#pinned.set(key, until)
-    return this.#syncedFrom <= until
+    const pin = this.#pinned.get(key) ?? { since: now, until: Infinity }
+    pin.until = Math.min(pin.until, awaitsAdoption ? now + ADOPTION_TIME : now)
+    this.#pinned.set(key, pin)
+    if (!this.#report) return this.#syncedFrom <= pin.until
+    if (this.#syncedFrom <= pin.since || !this.#report.whole) return true
+    return this.#report.orphans.has(viewOf(shown.entry.keyHash).getBigUint64(0))
   }
 
   /**

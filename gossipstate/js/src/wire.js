@@ -75,6 +75,7 @@ schemas.frame = {
   6: ['ask', { 1: ['topic', 'bytes'], 2: ['cells', 'uint32'] }],
   7: ['cells', { 1: ['cells', 'bytes'] }],
   8: ['hashes', { 1: ['hashes', 'bytes'] }],
+  9: ['review', { 1: ['topic', 'bytes'], 2: ['part', 'bytes'], 3: ['more', 'bool'] }],
 }
 
 /** @type {<T>(a: T, b: T) => number} */
@@ -228,8 +229,8 @@ export function decodeFrame(bytes) {
   atMost(bytes.length, MAX_FRAME, 'bytes in a frame')
   const frame = decode(schemas.frame, bytes)
   wellFormed(Object.values(frame).filter(Boolean).length === 1, 'a frame must have one body')
-  const { hello, items, wants, update, ask, cells, hashes } = frame
-  for (const named of hello?.topics ?? [items, wants, update, ask].filter(Boolean)) {
+  const { hello, items, wants, update, ask, cells, hashes, review } = frame
+  for (const named of hello?.topics ?? [items, wants, update, ask, review].filter(Boolean)) {
     wellFormed(validName(text(named.topic)), 'invalid topic name')
     atMost(named.owners ?? 0, MAX_OWNERS, 'owners')
   }
@@ -240,6 +241,7 @@ export function decodeFrame(bytes) {
   wellFormed(!hello || (hello.salt.length === 16 && (!hello.forgotten || (hello.forgotten.generation && hello.forgotten.version))), 'invalid hello')
   wellFormed(!update || (update.update?.signed && (!update.beat || update.beat.preimage.length === 16)), 'invalid update frame')
   wellFormed(!cells || (cells.cells.length > 0 && cells.cells.length % 12 === 0), 'invalid cells')
+  wellFormed(!review || review.part.length > 0, 'empty part of a report')
   wellFormed(((items ?? hashes)?.hashes.length ?? 0) % 7 === 0 && (!items?.hashes.length || (items.partial && !items.more)), 'invalid hashes')
   return frame
 }

@@ -13,6 +13,7 @@ import { describe } from '../src/errors.js'
 import { follow, Follower } from '../src/index.js'
 import { encode, uint64 } from '../src/protobuf.js'
 import { Replicator } from '../src/replicator.js'
+import { decodeReport, REQUEST } from '../src/review.js'
 import { State } from '../src/state.js'
 import { insert, root } from '../src/tree.js'
 import { peerIdOf, View } from '../src/view.js'
@@ -106,8 +107,8 @@ async function underAuthority() {
     view.members.apply(await verified(authority.update(0n), 'members'))
     return texts(view.refresh(0))
   }
-  const sync = (now) => {
-    view.synced(now)
+  const sync = (now, report) => {
+    view.synced(now, report)
     return texts(view.refresh(now))
   }
   await edit({ [`member/${a.id}`]: 'member', [`member/${b.id}`]: 'member' })
@@ -131,6 +132,25 @@ test('a withdrawn value stays until a later sync, and an expired one does not', 
   await apply(a.commit('lease', 'v', 1n, 5n))
   view.state.apply(await verified(a.commit('lease', null)))
   assert.deepEqual(texts(view.refresh(5)), ['delete lease v'])
+})
+
+test('a withdrawal ranks below a key that was created again, and an expiry is a delete', async () => {
+  const { a, b, apply } = await underAuthority(), ended = (reason) => Uint8Array.of(16, 0, 24, reason)
+  await apply(a.commit('k', null, 5n, 0n, ended(1)))
+  assert.deepEqual(await apply(b.commit('k', 'again')), ['set k again'])
+  assert.deepEqual(await apply(a.commit('k', null, 6n, 0n, ended(2))), ['delete k again'])
+})
+
+test('a value stays for as long as the node reports a gap or an orphan', async () => {
+  const { a, view, apply, edit, sync } = await underAuthority()
+  await apply(a.commit('k', 'v'))
+  const { keyHash } = view.state.copies.get(a.id).entries.get('k')
+  const withRow = (list, row) => decodeReport(Uint8Array.of(...REQUEST.slice(0, 5 + 4 * list), 1, ...row, ...REQUEST.slice(6 + 4 * list)))
+  await edit({ [`member/${a.id}`]: null, [`retired/${a.id}`]: 'a' })
+  assert.deepEqual(sync(1e9, withRow(0, new Uint8Array(48))), [])
+  assert.deepEqual(sync(1e9, withRow(5, keyHash)), [])
+  assert.deepEqual(sync(1, decodeReport(REQUEST)), ['delete k v'])
+  assert.throws(() => decodeReport(REQUEST.subarray(1)), /truncated/)
 })
 
 test('entries wait for their adoption, unless an authority removes them', async () => {

@@ -451,6 +451,7 @@ type SyncFrame struct {
 	Ask           *SyncAsk               `protobuf:"bytes,6,opt,name=ask,proto3" json:"ask,omitempty"`
 	Cells         *SyncCells             `protobuf:"bytes,7,opt,name=cells,proto3" json:"cells,omitempty"`
 	Hashes        *SyncHashes            `protobuf:"bytes,8,opt,name=hashes,proto3" json:"hashes,omitempty"`
+	Review        *SyncReview            `protobuf:"bytes,9,opt,name=review,proto3" json:"review,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -537,6 +538,13 @@ func (x *SyncFrame) GetCells() *SyncCells {
 func (x *SyncFrame) GetHashes() *SyncHashes {
 	if x != nil {
 		return x.Hashes
+	}
+	return nil
+}
+
+func (x *SyncFrame) GetReview() *SyncReview {
+	if x != nil {
+		return x.Review
 	}
 	return nil
 }
@@ -660,6 +668,7 @@ type SyncSummary struct {
 	Owners        uint64                 `protobuf:"varint,2,opt,name=owners,proto3" json:"owners,omitempty"`
 	Fingerprint   uint64                 `protobuf:"fixed64,3,opt,name=fingerprint,proto3" json:"fingerprint,omitempty"` // only in the response
 	Contact       uint32                 `protobuf:"varint,4,opt,name=contact,proto3" json:"contact,omitempty"`          // only in the response
+	Marks         uint64                 `protobuf:"fixed64,5,opt,name=marks,proto3" json:"marks,omitempty"`             // changes with the marks that a report would have; 0 if there are none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -718,6 +727,13 @@ func (x *SyncSummary) GetFingerprint() uint64 {
 func (x *SyncSummary) GetContact() uint32 {
 	if x != nil {
 		return x.Contact
+	}
+	return 0
+}
+
+func (x *SyncSummary) GetMarks() uint64 {
+	if x != nil {
+		return x.Marks
 	}
 	return 0
 }
@@ -865,6 +881,67 @@ func (x *SyncHashes) GetHashes() []byte {
 	return nil
 }
 
+// SyncReview carries one part of a report.
+type SyncReview struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Topic         []byte                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	Part          []byte                 `protobuf:"bytes,2,opt,name=part,proto3" json:"part,omitempty"` // not empty
+	More          bool                   `protobuf:"varint,3,opt,name=more,proto3" json:"more,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SyncReview) Reset() {
+	*x = SyncReview{}
+	mi := &file_gossipstate_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SyncReview) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SyncReview) ProtoMessage() {}
+
+func (x *SyncReview) ProtoReflect() protoreflect.Message {
+	mi := &file_gossipstate_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SyncReview.ProtoReflect.Descriptor instead.
+func (*SyncReview) Descriptor() ([]byte, []int) {
+	return file_gossipstate_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *SyncReview) GetTopic() []byte {
+	if x != nil {
+		return x.Topic
+	}
+	return nil
+}
+
+func (x *SyncReview) GetPart() []byte {
+	if x != nil {
+		return x.Part
+	}
+	return nil
+}
+
+func (x *SyncReview) GetMore() bool {
+	if x != nil {
+		return x.More
+	}
+	return false
+}
+
 // SyncItems lists the sender's items for a topic, or only those that the receiver lacks.
 type SyncItems struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -879,7 +956,7 @@ type SyncItems struct {
 
 func (x *SyncItems) Reset() {
 	*x = SyncItems{}
-	mi := &file_gossipstate_proto_msgTypes[11]
+	mi := &file_gossipstate_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -891,7 +968,7 @@ func (x *SyncItems) String() string {
 func (*SyncItems) ProtoMessage() {}
 
 func (x *SyncItems) ProtoReflect() protoreflect.Message {
-	mi := &file_gossipstate_proto_msgTypes[11]
+	mi := &file_gossipstate_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -904,7 +981,7 @@ func (x *SyncItems) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncItems.ProtoReflect.Descriptor instead.
 func (*SyncItems) Descriptor() ([]byte, []int) {
-	return file_gossipstate_proto_rawDescGZIP(), []int{11}
+	return file_gossipstate_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *SyncItems) GetTopic() []byte {
@@ -954,7 +1031,7 @@ type SyncItem struct {
 
 func (x *SyncItem) Reset() {
 	*x = SyncItem{}
-	mi := &file_gossipstate_proto_msgTypes[12]
+	mi := &file_gossipstate_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -966,7 +1043,7 @@ func (x *SyncItem) String() string {
 func (*SyncItem) ProtoMessage() {}
 
 func (x *SyncItem) ProtoReflect() protoreflect.Message {
-	mi := &file_gossipstate_proto_msgTypes[12]
+	mi := &file_gossipstate_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -979,7 +1056,7 @@ func (x *SyncItem) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncItem.ProtoReflect.Descriptor instead.
 func (*SyncItem) Descriptor() ([]byte, []int) {
-	return file_gossipstate_proto_rawDescGZIP(), []int{12}
+	return file_gossipstate_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *SyncItem) GetOwner() []byte {
@@ -1022,7 +1099,7 @@ type SyncWants struct {
 
 func (x *SyncWants) Reset() {
 	*x = SyncWants{}
-	mi := &file_gossipstate_proto_msgTypes[13]
+	mi := &file_gossipstate_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1034,7 +1111,7 @@ func (x *SyncWants) String() string {
 func (*SyncWants) ProtoMessage() {}
 
 func (x *SyncWants) ProtoReflect() protoreflect.Message {
-	mi := &file_gossipstate_proto_msgTypes[13]
+	mi := &file_gossipstate_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1047,7 +1124,7 @@ func (x *SyncWants) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncWants.ProtoReflect.Descriptor instead.
 func (*SyncWants) Descriptor() ([]byte, []int) {
-	return file_gossipstate_proto_rawDescGZIP(), []int{13}
+	return file_gossipstate_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *SyncWants) GetTopic() []byte {
@@ -1084,7 +1161,7 @@ type SyncWant struct {
 
 func (x *SyncWant) Reset() {
 	*x = SyncWant{}
-	mi := &file_gossipstate_proto_msgTypes[14]
+	mi := &file_gossipstate_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1096,7 +1173,7 @@ func (x *SyncWant) String() string {
 func (*SyncWant) ProtoMessage() {}
 
 func (x *SyncWant) ProtoReflect() protoreflect.Message {
-	mi := &file_gossipstate_proto_msgTypes[14]
+	mi := &file_gossipstate_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1109,7 +1186,7 @@ func (x *SyncWant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncWant.ProtoReflect.Descriptor instead.
 func (*SyncWant) Descriptor() ([]byte, []int) {
-	return file_gossipstate_proto_rawDescGZIP(), []int{14}
+	return file_gossipstate_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *SyncWant) GetOwner() []byte {
@@ -1162,7 +1239,7 @@ type SyncCursor struct {
 
 func (x *SyncCursor) Reset() {
 	*x = SyncCursor{}
-	mi := &file_gossipstate_proto_msgTypes[15]
+	mi := &file_gossipstate_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1174,7 +1251,7 @@ func (x *SyncCursor) String() string {
 func (*SyncCursor) ProtoMessage() {}
 
 func (x *SyncCursor) ProtoReflect() protoreflect.Message {
-	mi := &file_gossipstate_proto_msgTypes[15]
+	mi := &file_gossipstate_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1187,7 +1264,7 @@ func (x *SyncCursor) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncCursor.ProtoReflect.Descriptor instead.
 func (*SyncCursor) Descriptor() ([]byte, []int) {
-	return file_gossipstate_proto_rawDescGZIP(), []int{15}
+	return file_gossipstate_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SyncCursor) GetGeneration() uint64 {
@@ -1244,7 +1321,7 @@ type SyncUpdate struct {
 
 func (x *SyncUpdate) Reset() {
 	*x = SyncUpdate{}
-	mi := &file_gossipstate_proto_msgTypes[16]
+	mi := &file_gossipstate_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1256,7 +1333,7 @@ func (x *SyncUpdate) String() string {
 func (*SyncUpdate) ProtoMessage() {}
 
 func (x *SyncUpdate) ProtoReflect() protoreflect.Message {
-	mi := &file_gossipstate_proto_msgTypes[16]
+	mi := &file_gossipstate_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1269,7 +1346,7 @@ func (x *SyncUpdate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncUpdate.ProtoReflect.Descriptor instead.
 func (*SyncUpdate) Descriptor() ([]byte, []int) {
-	return file_gossipstate_proto_rawDescGZIP(), []int{16}
+	return file_gossipstate_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *SyncUpdate) GetTopic() []byte {
@@ -1309,7 +1386,7 @@ type SyncDone struct {
 
 func (x *SyncDone) Reset() {
 	*x = SyncDone{}
-	mi := &file_gossipstate_proto_msgTypes[17]
+	mi := &file_gossipstate_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1321,7 +1398,7 @@ func (x *SyncDone) String() string {
 func (*SyncDone) ProtoMessage() {}
 
 func (x *SyncDone) ProtoReflect() protoreflect.Message {
-	mi := &file_gossipstate_proto_msgTypes[17]
+	mi := &file_gossipstate_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1334,7 +1411,7 @@ func (x *SyncDone) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SyncDone.ProtoReflect.Descriptor instead.
 func (*SyncDone) Descriptor() ([]byte, []int) {
-	return file_gossipstate_proto_rawDescGZIP(), []int{17}
+	return file_gossipstate_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *SyncDone) GetMore() bool {
@@ -1360,7 +1437,7 @@ type BeatFrame struct {
 
 func (x *BeatFrame) Reset() {
 	*x = BeatFrame{}
-	mi := &file_gossipstate_proto_msgTypes[18]
+	mi := &file_gossipstate_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1372,7 +1449,7 @@ func (x *BeatFrame) String() string {
 func (*BeatFrame) ProtoMessage() {}
 
 func (x *BeatFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_gossipstate_proto_msgTypes[18]
+	mi := &file_gossipstate_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1385,7 +1462,7 @@ func (x *BeatFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeatFrame.ProtoReflect.Descriptor instead.
 func (*BeatFrame) Descriptor() ([]byte, []int) {
-	return file_gossipstate_proto_rawDescGZIP(), []int{18}
+	return file_gossipstate_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *BeatFrame) GetHello() *BeatHello {
@@ -1449,7 +1526,7 @@ type BeatProbe struct {
 
 func (x *BeatProbe) Reset() {
 	*x = BeatProbe{}
-	mi := &file_gossipstate_proto_msgTypes[19]
+	mi := &file_gossipstate_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1461,7 +1538,7 @@ func (x *BeatProbe) String() string {
 func (*BeatProbe) ProtoMessage() {}
 
 func (x *BeatProbe) ProtoReflect() protoreflect.Message {
-	mi := &file_gossipstate_proto_msgTypes[19]
+	mi := &file_gossipstate_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1474,7 +1551,7 @@ func (x *BeatProbe) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeatProbe.ProtoReflect.Descriptor instead.
 func (*BeatProbe) Descriptor() ([]byte, []int) {
-	return file_gossipstate_proto_rawDescGZIP(), []int{19}
+	return file_gossipstate_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *BeatProbe) GetOwner() []byte {
@@ -1509,7 +1586,7 @@ type BeatAnswer struct {
 
 func (x *BeatAnswer) Reset() {
 	*x = BeatAnswer{}
-	mi := &file_gossipstate_proto_msgTypes[20]
+	mi := &file_gossipstate_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1521,7 +1598,7 @@ func (x *BeatAnswer) String() string {
 func (*BeatAnswer) ProtoMessage() {}
 
 func (x *BeatAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_gossipstate_proto_msgTypes[20]
+	mi := &file_gossipstate_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1534,7 +1611,7 @@ func (x *BeatAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeatAnswer.ProtoReflect.Descriptor instead.
 func (*BeatAnswer) Descriptor() ([]byte, []int) {
-	return file_gossipstate_proto_rawDescGZIP(), []int{20}
+	return file_gossipstate_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *BeatAnswer) GetOwner() []byte {
@@ -1561,7 +1638,7 @@ type BeatHello struct {
 
 func (x *BeatHello) Reset() {
 	*x = BeatHello{}
-	mi := &file_gossipstate_proto_msgTypes[21]
+	mi := &file_gossipstate_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1573,7 +1650,7 @@ func (x *BeatHello) String() string {
 func (*BeatHello) ProtoMessage() {}
 
 func (x *BeatHello) ProtoReflect() protoreflect.Message {
-	mi := &file_gossipstate_proto_msgTypes[21]
+	mi := &file_gossipstate_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1586,7 +1663,7 @@ func (x *BeatHello) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeatHello.ProtoReflect.Descriptor instead.
 func (*BeatHello) Descriptor() ([]byte, []int) {
-	return file_gossipstate_proto_rawDescGZIP(), []int{21}
+	return file_gossipstate_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *BeatHello) GetSalt() []byte {
@@ -1614,7 +1691,7 @@ type Beat struct {
 
 func (x *Beat) Reset() {
 	*x = Beat{}
-	mi := &file_gossipstate_proto_msgTypes[22]
+	mi := &file_gossipstate_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1626,7 +1703,7 @@ func (x *Beat) String() string {
 func (*Beat) ProtoMessage() {}
 
 func (x *Beat) ProtoReflect() protoreflect.Message {
-	mi := &file_gossipstate_proto_msgTypes[22]
+	mi := &file_gossipstate_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1639,7 +1716,7 @@ func (x *Beat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Beat.ProtoReflect.Descriptor instead.
 func (*Beat) Descriptor() ([]byte, []int) {
-	return file_gossipstate_proto_rawDescGZIP(), []int{22}
+	return file_gossipstate_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Beat) GetAnchor() uint32 {
@@ -1704,7 +1781,7 @@ const file_gossipstate_proto_rawDesc = "" +
 	"\x06signed\x18\x01 \x01(\v2$.p2pnode.gossipstate.v1.SignedDigestR\x06signed\x12\x1a\n" +
 	"\bprevious\x18\x02 \x01(\x04R\bprevious\x127\n" +
 	"\aentries\x18\x03 \x03(\v2\x1d.p2pnode.gossipstate.v1.EntryR\aentries\x12\x12\n" +
-	"\x04more\x18\x04 \x01(\bR\x04more\"\xd0\x03\n" +
+	"\x04more\x18\x04 \x01(\bR\x04more\"\x8c\x04\n" +
 	"\tSyncFrame\x127\n" +
 	"\x05hello\x18\x01 \x01(\v2!.p2pnode.gossipstate.v1.SyncHelloR\x05hello\x127\n" +
 	"\x05items\x18\x02 \x01(\v2!.p2pnode.gossipstate.v1.SyncItemsR\x05items\x127\n" +
@@ -1713,7 +1790,8 @@ const file_gossipstate_proto_rawDesc = "" +
 	"\x04done\x18\x05 \x01(\v2 .p2pnode.gossipstate.v1.SyncDoneR\x04done\x121\n" +
 	"\x03ask\x18\x06 \x01(\v2\x1f.p2pnode.gossipstate.v1.SyncAskR\x03ask\x127\n" +
 	"\x05cells\x18\a \x01(\v2!.p2pnode.gossipstate.v1.SyncCellsR\x05cells\x12:\n" +
-	"\x06hashes\x18\b \x01(\v2\".p2pnode.gossipstate.v1.SyncHashesR\x06hashes\"\xa1\x01\n" +
+	"\x06hashes\x18\b \x01(\v2\".p2pnode.gossipstate.v1.SyncHashesR\x06hashes\x12:\n" +
+	"\x06review\x18\t \x01(\v2\".p2pnode.gossipstate.v1.SyncReviewR\x06review\"\xa1\x01\n" +
 	"\tSyncHello\x12\x12\n" +
 	"\x04salt\x18\x01 \x01(\fR\x04salt\x12;\n" +
 	"\x06topics\x18\x02 \x03(\v2#.p2pnode.gossipstate.v1.SyncSummaryR\x06topics\x12C\n" +
@@ -1722,12 +1800,13 @@ const file_gossipstate_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x01 \x01(\x06R\n" +
 	"generation\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\x04R\aversion\"w\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\"\x8d\x01\n" +
 	"\vSyncSummary\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\fR\x05topic\x12\x16\n" +
 	"\x06owners\x18\x02 \x01(\x04R\x06owners\x12 \n" +
 	"\vfingerprint\x18\x03 \x01(\x06R\vfingerprint\x12\x18\n" +
-	"\acontact\x18\x04 \x01(\rR\acontact\"5\n" +
+	"\acontact\x18\x04 \x01(\rR\acontact\x12\x14\n" +
+	"\x05marks\x18\x05 \x01(\x06R\x05marks\"5\n" +
 	"\aSyncAsk\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\fR\x05topic\x12\x14\n" +
 	"\x05cells\x18\x02 \x01(\rR\x05cells\"!\n" +
@@ -1735,7 +1814,12 @@ const file_gossipstate_proto_rawDesc = "" +
 	"\x05cells\x18\x01 \x01(\fR\x05cells\"$\n" +
 	"\n" +
 	"SyncHashes\x12\x16\n" +
-	"\x06hashes\x18\x01 \x01(\fR\x06hashes\"\x9f\x01\n" +
+	"\x06hashes\x18\x01 \x01(\fR\x06hashes\"J\n" +
+	"\n" +
+	"SyncReview\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\fR\x05topic\x12\x12\n" +
+	"\x04part\x18\x02 \x01(\fR\x04part\x12\x12\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\"\x9f\x01\n" +
 	"\tSyncItems\x12\x14\n" +
 	"\x05topic\x18\x01 \x01(\fR\x05topic\x126\n" +
 	"\x05items\x18\x02 \x03(\v2 .p2pnode.gossipstate.v1.SyncItemR\x05items\x12\x12\n" +
@@ -1819,7 +1903,7 @@ func file_gossipstate_proto_rawDescGZIP() []byte {
 }
 
 var file_gossipstate_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_gossipstate_proto_msgTypes = make([]protoimpl.MessageInfo, 23)
+var file_gossipstate_proto_msgTypes = make([]protoimpl.MessageInfo, 24)
 var file_gossipstate_proto_goTypes = []any{
 	(Status)(0),           // 0: p2pnode.gossipstate.v1.Status
 	(*Digest)(nil),        // 1: p2pnode.gossipstate.v1.Digest
@@ -1833,48 +1917,50 @@ var file_gossipstate_proto_goTypes = []any{
 	(*SyncAsk)(nil),       // 9: p2pnode.gossipstate.v1.SyncAsk
 	(*SyncCells)(nil),     // 10: p2pnode.gossipstate.v1.SyncCells
 	(*SyncHashes)(nil),    // 11: p2pnode.gossipstate.v1.SyncHashes
-	(*SyncItems)(nil),     // 12: p2pnode.gossipstate.v1.SyncItems
-	(*SyncItem)(nil),      // 13: p2pnode.gossipstate.v1.SyncItem
-	(*SyncWants)(nil),     // 14: p2pnode.gossipstate.v1.SyncWants
-	(*SyncWant)(nil),      // 15: p2pnode.gossipstate.v1.SyncWant
-	(*SyncCursor)(nil),    // 16: p2pnode.gossipstate.v1.SyncCursor
-	(*SyncUpdate)(nil),    // 17: p2pnode.gossipstate.v1.SyncUpdate
-	(*SyncDone)(nil),      // 18: p2pnode.gossipstate.v1.SyncDone
-	(*BeatFrame)(nil),     // 19: p2pnode.gossipstate.v1.BeatFrame
-	(*BeatProbe)(nil),     // 20: p2pnode.gossipstate.v1.BeatProbe
-	(*BeatAnswer)(nil),    // 21: p2pnode.gossipstate.v1.BeatAnswer
-	(*BeatHello)(nil),     // 22: p2pnode.gossipstate.v1.BeatHello
-	(*Beat)(nil),          // 23: p2pnode.gossipstate.v1.Beat
+	(*SyncReview)(nil),    // 12: p2pnode.gossipstate.v1.SyncReview
+	(*SyncItems)(nil),     // 13: p2pnode.gossipstate.v1.SyncItems
+	(*SyncItem)(nil),      // 14: p2pnode.gossipstate.v1.SyncItem
+	(*SyncWants)(nil),     // 15: p2pnode.gossipstate.v1.SyncWants
+	(*SyncWant)(nil),      // 16: p2pnode.gossipstate.v1.SyncWant
+	(*SyncCursor)(nil),    // 17: p2pnode.gossipstate.v1.SyncCursor
+	(*SyncUpdate)(nil),    // 18: p2pnode.gossipstate.v1.SyncUpdate
+	(*SyncDone)(nil),      // 19: p2pnode.gossipstate.v1.SyncDone
+	(*BeatFrame)(nil),     // 20: p2pnode.gossipstate.v1.BeatFrame
+	(*BeatProbe)(nil),     // 21: p2pnode.gossipstate.v1.BeatProbe
+	(*BeatAnswer)(nil),    // 22: p2pnode.gossipstate.v1.BeatAnswer
+	(*BeatHello)(nil),     // 23: p2pnode.gossipstate.v1.BeatHello
+	(*Beat)(nil),          // 24: p2pnode.gossipstate.v1.Beat
 }
 var file_gossipstate_proto_depIdxs = []int32{
 	0,  // 0: p2pnode.gossipstate.v1.Digest.status:type_name -> p2pnode.gossipstate.v1.Status
 	2,  // 1: p2pnode.gossipstate.v1.Update.signed:type_name -> p2pnode.gossipstate.v1.SignedDigest
 	3,  // 2: p2pnode.gossipstate.v1.Update.entries:type_name -> p2pnode.gossipstate.v1.Entry
 	6,  // 3: p2pnode.gossipstate.v1.SyncFrame.hello:type_name -> p2pnode.gossipstate.v1.SyncHello
-	12, // 4: p2pnode.gossipstate.v1.SyncFrame.items:type_name -> p2pnode.gossipstate.v1.SyncItems
-	14, // 5: p2pnode.gossipstate.v1.SyncFrame.wants:type_name -> p2pnode.gossipstate.v1.SyncWants
-	17, // 6: p2pnode.gossipstate.v1.SyncFrame.update:type_name -> p2pnode.gossipstate.v1.SyncUpdate
-	18, // 7: p2pnode.gossipstate.v1.SyncFrame.done:type_name -> p2pnode.gossipstate.v1.SyncDone
+	13, // 4: p2pnode.gossipstate.v1.SyncFrame.items:type_name -> p2pnode.gossipstate.v1.SyncItems
+	15, // 5: p2pnode.gossipstate.v1.SyncFrame.wants:type_name -> p2pnode.gossipstate.v1.SyncWants
+	18, // 6: p2pnode.gossipstate.v1.SyncFrame.update:type_name -> p2pnode.gossipstate.v1.SyncUpdate
+	19, // 7: p2pnode.gossipstate.v1.SyncFrame.done:type_name -> p2pnode.gossipstate.v1.SyncDone
 	9,  // 8: p2pnode.gossipstate.v1.SyncFrame.ask:type_name -> p2pnode.gossipstate.v1.SyncAsk
 	10, // 9: p2pnode.gossipstate.v1.SyncFrame.cells:type_name -> p2pnode.gossipstate.v1.SyncCells
 	11, // 10: p2pnode.gossipstate.v1.SyncFrame.hashes:type_name -> p2pnode.gossipstate.v1.SyncHashes
-	8,  // 11: p2pnode.gossipstate.v1.SyncHello.topics:type_name -> p2pnode.gossipstate.v1.SyncSummary
-	7,  // 12: p2pnode.gossipstate.v1.SyncHello.forgotten:type_name -> p2pnode.gossipstate.v1.SyncForgotten
-	13, // 13: p2pnode.gossipstate.v1.SyncItems.items:type_name -> p2pnode.gossipstate.v1.SyncItem
-	15, // 14: p2pnode.gossipstate.v1.SyncWants.wants:type_name -> p2pnode.gossipstate.v1.SyncWant
-	16, // 15: p2pnode.gossipstate.v1.SyncWant.staged:type_name -> p2pnode.gossipstate.v1.SyncCursor
-	4,  // 16: p2pnode.gossipstate.v1.SyncUpdate.update:type_name -> p2pnode.gossipstate.v1.Update
-	23, // 17: p2pnode.gossipstate.v1.SyncUpdate.beat:type_name -> p2pnode.gossipstate.v1.Beat
-	22, // 18: p2pnode.gossipstate.v1.BeatFrame.hello:type_name -> p2pnode.gossipstate.v1.BeatHello
-	2,  // 19: p2pnode.gossipstate.v1.BeatFrame.digest:type_name -> p2pnode.gossipstate.v1.SignedDigest
-	23, // 20: p2pnode.gossipstate.v1.BeatFrame.beats:type_name -> p2pnode.gossipstate.v1.Beat
-	20, // 21: p2pnode.gossipstate.v1.BeatFrame.probes:type_name -> p2pnode.gossipstate.v1.BeatProbe
-	21, // 22: p2pnode.gossipstate.v1.BeatFrame.answers:type_name -> p2pnode.gossipstate.v1.BeatAnswer
-	23, // [23:23] is the sub-list for method output_type
-	23, // [23:23] is the sub-list for method input_type
-	23, // [23:23] is the sub-list for extension type_name
-	23, // [23:23] is the sub-list for extension extendee
-	0,  // [0:23] is the sub-list for field type_name
+	12, // 11: p2pnode.gossipstate.v1.SyncFrame.review:type_name -> p2pnode.gossipstate.v1.SyncReview
+	8,  // 12: p2pnode.gossipstate.v1.SyncHello.topics:type_name -> p2pnode.gossipstate.v1.SyncSummary
+	7,  // 13: p2pnode.gossipstate.v1.SyncHello.forgotten:type_name -> p2pnode.gossipstate.v1.SyncForgotten
+	14, // 14: p2pnode.gossipstate.v1.SyncItems.items:type_name -> p2pnode.gossipstate.v1.SyncItem
+	16, // 15: p2pnode.gossipstate.v1.SyncWants.wants:type_name -> p2pnode.gossipstate.v1.SyncWant
+	17, // 16: p2pnode.gossipstate.v1.SyncWant.staged:type_name -> p2pnode.gossipstate.v1.SyncCursor
+	4,  // 17: p2pnode.gossipstate.v1.SyncUpdate.update:type_name -> p2pnode.gossipstate.v1.Update
+	24, // 18: p2pnode.gossipstate.v1.SyncUpdate.beat:type_name -> p2pnode.gossipstate.v1.Beat
+	23, // 19: p2pnode.gossipstate.v1.BeatFrame.hello:type_name -> p2pnode.gossipstate.v1.BeatHello
+	2,  // 20: p2pnode.gossipstate.v1.BeatFrame.digest:type_name -> p2pnode.gossipstate.v1.SignedDigest
+	24, // 21: p2pnode.gossipstate.v1.BeatFrame.beats:type_name -> p2pnode.gossipstate.v1.Beat
+	21, // 22: p2pnode.gossipstate.v1.BeatFrame.probes:type_name -> p2pnode.gossipstate.v1.BeatProbe
+	22, // 23: p2pnode.gossipstate.v1.BeatFrame.answers:type_name -> p2pnode.gossipstate.v1.BeatAnswer
+	24, // [24:24] is the sub-list for method output_type
+	24, // [24:24] is the sub-list for method input_type
+	24, // [24:24] is the sub-list for extension type_name
+	24, // [24:24] is the sub-list for extension extendee
+	0,  // [0:24] is the sub-list for field type_name
 }
 
 func init() { file_gossipstate_proto_init() }
@@ -1888,7 +1974,7 @@ func file_gossipstate_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_gossipstate_proto_rawDesc), len(file_gossipstate_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   23,
+			NumMessages:   24,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

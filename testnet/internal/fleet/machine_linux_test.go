@@ -178,7 +178,7 @@ func (f *fleet) configure(m *machine) {
 		"node":       table{"name": m.name},
 		"network":    table{"listen": []string{m.address}, "bootstrap": bootstrap, "authorities": []string{f.authority.id}, "topics": m.topics},
 		"membership": table{"forget_after": forgetAfter.String()},
-		"state":      table{"keep_after": "3s"},
+		"state":      table{"keep_after": "3s", "max_memory": 16},
 		"broadcast":  table{"retention": "24h"},
 		"consensus":  table{"voters": voters},
 		"work":       table{"enabled": m.worker, "threads": 1, "program": []table{{"name": "cell", "command": shell(jobProgram)}}},

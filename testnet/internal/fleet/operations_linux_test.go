@@ -39,6 +39,7 @@ var operations = map[string]func(*fleet){
 	"revoke":            (*fleet).revoke,
 	"revoke-keep-keys":  (*fleet).revokeKeepingKeys,
 	"restore-live":      (*fleet).restoreLive,
+	"delete-heavily":    (*fleet).deleteHeavily,
 }
 
 // shortPlan holds the operations of a run that names no seed.

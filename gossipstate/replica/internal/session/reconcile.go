@@ -18,6 +18,9 @@ func (s *Session) SyncAll(ctx context.Context) error {
 		if err := s.syncTopic(ctx, topic); err != nil || s.Truncated {
 			return err
 		}
+		if err := s.review(ctx, topic); err != nil || s.Truncated {
+			return err
+		}
 	}
 	if !s.node.PeerIsMember() {
 		return nil
@@ -45,10 +48,7 @@ func (s *Session) syncTopic(ctx context.Context, topic string) error {
 	if err == nil && list != nil {
 		err = s.exchange(ctx, list)
 	}
-	if err != nil || s.Truncated {
-		return err
-	}
-	return s.node.Do(ctx, func() { s.TopicDone(topic) })
+	return err
 }
 
 // findDifference returns the items to send, or nil if there is nothing to exchange.
@@ -153,7 +153,11 @@ func (s *Session) answerItems(ctx context.Context, f wire.SyncFrame) error {
 
 // SendItems sends a list in as many frames as it needs.
 func (s *Session) SendItems(list wire.SyncItems) error {
-	for _, f := range holder.ItemFrames(list) {
+	return s.sendAll(holder.ItemFrames(list))
+}
+
+func (s *Session) sendAll(frames []*wire.SyncFrame) error {
+	for _, f := range frames {
 		if err := s.Send(f); err != nil {
 			return err
 		}

@@ -19,9 +19,9 @@ import (
 const (
 	// Service names sync streams in the resource manager.
 	Service = "p2pnode.sync"
-	// MaxRequests limits the requests of one session. Each topic needs three: staged updates, the list of hashes, and the items. Requests
-	// for cells are not counted, because a reconcile.View limits them.
-	MaxRequests = 3 * wire.MaxTopics
+	// MaxRequests limits the requests of one session. Each topic needs five: staged updates, the list of hashes, the items, a review
+	// and its pull. Requests for cells are not counted, because a reconcile.View limits them.
+	MaxRequests = 5 * wire.MaxTopics
 )
 
 // ErrUnexpectedFrame is the fault of a peer that sends a frame out of turn.
@@ -153,6 +153,8 @@ func (s *Session) answer(ctx context.Context, f wire.SyncFrame) error {
 		return s.answerAsk(ctx, f.Ask)
 	case f.Items != nil && on(f.Items.Topic):
 		return s.answerItems(ctx, f)
+	case f.Review != nil && on(f.Review.Topic):
+		return s.answerReview(ctx, f)
 	case f.Wants != nil && on(f.Wants.Topic):
 		if err := checkWants(f.Wants.Wants); err != nil {
 			return err

@@ -1,0 +1,83 @@
+package holder
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// This file holds the last step of the sync of a topic: a review, if package lifetime needs one.
+
+// reportPart is the size of a report's parts, which leaves room for the rest of a frame.
+const reportPart = wire.MaxFrame / 2
+
+func reportFrames(topic string, r *lifetime.Report) (frames []*wire.SyncFrame) {
+	for part := range slices.Chunk(r.Encode(), reportPart) {
+		frames = append(frames, &wire.SyncFrame{Review: &wire.SyncReview{Topic: topic, Part: part, More: true}})
+	}
+	frames[len(frames)-1].Review.More = false
+	return frames
+}
+
+// TopicDone records that the initiator has fetched what the peer has of a topic. It returns the request for a review, or nil.
+func (s *Sync) TopicDone(topic string) []*wire.SyncFrame {
+	if _, _, both := s.Owners(topic); !both {
+		return nil
+	}
+	now := s.h.env.Now()
+	request := s.h.Life.Synced(topic, s.peer, s.theirSummary(topic).Marks, now)
+	if s.h.runLifetime(now); request == nil {
+		return nil
+	}
+	return reportFrames(topic, request)
+}
+
+// TakeReport adds a frame to the peer's request or report, and reports whether more follow. It does not use the Holder.
+func (s *Sync) TakeReport(topic string, f *wire.SyncFrame) (more bool, err error) {
+	switch part := f.Review; {
+	case part == nil, part.Topic != topic, part.More && len(part.Part) < reportPart:
+		return false, fmt.Errorf("%w: unexpected frame", wire.ErrMalformed)
+	case len(s.parts)+len(part.Part) > lifetime.MaxReport:
+		return false, fmt.Errorf("%w: report of over %d bytes", wire.ErrTooLarge, lifetime.MaxReport)
+	case !s.h.cfg.KeepsKeys:
+		return false, fmt.Errorf("%w: review in a network that is not trusted", wire.ErrMalformed)
+	}
+	if s.parts = append(s.parts, f.Review.Part...); f.Review.More {
+		return true, nil
+	}
+	s.report, err = lifetime.ParseReport(s.parts)
+	s.parts = nil
+	return false, err
+}
+
+// AnswerReview returns the responder's report.
+func (s *Sync) AnswerReview(topic string) []*wire.SyncFrame {
+	return reportFrames(topic, s.h.Life.Answer(topic, s.peer, s.report, s.h.env.Now()))
+}
+
+// ReviewWants returns the requests for what the peer has received since the sync began.
+func (s *Sync) ReviewWants(topic string) (wants []wire.Want) {
+	refused := s.refused(topic)
+	for _, owner := range s.h.Life.Lacking(topic, s.report) {
+		isRefused := slices.ContainsFunc(refused, func(item wire.Item) bool { return item.Owner == owner })
+		if !isRefused && !s.h.memory.rejected.has(topic, owner) && len(wants) < wire.MaxFrameItems {
+			wants = append(wants, s.h.topics[topic].wantOf(owner, s.peer))
+		}
+	}
+	return wants
+}
+
+// EndReview passes the peer's report on.
+func (s *Sync) EndReview(topic string) {
+	now := s.h.env.Now()
+	s.h.Life.Reviewed(topic, s.peer, s.report, now)
+	s.h.runLifetime(now)
+	s.h.DecideContact(now)
+}
+
+// refused returns the copies that this node does not request, because it would refuse them again.
+func (s *Sync) refused(topic string) []wire.Item {
+	return append(s.h.Life.Refused(topic), s.h.pulls.Refused(topic, s.peer)...)
+}

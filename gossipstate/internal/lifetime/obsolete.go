@@ -1,0 +1,263 @@
+package lifetime
+
+import (
+	"bytes"
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// This file keeps obsolete writes from returning. A node refuses a copy that has one, and objects to it in its next
+// review. The copy's owner then withdraws the write. If the owner is not running, the nodes that hold the copy drop it,
+// and adopt the rest.
+
+// refusedCopy is the latest copy of one owner in which this node has found obsolete writes.
+type refusedCopy struct {
+	digest wire.Digest
+	writes map[string]sourced // by key, without their values
+	from   wire.ID
+	since  time.Time // of the first refusal
+	last   time.Time // when it was last offered
+	shed   bool      // see shedCopies
+}
+
+// refusesObsolete reports whether u, or an earlier part of it, has an obsolete write.
+func (t *topic) refusesObsolete(u *wire.Update, from wire.ID) bool {
+	d := &u.Digest
+	if held, _, ok := t.state.Digest(d.Owner); !t.cfg.Trusted || t == t.members || (ok && d.Compare(&held) <= 0) {
+		return false
+	}
+	found, c := t.obsoleteIn(u), t.refused[d.Owner]
+	if len(found) > 0 {
+		c = t.noteRefused(d, found)
+	}
+	if c == nil || c.digest.Compare(d) != 0 {
+		return false
+	}
+	if from != (wire.ID{}) {
+		c.from, c.last = from, t.now
+	}
+	return t.stillRefuses(c)
+}
+
+func (t *topic) stillRefuses(c *refusedCopy) bool {
+	if c.shed && t.isUnwell(c.digest.Owner) {
+		return true
+	}
+	pending := slices.DeleteFunc(t.activeHolders(), func(id wire.ID) bool {
+		return id == c.digest.Owner || t.access.ReadOnly(id) || t.progress[id].upTo.After(later(c.since, t.accessAt))
+	})
+	for _, w := range c.writes {
+		mayEnd := func(id wire.ID) bool { return t.mayEnd(id, w.Record) }
+		// A node that cannot have the write withdrawn refuses it only until those that can have had their turn.
+		if t.isObsolete(&w) && (t.mayObject(&w) || slices.ContainsFunc(pending, mayEnd)) {
+			return true
+		}
+	}
+	return false
+}
+
+func (t *topic) obsoleteIn(u *wire.Update) (found []sourced) {
+	owner := u.Digest.Owner
+	history, wasDropped := origin.HistoryOf(&u.Digest), t.receipts.marks[owner] != nil || len(t.receipts.extra) > 0
+	for i := range u.Entries {
+		e := &u.Entries[i]
+		if isNew := len(e.Ext) == 0 && !wasDropped; isNew || !gossipstate.Shared(t.name, e.Key) {
+			continue
+		}
+		if w := (sourced{gossipstate.Record{Owner: owner, Entry: e}, history.SourceOf(e)}); t.isObsolete(&w) {
+			found = append(found, w)
+		}
+	}
+	return found
+}
+
+func (t *topic) noteRefused(d *wire.Digest, found []sourced) *refusedCopy {
+	c := cmp.Or(t.refused[d.Owner], &refusedCopy{since: t.now})
+	if c.digest.Compare(d) != 0 {
+		c.digest, c.writes, c.shed = *d, nil, false
+		t.hurryReview()
+	}
+	room := maxObjections
+	for _, other := range t.refused {
+		room -= len(other.writes)
+	}
+	for _, w := range found[:min(len(found), max(1, room))] {
+		w.Entry = &wire.Entry{ // a slice of the update would keep all of it in memory
+			Key: strings.Clone(w.Entry.Key), Clock: w.Entry.Clock, Tombstone: w.Entry.Tombstone,
+			Written: w.Entry.Written, Ext: bytes.Clone(w.Entry.Ext),
+		}
+		put(&c.writes, w.Entry.Key, w)
+	}
+	put(&t.refused, d.Owner, c)
+	return c
+}
+
+// isObsolete reports whether an arriving entry would undo a change that this node has seen.
+func (t *topic) isObsolete(w *sourced) bool {
+	key, arriving := w.Entry.Key, writeOf(w.Record)
+	shown, isValue := t.state.Get(key), w.Live() || arriving.Ending() == origin.Lapsed
+	switch {
+	case arriving.Ending() == origin.Freed:
+		return false
+	case shown.Entry != nil && arriving.CompareOrigin(writeOf(shown)) <= 0:
+		return false
+	case !w.Live() && !(shown.Live() && isNewer(shown, w.Record)):
+		return false // a tombstone matters only if the key has been created again
+	case isValue && t.isRevoked(arriving.Author):
+		return t.node.Peer(w.Owner).Reviews
+	case !w.Live() && t.predatesMark(arriving):
+		return true
+	case t.received(w) == noEvidence:
+		return false
+	}
+	id := idOf(w.Record)
+	return !slices.ContainsFunc(t.state.Hidden(key), func(r gossipstate.Record) bool { return r.Live() && idOf(r) == id })
+}
+
+// predatesMark recognizes a tombstone by its time, because it gets a new version when its value expires or the floor
+// passes it. An error would only let a newer, concurrent value win.
+func (t *topic) predatesMark(w origin.Write) bool {
+	return slices.ContainsFunc(t.receipts.marks[w.Author], func(m mark) bool { return w.Time() <= m.Newest })
+}
+
+func (t *topic) isRevoked(owner wire.ID) bool {
+	return t.access != nil && t.access.Distrusted(owner) && !t.access.Honors(owner, "")
+}
+
+// isWriter reports whether id is neither a follower nor read-only.
+func (t *topic) isWriter(id wire.ID) bool {
+	_, isMember := t.members.state.Item(id)
+	return isMember && !t.access.ReadOnly(id)
+}
+
+// mayEnd reports whether member's objection to r counts. No member can remove in this way what it could not delete.
+func (t *topic) mayEnd(member wire.ID, r gossipstate.Record) bool {
+	return t.permits(member, r.Entry.Key) || t.isAuthority(member) || !t.permits(r.Owner, r.Entry.Key)
+}
+
+func (t *topic) mayObject(w *sourced) bool {
+	if _, _, ruled := t.ruleFor(w.Entry.Key); ruled && t.received(w) == hearsay {
+		return false
+	}
+	return t.isWriter(t.cfg.Self) && t.mayEnd(t.cfg.Self, w.Record) && t.node.Peer(w.Owner).Reviews
+}
+
+// objections returns this node's own objections, and those of peers that have yet to reach a running owner.
+func (t *topic) objections() (all []objection) {
+	for owner, c := range t.refused {
+		for _, w := range c.writes {
+			if t.isObsolete(&w) && t.mayObject(&w) {
+				all = append(all, objection{owner, idOf(w.Record)})
+			}
+		}
+	}
+	for owner, records := range t.objected {
+		for _, r := range records {
+			all = append(all, objection{owner, idOf(r)})
+		}
+	}
+	slices.SortFunc(all, func(a, b objection) int { return cmp.Or(a.Owner.Compare(b.Owner), a.Write.compare(b.Write)) })
+	return all[:min(len(all), maxObjections)]
+}
+
+// takeObjections finds the entries to which a peer objects.
+func (t *topic) takeObjections(peer wire.ID, request *Report) {
+	if !t.isWriter(peer) {
+		return
+	}
+	named, owners := map[objection]bool{}, map[wire.ID]bool{}
+	for _, o := range request.objections {
+		named[o], owners[o.Owner] = true, true
+	}
+	for owner := range owners {
+		found := slices.DeleteFunc(t.sharedEntries(owner), func(r gossipstate.Record) bool {
+			return !named[objection{owner, idOf(r)}] || writeOf(r).Ending() == origin.Freed || !t.mayEnd(peer, r)
+		})
+		if len(found) == 0 {
+			continue
+		}
+		if t.objected[owner] == nil {
+			t.hurryReview()
+		}
+		put(&t.objected, owner, found)
+		t.inheritGaps(request)
+	}
+}
+
+func (t *topic) sharedEntries(owner wire.ID) []gossipstate.Record {
+	return slices.DeleteFunc(t.state.ListOwned(owner, ""), func(r gossipstate.Record) bool {
+		return !gossipstate.Shared(t.name, r.Entry.Key)
+	})
+}
+
+// reviewObjections forgets the objections that have been met, and drops the copies whose owners cannot meet them.
+func (t *topic) reviewObjections() {
+	if len(t.refused)+len(t.objected) == 0 {
+		return
+	}
+	prune(&t.refused, func(owner wire.ID, c *refusedCopy) bool {
+		held, _, _ := t.state.Digest(owner)
+		return held.Compare(&c.digest) >= 0 || t.now.Sub(c.last) > 2*t.settleTime()
+	})
+	for _, owner := range slices.SortedFunc(maps.Keys(t.objected), wire.ID.Compare) {
+		t.objected[owner] = slices.DeleteFunc(t.objected[owner], func(r gossipstate.Record) bool {
+			held := t.state.GetOwned(owner, r.Entry.Key)
+			return held.Entry == nil || held.Entry.Version != r.Entry.Version
+		})
+		switch {
+		case len(t.objected[owner]) == 0:
+			delete(t.objected, owner)
+		case t.isUnwell(owner):
+			t.drop(owner, Synced, keepAll)
+			t.replacePins(t.objected[owner])
+		}
+	}
+}
+
+// replacePins keeps the pins of obsolete writes from being adopted.
+func (t *topic) replacePins(obsolete []gossipstate.Record) {
+	for _, r := range obsolete {
+		switch p, pinned := t.pins.byKey[r.Entry.Key]; {
+		case !pinned, idOf(p.Record) != idOf(r):
+		case p.Live():
+			p.kind = replaced
+			t.setPin(p, Synced)
+		default:
+			t.endDeleted(p)
+		}
+	}
+}
+
+// withdrawObsolete withdraws the entries of this node to which a peer has objected. They stay pinned until a review.
+func (t *topic) withdrawObsolete(commit func(Commit)) {
+	var mutations []gossipstate.Mutation
+	for _, r := range t.objected[t.cfg.Self] {
+		// Older releases rank a withdrawal by its clock, and the key may have been created again.
+		ext := writeOf(r).MarkEnded(nil, origin.Freed)
+		mutations = append(mutations, gossipstate.Mutation{Key: r.Entry.Key, Delete: true, Clock: 1, Ext: ext})
+		t.protect(r.Entry.Key)
+	}
+	t.own.yielding = true
+	commit(t.commit(Retract, mutations))
+	t.own.yielding = false
+}
+
+// Refused returns, sorted, the copies that this node would refuse again. It asks for an obsolete one once in each
+// settleTime, to learn which peers still hold it.
+func (e *Engine) Refused(name string) (items []wire.Item) {
+	t := e.topics[name]
+	for _, c := range t.refused {
+		if e.now.Sub(c.last) < e.settleTime() && t.stillRefuses(c) {
+			items = append(items, c.digest.Item())
+		}
+	}
+	slices.SortFunc(items, func(a, b wire.Item) int { return a.Owner.Compare(b.Owner) })
+	return items
+}

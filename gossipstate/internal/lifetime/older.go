@@ -1,0 +1,92 @@
+package lifetime
+
+import (
+	"cmp"
+	"iter"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// This file holds what a node does beside releases before 0.5, which neither give reports nor take objections.
+
+// handoverPrefix begins the owned keys under which release 0.4 names the copies that it has dropped.
+const handoverPrefix = gossipstate.LayerPrefix + "handover/"
+
+// IsHandover reports whether key holds a handover of release 0.4. Readers are not shown such keys.
+func IsHandover(key string) bool { return strings.HasPrefix(key, handoverPrefix) }
+
+// handoverMarks converts handovers. Each is a byte of flags, a notice, and the lineage of the dropped copy.
+func handoverMarks(handovers [][]byte) (marks []mark) {
+	for _, handover := range handovers {
+		value := handover[min(1, len(handover)):]
+		notices := keeper.ParseNotices(value)
+		if len(notices) == 0 || len(value) > wire.MaxDigest || len(marks) > maxMarks {
+			continue
+		}
+		n, lineage := notices[0], wire.Lineage(value[len(keeper.EncodeNotices(notices[:1])):])
+		d := wire.Digest{Owner: n.Owner, Generation: n.Generation, Version: n.Version, Lineage: lineage}
+		marks = append(marks, marksOf(&d, uint64(n.At))...)
+	}
+	return marks
+}
+
+func valuesOf(records iter.Seq[gossipstate.Record]) (values [][]byte) {
+	for r := range records {
+		values = append(values, r.Entry.Value)
+	}
+	return values
+}
+
+// syncedWithOlder takes a complete sync as the report of a witness, and the handovers as its marks.
+func (t *topic) syncedWithOlder() {
+	if t.reviews.latest = t.now; !t.needsReview() || t.now.Sub(t.reviews.urgentSince) < 2*adoptStep {
+		return // the peer may have pinned a successor, and be about to adopt it
+	}
+	t.followProgress(nil)
+	t.closeGaps(func(wire.ID, wire.Version) bool { return true })
+	t.endReviewedPins(t.viewOf(&Report{marks: handoverMarks(valuesOf(t.state.Scan(handoverPrefix, "")))}))
+}
+
+// overrule signs what this node shows again, above the obsolete writes of owners that take no objections.
+func (t *topic) overrule() (mutations []gossipstate.Mutation) {
+	if len(t.reviews.gaps) > 0 {
+		return nil
+	}
+	for owner, c := range t.refused {
+		for key, w := range c.writes {
+			if t.node.Peer(owner).Reviews || !t.mayWrite(key) || !t.isObsolete(&w) || t.received(&w) != certain {
+				continue
+			}
+			m := gossipstate.Mutation{Key: key, Delete: true, Clock: w.Entry.Clock + 1}
+			if shown := t.state.Get(key); shown.Live() {
+				m = backupRewrite(shown.Entry, m.Clock)
+			}
+			mutations = append(mutations, m)
+		}
+	}
+	slices.SortFunc(mutations, func(a, b gossipstate.Mutation) int {
+		return cmp.Or(cmp.Compare(a.Key, b.Key), cmp.Compare(a.Clock, b.Clock))
+	})
+	return mutations
+}
+
+// isGuarded reports whether the other holders keep the deleted keys of this node from returning after an absence of that
+// length. Release 0.4 keeps its tombstones for that, and later ones object.
+func (t *topic) isGuarded(absence time.Duration) bool {
+	keepTombstones := absence < t.cfg.TombstoneTTL
+	for _, m := range t.members.state.Items() {
+		switch peer := t.node.Peer(m.Owner); {
+		case m.Owner == t.cfg.Self, t.node.Lacks(m.Owner, t.name):
+		case peer.Reviews:
+			return true
+		case !peer.Settles:
+			keepTombstones = false
+		}
+	}
+	return keepTombstones
+}

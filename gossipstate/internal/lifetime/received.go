@@ -1,0 +1,293 @@
+package lifetime
+
+import (
+	"cmp"
+	"encoding/binary"
+	"maps"
+	"slices"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// This file records which writes a node has received: a version vector with exceptions, as in WinFS.
+//
+// Invariant: if a write counts as received, then the node shows it, or it has been replaced. An owner removes only values
+// that have been replaced, so this holds for all versions of a held copy. It still holds when the copy is dropped, because
+// what the node showed of it is pinned, and what it could not decide about becomes an exception. To count a write wrongly
+// would delete it, so wherever a bound is reached, the node counts fewer.
+
+const (
+	// maxMarks is how many marks a topic keeps. A dropped owner takes one for each of its recent starts. Guess.
+	maxMarks = 8192
+	// maxExceptions bounds each kind of exception. Guess.
+	maxExceptions = 4096
+)
+
+// mark says that a node has received an owner's commits of one generation, up to a version.
+type mark struct {
+	Owner      wire.ID
+	Generation wire.Generation
+	Version    wire.Version
+	Newest     uint64 // the latest origin.Write.Time in the dropped copy
+	AndEarlier bool   // it also stands for all earlier generations
+	Hearsay    bool   // it comes from a peer that may write less than this node, and so cannot end a key under a rule
+}
+
+// marksOf returns the marks for the state under d.
+func marksOf(d *wire.Digest, newest uint64) (marks []mark) {
+	history := origin.HistoryOf(d)
+	for _, a := range history.Ancestors {
+		marks = append(marks, mark{Owner: d.Owner, Generation: a.Generation, Version: a.Version, Newest: newest})
+	}
+	if history.Trimmed != 0 {
+		trimmed := marks[0]
+		trimmed.Generation, trimmed.AndEarlier = history.Trimmed, true
+		marks = append(marks, trimmed)
+	}
+	return marks
+}
+
+func (m *mark) covers(w *sourced) bool {
+	switch s := &w.source; {
+	case s.Version == 0, s.Version > m.Version:
+		return false
+	case s.Generation == m.Generation:
+		return true
+	case s.Generation < m.Generation:
+		return m.AndEarlier
+	case s.Trimmed == 0:
+		return false
+	}
+	// The owner has restarted so often that it no longer lists m. On a restored disk it would use the versions again.
+	return m.Generation <= w.source.Trimmed && writeOf(w.Record).Time() <= m.Newest
+}
+
+func (m mark) checksum() uint64 {
+	m.Newest = 0 // holders can differ in it
+	hash := wire.Sum(appendRows(nil, []mark{m}))
+	return binary.BigEndian.Uint64(hash[:])
+}
+
+// MarksSum returns a checksum of a topic's marks, or 0 if it has none.
+func (e *Engine) MarksSum(name string) uint64 { return e.topics[name].receipts.sum }
+
+// sourced is an entry with the commit in which its write was first signed.
+type sourced struct {
+	gossipstate.Record
+	source origin.Source
+}
+
+// writeID names a write in all its copies. Key and Author are the first 8 bytes of the key's hash and of the author.
+type writeID struct{ Key, Clock, Author, Time uint64 }
+
+func idOf(r gossipstate.Record) writeID {
+	w, key := writeOf(r), wire.KeyHash(r.Entry.Key)
+	return writeID{binary.BigEndian.Uint64(key[:]), uint64(w.Clock), binary.BigEndian.Uint64(w.Author[:]), w.Time()}
+}
+
+func (id writeID) compare(other writeID) int {
+	return cmp.Or(cmp.Compare(id.Key, other.Key), cmp.Compare(id.Clock, other.Clock),
+		cmp.Compare(id.Author, other.Author), cmp.Compare(id.Time, other.Time))
+}
+
+// isNewer reports whether a was written after b. If b beats it all the same, then either the two were concurrent, or a has
+// created the key again after b was deleted and dropped. No node can tell which, so none counts a as replaced.
+func isNewer(a, b gossipstate.Record) bool { return writeOf(a).Time() > writeOf(b).Time() }
+
+// receipts holds what a node has received, apart from what its copies show.
+type receipts struct {
+	marks     map[wire.ID][]mark
+	count     int                       // of marks
+	sum       uint64                    // of their checksums
+	undecided []writeID                 // sorted; they do not count although a mark or a copy covers them
+	extra     map[writeID]origin.Source // adopted copies that count although none does
+	changed   bool                      // since the last Save
+}
+
+func (r *receipts) add(m mark) {
+	marks := r.marks[m.Owner]
+	i := slices.IndexFunc(marks, func(old mark) bool {
+		return old.Generation == m.Generation && old.AndEarlier == m.AndEarlier && old.Hearsay == m.Hearsay
+	})
+	switch {
+	case i < 0:
+		put(&r.marks, m.Owner, append(marks, m))
+		r.count, r.sum, r.changed = r.count+1, r.sum+m.checksum(), true
+	case m.Version > marks[i].Version:
+		r.sum += m.checksum() - marks[i].checksum()
+		marks[i], r.changed = m, true
+	}
+}
+
+func (r *receipts) forget(owner wire.ID) {
+	for _, m := range r.marks[owner] {
+		r.count, r.sum, r.changed = r.count-1, r.sum-m.checksum(), true
+	}
+	delete(r.marks, owner)
+}
+
+// all returns the marks, the newest first.
+func (r *receipts) all() (all []mark) {
+	for _, owner := range slices.SortedFunc(maps.Keys(r.marks), wire.ID.Compare) {
+		all = append(all, r.marks[owner]...)
+	}
+	slices.SortStableFunc(all, func(a, b mark) int { return cmp.Compare(b.Newest, a.Newest) })
+	return all
+}
+
+// trim forgets the oldest owners if there are too many marks, and enough of them that this is rarely needed.
+func (r *receipts) trim() {
+	if r.count > maxMarks {
+		for _, m := range r.all()[maxMarks-maxMarks/16:] {
+			r.forget(m.Owner)
+		}
+	}
+}
+
+func (r *receipts) isUndecided(id writeID) bool {
+	_, found := slices.BinarySearchFunc(r.undecided, id, writeID.compare)
+	return found
+}
+
+func (r *receipts) addUndecided(id writeID) {
+	if i, found := slices.BinarySearchFunc(r.undecided, id, writeID.compare); !found {
+		r.undecided, r.changed = slices.Insert(r.undecided, i, id), true
+	}
+}
+
+// decide removes the exceptions for shown, and for the older writes that it beats.
+func (r *receipts) decide(shown writeID) {
+	i, _ := slices.BinarySearchFunc(r.undecided, writeID{Key: shown.Key}, writeID.compare)
+	for i < len(r.undecided) && r.undecided[i].compare(shown) <= 0 {
+		if r.undecided[i].Time > shown.Time {
+			i++
+			continue
+		}
+		r.undecided, r.changed = slices.Delete(r.undecided, i, i+1), true
+	}
+}
+
+// evidence is how well a node knows that it has received a write.
+type evidence uint8
+
+const (
+	noEvidence evidence = iota
+	hearsay
+	certain
+)
+
+func (t *topic) received(w *sourced) evidence {
+	id := idOf(w.Record)
+	if t.receipts.isUndecided(id) {
+		return noEvidence
+	}
+	if _, extra := t.receipts.extra[id]; extra {
+		return certain
+	}
+	return t.covered(w)
+}
+
+// covered is like received, without the exceptions.
+func (t *topic) covered(w *sourced) evidence {
+	marks := t.receipts.marks[w.source.Owner]
+	if d, _, held := t.state.Digest(w.source.Owner); held {
+		marks = append(marksOf(&d, 0), marks...)
+	}
+	return coveredBy(marks, w)
+}
+
+func coveredBy(marks []mark, w *sourced) (best evidence) {
+	for i := range marks {
+		switch {
+		case !marks[i].covers(w):
+		case marks[i].Hearsay:
+			best = hearsay
+		default:
+			return certain
+		}
+	}
+	return best
+}
+
+// noteReceived updates the exceptions after a change of owner's copy.
+func (t *topic) noteReceived(owner wire.ID, change *gossipstate.Result) {
+	r := &t.receipts
+	for _, e := range change.Changed {
+		if len(r.undecided) > 0 {
+			t.noteShown(e.Key)
+		}
+		w := sourced{gossipstate.Record{Owner: owner, Entry: e}, origin.Of(owner, e).Source()}
+		if w.source.Version == 0 || len(r.extra) >= maxExceptions || t.covered(&w) != noEvidence {
+			continue
+		}
+		if w.Live() && t.isDecided(w.Record) {
+			put(&r.extra, idOf(w.Record), w.source)
+			r.changed = true
+		}
+	}
+}
+
+func (t *topic) noteShown(key string) {
+	if shown := t.state.Get(key); shown.Entry != nil && writeOf(shown).Ending() == 0 {
+		t.receipts.decide(idOf(shown))
+	}
+}
+
+// isDecided reports whether the value r is shown, has expired, or has certainly been replaced.
+func (t *topic) isDecided(r gossipstate.Record) bool {
+	shown := t.state.Get(r.Entry.Key)
+	switch {
+	case t.expired(r.Entry):
+		return true
+	case shown.Entry == nil, isNewer(r, shown):
+		return false
+	}
+	order := writeOf(shown).CompareOrigin(writeOf(r))
+	return order > 0 || (order == 0 && shown.Live())
+}
+
+// noteRemoved keeps the invariant for an entry that this node has removed, rather than its owner.
+func (t *topic) noteRemoved(w *sourced) {
+	switch {
+	case !w.Live(), t.isDecided(w.Record), t.received(w) == noEvidence:
+	case len(t.receipts.undecided) < maxExceptions:
+		t.receipts.addUndecided(idOf(w.Record))
+	default:
+		t.receipts.forget(w.source.Owner)
+		delete(t.receipts.extra, idOf(w.Record))
+	}
+}
+
+// noteDropped follows the drop of the copy under d, which had the given shared entries. If keep is false, its owner's
+// values are not meant to stay, so they no longer count as received.
+func (t *topic) noteDropped(d *wire.Digest, entries []gossipstate.Record, keep bool) {
+	newest := t.wall()
+	if len(entries) > 0 {
+		byTime := func(a, b gossipstate.Record) int { return cmp.Compare(writeOf(a).Time(), writeOf(b).Time()) }
+		newest = writeOf(slices.MaxFunc(entries, byTime)).Time()
+	}
+	switch {
+	case !keep:
+		t.receipts.forget(d.Owner)
+	case len(entries) > 0, d.Floor > 0:
+		for _, m := range marksOf(d, newest) {
+			t.receipts.add(m)
+		}
+	}
+	history := origin.HistoryOf(d)
+	for _, r := range entries {
+		t.noteRemoved(&sourced{r, history.SourceOf(r.Entry)})
+	}
+	t.receipts.trim()
+}
+
+// Damaged reports that a stored copy could not be loaded. It may have held the values of dropped owners.
+func (e *Engine) Damaged(name string) { e.topics[name].receipts = receipts{changed: true} }
+
+// HasMark reports whether this node, or a peer whose report it has taken, has dropped the copy under d and kept its values.
+func (e *Engine) HasMark(name string, d *wire.Digest) bool {
+	last := sourced{source: origin.Source{Generation: d.Generation, Version: d.Version}}
+	return coveredBy(e.topics[name].receipts.marks[d.Owner], &last) != noEvidence
+}

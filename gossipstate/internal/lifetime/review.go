@@ -1,0 +1,397 @@
+package lifetime
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// This file holds reviews, in which a node that may have missed something takes a peer's view.
+//
+// A value can leave its owner's copy because it was deleted, or because another owner has overwritten it. A node that sees
+// neither a tombstone nor a successor has a gap, and is stale.
+//
+// Invariant: a node without gaps holds the successor of each replaced write that it has received, unless the key has been
+// deleted since. A peer without that gap is a witness. Once the node holds all that a witness does, the gap is closed.
+
+// minReviewPause is the first pause between two requests for a review. It grows to half of settleTime. Guess.
+const minReviewPause = time.Second
+
+// maxTaken bounds reviews.taken. Most holders have the same marks. Guess.
+const maxTaken = 64
+
+type reviews struct {
+	gaps     map[wire.ID]wire.Version // the version of each owner for which a witness is needed
+	closed   map[wire.ID]wire.Version // gaps that stay in the store until the copies that closed them are there too
+	gapsAt   time.Time                // when the latest was opened
+	reported map[wire.ID]time.Time    // when each holder's report was last taken, while a review is urgent
+	latest   time.Time                // when any holder last reported, whether or not this node could take it
+	taken    []uint64                 // the checksums of the latest sets of marks that peers have reported
+
+	urgentSince, nextSync time.Time
+}
+
+// noteGaps examines a change of owner's copy that another node has caused.
+func (t *topic) noteGaps(owner wire.ID, change *gossipstate.Result) {
+	if d, _, _ := t.state.Digest(owner); d.Floor > change.Old.Version {
+		t.openGap(owner, d.Floor)
+	}
+	for _, e := range change.Changed {
+		if w := origin.Of(owner, e); w.Ending() == origin.Freed && !t.showsSuccessor(e.Key, w) {
+			t.openGap(owner, e.Version)
+		}
+	}
+}
+
+func (t *topic) showsSuccessor(key string, withdrawn origin.Write) bool {
+	shown := t.state.Get(key)
+	if shown.Entry == nil || writeOf(shown).Ending() == origin.Freed {
+		return false
+	}
+	return cmp.Or(cmp.Compare(writeOf(shown).Clock, withdrawn.Clock), shown.Author().Compare(withdrawn.Author)) > 0
+}
+
+func (t *topic) openGap(owner wire.ID, version wire.Version) {
+	r := &t.reviews
+	if version > r.gaps[owner] && len(r.gaps) < wire.MaxOwners && !t.access.ReadOnly(owner) {
+		put(&r.gaps, owner, version)
+		r.gapsAt, t.pins.changed = t.now, true
+		t.hurryReview()
+	}
+}
+
+func (t *topic) hurryReview() { t.reviews.urgentSince, t.reviews.nextSync = t.now, time.Time{} }
+
+// Stale reports whether this node shows values on a topic that may have been deleted while it was behind.
+func (e *Engine) Stale(name string) bool {
+	t := e.topics[name]
+	if len(t.reviews.gaps) == 0 {
+		return false
+	}
+	for _, p := range t.pins.byKey {
+		if p.kind == replaced && p.Live() {
+			return true
+		}
+	}
+	return false
+}
+
+func (t *topic) needsReview() bool {
+	return len(t.reviews.gaps)+len(t.pins.byKey)+len(t.refused)+len(t.objected) > 0
+}
+
+// requestReview asks for syncs while a review is urgent: with any holder, and with the peers that must hear an objection.
+func (t *topic) requestReview() {
+	r := &t.reviews
+	if !t.needsReview() {
+		r.reported = nil
+		return
+	}
+	if !t.due(&r.nextSync, min(max(minReviewPause, t.now.Sub(r.urgentSince)/4), t.settleTime()/2)) {
+		return
+	}
+	peers := slices.AppendSeq([]wire.ID{{}}, maps.Keys(t.objected))
+	for owner, c := range t.refused {
+		peers = append(peers, owner, c.from)
+	}
+	for _, p := range t.pins.byKey {
+		peers = append(peers, p.dispute.judge)
+	}
+	slices.SortFunc(peers, wire.ID.Compare)
+	for _, peer := range slices.Compact(peers) {
+		t.ready.Sync = append(t.ready.Sync, policy.Key{Topic: t.name, Owner: peer})
+	}
+}
+
+// Synced reports that this node has fetched what a peer has of a topic. It returns the request for a review, or nil.
+// marks is the peer's MarksSum.
+func (e *Engine) Synced(name string, peer wire.ID, marks uint64, now time.Time) *Report {
+	e.now = now
+	t := e.topics[name]
+	_, isMember := e.members.state.Item(peer)
+	hasMarks := marks == 0 || marks == t.receipts.sum || slices.Contains(t.reviews.taken, marks)
+	switch {
+	case !e.cfg.Trusted, t == e.members, hasMarks && !t.needsReview():
+		t.endSupplies(peer)
+	case e.node.Peer(peer).Reviews:
+		return &Report{gaps: positionsOf(t.reviews.gaps), objections: t.objections()}
+	case isMember:
+		t.syncedWithOlder()
+	}
+	return nil
+}
+
+func positionsOf(gaps map[wire.ID]wire.Version) (all []position) {
+	for _, owner := range slices.SortedFunc(maps.Keys(gaps), wire.ID.Compare) {
+		all = append(all, position{Owner: owner, Version: gaps[owner]})
+	}
+	return all
+}
+
+// Answer handles a peer's request for a review, and returns this node's report.
+func (e *Engine) Answer(name string, peer wire.ID, request *Report, now time.Time) *Report {
+	e.now = now
+	t := e.topics[name]
+	if !e.cfg.Trusted || t == e.members {
+		return &Report{partial: true}
+	}
+	t.takeObjections(peer, request)
+	r := &Report{gaps: positionsOf(t.reviews.gaps), marks: t.receipts.all(), undecided: t.receipts.undecided, lagging: e.lagging()}
+	for _, item := range t.state.Items() {
+		r.copies = append(r.copies, position{item.Owner, item.Generation, item.Version})
+	}
+	for _, p := range t.orphans() {
+		if t.matters(p) {
+			r.orphans = append(r.orphans, idOf(p.Record))
+			r.unadopted = r.unadopted || (t.mayWrite(p.Entry.Key) && !t.pins.noRoom)
+		}
+	}
+	if len(r.orphans) > maxExceptions {
+		r.partial, r.orphans, r.marks = true, nil, nil
+	}
+	return r
+}
+
+// Lacking returns the owners of which a report names a state that this node has not received, sorted.
+func (e *Engine) Lacking(name string, r *Report) (owners []wire.ID) {
+	for _, c := range r.copies {
+		if !e.topics[name].hasAllOf(c) {
+			owners = append(owners, c.Owner)
+		}
+	}
+	slices.SortFunc(owners, wire.ID.Compare)
+	return slices.Compact(owners)
+}
+
+// hasAllOf reports whether this node has had every entry of a peer's copy, or the tombstone that has ended it since.
+func (t *topic) hasAllOf(c position) bool {
+	if d, _, held := t.state.Digest(c.Owner); held {
+		return gossipstate.Includes(&d, c.Generation, c.Version) && d.Floor <= c.Version
+	}
+	return slices.ContainsFunc(t.receipts.marks[c.Owner], func(m mark) bool {
+		return m.Generation == c.Generation && m.Version == c.Version
+	})
+}
+
+// Reviewed takes a peer's report, if this node now holds all that the peer did.
+func (e *Engine) Reviewed(name string, peer wire.ID, r *Report, now time.Time) {
+	e.now = now
+	t := e.topics[name]
+	e.followProgress(r.lagging)
+	t.confirmDisputed(peer, r)
+	if t.reviews.latest = now; r.partial || len(e.Lacking(name, r)) > 0 {
+		return
+	}
+	theirs := t.viewOf(r)
+	theirs.peer = peer
+	t.inheritGaps(r)
+	if !r.unadopted {
+		put(&t.reviews.reported, peer, now)
+		t.closeGaps(theirs.witnesses)
+		t.inheritMarks(peer, r)
+		t.endSupplies(peer)
+	}
+	t.endReviewedPins(theirs)
+	if e.cfg.Follower {
+		t.followDrops(theirs)
+	}
+}
+
+// followDrops drops the copies that a peer has dropped or refuses. No member objects to those of a follower.
+func (t *topic) followDrops(theirs *peerView) {
+	for _, item := range t.state.Items() {
+		isDeleted := func(r gossipstate.Record) bool { return r.Live() && t.pinDeletes(r) }
+		isRefused := !theirs.holds[item.Owner] && slices.ContainsFunc(t.sharedEntries(item.Owner), isDeleted)
+		if theirs.hasDropped(item) || isRefused {
+			t.drop(item.Owner, Silent, keepAll)
+		}
+	}
+}
+
+func (v *peerView) hasDropped(item wire.Item) bool {
+	last := sourced{source: origin.Source{Generation: item.Generation, Version: item.Version}}
+	return !v.holds[item.Owner] && coveredBy(v.marks[item.Owner], &last) != noEvidence
+}
+
+// hidesUnknown reports whether p hides a value in a copy that the peer does not hold.
+func (t *topic) hidesUnknown(p pin, theirs *peerView) bool {
+	entries := append(t.state.Writers(p.Entry.Key), t.state.Hidden(p.Entry.Key)...)
+	return theirs.holds != nil && slices.ContainsFunc(entries, func(r gossipstate.Record) bool { return r.Live() && !theirs.holds[r.Owner] })
+}
+
+// peerView is a report, arranged for lookups.
+type peerView struct {
+	peer      wire.ID
+	marks     map[wire.ID][]mark // also for the copies that the peer holds
+	holds     map[wire.ID]bool   // nil for an older release
+	gaps      map[wire.ID]bool
+	undecided map[writeID]bool
+	orphans   map[uint64]writeID // by key
+}
+
+func (t *topic) viewOf(r *Report) *peerView {
+	v := &peerView{}
+	for _, m := range r.marks {
+		put(&v.marks, m.Owner, append(v.marks[m.Owner], m))
+	}
+	for _, c := range r.copies {
+		put(&v.holds, c.Owner, true)
+		d, _, held := t.state.Digest(c.Owner)
+		if !held {
+			delete(v.marks, c.Owner) // the peer may still show what this node has pinned
+			continue
+		}
+		for _, m := range marksOf(&d, 0) {
+			if m.Version = min(m.Version, c.Version); m.Generation <= c.Generation {
+				put(&v.marks, m.Owner, append(v.marks[m.Owner], m))
+			}
+		}
+	}
+	for _, gap := range r.gaps {
+		put(&v.gaps, gap.Owner, true)
+	}
+	for _, id := range r.undecided {
+		put(&v.undecided, id, true)
+	}
+	for _, id := range r.orphans {
+		put(&v.orphans, id.Key, id)
+	}
+	return v
+}
+
+func reaches(marks []mark, version wire.Version) bool {
+	return slices.ContainsFunc(marks, func(m mark) bool { return m.Version >= version })
+}
+
+func (v *peerView) witnesses(owner wire.ID, version wire.Version) bool {
+	return !v.gaps[owner] && reaches(v.marks[owner], version)
+}
+
+// inheritGaps takes over the gaps of a peer on which this node is about to rely, unless it is a witness itself.
+func (t *topic) inheritGaps(r *Report) {
+	for _, gap := range r.gaps {
+		held, _ := t.state.Item(gap.Owner)
+		if held.Version < gap.Version && !reaches(t.receipts.marks[gap.Owner], gap.Version) {
+			t.openGap(gap.Owner, gap.Version)
+		}
+	}
+}
+
+// closeGaps closes the gaps that have a witness. If no witness is left, it takes all holders together as one.
+func (t *topic) closeGaps(witnessed func(wire.ID, wire.Version) bool) {
+	r := &t.reviews
+	heardAll := len(r.gaps) > 0 && t.haveHadTurn(t.activeHolders(), r.gapsAt)
+	for owner, version := range r.gaps {
+		if heardAll || witnessed(owner, version) {
+			delete(r.gaps, owner)
+			put(&r.closed, owner, version)
+			t.pins.endedAt = t.now
+		}
+	}
+}
+
+// inheritMarks counts what a peer has received as received here.
+func (t *topic) inheritMarks(peer wire.ID, r *Report) {
+	own, exceptions := &t.receipts, slices.Concat(r.undecided, r.orphans)
+	var sum uint64
+	for _, m := range r.marks {
+		sum += m.checksum()
+	}
+	if taken := t.reviews.taken; !slices.Contains(taken, sum) {
+		t.reviews.taken = append(taken[max(0, len(taken)+1-maxTaken):], sum)
+	}
+	if t.access.ReadOnly(peer) || len(own.undecided)+len(exceptions) > maxExceptions {
+		return
+	}
+	believed, learned := t.writesAsMuch(peer), false
+	for _, m := range r.marks {
+		last := sourced{source: origin.Source{Owner: m.Owner, Generation: m.Generation, Version: m.Version}}
+		m.Hearsay = m.Hearsay || !believed
+		if m.Owner != t.cfg.Self && !t.isRevoked(m.Owner) && t.covered(&last) < coveredBy([]mark{m}, &last) {
+			own.add(m)
+			learned = true
+		}
+	}
+	if !learned {
+		return
+	}
+	for _, id := range exceptions {
+		if _, received := own.extra[id]; !received {
+			own.addUndecided(id)
+		}
+	}
+	for key := range t.pins.byKey {
+		t.noteShown(key)
+	}
+	own.trim()
+	prune(&own.extra, func(_ writeID, s origin.Source) bool {
+		s.Trimmed = 0
+		return t.covered(&sourced{source: s}) == certain
+	})
+}
+
+// writesAsMuch reports whether peer could delete every key that this node may write.
+func (t *topic) writesAsMuch(peer wire.ID) bool {
+	if t.access == nil || t.isAuthority(peer) {
+		return true
+	}
+	return !slices.ContainsFunc(t.access.Rules(), func(rule gossipstate.Rule) bool {
+		return slices.Contains(rule.Writers, t.cfg.Self) && !slices.Contains(rule.Writers, peer)
+	})
+}
+
+// endReviewedPins ends the pins whose successors have been deleted, and those that no node will adopt.
+func (t *topic) endReviewedPins(theirs *peerView) {
+	if len(t.reviews.gaps) > 0 {
+		return
+	}
+	var lost []string
+	hadTurn := t.writersHadTurn()
+	for _, p := range t.sortedPins() {
+		key, id := p.Entry.Key, idOf(p.Record)
+		orphan, pinnedThere := theirs.orphans[id.Key]
+		_, heldHere := t.state.Item(p.Owner)
+		pinnedThere = pinnedThere && orphan.compare(id) >= 0
+		switch {
+		case succeeds(t.state.Latest(key), p.Record):
+			// Its holder is about to sign it again: after a recovery, or because another holder's withdrawal hides it.
+		case p.kind != replaced && !heldHere && theirs.holds[p.Owner] && t.cfg.Follower:
+			// No member adopts it before the members have dropped its copy too.
+		case pinnedThere && t.permits(theirs.peer, key):
+			// The peer will adopt it or its successor.
+		case p.kind != replaced && !t.mayWrite(key) && hadTurn(key, p.since) && !t.hidesUnknown(p, theirs):
+			if p.Live() {
+				lost = append(lost, key)
+			}
+			t.unpin(p, Access)
+			t.noteRemoved(&p.sourced)
+		case t.ruleHidesSuccessor(p), pinnedThere:
+			if p.kind == replaced && hadTurn(key, p.since) {
+				t.endDeleted(p)
+			}
+		case !t.matters(p) && t.mayWrite(key) && t.isAwaited(p.Entry):
+			// It is adopted, for the holders that are away.
+		case p.kind == replaced, theirs.hasEnded(p):
+			t.endDeleted(p)
+		}
+	}
+	t.override(NotPermitted, lost)
+}
+
+// hasEnded reports whether the peer, of which this node holds all that it shows, knows that p has been deleted.
+func (v *peerView) hasEnded(p pin) bool {
+	return len(v.gaps) == 0 && !v.undecided[idOf(p.Record)] && coveredBy(v.marks[p.source.Owner], &p.sourced) != noEvidence
+}
+
+// ruleHidesSuccessor reports whether a permitted writer may be about to adopt p or a later value.
+func (t *topic) ruleHidesSuccessor(p pin) bool {
+	return slices.ContainsFunc(t.state.Hidden(p.Entry.Key), func(r gossipstate.Record) bool {
+		return r.Live() && succeeds(r, p.Record)
+	})
+}
