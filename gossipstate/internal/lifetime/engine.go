@@ -82,6 +82,8 @@ type Engine struct {
 	downtime     keeper.Downtime
 	returned     bool // peers have forgotten this node
 
+	reportsSince, lastReport time.Time // of a follower: it has had reports without a break in between
+
 	progress     map[wire.ID]progress
 	nextProgress time.Time
 	forgotten    forgotten

@@ -53,7 +53,11 @@ func (t BackupTarget) released(topicSurvives bool) map[gossipstate.ID]gossipstat
 		return nil
 	}
 	released := map[gossipstate.ID]gossipstate.Generation{}
-	for _, m := range append(t.Life.topics[t.Topic].receipts.all(), handoverMarks(valuesOf(t.State.Scan(handoverPrefix, "")))...) {
+	marks := handoverMarks(valuesOf(t.State.Scan(handoverPrefix, "")))
+	if joined := t.Life.topics[t.Topic]; joined != nil {
+		marks = append(marks, joined.receipts.all()...)
+	}
+	for _, m := range marks {
 		released[m.Owner] = max(released[m.Owner], m.Generation)
 	}
 	for _, member := range t.Members.Items() {

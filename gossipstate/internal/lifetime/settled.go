@@ -109,6 +109,12 @@ func (e *Engine) followProgress(lagging []wire.ID) {
 	if !e.cfg.Follower {
 		return
 	}
+	if e.now.Sub(e.lastReport) > e.settleTime() {
+		e.reportsSince = e.now
+	}
+	if e.lastReport = e.now; e.reportsSince.After(e.inTouchUpTo()) {
+		return // the members may not have what this node had then, such as a write rule
+	}
 	next := map[wire.ID]progress{}
 	for _, m := range e.members.state.Items() {
 		next[m.Owner] = progress{upTo: e.inTouchUpTo()}
