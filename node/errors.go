@@ -55,6 +55,7 @@ const (
 	CodeEquivocation         = "equivocation"
 	CodeKeysAtRisk           = "keys-at-risk"
 	CodeMemberBehind         = "member-behind"
+	CodeSlowLink             = "slow-link"
 	CodeKeysWithdrawn        = "keys-withdrawn"
 	CodeBootstrapUnreachable = "bootstrap-unreachable"
 	CodeWrongNetwork         = "wrong-network"
@@ -290,6 +291,7 @@ var explanations = [...]Explanation{
 	{CodeRingLeaving, ExitConflict, 409, "this node cannot join a ring that it is still leaving: wait for the handoff to finish, or end it with 'p2pnode ring leave --force'"},
 	{CodeServiceConfigured, ExitConflict, 409, "the instance is defined by a table [[service]]: change config.toml and run 'p2pnode reload', or register another one with --id"},
 	{CodeServiceUnpublished, 0, 0, "other nodes do not see this node's services as they are: a write rule does not allow it to offer a name, or its disk or quota is full"},
+	{CodeSlowLink, 0, 0, "state has moved between this node and a peer at less than 1 Mbit/s in the last five minutes; transfers finish, but large writes and first syncs take long: give commands a longer --timeout, or hold fewer topics behind that link"},
 	{CodeStateFull, 0, 0, "state.max_memory is full, so this node rejects updates from other nodes and its reads may be stale: raise the setting and restart the node, or delete keys; it then catches up automatically"},
 	{CodeStateNearlyFull, 0, 0, "80% of state.max_memory is used; when it is full, this node rejects updates from other nodes: raise the setting and restart the node, or delete keys"},
 	{CodeStateRefused, 0, 0, "this node's writes are stored locally, but some members reject them because their state.max_memory is full: raise the setting on those members, or delete keys"},

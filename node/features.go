@@ -33,6 +33,7 @@ func (n *Node) makeFeatures() {
 		n.bootstrap.Feature(n.replica),
 		replication.KeysAtRisk(n.replica, n.topics),
 		replication.MembersBehind(n.replica),
+		replication.SlowLinks(n.replica),
 		voters.Feature(n.consensus),
 		replication.Feature(n.replica),
 		n.topics.Feature(),

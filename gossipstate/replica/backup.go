@@ -17,6 +17,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/contact"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -91,22 +92,24 @@ func ownedKeys(s *Snapshot, prefix string) (owned, work int) {
 }
 
 // catchUp syncs a topic with the holders whose state differs, so that a backup includes the writes that are still on their way to this
-// node. It gives up after holderTimeout: this node's state is worth saving in any case. It returns an error unless the
-// topic is current.
+// node. It gives up after holderTimeout without progress: this node's state is worth saving in any case. It returns an
+// error unless the topic is current.
 func (r *Replica) catchUp(ctx context.Context, name string) error {
 	topic, err := r.Topic(name)
 	if err != nil {
 		return err
 	}
 	answers, _ := topic.Ask(ctx)
-	ctx, cancel := context.WithTimeout(ctx, holderTimeout)
+	ctx, cancel := progress.WithTimeout(ctx, holderTimeout)
 	defer cancel()
 	if name == wire.Members { // a node that has just started may still be looking for peers
 		_, _ = topic.AwaitContact(ctx, ContactCurrent, ContactCutOff, ContactNotAdmitted)
 	}
 	for _, a := range answers {
 		if own, err := topic.Digest(ctx); err == nil && a.Err == nil && own.Fingerprint != a.Digest.Fingerprint {
-			_ = r.syncTopic(ctx, a.Peer, name)
+			for resume := true; resume; {
+				resume = errors.Is(r.syncTopic(ctx, a.Peer, name), errHolderBehind) && pause(ctx, holderDelay)
+			}
 		}
 	}
 	c := topic.Contact()
@@ -182,7 +185,7 @@ func (c *remoteTopic) export(take func(*Snapshot) error) error {
 
 // read merges the copies of some holders. It fails unless at least one is current and has sent all that it has.
 func (c *remoteTopic) read(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, backupTimeout)
+	ctx, cancel := progress.WithTimeout(ctx, backupTimeout)
 	defer cancel()
 	holders, err := c.r.Holders(ctx, c.name)
 	if err != nil {
@@ -233,10 +236,8 @@ func (c *remoteTopic) readFrom(ctx context.Context, p peer.ID) error {
 		if failed++; failed == backupAttempts {
 			return err
 		}
-		select {
-		case <-time.After(backupBackoff):
-		case <-ctx.Done():
-			return ctx.Err()
+		if !pause(ctx, backupBackoff) {
+			return context.Cause(ctx)
 		}
 	}
 }
@@ -255,7 +256,7 @@ func (c *remoteTopic) pull(ctx context.Context, s *session.Session, from wire.ID
 		return err
 	}
 	for wants := range slices.Chunk(c.wants(items, from), wire.MaxFrameItems) {
-		if err := s.Fetch(c.name, wants, func(v *wire.Verified) error { return c.apply(v, from) }); err != nil {
+		if err := s.Fetch(ctx, c.name, wants, func(v *wire.Verified) error { return c.apply(v, from) }); err != nil {
 			return err
 		}
 	}

@@ -122,7 +122,7 @@ func TestCloseIsNotHeldUpByAPeerThatStopsReading(t *testing.T) {
 			s := slow.greeted(n)
 			s.send(wantEverything(n)) // and reads nothing of it
 		}
-		c.settle()
+		within(t, 5*time.Second, "the answers fill the streams", func() bool { return n.count(CountSyncBytes, "out") > 500_000 })
 		start := time.Now()
 		require.NoError(t, n.Close())
 		require.Less(t, time.Since(start), time.Second)

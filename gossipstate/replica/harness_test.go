@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"cmp"
 	"context"
 	"flag"
 	"fmt"
@@ -32,6 +33,8 @@ import (
 
 // cluster is some replicas on a simulated network in virtual time.
 type cluster struct {
+	bitsPerSecond int // of the links of later hosts; 0 means 100 Mbit/s
+
 	timeLimits bool // see Config.TimeLimits
 
 	t       *testing.T
@@ -149,7 +152,7 @@ func (c *cluster) newHost(key crypto.PrivKey, options ...libp2p.Option) (h host.
 	c.t.Helper()
 	ip := fmt.Sprintf("1.0.%d.%d", c.hosts/250, c.hosts%250+1)
 	c.hosts++
-	link := simnet.LinkSettings{BitsPerSecond: 100 * simlibp2p.OneMbps}
+	link := simnet.LinkSettings{BitsPerSecond: cmp.Or(c.bitsPerSecond, 100*simlibp2p.OneMbps)}
 	h, err := libp2p.New(
 		libp2p.ChainOptions(options...),
 		libp2p.Identity(key),

@@ -187,3 +187,20 @@ func (t *loop) disconnected(p peer.ID) {
 		}
 	}
 }
+
+// SlowLink is a connection on which state has moved at less than 1 Mbit/s in the last five minutes.
+type SlowLink struct {
+	Peer    peer.ID
+	Sending bool // from this node to the peer
+	Rate    int  // bytes per second
+}
+
+// SlowLinks returns the slow connections. Errors: ErrStopped and that of ctx.
+func (r *Replica) SlowLinks(ctx context.Context) (links []SlowLink, err error) {
+	err = r.read(ctx, func(t *loop) {
+		for _, l := range t.Holder.SlowLinks(time.Now()) {
+			links = append(links, SlowLink{t.peerOf(l.Peer), l.Sending, l.Rate()})
+		}
+	})
+	return links, err
+}

@@ -21,7 +21,7 @@ import (
 
 const (
 	syncService    = session.Service
-	sessionTimeout = 2 * time.Minute // for a whole session; the next one transfers the rest
+	sessionTimeout = 2 * time.Minute // bounds a peer that ignores policy.TransferTurn; the next session resumes
 )
 
 // syncPeer is a replica as the session with one peer sees it. It implements session.Node.
@@ -72,7 +72,19 @@ func (r *Replica) withSession(ctx context.Context, stream network.Stream, begin 
 	}); err != nil {
 		return err
 	}
-	return f(ctx, s)
+	err = f(ctx, s)
+	if result := s.Result(false); err != nil && stream.Conn().Stat().Limited && result.Repaired+result.Staged > 0 {
+		r.do(ctx, func(t *loop) { t.tasks.spawn(func(ctx context.Context) { r.resumeAfterCut(ctx, id) }) })
+	}
+	return err
+}
+
+// resumeAfterCut connects again to a peer whose relay has ended the connection in the middle of a transfer. Relays do that
+// after a fixed number of bytes, so no backoff applies. The first sync of the new connection fetches the rest.
+func (r *Replica) resumeAfterCut(ctx context.Context, peer wire.ID) {
+	if pause(ctx, policy.ProbeSettle) {
+		_ = r.connect(ctx, peer) // discovery tries again later
+	}
 }
 
 type sessionFunc func(context.Context, *session.Session) error
@@ -219,7 +231,7 @@ var errRefused = errors.New("too many syncs")
 
 func syncFailure(err error) string {
 	switch {
-	case errors.Is(err, errRefused):
+	case errors.Is(err, errRefused), errors.Is(err, holder.ErrFetching):
 		return "refused"
 	case reason(err) != "":
 		return "faulty"

@@ -14,6 +14,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/keeper"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -106,23 +107,25 @@ func (t *Topic) fetch(ctx context.Context, source peer.ID, want keeper.Notice) e
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, fetchWithin)
+	ctx, cancel := progress.WithTimeout(ctx, fetchWithin)
 	defer cancel()
 	for attempt := 0; ; attempt++ {
 		held := want
+		var staged *wire.Cursor
 		if stopped := t.do(context.WithoutCancel(ctx), func(tb *loop, tt *topicState) {
 			item, _ := tt.State.Item(want.Owner)
 			held.Generation, held.Version = item.Generation, item.Version
+			staged = tt.State.Staged(want.Owner, from)
 			tb.dialTarget(from)
 		}); stopped != nil || attempt > 0 && held.Covers(want) {
 			return stopped
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("cannot fetch the member's newest state on topic %s: %w", t.name, errors.Join(err, ctx.Err()))
+			return fmt.Errorf("cannot fetch the member's newest state on topic %s: %w", t.name, errors.Join(err, context.Cause(ctx)))
 		case <-time.After(time.Duration(min(attempt, 1)) * time.Second):
 		}
-		_, err = t.r.pull(ctx, source, t.name, wire.Want{Owner: held.Owner, Generation: held.Generation, Version: held.Version})
+		_, err = t.r.pull(ctx, source, t.name, wire.Want{Owner: held.Owner, Generation: held.Generation, Version: held.Version, Staged: staged})
 	}
 }
 

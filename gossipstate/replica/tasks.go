@@ -77,3 +77,13 @@ func sleepFor(ctx context.Context, d time.Duration) error {
 	}
 	return ctx.Err()
 }
+
+// pause waits for d, and returns false if ctx ends first.
+func pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

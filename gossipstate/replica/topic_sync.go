@@ -18,6 +18,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -111,8 +112,8 @@ func syncHeld(ctx context.Context, s *session.Session, topic string) error {
 	return errHolderBehind
 }
 
-// withAnyHolder calls try for the live holders of topic until one call succeeds or holderTimeout has passed. Calls overlap, so that a
-// frozen holder does not use up the time. It returns errNoHolder if there is no holder, or if try returned that for all.
+// withAnyHolder calls try for the live holders of topic until one call succeeds or holderTimeout has passed without progress. Calls
+// overlap, so that a frozen holder does not use up the time. It returns errNoHolder if there is no holder, or if try returned that for all.
 func (r *Replica) withAnyHolder(ctx context.Context, topic string, try func(context.Context, peer.ID) error) error {
 	waiting, err := r.holdersByPreference(ctx, topic)
 	if err != nil {
@@ -120,8 +121,11 @@ func (r *Replica) withAnyHolder(ctx context.Context, topic string, try func(cont
 	}
 	var attempts sync.WaitGroup
 	defer attempts.Wait()
-	ctx, cancel := context.WithTimeout(ctx, holderTimeout)
+	ctx, cancel := progress.WithTimeout(ctx, holderTimeout)
 	defer cancel()
+	next := time.NewTimer(holderDelay)
+	defer next.Stop()
+	ctx = progress.OnNote(ctx, func() { next.Reset(holderTimeout / 2) })
 	results, failure := make(chan error, len(waiting)), errNoHolder
 	for running := 0; running+len(waiting) > 0; {
 		if len(waiting) > 0 {
@@ -129,6 +133,7 @@ func (r *Replica) withAnyHolder(ctx context.Context, topic string, try func(cont
 			waiting, running = waiting[1:], running+1
 			attempts.Go(func() { results <- r.tryHolder(ctx, holder, try) })
 		}
+		next.Reset(holderDelay)
 		select {
 		case err := <-results:
 			if running--; err == nil {
@@ -136,26 +141,27 @@ func (r *Replica) withAnyHolder(ctx context.Context, topic string, try func(cont
 			} else if failure == errNoHolder && !errors.Is(err, errNoHolder) {
 				failure = err
 			}
-		case <-time.After(holderDelay):
+		case <-next.C:
 		}
 	}
 	return failure
 }
 
 // tryHolder repeats try until it succeeds, the member turns out not to be a holder, or ctx ends.
-func (r *Replica) tryHolder(ctx context.Context, holder gossipstate.ID, try func(context.Context, peer.ID) error) error {
-	failure := fmt.Errorf("the sync with %s did not finish within %s", PeerOf(holder), holderTimeout)
+func (r *Replica) tryHolder(ctx context.Context, member gossipstate.ID, try func(context.Context, peer.ID) error) error {
+	failure := fmt.Errorf("the sync with %s did not finish within %s", PeerOf(member), holderTimeout)
 	for ctx.Err() == nil {
-		err := r.connect(ctx, holder)
+		err := r.connect(ctx, member)
 		if err == nil {
-			err = try(ctx, PeerOf(holder))
+			err = try(ctx, PeerOf(member))
 		}
 		if err == nil || errors.Is(err, errNoHolder) || errors.Is(err, ErrStopped) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(holderDelay):
+		if errors.Is(err, holder.ErrFetching) {
+			progress.Note(ctx)
+		}
+		if pause(ctx, holderDelay) {
 			failure = err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
 )
 
 // ErrNotMember is returned when write access is granted to a peer that is not a member.
@@ -74,7 +75,7 @@ type RuleImpact struct {
 }
 
 // RuleImpact predicts the effect of c. If this node will have to adopt values, it first syncs with the other holders,
-// for up to 5 s. Once c is in force, the result counts what still waits for adoption. Error: ErrOpenNetwork.
+// until 5 s pass without progress. Once c is in force, the result counts what still waits for adoption. Error: ErrOpenNetwork.
 func (t *Topic) RuleImpact(ctx context.Context, c RuleChange) (impact RuleImpact, err error) {
 	if t.r.gate == nil {
 		return impact, ErrOpenNetwork
@@ -83,7 +84,7 @@ func (t *Topic) RuleImpact(ctx context.Context, c RuleChange) (impact RuleImpact
 	edit, _ := c.Edit(before, t.r.self) // a revocation that is in force fails, and needs no edit
 	after := before.With(edit)
 	if len(edit) > 0 && c.narrows(before, after) && after.Writers().Allow(t.r.self, c.Prefix) {
-		ctx, cancel := context.WithTimeout(ctx, holderTimeout)
+		ctx, cancel := progress.WithTimeout(ctx, holderTimeout)
 		defer cancel()
 		t.r.catchUp(ctx, t.name)
 	}

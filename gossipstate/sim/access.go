@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -26,7 +27,7 @@ func exchangeLists(a, b *process) bool {
 func (p *process) offerList(to *process) {
 	asking, answering := to.NewSync(p.Self), p.NewSync(to.Self)
 	asking.Lists, answering.Lists = true, true
-	updates, _ := answering.Answers(wire.Members, answering.NewerLists(asking.ListWants()), maxUpdate, false) // of one authority
+	updates, _ := answering.Answers(wire.Members, answering.NewerLists(asking.ListWants()), policy.MaxUpdate, false) // of one authority
 	for i := range updates {
 		to.takeUpdate(asking, p.node, &updates[i])
 	}

@@ -40,7 +40,8 @@
 // # What is not modelled
 //
 // Network and host:
-//   - Bandwidth is unlimited. Nodes do not share a CPU, a node's run queue has no limit or priorities, and writers never wait.
+//   - Bandwidth is unlimited, except after Sim.SetBandwidth.
+//   - Nodes do not share a CPU, a node's run queue has no limit or priorities, and writers never wait.
 //   - Sizes are those of the wire encoding, without the headers of pubsub, streams and transports.
 //   - There is no discovery, NAT, relay, connection manager or resource manager. The overlay is fixed, and a lost link is redialled.
 //     A node dials others only for its first sync, after it was cut off, or to recover lost writes.

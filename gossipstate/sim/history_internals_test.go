@@ -41,8 +41,6 @@ func newHistorySim(setup historySetup) *Sim {
 
 func isPartitioned(s *Sim) bool { return s.sides != nil }
 
-func canReach(s *Sim, from, to *node) bool { return to.proc != nil && !s.separated(from, to) }
-
 func holdsMain(n *node) bool { return n.holds(mainTopic) }
 
 func hasLostADisk(n *node) bool { return n.lost }

@@ -98,7 +98,7 @@ func (l *link) sendRumor(r *rumor, hops int) {
 // deliver has r arrive at the other side. again: past the memory of what was seen.
 func (l *link) deliver(r *rumor, hops int, again bool) {
 	to := l.conn.procs[l.other()]
-	l.conn.edge.s.after(l.conn.edge.delay(), to, func() {
+	l.conn.edge.s.after(l.conn.edge.transit(l.side, len(r.data)), to, func() {
 		if back := l.conn.links[l.other()]; l.conn.up[l.other()] {
 			to.rumorCame(back, r, hops, again)
 		}

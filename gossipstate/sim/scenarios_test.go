@@ -36,6 +36,7 @@ var scenarios = []scenario{
 	{"loss", lossy, func(*ordeal) {}, 6, 7 * time.Second, true},
 	{"heavy loss", func(c *Config) { c.Loss, c.Latency = 0.2, 200*time.Millisecond }, func(*ordeal) {}, 12, 20 * time.Second, false},
 	{"periodic writes", lan, (*ordeal).writeBurst, 2, 6 * time.Second, true},
+	{"large writes on a slow link", lan, (*ordeal).writeOverSlowLink, 4, 7 * time.Second, true},
 	{"short pauses", lossy, func(o *ordeal) { o.freeze(3) }, 4, 20 * time.Second, false},
 	{"long pause", lan, (*ordeal).pauseAll, 1, 20 * time.Second, true},
 	{"partition", wide, (*ordeal).split, 6, 40 * time.Second, false},

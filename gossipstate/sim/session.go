@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"errors"
 	"slices"
 	"time"
 
@@ -10,9 +11,6 @@ import (
 )
 
 // This file moves the frames of a sync stream. holder.Sync decides what they say, and shows their order.
-
-// maxUpdate leaves room for what surrounds an update in its frame.
-const maxUpdate = wire.MaxFrame - 1<<10
 
 // session is one end of a sync stream.
 type session struct {
@@ -79,7 +77,13 @@ func (s *session) send(frames ...*wire.SyncFrame) {
 // receive implements receiver.
 func (s *session) receive(frame any) {
 	s.heard = s.p.s.now()
-	s.expect(frame.(*wire.SyncFrame))
+	switch f := frame.(type) {
+	case piece:
+		f.flow.Last = s.heard
+		s.failed(s.Flowed(f.topic, false, f.flow))
+	case *wire.SyncFrame:
+		s.expect(f)
+	}
 }
 
 // finish closes or resets the stream.
@@ -105,14 +109,17 @@ func (s *session) ended(clean bool) {
 	for _, topic := range s.p.node.topics() {
 		s.Release(topic)
 	}
+	s.FlowEnded()
 	s.link.sessions--
 	s.link.dropIdleSketches()
 	s.done(clean)
 }
 
-// failed ends the run if err is not nil, because no simulated node violates the protocol.
+// failed reports whether err is not nil. A fault ends the run, because no simulated node violates the protocol.
 func (s *session) failed(err error) bool {
-	if err != nil {
+	if errors.Is(err, holder.ErrFetching) {
+		s.finish(false)
+	} else if err != nil {
 		s.p.s.fail("node %d cannot go on syncing with node %d: %v", s.p.node.index, s.link.peer.index, err)
 	}
 	return err != nil
@@ -145,17 +152,26 @@ func (s *session) syncTopics(topics []string, then func()) {
 		return
 	}
 	topic := topics[0]
-	finish := func() { s.review(topic, func() { s.syncTopics(topics[1:], then) }) }
+	unlessTruncated := func(next func()) func() {
+		return func() {
+			if s.Truncated {
+				then()
+			} else {
+				next()
+			}
+		}
+	}
+	finish := unlessTruncated(func() { s.review(topic, unlessTruncated(func() { s.syncTopics(topics[1:], then) })) })
 	if equal, err := s.Agrees(topic); s.failed(err) || equal {
 		finish()
 		return
 	}
 	wants, named := s.NamedWants(topic)
-	s.pull(topic, wants, func() {
+	s.pull(topic, wants, unlessTruncated(func() {
 		if c, err := s.Compare(topic, named); !s.failed(err) {
 			s.exchange(c, finish)
 		}
-	})
+	}))
 }
 
 // review runs a review if the topic needs one, and then calls then.
@@ -205,9 +221,8 @@ func (s *session) exchange(c *holder.Comparison, then func()) {
 		s.send(&wire.SyncFrame{Ask: ask})
 	case list != nil:
 		s.expectUpdates(func(wants []wire.Want) {
-			s.sendUpdates(list.Topic, wants, true)
 			s.Release(list.Topic)
-			then()
+			s.sendUpdates(list.Topic, wants, true, then)
 		})
 		s.send(holder.ItemFrames(*list)...)
 	default:
@@ -221,6 +236,8 @@ func (s *session) expectUpdates(then func([]wire.Want)) {
 	s.expect = func(f *wire.SyncFrame) {
 		switch {
 		case f.Done:
+			s.FlowEnded()
+			s.Truncated = s.Truncated || f.More
 			then(wants)
 		case f.Wants != nil:
 			wants = append(wants, f.Wants.Wants...)
@@ -241,19 +258,37 @@ func (p *process) takeUpdate(s *holder.Sync, from *node, u *wire.SyncUpdate) boo
 	return s.Take(u, v, p.Established(from.id)) == nil
 }
 
-// sendUpdates answers wants and then says done. once is as in holder.Sync.Answers.
-func (s *session) sendUpdates(topic string, wants []wire.Want, once bool) {
+// sendUpdates answers wants, says done, and then calls then. once is as in holder.Sync.Answers.
+func (s *session) sendUpdates(topic string, wants []wire.Want, once bool, then func()) {
 	s.Prioritize(topic, wants)
+	var all []wire.SyncUpdate
 	for len(wants) > 0 {
 		var updates []wire.SyncUpdate
-		updates, wants = s.Answers(topic, wants, maxUpdate, once)
-		for _, u := range updates {
-			u.Age = u.Age.Truncate(time.Millisecond)
-			s.Sent++
-			s.send(&wire.SyncFrame{Update: &u})
-		}
+		updates, wants = s.Answers(topic, wants, policy.MaxUpdate, once)
+		all = append(all, updates...)
 	}
-	s.send(&wire.SyncFrame{Done: true})
+	s.sendEach(all, &policy.Flow{Start: s.p.s.now()}, then)
+}
+
+func (s *session) sendEach(updates []wire.SyncUpdate, flow *policy.Flow, then func()) {
+	for ; len(updates) > 0 && flow.Duration() < policy.TransferTurn; updates = updates[1:] {
+		u := &updates[0]
+		if s.IsLargeWrite(u) && !s.MaySend(u.Topic) {
+			break
+		}
+		u.Age = u.Age.Truncate(time.Millisecond)
+		s.Sent++
+		f := &wire.SyncFrame{Update: u}
+		if s.link.conn.edge.isLimited() {
+			s.sendPieces(f, len(wire.MarshalSyncFrame(f)), flow, func() { s.sendEach(updates[1:], flow, then) })
+			return
+		}
+		s.send(f)
+	}
+	s.FlowEnded()
+	s.Truncated = s.Truncated || len(updates) > 0
+	s.send(&wire.SyncFrame{Done: true, More: len(updates) > 0})
+	then()
 }
 
 // answer handles the initiator's next request.
@@ -278,7 +313,7 @@ func (s *session) answer(f *wire.SyncFrame) {
 			s.send(holder.ItemFrames(wire.SyncItems{Topic: f.Wants.Topic, Items: items})...)
 		}
 	default:
-		s.sendUpdates(f.Wants.Topic, f.Wants.Wants, false)
+		s.sendUpdates(f.Wants.Topic, f.Wants.Wants, false, func() {})
 	}
 }
 
@@ -299,5 +334,5 @@ func (s *session) answerItems(earlier []wire.Item, list wire.SyncItems) {
 	for wants := range slices.Chunk(diff.Ask, wire.MaxFrameItems) {
 		s.send(&wire.SyncFrame{Wants: &wire.SyncWants{Topic: list.Topic, Wants: wants}})
 	}
-	s.sendUpdates(list.Topic, diff.Send, true)
+	s.sendUpdates(list.Topic, diff.Send, true, func() {})
 }

@@ -92,7 +92,7 @@ func (st *stream) pump(side int) {
 		p := e.waiting[0]
 		e.waiting = e.waiting[1:]
 		e.tries = 0
-		e.last = max(e.last+1, s.clock+st.conn.edge.delay())
+		e.last = max(e.last+1, s.clock+st.conn.edge.transit(side, p.size))
 		s.note(uint64(p.size))
 		s.after(e.last-s.clock, st.conn.procs[1-side], func() { st.arrived(1-side, p) })
 	}

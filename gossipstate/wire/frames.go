@@ -47,6 +47,7 @@ type SyncHello struct {
 	Salt      Salt
 	Topics    []SyncSummary
 	Forgotten *Forgotten // set if the sender once knew the receiver and has forgotten it
+	Paced     bool       // the sender acknowledges what it reads, and takes compressed updates
 }
 
 // Forgotten identifies the receiver's digest on "members" that the sender of a hello held when it forgot the receiver.
@@ -174,7 +175,7 @@ func syncFrameToPB(f *SyncFrame) *pb.SyncFrame {
 }
 
 func helloToPB(h *SyncHello) *pb.SyncHello {
-	m := &pb.SyncHello{Salt: h.Salt[:]}
+	m := &pb.SyncHello{Paced: h.Paced, Salt: h.Salt[:]}
 	for _, t := range h.Topics {
 		m.Topics = append(m.Topics, &pb.SyncSummary{
 			Topic: []byte(t.Topic), Owners: t.Owners, Fingerprint: t.Fingerprint, Contact: t.Contact, Marks: t.Marks,
@@ -306,7 +307,7 @@ func countSet(set ...bool) int {
 }
 
 func helloFromPB(m *pb.SyncHello) (*SyncHello, error) {
-	h := &SyncHello{Topics: make([]SyncSummary, len(m.Topics))}
+	h := &SyncHello{Paced: m.Paced, Topics: make([]SyncSummary, len(m.Topics))}
 	if err := fill(h.Salt[:], m.Salt, "salt"); err != nil {
 		return nil, err
 	}

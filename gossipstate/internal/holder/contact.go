@@ -219,6 +219,9 @@ func (s *Sync) Witnessed() {
 		h.setRefused(false)
 	}
 	for _, name := range h.names {
+		if slices.Contains(s.deferred, name) {
+			continue
+		}
 		if _, _, both := s.Owners(name); both && !s.mayHaveWithheld(name) && !s.awaitsOwn(name) {
 			s.noteWithheld(name)
 			h.contact.tracker.Synced(name, s.peer, s.TheirContact(name))

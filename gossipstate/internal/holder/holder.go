@@ -80,14 +80,17 @@ type Holder struct {
 	quotas    quotas
 	limits    networkLimits
 
-	links   map[gossipstate.ID]*Link
-	Peers   policy.Peers // the same links, as package policy sees them
-	view    policy.View  // only its functions, which would otherwise be allocated for each View
-	hellos  helloTopics
-	pulls   *policy.Pulls
-	Syncs   *policy.Syncs
-	contact contactState
-	poll    followerPoll
+	links        map[gossipstate.ID]*Link
+	Peers        policy.Peers // the same links, as package policy sees them
+	view         policy.View  // only its functions, which would otherwise be allocated for each View
+	hellos       helloTopics
+	pulls        *policy.Pulls
+	uplink       policy.Uplink
+	downloads    []*Sync     // the slow ones, oldest first
+	lastDownload policy.Flow // the slow one that has last made progress
+	Syncs        *policy.Syncs
+	contact      contactState
+	poll         followerPoll
 
 	Live   *liveness.Table
 	Engine *membership.Engine

@@ -26,6 +26,9 @@ type Link struct {
 	since    time.Time                    // when the peer connected
 	started  bool                         // at the end of the latest complete sync, the peer had given a proof of life since then
 
+	slow        SlowLink
+	sendsSlowly bool // the latest long transfer to the peer was slow
+
 	// wasted counts the bytes of non-members' state that this node's syncs received from the peer, minus the bytes spent since then
 	// on requesting owners by name.
 	wasted int
@@ -51,6 +54,7 @@ func (h *Holder) RemoveLink(l *Link) {
 func (h *Holder) View(now time.Time) policy.View {
 	v := h.view
 	v.Now, v.Peers = now, h.Peers
+	v.CatchingUp, v.Downloading = h.catchesUpElsewhere(nil), len(h.downloadsBefore(nil)) > 0
 	return v
 }
 
@@ -155,6 +159,7 @@ func (h *Holder) Pulls() *policy.Pulls { return h.pulls }
 func (h *Holder) PullsDue(now time.Time) (due []Pull) {
 	v := h.View(now)
 	v.Lacks = func(k policy.Key) bool { return h.Holding(k.Owner, k.Topic) == Lacks }
+	v.Arriving = func(k policy.Key) bool { return h.fetchesElsewhere(nil, k) }
 	for _, a := range h.pulls.Due(v) {
 		want := h.topics[a.Topic].wantOf(a.Owner, a.From)
 		if a.Snapshot {

@@ -77,7 +77,7 @@ func (s *Sync) EndReview(topic string) {
 	s.h.DecideContact(now)
 }
 
-// refused returns the copies that this node does not request, because it would refuse them again.
+// refused returns the copies that this node does not request, because it would refuse them again or is receiving them.
 func (s *Sync) refused(topic string) []wire.Item {
-	return append(s.h.Life.Refused(topic), s.h.pulls.Refused(topic, s.peer)...)
+	return slices.Concat(s.h.Life.Refused(topic), s.h.pulls.Refused(topic, s.peer), s.h.arrivingElsewhere(s, topic))
 }

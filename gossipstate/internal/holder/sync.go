@@ -23,6 +23,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
@@ -54,6 +55,11 @@ type Sync struct {
 	parts  []byte           // of the report that is arriving
 	report *lifetime.Report // the latest complete one
 
+	began    time.Time
+	transfer transfer
+	slow     bool     // it has been a slow download
+	deferred []string // the topics on which it has left a copy to another session
+
 	wasAlive bool // the peer, when the initiator sent its hello
 
 	repaired int // updates applied here
@@ -62,14 +68,16 @@ type Sync struct {
 }
 
 // NewSync begins a session. Unless it is without hellos, the peer must have a link.
-func (h *Holder) NewSync(peer wire.ID) *Sync { return &Sync{h: h, peer: peer, link: h.links[peer]} }
+func (h *Holder) NewSync(peer wire.ID) *Sync {
+	return &Sync{h: h, peer: peer, link: h.links[peer], began: h.env.Now()}
+}
 
 // Result summarizes a session that has ended. s may be nil. It does not use the Holder.
 func (s *Sync) Result(ok bool) policy.SessionResult {
 	if s == nil {
 		return policy.SessionResult{}
 	}
-	return policy.SessionResult{OK: ok, Truncated: s.Truncated, Repaired: s.repaired, Staged: s.staged, Sent: s.Sent}
+	return policy.SessionResult{OK: ok, Truncated: s.Truncated, Slow: s.slow, Repaired: s.repaired, Staged: s.staged, Sent: s.Sent}
 }
 
 // Hello returns the initiator's hello for a session in which topics can be reconciled.
@@ -224,6 +232,12 @@ func (s *Sync) Compare(topic string, named bool) (*Comparison, error) {
 		return nil, err
 	}
 	h, tt := s.h, s.h.topics[topic]
+	if topic != wire.Members && h.catchesUpElsewhere(s) {
+		return nil, ErrFetching
+	}
+	if len(h.arrivingElsewhere(s, topic)) > 0 {
+		s.deferred = append(s.deferred, topic)
+	}
 	ours, theirs, _ := s.Owners(topic)
 	c := &Comparison{
 		s: s, tt: tt, capacity: h.Capacity(tt, h.env.Now()), refused: s.refused(topic),
@@ -349,6 +363,7 @@ func (s *Sync) AnswerItems(list *wire.SyncItems) (diff reconcile.Difference, err
 		diff = reconcile.Compare(tt.State.Items(), list.Items)
 	}
 	diff.Ask = wantsWithoutRefused(s.refused(tt.Name), diff.Ask, list.Items)
+	diff.Ask = slices.DeleteFunc(diff.Ask, func(w wire.Want) bool { return h.fetchesElsewhere(s, tt.Key(w.Owner)) })
 	h.memory.retryChanged(tt.Name, list.Items, now)
 	diff.Ask = h.memory.rejected.filterWants(tt.Name, diff.Ask)
 	diff.Ask = policy.WithinCapacity(tt.Name, diff.Ask, h.Capacity(tt, now), h.Members().State)

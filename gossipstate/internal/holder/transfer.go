@@ -36,6 +36,7 @@ func (s *Sync) NamedWants(topic string) (wants []wire.Want, named bool) {
 	for _, owner := range owners {
 		wants = append(wants, tt.wantOf(owner, p))
 	}
+	wants = slices.DeleteFunc(wants, func(w wire.Want) bool { return h.fetchesElsewhere(s, tt.Key(w.Owner)) })
 	slices.SortFunc(wants, func(a, b wire.Want) int { return a.Owner.Compare(b.Owner) })
 	return slices.CompactFunc(wants, func(a, b wire.Want) bool { return a.Owner == b.Owner }), named
 }
@@ -134,6 +135,7 @@ func (s *Sync) Answers(topic string, wants []wire.Want, maxBytes int, once bool)
 // many updates that change nothing.
 func (s *Sync) Take(u *wire.SyncUpdate, v *wire.Verified, established bool) error {
 	h, now := s.h, s.h.env.Now()
+	s.transfer.partial = wire.Item{}
 	a := Arrival{From: s.peer, Cause: CauseSync, lists: s.Lists, Age: u.Age, beat: u.Beat}
 	outcome, _, err := h.Receive(h.topics[u.Topic], v, a, now) // an error is not the sender's fault, and is already counted
 	switch {
@@ -141,6 +143,7 @@ func (s *Sync) Take(u *wire.SyncUpdate, v *wire.Verified, established bool) erro
 		s.repaired++
 	case err == nil && outcome == gossipstate.Staged:
 		s.staged++
+		s.transfer.partial = u.Update.Digest.Item()
 	case !established && !h.Admission.AllowUseless(now):
 		return fmt.Errorf("%w: more than %d useless updates per second", wire.ErrTooLarge, policy.UselessRate)
 	case err == nil && !h.IsMember(u.Update.Digest.Owner):

@@ -130,6 +130,10 @@ type View struct {
 	Established func(wire.ID) bool
 	// Lacks reports whether a member is known not to hold a topic. If it is nil, none is.
 	Lacks func(Key) bool
+	// Arriving reports whether a slow transfer is bringing a copy. If it is nil, none is.
+	Arriving func(Key) bool
+	// CatchingUp is set while a series of slow transfers is bringing all that the node lacks, and Downloading during each.
+	CatchingUp, Downloading bool
 }
 
 // share returns how much of limit is available on behalf of owner: all of it for an established owner, half for a new one.

@@ -163,7 +163,9 @@ type PullAttempt struct {
 	From     wire.ID // the peer to ask; it may not be connected
 	HandBack bool    // From is the owner, which has lost writes and may have to be dialled
 	Snapshot bool    // ask for the whole copy instead of a delta
-	pull     *pull
+
+	pull        *pull
+	established bool // From
 }
 
 // Due returns the attempts to start now, oldest pull first. The first attempt goes to the peer that announced the missing version,
@@ -172,6 +174,9 @@ func (ps *Pulls) Due(v View) []PullAttempt {
 	var attempts []PullAttempt
 	for _, p := range ps.queue {
 		if p.running || v.Now.Before(p.due) || ps.running >= v.share(p.key.Owner, MaxSyncsStarted) {
+			continue
+		}
+		if v.Arriving != nil && v.Arriving(p.key) {
 			continue
 		}
 		from := p.from
@@ -189,7 +194,10 @@ func (ps *Pulls) Due(v View) []PullAttempt {
 		p.running = true
 		p.tries++
 		ps.running++
-		attempts = append(attempts, PullAttempt{Key: p.key, From: from, HandBack: p.handsBack(), Snapshot: p.mismatches >= 2, pull: p})
+		attempts = append(attempts, PullAttempt{
+			Key: p.key, From: from, HandBack: p.handsBack(), Snapshot: p.mismatches >= 2,
+			pull: p, established: v.Established(from),
+		})
 	}
 	return attempts
 }
@@ -204,6 +212,13 @@ func (ps *Pulls) Done(a PullAttempt, r SessionResult, held *wire.Digest, now tim
 	p.running = false
 	if ps.byKey[p.key] != p {
 		return // the missing data arrived by another path
+	}
+	if isBusy := r.OK && r.Truncated && !r.progressed(); isBusy && a.established && !p.handsBack() {
+		p.from, p.tries, p.due = a.From, 0, now.Add(BusySyncEvery) // a sync fetches the copy as soon as another peer has it
+		return
+	}
+	if r.OK && r.Slow && r.Staged > 0 && a.established {
+		p.from, p.tries = a.From, 0 // other peers may be waiting for the same copy
 	}
 	if r.OK && r.Repaired > 0 && !p.lags(held) || p.tries >= MaxPullTries {
 		ps.Drop(p.key)

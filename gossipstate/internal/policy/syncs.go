@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// SyncTimeout is the deadline for one frame on a sync stream.
+	// SyncTimeout is how long a sync stream may make no progress.
 	SyncTimeout = 10 * time.Second
 	// SyncRate is how many sessions per second one peer may open, with bursts of SyncBurst.
 	SyncRate  = 5
@@ -44,6 +44,7 @@ const (
 type SessionResult struct {
 	OK        bool // it ended without an error
 	Truncated bool // one side used up its byte budget before it had sent everything
+	Slow      bool // updates arrived slowly
 	Repaired  int  // updates applied here
 	Staged    int  // new parts of multi-part updates received here
 	Sent      int  // update frames sent
@@ -105,6 +106,9 @@ func (s *Syncs) yieldsTo(p *Peer) bool { return s.cfg.Self.Compare(p.Owner) > 0 
 // apart while one is running, and the peer that has been seen alive for longest goes first.
 func (s *Syncs) Due(v View) *Peer {
 	s.schedulePeriodic(v)
+	if v.CatchingUp && (s.started > 0 || v.Downloading) {
+		return nil
+	}
 	running := s.started > 0 || !s.succeeded && s.served > 0
 	if running && v.Now.Before(s.lastStart.Add(SyncAlone)) {
 		return nil
@@ -167,6 +171,8 @@ func (s *Syncs) Done(v View, p *Peer, r SessionResult) (resume bool) {
 	p.Syncing = false
 	p.sessionEnded()
 	switch {
+	case r.OK && r.Truncated && r.Slow:
+		p.SyncBackoff, p.SyncAt = 0, v.Now.Add(YieldTruncated) // another peer that is due may be faster
 	case r.OK && r.Truncated && r.progressed():
 		p.SyncBackoff, p.SyncAt = 0, v.Now
 		if s.yieldsTo(p) {
@@ -174,6 +180,8 @@ func (s *Syncs) Done(v View, p *Peer, r SessionResult) (resume bool) {
 		} else if resume = p.TakesSyncs && p.Serving == 0 && s.hasSlot(v, p); resume {
 			s.Start(p, v.Now)
 		}
+	case r.OK && r.Truncated:
+		p.SyncAt = v.Now.Add(BusySyncEvery) // its uplink is taken
 	case r.OK && r.Repaired > 0:
 		p.SyncBackoff = 0
 	default:

@@ -1,9 +1,10 @@
-// This file reports the members that have missed deletes.
+// This file reports the members that have missed deletes, or are behind slow links.
 
 package replication
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/libp2p/go-libp2p/core/peer"
 
@@ -21,11 +22,35 @@ func MembersBehind(rep *replica.Replica) feature.Feature {
 		names := feature.JoinLimited(behind, func(id peer.ID) string { return feature.LabelOf(id, r.Members) })
 		p := feature.Warn("member-behind", "may have missed deletes, and will then fetch the state afresh: "+names,
 			"no key is at risk; run p2pnode health on those members, or retire them")
-		if r.AddProblems(p); r.Health {
-			c := p.Check("behind")
-			c.Detail += " (" + p.Code + ")"
-			r.Add(c)
-		}
+		addWarning(r, p, "behind")
 		return nil
 	}}
+}
+
+// SlowLinks warns of the connections on which state moves slowly.
+func SlowLinks(rep *replica.Replica) feature.Feature {
+	return feature.Feature{Report: func(ctx context.Context, r *feature.Report) error {
+		links, err := rep.SlowLinks(ctx)
+		if len(links) == 0 {
+			return err
+		}
+		rates := feature.JoinLimited(links, func(l replica.SlowLink) string {
+			direction := "from"
+			if l.Sending {
+				direction = "to"
+			}
+			return fmt.Sprintf("%d kbit/s %s %s", l.Rate*8/1000, direction, feature.LabelOf(l.Peer, r.Members))
+		})
+		addWarning(r, feature.Warn("slow-link", "state moves slowly: "+rates,
+			"transfers will finish; give commands a longer --timeout, or hold fewer topics behind that link"), "links")
+		return nil
+	}}
+}
+
+func addWarning(r *feature.Report, p feature.Problem, check string) {
+	if r.AddProblems(p); r.Health {
+		c := p.Check(check)
+		c.Detail += " (" + p.Code + ")"
+		r.Add(c)
+	}
 }

@@ -22,7 +22,8 @@ const (
 	frameMemory = wire.MaxFrame + readAhead
 )
 
-// Framer reads and writes the length-prefixed frames of one stream. Every frame has its own deadline.
+// Framer reads and writes the length-prefixed frames of one stream. Its timeout begins again with every frame, and
+// whenever a frame makes progress.
 type Framer struct {
 	stream  network.Stream
 	source  *source       // feeds ahead
@@ -32,6 +33,10 @@ type Framer struct {
 	timeout time.Duration
 	count   func(direction string, n int)
 	sent    int // bytes written, without length prefixes
+
+	countsUnacked bool // set for a session; on other streams one goroutine reads while another writes
+	window        window
+	onProgress    func(bytes int) // may be nil
 }
 
 // NewFramer attaches s to service in the resource manager and reserves the memory of one frame. The caller resets s on an
@@ -45,21 +50,29 @@ func NewFramer(s network.Stream, service string, timeout time.Duration, count fu
 	}
 	src := &source{Reader: s}
 	ahead := bufio.NewReaderSize(src, readAhead)
-	return &Framer{
+	f := &Framer{
 		stream: s, source: src, ahead: ahead, timeout: timeout, count: count,
 		r: msgio.NewVarintReaderSize(ahead, wire.MaxFrame),
-	}, nil
+	}
+	src.received = f.received
+	return f, nil
 }
 
 // source records the stream's last read error. A failed read without one is the sender's fault.
 type source struct {
 	io.Reader
-	err error
+	err      error
+	partial  int // bytes since the last unit of ackBytes
+	received func(units int)
 }
 
 func (s *source) Read(b []byte) (n int, err error) {
 	n, err = s.Reader.Read(b)
 	s.err = err
+	units := (s.partial + n) / ackBytes
+	if s.partial = (s.partial + n) % ackBytes; units > 0 {
+		s.received(units)
+	}
 	return n, err
 }
 
@@ -72,7 +85,13 @@ func (f *Framer) waiting() bool { return f.ahead.Buffered() > 0 }
 // Read passes the next frame to decode, which must not retain it. It returns wire.ErrMalformed for an invalid length prefix,
 // wire.ErrTooLarge for an oversized frame, or the error of decode or of the stream.
 func (f *Framer) Read(decode func([]byte) error) error {
-	if err := f.stream.SetReadDeadline(time.Now().Add(f.timeout)); err != nil {
+	for acked := f.window.on; acked; {
+		var err error
+		if acked, err = f.takeAcks(); err != nil {
+			return err
+		}
+	}
+	if err := f.renewReadDeadline(); err != nil {
 		return err
 	}
 	b, err := f.r.ReadMsg()
@@ -85,6 +104,9 @@ func (f *Framer) Read(decode func([]byte) error) error {
 		return err
 	}
 	defer f.r.ReleaseMsg(b)
+	if f.countsUnacked && !f.window.on {
+		f.window.unacked = 0
+	}
 	f.count("in", len(b))
 	return decode(b)
 }
@@ -105,12 +127,43 @@ func (f *Framer) Queue(b []byte) {
 // flush sends the queued frames.
 func (f *Framer) flush() error {
 	b := f.queued
-	f.queued = nil
-	if err := f.stream.SetWriteDeadline(time.Now().Add(f.timeout)); err != nil {
+	f.queued, f.window.writing = nil, true
+	defer func() { f.window.writing = false }()
+	for len(b) > 0 {
+		room, err := f.awaitRoom()
+		if err != nil {
+			return err
+		}
+		piece := b[:min(room, len(b))]
+		if err := f.writePiece(piece); err != nil {
+			return err
+		}
+		b = b[len(piece):]
+	}
+	return nil
+}
+
+func (f *Framer) writePiece(b []byte) error {
+	allowance := transferTime(len(b))
+	if f.countsUnacked {
+		f.window.unacked += len(b)
+		allowance = f.window.drainTime()
+	}
+	if err := f.stream.SetWriteDeadline(time.Now().Add(f.timeout + allowance)); err != nil {
 		return err
 	}
 	_, err := f.stream.Write(b)
 	return err
+}
+
+func (f *Framer) renewReadDeadline() error {
+	return f.stream.SetReadDeadline(time.Now().Add(f.timeout + f.window.drainTime()))
+}
+
+func (f *Framer) progress(bytes int) {
+	if f.onProgress != nil {
+		f.onProgress(bytes)
+	}
 }
 
 // NewWriter returns a Framer that only writes, and needs no Release.

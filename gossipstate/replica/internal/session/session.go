@@ -3,6 +3,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -53,7 +54,8 @@ type Session struct {
 	Handover     bool // the responder stores its copies before it reports their digests
 
 	node     Node
-	requests int // answered by the responder, not counting requests for cells
+	aborted  error // why this node has reset the stream
+	requests int   // answered by the responder, not counting requests for cells
 }
 
 // Attach returns the session on a stream. Call Framer.Release at its end.
@@ -62,6 +64,7 @@ func Attach(stream network.Stream, node Node) (*Session, error) {
 	if err != nil {
 		return nil, err
 	}
+	f.countsUnacked = true
 	s := &Session{Framer: f, Budget: sessionBytes, node: node}
 	if stream.Conn().Stat().Limited {
 		s.Budget = limitedBytes
@@ -82,10 +85,14 @@ func (s *Session) Send(f *wire.SyncFrame) error { return s.Framer.Write(wire.Mar
 // Receive reads one frame.
 func (s *Session) Receive() (f wire.SyncFrame, err error) {
 	err = s.Framer.Read(func(b []byte) error {
-		f, err = wire.UnmarshalSyncFrame(b)
+		if s.Framer.window.on && len(b) > 0 && b[0] == deflated {
+			f, err = inflate(b)
+		} else {
+			f, err = wire.UnmarshalSyncFrame(b)
+		}
 		return err
 	})
-	return f, err
+	return f, cmp.Or(s.aborted, err)
 }
 
 func (s *Session) receiveHello() (*wire.SyncHello, error) {
@@ -98,12 +105,16 @@ func (s *Session) receiveHello() (*wire.SyncHello, error) {
 
 // Greet is the initiator's side of the hellos.
 func (s *Session) Greet(ctx context.Context, ours *wire.SyncHello) error {
+	ours.Paced = true
 	if err := s.Send(&wire.SyncFrame{Hello: ours}); err != nil {
 		return err
 	}
 	theirs, err := s.receiveHello()
 	if err != nil {
 		return err
+	}
+	if theirs.Paced {
+		s.Framer.acknowledge()
 	}
 	return s.node.Do(ctx, func() { s.TakeHello(theirs) })
 }
@@ -114,14 +125,19 @@ func (s *Session) Respond(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	paced := hello.Paced
 	if err := s.try(ctx, func() (err error) {
 		hello, err = s.AnswerHello(hello)
 		return err
 	}); err != nil {
 		return err
 	}
+	hello.Paced = paced
 	if err := s.Send(&wire.SyncFrame{Hello: hello}); err != nil {
 		return err
+	}
+	if paced {
+		s.Framer.acknowledge()
 	}
 	for s.requests < MaxRequests {
 		f, err := s.Receive()

@@ -7,28 +7,63 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
 const (
 	// sessionBytes is how much one side normally sends in one session. Other peers then get their turn, and the next session transfers
-	// the rest. The value is a guess: it takes 13 s at 10 Mbit/s, well within the timeout of a session.
+	// the rest. The value is a guess.
 	sessionBytes = 16 << 20
 	// limitedBytes replaces sessionBytes on a limited connection, which a relay typically closes after 128 KiB in either direction.
 	limitedBytes = 96 << 10
-	limitedFrame = 24 << 10 // largest update there, unless one entry is larger; keeps the loss from an interrupted frame small
+	// reportEvery is the shortest time between two reports of a transfer to the holder.
+	reportEvery = 100 * time.Millisecond
 )
 
-// maxUpdate returns the size limit of one update in this session.
-func (s *Session) maxUpdate() int {
-	const overhead = 1 << 10 // for the rest of the frame
-	if s.Budget <= limitedBytes {
-		return limitedFrame
+// measure reports the progress of a transfer to the holder and to ctx, until stop is called.
+func (s *Session) measure(ctx context.Context, topic string, sending bool) (flow *policy.Flow, stop func()) {
+	flow = &policy.Flow{Start: time.Now()}
+	reported := flow.Start
+	s.Framer.onProgress = func(bytes int) {
+		if flow.Add(bytes, time.Now()); flow.Last.Sub(reported) >= reportEvery {
+			reported = flow.Last
+			progress.Note(ctx)
+			if err := s.try(ctx, func() error { return s.Flowed(topic, sending, *flow) }); err != nil {
+				s.aborted = err
+				_ = s.Framer.stream.Reset()
+			}
+		}
 	}
-	return wire.MaxFrame - overhead
+	return flow, func() {
+		if flow.Bytes > 0 {
+			progress.Note(ctx)
+		}
+		if s.Framer.onProgress = nil; reported.After(flow.Start) {
+			_ = s.node.Do(context.WithoutCancel(ctx), s.FlowEnded) // it fails only if the node has stopped
+		}
+	}
+}
+
+// encode returns the frame of an update, or nil if the transfer must end before it.
+func (s *Session) encode(ctx context.Context, u *wire.SyncUpdate, flow *policy.Flow) []byte {
+	allowed := flow.Duration() < policy.TransferTurn
+	if allowed && s.IsLargeWrite(u) {
+		_ = s.node.Do(ctx, func() { allowed = s.MaySend(u.Topic) }) // after an error the stream is reset
+	}
+	b := wire.MarshalSyncFrame(&wire.SyncFrame{Update: u})
+	if isScarce := flow.Slow() || s.Framer.stream.Conn().Stat().Limited; isScarce && s.Framer.window.on {
+		b = deflate(b)
+	}
+	if !allowed || !s.withinBudget(len(b)) {
+		return nil
+	}
+	return b
 }
 
 // withinBudget reports whether an update of n bytes may be sent. The first one always may, or a large one would never be transferred.
@@ -68,6 +103,8 @@ func (s *Session) Pull(ctx context.Context, topic string, wants []wire.Want) err
 // sendUpdates answers wants and then sends Done. It works in batches, so that a large topic is never in memory twice. If the budget runs
 // out, it stops and tells the peer. If once is set, it skips copies that a concurrent sync with the peer has sent.
 func (s *Session) sendUpdates(ctx context.Context, topic string, wants []wire.Want, once bool) error {
+	flow, stop := s.measure(ctx, topic, true)
+	defer stop()
 	truncated := false
 	for first := true; len(wants) > 0 && !truncated; first = false {
 		var updates []wire.SyncUpdate
@@ -75,13 +112,13 @@ func (s *Session) sendUpdates(ctx context.Context, topic string, wants []wire.Wa
 			if first {
 				s.Prioritize(topic, wants)
 			}
-			updates, wants = s.Answers(topic, wants, s.maxUpdate(), once)
+			updates, wants = s.Answers(topic, wants, policy.MaxUpdate, once)
 		}); err != nil {
 			return err
 		}
 		for i := range updates {
-			b := wire.MarshalSyncFrame(&wire.SyncFrame{Update: &updates[i]})
-			if truncated = !s.withinBudget(len(b)); truncated {
+			b := s.encode(ctx, &updates[i], flow)
+			if truncated = b == nil; truncated {
 				break
 			}
 			s.Sent++
@@ -133,6 +170,8 @@ func anyUpdate(gossipstate.ID) bool { return true }
 
 // receiveUpdates applies updates until the peer sends Done. If the stream fails, it still applies those that have arrived.
 func (s *Session) receiveUpdates(ctx context.Context, topic string, e expected) error {
+	_, stop := s.measure(ctx, topic, false)
+	defer stop()
 	var b inbox
 	err := s.collect(ctx, topic, &b, e)
 	return errors.Join(err, s.flush(ctx, topic, &b))
@@ -151,7 +190,7 @@ func (s *Session) collect(ctx context.Context, topic string, b *inbox, e expecte
 			return nil
 		case f.Update != nil && f.Update.Topic == topic && e.update(f.Update.Update.Digest.Owner):
 			b.add(f.Update)
-			if s.Framer.waiting() && !b.full() {
+			if s.Framer.waiting() && !b.full() && !f.Update.Update.More {
 				continue
 			}
 			if err := s.flush(ctx, topic, b); err != nil {
@@ -190,10 +229,12 @@ func (s *Session) flush(ctx context.Context, topic string, b *inbox) error {
 }
 
 // Fetch is like Pull, but passes each verified update to take instead of applying it.
-func (s *Session) Fetch(topic string, wants []wire.Want, take func(*wire.Verified) error) error {
+func (s *Session) Fetch(ctx context.Context, topic string, wants []wire.Want, take func(*wire.Verified) error) error {
 	if err := s.sendWants(topic, wants); err != nil {
 		return err
 	}
+	_, stop := s.measure(ctx, topic, false)
+	defer stop()
 	for asked := answers(wants); ; {
 		f, err := s.Receive()
 		if err != nil || f.Done {

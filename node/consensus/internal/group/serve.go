@@ -18,10 +18,11 @@ import (
 
 // Limits of a voter. All are guesses.
 const (
-	maxClientStreams = 256     // of one client
-	maxReaderStreams = 256     // of all other peers together
-	maxReaderRequest = 4 << 10 // bytes in a request of a peer that is not a client
-	ioTimeout        = 30 * time.Second
+	maxClientStreams = 256              // of one client
+	maxReaderStreams = 256              // of all other peers together
+	maxReaderRequest = 4 << 10          // bytes in a request of a peer that is not a client
+	ioTimeout        = 30 * time.Second // for each ioBytes of a request or an answer
+	ioBytes          = 32 << 10
 )
 
 // streamSet tracks the inbound streams, so that Run can end them.
@@ -141,19 +142,22 @@ func (g *Group) serveCall(ctx context.Context, stream network.Stream) {
 	}
 	defer g.streams.release(key)
 	write := func(f frame) error {
-		_ = stream.SetWriteDeadline(time.Now().Add(ioTimeout))
-		_, err := stream.Write(f.encode())
-		return err
+		for piece := range slices.Chunk(f.encode(), ioBytes) {
+			_ = stream.SetWriteDeadline(time.Now().Add(ioTimeout))
+			if _, err := stream.Write(piece); err != nil {
+				return err
+			}
+		}
+		return nil
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	answers := make(chan frame, 1)
-	_ = stream.SetReadDeadline(time.Now().Add(ioTimeout))
 	var helpers sync.WaitGroup
 	defer helpers.Wait()
 	defer stream.CloseRead()
 	helpers.Go(func() {
-		known, request, err := readRequest(stream, size)
+		known, request, err := readRequest(&renewingReader{stream: stream}, size)
 		switch {
 		case err == nil:
 			helpers.Go(func() { answers <- g.answerPeer(ctx, from, client, known, request) })
@@ -264,4 +268,20 @@ func (v *voter) redirect() frame {
 		return frame{kindRedirect, appendFixed(nil, ownerOf(leader))}
 	}
 	return frame{kind: kindRedirect}
+}
+
+// renewingReader gives each ioBytes of a stream a deadline of their own.
+type renewingReader struct {
+	stream network.Stream
+	left   int
+}
+
+func (r *renewingReader) Read(b []byte) (int, error) {
+	if r.left <= 0 {
+		r.left = ioBytes
+		_ = r.stream.SetReadDeadline(time.Now().Add(ioTimeout))
+	}
+	n, err := r.stream.Read(b)
+	r.left -= n
+	return n, err
 }

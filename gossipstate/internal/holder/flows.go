@@ -1,0 +1,154 @@
+// This file keeps the same state from crossing a slow link several times. None of it applies to fast transfers.
+
+package holder
+
+import (
+	"errors"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+const (
+	// A link is reported as slow for slowLinkFor after a transfer of half a turn below slowLinkRate, which is 1 Mbit/s.
+	slowLinkRate = 125_000
+	slowLinkFor  = 5 * time.Minute
+)
+
+// ErrFetching ends a session that would fetch what another one is fetching.
+var ErrFetching = errors.New("another session is fetching the same state")
+
+// SlowLink is a recent slow transfer with a connected peer.
+type SlowLink struct {
+	Peer    wire.ID
+	Sending bool
+	policy.Flow
+}
+
+// SlowLinks returns the slow links, sorted by peer.
+func (h *Holder) SlowLinks(now time.Time) (slow []SlowLink) {
+	for _, peer := range slices.SortedFunc(maps.Keys(h.links), wire.ID.Compare) {
+		if l := h.links[peer].slow; now.Sub(l.Last) < slowLinkFor {
+			slow = append(slow, l)
+		}
+	}
+	return slow
+}
+
+// transfer is the current run of updates of a session, in one direction.
+type transfer struct {
+	topic   string
+	sending bool
+	flow    policy.Flow
+	partial wire.Item // the copy of which parts are arriving
+	ended   bool
+}
+
+// Flowed reports the progress of a transfer. The driver need not report one that ends within a fraction of a second. It must
+// call FlowEnded for the others. The error is ErrFetching.
+func (s *Sync) Flowed(topic string, sending bool, flow policy.Flow) error {
+	h, t := s.h, &s.transfer
+	if t.ended {
+		t.flow, t.ended = policy.Flow{}, false
+	}
+	if sending {
+		h.uplink.Sent(topic, s.peer, flow.Bytes-t.flow.Bytes, flow.Last)
+	}
+	t.topic, t.sending, t.flow = topic, sending, flow
+	if s.link != nil && sending {
+		s.link.sendsSlowly = flow.Slow() || (s.link.sendsSlowly && flow.Rate() < policy.SlowRate)
+	}
+	if s.link != nil && flow.Duration() >= policy.TransferTurn/2 && flow.Rate() < slowLinkRate {
+		s.link.slow = SlowLink{s.peer, sending, flow}
+	}
+	h.downloads = slices.DeleteFunc(h.downloads, func(d *Sync) bool { return !d.isSlowDownload(flow.Last) })
+	if !s.isSlowDownload(flow.Last) {
+		return nil
+	}
+	if h.lastDownload, s.slow = flow, true; !slices.Contains(h.downloads, s) {
+		h.downloads = append(h.downloads, s)
+	}
+	if h.fetchesElsewhere(s, policy.Key{Topic: topic, Owner: t.partial.Owner}) {
+		return ErrFetching
+	}
+	return nil
+}
+
+// FlowEnded reports the end of a transfer.
+func (s *Sync) FlowEnded() { s.transfer.ended = true }
+
+// isSlowDownload reports whether other sessions leave to s what it is receiving. In an open network a peer could use that to
+// keep others from helping, so it gets one turn, and only if this node has chosen it or is starting.
+func (s *Sync) isSlowDownload(now time.Time) bool {
+	switch t := &s.transfer; {
+	case t.ended, t.sending, !t.flow.Slow(), !t.flow.Running(now):
+		return false
+	case s.h.cfg.Trusted:
+		return true
+	case now.Sub(s.began) > 2*policy.TransferTurn:
+		return false
+	}
+	return s.isInitiator() || s.began.Sub(s.h.began) <= policy.StartupPeriod
+}
+
+// downloadsBefore returns the slow downloads that have precedence over s, which may be nil.
+func (h *Holder) downloadsBefore(s *Sync) (earlier []*transfer) {
+	for _, d := range h.downloads {
+		if d == s {
+			break
+		}
+		if d.isSlowDownload(h.env.Now()) {
+			earlier = append(earlier, &d.transfer)
+		}
+	}
+	return earlier
+}
+
+func (s *Sync) isInitiator() bool { return s != nil && s.views == nil && !s.Lists }
+
+// catchesUpElsewhere reports whether a session other than s, which may be nil, is about to bring all that this node lacks.
+// Between two turns, that is the next sync that this node starts.
+func (h *Holder) catchesUpElsewhere(s *Sync) bool {
+	switch {
+	case !h.lastDownload.Running(h.env.Now()), h.allCurrent():
+		return false
+	case s.isInitiator(), slices.Contains(h.downloads, s):
+		return len(h.downloadsBefore(s)) > 0
+	}
+	return true
+}
+
+// arrivingElsewhere returns the copies of which sessions other than s are receiving parts.
+func (h *Holder) arrivingElsewhere(s *Sync, topic string) (items []wire.Item) {
+	for _, t := range h.downloadsBefore(s) {
+		if t.topic == topic && t.partial != (wire.Item{}) {
+			items = append(items, t.partial)
+		}
+	}
+	return items
+}
+
+// fetchesElsewhere reports whether s, which may be nil, must leave a copy to another session.
+func (h *Holder) fetchesElsewhere(s *Sync, key policy.Key) bool {
+	if key.Topic != wire.Members && h.catchesUpElsewhere(s) {
+		return true
+	}
+	return slices.ContainsFunc(h.arrivingElsewhere(s, key.Topic), func(it wire.Item) bool { return it.Owner == key.Owner })
+}
+
+// IsLargeWrite reports whether the driver must call MaySend for u. It does not use the Holder's state.
+func (s *Sync) IsLargeWrite(u *wire.SyncUpdate) bool {
+	return u.Update.More && u.Update.Digest.Owner == s.h.Self && u.Topic != wire.Members
+}
+
+// MaySend reports whether to send the next part of a large write. If not, the driver ends the transfer as truncated.
+func (s *Sync) MaySend(topic string) bool {
+	h, now := s.h, s.h.env.Now()
+	if s.link == nil || !s.link.sendsSlowly || !h.IsMember(s.peer) || !h.proven(s.peer) {
+		return true
+	}
+	return h.uplink.Admits(topic, s.peer, now)
+}
