@@ -3,6 +3,7 @@ package lifetime
 // This file drops and refuses the copies of other owners.
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -67,9 +68,9 @@ func (e *Engine) AccessChanged(list *gossipstate.Access, now time.Time) {
 	}
 	for _, t := range e.sorted {
 		t.keeper.Reset()
-		for owner := range t.receipts.marks {
+		for _, owner := range slices.Collect(maps.Keys(t.receipts.marks)) {
 			if t.isRevoked(owner) {
-				t.receipts.forget(owner)
+				t.receipts.discount(owner, 0)
 			}
 		}
 		honored := func(r gossipstate.Record) bool { return list.Honors(r.Owner, r.Entry.Key) }

@@ -128,6 +128,15 @@ func (r *receipts) forget(owner wire.ID) {
 	delete(r.marks, owner)
 }
 
+// discount makes none of an owner's values count as received. It keeps the time by which its tombstones are recognized.
+func (r *receipts) discount(owner wire.ID, newest uint64) {
+	for _, m := range r.marks[owner] {
+		newest = max(newest, m.Newest)
+	}
+	r.forget(owner)
+	r.add(mark{Owner: owner, Newest: newest})
+}
+
 // all returns the marks, the newest first.
 func (r *receipts) all() (all []mark) {
 	for _, owner := range slices.SortedFunc(maps.Keys(r.marks), wire.ID.Compare) {
@@ -269,9 +278,10 @@ func (t *topic) noteDropped(d *wire.Digest, entries []gossipstate.Record, keep b
 		newest = writeOf(slices.MaxFunc(entries, byTime)).Time()
 	}
 	switch {
+	case len(entries) == 0 && d.Floor == 0:
 	case !keep:
-		t.receipts.forget(d.Owner)
-	case len(entries) > 0, d.Floor > 0:
+		t.receipts.discount(d.Owner, newest)
+	default:
 		for _, m := range marksOf(d, newest) {
 			t.receipts.add(m)
 		}
