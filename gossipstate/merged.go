@@ -98,10 +98,10 @@ func (m *merged) change(events []Event, topic string, owner *ID, before, next *l
 	}
 	rival := m.expiry.visible(other.record())
 	old, winner := rival, rival
-	if mine.beats(old) {
+	if before.record().beats(other.record()) {
 		old = mine
 	}
-	if now.beats(winner) {
+	if next.record().beats(other.record()) {
 		winner = now
 	}
 	if loser := lost(old, winner, now); loser.Entry != nil {

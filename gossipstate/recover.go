@@ -166,11 +166,15 @@ func (m *threeWay) withdrawn(e *Entry) Entry {
 func (m *threeWay) oursIsLater(ours, theirs *Entry) bool {
 	ourTime, weWithdrew := origin.Written(ours)
 	theirTime, theyWithdrew := origin.Written(theirs)
+	inThisProcess := ourTime >= m.started && ourTime <= m.now && ourTime != theirTime
+	if owner := m.theirs.digest.Owner; m.guarded { // these times never precede that of a replaced write
+		ourTime, theirTime = origin.Of(owner, ours).Time(), origin.Of(owner, theirs).Time()
+	}
 	switch {
 	case weWithdrew && !theyWithdrew:
 		return ours.Clock >= theirs.Clock && ourTime >= theirTime
-	case !weWithdrew && ourTime >= m.started && ourTime <= m.now && ourTime != theirTime:
-		return true // this process wrote it, even if the wall clock was set back
+	case !weWithdrew && inThisProcess:
+		return true // even if the wall clock was set back
 	case theyWithdrew && !weWithdrew:
 		return ours.Clock > theirs.Clock || ourTime > theirTime
 	}
@@ -184,8 +188,7 @@ func (s *State) isReplaced(winner, loser Record) bool {
 		if other.Owner == winner.Owner || !other.beats(winner) {
 			return false
 		}
-		written, withdrawal := origin.Written(other.Entry)
-		if deleted := !other.Live() && !withdrawal; deleted || written > winner.Entry.Written {
+		if deleted := !other.Live() && !isWithdrawal(other.Entry); deleted || other.write().Time() >= winner.write().Time() {
 			return true
 		}
 		return other.Author() != winner.Owner && other.beats(loser)

@@ -9,13 +9,14 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// This file covers the two cases in which a node cannot refuse a copy with an obsolete write: the copy is its own, or the
-// evidence is still on its way. The node takes the copy, and pins what it showed until the write is withdrawn or confirmed.
+// This file covers the cases in which a node cannot refuse a copy with an obsolete write: the copy is its own, the evidence is
+// still on its way, or a recovery has raised the write's clock. The node takes the copy, and pins what it showed until the
+// write is withdrawn, beaten or confirmed.
 
 // dispute names a write to which a pin does not yield. The zero value names none.
 type dispute struct {
 	write writeID
-	judge wire.ID // the node that knows whether the write is obsolete
+	judge wire.ID // the node that knows whether the write is obsolete; zero if it has been raised
 }
 
 // supply is a transfer from a peer with which this node has not completed a sync since.
@@ -35,18 +36,49 @@ func (e *Engine) Arriving(name string, u *wire.Update, a Arrival, now time.Time)
 	if !e.cfg.Trusted || t == e.members {
 		return
 	}
-	if held, _, _ := t.state.Digest(owner); gossipstate.Includes(&held, u.Digest.Generation, u.Digest.Version) {
+	held, _, _ := t.state.Digest(owner)
+	if gossipstate.Includes(&held, u.Digest.Generation, u.Digest.Version) {
 		return
 	}
 	for i := range u.Entries {
 		r := gossipstate.Record{Owner: owner, Entry: &u.Entries[i]}
-		if judge, disputed := t.judgeOf(r, a.From); disputed {
+		if u.Digest.Lineage != held.Lineage && t.isRaised(r) {
+			t.pinAgainst(r, wire.ID{})
+		} else if judge, disputed := t.judgeOf(r, a.From); disputed {
 			t.pinAgainst(r, judge)
 		}
 	}
 	if !a.Rumor && e.node.Peer(a.From).Reviews {
 		put(&t.supplies, owner, supply{a.From, now})
 	}
+}
+
+// isRaised reports whether r is an overwritten value that its owner has signed again above a write which it had lost.
+func (t *topic) isRaised(r gossipstate.Record) bool {
+	before := t.state.GetOwned(r.Owner, r.Entry.Key)
+	switch {
+	case !before.Live(), !r.Live(), !gossipstate.Shared(t.name, r.Entry.Key):
+		return false
+	case before.Entry.Written != r.Entry.Written, before.Entry.Clock >= r.Entry.Clock:
+		return false
+	}
+	shown := t.state.Get(r.Entry.Key)
+	return shown.Entry != nil && isNewer(shown, r) && succeeds(shown, before) && succeeds(r, shown)
+}
+
+// raiseOwn signs the writes of this node again that a raised value would beat.
+func (t *topic) raiseOwn() (mutations []gossipstate.Mutation) {
+	for _, p := range t.sortedPins() {
+		if p.dispute.judge != (wire.ID{}) || p.Owner != t.cfg.Self || !t.mayWrite(p.Entry.Key) {
+			continue
+		}
+		for _, raised := range t.disputed(p) {
+			m := backupRewrite(p.Entry, raised.Entry.Clock+1)
+			m.Delete = !p.Live()
+			mutations = append(mutations, m)
+		}
+	}
+	return mutations
 }
 
 func (t *topic) judgeOf(r gossipstate.Record, sender wire.ID) (judge wire.ID, disputed bool) {

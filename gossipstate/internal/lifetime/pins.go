@@ -262,6 +262,9 @@ func (t *topic) endPin(key string) {
 }
 
 func (t *topic) sortedPins() []pin {
+	if len(t.pins.byKey) == 0 {
+		return nil
+	}
 	return slices.SortedFunc(maps.Values(t.pins.byKey), func(a, b pin) int { return cmp.Compare(a.Entry.Key, b.Entry.Key) })
 }
 

@@ -52,7 +52,7 @@ func Written(e *wire.Entry) (written uint64, withdrawal bool) {
 // MarkTime returns ext, with the Time for a write whose owner's clock is behind that of a write which it follows.
 func MarkTime(ext []byte, time uint64) []byte { return appendField(ext, extTime, time) }
 
-// Time is like Written, but never less than the Time of a write that w has replaced. It does not decide which wins.
+// Time is like Written, but never less than the Time of a write that w has replaced.
 func (w Write) Time() uint64 {
 	written, _ := Written(w.entry)
 	raised, _ := varintField(w.rest, extTime)
@@ -83,4 +83,10 @@ func varintField(ext []byte, number protowire.Number) (value uint64, found bool)
 		ext = ext[size:]
 	}
 	return 0, false
+}
+
+// lacksTime reports whether w is a tombstone with which an older keeper may have ended a value at any later time.
+func (w Write) lacksTime() bool {
+	_, withdrawal := Written(w.entry)
+	return w.Copy && w.entry.Tombstone && !withdrawal && len(w.source) == 0
 }

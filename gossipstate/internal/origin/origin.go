@@ -114,9 +114,8 @@ func (w Write) SameValue(other Write) bool {
 		a.ContentType == b.ContentType && bytes.Equal(a.Value, b.Value) && bytes.Equal(w.rest, other.rest)
 }
 
-// Compare orders writes as the merged view orders their originals, by clock and then author; it is negative when w is the earlier.
-// Within one origin a value comes after a tombstone, since one holder's withdrawal does not end the value for the others. Then the time
-// of writing decides, for an author that lost its store and used a clock twice.
+// Compare orders writes as the merged view orders their originals, by clock, author and time; it is negative when w is the earlier.
+// Within one write a value comes after a tombstone, since one holder's withdrawal does not end the value for the others.
 func (w Write) Compare(other Write) int {
 	return cmp.Or(
 		w.CompareOrigin(other),
@@ -131,11 +130,14 @@ func liveRank(e *wire.Entry) int {
 	return 1
 }
 
-// CompareOrigin is like Compare, but all entries of one origin are equal, except that Freed ones rank below every write.
+// CompareOrigin is like Compare, but all entries of one write are equal, except that Freed ones rank below every write.
 func (w Write) CompareOrigin(other Write) int {
 	switch freed := w.Ending() == Freed; {
 	case freed == (other.Ending() == Freed):
-		return cmp.Or(cmp.Compare(w.Clock, other.Clock), w.Author.Compare(other.Author))
+		if order := cmp.Or(cmp.Compare(w.Clock, other.Clock), w.Author.Compare(other.Author)); order != 0 || w.lacksTime() || other.lacksTime() {
+			return order
+		}
+		return cmp.Compare(w.Time(), other.Time()) // an author uses a clock twice if it creates a key again, or loses its store
 	case freed:
 		return -1
 	}

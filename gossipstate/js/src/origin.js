@@ -6,7 +6,7 @@ import { compare } from './wire.js'
 
 /**
  * @import { Entry } from './wire.js'
- * @typedef {{ entry: Entry, owner: string, author: string, clock: bigint, ending?: bigint }} Write
+ * @typedef {{ entry: Entry, owner: string, author: string, clock: bigint, time?: bigint, ending?: bigint }} Write
  *   For an adopted copy, author and clock are those of the original. ending is the reason that a tombstone gives.
  */
 
@@ -35,7 +35,19 @@ function leniently(read) {
 function originOf(ext) {
   const reader = new Reader(ext)
   if (reader.varint() !== ORIGIN_TAG) return undefined
-  return decode({ 1: ['author', 'bytes'], 2: ['clock', 'uint64'] }, reader.take(Number(reader.varint())), undefined, true)
+  return decode({ 1: ['author', 'bytes'], 2: ['clock', 'uint64'], 3: ['source', 'bytes'] }, reader.take(Number(reader.varint())), undefined, true)
+}
+
+/**
+ * Returns the time of the write that an entry stands for.
+ *
+ * @param {Entry} entry
+ * @returns {bigint}
+ */
+function timeOf({ ext, tombstone, written }) {
+  const fields = ext && leniently(() => decode({ 2: ['ended', 'uint64'], 4: ['raised', 'uint64'] }, ext, {}, true))
+  const time = tombstone ? fields?.ended ?? written : written
+  return fields?.raised > time ? fields.raised : time
 }
 
 /** @type {(entry: Entry, owner: string) => Write} */
@@ -43,12 +55,15 @@ export const writeOf = (entry, owner) => {
   const { ext } = entry, origin = ext && leniently(() => originOf(ext))
   const valid = origin?.author.length === 32 && origin.clock > 0n && origin.clock <= entry.clock
   const ending = entry.tombstone && ext ? leniently(() => decode({ 3: ['ending', 'uint64'] }, ext, {}, true).ending) : undefined
-  return { entry, owner, ending, author: valid ? bytesToHex(origin.author) : owner, clock: valid ? origin.clock : entry.clock }
+  const author = valid ? bytesToHex(origin.author) : owner
+  const lacksTime = valid && entry.tombstone && !isWithdrawal(entry) && !origin.source?.length
+  return { entry, owner, ending, author, clock: valid ? origin.clock : entry.clock, time: lacksTime ? undefined : timeOf(entry) }
 }
 
 /** @type {(a: Write, b: Write) => number} */
 const compareOrigins = (a, b) =>
-  compare(a.ending !== FREED, b.ending !== FREED) || compare(a.clock, b.clock) || compare(a.author, b.author)
+  compare(a.ending !== FREED, b.ending !== FREED) || compare(a.clock, b.clock) || compare(a.author, b.author) ||
+  (a.time === undefined || b.time === undefined ? 0 : compare(a.time, b.time))
 
 /** @type {(a: Write, b: Write) => boolean} */
 export const beats = (a, b) =>
