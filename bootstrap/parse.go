@@ -38,7 +38,7 @@ func (e *AddrError) Error() string { return e.Detail }
 
 // Parse parses one bootstrap address: a multiaddr that ends in /p2p/ and the ID of the expected peer. Surrounding white
 // space is ignored. It accepts /ip4, /ip6, /dns, /dns4 and /dns6 with /tcp/PORT or /udp/PORT/quic-v1; /dnsaddr; and
-// addresses through a relay (/p2p/RELAY/p2p-circuit/p2p/PEER). It does not resolve names.
+// addresses through a relay (/p2p/RELAY/p2p-circuit/p2p/PEER). It reads /ipfs/ as /p2p/, and does not resolve names.
 //
 // The AddrInfo has exactly one address, without the final /p2p/ part. Every error is an *AddrError.
 func Parse(s string) (peer.AddrInfo, error) {
@@ -71,7 +71,11 @@ func parseParts(s string, parts []part) (peer.AddrInfo, error) {
 func ParseAll(addrs []string) ([]peer.AddrInfo, error) { return parseEach(addrs, Parse) }
 
 // ParseSeeds is ParseAll for the addresses that ParseSeed accepts. Each one without a peer ID has an entry of its own.
-func ParseSeeds(addrs []string) ([]peer.AddrInfo, error) { return parseEach(addrs, ParseSeed) }
+// It reads the list as Dialable does, which also reports what is skipped.
+func ParseSeeds(addrs []string) ([]peer.AddrInfo, error) {
+	entries, _ := Dialable(addrs)
+	return parseEach(entries, ParseSeed)
+}
 
 // ParseSeed is like Parse, but also accepts an address without a peer ID: a multiaddr without /p2p/, or HOST[:PORT] as in
 // ExpandHost. The result then has an empty ID, and suits Config.Addrs and Identify.
@@ -191,13 +195,13 @@ func split(s string) ([]part, error) {
 	var parts []part
 	for len(fields) > 0 {
 		name := fields[0]
+		if name == "ipfs" { // the old name
+			name = "p2p"
+		}
 		protocol := ma.ProtocolWithName(name)
 		switch {
 		case name == "":
 			return nil, fault(SlugBadMultiaddr, s, hintForm, "bootstrap %s has nothing between two slashes", quote(s))
-		case name == "ipfs":
-			return nil, fault(SlugUnusableMultiaddr, s, "write /p2p/ and the same id",
-				"bootstrap %s uses /ipfs/, the old name of /p2p/", quote(s))
 		case protocol.Code == 0:
 			return nil, fault(SlugBadMultiaddr, s, hintForm, "bootstrap %s: %s is not the name of a protocol", quote(s), quote(name))
 		case protocol.Path:

@@ -77,7 +77,6 @@ func TestParseExplainsEachMistake(t *testing.T) {
 		{"/ip4/203.0.113.7/p2p/" + idA, SlugUnusableMultiaddr, `has no transport`, `add /tcp/PORT or /udp/PORT/quic-v1 after /ip4/203.0.113.7`},
 		{"/ip4/203.0.113.7/udp/4747/quic/p2p/" + idA, SlugUnusableMultiaddr, `/udp/4747/quic is the old QUIC name`, `use /udp/4747/quic-v1`},
 		{"/ip4/203.0.113.7/udp/4747/p2p/" + idA, SlugUnusableMultiaddr, `/udp/4747 alone is not a transport`, `use /udp/4747/quic-v1`},
-		{"/ip4/203.0.113.7/tcp/4747/ipfs/" + idA, SlugUnusableMultiaddr, `uses /ipfs/, the old name of /p2p/`, `write /p2p/`},
 		{"/ip4/203.0.113.7/tcp/0/p2p/" + idA, SlugUnusableMultiaddr, `port 0 can't be dialled`, `the port that the other node listens on`},
 		{"/ip4/203.0.113.7/udp/0/quic-v1/p2p/" + idA, SlugUnusableMultiaddr, `port 0 can't be dialled`, ``},
 		{"/ip4/203.0.113.7/tcp/443/ws/p2p/" + idA, SlugUnusableMultiaddr, `this node can't dial /ws`, `the supported transports are /tcp/PORT and /udp/PORT/quic-v1`},
