@@ -7,6 +7,7 @@ import (
 	"crypto/ed25519"
 	"crypto/rand"
 	"crypto/x509"
+	"encoding/base64"
 	"encoding/pem"
 	"errors"
 	"fmt"
@@ -30,8 +31,8 @@ const maxIdentity = 4096
 // example by a umask, is writable too.
 const mountedKeyMode = 0o440
 
-// LoadIdentity reads an Ed25519 private key in libp2p's protobuf encoding, as written by MakeIdentity, or as PEM from
-// "openssl genpkey -algorithm ed25519". If the file does not
+// LoadIdentity reads an Ed25519 private key in libp2p's protobuf encoding, as written by MakeIdentity, or that in
+// base64, as kubo stores it, or PEM from "openssl genpkey -algorithm ed25519". If the file does not
 // exist, the error is fs.ErrNotExist. Any other error is an *Error with the code key-permissions (other users can read the
 // file, unless its mode is 0440), key-unreadable or key-corrupt.
 func LoadIdentity(file string) (crypto.PrivKey, error) {
@@ -72,9 +73,28 @@ func LoadIdentity(file string) (crypto.PrivKey, error) {
 
 func parseIdentity(data []byte) (crypto.PrivKey, error) {
 	text, err := input.ReadAll(bytes.NewReader(data), maxIdentity)
-	if err != nil || !bytes.Contains(text, []byte("-----BEGIN ")) {
+	if err != nil {
 		return crypto.UnmarshalPrivateKey(data)
 	}
+	if bytes.Contains(text, []byte("-----BEGIN ")) {
+		return parsePEMIdentity(text)
+	}
+	compact := bytes.Trim(bytes.Join(bytes.Fields(text), nil), `"',=`)
+	if bytes.HasPrefix(compact, []byte("{")) {
+		return nil, errors.New("the file is JSON; save only the base64 value of PrivKey or private_key in it")
+	}
+	if !bytes.HasPrefix(compact, []byte("CA")) { // the first protobuf field of any key, in base64
+		return crypto.UnmarshalPrivateKey(data)
+	}
+	decoded, err := base64.RawStdEncoding.DecodeString(string(compact))
+	key, notKey := crypto.UnmarshalPrivateKey(decoded)
+	if err != nil || notKey != nil {
+		return nil, errors.New("the base64 text is damaged or incomplete; copy the whole value again")
+	}
+	return key, nil
+}
+
+func parsePEMIdentity(text []byte) (crypto.PrivKey, error) {
 	const want = "use an unencrypted key from 'openssl genpkey -algorithm ed25519'"
 	block, _ := pem.Decode(text)
 	if block == nil {
