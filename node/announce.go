@@ -35,10 +35,13 @@ func (n *Node) advertisedAddrs(found []multiaddr.Multiaddr) []multiaddr.Multiadd
 			found = addrrank.Trim(multiaddr.Unique(found), manyAddrs) // sorted, so that the same ones stay
 		}
 	}
-	found = slices.DeleteFunc(append(addrs.MustParse(c.AnnounceAdd), found...), func(addr multiaddr.Multiaddr) bool {
-		return within(n.noAnnounce, addr)
-	})
+	found = slices.DeleteFunc(append(addrs.MustParse(c.AnnounceAdd), found...), n.hides)
 	return truncateToRecord(n.withConfiguredAddress(found, detected))
+}
+
+// hides reports whether network.no_announce applies to addr. It does not to an address at a static relay.
+func (n *Node) hides(addr multiaddr.Multiaddr) bool {
+	return within(n.noAnnounce, addr) && !addrs.Lists(n.staticRelays, addrs.RelayOf(addr))
 }
 
 // truncateToRecord drops addresses until their signed peer record fits in description.MaxRecord. Public addresses are dropped last.

@@ -100,7 +100,7 @@ type NodeConfig struct {
 	Tags map[string]string `toml:"tags" reload:"true" flag:"tag" help:"labels advertised to all members, at most 512 bytes in total"`
 
 	// IdentityFile is the path of the Ed25519 key file, relative to the data directory. It may also be a PEM file from
-	// "openssl genpkey -algorithm ed25519".
+	// "openssl genpkey -algorithm ed25519", or hold the base64 text of kubo's Identity.PrivKey.
 	IdentityFile string `toml:"identity_file" default:"identity.key" help:"relative to the data directory"`
 }
 
@@ -147,17 +147,28 @@ type NetworkConfig struct {
 	// relayed connections. Profile local requires off.
 	Relay string `toml:"relay" choices:"auto,only,off" default:"auto" local:"off" flag:"relay" help:"whether peers may reach this node through relays"`
 
-	// RelayService makes this node relay connections between members, with no limit on duration or bytes. Enable it on a publicly
-	// reachable node. The relay carries all traffic of each relayed connection in both directions, and grants up to MaxPeers
+	// RelayService makes this node relay connections between members, with no limit on duration or bytes. Enable it on a node that
+	// they can all reach. The relay carries all traffic of each relayed connection in both directions, and grants up to MaxPeers
 	// reservations. It also serves AutoNAT v1, which other libp2p programs use to test their reachability.
-	RelayService bool `toml:"relay_service" flag:"relay-service" help:"act as a relay for other members; the node must be publicly reachable"`
+	RelayService bool `toml:"relay_service" flag:"relay-service" help:"act as a relay for other members; they must be able to reach this node"`
+
+	// StaticRelays lists the multiaddrs, with /p2p/, of up to 4 libp2p relays at which this node always keeps a reservation. They
+	// need not be members. Addresses through them are advertised even if NoAnnounce covers them. Invites carry the list, and a
+	// node without a list of its own uses that of its invite.
+	StaticRelays []string `toml:"static_relays" range:"0 to 256" flag:"static-relay" help:"multiaddrs of libp2p relays through which peers can reach this node"`
+
+	// Rendezvous lists the multiaddrs, with /p2p/, of up to 16 servers of a standard Kademlia DHT, such as that of IPFS. The node
+	// announces itself there and looks up the other members. It needs a private network. Anyone who knows the network's name and
+	// authority can then list the members' peer IDs and addresses.
+	Rendezvous []string `toml:"rendezvous" range:"0 to 256" flag:"rendezvous" help:"multiaddrs of DHT servers through which the members of a private network meet"`
 
 	// HolePunching upgrades relayed connections to direct ones where the NATs allow it.
 	HolePunching bool `toml:"hole_punching" default:"true" local:"false" help:"upgrade relayed connections to direct ones"`
 
 	// Bootstrap lists the nodes to join the network through, each as HOST:PORT or a multiaddr. With /p2p/, only that peer is
 	// accepted at the address; without it, every address of the name is tried. They are retried indefinitely. Leave it empty on the
-	// first node of a network or one that finds its peers by mDNS.
+	// first node of a network or one that finds its peers by mDNS. Comments after # are ignored. Addresses that a node cannot dial
+	// are skipped with a warning, unless there is no other.
 	Bootstrap []string `toml:"bootstrap" range:"0 to 256" reload:"true" flag:"bootstrap" help:"nodes to join through: HOST[:PORT] or multiaddrs"`
 
 	// Authorities lists the peer ids of the nodes whose access lists define who may join. An empty list makes the network open to

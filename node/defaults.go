@@ -5,6 +5,7 @@ package node
 import (
 	"slices"
 
+	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/container"
 )
@@ -28,11 +29,14 @@ func (c *Config) Effective() Config {
 	return e
 }
 
-// withMultiaddrs returns a copy of c in which the node's own addresses are multiaddrs.
+// withMultiaddrs returns a copy of c in which the node's own addresses are multiaddrs, and pasted lists are split.
 func (c *Config) withMultiaddrs() Config {
 	e := *c
 	for _, list := range []*[]string{&e.Network.Listen, &e.Network.Announce, &e.Network.AnnounceAdd} {
 		*list = addrs.ExpandHosts(*list)
+	}
+	for _, list := range []*[]string{&e.Network.Bootstrap, &e.Network.StaticRelays, &e.Network.Rendezvous} {
+		*list = bootstrap.SplitList(*list)
 	}
 	return e
 }

@@ -159,6 +159,9 @@ const (
 	CodeInboundBlocked       = "inbound-blocked"
 	CodeSymmetricNAT         = "symmetric-nat"
 	CodeRelayFull            = "relay-full"
+	CodeRelayUnusable        = "relay-unusable"
+	CodeRendezvousFailed     = "rendezvous-failed"
+	CodeConnectionLimit      = "connection-limit"
 	CodeNoRelay              = "no-relay"
 	CodeWrongAnnounce        = "wrong-announce"
 	CodeNoToken              = "no-token"
@@ -216,6 +219,7 @@ var explanations = [...]Explanation{
 	{CodeCannotRollBack, ExitConflict, 0, "release 0.2 would discard keys that this node keeps for a retired or silent member: set them again on a running node, or delete them"},
 	{CodeClockExhausted, ExitConflict, 409, "a writer has set the key's logical clock to its maximum, so the key cannot be overwritten"},
 	{CodeClockSkew, 0, 0, "wall clocks differ by membership.max_clock_skew or more: no write is lost or rejected, and a node whose clock is off deletes nothing by it, but displayed times are wrong and keys may expire late"},
+	{CodeConnectionLimit, 0, 0, "this node has refused connections in the last 5 minutes, because it has too many in total or with one address: raise network.max_peers"},
 	{CodeConsensusRefused, ExitConflict, 409, "the request to the voter group is impossible or unsafe now: the error says why"},
 	{CodeConsensusReplaced, ExitConflict, 409, "the voters have founded a group that does not continue the one this node knows, so its fencing tokens and record numbers mean nothing there: accept the new group with 'p2pnode consensus reset'"},
 	{CodeConsensusRolledBack, ExitConflict, 409, "the voters have lost log entries that a node had seen, as after a restore of their disks, and would repeat record numbers and fencing tokens: run 'p2pnode consensus recover' on the voter with the highest index"},
@@ -241,7 +245,6 @@ var explanations = [...]Explanation{
 	{CodeKeyExists, ExitConflict, 0, "an identity file already exists and is never overwritten; 'p2pnode init --new-identity' renames it and creates a new one"},
 	{CodeKeyPermissions, ExitResource, 0, "the identity file can be read by other users: run chmod 600 on it; if it may have been copied, create a new key with 'p2pnode init --new-identity'"},
 	{CodeKeyUnreadable, ExitResource, 0, "the current user cannot read or write the identity file"},
-	{CodeMemberBehind, 0, 0, "a member has been down, restarting or unable to store changes for so long that deletes which it may lack have been forgotten; it fetches the state afresh when it recovers, and no key is at risk: repair the member, or retire it"},
 	{CodeKeysAtRisk, 0, 0, "the writer of some shared keys is dead or has left and no node has adopted them; a trusted network keeps the writer's signed copy, but an open wan network drops it after membership.forget_after: set them again, or run a node with state.keep that may write them, is below its limit of adopted keys, and uses less than half of state.max_memory"},
 	{CodeKeysWithdrawn, 0, 0, "this node was offline for so long that its peers dropped its state; it withdrew its shared keys because they may have been deleted in the meantime: set the ones you still need again"},
 	{CodeLastHolder, ExitConflict, 409, "no other holder has confirmed that it has the topic's state: join the topic on another node first, or leave with --force"},
@@ -249,6 +252,7 @@ var explanations = [...]Explanation{
 	{CodeListenLost, ExitConflict, 0, "the node cannot listen on a configured address: the address does not belong to this machine, or permission was denied"},
 	{CodeLockHeld, ExitConflict, 409, "another session holds the lock, and the request did not ask to wait"},
 	{CodeMemberAlive, ExitConflict, 409, "a live member cannot be forgotten because it would rejoin immediately: stop it first, or revoke it"},
+	{CodeMemberBehind, 0, 0, "a member has been down, restarting or unable to store changes for so long that deletes which it may lack have been forgotten; it fetches the state afresh when it recovers, and no key is at risk: repair the member, or retire it"},
 	{CodeMemberSuspected, 0, 0, "a member has stopped sending heartbeats; it is declared dead unless it refutes the suspicion"},
 	{CodeMemberWithoutAuthority, 0, 0, "a member of a private network runs without authorities, so it serves all keys to any peer: restart it with --authority, or revoke it"},
 	{CodeMethodNotAllowed, ExitUsage, 405, "the API path exists but does not support that HTTP method"},
@@ -259,7 +263,7 @@ var explanations = [...]Explanation{
 	{CodeNoAuthority, ExitRefused, 403, "only an authority can change the access list: run the command on an authority"},
 	{CodeNoCoordinate, ExitNotFound, 404, "a member has no network coordinate: set network.coordinates = true on each node and restart it, then allow 10 s for the first measurement"},
 	{CodeNoQuorum, ExitUnreachable, 503, "the voter group has no leader, because it is not founded yet or a majority of the voters is not connected; a requested change may still take effect: 'p2pnode consensus status' names what is missing"},
-	{CodeNoRelay, ExitCheck, 0, "peers cannot connect to this node directly, and it knows no relay: run a publicly reachable node with --relay-service"},
+	{CodeNoRelay, ExitCheck, 0, "peers cannot connect to this node directly, and it knows no relay: run a publicly reachable node with --relay-service, or name any libp2p relay with --static-relay"},
 	{CodeNoSession, ExitNotFound, 404, "the session has expired, was closed or broken, or belongs to another node: stop using its locks, and open a new one"},
 	{CodeNoToken, ExitRefused, 401, "the API token is missing, unknown or revoked: 'p2pnode token create' makes one, and commands read it from the file named by P2PNODE_TOKEN_FILE"},
 	{CodeNoVoters, ExitUsage, 409, "locks, leader election and total order need a voter group: list the peer ids of 3 or 5 nodes in consensus.voters on every node"},
@@ -285,6 +289,8 @@ var explanations = [...]Explanation{
 	{CodeReadOnlyNotEnforced, ExitConflict, 409, "some members run a release before 0.4, which treats a read-only member as an ordinary one: upgrade or retire them"},
 	{CodeRecoveryBlocked, 0, 0, "this node started with an outdated or empty store and cannot recover its own writes from its peers: they exceed its quota or disk space, or neither side can dial the other; those peers reject its new writes until that is fixed"},
 	{CodeRelayFull, ExitCheck, 0, "peers cannot connect to this node directly, and every known relay is out of reservations: run another relay with --relay-service, or raise network.max_peers on the relay"},
+	{CodeRelayUnusable, ExitCheck, 0, "a relay is unreachable, refuses this node, or has no address that peers can dial: check network.static_relays, or give the relay its outside address with --announce-add"},
+	{CodeRendezvousFailed, 0, 0, "this node cannot announce itself in the DHT, and keeps trying: check that network.rendezvous names a running DHT server, and that the node has an address or a relay"},
 	{CodeReservedKey, ExitRefused, 403, "the key is reserved for the node's internal use: choose another key"},
 	{CodeRestoreIncomplete, ExitCheck, 0, "a part of the backup was not restored: fix the cause that the output names, and repeat the restore"},
 	{CodeRingChanged, ExitConflict, 409, "the ring has changed since the reported fingerprint, and this node may need more partitions: copy those of the next change from 'p2pnode ring watch', and report its fingerprint"},

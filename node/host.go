@@ -38,6 +38,9 @@ func (n *Node) makeHost(key crypto.PrivKey) error {
 	if err := n.resolveNetwork(key); err != nil {
 		return err
 	}
+	if err := n.resolveServers(); err != nil {
+		return err
+	}
 	listen, err := p2phost.Listenable(addrs.MustParse(n.cfg.Network.Listen), n.cfg.Network.ListenStrict, n.log)
 	if err != nil {
 		return err
@@ -90,7 +93,7 @@ func (n *Node) makeHost(key crypto.PrivKey) error {
 		options = append(options, libp2p.DisableRelay(),
 			libp2p.ForceReachabilityPublic(), libp2p.DisableIdentifyAddressDiscovery()) // avoids a reachability check every minute
 	} else {
-		n.nat = n.newNAT()
+		n.nat = n.newNAT(self)
 		options = append(options, n.nat.Options()...)
 	}
 	dialbackGater := n.gater // outside profile local, package dialback has a stricter rule of its own
@@ -105,12 +108,12 @@ func (n *Node) makeHost(key crypto.PrivKey) error {
 	if n.host, err = libp2p.New(append(options, libp2p.ConnectionGater(n.identityGater))...); err != nil {
 		return p2phost.ListenError(listen, err)
 	}
-	bare := n.host
-	if n.host, err = n.guardHost(bare); err != nil {
+	n.bare = n.host
+	if n.host, err = n.guardHost(n.bare); err != nil {
 		return err
 	}
 	if n.nat != nil {
-		if err := n.nat.Attach(bare); err != nil {
+		if err := n.nat.Attach(n.bare); err != nil {
 			return err
 		}
 	}

@@ -3,6 +3,7 @@ package node
 import (
 	"crypto/ed25519"
 	"crypto/x509"
+	"encoding/base64"
 	"encoding/pem"
 	"os"
 	"path/filepath"
@@ -12,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestLoadIdentityReadsPEM(t *testing.T) {
+func TestLoadIdentityReadsPEMAndBase64(t *testing.T) {
 	want := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	der, err := x509.MarshalPKCS8PrivateKey(want)
 	require.NoError(t, err)
@@ -26,7 +27,12 @@ func TestLoadIdentityReadsPEM(t *testing.T) {
 		}
 		return key.Raw()
 	}
-	for _, saved := range []string{text, "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n")} {
+	kubo := base64.StdEncoding.EncodeToString(append([]byte{8, 1, 18, 64}, want...))
+	_, err = load(kubo[:60])
+	require.ErrorContains(t, err, "base64 text is damaged")
+	_, err = load(`{"private_key": "` + kubo + `"}`)
+	require.ErrorContains(t, err, "only the base64 value")
+	for _, saved := range []string{kubo, `"` + kubo + "\"\r\n", kubo[:76] + "\n" + kubo[76:], text, "\ufeff" + strings.ReplaceAll(text, "\n", "\r\n")} {
 		got, err := load(saved)
 		require.NoError(t, err)
 		require.Equal(t, []byte(want), got)

@@ -97,7 +97,7 @@ func (n *Node) setAsideForeignState(key crypto.PrivKey) error {
 func (n *Node) admissionFeature() feature.Feature {
 	a := &n.admission
 	a.Gate, a.Replica, a.Seeds, a.Log = n.gate, n.replica, n.cfg.Network.Bootstrap, n.log
-	a.Dials = n.privateDials
+	a.Dials, a.StaticRelays = n.privateDials, n.staticRelays
 	a.Retire = func(ctx context.Context, id peer.ID) (bool, error) {
 		done, err := n.RemoveMember(ctx, id, RemoveOptions{Mode: RemoveRetire})
 		return len(done.Warnings) > 0 || slices.ContainsFunc(done.Topics, func(t TopicRemoval) bool { return t.Kept > 0 }), err

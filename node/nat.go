@@ -12,6 +12,7 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/relay"
 	"github.com/multiformats/go-multiaddr"
 
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/description"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
@@ -67,14 +68,15 @@ const (
 	NATVaries = nat.MappingVaries // endpoint-dependent: peers cannot predict the port
 )
 
-func (n *Node) newNAT() *nat.Manager {
+func (n *Node) newNAT(self peer.ID) *nat.Manager {
 	c := &n.cfg.Network
 	return nat.New(nat.Config{
 		Network: c.Name, Announce: addrs.MustParse(c.Announce),
 		AnnounceAdd: slices.DeleteFunc(addrs.MustParse(c.AnnounceAdd), addrs.ForBrowsers), // these do not make the node reachable for nodes
 		RelayOff:    c.Relay == RelayOff, RelayOnly: c.Relay == RelayOnly, RelayService: c.RelayService,
 		HolePunching: c.HolePunching, PortMapping: c.UPnP,
-		Interfaces: n.interfaces, RelayMembers: n.relayMembers, Logger: n.log,
+		Interfaces: n.interfaces, RelayMembers: n.relayMembers, Dial: n.dialServer, Hidden: n.hides, Logger: n.log,
+		StaticRelays: slices.DeleteFunc(slices.Clone(n.staticRelays), func(r peer.AddrInfo) bool { return r.ID == self }),
 	})
 }
 
@@ -131,17 +133,11 @@ func (m membersOnly) AllowConnect(from peer.ID, _ multiaddr.Multiaddr, to peer.I
 func (n *Node) isMember(p peer.ID) bool {
 	ctx, cancel := context.WithTimeout(context.Background(), identifyTimeout)
 	defer cancel()
-	ids := n.nat.IDService()
-	for _, conn := range n.host.Network().ConnsToPeer(p) {
-		select {
-		case <-ids.IdentifyWait(conn):
-		case <-ctx.Done():
-		}
-	}
+	n.awaitIdentify(ctx, n.host.Network().ConnsToPeer(p)...)
 	return n.gate.Admits(p) && addrs.SupportsNetwork(n.host, p, n.cfg.Network.Name)
 }
 
-// relayMembers returns the live, public members that advertise a relay. It returns nil until the node is ready.
+// relayMembers returns the live members that advertise a relay and a direct address. It returns nil until the node is ready.
 func (n *Node) relayMembers(ctx context.Context) (relays []peer.AddrInfo) {
 	if !feature.Closed(n.ready) {
 		return nil
@@ -150,13 +146,20 @@ func (n *Node) relayMembers(ctx context.Context) (relays []peer.AddrInfo) {
 	if err != nil {
 		return nil
 	}
+	members = slices.DeleteFunc(members, func(m replica.Member) bool {
+		return m.Self || m.Status != "alive" || m.Tags[description.RelayTag] == ""
+	})
+	if len(members) == 0 {
+		return nil
+	}
 	reach, err := n.Reach(ctx)
 	if err != nil {
 		return nil
 	}
 	for _, m := range members {
-		if m.Status == "alive" && m.Tags[description.RelayTag] != "" && m.ID != n.info.ID && reach[m.ID].Status == ReachPublic {
-			relays = append(relays, peer.AddrInfo{ID: m.ID, Addrs: reach[m.ID].Addrs})
+		direct := multiaddr.FilterAddrs(reach[m.ID].Addrs, addrs.Direct)
+		if len(direct) > 0 {
+			relays = append(relays, peer.AddrInfo{ID: m.ID, Addrs: direct})
 		}
 	}
 	return relays

@@ -149,7 +149,7 @@ func (n *Node) Netcheck(ctx context.Context, about peer.ID) (Netcheck, error) {
 		Bootstrap:  slices.Concat(n.bootstrap.Addrs(), n.admission.PendingAddrs()),
 		Configured: addrs.MustParse(slices.Concat(n.cfg.Network.Announce, n.cfg.Network.AnnounceAdd)),
 		Local:      n.cfg.Profile == ProfileLocal, RelayOff: n.cfg.Network.Relay == RelayOff, MaxClockSkew: n.cfg.Membership.MaxClockSkew,
-		Connect: n.Connect, AccessProblems: n.currentAccessProblems,
+		NoHolePunching: !n.cfg.Network.HolePunching, Connect: n.Connect, AccessProblems: n.currentAccessProblems,
 	}
 	c, err := checker.Run(ctx, about)
 	if err != nil {

@@ -15,7 +15,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -79,6 +78,7 @@ type Node struct {
 	log           *slog.Logger
 	info          Info
 	host          host.Host
+	bare          host.Host               // host without the gate
 	gater         connmgr.ConnectionGater // restricts what the profile may dial; nil allows everything
 	privateDials  *hostaddr.Gater         // the gater of profile wan, or nil
 	identityGater *replica.TwinGater      // the host's gater, which wraps gater
@@ -97,6 +97,8 @@ type Node struct {
 	nat        *nat.Manager                          // nil in profile local
 	closeRelay func() error                          // stops the relay service; nil if there is none
 	listening  atomic.Pointer[[]multiaddr.Multiaddr] // the host's listen addresses; nil until it is created
+
+	staticRelays, dhtServers []peer.AddrInfo // see resolveServers
 
 	refused       p2phost.Refusals
 	pubsub        p2phost.Gossip
@@ -184,6 +186,7 @@ func newNode(cfg Config, opts Options) *Node {
 		n.log = slog.New(slog.DiscardHandler)
 	}
 	n.address.Setting, n.address.Dir, n.address.Log = hostaddr.Setting(cfg.Network.Address), cfg.DataDir, n.log
+	n.refused.MaxPeers, n.refused.Log = cfg.Network.MaxPeers, n.log
 	n.info = Info{
 		Name: cfg.Node.Name, Network: cfg.Network.Name, Profile: cfg.Profile,
 		Version: opts.Version, Home: cfg.DataDir, Started: time.Now(), MaxClockSkew: cfg.Membership.MaxClockSkew,
@@ -272,7 +275,7 @@ func (n *Node) makeComponents() error {
 	cfg.Description = n.loadDescription(description.InitialAddrs(n.host))
 	cfg.Store = n.store
 	cfg.Gater, cfg.Inspector = n.identityGater, &n.pubsub.Inspector
-	cfg.Gate = n.gate
+	cfg.Gate, cfg.KeepNonMember = n.gate, n.usesAsServer
 	if cfg.AwaitList, err = n.awaitsList(); err != nil {
 		return err
 	}
@@ -312,7 +315,7 @@ func (n *Node) makeComponents() error {
 // learn.
 func (n *Node) firstSyncTimeout() time.Duration {
 	switch {
-	case n.hasKnownPeers():
+	case n.hasKnownPeers(), n.joinsByRendezvous():
 		return firstSync
 	case n.cfg.Network.MDNS && !n.info.NewKey:
 		return linkSync
@@ -324,7 +327,8 @@ func (n *Node) firstSyncTimeout() time.Duration {
 // expectation describes the peers that this node waits for before it is current. Call it before the first write.
 func (n *Node) expectation() (*join.Expectation, error) {
 	e := &join.Expectation{
-		HasSeeds: func() bool { return n.bootstrap.State().Wanted > 0 }, Dialled: n.refused.Dialled.Load,
+		HasSeeds: func() bool { return n.bootstrap.State().Wanted > 0 || n.joinsByRendezvous() },
+		Dialled:  n.refused.Dialled.Load,
 	}
 	if n.cfg.Network.MDNS {
 		e.Discovery = linkSync
@@ -342,9 +346,8 @@ func (n *Node) expectation() (*join.Expectation, error) {
 // hasKnownPeers reports whether this node has a peer to dial. The first node of a network may list itself as a bootstrap
 // peer.
 func (n *Node) hasKnownPeers() bool {
-	self := "/p2p/" + n.info.ID.String()
-	return len(n.cachedPeers) > 0 ||
-		slices.ContainsFunc(n.cfg.Network.Bootstrap, func(addr string) bool { return !strings.HasSuffix(addr, self) })
+	seeds, _ := bootstrap.ParseSeeds(n.cfg.Network.Bootstrap) // validated at startup
+	return len(n.cachedPeers) > 0 || slices.ContainsFunc(seeds, func(seed peer.AddrInfo) bool { return seed.ID != n.info.ID })
 }
 
 func (n *Node) makeBootstrap() error {
@@ -360,6 +363,7 @@ func (n *Node) newDialer(list []string) (*bootstrap.Dialer, error) {
 	if err != nil {
 		return nil, err
 	}
+	n.warnSkipped("network.bootstrap", list)
 	cfg := bootstrap.DefaultConfig()
 	cfg.Addrs, cfg.Foreign, cfg.Logger = addrs, n.networkFilter.Reason, n.log
 	cfg.Resolver = n.privateDials.Resolver()

@@ -80,6 +80,7 @@ func (n *Node) Join(ctx context.Context, seeds ...string) error {
 	if err != nil {
 		return err
 	}
+	n.warnSkipped("seeds", seeds)
 	attempts, cancel := context.WithTimeout(ctx, joinTimeout)
 	defer cancel()
 	var mu sync.Mutex

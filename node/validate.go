@@ -129,7 +129,10 @@ func (v *validator) network(c *NetworkConfig, profile string) {
 	}
 	v.announce(c)
 	v.browsers(c)
-	for _, s := range c.Bootstrap {
+	v.servers("network.static_relays", c.StaticRelays, maxStaticRelays)
+	v.servers("network.rendezvous", c.Rendezvous, maxRendezvous)
+	seeds, _ := bootstrap.Dialable(c.Bootstrap)
+	for _, s := range seeds {
 		if _, err := bootstrap.ParseSeed(s); err != nil {
 			v.faults = append(v.faults, Fault{Field: "network.bootstrap", Value: strconv.Quote(s), Want: err.Error(), Err: err})
 		}
@@ -170,6 +173,8 @@ func (v *validator) relay(c *NetworkConfig, profile string) {
 	const local = "must be false in profile local: no traffic may leave the machine"
 	v.require(c.Relay == RelayOff || profile != ProfileLocal, "network.relay", strconv.Quote(c.Relay), "must be off in profile local: no traffic may leave the machine")
 	v.require(!c.RelayService || profile != ProfileLocal, "network.relay_service", "true", local)
+	v.require(len(c.StaticRelays) == 0 || c.Relay != RelayOff, "network.static_relays", fmt.Sprintf("%q", c.StaticRelays),
+		"must be empty when network.relay is off, as in profile local")
 	v.require(!c.HolePunching || profile != ProfileLocal, "network.hole_punching", "true", local)
 	v.require(!c.RelayService || c.Relay != RelayOnly, "network.relay_service", "true", "must be false when network.relay is only: a relay must be directly reachable")
 }

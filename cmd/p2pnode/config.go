@@ -165,8 +165,10 @@ func (a *app) loadLayers(file string, flags *pflag.FlagSet) (node.Config, layers
 	if err != nil {
 		return node.Config{}, l, fmt.Errorf("read configuration: %w", err)
 	}
-	if slices.ContainsFunc(cfg.Network.Bootstrap, isInvite) { // it could pass for a host name, and be logged and looked up
-		return node.Config{}, l, node.NewError(node.CodeBadConfig, nil, "network.bootstrap: an invite is not an address", inviteHint)
+	for _, key := range peerLists {
+		if slices.ContainsFunc(told.Strings(key), isInvite) { // it could pass for a host name, and be logged and looked up
+			return node.Config{}, l, node.NewError(node.CodeBadConfig, nil, key+": an invite is not an address", inviteHint)
+		}
 	}
 	cfg.DataDir = paths.Data
 	for _, s := range settings() {

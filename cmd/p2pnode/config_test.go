@@ -197,3 +197,18 @@ func TestVariablesOfLockRunAreKnown(t *testing.T) {
 	require.NoError(t, err)
 	require.NotContains(t, warnings, "P2PNODE_LOCK")
 }
+
+func TestOnlyListsOfPeersHaveComments(t *testing.T) {
+	byKey := map[string]setting{}
+	for _, s := range settings() {
+		byKey[s.key] = s
+	}
+	for _, key := range peerLists {
+		got, err := byKey[key].parse("# two seeds\na:1 [::1]:2 # in the office\n")
+		require.NoError(t, err)
+		require.Equal(t, []string{"a:1", "[::1]:2"}, got, key)
+	}
+	got, err := byKey["state.keep"].parse("a#b")
+	require.NoError(t, err)
+	require.Equal(t, "a#b", got)
+}

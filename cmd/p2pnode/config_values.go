@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/input"
 )
@@ -15,6 +16,9 @@ import (
 // This file parses the value of a setting. Flags, environment variables and config.toml all use it.
 
 var durationType, prefixListType = reflect.TypeFor[time.Duration](), reflect.TypeFor[node.PrefixList]()
+
+// peerLists are the settings that take the addresses of other peers, which may be pasted with comments.
+var peerLists = []string{"network.bootstrap", "network.static_relays", "network.rendezvous"}
 
 // isList reports whether config.toml writes a value of type t as a list.
 func isList(t reflect.Type) bool { return t.Kind() == reflect.Slice || t == prefixListType }
@@ -28,6 +32,9 @@ func (s setting) parse(texts ...string) (any, error) {
 	case reflect.Slice:
 		if s.typ.Elem().Kind() == reflect.Int {
 			return parseNumbers(texts)
+		}
+		if slices.Contains(peerLists, s.key) {
+			texts = bootstrap.SplitList(texts)
 		}
 		return input.List(texts...), nil
 	case reflect.Map:

@@ -9,6 +9,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/spf13/cobra"
 
+	"github.com/p2pnode/p2pnode/bootstrap"
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/node/api"
 )
@@ -63,6 +64,9 @@ func (a *app) showID(info api.NodeInfo, addrs bool) error {
 	case a.json:
 		return a.writeJSON(map[string]any{"id": info.ID})
 	case addrs:
+		if seeds, _ := bootstrap.ParseSeeds(info.Addrs); len(seeds) == 0 {
+			a.warn("this node advertises no address that another node can dial", "give it one with --announce-add or --static-relay")
+		}
 		for _, addr := range info.Addrs {
 			a.printf("%s\n", addr)
 		}

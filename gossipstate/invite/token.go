@@ -36,7 +36,7 @@ const (
 	maxText     = 16 << 10
 )
 
-// The protobuf fields of a token. A fieldAddr belongs to the fieldPeer before it.
+// The protobuf fields of a token. A fieldAddr belongs to the fieldPeer before it, and a fieldRelayAddr to the fieldRelay.
 const (
 	fieldSeed protowire.Number = iota + 1
 	fieldNetwork
@@ -45,6 +45,8 @@ const (
 	fieldPeer
 	fieldAddr
 	fieldName
+	fieldRelay
+	fieldRelayAddr
 )
 
 // Token is an invite as its holder has it. Printing one does not reveal its secret; only Encode does.
@@ -54,6 +56,7 @@ type Token struct {
 	Peers       []peer.AddrInfo // members to ask; one without an ID is identified first
 	Expires     time.Time       // in whole seconds; the authority's record decides
 	Name        string          // that the joiner gets, or ""; the authority's record decides
+	Relays      []peer.AddrInfo // at which a joining node keeps reservations; they need not be members
 
 	key ed25519.PrivateKey
 }
@@ -97,6 +100,12 @@ func (t Token) Encode() string {
 	}
 	if t.Name != "" {
 		add(fieldName, []byte(t.Name))
+	}
+	for _, relay := range t.Relays {
+		add(fieldRelay, []byte(relay.ID))
+		for _, addr := range relay.Addrs {
+			add(fieldRelayAddr, addr.Bytes())
+		}
 	}
 	return prefix + base64.RawURLEncoding.EncodeToString(append(b, checksum(b)...))
 }
@@ -160,10 +169,20 @@ func (t *Token) setField(field protowire.Number, value []byte) (err error) {
 		}
 		t.Peers = append(t.Peers, peer.AddrInfo{ID: id})
 	case fieldAddr:
-		if addr, unknown := multiaddr.NewMultiaddrBytes(value); unknown == nil && len(t.Peers) > 0 {
-			last := &t.Peers[len(t.Peers)-1]
-			last.Addrs = append(last.Addrs, addr)
-		}
+		addToLast(t.Peers, value)
+	case fieldRelay:
+		id, err = peer.IDFromBytes(value)
+		t.Relays = append(t.Relays, peer.AddrInfo{ID: id})
+	case fieldRelayAddr:
+		addToLast(t.Relays, value)
 	}
 	return err
+}
+
+// addToLast adds a binary multiaddr to the last of the peers.
+func addToLast(peers []peer.AddrInfo, value []byte) {
+	if addr, unknown := multiaddr.NewMultiaddrBytes(value); unknown == nil && len(peers) > 0 {
+		last := &peers[len(peers)-1]
+		last.Addrs = append(last.Addrs, addr)
+	}
 }

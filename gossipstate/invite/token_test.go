@@ -16,6 +16,7 @@ func sampleToken() Token {
 	t, authority := New(), replica.PeerOf(New().Key())
 	t.Network, t.Authorities, t.Expires = "shop", []peer.ID{authority}, time.Unix(1_800_000_000, 0)
 	t.Peers = []peer.AddrInfo{{ID: authority, Addrs: []multiaddr.Multiaddr{multiaddr.StringCast("/ip4/127.0.0.1/tcp/4747")}}}
+	t.Relays = []peer.AddrInfo{{ID: replica.PeerOf(New().Key()), Addrs: []multiaddr.Multiaddr{multiaddr.StringCast("/ip4/127.0.0.1/tcp/4001")}}}
 	return t
 }
 

@@ -85,6 +85,9 @@ func (r *Replica) exchangeLists(ctx context.Context, c network.Conn) bool {
 	defer cancel()
 	p := c.RemotePeer()
 	known := r.gate.Admits(p)
+	if !known && r.cfg.KeepNonMember != nil && r.cfg.KeepNonMember(ctx, c) {
+		return false
+	}
 	if !known && (r.gate.holdsList() || c.Stat().Direction == network.DirInbound) { // without a list, members look like non-members
 		if r.gate.denied(p) {
 			r.disconnect(p, "told", c)

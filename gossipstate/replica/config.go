@@ -4,6 +4,7 @@ package replica
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/connmgr"
+	"github.com/libp2p/go-libp2p/core/network"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
@@ -99,6 +101,10 @@ type Config struct {
 	// OwnsHost means that the host and pubsub serve only this network. The replica then disconnects non-members, and closes
 	// connections that it has no room for. With the default, false, it never closes a connection.
 	OwnsHost bool
+	// KeepNonMember reports whether a new connection to a non-member stays open despite OwnsHost, as that to a relay must. No
+	// lists are exchanged on it, and the Gate still refuses its streams. It is called concurrently, and may block until the
+	// context ends. The default, nil, keeps none.
+	KeepNonMember func(context.Context, network.Conn) bool
 	// AwaitList applies to a configured authority that has published before. If its own access list is missing from the store or
 	// damaged, it publishes nothing until a peer or an Import has restored the list. With the default, false, the authority starts with
 	// its stored list if only other records are damaged, and otherwise with an empty list.

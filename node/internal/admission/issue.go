@@ -31,6 +31,7 @@ const (
 	// choice before the first member joins. Guesses that keep it short enough to paste.
 	tokenPeers               = 3
 	issuerAddrs, memberAddrs = 3, 1
+	relayAddrs               = 4
 )
 
 // Options mirrors node.InviteOptions.
@@ -46,6 +47,7 @@ type Options struct {
 // Create lists a new invite and returns its token. addrs are those that the members advertise, chosen ones first.
 func (s *Service) Create(ctx context.Context, o Options, addrs map[peer.ID][]multiaddr.Multiaddr) (invite.Token, error) {
 	o.Expires, o.Uses = cmp.Or(o.Expires, time.Hour), cmp.Or(o.Uses, 1)
+	o.Addrs, _ = bootstrap.Dialable(o.Addrs)
 	given, err := bootstrap.ParseSeeds(o.Addrs)
 	switch {
 	case o.Expires < time.Second || o.Expires > maxLifetime:
@@ -91,10 +93,33 @@ func (s *Service) Create(ctx context.Context, o Options, addrs map[peer.ID][]mul
 			Name: o.Name, ReadOnly: o.ReadOnly,
 		}), nil
 	})
-	if err == nil && len(given) == 0 {
+	if err != nil {
+		return t, err
+	}
+	if len(given) == 0 {
 		t.Peers, err = s.contacts(ctx, addrs)
 	}
+	s.addRelays(&t, len(given) == 0)
 	return t, err
+}
+
+// addRelays puts the static relays into t. With detected addresses, it also makes sure that the token leads to this
+// node through each, because a relay may be down just now.
+func (s *Service) addRelays(t *invite.Token, detected bool) {
+	for _, relay := range s.StaticRelays {
+		if public := multiaddr.FilterAddrs(relay.Addrs, isPublic); len(public) > 0 {
+			relay.Addrs = public
+		}
+		relay.Addrs = addrrank.Best(relay.Addrs, relayAddrs)
+		t.Relays = append(t.Relays, relay)
+		if !detected || relay.ID == s.Host.ID() {
+			continue
+		}
+		self := &t.Peers[0]
+		if !slices.ContainsFunc(self.Addrs, func(a multiaddr.Multiaddr) bool { return addrs.RelayOf(a) == relay.ID }) {
+			self.Addrs = append(self.Addrs, addrs.Circuits(relay)...)
+		}
+	}
 }
 
 // contacts returns this node and a few permanent members, preferring those with a public address and those known to forward requests.

@@ -21,6 +21,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node/input"
+	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 	"github.com/p2pnode/p2pnode/node/internal/storage"
 )
@@ -41,6 +42,7 @@ type Record struct {
 	Invite      string   `json:"invite,omitempty"`  // the ID of the latest invite that the node was started with
 	Joining     bool     `json:"joining,omitempty"` // no invite has admitted it yet, so another may replace the record
 	NodeName    string   `json:"name,omitempty"`    // the name that the invite gives this node
+	Relays      []string `json:"relays,omitempty"`  // the static relays in the latest invite
 }
 
 // Settings are the parts of the configuration that choose the network.
@@ -92,6 +94,9 @@ func Resolve(s Settings, self peer.ID) (n Network, err error) {
 		n.Invite, n.NodeName, n.renewed = invite.ID(t.Key()), cmp.Or(t.Name, n.NodeName), true
 	case t == nil && s.Private && len(n.Authorities) == 0:
 		n.Authorities = []string{self.String()}
+	}
+	if n.Token != nil {
+		n.Relays = addrs.WithIDs(n.Token.Relays)
 	}
 	if s.Name != defaultNetwork && s.Name != n.Name {
 		if n.Name != "" && (n.Token != nil || len(s.Authorities) == 0) {

@@ -20,6 +20,7 @@ import (
 	"github.com/p2pnode/p2pnode/discovery"
 	"github.com/p2pnode/p2pnode/gossipstate/invite"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/description"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 	"github.com/p2pnode/p2pnode/node/internal/hostaddr"
@@ -34,6 +35,8 @@ type Service struct {
 	Seeds   []string        // network.bootstrap
 	Dials   *hostaddr.Gater // may be nil
 	Log     *slog.Logger
+	// StaticRelays are put into every invite.
+	StaticRelays []peer.AddrInfo
 	// Retire retires a member, and reports whether any shared key that it wrote remains.
 	Retire func(context.Context, peer.ID) (keysRemain bool, err error)
 
@@ -77,16 +80,11 @@ func (s *Service) Waiting() (p feature.Problem, waits bool) {
 }
 
 // PendingAddrs returns the addresses in the invite, with their peer IDs, until it has admitted this node.
-func (s *Service) PendingAddrs() (all []string) {
+func (s *Service) PendingAddrs() []string {
 	if _, waits := s.Waiting(); !waits {
 		return nil
 	}
-	for _, p := range s.Token.Peers {
-		for _, addr := range p.Addrs {
-			all = append(all, addr.String()+"/p2p/"+p.ID.String())
-		}
-	}
-	return all
+	return addrs.WithIDs(s.Token.Peers)
 }
 
 // permitDials lets a node of profile wan dial the private addresses in its invite, for members without a public one.

@@ -94,7 +94,8 @@ func (g *Gater) Permit(given ...multiaddr.Multiaddr) {
 		return
 	}
 	for _, addr := range given {
-		if ip, restricted := g.restricts(addr); restricted {
+		host := addr[:min(len(addr), 1)] // of a circuit address, the relay's
+		if ip, restricted := g.restricts(host); restricted {
 			g.permitted.Add(ip, struct{}{})
 		}
 	}

@@ -25,12 +25,18 @@ func (b *Seeds) Feature(rep *replica.Replica) feature.Feature {
 	}}
 }
 
-// FirstSync reports whether the node has synced since it started with that many remembered peers.
-func (b *Seeds) FirstSync(rep *replica.Replica, remembered int) feature.Feature {
+// FirstSync reports whether the node has synced since it started with that many remembered peers. A node that joins by
+// rendezvous needs that sync even without bootstrap peers.
+func (b *Seeds) FirstSync(rep *replica.Replica, remembered int, rendezvous bool) feature.Feature {
 	report := func(ctx context.Context, r *feature.Report) error {
 		synced, err := rep.Synced(ctx)
 		synced = synced && rep.Contacts()[0].State != replica.ContactSyncing
-		r.Add(syncCheck(synced, b.State(), remembered))
+		c := syncCheck(synced, b.State(), remembered)
+		if rendezvous && !synced && c.Status == feature.CheckOK {
+			c.Status, c.Detail = feature.CheckFail, "no sync with a peer yet; looking for members in the DHT"
+			c.Hint = "check that a member runs with --rendezvous, the same network name and the same authority"
+		}
+		r.Add(c)
 		return err
 	}
 	return feature.Feature{Report: report, Ready: report}

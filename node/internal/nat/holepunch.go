@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -55,6 +56,8 @@ type holePuncher struct {
 	wg   sync.WaitGroup // background retries and closes
 
 	failed chan struct{} // holds a token after a failed attempt
+	offers *lru.Cache[peer.ID, offer]
+	public func() []multiaddr.Multiaddr // set by start
 
 	mu       sync.Mutex
 	host     host.Host
@@ -65,7 +68,8 @@ type holePuncher struct {
 }
 
 func newHolePuncher(log *slog.Logger) *holePuncher {
-	return &holePuncher{log: log, done: make(chan struct{}), failed: make(chan struct{}, 1), retrying: map[peer.ID]bool{}}
+	offers, _ := lru.New[peer.ID, offer](maxPunches) // the size is valid
+	return &holePuncher{log: log, offers: offers, done: make(chan struct{}), failed: make(chan struct{}, 1), retrying: map[peer.ID]bool{}}
 }
 
 // identifyHost is a host that exposes its identify service.
@@ -74,24 +78,24 @@ type identifyHost interface {
 	IDService() identify.IDService
 }
 
-// punchHost resets the hole punching service's streams when the service closes. Otherwise Close would wait a minute for a
-// silent peer.
-type punchHost struct{ host.Host }
+// resettingHost resets a stream when the context that opened it ends. libp2p's hole puncher and relay client would
+// otherwise wait a minute for a silent peer.
+type resettingHost struct{ host.Host }
 
-func (h punchHost) NewStream(ctx context.Context, id peer.ID, protocols ...protocol.ID) (network.Stream, error) {
+func (h resettingHost) NewStream(ctx context.Context, id peer.ID, protocols ...protocol.ID) (network.Stream, error) {
 	s, err := h.Host.NewStream(ctx, id, protocols...)
 	if err != nil {
 		return nil, err
 	}
-	return punchStream{s, context.AfterFunc(ctx, func() { _ = s.Reset() })}, nil // ctx ends when the service closes
+	return resettingStream{s, context.AfterFunc(ctx, func() { _ = s.Reset() })}, nil
 }
 
-type punchStream struct {
+type resettingStream struct {
 	network.Stream
 	closed func() bool
 }
 
-func (s punchStream) Close() error {
+func (s resettingStream) Close() error {
 	s.closed()
 	return s.Stream.Close()
 }
@@ -103,11 +107,11 @@ func (p *holePuncher) start(h identifyHost, public func() []multiaddr.Multiaddr)
 	if p.service != nil || len(public()) == 0 {
 		return
 	}
-	p.host = h
+	p.host, p.public = h, public
 	h.Network().Notify(&network.NotifyBundle{ConnectedF: p.connected})
 	var err error
-	p.service, err = holepunch.NewService(punchHost{h}, h.IDService(), public,
-		holepunch.WithTracer(p), holepunch.DirectDialTimeout(punchTimeout))
+	p.service, err = holepunch.NewService(resettingHost{h}, h.IDService(), public,
+		holepunch.WithTracer(p), holepunch.WithAddrFilter(p), holepunch.DirectDialTimeout(punchTimeout))
 	if err != nil {
 		p.log.Warn("cannot start hole punching; connections stay relayed", "error", err)
 		return

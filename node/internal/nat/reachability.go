@@ -19,7 +19,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	basichost "github.com/libp2p/go-libp2p/p2p/host/basic"
 	"github.com/libp2p/go-libp2p/p2p/host/eventbus"
-	"github.com/libp2p/go-libp2p/p2p/protocol/identify"
+	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/proto"
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
@@ -41,9 +41,13 @@ type Config struct {
 
 	RelayOff     bool // neither accept nor dial relayed connections
 	RelayOnly    bool // assume that the host is not directly reachable
-	RelayService bool // the host runs a relay, and is therefore public
+	RelayService bool // the host runs a relay
 	HolePunching bool
 	PortMapping  bool // ask the gateway to forward the listen ports
+
+	StaticRelays []peer.AddrInfo                            // always used, whatever the reachability
+	Dial         func(context.Context, peer.AddrInfo) error // connects to a relay
+	Hidden       func(multiaddr.Multiaddr) bool             // reports whether an address must not be advertised
 
 	Interfaces   *Interfaces
 	RelayMembers func(context.Context) []peer.AddrInfo // returns the members that run a relay
@@ -51,20 +55,22 @@ type Config struct {
 }
 
 // Manager determines whether peers can reach a host, and publishes the result to the components that depend on it:
-// AutoRelay, the hole puncher and the DHT. It is safe for concurrent use.
+// the relay reservations, the hole puncher and the DHT. It is safe for concurrent use.
 //
 // libp2p would use AutoNAT v1, which gives its first result only after 30 s and treats any NAT that lets a dial-back through
 // as open. Instead, Manager assumes that a host is behind a NAT if peers observe an address that none of its interfaces has.
 // Such a host is private until AutoNAT v2 confirms one of its addresses.
 type Manager struct {
 	cfg     Config
-	relays  *relayFinder
+	relays  *relayKeeper
 	punches *holePuncher
 
 	host       atomic.Pointer[confirmingHost] // nil until Attach
 	events     event.Subscription
 	emitter    event.Emitter
 	portMapper atomic.Pointer[portMapper] // nil if port mapping is disabled
+
+	distantRelay bool // a relay has been met beyond a NAT or at a public address; only Run uses it
 
 	mu       sync.Mutex
 	observed observations
@@ -80,7 +86,8 @@ type confirmingHost interface {
 
 // New returns a Manager. Create the host with its Options, then call Attach and Run.
 func New(cfg Config) *Manager {
-	return &Manager{cfg: cfg, relays: newRelayFinder(cfg.Network, cfg.RelayMembers), punches: newHolePuncher(cfg.Logger)}
+	punches := newHolePuncher(cfg.Logger)
+	return &Manager{cfg: cfg, relays: newRelayKeeper(&cfg, punches), punches: punches}
 }
 
 // Options returns the libp2p options that the host must be created with.
@@ -100,7 +107,7 @@ func (r *Manager) Options() []libp2p.Option {
 	if r.cfg.RelayOff {
 		return append(options, libp2p.DisableRelay())
 	}
-	return append(options, r.relays.option())
+	return options
 }
 
 // disableAutoNATv1 forces reachability to Unknown, so that AutoNAT v1 never publishes a result. This package publishes its
@@ -119,7 +126,6 @@ func (r *Manager) Attach(h host.Host) (err error) {
 	}
 	r.events, err = h.EventBus().Subscribe([]any{
 		new(event.EvtPeerIdentificationCompleted), new(event.EvtHostReachableAddrsChanged), new(event.EvtLocalAddressesUpdated),
-		new(event.EvtAutoRelayAddrsUpdated),
 	}, eventbus.Name("p2pnode/reachability"), eventbus.BufSize(256))
 	if err != nil {
 		return fmt.Errorf("reachability: %w", err)
@@ -127,8 +133,11 @@ func (r *Manager) Attach(h host.Host) (err error) {
 	if r.emitter, err = h.EventBus().Emitter(new(event.EvtLocalReachabilityChanged), eventbus.Stateful); err != nil {
 		return fmt.Errorf("reachability: %w", err)
 	}
+	if r.relays.emitter, err = h.EventBus().Emitter(new(event.EvtAutoRelayAddrsUpdated), eventbus.Stateful); err != nil {
+		return fmt.Errorf("reachability: %w", err)
+	}
 	r.host.Store(&c)
-	r.relays.attach(h)
+	r.relays.host = h
 	return nil
 }
 
@@ -137,24 +146,34 @@ func (r *Manager) Run(ctx context.Context) error {
 	defer r.events.Close()
 	defer r.emitter.Close()
 	defer r.punches.close()
-	var rechecks sync.WaitGroup
-	defer rechecks.Wait()
-	rechecks.Go(func() { r.recheckLoop(ctx) })
+	var loops sync.WaitGroup
+	defer loops.Wait()
+	loops.Go(func() { r.relays.run(ctx) })
+	loops.Go(func() { r.recheckLoop(ctx) })
 	for {
 		r.update()
 		select {
 		case <-ctx.Done():
 			return nil
 		case e := <-r.events.Out():
-			switch e := e.(type) {
-			case event.EvtPeerIdentificationCompleted:
+			if e, ok := e.(event.EvtPeerIdentificationCompleted); ok {
 				r.observe(e)
-				r.relays.peerIdentified(e.Peer)
-			case event.EvtAutoRelayAddrsUpdated:
-				r.relays.setReservations(e.RelayAddrs)
+				r.meetRelay(e)
 			}
 		}
 	}
+}
+
+// meetRelay starts a search if the identified peer is a relay.
+func (r *Manager) meetRelay(e event.EvtPeerIdentificationCompleted) {
+	if !slices.Contains(e.Protocols, proto.ProtoIDv2Hop) || addrs.IsCircuit(e.Conn.RemoteMultiaddr()) {
+		return
+	}
+	translated := e.ObservedAddr != nil && !r.cfg.Interfaces.Own(e.ObservedAddr, time.Now())
+	if translated || publicAndDirect(e.Conn) {
+		r.distantRelay = true
+	}
+	r.relays.notify()
 }
 
 // observe records the address at which a peer observed this host.
@@ -185,6 +204,9 @@ func (r *Manager) update() {
 	if r.cfg.HolePunching && !r.cfg.RelayOff {
 		r.punches.start(*r.host.Load(), r.publicAddrs)
 	}
+	if needed := r.needsRelay(status); r.relays.needed.Swap(needed) != needed {
+		r.relays.notify()
+	}
 	if status == old {
 		return
 	}
@@ -192,6 +214,15 @@ func (r *Manager) update() {
 	if err := r.emitter.Emit(event.EvtLocalReachabilityChanged{Reachability: status}); err != nil {
 		r.cfg.Logger.Warn("cannot emit the reachability event", "error", err)
 	}
+}
+
+// needsRelay reports whether the host should look for relays. On a flat private network it does not, because a relayed
+// connection that happened to win against a direct one would never be replaced.
+func (r *Manager) needsRelay(status network.Reachability) bool {
+	if r.cfg.RelayOff || status == network.ReachabilityPublic {
+		return false
+	}
+	return status == network.ReachabilityPrivate || r.distantRelay
 }
 
 var statusNames = map[network.Reachability]string{
@@ -211,7 +242,7 @@ func (r *Manager) classify() network.Reachability {
 	switch {
 	case r.cfg.RelayOnly:
 		return network.ReachabilityPrivate
-	case len(r.cfg.Announce)+len(reachable) > 0 || r.cfg.RelayService || slices.ContainsFunc(r.cfg.AnnounceAdd, outside):
+	case len(r.cfg.Announce)+len(reachable) > 0 || slices.ContainsFunc(r.cfg.AnnounceAdd, outside):
 		return network.ReachabilityPublic
 	case len(unreachable) > 0 || behindNAT(seen, own):
 		return network.ReachabilityPrivate
@@ -304,7 +335,12 @@ func (r *Manager) Reachability() Reachability {
 	if router := r.portMapper.Load(); router != nil {
 		all.Router, all.Mappings = router.HasDiscoveredNAT(), r.mappings()
 	}
-	all.Relays, all.HolePunches = r.relays.current(), r.punches.last()
+	all.Relays, all.HolePunches = map[peer.ID][]multiaddr.Multiaddr{}, r.punches.last()
+	for _, relay := range r.Relays() {
+		if relay.Err == nil {
+			all.Relays[relay.ID] = relay.Circuits
+		}
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.status != network.ReachabilityUnknown {
@@ -324,15 +360,7 @@ func (r *Manager) AddrsChanged(info peer.AddrInfo) {
 
 // MembersChanged makes a host that lacks reservations search for relays again. It does nothing if r is nil.
 func (r *Manager) MembersChanged() {
-	if r != nil {
+	if r != nil && r.relays.needed.Load() {
 		r.relays.notify()
 	}
 }
-
-// RelayCandidates returns the known relays at which the host could request a reservation.
-func (r *Manager) RelayCandidates(ctx context.Context) []peer.AddrInfo {
-	return r.relays.candidates(ctx)
-}
-
-// IDService returns the host's identify service. Attach must have been called.
-func (r *Manager) IDService() identify.IDService { return (*r.host.Load()).IDService() }

@@ -5,8 +5,14 @@ package nat
 import (
 	"cmp"
 	"context"
+	"errors"
+	"slices"
 	"time"
 
+	"github.com/multiformats/go-multiaddr"
+	manet "github.com/multiformats/go-multiaddr/net"
+
+	"github.com/p2pnode/p2pnode/node/internal/addrs"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
@@ -15,6 +21,7 @@ func (r *Manager) Feature(started time.Time) feature.Feature {
 	f := feature.Feature{
 		Report: func(_ context.Context, report *feature.Report) error {
 			report.AddProblems(reachProblems(r.Reachability(), time.Since(started))...)
+			r.reportRelays(report)
 			return nil
 		},
 		Metrics: func(_ context.Context, m *feature.Metrics) { reachabilityMetrics(m, r.Reachability()) },
@@ -23,6 +30,46 @@ func (r *Manager) Feature(started time.Time) feature.Feature {
 		f.Run = r.Run
 	}
 	return f
+}
+
+// RelayHint is the fix for a relay that grants no usable reservation.
+const RelayHint = "check that the relay runs and is reachable, or name another with --static-relay"
+
+// reportRelays reports on the relays that this node uses, and on the one that it runs.
+func (r *Manager) reportRelays(report *feature.Report) {
+	unusable := func(check, detail, hint string) {
+		p := feature.Warn("relay-unusable", detail, hint)
+		report.AddProblems(p)
+		report.Add(p.Check(check))
+	}
+	var held, failed []Relay
+	for _, relay := range r.Relays() {
+		if relay.Err == nil {
+			held = append(held, relay)
+		} else if !errors.Is(relay.Err, ErrRelayPending) {
+			failed = append(failed, relay)
+		}
+	}
+	name := func(r Relay) string { return feature.LabelOf(r.ID, report.Members) }
+	if len(failed) > 0 {
+		why := func(r Relay) string { return name(r) + ": " + r.Err.Error() }
+		unusable("relay", "no reservation at "+feature.JoinLimited(failed, why), RelayHint)
+	} else if len(held) > 0 {
+		report.Add(feature.Check{Name: "relay", Status: feature.CheckOK, Detail: "reservation at " + feature.JoinLimited(held, name)})
+	}
+	if r != nil && r.cfg.RelayService && !r.advertisesWayIn() {
+		unusable("relaying", "this node runs a relay, but advertises no address at which other networks reach it",
+			"if its port is open or forwarded, name the outside address with --announce-add HOST:PORT; otherwise remove --relay-service")
+	}
+}
+
+// advertisesWayIn reports whether the host advertises a direct address, which behind a NAT must be public.
+func (r *Manager) advertisesWayIn() bool {
+	direct := multiaddr.FilterAddrs((*r.host.Load()).Addrs(), addrs.Direct)
+	if r.Reachability().Status == Private {
+		return slices.ContainsFunc(direct, manet.IsPublicAddr)
+	}
+	return len(direct) > 0
 }
 
 // reachProblems warns if peers cannot connect to this node, directly or through a relay.

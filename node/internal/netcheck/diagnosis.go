@@ -96,18 +96,22 @@ func (c *Report) isolationCauses() []feature.Problem {
 // relayCauses explains why a node that is not directly reachable has no relay.
 func (c *Report) relayCauses() []feature.Problem {
 	switch {
-	case c.Reach != nat.Private || c.reachable() || c.relayed() || c.isolated():
+	case c.reachable() || c.relayed():
 		return nil
 	case c.forwarded() != "":
 		return nil // it needs no relay
 	case slices.ContainsFunc(c.Relays, func(r RelayCheck) bool { return r.Full }):
 		return cause("relay-full", "run another relay on a publicly reachable machine: p2pnode run --relay-service",
 			"this node needs a relay, but every known relay is out of reservations")
-	case len(c.Relays) == 0:
-		return cause("no-relay", "run a relay on a publicly reachable machine: p2pnode run --relay-service",
-			"this node needs a relay, but knows none")
+	case len(c.Relays) > 0:
+		return cause("relay-unusable", nat.RelayHint, "no known relay is of use; %s: %s", c.Relays[0].Peer, c.Relays[0].Why)
+	case c.Reach != nat.Private || c.isolated():
+		return nil
+	case c.relayOff:
+		return cause("no-relay", "set network.relay to auto", "this node needs a relay, but network.relay is off")
 	}
-	return nil
+	return cause("no-relay", "run a relay on a publicly reachable machine: p2pnode run --relay-service; or name one with --static-relay",
+		"this node needs a relay, but knows none")
 }
 
 func (c *Report) announceCauses() (causes []feature.Problem) {
@@ -181,7 +185,7 @@ func (c *Report) verdict() (status, text string) {
 		return feature.CheckOK, "reachable over TCP only"
 	case c.relayed() && c.HolePunch.Worked > 0:
 		return feature.CheckOK, fmt.Sprintf("reachable through a relay; %d of %d connections became direct", c.HolePunch.Worked, c.HolePunch.Tried)
-	case c.relayed() && c.Router.UDPMapping == nat.MappingSame:
+	case c.relayed() && c.Router.UDPMapping == nat.MappingSame && !c.noHolePunching:
 		return feature.CheckOK, "reachable through a relay; connections become direct if the peer's NAT allows hole punching"
 	case c.relayed():
 		return feature.CheckOK, "reachable through a relay only"
@@ -194,7 +198,7 @@ func (c *Report) verdict() (status, text string) {
 	case c.Reach == nat.Private || slices.ContainsFunc(c.Addresses, func(a AddressCheck) bool { return a.Verdict == AddrUnreachable }):
 		text = "not reachable: peers cannot connect to this node, and it has no relay reservation"
 		if c.Reach == nat.Public && !slices.ContainsFunc(c.Addresses, func(a AddressCheck) bool { return a.Configured }) {
-			text += " yet; it will detect this and look for a relay within a minute"
+			text += "; with --relay only it looks for a relay despite its public address"
 		}
 		return feature.CheckFail, text
 	}

@@ -12,8 +12,6 @@ import (
 	"github.com/libp2p/go-libp2p/core/connmgr"
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/peer"
-	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/client"
-	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/pb"
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
 
@@ -40,6 +38,7 @@ type (
 		ClockLimit                   float64
 		Peer                         *PeerCheck
 		foreign                      string // why a peer that answered a test dial is not part of this network
+		relayOff, noHolePunching     bool
 	}
 	Witness struct {
 		Peer peer.ID
@@ -84,6 +83,7 @@ type Checker struct {
 	Bootstrap       []string
 	Configured      []multiaddr.Multiaddr // the addresses that the configuration advertises
 	Local, RelayOff bool
+	NoHolePunching  bool
 	MaxClockSkew    time.Duration
 
 	Connect        func(context.Context, peer.AddrInfo) error
@@ -92,7 +92,8 @@ type Checker struct {
 
 const (
 	dialbackPeers = 3
-	maxDials      = 16 // addresses dialled by one netcheck
+	maxDials      = 16              // addresses dialled by one netcheck
+	relayWait     = 6 * time.Second // a dial times out after 5 s
 )
 
 // Run tests the path to the peer about or, if that is "", to the network as a whole.
@@ -101,7 +102,7 @@ func (k *Checker) Run(ctx context.Context, about peer.ID) (Report, error) {
 	if about != "" {
 		connectErr = k.Connect(ctx, peer.AddrInfo{ID: about})
 	}
-	c := Report{ClockLimit: k.MaxClockSkew.Seconds()}
+	c := Report{ClockLimit: k.MaxClockSkew.Seconds(), relayOff: k.RelayOff, noHolePunching: k.NoHolePunching}
 	asked := k.Dialback.Peers(dialbackPeers)
 	if about != "" {
 		asked = []peer.ID{about}
@@ -115,8 +116,8 @@ func (k *Checker) Run(ctx context.Context, about peer.ID) (Report, error) {
 		wg.Go(func() { c.Witnesses[i] = Witness{id, k.Dialback.Ask(ctx, id)} })
 	}
 	wg.Go(func() { c.Dials = k.testDials(ctx, about) })
-	wg.Go(func() { c.Relays = k.checkRelays(ctx) })
 	wg.Wait()
+	c.Relays = k.checkRelays(ctx)
 	if err := ctx.Err(); err != nil {
 		return Report{}, err
 	}
@@ -164,31 +165,16 @@ func transportState(dials []dialback.Dial, tcp bool) string {
 	return ""
 }
 
-// checkRelays lists this node's reservations. If it needs one and has none, it requests one from the known relays to find
-// out why.
+// checkRelays lists the results of this node's requests for reservations. It waits briefly for the first answers.
 func (k *Checker) checkRelays(ctx context.Context) []RelayCheck {
+	feature.WaitUntil(ctx, relayWait, func() bool {
+		return !slices.ContainsFunc(k.NAT.Relays(), func(r nat.Relay) bool { return errors.Is(r.Err, nat.ErrRelayPending) })
+	})
 	checks := []RelayCheck{}
-	r := k.NAT.Reachability()
-	for id := range r.Relays {
-		checks = append(checks, RelayCheck{Peer: id.String(), Held: true})
-	}
-	if len(checks) > 0 || r.Status != nat.Private || k.RelayOff {
-		return checks
-	}
-	known := k.NAT.RelayCandidates(ctx)
-	for _, info := range known[:min(len(known), nat.RelaysWanted)] {
-		check := RelayCheck{Peer: info.ID.String()}
-		_, err := client.Reserve(ctx, k.Host, info)
-		refused := client.ReservationError{}
-		switch {
-		case err == nil:
-			check.Why = "a reservation is available; this node will take it within 30 s"
-		case errors.As(err, &refused) && (refused.Status == pb.Status_RESERVATION_REFUSED || refused.Status == pb.Status_RESOURCE_LIMIT_EXCEEDED):
-			check.Full, check.Why = true, "it has no reservations left"
-		case errors.As(err, &refused) && refused.Status == pb.Status_PERMISSION_DENIED:
-			check.Why = "it denied this node a reservation"
-		default:
-			check.Why = err.Error()
+	for _, r := range k.NAT.Relays() {
+		check := RelayCheck{Peer: r.ID.String(), Held: r.Err == nil, Full: errors.Is(r.Err, nat.ErrRelayFull)}
+		if r.Err != nil {
+			check.Why = r.Err.Error()
 		}
 		checks = append(checks, check)
 	}

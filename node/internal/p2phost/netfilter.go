@@ -15,6 +15,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
+	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/proto"
 
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
@@ -104,6 +105,9 @@ func (s *NetworkFilter) Reason(p peer.ID) string {
 		return fmt.Sprintf("%s belongs to network %.64q, this node to %q", p, network, s.network)
 	}
 	if !slices.ContainsFunc(protocols, func(id protocol.ID) bool { return strings.HasPrefix(string(id), addrs.ProtocolPrefix) }) {
+		if slices.Contains(protocols, proto.ProtoIDv2Hop) {
+			return fmt.Sprintf("%s is not a node of network %q but a relay: name it with --static-relay", p, s.network)
+		}
 		return fmt.Sprintf("%s is not a node of network %q: it does not support its protocols", p, s.network)
 	}
 	return ""

@@ -3,8 +3,10 @@
 package p2phost
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math"
 	"net"
 	"net/netip"
@@ -22,6 +24,9 @@ import (
 	"github.com/libp2p/go-libp2p/x/rate"
 	"github.com/multiformats/go-multiaddr"
 	manet "github.com/multiformats/go-multiaddr/net"
+
+	"github.com/p2pnode/p2pnode/node/internal/addrs"
+	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
 // RelayCircuits is the number of relayed connections that a relay allows per member. It is higher than libp2p's default
@@ -156,8 +161,12 @@ func (r *resources) OpenConnection(dir network.Direction, usefd bool, endpoint m
 		r.refused.Dialled.Store(true)
 	}
 	c, err := r.ResourceManager.OpenConnection(dir, usefd, endpoint)
-	if err != nil && !errors.Is(err, network.ErrResourceLimitExceeded) {
+	if errors.Is(err, network.ErrResourceLimitExceeded) {
+		r.refused.note("this node has too many")
+	} else if err != nil {
 		r.refused.Addresses.Add(1)
+		ip, _ := addrs.IP(endpoint)
+		r.refused.note(fmt.Sprintf("%s or its subnet has too many, or opens them too fast", ip))
 	}
 	return c, err
 }
@@ -169,6 +178,41 @@ type Refusals struct {
 
 	// Dialled is set by the first inbound connection, even if it is refused or its handshake fails.
 	Dialled atomic.Bool
+
+	MaxPeers int          // the setting that the warnings name
+	Log      *slog.Logger // may be nil
+
+	latest atomic.Pointer[refusal]
+}
+
+type refusal struct {
+	feature.Problem
+	at time.Time
+}
+
+// A refused connection is noted at most once in refusalEvery, and then reported for refusalShown. Guesses.
+const refusalEvery, refusalShown = time.Minute, 5 * time.Minute
+
+// note logs why a connection was refused, and keeps that for Report.
+func (r *Refusals) note(why string) {
+	last := r.latest.Load()
+	if last != nil && time.Since(last.at) < refusalEvery {
+		return
+	}
+	p := feature.Warn("connection-limit", fmt.Sprintf("connections are refused with network.max_peers = %d: %s", r.MaxPeers, why),
+		"raise network.max_peers; one public address may have two thirds of that number")
+	if r.latest.CompareAndSwap(last, &refusal{p, time.Now()}) && r.Log != nil {
+		r.Log.Warn(p.Detail, "code", p.Code, "hint", p.Hint)
+	}
+}
+
+// Report warns if a connection was refused lately.
+func (r *Refusals) Report(_ context.Context, report *feature.Report) error {
+	if last := r.latest.Load(); last != nil && time.Since(last.at) < refusalShown {
+		report.AddProblems(last.Problem)
+		report.Add(last.Check("connections"))
+	}
+	return nil
 }
 
 func (r *Refusals) BlockConn(network.Direction, bool)      { r.Connections.Add(1) }

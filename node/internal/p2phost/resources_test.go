@@ -1,6 +1,7 @@
 package p2phost
 
 import (
+	"log/slog"
 	"strconv"
 	"strings"
 	"testing"
@@ -14,6 +15,8 @@ import (
 	"github.com/libp2p/go-libp2p/p2p/protocol/circuitv2/relay"
 	"github.com/multiformats/go-multiaddr"
 	"github.com/stretchr/testify/require"
+
+	"github.com/p2pnode/p2pnode/node/internal/feature"
 )
 
 func TestConnectionsBeyondTheLimitAreRefusedAndCounted(t *testing.T) {
@@ -129,4 +132,27 @@ func TestARelayHasRoomForAllNeighboursOfItsMembers(t *testing.T) {
 		connect(maxPeers+i, maxPeers+RelayCircuits)
 	}
 	open(maxPeers+RelayCircuits, network.DirInbound, proto.ProtoIDv2Hop) // it renews its place
+}
+
+func TestRefusedConnectionsNameTheSetting(t *testing.T) {
+	for ip, why := range map[string]string{"11.0.0.1": "11.0.0.1 or its subnet has too many", "10.0.0.1": "this node has too many"} {
+		synctest.Test(t, func(t *testing.T) {
+			var log strings.Builder
+			refused := Refusals{MaxPeers: 8, Log: slog.New(slog.NewTextHandler(&log, nil))}
+			m, err := NewResourceManager(refused.MaxPeers, &refused)
+			require.NoError(t, err)
+			defer m.Close()
+			for range 20 {
+				_, err = m.OpenConnection(network.DirInbound, false, multiaddr.StringCast("/ip4/"+ip+"/tcp/1"))
+			}
+			require.Error(t, err)
+			var now, later feature.Report
+			require.NoError(t, refused.Report(t.Context(), &now))
+			require.Contains(t, now.Checks[0].Detail, "network.max_peers = 8: "+why)
+			require.Equal(t, 1, strings.Count(log.String(), why))
+			time.Sleep(refusalShown)
+			require.NoError(t, refused.Report(t.Context(), &later))
+			require.Empty(t, later.Checks)
+		})
+	}
 }
