@@ -18,14 +18,19 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 	"github.com/multiformats/go-multistream"
 
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 )
 
 const (
-	listTimeout = 10 * time.Second // for the whole exchange
+	listTimeout = 10 * time.Second // without progress; with a non-member, for the whole exchange
 	listAsks    = 4                // requests per connection and listTimeout; a list may name further authorities, whose lists are requested next
 	listGrace   = 2 * time.Second  // for a non-member to present an invite, or for its grant to arrive, before it is disconnected
 	listRetry   = 5 * time.Second  // before a non-member that was refused may connect again, unless the lists have changed
+
+	// firstListTimeout bounds the exchange of a node without a list with a peer that it has dialled, and cannot recognize as a
+	// member yet. Guess: 1.9 MB at 128 kbit/s.
+	firstListTimeout = 2 * time.Minute
 
 	nonMemberRate  = 4 // connections per second on which lists are exchanged with non-members. Guess
 	nonMemberBurst = 32
@@ -78,10 +83,28 @@ func (r *Replica) startAccessExchange(tasks *tasks) (stop func()) {
 	return func() { r.bare.Network().StopNotify(connections) }
 }
 
+// listContext bounds an exchange on c. Only that with a member lasts for as long as it makes progress.
+func (r *Replica) listContext(parent context.Context, c network.Conn) (context.Context, context.CancelFunc) {
+	limit := listTimeout
+	if !r.gate.holdsList() && c.Stat().Direction == network.DirOutbound {
+		limit = firstListTimeout
+	}
+	ctx, cancel := progress.WithTimeout(parent, listTimeout)
+	timer := time.AfterFunc(limit, func() {
+		if !r.gate.Admits(c.RemotePeer()) {
+			cancel()
+		}
+	})
+	return ctx, func() {
+		timer.Stop()
+		cancel()
+	}
+}
+
 // exchangeLists exchanges lists on c, and then disconnects the peer if it is not a member. It reports whether the peer is a
 // member and has not refused this node.
-func (r *Replica) exchangeLists(ctx context.Context, c network.Conn) bool {
-	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+func (r *Replica) exchangeLists(running context.Context, c network.Conn) bool {
+	ctx, cancel := r.listContext(running, c)
 	defer cancel()
 	p := c.RemotePeer()
 	known := r.gate.Admits(p)
@@ -118,7 +141,7 @@ func (r *Replica) exchangeLists(ctx context.Context, c network.Conn) bool {
 		if v := r.gate.exchange(c); v.requests > 0 && !v.invited {
 			r.gate.deny(p)
 		}
-		if !c.IsClosed() && (ctx.Err() == nil || errors.Is(ctx.Err(), context.DeadlineExceeded)) {
+		if !c.IsClosed() && running.Err() == nil {
 			r.disconnect(p, "not_member", c)
 		}
 		return false
@@ -195,7 +218,7 @@ func (r *Replica) openList(ctx context.Context, c network.Conn) (network.Stream,
 // serveList answers a request for the authorities' lists. They come with the rest of the authorities' state on members, such as tags,
 // so the request of a non-member waits until the peer is admitted or exchangeLists closes the connection.
 func (r *Replica) serveList(ctx context.Context, stream network.Stream) {
-	ctx, cancel := context.WithTimeout(ctx, listTimeout)
+	ctx, cancel := r.listContext(ctx, stream.Conn())
 	defer cancel()
 	defer resetWith(ctx, stream)()
 	refused := false

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -117,5 +118,27 @@ func TestOnlyListsOfAuthoritiesAreTakenFromANonMember(t *testing.T) {
 		within(t, 5*time.Second, "it is refused", func() bool { return a.count(CountDropped, "not_authority") > 0 })
 		require.Zero(t, a.digest(t, "members", p.id))
 		require.True(t, c.equal(a, members[0]))
+	})
+}
+
+func TestProgressExtendsOnlyTheExchangeWithAMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t)
+		a, members := c.admitted(1)
+		outsider := c.raw().host
+		c.dial(outsider, a.host)
+		within(t, time.Second, "it is connected", func() bool { return len(a.host.Network().ConnsToPeer(outsider.ID())) > 0 })
+		member, cancel := a.listContext(t.Context(), a.host.Network().ConnsToPeer(members[0].host.ID())[0])
+		defer cancel()
+		nonMember, cancel := a.listContext(t.Context(), a.host.Network().ConnsToPeer(outsider.ID())[0])
+		defer cancel()
+		for range 3 {
+			time.Sleep(listTimeout / 2)
+			progress.Note(member)
+			progress.Note(nonMember)
+		}
+		require.NoError(t, member.Err())
+		require.Error(t, nonMember.Err())
+		within(t, listTimeout+time.Second, "a stalled exchange ends", func() bool { return member.Err() != nil })
 	})
 }
