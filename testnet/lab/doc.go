@@ -1,6 +1,6 @@
 // Package lab only supports tests. It creates small virtual networks on this machine, for tests that need more than
-// loopback. It provides hosts with their own addresses, NATs with hosts behind them, and links that can lose, delay or
-// block packets. Every host and every NAT is a Linux network namespace.
+// loopback. It provides hosts with their own addresses, NATs with hosts behind them, and links that can lose, delay,
+// throttle or block packets. Every host and every NAT is a Linux network namespace.
 //
 //	 host 0            host 1           a NAT ---+---- host 2, 192.168.1.2
 //	11.0.0.1          11.0.0.2        11.0.0.3   +---- host 3, 192.168.1.3

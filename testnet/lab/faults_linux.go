@@ -1,6 +1,7 @@
 package lab
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -13,6 +14,7 @@ const lossScale = 10_000
 type faults struct {
 	silent bool
 	loss   float64 // of the packets to it
+	rate   int     // bits per second in each direction; 0: unlimited
 	side   int     // of a partition, from 1; 0: it hears all
 	line   *line   // that delays; nil: there never was a delay
 }
@@ -54,7 +56,30 @@ func (l *Lab) Delay(i int, d time.Duration) error {
 	})
 }
 
-// Restore removes the effects of Silence, Loss and Delay on host i.
+// Limit restricts the link of host i to the given bits per second in each direction, with a queue of 300 ms. A rate of 0
+// removes the limit.
+func (l *Lab) Limit(i, bitsPerSecond int) error {
+	if bitsPerSecond < 0 {
+		return fmt.Errorf("a rate must be at least 0, not %d", bitsPerSecond)
+	}
+	return l.change(func() error { return l.hosts[i].limit(bitsPerSecond) })
+}
+
+func (h *host) limit(rate int) error {
+	if rate == h.rate {
+		return nil
+	}
+	shape := func(ns *namespace, device string) error {
+		if rate == 0 {
+			return ns.run("", "tc", "qdisc", "del", "dev", device, "root")
+		}
+		return ns.run(fmt.Sprintf("qdisc replace dev %s root tbf rate %dbit burst 4k latency 300ms\n", device, rate), "tc", "-batch", "-")
+	}
+	h.rate = rate
+	return errors.Join(shape(h.namespace, "eth0"), shape(h.segment.namespace, h.port))
+}
+
+// Restore removes the effects of Silence, Loss, Delay and Limit on host i.
 func (l *Lab) Restore(i int) error {
 	return l.change(func() error {
 		h := l.hosts[i]
@@ -62,7 +87,7 @@ func (l *Lab) Restore(i int) error {
 		if h.line != nil {
 			h.line.delay.Store(0)
 		}
-		return h.segment.filter()
+		return errors.Join(h.limit(0), h.segment.filter())
 	})
 }
 

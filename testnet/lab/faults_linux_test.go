@@ -53,3 +53,18 @@ func TestDelayTakesItsTimeEachWay(t *testing.T) {
 	require.NoError(t, l.Restore(0))
 	require.Equal(t, 1, answers(t, near, l.Addr(0), 1, surely))
 }
+
+func TestLimitSlowsALinkUntilItIsRestored(t *testing.T) {
+	l := public(t, 2)
+	echo(t, l, 0)
+	conn := socket(t, l, 1, "0.0.0.0:0")
+	const rate, burst, packets, header = 64_000, 4 << 10, 200, 42
+	require.NoError(t, l.Limit(1, rate))
+	began := time.Now()
+	for range packets {
+		require.Equal(t, 1, answers(t, conn, l.Addr(0), 1, surely))
+	}
+	require.Greater(t, time.Since(began), (packets*header-burst)*8*time.Second/rate)
+	require.NoError(t, l.Restore(1))
+	require.Error(t, l.hosts[1].run("", "tc", "qdisc", "del", "dev", "eth0", "root"), "no limit is left to remove")
+}

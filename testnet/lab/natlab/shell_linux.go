@@ -22,7 +22,8 @@ partition A,B / C / ...   partition hosts; hosts that are not listed reach all o
 cut HOST                  silently drop all packets from and to a host
 loss HOST 10%             drop this share of the packets to a host
 delay HOST 50ms           add latency to a host's packets, in each direction
-heal                      remove all partitions, cuts, loss and delay
+limit HOST 256            restrict a host's link to so many kbit/s, in each direction
+heal                      remove all partitions, cuts, loss, delay and limits
 rebind HOST 11.0.9.9      move a host, or its NAT, to another public address
 hosts                     list the hosts
 down                      stop everything`
@@ -141,6 +142,12 @@ func (s *shell) doAt(host int, command, how string) error {
 			return err
 		}
 		return s.lab.Delay(host, d)
+	case "limit":
+		kbits, err := strconv.Atoi(how)
+		if err != nil {
+			return err
+		}
+		return s.lab.Limit(host, 1000*kbits)
 	case "rebind":
 		addr, err := netip.ParseAddr(how)
 		if err != nil {
