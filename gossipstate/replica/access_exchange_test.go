@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"net/netip"
 	"testing"
@@ -140,5 +141,31 @@ func TestProgressExtendsOnlyTheExchangeWithAMember(t *testing.T) {
 		require.NoError(t, member.Err())
 		require.Error(t, nonMember.Err())
 		within(t, listTimeout+time.Second, "a stalled exchange ends", func() bool { return member.Err() != nil })
+	})
+}
+
+func TestLargeListCrossesASlowLink(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, key := newCluster(t), newKey(t)
+		a := c.start(withKey(key), underAuthorities(key))
+		_, err := a.EditAccess(t.Context(), func(list *gossipstate.Access, _ gossipstate.ID) (edit []gossipstate.Mutation, _ error) {
+			for i := range 2000 {
+				edit = append(edit, list.Grant(sha256.Sum256(fmt.Append(nil, i)), gossipstate.RoleMember)...)
+			}
+			return edit, nil
+		})
+		require.NoError(t, err)
+		member := c.start(underAuthorities(key))
+		c.bitsPerSecond = 64_000
+		joiner := c.start(underAuthorities(key))
+		a.grant(t, member)
+		a.grant(t, joiner)
+		member.reach(a)
+		within(t, time.Minute, "the member has the list", func() bool { return member.gate.Admits(joiner.host.ID()) })
+
+		began := time.Now()
+		c.dial(bare(joiner.host), member.host) // only the list can show that this peer is a member
+		within(t, firstListTimeout, "the joiner has the list", joiner.gate.holdsList)
+		require.Greater(t, time.Since(began), listTimeout)
 	})
 }
