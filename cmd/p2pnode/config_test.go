@@ -208,7 +208,7 @@ func TestOnlyListsOfPeersHaveComments(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, []string{"a:1", "[::1]:2"}, got, key)
 	}
-	got, err := byKey["state.keep"].parse("a#b")
+	got, err := byKey["network.topics"].parse("a#b")
 	require.NoError(t, err)
-	require.Equal(t, "a#b", got)
+	require.Equal(t, []string{"a#b"}, got)
 }
