@@ -89,9 +89,19 @@ func (r *Replica) listContext(parent context.Context, c network.Conn) (context.C
 	if !r.gate.holdsList() && c.Stat().Direction == network.DirOutbound {
 		limit = firstListTimeout
 	}
-	ctx, cancel := progress.WithTimeout(parent, listTimeout)
+	ctx, stop := progress.WithTimeout(parent, listTimeout)
+	ctx, cancel := r.boundNonMember(ctx, c.RemotePeer(), limit)
+	return ctx, func() {
+		cancel()
+		stop()
+	}
+}
+
+// boundNonMember returns a context that ends after limit, unless p is a member by then.
+func (r *Replica) boundNonMember(parent context.Context, p peer.ID, limit time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancel(parent)
 	timer := time.AfterFunc(limit, func() {
-		if !r.gate.Admits(c.RemotePeer()) {
+		if !r.gate.Admits(p) {
 			cancel()
 		}
 	})
@@ -126,13 +136,16 @@ func (r *Replica) exchangeLists(running context.Context, c network.Conn) bool {
 		}
 	}
 	versions, refused := r.gate.peerVersions(c), false
-	for range listAsks {
-		changed, err := r.askList(ctx, c)
+	for asks := 0; asks < listAsks; {
+		changed, partial, err := r.askList(ctx, c)
 		if refused = closedAsNonMember(err); refused {
 			by, _ := linkID(p)
 			r.do(ctx, func(t *loop) { t.RefusedBy(by, versions.Load()) })
 		}
-		if err != nil || !changed {
+		if partial {
+			continue
+		}
+		if asks++; err != nil || !changed {
 			break // even after an error, the list that this node holds decides
 		}
 	}
@@ -178,23 +191,25 @@ func (r *Replica) disconnect(p peer.ID, why string, conns ...network.Conn) {
 	}
 }
 
-// askList requests newer versions of the authorities' state on c, and reports whether any were applied.
-func (r *Replica) askList(ctx context.Context, c network.Conn) (changed bool, err error) {
+// askList requests newer versions of the authorities' state on c, and reports whether any were applied. partial means
+// that the answer has brought new parts of a large list, and ended before the last.
+func (r *Replica) askList(ctx context.Context, c network.Conn) (changed, partial bool, err error) {
 	stream, err := r.openList(ctx, c)
 	if err != nil {
-		return false, err
+		return false, false, err
 	}
 	defer resetWith(ctx, stream)()
 	if err := r.withSession(ctx, stream, nil, func(ctx context.Context, s *session.Session) error {
 		err := s.AskLists(ctx)
-		changed = s.Result(err == nil).Repaired > 0
+		result := s.Result(err == nil)
+		changed, partial = result.Repaired > 0, s.Truncated && result.Staged > 0
 		return err
 	}); err != nil {
 		stream.Reset()
 		r.countFault(err)
-		return false, err
+		return false, false, err
 	}
-	return changed, stream.Close()
+	return changed, partial, stream.Close()
 }
 
 // openList opens an access stream on c itself. Host.NewStream might pick another connection to the peer, which may be closing.
@@ -218,7 +233,8 @@ func (r *Replica) openList(ctx context.Context, c network.Conn) (network.Stream,
 // serveList answers a request for the authorities' lists. They come with the rest of the authorities' state on members, such as tags,
 // so the request of a non-member waits until the peer is admitted or exchangeLists closes the connection.
 func (r *Replica) serveList(ctx context.Context, stream network.Stream) {
-	ctx, cancel := r.listContext(ctx, stream.Conn())
+	// The peer does not acknowledge what it reads here, so only the deadlines of the frames can judge a member's progress.
+	ctx, cancel := r.boundNonMember(ctx, stream.Conn().RemotePeer(), listTimeout)
 	defer cancel()
 	defer resetWith(ctx, stream)()
 	refused := false
