@@ -188,7 +188,8 @@ func (s *State) isReplaced(winner, loser Record) bool {
 		if other.Owner == winner.Owner || !other.beats(winner) {
 			return false
 		}
-		if deleted := !other.Live() && !isWithdrawal(other.Entry); deleted || other.write().Time() >= winner.write().Time() {
+		deleted := !other.Live() && (!isWithdrawal(other.Entry) || other.write().Ending() == origin.Lapsed)
+		if deleted || other.write().Time() >= winner.write().Time() {
 			return true
 		}
 		return other.Author() != winner.Owner && other.beats(loser)

@@ -44,6 +44,8 @@ type beaten struct {
 	version wire.Version // of this node's entry
 	since   time.Time
 	loaded  bool // its successor came from the store
+	// overruled is set if it has lost to an older delete. It must go before a recovery can raise its clock.
+	overruled bool
 }
 
 // noteEntries updates ownEntries after a change of owner's copy.
@@ -75,7 +77,9 @@ func (t *topic) noteOwn(mine gossipstate.Record, changed bool) {
 	case mine.Live():
 		key := mine.Entry.Key
 		if t.own.beaten[key].version != mine.Entry.Version && t.isBeaten(mine) {
-			put(&t.own.beaten, key, beaten{version: mine.Entry.Version, since: t.now})
+			shown := t.state.Get(key)
+			overruled := t.cfg.Trusted && shown.Entry != nil && !shown.Live() && isNewer(mine, shown)
+			put(&t.own.beaten, key, beaten{version: mine.Entry.Version, since: t.now, overruled: overruled})
 		}
 	case mine.Entry != nil && !changed && t.cfg.Trusted:
 		put(&t.own.unneeded, mine.Entry.Key, t.now)
@@ -89,7 +93,7 @@ func (t *topic) isBeaten(mine gossipstate.Record) bool {
 		return false
 	case t.pinDeletes(mine):
 		return true
-	case !writeOf(mine).Copy:
+	case !writeOf(mine).Copy && !t.own.beaten[mine.Entry.Key].overruled:
 		return len(t.state.Beaten(t.cfg.Self, []string{mine.Entry.Key})) > 0
 	}
 	latest := t.state.Latest(mine.Entry.Key)
@@ -211,7 +215,7 @@ func (t *topic) withdrawals() (mutations []gossipstate.Mutation) {
 func (t *topic) mayWithdraw(key string, since time.Time, space Space) bool {
 	successor := t.state.Get(key)
 	switch {
-	case t.isSettled(since):
+	case t.isSettled(since), t.own.beaten[key].overruled:
 		return true
 	case t.now.Sub(since) >= t.cfg.TombstoneTTL:
 		return true
