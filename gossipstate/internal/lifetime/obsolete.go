@@ -102,7 +102,7 @@ func (t *topic) noteRefused(d *wire.Digest, found []sourced) *refusedCopy {
 // isObsolete reports whether an arriving entry would undo a change that this node has seen.
 func (t *topic) isObsolete(w *sourced) bool {
 	key, arriving := w.Entry.Key, writeOf(w.Record)
-	shown := t.state.Get(key)
+	shown, isValue := t.state.Get(key), w.Live() || arriving.Ending() == origin.Lapsed
 	switch {
 	case arriving.Ending() == origin.Freed:
 		return false
@@ -110,7 +110,7 @@ func (t *topic) isObsolete(w *sourced) bool {
 		return false
 	case !w.Live() && !(shown.Live() && isNewer(shown, w.Record)):
 		return false // a tombstone matters only if the key has been created again
-	case t.isRevoked(arriving.Author):
+	case isValue && t.isRevoked(arriving.Author):
 		return t.node.Peer(w.Owner).Reviews
 	case !w.Live() && t.predatesMark(arriving):
 		return true
