@@ -163,6 +163,7 @@ func TestLargeListCrossesASlowLink(t *testing.T) {
 		member.reach(a)
 		within(t, time.Minute, "the member has the list", func() bool { return member.gate.Admits(joiner.host.ID()) })
 
+		member.inLoop(t, func(l *loop) { l.sessionBytes = 96 << 10 }) // as through a limited relay
 		began := time.Now()
 		c.dial(bare(joiner.host), member.host) // only the list can show that this peer is a member
 		within(t, firstListTimeout, "the joiner has the list", joiner.gate.holdsList)

@@ -7,6 +7,7 @@ import (
 	"crypto/rand"
 	"log/slog"
 	"runtime"
+	"slices"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -45,7 +46,9 @@ func (d driver) Clock() wallclock.Verdict    { return d.t.r.clock.judge() }
 func (d driver) Sign(message []byte) []byte  { return d.t.r.sign(message) }
 func (d driver) Name(peer wire.ID) string    { return d.t.peerOf(peer).String() }
 func (d driver) Connected(peer wire.ID) bool { return d.t.r.isConnected(PeerOf(peer)) }
-func (d driver) HasPeers() bool              { return len(d.t.r.host.Network().Peers()) > 0 }
+func (d driver) HasPeers() bool {
+	return slices.ContainsFunc(d.t.r.host.Network().Peers(), d.t.r.gate.Admits)
+}
 
 func (d driver) NewChain() (seed [16]byte, length uint32) {
 	rand.Read(seed[:])

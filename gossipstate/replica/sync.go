@@ -73,17 +73,22 @@ func (r *Replica) withSession(ctx context.Context, stream network.Stream, begin 
 		return err
 	}
 	err = f(ctx, s)
-	if result := s.Result(false); err != nil && stream.Conn().Stat().Limited && result.Repaired+result.Staged > 0 {
-		r.do(ctx, func(t *loop) { t.tasks.spawn(func(ctx context.Context) { r.resumeAfterCut(ctx, id) }) })
+	result := s.Result(err == nil)
+	unfinished := (!result.OK || result.Truncated) && result.Repaired+result.Staged > 0
+	if unfinished && stream.Conn().Stat().Limited {
+		r.do(ctx, func(t *loop) { t.tasks.spawn(func(ctx context.Context) { r.resumeAfterCut(ctx, stream.Conn(), id) }) })
 	}
 	return err
 }
 
-// resumeAfterCut connects again to a peer whose relay has ended the connection in the middle of a transfer. Relays do that
+// resumeAfterCut connects to a peer again if the relay soon ends c, on which a transfer has made progress. Relays do that
 // after a fixed number of bytes, so no backoff applies. The first sync of the new connection fetches the rest.
-func (r *Replica) resumeAfterCut(ctx context.Context, peer wire.ID) {
-	if pause(ctx, policy.ProbeSettle) {
-		_ = r.connect(ctx, peer) // discovery tries again later
+func (r *Replica) resumeAfterCut(ctx context.Context, c network.Conn, peer wire.ID) {
+	for start := time.Now(); time.Since(start) < policy.SyncTimeout && pause(ctx, policy.ProbeSettle); {
+		// While a hole punch is dialling, libp2p answers a dial with the connection that has just ended.
+		if c.IsClosed() && r.connect(ctx, peer) == nil && r.isConnected(c.RemotePeer()) {
+			return
+		}
 	}
 }
 

@@ -164,10 +164,10 @@ func (h *Holder) CopyAccessLists(now time.Time) {
 // ListWants returns the request of an access exchange: the versions of the authorities that this node holds, sorted by owner. To a
 // non-member this node does not name its own version, and so asks for the whole copy. It may have lost the peer's grant with its store.
 func (s *Sync) ListWants() (wants []wire.Want) {
-	a, members := &s.h.access, s.h.Members().State
+	a := &s.h.access
 	for _, id := range a.list.Authorities() {
-		if d, _, held := members.Digest(id); held && (id != a.self || a.list.Member(s.peer)) {
-			wants = append(wants, wire.Want{Owner: id, Generation: d.Generation, Version: d.Version})
+		if want := s.h.Members().wantOf(id, s.peer); want != (wire.Want{Owner: id}) && (id != a.self || a.list.Member(s.peer)) {
+			wants = append(wants, want)
 		}
 	}
 	slices.SortFunc(wants, func(a, b wire.Want) int { return a.Owner.Compare(b.Owner) })
