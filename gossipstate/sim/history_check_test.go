@@ -38,6 +38,7 @@ type write struct {
 	replaces    writeSet // the writes that its node had seen
 	round       int      // how often the network had settled before
 
+	revoked     bool      // with its author, which ends it like an expiry
 	mayBeLost   bool      // an exception of docs/guarantees.md covers its loss
 	firstExcuse exception // for the statistics
 }
@@ -344,7 +345,8 @@ func (c *checker) mayEnd(v *write) bool {
 			if seen[w] || !c.mayBeat(w, queue[0]) {
 				continue
 			}
-			if w.isDelete() || c.hasExpired(w) || lossAffects(w, v) {
+			revokedWinner := w.revoked && w.clock >= v.clock && !v.replaces[w]
+			if w.isDelete() || c.hasExpired(w) || revokedWinner || lossAffects(w, v) {
 				return true
 			}
 			seen[w], queue = true, append(queue, w)

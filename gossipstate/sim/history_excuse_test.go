@@ -120,6 +120,7 @@ func (c *checker) valuesBy(n *node) []*write {
 
 func (c *checker) excuseRevoked(n *node) {
 	for _, w := range c.valuesBy(n) {
+		w.revoked = true
 		c.allowLoss(w, authorRevoked)
 	}
 }
