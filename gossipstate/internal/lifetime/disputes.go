@@ -82,7 +82,7 @@ func (t *topic) raiseOwn() (mutations []gossipstate.Mutation) {
 }
 
 func (t *topic) judgeOf(r gossipstate.Record, sender wire.ID) (judge wire.ID, disputed bool) {
-	if !gossipstate.Shared(t.name, r.Entry.Key) {
+	if !gossipstate.Shared(t.name, r.Entry.Key) || !t.permits(r.Owner, r.Entry.Key) {
 		return judge, false
 	}
 	if r.Owner == t.cfg.Self {
@@ -129,18 +129,15 @@ func (t *topic) disputed(p pin) []gossipstate.Record {
 	})
 }
 
-// pursueDispute has this node withdraw its own obsolete write, and gives up on a judge that does not answer.
+// pursueDispute has this node withdraw its own obsolete write, and gives up on other nodes that do not act.
 func (t *topic) pursueDispute(p pin) {
-	if p.dispute.judge != t.cfg.Self {
-		if t.now.Sub(p.since) > t.settleTime() {
-			t.endDispute(p)
+	switch mine := t.state.GetOwned(t.cfg.Self, p.Entry.Key); {
+	case p.dispute.judge == t.cfg.Self && slices.Contains(t.disputed(p), mine):
+		if !slices.Contains(t.objected[mine.Owner], mine) {
+			put(&t.objected, mine.Owner, append(t.objected[mine.Owner], mine))
 		}
-		return
-	}
-	for _, r := range t.disputed(p) {
-		if r.Owner == t.cfg.Self && !slices.Contains(t.objected[r.Owner], r) {
-			put(&t.objected, r.Owner, append(t.objected[r.Owner], r))
-		}
+	case t.now.Sub(p.since) > t.settleTime():
+		t.endDispute(p)
 	}
 }
 
