@@ -105,22 +105,27 @@ func (e *Engine) lagging() []wire.ID {
 }
 
 // followProgress lets a follower, which hears no beats, take the members' progress from a report.
-func (e *Engine) followProgress(lagging []wire.ID) {
+func (e *Engine) followProgress(reporter wire.ID, lagging []wire.ID) {
 	if !e.cfg.Follower {
 		return
 	}
 	if e.now.Sub(e.lastReport) > e.settleTime() {
 		e.reportsSince = e.now
 	}
-	if e.lastReport = e.now; e.reportsSince.After(e.inTouchUpTo()) {
-		return // the members may not have what this node had then, such as a write rule
+	upTo := e.inTouchUpTo()
+	if e.lastReport = e.now; e.reportsSince.After(upTo) {
+		upTo = time.Time{} // the members may not have what this node had then, such as a write rule
 	}
 	next := map[wire.ID]progress{}
 	for _, m := range e.members.state.Items() {
-		next[m.Owner] = progress{upTo: e.inTouchUpTo()}
+		known := e.progress[m.Owner]
+		next[m.Owner] = progress{upTo: later(upTo, known.upTo), steady: known.steady}
+	}
+	if known := e.progress[reporter]; known.steady.After(e.inTouchUpTo()) {
+		next[reporter] = known // no member lists itself, and another has lately listed this one
 	}
 	for _, id := range lagging {
-		next[id] = e.progress[id]
+		next[id] = progress{upTo: e.progress[id].upTo, steady: e.now}
 	}
 	e.progress = next
 }
