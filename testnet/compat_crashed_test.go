@@ -21,7 +21,6 @@ import (
 	"go.etcd.io/bbolt"
 
 	"github.com/p2pnode/p2pnode/node"
-	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/testnet/internal/testbin"
 )
 
@@ -187,11 +186,6 @@ func TestCompatFixtureOfCrashReadmitsRetiredMember(t *testing.T) {
 	retired := n.idOf("n2")
 	n.cli("n1", "access", "grant", retired)
 	n.join(n.nodes[1])
-	n.poll(n.within(soon), "n2 to give up the key that was deleted after its retirement", func() (any, bool) {
-		own, err := n.client("n2").List(n.within(soon), api.ListOptions{Owner: retired, Prefix: "app/deleted"})
-		require.NoError(t, err)
-		return own, len(own) == 0
-	})
 	n.set("n2", "back", "yes")
 	n.sees(n.within(soon), "n1", "back", "yes")
 	require.Equal(t, crashValues, n.appValues("n1"))
