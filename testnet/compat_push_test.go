@@ -22,7 +22,6 @@ func (n testNet) counted(name, metric, label, value string) (count float64) {
 	return count
 }
 
-// From 0.4 on, the released node gets pushes too, and counts them as rumors.
 func TestCompatReleasedNodeGetsRumorsWhileOthersPush(t *testing.T) {
 	t.Parallel()
 	eachRelease(t, func(t *testing.T, version string) {

@@ -22,10 +22,7 @@ step_writes() { compare -measures put; }
 
 step_conditions() {
 	local flags
-	for flags in -subscriber -open; do
-		compare -contenders "$both" -measures curve-100 -crowd "$flags"
-	done
-	for flags in '-link regions' '-link loss' '-link 20mbit'; do
+	for flags in '-open -subscribers 1' '-subscribers 100' '-link regions' '-link loss' '-link 20mbit' '-link relay'; do
 		compare -contenders "$three" -measures curve-100 -crowd "$flags"
 	done
 }

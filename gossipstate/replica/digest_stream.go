@@ -188,7 +188,8 @@ func (d *digestStreams) serve(ctx context.Context, member gossipstate.ID, st *di
 		return err
 	}
 	defer d.open.Release(1)
-	id, _ := r.host.Peerstore().FirstSupportedProtocol(p, r.pollProtocol()) // unlike a sync stream, it does not delay the member's syncs
+	// Unlike a sync stream, a poll stream does not delay the member's syncs.
+	id, _ := r.host.Peerstore().FirstSupportedProtocol(p, r.pollProtocol(), r.olderPollProtocol())
 	if id == "" {
 		id = r.syncProtocol()
 	}

@@ -1,6 +1,8 @@
 package replica
 
 import (
+	"fmt"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -8,7 +10,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 )
 
 // settledWithDisk returns four connected nodes, of which the first has a store.
@@ -119,27 +120,34 @@ func TestWritersThatEachWaitForTheirWriteShareCommits(t *testing.T) {
 	})
 }
 
-func TestANodeWithASlowDiskRestsBetweenCommitsUnderOverload(t *testing.T) {
+func TestOnlyConcurrentWritersRestBetweenCommitsUnderOverload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const disk = 50 * time.Millisecond
+		const disk = 100 * time.Millisecond
 		n := newCluster(t).start(withStore(openStore(t, t.TempDir())))
 		<-n.Ready()
 		n.slowDisk(t, disk)
-		secondWrite := func() time.Duration {
-			n.set(t, "first", "x")
-			began := time.Now()
-			n.set(t, "second", "x")
-			return time.Since(began)
+		rests := func(writers int) uint64 {
+			before := n.count(CountWrites, "delayed")
+			var writing sync.WaitGroup
+			for i := range writers {
+				writing.Go(func() {
+					n.set(t, fmt.Sprint("first", i), "x")
+					n.set(t, fmt.Sprint("second", i), "x")
+				})
+			}
+			writing.Wait()
+			return n.count(CountWrites, "delayed") - before
 		}
-		require.Equal(t, disk, secondWrite())
+		require.Zero(t, rests(3))
 		n.inLoop(t, func(tb *loop) {
-			for i := range 3 * policy.DeliveryBudget {
-				writer := gossipstate.Digest{Owner: gossipstate.ID{1, byte(i), byte(i >> 8)}, Generation: 1, Version: 1}
+			for i := range 200 {
+				writer := gossipstate.Digest{Owner: gossipstate.ID{1, byte(i)}, Generation: 1, Version: 1}
 				tb.topics["main"].Pacer.Observe(&gossipstate.Digest{}, &writer, true, time.Now())
 			}
 		})
-		require.GreaterOrEqual(t, secondWrite(), disk+policy.MaxCommitRest/2)
+		require.Zero(t, rests(1))
+		require.Positive(t, rests(3))
 		time.Sleep(time.Minute)
-		require.Equal(t, disk, secondWrite())
+		require.Zero(t, rests(3))
 	})
 }

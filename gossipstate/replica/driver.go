@@ -86,20 +86,6 @@ func (d driver) Log(level holder.Level, message string, args ...any) {
 	_ = handler.Handle(ctx, line) // as slog.Logger does
 }
 
-func (d driver) Applied(tt *holder.Topic, old, current *wire.Digest, a holder.Arrival, now time.Time) {
-	t := d.t
-	switch trees := t.topics[tt.Name].tree; {
-	case a.Pushed:
-	case trees.Active(now) && t.syncedFromNonPusher(current.Owner, a):
-		trees.Offer(current, old.Version, now) // further syncs would be slow: see policy.BusySyncEvery
-	default:
-		trees.Repaired(old, current, now)
-	}
-	if tt.Name == wire.Members {
-		t.noteRumorNeed(current.Owner)
-	}
-}
-
 func (d driver) Notify(topic *holder.Topic, events []gossipstate.Event, cause holder.Cause) {
 	tt := d.t.topics[topic.Name]
 	if cause != holder.CauseEvicted {
@@ -116,9 +102,6 @@ var overrideMessages = map[lifetime.Reason]string{
 
 func (d driver) Decided(ready *lifetime.Ready, now time.Time) {
 	t := d.t
-	for _, gone := range ready.Gone {
-		delete(t.need.members, gone.Owner)
-	}
 	for _, c := range ready.Lapsed {
 		t.topics[c.Topic].recordDormantRemovals(c.Copy.Update(), now)
 	}

@@ -181,7 +181,7 @@ func (t *loop) disconnected(p peer.ID) {
 	if l := t.links[p]; l != nil {
 		delete(t.links, p)
 		t.RemoveLink(l.Link)
-		t.pushesLost(l, time.Now())
+		t.pushesLost(l)
 		if l.beats != nil {
 			t.Engine.Lost(&l.beats.Stream, time.Now())
 		}

@@ -108,11 +108,8 @@ func (d driver) Committing(c *lifetime.Commit) {
 	}
 }
 
-func (d driver) Applied(tt *holder.Topic, old, current *wire.Digest, a holder.Arrival, now time.Time) {
+func (d driver) Applied(tt *holder.Topic, old, current *wire.Digest, a holder.Arrival) {
 	p, t := d.p, d.topic(tt)
-	if t.index == mainTopic && !a.Pushed {
-		p.tree.Repaired(old, current, now)
-	}
 	if current.Owner != p.Self || a.From != (wire.ID{}) {
 		return // Tried has checked it
 	}

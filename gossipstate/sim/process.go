@@ -80,8 +80,9 @@ func (s *Sim) start(n *node) {
 	}
 	if n.lacksMain {
 		p.topic[mainTopic].Topic = &holder.Topic{State: gossipstate.New(gossipstate.DefaultConfig(wire.Domain{Topic: Main}))}
+		p.topic[mainTopic].Tree = tree.New(tree.Node{})
 	}
-	p.tree = p.newTree()
+	p.tree = p.topic[mainTopic].Tree
 	n.proc = p
 	n.said.forget()
 	if p.exitOn(p.Start()) {
@@ -188,7 +189,6 @@ func (p *process) tick(now time.Time) {
 
 // maintain does the work that can wait for a second.
 func (p *process) maintain(now time.Time) {
-	p.tree.Maintain(now)
 	if cleaned := p.Maintain(now); cleaned && p.node.follows {
 		if from, wants := p.PollBeats(now); len(wants) > 0 {
 			p.pull(from, wire.Members, wants, func(policy.SessionResult) {})

@@ -3,32 +3,35 @@
 package sim
 
 import (
+	"encoding/binary"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/tree"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-func (p *process) newTree() *tree.Tree {
-	state := p.topic[mainTopic].State
-	return tree.New(tree.Node{
-		Topic: Main, Load: &p.Meter,
-		Peers: func() []wire.ID {
-			return p.Peers.ForPushes(p.node.id, func(peer *policy.Peer) bool {
-				return peer.TakesBeats && p.s.byID[peer.Owner].holds(mainTopic)
-			})
-		},
-		Held: func(owner wire.ID) wire.Version {
-			item, _ := state.Item(owner)
-			return item.Version
-		},
-		Update: func(owner wire.ID, after wire.Version, _ wire.ID) (wire.Update, bool) {
-			return tree.Delta(state, owner, after)
-		},
-		Writable: func(peer wire.ID) bool { return p.linkTo(peer) != nil },
-	})
+func (d driver) TakesPushes(peer wire.ID) bool {
+	l := d.p.linkTo(peer)
+	return l != nil && l.TakesBeats && !d.p.node.follows
+}
+
+func (d driver) CanPush(peer wire.ID) bool { return d.p.linkTo(peer) != nil }
+
+// pushed returns r in the form that trees carry. Its signature has a size and a cost, but no content.
+func (r *rumor) pushed() *wire.PushMessage {
+	m := &wire.PushMessage{Data: r.data}
+	binary.BigEndian.PutUint64(m.Seqno[:], uint64(r.number))
+	return m
+}
+
+func (d driver) HandOver(tt *holder.Topic, owner wire.ID, m *wire.PushMessage) {
+	s := d.p.s
+	r := &rumor{number: int(binary.BigEndian.Uint64(m.Seqno[:])), topic: mainTopic, author: s.byID[owner], data: m.Data, at: s.clock}
+	for _, l := range d.p.links {
+		if l.takes(r) && !tt.Tree.Reaches(l.Owner) {
+			l.sendRumor(r, 1)
+		}
+	}
 }
 
 // flushPushes sends the frames that are due, and sets a timer for the next ones.
@@ -61,7 +64,7 @@ func (pushSender) receive(any) {}
 
 func (s pushSender) ended(bool) {
 	s.link.pushes = nil
-	s.p.tree.Lost(s.link.Owner, s.p.s.now())
+	s.p.tree.Lost(s.link.Owner)
 }
 
 // pushReceiver is the end of a push stream that reads.
@@ -74,20 +77,42 @@ func (pushReceiver) ended(bool) {}
 
 func (r pushReceiver) receive(frame any) {
 	f, p, now := frame.(*wire.PushFrame), r.p, r.p.s.now()
-	t := p.topic[mainTopic]
+	if !p.node.holds(mainTopic) {
+		return
+	}
+	t, from := p.topic[mainTopic], r.link.Owner
+	p.tree.Receive(from, f, now)
 	for i := range f.Updates {
-		d := &f.Updates[i].Digest
-		if held, _, ok := t.State.Digest(d.Owner); ok && d.Compare(&held) <= 0 {
-			p.node.Stale++
-			continue
+		if v := r.verify(wire.MarshalUpdate(&f.Updates[i])); v != nil {
+			p.spend(1, len(v.Update().Entries))
+			p.ReceivePushedUpdate(t.Topic, v, from, now)
 		}
-		v, err := p.s.verify(t, &f.Updates[i])
-		if err != nil {
-			p.s.fail("node %d pushed an update that does not verify: %v", r.link.peer.index, err)
+	}
+	for _, m := range f.Messages {
+		v := r.verify(m.Data)
+		if v == nil {
 			return
 		}
-		p.spend(1, len(v.Update().Entries))
-		_, _, _ = p.Receive(t.Topic, v, holder.Arrival{From: r.link.Owner, Cause: holder.CauseRumor, Heard: true, Pushed: true}, now)
+		if _, pushed := p.tree.Seen(&v.Update().Digest); !pushed { // a real node recognizes the others by their signatures
+			p.spend(r.signatures(), len(v.Update().Entries))
+		}
+		p.ReceivePush(t.Topic, v, m, from, now)
 	}
-	p.tree.Receive(r.link.Owner, f, now)
+}
+
+// signatures returns how many of a message's signatures a node verifies.
+func (r pushReceiver) signatures() int {
+	if r.p.s.cfg.Liveness.Trusting {
+		return 1
+	}
+	return 2
+}
+
+func (r pushReceiver) verify(data []byte) *wire.Verified {
+	v, err := r.p.s.verifyEncoded(r.p.topic[mainTopic], data)
+	if err != nil {
+		r.p.s.fail("node %d pushed an update that does not verify: %v", r.link.peer.index, err)
+		return nil
+	}
+	return v
 }

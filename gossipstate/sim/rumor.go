@@ -31,30 +31,28 @@ func (p *process) wakePublisher(t *topic) {
 
 func (p *process) publish(t *topic) {
 	t.waking = false
-	now, published := p.s.now(), t.Published
-	d, _, held := t.State.Digest(p.node.id)
-	var plan policy.Plan
-	if held && d.Version > published && !p.s.cfg.NoRumors && !p.HoldsRumors(t.Topic, now) {
-		p.Meter.Queued(p.cpu.waited, now)
-		canPush := t.Pacer.Busy(now) && p.tree.HasLinks(now)
-		plan = t.Pacer.Plan(published, d.Version, canPush, p.s.cfg.Followers > 0, now) // a real node learns of followers from members
-		t.Published = plan.Published
-	}
-	mayBurst := t.index != members && t.Pacer.MayBurst(now)
-	size := 0
-	if plan.Push {
-		p.tree.Offer(&d, plan.PushAfter, now)
-		size = 1 // links adapt to the size themselves
-	}
-	if !plan.Rumor {
-		t.quiet = now.Add(t.window.Wait(size, 0, mayBurst, now))
+	now := p.s.now()
+	if p.s.cfg.NoRumors {
 		return
 	}
-	u, _ := t.State.Rumor(p.node.id, published)
-	t.Pacer.TrimRepeats(topicNames[t.index], &u, published, now)
-	r := &rumor{number: p.s.rumors, topic: t.index, author: p.node, data: wire.MarshalUpdate(&u), at: p.s.clock}
-	t.quiet = p.s.now().Add(t.window.Wait(policy.RumorLoad(&u, len(r.data)), 0, mayBurst, p.s.now()))
+	if now.Before(t.quiet) { // NextMessage has asked for another turn before the window was known
+		p.wakePublisher(t)
+		return
+	}
+	p.Meter.Queued(p.cpu.waited, now)
+	out := p.NextMessage(t.Topic, now)
+	if out.Update == nil {
+		t.quiet = now.Add(t.window.Wait(0, 0, out.MayBurst, now))
+		return
+	}
+	r := &rumor{number: p.s.rumors, topic: t.index, author: p.node, data: wire.MarshalUpdate(out.Update), at: p.s.clock}
 	p.s.rumors++
+	if out.Push {
+		t.quiet = now.Add(max(out.Rest, t.window.Wait(1, 0, out.MayBurst, now)))
+		p.Push(t.Topic, r.pushed(), out.Update, now)
+		return
+	}
+	t.quiet = now.Add(t.window.Wait(policy.RumorLoad(out.Update, len(r.data)), 0, out.MayBurst, now))
 	p.s.spread.Published++
 	if p.s.capture {
 		p.s.captured = append(p.s.captured, r)
@@ -69,10 +67,15 @@ func (p *process) publish(t *topic) {
 // forward sends r over every link but the one it came by. hops is how far it has come.
 func (p *process) forward(r *rumor, from *link, hops int) {
 	for _, l := range p.links {
-		if l != nil && l.inOverlay() && l != from && l.peer != r.author && l.peer.holds(r.topic) {
+		if l != from && l.takes(r) {
 			l.sendRumor(r, hops+1)
 		}
 	}
+}
+
+// takes reports whether gossipsub would send r over l, which may be nil.
+func (l *link) takes(r *rumor) bool {
+	return l != nil && l.inOverlay() && l.peer != r.author && l.peer.holds(r.topic)
 }
 
 // sendRumor sends r once, or more or less by chance.
@@ -167,7 +170,10 @@ const maxVerified = 1 << 16
 // verify encodes, decodes and verifies u as every receiver does. With Config.VerifyOnce an update that was verified on its
 // topic already, byte for byte, is not verified again.
 func (s *Sim) verify(t *topic, u *wire.Update) (*wire.Verified, error) {
-	data := wire.MarshalUpdate(u)
+	return s.verifyEncoded(t, wire.MarshalUpdate(u))
+}
+
+func (s *Sim) verifyEncoded(t *topic, data []byte) (*wire.Verified, error) {
 	if !s.cfg.VerifyOnce {
 		return verifyBytes(t, data)
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
@@ -17,6 +18,8 @@ type pushFrameJSON struct {
 	Prunes  []string      `json:"prunes,omitempty"`
 	Ask     uint64        `json:"ask,string,omitempty"`
 	Ack     uint64        `json:"ack,string,omitempty"`
+
+	Messages []string `json:"messages,omitempty"` // seqno, signature and data in hex, separated by spaces
 }
 
 func pushFrameOf(f *wire.PushFrame) *pushFrameJSON {
@@ -32,6 +35,9 @@ func pushFrameOf(f *wire.PushFrame) *pushFrameJSON {
 	}
 	for _, owner := range f.Prunes {
 		j.Prunes = append(j.Prunes, fmt.Sprintf("%016x", owner))
+	}
+	for _, m := range f.Messages {
+		j.Messages = append(j.Messages, fmt.Sprintf("%x %x %x", m.Seqno, m.Signature, m.Data))
 	}
 	return j
 }
@@ -54,6 +60,11 @@ func pushFrames() []vector {
 	u, part := sampleUpdate(), sampleUpdate()
 	part.More = true
 	empty := message(nil).sub(2, nil)
+	signed := wire.PushMessage{Seqno: [8]byte{7: 1}, Data: slowUpdate(&u)}
+	unsigned := message("libp2p-pubsub:").bytes(1, append([]byte("\x00\x24\x08\x01\x12\x20"), alice.id[:]...)).
+		bytes(2, signed.Data).bytes(3, signed.Seqno[:]).bytes(4, []byte("/p2pnode/"+mainDomain.Network+"/state/main/1"))
+	signed.Signature = [64]byte(alice.sign(unsigned))
+	shortest := message(nil).bytes(8, make([]byte, 73))
 	return []vector{
 		valid("push-update", "One update, and a request for an acknowledgement.",
 			wire.PushFrame{Topic: "main", Updates: []wire.Update{u}, Ask: 1}, topic().sub(2, slowUpdate(&u)).uint(6, 1)),
@@ -70,6 +81,13 @@ func pushFrames() []vector {
 		bad(classMalformed, "push-short-prune", "A short ID of 7 bytes.", topic().bytes(5, alice.id[:7])),
 		bad(classMalformed, "push-ask-of-bytes", "A number with the wrong wire type.", topic().bytes(6, []byte{1})),
 		bad(classTooLarge, "push-65-updates", "One update too many.", bytes.Repeat(empty, wire.MaxFrameUpdates+1)).folded(empty),
+		valid("push-message", "A gossipsub message that alice has signed for the network "+mainDomain.Network+".",
+			wire.PushFrame{Topic: "main", Messages: []*wire.PushMessage{&signed}},
+			topic().bytes(8, slices.Concat(signed.Seqno[:], signed.Signature[:], signed.Data))),
+		bad(classMalformed, "push-message-without-data", "A message that ends after its signature.", topic().bytes(8, make([]byte, 72))),
+		bad(classTooLarge, "push-message-too-large", "Data of 64 KiB and one byte.",
+			topic().bytes(8, make([]byte, 72+wire.MaxRumor+1))).folded([]byte{0}),
+		bad(classTooLarge, "push-65-messages", "One message too many.", bytes.Repeat(shortest, wire.MaxFrameUpdates+1)).folded(shortest),
 	}
 }
 

@@ -33,7 +33,7 @@ func crowdMeasures(o options) []measure {
 	}
 	all := []measure{
 		crowdMeasure("throughput", 32, doubling, throughput, "-measure", "throughput"),
-		crowdMeasure("subscriber", 32, doubling+"; p2pnode has a plain subscriber", throughput, "-measure", "throughput", "-subscriber"),
+		crowdMeasure("subscriber", 32, doubling+"; there is a plain subscriber", throughput, "-measure", "throughput", "-subscribers=1"),
 		crowdMeasure("burst", 32, changes+"; 6,400 a second for 5 s, then up to 20 s to catch up", []crowdColumn{
 			{"accepted", figure{name: "accepted in", unit: "s", digits: 1}}, {"refused", figure{name: "refused"}},
 			{"missing", figure{name: "percent missing", digits: 1}}, {"slowest", figure{name: "slowest", unit: "s", digits: 3, ratio: true}},

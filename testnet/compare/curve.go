@@ -40,7 +40,8 @@ func curveMeasures() (all []measure) {
 		columns := append(slices.Clone(curvePanels), crowdColumn{"suspicions", figure{name: "false suspicions"}},
 			crowdColumn{"frozen", figure{name: "p99 after the freeze", unit: "ms"}},
 			crowdColumn{"subscriber-median", figure{name: "subscriber's median", unit: "ms"}},
-			crowdColumn{"subscriber-p99", figure{name: "subscriber's p99", unit: "ms"}})
+			crowdColumn{"subscriber-p99", figure{name: "subscriber's p99", unit: "ms"}},
+			crowdColumn{"subscriber-missing", figure{name: "subscriber's losses"}})
 		all = append(all, crowdMeasure(curveName(rate), 32, what, columns, "-measure", "point", "-rate", strconv.Itoa(rate)))
 	}
 	return all

@@ -30,6 +30,9 @@ type Env interface {
 	// Connected reports whether there is a connection to peer, and HasPeers whether there is any, even to a subscriber.
 	Connected(peer wire.ID) bool
 	HasPeers() bool
+	// TakesPushes reports whether this node exchanges pushes with peer, and CanPush whether a frame would be taken now.
+	TakesPushes(peer wire.ID) bool
+	CanPush(peer wire.ID) bool
 	// ExpectsPeers is as in replica.Config.
 	ExpectsPeers(empty bool) bool
 	// Unreachable returns the live holders of topic to which no chain of holders leads.
@@ -45,8 +48,6 @@ type Driver interface {
 	AwaitDisk(write func() error) error
 	WriteBatch(disk.Batch)
 
-	// Applied reports that the copy under old was replaced by the one under current. old is zero for a new owner.
-	Applied(tt *Topic, old, current *wire.Digest, a Arrival, now time.Time)
 	// Notify passes the events of one change to the watchers of a topic.
 	Notify(tt *Topic, events []gossipstate.Event, cause Cause)
 	// Decided reports what the lifetime engine has dropped, before the events of that.
@@ -63,6 +64,8 @@ type Driver interface {
 
 	// Publish has this node's unpublished changes on a topic sent.
 	Publish(tt *Topic)
+	// HandOver sends a pushed message to the topic's gossipsub peers that the tree does not reach.
+	HandOver(tt *Topic, owner wire.ID, m *wire.PushMessage)
 	// FetchOwn starts a pull of this node's own copy, and calls Holder.FetchedOwn when it has ended.
 	FetchOwn(tt *Topic, from wire.ID, want wire.Want)
 	// Dial starts to connect to a member.
@@ -81,6 +84,8 @@ type Tracer interface {
 	Prepared(tt *Topic, p *gossipstate.Pending, mutations []gossipstate.Mutation)
 	// Tried follows each attempt to apply an update, also one from the store.
 	Tried(tt *Topic, v *wire.Verified, result *gossipstate.Result, err error)
+	// Applied reports that the copy under old was replaced by the one under current. old is zero for a new owner.
+	Applied(tt *Topic, old, current *wire.Digest, a Arrival)
 	// Committing precedes a commit that the lifetime engine has decided.
 	Committing(*lifetime.Commit)
 }

@@ -195,7 +195,6 @@ func (h *Holder) wake(owner gossipstate.ID, age time.Duration, now time.Time) {
 		}
 		h.count(countForget, "woken")
 		tt.refreshItem(owner)
-		h.driver.Applied(tt, &result.Old, &c.Copy.Update().Digest, Arrival{}, now)
 		if c.Topic == wire.Members {
 			h.membersChanged(&c.Copy.Update().Digest, Arrival{Age: age}, now)
 			h.Live.Recall(owner, c.Known)

@@ -11,6 +11,7 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/recovery"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/tree"
 	"github.com/p2pnode/p2pnode/gossipstate/reconcile"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
@@ -28,7 +29,9 @@ type Topic struct {
 	State      *gossipstate.State
 	items      *reconcile.Items    // one for each held owner: the set that syncs reconcile
 	Published  gossipstate.Version // own version up to which no further rumor is due
+	outbox     outbox
 	Pacer      *policy.Pacer
+	Tree       *tree.Tree
 	claims     map[gossipstate.ID]claim // which sync is fetching each owner's copy
 	Evidence   gossipstate.Evidence     // proofs that owners signed two histories
 	nearlyFull warning                  // about this node's quota
@@ -101,6 +104,7 @@ func (h *Holder) resetTopic(name string) *Topic {
 		State: gossipstate.New(cfg), items: reconcile.NewItems(h.rng), Pacer: policy.NewPacer(h.Self, &h.Meter),
 		claims: map[gossipstate.ID]claim{}, lost: recovery.NewInbox(domain, h.Self),
 	}
+	tt.Tree = h.newTree(tt)
 	h.all = append(slices.DeleteFunc(h.all, func(old *Topic) bool { return old.Name == name }), tt)
 	h.topics[name] = tt
 	h.Life.Join(name, tt.State)

@@ -1,6 +1,6 @@
 // This file holds the path of an update, in the order in which it is taken:
 //
-//	from a peer:     ReceiveRumor, Receive (may it be held?), apply  \
+//	from a peer:        spread.go, Receive (may it be held?), apply  \
 //	                                                                   applied, notify
 //	from this node:  Write, Commit, prepare (sign), install (store)  /
 
@@ -25,43 +25,11 @@ type Arrival struct {
 	Age    time.Duration // since the owner's last proof of life, as the sender knows it
 	beat   *wire.Beat    // the owner's newest beat that the sender knows, unverified; may be nil
 	Heard  bool          // the owner itself has just sent it
-	Pushed bool          // it came along a push tree
+	passOn bool          // it was pushed without its messages
 	lists  bool          // it came in the access exchange, which carries only authorities
 }
 
 var ownWrite = Arrival{Cause: CauseWrite, Heard: true}
-
-// ReceiveRumor applies a verified rumor, and reports whether to forward it.
-func (h *Holder) ReceiveRumor(tt *Topic, v *wire.Verified, from gossipstate.ID, now time.Time) bool {
-	owner := v.Update().Digest.Owner
-	held, _, ok := tt.State.Digest(owner)
-	if ok && v.Update().Digest.Compare(&held) <= 0 && !gossipstate.Contradict(&v.Update().Digest, &held) {
-		h.count(countDropped, "stale") // before the rate limit, since any peer can replay a rumor
-		if !tt.Pacer.FirstRumor(&v.Update().Digest) {
-			return false
-		}
-		tt.Pacer.Arrived(v.Update(), now)
-		return h.Admission.AllowRumor(tt.Name, owner, now) && !tt.State.Offends(v.Update())
-	}
-	if !h.Admission.AllowRumor(tt.Name, owner, now) {
-		h.count(countDropped, "over_rate")
-		return false
-	}
-	tt.Pacer.Arrived(v.Update(), now)
-	outcome, newer, err := h.Receive(tt, v, Arrival{From: from, Cause: CauseRumor, Heard: true}, now)
-	if newer {
-		tt.observe(&held, &v.Update().Digest, true, now)
-	}
-	tt.Pacer.FirstRumor(&v.Update().Digest)
-	if tt.State.Offends(v.Update()) {
-		h.count(countDropped, "not_allowed") // held because it is signed, but hidden and not forwarded
-		return false
-	}
-	if !ok && policy.LeaveJoinToSyncs(tt.Name, tt.items.Len(), &h.Meter, now) {
-		return false
-	}
-	return err == nil && (outcome == gossipstate.Applied || newer)
-}
 
 // Receive admits and applies a verified update from a peer. All state of other owners enters through it. newer is true if the
 // update is not applied and its digest is the newest seen of its owner.
@@ -252,6 +220,7 @@ func (h *Holder) install(tt *Topic, pending *gossipstate.Pending, a Arrival, now
 	if err := h.Disk.StoreOwn(tt.Name, pending, now); err != nil && len(pending.Changed())+len(pending.Removed()) > 0 {
 		return gossipstate.Result{}, fmt.Errorf("%w: %w", ErrNotStored, err)
 	}
+	tt.willInstall(pending, now)
 	result := h.Life.Install(tt.Name, pending, recovered)
 	if tt.Name == wire.Members {
 		h.Me.Signed = h.Me.Self
@@ -286,7 +255,10 @@ func (h *Holder) applied(tt *Topic, owner gossipstate.ID, result *gossipstate.Re
 	digest, _, _ := tt.State.Digest(owner)
 	tt.refreshItem(owner)
 	tt.observe(&result.Old, &digest, a.Heard, now)
-	h.driver.Applied(tt, &result.Old, &digest, a, now)
+	if h.cfg.Tracer != nil {
+		h.cfg.Tracer.Applied(tt, &result.Old, &digest, a)
+	}
+	h.passOn(tt, owner, result.Old.Version, a, now)
 	h.pulls.Applied(tt.Key(owner), &digest)
 	remote := a.From != gossipstate.ID{}
 	if remote {

@@ -4,7 +4,7 @@
 // are neutral while there is CPU time to spare. They differ in how long they remember:
 //
 //	reading  memory    purpose
-//	Lag      1 s       spacing rumors and commits, which must speed up again as soon as the CPU is free
+//	Lag      1 s       spacing pushes and commits, which must speed up again as soon as the CPU is free
 //	Grace    a minute  failure detection, which must also wait for the queues of other nodes to drain
 package load
 
@@ -17,25 +17,14 @@ import (
 const (
 	// Busy is the shortest wait that matters. An idle node waits some microseconds.
 	Busy = 10 * time.Millisecond
-	// SaturatedLag is the wait for a CPU, and SaturatedDelay the mean time that rumors spend in queues, from which a node limits its
-	// own rumors.
-	SaturatedLag   = 40 * time.Millisecond
-	SaturatedDelay = 150 * time.Millisecond
+	// SaturatedLag is the wait for a CPU from which a node cannot keep up.
+	SaturatedLag = 40 * time.Millisecond
 	// Starved is the wait for a CPU from which a node counts as starved.
 	Starved = 125 * time.Millisecond
 	// MaxGrace bounds Grace, so that a node that is always starved still detects failures.
 	MaxGrace = 30 * time.Second
 
 	lagDecay = time.Second // this and the other decay times are time constants
-
-	// A garbage collection or another program also causes long waits, but not for longer than hiccup. Waits of SaturatedLag belong to
-	// one series if they are at most seriesGap apart, which exceeds the time between two timers.
-	hiccup    = 250 * time.Millisecond
-	seriesGap = 1100 * time.Millisecond
-
-	maxDelay  = 3 * SaturatedDelay // for one rumor, whose time is only its owner's claim
-	delayGain = 0.0625
-	linkDrain = 4 * time.Second // how long links count as full; the next measurement waits in the same queues
 
 	// One timer counts as at most timerCap late for at most timerSpan, so that a single pause is not mistaken for starvation.
 	timerCap  = 500 * time.Millisecond
@@ -53,12 +42,8 @@ const (
 
 // Meter measures how late one process runs. The zero Meter is that of an idle process. It is not safe for concurrent use.
 type Meter struct {
-	lag   float64 // in seconds, at the time at
-	delay float64 // in seconds, at the time at
-	at    time.Time
-
-	fullUntil            time.Time
-	seriesFrom, seriesTo time.Time // the latest series of long waits for a CPU
+	lag float64 // in seconds, at the time at
+	at  time.Time
 
 	mean time.Duration // delay of timers, including the wait for a CPU
 	woke time.Time
@@ -95,37 +80,6 @@ func (m *Meter) Queued(wait time.Duration, now time.Time) {
 		m.advance(now)
 		m.lag = max(m.lag, wait.Seconds())
 	}
-	if wait >= SaturatedLag {
-		if now.Sub(m.seriesTo) > seriesGap {
-			m.seriesFrom = now.Add(-wait)
-		}
-		m.seriesTo = now
-	}
-}
-
-// RumorDelayed records how long a rumor spent in queues on its whole way, including those of links.
-func (m *Meter) RumorDelayed(delay time.Duration, now time.Time) {
-	m.advance(now)
-	m.delay += delayGain * (min(max(delay, 0), maxDelay).Seconds() - m.delay)
-}
-
-// LinksFull records that messages from several peers have waited long in the network. Beats wait in the same queues.
-func (m *Meter) LinksFull(now time.Time) {
-	m.fullUntil = now.Add(linkDrain)
-	m.Starve()
-}
-
-// Delay returns the mean time that recent rumors have spent in queues.
-func (m *Meter) Delay(now time.Time) time.Duration {
-	if now.Before(m.fullUntil) {
-		return maxDelay
-	}
-	return time.Duration(m.decayed(m.delay, now) * float64(time.Second))
-}
-
-// Saturated reports whether this node's CPU, or a node or link that its rumors pass, cannot keep up.
-func (m *Meter) Saturated(now time.Time) bool {
-	return m.Lag(now) >= SaturatedLag && m.seriesTo.Sub(m.seriesFrom) >= hiccup || m.Delay(now) >= SaturatedDelay
 }
 
 // ShortOfCPU reports whether this node's own waits for a CPU may explain a late message, which then says nothing about the links.
@@ -133,7 +87,7 @@ func (m *Meter) ShortOfCPU(now time.Time) bool { return m.Lag(now) >= SaturatedL
 
 func (m *Meter) advance(now time.Time) {
 	if now.After(m.at) {
-		m.delay, m.lag, m.at = m.decayed(m.delay, now), m.decayed(m.lag, now), now
+		m.lag, m.at = m.decayed(m.lag, now), now
 	}
 }
 

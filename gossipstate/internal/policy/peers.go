@@ -103,21 +103,23 @@ func (ps Peers) Neighbours(ok func(*Peer) bool) (n int) {
 	return n
 }
 
-// ForPushes returns the owners of the peers that satisfy ok: the neighbours, and then the others. Both begin after self, so that nodes
-// prefer different peers.
-func (ps Peers) ForPushes(self wire.ID, ok func(*Peer) bool) []wire.ID {
-	var neighbours, others []wire.ID
+// ForPushes returns the owners of the peers that satisfy ok: the neighbours, then the proven ones, and then the
+// others. Each group begins after self, so that nodes prefer different peers.
+func (ps Peers) ForPushes(self wire.ID, proven func(wire.ID) bool, ok func(*Peer) bool) []wire.ID {
+	var neighbours, established, others []wire.ID
 	first, _ := ps.search(self)
 	for _, p := range slices.Concat(ps[first:], ps[:first]) {
 		switch {
 		case !ok(p):
 		case p.Stream != nil:
 			neighbours = append(neighbours, p.Owner)
+		case proven(p.Owner):
+			established = append(established, p.Owner)
 		default:
 			others = append(others, p.Owner)
 		}
 	}
-	return append(neighbours, others...)
+	return slices.Concat(neighbours, established, others)
 }
 
 // View is what a decision needs to know about the node. Components do not keep it.

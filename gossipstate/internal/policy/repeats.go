@@ -12,18 +12,11 @@ import (
 // would triple the size of a typical rumor, and a pull repairs the rare loss of one.
 const RepeatFor = 250 * time.Millisecond
 
-// repeatDelays is how many times the mean delay in queues is added to RepeatFor, because queues reorder rumors (guess).
-const repeatDelays = 16
-
-// TrimRepeats removes from the rumor u the versions up to published that are too old to repeat. A rumor on members stays whole, because
+// TrimRepeats removes from the rumor u the versions up to published that were written by oldest. A rumor on members stays whole, because
 // it may be the first that a receiver sees of its owner.
-func (p *Pacer) TrimRepeats(topic string, u *wire.Update, published wire.Version, now time.Time) {
+func TrimRepeats(topic string, u *wire.Update, published wire.Version, oldest time.Time) {
 	if topic == wire.Members || u.Digest.Floor > published { // receivers behind the floor need a snapshot
 		return
-	}
-	oldest := now.Add(-RepeatFor)
-	if !p.limited(now) { // otherwise rumors are too far apart to overtake each other
-		oldest = oldest.Add(-repeatDelays * p.meter.Delay(now))
 	}
 	for len(u.Entries) > 0 {
 		first := &u.Entries[0]

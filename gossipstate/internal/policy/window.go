@@ -34,7 +34,8 @@ type RumorWindow struct {
 	paidAt time.Time // when all rumors so far would have left at RumorRate
 }
 
-// Wait is like Next, but returns BurstGap while a burst of small rumors is within PublishBurst. mayBurst is the result of Pacer.MayBurst.
+// Wait is like Next, but returns BurstGap while a burst of small rumors is within PublishBurst. mayBurst is whether
+// the node has CPU time to spare.
 func (w *RumorWindow) Wait(size int, took time.Duration, mayBurst bool, now time.Time) time.Duration {
 	if size > 0 {
 		w.paidAt = now.Add(max(w.paidAt.Sub(now), 0) + PublishEvery)

@@ -24,6 +24,8 @@ type member struct {
 	peers  []wire.ID
 	held   map[wire.ID]wire.Version
 	frozen bool
+	tamper func(*wire.PushFrame) // changes the frames that it sends
+	handed []wire.Version        // to its subscribers
 	timer  time.Time
 }
 
@@ -65,9 +67,9 @@ func newNetwork(size int) *network {
 		m.Tree = New(Node{
 			Topic: "main", Load: &load.Meter{},
 			Peers:    func() []wire.ID { return m.peers },
-			Held:     func(owner wire.ID) wire.Version { return m.held[owner] },
+			Exceeds:  func(*wire.Digest, wire.ID) bool { return false },
 			Writable: func(wire.ID) bool { return true },
-			Update: func(owner wire.ID, after wire.Version, _ wire.ID) (wire.Update, bool) {
+			Update: func(owner wire.ID, after wire.Version) (wire.Update, bool) {
 				d := wire.Digest{Owner: owner, Generation: 1, Version: m.held[owner]}
 				return wire.Update{Digest: d, Previous: after, Entries: make([]wire.Entry, 1)}, d.Version > after
 			},
@@ -97,6 +99,9 @@ func newOverlay(size int) *network {
 
 func (n *network) flush(m *member) {
 	for _, f := range m.Frames(n.now) {
+		if m.tamper != nil {
+			m.tamper(&f.PushFrame)
+		}
 		latency := time.Millisecond + time.Duration((numberOf(m.id)^numberOf(f.To))%1000)*time.Microsecond
 		heap.Push(&n.queue, event{n.now.Add(latency), m, n.members[numberOf(f.To)], &f.PushFrame})
 	}
@@ -114,24 +119,63 @@ func (n *network) run(d time.Duration) {
 			continue
 		}
 		if e.frame != nil {
-			for _, u := range e.frame.Updates {
-				if held := e.to.held[u.Digest.Owner]; u.Previous <= held {
-					e.to.held[u.Digest.Owner] = max(held, u.Digest.Version)
-				}
-				n.updates++
-			}
 			e.to.Receive(e.from.id, e.frame, n.now)
+			for _, message := range e.frame.Messages {
+				n.updates++
+				e.to.take(message, e.from.id, n.now)
+			}
 		}
 		n.flush(e.to)
 	}
 	n.now = end
 }
 
+// messageOf returns a message whose data is its owner, and whose sequence number is its version.
+func messageOf(owner wire.ID, version wire.Version) *wire.PushMessage {
+	m := &wire.PushMessage{Data: owner[:]}
+	binary.BigEndian.PutUint64(m.Seqno[:], uint64(version))
+	return m
+}
+
+func updateOf(m *wire.PushMessage) *wire.Update {
+	version := wire.Version(binary.BigEndian.Uint64(m.Seqno[:]))
+	return &wire.Update{Digest: wire.Digest{Owner: wire.ID(m.Data), Generation: 1, Version: version}, Previous: version - 1}
+}
+
+func (m *member) take(message *wire.PushMessage, from wire.ID, now time.Time) {
+	u := updateOf(message)
+	owner := u.Digest.Owner
+	if _, pushed := m.Seen(&u.Digest); pushed {
+		m.Redundant(from, owner.Short())
+		return
+	}
+	m.Take(Message{Owner: owner, From: from, Signed: message}, u, Arrival{Pushed: true, Held: m.held[owner]}, now)
+	for _, ready := range m.Ready() {
+		version := updateOf(ready.Signed).Digest.Version
+		m.held[ready.Owner], m.handed = version, append(m.handed, version)
+	}
+}
+
+// versions returns 1 to last.
+func versions(last wire.Version) (all []wire.Version) {
+	for v := range last {
+		all = append(all, v+1)
+	}
+	return all
+}
+
+// settle makes member 0 write until all trials have ended, and resets the count of updates.
+func (n *network) settle() {
+	for range 3 * trialMessages {
+		n.write(0, 50*time.Millisecond)
+	}
+	n.updates = 0
+}
+
 // write makes member i change, and runs the network for d.
 func (n *network) write(i int, d time.Duration) {
 	m := n.members[i]
-	m.held[m.id]++
-	m.Offer(&wire.Digest{Owner: m.id, Generation: 1, Version: m.held[m.id]}, m.held[m.id]-1, n.now)
+	m.take(messageOf(m.id, m.held[m.id]+1), m.id, n.now)
 	n.flush(m)
 	n.run(d)
 }
@@ -169,33 +213,111 @@ func TestChangesGoAroundFrozenMembers(t *testing.T) {
 		n.write(0, 50*time.Millisecond)
 	}
 	require.Zero(t, n.behind(0, 2), "after 300 ms")
-	n.run(time.Second)
-	n.updates = 0
+	n.settle()
 	n.write(0, 50*time.Millisecond)
-	require.Zero(t, n.behind(0, 8))
+	require.Zero(t, n.behind(0, 32))
 	require.Equal(t, 196, n.updates, "it is a tree again")
 
 	for _, m := range n.members {
-		m.routes[n.members[0].id.Short()].forwarded = floodEvery - 1
+		m.routes[n.members[0].id.Short()].pushes = floodEvery
 	}
-	n.run(pruneTakes)
-	n.write(0, time.Second)
-	n.updates = 0
+	n.settle()
 	n.write(0, 12*time.Millisecond)
-	require.Zero(t, n.behind(0, 10), "a flood has shortened the paths")
+	require.Zero(t, n.behind(0, 57), "a flood has shortened the paths")
 	require.Equal(t, 196, n.updates)
 }
 
-func TestAHubHasABoundedNumberOfChildren(t *testing.T) {
-	n := newNetwork(41)
-	for leaf := 1; leaf <= 40; leaf++ {
+func TestEveryLeafOfAHubGetsALoneMessageWhileItIsKept(t *testing.T) {
+	n := newNetwork(300)
+	for leaf := 1; leaf < 300; leaf++ {
 		n.connect(0, leaf)
 	}
-	for range 100 {
-		n.write(0, 50*time.Millisecond)
+	n.write(0, KeepFor)
+	require.Zero(t, n.behind(0, 1))
+	n.write(0, 3*time.Millisecond)
+	require.Zero(t, n.behind(0, 2), "no leaf has taken the place of another")
+}
+
+// medianDelay makes member 0 write 200 times, and returns the median time until all honest members have a change.
+func (n *network) medianDelay() time.Duration {
+	var delays []time.Duration
+	for version := range wire.Version(200) {
+		start := n.now
+		n.write(0, 0)
+		for n.behind(0, version+1) > 0 && n.now.Sub(start) < KeepFor {
+			n.run(500 * time.Microsecond)
+		}
+		delays = append(delays, n.now.Sub(start))
+		n.run(100 * time.Millisecond)
 	}
-	require.Len(t, n.members[0].routes[n.members[0].id.Short()].children, MaxChildren)
-	require.Zero(t, n.behind(0, 50), "the other leaves get what they ask for")
+	slices.Sort(delays)
+	return delays[len(delays)/2]
+}
+
+func TestMembersThatDropAndLieAtMostDoubleTheMedianDelay(t *testing.T) {
+	const size = 40
+	honest := newOverlay(size).medianDelay()
+	for name, drops := range map[string]func(wire.Version) bool{
+		"always":               func(wire.Version) bool { return true },
+		"once they are parent": func(v wire.Version) bool { return v > 4 },
+		"every second message": func(v wire.Version) bool { return v%2 == 0 },
+		"after each trial":     func(v wire.Version) bool { return v%(trialMessages+3) == 0 },
+	} {
+		n := newOverlay(size)
+		for _, m := range n.members[size*7/10:] {
+			m.tamper = func(f *wire.PushFrame) {
+				f.Messages = slices.DeleteFunc(f.Messages, func(m *wire.PushMessage) bool { return drops(updateOf(m).Digest.Version) })
+				f.Haves = append(f.Haves, wire.PushVersion{Owner: n.members[0].id.Short(), Version: 1 << 40})
+			}
+		}
+		attacked := n.medianDelay()
+		t.Logf("%s: %v instead of %v", name, attacked, honest)
+		require.LessOrEqual(t, attacked, 2*honest, name)
+		for _, m := range n.members {
+			require.Equal(t, versions(200), m.handed, name)
+		}
+	}
+}
+
+func TestRepeatedGraftsGetEachMessageOnce(t *testing.T) {
+	n := newNetwork(2)
+	n.connect(0, 1)
+	n.settle()
+	owner := n.members[0].id.Short()
+	for range 10 {
+		n.members[0].Receive(n.members[1].id, &wire.PushFrame{Prunes: []wire.ShortID{owner}, Grafts: []wire.PushVersion{{Owner: owner}}}, n.now)
+		n.flush(n.members[0])
+		n.run(10 * time.Millisecond)
+	}
+	require.Zero(t, n.updates)
+}
+
+func TestAMessageWaitsForItsPredecessorButNotForEver(t *testing.T) {
+	n := newNetwork(2)
+	m, owner := n.members[0], n.members[1].id
+	for _, version := range []wire.Version{3, 1, 5, 2} {
+		m.take(messageOf(owner, version), owner, n.now)
+	}
+	require.Equal(t, versions(3), m.handed)
+	m.Expire(n.now.Add(reorderFor))
+	m.take(messageOf(owner, 4), owner, n.now.Add(reorderFor))
+	require.Equal(t, []wire.Version{1, 2, 3, 5, 4}, m.handed)
+}
+
+func TestLargeMessagesOfOneOwnerDoNotDisplaceThoseOfAnother(t *testing.T) {
+	n := newNetwork(2)
+	m, flooder := n.members[0], n.members[1].id
+	n.write(0, 0)
+	for _, version := range versions(500) {
+		large := messageOf(flooder, version)
+		large.Data = append(large.Data, make([]byte, wire.MaxRumor/2)...)
+		m.take(large, flooder, n.now)
+		require.LessOrEqual(t, m.keptBytes, keepBytes)
+	}
+	require.Len(t, m.routes[m.id.Short()].messages, 1)
+	m.Expire(n.now.Add(2 * KeepFor))
+	require.Zero(t, m.keptBytes)
+	require.Empty(t, m.recent)
 }
 
 func TestALinkThatIsNotAcknowledgedKeepsOneRecordForEachOwner(t *testing.T) {
@@ -207,7 +329,10 @@ func TestALinkThatIsNotAcknowledgedKeepsOneRecordForEachOwner(t *testing.T) {
 		n.write(0, 10*time.Millisecond)
 		require.Zero(t, n.behind(0, version+1), "the other link is not delayed")
 	}
-	require.Len(t, n.members[0].link(n.members[1].id).unsent, 1)
+	n.members[0].Expire(n.now.Add(KeepFor))
+	l := n.members[0].byPeer[n.members[1].id]
+	require.Empty(t, l.queue)
+	require.Len(t, l.unsent, 1)
 }
 
 func TestAnnouncementsOfUnknownOwnersAreBounded(t *testing.T) {
@@ -222,12 +347,44 @@ func TestAnnouncementsOfUnknownOwnersAreBounded(t *testing.T) {
 			f.Haves, f.Grafts = append(f.Haves, v), append(f.Grafts, v)
 		}
 		m.Receive(n.members[1].id, f, n.now)
-		require.LessOrEqual(t, len(m.missing), wire.MaxFrameItems)
+		require.LessOrEqual(t, len(m.links[0].missing), wire.MaxFrameItems)
 		n.flush(m)
 		n.run(2 * GraftAfter)
 	}
 	require.Len(t, m.links[0].grafts, wire.MaxFrameItems)
 	require.Empty(t, m.routes)
+}
+
+func TestAFloodOfAnnouncementsDoesNotHideThoseOfAnotherLink(t *testing.T) {
+	n := newNetwork(3)
+	n.connect(0, 1)
+	n.connect(0, 2)
+	m, honest, have := n.members[0], n.members[2].id, wire.PushVersion{Owner: 7, Version: 1}
+	m.Receive(n.members[1].id, &wire.PushFrame{Haves: slices.Repeat([]wire.PushVersion{have}, wire.MaxFrameItems)}, n.now)
+	m.Receive(honest, &wire.PushFrame{Haves: []wire.PushVersion{have}}, n.now)
+	graft := Frame{honest, wire.PushFrame{Topic: "main", Grafts: []wire.PushVersion{{Owner: 7}}}}
+	require.Contains(t, m.Frames(n.now.Add(GraftAfter)), graft)
+}
+
+func TestLateAcknowledgementsOfAMinoritySlowNothingDown(t *testing.T) {
+	n := newNetwork(30)
+	for peer := 1; peer < 30; peer++ {
+		n.connect(0, peer)
+	}
+	n.write(0, KeepFor)
+	m := n.members[0]
+	for _, late := range n.members[1+Fanout/2:] { // half of the preferred links, and all others
+		late.frozen = true
+	}
+	for range 3 * askEvery {
+		n.write(0, 2*fullAfter)
+		for _, l := range m.links[Fanout/2:] {
+			m.Receive(l.peer, &wire.PushFrame{Ack: l.asked}, n.now)
+		}
+	}
+	require.Positive(t, m.links[Fanout-1].rest())
+	require.Zero(t, m.Queueing(n.now))
+	require.Zero(t, m.node.Load.Grace())
 }
 
 func TestLateAcknowledgementsShowFullLinksUnlessTheNodeIsShortOfCPU(t *testing.T) {

@@ -22,6 +22,7 @@ const (
 
 // links are the shell commands for each value of -link.
 var links = map[string]string{
+	"relay": "true", // see startRelay
 	"20mbit": `ip link set lo mtu 1500
 		tc qdisc add dev lo root tbf rate 20mbit burst 32k latency 400ms`,
 	"loss": `ip link set lo mtu 1500
