@@ -189,7 +189,7 @@ func (s *State) isReplaced(winner, loser Record) bool {
 			return false
 		}
 		deleted := !other.Live() && (!isWithdrawal(other.Entry) || other.write().Ending() == origin.Lapsed)
-		if deleted || other.write().Time() >= winner.write().Time() {
+		if expired := other.Live() && !s.Visible(other).Live(); deleted || expired || other.write().Time() >= winner.write().Time() {
 			return true
 		}
 		return other.Author() != winner.Owner && other.beats(loser)

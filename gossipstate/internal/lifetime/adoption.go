@@ -131,7 +131,7 @@ func (e *Engine) mayWrite(key string) bool { return !e.cfg.Follower && e.permits
 
 // orphans returns, sorted by key, the pins that wait for adoption.
 func (t *topic) orphans() []pin {
-	return slices.DeleteFunc(t.sortedPins(), func(p pin) bool { return p.kind == replaced })
+	return t.pinsWhere(func(p pin) bool { return p.kind != replaced })
 }
 
 // adoptOrphans returns copies of the pins for which it is this node's turn. The waits only save work: peers refuse an

@@ -25,8 +25,10 @@ type supply struct {
 	at   time.Time
 }
 
-func (p *pin) disputes(r gossipstate.Record) bool {
-	return p.dispute != dispute{} && r.Entry != nil && idOf(r) == p.dispute.write
+func (p pin) hasDispute() bool { return p.dispute != dispute{} }
+
+func (p pin) disputes(r gossipstate.Record) bool {
+	return p.hasDispute() && r.Entry != nil && idOf(r) == p.dispute.write
 }
 
 // Arriving reports an admitted update, before it is applied.
@@ -68,7 +70,7 @@ func (t *topic) isRaised(r gossipstate.Record) bool {
 
 // raiseOwn signs the writes of this node again that a raised value would beat.
 func (t *topic) raiseOwn() (mutations []gossipstate.Mutation) {
-	for _, p := range t.sortedPins() {
+	for _, p := range t.pinsWhere(pin.hasDispute) {
 		if p.dispute.judge != (wire.ID{}) || p.Owner != t.cfg.Self || !t.mayWrite(p.Entry.Key) {
 			continue
 		}
@@ -149,7 +151,7 @@ func (t *topic) confirmDisputed(judge wire.ID, report *Report) {
 			return c.Owner == r.Owner && r.Entry.Version <= c.Version && c.Version <= held.Version
 		})
 	}
-	for _, p := range t.sortedPins() {
+	for _, p := range t.pinsWhere(pin.hasDispute) {
 		if p.dispute.judge == judge && slices.ContainsFunc(t.disputed(p), holds) {
 			t.endDispute(p)
 		}

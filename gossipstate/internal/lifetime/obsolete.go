@@ -91,7 +91,7 @@ func (t *topic) noteRefused(d *wire.Digest, found []sourced) *refusedCopy {
 	for _, w := range found[:min(len(found), max(1, room))] {
 		w.Entry = &wire.Entry{ // a slice of the update would keep all of it in memory
 			Key: strings.Clone(w.Entry.Key), Clock: w.Entry.Clock, Tombstone: w.Entry.Tombstone,
-			Written: w.Entry.Written, Ext: bytes.Clone(w.Entry.Ext),
+			Written: w.Entry.Written, Expires: w.Entry.Expires, Ext: bytes.Clone(w.Entry.Ext),
 		}
 		put(&c.writes, w.Entry.Key, w)
 	}
@@ -106,7 +106,7 @@ func (t *topic) isObsolete(w *sourced) bool {
 	switch {
 	case arriving.Ending() == origin.Freed:
 		return false
-	case shown.Entry != nil && arriving.CompareOrigin(writeOf(shown)) <= 0:
+	case !t.wouldReplace(w.Record, shown):
 		return false
 	case !w.Live() && !(shown.Live() && isNewer(shown, w.Record)):
 		return false // a tombstone matters only if the key has been created again
@@ -119,6 +119,17 @@ func (t *topic) isObsolete(w *sourced) bool {
 	}
 	id := idOf(w.Record)
 	return !slices.ContainsFunc(t.state.Hidden(key), func(r gossipstate.Record) bool { return r.Live() && idOf(r) == id })
+}
+
+// wouldReplace reports whether readers would see r instead of shown. A value ranks above a tombstone that stands for it.
+func (t *topic) wouldReplace(r, shown gossipstate.Record) bool {
+	if shown.Entry == nil {
+		return true
+	}
+	if order := writeOf(r).CompareOrigin(writeOf(shown)); order != 0 {
+		return order > 0
+	}
+	return r.Live() && !t.expired(r.Entry) && writeOf(shown).Ending() == origin.Lapsed
 }
 
 // predatesMark recognizes a tombstone by its time, because it gets a new version when its value expires or the floor

@@ -5,8 +5,6 @@ package lifetime
 
 import (
 	"bytes"
-	"cmp"
-	"maps"
 	"slices"
 	"time"
 
@@ -261,11 +259,22 @@ func (t *topic) endPin(key string) {
 	}
 }
 
-func (t *topic) sortedPins() []pin {
-	if len(t.pins.byKey) == 0 {
-		return nil
+func (t *topic) sortedPins() []pin { return t.pinsWhere(func(pin) bool { return true }) }
+
+// pinsWhere returns the pins that satisfy ok, sorted by key.
+func (t *topic) pinsWhere(ok func(pin) bool) []pin {
+	var keys []string
+	for key, p := range t.pins.byKey {
+		if ok(p) {
+			keys = append(keys, key)
+		}
 	}
-	return slices.SortedFunc(maps.Values(t.pins.byKey), func(a, b pin) int { return cmp.Compare(a.Entry.Key, b.Entry.Key) })
+	slices.Sort(keys)
+	found := make([]pin, len(keys))
+	for i, key := range keys {
+		found[i] = t.pins.byKey[key]
+	}
+	return found
 }
 
 // checkPins ends the pins that have a successor, and the pinned values that are no longer valid.
@@ -280,7 +289,7 @@ func (t *topic) checkPins() {
 		switch {
 		case p.Live() && !t.stillValid(p.Record):
 			t.invalidate(p)
-		case len(t.disputed(p)) > 0:
+		case p.hasDispute() && len(t.disputed(p)) > 0:
 			t.pursueDispute(p)
 		case t.hasSuccessor(p):
 			t.unpin(p, Synced)
@@ -292,7 +301,7 @@ func (t *topic) checkPins() {
 // limitPins ends the oldest replaced pins if they take twice the memory budget. That needs several snapshots without a
 // review, as on a node whose memory is full. Such a node is not current.
 func (t *topic) limitPins() {
-	all := slices.DeleteFunc(t.sortedPins(), func(p pin) bool { return p.kind != replaced })
+	all := t.pinsWhere(func(p pin) bool { return p.kind == replaced })
 	slices.SortStableFunc(all, func(a, b pin) int { return b.since.Compare(a.since) })
 	room := 2 * int64(t.node.Space(t.name).Budget)
 	for _, p := range all {

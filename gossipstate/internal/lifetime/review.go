@@ -313,7 +313,11 @@ func (t *topic) inheritMarks(peer wire.ID, r *Report) {
 	for _, m := range r.marks {
 		last := sourced{source: origin.Source{Owner: m.Owner, Generation: m.Generation, Version: m.Version}}
 		m.Hearsay = m.Hearsay || !believed
-		if m.Owner != t.cfg.Self && !t.isRevoked(m.Owner) && t.covered(&last) < coveredBy([]mark{m}, &last) {
+		switch {
+		case m.Owner == t.cfg.Self:
+		case m.Version == 0, t.isRevoked(m.Owner):
+			own.add(mark{Owner: m.Owner, Newest: m.Newest}) // see discount
+		case t.covered(&last) < coveredBy([]mark{m}, &last):
 			own.add(m)
 			learned = true
 		}

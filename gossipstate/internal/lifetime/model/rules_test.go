@@ -115,7 +115,7 @@ func (m *network) isValue(w id) bool { return w != 0 && !m.writes[w].deletes }
 
 func (m *network) isOrphan(p pin) bool { return m.isValue(p.write) && !p.replaced }
 
-// beats is the order of writes: the clock, then the author.
+// beats is the order of writes: the clock, then the author. A value beats the tombstone that stands for it.
 func (m *network) beats(a, b id) bool {
 	x, y := m.writes[a], m.writes[b]
 	switch {
@@ -124,7 +124,7 @@ func (m *network) beats(a, b id) bool {
 	case x.author != y.author:
 		return x.author > y.author
 	}
-	return newer(a, b)
+	return newer(a, b) || (m.isValue(a) && b == tombstoneOf(a))
 }
 
 // best returns the highest write that n holds in a copy. A withdrawal ranks below every write.
