@@ -12,8 +12,11 @@ import (
 	golog "github.com/ipfs/go-log/v2"
 	"github.com/libp2p/go-libp2p/gologshim"
 
+	"github.com/p2pnode/p2pnode/cmd/p2pnode/internal/logenv"
 	"github.com/p2pnode/p2pnode/node"
 )
+
+func init() { logenv.Restore() }
 
 // ownLogger is the name under which the node and its packages log.
 const ownLogger = "p2pnode"

@@ -81,3 +81,10 @@ func TestDebugLogIncludesTheLibraries(t *testing.T) {
 func TestGologLevelSelectsSubsystems(t *testing.T) {
 	require.Equal(t, map[string]bool{"dht": true, "pubsub": true}, debugLoggers(t, "info", "dht=debug,pubsub=debug", "dht", "pubsub"))
 }
+
+func TestGologOutputThatCannotBeOpenedIsIgnored(t *testing.T) {
+	cmd := exec.CommandContext(t.Context(), "p2pnode", "version")
+	cmd.Env = append(os.Environ(), "GOLOG_FILE="+t.TempDir()+"/missing/log", "GOLOG_URL=unknown://", "GOLOG_OUTPUT=file+url")
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s", out)
+}

@@ -80,15 +80,18 @@ func twoCores(w *world) {
 	}
 }
 
+// envelope is the size of the sequence number and the signature that subscribers need.
+const envelope = 8 + 64
+
 var spreadCases = []spreadCase{
 	{name: "lone and frozen node", perSecond: 1, fault: freezeFirst},
 	{name: "lone and three regions", perSecond: 1, network: regions},
-	{"lan", 100, nil, nil, 8 * ms, 10 * ms, 300},
-	{"frozen node", 100, nil, freezeFirst, 8 * ms, 300 * ms, 300},
-	{"killed node", 100, nil, func(w *world) { w.Kill(0) }, 8 * ms, 300 * ms, 300},
-	{"slow node", 100, nil, func(w *world) { w.SetCPU(0, CPU{Signature: 20 * ms}) }, 8 * ms, 300 * ms, 300},
-	{"three regions", 100, regions, nil, 60 * ms, 100 * ms, 300},
-	{"loss", 100, func(w *world) { w.cfg.Loss = 0.05 }, nil, 50 * ms, 150 * ms, 300},
+	{"lan", 100, nil, nil, 8 * ms, 10 * ms, 300 + envelope},
+	{"frozen node", 100, nil, freezeFirst, 8 * ms, 300 * ms, 300 + envelope},
+	{"killed node", 100, nil, func(w *world) { w.Kill(0) }, 8 * ms, 300 * ms, 300 + envelope},
+	{"slow node", 100, nil, func(w *world) { w.SetCPU(0, CPU{Signature: 20 * ms}) }, 8 * ms, 300 * ms, 300 + envelope},
+	{"three regions", 100, regions, nil, 60 * ms, 100 * ms, 300 + envelope},
+	{"loss", 100, func(w *world) { w.cfg.Loss = 0.05 }, nil, 50 * ms, 150 * ms, 300 + envelope},
 	{name: "two cores at 25", perSecond: 25, fault: twoCores},
 	{name: "two cores at 100", perSecond: 100, fault: twoCores},
 	{name: "two cores at 400", perSecond: 400, fault: twoCores},
