@@ -129,6 +129,9 @@ func (t *topic) wouldReplace(r, shown gossipstate.Record) bool {
 	if order := writeOf(r).CompareOrigin(writeOf(shown)); order != 0 {
 		return order > 0
 	}
+	if held := t.state.Latest(r.Entry.Key); held.Live() && idOf(held) == idOf(r) {
+		return false // another copy already has that rank
+	}
 	return r.Live() && !t.expired(r.Entry) && writeOf(shown).Ending() == origin.Lapsed
 }
 
