@@ -25,6 +25,7 @@ func TestWritesThatShareACommitReportThePeers(t *testing.T) {
 		expect(0)
 		c.connect(c.start(), n)
 		within(t, 5*time.Second, "the peer subscribes", func() bool { return n.rumorPeers(topic.name) == 1 })
+		synctest.Wait()
 		expect(1)
 	})
 }

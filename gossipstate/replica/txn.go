@@ -68,8 +68,7 @@ func (t *Topic) Transact(ctx context.Context, txn Txn) (TxnResult, error) {
 	if err := t.awaitWritable(ctx); err != nil {
 		return TxnResult{}, err
 	}
-	x.result.PeersSent = t.peersOfNextCommit()
-	if _, err := t.commitWrite(ctx, &ownWrite{txn: x, peers: x.result.PeersSent, done: make(chan struct{})}); err != nil {
+	if _, err := t.commitWrite(ctx, &ownWrite{txn: x, done: make(chan struct{})}); err != nil {
 		return TxnResult{}, t.r.explainQuota(ctx, err)
 	}
 	slices.Sort(x.result.Created)
