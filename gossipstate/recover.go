@@ -45,11 +45,18 @@ func (s *State) PrepareMerge(self Self, lost *State, sign wire.Signer, started, 
 	m.guarded = s.merged.guard != nil
 	m.replaced = func(winner, loser *Entry) bool { return s.isReplaced(Record{self.ID, winner}, Record{self.ID, loser}) }
 	var recovered Recovered
-	for _, key := range m.differences() {
+	keys := m.differences()
+	// Sources must not be the reason why a merge exceeds the quota.
+	spare := int64(p.limit.Bytes) - int64(p.held.digestOrZero().Bytes+theirs.digest.Bytes)
+	sourcesFit := int64(len(keys))*origin.MaxSourceSize <= spare
+	for _, key := range keys {
 		ours := p.held.get(key)
 		e := m.ownEntry(key)
 		if s.recoverable(key) {
 			e = m.entry(key)
+		}
+		if m.guarded && Shared(s.cfg.Domain.Topic, key) {
+			m.nameSource(&e, sourcesFit)
 		}
 		recovered.note(ours, &e)
 		// Every entry in which the two differ gets the new version, so that a delta from either leads to the merged state.
@@ -139,6 +146,22 @@ func (m *threeWay) entry(key string) Entry {
 	default:
 		return m.overriding(theirs, ours)
 	}
+}
+
+// nameSource makes a merged value name the commit that first signed it. By its new version alone, a node that has seen
+// it deleted would take it for a new write. A value whose clock was raised is one.
+func (m *threeWay) nameSource(e *Entry, fits bool) {
+	w := origin.Of(m.theirs.digest.Owner, e)
+	if e.Tombstone || w.Copy {
+		return
+	}
+	var source origin.Source
+	for _, c := range []*copyOf{m.ours, m.theirs} {
+		if signed := c.get(e.Key); fits && signed != nil && sameEntry(signed, e) {
+			source = origin.HistoryOf(&c.digest).SourceOf(signed)
+		}
+	}
+	e.Ext = w.WithSource(source)
 }
 
 // ownEntry is the merged entry under a key that describes the running process alone.

@@ -76,17 +76,22 @@ func (t *topic) overrule() (mutations []gossipstate.Mutation) {
 }
 
 // isGuarded reports whether the other holders keep the deleted keys of this node from returning after an absence of that
-// length. Release 0.4 keeps its tombstones for that, and later ones object.
+// length. Release 0.4 keeps its tombstones for that, and later ones object. Without an older member, rule 1 always holds.
 func (t *topic) isGuarded(absence time.Duration) bool {
-	keepTombstones := absence < t.cfg.TombstoneTTL
+	keepTombstones, anyOlder := absence < t.cfg.TombstoneTTL, false
 	for _, m := range t.members.state.Items() {
-		switch peer := t.node.Peer(m.Owner); {
-		case m.Owner == t.cfg.Self, t.node.Lacks(m.Owner, t.name):
+		if m.Owner == t.cfg.Self {
+			continue
+		}
+		peer := t.node.Peer(m.Owner)
+		anyOlder = anyOlder || !peer.Reviews
+		switch {
+		case t.node.Lacks(m.Owner, t.name):
 		case peer.Reviews:
 			return true
 		case !peer.Settles:
 			keepTombstones = false
 		}
 	}
-	return keepTombstones
+	return keepTombstones || !anyOlder
 }

@@ -17,6 +17,7 @@ const (
 	extWithdrawn protowire.Number = 2
 	extEnding    protowire.Number = 3
 	extTime      protowire.Number = 4
+	extSource    protowire.Number = 5
 
 	originAuthor protowire.Number = 1
 	originClock  protowire.Number = 2
@@ -42,11 +43,14 @@ func Of(owner wire.ID, e *wire.Entry) Write {
 		return own
 	}
 	number, kind, n := protowire.ConsumeTag(e.Ext)
-	if n < 0 || number != extOrigin || kind != protowire.BytesType {
+	if n < 0 || kind != protowire.BytesType {
 		return own
 	}
 	message, m := protowire.ConsumeBytes(e.Ext[n:])
-	if m < 0 {
+	if m >= 0 && number == extSource {
+		own.source, own.rest = message, e.Ext[n+m:]
+	}
+	if m < 0 || number != extOrigin {
 		return own
 	}
 	copied := Write{Copy: true, entry: e, rest: e.Ext[n+m:]}

@@ -6,6 +6,8 @@ import (
 	"encoding/binary"
 	"slices"
 
+	"google.golang.org/protobuf/encoding/protowire"
+
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -78,7 +80,7 @@ func (h History) SourceOf(e *wire.Entry) Source {
 	return Source{}
 }
 
-// Source returns the source that a copy names, or the zero value.
+// Source returns the source that a copy or a recovered value names, or the zero value.
 func (w Write) Source() Source {
 	s := Source{Owner: w.Author}
 	rest := w.source
@@ -93,6 +95,19 @@ func (w Write) Source() Source {
 		s.Owner = wire.ID(rest)
 	}
 	return s
+}
+
+// MaxSourceSize is the most bytes that WithSource adds.
+const MaxSourceSize = 2 + 3*binary.MaxVarintLen64
+
+// WithSource returns the ext with which the author of w signs it again at another version. It names no source if
+// that is zero or does not fit.
+func (w Write) WithSource(source Source) []byte {
+	ext := protowire.AppendBytes(protowire.AppendTag(nil, extSource, protowire.BytesType), source.encode(w.Author))
+	if ext = append(ext, w.rest...); source.Version == 0 || len(ext)+len(w.entry.ContentType) > wire.MaxMeta {
+		return append([]byte(nil), w.rest...)
+	}
+	return ext
 }
 
 // encode returns three varints, followed by the owner unless that is the author.
