@@ -39,11 +39,13 @@ type Board struct {
 	replaced  []JobID    // the same for attached jobs
 	epoch     uint64     // of the current snapshot; see BeginSnapshot
 	refused   map[Reason]uint64
+	contact   Contact
 }
 
 // job holds all that has been published about one job. Workers' keys may arrive before its definition.
 type job struct {
 	id      JobID
+	contact *Contact // of the Board
 	defined bool
 	epoch   uint64    // of the definition
 	first   time.Time // when the definition came; zero: never
@@ -93,6 +95,7 @@ type record struct {
 	end        End // as claimed; only the submitter's counts
 	endEpoch   uint64
 	moved      time.Time // when its done grew, or it leased more cells; see job.takesPart
+	started    time.Time // when it last took up a cell
 	nonces     uint64    // in done
 	standing
 
@@ -380,7 +383,7 @@ func (b *Board) tidy(j *job, w ID) {
 }
 
 func (b *Board) sayLease(j *job, r *record, value []byte, now time.Time) error {
-	was := r.lease.Cells
+	was := r.lease
 	r.hasLease, r.lease, r.leaseEpoch = false, Lease{}, b.epoch
 	if value == nil {
 		return nil
@@ -392,8 +395,11 @@ func (b *Board) sayLease(j *job, r *record, value []byte, now time.Time) error {
 	if err := j.holds("lease", lease.Cells, lease.Lost, lease.Program.Failures[0]); err != nil {
 		return err
 	}
-	if r.hasLease, r.lease = true, lease; !lease.Cells.Subtract(was).Empty() || r.moved.IsZero() {
+	if r.hasLease, r.lease = true, lease; !lease.Cells.Subtract(was.Cells).Empty() || r.moved.IsZero() {
 		r.moved = now
+	}
+	if !lease.begun().Subtract(was.begun()).Empty() {
+		r.started = now
 	}
 	return nil
 }
@@ -560,7 +566,7 @@ func (j *job) check(claim Result) error {
 func (b *Board) job(id JobID) *job {
 	j := b.jobs[id]
 	if j == nil {
-		j = &job{id: id, workers: make(map[ID]*record)}
+		j = &job{id: id, contact: &b.contact, workers: make(map[ID]*record)}
 		b.jobs[id] = j
 	}
 	return j

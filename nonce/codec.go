@@ -34,6 +34,9 @@ type Lease struct {
 	Program ProgramLease
 }
 
+// begun returns the cells that are not known to be queued.
+func (l Lease) begun() RangeSet { return l.Cells.Subtract(l.Program.Queued) }
+
 // Segment is one part of the set of cells that a worker has finished in a job.
 type Segment struct {
 	Cells RangeSet

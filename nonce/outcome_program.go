@@ -100,5 +100,8 @@ func (j *job) chooseRound(now time.Time) {
 // an End.
 func (b *Board) NeedsOutcome(id JobID, state State) bool {
 	j := b.jobs[id]
+	if state == Failed && j.cells.Numbers(j.done) > j.outcome.done {
+		return true // the record lacks the cells of a worker that has returned
+	}
 	return state.Over() && j.outcome.state != state && (state == Failed || j.program() != nil && !j.closed())
 }

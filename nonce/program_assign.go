@@ -37,6 +37,8 @@ type programView struct {
 	losses  counter  // of failed runs, including those of workers that are dead
 	suspect RangeSet // cells that leases show to have been on a worker that may have died
 	failed  RangeSet // cells that are given up, unless a run that is under way completes them
+
+	silent map[ID]RangeSet // the cells that workers which are not live may still be running
 }
 
 // runner is the part of a member that only exec jobs use.
@@ -50,7 +52,7 @@ type runner struct {
 
 // lookAtProgram is look for an exec job. The crew are the live workers whose status says that they take part.
 func (j *job) lookAtProgram(self ID, workers []Worker, now time.Time) view {
-	v := view{j: j, program: &programView{now: now}}
+	v := view{j: j, program: &programView{now: now, silent: make(map[ID]RangeSet)}}
 	live, fresh := make(map[ID]bool, len(workers)), now.Sub(j.first) <= programGrace
 	for _, w := range workers {
 		if live[w.ID] {

@@ -111,8 +111,11 @@ func (v view) countLosses(live map[ID]bool) {
 			unpaused.add(set)
 		}
 		if p.suspect = p.suspect.Union(r.lease.Lost); !live[w] && r.lease.Program.Round == j.round {
-			p.losses.add(r.lease.Cells.Subtract(r.lease.Program.Queued))
+			p.losses.add(r.lease.begun())
 			p.suspect = p.suspect.Union(r.lease.Cells)
+			if j.mayStillRun(w, p.now) {
+				p.silent[w] = r.lease.Cells
+			}
 		}
 	}
 	for _, set := range unpaused {
@@ -151,6 +154,9 @@ func (v view) backingOff() bool {
 // failedRuns returns the failed cells of an exec job; of a range, only the lowest MaxFailedCells.
 func (v view) failedRuns() RangeSet {
 	failed := v.program.failed.Subtract(v.leased)
+	for _, cells := range v.program.silent {
+		failed = failed.Subtract(cells)
+	}
 	if v.j.isList() {
 		return failed
 	}

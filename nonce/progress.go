@@ -148,7 +148,8 @@ func (b *Board) Progress(id JobID, workers []Worker, now time.Time) (p Progress,
 	p = Progress{
 		ID: id, Name: j.def.Name, Kind: j.def.Kind, Submitter: j.submitter, Range: j.def.Range, Target: j.def.Target,
 		Stop: j.def.Stop, Cell: j.def.Cell, Cells: j.cells.Count(), Submitted: j.def.Submitted,
-		State: j.state(v), Done: max(done, j.end.Done, j.outcome.done), Total: j.def.Range.Len(), Duplicates: j.claimed - reported, Found: j.found(),
+		State: j.verdict(v), Done: max(done, j.end.Done, j.outcome.done), Total: j.def.Range.Len(),
+		Duplicates: j.claimed - reported, Found: j.found(),
 		Priority: j.def.Weight(), Proof: j.proofKind(),
 	}
 	if p.State == Running {
@@ -236,7 +237,7 @@ func (b *Board) State(id JobID, workers []Worker, now time.Time) State {
 	if s := j.over(); s != 0 {
 		return s
 	}
-	return j.state(j.look(ID{}, workers, now))
+	return j.verdict(j.look(ID{}, workers, now))
 }
 
 // over returns the state of a defined job if no live worker can change it any more, and otherwise 0.

@@ -27,6 +27,8 @@ const (
 	Unconfirmed   Cause = "unconfirmed"     // only cells without enough shares remain, and no worker can confirm them
 	TooFewWorkers Cause = "too-few-workers" // fewer workers take part in an exec job than must agree on each cell
 	Backoff       Cause = "backoff"         // runs of an exec job have failed, and the next ones wait for a pause to end
+	Unreachable   Cause = "unreachable"     // the worker fell silent during a cell's last attempt, and may finish it
+	NotCurrent    Cause = "not-current"     // the job looks failed, but this node is cut off or has not synced
 )
 
 // Status is a worker's answer to a job. The zero Status means that the worker takes part and reports shares.
@@ -87,12 +89,15 @@ func (j *job) excluded(w ID) Cause {
 // Waiting explains why no worker is scanning a running job. The zero Waiting means that the job is not waiting.
 type Waiting struct {
 	Cause   Cause
-	Workers []ID // the live workers to which Cause applies, sorted; none for NoWorkers, Unconfirmed, TooFewWorkers and Backoff
+	Workers []ID // the live workers to which Cause applies, sorted; for Unreachable, the silent ones
 }
 
 // waiting returns why no worker holds cells of the job. If workers have different causes, it returns the most frequent one, preferring
 // any other to Absent.
 func (v view) waiting(workers []Worker) Waiting {
+	if w := v.outage(); w.Cause != "" {
+		return w
+	}
 	j := v.j
 	byCause := make(map[Cause][]ID)
 	for _, w := range workers {

@@ -66,7 +66,7 @@ func (b *Board) Waiver(id JobID, submitter ID, workers []Worker) (want, have []I
 		return nil, nil
 	}
 	have = j.waiver()
-	if j.over() != 0 {
+	if j.over() != 0 || j.contact.Behind {
 		return have, have
 	}
 	confirmed := j.confirmed()

@@ -177,6 +177,12 @@ func waitingOf(p nonce.Progress) *JobWaiting {
 	case nonce.TooFewWorkers:
 		w.Detail = fmt.Sprintf("each cell needs %d workers that have the program %q, and the job has %d", p.Exec.Verify, p.Exec.Name, p.Exec.Ready)
 		w.Hint = addProgram + ", or submit the job again with a lower --verify"
+	case nonce.Unreachable:
+		w.Detail = who + " fell silent during the last attempt of a cell, and may still finish it"
+		w.Hint = "reconnect or restart the worker; otherwise the cell fails after the program's timeout"
+	case nonce.NotCurrent:
+		w.Detail = "the remaining cells seem to have failed, but this node is cut off or has not synced"
+		w.Hint = "ask another node, or see 'p2pnode health' for the members that are missing"
 	case nonce.Detached:
 		w.Detail, w.Hint = "the miner's node is not alive for "+who, "start that node, or check its connections"
 	case nonce.Absent:

@@ -62,6 +62,10 @@ type Config struct {
 	// If it is nil, all members count as running.
 	Alive func(member nonce.ID) bool
 
+	// Contact reports whether this node is current, and which members have stopped. It must not block. If it is nil,
+	// the node is always current, and any worker that is not live may still be running.
+	Contact func() nonce.Contact
+
 	// Kinds are the kinds of work that this node supports. Nil means DefaultKinds().
 	Kinds nonce.Kinds
 

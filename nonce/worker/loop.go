@@ -139,6 +139,7 @@ func (l *loop) wakeAt(at time.Time) {
 
 // takeAll applies f and what has come after it, up to a limit: planning once for many changes is cheaper.
 func (l *loop) takeAll(f feed) {
+	l.board.SetContact(l.cfg.Contact())
 	now := time.Now()
 	l.onFeed(f, now)
 	for range drain {
@@ -233,6 +234,7 @@ func (l *loop) applyOwn(writes []Write) {
 }
 
 func (l *loop) onCall(c call) {
+	l.board.SetContact(l.cfg.Contact())
 	if l.synced || c.early {
 		c.fn(l)
 		return
@@ -285,6 +287,7 @@ func (l *loop) plan(now time.Time) {
 	}
 	workers := l.cfg.Workers()
 	l.crew = len(workers)
+	l.board.SetContact(l.cfg.Contact())
 	l.expireClient(now)
 	running := l.settle(workers, now)
 	l.wakeCollectors(now)

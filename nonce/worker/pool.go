@@ -62,6 +62,9 @@ func New(cfg Config, state State) (*Pool, error) {
 		alone := []nonce.Worker{{ID: cfg.Self}}
 		cfg.Workers = func() []nonce.Worker { return alone }
 	}
+	if cfg.Contact == nil {
+		cfg.Contact = func() nonce.Contact { return nonce.Contact{} }
+	}
 	if cfg.Kinds == nil {
 		cfg.Kinds = DefaultKinds()
 	}

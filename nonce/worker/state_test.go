@@ -202,6 +202,13 @@ func (n *network) workers(self nonce.ID) []nonce.Worker {
 	return w
 }
 
+// contact takes side 0 for the larger side of a partition.
+func (n *network) contact(self nonce.ID) nonce.Contact {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return nonce.Contact{Behind: n.side[self] != 0}
+}
+
 // partition puts owners on other sides of the network: writes don't get across and each side holds the other for dead.
 // With nothing to say, it heals, and all that was missed comes in new snapshots.
 func (n *network) partition(side map[nonce.ID]int) {
@@ -240,7 +247,8 @@ func (n *network) start(t testing.TB, id byte, change ...func(*Config)) *peer {
 	self := nonce.ID{0: id, 31: 1}
 	cfg := Config{
 		Self: self, Enabled: true, Threads: 1, Workers: func() []nonce.Worker { return n.workers(self) }, Trusted: func(nonce.ID) bool { return true },
-		Kinds: nonce.NewKinds(append(slices.Collect(maps.Values(DefaultKinds())), sleepKind{})...),
+		Contact: func() nonce.Contact { return n.contact(self) },
+		Kinds:   nonce.NewKinds(append(slices.Collect(maps.Values(DefaultKinds())), sleepKind{})...),
 	}
 	for _, c := range change {
 		c(&cfg)

@@ -67,6 +67,7 @@ type Set struct {
 	current    atomic.Pointer[[]*Services] // the default topic is first; the slice is replaced, never modified
 	configured atomic.Pointer[[]string]
 	live       atomic.Pointer[map[nonce.ID]bool] // the members that are alive or suspected
+	down       atomic.Pointer[map[nonce.ID]bool] // the members that are known to have stopped
 	expelled   atomic.Bool                       // the network refuses this node, which was a member
 
 	starts  chan *Services // to runAll

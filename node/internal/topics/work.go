@@ -110,13 +110,15 @@ func (ts *Set) refreshWorkers(ctx context.Context) {
 	if err != nil {
 		return
 	}
-	live := make(map[nonce.ID]bool, len(members))
+	live, down := make(map[nonce.ID]bool, len(members)), make(map[nonce.ID]bool)
 	for _, m := range members {
 		if owner, err := replica.OwnerOf(m.ID); err == nil {
 			live[nonce.ID(owner)] = m.Status == "alive" || m.Status == "suspect"
+			down[nonce.ID(owner)] = m.Status == "left" || m.Refuses
 		}
 	}
 	ts.live.Store(&live)
+	ts.down.Store(&down)
 	if list, err := ts.Replica.Access(ctx); err == nil {
 		ts.expelled.Store(list.Role == gossipstate.RoleReadOnly || (list.Held && list.Refused))
 	}
@@ -132,6 +134,15 @@ func (ts *Set) refreshWorkers(ctx context.Context) {
 func (ts *Set) alive(member nonce.ID) bool {
 	live := ts.live.Load()
 	return live != nil && (*live)[member]
+}
+
+// contact returns how far a pool can rely on its list of workers.
+func (ts *Set) contact(topic *replica.Topic) nonce.Contact {
+	down := ts.down.Load()
+	if down == nil {
+		return nonce.Contact{Behind: true}
+	}
+	return nonce.Contact{Behind: topic.Contact().State != replica.ContactCurrent, Down: *down}
 }
 
 // workersOf returns the members that work on jobs. A suspected member counts until it is declared dead, because it may still
@@ -160,6 +171,7 @@ func (ts *Set) makePool(s *Services) error {
 	}
 	cfg := ts.workConfig()
 	cfg.Alive = ts.alive
+	cfg.Contact = func() nonce.Contact { return ts.contact(topic) }
 	cfg.Self, cfg.Workers, cfg.Kinds, cfg.Logger = nonce.ID(self), s.Workers, workKinds(), ts.Log
 	s.Pool, err = worker.New(cfg, &workState{replica: ts.Replica, name: s.Name, topic: topic, self: ts.Replica.Host().ID()})
 	return err
