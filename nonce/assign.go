@@ -31,7 +31,8 @@ func Cadence(workers int) time.Duration {
 type Cell struct {
 	Index  uint64
 	Range  Range
-	Losses int // number of workers that died while holding it; in an exec job, the number of failed runs
+	Losses int  // number of workers that died while holding it; in an exec job, the number of failed runs
+	Repeat bool // another worker holds it and is overdue
 
 	// These are set only in exec jobs.
 	Suspect  bool // a worker may have died of the cell
@@ -89,7 +90,7 @@ func (b *Board) Surrender(id JobID, self ID, workers []Worker, now time.Time) []
 	var out []uint64
 	for c := range j.workers[self].lease.Cells.Values() {
 		beaten := slices.ContainsFunc(v.crew, func(m member) bool {
-			return m.id != self && m.lease.Contains(c) && m.before(me, c)
+			return v.contests(m, self, c) && m.before(me, c)
 		})
 		if beaten || j.done.Contains(c) {
 			out = append(out, c)
@@ -147,7 +148,7 @@ func (j *job) look(self ID, workers []Worker, now time.Time) view {
 		}
 		lost := r.lease.Lost
 		if !live[w] {
-			lost = lost.Union(r.lease.Cells)
+			lost = lost.Union(r.lease.Cells.Subtract(r.lease.Repeats)) // so that one outage cannot fail a cell
 		}
 		for c := range lost.Subtract(j.done).Values() {
 			v.lost[c] = append(v.lost[c], w)

@@ -26,6 +26,8 @@ const (
 type Lease struct {
 	Cells RangeSet // cells being scanned or queued; at most MaxLease
 	Lost  RangeSet // unfinished cells that the worker held when an earlier process of it died; at most MaxLease
+	// Repeats are those of Cells that the worker took because another worker was overdue with them.
+	Repeats RangeSet
 	// Load is the time that the worker gives to other jobs, as a multiple of the time that it gives to this one: 0 to MaxLoad.
 	Load int
 	// Rate is the nonces per second that the worker tries in all attached jobs of the submitter. It is 0 in other jobs.
@@ -79,13 +81,15 @@ type jobJSON struct {
 	Shares    bool    `json:"shares,omitempty"`
 	Attached  bool    `json:"attached,omitempty"`
 	Note      string  `json:"note,omitempty"`
+	Repeat    bool    `json:"repeat_slow,omitempty"`
 }
 
 type leaseJSON struct {
-	Cells string  `json:"cells"`
-	Lost  string  `json:"lost,omitempty"`
-	Load  decimal `json:"load,omitempty"`
-	Rate  decimal `json:"speed,omitempty"`
+	Cells   string  `json:"cells"`
+	Lost    string  `json:"lost,omitempty"`
+	Repeats string  `json:"repeats,omitempty"`
+	Load    decimal `json:"load,omitempty"`
+	Rate    decimal `json:"speed,omitempty"`
 	programJSON
 }
 
@@ -144,6 +148,7 @@ func EncodeJob(j *Job) []byte {
 		Shares:    j.Shares,
 		Attached:  j.Attached,
 		Note:      j.Note,
+		Repeat:    j.RepeatSlow,
 	})
 }
 
@@ -161,7 +166,7 @@ func DecodeJob(value []byte) (Job, error) {
 		return Job{}, refuse(Malformed, "payload is not hex")
 	}
 	j := Job{Kind: v.Kind, Payload: payload, Cell: uint64(v.Cell), Name: v.Name, Attached: v.Attached, Note: v.Note}
-	j.Room = int(min(v.Room, MaxRoom))
+	j.Room, j.RepeatSlow = int(min(v.Room, MaxRoom)), v.Repeat
 	j.Priority, j.Shares = int(min(v.Priority, MaxPriority)), v.Shares
 	if j.Range, err = ParseRange(v.Range); err != nil {
 		return Job{}, refuse(Malformed, "%v", err)
@@ -193,7 +198,10 @@ const maxMillis = 253402300799999
 
 // EncodeLease encodes l, whose sets must be within MaxLease.
 func EncodeLease(l Lease) []byte {
-	return encode(leaseJSON{Cells: l.Cells.String(), Lost: l.Lost.String(), Load: decimal(l.Load), Rate: decimal(l.Rate), programJSON: l.Program.encode()})
+	return encode(leaseJSON{
+		Cells: l.Cells.String(), Lost: l.Lost.String(), Repeats: l.Repeats.String(),
+		Load: decimal(l.Load), Rate: decimal(l.Rate), programJSON: l.Program.encode(),
+	})
 }
 
 // DecodeLease decodes a lease. The Board checks whether its cells belong to the job.
@@ -208,6 +216,9 @@ func DecodeLease(value []byte) (Lease, error) {
 		return Lease{}, err
 	}
 	if l.Program, err = v.programJSON.decode(); err != nil {
+		return Lease{}, err
+	}
+	if l.Repeats, err = parseLeased(v.Repeats); err != nil {
 		return Lease{}, err
 	}
 	l.Lost, err = parseLeased(v.Lost)

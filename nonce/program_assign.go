@@ -199,7 +199,7 @@ func (v view) surplusRuns(self ID) (cells []uint64) {
 	for c := range lease.Cells.Values() {
 		missing := v.j.program().Verify - v.j.agreed.votes(c)
 		for _, m := range v.crew {
-			if m.id != self && m.lease.Contains(c) && !v.j.finished(m.id, c) && m.keeps(me, c) {
+			if v.contests(m, self, c) && !v.j.finished(m.id, c) && m.keeps(me, c) {
 				missing--
 			}
 		}

@@ -76,6 +76,8 @@ type Progress struct {
 	Map string
 	// Keeper is the node that publishes the outcome of a job whose submitter has gone, and can remove it. It is zero for other jobs.
 	Keeper ID
+	// WaitsFor are the workers that hold the last cells of a running job, sorted. It is empty while cells are open.
+	WaitsFor []ID
 }
 
 // Proof is the evidence that the cells of a job were scanned.
@@ -154,6 +156,7 @@ func (b *Board) Progress(id JobID, workers []Worker, now time.Time) (p Progress,
 	}
 	if p.State == Running {
 		p.Leased, p.Map = j.cells.Numbers(v.leased), v.rangeMap(p.Found)
+		p.WaitsFor = v.lastHolders()
 		for _, m := range v.crew {
 			if !m.lease.Empty() {
 				p.Workers++

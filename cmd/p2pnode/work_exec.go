@@ -48,6 +48,8 @@ func addExecFlags(f *pflag.FlagSet, spec *api.JobSpec, e *execFlags) {
 	f.IntVar(&spec.Attempts, "attempts", 0, "with --program: number of failed runs after which a cell fails, up to 100 (default 3)")
 	f.Var(&e.backoff, "backoff", "with --program: pause after a cell's first failed run, which then doubles, up to 1h (default 5s)")
 	f.Var((*nonEmpty)(&spec.Program), "program", "run this program from the workers' [[work.program]] for each cell")
+	f.BoolVar(&spec.RepeatSlow, "repeat-slow", false,
+		"with --program: let idle workers also run the last cells of a slow worker, as searches always do")
 	f.IntVar(&spec.Verify, "verify", 0, "with --program: number of workers that must report the same results for a cell (default 1)")
 }
 

@@ -42,6 +42,9 @@ func (a *app) showJob(ctx context.Context, j api.Job, who *names) error {
 		line("waiting", "%s", waitingDetail(ctx, w, who))
 		line("fix", "%s", plain(w.Hint))
 	}
+	if len(j.WaitsFor) > 0 {
+		line("waits for", "the last cells, on %s", firstWorkers(ctx, j.WaitsFor, who))
+	}
 	line("by", "%s", who.of(ctx, j.Submitter))
 	if j.Keeper != "" {
 		line("keeper", "%s", who.of(ctx, j.Keeper))

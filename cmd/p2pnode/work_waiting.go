@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	"github.com/p2pnode/p2pnode/node/api"
@@ -33,18 +32,19 @@ func awaitAnswer(ctx context.Context, c *api.Client, job api.Job) api.Job {
 
 // waitingDetail returns why a job waits, with the names of the first few workers concerned.
 func waitingDetail(ctx context.Context, w *api.JobWaiting, who *names) string {
-	const most = 3
-	var shown []string
-	for _, id := range w.Workers[:min(len(w.Workers), most)] {
-		shown = append(shown, who.of(ctx, id))
-	}
-	if len(w.Workers) > most {
-		shown = append(shown, "...")
-	}
-	if len(shown) == 0 {
+	if len(w.Workers) == 0 {
 		return plain(w.Detail)
 	}
-	return plain(w.Detail) + " (" + strings.Join(shown, ", ") + ")"
+	return plain(w.Detail) + " (" + firstWorkers(ctx, w.Workers, who) + ")"
+}
+
+// firstWorkers returns the names of the first few workers.
+func firstWorkers(ctx context.Context, ids []string, who *names) string {
+	const most = 3
+	if len(ids) > most {
+		return nameList(ctx, who, ids[:most]) + ", ..."
+	}
+	return nameList(ctx, who, ids)
 }
 
 // noteWaiting tells people why a job waits and what to do about it.

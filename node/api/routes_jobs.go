@@ -112,8 +112,9 @@ func definition(spec *JobSpec) (nonce.Job, error) {
 		Cell:  uint64(spec.Chunk),
 		Name:  spec.Name,
 
-		Priority: spec.Priority,
-		Items:    itemsOf(spec.Input),
+		Priority:   spec.Priority,
+		Items:      itemsOf(spec.Input),
+		RepeatSlow: spec.RepeatSlow,
 	}
 	if err := job.Range.Validate(); err != nil && job.Items == nil {
 		return job, problem(node.CodeBadRange, err.Error(), "a job needs a range whose start is less than its end or, for the kind exec, an input")
@@ -360,6 +361,9 @@ func jobOf(p nonce.Progress, topic string) Job {
 		Leased: Uint64(p.Leased), Duplicates: Uint64(p.Duplicates), Workers: p.Workers, Failed: list(p.Failed, rangeOf),
 		Priority: p.Priority, Proof: string(p.Proof), Unconfirmed: Uint64(p.Unconfirmed), Map: p.Map,
 		Found: list(p.Found, foundOf), Exec: execOf(p),
+	}
+	if len(p.WaitsFor) > 0 {
+		j.WaitsFor = list(p.WaitsFor, ownerText)
 	}
 	if p.Keeper != (nonce.ID{}) {
 		j.Keeper = ownerText(p.Keeper)

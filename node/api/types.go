@@ -384,6 +384,8 @@ type JobSpec struct {
 	Input          string  `json:"input,omitempty" doc:"for exec, in place of range: one item on each line, for each of which the program runs; up to 100,000 lines and 8 MiB. stop is then all"`
 	Attempts       int     `json:"attempts,omitempty" minimum:"0" maximum:"100" doc:"for exec: failed runs after which a cell is given up; 0 or absent: 3"`
 	BackoffSeconds float64 `json:"backoff_seconds,omitempty" minimum:"0" maximum:"3600" doc:"for exec: the pause after a cell's first failed run, which then doubles; 0 or absent: 5"`
+
+	RepeatSlow bool `json:"repeat_slow,omitempty" doc:"for exec: idle workers also run overdue last cells"`
 }
 
 // States of a job.
@@ -433,6 +435,8 @@ type Job struct {
 	Unconfirmed Uint64 `json:"unconfirmed,omitempty"` // nonces in reported cells that another worker must search before they count
 
 	Map string `json:"map,omitempty" doc:"the range of a running job in up to 128 parts: * has a result, ! has a failed cell, > in progress, # done, + partly done, . open"`
+
+	WaitsFor []string `json:"waits_for,omitempty" doc:"peer IDs of the workers that hold the last cells"`
 
 	Exec *JobExec `json:"exec,omitempty"` // only for the kind exec
 }

@@ -257,6 +257,7 @@ func (l *loop) onEvent(e event) {
 		return // given up meanwhile
 	}
 	l.cells.Add(1)
+	o.usage.observe(e.task.took / time.Duration(l.cfg.Threads))
 	l.finish(id, o, e.task.cell, e.shares, now)
 }
 
@@ -305,6 +306,7 @@ func (l *loop) plan(now time.Time) {
 		l.answer(id, now)
 		l.joinRound(id, now)
 		l.waive(id, workers, now)
+		l.reportLastCells(id, workers, now)
 	}
 	skipped := false
 	if l.cfg.Enabled && !l.leaving && has(workers, l.cfg.Self) {

@@ -45,6 +45,10 @@ type usage struct {
 	typical time.Duration // moving average of the runs, which is charged in advance for the next
 }
 
+func (u *usage) observe(took time.Duration) {
+	u.typical = max((3*cmp.Or(u.typical, took)+took)/4, time.Millisecond)
+}
+
 // execution is one run of a program.
 type execution struct {
 	job      nonce.JobID
@@ -191,6 +195,9 @@ func (l *loop) offerOf(id nonce.JobID, competes bool, workers []nonce.Worker, no
 	if most = min(most, max(of.ahead-l.backlog(), 1)); most > 0 && (competes || l.backlog() < of.ahead) {
 		of.cells = l.board.Assign(id, l.cfg.Self, workers, now, most)
 	}
+	if len(of.cells) == 0 && l.backlog() < 0 && !o.health.failing() {
+		of.cells = l.overdue(id, workers, now, min(most, -l.backlog()))
+	}
 	return of
 }
 
@@ -216,7 +223,7 @@ func (l *loop) leaseRun(id nonce.JobID, cell nonce.Cell, now time.Time) {
 	o.meter.sample(now)
 	p, _ := l.board.Program(id)
 	program, lease := l.cfg.Programs[p.Name], &o.lease.Program
-	o.lease.Cells = o.lease.Cells.Union(nonce.Single(cell.Index))
+	o.addToLease(cell)
 	lease.Timeout, lease.Journal, lease.Round = (program.Timeout + time.Second - 1).Truncate(time.Second), true, o.round
 	if !cell.Suspect && (cell.Borrowed || l.backlog() >= 0) { // a death must count against a suspect cell, however soon it comes
 		lease.Queued = lease.Queued.Union(nonce.Single(cell.Index))
@@ -304,7 +311,7 @@ func (l *loop) onRun(r *execution, now time.Time) {
 		return
 	}
 	o.usage.seconds += (r.took - r.charged).Seconds() / r.weight
-	o.usage.typical = max((3*cmp.Or(o.usage.typical, r.took)+r.took)/4, time.Millisecond)
+	o.usage.observe(r.took)
 	cells := []uint64{r.cell.Index}
 	if f := l.record(r.job, nonce.Run{Cell: r.cell.Index, Results: r.results, Output: r.output, Failure: r.failure()}, now); f.Cause != "" {
 		l.log.Warn("the program of a job failed on a cell", "job", r.job, "range", r.cell.Range, "err", f.Cause)

@@ -29,7 +29,7 @@ type own struct {
 	held      nonce.Cause // Paused or Refused if the operator said so
 	stuck     time.Time   // since when no worker can confirm cells of this node's own job; see waive
 	meter     meter
-	usage     usage // of an exec job
+	usage     usage // a search has only its typical time
 	lane      lane
 
 	round    uint64 // of the exec job, to which health and the lease belong
@@ -245,6 +245,13 @@ func (l *loop) afterCommit(k nonce.Key, done chan struct{}) {
 	l.awaited[k.String()] = append(l.awaited[k.String()], done)
 }
 
+func (o *own) addToLease(c nonce.Cell) {
+	o.lease.Cells = o.lease.Cells.Union(nonce.Single(c.Index))
+	if c.Repeat {
+		o.lease.Repeats = o.lease.Repeats.Union(nonce.Single(c.Index))
+	}
+}
+
 // take leases cells and queues them for scanning.
 func (l *loop) take(id nonce.JobID, def *nonce.Job, cells []nonce.Cell, now time.Time) {
 	o := l.ownOf(id)
@@ -263,7 +270,7 @@ func (l *loop) take(id nonce.JobID, def *nonce.Job, cells []nonce.Cell, now time
 	o.meter.sample(now)
 	l.total.sample(now)
 	for _, c := range cells {
-		o.lease.Cells = o.lease.Cells.Union(nonce.Single(c.Index))
+		o.addToLease(c)
 		if c.Losses > 0 {
 			l.taken.Add(1)
 		}
@@ -344,6 +351,7 @@ func (l *loop) drop(id nonce.JobID, cells []uint64, now time.Time) {
 	l.scanner.drop(func(t *task) bool { return t.job == id && slices.Contains(cells, t.cell) })
 	for _, c := range cells {
 		o.lease.Cells = o.lease.Cells.Subtract(nonce.Single(c))
+		o.lease.Repeats = o.lease.Repeats.Subtract(nonce.Single(c))
 		o.lease.Lost = o.lease.Lost.Subtract(nonce.Single(c))
 		o.lease.Program.Queued = o.lease.Program.Queued.Subtract(nonce.Single(c))
 	}
@@ -355,7 +363,7 @@ func (l *loop) leave(id nonce.JobID, now time.Time) {
 	o := l.own[id]
 	l.scanner.drop(func(t *task) bool { return t.job == id })
 	busy := !o.lease.Cells.Empty()
-	o.lease.Cells, o.lease.Program.Queued = nonce.RangeSet{}, nonce.RangeSet{}
+	o.lease.Cells, o.lease.Repeats, o.lease.Program.Queued = nonce.RangeSet{}, nonce.RangeSet{}, nonce.RangeSet{}
 	switch {
 	case o.hasLease && o.lease.Lost.Empty() && o.lease.Program.Failures[0].Empty():
 		o.hasLease = false

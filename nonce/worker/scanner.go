@@ -53,9 +53,10 @@ type task struct {
 	dropped atomic.Bool // the cell was given up; slices in progress end soon
 
 	// Under scanner.mu:
-	next   uint64   // first nonce not handed out
-	out    int      // slices being scanned
-	shares []uint64 // of the slices that have ended
+	next   uint64        // first nonce not handed out
+	out    int           // slices being scanned
+	shares []uint64      // of the slices that have ended
+	took   time.Duration // by those slices
 }
 
 // event is what a scanner tells the loop. Every hit in a cell comes before the end of the cell.
@@ -191,6 +192,7 @@ func (s *scanner) scan(ctx context.Context, t *task, r nonce.Range) {
 		t.charge(took.Seconds() - t.estimate(r))
 	}
 	t.out--
+	t.took += took
 	t.shares = append(t.shares, shares...)
 	ended := t.next == t.end && t.out == 0 && !t.dropped.Load()
 	s.tasks = slices.DeleteFunc(s.tasks, func(x *task) bool { return x == t && ended || x.dropped.Load() })

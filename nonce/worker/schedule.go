@@ -45,7 +45,11 @@ func (l *loop) refill(running []nonce.JobID, workers []nonce.Worker, now time.Ti
 			continue
 		}
 		def, _, _ := l.board.Job(id)
-		cells := l.board.Assign(id, l.cfg.Self, workers, now, l.batch(id, &def, len(workers), now))
+		most := l.batch(id, &def, len(workers), now)
+		cells := l.board.Assign(id, l.cfg.Self, workers, now, most)
+		if o := l.own[id]; len(cells) == 0 && (o == nil || o.lease.Cells.Empty()) {
+			cells = l.overdue(id, workers, now, most)
+		}
 		if len(cells) == 0 {
 			l.assignAt = now.Add(max(retryAssign, time.Duration(len(workers))*time.Millisecond))
 			continue
