@@ -49,6 +49,7 @@ import (
 	"github.com/p2pnode/p2pnode/node/internal/removal"
 	"github.com/p2pnode/p2pnode/node/internal/topics"
 	"github.com/p2pnode/p2pnode/node/query"
+	"github.com/p2pnode/p2pnode/nonce/worker"
 )
 
 // storeFile is the name of the state store in the data directory.
@@ -67,6 +68,7 @@ type Options struct {
 	Version string       // the program version, published to peers
 	NewList bool         // an authority that has lost its access list starts with an empty one, unless the list is recovered intact
 	API     string       // the address of the API, written to the lock file
+	Work    *WorkOptions // Go code that jobs can run; nil for none
 
 	keySource io.Reader // of a new identity; tests set it, and nil means crypto/rand
 }
@@ -87,8 +89,9 @@ type Node struct {
 	damaged       *store.CorruptError // set if the store was found damaged at startup
 	release       func() error        // unlocks the data directory
 
-	newList   bool      // Options.NewList
-	keySource io.Reader // of a new identity
+	ownWork   worker.Config // the built-in kinds, and what Options.Work adds
+	newList   bool          // Options.NewList
+	keySource io.Reader     // of a new identity
 
 	address    hostaddr.Chooser
 	interfaces *nat.Interfaces
@@ -152,6 +155,9 @@ func New(cfg Config, opts Options) (n *Node, err error) {
 			err = errors.Join(public(err), n.Close())
 		}
 	}()
+	if n.ownWork, err = ownWork(opts.Work, n.log); err != nil {
+		return n, err
+	}
 	key, err := n.open(opts.API)
 	if err != nil {
 		return n, err

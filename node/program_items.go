@@ -59,17 +59,21 @@ func (v *validator) programInput(field string, c ProgramConfig) {
 		`an item must be a whole argument, and not a script; for a shell, write ["sh", "-c", 'wc -l <"$1"', "sh", "{}"]`)
 }
 
+// runRequest is what a worker pool passes to a program.
+type runRequest struct {
+	Start, End uint64 `json:",string"`
+	Payload    string
+	Item       *string
+}
+
 // passItem adds the item in the request s.Input to s, if it has one.
 func passItem(s *program.Spec, input string) error {
-	var request struct {
-		End     string
-		Payload string
-		Item    *string
-	}
+	var request runRequest
 	if err := json.Unmarshal(s.Input, &request); err != nil || request.Item == nil {
 		return err
 	}
-	s.Env, s.MaxOutput = append(s.Env, program.ItemEnv(*request.Item, request.End, request.Payload)...), nonce.MaxItemOutput
+	s.Env = append(s.Env, program.ItemEnv(*request.Item, strconv.FormatUint(request.End, 10), request.Payload)...)
+	s.MaxOutput = nonce.MaxItemOutput
 	switch input {
 	case inputArgument:
 		s.Command, s.Input = withItem(s.Command, *request.Item), nil

@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -74,13 +75,17 @@ func (w *WorkConfig) findPrograms(dir string) error {
 	return nil
 }
 
-// makePrograms checks that the configured programs exist, and returns them by name.
+// makePrograms checks that the configured programs exist, and returns them and the node's functions by name.
 func (n *Node) makePrograms(w *WorkConfig) (map[string]worker.Program, error) {
 	if err := w.findPrograms(n.cfg.DataDir); err != nil {
 		return nil, err
 	}
-	programs := make(map[string]worker.Program)
-	for _, c := range w.Programs {
+	programs := maps.Clone(n.ownWork.Programs)
+	for i, c := range w.Programs {
+		if _, taken := programs[c.Name]; taken {
+			detail := fmt.Sprintf("work.program[%d].name: this node has a Go function named %q", i+1, c.Name)
+			return nil, NewError(CodeBadConfig, nil, detail, "give the program another name")
+		}
 		c.Timeout = cmp.Or(c.Timeout, programTimeout)
 		programs[c.Name] = worker.Program{
 			Timeout:   c.Timeout,
@@ -89,7 +94,7 @@ func (n *Node) makePrograms(w *WorkConfig) (map[string]worker.Program, error) {
 		}
 	}
 	if len(programs) > 0 && !w.Enabled {
-		n.log.Warn("work.program has no effect because work.enabled is false")
+		n.log.Warn("work.program and Go functions have no effect because work.enabled is false")
 	}
 	return programs, nil
 }
@@ -137,7 +142,10 @@ func (n *Node) workSettings(c *WorkConfig) (worker.Config, error) {
 		return n.cfg.Profile == ProfileLocal || listed[id] || n.gate.Submits(gossipstate.ID(id))
 	}
 	programs, err := n.makePrograms(c)
-	return worker.Config{Enabled: c.Enabled, Threads: c.Threads, Trusted: trusted, Programs: programs, Keep: n.cfg.State.Keep}, err
+	return worker.Config{
+		Enabled: c.Enabled, Threads: c.Threads, Trusted: trusted, Keep: n.cfg.State.Keep,
+		Kinds: n.ownWork.Kinds, Programs: programs,
+	}, err
 }
 
 // submitters returns the owners that Submitters lists.

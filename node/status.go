@@ -81,6 +81,7 @@ func (n *Node) workStatus(ctx context.Context) (WorkStatus, error) {
 		}
 		for _, j := range jobs {
 			switch j.State {
+			case nonce.Unknown:
 			case nonce.Running:
 				w.Running++
 			case nonce.Canceled:

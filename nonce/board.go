@@ -33,6 +33,7 @@ type Change struct {
 type Board struct {
 	kinds     Kinds
 	jobs      map[JobID]*job
+	unknown   map[JobID]unknownJob
 	defines   map[ID]int // jobs that a submitter has defined
 	works     map[ID]int // jobs in which a worker has a record
 	withdrawn []JobID    // jobs kept after their definition went, oldest first
@@ -126,6 +127,7 @@ func NewBoard(kinds Kinds) *Board {
 	return &Board{
 		kinds:   kinds,
 		jobs:    make(map[JobID]*job),
+		unknown: make(map[JobID]unknownJob),
 		defines: make(map[ID]int),
 		works:   make(map[ID]int),
 		refused: make(map[Reason]uint64),
@@ -144,12 +146,8 @@ func (b *Board) Apply(owner ID, key string, value []byte, now time.Time) (Change
 	switch {
 	case k.Part == 0:
 		return c, nil
-	case k.Part == PartDefinition && value == nil:
-		c.Changed = b.withdraw(owner, k.Job, now)
 	case k.Part == PartDefinition:
-		if c.Changed, err = b.define(owner, k.Job, value, now); err != nil {
-			c.Changed = b.withdraw(owner, k.Job, now) // what was there is overwritten
-		}
+		c.Changed, err = b.sayDefinition(owner, k.Job, value, now)
 	default:
 		c.Changed, err = b.say(owner, k, value, now)
 	}
@@ -172,6 +170,11 @@ func (b *Board) BeginSnapshot() { b.epoch++ }
 // EndSnapshot withdraws every key that has not been applied since BeginSnapshot, except self's keys as a worker, which do not come from
 // snapshots.
 func (b *Board) EndSnapshot(self ID, now time.Time) {
+	for id, u := range b.unknown {
+		if u.epoch != b.epoch {
+			b.dropUnknown(u.Submitter, id)
+		}
+	}
 	for _, id := range slices.SortedFunc(maps.Keys(b.jobs), JobID.Compare) {
 		j := b.jobs[id]
 		if j == nil {
@@ -232,6 +235,18 @@ func (b *Board) stale(j *job, r *record) []Key {
 	return keys
 }
 
+// sayDefinition applies the key of a definition. A value that is rejected still replaces the previous one.
+func (b *Board) sayDefinition(owner ID, id JobID, value []byte, now time.Time) (changed bool, err error) {
+	wasUnknown := b.dropUnknown(owner, id)
+	if value != nil {
+		if changed, err = b.define(owner, id, value, now); err == nil {
+			return changed, nil
+		}
+	}
+	_, isUnknown := b.unknown[id]
+	return b.withdraw(owner, id, now) || wasUnknown != isUnknown, err
+}
+
 // define takes the definition of a job. It binds its id, so a second one is the same one.
 func (b *Board) define(owner ID, id JobID, value []byte, now time.Time) (bool, error) {
 	if j := b.jobs[id]; j != nil && j.defined && j.submitter == owner && NewJobID(owner, value) == id {
@@ -253,6 +268,7 @@ func (b *Board) define(owner ID, id JobID, value []byte, now time.Time) (bool, e
 	}
 	kind, err := b.kinds.Find(def.Kind)
 	if err != nil {
+		b.noteUnknown(owner, id, def)
 		return false, refuse(UnknownKind, "%v", err)
 	}
 	problem, err := kind.Open(&def)

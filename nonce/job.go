@@ -146,7 +146,7 @@ type Kind interface {
 	// Name returns the name used in Job.Kind.
 	Name() string
 	// Complete fills in the fields that the submitter omitted and normalizes the payload. Its errors are shown to the submitter. It
-	// ignores Cell, Name and Submitted.
+	// ignores Cell, Name and Submitted. It must leave a Target other than zero, even if the kind uses none.
 	Complete(*Job) error
 	// Open returns the Problem of a complete job. The job may come from any peer, so Open rejects one that Complete would have changed.
 	Open(*Job) (Problem, error)

@@ -11,8 +11,10 @@ import (
 type State uint8
 
 const (
+	// Unknown means that this node lacks the job's kind, and so can verify neither its results nor its end.
+	Unknown State = iota
 	// Running means that work remains.
-	Running State = iota + 1
+	Running
 	// Done means that a job with Stop First has a verified result, or that one with Stop All has been searched completely.
 	Done
 	// Exhausted means that a job with Stop First has been searched completely without a result.
@@ -39,7 +41,7 @@ func (s State) String() string {
 	return "unknown"
 }
 
-// Over reports whether a job in this state has ended.
+// Over reports whether a job in this state has ended, or cannot be followed on this node.
 func (s State) Over() bool { return s != Running }
 
 // Progress is a job as one node sees it. The caller owns its slices.

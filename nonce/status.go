@@ -17,6 +17,7 @@ const (
 	Refused   Cause = "refused"    // its operator has refused the job
 	Full      Cause = "full"       // it has no room for more results or finished cells
 	NoProgram Cause = "no-program" // its configuration does not list the program of an exec job
+	NoKind    Cause = "no-kind"    // it lacks the job's kind
 )
 
 // Causes that a Board derives.

@@ -113,7 +113,7 @@ func (a *app) finish(j api.Job) error {
 		if err := a.writeJSON(line); err != nil {
 			return err
 		}
-	} else {
+	} else if j.State != api.JobUnknown {
 		a.showEnd(j)
 	}
 	return a.endError(j)
@@ -122,6 +122,8 @@ func (a *app) finish(j api.Job) error {
 // endError returns the error that stands for how a job ended, or nil if it is done.
 func (a *app) endError(j api.Job) error {
 	switch j.State {
+	case api.JobUnknown:
+		return node.NewError(node.CodeBadJob, nil, lacksKind(j), "ask a node that has the kind, such as the submitter")
 	case api.JobCanceled:
 		return node.NewError(node.CodeJobCanceled, nil, "job "+j.ID+" was cancelled", "")
 	case api.JobFailed:
@@ -137,6 +139,10 @@ func (a *app) endError(j api.Job) error {
 		return node.NewError(node.CodeNothingFound, nil, fmt.Sprintf("none of the %s nonces from %s to %s meets the target", group(uint64(j.Total)), j.Range.Start, j.Range.End), "")
 	}
 	return nil
+}
+
+func lacksKind(j api.Job) string {
+	return fmt.Sprintf("this node lacks the kind %q, so it can verify neither results nor progress", j.Kind)
 }
 
 // showEnd is how a job ended, for people.

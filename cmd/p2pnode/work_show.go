@@ -50,6 +50,10 @@ func (a *app) showJob(ctx context.Context, j api.Job, who *names) error {
 		line("keeper", "%s", who.of(ctx, j.Keeper))
 	}
 	line("kind", "%s, stop %s", plain(j.Kind), plain(j.Stop))
+	if j.State == api.JobUnknown {
+		line("note", "%s", lacksKind(j))
+		return nil
+	}
 	if j.Exec != nil {
 		showExec(ctx, j.Exec, who, line)
 	} else {

@@ -56,7 +56,10 @@ With --wait, print the result when the job ends. The exit code is 0, or 4 if --s
 				}
 				return a.submit(c.Context(), spec, wait)
 			}
-			if !c.Flags().Changed("payload") {
+			read := a.readPayload
+			if spec.Kind != "sha256d" {
+				read = a.readHex
+			} else if !c.Flags().Changed("payload") {
 				return usageError("--payload is missing")
 			}
 			if !c.Flags().Changed("range") {
@@ -65,7 +68,7 @@ With --wait, print the result when the job ends. The exit code is 0, or 4 if --s
 			if spec.Range, err = parseRange(span); err != nil {
 				return err
 			}
-			if spec.Payload, err = a.readPayload(c.Context(), payload); err != nil {
+			if spec.Payload, err = read(c.Context(), payload); err != nil {
 				return err
 			}
 			spec.Target = bareHex(spec.Target)
@@ -73,7 +76,7 @@ With --wait, print the result when the job ends. The exit code is 0, or 4 if --s
 		},
 	}
 	f := c.Flags()
-	f.StringVar(&spec.Kind, "algo", "sha256d", "hash algorithm: sha256d, the double SHA-256 of Bitcoin block headers")
+	f.StringVar(&spec.Kind, "algo", "sha256d", "kind of search: sha256d, or one that an embedded node adds")
 	f.StringVar(&payload, "payload", "", "block header in hex, or text for the program; @FILE reads it from a file, - from standard input")
 	f.StringVar(&span, "range", "", "nonces to search, A:B, such as 0:1000000 (default for sha256d: all, 0:2^32)")
 	f.StringVar(&spec.Target, "target", "", "largest hash that counts as a result, in hex (default: from the header's bits field)")
@@ -130,6 +133,16 @@ func (a *app) payloadText(ctx context.Context, s string, limit int64) (text, nam
 	}
 	data, name, err := a.readBytes(ctx, file, limit+1)
 	return string(data), name, err
+}
+
+// readHex returns the payload for a kind that only the node knows. The node checks the digits.
+func (a *app) readHex(ctx context.Context, s string) (string, error) {
+	const limit = 4 * nonce.MaxPayload // allows for white space
+	text, name, err := a.payloadText(ctx, s, limit)
+	if len(text) > limit {
+		return "", node.NewError(node.CodeValueTooLarge, nil, name+" is too large for a payload in hex", "")
+	}
+	return bareHex(text), err
 }
 
 // parseRange reads A:B.

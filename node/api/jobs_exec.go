@@ -7,6 +7,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/node"
 	"github.com/p2pnode/p2pnode/nonce"
+	"github.com/p2pnode/p2pnode/nonce/sha256d"
 )
 
 // KindExec is the kind of the jobs that run a program for each cell.
@@ -45,6 +46,9 @@ func payloadOf(spec *JobSpec) ([]byte, error) {
 			return nil, problem(node.CodeBadJob, "input, attempts, backoff_seconds, program and verify apply only to the kind exec", "")
 		}
 		payload, err := nonce.ParsePayload(spec.Payload)
+		if err != nil && spec.Kind != (sha256d.Kind{}).Name() {
+			return nil, problem(node.CodeBadJob, err.Error(), "give the payload in hex")
+		}
 		if err != nil {
 			return nil, problem(node.CodeBadHeader, err.Error(), "a block header is 76 or 80 bytes in hex")
 		}

@@ -172,6 +172,9 @@ func waitingOf(p nonce.Progress) *JobWaiting {
 		if w.Hint = addProgram; !p.Exec.HasList() {
 			w.Hint += "; a program whose input is argument or line runs only jobs with --input"
 		}
+	case nonce.NoKind:
+		w.Detail = fmt.Sprintf("the kind %q is missing on %s", p.Kind, who)
+		w.Hint = "start a worker that has it in node.Options.Work"
 	case nonce.Backoff:
 		w.Detail, w.Hint = "it pauses before the next attempt, because "+cmp.Or(p.Exec.Error, "runs have failed"), "see p2pnode work show "+p.ID.String()
 	case nonce.TooFewWorkers:

@@ -368,8 +368,8 @@ type Range struct {
 
 // JobSpec defines a job.
 type JobSpec struct {
-	Kind    string `json:"kind" maxLength:"32" doc:"sha256d, or exec to run a program for each cell"`
-	Payload string `json:"payload" required:"false" doc:"for sha256d, a block header in hex, white space allowed: 76 bytes, or 80 whose nonce is ignored; for exec, text that is passed to the program"`
+	Kind    string `json:"kind" maxLength:"32" doc:"sha256d, exec to run a program, or a kind of an embedded node"`
+	Payload string `json:"payload" required:"false" doc:"for sha256d, a block header in hex, white space allowed: 76 bytes, or 80 whose nonce is ignored; for exec, text that is passed to the program; for other kinds, hex"`
 	Range   Range  `json:"range" required:"false" doc:"nonces to search; required unless the job has an input"`
 	Target  string `json:"target,omitempty" maxLength:"128" doc:"largest hash that counts as a result, 64 hex digits, most significant first; default: from the header's bits field"`
 	Stop    string `json:"stop,omitempty" enum:"first,all" default:"first" doc:"stop at the first result, or search the whole range"`
@@ -395,6 +395,7 @@ const (
 	JobExhausted = "exhausted" // with stop first, the whole range was searched without a result
 	JobCanceled  = "canceled"  // the submitter cancelled the job
 	JobFailed    = "failed"    // only abandoned cells remain: their program failed, or several workers died on them
+	JobUnknown   = "unknown"   // this node lacks the job's kind, and can verify neither its results nor its end
 )
 
 // JobSummary is the summary of a job that Status includes.
@@ -402,7 +403,7 @@ type JobSummary struct {
 	ID          string   `json:"id"`
 	Name        string   `json:"name"`
 	Topic       string   `json:"topic"`
-	State       string   `json:"state" enum:"running,done,exhausted,canceled,failed"`
+	State       string   `json:"state" enum:"running,done,exhausted,canceled,failed,unknown"`
 	Done        Uint64   `json:"done"`         // nonces searched
 	Total       Uint64   `json:"total"`        // nonces in the range
 	Rate        float64  `json:"rate"`         // nonces/s searched by this node over the last 10 s
@@ -441,7 +442,7 @@ type Job struct {
 	Exec *JobExec `json:"exec,omitempty"` // only for the kind exec
 }
 
-// Ended reports whether the job is no longer running.
+// Ended reports whether the job is no longer running, or cannot be followed on this node.
 func (j *Job) Ended() bool { return j.State != JobRunning }
 
 // Found is one nonce that meets the target.

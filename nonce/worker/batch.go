@@ -59,17 +59,20 @@ func (p *Pool) setRoom(ctx context.Context, job *nonce.Job, input [][]byte) erro
 // item, also while it runs; a range has one for each result and each failed cell. Errors wrap ErrNotFound or ErrOutputsGone.
 func (p *Pool) Outputs(ctx context.Context, id nonce.JobID, from uint64, limit int) ([]nonce.Output, error) {
 	var outputs []nonce.Output
-	var known, kept bool
+	var kept bool
+	var missing error
 	err := p.do(ctx, false, func(l *loop) {
 		workers, now := l.cfg.Workers(), time.Now()
-		known = l.board.State(id, workers, now) != 0 && !l.board.Hidden(id)
+		if l.board.State(id, workers, now) == nonce.Unknown || l.board.Hidden(id) {
+			missing = l.notFound(id)
+		}
 		outputs, kept = l.board.Outputs(id, from, limit, workers, now)
 	})
 	switch {
 	case err != nil:
 		return nil, err
-	case !known:
-		return nil, fmt.Errorf("job %v: %w", id, ErrNotFound)
+	case missing != nil:
+		return nil, fmt.Errorf("job %v: %w", id, missing)
 	case !kept:
 		return nil, fmt.Errorf("job %v: %w", id, ErrOutputsGone)
 	}
@@ -84,7 +87,7 @@ func (p *Pool) Retry(ctx context.Context, id nonce.JobID) error {
 		job, known := l.progress(id)
 		switch _, submitter, _ := l.board.Job(id); {
 		case !known:
-			return ErrNotFound
+			return l.notFound(id)
 		case job.State == nonce.Done || job.State == nonce.Exhausted:
 			return nil
 		case job.State == nonce.Canceled || job.Exec.Name == "":

@@ -308,6 +308,7 @@ func (l *loop) plan(now time.Time) {
 		l.waive(id, workers, now)
 		l.reportLastCells(id, workers, now)
 	}
+	l.declineUnknown(now)
 	skipped := false
 	if l.cfg.Enabled && !l.leaving && has(workers, l.cfg.Self) {
 		l.surrender(workers, now)
@@ -366,6 +367,7 @@ func (l *loop) settle(workers []nonce.Worker, now time.Time) (running []nonce.Jo
 		l.settleOutcome(id, now)
 		_, _, defined := l.board.Job(id)
 		switch {
+		case l.lacksKind(id): // a later process may have the kind again, and then needs the records
 		case (known[id] || l.board.Attached(id)) && !defined, !known[id] && now.Sub(l.own[id].loaded) >= orphanAfter:
 			l.withdraw(id, now)
 		case known[id] && !slices.Contains(running, id):
@@ -444,7 +446,7 @@ func (l *loop) mayCancel(id nonce.JobID) error {
 	state := l.board.State(id, l.cfg.Workers(), time.Now())
 	switch {
 	case !ok && state == 0:
-		return ErrNotFound
+		return l.notFound(id)
 	case ok && submitter != l.cfg.Self:
 		return ErrNotSubmitter
 	case !ok || state.Over() && state != nonce.Failed:

@@ -1,6 +1,7 @@
 package worker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"log/slog"
 	"maps"
 	"math/rand/v2"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -297,10 +299,17 @@ func (p *Pool) Jobs(ctx context.Context) ([]nonce.Progress, error) {
 				jobs = append(jobs, progress)
 			}
 		}
+		for _, id := range l.board.UnknownJobs() {
+			progress, _ := l.board.UnknownJob(id)
+			jobs = append(jobs, progress)
+		}
 	})
 	if err != nil {
 		return nil, err
 	}
+	slices.SortFunc(jobs, func(a, b nonce.Progress) int {
+		return cmp.Or(a.Submitted.Compare(b.Submitted), a.ID.Compare(b.ID))
+	})
 	return jobs, nil
 }
 
@@ -308,7 +317,12 @@ func (p *Pool) Jobs(ctx context.Context) ([]nonce.Progress, error) {
 func (p *Pool) Job(ctx context.Context, id nonce.JobID) (nonce.Progress, error) {
 	var progress nonce.Progress
 	var ok bool
-	if err := p.do(ctx, false, func(l *loop) { progress, ok = l.progress(id) }); err != nil {
+	err := p.do(ctx, false, func(l *loop) {
+		if progress, ok = l.progress(id); !ok {
+			progress, ok = l.board.UnknownJob(id)
+		}
+	})
+	if err != nil {
 		return nonce.Progress{}, err
 	}
 	if !ok {

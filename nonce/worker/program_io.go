@@ -32,6 +32,8 @@ type Program struct {
 
 	// ListsOnly makes this node decline the program's jobs that have a range instead of a list.
 	ListsOnly bool
+	// RangesOnly makes it decline those that have a list.
+	RangesOnly bool
 }
 
 // RunError is an error of Program.Run with details for the submitter. They are published to all nodes.

@@ -358,5 +358,13 @@ func failureOf(err error) (f nonce.Failure) {
 func (l *loop) lacksProgram(id nonce.JobID) bool {
 	p, isExec := l.board.Program(id)
 	program, has := l.cfg.Programs[p.Name]
-	return isExec && (!has || program.ListsOnly && !p.HasList())
+	switch {
+	case !isExec:
+		return false
+	case !has:
+		return true
+	case p.HasList():
+		return program.RangesOnly
+	}
+	return program.ListsOnly
 }

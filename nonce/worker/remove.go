@@ -20,7 +20,7 @@ func (p *Pool) Remove(ctx context.Context, id nonce.JobID) error {
 		outcome := l.board.OutcomeStatus(id, l.cfg.Self)
 		switch {
 		case !known:
-			return ErrNotFound
+			return l.notFound(id)
 		case !defined && outcome.Counts:
 		case !defined && outcome.Recorded, job.Submitter != l.cfg.Self && defined:
 			return ErrNotSubmitter

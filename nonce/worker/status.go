@@ -35,7 +35,7 @@ func (p *Pool) hold(ctx context.Context, id nonce.JobID, cause nonce.Cause) erro
 	return p.changeStatus(ctx, id, func(l *loop, now time.Time) error {
 		switch state := l.board.State(id, l.cfg.Workers(), now); {
 		case state == 0:
-			return ErrNotFound
+			return l.notFound(id)
 		case state.Over():
 			return ErrOver
 		}
@@ -93,6 +93,8 @@ func (l *loop) declines(id nonce.JobID) nonce.Cause {
 		return series.held
 	case o != nil && o.held != "":
 		return o.held
+	case l.lacksKind(id):
+		return nonce.NoKind
 	case submitter != l.cfg.Self && !l.cfg.Trusted(submitter):
 		return nonce.Untrusted
 	case series != nil && submitter != l.cfg.Self && l.cfg.Alive != nil && !l.cfg.Alive(submitter):

@@ -48,13 +48,6 @@ func (ts *Set) workConfig() worker.Config {
 	return cfg
 }
 
-// workKinds returns the kinds of jobs that a node knows.
-func workKinds() nonce.Kinds {
-	kinds := worker.DefaultKinds()
-	kinds[nonce.ExecKind{}.Name()] = nonce.ExecKind{}
-	return kinds
-}
-
 const (
 	// Rebuilding the worker list visits every member, and an open network may see hundreds of joins per second. After a
 	// rebuild the node therefore waits workersDelayFactor times as long as it took, but at least workersMinDelay. The wait
@@ -172,7 +165,7 @@ func (ts *Set) makePool(s *Services) error {
 	cfg := ts.workConfig()
 	cfg.Alive = ts.alive
 	cfg.Contact = func() nonce.Contact { return ts.contact(topic) }
-	cfg.Self, cfg.Workers, cfg.Kinds, cfg.Logger = nonce.ID(self), s.Workers, workKinds(), ts.Log
+	cfg.Self, cfg.Workers, cfg.Logger = nonce.ID(self), s.Workers, ts.Log
 	s.Pool, err = worker.New(cfg, &workState{replica: ts.Replica, name: s.Name, topic: topic, self: ts.Replica.Host().ID()})
 	return err
 }
