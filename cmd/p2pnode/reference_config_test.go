@@ -129,6 +129,9 @@ func tableKeys(t *testing.T, dir string, typ reflect.Type) [][]string {
 	comments := fieldComments(t, dir)
 	rows := [][]string{{"Key", "Meaning"}}
 	for f := range typ.Fields() {
+		if f.Tag.Get(tomlTag) == "-" {
+			continue
+		}
 		comment := comments[typ.Name()+"."+f.Name]
 		require.NotEmpty(t, comment, "%s.%s has no doc comment", typ, f.Name)
 		text := goName.ReplaceAllStringFunc(comment, func(name string) string {

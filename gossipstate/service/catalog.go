@@ -27,6 +27,10 @@ type owner struct {
 	instances []*Instance
 }
 
+// FirstIndex returns the first index of a process that starts at now. It exceeds those of an earlier process with under
+// 10,000 changes a second. Until the year 2286 it is below 10^14, from which Lua prints numbers with an exponent.
+func FirstIndex(now time.Time) uint64 { return uint64(max(now.UnixMicro()/100, 1)) }
+
 // NewCatalog returns an empty catalog with the given index.
 func NewCatalog(index uint64) *Catalog {
 	return &Catalog{index: index, removed: index, services: map[string]*Service{}, owners: map[string]owner{}}

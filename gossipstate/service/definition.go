@@ -23,11 +23,12 @@ const (
 	maxHost  = 253 // bytes of a DNS name
 
 	// The others are guesses.
-	maxTags   = 64      // also pairs of Meta
-	maxText   = 4 << 10 // bytes of all tags; also of Meta
-	maxTarget = 1 << 10 // bytes
-	maxNote   = 256     // bytes of a check's output or a reason
-	maxCount  = 100     // of Rise and Fall
+	maxTags    = 64       // also pairs of Meta
+	maxText    = 4 << 10  // bytes of Meta
+	maxTagText = 32 << 10 // bytes of all tags; go-micro has one of about 400 for each method
+	maxTarget  = 1 << 10  // bytes
+	maxNote    = 256      // bytes of a check's output or a reason
+	maxCount   = 100      // of Rise and Fall
 
 	defaultInterval = 10 * time.Second
 	defaultTimeout  = 5 * time.Second
@@ -47,12 +48,12 @@ type Definition struct {
 	Address string `toml:"address"`
 	// DualStack lists the instance under both the IPv4 and the IPv6 address of its node. It excludes Address.
 	DualStack bool `toml:"dual_stack"`
-	// Tags are up to 64 texts, of 4 KiB in total.
+	// Tags are up to 64 texts, of 32 KiB in total.
 	Tags []string `toml:"tags"`
 	// Meta holds up to 64 pairs of text, of 4 KiB in total.
 	Meta map[string]string `toml:"meta"`
 
-	// CheckHTTP is a URL that must answer a GET with a status from 200 to 299. An instance has at most one check.
+	// CheckHTTP is a URL that must answer a GET with a status from 200 to 299. It excludes the other kinds of check.
 	CheckHTTP string `toml:"check_http"`
 	// CheckTCP is a HOST:PORT that must accept a connection.
 	CheckTCP string `toml:"check_tcp"`
@@ -79,6 +80,10 @@ type Definition struct {
 	CheckCAFile string `toml:"check_ca_file"`
 	// CheckSkipVerify accepts any certificate.
 	CheckSkipVerify bool `toml:"check_skip_verify"`
+
+	// Checks are up to 16 further checks by HTTP, TCP or TTL, all of which must pass. Their names have the syntax of
+	// Name. Of each value, only Meta and the fields of a check count.
+	Checks map[string]Definition `toml:"-"`
 }
 
 // WithDefaults returns a deep copy of d in which the defaults of ID, Interval and Timeout are filled in.
@@ -86,6 +91,10 @@ func (d Definition) WithDefaults() Definition {
 	d.ID = cmp.Or(d.ID, d.Name)
 	d.Tags, d.Meta, d.CheckCommand = slices.Clone(d.Tags), maps.Clone(d.Meta), slices.Clone(d.CheckCommand)
 	d.CheckHeaders = maps.Clone(d.CheckHeaders)
+	d.Checks = maps.Clone(d.Checks)
+	for name, c := range d.Checks {
+		d.Checks[name] = c.WithDefaults()
+	}
 	if d.probes() {
 		d.Interval, d.Timeout = cmp.Or(d.Interval, defaultInterval), cmp.Or(d.Timeout, defaultTimeout)
 	}
@@ -160,22 +169,27 @@ func (d Definition) Validate() error {
 			"must be an IP address or a host name that clients can connect to, without a port; omit it to use the node's address"),
 		expect(!d.DualStack || d.Address == "", "dual_stack", d.DualStack,
 			"applies only to the node's addresses: remove this or the address"),
-		expect(len(d.Tags) <= maxTags && isText(d.Tags) && !slices.Contains(d.Tags, ""), "tags", strings.Join(d.Tags, ","),
-			"must be at most 64 tags, none of them empty, with 4 KiB of UTF-8 in total"),
+		expect(len(d.Tags) <= maxTags && fits(d.Tags, maxTagText) && !slices.Contains(d.Tags, ""),
+			"tags", strings.Join(d.Tags, ","),
+			"must be at most 64 tags, none of them empty, with 32 KiB of UTF-8 in total"),
 		expect(len(d.Meta) <= maxTags && isText(meta) && !emptyKey, "meta", strings.Join(slices.Sorted(maps.Keys(d.Meta)), ","),
 			"must be at most 64 pairs, none with an empty key, with 4 KiB of UTF-8 in total"),
 		d.validateCheck(),
 		d.validateTLS(),
 		d.validateHeaders(),
+		d.validateChecks(),
 	)
 }
 
 func isPort(port int) bool { return 1 <= port && port <= 65535 }
 
-func isText(all []string) bool {
+func isText(all []string) bool { return fits(all, maxText) }
+
+// fits reports whether all are UTF-8, with at most limit bytes in total.
+func fits(all []string, limit int) bool {
 	size := 0
 	for _, s := range all {
-		if size += len(s); size > maxText || !utf8.ValidString(s) {
+		if size += len(s); size > limit || !utf8.ValidString(s) {
 			return false
 		}
 	}

@@ -33,19 +33,22 @@ type Entry struct {
 	DualStack bool `json:"dual_stack,omitempty"`
 
 	Configured  bool   `json:"configured,omitempty"` // it comes from the owner's configuration
-	Check       string `json:"check,omitempty"`      // http, tcp, command or ttl; "" for none
+	Check       string `json:"check,omitempty"`      // http, tcp, command, ttl or several; "" for none
 	Failing     bool   `json:"failing,omitempty"`
 	Pending     bool   `json:"-"`                // the owner's present process has not finished a check yet; Failing is set too
 	Output      string `json:"output,omitempty"` // why the check began to fail
 	Maintenance bool   `json:"maintenance,omitempty"`
 	Reason      string `json:"reason,omitempty"` // for the maintenance
+
+	// Checks are all checks of an instance that has Definition.Checks, by their names in Definition.EachCheck.
+	Checks map[string]Record `json:"checks,omitempty"`
 }
 
 func (e *Entry) equal(o *Entry) bool {
 	return e.Name == o.Name && e.ID == o.ID && e.Port == o.Port && e.Address == o.Address && e.DualStack == o.DualStack &&
 		slices.Equal(e.Tags, o.Tags) && maps.Equal(e.Meta, o.Meta) && e.Configured == o.Configured &&
 		e.Check == o.Check && e.Failing == o.Failing && e.Pending == o.Pending && e.Output == o.Output &&
-		e.Maintenance == o.Maintenance && e.Reason == o.Reason
+		e.Maintenance == o.Maintenance && e.Reason == o.Reason && maps.EqualFunc(e.Checks, o.Checks, Record.Equal)
 }
 
 // Record is the value of an instance's key. The zero value means no instance.
@@ -83,12 +86,17 @@ func Decode(id string, value []byte) (Record, error) {
 	if err := json.Unmarshal(value, &r); err != nil {
 		return Record{}, err
 	}
-	err := cmp.Or(CheckName("id", id), r.Definition().Validate(), CheckName("check", cmp.Or(r.Check, "none")),
-		checkNote("output", r.Output), CheckReason(r.Reason))
-	if err != nil {
+	if err := cmp.Or(r.validate(), r.readChecks()); err != nil {
 		return Record{}, err
 	}
 	return r, nil
+}
+
+// validate ignores r.Checks.
+func (r Record) validate() error {
+	r.Checks = nil
+	return cmp.Or(CheckName("id", r.ID), r.Definition().Validate(), CheckName("check", cmp.Or(r.Check, "none")),
+		checkNote("output", r.Output), CheckReason(r.Reason))
 }
 
 // Definition returns the published part of the instance's definition. It never has a command.
@@ -96,7 +104,14 @@ func (r Record) Definition() Definition {
 	d := Definition{
 		Name: r.Name, ID: r.ID, Port: r.Port, Address: r.Address, DualStack: r.DualStack, Tags: r.Tags, Meta: r.Meta,
 	}
-	switch r.Check {
+	if len(r.Checks) > 0 {
+		d.Checks = map[string]Definition{}
+		for name, c := range r.Checks {
+			d.Checks[name] = c.Definition()
+		}
+		delete(d.Checks, "")
+	}
+	switch r = r.CheckNamed(""); r.Check {
 	case "http":
 		d.CheckHTTP = r.Target
 	case "tcp":
@@ -118,12 +133,15 @@ func (r Record) Redefined(d Definition, configured bool) Record {
 		Name: d.Name, ID: d.ID, Port: d.Port, Address: d.Address, DualStack: d.DualStack, Tags: d.Tags, Meta: d.Meta,
 		Configured: configured, Check: cmp.Or(d.checks()...), Maintenance: r.Maintenance, Reason: r.Reason,
 	}}
+	if len(d.Checks) > 0 {
+		return next.withChecks(r.redefinedChecks(d, configured))
+	}
 	if !configured {
 		next.Target, next.Rise, next.Fall = d.CheckHTTP+d.CheckTCP, d.Rise, d.Fall
 		next.TTLMS = uint32(d.CheckTTL.Milliseconds())
 		next.IntervalMS, next.TimeoutMS = uint32(d.Interval.Milliseconds()), uint32(d.Timeout.Milliseconds())
 	}
-	if next.Check != "" && next.Port == r.Port && next.Address == r.Address {
+	if r = r.CheckNamed(""); next.Check != "" && next.Port == r.Port && next.Address == r.Address {
 		next.Checked, next.Failing, next.Output = r.Checked, r.Failing, r.Output
 	}
 	return next
@@ -141,8 +159,10 @@ func (r Record) WithResult(g gossipstate.Generation, failure error) Record {
 // At returns the entry as readers see it while the owner is in generation g. The result of an earlier process does not count: a machine
 // that has rebooted may not have started the service yet, and a node that was downgraded runs no checks.
 func (r Record) At(g gossipstate.Generation) Entry {
-	if r.Check != "" && r.Checked < g {
-		r.Pending, r.Failing, r.Output = true, true, "waiting for the first check"
-	}
-	return r.Entry
+	return r.MapChecks(func(_ string, c Record) Record {
+		if c.Checked < g {
+			c.Pending, c.Failing, c.Output = true, true, "waiting for the first check"
+		}
+		return c
+	}).Entry
 }

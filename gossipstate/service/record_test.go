@@ -21,7 +21,8 @@ func TestValidateNamesTheInvalidField(t *testing.T) {
 		"address": {func(d *Definition, s string) { d.Address = s },
 			[]string{"10.0.0.7", "fd00::7", "DB.example.com."},
 			[]string{"0.0.0.0", "::", "10.0.0.256", "db:80", "a..b", "db;x", "fe80::1%\n", "http://db"}},
-		"tags": {func(d *Definition, s string) { d.Tags = []string{s} }, []string{"rule=Host(`a`)\n"}, []string{"", "\xff", strings.Repeat("a", 4097)}},
+		"tags": {func(d *Definition, s string) { d.Tags = []string{s} },
+			[]string{"rule=Host(`a`)\n", strings.Repeat("a", 32<<10)}, []string{"", "\xff", strings.Repeat("a", 32<<10+1)}},
 		"meta": {func(d *Definition, s string) { d.Meta = map[string]string{s: ""} }, []string{"a.b"}, []string{"", "\xff"}},
 		"check_http": {func(d *Definition, s string) { d.CheckHTTP = s },
 			[]string{"https://[::1]/up?a=b"}, []string{"localhost:80", "ftp://a", "http://", "http://a:99999"}},
@@ -70,7 +71,38 @@ func TestResultCountsForOneGenerationAndEndpoint(t *testing.T) {
 	require.NoError(t, err, "a long output is cut at a character")
 }
 
+const severalExample = `{"name":"db","port":1,"check":"several",` +
+	`"checks":{"up":{"name":"db","port":1,"check":"ttl","checked":"7","ttl_ms":1000}},"checked":"7"}`
+
+func TestRecordSumsUpItsChecksForOlderReaders(t *testing.T) {
+	d := Definition{Name: "db", Port: 1, Checks: map[string]Definition{"up": {CheckTTL: time.Second}}}.WithDefaults()
+	r := Record{}.Redefined(d, false).MapChecks(func(_ string, c Record) Record { return c.WithResult(7, nil) })
+	require.Equal(t, severalExample, string(r.Encode()))
+	asOlderReader := func(r Record) Entry {
+		r, err := Decode("db", r.Encode())
+		require.NoError(t, err)
+		r.Checks = nil
+		return r.At(7)
+	}
+	require.False(t, asOlderReader(r).Failing)
+
+	d.CheckTTL = time.Second
+	r = r.Redefined(d, false)
+	require.True(t, asOlderReader(r).Pending)
+	r = r.MapChecks(func(name string, c Record) Record {
+		return c.WithResult(7, map[string]error{"up": errors.New("sealed")}[name])
+	})
+	require.True(t, asOlderReader(r).Failing)
+	require.Equal(t, "sealed", asOlderReader(r).Output)
+
+	_, err := Decode("db", []byte(`{"name":"db","port":1,"checks":{"deep":`+severalExample+`}}`))
+	require.ErrorContains(t, err, "must not have checks itself")
+	d.Checks["up"] = Definition{CheckCommand: []string{"true"}}
+	require.ErrorContains(t, d.Validate(), "HTTP, TCP or TTL")
+}
+
 func FuzzDecode(f *testing.F) {
+	f.Add([]byte(severalExample))
 	for _, seed := range []string{protocolExample, `null`, `{"name":"a","port":1,"check":"command","target":"sh"}`, `{"name":"a","port":-1}`} {
 		f.Add([]byte(seed))
 	}

@@ -39,6 +39,10 @@ func (a announcement) inRestart(now time.Time) bool {
 
 // amend returns the record as it counts at now, while its owner is in generation g.
 func (a announcement) amend(r service.Record, g gossipstate.Generation, now time.Time) service.Record {
+	return r.MapChecks(func(_ string, c service.Record) service.Record { return a.amendCheck(c, g, now) })
+}
+
+func (a announcement) amendCheck(r service.Record, g gossipstate.Generation, now time.Time) service.Record {
 	if r.Checked == 0 || r.Checked != a.Generation {
 		return r
 	}

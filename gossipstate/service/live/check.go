@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"reflect"
 	"sync/atomic"
@@ -22,7 +23,7 @@ const (
 	secondLook  = time.Second // the longest pause after a first failure
 )
 
-// check is the running check of one instance.
+// check is one running check of an instance.
 type check struct {
 	service.Definition
 	stop     context.CancelFunc
@@ -38,15 +39,27 @@ type renewal struct {
 	taken   chan struct{}
 }
 
-// ensureCheck returns the running check of d, or nil if d has none. A new check continues from the status of was.
-func (r *registry) ensureCheck(ctx context.Context, d service.Definition, was service.Entry) *check {
-	d.Tags, d.Meta = nil, nil
-	if c := r.checks[d.ID]; c != nil && reflect.DeepEqual(c.Definition, d) {
-		return c
+// checkSet holds the running checks of one instance, by their names in service.Definition.EachCheck.
+type checkSet map[string]*check
+
+// ensureChecks starts and stops the checks of an instance to match d. A new check continues from its status in was.
+func (r *registry) ensureChecks(ctx context.Context, d service.Definition, was service.Record) checkSet {
+	old, next := maps.Clone(r.checks[d.ID]), checkSet{}
+	for name, wanted := range d.EachCheck() {
+		wanted.Tags, wanted.Meta = nil, nil
+		if c := old[name]; c != nil && reflect.DeepEqual(c.Definition, wanted) {
+			next[name] = c
+			delete(old, name)
+		} else if wanted.Interval != 0 || wanted.CheckTTL != 0 {
+			next[name] = r.startCheck(ctx, wanted, was.CheckNamed(name).At(r.generation))
+		}
 	}
-	if r.stopCheck(d.ID); d.Interval == 0 && d.CheckTTL == 0 {
-		return nil
-	}
+	old.stop()
+	r.checks[d.ID] = next
+	return next
+}
+
+func (r *registry) startCheck(ctx context.Context, d service.Definition, was service.Entry) *check {
 	ctx, stop := context.WithCancel(ctx)
 	c := &check{Definition: d, stop: stop, ran: make(chan struct{}), renewals: make(chan renewal)}
 	if !was.Pending {
@@ -60,15 +73,13 @@ func (r *registry) ensureCheck(ctx context.Context, d service.Definition, was se
 	if d.CheckTTL != 0 {
 		run = c.awaitRenewals
 	}
-	r.checks[d.ID] = c
 	r.checking.Go(func() { run(ctx, r.s) })
 	return c
 }
 
-func (r *registry) stopCheck(id string) {
-	if c := r.checks[id]; c != nil {
+func (s checkSet) stop() {
+	for _, c := range s {
 		c.stop()
-		delete(r.checks, id)
 	}
 }
 

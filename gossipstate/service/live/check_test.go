@@ -96,4 +96,45 @@ func TestOnlyTheOwnerReadsTheSecretsOfACheck(t *testing.T) {
 	require.Equal(t, d, own.definition(record))
 	require.Equal(t, public.WithDefaults(), other.definition(record))
 	require.True(t, record.Equal(own.registered(record, d)))
+
+	d.Checks = map[string]service.Definition{"second": d}
+	value = own.registered(record, d).Encode()
+	record, err = service.Decode("web", value)
+	require.NoError(t, err)
+	require.NotContains(t, string(value), "secret")
+	require.Equal(t, d, own.definition(record))
+	require.True(t, record.Equal(own.registered(record, d)))
+}
+
+func TestSeveralChecksSurviveRestarts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ctx, c, d := t.Context(), layertest.New(t, 3, advertised), worker
+		n := c.Nodes[0]
+		a, b := attach(t, n, Config{}), attach(t, c.Nodes[1], Config{})
+		d.Checks = map[string]service.Definition{"seal": {CheckTTL: time.Hour}}
+		<-a.Synced()
+		c.Nodes[2].Stop()
+		require.NoError(t, a.Register(ctx, d))
+		require.NoError(t, a.Renew(ctx, "worker", nil))
+		require.NoError(t, a.RenewCheck(ctx, "worker", "seal", errors.New("sealed")))
+		awaitStatuses(t, b, "worker:failing")
+		restart := func(newDisk bool) {
+			require.NoError(t, n.Leave(ctx))
+			n.Stop()
+			n.Restart(newDisk)
+			a = attach(t, n, Config{})
+			<-a.Synced()
+			require.NoError(t, a.RenewCheck(ctx, "worker", "seal", nil))
+		}
+
+		restart(true)
+		awaitStatuses(t, b, "worker:pending")
+		require.NoError(t, a.Renew(ctx, "worker", nil))
+		require.NoError(t, a.RenewCheck(ctx, "worker", "seal", errors.New("sealed")))
+		awaitStatuses(t, b, "worker:failing")
+
+		require.NoError(t, a.AnnounceRestart(ctx))
+		restart(false)
+		awaitStatuses(t, b, "worker:healthy") // the other check has kept its status
+	})
 }

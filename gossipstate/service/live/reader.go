@@ -128,7 +128,7 @@ func (r *reader) build(ctx context.Context) (err error) {
 	if r.keys, err = r.s.topic.Track(ctx, service.Prefix); err != nil {
 		return err
 	}
-	r.catalog = service.NewCatalog(uint64(time.Now().UnixMicro()))
+	r.catalog = service.NewCatalog(service.FirstIndex(time.Now()))
 	r.owners, r.timed = map[peer.ID]*owner{}, map[peer.ID]bool{}
 	for ticks := time.Tick(recheck); ; {
 		tick := ticks

@@ -39,13 +39,25 @@ const firstCheckWait = time.Second
 //
 // Errors: *service.FieldError, ErrConfigured, ErrNotAllowed, ErrTooMany and those of replica.Topic.Write.
 func (s *Services) Register(ctx context.Context, d service.Definition) error {
-	if err := cmp.Or(d.Validate(), checkRegistered(d)); err != nil {
-		return err
-	}
-	d = d.WithDefaults()
-	var started *check
+	return s.Redefine(ctx, cmp.Or(d.ID, d.Name), func(service.Definition) (service.Definition, error) { return d, nil })
+}
+
+// Redefine is like Register, but derives the definition of the instance id from its present one, with no other change
+// in between. edit gets the zero Definition if there is none, and must not call s. Its error is returned.
+func (s *Services) Redefine(
+	ctx context.Context, id string, edit func(service.Definition) (service.Definition, error),
+) error {
+	var started checkSet
 	err := s.change(ctx, func(ctx context.Context, r *registry) error {
-		old := r.own.get(d.ID)
+		old := r.own.get(id)
+		d, err := edit(s.sealer.definition(old).WithDefaults())
+		if err != nil {
+			return err
+		}
+		d.ID = id
+		if err := cmp.Or(d.Validate(), checkRegistered(d)); err != nil {
+			return err
+		}
 		switch _, configured := r.configured[d.ID]; {
 		case configured:
 			return ErrConfigured
@@ -54,21 +66,22 @@ func (s *Services) Register(ctx context.Context, d service.Definition) error {
 		case old.ID == "" && len(r.own.byID) >= service.MaxInstances:
 			return ErrTooMany
 		}
-		err := r.write(ctx, r.put(s.sealer.registered(old, d))...)
+		err = r.write(ctx, r.put(s.sealer.registered(old, d.WithDefaults()))...)
 		if err == nil {
 			_, started = r.checked(ctx, d.ID)
 		}
 		return err
 	})
-	if err != nil || started == nil {
+	if err != nil || len(started) == 0 {
 		return err
 	}
 	waiting, cancel := context.WithTimeout(ctx, firstCheckWait)
 	defer cancel()
-	if s.await(waiting, started.ran) == nil {
-		// The instance is registered even if this fails, and the registry retries.
-		_ = s.change(ctx, func(ctx context.Context, r *registry) error { return r.reconcile(ctx) })
+	for _, c := range started {
+		_ = s.await(waiting, c.ran) // a later result is published when it arrives
 	}
+	// The instance is registered even if this fails, and the registry retries.
+	_ = s.change(ctx, func(ctx context.Context, r *registry) error { return r.reconcile(ctx) })
 	return nil
 }
 
@@ -77,8 +90,10 @@ func checkRegistered(d service.Definition) error {
 	if len(d.CheckCommand) > 0 {
 		return &service.FieldError{Field: "check_command", Value: fmt.Sprintf("%q", d.CheckCommand), Want: "only the node's configuration can set it"}
 	}
-	if _, err := loadCAs(d.CheckCAFile); err != nil {
-		return &service.FieldError{Field: "check_ca_file", Value: strconv.Quote(d.CheckCAFile), Want: err.Error()}
+	for _, c := range d.EachCheck() {
+		if _, err := loadCAs(c.CheckCAFile); err != nil {
+			return &service.FieldError{Field: "check_ca_file", Value: strconv.Quote(c.CheckCAFile), Want: err.Error()}
+		}
 	}
 	return nil
 }
@@ -87,11 +102,17 @@ func checkRegistered(d service.Definition) error {
 // members see its text. Only a change of the status is written. Errors: ErrNotRegistered, ErrNoTTL, replica.ErrStopped
 // and that of ctx.
 func (s *Services) Renew(ctx context.Context, id string, failure error) error {
+	return s.RenewCheck(ctx, id, "", failure)
+}
+
+// RenewCheck is Renew for the check with the given name in service.Definition.Checks.
+func (s *Services) RenewCheck(ctx context.Context, id, name string, failure error) error {
 	return s.change(ctx, func(ctx context.Context, r *registry) error {
 		if r.own.byID[id] == nil {
 			return ErrNotRegistered
 		}
-		_, c := r.checked(ctx, id)
+		_, running := r.checked(ctx, id)
+		c := running[name]
 		if c == nil || c.CheckTTL == 0 {
 			return ErrNoTTL
 		}

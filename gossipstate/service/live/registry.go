@@ -37,7 +37,7 @@ type registry struct {
 	generation gossipstate.Generation // at the last reconcile
 	inherited  announcement           // by an earlier process
 	announced  announcement           // by this one
-	checks     map[string]*check      // by ID
+	checks     map[string]checkSet    // by ID
 	checking   sync.WaitGroup
 	retry      <-chan time.Time // nil unless the last reconcile failed
 }
@@ -71,7 +71,7 @@ func (r *registry) run(ctx context.Context) (err error) {
 	if r.inherited, err = r.s.announcementOf(ctx, r.s.self()); err != nil {
 		return err
 	}
-	r.checks = map[string]*check{}
+	r.checks = map[string]checkSet{}
 	_ = r.reconcile(ctx)
 	for {
 		select {
@@ -139,7 +139,8 @@ func (r *registry) reconcile(ctx context.Context) error {
 	ids := r.takeDirty()
 	for _, id := range ids {
 		if r.own.byID[id] == nil {
-			r.stopCheck(id)
+			r.checks[id].stop()
+			delete(r.checks, id)
 		}
 	}
 	if r.synced {
@@ -159,8 +160,8 @@ func (r *registry) reconcile(ctx context.Context) error {
 	return err
 }
 
-// checked returns the record that an existing instance should have, and its check, which it starts if necessary.
-func (r *registry) checked(ctx context.Context, id string) (service.Record, *check) {
+// checked returns the record that an existing instance should have, and its checks, which it starts if necessary.
+func (r *registry) checked(ctx context.Context, id string) (service.Record, checkSet) {
 	record := r.own.get(id)
 	d, configured := r.configured[id]
 	if configured {
@@ -168,13 +169,13 @@ func (r *registry) checked(ctx context.Context, id string) (service.Record, *che
 	} else {
 		d = r.s.sealer.definition(record)
 	}
-	c := r.ensureCheck(ctx, d, r.inherited.amend(record, r.generation, time.Now()).At(r.generation))
-	if c != nil {
-		if failure := c.result.Load(); failure != nil {
-			record = record.WithResult(r.generation, *failure)
+	running := r.ensureChecks(ctx, d, r.inherited.amend(record, r.generation, time.Now()))
+	return record.MapChecks(func(name string, held service.Record) service.Record {
+		if c := running[name]; c != nil && c.result.Load() != nil {
+			return held.WithResult(r.generation, *c.result.Load())
 		}
-	}
-	return record, c
+		return held
+	}), running
 }
 
 // updateRecords runs the checks of existing records and writes their results. It announces the failures that it cannot write.

@@ -57,7 +57,14 @@ func newSealer(identity crypto.PrivKey) (sealer, error) {
 
 // registered returns the record that follows old when d is registered.
 func (s sealer) registered(old service.Record, d service.Definition) service.Record {
-	next := old.Redefined(d, false)
+	each := d.EachCheck()
+	return old.Redefined(d, false).MapChecks(func(name string, next service.Record) service.Record {
+		return s.seal(old.CheckNamed(name), next, each[name])
+	})
+}
+
+// seal returns next, the record of the one check of d, with its private settings encrypted.
+func (s sealer) seal(old, next service.Record, d service.Definition) service.Record {
 	if d.CheckHTTP != "" {
 		next.Target = publicURL(d.CheckHTTP)
 	}
@@ -84,8 +91,12 @@ func publicURL(s string) string {
 // definition returns the whole definition of an instance that this node has registered.
 func (s sealer) definition(r service.Record) service.Definition {
 	d := r.Definition()
+	for name := range d.Checks {
+		d.Checks[name] = s.definition(r.Checks[name])
+	}
 	var private secrets
-	if plain, err := s.aead.Open(nil, nil, r.Sealed, []byte(r.ID)); err == nil && json.Unmarshal(plain, &private) == nil {
+	plain, err := s.aead.Open(nil, nil, r.CheckNamed("").Sealed, []byte(r.ID))
+	if err == nil && json.Unmarshal(plain, &private) == nil {
 		d.CheckHTTP, d.CheckHeaders = private.URL, private.Headers
 		d.CheckServerName, d.CheckCAFile, d.CheckSkipVerify = private.ServerName, private.CAFile, private.SkipVerify
 	}

@@ -119,8 +119,8 @@ func (s *Services) publish(c *service.Catalog, err error) {
 // Synced returns a channel that is closed once there is a catalog.
 func (s *Services) Synced() <-chan struct{} { return s.synced }
 
-// Catalog returns the present catalog without blocking. Its index starts at the Unix time in microseconds, so that an earlier process
-// has lower ones. Errors: ErrNotSynced and replica.ErrStopped.
+// Catalog returns the present catalog without blocking. Its index starts at service.FirstIndex.
+// Errors: ErrNotSynced and replica.ErrStopped.
 func (s *Services) Catalog() (*service.Catalog, error) {
 	now := s.current.Load()
 	return now.catalog, now.err
