@@ -17,6 +17,7 @@ import (
 )
 
 // clientRequests were recorded from the consul command, consul-template, Traefik, Patroni and the libraries for Go, Node.js and Python.
+// Those with further checks were written by hand.
 const clientRequests = `PUT agent/service/register {"Name":"web","Port":80,"Tags":["v2"],"Check":null,"Checks":null}
 PUT agent/service/register {"name": "p", "port": 1}
 PUT agent/service/register {"Name":"js","ID":"js-1","Port":81,"Check":{"TTL":"10s","DeregisterCriticalServiceAfter":"1m"}}
@@ -24,6 +25,13 @@ PUT agent/service/register {"name": "pg", "enabletagoverride": true, "id": "pg/p
 PUT agent/check/pass/service%3Ajs-1
 PUT agent/check/update/service:js-1 {"Status":"passing","Output":""}
 PUT agent/check/pass/unknown
+PUT agent/check/register {"ID":"sealed","Name":"sealed","ServiceID":"js-1","TTL":"1m","Status":"critical"}
+PUT agent/check/register {"Name":"orphan","ServiceID":"unknown","TTL":"1m"}
+PUT agent/check/fail/sealed
+PUT agent/check/deregister/sealed
+PUT agent/check/deregister/unknown
+PUT agent/service/register {"Name":"a.B","Port":82,"Checks":[{"TTL":"1m"},{"TTL":"1m"}]}
+PUT agent/check/pass/service:a.B:2
 PUT agent/service/maintenance/p?enable=true&reason=
 PUT agent/service/maintenance/unknown?enable=true
 GET agent/members?segment=_all

@@ -27,7 +27,7 @@ type ServiceInstance struct {
 	Meta       map[string]string `json:"meta,omitempty"`
 	Healthy    bool              `json:"healthy"`
 	Status     string            `json:"status" enum:"healthy,pending,failing,maintenance,dead,left" doc:"dead and left describe the node"`
-	Check      string            `json:"check,omitempty" doc:"http, tcp, command or ttl"`
+	Check      string            `json:"check,omitempty" doc:"http, tcp, command, ttl or several"`
 	Output     string            `json:"output,omitempty" doc:"why the check began to fail"`
 	Reason     string            `json:"reason,omitempty" doc:"for the maintenance"`
 	Configured bool              `json:"configured" doc:"it comes from its node's configuration"`

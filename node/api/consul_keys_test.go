@@ -146,6 +146,8 @@ func TestConsulAppliesScopesAndLimitsOfTokens(t *testing.T) {
 		register+`"other"}`, "403 .*limited",
 		register+`"web", "ID": "db"}`, "403 .*limited",
 		"PUT agent/check/fail/service:db", "403 .*limited",
+		"PUT agent/check/deregister/service:db", "403 .*limited",
+		`PUT agent/check/register {"Name": "x", "ServiceID": "db", "TTL": "1h"}`, "403 .*limited",
 		"PUT agent/service/maintenance/db?enable=true", "403 .*limited",
 		"PUT agent/service/deregister/db", "403 .*limited",
 		"PUT agent/maintenance?enable=true", "403 .*limited",

@@ -15,10 +15,10 @@ const (
 	criticalInterval   = 5 * time.Second // between two looks at the instances; guess
 )
 
-// criticalTimes holds since when this node's instances have been failing. The zero value is empty. It is safe for concurrent use.
+// criticalTimes holds since when this node's checks have been failing. The zero value is empty. It is safe for concurrent use.
 type criticalTimes struct {
 	mu   sync.Mutex
-	byID map[string]criticalTime
+	byID map[checkRef]criticalTime
 }
 
 type criticalTime struct {
@@ -27,7 +27,7 @@ type criticalTime struct {
 }
 
 // reset records that the application is alive.
-func (c *criticalTimes) reset(id string) {
+func (c *criticalTimes) reset(id checkRef) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.byID, id)
@@ -37,18 +37,21 @@ func (c *criticalTimes) reset(id string) {
 func (c *criticalTimes) overdue(all []*service.Instance, now time.Time) (ids []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	next := map[string]criticalTime{}
+	next := map[checkRef]criticalTime{}
 	for _, in := range all {
-		after, err := time.ParseDuration(in.Meta[metaDeregisterAfter])
-		if err != nil || !in.Failing {
-			continue
-		}
-		t, known := c.byID[in.ID]
-		if !known || t.index != in.Index {
-			t = criticalTime{now, in.Index}
-		}
-		if next[in.ID] = t; now.Sub(t.since) >= max(after, minDeregisterAfter) {
-			ids = append(ids, in.ID)
+		for _, check := range checksIn(&in.Entry) {
+			after, err := time.ParseDuration(check.Meta[metaDeregisterAfter])
+			if err != nil || !check.Failing {
+				continue
+			}
+			ref := checkRef{in.ID, check.name}
+			t, known := c.byID[ref]
+			if !known || t.index != in.Index {
+				t = criticalTime{now, in.Index}
+			}
+			if next[ref] = t; now.Sub(t.since) >= max(after, minDeregisterAfter) {
+				ids = append(ids, in.ID)
+			}
 		}
 	}
 	c.byID = next

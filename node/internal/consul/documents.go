@@ -18,8 +18,6 @@ const livenessID = "serfHealth"
 // indexes are both the index of an instance's last change. They are 0 for a node.
 type indexes struct{ CreateIndex, ModifyIndex uint64 }
 
-type weights struct{ Passing, Warning int }
-
 type location struct {
 	ID, Node, Address, Datacenter string
 	TaggedAddresses               map[string]string
@@ -37,6 +35,7 @@ type instance struct {
 	Tags                 []string
 	Meta                 map[string]string
 	Weights              weights
+	TaggedAddresses      taggedAddresses `json:",omitempty"`
 	EnableTagOverride    bool
 	indexes
 }
@@ -62,6 +61,7 @@ type catalogEntry struct {
 	ServicePort                                         int
 	ServiceTags                                         []string
 	ServiceWeights                                      weights
+	ServiceTaggedAddresses                              taggedAddresses `json:",omitempty"`
 	ServiceEnableTagOverride                            bool
 	indexes
 }
@@ -94,8 +94,10 @@ func (v view) nodeOf(n *service.Node) node {
 
 func instanceOf(in *service.Instance) instance {
 	return instance{
-		ID: idOf(&in.Entry), Service: in.Name, Address: in.Address, Port: in.Port, Tags: listOf(in.Tags), Meta: metaOf(&in.Entry),
-		Weights: weights{1, 1}, indexes: indexes{in.Index, in.Index},
+		ID: idOf(&in.Entry), Service: serviceNameOf(&in.Entry), Address: in.Address, Port: in.Port,
+		Tags: listOf(in.Tags), Meta: metaOf(&in.Entry),
+		Weights: weightsOf(&in.Entry), TaggedAddresses: stored(&in.Entry, metaAddresses, taggedAddresses{}),
+		indexes: indexes{in.Index, in.Index},
 	}
 }
 
@@ -108,6 +110,7 @@ func (v view) catalogEntryOf(in *service.Instance) catalogEntry {
 	return catalogEntry{
 		location: n.location, NodeMeta: n.Meta, ServiceID: s.ID, ServiceName: s.Service, ServiceAddress: s.Address, ServicePort: s.Port,
 		ServiceTags: s.Tags, ServiceMeta: s.Meta, ServiceWeights: s.Weights, indexes: s.indexes,
+		ServiceTaggedAddresses: s.TaggedAddresses,
 	}
 }
 
@@ -125,18 +128,25 @@ func (v view) livenessOf(n *service.Node) check {
 
 // checksOf returns an instance's own checks. There is one even if none is configured: Traefik watches only the names of services and the
 // list of checks, and would otherwise miss a new or changed instance.
-func (v view) checksOf(in *service.Instance) []check {
+func (v view) checksOf(in *service.Instance) (all []check) {
+	name, checks := serviceNameOf(&in.Entry), checksIn(&in.Entry)
 	c := check{
-		Node: v.nameOf(in.Node), CheckID: checkIDOf(&in.Entry), Name: "Service '" + in.Name + "' check", Status: passing, Output: in.Output,
-		Type: in.Check, ServiceID: idOf(&in.Entry), ServiceName: in.Name, ServiceTags: listOf(in.Tags), indexes: indexes{in.Index, in.Index},
+		Node: v.nameOf(in.Node), Name: "Service '" + name + "' check",
+		ServiceID: idOf(&in.Entry), ServiceName: name, ServiceTags: listOf(in.Tags), indexes: indexes{in.Index, in.Index},
 	}
-	if c.Type == "command" {
-		c.Type = "script"
+	if !slices.ContainsFunc(checks, func(c namedCheck) bool { return c.Failing }) {
+		checks[0].Failing, checks[0].Output = in.Failing, in.Output // the instance may lack an address
 	}
-	if in.Failing {
-		c.Status = critical
+	for _, own := range checks {
+		c.CheckID, c.Type, c.Status, c.Output = own.id, own.Check, passing, own.Output
+		if c.Type == "command" {
+			c.Type = "script"
+		}
+		if own.Failing {
+			c.Status = critical
+		}
+		all = append(all, c)
 	}
-	all := []check{c}
 	if in.Maintenance {
 		c.CheckID, c.Name, c.Type = "_service_maintenance:"+c.ServiceID, "Service Maintenance Mode", "maintenance"
 		c.Status, c.Notes, c.Output = critical, in.Reason, ""

@@ -9,16 +9,23 @@ import (
 	"maps"
 	"path"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/p2pnode/p2pnode/gossipstate/service"
 )
 
 const (
-	reservedMeta        = "consul-"
-	metaID              = reservedMeta + "id"       // if the instance's own ID cannot be it
+	reservedMeta  = "consul-"
+	metaID        = reservedMeta + "id"   // if the instance's own ID cannot be it
+	metaName      = reservedMeta + "name" // if the service's own name cannot be it
+	metaAddresses = reservedMeta + "tagged-addresses"
+	metaWeights   = reservedMeta + "weights"
+
+	// These belong to a check. Those of the check with the name "" are in the metadata of its instance.
 	metaCheckID         = reservedMeta + "check-id" // if it is not the default
 	metaDeregisterAfter = reservedMeta + "deregister-after"
+	metaAdded           = reservedMeta + "added" // the check was registered by itself
 )
 
 const defaultCheckPrefix = "service:"
@@ -50,11 +57,51 @@ func idOf(e *service.Entry) string {
 	return e.ID
 }
 
-func checkIDOf(e *service.Entry) string {
-	if id := e.Meta[metaCheckID]; isCheckID(id) {
-		return id
+// isName reports whether a service may have name, which must be one segment of a path.
+func isName(name string) bool { return isID(name) && !strings.Contains(name, "/") }
+
+// nativeName returns the name of the service that Consul's clients call name, in any letter case.
+func nativeName(name string) string {
+	if name == "" {
+		return ""
 	}
-	return defaultCheckPrefix + idOf(e)
+	return nativeID(strings.ToLower(name))
+}
+
+// serviceNameOf returns the name with which an instance was registered.
+func serviceNameOf(e *service.Entry) string {
+	if name := e.Meta[metaName]; isName(name) && nativeName(name) == e.Name {
+		return name
+	}
+	return e.Name
+}
+
+// namedCheck is one check of an instance.
+type namedCheck struct {
+	service.Entry        // its kind, status and metadata
+	name          string // in service.Definition.EachCheck
+	id            string // for Consul's clients
+}
+
+// checksIn returns the checks of an instance, sorted by name. If it has none, the instance itself stands for one.
+func checksIn(e *service.Entry) (all []namedCheck) {
+	records := e.Checks
+	if len(records) == 0 {
+		records = map[string]service.Record{"": {Entry: *e}}
+	}
+	for _, name := range slices.Sorted(maps.Keys(records)) {
+		c := namedCheck{records[name].Entry, name, defaultCheckPrefix + idOf(e)}
+		if name == "" {
+			c.Meta = e.Meta
+		} else {
+			c.id += ":" + name
+		}
+		if id := c.Meta[metaCheckID]; isCheckID(id) {
+			c.id = id
+		}
+		all = append(all, c)
+	}
+	return all
 }
 
 // isCheckID reports whether a check may have id, which must not pass for one of those that describe a node or maintenance.
@@ -63,8 +110,8 @@ func isCheckID(id string) bool { return isID(id) && id != livenessID && !strings
 // metaOf returns the metadata that the instance's application has set.
 func metaOf(e *service.Entry) map[string]string {
 	meta := mapOf(maps.Clone(e.Meta))
-	delete(meta, metaID)
-	delete(meta, metaCheckID)
-	delete(meta, metaDeregisterAfter)
+	for _, key := range []string{metaID, metaName, metaAddresses, metaWeights, metaCheckID, metaDeregisterAfter} {
+		delete(meta, key)
+	}
 	return meta
 }

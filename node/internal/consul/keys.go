@@ -12,6 +12,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/gossipstate/service"
 )
 
 // keys are the shared keys of a topic under some prefixes. Its methods are safe for concurrent use.
@@ -26,9 +27,8 @@ type keys struct {
 	index *keyIndex
 }
 
-// newKeys starts the index at the Unix time in microseconds, so that an earlier process has lower ones.
 func newKeys(topic *replica.Topic, prefixes []string) *keys {
-	k := &keys{topic: topic, started: make(chan struct{}), index: newKeyIndex(uint64(time.Now().UnixMicro()))}
+	k := &keys{topic: topic, started: make(chan struct{}), index: newKeyIndex(service.FirstIndex(time.Now()))}
 	for _, prefix := range prefixes {
 		k.prefixes = append(k.prefixes, strings.TrimPrefix(prefix, "/")) // as Consul's clients do
 	}

@@ -11,6 +11,7 @@ import (
 	"math/rand/v2"
 	"net/http"
 	"net/url"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,6 +25,9 @@ const defaultWait, maxWait = 5 * time.Minute, 10 * time.Minute
 
 // The parameters that only some routes accept.
 const byTag, byNodeMeta, byPassing, byNear = "tag", "node-meta", "passing", "near"
+
+// roundedIndex is a long index of release 0.4 or earlier as Lua prints it. An unescaped + arrives as a space.
+var roundedIndex = regexp.MustCompile(`^\d(\.\d+)?e[+ ]\d+$`)
 
 // query is a parsed request.
 type query struct {
@@ -43,7 +47,8 @@ type query struct {
 // parseQuery reads a request for a route that has the given parameters, besides those of all routes.
 func (h *Handler) parseQuery(r *http.Request, supported []string) (query, error) {
 	q := query{
-		service: strings.ToLower(r.PathValue("service")), node: r.PathValue("node"), state: r.PathValue("state"), id: r.PathValue("id"),
+		service: nativeName(r.PathValue("service")),
+		node:    r.PathValue("node"), state: r.PathValue("state"), id: r.PathValue("id"),
 		own: url.Values{}, wait: defaultWait,
 	}
 	if !slices.Contains([]string{"", anyState, passing, warning, critical}, q.state) {
@@ -83,6 +88,9 @@ func (q *query) set(name, value string, filters []string, datacenter string) (er
 	case "pretty":
 		q.pretty = true
 	case "index":
+		if roundedIndex.MatchString(value) {
+			return nil // it is not the present one, so the query does not block
+		}
 		if q.index, err = strconv.ParseUint(cmp.Or(value, "0"), 10, 64); err != nil {
 			return errors.New("must be the X-Consul-Index of an earlier response")
 		}

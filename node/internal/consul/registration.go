@@ -45,6 +45,9 @@ func isZero(value any) bool {
 	case []any:
 		return len(v) == 0
 	case map[string]any:
+		if v["SidecarService"] != nil || v["sidecar_service"] != nil {
+			return false // even an empty one asks for a proxy
+		}
 		return !slices.ContainsFunc(slices.Collect(maps.Values(v)), func(field any) bool { return !isZero(field) })
 	}
 	return value == nil || value == "" || value == false || value == 0.0
@@ -66,40 +69,77 @@ func (d *duration) UnmarshalJSON(data []byte) error {
 // registration is a parsed request.
 type registration struct {
 	service.Definition
-	passing bool // a TTL check begins in that state
+	checks map[string]checkSpec // by their names in Definition.EachCheck
 }
 
 func parseRegistration(body object) (r registration, err error) {
-	var id string
+	var name, id string
+	var d service.Definition
 	var single object
 	var checks []object
+	var addresses *taggedAddresses
+	var weights *weights
 	err = body.read(map[string]any{
-		"name": &r.Name, "id": &id, "port": &r.Port, "address": &r.Address, "tags": &r.Tags, "meta": &r.Meta,
-		"check": &single, "checks": &checks,
-		"enabletagoverride": nil, "weights": nil, "taggedaddresses": nil, "token": nil,
+		"name": &name, "id": &id, "port": &d.Port, "address": &d.Address, "tags": &d.Tags, "meta": &d.Meta,
+		"check": &single, "checks": &checks, "weights": &weights, "taggedaddresses": &addresses,
+		"enabletagoverride": nil, "token": nil,
 	})
-	if err != nil {
+	id = cmp.Or(id, name)
+	if err := cmp.Or(err, checkName(name), checkID(id), checkMeta(d.Meta)); err != nil {
 		return r, err
 	}
-	id = cmp.Or(id, r.Name)
-	r.Name, r.ID, r.Meta = strings.ToLower(r.Name), nativeID(id), mapOf(r.Meta)
-	r.Tags = slices.DeleteFunc(r.Tags, func(tag string) bool { return tag == "" })
-	if err := cmp.Or(service.CheckName("name", r.Name), checkID(id), checkMeta(r.Meta)); err != nil {
-		return r, err
+	d.Name, d.ID, d.Meta = nativeName(name), nativeID(id), mapOf(d.Meta)
+	d.Tags = slices.DeleteFunc(d.Tags, func(tag string) bool { return tag == "" })
+	if d.Name != name {
+		d.Meta[metaName] = name
 	}
-	if r.ID != id {
-		r.Meta[metaID] = id
+	if d.ID != id {
+		d.Meta[metaID] = id
+	}
+	if err := cmp.Or(store(d.Meta, metaAddresses, addresses), store(d.Meta, metaWeights, weights)); err != nil {
+		return r, err
 	}
 	if single != nil {
-		checks = append(checks, single)
+		checks = slices.Insert(checks, 0, single)
 	}
-	switch len(checks) {
-	case 0:
-		return r, nil
-	case 1:
-		return r, r.readCheck(checks[0])
+	r.checks, err = parseChecks(checks, id)
+	for name, c := range r.checks {
+		d = withCheck(d, name, c.Definition)
 	}
-	return r, errors.New("an instance can have only one check; register the one that covers the others")
+	r.Definition = d
+	return r, err
+}
+
+// parseChecks names the checks of an instance. An only check gets the name "", with which every release can run it.
+func parseChecks(bodies []object, instanceID string) (map[string]checkSpec, error) {
+	all := map[string]checkSpec{}
+	for i, body := range bodies {
+		c, err := parseCheck(body)
+		if err != nil {
+			return nil, err
+		}
+		var name string
+		if len(bodies) > 1 {
+			c.id = cmp.Or(c.id, fmt.Sprintf("%s%s:%d", defaultCheckPrefix, instanceID, i+1))
+			name = nativeID(c.id)
+		}
+		if _, taken := all[name]; taken {
+			return nil, fmt.Errorf("two checks have the ID %.100q", c.id)
+		}
+		if err := c.storeID(); err != nil {
+			return nil, err
+		}
+		c.id = cmp.Or(c.id, defaultCheckPrefix+instanceID)
+		all[name] = c
+	}
+	return all, nil
+}
+
+func checkName(name string) error {
+	if !isName(name) {
+		return fmt.Errorf("the name %.100q must be 1 to 255 letters, digits and _ - . : @ + = , [ ]", name)
+	}
+	return nil
 }
 
 func checkID(id string) error {
@@ -118,35 +158,42 @@ func checkMeta(meta map[string]string) error {
 	return nil
 }
 
-func (r *registration) readCheck(check object) error {
-	var id, method, status string
+// checkSpec is a parsed check.
+type checkSpec struct {
+	service.Definition
+	id, title, serviceID string
+	status               string // in which a TTL check begins
+}
+
+func parseCheck(check object) (r checkSpec, err error) {
+	var method string
+	var beforeWarning int
 	var script any
 	var headers map[string][]string
 	var deregisterAfter duration
-	err := check.read(map[string]any{
+	err = check.read(map[string]any{
 		"http": &r.CheckHTTP, "tcp": &r.CheckTCP, "ttl": (*duration)(&r.CheckTTL),
 		"interval": (*duration)(&r.Interval), "timeout": (*duration)(&r.Timeout),
 		"successbeforepassing": &r.Rise, "failuresbeforecritical": &r.Fall,
 		"method": &method, "header": &headers, "tlsservername": &r.CheckServerName, "tlsskipverify": &r.CheckSkipVerify,
-		"checkid": &id, "id": &id, "status": &status, "deregistercriticalserviceafter": &deregisterAfter,
+		"checkid": &r.id, "id": &r.id, "status": &r.status, "deregistercriticalserviceafter": &deregisterAfter,
 		"args": &script, "scriptargs": &script, "script": &script, "shell": &script, "dockercontainerid": &script,
-		"name": nil, "notes": nil, "serviceid": nil, "outputmaxsize": nil, "failuresbeforewarning": nil,
+		"name": &r.title, "serviceid": &r.serviceID, "failuresbeforewarning": &beforeWarning,
+		"notes": nil, "outputmaxsize": nil, "token": nil,
 	})
 	switch {
 	case script != nil:
-		return errors.New("a registration cannot run a script; set check_command in a table [[service]] of the node's config.toml")
+		return r, errors.New("a registration cannot run a script; " +
+			"set check_command in a table [[service]] of the node's config.toml")
 	case err != nil:
-		return fmt.Errorf("check: %w; a check is HTTP, TCP or TTL", err)
+		return r, fmt.Errorf("check: %w; a check is HTTP, TCP or TTL", err)
 	case r.CheckHTTP == "" && r.CheckTCP == "" && r.CheckTTL == 0:
-		return errors.New("the check needs one of the fields HTTP, TCP and TTL")
+		return r, errors.New("the check needs one of the fields HTTP, TCP and TTL")
 	case method != "" && !strings.EqualFold(method, http.MethodGet):
-		return fmt.Errorf("the check's method %.20q is not supported; use GET", method)
-	case id != "" && !isCheckID(id):
-		return cmp.Or(checkID(id), fmt.Errorf("the check ID %.100q is reserved", id))
+		return r, fmt.Errorf("the check's method %.20q is not supported; use GET", method)
 	}
-	if id != "" {
-		r.Meta[metaCheckID] = id
-	}
+	r.Meta = map[string]string{}
+	r.Fall = cmp.Or(beforeWarning, r.Fall) // in Consul too, an instance stops passing with the warning
 	if deregisterAfter > 0 {
 		r.Meta[metaDeregisterAfter] = time.Duration(deregisterAfter).String()
 	}
@@ -154,17 +201,30 @@ func (r *registration) readCheck(check object) error {
 	for name, values := range headers {
 		r.CheckHeaders[name] = strings.Join(values, ", ")
 	}
-	r.passing = status == passing && r.CheckTTL != 0
 	r.dropUnusedSettings()
+	return r, nil
+}
+
+// storeID adds the check's ID to its metadata, if it has one.
+func (r *checkSpec) storeID() error {
+	switch {
+	case r.id == "":
+	case !isCheckID(r.id):
+		return cmp.Or(checkID(r.id), fmt.Errorf("the check ID %.100q is reserved", r.id))
+	default:
+		r.Meta[metaCheckID] = r.id
+	}
 	return nil
 }
 
 // dropUnusedSettings removes the settings of other kinds of check, which Consul ignores.
-func (r *registration) dropUnusedSettings() {
+func (r *checkSpec) dropUnusedSettings() {
 	if r.CheckHTTP == "" {
 		r.CheckHeaders, r.CheckServerName, r.CheckSkipVerify = nil, "", false
 	}
 	if r.CheckTTL != 0 {
 		r.Interval, r.Timeout, r.Rise, r.Fall = 0, 0, 0, 0
+	} else {
+		r.status = ""
 	}
 }

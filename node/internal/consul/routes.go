@@ -104,12 +104,15 @@ func (v view) checksOn(n *service.Node) []check {
 func (v view) catalogServices() any {
 	all := map[string][]string{}
 	for _, s := range v.catalog.Services() {
-		v.service = s.Name
-		if lists := instances(v, func(in *service.Instance) []string { return in.Tags }); len(lists) > 0 {
-			tags := slices.Concat(lists...)
-			slices.Sort(tags)
-			all[s.Name] = listOf(slices.Compact(tags))
+		for _, in := range s.Instances {
+			if name := serviceNameOf(&in.Entry); v.selects(in) {
+				all[name] = append(all[name], in.Tags...)
+			}
 		}
+	}
+	for name, tags := range all {
+		slices.Sort(tags)
+		all[name] = listOf(slices.Compact(tags))
 	}
 	return all
 }

@@ -3,13 +3,11 @@
 package consul
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"net/http"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
@@ -20,11 +18,13 @@ import (
 // maxBody is several times the largest valid registration.
 const maxBody = 64 << 10
 
+const replaceChecks = "replace-existing-checks"
+
 // Registry changes this node's instances, as *live.Services does.
 type Registry interface {
-	Register(context.Context, service.Definition) error
+	Redefine(ctx context.Context, id string, edit func(service.Definition) (service.Definition, error)) error
 	Deregister(ctx context.Context, id string) error
-	Renew(ctx context.Context, id string, failure error) error
+	RenewCheck(ctx context.Context, id, name string, failure error) error
 	SetMaintenance(ctx context.Context, id string, on bool, reason string) error
 	Own(ctx context.Context, id string) (service.Entry, error)
 }
@@ -37,10 +37,12 @@ type writeRoute struct {
 
 // writeRoutes are also listed in docs/internals/consul.md, which a test compares with them.
 var writeRoutes = []writeRoute{
-	{"/v1/agent/service/register", (*Handler).register, []string{"replace-existing-checks"}},
+	{"/v1/agent/service/register", (*Handler).register, []string{replaceChecks}},
 	{"/v1/agent/service/deregister/{id...}", (*Handler).deregister, nil},
 	{"/v1/agent/service/maintenance/{id...}", (*Handler).serviceMaintenance, []string{"enable", "reason"}},
 	{"/v1/agent/maintenance", (*Handler).nodeMaintenance, []string{"enable", "reason"}},
+	{"/v1/agent/check/register", (*Handler).registerCheck, nil},
+	{"/v1/agent/check/deregister/{id...}", (*Handler).deregisterCheck, nil},
 	{"/v1/agent/check/pass/{id...}", reportState(passing), []string{"note"}},
 	{"/v1/agent/check/warn/{id...}", reportState(warning), []string{"note"}},
 	{"/v1/agent/check/fail/{id...}", reportState(critical), []string{"note"}},
@@ -91,7 +93,7 @@ func (h *Handler) permitInstance(r *http.Request, id string) error {
 	return h.permit(r, Need{Write: true, Of: Service, Name: e.Name})
 }
 
-func (h *Handler) register(r *http.Request, _ query) error {
+func (h *Handler) register(r *http.Request, q query) error {
 	var body object
 	if err := decodeBody(r, &body); err != nil {
 		return err
@@ -106,16 +108,25 @@ func (h *Handler) register(r *http.Request, _ query) error {
 	if err := h.permitInstance(r, reg.ID); err != nil && !errors.Is(err, live.ErrNotRegistered) { // the one that it replaces
 		return err
 	}
-	if id := reg.Meta[metaCheckID]; id != "" {
-		if other, err := h.instanceWithCheck(r.Context(), id); err == nil && other != reg.ID {
-			return refuse(http.StatusBadRequest, "another instance has the check ID %q", id)
+	for name, c := range reg.checks {
+		if err := h.checkIDIsFree(r.Context(), c, reg.ID); err != nil {
+			return err
+		}
+		h.critical.reset(checkRef{reg.ID, name})
+	}
+	replace := q.own.Has(replaceChecks) && q.own.Get(replaceChecks) != "false"
+	err = h.cfg.Registry.Redefine(r.Context(), reg.ID, func(old service.Definition) (service.Definition, error) {
+		if replace {
+			return reg.Definition, nil
+		}
+		return reg.withAddedChecks(old), nil
+	})
+	for name, c := range reg.checks {
+		if err == nil && c.status == passing {
+			err = h.cfg.Registry.RenewCheck(r.Context(), reg.ID, name, nil)
 		}
 	}
-	h.critical.reset(reg.ID)
-	if err := h.cfg.Registry.Register(r.Context(), reg.Definition); err != nil || !reg.passing {
-		return err
-	}
-	return h.cfg.Registry.Renew(r.Context(), reg.ID, nil)
+	return err
 }
 
 // deregister succeeds for an unknown instance, as in Consul.
@@ -152,69 +163,4 @@ func (h *Handler) setMaintenance(r *http.Request, q query, id string) error {
 		return refuse(http.StatusBadRequest, `the parameter "enable" must be true or false`)
 	}
 	return h.cfg.Registry.SetMaintenance(r.Context(), id, on, q.own.Get("reason"))
-}
-
-func reportState(state string) func(*Handler, *http.Request, query) error {
-	return func(h *Handler, r *http.Request, q query) error { return h.report(r, q.id, state, q.own.Get("note")) }
-}
-
-func (h *Handler) updateCheck(r *http.Request, q query) error {
-	var body struct{ Status, Output string }
-	if err := decodeBody(r, &body); err != nil {
-		return err
-	}
-	return h.report(r, q.id, body.Status, body.Output)
-}
-
-// report renews a TTL check. An unknown check has status 500, as in Consul, on which clients register again.
-func (h *Handler) report(r *http.Request, checkID, state, output string) error {
-	var failure error
-	switch state {
-	case passing:
-	case warning, critical:
-		failure = errors.New(cmp.Or(output, "the application reports the state "+state))
-	default:
-		return refuse(http.StatusBadRequest, "the status %.100q is not passing, warning or critical", state)
-	}
-	id, err := h.instanceWithCheck(r.Context(), checkID)
-	if err == nil {
-		err = h.permitInstance(r, id)
-	}
-	if err == nil {
-		err = h.cfg.Registry.Renew(r.Context(), id, failure)
-	}
-	if errors.Is(err, live.ErrNotRegistered) || errors.Is(err, live.ErrNoTTL) {
-		return refuse(http.StatusInternalServerError, "CheckID %.300q does not have associated TTL: %v", checkID, err)
-	}
-	if err == nil && state != critical {
-		h.critical.reset(id)
-	}
-	return err
-}
-
-// instanceWithCheck returns the native ID of this node's instance that has a check. A default ID needs no catalog.
-func (h *Handler) instanceWithCheck(ctx context.Context, checkID string) (string, error) {
-	if id, isDefault := strings.CutPrefix(checkID, defaultCheckPrefix); isDefault {
-		if e, err := h.cfg.Registry.Own(ctx, nativeID(id)); err == nil && checkIDOf(&e) == checkID {
-			return e.ID, nil
-		}
-	}
-	own, err := h.ownInstances()
-	if err != nil {
-		return "", unavailable(err)
-	}
-	for _, in := range own {
-		if checkIDOf(&in.Entry) == checkID {
-			return in.ID, nil
-		}
-	}
-	return "", live.ErrNotRegistered
-}
-
-func (h *Handler) ownInstances() ([]*service.Instance, error) {
-	catalog, err := h.cfg.Source.Catalog()
-	if err != nil || catalog.Self() == nil {
-		return nil, err
-	}
-	return catalog.InstancesOn(catalog.Self().ID), nil
 }

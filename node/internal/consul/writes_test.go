@@ -36,7 +36,8 @@ func TestRegistrationAcceptsAnySpelling(t *testing.T) {
 	require.NoError(t, err)
 	require.Regexp(t, "^pg-p1-[0-9a-f]{16}$", r.ID)
 	require.Equal(t, service.Definition{
-		Name: "pg", ID: r.ID, Port: 5441, Tags: []string{"primary"}, Meta: map[string]string{metaID: "pg/p1", metaDeregisterAfter: "2m30s"},
+		Name: "pg", ID: r.ID, Port: 5441, Tags: []string{"primary"},
+		Meta:      map[string]string{metaName: "PG", metaID: "pg/p1", metaDeregisterAfter: "2m30s"},
 		CheckHTTP: "https://127.0.0.1:8011/master", Interval: 5 * time.Second, Timeout: 2 * time.Second,
 		CheckHeaders: map[string]string{"Accept": "a, b"}, CheckSkipVerify: true,
 	}, r.Definition)
@@ -44,18 +45,24 @@ func TestRegistrationAcceptsAnySpelling(t *testing.T) {
 
 func TestRegistrationRefusesWhatItWouldNotHonour(t *testing.T) {
 	for fields, want := range map[string]string{
-		`"Check": {"Args": ["true"], "Interval": "1s"}`:            "cannot run a script",
-		`"Checks": [{"script": "true", "TTL": "1s"}]`:              "cannot run a script",
-		`"Check": {"GRPC": "127.0.0.1:1"}`:                         `"GRPC" is not supported`,
-		`"Check": {"HTTP": "http://127.0.0.1/", "Method": "POST"}`: "use GET",
-		`"Check": {"TTL": "1s"}, "Checks": [{"TTL": "2s"}]`:        "only one check",
-		`"Check": {"Interval": "1s"}`:                              "HTTP, TCP and TTL",
-		`"Check": {"TTL": "soon"}`:                                 `"TTL" has a value of the wrong`,
-		`"Check": {"TTL": "1s", "CheckID": "serfHealth"}`:          "reserved",
-		`"Connect": {"Native": true}`:                              `"Connect" is not supported`,
-		`"Meta": {"consul-id": "other"}`:                           "reserved",
-		`"ID": "a b"`:                                              "the ID",
-		`"ID": "a/../b"`:                                           "the ID",
+		`"Check": {"Args": ["true"], "Interval": "1s"}`:                         "cannot run a script",
+		`"Checks": [{"script": "true", "TTL": "1s"}]`:                           "cannot run a script",
+		`"Check": {"GRPC": "127.0.0.1:1"}`:                                      `"GRPC" is not supported`,
+		`"Check": {"HTTP": "http://127.0.0.1/", "Method": "POST"}`:              "use GET",
+		`"Checks": [{"TTL": "1s"}, {"TTL": "2s", "ID": "service:web:1"}]`:       "two checks",
+		`"Checks": [` + strings.Repeat(`{"TTL": "1s"},`, 16) + `{"TTL": "1s"}]`: "at most 16",
+		`"Checks": [{"TTL": "1s"}, {"TCP": "nowhere"}]`:                         "HOST:PORT",
+		`"Connect": {"SidecarService": {}}`:                                     `"Connect" is not supported`,
+		`"Weights": {"Warning": 1}`:                                             "from 1 to 65535",
+		`"TaggedAddresses": {"wan": {"Address": "a; b"}}`:                       "without spaces",
+		`"name": "a/b"`:                                   "the name",
+		`"Check": {"Interval": "1s"}`:                     "HTTP, TCP and TTL",
+		`"Check": {"TTL": "soon"}`:                        `"TTL" has a value of the wrong`,
+		`"Check": {"TTL": "1s", "CheckID": "serfHealth"}`: "reserved",
+		`"Connect": {"Native": true}`:                     `"Connect" is not supported`,
+		`"Meta": {"consul-id": "other"}`:                  "reserved",
+		`"ID": "a b"`:                                     "the ID",
+		`"ID": "a/../b"`:                                  "the ID",
 	} {
 		_, err := parse(t, `{"Name": "web", "Port": 80, `+fields+`}`)
 		require.ErrorContains(t, err, want, fields)
@@ -90,19 +97,28 @@ func (r *registry) change(f func()) error {
 	return nil
 }
 
-func (r *registry) Register(_ context.Context, d service.Definition) error {
-	return r.change(func() { r.entries[d.ID] = service.Record{}.Redefined(d, false).At(1) })
+func (r *registry) Redefine(
+	_ context.Context, id string, edit func(service.Definition) (service.Definition, error),
+) error {
+	d, err := edit(service.Definition{})
+	if err != nil {
+		return err
+	}
+	return r.change(func() { r.entries[id] = service.Record{}.Redefined(d, false).At(1) })
 }
 
 func (r *registry) Deregister(_ context.Context, id string) error {
 	return r.change(func() { delete(r.entries, id) })
 }
 
-func (r *registry) Renew(_ context.Context, id string, failure error) error {
+func (r *registry) RenewCheck(_ context.Context, id, name string, failure error) error {
 	return r.change(func() {
-		e := r.entries[id]
-		e.Failing, e.Pending = failure != nil, false
-		r.entries[id] = e
+		r.entries[id] = service.Record{Entry: r.entries[id]}.MapChecks(func(n string, c service.Record) service.Record {
+			if n == name {
+				c.Failing, c.Pending = failure != nil, false
+			}
+			return c
+		}).Entry
 	})
 }
 
@@ -142,5 +158,24 @@ func TestInstanceThatStaysCriticalIsDeregistered(t *testing.T) {
 		send("check/warn/service:warns", "")
 		remainAfter(20*time.Second, "slow recovers warns healthy kept")
 		remainAfter(time.Minute, "healthy kept")
+
+		for _, id := range []string{"a", "b"} { // only the check that has the setting counts
+			send("service/register", `{"Name": "`+id+`",
+				"Checks": [{"TTL": "1s", "DeregisterCriticalServiceAfter": "1m"}, {"TTL": "1s"}]}`)
+		}
+		for _, want := range []string{"healthy kept a b", "healthy kept a"} {
+			send("check/pass/service:a:1", "")
+			send("check/pass/service:b:2", "")
+			remainAfter(41*time.Second, want)
+		}
 	})
+}
+
+func TestInvalidMetadataOfAMemberIsIgnored(t *testing.T) {
+	got := instanceOf(&service.Instance{Entry: service.Entry{Name: "web", Meta: map[string]string{
+		metaName: "db", metaWeights: `{"Passing":-1}`, metaAddresses: `{"wan":{"Address":"a; b"}}`,
+	}}})
+	require.Equal(t, "web", got.Service)
+	require.Equal(t, weights{1, 1}, got.Weights)
+	require.Empty(t, got.TaggedAddresses)
 }

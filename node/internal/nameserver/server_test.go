@@ -345,3 +345,10 @@ func TestStaleInstancesResolveWithAnExtendedError(t *testing.T) {
 	require.Equal(t, []string{"10.0.0.2"}, values(r.Answer))
 	require.Equal(t, []dns.EDNS0{&dns.EDNS0_EDE{InfoCode: dns.ExtendedErrorCodeStaleAnswer}}, r.IsEdns0().Option)
 }
+
+func TestSRVRecordsHaveTheWeightOfARegistration(t *testing.T) {
+	e := service.Entry{Name: "web", ID: "web", Port: 80, Meta: map[string]string{"consul-weights": `{"Passing":7}`}}
+	z := newZone(configOf(service.NewCatalog(1).With(member("a", "alive", "10.0.0.1", e))))
+	answer := ask(t, z, question("_web._tcp.p2p", dns.TypeSRV)).Answer
+	require.Equal(t, []string{"1 7 80 0a000001.addr.p2p."}, values(answer))
+}

@@ -15,6 +15,7 @@ import (
 	"github.com/miekg/dns"
 
 	"github.com/p2pnode/p2pnode/gossipstate/service"
+	"github.com/p2pnode/p2pnode/node/internal/consul"
 )
 
 // The labels directly below the domain.
@@ -224,7 +225,8 @@ func (l *lookup) addEndpoints(instances []*service.Instance) {
 	seen := make(map[string]bool, len(instances))
 	for _, in := range instances {
 		target := l.target(in)
-		l.add(&dns.SRV{Hdr: l.header(l.name, dns.TypeSRV), Priority: 1, Weight: 1, Port: uint16(in.Port), Target: target})
+		header, weight := l.header(l.name, dns.TypeSRV), consul.Weight(&in.Entry)
+		l.add(&dns.SRV{Hdr: header, Priority: 1, Weight: weight, Port: uint16(in.Port), Target: target})
 		if !seen[target] {
 			seen[target] = true
 			for _, ip := range in.IPs {

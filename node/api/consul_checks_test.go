@@ -1,0 +1,76 @@
+package api
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+const (
+	registerAt   = `PUT agent/service/register {"Address": "127.0.0.1", "Port": 80, `
+	noInstance   = `200 \[\]$`
+	someInstance = `200 \[{`
+)
+
+func TestConsulSealedVaultIsNotPassing(t *testing.T) {
+	const (
+		vault   = `"Name": "vault", "ID": "vault:8200"`
+		check   = `PUT agent/check/register {"ID": "v:seal", "ServiceID": "vault:8200", "TTL": "1h", "Status": "critical"}`
+		passing = "GET health/service/vault?passing"
+	)
+	c := serveConsul(t, "127.0.0.1:0")
+	c.expect(t, "",
+		check, "500 .*register it first",
+		registerAt+vault+"}", "200", check, "200", passing, noInstance,
+		registerAt+vault+`, "Tags": ["standby"]}`, "200", passing, noInstance,
+		"PUT agent/check/pass/v:seal", "200", passing, someInstance,
+		registerAt+vault+`, "Tags": ["active"]}`, "200", passing, someInstance,
+		check, "200", passing, noInstance,
+		registerAt+`"Name": "other", "Check": {"ID": "v:seal", "TTL": "1h"}}`, "400 .*another instance",
+		"PUT agent/check/deregister/v:seal", "200", passing, someInstance,
+		"PUT agent/check/deregister/v:seal", "200",
+		check, "200",
+		`PUT agent/service/register?replace-existing-checks {"Port": 80, `+vault+"}", "200",
+		"PUT agent/check/pass/v:seal", "500",
+		`PUT agent/check/register {"Name": "disk", "TTL": "1h"}`, "400 .*set ServiceID",
+		`PUT agent/check/register {"Name": "x", "ServiceID": "vault:8200", "Args": ["true"]}`, "400 .*script")
+}
+
+func TestConsulInstancePassesOnlyWithAllItsChecks(t *testing.T) {
+	const passing = "GET health/service/web?passing"
+	serveConsul(t, "127.0.0.1:0").expect(t, "",
+		registerAt+`"Name": "web", "Check": {"TTL": "1h", "Status": "passing"}, "Checks": [{"TTL": "1h"}]}`, "200",
+		"GET health/state/critical", `200 \[{[^{]*"service:web:2"`, passing, noInstance,
+		"PUT agent/check/pass/service:web:2", "200", passing, someInstance,
+		"PUT agent/check/fail/service:web:1", "200", passing, noInstance,
+
+		registerAt+`"Name": "web", "Check": {"TTL": "1h", "Status": "passing"}}`, "200",
+		`PUT agent/check/register {"Name": "db", "ServiceID": "web", "TTL": "1h", "Status": "passing"}`, "200",
+		passing, someInstance,
+		"PUT agent/check/fail/service:web", "200", passing, noInstance,
+		"PUT agent/check/deregister/service:web", "200", passing, someInstance)
+}
+
+func TestConsulKeepsNamesAndRoutingFields(t *testing.T) {
+	const routing = `"Weights":{"Passing":7,"Warning":1},"TaggedAddresses":{"grpc":{"Address":"grpc://a:9","Port":9}}`
+	serveConsul(t, "127.0.0.1:0").expect(t, "",
+		registerAt+`"Name": "go.Shop", `+routing+"}", "200",
+		registerAt+`"Name": "Orders"}`, "200",
+		"GET health/service/go.shop", `200 .*"Service":"go.Shop".*"Meta":{},`+routing+`.*"ServiceName":"go.Shop"`,
+		"GET catalog/service/go.Shop", `200 .*"ServiceTaggedAddresses":{"grpc"`,
+		"GET health/service/go-shop", noInstance,
+		"GET catalog/services", `200 {"Orders":\[\],"go.Shop":\[\]}`)
+}
+
+func TestConsulIndexesSuitLua(t *testing.T) {
+	c := serveConsul(t, "127.0.0.1:0")
+	c.write(t, "app/a=1")
+	for _, path := range []string{"catalog/services", "health/service/web", "kv/app/a"} {
+		for _, old := range []string{"1798500000000000", "1.7985e%2B15", "1.7985e+15"} {
+			result, index := c.do("GET " + path + "?index=" + old)
+			require.Regexp(t, "^200", result)
+			require.Positive(t, index)
+			require.Less(t, index, uint64(1e14))
+		}
+	}
+}
