@@ -77,6 +77,14 @@ func TestSlowRunIsRepeatedOnlyOnRequest(t *testing.T) {
 	}
 }
 
+func TestRepeatsVector(t *testing.T) {
+	const vector = `{"cells":"7","repeats":"7"}`
+	lease, err := nonce.DecodeLease([]byte(vector))
+	require.NoError(t, err)
+	require.True(t, lease.Repeats.Contains(7))
+	require.Equal(t, vector, string(nonce.EncodeLease(lease)))
+}
+
 func TestLongCellKeepsItsFirstRunAndGetsTwoRepeats(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var runs runCounter
