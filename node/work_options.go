@@ -23,7 +23,7 @@ type WorkOptions struct {
 	// Funcs are run for exec jobs, like the programs of Config.Work and under names of the same syntax. Only workers
 	// need them.
 	Funcs map[string]WorkFunc
-	// Kinds are further kinds of searches. A node needs the kind to submit or search such a job, and to see its results.
+	// Kinds are further kinds of searches. A node needs the kind to submit, search or verify such a job.
 	Kinds []nonce.Kind
 }
 

@@ -2,8 +2,8 @@ package nonce
 
 // This file keeps a job from failing because of an outage.
 //
-// Results and failed runs are published facts, but the death of a worker is only one node's view. So a node that is not
-// current derives no failure, and no node fails a cell while a silent worker may still be running it.
+// Results and failed runs are published facts, but the death of a worker is only one node's view. So a node that is
+// not current derives no failure, and no node fails a cell while a silent worker may still be running it.
 
 import (
 	"slices"

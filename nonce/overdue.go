@@ -1,7 +1,7 @@
 package nonce
 
-// This file keeps a slow worker from holding up the end of a job. An idle worker repeats its cells, both go on, and the
-// first report counts. A wrong estimate therefore only wastes work.
+// This file keeps a slow worker from holding up the end of a job. An idle worker repeats its cells, both go on, and
+// the first report counts. A wrong estimate therefore only wastes work.
 
 import (
 	"slices"

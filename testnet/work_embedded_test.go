@@ -88,7 +88,10 @@ func (e embedded) awaitWork(line, pattern string) {
 func TestOwnKindsAndFunctions(t *testing.T) {
 	t.Parallel()
 	initial := func(_ context.Context, item, payload string) (string, error) { return item[:1] + payload, nil }
-	own := &node.WorkOptions{Kinds: []nonce.Kind{needle(0)}, Funcs: map[string]node.WorkFunc{"initial": {Item: initial}}}
+	own := &node.WorkOptions{
+		Kinds: []nonce.Kind{needle(0)},
+		Funcs: map[string]node.WorkFunc{"initial": {Item: initial}},
+	}
 	stock := startEmbedded(t, true, nil)
 	submitter, worker := startEmbedded(t, false, own, stock.Addrs()...), startEmbedded(t, false, own, stock.Addrs()...)
 

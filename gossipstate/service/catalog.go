@@ -27,8 +27,8 @@ type owner struct {
 	instances []*Instance
 }
 
-// FirstIndex returns the first index of a process that starts at now. It exceeds those of an earlier process with under
-// 10,000 changes a second. Until the year 2286 it is below 10^14, from which Lua prints numbers with an exponent.
+// FirstIndex returns the first index of a process that starts at now. It exceeds those of an earlier process with
+// under 10,000 changes a second. Until the year 2286 it is below 10^14, from which Lua prints an exponent.
 func FirstIndex(now time.Time) uint64 { return uint64(max(now.UnixMicro()/100, 1)) }
 
 // NewCatalog returns an empty catalog with the given index.

@@ -1,6 +1,8 @@
 package api
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -14,8 +16,9 @@ const (
 
 func TestConsulSealedVaultIsNotPassing(t *testing.T) {
 	const (
-		vault   = `"Name": "vault", "ID": "vault:8200"`
-		check   = `PUT agent/check/register {"ID": "v:seal", "ServiceID": "vault:8200", "TTL": "1h", "Status": "critical"}`
+		vault = `"Name": "vault", "ID": "vault:8200"`
+		check = `PUT agent/check/register {"ID": "v:seal", "ServiceID": "vault:8200",
+			"TTL": "1h", "Status": "critical"}`
 		passing = "GET health/service/vault?passing"
 	)
 	c := serveConsul(t, "127.0.0.1:0")
@@ -60,6 +63,18 @@ func TestConsulKeepsNamesAndRoutingFields(t *testing.T) {
 		"GET catalog/service/go.Shop", `200 .*"ServiceTaggedAddresses":{"grpc"`,
 		"GET health/service/go-shop", noInstance,
 		"GET catalog/services", `200 {"Orders":\[\],"go.Shop":\[\]}`)
+}
+
+func TestConsulAcceptsTheChecksOfFabioAndSpring(t *testing.T) {
+	server := httptest.NewServer(http.NotFoundHandler())
+	defer server.Close()
+	probe := `{"HTTP": "` + server.URL + `", "Header": {}, "Interval": "10s"}`
+	serveConsul(t, "127.0.0.1:0").expect(t, "",
+		registerAt+`"Name": "fabio", "Checks": [{"CheckID": "f-ttl", "TTL": "1h"}, `+probe+"]}", "200",
+		"PUT agent/check/pass/f-ttl", "200",
+		"GET health/checks/fabio", `200 .*"f-ttl"[^}]*"passing".*"service:fabio:2"[^}]*"critical"`,
+		registerAt+`"Name": "shop", "Tags": [], "Meta": {"secure": "false"}, "Check": `+probe+"}", "200",
+		"GET health/checks/shop", `200 .*"service:shop"[^}]*"critical"`)
 }
 
 func TestConsulIndexesSuitLua(t *testing.T) {

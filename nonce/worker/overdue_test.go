@@ -63,7 +63,8 @@ func TestSlowRunIsRepeatedOnlyOnRequest(t *testing.T) {
 	}{{2, 1, false}, {2, 1, true}, {2, 2, true}, {19, 1, true}} {
 		synctest.Test(t, func(t *testing.T) {
 			n, job := newNetwork(), execJob(c.verify)
-			fast, slow := n.startAll(t, c.fast, withProgram(length))[0], n.start(t, 99, withProgram(taking(50*time.Second)))
+			fast := n.startAll(t, c.fast, withProgram(length))[0]
+			slow := n.start(t, 99, withProgram(taking(50*time.Second)))
 			job.RepeatSlow = c.repeat
 			id := submit(t, fast, job)
 			settle(40 * time.Second)

@@ -1,5 +1,5 @@
-// Package frameworks runs the Consul registries of kratos and go-micro against nodes on loopback. It is a module of its
-// own to keep their dependencies out of the product. Run it with .ci/test frameworks.
+// Package frameworks runs the Consul registries of kratos and go-micro against nodes on loopback. It is a module of
+// its own to keep their dependencies out of the product. Run it with .ci/test frameworks.
 package frameworks
 
 import (

@@ -39,7 +39,9 @@ const firstCheckWait = time.Second
 //
 // Errors: *service.FieldError, ErrConfigured, ErrNotAllowed, ErrTooMany and those of replica.Topic.Write.
 func (s *Services) Register(ctx context.Context, d service.Definition) error {
-	return s.Redefine(ctx, cmp.Or(d.ID, d.Name), func(service.Definition) (service.Definition, error) { return d, nil })
+	return s.Redefine(ctx, cmp.Or(d.ID, d.Name), func(service.Definition) (service.Definition, error) {
+		return d, nil
+	})
 }
 
 // Redefine is like Register, but derives the definition of the instance id from its present one, with no other change

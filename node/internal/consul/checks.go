@@ -96,7 +96,8 @@ func (h *Handler) registerCheck(r *http.Request, _ query) error {
 	})
 	switch {
 	case errors.Is(err, live.ErrNotRegistered):
-		return refuse(http.StatusInternalServerError, "ServiceID %.300q does not exist: register it first", c.serviceID)
+		return refuse(http.StatusInternalServerError,
+			"ServiceID %.300q does not exist: register it first", c.serviceID)
 	case err != nil, c.status == "":
 		return err
 	}

@@ -15,7 +15,8 @@ const (
 	criticalInterval   = 5 * time.Second // between two looks at the instances; guess
 )
 
-// criticalTimes holds since when this node's checks have been failing. The zero value is empty. It is safe for concurrent use.
+// criticalTimes holds since when this node's checks have been failing. The zero value is empty.
+// It is safe for concurrent use.
 type criticalTimes struct {
 	mu   sync.Mutex
 	byID map[checkRef]criticalTime

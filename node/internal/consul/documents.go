@@ -132,7 +132,8 @@ func (v view) checksOf(in *service.Instance) (all []check) {
 	name, checks := serviceNameOf(&in.Entry), checksIn(&in.Entry)
 	c := check{
 		Node: v.nameOf(in.Node), Name: "Service '" + name + "' check",
-		ServiceID: idOf(&in.Entry), ServiceName: name, ServiceTags: listOf(in.Tags), indexes: indexes{in.Index, in.Index},
+		ServiceID: idOf(&in.Entry), ServiceName: name, ServiceTags: listOf(in.Tags),
+		indexes: indexes{in.Index, in.Index},
 	}
 	if !slices.ContainsFunc(checks, func(c namedCheck) bool { return c.Failing }) {
 		checks[0].Failing, checks[0].Output = in.Failing, in.Output // the instance may lack an address

@@ -113,7 +113,8 @@ func (r *registry) Deregister(_ context.Context, id string) error {
 
 func (r *registry) RenewCheck(_ context.Context, id, name string, failure error) error {
 	return r.change(func() {
-		r.entries[id] = service.Record{Entry: r.entries[id]}.MapChecks(func(n string, c service.Record) service.Record {
+		old := service.Record{Entry: r.entries[id]}
+		r.entries[id] = old.MapChecks(func(n string, c service.Record) service.Record {
 			if n == name {
 				c.Failing, c.Pending = failure != nil, false
 			}
