@@ -207,9 +207,11 @@ func (t *topic) matters(p pin) bool {
 	return p.Live() || t.state.Latest(key).Live() || slices.ContainsFunc(t.state.Hidden(key), gossipstate.Record.Live)
 }
 
+// overdueOrphans returns the pins that have long waited for their adoption, or for that of a successor.
 func (t *topic) overdueOrphans() []pin {
-	return slices.DeleteFunc(t.orphans(), func(p pin) bool {
-		return !t.matters(p) || t.now.Sub(p.since) < 2*t.settleTime()
+	return t.pinsWhere(func(p pin) bool {
+		awaitsAdoption := p.kind != replaced || t.ruleHidesSuccessor(p)
+		return awaitsAdoption && t.matters(p) && t.now.Sub(p.since) >= 2*t.settleTime()
 	})
 }
 
