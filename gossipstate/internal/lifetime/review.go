@@ -376,7 +376,7 @@ func (t *topic) endReviewedPins(theirs *peerView) {
 			t.unpin(p, Access)
 			t.noteRemoved(&p.sourced)
 		case t.ruleHidesSuccessor(p), pinnedThere:
-			if p.kind == replaced && hadTurn(key, p.since) {
+			if p.kind == replaced && (hadTurn(key, p.since) || t.ownerHadTurn(p)) {
 				t.endDeleted(p)
 			}
 		case !t.matters(p) && t.mayWrite(key) && t.isAwaited(p.Entry):

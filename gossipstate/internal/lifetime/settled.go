@@ -171,6 +171,11 @@ func (t *topic) writersHadTurn() func(key string, since time.Time) bool {
 	}
 }
 
+// ownerHadTurn reports whether the node that has given p up, and so has seen its successor, could have adopted that.
+func (t *topic) ownerHadTurn(p pin) bool {
+	return t.permits(p.Owner, p.Entry.Key) && t.progress[p.Owner].upTo.After(later(p.since, t.accessAt))
+}
+
 // progressOfAll returns the time up to which all writers have caught up, or zero if none of them holds the topic.
 func (t *topic) progressOfAll(writers []wire.ID) time.Time {
 	var times []time.Time
