@@ -116,6 +116,9 @@ func (c *connector) run(ctx context.Context, events <-chan any, wakes ...chan st
 		case f := <-c.calls:
 			f()
 		case s := <-c.streams:
+			if id := s.Conn().RemotePeer(); c.table.byPeer[id] == nil { // it may have been admitted after it connected
+				changed = c.meet(id)
+			}
 			admitted := c.admit(s.Conn())
 			c.wg.Go(func() { c.serve(ctx, s, admitted) })
 		case e, open := <-events:
@@ -343,8 +346,23 @@ func (c *connector) link(id peer.ID) link {
 	return inbound
 }
 
+// mayBeReader reports whether id is not a member of a private network that lets such peers stay connected. The host that
+// replica.Gate.Guard returns knows that.
+func (c *connector) mayBeReader(id peer.ID) bool {
+	guarded, ok := c.host.(interface{ MayBeReader(peer.ID) bool })
+	return ok && guarded.MayBeReader(id)
+}
+
+// peers returns the connected peers, except readers.
+func (c *connector) peers() []peer.ID {
+	return slices.DeleteFunc(c.host.Network().Peers(), c.mayBeReader)
+}
+
 // speaks reports whether id speaks any protocol of this network.
 func (c *connector) speaks(id peer.ID) bool {
+	if c.mayBeReader(id) {
+		return false
+	}
 	if c.answers(id) { // true of nearly all peers, and cheaper than listing their protocols
 		return true
 	}
@@ -365,7 +383,7 @@ func (c *connector) speaks(id peer.ID) bool {
 // asked what they speak.
 func (c *connector) updateGauges() {
 	neighbours := 0
-	for _, id := range c.host.Network().Peers() {
+	for _, id := range c.peers() {
 		if c.host.Network().Connectedness(id) != network.Connected {
 			continue
 		}

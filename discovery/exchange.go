@@ -88,7 +88,7 @@ func (c *connector) exchangeDelay() time.Duration {
 // answers reports whether id serves exchanges.
 func (c *connector) answers(id peer.ID) bool {
 	supported, err := c.host.Peerstore().FirstSupportedProtocol(id, PeersProtocol(c.cfg.Network))
-	return err == nil && supported != ""
+	return err == nil && supported != "" && !c.mayBeReader(id)
 }
 
 // ask is the asking side of an exchange.

@@ -24,7 +24,7 @@ func (c *connector) excess() int {
 	if c.cfg.Most == 0 || !c.cfg.OwnsHost {
 		return 0
 	}
-	return max(0, len(c.host.Network().Peers())-c.cfg.Most)
+	return max(0, len(c.peers())-c.cfg.Most)
 }
 
 // shed closes the connections of inbound peers that have already asked for other peers, while this host is full.

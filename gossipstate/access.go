@@ -34,6 +34,8 @@ const (
 	// RoleReadOnly may read everything and describe itself on Members. The other members ignore its keys on all other
 	// topics, its accusations and its confirmations, and refuse its queries and its requests to the voters.
 	RoleReadOnly Role = "read-only"
+	// RoleReader describes a node that reads the published topics without being a member. It cannot be granted.
+	RoleReader Role = "reader"
 )
 
 // Access is the access list of a network: the merged view of its authorities' keys under AccessPrefix. For each key, the entry with the
@@ -51,6 +53,7 @@ type Access struct {
 	names     map[string]nameEntry // those in force, by key
 	nameOf    map[ID]nameEntry     // the same, by holder
 
+	published    []string // sorted
 	keepPrefixes []string // of the entries under keepPrefix, sorted
 }
 
@@ -88,6 +91,7 @@ func (a *Access) readEntries() {
 	}
 	a.writers = newWriters(rules, readOnly)
 	slices.Sort(a.keepPrefixes)
+	slices.Sort(a.published)
 	a.readInvites()
 	a.readNames()
 }
@@ -150,6 +154,9 @@ func (a *Access) read(key string, value []byte, rules map[string][]ID) {
 	}
 	if prefix, ok := strings.CutPrefix(key, writePrefix); ok {
 		rules[prefix] = parseOwners(value)
+	}
+	if topic, ok := topicIn(key); ok {
+		a.published = append(a.published, topic)
 	}
 	if prefix, ok := strings.CutPrefix(key, keepPrefix); ok {
 		a.keepPrefixes = append(a.keepPrefixes, prefix)
@@ -216,7 +223,7 @@ func (a *Access) Authorities() []ID {
 // Rule is one line of an access list.
 type Rule struct {
 	Kind       RuleKind
-	Owner      ID         // the owner that the rule applies to; zero for RuleWrite
+	Owner      ID         // the owner that the rule applies to; zero for RuleWrite and RulePublish
 	Role       Role       // for RuleMember
 	Generation Generation // for RuleForget: the last forgotten generation
 	Name       string     // for RuleMember: the name that belongs to the owner; for RuleRetired: the name that it had
@@ -225,6 +232,7 @@ type Rule struct {
 	By         ID         // an authority that published the rule; zero for the rule of a configured authority
 	Written    uint64     // Unix ms, as claimed by that authority
 	Ephemeral  bool       // for RuleMember: the member is retired after it has gone
+	Topic      string     // for RulePublish
 }
 
 // RuleKind is the type of a Rule.
@@ -235,9 +243,10 @@ const (
 	RuleWrite     RuleKind = "write"
 	RuleForget    RuleKind = "forget"
 	RuleRetired   RuleKind = "retired"
+	RulePublish   RuleKind = "publish"
 )
 
-// Rules returns all rules of the list, sorted by kind and then by owner or prefix.
+// Rules returns all rules of the list, sorted by kind and then by owner, prefix or topic.
 func (a *Access) Rules() []Rule {
 	var all []Rule
 	for id := range a.ranks {
@@ -259,13 +268,16 @@ func (a *Access) Rules() []Rule {
 			rule.Kind, rule.Owner, rule.Name = RuleRetired, id, a.retired[id]
 		} else if prefix, ok := strings.CutPrefix(key, writePrefix); ok {
 			rule.Kind, rule.Prefix, rule.Writers = RuleWrite, prefix, a.writers.rules[prefix]
+		} else if topic, ok := topicIn(key); ok {
+			rule.Kind, rule.Topic = RulePublish, topic
 		} else {
 			continue // an invite, a name or the log, or of a later version
 		}
 		all = append(all, rule)
 	}
 	slices.SortFunc(all, func(x, y Rule) int {
-		return cmp.Or(cmp.Compare(x.Kind, y.Kind), x.Owner.Compare(y.Owner), cmp.Compare(x.Prefix, y.Prefix))
+		return cmp.Or(cmp.Compare(x.Kind, y.Kind), x.Owner.Compare(y.Owner), cmp.Compare(x.Prefix, y.Prefix),
+			cmp.Compare(x.Topic, y.Topic))
 	})
 	return all
 }

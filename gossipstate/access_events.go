@@ -28,6 +28,9 @@ func (a *Access) Events(edit []Mutation) []AccessEvent {
 		if owner, ok := ownerIn(m.Key, forgetPrefix); ok && !m.Delete {
 			events = append(events, AccessEvent{Action: "forget", Member: owner, Name: a.nameOf[owner].name})
 		}
+		if topic, ok := topicIn(m.Key); ok {
+			events = append(events, publishEvent(topic, m.Delete))
+		}
 		if prefix, ok := strings.CutPrefix(m.Key, writePrefix); ok {
 			rules = append(rules, a.ruleEvents(after, prefix)...)
 		}

@@ -31,12 +31,12 @@ type AccessEvent struct {
 	Authority ID
 	Actor     string // who asked the authority, such as "token ci"; "" if no caller was named
 
-	// Action is grant, join, retire, revoke, forget, allow-write, deny-write, open-write, invite, revoke-invite or restore.
-	// More may be added.
+	// Action is grant, join, retire, revoke, forget, allow-write, deny-write, open-write, invite, revoke-invite,
+	// publish, unpublish or restore. More may be added.
 	Action string
 	Member ID     // the peer that it concerns; zero if there is none
 	Name   string // of Member at that time, or the one that an invite gives; may be empty
-	Detail string // for people: the role, the prefix or the invite
+	Detail string // for people: the role, the prefix, the topic or the invite
 }
 
 // logLine is the stored form of an AccessEvent.

@@ -7,38 +7,37 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/peer"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/store"
 	"github.com/p2pnode/p2pnode/node/internal/description"
 	"github.com/p2pnode/p2pnode/node/internal/feature"
+	"github.com/p2pnode/p2pnode/node/internal/p2phost"
 )
 
-// guardHost wraps h so that it serves only members, if the network has authorities.
-func (n *Node) guardHost(h host.Host) (host.Host, error) {
+// makeGate creates the gate, if the network has authorities.
+func (n *Node) makeGate() (readers p2phost.Readers, err error) {
 	if len(n.cfg.Network.Authorities) == 0 {
-		return h, nil
+		return readers, nil
 	}
 	for _, s := range n.cfg.Network.Authorities {
 		id, err := peer.Decode(s)
 		if err != nil {
-			return h, err // unreachable after Validate
+			return readers, err // unreachable after Validate
 		}
 		n.info.Authorities = append(n.info.Authorities, id)
 	}
-	n.admission.Host = h
-	var err error
 	if n.gate, err = replica.NewGate(n.info.Authorities...); err != nil {
-		return h, NewError(CodeBadPeerID, err, "network.authorities: "+err.Error(), "list the peer ids of p2pnode nodes")
+		return readers, NewError(CodeBadPeerID, err, "network.authorities: "+err.Error(), "list the peer ids of p2pnode nodes")
 	}
-	return n.gate.Guard(h), nil
+	return p2phost.Readers{Network: n.cfg.Network.Name, Gate: n.gate}, nil
 }
 
 // MakeStore records in the state store of dataDir that the identity id is new and has never published anything. It creates
@@ -146,13 +145,20 @@ func (n *Node) accessProblems(list replica.AccessList) []feature.Problem {
 		return []feature.Problem{feature.Fail(CodeForgotten, "an authority has forgotten this node, so its peers ignore it",
 			"restart the node")}
 	}
-	return nil
+	return convert(slices.Sorted(maps.Keys(list.Unserved)), func(topic string) feature.Problem {
+		return feature.Warn(CodeCannotPublish,
+			fmt.Sprintf("readers do not get the published topic %s, because it holds %.80q", topic, list.Unserved[topic]),
+			"move the jobs, services, locks, rings and gauges to another topic")
+	})
 }
 
 // reportAccess adds this node's standing in a network with authorities.
 func (n *Node) reportAccess(ctx context.Context, r *feature.Report) error {
 	list, err := n.replica.Access(ctx)
 	c := feature.Check{Name: "access", Status: CheckOK, Detail: "admitted as " + string(list.Role)}
+	if n.replica.IsReader() {
+		c.Detail = "a reader, not a member; published topics: " + strings.Join(n.gate.List().Published(), ", ")
+	}
 	for _, p := range n.accessProblems(list) {
 		r.AddProblems(p)
 		c = p.Check(c.Name)

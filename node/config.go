@@ -209,6 +209,14 @@ type NetworkConfig struct {
 	// LowPeers is the number of connections that remain after trimming, at most MaxPeers. The default is twice the degree of the
 	// overlay.
 	LowPeers int `toml:"low_peers" range:"1 to 10000" default:"16" help:"stop closing connections at this number"`
+
+	// MaxReaders is the number of non-members to which this node serves the published topics, in addition to MaxPeers. It
+	// sends further ones to other members. One public subnet (IPv4 /24, IPv6 /48) may have 32. The default is a guess.
+	MaxReaders int `toml:"max_readers" range:"0 to 10000" default:"512" help:"readers of published topics to serve at once"`
+
+	// ReaderRate is what all readers together get from this node each second, in MiB: half as rumors, and half in syncs. A
+	// message counts as at least 512 bytes. The default is a guess.
+	ReaderRate int `toml:"reader_rate" range:"1 to 1024" unit:"MiB" default:"8" help:"traffic per second for all readers"`
 }
 
 // MembershipConfig is the section [membership], which tunes failure detection.

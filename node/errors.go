@@ -48,6 +48,7 @@ const (
 	CodeStoreCorrupt         = "store-corrupt"
 	CodeStoreUnreadable      = "store-unreadable"
 	CodeDuplicateName        = "duplicate-name"
+	CodeCannotPublish        = "cannot-publish"
 	CodeReadOnlyNotEnforced  = "read-only-not-enforced"
 	CodeNameTaken            = "name-taken"
 	CodeDiskFull             = "disk-full"
@@ -286,6 +287,8 @@ var explanations = [...]Explanation{
 	{CodePortInUse, ExitConflict, 0, "another process is using the port: stop that process, or listen on port 0 to pick a free port"},
 	{CodeQuotaExceeded, ExitResource, 507, "this node has used up its quota on the topic: delete keys that are no longer needed, or upgrade the members that the error names"},
 	{CodeQuotaNearlyFull, 0, 0, "this node has used 80% of its quota on a topic, and writes fail at the limit: delete keys, write on other nodes or topics, or upgrade the members that the hint names"},
+	{CodeCannotPublish, ExitConflict, 409,
+		"the topic holds jobs, services, locks, rings or gauges, which readers must not see: publish a topic of its own"},
 	{CodeReadOnlyNotEnforced, ExitConflict, 409, "some members run a release before 0.4, which treats a read-only member as an ordinary one: upgrade or retire them"},
 	{CodeRecoveryBlocked, 0, 0, "this node started with an outdated or empty store and cannot recover its own writes from its peers: they exceed its quota or disk space, or neither side can dial the other; those peers reject its new writes until that is fixed"},
 	{CodeRelayFull, ExitCheck, 0, "peers cannot connect to this node directly, and every known relay is out of reservations: run another relay with --relay-service, or raise network.max_peers on the relay"},

@@ -19,7 +19,9 @@ import (
 // makeFeatures lists the parts of the node, whose components must exist. Health checks, and the steps of a graceful leave, follow the
 // order of the list.
 func (n *Node) makeFeatures() {
-	n.monitor = members.Monitor{Replica: n.replica, Gate: n.gate, MaxClockSkew: n.cfg.Membership.MaxClockSkew}
+	n.monitor = members.Monitor{
+		Replica: n.replica, Gate: n.gate, MaxClockSkew: n.cfg.Membership.MaxClockSkew, Untrusted: !n.trusted(),
+	}
 	checkIdentity, replicate := n.identityGuard().Features()
 	n.features = []feature.Feature{
 		checkIdentity,
@@ -28,7 +30,7 @@ func (n *Node) makeFeatures() {
 		{Report: n.reportAccess, Ready: n.checkAdmitted},
 		n.admissionFeature(),
 		n.bootstrap.FirstSync(n.replica, len(n.cachedPeers), n.joinsByRendezvous()),
-		replication.Contact(n.replica),
+		replication.Contact(n.replica, n.trusted()),
 		n.monitor.Feature(),
 		n.bootstrap.Feature(n.replica),
 		replication.KeysAtRisk(n.replica, n.topics),

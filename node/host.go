@@ -53,7 +53,11 @@ func (n *Node) makeHost(key crypto.PrivKey) error {
 	if err != nil {
 		return err
 	}
-	resources, err := p2phost.NewResourceManager(n.cfg.Network.MaxPeers, &n.refused, n.consensusResources(self)...)
+	readers, err := n.makeGate()
+	if err != nil {
+		return err
+	}
+	resources, err := p2phost.NewResourceManager(n.cfg.Network.MaxPeers, &n.refused, readers, n.consensusResources(self)...)
 	if err != nil {
 		return err
 	}
@@ -109,9 +113,7 @@ func (n *Node) makeHost(key crypto.PrivKey) error {
 		return p2phost.ListenError(listen, err)
 	}
 	n.bare = n.host
-	if n.host, err = n.guardHost(n.bare); err != nil {
-		return err
-	}
+	n.host, n.admission.Host = n.gate.Guard(n.bare), n.bare
 	if n.nat != nil {
 		if err := n.nat.Attach(n.bare); err != nil {
 			return err

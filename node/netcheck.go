@@ -236,7 +236,7 @@ func (n *Node) settle(ctx context.Context) {
 
 // peersIdentified reports whether the protocols of all connected peers are known.
 func (n *Node) peersIdentified() bool {
-	for _, id := range n.host.Network().Peers() {
+	for _, id := range addrs.PeersExceptReaders(n.host) {
 		if protocols, err := n.host.Peerstore().GetProtocols(id); err == nil && len(protocols) == 0 {
 			return false
 		}

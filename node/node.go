@@ -276,6 +276,8 @@ func (n *Node) makeComponents() error {
 	cfg.Store = n.store
 	cfg.Gater, cfg.Inspector = n.identityGater, &n.pubsub.Inspector
 	cfg.Gate, cfg.KeepNonMember = n.gate, n.usesAsServer
+	cfg.MaxReaders, cfg.ReaderRate = n.cfg.Network.MaxReaders, n.cfg.Network.ReaderRate<<20
+	cfg.AwaitGrant = n.admission.Token != nil
 	if cfg.AwaitList, err = n.awaitsList(); err != nil {
 		return err
 	}

@@ -129,7 +129,9 @@ func (n *Node) joinThrough(ctx context.Context, seed peer.AddrInfo) error {
 			}
 		}
 		feature.WaitUntil(ctx, joinRedial, func() bool {
-			_, err = n.replica.Story(ctx, seed.ID)
+			if _, err = n.replica.Story(ctx, seed.ID); n.replica.IsReader() && n.gate.Admits(seed.ID) {
+				err = nil // a reader knows members only from the access list
+			}
 			return !errors.Is(err, replica.ErrNotFound) || n.networkFilter.Foreign(seed.ID)
 		})
 		if err = cmp.Or(ctx.Err(), err); !errors.Is(err, replica.ErrNotFound) || n.networkFilter.Foreign(seed.ID) {

@@ -17,14 +17,14 @@ import (
 func (a *app) accessCommand() *cobra.Command {
 	return parent("access", "Manage the access list of a network with authorities",
 		a.accessLsCommand(), a.accessInviteCommand(), a.accessGrantCommand(), a.accessRetireCommand(), a.accessRevokeCommand(), a.accessForgetCommand(),
-		a.accessLogCommand(), a.accessLeaveCommand())
+		a.accessPublishCommand(), a.accessUnpublishCommand(), a.accessLogCommand(), a.accessLeaveCommand())
 }
 
 func (a *app) accessLsCommand() *cobra.Command {
 	var full bool
 	c := &cobra.Command{
 		Use:   "ls",
-		Short: "List the permitted peers, the write rules and the peers that were refused lately",
+		Short: "List the permitted peers, the write rules, the published topics and the peers that were refused lately",
 		Args:  exactArgs(),
 		RunE: func(c *cobra.Command, _ []string) error {
 			return a.ask(c.Context(), func(ctx context.Context, node *api.Client) error {
@@ -79,6 +79,8 @@ func (a *app) showAccess(ctx context.Context, node *api.Client, list api.AccessL
 			row(r.Peer, "forgotten", r)
 		case "retired":
 			row(r.Peer, "retired", r)
+		case "publish":
+			t.row("anyone", none, "reads topic "+cell(r.Topic, 32), called.of(ctx, r.By), age(r.Since.Time, now))
 		case "write":
 			for _, w := range r.Writers {
 				row(w, "writes "+cell(r.Prefix, 40)+"*", r)

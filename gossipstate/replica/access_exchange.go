@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"net/netip"
+	"slices"
 	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
@@ -19,6 +20,7 @@ import (
 	"github.com/multiformats/go-multistream"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/progress"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/readers"
 	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
 )
 
@@ -121,7 +123,10 @@ func (r *Replica) exchangeLists(running context.Context, c network.Conn) bool {
 	if !known && r.cfg.KeepNonMember != nil && r.cfg.KeepNonMember(ctx, c) {
 		return false
 	}
-	if !known && (r.gate.holdsList() || c.Stat().Direction == network.DirInbound) { // without a list, members look like non-members
+	if r.gate.mayBeReader(p) && r.settleReader(ctx, c) {
+		return false
+	}
+	if !r.gate.Admits(p) && (r.gate.holdsList() || c.Stat().Direction == network.DirInbound) { // without a list, members look like non-members
 		if r.gate.denied(p) {
 			r.disconnect(p, "told", c)
 			return false
@@ -135,21 +140,11 @@ func (r *Replica) exchangeLists(running context.Context, c network.Conn) bool {
 			return false
 		}
 	}
-	versions, refused := r.gate.peerVersions(c), false
-	for asks := 0; asks < listAsks; {
-		changed, partial, err := r.askList(ctx, c)
-		if refused = closedAsNonMember(err); refused {
-			by, _ := linkID(p)
-			r.do(ctx, func(t *loop) { t.RefusedBy(by, versions.Load()) })
-		}
-		if partial {
-			continue
-		}
-		if asks++; err != nil || !changed {
-			break // even after an error, the list that this node holds decides
-		}
-	}
+	refused := r.requestLists(ctx, c)
 	if r.gate.awaitGrant(ctx, c, listGrace) != nil {
+		if r.gate.hasSlot(c) {
+			return false
+		}
 		r.gate.noteRefused(c)
 		if v := r.gate.exchange(c); v.requests > 0 && !v.invited {
 			r.gate.deny(p)
@@ -166,13 +161,47 @@ func (r *Replica) exchangeLists(running context.Context, c network.Conn) bool {
 	return !refused
 }
 
+// requestLists fetches the lists on c, and reports whether the peer has refused this node.
+func (r *Replica) requestLists(ctx context.Context, c network.Conn) (refused bool) {
+	versions := r.gate.peerVersions(c)
+	for asks := 0; asks < listAsks; {
+		changed, partial, err := r.askList(ctx, c)
+		readsThere := r.IsReader() && r.offersFeed(c) // then the feed stream tells whether it is served
+		if refused = closedAsNonMember(err); refused && !readsThere {
+			by, _ := linkID(c.RemotePeer())
+			r.do(ctx, func(t *loop) { t.RefusedBy(by, versions.Load()) })
+		}
+		if partial {
+			continue
+		}
+		if asks++; err != nil || !changed {
+			break // even after an error, the list that this node holds decides
+		}
+	}
+	return refused
+}
+
+// settleReader reports whether c needs no exchange, because its peer is a reader or has been sent to other members.
+func (r *Replica) settleReader(ctx context.Context, c network.Conn) bool {
+	r.gate.awaitReader(ctx, c)
+	if v := r.gate.exchange(c); v.referred && !v.invited && !r.gate.Admits(c.RemotePeer()) {
+		r.disconnect(c.RemotePeer(), "referred", c)
+		return true
+	}
+	return r.gate.hasSlot(c) || c.IsClosed()
+}
+
 // disconnect closes connections of the non-member p with an error code that tells it why, and counts and logs the reason.
 // On an application's host it ends only the guarded streams.
 func (r *Replica) disconnect(p peer.ID, why string, conns ...network.Conn) {
+	// A peer that has become a reader meanwhile stays, unless it still has the streams of a member.
+	if why != "revoked" && slices.ContainsFunc(conns, r.gate.hasSlot) {
+		return
+	}
 	r.counters.one(CountAccess, why)
 	code := network.ConnGated
 	switch {
-	case why == "over_rate":
+	case why == "over_rate", why == "referred":
 		code = network.ConnRateLimited
 	case !r.gate.holdsList():
 		code = network.ConnNoError // this node does not know who is a member
@@ -245,6 +274,12 @@ func (r *Replica) serveList(ctx context.Context, stream network.Stream) {
 		v.requests++
 		refused = v.requests > listAsks
 	})
+	subscribes := func(s *readers.Slot) bool { return s.Conn == stream.Conn() && !s.Syncs }
+	if len(r.readers.Remove(subscribes)) > 0 && r.cfg.OwnsHost { // see topicPolicy.Subscribed
+		r.do(context.WithoutCancel(ctx), func(t *loop) {
+			t.tasks.spawn(func(ctx context.Context) { r.exchangeLists(ctx, stream.Conn()) })
+		})
+	}
 	if refused || r.gate.holdsList() && r.gate.awaitGrant(ctx, stream.Conn(), 2*listGrace) != nil {
 		r.counters.one(CountAccess, "refused")
 		r.gate.refuse(stream)

@@ -98,6 +98,15 @@ type Config struct {
 	// that Gate.Guard returns; otherwise PullOnly is set, so that no rumor reaches a non-member. The default, nil, means an open
 	// network.
 	Gate *Gate
+	// MaxReaders is how many non-members this node serves the published topics to at once; see gossipstate.Access.Publish.
+	// It sends further ones to other members. Default 512 (guess), range 0 to 10,000. A Follower serves none.
+	MaxReaders int
+	// ReaderRate is how many bytes per second all readers together get: half as rumors, and half in syncs. Default 8 MiB
+	// (guess), which 0 also selects; range 64 KiB to 1 GiB.
+	ReaderRate int
+	// AwaitGrant keeps a node that has never been admitted from becoming a reader of its published topics. Set it while
+	// the node redeems an invite. Default false.
+	AwaitGrant bool
 	// OwnsHost means that the host and pubsub serve only this network. The replica then disconnects non-members, and closes
 	// connections that it has no room for. With the default, false, it never closes a connection.
 	OwnsHost bool
@@ -119,11 +128,14 @@ type Config struct {
 	Logger *slog.Logger
 }
 
+const defaultReaderRate = 8 << 20
+
 // DefaultConfig returns the Config for network with the defaults documented on each field.
 func DefaultConfig(network string) Config {
 	return Config{
 		Network: network, Topics: []string{"main"}, AntiEntropy: 10 * time.Second, TombstoneTTL: 168 * time.Hour,
 		Keep: true, KeepAfter: keeper.DefaultAfter, MaxMemory: holder.DefaultMemory, LargeState: true,
+		MaxReaders: 512, ReaderRate: defaultReaderRate,
 		Neighbours: policy.NeighboursWanted, History: gossipstate.DefaultHistoryPerKey, Liveness: liveness.DefaultConfig(), FirstSync: 5 * time.Second,
 	}
 }
@@ -155,6 +167,8 @@ func (c *Config) Validate() error {
 		inRange("max memory", c.MaxMemory, 4<<20, min(64<<30, math.MaxInt/2+1)), // 1 GiB on 32-bit systems
 		inRange("first sync", c.FirstSync, 0, time.Minute),
 		inRange("max clock skew", cmp.Or(c.MaxClockSkew, time.Minute), time.Second, 24*time.Hour),
+		inRange("max readers", c.MaxReaders, 0, 10_000),
+		inRange("reader rate", cmp.Or(c.ReaderRate, defaultReaderRate), 64<<10, 1<<30),
 		inRange("history", c.History, 1, 64),
 		c.Description.Validate(),
 		c.Liveness.Validate())

@@ -35,6 +35,9 @@ const (
 	CountTransition  = "transition"   // status changes, by new status: alive, suspect, dead, left, forgotten
 	CountStoreFailed = "store_failed" // failed disk writes, by whose state: own, others
 
+	CountReaders     = "readers"      // accepted, full, stream_refused, sync_failed, rumor_dropped
+	CountReaderBytes = "reader_bytes" // bytes on feed streams and in rumors for readers: in, out
+
 	CountKeep         = "keep"              // entries written as a keeper: adopted, reasserted, withdrawn; given up early: not_permitted
 	CountAccess       = "access"            // peers: admitted, revoked, not_member, told, over_rate; owners: dropped; lists: served, ...
 	CountEquivocation = "equivocation"      // owners that signed two histories: proved; evicted (the proof was dropped)

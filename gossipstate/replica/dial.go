@@ -67,7 +67,7 @@ func (r *Replica) connect(ctx context.Context, member gossipstate.ID) error {
 // application's host, where the application may use any connection.
 func (r *Replica) hasExcessPeers() bool {
 	m, ok := r.host.ConnManager().(*connmgr.BasicConnMgr)
-	return ok && r.cfg.OwnsHost && len(r.host.Network().Peers()) > m.GetInfo().HighWater
+	return ok && r.cfg.OwnsHost && len(r.host.Network().Peers())-r.gate.Readers() > m.GetInfo().HighWater
 }
 
 // hangUp closes the connections that this node has opened to p, unless a component has protected them.

@@ -35,7 +35,7 @@ func (r *Replica) holderConfig() holder.Config {
 		SketchCells: func(owners int) int { return max(sketchCells, 2*owners) },
 	}
 	if r.gate != nil {
-		cfg.Authorities = r.gate.roots
+		cfg.Authorities, cfg.MayRead = r.gate.roots, !c.AwaitGrant
 	}
 	return cfg
 }
@@ -116,6 +116,9 @@ var overrideMessages = map[lifetime.Reason]string{
 
 func (d driver) Decided(ready *lifetime.Ready, now time.Time) {
 	t := d.t
+	if len(ready.Sync) > 0 && t.Reads() {
+		t.r.readFeedsSoon()
+	}
 	for _, gone := range ready.Gone {
 		delete(t.need.members, gone.Owner)
 	}
@@ -141,9 +144,11 @@ func (d driver) Transition(tr *liveness.Transition) {
 func (d driver) AccessChanged(old *gossipstate.Access) {
 	t, list := d.t, d.t.Access()
 	t.r.gate.set(list)
+	t.updateReading()
 	if old == nil || t.tasks == nil {
 		return // the replica is still starting
 	}
+	t.updateServing()
 	for _, p := range t.r.host.Network().Peers() {
 		switch id, err := OwnerOf(p); {
 		case err != nil || old.Member(id) == list.Member(id):
@@ -154,7 +159,9 @@ func (d driver) AccessChanged(old *gossipstate.Access) {
 			t.exchangeAsGuest(p, true) // the peer may bring a later list that admits it again
 		}
 	}
-	t.r.dialNewMembers(t.tasks, t.GrantedSince(old))
+	if !t.Reads() {
+		t.r.dialNewMembers(t.tasks, t.GrantedSince(old))
+	}
 }
 
 func (d driver) RefusalBegan() {

@@ -42,11 +42,18 @@ type NotAllowedError struct {
 	Prefix  string    // prefix of the write rule
 	Writers []peer.ID // peers that the rule allows; may be empty
 
-	ReadOnly bool // this node is a read-only member, so no rule is the cause
+	ReadOnly  bool // this node is a read-only member or a reader, so no rule is the cause
+	Reader    bool // it is a reader
+	Published bool // the topic is published, and the key is one that readers must not see
 }
 
 func (e *NotAllowedError) Error() string {
-	if e.ReadOnly {
+	switch {
+	case e.Published:
+		return fmt.Sprintf("cannot write %.80q: a published topic takes no jobs, services, locks, rings or gauges", e.Key)
+	case e.Reader:
+		return fmt.Sprintf("this node may not write %.80q: it is a reader, not a member of the network", e.Key)
+	case e.ReadOnly:
 		return fmt.Sprintf("this node may not write %.80q: it is a read-only member", e.Key)
 	}
 	return fmt.Sprintf("this node may not write %.80q: the access list allows only %d other nodes to write under %.80q", e.Key, len(e.Writers), e.Prefix)

@@ -92,7 +92,10 @@ func (d *redialer) due(served bool, now time.Time) bool {
 // rememberNode records the addresses of the node p. The peerstore would drop them soon after a disconnection.
 func (t *loop) rememberNode(p peer.ID) {
 	h := t.r.host
-	names, _ := t.r.dialled.byPeer.Get(p)
+	var names []multiaddr.Multiaddr
+	if t.r.follows {
+		names, _ = t.r.dialled.byPeer.Get(p)
+	}
 	node := peer.AddrInfo{ID: p, Addrs: slices.Concat(names, h.Peerstore().Addrs(p))}
 	for _, c := range h.Network().ConnsToPeer(p) {
 		if c.Stat().Direction == network.DirOutbound {

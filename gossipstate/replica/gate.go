@@ -34,6 +34,10 @@ type Gate struct {
 	roots    []gossipstate.ID
 	overRate atomic.Int32 // callers of admitOverRate
 
+	undecided atomic.Int32            // callers of awaitReader
+	serving   atomic.Pointer[Replica] // set while the replica serves readers
+	reading   atomic.Pointer[Replica] // set while it is a reader itself
+
 	topics    *topicgate.Gate
 	networks  sync.Map    // the names of the networks whose topics are gated
 	protocols sync.Map    // the protocol.ID of each guarded stream so far
@@ -53,6 +57,7 @@ type exchangeState struct {
 	requests int       // how often the peer has requested the list
 	since    time.Time // when that count began
 	invited  bool      // see Gate.Invited
+	referred bool      // the peer is a reader that has been sent to other members
 
 	versions *atomic.Pointer[[]wire.Want] // see Gate.peerVersions
 }
@@ -70,7 +75,7 @@ func NewGate(authorities ...peer.ID) (*Gate, error) {
 		}
 		g.roots = append(g.roots, id)
 	}
-	g.topics = topicgate.New(namePrefix, g.allowsTopic)
+	g.topics = topicgate.New(namePrefix, topicPolicy{g})
 	g.list = gossipstate.New(gossipstate.Config{}).Access(g.roots)
 	return g, nil
 }

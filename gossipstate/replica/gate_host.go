@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/libp2p/go-libp2p/core/host"
 	"github.com/libp2p/go-libp2p/core/network"
@@ -39,15 +38,15 @@ func (g *Gate) attach(network string, ownsHost bool) bool {
 	return ownsHost || g.hasPubsub.Load()
 }
 
-// allowsTopic reports whether p may use a gossipsub topic that begins with namePrefix.
-func (g *Gate) allowsTopic(p peer.ID, topic string) bool {
-	network, _, _ := strings.Cut(strings.TrimPrefix(topic, namePrefix), "/")
-	_, gated := g.networks.Load(network)
-	return !gated || g.Admits(p)
+// gatesByTopic reports whether id is the protocol of a pubsub that the application uses too, or that p may read.
+func (g *Gate) gatesByTopic(p peer.ID, id protocol.ID) bool {
+	return topicgate.IsPubsub(id) && (!g.ownsHost.Load() || g.mayBeReader(p))
 }
 
-// gatesByTopic reports whether id is the protocol of a pubsub that the application uses too.
-func (g *Gate) gatesByTopic(id protocol.ID) bool { return !g.ownsHost.Load() && topicgate.IsPubsub(id) }
+// closedToReader reports whether this node is a reader, which neither uses nor serves the protocols of members.
+func (g *Gate) closedToReader(id protocol.ID) bool {
+	return g.reading.Load() != nil && !topicgate.IsPubsub(id)
+}
 
 // refuse resets s. If its peer is known not to be a member, the error code says so.
 func (g *Gate) refuse(s network.Stream) {
@@ -98,7 +97,10 @@ func (h *guardedHost) Connect(ctx context.Context, info peer.AddrInfo) error {
 }
 
 func (h *guardedHost) NewStream(ctx context.Context, p peer.ID, protocols ...protocol.ID) (network.Stream, error) {
-	if slices.ContainsFunc(protocols, h.gate.gatesByTopic) {
+	if slices.ContainsFunc(protocols, h.gate.closedToReader) {
+		return nil, fmt.Errorf("%w: this node is only a reader", ErrNotAdmitted)
+	}
+	if slices.ContainsFunc(protocols, func(id protocol.ID) bool { return h.gate.gatesByTopic(p, id) }) {
 		s, err := h.Host.NewStream(ctx, p, protocols...)
 		if err != nil {
 			return nil, err
@@ -142,15 +144,20 @@ func (h *guardedHost) guardHandler(id protocol.ID, handler network.StreamHandler
 		g.hasPubsub.Store(true)
 	}
 	return func(s network.Stream) {
-		if g.gatesByTopic(id) {
+		p := s.Conn().RemotePeer()
+		if r := g.server(); r != nil && !r.readers.AllowStream(p) {
+			r.counters.one(CountReaders, "stream_refused")
+			_ = s.Reset()
+			return
+		}
+		if g.gatesByTopic(p, id) {
 			g.topics.Inbound(handler)(s)
 			return
 		}
-		p := s.Conn().RemotePeer()
 		if h.awaitAdmission(context.Background(), p) == nil {
 			g.protocols.LoadOrStore(s.Protocol(), true)
 		}
-		if g.Admits(p) {
+		if g.Admits(p) && !g.closedToReader(id) {
 			handler(s)
 		} else {
 			g.refuse(s)

@@ -149,7 +149,10 @@ func (t *loop) connected(p peer.ID) {
 		t.foreign.note(t.r.host, p, t.r.cfg.Network, time.Now())
 	}
 	t.exchangeAsGuest(p, false)
-	if !t.r.isConnected(p) || !t.r.gate.Admits(p) {
+	if t.MayRead() && t.r.speaks(p, t.r.feedProtocol()) {
+		t.r.readFeedsSoon()
+	}
+	if !t.r.isConnected(p) || !t.r.gate.Admits(p) || t.Reads() {
 		return
 	}
 	if !t.r.speaks(p, t.r.syncProtocol()) {
@@ -173,10 +176,13 @@ func (r *Replica) speaks(p peer.ID, id protocol.ID) bool {
 	return err == nil && supported != ""
 }
 
-// disconnected removes the link of p, unless p is connected and admitted.
+// disconnected removes the link of p, unless p is connected and admitted. A reader has no links.
 func (t *loop) disconnected(p peer.ID) {
-	if t.r.isConnected(p) && t.r.gate.Admits(p) {
+	if t.r.isConnected(p) && t.r.gate.Admits(p) && !t.Reads() {
 		return
+	}
+	if id, err := linkID(p); err == nil && !t.r.isConnected(p) {
+		t.LoseSource(id)
 	}
 	if l := t.links[p]; l != nil {
 		delete(t.links, p)

@@ -171,20 +171,33 @@ func (r *Replica) runSync(ctx context.Context, l *link) {
 		if closedAsNonMember(err) {
 			t.exchangeAsGuest(l.peer, true)
 		}
-		now, first := time.Now(), t.Syncs.CaughtUp().IsZero()
+		now := time.Now()
 		if t.SyncEnded(l.Link, state, err == nil, closedAsNonMember(err), now) {
 			t.tasks.spawn(func(ctx context.Context) { r.runSync(ctx, l) })
 		}
-		if first && !t.Syncs.CaughtUp().IsZero() {
-			close(t.firstSync)
+		if !t.Syncs.CaughtUp().IsZero() {
+			t.noteFirstSync()
 		}
 		t.dueSyncs(now)
 	})
 }
 
+func (t *loop) noteFirstSync() {
+	if !t.hasSynced {
+		t.hasSynced = true
+		close(t.firstSync)
+	}
+}
+
 // duePulls starts the pulls that are due, each in its own goroutine.
 func (t *loop) duePulls(now time.Time) {
 	for _, p := range t.PullsDue(now) {
+		if t.Reads() { // its sync fills all gaps
+			t.Pulls().Drop(p.Key)
+			t.Pulls().Done(p.PullAttempt, policy.SessionResult{}, nil, now)
+			t.r.readFeedsSoon()
+			continue
+		}
 		from := t.peerOf(p.From) // if it is empty, the attempt fails without a dial
 		if p.HandBack {
 			t.dialTarget(p.From)

@@ -23,7 +23,7 @@ type AccessList struct {
 	Open        bool         `json:"open"`   // any peer may join; the remaining fields are empty
 	Authorities []string     `json:"authorities"`
 	Held        bool         `json:"held"` // whether an authority's list has been received
-	Role        string       `json:"role"` // this node's role: authority, member, read-only, or "" if it is not admitted
+	Role        string       `json:"role"` // this node's role: authority, member, read-only, reader, or "" if it is not admitted
 	Rules       []AccessRule `json:"rules"`
 
 	Invites []Invite      `json:"invites,omitempty"`
@@ -32,8 +32,8 @@ type AccessList struct {
 
 // AccessRule is one rule of an AccessList.
 type AccessRule struct {
-	Kind       string   `json:"kind"`       // member, write, forget or retired
-	Peer       string   `json:"peer"`       // for all but write rules
+	Kind       string   `json:"kind"`       // member, write, forget, retired or publish
+	Peer       string   `json:"peer"`       // for all but write and publish rules
 	Role       string   `json:"role"`       // for member rules: member, authority or read-only
 	Generation Uint64   `json:"generation"` // for forget rules: the peer's state up to this generation is forgotten
 	Prefix     string   `json:"prefix"`     // for write rules: the prefix of the restricted shared keys
@@ -43,11 +43,12 @@ type AccessRule struct {
 
 	Name      string `json:"name,omitempty"`      // for member rules: the name that belongs to the peer; for retired rules: the one that it had
 	Ephemeral bool   `json:"ephemeral,omitempty"` // for member rules: the peer is retired after it has gone
+	Topic     string `json:"topic,omitempty"`     // for publish rules: the topic that any peer may read
 }
 
 // AccessChange is a request to change the access list.
 type AccessChange struct {
-	Do        string  `json:"do" enum:"grant,revoke,forget" doc:"the operation"`
+	Do        string  `json:"do" enum:"grant,revoke,forget,publish,unpublish" doc:"the operation"`
 	Peer      string  `json:"peer,omitempty" minLength:"1" maxLength:"128" doc:"peer ID, node name or unique ID suffix; omit it with revoke and write to let every member write the prefix again"`
 	Authority bool    `json:"authority,omitempty" doc:"with grant: make the peer an authority, so that its own access list also applies"`
 	Write     *string `json:"write,omitempty" maxLength:"256" doc:"with grant or revoke: change only write access to the shared keys with this prefix"`
@@ -56,6 +57,7 @@ type AccessChange struct {
 	Force     bool    `json:"force,omitempty" doc:"with write, revoke or read_only: continue even if values cannot be adopted"`
 	DryRun    bool    `json:"dry_run,omitempty" doc:"change nothing, and report what would happen"`
 	ReadOnly  bool    `json:"read_only,omitempty" doc:"with grant: let the peer only read; a member first hands over its shared keys"`
+	Topic     string  `json:"topic,omitempty" maxLength:"128" doc:"with publish or unpublish: the topic"`
 }
 
 // AccessChanged is the result of an AccessChange.
@@ -101,6 +103,12 @@ type changeAccessInput struct{ Body AccessChange }
 
 func (s *Server) changeAccess(ctx context.Context, in *changeAccessInput) (*output[AccessOutcome], error) {
 	c := &in.Body
+	if c.Do == "publish" || c.Do == "unpublish" {
+		return s.changePublished(ctx, c)
+	}
+	if c.Topic != "" {
+		return nil, invalid("body.topic", c.Topic, "is valid only with publish and unpublish")
+	}
 	if err := c.checkReadOnly(); err != nil {
 		return nil, err
 	}
@@ -260,7 +268,7 @@ func (s *Server) resolveListed(ctx context.Context, who string, byOldName bool) 
 	}
 	var listed, retired []peer.ID
 	for _, r := range list.Rules {
-		if r.Kind != gossipstate.RuleWrite {
+		if r.Owner != (gossipstate.ID{}) {
 			listed = append(listed, replica.PeerOf(r.Owner))
 		}
 		if r.Name == "" || r.Name != who {
@@ -307,6 +315,8 @@ func (s *Server) failAccess(ctx context.Context, err error, id peer.ID) *Error {
 	case errors.Is(err, gossipstate.ErrOutranked):
 		return problem(node.CodeNotAllowed, fmt.Sprintf("%s is an authority whose access this node may not change", s.nameAndID(ctx, id)),
 			"run the command on the authority that appointed it; if it is listed in network.authorities, change that setting")
+	case errors.Is(err, replica.ErrCannotPublish):
+		return problem(node.CodeCannotPublish, err.Error(), "publish a topic of its own: p2pnode topics join NAME")
 	case errors.Is(err, replica.ErrAlive):
 		return problem(node.CodeMemberAlive, s.nameAndID(ctx, id)+" is alive", "stop it first, or revoke it with 'p2pnode access revoke'")
 	case errors.Is(err, replica.ErrNotFound):
@@ -319,6 +329,9 @@ func (s *Server) failAccess(ctx context.Context, err error, id peer.ID) *Error {
 func (s *Server) notAllowed(e *replica.NotAllowedError) *Error {
 	if e.ReadOnly {
 		return problem(node.CodeNotAllowed, e.Error(), "") // explainReadOnly adds the hint
+	}
+	if e.Published {
+		return problem(node.CodeNotAllowed, e.Error(), "use another topic")
 	}
 	who := "no peer"
 	if len(e.Writers) > 0 {
@@ -342,9 +355,10 @@ func accessListOf(l replica.AccessList) AccessList {
 func accessRuleOf(r gossipstate.Rule) AccessRule {
 	out := AccessRule{
 		Kind: string(r.Kind), Role: string(r.Role), Generation: Uint64(r.Generation), Prefix: r.Prefix, Name: r.Name, Ephemeral: r.Ephemeral,
+		Topic:   r.Topic,
 		Writers: list(r.Writers, func(id gossipstate.ID) string { return replica.PeerOf(id).String() }),
 	}
-	if r.Kind != gossipstate.RuleWrite {
+	if r.Kind != gossipstate.RuleWrite && r.Kind != gossipstate.RulePublish {
 		out.Peer = replica.PeerOf(r.Owner).String()
 	}
 	if r.By != (gossipstate.ID{}) {

@@ -24,7 +24,7 @@ type AccessEvent struct {
 	Time      Time   `json:"time" doc:"by the authority's clock"`
 	Authority string `json:"authority" doc:"the peer ID of the authority that made the change"`
 	Actor     string `json:"actor" doc:"the API token, socket or invite that was used; empty if the authority acted by itself"`
-	Action    string `json:"action" doc:"grant, join, retire, revoke, forget, allow-write, deny-write, open-write, invite, revoke-invite or restore"`
+	Action    string `json:"action" doc:"grant, join, retire, revoke, forget, allow-write, deny-write, open-write, invite, revoke-invite, publish, unpublish or restore"`
 	Peer      string `json:"peer" doc:"the peer that it concerns, if any"`
 	Name      string `json:"name" doc:"of that peer, or the one that an invite gives; may be empty"`
 	Detail    string `json:"detail" doc:"for people: the role, the prefix or the invite"`

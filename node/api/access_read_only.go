@@ -46,6 +46,10 @@ func (s *Server) explainReadOnly(e *Error) {
 		return
 	}
 	if self := s.node.Info().ID; s.isReadOnly(self) {
-		e.Hint = "this node is a read-only member: use another node, or run on an authority: p2pnode access grant " + self.String()
+		role := "read-only member"
+		if s.full.Replica().IsReader() {
+			role = "reader"
+		}
+		e.Hint = "this node is a " + role + ": use another node, or run on an authority: p2pnode access grant " + self.String()
 	}
 }

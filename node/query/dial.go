@@ -17,6 +17,7 @@ import (
 	"github.com/multiformats/go-multistream"
 
 	"github.com/p2pnode/p2pnode/gossipstate/replica"
+	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
 
 const (
@@ -52,7 +53,7 @@ func (s *Service) open(ctx context.Context, target peer.ID, id uint64) (_ networ
 			<-s.dials
 			continue
 		}
-		if len(s.host.Network().Peers()) <= s.keepPeers {
+		if len(addrs.PeersExceptReaders(s.host)) <= s.keepPeers {
 			<-s.dials
 			return stream, false, unprotect, err
 		}

@@ -53,6 +53,7 @@ type View struct {
 	Now          time.Time
 	Admitted     bool
 	Follower     bool
+	Open         bool     // anyone can join and vanish, so a silent majority proves little
 	ExpectsPeers bool     // the node has reason to think that there are members other than those that it knows
 	Members      []Member // without this node
 	Topics       []string // wire.Members is first

@@ -12,7 +12,7 @@ import (
 
 // writeOffAfter is how long a member must be dead, while this node is current, before its silence stops counting.
 // Machines that fail one after another then never add up to a partition. Guess: longer than it takes to suspect the
-// whole other side of one.
+// whole other side of one. In an open network it also applies while the node has a neighbour.
 const writeOffAfter = time.Minute
 
 // partition tracks the members whose silence would be a sign of a partition.
@@ -70,15 +70,16 @@ func (p *partition) synced(peer wire.ID, theirs State, first bool) {
 // update returns the silent members if they make a partition likely, and otherwise nil. own is this node's state on
 // wire.Members so far.
 func (p *partition) update(v *View, own State) (silent []wire.ID) {
-	alive, expected, hasNeighbour := 0, 0, false
+	alive, expected := 0, 0
+	hasNeighbour := slices.ContainsFunc(v.Members, func(m Member) bool { return m.Status == liveness.Alive && m.Neighbour })
+	writesOff := own == Current || (v.Open && hasNeighbour)
 	p.dead = nil
 	for i := range v.Members {
 		m := &v.Members[i]
 		if m.Status == liveness.Alive {
 			alive++
-			hasNeighbour = hasNeighbour || m.Neighbour
 		}
-		if !p.expects(m, own, v.Now) {
+		if !p.expects(m, writesOff, v.Now) {
 			delete(p.expected, m.ID)
 			continue
 		}
@@ -121,15 +122,15 @@ func (p *partition) keepOnly(members []Member) {
 	p.expected = kept
 }
 
-// expects reports whether the silence of m counts from now on.
-func (p *partition) expects(m *Member, own State, now time.Time) bool {
+// expects reports whether the silence of m counts from now on. writesOff is whether writeOffAfter applies.
+func (p *partition) expects(m *Member, writesOff bool, now time.Time) bool {
 	recent := func() bool { return now.Sub(m.Heard) < writeOffAfter }
 	switch {
 	case m.Status == liveness.Left:
 		return false
 	case p.peer == Current && !recent(): // the network has carried on without it
 		return false
-	case own == Current && m.Status == liveness.Dead && now.Sub(m.Since) >= writeOffAfter:
+	case writesOff && m.Status == liveness.Dead && now.Sub(m.Since) >= writeOffAfter:
 		return false
 	case p.expected[m.ID]:
 		return true

@@ -12,6 +12,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/broadcast"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/public"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -20,6 +21,8 @@ type accessControl struct {
 	self          gossipstate.ID
 	list          *gossipstate.Access // nil in an open network
 	changed       bool                // since this node last copied the lists of other authorities
+	public        *gossipstate.State  // the authorities' lists for readers
+	unsealed      bool                // the list has changed since the last SealAccess
 	retiringUntil time.Time           // see RefuseWrites
 
 	refused   bool    // the network does not admit this node
@@ -34,8 +37,9 @@ func (h *Holder) reloadAccess(now time.Time) {
 	if h.cfg.Authorities == nil {
 		return
 	}
-	old := h.access.list
-	h.access.load(h.Members().State, h.cfg.Authorities)
+	old, wasReader := h.access.list, h.Reads()
+	h.access.load(h.currentList())
+	h.rebuildPublicLists(now)
 	h.driver.AccessChanged(old)
 	if !h.cfg.Follower { // a follower also goes by its syncs: see Maintain
 		h.setRefused(h.access.list.Held() && !h.access.list.Member(h.Self))
@@ -46,6 +50,9 @@ func (h *Holder) reloadAccess(now time.Time) {
 	if old != nil {
 		h.Disk.FlushNow(now) // the list and its pins decide what the store shows after a crash
 	}
+	if wasReader {
+		h.savePublicLists()
+	}
 }
 
 // ForbiddenError means that the access list does not allow this node to write a key. Its fields are those of
@@ -54,6 +61,8 @@ type ForbiddenError struct {
 	Key, Prefix string
 	Writers     []wire.ID
 	ReadOnly    bool
+	Reader      bool
+	Published   bool
 }
 
 func (e *ForbiddenError) Error() string { return fmt.Sprintf("this node may not write %.80q", e.Key) }
@@ -82,7 +91,10 @@ func (h *Holder) CheckWrite(topic string, mutations []gossipstate.Mutation) erro
 	for i := range mutations {
 		key := mutations[i].Key
 		if a.list.ReadOnly(a.self) && !allowedReadOnly(topic, &mutations[i]) {
-			return &ForbiddenError{Key: key, ReadOnly: true}
+			return &ForbiddenError{Key: key, ReadOnly: true, Reader: h.Reads()}
+		}
+		if removes := mutations[i].Delete || mutations[i].Withdraw; !removes && public.Excludes(key) && a.list.Publishes(topic) {
+			return &ForbiddenError{Key: key, Published: true}
 		}
 		if mutations[i].Withdraw || !gossipstate.Shared(topic, key) || a.list.Writers().Allow(a.self, key) {
 			continue
@@ -102,9 +114,9 @@ func allowedReadOnly(topic string, m *gossipstate.Mutation) bool {
 	return m.Delete && !gossipstate.Shared(topic, m.Key)
 }
 
-// load builds the list from the state of the members topic, starting at the configured authorities.
-func (a *accessControl) load(members *gossipstate.State, roots []gossipstate.ID) {
-	a.list, a.changed = members.Access(roots), true
+// load replaces the list.
+func (a *accessControl) load(list *gossipstate.Access) {
+	a.list, a.changed, a.unsealed = list, true, true
 	if !a.list.Member(a.self) || a.list.ReadOnly(a.self) {
 		a.retiringUntil = time.Time{}
 	}
@@ -115,7 +127,9 @@ func (a *accessControl) affectedBy(owner gossipstate.ID, result *gossipstate.Res
 	if a.list == nil || !a.list.Authority(owner) {
 		return false
 	}
-	isRule := func(key string) bool { return strings.HasPrefix(key, gossipstate.AccessPrefix) }
+	isRule := func(key string) bool {
+		return strings.HasPrefix(key, gossipstate.AccessPrefix) || key == public.SealKey
+	}
 	return result.Old.Version == 0 || slices.ContainsFunc(result.Removed, isRule) ||
 		slices.ContainsFunc(result.Changed, func(e *gossipstate.Entry) bool { return isRule(e.Key) })
 }
@@ -235,6 +249,9 @@ func (h *Holder) RefusedBy(by wire.ID, versions *[]wire.Want) {
 	switch {
 	case list.Empty() && list.Authority(h.Self): // it is waiting for its own list
 	case !list.Empty() && !list.Member(by):
+	case h.Reads():
+		h.LoseSource(by)
+		h.setRefused(len(h.reader.sources) == 0)
 	case h.randomLink(servesAsAuthority) != nil:
 	case holdsNewerList(list, h.Members().State, by, versions):
 		h.setRefused(true)

@@ -55,7 +55,12 @@ type contactState struct {
 func (h *Holder) Contacts() map[string]contact.Result { return h.contact.results }
 
 // Empty reports whether the node has never had the state of a topic.
-func (h *Holder) Empty(topic string) bool { return h.contact.tracker.Report(topic) == contact.Empty }
+func (h *Holder) Empty(topic string) bool {
+	if h.Reads() {
+		return h.reader.fetched[topic] == wire.ID{} && h.topics[topic].items.Len() == 0
+	}
+	return h.contact.tracker.Report(topic) == contact.Empty
+}
 
 // hasContact reports whether any topic is in one of the given states.
 func (h *Holder) hasContact(states ...contact.State) bool {
@@ -166,6 +171,7 @@ func (h *Holder) DecideContact(now time.Time) {
 	v := contact.View{
 		Now: now, Admitted: c.admitted, Follower: h.cfg.Follower, Members: c.members, Topics: h.names,
 		Incomplete:   c.incomplete,
+		Open:         !h.cfg.KeepsKeys,
 		ExpectsPeers: h.env.ExpectsPeers(h.Empty(wire.Members)) || h.cfg.Follower || starting,
 		Holds:        func(member wire.ID, topic string) bool { return h.Holding(member, topic) != Lacks },
 		Unreachable:  map[string][]wire.ID{},
@@ -180,9 +186,14 @@ func (h *Holder) DecideContact(now time.Time) {
 			}
 		}
 	}
-	c.results, c.next = c.tracker.Update(v), now.Add(time.Duration(len(v.Members))*contactRest)
+	if h.Reads() {
+		c.results = h.readerContacts(&v)
+	} else {
+		c.results = c.tracker.Update(v)
+	}
+	c.next = now.Add(time.Duration(len(v.Members)) * contactRest)
 	alone := len(v.Members) == 0 && c.results[wire.Members].State == contact.Current
-	h.driver.ContactDecided(c.neighbours, alone || h.cfg.Follower, now)
+	h.driver.ContactDecided(c.neighbours, alone || h.follows(), now)
 	c.steadyUntil = now
 	if len(c.neighbours) > 0 && h.allCurrent() && !h.env.Clock().Suspect() {
 		c.steadyUntil = now.Add(min(h.cfg.Liveness.BeatInterval*3/4, maxSteady))
@@ -284,12 +295,18 @@ func (s *Sync) TheirContact(topic string) contact.State {
 }
 
 // LoseSource records that peer no longer delivers changes to a follower.
-func (h *Holder) LoseSource(peer wire.ID) { h.contact.tracker.Lost(peer) }
+func (h *Holder) LoseSource(peer wire.ID) {
+	h.contact.tracker.Lost(peer)
+	delete(h.reader.sources, peer)
+}
 
 // CheckSources schedules a follower's regular syncs with the source of each topic, which show whether that is still
 // current. For a topic without a source it tries all connected holders. It returns the topics for which those have failed.
 func (h *Holder) CheckSources(now time.Time) (unserved []string) {
 	for _, name := range h.names {
+		if h.Reads() && !h.readsTopic(name) {
+			continue
+		}
 		result := h.contact.results[name]
 		source := h.links[result.Source]
 		if source != nil && now.Sub(source.synced[name]) >= h.cfg.AntiEntropy && !source.Syncing {

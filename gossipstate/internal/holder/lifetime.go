@@ -63,6 +63,9 @@ func (h *Holder) startLifetime(now time.Time) {
 
 // LifetimePeer returns what a member has published about itself.
 func (h *Holder) LifetimePeer(member wire.ID) lifetime.Peer {
+	if h.Reads() {
+		return lifetime.Peer{ListsTopics: true, Reviews: true, Settles: true} // as is every member that serves readers
+	}
 	lists := h.TopicList(member) != nil
 	process, _ := h.Members().State.Item(member)
 	behind := h.Members().State.GetOwned(member, keyBehind)
@@ -247,9 +250,10 @@ func IsGone(s liveness.Status) bool { return s == liveness.Dead || s == liveness
 func (h *Holder) hideExpired(now time.Time) {
 	clock := h.env.Clock()
 	for _, tt := range h.UserTopics() {
-		if h.cfg.Follower {
+		if h.follows() {
 			tt.State.SetExpiryLag(policy.FollowerLag)
 		} else {
+			tt.State.SetExpiryLag(0) // it may have been a reader
 			for owner := range tt.State.Expiring() {
 				tt.State.SetOwnerTime(owner, h.timeOf(owner, clock, now))
 			}

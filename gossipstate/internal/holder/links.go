@@ -86,6 +86,7 @@ func Sample[T any](rng *rand.Rand, all []T, n int) []T {
 func (h *Holder) SyncEnded(l *Link, s *Sync, ok, refused bool, now time.Time) (resume bool) {
 	result := s.Result(ok)
 	switch {
+	case h.Reads(): // the sync began before this node knew that it is a reader
 	case ok && h.syncEndsRefusal(l.Owner):
 		h.setRefused(false)
 	case refused && h.cfg.Follower:
@@ -100,7 +101,7 @@ func (h *Holder) SyncEnded(l *Link, s *Sync, ok, refused bool, now time.Time) (r
 	switch {
 	case !ok:
 		l.tried = true
-		h.LoseSource(l.Owner)
+		h.contact.tracker.Lost(l.Owner)
 	case !result.Truncated:
 		l.tried = true
 		l.noteSynced(s.ours, now)

@@ -99,8 +99,12 @@ func (h *Holder) MembershipVersion() uint64 {
 	return h.membership
 }
 
-// IsMember reports whether this node holds a copy of owner on the members topic.
+// IsMember reports whether this node holds a copy of owner on the members topic. A reader has no such copies, and goes
+// by the access list.
 func (h *Holder) IsMember(owner gossipstate.ID) bool {
+	if h.Reads() && owner != h.Self {
+		return h.access.list.Member(owner)
+	}
 	_, _, held := h.Members().State.Digest(owner)
 	return held
 }

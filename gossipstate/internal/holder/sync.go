@@ -52,6 +52,8 @@ type Sync struct {
 	theirs []wire.SyncSummary         // from the peer's hello
 	views  map[string]*reconcile.View // by topic; only the responder has them
 
+	snapshots map[policy.Key]bool // the copies that a reader must fetch whole; nil unless this is a feed stream
+
 	parts  []byte           // of the report that is arriving
 	report *lifetime.Report // the latest complete one
 

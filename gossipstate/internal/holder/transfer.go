@@ -135,6 +135,10 @@ func (s *Sync) Answers(topic string, wants []wire.Want, maxBytes int, once bool)
 // many updates that change nothing.
 func (s *Sync) Take(u *wire.SyncUpdate, v *wire.Verified, established bool) error {
 	h, now := s.h, s.h.env.Now()
+	if s.snapshots != nil {
+		s.takeFeed(u.Topic, v, now)
+		return nil
+	}
 	s.transfer.partial = wire.Item{}
 	a := Arrival{From: s.peer, Cause: CauseSync, lists: s.Lists, Age: u.Age, beat: u.Beat}
 	outcome, _, err := h.Receive(h.topics[u.Topic], v, a, now) // an error is not the sender's fault, and is already counted

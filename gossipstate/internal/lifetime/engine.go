@@ -74,6 +74,7 @@ type Engine struct {
 	accessAt     time.Time           // when that was
 	ready        Ready
 	mustSave     bool
+	reader       bool // see SetReader
 
 	now          time.Time // of the latest input
 	started      time.Time
@@ -209,6 +210,7 @@ func (e *Engine) Tick(now time.Time) {
 	}
 	switch {
 	case e.clock().Suspect(): // silences that began before this process are measured by the wall clock
+	case e.reader: // it drops the copies that its sources have dropped
 	case e.cfg.Follower:
 		e.forgetUnheard()
 	case !e.cfg.Trusted:

@@ -43,7 +43,7 @@ func (e *Engine) SetAside(c Dormant, heard, now time.Time) bool {
 	until, dormant := e.dormancy(heard, now)
 	if c.Topic != wire.Members {
 		_, isMember := e.members.state.Item(d.Owner)
-		dormant = !isMember
+		dormant = !isMember && !e.reader
 	}
 	if !dormant {
 		return false

@@ -117,9 +117,9 @@ func (e *Engine) followProgress(reporter wire.ID, lagging []wire.ID) {
 		upTo = time.Time{} // the members may not have what this node had then, such as a write rule
 	}
 	next := map[wire.ID]progress{}
-	for _, m := range e.members.state.Items() {
-		known := e.progress[m.Owner]
-		next[m.Owner] = progress{upTo: later(upTo, known.upTo), steady: known.steady}
+	for _, id := range e.knownMembers() {
+		known := e.progress[id]
+		next[id] = progress{upTo: later(upTo, known.upTo), steady: known.steady}
 	}
 	if known := e.progress[reporter]; known.steady.After(e.inTouchUpTo()) {
 		next[reporter] = known // no member lists itself, and another has lately listed this one
@@ -139,6 +139,9 @@ func (t *topic) isSettled(changed time.Time) bool { return changed.Before(t.hori
 
 // activeHolders returns the other holders that have been heard within ForgetAfter.
 func (t *topic) activeHolders() (holders []wire.ID) {
+	if t.reader {
+		return t.knownMembers()
+	}
 	for m := range t.node.Table.All() {
 		silence := t.downtime.Uptime(cmp.Or(m.Heard, m.Since), t.now)
 		if m.Owner != t.cfg.Self && !t.node.Lacks(m.Owner, t.name) && silence <= t.cfg.ForgetAfter {

@@ -16,6 +16,8 @@ import (
 	manet "github.com/multiformats/go-multiaddr/net"
 
 	"github.com/p2pnode/p2pnode/bootstrap"
+
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
 )
 
 // ProtocolPrefix starts every protocol id of p2pnode. The network's name follows it.
@@ -26,6 +28,13 @@ func SupportsNetwork(h host.Host, p peer.ID, network string) bool {
 	protocols, err := h.Peerstore().GetProtocols(p)
 	return err == nil && slices.ContainsFunc(protocols, func(id protocol.ID) bool {
 		return strings.HasPrefix(string(id), ProtocolPrefix+network+"/")
+	})
+}
+
+// PeersExceptReaders returns the connected peers on which a node may rely.
+func PeersExceptReaders(h host.Host) []peer.ID {
+	return slices.DeleteFunc(h.Network().Peers(), func(p peer.ID) bool {
+		return h.ConnManager().IsProtected(p, replica.ReaderTag)
 	})
 }
 

@@ -252,7 +252,7 @@ func (d *Service) Peers(most int) []peer.ID {
 		rank int
 	}
 	var all []candidate
-	for _, id := range d.host.Network().Peers() {
+	for _, id := range addrs.PeersExceptReaders(d.host) {
 		supported, err := d.host.Peerstore().SupportsProtocols(id, Protocol(d.cfg.Network))
 		conns := d.host.Network().ConnsToPeer(id)
 		if err != nil || len(supported) == 0 || len(conns) == 0 {

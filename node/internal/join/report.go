@@ -20,7 +20,11 @@ func (b *Seeds) Feature(rep *replica.Replica) feature.Feature {
 	return feature.Feature{Run: b.Run, Metrics: b.metrics, Report: func(ctx context.Context, r *feature.Report) error {
 		access, err := rep.Access(ctx)
 		r.AddProblems(bootstrapProblems(b.State(), access)...)
-		r.Add(BootstrapCheck(b.State(), time.Now()))
+		c := BootstrapCheck(b.State(), time.Now())
+		if c.Status == feature.CheckFail && rep.IsReader() && rep.Contacts()[0].State == replica.ContactCurrent {
+			c.Status, c.Detail = feature.CheckWarn, c.Detail+"; another member serves this reader"
+		}
+		r.Add(c)
 		return err
 	}}
 }

@@ -20,6 +20,7 @@ type Monitor struct {
 	Replica      *replica.Replica
 	Gate         *replica.Gate // nil in an open network
 	MaxClockSkew time.Duration // at which it warns
+	Untrusted    bool          // anyone can become a member
 	phis         phiHistory
 }
 
@@ -29,7 +30,7 @@ func (o *Monitor) Feature() feature.Feature {
 }
 
 func (o *Monitor) report(_ context.Context, r *feature.Report) error {
-	r.Add(clockCheck(r.Members, o.MaxClockSkew), membershipCheck(Count(r.Members)))
+	r.Add(clockCheck(r.Members, o.MaxClockSkew), membershipCheck(Count(r.Members), o.Untrusted))
 	for _, m := range r.Members {
 		if m.Equivocated {
 			r.AddProblems(feature.Warn("equivocation", fmt.Sprintf("member %s has signed two conflicting histories", feature.Label(m)),
@@ -127,12 +128,16 @@ func uniqueSuffix(id peer.ID, members []replica.Member) string {
 }
 
 // membershipCheck warns when fewer than 75% of the members that have not left are alive, and fails below 60% (guesses). It
-// is then more likely that this node is partitioned than that all those members died.
-func membershipCheck(m Counts) feature.Check {
+// is then more likely that this node is partitioned than that all those members died. In an untrusted network it only warns,
+// because visitors that have vanished can outnumber the servers.
+func membershipCheck(m Counts, untrusted bool) feature.Check {
 	all := m.Alive + m.Suspect + m.Dead
 	c := feature.Check{
 		Name: "membership", Status: feature.CheckOK, Detail: fmt.Sprintf("%d of %d alive", m.Alive, all),
 		Measure: &feature.Measure{Name: "members_alive", Value: m.Alive, Warn: (3*all + 3) / 4, Fail: (3*all + 4) / 5},
+	}
+	if untrusted {
+		c.Measure.Fail = 1
 	}
 	switch {
 	case m.Alive < c.Measure.Fail:

@@ -38,11 +38,11 @@ func TestMembershipWarnsBelowThreeQuartersAndFailsBelowThreeFifths(t *testing.T)
 		{Counts{Alive: 2, Dead: 1}, 3, 2, feature.CheckWarn},
 		{Counts{Alive: 3, Dead: 1}, 3, 3, feature.CheckOK},
 	} {
-		got := membershipCheck(c.members)
+		got := membershipCheck(c.members, false)
 		require.Equal(t, c.want, got.Status, c.members)
 		require.Equal(t, &feature.Measure{Name: "members_alive", Value: c.members.Alive, Warn: c.warn, Fail: c.fail}, got.Measure)
 	}
-	require.Equal(t, "7 of 13 alive, 1 suspect, 5 dead", membershipCheck(Counts{Alive: 7, Suspect: 1, Dead: 5}).Detail)
+	require.Equal(t, "7 of 13 alive, 1 suspect, 5 dead", membershipCheck(Counts{Alive: 7, Suspect: 1, Dead: 5}, false).Detail)
 }
 
 func TestASuspectIsAProblemThatNamesItsAccusers(t *testing.T) {
@@ -128,5 +128,12 @@ func TestTheOwnClockIsComparedWithTheMedianOfTheOthers(t *testing.T) {
 			details = append(details, p.Detail)
 		}
 		require.Equal(t, c.details, details, name)
+	}
+}
+
+func TestVanishedVisitorsOnlyWarnInAnUntrustedNetwork(t *testing.T) {
+	for _, counts := range []Counts{{Alive: 2, Dead: 2}, {Alive: 20, Suspect: 30, Dead: 1000}, {Alive: 1, Dead: 1}} {
+		require.Equal(t, feature.CheckWarn, membershipCheck(counts, true).Status, "%+v", counts)
+		require.Equal(t, feature.CheckFail, membershipCheck(counts, false).Status, "%+v", counts)
 	}
 }

@@ -124,7 +124,7 @@ func (k *relayKeeper) candidates(ctx context.Context) (all []Relay) {
 		return nil
 	}
 	members := k.cfg.RelayMembers(ctx)
-	for _, id := range k.host.Network().Peers() {
+	for _, id := range addrs.PeersExceptReaders(k.host) {
 		conns := k.directConns(id)
 		if hop, _ := k.host.Peerstore().FirstSupportedProtocol(id, proto.ProtoIDv2Hop); hop == "" || len(conns) == 0 {
 			continue

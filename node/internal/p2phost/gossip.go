@@ -67,6 +67,7 @@ func (g *Gossip) Start(on host.Host, network string, joined []string, mesh pubsu
 	}}}
 	router := pubsub.DefaultGossipSubRouter(h)
 	subscribers := NewSubscribers(h, router, g.Tracer, g.network, g.isGossipTopic)
+	subscribers.Gate = g.Gate
 	connected := func(p peer.ID) bool { return len(g.host.Network().ConnsToPeer(p)) > 0 }
 	score := func(p peer.ID) float64 { return g.Inspector.Score(p) + subscribers.Score(p) }
 	// Without these options pubsub writes to stderr by itself. With them it logs as the rest of go-libp2p does. They come first, because
@@ -114,6 +115,9 @@ func (g *Gossip) inspect(from peer.ID, rpc *pubsub.RPC) error {
 		}
 		return own
 	})
+	if !g.Gate.Admits(from) || g.Gate.IsReader(g.host.ID()) {
+		return nil // the gate limits readers, and to a reader every owner would look new
+	}
 	return g.Inspector.Inspect(from, rpc)
 }
 

@@ -64,7 +64,7 @@ const (
 // manager trims them, it allows twice as many inbound connections and three times as many in total. A malicious connection
 // costs 0.4 MiB (measured with 100). libp2p's default limits instead scale with the machine's memory. Refusals are counted
 // in c.
-func NewResourceManager(maxPeers int, c *Refusals, allowances ...Allowance) (network.ResourceManager, error) {
+func NewResourceManager(maxPeers int, c *Refusals, readers Readers, allowances ...Allowance) (network.ResourceManager, error) {
 	for _, a := range allowances {
 		maxPeers += a.Connections / 2
 	}
@@ -99,11 +99,22 @@ func NewResourceManager(maxPeers int, c *Refusals, allowances ...Allowance) (net
 		return nil, fmt.Errorf("resource manager: %w", err)
 	}
 	private := slices.Concat(manet.Private4, manet.Private6)
+	limiter := rcmgr.NewFixedLimiter(limits.Build(least.Scale(0, 0)))
+	if readers.Gate != nil {
+		limiter = growingLimiter{limiter, readers.Gate.Readers}
+	}
 	m, err := rcmgr.NewResourceManager(
-		rcmgr.NewFixedLimiter(limits.Build(least.Scale(0, 0))), rcmgr.WithMetrics(c), rcmgr.WithTraceReporter(stats),
+		limiter, rcmgr.WithMetrics(c), rcmgr.WithTraceReporter(stats),
 		shares(int(inbound)), withoutShares(private), rates(int(inbound), private))
 	if err != nil {
 		return nil, fmt.Errorf("resource manager: %w", err)
+	}
+	if readers.Gate != nil {
+		forReaders, err := readers.newManager(c)
+		if err != nil {
+			return nil, errors.Join(fmt.Errorf("resource manager: %w", err), m.Close())
+		}
+		m = &splitResources{m, forReaders, readers}
 	}
 	return &resources{m, c}, nil
 }

@@ -22,7 +22,7 @@ import (
 func TestConnectionsBeyondTheLimitAreRefusedAndCounted(t *testing.T) {
 	const maxPeers = 20
 	var refused Refusals
-	m, err := NewResourceManager(maxPeers, &refused)
+	m, err := NewResourceManager(maxPeers, &refused, Readers{})
 	require.NoError(t, err)
 	defer m.Close()
 	addr := multiaddr.StringCast("/ip4/127.0.0.1/tcp/1")
@@ -58,7 +58,7 @@ func TestOneNetworkDoesNotFillANode(t *testing.T) {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				var refused Refusals
-				m, err := NewResourceManager(maxPeers, &refused)
+				m, err := NewResourceManager(maxPeers, &refused, Readers{})
 				require.NoError(t, err)
 				defer m.Close()
 				open := func(from string) error {
@@ -88,7 +88,7 @@ func TestOneNetworkDoesNotFillANode(t *testing.T) {
 func TestASiteThatComesAndGoesIsSlowedDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const maxPeers = 60
-		m, err := NewResourceManager(maxPeers, new(Refusals))
+		m, err := NewResourceManager(maxPeers, new(Refusals), Readers{})
 		require.NoError(t, err)
 		defer m.Close()
 		come := func(from string) (times int) {
@@ -109,7 +109,7 @@ func TestASiteThatComesAndGoesIsSlowedDown(t *testing.T) {
 
 func TestARelayHasRoomForAllNeighboursOfItsMembers(t *testing.T) {
 	const maxPeers = 64
-	m, err := NewResourceManager(maxPeers, new(Refusals))
+	m, err := NewResourceManager(maxPeers, new(Refusals), Readers{})
 	require.NoError(t, err)
 	defer m.Close()
 	open := func(member int, dir network.Direction, speaks protocol.ID) {
@@ -139,7 +139,7 @@ func TestRefusedConnectionsNameTheSetting(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var log strings.Builder
 			refused := Refusals{MaxPeers: 8, Log: slog.New(slog.NewTextHandler(&log, nil))}
-			m, err := NewResourceManager(refused.MaxPeers, &refused)
+			m, err := NewResourceManager(refused.MaxPeers, &refused, Readers{})
 			require.NoError(t, err)
 			defer m.Close()
 			for range 20 {

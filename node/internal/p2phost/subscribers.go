@@ -14,6 +14,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
 
+	"github.com/p2pnode/p2pnode/gossipstate/replica"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 	"github.com/p2pnode/p2pnode/node/internal/addrs"
 )
@@ -33,6 +34,7 @@ const (
 // Subscribers is a pubsub.RawTracer that also feeds a MeshTracer. Pubsub must call Inspect for each RPC, and add Score to each score.
 type Subscribers struct {
 	*MeshTracer
+	Gate          *replica.Gate // may be nil
 	host          host.Host
 	router        *pubsub.GossipSubRouter
 	valid         func(topic string) bool
@@ -52,10 +54,10 @@ func NewSubscribers(h host.Host, router *pubsub.GossipSubRouter, mesh *MeshTrace
 	}
 }
 
-// isNode reports whether p has identified itself as a node of the network.
+// isNode reports whether p is admitted, and has identified itself as a node of the network.
 func (s *Subscribers) isNode(p peer.ID) bool {
 	id, err := s.host.Peerstore().FirstSupportedProtocol(p, s.nodeProtocols...)
-	return err == nil && id != ""
+	return err == nil && id != "" && s.Gate.Admits(p)
 }
 
 // Score returns what to add to the gossipsub score of p: 0 for a node, and a negative number for a subscriber.
@@ -79,6 +81,8 @@ func (s *Subscribers) Inspect(from peer.ID, rpc *pubsub.RPC) {
 	for _, sub := range rpc.Subscriptions {
 		if !sub.GetSubscribe() {
 			s.remove(from, sub.GetTopicid())
+		} else if s.Gate.IsReader(from) { // the gate may have dropped an earlier graft
+			s.add(from, sub.GetTopicid())
 		}
 	}
 	for _, prune := range rpc.GetControl().GetPrune() {
@@ -97,10 +101,15 @@ func (s *Subscribers) Inspect(from peer.ID, rpc *pubsub.RPC) {
 	case len(grafts) > 0:
 		rpc.Control.Graft = nil
 		for _, graft := range grafts {
-			if topic := graft.GetTopicID(); s.valid(topic) && len(s.grafted[from]) < wire.MaxTopics && !slices.Contains(s.grafted[from], topic) {
-				s.grafted[from] = append(s.grafted[from], topic)
-			}
+			s.add(from, graft.GetTopicID())
 		}
+	}
+}
+
+// add begins the delivery of a topic to p. The caller must hold mu.
+func (s *Subscribers) add(p peer.ID, topic string) {
+	if s.valid(topic) && len(s.grafted[p]) < wire.MaxTopics && !slices.Contains(s.grafted[p], topic) {
+		s.grafted[p] = append(s.grafted[p], topic)
 		s.dropDisconnected()
 	}
 }

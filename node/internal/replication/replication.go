@@ -180,6 +180,9 @@ var replicaMetrics = map[string][3]string{
 	replica.CountTransition:  {"p2pnode_member_transitions_total", "to", "Changes of a member's status."},
 	replica.CountStoreFailed: {"p2pnode_storage_errors_total", "state", "Writes to the state store that failed."},
 
+	replica.CountReaders:     {"p2pnode_reader_events_total", "event", "Readers accepted, and what their limits have refused."},
+	replica.CountReaderBytes: {"p2pnode_reader_bytes_total", "direction", "Bytes of syncs and rumors for readers."},
+
 	replica.CountKeep:         {"p2pnode_state_kept_total", "event", "Entries written to adopt the shared keys of dead or departed members."},
 	replica.CountAccess:       {"p2pnode_access_total", "event", "Access control events: peers admitted and rejected, owners dropped, lists exchanged."},
 	replica.CountEquivocation: {"p2pnode_equivocations_total", "result", "Members proved to have signed two conflicting histories."},

@@ -45,7 +45,7 @@ interface Netcheck {
   router: { before: boolean, udp_mapping: string, forwards: boolean }, hole_punching: { tried: number, worked: number }
 }
 interface Topic { topic: string, holders?: { id: string, status: string }[] | null }
-interface AccessRule { kind: string, peer: string, role: string, prefix: string, writers: string[] | null, by: string, since: string | null, name?: string }
+interface AccessRule { kind: string, peer: string, role: string, prefix: string, writers: string[] | null, by: string, since: string | null, name?: string, topic?: string }
 interface AccessList { open: boolean, held: boolean, role: string, rules: AccessRule[] | null }
 interface View {
   at: number, ready: boolean, status: Status, members: Member[], peers: Peer[], jobs?: Job[], rings?: Ring[], aggregates?: Aggregate[],

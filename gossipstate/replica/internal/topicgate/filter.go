@@ -25,18 +25,39 @@ const (
 
 // filter forwards the RPCs of one stream.
 type filter struct {
-	gate   *Gate
-	stream network.Stream
-	peer   peer.ID
-	stale  atomic.Bool // a refresh is waiting for mu
+	gate    *Gate
+	stream  network.Stream
+	peer    peer.ID
+	inbound bool        // the peer writes the stream
+	stale   atomic.Bool // a refresh is waiting for mu
 
 	mu        sync.Mutex // held while an RPC is written, which keeps announcements in order
 	write     func([]byte) (int, error)
 	announced map[string]bool // the sender's subscriptions to gated topics, and whether the receiver knows of each
 }
 
+// excludes reports whether the peer may at most read a topic.
+func (f *filter) excludes(topic string) bool {
+	return strings.HasPrefix(topic, f.gate.prefix) && !f.gate.policy.TakesPart(f.peer, topic)
+}
+
 func (f *filter) hides(topic string) bool {
-	return strings.HasPrefix(topic, f.gate.prefix) && !f.gate.allowed(f.peer, topic)
+	return f.excludes(topic) && !f.gate.policy.Reads(f.peer, topic)
+}
+
+// drops reports whether a message must not pass. One from a reader never does: pubsub would record it as seen, and then
+// ignore the same message from a member.
+func (f *filter) drops(m *pb.Message) bool {
+	if !f.excludes(m.GetTopic()) {
+		return false
+	}
+	return f.inbound || f.hides(m.GetTopic()) || !f.gate.policy.Forwards(m.GetData())
+}
+
+func (f *filter) noteSubscription(topic string) {
+	if f.inbound && f.excludes(topic) {
+		f.gate.policy.Subscribed(f.stream.Conn(), topic)
+	}
 }
 
 // forward writes an encoded RPC without its hidden topics.
@@ -55,9 +76,12 @@ func (f *filter) forward(encoded []byte) error {
 		return err
 	}
 	rpc.Subscriptions = slices.DeleteFunc(rpc.Subscriptions, f.withhold)
-	rpc.Publish = slices.DeleteFunc(rpc.Publish, func(m *pb.Message) bool { return f.hides(m.GetTopic()) })
+	rpc.Publish = slices.DeleteFunc(rpc.Publish, f.drops)
 	if c := rpc.Control; c != nil {
 		c.Ihave, c.Graft, c.Prune = visible(f, c.Ihave), visible(f, c.Graft), visible(f, c.Prune)
+		if f.inbound {
+			c.Ihave = slices.DeleteFunc(c.Ihave, func(m *pb.ControlIHave) bool { return f.excludes(m.GetTopicID()) })
+		}
 	}
 	return f.send(&rpc)
 }
@@ -69,6 +93,9 @@ func visible[T interface{ GetTopicID() string }](f *filter, messages []T) []T {
 // withhold records a change of subscription, and reports whether the receiver must not get it.
 func (f *filter) withhold(sub *pb.RPC_SubOpts) bool {
 	topic := sub.GetTopicid()
+	if sub.GetSubscribe() {
+		f.noteSubscription(topic)
+	}
 	hidden := f.hides(topic)
 	announced, known := f.announced[topic]
 	switch {
@@ -89,7 +116,10 @@ func (f *filter) refresh() {
 	f.stale.Store(false)
 	var rpc pb.RPC
 	for topic, announced := range f.announced {
-		if allowed := !f.hides(topic); allowed != announced {
+		if f.hides(topic) {
+			f.noteSubscription(topic)
+		}
+		if allowed := !f.hides(topic); allowed != announced || (allowed && f.inbound) {
 			f.announced[topic] = allowed
 			rpc.Subscriptions = append(rpc.Subscriptions, &pb.RPC_SubOpts{Topicid: &topic, Subscribe: &allowed})
 		}

@@ -10,8 +10,6 @@ import (
 	"bufio"
 	"encoding/binary"
 	"io"
-	"maps"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -20,6 +18,7 @@ import (
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
 	"github.com/libp2p/go-libp2p/core/protocol"
+	"github.com/libp2p/go-msgio"
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
@@ -31,34 +30,59 @@ func IsPubsub(id protocol.ID) bool {
 	return strings.HasPrefix(string(id), "/meshsub/") || id == pubsub.FloodSubID || id == pubsub.RandomSubID
 }
 
+// Limits on the RPCs of a throttled peer, which needs only subscriptions and control messages. Guesses.
+const (
+	maxThrottledRPC = 16 << 10 // bytes; larger ones are skipped
+	throttledRate   = 64 << 10 // bytes per second
+	throttledCost   = 4 << 10  // bytes added to each RPC
+)
+
+// Policy decides what passes. Its methods are called concurrently, and must not block.
+type Policy interface {
+	// TakesPart reports whether p may send and receive everything of a topic.
+	TakesPart(p peer.ID, topic string) bool
+	// Subscribed reports that a peer which does not take part in a topic has subscribed to it.
+	Subscribed(c network.Conn, topic string)
+	// Reads reports whether such a peer may receive the topic, and Forwards whether it gets one message of it.
+	Reads(p peer.ID, topic string) bool
+	Forwards(data []byte) bool
+	// Throttles reports whether all RPCs of p are limited in size and rate.
+	Throttles(p peer.ID) bool
+}
+
 // Gate filters the streams of a pubsub. It is safe for concurrent use.
 type Gate struct {
-	prefix  string
-	allowed func(p peer.ID, topic string) bool
+	prefix string
+	policy Policy
 
 	mu      sync.Mutex
 	filters map[*filter]bool // of the open streams
 }
 
-// New returns a gate for the topics that begin with prefix. allowed reports whether a peer may use such a topic.
-func New(prefix string, allowed func(p peer.ID, topic string) bool) *Gate {
-	return &Gate{prefix: prefix, allowed: allowed, filters: map[*filter]bool{}}
+// New returns a gate for the topics that begin with prefix.
+func New(prefix string, policy Policy) *Gate {
+	return &Gate{prefix: prefix, policy: policy, filters: map[*filter]bool{}}
 }
 
-// Refresh announces and cancels subscriptions after the result of allowed has changed. It does not block.
-func (g *Gate) Refresh() {
+// Refresh announces and cancels subscriptions after the policy has changed. It does not block.
+func (g *Gate) Refresh() { g.refresh(func(*filter) bool { return true }) }
+
+// RefreshPeer is Refresh for one peer.
+func (g *Gate) RefreshPeer(p peer.ID) { g.refresh(func(f *filter) bool { return f.peer == p }) }
+
+func (g *Gate) refresh(match func(*filter) bool) {
 	g.mu.Lock()
-	filters := slices.Collect(maps.Keys(g.filters))
-	g.mu.Unlock()
-	for _, f := range filters {
-		if !f.stale.Swap(true) {
+	defer g.mu.Unlock()
+	for f := range g.filters {
+		if match(f) && !f.stale.Swap(true) {
 			go f.refresh()
 		}
 	}
 }
 
-func (g *Gate) open(s network.Stream, write func([]byte) (int, error)) *filter {
-	f := &filter{gate: g, stream: s, peer: s.Conn().RemotePeer(), write: write, announced: map[string]bool{}}
+func (g *Gate) open(s network.Stream, inbound bool, write func([]byte) (int, error)) *filter {
+	f := &filter{gate: g, stream: s, peer: s.Conn().RemotePeer(), inbound: inbound, write: write,
+		announced: map[string]bool{}}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.filters[f] = true
@@ -73,7 +97,8 @@ func (g *Gate) close(f *filter) {
 
 // Outbound wraps a stream that pubsub writes. The peer receives nothing of a topic that it may not use.
 func (g *Gate) Outbound(s network.Stream) network.Stream {
-	return &outbound{Stream: s, filter: g.open(s, func(b []byte) (int, error) {
+	g.RefreshPeer(s.Conn().RemotePeer()) // pubsub erases a peer's subscriptions when its previous stream ends
+	return &outbound{Stream: s, filter: g.open(s, false, func(b []byte) (int, error) {
 		_ = s.SetWriteDeadline(time.Now().Add(writeTimeout)) // a broken stream fails the write too
 		return s.Write(b)
 	})}
@@ -119,12 +144,14 @@ func (g *Gate) Inbound(handler network.StreamHandler) network.StreamHandler {
 	return func(s network.Stream) {
 		r, w := io.Pipe()
 		defer r.Close()
-		f := g.open(s, w.Write)
+		f := g.open(s, true, w.Write)
 		defer g.close(f)
+		done := make(chan struct{})
+		defer close(done)
 		go func() {
 			var err error
 			for in := bufio.NewReader(s); err == nil; {
-				err = f.receive(in, w)
+				err = f.receive(in, w, done)
 			}
 			w.CloseWithError(err)
 		}()
@@ -141,10 +168,24 @@ func (s *inbound) Read(b []byte) (int, error) { return s.filtered.Read(b) }
 
 // receive reads one RPC and forwards it. Only pubsub knows the application's size limit, so a large RPC is copied to
 // unfiltered without being held in memory.
-func (f *filter) receive(in *bufio.Reader, unfiltered io.Writer) error {
+func (f *filter) receive(in *bufio.Reader, unfiltered io.Writer, done <-chan struct{}) error {
 	size, err := binary.ReadUvarint(in)
 	if err != nil {
 		return err
+	}
+	if f.gate.policy.Throttles(f.peer) {
+		if size > pubsub.DefaultMaxMessageSize {
+			return msgio.ErrMsgTooLarge
+		}
+		select {
+		case <-time.After(time.Duration(size+throttledCost) * time.Second / throttledRate):
+		case <-done:
+			return io.ErrClosedPipe
+		}
+		if size > maxThrottledRPC {
+			_, err = in.Discard(int(size))
+			return err
+		}
 	}
 	if size <= pubsub.DefaultMaxMessageSize {
 		rpc := make([]byte, size)

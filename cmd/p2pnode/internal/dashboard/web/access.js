@@ -4,16 +4,20 @@ import { age, naturally, shortID } from './format.js'
 import { nameOf, state } from './store.js'
 import { html, Panel, Table } from './widgets.js'
 
-const ORDER = ['authority', 'write', 'member', 'retired', 'forget']
+const ORDER = ['authority', 'publish', 'write', 'member', 'retired', 'forget']
 
 /** @param {AccessRule} rule */
 const kindOf = (rule) => rule.kind === 'member' ? rule.role : rule.kind
 
 /** @param {AccessRule} rule */
-const subjectOf = (rule) => rule.kind === 'write' ? `${rule.prefix}*` : state.names.get(rule.peer) || rule.name || shortID(rule.peer)
+function subjectOf(rule) {
+  if (rule.kind === 'publish') return `topic ${rule.topic}`
+  return rule.kind === 'write' ? `${rule.prefix}*` : state.names.get(rule.peer) || rule.name || shortID(rule.peer)
+}
 
 /** @param {AccessRule} rule */
 function effectOf(rule) {
+  if (rule.kind === 'publish') return 'read by anyone'
   if (rule.kind === 'write') return `written only by ${rule.writers?.map(nameOf).join(', ') || 'nobody'}`
   if (rule.kind === 'member' && !state.names.has(rule.peer)) return `${rule.role}, not seen`
   return rule.kind === 'forget' ? 'forgotten' : kindOf(rule)

@@ -1,0 +1,204 @@
+// This file serves the published topics to readers.
+
+package replica
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/libp2p/go-libp2p/core/protocol"
+	"github.com/multiformats/go-multiaddr"
+	manet "github.com/multiformats/go-multiaddr/net"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/holder"
+	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/probe"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/readers"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/session"
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// All are guesses.
+const (
+	maxFeedStreams = 128 // of all readers together
+	maxReferred    = 4   // members that a greeting names
+	maxReferAddrs  = 16  // for each of them
+)
+
+func (r *Replica) feedProtocol() protocol.ID {
+	return protocol.ID(namePrefix + r.cfg.Network + "/feed/1.0.0")
+}
+
+// serves reports whether topic is published, and this node holds it.
+func (r *Replica) serves(topic string) bool {
+	return r.gate.List().Publishes(topic) && r.hasTopic(topic)
+}
+
+// updateServing starts or stops serving readers, and frees the slots of those that have gone or have become members.
+func (t *loop) updateServing() {
+	r := t.r
+	if r.gate == nil || r.follows {
+		return
+	}
+	publishes := !t.Reads() && t.Admitted() && len(t.Access().Published()) > 0
+	switch serving := r.gate.server() != nil; {
+	case publishes && !serving:
+		r.gate.serving.Store(r)
+		r.bare.SetStreamHandler(r.feedProtocol(), t.tasks.handler(r.serveFeed))
+		r.gate.topics.Refresh()
+	case !publishes && serving:
+		for _, c := range r.stopServing() {
+			t.tasks.spawn(func(context.Context) { r.disconnect(c.RemotePeer(), "unpublished", c) })
+		}
+	}
+	r.readers.Remove(func(s *readers.Slot) bool { return s.Conn.IsClosed() || r.gate.Admits(s.Conn.RemotePeer()) })
+}
+
+// stopServing returns the connections of the former readers.
+func (r *Replica) stopServing() []network.Conn {
+	if r.gate.serving.Swap(nil) != nil {
+		r.bare.RemoveStreamHandler(r.feedProtocol())
+	}
+	return r.readers.Remove(func(*readers.Slot) bool { return true })
+}
+
+// serveFeed handles a feed stream, which any peer may open.
+func (r *Replica) serveFeed(ctx context.Context, stream network.Stream) {
+	defer r.feedStreams.Add(-1)
+	if r.feedStreams.Add(1) > maxFeedStreams || !r.readers.AllowStream(stream.Conn().RemotePeer()) {
+		r.counters.one(CountReaders, "stream_refused")
+		stream.Reset()
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, sessionTimeout)
+	defer cancel()
+	defer resetWith(ctx, stream)()
+	if err := r.answerFeed(ctx, stream); !errors.Is(err, io.EOF) {
+		r.counters.one(CountReaders, "sync_failed")
+		stream.Reset()
+		return
+	}
+	stream.Close()
+}
+
+// answerFeed answers requests until the peer closes the stream, and then returns io.EOF.
+func (r *Replica) answerFeed(ctx context.Context, stream network.Stream) error {
+	count := func(direction string, n int) { r.counters.add(CountReaderBytes, direction, uint64(n)) }
+	f, err := session.NewFramer(stream, "p2pnode.feed", policy.SyncTimeout, count)
+	if err != nil {
+		return err
+	}
+	defer f.Release()
+	request, size, err := session.ReadRequest(f)
+	if err != nil || request.Hello == nil {
+		return cmp.Or(err, session.ErrUnexpectedFrame)
+	}
+	greeting, err := r.greet(ctx, stream.Conn(), request.Hello)
+	if err != nil {
+		return err
+	}
+	encoded, _ := json.Marshal(greeting) // strings always have a JSON form
+	err = r.writeFeed(ctx, f, encoded)
+	if greeting.Status != session.StatusReader {
+		_, _, err = session.ReadRequest(f) // the connection may be closed next, so wait until the peer has read it
+		r.gate.updateExchange(stream.Conn(), func(v *exchangeState) { v.referred = greeting.Status == session.StatusFull })
+		return err
+	}
+	for err == nil {
+		if err = r.answerRequest(ctx, f, &request, size); err == nil {
+			request, size, err = session.ReadRequest(f)
+		}
+	}
+	return err
+}
+
+func (r *Replica) answerRequest(ctx context.Context, f *session.Framer, request *wire.SyncFrame, size int) (err error) {
+	if err := r.readers.AwaitFrame(ctx, size); err != nil {
+		return err
+	}
+	var answer []*wire.SyncFrame
+	stopped := r.doForReader(ctx, func(t *loop) { answer, err = t.AnswerReader(request, time.Now()) })
+	for _, frame := range answer {
+		if err := r.writeFeed(ctx, f, wire.MarshalSyncFrame(frame)); err != nil {
+			return err
+		}
+	}
+	return cmp.Or(stopped, err)
+}
+
+func (r *Replica) writeFeed(ctx context.Context, f *session.Framer, frame []byte) error {
+	if err := r.readers.AwaitFrame(ctx, len(frame)); err != nil {
+		return err
+	}
+	return f.Write(frame)
+}
+
+// doForReader runs f in the loop, after the work for members and within the readers' share of its time.
+func (r *Replica) doForReader(ctx context.Context, f func(*loop)) (err error) {
+	stopped := r.readers.Work(ctx, func() (took time.Duration) {
+		err = r.doIn(ctx, r.lowPriority, func(t *loop) {
+			start := time.Now()
+			f(t)
+			took = time.Since(start)
+		})
+		return took
+	})
+	return cmp.Or(stopped, err)
+}
+
+// greet decides whether to serve the peer on c.
+func (r *Replica) greet(ctx context.Context, c network.Conn, hello *wire.SyncHello) (g session.Greeting, err error) {
+	var published []string
+	for _, sum := range hello.Topics {
+		if r.gate.List().Publishes(sum.Topic) {
+			published = append(published, sum.Topic)
+		}
+	}
+	switch {
+	case r.gate.Admits(c.RemotePeer()):
+		return session.Greeting{Status: session.StatusMember}, nil
+	case len(published) == 0:
+		return session.Greeting{Status: session.StatusRefused}, nil
+	case slices.ContainsFunc(published, r.hasTopic) && r.addReader(c, true):
+		g.Status = session.StatusReader
+	default:
+		g.Status = session.StatusFull
+	}
+	err = r.doForReader(ctx, func(t *loop) {
+		for _, member := range t.referrals(published[t.rng.IntN(len(published))]) {
+			g.Peers = append(g.Peers, addrsForReader(member, c.RemoteMultiaddr())...)
+		}
+	})
+	return g, err
+}
+
+// referrals returns some other live holders of topic. The choice lasts until the next maintenance.
+func (t *loop) referrals(topic string) []peer.AddrInfo {
+	if t.referred[topic] == nil {
+		for _, id := range holder.Sample(t.rng, t.LiveHolders(topic, time.Now()), maxReferred) {
+			t.referred[topic] = append(t.referred[topic], peer.AddrInfo{ID: PeerOf(id), Addrs: signedAddrs(t.Holder, id)})
+		}
+	}
+	return t.referred[topic]
+}
+
+// addrsForReader returns the addresses of a member that can be of use to a reader at the given one.
+func addrsForReader(member peer.AddrInfo, reader multiaddr.Multiaddr) (addrs []string) {
+	for _, addr := range member.Addrs {
+		switch _, relayed := probe.RelayOf(addr); {
+		case relayed:
+		case manet.IsIPLoopback(addr) && !manet.IsIPLoopback(reader):
+		case manet.IsPublicAddr(reader) && !manet.IsPublicAddr(addr):
+		default:
+			addrs = append(addrs, addr.String()+"/p2p/"+member.ID.String())
+		}
+	}
+	return addrs[:min(len(addrs), maxReferAddrs)]
+}

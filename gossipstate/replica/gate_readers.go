@@ -1,0 +1,146 @@
+// This file holds the exceptions that a Gate makes for readers.
+//
+// Invariant: Admits is false for a reader, so every guarded protocol refuses it. Beyond what any non-member reaches, it
+// has only the feed stream, and the rumors that topicPolicy lets through.
+
+package replica
+
+import (
+	"context"
+	"path"
+	"strings"
+
+	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
+
+	"github.com/p2pnode/p2pnode/gossipstate/internal/public"
+	"github.com/p2pnode/p2pnode/gossipstate/replica/internal/readers"
+)
+
+// ReaderTag is the tag with which a replica protects its readers in the host's connection manager.
+const ReaderTag = readers.Tag
+
+// maxUndecided is how many connections of non-members may wait to show that they are of readers. Guess.
+const maxUndecided = 32
+
+// IsReader reports whether p reads published topics without being a member. p is a peer that this node serves, or this
+// node itself. g may be nil.
+func (g *Gate) IsReader(p peer.ID) bool {
+	if g == nil {
+		return false
+	}
+	if r := g.reading.Load(); r != nil {
+		return p == r.host.ID()
+	}
+	return g.slot(p) != nil
+}
+
+// Readers returns the number of readers that this node serves. g may be nil.
+func (g *Gate) Readers() int {
+	if r := g.server(); r != nil {
+		return r.readers.Len()
+	}
+	return 0
+}
+
+// server returns the replica that serves readers, or nil if no topic is published. g may be nil.
+func (g *Gate) server() *Replica {
+	if g == nil {
+		return nil
+	}
+	return g.serving.Load()
+}
+
+func (g *Gate) slot(p peer.ID) *readers.Slot {
+	if r := g.server(); r != nil {
+		return r.readers.Slot(p)
+	}
+	return nil
+}
+
+// hasSlot reports whether c is the connection on which a reader is served.
+func (g *Gate) hasSlot(c network.Conn) bool {
+	slot := g.slot(c.RemotePeer())
+	return slot != nil && slot.Conn == c
+}
+
+// mayBeReader reports whether p is a non-member while a topic is published.
+func (g *Gate) mayBeReader(p peer.ID) bool { return g.server() != nil && !g.Admits(p) }
+
+// MayBeReader lets package discovery leave readers out of its neighbours, and of the peers that it passes on.
+func (h *guardedHost) MayBeReader(p peer.ID) bool { return h.gate.mayBeReader(p) }
+
+// awaitReader gives the non-member on c some time to ask for a published topic.
+func (g *Gate) awaitReader(ctx context.Context, c network.Conn) {
+	defer g.undecided.Add(-1)
+	if g.undecided.Add(1) > maxUndecided {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, listGrace)
+	defer cancel()
+	_ = g.await(ctx, c.RemotePeer(), func() bool { return c.IsClosed() || g.hasSlot(c) || g.exchange(c).referred })
+}
+
+// addReader makes the peer on c a reader, if there is room.
+func (r *Replica) addReader(c network.Conn, syncs bool) bool {
+	former, ok := r.readers.Add(c, syncs)
+	switch {
+	case !ok:
+		r.counters.one(CountReaders, "full")
+		return false
+	case former == nil:
+		r.counters.one(CountReaders, "accepted")
+	case former.Conn == c:
+		return true
+	case r.cfg.OwnsHost: // the reader has restarted
+		_ = former.Conn.Close()
+	}
+	r.gate.topics.RefreshPeer(c.RemotePeer())
+	r.gate.updateExchange(c, func(v *exchangeState) { v.referred = false })
+	return true
+}
+
+// topicPolicy implements topicgate.Policy.
+type topicPolicy struct{ *Gate }
+
+func (g topicPolicy) TakesPart(p peer.ID, topic string) bool {
+	network, _, _ := strings.Cut(strings.TrimPrefix(topic, namePrefix), "/")
+	_, gated := g.networks.Load(network)
+	return !gated || g.Admits(p)
+}
+
+// serverOf returns the replica that serves a gossipsub topic to readers, or nil.
+func (g topicPolicy) serverOf(gossip string) *Replica {
+	r, name := g.server(), path.Base(path.Dir(gossip))
+	if r == nil || gossip != GossipTopic(r.cfg.Network, name) || !r.serves(name) {
+		return nil
+	}
+	return r
+}
+
+func (g topicPolicy) Reads(p peer.ID, topic string) bool {
+	return g.slot(p) != nil && g.serverOf(topic) != nil
+}
+
+// Subscribed accepts a plain subscriber. A peer that requests the access list must use the feed stream instead, because
+// it may be a member of which this node has not heard yet.
+func (g topicPolicy) Subscribed(c network.Conn, topic string) {
+	if r := g.serverOf(topic); r != nil && !c.IsClosed() && g.exchange(c).requests == 0 {
+		r.addReader(c, false)
+	}
+}
+
+func (g topicPolicy) Forwards(rumor []byte) bool {
+	r := g.server()
+	if r == nil || public.RumorDiscloses(rumor) {
+		return false
+	}
+	if !r.readers.AllowRumor(len(rumor)) {
+		r.counters.one(CountReaders, "rumor_dropped")
+		return false
+	}
+	r.counters.add(CountReaderBytes, "out", uint64(len(rumor)))
+	return true
+}
+
+func (g topicPolicy) Throttles(p peer.ID) bool { return g.ownsHost.Load() && !g.Admits(p) }

@@ -1,0 +1,98 @@
+// This file holds the frames of the feed stream, on which a member answers a reader.
+
+package session
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	"github.com/p2pnode/p2pnode/gossipstate/wire"
+)
+
+// Greeting is the member's first frame, in JSON.
+type Greeting struct {
+	Status string   `json:"status"`
+	Peers  []string `json:"peers,omitempty"` // multiaddrs of other members, with /p2p/
+}
+
+// The values of Greeting.Status. The stream continues only after StatusReader.
+const (
+	StatusReader  = "reader"
+	StatusMember  = "member"  // the peer is a member, and must use the sync stream
+	StatusFull    = "full"    // another member may serve it
+	StatusRefused = "refused" // none of its topics is published
+)
+
+// maxFeedRounds bounds the complete answers on one topic. Each may name a further authority, or call for a snapshot.
+const maxFeedRounds = 6
+
+// ReadRequest reads and checks one frame of a reader, and returns its size.
+func ReadRequest(f *Framer) (request wire.SyncFrame, size int, err error) {
+	err = f.Read(func(b []byte) error {
+		size = len(b)
+		if request, err = wire.UnmarshalSyncFrame(b); err != nil || request.Wants == nil {
+			return err
+		}
+		return checkWants(request.Wants.Wants)
+	})
+	return request, size, err
+}
+
+// AskFeed sends a reader's hello.
+func (s *Session) AskFeed() (g Greeting, err error) {
+	hello := &wire.SyncHello{}
+	for _, name := range s.node.Topics() {
+		hello.Topics = append(hello.Topics, wire.SyncSummary{Topic: name})
+	}
+	if err := s.Send(&wire.SyncFrame{Hello: hello}); err != nil {
+		return g, err
+	}
+	err = s.Framer.Read(func(b []byte) error { return json.Unmarshal(b, &g) })
+	return g, err
+}
+
+// ReadFeed follows a greeting with StatusReader. It fetches the public lists, and then the published topics.
+func (s *Session) ReadFeed(ctx context.Context) error {
+	hello, err := s.receiveHello()
+	if err != nil {
+		return err
+	}
+	s.BeginFeed(hello)
+	if err := s.fetchAll(ctx, wire.Members); err != nil {
+		return err
+	}
+	var topics []string
+	if err := s.node.Do(ctx, func() { topics = s.UsePublicLists() }); err != nil {
+		return err
+	}
+	for _, topic := range topics {
+		if err := s.fetchAll(ctx, topic); err != nil {
+			return fmt.Errorf("topic %s: %w", topic, err)
+		}
+		if err := s.review(ctx, topic); err != nil {
+			return err
+		}
+	}
+	return s.node.Do(ctx, func() { s.FeedFetched(topics) })
+}
+
+// fetchAll fetches the copies that the member lists.
+func (s *Session) fetchAll(ctx context.Context, topic string) error {
+	theirs, err := s.Digests(&wire.SyncFrame{Wants: &wire.SyncWants{Topic: topic, Digests: true}})
+	for rounds := 0; err == nil; {
+		var wants []wire.Want
+		if err := s.node.Do(ctx, func() { wants = s.FeedWants(topic, theirs) }); err != nil || len(wants) == 0 {
+			return err
+		}
+		if rounds == maxFeedRounds {
+			return errors.New("the member does not send the state that it lists")
+		}
+		s.Truncated = false
+		if err = s.Pull(ctx, topic, wants); !s.Truncated {
+			rounds++
+		}
+	}
+	return err
+}
