@@ -73,10 +73,24 @@ export async function memberAddresses(view, topic, source, usable) {
   const found = []
   for (const member of shuffled(members).slice(0, MAX_EXAMINED)) {
     const departed = view.hasDeparted(member.digest.owner)
-    let rank = 0 // one address of each member is tried before the second of any
-    for (const address of shuffled(addressesOf(member)).slice(0, MAX_FOUND)) {
-      if ((isLoopback(source) || !isLoopback(address)) && await usable(address)) found.push({ address, departed, rank: rank++ })
-    }
+    const addresses = await usableAddresses(shuffled(addressesOf(member)).slice(0, MAX_FOUND), source, usable)
+    // One address of each member is tried before the second of any.
+    found.push(...addresses.map((address, rank) => ({ address, departed, rank })))
   }
   return found.sort((a, b) => compare(a.departed, b.departed) || a.rank - b.rank).slice(0, MAX_FOUND).map(({ address }) => address)
+}
+
+/**
+ * Returns those of addresses that the client can dial, in random order.
+ *
+ * @param {Multiaddr[]} addresses
+ * @param {Multiaddr} source see memberAddresses
+ * @param {(address: Multiaddr) => Promise<boolean>} usable
+ */
+export async function usableAddresses(addresses, source, usable) {
+  const found = []
+  for (const address of shuffled(addresses)) {
+    if ((isLoopback(source) || !isLoopback(address)) && await usable(address)) found.push(address)
+  }
+  return found
 }

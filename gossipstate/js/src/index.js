@@ -40,6 +40,7 @@ import { validName } from './wire.js'
  *   and then the next. Default: the peers that libp2p is connected to.
  * @property {boolean} [discover] Whether to use the addresses that members publish when `peers` fail; default true.
  * @property {string[]} [authorities] The peer IDs of the network's authorities. Required if it has any.
+ *   A published topic needs neither a grant nor an invite.
  * @property {string} [invite] A token from `p2pnode access invite`. It makes the client a member, and sets the defaults of `network`,
  *   `authorities` and `peers`.
  * @property {PubSub | null} [pubsub] The gossipsub service that delivers changes at once; default `libp2p.services.pubsub`. Without

@@ -5,9 +5,10 @@ import { InviteError, redeem } from './invite.js'
 import { ProtocolError } from './protobuf.js'
 import { sync } from './sync.js'
 import { checkDigest, decodeUpdate, MAX_RUMOR, MEMBERS, newer, verifyUpdate } from './wire.js'
-import { memberAddresses } from './addresses.js'
+import { memberAddresses, usableAddresses } from './addresses.js'
 import { NotAdmittedError } from './contact.js'
 import { describe } from './errors.js'
+import { NotServedError, PUBLIC_LISTS } from './feed.js'
 import { networksOf, protocolsOf, WrongNetworkError } from './identify.js'
 
 /**
@@ -60,8 +61,12 @@ export class Replicator {
   #libp2p
   #view
   #settings
-  /** @type {(Topic & { omitted: Map<string, number> })[]} members first; omitted is when a node first omitted each owner */
+  /** @type {Topic[]} members first */
   #topics
+  /** @type {Topic} replaces members on a feed stream */
+  #lists
+  /** @type {Multiaddr[]} the members that the latest greeting has named */
+  #referred = []
   /** @type {Map<string, Digest>} the newest digest of each member that a rumor announced and that is not applied */
   #announced = new Map()
   #repairUntil = 0
@@ -99,8 +104,10 @@ export class Replicator {
     this.#libp2p = libp2p
     this.#view = view
     this.#settings = settings
+    const progress = () => ({ reset: new Set(), staged: new Map(), omitted: new Map() })
     this.#topics = [...new Set([MEMBERS, settings.topic])].map((name) =>
-      ({ name, state: name === MEMBERS ? view.members : view.state, reset: new Set(), staged: new Map(), omitted: new Map() }))
+      ({ name, state: name === MEMBERS ? view.members : view.state, ...progress() }))
+    this.#lists = { name: MEMBERS, signedAs: PUBLIC_LISTS, state: view.lists, ...progress() }
   }
 
   /** @param {AbortSignal} signal */
@@ -204,7 +211,8 @@ export class Replicator {
       if (view.needsSync(Date.now())) this.#syncSoon()
       return 'accept'
     }
-    const news = view.members.copies.has(digest.owner) && newer(digest, this.#announced.get(digest.owner))
+    const isMember = view.mayRead || view.members.copies.has(digest.owner) // a reader has only the access list
+    const news = isMember && newer(digest, this.#announced.get(digest.owner))
     if (news) {
       this.#announced.set(digest.owner, digest)
       this.#repairUntil = performance.now() + REPAIR_TIME
@@ -278,7 +286,11 @@ export class Replicator {
    */
   async #nextRound() {
     const { topic, discover } = this.#settings, libp2p = this.#libp2p, signal = AbortSignal.timeout(DIAL_TIMEOUT)
-    const learned = discover && this.#source ? await memberAddresses(this.#view, topic, this.#source, (address) => libp2p.isDialable(address, { signal })) : []
+    const dialable = (/** @type {Multiaddr} */ address) => libp2p.isDialable(address, { signal }), learned = []
+    if (discover && this.#source) {
+      learned.push(...await memberAddresses(this.#view, topic, this.#source, dialable))
+      learned.push(...await usableAddresses(this.#referred, this.#source, dialable))
+    }
     const own = this.#applicationPeers(), next = own.findIndex((peer) => peer.toString() === this.#lastTarget) + 1
     return [...own.slice(next), ...own.slice(0, next), ...learned.flatMap((address, i) => own.length > 0 ? [address, own[i % own.length]] : [address])]
   }
@@ -314,7 +326,6 @@ export class Replicator {
    * @param {AbortSignal} signal
    */
   async #sync(signal) {
-    const { network } = this.#settings
     if (this.#targets.length === 0) this.#targets = await this.#nextRound()
     const [target] = this.#targets
     if (!target) throw new Error('libp2p has no connection: pass the addresses of nodes in peers')
@@ -326,10 +337,13 @@ export class Replicator {
       connection = this.#connection = await this.#dial(target, signal)
       await this.#join(connection, signal)
       await this.#checkOpen(connection)
-      const reviewed = this.#view.needsReview(connection.remotePeer.publicKey?.raw) ? this.#settings.topic : undefined
-      complete = await sync(connection, network, this.#topics, results, signal, reviewed)
+      complete = await this.#fetch(connection, results, signal)
     } catch (cause) {
       if (cause instanceof InviteError) throw cause
+      if (cause instanceof NotServedError) {
+        const Kind = cause.status === 'refused' ? NotAdmittedError : Error
+        throw new Kind(`can't sync with ${target}: ${cause.message}`, { cause })
+      }
       if (this.#apply(results).has('refused')) throw new MemoryFullError()
       if (connection && results.length === 0) await this.#checkRefusal(connection, cause, signal)
       throw new Error(`can't sync with ${target}: ${this.#reason(connection, cause)}`, { cause })
@@ -342,6 +356,35 @@ export class Replicator {
     if (!complete && applied.size === 0 && !results.some((r) => r.advanced)) throw new Error(`can't sync with ${target}: it ends the stream without sending anything new`)
     const current = results.some((r) => r.topic.name === this.#settings.topic && r.current)
     return { complete: complete && !applied.has('retry'), current, report: results.at(-1)?.report }
+  }
+
+  /**
+   * Runs a feed stream, or a sync stream if the client is a member or the node serves no readers.
+   *
+   * @param {Connection} connection
+   * @param {Fetched[]} results
+   * @param {AbortSignal} signal
+   */
+  async #fetch(connection, results, signal) {
+    const { network, topic, invite } = this.#settings
+    const reviewed = this.#view.needsReview(connection.remotePeer.publicKey?.raw) ? topic : undefined
+    if (this.#view.mayRead && !invite) {
+      const topics = [this.#lists, ...this.#topics.slice(1)]
+      try {
+        const complete = await sync(connection, network, topics, results, signal, reviewed, ({ peers }) => {
+          if (peers.length > 0) this.#referred = peers
+          this.#source = connection.remoteAddr
+        })
+        if (![...this.#view.access.authorities].some((owner) => results[0].owners.has(owner))) {
+          throw new Error('it has no access list of these authorities: check that option')
+        }
+        return complete
+      } catch (error) {
+        const isMember = error instanceof NotServedError && error.status === 'member'
+        if (!isMember && /** @type {Error} */ (error).name !== 'UnsupportedProtocolError') throw error
+      }
+    }
+    return sync(connection, network, this.#topics, results, signal, reviewed)
   }
 
   /** @param {Connection} connection */
@@ -432,8 +475,8 @@ export class Replicator {
   #apply(results) {
     /** @type {Set<'applied' | 'refused' | 'retry' | 'invalid'>} */
     const outcomes = new Set()
-    results.forEach(({ owners, updates, current, report }, i) => {
-      const { state, reset, omitted } = this.#topics[i]
+    results.forEach(({ topic, owners, updates, current, report }) => {
+      const { state, reset, omitted } = topic
       for (const update of updates) {
         const { owner } = update.digest, outcome = state.apply(update)
         if (outcome === 'gap' || outcome === 'mismatch') {
@@ -445,6 +488,7 @@ export class Replicator {
         }
       }
       for (const owner of reset) if (!owners.has(owner)) reset.delete(owner)
+      if (topic === this.#lists) return // a node must not be able to withdraw a list, and then send an older one
       for (const owner of state.copies.keys()) {
         const since = omitted.get(owner) ?? performance.now()
         omitted.delete(owner)

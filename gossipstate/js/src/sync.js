@@ -4,6 +4,7 @@
 import { lpStream } from '@libp2p/utils'
 import { bytesToHex, concatBytes, hexToBytes, randomBytes, utf8ToBytes } from '@noble/hashes/utils.js'
 import { reportsCurrent } from './contact.js'
+import { decodeGreeting, NotServedError } from './feed.js'
 import { atMost, wellFormed } from './protobuf.js'
 import { decodeReport, MAX_REPORT, REQUEST } from './review.js'
 import {
@@ -19,8 +20,10 @@ import {
  *
  * @typedef {object} Topic What the client holds of one topic.
  * @property {string} name
+ * @property {string} [signedAs] The topic in its signatures, if that is not name.
  * @property {State} state
  * @property {Set<string>} reset The owners whose last delta did not apply, and whose snapshot is needed.
+ * @property {Map<string, number>} omitted When a node first omitted each owner.
  * @property {Map<string, Staged>} staged The incomplete updates, by owner. A large one takes several streams.
  *
  * @typedef {{ update: Update, floor: bigint, bytes: number }} Staged The parts so far as one update, the first one's floor, and their size.
@@ -103,13 +106,17 @@ class Session {
   }
 
   async receive() {
+    return decodeFrame(await this.receiveBytes())
+  }
+
+  async receiveBytes() {
     const signal = AbortSignal.timeout(IDLE_TIMEOUT)
     const bytes = (await this.frames.read({ signal }).catch((cause) => {
       if (signal.aborted) throw new Error(`it sent nothing for ${IDLE_TIMEOUT / 1000} s`)
       throw ['UnexpectedEOFError', 'StreamResetError'].includes(cause?.name) ? new Error('it ended the sync early, and may be busy or stopping', { cause }) : cause
     })).subarray()
     this.received += bytes.length
-    return decodeFrame(bytes)
+    return bytes
   }
 
   /** @param {string} topic */
@@ -163,7 +170,8 @@ class Session {
       const frame = await this.receive()
       if (frame.done) return !frame.done.more
       wellFormed(frame.update && text(frame.update.topic) === topic.name, 'expected an update')
-      const part = await verifyUpdate({ network, topic: topic.name, large: true }, frame.update.update), { owner } = part.digest
+      const domain = { network, topic: topic.signedAs ?? topic.name, large: true }
+      const part = await verifyUpdate(domain, frame.update.update), { owner } = part.digest
       wellFormed(wanted.has(owner), 'an update was not requested')
       const { update, restarted } = stage(topic.staged, part)
       fetched.advanced ||= part.more && !restarted
@@ -185,9 +193,11 @@ class Session {
  * @param {Fetched[]} results
  * @param {AbortSignal} signal
  * @param {string} [reviewed] The topic on which to request a report.
+ * @param {(greeting: import('./feed.js').Greeting) => void} [onGreeting] Selects the feed stream.
  */
-export async function sync(connection, network, topics, results, signal, reviewed) {
-  const stream = await connection.newStream(`/p2pnode/${network}/sync/1.0.0`, { signal: AbortSignal.timeout(IDLE_TIMEOUT), runOnLimitedConnection: true })
+export async function sync(connection, network, topics, results, signal, reviewed, onGreeting) {
+  const protocol = `/p2pnode/${network}/${onGreeting ? 'feed' : 'sync'}/1.0.0`
+  const stream = await connection.newStream(protocol, { signal: AbortSignal.timeout(IDLE_TIMEOUT), runOnLimitedConnection: true })
   const abort = () => stream.abort(new Error('the sync was stopped or took too long'))
   const timer = setTimeout(abort, STREAM_TIMEOUT)
   signal.addEventListener('abort', abort)
@@ -196,6 +206,11 @@ export async function sync(connection, network, topics, results, signal, reviewe
     const session = new Session(stream), salt = salts.get(connection) ?? randomBytes(16)
     salts.set(connection, salt)
     await session.send({ hello: { salt, topics: topics.map((t) => ({ topic: utf8ToBytes(t.name), owners: t.state.copies.size })) } })
+    if (onGreeting) {
+      const greeting = decodeGreeting(await session.receiveBytes())
+      onGreeting(greeting)
+      if (greeting.status !== 'reader') throw new NotServedError(greeting.status)
+    }
     const { hello } = await session.receive()
     wellFormed(hello, 'expected a hello')
     for (const topic of topics) {

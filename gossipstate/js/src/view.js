@@ -22,6 +22,8 @@ export const peerIdOf = (owner) => peerIdFromPublicKey(publicKeyFromRaw(hexToByt
 const ACCUSATION_SIZE = 69, EARLY = 2
 /** How long nodes before 0.5, which give no reports, may take to adopt an entry whose owner has lost its rights, in ms. */
 const ADOPTION_TIME = 60_000
+/** How long after its expiry a reader hides a key, in ms. It cannot tell whether the writer still runs. */
+const READER_EXPIRY_LAG = 60_000
 const lenientUTF8 = new TextDecoder()
 
 /** A key and its value. */
@@ -90,8 +92,15 @@ export class View {
   constructor(topic, authorities, maxMemory) {
     this.#authorities = authorities
     this.members = new State(maxMemory)
+    /** The authorities' public lists, which a client without a grant gets in place of members. */
+    this.lists = new State(maxMemory)
     this.state = topic === MEMBERS ? this.members : new State(maxMemory)
     this.access = new Access(authorities, () => [])
+  }
+
+  /** Whether the network has authorities, and has never served this client as a member. */
+  get mayRead() {
+    return this.#authorities.length > 0 && !this.#authorities.some((owner) => this.members.copies.has(owner))
   }
 
   /** @param {string} key */
@@ -123,6 +132,7 @@ export class View {
    * @param {Uint8Array | undefined} publicKey of the node
    */
   needsReview(publicKey) {
+    if (this.mayRead) return this.#pinned.size > 0
     const limits = publicKey && this.members.copies.get(bytesToHex(publicKey))?.entries.get('node.limits')
     return this.#pinned.size > 0 && lenientUTF8.decode(limits?.value).split(' ').includes('reviews')
   }
@@ -144,10 +154,10 @@ export class View {
    * @param {number} now Unix time in ms
    */
   refresh(now) {
-    const { members, state } = this
+    const { members, state } = this, lists = this.mayRead ? this.lists : members
     if (members.changed.size > 0) this.#departed = undefined
-    if (this.#authorities.length > 0 && [...members.changed.values()].some((keys) => [...keys].some((key) => key.startsWith('access/')))) {
-      this.access = new Access(this.#authorities, (owner) => members.copies.get(owner)?.entries.values() ?? [])
+    if (this.#authorities.length > 0 && [...lists.changed.values()].some((keys) => [...keys].some((key) => key.startsWith('access/')))) {
+      this.access = new Access(this.#authorities, (owner) => lists.copies.get(owner)?.entries.values() ?? [])
       for (const [owner, { entries }] of state.copies) state.changed.set(owner, new Set([...entries.keys(), ...(state.changed.get(owner) ?? [])]))
     }
     /** @type {Change[]} */
@@ -169,6 +179,7 @@ export class View {
     }
     for (const owner of state.changed.keys()) if (!state.copies.has(owner)) this.#peerIds.delete(owner)
     members.changed.clear()
+    lists.changed.clear()
     state.changed.clear()
     return changes
   }
@@ -202,7 +213,8 @@ export class View {
     if (!this.state.holders.has(key)) this.#expiring.delete(key)
     if (winner?.entry.expires) {
       if (winner.entry.expires < (this.#expiring.get(key) ?? Infinity)) this.#expiring.set(key, winner.entry.expires)
-      if (winner.entry.expires <= now && this.hasDeparted(winner.owner)) winner = undefined
+      const overdue = this.mayRead && winner.entry.expires <= now - READER_EXPIRY_LAG
+      if (overdue || (winner.entry.expires <= now && this.hasDeparted(winner.owner))) winner = undefined
     }
     if (winner && (old?.owner !== winner.owner || compareBytes(old.entry.hash, winner.entry.hash) !== 0)) {
       const item = new Item(winner.entry, this.#peerId(winner.owner))

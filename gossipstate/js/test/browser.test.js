@@ -1,30 +1,14 @@
 // A page in headless Chromium follows a testnet over each browser transport.
 
 import assert from 'node:assert/strict'
-import { once } from 'node:events'
-import { existsSync } from 'node:fs'
-import { createServer } from 'node:http'
-import { delimiter, join } from 'node:path'
+import { join } from 'node:path'
 import { test } from 'node:test'
-import { build } from 'esbuild'
-import { chromium } from 'playwright-core'
+import { skip, startBrowser } from './chromium.js'
 import { cleanups, DEADLINE, eventually, packageDir, startTestnet } from './helpers.js'
 
-const executablePath = process.env.CHROMIUM ??
-  process.env.PATH.split(delimiter).flatMap((dir) => [join(dir, 'chromium'), join(dir, 'chromium-browser')]).find(existsSync)
-
-test('a page sees a key change', { skip: !executablePath && 'chromium is not on PATH, and CHROMIUM does not name it' }, async (t) => {
+test('a page sees a key change', { skip }, async (t) => {
   const defer = cleanups(t), { cli, nodes: [n1, n2] } = await startTestnet(defer, 2)
-  const bundle = await build({ entryPoints: [join(packageDir, 'test/page.js')], bundle: true, format: 'esm', write: false })
-  const server = createServer((request, response) => {
-    if (request.url === '/page.js') response.setHeader('Content-Type', 'text/javascript').end(bundle.outputFiles[0].contents)
-    else response.setHeader('Content-Type', 'text/html').end('<!doctype html><script type="module" src="/page.js"></script>')
-  }).listen(0, '127.0.0.1')
-  await once(server, 'listening')
-  defer(() => server.close().closeAllConnections())
-  const args = ['--disable-background-networking', '--allow-loopback-in-peer-connection', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1']
-  const browser = await chromium.launch({ executablePath, args, timeout: DEADLINE })
-  defer(() => browser.close())
+  const { browser, server } = await startBrowser(defer, { entryPoints: [join(packageDir, 'test/page.js')] })
   const addrs = (await cli('--node', 'n1', 'id', '--addrs')).split(/\s+/)
   assert.ok(addrs.includes(n1.websocket))
 
