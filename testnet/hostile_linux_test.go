@@ -22,6 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/p2pnode/p2pnode/node"
+	"github.com/p2pnode/p2pnode/node/api"
 	"github.com/p2pnode/p2pnode/testnet/lab"
 )
 
@@ -63,6 +64,7 @@ func TestHostilePeersHarmNobody(t *testing.T) {
 	t.Run("outside", func(t *testing.T) { fromOutside(t).endure(lasts) })
 	t.Run("inside", func(t *testing.T) { fromInside(t).endure(lasts) })
 	t.Run("trusted", func(t *testing.T) { inTrustedNetwork(t).endure(lasts) })
+	t.Run("readers", func(t *testing.T) { floodWithReaders(t, lasts) })
 }
 
 // besieged is a network, and from where it is attacked.
@@ -130,6 +132,47 @@ func inTrustedNetwork(t *testing.T) besieged {
 	return b
 }
 
+// floodWithReaders has more readers than a private network has room for try every assault on it.
+func floodWithReaders(t *testing.T, lasts time.Duration) {
+	const maxReaders = 48
+	c := newClosed(t, hostileNodes, overTCP)
+	n := besieged{testNet: testNet{t, c.o, c.l}, sites: []func(*exec.Cmd) error{(*exec.Cmd).Start}}
+	for i, pn := range c.p.Nodes {
+		config := fmt.Appendf(nil, "network.max_readers = %d\n", maxReaders)
+		require.NoError(t, writeFile(filepath.Join(c.l.home(pn.Name), "config.toml"), config))
+		c.restart(i, 0)
+		n.set(pn.Name, "large/"+pn.Name, strings.Repeat("x", 60_000))
+		n.addrs = append(n.addrs, pn.tcpAddress()+"/p2p/"+pn.ID)
+	}
+	c.change(0, api.AccessChange{Do: "publish", Topic: "main"})
+	c.agree(c.clients...)
+	program, h := n.buildHostile(), n.honest()
+	before := h.write(lasts / 10)
+	health, memory := h.watchHealth(), n.watchMemory()
+	defer memory.print()
+
+	attack, most := n.attack(program, lasts, "-readers"), 0
+	var during []time.Duration
+	for attack.goesOn() {
+		during = append(during, h.write(2*time.Second)...)
+		memory.look("attacked")
+		status, err := c.clients[0].Status(n.within(soon))
+		require.NoError(t, err)
+		for _, metric := range status.Counters {
+			if metric.Name == "p2pnode_readers" {
+				most = max(most, int(metric.Value))
+			}
+		}
+	}
+	attack.show(t)
+	t.Logf("until all hold a write: before %v, while attacked %v", spread(before), spread(during))
+	assert.Equal(t, maxReaders, most, "the most readers of one node")
+	health.good()
+	h.hold()
+	c.agree(c.clients...) // no reader has become a member
+	memory.limited(hostileGrowth, lasts)
+}
+
 // endure has the nodes write while they are attacked for so long, and checks what that has cost.
 func (n besieged) endure(lasts time.Duration) {
 	t := n.t
@@ -185,13 +228,13 @@ type attacker struct {
 }
 
 // attack has all nodes attacked for so long.
-func (n besieged) attack(program string, lasts time.Duration) (all attack) {
+func (n besieged) attack(program string, lasts time.Duration, flags ...string) (all attack) {
 	n.t.Helper()
 	args := []string{"-n", "19", program, "-network", n.l.network(), "-for", lasts.String(),
 		"-rate", fmt.Sprint(hostileRate / float64(len(n.sites))), "-assaults", os.Getenv(assaultsEnv)}
 	for _, start := range n.sites {
 		a := &attacker{ended: make(chan struct{})}
-		cmd := command(n.t.Context(), "nice", slices.Concat(args, n.addrs)...)
+		cmd := command(n.t.Context(), "nice", slices.Concat(args, flags, n.addrs)...)
 		cmd.Stdout, cmd.Stderr = &a.out, &a.errs
 		cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 		require.NoError(n.t, start(cmd))

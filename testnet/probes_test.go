@@ -18,6 +18,7 @@ import (
 // replicas are processes that an orchestrator starts: with identities and addresses that are known before, and probes on.
 type replicas struct {
 	t     *testing.T
+	o     Options
 	l     layout
 	p     plan
 	addrs []string // with /p2p/
@@ -29,9 +30,10 @@ type replicas struct {
 
 func newReplicas(t *testing.T, n int) *replicas {
 	t.Helper()
-	l, err := real(t).layout()
+	o := real(t)
+	l, err := o.layout()
 	require.NoError(t, err)
-	r := &replicas{t: t, l: l, lived: map[string]bool{}}
+	r := &replicas{t: t, o: o, l: l, lived: map[string]bool{}}
 	r.p, err = l.prepare(t.Context(), n)
 	require.NoError(t, err)
 	for i := range r.p.Nodes {

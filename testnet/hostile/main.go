@@ -41,6 +41,7 @@ func run() error {
 	rate := flag.Float64("rate", 20, "turns a second of each assault, on all nodes together")
 	names := flag.String("assaults", "", "the `names` of some of the assaults, with commas; default all")
 	list := flag.Bool("list", false, "say what the assaults do, and end")
+	readers := flag.Bool("readers", false, "act as readers of the published topic main, and add a flood of them")
 	flag.Parse()
 	if *list {
 		for _, a := range assaults {
@@ -51,6 +52,9 @@ func run() error {
 	chosen, err := choose(*names)
 	if err != nil {
 		return err
+	}
+	if *readers {
+		chosen = asReaders(chosen)
 	}
 	nodes, err := targets(flag.Args())
 	if err != nil {

@@ -1,0 +1,62 @@
+package readers
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/libp2p/go-libp2p/core/connmgr"
+	"github.com/libp2p/go-libp2p/core/network"
+	"github.com/libp2p/go-libp2p/core/peer"
+	"github.com/multiformats/go-multiaddr"
+	"github.com/stretchr/testify/require"
+)
+
+type conn struct {
+	network.Conn
+	ip      string
+	streams int
+}
+
+func (c *conn) RemotePeer() peer.ID { return peer.ID(c.ip) }
+func (c *conn) RemoteMultiaddr() multiaddr.Multiaddr {
+	return multiaddr.StringCast("/ip4/" + c.ip + "/tcp/1")
+}
+func (c *conn) GetStreams() []network.Stream { return make([]network.Stream, c.streams) }
+
+func TestSlotsAreBoundedInAllAndForEachPublicSubnet(t *testing.T) {
+	p := New(100, 1<<20, connmgr.NullConnMgr{})
+	fill := func(subnet string) int {
+		for i := range 200 {
+			p.Add(&conn{ip: fmt.Sprint(subnet, i)}, true)
+		}
+		return p.Len()
+	}
+	require.Equal(t, maxPerSubnet, fill("11.0.0."))
+	require.Equal(t, 100, fill("10.0.0."))
+	former, ok := p.Add(&conn{ip: "11.0.0.1"}, true)
+	require.True(t, ok, "a reader that reconnects keeps its slot")
+	require.NotNil(t, former)
+}
+
+func TestStreamsAndWorkAreBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, c := New(1, 1<<20, connmgr.NullConnMgr{}), &conn{ip: "10.0.0.1"}
+		p.Add(c, true)
+		for range 2 * streamRate {
+			require.True(t, p.AllowStream(c.RemotePeer()))
+		}
+		require.False(t, p.AllowStream(c.RemotePeer()))
+
+		start := time.Now()
+		for range 3 {
+			require.NoError(t, p.Work(t.Context(), func() time.Duration { return time.Second }))
+		}
+		require.Equal(t, 2*workShare*time.Second, time.Since(start))
+
+		require.True(t, p.AllowStream(c.RemotePeer()))
+		c.streams = maxStreams + 1
+		require.False(t, p.AllowStream(c.RemotePeer()))
+	})
+}
