@@ -30,8 +30,9 @@ import (
 
 var feedReaders = flag.Int("readers", 1000, "readers in BenchmarkFeed")
 
-// BenchmarkFeed measures the delay of 10 changes a second on three members and their readers, and on three plain gossipsub
-// hosts with the same readers. All share one process, so the readers only decode: their own checks would take its cores.
+// BenchmarkFeed measures the delay of 10 changes a second on three members and their readers, and on three plain
+// gossipsub hosts with the same readers. All share one process, so the readers only decode: their own checks would
+// take its cores.
 //
 //	go test ./node -run '^$' -bench Feed -benchtime 300x -readers 1000
 func BenchmarkFeed(b *testing.B) {

@@ -126,7 +126,8 @@ func (r *Replica) exchangeLists(running context.Context, c network.Conn) bool {
 	if r.gate.mayBeReader(p) && r.settleReader(ctx, c) {
 		return false
 	}
-	if !r.gate.Admits(p) && (r.gate.holdsList() || c.Stat().Direction == network.DirInbound) { // without a list, members look like non-members
+	// Without a list, members look like non-members.
+	if !r.gate.Admits(p) && (r.gate.holdsList() || c.Stat().Direction == network.DirInbound) {
 		if r.gate.denied(p) {
 			r.disconnect(p, "told", c)
 			return false

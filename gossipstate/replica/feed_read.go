@@ -40,8 +40,8 @@ func (r *Replica) readFeedsSoon() {
 	}
 }
 
-// readFeeds syncs with the connected peers that serve readers, until this node is a member. After each cause for a sync, the
-// interval grows again to Config.AntiEntropy.
+// readFeeds syncs with the connected peers that serve readers, until this node is a member. After each cause for a
+// sync, the interval grows again to Config.AntiEntropy.
 func (r *Replica) readFeeds(ctx context.Context) {
 	for interval := r.cfg.AntiEntropy; ; {
 		select {
@@ -132,7 +132,8 @@ func (t *loop) rememberReferrals(texts []string) {
 	}
 }
 
-// updateReading removes the links of a node that has become a reader, and creates those of one that has become a member.
+// updateReading removes the links of a node that has become a reader, and creates those of one that has become a
+// member.
 func (t *loop) updateReading() {
 	r := t.r
 	switch {

@@ -43,6 +43,7 @@ type Gate struct {
 	protocols sync.Map    // the protocol.ID of each guarded stream so far
 	hasPubsub atomic.Bool // a pubsub has been created on a guarded host
 	ownsHost  atomic.Bool // see Config.OwnsHost
+	stopped   atomic.Bool // the replica has ended, so no further peer will be admitted
 
 	mu          sync.Mutex
 	list        *gossipstate.Access
@@ -121,6 +122,14 @@ func (g *Gate) set(list *gossipstate.Access) {
 	g.topics.Refresh()
 }
 
+// stop ends all waits for admission.
+func (g *Gate) stop() {
+	g.stopped.Store(true)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.broadcast()
+}
+
 // deny records that the non-member p was refused, so that its connections are closed at once for listRetry. A node that holds
 // no list denies no peer, because p may be the one that brings it.
 func (g *Gate) deny(p peer.ID) {
@@ -194,20 +203,31 @@ func (g *Gate) prune() {
 
 // await returns nil as soon as p is admitted. It returns ErrNotAdmitted when giveUp returns true or ctx ends.
 func (g *Gate) await(ctx context.Context, p peer.ID, giveUp func() bool) error {
+	switch {
+	case g.admitsInTime(ctx, p, giveUp):
+		return nil
+	case ctx.Err() != nil:
+		return fmt.Errorf("%w: %s: %w", ErrNotAdmitted, p, ctx.Err())
+	}
+	return fmt.Errorf("%w: %s", ErrNotAdmitted, p)
+}
+
+// admitsInTime is await without the cost of an error.
+func (g *Gate) admitsInTime(ctx context.Context, p peer.ID, giveUp func() bool) bool {
 	for {
 		g.mu.Lock()
 		changed := g.changed
 		g.mu.Unlock()
 		switch {
 		case g.Admits(p):
-			return nil
-		case giveUp():
-			return fmt.Errorf("%w: %s", ErrNotAdmitted, p)
+			return true
+		case giveUp(), g.stopped.Load():
+			return false
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return fmt.Errorf("%w: %s: %w", ErrNotAdmitted, p, ctx.Err())
+			return false
 		}
 	}
 }

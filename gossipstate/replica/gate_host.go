@@ -35,6 +35,7 @@ func (g *Gate) Guard(h host.Host) host.Host {
 func (g *Gate) attach(network string, ownsHost bool) bool {
 	g.networks.Store(network, true)
 	g.ownsHost.Store(ownsHost)
+	g.stopped.Store(false)
 	return ownsHost || g.hasPubsub.Load()
 }
 

@@ -1,7 +1,7 @@
 // This file holds the exceptions that a Gate makes for readers.
 //
-// Invariant: Admits is false for a reader, so every guarded protocol refuses it. Beyond what any non-member reaches, it
-// has only the feed stream, and the rumors that topicPolicy lets through.
+// Invariant: Admits is false for a reader, so every guarded protocol refuses it. Beyond what any non-member reaches,
+// it has only the feed stream, and the rumors that topicPolicy lets through.
 
 package replica
 
@@ -9,6 +9,7 @@ import (
 	"context"
 	"path"
 	"strings"
+	"time"
 
 	"github.com/libp2p/go-libp2p/core/network"
 	"github.com/libp2p/go-libp2p/core/peer"
@@ -78,7 +79,7 @@ func (g *Gate) awaitReader(ctx context.Context, c network.Conn) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, listGrace)
 	defer cancel()
-	_ = g.await(ctx, c.RemotePeer(), func() bool { return c.IsClosed() || g.hasSlot(c) || g.exchange(c).referred })
+	g.admitsInTime(ctx, c.RemotePeer(), func() bool { return c.IsClosed() || g.hasSlot(c) || g.exchange(c).referred })
 }
 
 // addReader makes the peer on c a reader, if there is room.
@@ -122,8 +123,8 @@ func (g topicPolicy) Reads(p peer.ID, topic string) bool {
 	return g.slot(p) != nil && g.serverOf(topic) != nil
 }
 
-// Subscribed accepts a plain subscriber. A peer that requests the access list must use the feed stream instead, because
-// it may be a member of which this node has not heard yet.
+// Subscribed accepts a plain subscriber. A peer that requests the access list must use the feed stream instead,
+// because it may be a member of which this node has not heard yet.
 func (g topicPolicy) Subscribed(c network.Conn, topic string) {
 	if r := g.serverOf(topic); r != nil && !c.IsClosed() && g.exchange(c).requests == 0 {
 		r.addReader(c, false)
@@ -144,3 +145,9 @@ func (g topicPolicy) Forwards(rumor []byte) bool {
 }
 
 func (g topicPolicy) Throttles(p peer.ID) bool { return g.ownsHost.Load() && !g.Admits(p) }
+
+func (g topicPolicy) Pause(p peer.ID, d time.Duration) {
+	ctx, cancel := context.WithTimeout(context.Background(), d)
+	defer cancel()
+	g.admitsInTime(ctx, p, func() bool { return false }) // a grant ends it, and so does the end of the replica
+}

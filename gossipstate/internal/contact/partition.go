@@ -71,7 +71,9 @@ func (p *partition) synced(peer wire.ID, theirs State, first bool) {
 // wire.Members so far.
 func (p *partition) update(v *View, own State) (silent []wire.ID) {
 	alive, expected := 0, 0
-	hasNeighbour := slices.ContainsFunc(v.Members, func(m Member) bool { return m.Status == liveness.Alive && m.Neighbour })
+	hasNeighbour := slices.ContainsFunc(v.Members, func(m Member) bool {
+		return m.Status == liveness.Alive && m.Neighbour
+	})
 	writesOff := own == Current || (v.Open && hasNeighbour)
 	p.dead = nil
 	for i := range v.Members {

@@ -93,7 +93,8 @@ func (h *Holder) CheckWrite(topic string, mutations []gossipstate.Mutation) erro
 		if a.list.ReadOnly(a.self) && !allowedReadOnly(topic, &mutations[i]) {
 			return &ForbiddenError{Key: key, ReadOnly: true, Reader: h.Reads()}
 		}
-		if removes := mutations[i].Delete || mutations[i].Withdraw; !removes && public.Excludes(key) && a.list.Publishes(topic) {
+		removes := mutations[i].Delete || mutations[i].Withdraw
+		if !removes && public.Excludes(key) && a.list.Publishes(topic) {
 			return &ForbiddenError{Key: key, Published: true}
 		}
 		if mutations[i].Withdraw || !gossipstate.Shared(topic, key) || a.list.Writers().Allow(a.self, key) {

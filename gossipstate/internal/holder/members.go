@@ -103,7 +103,7 @@ func (h *Holder) MembershipVersion() uint64 {
 // by the access list.
 func (h *Holder) IsMember(owner gossipstate.ID) bool {
 	if h.Reads() && owner != h.Self {
-		return h.access.list.Member(owner)
+		return h.access.list != nil && h.access.list.Member(owner) // there is no list while the store is loaded
 	}
 	_, _, held := h.Members().State.Digest(owner)
 	return held

@@ -20,7 +20,7 @@ func (e *Engine) Discard(name string, owner wire.ID, now time.Time) {
 
 // knownMembers returns the owners on members or, for a reader, the other members on the access list.
 func (e *Engine) knownMembers() (ids []wire.ID) {
-	if !e.reader {
+	if !e.reader || e.access == nil {
 		for _, item := range e.members.state.Items() {
 			ids = append(ids, item.Owner)
 		}

@@ -2,8 +2,9 @@ package public
 
 // This file holds the public list: the part of an authority's access list that readers need to verify writers.
 //
-// The authority's copy on members also has its tags, invites and log, and can be verified only as a whole. It therefore signs a
-// second digest, the seal, over the public entries alone, and keeps it in that copy. Any member can rebuild the list from there.
+// The authority's copy on members also has its tags, invites and log, and can be verified only as a whole. It
+// therefore signs a second digest, the seal, over the public entries alone, and keeps it in that copy. Any member can
+// rebuild the list from there.
 
 import (
 	"bytes"
@@ -24,7 +25,8 @@ var publicRules = []string{
 	"access/revoked/", "access/dropped/", "access/compact", retired,
 }
 
-// Domain returns the domain of seals. Its topic is not a valid name, so a seal never verifies as the digest of a topic.
+// Domain returns the domain of seals. Its topic is not a valid name, so a seal never verifies as the digest of a
+// topic.
 func Domain(network string) wire.Domain { return wire.Domain{Network: network, Topic: ".access"} }
 
 func publicEntries(members *gossipstate.State, authority wire.ID) (entries []wire.Entry) {
@@ -41,7 +43,8 @@ func publicEntries(members *gossipstate.State, authority wire.ID) (entries []wir
 	return entries
 }
 
-// List returns an authority's public entries under its latest seal, unverified. The digest is zero if there is no seal.
+// List returns an authority's public entries under its latest seal, unverified. The digest is zero if there is no
+// seal.
 func List(members *gossipstate.State, authority wire.ID) (list wire.Update) {
 	if r := members.GetOwned(authority, SealKey); r.Live() {
 		list, _ = wire.UnmarshalUpdate(r.Entry.Value) // a malformed seal counts as none

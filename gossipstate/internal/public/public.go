@@ -1,4 +1,5 @@
-// Package public decides what a reader may see. A reader is a peer that follows a published topic without being a member.
+// Package public decides what a reader may see. A reader is a peer that follows a published topic without being a
+// member.
 //
 // The package is pure: it has no goroutines, clock or I/O.
 package public
@@ -13,7 +14,8 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// publicLayers are the only layers that a published topic may hold: its events, and the notes of release 0.4 on its keys.
+// publicLayers are the only layers that a published topic may hold: its events, and the notes of release 0.4 on its
+// keys.
 var publicLayers = []string{broadcast.Prefix, gossipstate.LayerPrefix + "handover/"}
 
 // Excludes reports whether key belongs to a job, a service, a lock or any other layer that is not known to be public.

@@ -64,7 +64,9 @@ const (
 // manager trims them, it allows twice as many inbound connections and three times as many in total. A malicious connection
 // costs 0.4 MiB (measured with 100). libp2p's default limits instead scale with the machine's memory. Refusals are counted
 // in c.
-func NewResourceManager(maxPeers int, c *Refusals, readers Readers, allowances ...Allowance) (network.ResourceManager, error) {
+func NewResourceManager(
+	maxPeers int, c *Refusals, readers Readers, allowances ...Allowance,
+) (network.ResourceManager, error) {
 	for _, a := range allowances {
 		maxPeers += a.Connections / 2
 	}

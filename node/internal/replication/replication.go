@@ -180,7 +180,7 @@ var replicaMetrics = map[string][3]string{
 	replica.CountTransition:  {"p2pnode_member_transitions_total", "to", "Changes of a member's status."},
 	replica.CountStoreFailed: {"p2pnode_storage_errors_total", "state", "Writes to the state store that failed."},
 
-	replica.CountReaders:     {"p2pnode_reader_events_total", "event", "Readers accepted, and what their limits have refused."},
+	replica.CountReaders:     {"p2pnode_reader_events_total", "event", "Readers accepted, and refusals by limit."},
 	replica.CountReaderBytes: {"p2pnode_reader_bytes_total", "direction", "Bytes of syncs and rumors for readers."},
 
 	replica.CountKeep:         {"p2pnode_state_kept_total", "event", "Entries written to adopt the shared keys of dead or departed members."},

@@ -32,12 +32,17 @@ func IsPubsub(id protocol.ID) bool {
 
 // Limits on the RPCs of a throttled peer, which needs only subscriptions and control messages. Guesses.
 const (
-	maxThrottledRPC = 16 << 10 // bytes; larger ones are skipped
-	throttledRate   = 64 << 10 // bytes per second
-	throttledCost   = 4 << 10  // bytes added to each RPC
+	maxThrottledRPC = 16 << 10  // bytes; larger ones are skipped
+	maxSkippedRPC   = 128 << 10 // bytes; larger ones end the stream
+	throttledRate   = 64 << 10  // bytes per second
+	throttledCost   = 4 << 10   // bytes added to each RPC
+
+	// headStart delays each RPC to such a peer. A message wakes the writers of hundreds of them at once, and the other
+	// peers would wait for the CPU behind those.
+	headStart = time.Millisecond
 )
 
-// Policy decides what passes. Its methods are called concurrently, and must not block.
+// Policy decides what passes. Its methods are called concurrently, and only Pause may block.
 type Policy interface {
 	// TakesPart reports whether p may send and receive everything of a topic.
 	TakesPart(p peer.ID, topic string) bool
@@ -48,6 +53,8 @@ type Policy interface {
 	Forwards(data []byte) bool
 	// Throttles reports whether all RPCs of p are limited in size and rate.
 	Throttles(p peer.ID) bool
+	// Pause delays such a peer for up to d.
+	Pause(p peer.ID, d time.Duration)
 }
 
 // Gate filters the streams of a pubsub. It is safe for concurrent use.
@@ -97,7 +104,9 @@ func (g *Gate) close(f *filter) {
 
 // Outbound wraps a stream that pubsub writes. The peer receives nothing of a topic that it may not use.
 func (g *Gate) Outbound(s network.Stream) network.Stream {
-	g.RefreshPeer(s.Conn().RemotePeer()) // pubsub erases a peer's subscriptions when its previous stream ends
+	if p := s.Conn().RemotePeer(); g.policy.Throttles(p) {
+		g.RefreshPeer(p) // pubsub erases a peer's subscriptions when its previous stream ends
+	}
 	return &outbound{Stream: s, filter: g.open(s, false, func(b []byte) (int, error) {
 		_ = s.SetWriteDeadline(time.Now().Add(writeTimeout)) // a broken stream fails the write too
 		return s.Write(b)
@@ -111,6 +120,9 @@ type outbound struct {
 }
 
 func (s *outbound) Write(b []byte) (int, error) {
+	if s.filter.gate.policy.Throttles(s.filter.peer) {
+		s.filter.gate.policy.Pause(s.filter.peer, headStart)
+	}
 	rest := b
 	if len(s.partial) > 0 {
 		rest = append(s.partial, b...)
@@ -146,12 +158,10 @@ func (g *Gate) Inbound(handler network.StreamHandler) network.StreamHandler {
 		defer r.Close()
 		f := g.open(s, true, w.Write)
 		defer g.close(f)
-		done := make(chan struct{})
-		defer close(done)
 		go func() {
 			var err error
 			for in := bufio.NewReader(s); err == nil; {
-				err = f.receive(in, w, done)
+				err = f.receive(in, w)
 			}
 			w.CloseWithError(err)
 		}()
@@ -168,20 +178,16 @@ func (s *inbound) Read(b []byte) (int, error) { return s.filtered.Read(b) }
 
 // receive reads one RPC and forwards it. Only pubsub knows the application's size limit, so a large RPC is copied to
 // unfiltered without being held in memory.
-func (f *filter) receive(in *bufio.Reader, unfiltered io.Writer, done <-chan struct{}) error {
+func (f *filter) receive(in *bufio.Reader, unfiltered io.Writer) error {
 	size, err := binary.ReadUvarint(in)
 	if err != nil {
 		return err
 	}
 	if f.gate.policy.Throttles(f.peer) {
-		if size > pubsub.DefaultMaxMessageSize {
+		if size > maxSkippedRPC {
 			return msgio.ErrMsgTooLarge
 		}
-		select {
-		case <-time.After(time.Duration(size+throttledCost) * time.Second / throttledRate):
-		case <-done:
-			return io.ErrClosedPipe
-		}
+		f.gate.policy.Pause(f.peer, time.Duration(size+throttledCost)*time.Second/throttledRate)
 		if size > maxThrottledRPC {
 			_, err = in.Discard(int(size))
 			return err
