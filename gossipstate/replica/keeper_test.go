@@ -82,6 +82,7 @@ func TestAKeyThatNobodyAdoptsIsAtRiskAndGoesWithItsCause(t *testing.T) {
 		n.set(t, "db/url", "first")
 		within(t, 5*time.Second, "the writer has it", func() bool { return writer.get(t, "db/url") == "first" })
 		writer.set(t, "db/url", "second")
+		n.withdrawFor("db/url", "second")
 		for i := range removalLogBurst + 4 {
 			writer.set(t, fmt.Sprint("more/", i), "x")
 		}

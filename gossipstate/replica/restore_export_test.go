@@ -155,7 +155,7 @@ func TestAdoptionRestoresAValueOverTheWithdrawalOfTheOneItReplaced(t *testing.T)
 		within(t, 5*time.Second, "both agree", func() bool { return c.equal(a, b) })
 		b.set(t, "color", "red")
 		backup := b.export(t, ExportOptions{}) // before a withdraws its value
-		time.Sleep(2 * time.Minute)
+		a.withdrawFor("color", "red")
 		b.kill()
 		a.inLoop(t, func(tb *loop) { forgetNow(tb, b.self) })
 		require.Empty(t, a.get(t, "color"))

@@ -11,6 +11,13 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
+// withdrawFor gives up n's value once its successor has arrived. In an open network, only a node that needs the quota
+// or runs an older release does that.
+func (n *node) withdrawFor(key, successor string) {
+	n.comesToShow(key, successor)
+	n.force("main", gossipstate.Mutation{Key: key, Withdraw: true})
+}
+
 func TestVanishedVisitorsLeaveTheServersTheirKeysAndTheirContact(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t)
