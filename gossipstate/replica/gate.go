@@ -34,11 +34,16 @@ type Gate struct {
 	roots    []gossipstate.ID
 	overRate atomic.Int32 // callers of admitOverRate
 
+	undecided atomic.Int32            // callers of awaitReader
+	serving   atomic.Pointer[Replica] // set while the replica serves readers
+	reading   atomic.Pointer[Replica] // set while it is a reader itself
+
 	topics    *topicgate.Gate
 	networks  sync.Map    // the names of the networks whose topics are gated
 	protocols sync.Map    // the protocol.ID of each guarded stream so far
 	hasPubsub atomic.Bool // a pubsub has been created on a guarded host
 	ownsHost  atomic.Bool // see Config.OwnsHost
+	stopped   atomic.Bool // the replica has ended, so no further peer will be admitted
 
 	mu          sync.Mutex
 	list        *gossipstate.Access
@@ -53,6 +58,7 @@ type exchangeState struct {
 	requests int       // how often the peer has requested the list
 	since    time.Time // when that count began
 	invited  bool      // see Gate.Invited
+	referred bool      // the peer is a reader that has been sent to other members
 
 	versions *atomic.Pointer[[]wire.Want] // see Gate.peerVersions
 }
@@ -70,7 +76,7 @@ func NewGate(authorities ...peer.ID) (*Gate, error) {
 		}
 		g.roots = append(g.roots, id)
 	}
-	g.topics = topicgate.New(namePrefix, g.allowsTopic)
+	g.topics = topicgate.New(namePrefix, topicPolicy{g})
 	g.list = gossipstate.New(gossipstate.Config{}).Access(g.roots)
 	return g, nil
 }
@@ -114,6 +120,14 @@ func (g *Gate) set(list *gossipstate.Access) {
 	clear(g.deniedUntil)
 	g.broadcast()
 	g.topics.Refresh()
+}
+
+// stop ends all waits for admission.
+func (g *Gate) stop() {
+	g.stopped.Store(true)
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.broadcast()
 }
 
 // deny records that the non-member p was refused, so that its connections are closed at once for listRetry. A node that holds
@@ -189,20 +203,31 @@ func (g *Gate) prune() {
 
 // await returns nil as soon as p is admitted. It returns ErrNotAdmitted when giveUp returns true or ctx ends.
 func (g *Gate) await(ctx context.Context, p peer.ID, giveUp func() bool) error {
+	switch {
+	case g.admitsInTime(ctx, p, giveUp):
+		return nil
+	case ctx.Err() != nil:
+		return fmt.Errorf("%w: %s: %w", ErrNotAdmitted, p, ctx.Err())
+	}
+	return fmt.Errorf("%w: %s", ErrNotAdmitted, p)
+}
+
+// admitsInTime is await without the cost of an error.
+func (g *Gate) admitsInTime(ctx context.Context, p peer.ID, giveUp func() bool) bool {
 	for {
 		g.mu.Lock()
 		changed := g.changed
 		g.mu.Unlock()
 		switch {
 		case g.Admits(p):
-			return nil
-		case giveUp():
-			return fmt.Errorf("%w: %s", ErrNotAdmitted, p)
+			return true
+		case giveUp(), g.stopped.Load():
+			return false
 		}
 		select {
 		case <-changed:
 		case <-ctx.Done():
-			return fmt.Errorf("%w: %s: %w", ErrNotAdmitted, p, ctx.Err())
+			return false
 		}
 	}
 }
