@@ -59,7 +59,7 @@ func TestPushesRestOnlyWhileLinksQueueAndManyOwnersWrite(t *testing.T) {
 	require.Zero(t, p.PushRest(time.Second, p.now))
 	p.others(31, 100, time.Second)
 	require.Zero(t, p.PushRest(0, p.now))
-	require.InEpsilon(t, MaxPushRest, p.PushRest(time.Hour, p.now), 0.5)
+	require.InEpsilon(t, MaxRest, p.PushRest(time.Hour, p.now), 0.5)
 }
 
 func TestOnlyVersionsSinceAnOwnerBecameActiveAreRecent(t *testing.T) {
@@ -75,6 +75,15 @@ func TestOnlyVersionsSinceAnOwnerBecameActiveAreRecent(t *testing.T) {
 	require.True(t, p.IsRecent(p.digest(1)))
 }
 
+func TestMessagesThatTheFirstSyncOfAnOwnerHasOvertakenAreRecent(t *testing.T) {
+	p := newPaced()
+	p.versions[1] = 1000
+	p.Observe(&wire.Digest{}, p.digest(1), false, p.now)
+	require.True(t, p.IsRecent(p.digest(1)))
+	p.versions[1] -= maxOvertaken
+	require.False(t, p.IsRecent(p.digest(1)))
+}
+
 func TestCommitsRestOnlyOnASlowNodeAmongManyWriters(t *testing.T) {
 	p := newPaced()
 	for range 5000 {
@@ -82,18 +91,19 @@ func TestCommitsRestOnlyOnASlowNodeAmongManyWriters(t *testing.T) {
 		p.change(0)
 	}
 	p.starve()
-	require.Zero(t, p.CommitRest(time.Millisecond, p.now), "a sequential writer")
+	require.Zero(t, p.CommitRest(time.Millisecond, 0, p.now), "a sequential writer")
 	p.others(31, 100, 5*time.Second)
-	require.Zero(t, p.CommitRest(time.Millisecond, p.now))
+	require.Zero(t, p.CommitRest(time.Millisecond, 0, p.now))
 	p.starve()
 	var rests []time.Duration
 	var sum time.Duration
 	for range 256 {
-		rest := p.CommitRest(time.Millisecond, p.now)
+		rest := p.CommitRest(time.Millisecond, 0, p.now)
 		require.NotContains(t, rests, rest, "equal rests would keep the owners in step")
 		rests, sum = append(rests, rest), sum+rest
 	}
-	require.InEpsilon(t, MaxCommitRest, sum/256, 0.01)
+	require.InEpsilon(t, localFactor*load.Starved, sum/256, 0.01)
+	require.Zero(t, p.PushRest(time.Second, p.now), "no change waits twice")
 }
 
 func TestOnlyABusyNodeOfALargeNetworkLeavesJoinsToSyncs(t *testing.T) {
