@@ -146,7 +146,7 @@ func (m *member) take(message *wire.PushMessage, from wire.ID, now time.Time) {
 	u := updateOf(message)
 	owner := u.Digest.Owner
 	if _, pushed := m.Seen(&u.Digest); pushed {
-		m.Redundant(from, owner.Short())
+		m.Redundant(from, owner.Short(), now)
 		return
 	}
 	m.Take(Message{Owner: owner, From: from, Signed: message}, u, Arrival{Pushed: true, Held: m.held[owner]}, now)
@@ -218,6 +218,7 @@ func TestChangesGoAroundFrozenMembers(t *testing.T) {
 	require.Zero(t, n.behind(0, 32))
 	require.Equal(t, 196, n.updates, "it is a tree again")
 
+	n.run(pruneTakes)
 	for _, m := range n.members {
 		m.routes[n.members[0].id.Short()].pushes = floodEvery
 	}
