@@ -31,6 +31,7 @@ const kuboSettings = `{
 	"Bootstrap": [], "AutoConf": {"Enabled": false}, "AutoTLS": {"Enabled": false}, "HTTPRetrieval": {"Enabled": false},
 	"Discovery": {"MDNS": {"Enabled": false}}, "DNS": {"Resolvers": {}}, "Ipns": {"DelegatedPublishers": []},
 	"Routing": {"Type": "dhtserver", "DelegatedRouters": []}, "Swarm": {"DisableNatPortMap": true},
+	"Pubsub": {"Enabled": true},
 	"Plugins": {"Plugins": {"telemetry": {"Config": {"Mode": "off"}}}}, "Internal": {"Libp2pForceReachability": "public"}
 }`
 
@@ -144,4 +145,27 @@ func TestInviteCarriesAStaticRelayThatRestarts(t *testing.T) {
 	second := n.placed(t, n.start(t, 2, nil, "--invite", token))
 	n.set(first, "color", "teal")
 	n.sees(n.within(soon), second, "color", "teal")
+}
+
+// Kubo drops a message whose sequence number is not above the last one of its author.
+func TestKuboSubscribesToABusyTopicOfAnOpenNetwork(t *testing.T) {
+	t.Parallel()
+	n := upLANOf(t, node.ProfileWAN, 3)
+	p, err := n.l.load()
+	require.NoError(t, err)
+	k := startKubo(t, n.lab)
+	require.NoError(t, k.spawn("swarm", "connect", n.addrs(p, 2)[0]).Wait(), k.output())
+	subscriber := k.spawn("pubsub", "sub", "/p2pnode/"+n.l.network()+"/state/main/1")
+	t.Cleanup(func() { _, _ = subscriber.Process.Kill(), subscriber.Wait() })
+	received := func(value string) bool { return strings.Contains(k.output(), value) }
+	n.poll(n.within(soon), "kubo to subscribe", func() (any, bool) {
+		n.set("n1", "key", "<first>")
+		return nil, received("<first>")
+	})
+	for i := range 60 {
+		value := fmt.Sprintf("<%d>", i)
+		n.set(p.Nodes[i%3].Name, "key", value)
+		n.poll(n.within(soon), "kubo to receive "+value, func() (any, bool) { return nil, received(value) })
+	}
+	require.Positive(t, n.counted("n3", "p2pnode_pushes_total", "event", "handed_over"))
 }

@@ -47,6 +47,12 @@ func (p *process) publish(t *topic) {
 	}
 	r := &rumor{number: p.s.rumors, topic: t.index, author: p.node, data: wire.MarshalUpdate(out.Update), at: p.s.clock}
 	p.s.rumors++
+	if p.s.capture {
+		p.s.captured = append(p.s.captured, r)
+	}
+	if len(r.data) > wire.MaxRumor {
+		p.s.fail("node %d published a rumor of %d bytes", p.node.index, len(r.data))
+	}
 	if out.Push {
 		t.quiet = now.Add(max(out.Rest, t.window.Wait(1, 0, out.MayBurst, now)))
 		p.Push(t.Topic, r.pushed(), out.Update, now)
@@ -54,12 +60,6 @@ func (p *process) publish(t *topic) {
 	}
 	t.quiet = now.Add(t.window.Wait(policy.RumorLoad(out.Update, len(r.data)), 0, out.MayBurst, now))
 	p.s.spread.Published++
-	if p.s.capture {
-		p.s.captured = append(p.s.captured, r)
-	}
-	if len(r.data) > wire.MaxRumor {
-		p.s.fail("node %d published a rumor of %d bytes", p.node.index, len(r.data))
-	}
 	t.seen.add(r.number)
 	p.forward(r, nil, 0)
 }
@@ -108,7 +108,7 @@ func (l *link) deliver(r *rumor, hops int, again bool) {
 	})
 }
 
-// Capture starts recording every published rumor, for Replay.
+// Capture starts recording every published or pushed message, for Replay.
 func (s *Sim) Capture() { s.captured, s.capture = nil, true }
 
 // Replay ends the capture and makes the node, which must be running, resend each captured rumor to all its peers. The rumors keep their

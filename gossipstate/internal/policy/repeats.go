@@ -12,6 +12,10 @@ import (
 // would triple the size of a typical rumor, and a pull repairs the rare loss of one.
 const RepeatFor = 250 * time.Millisecond
 
+// PushRepeatFor replaces RepeatFor in a pushed message. Trees keep the order, but a subscriber that validates a burst
+// concurrently may not, and drops an overtaken message if it checks sequence numbers.
+const PushRepeatFor = PublishEvery / 2
+
 // TrimRepeats removes from the rumor u the versions up to published that were written by oldest. A rumor on members stays whole, because
 // it may be the first that a receiver sees of its owner.
 func TrimRepeats(topic string, u *wire.Update, published wire.Version, oldest time.Time) {

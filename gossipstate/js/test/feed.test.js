@@ -6,6 +6,7 @@ import { once } from 'node:events'
 import { readFile, symlink } from 'node:fs/promises'
 import { delimiter, join } from 'node:path'
 import { test } from 'node:test'
+import { multiaddr } from '@multiformats/multiaddr'
 import { skip, startBrowser } from './chromium.js'
 import {
   binary, cleanups, collect, DEADLINE, environment, eventually, packageDir, run, scratch, startLibp2p,
@@ -47,6 +48,21 @@ test('Publish a feed', async (t) => {
   const authority = await sh('p2pnode --home a id'), tcp = await sh('p2pnode --home b id --addrs | grep -v /ws/')
   const options = { topic: 'prices', authorities: [authority], peers: [tcp], timeout: DEADLINE }
   const state = await follow(await startLibp2p(defer), { ...options, interval: 2 * DEADLINE })
+
+  await t.test('a plain subscriber gets every change while the topic is busy', async (t) => {
+    const libp2p = await startLibp2p(cleanups(t)), { pubsub } = libp2p.services
+    let received = ''
+    pubsub.addEventListener('message', ({ detail }) => { received += Buffer.from(detail.data).toString('latin1') })
+    pubsub.subscribe('/p2pnode/main/state/prices/1')
+    await libp2p.dial(multiaddr(tcp))
+    await eventually(async () => {
+      await sh('p2pnode --home a state set busy/first subscribed --topic prices')
+      assert.match(received, /subscribed/)
+    })
+    const numbers = Array.from({ length: 30 }, (_, i) => i)
+    await sh(`for i in ${numbers.join(' ')}; do p2pnode --home a state set busy/$i "<$i>" --topic prices; done`)
+    await eventually(() => assert.deepEqual(numbers.filter((i) => !received.includes(`<${i}>`)), []))
+  })
 
   await t.test('a browser reads it', { skip }, async () => {
     const [setup] = await blocksOf('javascript.md', 'js'), [script] = await blocksOf('feed.md', 'js')
