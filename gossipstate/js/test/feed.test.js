@@ -49,8 +49,8 @@ test('Publish a feed', async (t) => {
   const options = { topic: 'prices', authorities: [authority], peers: [tcp], timeout: DEADLINE }
   const state = await follow(await startLibp2p(defer), { ...options, interval: 2 * DEADLINE })
 
-  await t.test('a plain subscriber gets every change while the topic is busy', async (t) => {
-    const libp2p = await startLibp2p(cleanups(t)), { pubsub } = libp2p.services
+  await t.test('a plain subscriber gets every change while the topic is busy', async (subtest) => {
+    const libp2p = await startLibp2p(cleanups(subtest)), { pubsub } = libp2p.services
     let received = ''
     pubsub.addEventListener('message', ({ detail }) => { received += Buffer.from(detail.data).toString('latin1') })
     pubsub.subscribe('/p2pnode/main/state/prices/1')
