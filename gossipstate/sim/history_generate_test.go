@@ -67,6 +67,9 @@ func (set family) has(f family) bool { return set&f == f }
 
 // runSeed generates and runs the history of a seed. prepare may be nil.
 func runSeed(seed uint64, prepare func(*fleet)) historyResult {
+	if seed >= firstDenseSeed {
+		return runDenseSeed(seed, prepare)
+	}
 	rng := rand.New(rand.NewPCG(seed, 0))
 	families := familiesOf(seed)
 	g := generator{startRun(drawSetup(seed, families, rng), prepare), rand.New(rand.NewPCG(seed, 1)), families}
@@ -120,8 +123,9 @@ func drawWait(rng *rand.Rand) time.Duration {
 	}
 }
 
-func (g *generator) drawOperation() operation {
-	kind := g.drawKind()
+func (g *generator) drawOperation() operation { return g.drawArguments(g.drawKind()) }
+
+func (g *generator) drawArguments(kind operationKind) operation {
 	n := g.machines[g.rng.IntN(len(g.machines))]
 	o := operation{name: kind.name, nodes: []int{n.index}}
 	if kind.draw != nil {
