@@ -29,6 +29,12 @@ type tombstoneLimiter interface {
 	TombstoneLimit(oldest *Entry, usual int) int
 }
 
+// clockKeeper is a Guard that knows of entries which have left the State but not yet the store.
+type clockKeeper interface {
+	// StoredClock returns their highest clock under key, or 0.
+	StoredClock(key string) Clock
+}
+
 // topRank is the highest Guard.TombstoneRank at which a tombstone can be dropped.
 const topRank = 2
 

@@ -249,6 +249,9 @@ func (s *State) replacedBy(key string, mine Record, version Version) (winner Rec
 			winner = r
 		}
 	}
+	if guard, ok := s.merged.guard.(clockKeeper); ok {
+		highest = max(highest, guard.StoredClock(key))
+	}
 	changed := mine.Entry != nil && mine.Entry.Version == version
 	if pin, pinned := s.merged.pins.Get(key); pinned && !changed {
 		winner = pin

@@ -34,7 +34,7 @@ func (h *Holder) newLifetime() *lifetime.Engine {
 		Self: h.Self, Trusted: h.cfg.KeepsKeys, Follower: h.cfg.Follower,
 		Keep: h.cfg.Keep, KeepAfter: h.cfg.KeepAfter, ForgetAfter: h.cfg.Liveness.ForgetAfter, TombstoneTTL: h.cfg.TombstoneTTL,
 	}, lifetime.Node{
-		Self: &h.Me.Self, Table: h.Live, Peer: h.LifetimePeer,
+		Self: &h.Me.Self, Table: h.Live, Peer: h.LifetimePeer, Linked: h.syncPeers,
 		Lacks: func(member wire.ID, topic string) bool { return h.Holding(member, topic) == Lacks },
 		Space: func(topic string) lifetime.Space {
 			tt := h.topics[topic]
@@ -48,6 +48,15 @@ func (h *Holder) newLifetime() *lifetime.Engine {
 		Wall:   func(time.Time) time.Time { return h.env.Clock().Agreed },
 		Clock:  h.env.Clock,
 	}, h.rng)
+}
+
+func (h *Holder) syncPeers() (ids []wire.ID) {
+	for _, p := range h.Peers {
+		if p.TakesSyncs {
+			ids = append(ids, p.Owner)
+		}
+	}
+	return ids
 }
 
 // startLifetime follows the loading of the store.

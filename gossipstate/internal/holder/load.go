@@ -28,6 +28,12 @@ func (h *Holder) load() error {
 	if h.Me.Generation, err = h.cfg.Store.NextGeneration(wall, low); err != nil {
 		return fmt.Errorf("taking a generation: %w", err)
 	}
+	if clockIsBehind := int64(h.Me.Generation>>16) > wall.Unix(); clockIsBehind {
+		// Two starts from one snapshot must not take equal or adjacent generations, which look like a duplicate identity.
+		if err := h.raiseGeneration(h.Me.Generation + gossipstate.Generation(low)); err != nil {
+			return err
+		}
+	}
 	if err := h.LoadNotes(append([]string{""}, h.names...)...); err != nil {
 		return err
 	}

@@ -19,10 +19,6 @@ import (
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
-// This file is the owner's side of recovery. A node that started on an older, empty or damaged store learns from a peer's want that
-// the peer holds a state which its own does not include. It then sends that peer nothing of its own, fetches the peer's copy, merges
-// it and signs the result. recovery_peer.go is the peer's side.
-
 const (
 	// maxFetches is how many peers are asked for a lost state at one time. As a rule they all hold the same one. Guess.
 	maxFetches = 4

@@ -146,7 +146,7 @@ func (t *topic) adoptOrphans() []gossipstate.Mutation {
 	for _, p := range t.orphans() {
 		key, age := p.Entry.Key, t.now.Sub(p.since)
 		awaitsReview := t.horizon.others && t.reviews.latest.Before(p.since) && age <= t.settleTime()
-		if awaitsReview || !t.mayWrite(key) {
+		if awaitsReview || p.hasDispute() || !t.mayWrite(key) {
 			continue
 		}
 		g := group{owner: p.Owner}

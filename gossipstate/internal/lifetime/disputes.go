@@ -6,6 +6,7 @@ import (
 
 	"github.com/p2pnode/p2pnode/gossipstate"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
+	"github.com/p2pnode/p2pnode/gossipstate/liveness"
 	"github.com/p2pnode/p2pnode/gossipstate/wire"
 )
 
@@ -15,20 +16,35 @@ import (
 
 // dispute names a write to which a pin does not yield. The zero value names none.
 type dispute struct {
-	write writeID
-	judge wire.ID // the node that knows whether the write is obsolete; zero if it has been raised
+	write  writeID
+	ground ground
+	judges []wire.ID // of an unchecked write: the peers that have yet to report that they hold it too
 }
 
-// supply is a transfer from a peer with which this node has not completed a sync since.
-type supply struct {
-	peer wire.ID
-	at   time.Time
-}
+// ground is the reason for a dispute.
+type ground uint8
 
-func (p pin) hasDispute() bool { return p.dispute != dispute{} }
+const (
+	ownObsolete ground = iota + 1 // this node has recovered the write, and withdraws it
+	raised                        // the write had been overwritten before its clock was raised
+	unchecked                     // it is older than the pin, and a peer may know that it is obsolete
+)
+
+func (p pin) hasDispute() bool { return p.dispute.ground != 0 }
 
 func (p pin) disputes(r gossipstate.Record) bool {
-	return p.hasDispute() && r.Entry != nil && idOf(r) == p.dispute.write
+	switch {
+	case !p.hasDispute(), r.Entry == nil:
+		return false
+	case p.dispute.ground == unchecked:
+		return beatsNewer(r, p.Record)
+	}
+	return idOf(r) == p.dispute.write
+}
+
+// beatsNewer reports whether r would replace shown although it was written earlier.
+func beatsNewer(r, shown gossipstate.Record) bool {
+	return shown.Entry != nil && isNewer(shown, r) && succeeds(r, shown)
 }
 
 // Arriving reports an admitted update, before it is applied.
@@ -44,14 +60,20 @@ func (e *Engine) Arriving(name string, u *wire.Update, a Arrival, now time.Time)
 	}
 	for i := range u.Entries {
 		r := gossipstate.Record{Owner: owner, Entry: &u.Entries[i]}
-		if u.Digest.Lineage != held.Lineage && t.isRaised(r) {
-			t.pinAgainst(r, wire.ID{})
-		} else if judge, disputed := t.judgeOf(r, a.From); disputed {
-			t.pinAgainst(r, judge)
+		switch {
+		case !gossipstate.Shared(t.name, r.Entry.Key), !t.permits(r.Owner, r.Entry.Key):
+		case u.Digest.Lineage != held.Lineage && t.isRaised(r):
+			t.pinAgainst(r, dispute{ground: raised})
+		case t.isOwnObsolete(r):
+			t.pinAgainst(r, dispute{ground: ownObsolete})
+		default:
+			if judges := t.judgesOf(r, a.From); len(judges) > 0 {
+				t.pinAgainst(r, dispute{ground: unchecked, judges: judges})
+			}
 		}
 	}
-	if !a.Rumor && e.node.Peer(a.From).Reviews {
-		put(&t.supplies, owner, supply{a.From, now})
+	if !a.Rumor {
+		put(&t.fetched, owner, now)
 	}
 }
 
@@ -59,23 +81,23 @@ func (e *Engine) Arriving(name string, u *wire.Update, a Arrival, now time.Time)
 func (t *topic) isRaised(r gossipstate.Record) bool {
 	before := t.state.GetOwned(r.Owner, r.Entry.Key)
 	switch {
-	case !before.Live(), !r.Live(), !gossipstate.Shared(t.name, r.Entry.Key):
+	case !before.Live(), !r.Live():
 		return false
 	case before.Entry.Written != r.Entry.Written, before.Entry.Clock >= r.Entry.Clock:
 		return false
 	}
 	shown := t.state.Get(r.Entry.Key)
-	return shown.Entry != nil && isNewer(shown, r) && succeeds(shown, before) && succeeds(r, shown)
+	return beatsNewer(r, shown) && succeeds(shown, before)
 }
 
 // raiseOwn signs the writes of this node again that a raised value would beat.
 func (t *topic) raiseOwn() (mutations []gossipstate.Mutation) {
 	for _, p := range t.pinsWhere(pin.hasDispute) {
-		if p.dispute.judge != (wire.ID{}) || p.Owner != t.cfg.Self || !t.mayWrite(p.Entry.Key) {
+		if p.dispute.ground != raised || p.Owner != t.cfg.Self || !t.mayWrite(p.Entry.Key) {
 			continue
 		}
-		for _, raised := range t.disputed(p) {
-			m := backupRewrite(p.Entry, raised.Entry.Clock+1)
+		for _, r := range t.disputed(p) {
+			m := backupRewrite(p.Entry, r.Entry.Clock+1)
 			m.Delete = !p.Live()
 			mutations = append(mutations, m)
 		}
@@ -83,32 +105,43 @@ func (t *topic) raiseOwn() (mutations []gossipstate.Mutation) {
 	return mutations
 }
 
-func (t *topic) judgeOf(r gossipstate.Record, sender wire.ID) (judge wire.ID, disputed bool) {
-	if !gossipstate.Shared(t.name, r.Entry.Key) || !t.permits(r.Owner, r.Entry.Key) {
-		return judge, false
+func (t *topic) isOwnObsolete(r gossipstate.Record) bool {
+	if r.Owner != t.cfg.Self {
+		return false
 	}
-	if r.Owner == t.cfg.Self {
-		w := sourced{Record: r}
-		if source := writeOf(r).Source(); source.Owner != t.cfg.Self { // a damaged store can lack writes that its digest covers
-			w.source = source
-		}
-		if t.isObsolete(&w) {
-			return t.cfg.Self, true
-		}
+	w := sourced{Record: r}
+	if source := writeOf(r).Source(); source.Owner != t.cfg.Self { // a damaged store can lack writes that its digest covers
+		w.source = source
 	}
-	if len(t.supplies) == 0 || t.now.Sub(t.writtenAt(r.Entry)) < adoptStep {
-		return judge, false
-	}
-	// The key may have been created again after r was dropped. The peer that has sent the new value would know.
-	shown := t.state.Get(r.Entry.Key)
-	s, pending := t.supplies[shown.Owner]
-	if !pending || s.peer == sender || shown.Owner == r.Owner {
-		return judge, false
-	}
-	return s.peer, isNewer(shown, r) && succeeds(r, shown)
+	return t.isObsolete(&w)
 }
 
-func (t *topic) pinAgainst(r gossipstate.Record, judge wire.ID) {
+// judgesOf returns the peers to ask before r may replace a newer write that this node has only just fetched. That write may
+// have created the key again after r was dropped. Its owner would know, and so would any peer that has been in touch.
+func (t *topic) judgesOf(r gossipstate.Record, sender wire.ID) []wire.ID {
+	if len(t.fetched) == 0 || t.now.Sub(t.writtenAt(r.Entry)) < adoptStep {
+		return nil
+	}
+	shown := t.state.Get(r.Entry.Key)
+	switch {
+	case !beatsNewer(r, shown), t.fetched[shown.Owner].IsZero():
+		return nil
+	case shown.Owner == sender, shown.Owner == r.Owner, writeOf(shown).Ending() == origin.Freed:
+		return nil
+	}
+	return slices.DeleteFunc(append(t.node.Linked(), shown.Owner), func(id wire.ID) bool {
+		return id == sender || !t.canJudge(id)
+	})
+}
+
+func (t *topic) canJudge(id wire.ID) bool {
+	if id == t.cfg.Self || !t.node.Peer(id).Reviews || t.node.Lacks(id, t.name) {
+		return false
+	}
+	return t.cfg.Follower || t.node.Table.Status(id) == liveness.Alive
+}
+
+func (t *topic) pinAgainst(r gossipstate.Record, against dispute) {
 	p, pinned := t.pins.byKey[r.Entry.Key]
 	if !pinned {
 		shown := t.state.Get(r.Entry.Key)
@@ -119,7 +152,8 @@ func (t *topic) pinAgainst(r gossipstate.Record, judge wire.ID) {
 		p = t.newPin(shown, replaced, &d)
 		p.kind = replaced
 	}
-	p.dispute, p.since = dispute{idOf(r), judge}, t.now
+	against.write = idOf(r)
+	p.dispute, p.since = against, t.now
 	t.setPin(p, Synced)
 	t.hurryReview()
 }
@@ -134,16 +168,27 @@ func (t *topic) disputed(p pin) []gossipstate.Record {
 // pursueDispute has this node withdraw its own obsolete write, and gives up on other nodes that do not act.
 func (t *topic) pursueDispute(p pin) {
 	switch mine := t.state.GetOwned(t.cfg.Self, p.Entry.Key); {
-	case p.dispute.judge == t.cfg.Self && slices.Contains(t.disputed(p), mine):
+	case p.dispute.ground == ownObsolete && slices.Contains(t.disputed(p), mine):
 		if !slices.Contains(t.objected[mine.Owner], mine) {
 			put(&t.objected, mine.Owner, append(t.objected[mine.Owner], mine))
 		}
 	case t.now.Sub(p.since) > t.settleTime():
 		t.endDispute(p)
+	case p.dispute.ground == unchecked && t.now.Sub(p.since) > adoptStep:
+		linked := t.node.Linked()
+		t.dismissJudges(p, func(id wire.ID) bool { return !slices.Contains(linked, id) || !t.canJudge(id) })
 	}
 }
 
-// confirmDisputed ends the disputes about the writes that their judge holds too.
+// dismissJudges stops waiting for some judges, and ends the dispute if none is left.
+func (t *topic) dismissJudges(p pin, done func(wire.ID) bool) {
+	p.dispute.judges = slices.DeleteFunc(p.dispute.judges, done)
+	if t.pins.byKey[p.Entry.Key] = p; len(p.dispute.judges) == 0 {
+		t.endDispute(p)
+	}
+}
+
+// confirmDisputed records which unchecked writes a peer holds too. The report of the pin's owner is enough by itself.
 func (t *topic) confirmDisputed(judge wire.ID, report *Report) {
 	holds := func(r gossipstate.Record) bool {
 		held, _ := t.state.Item(r.Owner)
@@ -152,8 +197,8 @@ func (t *topic) confirmDisputed(judge wire.ID, report *Report) {
 		})
 	}
 	for _, p := range t.pinsWhere(pin.hasDispute) {
-		if p.dispute.judge == judge && slices.ContainsFunc(t.disputed(p), holds) {
-			t.endDispute(p)
+		if p.dispute.ground == unchecked && slices.ContainsFunc(t.disputed(p), holds) {
+			t.dismissJudges(p, func(id wire.ID) bool { return id == judge || judge == p.Owner })
 		}
 	}
 }
@@ -163,9 +208,4 @@ func (t *topic) endDispute(p pin) {
 	if t.pins.byKey[p.Entry.Key] = p; t.hasSuccessor(p) {
 		t.unpin(p, Synced)
 	}
-}
-
-// endSupplies forgets the transfers from a peer whose evidence this node now has, and old ones.
-func (t *topic) endSupplies(peer wire.ID) {
-	prune(&t.supplies, func(_ wire.ID, s supply) bool { return s.peer == peer || t.now.Sub(s.at) > t.settleTime() })
 }

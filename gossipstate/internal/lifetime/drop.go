@@ -56,7 +56,7 @@ func (e *Engine) AccessChanged(list *gossipstate.Access, now time.Time) {
 	for _, t := range e.sorted {
 		if !t.ruled { // what the rules hide in the store was not readable before
 			t.unguarded(func() { t.emit(t.state.SetWriters(list.Writers()), Access) })
-			t.ruled = list.Held()
+			t.ruled = list.Held() || (!e.started.IsZero() && !t.copies.resumed) // readers then see this node's own writes
 		}
 	}
 	for _, owner := range e.excluded() {

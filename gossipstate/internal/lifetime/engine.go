@@ -29,11 +29,12 @@ type Config struct {
 
 // Node is how an Engine reads its node. None of the functions may call the Engine.
 type Node struct {
-	Self  *policy.Self
-	Table *liveness.Table
-	Peer  func(member wire.ID) Peer
-	Lacks func(member wire.ID, topic string) bool // the member is known not to replicate the topic
-	Space func(topic string) Space
+	Self   *policy.Self
+	Table  *liveness.Table
+	Peer   func(member wire.ID) Peer
+	Lacks  func(member wire.ID, topic string) bool // the member is known not to replicate the topic
+	Linked func() []wire.ID                        // the connected peers that take syncs
+	Space  func(topic string) Space
 	// Spare returns how much memory this node's tombstones and overwritten values may take on a topic, in bytes.
 	Spare func(topic string) int
 
@@ -107,10 +108,11 @@ type topic struct {
 	pins     pins
 	receipts receipts
 	reviews  reviews
-	supplies map[wire.ID]supply // by owner
+	fetched  map[wire.ID]time.Time // when each copy last came in a sync, within settleTime
 	refused  map[wire.ID]*refusedCopy
 	objected map[wire.ID][]gossipstate.Record // held entries to which peers have objected, by owner
 
+	nextForget    time.Time
 	newestDropped time.Time // when the newest tombstone was written that its owner has dropped
 }
 
@@ -204,6 +206,7 @@ func (e *Engine) Tick(now time.Time) {
 	for _, t := range e.sorted {
 		if e.due(&t.pins.nextReview, t.pins.rest()) {
 			t.checkPins()
+			t.forgetRecent()
 		}
 		t.reviewObjections()
 		t.requestReview()
@@ -218,6 +221,16 @@ func (e *Engine) Tick(now time.Time) {
 			e.forget(owner, now, Silent)
 		}
 	}
+}
+
+// forgetRecent releases what a topic remembers only for a while.
+func (t *topic) forgetRecent() {
+	if len(t.fetched)+len(t.own.dropped) == 0 || !t.due(&t.nextForget, policy.MaintainEvery) {
+		return
+	}
+	stored := t.node.Stored()
+	prune(&t.own.dropped, func(_ string, d droppedClock) bool { return d.at.Before(stored) })
+	prune(&t.fetched, func(_ wire.ID, at time.Time) bool { return t.now.Sub(at) > t.settleTime() })
 }
 
 // Busy reports whether the Engine has work that should not wait for a second.

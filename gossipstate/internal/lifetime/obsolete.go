@@ -65,7 +65,7 @@ func (t *topic) stillRefuses(c *refusedCopy) bool {
 
 func (t *topic) obsoleteIn(u *wire.Update) (found []sourced) {
 	owner := u.Digest.Owner
-	history, wasDropped := origin.HistoryOf(&u.Digest), t.receipts.marks[owner] != nil || len(t.receipts.extra) > 0
+	history, wasDropped := origin.HistoryOf(&u.Digest), t.receipts.marks[owner] != nil || len(t.receipts.extra)+len(t.receipts.lastWrites) > 0
 	for i := range u.Entries {
 		e := &u.Entries[i]
 		if isNew := len(e.Ext) == 0 && !wasDropped; isNew || !gossipstate.Shared(t.name, e.Key) {
@@ -117,8 +117,17 @@ func (t *topic) isObsolete(w *sourced) bool {
 	case t.received(w) == noEvidence:
 		return false
 	}
-	id := idOf(w.Record)
-	return !slices.ContainsFunc(t.state.Hidden(key), func(r gossipstate.Record) bool { return r.Live() && idOf(r) == id })
+	return !t.holdsUnshown(w.Record)
+}
+
+// holdsUnshown reports whether a copy has r, and only a write rule or a dispute keeps it from being shown.
+func (t *topic) holdsUnshown(r gossipstate.Record) bool {
+	id := idOf(r)
+	held := slices.DeleteFunc(t.state.Hidden(r.Entry.Key), func(other gossipstate.Record) bool { return !other.Live() })
+	if p := t.pins.byKey[r.Entry.Key]; p.hasDispute() && p.dispute.ground != ownObsolete {
+		held = append(held, t.disputed(p)...)
+	}
+	return slices.ContainsFunc(held, func(other gossipstate.Record) bool { return idOf(other) == id })
 }
 
 // wouldReplace reports whether readers would see r instead of shown. A value ranks above a tombstone that stands for it.

@@ -62,6 +62,7 @@ func (t *topic) Hold(shown, winner gossipstate.Record) gossipstate.Record {
 		t.endPin(key)
 		return gossipstate.Record{}
 	}
+	t.noteYielded(shown, winner)
 	if !shown.Live() && winner.Entry == nil && t.pins.keeps == nil {
 		t.newestDropped = later(t.newestDropped, t.writtenAt(shown.Entry))
 	}
@@ -291,6 +292,8 @@ func (t *topic) checkPins() {
 			t.invalidate(p)
 		case p.hasDispute() && len(t.disputed(p)) > 0:
 			t.pursueDispute(p)
+		case p.hasDispute():
+			t.endDispute(p)
 		case t.hasSuccessor(p):
 			t.unpin(p, Synced)
 		}

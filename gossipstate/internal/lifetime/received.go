@@ -98,12 +98,13 @@ func isNewer(a, b gossipstate.Record) bool { return writeOf(a).Time() > writeOf(
 
 // receipts holds what a node has received, apart from what its copies show.
 type receipts struct {
-	marks     map[wire.ID][]mark
-	count     int                       // of marks
-	sum       uint64                    // of their checksums
-	undecided []writeID                 // sorted; they do not count although a mark or a copy covers them
-	extra     map[writeID]origin.Source // adopted copies that count although none does
-	changed   bool                      // since the last Save
+	marks      map[wire.ID][]mark
+	count      int                       // of marks
+	sum        uint64                    // of their checksums
+	undecided  []writeID                 // sorted; they do not count although a mark or a copy covers them
+	extra      map[writeID]origin.Source // adopted copies that count although none does
+	lastWrites []writeID                 // sorted; see noteLastWrites
+	changed    bool                      // since the last Save
 }
 
 func (r *receipts) add(m mark) {
@@ -192,7 +193,7 @@ func (t *topic) received(w *sourced) evidence {
 	if t.receipts.isUndecided(id) {
 		return noEvidence
 	}
-	if _, extra := t.receipts.extra[id]; extra {
+	if _, extra := t.receipts.extra[id]; extra || t.receipts.precedesLastWrite(id, t.wall()) {
 		return certain
 	}
 	return t.covered(w)

@@ -40,8 +40,9 @@ type storedHandover struct {
 
 type storedGroup struct {
 	Kind    pinKind  `json:"kind"`
-	Entries [][]byte `json:"entries"` // each an owner, followed by the entry in its wire encoding
-	Sources []byte   `json:"sources"` // a row for each entry
+	Entries [][]byte `json:"entries"`        // each an owner, followed by the entry in its wire encoding
+	Sources []byte   `json:"sources"`        // a row for each entry
+	Ended   bool     `json:"ended,omitzero"` // see pins.ended
 
 	// Only release 0.4 writes these. A review settles its pins without them.
 	Source []byte   `json:"source,omitzero"`
@@ -77,6 +78,9 @@ func (e *Engine) Load(name string, read func(record string) ([]byte, error), now
 	}
 	err := errors.Join(errUnverified, errPinned, errReceived, t.copies.Decode(unverified), t.decodePins(pinned))
 	t.loadOwn()
+	if e.cfg.Trusted {
+		t.noteLastWrites()
+	}
 	return err
 }
 
@@ -172,27 +176,35 @@ func (e *Engine) Erase(name string) {
 }
 
 func (t *topic) encodePins() ([]byte, error) {
-	all, gaps := map[string]pin{}, map[wire.ID]wire.Version{}
-	maps.Copy(all, t.pins.ended)
-	maps.Copy(all, t.pins.byKey)
+	ended, gaps := maps.Clone(t.pins.ended), map[wire.ID]wire.Version{}
+	for key := range t.pins.byKey {
+		delete(ended, key)
+	}
 	maps.Copy(gaps, t.reviews.closed)
 	maps.Copy(gaps, t.reviews.gaps)
-	if len(all)+len(gaps) == 0 {
+	if len(t.pins.byKey)+len(ended)+len(gaps) == 0 {
 		return nil, nil
 	}
-	stored := storedPins{Gaps: appendRows(nil, positionsOf(gaps))}
+	return json.Marshal(storedPins{
+		Groups: append(groupPins(t.pins.byKey, false), groupPins(ended, true)...),
+		Gaps:   appendRows(nil, positionsOf(gaps)),
+	})
+}
+
+func groupPins(byKey map[string]pin, ended bool) (groups []storedGroup) {
+	keys := slices.Sorted(maps.Keys(byKey))
 	for _, kind := range []pinKind{replaced, orphaned} {
 		var entries [][]byte
 		var sources []storedSource
-		for _, key := range slices.Sorted(maps.Keys(all)) {
-			if p := all[key]; p.kind == kind {
+		for _, key := range keys {
+			if p := byKey[key]; p.kind == kind {
 				entries = append(entries, wire.AppendEntry(p.Owner[:], p.Entry))
 				sources = append(sources, storedSource{p.source, p.unnamed})
 			}
 		}
-		stored.Groups = append(stored.Groups, storedGroup{Kind: kind, Entries: entries, Sources: appendRows(nil, sources)})
+		groups = append(groups, storedGroup{Kind: kind, Entries: entries, Sources: appendRows(nil, sources), Ended: ended})
 	}
-	return json.Marshal(stored)
+	return groups
 }
 
 func (t *topic) decodePins(b []byte) error {
@@ -225,6 +237,10 @@ func (t *topic) decodePins(b []byte) error {
 			if p.Entry = &entry; i < len(sources) {
 				p.source, p.unnamed = sources[i].Source, sources[i].Unnamed
 			}
+			if shown := t.state.Get(entry.Key); g.Ended && shown.Live() && isNewer(shown, p.Record) && !p.Live() {
+				t.pins.changed = true
+				continue // the key has been created again
+			}
 			put(&t.pins.byKey, entry.Key, p)
 			t.state.Pin(entry.Key, p.Record)
 		}
@@ -242,7 +258,8 @@ func (t *topic) encodeReceipts() []byte {
 	for _, id := range slices.SortedFunc(maps.Keys(r.extra), writeID.compare) {
 		extra = append(extra, storedExtra{id, r.extra[id]})
 	}
-	return appendRows(appendRows(appendRows(nil, r.all()), r.undecided), extra)
+	b := appendRows(appendRows(nil, r.all()), r.undecided)
+	return appendRows(appendRows(b, extra), r.lastWrites)
 }
 
 // decodeReceipts ignores a damaged record, because peers have the marks too. A store of release 0.4 has handovers instead.
@@ -255,6 +272,7 @@ func (t *topic) decodeReceipts(b []byte) {
 	} else if cmp.Or(takeRows(&b, &marks, maxMarks), takeRows(&b, &r.undecided, maxExceptions), takeRows(&b, &extra, maxExceptions)) != nil {
 		return
 	}
+	_ = takeRows(&b, &r.lastWrites, maxExceptions) // without them, the node only counts fewer writes
 	for _, m := range marks {
 		r.add(m)
 	}

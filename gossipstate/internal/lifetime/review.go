@@ -68,14 +68,15 @@ func (t *topic) openGap(owner wire.ID, version wire.Version) {
 
 func (t *topic) hurryReview() { t.reviews.urgentSince, t.reviews.nextSync = t.now, time.Time{} }
 
-// Stale reports whether this node shows values on a topic that may have been deleted while it was behind.
+// Stale reports whether this node shows values on a topic that may have been replaced while it was behind.
 func (e *Engine) Stale(name string) bool {
 	t := e.topics[name]
-	if len(t.reviews.gaps) == 0 {
+	if len(t.reviews.gaps)+len(t.fetched) == 0 {
 		return false
 	}
 	for _, p := range t.pins.byKey {
-		if p.kind == replaced && p.Live() {
+		mayBeDeleted := p.kind == replaced && p.Live() && len(t.reviews.gaps) > 0
+		if mayBeDeleted || len(p.dispute.judges) > 0 {
 			return true
 		}
 	}
@@ -101,7 +102,7 @@ func (t *topic) requestReview() {
 		peers = append(peers, owner, c.from)
 	}
 	for _, p := range t.pins.byKey {
-		peers = append(peers, p.dispute.judge)
+		peers = append(peers, p.dispute.judges...)
 	}
 	slices.SortFunc(peers, wire.ID.Compare)
 	for _, peer := range slices.Compact(peers) {
@@ -118,7 +119,6 @@ func (e *Engine) Synced(name string, peer wire.ID, marks uint64, now time.Time) 
 	hasMarks := marks == 0 || marks == t.receipts.sum || slices.Contains(t.reviews.taken, marks)
 	switch {
 	case !e.cfg.Trusted, t == e.members, hasMarks && !t.needsReview():
-		t.endSupplies(peer)
 	case e.node.Peer(peer).Reviews:
 		return &Report{gaps: positionsOf(t.reviews.gaps), objections: t.objections()}
 	case isMember:
@@ -195,7 +195,6 @@ func (e *Engine) Reviewed(name string, peer wire.ID, r *Report, now time.Time) {
 		put(&t.reviews.reported, peer, now)
 		t.closeGaps(theirs.witnesses)
 		t.inheritMarks(peer, r)
-		t.endSupplies(peer)
 	}
 	t.endReviewedPins(theirs)
 	if e.cfg.Follower {
@@ -233,6 +232,8 @@ type peerView struct {
 	gaps      map[wire.ID]bool
 	undecided map[writeID]bool
 	orphans   map[uint64]writeID // by key
+	// holdsDropped is set if the peer holds a copy that this node has dropped, and so may show what this node has pinned.
+	holdsDropped bool
 }
 
 func (t *topic) viewOf(r *Report) *peerView {
@@ -244,7 +245,8 @@ func (t *topic) viewOf(r *Report) *peerView {
 		put(&v.holds, c.Owner, true)
 		d, _, held := t.state.Digest(c.Owner)
 		if !held {
-			delete(v.marks, c.Owner) // the peer may still show what this node has pinned
+			delete(v.marks, c.Owner)
+			v.holdsDropped = true
 			continue
 		}
 		for _, m := range marksOf(&d, 0) {
@@ -390,7 +392,10 @@ func (t *topic) endReviewedPins(theirs *peerView) {
 
 // hasEnded reports whether the peer, of which this node holds all that it shows, knows that p has been deleted.
 func (v *peerView) hasEnded(p pin) bool {
-	return len(v.gaps) == 0 && !v.undecided[idOf(p.Record)] && coveredBy(v.marks[p.source.Owner], &p.sourced) != noEvidence
+	if len(v.gaps) > 0 || v.holdsDropped || v.undecided[idOf(p.Record)] {
+		return false
+	}
+	return coveredBy(v.marks[p.source.Owner], &p.sourced) != noEvidence
 }
 
 // ruleHidesSuccessor reports whether a permitted writer may be about to adopt p or a later value.

@@ -187,6 +187,8 @@ func (t *topic) progressOfAll(writers []wire.ID) time.Time {
 		case t.node.Lacks(id, t.name), t.access.ReadOnly(id):
 		case id == t.cfg.Self:
 			times = append(times, t.now)
+		case t.refused[id] != nil:
+			return time.Time{} // this node has not seen what it has adopted
 		default:
 			times = append(times, t.progress[id].upTo)
 		}

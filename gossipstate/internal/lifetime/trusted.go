@@ -175,8 +175,9 @@ func (e *Engine) mustClaim(ours keeper.Notice, certain bool, claims []signedNoti
 	return certain || published
 }
 
-// forgetUnheard is the review of a follower. There may be no member to ask for beats, so it also waits for digests on
-// members. A running owner signs one before its beat chain ends, and the follower allows for missing one.
+// forgetUnheard is the review of a follower. There may be no member to ask for beats, so it also waits for a member's
+// release, or for digests on members. A running owner signs one before its beat chain ends, and the follower
+// allows for missing one.
 func (e *Engine) forgetUnheard() {
 	if !e.due(&e.custody.notBefore, e.reviewEvery()) {
 		return
@@ -188,7 +189,17 @@ func (e *Engine) forgetUnheard() {
 			chain = 0
 		}
 		heard := e.node.Table.Heard(d.Owner)
-		if !heard.IsZero() && e.now.Sub(heard) > max(e.cfg.ForgetAfter, 2*chain) && len(e.claims(d.Owner, heard)) == 0 {
+		if heard.IsZero() || e.now.Sub(heard) <= e.cfg.ForgetAfter {
+			continue
+		}
+		claims := e.claims(d.Owner, heard)
+		for _, t := range e.sorted {
+			if ours, held := t.heldCopy(d.Owner); held && t.isDeadBranch(ours, heard, claims) {
+				t.drop(d.Owner, Silent, keepAll)
+			}
+		}
+		gone := e.now.Sub(heard) > 2*chain || e.isReleased(noticeOf(wire.Members, &d), heard)
+		if gone && len(claims) == 0 {
 			e.forget(d.Owner, e.now, Silent)
 		}
 	}
