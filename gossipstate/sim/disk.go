@@ -58,6 +58,9 @@ func (p *process) writeBatch() {
 		p.batch = nil
 		p.Disk.Written(*b, b.Commit(diskStore{p}))
 		p.reportFlushed()
+		if p.Disk.Awaited() {
+			p.Disk.Flush(p.s.now())
+		}
 	}
 }
 

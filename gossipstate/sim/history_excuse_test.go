@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 )
 
 // exception names a row of the table of exceptions.
@@ -102,7 +103,8 @@ func (f *fleet) isStranded(key string) bool {
 	}
 	return slices.ContainsFunc(f.writes[key], func(w *write) bool {
 		// A revoked or expired value is no reason to disagree: all holders must treat it alike.
-		return w.mayBeLost && w.firstExcuse != authorRevoked && !f.hasExpired(w) && f.isStored(w, f.readers())
+		stillRevoked := w.firstExcuse == authorRevoked && !f.forgotten[w]
+		return w.mayBeLost && !stillRevoked && !f.hasExpired(w) && f.isStored(w, f.readers())
 	})
 }
 
@@ -154,7 +156,8 @@ func (c *checker) excuseForgottenDelete(v *write, was reading) bool {
 		switch older := w.at < v.at || w.written < v.written; {
 		case w == v, !c.mayBeat(w, v):
 		case older:
-			lost = lost || isShortOfSpace(c.s) || c.s.Now()-w.at > historyTombstoneTTL
+			stamped := time.UnixMilli(int64(w.written)).Sub(epoch) // a tombstone ages from there
+			lost = lost || isShortOfSpace(c.s) || c.s.Now()-min(w.at, stamped) > historyTombstoneTTL
 		case was.past[w], w == was.value:
 			return false
 		}

@@ -126,7 +126,9 @@ func (p *process) publishSelf() {
 // stop ends the process. Only an orderly stop stores what it has last learned of others.
 func (p *process) stop(orderly bool) {
 	if orderly {
-		p.writeBatch()
+		for p.batch != nil {
+			p.writeBatch()
+		}
 		p.Close(p.s.now())
 		p.reportFlushed()
 	}

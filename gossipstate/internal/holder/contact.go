@@ -62,9 +62,14 @@ func (h *Holder) Empty(topic string) bool {
 	return h.contact.tracker.Report(topic) == contact.Empty
 }
 
-// hasContact reports whether any topic is in one of the given states.
-func (h *Holder) hasContact(states ...contact.State) bool {
-	return slices.ContainsFunc(h.names, func(name string) bool { return slices.Contains(states, h.contact.results[name].State) })
+// isUnsynced reports whether this node has yet to fetch a topic. One that waits only for holders that are gone already has
+// all that the running holders have.
+func (h *Holder) isUnsynced(topic string) bool {
+	r := h.contact.results[topic]
+	if r.State != contact.Syncing && r.State != contact.Empty {
+		return false
+	}
+	return len(r.Missing) == 0 || slices.ContainsFunc(r.Missing, func(id wire.ID) bool { return !IsGone(h.Live.Status(id)) })
 }
 
 func (h *Holder) allCurrent() bool {

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
-	"github.com/p2pnode/p2pnode/gossipstate/internal/contact"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/lifetime"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/origin"
 	"github.com/p2pnode/p2pnode/gossipstate/internal/policy"
@@ -100,7 +99,7 @@ func (h *Holder) announceBehind(now time.Time) {
 		return
 	}
 	unstored := !h.Disk.FailingSince().IsZero() && now.Sub(h.Disk.FailingSince()) > behindAfter
-	unsynced := now.Sub(h.began) > behindAfter && h.hasContact(contact.Syncing, contact.Empty) && !slices.ContainsFunc(h.names, h.Life.Stale)
+	unsynced := now.Sub(h.began) > behindAfter && slices.ContainsFunc(h.names, h.isUnsynced) && !slices.ContainsFunc(h.names, h.Life.Stale)
 	unadopted := h.Disk.Fault() != nil && slices.ContainsFunc(h.names, func(name string) bool { return h.Life.Orphans(name) > 0 })
 	var value, published string
 	if unstored || unadopted || unsynced {

@@ -116,15 +116,17 @@ func (t *topic) isOwnObsolete(r gossipstate.Record) bool {
 	return t.isObsolete(&w)
 }
 
-// judgesOf returns the peers to ask before r may replace a newer write that this node has only just fetched. That write may
-// have created the key again after r was dropped. Its owner would know, and so would any peer that has been in touch.
+// judgesOf returns the peers to ask before r may replace a newer write, which may have created the key again after r was
+// dropped. Its owner would know, and so would any peer that has been in touch. This node would know too, unless it has only just
+// fetched the newer write, or r has come by way of a keeper.
 func (t *topic) judgesOf(r gossipstate.Record, sender wire.ID) []wire.ID {
-	if len(t.fetched) == 0 || t.now.Sub(t.writtenAt(r.Entry)) < adoptStep {
+	adopted := writeOf(r).Copy
+	if (len(t.fetched) == 0 && !adopted) || t.now.Sub(t.writtenAt(r.Entry)) < adoptStep {
 		return nil
 	}
 	shown := t.state.Get(r.Entry.Key)
 	switch {
-	case !beatsNewer(r, shown), t.fetched[shown.Owner].IsZero():
+	case !beatsNewer(r, shown), t.fetched[shown.Owner].IsZero() && !adopted:
 		return nil
 	case shown.Owner == sender, shown.Owner == r.Owner, writeOf(shown).Ending() == origin.Freed:
 		return nil

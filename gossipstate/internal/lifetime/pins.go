@@ -190,10 +190,14 @@ func (t *topic) stampPins(kind pinKind, former *wire.Digest) (values bool) {
 			continue
 		}
 		d, _, _ := t.state.Digest(p.Owner)
+		lostWithDisk := d.Lineage != "" && d.Floor < p.Entry.Version && t.state.GetOwned(p.Owner, key).Entry == nil
 		if p.Owner == former.Owner {
 			d = *former
 		}
-		t.pins.byKey[key], values = t.newPin(p.Record, kind, &d), values || p.Live()
+		if p = t.newPin(p.Record, kind, &d); lostWithDisk {
+			p.kind = orphaned // see marksOfHeld
+		}
+		t.pins.byKey[key], values = p, values || p.Live()
 		t.hurryReview()
 	}
 	t.pins.fresh = nil

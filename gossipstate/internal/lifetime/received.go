@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/binary"
 	"maps"
+	"math"
 	"slices"
 
 	"github.com/p2pnode/p2pnode/gossipstate"
@@ -45,6 +46,16 @@ func marksOf(d *wire.Digest, newest uint64) (marks []mark) {
 		trimmed := marks[0]
 		trimmed.Generation, trimmed.AndEarlier = history.Trimmed, true
 		marks = append(marks, trimmed)
+	}
+	return marks
+}
+
+// marksOfHeld is like marksOf for one key of a held copy. The trimmed part of a lineage may hide a lost disk, so a write from
+// there counts only if the copy accounts for it: by an entry under its key, or by a floor that has passed it.
+func marksOfHeld(d *wire.Digest, hasKey bool) []mark {
+	marks := marksOf(d, 0)
+	if last := &marks[len(marks)-1]; last.AndEarlier && !hasKey {
+		last.Version = min(last.Version, d.Floor)
 	}
 	return marks
 }
@@ -167,6 +178,22 @@ func (r *receipts) addUndecided(id writeID) {
 	}
 }
 
+// undecidedClock returns the highest clock among the exceptions for key, or 0.
+func (r *receipts) undecidedClock(key string) (clock wire.Clock) {
+	if len(r.undecided) == 0 {
+		return 0
+	}
+	hash := wire.KeyHash(key)
+	first := writeID{Key: binary.BigEndian.Uint64(hash[:])}
+	i, _ := slices.BinarySearchFunc(r.undecided, first, writeID.compare)
+	for ; i < len(r.undecided) && r.undecided[i].Key == first.Key; i++ {
+		if c := r.undecided[i].Clock; c < math.MaxInt64 { // a peer's report must not exhaust the clock
+			clock = wire.Clock(c)
+		}
+	}
+	return clock
+}
+
 // decide removes the exceptions for shown, and for the older writes that it beats.
 func (r *receipts) decide(shown writeID) {
 	i, _ := slices.BinarySearchFunc(r.undecided, writeID{Key: shown.Key}, writeID.compare)
@@ -203,7 +230,8 @@ func (t *topic) received(w *sourced) evidence {
 func (t *topic) covered(w *sourced) evidence {
 	marks := t.receipts.marks[w.source.Owner]
 	if d, _, held := t.state.Digest(w.source.Owner); held {
-		marks = append(marksOf(&d, 0), marks...)
+		hasKey := w.Entry != nil && t.state.GetOwned(d.Owner, w.Entry.Key).Entry != nil
+		marks = append(marksOfHeld(&d, hasKey), marks...)
 	}
 	return coveredBy(marks, w)
 }

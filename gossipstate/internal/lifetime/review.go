@@ -32,6 +32,7 @@ type reviews struct {
 	gapsAt   time.Time                // when the latest was opened
 	reported map[wire.ID]time.Time    // when each holder's report was last taken, while a review is urgent
 	latest   time.Time                // when any holder last reported, whether or not this node could take it
+	synced   time.Time                // when this node last fetched the topic from a holder
 	taken    []uint64                 // the checksums of the latest sets of marks that peers have reported
 
 	urgentSince, nextSync time.Time
@@ -115,6 +116,7 @@ func (t *topic) requestReview() {
 func (e *Engine) Synced(name string, peer wire.ID, marks uint64, now time.Time) *Report {
 	e.now = now
 	t := e.topics[name]
+	t.reviews.synced = now
 	_, isMember := e.members.state.Item(peer)
 	hasMarks := marks == 0 || marks == t.receipts.sum || slices.Contains(t.reviews.taken, marks)
 	switch {
@@ -249,7 +251,7 @@ func (t *topic) viewOf(r *Report) *peerView {
 			v.holdsDropped = true
 			continue
 		}
-		for _, m := range marksOf(&d, 0) {
+		for _, m := range marksOfHeld(&d, false) {
 			if m.Version = min(m.Version, c.Version); m.Generation <= c.Generation {
 				put(&v.marks, m.Owner, append(v.marks[m.Owner], m))
 			}
@@ -371,7 +373,7 @@ func (t *topic) endReviewedPins(theirs *peerView) {
 			// No member adopts it before the members have dropped its copy too.
 		case pinnedThere && t.permits(theirs.peer, key):
 			// The peer will adopt it or its successor.
-		case p.kind != replaced && !t.mayWrite(key) && hadTurn(key, p.since) && !t.hidesUnknown(p, theirs):
+		case p.kind != replaced && !t.mayWrite(key) && (hadTurn(key, p.since) || t.ownWriteHadTurn(p)) && !t.hidesUnknown(p, theirs):
 			if p.Live() {
 				lost = append(lost, key)
 			}

@@ -137,13 +137,18 @@ func (t *topic) isAwaited(e *wire.Entry) bool {
 
 func (t *topic) isSettled(changed time.Time) bool { return changed.Before(t.horizon.settled) }
 
+// lastHeard returns when a member is last known to have run. A follower gets few beats, and also relies on reports.
+func (e *Engine) lastHeard(id wire.ID) time.Time {
+	return later(e.node.Table.Heard(id), e.progress[id].upTo)
+}
+
 // activeHolders returns the other holders that have been heard within ForgetAfter.
 func (t *topic) activeHolders() (holders []wire.ID) {
 	if t.reader {
 		return t.knownMembers()
 	}
 	for m := range t.node.Table.All() {
-		silence := t.downtime.Uptime(cmp.Or(m.Heard, m.Since), t.now)
+		silence := t.downtime.Uptime(cmp.Or(t.lastHeard(m.Owner), m.Since), t.now)
 		if m.Owner != t.cfg.Self && !t.node.Lacks(m.Owner, t.name) && silence <= t.cfg.ForgetAfter {
 			holders = append(holders, m.Owner)
 		}
@@ -177,6 +182,19 @@ func (t *topic) writersHadTurn() func(key string, since time.Time) bool {
 // ownerHadTurn reports whether the node that has given p up, and so has seen its successor, could have adopted that.
 func (t *topic) ownerHadTurn(p pin) bool {
 	return t.permits(p.Owner, p.Entry.Key) && t.progress[p.Owner].upTo.After(later(p.since, t.accessAt))
+}
+
+// ownWriteHadTurn is like writersHadTurn for a write of this node. It does not wait for writers that were gone before.
+func (t *topic) ownWriteHadTurn(p pin) bool {
+	if p.Author() != t.cfg.Self {
+		return false
+	}
+	_, writers, _ := t.ruleFor(p.Entry.Key)
+	longBefore := t.writtenAt(&wire.Entry{Written: writeOf(p.Record).Time()}).Add(-t.settleTime())
+	writers = slices.DeleteFunc(slices.Clone(writers), func(id wire.ID) bool {
+		return !t.lastHeard(id).IsZero() && t.lastHeard(id).Before(longBefore)
+	})
+	return t.progressOfAll(writers).After(later(p.since, t.accessAt))
 }
 
 // progressOfAll returns the time up to which all writers have caught up, or zero if none of them holds the topic.

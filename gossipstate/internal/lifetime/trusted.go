@@ -198,9 +198,21 @@ func (e *Engine) forgetUnheard() {
 				t.drop(d.Owner, Silent, keepAll)
 			}
 		}
-		gone := e.now.Sub(heard) > 2*chain || e.isReleased(noticeOf(wire.Members, &d), heard)
-		if gone && len(claims) == 0 {
+		if e.holdersHaveReleased(&d, heard) || (e.now.Sub(heard) > 2*chain && len(claims) == 0) {
 			e.forget(d.Owner, e.now, Silent)
 		}
 	}
+}
+
+// holdersHaveReleased reports whether the members with which a follower syncs have forgotten the owner of d.
+func (e *Engine) holdersHaveReleased(d *wire.Digest, heard time.Time) bool {
+	if !e.isReleased(noticeOf(wire.Members, d), heard) || len(e.notices().needed[d.Owner]) > 0 {
+		return false
+	}
+	for _, t := range e.sorted {
+		if e.now.Sub(t.reviews.synced) > e.settleTime() {
+			return false // the release may come from a member that does not hold the topic
+		}
+	}
+	return true
 }

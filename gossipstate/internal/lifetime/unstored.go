@@ -29,13 +29,14 @@ func (t *topic) noteYielded(shown, winner gossipstate.Record) {
 	}
 }
 
-// StoredClock returns the clock that a write of key must exceed, so that nothing in the store hides it after a crash.
+// StoredClock returns the clock that a write of key must exceed, so that nothing in the store hides it after a crash, and
+// no value that this node has given up undecided.
 func (t *topic) StoredClock(key string) wire.Clock {
 	clock := t.own.dropped[key].clock
 	if p, stored := t.pins.ended[key]; stored {
 		clock = max(clock, p.Entry.Clock)
 	}
-	return clock
+	return max(clock, t.receipts.undecidedClock(key))
 }
 
 // noteLastWrites follows a start. The store may lack what the last writes of this node have replaced, and so the evidence that

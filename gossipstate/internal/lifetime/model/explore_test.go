@@ -18,6 +18,7 @@ type budget struct {
 	nodes, keys                                uint8
 	writes, collects, adopts, drops            uint8
 	newcomers, rules, snapshots, restoredDisks uint8
+	crashes                                    uint8 // a snapshot then stands for the last batch
 	deep                                       bool
 }
 
@@ -32,6 +33,8 @@ var models = map[string]budget{
 	"created again":                {nodes: 2, keys: 1, writes: 3, collects: 1, adopts: 1, drops: 1},
 	"a third node joins":           {nodes: 2, keys: 1, writes: 2, collects: 1, adopts: 1, drops: 1, newcomers: 1},
 	"a restored or a new disk":     {nodes: 3, keys: 1, writes: 2, collects: 1, snapshots: 1, restoredDisks: 1},
+	"a crash between batches":      {nodes: 2, keys: 1, writes: 3, collects: 1, snapshots: 1, crashes: 1},
+	"a newcomer sees a new key":    {nodes: 2, keys: 1, writes: 3, collects: 1, drops: 1, newcomers: 1},
 	"a write rule":                 {nodes: 3, keys: 1, writes: 2, collects: 1, adopts: 1, rules: 1},
 	"retirement with adoption":     {nodes: 3, keys: 1, writes: 2, collects: 1, adopts: 1, drops: 1, deep: true},
 	"created again among three":    {nodes: 3, keys: 1, writes: 3, collects: 1, drops: 1, deep: true},
@@ -71,6 +74,7 @@ func stepsOf(b budget) (steps []step) {
 		step{"a node joins", func(b *budget) *uint8 { return &b.newcomers }, (*state).join, 0},
 		step{"a rule is made", func(b *budget) *uint8 { return &b.rules }, (*state).makeRule, 0},
 		step{"snapshot", func(b *budget) *uint8 { return &b.snapshots }, (*state).snapshot, 0},
+		step{"crash", func(b *budget) *uint8 { return &b.crashes }, (*state).crashNode, 0},
 		step{"restore", func(b *budget) *uint8 { return &b.restoredDisks }, (*state).restoreDisk, 0})
 }
 
@@ -109,10 +113,14 @@ func peerSteps(b budget, n, peer uint8) (steps []step) {
 // clientWrite leaves out the writes that the rule forbids, which may be lost. The first write is of key 0 on node 1, which
 // wins a tie with one peer and loses it with the other.
 func (s *state) clientWrite(n, key uint8, deletes bool) bool {
-	if s.count == 0 && (n != 1 || key != 0) {
+	if s.count == 0 && s.left.crashes == 0 && (n != 1 || key != 0) {
 		return false
 	}
-	return s.nodes[ruleWriter].permits(n) && s.put(n, key, deletes, s.past[n])
+	stored := &s.nodes[n]
+	if n == restoredNode && s.left.crashes > 0 {
+		stored = &s.disk
+	}
+	return s.nodes[ruleWriter].permits(n) && s.put(n, key, deletes, s.past[n], stored)
 }
 
 // join adds the newcomer after the writes and drops that it is to miss.
@@ -133,7 +141,26 @@ func (s *state) makeRule() bool {
 
 func (s *state) snapshot() bool {
 	s.disk, s.diskPast = s.nodes[restoredNode], s.past[restoredNode]
-	return s.left.restoredDisks > 0
+	return s.left.restoredDisks+s.left.crashes > 0
+}
+
+// crashNode applies only if all commits of the node since its last batch were writes of clients. The others wait for a batch.
+func (s *state) crashNode() bool {
+	version, past := s.disk.copies[restoredNode].version, s.diskPast
+	for w := id(1); w <= s.count; w++ {
+		if s.writes[w].author == restoredNode && s.writes[w].version == version+1 {
+			version++
+			past |= s.writes[w].replaces
+			past.add(w)
+		}
+	}
+	if version != s.nodes[restoredNode].copies[restoredNode].version {
+		return false
+	}
+	s.crash(restoredNode, s.disk)
+	s.past[restoredNode] = past
+	s.disk, s.diskPast, s.left.snapshots = node{}, 0, 0
+	return true
 }
 
 // restoreDisk destroys a disk, unless it is the only copy of something.
@@ -182,10 +209,12 @@ func (s *state) hasShownNewer(n uint8, w id) bool {
 // checkStep checks what the readers of each node have seen in one step.
 func (s *state) checkStep(before *state) (violation string) {
 	for n := range s.size {
-		restored := n == restoredNode && s.past[n] != before.past[n]
+		crashed := n == restoredNode && s.left.crashes < before.left.crashes
+		restored := n == restoredNode && s.past[n] != before.past[n] && !crashed
 		for key := range s.left.keys {
 			was, now := s.shown(&before.nodes[n], key), s.shown(&s.nodes[n], key)
 			switch {
+			case crashed && s.writes[was].author != n: // other nodes' last writes return with the next sync
 			case was == now, restored:
 			case s.isValue(was) && !s.isValue(now) && !s.mayEnd(was, 0):
 				violation = fmt.Sprintf("n%d loses write %d", n, was)
@@ -313,7 +342,8 @@ func TestTheRulesKeepThePromisesInEveryOrder(t *testing.T) {
 func TestEachRuleIsNeeded(t *testing.T) {
 	for f, model := range map[flaw]string{
 		noRefusal: "adoption", noGaps: "a peer is no witness", noUndecided: "created again among three",
-		noExtra: "retirement with adoption",
+		noExtra: "retirement with adoption", noDispute: "a newcomer sees a new key",
+		noStoredClock: "a crash between batches", noLastWrites: "a crash between batches",
 	} {
 		if models[model].deep && !*deep {
 			continue

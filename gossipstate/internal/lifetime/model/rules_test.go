@@ -1,7 +1,7 @@
 // Package model specifies when a node of a trusted network may stop showing a write. rules_test.go holds the rules, and
 // explore_test.go checks them in every order of a bounded number of steps.
 //
-// Each step involves one node or two, so partitions, crashes and broken syncs are simply orders of steps. A node may
+// Each step involves one node or two, so partitions, reboots and broken syncs are simply orders of steps. A node may
 // drop any other owner's copy and fetch it again at any time, which stands for forgetting, retiring and readmitting.
 // Expiry is a delete. The model leaves out revocation, and owners that write on an old disk before they have recovered.
 package model
@@ -91,6 +91,9 @@ const (
 	noGaps
 	noUndecided
 	noExtra
+	noDispute
+	noStoredClock
+	noLastWrites
 )
 
 // ruleWriter is the only node that the write rule permits.
@@ -204,8 +207,9 @@ func (m *network) sign(self, key uint8, e entry) {
 	own.entries[key] = e
 }
 
-// put writes or deletes a key. Its clock is one above those that the node holds under the key.
-func (m *network) put(self, key uint8, deletes bool, replaces set) bool {
+// put writes or deletes a key. Its clock is one above those that the node has under the key: in memory, in its store, or as
+// an undecided write.
+func (m *network) put(self, key uint8, deletes bool, replaces set, stored *node) bool {
 	n := &m.nodes[self]
 	if !n.permits(self) || (deletes && !m.isValue(m.shown(n, key))) {
 		return false
@@ -213,6 +217,14 @@ func (m *network) put(self, key uint8, deletes bool, replaces set) bool {
 	clock := m.writes[m.shown(n, key)].clock
 	for _, c := range n.copies {
 		clock = max(clock, m.writes[c.entries[key].write].clock)
+	}
+	if m.flaw != noStoredClock {
+		clock = max(clock, m.writes[m.shown(stored, key)].clock)
+	}
+	for w := id(1); w <= m.count; w++ {
+		if n.undecided.has(w) && m.writes[w].key == key {
+			clock = max(clock, m.writes[w].clock)
+		}
 	}
 	m.count++
 	m.writes[m.count] = write{key, self, clock + 1, n.copies[self].version + 1, deletes, replaces}
@@ -236,6 +248,10 @@ func (m *network) withdraw(self, key uint8) bool {
 // collect applies rule 2: a tombstone that hides nothing may go at any time, whoever is away.
 func (m *network) collect(self, key uint8) bool {
 	n := &m.nodes[self]
+	if p := n.pins[key]; m.writes[p.write].deletes && !m.hidesOlder(n, p.write) {
+		n.pins[key] = pin{}
+		return true
+	}
 	own := &n.copies[self]
 	e := own.entries[key]
 	if !e.withdrawn && !m.writes[e.write].deletes {
@@ -295,6 +311,17 @@ func (m *network) obsolete(n *node, e entry) bool {
 	return m.received(n, e.write)
 }
 
+// disputed reports whether e, in owner's copy, would replace a newer write although that write's author knows e to be obsolete.
+// A real node takes the copy, and pins the newer write while it asks.
+func (m *network) disputed(self, owner uint8, e entry) bool {
+	shown := m.shown(&m.nodes[self], m.writes[e.write].key)
+	if m.flaw == noDispute || !newer(shown, e.write) || !m.beats(e.write, shown) {
+		return false
+	}
+	author := m.writes[shown].author
+	return author != owner && m.obsolete(&m.nodes[author], e)
+}
+
 // fetch transfers one copy. A copy with an obsolete write is refused.
 func (m *network) fetch(self, peer, owner uint8) bool {
 	n, next := &m.nodes[self], m.nodes[peer].copies[owner]
@@ -302,7 +329,7 @@ func (m *network) fetch(self, peer, owner uint8) bool {
 		return false
 	}
 	for _, e := range next.entries {
-		if m.obsolete(n, e) {
+		if m.obsolete(n, e) || m.disputed(self, owner, e) {
 			return false
 		}
 	}
@@ -455,4 +482,23 @@ func (m *network) restore(self uint8, disk node) {
 	own := n.copies[self]
 	*n = disk
 	m.apply(n, self, own)
+}
+
+// crash starts a node from its last batch, and its own copy, which is always stored. The writes that its last writes
+// replace count as received, although the batch lacks them.
+func (m *network) crash(self uint8, batch node) {
+	n := &m.nodes[self]
+	own := n.copies[self]
+	*n = batch
+	m.change(n, true, func() { n.copies[self] = own })
+	for key, e := range own.entries {
+		if e.withdrawn || m.flaw == noLastWrites {
+			continue
+		}
+		for w := id(1); w < original(e.write); w++ {
+			if int(m.writes[w].key) == key && m.writes[w].clock < m.writes[e.write].clock {
+				n.extra.add(w)
+			}
+		}
+	}
 }
