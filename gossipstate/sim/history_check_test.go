@@ -281,7 +281,10 @@ func (c *checker) shows(p *process, key string, r gossipstate.Record) {
 	}
 	c.note(key, "  n%d shows %s", p.node.index, c.describeRecord(r))
 	next := reading{value: now, past: was.past, asCopy: r.Live() && r.Author() != r.Owner, received: was.received}
+	fellBack := now == nil && r.Entry != nil && r.Entry.Clock < was.value.clock
 	switch {
+	case p.node.follows && fellBack && c.excuseOnlyHolderAway(p, was, now):
+		next = reading{}
 	case now == nil && c.mayEnd(was.value):
 		next.past = c.pastAfterDelete(was, r)
 	case p.node.follows && (now == nil || was.past[now]) && c.excuseOnlyHolderAway(p, was, now):

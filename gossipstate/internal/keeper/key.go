@@ -132,6 +132,9 @@ func (v *View) copyFor(self gossipstate.ID, s *standing) (m gossipstate.Mutation
 	}
 	if s.absent {
 		m.Delete, m.Written = true, v.ended(s)
+		if v.Source != nil && m.Written < e.Written { // its author's clock is ahead, and the time identifies the write
+			m.Ext = origin.MarkTime(m.Ext, writeOf(s.latest).Time())
+		}
 	} else {
 		m.Value, m.ContentType, m.Written, m.Expires = e.Value, e.ContentType, e.Written, e.Expires
 	}

@@ -149,7 +149,8 @@ func (e *Engine) Answer(name string, peer wire.ID, request *Report, now time.Tim
 		r.copies = append(r.copies, position{item.Owner, item.Generation, item.Version})
 	}
 	for _, p := range t.orphans() {
-		if t.matters(p) {
+		// Another holder may have verified the value that a revoked keeper has taken from this node.
+		if unverified := p.Author() != p.Owner && t.isRevoked(p.Owner); unverified || t.matters(p) {
 			r.orphans = append(r.orphans, idOf(p.Record))
 			r.unadopted = r.unadopted || (t.mayWrite(p.Entry.Key) && !t.pins.noRoom)
 		}
