@@ -249,6 +249,7 @@ func (m *memoryBudget) pruneLacking(h *Holder, unwanted func(*Topic, *gossipstat
 		case c.evicted && now.Sub(c.at) < RejectedFor: // its owner is in quarantine only until its next proof of life
 			return false
 		case unwanted(tt, &c.digest):
+			delete(m.rejected, key) // its owner may be admitted again
 			return true
 		case h.IsMember(key.Owner) && !h.Fits(tt, &c.digest):
 			return false
