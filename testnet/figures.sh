@@ -17,14 +17,16 @@ compare() { (cd testnet/compare && "$programs/compare" -programs "$programs" "$@
 step_detection() { compare -contenders p2pnode,memberlist -measures crash,silent,freeze -faults 3 -freeze 4s; }
 step_loss() { compare -contenders p2pnode,memberlist -measures loss; }
 step_overload() { compare -contenders p2pnode,memberlist -measures overload; }
-step_curve() { compare -contenders "$three" -measures curve -plot "$PWD/docs/load.svg"; }
+step_curve() { compare -contenders p2pnode,gossipsub -measures curve -crowd '-open -subscribers 1' -plot "$PWD/docs/load.svg"; }
 step_writes() { compare -measures put; }
 
 step_conditions() {
 	local flags
-	for flags in '-open -subscribers 1' '-subscribers 100' '-link regions' '-link loss' '-link 20mbit' '-link relay'; do
+	for flags in '' '-subscribers 100' '-link regions' '-link loss' '-link 20mbit'; do
 		compare -contenders "$three" -measures curve-100 -crowd "$flags"
 	done
+	compare -contenders "$three" -measures curve-25 -crowd '-link relay'
+	compare -contenders "$three" -measures curve-25 -nodes 128
 }
 
 step_lone() {

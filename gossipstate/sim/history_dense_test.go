@@ -9,15 +9,12 @@ import (
 	"time"
 )
 
-const (
-	firstDenseSeed = 1_000_000
-	denseKeys      = 48
-)
+const denseKeys = 48
 
 // rareOperations are those that a dense history may favour.
 var rareOperations = []string{"restore", "restore", "snapshot", "replace", "retire", "revoke", "toggle-writer", "partition", "power-cut"}
 
-func runDenseSeed(seed uint64, prepare func(*fleet)) historyResult {
+func runDenseSeed(seed uint64) historyResult {
 	rng := rand.New(rand.NewPCG(seed, 0))
 	families := familiesOf(seed) &^ (heavyLoad | overload)
 	setup := historySetup{seed: seed, nodes: 3 + rng.IntN(2), authority: rng.IntN(8) > 0}
@@ -30,7 +27,7 @@ func runDenseSeed(seed uint64, prepare func(*fleet)) historyResult {
 	if rng.IntN(2) == 0 {
 		setup.nodes, setup.followers = setup.nodes+1, 1
 	}
-	g := generator{startRun(setup, prepare), rng, families}
+	g := generator{startRun(setup, nil), rng, families}
 	for range historyRounds {
 		g.bringAllBack()
 		favoured := rng.Perm(len(rareOperations))[:3]

@@ -89,12 +89,26 @@ func (f *fleet) settle() {
 	for _, key := range slices.Sorted(maps.Keys(f.writes)) {
 		if !f.isStranded(key) {
 			f.checkSettled(key, f.readers())
+			f.noteSurvivor(key)
 		}
 	}
 	for _, n := range f.holders() {
 		f.checkWriteSpreads(n)
 	}
 	f.round++
+}
+
+// noteSurvivor corrects the snapshots from a time when an exception hid the value on which all nodes now agree. That value
+// was never replaced, so a node that starts from one of them must show it again.
+func (f *fleet) noteSurvivor(key string) {
+	final := f.memory[f.readers()[0]][key].value
+	for n, s := range f.snapshots {
+		if r := s.readings[key]; r.past[final] && final.firstExcuse != "" {
+			r.past, s.readings = maps.Clone(r.past), maps.Clone(s.readings)
+			delete(r.past, final)
+			s.readings[key], f.snapshots[n] = r, s
+		}
+	}
 }
 
 func (f *fleet) isMember(n *node) bool { return f.list == nil || f.list.Member(n.id) }

@@ -67,9 +67,6 @@ func (set family) has(f family) bool { return set&f == f }
 
 // runSeed generates and runs the history of a seed. prepare may be nil.
 func runSeed(seed uint64, prepare func(*fleet)) historyResult {
-	if seed >= firstDenseSeed {
-		return runDenseSeed(seed, prepare)
-	}
 	rng := rand.New(rand.NewPCG(seed, 0))
 	families := familiesOf(seed)
 	g := generator{startRun(drawSetup(seed, families, rng), prepare), rand.New(rand.NewPCG(seed, 1)), families}

@@ -3,6 +3,7 @@ package sim
 // This file runs generated and stored histories.
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"os"
@@ -17,7 +18,7 @@ import (
 )
 
 var (
-	historyCount  = flag.Int("histories", 100, "number of seeds that TestHistories runs")
+	historyCount  = flag.Int("histories", 0, "number of seeds; by default 100 for TestHistories, and 40 for TestDenseSeeds")
 	historyFirst  = flag.Uint64("history", 1, "first seed of TestHistories")
 	historyHeavy  = flag.Bool("history-heavy", false, "skip the seeds without heavy load and a small memory budget")
 	historyLines  = flag.Int("history-lines", 40, "lines of the key's log that a failure prints")
@@ -26,9 +27,15 @@ var (
 )
 
 func TestHistories(t *testing.T) {
-	count := *historyCount
+	runHistories(t, cmp.Or(*historyCount, 100), func(seed uint64) historyResult { return runSeed(seed, nil) })
+}
+
+func TestDenseSeeds(t *testing.T) { runHistories(t, cmp.Or(*historyCount, 40), runDenseSeed) }
+
+func runHistories(t *testing.T, count int, run func(seed uint64) historyResult) {
+	test := t.Name()
 	if testing.Short() {
-		count = 10
+		count = max(1, count/10)
 	}
 	gcPercent := debug.SetGCPercent(800) // the heap is small, so collections would take a quarter of the time
 	t.Cleanup(func() { debug.SetGCPercent(gcPercent) })
@@ -42,14 +49,14 @@ func TestHistories(t *testing.T) {
 		}
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
-			result := runSeed(seed, nil)
+			result := run(seed)
 			mu.Lock()
 			excuses.add(result.excuses)
 			mu.Unlock()
 			if result.violation == nil {
 				return
 			}
-			t.Errorf("replay: go test ./gossipstate/sim -run 'TestHistories$' -history %d -histories 1", seed)
+			t.Errorf("replay: go test ./gossipstate/sim -run '%s$' -history %d -histories 1", test, seed)
 			if *historySave != "" {
 				result = shrinkFailure(result)
 				saveHistory(t, filepath.Join(*historySave, fmt.Sprintf("seed-%d.txt", seed)), result.history)

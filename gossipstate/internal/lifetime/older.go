@@ -47,7 +47,7 @@ func (t *topic) syncedWithOlder() {
 	if t.reviews.latest = t.now; !t.needsReview() || t.now.Sub(t.reviews.urgentSince) < 2*adoptStep {
 		return // the peer may have pinned a successor, and be about to adopt it
 	}
-	t.followProgress(wire.ID{}, nil)
+	t.followProgress(nil)
 	t.closeGaps(func(wire.ID, wire.Version) bool { return true })
 	t.endReviewedPins(t.viewOf(&Report{marks: handoverMarks(valuesOf(t.state.Scan(handoverPrefix, "")))}))
 }

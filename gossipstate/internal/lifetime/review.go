@@ -186,7 +186,7 @@ func (t *topic) hasAllOf(c position) bool {
 func (e *Engine) Reviewed(name string, peer wire.ID, r *Report, now time.Time) {
 	e.now = now
 	t := e.topics[name]
-	e.followProgress(peer, r.lagging)
+	e.followProgress(r.lagging)
 	t.confirmDisputed(peer, r)
 	if t.reviews.latest = now; r.partial || len(e.Lacking(name, r)) > 0 {
 		return

@@ -105,7 +105,7 @@ func (e *Engine) lagging() []wire.ID {
 }
 
 // followProgress lets a follower, which hears no beats, take the members' progress from a report.
-func (e *Engine) followProgress(reporter wire.ID, lagging []wire.ID) {
+func (e *Engine) followProgress(lagging []wire.ID) {
 	if !e.cfg.Follower {
 		return
 	}
@@ -118,11 +118,12 @@ func (e *Engine) followProgress(reporter wire.ID, lagging []wire.ID) {
 	}
 	next := map[wire.ID]progress{}
 	for _, id := range e.knownMembers() {
-		known := e.progress[id]
-		next[id] = progress{upTo: later(upTo, known.upTo), steady: known.steady}
-	}
-	if known := e.progress[reporter]; known.steady.After(e.inTouchUpTo()) {
-		next[reporter] = known // no member lists itself, and another has lately listed this one
+		p := e.progress[id]
+		// The member that has lately listed it may have been on this node's side of a partition, and this reporter on the other.
+		if listedLately := p.steady.After(e.inTouchUpTo()); !listedLately {
+			p.upTo = later(upTo, p.upTo)
+		}
+		next[id] = p
 	}
 	for _, id := range lagging {
 		next[id] = progress{upTo: e.progress[id].upTo, steady: e.now}
