@@ -223,8 +223,9 @@ func (s *State) isReplaced(winner, loser Record) bool {
 // A value that has been replaced would return with such a clock, so the higher of the two clocks decides instead.
 func (m *threeWay) overriding(winner, loser *Entry) Entry {
 	e, owner := *winner, m.theirs.digest.Owner
-	switch w := (Record{owner, winner}).write(); {
-	case w.Copy && w.CompareOrigin(Record{owner, loser}.write()) < 0: // it ranks by its origin, whatever its clock
+	switch w, lost := origin.Of(owner, winner), origin.Of(owner, loser); {
+	case w.Copy && w.Ending() == origin.Freed && w.Clock > lost.Clock: // the value that it has withdrawn had beaten loser
+	case w.Copy && w.CompareOrigin(lost) < 0: // it ranks by its origin, whatever its clock
 		return *loser
 	case e.Clock > loser.Clock:
 	case m.replaced(winner, loser) && loser.Clock > e.Clock:

@@ -37,6 +37,7 @@ type write struct {
 	written     uint64   // by the clock of its node
 	replaces    writeSet // the writes that its node had seen
 	round       int      // how often the network had settled before
+	withoutList bool     // its node had no access list yet, and so knew no write rule
 
 	revoked     bool      // with its author, which ends it like an expiry
 	mayBeLost   bool      // an exception of docs/guarantees.md covers its loss
@@ -141,6 +142,7 @@ func (c *checker) record(n *node, m gossipstate.Mutation, entries []wire.Entry) 
 		w.expires = time.UnixMilli(int64(m.Expires)).Sub(epoch)
 	}
 	w.round = c.round
+	w.withoutList = c.s.authority != nil && !accessListOf(n.proc).Held()
 	c.writes[m.Key] = append(c.writes[m.Key], w)
 	c.byValue[w.value] = w
 	c.note(m.Key, "write %s, expiry %.0f", w, w.expires.Seconds())
@@ -269,6 +271,9 @@ func (c *checker) decided(p *process, ready *lifetime.Ready) {
 	for _, o := range ready.Overrides {
 		for _, key := range o.Keys {
 			c.note(key, "  n%d reports %s", p.node.index, o.Reason)
+			if w := c.memory[p.node][key].value; w != nil && w.withoutList && !permitsWrite(accessListOf(p), w.node, key) {
+				c.allowLoss(w, noAccess)
+			}
 		}
 	}
 }

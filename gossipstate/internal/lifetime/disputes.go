@@ -80,14 +80,18 @@ func (e *Engine) Arriving(name string, u *wire.Update, a Arrival, now time.Time)
 // isRaised reports whether r is an overwritten value that its owner has signed again above a write which it had lost.
 func (t *topic) isRaised(r gossipstate.Record) bool {
 	before := t.state.GetOwned(r.Owner, r.Entry.Key)
+	shown := t.state.Get(r.Entry.Key)
 	switch {
-	case !before.Live(), !r.Live():
+	case !r.Live(), !beatsNewer(r, shown):
+		return false
+	case before.Entry == nil: // if the value was in a dropped copy and is not obsolete, it has been signed again
+		return !writeOf(r).Copy && t.predatesMark(writeOf(r))
+	case !before.Live():
 		return false
 	case before.Entry.Written != r.Entry.Written, before.Entry.Clock >= r.Entry.Clock:
 		return false
 	}
-	shown := t.state.Get(r.Entry.Key)
-	return beatsNewer(r, shown) && succeeds(shown, before)
+	return succeeds(shown, before)
 }
 
 // raiseOwn signs the writes of this node again that a raised value would beat.
@@ -128,11 +132,11 @@ func (t *topic) judgesOf(r gossipstate.Record, sender wire.ID) []wire.ID {
 	switch {
 	case !beatsNewer(r, shown), t.fetched[shown.Owner].IsZero() && !adopted:
 		return nil
-	case shown.Owner == sender, shown.Owner == r.Owner, writeOf(shown).Ending() == origin.Freed:
+	case shown.Owner == r.Owner, writeOf(shown).Ending() == origin.Freed:
 		return nil
 	}
 	return slices.DeleteFunc(append(t.node.Linked(), shown.Owner), func(id wire.ID) bool {
-		return id == sender || !t.canJudge(id)
+		return (id == sender && id != shown.Owner) || !t.canJudge(id)
 	})
 }
 

@@ -120,7 +120,7 @@ func (e *Engine) followProgress(lagging []wire.ID) {
 	for _, id := range e.knownMembers() {
 		p := e.progress[id]
 		// The member that has lately listed it may have been on this node's side of a partition, and this reporter on the other.
-		if listedLately := p.steady.After(e.inTouchUpTo()); !listedLately {
+		if listedLately := e.now.Sub(p.steady) < e.settleTime(); !listedLately {
 			p.upTo = later(upTo, p.upTo)
 		}
 		next[id] = p
