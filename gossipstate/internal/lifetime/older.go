@@ -58,8 +58,11 @@ func (t *topic) overrule() (mutations []gossipstate.Mutation) {
 		return nil
 	}
 	for owner, c := range t.refused {
+		if t.node.Peer(owner).Reviews {
+			continue
+		}
 		for key, w := range c.writes {
-			if t.node.Peer(owner).Reviews || !t.mayWrite(key) || !t.isObsolete(&w) || t.received(&w) != certain {
+			if !t.mayWrite(key) || !t.isObsolete(&w) || t.received(&w) != certain {
 				continue
 			}
 			m := gossipstate.Mutation{Key: key, Delete: true, Clock: w.Entry.Clock + 1}
