@@ -55,6 +55,7 @@ func withOneNodeDown(t *testing.T, test func(t *testing.T, w *world)) {
 }
 
 func TestStateCrossesASlowDownlinkAboutOnce(t *testing.T) {
+	t.Parallel()
 	withOneNodeDown(t, func(t *testing.T, w *world) {
 		w.Kill(0)
 		writers := len(w.nodes) - 2
@@ -69,6 +70,7 @@ func TestStateCrossesASlowDownlinkAboutOnce(t *testing.T) {
 }
 
 func TestLargeWriteCrossesASlowUplinkAboutOnce(t *testing.T) {
+	t.Parallel()
 	withOneNodeDown(t, func(t *testing.T, w *world) {
 		w.SetBandwidth(0, slowRate, 0)
 		w.writeLarge(0, 100)
@@ -77,6 +79,7 @@ func TestLargeWriteCrossesASlowUplinkAboutOnce(t *testing.T) {
 }
 
 func TestSlowReceiversOfAFastWriterDoNotWaitForEachOther(t *testing.T) {
+	t.Parallel()
 	withOneNodeDown(t, func(t *testing.T, w *world) {
 		for _, e := range w.nodes[0].edges {
 			w.SetBandwidth(e.nodes[1-e.side(w.nodes[0])].index, 0, slowRate)
@@ -87,6 +90,7 @@ func TestSlowReceiversOfAFastWriterDoNotWaitForEachOther(t *testing.T) {
 }
 
 func TestNewNodeMovesOnFromASlowSource(t *testing.T) {
+	t.Parallel()
 	withOneNodeDown(t, func(t *testing.T, w *world) {
 		w.Kill(0)
 		w.writeLarge(1, 100)

@@ -14,6 +14,7 @@ import (
 )
 
 func TestFullNodesAreCurrentOnlyOnceTheyHaveAllKeys(t *testing.T) {
+	t.Parallel()
 	seeds(t, 4, func(t *testing.T, seed uint64) {
 		cfg := small(seed, 5)
 		cfg.Followers, cfg.NoRumors, cfg.Liveness.Trusting = 1, seed%2 == 0, true

@@ -40,6 +40,7 @@ func TestAWriteReachesAllNodesAtTheSpeedOfTheOverlay(t *testing.T) {
 }
 
 func TestPartitionedHalvesAgreeAfterHealing(t *testing.T) {
+	t.Parallel()
 	for _, apart := range []time.Duration{5 * time.Second, time.Minute} { // connections survive, or do not
 		t.Run(apart.String(), func(t *testing.T) {
 			seeds(t, 5, func(t *testing.T, seed uint64) {
@@ -308,6 +309,7 @@ func (p *play) partition(t *rapid.T) {
 }
 
 func TestAnyRunConvergesWithoutLosingOrRevivingAnything(t *testing.T) {
+	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := small(rapid.Uint64().Draw(t, "seed"), rapid.IntRange(2, 6).Draw(t, "nodes"))
 		cfg.Loss = rapid.SampledFrom([]float64{0, 0, 0.2}).Draw(t, "loss")
@@ -336,6 +338,7 @@ func TestAnyRunConvergesWithoutLosingOrRevivingAnything(t *testing.T) {
 }
 
 func TestNothingThatANodeSaysIsRefused(t *testing.T) {
+	t.Parallel()
 	cfg := small(1, 8)
 	cfg.BeatLength = 80
 	w := newWorld(t, cfg)

@@ -78,6 +78,7 @@ var knownFaults = map[string]func(f *fleet, n []*node){
 }
 
 func TestKnownFaultsOccurOnlyUnderTheOldRules(t *testing.T) {
+	t.Parallel()
 	for name, history := range knownFaults {
 		run := func(nodes int, prepare func(*fleet)) *Violation {
 			f := newFleet(1, nodes, true)
@@ -103,6 +104,7 @@ func TestKnownFaultsOccurOnlyUnderTheOldRules(t *testing.T) {
 }
 
 func TestRandomHistoriesFailUnderTheOldRulesAndReplay(t *testing.T) {
+	t.Parallel()
 	failed := 0
 	for seed := uint64(1); seed <= 10; seed++ {
 		if result := runSeed(seed, withOldRules); result.violation != nil {
@@ -143,6 +145,10 @@ func TestOverwrittenValuesAreWithdrawnOnceEveryHolderHasTheNewOnes(t *testing.T)
 }
 
 func TestCreatingAndDeletingKeysStaysFlatWhileAMemberIsAway(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("simulates a week of writes")
+	}
 	f := fleetOf(historySetup{seed: 1, nodes: 3, authority: true, memory: smallMemory})
 	f.form()
 	n := f.machines
@@ -165,6 +171,10 @@ func TestCreatingAndDeletingKeysStaysFlatWhileAMemberIsAway(t *testing.T) {
 }
 
 func TestDeletingTheKeysOfAnUnwellWriterFreesTheirMemory(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("fills the memory budget several times")
+	}
 	for name, fault := range map[string]func(*fleet, *node){
 		"down":      func(f *fleet, n *node) { f.powerCut(n) },
 		"full disk": func(f *fleet, n *node) { f.setDiskFull(n, true) },
@@ -231,6 +241,7 @@ func TestAWriteRuleForOtherKeysDoesNotReviveAValueWhoseSuccessorHasExpired(t *te
 }
 
 func TestAReadmittedNodeGivesUpTheDeletedValuesThatItHasAdopted(t *testing.T) {
+	t.Parallel()
 	for seed := uint64(1); seed <= 4; seed++ { // the seed decides which holder adopts
 		f := newFleet(seed, 4, true)
 		f.form()
@@ -301,6 +312,7 @@ func TestRecoveryOfLostWritesDoesNotUndoADelete(t *testing.T) {
 }
 
 func TestBeatsCrossAHealedPartitionWhoseSidesHaveEnoughNeighbours(t *testing.T) {
+	t.Parallel()
 	for seed := uint64(1); seed <= 3; seed++ {
 		f := newFleet(seed, 10, false)
 		f.form()

@@ -145,6 +145,7 @@ var overlappingFaults = map[string]func(f *fleet, n []*node){
 }
 
 func TestOverlappingFaultsKeepTheGuarantees(t *testing.T) {
+	t.Parallel()
 	sizes := []int{5, 5, 5, 5, 5, 5, 20} // each with another seed
 	if testing.Short() {
 		sizes = sizes[:1]

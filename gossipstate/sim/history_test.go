@@ -72,6 +72,9 @@ func TestStoredHistoriesPass(t *testing.T) {
 	paths, err := filepath.Glob("testdata/histories/*.txt")
 	require.NoError(t, err)
 	require.NotEmpty(t, paths)
+	if testing.Short() {
+		paths = paths[:len(paths)/10]
+	}
 	for _, path := range paths {
 		t.Run(strings.TrimSuffix(filepath.Base(path), ".txt"), func(t *testing.T) {
 			t.Parallel()

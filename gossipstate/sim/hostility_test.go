@@ -10,6 +10,7 @@ import (
 
 // Clocks differ by hours, and one leaps by a year and back: nothing that anybody says is refused, and all agree.
 func TestWrongClocksDecideNothing(t *testing.T) {
+	t.Parallel()
 	seeds(t, 4, func(t *testing.T, seed uint64) {
 		cfg := small(seed, 20)
 		w := newWorld(t, cfg)
@@ -51,6 +52,7 @@ func TestWrongClocksDecideNothing(t *testing.T) {
 
 // Somebody keeps what went over pubsub and says it all again, faster.
 func TestAReplayChangesNothingAndIsNotPassedOn(t *testing.T) {
+	t.Parallel()
 	cfg := small(1, 21)
 	cfg.Followers = 1 // it needs a rumor of every change
 	w := newWorld(t, cfg)

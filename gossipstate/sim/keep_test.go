@@ -24,6 +24,7 @@ func (w *world) setOrDelete(rng *rand.Rand, nodes []int, keys int) {
 }
 
 func TestNoKeyIsLostWhenEveryNodeIsReplacedThreeTimes(t *testing.T) {
+	t.Parallel()
 	seeds(t, 1, func(t *testing.T, seed uint64) {
 		const nodes = 6
 		keys := large(1000)
@@ -67,6 +68,7 @@ func TestNoKeyIsLostWhenEveryNodeIsReplacedThreeTimes(t *testing.T) {
 
 // Partitions last long enough for each side to adopt the other's keys, while both go on writing and deleting them.
 func TestNoDeletedKeyReturnsThroughAdoption(t *testing.T) {
+	t.Parallel()
 	seeds(t, 3, func(t *testing.T, seed uint64) {
 		const nodes = 6
 		cfg := small(seed, nodes)

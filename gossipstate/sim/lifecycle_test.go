@@ -42,6 +42,7 @@ func (w *world) everywhere(want func(member int) liveness.Status) bool {
 
 // All nodes, a fifth at a time, leave as on SIGTERM and start again.
 func TestARollingRestartIsNeverTakenForADeath(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct {
 		name     string
 		nodes    int

@@ -191,6 +191,7 @@ func TestLossAccusesFewAndKillsNobody(t *testing.T) {
 
 // Nodes that are stopped for 4 s of every 10 s are dead to nobody, and keep nobody from finding who has crashed.
 func TestNodesThatFreezeAgainAndAgainAreNoneOfTheDead(t *testing.T) {
+	t.Parallel()
 	w := healthy(t, large(200), func(c *Config) { c.Latency, c.Loss = 50*time.Millisecond, 0.05 })
 	s := w.sighted()
 	rounds := 6
@@ -213,6 +214,7 @@ func TestNodesThatFreezeAgainAndAgainAreNoneOfTheDead(t *testing.T) {
 
 // No key has priority, and none needs it: while every member is replaced, one a second, a write is with all others in 5 s.
 func TestChurnDoesNotStarveWrites(t *testing.T) {
+	t.Parallel()
 	const step = 5 // nodes and seconds
 	n := large(100)
 	w := healthy(t, n, func(c *Config) { c.Latency, c.Loss = 50*time.Millisecond, 0.05 })
@@ -356,6 +358,7 @@ func TestAHubThatDiesWithItsLeavesIsFoundDead(t *testing.T) {
 
 // The smallest relay budget gives 24 members a background period of 87 s, so silence alone would take over four minutes.
 func TestATrustedNetworkSoonFindsAMemberThatFailsWithAllItsNeighbours(t *testing.T) {
+	t.Parallel()
 	seeds(t, 3, func(t *testing.T, seed uint64) {
 		w := healthy(t, 24, func(c *Config) {
 			c.Seed, c.BeatLength, c.Liveness.Trusting, c.Liveness.BeatBudget = seed, 600, true, 32

@@ -15,6 +15,7 @@ import (
 // A joiner fetches everything over streams that break at one frame after the other. What it has taken it is not sent again, be
 // it an owner's whole copy or the parts of a large one.
 func TestAJoinerIsSentEverythingOnceHoweverItsStreamsBreak(t *testing.T) {
+	t.Parallel()
 	const nodes, keys = 10, 1000
 	for _, every := range []int{0, 2, 3, 5} {
 		requireSentOnce(t, every, keys, join(t, nodes, keys, every))

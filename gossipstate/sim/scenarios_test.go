@@ -84,6 +84,7 @@ func (c scenario) run(t tester, seed uint64, members int) outcome {
 }
 
 func TestScenariosDetectOnlyTheSilentHost(t *testing.T) {
+	t.Parallel()
 	for _, c := range scenarios {
 		t.Run(c.name, func(t *testing.T) {
 			got := c.run(t, 1, 12)

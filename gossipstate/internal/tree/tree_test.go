@@ -256,6 +256,9 @@ func (n *network) medianDelay() time.Duration {
 }
 
 func TestMembersThatDropAndLieAtMostDoubleTheMedianDelay(t *testing.T) {
+	if testing.Short() {
+		t.Skip("the liars answer each other without end, which takes long")
+	}
 	const size = 40
 	honest := newOverlay(size).medianDelay()
 	for name, drops := range map[string]func(wire.Version) bool{

@@ -327,6 +327,9 @@ func (s *state) pay(st step) bool {
 }
 
 func TestTheRulesKeepThePromisesInEveryOrder(t *testing.T) {
+	if testing.Short() {
+		t.Skip("explores every model in full")
+	}
 	for name, b := range models {
 		t.Run(name, func(t *testing.T) {
 			if b.deep && !*deep {
