@@ -360,8 +360,8 @@ type WorkConfig struct {
 	// Threads is the number of ranges searched in parallel. 0 means one less than the number of cores, but at least one.
 	Threads int `toml:"threads" range:"0 to 1024" reload:"true" help:"ranges searched in parallel (0: the number of cores minus one)"`
 
-	// Submitters lists the peer ids whose jobs this node works on, in addition to its own. In profile local the node accepts jobs
-	// from any submitter.
+	// Submitters lists the peer ids whose jobs this node works on, in addition to its own, those of authorities, and those of
+	// members that may write work/. In profile local the node accepts jobs from any submitter.
 	Submitters []string `toml:"submitters" range:"0 to 256" unit:"peer" reload:"true" help:"peer IDs whose jobs this node works on, in addition to its own"`
 
 	// Programs are the programs that exec jobs may run on this node. Only config.toml can set them, as tables [[work.program]].
