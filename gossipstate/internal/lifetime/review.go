@@ -120,7 +120,8 @@ func (e *Engine) Synced(name string, peer wire.ID, marks uint64, now time.Time) 
 	_, isMember := e.members.state.Item(peer)
 	hasMarks := marks == 0 || marks == t.receipts.sum || slices.Contains(t.reviews.taken, marks)
 	switch {
-	case !e.cfg.Trusted, t == e.members, hasMarks && !t.needsReview():
+	case !e.cfg.Trusted, t == e.members:
+	case hasMarks && !t.needsReview() && !e.needsProgress():
 	case e.node.Peer(peer).Reviews:
 		return &Report{gaps: positionsOf(t.reviews.gaps), objections: t.objections()}
 	case isMember:
@@ -374,6 +375,8 @@ func (t *topic) endReviewedPins(theirs *peerView) {
 			// No member adopts it before the members have dropped its copy too.
 		case pinnedThere && t.permits(theirs.peer, key):
 			// The peer will adopt it or its successor.
+		case pinnedThere && p.kind != replaced:
+			// The peer waits too, and may know of a writer that has no room for it yet.
 		case p.kind != replaced && !t.mayWrite(key) && (hadTurn(key, p.since) || t.ownWriteHadTurn(p)) && !t.hidesUnknown(p, theirs):
 			if p.Live() {
 				lost = append(lost, key)

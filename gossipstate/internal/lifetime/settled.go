@@ -28,6 +28,8 @@ type progress struct {
 	newAfter   time.Time // it joined after this, and so has no older value that it could lose
 	heard      time.Time
 	away       bool
+
+	reportedAlive time.Time // on a follower: the member ran at this time or later, according to a report
 }
 
 // settled returns the time up to which changes need not wait for the member.
@@ -119,6 +121,7 @@ func (e *Engine) followProgress(lagging []wire.ID) {
 	next := map[wire.ID]progress{}
 	for _, id := range e.knownMembers() {
 		p := e.progress[id]
+		p.reportedAlive = e.now.Add(-e.settleTime())
 		// The member that has lately listed it may have been on this node's side of a partition, and this reporter on the other.
 		if listedLately := e.now.Sub(p.steady) < e.settleTime(); !listedLately {
 			p.upTo = later(upTo, p.upTo)
@@ -126,9 +129,14 @@ func (e *Engine) followProgress(lagging []wire.ID) {
 		next[id] = p
 	}
 	for _, id := range lagging {
-		next[id] = progress{upTo: e.progress[id].upTo, steady: e.now}
+		next[id] = progress{upTo: e.progress[id].upTo, reportedAlive: e.progress[id].reportedAlive, steady: e.now}
 	}
 	e.progress = next
+}
+
+// needsProgress reports whether a follower must ask for a report, so that it does not take idle members for gone.
+func (e *Engine) needsProgress() bool {
+	return e.cfg.Follower && !e.reader && e.now.Sub(later(e.lastReport, e.started)) > e.cfg.ForgetAfter/4
 }
 
 // isAwaited reports whether some holder may still lack a tombstone.
@@ -140,7 +148,7 @@ func (t *topic) isSettled(changed time.Time) bool { return changed.Before(t.hori
 
 // lastHeard returns when a member is last known to have run. A follower gets few beats, and also relies on reports.
 func (e *Engine) lastHeard(id wire.ID) time.Time {
-	return later(e.node.Table.Heard(id), e.progress[id].upTo)
+	return later(e.node.Table.Heard(id), e.progress[id].reportedAlive)
 }
 
 // activeHolders returns the other holders that have been heard within ForgetAfter.
