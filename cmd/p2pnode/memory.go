@@ -4,7 +4,9 @@ import (
 	"context"
 	"math"
 	"os"
+	"runtime"
 	"runtime/debug"
+	"runtime/metrics"
 	"time"
 
 	"github.com/p2pnode/p2pnode/node"
@@ -19,9 +21,15 @@ const (
 	// Without it, the collector would run all the time once the log is full.
 	raftLog = 144 << 20
 
-	// growth is by how many percent the heap may grow before it is collected; Go's own is 100. Measured: a node that has written for
-	// two minutes takes 41 MiB instead of 44, and answers no later.
+	// growth is by how many percent a large heap may grow before it is collected; Go's default is 100.
 	growth = 50
+
+	// headroom is by how many bytes a small heap may grow. Otherwise a busy node collects every few seconds, and each collection
+	// delays the changes that it forwards. An idle node does not allocate this much within returnEvery.
+	headroom = 24 << 20
+
+	// leastHeap is the size that Go assumes for any smaller heap, in bytes.
+	leastHeap = 4 << 20
 
 	// returnEvery is how often unused memory is returned to the system. That takes a collection, which an idle node needs about as
 	// often anyway.
@@ -31,7 +39,7 @@ const (
 // boundMemory has the collector keep the process near what its state may take. GOMEMLIMIT and GOGC, when they are set, count instead.
 func boundMemory(cfg *node.Config) {
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(growth)
+		adjustGrowth()
 	}
 	if debug.SetMemoryLimit(-1) == math.MaxInt64 {
 		limit := besideState + int64(cfg.State.MaxMemory)<<20
@@ -43,6 +51,19 @@ func boundMemory(cfg *node.Config) {
 		}
 		debug.SetMemoryLimit(limit)
 	}
+}
+
+// adjustGrowth sets the collector's target for the present heap, and runs again after each collection.
+func adjustGrowth() {
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	metrics.Read(live)
+	debug.SetGCPercent(growthFor(live[0].Value.Uint64()))
+	runtime.AddCleanup(new(*byte), func(struct{}) { adjustGrowth() }, struct{}{})
+}
+
+// growthFor returns by how many percent a heap with that many live bytes may grow.
+func growthFor(live uint64) int {
+	return max(growth, int(100*headroom/max(live, leastHeap)))
 }
 
 // returnMemory returns garbage and free pages to the system until ctx ends. By itself Go keeps as much as is in use, and more after a
