@@ -182,7 +182,7 @@ func TestAWriteWhoseCallerGivesUpWhileItWaitsIsNotDone(t *testing.T) {
 		require.NoError(t, all[2].err)
 		require.Empty(t, n.get(t, "given-up"))
 		require.Equal(t, all[0].Value.Version, all[2].Value.Version)
-		require.Empty(t, n.topic(t).handle.writes.waiting)
+		require.Zero(t, n.topic(t).handle.writes.length())
 	})
 }
 

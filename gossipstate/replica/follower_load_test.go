@@ -46,7 +46,14 @@ func TestAFollowerHoldsTheNodesStateAfterMixedWritesAndARestart(t *testing.T) {
 			require.NoError(t, err)
 			time.Sleep(time.Millisecond)
 		}
-		within(t, 2*time.Minute, "all agree", func() bool { return c.equal(append(nodes, follower)...) })
+		// A stale node holds the same copies as its peers, but shows its pinned values until a review.
+		isStale := func(n *node) (stale bool) {
+			n.inLoop(t, func(l *loop) { stale = l.Life.Stale("main") })
+			return stale
+		}
+		within(t, 2*time.Minute, "all agree", func() bool {
+			return c.equal(append(nodes, follower)...) && !isStale(nodes[2]) && !isStale(follower)
+		})
 		values := func(n *node) map[string]string {
 			list, err := n.topic(t).List(t.Context(), ListOptions{})
 			require.NoError(t, err)
