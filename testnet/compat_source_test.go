@@ -22,14 +22,18 @@ import (
 
 func TestCompatGoAPI(t *testing.T) {
 	t.Parallel()
+	if testing.Short() {
+		t.Skip("needs the releases")
+	}
+	apidiff, err := runIn("tools", "go", "tool", "-n", "apidiff") // builds the tool and prints its path
+	require.NoError(t, err)
+	apidiff = strings.TrimSpace(apidiff)
 	eachRelease(t, func(t *testing.T, version string) {
 		const module = "github.com/p2pnode/p2pnode"
 		source := testbin.Source(t, version)
-		apidiff, err := runIn("tools", "go", "tool", "-n", "apidiff") // builds the tool and prints its path
-		require.NoError(t, err)
-		apidiff = strings.TrimSpace(apidiff)
+		testbin.Release(t, version) // apidiff then finds the compiled packages in the build cache
 		released := filepath.Join(t.TempDir(), "released.api")
-		_, err = runIn(source, apidiff, "-m", "-w", released, module)
+		_, err := runIn(source, apidiff, "-m", "-w", released, module)
 		require.NoError(t, err)
 		report, err := runIn("..", apidiff, "-m", "-incompatible", released, module)
 		require.NoError(t, err)

@@ -37,6 +37,9 @@ const (
 var (
 	scratch string   // created and removed by Main
 	made    sync.Map // by path: a func() error that creates the path once
+
+	// building is held while a release is built. The releases share most packages, which concurrent builds would each compile.
+	building sync.Mutex
 )
 
 // Main runs the tests, removes what they built, and returns the exit code. If the tests run under the race detector, so do the
@@ -91,6 +94,8 @@ func Release(t testing.TB, version string) string {
 		if _, err := os.Stat(binary); err == nil {
 			return nil
 		}
+		building.Lock()
+		defer building.Unlock()
 		// With -trimpath, the build cache works although the source is in a new directory.
 		partial := fmt.Sprint(binary, ".", os.Getpid())
 		build := exec.Command("go", "-C", source, "build", "-buildvcs=false", "-trimpath", "-o", partial, "./cmd/p2pnode")
