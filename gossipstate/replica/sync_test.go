@@ -346,10 +346,11 @@ func TestListsOfHashesInPlaceOfCellsAreBounded(t *testing.T) {
 		for range 300 {
 			newAuthor(t).plant(t, s.n)
 		}
-		for range session.MaxRequests {
+		for range session.MaxRequests - 1 {
 			stream.send(ask)
 			require.NotNil(t, stream.receive().Hashes)
 		}
+		stream.send(ask) // the reset follows this answer at once, and may discard it
 		stream.isReset(time.Second)
 		require.EqualValues(t, 1, s.n.count(CountDropped, "too_large"))
 	})
